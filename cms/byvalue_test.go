@@ -13,14 +13,16 @@ import (
 func TestByValue(t *testing.T) {
 	s, c, k := must(cms.New(0.01, 0.01, cms.WithSecret(secret))), must(cms.NewConcurrent(0.01, 0.01, cms.WithSecret(secret))), must(cms.NewTopK(100, cms.WithSecret(secret)))
 	r, w := must(cms.NewTrending(100, time.Hour, cms.WithSecret(secret))), must(cms.NewWindow(0.01, 0.01, time.Hour, cms.WithSecret(secret)))
+	sharded := must(cms.NewSharded(0.01, 0.01, cms.WithSecret(secret)))
 	for h := range uint64(500) {
+		sharded.AddHash(h)
 		s.AddHash(h)
 		c.AddHash(h)
 		k.AddHash(h, nil)
 		r.AddHash(h, nil)
 		w.AddHash(h)
 	}
-	testkit.TestByValue(t, secret[:], s, c, k, r, w)
+	testkit.TestByValue(t, secret[:], s, c, k, r, w, sharded)
 	require.Equal(t, "cms.Sketch(total=500 error=5 bytes=5440)", s.String())
 	require.Equal(t, "cms.TopK(zero value)", new(cms.TopK).String())
 }

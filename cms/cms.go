@@ -29,14 +29,14 @@ type Option func(*config)
 // That about halves the error and costs a Sketch next to no time. But Subtract,
 // InnerProduct and CountMean need a plain sketch. A merged sketch still never
 // underestimates, but it is less accurate than a single sketch of both streams. It
-// applies to Sketch and Concurrent.
+// applies to Sketch, Concurrent and Sharded.
 func WithConservative() Option {
 	return func(c *config) { c.conservative = true; c.Note(optConservative) }
 }
 
 // WithWideCounters uses counters of 64 bits instead of 32, for bytes or money. It
 // doubles the memory. Counters of 32 bits stay at 4,294,967,295 once they reach it. It
-// applies to Sketch, Concurrent and Window.
+// applies to Sketch, Concurrent, Sharded and Window.
 func WithWideCounters() Option {
 	return func(c *config) { c.wide = true; c.Note(optWide) }
 }

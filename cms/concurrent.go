@@ -11,8 +11,8 @@ import (
 // To store a Concurrent, encode its Snapshot.
 //
 // An addition takes no locks, but an atomic operation in each row, which is several
-// times as slow as in a Sketch. If you can give each goroutine its own Sketch, and
-// merge them for a query, additions are faster and queries slower.
+// times as slow as in a Sketch. If you do not need an estimate after each addition, a
+// [Sharded] adds faster.
 //
 // With WithConservative, additions lock one of 128 groups of keys.
 //

@@ -8,6 +8,7 @@
 //	type        question                              memory
 //	Sketch      how often was this key added?         53 KiB for New(0.001, 0.01)
 //	Concurrent  the same, with many goroutines        the same
+//	Sharded     the same, if queries are rare         a Sketch for each processor
 //	TopK        which k keys were added most often?   23 KiB and the keys for NewTopK(100)
 //	Trending    which k keys are most frequent now?   39 KiB and the keys for NewTrending(100, d)
 //	Window      how often was this key added lately?  a Sketch for each pane of time
@@ -29,7 +30,7 @@
 // # Concurrency
 //
 // Any number of goroutines may query a value while none changes it. Many goroutines may
-// change a [Concurrent].
+// change a [Concurrent] or a [Sharded].
 //
 // # Accuracy
 //

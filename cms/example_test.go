@@ -78,6 +78,21 @@ func ExampleConcurrent() {
 	// Output: 400
 }
 
+// Handlers count every request, and a report reads the counts now and then.
+func ExampleSharded() {
+	requests, err := cms.NewSharded(0.001, 0.01)
+	if err != nil {
+		log.Fatal(err)
+	}
+	var handlers sync.WaitGroup
+	for _, path := range []string{"/", "/cart", "/", "/"} {
+		handlers.Go(func() { requests.AddString(path) })
+	}
+	handlers.Wait()
+	fmt.Println(requests.CountString("/"), "of", requests.Total())
+	// Output: 3 of 4
+}
+
 // A key that was frequent this morning makes way for one that is requested now.
 func ExampleTrending() {
 	t, err := cms.NewTrending(20, time.Hour)

@@ -38,3 +38,6 @@ func (t *TopK) ClearIndex() { clear(t.index) }
 
 // ClearIndex removes all entries of the index, so that no key finds its slot.
 func (t *Trending) ClearIndex() { clear(t.index) }
+
+// WithEachShardLocked calls f once for each shard, while that shard is locked.
+func (s *Sharded) WithEachShardLocked(f func()) { s.each(func(*Sketch) { f() }) }

@@ -40,6 +40,21 @@ func (c *Concurrent) LogValue() slog.Value {
 // String returns the same values as LogValue, in one line.
 func (c *Concurrent) String() string { return summary.String("cms.Concurrent", c.LogValue()) }
 
+// LogValue returns the number of additions, the error bound and the memory, for
+// log/slog.
+func (s *Sharded) LogValue() slog.Value {
+	if s == nil {
+		return summary.Nil
+	}
+	if len(s.shards) == 0 {
+		return slog.GroupValue()
+	}
+	return slog.GroupValue(slog.Uint64("total", s.Total()), slog.Uint64("error", s.ErrorBound()), slog.Int("bytes", s.SizeBytes()))
+}
+
+// String returns the same values as LogValue, in one line.
+func (s *Sharded) String() string { return summary.String("cms.Sharded", s.LogValue()) }
+
 // LogValue returns the number of items, the number of all additions, MinCount and the
 // memory, for log/slog.
 func (t *TopK) LogValue() slog.Value {

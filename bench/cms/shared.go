@@ -26,7 +26,15 @@ func shared() []bar.Bar {
 	concurrent := racing("distkit", goroutines, func() func(h uint64) uint64 {
 		return check(cms.NewConcurrent(small, delta)).AddHash
 	})
+	sharded := racing("distkit", goroutines, func() func(h uint64) uint64 {
+		s := check(cms.NewSharded(small, delta))
+		return func(h uint64) uint64 {
+			s.AddHash(h)
+			return h
+		}
+	})
 	return []bar.Bar{
+		{Name: "Sharded.AddHash/goroutines=2/eps=1e-3", Limit: 1, Allocs: 0.01, Ours: sharded, Peer: locked(goroutines)},
 		{Name: "Concurrent.AddHash/goroutines=2/eps=1e-3", Limit: 1 / 1.5, Allocs: 0.01, Ours: concurrent, Peer: locked(1)},
 		{Name: "Concurrent.AddHash/goroutines=2/eps=1e-3", Limit: 1 / 1.5, Allocs: 0.01, Ours: concurrent, Peer: locked(goroutines)},
 	}

@@ -1,0 +1,116 @@
+package cms_test
+
+import (
+	"math"
+	"runtime"
+	"sync"
+	"testing"
+
+	"github.com/distkit/distkit/cms"
+	"github.com/distkit/distkit/internal/testkit"
+	"github.com/stretchr/testify/require"
+)
+
+// fourShards returns a Sharded with four shards on any machine.
+func fourShards(opts ...cms.Option) *cms.Sharded {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4))
+	return must(cms.NewSharded(0.01, 0.01, opts...))
+}
+
+// Goroutines add while others merge and query. Afterwards, every estimate lies between the
+// truth and the estimate of a single Sketch with the same additions.
+func TestShardedMatchesSketch(t *testing.T) {
+	const workers = 8
+	for name, opts := range modes {
+		t.Run(name, func(t *testing.T) {
+			s, one := fourShards(opts...), must(cms.New(0.01, 0.01, opts...))
+			extra := must(cms.New(0.01, 0.01, opts...))
+			extra.AddStringN("merged", 1000)
+			stream, _ := zipf(1, 1.1, 5000, 1000)
+			var wg sync.WaitGroup
+			for range workers {
+				wg.Go(func() {
+					added := map[string]uint64{}
+					for _, id := range stream {
+						key := user(id)
+						s.Add([]byte(key))
+						s.AddString(key)
+						s.AddHash(s.HashString(key))
+						s.AddN([]byte(key), 3)
+						s.AddStringN(key, 4)
+						if added[key] += 10; s.Count([]byte(key)) < added[key] {
+							t.Errorf("the estimate of %s lacks additions that have returned", key)
+						}
+					}
+					if err := s.Merge(extra); err != nil || s.Snapshot().CountString("merged") < 1000 {
+						t.Errorf("a snapshot lacks merged counts: %v", err)
+					}
+				})
+			}
+			wg.Wait()
+
+			truth := map[string]uint64{"merged": workers * 1000}
+			for _, id := range stream {
+				truth[user(id)] += workers * 10
+			}
+			snapshot := s.Snapshot()
+			for key, n := range truth {
+				one.AddStringN(key, n)
+				require.GreaterOrEqual(t, s.CountString(key), n)
+				require.LessOrEqual(t, s.CountString(key), snapshot.CountString(key))
+			}
+			if name == "plain" || name == "wide" { // conservative counters depend on the order
+				require.True(t, one.Equal(snapshot))
+			}
+			require.Equal(t, one.Total(), s.Total())
+			require.Equal(t, one.ErrorBound(), s.ErrorBound())
+			require.Equal(t, 4*one.SizeBytes(), s.SizeBytes())
+			s.Reset()
+			one.Reset()
+			require.True(t, one.Equal(s.Snapshot()))
+		})
+	}
+}
+
+func TestShardedCountsSaturate(t *testing.T) {
+	for name, full := range map[string]uint64{"plain": math.MaxUint32, "wide": math.MaxUint64} {
+		s, half := fourShards(modes[name]...), must(cms.New(0.01, 0.01, modes[name]...))
+		half.AddHashN(1, full/2+1)
+		for range 4 { // each Merge takes the next shard
+			require.NoError(t, s.Merge(half))
+		}
+		require.Equal(t, full, s.CountHash(1), name)
+		require.Equal(t, full, s.Snapshot().CountHash(1), name)
+	}
+}
+
+// A goroutine that is paused while it holds a shard does not block additions.
+func TestShardedAddsBesideALockedShard(t *testing.T) {
+	s := fourShards()
+	s.WithEachShardLocked(func() {
+		for range 10 {
+			s.AddHash(1)
+		}
+	})
+	require.EqualValues(t, 40, s.CountHash(1))
+}
+
+func TestShardedParameters(t *testing.T) {
+	s := must(cms.NewSharded(0.1, 0.1))
+	for want, err := range map[string]error{
+		"cms: epsilon is 0, want 0 < epsilon < 1":                        second(cms.NewSharded(0, 0.1)),
+		"cms: WithCounters does not apply to NewSharded":                 second(cms.NewSharded(0.1, 0.1, cms.WithCounters(1))),
+		"cms: incompatible: merge with a zero Sketch":                    s.Merge(nil),
+		"cms: incompatible: merge of 3 rows of 28 counters and 3 of 272": s.Merge(must(cms.New(0.01, 0.1))),
+	} {
+		require.EqualError(t, err, want)
+	}
+	var zero cms.Sharded
+	require.Zero(t, zero.CountString("a")+zero.Total()+zero.ErrorBound()+uint64(zero.SizeBytes()))
+	require.True(t, zero.Snapshot().Equal(new(cms.Sketch)))
+	require.Equal(t, "cms.Sharded(zero value)", zero.String())
+	zero.Reset()
+	require.PanicsWithValue(t, "cms: Add to a zero Sharded, make one with NewSharded", func() { zero.AddString("a") })
+	require.PanicsWithValue(t, "cms: Merge into a zero Sharded, make one with NewSharded", func() { _ = zero.Merge(s.Snapshot()) })
+	testkit.NoAllocs(t, "Sharded", func() { s.AddString("a"); s.CountString("a") })
+}
