@@ -48,6 +48,7 @@ func run(args []string, out, errs io.Writer) int {
 	flags.SetOutput(errs)
 	pattern := flags.String("run", "", "only bars whose name matches this `regexp`")
 	summary := flags.Int("summary", 0, "measure only the comparisons in docs/benchmarks.md, in this number of `runs`")
+	times := flags.Bool("times", false, "measure only times, and skip figures such as memory and hit ratios")
 	rounds := flags.Int("rounds", 9, "rounds of each side; the fastest counts")
 	flags.StringVar(&lru.Traces, "traces", lru.Traces, "`folder` with recorded requests, which lru replays in addition to generated ones")
 	if err := flags.Parse(args); err != nil {
@@ -82,7 +83,11 @@ func run(args []string, out, errs io.Writer) int {
 		switch {
 		case flags.NArg() > 0 && !slices.Contains(flags.Args(), names[i]):
 		case *summary == 0:
-			short += bar.Run(out, suite(), match, *rounds)
+			s := suite()
+			if *times {
+				s.Figures, s.Tables = nil, nil
+			}
+			short += bar.Run(out, s, match, *rounds)
 		case len(picks[names[i]]) > 0:
 			if err := bar.Summarize(out, suite(), picks[names[i]], *summary, *rounds); err != nil {
 				fmt.Fprintf(errs, "bench: %v\n", err)

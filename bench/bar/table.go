@@ -93,10 +93,12 @@ func (b Bar) bound() string {
 
 func duration(ns float64) string {
 	switch {
-	case ns < 1e3:
+	case ns < 999.5: // larger values would be rounded to 1e+03
 		return fmt.Sprintf("%.3g ns", ns)
-	case ns < 1e6:
+	case ns < 999.5e3:
 		return fmt.Sprintf("%.3g µs", ns/1e3)
+	case ns < 999.5e6:
+		return fmt.Sprintf("%.3g ms", ns/1e6)
 	}
-	return fmt.Sprintf("%.3g ms", ns/1e6)
+	return fmt.Sprintf("%.3g s", ns/1e9)
 }
