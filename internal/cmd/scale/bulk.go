@@ -1,0 +1,197 @@
+package main
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"runtime"
+	"time"
+
+	"github.com/distkit/distkit/lru"
+	"github.com/distkit/distkit/merkle/smt"
+	"github.com/distkit/distkit/ring"
+	"github.com/distkit/distkit/vclock"
+)
+
+// bulkJob is an operation that reads or builds a whole structure.
+type bulkJob struct {
+	name  string
+	unit  string // of the sizes
+	sizes [3]int
+	// prepare builds the input, which is not timed, and returns the operation.
+	prepare func(n int) (run func() error, err error)
+}
+
+var manyEntries = [3]int{100_000, 1_000_000, 10_000_000}
+
+var bulkJobs = []bulkJob{
+	{"gossip.Table in one round", "members", [3]int{100, 1000, 10_000}, gossipRound},
+	{"lru.Cache.WriteTo", "entries", manyEntries, writeImage(newCache)},
+	{"lru.Cache.ReadFrom", "entries", manyEntries, readImage(newCache)},
+	{"lru.Concurrent.WriteTo", "entries", manyEntries, writeImage(newConcurrent)},
+	{"lru.Concurrent.ReadFrom", "entries", manyEntries, readImage(newConcurrent)},
+	{"ring.Table.Rebalance without zones", "partitions", [3]int{1 << 16, 1 << 18, 1 << 20}, rebalance(0)},
+	{"ring.Table.Rebalance with 5 zones", "partitions", [3]int{1 << 16, 1 << 18, 1 << 20}, rebalance(5)},
+	{"smt.Map.SetAll and Root", "entries", manyEntries, buildMap},
+	{"vclock.Causal.Receive of all messages after a gap", "members", [3]int{10, 100, 1000}, closeGap},
+	{"vclock.Clock.Without for half of the actors", "actors", [3]int{100, 1000, 10_000}, removeActors},
+}
+
+const bulkRuns = 3
+
+// measure returns the time of the fastest run, and the bytes that a run allocates.
+func (j bulkJob) measure(n int) (fastest time.Duration, allocated uint64, err error) {
+	run, err := j.prepare(n)
+	if err != nil {
+		return 0, 0, err
+	}
+	fastest = time.Hour
+	var before, after runtime.MemStats
+	for range bulkRuns {
+		runtime.GC()
+		runtime.ReadMemStats(&before)
+		start := time.Now()
+		if err := run(); err != nil {
+			return 0, 0, err
+		}
+		fastest = min(fastest, time.Since(start))
+		runtime.ReadMemStats(&after)
+	}
+	return fastest, after.TotalAlloc - before.TotalAlloc, nil
+}
+
+// cache is an lru.Cache or an lru.Concurrent.
+type cache interface {
+	io.WriterTo
+	io.ReaderFrom
+	Set(key, value uint64) bool
+	Len() int
+}
+
+func newCache(n int) (cache, error)      { return lru.New[uint64, uint64](n) }
+func newConcurrent(n int) (cache, error) { return lru.NewConcurrent[uint64, uint64](n) }
+
+func fullCache(empty func(int) (cache, error), n int) (cache, error) {
+	c, err := empty(n)
+	if err != nil {
+		return nil, err
+	}
+	for i := range n {
+		c.Set(hash(i), hash(i))
+	}
+	return c, nil
+}
+
+func writeImage(empty func(int) (cache, error)) func(int) (func() error, error) {
+	return func(n int) (func() error, error) {
+		c, err := fullCache(empty, n)
+		return func() error {
+			_, err := c.WriteTo(io.Discard)
+			return err
+		}, err
+	}
+}
+
+func readImage(empty func(int) (cache, error)) func(int) (func() error, error) {
+	return func(n int) (func() error, error) {
+		full, err := fullCache(empty, n)
+		if err != nil {
+			return nil, err
+		}
+		var image bytes.Buffer
+		_, err = full.WriteTo(&image)
+		return func() error {
+			c, err := empty(n)
+			if err != nil {
+				return err
+			}
+			_, err = c.ReadFrom(bytes.NewReader(image.Bytes()))
+			return errors.Join(err, expect("entries", c.Len(), n))
+		}, err
+	}
+}
+
+// rebalance adds one node to a table of 100 nodes with three replicas.
+func rebalance(zones int) func(int) (func() error, error) {
+	return func(partitions int) (func() error, error) {
+		nodes := make([]ring.Node, 101)
+		for i := range nodes {
+			nodes[i].ID = fmt.Sprint("node-", i)
+			if zones > 0 {
+				nodes[i].Zone = fmt.Sprint("zone-", i%zones)
+			}
+		}
+		t, err := ring.NewTable(nodes[:100], 3, ring.WithPartitions(partitions))
+		return func() error {
+			_, err := t.Rebalance(nodes)
+			return err
+		}, err
+	}
+}
+
+func buildMap(n int) (func() error, error) {
+	entries := func(yield func(key, value []byte) bool) {
+		key := make([]byte, 8)
+		for i := range n {
+			binary.LittleEndian.PutUint64(key, uint64(i))
+			if !yield(key, key) {
+				return
+			}
+		}
+	}
+	return func() error {
+		m := smt.New()
+		m.SetAll(entries)
+		m.Root()
+		return expect("entries", m.Len(), n)
+	}, nil
+}
+
+// closeGap receives one message of each member. Every message depends on the one before it,
+// and they arrive in reverse order, so all of them wait for the last to arrive.
+func closeGap(members int) (func() error, error) {
+	ids, stamps := actors(members), make([]vclock.Clock, members)
+	var seen vclock.Clock
+	for i, id := range ids {
+		seen = seen.Tick(id)
+		stamps[i] = seen
+	}
+	return func() error {
+		c, err := vclock.NewCausal[int]("receiver", members)
+		var delivered []int
+		for i := members - 1; i >= 0 && err == nil; i-- {
+			delivered, err = c.Receive(ids[i], stamps[i], i)
+		}
+		return errors.Join(err, expect("delivered messages", len(delivered), members))
+	}, nil
+}
+
+func removeActors(n int) (func() error, error) {
+	var clock vclock.Clock
+	var half []string
+	for i, id := range actors(n) {
+		clock = clock.Tick(id)
+		if i%2 == 0 {
+			half = append(half, id)
+		}
+	}
+	return func() error { return expect("actors", clock.Without(half...).Len(), n/2) }, nil
+}
+
+func actors(n int) []string {
+	ids := make([]string, n)
+	for i := range ids {
+		ids[i] = fmt.Sprintf("actor-%04d", i)
+	}
+	return ids
+}
+
+// expect keeps an operation that did only a part of its work from being reported as fast.
+func expect(what string, got, want int) error {
+	if got != want {
+		return fmt.Errorf("the number of %s is %d, want %d", what, got, want)
+	}
+	return nil
+}

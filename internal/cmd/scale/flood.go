@@ -1,0 +1,29 @@
+package main
+
+import (
+	"runtime"
+	"time"
+
+	"github.com/distkit/distkit/ratelimit"
+)
+
+// flood sends n new keys to a Keyed, and then one request a second for ten minutes of simulated
+// time. It returns the bytes that the Keyed holds after the flood and at the end.
+func flood(n int) (peak, later float64, err error) {
+	var now time.Duration
+	before := float64(heap())
+	k, err := ratelimit.NewKeyed(ratelimit.PerMinute(5), ratelimit.WithMaxKeys(4*n),
+		ratelimit.WithClock(func() time.Duration { return now }))
+	if err != nil {
+		return 0, 0, err
+	}
+	defer runtime.KeepAlive(k)
+	for i := range n {
+		k.AllowHash(hash(i))
+	}
+	peak = float64(heap()) - before
+	for ; now < 10*time.Minute; now += time.Second {
+		k.AllowString("customer")
+	}
+	return peak, max(0, float64(heap())-before), nil
+}

@@ -1,0 +1,93 @@
+package main
+
+import (
+	"runtime"
+	"runtime/debug"
+	"time"
+)
+
+// job is one structure at several sizes.
+type job struct {
+	name  string
+	unit  string // of the sizes
+	small int    // the usual size
+	make  func(n int) (structure, error)
+}
+
+// structure has the operations to measure. Keys are hashes.
+type structure struct {
+	add  func(h uint64) // nil if it is complete from the start
+	use  func(h uint64)
+	stop func() // or nil
+}
+
+// cost contains the measurements at one size.
+type cost struct {
+	use, longest time.Duration // of an operation, and of the slowest addition
+	bytes        float64       // of memory for each entry
+}
+
+// Each run has this number of operations, or less if that takes longer than a second.
+const (
+	operations = 1 << 18
+	longestRun = time.Second
+)
+
+// mostMemory is the memory above which the garbage collector runs while a structure is filled.
+const mostMemory = 14 << 30
+
+// measure fills a structure with n entries and uses it.
+func (j job) measure(n int) (c cost, err error) {
+	before := heap()
+	s, err := j.make(n)
+	if err != nil {
+		return c, err
+	}
+	if s.add != nil {
+		c.longest = fill(s.add, n)
+	}
+	c.bytes = max(0, float64(heap())-float64(before)) / float64(n)
+	c.use = time.Hour
+	for range 5 { // the fastest run has the least noise
+		start, done := time.Now(), 0
+		for done < operations && (done%1024 != 0 || time.Since(start) < longestRun) {
+			s.use(hash(int(uint64(done) * 0x9E3779B97F4A7C15 % uint64(n))))
+			done++
+		}
+		c.use = min(c.use, time.Since(start)/time.Duration(done))
+	}
+	runtime.KeepAlive(s)
+	if s.stop != nil {
+		s.stop()
+	}
+	return c, nil
+}
+
+// fill adds n keys and returns the time of the slowest addition. The garbage collector would pause
+// some of them, whatever the structure does, so it runs only if memory is short.
+func fill(add func(h uint64), n int) (longest time.Duration) {
+	defer debug.SetGCPercent(debug.SetGCPercent(-1))
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(mostMemory))
+	last := time.Now()
+	for i := range n {
+		add(hash(i))
+		now := time.Now()
+		longest, last = max(longest, now.Sub(last)), now
+	}
+	return longest
+}
+
+func heap() uint64 {
+	runtime.GC()
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return m.HeapAlloc
+}
+
+// hash returns a different, evenly spread number for each i.
+func hash(i int) uint64 {
+	h := uint64(i) + 0x9E3779B97F4A7C15
+	h = (h ^ h>>30) * 0xBF58476D1CE4E5B9
+	h = (h ^ h>>27) * 0x94D049BB133111EB
+	return h ^ h>>31
+}
