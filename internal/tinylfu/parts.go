@@ -21,7 +21,7 @@ type part struct {
 	halvings int // of the sketch, up to the last use of this part
 }
 
-// inPart does the same for a sketch with parts.
+// inPart is locate for a sketch with parts.
 func (s *Sketch) inPart(x uint64, write bool) *block {
 	i := x & uint64(len(s.parts)*partLen-1)
 	place := &s.parts[i/partLen]
@@ -37,12 +37,9 @@ func (s *Sketch) inPart(x uint64, write bool) *block {
 
 // catchUp halves the counts of p as often as s was halved since its last use.
 func (s *Sketch) catchUp(p *part) {
-	for ; p.halvings < s.halvings; p.halvings++ {
+	// Four halvings make every counter of four bits 0.
+	for p.halvings = max(p.halvings, s.halvings-4); p.halvings < s.halvings; p.halvings++ {
 		odd := halve(p.blocks) * uint64(p.places)
-		if odd == 0 && s.halvings-p.halvings > 4 { // all counts are 0
-			p.halvings = s.halvings
-			return
-		}
 		s.additions -= min(odd/rows/2, s.additions) // halve did not know them
 	}
 }
@@ -62,7 +59,7 @@ func (s *Sketch) resizeParts(size int) {
 	}
 	for len(s.parts)*partLen < size {
 		for _, p := range s.parts {
-			p.places *= 2
+			p.places++ // the loop meets p once for each place that it has
 		}
 		s.parts = append(s.parts, s.parts...)
 	}

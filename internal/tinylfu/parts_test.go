@@ -1,0 +1,33 @@
+package tinylfu
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// A sketch that doubles several times in one call still gives each place its own counters.
+func TestPartsSeparateAfterManyDoublings(t *testing.T) {
+	const parts = 64
+	s := New(parts*partLen*8, 1)
+	for h := range uint64(2000) {
+		s.Touch(h)
+	}
+	distinct := map[*part]bool{}
+	for _, p := range s.parts {
+		distinct[p] = true
+	}
+	require.Equal(t, parts, len(distinct))
+}
+
+// A part that was not used for many halvings has no counts left, even if all were even.
+func TestUnusedPartCatchesUp(t *testing.T) {
+	s := New(2*mostBlocks*8, 1)
+	for range 8 {
+		s.Touch(7)
+	}
+	for range 6 {
+		s.halve()
+	}
+	require.Zero(t, s.Estimate(7))
+}
