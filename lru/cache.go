@@ -104,7 +104,7 @@ func (c *Cache[K, V]) hashOf(i uint32) uint32 {
 	return c.hash.short(c.hash.sum(c.nodes.At(i).key))
 }
 
-func (c *Cache[K, V]) hashesOf(entries *[groupSize]uint32, n int) (hashes [groupSize]uint32) {
+func (c *Cache[K, V]) hashesOf(entries [groupSize]uint32, n int) (hashes [groupSize]uint32) {
 	for k, i := range entries[:n] {
 		hashes[k] = c.hash.short(c.hash.sum(c.nodes.At(i).key))
 	}

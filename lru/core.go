@@ -229,17 +229,6 @@ func (c *core) reserve() uint32 {
 	return c.take()
 }
 
-// fitTable makes room in the table for one more entry: it grows the table or frees
-// deleted slots.
-func (c *core) fitTable() {
-	if c.table.old != nil {
-		c.move(movesPerInsert)
-	}
-	if !c.table.fits() {
-		c.remake(c.table.groupsFor(c.limit()), c.table.secret)
-	}
-}
-
 // expect makes room for n entries in an empty cache, which takes less time than growing with
 // them.
 func (c *core) expect(n int) {
@@ -291,72 +280,4 @@ func (c *core) strike(i, hash uint32) {
 		c.life.wheel.Remove(i)
 	}
 	c.weight -= c.weightOf(i)
-}
-
-// relieve rebuilds the table after entry i, which is in no list yet, was put far from where its
-// search begins: larger if the table would grow soon anyway, and with a secret if that does
-// not help. No secret separates keys for which a user's function returns the same hash.
-func (c *core) relieve(hash, i uint32) {
-	if c.fixedHash {
-		return
-	}
-	t, far := &c.table, true
-	rebuild := func(groups int, secret uint64) {
-		t.remove(hash, i)
-		c.remake(groups, secret)
-		far = t.insert(hash, i)
-	}
-	if n := t.groupsFor(c.limit()); n > t.count {
-		rebuild(n, t.secret)
-	}
-	if far {
-		if secret, ok := t.rekey(c.stats.Inserts); ok {
-			rebuild(t.count, secret)
-		}
-	}
-}
-
-// rebuiltAtOnce is the largest number of entries that remake moves at once. That takes some
-// milliseconds. It is a variable for tests.
-var rebuiltAtOnce = 1 << 15
-
-// movesPerInsert is the number of groups that each insert moves. A rebuild must be finished before
-// the next one is due; one group per insert would be enough for that.
-const movesPerInsert = 2
-
-// remake rebuilds the table with that many groups and that secret. If there are many entries, it only
-// begins, and move continues.
-func (c *core) remake(groups int, secret uint64) {
-	t := &c.table
-	if t.live > rebuiltAtOnce {
-		for t.old != nil {
-			c.move(t.old.count)
-		}
-		t.startMove(groups, secret)
-		c.holder.publish()
-		return
-	}
-	t.secret = secret
-	t.reset(groups)
-	for list := range c.heads {
-		for i := c.at(list).newer; i != list; i = c.at(i).newer {
-			t.insert(c.hashOf(i), i)
-		}
-	}
-	c.holder.publish()
-}
-
-// move continues a rebuild in progress by that many groups.
-func (c *core) move(groups int) {
-	t := &c.table
-	for ; groups > 0 && t.old != nil; groups-- {
-		nodes, n := t.takeGroup()
-		hashes := c.hashesOf(&nodes, n)
-		for k, hash := range hashes[:n] {
-			t.insert(hash, nodes[k])
-		}
-	}
-	if t.old == nil {
-		c.holder.publish()
-	}
 }

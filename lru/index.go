@@ -47,6 +47,7 @@ type table struct {
 	shared   bool
 	cooldown uint64 // see rekey
 	moved    int    // groups of old without entries, from the first on
+	purged   uint32 // the last group that purge has visited
 }
 
 // groups is the array of a table.
@@ -203,11 +204,8 @@ func (t *table) startMove(count int, secret uint64) {
 // slots become deleted and not empty, so searches for entries of later groups still pass.
 func (t *table) takeGroup() (nodes [groupSize]uint32, n int) {
 	g := t.old.At(uint32(t.moved))
+	nodes, n = g.entries()
 	full := g.control & highBits
-	for m := full; m != 0; m &= m - 1 {
-		nodes[n] = g.nodes[slot(m)]
-		n++
-	}
 	control := g.control&^(full>>7*0xff) | full>>7*controlDeleted
 	if t.shared { // somebody may still read it
 		atomic.StoreUint64(&g.control, control)
@@ -217,6 +215,26 @@ func (t *table) takeGroup() (nodes [groupSize]uint32, n int) {
 	t.live -= n
 	if t.moved++; t.moved == t.old.count {
 		t.old = nil
+	}
+	return nodes, n
+}
+
+// emptyGroup makes all slots of g empty and returns the nodes that it had.
+func (t *table) emptyGroup(g *group) (nodes [groupSize]uint32, n int) {
+	nodes, n = g.entries()
+	if g.control != 0 { // otherwise its page may have no memory of its own yet
+		t.used -= groupSize - bits.OnesCount64(g.empties())
+		t.live -= n
+		g.control = 0
+	}
+	return nodes, n
+}
+
+// entries returns the nodes in the full slots of g, and their number.
+func (g *group) entries() (nodes [groupSize]uint32, n int) {
+	for m := g.control & highBits; m != 0; m &= m - 1 {
+		nodes[n] = g.nodes[slot(m)]
+		n++
 	}
 	return nodes, n
 }
@@ -301,6 +319,10 @@ func (t *table) fits() bool {
 	}
 	return t.used < loadUsed*t.count
 }
+
+// manyDeleted reports whether more than one and a half slots of the average group are deleted. A
+// full table has room for two, so purge begins before a rebuild is necessary.
+func (t *table) manyDeleted() bool { return t.used-t.live > t.count+t.count/2 }
 
 // groupsFor returns the number of groups for a rebuild before one more entry, if there will
 // be at most limit entries: twice the present number, or the same number without deleted

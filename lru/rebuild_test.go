@@ -1,0 +1,63 @@
+package lru_test
+
+import (
+	"math/rand/v2"
+	"testing"
+
+	"github.com/distkit/distkit/internal/invariants"
+	"github.com/distkit/distkit/lru"
+	"github.com/stretchr/testify/assert"
+)
+
+// allocsOfEvictions fills a cache and returns all allocations of many further insertions. An
+// average would hide those of a rebuild, which is rare.
+func allocsOfEvictions(t *testing.T, capacity int, set func(key, value int) bool) float64 {
+	if invariants.Enabled || invariants.Race {
+		t.Skip("the checks of this build allocate")
+	}
+	key := 0
+	return testing.AllocsPerRun(1, func() { // it runs once more to warm up
+		for range 10 * capacity {
+			key++
+			set(key, key)
+		}
+	})
+}
+
+func TestLargeFullCacheAllocatesNothing(t *testing.T) {
+	const capacity = 40_000 // too large to be rebuilt at once
+	for _, p := range policies {
+		c := must(lru.New[int, int](capacity, lru.WithPolicy(p)))
+		assert.Zero(t, allocsOfEvictions(t, capacity, c.Set), "%v", p)
+	}
+}
+
+// A table with lock-free readers needs a new array for each rebuild, but nothing for each step.
+func TestRebuildInStepsAllocatesRarely(t *testing.T) {
+	const capacity = 40_000
+	c := must(lru.NewConcurrent[int, int](capacity, lru.WithShards(1), lru.WithPolicy(lru.SIEVE)))
+	assert.Less(t, allocsOfEvictions(t, capacity, c.Set), 500.0)
+}
+
+// Freeing deleted slots moves entries. Searches still find all of them, also in runs of full
+// groups that are long or wrap around the end of the table.
+func TestPurgeKeepsAllEntries(t *testing.T) {
+	lru.RebuildInSteps(t)
+	for _, capacity := range []int{9, 40, 300} {
+		for _, sameHash := range []int{1, 4, 20} {
+			c := must(lru.New[int, int](capacity, lru.WithHasher(func(key int) uint64 { return uint64(key / sameHash) })))
+			r := rand.New(rand.NewPCG(uint64(capacity), uint64(sameHash)))
+			held := make([]int, capacity)
+			for key := 1; key < 3000; key++ {
+				at := r.IntN(capacity)
+				if held[at] != 0 && !c.Contains(held[at]) {
+					t.Fatalf("key %d is lost in a cache of %d with %d keys for each hash", held[at], capacity, sameHash)
+				}
+				c.Delete(held[at])
+				c.Set(key, key)
+				held[at] = key
+			}
+			check(t, c)
+		}
+	}
+}
