@@ -18,7 +18,7 @@ func contains(b *blocks, h uint64) bool
 func add(b *blocks, h uint64) bool
 
 // containsMany writes a result to out[i] for each of the n hashes at hs, and returns
-// how many are present. b must have blocks.
+// how many are present. b must have blocks, and n must be a multiple of step.
 //
 //go:noescape
 func containsMany(b *blocks, hs *uint64, n int, out *bool) (present int)
@@ -43,14 +43,22 @@ func containsAny(group []uint64, h uint64) bool {
 // preempt it.
 const batch = 4096
 
+// step is the number of hashes that fit into a register.
+const step = 4
+
 func containsBatch(b *blocks, out []bool, hs []uint64) (present int) {
 	if !useAVX2 || len(b.words) == 0 {
 		return containsBatchGo(b, out, hs)
 	}
-	for len(hs) > 0 {
-		n := min(batch, len(hs))
+	for len(hs) >= step {
+		n := min(batch, len(hs)/step*step)
 		present += containsMany(b, &hs[0], n, &out[:n][0])
 		hs, out = hs[n:], out[n:]
+	}
+	for i, h := range hs {
+		if out[i] = contains(b, h); out[i] {
+			present++
+		}
 	}
 	return present
 }
@@ -60,10 +68,13 @@ func addBatch(b *blocks, hs []uint64) {
 		addBatchGo(b, hs)
 		return
 	}
-	for len(hs) > 0 {
-		n := min(batch, len(hs))
+	for len(hs) >= step {
+		n := min(batch, len(hs)/step*step)
 		addMany(b, &hs[0], n)
 		hs = hs[n:]
+	}
+	for _, h := range hs {
+		add(b, h)
 	}
 }
 

@@ -85,93 +85,120 @@ mixed:                            \
 	VPSRLD  $27, X0, X0           \
 	VPSRLD  $27, X1, X1
 
-// Batches prefetch the block of the key 16 positions ahead. A ring on the stack stores
-// the mixed hashes of these 16 keys, so that each hash is mixed only once.
+// A batch is a pipeline that takes four keys in each step. Its first stage mixes their hashes and
+// prefetches their blocks. The second stage follows AHEAD keys later, and reads or writes the
+// blocks. Two rings on the stack carry the mixed hashes and the offsets of the blocks between them.
+//
+//	AX   words of the filter     R8   index of the second stage    Y3      ones
+//	SI   hashes                  R9   index of the first stage     Y4      salts of the lanes
+//	R10  number of hashes        DX   current slot of the rings    Y5      number of blocks
+//	BX   1 for raw hashes                                          Y6-Y10  constants for mixing
+#define AHEAD 32
+#define HASH(k) (8*k)(DX)
+#define BLOCK(k) (8*AHEAD+8*k)(DX)
 
-// BATCH loads the words into AX, the number of blocks into BX, the hashes into SI, the
-// index 0 into R8, the index 16 into R10, the salts into Y4 and ones into Y3. Then it
-// compares raw with 0.
+// SPLAT sets y to four copies of the number r.
+#define SPLAT(r, y) \
+	VMOVQ        r, X0 \
+	VPBROADCASTQ X0, y
+
+// BATCH loads the registers of the table above.
 #define BATCH \
-	MOVQ b+0(FP), AX              \
-	MOVQ (blocks_words+8)(AX), BX \
-	SHRQ $2, BX                   \
-	MOVQ hs+8(FP), SI             \
-	VMOVDQU salts<>(SB), Y4       \
-	ONES(Y3)                      \
-	CONSTANTS                     \
-	MOVQ $16, R10                 \
-	XORQ R8, R8                   \
-	CMPB blocks_raw(AX), $0       \
-	MOVQ blocks_words(AX), AX
+	MOVQ    b+0(FP), AX              \
+	MOVQ    hs+8(FP), SI             \
+	MOVQ    n+16(FP), R10            \
+	MOVQ    (blocks_words+8)(AX), CX \
+	SHRQ    $2, CX                   \
+	MOVBLZX blocks_raw(AX), BX       \
+	MOVQ    blocks_words(AX), AX     \
+	MOVQ    $-AHEAD, R8              \
+	XORQ    R9, R9                   \
+	MOVQ    SP, DX                   \
+	VMOVDQU salts<>(SB), Y4          \
+	ONES(Y3)                         \
+	CONSTANTS                        \
+	SPLAT(CX, Y5)                    \
+	SPLAT(R11, Y6)                   \
+	SPLAT(R12, Y7)                   \
+	SPLAT(R13, Y9)                   \
+	VPSRLQ  $32, Y7, Y8              \
+	VPSRLQ  $32, Y9, Y10
 
-// AHEAD mixes the hash at index from, stores it in the ring, and prefetches its block.
-#define AHEAD(from, ringslot) \
-	MOVQ (SI)(from*8), R9        \
-	MIX(R9, DX)                  \
-	MOVQ R9, ring-128(SP)(ringslot*8) \
-	OFFSET(R9, BX)               \
-	PREFETCHT0 (AX)(R9*1)
+// XORSHIFT computes h ^= h >> by for the four hashes in Y0.
+#define XORSHIFT(by) \
+	VPSRLQ $by, Y0, Y1 \
+	VPXOR  Y1, Y0, Y0
 
-// FILL stores the first 16 keys in the ring, or all if there are fewer.
-#define FILL(fill) \
-fill:                      \
-	AHEAD(R8, R8)          \
-	INCQ R8                \
-	CMPQ R8, n+16(FP)      \
-	JGE  3(PC)             \
-	CMPQ R8, $16           \
-	JLT  fill              \
-	XORQ R8, R8
+// MULTIPLY multiplies the four hashes in Y0 by a constant. AVX2 multiplies only halves of 32 bits.
+#define MULTIPLY(low, high) \
+	VPSRLQ   $32, Y0, Y1  \
+	VPMULUDQ low, Y1, Y1  \
+	VPMULUDQ high, Y0, Y2 \
+	VPMULUDQ low, Y0, Y0  \
+	VPADDQ   Y2, Y1, Y1   \
+	VPSLLQ   $32, Y1, Y1  \
+	VPADDQ   Y1, Y0, Y0
 
-// TAKE puts the bits of key R8 into Y0 and its block's offset into CX. The key 16
-// positions ahead takes its place in the ring.
-#define TAKE(last) \
-	MOVQ R8, R14                         \
-	ANDQ $15, R14                        \
-	MOVQ ring-128(SP)(R14*8), CX         \
-	VPBROADCASTD ring-128(SP)(R14*8), Y0 \
-	CMPQ R10, n+16(FP)                   \
-	JGE  last                            \
-	AHEAD(R10, R14)                      \
-last:                                    \
-	OFFSET(CX, BX)                       \
+#define PREFETCH(k) \
+	MOVQ       BLOCK(k), CX \
+	PREFETCHT0 (AX)(CX*1)
+
+// PREPARE is the first stage. It does what MIX and OFFSET do, unless no hashes are left.
+#define PREPARE(mixed, prepared) \
+	CMPQ     R9, R10        \
+	JGE      prepared       \
+	VMOVDQU  (SI)(R9*8), Y0 \
+	TESTL    BX, BX         \
+	JNZ      mixed          \
+	VPXOR    Y6, Y0, Y0     \
+	XORSHIFT(30)            \
+	MULTIPLY(Y7, Y8)        \
+	XORSHIFT(27)            \
+	MULTIPLY(Y9, Y10)       \
+	XORSHIFT(31)            \
+mixed:                      \
+	VMOVDQU  Y0, HASH(0)    \
+	VPSRLQ   $32, Y0, Y0    \
+	VPMULUDQ Y5, Y0, Y0     \
+	VPSRLQ   $32, Y0, Y0    \
+	VPSLLQ   $5, Y0, Y0     \
+	VMOVDQU  Y0, BLOCK(0)   \
+	PREFETCH(0)             \
+	PREFETCH(1)             \
+	PREFETCH(2)             \
+	PREFETCH(3)             \
+prepared:
+
+// NEXT begins the next step at the label second, or at first while the pipeline is filling.
+// After the last step it falls through.
+#define NEXT(first, second) \
+	ADDQ $4, R9         \
+	MOVQ R9, DX         \
+	ANDQ $(AHEAD-1), DX \
+	LEAQ (SP)(DX*8), DX \
+	ADDQ $4, R8         \
+	JLT  first          \
+	CMPQ R8, R10        \
+	JLT  second
+
+// TAKE puts the bits of the step's key k into Y0, and the offset of its block into CX.
+#define TAKE(k) \
+	MOVQ         BLOCK(k), CX \
+	VPBROADCASTD HASH(k), Y0  \
 	MASK(Y0, Y4, Y3)
 
-// RAW sets R13 to the number of keys, and R14 to the number of keys that have another
-// key 16 positions ahead.
-#define RAW \
-	MOVQ n+16(FP), R13 \
-	LEAQ -16(R13), R14
+// LOOKUP writes the answer for key k to the results at DI, and counts a hit in R11.
+#define LOOKUP(k) \
+	TAKE(k)                \
+	VMOVDQU (AX)(CX*1), Y2 \
+	VPTEST  Y0, Y2         \
+	SETCS   k(DI)(R8*1)    \
+	ADCQ    $0, R11
 
-// TAKERAW is TAKE for hashes that are not mixed. It loads their high halves directly.
-#define TAKERAW(last) \
-	MOVL 4(SI)(R8*8), CX        \
-	VPBROADCASTD (SI)(R8*8), Y0 \
-	CMPQ R8, R14                \
-	JGE  last                   \
-	MOVL 132(SI)(R8*8), R9      \
-	IMULQ BX, R9                \
-	SHRQ $32, R9                \
-	SHLQ $5, R9                 \
-	PREFETCHT0 (AX)(R9*1)       \
-last:                           \
-	IMULQ BX, CX                \
-	SHRQ $32, CX                \
-	SHLQ $5, CX                 \
-	MASK(Y0, Y4, Y3)
-
-// NEXTRAW continues with the next key, if there is one.
-#define NEXTRAW(loop) \
-	INCQ R8      \
-	CMPQ R8, R13 \
-	JLT  loop
-
-// NEXT continues with the next key, if there is one.
-#define NEXT(loop) \
-	INCQ R8           \
-	INCQ R10          \
-	CMPQ R8, n+16(FP) \
-	JLT  loop
+#define INSERT(k) \
+	TAKE(k)                    \
+	VPOR    (AX)(CX*1), Y0, Y0 \
+	VMOVDQU Y0, (AX)(CX*1)
 
 // func contains(b *blocks, h uint64) bool
 TEXT ·contains(SB), NOSPLIT, $0-17
@@ -211,61 +238,39 @@ portable:
 	JMP ·addGo(SB)
 
 // func containsMany(b *blocks, hs *uint64, n int, out *bool) (present int)
-TEXT ·containsMany(SB), NOSPLIT, $128-40
+TEXT ·containsMany(SB), 0, $512-40
 	BATCH
 	MOVQ out+24(FP), DI
-	MOVQ $0, R15
-	JNE  raw
-	FILL(fill)
+	XORQ R11, R11
+	JMP  first
 
-loop:
-	TAKE(last)
-	VMOVDQU (AX)(CX*1), Y2
-	VPTEST  Y0, Y2
-	SETCS   (DI)(R8*1)
-	ADCQ    $0, R15
-	NEXT(loop)
-	JMP     done
+second:
+	LOOKUP(0)
+	LOOKUP(1)
+	LOOKUP(2)
+	LOOKUP(3)
 
-raw:
-	RAW
-
-rawloop:
-	TAKERAW(rawlast)
-	VMOVDQU (AX)(CX*1), Y2
-	VPTEST  Y0, Y2
-	SETCS   (DI)(R8*1)
-	ADCQ    $0, R15
-	NEXTRAW(rawloop)
-
-done:
-	MOVQ R15, present+32(FP)
+first:
+	PREPARE(mixed, prepared)
+	NEXT(first, second)
+	MOVQ R11, present+32(FP)
 	VZEROUPPER
 	RET
 
 // func addMany(b *blocks, hs *uint64, n int)
-TEXT ·addMany(SB), NOSPLIT, $128-24
+TEXT ·addMany(SB), 0, $512-24
 	BATCH
-	JNE raw
-	FILL(fill)
+	JMP first
 
-loop:
-	TAKE(last)
-	VPOR    (AX)(CX*1), Y0, Y0
-	VMOVDQU Y0, (AX)(CX*1)
-	NEXT(loop)
-	JMP     done
+second:
+	INSERT(0)
+	INSERT(1)
+	INSERT(2)
+	INSERT(3)
 
-raw:
-	RAW
-
-rawloop:
-	TAKERAW(rawlast)
-	VPOR    (AX)(CX*1), Y0, Y0
-	VMOVDQU Y0, (AX)(CX*1)
-	NEXTRAW(rawloop)
-
-done:
+first:
+	PREPARE(mixed, prepared)
+	NEXT(first, second)
 	VZEROUPPER
 	RET
 
