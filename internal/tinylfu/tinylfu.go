@@ -65,10 +65,17 @@ func (s *Sketch) locate(x uint64, write bool) *block {
 // cache, it halves all counts.
 func (s *Sketch) Touch(h uint64) {
 	x := s.mix(h)
-	b, at := s.locate(x, true), x>>32
-	// A key whose counters are all full adds nothing.
-	added := b.add(0, at) | b.add(1, at>>8) | b.add(2, at>>16) | b.add(3, at>>24)
-	s.additions += added
+	var b *block
+	if n := len(s.blocks); n > 0 { // the compiler does not inline locate
+		b = &s.blocks[x&uint64(n-1)]
+	} else {
+		b = s.inPart(x, true)
+	}
+	at := x >> 32
+	if b.get(0, at)&b.get(1, at>>8)&b.get(2, at>>16)&b.get(3, at>>24) == most {
+		return // the counters of popular keys are full, so most hits write nothing
+	}
+	s.additions += b.add(0, at) | b.add(1, at>>8) | b.add(2, at>>16) | b.add(3, at>>24)
 	if s.additions >= s.limit {
 		s.halve()
 	}
