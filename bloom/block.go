@@ -73,10 +73,12 @@ func containsGo(b *blocks, h uint64) bool {
 	return m0&^w[0]|m1&^w[1]|m2&^w[2]|m3&^w[3] == 0
 }
 
+const zeroFilter = "bloom: Add to a zero Filter, make one with New"
+
 // addGo is the portable insertion. It reports whether a bit was new.
 func addGo(b *blocks, h uint64) bool {
 	if len(b.words) == 0 {
-		panic("bloom: Add to a zero Filter, make one with New")
+		panic(zeroFilter)
 	}
 	h = b.mixed(h)
 	w := block(b.words, h)
@@ -87,22 +89,6 @@ func addGo(b *blocks, h uint64) bool {
 	w[2] |= m2
 	w[3] |= m3
 	return missing != 0
-}
-
-func containsBatchGo(b *blocks, out []bool, hs []uint64) (present int) {
-	for i, h := range hs {
-		out[i] = containsGo(b, h)
-		if out[i] {
-			present++
-		}
-	}
-	return present
-}
-
-func addBatchGo(b *blocks, hs []uint64) {
-	for _, h := range hs {
-		addGo(b, h)
-	}
 }
 
 // containsAnyGo reports whether one of several blocks has all bits of a mixed hash.

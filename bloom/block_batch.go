@@ -1,0 +1,67 @@
+package bloom
+
+import "slices"
+
+// Go has no prefetch instruction. So the portable batches read one word of many blocks in a
+// short loop, in which the cache misses overlap, and then work on blocks that are in the cache.
+
+// prefetched holds the mixed hashes and the blocks of a part of a batch.
+type prefetched [prefetchLen]struct {
+	hash  uint64
+	block *[blockWords]uint64
+	word  uint64 // nobody reads it, but the compiler must keep the load
+}
+
+const prefetchLen = 32
+
+// load fills p for up to prefetchLen hashes. b must have blocks.
+//
+//go:noinline
+func (p *prefetched) load(b *blocks, hs []uint64) {
+	keys := p[:len(hs)]
+	for i, h := range hs {
+		h = b.mixed(h)
+		keys[i].hash, keys[i].block = h, block(b.words, h)
+	}
+	for i := range keys {
+		keys[i].word = keys[i].block[0]
+	}
+}
+
+func containsBatchGo(b *blocks, out []bool, hs []uint64) (present int) {
+	if len(b.words) == 0 {
+		clear(out[:len(hs)])
+		return 0
+	}
+	var p prefetched
+	for part := range slices.Chunk(hs, prefetchLen) {
+		p.load(b, part)
+		for i := range part {
+			w := p[i].block
+			m0, m1, m2, m3 := masks(uint32(p[i].hash))
+			if out[i] = m0&^w[0]|m1&^w[1]|m2&^w[2]|m3&^w[3] == 0; out[i] {
+				present++
+			}
+		}
+		out = out[len(part):]
+	}
+	return present
+}
+
+func addBatchGo(b *blocks, hs []uint64) {
+	if len(b.words) == 0 && len(hs) > 0 {
+		panic(zeroFilter)
+	}
+	var p prefetched
+	for part := range slices.Chunk(hs, prefetchLen) {
+		p.load(b, part)
+		for i := range part {
+			w := p[i].block
+			m0, m1, m2, m3 := masks(uint32(p[i].hash))
+			w[0] |= m0
+			w[1] |= m1
+			w[2] |= m2
+			w[3] |= m3
+		}
+	}
+}
