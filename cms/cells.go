@@ -46,6 +46,12 @@ func plus[C counter](a, b C) C {
 	return s
 }
 
+// increase adds n to a cell that has room for it, and returns the sum.
+func increase(c *uint32, n uint32) uint32 {
+	*c += n
+	return *c
+}
+
 // narrowed returns n, or the largest count that C can hold.
 func narrowed[C counter](n uint64) C { return C(min(n, uint64(^C(0)))) }
 

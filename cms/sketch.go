@@ -125,6 +125,16 @@ func (s *Sketch) AddHashN(h, n uint64) uint64 {
 		return addAll(s.wide, s.width, s.depth, x, g, n)
 	case s.conservative:
 		return uint64(addLow(s.narrow, s.width, s.depth, x, g, narrowed[uint32](n)))
+	case s.depth == 5 && s.total < math.MaxUint32:
+		// This is the usual sketch. No cell is larger than the total, so none can overflow.
+		cells, w, n := s.narrow, s.width, uint32(n)
+		return uint64(min(
+			increase(&cells[place(w, 0, x, g)], n),
+			increase(&cells[place(w, 1, x, g)], n),
+			increase(&cells[place(w, 2, x, g)], n),
+			increase(&cells[place(w, 3, x, g)], n),
+			increase(&cells[place(w, 4, x, g)], n),
+		))
 	}
 	return uint64(addAll(s.narrow, s.width, s.depth, x, g, narrowed[uint32](n)))
 }
