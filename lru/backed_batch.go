@@ -11,12 +11,13 @@ import (
 // batchLoad is one call of the Store for several keys. It is canceled when no caller
 // needs any of the values.
 type batchLoad[K comparable, V any] struct {
-	b      *Backed[K, V]
-	loads  []*storeLoad[K, V]
-	needed atomic.Int64
-	ctx    context.Context
-	cancel context.CancelFunc
-	ended  func() // called when the Store has returned or timed out; may be nil
+	b       *Backed[K, V]
+	loads   []*storeLoad[K, V]
+	needed  atomic.Int64
+	ctx     context.Context
+	cancel  context.CancelFunc
+	ended   func() // called when the Store has returned or timed out; may be nil
+	trusted bool   // the Store runs on the goroutine that calls start
 
 	// GetMany waits once for all loads that it has started.
 	most      int                // the number of keys of GetMany
@@ -59,7 +60,7 @@ func (l *batchLoad[K, V]) start() {
 		return
 	}
 	b, begun := l.b, l.b.freshness.clock.Now()
-	t := inflight.Task[[]fetched[V]]{Name: "LoadAll", Limit: b.config.LoadTimeout}
+	t := inflight.Task[[]fetched[V]]{Name: "LoadAll", Limit: b.config.LoadTimeout, Trusted: l.trusted}
 	t.Run = func(ctx context.Context) []fetched[V] { return l.fetch(ctx, begun) }
 	if len(l.loads) == 1 {
 		t.Name = "Load"
@@ -86,6 +87,7 @@ func (l *batchLoad[K, V]) start() {
 	for _, load := range l.loads {
 		load.task = running
 	}
+	running.Run()
 }
 
 func (l *batchLoad[K, V]) fetch(ctx context.Context, begun int64) []fetched[V] {

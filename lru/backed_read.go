@@ -3,6 +3,7 @@ package lru
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -259,10 +260,8 @@ func (b *Backed[K, V]) await(ctx context.Context, w *waiter[K, V]) (r result[V],
 // waitOr waits until done is closed. If ctx ends first, or the time comes at which w gets the
 // stale value, it returns true and what w gets instead.
 func (b *Backed[K, V]) waitOr(ctx context.Context, w *waiter[K, V], done <-chan struct{}, staleDue *<-chan time.Time) (r result[V], left bool) {
-	select {
-	case <-done: // even if time was up before: GetMany waits for one key after another
+	if isClosed(done) { // even if time was up before: GetMany waits for one key after another
 		return r, false
-	default:
 	}
 	select {
 	case <-done:
@@ -280,6 +279,16 @@ func (b *Backed[K, V]) waitOr(ctx context.Context, w *waiter[K, V], done <-chan 
 	// A caller that gets the stale value lets the load continue. Otherwise callers that cannot
 	// wait that long would cancel one load after another, and the value would never be renewed.
 	return b.lastResort(ctx, &old, ok && !old.absent && w.hasStale), b.leave(w, w.hasStale)
+}
+
+// isClosed is much faster than a select that waits for several channels.
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
 }
 
 // leave removes w from the waiters of its call, which continues if detach is true. It
@@ -309,7 +318,7 @@ func (w *waiter[K, V]) panicked(ctx context.Context) *inflight.Panic {
 	if w.load == nil || w.left || w.call.OvertakenBy != nil {
 		return nil
 	}
-	if w.led == nil {
+	if w.led == nil && !isClosed(w.load.task.Settled()) {
 		select {
 		case <-w.load.task.Settled():
 		case <-ctx.Done():
@@ -338,11 +347,11 @@ func (b *Backed[K, V]) GetMany(ctx context.Context, keys []K) (map[K]V, error) {
 		}
 	}
 	var missing []K
-	for _, key := range keys {
+	for i, key := range keys {
 		if r, ok := b.hit(ctx, b.cache.Hash(key), key); ok {
 			enter(key, r)
 		} else {
-			missing = append(missing, key)
+			missing = append(slices.Grow(missing, len(keys)-i), key)
 		}
 	}
 	get := b.missMany
@@ -429,9 +438,13 @@ func (b *Backed[K, V]) missBatch(ctx context.Context, keys []K) (results []resul
 func (b *Backed[K, V]) missTogether(ctx context.Context, keys []K) (results []result[V], failed []int, p *inflight.Panic) {
 	batch := b.newBatch(ctx)
 	batch.most, batch.loads = len(keys), make([]*storeLoad[K, V], 0, len(keys))
+	batch.trusted = trusted(b.config.LoadTimeout, ctx)
 	waiters := make([]waiter[K, V], len(keys))
 	for i, key := range keys {
 		waiters[i] = b.join(ctx, b.cache.Hash(key), key, staleIfSlow, batch)
+		if waiters[i].hasStale { // the caller must be free to return that if the Store is slow
+			batch.trusted = false
+		}
 	}
 	batch.start()
 	results = make([]result[V], len(keys))

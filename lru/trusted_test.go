@@ -132,3 +132,48 @@ func TestTrustedLoadsPanic(t *testing.T) {
 		assert.NoError(t, c.close(), name)
 	}
 }
+
+// hookedBatches calls a function before each LoadAll.
+type hookedBatches struct {
+	batchShelf
+	before func()
+}
+
+func (s hookedBatches) LoadAll(ctx context.Context, keys []int) (map[int]int, error) {
+	s.before()
+	return s.batchShelf.LoadAll(ctx, keys)
+}
+
+func TestTrustedBatchesRunOnTheirCaller(t *testing.T) {
+	var stack string
+	broken := false
+	s := hookedBatches{batchShelf{newShelf(t, map[int]int{1: 10, 2: 20})}, func() {
+		if stack = string(debug.Stack()); broken {
+			panic("broken")
+		}
+	}}
+	b := newBacked(t, 100, s, lru.Backing[int]{LoadTimeout: lru.NoTimeout})
+	broken = true
+	assert.Panics(t, func() { _, _ = b.GetMany(bg, []int{1, 2}) })
+	broken = false
+	assert.Equal(t, map[int]int{1: 10, 2: 20}, must(b.GetMany(bg, []int{1, 2, 1, 3})))
+	assert.Contains(t, stack, "GetMany")
+	assert.Empty(t, must(b.GetMany(within(t, time.Hour), []int{4, 5})))
+	assert.NotContains(t, stack, "GetMany")
+	assert.NoError(t, b.Close(bg))
+}
+
+// NoTimeout does not make a caller wait for a slow batch if there are stale values.
+func TestTrustedBatchesServeStaleValues(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := hookedBatches{batchShelf{newShelf(t, map[int]int{1: 10, 2: 20})}, func() { time.Sleep(time.Hour) }}
+		b := newBacked(t, 100, s, lru.Backing[int]{LoadTimeout: lru.NoTimeout, StaleIfError: 24 * time.Hour}, lru.WithTTL(time.Minute))
+		wants(t, b, 1, 10)
+		wants(t, b, 2, 20)
+		time.Sleep(2 * time.Minute)
+		begun := time.Now()
+		assert.Equal(t, map[int]int{1: 10, 2: 20}, must(b.GetMany(bg, []int{1, 2})))
+		assert.Less(t, time.Since(begun), time.Minute)
+		assert.NoError(t, b.Close(bg))
+	})
+}

@@ -55,17 +55,8 @@ type reader struct {
 }
 
 var (
-	backed = reader{"distkit", func(n int, s *instant) reading {
-		c := check(lru.NewBacked(n, s, lru.Backing[uint64]{}))
-		return reading{
-			func(key uint64) (uint64, error) { return c.Get(context.Background(), key) },
-			func(keys []uint64) (map[uint64]uint64, error) { return c.GetMany(context.Background(), keys) },
-		}
-	}}
-	trusting = reader{"distkit", func(n int, s *instant) reading {
-		c := check(lru.NewBacked(n, s, lru.Backing[uint64]{LoadTimeout: lru.NoTimeout}))
-		return reading{get: func(key uint64) (uint64, error) { return c.Get(context.Background(), key) }}
-	}}
+	backed       = backedReader(0)
+	trusting     = backedReader(lru.NoTimeout)
 	otterLoading = reader{"otter", func(n int, s *instant) reading {
 		c := check(otter.New(&otter.Options[uint64, uint64]{MaximumSize: n}))
 		all := otter.BulkLoaderFunc[uint64, uint64](s.LoadAll)
@@ -75,6 +66,16 @@ var (
 		}
 	}}
 )
+
+func backedReader(timeout time.Duration) reader {
+	return reader{"distkit", func(n int, s *instant) reading {
+		c := check(lru.NewBacked(n, s, lru.Backing[uint64]{LoadTimeout: timeout}))
+		return reading{
+			func(key uint64) (uint64, error) { return c.Get(context.Background(), key) },
+			func(keys []uint64) (map[uint64]uint64, error) { return c.GetMany(context.Background(), keys) },
+		}
+	}}
+}
 
 // backedBars compares lru.Backed with otter, which also loads missing keys, and its
 // write-behind mode with a hand-written version. Both alternatives do less than Backed,
@@ -90,6 +91,7 @@ func backedBars() []bar.Bar {
 	against := func(name string, work func(reader) bar.Side, plus time.Duration, allocs float64) bar.Bar {
 		return bar.Bar{Name: "Backed/" + name, Ours: work(backed), Peer: work(otterLoading), Limit: 1, Plus: float64(plus), Allocs: allocs}
 	}
+	byHand := bar.Side{Impl: "hashicorp lru, a map and a goroutine", New: behindByHand}
 	return []bar.Bar{
 		against("Get hit/n=100k/zipf", loaded, 100*time.Nanosecond, 0),
 		against("Get that loads/n=100k/full", missing, 5*time.Microsecond, 4),
@@ -99,8 +101,16 @@ func backedBars() []bar.Bar {
 		},
 		against("GetMany/100 keys, half of them load", halfLoaded, 100*time.Microsecond, 60),
 		{
+			Name: "Backed/GetMany with NoTimeout/100 keys, half of them load", Limit: 1, Allocs: 60,
+			Ours: halfLoaded(trusting), Peer: halfLoaded(otterLoading),
+		},
+		{
 			Name: "Backed/Set behind/n=100k/zipf", Limit: 1, Plus: float64(time.Microsecond), Allocs: 0.2,
-			Ours: bar.Side{Impl: "distkit", New: behindBacked}, Peer: bar.Side{Impl: "hashicorp lru, a map and a goroutine", New: behindByHand},
+			Ours: bar.Side{Impl: "distkit", New: func() func(int) uint64 { return behindBacked() }}, Peer: byHand,
+		},
+		{
+			Name: "Backed/Set behind/policy=LRU/n=100k/zipf", Limit: 1, Plus: float64(time.Microsecond), Allocs: 0.2,
+			Ours: bar.Side{Impl: "distkit", New: func() func(int) uint64 { return behindBacked(lru.WithPolicy(lru.LRU)) }}, Peer: byHand,
 		},
 	}
 }
@@ -208,8 +218,8 @@ func halfLoaded(r reader) bar.Side {
 // version.
 const flushEvery = 10 * time.Millisecond
 
-func behindBacked() func(int) uint64 {
-	c := check(lru.NewBacked(entries, &instant{}, lru.Backing[uint64]{Writes: lru.WriteBehind, FlushInterval: flushEvery}))
+func behindBacked(opts ...lru.Option) func(int) uint64 {
+	c := check(lru.NewBacked(entries, &instant{}, lru.Backing[uint64]{Writes: lru.WriteBehind, FlushInterval: flushEvery}, opts...))
 	return writes(func(key uint64) {
 		if err := c.Set(context.Background(), key, 2*key); err != nil {
 			panic(err)
