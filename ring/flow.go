@@ -26,11 +26,16 @@ type flow struct {
 type task interface {
 	// partitions returns the number of partitions.
 	partitions() int
+	// restart resets the labels of the task's own vertices.
+	restart()
 	// relax shortens paths along the arcs of the task's own vertices, and reports
 	// whether it shortened any.
 	relax() (shorter bool)
 	// partitionOf returns the partition of a vertex after the hub.
 	partitionOf(vertex int) int
+	// nextFor returns the first partition after s.p in which the same swap may be
+	// possible, or the number of partitions.
+	nextFor(s swap) int
 	// canExchange reports whether node in may replace node out in partition p.
 	canExchange(p, out, in int) bool
 	// costs returns the cost of that exchange, which is negative if it saves something.
@@ -63,10 +68,8 @@ func (f *flow) minimize() {
 // Bellman-Ford algorithm from all vertices at once. Either the labels settle, or the
 // arcs that set them last contain a cycle.
 func (f *flow) improve() bool {
-	clear(f.dist)
-	for v := range f.from {
-		f.from[v] = -1
-	}
+	f.unlabel(0, f.hub()+1)
+	f.task.restart()
 	for {
 		hub, rest := f.relaxHub(), f.task.relax()
 		if !hub && !rest {
@@ -75,6 +78,13 @@ func (f *flow) improve() bool {
 		if f.cancel() {
 			return true
 		}
+	}
+}
+
+// unlabel resets the labels of n vertices, beginning with first.
+func (f *flow) unlabel(first, n int) {
+	for v := first; v < first+n; v++ {
+		f.dist[v], f.from[v] = 0, -1
 	}
 }
 
@@ -117,8 +127,7 @@ func price(load int, q quota) int64 {
 func (f *flow) cancel() bool {
 	const fresh, done = 0, -1
 	var cycles []*cycle
-	clear(f.seen)
-	for v := range f.from {
+	for v := range f.hub() { // every cycle contains a node
 		walk := int32(v + 1)
 		u := int32(v)
 		for u >= 0 && f.seen[u] == fresh {
@@ -132,6 +141,11 @@ func (f *flow) cancel() bool {
 		}
 		for u := int32(v); u >= 0 && f.seen[u] == walk; u = f.from[u] {
 			f.seen[u] = done
+		}
+	}
+	for v := range f.hub() {
+		for u := int32(v); u >= 0 && f.seen[u] == done; u = f.from[u] {
+			f.seen[u] = fresh
 		}
 	}
 	for _, c := range cycles {
@@ -205,8 +219,8 @@ func (f *flow) apply(c *cycle) {
 func (f *flow) again(c *cycle) bool {
 	for k := range c.swaps {
 		s := &c.swaps[k]
-		for s.p++; ; s.p++ {
-			if s.p == f.task.partitions() {
+		for {
+			if s.p = f.task.nextFor(*s); s.p == f.task.partitions() {
 				return false
 			}
 			used := slices.ContainsFunc(c.swaps[:k], func(other swap) bool { return other.p == s.p })

@@ -30,6 +30,15 @@ func (l *leaders) partitions() int { return len(l.owners) }
 
 func (l *leaders) partitionOf(vertex int) int { return vertex - l.hub() - 1 }
 
+func (l *leaders) restart() { l.unlabel(l.hub()+1, l.partitions()) }
+
+func (l *leaders) nextFor(s swap) int {
+	if k := slices.Index(l.owners[s.p+1:], int32(s.out)); k >= 0 {
+		return s.p + 1 + k
+	}
+	return l.partitions()
+}
+
 func (l *leaders) canExchange(p, out, in int) bool {
 	return l.owners[p] == int32(out) && slices.Contains(l.of.row(p), int32(in))
 }
@@ -113,7 +122,11 @@ func (l *leaders) relax() (shorter bool) {
 		if owner == was {
 			cost = 1
 		}
-		shorter = l.shorten(int(owner), part, cost) || shorter
+		if l.shorten(int(owner), part, cost) {
+			shorter = true
+		} else if owner == was {
+			continue // no arc of p has a negative cost, so only a new label can shorten a path
+		}
 		for _, i := range l.of.row(p) {
 			cost := int64(0)
 			if i == was {

@@ -1,0 +1,62 @@
+package ring
+
+import (
+	"fmt"
+	"math/bits"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/cespare/xxhash/v2"
+	"github.com/stretchr/testify/require"
+)
+
+// Of the many optimal tables, Rebalance chooses the same one as release d6f9337, which visited
+// every partition in every pass. That release computed the checksum.
+func TestPruningChangesNoTable(t *testing.T) {
+	images := xxhash.New()
+	for seed := range uint64(60) {
+		r := rand.New(rand.NewPCG(seed, 1))
+		zones, heaviest := 1+r.IntN(6), 1+r.IntN(4)
+		nodes := make([]Node, 6+r.IntN(30))
+		for i := range nodes {
+			nodes[i] = Node{ID: fmt.Sprint("node-", i), Weight: float64(1 + r.IntN(heaviest)), Zone: fmt.Sprint(r.IntN(zones))}
+		}
+		moved := slices.Clone(nodes[1:])
+		moved[0].Zone = "new"
+		table, err := NewTable(nodes[:len(nodes)-1], 2+r.IntN(3), WithPartitions(256<<r.IntN(4)))
+		require.NoError(t, err)
+		for _, next := range [][]Node{nodes, nodes[1:], moved, moved[2:]} {
+			table, err = table.Rebalance(next)
+			require.NoError(t, err)
+			_, err = table.WriteTo(images)
+			require.NoError(t, err)
+		}
+	}
+	require.Equal(t, "ac88668d1531b227", fmt.Sprintf("%016x", images.Sum64()))
+}
+
+// If a node leaves one of two zones, the flow needs many searches. Each visits few partitions.
+func TestPruningSkipsMostPartitions(t *testing.T) {
+	const partitions = 1 << 15
+	nodes := make([]Node, 100)
+	for i := range nodes {
+		nodes[i] = Node{ID: fmt.Sprint("node-", i), Zone: fmt.Sprint(i % 2)}
+	}
+	before, err := NewTable(nodes, 3, WithPartitions(partitions))
+	require.NoError(t, err)
+	after, err := before.Rebalance(nodes[1:])
+	require.NoError(t, err)
+
+	a := newAssignment(before, after)
+	a.fill(before.version)
+	a.preparePruning()
+	searches, visits := 0, 0
+	for ; a.improve(); searches++ {
+		for _, word := range a.visited {
+			visits += bits.OnesCount64(word)
+		}
+	}
+	require.Greater(t, searches, 10)
+	require.Less(t, visits/searches, partitions/20)
+}
