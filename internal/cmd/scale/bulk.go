@@ -24,7 +24,10 @@ type bulkJob struct {
 	prepare func(n int) (run func() error, err error)
 }
 
-var manyEntries = [3]int{100_000, 1_000_000, 10_000_000}
+var (
+	manyEntries    = [3]int{100_000, 1_000_000, 10_000_000}
+	manyPartitions = [3]int{1 << 16, 1 << 18, 1 << 20}
+)
 
 var bulkJobs = []bulkJob{
 	{"gossip.Table in one round", "members", [3]int{100, 1000, 10_000}, gossipRound},
@@ -32,8 +35,9 @@ var bulkJobs = []bulkJob{
 	{"lru.Cache.ReadFrom", "entries", manyEntries, readImage(newCache)},
 	{"lru.Concurrent.WriteTo", "entries", manyEntries, writeImage(newConcurrent)},
 	{"lru.Concurrent.ReadFrom", "entries", manyEntries, readImage(newConcurrent)},
-	{"ring.Table.Rebalance without zones", "partitions", [3]int{1 << 16, 1 << 18, 1 << 20}, rebalance(0)},
-	{"ring.Table.Rebalance with 5 zones", "partitions", [3]int{1 << 16, 1 << 18, 1 << 20}, rebalance(5)},
+	{"ring.Table.Rebalance for a join, no zones", "partitions", manyPartitions, rebalance(0, 101)},
+	{"ring.Table.Rebalance for a join, 5 zones", "partitions", manyPartitions, rebalance(5, 101)},
+	{"ring.Table.Rebalance for a departure, 2 zones", "partitions", manyPartitions, rebalance(2, 99)},
 	{"smt.Map.SetAll and Root", "entries", manyEntries, buildMap},
 	{"vclock.Causal.Receive of all messages after a gap", "members", [3]int{10, 100, 1000}, closeGap},
 	{"vclock.Clock.Without for half of the actors", "actors", [3]int{100, 1000, 10_000}, removeActors},
@@ -113,10 +117,10 @@ func readImage(empty func(int) (cache, error)) func(int) (func() error, error) {
 	}
 }
 
-// rebalance adds one node to a table of 100 nodes with three replicas.
-func rebalance(zones int) func(int) (func() error, error) {
+// rebalance changes the number of nodes in a table with three replicas from 100 to after.
+func rebalance(zones, after int) func(int) (func() error, error) {
 	return func(partitions int) (func() error, error) {
-		nodes := make([]ring.Node, 101)
+		nodes := make([]ring.Node, max(100, after))
 		for i := range nodes {
 			nodes[i].ID = fmt.Sprint("node-", i)
 			if zones > 0 {
@@ -125,7 +129,7 @@ func rebalance(zones int) func(int) (func() error, error) {
 		}
 		t, err := ring.NewTable(nodes[:100], 3, ring.WithPartitions(partitions))
 		return func() error {
-			_, err := t.Rebalance(nodes)
+			_, err := t.Rebalance(nodes[len(nodes)-after:])
 			return err
 		}, err
 	}

@@ -24,6 +24,7 @@ type structure struct {
 // cost contains the measurements at one size.
 type cost struct {
 	use, longest time.Duration // of an operation, and of the slowest addition
+	slow         int           // additions that took longer than slowAddition
 	bytes        float64       // of memory for each entry
 }
 
@@ -32,6 +33,8 @@ const (
 	operations = 1 << 18
 	longestRun = time.Second
 )
+
+const slowAddition = 5 * time.Millisecond
 
 // mostMemory is the memory above which the garbage collector runs while a structure is filled.
 const mostMemory = 14 << 30
@@ -44,7 +47,7 @@ func (j job) measure(n int) (c cost, err error) {
 		return c, err
 	}
 	if s.add != nil {
-		c.longest = fill(s.add, n)
+		c.longest, c.slow = fill(s.add, n)
 	}
 	c.bytes = max(0, float64(heap())-float64(before)) / float64(n)
 	c.use = time.Hour
@@ -63,18 +66,22 @@ func (j job) measure(n int) (c cost, err error) {
 	return c, nil
 }
 
-// fill adds n keys and returns the time of the slowest addition. The garbage collector would pause
-// some of them, whatever the structure does, so it runs only if memory is short.
-func fill(add func(h uint64), n int) (longest time.Duration) {
+// fill adds n keys and returns the time of the slowest addition and the number of slow ones. The
+// garbage collector would pause some of them, whatever the structure does, so it runs only if memory
+// is short.
+func fill(add func(h uint64), n int) (longest time.Duration, slow int) {
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(mostMemory))
 	last := time.Now()
 	for i := range n {
 		add(hash(i))
 		now := time.Now()
+		if now.Sub(last) > slowAddition {
+			slow++
+		}
 		longest, last = max(longest, now.Sub(last)), now
 	}
-	return longest
+	return longest, slow
 }
 
 func heap() uint64 {
