@@ -5,6 +5,7 @@ import (
 
 	"github.com/axiomhq/hyperloglog"
 	"github.com/distkit/distkit/bench/bar"
+	"github.com/distkit/distkit/hll"
 	"github.com/distkit/distkit/internal/testkit"
 	"github.com/retailnext/hllpp"
 )
@@ -31,12 +32,16 @@ func builds() (bars []bar.Bar) {
 			Ours: built("distkit", c.n), Peer: built(c.peer, c.n),
 		})
 	}
-	return bars
+	// Without WithDense, a small sketch spends time to save memory.
+	return append(bars, bar.Bar{
+		Name: "New and Add/WithDense/n=1000", Limit: 1, Allocs: bar.AnyAllocs,
+		Ours: built("distkit", 1000, hll.WithDense()), Peer: built("datasketches", 1000),
+	})
 }
 
 // build returns a function that creates a sketch of n keys, starting with the i-th, and
 // stores it in kept.
-func build(impl string, n int) func(i int) uint64 {
+func build(impl string, n int, opts ...hll.Option) func(i int) uint64 {
 	all := keys()
 	switch impl {
 	case "axiomhq":
@@ -68,7 +73,7 @@ func build(impl string, n int) func(i int) uint64 {
 		}
 	}
 	return func(i int) (changed uint64) {
-		s := sketch()
+		s := check(hll.New(precision, opts...))
 		for j := range n {
 			if s.Add(key(all, i+j)) {
 				changed++
@@ -81,9 +86,9 @@ func build(impl string, n int) func(i int) uint64 {
 
 var kept any // the last sketch, stored so that the compiler cannot remove the work
 
-func built(impl string, n int) bar.Side {
+func built(impl string, n int, opts ...hll.Option) bar.Side {
 	return bar.Side{Impl: impl, New: func() func(int) uint64 {
-		f, next := build(impl, n), 0
+		f, next := build(impl, n, opts...), 0
 		return func(rounds int) (sum uint64) {
 			for range rounds {
 				sum += f(next)
