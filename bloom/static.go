@@ -184,10 +184,30 @@ func (s *Static) ContainsString(key string) bool { return s.ContainsHash(s.HashS
 // ContainsHashes sets out[i] to ContainsHash(hs[i]) for each i, up to the length of the
 // shorter slice. It returns how many results are true.
 func (s *Static) ContainsHashes(out []bool, hs []uint64) (present int) {
-	for i := range min(len(out), len(hs)) {
-		if out[i] = s.ContainsHash(hs[i]); out[i] {
-			present++
+	hs = hs[:min(len(out), len(hs))]
+	if s.width != 8 || len(s.table) < 512<<10 { // a small table stays in the CPU's cache
+		for i, h := range hs {
+			if out[i] = s.ContainsHash(h); out[i] {
+				present++
+			}
 		}
+		return present
+	}
+	// The loop that reads the table does little else, so that many cache misses overlap.
+	var keys [prefetchLen]struct{ fingerprint, i0, i1, i2 uint64 }
+	for part := range slices.Chunk(hs, prefetchLen) {
+		for i, h := range part {
+			h, k := s.mixed(h), &keys[i]
+			k.fingerprint = h ^ h>>32
+			k.i0, k.i1, k.i2 = s.at(h)
+		}
+		t := s.table
+		for i, k := range keys[:len(part)] {
+			if out[i] = byte(k.fingerprint)^load8(t, k.i0)^load8(t, k.i1)^load8(t, k.i2) == 0; out[i] {
+				present++
+			}
+		}
+		out = out[len(part):]
 	}
 	return present
 }

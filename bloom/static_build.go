@@ -105,7 +105,12 @@ func (p *peeling) assign() []byte {
 	for n := len(p.order) - 1; n >= 0; n-- {
 		h := p.order[n]
 		i0, i1, i2 := p.at(h)
-		at := [4]uint64{i0, i1, i2}[p.which[n]&3] * p.width
+		own := [4]uint64{i0, i1, i2}[p.which[n]&3]
+		if p.width == 8 { // whole bytes need no shifts
+			table[own] = byte(h^h>>32) ^ table[i0] ^ table[i1] ^ table[i2]
+			continue
+		}
+		at := own * p.width
 		b := table[at>>3:]
 		binary.LittleEndian.PutUint64(b, binary.LittleEndian.Uint64(b)|p.missing(table, h)<<(at&7))
 	}

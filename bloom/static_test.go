@@ -153,3 +153,24 @@ func TestStaticKeysAndZero(t *testing.T) {
 	_, err := zero.MarshalBinary()
 	require.Error(t, err)
 }
+
+func TestStaticBatchMatchesSingleQueries(t *testing.T) {
+	var even, all []uint64
+	for h := range uint64(500_000) { // enough for the loop of large tables
+		even, all = append(even, 2*h), append(all, h)
+	}
+	for _, p := range []float64{0.01, 1.0 / 256} {
+		s, err := bloom.NewStatic(even, p)
+		require.NoError(t, err)
+		for n := range 100 {
+			got, want, present := make([]bool, n), make([]bool, n), 0
+			for i := range want {
+				if want[i] = s.ContainsHash(all[i]); want[i] {
+					present++
+				}
+			}
+			require.Equal(t, present, s.ContainsHashes(got, all))
+			require.Equal(t, want, got)
+		}
+	}
+}
