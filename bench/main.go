@@ -78,22 +78,25 @@ func run(args []string, out, errs io.Writer) int {
 		return 2
 	}
 	fmt.Fprintf(out, "%s %s/%s, GOMAXPROCS %d, fastest of %d rounds\n", runtime.Version(), runtime.GOOS, runtime.GOARCH, runtime.GOMAXPROCS(0), *rounds)
-	short := 0
+	var chosen []bar.Suite
 	for i, suite := range suites {
-		switch {
-		case flags.NArg() > 0 && !slices.Contains(flags.Args(), names[i]):
-		case *summary == 0:
-			s := suite()
-			if *times {
-				s.Figures, s.Tables = nil, nil
-			}
-			short += bar.Run(out, s, match, *rounds)
-		case len(picks[names[i]]) > 0:
-			if err := bar.Summarize(out, suite(), picks[names[i]], *summary, *rounds); err != nil {
-				fmt.Fprintf(errs, "bench: %v\n", err)
-				return 2
-			}
+		if flags.NArg() == 0 || slices.Contains(flags.Args(), names[i]) {
+			chosen = append(chosen, suite())
 		}
+	}
+	if *summary > 0 {
+		if err := summarize(out, chosen, *summary, *rounds); err != nil {
+			fmt.Fprintf(errs, "bench: %v\n", err)
+			return 2
+		}
+		return 0
+	}
+	short := 0
+	for _, s := range chosen {
+		if *times {
+			s.Figures, s.Tables = nil, nil
+		}
+		short += bar.Run(out, s, match, *rounds)
 	}
 	if short > 0 {
 		fmt.Fprintf(errs, "bench: %d results miss their limits\n", short)

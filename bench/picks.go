@@ -1,6 +1,12 @@
 package main
 
-import "github.com/distkit/distkit/bench/bar"
+import (
+	"io"
+
+	"github.com/distkit/distkit/bench/bar"
+)
+
+const mixesHash = "distkit mixes the hash again, so you can also pass integer ids and weak hashes"
 
 // picks lists the comparisons that docs/benchmarks.md shows. They are the ones that help
 // a user most to decide for or against distkit.
@@ -8,9 +14,9 @@ var picks = map[string][]bar.Pick{
 	"bloom": {
 		{Name: "Contains/key=24B/n=10M/hit", Peer: "bits-and-blooms"},
 		{Name: "Contains/key=24B/n=10M/miss", Peer: "bits-and-blooms"},
-		{Name: "Contains/key=24B/n=10M/hit", Peer: "blobloom and xxhash", Note: "distkit mixes the hash again, so you can also pass integer ids and weak hashes"},
-		{Name: "ContainsHash/n=10M/hit", Peer: "blobloom", Note: "distkit mixes the hash again, so you can also pass integer ids and weak hashes"},
-		{Name: "ContainsHash/n=10M/hit", Peer: "parquet-go", Note: "distkit mixes the hash again, so you can also pass integer ids and weak hashes"},
+		{Name: "Contains/key=24B/n=10M/hit", Peer: "blobloom and xxhash", Note: mixesHash},
+		{Name: "ContainsHash/n=10M/hit", Peer: "blobloom", Note: mixesHash},
+		{Name: "ContainsHash/n=10M/hit", Peer: "parquet-go", Note: mixesHash},
 		{Name: "ContainsHashes/n=10M/hit", Peer: "parquet-go"},
 		{Name: "AddHashes/n=10M", Peer: "parquet-go InsertBulk"},
 		{Name: "Static.ContainsHash/p=2^-8/n=10M/hit", Peer: "xorfilter fuse8", Note: "distkit's type supports every false-positive rate, and the peer's type only this one"},
@@ -20,17 +26,17 @@ var picks = map[string][]bar.Pick{
 	"cms": {
 		{Name: "Add/eps=1e-3", Peer: "BoomFilters"},
 		{Name: "Add/eps=1e-3", Peer: "datasketches"},
-		{Name: "Add/eps=1e-6", Peer: "BoomFilters", Note: "distkit mixes the hash again, so you can also pass integer ids and weak hashes"},
+		{Name: "Add/eps=1e-6", Peer: "BoomFilters", Note: mixesHash},
 		{Name: "AddHash/eps=1e-3", Peer: "BoomFilters"},
 		{Name: "Count/eps=1e-3", Peer: "BoomFilters"},
 		{Name: "Merge/eps=1e-3", Peer: "datasketches"},
 		{Name: "TopK.Add/k=100", Peer: "segmentio HeavyKeeper"},
-		{Name: "TopK.Add/k=100", Peer: "BoomFilters"},
 		{Name: "TopK.Add/k=100", Peer: "datasketches items-2048"},
 		{Name: "Concurrent.AddHash/goroutines=2/eps=1e-3", Peer: "Sketch and a mutex, goroutines=2", Note: "in distkit, no goroutine has to wait for another one that the scheduler has interrupted"},
+		{Name: "Sharded.AddHash/goroutines=2/eps=1e-3", Peer: "Sketch and a mutex, goroutines=2", Note: "distkit takes memory for each processor, and an addition returns no estimate"},
 	},
 	"hll": {
-		{Name: "Add/16 bytes/known", Peer: "axiomhq", Note: "distkit mixes the hash again, so you can also pass integer ids and weak hashes"},
+		{Name: "Add/16 bytes/known", Peer: "axiomhq", Note: mixesHash},
 		{Name: "Add/16 bytes/known", Peer: "datasketches"},
 		{Name: "Add/16 bytes/known", Peer: "hllpp"},
 		{Name: "New and Add/n=10", Peer: "axiomhq"},
@@ -51,7 +57,6 @@ var picks = map[string][]bar.Pick{
 		{Name: "Concurrent/Set evicts/policy=LRU/n=100k", Peer: "hashicorp lru"},
 		{Name: "Backed/Get hit/n=100k/zipf", Peer: "otter"},
 		{Name: "Backed/Get that loads/n=100k/full", Peer: "otter", Note: "distkit gives up a load that hangs, and keeps the loads and writes of each key in order"},
-		{Name: "Backed/Get that loads with NoTimeout/n=100k/full", Peer: "otter", Note: "distkit keeps the order of loads and writes of a key"},
 		{Name: "Backed/Set behind/n=100k/zipf", Peer: "hashicorp lru, a map and a goroutine", Note: "distkit saves the writes of a key in order, retries, and limits the number of unsaved keys"},
 	},
 	"merkle": {
@@ -118,4 +123,57 @@ var picks = map[string][]bar.Pick{
 		{Name: "hlc.Clock.Now", Peer: "time.Now", Note: "a timestamp never repeats, never goes back, and ignores jumps of the wall clock"},
 		{Name: "itc.Stamp.Event/n=3", Peer: "trees"},
 	},
+}
+
+// behind lists the other comparisons in which another library can be faster. They follow the
+// packages in docs/benchmarks.md. One row represents its variants, such as hits and misses.
+var behind = map[string][]bar.Pick{
+	"bloom": {
+		{Name: "ContainsHash/n=10M/miss", Peer: "parquet-go", Note: mixesHash},
+		{Name: "ContainsHash/n=10M/miss", Peer: "blobloom", Note: mixesHash},
+		{Name: "AddHashes/n=1M", Peer: "parquet-go InsertBulk", Note: mixesHash},
+		{Name: "NewStatic/p=2^-8/n=1M", Peer: "xorfilter fuse8", Note: "distkit's type supports every false-positive rate"},
+	},
+	"hashing": {
+		{Name: "Secret.Hash/key=16B", Peer: "dchest/siphash", Note: "the peer uses assembly, and distkit uses the same Go code on all processors"},
+	},
+	"hll": {
+		{Name: "New and Add/n=1000", Peer: "datasketches", Note: "distkit packs a small set into 3 to 5 bytes a key; the next row gives that up"},
+		{Name: "New and Add/WithDense/n=1000", Peer: "datasketches"},
+	},
+	"lru": {
+		{Name: "Get hit/policy=LFU/key=uint64/n=100k/zipf", Peer: "hashicorp simplelru", Note: "the policy counts the uses of each entry"},
+		{Name: "Get hit/policy=Adaptive/key=uint64/n=100k/zipf", Peer: "hashicorp simplelru", Note: "the policy counts the uses of each key, which raises the hit ratio"},
+		{Name: "Set evicts/policy=S3FIFO/key=uint64/n=100k", Peer: "hashicorp simplelru", Note: "the policy remembers evicted keys, which raises the hit ratio"},
+		{Name: "Backed/Get that loads with NoTimeout/n=100k/full", Peer: "otter", Note: "distkit keeps the order of loads and writes of a key"},
+		{Name: "Backed/GetMany/100 keys, half of them load", Peer: "otter", Note: "distkit gives up a load that hangs, and keeps the loads and writes of each key in order"},
+		{Name: "Backed/GetMany with NoTimeout/100 keys, half of them load", Peer: "otter", Note: "distkit keeps the order of loads and writes of a key"},
+		{Name: "Backed/Set behind/policy=LRU/n=100k/zipf", Peer: "hashicorp lru, a map and a goroutine", Note: "distkit saves the writes of a key in order, retries, and limits the number of unsaved keys"},
+	},
+	"merkle": {
+		{Name: "DeleteHash, PutHash/n=1M", Peer: "tidwall btree.Map", Note: "distkit keeps the sums of all ranges"},
+	},
+	"ring": {
+		{Name: "Jump/n=1000", Peer: "go-jump", Note: "both run the same algorithm"},
+	},
+}
+
+// summarize prints the tables of docs/benchmarks.md for these suites.
+func summarize(w io.Writer, suites []bar.Suite, runs, rounds int) error {
+	others := bar.Suite{Package: "Other comparisons in which a peer can be faster"}
+	var otherPicks []bar.Pick
+	for _, s := range suites {
+		if err := bar.Summarize(w, s, picks[s.Package], runs, rounds); err != nil {
+			return err
+		}
+		for _, b := range s.Bars {
+			b.Name = s.Package + ": " + b.Name
+			others.Bars = append(others.Bars, b)
+		}
+		for _, p := range behind[s.Package] {
+			p.Name = s.Package + ": " + p.Name
+			otherPicks = append(otherPicks, p)
+		}
+	}
+	return bar.Summarize(w, others, otherPicks, runs, rounds)
 }

@@ -12,7 +12,7 @@ func TestPicksExist(t *testing.T) {
 	found := 0
 	for _, suite := range suites {
 		s := suite()
-		for _, p := range picks[s.Package] {
+		for _, p := range slices.Concat(picks[s.Package], behind[s.Package]) {
 			if !slices.ContainsFunc(s.Bars, func(b bar.Bar) bool { return b.Name == p.Name && b.Peer.Impl == p.Peer }) {
 				t.Errorf("%s has no bar %q against %q", s.Package, p.Name, p.Peer)
 			}
@@ -21,6 +21,9 @@ func TestPicksExist(t *testing.T) {
 	}
 	want := 0
 	for _, p := range picks {
+		want += len(p)
+	}
+	for _, p := range behind {
 		want += len(p)
 	}
 	if found != want {

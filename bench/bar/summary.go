@@ -15,6 +15,9 @@ type Pick struct{ Name, Peer, Note string }
 // run with the median ratio, and the smallest and the largest ratio. It returns an error
 // if the suite does not have a selected bar.
 func Summarize(w io.Writer, s Suite, picks []Pick, runs, rounds int) error {
+	if len(picks) == 0 {
+		return nil
+	}
 	bars := make([]Bar, len(picks))
 	for i, p := range picks {
 		at := slices.IndexFunc(s.Bars, func(b Bar) bool { return b.Name == p.Name && b.Peer.Impl == p.Peer })
