@@ -11,9 +11,9 @@ import (
 // estimate includes all additions that returned before the query began, and has the error
 // bound of a Sketch. To store a Sharded, encode its Snapshot.
 //
-// In a [Concurrent], the counters of a frequent key move from the cache of one processor to
-// that of the next with every addition. A Sharded avoids that. In exchange, it takes
-// GOMAXPROCS times the memory, a query reads every shard, and an addition returns no estimate.
+// A Sharded adds faster than a [Concurrent], because processors do not compete for the same
+// counters. In exchange, it takes GOMAXPROCS times the memory, a query reads every shard, and
+// an addition returns no estimate.
 //
 // The zero Sharded is empty, and adding to it panics: use [NewSharded].
 type Sharded struct {

@@ -13,7 +13,7 @@ import (
 // average would hide those of a rebuild, which is rare.
 func allocsOfEvictions(t *testing.T, capacity int, set func(key, value int) bool) float64 {
 	if invariants.Enabled || invariants.Race || isPurego {
-		t.Skip("the checks or the hash function of this build allocate")
+		t.Skip("invariant checks, the race detector and the hash of purego builds allocate memory themselves")
 	}
 	key := 0
 	insert := func() {

@@ -23,9 +23,10 @@ type assignment struct {
 	parts         []int   // scratch: partitions that are worth entering
 	places        [][]int // scratch, by zone: places that are worth entering
 
-	// By node: the first vertex with the lowest label from which it can enter a partition, or
-	// -1. The partition of viaPlace has a node of the same zone, and that of viaPart has none.
-	viaPart, viaPlace []int
+	// An offer is a vertex through which a node can enter a partition. Each node keeps the
+	// first offer with the lowest label, or -1 if it has none.
+	viaPart  []int // by node: the best offer among the partitions that lack its zone
+	viaPlace []int // by node: the best offer among the partitions that have its zone
 	pruning
 }
 

@@ -32,6 +32,7 @@ func (a *assignment) relax() (shorter bool) {
 	return shorter
 }
 
+// minBatch is the smallest number of partitions that relax visits before it updates the limits.
 const minBatch = 64
 
 // survey finds out which places of p are of the same zone.

@@ -21,7 +21,7 @@ type part struct {
 	halvings int // of the sketch, up to the last use of this part
 }
 
-// inPart is locate for a sketch with parts.
+// inPart returns the block of a key in a sketch with parts. The caller may change it if write is true.
 func (s *Sketch) inPart(x uint64, write bool) *block {
 	i := x & uint64(len(s.parts)*partLen-1)
 	place := &s.parts[i/partLen]

@@ -53,10 +53,10 @@ func blocksFor(n int) int { return 1 << bits.Len(uint(max(n-1, 0))/8) }
 // its counters there: byte i has the number of the counter in row i, in its low 5 bits.
 func (s *Sketch) mix(h uint64) uint64 { return hash64.Mix(h, s.seed) }
 
-// locate returns the block of a key. The caller may change it if write is true.
-func (s *Sketch) locate(x uint64, write bool) *block {
+// locate returns the block of a key. The caller must not change it.
+func (s *Sketch) locate(x uint64) *block {
 	if len(s.blocks) == 0 {
-		return s.inPart(x, write)
+		return s.inPart(x, false)
 	}
 	return &s.blocks[x&uint64(len(s.blocks)-1)]
 }
@@ -66,7 +66,7 @@ func (s *Sketch) locate(x uint64, write bool) *block {
 func (s *Sketch) Touch(h uint64) {
 	x := s.mix(h)
 	var b *block
-	if n := len(s.blocks); n > 0 { // the compiler does not inline locate
+	if n := len(s.blocks); n > 0 { // a call of a function for this would slow every hit
 		b = &s.blocks[x&uint64(n-1)]
 	} else {
 		b = s.inPart(x, true)
@@ -94,7 +94,7 @@ func (b *block) add(row, at uint64) uint64 {
 // It is never too low before the counts are halved for the first time.
 func (s *Sketch) Estimate(h uint64) uint8 {
 	x := s.mix(h)
-	b, at := s.locate(x, false), x>>32
+	b, at := s.locate(x), x>>32
 	return uint8(min(b.get(0, at), b.get(1, at>>8), b.get(2, at>>16), b.get(3, at>>24)))
 }
 

@@ -36,8 +36,8 @@ func gossipRound(members int) (func() error, error) {
 	return run, run() // the node learns the members in the first round
 }
 
-// heartbeats returns one message for each round, with the heartbeats of all members. Each member
-// knows only itself, because 10,000 complete tables do not fit into memory.
+// heartbeats returns one message for each round, with the heartbeats of all members. The table of
+// each member has only one entry, because 10,000 complete tables would not fit into memory.
 func heartbeats(names []string, start time.Time, rounds int) (deltas [][]byte, err error) {
 	tables := make([]*gossip.Table, len(names))
 	for i, name := range names {
