@@ -3,7 +3,6 @@ package redislimit
 import (
 	"fmt"
 	"math"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -74,10 +73,8 @@ func lifetimes() (least, most float64) {
 		l := check(redislimit.New(client(), limit, redislimit.WithPrefix(prefix)))
 		check(l.Decide(ctx, "key", 1))
 		state := check(client().Get(ctx, prefix+"key").Result())
-		var whole, part int64
-		if _, err := fmt.Sscan(state, &whole, &part); err != nil {
-			whole = check(strconv.ParseInt(state, 10, 64))
-		}
+		var whole int64 // a state begins with the end of the debt, in whole microseconds
+		check(fmt.Sscanf(state, "%d", &whole))
 		outlives := check(client().PExpireTime(ctx, prefix+"key").Result()) - time.Duration(whole)*time.Microsecond
 		ms := float64(outlives) / float64(time.Millisecond)
 		least, most = min(least, ms), max(most, ms)
