@@ -7,7 +7,7 @@ import (
 	"github.com/distkit/distkit/internal/hash64"
 )
 
-// docs/formats.md describes the image of a Counting.
+// docs/formats.md describes the encoding of a Counting.
 const (
 	countingVersion = 0
 	countingParams  = 2 // lines, check value of the secret
@@ -56,26 +56,26 @@ func (c *countingImage) Restore(h codec.Header, words []uint64) error {
 	return nil
 }
 
-// MarshalBinary returns the image of c. docs/formats.md describes its layout.
+// MarshalBinary returns the encoding of c. docs/formats.md describes its layout.
 func (c *Counting) MarshalBinary() ([]byte, error) { return codec.Append((*countingImage)(c), nil) }
 
-// AppendBinary appends the image of c to b, with at most one allocation.
+// AppendBinary appends the encoding of c to b, with at most one allocation.
 func (c *Counting) AppendBinary(b []byte) ([]byte, error) {
 	return codec.Append((*countingImage)(c), b)
 }
 
-// UnmarshalBinary replaces c with the filter in the image data. See
+// UnmarshalBinary replaces c with the filter encoded in data. See
 // [Filter.UnmarshalBinary] for the errors.
 func (c *Counting) UnmarshalBinary(data []byte) error { return codec.Decode((*countingImage)(c), data) }
 
-// WriteTo writes the image of c to w. It does not hold a second copy in memory.
+// WriteTo writes the encoding of c to w. It does not hold a second copy in memory.
 func (c *Counting) WriteTo(w io.Writer) (int64, error) { return codec.Stream((*countingImage)(c), w) }
 
-// ReadFrom reads one image from r, and no byte after it. See [Filter.ReadFrom] for the
+// ReadFrom reads one encoding from r, and no byte after it. See [Filter.ReadFrom] for the
 // errors.
 func (c *Counting) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*countingImage)(c), r) }
 
-// MarshalText returns the image of c in base64. With it, encoding/json can encode a
+// MarshalText returns the binary form of c in base64. With it, encoding/json can encode a
 // filter.
 func (c *Counting) MarshalText() ([]byte, error) { return codec.MarshalText((*countingImage)(c)) }
 

@@ -26,6 +26,5 @@
 // Any number of goroutines may query a filter while none changes it. Only a [Concurrent] may be
 // changed by several at once.
 //
-// docs/bloom.md has recipes and measured rates. docs/formats.md describes the serialized forms,
-// which are called images.
+// docs/bloom.md has recipes and measured rates. docs/formats.md describes the encodings.
 package bloom

@@ -189,7 +189,7 @@ func ExampleConcurrent() {
 	// true
 }
 
-// A View queries an image in place, for example in a mapped file or a cache.
+// A View queries an encoding in place, for example in a mapped file or a cache.
 func ExampleOpenView() {
 	f, _ := bloom.New(1000, 0.01)
 	f.AddString("ann")

@@ -220,7 +220,7 @@ func (f *Filter) Clone() *Filter {
 }
 
 // Equal reports whether f and other have the same layout, size, secret and bits. Equal
-// filters have equal images.
+// filters have equal encodings.
 func (f *Filter) Equal(other *Filter) bool {
 	return other != nil && f.raw == other.raw && f.keys.Same(other.keys) && slices.Equal(f.words, other.words)
 }

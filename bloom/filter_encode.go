@@ -7,7 +7,7 @@ import (
 	"github.com/distkit/distkit/internal/hash64"
 )
 
-// docs/formats.md describes the image of a Filter.
+// docs/formats.md describes the encoding of a Filter.
 const (
 	filterVersion = 1
 	filterRaw     = 1 // critical flag: hashes are not mixed again
@@ -68,28 +68,28 @@ func (f *filterImage) Restore(h codec.Header, words []uint64) error {
 	return nil
 }
 
-// MarshalBinary returns the image of f. docs/formats.md describes its layout.
+// MarshalBinary returns the encoding of f. docs/formats.md describes its layout.
 func (f *Filter) MarshalBinary() ([]byte, error) { return codec.Append((*filterImage)(f), nil) }
 
-// AppendBinary appends the image of f to b, with at most one allocation.
+// AppendBinary appends the encoding of f to b, with at most one allocation.
 func (f *Filter) AppendBinary(b []byte) ([]byte, error) { return codec.Append((*filterImage)(f), b) }
 
-// UnmarshalBinary replaces f with the filter in the image data, which it copies. f
-// keeps its own secret and WithMaxBytes. The error is [ErrIncompatible] if the image
+// UnmarshalBinary replaces f with the filter encoded in data, which it copies. f
+// keeps its own secret and WithMaxBytes. The error is [ErrIncompatible] if the encoding
 // does not match them, [ErrNewerVersion] if only a newer release can read it, and
 // [ErrCorrupt] for anything else that is wrong. After an error, f is unchanged.
 func (f *Filter) UnmarshalBinary(data []byte) error { return codec.Decode((*filterImage)(f), data) }
 
-// WriteTo writes the image of f to w. It does not hold a second copy in memory.
+// WriteTo writes the encoding of f to w. It does not hold a second copy in memory.
 func (f *Filter) WriteTo(w io.Writer) (int64, error) { return codec.Stream((*filterImage)(f), w) }
 
-// ReadFrom reads one image from r, and no byte after it, and replaces f with its
+// ReadFrom reads one encoding from r, and no byte after it, and replaces f with its
 // filter. It has the errors of UnmarshalBinary. If r is at its end, the error also
-// wraps io.EOF; if r ends within an image, it wraps io.ErrUnexpectedEOF. Memory grows
+// wraps io.EOF; if r ends within an encoding, it wraps io.ErrUnexpectedEOF. Memory grows
 // with the bytes that arrive, whatever size the header claims.
 func (f *Filter) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*filterImage)(f), r) }
 
-// MarshalText returns the image of f in base64. With it, encoding/json can encode a
+// MarshalText returns the binary form of f in base64. With it, encoding/json can encode a
 // filter.
 func (f *Filter) MarshalText() ([]byte, error) { return codec.MarshalText((*filterImage)(f)) }
 

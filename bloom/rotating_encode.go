@@ -9,7 +9,7 @@ import (
 	"github.com/distkit/distkit/internal/hash64"
 )
 
-// docs/formats.md describes the image of a Rotating.
+// docs/formats.md describes the encoding of a Rotating.
 const (
 	rotatingVersion = 0
 	rotatingParams  = 9 // blocks, panes, newest, share, fill, swept, window, start, check value of the secret
@@ -77,28 +77,28 @@ func (r *rotatingImage) Restore(h codec.Header, words []uint64) error {
 	return nil
 }
 
-// MarshalBinary returns the image of r. docs/formats.md describes its layout.
+// MarshalBinary returns the encoding of r. docs/formats.md describes its layout.
 func (r *Rotating) MarshalBinary() ([]byte, error) { return codec.Append((*rotatingImage)(r), nil) }
 
-// AppendBinary appends the image of r to b, with at most one allocation.
+// AppendBinary appends the encoding of r to b, with at most one allocation.
 func (r *Rotating) AppendBinary(b []byte) ([]byte, error) {
 	return codec.Append((*rotatingImage)(r), b)
 }
 
-// UnmarshalBinary replaces r with the filter in the image data, including its window and
+// UnmarshalBinary replaces r with the filter encoded in data, including its window and
 // number of panes. See [Filter.UnmarshalBinary] for the errors.
 func (r *Rotating) UnmarshalBinary(data []byte) error { return codec.Decode((*rotatingImage)(r), data) }
 
-// WriteTo writes the image of r to w. It does not hold a second copy in memory.
+// WriteTo writes the encoding of r to w. It does not hold a second copy in memory.
 func (r *Rotating) WriteTo(w io.Writer) (int64, error) { return codec.Stream((*rotatingImage)(r), w) }
 
-// ReadFrom reads one image from src, and no byte after it. See [Filter.ReadFrom] for
+// ReadFrom reads one encoding from src, and no byte after it. See [Filter.ReadFrom] for
 // the errors.
 func (r *Rotating) ReadFrom(src io.Reader) (int64, error) {
 	return codec.Read((*rotatingImage)(r), src)
 }
 
-// MarshalText returns the image of r in base64. With it, encoding/json can encode a
+// MarshalText returns the binary form of r in base64. With it, encoding/json can encode a
 // filter.
 func (r *Rotating) MarshalText() ([]byte, error) { return codec.MarshalText((*rotatingImage)(r)) }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/distkit/distkit/internal/hash64"
 )
 
-// docs/formats.md describes the image of a Scalable. The payload begins with the
+// docs/formats.md describes the encoding of a Scalable. The payload begins with the
 // number of blocks of each layer, because computing them again could round differently
 // on another processor.
 const (
@@ -104,26 +104,26 @@ func (s *scalableImage) Restore(h codec.Header, words []uint64) error {
 	return nil
 }
 
-// MarshalBinary returns the image of s. docs/formats.md describes its layout.
+// MarshalBinary returns the encoding of s. docs/formats.md describes its layout.
 func (s *Scalable) MarshalBinary() ([]byte, error) { return codec.Append((*scalableImage)(s), nil) }
 
-// AppendBinary appends the image of s to b.
+// AppendBinary appends the encoding of s to b.
 func (s *Scalable) AppendBinary(b []byte) ([]byte, error) {
 	return codec.Append((*scalableImage)(s), b)
 }
 
-// UnmarshalBinary replaces s with the filter in the image data. See
+// UnmarshalBinary replaces s with the filter encoded in data. See
 // [Filter.UnmarshalBinary] for the errors.
 func (s *Scalable) UnmarshalBinary(data []byte) error { return codec.Decode((*scalableImage)(s), data) }
 
-// WriteTo writes the image of s to w. It does not hold a second copy in memory.
+// WriteTo writes the encoding of s to w. It does not hold a second copy in memory.
 func (s *Scalable) WriteTo(w io.Writer) (int64, error) { return codec.Stream((*scalableImage)(s), w) }
 
-// ReadFrom reads one image from r, and no byte after it. See [Filter.ReadFrom] for the
+// ReadFrom reads one encoding from r, and no byte after it. See [Filter.ReadFrom] for the
 // errors.
 func (s *Scalable) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*scalableImage)(s), r) }
 
-// MarshalText returns the image of s in base64. With it, encoding/json can encode a
+// MarshalText returns the binary form of s in base64. With it, encoding/json can encode a
 // filter.
 func (s *Scalable) MarshalText() ([]byte, error) { return codec.MarshalText((*scalableImage)(s)) }
 

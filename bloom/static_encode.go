@@ -7,7 +7,7 @@ import (
 	"github.com/distkit/distkit/internal/hash64"
 )
 
-// docs/formats.md describes the image of a Static.
+// docs/formats.md describes the encoding of a Static.
 const (
 	staticVersion = 0
 	staticParams  = 5 // seed, segments, places in a segment, width, check value of the secret
@@ -73,24 +73,24 @@ func (s *staticImage) Restore(h codec.Header, table codec.Kept) error {
 	return nil
 }
 
-// MarshalBinary returns the image of s. docs/formats.md describes its layout.
+// MarshalBinary returns the encoding of s. docs/formats.md describes its layout.
 func (s *Static) MarshalBinary() ([]byte, error) { return codec.Append((*staticImage)(s), nil) }
 
-// AppendBinary appends the image of s to b, with at most one allocation.
+// AppendBinary appends the encoding of s to b, with at most one allocation.
 func (s *Static) AppendBinary(b []byte) ([]byte, error) { return codec.Append((*staticImage)(s), b) }
 
-// UnmarshalBinary replaces s with the filter in the image data. See
+// UnmarshalBinary replaces s with the filter encoded in data. See
 // [Filter.UnmarshalBinary] for the errors.
 func (s *Static) UnmarshalBinary(data []byte) error { return codec.Decode((*staticImage)(s), data) }
 
-// WriteTo writes the image of s to w. It does not hold a second copy in memory.
+// WriteTo writes the encoding of s to w. It does not hold a second copy in memory.
 func (s *Static) WriteTo(w io.Writer) (int64, error) { return codec.Stream((*staticImage)(s), w) }
 
-// ReadFrom reads one image from r, and no byte after it. See [Filter.ReadFrom] for the
+// ReadFrom reads one encoding from r, and no byte after it. See [Filter.ReadFrom] for the
 // errors.
 func (s *Static) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*staticImage)(s), r) }
 
-// MarshalText returns the image of s in base64. With it, encoding/json can encode a
+// MarshalText returns the binary form of s in base64. With it, encoding/json can encode a
 // filter.
 func (s *Static) MarshalText() ([]byte, error) { return codec.MarshalText((*staticImage)(s)) }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/distkit/distkit/internal/summary"
 )
 
-// View is a Filter over its encoded image, which may be in a mapped file or a block of
+// View is a Filter over its encoding, which may be in a mapped file or a block of
 // a cache. Opening it reads 64 bytes and copies nothing. A View is a small value, and
 // any number of goroutines may query it. Do not change the bytes while it is in use.
 // The zero View is empty.
@@ -21,12 +21,12 @@ type View struct {
 	keyed
 }
 
-// filterHeader is the length of the header in a Filter's image, including padding.
+// filterHeader is the length of the header in a Filter's encoding, including padding.
 const filterHeader = 64
 
-// OpenView returns a View of data, which must be the complete image of a [Filter]. It
+// OpenView returns a View of data, which must be the complete encoding of a [Filter]. It
 // verifies the header and the length, but not the checksum: call Verify for that. The
-// error is [ErrIncompatible] if the secrets of the image and the View do not match, and
+// error is [ErrIncompatible] if the secrets of the encoding and the View do not match, and
 // [ErrCorrupt] for anything else that is wrong. It allocates nothing. The option
 // WithSecret applies.
 func OpenView(data []byte, opts ...Option) (View, error) {
@@ -101,7 +101,7 @@ func (v View) Bits() uint64 {
 	return 8 * uint64(len(v.bitset()))
 }
 
-// MarshalBinary returns the image, which a [Filter] or a View can open.
+// MarshalBinary returns the encoding, which a [Filter] or a View can open.
 func (v View) MarshalBinary() ([]byte, error) {
 	if len(v.image) == 0 {
 		return nil, errors.New("bloom: cannot encode a zero View, make one with OpenView")
@@ -109,7 +109,7 @@ func (v View) MarshalBinary() ([]byte, error) {
 	return bytes.Clone(v.image), nil
 }
 
-// MarshalText returns the image in base64. With it, encoding/json can encode a View.
+// MarshalText returns the binary form in base64. With it, encoding/json can encode a View.
 func (v View) MarshalText() ([]byte, error) {
 	image, err := v.MarshalBinary()
 	if err != nil {
@@ -118,14 +118,14 @@ func (v View) MarshalText() ([]byte, error) {
 	return codec.EncodeText(image), nil
 }
 
-// LogValue returns the size of the image, for log/slog.
+// LogValue returns the size of the encoding, for log/slog.
 func (v View) LogValue() slog.Value { return slog.GroupValue(slog.Int("bytes", len(v.image))) }
 
 // String returns the same values as LogValue, in one line.
 func (v View) String() string { return summary.String("bloom.View", v.LogValue()) }
 
-// Verify reads the whole image and compares its checksum. The error is [ErrCorrupt] if
-// the image is damaged.
+// Verify reads the whole encoding and compares its checksum. The error is [ErrCorrupt] if
+// the encoding is damaged.
 func (v View) Verify() error {
 	h, payload, err := codec.Parse(v.image, new(filterImage).Format())
 	if err != nil {

@@ -29,5 +29,5 @@
 // changed by several at once.
 //
 // docs/hll.md has recipes, including how processes share sketches. docs/formats.md describes the
-// serialized forms, which are called images.
+// encodings.
 package hll

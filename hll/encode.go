@@ -5,13 +5,13 @@ import (
 	"github.com/distkit/distkit/internal/hash64"
 )
 
-// payload is the part of an image after the header.
+// payload is the part of an encoding after the header.
 type payload interface {
 	size() int
 	appendTo(b []byte) []byte
 }
 
-// stored is a type that has an image.
+// stored is a type that has an encoding.
 type stored interface {
 	format() codec.Format
 	// encode returns header and payload, or false for a zero value. The caller sets

@@ -18,7 +18,7 @@ import (
 //
 // An estimate takes constant time. Only between a Merge with a sketch that has
 // registers and the next change, it reads all registers. As in a Sketch, small sets are
-// stored as tokens, equal sets have equal images, and the precision can be reduced.
+// stored as tokens, equal sets have equal encodings, and the precision can be reduced.
 //
 // Any number of goroutines may query an ExaLogLog while none changes it. The zero
 // ExaLogLog is empty, and you can decode into it. Adding to it panics: use
@@ -244,7 +244,7 @@ func (e *ExaLogLog) Clone() *ExaLogLog {
 }
 
 // Equal reports whether e and other have the same precision, secret, options and state.
-// Equal sketches have equal estimates and images.
+// Equal sketches have equal estimates and encodings.
 func (e *ExaLogLog) Equal(other *ExaLogLog) bool {
 	return other != nil && e.p == other.p && e.martingale == other.martingale && e.keys.Same(other.keys) &&
 		math.Float64bits(e.history) == math.Float64bits(other.history) &&

@@ -8,7 +8,7 @@ import (
 	"github.com/distkit/distkit/internal/codec"
 )
 
-// docs/formats.md describes the image of an ExaLogLog.
+// docs/formats.md describes the encoding of an ExaLogLog.
 const (
 	kindExaLogLog      = codec.HLLExaLogLog
 	exaVersion    byte = 0
@@ -104,7 +104,7 @@ func (e *exaLogLog) possible(r uint32) bool {
 	return true
 }
 
-// words is the payload of dense images: registers of 32 bits.
+// words is the payload of dense encodings: registers of 32 bits.
 type words []uint32
 
 func (w words) size() int { return 4 * len(w) }
@@ -116,24 +116,24 @@ func (w words) appendTo(b []byte) []byte {
 	return b
 }
 
-// MarshalBinary returns the image of e. docs/formats.md describes its layout.
+// MarshalBinary returns the encoding of e. docs/formats.md describes its layout.
 func (e *ExaLogLog) MarshalBinary() ([]byte, error) { return codec.Append(imageOf(e), nil) }
 
-// AppendBinary appends the image of e to b.
+// AppendBinary appends the encoding of e to b.
 func (e *ExaLogLog) AppendBinary(b []byte) ([]byte, error) { return codec.Append(imageOf(e), b) }
 
-// UnmarshalBinary replaces e with the sketch in the image data. See
+// UnmarshalBinary replaces e with the sketch encoded in data. See
 // [Sketch.UnmarshalBinary] for the errors.
 func (e *ExaLogLog) UnmarshalBinary(data []byte) error { return codec.Decode(imageOf(e), data) }
 
-// WriteTo writes the image of e to w.
+// WriteTo writes the encoding of e to w.
 func (e *ExaLogLog) WriteTo(w io.Writer) (int64, error) { return codec.Write(imageOf(e), w) }
 
-// ReadFrom reads one image from r, and no byte after it. See [Sketch.ReadFrom] for the
+// ReadFrom reads one encoding from r, and no byte after it. See [Sketch.ReadFrom] for the
 // errors.
 func (e *ExaLogLog) ReadFrom(r io.Reader) (int64, error) { return codec.Read(imageOf(e), r) }
 
-// MarshalText returns the image of e in base64. With it, encoding/json can encode a
+// MarshalText returns the binary form of e in base64. With it, encoding/json can encode a
 // sketch.
 func (e *ExaLogLog) MarshalText() ([]byte, error) { return codec.MarshalText(imageOf(e)) }
 

@@ -114,7 +114,7 @@ func ExampleSketch_hostileKeys() {
 		log.Fatal(err)
 	}
 
-	// Only a receiver with the same secret can decode the image.
+	// Only a receiver with the same secret can decode the encoding.
 	var other hll.Sketch
 	fmt.Println(other.UnmarshalBinary(image))
 	mine, err := hll.New(14, hll.WithSecret(secret))

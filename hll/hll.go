@@ -5,17 +5,17 @@ import (
 	"github.com/distkit/distkit/internal/hash64"
 )
 
-// ErrCorrupt means that the bytes are not a valid image of the type: they are damaged,
+// ErrCorrupt means that the bytes are not a valid encoding of the type: they are damaged,
 // truncated, too long, or of another type. All packages of distkit share this value.
 var ErrCorrupt = codec.ErrCorrupt
 
-// ErrNewerVersion means that the image is valid, but only a newer release can read its
+// ErrNewerVersion means that the encoding is valid, but only a newer release can read its
 // layout. All packages of distkit share this value.
 var ErrNewerVersion = codec.ErrNewerVersion
 
 // ErrIncompatible means that two valid values do not match: sketches with different
 // secrets, a sketch with a lower precision than the one that it is merged into, or an
-// image that was made with another secret. All packages of distkit share this value.
+// encoding that was made with another secret. All packages of distkit share this value.
 var ErrIncompatible = codec.ErrIncompatible
 
 // keyed hashes the keys of a type. A receiver keeps it when it decodes.

@@ -14,7 +14,7 @@ type Option func(*config)
 // WithSecret hashes keys with SipHash-2-4 under the secret instead of XXH64. It applies to
 // all types except Redis. Use it if untrusted clients choose the keys, because they could
 // otherwise choose keys that do not count, or a few that count for millions. It costs about
-// 10 ns for each key. Images never contain the secret, and only a receiver with the same
+// 10 ns for each key. Encodings never contain the secret, and only a receiver with the same
 // secret can decode them. Sketches merge only if they have the same secret. A
 // distkit.Secret fits.
 func WithSecret(secret [16]byte) Option {
@@ -31,7 +31,7 @@ func WithDense() Option {
 // WithMartingale lowers the error by a fifth, by estimating from the history of changes
 // (Cohen 2014; Ting 2014). It applies to Sketch and ExaLogLog. It costs a float
 // addition for each change. The effect ends with the first Merge of a sketch that has
-// registers, and returns with Reset. The image then depends on the order in which keys
+// registers, and returns with Reset. The encoding then depends on the order in which keys
 // were added.
 func WithMartingale() Option {
 	return func(c *config) { c.martingale = true; c.Note(optMartingale) }

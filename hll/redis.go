@@ -9,7 +9,7 @@ import (
 
 // Redis counts different keys like Redis itself, with the same string, hash, registers
 // and estimator. Decode the string that GET returns for a key of PFADD, or that a dump
-// contains. An image of this type is that string, not an envelope of distkit.
+// contains. An encoding of this type is that string, not an envelope of distkit.
 //
 // To write a result back, SET it to a second key, and PFMERGE that key into the first
 // one. A SET of the first key would lose its time to live, and the keys that other
@@ -98,7 +98,7 @@ func (r *Redis) Merge(other *Redis) error {
 func (r *Redis) Clone() *Redis { return &Redis{redis: redis{r.s.clone()}} }
 
 // Equal reports whether r and other have the same registers. If so, their estimates and
-// images are equal.
+// encodings are equal.
 func (r *Redis) Equal(other *Redis) bool { return other != nil && r.s.equal(&other.s) }
 
 // Reset removes all keys. r keeps its memory for the next keys.

@@ -9,7 +9,7 @@ import (
 	"github.com/distkit/distkit/internal/codec"
 )
 
-// tokenCode is the payload of sparse images. It contains the tokens in increasing order
+// tokenCode is the payload of sparse encodings. It contains the tokens in increasing order
 // as one stream of bits, from the low bit of the first byte on. Each token is the gap
 // from the previous index in a Rice code, and then its number of zeros in unary. With n
 // tokens, each takes log2(2^26/n) + 3.5 bits, which is 2.2 bytes for n = 1,000.

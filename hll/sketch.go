@@ -26,7 +26,7 @@ const (
 // that has registers and the next change by Add, it counts the registers.
 //
 // A Sketch depends only on the set of its keys, not on their order, nor on whether they
-// came by Add or by Merge. So equal sets have equal images, unless you use WithDense or
+// came by Add or by Merge. So equal sets have equal encodings, unless you use WithDense or
 // WithMartingale.
 //
 // Any number of goroutines may query a Sketch while none changes it. If several
@@ -150,7 +150,7 @@ func (s *sketch) q() uint8 { return 64 - s.p }
 // limit returns the maximum number of tokens in a sketch of 2^p registers. That many take
 // about half as much memory as the registers. The limit is part of the stored format: the
 // change to registers depends only on the number of tokens, so that equal sets have equal
-// images.
+// encodings.
 func limit(p uint8) int { return 3 << p >> 4 }
 
 // addToken is AddHash for a sparse sketch.
@@ -281,7 +281,7 @@ func (s *sketch) clone() sketch {
 }
 
 // Equal reports whether s and other have the same precision, secret, options and state.
-// Equal sketches have equal estimates and images.
+// Equal sketches have equal estimates and encodings.
 func (s *Sketch) Equal(other *Sketch) bool { return other != nil && s.equal(&other.sketch) }
 
 func (s *sketch) equal(other *sketch) bool {

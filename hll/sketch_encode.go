@@ -9,7 +9,7 @@ import (
 	"github.com/distkit/distkit/internal/codec"
 )
 
-// docs/formats.md describes the image of a Sketch.
+// docs/formats.md describes the encoding of a Sketch.
 const (
 	sketchVersion = 1
 	sketchParams  = 3 // precision, tokens or history, check value of the secret
@@ -119,7 +119,7 @@ func acceptHistory(k codec.Kind, history float64, changed int) error {
 	return codec.Corrupt(k, "martingale estimate is %g, want at least %d", history, changed)
 }
 
-// packed is the payload of dense images: registers of 6 bits, from the low bit of the
+// packed is the payload of dense encodings: registers of 6 bits, from the low bit of the
 // first byte on. Their number is a multiple of 16.
 type packed []uint8
 
@@ -179,29 +179,29 @@ func readRegisters(r *codec.Reader, p uint8) ([]uint8, error) {
 	return regs, err
 }
 
-// MarshalBinary returns the image of s. docs/formats.md describes its layout.
+// MarshalBinary returns the encoding of s. docs/formats.md describes its layout.
 func (s *Sketch) MarshalBinary() ([]byte, error) { return codec.Append(imageOf(s), nil) }
 
-// AppendBinary appends the image of s to b.
+// AppendBinary appends the encoding of s to b.
 func (s *Sketch) AppendBinary(b []byte) ([]byte, error) { return codec.Append(imageOf(s), b) }
 
-// UnmarshalBinary replaces s with the sketch in the image data, which it does not keep.
+// UnmarshalBinary replaces s with the sketch encoded in data, which it does not keep.
 // s keeps its own secret, and WithDense, which applies to a small set from the next Reset on.
-// The error is [ErrIncompatible] if the image was made with
+// The error is [ErrIncompatible] if the encoding was made with
 // another secret, [ErrNewerVersion] if only a newer release can read it, and
 // [ErrCorrupt] for anything else that is wrong. After an error, s is unchanged.
 func (s *Sketch) UnmarshalBinary(data []byte) error { return codec.Decode(imageOf(s), data) }
 
-// WriteTo writes the image of s to w.
+// WriteTo writes the encoding of s to w.
 func (s *Sketch) WriteTo(w io.Writer) (int64, error) { return codec.Write(imageOf(s), w) }
 
-// ReadFrom reads one image from r, and no byte after it, and replaces s with its
+// ReadFrom reads one encoding from r, and no byte after it, and replaces s with its
 // sketch. It has the errors of UnmarshalBinary. If r is at its end, the error also
-// wraps io.EOF; if r ends within an image, it wraps io.ErrUnexpectedEOF. Memory grows
+// wraps io.EOF; if r ends within an encoding, it wraps io.ErrUnexpectedEOF. Memory grows
 // with the bytes that arrive, whatever size the header claims.
 func (s *Sketch) ReadFrom(r io.Reader) (int64, error) { return codec.Read(imageOf(s), r) }
 
-// MarshalText returns the image of s in base64. With it, encoding/json can encode a
+// MarshalText returns the binary form of s in base64. With it, encoding/json can encode a
 // sketch.
 func (s *Sketch) MarshalText() ([]byte, error) { return codec.MarshalText(imageOf(s)) }
 

@@ -250,7 +250,7 @@ func (w *Window) Clone() *Window {
 }
 
 // Equal reports whether w and other have the same duration, precision, secret and
-// panes. Equal windows have equal estimates and images.
+// panes. Equal windows have equal estimates and encodings.
 func (w *Window) Equal(other *Window) bool {
 	return other != nil && w.p == other.p && w.d == other.d && w.clock.Begun == other.clock.Begun && w.clock.Newest == other.clock.Newest &&
 		w.keys.Same(other.keys) && slices.EqualFunc(w.panes, other.panes, samePane)

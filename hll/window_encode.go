@@ -10,7 +10,7 @@ import (
 	"github.com/distkit/distkit/internal/panes"
 )
 
-// docs/formats.md describes the image of a Window.
+// docs/formats.md describes the encoding of a Window.
 const (
 	windowVersion = 0
 	windowParams  = 5 // precision, duration, panes, newest, check value of the secret
@@ -171,24 +171,24 @@ func readUint32(r *codec.Reader) (uint32, error) {
 	return binary.LittleEndian.Uint32(b), nil
 }
 
-// MarshalBinary returns the image of w. docs/formats.md describes its layout.
+// MarshalBinary returns the encoding of w. docs/formats.md describes its layout.
 func (w *Window) MarshalBinary() ([]byte, error) { return codec.Append(imageOf(w), nil) }
 
-// AppendBinary appends the image of w to b.
+// AppendBinary appends the encoding of w to b.
 func (w *Window) AppendBinary(b []byte) ([]byte, error) { return codec.Append(imageOf(w), b) }
 
-// UnmarshalBinary replaces w with the window in the image data, including its duration
+// UnmarshalBinary replaces w with the window encoded in data, including its duration
 // and panes. See [Sketch.UnmarshalBinary] for the errors.
 func (w *Window) UnmarshalBinary(data []byte) error { return codec.Decode(imageOf(w), data) }
 
-// WriteTo writes the image of w to dst.
+// WriteTo writes the encoding of w to dst.
 func (w *Window) WriteTo(dst io.Writer) (int64, error) { return codec.Write(imageOf(w), dst) }
 
-// ReadFrom reads one image from src, and no byte after it. See [Sketch.ReadFrom] for
+// ReadFrom reads one encoding from src, and no byte after it. See [Sketch.ReadFrom] for
 // the errors.
 func (w *Window) ReadFrom(src io.Reader) (int64, error) { return codec.Read(imageOf(w), src) }
 
-// MarshalText returns the image of w in base64. With it, encoding/json can encode a
+// MarshalText returns the binary form of w in base64. With it, encoding/json can encode a
 // window.
 func (w *Window) MarshalText() ([]byte, error) { return codec.MarshalText(imageOf(w)) }
 

@@ -14,7 +14,7 @@ import (
 // Backed is a cache in front of a Store. It loads missing values from the Store, and
 // writes to it by the chosen WriteMode. Change the Store only through this Backed, or
 // call Invalidate, InvalidateFunc or Clear after every other change. Otherwise the cache
-// may be wrong for as long as the lifetimes allow.
+// may be wrong for as long as the TTLs allow.
 //
 // Each key is linearizable: a Get returns the last value that was set, or one that is being
 // set, even if the key is loaded, evicted or refreshed at the same time. Callers that need a
@@ -119,8 +119,8 @@ func (b *Backed[K, V]) Set(ctx context.Context, key K, value V) error {
 	return b.backed().Set(ctx, key, value, 0)
 }
 
-// SetWithTTL sets the value of key, as Set does, and its lifetime in the cache. After
-// that Get loads the value again. A ttl of 0 means the lifetime of WithExpiry, or else
+// SetWithTTL sets the value of key, as Set does, and its TTL in the cache. After
+// that Get loads the value again. A ttl of 0 means the TTL of WithExpiry, or else
 // of WithTTL. With a negative ttl the value is saved but not cached.
 func (b *Backed[K, V]) SetWithTTL(ctx context.Context, key K, value V, ttl time.Duration) error {
 	return b.backed().Set(ctx, key, value, ttl)
@@ -134,7 +134,7 @@ func (b *Backed[K, V]) Delete(ctx context.Context, key K) error {
 
 // Update sets key to the value that f returns, or deletes it if f returns false, and
 // returns the new value. ok is false if there is no value yet; old is loaded if it is not
-// cached. A lifetime from SetWithTTL or from an ExpiringStore continues; any other starts again.
+// cached. A TTL from SetWithTTL or from an ExpiringStore continues; any other starts again.
 //
 // Update is atomic within this one cache: if another call of b wrote key while f ran, f is called
 // again with the new value. So f may be called several times, and must not write key itself. It is
@@ -171,9 +171,9 @@ func (b *Backed[K, V]) Clear() {
 	}
 }
 
-// Expire ends the lifetime of the cached value of key now, and reports whether there was a valid
+// Expire ends the TTL of the cached value of key now, and reports whether there was a valid
 // one. The next Get loads the key, even if recent loads have failed. Unlike Invalidate, Expire keeps
-// the value for StaleIfError, which counts from now, or from an earlier end of the lifetime. Without
+// the value for StaleIfError, which counts from now, or from an earlier end of the TTL. Without
 // StaleIfError the value is removed. Expire treats loads and unsaved writes like Invalidate, and also
 // forgets that a key is absent.
 func (b *Backed[K, V]) Expire(key K) bool { return b.made != nil && b.made.Expire(key) }
@@ -186,7 +186,7 @@ func (b *Backed[K, V]) ExpireAll() {
 	}
 }
 
-// Renew gives the cached value of key a new lifetime that begins now, without calling the
+// Renew gives the cached value of key a new TTL that begins now, without calling the
 // Store. It returns false if there is no valid value. Use it after a check has shown that the
 // value is unchanged.
 func (b *Backed[K, V]) Renew(key K, ttl time.Duration) bool {

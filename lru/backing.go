@@ -58,10 +58,10 @@ type Backing[K comparable] struct {
 	// The hit returns the cached value at once. After a failed load the next attempt waits
 	// 100 ms, and the wait doubles with each further failure, up to 51.2 s. At most 16 such
 	// loads run at a time, besides those that take longer than a second; a BatchStore loads
-	// many keys with each. It must be less than the lifetime of WithTTL. 0 disables it.
+	// many keys with each. It must be less than the TTL set by WithTTL. 0 disables it.
 	RefreshAhead time.Duration
 	// EarlyExpiry lets a random hit load the value again in the background before it expires.
-	// The probability grows towards the end of the lifetime, and earlier for values that take
+	// The probability grows towards the end of the TTL, and earlier for values that take
 	// long to load: a hit loads if now - load time * EarlyExpiry * ln(random) is after the
 	// end (XFetch: Vattani, Chierichetti and Lowenstein, VLDB 2015). 1 is right for most
 	// programs, and a higher number loads earlier. 0 disables it. It needs WithTTL or
@@ -104,7 +104,7 @@ type Backing[K comparable] struct {
 const defaultFlushInterval = time.Second
 
 // check returns what is wrong with b for a cache with that configuration.
-// expiring is true if the Store chooses lifetimes.
+// expiring is true if the Store chooses TTLs.
 func (b *Backing[K]) check(o *config, expiring bool) error {
 	if b.Writes > WriteBehind {
 		return fmt.Errorf("lru: Backing.Writes is %v, want WriteThrough, WriteAround or WriteBehind", b.Writes)
@@ -152,7 +152,7 @@ func (b *Backing[K]) checkWrites(o *config) error {
 	return nil
 }
 
-// checkLifetimes returns an error for a field that has no effect with the lifetimes of
+// checkLifetimes returns an error for a field that has no effect with the TTLs of
 // o.
 func (b *Backing[K]) checkLifetimes(o *config, expiring bool) error {
 	if o.loadTimeout != 0 {
@@ -161,7 +161,7 @@ func (b *Backing[K]) checkLifetimes(o *config, expiring bool) error {
 	if b.StaleAfter != 0 && b.StaleIfError == 0 {
 		return fmt.Errorf("lru: Backing.StaleAfter is %v, but it needs StaleIfError", b.StaleAfter)
 	}
-	// If the user's function or the Store chooses lifetimes, they may be longer than
+	// If the user's function or the Store chooses TTLs, they may be longer than
 	// that of WithTTL. With WithSliding values live as long as they are used.
 	if o.ttl > 0 && o.expiry == nil && !expiring && !o.sliding && b.RefreshAhead >= o.ttl {
 		return fmt.Errorf("lru: Backing.RefreshAhead is %v, want less than the lifetime of WithTTL, %v", b.RefreshAhead, o.ttl)

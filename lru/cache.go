@@ -92,9 +92,9 @@ func (c *Cache[K, V]) SetHashed(h uint64, key K, value V) bool {
 }
 
 // SetWithTTL sets the value of key, as Set does, and lets it expire after ttl: from then on
-// no Get finds it. A ttl of 0 means the lifetime of WithExpiry, or else of WithTTL. With a
+// no Get finds it. A ttl of 0 means the TTL of WithExpiry, or else of WithTTL. With a
 // negative ttl the value expires at once, so key has no value afterwards. The longest
-// lifetime is 292 years.
+// TTL is 292 years.
 func (c *Cache[K, V]) SetWithTTL(key K, value V, ttl time.Duration) bool {
 	return c.cache.SetAt(cache.Time{}, key, value, ttl)
 }
@@ -112,7 +112,7 @@ func (c *Cache[K, V]) GetOrSet(key K, value V) (actual V, loaded bool) {
 
 // Update sets key to the value that f returns, or deletes it if f returns false. f gets the
 // old value, and false if there is none. Update returns the new value, and true if the cache
-// holds it. It works like Set, and counts neither as a hit nor as a miss. A lifetime from
+// holds it. It works like Set, and counts neither as a hit nor as a miss. A TTL from
 // SetWithTTL or Renew continues; any other starts again. f may use the cache; its changes
 // take effect before that of Update.
 func (c *Cache[K, V]) Update(key K, f func(old V, ok bool) (V, bool)) (value V, ok bool) {
@@ -143,7 +143,7 @@ func (c *Cache[K, V]) DeleteExpiredAt(now time.Time) int {
 // never evicted.
 func (c *Cache[K, V]) Evict() (key K, value V, ok bool) { return c.cache.Evict() }
 
-// Renew gives the entry of key a new lifetime that begins now, as SetWithTTL would with
+// Renew gives the entry of key a new TTL that begins now, as SetWithTTL would with
 // the same value. It returns false if there is no entry. It does not count as an access.
 func (c *Cache[K, V]) Renew(key K, ttl time.Duration) bool {
 	return c.cache.Renew(cache.Time{}, key, ttl)

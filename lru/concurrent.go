@@ -164,9 +164,9 @@ func (c *Concurrent[K, V]) GetOrLoad(ctx context.Context, key K, load func(conte
 	return e.loader.GetOrLoad(ctx, h, key, loading.Func[K, V](load))
 }
 
-// GetOrLoadWithTTL is like GetOrLoad, but load also returns the lifetime of the value,
-// for example that of a token or an HTTP response. A lifetime of 0 means that of
-// WithExpiry, or else of WithTTL. A value with a negative lifetime is returned but not
+// GetOrLoadWithTTL is like GetOrLoad, but load also returns the TTL of the value,
+// for example that of a token or an HTTP response. A TTL of 0 means that of
+// WithExpiry, or else of WithTTL. A value with a negative TTL is returned but not
 // cached.
 func (c *Concurrent[K, V]) GetOrLoadWithTTL(ctx context.Context, key K, load func(context.Context, K) (V, time.Duration, error)) (V, error) {
 	e := c.shared()
@@ -191,7 +191,7 @@ func (c *Concurrent[K, V]) SetHashed(h uint64, key K, value V) bool {
 }
 
 // SetWithTTL sets the value of key, as Set does, and lets it expire after ttl: from then on
-// no Get finds it. A ttl of 0 means the lifetime of WithExpiry, or else of WithTTL. With a
+// no Get finds it. A ttl of 0 means the TTL of WithExpiry, or else of WithTTL. With a
 // negative ttl the value expires at once, so key has no value afterwards.
 func (c *Concurrent[K, V]) SetWithTTL(key K, value V, ttl time.Duration) bool {
 	e := c.shared()
@@ -214,7 +214,7 @@ func (c *Concurrent[K, V]) GetOrSet(key K, value V) (actual V, loaded bool) {
 
 // Update sets key to the value that f returns, or deletes it if f returns false. f gets the
 // old value, and false if there is none. Update returns the new value, and true if the cache
-// holds it. It works like Set, and counts neither as a hit nor as a miss. A lifetime from
+// holds it. It works like Set, and counts neither as a hit nor as a miss. A TTL from
 // SetWithTTL or Renew continues; any other starts again.
 //
 // Update is atomic: if key was changed while f ran, f is called again with the new value.
@@ -269,7 +269,7 @@ func (c *Concurrent[K, V]) Evict() (key K, value V, ok bool) {
 	return key, value, false
 }
 
-// Renew gives the entry of key a new lifetime that begins now, as SetWithTTL would with
+// Renew gives the entry of key a new TTL that begins now, as SetWithTTL would with
 // the same value. It returns false if there is no entry. It does not count as an access.
 func (c *Concurrent[K, V]) Renew(key K, ttl time.Duration) bool {
 	e := c.made.Load()

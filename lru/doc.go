@@ -15,11 +15,11 @@
 // The capacity is a number of entries, or with [WithWeigher] their total weight, for example in
 // bytes. [Policy] describes the policies, and [Backing] has stale-while-revalidate (refresh-ahead),
 // stale-if-error, negative caching and the write modes. WriteTo and ReadFrom keep a cache across a
-// restart, in a serialized form that is called an image.
+// restart.
 //
 // # TTLs
 //
-// [WithTTL] gives all entries a TTL (lifetime), SetWithTTL gives one entry its own, and [WithExpiry]
+// [WithTTL] gives all entries a TTL, SetWithTTL gives one entry its own, and [WithExpiry]
 // calculates it from the value. From the nanosecond at which it expires, an entry is never found.
 // There is no background goroutine: the cache removes expired entries while it is used, and before
 // it evicts any other. Len and Weight include them until then.
@@ -36,5 +36,5 @@
 // [ErrTimeout], and the next caller starts a new call.
 //
 // The page docs/lru.md of the module has recipes, hit ratios, limits, and what happens when a
-// function hangs or panics. docs/formats.md describes images.
+// function hangs or panics. docs/formats.md describes the dump that WriteTo writes.
 package lru

@@ -47,8 +47,8 @@ func WithWeigher[K comparable, V any](f func(key K, value V) uint32) Option {
 	return func(c *config) { c.weigher = c.function("WithWeigher", f, f == nil) }
 }
 
-// WithTTL (Cache, Concurrent, Backed) gives entries a lifetime of d, which begins with
-// their Set. After that no Get finds them. 0 means that they do not expire. Lifetimes
+// WithTTL (Cache, Concurrent, Backed) gives entries a TTL of d, which begins with
+// their Set. After that no Get finds them. 0 means that they do not expire. TTLs
 // cost 16 bytes per entry. They need no goroutine: expired entries are removed while the
 // cache is used. Default: 0.
 func WithTTL(d time.Duration) Option {
@@ -59,21 +59,21 @@ func WithTTL(d time.Duration) Option {
 	}
 }
 
-// WithExpiry (Cache, Concurrent, Backed) gives each entry the lifetime that f returns for it,
-// which begins with its Set. If f returns 0, the entry gets the lifetime of WithTTL. If f
+// WithExpiry (Cache, Concurrent, Backed) gives each entry the TTL that f returns for it,
+// which begins with its Set. If f returns 0, the entry gets that of WithTTL. If f
 // returns a negative duration, the entry expires at once. f is called once per write, before
 // anything is changed. Default: none.
 func WithExpiry[K comparable, V any](f func(key K, value V) time.Duration) Option {
 	return func(c *config) { c.expiry = c.function("WithExpiry", f, f == nil) }
 }
 
-// WithSliding (Cache, Concurrent, Backed) makes each hit restart the lifetime of its
-// entry. It costs 8 more bytes per entry. Default: only a Set starts a lifetime.
+// WithSliding (Cache, Concurrent, Backed) makes each hit restart the TTL of its
+// entry. It costs 8 more bytes per entry. Default: only a Set starts a TTL.
 func WithSliding() Option {
 	return func(c *config) { c.sliding = true }
 }
 
-// WithJitter (Cache, Concurrent, Backed) shortens each lifetime at random by up to that
+// WithJitter (Cache, Concurrent, Backed) shortens each TTL at random by up to that
 // fraction of it, 0 <= fraction <= 1, so that entries which were inserted together do not
 // expire together. Default: 0.
 func WithJitter(fraction float64) Option {
@@ -122,7 +122,7 @@ func WithStats() Option {
 	return func(c *config) { c.base.Stats = true }
 }
 
-// WithCoarseClock (Cache, Concurrent, Backed) makes hits in a cache with lifetimes faster: a
+// WithCoarseClock (Cache, Concurrent, Backed) makes hits in a cache with TTLs faster: a
 // little on most processors, and several times on the few without a time-stamp counter that runs
 // at a constant rate. Get then uses each reading of the clock for 16 ms. It relies on a timer of the process
 // for that. So Get may return expired entries if the timer is late: for some milliseconds after

@@ -8,27 +8,27 @@ import (
 	"github.com/distkit/distkit/lru/internal/cache"
 )
 
-// WriteTo writes an image of the cache to w, and returns its length in bytes. The image has
-// the entries in the order of All, with their remaining lifetimes and the counts of the
+// WriteTo writes a dump of the cache to w, and returns its length in bytes. The dump has
+// the entries in the order of All, with their remaining TTLs and the counts of the
 // policy, but no expired entries. Keys and values must be numbers, bools, strings or []byte,
 // or have UnmarshalBinary and either MarshalBinary or AppendBinary, which is called twice for
-// each value. WriteTo never holds the whole image in memory.
+// each value. WriteTo never holds the whole dump in memory.
 func (c *Cache[K, V]) WriteTo(w io.Writer) (int64, error) { return c.cache.WriteTo(w) }
 
-// ReadFrom replaces the entries with those of one image, and returns the number of bytes
-// read. It reads no byte after the image. The capacity, the policy and the options of c do
+// ReadFrom replaces the entries with those of one dump, and returns the number of bytes
+// read. It reads no byte after the dump. The capacity, the policy and the options of c do
 // not change. If not all entries fit, it keeps those that the policy would evict last.
-// Lifetimes continue from now; if the image has none, those of WithTTL and WithExpiry begin.
-// If the image was written under another policy, the entries are inserted in their order. The
-// old entries are reported as Cleared. A zero Cache takes capacity and policy from the image.
+// TTLs continue from now; if the dump has none, those of WithTTL and WithExpiry begin.
+// If the dump was written under another policy, the entries are inserted in their order. The
+// old entries are reported as Cleared. A zero Cache takes capacity and policy from the dump.
 //
 // The error wraps ErrCorrupt, ErrNewerVersion or ErrIncompatible, or is an error of
 // r. After an error nothing has changed.
 func (c *Cache[K, V]) ReadFrom(r io.Reader) (int64, error) { return c.ReadFromAged(r, 0) }
 
-// ReadFromAged is like ReadFrom, for an image that was written some time ago. age is the
+// ReadFromAged is like ReadFrom, for a dump that was written some time ago. age is the
 // time since then, for example since the file was modified. That time counts towards the
-// lifetimes, so entries that have expired meanwhile are left out.
+// TTLs, so entries that have expired meanwhile are left out.
 func (c *Cache[K, V]) ReadFromAged(r io.Reader, age time.Duration) (int64, error) {
 	return c.cache.ReadFromAged(r, age)
 }
@@ -43,7 +43,7 @@ func (c *Concurrent[K, V]) Snapshot() *Cache[K, V] {
 	return to
 }
 
-// WriteTo writes an image of the Snapshot to w, and returns its length in bytes; see
+// WriteTo writes a dump of the Snapshot to w, and returns its length in bytes; see
 // [Cache.WriteTo].
 func (c *Concurrent[K, V]) WriteTo(w io.Writer) (int64, error) {
 	if e := c.made.Load(); e != nil {
@@ -52,12 +52,12 @@ func (c *Concurrent[K, V]) WriteTo(w io.Writer) (int64, error) {
 	return 0, errors.New("lru: zero Concurrent has nothing to encode, make one with NewConcurrent")
 }
 
-// ReadFrom replaces the entries with those of an image of any cache; see [Cache.ReadFrom]. No
+// ReadFrom replaces the entries with those of a dump of any cache; see [Cache.ReadFrom]. No
 // change of another goroutine comes in between, and the results of loads in progress are not
 // cached. A Get without the lock may find the new entries in one shard before another.
 func (c *Concurrent[K, V]) ReadFrom(r io.Reader) (int64, error) { return c.ReadFromAged(r, 0) }
 
-// ReadFromAged is like ReadFrom, for an image that was written age ago; see
+// ReadFromAged is like ReadFrom, for a dump that was written age ago; see
 // [Cache.ReadFromAged].
 func (c *Concurrent[K, V]) ReadFromAged(r io.Reader, age time.Duration) (int64, error) {
 	isZero := c.made.Load() == nil
@@ -76,7 +76,7 @@ func (c *Concurrent[K, V]) ReadFromAged(r io.Reader, age time.Duration) (int64, 
 }
 
 // Snapshot copies b into a Cache with the same capacity and options, except WithOnEvict. It
-// has the cached values with their remaining lifetimes. It has no unsaved or expired
+// has the cached values with their remaining TTLs. It has no unsaved or expired
 // values, and no entries for absent keys.
 func (b *Backed[K, V]) Snapshot() *Cache[K, V] {
 	to := new(Cache[K, V])
@@ -86,7 +86,7 @@ func (b *Backed[K, V]) Snapshot() *Cache[K, V] {
 	return to
 }
 
-// WriteTo writes an image of the Snapshot to w, and returns its length in bytes; see
+// WriteTo writes a dump of the Snapshot to w, and returns its length in bytes; see
 // [Cache.WriteTo]. Call Flush or Close first if unsaved values matter.
 func (b *Backed[K, V]) WriteTo(w io.Writer) (int64, error) {
 	if b.made == nil {
@@ -95,13 +95,13 @@ func (b *Backed[K, V]) WriteTo(w io.Writer) (int64, error) {
 	return b.made.Images.WriteTo(w)
 }
 
-// ReadFrom replaces the cached values with those of an image of any cache; see
-// [Cache.ReadFrom]. Unsaved values stay. If the Store has changed since the image was
-// written, readers get the old values until their lifetimes end. With RefreshAhead the
+// ReadFrom replaces the cached values with those of a dump of any cache; see
+// [Cache.ReadFrom]. Unsaved values stay. If the Store has changed since the dump was
+// written, readers get the old values until their TTLs end. With RefreshAhead the
 // first Get of each value loads it again in the background.
 func (b *Backed[K, V]) ReadFrom(r io.Reader) (int64, error) { return b.ReadFromAged(r, 0) }
 
-// ReadFromAged is like ReadFrom, for an image that was written age ago; see
+// ReadFromAged is like ReadFrom, for a dump that was written age ago; see
 // [Cache.ReadFromAged].
 func (b *Backed[K, V]) ReadFromAged(r io.Reader, age time.Duration) (int64, error) {
 	images := &b.backed().Images

@@ -34,13 +34,13 @@ type BatchStore[K comparable, V any] interface {
 	LoadAll(ctx context.Context, keys []K) (map[K]V, error)
 }
 
-// ExpiringStore is a Store that chooses the lifetimes of its values, for instance those of
+// ExpiringStore is a Store that chooses the TTLs of its values, for instance those of
 // tokens, or of HTTP responses with Cache-Control. A Backed cache calls LoadWithTTL instead
 // of Load and LoadAll if its Store has it.
 type ExpiringStore[K comparable, V any] interface {
 	Store[K, V]
-	// LoadWithTTL returns the value of key like Load, and its lifetime, which begins now. 0
-	// means the lifetime of WithExpiry or WithTTL. A value with a negative lifetime is
+	// LoadWithTTL returns the value of key like Load, and its TTL, which begins now. 0
+	// means the TTL of WithExpiry or WithTTL. A value with a negative TTL is
 	// returned to the callers, but not cached.
 	LoadWithTTL(ctx context.Context, key K) (V, time.Duration, error)
 }

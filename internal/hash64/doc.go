@@ -19,7 +19,7 @@
 // XXH64 has no key, and a secret seed does not replace one: some keys collide under
 // every seed, and XXH64 can be inverted. If untrusted clients choose the keys,
 // structures hash them with SipHash-2-4 under a secret ([Sip], [SipString], [Sip128]).
-// Images contain the [Check] value of the secret, never the secret.
+// Encodings contain the [Check] value of the secret, never the secret.
 //
 // # Reduction
 //

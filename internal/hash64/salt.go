@@ -2,7 +2,7 @@ package hash64
 
 // These are the salts for [Mix], one for each structure. They are all in this table,
 // so that no two are equal. Each is the XXH64 of a name such as "distkit/ring". They
-// never change, because images depend on them. A structure with layers uses salt +
+// never change, because encodings depend on them. A structure with layers uses salt +
 // i*prime1 for layer i.
 const (
 	SaltRing  uint64 = 0x920da050167d48b1

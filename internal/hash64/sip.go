@@ -36,9 +36,9 @@ func Sip128(secret *[16]byte, b []byte) (lo, hi uint64) {
 	return lo, v0 ^ v1 ^ v2 ^ v3
 }
 
-// Check returns the check value that an image contains instead of the secret: the
+// Check returns the check value that an encoding contains instead of the secret: the
 // SipHash of a constant under the secret. With it a decoder finds out whether the
-// image was made with another secret. Check returns 0 for nil, which means no secret.
+// encoding was made with another secret. Check returns 0 for nil, which means no secret.
 func Check(secret *[16]byte) uint64 {
 	if secret == nil {
 		return 0

@@ -143,7 +143,7 @@ func WithErrorHandler(f func(error)) Option {
 }
 
 // WithLocal passes options to the cache in the process, such as [lru.WithStats], [lru.WithJitter]
-// and [lru.WithWeigher]. Lifetimes that they set replace that of [WithTTL]. The function of
+// and [lru.WithWeigher]. TTLs that they set replace that of [WithTTL]. The function of
 // [lru.WithOnEvict] must not use the Cache.
 func WithLocal(opts ...lru.Option) Option {
 	return func(c *config) { c.local = append(c.local, opts...) }
