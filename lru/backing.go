@@ -54,11 +54,12 @@ type Backing[K comparable] struct {
 	// means the capacity, and is not allowed with WithWeigher.
 	DirtyLimit int
 
-	// RefreshAhead is the age from which a hit also loads the value again in the background.
-	// The hit returns the cached value at once. After a failed load the next attempt waits
-	// 100 ms, and the wait doubles with each further failure, up to 51.2 s. At most 16 such
-	// loads run at a time, besides those that take longer than a second; a BatchStore loads
-	// many keys with each. It must be less than the TTL set by WithTTL. 0 disables it.
+	// RefreshAhead is the age from which a hit also loads the value again in the background
+	// (stale-while-revalidate). The hit returns the cached value at once. After a failed
+	// load the next attempt waits 100 ms, and the wait doubles with each further failure, up
+	// to 51.2 s. At most 16 such loads run at a time, besides those that take longer than a
+	// second; a BatchStore loads many keys with each. It must be less than the TTL set by
+	// WithTTL. 0 disables it.
 	RefreshAhead time.Duration
 	// EarlyExpiry lets a random hit load the value again in the background before it expires.
 	// The probability grows towards the end of the TTL, and earlier for values that take

@@ -12,7 +12,10 @@ import (
 // Cache is a bounded map with O(1) operations. When it is full, its Policy chooses the entry
 // to evict. Its size never exceeds the capacity, not even for a moment. At full size it
 // allocates nothing more. It takes 16 bytes per entry in addition to key and value (20 if
-// the keys are not integers), in few large heap objects.
+// the keys are not integers), in few large heap objects. A full cache has about a sixteenth
+// more slots than entries, a growing one up to twice as many, and up to four more for the
+// heads of its lists. As in a map, a NaN key is never found again; its entry is evicted like
+// any other.
 //
 // Get and Set count as accesses; Peek, Contains and iterations do not. If one hash serves
 // several look-ups, use Hash with GetHashed and SetHashed.

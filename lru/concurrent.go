@@ -138,9 +138,9 @@ func (c *Concurrent[K, V]) Contains(key K) bool {
 	return ok
 }
 
-// GetOrLoad returns the value of key. If there is none, it calls load and caches the
-// result as Set would. Callers that miss a key at the same time share one load, and its
-// error, which is not cached.
+// GetOrLoad returns the value of key. If there is none, it calls load and caches the result
+// as Set would. Callers that miss a key at the same time share one load (singleflight), and
+// its error, which is not cached.
 //
 // A Set or Delete during a load wins: callers that already wait get the loaded value,
 // but it is not cached and nobody else sees it.

@@ -47,10 +47,11 @@ func WithWeigher[K comparable, V any](f func(key K, value V) uint32) Option {
 	return func(c *config) { c.weigher = c.function("WithWeigher", f, f == nil) }
 }
 
-// WithTTL (Cache, Concurrent, Backed) gives entries a TTL of d, which begins with
-// their Set. After that no Get finds them. 0 means that they do not expire. TTLs
-// cost 16 bytes per entry. They need no goroutine: expired entries are removed while the
-// cache is used. Default: 0.
+// WithTTL (Cache, Concurrent, Backed) gives entries a TTL of d, which begins with their
+// Set. After that no Get finds them. 0 means that they do not expire. TTLs cost 16 bytes
+// per entry. They need no goroutine: expired entries are removed while the cache is used. A
+// hit then reads the processor's time-stamp counter, which takes 10 ns, or the slower clock
+// if there is no constant-rate counter; see WithCoarseClock. Default: 0.
 func WithTTL(d time.Duration) Option {
 	return func(c *config) {
 		if c.ttl = d; d < 0 {
@@ -91,12 +92,13 @@ func WithOnEvict[K comparable, V any](f func(key K, value V, why Reason)) Option
 	return func(c *config) { c.onEvict = c.function("WithOnEvict", f, f == nil) }
 }
 
-// WithHasher (Cache, Concurrent, Backed) hashes keys with f, which must return the
-// same hash for equal keys. If f is distkit.HashString, you can pass a hash that you
-// computed for a ring or a filter to GetHashed and SetHashed too. Everybody can
-// compute that hash, so use it only for trusted keys, and the HashString of a
-// distkit.Secret for others. The option costs 4 bytes per entry if the keys are
-// integers. Default: a hash with a random secret for each cache.
+// WithHasher (Cache, Concurrent, Backed) hashes keys with f, which must return the same
+// hash for equal keys. If f is distkit.HashString, you can pass a hash that you computed
+// for a ring or a filter to GetHashed and SetHashed too. Everybody can compute that hash,
+// so use it only for trusted keys, and the HashString of a distkit.Secret for others. The
+// option costs 4 bytes per entry if the keys are integers. Default: a hash with a random
+// secret for each cache. If an attacker finds collisions through Hash, the table mixes in a
+// second secret, at the latest from the 520th such key on.
 func WithHasher[K comparable](f func(key K) uint64) Option {
 	return func(c *config) { c.hashing = c.function("WithHasher", f, f == nil) }
 }

@@ -38,18 +38,19 @@ const (
 	// every key is used twice in quick succession, old entries may fill the cache for ever,
 	// and its hit ratio is near 0. It costs 1 more byte per entry.
 	SIEVE
-	// S3FIFO evicts the oldest new entry with less than two hits. Entries with two hits, and
-	// those that were requested again soon after their eviction, may fill nine tenths of the
-	// cache. Above that, the oldest of them without a recent hit leaves (Yang et al., SOSP 2023). A hit adds to a count of 2 bits. It costs 1 more byte per entry, and up to 14
-	// for the evicted keys that it remembers.
+	// S3FIFO evicts the oldest new entry with less than two hits. Entries with two hits, and those
+	// that were requested again soon after their eviction, may fill nine tenths of the cache. Above
+	// that, the oldest of them without a recent hit is evicted (Yang et al., SOSP 2023). A hit adds
+	// to a count of 2 bits. It costs 1 more byte per entry, and up to 14 for the evicted keys that
+	// it remembers.
 	S3FIFO
 	// Adaptive keeps the most recently used entries, the most frequently used ones, or those
 	// used more than once. It picks the rule that scores the most hits in small shadow
 	// caches, which see a sample of the keys. Technically it is W-TinyLFU (Einziger et al.
 	// 2018) with a window of all the capacity, a hundredth or a quarter. It has the highest
-	// hit ratio if you do not know your load, or if the load changes, and is never much
-	// below LRU. It costs 8 to 17 more bytes per entry, and up to 40 KB for each cache, or
-	// for each shard of a Concurrent.
+	// hit ratio if you do not know your workload, or if it changes, and is never much below
+	// LRU. It costs 8 to 17 more bytes per entry, and up to 40 KB for each cache, or for
+	// each shard of a Concurrent.
 	Adaptive
 )
 

@@ -50,10 +50,10 @@ func (s Stats) HitRatio() float64 {
 	return float64(s.Hits) / float64(s.Hits+s.Misses)
 }
 
-// HitRatioAt estimates the hit ratio of a cache whose capacity is size times as large,
-// 0.25 <= size <= 4, under Adaptive with WithStats. It returns false without Adaptive or
-// WithStats, for any other size, or before a key was sampled. A Get that misses counts
-// only if a Set of the key follows. The estimate is within 0.1 of the truth if the load
+// HitRatioAt estimates the hit ratio of a cache whose capacity is size times as large, 0.25
+// <= size <= 4, under Adaptive with WithStats. It returns false without Adaptive or
+// WithStats, for any other size, or before a key was sampled. A Get that misses counts only
+// if a Set of the key follows. The estimate is within 0.1 of the truth if the workload
 // stays similar. For small sizes it is rather too low than too high, because a cache of
 // that size may choose a better mode.
 func (s Stats) HitRatioAt(size float64) (ratio float64, ok bool) {
@@ -89,7 +89,7 @@ type Reason uint8
 
 const (
 	Capacity Reason = iota // evicted to make room, by Resize or by Evict
-	Expired                // its lifetime has ended, or Expire has ended it
+	Expired                // its TTL has ended, or Expire has ended it
 	Deleted                // by Delete, DeleteFunc or Update
 	Replaced               // by a new value of its key, even if the cache refused that value
 	Cleared                // by Clear or ReadFrom
