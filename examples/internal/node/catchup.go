@@ -32,6 +32,9 @@ func (n *Node) catchUpLoop(ctx context.Context) {
 	for n.rest(ctx, n.Interval) {
 		s := n.epochs.get()
 		if !s.stale() {
+			if n.alone != nil {
+				n.dropAlone(ctx)
+			}
 			continue
 		}
 		if last == "" {
@@ -63,7 +66,8 @@ func (c *catchUp) run(ctx context.Context) error {
 	rings := c.rings()
 	c.followRings()
 	c.barrier() // so that the trees have all copies that were admitted before the commit
-	c.askOwners(ctx)
+	c.folders = c.askEpochs(ctx, c.repairPeers(), c.ring)
+	c.folders[c.name] = c.folder
 	sources, undecided := map[string]bool{}, false
 	for _, r := range rings {
 		for token := range r.Tokens() {
@@ -100,23 +104,24 @@ func (c *catchUp) run(ctx context.Context) error {
 	return c.epochs.raise(epochState{folder: c.committed})
 }
 
-// askOwners finds out the epochs of the other owners that use the same ring.
-func (c *catchUp) askOwners(ctx context.Context) {
+// askEpochs returns the epochs of the folders of those peers that answer in time and use the ring r.
+func (n *Node) askEpochs(ctx context.Context, peers []string, r *ring.Ring) map[string]uint64 {
 	ctx, cancel := context.WithTimeout(ctx, bootTime)
 	defer cancel()
-	c.folders = map[string]uint64{c.name: c.folder}
+	folders := map[string]uint64{}
 	var mu sync.Mutex
 	var asked sync.WaitGroup
-	for _, peer := range c.repairPeers() {
+	for _, peer := range peers {
 		asked.Go(func() {
-			if folder, ring, err := c.askEpoch(ctx, peer); err == nil && ring == wire.FingerprintName(c.ring) {
+			if folder, ring, err := n.askEpoch(ctx, peer); err == nil && ring == wire.FingerprintName(r) {
 				mu.Lock()
 				defer mu.Unlock()
-				c.folders[peer] = folder
+				folders[peer] = folder
 			}
 		})
 	}
 	asked.Wait()
+	return folders
 }
 
 // source returns the owner of a position that has the newest folder, or "" if one that has not
@@ -162,7 +167,7 @@ func (c *catchUp) replaceAll(keys []string, theirs map[string]Versions) error {
 			if v.Len() == 0 && old.Len() > 0 {
 				v = Versions{}
 			}
-			if v = v.Merge(theirs[key]); !v.Merge(old).Equal(v) {
+			if v = v.Merge(theirs[key]).Merge(c.alone[key]); !v.Merge(old).Equal(v) {
 				outdated = old
 			}
 			return v

@@ -56,6 +56,7 @@ type Node struct {
 	epochs    *epochs
 	collector *collector
 	past      *past
+	alone     map[string]Versions // see upgrade.go; after the start only catchUpLoop uses it
 	usage     *usage
 	bootIDs   bootIDs
 	limits    *limits
@@ -124,6 +125,9 @@ func Start(name, dir string, s Settings, p Platform, l net.Listener, peers wire.
 		return nil, err
 	}
 	if err := n.index(); err != nil {
+		return nil, err
+	}
+	if err := n.readAlone(); err != nil {
 		return nil, err
 	}
 	left, err := takeSavedActor(filepath.Join(n.dir, "actor"), n.Tree().Summary(merkle.Range{}))

@@ -4,9 +4,11 @@ package node
 // with two clocks: the numbers that the node has prepared, and those that are committed.
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -40,6 +42,44 @@ func epochsOfRemovals(dir string) (s epochState, err error) {
 		s.folder, s.committed = s.folder+n, s.committed+committed.Get(name)
 	}
 	return s, nil
+}
+
+// aloneDir is a second engine. The second release stores there the writes that it accepts while it
+// reaches no other node. They are newer than the folder's epoch, so catching up must keep them.
+const aloneDir = "alone"
+
+// readAlone merges those writes into the node's copies, and keeps them in n.alone.
+func (n *Node) readAlone() error {
+	dir := filepath.Join(n.dir, aloneDir)
+	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	engine, err := n.platform.Open(dir, n.Fsync)
+	if err != nil {
+		return err
+	}
+	all, err := engine.All()
+	if err = errors.Join(err, engine.Close(false)); err != nil {
+		return err
+	}
+	n.alone = map[string]Versions{}
+	for key, data := range all {
+		if n.alone[key], err = DecodeVersions(data); err != nil {
+			return fmt.Errorf("decoding the versions of %q in %s: %w", key, dir, err)
+		}
+	}
+	_, err = n.mergeRows(n.alone, math.MaxUint64)
+	return err
+}
+
+// dropAlone removes aloneDir when all members have confirmed that the folder is not stale.
+// Otherwise its writes would come back after they were deleted and purged.
+func (n *Node) dropAlone(ctx context.Context) {
+	others := n.otherNames()
+	if len(n.upOthers()) == len(others) && len(n.askEpochs(ctx, others, n.members.Ring())) == len(others) && !n.epochs.get().stale() &&
+		errors.Join(os.RemoveAll(filepath.Join(n.dir, aloneDir)), storage.SyncDir(n.dir)) == nil {
+		n.alone = nil
+	}
 }
 
 var errUpgrading = errors.New("tombstones are kept until all nodes are upgraded")

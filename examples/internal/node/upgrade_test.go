@@ -1,11 +1,14 @@
 package node
 
 import (
+	"bytes"
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/distkit/distkit/examples/internal/lsm"
 	"github.com/distkit/distkit/examples/internal/storage"
@@ -49,4 +52,48 @@ func TestABackupOfTheSecondRelease(t *testing.T) {
 			assert.Equal(t, 3, g.copies(key), key)
 		}
 	})
+}
+
+// The second release wrote the folders in testdata/release-2. All keys had the value "old" when
+// node-3 was backed up. Then purged-0 and again-0 were deleted and purged. node-3 was restored,
+// reached no other node, and accepted three writes and a delete. In node-3-interrupted it has
+// heard of the purge and set its copies aside, and was killed before it took the writes back.
+func TestWritesThatTheSecondReleaseAcceptedAlone(t *testing.T) {
+	want := map[string]string{"kept-0": "old", "purged-0": "", "again-0": "alone", "replaced-0": "alone", "new-0": "alone", "deleted-0": ""}
+	for _, folder := range []string{victim, victim + "-interrupted"} {
+		t.Run(folder, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				g, client := startGroup(t, collecting(time.Second))
+				for _, name := range g.names {
+					g.kill(name)
+					g.restore(name, filepath.Join("testdata", "release-2", strings.Replace(name, victim, folder, 1)))
+				}
+				g.restart(victim)
+				time.Sleep(5 * time.Second) // it cannot know yet whether it is stale
+				g.kill(victim)
+				for _, name := range g.names {
+					g.restart(name)
+				}
+				g.caughtUp()
+				g.settled()
+				client.Query = "r=3"
+				for key, value := range want {
+					a, err := client.Get(t.Context(), key, vclock.Clock{})
+					require.NoError(t, err)
+					assert.Equal(t, value, string(bytes.Join(a.Values, []byte(" and "))), key)
+				}
+
+				// The writes are like all others now: they do not come back with a later backup.
+				backup := g.backUp(victim)
+				g.delete(client, []string{"new-0"})
+				g.awaitRemoval("new-0", "deleted-0")
+				g.kill(victim)
+				g.restore(victim, backup)
+				g.restart(victim)
+				g.caughtUp()
+				g.settled()
+				assert.Zero(t, g.copies("new-0"))
+			})
+		})
+	}
 }
