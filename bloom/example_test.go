@@ -193,9 +193,9 @@ func ExampleConcurrent() {
 func ExampleOpenView() {
 	f, _ := bloom.New(1000, 0.01)
 	f.AddString("ann")
-	image, _ := f.MarshalBinary()
+	encoded, _ := f.MarshalBinary()
 
-	v, err := bloom.OpenView(image)
+	v, err := bloom.OpenView(encoded)
 	fmt.Println(err, v.ContainsString("ann"), v.ContainsString("bob"))
 	fmt.Println(v.Verify())
 	// Output:
@@ -295,12 +295,12 @@ func ExampleRotating_crawler() {
 		fmt.Println("fetch", url)
 		fetched.AddString(url)
 	}
-	image, err := fetched.MarshalBinary() // for a file; new(bloom.Rotating).UnmarshalBinary reads it
+	encoded, err := fetched.MarshalBinary() // for a file; new(bloom.Rotating).UnmarshalBinary reads it
 	if err != nil {
 		log.Fatal(err)
 	}
 	restored := new(bloom.Rotating)
-	fmt.Println(restored.UnmarshalBinary(image), restored.ContainsString("/news"))
+	fmt.Println(restored.UnmarshalBinary(encoded), restored.ContainsString("/news"))
 	// Output:
 	// fetch /news
 	// fetch /about

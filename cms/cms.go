@@ -6,17 +6,17 @@ import (
 	"github.com/distkit/distkit/internal/options"
 )
 
-// ErrCorrupt means that the bytes are not a valid image of the type: they are damaged,
+// ErrCorrupt means that the bytes are not a valid encoding of the type: they are damaged,
 // truncated, too long, or of another type. All packages of distkit share this value.
 var ErrCorrupt = codec.ErrCorrupt
 
-// ErrNewerVersion means that the image is valid, but only a newer release can read its
+// ErrNewerVersion means that the encoding is valid, but only a newer release can read its
 // layout. All packages of distkit share this value.
 var ErrNewerVersion = codec.ErrNewerVersion
 
 // ErrIncompatible means that two valid values do not match: sketches with different
 // sizes, counters or secrets in Merge, a sketch in Subtract that was never merged into
-// the other, or an image that was made with another secret. All packages of distkit
+// the other, or an encoding that was made with another secret. All packages of distkit
 // share this value.
 var ErrIncompatible = codec.ErrIncompatible
 
@@ -43,7 +43,7 @@ func WithWideCounters() Option {
 // WithSecret hashes keys with SipHash-2-4 under the secret instead of XXH64. It
 // applies to all types. Use it if untrusted clients choose the keys, because they can
 // invert XXH64 to inflate the count of a key. It costs about 10 ns for each key.
-// Images never contain the secret, and only a receiver with the same secret can decode
+// Encodings never contain the secret, and only a receiver with the same secret can decode
 // them. A distkit.Secret fits.
 func WithSecret(secret [16]byte) Option {
 	return func(c *config) { c.keys = hash64.NewKeyed(&secret); c.Note(optSecret) }

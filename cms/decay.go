@@ -74,7 +74,7 @@ var steps = func() (out [129]float64) {
 
 // exp2 returns 2^f for 0 <= f <= 1, with a relative error below 5e-16. It is much
 // faster than math.Exp2. Each product is rounded by itself and not fused with an
-// addition, so the same additions have the same weights, and images the same bytes, on
+// addition, so the same additions have the same weights, and encodings the same bytes, on
 // every machine.
 func exp2(f float64) float64 {
 	i := int(f * 128)

@@ -35,6 +35,5 @@
 // Any number of goroutines may query a value while none changes it. Only a [Concurrent] or a
 // [Sharded] may be changed by several at once.
 //
-// docs/cms.md has recipes and measured errors. docs/formats.md describes the serialized forms,
-// which are called images.
+// docs/cms.md has recipes and measured errors. docs/formats.md describes the encodings.
 package cms

@@ -69,14 +69,14 @@ func (h *lastHour) top(now time.Time) (*cms.TopK, error) {
 }
 
 // merge adds up the counts of many servers, which each of them has encoded with MarshalBinary.
-func merge(images [][]byte) (*cms.TopK, error) {
+func merge(encodings [][]byte) (*cms.TopK, error) {
 	sum, err := cms.NewTopK(tracked)
 	if err != nil {
 		return nil, err
 	}
-	for _, image := range images {
+	for _, encoded := range encodings {
 		var server cms.TopK
-		if err := server.UnmarshalBinary(image); err != nil {
+		if err := server.UnmarshalBinary(encoded); err != nil {
 			return nil, err
 		}
 		if err := sum.Merge(&server); err != nil {
@@ -89,7 +89,7 @@ func merge(images [][]byte) (*cms.TopK, error) {
 // The 20 most frequent keys of the last hour, merged from many servers.
 func ExampleTopK_Merge_lastHour() {
 	now := time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC)
-	var images [][]byte
+	var encodings [][]byte
 	for range 3 { // servers
 		requests, err := newLastHour()
 		if err != nil {
@@ -108,14 +108,14 @@ func ExampleTopK_Merge_lastHour() {
 		if err != nil {
 			log.Fatal(err)
 		}
-		image, err := counts.MarshalBinary()
+		encoded, err := counts.MarshalBinary()
 		if err != nil {
 			log.Fatal(err)
 		}
-		images = append(images, image)
+		encodings = append(encodings, encoded)
 	}
 
-	top, err := merge(images)
+	top, err := merge(encodings)
 	if err != nil {
 		log.Fatal(err)
 	}

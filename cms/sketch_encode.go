@@ -9,7 +9,7 @@ import (
 	"github.com/distkit/distkit/internal/hash64"
 )
 
-// docs/formats.md describes the image of a Sketch.
+// docs/formats.md describes the encoding of a Sketch.
 const (
 	sketchVersion      = 1
 	sketchConservative = 1 // critical flags
@@ -128,10 +128,10 @@ func readCells(r *codec.Reader, n uint64, large bool) (narrow []uint32, wide []u
 	return narrow, wide, err
 }
 
-// MarshalBinary returns the image of s. docs/formats.md describes its layout.
+// MarshalBinary returns the encoding of s. docs/formats.md describes its layout.
 func (s *Sketch) MarshalBinary() ([]byte, error) { return s.AppendBinary(nil) }
 
-// AppendBinary appends the image of s to b. It allocates at most once, and not at all
+// AppendBinary appends the encoding of s to b. It allocates at most once, and not at all
 // if b has room.
 func (s *Sketch) AppendBinary(b []byte) ([]byte, error) {
 	image := (*sketchImage)(s)
@@ -145,23 +145,23 @@ func (s *Sketch) AppendBinary(b []byte) ([]byte, error) {
 	return codec.AppendSum(image.AppendPayload(b), start), nil
 }
 
-// UnmarshalBinary replaces s with the sketch in the image data, which it copies,
+// UnmarshalBinary replaces s with the sketch encoded in data, which it copies,
 // including size and kind. s keeps its own secret. The error is [ErrIncompatible] if
-// the image was made with another secret, [ErrNewerVersion] if only a newer release can
+// the encoding was made with another secret, [ErrNewerVersion] if only a newer release can
 // read it, and [ErrCorrupt] for anything else that is wrong. After an error, s is
 // unchanged.
 func (s *Sketch) UnmarshalBinary(data []byte) error { return codec.Decode((*sketchImage)(s), data) }
 
-// WriteTo writes the image of s to w. It does not hold a second copy in memory.
+// WriteTo writes the encoding of s to w. It does not hold a second copy in memory.
 func (s *Sketch) WriteTo(w io.Writer) (int64, error) { return codec.Stream((*sketchImage)(s), w) }
 
-// ReadFrom reads one image from r, and no byte after it, and replaces s with its
+// ReadFrom reads one encoding from r, and no byte after it, and replaces s with its
 // sketch. It has the errors of UnmarshalBinary. If r is at its end, the error also
-// wraps io.EOF; if r ends within an image, it wraps io.ErrUnexpectedEOF. Memory grows
+// wraps io.EOF; if r ends within an encoding, it wraps io.ErrUnexpectedEOF. Memory grows
 // with the bytes that arrive, whatever size the header claims.
 func (s *Sketch) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*sketchImage)(s), r) }
 
-// MarshalText returns the image of s in base64. With it, encoding/json can encode a
+// MarshalText returns the binary form of s in base64. With it, encoding/json can encode a
 // sketch.
 func (s *Sketch) MarshalText() ([]byte, error) { return codec.MarshalText((*sketchImage)(s)) }
 

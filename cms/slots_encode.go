@@ -2,7 +2,7 @@ package cms
 
 import "github.com/distkit/distkit/internal/codec"
 
-// readItems reads the items at the end of a payload, and verifies the image.
+// readItems reads the items at the end of a payload, and verifies the encoding.
 func readItems(h codec.Header, r *codec.Reader, secret *[16]byte) ([]byte, error) {
 	items, err := r.Next(r.Len())
 	if err != nil {

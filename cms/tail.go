@@ -49,8 +49,8 @@ func (t *tail) widen() {
 	t.narrow = nil
 }
 
-// needsWide reports whether a counter needs more than 32 bits. Images depend on that
-// and not on the size of the counters, so that equal counts have equal images.
+// needsWide reports whether a counter needs more than 32 bits. Encodings depend on that
+// and not on the size of the counters, so that equal counts have equal encodings.
 func (t *tail) needsWide() bool {
 	return slices.ContainsFunc(t.wide, func(c uint64) bool { return c > math.MaxUint32 })
 }

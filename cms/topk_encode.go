@@ -9,7 +9,7 @@ import (
 	"github.com/distkit/distkit/internal/hash64"
 )
 
-// docs/formats.md describes the image of a TopK.
+// docs/formats.md describes the encoding of a TopK.
 const (
 	topKVersion = 0
 	topKWide    = 1 // critical flag: counters have 64 bits
@@ -142,24 +142,24 @@ func parseItem(b []byte) (item slot[uint64], rest []byte, why string) {
 	return item, rest, why
 }
 
-// MarshalBinary returns the image of t. docs/formats.md describes its layout.
+// MarshalBinary returns the encoding of t. docs/formats.md describes its layout.
 func (t *TopK) MarshalBinary() ([]byte, error) { return codec.Append((*topKImage)(t), nil) }
 
-// AppendBinary appends the image of t to b.
+// AppendBinary appends the encoding of t to b.
 func (t *TopK) AppendBinary(b []byte) ([]byte, error) { return codec.Append((*topKImage)(t), b) }
 
-// UnmarshalBinary replaces t with the value in the image data. See
+// UnmarshalBinary replaces t with the value encoded in data. See
 // [Sketch.UnmarshalBinary] for the errors.
 func (t *TopK) UnmarshalBinary(data []byte) error { return codec.Decode((*topKImage)(t), data) }
 
-// WriteTo writes the image of t to w.
+// WriteTo writes the encoding of t to w.
 func (t *TopK) WriteTo(w io.Writer) (int64, error) { return codec.Write((*topKImage)(t), w) }
 
-// ReadFrom reads one image from r, and no byte after it. See [Sketch.ReadFrom] for the
+// ReadFrom reads one encoding from r, and no byte after it. See [Sketch.ReadFrom] for the
 // errors.
 func (t *TopK) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*topKImage)(t), r) }
 
-// MarshalText returns the image of t in base64. With it, encoding/json can encode t.
+// MarshalText returns the binary form of t in base64. With it, encoding/json can encode t.
 func (t *TopK) MarshalText() ([]byte, error) { return codec.MarshalText((*topKImage)(t)) }
 
 // UnmarshalText decodes the text of MarshalText, like UnmarshalBinary.

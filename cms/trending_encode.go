@@ -10,7 +10,7 @@ import (
 	"github.com/distkit/distkit/internal/panes"
 )
 
-// docs/formats.md describes the image of a Trending.
+// docs/formats.md describes the encoding of a Trending.
 const (
 	trendVersion = 0
 	trendParams  = 9 // k, counters in a row, items, half-life, landmark, newest, rest, total, check value of the secret
@@ -57,7 +57,7 @@ func (t *trendImage) AppendPayload(b []byte) []byte {
 }
 
 // isSum reports whether bits are those of a valid sum of weights: from 0 to maxSum, and
-// not -0, which would be a second image of 0.
+// not -0, which would be a second encoding of 0.
 func isSum(bits uint64) bool { return bits <= math.Float64bits(maxSum) }
 
 func (t *trendImage) Accept(h codec.Header, payload uint64) error {
@@ -113,7 +113,7 @@ func (t *trendImage) Restore(h codec.Header, r *codec.Reader) error {
 	return nil
 }
 
-// settle checks the times of an image, and computes the weight of the newest addition.
+// settle checks the times of an encoding, and computes the weight of the newest addition.
 func (d *decay) settle(empty bool) error {
 	if empty {
 		if d.landmark != 0 || d.newest != 0 {
@@ -147,24 +147,24 @@ func parseTrend(b []byte) (item slot[float64], rest []byte, why string) {
 	return item, rest, why
 }
 
-// MarshalBinary returns the image of t. docs/formats.md describes its layout.
+// MarshalBinary returns the encoding of t. docs/formats.md describes its layout.
 func (t *Trending) MarshalBinary() ([]byte, error) { return codec.Append((*trendImage)(t), nil) }
 
-// AppendBinary appends the image of t to b.
+// AppendBinary appends the encoding of t to b.
 func (t *Trending) AppendBinary(b []byte) ([]byte, error) { return codec.Append((*trendImage)(t), b) }
 
-// UnmarshalBinary replaces t with the value in the image data. See
+// UnmarshalBinary replaces t with the value encoded in data. See
 // [Sketch.UnmarshalBinary] for the errors.
 func (t *Trending) UnmarshalBinary(data []byte) error { return codec.Decode((*trendImage)(t), data) }
 
-// WriteTo writes the image of t to w.
+// WriteTo writes the encoding of t to w.
 func (t *Trending) WriteTo(w io.Writer) (int64, error) { return codec.Write((*trendImage)(t), w) }
 
-// ReadFrom reads one image from r, and no byte after it. See [Sketch.ReadFrom] for the
+// ReadFrom reads one encoding from r, and no byte after it. See [Sketch.ReadFrom] for the
 // errors.
 func (t *Trending) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*trendImage)(t), r) }
 
-// MarshalText returns the image of t in base64. With it, encoding/json can encode t.
+// MarshalText returns the binary form of t in base64. With it, encoding/json can encode t.
 func (t *Trending) MarshalText() ([]byte, error) { return codec.MarshalText((*trendImage)(t)) }
 
 // UnmarshalText decodes the text of MarshalText, like UnmarshalBinary.

@@ -10,7 +10,7 @@ import (
 	"github.com/distkit/distkit/internal/panes"
 )
 
-// docs/formats.md describes the image of a Window.
+// docs/formats.md describes the encoding of a Window.
 const (
 	windowVersion = 0
 	windowWide    = 1 // critical flag: counters have 64 bits
@@ -143,25 +143,25 @@ func (w *Window) resume(pane int64) error {
 	return nil
 }
 
-// MarshalBinary returns the image of w. docs/formats.md describes its layout.
+// MarshalBinary returns the encoding of w. docs/formats.md describes its layout.
 func (w *Window) MarshalBinary() ([]byte, error) { return codec.Append((*windowImage)(w), nil) }
 
-// AppendBinary appends the image of w to b.
+// AppendBinary appends the encoding of w to b.
 func (w *Window) AppendBinary(b []byte) ([]byte, error) { return codec.Append((*windowImage)(w), b) }
 
-// UnmarshalBinary replaces w with the window in the image data. See
+// UnmarshalBinary replaces w with the window encoded in data. See
 // [Sketch.UnmarshalBinary] for the errors.
 func (w *Window) UnmarshalBinary(data []byte) error { return codec.Decode((*windowImage)(w), data) }
 
-// WriteTo writes the image of w to dst. It holds a second copy in memory only if panes
+// WriteTo writes the encoding of w to dst. It holds a second copy in memory only if panes
 // have expired.
 func (w *Window) WriteTo(dst io.Writer) (int64, error) { return codec.Stream((*windowImage)(w), dst) }
 
-// ReadFrom reads one image from r, and no byte after it. See [Sketch.ReadFrom] for the
+// ReadFrom reads one encoding from r, and no byte after it. See [Sketch.ReadFrom] for the
 // errors.
 func (w *Window) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*windowImage)(w), r) }
 
-// MarshalText returns the image of w in base64. With it, encoding/json can encode a
+// MarshalText returns the binary form of w in base64. With it, encoding/json can encode a
 // window.
 func (w *Window) MarshalText() ([]byte, error) { return codec.MarshalText((*windowImage)(w)) }
 

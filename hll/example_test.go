@@ -109,19 +109,19 @@ func ExampleSketch_hostileKeys() {
 		log.Fatal(err)
 	}
 	visitors.AddString("mallory")
-	image, err := visitors.MarshalBinary() // does not contain the secret
+	encoded, err := visitors.MarshalBinary() // does not contain the secret
 	if err != nil {
 		log.Fatal(err)
 	}
 
 	// Only a receiver with the same secret can decode the encoding.
 	var other hll.Sketch
-	fmt.Println(other.UnmarshalBinary(image))
+	fmt.Println(other.UnmarshalBinary(encoded))
 	mine, err := hll.New(14, hll.WithSecret(secret))
 	if err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println(mine.UnmarshalBinary(image), mine.Estimate())
+	fmt.Println(mine.UnmarshalBinary(encoded), mine.Estimate())
 	// Output:
 	// hll: incompatible: image was made under a secret, receiver has none
 	// <nil> 1

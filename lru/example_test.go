@@ -80,11 +80,11 @@ func ExampleBacked_Weight() {
 		return []byte("<h1>" + path + "</h1>"), nil
 	}
 	weigh := func(path string, page []byte) uint32 { return uint32(len(path) + cap(page) + 220) }
-	lifetime := time.Millisecond // in a real program, ten minutes
+	ttl := time.Millisecond // in a real program, ten minutes
 	pages, err := lru.NewBacked(64_000_000, lru.ReadOnly(render), lru.Backing[string]{
 		StaleIfError: 24 * time.Hour,
 		OnError:      func(path string, err error) { fmt.Println(path, "is old:", err) },
-	}, lru.WithWeigher(weigh), lru.WithTTL(lifetime))
+	}, lru.WithWeigher(weigh), lru.WithTTL(ttl))
 	if err != nil {
 		fmt.Println(err)
 		return

@@ -25,7 +25,7 @@ func (t *Tree) copyOf(o *Tree) {
 }
 
 // Equal reports whether t and other have the same entries, secret and options, so that
-// their images are the same. It takes O(n log n) time at most, and less if the summaries
+// their encodings are the same. It takes O(n log n) time at most, and less if the summaries
 // differ.
 func (t *Tree) Equal(other *Tree) bool {
 	switch {

@@ -13,7 +13,7 @@ var (
 	// packages of distkit.
 	ErrCorrupt = codec.ErrCorrupt
 
-	// ErrNewerVersion means that an image is valid, but has a layout that only a newer
+	// ErrNewerVersion means that an encoding is valid, but has a layout that only a newer
 	// release can read. It is the same value in all packages of distkit.
 	ErrNewerVersion = codec.ErrNewerVersion
 

@@ -11,7 +11,7 @@ import (
 // entrySize is the size of an entry in the payload.
 const entrySize = 16
 
-// Flags of an image that a reader must understand.
+// Flags of an encoding that a reader must understand.
 const (
 	flagPlain   = 1 << iota // without sketches
 	flagSumOnly             // the secret applies to sums, not to positions
@@ -69,34 +69,34 @@ func (t *treeImage) payload(emit func(ws []uint64) error) (err error) {
 	return emit(ws)
 }
 
-// MarshalBinary returns the image of the tree. The image has 32 bytes plus 16 for each
+// MarshalBinary returns the encoding of the tree. The encoding has 32 bytes plus 16 for each
 // entry, is the same for equal trees, and does not contain the secret. docs/formats.md
 // describes its format. For the zero Tree, MarshalBinary returns an error.
 func (t *Tree) MarshalBinary() ([]byte, error) { return t.AppendBinary(nil) }
 
-// AppendBinary appends the image of the tree to b. See [Tree.MarshalBinary].
+// AppendBinary appends the encoding of the tree to b. See [Tree.MarshalBinary].
 func (t *Tree) AppendBinary(b []byte) ([]byte, error) { return codec.Append((*treeImage)(t), b) }
 
-// WriteTo writes the image that MarshalBinary returns, without a second copy of it in
+// WriteTo writes the encoding that MarshalBinary returns, without a second copy of it in
 // memory.
 func (t *Tree) WriteTo(w io.Writer) (int64, error) { return codec.Stream((*treeImage)(t), w) }
 
-// UnmarshalBinary replaces the entries of t with those of an image, in O(n) time. The image
+// UnmarshalBinary replaces the entries of t with those of an encoding, in O(n) time. The encoding
 // also decides whether t has sketches; t keeps its secret. It returns [ErrCorrupt] if data
-// is not exactly one image, and [ErrIncompatible] if the image and t have different secrets
+// is not exactly one encoding, and [ErrIncompatible] if the encoding and t have different secrets
 // or only one of them has a secret. After an error, t is unchanged.
 func (t *Tree) UnmarshalBinary(data []byte) error { return codec.Decode((*treeImage)(t), data) }
 
-// ReadFrom reads exactly one image from r and decodes it as [Tree.UnmarshalBinary] does. If
-// r is at its end, the error also wraps io.EOF; if r ends within an image, it wraps
+// ReadFrom reads exactly one encoding from r and decodes it as [Tree.UnmarshalBinary] does. If
+// r is at its end, the error also wraps io.EOF; if r ends within an encoding, it wraps
 // io.ErrUnexpectedEOF.
 func (t *Tree) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*treeImage)(t), r) }
 
-// MarshalText returns the image in standard base64.
+// MarshalText returns the binary form in standard base64.
 func (t *Tree) MarshalText() ([]byte, error) { return codec.MarshalText((*treeImage)(t)) }
 
 // UnmarshalText decodes the result of MarshalText, as [Tree.UnmarshalBinary] decodes an
-// image.
+// encoding.
 func (t *Tree) UnmarshalText(text []byte) error { return codec.UnmarshalText((*treeImage)(t), text) }
 
 func (*treeImage) Accept(h codec.Header, payload uint64) error {
@@ -112,7 +112,7 @@ func (*treeImage) Accept(h codec.Header, payload uint64) error {
 	return nil
 }
 
-// acceptSecret returns an error if a valid image was made with another secret than k's.
+// acceptSecret returns an error if a valid encoding was made with another secret than k's.
 func (k *keying) acceptSecret(h codec.Header) error {
 	sumOnly := h.Must&flagSumOnly != 0
 	switch check := h.Params[0]; {

@@ -13,7 +13,9 @@ import (
 
 // Session is one side of a comparison of two trees. It takes a message and returns the next
 // one, and uses neither I/O nor a clock. The initiator learns every difference, and the
-// responder learns none. The application then copies the rows, in either direction.
+// responder learns none. The application then copies the rows, in either direction. The
+// responder sees only whether both sides are equal and which subranges are requested, and
+// sums are sent only as salted hashes.
 //
 // A session that finds no difference takes two messages of 31 and 5 bytes. Two messages are
 // usually also enough for up to 5 rows that one side lacks; a changed row counts as two.

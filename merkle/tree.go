@@ -18,16 +18,17 @@ import (
 // happens to one pair with a probability of 3e-4. Without a secret, an attacker can also
 // choose such keys.
 //
-// Fill a Tree from the rows when the replica starts. Or store its image with the rows, and
+// Fill a Tree from the rows when the replica starts. Or store its encoding with the rows, and
 // after a restart put the rows that have changed since then. A tree that misses a change
 // reports a difference that does not exist, or hides one that does. Put, Get, Delete and
-// Summary take O(log n) time, and allocate only when the tree grows.
+// Summary take O(log n) time, even on positions that an attacker chose, and allocate only
+// when the tree grows.
 //
 // A tree and its snapshots share nodes, and copy them when they change. Only one goroutine
 // at a time may use a Tree that changes. Any number may use a Tree that does not change,
 // such as a snapshot.
 //
-// The zero Tree is empty. It answers queries and decodes images, but Put, Join and
+// The zero Tree is empty. It answers queries and decodes encodings, but Put, Join and
 // Merge panic. Make trees with [NewTree]. A Tree must not be copied.
 type Tree struct {
 	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}

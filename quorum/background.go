@@ -68,7 +68,7 @@ func (o *operation) expireIn(d time.Duration) {
 }
 
 // expire cancels the calls that have reached the straggler timeout. The first time, it also
-// ends the wait of the caller. A stand-in that takes over has a timeout of its own.
+// ends the wait of the caller. A fallback that takes over has a timeout of its own.
 func (o *operation) expire() {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -25,7 +25,7 @@ type batch struct {
 //
 // WriteBatch returns when every key has met its level or cannot meet it any more. Slow
 // calls continue in the background, as in [Write]. The result has an error for each key,
-// which is nil if the level was met. Stand-ins are not used, so a key is unavailable if too
+// which is nil if the level was met. Fallbacks are not used, so a key is unavailable if too
 // many of its owners are down.
 func WriteBatch(ctx context.Context, c *Coordinator, keys int, prefs func(i int, buf []string) []string,
 	call func(ctx context.Context, node string, keys []int) error,

@@ -41,7 +41,7 @@ const (
 // and reads of one replica that would wait for it prefer others, except for one in a second.
 //
 // A replica that never answers holds at most half of [WithMaxBackground]. A write whose call finds
-// no place waits for one until the replica is silent. The replica is used again when its calls have
+// no slot waits for one until the replica is silent. The replica is used again when its calls have
 // ended.
 //
 // # Concurrency

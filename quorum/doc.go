@@ -8,10 +8,10 @@
 //	receipt, err := quorum.Write(ctx, c, prefs, quorum.WriteOp{Call: put})
 //	result, err := quorum.Read(ctx, c, prefs, quorum.Op[V]{Call: get, Merge: newest})
 //
-// prefs is the preference list of the key: its owners, and then possible stand-ins, which take the
-// place of owners that are down in a sloppy quorum. AppendOwners of package ring returns such a
-// list. Call sends one request to one node, over a transport of your choice. Most callers need
-// [New], [Read], [Write], [WithRepair] and [Coordinator.Close].
+// prefs is the preference list of the key: its owners, and then possible fallback replicas, which
+// take the place of owners that are down in a sloppy quorum. AppendOwners of package ring returns
+// such a list. Call sends one request to one node, over a transport of your choice. Most callers
+// need [New], [Read], [Write], [WithRepair] and [Coordinator.Close].
 //
 //	Coordinator       the settings and the health of replicas; shared by all requests
 //	Op, WriteOp       your functions for one read or write
@@ -20,7 +20,7 @@
 //
 // If R + W > N, a read sees the last completed write ([Coordinator.Strict]). That is weaker than
 // linearizability, for which you need [RepairBlocking] and versions that order all writes. The
-// answers of stand-ins ([WithSloppy]) count for R and W, but not for these guarantees. A replica
+// answers of fallbacks ([WithSloppy]) count for R and W, but not for these guarantees. A replica
 // may get a write twice, so versions must make it idempotent.
 //
 // It is not consensus, so do not use it for a log, a lock or an exact counter. It does not retry

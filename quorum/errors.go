@@ -30,9 +30,9 @@ var (
 // see [WithMaxBackground]. A read of one replica passed it over, or left it for a faster one.
 var ErrSilent = errors.New("node does not answer")
 
-// ErrNoHint is the error of a stand-in that was called for a read and has no hint for the
-// owner, so that it cannot know whether the key exists. [Op.Absent] recognizes such
-// answers, and Call may also return the error itself.
+// ErrNoHint is the error of a fallback replica (stand-in) that was called for a read and
+// has no hint for the owner, so that it cannot know whether the key exists. [Op.Absent]
+// recognizes such answers, and Call may also return the error itself.
 var ErrNoHint = errors.New("stand-in has no hint for the owner")
 
 // NodeError is the error of one replica.
@@ -53,7 +53,7 @@ func (e NodeError) Unwrap() error { return e.Err }
 // It also finds the error of every replica.
 type Error struct {
 	Op      string      // "read", "write"
-	Acked   []string    // replicas that answered, stand-ins included
+	Acked   []string    // replicas that answered, fallbacks included
 	Failed  []NodeError // replicas that failed, or were down
 	Pending []string    // replicas that had not answered yet
 

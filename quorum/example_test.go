@@ -136,7 +136,7 @@ func ExampleError() {
 	// quorum: write: no quorum; failed b: connection refused; pending a, c
 }
 
-// Let d stand in for the owner a, which is down.
+// Let d be the fallback for the owner a, which is down.
 func ExampleWithSloppy() {
 	c, _ := quorum.New(3, 2, 3, quorum.WithSloppy(1),
 		quorum.WithHealth(func(node string) bool { return node != "a" }))

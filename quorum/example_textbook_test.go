@@ -85,7 +85,7 @@ func ExampleWithSystem_asynchronous() {
 	// expr: read and write quorums do not always intersect: read quorum f1 and write quorum leader
 }
 
-// A stand-in answers reads from the hints that it keeps for the owner. Its answers count
+// A fallback answers reads from the hints that it keeps for the owner. Its answers count
 // for R, but never for PR.
 func ExampleWithPrimaries() {
 	up := func(node string) bool { return node == "c" || node == "d" }

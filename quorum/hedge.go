@@ -29,8 +29,9 @@ type Hedge struct {
 }
 
 // WithHedge makes reads call only as many replicas as are needed, the fastest ones, and one
-// more whenever the answers are slow. It saves calls and shortens the slowest reads, at the
-// cost of a timer for each read. By default reads call all replicas.
+// more whenever the answers are slow. Such hedged reads save calls and cut the tail
+// latency, at the cost of a timer for each read. By default a read that needs several
+// answers calls all replicas.
 //
 // Replicas are called in the order of the preference list, unless one is more than a tenth
 // slower than another that would take its place. One read in a hundred tries another

@@ -60,7 +60,7 @@ func trials() []trial {
 		{"`RepairBlocking`: the stale owner", opts{quorum.WithRepair(quorum.RepairBlocking)}, "repair b", (*patient).read},
 		{"`Write`: an owner", nil, "write c", (*patient).write},
 		{"`Write`, W = 3, sloppy: an owner", opts{quorum.WithWriteLevel(all), sloppy}, "write c", (*patient).write},
-		{"`Write`, W = 3, sloppy: a stand-in", opts{quorum.WithWriteLevel(all), sloppy, down("c")}, "write d", (*patient).write},
+		{"`Write`, W = 3, sloppy: a fallback", opts{quorum.WithWriteLevel(all), sloppy, down("c")}, "write d", (*patient).write},
 		{"`Write`, an owner fails: the hint store", nil, "hint", (*patient).write},
 		{"`Write`, an owner is down: the hint store", opts{down("c")}, "hint", (*patient).write},
 		{"`WriteBatch`: an owner", nil, "write c", (*patient).batch},
@@ -181,8 +181,10 @@ func (p *patient) experience(ctx context.Context, request func(*patient, context
 }
 
 // TestMisbehavior makes each party of each operation misbehave in every way, and measures
-// what the requests experience. docs/quorum.md shows the resulting tables.
+// what the requests experience. docs/quorum.md shows the resulting tables. The second has
+// only the rows that differ from the first.
 func TestMisbehavior(t *testing.T) {
+	shown := map[string]bool{}
 	for _, load := range []struct {
 		file              string
 		callers, requests int
@@ -194,7 +196,7 @@ func TestMisbehavior(t *testing.T) {
 		}
 		table.WriteString("\n|---" + strings.Repeat("|---", len(faults)) + "|\n")
 		for _, row := range trials() {
-			table.WriteString("| " + row.name + " |")
+			cells := []string{row.name}
 			for _, f := range faults {
 				synctest.Test(t, func(t *testing.T) {
 					if f.how != "" {
@@ -203,13 +205,16 @@ func TestMisbehavior(t *testing.T) {
 					}
 					c := build(t, 3, 2, 2, append(row.opts, quorum.WithMaxBackground(64), quorum.WithObserver(func(quorum.Event) {}))...)
 					p := &patient{c: c, sick: row.sick, act: f.act}
-					table.WriteString(" " + p.experience(t.Context(), row.request, load.callers, load.requests) + " |")
+					cells = append(cells, p.experience(t.Context(), row.request, load.callers, load.requests))
 					synctest.Wait()
 					require.LessOrEqual(t, c.Stats().Background, 32, "%s %s", row.name, f.name)
 					check(t, c)
 				})
 			}
-			table.WriteString("\n")
+			if line := "| " + strings.Join(cells, " | ") + " |\n"; !shown[line] {
+				shown[line] = true
+				table.WriteString(line)
+			}
 		}
 		testkit.Golden(t, "testdata/tables/"+load.file, []byte(table.String()))
 	}

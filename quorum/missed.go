@@ -21,7 +21,7 @@ func (w *write) takeMissed() []int {
 func (w *write) miss(owner int) { w.fn.Missed(w.calls[owner].target.Node, w.calls[owner].err) }
 
 // startMissed calls Missed on a goroutine, for owners that are not called and have no
-// stand-in. The mutex is held.
+// fallback. The mutex is held.
 func (w *write) startMissed(missed []int) {
 	if missed == nil {
 		return

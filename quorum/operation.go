@@ -10,8 +10,8 @@ import (
 )
 
 // Target is the receiver of a replica call. If Owner and Node are different, Node is a
-// stand-in for the owner: it keeps a write as a hint for the owner, and answers a read from
-// such hints.
+// fallback replica for the owner: it keeps a write as a hint for the owner, and answers a
+// read from such hints.
 type Target struct{ Node, Owner string }
 
 // operation runs the replica calls of a read, a write, a repair or a batch. It owns the

@@ -48,7 +48,7 @@ const (
 	defaultBackground = 1024
 	defaultStraggler  = 10 * time.Second
 
-	// The least times after which a call is overdue. A stand-in weakens consistency, so the
+	// The least times after which a call is overdue. A fallback weakens consistency, so the
 	// calls that it can replace get longer.
 	nextOwnerAfter = 100 * time.Millisecond
 	standInAfter   = 250 * time.Millisecond
@@ -85,14 +85,14 @@ func WithHealth(f func(node string) bool) Option {
 	return func(c *config) { c.health = f; c.need(f != nil, "WithHealth") }
 }
 
-// WithSloppy allows stand-ins: up to standIns of the names after the first n take the place
-// of owners that are down or fail. Target.Owner is the owner for whom the node keeps a
-// hint, or answers from its hints. A stand-in acts for one owner, and if it fails, the next
-// one follows. The default is 0. [Coordinator.Strict] explains how stand-ins affect
-// consistency.
+// WithSloppy makes the quorum sloppy: up to standIns of the names after the first n are
+// fallback replicas, which take the place of owners that are down or fail. Target.Owner is
+// the owner for whom the node keeps a hint, or answers from its hints. A fallback acts for
+// one owner, and if it fails, the next one follows. The default is 0. [Coordinator.Strict]
+// explains how fallbacks affect consistency.
 //
-// A stand-in is also called for an owner whose answer is needed and overdue, and in a write
-// for one that is silent or reaches the straggler timeout. A stand-in without a hint cannot
+// A fallback is also called for an owner whose answer is needed and overdue, and in a write
+// for one that is silent or reaches the straggler timeout. A fallback without a hint cannot
 // report that a key does not exist ([Op.Absent]).
 func WithSloppy(standIns int) Option { return func(c *config) { c.standIns = standIns } }
 
@@ -108,18 +108,18 @@ func WithRepair(m RepairMode) Option { return func(c *config) { c.repair = m } }
 // they return. The limit holds for a coordinator and all its views together, so a view
 // cannot change it. The default is 1024. With 0, nothing runs in the background.
 //
-// One replica may hold no more of these places than it leaves free, which is half of them
-// at most, but always one. If a call gets no place, an asynchronous repair is dropped. A
-// write waits for the call, and cancels it when the replica turns silent or the caller's
-// context ends. While a silent replica has its share, [Write] skips it ([ErrSilent]) unless
-// the level needs it, and a stand-in or a hint takes its place. It is used again when it
-// answers, or after the straggler timeout at the latest.
+// Each such call takes a slot. One replica may hold no more slots than it leaves free,
+// which is half of them at most, but always one. If a call gets no slot, an asynchronous
+// repair is dropped. A write waits for the call, and cancels it when the replica turns
+// silent or the caller's context ends. While a silent replica has its share, [Write] skips
+// it ([ErrSilent]) unless the level needs it, and a fallback or a hint takes its place. It
+// is used again when it answers, or after the straggler timeout at the latest.
 func WithMaxBackground(calls int) Option {
 	return func(c *config) { c.background = calls; c.given.Note(optBackground) }
 }
 
 // WithStragglerTimeout sets the longest duration of a replica call of a write or a repair.
-// The end of the caller's context does not shorten it, and a stand-in that takes over gets
+// The end of the caller's context does not shorten it, and a fallback that takes over gets
 // as long again. The default is 10 s.
 func WithStragglerTimeout(d time.Duration) Option { return func(c *config) { c.straggler = d } }
 
@@ -143,7 +143,7 @@ const (
 	// RepairBlocking writes the merged value back until a write quorum holds it, and only
 	// then returns it, so that no later read returns an older value. It costs nothing if
 	// the replies that agree are already a write quorum. If the write level meets the read
-	// level and there are no stand-ins, registers are linearizable (Attiya, Bar-Noy, Dolev
+	// level and there are no fallbacks, registers are linearizable (Attiya, Bar-Noy, Dolev
 	// 1995).
 	RepairBlocking
 )

@@ -7,7 +7,7 @@ import (
 	"github.com/distkit/distkit/quorum/internal/tracker"
 )
 
-// usable checks a preference list, and returns its owners and at most that many stand-ins.
+// usable checks a preference list, and returns its owners and at most that many fallbacks.
 // op is the name of the operation for an error.
 func (c *Coordinator) usable(op string, prefs []string, standIns int) ([]string, error) {
 	if len(prefs) < c.n {

@@ -33,9 +33,9 @@ type Op[T any] struct {
 	Merge func(a, b T) T
 
 	// Absent reports whether v means that the replica has no value for the key. A deleted
-	// key is not absent if v has its version. A stand-in has only hints and cannot know
+	// key is not absent if v has its version. A fallback has only hints and cannot know
 	// whether a key exists. So a read fails instead of returning an absent value if it
-	// depends on stand-ins without a hint. If all replies are absent, nothing is
+	// depends on fallbacks without a hint. If all replies are absent, nothing is
 	// repaired. By default the zero value of T is absent.
 	Absent func(v T) bool
 
@@ -77,15 +77,14 @@ type read[T any] struct {
 }
 
 // Read calls the replicas in prefs and returns when enough of them have answered for c's
-// read level. prefs lists the owners of a key first and then possible stand-ins. Calls that
+// read level. prefs lists the owners of a key first and then possible fallbacks. Calls that
 // are still running are canceled. A nil error means that the level was met. Otherwise the
 // result is empty, and the error is an [*Error] or names an invalid argument.
 //
 // Owners are called all at once, or with [WithHedge] only the fastest ones that are enough.
 // If the level needs one replica and there is neither hedging nor repair, they are called
 // one after the other, the first on the caller's goroutine, and silent ones last. In every
-// case, a further replica is called for one whose answer is overdue; see the package
-// comment.
+// case, a further replica is called for one whose answer is overdue; see [Coordinator].
 func Read[T any](ctx context.Context, c *Coordinator, prefs []string, op Op[T]) (res Result[T], err error) {
 	if c == nil || c.shared == nil {
 		panic("quorum: Read on a Coordinator that New did not make")

@@ -2,13 +2,13 @@ package quorum
 
 // Strict reports whether a read sees the last completed write: every set of replicas that a
 // read waits for has a replica in common with every set that a write waits for. It
-// considers r and w, levels, systems and stand-ins.
+// considers r and w, levels, systems and fallbacks.
 //
 // With zone levels it is true only if this holds for every distribution of the replicas
 // over zones. A majority in each zone intersects a majority in zone "a", but majorities in
-// two of the zones need not intersect majorities in two others. With stand-ins it is true
+// two of the zones need not intersect majorities in two others. With fallbacks it is true
 // only if [WithPrimaries] requires more than n owners for a read and a write together,
-// because the owners do not know what a stand-in received.
+// because the owners do not know what a fallback received.
 //
 // Strict is weaker than linearizable; see the package comment.
 func (c *Coordinator) Strict() bool {

@@ -11,16 +11,16 @@ import (
 
 // WriteOp has the functions of a write.
 type WriteOp struct {
-	// Call writes to t.Node. If t.Owner is another name, t.Node stands in for it and keeps
-	// a hint. Call runs on its own goroutine. Its context has the values of the caller's
+	// Call writes to t.Node. If t.Owner is another name, t.Node is its fallback and keeps a
+	// hint. Call runs on its own goroutine. Its context has the values of the caller's
 	// context but does not end with it, because the write continues on slow replicas until
 	// the straggler timeout. A replica may get a value twice, so mark it with a version.
 	Call func(ctx context.Context, t Target) error
 
 	// Missed is called exactly once for each owner that receives the write neither directly
-	// nor through a stand-in. err is the first error of that owner. Use Missed to keep a
+	// nor through a fallback. err is the first error of that owner. Use Missed to keep a
 	// hint for the owner. It may be called before or after Write returns. If an owner is
-	// not called and has no stand-in, Write waits up to a quarter of a second for Missed and
+	// not called and has no fallback, Write waits up to a quarter of a second for Missed and
 	// passes on its panic. Other panics go to the observer. Missed is not called if nothing
 	// was sent. It may be nil.
 	Missed func(owner string, err error)
@@ -33,7 +33,7 @@ type WriteOp struct {
 // Receipt lists the replicas that have a write, and those that do not.
 type Receipt struct {
 	Acked   []string    // owners that acknowledged the write
-	Hinted  []Target    // stand-ins that acknowledged it
+	Hinted  []Target    // fallbacks that acknowledged it
 	Failed  []NodeError // replicas that failed, or were down
 	Pending []string    // replicas that had not answered yet
 }
@@ -49,7 +49,7 @@ type write struct {
 	panicked   any           // in one of them, before that
 }
 
-// Write sends a write to the owners in prefs, and to stand-ins for those that are down or
+// Write sends a write to the owners in prefs, and to fallbacks for those that are down or
 // fail. It returns when enough have acknowledged it for c's write level. The other calls
 // continue in the background, up to the limit of [WithMaxBackground]. A nil error means
 // that the level was met. Otherwise the error is an [*Error] or names an invalid argument,
@@ -99,7 +99,7 @@ func Write(ctx context.Context, c *Coordinator, prefs []string, op WriteOp) (Rec
 	return receipt, err
 }
 
-// planAroundSilence lets stand-ins begin at once for silent owners. Such an owner is called too
+// planAroundSilence lets fallbacks begin at once for silent owners. Such an owner is called too
 // while its calls find places in the background, and otherwise only as the last resort.
 func (w *write) planAroundSilence() {
 	for _, i := range w.silent() {

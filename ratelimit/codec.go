@@ -30,16 +30,17 @@ const (
 	limitWords   = 3 // events, period, burst
 )
 
-// WriteTo writes a snapshot of the keys in debt, which ReadFrom restores in another process. So a
-// restart forgives no debt.
+// WriteTo writes a snapshot of the active keys, which ReadFrom restores in another process. So a
+// restart resets no limit.
 //
-// The snapshot contains the time until each debt is gone, because two processes do not share a
-// clock. Debts do not shrink between WriteTo and ReadFrom. Those that SetLimit remembers for an
-// earlier limit are not written. Keys are written as their hashes under the secret of WithSecret.
-// Without a secret, WriteTo returns an error. docs/formats.md describes the format.
+// The snapshot contains the time until each key has its whole limit again, because two processes
+// do not share a clock. Nothing refills between WriteTo and ReadFrom. Usage that SetLimit
+// remembers for an earlier limit is not written. Keys are written as their hashes under the
+// secret of WithSecret. Without a secret, WriteTo returns an error. docs/formats.md describes the
+// format.
 //
 // Decisions continue during the iteration. WriteTo takes about 50 bytes of memory for each
-// key in debt.
+// active key.
 func (k *Keyed) WriteTo(w io.Writer) (int64, error) {
 	if k.hash.secret == nil {
 		return 0, errors.New("ratelimit: snapshots require WithSecret, because without it hashes differ in every process")
@@ -82,10 +83,10 @@ func (k *Keyed) words() []uint64 {
 	return words
 }
 
-// ReadFrom replaces all debts by those of a snapshot. The receiver keeps its own limits and
-// options, and converts the debts to its limits as SetLimit does. If its limit is [Unlimited], it
-// keeps the debts for a later limit. No key can owe more than a burst, so a forged snapshot can at
-// worst make the receiver refuse events.
+// ReadFrom replaces the usage of all keys by that of a snapshot. The receiver keeps its own limits
+// and options, and converts the usage to its limits as SetLimit does. If its limit is [Unlimited],
+// it keeps the usage for a later limit. No key can have used more than a burst, so a forged
+// snapshot can at worst make the receiver refuse events.
 //
 // The error wraps [ErrCorrupt] if the bytes are not a snapshot. It wraps [ErrIncompatible] if the
 // snapshot has another secret, algorithm or number of limits, if it has more keys than

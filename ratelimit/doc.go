@@ -18,7 +18,8 @@
 //	Tiered       a guaranteed share, and more if others use less
 //
 // A [Limit] is a ratio of integers. It has a text form for configuration files, such as
-// 100/s;burst=20; see [ParseLimit]. A key is "in debt" while less than its whole limit is left.
+// 100/s;burst=20; see [ParseLimit]. The usage of a key is what it has consumed of its limit and
+// not regained yet. A key with any usage is active.
 //
 // Keyed and Plans are a [Decider], as are the limiters of package redislimit, which enforce one
 // limit across many servers. Packages httplimit and grpclimit put any Decider in front of a

@@ -163,7 +163,8 @@ func ExampleFullPolicy() {
 	// evict least debt: carol true, carol again false
 }
 
-// A thousand clients come one after the other. Their keys are dropped when they have no debt.
+// A thousand clients come one after the other. Their keys are dropped when their buckets are
+// full again.
 func ExampleStats() {
 	k, err := ratelimit.NewKeyed(ratelimit.PerSecond(10))
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 )
 
 // Key is one key of a [Keyed], with the methods of a [Limiter] and the same answers. Making
-// a Key needs no look-up, and the Key stays valid for the lifetime of its Keyed. It takes
-// no memory in the Keyed until something is charged.
+// a Key needs no look-up, and the Key stays valid as long as its Keyed. It takes no memory
+// in the Keyed until something is charged.
 //
 // If the Keyed has several limits or counts in windows, Reserve succeeds only for events that may
 // pass now, and Wait retries until they may.
@@ -175,5 +175,5 @@ func (k Key) refund(now, n int64) {
 	k.keyed().load().Lower(k.h, func(rules *rule.Set, i int, state int64) int64 { return (*rules)[i].Refund(state, now, n) })
 }
 
-// Reset forgives the debt of the key; see [Keyed.Reset].
+// Reset restores the whole limit of the key; see [Keyed.Reset].
 func (k Key) Reset() { k.keyed().reset(k.h) }

@@ -15,42 +15,41 @@ import (
 
 // Keyed enforces one limit, or several, for every key, such as a client, an account or an address.
 // For each key it decides exactly as a [Limiter] of that key's own would, whatever other keys do.
-// There are three exceptions: two keys with the same 64-bit hash share their limit; WithFull applies
-// while as many keys are in debt as WithMaxKeys allows; and a time that you pass may be too late,
-// as described below.
+// There are three exceptions: two keys with the same 64-bit hash share their limit; WithFull
+// applies while as many keys are active as WithMaxKeys allows; and a time that you pass may be too
+// late, as described below.
 //
-// You never have to remove old keys. A key is in debt while less than its whole limit is left, and
-// only keys in debt need memory. So a flood of keys fills the memory only until its debts are gone,
-// and forgives no other key's debt, unlike a cache that evicts the least recently used keys. A key
-// takes 16 bytes, plus 8 bytes for every further limit, in tables that are 30 to 80 % full.
+// You never have to remove old keys. A key is active while less than its whole limit is left, and
+// only active keys need memory. So a flood of keys fills the memory only until their limits have
+// refilled, and resets no other key's limit, unlike a cache that evicts the least recently used
+// keys. A key takes 16 bytes, plus 8 bytes for every further limit, in tables that are 30 to 80 %
+// full.
 //
-// After the debts of a flood are gone, decisions free its memory. Every 32 ms, a decision looks at
-// four tables of up to 16,384 slots, and shrinks or merges sparse ones. So the memory of ten million
-// keys is freed after about 10 seconds of traffic, or after about 300 decisions if they are rare.
-// Compact does all of that at once.
+// After the keys of a flood have become inactive, decisions free its memory. Every 32 ms, a
+// decision looks at four tables of up to 16,384 slots, and shrinks or merges sparse ones. So the
+// memory of ten million keys is freed after about 10 seconds of traffic, or after about 300
+// decisions if they are rare. Compact does all of that at once.
 //
 // A Keyed decides without a lock on keys that it has. A new key takes the lock of one table, and now
 // and then replaces that table. Decisions on its keys then wait for less than a millisecond, however
 // many keys there are.
 //
-// Keys that are bytes or strings are hashed under a random seed of the Keyed, so nobody can
-// construct a key that collides with another one. AllowHash, TakeHash and KeyHash take a hash
-// that you provide, such as distkit.Hash. Use them only for keys that untrusted clients cannot
-// choose. Such keys are separate from keys that are bytes or strings.
+// Keys that are bytes or strings are hashed under a random seed of the Keyed, or under the
+// secret of WithSecret, so nobody can construct a key that collides with another one and spend
+// its limit. AllowHash, TakeHash and KeyHash take a hash that you provide, such as
+// distkit.Hash. Use them only for keys that untrusted clients cannot choose. Such keys are
+// separate from keys that are bytes or strings.
 //
 // A Keyed is safe for concurrent use and must not be copied. Decisions allocate nothing, except
 // when a table is replaced. Make a Keyed with NewKeyed. A zero Keyed has no limit and panics when it
 // has to decide.
 //
-// Keys are hashed under a random seed or your secret, so nobody can find a key that collides with
-// another one and spend its limit.
-//
 // # Times that you pass
 //
 // Calls that read the clock are always exact. Once you pass times, a Keyed or a [Plans] keeps a key
-// until its debt has been over for two seconds, so a time that is up to two seconds behind the
-// others is exact too. A later one may find its key forgotten, and is then decided as for a new
-// key. At the maximum of WithMaxKeys, a key without debt makes room at once.
+// until it has been inactive for two seconds, so a time that is up to two seconds behind the others
+// is exact too. A later one may find its key forgotten, and is then decided as for a new key. At
+// the maximum of WithMaxKeys, an inactive key makes room at once.
 //
 // A wrong time affects only the key for which it was passed. Keys are forgotten by the earliest
 // time in a run of recent decisions, which spans four different keys unless the clock confirms
@@ -211,8 +210,8 @@ func (k *Keyed) Limits() []Limit {
 // Algorithm returns the algorithm of WithAlgorithm, which is TokenBucket for a zero Keyed.
 func (k *Keyed) Algorithm() Algorithm { return k.counting.algorithm }
 
-// Reset forgives the debt of key. Canceling a reservation of that key that was made before the
-// Reset has no effect.
+// Reset restores the whole limit of key. Canceling a reservation of that key that was made
+// before the Reset has no effect.
 func (k *Keyed) Reset(key []byte) { k.Key(key).Reset() }
 
 // allow is the fast path of most decisions: find the key, decide, and swap its state.

@@ -8,17 +8,18 @@ import (
 )
 
 // FullPolicy chooses what happens to a new key when a Keyed has as many keys as WithMaxKeys
-// allows and all of them are in debt.
+// allows and all of them are active: they have less than their whole limit left.
 type FullPolicy uint8
 
 const (
-	// RefuseNew refuses the new key until the debt of another key is gone. No debt is forgiven, but
-	// a flood of keys locks newcomers out.
+	// RefuseNew refuses the new key until another key has become inactive. No limit is reset, but a
+	// flood of keys locks newcomers out.
 	RefuseNew FullPolicy = iota
 	// AdmitNew lets the new key pass and does not remember it. A flood of keys frees newcomers
 	// from the limit.
 	AdmitNew
-	// EvictLeastDebt replaces the key whose debt would end first, and forgives that debt.
+	// EvictLeastDebt replaces the key with the least usage ("debt"): the one that would be
+	// the first to have its whole limit again. That resets its limit.
 	EvictLeastDebt
 )
 
@@ -53,10 +54,10 @@ func (k *Keyed) atCapacity(keys *keyMap, r *rule.Rule, now int64, a *rule.Answer
 	return true
 }
 
-// Compact drops the keys without debt, shrinks the tables, and returns the number of dropped keys.
-// It changes no decision, and you need not call it. If you pass times to decisions, it takes them to
-// have moved with the clock since the last ones. It takes time in proportion to the number of slots.
-// Decisions wait while their table is replaced, which takes less than a millisecond.
+// Compact drops the inactive keys, shrinks the tables, and returns the number of dropped keys. It
+// changes no decision, and you need not call it. If you pass times to decisions, it takes them to
+// have moved with the clock since the last ones. It takes time in proportion to the number of
+// slots. Decisions wait while their table is replaced, which takes less than a millisecond.
 func (k *Keyed) Compact() int {
 	if k.keys.Load() == nil {
 		return 0

@@ -6,11 +6,11 @@ import (
 	"github.com/distkit/distkit/ratelimit/internal/rule"
 )
 
-// Debtors iterates over the keys in debt, in ascending order of their hashes, and yields
-// the hash and the state of each key. While the limit is [Unlimited] it yields none,
-// although old debts are remembered. All states are those of the time at which the
-// iteration begins. Decisions continue during the iteration. The iteration takes 8 bytes of
-// memory for each key, plus 8 bytes for each of its limits.
+// Debtors iterates over the active keys, those with less than their whole limit left, in
+// ascending order of their hashes, and yields the hash and the state of each key. While the
+// limit is [Unlimited] it yields none, although earlier usage is remembered. All states are
+// those of the time at which the iteration begins. Decisions continue during the iteration.
+// The iteration takes 8 bytes of memory for each key, plus 8 bytes for each of its limits.
 func (k *Keyed) Debtors() iter.Seq2[uint64, Result] {
 	return func(yield func(uint64, Result) bool) {
 		if k.keys.Load() == nil {

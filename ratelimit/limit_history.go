@@ -15,9 +15,9 @@ import (
 // SetLimit changes the limit of all keys while the Keyed is in use, as [Limiter.SetLimit] does for
 // each of them. It returns an error for a Keyed that NewKeyedMulti made.
 //
-// SetLimit takes about a microsecond for each key in debt. It changes the limit of some thousand
-// keys at a time, whose decisions wait for a few milliseconds. The debts under earlier limits take 24
-// bytes each until the last of them expires.
+// SetLimit takes about a microsecond for each active key. It changes the limit of some thousand
+// keys at a time, whose decisions wait for a few milliseconds. Usage under an earlier limit takes
+// 24 bytes for each key, until the last of these keys has recovered.
 func (k *Keyed) SetLimit(limit Limit) error { return k.setLimit(k.clock.now, limit) }
 
 // SetLimitAt is SetLimit at the given time.

@@ -305,10 +305,10 @@ func (l *Limiter) Reset() {
 // turns that it has promised, and a window keeps its counts, also those above the new limit. While the
 // limit is [Unlimited], events charge nothing.
 //
-// A change forgives no debt. Events that were charged under an earlier limit recover at the rate of
-// that limit, and until then they count against the next one. So if you change the limit and change
-// it back, no more events are left than without the changes. Debts under the last eight limits are
-// remembered in this way.
+// A change does not reset the usage. Events that were charged under an earlier limit recover at the
+// rate of that limit, and until then they count against the next one. So if you change the limit
+// and change it back, no more events are left than without the changes. Usage under the last eight
+// limits is remembered in this way.
 //
 // Callers that already wait keep their times. If the limit is invalid, SetLimit changes nothing and
 // returns an error that wraps [ErrInvalidLimit].

@@ -126,5 +126,5 @@ func (m *Multi) Refund(n int64) {
 	m.lower(func(r *rule.Rule, state int64) int64 { return r.Refund(state, now, n) })
 }
 
-// Reset forgives the debts of all limits.
+// Reset refills all buckets.
 func (m *Multi) Reset() { m.lower(func(*rule.Rule, int64) int64 { return rule.Fresh }) }

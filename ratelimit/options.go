@@ -21,7 +21,7 @@ const (
 	FixedWindow
 	// SlidingWindow estimates the events of the last Period. It adds the events of this window to
 	// those of the previous one, weighted by the share of the previous window that lies in the
-	// last Period.
+	// last Period, as if they had been spread evenly.
 	SlidingWindow
 )
 
@@ -68,8 +68,8 @@ func WithClock(now func() time.Duration) Option {
 	}
 }
 
-// WithMaxKeys makes a Keyed hold at most n keys. A key without debt makes room for a new one, and
-// WithFull chooses what happens if all n are in debt. The default is 0, which means no limit.
+// WithMaxKeys makes a Keyed hold at most n keys. An inactive key makes room for a new one, and
+// WithFull chooses what happens if all n are active. The default is 0, which means no limit.
 func WithMaxKeys(n int) Option {
 	return func(c *config) {
 		c.maxKeys = n

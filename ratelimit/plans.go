@@ -23,12 +23,12 @@ var ErrNoPlan = errors.New("ratelimit: key has no plan")
 //
 // For each key, a Plans decides as a [Limiter] or a [Multi] of that key's own would, with the same
 // exceptions as a [Keyed]. The first call that finds another plan changes the limit as
-// [Limiter.SetLimit] does, so a change forgives no debt. If either plan has several limits, a new
-// limit continues the old one with the same period. If there is none, it begins with as many used
-// events as the old limit that has the most. An old limit that no new one continues keeps counting
-// until its debt is gone, because the customer may return to it.
+// [Limiter.SetLimit] does, so a change does not reset the usage. If either plan has several
+// limits, a new limit continues the old one with the same period. If there is none, it begins with
+// as many used events as the old limit that has the most. An old limit that no new one continues
+// keeps counting until it has refilled, because the customer may return to it.
 //
-// A key takes about 100 bytes while it is in debt, and decisions free that memory as in a Keyed. If
+// A key takes about 100 bytes while it is active, and decisions free that memory as in a Keyed. If
 // all keys have the same limit, a Keyed is faster and smaller.
 //
 // A Plans is safe for concurrent use and must not be copied. Make it with NewPlans. A zero Plans
@@ -130,7 +130,7 @@ func (p *Plans) update(key string, now int64, from source, f func(a rule.Account
 	return nil
 }
 
-// Reset forgives the debt of key.
+// Reset restores the whole limit of key.
 func (p *Plans) Reset(key string) {
 	if p.accounts != nil {
 		keytable.Update(p.accounts, p.hash.string(key), 0, func(rule.Account) (rule.Account, int64) { return nil, 0 })

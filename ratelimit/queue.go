@@ -23,7 +23,8 @@ var ErrQueueFull = errors.New("ratelimit: queue is full")
 //
 // If a waiting caller gives up, those behind it move up. Reservations of a Limiter cannot do that,
 // because they are for fixed times. If the timer fires late, the next caller still leaves at its
-// own time, but the queue never makes up for more than one missed departure.
+// own time, so a second may have one event more than the rate. The queue never makes up for more
+// than one missed departure.
 //
 // A Queue is safe for concurrent use and must not be copied. It has no goroutine, and one timer
 // while callers wait. Make it with NewQueue. Wait panics for a zero Queue.

@@ -12,12 +12,12 @@ type Stats struct {
 	// events. A reservation counts as one, and so does each attempt of Wait. Peek does not count.
 	Allowed, Refused uint64
 
-	Keys  int // keys in the tables, including those whose debt is gone
+	Keys  int // keys in the tables, including inactive ones
 	Slots int // slots of the tables
 
 	Inserted  uint64 // keys that were inserted
-	Reclaimed uint64 // keys without debt that were dropped
-	Evicted   uint64 // debts that EvictLeastDebt forgave
+	Reclaimed uint64 // inactive keys that were dropped
+	Evicted   uint64 // active keys that EvictLeastDebt replaced
 	Resized   uint64 // how often a table was replaced
 
 	FullRefused  uint64 // new keys that were refused because of WithMaxKeys
@@ -85,6 +85,6 @@ func (p *Plans) Stats() Stats {
 	return p.stats.read(p.decisions, p.accounts.Len(), p.accounts.Slots())
 }
 
-// Len returns the number of keys in the tables. These are the keys in debt, and keys whose debt is
-// gone but that have not been dropped yet.
+// Len returns the number of keys in the tables. These are the active keys, and inactive ones that
+// have not been dropped yet.
 func (k *Keyed) Len() int { return k.Stats().Keys }

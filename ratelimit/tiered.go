@@ -22,8 +22,9 @@ import (
 // the node share. Events take from the allocated bucket first. The rest passes only if both the
 // burst bucket and the pool have room for it.
 //
-// Allocated events are charged to the pool too, but the pool never refuses them and goes into
-// debt instead. So a partition that bursts takes nothing that is allocated to a neighbor.
+// Allocated events are charged to the pool too, but the pool never refuses them, and its
+// tokens become negative instead. So a partition that bursts takes nothing that is allocated
+// to a neighbor.
 //
 // Result.Limit is the size of both buckets together. Result.Remaining is the number of events
 // that would pass now.

@@ -22,7 +22,7 @@
 // All types are safe for concurrent use, except while you decode into them. Equal nodes and
 // options give equal owners in every release and on every architecture; only a Table depends on
 // its history. Placement is not consensus: give all processes the same nodes, and compare
-// [Ring.Fingerprint]. If strangers choose keys or node IDs, use [WithSecret].
+// [Ring.Fingerprint]. If untrusted clients choose keys or node IDs, use [WithSecret].
 //
 // docs/formats.md specifies the placement and the stored forms.
 package ring

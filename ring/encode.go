@@ -10,7 +10,7 @@ import (
 	"github.com/distkit/distkit/internal/hash64"
 )
 
-// The layout of a ring's image, version 0. docs/formats.md describes it.
+// The layout of a ring's encoding, version 0. docs/formats.md describes it.
 const (
 	imageVersion  = 0
 	imageForeign  = 1 << 0 // critical flag: the tokens follow the nodes
@@ -22,8 +22,8 @@ const (
 	leastNodeSize = 1 + 1 + 1 + 8 // an ID of one byte, no zone, a weight
 )
 
-// Limits for decoding one image. Tokens take memory although the image does not contain
-// them, so a small image must not ask for too many. These are variables so that the
+// Limits for decoding one encoding. Tokens take memory although the encoding does not contain
+// them, so a small encoding must not ask for too many. These are variables so that the
 // fuzz tests can lower them: a fuzzer reports an input that takes ten seconds as a
 // failure.
 var (
@@ -147,7 +147,7 @@ func (r *ringImage) Restore(h codec.Header, payload []byte) error {
 	return nil
 }
 
-// inherit sets what a ring with foreign tokens needs for changes. The image names a preset; a
+// inherit sets what a ring with foreign tokens needs for changes. The encoding names a preset; a
 // function and Envoy's sizes are the receiver's.
 func (c *config) inherit(receiver *config, h codec.Header) {
 	if c.preset = preset(h.Must >> presetShift); c.preset != 0 {
@@ -166,49 +166,49 @@ func (c *config) inherit(receiver *config, h codec.Header) {
 	}
 }
 
-// AppendBinary appends the image of r to b: its nodes and options, and its tokens if
-// they come from a function. The image contains a check value of the secret, not the
+// AppendBinary appends the encoding of r to b: its nodes and options, and its tokens if
+// they come from a function. The encoding contains a check value of the secret, not the
 // secret. The error is always nil. It implements encoding.BinaryAppender.
 func (r *Ring) AppendBinary(b []byte) ([]byte, error) { return codec.Append((*ringImage)(r), b) }
 
-// MarshalBinary returns the image of r, as AppendBinary does.
+// MarshalBinary returns the encoding of r, as AppendBinary does.
 func (r *Ring) MarshalBinary() ([]byte, error) { return r.AppendBinary(nil) }
 
-// WriteTo writes the image of r to w. You can write several images one after another;
+// WriteTo writes the encoding of r to w. You can write several encodings one after another;
 // ReadFrom reads them one by one.
 func (r *Ring) WriteTo(w io.Writer) (int64, error) { return codec.Write((*ringImage)(r), w) }
 
-// MarshalText returns the image of r in base64. With it, encoding/json can encode a
+// MarshalText returns the binary form of r in base64. With it, encoding/json can encode a
 // ring.
 func (r *Ring) MarshalText() ([]byte, error) { return codec.MarshalText((*ringImage)(r)) }
 
-// UnmarshalBinary replaces r with the ring in the image data. r keeps its own secret.
+// UnmarshalBinary replaces r with the ring encoded in data. r keeps its own secret.
 // It takes as long as New. After an error, r is unchanged. Do not use r concurrently.
 //
-// The error is [ErrIncompatible] if the image was made with another secret, or if it
+// The error is [ErrIncompatible] if the encoding was made with another secret, or if it
 // needs too many tokens: more than 4,194,304 plus 4,096 for each node. This limits the cost
-// of an image: decoding takes up to half a second and 130 MB, and the ring then takes up to 90
-// MB. Each node adds up to 0.25 ms and 0.1 MB: an image of 150 kB with 10,000 nodes can take 3
+// of an encoding: decoding takes up to half a second and 130 MB, and the ring then takes up to 90
+// MB. Each node adds up to 0.25 ms and 0.1 MB: an encoding of 150 kB with 10,000 nodes can take 3
 // s and 1 GB. A tolerance can double these figures, and [WithDecodeLimit] lowers them. The
 // error is [ErrNewerVersion] if only
-// a newer release can read the image. All other errors are [ErrCorrupt].
+// a newer release can read the encoding. All other errors are [ErrCorrupt].
 //
-// If the tokens come from a function, the image contains them, but not the function. To
+// If the tokens come from a function, the encoding contains them, but not the function. To
 // change such a ring after decoding, create the receiver with WithTokens. In the same way,
 // use WithEnvoyRing for a ring that was made with it. The options for memcached's clients and
-// nginx are part of the image.
+// nginx are part of the encoding.
 func (r *Ring) UnmarshalBinary(data []byte) error { return codec.Decode((*ringImage)(r), data) }
 
 // UnmarshalText replaces r with the ring in text, which MarshalText returned. It has
 // the errors of UnmarshalBinary.
 func (r *Ring) UnmarshalText(text []byte) error { return codec.UnmarshalText((*ringImage)(r), text) }
 
-// ReadFrom reads one image from src, and no byte after it, and replaces r with its
+// ReadFrom reads one encoding from src, and no byte after it, and replaces r with its
 // ring. It has the errors of UnmarshalBinary. If src is at its end, the error also
-// wraps io.EOF; if src ends within an image, it wraps io.ErrUnexpectedEOF.
+// wraps io.EOF; if src ends within an encoding, it wraps io.ErrUnexpectedEOF.
 func (r *Ring) ReadFrom(src io.Reader) (int64, error) { return codec.Read((*ringImage)(r), src) }
 
-// decoder reads the payload of an image of the given kind.
+// decoder reads the payload of an encoding of the given kind.
 type decoder struct {
 	kind codec.Kind
 	rest []byte

@@ -9,7 +9,7 @@ import (
 	"github.com/distkit/distkit/internal/hash64"
 )
 
-// The layout of a table's image, version 0. docs/formats.md describes it.
+// The layout of a table's encoding, version 0. docs/formats.md describes it.
 const (
 	tableVersion = 0
 	tableParams  = 5
@@ -80,25 +80,25 @@ func (t *tableImage) Restore(h codec.Header, payload []byte) error {
 	return nil
 }
 
-// AppendBinary appends the image of t to b: its nodes, its placement and its version.
-// The image contains a check value of the secret, not the secret. A zero Table is an
+// AppendBinary appends the encoding of t to b: its nodes, its placement and its version.
+// The encoding contains a check value of the secret, not the secret. A zero Table is an
 // error. It implements encoding.BinaryAppender.
 func (t *Table) AppendBinary(b []byte) ([]byte, error) { return codec.Append((*tableImage)(t), b) }
 
-// MarshalBinary returns the image of t, as AppendBinary does.
+// MarshalBinary returns the encoding of t, as AppendBinary does.
 func (t *Table) MarshalBinary() ([]byte, error) { return t.AppendBinary(nil) }
 
-// WriteTo writes the image of t to w. You can write several images one after another;
+// WriteTo writes the encoding of t to w. You can write several encodings one after another;
 // ReadFrom reads them one by one.
 func (t *Table) WriteTo(w io.Writer) (int64, error) { return codec.Write((*tableImage)(t), w) }
 
-// MarshalText returns the image of t in base64. With it, encoding/json can encode a
+// MarshalText returns the binary form of t in base64. With it, encoding/json can encode a
 // table.
 func (t *Table) MarshalText() ([]byte, error) { return codec.MarshalText((*tableImage)(t)) }
 
-// UnmarshalBinary replaces t with the table in the image data. t keeps its own secret,
-// and the error is [ErrIncompatible] if the image was made with another one. It is
-// [ErrNewerVersion] if only a newer release can read the image. All other errors are
+// UnmarshalBinary replaces t with the table encoded in data. t keeps its own secret,
+// and the error is [ErrIncompatible] if the encoding was made with another one. It is
+// [ErrNewerVersion] if only a newer release can read the encoding. All other errors are
 // [ErrCorrupt]. After an error, t is unchanged. Do not use t concurrently.
 //
 // Decoding verifies the zone rule but not the balance. The next Rebalance restores the
@@ -109,9 +109,9 @@ func (t *Table) UnmarshalBinary(data []byte) error { return codec.Decode((*table
 // the errors of UnmarshalBinary.
 func (t *Table) UnmarshalText(text []byte) error { return codec.UnmarshalText((*tableImage)(t), text) }
 
-// ReadFrom reads one image from src, and no byte after it, and replaces t with its
+// ReadFrom reads one encoding from src, and no byte after it, and replaces t with its
 // table. It has the errors of UnmarshalBinary. If src is at its end, the error also
-// wraps io.EOF; if src ends within an image, it wraps io.ErrUnexpectedEOF.
+// wraps io.EOF; if src ends within an encoding, it wraps io.ErrUnexpectedEOF.
 func (t *Table) ReadFrom(src io.Reader) (int64, error) { return codec.Read((*tableImage)(t), src) }
 
 // cells reads the nodes of all partitions of t, which must be in an order that the zone

@@ -40,7 +40,7 @@ func WithEnvoyRing(minimum, maximum int) Option {
 
 // WithEnvoyOrder makes [WithEnvoyRing] round in the order in which the nodes are passed to New or
 // Set, followed by those of Add. Envoy rounds in the order in which it receives its hosts. That
-// moves up to 0.6 % of the keys, from 75 hosts on even with equal weights. An image has the
+// moves up to 0.6 % of the keys, from 75 hosts on even with equal weights. An encoding has the
 // tokens but not the order, so a decoded ring can only be changed by Set. It applies to Ring.
 func WithEnvoyOrder() Option {
 	return func(c *config) { c.Note(setEnvoyOrder) }

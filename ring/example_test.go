@@ -224,21 +224,21 @@ func ExampleRange() {
 	// b holds (37e2cad4e004ffff, 434d6d9806cdffff], the key: false
 }
 
-// An image of a ring holds the nodes and the options: 28 bytes for each node here.
+// An encoding of a ring holds the nodes and the options: 28 bytes for each node here.
 func ExampleRing_MarshalBinary() {
 	r, err := ring.New(ring.Nodes("node-1.example.com", "node-2.example.com"))
 	if err != nil {
 		log.Fatal(err)
 	}
-	image, err := r.MarshalBinary()
+	encoded, err := r.MarshalBinary()
 	if err != nil {
 		log.Fatal(err)
 	}
 	var same ring.Ring
-	if err := same.UnmarshalBinary(image); err != nil {
+	if err := same.UnmarshalBinary(encoded); err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println(len(image), "bytes,", same.Len(), "nodes,", same.Fingerprint() == r.Fingerprint())
+	fmt.Println(len(encoded), "bytes,", same.Len(), "nodes,", same.Fingerprint() == r.Fingerprint())
 	// Output: 112 bytes, 2 nodes, true
 }
 
@@ -355,7 +355,7 @@ func ExampleLease() {
 		log.Fatal(err)
 	}
 	serve := func(key string) {
-		lease, ok := balancer.Acquire(distkit.HashString(key))
+		lease, ok := balancer.Acquire(r.HashString(key))
 		if !ok {
 			return // there are no nodes
 		}
@@ -545,16 +545,16 @@ func ExampleTable_UnmarshalBinary() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	image, err := next.MarshalBinary()
+	encoded, err := next.MarshalBinary()
 	if err != nil {
 		log.Fatal(err)
 	}
 	var received ring.Table
-	if err := received.UnmarshalBinary(image); err != nil {
+	if err := received.UnmarshalBinary(encoded); err != nil {
 		log.Fatal(err)
 	}
 	if received.Version() > leader.Version() {
-		fmt.Println("version", received.Version(), "with", received.Len(), "nodes in", len(image), "bytes")
+		fmt.Println("version", received.Version(), "with", received.Len(), "nodes in", len(encoded), "bytes")
 	}
 	// Output: version 2 with 4 nodes in 16492 bytes
 }

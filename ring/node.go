@@ -24,14 +24,14 @@ var (
 	// ErrTooManyNodes means that there would be more than 65,536 nodes, 2^28 tokens in
 	// a Ring, or 2^26 replicas in a [Table].
 	ErrTooManyNodes = errors.New("ring: too many nodes")
-	// ErrIncompatible means that two rings, or an image and its receiver, do not match:
+	// ErrIncompatible means that two rings, or an encoding and its receiver, do not match:
 	// they have different secrets, or only one has tokens from a function. All packages
 	// of distkit share this value.
 	ErrIncompatible = codec.ErrIncompatible
-	// ErrCorrupt means that the bytes are not a valid image of the type that decodes
+	// ErrCorrupt means that the bytes are not a valid encoding of the type that decodes
 	// them. All packages of distkit share this value.
 	ErrCorrupt = codec.ErrCorrupt
-	// ErrNewerVersion means that the image is valid, but only a newer release can read
+	// ErrNewerVersion means that the encoding is valid, but only a newer release can read
 	// its layout. All packages of distkit share this value.
 	ErrNewerVersion = codec.ErrNewerVersion
 )

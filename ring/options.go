@@ -85,7 +85,7 @@ func WithTolerance(eps float64) Option {
 // XXH64. People who do not know the secret cannot choose keys or node IDs that all
 // lead to one node. It applies to Ring, Rendezvous, Maglev and Table, and costs about
 // 10 ns for each key. All processes that share the placement need the same secret, and
-// images do not contain it. A secret seed for XXH64 would not do, because its collisions can be
+// encodings do not contain it. A secret seed for XXH64 would not do, because its collisions can be
 // found by trying. You can pass a distkit.Secret.
 func WithSecret(secret [16]byte) Option {
 	return func(c *config) { c.Note(setSecret); c.secret = &secret }
@@ -104,8 +104,8 @@ func WithTokens(f func(dst []uint64, n Node, count int) []uint64) Option {
 	return func(c *config) { c.Note(setTokens); c.tokens = f }
 }
 
-// WithDecodeLimit makes a ring refuse to decode an image that needs more than the given number
-// of tokens, at least 1, with [ErrIncompatible]. Use it for images from others: a token costs
+// WithDecodeLimit makes a ring refuse to decode an encoding that needs more than the given number
+// of tokens, at least 1, with [ErrIncompatible]. Use it for encodings from others: a token costs
 // about 0.1 µs and 30 bytes, and a few bytes can ask for millions; see [Ring.UnmarshalBinary].
 // The search of [WithTolerance] may place twice as many. It applies to Ring, and stays in force
 // after decoding.

@@ -10,7 +10,7 @@ import (
 )
 
 // preset is a placement of another system with 32-bit points, which are the high halves of
-// positions here. Images have these numbers. 0 is none.
+// positions here. Encodings have these numbers. 0 is none.
 type preset uint8
 
 const (

@@ -18,9 +18,9 @@ import (
 // (DeCandia et al., Dynamo, 2007). Equal nodes and options give equal rings, in
 // whatever order you add the nodes, except with [WithEnvoyOrder].
 //
-// A Ring is immutable and safe for concurrent use; [Live] holds one that you can
-// replace. A lookup takes constant time, usually reads memory once, and allocates
-// nothing. A Ring takes 15 to 28 bytes for each token.
+// A Ring is immutable and safe for concurrent use; [Live] holds one that you can replace. A
+// lookup takes constant time and allocates nothing. For 95 to 99.6 % of all hashes it reads
+// one bucket of three tokens, without a branch. A Ring takes 15 to 28 bytes for each token.
 //
 // The zero Ring is empty, and you can decode into it. Its Add, Remove, Update and
 // Set panic: use [New].

@@ -19,19 +19,20 @@ import (
 // replicas spread over zones as in a [Ring]. When nodes join or leave, [Table.Rebalance]
 // finds such a table with the fewest moved replicas; no better one exists.
 //
-// A Table suits stores that move data by partition, if the shares of a Ring, which vary
-// by 4 %, are too uneven. The price is that a table depends on the tables before it,
-// while a Ring depends only on its nodes. So one process at a time must rebalance,
-// store the table, and send it to the others. A Table has an encoding and a version for
-// that.
+// A Table suits stores that move data by partition, if the shares of a Ring, which vary by
+// 4 %, are too uneven. The price is that a table depends on the tables before it, while a
+// Ring depends only on its nodes. So one process at a time must rebalance, store the table,
+// and send it to the others. A Table has an encoding and a version for that; receivers keep
+// the highest version. The indices of nodes differ between tables, so compare their IDs.
 //
 // Weights determine the shares of replicas, within two limits: a node holds at most one
 // replica of each partition, and with as many zones as replicas, all zones hold equally
 // many. With fewer nodes than replicas, every node holds everything.
 //
-// A lookup takes constant time, reads memory once, and allocates nothing. A Table takes
-// 2 bytes for each replica. It is immutable and safe for concurrent use. The zero Table
-// has no partitions, and you can decode into it. Its Rebalance panics: use [NewTable].
+// A lookup takes constant time, reads memory once, and allocates nothing. A Table takes 2
+// bytes for each replica, in memory and encoded. It is immutable and safe for concurrent
+// use. The zero Table has no partitions, and you can decode into it. Its Rebalance panics:
+// use [NewTable].
 type Table struct {
 	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
 
@@ -79,16 +80,19 @@ func NewTable(nodes []Node, replicas int, opts ...Option) (*Table, error) {
 	return empty.rebalance(sorted)
 }
 
-// Rebalance returns a table of the given nodes that moves as few replicas as possible,
-// with the version Version()+1. The nodes may be in any order. A replica moves if its
-// node did not hold the partition before. Among the tables with the fewest moves,
-// Rebalance returns one in which few partitions change their owner. If the nodes are
-// the same as before, it returns t.
+// Rebalance returns a table of the given nodes that moves as few replicas as possible, with
+// the version Version()+1. The nodes may be in any order. A replica moves if its node did
+// not hold the partition before. Rebalance finds the moves by minimum-cost flow: when a
+// node joins 10 others with 4096 partitions and three replicas, only its own 1117 replicas
+// move. Among the tables with the fewest moves, it returns one in which few partitions
+// change their owner. If the nodes are the same as before, it returns t.
 //
-// The result depends on t. If two processes rebalance the same table for different
-// nodes, both results have the same version, so let only one process do it. With 100
-// nodes and 4096 partitions, it takes 5 ms when a node joins, and up to a second when
-// all weights and zones change at once. The errors are those of [NewTable].
+// The result depends on t. If two processes rebalance the same table for different nodes,
+// both results have the same version, so let only one process do it. With 100 nodes and
+// 4096 partitions, it takes 5 ms when a node joins, and up to a second when all weights and
+// zones change at once. To introduce zones, name all of them in one call: nodes without a
+// zone count as one zone, so with 3 replicas in 3 zones, naming them node by node would
+// move 4.9 copies of the data instead of 0.8. The errors are those of [NewTable].
 func (t *Table) Rebalance(nodes []Node) (*Table, error) {
 	if t.rest.cfg.partitions == 0 {
 		panic("ring: Rebalance on a zero Table: make one with NewTable")

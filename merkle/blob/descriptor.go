@@ -39,7 +39,7 @@ func (d Descriptor) Bounds(chunk uint64) (start, end uint64) {
 	return start, start + min(uint64(d.ChunkSize), d.Size-start)
 }
 
-// ID returns a hash that commits to all of d: SHA-256(0x02 || image of d). It returns the
+// ID returns a hash that commits to all of d: SHA-256(0x02 || encoding of d). It returns the
 // zero Hash if d is not a valid descriptor.
 func (d Descriptor) ID() merkle.Hash {
 	b, err := d.AppendBinary([]byte{idPrefix})
@@ -57,10 +57,10 @@ const (
 	descriptorParams  = 3 // profile, chunk size, size
 )
 
-// MarshalBinary returns the image of d. It returns an error if d is not a valid descriptor.
+// MarshalBinary returns the encoding of d. It returns an error if d is not a valid descriptor.
 func (d Descriptor) MarshalBinary() ([]byte, error) { return d.AppendBinary(nil) }
 
-// AppendBinary appends the image of d to dst, with at most one allocation. It returns an
+// AppendBinary appends the encoding of d to dst, with at most one allocation. It returns an
 // error if d is not a valid descriptor.
 func (d Descriptor) AppendBinary(dst []byte) ([]byte, error) {
 	if d == (Descriptor{}) {
@@ -77,7 +77,7 @@ func (d Descriptor) AppendBinary(dst []byte) ([]byte, error) {
 	return codec.AppendSum(append(dst, d.Root[:]...), start), nil
 }
 
-// UnmarshalBinary decodes an image into d. If data is not exactly one image, it returns
+// UnmarshalBinary decodes an encoding into d. If data is not exactly one encoding, it returns
 // merkle.ErrCorrupt and leaves d unchanged.
 func (d *Descriptor) UnmarshalBinary(data []byte) error {
 	return codec.Decode((*descriptorImage)(d), data)

@@ -88,10 +88,10 @@ func ExampleDescriptor() {
 	}
 	fmt.Fprint(b, "hello")
 	id := b.Sum().ID()
-	image, _ := b.Sum().MarshalBinary()
+	encoded, _ := b.Sum().MarshalBinary()
 
 	var d blob.Descriptor
-	if err := d.UnmarshalBinary(image); err != nil {
+	if err := d.UnmarshalBinary(encoded); err != nil {
 		panic(err)
 	}
 	fmt.Println(d.ID() == id, d.Profile, d.Size)

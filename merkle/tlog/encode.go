@@ -8,11 +8,11 @@ import (
 	"github.com/distkit/distkit/merkle"
 )
 
-// version is the version of the images of a Log and a Frontier. docs/formats.md
+// version is the version of the encodings of a Log and a Frontier. docs/formats.md
 // describes them.
 const version = 0
 
-// maxSize is the largest size of a log in an image.
+// maxSize is the largest size of a log in an encoding.
 const maxSize = 1 << 58
 
 // viewImage is a log at one moment with the methods that encode it, and logImage a log
@@ -44,11 +44,11 @@ func (v *viewImage) WritePayload(w *codec.Writer) error {
 	return nil
 }
 
-// MarshalBinary returns the image of the log, which has 32 bytes for each entry: its leaf
+// MarshalBinary returns the encoding of the log, which has 32 bytes for each entry: its leaf
 // hash. The error is always nil.
 func (l *Log) MarshalBinary() ([]byte, error) { return l.AppendBinary(nil) }
 
-// AppendBinary appends the image of the log to b, with at most one allocation.
+// AppendBinary appends the encoding of the log to b, with at most one allocation.
 // The error is always nil.
 func (l *Log) AppendBinary(b []byte) ([]byte, error) {
 	// Not codec.Append, which allocates the parameters too.
@@ -62,8 +62,8 @@ func (l *Log) AppendBinary(b []byte) ([]byte, error) {
 	return codec.AppendSum(b, start), nil
 }
 
-// WriteTo writes the image of the log to w, without a second copy of it in memory. Another
-// goroutine may append at the same time. The image contains the entries that the log had
+// WriteTo writes the encoding of the log to w, without a second copy of it in memory. Another
+// goroutine may append at the same time. The encoding contains the entries that the log had
 // when WriteTo began.
 func (l *Log) WriteTo(w io.Writer) (int64, error) {
 	v := viewImage(l.view())
@@ -71,12 +71,12 @@ func (l *Log) WriteTo(w io.Writer) (int64, error) {
 }
 
 // UnmarshalBinary replaces the content of l with the log in data, which it copies, and
-// computes the nodes on all processors. If data is not exactly one image of a log, it
+// computes the nodes on all processors. If data is not exactly one encoding of a log, it
 // returns merkle.ErrCorrupt and leaves l unchanged. Earlier snapshots do not change.
 func (l *Log) UnmarshalBinary(data []byte) error { return codec.Decode((*logImage)(l), data) }
 
-// ReadFrom reads exactly one image from r and decodes it as UnmarshalBinary does. If r is
-// at its end, the error wraps merkle.ErrCorrupt and io.EOF; if r ends within an image, it
+// ReadFrom reads exactly one encoding from r and decodes it as UnmarshalBinary does. If r is
+// at its end, the error wraps merkle.ErrCorrupt and io.EOF; if r ends within an encoding, it
 // wraps io.ErrUnexpectedEOF.
 func (l *Log) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*logImage)(l), r) }
 
@@ -117,10 +117,10 @@ func (f *frontierImage) AppendPayload(b []byte) []byte {
 	return b
 }
 
-// MarshalBinary returns the image of f, at most 4 KiB. The error is always nil.
+// MarshalBinary returns the encoding of f, at most 4 KiB. The error is always nil.
 func (f *Frontier) MarshalBinary() ([]byte, error) { return f.AppendBinary(nil) }
 
-// AppendBinary appends the image of f to b, with at most one allocation. The
+// AppendBinary appends the encoding of f to b, with at most one allocation. The
 // error is always nil.
 func (f *Frontier) AppendBinary(b []byte) ([]byte, error) {
 	// Not codec.Append, which allocates the parameters too.
@@ -131,15 +131,15 @@ func (f *Frontier) AppendBinary(b []byte) ([]byte, error) {
 	return codec.AppendSum(image.AppendPayload(b), start), nil
 }
 
-// WriteTo writes the image of f to w.
+// WriteTo writes the encoding of f to w.
 func (f *Frontier) WriteTo(w io.Writer) (int64, error) { return codec.Write((*frontierImage)(f), w) }
 
 // UnmarshalBinary replaces f with the frontier in data, which it copies. If data is not
-// exactly one image of a frontier, it returns merkle.ErrCorrupt and leaves f unchanged.
+// exactly one encoding of a frontier, it returns merkle.ErrCorrupt and leaves f unchanged.
 func (f *Frontier) UnmarshalBinary(data []byte) error { return codec.Decode((*frontierImage)(f), data) }
 
-// ReadFrom reads exactly one image from r and decodes it as UnmarshalBinary does. If r is
-// at its end, the error wraps merkle.ErrCorrupt and io.EOF; if r ends within an image, it
+// ReadFrom reads exactly one encoding from r and decodes it as UnmarshalBinary does. If r is
+// at its end, the error wraps merkle.ErrCorrupt and io.EOF; if r ends within an encoding, it
 // wraps io.ErrUnexpectedEOF.
 func (f *Frontier) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*frontierImage)(f), r) }
 

@@ -8,18 +8,18 @@ import (
 	"github.com/distkit/distkit/internal/invariants"
 )
 
-// contactsVersion is the layout of an image with contacts. One without any has layout 0, which
+// contactsVersion is the layout of an encoding with contacts. One without any has layout 0, which
 // every release reads.
 const contactsVersion = 1
 
-// MarshalBinary returns the image of the table: the membership records of all nodes, the
+// MarshalBinary returns the encoding of the table: the membership records of all nodes, the
 // addresses and metadata of the members, and the last incarnation of this node. Store it
-// whenever [Table.Watch] reports a change. A node that restarts with the image knows the ring
-// at once, and the other nodes do not mistake it for its earlier process. The image does not
+// whenever [Table.Watch] reports a change. A node that restarts with the encoding knows the ring
+// at once, and the other nodes do not mistake it for its earlier process. The encoding does not
 // contain which nodes are up.
 func (t *Table) MarshalBinary() ([]byte, error) { return t.AppendBinary(nil) }
 
-// AppendBinary appends the image to dst. See [Table.MarshalBinary].
+// AppendBinary appends the encoding to dst. See [Table.MarshalBinary].
 func (t *Table) AppendBinary(dst []byte) ([]byte, error) { return codec.Append(t.image(), dst) }
 
 // tableImage is a table with the methods that encode and decode it. params and encoded are
@@ -72,12 +72,12 @@ func (t *Table) image() *tableImage {
 	return image
 }
 
-// UnmarshalBinary restores the membership from an image. As in a new process, no node has
-// been heard from yet. A table made by New keeps its options, and an address and metadata
-// that were set, and accepts only an image of the same node. A zero Table takes the node from the image and has the default options.
-// UnmarshalBinary returns ErrIncompatible for an image of another node, or of more nodes
-// than WithMaxNodes allows, and ErrCorrupt for a damaged one. After an error the table is
-// unchanged.
+// UnmarshalBinary restores the membership from an encoding. As in a new process, no node has
+// been heard from yet. A table made by New keeps its options, and an address and metadata that
+// were set, and accepts only an encoding of the same node. A zero Table takes the node from the
+// encoding and has the default options. UnmarshalBinary returns ErrIncompatible for an encoding
+// of another node, or of more nodes than WithMaxNodes allows, and ErrCorrupt for a damaged one.
+// After an error the table is unchanged.
 func (t *Table) UnmarshalBinary(data []byte) error {
 	return codec.Decode(&tableImage{Table: t, version: contactsVersion}, data)
 }

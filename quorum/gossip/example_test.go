@@ -113,10 +113,10 @@ func ExampleTable_UnmarshalBinary() {
 	t, _ := gossip.New("a")
 	_ = t.Join("a", 1, "")
 	t.TickAt(now)
-	image, _ := t.MarshalBinary()
+	encoded, _ := t.MarshalBinary()
 
 	again, _ := gossip.New("a")
-	fmt.Println(again.UnmarshalBinary(image), again.State("a").Status, again.State("a").Live)
+	fmt.Println(again.UnmarshalBinary(encoded), again.State("a").Status, again.State("a").Live)
 	again.TickAt(now.Add(-time.Hour)) // its clock was set back
 	fmt.Println(again.State("a").Incarnation > t.State("a").Incarnation)
 	// Output:

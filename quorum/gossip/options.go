@@ -101,7 +101,7 @@ func WithMaxNodes(n int) Option { return func(c *config) { c.maxNodes = n } }
 //
 // Of a forgotten node a table keeps only the membership record, so that an old message does
 // not bring the node back. It keeps the records of the nodes that left last, 16 times as many
-// as [WithMaxNodes] allows, and stores those for which an image has room.
+// as [WithMaxNodes] allows, and stores those for which an encoding has room.
 // Nodes that were removed permanently ([Table.Remove]) are never forgotten.
 func WithForget(d time.Duration) Option { return func(c *config) { c.forget = d } }
 

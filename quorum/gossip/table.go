@@ -15,14 +15,14 @@ import (
 )
 
 var (
-	// ErrCorrupt means that a message or an image is damaged.
+	// ErrCorrupt means that a message or an encoding is damaged.
 	ErrCorrupt = codec.ErrCorrupt
 
-	// ErrNewerVersion means that a message or an image is valid, but has a layout that only
+	// ErrNewerVersion means that a message or an encoding is valid, but has a layout that only
 	// a newer release can read. It is the same value in all packages of distkit.
 	ErrNewerVersion = codec.ErrNewerVersion
 
-	// ErrIncompatible means that an image belongs to another node or has more nodes than
+	// ErrIncompatible means that an encoding belongs to another node or has more nodes than
 	// WithMaxNodes allows, or that a message comes from another cluster.
 	ErrIncompatible = codec.ErrIncompatible
 )

@@ -93,7 +93,7 @@ func (c *Client) Write(key string, value []byte) quorum.WriteOp {
 }
 
 // Get returns the value of a key that t.Node has for t.Owner. It returns nil if there is
-// none, and quorum.ErrNoHint if t.Node is a stand-in for t.Owner and has no hint.
+// none, and quorum.ErrNoHint if t.Node is a fallback for t.Owner and has no hint.
 func (c *Client) Get(ctx context.Context, t quorum.Target, key string) ([]byte, error) {
 	value, err := c.call(ctx, http.MethodGet, t, key, nil)
 	if err == nil && value == nil && t.Node != t.Owner {

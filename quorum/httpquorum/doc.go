@@ -21,7 +21,7 @@
 //
 //	status  from the Handler                     at the coordinator
 //	200     a value                              the value
-//	204     no value, or a stored one            nil; of a stand-in's GET quorum.ErrNoHint
+//	204     no value, or a stored one            nil; of a fallback's GET quorum.ErrNoHint
 //	400     quorum.Permanent(err)                a permanent error, which ends the operation
 //	413     a value above WithMaxValue           the same
 //	421     a request that fails its check       a *StatusError

@@ -39,8 +39,8 @@ type Handler struct {
 
 // NewHandler returns the handler of the node self, which must be the name by which
 // coordinators call it. h keeps the hints that this node stores
-// as a stand-in for other owners, and may be nil if there are no stand-ins. [HandOff]
-// delivers them. A read from a stand-in takes time in proportion to the number of hints for
+// as a fallback for other owners, and may be nil if there are no fallbacks. [HandOff]
+// delivers them. A read from a fallback takes time in proportion to the number of hints for
 // the owner.
 func NewHandler(self string, store Store, h hints.Store, opts ...Option) (*Handler, error) {
 	if self == "" || store == nil {

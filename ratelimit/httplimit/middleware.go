@@ -59,8 +59,8 @@ func (m *Middleware) Handler(next http.Handler) http.Handler {
 //
 // The adapters of the frameworks are no substitute. Behind gin.WrapH, the handler of a refused
 // request still runs. Behind adaptor.HTTPMiddleware of fiber, WithConcurrency has no effect.
-// docs/ratelimit.md has the code for fiber. fiber reuses the memory of its strings, so clone one
-// before you keep it, for example as the key of a cache.
+// examples/service/frameworks has the code for fiber. fiber reuses the memory of its strings, so
+// clone one before you keep it, for example as the key of a cache.
 func (m *Middleware) Serve(w http.ResponseWriter, r *http.Request, next func(*http.Request)) (passed bool) {
 	p := m.policyOf(r)
 	if p == nil {

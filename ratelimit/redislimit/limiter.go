@@ -50,14 +50,29 @@ var ErrUnavailable = pipeline.ErrUnavailable
 // Calls are not queued meanwhile. A store that was only paused still charges the few calls that it
 // had received. While a node of a cluster fails, the map of slots is reloaded twice a second.
 //
+// A new connection needs up to three round trips. If they time out, that decision fails, but the
+// connection is completed for the next. So if Redis suddenly takes 300 ms, about a second of
+// decisions fails while the pool grows.
+//
+// # Cluster and Ring
+//
+// Give a [redis.ClusterClient] several addresses, so that it can start while one node hangs.
+// ReadOnly, RouteByLatency and RouteRandomly delay such a start by up to five seconds, and gain
+// nothing, because every decision writes.
+//
+// A [redis.Ring] would move the keys of a dead shard, and so reset their limits. The limiter
+// applies its failure policy to them instead, until the shard is back or SetAddrs removes it. That
+// works for the shards in RingOptions.Addrs that it has seen up. If you add shards with SetAddrs,
+// set a HeartbeatFn that always returns true.
+//
 // # Accuracy
 //
 // The store's clock decides, in microseconds and exact fractions, so no rate drifts. RetryAfter and
 // ResetAfter are rounded up. If that clock goes back, a key is locked for at most the time of one
 // event. If it goes forward, a key may pass one burst too much. If the store loses keys, by
-// FLUSHALL, failover or eviction, their debts are forgiven. A stored debt above the limit is
-// reduced to the largest that the limit allows. A negative cost or one above the burst is refused
-// and charges nothing.
+// FLUSHALL, failover or eviction, they have their whole limit again. Stored usage above the limit
+// is reduced to the largest that the limit allows. A negative cost or one above the burst is
+// refused and charges nothing.
 //
 // A decision is charged at most once, whatever the MaxRetries of go-redis is. After an error, it
 // may or may not have been charged. Turn off the retries of any other [redis.Scripter], because a
@@ -264,12 +279,12 @@ func (l *Limiter) Limits() []ratelimit.Limit {
 	return slices.Clone(r.limits)
 }
 
-// SetLimit changes the limits of all keys, 1 to 16, while the limiter is in use. It
-// forgives no debt. If a limit becomes larger, a key has the whole new limit left, minus
-// the events that it has used. If it becomes smaller, the key keeps what it had left, up to
-// the new burst. A limit with a new period begins with as many used events as the old limit that has
-// the most. Unlike [Plans], a Limiter goes by what was used, because servers with the old and the new
-// limits decide on the same key in turns.
+// SetLimit changes the limits of all keys, 1 to 16, while the limiter is in use. It does not reset
+// their usage. If a limit becomes larger, a key has the whole new limit left, minus the events that
+// it has used. If it becomes smaller, the key keeps what it had left, up to the new burst. A limit
+// with a new period begins with as many used events as the old limit that has the most. Unlike
+// [Plans], a Limiter goes by what was used, because servers with the old and the new limits decide
+// on the same key in turns.
 //
 // Call SetLimit on every server that shares the keys, or restart the servers with the new limits one
 // after another. Until all have them, each server applies its own limits to the events of all
@@ -316,9 +331,9 @@ func (l *Limiter) rulesOf(ctx context.Context, key string) (*rules, error) {
 // Algorithm returns the algorithm of WithAlgorithm, which is ratelimit.TokenBucket for a zero Limiter.
 func (l *Limiter) Algorithm() ratelimit.Algorithm { return l.config.algorithm }
 
-// Reset forgives the debt of key and drops its lease on this server. Other servers still spend
-// what they have leased, and notice the reset within a second. Reset returns the same errors as
-// Decide, whatever the failure policy is.
+// Reset restores the whole limit of key and drops its lease on this server. Other servers still
+// spend what they have leased, and notice the reset within a second. Reset returns the same
+// errors as Decide, whatever the failure policy is.
 func (l *Limiter) Reset(ctx context.Context, key string) error {
 	if err := l.check(ctx); err != nil {
 		return err

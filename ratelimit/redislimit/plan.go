@@ -42,8 +42,8 @@ func (p *Plan) Limits() []ratelimit.Limit {
 // [Limiter]. It also understands the keys that a Limiter with the same prefix has written,
 // and the other way round. A zero Plans returns [ratelimit.ErrNoPlan] for every key.
 //
-// The plan of a key may change at any time, with the same result as in [ratelimit.Plans], so a change
-// forgives no debt.
+// The plan of a key may change at any time, with the same result as in [ratelimit.Plans], so a
+// change does not reset the usage.
 type Plans struct {
 	NoEncoding hidden // makes encoders return an error instead of {}
 
@@ -108,7 +108,7 @@ func (p *Plans) Refund(ctx context.Context, key string, n int64) error {
 	return p.get().Refund(ctx, key, n)
 }
 
-// Reset forgives the debt of key; see [Limiter.Reset].
+// Reset restores the whole limit of key; see [Limiter.Reset].
 func (p *Plans) Reset(ctx context.Context, key string) error {
 	return p.get().Reset(ctx, key)
 }
