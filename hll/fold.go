@@ -76,9 +76,14 @@ func (s *Sketch) mergeTokens(other *tokens) {
 		}
 		return
 	}
-	s.addRegisters(other.list)
-	if other.paged != nil {
-		s.addRegisters(other.paged.appendTo(make([]uint32, 0, 1024)))
+	s.addTokens(other)
+}
+
+// addTokens adds tokens to a dense sketch, and leaves the martingale estimate alone.
+func (s *sketch) addTokens(t *tokens) {
+	s.addRegisters(t.list)
+	for i := range t.pages() {
+		s.addRegisters(t.paged.appendPage(make([]uint32, 0, pageBuckets), i))
 	}
 }
 

@@ -172,9 +172,7 @@ func (s *Sketch) addToken(token uint32) bool {
 func (s *Sketch) densify() {
 	s.regs = zeros(s.regs, 1<<s.p)
 	s.stats, s.stale = newStats(s.p), false
-	for token := range s.tokens.all {
-		s.addRegister(token)
-	}
+	s.addTokens(&s.tokens)
 	if s.martingale {
 		s.history = s.tokens.estimate()
 	}

@@ -1,7 +1,6 @@
 package hll
 
 import (
-	"math"
 	"math/bits"
 	"slices"
 )
@@ -30,7 +29,7 @@ func tokenHash(token uint32) uint64 {
 }
 
 // tokens is a set of tokens. Up to maxListed of them are in a sorted list. A larger set
-// has most of them in pages, and the list has only those with too many zeros for that.
+// has most of them in pages, and the list has only those with too many zeros or a full bucket.
 type tokens struct {
 	list  []uint32
 	paged *pageSet // nil for small sets
@@ -43,26 +42,23 @@ type counts [maxTokenZeros]uint32
 func (c *counts) add(token uint32) { c[min(token&63, maxTokenZeros-1)]++ }
 
 // maxListed is the largest number of tokens in a list. Above it, pages take less memory.
-const maxListed = 448
+const maxListed = 576
 
 // newTokens returns a set with the tokens of a sorted list, which it keeps.
 func newTokens(list []uint32) tokens {
-	t := tokens{list: list, n: int32(len(list))}
-	if len(list) > maxListed {
-		pages := 1
-		for pages*pageTokens < len(list) {
-			pages *= 2
-		}
-		t.paginate(pages)
+	if len(list) <= maxListed {
+		return tokens{list: list, n: int32(len(list))}
 	}
-	return t
+	p := newPageSet(len(list))
+	return tokens{list: p.fill(list), paged: p, n: int32(len(list))}
 }
 
 // counts returns the counts of all tokens. Small sets do not store them, because
 // counting is fast there.
 func (t *tokens) counts() (c counts) {
 	if t.paged != nil {
-		return t.paged.counts
+		copy(c[:], t.paged.counts)
+		return c
 	}
 	for _, token := range t.list {
 		c.add(token)
@@ -71,123 +67,110 @@ func (t *tokens) counts() (c counts) {
 }
 
 func (t *tokens) has(token uint32) bool {
-	switch {
-	case t.paged == nil:
-		i := search(t.list, token)
-		return i < len(t.list) && t.list[i] == token
-	case token&63 <= maxPageZeros:
-		return t.paged.has(token)
+	if t.paged != nil && token&63 < pageZeros {
+		page, bucket, value := t.paged.place(token)
+		if _, found, full := page.find(bucket, value); !full {
+			return found
+		}
 	}
-	_, ok := slices.BinarySearch(t.list, token)
-	return ok
+	_, found := search(t.list, token)
+	return found
 }
 
 // add adds a token and reports whether it is new. The set will have at most limit tokens.
 func (t *tokens) add(token uint32, limit int) bool {
-	if t.paged != nil {
-		return t.addPaged(token)
+	if t.paged != nil && token&63 < pageZeros {
+		page, bucket, value := t.paged.place(token)
+		i, found, full := page.find(bucket, value)
+		if found {
+			return false
+		}
+		if !full {
+			page.values = insert(page.values, i, value, 0)
+			page.count(bucket)
+			t.added(token)
+			return true
+		}
 	}
-	i := search(t.list, token)
-	if i < len(t.list) && t.list[i] == token {
+	i, found := search(t.list, token)
+	if found {
 		return false
 	}
-	t.insert(i, token, limit)
-	if t.n++; t.n > maxListed {
-		t.paginate(1)
+	room := 0
+	if n := len(t.list); t.paged == nil && n < 200 { // a short list grows by half
+		room = min((n+n/2+6)&^3, limit)
 	}
+	t.list = insert(t.list, i, token, room)
+	t.added(token)
 	return true
 }
 
-func (t *tokens) addPaged(token uint32) bool {
-	if token&63 <= maxPageZeros {
-		if !t.paged.add(token) {
-			return false
-		}
-	} else {
-		i, ok := slices.BinarySearch(t.list, token)
-		if ok {
-			return false
-		}
-		t.insert(i, token, math.MaxInt)
+// added counts a new token, and moves all tokens to more pages if there are too many.
+func (t *tokens) added(token uint32) {
+	if t.paged != nil {
+		t.paged.count(token)
 	}
-	t.paged.counts.add(token)
-	if t.n++; int(t.n) > pageTokens*len(t.paged.pages) {
-		t.paginate(2 * len(t.paged.pages))
+	if t.n++; int(t.n) > max(maxListed, pageBuckets*t.pages()) {
+		*t = newTokens(t.sorted())
 	}
-	return true
 }
 
-// paginate moves the tokens to new pages. Their number is a power of two.
-func (t *tokens) paginate(n int) {
-	list := t.sorted()
-	t.paged = &pageSet{t.counts(), make([]page, n)}
-	t.list = t.paged.fill(list)
-}
-
-// search returns how many tokens of a short list are smaller than token. Tokens are
-// evenly distributed, so it begins at the expected position.
-func search(list []uint32, token uint32) int {
-	i := int(uint64(token) * uint64(len(list)) >> 32)
+// search returns how many tokens of a sorted list are smaller than token, and whether the list has
+// it. Tokens are evenly distributed, so in a short list it begins at the expected position.
+func search(list []uint32, token uint32) (i int, found bool) {
+	if len(list) > maxListed {
+		return slices.BinarySearch(list, token)
+	}
+	i = int(uint64(token) * uint64(len(list)) >> 32)
 	for i > 0 && list[i-1] >= token {
 		i--
 	}
 	for i < len(list) && list[i] < token {
 		i++
 	}
-	return i
+	return i, i < len(list) && list[i] == token
 }
 
-// insert inserts a token into the list at position i. The list will have at most limit
-// tokens.
-func (t *tokens) insert(i int, token uint32, limit int) {
-	n := len(t.list)
-	if n == cap(t.list) {
-		t.list = grow(t.list, limit)
-	}
-	t.list = t.list[:n+1]
-	copy(t.list[i+1:], t.list[i:n])
-	t.list[i] = token
-}
-
-// grow returns a copy of a full list with room for more, but for at most limit elements.
-// Small lists grow by half, larger ones by a fifth, and the largest to the next size of
-// allocations.
-func grow[T uint16 | uint32](list []T, limit int) []T {
+// insert inserts v at position i. A full list gets room for that many elements, but at least grows by
+// a few, up to the allocator's next size.
+func insert[T uint16 | uint32](list []T, i int, v T, room int) []T {
 	n := len(list)
 	switch {
-	case n < 200:
-		return append(make([]T, 0, min((n+n/2+6)&^3, limit)), list...)
-	case n < 1024:
-		n += n / 5
+	case n < cap(list):
+	case room > n:
+		list = append(make([]T, 0, room), list...)
 	default:
-		n++
+		list = append(slices.Grow([]T(nil), n+8), list...)
 	}
-	return append(slices.Grow([]T(nil), min(n, limit)), list...)
+	list = list[:n+1]
+	copy(list[i+1:], list[i:n])
+	list[i] = v
+	return list
 }
 
 // include adds the tokens of another set, unless that gives more than limit tokens. It
 // reports whether it did.
 func (t *tokens) include(other *tokens, limit int) bool {
-	few := other.sorted()
-	if len(few) < int(t.n)/8 && int(t.n)+len(few) <= limit {
-		for _, token := range few {
-			t.add(token, limit)
+	if t.paged == nil && other.n >= t.n/8 {
+		list := other.sorted()
+		both, _ := common(t.list, list)
+		n := len(t.list) + len(list) - both
+		if n <= limit {
+			*t = newTokens(merge(t.list, list, n))
 		}
-		return true
+		return n <= limit
 	}
-	all := t.sorted()
-	both, _ := common(all, few)
-	switch n := len(all) + len(few) - both; {
-	case n > limit:
-		return false
-	case n > maxListed:
-		*t = newTokens(merge(all, few, n))
-	case t.paged != nil:
-		for _, token := range few {
-			t.add(token, limit)
+	if n := int(t.n); n+int(other.n) > limit { // only tokens in common can make them fit
+		for token := range other.all {
+			if !t.has(token) {
+				if n++; n > limit {
+					return false
+				}
+			}
 		}
-	default:
-		t.list, t.n = merge(all, few, n), int32(n)
+	}
+	for token := range other.all {
+		t.add(token, limit)
 	}
 	return true
 }
@@ -233,15 +216,16 @@ func (t *tokens) sorted() []uint32 {
 	if t.paged == nil {
 		return t.list
 	}
-	return merge(t.paged.appendTo(make([]uint32, 0, t.n)), t.list, int(t.n))
+	list := make([]uint32, 0, t.n+bucketSize)
+	for i := range t.paged.pages {
+		list = t.paged.appendPage(list, i)
+	}
+	return merge(list, t.list, int(t.n))
 }
 
 // estimate returns the most likely number of keys: the number of tokens, plus the
 // expected number of keys that share a token with another one.
 func (t *tokens) estimate() float64 {
-	if t.paged != nil {
-		return tokenEstimate(int(t.n), &t.paged.counts)
-	}
 	counts := t.counts()
 	return tokenEstimate(int(t.n), &counts)
 }
@@ -255,15 +239,26 @@ func tokenEstimate(n int, counts *counts) float64 {
 	return max(float64(n), solve(absent, counts[:], 1e-9)*(1<<(tokenIndexBits+1)))
 }
 
-// all yields the tokens in any order, without allocating memory.
-func (t *tokens) all(yield func(token uint32) bool) {
-	for _, token := range t.list {
-		if !yield(token) {
-			return
-		}
+// pages returns the number of pages.
+func (t *tokens) pages() int {
+	if t.paged == nil {
+		return 0
 	}
-	if t.paged != nil {
-		t.paged.all(yield)
+	return len(t.paged.pages)
+}
+
+// all yields the tokens in any order. It allocates only for a page that is unusually full.
+func (t *tokens) all(yield func(token uint32) bool) {
+	for i := -1; i < t.pages(); i++ {
+		list := t.list
+		if i >= 0 {
+			list = t.paged.appendPage(make([]uint32, 0, pageBuckets), i)
+		}
+		for _, token := range list {
+			if !yield(token) {
+				return
+			}
+		}
 	}
 }
 

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A set of tokens is compared with a map, while it grows from a list to one page and to
-// several. The tokens are those of ordinary keys, and of keys that an attacker has chosen:
+// A set of tokens is compared with a map, while it grows from a list to three pages and to
+// more. The tokens are those of ordinary keys, and of keys that an attacker has chosen:
 // with the same bits in front, with many zeros, or in order.
 func TestTokensAreASet(t *testing.T) {
 	const most = 14_000
