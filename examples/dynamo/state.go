@@ -146,8 +146,8 @@ func (p *page) state() pageState {
 			state.Failed = n.Repairs().Failed
 			state.Cached = ratio(e.CacheHits, e.CacheHits+e.DiskReads)
 			state.Skipped = ratio(e.Skipped, e.Skipped+e.FalseReads)
-			for client, count := range n.Denied() {
-				denied[client] += count
+			for _, client := range n.Denied() {
+				denied[client.Key] += client.Count
 			}
 		}
 		state.Away = !slices.Contains(side, m.ID)

@@ -4,173 +4,104 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"iter"
 	"log"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
-	"time"
-
-	"github.com/distkit/distkit/examples/internal/storage"
 )
 
-// After an error, as on a full disk, maintain tries again. The pause grows from the first to the
-// longest.
-const (
-	firstPause   = 20 * time.Millisecond
-	longestPause = time.Second
-)
-
-// maintain writes frozen tables to segments, and merges segments.
-func (s *store) maintain() {
-	var wait time.Duration
-	for {
-		var again <-chan time.Time
-		if wait > 0 {
-			again = time.After(wait)
-		}
-		select {
-		case <-s.work:
-		case <-again:
-		}
-		s.mu.RLock()
-		closed := s.closed
-		s.mu.RUnlock()
-		if closed {
-			return
-		}
-		err := s.writeSegments()
-		switch {
-		case err == nil:
-			wait = 0
-			s.replaceFailedLog()
-		case wait == 0:
-			wait = firstPause
-			log.Printf("%s: writing segments failed, and is tried again: %v", s.dir, err)
-		default:
-			wait = min(2*wait, longestPause)
-		}
-		s.mu.Lock()
-		s.err = err
-		s.flushed.Broadcast()
-		s.mu.Unlock()
-	}
-}
-
-// writeSegments writes the frozen table to a segment, and merges the segments if there are too
-// many. It may be repeated after an error.
-func (s *store) writeSegments() error {
-	if err := s.removeObsolete(); err != nil {
-		return err
-	}
-	s.mu.RLock()
-	frozen := s.frozen
-	s.mu.RUnlock()
-	if frozen != nil {
-		if err := s.writeOut(frozen); err != nil {
-			return err
-		}
-		s.mu.Lock()
-		s.oldLog.retire()
-		s.obsolete = append(s.obsolete, s.oldLog.path)
-		s.frozen, s.oldLog = nil, nil
-		s.flushed.Broadcast()
-		s.mu.Unlock()
-		if err := s.removeObsolete(); err != nil {
-			return err
-		}
-	}
-	s.mu.RLock()
-	segments := slices.Clone(s.segments)
-	s.mu.RUnlock()
-	if len(segments) <= maxSegments {
+// makeRoom writes the table to a segment and begins a new log, if the table is full or its log has
+// failed. After an error the next call does the rest. writing is held.
+func (s *store) makeRoom() error {
+	if s.mem == nil || s.memBytes <= s.limit && !s.log.failed() {
 		return nil
 	}
-	return s.compact(segments)
-}
-
-// removeObsolete removes files whose contents are in later ones. An old log must be removed before
-// the next segment is written. Otherwise the next start would replay it, and take its values for
-// the newest ones. Old segments must be removed before the next merge, the oldest first.
-// Otherwise the next start could find values that were deleted.
-func (s *store) removeObsolete() error {
-	for len(s.obsolete) > 0 {
-		if err := os.Remove(s.obsolete[0]); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	s.merging.Wait() // so that segments are numbered by age, and do not pile up
+	if len(s.mem) > 0 {
+		if err := s.writeOut(s.mem); err != nil {
 			return err
 		}
-		s.obsolete = s.obsolete[1:]
+		defer s.merging.Go(s.compact)
+		s.mu.Lock()
+		s.mem, s.memBytes = table{}, 0
+		s.mu.Unlock()
 	}
-	return nil
+	s.log.retire()
+	// A log must not outlast the next write. The next start would take its values for the newest.
+	for ; len(s.logs) > 0; s.logs = s.logs[1:] {
+		if err := os.Remove(s.logs[0]); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return s.addLog(s.nextPath(".wal"))
 }
 
-// writeOut writes table to a new segment.
-func (s *store) writeOut(table map[string][]byte) error {
-	keys := slices.Sorted(maps.Keys(table))
-	seg, err := s.newSegment(len(keys), func(yield func(string, []byte) bool) {
-		for _, key := range keys {
-			if !yield(key, table[key]) {
-				return
-			}
-		}
-	})
-	if err != nil {
+// nextPath returns a path with the number after that of the newest segment. So what a failed
+// attempt has left is overwritten by the next one.
+func (s *store) nextPath(extension string) string {
+	var number uint32
+	if len(s.segments) > 0 {
+		number = s.segments[len(s.segments)-1].number + 1
+	}
+	return filepath.Join(s.dir, fmt.Sprintf("%08d%s", number, extension))
+}
+
+// writeOut writes t to a new segment.
+func (s *store) writeOut(t table) error {
+	path := s.nextPath(".seg")
+	if err := writeSegment(path, t); err != nil {
 		return err
 	}
-	s.mu.Lock()
-	s.segments = append(s.segments, seg)
-	s.mu.Unlock()
-	return nil
+	return s.addSegment(path)
 }
 
-func (s *store) newSegment(count int, entries iter.Seq2[string, []byte]) (*segment, error) {
-	s.mu.Lock()
-	path := filepath.Join(s.dir, fmt.Sprintf("%08d.seg", s.next))
-	s.next++
-	s.mu.Unlock()
-	if err := writeSegment(path, count, entries); err != nil {
-		return nil, err
-	}
-	var seg *segment
-	err := storage.SyncDir(s.dir)
+func (s *store) addSegment(path string) error {
+	seg, err := openSegment(path)
 	if err == nil {
-		seg, err = openSegment(path)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.segments = append(s.segments, seg)
 	}
-	if err != nil {
-		s.obsolete = append(s.obsolete, path) // the next attempt writes another file
-		return nil, err
-	}
-	return seg, nil
+	return err
 }
 
-// compact merges segments, the oldest ones of the store, into one.
-func (s *store) compact(segments []*segment) error {
-	count := 0 // an upper limit; writeSegment makes the filter smaller
+// merge returns the newest value of each key that is not deleted.
+func merge(segments []*segment, newest table) (table, error) {
+	all := table{}
 	for _, seg := range segments {
-		count += int(seg.filter.EstimatedCount()) + 1
-	}
-	var err error
-	merged, err2 := s.newSegment(count, func(yield func(string, []byte) bool) {
-		for key, value := range mergeSegments(segments, &err) {
-			// Deleted keys are left out of the oldest segment, because no older one has a value
-			// that would come back.
-			if value != nil && !yield(key, value) {
-				return
-			}
+		if err := seg.readInto(all); err != nil {
+			return nil, err
 		}
-	})
-	if err = errors.Join(err, err2); err != nil {
-		return err
 	}
-	s.mu.Lock()
-	s.segments = append([]*segment{merged}, s.segments[len(segments):]...)
-	s.mu.Unlock()
-	s.blocks.DeleteFunc(func(id blockID, _ []byte) bool {
-		return slices.ContainsFunc(segments, func(seg *segment) bool { return seg.number == id.segment })
-	})
-	for _, seg := range segments { // readers hold mu, so none of them uses a segment
-		_ = seg.close() // it was only read
-		s.obsolete = append(s.obsolete, seg.path)
+	maps.Copy(all, newest)
+	maps.DeleteFunc(all, func(_ string, value []byte) bool { return value == nil })
+	return all, nil
+}
+
+// compact merges all segments into one if there are too many. It holds their entries in memory, as
+// All does.
+func (s *store) compact() {
+	if len(s.segments) <= maxSegments {
+		return
 	}
-	return s.removeObsolete()
+	all, err := merge(s.segments, nil)
+	if err == nil {
+		err = s.writeOut(all)
+	}
+	// The merged segment does not say which keys are deleted. So the oldest segment goes first, and
+	// a crash leaves no value without the entry that deletes it.
+	for err == nil && len(s.segments) > 1 {
+		old := s.segments[0]
+		s.mu.Lock()
+		if err = os.Remove(old.path); err == nil {
+			s.segments = slices.Delete(s.segments, 0, 1)
+			err = old.f.Close()
+		}
+		s.mu.Unlock()
+		s.blocks.DeleteFunc(func(id blockID, _ []byte) bool { return id.segment == old.number })
+	}
+	if err != nil {
+		log.Printf("%s: merging segments failed, and is tried again after the next one: %v", s.dir, err)
+	}
 }

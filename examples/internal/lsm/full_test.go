@@ -30,7 +30,7 @@ func TestStoreOnAFullDisk(t *testing.T) {
 		require.ErrorIs(t, err, storage.ErrReadOnly)
 		_, err = s.Delete("before-with-a-key-that-needs-more-than-fifty-bytes")
 		require.ErrorIs(t, err, storage.ErrReadOnly)
-		info, err := os.Stat(s.log.path)
+		info, err := os.Stat(s.log.f.Name())
 		require.NoError(t, err)
 		assert.Equal(t, clean, info.Size(), "a part of the record is left")
 		_, ok, err := s.Get("large")
@@ -100,6 +100,9 @@ func TestStoreOnADiskThatIsFullAtTimes(t *testing.T) {
 			}
 		}
 		assert.NotZero(t, refused)
+		for i := range 100 { // a merge that failed is repeated after the next segment
+			require.NoError(t, write(i))
+		}
 		require.Eventually(t, func() bool { return s.Stats().Segments <= maxSegments }, 10*time.Second, time.Millisecond)
 		require.NoError(t, s.Close(false))
 	})

@@ -1,14 +1,14 @@
 package lsm
 
 import (
-	"bufio"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
-	"iter"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"sort"
 
 	"github.com/distkit/distkit"
@@ -38,88 +38,53 @@ type segment struct {
 type blockID struct{ segment, block uint32 }
 
 type block struct {
-	first  string
-	offset int64
-	length int
-	sum    uint64
+	first string
+	extent
 }
 
-const (
-	blockSize     = 4 << 10
-	segmentMagic  = "dksegm\x00\x02"
-	segmentFooter = 8 + 8 + 8 + len(segmentMagic)
-)
+type extent struct {
+	Offset int64
+	Length uint32
+	Sum    uint64
+}
+
+type footer struct {
+	Index, Filter int64
+	Sum           uint64
+	Magic         [8]byte
+}
+
+const blockSize = 4 << 10
+
+var segmentMagic = [8]byte([]byte("dksegm\x00\x02"))
 
 // filterRate is the false positive rate of the filters.
 const filterRate = 0.01
 
-// writeSegment writes entries to the file at path, atomically. They come in ascending order
-// of keys, and are at most count.
-func writeSegment(path string, count int, entries iter.Seq2[string, []byte]) error {
-	filter, err := bloom.New(uint64(max(count, 1)), filterRate)
+// writeSegment writes t to the file at path, atomically.
+func writeSegment(path string, t table) error {
+	filter, err := bloom.New(uint64(max(len(t), 1)), filterRate)
 	if err != nil {
 		return err
 	}
-	tmp := path + ".tmp"
-	f, err := os.OpenFile(tmp, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	defer os.Remove(tmp) // has no effect after the rename
-	defer f.Close()
-
-	out := bufio.NewWriterSize(f, 64<<10)
-	var index, entriesOfBlock []byte
-	var first string
-	var offset int64
-	flush := func() {
-		index = storage.AppendBytes(index, first)
-		index = binary.LittleEndian.AppendUint64(index, uint64(offset))
-		index = binary.LittleEndian.AppendUint32(index, uint32(len(entriesOfBlock)))
-		index = binary.LittleEndian.AppendUint64(index, distkit.Hash(entriesOfBlock))
-		offset += int64(len(entriesOfBlock))
-		out.Write(entriesOfBlock)
-		entriesOfBlock = entriesOfBlock[:0]
-	}
-	for key, value := range entries {
-		if len(entriesOfBlock) == 0 {
-			first = key
+	var file, index []byte
+	for keys := slices.Sorted(maps.Keys(t)); len(keys) > 0; {
+		start := len(file)
+		index = storage.AppendBytes(index, keys[0])
+		for ; len(keys) > 0 && len(file)-start < blockSize; keys = keys[1:] {
+			filter.AddHash(distkit.HashString(keys[0]))
+			file = storage.AppendBytes(file, keys[0])
+			file = appendValue(binary.AppendUvarint(file, uint64(1+len(t[keys[0]]))), t[keys[0]])
 		}
-		filter.AddHash(distkit.HashString(key))
-		entriesOfBlock = appendEntry(entriesOfBlock, key, value)
-		if len(entriesOfBlock) >= blockSize {
-			flush()
-		}
+		index, _ = binary.Append(index, binary.LittleEndian, extent{int64(start), uint32(len(file) - start), distkit.Hash(file[start:])})
 	}
-	if len(entriesOfBlock) > 0 {
-		flush()
-	}
-	// count is too high if several segments had the same key.
-	tail, err := filter.Compact(filterRate).AppendBinary(index)
+	tail, err := filter.AppendBinary(index)
 	if err != nil {
 		return err
 	}
-	sum := distkit.Hash(tail)
-	tail = binary.LittleEndian.AppendUint64(tail, uint64(offset))
-	tail = binary.LittleEndian.AppendUint64(tail, uint64(offset)+uint64(len(index)))
-	tail = binary.LittleEndian.AppendUint64(tail, sum)
-	out.Write(append(tail, segmentMagic...))
-	if err := out.Flush(); err != nil {
-		return err
-	}
-	if err := f.Sync(); err != nil {
-		return err
-	}
-	return os.Rename(tmp, path)
-}
-
-func appendEntry(b []byte, key string, value []byte) []byte {
-	b = storage.AppendBytes(b, key)
-	if value == nil {
-		return append(b, 1, 0)
-	}
-	b = binary.AppendUvarint(b, uint64(len(value)+1))
-	return appendValue(b, value)
+	end := footer{int64(len(file)), int64(len(file) + len(index)), distkit.Hash(tail), segmentMagic}
+	file, _ = binary.Append(append(file, tail...), binary.LittleEndian, end) // it fails only for types without a fixed size
+	return storage.WriteFile(path, file)
 }
 
 // openSegment reads and verifies index and filter.
@@ -129,54 +94,36 @@ func openSegment(path string) (*segment, error) {
 		return nil, err
 	}
 	s := &segment{path: path, f: f}
-	if _, err := fmt.Sscanf(filepath.Base(path), "%d.seg", &s.number); err != nil {
-		return nil, errors.Join(fmt.Errorf("segment %s: want a number as its name", path), f.Close())
-	}
 	if err := s.load(); err != nil {
-		f.Close()
-		return nil, fmt.Errorf("segment %s: %w", path, err)
+		return nil, errors.Join(fmt.Errorf("segment %s: %w", path, err), f.Close())
 	}
 	return s, nil
 }
 
 func (s *segment) load() error {
-	info, err := s.f.Stat()
+	if _, err := fmt.Sscanf(filepath.Base(s.path), "%d.seg", &s.number); err != nil {
+		return errors.New("want a number as its name")
+	}
+	var foot footer
+	end, err := s.f.Seek(-int64(binary.Size(foot)), io.SeekEnd)
+	if err == nil {
+		err = binary.Read(s.f, binary.LittleEndian, &foot)
+	}
+	if err != nil || foot.Magic != segmentMagic || foot.Index < 0 || foot.Filter < foot.Index || end < foot.Filter {
+		return errors.Join(errors.New("footer is damaged"), err)
+	}
+	tail, err := s.read(extent{foot.Index, uint32(end - foot.Index), foot.Sum})
 	if err != nil {
 		return err
 	}
-	if info.Size() < int64(segmentFooter) {
-		return fmt.Errorf("%d bytes, want at least %d", info.Size(), segmentFooter)
-	}
-	var footer [segmentFooter]byte
-	end := info.Size() - int64(segmentFooter)
-	if _, err := s.f.ReadAt(footer[:], end); err != nil {
-		return err
-	}
-	indexAt, filterAt := int64(binary.LittleEndian.Uint64(footer[:])), int64(binary.LittleEndian.Uint64(footer[8:]))
-	if string(footer[24:]) != segmentMagic || indexAt < 0 || filterAt < indexAt || end < filterAt {
-		return fmt.Errorf("footer is damaged")
-	}
-	tail := make([]byte, end-indexAt)
-	if _, err := s.f.ReadAt(tail, indexAt); err != nil {
-		return err
-	}
-	if distkit.Hash(tail) != binary.LittleEndian.Uint64(footer[16:]) {
-		return fmt.Errorf("index or filter is damaged")
-	}
-	for index := tail[:filterAt-indexAt]; len(index) > 0; {
-		first, rest, ok := storage.CutBytes(index)
-		if !ok || len(rest) < 20 {
-			return fmt.Errorf("index is damaged")
+	for index := storage.NewReader(tail[:foot.Filter-foot.Index]); index.More(); {
+		b := block{first: index.Text()}
+		if _, err := binary.Decode(index.Take(uint64(binary.Size(b.extent))), binary.LittleEndian, &b.extent); err != nil {
+			return errors.New("index is damaged")
 		}
-		s.index = append(s.index, block{
-			first:  string(first),
-			offset: int64(binary.LittleEndian.Uint64(rest)),
-			length: int(binary.LittleEndian.Uint32(rest[8:])),
-			sum:    binary.LittleEndian.Uint64(rest[12:]),
-		})
-		index = rest[20:]
+		s.index = append(s.index, b)
 	}
-	return s.filter.UnmarshalBinary(tail[filterAt-indexAt:])
+	return s.filter.UnmarshalBinary(tail[foot.Filter-foot.Index:])
 }
 
 // get returns the value of key, which is part of a block and must not be changed. h is the
@@ -192,111 +139,58 @@ func (s *segment) get(key string, h uint64, cache *lru.Concurrent[blockID, []byt
 	id := blockID{s.number, uint32(i)}
 	data, ok := cache.Get(id)
 	if !ok {
-		if data, err = s.read(i); err != nil {
+		if data, err = s.read(s.index[i].extent); err != nil {
 			return nil, false, true, err
 		}
 		cache.Set(id, data)
 	}
-	for k, v := range s.entries(i, data, &err) {
-		if k == key {
-			return v, true, true, nil
-		}
-	}
-	return nil, false, true, err
+	err = s.entries(data, func(k, v []byte) bool {
+		value, ok = v, string(k) == key
+		return !ok
+	})
+	return value, ok, true, err
 }
 
-// all yields every entry in ascending order. If it ends early, it sets err.
-func (s *segment) all(err *error) iter.Seq2[string, []byte] {
-	return func(yield func(string, []byte) bool) {
-		for i := range s.index {
-			data, e := s.read(i)
-			if e != nil {
-				*err = e
-				return
-			}
-			for k, v := range s.entries(i, data, err) {
-				if !yield(k, v) {
-					return
-				}
-			}
-			if *err != nil {
-				return
-			}
+// readInto adds all entries to t.
+func (s *segment) readInto(t table) error {
+	for _, b := range s.index {
+		data, err := s.read(b.extent)
+		if err == nil {
+			err = s.entries(data, func(key, value []byte) bool {
+				t[string(key)] = value
+				return true
+			})
+		}
+		if err != nil {
+			return err
 		}
 	}
+	return nil
 }
 
-// read returns block i without its checksum.
-func (s *segment) read(i int) ([]byte, error) {
-	b := s.index[i]
-	data := make([]byte, b.length)
-	if _, err := s.f.ReadAt(data, b.offset); err != nil {
-		return nil, fmt.Errorf("segment %s, block at %d: %w", s.path, b.offset, err)
+// read returns a part of the file, and verifies it.
+func (s *segment) read(e extent) ([]byte, error) {
+	data := make([]byte, e.Length)
+	if _, err := s.f.ReadAt(data, e.Offset); err != nil {
+		return nil, fmt.Errorf("segment %s, block at %d: %w", s.path, e.Offset, err)
 	}
-	if distkit.Hash(data) != b.sum {
-		return nil, fmt.Errorf("segment %s, block at %d: checksum is wrong", s.path, b.offset)
+	if distkit.Hash(data) != e.Sum {
+		return nil, fmt.Errorf("segment %s, block at %d: checksum is wrong", s.path, e.Offset)
 	}
 	return data, nil
 }
 
-// entries yields the entries of data, which is block i.
-func (s *segment) entries(i int, data []byte, err *error) iter.Seq2[string, []byte] {
-	return func(yield func(string, []byte) bool) {
-		for len(data) > 0 {
-			key, rest, ok := storage.CutBytes(data)
-			entry, rest, ok2 := storage.CutBytes(rest)
-			value, ok3 := decodeValue(entry)
-			if !ok || !ok2 || !ok3 {
-				*err = fmt.Errorf("segment %s, block at %d: %w", s.path, s.index[i].offset, io.ErrUnexpectedEOF)
-				return
-			}
-			if !yield(string(key), value) {
-				return
-			}
-			data = rest
+// entries calls f for each entry of a block, until it returns false.
+func (s *segment) entries(block []byte, f func(key, value []byte) bool) error {
+	for r := storage.NewReader(block); r.More(); {
+		key := r.Bytes()
+		value, ok := decodeValue(r.Bytes())
+		if !ok {
+			return fmt.Errorf("segment %s, entry of %q: %w", s.path, key, storage.ErrMalformed)
+		}
+		if !f(key, value) {
+			break
 		}
 	}
+	return nil
 }
-
-// mergeSegments yields each key with its newest value, in ascending order. The oldest segment
-// comes first.
-func mergeSegments(segments []*segment, err *error) iter.Seq2[string, []byte] {
-	return func(yield func(string, []byte) bool) {
-		type cursor struct {
-			key   string
-			value []byte
-			ok    bool
-			next  func() (string, []byte, bool)
-		}
-		cursors := make([]*cursor, len(segments))
-		for i, seg := range segments {
-			next, stop := iter.Pull2(seg.all(err))
-			defer stop()
-			c := &cursor{next: next}
-			c.key, c.value, c.ok = next()
-			cursors[i] = c
-		}
-		for {
-			var least *cursor
-			for _, c := range cursors {
-				if c.ok && (least == nil || c.key <= least.key) { // <=: the newer one
-					least = c
-				}
-			}
-			if least == nil || *err != nil {
-				return
-			}
-			key, value := least.key, least.value
-			for _, c := range cursors {
-				if c.ok && c.key == key {
-					c.key, c.value, c.ok = c.next()
-				}
-			}
-			if !yield(key, value) {
-				return
-			}
-		}
-	}
-}
-
-func (s *segment) close() error { return s.f.Close() }

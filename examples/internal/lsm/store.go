@@ -13,7 +13,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -31,33 +30,30 @@ import (
 // segment.
 //
 // While the disk is full, writes fail and store nothing, and reads work. Each write tries the
-// disk again, and maintain repeats what failed, so writes succeed as soon as there is space.
+// disk again, so writes succeed as soon as there is space.
 type store struct {
 	dir   string
 	fsync storage.Fsync
 	limit int // bytes in memory before they are written to a segment
 
-	mu       sync.RWMutex // locked before the mutex of the log
-	flushed  *sync.Cond
-	mem      map[string][]byte
-	memBytes int
+	writing  sync.Mutex // held by a write, also while it flushes the table; reads do not wait for it
 	log      *wal
-	frozen   map[string][]byte // a full table that is being written to a segment
-	oldLog   *wal              // the log of that table; nil if there is none
-	segments []*segment        // oldest first
-	obsolete []string          // files to remove, oldest first; only maintain uses it
-	next     int               // number of the next file
-	err      error             // of the last attempt to write and merge segments
-	refusing time.Time         // when the store began to refuse writes; zero if it accepts them
-	closed   bool
+	logs     []string // paths of the logs that have the table, oldest first
+	memBytes int
+	refusing time.Time      // when the store began to refuse writes; zero if it accepts them
+	merging  sync.WaitGroup // of the goroutine that merges segments
+
+	mu       sync.RWMutex // locked after writing
+	mem      table        // nil when the store is closed
+	segments []*segment   // oldest first
 
 	blocks *lru.Concurrent[blockID, []byte] // blocks never change
 
-	work chan struct{}
-	done sync.WaitGroup
-
 	reads, skipped, falseReads atomic.Uint64
 }
+
+// table has the values of keys, and nil for a key that is deleted.
+type table map[string][]byte
 
 const (
 	memLimit    = 2 << 20 // bytes of keys and values
@@ -84,98 +80,50 @@ func openStore(dir string, fsync storage.Fsync, limit int) (_ *store, err error)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	s := &store{dir: dir, fsync: fsync, limit: limit, mem: map[string][]byte{}, work: make(chan struct{}, 1)}
-	s.flushed = sync.NewCond(&s.mu)
+	s := &store{dir: dir, fsync: fsync, limit: limit, mem: table{}}
 	s.blocks, err = lru.NewConcurrent[blockID, []byte](cacheBytes, lru.WithStats(),
 		lru.WithWeigher(func(_ blockID, data []byte) uint32 { return uint32(len(data) + 1) }))
 	if err != nil {
 		return nil, err
 	}
-	defer func() {
-		if err != nil {
-			s.closeFiles(true)
-		}
-	}()
-	files, err := os.ReadDir(dir)
-	if err != nil {
-		return nil, err
-	}
-	var logs []string
-	for _, f := range files { // the oldest first
-		path := filepath.Join(dir, f.Name())
-		switch filepath.Ext(path) {
+	files, err := os.ReadDir(dir) // the oldest first
+	for i := 0; i < len(files) && err == nil; i++ {
+		switch path := filepath.Join(dir, files[i].Name()); filepath.Ext(path) {
 		case ".tmp":
 			err = os.Remove(path)
 		case ".seg":
-			var seg *segment
-			if seg, err = openSegment(path); err == nil {
-				s.segments = append(s.segments, seg)
-			}
-		case ".wal":
-			logs = append(logs, path)
-		}
-		if err != nil {
-			return nil, err
-		}
-		var n int
-		if _, e := fmt.Sscanf(strings.TrimSuffix(f.Name(), filepath.Ext(path)), "%d", &n); e == nil {
-			s.next = max(s.next, n+1)
+			err = s.addSegment(path)
+		case ".wal": // an earlier release leaves two if it crashes while it writes a segment
+			err = s.addLog(path)
 		}
 	}
-	if err := s.recover(logs); err != nil {
-		return nil, err
+	if err == nil && s.log == nil {
+		err = s.addLog(s.nextPath(".wal"))
 	}
-	if len(s.segments) > maxSegments { // after a crash before they were merged
-		if err := s.compact(slices.Clone(s.segments)); err != nil {
-			return nil, err
-		}
+	if err != nil {
+		return nil, errors.Join(err, s.Close(true))
 	}
-	s.done.Go(s.maintain)
+	s.merging.Go(s.compact) // after a crash before the segments were merged
 	return s, nil
 }
 
-// recover replays all logs into memory. If there are several, the process crashed while it
-// wrote a segment; then the tables of the older logs are written to segments.
-func (s *store) recover(logs []string) error {
-	for i, path := range logs {
-		log, err := openWAL(path, s.fsync, func(key string, value []byte) { s.keep(key, value) })
-		if err != nil {
-			return err
-		}
-		if i == len(logs)-1 {
-			s.log = log
-			return nil
-		}
-		if err := log.close(false); err != nil {
-			return err
-		}
-		if err := s.writeOut(s.mem); err != nil {
-			return err
-		}
-		s.mem, s.memBytes = map[string][]byte{}, 0
-		if err := os.Remove(path); err != nil {
+// addLog replays the log at path, or creates it. Later writes go there.
+func (s *store) addLog(path string) error {
+	if s.log != nil {
+		if err := s.log.close(false); err != nil {
 			return err
 		}
 	}
-	log, err := s.newLog()
-	s.log = log
+	log, err := openWAL(path, s.fsync, s.keep)
+	if err == nil {
+		s.log, s.logs = log, append(s.logs, path)
+	}
 	return err
 }
 
-func (s *store) newLog() (*wal, error) {
-	path := filepath.Join(s.dir, fmt.Sprintf("%08d.wal", s.next))
-	s.next++
-	log, err := openWAL(path, s.fsync, func(string, []byte) {})
-	if err != nil {
-		return nil, err
-	}
-	if err := storage.SyncDir(s.dir); err != nil {
-		return nil, errors.Join(err, log.close(true), os.Remove(path))
-	}
-	return log, nil
-}
-
 func (s *store) keep(key string, value []byte) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if old, ok := s.mem[key]; ok {
 		s.memBytes -= len(key) + len(old)
 	}
@@ -187,13 +135,11 @@ func (s *store) Get(key string) ([]byte, bool, error) {
 	s.reads.Add(1)
 	s.mu.RLock() // held to the end, so that no segment is closed meanwhile
 	defer s.mu.RUnlock()
-	if s.closed {
+	if s.mem == nil {
 		return nil, false, os.ErrClosed
 	}
-	for _, table := range []map[string][]byte{s.mem, s.frozen} {
-		if value, ok := table[key]; ok {
-			return value, value != nil, nil
-		}
+	if value, ok := s.mem[key]; ok {
+		return value, value != nil, nil
 	}
 	h := distkit.HashString(key)
 	for _, seg := range slices.Backward(s.segments) {
@@ -222,57 +168,33 @@ func (s *store) Put(key string, value []byte) (durable func() error, err error) 
 func (s *store) Delete(key string) (durable func() error, err error) { return s.write(key, nil) }
 
 func (s *store) write(key string, value []byte) (durable func() error, err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	err = s.makeRoom()
-	if s.closed {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	if s.mem == nil {
 		return nil, os.ErrClosed
 	}
-	log, oldLog := s.log, s.oldLog
 	var pos int64
-	if err == nil {
-		pos, err = log.append(key, value)
+	if err = s.makeRoom(); err == nil {
+		pos, err = s.log.append(key, value)
 	}
 	if err = s.accepts(err); err != nil {
 		return nil, err
 	}
 	s.keep(key, value)
+	log := s.log
 	return func() error {
-		var err error
-		if oldLog != nil { // it has earlier writes
-			err = oldLog.syncAll()
-		}
-		if err == nil {
-			err = log.sync(pos)
-		}
+		err := log.sync(pos)
 		if err != nil {
-			s.replaceFailedLog()
+			s.writing.Lock()
+			defer s.writing.Unlock()
+			_ = s.makeRoom() // replaces the log, so that the next call succeeds
 		}
 		return err
 	}, nil
 }
 
-// makeRoom returns when the table in memory has room and its log is sound, or when the store is
-// closed. It waits for the disk, so that memory does not grow without a limit. The mutex is
-// held.
-func (s *store) makeRoom() error {
-	for !s.closed && (s.memBytes > s.limit || s.log.failed()) {
-		switch {
-		case s.oldLog == nil:
-			if err := s.freeze(); err != nil {
-				return err
-			}
-		case s.err != nil:
-			return s.err
-		default:
-			s.flushed.Wait()
-		}
-	}
-	return nil
-}
-
 // accepts returns the error of a write for the caller, and logs when the store begins to refuse
-// writes and when it accepts them again. The mutex is held.
+// writes and when it accepts them again. writing is held.
 func (s *store) accepts(err error) error {
 	switch {
 	case err != nil && s.refusing.IsZero():
@@ -288,47 +210,13 @@ func (s *store) accepts(err error) error {
 	return nil
 }
 
-// replaceFailedLog starts a new log if a sync of the present one has failed. The table in memory
-// is written to a segment, and then all its records are durable.
-func (s *store) replaceFailedLog() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.closed && s.oldLog == nil && s.log.failed() {
-		_ = s.freeze() // after an error the next write tries again
-	}
-}
-
-// freeze passes the table in memory to maintain, and starts an empty one with a new log. There
-// is no other frozen table. The mutex is held.
-func (s *store) freeze() error {
-	log, err := s.newLog()
-	if err != nil {
-		return err
-	}
-	s.frozen, s.oldLog = s.mem, s.log
-	s.mem, s.memBytes, s.log = map[string][]byte{}, 0, log
-	s.err = nil // maintain tries again
-	select {
-	case s.work <- struct{}{}:
-	default:
-	}
-	return nil
-}
-
 func (s *store) All() (iter.Seq2[string, []byte], error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if s.closed {
+	if s.mem == nil {
 		return nil, os.ErrClosed
 	}
-	all := map[string][]byte{}
-	var err error
-	for _, seg := range s.segments {
-		maps.Insert(all, seg.all(&err))
-	}
-	maps.Copy(all, s.frozen)
-	maps.Copy(all, s.mem)
-	maps.DeleteFunc(all, func(_ string, value []byte) bool { return value == nil })
+	all, err := merge(s.segments, s.mem)
 	return maps.All(all), err
 }
 
@@ -342,30 +230,18 @@ func (s *store) Stats() storage.Stats {
 	}
 }
 
-func (s *store) Close(died bool) error {
-	s.mu.Lock()
-	if s.closed {
-		s.mu.Unlock()
-		return nil
-	}
-	s.closed = true
-	s.flushed.Broadcast()
-	s.mu.Unlock()
-	close(s.work)
-	s.done.Wait()
+func (s *store) Close(died bool) (err error) {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	s.merging.Wait()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.closeFiles(died)
-}
-
-func (s *store) closeFiles(died bool) (err error) {
-	for _, log := range []*wal{s.log, s.oldLog} {
-		if log != nil {
-			err = errors.Join(err, log.close(died))
-		}
+	if s.log != nil {
+		err = s.log.close(died)
 	}
 	for _, seg := range s.segments {
-		err = errors.Join(err, seg.close())
+		err = errors.Join(err, seg.f.Close())
 	}
+	s.mem, s.segments = nil, nil
 	return err
 }

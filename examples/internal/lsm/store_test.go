@@ -10,6 +10,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/distkit/distkit"
 	"github.com/distkit/distkit/examples/internal/storage"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -93,7 +94,7 @@ func TestLogIsCutAnywhere(t *testing.T) {
 		put(t, s, fmt.Sprint("key", i), bytes.Repeat([]byte{byte(i)}, i))
 		ends = append(ends, int(s.log.written))
 	}
-	path := s.log.path
+	path := s.log.f.Name()
 	require.NoError(t, s.Close(true))
 	whole, err := os.ReadFile(path)
 	require.NoError(t, err)
@@ -122,16 +123,11 @@ func TestLogIsCutAnywhere(t *testing.T) {
 // damaged block is read, and never a wrong value.
 func TestSegmentDamageIsSeen(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "00000001.seg")
-	model := map[string][]byte{}
-	require.NoError(t, writeSegment(path, 300, func(yield func(string, []byte) bool) {
-		for i := range 300 {
-			key, value := fmt.Sprintf("key-%03d", i), bytes.Repeat([]byte{byte(i)}, 40)
-			model[key] = value
-			if !yield(key, value) {
-				return
-			}
-		}
-	}))
+	model := table{}
+	for i := range 300 {
+		model[fmt.Sprintf("key-%03d", i)] = bytes.Repeat([]byte{byte(i)}, 40)
+	}
+	require.NoError(t, writeSegment(path, model))
 	whole, err := os.ReadFile(path)
 	require.NoError(t, err)
 	for at := 0; at < len(whole); at += 97 {
@@ -143,12 +139,13 @@ func TestSegmentDamageIsSeen(t *testing.T) {
 			require.ErrorContains(t, err, path)
 			continue
 		}
-		var damaged error
-		for key, value := range seg.all(&damaged) {
+		read := table{}
+		damaged := seg.readInto(read)
+		for key, value := range read {
 			require.Equal(t, string(model[key]), string(value))
 		}
 		require.ErrorContains(t, damaged, path, "byte %d", at)
-		require.NoError(t, seg.close())
+		require.NoError(t, seg.f.Close())
 	}
 	for cut := 0; cut < len(whole); cut += 97 {
 		require.NoError(t, os.WriteFile(path, whole[:cut], 0o600))
@@ -181,16 +178,34 @@ func TestStoreUnderConcurrentUse(t *testing.T) {
 // relies on that: it waits only for the last of several writes.
 func TestEarlierWritesAreDurableToo(t *testing.T) {
 	s := mustOpen(t, t.TempDir(), storage.FsyncGroup, 100)
-	for i := range 10 { // so that the table stays in memory for a while
-		require.NoError(t, os.Mkdir(filepath.Join(s.dir, fmt.Sprintf("%08d.seg.tmp", s.next+i)), 0o700))
-	}
 	_, err := s.Put("first", make([]byte, 200))
 	require.NoError(t, err)
 	first := s.log
 	put(t, s, "second", nil)
 	require.NotSame(t, first, s.log)
-	first.mu.Lock()
-	assert.Equal(t, first.written, first.durable)
-	first.mu.Unlock()
+	_, ok, _, err := s.segments[0].get("first", distkit.HashString("first"), s.blocks)
+	require.NoError(t, err)
+	assert.True(t, ok)
 	require.NoError(t, s.Close(false))
+}
+
+// The second release wrote testdata/release-2. It set ten keys in each of
+// eight rounds, and deleted key 3 at the end. It was killed when it had two logs.
+func TestAFolderOfTheSecondRelease(t *testing.T) {
+	dir := t.TempDir()
+	require.NoError(t, os.CopyFS(dir, os.DirFS("testdata/release-2")))
+	want := map[string][]byte{}
+	for i := range 10 {
+		want[fmt.Sprint("key-", i)] = fmt.Append(nil, "round 7 of ", i)
+	}
+	delete(want, "key-3")
+	for round := range 8 { // enough for a merge
+		s := mustOpen(t, dir, storage.FsyncGroup, 10)
+		all, err := s.All()
+		require.NoError(t, err)
+		require.Equal(t, want, maps.Collect(all))
+		want["key-0"] = fmt.Append(nil, "later round ", round)
+		put(t, s, "key-0", want["key-0"])
+		require.NoError(t, s.Close(true))
+	}
 }

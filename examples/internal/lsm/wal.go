@@ -3,8 +3,9 @@ package lsm
 import (
 	"encoding/binary"
 	"errors"
-	"fmt"
+	"io"
 	"os"
+	"path/filepath"
 	"sync"
 
 	"github.com/distkit/distkit"
@@ -21,20 +22,19 @@ import (
 // one that is incomplete, and the file is cut there.
 //
 // If a record cannot be written, as on a full disk, the log cuts off the part that was written,
-// and takes further records. After a sync that failed it takes no more, because nobody knows
-// what the disk has. The store then writes everything elsewhere, and begins a new log.
+// and takes further records. After a sync or a cut that failed it takes no more, because nobody
+// knows what the disk has. The store then writes everything elsewhere, and begins a new log.
 type wal struct {
-	path  string
 	f     *os.File
 	fsync storage.Fsync
 
 	mu      sync.Mutex
 	synced  *sync.Cond
 	written int64 // end of the last record
-	torn    bool  // a part of another record may follow it
 	durable int64 // bytes that have been synced
 	syncing bool
-	err     error // of the first sync that failed, or os.ErrClosed
+	closed  bool
+	err     error // of the first sync or cut that failed, or os.ErrClosed
 	buf     []byte
 }
 
@@ -42,59 +42,39 @@ const walHeader = 4 + 8
 
 // openWAL opens the log at path for appending, after it has called apply for each record.
 func openWAL(path string, fsync storage.Fsync, apply func(key string, value []byte)) (*wal, error) {
-	data, err := os.ReadFile(path)
-	if err != nil && !os.IsNotExist(err) {
-		return nil, err
-	}
-	whole := replay(data, apply)
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY, 0o600)
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, err
 	}
-	w := &wal{path: path, f: f, fsync: fsync, written: whole, torn: whole < int64(len(data)), durable: whole}
+	data, err := io.ReadAll(f)
+	w := &wal{f: f, fsync: fsync, written: replay(data, apply)}
 	w.synced = sync.NewCond(&w.mu)
-	if err := w.cut(); err != nil {
+	if err == nil {
+		err = errors.Join(f.Truncate(w.written), storage.SyncDir(filepath.Dir(path)))
+	}
+	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
 	return w, nil
 }
 
-// cut removes what follows the last record.
-func (w *wal) cut() error {
-	if !w.torn {
-		return nil
-	}
-	if err := w.f.Truncate(w.written); err != nil {
-		return fmt.Errorf("cutting the torn end of %s at %d: %w", w.path, w.written, err)
-	}
-	w.torn = false
-	return nil
-}
-
 // replay calls apply for each complete record of data, and returns the end of the last one.
-func replay(data []byte, apply func(key string, value []byte)) int64 {
-	at := 0
-	for len(data)-at >= walHeader {
-		n := int(binary.LittleEndian.Uint32(data[at:]))
-		if n > len(data)-at-walHeader {
-			break
+func replay(data []byte, apply func(key string, value []byte)) (end int64) {
+	for r := storage.NewReader(data); ; {
+		header := r.Take(walHeader)
+		if header == nil {
+			return end
 		}
-		payload := data[at+walHeader : at+walHeader+n]
-		if distkit.Hash(payload) != binary.LittleEndian.Uint64(data[at+4:]) {
-			break
+		payload := r.Take(uint64(binary.LittleEndian.Uint32(header)))
+		record := storage.NewReader(payload)
+		key := record.Text()
+		value, ok := decodeValue(record.Rest())
+		if !ok || distkit.Hash(payload) != binary.LittleEndian.Uint64(header[4:]) {
+			return end
 		}
-		klen, m := binary.Uvarint(payload)
-		if m <= 0 || klen > uint64(len(payload)-m) {
-			break
-		}
-		value, ok := decodeValue(payload[m+int(klen):])
-		if !ok {
-			break
-		}
-		apply(string(payload[m:m+int(klen)]), value)
-		at += walHeader + n
+		apply(key, value)
+		end += int64(walHeader + len(payload))
 	}
-	return int64(at)
 }
 
 // appendValue appends a value, which is nil for a deleted key.
@@ -124,17 +104,14 @@ func (w *wal) append(key string, value []byte) (int64, error) {
 	if w.err != nil {
 		return 0, w.err
 	}
-	if err := w.cut(); err != nil {
-		return 0, err
-	}
 	b := append(w.buf[:0], make([]byte, walHeader)...)
 	b = appendValue(storage.AppendBytes(b, key), value)
 	binary.LittleEndian.PutUint32(b, uint32(len(b)-walHeader))
 	binary.LittleEndian.PutUint64(b[4:], distkit.Hash(b[walHeader:]))
 	w.buf = b
 	if _, err := w.f.WriteAt(b, w.written); err != nil {
-		w.torn = true
-		return 0, errors.Join(err, w.cut()) // if this fails, the next call tries again
+		w.err = w.f.Truncate(w.written)
+		return 0, errors.Join(err, w.err)
 	}
 	w.written += int64(len(b))
 	return w.written, nil
@@ -176,18 +153,7 @@ func (w *wal) sync(pos int64) error {
 	return w.err
 }
 
-// syncAll waits until all records are on disk, as far as the mode demands.
-func (w *wal) syncAll() error {
-	w.mu.Lock()
-	end, synced := w.written, w.durable == w.written
-	w.mu.Unlock()
-	if synced {
-		return nil
-	}
-	return w.sync(end)
-}
-
-// failed reports whether a sync has failed.
+// failed reports whether the log takes no more records.
 func (w *wal) failed() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -197,37 +163,25 @@ func (w *wal) failed() bool {
 // retire marks all records as durable, because they are stored elsewhere, and closes the log.
 func (w *wal) retire() {
 	w.mu.Lock()
-	defer w.mu.Unlock()
-	for w.syncing {
-		w.synced.Wait()
-	}
-	w.durable, w.err = w.written, os.ErrClosed
-	w.synced.Broadcast()
-	_ = w.f.Close() // nobody needs the file any more
+	w.durable = w.written
+	w.mu.Unlock()
+	_ = w.close(true) // nobody needs the file any more
 }
 
-// close closes the log. It syncs the log first, except with died, as in a crash.
-func (w *wal) close(died bool) error {
+// close closes the log, if it is open. It syncs the log first, except with died, as in a crash.
+// Nobody appends meanwhile.
+func (w *wal) close(died bool) (err error) {
+	if w.closed {
+		return nil
+	}
+	if !died {
+		err = w.sync(w.written)
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for w.syncing {
 		w.synced.Wait()
 	}
-	var err error
-	if !died {
-		err = w.err
-	}
-	if w.err == nil && !died && w.fsync != storage.FsyncOff {
-		if err = w.f.Sync(); err == nil {
-			w.durable = w.written
-		}
-	}
-	if w.err == nil {
-		w.err = os.ErrClosed
-	}
-	w.synced.Broadcast()
-	if err2 := w.f.Close(); err == nil {
-		err = err2
-	}
-	return err
+	w.closed, w.err = true, os.ErrClosed
+	return errors.Join(err, w.f.Close())
 }

@@ -90,9 +90,10 @@ func TestTheMembersOfABackupAreOld(t *testing.T) {
 			question := append(storage.AppendBytes(storage.AppendBytes(nil, victim), node.usage.id), members...)
 			answer, err := wire.Post(t.Context(), g.peers(victim), "node-1", "/i/boot", question)
 			require.NoError(t, err)
-			before, _, ok := storage.CutBytes(answer)
-			require.True(t, ok)
-			return string(before)
+			m := storage.NewReader(answer)
+			last = m.Text()
+			require.NoError(t, m.Err)
+			return last
 		}
 		assert.Equal(t, node.usage.id, ask(wire.FingerprintName(node.members.Ring())))
 		assert.Equal(t, node.usage.id, ask(""), "a node of an earlier release")

@@ -76,7 +76,7 @@ func TestSlowClientsStopNobody(t *testing.T) {
 	for range maxRequests + 6 {
 		readers.Go(func() {
 			req := httptest.NewRequest(http.MethodGet, "/v1/kv/key", nil)
-			n.serveKeys(nil)(slowReader{httptest.NewRecorder(), read}, req)
+			n.ServeHTTP(slowReader{httptest.NewRecorder(), read}, req)
 		})
 	}
 	require.Eventually(t, func() bool { return len(n.slots.open) == 2*(maxRequests+6) && len(n.slots.direct) == 0 }, 10*time.Second, time.Millisecond)

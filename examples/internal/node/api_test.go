@@ -112,12 +112,15 @@ func TestEveryNodeAnswers(t *testing.T) {
 				{400, "POST", "/i/get", "", "\x05a"},
 				{400, "POST", "/i/advance", "", "\x05a"},
 				{400, "POST", "/i/purge", "", "\x00\x02\x01\xff"},
+				{400, "POST", "/i/rows", "", "7 bytes"},
+				{400, "POST", "/i/move", "", "no ring"},
+				{400, "POST", "/i/usage", "", "\x01a"},
 				{400, "POST", "/i/agree", "", "\x01k"},
 				{409, "POST", "/i/forget", "", ""}, // of an earlier release
 				{409, "POST", "/i/removal", "", "numbers"},
 				{400, "POST", "/i/gossip", "", "\xff"},
-				{400, "POST", "/i/gossip", "", string(gossipMessage{delta: []byte("garbage")}.encode())},
-				{400, "POST", "/i/gossip", "", string(gossipMessage{digest: []byte("garbage")}.encode())},
+				{400, "POST", "/i/gossip", "", string(gossipMessage([]byte("garbage"), nil))},
+				{400, "POST", "/i/gossip", "", string(gossipMessage(nil, []byte("garbage")))},
 			} {
 				status, body := g.do(bad.method, base+bad.path, bad.token, strings.NewReader(bad.body))
 				assert.Equal(t, bad.status, status, "%s %s: %s", bad.method, bad.path, body)
@@ -160,7 +163,7 @@ var emptyVersions = func() string {
 }()
 
 func replicaBody(owner, key, value string) string {
-	return string(replicaMessage{owner, key, []byte(value)}.encode())
+	return string(replicaMessage(owner, key, []byte(value)))
 }
 
 // A node tells what it holds, to whoever runs it.

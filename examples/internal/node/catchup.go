@@ -106,21 +106,15 @@ func (c *catchUp) run(ctx context.Context) error {
 
 // askEpochs returns the epochs of the folders of those peers that answer in time and use the ring r.
 func (n *Node) askEpochs(ctx context.Context, peers []string, r *ring.Ring) map[string]uint64 {
-	ctx, cancel := context.WithTimeout(ctx, bootTime)
-	defer cancel()
 	folders := map[string]uint64{}
 	var mu sync.Mutex
-	var asked sync.WaitGroup
-	for _, peer := range peers {
-		asked.Go(func() {
-			if folder, ring, err := n.askEpoch(ctx, peer); err == nil && ring == wire.FingerprintName(r) {
-				mu.Lock()
-				defer mu.Unlock()
-				folders[peer] = folder
-			}
-		})
-	}
-	asked.Wait()
+	askAll(ctx, peers, bootTime, func(ctx context.Context, peer string) {
+		if folder, ring, err := n.askEpoch(ctx, peer); err == nil && ring == wire.FingerprintName(r) {
+			mu.Lock()
+			defer mu.Unlock()
+			folders[peer] = folder
+		}
+	})
 	return folders
 }
 
@@ -144,20 +138,20 @@ func (c *catchUp) source(at uint64) (newest string) {
 // adopt takes the copies of peer at those of the positions for which it is the source.
 func (c *catchUp) adopt(ctx context.Context, peer string, diffs []merkle.Diff) error {
 	local, remote := split(slices.DeleteFunc(diffs, func(d merkle.Diff) bool { return c.source(d.Hash) != peer }))
-	err := c.fetchRows(ctx, peer, remote, func(asked []uint64, rows map[string]Versions, epoch uint64) error {
+	err := c.fetchRows(ctx, peer, remote, func(asked []uint64, theirs copySet, epoch uint64) error {
 		if epoch < c.folders[peer] {
 			return errStale // it was restored meanwhile
 		}
-		return c.replaceAll(slices.AppendSeq(slices.Sorted(maps.Keys(rows)), c.rows.at(asked)), rows)
+		return c.replaceAll(append(theirs.keys(), c.rows.at(asked...)...), theirs)
 	})
 	if err != nil {
 		return err
 	}
-	return c.replaceAll(slices.Collect(c.rows.at(local)), nil)
+	return c.replaceAll(c.rows.at(local...), nil)
 }
 
 // replaceAll applies the rule to this node's own copies of these keys, and merges theirs.
-func (c *catchUp) replaceAll(keys []string, theirs map[string]Versions) error {
+func (c *catchUp) replaceAll(keys []string, theirs copySet) error {
 	var writes batch
 	for _, key := range keys {
 		var outdated Versions
@@ -190,10 +184,7 @@ func (c *catchUp) setAside(key string, v Versions) (err error) {
 		}
 	}
 	c.dropped++
-	data, err := encodeVersions(v)
-	if err == nil {
-		_, err = c.aside.Put(key, data) // close waits for the disk
-	}
+	_, err = c.aside.Put(key, must(encodeVersions(v))) // close waits for the disk
 	return err
 }
 

@@ -26,6 +26,16 @@ func markOf(key string) string {
 // WritesIn returns a context of key without the entry that names the key.
 func WritesIn(context vclock.Clock, key string) vclock.Clock { return context.Without(markOf(key)) }
 
+// setContext sets the header with the versions of key that the client has seen after this
+// answer. Copies from the first release do not name their key, so setContext adds that.
+func setContext(h http.Header, key string, c vclock.Clock) error {
+	token, err := c.Merge(clockOf(markOf(key), 1)).MarshalText()
+	if err == nil && c != (vclock.Clock{}) {
+		h.Set(wire.HeaderContext, string(token))
+	}
+	return err
+}
+
 // seenBy returns the context that the client sent with its request for key, without the entry
 // that names the key. It ignores the context of another key, and then foreign is true. Contexts
 // from the first release name no key, and are accepted.

@@ -107,3 +107,12 @@ func TestContextsOfOldCopiesNameTheirKey(t *testing.T) {
 		require.Len(t, b.Values, 2, "the value that the client had not seen is still there")
 	})
 }
+
+// A context that no copy can hold fails its request, and stores nothing.
+func TestAContextAtTheLimitOfItsCounters(t *testing.T) {
+	n := startAlone(t, Platform{})
+	defer func() { assert.NoError(t, n.Stop(false)) }()
+	_, _, err := n.write(t.Context(), n.quorum, "key", clockOf(n.actor, 1<<62), []byte("value"))
+	assert.Error(t, err)
+	assert.Zero(t, n.Tree().Len())
+}

@@ -11,7 +11,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/distkit/distkit"
 	"github.com/distkit/distkit/examples/internal/storage"
 	"github.com/distkit/distkit/examples/internal/wire"
 	"github.com/distkit/distkit/quorum"
@@ -45,8 +44,10 @@ func (n *Node) newCoordinator() (*quorum.Coordinator, error) {
 // them.
 func (n *Node) prefs(key string) []string {
 	r := n.members.Ring()
-	return r.AppendOwnersHash(make([]string, 0, r.Len()), distkit.HashString(key), r.Len())
+	return r.AppendOwnersString(make([]string, 0, r.Len()), key, r.Len())
 }
+
+func (n *Node) owners(key string) []string { return n.members.Ring().AppendOwnersString(nil, key, n.N) }
 
 // owns reports whether this node is among the owners. Only an owner may coordinate a write,
 // because it needs its copy of the key to number the write.
@@ -85,7 +86,7 @@ func (n *Node) fetch(ctx context.Context, t quorum.Target, key string) (stamped,
 	if t.Node == n.name {
 		return n.getCopy(t.Owner, key)
 	}
-	answer, epoch, err := n.callTwice(ctx, t.Node, "/i/get", 0, replicaMessage{owner: t.Owner, key: key}.encode())
+	answer, epoch, err := n.callTwice(ctx, t.Node, "/i/get", 0, replicaMessage(t.Owner, key, nil))
 	if err != nil {
 		return stamped{}, err
 	}
@@ -124,14 +125,14 @@ func (n *Node) write(ctx context.Context, c *quorum.Coordinator, key string, see
 	if !n.owns(prefs) {
 		return Versions{}, vclock.Dot{}, errNotOwner
 	}
-	seen = seen.Merge(vclock.Clock{}.Tick(markOf(key)))
+	seen = seen.Merge(clockOf(markOf(key), 1))
 	var dot vclock.Dot
 	put := func(old Versions) (changed Versions) {
 		changed, dot = old.Put(n.collector.unused(old, seen), n.actor, value)
 		return changed
 	}
 	v, err := n.replicate(ctx, c, prefs, key, put, wire.MaxBody)
-	if err != nil {
+	if err != nil { // put may still be running
 		return Versions{}, vclock.Dot{}, err
 	}
 	return v, dot, nil
@@ -149,7 +150,7 @@ func (n *Node) remove(ctx context.Context, c *quorum.Coordinator, key string, se
 		return err
 	}
 	if found.Len() == 0 {
-		return errAbsent
+		return fmt.Errorf("%w: %q", errAbsent, key)
 	}
 	if seen == (vclock.Clock{}) {
 		seen = found.Context()
@@ -213,10 +214,9 @@ func (n *Node) send(ctx context.Context, t quorum.Target, key string, c stamped)
 		return n.putCopy(t.Owner, key, c)
 	}
 	value, err := encodeVersions(c.Versions)
-	if err != nil {
-		return err
+	if err == nil {
+		_, _, err = n.callTwice(ctx, t.Node, "/i/put", c.epoch, replicaMessage(t.Owner, key, value))
 	}
-	_, _, err = n.callTwice(ctx, t.Node, "/i/put", c.epoch, replicaMessage{t.Owner, key, value}.encode())
 	return err
 }
 

@@ -3,6 +3,7 @@ package node
 // A node's own copies: the engine, and the indexes in memory that follow it.
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -47,13 +48,9 @@ func (n *Node) reindex(key string) error {
 	shard := n.shardOf(key)
 	shard.Lock()
 	defer shard.Unlock()
-	data, ok, err := n.engine.Get(key)
-	if err != nil || !ok {
-		return err
-	}
-	v, err := DecodeVersions(data)
-	if err == nil {
-		n.note(key, v, data)
+	v, err := n.load(key)
+	if err == nil && !v.Equal(Versions{}) {
+		n.note(key, v, must(encodeVersions(v)))
 	}
 	return err
 }
@@ -153,6 +150,27 @@ func (n *Node) merge(key string, c stamped) (merged Versions, durable func() err
 	return merged, durable, err
 }
 
+// mergeAll merges copies with that epoch into this node's, durably. It returns the keys of which this
+// node has more.
+func (n *Node) mergeAll(copies copySet, epoch uint64) (ahead []string, err error) {
+	var writes batch
+	for _, key := range copies.keys() {
+		ours, durable, err := n.merge(key, stamped{copies[key], epoch})
+		if refusedByUs(err) {
+			n.repairFailed("another node", err)
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		writes = append(writes, durable)
+		if !ours.Equal(copies[key]) {
+			ahead = append(ahead, key)
+		}
+	}
+	return ahead, writes.durable()
+}
+
 // putCopy merges c into this node's copy of key. If owner is another node, it stores a hint.
 func (n *Node) putCopy(owner, key string, c stamped) error {
 	if owner != n.name {
@@ -182,4 +200,26 @@ func (n *Node) getCopy(owner, key string) (c stamped, err error) {
 		c.Versions, err = n.load(key)
 	}
 	return c, err
+}
+
+func (n *Node) servePutCopy(r *request) ([]byte, error) {
+	m := r.fields()
+	owner, key := m.Text(), m.Text()
+	v, err := DecodeVersions(m.Rest())
+	if err = cmp.Or(m.Err, err); err != nil {
+		return nil, err
+	}
+	if !n.knows(owner) {
+		return nil, badRequest{fmt.Errorf("owner is %q, want a member", owner)}
+	}
+	return nil, n.putCopy(owner, key, stamped{v, n.epochOf(r.Header, r.Header.Get(wire.HeaderFrom))})
+}
+
+func (n *Node) serveGetCopy(r *request) ([]byte, error) {
+	m := r.fields()
+	c, err := n.getCopy(m.Text(), m.Text())
+	if err = cmp.Or(m.Err, err); err != nil {
+		return nil, err
+	}
+	return encodeVersions(c.Versions)
 }

@@ -111,21 +111,15 @@ func (s epochState) encode() []byte {
 	return b
 }
 
-func decodeEpochState(b []byte) (s epochState, err error) {
-	b, ok := bytes.CutPrefix(b, []byte{epochFormat})
-	number := func() uint64 {
-		n, size := binary.Uvarint(b)
-		b, ok = b[max(size, 0):], ok && size > 0
-		return n
+func decodeEpochState(b []byte) (epochState, error) {
+	r := storage.NewReader(b)
+	format, s := r.Number(), epochState{r.Number(), r.Number(), map[string]uint64{}}
+	for r.More() {
+		actor := r.Text()
+		s.purged[actor] = r.Number()
 	}
-	s = epochState{number(), number(), map[string]uint64{}}
-	for ok && len(b) > 0 {
-		var actor []byte
-		actor, b, ok = storage.CutBytes(b)
-		s.purged[string(actor)] = number()
-	}
-	if !ok {
-		return epochState{}, errMessage
+	if r.Err != nil || format != epochFormat {
+		return epochState{}, storage.ErrMalformed
 	}
 	return s, nil
 }
@@ -200,17 +194,17 @@ func (n *Node) askEpoch(ctx context.Context, peer string) (folder uint64, ring s
 	if err != nil {
 		return 0, "", err
 	}
-	theirRing, rest, _ := storage.CutBytes(answer)
-	theirs, err := decodeEpochState(rest)
+	m := storage.NewReader(answer)
+	ring = m.Text()
+	theirs, err := decodeEpochState(m.Rest())
 	if err != nil {
 		return 0, "", err
 	}
 	folder, theirs.folder = theirs.folder, 0
 	_ = n.epochs.raise(theirs) // it holds in memory, and no tombstone is purged before it is stored
-	return folder, string(theirRing), nil
+	return folder, ring, nil
 }
 
-func (n *Node) serveEpoch(w http.ResponseWriter, _ *http.Request) error {
-	w.Write(append(storage.AppendBytes(nil, wire.FingerprintName(n.members.Ring())), n.epochs.get().encode()...))
-	return nil
+func (n *Node) serveEpoch(*request) ([]byte, error) {
+	return append(storage.AppendBytes(nil, wire.FingerprintName(n.members.Ring())), n.epochs.get().encode()...), nil
 }

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"io"
 	"log"
-	"net/http"
-	"sync"
+	"slices"
 	"time"
 
 	"github.com/distkit/distkit/examples/internal/wire"
+	"github.com/distkit/distkit/lru"
 	"github.com/distkit/distkit/quorum"
 )
 
@@ -20,57 +20,46 @@ import (
 // A write that was sent to a node that hangs cannot be sent to another one, because the first
 // may still carry it out. So forward prefers owners that answer a small question in time. If
 // none does, all of them may only be busy, and it asks them in their order.
-func (n *Node) forward(w http.ResponseWriter, r *http.Request, body []byte) error {
-	if r.Header.Get(wire.HeaderForwarded) != "" {
-		return fmt.Errorf("%w: %w", quorum.ErrUnavailable, errNotOwner)
+func (n *Node) forward(r *request, key string) ([]byte, error) {
+	if r.forwarded() {
+		return nil, fmt.Errorf("%w: %w", quorum.ErrUnavailable, errNotOwner)
 	}
-	prefs := n.prefs(r.PathValue("key"))
-	var slow []string
-	for _, owner := range prefs[:min(n.N, len(prefs))] {
-		if !n.members.Up(owner) {
+	owners := slices.DeleteFunc(n.owners(key), func(name string) bool { return !n.members.Up(name) })
+	for i, first := 0, len(owners); i < len(owners); i++ {
+		if i < first && !n.answers(r.Context(), owners[i]) {
+			owners = append(owners, owners[i])
 			continue
 		}
-		if !n.answers(r.Context(), owner) {
-			slow = append(slow, owner)
-		} else if sent, err := n.forwardTo(owner, w, r, body); sent {
-			return err
+		answer, err := n.forwardTo(owners[i], r)
+		if err == nil {
+			return answer, nil
+		}
+		if !wire.Unsent(err) {
+			log.Printf("%s: forwarding a %s to %s failed: %v", n.name, r.Method, owners[i], err)
+			return nil, errMaybeDone
 		}
 	}
-	for _, owner := range slow {
-		if sent, err := n.forwardTo(owner, w, r, body); sent {
-			return err
-		}
-	}
-	return fmt.Errorf("%w: %q", errNoOwner, r.PathValue("key"))
+	return nil, fmt.Errorf("%w: %q", errNoOwner, key)
 }
 
-// forwardTo sends a write to owner and passes on its answer. It reports whether owner may have
-// received the write.
-func (n *Node) forwardTo(owner string, w http.ResponseWriter, r *http.Request, body []byte) (sent bool, err error) {
+// forwardTo sends a write to owner and passes on its answer.
+func (n *Node) forwardTo(owner string, r *request) ([]byte, error) {
 	on := r.Clone(r.Context())
 	on.RequestURI = "" // a client must not send it
-	on.Body, on.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
+	on.Body, on.ContentLength = io.NopCloser(bytes.NewReader(r.body)), int64(len(r.body))
 	on.Header.Set(wire.HeaderForwarded, n.name)
 	resp, err := n.peers.Do(owner, on)
-	if wire.Unsent(err) {
-		return false, err
-	}
-	var answer []byte
-	if err == nil {
-		answer, err = wire.ReadBody(resp)
-	}
 	if err != nil {
-		log.Printf("%s: forwarding a %s to %s failed: %v", n.name, r.Method, owner, err)
-		return true, errMaybeDone
+		return nil, err
 	}
+	answer, err := wire.ReadBody(resp)
 	for _, name := range []string{wire.HeaderContext, wire.HeaderVersion, wire.HeaderUntouched, "Content-Type", "Retry-After"} {
-		if v := resp.Header.Get(name); v != "" {
-			w.Header().Set(name, v)
+		if v := resp.Header.Get(name); v != "" && err == nil {
+			r.answer.Set(name, v)
 		}
 	}
-	w.WriteHeader(resp.StatusCode)
-	w.Write(answer)
-	return true, nil
+	r.status = resp.StatusCode
+	return answer, err
 }
 
 const (
@@ -78,53 +67,19 @@ const (
 	probeEvery    = 250 * time.Millisecond // shortest time between two questions to the same owner
 )
 
-// probes has the last small question to each node. All writes that are forwarded to the node
-// share it, so a busy node gets no flood of questions.
-type probes struct {
-	mu   sync.Mutex
-	last map[string]*probe
-}
-
-type probe struct {
-	answered bool
-	ended    time.Time
-	done     chan struct{} // closed when the fields above are set
+// newProbes returns a cache for the result of the last small question to each node. All writes that
+// are forwarded to the node share it, so a busy node gets no flood of questions.
+func newProbes() *lru.Concurrent[string, bool] {
+	return must(lru.NewConcurrent[string, bool](1024, lru.WithTTL(probeEvery), lru.WithShards(1)))
 }
 
 // answers reports whether a node answered the last small question in time.
 func (n *Node) answers(ctx context.Context, name string) bool {
-	n.probes.mu.Lock()
-	p := n.probes.last[name]
-	if p != nil && !p.old() {
-		n.probes.mu.Unlock()
-		select {
-		case <-p.done:
-			return p.answered
-		case <-ctx.Done():
-			return false
-		}
-	}
-	p = &probe{done: make(chan struct{})}
-	if n.probes.last == nil {
-		n.probes.last = map[string]*probe{}
-	}
-	n.probes.last[name] = p
-	n.probes.mu.Unlock()
-
-	// Others wait for this answer too, so it does not depend on the client of this request.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), answersWithin)
-	defer cancel()
-	_, err := n.call(ctx, name, "/i/get", replicaMessage{owner: name}.encode())
-	p.answered, p.ended = err == nil, time.Now()
-	close(p.done)
-	return p.answered
-}
-
-func (p *probe) old() bool {
-	select {
-	case <-p.done:
-		return time.Since(p.ended) >= probeEvery
-	default:
-		return false
-	}
+	answered, _ := n.probes.GetOrLoad(ctx, name, func(ctx context.Context, name string) (bool, error) {
+		ctx, cancel := context.WithTimeout(ctx, answersWithin)
+		defer cancel()
+		_, err := n.call(ctx, name, "/i/get", replicaMessage(name, "", nil))
+		return err == nil, nil
+	})
+	return answered
 }

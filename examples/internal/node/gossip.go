@@ -42,7 +42,7 @@ type membership struct {
 
 // openMembership reads the members from the file at path. If there is none, they are the
 // founders.
-func openMembership(self, path string, members []ring.Node, peers wire.Peers, interval time.Duration, p Platform) (*membership, error) {
+func openMembership(self, path string, founders []ring.Node, peers wire.Peers, interval time.Duration, p Platform) (*membership, error) {
 	table, err := gossip.New(self,
 		gossip.WithInterval(interval),
 		gossip.WithPhi(6), // suspects a node after 14 mean intervals of silence: 0.8 s with usualInterval
@@ -51,65 +51,44 @@ func openMembership(self, path string, members []ring.Node, peers wire.Peers, in
 		return nil, err
 	}
 	m := &membership{self: self, path: path, peers: peers, interval: interval, platform: p, rng: p.Rand(self), table: table}
+	m.live = ring.NewLive(must(NewRing(nil)))
 	image, err := os.ReadFile(path)
-	stored := err == nil
-	switch {
-	case stored:
-		if err := table.UnmarshalBinary(image); err != nil {
-			return nil, fmt.Errorf("members in %s: %w", path, err)
-		}
-	case errors.Is(err, os.ErrNotExist):
-		for _, n := range members {
-			if err := table.Join(n.ID, n.Weight, n.Zone); err != nil {
+	if errors.Is(err, os.ErrNotExist) {
+		for _, n := range founders {
+			if err := m.Join(n); err != nil {
 				return nil, err
 			}
 		}
-	default:
-		return nil, err
+		return m, m.follow(true)
 	}
-	empty, err := NewRing(nil)
+	if err == nil {
+		err = table.UnmarshalBinary(image)
+	}
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("members in %s: %w", path, err)
 	}
-	m.live = ring.NewLive(empty)
-	if stored { // and need not be written again, which a full disk would refuse
-		return m, m.use(m.nodesNow())
-	}
-	return m, m.follow()
+	return m, m.follow(false) // they need not be written again, which a full disk would refuse
 }
 
-// follow builds a new ring and stores the members if they have changed.
-func (m *membership) follow() error {
-	nodes := m.nodesNow()
-	if slices.Equal(nodes, m.nodes) {
-		return nil
-	}
-	image, err := m.table.MarshalBinary()
-	if err != nil {
-		return err
-	}
-	if err := storage.WriteFile(m.path, image); err != nil {
-		return err
-	}
-	return m.use(nodes)
-}
-
-func (m *membership) nodesNow() (nodes []ring.Node) {
+// follow builds a new ring if the members have changed, and may store them first.
+func (m *membership) follow(store bool) (err error) {
+	var nodes []ring.Node
 	for id, state := range m.table.Members() {
 		nodes = append(nodes, ring.Node{ID: id, Weight: state.Weight, Zone: state.Zone})
 	}
-	return nodes
-}
-
-// use builds the ring of nodes.
-func (m *membership) use(nodes []ring.Node) error {
-	next, err := NewRing(nodes)
-	if err != nil {
-		return err
+	if slices.Equal(nodes, m.nodes) {
+		return nil
 	}
-	m.live.CompareAndSwap(m.live.Load(), next)
-	m.nodes = nodes
-	return nil
+	if store {
+		err = storage.WriteFile(m.path, must(m.table.MarshalBinary()))
+	}
+	if err == nil {
+		err = m.live.Set(nodes...)
+	}
+	if err == nil {
+		m.nodes = nodes
+	}
+	return err
 }
 
 func (m *membership) Ring() *ring.Ring         { return m.live.Load() }
@@ -126,7 +105,7 @@ func (m *membership) Run(ctx context.Context, round func()) {
 		if others := m.others(); len(others) > 0 {
 			m.talk(ctx, others[m.rng.IntN(len(others))])
 		}
-		if err := m.follow(); err != nil {
+		if err := m.follow(true); err != nil {
 			log.Printf("%s: following a change of the members failed: %v", m.self, err)
 		}
 		round()
@@ -161,47 +140,47 @@ func (m *membership) others() []string {
 func (m *membership) exchange(ctx context.Context, peer string) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*m.interval)
 	defer cancel()
-	syn := gossipMessage{digest: m.table.AppendDigest(nil)}
-	answer, err := m.call(ctx, peer, syn.encode())
+	ack, err := m.call(ctx, peer, nil, m.table.AppendDigest(nil))
 	if err != nil {
 		return err
 	}
-	ack, err := decodeGossipMessage(answer)
-	if err != nil {
-		return err
+	delta, err := m.hear(ack)
+	if err == nil {
+		_, err = m.call(ctx, peer, delta, nil)
 	}
-	if err := m.apply(ack.delta); err != nil {
-		return err
-	}
-	delta, err := m.table.AppendDelta(nil, ack.digest)
-	if err != nil {
-		return err
-	}
-	_, err = m.call(ctx, peer, gossipMessage{delta: delta}.encode())
 	return err
 }
 
-func (m *membership) call(ctx context.Context, peer string, body []byte) ([]byte, error) {
-	answer, _, err := wire.Send(ctx, m.peers, peer, http.MethodPost, "/i/gossip", http.Header{wire.HeaderFrom: {m.self}}, body)
+// gossipMessage returns the body of /i/gossip and of its answer. It has news for the receiver, and
+// a digest of the sender's table. Either may be missing.
+func gossipMessage(delta, digest []byte) []byte {
+	return append(storage.AppendBytes(nil, delta), digest...)
+}
+
+func (m *membership) call(ctx context.Context, peer string, delta, digest []byte) ([]byte, error) {
+	answer, _, err := wire.Send(ctx, m.peers, peer, http.MethodPost, "/i/gossip", http.Header{wire.HeaderFrom: {m.self}}, gossipMessage(delta, digest))
 	return answer, err
 }
 
-func (m *membership) apply(delta []byte) error {
-	return m.table.ApplyAt(m.platform.Now(m.self), delta)
+// hear merges the news in a message. If it has a digest, hear returns the news that its sender lacks.
+func (m *membership) hear(message []byte) ([]byte, error) {
+	r := storage.NewReader(message)
+	if delta := r.Bytes(); len(delta) > 0 {
+		if err := m.table.ApplyAt(m.platform.Now(m.self), delta); err != nil || !r.More() {
+			return nil, err
+		}
+	}
+	return m.table.AppendDelta(nil, r.Rest())
 }
 
-// answer handles a message of exchange, and returns the answer.
-func (m *membership) answer(body []byte) ([]byte, error) {
-	in, err := decodeGossipMessage(body)
+// serveGossip answers a message of exchange.
+func (m *membership) serveGossip(r *request) ([]byte, error) {
+	delta, err := m.hear(r.body)
 	if err != nil {
-		return nil, err
+		return nil, badRequest{err}
 	}
-	if len(in.delta) > 0 {
-		return gossipMessage{}.encode(), m.apply(in.delta)
+	if delta == nil {
+		return gossipMessage(nil, nil), nil
 	}
-	delta, err := m.table.AppendDelta(nil, in.digest)
-	if err != nil {
-		return nil, err
-	}
-	return gossipMessage{delta: delta, digest: m.table.AppendDigest(nil)}.encode(), nil
+	return gossipMessage(delta, m.table.AppendDigest(nil)), nil
 }

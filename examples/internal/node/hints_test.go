@@ -22,14 +22,14 @@ func TestExpiredHintsAreForgotten(t *testing.T) {
 
 	h, err := openHandoff(dir, storage.FsyncOff, 1000, func(string) bool { return true }, time.Now)
 	require.NoError(t, err)
-	assert.True(t, h.waitsFor("b", "key"))
-	h.drain(t.Context(), "b", func(context.Context, string, string, []byte) error {
+	assert.True(t, h.has("key"))
+	h.drain(t.Context(), "b", func(context.Context, hints.Hint) error {
 		t.Error("an expired hint was sent")
 		return nil
 	})
 	assert.NoError(t, h.close())
-	assert.False(t, h.waitsFor("b", "key"))
-	assert.Zero(t, h.pending())
+	assert.False(t, h.has("key"))
+	assert.Zero(t, h.log.Stats().Hints)
 }
 
 // Hints that the log has deleted do not wait in the index for ever.
@@ -40,9 +40,9 @@ func TestIndexFollowsTheLog(t *testing.T) {
 	require.NoError(t, h.put("dead", "old", v))
 	_, err = h.log.Drop("dead") // as a full log does
 	require.NoError(t, err)
-	h.noteExpired("dead", 1)
+	h.expired.Store("dead", true)
 	require.NoError(t, h.put("dead", "new", v))
-	require.False(t, h.waitsFor("dead", "old"))
-	require.True(t, h.waitsFor("dead", "new"))
+	require.False(t, h.has("old"))
+	require.True(t, h.has("new"))
 	require.NoError(t, h.close())
 }

@@ -33,11 +33,6 @@ func NewRing(members []ring.Node) (*ring.Ring, error) {
 	return ring.New(members, ring.WithVirtualNodes(tokensPerNode))
 }
 
-// exchanger is implemented by Members whose messages travel over the HTTP server of the node.
-type exchanger interface {
-	answer(body []byte) ([]byte, error)
-}
-
 func namesOf(r *ring.Ring) []string {
 	names := make([]string, r.Len())
 	for i := range names {

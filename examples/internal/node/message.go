@@ -2,10 +2,14 @@ package node
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
-	"errors"
+	"maps"
+	"slices"
 
+	"github.com/distkit/distkit"
 	"github.com/distkit/distkit/examples/internal/storage"
+	"github.com/distkit/distkit/examples/internal/wire"
 	"github.com/distkit/distkit/vclock"
 )
 
@@ -13,6 +17,7 @@ import (
 // which covers all writes of the key.
 type Versions = vclock.Siblings[[]byte]
 
+// encodeVersions fails if the context is too large, which that of decoded versions never is.
 func encodeVersions(v Versions) ([]byte, error) {
 	return vclock.AppendSiblings(nil, v, func(b, value []byte) ([]byte, error) { return append(b, value...), nil })
 }
@@ -22,66 +27,53 @@ func DecodeVersions(data []byte) (Versions, error) {
 	return vclock.DecodeSiblings(data, func(b []byte) ([]byte, error) { return bytes.Clone(b), nil })
 }
 
-// replicaMessage is the body of /i/put and /i/get. It identifies a copy by its owner and key;
-// a put has versions to merge into it.
-type replicaMessage struct {
-	owner, key string
-	value      []byte // encoded versions
+// replicaMessage returns the body of /i/put and /i/get. It identifies a copy by its owner and key;
+// a put has encoded versions to merge into it.
+func replicaMessage(owner, key string, value []byte) []byte {
+	return append(storage.AppendBytes(nil, owner, key), value...)
 }
 
-func (m replicaMessage) encode() []byte {
-	b := make([]byte, 0, len(m.owner)+len(m.key)+len(m.value)+2*binary.MaxVarintLen32)
-	return append(storage.AppendBytes(storage.AppendBytes(b, m.owner), m.key), m.value...)
-}
+// copySet has copies by their keys. In a message each key is followed by its encoded versions.
+type copySet map[string]Versions
 
-var errMessage = errors.New("message is malformed")
+func (s copySet) keys() []string { return slices.Sorted(maps.Keys(s)) }
 
-func decodeReplicaMessage(b []byte) (replicaMessage, error) {
-	owner, rest, ok := storage.CutBytes(b)
-	key, value, ok2 := storage.CutBytes(rest)
-	if !ok || !ok2 {
-		return replicaMessage{}, errMessage
+// encode undoes readCopies.
+func (s copySet) encode() (list []byte) {
+	for _, key := range s.keys() {
+		list = storage.AppendBytes(list, []byte(key), must(encodeVersions(s[key])))
 	}
-	return replicaMessage{string(owner), string(key), value}, nil
+	return list
 }
 
-// gossipMessage is the body of /i/gossip and of its answer. It has news for the receiver, and a
-// digest of the sender's table.
-type gossipMessage struct{ delta, digest []byte }
-
-func (m gossipMessage) encode() []byte {
-	return append(storage.AppendBytes(nil, m.delta), m.digest...)
-}
-
-func decodeGossipMessage(b []byte) (gossipMessage, error) {
-	delta, digest, ok := storage.CutBytes(b)
-	if !ok {
-		return gossipMessage{}, errMessage
+// readCopies reads the rest of a message. It also reports an error of the fields before.
+func readCopies(r *storage.Reader) (s copySet, err error) {
+	for s = (copySet{}); r.More() && err == nil; {
+		key := r.Text()
+		s[key], err = DecodeVersions(r.Bytes())
 	}
-	return gossipMessage{delta, digest}, nil
+	return s, cmp.Or(r.Err, err)
 }
 
-// appendCopy appends a key and its encoded versions to a list of copies.
-func appendCopy(list []byte, key string, value []byte) []byte {
-	return storage.AppendBytes(storage.AppendBytes(list, key), value)
-}
+// listBytes is the size after which a list gets no further copies.
+const listBytes = 256 << 10
 
-// eachCopy calls f for each copy of a list, until it returns an error.
-func eachCopy(list []byte, f func(key string, v Versions, encoded []byte) error) error {
-	for len(list) > 0 {
-		key, rest, ok := storage.CutBytes(list)
-		value, rest, ok2 := storage.CutBytes(rest)
-		if !ok || !ok2 {
-			return errMessage
-		}
-		v, err := DecodeVersions(value)
-		if err == nil {
-			err = f(string(key), v, value)
-		}
+// listCopies encodes the copies of as many keys as fit into a message, and returns their number.
+// Nodes of the first release accept MaxBody, so a copy that is longer is sent alone. Keys at the
+// same position of the ring stay together.
+func (n *Node) listCopies(keys []string) (list []byte, taken int, err error) {
+	for i, key := range keys {
+		value, ok, err := n.engine.Get(key)
 		if err != nil {
-			return err
+			return nil, 0, err
 		}
-		list = rest
+		full := len(list) > listBytes || len(list)+len(key)+len(value)+3*binary.MaxVarintLen64 > wire.MaxBody
+		if full && len(list) > 0 && distkit.HashString(key) != distkit.HashString(keys[i-1]) {
+			return list, i, nil
+		}
+		if ok {
+			list = storage.AppendBytes(list, []byte(key), value)
+		}
 	}
-	return nil
+	return list, len(keys), nil
 }

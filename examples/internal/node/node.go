@@ -3,6 +3,7 @@ package node
 // Shows how the packages of distkit work together in a node of a replicated store.
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,8 +15,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/distkit/distkit/cms"
 	"github.com/distkit/distkit/examples/internal/storage"
 	"github.com/distkit/distkit/examples/internal/wire"
+	"github.com/distkit/distkit/lru"
 	"github.com/distkit/distkit/merkle"
 	"github.com/distkit/distkit/quorum"
 	"github.com/distkit/distkit/quorum/hints"
@@ -56,24 +59,23 @@ type Node struct {
 	epochs    *epochs
 	collector *collector
 	past      *past
-	alone     map[string]Versions // see upgrade.go; after the start only catchUpLoop uses it
+	alone     copySet // see upgrade.go; after the start only catchUpLoop uses it
 	usage     *usage
-	bootIDs   bootIDs
-	limits    *limits
+	bootIDs   sync.Map // the last known boot id of each other node, see boot.go
+	limits    limits
 	slots     slots
 
-	probes probes
-	shards [256]shard // by hash of the key
+	probes *lru.Concurrent[string, bool] // see forward.go
+	shards [256]shard                    // by hash of the key
 
 	changes   changes
 	repairing lease
-	shared    shared
 	repairs   repairCounts
 
 	platform Platform
 	handler  http.Handler
 	server   *http.Server
-	started  chan struct{}   // closed when handler is set
+	started  chan struct{}   // closed when Start has succeeded
 	life     context.Context // ends when the node does
 	cancel   context.CancelFunc
 	done     sync.WaitGroup
@@ -82,15 +84,14 @@ type Node struct {
 // Start starts a node with the data in dir. It serves requests on l and closes l at the end.
 // If l is nil, requests arrive only by ServeHTTP.
 func Start(name, dir string, s Settings, p Platform, l net.Listener, peers wire.Peers) (_ *Node, err error) {
-	n := &Node{Settings: s, name: name, dir: dir, peers: peers, started: make(chan struct{})}
-	n.collector, n.changes.writes = newCollector(n), new(sync.WaitGroup)
-	if n.Interval == 0 {
-		n.Interval = usualInterval
-	}
-	p = p.orOwn(n.Interval)
-	n.platform = p
+	s.Interval = cmp.Or(s.Interval, usualInterval)
+	p = p.orOwn(s.Interval)
 	ctx, cancel := context.WithCancel(context.Background())
-	n.life, n.cancel = ctx, cancel
+	n := &Node{
+		Settings: s, name: name, dir: dir, peers: peers, platform: p, started: make(chan struct{}), life: ctx, cancel: cancel,
+		rows: newRows(), usage: newUsage(p.Actor(name)), slots: newSlots(), probes: newProbes(),
+	}
+	n.collector, n.changes.writes, n.limits.denied = newCollector(n), new(sync.WaitGroup), must(cms.NewTopK(16))
 	defer func() {
 		if err != nil {
 			if l != nil && n.server == nil {
@@ -105,19 +106,19 @@ func Start(name, dir string, s Settings, p Platform, l net.Listener, peers wire.
 	if n.engine, err = p.Open(filepath.Join(dir, dataDir), s.Fsync); err != nil {
 		return nil, err
 	}
-	if n.rows, err = newRows(); err != nil {
-		return nil, err
-	}
-	if n.limits, err = newLimits(); err != nil {
-		return nil, err
-	}
-	if n.usage, err = newUsage(p.Actor(name)); err != nil {
-		return nil, err
-	}
 	if n.members, err = p.Members(name, dir, s.Founders, peers); err != nil {
 		return nil, err
 	}
-	n.serve(l)
+	if n.handler = n.routes(); l != nil {
+		n.server = &http.Server{
+			Handler:           n.handler,
+			ReadHeaderTimeout: 5 * time.Second,
+			ReadTimeout:       10 * time.Second,
+			WriteTimeout:      30 * time.Second,           // a request may wait for other nodes twice, for 5 s each
+			ErrorLog:          log.New(io.Discard, "", 0), // it would have a line for each connection that a stopped node cuts
+		}
+		n.done.Go(func() { n.server.Serve(l) })
+	}
 	if n.hints, err = openHandoff(filepath.Join(dir, "hints"), s.Fsync, s.HintRate, n.knows, n.now); err != nil {
 		return nil, err
 	}
@@ -142,8 +143,6 @@ func Start(name, dir string, s Settings, p Platform, l net.Listener, peers wire.
 	if n.quorum, err = n.newCoordinator(); err != nil {
 		return nil, err
 	}
-	n.slots = newSlots()
-	n.handler = n.routes()
 	close(n.started)
 	n.done.Go(func() { n.members.Run(ctx, func() { n.tend(ctx) }) })
 	n.done.Go(func() { n.catchUpLoop(ctx) })
@@ -155,33 +154,12 @@ func Start(name, dir string, s Settings, p Platform, l net.Listener, peers wire.
 	return n, nil
 }
 
-// serve starts the HTTP server. Until the node has started, it answers only the questions that
-// other nodes ask when they start. All other requests wait.
-func (n *Node) serve(l net.Listener) {
-	if l == nil {
-		return
+// must is for calls that cannot fail, such as those with constant parameters.
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
 	}
-	early := map[string]http.Handler{
-		"/i/boot": n.handlePeer(n.serveBoot), "/i/epoch": n.handlePeer(n.serveEpoch), "/i/removal": n.handlePeer(n.serveRemoval),
-	}
-	n.server = &http.Server{
-		Handler: wire.Proving(n.name, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if h := early[r.URL.Path]; h != nil {
-				h.ServeHTTP(w, r)
-				return
-			}
-			select {
-			case <-n.started:
-				n.handler.ServeHTTP(w, r)
-			case <-r.Context().Done():
-			}
-		})),
-		ReadHeaderTimeout: 5 * time.Second,
-		ReadTimeout:       10 * time.Second,
-		WriteTimeout:      30 * time.Second,           // a request may wait for other nodes twice, for 5 s each
-		ErrorLog:          log.New(io.Discard, "", 0), // it would have a line for each connection that a stopped node cuts
-	}
-	n.done.Go(func() { n.server.Serve(l) })
+	return v
 }
 
 // now returns the time of the node's wall clock.
@@ -206,8 +184,8 @@ func (n *Node) tend(ctx context.Context) {
 			continue
 		}
 		if n.members.Up(owner) && !epoch.stale() {
-			n.hints.drain(ctx, owner, func(ctx context.Context, owner, key string, value []byte) error {
-				_, _, err := n.exchange(ctx, owner, "/i/put", epoch.folder, replicaMessage{owner, key, value}.encode())
+			n.hints.drain(ctx, owner, func(ctx context.Context, h hints.Hint) error {
+				_, _, err := n.exchange(ctx, owner, "/i/put", epoch.folder, replicaMessage(owner, h.Key, h.Value))
 				if answer, ok := errors.AsType[wire.StatusError](err); ok && answer.Code < 500 {
 					err = hints.Refused(err) // the owner may accept the others
 				}

@@ -90,10 +90,7 @@ func (n *Node) changeTo(ctx context.Context, after *ring.Ring, decide func() err
 
 // prepare is steps 1 and 2.
 func (n *Node) prepare(ctx context.Context, nodes []string, after *ring.Ring) (fetched int, err error) {
-	image, err := after.MarshalBinary()
-	if err != nil {
-		return 0, err
-	}
+	image := must(after.MarshalBinary())
 	began, renewed := map[string]string{}, time.Time{}
 	renew := func() error {
 		renewed = time.Now()

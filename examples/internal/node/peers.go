@@ -7,6 +7,8 @@ import (
 	"errors"
 	"net/http"
 	"strconv"
+	"sync"
+	"time"
 
 	"github.com/distkit/distkit/examples/internal/wire"
 )
@@ -42,6 +44,17 @@ func (n *Node) callTwice(ctx context.Context, peer, path string, epoch uint64, b
 	return n.exchange(ctx, peer, path, epoch, body)
 }
 
+// askAll calls ask for all peers at once, and gives them the time d.
+func askAll(ctx context.Context, peers []string, d time.Duration, ask func(ctx context.Context, peer string)) {
+	ctx, cancel := context.WithTimeout(ctx, d)
+	defer cancel()
+	var asked sync.WaitGroup
+	for _, peer := range peers {
+		asked.Go(func() { ask(ctx, peer) })
+	}
+	asked.Wait()
+}
+
 // refusedAsStale reports whether this node or another one has refused a copy by the rule of
 // epoch.go.
 func refusedAsStale(err error) bool {
@@ -50,7 +63,7 @@ func refusedAsStale(err error) bool {
 
 // CopyAt returns owner's copy of key, which is empty if it has none.
 func CopyAt(ctx context.Context, peers wire.Peers, owner, key string) (Versions, error) {
-	answer, err := wire.Post(ctx, peers, owner, "/i/get", replicaMessage{owner: owner, key: key}.encode())
+	answer, err := wire.Post(ctx, peers, owner, "/i/get", replicaMessage(owner, key, nil))
 	if err != nil {
 		return Versions{}, err
 	}

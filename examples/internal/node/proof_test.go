@@ -55,7 +55,7 @@ func earlierRelease(n *Node) http.HandlerFunc {
 func putAt(ctx context.Context, peers wire.Peers, owner, key string) error {
 	v, _ := Versions{}.Put(vclock.Clock{}, "actor", []byte("v"))
 	value, _ := encodeVersions(v)
-	_, err := wire.Post(ctx, peers, owner, "/i/put", replicaMessage{owner, key, value}.encode())
+	_, err := wire.Post(ctx, peers, owner, "/i/put", replicaMessage(owner, key, value))
 	return err
 }
 
@@ -98,7 +98,7 @@ func TestOnlyTheNodeItselfAnswers(t *testing.T) {
 			require.NoError(t, err, name)
 			require.Equal(t, [][]byte{[]byte(name)}, a.Values)
 		}
-		require.Zero(t, other.hints.pending(), "the wrong node stores nothing")
+		require.Zero(t, other.Hints(), "the wrong node stores nothing")
 	})
 }
 

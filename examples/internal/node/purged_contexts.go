@@ -6,8 +6,6 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"io"
-	"net/http"
 	"os"
 	"sync"
 	"time"
@@ -24,48 +22,39 @@ import (
 // have to ask all owners.
 type past struct {
 	path string
+	gone *lru.Concurrent[uint64, vclock.Clock] // by hash of the key
 
-	mu   sync.Mutex
-	gone *lru.Cache[uint64, vclock.Clock] // by hash of the key
+	storing sync.Mutex
 }
 
 const pastBytes = 256 << 10 // of memory; some thousands of keys
 
 // openPast reads the file at path.
 func openPast(path string) (*past, error) {
-	gone, err := lru.New[uint64, vclock.Clock](pastBytes,
-		lru.WithWeigher(func(_ uint64, c vclock.Clock) uint32 { return uint32(64 + 32*c.Len()) }))
-	if err != nil {
-		return nil, err
-	}
 	data, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
-	p := &past{path: path, gone: gone}
-	for len(data) > 0 {
-		record, rest, ok := storage.CutBytes(data)
+	gone := must(lru.NewConcurrent[uint64, vclock.Clock](pastBytes, lru.WithShards(1), lru.WithPolicy(lru.LRU),
+		lru.WithWeigher(func(_ uint64, c vclock.Clock) uint32 { return uint32(64 + 32*c.Len()) })))
+	for r := storage.NewReader(data); r.More(); {
 		var c vclock.Clock
-		if !ok || len(record) < 8 || c.UnmarshalBinary(record[8:]) != nil {
-			break // a crash cut the last record
+		if record := r.Bytes(); len(record) >= 8 && c.UnmarshalBinary(record[8:]) == nil { // a crash may cut the last one
+			gone.Set(binary.LittleEndian.Uint64(record), c)
 		}
-		gone.Set(binary.LittleEndian.Uint64(record), c)
-		data = rest
 	}
-	return p, nil
+	return &past{path: path, gone: gone}, nil
 }
 
 // store replaces the file. It does not sync, because a node can do without it.
 func (p *past) store() error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	p.storing.Lock()
+	defer p.storing.Unlock()
 	var data []byte
 	for h, c := range p.gone.All() {
-		record, err := c.AppendBinary(binary.LittleEndian.AppendUint64(nil, h))
-		if err != nil {
-			return err
+		if record, err := c.AppendBinary(binary.LittleEndian.AppendUint64(nil, h)); err == nil { // else it is too large
+			data = storage.AppendBytes(data, record)
 		}
-		data = storage.AppendBytes(data, record)
 	}
 	if err := os.WriteFile(p.path+".tmp", data, 0o600); err != nil {
 		return err
@@ -76,16 +65,10 @@ func (p *past) store() error {
 // remember records that all writes of key that c covers were replaced or deleted on all
 // nodes.
 func (p *past) remember(key string, c vclock.Clock) {
-	h := distkit.HashString(key)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	old, _ := p.gone.Get(h)
-	p.gone.Set(h, c.Merge(old))
+	p.gone.Update(distkit.HashString(key), func(old vclock.Clock, _ bool) (vclock.Clock, bool) { return c.Merge(old), true })
 }
 
 func (p *past) of(key string) vclock.Clock {
-	p.mu.Lock()
-	defer p.mu.Unlock()
 	c, _ := p.gone.Get(distkit.HashString(key))
 	return c
 }
@@ -100,34 +83,21 @@ func (n *Node) collected(ctx context.Context, key string, held, seen vclock.Cloc
 	if covers() {
 		return true
 	}
-	ctx, cancel := context.WithTimeout(ctx, pastTime)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	var asked sync.WaitGroup
-	for _, name := range n.upOthers() {
-		asked.Go(func() {
-			answer, err := n.call(ctx, name, "/i/past", []byte(key))
-			var gone vclock.Clock
-			if err != nil || gone.UnmarshalBinary(answer) != nil || gone == (vclock.Clock{}) {
-				return // the node is down, runs the first release, or does not remember the key
-			}
-			n.past.remember(key, gone)
-			if covers() {
-				cancel()
-			}
-		})
-	}
-	asked.Wait()
+	askAll(ctx, n.upOthers(), pastTime, func(ctx context.Context, name string) {
+		answer, err := n.call(ctx, name, "/i/past", []byte(key))
+		var gone vclock.Clock
+		if err != nil || gone.UnmarshalBinary(answer) != nil || gone == (vclock.Clock{}) {
+			return // the node is down, runs the first release, or does not remember the key
+		}
+		if n.past.remember(key, gone); covers() {
+			cancel()
+		}
+	})
 	return covers()
 }
 
-func (n *Node) servePast(w http.ResponseWriter, r *http.Request) error {
-	key, err := io.ReadAll(r.Body)
-	if err != nil {
-		return err
-	}
-	gone, err := n.past.of(string(key)).MarshalBinary()
-	if err == nil {
-		w.Write(gone)
-	}
-	return err
+func (n *Node) servePast(r *request) ([]byte, error) {
+	return n.past.of(string(r.body)).MarshalBinary()
 }

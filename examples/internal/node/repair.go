@@ -4,13 +4,11 @@ package node
 // copies differ, and exchange only those.
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
-	"fmt"
-	"io"
 	"log"
-	"maps"
 	"net/http"
 	"slices"
 	"sync/atomic"
@@ -20,20 +18,12 @@ import (
 	"github.com/distkit/distkit/examples/internal/storage"
 	"github.com/distkit/distkit/examples/internal/wire"
 	"github.com/distkit/distkit/merkle"
+	"github.com/distkit/distkit/ring"
 )
 
 // repairCounts counts the repairs that a node began, see wire.RepairStats.
 type repairCounts struct {
 	sessions, failed, hashBytes, copies, copyBytes atomic.Uint64
-}
-
-// repairBatch is the number of bytes after which a message gets no further copies.
-const repairBatch = 256 << 10
-
-// fits reports whether a list has room for one more copy. Nodes of the first release accept
-// MaxBody, so a copy that is longer is sent alone.
-func fits(list []byte, key string, value []byte) bool {
-	return len(list) == 0 || len(list) <= repairBatch && len(list)+len(key)+len(value)+3*binary.MaxVarintLen64 <= wire.MaxBody
 }
 
 var errBusy = errors.New("this node is comparing its copies with another one, ask again later")
@@ -90,7 +80,19 @@ func (n *Node) repairLoop(ctx context.Context) {
 
 // repairPeers returns the nodes that seem to be up and own some of the same keys.
 func (n *Node) repairPeers() []string {
-	return slices.DeleteFunc(n.upOthers(), func(name string) bool { return len(n.shared.with(n, name)) == 0 })
+	return slices.DeleteFunc(n.upOthers(), func(name string) bool { return len(sharedRanges(n.rings(), n.name, name, n.N)) == 0 })
+}
+
+// sharedRanges returns the ranges of which both nodes are among the n owners, during a change each
+// in either ring.
+func sharedRanges(rings []*ring.Ring, a, b string, n int) []ring.Range {
+	shared := slices.Collect(rings[0].SharedRanges(a, b, n))
+	for m := range moves(rings, n) {
+		if owners := slices.Concat(m.From, m.To); slices.Contains(owners, a) && slices.Contains(owners, b) {
+			shared = append(shared, m.Range)
+		}
+	}
+	return shared
 }
 
 func (n *Node) repairFailed(peer string, err error) {
@@ -126,8 +128,7 @@ func (n *Node) compare(ctx context.Context, peer string, heal func([]merkle.Diff
 		return 0, errBusy
 	}
 	defer n.repairing.end(n.name)
-	shared := n.shared.with(n, peer)
-	session, err := n.rows.snapshot().Initiate(merkle.WithRanges(shared...))
+	session, err := n.rows.snapshot().Initiate(merkle.WithRanges(sharedRanges(n.rings(), n.name, peer, n.N)...))
 	if err != nil {
 		return 0, err
 	}
@@ -175,192 +176,106 @@ func split(diffs []merkle.Diff) (local, remote []uint64) {
 // it lacks.
 func (n *Node) heal(ctx context.Context, peer string, diffs []merkle.Diff) error {
 	local, remote := split(diffs)
-	if err := n.fetchRows(ctx, peer, remote, func(_ []uint64, rows map[string]Versions, epoch uint64) error {
-		behind, err := n.mergeRows(rows, epoch)
-		local = append(local, behind...)
+	keys := n.rows.at(local...)
+	if err := n.fetchRows(ctx, peer, remote, func(_ []uint64, theirs copySet, epoch uint64) error {
+		ahead, err := n.mergeAll(theirs, epoch)
+		keys = append(keys, ahead...)
 		return err
 	}); err != nil {
 		return err
 	}
-	var list []byte
-	epoch := n.epochs.get().folder
-	for key := range n.rows.at(local) {
-		value, ok, err := n.engine.Get(key)
-		if err == nil && !fits(list, key, value) {
-			list, err = nil, n.push(ctx, peer, epoch, list)
+	for len(keys) > 0 {
+		epoch := n.epochs.get().folder
+		list, taken, err := n.listCopies(keys)
+		if err == nil {
+			n.repairs.copies.Add(uint64(taken))
+			n.repairs.copyBytes.Add(uint64(len(list)))
+			_, _, err = n.exchange(ctx, peer, "/i/push", epoch, list)
 		}
-		if err != nil {
+		if wire.Status(err) == http.StatusRequestEntityTooLarge {
+			n.repairFailed(peer, err) // the peer cannot store one copy; go on with the others
+		} else if err != nil {
 			return err
 		}
-		if ok {
-			list = appendCopy(list, key, value)
-			n.repairs.copies.Add(1)
-		}
+		keys = keys[taken:]
 	}
-	if len(list) == 0 {
-		return nil
-	}
-	return n.push(ctx, peer, epoch, list)
+	return nil
 }
 
 // fetchRows fetches peer's copies at these positions, and calls use for each answer.
-func (n *Node) fetchRows(ctx context.Context, peer string, positions []uint64, use func(answered []uint64, rows map[string]Versions, epoch uint64) error) error {
+func (n *Node) fetchRows(ctx context.Context, peer string, positions []uint64, use func(answered []uint64, theirs copySet, epoch uint64) error) error {
 	ask := 64 // positions in a question; adapted to the number that fits into an answer
 	for len(positions) > 0 {
 		asked := positions[:min(ask, len(positions))]
-		question := make([]byte, 0, 8*len(asked))
-		for _, at := range asked {
-			question = binary.LittleEndian.AppendUint64(question, at)
-		}
-		answer, epoch, err := n.exchange(ctx, peer, "/i/rows", 0, question)
+		answer, epoch, err := n.exchange(ctx, peer, "/i/rows", 0, must(binary.Append(nil, binary.LittleEndian, asked)))
 		if err != nil {
 			return err
 		}
-		n.repairs.hashBytes.Add(uint64(len(question)))
+		m := storage.NewReader(answer)
+		answered := m.Number()
+		theirs, err := readCopies(m)
+		if err != nil || answered == 0 || answered > uint64(len(asked)) {
+			return cmp.Or(err, storage.ErrMalformed)
+		}
+		n.repairs.hashBytes.Add(uint64(8 * len(asked)))
 		n.repairs.copyBytes.Add(uint64(len(answer)))
-		answered, size := binary.Uvarint(answer)
-		if size <= 0 || answered == 0 || answered > uint64(len(asked)) {
-			return errMessage
-		}
-		rows, err := decodeRows(answer[size:])
-		if err == nil {
-			err = use(asked[:answered], rows, epoch)
-		}
-		if err != nil {
+		n.repairs.copies.Add(uint64(len(theirs)))
+		if err := use(asked[:answered], theirs, epoch); err != nil {
 			return err
 		}
-		n.repairs.copies.Add(uint64(len(rows)))
 		ask, positions = 2*int(answered), positions[answered:]
 	}
 	return nil
 }
 
-func decodeRows(list []byte) (map[string]Versions, error) {
-	rows := map[string]Versions{}
-	return rows, eachCopy(list, func(key string, v Versions, _ []byte) error {
-		rows[key] = v
-		return nil
-	})
-}
-
-func (n *Node) push(ctx context.Context, peer string, epoch uint64, list []byte) error {
-	n.repairs.copyBytes.Add(uint64(len(list)))
-	_, _, err := n.exchange(ctx, peer, "/i/push", epoch, list)
-	if wire.Status(err) == http.StatusRequestEntityTooLarge {
-		n.repairFailed(peer, err) // the peer cannot store one copy; go on with the others
-		return nil
-	}
-	return err
-}
-
-// mergeRows merges the copies of another node into this node's. It returns the positions at which
-// the other node has an older copy.
-func (n *Node) mergeRows(rows map[string]Versions, epoch uint64) (behind []uint64, err error) {
-	var writes batch
-	for _, key := range slices.Sorted(maps.Keys(rows)) {
-		ours, durable, err := n.merge(key, stamped{rows[key], epoch})
-		if refusedByUs(err) {
-			n.repairFailed("another node", err)
-			continue
-		}
-		if err != nil {
-			return nil, err
-		}
-		writes = append(writes, durable)
-		if !ours.Equal(rows[key]) {
-			behind = append(behind, distkit.HashString(key))
-		}
-	}
-	return behind, writes.durable()
-}
-
 // serveMerkle answers the questions of repairWith. It keeps no state between messages.
-func (n *Node) serveMerkle(w http.ResponseWriter, r *http.Request) error {
-	body, err := io.ReadAll(r.Body)
+func (n *Node) serveMerkle(r *request) ([]byte, error) {
+	m := r.fields()
+	peer := m.Text()
+	if !n.knows(peer) {
+		return nil, storage.ErrMalformed
+	}
+	if !n.repairing.take(peer, leaseTime) {
+		return nil, errBusy
+	}
+	session, err := n.rows.snapshot().Respond(merkle.WithRanges(sharedRanges(n.rings(), n.name, peer, n.N)...))
 	if err != nil {
-		return err
+		return nil, err
 	}
-	peer, question, ok := storage.CutBytes(body)
-	if !ok || !n.knows(string(peer)) {
-		return errMessage
-	}
-	if !n.repairing.take(string(peer), leaseTime) {
-		return errBusy
-	}
-	shared := n.shared.with(n, string(peer))
-	session, err := n.rows.snapshot().Respond(merkle.WithRanges(shared...))
+	answer, _, err := session.Next(nil, m.Rest())
 	if err != nil {
-		return err
+		return nil, badRequest{err}
 	}
-	answer, _, err := session.Next(nil, question)
-	if err != nil {
-		return badRequest{err}
-	}
-	w.Write(answer)
-	return nil
+	return answer, nil
 }
 
 // serveDone ends the lease that a peer has on this node.
-func (n *Node) serveDone(_ http.ResponseWriter, r *http.Request) error {
-	body, err := io.ReadAll(r.Body)
-	if err != nil {
-		return err
-	}
-	peer, _, ok := storage.CutBytes(body)
-	if !ok {
-		return errMessage
-	}
-	n.repairing.end(string(peer))
-	return nil
+func (n *Node) serveDone(r *request) ([]byte, error) {
+	m := r.fields()
+	n.repairing.end(m.Text())
+	return nil, m.Err
 }
 
 // serveRows receives positions. It answers with the number of them that fit into the answer,
 // and with the copies there.
-func (n *Node) serveRows(w http.ResponseWriter, r *http.Request) error {
-	body, err := io.ReadAll(r.Body)
-	if err != nil {
-		return err
+func (n *Node) serveRows(r *request) ([]byte, error) {
+	positions := make([]uint64, (len(r.body)+7)/8)
+	if _, err := binary.Decode(r.body, binary.LittleEndian, positions); err != nil {
+		return nil, storage.ErrMalformed
 	}
-	if len(body)%8 != 0 {
-		return errMessage
+	keys := n.rows.at(positions...)
+	list, taken, err := n.listCopies(keys)
+	answered := len(positions)
+	if taken < len(keys) {
+		answered = slices.Index(positions, distkit.HashString(keys[taken]))
 	}
-	var batch []byte
-	answered := uint64(0)
-positions:
-	for len(body) > 0 && len(batch) <= repairBatch {
-		before := len(batch)
-		for key := range n.rows.at([]uint64{binary.LittleEndian.Uint64(body)}) {
-			value, ok, err := n.engine.Get(key)
-			if err != nil {
-				return err
-			}
-			if before > 0 && !fits(batch, key, value) {
-				batch = batch[:before]
-				break positions
-			}
-			if ok {
-				batch = appendCopy(batch, key, value)
-			}
-		}
-		body = body[8:]
-		answered++
-	}
-	w.Write(binary.AppendUvarint(nil, answered))
-	w.Write(batch)
-	return nil
+	return append(binary.AppendUvarint(nil, uint64(answered)), list...), err
 }
 
-func (n *Node) servePush(w http.ResponseWriter, r *http.Request) error {
-	body, err := io.ReadAll(r.Body)
-	if err != nil {
-		return err
-	}
-	rows, err := decodeRows(body)
+func (n *Node) servePush(r *request) ([]byte, error) {
+	theirs, err := readCopies(r.fields())
 	if err == nil {
-		_, err = n.mergeRows(rows, n.epochOf(r.Header, r.Header.Get(wire.HeaderFrom)))
+		_, err = n.mergeAll(theirs, n.epochOf(r.Header, r.Header.Get(wire.HeaderFrom)))
 	}
-	if err != nil {
-		return fmt.Errorf("merging the copies of another node: %w", err)
-	}
-	return nil
+	return nil, err
 }

@@ -3,6 +3,7 @@ package node
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -22,7 +23,7 @@ func TestSharedRanges(t *testing.T) {
 	for n := 1; n <= 5; n++ {
 		r, err := ring.New(ring.Nodes("a", "b", "c", "d", "e"), ring.WithVirtualNodes(8))
 		require.NoError(t, err)
-		shared := sharedRanges([]*ring.Ring{r}, "b", n)["d"]
+		shared := sharedRanges([]*ring.Ring{r}, "b", "d", n)
 		for range 2000 {
 			h := rng.Uint64()
 			owners := r.AppendOwnersHash(nil, h, n)
@@ -39,7 +40,22 @@ func TestSharedRanges(t *testing.T) {
 	}
 	r, err := ring.New(ring.Nodes("a"))
 	require.NoError(t, err)
-	assert.Empty(t, sharedRanges([]*ring.Ring{r}, "a", 3))
+	assert.Empty(t, sharedRanges([]*ring.Ring{r}, "a", "b", 3))
+}
+
+// During a change each of the two may be an owner in either ring. Nodes refuse questions about
+// other ranges, so all releases must find the same.
+func TestSharedRangesDuringAChange(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 2))
+	before := must(ring.New(ring.Nodes("a", "b", "c", "d"), ring.WithVirtualNodes(8)))
+	after := must(before.Add(ring.Nodes("e")...))
+	shared := sharedRanges([]*ring.Ring{before, after}, "b", "e", 2)
+	for range 2000 {
+		h := rng.Uint64()
+		owners := after.AppendOwnersHash(before.AppendOwnersHash(nil, h, 2), h, 2)
+		want := slices.Contains(owners, "b") && slices.Contains(owners, "e")
+		require.Equal(t, want, slices.ContainsFunc(shared, func(s ring.Range) bool { return s.Contains(h) }))
+	}
 }
 
 // A node that comes back without its disk gets all of its share from the others,

@@ -18,11 +18,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
+	"iter"
 	"log"
-	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -135,6 +133,14 @@ func (n *Node) rings() []*ring.Ring {
 	return []*ring.Ring{n.members.Ring()}
 }
 
+// moves yields the ranges whose n owners differ between the rings, which serveMove has checked.
+func moves(rings []*ring.Ring, n int) iter.Seq[ring.Move] {
+	if len(rings) == 1 {
+		return slices.Values([]ring.Move{})
+	}
+	return must(ring.Moves(rings[0], rings[1], n))
+}
+
 // keeps reports whether this node is an owner of key, during a change in either ring.
 func (n *Node) keeps(key string) bool { return n.keepsAt(distkit.HashString(key)) }
 
@@ -155,17 +161,15 @@ func (n *Node) knows(name string) bool {
 // joint returns the nodes to write to during a change, and a coordinator whose writes need a
 // majority of the old owners and a majority of the new ones.
 func (n *Node) joint(c *quorum.Coordinator, m *ringChange, key string) (prefs []string, _ *quorum.Coordinator, err error) {
-	h := distkit.HashString(key)
-	before := m.before.AppendOwnersHash(nil, h, n.N)
-	after := m.after.AppendOwnersHash(nil, h, n.N)
+	before, after := m.before.AppendOwnersString(nil, key, n.N), m.after.AppendOwnersString(nil, key, m.after.Len())
 	prefs = slices.Clone(before)
-	for _, node := range slices.Concat(after, m.after.AppendOwnersHash(nil, h, m.after.Len())) {
-		if !slices.Contains(prefs, node) {
+	for _, node := range after {
+		if !slices.Contains(before, node) {
 			prefs = append(prefs, node) // the new owners, then stand-ins
 		}
 	}
-	old := expr.Majority(nodes(before)...)
-	both, err := expr.NewSystem(old, expr.All(old, expr.Majority(nodes(after)...)))
+	old := majority(before)
+	both, err := expr.NewSystem(old, expr.All(old, majority(after[:min(n.N, len(after))])))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -173,36 +177,34 @@ func (n *Node) joint(c *quorum.Coordinator, m *ringChange, key string) (prefs []
 	return prefs, c, err
 }
 
-func nodes(names []string) []expr.Expr {
+func majority(names []string) expr.Expr {
 	list := make([]expr.Expr, len(names))
 	for i, name := range names {
 		list[i] = expr.Node(name)
 	}
-	return list
+	return expr.Majority(list...)
 }
 
 // serveMove begins or renews a change to the ring in the body, and answers with the time at which
 // it began. An empty body ends the change.
-func (n *Node) serveMove(w http.ResponseWriter, r *http.Request) error {
-	image, err := io.ReadAll(r.Body)
-	if err != nil {
-		return err
-	}
+func (n *Node) serveMove(r *request) ([]byte, error) {
 	defer n.followRings()
-	if len(image) == 0 {
+	if len(r.body) == 0 {
 		n.changes.end(func(*ringChange) bool { return true })
-		return nil
+		return nil, nil
 	}
 	after := new(ring.Ring)
-	if err := after.UnmarshalBinary(image); err != nil {
-		return badRequest{fmt.Errorf("new ring: %w", err)}
+	if err := after.UnmarshalBinary(r.body); err != nil {
+		return nil, badRequest{fmt.Errorf("new ring: %w", err)}
+	}
+	if _, err := ring.Moves(n.members.Ring(), after, n.N); err != nil {
+		return nil, badRequest{fmt.Errorf("new ring: %w", err)}
 	}
 	c := n.changes.begin(ringChange{n.members.Ring(), after, time.Now(), time.Now().Add(n.changeTime())})
 	if c.after.Fingerprint() != after.Fingerprint() {
-		return badRequest{fmt.Errorf("the change %q is in progress: resume or cancel it first", n.changeState())}
+		return nil, badRequest{fmt.Errorf("the change %q is in progress: resume or cancel it first", n.changeState())}
 	}
-	fmt.Fprint(w, c.since.UnixNano())
-	return nil
+	return fmt.Append(nil, c.since.UnixNano()), nil
 }
 
 // followRings finds the copies that this node has ceased to own, or owns again, whatever has
@@ -219,7 +221,7 @@ func (n *Node) followRings() {
 	keys := slices.DeleteFunc(n.collector.lostKeys(time.Now().Add(time.Hour)), func(key string) bool { return !n.keeps(key) })
 	for at := range n.rows.snapshot().Entries(merkle.Range{}) {
 		if !n.keepsAt(at) {
-			keys = slices.AppendSeq(keys, n.rows.at([]uint64{at}))
+			keys = append(keys, n.rows.at(at)...)
 		}
 	}
 	for _, key := range keys {
@@ -234,12 +236,9 @@ func (n *Node) followRings() {
 // serveFetch repairs this node's copies from the other nodes, and answers with the number of
 // copies that differed. During a change of the ring these are the keys that the node will
 // own, and otherwise all its keys, for a node that has lost its disk.
-func (n *Node) serveFetch(w http.ResponseWriter, r *http.Request) error {
+func (n *Node) serveFetch(r *request) ([]byte, error) {
 	fetched, err := n.fetchAll(r.Context())
-	if err == nil {
-		_, err = io.WriteString(w, strconv.Itoa(fetched))
-	}
-	return err
+	return fmt.Append(nil, fetched), err
 }
 
 func (n *Node) fetchAll(ctx context.Context) (fetched int, err error) {
@@ -264,20 +263,14 @@ func (n *Node) sources() ([]string, error) {
 	if len(rings) == 1 {
 		return n.repairPeers(), nil
 	}
-	moves, err := ring.Moves(rings[0], rings[1], n.N)
-	if err != nil {
-		return nil, err
-	}
-	from := map[string]bool{}
-	for m := range moves {
+	var from []string
+	for m := range moves(rings, n.N) {
 		if slices.Contains(m.To, n.name) {
 			if !slices.ContainsFunc(m.From, n.members.Up) {
 				return nil, fmt.Errorf("all owners of some keys are down: %v", m.From)
 			}
-			for _, name := range m.From {
-				from[name] = name != n.name
-			}
+			from = append(from, m.From...)
 		}
 	}
-	return slices.DeleteFunc(n.upOthers(), func(name string) bool { return !from[name] }), nil
+	return slices.DeleteFunc(n.upOthers(), func(name string) bool { return !slices.Contains(from, name) }), nil
 }

@@ -4,7 +4,6 @@ package node
 // ring.
 
 import (
-	"iter"
 	"slices"
 	"sync"
 
@@ -21,10 +20,7 @@ type rows struct {
 	keys map[uint64][]string
 }
 
-func newRows() (*rows, error) {
-	tree, err := merkle.NewTree()
-	return &rows{tree: tree, keys: map[uint64][]string{}}, err
-}
+func newRows() *rows { return &rows{tree: must(merkle.NewTree()), keys: map[uint64][]string{}} }
 
 // put sets the copy of key. Equal copies have equal bytes.
 func (r *rows) put(key string, value []byte) {
@@ -58,18 +54,12 @@ func (r *rows) snapshot() *merkle.Tree {
 	return r.tree.Snapshot()
 }
 
-// at yields the keys at these positions of the ring.
-func (r *rows) at(positions []uint64) iter.Seq[string] {
-	return func(yield func(string) bool) {
-		for _, at := range positions {
-			r.mu.Lock()
-			keys := slices.Clone(r.keys[at])
-			r.mu.Unlock()
-			for _, key := range keys {
-				if !yield(key) {
-					return
-				}
-			}
-		}
+// at returns the keys at these positions of the ring.
+func (r *rows) at(positions ...uint64) (keys []string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, at := range positions {
+		keys = append(keys, r.keys[at]...)
 	}
+	return keys
 }

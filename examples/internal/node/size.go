@@ -18,13 +18,11 @@ const siblingBytes = 32
 // room returns the number of bytes of versions that fit into a message of that size to any of
 // the owners.
 func room(size int, key string, owners []string) int {
-	longest := ""
+	overhead := 0
 	for _, owner := range owners {
-		if len(owner) > len(longest) {
-			longest = owner
-		}
+		overhead = max(overhead, len(storage.AppendBytes(nil, owner)))
 	}
-	return size - len(replicaMessage{owner: longest, key: key}.encode())
+	return size - overhead - len(storage.AppendBytes(nil, key))
 }
 
 // tooLargeError is returned for a copy that does not fit into a message between nodes.

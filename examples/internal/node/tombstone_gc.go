@@ -15,12 +15,11 @@ package node
 // A round needs all members, and a ring that is not changing. It may end after any message.
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"errors"
-	"io"
 	"log"
-	"net/http"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -127,15 +126,14 @@ func (c *collector) run(ctx context.Context) {
 			if wire.Status(err) >= 500 {
 				log.Printf("%s: purging tombstones failed: %v", n.name, err)
 			}
-			more = len(purged) > repairBatch/2
+			more = len(purged) > listBytes/2
 		}
-		n.bootIDs.forget(n.knows)
 	}
 }
 
 // handOver sends the copy of a key that moved away to its first owner, and removes it.
 func (c *collector) handOver(ctx context.Context, key string) error {
-	n, owner := c.node, c.node.prefs(key)[0]
+	n, owner := c.node, c.node.owners(key)[0]
 	sent, err := n.getCopy(n.name, key)
 	if err == nil {
 		err = n.send(ctx, quorum.Target{Node: owner, Owner: owner}, key, sent)
@@ -164,38 +162,33 @@ func (c *collector) round(ctx context.Context) (copies []byte, err error) {
 	n := c.node
 	ring, members := wire.FingerprintName(n.members.Ring()), n.memberNames()
 	// Epochs follow the clock, so that a cluster that was restored as a whole uses none again.
-	epoch, due := uint64(max(n.now().Unix(), 0)), map[string]bool{}
+	epoch := uint64(max(n.now().Unix(), 0))
 	for _, name := range members {
-		answer, folder, err := n.callTwice(ctx, name, "/i/due", 0, nil)
+		due, folder, err := n.callTwice(ctx, name, "/i/due", 0, nil)
 		if err != nil {
 			return nil, err
 		}
 		epoch = max(epoch, folder+1)
-		if err := eachCopy(answer, func(key string, _ Versions, value []byte) error {
-			if !due[key] && fits(copies, key, value) {
-				due[key], copies = true, appendCopy(copies, key, value)
-			}
-			return nil
-		}); err != nil {
-			return nil, err
+		if len(copies) == 0 || len(copies)+len(due) <= wire.MaxBody {
+			copies = append(copies, due...) // the answer to the first step has each key once
 		}
 	}
 	step := func(path string, next epochState) {
 		for i := 0; i < len(members) && len(copies) > 0 && err == nil; i++ {
-			message := append(storage.AppendBytes(storage.AppendBytes(nil, ring), next.encode()), copies...)
+			message := append(storage.AppendBytes(nil, []byte(ring), next.encode()), copies...)
 			copies, _, err = n.callTwice(ctx, members[i], path, next.committed, message)
 		}
 	}
 	known := n.epochs.get().merge(epochState{}) // a copy
 	step("/i/advance", epochState{epoch, known.committed, known.purged})
-	_ = eachCopy(copies, func(_ string, v Versions, _ []byte) error { // the next step finds an error
+	agreed, _ := readCopies(storage.NewReader(copies)) // the next step finds an error
+	for _, v := range agreed {
 		for actor, number := range v.Context().All() {
 			if recorded(actor) {
 				known.purged[actor] = max(known.purged[actor], number)
 			}
 		}
-		return nil
-	})
+	}
 	step("/i/advance", epochState{epoch + 1, epoch, known.purged})
 	step("/i/purge", epochState{epoch + 1, epoch + 1, known.purged})
 	if err != nil {
@@ -205,42 +198,28 @@ func (c *collector) round(ctx context.Context) (copies []byte, err error) {
 }
 
 // serveDue answers with copies that may be purged.
-func (c *collector) serveDue(w http.ResponseWriter, _ *http.Request) error {
+func (c *collector) serveDue(*request) ([]byte, error) {
 	n := c.node
 	if n.epochs.get().stale() {
-		return errStale
+		return nil, errStale
 	}
-	var copies []byte
-	for _, key := range c.keys(c.due, time.Now().Add(-n.Grace)) {
-		value, ok, err := n.engine.Get(key)
-		if err != nil {
-			return err
-		}
-		if !fits(copies, key, value) || n.Grace == 0 {
-			break
-		}
-		if ok {
-			copies = appendCopy(copies, key, value)
-		}
+	if n.Grace == 0 {
+		return nil, nil
 	}
-	w.Write(copies)
-	return nil
+	list, _, err := n.listCopies(c.keys(c.due, time.Now().Add(-n.Grace)))
+	return list, err
 }
 
 // commit begins a step. It returns the copies of the round, and the epoch to reach.
-func (c *collector) commit(r *http.Request) (copies []byte, reach uint64, err error) {
-	n := c.node
-	body, err := io.ReadAll(r.Body)
-	if err != nil {
+func (c *collector) commit(r *request) (copies copySet, reach uint64, err error) {
+	n, m := c.node, r.fields()
+	ring := m.Text()
+	next, err := decodeEpochState(m.Bytes())
+	copies, err2 := readCopies(m)
+	if err = cmp.Or(err, err2); err != nil {
 		return nil, 0, err
 	}
-	ring, rest, _ := storage.CutBytes(body)
-	state, copies, _ := storage.CutBytes(rest)
-	next, err := decodeEpochState(state)
-	if err != nil {
-		return nil, 0, err
-	}
-	if len(n.rings()) > 1 || string(ring) != wire.FingerprintName(n.members.Ring()) {
+	if len(n.rings()) > 1 || ring != wire.FingerprintName(n.members.Ring()) {
 		return nil, 0, errOtherRing // a node that joins would miss the epoch
 	}
 	if err = n.epochs.raise(epochState{0, next.committed, next.purged}); err == nil && n.epochs.get().stale() {
@@ -250,80 +229,54 @@ func (c *collector) commit(r *http.Request) (copies []byte, reach uint64, err er
 }
 
 // serveAdvance is step 1 or 2. It answers with the copies on which this node agrees.
-func (c *collector) serveAdvance(w http.ResponseWriter, r *http.Request) error {
+func (c *collector) serveAdvance(r *request) ([]byte, error) {
 	n := c.node
 	copies, reach, err := c.commit(r)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	// An owner without the tombstone could still receive the value.
-	var writes batch
-	if err := eachCopy(copies, func(key string, v Versions, _ []byte) error {
-		if !n.keeps(key) {
-			return nil
-		}
-		_, durable, err := n.merge(key, stamped{v, n.epochOf(r.Header, "")})
-		writes = append(writes, durable)
-		return err
-	}); err != nil {
-		return err
+	owned := maps.Clone(copies)
+	maps.DeleteFunc(owned, func(key string, _ Versions) bool { return !n.keeps(key) })
+	if _, err := n.mergeAll(owned, n.epochOf(r.Header, "")); err != nil {
+		return nil, err
 	}
-	agreed, err := c.agree(copies)
-	if err = errors.Join(err, writes.durable()); err == nil {
-		err = n.epochs.raise(epochState{folder: reach})
-	}
-	if err == nil {
-		w.Write(agreed)
-	}
-	return err
+	agreed := c.agree(copies)
+	return agreed, n.epochs.raise(epochState{folder: reach})
 }
 
 // servePurge is step 3.
-func (c *collector) servePurge(w http.ResponseWriter, r *http.Request) error {
+func (c *collector) servePurge(r *request) ([]byte, error) {
 	copies, _, err := c.commit(r)
-	if err == nil {
-		err = eachCopy(copies, func(key string, v Versions, _ []byte) error {
-			c.node.past.remember(key, v.Context())
-			return c.replace(key, v, purgedOf(v), func() bool { return true })
-		})
-		err = errors.Join(err, c.node.past.store())
+	if err != nil {
+		return nil, err
 	}
-	if err == nil {
-		w.Write(copies)
+	for _, key := range copies.keys() {
+		c.node.past.remember(key, copies[key].Context())
+		if err = c.replace(key, copies[key], purgedOf(copies[key]), func() bool { return true }); err != nil {
+			break
+		}
 	}
-	return err
+	return copies.encode(), errors.Join(err, c.node.past.store())
 }
 
-// agree returns those of the copies that this node does not contradict: it has no other copy
+// agree returns a list of the copies that this node does not contradict: it has no other copy
 // of the key, and no hint for it.
-func (c *collector) agree(copies []byte) (agreed []byte, err error) {
+func (c *collector) agree(copies copySet) []byte {
 	n := c.node
-	if len(n.rings()) > 1 {
-		return nil, nil
-	}
-	members := n.memberNames()
-	err = eachCopy(copies, func(key string, _ Versions, value []byte) error {
-		if slices.ContainsFunc(members, func(owner string) bool { return n.hints.waitsFor(owner, key) }) {
-			return nil
+	maps.DeleteFunc(copies, func(key string, v Versions) bool {
+		if len(n.rings()) > 1 || n.hints.has(key) {
+			return true
 		}
-		held, ok, err := n.engine.Get(key)
-		if err == nil && (!ok || bytes.Equal(held, value)) {
-			agreed = appendCopy(agreed, key, value)
-		}
-		return err
+		held, err := n.load(key)
+		return err != nil || !held.Equal(Versions{}) && !held.Equal(v)
 	})
-	return agreed, err
+	return copies.encode()
 }
 
-func (c *collector) serveAgree(w http.ResponseWriter, r *http.Request) error {
-	copies, err := io.ReadAll(r.Body)
-	if err == nil {
-		copies, err = c.agree(copies)
-	}
-	if err == nil {
-		w.Write(copies)
-	}
-	return err
+func (c *collector) serveAgree(r *request) ([]byte, error) {
+	copies, err := readCopies(r.fields())
+	return c.agree(copies), err
 }
 
 // settled reports whether no member has another copy of key than v, or a hint for it. Then any
@@ -331,7 +284,7 @@ func (c *collector) serveAgree(w http.ResponseWriter, r *http.Request) error {
 func (c *collector) settled(ctx context.Context, key string, v Versions) bool {
 	value, err := encodeVersions(v)
 	return err == nil && !slices.ContainsFunc(c.node.memberNames(), func(name string) bool {
-		agreed, _, err := c.node.callTwice(ctx, name, "/i/agree", 0, appendCopy(nil, key, value))
+		agreed, _, err := c.node.callTwice(ctx, name, "/i/agree", 0, storage.AppendBytes(nil, []byte(key), value))
 		return err != nil || len(agreed) == 0
 	})
 }

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io/fs"
 	"math"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -34,8 +33,8 @@ func epochsOfRemovals(dir string) (s epochState, err error) {
 		return s, nil
 	}
 	var prepared, committed vclock.Clock
-	first, second, _ := storage.CutBytes(data)
-	if err = errors.Join(err, prepared.UnmarshalBinary(first), committed.UnmarshalBinary(second)); err != nil {
+	r := storage.NewReader(data)
+	if err = errors.Join(err, prepared.UnmarshalBinary(r.Bytes()), committed.UnmarshalBinary(r.Rest())); err != nil {
 		return s, fmt.Errorf("converting the file %s: %w", removalsFile, err)
 	}
 	for name, n := range prepared.All() {
@@ -62,13 +61,13 @@ func (n *Node) readAlone() error {
 	if err = errors.Join(err, engine.Close(false)); err != nil {
 		return err
 	}
-	n.alone = map[string]Versions{}
+	n.alone = copySet{}
 	for key, data := range all {
 		if n.alone[key], err = DecodeVersions(data); err != nil {
 			return fmt.Errorf("decoding the versions of %q in %s: %w", key, dir, err)
 		}
 	}
-	_, err = n.mergeRows(n.alone, math.MaxUint64)
+	_, err = n.mergeAll(n.alone, math.MaxUint64)
 	return err
 }
 
@@ -85,17 +84,16 @@ func (n *Node) dropAlone(ctx context.Context) {
 var errUpgrading = errors.New("tombstones are kept until all nodes are upgraded")
 
 // refusePurge answers the steps of a purge that a node of an earlier release coordinates.
-func refusePurge(http.ResponseWriter, *http.Request) error { return errUpgrading }
+func refusePurge(*request) ([]byte, error) { return nil, errUpgrading }
 
 // serveRemoval tells a node of the second release, when it starts, the numbers in the file.
-func (n *Node) serveRemoval(w http.ResponseWriter, r *http.Request) error {
-	if r.ContentLength != 0 {
-		return errUpgrading
+func (n *Node) serveRemoval(r *request) ([]byte, error) {
+	if len(r.body) > 0 {
+		return nil, errUpgrading
 	}
 	data, err := os.ReadFile(filepath.Join(n.dir, removalsFile))
 	if err != nil {
-		return fmt.Errorf("%w: %w", errAbsent, err)
+		return nil, fmt.Errorf("%w: %w", errAbsent, err)
 	}
-	w.Write(data)
-	return nil
+	return data, nil
 }

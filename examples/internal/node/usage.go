@@ -7,13 +7,9 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
-	"net"
-	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,7 +17,6 @@ import (
 
 	"github.com/distkit/distkit/cms"
 	"github.com/distkit/distkit/examples/internal/storage"
-	"github.com/distkit/distkit/examples/internal/wire"
 	"github.com/distkit/distkit/hll"
 )
 
@@ -40,30 +35,24 @@ type usage struct {
 	mu      sync.Mutex
 	hot     *cms.TopK
 	clients *hll.Sketch
-	others  map[string]*count
+	own     count            // as of the last call of counts
+	others  map[string]count // by id
 }
 
-// count has another node's counts since one of its starts. Only their image is kept, because
-// there may be hundreds of nodes.
+// count has a node's counts since one of its starts. Only their image is kept, because there may be
+// hundreds of nodes.
 type count struct {
 	total uint64 // number of requests; the larger one of two images is newer
 	image []byte
 }
 
-func newUsage(id string) (*usage, error) {
-	hot, clients, err := newCounters()
-	if err != nil {
-		return nil, err
-	}
-	return &usage{id: id, hot: hot, clients: clients, others: map[string]*count{}}, nil
+func newUsage(id string) *usage {
+	hot, clients := newCounters()
+	return &usage{id: id, hot: hot, clients: clients, others: map[string]count{}}
 }
 
-func newCounters() (hot *cms.TopK, clients *hll.Sketch, err error) {
-	if hot, err = cms.NewTopK(hotKeys, cms.WithCounters(hotCounters)); err != nil {
-		return nil, nil, err
-	}
-	clients, err = hll.New(clientsPrecision)
-	return hot, clients, err
+func newCounters() (*cms.TopK, *hll.Sketch) {
+	return must(cms.NewTopK(hotKeys, cms.WithCounters(hotCounters))), must(hll.New(clientsPrecision))
 }
 
 // add counts a request.
@@ -74,14 +63,31 @@ func (u *usage) add(key, client string) {
 	u.clients.AddString(client)
 }
 
-// all returns the sums over all nodes.
-func (u *usage) all() (*cms.TopK, *hll.Sketch, error) {
+// counts returns all counts that this node has, its own included.
+func (u *usage) counts() map[string]count {
 	u.mu.Lock()
-	hot, clients, others := u.hot.Clone(), u.clients.Clone(), maps.Clone(u.others)
-	u.mu.Unlock()
-	for _, id := range slices.Sorted(maps.Keys(others)) {
-		if err := mergeImage(hot, clients, others[id].image); err != nil {
-			return nil, nil, fmt.Errorf("counts of %s: %w", id, err)
+	defer u.mu.Unlock()
+	if u.own.image == nil || u.own.total < u.hot.Total() {
+		u.own = count{u.hot.Total(), must(u.clients.AppendBinary(storage.AppendBytes(nil, must(u.hot.MarshalBinary()))))}
+	}
+	all := maps.Clone(u.others)
+	all[u.id] = u.own
+	return all
+}
+
+// sum merges counts. It returns an error if an image is damaged or has other parameters.
+func sum(counts map[string]count) (*cms.TopK, *hll.Sketch, error) {
+	hot, clients := newCounters()
+	for _, id := range slices.Sorted(maps.Keys(counts)) {
+		var theirHot cms.TopK
+		var theirClients hll.Sketch
+		r := storage.NewReader(counts[id].image)
+		err := errors.Join(theirHot.UnmarshalBinary(r.Bytes()), theirClients.UnmarshalBinary(r.Rest()))
+		if err == nil {
+			err = errors.Join(hot.Merge(&theirHot), clients.Merge(&theirClients))
+		}
+		if err != nil {
+			return nil, nil, fmt.Errorf("counts of %q: %w", id, err)
 		}
 	}
 	return hot, clients, nil
@@ -89,11 +95,8 @@ func (u *usage) all() (*cms.TopK, *hll.Sketch, error) {
 
 // totals returns the id and the number of requests of each count that this node has. The node
 // sends it to another node to ask for newer counts.
-func (u *usage) totals() []byte {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	b := binary.AppendUvarint(storage.AppendBytes(nil, u.id), u.hot.Total())
-	for id, c := range u.others {
+func (u *usage) totals() (b []byte) {
+	for id, c := range u.counts() {
 		b = binary.AppendUvarint(storage.AppendBytes(b, id), c.total)
 	}
 	return b
@@ -101,157 +104,81 @@ func (u *usage) totals() []byte {
 
 // images returns the counts that are newer than those of another node. theirs is the result of
 // totals on that node. Nodes of the first release send no totals, and get all counts.
-func (u *usage) images(theirs []byte) ([]byte, error) {
-	known := map[string]uint64{}
-	for len(theirs) > 0 {
-		id, rest, ok := storage.CutBytes(theirs)
-		total, size := binary.Uvarint(rest)
-		if !ok || size <= 0 {
-			return nil, errMessage
-		}
-		known[string(id)], theirs = total, rest[size:]
-	}
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	var b []byte
-	if total, ok := known[u.id]; !ok || total < u.hot.Total() {
-		own, err := u.image()
-		if err != nil {
-			return nil, err
-		}
-		b = storage.AppendBytes(storage.AppendBytes(b, u.id), own)
-	}
-	for id, c := range u.others {
-		if total, ok := known[id]; !ok || total < c.total {
-			b = storage.AppendBytes(storage.AppendBytes(b, id), c.image)
+func (u *usage) images(theirs []byte) (b []byte, err error) {
+	newer, r := u.counts(), storage.NewReader(theirs)
+	for r.More() {
+		if id, total := r.Text(), r.Number(); total >= newer[id].total {
+			delete(newer, id)
 		}
 	}
-	return b, nil
+	for id, c := range newer {
+		b = storage.AppendBytes(b, []byte(id), c.image)
+	}
+	return b, r.Err
 }
 
-// image returns this node's own counts. The mutex is held.
-func (u *usage) image() ([]byte, error) {
-	hot, err := u.hot.MarshalBinary()
-	if err != nil {
-		return nil, err
-	}
-	return u.clients.AppendBinary(storage.AppendBytes(nil, hot))
-}
-
-// learn merges the images that another node sent.
+// learn keeps the images that another node sent.
 func (u *usage) learn(images []byte) error {
-	for len(images) > 0 {
-		id, rest, ok := storage.CutBytes(images)
-		image, rest, ok2 := storage.CutBytes(rest)
-		if !ok || !ok2 {
-			return errMessage
-		}
-		images = rest
-		c, err := newCount(image)
+	for r := storage.NewReader(images); r.More(); {
+		id, image := r.Text(), slices.Clone(r.Bytes())
+		hot, _, err := sum(map[string]count{id: {image: image}})
 		if err != nil {
-			return fmt.Errorf("counts of %q: %w", id, err)
+			return err
 		}
 		u.mu.Lock()
-		old := u.others[string(id)]
-		if string(id) != u.id && (old == nil || c.total > old.total) {
-			u.others[string(id)] = c
-			u.forgetLives(nodeOf(string(id)))
+		if old, ok := u.others[id]; id != u.id && (!ok || hot.Total() > old.total) {
+			u.others[id] = count{hot.Total(), image}
 		}
 		u.mu.Unlock()
 	}
 	return nil
 }
 
-// nodeOf returns the name of the node whose start has that id.
-func nodeOf(id string) string { return id[:max(strings.LastIndexByte(id, '~'), 0)] }
-
-// forgetLives keeps only livesOfNode counts of a node, those with the most requests. All nodes
-// must keep the same ones. Otherwise they would send each other the counts that they have dropped.
-// The mutex is held.
-func (u *usage) forgetLives(node string) {
-	var lives []string
-	for id := range u.others {
-		if nodeOf(id) == node {
-			lives = append(lives, id)
-		}
-	}
-	slices.SortFunc(lives, func(a, b string) int {
-		return cmp.Or(cmp.Compare(u.others[b].total, u.others[a].total), strings.Compare(a, b))
-	})
-	for _, id := range lives[min(len(lives), livesOfNode):] {
-		delete(u.others, id)
-	}
-}
-
-// forgetNodes drops the counts of nodes that are not members.
-func (u *usage) forgetNodes(known func(node string) bool) {
+// prune keeps only the counts of members, and of each one the livesOfNode with the most requests. All
+// nodes must keep the same ones. Otherwise they would send each other the counts that they have dropped.
+func (u *usage) prune(member func(node string) bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	maps.DeleteFunc(u.others, func(id string, _ *count) bool { return !known(nodeOf(id)) })
-}
-
-// newCount checks and copies an image. An image that cannot be merged is an error.
-func newCount(image []byte) (*count, error) {
-	hot, clients, err := newCounters()
-	if err != nil {
-		return nil, err
-	}
-	if err := mergeImage(hot, clients, image); err != nil {
-		return nil, err
-	}
-	return &count{hot.Total(), slices.Clone(image)}, nil
-}
-
-// mergeImage merges the counts of an image into hot and clients.
-func mergeImage(hot *cms.TopK, clients *hll.Sketch, image []byte) error {
-	keys, rest, ok := storage.CutBytes(image)
-	if !ok {
-		return errMessage
-	}
-	var otherHot cms.TopK
-	var otherClients hll.Sketch
-	if err := errors.Join(otherHot.UnmarshalBinary(keys), otherClients.UnmarshalBinary(rest)); err != nil {
-		return err
-	}
-	return errors.Join(hot.Merge(&otherHot), clients.Merge(&otherClients))
-}
-
-// askUsage gets newer counts from another node.
-func (n *Node) askUsage(ctx context.Context, peer string) error {
-	images, err := n.call(ctx, peer, "/i/usage", n.usage.totals())
-	if err != nil {
-		return err
-	}
-	err = n.usage.learn(images)
-	n.usage.forgetNodes(n.knows)
-	return err
-}
-
-func (n *Node) serveUsage(w http.ResponseWriter, r *http.Request) error {
-	theirs, err := io.ReadAll(r.Body)
-	if err != nil {
-		return err
-	}
-	images, err := n.usage.images(theirs)
-	if err == nil {
-		w.Write(images)
-	}
-	return err
-}
-
-// serveHot writes the keys with the most requests. The true number of each is between
-// count-error and count.
-func (n *Node) serveHot(w http.ResponseWriter, r *http.Request) error {
-	limit := 10
-	if q := r.FormValue("n"); q != "" {
-		var err error
-		if limit, err = strconv.Atoi(q); err != nil || limit < 1 || limit > hotKeys {
-			return badRequest{fmt.Errorf("n is %q, want 1 to %d", q, hotKeys)}
+	lives := map[string]int{}
+	for _, id := range slices.SortedFunc(maps.Keys(u.others), func(a, b string) int {
+		return cmp.Or(cmp.Compare(u.others[b].total, u.others[a].total), strings.Compare(a, b))
+	}) {
+		node := id[:max(strings.LastIndexByte(id, '~'), 0)]
+		if lives[node]++; lives[node] > livesOfNode || !member(node) {
+			delete(u.others, id)
 		}
 	}
-	hot, _, err := n.usage.all()
+}
+
+// usageEvery is the number of rounds of gossip between two questions for newer counts.
+const usageEvery = 5
+
+// usageLoop gets newer counts from other nodes. After an error a later round asks again.
+func (n *Node) usageLoop(ctx context.Context) {
+	rng := n.platform.Rand(n.name + " usage")
+	for n.rest(ctx, usageEvery*n.Interval) {
+		if others := n.upOthers(); len(others) > 0 {
+			if images, err := n.call(ctx, others[rng.IntN(len(others))], "/i/usage", n.usage.totals()); err == nil {
+				_ = n.usage.learn(images)
+				n.usage.prune(n.knows)
+			}
+		}
+	}
+}
+
+func (n *Node) serveUsage(r *request) ([]byte, error) { return n.usage.images(r.body) }
+
+// serveHot answers with the keys that have the most requests. The true number of each is between
+// count-error and count.
+func (n *Node) serveHot(r *request) ([]byte, error) {
+	q := cmp.Or(r.URL.Query().Get("n"), "10")
+	limit, err := strconv.Atoi(q)
+	if err != nil || limit < 1 || limit > hotKeys {
+		return nil, badRequest{fmt.Errorf("n is %q, want 1 to %d", q, hotKeys)}
+	}
+	hot, _, err := n.Usage()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	type item struct {
 		Key   string `json:"key"`
@@ -260,58 +187,17 @@ func (n *Node) serveHot(w http.ResponseWriter, r *http.Request) error {
 	}
 	items := []item{}
 	for i := range hot.Items() {
-		if len(items) == limit {
-			break
-		}
 		items = append(items, item(i))
 	}
-	w.Header().Set("Content-Type", "application/json")
-	return json.NewEncoder(w).Encode(items)
+	return r.json(items[:min(limit, len(items))])
 }
 
-// serveUniques writes the number of different clients, with bounds of one standard error.
-func (n *Node) serveUniques(w http.ResponseWriter, _ *http.Request) error {
-	_, clients, err := n.usage.all()
+// serveUniques answers with the number of different clients, and bounds of one standard error.
+func (n *Node) serveUniques(r *request) ([]byte, error) {
+	_, clients, err := n.Usage()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	low, high := clients.Bounds(1)
-	w.Header().Set("Content-Type", "application/json")
-	return json.NewEncoder(w).Encode(map[string]uint64{"estimate": clients.Estimate(), "low": low, "high": high})
-}
-
-// counted counts successful requests. Requests forwarded by another node were counted there.
-func (n *Node) counted(serve func(http.ResponseWriter, *http.Request) error) func(http.ResponseWriter, *http.Request) error {
-	return func(w http.ResponseWriter, r *http.Request) error {
-		w.Header().Set(wire.HeaderRing, wire.FingerprintName(n.members.Ring()))
-		err := serve(w, r)
-		if (err == nil || errors.Is(err, errAbsent)) && r.Header.Get(wire.HeaderForwarded) == "" {
-			n.usage.add(r.PathValue("key"), clientOf(r))
-		}
-		return err
-	}
-}
-
-// clientOf returns the name that the client sent, or its address.
-func clientOf(r *http.Request) string {
-	if name := r.Header.Get(wire.HeaderClient); name != "" {
-		return name
-	}
-	host, _, err := net.SplitHostPort(r.RemoteAddr)
-	if err != nil {
-		return r.RemoteAddr
-	}
-	return host
-}
-
-// usageEvery is the number of rounds of gossip between two questions for newer counts.
-const usageEvery = 5
-
-func (n *Node) usageLoop(ctx context.Context) {
-	rng := n.platform.Rand(n.name + " usage")
-	for n.rest(ctx, usageEvery*n.Interval) {
-		if others := n.upOthers(); len(others) > 0 {
-			_ = n.askUsage(ctx, others[rng.IntN(len(others))]) // after an error a later round asks again
-		}
-	}
+	return r.json(map[string]uint64{"estimate": clients.Estimate(), "low": low, "high": high})
 }

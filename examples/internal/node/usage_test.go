@@ -53,10 +53,7 @@ func TestUsageIsTheSameEverywhere(t *testing.T) {
 }
 
 func TestUsageRefusesWhatCannotBeMerged(t *testing.T) {
-	u, err := newUsage("a")
-	require.NoError(t, err)
-	other, err := newUsage("b")
-	require.NoError(t, err)
+	u, other := newUsage("a"), newUsage("b")
 	other.add("key", "client")
 	good, err := other.images(nil)
 	require.NoError(t, err)
@@ -76,7 +73,7 @@ func TestUsageRefusesWhatCannotBeMerged(t *testing.T) {
 	require.NoError(t, err)
 	assert.ErrorContains(t, u.learn(storage.AppendBytes(storage.AppendBytes(nil, "c"), image)), `counts of "c"`)
 	require.NoError(t, u.learn(good))
-	hot, _, err := u.all()
+	hot, _, err := sum(u.counts())
 	require.NoError(t, err)
 	assert.NotZero(t, hot.CountString("key"))
 }

@@ -2,8 +2,6 @@ package node
 
 import (
 	"context"
-	"encoding/json"
-	"iter"
 	"net/http"
 	"slices"
 
@@ -20,9 +18,7 @@ import (
 func (n *Node) Name() string { return n.name }
 
 // ServeHTTP serves the public API and the messages of other nodes.
-func (n *Node) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	wire.Proving(n.name, n.handler)(w, r)
-}
+func (n *Node) ServeHTTP(w http.ResponseWriter, r *http.Request) { n.handler.ServeHTTP(w, r) }
 
 // Life returns a context that is canceled when the node stops.
 func (n *Node) Life() context.Context { return n.life }
@@ -40,24 +36,14 @@ func (n *Node) Tree() *merkle.Tree { return n.rows.snapshot() }
 func (n *Node) Copy(key string) (Versions, error) { return n.load(key) }
 
 // Hints returns the number of hints that the node keeps for others.
-func (n *Node) Hints() int { return n.hints.pending() }
+func (n *Node) Hints() int { return n.hints.log.Stats().Hints }
 
 // Awaited returns the keys for which this node has hints.
-func (n *Node) Awaited() []string {
-	var keys []string
-	for _, c := range n.hints.waiting() {
-		keys = append(keys, c.key)
-	}
-	slices.Sort(keys)
-	return slices.Compact(keys)
-}
+func (n *Node) Awaited() []string { return n.hints.keys() }
 
 // Usage returns the keys and the clients of requests to all nodes, as far as this node has
 // heard.
-func (n *Node) Usage() (*cms.TopK, *hll.Sketch, error) { return n.usage.all() }
-
-// Denied yields the clients with the most refused requests, and their numbers.
-func (n *Node) Denied() iter.Seq2[string, uint64] { return n.limits.deniedMost() }
+func (n *Node) Usage() (*cms.TopK, *hll.Sketch, error) { return sum(n.usage.counts()) }
 
 // Repairs returns the counts of repairs since the start.
 func (n *Node) Repairs() wire.RepairStats {
@@ -78,9 +64,4 @@ func (n *Node) State() wire.State {
 	}
 	slices.Sort(s.Up)
 	return s
-}
-
-func (n *Node) serveState(w http.ResponseWriter, _ *http.Request) error {
-	w.Header().Set("Content-Type", "application/json")
-	return json.NewEncoder(w).Encode(n.State())
 }

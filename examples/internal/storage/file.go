@@ -13,6 +13,7 @@ func WriteFile(path string, data []byte) error {
 	if err != nil {
 		return err
 	}
+	defer os.Remove(tmp) // after an error, so that it does not fill the disk
 	_, err = f.Write(data)
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return err

@@ -1,0 +1,176 @@
+package node
+
+// The HTTP server: the public API is under /v1, and messages between nodes are under /i.
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"github.com/distkit/distkit/examples/internal/storage"
+	"github.com/distkit/distkit/examples/internal/wire"
+	"github.com/distkit/distkit/quorum"
+	"github.com/distkit/distkit/vclock"
+)
+
+// request is a request whose body has been received. A handler returns the body of the answer, and
+// never waits for the client.
+type request struct {
+	*http.Request
+	body   []byte
+	status int         // of the answer, unless the handler returns an error
+	answer http.Header // its headers
+}
+
+type handler func(*request) ([]byte, error)
+
+// fields returns a reader of the body.
+func (r *request) fields() *storage.Reader { return storage.NewReader(r.body) }
+
+func (r *request) forwarded() bool { return r.Header.Get(wire.HeaderForwarded) != "" }
+
+// json returns an answer with v.
+func (r *request) json(v any) ([]byte, error) {
+	r.answer.Set("Content-Type", "application/json")
+	b, err := json.Marshal(v)
+	return append(b, '\n'), err
+}
+
+// routes returns the handler of all requests. Until the node has started, it answers only the
+// questions that other nodes ask when they start. All other requests wait.
+func (n *Node) routes() http.Handler {
+	mux := http.NewServeMux()
+	mux.Handle("GET /v1/ring", n.handle(n.serveRing))
+	mux.Handle("GET /v1/hot", n.handle(n.serveHot))
+	mux.Handle("GET /v1/uniques", n.handle(n.serveUniques))
+	mux.Handle("GET /v1/state", n.handle(func(r *request) ([]byte, error) { return r.json(n.State()) }))
+	for path, serve := range map[string]handler{
+		"put": n.servePutCopy, "get": n.serveGetCopy, "usage": n.serveUsage, "boot": n.serveBoot,
+		"merkle": n.serveMerkle, "done": n.serveDone, "rows": n.serveRows, "push": n.servePush,
+		"move": n.serveMove, "fetch": n.serveFetch, "epoch": n.serveEpoch, "past": n.servePast,
+		"due": n.collector.serveDue, "advance": n.collector.serveAdvance, "purge": n.collector.servePurge, "agree": n.collector.serveAgree,
+		"removal": n.serveRemoval, "forget": refusePurge, "trim": refusePurge,
+	} {
+		mux.Handle("POST /i/"+path, n.handlePeer(serve))
+	}
+	if m, ok := n.members.(*membership); ok {
+		mux.Handle("POST /i/gossip", n.handlePeer(m.serveGossip))
+	}
+	if n.platform.Admin != nil {
+		mux.Handle("/admin/", n.platform.Admin(n))
+	}
+	keys := n.limits.apply(n.slots.limitOpen(n.handle(n.serveKey)))
+	return wire.Proving(n.name, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if path := r.URL.Path; path != "/i/boot" && path != "/i/epoch" && path != "/i/removal" {
+			select {
+			case <-n.started:
+			case <-r.Context().Done():
+				return
+			}
+		}
+		if strings.HasPrefix(r.URL.Path, keyPath) { // a ServeMux would redirect a key with // or .. in it to another key
+			keys.ServeHTTP(w, r)
+		} else {
+			mux.ServeHTTP(w, r)
+		}
+	}))
+}
+
+// respond receives a body of at most limit bytes, calls serve, and sends the answer unless there is
+// an error.
+func respond(w http.ResponseWriter, req *http.Request, limit int64, serve handler) error {
+	body, err := io.ReadAll(http.MaxBytesReader(w, req.Body, limit))
+	if errors.As(err, new(*http.MaxBytesError)) {
+		return err
+	}
+	if err != nil {
+		return badRequest{fmt.Errorf("only %d bytes of the value arrived: %w", len(body), err)}
+	}
+	r := &request{req, body, http.StatusOK, w.Header()}
+	answer, err := serve(r)
+	if err == nil {
+		w.WriteHeader(r.status)
+		w.Write(answer)
+	}
+	return err
+}
+
+// badRequest marks errors of the client.
+type badRequest struct{ error }
+
+// handle wraps a handler for clients. It answers an error with a status and one line about what
+// the client can do. Details of the nodes go only to the log.
+func (n *Node) handle(serve handler) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		err := respond(w, r, wire.MaxBody, serve)
+		if err == nil {
+			return
+		}
+		status, text := statusOf(w, err), err.Error()
+		if failed, ok := errors.AsType[*quorum.Error](err); ok && status == http.StatusServiceUnavailable && !errors.Is(err, storage.ErrReadOnly) {
+			text = fmt.Sprintf("too few copies answered the %s, ask again later", failed.Op)
+		} else if tooLarge, ok := errors.AsType[tooLargeError](err); ok {
+			text = tooLarge.Error()
+		} else if body, ok := errors.AsType[*http.MaxBytesError](err); ok {
+			text = fmt.Sprintf("the value is too large, want at most %d bytes", body.Limit)
+		} else if status == http.StatusRequestURITooLong {
+			text = fmt.Sprintf("the key has %d bytes, which is too long", len(keyOf(r)))
+		} else if errors.Is(err, storage.ErrReadOnly) {
+			text = "the disk of this node accepts no writes, ask another node or again later"
+		} else if status == http.StatusInternalServerError {
+			log.Printf("%s: %s %q: %v", n.name, r.Method, r.URL.Path, err)
+			text = "this node failed, and its log has the reason"
+		}
+		http.Error(w, text, status)
+	}
+}
+
+// handlePeer wraps a handler for other nodes. They get the whole error, for their logs.
+func (n *Node) handlePeer(serve handler) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		epochs := n.epochs.get()
+		w.Header().Set(headerEpoch, strconv.FormatUint(epochs.folder, 10))
+		w.Header().Set(headerCommitted, strconv.FormatUint(epochs.committed, 10))
+		if err := respond(w, r, wire.MaxMessage, serve); err != nil {
+			http.Error(w, err.Error(), statusOf(w, err))
+		}
+	}
+}
+
+// statusOf returns the status for an error, and sets the headers that belong to it.
+func statusOf(w http.ResponseWriter, err error) int {
+	switch {
+	case errors.As(err, new(badRequest)), errors.Is(err, vclock.ErrCorrupt), errors.Is(err, storage.ErrMalformed):
+		return http.StatusBadRequest
+	case errors.As(err, new(*http.MaxBytesError)), errors.As(err, new(tooLargeError)):
+		return http.StatusRequestEntityTooLarge
+	case errors.Is(err, storage.ErrKeyTooLong):
+		return http.StatusRequestURITooLong
+	case errors.Is(err, errMethod):
+		return http.StatusMethodNotAllowed
+	case errors.Is(err, errAbsent):
+		return http.StatusNotFound
+	case errors.Is(err, errBusy), errors.Is(err, errOtherRing), errors.Is(err, errUpgrading):
+		w.Header().Set("Retry-After", "1")
+		return http.StatusConflict
+	case errors.Is(err, quorum.ErrNoQuorum), errors.Is(err, quorum.ErrUnavailable), errors.Is(err, quorum.ErrClosed), errors.Is(err, storage.ErrReadOnly), err == errOverloaded:
+		w.Header().Set("Retry-After", "1")
+		if untouched(err) {
+			w.Header().Set(wire.HeaderUntouched, "1")
+		}
+		return http.StatusServiceUnavailable
+	case errors.Is(err, errStale):
+		return http.StatusPreconditionFailed
+	}
+	return http.StatusInternalServerError
+}
+
+// untouched reports whether a write failed before it was sent to any node.
+func untouched(err error) bool {
+	return err == errOverloaded || errors.Is(err, errNoOwner) || errors.Is(err, storage.ErrReadOnly) || errors.As(err, new(*quorum.Error)) && errors.Is(err, quorum.ErrUnavailable)
+}
