@@ -2,14 +2,18 @@
 
 package bloom
 
-import "unsafe"
+import (
+	"unsafe"
+
+	"github.com/distkit/distkit/internal/cpu"
+)
 
 // The assembly handles a block as one 256-bit register. It reads the types blocks and filter
 // by the offsets in go_asm.h. The portable code handles machines without AVX2, and zero
 // values. With -race all code is portable, so that the race detector sees it.
 
 // The assembly reads useAVX2.
-var useAVX2 = detectAVX2()
+var useAVX2 = cpu.AVX2
 
 //go:noescape
 func contains(b *blocks, h uint64) bool
@@ -112,24 +116,3 @@ func containsBytesBatch(bitset []byte, raw bool, out []bool, hs []uint64) int {
 func wordsOf(b []byte) []uint64 {
 	return unsafe.Slice((*uint64)(unsafe.Pointer(unsafe.SliceData(b))), len(b)/8)
 }
-
-// detectAVX2 reports whether the processor supports AVX2 and the operating system saves
-// its registers.
-func detectAVX2() bool {
-	const osxsave, avx, avx2, xmmAndYmm = 1 << 27, 1 << 28, 1 << 5, 1<<1 | 1<<2
-	if leaves, _, _, _ := cpuid(0, 0); leaves < 7 {
-		return false
-	}
-	if _, _, c, _ := cpuid(1, 0); c&osxsave == 0 || c&avx == 0 {
-		return false
-	}
-	if xgetbv()&xmmAndYmm != xmmAndYmm {
-		return false
-	}
-	_, b, _, _ := cpuid(7, 0)
-	return b&avx2 != 0
-}
-
-func cpuid(leaf, sub uint32) (a, b, c, d uint32)
-
-func xgetbv() uint32

@@ -38,13 +38,15 @@ func (s *stats) change(q, old, new uint8) {
 
 // count returns the statistics of registers, whose number is a multiple of 8.
 func count(registers []uint8, q uint8) stats {
-	var terms [256]uint64 // of agg, for each value of a byte
-	for k := range q + 1 {
-		terms[k] = 1 << q >> k
-	}
-	agg := uint64(0)
-	for r := registers; len(r) >= 8; r = r[8:] {
-		agg += terms[r[0]] + terms[r[1]] + terms[r[2]] + terms[r[3]] + terms[r[4]] + terms[r[5]] + terms[r[6]] + terms[r[7]]
+	n, agg := sumVectors(registers, q)
+	if n < len(registers) {
+		var terms [256]uint64 // of agg, for each value of a byte
+		for k := range q + 1 {
+			terms[k] = 1 << q >> k
+		}
+		for r := registers[n:]; len(r) >= 8; r = r[8:] {
+			agg += terms[r[0]] + terms[r[1]] + terms[r[2]] + terms[r[3]] + terms[r[4]] + terms[r[5]] + terms[r[6]] + terms[r[7]]
+		}
 	}
 	return stats{agg, int32(bytes.Count(registers, []byte{0})), int32(bytes.Count(registers, []byte{q + 1}))}
 }

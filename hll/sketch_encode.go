@@ -1,10 +1,8 @@
 package hll
 
 import (
-	"encoding/binary"
 	"io"
 	"math"
-	"slices"
 
 	"github.com/distkit/distkit/internal/codec"
 )
@@ -117,54 +115,6 @@ func acceptHistory(k codec.Kind, history float64, changed int) error {
 		return nil
 	}
 	return codec.Corrupt(k, "martingale estimate is %g, want at least %d", history, changed)
-}
-
-// packed is the payload of dense encodings: registers of 6 bits, from the low bit of the
-// first byte on. Their number is a multiple of 16.
-type packed []uint8
-
-func packedSize(registers int) int { return registers / 4 * 3 }
-
-func (r packed) size() int { return packedSize(len(r)) }
-
-func (r packed) appendTo(b []byte) []byte {
-	b = slices.Grow(b, r.size())[:len(b)+r.size()]
-	for out := b[len(b)-r.size():]; len(r) >= 16 && len(out) >= 12; r, out = r[16:], out[12:] {
-		first, second := squeeze(binary.LittleEndian.Uint64(r)), squeeze(binary.LittleEndian.Uint64(r[8:]))
-		binary.LittleEndian.PutUint64(out, first|second<<48)
-		binary.LittleEndian.PutUint32(out[8:], uint32(second>>16))
-	}
-	return b
-}
-
-// squeeze packs the eight registers in the bytes of w into its low 48 bits: pairs, then fours, then all.
-func squeeze(w uint64) uint64 {
-	w = w&0x003f003f003f003f | w&0x3f003f003f003f00>>2
-	w = w&0x00000fff00000fff | w&0x0fff00000fff0000>>4
-	return w&0xffffff | w>>32<<24
-}
-
-// spread is the reverse of squeeze. It ignores the high 16 bits.
-func spread(w uint64) uint64 {
-	w = w&0xffffff | w>>24&0xffffff<<32
-	w = w&0x00000fff00000fff | w<<4&0x0fff00000fff0000
-	return w&0x003f003f003f003f | w<<2&0x3f003f003f003f00
-}
-
-// unpack stores the registers of a payload in regs. It returns the largest one, or 0 if all are below
-// 32, which every precision allows.
-func unpack(regs []uint8, b []byte) (largest uint8) {
-	var all uint64
-	for r := regs; len(r) >= 16 && len(b) >= 12; r, b = r[16:], b[12:] {
-		first, second := spread(binary.LittleEndian.Uint64(b)), spread(binary.LittleEndian.Uint64(b[4:])>>16)
-		binary.LittleEndian.PutUint64(r, first)
-		binary.LittleEndian.PutUint64(r[8:], second)
-		all |= first | second
-	}
-	if all&0x2020202020202020 == 0 {
-		return 0
-	}
-	return slices.Max(regs)
 }
 
 // readRegisters reads the registers of a sketch directly into place.

@@ -1,0 +1,49 @@
+//go:build !purego && !race
+
+package hll
+
+import "github.com/distkit/distkit/internal/cpu"
+
+// The assembly takes 32 registers in each step. These functions give it as many as they can, and
+// return that number; the portable code does the rest. With -race all code is portable, so that the
+// race detector sees it.
+
+// vectors returns how many of the registers the assembly can take.
+func vectors(regs []uint8) int {
+	if !cpu.AVX2 {
+		return 0
+	}
+	return len(regs) &^ 31
+}
+
+func packVectors(b []byte, regs []uint8) (n int) {
+	if n = vectors(regs); n > 0 {
+		packAVX2(&b[:packedSize(n)][0], &regs[0], n)
+	}
+	return n
+}
+
+func unpackVectors(regs []uint8, b []byte) (n int, large bool) {
+	n = vectors(regs)
+	return n, n > 0 && unpackAVX2(&regs[0], &b[:packedSize(n)][0], n)
+}
+
+func sumVectors(regs []uint8, q uint8) (n int, agg uint64) {
+	if n = vectors(regs); n > 0 {
+		agg = sumAVX2(&regs[0], n, 1<<q)
+	}
+	return n, agg
+}
+
+//go:noescape
+func packAVX2(b *byte, regs *uint8, n int)
+
+// unpackAVX2 reports whether a register is 32 or more.
+//
+//go:noescape
+func unpackAVX2(regs *uint8, b *byte, n int) (large bool)
+
+// sumAVX2 returns the sum of top>>r over all registers r.
+//
+//go:noescape
+func sumAVX2(regs *uint8, n int, top uint64) uint64

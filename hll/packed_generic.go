@@ -1,0 +1,9 @@
+//go:build !amd64 || purego || race
+
+package hll
+
+// Without assembly, the portable code takes all registers; see packed_amd64.go.
+
+func packVectors([]byte, []uint8) int           { return 0 }
+func unpackVectors([]uint8, []byte) (int, bool) { return 0, false }
+func sumVectors([]uint8, uint8) (int, uint64)   { return 0, 0 }
