@@ -16,7 +16,7 @@ import (
 	"github.com/distkit/distkit/ring"
 )
 
-// follow keeps live up to date with the members that are up, until ctx ends.
+// follow keeps live up to date with the members that are up, and leaves when ctx ends.
 func follow(ctx context.Context, mux *http.ServeMux, live *ring.Live, name, url string, seeds []string) error {
 	table, err := gossip.New(name, gossip.WithReplaceableMembers())
 	if err != nil {
@@ -28,7 +28,8 @@ func follow(ctx context.Context, mux *http.ServeMux, live *ring.Live, name, url 
 	}
 	mux.Handle("/gossip", node)
 	go node.Run(ctx)
-	for members := range table.Watch(ctx) {
+	defer node.Leave(context.WithoutCancel(ctx))
+	for members := range table.Watch(ctx) { // a slow loop only skips states
 		maps.DeleteFunc(members, func(_ string, m gossip.State) bool { return m.Live == gossip.Down })
 		if err := live.Set(ring.Nodes(slices.Sorted(maps.Keys(members))...)...); err != nil {
 			return err
