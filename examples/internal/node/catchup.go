@@ -21,7 +21,7 @@ import (
 	"github.com/distkit/distkit/ring"
 )
 
-// setAsideDir has the copies that a stale folder has dropped. Nodes only write to it.
+// setAsideDir has the copies and hints that a stale folder has dropped, for the operator.
 const setAsideDir = "set-aside"
 
 var errUndecided = errors.New("for some keys no current owner answers, and not all others do")
@@ -93,10 +93,8 @@ func (c *catchUp) run(ctx context.Context) error {
 	if err := c.replaceAll(c.collector.lostKeys(time.Now().Add(time.Hour)), nil); err != nil {
 		return err
 	}
-	for _, owner := range c.hints.log.Owners() { // their coordinators have the writes, and repair spreads them
-		if err := c.hints.drop(owner); err != nil {
-			return err
-		}
+	if err := c.dropHints(); err != nil {
+		return err
 	}
 	if !slices.Equal(rings, c.rings()) {
 		return errOtherRing
@@ -177,6 +175,25 @@ func (c *catchUp) replaceAll(keys []string, theirs copySet) error {
 	return writes.durable()
 }
 
+// dropHints deletes all hints. Their coordinators have the writes that are alive, and repair spreads
+// them.
+func (c *catchUp) dropHints() error {
+	for _, owner := range c.hints.log.Owners() {
+		for hint := range c.hints.log.Pending(owner) {
+			if v := c.hints.get(owner, hint.Key); !c.admit(stamped{v, c.folder}).Equal(v) {
+				if err := c.setAside(hint.Key, v); err != nil {
+					return err
+				}
+			}
+		}
+		if err := c.hints.drop(owner); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// setAside merges v into what has been set aside of key.
 func (c *catchUp) setAside(key string, v Versions) (err error) {
 	if c.aside == nil {
 		if c.aside, err = c.platform.Open(filepath.Join(c.dir, setAsideDir, dataDir), c.Fsync); err != nil {
@@ -184,7 +201,11 @@ func (c *catchUp) setAside(key string, v Versions) (err error) {
 		}
 	}
 	c.dropped++
-	_, err = c.aside.Put(key, must(encodeVersions(v))) // close waits for the disk
+	earlier, _ := versionsIn(c.aside, key) // damage there must not keep the node stale
+	data, err := encodeVersions(v.Merge(earlier))
+	if err == nil {
+		_, err = c.aside.Put(key, data) // close waits for the disk
+	}
 	return err
 }
 

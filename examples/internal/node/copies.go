@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/distkit/distkit"
+	"github.com/distkit/distkit/examples/internal/storage"
 	"github.com/distkit/distkit/examples/internal/wire"
 )
 
@@ -56,14 +57,16 @@ func (n *Node) reindex(key string) error {
 }
 
 // load returns this node's copy of key.
-func (n *Node) load(key string) (Versions, error) {
-	data, ok, err := n.engine.Get(key)
+func (n *Node) load(key string) (Versions, error) { return versionsIn(n.engine, key) }
+
+func versionsIn(engine storage.Engine, key string) (Versions, error) {
+	data, ok, err := engine.Get(key)
 	if err != nil || !ok {
 		return Versions{}, err
 	}
 	v, err := DecodeVersions(data)
 	if err != nil {
-		return Versions{}, fmt.Errorf("%s: decoding the stored versions of %q: %w", n.name, key, err)
+		return Versions{}, fmt.Errorf("decoding the stored versions of %q: %w", key, err)
 	}
 	return v, nil
 }

@@ -97,3 +97,38 @@ func TestWritesThatTheSecondReleaseAcceptedAlone(t *testing.T) {
 		})
 	}
 }
+
+// What a stale folder drops is added to what was set aside before. That includes its hints.
+func TestNothingIsDroppedWithoutACopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, _ := startGroup(t, usual)
+		for _, name := range g.names {
+			g.kill(name)
+			g.restore(name, filepath.Join("testdata", "release-2", name))
+		}
+		aside := filepath.Join(g.dir, victim, setAsideDir, dataDir)
+		earlier, _ := Versions{}.Put(vclock.Clock{}, "earlier", []byte("earlier"))
+		engine := must(lsm.Open(aside, storage.FsyncOff))
+		must(engine.Put("purged-0", must(encodeVersions(earlier))))
+		require.NoError(t, engine.Close(false))
+		require.NoError(t, g.restart(victim).hints.put("node-1", "hinted", earlier))
+		for _, name := range g.names[3:] {
+			g.restart(name)
+		}
+		time.Sleep(time.Second) // so that it knows that it is stale before node-1 is back
+		for _, name := range g.names[:2] {
+			g.restart(name)
+		}
+		g.caughtUp()
+		g.settled()
+		engine = must(lsm.Open(aside, storage.FsyncOff))
+		defer engine.Close(true)
+		for key, values := range map[string]int{"purged-0": 2, "hinted": 1} {
+			data, _, err := engine.Get(key)
+			require.NoError(t, err)
+			v, _ := DecodeVersions(data) // empty if there is none
+			assert.Equal(t, values, v.Len(), key)
+			assert.Zero(t, g.copies(key), key)
+		}
+	})
+}
