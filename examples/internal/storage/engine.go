@@ -1,5 +1,6 @@
-// Package storage defines the engine that stores the keys of a node, and writes small files
-// durably. Package lsm implements an engine, and examples/cluster has another one on bbolt.
+// Package storage defines the engine that stores the keys of a node, writes files durably, and
+// encodes the fields of files and messages. Package lsm implements an engine, and examples/cluster
+// has another one on bbolt.
 package storage
 
 import (
