@@ -33,29 +33,32 @@ func (c Clock) Compare(o Clock) Ordering {
 	if c.enc == o.enc {
 		return Equal
 	}
-	// This loop repeats the usual case of step, because a call for each entry takes half as long again.
-	a, b, i, j, order := textOf(c.enc), textOf(o.enc), 0, 0, Equal
-	for i < len(c.enc) && j < len(o.enc) && order != Concurrent {
+	a, b := c.enc, o.enc
+	order, i := alike(a, b, nil, Equal)
+	for j := i; order != Concurrent; {
+		if i == len(a) || j == len(b) {
+			return order | compare(len(a)-i, len(b)-j)
+		}
 		var na, nb uint64
-		if l := int(byteAt(a, i)); uint(l-7) <= 8 && l == int(byteAt(b, j)) && wordAt(a, i) == wordAt(b, j) && wordAt(a, i+l-7) == wordAt(b, j+l-7) {
-			na, i = counterAt(a, i+1+l)
-			nb, j = counterAt(b, j+1+l)
-		} else {
-			na, nb, i, j = step(c.enc, o.enc, i, j)
-		}
-		if na < nb {
-			order |= Before
-		} else if na > nb {
-			order |= After
+		na, nb, i, j = step(a, b, i, j)
+		order |= compare(na, nb)
+		if beginAlike(a, b, i, j) {
+			run, n := alike(a[i:], b[j:], nil, Equal)
+			order, i, j = order|run, i+n, j+n
 		}
 	}
-	if j < len(o.enc) {
-		order |= Before
+	return Concurrent
+}
+
+// compare returns the relation of two counters.
+func compare[N int | uint64](a, b N) Ordering {
+	switch {
+	case a < b:
+		return Before
+	case a > b:
+		return After
 	}
-	if i < len(c.enc) {
-		order |= After
-	}
-	return order
+	return Equal
 }
 
 // Descends reports whether c has seen every event that o has seen, so that c is After o or Equal
@@ -65,106 +68,68 @@ func (c Clock) Descends(o Clock) bool { return c.Compare(o)&Before == 0 }
 // Merge returns the clock that has seen every event that c or o has seen. It contains the larger
 // of each pair of counters. If one clock descends from the other, Merge returns it and allocates
 // nothing.
-func (c Clock) Merge(o Clock) Clock { return c.bound(o, true) }
+func (c Clock) Merge(o Clock) Clock { return c.bound(o, Before) }
 
 // Meet returns the clock of the events that both c and o have seen. It contains the smaller of
 // each pair of counters. The Meet of the clocks of all replicas contains the events that are
 // known everywhere. If one clock descends from the other, Meet returns the other one and
 // allocates nothing.
-func (c Clock) Meet(o Clock) Clock { return c.bound(o, false) }
+func (c Clock) Meet(o Clock) Clock { return c.bound(o, After) }
 
-// bound returns the join of c and o, or their meet.
-func (c Clock) bound(o Clock, join bool) Clock {
+// bound returns c with the entry of o in place of each one whose relation to it is replaced: Before
+// for the join, After for the meet.
+func (c Clock) bound(o Clock, replaced Ordering) Clock {
 	if c.enc == o.enc {
 		return c
 	}
-	switch r := relate(c.enc, o.enc); {
-	case r.less && r.more:
-		return combine(c.enc, o.enc, r, join)
-	case r.less == join:
-		return o
+	// Small clocks take one pass, into the stack. For others the first pass only finds the size.
+	const small = 256
+	var out []byte
+	if len(c.enc)+len(o.enc) <= small {
+		out = make([]byte, small)
 	}
-	return c
+	switch order, size := splice(out, c.enc, o.enc, replaced); {
+	case order == replaced:
+		return o
+	case order != Concurrent:
+		return c
+	case out != nil:
+		return Clock{string(out[:size])}
+	default:
+		exact := make([]byte, size)
+		splice(exact, c.enc, o.enc, replaced)
+		return seal(exact)
+	}
 }
 
-// relation compares the clock a with the clock b.
-type relation struct {
-	less, more bool // whether any counter of a is less than that of b, or more
-	join       int  // length of the join in bytes
-	i, j       int  // start of the first entry that is less in a, in a and in b
-	ei, ej     int  // end of the last such entry
-}
-
-// relate compares a and b.
-func relate(a, b string) (r relation) {
+// splice returns the relation of a to b and the size of the result of bound. It writes that result
+// to out, unless out is nil.
+func splice(out []byte, a, b string, replaced Ordering) (order Ordering, size int) {
+	put := func(s string) {
+		if out != nil && s != "" {
+			copy(out[size:], s)
+		}
+		size += len(s)
+	}
 	i, j := 0, 0
 	for i < len(a) && j < len(b) {
+		if beginAlike(a, b, i, j) {
+			run, n := alike(a[i:], b[j:], out[min(size, len(out)):], replaced)
+			if order, size, i, j = order|run, size+n, i+n, j+n; i == len(a) || j == len(b) {
+				break
+			}
+		}
 		na, nb, ea, eb := step(a, b, i, j)
-		if na < nb {
-			r.isLess(i, j, ea, eb)
-			r.join += eb - j
+		if order |= compare(na, nb); compare(na, nb) == replaced {
+			put(b[j:eb])
 		} else {
-			r.more = r.more || na > nb
-			r.join += ea - i
+			put(a[i:ea])
 		}
 		i, j = ea, eb
 	}
-	if j < len(b) {
-		r.isLess(i, j, i, len(b))
+	if replaced == Before {
+		put(a[i:])
+		put(b[j:])
 	}
-	r.more = r.more || i < len(a)
-	r.join += len(a) - i + len(b) - j
-	return r
-}
-
-func (r *relation) isLess(i, j, ei, ej int) {
-	if !r.less {
-		r.less, r.i, r.j = true, i, j
-	}
-	r.ei, r.ej = ei, ej
-}
-
-// combine returns the join of two concurrent clocks, or their meet. Before the first and after
-// the last entry that is less in a, the join equals a and the meet equals b. In between, combine
-// copies runs of entries from the same side. Entries that are equal on both sides do not end a
-// run.
-func combine(a, b string, r relation, join bool) Clock {
-	size := r.join
-	if !join { // each entry of either side is in one of join and meet
-		size = len(a) + len(b) - r.join
-	}
-	out, k := make([]byte, size), 0
-	fromB, start := join, r.i // the side and the start of the current run
-	if join {
-		k = copy(out, a[:r.i])
-		start = r.j
-	} else {
-		k = copy(out, b[:r.j])
-	}
-	i, j := r.i, r.j
-	for i < r.ei && j < r.ej {
-		na, nb, ea, eb := step(a, b, i, j)
-		switch wantB := (na < nb) == join; {
-		case na == nb || wantB == fromB:
-		case wantB:
-			k += copy(out[k:], a[start:i])
-			fromB, start = true, j
-		default:
-			k += copy(out[k:], b[start:j])
-			fromB, start = false, i
-		}
-		i, j = ea, eb
-	}
-	if fromB {
-		k += copy(out[k:], b[start:j])
-	} else {
-		k += copy(out[k:], a[start:i])
-	}
-	if join {
-		k += copy(out[k:], b[j:r.ej])
-		copy(out[k:], a[r.ei:])
-	} else {
-		copy(out[k:], b[r.ej:])
-	}
-	return seal(out)
+	return order | compare(len(a)-i, len(b)-j), size
 }

@@ -170,3 +170,26 @@ func quoted(id string) string {
 	q := strconv.Quote(id)
 	return strings.ReplaceAll(q, `\x00`, `\u0000`)
 }
+
+// Clocks of one system have mostly the same ids, and counters of the same length. Ids of every
+// length differ here in one byte at any position, and counters of every length in any of their bytes.
+func TestTwinWithSimilarClocks(t *testing.T) {
+	rng := rand.New(rand.NewPCG(3, 4))
+	for round := range 4000 {
+		size, ta, tb := 1+round%135, twin{}, twin{}
+		for range 1 + rng.IntN(6) {
+			id := []byte(strings.Repeat("a", size))
+			id[rng.IntN(size)] = byte(rng.IntN(256))
+			n := rng.Uint64() >> (2 + rng.IntN(62))
+			ta[string(id)] = max(1, n)
+			if rng.IntN(8) == 0 {
+				id[rng.IntN(size)]++
+			}
+			tb[string(id)] = max(1, n^rng.Uint64()>>(2+rng.IntN(62))&(n|n>>1))
+		}
+		a, b := ta.clock(t), tb.clock(t)
+		require.Equal(t, ta.compare(tb), a.Compare(b), "%v %v", a, b)
+		require.Equal(t, ta.combine(tb, larger).clock(t), a.Merge(b))
+		require.Equal(t, ta.combine(tb, smaller).clock(t), a.Meet(b))
+	}
+}

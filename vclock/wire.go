@@ -102,8 +102,7 @@ func findRare(s, id string) (mid int, ok bool) {
 // Otherwise it reads only the entry with the smaller id, and returns 0 and the same position for
 // the other one.
 //
-// All binary operations are loops over step. So it is optimized for the usual case: ids of up to
-// 15 bytes.
+// It is optimized for equal ids of up to 15 bytes.
 func step(a, b string, i, j int) (na, nb uint64, ea, eb int) {
 	ta, tb := textOf(a), textOf(b)
 	l := int(byteAt(ta, i))
@@ -148,4 +147,67 @@ func slowStep(a, b string, i, j int) (na, nb uint64, ea, eb int) {
 		return 0, nb, i, eb
 	}
 	return na, nb, ea, eb
+}
+
+// beginAlike reports whether it is worth calling alike for a[i:] and b[j:].
+func beginAlike(a, b string, i, j int) bool {
+	ta, tb := textOf(a), textOf(b)
+	return i+8 < len(a) && j+8 < len(b) && byteAt(ta, i) >= 7 && wordAt(ta, i) == wordAt(tb, j)
+}
+
+// alike returns the relation and the size of the leading entries in which a and b differ only by the
+// values of their counters, as the clocks of one system usually do. It stops at what only step can
+// read: an id of less than 7 or more than 127 bytes, or a counter of more than 8.
+//
+// It writes the result of [Clock.bound] for these entries to out, unless that is empty. If replaced
+// is Equal, only the relation is wanted, and alike returns once that is Concurrent.
+//
+// It is much faster than a loop over step, because it calls nothing and decodes no counters.
+func alike(a, b string, out []byte, replaced Ordering) (order Ordering, i int) {
+	ta, tb := textOf(a), textOf(b)
+	for n := min(len(a), len(b)) - 8; i < n; {
+		l := int(byteAt(ta, i))
+		if wordAt(ta, i) != wordAt(tb, i) || l < 7 || l >= 0x80 {
+			break
+		}
+		last := i + l - 7 // the word that ends with the id
+		for k := i + 8; k < last; k += 8 {
+			if wordAt(ta, k) != wordAt(tb, k) {
+				return order, i
+			}
+		}
+		if wordAt(ta, last) != wordAt(tb, last) {
+			break
+		}
+		// Move that word on until it ends with a counter. A varint ends with its highest bits, so
+		// the words have the order of the counters if those have the same length.
+		var x, y uint64
+		for {
+			last++
+			if x, y = wordAt(ta, last), wordAt(tb, last); int64(x&y) >= 0 {
+				break
+			}
+		}
+		if int64(x|y) < 0 || last > i+l+1 {
+			break
+		}
+		if x < y {
+			order |= Before
+		} else if x > y {
+			order |= After
+		}
+		if len(out) > 0 {
+			for k := i; k < last; k += 8 {
+				binary.LittleEndian.PutUint64(out[k:], wordAt(ta, k))
+			}
+			if (x < y) == (replaced == Before) {
+				x = y
+			}
+			binary.LittleEndian.PutUint64(out[last:], x)
+		}
+		if i = last + 8; order == Concurrent && replaced == Equal {
+			break
+		}
+	}
+	return order, i
 }
