@@ -21,8 +21,6 @@ func Suite() bar.Suite {
 	tiny.Note = "distkit takes less than half the memory"
 	sparse := row("`New`, add 3,000 keys, `Estimate`", ours, counting(3000))
 	sparse.Note = "distkit packs up to 3,072 keys into 3 bytes each and counts them almost exactly; the next row gives that up"
-	oneByOne := row("the same by 24 calls of `Merge`", func() counter { return merger{ours().(sketch)} }, merging(500))
-	oneByOne.Note = "after each call distkit packs the keys again, as long as there are at most 3,072"
 	stored := row("encode and decode, 100,000 keys", ours, storing)
 	stored.Note = "distkit verifies a checksum and every register, and prepares an `Estimate` in constant time; the peers copy bytes"
 	return bar.Suite{Package: "hll", Tables: []bar.Table{memory}, Rows: []bar.Row{
@@ -32,7 +30,7 @@ func Suite() bar.Suite {
 		row("the same with `WithDense`", sketches(hll.WithDense()), counting(3000)),
 		row("`New`, add 100,000 keys, `Estimate`", ours, counting(100_000)),
 		row("`Union` of 24 sketches of 500 keys, `Estimate`", ours, merging(500)),
-		oneByOne,
+		row("the same by 24 calls of `Merge`", func() counter { return merger{ours().(sketch)} }, merging(500)),
 		row("`Union` of 24 sketches of 40,000 keys, `Estimate`", ours, merging(40_000)),
 		stored,
 	}}
