@@ -76,9 +76,6 @@ func (s *Sketch) Touch(h uint64) {
 		b = s.inPart(x, true)
 	}
 	at := x >> 32
-	if b.get(0, at)&b.get(1, at>>8)&b.get(2, at>>16)&b.get(3, at>>24) == most {
-		return // the counters of popular keys are full, so most hits write nothing
-	}
 	s.additions += b.add(0, at) | b.add(1, at>>8) | b.add(2, at>>16) | b.add(3, at>>24)
 	if s.additions >= s.limit {
 		s.halve()

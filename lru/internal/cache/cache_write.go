@@ -27,7 +27,7 @@ func (c *Cache[K, V]) SetHashed(h uint64, key K, value V) bool {
 	case c.weight == c.capacity && c.evictor == nil:
 		c.recycle(hash, key, value)
 	default:
-		c.insert(0, hash, key, value, EntryMeta{Weight: 1})
+		c.insert(&target[K]{key: key, hash: hash, EntryMeta: EntryMeta{Weight: 1}}, &value)
 	}
 	return true
 }
@@ -71,17 +71,27 @@ func (c *Cache[K, V]) set(at Time, h uint64, key K, value V, ttl time.Duration, 
 	if ttl != 0 || c.life.timed() {
 		at.read(&c.life.clock)
 	}
-	now := at.at
-	t := c.meta(key, value, ttl)
+	t := target[K]{key: key, now: at, hash: c.hash.short(h)}
+	c.meta(&t.EntryMeta, key, &value, ttl)
 	t.Updates = updates
-	hash := c.hash.short(h)
-	i := c.prepare(now, hash, key)
-	fits := uint64(t.Weight) <= c.capacity && (i != none || !c.crowded())
-	c.assign(now, i, hash, key, value, t, fits)
+	c.prepare(&t)
+	t.fits = uint64(t.Weight) <= c.capacity && (t.node != none || !c.crowded())
+	c.assign(&t, &value)
 	if c.onEvict != nil {
 		c.report()
 	}
-	return fits
+	return t.fits
+}
+
+// target has all that a write knows besides the value. The steps of the write share it by a pointer,
+// because Go saves and reloads every argument around each call.
+type target[K comparable] struct {
+	key  K
+	now  Time
+	hash uint32
+	node uint32 // of the key, or none; see prepare
+	fits bool   // false if the value is too heavy for the cache
+	EntryMeta
 }
 
 // EntryMeta has the weight and the lifetime of a new value.
@@ -92,35 +102,33 @@ type EntryMeta struct {
 	Updates bool // if the old value was given a lifetime, that continues
 }
 
-// meta calls the functions of the user for the weight and the lifetime of a new value.
-func (c *Cache[K, V]) meta(key K, value V, ttl time.Duration) EntryMeta {
-	t := EntryMeta{Weight: 1, Own: ttl != 0}
+// meta calls the functions of the user for the weight and the TTL of a new value.
+func (c *Cache[K, V]) meta(t *EntryMeta, key K, value *V, ttl time.Duration) {
+	t.Weight, t.Life, t.Own = 1, ttl, ttl != 0
 	if c.weigher != nil {
-		t.Weight = c.weigher(key, value)
+		t.Weight = c.weigher(key, *value)
 	}
-	t.Life = c.lifetimeOf(key, value, ttl)
-	return t
+	if ttl == 0 && (c.life.usual != 0 || c.expiry != nil) {
+		t.Life = c.lifetimeOf(key, *value, ttl)
+	}
 }
 
-// prepare is called before a change of key. It removes some of the expired entries, including
-// that of key, and returns the node of key, or none.
-func (c *Cache[K, V]) prepare(now int64, hash uint32, key K) uint32 {
-	if c.life.wheel == nil {
-		return c.find(hash, key)
+// prepare finds the node of t before a change. It removes some of the expired entries, including
+// that of the key.
+func (c *Cache[K, V]) prepare(t *target[K]) {
+	if c.life.wheel != nil {
+		c.advance(t.now.read(&c.life.clock), maxExpirePerOp)
 	}
-	c.advance(now, maxExpirePerOp)
-	i := c.find(hash, key)
-	if i != none && c.dead(i, now) {
-		c.expire(i)
-		return none
+	if t.node, _ = c.search(t.hash, t.key); t.node != none && c.dead(t.node, t.now.at) {
+		c.expire(t.node)
+		t.node = none
 	}
-	return i
 }
 
-// assign sets the value of key. i is the node that prepare returned. If the value does not
-// fit, it removes the old one.
-func (c *Cache[K, V]) assign(now int64, i, hash uint32, key K, value V, t EntryMeta, fits bool) {
-	if !fits {
+// assign sets the value of t, after prepare. If the value does not fit, it removes the old one.
+func (c *Cache[K, V]) assign(t *target[K], value *V) {
+	i := t.node
+	if !t.fits {
 		if i != none {
 			c.remove(i, Replaced)
 		}
@@ -128,29 +136,29 @@ func (c *Cache[K, V]) assign(now int64, i, hash uint32, key K, value V, t EntryM
 		return
 	}
 	if t.Life != 0 && c.life.wheel == nil {
-		c.startTiming(now)
+		c.startTiming(t.now.at)
 	}
 	for r := c.renewals; r != nil; r = r.outer {
-		r.outdated = r.outdated || r.key == key
+		r.outdated = r.outdated || r.key == t.key
 	}
 	goesOn := t.Updates && i != none && c.life.isOwn(i)
 	switch {
 	case t.Life < 0 && !goesOn:
-		c.pass(i, key, value)
+		c.pass(i, t.key, *value)
 	case i == none:
-		c.insert(now, hash, key, value, t)
+		c.insert(t, value)
 	default:
 		c.queueReport(i, Replaced)
-		change := c.table.change(hash, i)
+		change := c.table.change(t.hash, i)
 		switch {
 		case !goesOn && c.life.wheel != nil:
-			c.start(i, now, t)
+			c.start(i, t.now.at, t.EntryMeta)
 		case goesOn && c.life.sliding:
-			c.start(i, now, EntryMeta{Life: time.Duration(*c.life.restarts.At(i)), Own: true})
+			c.start(i, t.now.at, EntryMeta{Life: time.Duration(*c.life.restarts.At(i)), Own: true})
 		}
 		c.storeValue(i, value)
 		change.done()
-		c.reconsider(now, i, hash, t.Weight)
+		c.reconsider(t.now.at, i, t.hash, t.Weight)
 	}
 }
 
@@ -169,24 +177,24 @@ func (c *Cache[K, V]) pass(i uint32, key K, value V) {
 }
 
 // insert adds an entry for a key that has none.
-func (c *Cache[K, V]) insert(now int64, hash uint32, key K, value V, t EntryMeta) {
-	if c.evictor != nil && t.Weight > 0 && c.evictor.miss(hash) {
+func (c *Cache[K, V]) insert(t *target[K], value *V) {
+	if c.evictor != nil && t.Weight > 0 && c.evictor.miss(t.hash) {
 		c.stats.GhostHits++
 	}
 	var i uint32
-	if w := c.life.wheel; c.weight == c.capacity && !c.weighted && (w == nil || now < w.NextDeadline.Load()) {
+	if w := c.life.wheel; c.weight == c.capacity && !c.weighted && (w == nil || t.now.at < w.NextDeadline.Load()) {
 		i = c.evict(none)
 		c.vacate(i)
 	} else {
-		c.makeRoom(now, uint64(t.Weight), none)
+		c.makeRoom(t.now.at, uint64(t.Weight), none)
 		i = c.reserve()
 	}
-	c.store(i, key, value)
+	c.store(i, t.key, value)
 	if c.life.wheel != nil {
-		c.start(i, now, t)
+		c.start(i, t.now.at, t.EntryMeta)
 	}
-	c.addToIndex(i, hash, t.Weight)
-	c.enter(i, hash)
+	c.addToIndex(i, t.hash, t.Weight)
+	c.enter(i, t.hash)
 	c.stats.Inserts++
 }
 
@@ -236,7 +244,7 @@ func (c *Cache[K, V]) queueReport(i uint32, why Reason) {
 func (c *Cache[K, V]) drop(i uint32, why Reason) {
 	c.queueReport(i, why)
 	c.removeFromIndex(i, c.hashOf(i))
-	c.store(i, *new(K), *new(V))
+	c.store(i, *new(K), new(V))
 }
 
 // report calls the function of WithOnEvict for each removed entry. The function may change

@@ -9,35 +9,35 @@ import (
 // Locked is one key while its shard is locked. It lets a caller change the entry and the calls in
 // progress in one step. End with Commit, or with Unlock if nothing in the cache has changed.
 type Locked[K comparable, V any] struct {
-	cache      *Sharded[K, V]
-	shard      *shard[K, V]
-	key        K
-	now        Time
-	hash, node uint32
-	fits       bool
+	target[K]
+	cache *Sharded[K, V]
+	shard *shard[K, V]
 }
 
-// Meta calls the functions of the user for the weight and the lifetime of a new value.
-func (e *Sharded[K, V]) Meta(key K, value V, ttl time.Duration) EntryMeta {
-	return e.template.meta(key, value, ttl)
+// Meta calls the functions of the user for the weight and the TTL of a new value.
+func (e *Sharded[K, V]) Meta(key K, value V, ttl time.Duration) (t EntryMeta) {
+	e.template.meta(&t, key, &value, ttl)
+	return t
 }
 
 // Lock locks the shard of key, whose hash is h.
-func (e *Sharded[K, V]) Lock(h uint64, key K) Locked[K, V] {
-	s, hash := e.locate(h)
-	s.mu.Lock()
-	return Locked[K, V]{cache: e, shard: s, key: key, hash: hash, node: s.cache.find(hash, key)}
+func (e *Sharded[K, V]) Lock(h uint64, key K) (l Locked[K, V]) {
+	l.cache, l.key = e, key
+	l.shard, l.hash = e.locate(h)
+	l.shard.mu.Lock()
+	l.node = l.shard.cache.find(l.hash, key)
+	return l
 }
 
-// LockFor is like Lock, and prepares for a Put with that weight and lifetime. It needs Commit.
+// LockFor is like Lock, and prepares for a Put with that weight and TTL. It needs Commit.
 func (e *Sharded[K, V]) LockFor(h uint64, key K, t EntryMeta) Locked[K, V] {
 	return e.lockAt(Time{}, h, key, t)
 }
 
-func (e *Sharded[K, V]) lockAt(m Time, h uint64, key K, t EntryMeta) Locked[K, V] {
-	s, hash := e.locate(h)
-	i, fits := e.lockFor(&m, s, hash, key, t)
-	return Locked[K, V]{e, s, key, m, hash, i, fits}
+func (e *Sharded[K, V]) lockAt(m Time, h uint64, key K, t EntryMeta) (l Locked[K, V]) {
+	l.cache, l.key, l.now, l.EntryMeta = e, key, m, t
+	l.shard = e.lockFor(h, &l.target)
+	return l
 }
 
 // InvalidateEach invalidates all calls and writes in progress, and calls change for each entry.
@@ -47,7 +47,7 @@ func (e *Sharded[K, V]) InvalidateEach(change func(*Locked[K, V])) {
 	e.invalidateAll(func(s *shard[K, V]) {
 		c, now := s.cache, Time{e.clock.Now(), true}
 		c.walk(false, func(i uint32) bool {
-			l = Locked[K, V]{cache: e, shard: s, key: c.nodes.At(i).key, now: now, hash: c.hashOf(i), node: i}
+			l = Locked[K, V]{target[K]{key: c.nodes.At(i).key, now: now, hash: c.hashOf(i), node: i}, e, s}
 			change(&l)
 			return true
 		})
@@ -93,11 +93,11 @@ func (l *Locked[K, V]) Get() (value V, ok bool) {
 	return value, ok
 }
 
-// Put sets the value, after LockFor with the same t. It does not invalidate calls in progress.
+// Put sets the value, after LockFor. It does not invalidate calls in progress.
 // Afterwards only Inflight and Commit may be called, as after Delete and Renew.
-func (l *Locked[K, V]) Put(value V, t EntryMeta) {
+func (l *Locked[K, V]) Put(value *V) {
 	l.shard.inflight.Changed(l.key)
-	l.shard.cache.assign(l.now.at, l.node, l.hash, l.key, value, t, l.fits)
+	l.shard.cache.assign(&l.target, value)
 }
 
 // Delete removes the entry, if there is one.
@@ -108,7 +108,7 @@ func (l *Locked[K, V]) Delete() { l.shard.cache.takeOut(l.node) }
 func (l *Locked[K, V]) Replace(value V) {
 	c := l.shard.cache
 	change := c.table.change(l.hash, l.node)
-	c.storeValue(l.node, value)
+	c.storeValue(l.node, &value)
 	change.done()
 }
 

@@ -109,7 +109,7 @@ func (e *Sharded[K, V]) get(h uint64, hashed bool, key K, access bool) (value V,
 			if found.key != key {
 				continue
 			}
-			if access && (v.unmarked(i) || v.reads.wants(hash)) {
+			if access && (v.count(i) < v.most || v.reads.wants(hash)) {
 				v.mark(i, hash)
 			}
 			if access && v.counting {
@@ -165,10 +165,9 @@ func (w *seqlockWrite) done() {
 
 // hitMarks counts the hits that took no lock, until the policy reads them.
 type hitMarks struct {
-	marks paged.Array[uint32] // atomic; two bits for each node: its hits that the policy has not counted
-	most  uint32              // the largest count
-	reads *readBuffer         // under Adaptive
-	votes *modeSelector       // under Adaptive, of all shards
+	marks []uint32    // atomic; two bits for each node: its hits that the policy has not counted
+	most  uint32      // the largest count
+	reads *readBuffer // under Adaptive
 }
 
 const marksPerWord = 16
@@ -185,8 +184,8 @@ func (p Policy) mostMarks() uint32 {
 	return 0
 }
 
-func newHitMarks(p Policy, votes *modeSelector) *hitMarks {
-	m := &hitMarks{most: p.mostMarks(), votes: votes}
+func newHitMarks(p Policy) *hitMarks {
+	m := &hitMarks{most: p.mostMarks()}
 	if p == Adaptive {
 		m.reads = new(readBuffer)
 	}
@@ -195,22 +194,25 @@ func newHitMarks(p Policy, votes *modeSelector) *hitMarks {
 
 // grow makes room for nodes below n. Hits that are marked meanwhile may be lost.
 func (m *hitMarks) grow(n int) {
-	m.marks.GrowFunc((n+marksPerWord-1)/marksPerWord, func(to, from []uint32) {
-		for i := range from {
-			to[i] = atomic.LoadUint32(&from[i])
+	words := (n + marksPerWord - 1) / marksPerWord
+	if words > cap(m.marks) {
+		larger := make([]uint32, len(m.marks), max(words, len(m.marks)+len(m.marks)/4))
+		for i := range larger {
+			larger[i] = atomic.LoadUint32(&m.marks[i])
 		}
-	})
+		m.marks = larger
+	}
+	m.marks = m.marks[:words]
 }
 
-// unmarked reports whether node i has less than the largest count.
-func (m *hitMarks) unmarked(i uint32) bool {
-	return atomic.LoadUint32(m.marks.At(i/marksPerWord))>>(i%marksPerWord*2)&3 < m.most
+func (m *hitMarks) count(i uint32) uint32 {
+	return atomic.LoadUint32(&m.marks[i/marksPerWord]) >> (i % marksPerWord * 2) & 3
 }
 
 // mark marks a hit of node i, whose key has that hash. If two goroutines do so at once, one mark
 // may be lost. A hot entry has the largest count already, so its hits write nothing.
 func (m *hitMarks) mark(i, hash uint32) {
-	w, shift := m.marks.At(i/marksPerWord), i%marksPerWord*2
+	w, shift := &m.marks[i/marksPerWord], i%marksPerWord*2
 	if marks := atomic.LoadUint32(w); marks>>shift&3 < m.most {
 		atomic.CompareAndSwapUint32(w, marks, marks+1<<shift)
 	}
@@ -219,14 +221,14 @@ func (m *hitMarks) mark(i, hash uint32) {
 	}
 }
 
+// marked reports whether node i has hits that the policy has not counted. m may be nil.
+func (m *hitMarks) marked(i uint32) bool { return m != nil && m.count(i) > 0 }
+
 // seen returns the marked hits of node i, and clears them.
 func (m *hitMarks) seen(i uint32) uint32 {
-	if m == nil {
+	if !m.marked(i) {
 		return 0
 	}
-	w, shift := m.marks.At(i/marksPerWord), i%marksPerWord*2
-	if atomic.LoadUint32(w)>>shift&3 == 0 {
-		return 0
-	}
-	return atomic.AndUint32(w, ^(3<<shift)) >> shift & 3
+	shift := i % marksPerWord * 2
+	return atomic.AndUint32(&m.marks[i/marksPerWord], ^(3<<shift)) >> shift & 3
 }

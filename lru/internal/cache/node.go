@@ -27,16 +27,19 @@ func (c *Cache[K, V]) renewNodes() {
 func (c *Cache[K, V]) extend(n int) {
 	c.nodes.Grow(n)
 	c.links, c.total = paged.FieldsOf(&c.nodes, func(n *node[K, V]) *link { return &n.link }), uint32(n)
+	for list := range c.heads {
+		c.head[list] = c.at(list)
+	}
 }
 
 // store makes key and value those of node i.
-func (c *Cache[K, V]) store(i uint32, key K, value V) {
+func (c *Cache[K, V]) store(i uint32, key K, value *V) {
 	if n := c.nodes.At(i); c.table.shared {
-		storeWords(c.layout, &n.entry, &entry[K, V]{key: key, value: value})
+		storeWords(c.layout, &n.entry, &entry[K, V]{key: key, value: *value})
 	} else {
-		n.key, n.value = key, value
+		n.key, n.value = key, *value
 	}
 }
 
 // storeValue replaces the value of node i.
-func (c *Cache[K, V]) storeValue(i uint32, value V) { c.store(i, c.nodes.At(i).key, value) }
+func (c *Cache[K, V]) storeValue(i uint32, value *V) { c.store(i, c.nodes.At(i).key, value) }

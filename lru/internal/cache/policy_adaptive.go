@@ -38,9 +38,8 @@ const sketchStart = 256
 
 func newAdaptive(s *slab, stats *Stats) *adaptive {
 	p := &adaptive{rng: rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())), stats: stats}
-	p.slab, p.votes = s, newVotes(1)
-	if s.hitMarks != nil {
-		p.votes = s.hitMarks.votes
+	if p.slab, p.votes = s, s.seat.votes; p.votes == nil {
+		p.votes = newVotes(1)
 	}
 	p.reset()
 	return p
@@ -51,8 +50,7 @@ func (p *adaptive) reset() {
 	p.count, p.sized = 0, sketchStart
 	p.sketch = tinylfu.New(sketchStart, p.rng.Uint64())
 	p.shadows = newShadowCaches(p.sketch, p.stats != nil)
-	p.shadows.scale(p.room, p.votes.voters)
-	p.publishSampleMask()
+	p.expect(p.room)
 	p.switchTo(0)
 }
 
@@ -69,8 +67,10 @@ func (p *adaptive) resize(capacity uint64) {
 // expect fits the shadow caches to a cache of that many entries.
 func (p *adaptive) expect(entries uint64) {
 	p.room = entries
-	p.shadows.scale(entries, p.votes.voters)
-	p.publishSampleMask()
+	p.shadows.scale(entries, p.seat.rank, p.votes.shards)
+	if p.hitMarks != nil {
+		p.reads.mask.Store(p.shadows.mask)
+	}
 }
 
 // fit makes the sketch large enough for that many entries.
@@ -79,7 +79,7 @@ func (p *adaptive) fit(entries uint64) {
 	p.sketch.Resize(int(p.sized))
 }
 
-// switchTo changes the mode. Other shards follow when they vote next.
+// switchTo changes the mode. Other shards follow with their next use.
 func (p *adaptive) switchTo(mode int) {
 	p.votes.choose(mode)
 	p.follow(mode)
@@ -93,16 +93,16 @@ func (p *adaptive) follow(mode int) {
 
 // ask counts a use of the key with that hash, and chooses the mode by the shadow caches.
 func (p *adaptive) ask(hash uint32) {
+	if mode := int(p.votes.mode.Load()); mode != p.mode { // other shards changed it
+		p.follow(mode)
+	}
 	if !p.shadows.sampled(hash) {
 		p.touchSketch(hash)
 		return
 	}
 	p.sketch.Touch(uint64(hash))
-	if mode := int(p.votes.mode.Load()); mode != p.mode { // other shards changed it
-		p.follow(mode)
-	}
 	hits := p.shadows.ask(hash)
-	best := p.votes.vote(hits, p.mode, p.shadows.room)
+	best := p.votes.vote(hits, p.mode, p.shadows.room*p.shadows.voters)
 	if p.stats != nil {
 		p.shadows.askSizes(p.stats, hash, hits[p.mode])
 	}
@@ -111,18 +111,22 @@ func (p *adaptive) ask(hash uint32) {
 	}
 }
 
-// publishSampleMask shows readers without the lock which keys are in the sample.
-func (p *adaptive) publishSampleMask() {
-	if p.hitMarks != nil {
-		p.reads.mask.Store(p.shadows.mask())
-	}
-}
-
 // drainReadBuffer counts the hits that readers without the lock have buffered.
 func (p *adaptive) drainReadBuffer() {
-	if p.hitMarks != nil {
-		p.reads.each(p.ask)
+	if p.hitMarks == nil {
+		return
 	}
+	b := p.reads
+	n := b.count.Load()
+	if n == 0 {
+		return
+	}
+	for k := range b.hashes[:n] {
+		if hit := b.hashes[k].Swap(0); hit != 0 {
+			p.ask(uint32(hit))
+		}
+	}
+	b.count.Store(0)
 }
 
 // settle counts all hits that took no lock.
@@ -155,7 +159,7 @@ func (p *adaptive) miss(hash uint32) bool {
 	larger := p.stats.SampledHits[twiceAsLarge]
 	p.ask(hash)
 	if p.stats.SampledHits[twiceAsLarge] > larger { // and so would about as many for each key outside the sample
-		p.stats.GhostHits += 1 << p.shadows.shift
+		p.stats.GhostHits += p.votes.shards << p.shadows.shift / p.shadows.voters
 	}
 	return false
 }
@@ -235,15 +239,22 @@ func (p *adaptive) restore(i uint32, note uint64) bool {
 }
 
 // modeSelector is the shared score by which all shards of a Concurrent choose one mode. A
-// shard alone sees too few hits. A Cache has one for itself.
+// small shard alone sees too few hits. A Cache has one for itself.
 type modeSelector struct {
-	voters uint64 // shards
+	shards uint64
 	mode   atomic.Uint32
+	_      [116]byte // every miss reads mode, and votes write gains
 	// gains counts how many more hits each mode had than the current one, at least 0.
 	gains [len(policyModes)]atomic.Int64
 }
 
-func newVotes(voters int) *modeSelector { return &modeSelector{voters: uint64(voters)} }
+func newVotes(shards int) *modeSelector { return &modeSelector{shards: uint64(shards)} }
+
+// seat is the place of a shard among those that choose a mode together. It is zero in a Cache.
+type seat struct {
+	votes *modeSelector
+	rank  uint64 // the number of the shard
+}
 
 // choose sets the mode and clears the score.
 func (v *modeSelector) choose(mode int) {
@@ -254,9 +265,9 @@ func (v *modeSelector) choose(mode int) {
 }
 
 // vote counts which shadow caches of a shard had a key. mode is the current mode of the
-// shard, and room the capacity of each shadow cache. It returns the best mode.
+// shard, and room the capacity of all shadow caches of a mode. It returns the best mode.
 func (v *modeSelector) vote(hits [len(policyModes)]bool, mode int, room uint64) int {
-	best, most := mode, int64(room*v.voters)
+	best, most := mode, int64(room)
 	for k := range hits {
 		g := &v.gains[k]
 		switch {
@@ -295,18 +306,4 @@ func (h *readBuffer) add(hash uint32) {
 	if n := h.count.Load(); n < readBufferSize && h.count.CompareAndSwap(n, n+1) {
 		h.hashes[n].Store(isFull | uint64(hash))
 	}
-}
-
-// each empties the buffer.
-func (h *readBuffer) each(f func(hash uint32)) {
-	n := h.count.Load()
-	if n == 0 {
-		return
-	}
-	for k := range h.hashes[:n] {
-		if p := h.hashes[k].Swap(0); p != 0 {
-			f(uint32(p))
-		}
-	}
-	h.count.Store(0)
 }

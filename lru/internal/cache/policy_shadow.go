@@ -1,15 +1,24 @@
 package cache
 
-import "github.com/distkit/distkit/internal/tinylfu"
+import (
+	"math"
+
+	"github.com/distkit/distkit/internal/tinylfu"
+)
 
 // shadowCaches are small caches that see a sample of the keys. If one key of n is in the
 // sample, their hit ratio is about that of a cache n times as large. There is one for each
 // mode, to compare them. With WithStats there are others for other capacities, in the current
 // mode.
+//
+// Shards choose the mode together, and only as many of them have a sample as it takes to fill
+// mostRoom. Otherwise the work for each miss would grow with the number of shards.
 type shadowCaches struct {
 	byMode [len(policyModes)]*shadowCache
 	bySize [len(Sizes)]*shadowCache // nil for the size 1, and without WithStats
 	shift  uint                     // one key of 1<<shift is in the sample
+	mask   uint32                   // the bits that are 0 in the hashes of the sample
+	voters uint64                   // shards that have a sample
 	room   uint64                   // capacity of each shadow cache in byMode
 }
 
@@ -54,17 +63,16 @@ func newShadowCache(sketch *tinylfu.Sketch, of policyMode) *shadowCache {
 func (c *shadowCache) ask(hash uint32) bool {
 	i := c.find(hash, hash)
 	if i == none {
-		c.insert(0, hash, hash, struct{}{}, EntryMeta{Weight: 1})
+		c.insert(&target[uint32]{key: hash, hash: hash, EntryMeta: EntryMeta{Weight: 1}}, &struct{}{})
 	} else {
 		c.access(i, hash)
 	}
 	return i != none
 }
 
-// scale fits m to a shard of that many entries. All shards vote together, so with several of them
-// each needs a smaller sample.
-func (m *shadowCaches) scale(entries, shards uint64) {
-	before, most := m.shift, max(mostRoom/shards, 2*leastRoom)
+// scale fits m to a shard of that many entries and that rank.
+func (m *shadowCaches) scale(entries, rank, shards uint64) {
+	before, most := m.mask, max(mostRoom/shards, 2*leastRoom)
 	for entries>>m.shift > most && m.shift < mostShift {
 		m.shift++
 	}
@@ -72,8 +80,12 @@ func (m *shadowCaches) scale(entries, shards uint64) {
 		m.shift--
 	}
 	m.room = max(1, entries>>m.shift)
+	m.voters = min((mostRoom+m.room-1)/m.room, shards)
+	if m.mask = (1<<m.shift - 1) << sampleBit; rank >= m.voters {
+		m.mask = math.MaxUint32
+	}
 	m.each(func(c *shadowCache, size float64) {
-		if m.shift > before {
+		if m.mask > before {
 			c.walk(false, func(i uint32) bool {
 				if !m.sampled(*c.hashes.At(i)) {
 					c.remove(i, Deleted)
@@ -108,10 +120,7 @@ func (m *shadowCaches) follow(mode int) {
 }
 
 // sampled reports whether keys with that hash are in the sample.
-func (m *shadowCaches) sampled(hash uint32) bool { return hash&m.mask() == 0 }
-
-// mask returns the bits that are 0 in the hashes of the sample.
-func (m *shadowCaches) mask() uint32 { return (1<<m.shift - 1) << sampleBit }
+func (m *shadowCaches) sampled(hash uint32) bool { return hash&m.mask == 0 }
 
 // ask lets the shadow cache of each mode see a key, and returns which of them had it.
 func (m *shadowCaches) ask(hash uint32) (hits [len(policyModes)]bool) {

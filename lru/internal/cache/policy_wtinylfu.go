@@ -1,9 +1,6 @@
 package cache
 
-import (
-	"github.com/distkit/distkit/internal/tinylfu"
-	"github.com/distkit/distkit/lru/internal/paged"
-)
+import "github.com/distkit/distkit/internal/tinylfu"
 
 // policyMode has the window size and the admission rule of a wtinylfu.
 type policyMode struct {
@@ -30,7 +27,7 @@ type wtinylfu struct {
 	capacity uint64
 	window   uint64 // largest weight of list recent, at least 1
 
-	lists  paged.Array[uint8] // two bits for each node: its list
+	lists  []uint8 // two bits for each node: its list
 	weight [protected + 1]uint64
 }
 
@@ -42,10 +39,10 @@ const maxMovesPerOp = 16
 // took no lock. If all were hit lately, any of them may be evicted.
 const maxSecondChances = 64
 
-func (p *wtinylfu) grow(n int) { p.lists.Grow(n/4 + 1) }
-func (p *wtinylfu) reset()     { p.lists, p.weight = paged.Array[uint8]{}, [protected + 1]uint64{} }
+func (p *wtinylfu) grow(n int) { p.lists = append(p.lists, make([]uint8, n/4+1-len(p.lists))...) }
+func (p *wtinylfu) reset()     { p.lists, p.weight = nil, [protected + 1]uint64{} }
 
-func (p *wtinylfu) listOf(i uint32) uint8 { return *p.lists.At(i / 4) >> (i % 4 * 2) & 3 }
+func (p *wtinylfu) listOf(i uint32) uint8 { return p.lists[i/4] >> (i % 4 * 2) & 3 }
 
 func (p *wtinylfu) resize(capacity uint64) {
 	p.capacity = capacity
@@ -61,8 +58,9 @@ func (p *wtinylfu) setMode(m policyMode) {
 func (p *wtinylfu) miss(uint32) bool { return false }
 
 func (p *wtinylfu) insert(i, _ uint32) {
-	p.enter(recent, i)
-	p.shrink(recent, i, p.window)
+	if p.enter(recent, i); p.weight[recent] > p.window {
+		p.shrink(recent, i, p.window)
+	}
 }
 
 func (p *wtinylfu) hit(i, _ uint32) {
@@ -100,10 +98,10 @@ func (p *wtinylfu) shrink(list uint8, i uint32, most uint64) {
 
 // enter makes i the newest entry of a list.
 func (p *wtinylfu) enter(list uint8, i uint32) {
-	lists, shift := p.lists.At(i/4), i%4*2
+	lists, shift := &p.lists[i/4], i%4*2
 	*lists = *lists&^(3<<shift) | list<<shift
 	p.append(uint32(list), i)
-	p.reweigh(i, p.weightOf(i))
+	p.weight[list] += p.weightOf(i)
 }
 
 func (p *wtinylfu) move(i uint32, list uint8) {
@@ -121,13 +119,15 @@ func (p *wtinylfu) remove(i uint32) {
 func (p *wtinylfu) evict(keep uint32) (out uint32) {
 	for moved := 0; ; moved++ {
 		candidate, victim := p.oldest(recent, keep), p.victim(keep)
-		if moved < maxSecondChances && p.catchUpEither(candidate, victim) {
-			continue
+		if victim != none && p.weight[recent] < p.window { // the window keeps its entries
+			candidate = none
 		}
 		switch {
+		case moved < maxSecondChances && (p.marked(candidate) && p.catchUp(candidate) || p.marked(victim) && p.catchUp(victim)):
+			continue
 		case victim == none:
 			out = candidate
-		case candidate == none || p.weight[recent] < p.window:
+		case candidate == none:
 			out = victim
 		case moved < maxMovesPerOp && p.weight[recent] > p.window: // the window has become smaller
 			p.move(candidate, main)
@@ -169,26 +169,12 @@ func (p *wtinylfu) touchSketch(hash uint32) {
 	}
 }
 
-// catchUpEither is catchUp for the one of the two that may be evicted.
-func (p *wtinylfu) catchUpEither(candidate, victim uint32) bool {
-	switch {
-	case p.hitMarks == nil:
-		return false
-	case victim == none:
-		return p.catchUp(candidate)
-	case candidate == none || p.weight[recent] < p.window:
-		return p.catchUp(victim)
-	}
-	return p.catchUp(candidate) || p.catchUp(victim)
-}
-
 // victim returns the entry outside of the window that would be evicted next, or none.
 func (p *wtinylfu) victim(keep uint32) uint32 {
-	if i := p.oldest(main, keep); i != main {
-		return i
-	}
-	if i := p.oldest(protected, keep); i != protected {
-		return i
+	for list := uint32(main); list <= protected; list++ {
+		if i := p.oldest(list, keep); i != list {
+			return i
+		}
 	}
 	return none
 }

@@ -39,69 +39,62 @@ const elsewhere = 64
 
 const attempts = 8 // to choose that shard
 
-// lockFor locks the shard of key and makes room for the entry that t describes. It returns the node
-// of key, if that has not expired, and false if the entry can never fit. If the quota of the
-// shard is still too small afterwards, the shard must evict entries of its own.
-func (e *Sharded[K, V]) lockFor(m *Time, s *shard[K, V], hash uint32, key K, t EntryMeta) (i uint32, ok bool) {
-	if t.Life != 0 {
+// lockFor locks the shard of t, whose key has the hash h, prepares t, and gets the quota for its
+// weight. If the quota of the shard is still too small afterwards, the shard must evict entries of
+// its own.
+func (e *Sharded[K, V]) lockFor(h uint64, t *target[K]) *shard[K, V] {
+	h = e.hash.mixed(h)
+	s := e.of(h)
+	if t.hash = uint32(h); t.Life != 0 {
 		e.expectExpiry()
-		m.read(&e.clock)
+		t.now.read(&e.clock)
 	}
 	s.mu.Lock()
 	for tried := false; ; tried = true {
 		c := s.cache // which ReadFrom may change when s is unlocked
-		if c.life.wheel != nil {
-			m.read(&e.clock)
+		c.prepare(t)
+		if t.fits = uint64(t.Weight) <= e.quota.limit.Load() && (t.node != none || !c.crowded()); !t.fits {
+			return s
 		}
-		i = c.prepare(m.at, hash, key)
-		if uint64(t.Weight) > e.quota.limit.Load() || i == none && c.crowded() {
-			return i, false
+		others := c.weight
+		if t.node != none {
+			others -= c.weightOf(t.node)
 		}
-		needed, held := c.weight+uint64(t.Weight), uint64(0)
-		if i != none {
-			held = c.weightOf(i)
-			needed -= held
+		needed := others + uint64(t.Weight)
+		if needed > c.capacity {
+			c.capacity += e.quota.claim(needed - c.capacity)
 		}
-		if needed <= c.capacity {
-			return i, true
-		}
-		c.capacity += e.quota.claim(needed - c.capacity)
-		if needed <= c.capacity {
-			return i, true
-		}
-		if n := needed - c.capacity; c.weight-held < n {
-			e.collectQuota(s, m, needed-c.weight)
-		} else if tried || len(e.shards) == 1 || !e.evictElsewhere(s, m) {
-			e.refit(&c.core)
-			return i, true
+		switch {
+		case needed <= c.capacity:
+			return s
+		case others < needed-c.capacity:
+			e.collectQuota(s, &t.now, needed-c.weight)
+		case tried:
+			return s
+		case s.turns > 0:
+			s.turns--
+			return s
+		case !e.rebalance(s, &t.now):
+			return s
 		}
 	}
 }
 
-// refit adapts the policy of a shard to the size of the shard, if that differs much from the
-// expected size.
-func (e *Sharded[K, V]) refit(c *core) {
-	if len(e.shards) == 1 {
-		return
+// rebalance adapts the policy of s to the size of s, and lets another shard evict an entry in
+// favor of s. The probability of each shard is proportional to its weight, as if one of all entries
+// were drawn. It reports whether it has unlocked s meanwhile.
+func (e *Sharded[K, V]) rebalance(s *shard[K, V], m *Time) bool {
+	c, mean := s.cache, e.quota.used.Load()>>(64-e.shift)
+	switch s.turns = elsewhere - 1; {
+	case len(e.shards) == 1:
+		return false
+	case c.weight < mean/2: // its keys came late
+		s.turns = 1
+	case c.weight < mean-mean/8:
+		s.turns = elsewhere/4 - 1
 	}
 	if c.weight > c.share+c.share/4+1 || c.weight < c.share-c.share/4 {
 		c.fit(c.weight)
-	}
-}
-
-// evictElsewhere lets another shard evict an entry in favor of s, if it is time for that.
-// The probability of each shard is proportional to its weight, as if one of all entries
-// were drawn.
-func (e *Sharded[K, V]) evictElsewhere(s *shard[K, V], m *Time) bool {
-	mean, every := e.quota.used.Load()>>(64-e.shift), uint8(elsewhere)
-	switch weight := s.cache.weight; {
-	case weight < mean/2: // its keys came late
-		every = 2
-	case weight < mean-mean/8:
-		every = elsewhere / 4
-	}
-	if s.turns++; s.turns&(every-1) != 0 {
-		return false
 	}
 	for range attempts {
 		other := &e.shards[rand.Uint64()&uint64(len(e.shards)-1)]

@@ -45,7 +45,7 @@ type shard[K comparable, V any] struct {
 	inflight inflight.Group[K, V]
 	changes  uint64        // counts the changes of cache
 	counted  int           // entries of cache that Sharded.entries counts
-	turns    uint8         // how often s needed room
+	turns    uint8         // evictions before the next rebalance
 	weight   atomic.Uint64 // of cache, for readers without the lock
 	_        [64]byte      // no two shards in one pair of cache lines
 }
@@ -81,7 +81,7 @@ func (e *Sharded[K, V]) Init(config Config[K, V]) {
 	e.expires.Store(t.life.timed())
 	votes := newVotes(shards)
 	for i := range e.shards {
-		e.shards[i].attach(e.part(e.share(), votes))
+		e.shards[i].attach(e.part(seat{votes, uint64(i)}))
 	}
 }
 
@@ -110,13 +110,13 @@ func (e *Sharded[K, V]) share() uint64 {
 }
 
 // part returns an empty cache for a shard that has no quota yet. All caches that are in use at the
-// same time share votes.
-func (e *Sharded[K, V]) part(share uint64, votes *modeSelector) *Cache[K, V] {
-	p := *e.template
+// same time share the votes of their seats.
+func (e *Sharded[K, V]) part(at seat) *Cache[K, V] {
+	p, share := *e.template, e.share()
 	if e.lockFreeReads {
-		p.hitMarks = newHitMarks(p.policy, votes)
+		p.hitMarks = newHitMarks(p.policy)
 	}
-	p.capacity = share
+	p.capacity, p.seat = share, at
 	p.begin()
 	p.capacity, p.share, p.inShard = 0, share, true
 	return &p

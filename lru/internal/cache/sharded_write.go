@@ -6,13 +6,13 @@ import (
 )
 
 func (e *Sharded[K, V]) Set(m Time, h uint64, key K, value V, ttl time.Duration) bool {
-	t := e.template.meta(key, value, ttl)
-	s, hash := e.locate(h)
-	i, fits := e.lockFor(&m, s, hash, key, t)
+	t := target[K]{key: key, now: m}
+	e.template.meta(&t.EntryMeta, key, &value, ttl)
+	s := e.lockFor(h, &t)
 	s.inflight.Invalidate(key)
-	s.cache.assign(m.at, i, hash, key, value, t, fits)
+	s.cache.assign(&t, &value)
 	e.unlock(s)
-	return fits
+	return t.fits
 }
 
 func (e *Sharded[K, V]) GetOrSet(key K, value V) (actual V, loaded bool) {
@@ -20,11 +20,10 @@ func (e *Sharded[K, V]) GetOrSet(key K, value V) (actual V, loaded bool) {
 	if actual, loaded = e.GetHashed(h, key); loaded {
 		return actual, true
 	}
-	t := e.Meta(key, value, 0)
-	l := e.LockFor(h, key, t)
+	l := e.LockFor(h, key, e.Meta(key, value, 0))
 	if actual, loaded = l.Get(); !loaded { // else another goroutine was faster
 		l.Inflight().Invalidate(key)
-		l.Put(value, t)
+		l.Put(&value)
 		actual = value
 	}
 	l.Commit().Report()
@@ -82,7 +81,7 @@ func (e *Sharded[K, V]) tryCompute(m Time, h uint64, key K, f computeFunc[V]) (v
 		l.Renew(fresh, t)
 	case op == setEntry:
 		l.Inflight().Invalidate(key)
-		if l.Put(fresh, t); !l.fits {
+		if l.Put(&fresh); !l.fits {
 			return value, keepEntry, true
 		}
 		value = fresh

@@ -23,15 +23,17 @@ const none = recent // no node: it is a head, so it is never an entry
 // are in an array of the holder, because they have keys and values, whose types the slab does
 // not know.
 type slab struct {
-	heads   uint32              // how many lists there are
-	free    uint32              // first free node
-	links   paged.Fields[link]  // of the nodes
-	hashes  paged.Array[uint32] // of the keys, if keepsHashes
-	weights paged.Array[uint32] // if weighted
-	total   uint32              // how many nodes there are
-	fresh   uint32              // nodes from here on were never used
-	cursors *cursor             // iterations in progress
+	heads   uint32               // how many lists there are
+	free    uint32               // first free node
+	links   paged.Fields[link]   // of the nodes
+	head    [protected + 1]*link // the first of them, which most operations need
+	hashes  paged.Array[uint32]  // of the keys, if keepsHashes
+	weights paged.Array[uint32]  // if weighted
+	total   uint32               // how many nodes there are
+	fresh   uint32               // nodes from here on were never used
+	cursors *cursor              // iterations in progress
 	holder  holder
+	seat    seat // for Adaptive
 
 	keepsHashes bool   // because hashing a key again may give another hash
 	weighted    bool   // there is a weigher
@@ -60,7 +62,7 @@ func (s *slab) reset() {
 	}
 	s.hashes, s.weights = paged.Array[uint32]{}, paged.Array[uint32]{}
 	if s.hitMarks != nil {
-		s.marks = paged.Array[uint32]{}
+		s.marks = nil
 	}
 	s.growDetails(int(s.heads))
 }
@@ -120,8 +122,7 @@ func (s *slab) put(i uint32) {
 
 // append makes i the newest entry of a list.
 func (s *slab) append(list, i uint32) {
-	l := s.links
-	head := l.At(list)
+	l, head := s.links, s.head[list]
 	newest := head.older
 	*l.At(i) = link{newest, list}
 	l.At(newest).newer = i
@@ -169,7 +170,7 @@ func (s *slab) unlink(i uint32) {
 
 // oldest returns the oldest entry of a list, other than keep, or the list itself.
 func (s *slab) oldest(list, keep uint32) uint32 {
-	i := s.at(list).newer
+	i := s.head[list].newer
 	if i == keep {
 		i = s.at(i).newer
 	}
@@ -178,7 +179,7 @@ func (s *slab) oldest(list, keep uint32) uint32 {
 
 // newest returns the newest entry of a list, other than keep, or the list itself.
 func (s *slab) newest(list, keep uint32) uint32 {
-	i := s.at(list).older
+	i := s.head[list].older
 	if i == keep {
 		i = s.at(i).older
 	}
@@ -199,7 +200,7 @@ func (s *slab) inOrder(at uint32) uint32 {
 
 // touch makes i the newest entry of its list.
 func (s *slab) touch(list, i uint32) {
-	if s.at(list).older != i {
+	if s.head[list].older != i {
 		s.unlink(i)
 		s.append(list, i)
 	}

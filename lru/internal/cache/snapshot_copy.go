@@ -120,7 +120,7 @@ func (c *Cache[K, V]) add(r *record[K, V], now int64, at int) (err error) {
 		return nil
 	}
 	i := c.reserve()
-	c.store(i, r.key, r.value)
+	c.store(i, r.key, &r.value)
 	c.addToIndex(i, r.hash, r.weight)
 	if !r.noted || r.weight == 0 {
 		c.enter(i, r.hash)

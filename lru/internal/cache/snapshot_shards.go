@@ -159,7 +159,7 @@ func (e *Sharded[K, V]) parts(entries int) []*Cache[K, V] {
 	caches, votes := make([]*Cache[K, V], len(e.shards)), newVotes(len(e.shards))
 	share := float64(entries) / float64(len(caches))
 	for k := range caches {
-		c := e.part(e.share(), votes)
+		c := e.part(seat{votes, uint64(k)})
 		c.onEvict, c.capacity = nil, math.MaxUint64
 		c.expect(int(share + 3*math.Sqrt(share))) // three standard deviations more than the mean
 		caches[k] = c

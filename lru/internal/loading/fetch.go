@@ -88,7 +88,7 @@ func (b *Backed[K, V]) commit(l *load[K, item[V]], failure error) {
 			r = b.fallBack(&s, c, r)
 		case !c.Cacheable():
 		case f.err == nil || f.value.absent:
-			s.Put(f.value, f.meta)
+			s.Put(&f.value)
 		default:
 			s.Delete()
 		}

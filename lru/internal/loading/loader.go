@@ -130,7 +130,7 @@ func commitValue[K comparable, V any](l *load[K, V], failure error) {
 	ld.count(f.err != nil)
 	s := ld.cache.LockFor(c.hash, c.key, f.meta)
 	if f.err == nil && c.Cacheable() {
-		s.Put(f.value, f.meta)
+		s.Put(&f.value)
 	}
 	c.Finish(result[V]{Value: f.value, Err: f.err})
 	c.evicted = s.Commit()

@@ -178,7 +178,7 @@ func (w *save[K, V]) End(failure error) {
 	}
 	s := b.cache.LockFor(w.hash, w.key, r.meta)
 	if r.err == nil && !w.deletes && !b.writes.Around && w.write.Cacheable() {
-		s.Put(r.value, r.meta)
+		s.Put(&r.value)
 	} else {
 		s.Delete()
 	}
@@ -235,7 +235,7 @@ func (b *Backed[K, V]) writeBehind(ctx context.Context, c *change[K, V]) (err er
 			s.Delete()
 		case put:
 			s.Inflight().Wrote(c.key, c.result())
-			s.Put(r, meta)
+			s.Put(&r)
 		}
 		if s.Commit().Report(); put {
 			return nil

@@ -32,12 +32,7 @@ func pageBits(size uintptr) uint { return uint(max(6, min(13, 20-bits.Len(uint(s
 func (a *Array[E]) Len() int { return a.len }
 
 // Grow makes room for n elements. The new ones are zero. It invalidates pointers to elements.
-func (a *Array[E]) Grow(n int) { a.GrowFunc(n, copyAll) }
-
-func copyAll[E any](to, from []E) { copy(to, from) }
-
-// GrowFunc is like Grow, for elements that others may write meanwhile. It calls move instead of copy.
-func (a *Array[E]) GrowFunc(n int, move func(to, from []E)) { a.grow(n, move, nil) }
+func (a *Array[E]) Grow(n int) { a.grow(n, nil) }
 
 // staysBlock reports whether a has no pages after it has grown to n elements.
 func (a *Array[E]) staysBlock(n int) bool {
@@ -46,10 +41,10 @@ func (a *Array[E]) staysBlock(n int) bool {
 }
 
 // grow uses shared, unless it is nil, for all new pages that are full.
-func (a *Array[E]) grow(n int, move func(to, from []E), shared page[E]) {
+func (a *Array[E]) grow(n int, shared page[E]) {
 	extended := func(old []E, n int) []E {
 		fresh := make([]E, n)
-		move(fresh[:len(old)], old)
+		copy(fresh, old)
 		return fresh
 	}
 	if n <= a.len {
@@ -92,13 +87,13 @@ func (s *Sparse[E]) Grow(n int) {
 	if perPage := 1 << pageBits(sizeOf[E]()); s.zeros == nil && n-s.len > 2*perPage && !s.staysBlock(n) {
 		s.zeros = pageOf(make([]E, perPage))
 	}
-	s.grow(n, copyAll, s.zeros)
+	s.grow(n, s.zeros)
 }
 
 // Own returns element i for writing.
 func (s *Sparse[E]) Own(i uint32) *E {
-	if uint(i) < uint(len(s.block)) {
-		return &s.block[i]
+	if block := s.block; uint(i) < uint(len(block)) {
+		return &block[i]
 	}
 	return s.ownInPage(i)
 }

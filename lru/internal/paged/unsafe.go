@@ -21,8 +21,8 @@ func replace[E any](old *page[E], by page[E]) {
 
 // At returns element i, which must exist.
 func (a *Array[E]) At(i uint32) (e *E) {
-	if uint(i) < uint(len(a.block)) {
-		return &a.block[i]
+	if block := a.block; uint(i) < uint(len(block)) {
+		return &block[i]
 	}
 	shift := pageBits(unsafe.Sizeof(*e))
 	return (*E)(unsafe.Add(unsafe.Pointer(a.pages[i>>shift]), uintptr(i&(1<<shift-1))*unsafe.Sizeof(*e)))
@@ -30,8 +30,8 @@ func (a *Array[E]) At(i uint32) (e *E) {
 
 // ReadAt returns element i for reading, while another goroutine may call Own.
 func (s *Sparse[E]) ReadAt(i uint32) (e *E) {
-	if uint(i) < uint(len(s.block)) {
-		return &s.block[i]
+	if block := s.block; uint(i) < uint(len(block)) {
+		return &block[i]
 	}
 	shift := pageBits(unsafe.Sizeof(*e))
 	first := atomic.LoadPointer((*unsafe.Pointer)(unsafe.Pointer(&s.pages[i>>shift])))
