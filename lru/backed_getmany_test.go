@@ -53,6 +53,31 @@ func TestGetManySharesLoads(t *testing.T) {
 	})
 }
 
+// Many stores load in batches but do not save so, or the other way round.
+func TestEachBatchMethodIsUsedWithoutTheOther(t *testing.T) {
+	type loader interface {
+		lru.Store[int, int]
+		LoadAll(context.Context, []int) (map[int]int, error)
+	}
+	type saver interface {
+		lru.Store[int, int]
+		SaveAll(context.Context, map[int]int) error
+	}
+	s := newShelf(t, map[int]int{1: 10, 2: 20})
+	c := newBacked(t, 100, struct{ loader }{batchShelf{s}}, lru.Backing[int]{})
+	got, err := c.GetMany(bg, []int{1, 2})
+	require.NoError(t, err)
+	assert.Equal(t, map[int]int{1: 10, 2: 20}, got)
+	assert.Equal(t, []string{"loadall [1 2]"}, s.calls())
+	closes(t, c)
+
+	c = newBacked(t, 100, struct{ saver }{batchShelf{s}}, lru.Backing[int]{Writes: lru.WriteBehind, FlushInterval: time.Hour})
+	require.NoError(t, c.Set(bg, 1, 11))
+	require.NoError(t, c.Set(bg, 2, 21))
+	closes(t, c)
+	assert.Regexp(t, `^\[saveall \[(1 2|2 1)]]$`, s.calls())
+}
+
 // Without LoadAll, GetMany runs a limited number of loads at a time.
 func TestGetManyByLoads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -24,7 +24,7 @@ type Store[K comparable, V any] interface {
 }
 
 // BatchStore is a Store that loads and saves many keys at once. A Backed cache
-// uses these methods if its Store has them.
+// uses each of these methods if its Store has it, even without the other.
 type BatchStore[K comparable, V any] interface {
 	Store[K, V]
 	// SaveAll saves all of m. After an error each key may be saved or not. SaveAll
@@ -48,8 +48,15 @@ type ExpiringStore[K comparable, V any] interface {
 // methodsOf returns the methods of s that a Backed uses.
 func methodsOf[K comparable, V any](s Store[K, V]) loading.Store[K, V] {
 	m := loading.Store[K, V]{Load: s.Load, Save: s.Save, Delete: s.Delete}
-	if batches, ok := s.(BatchStore[K, V]); ok {
-		m.LoadAll, m.SaveAll = batches.LoadAll, batches.SaveAll
+	if batches, ok := s.(interface {
+		LoadAll(context.Context, []K) (map[K]V, error)
+	}); ok {
+		m.LoadAll = batches.LoadAll
+	}
+	if batches, ok := s.(interface {
+		SaveAll(context.Context, map[K]V) error
+	}); ok {
+		m.SaveAll = batches.SaveAll
 	}
 	if expiring, ok := s.(ExpiringStore[K, V]); ok {
 		m.LoadWithTTL, m.LoadAll = expiring.LoadWithTTL, nil // LoadAll returns no lifetimes

@@ -36,7 +36,7 @@ type Cache[K Key, V any] struct {
 
 // New returns a cache of at most capacity values in this process. All processes use the same name,
 // which is not empty. client is a Client, a FailoverClient or a ClusterClient, of which the cache
-// keeps one connection busy. If store is an [lru.BatchStore], GetMany uses its LoadAll.
+// keeps one connection busy. If store has the LoadAll of an [lru.BatchStore], GetMany uses it.
 //
 // New waits for Redis up to [WithTimeout]. It returns an error if Redis refuses the credentials or
 // the commands, but not if Redis is down. Call Close at the end.

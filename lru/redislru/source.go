@@ -3,7 +3,6 @@ package redislru
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -26,7 +25,7 @@ type source[K Key, V any] struct {
 
 // asStore returns s, with LoadAll only if that saves round trips.
 func (s *source[K, V]) asStore() lru.Store[K, V] {
-	if _, batches := s.store.(lru.BatchStore[K, V]); batches || s.config.secondTTL > 0 {
+	if _, batches := s.store.(batchLoader[K, V]); batches || s.config.secondTTL > 0 {
 		return s
 	}
 	return struct{ lru.Store[K, V] }{s}
@@ -41,9 +40,6 @@ func (s *source[K, V]) Delete(ctx context.Context, key K) error {
 	defer s.invalidate(ctx, key)
 	return s.store.Delete(ctx, key)
 }
-
-// SaveAll makes s a BatchStore. Only write-behind would call it.
-func (s *source[K, V]) SaveAll(context.Context, map[K]V) error { return errors.ErrUnsupported }
 
 // invalidate runs however a write has ended, because the store may have changed even so.
 func (s *source[K, V]) invalidate(ctx context.Context, key K) {

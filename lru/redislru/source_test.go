@@ -171,8 +171,6 @@ type batches struct {
 	calls atomic.Int64
 }
 
-func (*batches) SaveAll(context.Context, map[string]string) error { return errors.ErrUnsupported }
-
 func (b *batches) LoadAll(ctx context.Context, keys []string) (map[string]string, error) {
 	b.calls.Add(1)
 	found := map[string]string{}

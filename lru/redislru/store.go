@@ -14,9 +14,14 @@ import (
 // maxLoads is the number of loads that run at a time for a store without LoadAll, as in lru.
 const maxLoads = 16
 
+// batchLoader is the half of an lru.BatchStore that a Cache uses.
+type batchLoader[K comparable, V any] interface {
+	LoadAll(ctx context.Context, keys []K) (map[K]V, error)
+}
+
 // loadFromStore puts the values of keys into found, and leaves out absent ones.
 func (s *source[K, V]) loadFromStore(ctx context.Context, keys []K, found map[K]V) error {
-	if batches, ok := s.store.(lru.BatchStore[K, V]); ok && len(keys) > 1 {
+	if batches, ok := s.store.(batchLoader[K, V]); ok && len(keys) > 1 {
 		values, err := batches.LoadAll(ctx, slices.Clone(keys))
 		for _, key := range keys {
 			if value, ok := values[key]; ok && err == nil {
