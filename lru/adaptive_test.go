@@ -84,3 +84,21 @@ func TestHitRatioAtOtherSizes(t *testing.T) {
 	_, ok = lru.Stats{Hits: 1}.HitRatioAt(1)
 	assert.False(t, ok)
 }
+
+// A machine with many cores has many small shards. The sample must not grow with their number, and
+// the shards without one must still follow the others into the mode that a loop needs.
+func TestManyShardsShareOneSample(t *testing.T) {
+	const capacity, keys, rounds = 8192, 12_000, 10
+	c := must(lru.NewConcurrent[uint64, uint64](capacity, lru.WithShards(64), lru.WithStats()))
+	var before lru.Stats
+	for range rounds {
+		before = c.Stats()
+		for k := range uint64(keys) {
+			c.GetOrSet(k, k)
+		}
+	}
+	s := c.Stats()
+	assert.Less(t, s.Sampled, uint64(rounds*keys/10))
+	assert.Greater(t, s.Hits-before.Hits, uint64(capacity*3/4), "LRU has none")
+	assert.InEpsilon(t, keys, s.Hits+s.GhostHits-before.Hits-before.GhostHits, 0.25, "twice the size holds all")
+}

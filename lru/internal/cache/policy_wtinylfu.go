@@ -158,7 +158,7 @@ func (p *wtinylfu) catchUp(i uint32) bool {
 }
 
 // longWindow is a window that an entry takes much longer to pass than TouchLater takes to count it.
-const longWindow = 64
+const longWindow = 24
 
 // touchSketch counts a use of a key. A shard need not be exact, so it may count a little later.
 func (p *wtinylfu) touchSketch(hash uint32) {

@@ -31,6 +31,8 @@ func (q *quota) claim(n uint64) uint64 {
 	}
 }
 
+func (q *quota) spent() bool { return q.used.Load() >= q.limit.Load() }
+
 func (q *quota) give(n uint64) { q.used.Add(-n) }
 
 // A shard that needs room lets another shard evict once in this many times. That costs
@@ -61,7 +63,7 @@ func (e *Sharded[K, V]) lockFor(h uint64, t *target[K]) *shard[K, V] {
 			others -= c.weightOf(t.node)
 		}
 		needed := others + uint64(t.Weight)
-		if needed > c.capacity {
+		if needed > c.capacity && !e.quota.spent() {
 			c.capacity += e.quota.claim(needed - c.capacity)
 		}
 		switch {

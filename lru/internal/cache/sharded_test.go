@@ -3,6 +3,7 @@ package cache
 import (
 	"bytes"
 	"math"
+	"runtime"
 	"testing"
 
 	"github.com/distkit/distkit/internal/testkit"
@@ -13,14 +14,16 @@ import (
 // A shard is locked while its memory for entries doubles, so it must not become large. A capacity
 // in bytes, or one that means "no limit", says nothing about the number of entries.
 func TestLargeCachesHaveMoreShards(t *testing.T) {
-	usual := defaultShards(1<<16, false)
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2))
+	const usual = 16
 	for _, capacity := range []int{1 << 16, 1e7, 1e8} {
 		shards := len(newSharded[int, int](capacity, LRU, 0).shards)
 		require.LessOrEqual(t, capacity/shards, 1<<17, capacity)
 		require.True(t, shards == usual || capacity/shards > 1<<15, "%d shards for %d entries", shards, capacity)
 	}
 	require.Equal(t, usual, defaultShards(math.MaxInt64, false))
-	require.Equal(t, usual, defaultShards(1e8, true))
+	require.Equal(t, usual/2, defaultShards(1e8, true))
+	require.Equal(t, usual/2, defaultShards(usual*ample-1, false))
 }
 
 // If the capacity shrinks while an image is written, the image has no more entries than fit.
