@@ -29,7 +29,9 @@ var tailTable = bar.Table{Name: "Hedged reads of two of three replicas", Rows: f
 	}
 	return [][]string{
 		{"library", "99th percentile", "calls per read"},
-		row("distkit", measureTail(ourTail)),
+		row("distkit, which calls all three by default", measureTail(ourTail())),
+		row("with `WithHedge`", measureTail(ourTail(quorum.WithHedge(quorum.Hedge{})))),
+		row("with a hedge that is never due", measureTail(ourTail(quorum.WithHedge(quorum.Hedge{Min: time.Hour})))),
 		row("dskit, with a hedge after 3 ms", measureTail(theirTail)),
 	}
 }}
@@ -65,12 +67,14 @@ func (r *replicas) answer(ctx context.Context) (int, error) {
 	}
 }
 
-// ourTail reads with a hedge whose delay the coordinator determines itself.
-func ourTail(r *replicas) func() {
-	c := bar.Must(quorum.New(3, 2, 2, quorum.WithHedge(quorum.Hedge{})))
-	prefs, ctx := names(3), context.Background()
-	call := func(ctx context.Context, _ quorum.Target) (int, error) { return r.answer(ctx) }
-	return func() { bar.Must(quorum.Read(ctx, c, prefs, quorum.Op[int]{Call: call})) }
+// ourTail reads through a coordinator with these options.
+func ourTail(opts ...quorum.Option) func(*replicas) func() {
+	return func(r *replicas) func() {
+		c := bar.Must(quorum.New(3, 2, 2, opts...))
+		prefs, ctx := names(3), context.Background()
+		call := func(ctx context.Context, _ quorum.Target) (int, error) { return r.answer(ctx) }
+		return func() { bar.Must(quorum.Read(ctx, c, prefs, quorum.Op[int]{Call: call})) }
+	}
 }
 
 // theirTail reads with dskit, which needs a configured hedging delay.

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/distkit/distkit/quorum"
 	"github.com/stretchr/testify/require"
 )
 
@@ -13,7 +14,7 @@ import (
 // and with dskit, and checks distkit's number of calls in an outage. Fake time makes the
 // results the same in every run.
 func TestTail(t *testing.T) {
-	ours, theirs := measureTail(ourTail), measureTail(theirTail)
+	ours, theirs := measureTail(ourTail(quorum.WithHedge(quorum.Hedge{}))), measureTail(theirTail)
 	t.Logf("distkit p99 %.2f ms, %.3f calls; dskit p99 %.2f ms, %.3f calls", ours.p99, ours.calls, theirs.p99, theirs.calls)
 	require.Less(t, ours.p99, .8*theirs.p99)
 	require.Less(t, ours.calls, 2.12)
@@ -27,7 +28,7 @@ func TestTail(t *testing.T) {
 func outage() (calls float64) {
 	inFakeTime(func() {
 		r := &replicas{rng: rand.New(rand.NewPCG(7, 1))}
-		read := ourTail(r)
+		read := ourTail(quorum.WithHedge(quorum.Hedge{}))(r)
 		many := func(n int) {
 			for range n {
 				read()
