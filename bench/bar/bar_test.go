@@ -30,6 +30,7 @@ func TestReport(t *testing.T) {
 			{Name: "wins", Ours: steady(ms), Peers: peers},
 			{Name: "loses", Ours: steady(3 * ms), Peers: peers},
 			{Name: "loses for a reason", Ours: steady(3 * ms), Peers: peers, Note: "why"},
+			{Name: "for the same", Ours: steady(3 * ms), Peers: peers, Note: "why"},
 			{Name: "not selected", Ours: steady(3 * ms), Peers: peers},
 		}, Tables: []Table{{"bytes", func() [][]string { return [][]string{{"n"}, {"1"}} }}, {"not selected", nil}}}
 		var out strings.Builder
@@ -43,6 +44,7 @@ func TestReport(t *testing.T) {
 | wins | 1.0 ms | quick 2.0 ms | 0.50x | 0.50 to 0.50 | 0 |  |
 | loses | 3.0 ms | quick 2.0 ms | 1.5x | 1.5 to 1.5 | 0 |  |
 | loses for a reason | 3.0 ms | quick 2.0 ms | 1.5x | 1.5 to 1.5 | 0 | why |
+| for the same | 3.0 ms | quick 2.0 ms | 1.5x | 1.5 to 1.5 | 0 | as above |
 
 ### bytes
 

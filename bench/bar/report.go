@@ -39,9 +39,13 @@ func Report(w io.Writer, s Suite, o Options) (lost []string) {
 		if all[0].ratio() > level && r.Note == "" {
 			lost = append(lost, s.Package+": "+r.Name)
 		}
+		note := r.Note
+		if note != "" && i > 0 && note == rows[i-1].Note {
+			note = "as above"
+		}
 		table = append(table, []string{
 			r.Name, duration(median.ours), median.peer + " " + duration(median.theirs), twoDigits(median.ratio()) + "x",
-			twoDigits(all[0].ratio()) + " to " + twoDigits(all[len(all)-1].ratio()), fmt.Sprintf("%.0f", median.allocs), r.Note,
+			twoDigits(all[0].ratio()) + " to " + twoDigits(all[len(all)-1].ratio()), fmt.Sprintf("%.0f", median.allocs), note,
 		})
 	}
 	if len(rows) > 0 {

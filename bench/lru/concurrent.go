@@ -95,9 +95,9 @@ func concurrentRows() []bar.Row {
 		rows = append(rows,
 			workload[*user]{mixed[*user], newUser, roomy, 0, lockFree}.row(name, goroutines),
 			workload[*user]{mixed[*user], newUser, roomy, time.Hour, lockFree}.row(name+", with a TTL", goroutines),
-			workload[record]{mixed[record], newRecord, roomy, 0, lockFree}.row(name+", values of 256 bytes", goroutines),
-			evicting.row("`Concurrent.Set` that evicts", goroutines))
+			workload[record]{mixed[record], newRecord, roomy, 0, lockFree}.row(name+", values of 256 bytes", goroutines))
 	}
+	rows = append(rows, evicting.row("`Concurrent.Set` that evicts", 1), evicting.row("`Concurrent.Set` that evicts", 256))
 	evicting.note = ""
 	return append(rows, evicting.row("the same, against caches that count uses", 256, "otter", "theine"))
 }

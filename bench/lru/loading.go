@@ -78,12 +78,12 @@ func loadingRows() []bar.Row {
 	cycle := func() bar.Keys { return bar.Sequence(many) }
 	missing := loading{entries, cycle, time.Minute, request, leaves}
 	return []bar.Row{
+		missing.row("`Backed.Get` that loads", newBacked),
 		missing.row("`GetOrLoad` that loads", newGetOrLoad),
 		loading{entries, cycle, lru.NoTimeout, request, leaves}.row("the same with `NoTimeout`", newGetOrLoad),
 		loading{entries, cycle, lru.NoTimeout, context.Background, ""}.row("the same with `NoTimeout` and `context.Background`", newGetOrLoad),
-		missing.row("`Backed.Get` that loads", newBacked),
 		loading{roomy, requests, time.Minute, request, ""}.row("`Backed.Get`, hit", newBacked),
-		{Name: "`Backed.GetMany` of 100 keys, half of them load", Note: leaves, Ours: func() bar.Op {
+		{Name: "`Backed.GetMany` of 100 keys, half of them load", Ours: func() bar.Op {
 			return halfLoaded(bar.Must(lru.NewBacked(entries, instant{}, lru.Backing[string]{})).GetMany)
 		}, Peers: bar.Peers{"otter": func() bar.Op {
 			c := bar.Must(otter.New(&otter.Options[string, *user]{MaximumSize: entries}))
