@@ -25,6 +25,7 @@ func newMetrics(s *service) *metrics {
 	counter("cache_misses_total", "Reads that needed a load.", func() uint64 { return s.prices.Stats().Local.Misses })
 	counter("cache_loads_total", "Loads from the database.", func() uint64 { return s.prices.Stats().Local.Loads })
 	counter("cache_load_errors_total", "Loads that failed.", func() uint64 { return s.prices.Stats().Local.LoadErrors })
+	counter("cache_stale_total", "Reads that got an expired value.", func() uint64 { return s.prices.Stats().Local.StaleAnswers })
 	counter("ratelimit_redis_failures_total", "Round trips without an answer.", func() uint64 { return s.limiter.Stats().Failures })
 
 	with.NewCounterFunc(prometheus.CounterOpts{Name: "cache_unsubscribed_seconds_total", Help: "Time without invalidations from Redis."},
