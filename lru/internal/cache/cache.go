@@ -121,12 +121,12 @@ func (c *Cache[K, V]) Hash(key K) uint64 { return c.hash.sum(key) }
 
 // find returns the number of the node of key, or none. It ignores lifetimes.
 func (c *Cache[K, V]) find(hash uint32, key K) uint32 {
-	i, _ := c.search(hash, key)
+	i, _, _ := c.search(hash, key)
 	return i
 }
 
-// search returns the number of the node of key and the node, or none.
-func (c *Cache[K, V]) search(hash uint32, key K) (uint32, *node[K, V]) {
+// search returns the number of the node of key, the node and its group, or none.
+func (c *Cache[K, V]) search(hash uint32, key K) (uint32, *node[K, V], *group) {
 	for a := &c.table.groups; a.Len() > 0; a = a.old {
 		spread := a.spread(hash)
 		for at := a.start(spread); ; {
@@ -134,7 +134,7 @@ func (c *Cache[K, V]) search(hash uint32, key K) (uint32, *node[K, V]) {
 			for m := g.match(tag(spread)); m != 0; m &= m - 1 {
 				i := g.nodes[slot(m)]
 				if n := c.nodes.At(i); n.key == key {
-					return i, n
+					return i, n, g
 				}
 			}
 			if at = a.next(at); overflow(g.control[1], spread) == 0 || at == a.start(spread) {
@@ -145,7 +145,7 @@ func (c *Cache[K, V]) search(hash uint32, key K) (uint32, *node[K, V]) {
 			break
 		}
 	}
-	return none, nil
+	return none, nil, nil
 }
 
 func (c *Cache[K, V]) Get(key K) (V, bool)                 { return c.get(0, false, key) }
@@ -162,7 +162,7 @@ func (c *Cache[K, V]) get(h uint64, hashed bool, key K) (value V, ok bool) {
 		h = c.hash.sum(key)
 	}
 	hash := c.hash.short(h)
-	i, n := c.search(hash, key)
+	i, n, _ := c.search(hash, key)
 	if c.watched && (i == none || c.life.wheel == nil || !c.life.clock.InUse(c.life.wheel.Quiet.Load())) && !c.knownAlive(i) {
 		return c.gotWatched(c.liveOrExpire(i), hash)
 	}
@@ -228,7 +228,7 @@ func (c *Cache[K, V]) GetAt(now Time, h uint64, key K) (V, bool) {
 }
 
 func (c *Cache[K, V]) Peek(h uint64, key K) (value V, ok bool) {
-	if i, n := c.search(c.hash.short(h), key); i != none && !c.deadYet(i) {
+	if i, n, _ := c.search(c.hash.short(h), key); i != none && !c.deadYet(i) {
 		return n.value, true
 	}
 	return value, false

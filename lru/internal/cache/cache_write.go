@@ -17,7 +17,7 @@ func (c *Cache[K, V]) SetHashed(h uint64, key K, value V) bool {
 	}
 	// Without lifetimes, weights and a callback, most of assign has nothing to do.
 	hash := c.hash.short(h)
-	switch i, n := c.search(hash, key); {
+	switch i, n, _ := c.search(hash, key); {
 	case i != none:
 		if n.value = value; c.renews {
 			c.renewHit(i, n)
@@ -86,11 +86,12 @@ func (c *Cache[K, V]) set(at Time, h uint64, key K, value V, ttl time.Duration, 
 // target has all that a write knows besides the value. The steps of the write share it by a pointer,
 // because Go saves and reloads every argument around each call.
 type target[K comparable] struct {
-	key  K
-	now  Time
-	hash uint32
-	node uint32 // of the key, or none; see prepare
-	fits bool   // false if the value is too heavy for the cache
+	key   K
+	now   Time
+	hash  uint32
+	node  uint32 // of the key, or none; see prepare
+	group *group // of that node
+	fits  bool   // false if the value is too heavy for the cache
 	EntryMeta
 }
 
@@ -119,7 +120,7 @@ func (c *Cache[K, V]) prepare(t *target[K]) {
 	if c.life.wheel != nil {
 		c.advance(t.now.read(&c.life.clock), maxExpirePerOp)
 	}
-	if t.node, _ = c.search(t.hash, t.key); t.node != none && c.dead(t.node, t.now.at) {
+	if t.node, _, t.group = c.search(t.hash, t.key); t.node != none && c.dead(t.node, t.now.at) {
 		c.expire(t.node)
 		t.node = none
 	}
@@ -149,7 +150,7 @@ func (c *Cache[K, V]) assign(t *target[K], value *V) {
 		c.insert(t, value)
 	default:
 		c.queueReport(i, Replaced)
-		change := c.table.change(t.hash, i)
+		change := c.table.change(t.group)
 		switch {
 		case !goesOn && c.life.wheel != nil:
 			c.start(i, t.now.at, t.EntryMeta)

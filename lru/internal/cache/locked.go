@@ -25,7 +25,7 @@ func (e *Sharded[K, V]) Lock(h uint64, key K) (l Locked[K, V]) {
 	l.cache, l.key = e, key
 	l.shard, l.hash = e.locate(h)
 	l.shard.mu.Lock()
-	l.node = l.shard.cache.find(l.hash, key)
+	l.node, _, l.group = l.shard.cache.search(l.hash, key)
 	return l
 }
 
@@ -48,6 +48,7 @@ func (e *Sharded[K, V]) InvalidateEach(change func(*Locked[K, V])) {
 		c, now := s.cache, Time{e.clock.Now(), true}
 		c.walk(false, func(i uint32) bool {
 			l = Locked[K, V]{target[K]{key: c.nodes.At(i).key, now: now, hash: c.hashOf(i), node: i}, e, s}
+			_, l.group, _ = c.table.of(l.hash, i)
 			change(&l)
 			return true
 		})
@@ -107,7 +108,7 @@ func (l *Locked[K, V]) Delete() { l.shard.cache.takeOut(l.node) }
 // and the weight stays.
 func (l *Locked[K, V]) Replace(value V) {
 	c := l.shard.cache
-	change := c.table.change(l.hash, l.node)
+	change := c.table.change(l.group)
 	c.storeValue(l.node, &value)
 	change.done()
 }

@@ -143,13 +143,12 @@ func (e *Sharded[K, V]) lives(v *view[K, V], i uint32) bool {
 	return latest < e.sweepAt.Load() && (quiet || latest < Never-atomic.LoadInt64(v.deadlines.ReadAt(i)))
 }
 
-// change begins to change the value of a node in a shared table. The caller calls done on the
+// change begins to change the value of a node of g in a shared table. The caller calls done on the
 // result, which is nil if the table is not shared.
-func (t *table) change(hash, node uint32) *seqlockWrite {
+func (t *table) change(g *group) *seqlockWrite {
 	if !t.shared {
 		return nil
 	}
-	_, g, _ := t.of(hash, node)
 	atomic.AddUint32(&g.version, 1)
 	return (*seqlockWrite)(g)
 }
