@@ -204,6 +204,7 @@ func (m *hitMarks) grow(n int) {
 	m.marks = m.marks[:words]
 }
 
+// count returns the marked hits of node i, at most m.most.
 func (m *hitMarks) count(i uint32) uint32 {
 	return atomic.LoadUint32(&m.marks[i/marksPerWord]) >> (i % marksPerWord * 2) & 3
 }

@@ -82,7 +82,7 @@ func (m *shadowCaches) scale(entries, rank, shards uint64) {
 	m.room = max(1, entries>>m.shift)
 	m.voters = min((mostRoom+m.room-1)/m.room, shards)
 	if m.mask = (1<<m.shift - 1) << sampleBit; rank >= m.voters {
-		m.mask = math.MaxUint32
+		m.mask = math.MaxUint32 // leaves only the hash 0, which does no harm
 	}
 	m.each(func(c *shadowCache, size float64) {
 		if m.mask > before {

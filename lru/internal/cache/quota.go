@@ -31,6 +31,7 @@ func (q *quota) claim(n uint64) uint64 {
 	}
 }
 
+// spent lets a shard of a full cache skip claim, and with it a write to its own capacity.
 func (q *quota) spent() bool { return q.used.Load() >= q.limit.Load() }
 
 func (q *quota) give(n uint64) { q.used.Add(-n) }

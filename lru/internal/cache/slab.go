@@ -26,7 +26,7 @@ type slab struct {
 	heads   uint32               // how many lists there are
 	free    uint32               // first free node
 	links   paged.Fields[link]   // of the nodes
-	head    [protected + 1]*link // the first of them, which most operations need
+	head    [protected + 1]*link // by list: the link of its head, without the cost of links.At
 	hashes  paged.Array[uint32]  // of the keys, if keepsHashes
 	weights paged.Array[uint32]  // if weighted
 	total   uint32               // how many nodes there are
