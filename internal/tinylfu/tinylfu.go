@@ -35,9 +35,9 @@ type Sketch struct {
 	additions uint64 // sum of all counts; each addition is in four counters
 	limit     uint64 // number of additions at which all counts are halved
 
-	waiting int           // in later
 	fetched uint64        // keeps the compiler from removing loads
-	later   [batch]uint64 // see TouchLater
+	waiting uint32        // in later
+	later   [batch]uint32 // see TouchLater
 }
 
 // New returns an empty Sketch for a cache of n keys, or of 8 if n is less. It takes 8
@@ -67,8 +67,9 @@ func (s *Sketch) locate(x uint64) *block {
 
 // Touch counts one use of the key with the hash h. After ten uses per key of the
 // cache, it halves all counts.
-func (s *Sketch) Touch(h uint64) {
-	x := s.mix(h)
+func (s *Sketch) Touch(h uint64) { s.touch(s.mix(h)) }
+
+func (s *Sketch) touch(x uint64) {
 	var b *block
 	if n := len(s.blocks); n > 0 { // a call of a function for this would slow every hit
 		b = &s.blocks[x&uint64(n-1)]
@@ -87,8 +88,8 @@ const batch = 16
 
 // TouchLater is like Touch, but Estimate may not show the last 15 uses before Flush. It takes less
 // time in a sketch that does not fit into the processor's cache.
-func (s *Sketch) TouchLater(h uint64) {
-	s.later[s.waiting] = h
+func (s *Sketch) TouchLater(h uint32) {
+	s.later[s.waiting%batch] = h
 	if s.waiting++; s.waiting == batch {
 		s.Flush()
 	}
@@ -96,14 +97,18 @@ func (s *Sketch) TouchLater(h uint64) {
 
 // Flush counts the uses that TouchLater has collected.
 func (s *Sketch) Flush() {
-	later := s.later[:s.waiting]
-	for _, h := range later { // the processor waits for all these blocks at once
-		s.fetched += s.locate(s.mix(h))[0]
+	var mixed [batch]uint64
+	var fetched uint64
+	for k, h := range s.later[:s.waiting] { // the processor waits for all these blocks at once
+		x := s.mix(uint64(h))
+		if mixed[k] = x; len(s.blocks) > 0 {
+			fetched += s.blocks[x&uint64(len(s.blocks)-1)][0]
+		}
 	}
-	for _, h := range later {
-		s.Touch(h)
+	for _, x := range mixed[:s.waiting] {
+		s.touch(x)
 	}
-	s.waiting = 0
+	s.waiting, s.fetched = 0, fetched
 }
 
 // add adds 1 to a counter of a row, unless the counter is full, and returns the

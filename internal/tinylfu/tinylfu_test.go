@@ -169,7 +169,7 @@ func TestTouchLater(t *testing.T) {
 	now, later := tinylfu.New(100, 1), tinylfu.New(100, 1)
 	for h := range uint64(3000) {
 		now.Touch(h % 70)
-		later.TouchLater(h % 70)
+		later.TouchLater(uint32(h % 70))
 	}
 	later.Flush()
 	for h := range uint64(70) {

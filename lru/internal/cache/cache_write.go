@@ -24,38 +24,10 @@ func (c *Cache[K, V]) SetHashed(h uint64, key K, value V) bool {
 		} else if c.evictor != nil {
 			c.evictor.set(i, hash)
 		}
-	case c.weight == c.capacity && c.evictor == nil:
-		c.recycle(hash, key, value)
 	default:
 		c.insert(&target[K]{key: key, hash: hash, EntryMeta: EntryMeta{Weight: 1}}, &value)
 	}
 	return true
-}
-
-// recycle gives the node of the next entry that a queue evicts to a new entry. The node stays in
-// its list, which takes less time than insert.
-func (c *Cache[K, V]) recycle(hash uint32, key K, value V) {
-	c.stats.Evictions++
-	c.stats.Inserts++
-	i := c.next(c.queue, none)
-	n := c.nodes.At(i)
-	c.vacate(i)
-	if c.cursors != nil {
-		c.cursors.leave(i, n.older, n.newer)
-	}
-	c.renewHit(i, n)
-	n.key, n.value = key, value
-	c.addToIndex(i, hash, 1)
-}
-
-// vacate takes entry i, which weighs 1, out of the table, and keeps its node for a new entry.
-func (c *Cache[K, V]) vacate(i uint32) {
-	c.queueReport(i, Capacity)
-	c.table.remove(c.hashOf(i), i)
-	c.weight--
-	if c.table.old != nil {
-		c.move(movesPerInsert)
-	}
 }
 
 func (c *Cache[K, V]) SetAt(now Time, key K, value V, ttl time.Duration) bool {
@@ -177,25 +149,32 @@ func (c *Cache[K, V]) pass(i uint32, key K, value V) {
 	}
 }
 
-// insert adds an entry for a key that has none.
+// insert adds an entry for a key that has none. In a full cache without weights or expired entries,
+// it takes over the node of the evicted one, which changes few links and no weight.
 func (c *Cache[K, V]) insert(t *target[K], value *V) {
 	if c.evictor != nil && t.Weight > 0 && c.evictor.miss(t.hash) {
 		c.stats.GhostHits++
 	}
 	var i uint32
-	if w := c.life.wheel; c.weight == c.capacity && !c.weighted && (w == nil || t.now.at < w.NextDeadline.Load()) {
-		i = c.evict(none)
-		c.vacate(i)
+	full := c.weight == c.capacity && !c.weighted && (c.life.wheel == nil || t.now.at < c.life.wheel.NextDeadline.Load())
+	if full {
+		if i = c.recycle(); c.onEvict != nil {
+			c.queueReport(i, Capacity)
+		}
+		if c.table.remove(c.hashOf(i), i); c.table.old != nil {
+			c.move(movesPerInsert)
+		}
 	} else {
 		c.makeRoom(t.now.at, uint64(t.Weight), none)
-		i = c.reserve()
+		i = c.reserve(t.Weight)
 	}
 	c.store(i, t.key, value)
 	if c.life.wheel != nil {
 		c.start(i, t.now.at, t.EntryMeta)
 	}
-	c.addToIndex(i, t.hash, t.Weight)
-	c.enter(i, t.hash)
+	if c.addToIndex(i, t.hash); !full {
+		c.enter(i)
+	}
 	c.stats.Inserts++
 }
 

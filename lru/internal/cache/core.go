@@ -153,7 +153,7 @@ func (c *core) reweigh(now int64, i, hash, w uint32) {
 	case c.isPinned(i), w == 0:
 		c.leave(i)
 		*c.weights.At(i) = w
-		c.enter(i, hash)
+		c.enter(i)
 	case c.evictor == nil:
 		*c.weights.At(i) = w
 		c.renew(i)
@@ -195,6 +195,17 @@ func (c *core) evict(keep uint32) (i uint32) {
 	return i
 }
 
+// recycle is like evict and then enter, for a new entry of the same weight in the same node.
+func (c *core) recycle() (i uint32) {
+	c.stats.Evictions++
+	if c.evictor != nil {
+		return c.evictor.recycle()
+	}
+	i = c.next(c.queue, none)
+	c.touch(recent, i)
+	return i
+}
+
 // remove removes entry i.
 func (c *core) remove(i uint32, why Reason) {
 	c.leave(i)
@@ -202,13 +213,13 @@ func (c *core) remove(i uint32, why Reason) {
 }
 
 // enter makes i the newest entry of a list.
-func (c *core) enter(i, hash uint32) {
+func (c *core) enter(i uint32) {
 	c.seen(i) // forgets the hits of the entry that had the node before, or while it was pinned
 	switch {
 	case c.isPinned(i):
 		c.append(pinned, i)
 	case c.evictor != nil:
-		c.evictor.insert(i, hash)
+		c.evictor.insert(i)
 	default:
 		c.append(recent, i)
 	}
@@ -223,13 +234,17 @@ func (c *core) leave(i uint32) {
 	}
 }
 
-// reserve returns a node for a new entry, which is in no list and not in the table.
-func (c *core) reserve() uint32 {
+// reserve returns a node for a new entry of weight w, which is in no list and not in the table.
+func (c *core) reserve(w uint32) uint32 {
 	c.fitTable()
 	if c.full() {
 		c.growTo(c.nextSize(c.limit()))
 	}
-	return c.take()
+	i := c.take()
+	if c.weight += uint64(w); c.weighted {
+		*c.weights.At(i) = w
+	}
+	return i
 }
 
 // expect makes room for n entries in an empty cache, which takes less time than growing with
@@ -258,14 +273,10 @@ func (c *core) growTo(n int) {
 
 // addToIndex puts node i into the table. From then on lock-free readers find it, so its key, value
 // and deadline must be set.
-func (c *core) addToIndex(i, hash, w uint32) {
-	if c.weighted {
-		*c.weights.At(i) = w
-	}
+func (c *core) addToIndex(i, hash uint32) {
 	if c.keepsHashes {
 		*c.hashes.At(i) = hash
 	}
-	c.weight += uint64(w)
 	if far := c.table.insert(hash, i); far {
 		c.relieve()
 	}

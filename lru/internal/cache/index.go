@@ -192,16 +192,24 @@ func (t *table) empty(g *group, s uint) {
 	t.live--
 }
 
-// remove takes the node out.
+// remove takes the node out, and lowers the overflow counts on the way to it.
 func (t *table) remove(hash, node uint32) {
-	a, g, s := t.of(hash, node)
-	t.empty(g, s)
-	if t.shared {
-		atomic.AddUint32(&g.version, 2)
+	a := &t.groups
+	if t.old != nil {
+		a, _, _ = t.of(hash, node)
 	}
 	hash = a.spread(hash)
-	for at := a.start(hash); a.At(at) != g; at = a.next(at) {
-		t.countOverflow(a.At(at), hash, -1)
+	for at := a.start(hash); ; at = a.next(at) {
+		g := a.At(at)
+		for m := g.match(tag(hash)); m != 0; m &= m - 1 {
+			if s := slot(m); g.nodes[s] == node {
+				if t.empty(g, s); t.shared {
+					atomic.AddUint32(&g.version, 2)
+				}
+				return
+			}
+		}
+		t.countOverflow(g, hash, -1)
 	}
 }
 

@@ -39,7 +39,7 @@ import (
 //
 // A miss needs no version. While a key is in the table, its slot does not change and the groups on
 // the way to it have an overflow. So a reader that does not find a key looked at a moment when the
-// key was absent, unless the table is being rebuilt.
+// key was absent or being removed, unless the table is being rebuilt.
 
 // view has the arrays that readers use. When an array grows, a new view replaces this one.
 type view[K comparable, V any] struct {

@@ -50,7 +50,7 @@ func (p Policy) String() string {
 // node. It never sees entries of weight 0.
 //
 // For a Set of a new key, the cache calls miss, then evict until there is room, and then
-// insert.
+// insert. A full cache without weights calls miss and recycle.
 //
 // A new policy also needs a constant here and in package lru, a name, a line in newPolicy, and one
 // in heads if it has more than one list. checkPolicy checks its invariants. The tests need a simulator
@@ -67,7 +67,7 @@ type evictionPolicy interface {
 	// evicted shortly before: a larger cache would still have it.
 	miss(hash uint32) bool
 	// insert adds a new entry.
-	insert(i, hash uint32)
+	insert(i uint32)
 	// hit is called when a Get finds the entry, whose key has that hash.
 	hit(i, hash uint32)
 	// set is called when the entry gets a new value.
@@ -78,6 +78,8 @@ type evictionPolicy interface {
 	// evict chooses an entry other than keep, takes it out of its list and returns it. There
 	// must be one.
 	evict(keep uint32) uint32
+	// recycle has the effect of evict, and of insert with the node that it returns.
+	recycle() uint32
 	// remove takes out an entry that the cache deletes for another reason.
 	remove(i uint32)
 
@@ -128,3 +130,10 @@ func (basePolicy) resize(uint64)          {}
 func (basePolicy) miss(uint32) bool       { return false }
 func (basePolicy) set(uint32, uint32)     {}
 func (basePolicy) reweigh(uint32, uint64) {}
+
+// evictAndInsert is recycle for a policy that knows no shorter way.
+func evictAndInsert(p evictionPolicy) uint32 {
+	i := p.evict(none)
+	p.insert(i)
+	return i
+}

@@ -178,8 +178,8 @@ func (p *adaptive) set(i, hash uint32) {
 	}
 }
 
-func (p *adaptive) insert(i, hash uint32) {
-	p.wtinylfu.insert(i, hash)
+func (p *adaptive) insert(i uint32) {
+	p.wtinylfu.insert(i)
 	p.add()
 }
 
@@ -220,7 +220,7 @@ func (p *adaptive) note(i uint32) uint64 {
 func (p *adaptive) restore(i uint32, note uint64) bool {
 	at, mode, uses := note&3, int(note>>2&3), note>>4
 	if at >= uint64(len(noteLists)) || mode >= len(policyModes) || uses > 15 {
-		p.insert(i, 0)
+		p.insert(i)
 		return false
 	}
 	sound := true

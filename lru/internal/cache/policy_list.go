@@ -49,7 +49,7 @@ func (p *random) grow(n int) {
 
 func (p *random) reset() { p.entries, p.at, p.count = paged.Array[uint32]{}, paged.Array[uint32]{}, 0 }
 
-func (p *random) insert(i, _ uint32) {
+func (p *random) insert(i uint32) {
 	p.append(recent, i)
 	*p.at.At(i), *p.entries.At(p.count) = p.count, i
 	p.count++
@@ -58,7 +58,7 @@ func (p *random) insert(i, _ uint32) {
 func (p *random) note(uint32) uint64 { return 0 }
 
 func (p *random) restore(i uint32, note uint64) bool {
-	p.insert(i, 0)
+	p.insert(i)
 	return note == 0
 }
 
@@ -73,6 +73,8 @@ func (p *random) evict(keep uint32) uint32 {
 	p.remove(i)
 	return i
 }
+
+func (p *random) recycle() uint32 { return evictAndInsert(p) }
 
 func (p *random) remove(i uint32) {
 	p.unlink(i)
@@ -96,7 +98,7 @@ func (p *sieve) grow(n int)      { p.visited.Grow(n) }
 func (p *sieve) reset()          { p.visited, p.hand = paged.Array[uint8]{}, none }
 func (p *sieve) hit(i, _ uint32) { *p.visited.At(i) = 1 }
 
-func (p *sieve) insert(i, _ uint32) {
+func (p *sieve) insert(i uint32) {
 	*p.visited.At(i) = 0
 	p.append(recent, i)
 }
@@ -152,6 +154,8 @@ func (p *sieve) evict(keep uint32) uint32 {
 	}
 }
 
+func (p *sieve) recycle() uint32 { return evictAndInsert(p) }
+
 func (p *sieve) remove(i uint32) {
 	if p.hand == i {
 		p.hand = p.at(i).newer // the head, which is none, after the newest
@@ -185,7 +189,7 @@ const noBucket = 0 // of the head of the list; its bucket has count 0
 func (p *lfu) grow(n int) { p.of.Grow(n) }
 func (p *lfu) reset()     { p.of, p.buckets, p.free = paged.Array[uint32]{}, nil, noBucket }
 
-func (p *lfu) insert(i, _ uint32) { p.enter(i, 1, recent) }
+func (p *lfu) insert(i uint32) { p.enter(i, 1, recent) }
 
 // enter adds i with that count to the entries that have it already. after is a node behind
 // which no entry has a lower count.
@@ -242,7 +246,7 @@ func (p *lfu) note(i uint32) uint64 { return p.buckets[*p.of.At(i)].count }
 func (p *lfu) restore(i uint32, note uint64) bool {
 	last := p.newest(recent, none)
 	if note == 0 || len(p.buckets) > 0 && note < p.note(last) {
-		p.insert(i, 0)
+		p.insert(i)
 		return false
 	}
 	if len(p.buckets) > 0 && p.note(last) == note {
@@ -257,6 +261,8 @@ func (p *lfu) evict(keep uint32) uint32 {
 	p.remove(i)
 	return i
 }
+
+func (p *lfu) recycle() uint32 { return evictAndInsert(p) }
 
 func (p *lfu) remove(i uint32) {
 	p.leave(i)

@@ -49,7 +49,7 @@ func (p *s3fifo) miss(hash uint32) bool {
 	return p.known
 }
 
-func (p *s3fifo) insert(i, _ uint32) {
+func (p *s3fifo) insert(i uint32) {
 	*p.state.At(i) = 0
 	if p.known {
 		*p.state.At(i) = inMain
@@ -136,6 +136,8 @@ func (p *s3fifo) evict(keep uint32) uint32 {
 	}
 	return p.evictMain(keep)
 }
+
+func (p *s3fifo) recycle() uint32 { return evictAndInsert(p) }
 
 // evictMain takes the oldest entry of main that has no hits left.
 func (p *s3fifo) evictMain(keep uint32) uint32 {

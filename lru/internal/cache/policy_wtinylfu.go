@@ -1,6 +1,10 @@
 package cache
 
-import "github.com/distkit/distkit/internal/tinylfu"
+import (
+	"math"
+
+	"github.com/distkit/distkit/internal/tinylfu"
+)
 
 // policyMode has the window size and the admission rule of a wtinylfu.
 type policyMode struct {
@@ -53,11 +57,15 @@ func (p *wtinylfu) resize(capacity uint64) {
 func (p *wtinylfu) setMode(m policyMode) {
 	p.settings = m
 	p.window = max(1, p.capacity/100*m.window+p.capacity%100*m.window/100)
+	// One of several shards may hold more than it expects. Then each entry would pass probation too.
+	if v := p.seat.votes; m.window == 100 && v != nil && v.shards > 1 {
+		p.window = math.MaxUint64
+	}
 }
 
 func (p *wtinylfu) miss(uint32) bool { return false }
 
-func (p *wtinylfu) insert(i, _ uint32) {
+func (p *wtinylfu) insert(i uint32) {
 	if p.enter(recent, i); p.weight[recent] > p.window {
 		p.shrink(recent, i, p.window)
 	}
@@ -114,32 +122,59 @@ func (p *wtinylfu) remove(i uint32) {
 	p.reweigh(i, -p.weightOf(i))
 }
 
-// evict lets the oldest entry of the window (candidate) compete with the oldest one outside
-// (victim), and takes out the loser.
-func (p *wtinylfu) evict(keep uint32) (out uint32) {
+func (p *wtinylfu) evict(keep uint32) uint32 {
+	i, _ := p.loser(keep)
+	p.remove(i)
+	return i
+}
+
+// recycle changes no weight and no list of a node if the candidate loses, which it mostly does.
+func (p *wtinylfu) recycle() uint32 {
+	i, inWindow := p.loser(none)
+	if inWindow {
+		p.touch(recent, i)
+	} else {
+		p.move(i, recent)
+	}
+	if p.weight[recent] > p.window {
+		p.shrink(recent, i, p.window)
+	}
+	return i
+}
+
+// loser lets the oldest entry of the window (candidate) compete with the oldest one outside
+// (victim), and returns the one to evict, which has no marks.
+func (p *wtinylfu) loser(keep uint32) (i uint32, inWindow bool) {
 	for moved := 0; ; moved++ {
-		candidate, victim := p.oldest(recent, keep), p.victim(keep)
+		candidate, victim := p.oldest(recent, keep), p.oldest(main, keep)
+		if victim == main {
+			if victim = p.oldest(protected, keep); victim == protected {
+				victim = none
+			}
+		}
 		if victim != none && p.weight[recent] < p.window { // the window keeps its entries
 			candidate = none
 		}
+		if p.marked(candidate) || victim != none && p.marked(victim) {
+			if moved < maxSecondChances && (p.catchUp(candidate) || p.catchUp(victim)) {
+				continue
+			}
+			p.seen(candidate)
+			p.seen(victim)
+		}
 		switch {
-		case moved < maxSecondChances && (p.marked(candidate) && p.catchUp(candidate) || p.marked(victim) && p.catchUp(victim)):
-			continue
 		case victim == none:
-			out = candidate
+			return candidate, true
 		case candidate == none:
-			out = victim
+			return victim, false
 		case moved < maxMovesPerOp && p.weight[recent] > p.window: // the window has become smaller
 			p.move(candidate, main)
-			continue
 		case p.admits(candidate, victim):
 			p.move(candidate, main)
-			out = victim
+			return victim, false
 		default:
-			out = candidate
+			return candidate, true
 		}
-		p.remove(out)
-		return out
 	}
 }
 
@@ -163,20 +198,10 @@ const longWindow = 24
 // touchSketch counts a use of a key. A shard need not be exact, so it may count a little later.
 func (p *wtinylfu) touchSketch(hash uint32) {
 	if p.hitMarks != nil && p.window >= longWindow {
-		p.sketch.TouchLater(uint64(hash))
+		p.sketch.TouchLater(hash)
 	} else {
 		p.sketch.Touch(uint64(hash))
 	}
-}
-
-// victim returns the entry outside of the window that would be evicted next, or none.
-func (p *wtinylfu) victim(keep uint32) uint32 {
-	for list := uint32(main); list <= protected; list++ {
-		if i := p.oldest(list, keep); i != list {
-			return i
-		}
-	}
-	return none
 }
 
 // admits reads only the estimates that matter, because each costs a cache miss.

@@ -198,10 +198,21 @@ func (s *slab) inOrder(at uint32) uint32 {
 	return at + 1
 }
 
-// touch makes i the newest entry of its list.
+// touch makes i the newest entry of its list. It is unlink and append in one call.
 func (s *slab) touch(list, i uint32) {
-	if s.head[list].older != i {
-		s.unlink(i)
-		s.append(list, i)
+	l, head := s.links, s.head[list]
+	newest := head.older
+	if newest == i {
+		return
+	}
+	n := l.At(i)
+	older, newer := n.older, n.newer
+	l.At(older).newer = newer
+	l.At(newer).older = older
+	*n = link{newest, list}
+	l.At(newest).newer = i
+	head.older = i
+	if s.cursors != nil {
+		s.cursors.leave(i, older, newer)
 	}
 }

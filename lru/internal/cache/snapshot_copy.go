@@ -119,11 +119,11 @@ func (c *Cache[K, V]) add(r *record[K, V], now int64, at int) (err error) {
 	if r.Deadline <= now || uint64(r.weight) > c.capacity || c.crowded() {
 		return nil
 	}
-	i := c.reserve()
+	i := c.reserve(r.weight)
 	c.store(i, r.key, &r.value)
-	c.addToIndex(i, r.hash, r.weight)
+	c.addToIndex(i, r.hash)
 	if !r.noted || r.weight == 0 {
-		c.enter(i, r.hash)
+		c.enter(i)
 	} else if !c.evictor.restore(i, r.note) {
 		err = coder.Corrupt("%v does not allow note %d in entry %d", c.policy, r.note, at)
 	}

@@ -69,15 +69,15 @@ type spy struct {
 	inserted func(i uint32)
 }
 
-func (s spy) insert(i, hash uint32) {
+func (s spy) insert(i uint32) {
 	s.inserted(i)
-	s.evictionPolicy.insert(i, hash)
+	s.evictionPolicy.insert(i)
 }
 
 // An entry has its deadline from the moment at which readers can find it.
 func TestDeadlineIsSetBeforeAnEntryIsPublished(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		e := newSharded[int, int](4, SIEVE, 1)
+		e := newSharded[int, int](10, SIEVE, 1)
 		s, inserts := &e.shards[0], 0
 		s.cache.evictor = spy{s.cache.evictor, func(i uint32) {
 			inserts++
