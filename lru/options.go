@@ -107,8 +107,8 @@ func WithHasher[K comparable](f func(key K) uint64) Option {
 // each with a lock of its own. n is a power of two, at most 65536. More shards let more
 // goroutines write at once, but the order of eviction is less exact. Default: four for each
 // processor that Go uses, as long as each has 64 entries. If the capacity is a number of entries,
-// there are eight if each then has 2,048, and more, up to 4096, if each would have over 65,536,
-// because a shard is locked while it grows.
+// there are up to 16 if each then has 2,048, and more, up to 4096 in all, if each would have over
+// 65,536, because a shard is locked while it grows.
 func WithShards(n int) Option {
 	return func(c *config) {
 		if c.base.Shards = n; n < 1 || n > cache.MaxShards || n&(n-1) != 0 {

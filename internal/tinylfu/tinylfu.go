@@ -57,14 +57,6 @@ func blocksFor(n int) int { return 1 << bits.Len(uint(max(n-1, 0))/8) }
 // its counters there: byte i has the number of the counter in row i, in its low 5 bits.
 func (s *Sketch) mix(h uint64) uint64 { return hash64.Mix(h, s.seed) }
 
-// locate returns the block of a key. The caller must not change it.
-func (s *Sketch) locate(x uint64) *block {
-	if len(s.blocks) == 0 {
-		return s.inPart(x, false)
-	}
-	return &s.blocks[x&uint64(len(s.blocks)-1)]
-}
-
 // Touch counts one use of the key with the hash h. After ten uses per key of the
 // cache, it halves all counts.
 func (s *Sketch) Touch(h uint64) { s.touch(s.mix(h)) }
@@ -124,7 +116,13 @@ func (b *block) add(row, at uint64) uint64 {
 // It is never too low before the counts are halved for the first time.
 func (s *Sketch) Estimate(h uint64) uint8 {
 	x := s.mix(h)
-	b, at := s.locate(x), x>>32
+	var b *block
+	if n := len(s.blocks); n > 0 {
+		b = &s.blocks[x&uint64(n-1)]
+	} else {
+		b = s.inPart(x, false)
+	}
+	at := x >> 32
 	return uint8(min(b.get(0, at), b.get(1, at>>8), b.get(2, at>>16), b.get(3, at>>24)))
 }
 

@@ -49,7 +49,7 @@ func (p *adaptive) reset() {
 	p.wtinylfu.reset()
 	p.count, p.sized = 0, sketchStart
 	p.sketch = tinylfu.New(sketchStart, p.rng.Uint64())
-	p.shadows = newShadowCaches(p.sketch, p.stats != nil)
+	p.shadows = shadowCaches{}
 	p.expect(p.room)
 	p.switchTo(0)
 }
@@ -67,7 +67,7 @@ func (p *adaptive) resize(capacity uint64) {
 // expect fits the shadow caches to a cache of that many entries.
 func (p *adaptive) expect(entries uint64) {
 	p.room = entries
-	p.shadows.scale(entries, p.seat.rank, p.votes.shards)
+	p.shadows.scale(p)
 	if p.hitMarks != nil {
 		p.reads.mask.Store(p.shadows.mask)
 	}
@@ -123,7 +123,7 @@ func (p *adaptive) drainReadBuffer() {
 	}
 	for k := range b.hashes[:n] {
 		if hit := b.hashes[k].Swap(0); hit != 0 {
-			p.ask(uint32(hit))
+			p.ask(hit)
 		}
 	}
 	b.count.Store(0)
@@ -291,19 +291,16 @@ type readBuffer struct {
 	mask   atomic.Uint32 // see shadowCaches.mask
 	_      [124]byte     // keeps mask, which every hit reads, in a cache line of its own
 	count  atomic.Uint32
-	hashes [readBufferSize]atomic.Uint64 // 0, or isFull and a hash
+	hashes [readBufferSize]atomic.Uint32 // 0 if empty, so the hits of that one hash are lost
 }
 
-const (
-	readBufferSize = 64
-	isFull         = 1 << 32
-)
+const readBufferSize = 64
 
 // wants reports whether keys with that hash are in the sample.
 func (h *readBuffer) wants(hash uint32) bool { return h != nil && hash&h.mask.Load() == 0 }
 
 func (h *readBuffer) add(hash uint32) {
 	if n := h.count.Load(); n < readBufferSize && h.count.CompareAndSwap(n, n+1) {
-		h.hashes[n].Store(isFull | uint64(hash))
+		h.hashes[n].Store(hash)
 	}
 }

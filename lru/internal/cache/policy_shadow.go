@@ -14,12 +14,12 @@ import (
 // Shards choose the mode together, and only as many of them have a sample as it takes to fill
 // mostRoom. Otherwise the work for each miss would grow with the number of shards.
 type shadowCaches struct {
-	byMode [len(policyModes)]*shadowCache
-	bySize [len(Sizes)]*shadowCache // nil for the size 1, and without WithStats
-	shift  uint                     // one key of 1<<shift is in the sample
-	mask   uint32                   // the bits that are 0 in the hashes of the sample
-	voters uint64                   // shards that have a sample
-	room   uint64                   // capacity of each shadow cache in byMode
+	byMode [len(policyModes)]*shadowCache // nil if the shard has no sample
+	bySize [len(Sizes)]*shadowCache       // the same, and nil for the size 1 and without WithStats
+	shift  uint                           // one key of 1<<shift is in the sample
+	mask   uint32                         // the bits that are 0 in the hashes of the sample
+	voters uint64                         // shards that have a sample
+	room   uint64                         // capacity of each shadow cache in byMode
 }
 
 const (
@@ -30,20 +30,8 @@ const (
 	// The lowest bits of a hash make the tag in the table of a shadow cache, and the highest
 	// choose the group. The sample is chosen by bits in between.
 	sampleBit = 7
+	noSample  = math.MaxUint32 // as a mask
 )
-
-// newShadowCaches returns shadow caches that still need their capacity from scale.
-func newShadowCaches(sketch *tinylfu.Sketch, stats bool) (m shadowCaches) {
-	for k := range m.byMode {
-		m.byMode[k] = newShadowCache(sketch, policyModes[k])
-	}
-	for k, size := range Sizes {
-		if stats && size != 1 {
-			m.bySize[k] = newShadowCache(sketch, policyModes[0])
-		}
-	}
-	return m
-}
 
 // shadowCache is a cache whose keys are the hashes of another one. Its table finds a key by the key
 // itself.
@@ -70,8 +58,9 @@ func (c *shadowCache) ask(hash uint32) bool {
 	return i != none
 }
 
-// scale fits m to a shard of that many entries and that rank.
-func (m *shadowCaches) scale(entries, rank, shards uint64) {
+// scale fits m to the shard of p.
+func (m *shadowCaches) scale(p *adaptive) {
+	entries, shards := p.room, p.votes.shards
 	before, most := m.mask, max(mostRoom/shards, 2*leastRoom)
 	for entries>>m.shift > most && m.shift < mostShift {
 		m.shift++
@@ -81,8 +70,17 @@ func (m *shadowCaches) scale(entries, rank, shards uint64) {
 	}
 	m.room = max(1, entries>>m.shift)
 	m.voters = min((mostRoom+m.room-1)/m.room, shards)
-	if m.mask = (1<<m.shift - 1) << sampleBit; rank >= m.voters {
-		m.mask = math.MaxUint32 // leaves only the hash 0, which does no harm
+	if m.mask = (1<<m.shift - 1) << sampleBit; p.seat.rank >= m.voters {
+		*m = shadowCaches{shift: m.shift, mask: noSample}
+	} else if m.byMode[0] == nil {
+		for k := range m.byMode {
+			m.byMode[k] = newShadowCache(p.sketch, policyModes[k])
+		}
+		for k, size := range Sizes {
+			if p.stats != nil && size != 1 {
+				m.bySize[k] = newShadowCache(p.sketch, policyModes[p.mode])
+			}
+		}
 	}
 	m.each(func(c *shadowCache, size float64) {
 		if m.mask > before {
@@ -101,7 +99,9 @@ func (m *shadowCaches) scale(entries, rank, shards uint64) {
 
 func (m *shadowCaches) each(f func(c *shadowCache, size float64)) {
 	for _, c := range m.byMode {
-		f(c, 1)
+		if c != nil {
+			f(c, 1)
+		}
 	}
 	for k, c := range m.bySize {
 		if c != nil {
@@ -120,7 +120,7 @@ func (m *shadowCaches) follow(mode int) {
 }
 
 // sampled reports whether keys with that hash are in the sample.
-func (m *shadowCaches) sampled(hash uint32) bool { return hash&m.mask == 0 }
+func (m *shadowCaches) sampled(hash uint32) bool { return hash&m.mask == 0 && m.mask != noSample }
 
 // ask lets the shadow cache of each mode see a key, and returns which of them had it.
 func (m *shadowCaches) ask(hash uint32) (hits [len(policyModes)]bool) {

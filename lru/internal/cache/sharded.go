@@ -54,7 +54,7 @@ const (
 	MaxShards     = 1 << 16 // for WithShards
 	mostByDefault = 1 << 10
 	fewest        = 64 // entries per shard, unless WithShards gives the number of shards
-	// Shards of this size cost no hits, so there are twice as many, for fewer waits for a lock.
+	// Shards of this size cost no hits, so there are up to four times as many, for fewer waits for a lock.
 	ample = 2048
 	// A shard is locked while its memory doubles. With more entries than this, that would take
 	// longer than a few milliseconds.
@@ -100,7 +100,7 @@ func defaultShards(capacity uint64, weighted bool) int {
 	for shards > 1 && capacity/shards < fewest {
 		shards /= 2
 	}
-	if !weighted && shards < mostByDefault && capacity/shards >= 2*ample {
+	for most := min(4*shards, mostByDefault); !weighted && shards < most && capacity/shards >= 2*ample; {
 		shards *= 2
 	}
 	for !weighted && capacity < unlimited && shards < mostForSize && capacity/shards > mostPerShard {

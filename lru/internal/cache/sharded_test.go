@@ -15,15 +15,16 @@ import (
 // in bytes, or one that means "no limit", says nothing about the number of entries.
 func TestLargeCachesHaveMoreShards(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2))
-	const usual = 16
+	const usual = 32
 	for _, capacity := range []int{1 << 16, 1e7, 1e8} {
 		shards := len(newSharded[int, int](capacity, LRU, 0).shards)
 		require.LessOrEqual(t, capacity/shards, 1<<17, capacity)
 		require.True(t, shards == usual || capacity/shards > 1<<15, "%d shards for %d entries", shards, capacity)
 	}
 	require.Equal(t, usual, defaultShards(math.MaxInt64, false))
-	require.Equal(t, usual/2, defaultShards(1e8, true))
+	require.Equal(t, usual/4, defaultShards(1e8, true))
 	require.Equal(t, usual/2, defaultShards(usual*ample-1, false))
+	require.Equal(t, usual/4, defaultShards(usual/2*ample-1, false))
 }
 
 // If the capacity shrinks while an image is written, the image has no more entries than fit.
