@@ -106,7 +106,7 @@ func TestSetOfPointersAllocatesNothing(t *testing.T) {
 	testkit.NoAllocs(t, "Set", set)
 }
 
-// A load allocates itself, a channel and the start of its goroutine.
+// A load that does not block allocates only the context of its function.
 func TestAllocationsOfALoad(t *testing.T) {
 	testkit.NotUnderInvariants(t)
 	testkit.NotUnderRace(t)
@@ -117,7 +117,7 @@ func TestAllocationsOfALoad(t *testing.T) {
 		"Backed.Get": must(lru.NewBacked(100, lru.ReadOnly(load), lru.Backing[int]{})).Get,
 	} {
 		key := 0
-		assert.LessOrEqual(t, testing.AllocsPerRun(1000, func() { key++; must(get(t.Context(), key)) }), 3.0, name)
+		assert.LessOrEqual(t, testing.AllocsPerRun(1000, func() { key++; must(get(t.Context(), key)) }), 1.0, name)
 		assert.Zero(t, testing.AllocsPerRun(100, func() { must(get(t.Context(), key)) }), "a hit of %s", name)
 	}
 }

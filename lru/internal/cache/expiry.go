@@ -20,7 +20,7 @@ type Lifetimes[K comparable, V any] struct {
 }
 
 // Of returns the lifetime of a new value, or 0 if it never expires.
-func (l Lifetimes[K, V]) Of(key K, value V, given time.Duration) time.Duration {
+func (l *Lifetimes[K, V]) Of(key K, value V, given time.Duration) time.Duration {
 	if given == 0 && l.Expiry != nil {
 		given = l.Expiry(key, value)
 	}
@@ -31,7 +31,7 @@ func (l Lifetimes[K, V]) Of(key K, value V, given time.Duration) time.Duration {
 }
 
 // Deadline returns the deadline of a lifetime that starts now.
-func (l Lifetimes[K, V]) Deadline(now int64, life time.Duration) int64 {
+func (l *Lifetimes[K, V]) Deadline(now int64, life time.Duration) int64 {
 	return deadline(now, life, l.Jitter)
 }
 
@@ -86,7 +86,7 @@ const readsPerLook = 64
 func (l *lifetimes) timed() bool { return l.wheel != nil || l.usual != 0 || l.byValue }
 
 func (c *Cache[K, V]) lifetimeOf(key K, value V, given time.Duration) time.Duration {
-	return Lifetimes[K, V]{TTL: c.life.usual, Expiry: c.expiry}.Of(key, value, given)
+	return (&Lifetimes[K, V]{TTL: c.life.usual, Expiry: c.expiry}).Of(key, value, given)
 }
 
 func deadline(now int64, life time.Duration, jitter float64) int64 {

@@ -15,13 +15,21 @@ type Locked[K comparable, V any] struct {
 }
 
 // Meta calls the functions of the user for the weight and the TTL of a new value.
-func (e *Sharded[K, V]) Meta(key K, value V, ttl time.Duration) (t EntryMeta) {
-	e.template.meta(&t, key, &value, ttl)
+func (e *Sharded[K, V]) Meta(key K, value *V, ttl time.Duration) (t EntryMeta) {
+	e.template.meta(&t, key, value, ttl)
 	return t
 }
 
-// Lock locks the shard of key, whose hash is h.
-func (e *Sharded[K, V]) Lock(h uint64, key K) (l Locked[K, V]) {
+// Lock locks the shard of key, whose hash is h. The compiler inlines it, so the result is on the
+// caller's stack and is never copied.
+func (e *Sharded[K, V]) Lock(h uint64, key K) *Locked[K, V] { return new(Locked[K, V]).lock(e, h, key) }
+
+// LockFor is like Lock, and prepares for a Put with that weight and TTL. It needs Commit.
+func (e *Sharded[K, V]) LockFor(h uint64, key K, t EntryMeta) *Locked[K, V] {
+	return new(Locked[K, V]).lockFor(e, h, key, t)
+}
+
+func (l *Locked[K, V]) lock(e *Sharded[K, V], h uint64, key K) *Locked[K, V] {
 	l.cache, l.key = e, key
 	l.shard, l.hash = e.locate(h)
 	l.shard.mu.Lock()
@@ -29,13 +37,8 @@ func (e *Sharded[K, V]) Lock(h uint64, key K) (l Locked[K, V]) {
 	return l
 }
 
-// LockFor is like Lock, and prepares for a Put with that weight and TTL. It needs Commit.
-func (e *Sharded[K, V]) LockFor(h uint64, key K, t EntryMeta) Locked[K, V] {
-	return e.lockAt(Time{}, h, key, t)
-}
-
-func (e *Sharded[K, V]) lockAt(m Time, h uint64, key K, t EntryMeta) (l Locked[K, V]) {
-	l.cache, l.key, l.now, l.EntryMeta = e, key, m, t
+func (l *Locked[K, V]) lockFor(e *Sharded[K, V], h uint64, key K, t EntryMeta) *Locked[K, V] {
+	l.cache, l.key, l.EntryMeta = e, key, t
 	l.shard = e.lockFor(h, &l.target)
 	return l
 }

@@ -20,7 +20,7 @@ func (e *Sharded[K, V]) GetOrSet(key K, value V) (actual V, loaded bool) {
 	if actual, loaded = e.GetHashed(h, key); loaded {
 		return actual, true
 	}
-	l := e.LockFor(h, key, e.Meta(key, value, 0))
+	l := e.LockFor(h, key, e.Meta(key, &value, 0))
 	if actual, loaded = l.Get(); !loaded { // else another goroutine was faster
 		l.Inflight().Invalidate(key)
 		l.Put(&value)
@@ -63,7 +63,7 @@ func (e *Sharded[K, V]) tryCompute(m Time, h uint64, key K, f computeFunc[V]) (v
 	l.Unlock()
 	defer func() {
 		if !locked { // f has panicked, or there is nothing to do
-			l = e.Lock(h, key)
+			l.lock(e, h, key)
 		}
 		state.Release()
 		l.Commit().Report()
@@ -73,7 +73,9 @@ func (e *Sharded[K, V]) tryCompute(m Time, h uint64, key K, f computeFunc[V]) (v
 	if op == keepEntry {
 		return value, op, true
 	}
-	l, locked = e.lockAt(m, h, key, t), true
+	l.now = m // Peek may have read the clock, but f has taken time
+	l.lockFor(e, h, key, t)
+	locked = true
 	switch {
 	case state.Changes != before || had != (l.node != none):
 		return value, keepEntry, false
@@ -98,7 +100,7 @@ func (e *Sharded[K, V]) Update(key K, f func(old V, ok bool) (V, bool)) (V, bool
 		if !keep {
 			return old, EntryMeta{}, deleteEntry
 		}
-		t := e.Meta(key, fresh, 0)
+		t := e.Meta(key, &fresh, 0)
 		t.Updates = true
 		return fresh, t, setEntry
 	})

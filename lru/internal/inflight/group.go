@@ -19,8 +19,8 @@ type Result[V any] struct {
 }
 
 // Group holds the calls and writes in progress, by key. The owner must hold its lock for all methods
-// of a Group and its parts, except Call.Finished, Write.Turn and Write.Done. So a change of the
-// owner's cache and of the Group is one step. The zero Group is empty and ready.
+// of a Group and its parts, except Call.Finished, Call.Private, Write.Turn and Write.Done. So a change
+// of the owner's cache and of the Group is one step. The zero Group is empty and ready.
 type Group[K comparable, V any] struct {
 	first *Key[K, V]       // one of them, or nil: mostly there is no other
 	keys  map[K]*Key[K, V] // the others
@@ -42,13 +42,12 @@ type Key[K comparable, V any] struct {
 	Writes  uint64 // changes when a write begins or ends, and with invalidations
 	Changes uint64 // changes with invalidations and with Changed
 
-	group       *Group[K, V]
-	key         K
-	holders     int            // calls, writes and callers of Hold
-	call        *Call[K, V]    // the one to join, or nil
-	invalidated []*Call[K, V]  // calls with waiters that are too old to join
-	write       *Write[K, V]   // in progress, or nil
-	queue       []*Write[K, V] // they wait for their turn
+	group   *Group[K, V]
+	key     K
+	holders int            // calls, writes and callers of Hold
+	calls   *Call[K, V]    // the newest, or nil; the older ones are invalidated
+	write   *Write[K, V]   // in progress, or nil
+	queue   []*Write[K, V] // they wait for their turn
 }
 
 // Len returns the number of keys with something in progress.
@@ -112,12 +111,6 @@ func (k *Key[K, V]) Release() {
 // Invalidate keeps the results of calls and writes of key in progress out of the
 // cache. Their callers still get the results, and the next caller starts a new call.
 func (g *Group[K, V]) Invalidate(key K) {
-	if g.first != nil || len(g.keys) > 0 { // the compiler can inline this part
-		g.invalidate(key)
-	}
-}
-
-func (g *Group[K, V]) invalidate(key K) {
 	if k := g.find(key); k != nil {
 		k.invalidate()
 	}
@@ -146,9 +139,8 @@ func (k *Key[K, V]) invalidate() {
 	if k.write != nil {
 		k.write.invalidated = true
 	}
-	if k.call != nil {
-		k.invalidated = append(k.invalidated, k.call)
-		k.call = nil
+	if k.calls != nil {
+		k.calls.invalidated = true
 	}
 }
 
@@ -160,14 +152,17 @@ type Call[K comparable, V any] struct {
 	OvertakenBy *Write[K, V]
 	Begun       int64 // by the owner's clock; the owner sets it
 
-	runner     Runner
-	key        *Key[K, V]
-	own        Key[K, V]     // key, if nothing else was in progress
-	done       chan struct{} // nil until somebody needs it
-	waiters    int32
-	finished   atomic.Bool
-	background bool // it continues without waiters
-	abandoned  bool
+	runner      Runner
+	key         *Key[K, V]
+	own         Key[K, V]     // key, if nothing else was in progress
+	older       *Call[K, V]   // of the same key
+	done        chan struct{} // nil until somebody needs it
+	waiters     int32
+	finished    atomic.Bool
+	background  bool // it continues without waiters
+	abandoned   bool
+	invalidated bool // it is too old to join
+	shared      bool // see Private
 }
 
 // Runner computes the result of a Call.
@@ -176,30 +171,32 @@ type Runner interface {
 	Abandon()
 }
 
-// Start makes c, which is zero, the call of key. There must be none in progress. Unless it is for the
+// Start makes c, which is zero, the call of key. There must be none to join. Unless it is for the
 // background, it has one waiter.
 func (g *Group[K, V]) Start(key K, c *Call[K, V], r Runner, background bool) {
-	c.key = g.hold(key, &c.own)
-	if c.key.call, c.runner, c.background = c, r, background; !background {
+	k := g.hold(key, &c.own)
+	c.key, c.older, k.calls = k, k.calls, c
+	if c.runner, c.background = r, background; !background {
 		c.waiters = 1
 	}
 }
 
-// Call returns the call of key that may be joined, or nil.
-func (g *Group[K, V]) Call(key K) *Call[K, V] {
-	if k := g.find(key); k != nil {
-		return k.call
+// Pending returns the call of key that may be joined, and the write in progress. Both may be nil.
+func (g *Group[K, V]) Pending(key K) (*Call[K, V], *Write[K, V]) {
+	k := g.find(key)
+	if k == nil {
+		return nil, nil
 	}
-	return nil
+	if c := k.calls; c != nil && !c.invalidated {
+		return c, k.write
+	}
+	return nil, k.write
 }
 
-// Join is like Call, and adds a waiter.
-func (g *Group[K, V]) Join(key K) *Call[K, V] {
-	c := g.Call(key)
-	if c != nil {
-		c.waiters++
-	}
-	return c
+// Join adds a waiter.
+func (c *Call[K, V]) Join() {
+	c.waiters++
+	c.shared = true
 }
 
 // Done returns a channel that is closed when c is finished.
@@ -216,20 +213,23 @@ func (c *Call[K, V]) Done() <-chan struct{} {
 // Finished reports whether c has a result, or was overtaken or abandoned.
 func (c *Call[K, V]) Finished() bool { return c.finished.Load() }
 
+// Private reports whether c is finished, and only the one who started it can have a pointer into it.
+func (c *Call[K, V]) Private() bool { return c.Finished() && !c.shared }
+
 // Abandoned reports whether all waiters have left c.
 func (c *Call[K, V]) Abandoned() bool { return c.abandoned }
 
 // Cacheable reports whether the result of c may be cached: it was neither invalidated
 // nor overtaken nor abandoned.
-func (c *Call[K, V]) Cacheable() bool { return c.key.call == c }
+func (c *Call[K, V]) Cacheable() bool { return !c.invalidated && !c.Finished() }
 
 // InBackground reports whether c continues without waiters.
 func (c *Call[K, V]) InBackground() bool { return c.background }
 
 // Finish gives r to all waiters, unless c is finished already.
-func (c *Call[K, V]) Finish(r Result[V]) {
+func (c *Call[K, V]) Finish(r *Result[V]) {
 	if !c.Finished() {
-		c.Result = r
+		c.Result = *r
 		c.end()
 	}
 }
@@ -250,15 +250,17 @@ func (c *Call[K, V]) Leave(detach bool) bool {
 }
 
 func (c *Call[K, V]) end() {
+	link := &c.key.calls
+	for *link != c {
+		link = &(*link).older
+	}
+	*link, c.older = c.older, nil
+	if c.key.Release(); c.own.holders > 0 {
+		c.shared = true
+	}
 	if c.finished.Store(true); c.done != nil {
 		close(c.done)
 	}
-	if k := c.key; k.call == c {
-		k.call = nil
-	} else if i := slices.Index(k.invalidated, c); i >= 0 {
-		k.invalidated = slices.Delete(k.invalidated, i, i+1)
-	}
-	c.key.Release()
 }
 
 // Write is a write of a key that others wait for.
@@ -282,14 +284,6 @@ func (g *Group[K, V]) Write(key K, r Result[V]) *Write[K, V] {
 		w.key.queue = append(w.key.queue, w)
 	}
 	return w
-}
-
-// Writing returns the write of key in progress, or nil.
-func (g *Group[K, V]) Writing(key K) *Write[K, V] {
-	if k := g.find(key); k != nil {
-		return k.write
-	}
-	return nil
 }
 
 // Wrote records a write that had its effect at once. If calls of key are in progress,
@@ -316,12 +310,7 @@ func (w *Write[K, V]) begin() {
 // older value.
 func (k *Key[K, V]) overtake(w *Write[K, V]) {
 	k.Writes++
-	calls := k.invalidated
-	if k.call != nil {
-		calls = append(calls, k.call)
-	}
-	k.call, k.invalidated = nil, nil
-	for _, c := range calls {
+	for c := k.calls; c != nil; c = k.calls {
 		c.OvertakenBy = w
 		c.end()
 		c.runner.Abandon()

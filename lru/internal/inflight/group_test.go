@@ -26,23 +26,30 @@ func start(g *group, key string, background bool) *call {
 	return c
 }
 
+// pending returns the call of key that may be joined.
+func pending(g *group, key string) *inflight.Call[string, int] {
+	c, _ := g.Pending(key)
+	return c
+}
+
 func TestCallsAreShared(t *testing.T) {
 	var g group
-	assert.Nil(t, g.Join("a"))
+	assert.Nil(t, pending(&g, "a"))
 	c := start(&g, "a", false)
-	assert.Same(t, &c.Call, g.Join("a"))
+	assert.Same(t, &c.Call, pending(&g, "a"))
+	c.Join()
 
 	assert.True(t, c.Leave(false))
 	assert.Zero(t, c.abandons, "another waits")
 	assert.True(t, c.Leave(false))
 	assert.True(t, c.abandons == 1 && c.Abandoned() && c.Finished() && !c.Cacheable())
 	assert.Zero(t, g.Len())
-	assert.Nil(t, g.Join("a"), "an abandoned call is not joined")
+	assert.Nil(t, pending(&g, "a"), "an abandoned call is not joined")
 
 	c = start(&g, "a", false)
 	done := c.Done()
-	c.Finish(result{Value: 7})
-	c.Finish(result{Value: 8})
+	c.Finish(&result{Value: 7})
+	c.Finish(&result{Value: 8})
 	<-done
 	<-c.Done()
 	assert.Equal(t, 7, c.Result.Value)
@@ -57,11 +64,11 @@ func TestInvalidate(t *testing.T) {
 	g.Invalidate("a")
 	g.Invalidate("b")
 	assert.False(t, old.Cacheable() || old.Finished())
-	assert.Nil(t, g.Join("a"))
+	assert.Nil(t, pending(&g, "a"))
 	fresh := start(&g, "a", false)
 	assert.True(t, fresh.Cacheable())
-	old.Finish(result{Value: 1})
-	fresh.Finish(result{Value: 2})
+	old.Finish(&result{Value: 1})
+	fresh.Finish(&result{Value: 2})
 	assert.Equal(t, []int{1, 2}, []int{old.Result.Value, fresh.Result.Value})
 	assert.Zero(t, g.Len())
 }
@@ -99,7 +106,8 @@ func TestWrites(t *testing.T) {
 	first.Finish(false)
 	assert.NotEqual(t, during, k.Writes, "a reader during the write may have an old value")
 	<-third.Turn()
-	assert.Same(t, third, g.Writing("a"))
+	_, writing := g.Pending("a")
+	assert.Same(t, third, writing)
 	assert.False(t, third.Leave(), "its turn has come")
 	g.Invalidate("a")
 	assert.False(t, third.Cacheable())
@@ -107,7 +115,8 @@ func TestWrites(t *testing.T) {
 	<-third.Done()
 	assert.True(t, third.Failed)
 	k.Release()
-	assert.Nil(t, g.Writing("a"))
+	_, writing = g.Pending("a")
+	assert.Nil(t, writing)
 	assert.Zero(t, g.Len())
 }
 
@@ -115,7 +124,8 @@ func TestWrites(t *testing.T) {
 func TestBackground(t *testing.T) {
 	var g group
 	c := start(&g, "a", true)
-	assert.Same(t, &c.Call, g.Join("a"))
+	assert.Same(t, &c.Call, pending(&g, "a"))
+	c.Join()
 	c.Leave(false)
 	assert.True(t, c.InBackground() && !c.Finished())
 
@@ -127,8 +137,8 @@ func TestBackground(t *testing.T) {
 
 	g.InvalidateAll()
 	assert.False(t, c.Cacheable() || other.Cacheable())
-	c.Finish(result{})
-	other.Finish(result{})
+	c.Finish(&result{})
+	other.Finish(&result{})
 	assert.Empty(t, g.Keys(nil))
 	assert.Zero(t, c.abandons+other.abandons)
 }
@@ -147,4 +157,27 @@ func TestWrote(t *testing.T) {
 		assert.Equal(t, 2, c.OvertakenBy.Result.Value)
 	}
 	assert.Zero(t, g.Len())
+}
+
+// A finished call may be reused unless another waiter, call, write or holder can still refer to it.
+func TestPrivate(t *testing.T) {
+	for name, c := range map[string]struct {
+		meanwhile func(*group, *call)
+		private   bool
+	}{
+		"alone":        {func(*group, *call) {}, true},
+		"invalidated":  {func(g *group, _ *call) { g.Invalidate("a") }, true},
+		"was held":     {func(g *group, _ *call) { g.Hold("a").Release() }, true},
+		"is held":      {func(g *group, _ *call) { g.Hold("a") }, false},
+		"overtaken":    {func(g *group, _ *call) { g.Write("a", result{}) }, false},
+		"newer call":   {func(g *group, _ *call) { g.Invalidate("a"); start(g, "a", false) }, false},
+		"joined, left": {func(_ *group, c *call) { c.Join(); c.Leave(false) }, false},
+	} {
+		var g group
+		first := start(&g, "a", false)
+		assert.False(t, first.Private(), name)
+		c.meanwhile(&g, first)
+		first.Finish(&result{})
+		assert.Equal(t, c.private, first.Private(), name)
+	}
 }

@@ -114,7 +114,8 @@ func (b *Backed[K, V]) Renew(key K, ttl time.Duration) bool {
 		if !b.freshness.usable(&old) {
 			return old, cache.EntryMeta{}, false
 		}
-		r, life := b.freshness.value(key, old.value, time.Duration(old.took)*time.Microsecond, ttl)
+		r := item[V]{value: old.value}
+		life := b.freshness.begin(key, &r, time.Duration(old.took)*time.Microsecond, ttl)
 		return r, cache.EntryMeta{Life: life, Own: ttl != 0}, true
 	})
 }
@@ -144,7 +145,7 @@ func (b *Backed[K, V]) outdate(key K, change func(*cache.Locked[K, item[V]])) bo
 	r, had := s.Peek()
 	had = had && b.freshness.usable(&r)
 	s.Inflight().Invalidate(key)
-	change(&s)
+	change(s)
 	s.Commit().Report()
 	return had
 }

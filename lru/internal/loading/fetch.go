@@ -56,11 +56,10 @@ func (b *Backed[K, V]) fetchAll(ctx context.Context, calls []call[K, item[V]]) {
 func (b *Backed[K, V]) describe(c *call[K, item[V]], took, ttl time.Duration) {
 	switch {
 	case c.err == nil:
-		c.value, ttl = b.freshness.value(c.key, c.value.value, took, ttl)
-		c.meta = b.cache.Meta(c.key, c.value, ttl)
+		c.meta = b.cache.Meta(c.key, &c.value, b.freshness.begin(c.key, &c.value, took, ttl))
 	case errors.Is(c.err, ErrNotFound) && b.freshness.NegativeTTL > 0:
 		c.value, ttl = b.freshness.absence()
-		if c.meta = b.cache.Meta(c.key, c.value, ttl); c.meta.Weight == 0 {
+		if c.meta = b.cache.Meta(c.key, &c.value, ttl); c.meta.Weight == 0 {
 			// That would pin it, and anybody can ask for absent keys.
 			c.meta.Weight = uint32(min(absentWeight, max(1, b.cache.Cap()/1000)))
 		}
@@ -78,26 +77,9 @@ func (b *Backed[K, V]) commit(l *load[K, item[V]], failure error) {
 	for i := range l.calls {
 		c := &l.calls[i]
 		f := c.or(failure)
-		failed, timedOut := f.err != nil && !errors.Is(f.err, ErrNotFound), errors.Is(f.err, ErrTimeout)
-		b.count(failed)
-		s := b.cache.LockFor(c.hash, c.key, f.meta)
-		r := result[item[V]]{Value: f.value, Err: f.err}
-		c.unheard = c.InBackground() && !c.Finished() || c.Abandoned() && timedOut
-		switch {
-		case failed:
-			r = b.fallBack(&s, c, r)
-		case !c.Cacheable():
-		case f.err == nil || f.value.absent:
-			s.Put(&f.value)
-		default:
-			s.Delete()
+		if later := b.commitCall(c, f); later != nil {
+			errs, finish = append(errs, task.KeyError[K]{Key: c.key, Err: f.err}), append(finish, later)
 		}
-		if failed && c.unheard {
-			errs, finish = append(errs, task.KeyError[K]{Key: c.key, Err: f.err}), append(finish, b.finisher(c, r))
-		} else {
-			c.Finish(r)
-		}
-		c.evicted = s.Commit()
 	}
 	if len(errs) > 0 {
 		b.reportFirst(errs)
@@ -107,12 +89,37 @@ func (b *Backed[K, V]) commit(l *load[K, item[V]], failure error) {
 	}
 }
 
+// commitCall gives f to the cache, and finishes c or returns a function that does.
+func (b *Backed[K, V]) commitCall(c *call[K, item[V]], f *fetched[item[V]]) (later func()) {
+	failed, timedOut := f.err != nil && !errors.Is(f.err, ErrNotFound), f.err != nil && errors.Is(f.err, ErrTimeout)
+	b.count(failed)
+	s := b.cache.LockFor(c.hash, c.key, f.meta)
+	r := result[item[V]]{Value: f.value, Err: f.err}
+	c.unheard = c.InBackground() && !c.Finished() || c.Abandoned() && timedOut
+	switch {
+	case failed:
+		r = b.fallBack(s, c, r)
+	case !c.Cacheable():
+	case f.err == nil || f.value.absent:
+		s.Put(&f.value)
+	default:
+		s.Delete()
+	}
+	if failed && c.unheard {
+		later = b.finisher(c, r)
+	} else {
+		c.Finish(&r)
+	}
+	c.evicted = s.Commit()
+	return later
+}
+
 // finisher returns a function that gives r to the waiters of c.
 func (b *Backed[K, V]) finisher(c *call[K, item[V]], r result[item[V]]) func() {
 	return func() {
 		s := b.cache.Lock(c.hash, c.key)
 		defer s.Unlock()
-		c.Finish(r)
+		c.Finish(&r)
 	}
 }
 

@@ -123,22 +123,21 @@ func (f *freshness[K, V]) staleWait(r *item[V]) time.Duration {
 	return max(minStaleAfter, 2*time.Duration(r.took)*time.Microsecond)
 }
 
-// value returns an item whose lifetime begins now, and the lifetime that it has in
-// the cache: 0 if it never expires, and negative if it has expired.
-func (f *freshness[K, V]) value(key K, value V, took, ttl time.Duration) (item[V], time.Duration) {
-	r := item[V]{value: value, expires: never, own: ttl != 0}
-	r.took = uint32(min(max(took.Microseconds(), 0), math.MaxUint32))
-	life := f.Of(key, value, ttl)
+// begin gives r, which has a new value, a lifetime that begins now. It returns the lifetime that r has
+// in the cache: 0 if it never expires, and negative if it has expired.
+func (f *freshness[K, V]) begin(key K, r *item[V], took, ttl time.Duration) time.Duration {
+	r.took, r.expires, r.own = uint32(min(max(took.Microseconds(), 0), math.MaxUint32)), never, ttl != 0
+	life := f.Of(key, r.value, ttl)
 	ends := life > 0 && !f.Sliding
 	if !ends && f.RefreshAhead == 0 {
-		return r, life
+		return life
 	}
 	now := f.clock.Now()
 	if r.nextLoad = cache.Later(now, f.RefreshAhead); !ends {
-		return r, life
+		return life
 	}
 	r.expires = f.Deadline(now, life)
-	return r, f.kept(&r, now)
+	return f.kept(r, now)
 }
 
 // kept returns how long the cache keeps r, which has a deadline.
@@ -146,7 +145,7 @@ func (f *freshness[K, V]) kept(r *item[V], now int64) time.Duration {
 	return time.Duration(cache.Later(r.expires-now, f.StaleIfError))
 }
 
-// absence is like value, for a key that has no value in the Store.
+// absence returns the item for a key that has no value in the Store, and its lifetime.
 func (f *freshness[K, V]) absence() (item[V], time.Duration) {
 	now := f.clock.Now()
 	r := item[V]{expires: f.Deadline(now, f.NegativeTTL), absent: true}

@@ -22,9 +22,14 @@ type source[K comparable, V any] interface {
 }
 
 // load is one execution of a function of the user, for one key or for several. It is canceled when
-// no caller needs any of the values. A load of one key takes one allocation.
+// no caller needs any of the values.
 type load[K comparable, V any] struct {
-	task   task.Task
+	task task.Task
+	loadState[K, V]
+}
+
+// loadState is the part of a load that settle clears for the next one.
+type loadState[K comparable, V any] struct {
 	loader *Loader[K, V]
 	source source[K, V]
 	calls  []call[K, V]               // never reallocated, because others point to them
@@ -77,7 +82,11 @@ func (ld *Loader[K, V]) newLoad(from source[K, V], keys int) *load[K, V] {
 	if !ld.admit() {
 		return nil
 	}
-	l := &load[K, V]{loader: ld, source: from}
+	l, _ := ld.spare.Get().(*load[K, V])
+	if l == nil {
+		l = new(load[K, V])
+	}
+	l.loader, l.source = ld, from
 	if l.calls = l.single[:0]; keys > 1 {
 		l.calls = make([]call[K, V], 0, keys)
 	}
@@ -183,10 +192,16 @@ func (l *load[K, V]) reportEvictions(calls []call[K, V]) {
 }
 
 // settle waits for the callbacks of l, as a Set would, and returns the panic of the function or of
-// a callback. It is for the caller that started l.
+// a callback. It is the last use of a call by the caller that started l. If nobody else has ever known
+// l, the next load reuses it.
 func (l *load[K, V]) settle(ctx context.Context) *task.Panic {
 	l.task.Wait(ctx.Done())
-	return l.panic.Load()
+	p := l.panic.Load()
+	if ld := l.loader; len(l.calls) == 1 && l.calls[0].Private() && l.task.Recycle() {
+		l.loadState = loadState[K, V]{}
+		ld.spare.Put(l)
+	}
+	return p
 }
 
 // wait waits for the result of c. It returns false if ctx ends or the timer fires first.

@@ -11,6 +11,7 @@ package loading
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -32,6 +33,7 @@ type Config[K comparable] struct {
 type Loader[K comparable, V any] struct {
 	reporter[K]
 	cache    *cache.Sharded[K, V]
+	spare    sync.Pool // of *load[K, V]
 	closed   atomic.Bool
 	counting bool
 	// callbacks says that the end of a task calls functions of the user. They may hang, so a caller
@@ -77,11 +79,11 @@ func (ld *Loader[K, V]) GetOrLoad(ctx context.Context, h uint64, key K, f source
 		return value, nil
 	}
 	var l *load[K, V]
-	call := s.Inflight().Join(key)
-	if call == nil {
-		if l = ld.newLoad(f, 1); l != nil {
-			call = l.add(&s, h, key, false)
-		}
+	call, _ := s.Inflight().Pending(key)
+	if call != nil {
+		call.Join()
+	} else if l = ld.newLoad(f, 1); l != nil {
+		call = l.add(s, h, key, false)
 	}
 	s.Unlock()
 	switch {
@@ -93,10 +95,10 @@ func (ld *Loader[K, V]) GetOrLoad(ctx context.Context, h uint64, key K, f source
 	if !ld.wait(ctx, h, key, call, nil) && ld.leave(h, key, call, false) {
 		return value, ctx.Err()
 	}
-	if l != nil {
+	if value, err = call.Result.Value, call.Result.Err; l != nil {
 		ld.raise(l.settle(ctx))
 	}
-	return call.Result.Value, call.Result.Err
+	return value, err
 }
 
 // Func and FuncWithTTL are the sources of a Concurrent.
@@ -108,7 +110,7 @@ type (
 func (f Func[K, V]) fetch(ctx context.Context, l *load[K, V]) {
 	c := &l.calls[0]
 	if c.value, c.err = f(ctx, c.key); c.err == nil {
-		c.meta = l.loader.cache.Meta(c.key, c.value, 0)
+		c.meta = l.loader.cache.Meta(c.key, &c.value, 0)
 	}
 }
 
@@ -116,7 +118,7 @@ func (f FuncWithTTL[K, V]) fetch(ctx context.Context, l *load[K, V]) {
 	c := &l.calls[0]
 	var ttl time.Duration
 	if c.value, ttl, c.err = f(ctx, c.key); c.err == nil {
-		c.meta = l.loader.cache.Meta(c.key, c.value, ttl)
+		c.meta = l.loader.cache.Meta(c.key, &c.value, ttl)
 	}
 }
 
@@ -132,7 +134,7 @@ func commitValue[K comparable, V any](l *load[K, V], failure error) {
 	if f.err == nil && c.Cacheable() {
 		s.Put(&f.value)
 	}
-	c.Finish(result[V]{Value: f.value, Err: f.err})
+	c.Finish(&result[V]{Value: f.value, Err: f.err})
 	c.evicted = s.Commit()
 }
 

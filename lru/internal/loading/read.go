@@ -98,7 +98,6 @@ const (
 // load that panicked, it returns the panic.
 func (b *Backed[K, V]) miss(ctx context.Context, w *waiter[K, V]) *task.Panic {
 	for {
-		*w = waiter[K, V]{key: w.key, hash: w.hash, demand: w.demand}
 		b.join(ctx, w, nil)
 		if w.load != nil {
 			w.load.start(ctx, "Load", !w.hasStale)
@@ -122,11 +121,11 @@ func (b *Backed[K, V]) join(ctx context.Context, w *waiter[K, V], batch *load[K,
 		return
 	}
 	now := b.now()
-	begun, group := now, s.Inflight()
-	write := group.Writing(w.key)
+	begun := now
+	call, write := s.Inflight().Pending(w.key)
 	if write != nil {
 		begun = write.Begun
-	} else if call := group.Call(w.key); call != nil {
+	} else if call != nil {
 		begun = call.Begun
 	} else if err := ctx.Err(); err != nil {
 		if w.result.Err = err; usable { // a stale value is better than none
@@ -145,7 +144,8 @@ func (b *Backed[K, V]) join(ctx context.Context, w *waiter[K, V], batch *load[K,
 	if w.write = write; write != nil {
 		return
 	}
-	if w.call = group.Join(w.key); w.call != nil {
+	if w.call = call; call != nil {
+		call.Join()
 		return
 	}
 	if w.load = batch; batch == nil {
@@ -155,7 +155,7 @@ func (b *Backed[K, V]) join(ctx context.Context, w *waiter[K, V], batch *load[K,
 		w.result.Err = ErrClosed
 		return
 	}
-	w.call = w.load.add(&s, w.hash, w.key, false)
+	w.call = w.load.add(s, w.hash, w.key, false)
 	w.call.Begun = now
 }
 
@@ -193,8 +193,8 @@ func (b *Backed[K, V]) countLateHit(w *waiter[K, V]) {
 	}
 }
 
-// await waits for the result of w. It returns false if the caller must try again, because it has
-// waited for a write that failed.
+// await waits for the result of w. If it has waited for a write that failed, it resets w and
+// returns false, and the caller must try again.
 func (b *Backed[K, V]) await(ctx context.Context, w *waiter[K, V]) bool {
 	var staleDue <-chan time.Time
 	if w.hasStale && (w.call != nil || w.write != nil) {
@@ -218,8 +218,12 @@ func (b *Backed[K, V]) await(ctx context.Context, w *waiter[K, V]) bool {
 			return true
 		}
 	}
+	if w.write.Failed {
+		*w = waiter[K, V]{key: w.key, hash: w.hash, demand: w.demand}
+		return false
+	}
 	w.result = w.write.Result
-	return !w.write.Failed
+	return true
 }
 
 // giveUp is called when ctx has ended or the stale value is due. It returns false if w must go on

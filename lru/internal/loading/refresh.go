@@ -115,7 +115,7 @@ func (r *refresher[K]) release(c *refreshCall[K], ended bool) {
 // refresh loads key in the background, unless it is being loaded or written already.
 func (b *Backed[K, V]) refresh(ctx context.Context, h uint64, key K) {
 	s := b.cache.Lock(h, key)
-	failures, needed := b.mayRefresh(&s, key)
+	failures, needed := b.mayRefresh(s, key)
 	s.Unlock()
 	if needed && b.refresher.add(refreshRequest[K]{ctx, h, key, failures}) {
 		b.refreshNext()
@@ -125,7 +125,7 @@ func (b *Backed[K, V]) refresh(ctx context.Context, h uint64, key K) {
 // mayRefresh reports whether a load of key makes sense, and how many have failed in a row.
 func (b *Backed[K, V]) mayRefresh(s *cache.Locked[K, item[V]], key K) (failures uint8, ok bool) {
 	old, _ := s.Peek()
-	if g := s.Inflight(); b.closed.Load() || g.Call(key) != nil || g.Writing(key) != nil || b.freshness.backsOff(&old) {
+	if call, write := s.Inflight().Pending(key); b.closed.Load() || call != nil || write != nil || b.freshness.backsOff(&old) {
 		return 0, false
 	}
 	_, unsaved := b.lastUnsaved(key)
@@ -146,8 +146,8 @@ func (b *Backed[K, V]) refreshNext() {
 		}
 		for _, q := range c.keys {
 			s := b.cache.Lock(q.hash, q.key)
-			if _, ok := b.mayRefresh(&s, q.key); ok {
-				l.add(&s, q.hash, q.key, true).Begun = b.now()
+			if _, ok := b.mayRefresh(s, q.key); ok {
+				l.add(s, q.hash, q.key, true).Begun = b.now()
 			}
 			s.Unlock()
 		}

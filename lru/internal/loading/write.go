@@ -63,12 +63,13 @@ func (b *Backed[K, V]) write(ctx context.Context, c *change[K, V]) error {
 // entry returns the item for the value of c. It calls functions of the user, so no lock is held.
 func (b *Backed[K, V]) entry(c *change[K, V]) (item[V], cache.EntryMeta) {
 	// A value that was set has no load time, so use that of the last load.
-	r, life := b.freshness.value(c.key, c.value, time.Duration(b.lastLoad.Load()), c.ttl)
+	r := item[V]{value: c.value}
+	life := b.freshness.begin(c.key, &r, time.Duration(b.lastLoad.Load()), c.ttl)
 	if r.own = r.own || c.continues; c.continues && c.expires != never {
 		r.expires = c.expires
 		life = max(1, b.freshness.kept(&r, b.freshness.clock.Now()))
 	}
-	meta := b.cache.Meta(c.key, r, life)
+	meta := b.cache.Meta(c.key, &r, life)
 	meta.Updates = c.continues // with WithSliding the cache has the lifetime
 	return r, meta
 }
@@ -124,7 +125,7 @@ func (b *Backed[K, V]) writeNow(ctx context.Context, c *change[K, V]) error {
 // waitForTurn puts w into the queue of its key, and waits until it may begin.
 func (w *save[K, V]) waitForTurn(ctx context.Context) error {
 	s := w.b.cache.Lock(w.hash, w.key)
-	if busy := s.Inflight().Writing(w.key); w.outdated() || w.state != nil && busy != nil {
+	if _, busy := s.Inflight().Pending(w.key); w.outdated() || w.state != nil && busy != nil {
 		s.Unlock()
 		if busy != nil && !waitFor(ctx, busy.Done(), nil) {
 			return ctx.Err()

@@ -2,12 +2,30 @@ package task
 
 import (
 	"context"
+	"sync"
 	"time"
 )
 
 // taskContext is the context of Run. Many functions never ask whether their context has ended, so it
-// allocates the context that can end only for those that do.
-type taskContext Task
+// allocates the context that can end only for those that do. It is no part of the Task, because the
+// function may keep it.
+type taskContext struct {
+	parent   context.Context
+	attached bool
+
+	canceled bool
+	mu       sync.Mutex
+	own      context.Context
+	endOwn   context.CancelFunc
+}
+
+func (c *taskContext) cancel() {
+	c.mu.Lock()
+	if c.canceled = true; c.endOwn != nil {
+		c.endOwn()
+	}
+	c.mu.Unlock()
+}
 
 // cancelable returns the context that can end. If there is none yet, it makes one only if always is
 // true or the task is canceled, and otherwise returns nil.
@@ -16,7 +34,7 @@ func (c *taskContext) cancelable(always bool) context.Context {
 	defer c.mu.Unlock()
 	if c.own == nil && (always || c.canceled) {
 		parent := c.parent
-		if !c.spec.Attached {
+		if !c.attached {
 			parent = context.WithoutCancel(parent)
 		}
 		if c.own, c.endOwn = context.WithCancel(parent); c.canceled {
@@ -29,14 +47,14 @@ func (c *taskContext) cancelable(always bool) context.Context {
 func (c *taskContext) Done() <-chan struct{} { return c.cancelable(true).Done() }
 
 func (c *taskContext) Err() error {
-	if own := c.cancelable(c.spec.Attached); own != nil {
+	if own := c.cancelable(c.attached); own != nil {
 		return own.Err()
 	}
 	return nil
 }
 
 func (c *taskContext) Deadline() (deadline time.Time, ok bool) {
-	if c.spec.Attached {
+	if c.attached {
 		return c.parent.Deadline()
 	}
 	return deadline, false

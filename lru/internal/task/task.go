@@ -39,21 +39,29 @@ const Unlimited time.Duration = 1<<63 - 1
 //
 // A task is settled when End has returned or the limit is over.
 type Task struct {
-	spec   Spec
-	job    Job
-	parent context.Context
-	begun  time.Duration // since epoch
+	mu      sync.Mutex
+	started sync.Cond // see Lead
+	start   func()    // of the new goroutine; a go statement with arguments would allocate
+	execution
+}
 
-	mu         sync.Mutex
-	own        context.Context // see taskContext
-	endOwn     context.CancelFunc
-	leader     chan struct{} // closed to wake the goroutine in Lead; nil if none waits
-	panic      *Panic        // of Run
+// execution is the part of a Task that Recycle clears.
+type execution struct {
+	spec  Spec
+	job   Job
+	ctx   *taskContext
+	begun time.Duration // since epoch
+	panic *Panic        // of Run
+
+	// Task.mu guards these fields.
+	leader     chan struct{} // closed to wake the goroutine in Lead; nil if that needs none
+	led        bool          // a goroutine waits in Lead
 	canceled   bool
 	ended      bool // somebody calls End, or is about to
-	leaderEnds bool // and that is the goroutine in Lead
+	leaderEnds bool // and that is the goroutine in Lead or RunInline
 
 	// The tracker guards these fields.
+	aborted    bool
 	settled    atomic.Bool
 	tracker    *Tracker
 	prev, next *Task
@@ -67,52 +75,84 @@ var epoch = time.Now()
 // Init starts the clock of t. The caller has called Add of the tracker, and t calls Done when it is
 // settled.
 func (t *Task) Init(ctx context.Context, tracker *Tracker, spec Spec, job Job) {
-	t.spec, t.job, t.parent, t.tracker, t.begun = spec, job, ctx, tracker, time.Since(epoch)
+	if t.start == nil {
+		t.started.L, t.start = &t.mu, t.runAfterSignal
+	}
+	t.spec, t.job, t.tracker, t.begun = spec, job, tracker, time.Since(epoch)
+	t.ctx = &taskContext{parent: ctx, attached: spec.Attached}
 	tracker.track(t)
+}
+
+// Recycle prepares t for another Init, or returns false if a timer or another goroutine may still
+// use it. It is for the goroutine that has called Init.
+func (t *Task) Recycle() bool {
+	private := t.leaderEnds && t.timer == nil && !t.aborted // t is settled then, so these are final
+	if private {
+		t.execution = execution{}
+	}
+	return private
 }
 
 // Name returns that of the Spec.
 func (t *Task) Name() string { return t.spec.Name }
 
 // Parent returns the context that Init got.
-func (t *Task) Parent() context.Context { return t.parent }
+func (t *Task) Parent() context.Context { return t.ctx.parent }
 
 // Age returns the time since Init.
 func (t *Task) Age() time.Duration { return time.Since(epoch) - t.begun }
 
 // Go calls Run and End on a new goroutine.
-func (t *Task) Go() { go t.run((*taskContext)(t)) }
+func (t *Task) Go() { go t.start() }
 
 // RunInline calls Run and End on this goroutine, which neither a limit nor Cancel can free. Run
 // gets the context of the caller.
-func (t *Task) RunInline() { t.run(t.parent) }
+func (t *Task) RunInline() {
+	t.leaderEnds = true
+	t.run(t.ctx.parent)
+}
 
 // Lead is like Go, but waits until Run has returned, t is canceled, or done is closed. In the first
 // case it calls End itself, which must not hang then. That spares the new goroutine from growing its
 // stack, which takes longer than the rest of a short task.
+//
+// At first it waits only for the start of that goroutine. The scheduler usually resumes it when Run
+// has returned or blocks, so a Run that does not block needs no channel and no select.
 func (t *Task) Lead(done <-chan struct{}) {
-	wake := make(chan struct{})
 	t.mu.Lock()
-	if t.leader = wake; t.canceled {
-		t.cancel()
-	}
-	t.mu.Unlock()
+	t.led = !t.canceled
 	t.Go()
-	if done == nil {
-		<-wake
-	} else {
+	if t.started.Wait(); t.led {
+		wake := make(chan struct{})
+		t.leader = wake
+		t.mu.Unlock()
 		select {
 		case <-wake:
 		case <-done:
 		}
+		t.mu.Lock()
+		t.release()
 	}
-	t.mu.Lock()
-	t.leader = nil
 	ends := t.leaderEnds
 	t.mu.Unlock()
 	if ends {
 		t.end()
 	}
+}
+
+// release lets Lead return. t is locked.
+func (t *Task) release() {
+	if t.led = false; t.leader != nil {
+		close(t.leader)
+		t.leader = nil
+	}
+}
+
+func (t *Task) runAfterSignal() {
+	t.mu.Lock()
+	t.started.Signal()
+	t.mu.Unlock()
+	t.run(t.ctx)
 }
 
 func (t *Task) run(ctx context.Context) {
@@ -121,10 +161,13 @@ func (t *Task) run(ctx context.Context) {
 		if !returned {
 			t.panic = &Panic{recover(), debug.Stack()}
 		}
+		t.ctx.cancel()
 		t.mu.Lock()
-		late, led := t.ended, t.leader != nil
-		t.ended, t.leaderEnds = true, led && !late
-		t.cancel()
+		late, led := t.ended, t.led && !t.ended
+		if t.ended = true; led {
+			t.leaderEnds = true
+			t.release()
+		}
 		t.mu.Unlock()
 		if late {
 			t.job.Late()
@@ -152,30 +195,21 @@ func (t *Task) abort(err error) {
 	t.mu.Lock()
 	first := !t.ended
 	t.ended = true
-	t.cancel()
 	t.mu.Unlock()
-	if first {
+	if t.Cancel(); first {
 		t.job.End(err)
 	}
 }
 
 func (t *Task) expire() { t.abort(&Timeout{t.spec.Name, t.spec.Limit}) }
 
-// Cancel ends the context of Run, and lets Lead return. It may be called before Init.
+// Cancel ends the context of Run, and lets Lead return.
 func (t *Task) Cancel() {
+	t.ctx.cancel()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.cancel()
-}
-
-func (t *Task) cancel() {
-	if t.canceled = true; t.endOwn != nil {
-		t.endOwn()
-	}
-	if t.leader != nil {
-		close(t.leader)
-		t.leader = nil
-	}
+	t.canceled = true
+	t.release()
 }
 
 // Wait waits until t is settled. It returns false if done is closed first.

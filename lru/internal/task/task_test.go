@@ -107,6 +107,53 @@ func TestLead(t *testing.T) {
 	})
 }
 
+// A task is reused only if its leader has ended it, and neither a timer nor Abort has got hold of it.
+// The context that its function has kept stays as it was.
+func TestRecycle(t *testing.T) {
+	type key struct{}
+	var tracker task.Tracker
+	var kept context.Context
+	j := newJob(context.WithValue(t.Context(), key{}, 1), &tracker, task.Unlimited, func(ctx context.Context) { kept = ctx })
+	j.Lead(nil)
+	require.True(t, j.Recycle())
+
+	j.run = func(ctx context.Context) {
+		assert.NoError(t, ctx.Err())
+		assert.Nil(t, ctx.Value(key{}))
+		assert.Equal(t, context.Canceled, kept.Err())
+		assert.Equal(t, 1, kept.Value(key{}))
+	}
+	tracker.Add()
+	j.Init(t.Context(), &tracker, task.Spec{Limit: task.Unlimited}, j)
+	j.RunInline()
+	assert.EqualValues(t, 2, j.ends.Load())
+	assert.True(t, j.Recycle())
+
+	for name, use := range map[string]func(*task.Tracker) *job{
+		"no leader": func(tr *task.Tracker) *job {
+			j := newJob(t.Context(), tr, task.Unlimited, hang)
+			j.Go()
+			return j
+		},
+		"a timer": func(tr *task.Tracker) *job {
+			j := newJob(context.Background(), tr, 2*time.Hour, hang)
+			j.Lead(nil)
+			return j
+		},
+		"aborted": func(tr *task.Tracker) *job {
+			j := newJob(context.Background(), tr, task.Unlimited, func(context.Context) { tr.Abort(errStopped) })
+			j.RunInline()
+			return j
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			j := use(new(task.Tracker))
+			j.Wait(nil)
+			assert.False(t, j.Recycle(), name)
+		})
+	}
+}
+
 // Outside of a bubble, a task gets its timer later, and still has its full limit.
 func TestTimersComeWithTheTick(t *testing.T) {
 	const limit = 150 * time.Millisecond

@@ -3,25 +3,22 @@ package task
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
 // Tracker counts tasks until they are settled, and gives them their timers. It is a sync.WaitGroup
 // whose Wait has a context. The zero Tracker is ready.
 type Tracker struct {
+	n       atomic.Int64 // falls only under mu
 	mu      sync.Mutex
-	n       int
 	first   *Task         // the newest
 	ticking bool          // tick will run soon
 	zero    chan struct{} // closed when n becomes 0; nil if nobody waits
 }
 
 // Add counts an operation until Done, or a Task that is about to begin.
-func (tr *Tracker) Add() {
-	tr.mu.Lock()
-	defer tr.mu.Unlock()
-	tr.n++
-}
+func (tr *Tracker) Add() { tr.n.Add(1) }
 
 // Done ends what Add counted.
 func (tr *Tracker) Done() {
@@ -31,7 +28,7 @@ func (tr *Tracker) Done() {
 }
 
 func (tr *Tracker) done() {
-	if tr.n--; tr.n == 0 && tr.zero != nil {
+	if tr.n.Add(-1) == 0 && tr.zero != nil {
 		close(tr.zero)
 		tr.zero = nil
 	}
@@ -106,16 +103,12 @@ func (t *Task) Settled() <-chan struct{} {
 }
 
 // Len returns the count.
-func (tr *Tracker) Len() int {
-	tr.mu.Lock()
-	defer tr.mu.Unlock()
-	return tr.n
-}
+func (tr *Tracker) Len() int { return int(tr.n.Load()) }
 
 // Wait waits until the count is 0. If ctx ends first, it returns the count.
 func (tr *Tracker) Wait(ctx context.Context) int {
 	tr.mu.Lock()
-	if tr.n == 0 {
+	if tr.Len() == 0 {
 		tr.mu.Unlock()
 		return 0
 	}
@@ -141,7 +134,7 @@ func (tr *Tracker) Abort(err error) {
 	tr.mu.Lock()
 	var all []*Task
 	for t := tr.first; t != nil; t = t.next {
-		all = append(all, t)
+		all, t.aborted = append(all, t), true
 		go t.abort(err)
 	}
 	tr.mu.Unlock()
