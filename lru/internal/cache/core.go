@@ -79,8 +79,8 @@ func (c *core) limit() uint64 {
 	case c.weighted:
 		return c.maxEntries()
 	case c.share > 0:
-		held := uint64(c.table.live)
-		return min(max(c.share+c.share/32, held+held/16)+1, c.maxEntries())
+		n := max(c.share, uint64(c.table.live))
+		return min(n+n/32+1, c.maxEntries())
 	}
 	return min(c.capacity, c.maxEntries())
 }

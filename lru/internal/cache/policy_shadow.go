@@ -60,16 +60,15 @@ func (c *shadowCache) ask(hash uint32) bool {
 
 // scale fits m to the shard of p.
 func (m *shadowCaches) scale(p *adaptive) {
-	entries, shards := p.room, p.votes.shards
-	before, most := m.mask, max(mostRoom/shards, 2*leastRoom)
-	for entries>>m.shift > most && m.shift < mostShift {
+	entries, before := p.room, m.mask
+	for entries>>m.shift > mostRoom && m.shift < mostShift {
 		m.shift++
 	}
 	for entries>>m.shift < leastRoom && m.shift > 0 {
 		m.shift--
 	}
 	m.room = max(1, entries>>m.shift)
-	m.voters = min((mostRoom+m.room-1)/m.room, shards)
+	m.voters = min((mostRoom+m.room-1)/m.room, p.votes.shards)
 	if m.mask = (1<<m.shift - 1) << sampleBit; p.seat.rank >= m.voters {
 		*m = shadowCaches{shift: m.shift, mask: noSample}
 	} else if m.byMode[0] == nil {
