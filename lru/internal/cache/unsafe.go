@@ -116,7 +116,15 @@ func loadWords[K comparable, V any](l layout, to, from *entry[K, V]) {
 		l.load(dst, src, 2)
 	}
 	for k := uintptr(3); k < words; k++ {
-		l.load(dst, src, k)
+		if k+4 > words || l>>(k%64)&0b1111 != 0 {
+			l.load(dst, src, k)
+			continue
+		}
+		// Four words without a pointer need no further tests.
+		d, s := (*[4]uintptr)(unsafe.Add(dst, k*wordSize)), (*[4]uintptr)(unsafe.Add(src, k*wordSize))
+		d[0], d[1] = atomic.LoadUintptr(&s[0]), atomic.LoadUintptr(&s[1])
+		d[2], d[3] = atomic.LoadUintptr(&s[2]), atomic.LoadUintptr(&s[3])
+		k += 3
 	}
 }
 

@@ -50,6 +50,12 @@ func TestCopiesByWords(t *testing.T) {
 	copies(t, [3]uint16{1, 2, 3}, struct{}{})
 	copies(t, uint32(7), [4]uint32{1, 2, 3, 4})
 	copies[any, any](t, "key", []string{"value"})
+	type long struct {
+		Before [6]int
+		Text   string
+		After  [9]int
+	}
+	copies(t, "key", long{[6]int{1, 2, 3, 4, 5, 6}, "text", [9]int{7, 8, 9, 10, 11, 12, 13, 14, 15}})
 }
 
 func copies[K comparable, V any](t *testing.T, key K, value V) {
