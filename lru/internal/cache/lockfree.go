@@ -109,7 +109,7 @@ func (e *Sharded[K, V]) get(h uint64, hashed bool, key K, access bool) (value V,
 			if found.key != key {
 				continue
 			}
-			if access && (v.count(i) < v.most || v.reads.wants(hash)) {
+			if access && (v.count(i) < v.most || v.buffers(hash)) {
 				v.mark(i, hash)
 			}
 			if access && v.counting {
@@ -164,9 +164,10 @@ func (w *seqlockWrite) done() {
 
 // hitMarks counts the hits that took no lock, until the policy reads them.
 type hitMarks struct {
-	marks []uint32    // atomic; two bits for each node: its hits that the policy has not counted
-	most  uint32      // the largest count
-	reads *readBuffer // under Adaptive
+	marks  []uint32    // atomic; two bits for each node: its hits that the policy has not counted
+	most   uint32      // the largest count
+	sample uint32      // see shadowCaches.mask
+	reads  *readBuffer // under Adaptive
 }
 
 const marksPerWord = 16
@@ -184,7 +185,7 @@ func (p Policy) mostMarks() uint32 {
 }
 
 func newHitMarks(p Policy) *hitMarks {
-	m := &hitMarks{most: p.mostMarks()}
+	m := &hitMarks{most: p.mostMarks(), sample: noSample}
 	if p == Adaptive {
 		m.reads = new(readBuffer)
 	}
@@ -216,10 +217,13 @@ func (m *hitMarks) mark(i, hash uint32) {
 	if marks := atomic.LoadUint32(w); marks>>shift&3 < m.most {
 		atomic.CompareAndSwapUint32(w, marks, marks+1<<shift)
 	}
-	if m.reads.wants(hash) {
+	if m.buffers(hash) {
 		m.reads.add(hash)
 	}
 }
+
+// buffers reports whether the hits of a key with that hash go to the readBuffer.
+func (m *hitMarks) buffers(hash uint32) bool { return hash&m.sample == 0 && m.sample != noSample }
 
 // marked reports whether node i has hits that the policy has not counted. m may be nil.
 func (m *hitMarks) marked(i uint32) bool { return m != nil && m.count(i) > 0 }

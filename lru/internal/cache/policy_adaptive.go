@@ -68,8 +68,9 @@ func (p *adaptive) resize(capacity uint64) {
 func (p *adaptive) expect(entries uint64) {
 	p.room = entries
 	p.shadows.scale(p)
-	if p.hitMarks != nil {
-		p.reads.mask.Store(p.shadows.mask)
+	if p.hitMarks != nil && p.sample != p.shadows.mask {
+		p.sample = p.shadows.mask
+		p.holder.publish()
 	}
 }
 
@@ -288,16 +289,11 @@ func (v *modeSelector) vote(hits [len(policyModes)]bool, mode int, room uint64) 
 // Hits are lost if the buffer is full, and sometimes if two come at once. That does not
 // matter, because then there are many.
 type readBuffer struct {
-	mask   atomic.Uint32 // see shadowCaches.mask
-	_      [124]byte     // keeps mask, which every hit reads, in a cache line of its own
 	count  atomic.Uint32
 	hashes [readBufferSize]atomic.Uint32 // 0 if empty, so the hits of that one hash are lost
 }
 
 const readBufferSize = 64
-
-// wants reports whether keys with that hash are in the sample.
-func (h *readBuffer) wants(hash uint32) bool { return h != nil && hash&h.mask.Load() == 0 }
 
 func (h *readBuffer) add(hash uint32) {
 	if n := h.count.Load(); n < readBufferSize && h.count.CompareAndSwap(n, n+1) {

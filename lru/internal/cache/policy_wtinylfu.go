@@ -185,7 +185,7 @@ func (p *wtinylfu) catchUp(i uint32) bool {
 		return false
 	}
 	hash := p.hashOf(i)
-	if !p.reads.wants(hash) {
+	if !p.buffers(hash) {
 		p.touchSketch(hash)
 	}
 	p.hit(i, hash)
