@@ -81,18 +81,22 @@ func (c *Cache[K, V]) meta(t *EntryMeta, key K, value *V, ttl time.Duration) {
 	if c.weigher != nil {
 		t.Weight = c.weigher(key, *value)
 	}
-	if ttl == 0 && (c.life.usual != 0 || c.expiry != nil) {
-		t.Life = c.lifetimeOf(key, *value, ttl)
+	if ttl == 0 && c.expiry != nil {
+		t.Life = c.expiry(key, *value)
+	}
+	if t.Life == 0 {
+		t.Life = c.life.usual
 	}
 }
 
 // prepare finds the node of t before a change. It removes some of the expired entries, including
 // that of the key.
 func (c *Cache[K, V]) prepare(t *target[K]) {
-	if c.life.wheel != nil {
-		c.advance(t.now.read(&c.life.clock), maxExpirePerOp)
+	due := c.life.wheel != nil && t.now.read(&c.life.clock) >= c.life.wheel.NextDeadline.Load()
+	if due {
+		c.advance(t.now.at, maxExpirePerOp)
 	}
-	if t.node, _, t.group = c.search(t.hash, t.key); t.node != none && c.dead(t.node, t.now.at) {
+	if t.node, _, t.group = c.search(t.hash, t.key); due && t.node != none && c.dead(t.node, t.now.at) {
 		c.expire(t.node)
 		t.node = none
 	}
@@ -125,9 +129,9 @@ func (c *Cache[K, V]) assign(t *target[K], value *V) {
 		change := c.table.change(t.group)
 		switch {
 		case !goesOn && c.life.wheel != nil:
-			c.start(i, t.now.at, t.EntryMeta)
+			c.life.start(i, t.now.at, t.EntryMeta)
 		case goesOn && c.life.sliding:
-			c.start(i, t.now.at, EntryMeta{Life: time.Duration(*c.life.restarts.At(i)), Own: true})
+			c.life.start(i, t.now.at, EntryMeta{Life: time.Duration(*c.life.restarts.At(i)), Own: true})
 		}
 		c.storeValue(i, value)
 		change.done()
@@ -170,7 +174,7 @@ func (c *Cache[K, V]) insert(t *target[K], value *V) {
 	}
 	c.store(i, t.key, value)
 	if c.life.wheel != nil {
-		c.start(i, t.now.at, t.EntryMeta)
+		c.life.start(i, t.now.at, t.EntryMeta)
 	}
 	if c.addToIndex(i, t.hash); !full {
 		c.enter(i)

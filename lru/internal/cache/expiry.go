@@ -111,10 +111,25 @@ func (c *core) startTiming(now int64) {
 	c.holder.publish()
 }
 
-// start gives entry i the lifetime of t.
-func (c *core) start(i uint32, now int64, t EntryMeta) {
-	c.life.setOwn(i, t.Own)
-	c.restoreDeadline(i, now, deadline(now, t.Life, c.life.jitter), t.Life)
+// start gives entry i the lifetime of t. The cache has a wheel.
+func (l *lifetimes) start(i uint32, now int64, t EntryMeta) {
+	l.schedule(i, deadline(now, t.Life, l.jitter), t.Life, t.Own)
+}
+
+// schedule sets the deadline of entry i, the lifetime that a hit restarts, and what isOwn returns.
+func (l *lifetimes) schedule(i uint32, deadline int64, life time.Duration, own bool) {
+	if l.wheel.Set(i, deadline); l.sliding {
+		*l.restarts.Own(i) = int64(life)
+	}
+	if own && int(i/32) >= l.own.Len() && (l.usual != 0 || l.byValue) { // else isOwn needs no bit
+		l.own.Grow(l.wheel.BeforeNever.Len()/32 + 1)
+	}
+	if int(i/32) < l.own.Len() {
+		bits := l.own.At(i / 32)
+		if *bits &^= 1 << (i % 32); own {
+			*bits |= 1 << (i % 32)
+		}
+	}
 }
 
 // isOwn reports whether SetWithTTL or Renew gave entry i its lifetime.
@@ -126,37 +141,6 @@ func (l *lifetimes) isOwn(i uint32) bool {
 		return true
 	}
 	return int(i/32) < l.own.Len() && *l.own.At(i / 32)>>(i%32)&1 == 1
-}
-
-func (l *lifetimes) setOwn(i uint32, own bool) {
-	if l.usual == 0 && !l.byValue {
-		return // isOwn does not need it
-	}
-	if own && int(i/32) >= l.own.Len() {
-		l.own.Grow(l.wheel.BeforeNever.Len()/32 + 1)
-	}
-	if int(i/32) < l.own.Len() {
-		bits := l.own.At(i / 32)
-		*bits &^= 1 << (i % 32)
-		if own {
-			*bits |= 1 << (i % 32)
-		}
-	}
-}
-
-// restoreDeadline sets the deadline of entry i, and the lifetime that a hit restarts.
-func (c *core) restoreDeadline(i uint32, now, deadline int64, life time.Duration) {
-	l := &c.life
-	if l.wheel == nil {
-		if deadline == Never {
-			return
-		}
-		c.startTiming(now)
-	}
-	l.wheel.Set(i, deadline)
-	if l.sliding {
-		*l.restarts.Own(i) = int64(life)
-	}
 }
 
 // dead reports whether entry i has expired.
@@ -309,7 +293,7 @@ func (c *core) renewNode(i uint32, now int64, t EntryMeta) {
 		c.startTiming(now)
 	}
 	if c.life.wheel != nil {
-		c.start(i, now, t)
+		c.life.start(i, now, t)
 	}
 }
 

@@ -127,8 +127,11 @@ func (c *Cache[K, V]) add(r *record[K, V], now int64, at int) (err error) {
 	} else if !c.evictor.restore(i, r.note) {
 		err = coder.Corrupt("%v does not allow note %d in entry %d", c.policy, r.note, at)
 	}
-	if c.restoreDeadline(i, now, r.Deadline, r.life); r.Own {
-		c.life.setOwn(i, true)
+	if r.Deadline != Never && c.life.wheel == nil {
+		c.startTiming(now)
+	}
+	if c.life.wheel != nil {
+		c.life.schedule(i, r.Deadline, r.life, r.Own)
 	}
 	return err
 }
