@@ -1,4 +1,5 @@
-// Package cpu tells the packages with assembly what the processor supports.
+// Package cpu tells the packages with assembly what the processor supports, and has its prefetch
+// instruction.
 package cpu
 
 // AVX2 reports whether the processor supports AVX2 and the operating system saves its registers. It

@@ -3,6 +3,7 @@ package cache
 import (
 	"math"
 
+	"github.com/distkit/distkit/internal/cpu"
 	"github.com/distkit/distkit/lru/internal/timerwheel"
 )
 
@@ -199,10 +200,15 @@ func (c *core) evict(keep uint32) (i uint32) {
 func (c *core) recycle() (i uint32) {
 	c.stats.Evictions++
 	if c.evictor != nil {
-		return c.evictor.recycle()
+		i = c.evictor.recycle()
+	} else {
+		i = c.next(c.queue, none)
+		c.touch(recent, i)
 	}
-	i = c.next(c.queue, none)
-	c.touch(recent, i)
+	// Under most policies the oldest entry is evicted next. Its group is seldom in the processor's cache.
+	if t := &c.table; c.inShard && t.live >= ample {
+		cpu.Prefetch(&t.At(t.start(t.spread(c.hashOf(c.head[recent].newer)))).control[0])
+	}
 	return i
 }
 
