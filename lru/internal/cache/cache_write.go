@@ -81,11 +81,8 @@ func (c *Cache[K, V]) meta(t *EntryMeta, key K, value *V, ttl time.Duration) {
 	if c.weigher != nil {
 		t.Weight = c.weigher(key, *value)
 	}
-	if ttl == 0 && c.expiry != nil {
-		t.Life = c.expiry(key, *value)
-	}
-	if t.Life == 0 {
-		t.Life = c.life.usual
+	if ttl == 0 && (c.life.usual != 0 || c.expiry != nil) {
+		t.Life = c.lifetimeOf(key, *value, ttl)
 	}
 }
 

@@ -255,7 +255,7 @@ func (c *core) checkPolicy() error {
 				}
 			}
 		}
-		if sums != p.weight || entries != p.count || p.window == 0 {
+		if sums != p.weight || entries != p.count || p.window == 0 || p.window > p.capacity && p.window != wholeShard {
 			return fmt.Errorf("adaptive: %d entries weigh %d, recorded %d of %d; window of %d in %d", entries, sums, p.count, p.weight, p.window, p.capacity)
 		}
 		return p.shadows.check()

@@ -35,6 +35,9 @@ type wtinylfu struct {
 	weight [protected + 1]uint64
 }
 
+// wholeShard is a window without a limit.
+const wholeShard = math.MaxUint64
+
 // maxMovesPerOp is the number of entries that one call moves between lists after the sizes of
 // the lists have changed. Later calls continue.
 const maxMovesPerOp = 16
@@ -59,7 +62,7 @@ func (p *wtinylfu) setMode(m policyMode) {
 	p.window = max(1, p.capacity/100*m.window+p.capacity%100*m.window/100)
 	// One of several shards may hold more than it expects. Then each entry would pass probation too.
 	if v := p.seat.votes; m.window == 100 && v != nil && v.shards > 1 {
-		p.window = math.MaxUint64
+		p.window = wholeShard
 	}
 }
 
