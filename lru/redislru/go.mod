@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/alicebob/miniredis/v2 v2.40.0
-	github.com/distkit/distkit v0.0.0-20261226072930-2527de770f49
+	github.com/distkit/distkit v0.0.0-20261226075914-0c184937f34c
 	github.com/redis/go-redis/v9 v9.23.0
 	github.com/stretchr/testify v1.12.1
 )

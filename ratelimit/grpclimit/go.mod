@@ -3,7 +3,7 @@ module github.com/distkit/distkit/ratelimit/grpclimit
 go 1.26.0
 
 require (
-	github.com/distkit/distkit v0.0.0-20261226072930-2527de770f49
+	github.com/distkit/distkit v0.0.0-20261226075914-0c184937f34c
 	github.com/stretchr/testify v1.12.1
 	google.golang.org/genproto/googleapis/rpc v0.0.0-20260921155816-b14227669459
 	google.golang.org/grpc v1.86.0
