@@ -1,11 +1,17 @@
 module github.com/distkit/distkit
 
-go 1.26.0
+// go get raises every version of a program that is lower than one in this file. So each is the
+// oldest that serves, and one that most programs have passed. Do not update them routinely.
+go 1.25.0
 
 require (
-	github.com/cespare/xxhash/v2 v2.3.0
-	github.com/stretchr/testify v1.12.1
-	golang.org/x/exp v0.0.0-20261113113407-e3970619a1a4
+	github.com/cespare/xxhash/v2 v2.2.0
+	github.com/stretchr/testify v1.8.4
+	golang.org/x/exp v0.0.0-20221012211006-4de253d81b95 // only constraints; a newer one would move x/tools, x/net and x/crypto
 )
 
-require go.yaml.in/yaml/v3 v3.0.5 // indirect
+require (
+	github.com/davecgh/go-spew v1.1.1 // indirect
+	github.com/pmezard/go-difflib v1.0.0 // indirect
+	gopkg.in/yaml.v3 v3.0.1 // indirect
+)

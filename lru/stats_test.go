@@ -60,7 +60,8 @@ type events struct {
 func (l *events) observe(ctx context.Context, e lru.Event) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if p, ok := errors.AsType[*lru.PanicError](e.Err); ok {
+	var p *lru.PanicError
+	if errors.As(e.Err, &p) {
 		e.Err = fmt.Errorf("panic %v", p.Value)
 	}
 	l.list = append(l.list, fmt.Sprint(ctx.Value(traceKey{}), " ", e))

@@ -141,8 +141,7 @@ func Permanent(err error) error {
 // IsPermanent reports whether err is or wraps an error that [Permanent] marked. A transport
 // needs it to carry the mark to the coordinator.
 func IsPermanent(err error) bool {
-	_, ok := errors.AsType[*permanent](err)
-	return ok
+	return err != nil && errors.As(err, new(*permanent))
 }
 
 type permanent struct{ err error }

@@ -163,7 +163,8 @@ func (o *operation) contexts(n int) []callContext {
 	}
 	var deadline *time.Time
 	if o.op != opRead {
-		deadline = new(time.Now().Add(o.c.straggler))
+		at := time.Now().Add(o.c.straggler)
+		deadline = &at
 	}
 	contexts := make([]callContext, n)
 	for k := range contexts {

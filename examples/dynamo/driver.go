@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"iter"
 	"math/rand/v2"
@@ -218,7 +217,7 @@ func (s *session) note(key string, a client.Answer, err error) bool {
 		return true
 	}
 	s.tally.Failed++
-	if answer, ok := errors.AsType[wire.StatusError](err); ok && answer.Code == http.StatusTooManyRequests {
+	if wire.Status(err) == http.StatusTooManyRequests {
 		s.tally.Refused++
 	}
 	if s.tally.Error == nil {

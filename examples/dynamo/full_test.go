@@ -36,8 +36,8 @@ func TestFullDisk(t *testing.T) {
 		}
 		limit(100_000)
 		require.Eventually(t, func() bool { // the disks of the nodes become full one after the other
-			answer, refused := errors.AsType[wire.StatusError](put())
-			return refused && answer.Code == http.StatusServiceUnavailable &&
+			var answer wire.StatusError
+			return errors.As(put(), &answer) && answer.Code == http.StatusServiceUnavailable &&
 				answer.Text == "the disk of this node accepts no writes, ask another node or again later"
 		}, 10*time.Second, time.Millisecond)
 		a, err := client.Get(t.Context(), "key-1", vclock.Clock{})

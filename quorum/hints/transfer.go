@@ -60,8 +60,7 @@ func (r *refusal) Error() string { return r.err.Error() }
 func (r *refusal) Unwrap() error { return r.err }
 
 func isRefusal(err error) bool {
-	_, ok := errors.AsType[*refusal](err)
-	return ok
+	return err != nil && errors.As(err, new(*refusal))
 }
 
 // turn is the pass of a replay in which a hint is sent.

@@ -63,7 +63,8 @@ func requireForeign(t *testing.T, c *httpquorum.Client) {
 	t.Helper()
 	_, err := c.Get(t.Context(), at("b", "b"), "key")
 	for _, err := range []error{err, c.Put(t.Context(), at("b", "b"), "key", []byte("2"))} {
-		if status, ok := errors.AsType[*httpquorum.StatusError](err); !ok || status.Code != http.StatusMisdirectedRequest {
+		var status *httpquorum.StatusError
+		if !errors.As(err, &status) || status.Code != http.StatusMisdirectedRequest {
 			require.ErrorIs(t, err, httpquorum.ErrForeignAnswer)
 		}
 		require.False(t, quorum.IsPermanent(err), "%v", err)

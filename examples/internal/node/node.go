@@ -186,7 +186,8 @@ func (n *Node) tend(ctx context.Context) {
 		if n.members.Up(owner) && !epoch.stale() {
 			n.hints.drain(ctx, owner, func(ctx context.Context, h hints.Hint) error {
 				_, _, err := n.exchange(ctx, owner, "/i/put", epoch.folder, replicaMessage(owner, h.Key, h.Value))
-				if answer, ok := errors.AsType[wire.StatusError](err); ok && answer.Code < 500 {
+				var answer wire.StatusError
+				if errors.As(err, &answer) && answer.Code < 500 {
 					err = hints.Refused(err) // the owner may accept the others
 				}
 				return err

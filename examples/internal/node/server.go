@@ -112,11 +112,16 @@ func (n *Node) handle(serve handler) http.HandlerFunc {
 			return
 		}
 		status, text := statusOf(w, err), err.Error()
-		if failed, ok := errors.AsType[*quorum.Error](err); ok && status == http.StatusServiceUnavailable && !errors.Is(err, storage.ErrReadOnly) {
+		var (
+			failed   *quorum.Error
+			tooLarge tooLargeError
+			body     *http.MaxBytesError
+		)
+		if errors.As(err, &failed) && status == http.StatusServiceUnavailable && !errors.Is(err, storage.ErrReadOnly) {
 			text = fmt.Sprintf("too few copies answered the %s, ask again later", failed.Op)
-		} else if tooLarge, ok := errors.AsType[tooLargeError](err); ok {
+		} else if errors.As(err, &tooLarge) {
 			text = tooLarge.Error()
-		} else if body, ok := errors.AsType[*http.MaxBytesError](err); ok {
+		} else if errors.As(err, &body) {
 			text = fmt.Sprintf("the value is too large, want at most %d bytes", body.Limit)
 		} else if status == http.StatusRequestURITooLong {
 			text = fmt.Sprintf("the key has %d bytes, which is too long", len(keyOf(r)))

@@ -82,7 +82,10 @@ func (e StatusError) Error() string {
 
 // Status returns the code of a StatusError, and 0 for any other error.
 func Status(err error) int {
-	answer, _ := errors.AsType[StatusError](err)
+	var answer StatusError
+	if !errors.As(err, &answer) {
+		return 0
+	}
 	return answer.Code
 }
 

@@ -79,7 +79,8 @@ func pointers(t reflect.Type) (l layout) {
 			}
 		}
 	case reflect.Struct:
-		for field := range t.Fields() {
+		for i := range t.NumField() {
+			field := t.Field(i)
 			l |= pointers(field.Type) << (field.Offset / wordSize)
 		}
 	}

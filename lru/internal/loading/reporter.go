@@ -86,7 +86,8 @@ func (r *reporter[K]) start(limit time.Duration, errs []task.KeyError[K]) *task.
 
 // withStack adds the stack of a panic to the text of err.
 func withStack(err error) error {
-	if w, ok := errors.AsType[*wrapped](err); ok && w.stack != nil {
+	var w *wrapped
+	if errors.As(err, &w) && w.stack != nil {
 		return fmt.Errorf("%w\n\n%s", err, w.stack)
 	}
 	return err

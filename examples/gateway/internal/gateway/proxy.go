@@ -113,11 +113,11 @@ func (u *unread) Read(p []byte) (int, error) {
 }
 
 func isDial(err error) bool {
-	op, ok := errors.AsType[*net.OpError](err)
-	return ok && op.Op == "dial"
+	var op *net.OpError
+	return errors.As(err, &op) && op.Op == "dial"
 }
 
 func isTimeout(err error) bool {
-	t, ok := errors.AsType[net.Error](err)
-	return ok && t.Timeout() && !isDial(err)
+	var netErr net.Error
+	return errors.As(err, &netErr) && netErr.Timeout() && !isDial(err)
 }
