@@ -14,6 +14,9 @@ func (p *Policy) UnmarshalText(text []byte) error {
 // UnmarshalJSON reads a string or a number like [Policy.UnmarshalText].
 func (p *Policy) UnmarshalJSON(data []byte) error { return setting.JSON(p, data) }
 
+// UnmarshalMsgpack reads a MessagePack string or number like [Policy.UnmarshalText].
+func (p *Policy) UnmarshalMsgpack(data []byte) error { return setting.Msgpack(p, data) }
+
 // UnmarshalText sets m to the write mode that text names, such as "write-behind".
 // It ignores case, blanks, hyphens and underscores. It also accepts the constant's number, which
 // is what encoders write.
@@ -23,3 +26,6 @@ func (m *WriteMode) UnmarshalText(text []byte) error {
 
 // UnmarshalJSON reads a string or a number like [WriteMode.UnmarshalText].
 func (m *WriteMode) UnmarshalJSON(data []byte) error { return setting.JSON(m, data) }
+
+// UnmarshalMsgpack reads a MessagePack string or number like [WriteMode.UnmarshalText].
+func (m *WriteMode) UnmarshalMsgpack(data []byte) error { return setting.Msgpack(m, data) }

@@ -13,3 +13,6 @@ func (m *RepairMode) UnmarshalText(text []byte) error {
 
 // UnmarshalJSON reads a string or a number like [RepairMode.UnmarshalText].
 func (m *RepairMode) UnmarshalJSON(data []byte) error { return setting.JSON(m, data) }
+
+// UnmarshalMsgpack reads a MessagePack string or number like [RepairMode.UnmarshalText].
+func (m *RepairMode) UnmarshalMsgpack(data []byte) error { return setting.Msgpack(m, data) }

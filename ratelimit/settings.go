@@ -14,6 +14,9 @@ func (a *Algorithm) UnmarshalText(text []byte) error {
 // UnmarshalJSON reads a string or a number like [Algorithm.UnmarshalText].
 func (a *Algorithm) UnmarshalJSON(data []byte) error { return setting.JSON(a, data) }
 
+// UnmarshalMsgpack reads a MessagePack string or number like [Algorithm.UnmarshalText].
+func (a *Algorithm) UnmarshalMsgpack(data []byte) error { return setting.Msgpack(a, data) }
+
 // UnmarshalText sets p to the full policy that text names, such as "admit-new".
 // It ignores case, blanks, hyphens and underscores. It also accepts the constant's number, which
 // is what encoders write.
@@ -23,3 +26,6 @@ func (p *FullPolicy) UnmarshalText(text []byte) error {
 
 // UnmarshalJSON reads a string or a number like [FullPolicy.UnmarshalText].
 func (p *FullPolicy) UnmarshalJSON(data []byte) error { return setting.JSON(p, data) }
+
+// UnmarshalMsgpack reads a MessagePack string or number like [FullPolicy.UnmarshalText].
+func (p *FullPolicy) UnmarshalMsgpack(data []byte) error { return setting.Msgpack(p, data) }
