@@ -33,7 +33,8 @@ import (
 // The zero Backed is empty: it answers Peek, Len and Stats, and panics when it would
 // need a Store.
 type Backed[K comparable, V any] struct {
-	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
+	// NoEncoding has no effect.
+	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	made *loading.Backed[K, V] // nil in a zero Backed
 }

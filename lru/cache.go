@@ -25,7 +25,8 @@ import (
 //
 // The zero Cache is empty: queries find nothing, and changes panic.
 type Cache[K comparable, V any] struct {
-	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
+	// NoEncoding has no effect.
+	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	cache cache.Cache[K, V]
 }

@@ -42,7 +42,8 @@ import (
 //
 // The zero Concurrent is empty: queries find nothing, and changes panic.
 type Concurrent[K comparable, V any] struct {
-	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
+	// NoEncoding has no effect.
+	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	made atomic.Pointer[shared[K, V]] // nil in a zero Concurrent
 }

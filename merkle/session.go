@@ -29,7 +29,8 @@ import (
 // A Session works on a snapshot, so the tree may change in the meantime. It is not safe for
 // concurrent use. The zero Session answers queries, but its Next panics.
 type Session struct {
-	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
+	// NoEncoding has no effect.
+	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	protocol reconcile.Session
 }

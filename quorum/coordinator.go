@@ -51,7 +51,8 @@ const (
 // not need, each call of a write ends at the straggler timeout, and [Coordinator.Close] waits for
 // them. A node counts once, and a list that names it twice is refused.
 type Coordinator struct {
-	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
+	// NoEncoding has no effect.
+	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	config
 	shared      *shared

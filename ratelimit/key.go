@@ -15,7 +15,8 @@ import (
 // If the Keyed has several limits or counts in windows, Reserve succeeds only for events that may
 // pass now, and Wait retries until they may.
 type Key struct {
-	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
+	// NoEncoding has no effect.
+	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	of *Keyed
 	h  uint64

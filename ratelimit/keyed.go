@@ -56,7 +56,8 @@ import (
 // their times. That time is not ahead of the clock, except in a simulation: after 64 decisions in a
 // row that are ahead and far apart, or after a quarter of a second of dense ones.
 type Keyed struct {
-	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
+	// NoEncoding has no effect.
+	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	keys      atomic.Pointer[keyMap] // replaced by ReadFrom
 	decisions *decisions

@@ -31,7 +31,8 @@ import (
 // 32,767 events a second. Make a Limiter with New. A zero Limiter has no limit and panics when it has
 // to decide.
 type Limiter struct {
-	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
+	// NoEncoding has no effect.
+	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	core     atomic.Pointer[core]
 	clock    clock

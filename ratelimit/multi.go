@@ -21,7 +21,8 @@ import (
 // A Multi is safe for concurrent use and must not be copied. A refusal takes no lock. Make it
 // with NewMulti. A zero Multi has no limits and panics when it has to decide.
 type Multi struct {
-	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
+	// NoEncoding has no effect.
+	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	rules  rule.Set
 	states []atomic.Int64 // changed under mu

@@ -34,7 +34,8 @@ var ErrNoPlan = errors.New("ratelimit: key has no plan")
 // A Plans is safe for concurrent use and must not be copied. Make it with NewPlans. A zero Plans
 // has no plans, so it returns ErrNoPlan for every key.
 type Plans struct {
-	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
+	// NoEncoding has no effect.
+	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	of        func(key string) *Plan
 	clock     clock

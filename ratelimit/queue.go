@@ -29,7 +29,8 @@ var ErrQueueFull = errors.New("ratelimit: queue is full")
 // A Queue is safe for concurrent use and must not be copied. It has no goroutine, and one timer
 // while callers wait. Make it with NewQueue. Wait panics for a zero Queue.
 type Queue struct {
-	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
+	// NoEncoding has no effect.
+	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	rule     *rule.Rule
 	clock    clock

@@ -10,7 +10,8 @@ import (
 // then act, or call Cancel. Making one allocates nothing. Keep only one copy of it, because each
 // copy could be canceled. The zero Reservation is not OK.
 type Reservation struct {
-	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
+	// NoEncoding has no effect.
+	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	of  reserver // nil if the reservation is not OK
 	key uint64   // the hash, in a Keyed

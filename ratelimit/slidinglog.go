@@ -22,7 +22,8 @@ import (
 // some tens of nanoseconds, and a charge of n takes n steps. Make it with NewSlidingLog. A zero
 // SlidingLog has no limit and panics when it has to decide.
 type SlidingLog struct {
-	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
+	// NoEncoding has no effect.
+	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	checks invariants.Sampler
 

@@ -32,7 +32,8 @@ import (
 // A Tiered is safe for concurrent use, takes a lock, and must not be copied. Make it with
 // NewTiered. A zero Tiered has no limit and panics when it has to decide.
 type Tiered struct {
-	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
+	// NoEncoding has no effect.
+	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	pool *Limiter
 

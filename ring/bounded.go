@@ -28,7 +28,8 @@ import (
 // removed nodes. The zero Bounded has no nodes, and its SetLocator panics: use
 // [NewBounded].
 type Bounded struct {
-	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
+	// NoEncoding has no effect.
+	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	calls  invariants.Value[calls]
 	factor float64
@@ -268,7 +269,8 @@ func (b *Bounded) Total() int64 { return b.total.Load() }
 // Lease is a reservation for one piece of work on a node. You may copy it; only the first
 // Release of any copy has an effect. The zero Lease counts as released.
 type Lease struct {
-	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
+	// NoEncoding has no effect.
+	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	b          *Bounded
 	r          *roster

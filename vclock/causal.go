@@ -30,7 +30,8 @@ import (
 // neither send nor receive. See Birman, Schiper and Stephenson, "Lightweight causal and atomic
 // group multicast", 1991.
 type Causal[M any] struct {
-	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
+	// NoEncoding has no effect.
+	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	checks invariants.Sampler
 

@@ -33,8 +33,12 @@ type ConcurrentGuard struct {
 	_          Lock
 }
 
-// Hidden is the type of an exported field in the other types whose state encoders cannot see. Unlike
-// a [Guard], it may be copied. As the first field of a struct it takes no memory.
+// Hidden is the type of the field NoEncoding, which makes encoders return an error where {} would
+// lose data that people mean to store, such as a ring or a tree. Unlike a [Guard], it may be copied.
+// As the first field of a struct it takes no memory.
+//
+// Limiters, caches, clients and other running objects have the field only because it is released.
+// Their tags hide it, so that a struct that holds one can be logged. No new type gets the field.
 type Hidden struct {
 	_ struct{} // encoding/gob skips empty values, but refuses a type that has only unexported fields
 }

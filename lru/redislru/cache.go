@@ -25,7 +25,8 @@ var (
 // A Cache has no Update and no write-behind, because neither can be right across processes. It is
 // safe for concurrent use. The zero Cache answers Peek, Len, Stats and Close, and panics otherwise.
 type Cache[K Key, V any] struct {
-	NoEncoding hidden // makes encoders return an error instead of {}
+	// NoEncoding has no effect.
+	NoEncoding hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	local    *lru.Backed[K, V]
 	follower *follower

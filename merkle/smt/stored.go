@@ -24,7 +24,8 @@ import (
 // Only one goroutine at a time may use a StoredMap. The zero StoredMap has no database. It
 // is empty, and its methods that change it panic.
 type StoredMap struct {
-	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
+	// NoEncoding has no effect.
+	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	_     nocopy.Lock
 	read  pageReader

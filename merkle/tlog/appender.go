@@ -19,7 +19,8 @@ import (
 //
 // The zero Appender begins a new log. Only one goroutine at a time may use an Appender.
 type Appender struct {
-	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
+	// NoEncoding has no effect.
+	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	_       nocopy.Lock
 	edge    partialTiles

@@ -22,7 +22,8 @@ import (
 //
 // Any number of goroutines may use a Tiles. The zero Tiles is the empty log.
 type Tiles struct {
-	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
+	// NoEncoding has no effect.
+	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	edge partialTiles
 	root merkle.Hash

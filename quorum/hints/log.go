@@ -24,7 +24,8 @@ import (
 // A Log needs about 40 bytes of memory for each waiting hint, and one open file for each
 // owner. The zero Log is empty, and its PutAt panics.
 type Log struct {
-	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
+	// NoEncoding has no effect.
+	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	checks invariants.Sampler
 

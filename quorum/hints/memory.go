@@ -18,7 +18,8 @@ const hintBytes = 80
 // Memory is a [Store] that keeps hints in memory, up to a maximum size. They are lost when
 // the process ends. The zero Memory is empty, and its PutAt panics.
 type Memory struct {
-	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
+	// NoEncoding has no effect.
+	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	checks invariants.Sampler
 

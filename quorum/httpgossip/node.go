@@ -20,7 +20,8 @@ import (
 // Node connects a table to those of the other nodes. It answers them as an http.Handler, and
 // calls them in Run. Make it with New.
 type Node struct {
-	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
+	// NoEncoding has no effect.
+	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	config
 	table *gossip.Table

@@ -39,7 +39,8 @@ const timeoutHeader = "Quorum-Timeout"
 // another, or from a server that answers 204 to everything. When all nodes are upgraded, close this
 // gap with [WithRequireIdentity]. After a node is downgraded, its coordinators need a new Client.
 type Client struct {
-	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
+	// NoEncoding has no effect.
+	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	config
 	url        func(node string) string

@@ -29,7 +29,8 @@ type Store interface {
 
 // Handler serves the calls of a Client to one replica.
 type Handler struct {
-	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
+	// NoEncoding has no effect.
+	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	config
 	self  string

@@ -16,7 +16,8 @@ import (
 // Trace records the attempts of a request: which replicas it called, how long they took and
 // what they answered. It includes calls that continue after the request has returned.
 type Trace struct {
-	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
+	// NoEncoding has no effect.
+	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	mu       sync.Mutex
 	attempts []Attempt

@@ -21,7 +21,8 @@ type WARS struct {
 
 // Prediction is the result of a simulation.
 type Prediction struct {
-	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
+	// NoEncoding has no effect.
+	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	visible []time.Duration // time after a write from which a read sees it, sorted
 	read    []time.Duration

@@ -15,7 +15,8 @@ import (
 // Interceptor limits the calls of a server or a client. Make it with New or NewRules. The zero
 // Interceptor passes all calls. It is safe for concurrent use.
 type Interceptor struct {
-	NoEncoding hidden // makes encoders return an error instead of {}
+	// NoEncoding has no effect.
+	NoEncoding hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	by    map[string]*policy // by "/service/method" or "/service/"
 	other *policy

@@ -16,7 +16,8 @@ import (
 // Middleware passes requests to a handler if their limits allow it. Make it with New or NewRules.
 // The zero Middleware passes all requests. It is safe for concurrent use.
 type Middleware struct {
-	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
+	// NoEncoding has no effect.
+	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	only  *policy            // from New
 	rules *http.ServeMux     // from NewRules: finds the pattern

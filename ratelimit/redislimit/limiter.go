@@ -78,7 +78,8 @@ var ErrUnavailable = pipeline.ErrUnavailable
 // may or may not have been charged. Turn off the retries of any other [redis.Scripter], because a
 // repeated script charges again.
 type Limiter struct {
-	NoEncoding hidden // makes encoders return an error instead of {}
+	// NoEncoding has no effect.
+	NoEncoding hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	rules    atomic.Pointer[rules]  // nil with plans
 	first    *rules                 // those of New

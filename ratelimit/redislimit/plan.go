@@ -45,7 +45,8 @@ func (p *Plan) Limits() []ratelimit.Limit {
 // The plan of a key may change at any time, with the same result as in [ratelimit.Plans], so a
 // change does not reset the usage.
 type Plans struct {
-	NoEncoding hidden // makes encoders return an error instead of {}
+	// NoEncoding has no effect.
+	NoEncoding hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	limiter *Limiter
 }

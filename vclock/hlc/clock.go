@@ -38,7 +38,8 @@ import (
 // [WithFloor], or after the time of the floor has passed. Set an alarm on [Clock.Jump] to notice
 // the problem earlier.
 type Clock struct {
-	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
+	// NoEncoding has no effect.
+	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	last   atomic.Uint64
 	source func() time.Time

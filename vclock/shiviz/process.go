@@ -16,7 +16,8 @@ import (
 // Make it with NewProcess. The zero Process has an empty clock and panics at the first event.
 // Each event costs one allocation, and Receive a second one if it learns something new.
 type Process struct {
-	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
+	// NoEncoding has no effect.
+	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	id    string
 	mu    sync.Mutex

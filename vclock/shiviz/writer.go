@@ -20,7 +20,8 @@ const Header = `(?<host>\S*) (?<clock>{.*})\n(?<event>.*)` + "\n\n"
 // If writing fails, the clock has counted the event nevertheless, and Check will report that it
 // is missing.
 type Writer struct {
-	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
+	// NoEncoding has no effect.
+	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	p   *Process
 	mu  sync.Mutex
