@@ -1,10 +1,12 @@
 module github.com/distkit/distkit/ratelimit/redislimit
 
+// go get raises every version of a program that is lower than one in this file. So none is newer
+// than what the client library requires, and those for tests are old.
 go 1.26.0
 
 require (
-	github.com/alicebob/miniredis/v2 v2.40.0
-	github.com/distkit/distkit v0.0.0-20261226075914-0c184937f34c
+	github.com/alicebob/miniredis/v2 v2.35.0
+	github.com/distkit/distkit v0.0.0-20261226103623-532e8a565ad9
 	github.com/redis/go-redis/v9 v9.23.0
 	github.com/stretchr/testify v1.12.1
 )
@@ -14,6 +16,6 @@ require (
 	github.com/yuin/gopher-lua v1.1.1 // indirect
 	go.uber.org/atomic v1.12.0 // indirect
 	go.yaml.in/yaml/v3 v3.0.5 // indirect
-	golang.org/x/exp v0.0.0-20261113113407-e3970619a1a4 // indirect
-	golang.org/x/sys v0.50.0 // indirect
+	golang.org/x/exp v0.0.0-20221012211006-4de253d81b95 // indirect
+	golang.org/x/sys v0.48.0 // indirect
 )

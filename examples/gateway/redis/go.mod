@@ -8,7 +8,7 @@ replace (
 )
 
 require (
-	github.com/alicebob/miniredis/v2 v2.40.0
+	github.com/alicebob/miniredis/v2 v2.35.0
 	github.com/distkit/distkit v0.0.0
 	github.com/distkit/distkit/ratelimit/redislimit v0.0.0
 	github.com/redis/go-redis/v9 v9.23.0
@@ -20,6 +20,6 @@ require (
 	github.com/yuin/gopher-lua v1.1.1 // indirect
 	go.uber.org/atomic v1.12.0 // indirect
 	go.yaml.in/yaml/v3 v3.0.5 // indirect
-	golang.org/x/exp v0.0.0-20261113113407-e3970619a1a4 // indirect
-	golang.org/x/sys v0.50.0 // indirect
+	golang.org/x/exp v0.0.0-20221012211006-4de253d81b95 // indirect
+	golang.org/x/sys v0.48.0 // indirect
 )
