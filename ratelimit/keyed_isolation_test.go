@@ -66,7 +66,8 @@ type interruptible struct {
 
 func (c *interruptible) read() time.Duration {
 	reading, f := c.at, c.meanwhile
-	if c.meanwhile = nil; f != nil {
+	c.meanwhile = nil
+	if f != nil {
 		f()
 	}
 	return reading

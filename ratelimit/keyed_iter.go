@@ -23,7 +23,8 @@ func (k *Keyed) Debtors() iter.Seq2[uint64, Result] {
 		}
 		for h, states := range debtors {
 			var a rule.Answer
-			if rules.Serve(states, rule.Request{Want: rule.WantNothing, Now: now}, &a); !yield(h, Result(a.Result)) {
+			rules.Serve(states, rule.Request{Want: rule.WantNothing, Now: now}, &a)
+			if !yield(h, Result(a.Result)) {
 				return
 			}
 		}

@@ -221,10 +221,12 @@ func (l *Limiter) ReserveAt(now time.Time, n int64) Reservation {
 func (l *Limiter) reserve(now, n, last int64) (r Reservation) {
 	l.update(func(c *core, state int64) int64 {
 		next, act, ok := c.Reserve(state, now, n, last)
-		if r.of, r.n = nil, 0; !ok {
+		r.of, r.n = nil, 0
+		if !ok {
 			return state
 		}
-		if r.of, r.act, r.era = l, act, c.era; next != state {
+		r.of, r.act, r.era = l, act, c.era
+		if next != state {
 			r.n = n
 		}
 		return next

@@ -176,7 +176,8 @@ func keyedHistory(t *testing.T, h *history, a ratelimit.Algorithm, tableSlots in
 			check(t, k)
 			return
 		}
-		if limit = h.limit(a); h.IntN(8) == 0 {
+		limit = h.limit(a)
+		if h.IntN(8) == 0 {
 			limit = ratelimit.Unlimited
 		}
 		require.NoError(t, k.SetLimit(limit))
@@ -272,7 +273,8 @@ func TestPlansAreManyLimiters(t *testing.T) {
 		var current *ratelimit.Plan
 		p := must(ratelimit.NewPlans(func(string) *ratelimit.Plan { return current }))
 		p.SplitAt(tableSlots)
-		if current = plans[1]; h.passes {
+		current = plans[1]
+		if h.passes {
 			must(p.DecideAt(time.Now(), "", 0))
 		}
 		var own []*ratelimit.Limiter
@@ -294,7 +296,8 @@ func TestPlansAreManyLimiters(t *testing.T) {
 				of[key] = plans[h.IntN(len(plans))]
 				require.NoError(t, want.SetLimitAt(now, of[key].Limits()[0]))
 			}
-			switch current = of[key]; {
+			current = of[key]
+			switch {
 			case passed:
 				same(h, key, "DecideAt", want.TakeAt(now, n), must(p.DecideAt(now, name, n)))
 			case x < 60:

@@ -81,7 +81,8 @@ func (m *Multi) serve(want rule.Want, now, n int64) Result {
 	var buf [maxLimits]int64
 	var a rule.Answer
 	q := rule.Request{Want: want, Now: now, N: n}
-	if m.rules.Serve(m.read(buf[:0]), q, &a); !a.Allowed || n == 0 {
+	m.rules.Serve(m.read(buf[:0]), q, &a)
+	if !a.Allowed || n == 0 {
 		return Result(a.Result)
 	}
 	m.mu.Lock()

@@ -70,13 +70,16 @@ func parseLimit(s string) (l Limit, err error) {
 	if noun := events[len(number):]; !slices.Contains([]string{"", "r", "req", "reqs", "request", "requests", "event", "events"}, noun) {
 		number = events
 	}
-	if l.Events, err = parseCount(number, "events"); err != nil {
+	l.Events, err = parseCount(number, "events")
+	if err != nil {
 		return l, err
 	}
 	period, burst, hasBurst := strings.Cut(rest, "burst")
-	if l.Burst = l.Events; hasBurst {
+	l.Burst = l.Events
+	if hasBurst {
 		period = strings.TrimRight(period, " ;,")
-		if l.Burst, err = parseCount(strings.TrimLeft(burst, " =:"), "events in the burst"); err != nil {
+		l.Burst, err = parseCount(strings.TrimLeft(burst, " =:"), "events in the burst")
+		if err != nil {
 			return l, err
 		}
 	}

@@ -140,7 +140,8 @@ func (q *Queue) leave(w *list.Element, ctx context.Context) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	waiting := q.waiting.Len()
-	if q.waiting.Remove(w); q.waiting.Len() == waiting { // depart has removed it
+	q.waiting.Remove(w)
+	if q.waiting.Len() == waiting { // depart has removed it
 		return nil
 	}
 	if waiting == 1 {

@@ -117,7 +117,8 @@ func TestReservationsRespectTheBound(t *testing.T) {
 		for i, from := range kept {
 			var sum int64
 			for _, to := range kept[i:] {
-				if sum += to.n; to.at < from.at {
+				sum += to.n
+				if to.at < from.at {
 					continue
 				}
 				if (sum-l.Burst)*int64(l.Period) > l.Events*(to.at-from.at+1) {
@@ -304,7 +305,8 @@ func TestCancelInAnyOrder(t *testing.T) {
 				tokens, last := 0.0, time.Duration(0)
 				for _, r := range kept {
 					tokens = min(tokens+(r.DelayFrom(t0)-last).Seconds()*float64(limit.Events), float64(limit.Burst)) - float64(r.n)
-					if last = r.DelayFrom(t0); tokens < -1e-6 {
+					last = r.DelayFrom(t0)
+					if tokens < -1e-6 {
 						t.Fatalf("round %d, %s of %v: %g tokens after %v", round, name, limit, tokens, last)
 					}
 				}

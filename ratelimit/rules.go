@@ -56,7 +56,8 @@ func (c counting) rules(limits ...Limit) (rule.Set, error) {
 	rules := make(rule.Set, len(limits))
 	for i, l := range limits {
 		var err error
-		if rules[i], err = c.rule(l); err != nil && len(limits) > 1 {
+		rules[i], err = c.rule(l)
+		if err != nil && len(limits) > 1 {
 			err = fmt.Errorf("%w (limit %d of %d)", err, i+1, len(limits))
 		}
 		if err != nil {

@@ -48,7 +48,8 @@ func NewSlidingLog(limit Limit, opts ...Option) (*SlidingLog, error) {
 	if err := limit.check(); err != nil {
 		return nil, err
 	}
-	switch limit = limit.full(); {
+	limit = limit.full()
+	switch {
 	case limit.Events > maxLog:
 		return nil, fmt.Errorf("%w: events of %v is %d, want at most %d in a log", ErrInvalidLimit, limit, limit.Events, maxLog)
 	case limit.Burst != limit.Events:
@@ -118,7 +119,8 @@ func (l *SlidingLog) serve(want rule.Want, now, n int64) (r Result) {
 		return Result{Allowed: ok}
 	}
 	r = l.state(now)
-	if r.Allowed = ok || want == rule.WantNothing && r.Remaining > 0; !r.Allowed {
+	r.Allowed = ok || want == rule.WantNothing && r.Remaining > 0
+	if !r.Allowed {
 		r.RetryAfter = InfDuration
 		if n > 0 && n <= l.limit.Events {
 			r.RetryAfter = rule.Until(l.last(l.limit.Events-n)+int64(l.limit.Period), now)

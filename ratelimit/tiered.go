@@ -165,7 +165,8 @@ func (t *Tiered) serve(want rule.Want, now, n int64) (r Result) {
 	}
 	t.lock()
 	defer t.mu.Unlock()
-	if r.Allowed = want != rule.WantNothing && t.charge(now, n); want == rule.WantPass {
+	r.Allowed = want != rule.WantNothing && t.charge(now, n)
+	if want == rule.WantPass {
 		return r
 	}
 	r.Limit, r.Remaining, r.ResetAfter = t.all.Rule.MaxBurst, t.remaining(now), rule.Until(t.all.Rule.Reset(t.all.State, now), now)

@@ -32,7 +32,8 @@ func (b *bucketTwin) clock(now int64) *big.Int {
 func (b *bucketTwin) debt(now int64) *big.Int {
 	d := new(big.Int)
 	if b.full != nil {
-		if d.Sub(b.full, b.clock(now)); d.Sign() < 0 {
+		d.Sub(b.full, b.clock(now))
+		if d.Sign() < 0 {
 			d.SetInt64(0)
 		}
 	}
@@ -77,7 +78,8 @@ func first(now int64, f func(int64) bool) int64 {
 	}
 	step := int64(1)
 	for !f(now + step) {
-		if step *= 2; step > 1<<61 {
+		step *= 2
+		if step > 1<<61 {
 			panic("never")
 		}
 	}

@@ -93,7 +93,8 @@ func (w *watermark) observe(h uint64, now int64, c *clock) (compact bool) {
 	settled := now
 	if w.passed.Load() {
 		w.agreed.Store(w.testify(h, now, c.now()))
-		if w.observed = (w.observed + 1) % round; w.observed > 0 {
+		w.observed = (w.observed + 1) % round
+		if w.observed > 0 {
 			settled = unsettled
 		}
 	}
@@ -121,7 +122,8 @@ func (w *watermark) testify(h uint64, now, reading int64) (agreed int64) {
 		w.witnesses[i].earliest = min(w.witnesses[i].earliest, now)
 	}
 	agreed = w.witnesses[witnesses-1].earliest
-	if w.ahead = min(w.ahead+1, simulation); now <= reading+disorder {
+	w.ahead = min(w.ahead+1, simulation)
+	if now <= reading+disorder {
 		w.ahead = 0
 	}
 	if w.ahead < simulation {

@@ -64,7 +64,8 @@ func NewRules(rules ...Rule) (*Interceptor, error) {
 			return nil, fmt.Errorf("grpclimit: method of rule %d is %q, want one that no earlier rule has", i, rule.Method)
 		}
 		var err error
-		if by[name], err = newPolicy(fmt.Sprint("rule ", i), rule.Limiter, rule.Options); err != nil {
+		by[name], err = newPolicy(fmt.Sprint("rule ", i), rule.Limiter, rule.Options)
+		if err != nil {
 			return nil, err
 		}
 	}

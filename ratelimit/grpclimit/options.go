@@ -47,7 +47,8 @@ func WithKey(key KeyFunc) Option {
 // is InvalidArgument.
 func WithKeyCode(code codes.Code) Option {
 	return func(p *policy) {
-		if p.keyCode = code; code == codes.OK || code > codes.Unauthenticated {
+		p.keyCode = code
+		if code == codes.OK || code > codes.Unauthenticated {
 			p.given.Fail("code of calls without a key is %v, want that of an error", code)
 		}
 	}

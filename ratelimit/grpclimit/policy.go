@@ -51,7 +51,8 @@ func (c *call) observe(r ratelimit.Result, err error) {
 
 // identify sets the key of c to the result of a KeyFunc.
 func (c *call) identify(key string, err error) *refusal {
-	if c.key = key; err == nil {
+	c.key = key
+	if err == nil {
 		return nil
 	}
 	c.observe(ratelimit.Result{}, err)

@@ -163,7 +163,8 @@ func ExampleMiddleware() {
 func ExampleNewTransport() {
 	tries := 0
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		if tries++; tries == 1 {
+		tries++
+		if tries == 1 {
 			w.Header().Set("Retry-After", "0")
 			w.WriteHeader(http.StatusTooManyRequests)
 		}

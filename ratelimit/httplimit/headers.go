@@ -51,7 +51,8 @@ func (p *policy) nameLimits() error {
 	quoted := make([]string, count)
 	for i, name := range p.names {
 		var ok bool
-		if quoted[i], ok = quote(name); !ok {
+		quoted[i], ok = quote(name)
+		if !ok {
 			return fmt.Errorf("name of policy %d is %q, want printable ASCII", i, name)
 		}
 	}

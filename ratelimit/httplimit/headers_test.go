@@ -29,7 +29,8 @@ func parseList(s string) ([]item, error) {
 	for s != "" {
 		one := item{params: map[string]int64{}}
 		var err error
-		if one.name, s, err = parseString(s); err != nil {
+		one.name, s, err = parseString(s)
+		if err != nil {
 			return nil, err
 		}
 		for strings.HasPrefix(s, ";") {
@@ -42,7 +43,8 @@ func parseList(s string) ([]item, error) {
 			if key, s = s[:n], s[n:]; key == "" || !strings.HasPrefix(s, "=") {
 				return nil, fmt.Errorf("parameter %q without an integer before %q", key, s)
 			}
-			if one.params[key], s, err = parseInteger(s[1:]); err != nil {
+			one.params[key], s, err = parseInteger(s[1:])
+			if err != nil {
 				return nil, err
 			}
 		}
@@ -69,7 +71,8 @@ func parseString(s string) (text, rest string, err error) {
 	for i := 1; i < len(s); i++ {
 		switch c := s[i]; {
 		case c == '\\':
-			if i++; i == len(s) || s[i] != '"' && s[i] != '\\' {
+			i++
+			if i == len(s) || s[i] != '"' && s[i] != '\\' {
 				return "", s, fmt.Errorf("bad escape in %q", s)
 			}
 			b.WriteByte(s[i])

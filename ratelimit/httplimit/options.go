@@ -92,7 +92,8 @@ func newPolicy(d ratelimit.Decider, c config) (*policy, error) {
 	}
 	if p.softened {
 		var err error
-		if p.soft, err = ratelimit.NewKeyed(p.extra); err != nil {
+		p.soft, err = ratelimit.NewKeyed(p.extra)
+		if err != nil {
 			return nil, fmt.Errorf("extra of WithSoft: %w", err)
 		}
 	}

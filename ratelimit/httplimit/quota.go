@@ -40,7 +40,8 @@ func Quotas(h http.Header) []Quota {
 	for _, item := range items {
 		q := Quota{Policy: item.name, Reset: ratelimit.InfDuration}
 		var ok bool
-		if q.Remaining, ok = item.either("r", "a"); !ok {
+		q.Remaining, ok = item.either("r", "a")
+		if !ok {
 			continue
 		}
 		if reset, ok := item.either("t", "w"); ok {

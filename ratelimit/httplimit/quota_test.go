@@ -194,7 +194,8 @@ func TestPacingOfManyCallers(t *testing.T) {
 			client := httplimit.NewTransport(roundTrip(func(*http.Request) (*http.Response, error) {
 				time.Sleep(10 * time.Millisecond)
 				w := get(h, "/")
-				if sent.Add(1); w.Code != http.StatusOK {
+				sent.Add(1)
+				if w.Code != http.StatusOK {
 					refused.Add(1)
 				}
 				return w.Result(), nil

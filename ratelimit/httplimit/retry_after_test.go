@@ -19,7 +19,8 @@ func secondRequestAt(t *testing.T, status int, header []string, opts ...httplimi
 		start, seen := time.Now(), 0
 		transport := httplimit.NewTransport(roundTrip(func(*http.Request) (*http.Response, error) {
 			resp := &http.Response{StatusCode: http.StatusOK, Header: http.Header{}, Body: http.NoBody}
-			if seen++; seen == 2 {
+			seen++
+			if seen == 2 {
 				at = time.Since(start)
 			}
 			for i := 0; seen == 1 && i < len(header); i += 2 {

@@ -38,7 +38,8 @@ func WithRetryBudget(share float64) TransportOption {
 // X-Idempotency-Key.
 func WithIdempotent(safe func(*http.Request) bool) TransportOption {
 	return func(t *transport) {
-		if t.safe = &safe; safe == nil {
+		t.safe = &safe
+		if safe == nil {
 			t.err = errors.New("httplimit: function of WithIdempotent is nil, want one that selects requests")
 		}
 	}

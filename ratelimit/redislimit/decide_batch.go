@@ -62,7 +62,8 @@ func (l *Limiter) decideChunk(ctx context.Context, reqs []Request, results []rat
 		if err != nil {
 			r, err = l.policy(c.Request.rules, c.Request.hash, c.Request.n, err)
 		}
-		if results[of[i]] = r; first == nil {
+		results[of[i]] = r
+		if first == nil {
 			first = err
 		}
 	}

@@ -53,7 +53,8 @@ func Example() {
 	var servers [2]*redislimit.Limiter
 	for i := range servers {
 		var err error
-		if servers[i], err = redislimit.New(client, ratelimit.PerHour(5)); err != nil {
+		servers[i], err = redislimit.New(client, ratelimit.PerHour(5))
+		if err != nil {
 			panic(err)
 		}
 		defer servers[i].Close()

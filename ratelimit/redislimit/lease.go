@@ -73,7 +73,8 @@ func (l *leases) ask(h uint64, n, most int64) int64 {
 // count adds n to the requested events.
 func (v *lease) count(n, now, span int64) {
 	if age := now - v.since; age >= span {
-		if v.before = v.asked; age >= 2*span {
+		v.before = v.asked
+		if age >= 2*span {
 			v.before = 0
 		}
 		v.asked, v.since = 0, now

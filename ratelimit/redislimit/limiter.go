@@ -128,7 +128,8 @@ func newLimiter(e engine, client pipeline.Client, limits []ratelimit.Limit, plan
 		return nil, err
 	}
 	l := &Limiter{plan: plan, config: config, clock: newClock(), engine: e}
-	if l.naming, err = newNaming(config.prefix); err != nil {
+	l.naming, err = newNaming(config.prefix)
+	if err != nil {
 		return nil, err
 	}
 	if config.has(optLease) {
@@ -141,7 +142,8 @@ func newLimiter(e engine, client pipeline.Client, limits []ratelimit.Limit, plan
 		l.denials = new(denyCache)
 	}
 	if plan == nil {
-		if l.first, err = l.newRules(limits); err != nil {
+		l.first, err = l.newRules(limits)
+		if err != nil {
 			return nil, err
 		}
 		l.rules.Store(l.first)

@@ -51,13 +51,15 @@ func (m *memory) serve(ctx context.Context, asks []ask) {
 	}
 	errs := make([]error, len(asks))
 	for i := range asks {
-		if errs[i] = err; meddle != nil {
+		errs[i] = err
+		if meddle != nil {
 			errs[i] = meddle(asks[i].key)
 		}
 	}
 	m.mu.Lock()
 	for i := range asks {
-		if asks[i].err = errs[i]; errs[i] == nil {
+		asks[i].err = errs[i]
+		if errs[i] == nil {
 			m.serveOne(&asks[i])
 		}
 	}
@@ -79,7 +81,8 @@ func (m *memory) serveOne(a *ask) {
 	}
 	debts := make([]span, len(m.rules.quotas))
 	for i, end := range m.ends[a.key] {
-		if debts[i] = m.rules.quotas[i].sub(end, now); debts[i].whole < 0 {
+		debts[i] = m.rules.quotas[i].sub(end, now)
+		if debts[i].whole < 0 {
 			debts[i] = span{}
 		}
 	}

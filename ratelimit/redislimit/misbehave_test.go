@@ -97,7 +97,8 @@ func TestMisbehavior(t *testing.T) {
 				go outcome(l, "bad probe")
 				synctest.Wait()
 				then := outcome(l, "bad")
-				if table.WriteString(" | " + first); then != first {
+				table.WriteString(" | " + first)
+				if then != first {
 					assert.True(t, strings.HasPrefix(first, then), "%s, then %s", first, then)
 					table.WriteString(", then at once")
 				}

@@ -10,7 +10,8 @@ import (
 // receive reads the reply of the script.
 func (a *ask) receive(cmd *redis.Cmd) {
 	var reply any
-	if reply, a.err = cmd.Result(); a.err != nil || a.forget || a.refund {
+	reply, a.err = cmd.Result()
+	if a.err != nil || a.forget || a.refund {
 		return
 	}
 	a.debts = a.debts[:0]

@@ -102,7 +102,8 @@ func (f *form) charge(quotas []quota, args []any, n int64) []any {
 	}
 	for i := range quotas {
 		cost := quotas[i].times(n)
-		if args = append(args, cost.whole); !f.one {
+		args = append(args, cost.whole)
+		if !f.one {
 			args = append(args, cost.part)
 		}
 	}

@@ -102,7 +102,8 @@ func startRedis(dir string, args ...string) (*server, error) {
 			"-c", `"$0" "$@" & read x; kill -9 $!; wait`, realRedis, "--bind", "127.0.0.1", "--port", fmt.Sprint(port), "--save", "", "--appendonly", "no", "--repl-diskless-sync-delay", "0",
 			"--dir", dir, "--logfile", filepath.Join(dir, fmt.Sprint("log-", port)),
 		}, args...)...)
-		if s.leash, err = s.cmd.StdinPipe(); err != nil {
+		s.leash, err = s.cmd.StdinPipe()
+		if err != nil {
 			return nil, err
 		}
 		if err := s.cmd.Start(); err != nil {

@@ -132,7 +132,8 @@ func (t *trip) Answer(c *call, start, end time.Duration) {
 func (t *trip) decide(q *request, a *ask, start, end int64) {
 	if q.upTo {
 		q.granted = a.replay(a.events)
-		if q.n = 0; q.granted == 0 {
+		q.n = 0
+		if q.granted == 0 {
 			q.n = 1 // so that the result has the figures of a refusal
 		}
 	}

@@ -33,7 +33,8 @@ func (l released) Decide(ctx context.Context, key string, n int64) (ratelimit.Re
 		args = append(args, l.form.charge(l.quotas, nil, n)[1:]...)
 	}
 	a := ask{rules: l.rules}
-	if a.receive(l.client.Eval(ctx, releasedScript, []string{l.prefix + key}, args...)); a.err != nil {
+	a.receive(l.client.Eval(ctx, releasedScript, []string{l.prefix + key}, args...))
+	if a.err != nil {
 		return ratelimit.Result{}, a.err
 	}
 	return l.decide(a.debts, n), nil

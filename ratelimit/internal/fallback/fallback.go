@@ -25,7 +25,8 @@ func NewLimits(limits []ratelimit.Limit, a ratelimit.Algorithm, plan bool) (*Lim
 	l := &Limits{make(rule.Set, len(limits))}
 	for i, limit := range limits {
 		var bad *rule.RangeError
-		if l.rules[i], bad = rule.New(rule.Limit(limit), rule.Kind(a), 0); bad != nil {
+		l.rules[i], bad = rule.New(rule.Limit(limit), rule.Kind(a), 0)
+		if bad != nil {
 			return nil, fmt.Errorf("%w: %s of %v is %d, want %s", ratelimit.ErrInvalidLimit, bad.Field, limit, bad.Value, bad.Want)
 		}
 		l.rules[i].SamePeriod = !plan

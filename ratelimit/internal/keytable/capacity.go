@@ -103,7 +103,8 @@ func (t *Table[L, V]) tighten(block int) (i int, second int64) {
 	first, second := int64(noEnd), int64(noEnd)
 	for j := block * blockSlots; j < min(t.size(), (block+1)*blockSlots); j++ {
 		end := t.endOf(j)
-		if second = min(second, max(first, end)); end < first {
+		second = min(second, max(first, end))
+		if end < first {
 			i, first = j, end
 		}
 	}

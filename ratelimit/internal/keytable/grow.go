@@ -53,7 +53,8 @@ func (e *Entries[V]) partition(middle uint64) (n int) {
 	for i := range e.Len() {
 		// The swap is unconditional, because no branch predictor can guess a hash.
 		below := e.Hash(i) < middle
-		if e.Swap(i, n); below {
+		e.Swap(i, n)
+		if below {
 			n++
 		}
 	}

@@ -178,7 +178,8 @@ func (m *Map[L, V]) claim(h uint64) (t *Table[L, V], i int, first int64) {
 		if !found {
 			return t, -1, 0
 		}
-		switch first = t.slot(i).mark(busy); first {
+		first = t.slot(i).mark(busy)
+		switch first {
 		case deleted:
 			return t, -1, 0
 		case moved:

@@ -20,11 +20,13 @@ func (a Account) Serve(rules Set, q Request, answer *Answer) Account {
 	var buf [MaxRules]int64
 	states := buf[:len(rules)]
 	for i := range states {
-		if states[i] = Fresh; a != nil {
+		states[i] = Fresh
+		if a != nil {
 			states[i] = a[i].State
 		}
 	}
-	if rules.Serve(states, q, answer); !answer.Allowed || q.N == 0 || rules.Limiting() == 0 {
+	rules.Serve(states, q, answer)
+	if !answer.Allowed || q.N == 0 || rules.Limiting() == 0 {
 		return a
 	}
 	if a == nil {

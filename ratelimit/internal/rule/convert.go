@@ -8,7 +8,8 @@ import (
 // Follow prepares a new rule to replace old. An unlimited rule leaves the states as they are, so it
 // remembers to which rule they belong. A window that follows a wide one is wide too, to hold its counts.
 func (r *Rule) Follow(old *Rule) {
-	switch old = old.Owner(); {
+	old = old.Owner()
+	switch {
 	case r.Kind == Unlimited && old.Kind != Unlimited:
 		r.before = old
 	case r.Kind == Sliding && old.Kind == Wide:

@@ -74,7 +74,8 @@ func Change(dst, old []Debt, next Set, now int64) []Debt {
 	for k := range old {
 		j := (n + k) % len(old) // the old history comes first
 		if d := old[j]; d.inDebt(now) && !next.has(d.Rule.Limit) {
-			if d.Role = Replaced; open>>j&1 != 0 {
+			d.Role = Replaced
+			if open>>j&1 != 0 {
 				d.Role = Parked
 			}
 			dst = append(dst, d)

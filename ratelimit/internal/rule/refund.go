@@ -67,7 +67,8 @@ func (r *Rule) Cancel(g *Gaps, state, act, n, now int64) int64 {
 			*g = Gaps{}
 			return next
 		}
-		if canceled.given = state - next; canceled.given > 0 {
+		canceled.given = state - next
+		if canceled.given > 0 {
 			canceled.units -= canceled.given
 			canceled.until = min(r.When(state-r.burst), LastInstant)
 		}

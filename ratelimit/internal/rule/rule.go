@@ -152,7 +152,8 @@ func (r *Rule) InDebt(state, now int64) bool { return r.Reset(state, now) > now 
 
 // End returns the instant from which state means the same as Fresh, so that it can be forgotten.
 func (r *Rule) End(state int64) int64 {
-	switch r = r.Owner(); {
+	r = r.Owner()
+	switch {
 	case r.Kind == Bucket:
 		return r.When(state)
 	case r.Kind == Unlimited || state == Fresh:
@@ -163,7 +164,8 @@ func (r *Rule) End(state int64) int64 {
 
 // Check returns an error if r cannot have that state: its debt must expire.
 func (r *Rule) Check(state int64) error {
-	switch r = r.Owner(); {
+	r = r.Owner()
+	switch {
 	case state == Fresh || r.Kind == Unlimited:
 		return nil
 	case r.Kind == Bucket:

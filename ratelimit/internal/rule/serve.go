@@ -49,7 +49,8 @@ func (r *Rule) Serve(state int64, q Request, a *Answer) (next int64) {
 	case WantPass:
 		next, a.Allowed = r.Step(state, q.Now, q.N)
 	case WantTurn:
-		if next, a.Act, a.Allowed = r.Reserve(state, q.Now, q.N, q.Last); a.Allowed && r.Kind != Unlimited {
+		next, a.Act, a.Allowed = r.Reserve(state, q.Now, q.N, q.Last)
+		if a.Allowed && r.Kind != Unlimited {
 			a.Granted = q.N
 		}
 	case WantNothing:
@@ -62,7 +63,8 @@ func (r *Rule) Serve(state int64, q Request, a *Answer) (next int64) {
 		}
 		fallthrough
 	case WantAll:
-		if next, a.Allowed = r.Step(state, q.Now, q.N); a.Allowed {
+		next, a.Allowed = r.Step(state, q.Now, q.N)
+		if a.Allowed {
 			state = next
 		}
 		r.describe(&a.Result, state, q.Now, q.N, a.Allowed)
@@ -76,7 +78,8 @@ func (r *Rule) Serve(state int64, q Request, a *Answer) (next int64) {
 // describe sets the figures for n events that were refused, or that passed and left that state.
 func (r *Rule) describe(a *Result, state, now, n int64, allowed bool) {
 	a.Allowed, a.Limit, a.Remaining, a.ResetAfter = allowed, r.MaxBurst, r.Free(state, now), Until(r.Reset(state, now), now)
-	if a.RetryAfter = 0; !allowed {
+	a.RetryAfter = 0
+	if !allowed {
 		a.RetryAfter = Until(r.retry(state, now, n), now)
 	}
 }
@@ -118,7 +121,8 @@ func (s Set) Serve(states []int64, q Request, a *Answer) {
 		if _, ok := s[i].Step(states[i], q.Now, q.N); ok {
 			continue
 		}
-		if s[i].describe(&b, states[i], q.Now, q.N, false); a.Allowed || b.RetryAfter > a.RetryAfter {
+		s[i].describe(&b, states[i], q.Now, q.N, false)
+		if a.Allowed || b.RetryAfter > a.RetryAfter {
 			a.Result = b
 			a.Index = i
 		}
@@ -133,7 +137,8 @@ func (s Set) Serve(states []int64, q Request, a *Answer) {
 		if q.Want == WantPass {
 			continue
 		}
-		if s[i].describe(&b, states[i], q.Now, q.N, true); i == 0 || b.Remaining < a.Remaining {
+		s[i].describe(&b, states[i], q.Now, q.N, true)
+		if i == 0 || b.Remaining < a.Remaining {
 			a.Result = b
 			a.Index = i
 		}

@@ -18,8 +18,10 @@ type window struct {
 func newWindow(l Limit, kind Kind, aligned int64) (Rule, *RangeError) {
 	period := int64(l.Period)
 	r := Rule{Limit: l, MaxBurst: l.Events, phase: (period - aligned%period) % period}
-	if r.countAs(kind); kind == Wide {
-		if r.countAs(Sliding); l.Events > r.maxCount() {
+	r.countAs(kind)
+	if kind == Wide {
+		r.countAs(Sliding)
+		if l.Events > r.maxCount() {
 			r.countAs(Wide)
 		}
 	}
@@ -74,7 +76,8 @@ func (r *Rule) begin(index int64) int64 { return index*int64(r.Limit.Period) - r
 func (r *Rule) at(state, now int64) (w window, into int64) {
 	index := r.indexAt(now)
 	into = now - r.begin(index)
-	switch w = r.unpack(state); {
+	w = r.unpack(state)
+	switch {
 	case w.index == index:
 		return w, into
 	case w.index > index:

@@ -48,7 +48,8 @@ const connectTrips = 6
 func (b *batch[R]) execute() *batch[R] {
 	node := b.batcher
 	var ok bool
-	if b.probe, ok = node.breaker.allow(); !ok {
+	b.probe, ok = node.breaker.allow()
+	if !ok {
 		b.fail(node.breaker.open())
 		return node.next(b, true)
 	}

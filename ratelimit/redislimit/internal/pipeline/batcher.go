@@ -111,7 +111,8 @@ func (b *batcher[R]) next(ended *batch[R], reusable bool) *batch[R] {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.inFlight--
-	if b.dropAbandoned(); len(b.pending) == 0 {
+	b.dropAbandoned()
+	if len(b.pending) == 0 {
 		return nil
 	}
 	following := b.newBatch(true)

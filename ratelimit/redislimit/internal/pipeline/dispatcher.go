@@ -88,7 +88,8 @@ func (d *Dispatcher[R]) Do(ctx context.Context, c *Call[R]) error {
 		d.Finished(c, 0)
 		return err
 	}
-	if c.ctx = ctx; c.done == nil {
+	c.ctx = ctx
+	if c.done == nil {
 		c.done = make(chan struct{}, 1)
 	}
 	// Only a caller that nobody can cancel, and that has the whole timeout left, may wait for its
