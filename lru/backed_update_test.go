@@ -100,7 +100,8 @@ func TestUpdate(t *testing.T) {
 				// again with the new value.
 				calls := 0
 				v, err = c.Update(bg, 1, func(old int, _ bool) (int, bool) {
-					if calls++; calls == 1 {
+					calls++
+					if calls == 1 {
 						require.NoError(t, c.Set(bg, 1, 50))
 					}
 					return old + 1, true

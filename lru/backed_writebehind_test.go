@@ -324,7 +324,8 @@ func TestCrashingSaves(t *testing.T) {
 		var errs []string
 		saves := 0
 		s.meddle = func(_ context.Context, op string, key int) error {
-			switch saves++; saves {
+			saves++
+			switch saves {
 			case 1:
 				panic("oh")
 			case 2:

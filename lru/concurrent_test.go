@@ -253,7 +253,8 @@ func TestConcurrentUpdatesAreAtomic(t *testing.T) {
 	// new value.
 	calls := 0
 	got, ok := c.Update("n", func(old int, _ bool) (int, bool) {
-		if calls++; calls == 1 {
+		calls++
+		if calls == 1 {
 			c.Set("n", 10)
 		}
 		return old + 1, true
@@ -265,7 +266,8 @@ func TestConcurrentUpdatesAreAtomic(t *testing.T) {
 	// It is also called again if the entry is evicted.
 	calls = 0
 	got, _ = c.Update("n", func(old int, ok bool) (int, bool) {
-		if calls++; calls == 1 {
+		calls++
+		if calls == 1 {
 			for c.Contains("n") {
 				c.Evict()
 			}

@@ -173,7 +173,8 @@ func TestStaleValueIsServedAtOnce(t *testing.T) {
 			assert.Equal(t, 10, v)
 			took := time.Since(begun)
 			assert.LessOrEqual(t, took, 100*time.Millisecond)
-			if waited += took; took > 0 {
+			waited += took
+			if took > 0 {
 				reads++
 			}
 			time.Sleep(time.Second)
@@ -543,7 +544,8 @@ func TestCloseWaitsForABatch(t *testing.T) {
 		asked := 0
 		c := newBacked(t, 100, batchShelf{s}, lru.Backing[int]{}, lru.WithHasher(func(key int) uint64 {
 			if key == 2 {
-				if asked++; asked == 2 { // GetMany has noted that it loads key 1
+				asked++
+				if asked == 2 { // GetMany has noted that it loads key 1
 					time.Sleep(time.Second)
 				}
 			}

@@ -131,7 +131,8 @@ func TestImagesThatAreNotSound(t *testing.T) {
 	note := func(b []byte, entry int) *byte {
 		at := payload
 		for ; ; entry-- {
-			if at += 1 + int(b[at]) + 4; entry == 0 {
+			at += 1 + int(b[at]) + 4
+			if entry == 0 {
 				return &b[at]
 			}
 			at++
@@ -195,7 +196,8 @@ func TestReadFromIsAllOrNothing(t *testing.T) {
 	image := imageOf(t, digits())
 	calls := 0
 	boom := func() {
-		if calls++; calls == 7 {
+		calls++
+		if calls == 7 {
 			panic("user")
 		}
 	}
@@ -231,7 +233,8 @@ func TestMemoryOfReadFrom(t *testing.T) {
 	var before, first, last runtime.MemStats
 	calls := 0
 	d := must(lru.New[string, string](n, lru.WithWeigher(func(string, string) uint32 {
-		switch calls++; calls {
+		calls++
+		switch calls {
 		case 1:
 			runtime.ReadMemStats(&first)
 		case n:

@@ -148,7 +148,8 @@ func TestTrustedBatchesRunOnTheirCaller(t *testing.T) {
 	var stack string
 	broken := false
 	s := hookedBatches{batchShelf{newShelf(t, map[int]int{1: 10, 2: 20})}, func() {
-		if stack = string(debug.Stack()); broken {
+		stack = string(debug.Stack())
+		if broken {
 			panic("broken")
 		}
 	}}

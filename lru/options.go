@@ -54,7 +54,8 @@ func WithWeigher[K comparable, V any](f func(key K, value V) uint32) Option {
 // if there is no constant-rate counter; see WithCoarseClock. Default: 0.
 func WithTTL(d time.Duration) Option {
 	return func(c *config) {
-		if c.ttl = d; d < 0 {
+		c.ttl = d
+		if d < 0 {
 			c.fail(cache.Errorf("lru: lifetime of WithTTL is %v, want at least 0", d))
 		}
 	}
@@ -79,7 +80,8 @@ func WithSliding() Option {
 // expire together. Default: 0.
 func WithJitter(fraction float64) Option {
 	return func(c *config) {
-		if c.jitter = fraction; !(fraction >= 0 && fraction <= 1) {
+		c.jitter = fraction
+		if !(fraction >= 0 && fraction <= 1) {
 			c.fail(cache.Errorf("lru: fraction of WithJitter is %g, want 0 <= fraction <= 1", fraction))
 		}
 	}
@@ -111,7 +113,8 @@ func WithHasher[K comparable](f func(key K) uint64) Option {
 // 65,536, because a shard is locked while it grows.
 func WithShards(n int) Option {
 	return func(c *config) {
-		if c.base.Shards = n; n < 1 || n > cache.MaxShards || n&(n-1) != 0 {
+		c.base.Shards = n
+		if n < 1 || n > cache.MaxShards || n&(n-1) != 0 {
 			c.fail(cache.Errorf("lru: number of WithShards is %d, want a power of two, at most %d", n, cache.MaxShards))
 		}
 	}
@@ -140,7 +143,8 @@ func WithCoarseClock() Option {
 // minute.
 func WithLoadTimeout(d time.Duration) Option {
 	return func(c *config) {
-		if c.loadTimeout = d; d <= 0 {
+		c.loadTimeout = d
+		if d <= 0 {
 			c.fail(cache.Errorf("lru: duration of WithLoadTimeout is %v, want more than 0", d))
 		}
 	}

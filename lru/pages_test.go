@@ -91,7 +91,8 @@ func TestGrowthAllocatesInSteps(t *testing.T) {
 	for _, c := range []cache[uint64, value]{must(lru.New[uint64, value](1 << 19)), must(lru.NewConcurrent[uint64, value](1<<19, lru.WithShards(1)))} {
 		most, before := uint64(0), allocated()
 		for i := range uint64(1 << 18) {
-			if c.Set(i, value{}); i%256 == 0 {
+			c.Set(i, value{})
+			if i%256 == 0 {
 				now := allocated()
 				most, before = max(most, now-before), now
 			}

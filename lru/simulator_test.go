@@ -241,7 +241,8 @@ func (s *s3fifoSim[K]) order() []K        { return slices.Concat(s.small, s.main
 func (s *s3fifoSim[K]) ghostHits() uint64 { return s.returned }
 
 func (s *s3fifoSim[K]) miss(k K) {
-	if s.known = slices.Contains(s.ghost, k); s.known {
+	s.known = slices.Contains(s.ghost, k)
+	if s.known {
 		s.ghost = without(s.ghost, k)
 		s.returned++
 	}

@@ -29,7 +29,8 @@ func TestImageOfShardsIsThatOfTheSnapshot(t *testing.T) {
 						if _, ok := c.Get(k / (1 + rng.IntN(30))); ok {
 							continue
 						}
-						if c.Set(k, k); timed && k%3 == 0 {
+						c.Set(k, k)
+						if timed && k%3 == 0 {
 							c.SetWithTTL(k, k, time.Duration(1+k%10)*time.Minute)
 						}
 					}

@@ -223,7 +223,8 @@ func (f *follower) sync(ctx context.Context, newEpoch bool) (caughtUp bool, err 
 func (f *follower) stats() (received, resets uint64, unsubscribed time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if unsubscribed = f.unsubscribed; !f.subscribed {
+	unsubscribed = f.unsubscribed
+	if !f.subscribed {
 		unsubscribed += time.Duration(f.clock.Now() - f.lostAt)
 	}
 	return f.received, f.resets, unsubscribed

@@ -58,7 +58,8 @@ func unmarshalStrictly(data []byte, v any) error {
 const maxDuration = 10 * 365 * 24 * time.Hour
 
 func (c *config) set(field *time.Duration, option string, d, least time.Duration) {
-	if *field = d; d < least || d > maxDuration {
+	*field = d
+	if d < least || d > maxDuration {
 		c.Fail("%s is %v, want %v to ten years", option, d, least)
 	}
 }
@@ -125,7 +126,8 @@ func WithLease(d time.Duration) Option {
 func WithCodec(marshal func(v any) ([]byte, error), unmarshal func(data []byte, v any) error) Option {
 	return func(c *config) {
 		c.Note(optCodec)
-		if c.marshal, c.unmarshal = marshal, unmarshal; marshal == nil || unmarshal == nil {
+		c.marshal, c.unmarshal = marshal, unmarshal
+		if marshal == nil || unmarshal == nil {
 			c.Fail("WithCodec has a nil function, want two")
 		}
 	}
@@ -136,7 +138,8 @@ func WithCodec(marshal func(v any) ([]byte, error), unmarshal func(data []byte, 
 // caller got a stale value. It runs on several goroutines at once, and must return quickly.
 func WithErrorHandler(f func(error)) Option {
 	return func(c *config) {
-		if c.onError = f; f == nil {
+		c.onError = f
+		if f == nil {
 			c.Fail("WithErrorHandler is nil, want a function")
 		}
 	}

@@ -135,7 +135,8 @@ func (o *outbox) resend(ctx context.Context) (err error) {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.cause = err; err != nil {
+	o.cause = err
+	if err != nil {
 		return err
 	}
 	o.sent += n

@@ -248,7 +248,8 @@ func (p *proxy) copy(to, from net.Conn) {
 func (p *proxy) set(mode proxyMode) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.mode = mode; mode == cutting {
+	p.mode = mode
+	if mode == cutting {
 		for _, conn := range p.conns {
 			conn.Close()
 		}

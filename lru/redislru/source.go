@@ -96,7 +96,8 @@ func (s *source[K, V]) LoadAll(ctx context.Context, keys []K) (map[K]V, error) {
 		if err := s.loadAndShare(ctx, missing, token, found); err != nil || len(awaited) == 0 {
 			return found, err
 		}
-		if keys = awaited; !sleep(ctx, min(pause, time.Until(giveUp)), nil) {
+		keys = awaited
+		if !sleep(ctx, min(pause, time.Until(giveUp)), nil) {
 			return nil, ctx.Err()
 		}
 	}

@@ -60,7 +60,8 @@ func (s *source[K, V]) loadFromStore(ctx context.Context, keys []K, found map[K]
 				if p := recover(); !returned {
 					mu.Lock()
 					defer mu.Unlock()
-					if panicked = p; p == nil { // runtime.Goexit
+					panicked = p
+					if p == nil { // runtime.Goexit
 						first = lru.ErrLoadPanic
 					}
 				}
@@ -69,7 +70,8 @@ func (s *source[K, V]) loadFromStore(ctx context.Context, keys []K, found map[K]
 			returned = true
 		})
 	}
-	if workers.Wait(); panicked != nil {
+	workers.Wait()
+	if panicked != nil {
 		panic(panicked)
 	}
 	return first

@@ -19,7 +19,8 @@ func (c *Cache[K, V]) SetHashed(h uint64, key K, value V) bool {
 	hash := c.hash.short(h)
 	switch i, n, _ := c.search(hash, key); {
 	case i != none:
-		if n.value = value; c.renews {
+		n.value = value
+		if c.renews {
 			c.renewHit(i, n)
 		} else if c.evictor != nil {
 			c.evictor.set(i, hash)
@@ -93,7 +94,8 @@ func (c *Cache[K, V]) prepare(t *target[K]) {
 	if due {
 		c.advance(t.now.at, maxExpirePerOp)
 	}
-	if t.node, _, t.group = c.search(t.hash, t.key); due && t.node != none && c.dead(t.node, t.now.at) {
+	t.node, _, t.group = c.search(t.hash, t.key)
+	if due && t.node != none && c.dead(t.node, t.now.at) {
 		c.expire(t.node)
 		t.node = none
 	}
@@ -159,10 +161,12 @@ func (c *Cache[K, V]) insert(t *target[K], value *V) {
 	var i uint32
 	full := c.weight == c.capacity && !c.weighted && (c.life.wheel == nil || t.now.at < c.life.wheel.NextDeadline.Load())
 	if full {
-		if i = c.recycle(); c.onEvict != nil {
+		i = c.recycle()
+		if c.onEvict != nil {
 			c.queueReport(i, Capacity)
 		}
-		if c.table.remove(c.hashOf(i), i); c.table.old != nil {
+		c.table.remove(c.hashOf(i), i)
+		if c.table.old != nil {
 			c.move(movesPerInsert)
 		}
 	} else {
@@ -173,7 +177,8 @@ func (c *Cache[K, V]) insert(t *target[K], value *V) {
 	if c.life.wheel != nil {
 		c.life.start(i, t.now.at, t.EntryMeta)
 	}
-	if c.addToIndex(i, t.hash); !full {
+	c.addToIndex(i, t.hash)
+	if !full {
 		c.enter(i)
 	}
 	c.stats.Inserts++

@@ -42,7 +42,8 @@ func (c *core) begin(h holder) {
 	if c.counting {
 		stats = &c.stats
 	}
-	if c.evictor = nil; c.newPolicy != nil {
+	c.evictor = nil
+	if c.newPolicy != nil {
 		c.evictor = c.newPolicy(c.policy, &c.slab, stats)
 	}
 	if c.evictor != nil {
@@ -101,7 +102,8 @@ func (c *core) setCapacity(capacity uint64) {
 
 // resize changes the capacity, and evicts the entries that do not fit.
 func (c *core) resize(now int64, capacity uint64) {
-	if c.setCapacity(capacity); c.evictor != nil {
+	c.setCapacity(capacity)
+	if c.evictor != nil {
 		c.evictor.resize(c.capacity)
 	}
 	c.makeRoom(now, 0, none)
@@ -247,7 +249,8 @@ func (c *core) reserve(w uint32) uint32 {
 		c.growTo(c.nextSize(c.limit()))
 	}
 	i := c.take()
-	if c.weight += uint64(w); c.weighted {
+	c.weight += uint64(w)
+	if c.weighted {
 		*c.weights.At(i) = w
 	}
 	return i

@@ -118,7 +118,8 @@ func (l *lifetimes) start(i uint32, now int64, t EntryMeta) {
 
 // schedule sets the deadline of entry i, the lifetime that a hit restarts, and what isOwn returns.
 func (l *lifetimes) schedule(i uint32, deadline int64, life time.Duration, own bool) {
-	if l.wheel.Set(i, deadline); l.sliding {
+	l.wheel.Set(i, deadline)
+	if l.sliding {
 		*l.restarts.Own(i) = int64(life)
 	}
 	if own && int(i/32) >= l.own.Len() && (l.usual != 0 || l.byValue) { // else isOwn needs no bit
@@ -126,7 +127,8 @@ func (l *lifetimes) schedule(i uint32, deadline int64, life time.Duration, own b
 	}
 	if int(i/32) < l.own.Len() {
 		bits := l.own.At(i / 32)
-		if *bits &^= 1 << (i % 32); own {
+		*bits &^= 1 << (i % 32)
+		if own {
 			*bits |= 1 << (i % 32)
 		}
 	}

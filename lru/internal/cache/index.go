@@ -125,7 +125,8 @@ func (g *groups) start(hash uint32) uint32 { return uint32(uint64(hash) * uint64
 // next returns the group after i. All groups may have an overflow, so a search must also end when
 // it has seen them all.
 func (g *groups) next(i uint32) uint32 {
-	if i++; int(i) < g.Len() {
+	i++
+	if int(i) < g.Len() {
 		return i
 	}
 	return 0
@@ -203,7 +204,8 @@ func (t *table) remove(hash, node uint32) {
 		g := a.At(at)
 		for m := g.match(tag(hash)); m != 0; m &= m - 1 {
 			if s := slot(m); g.nodes[s] == node {
-				if t.empty(g, s); t.shared {
+				t.empty(g, s)
+				if t.shared {
 					atomic.AddUint32(&g.version, 2)
 				}
 				return
@@ -279,7 +281,8 @@ func (c *core) move(groups int) {
 				t.insert(hashes[s], g.nodes[s])
 			}
 		}
-		if t.moved++; t.moved == t.old.Len() {
+		t.moved++
+		if t.moved == t.old.Len() {
 			t.old = nil
 			c.holder.publish()
 		}

@@ -118,10 +118,12 @@ func TestSecretsAreDrawnRarely(t *testing.T) {
 		k := colliding(1, first, func(k uint64) uint64 { return uint64(c.table.spread(c.Place(k))) })[0]
 		first = k + 1
 		before := c.table.secret
-		if c.Set(k, uint64(i)); c.table.secret == before {
+		c.Set(k, uint64(i))
+		if c.table.secret == before {
 			continue
 		}
-		if drawn++; drawn > 1 {
+		drawn++
+		if drawn > 1 {
 			require.GreaterOrEqual(t, i-at, c.Len()/5, "secret %d", drawn)
 		}
 		at = i

@@ -217,7 +217,8 @@ func (c *core) checkPolicy() error {
 			if b.count < last || b.count == last && at > 0 && *p.of.At(nodes[at-1]) != *p.of.At(i) || ends != (b.newest == i) {
 				return fmt.Errorf("lfu: entry %d has bucket %+v after count %d", i, b, last)
 			}
-			if last = b.count; ends {
+			last = b.count
+			if ends {
 				used++
 			}
 		}

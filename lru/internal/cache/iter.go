@@ -66,7 +66,8 @@ func (c *core) walk(backward bool, visit func(i uint32) bool) {
 }
 
 func (c *cursor) step(older, newer uint32) {
-	if c.at = newer; c.backward {
+	c.at = newer
+	if c.backward {
 		c.at = older
 	}
 }

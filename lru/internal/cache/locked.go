@@ -79,7 +79,8 @@ func (l *Locked[K, V]) Peek() (value V, ok bool) {
 		return value, false
 	}
 	if c.life.wheel != nil {
-		if l.now.read(&l.cache.clock); c.dead(l.node, l.now.at) {
+		l.now.read(&l.cache.clock)
+		if c.dead(l.node, l.now.at) {
 			return value, false
 		}
 	}
@@ -90,7 +91,8 @@ func (l *Locked[K, V]) Peek() (value V, ok bool) {
 func (l *Locked[K, V]) Get() (value V, ok bool) {
 	if value, ok = l.Peek(); ok {
 		c := l.shard.cache
-		if c.access(l.node, l.hash); c.life.sliding && c.life.wheel != nil {
+		c.access(l.node, l.hash)
+		if c.life.sliding && c.life.wheel != nil {
 			c.life.restart(l.node, l.now.at)
 		}
 	}

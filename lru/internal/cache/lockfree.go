@@ -70,7 +70,8 @@ func (s *shard[K, V]) attach(c *Cache[K, V]) {
 	if s.cache != nil {
 		s.cache.view = nil
 	}
-	if s.cache = c; c.table.shared {
+	s.cache = c
+	if c.table.shared {
 		c.view = &s.view
 		c.publish()
 	}

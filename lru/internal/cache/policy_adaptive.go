@@ -38,7 +38,8 @@ const sketchStart = 256
 
 func newAdaptive(s *slab, stats *Stats) *adaptive {
 	p := &adaptive{rng: rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())), stats: stats}
-	if p.slab, p.votes = s, s.seat.votes; p.votes == nil {
+	p.slab, p.votes = s, s.seat.votes
+	if p.votes == nil {
 		p.votes = newVotes(1)
 	}
 	p.reset()
@@ -186,7 +187,8 @@ func (p *adaptive) insert(i uint32) {
 
 // add counts a new entry. The sketch grows with their number.
 func (p *adaptive) add() {
-	if p.count++; p.count > p.sized {
+	p.count++
+	if p.count > p.sized {
 		p.fit(min(2*p.sized, max(p.capacity, p.count)))
 	}
 	if p.weighted && p.count > p.room { // the capacity is a weight, and does not limit their number

@@ -69,7 +69,8 @@ func (m *shadowCaches) scale(p *adaptive) {
 	}
 	m.room = max(1, entries>>m.shift)
 	m.voters = min((mostRoom+m.room-1)/m.room, p.votes.shards)
-	if m.mask = (1<<m.shift - 1) << sampleBit; p.seat.rank >= m.voters {
+	m.mask = (1<<m.shift - 1) << sampleBit
+	if p.seat.rank >= m.voters {
 		*m = shadowCaches{shift: m.shift, mask: noSample}
 	} else if m.byMode[0] == nil {
 		for k := range m.byMode {

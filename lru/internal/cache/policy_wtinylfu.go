@@ -69,7 +69,8 @@ func (p *wtinylfu) setMode(m policyMode) {
 func (p *wtinylfu) miss(uint32) bool { return false }
 
 func (p *wtinylfu) insert(i uint32) {
-	if p.enter(recent, i); p.weight[recent] > p.window {
+	p.enter(recent, i)
+	if p.weight[recent] > p.window {
 		p.shrink(recent, i, p.window)
 	}
 }

@@ -48,7 +48,8 @@ const attempts = 8 // to choose that shard
 func (e *Sharded[K, V]) lockFor(h uint64, t *target[K]) *shard[K, V] {
 	h = e.hash.mixed(h)
 	s := e.of(h)
-	if t.hash = uint32(h); t.Life != 0 {
+	t.hash = uint32(h)
+	if t.Life != 0 {
 		e.expectExpiry()
 		t.now.read(&e.clock)
 	}
@@ -56,7 +57,8 @@ func (e *Sharded[K, V]) lockFor(h uint64, t *target[K]) *shard[K, V] {
 	for tried := false; ; tried = true {
 		c := s.cache // which ReadFrom may change when s is unlocked
 		c.prepare(t)
-		if t.fits = uint64(t.Weight) <= e.quota.limit.Load() && (t.node != none || !c.crowded()); !t.fits {
+		t.fits = uint64(t.Weight) <= e.quota.limit.Load() && (t.node != none || !c.crowded())
+		if !t.fits {
 			return s
 		}
 		others := c.weight
@@ -88,7 +90,8 @@ func (e *Sharded[K, V]) lockFor(h uint64, t *target[K]) *shard[K, V] {
 // were drawn. It reports whether it has unlocked s meanwhile.
 func (e *Sharded[K, V]) rebalance(s *shard[K, V], m *Time) bool {
 	c, mean := s.cache, e.quota.used.Load()>>(64-e.shift)
-	switch s.turns = elsewhere - 1; {
+	s.turns = elsewhere - 1
+	switch {
 	case len(e.shards) == 1:
 		return false
 	case c.weight < mean/2: // its keys came late

@@ -24,7 +24,8 @@ func (e *Sharded[K, V]) getLocked(h uint64, key K, access bool) (value V, ok boo
 		c.life.reads |= readsPerLook - 1
 	}
 	held := c.Len()
-	if value, ok = c.GetHashed(h, key); c.Len() == held { // nothing has expired
+	value, ok = c.GetHashed(h, key)
+	if c.Len() == held { // nothing has expired
 		s.mu.Unlock()
 	} else {
 		e.unlock(s)

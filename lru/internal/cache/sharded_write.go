@@ -83,7 +83,8 @@ func (e *Sharded[K, V]) tryCompute(m Time, h uint64, key K, f computeFunc[V]) (v
 		l.Renew(fresh, t)
 	case op == setEntry:
 		l.Inflight().Invalidate(key)
-		if l.Put(&fresh); !l.fits {
+		l.Put(&fresh)
+		if !l.fits {
 			return value, keepEntry, true
 		}
 		value = fresh

@@ -57,13 +57,15 @@ func (c *core) describe(i uint32, m *recordMeta) {
 	if c.keepsHashes {
 		m.hash = *c.hashes.At(i)
 	}
-	if m.noted = c.evictor != nil && m.weight > 0; m.noted {
+	m.noted = c.evictor != nil && m.weight > 0
+	if m.noted {
 		m.note = c.evictor.note(i)
 	} else if m.weight == 0 { // these come last
 		m.list = c.heads
 	}
 	if c.life.wheel != nil {
-		if m.Lifetime = (Lifetime{c.life.wheel.Deadline(i), c.life.isOwn(i)}); c.life.sliding {
+		m.Lifetime = (Lifetime{c.life.wheel.Deadline(i), c.life.isOwn(i)})
+		if c.life.sliding {
 			m.life = time.Duration(*c.life.restarts.At(i))
 		}
 	}

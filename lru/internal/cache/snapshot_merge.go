@@ -52,7 +52,8 @@ func interleave[E any](runs [][]E, yield func(*E) bool) bool {
 	at := make([]int, len(runs))
 	for range steps {
 		for k, r := range runs {
-			if due[k] += len(r); due[k] >= steps {
+			due[k] += len(r)
+			if due[k] >= steps {
 				due[k] -= steps
 				if !yield(&r[at[k]]) {
 					return false

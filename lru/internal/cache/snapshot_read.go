@@ -95,10 +95,12 @@ func newImage[K comparable, V any](h codec.Header, payload []byte, forZero bool)
 		return nil, codec.Incompatible("lru", "image has a capacity of %d, which is more than an int of this machine holds", d.capacity)
 	}
 	var err error
-	if d.keys, err = coder.New[K]("type of keys"); err != nil {
+	d.keys, err = coder.New[K]("type of keys")
+	if err != nil {
 		return nil, err
 	}
-	if d.values, err = coder.New[V]("type of values"); err != nil {
+	d.values, err = coder.New[V]("type of values")
+	if err != nil {
 		return nil, err
 	}
 	if keys, values := coder.TypeCode(p[paramTypes]), coder.TypeCode(p[paramTypes]>>8); keys != d.keys.Code || values != d.values.Code {
@@ -196,21 +198,25 @@ func (d *Image[K, V]) records(c *Cache[K, V], now int64, damage *error) iter.Seq
 		b := d.payload
 		for at := range d.entries {
 			var left time.Duration
-			if b, left, *damage = d.next(b, at, &r); *damage != nil {
+			b, left, *damage = d.next(b, at, &r)
+			if *damage != nil {
 				return
 			}
-			if r.weight = 1; c.weigher != nil {
+			r.weight = 1
+			if c.weigher != nil {
 				r.weight = c.weigher(r.key, r.value)
 			}
 			if d.flags&flagTimed == 0 {
 				r.life = c.lifetimeOf(r.key, r.value, 0)
 				left = time.Duration(deadline(0, r.life, c.life.jitter))
 			}
-			if r.Deadline = Never; left != Never {
+			r.Deadline = Never
+			if left != Never {
 				r.Deadline = Later(now, max(0, left-d.age))
 				r.Own = c.life.usual == 0 && !c.life.byValue // as isOwn returns it
 			}
-			if r.noted = r.noted && d.policy == c.policy; !yield(&r) {
+			r.noted = r.noted && d.policy == c.policy
+			if !yield(&r) {
 				return
 			}
 		}
@@ -232,7 +238,8 @@ func (d *Image[K, V]) next(b []byte, at uint64, r *record[K, V]) (rest []byte, l
 	if err == nil && d.flags&flagSliding != 0 {
 		r.life, b, err = takeDuration(b, 0)
 	}
-	if r.noted = !d.policy.isQueue() && at < d.entries-d.pins; err == nil && r.noted {
+	r.noted = !d.policy.isQueue() && at < d.entries-d.pins
+	if err == nil && r.noted {
 		r.note, b, err = coder.TakeUvarint(b)
 	}
 	return b, left, err

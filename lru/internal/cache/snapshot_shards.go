@@ -77,7 +77,8 @@ func (m *Images[K, V, W]) records(now int64) (_ [][]record[K, V], sum summary) {
 		shards[k] = make([]record[K, V], 0, s.cache.Len())
 		for r := range s.cache.records(now) {
 			to, ok := record[K, V]{key: r.key, recordMeta: r.recordMeta}, false
-			if to.value, to.Lifetime, ok = m.export(r.key, r.value, r.Lifetime, now); !ok {
+			to.value, to.Lifetime, ok = m.export(r.key, r.value, r.Lifetime, now)
+			if !ok {
 				continue
 			}
 			if m.plain.policy == SIEVE && to.note&sieveHand != 0 { // one cache has only one hand
@@ -143,7 +144,8 @@ func (m *Images[K, V, W]) spread(caches []*Cache[K, W], records iter.Seq[*record
 		var to record[K, W]
 		for r := range records {
 			to.key, to.recordMeta = r.key, r.recordMeta
-			if to.value, to.Lifetime = m.restore(r.value, r.Lifetime, now); !yield(&to) {
+			to.value, to.Lifetime = m.restore(r.value, r.Lifetime, now)
+			if !yield(&to) {
 				return
 			}
 		}

@@ -219,7 +219,8 @@ func (g *ghost) start(h uint32) uint32 {
 }
 
 func (g *ghost) next(s uint32) uint32 {
-	if s++; int(s) < len(g.slots) {
+	s++
+	if int(s) < len(g.slots) {
 		return s
 	}
 	return 0

@@ -98,7 +98,8 @@ func (g *Group[K, V]) hold(key K, room *Key[K, V]) *Key[K, V] {
 
 // Release ends a Hold.
 func (k *Key[K, V]) Release() {
-	if k.holders--; k.holders > 0 {
+	k.holders--
+	if k.holders > 0 {
 		return
 	}
 	if g := k.group; g.first == k {
@@ -176,7 +177,8 @@ type Runner interface {
 func (g *Group[K, V]) Start(key K, c *Call[K, V], r Runner, background bool) {
 	k := g.hold(key, &c.own)
 	c.key, c.older, k.calls = k, k.calls, c
-	if c.runner, c.background = r, background; !background {
+	c.runner, c.background = r, background
+	if !background {
 		c.waiters = 1
 	}
 }
@@ -241,7 +243,8 @@ func (c *Call[K, V]) Leave(detach bool) bool {
 		return false
 	}
 	c.background = c.background || detach
-	if c.waiters--; c.waiters == 0 && !c.background {
+	c.waiters--
+	if c.waiters == 0 && !c.background {
 		c.abandoned = true
 		c.end()
 		c.runner.Abandon()
@@ -255,10 +258,12 @@ func (c *Call[K, V]) end() {
 		link = &(*link).older
 	}
 	*link, c.older = c.older, nil
-	if c.key.Release(); c.own.holders > 0 {
+	c.key.Release()
+	if c.own.holders > 0 {
 		c.shared = true
 	}
-	if c.finished.Store(true); c.done != nil {
+	c.finished.Store(true)
+	if c.done != nil {
 		close(c.done)
 	}
 }
@@ -344,7 +349,8 @@ func (w *Write[K, V]) Finish(failed bool) {
 	k.Writes++ // a reader of the key during w may have the old value
 	w.Failed = failed
 	close(w.done)
-	if k.write = nil; len(k.queue) > 0 {
+	k.write = nil
+	if len(k.queue) > 0 {
 		next := k.queue[0]
 		k.queue = slices.Delete(k.queue, 0, 1)
 		next.begin()

@@ -82,7 +82,8 @@ func (b *Backed[K, V]) Cache() *cache.Sharded[K, item[V]] { return b.cache }
 
 // export returns the value of r for an image, unless there is none, or it is expired or unsaved.
 func (b *Backed[K, V]) export(key K, r item[V], life cache.Lifetime, now int64) (V, cache.Lifetime, bool) {
-	if life.Own = r.own; r.expires != never {
+	life.Own = r.own
+	if r.expires != never {
 		life.Deadline = r.expires
 	}
 	_, unsaved := b.lastUnsaved(key)

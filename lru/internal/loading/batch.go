@@ -57,7 +57,8 @@ func (b *Backed[K, V]) missMany(ctx context.Context, waiters []waiter[K, V]) *ta
 				for i := int(next.Add(1)) - 1; i < len(waiters); i = int(next.Add(1)) - 1 {
 					w := &waiters[i]
 					w.hash, w.demand = b.cache.Hash(w.key), d
-					if panics[i] = b.miss(ctx, w); w.gaveUp {
+					panics[i] = b.miss(ctx, w)
+					if w.gaveUp {
 						return
 					}
 				}

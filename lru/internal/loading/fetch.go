@@ -28,7 +28,8 @@ func (b *Backed[K, V]) fetch(ctx context.Context, l *load[K, item[V]]) {
 	}
 	var took time.Duration
 	if b.freshness.checksAge() {
-		if took = l.task.Age(); c.err == nil {
+		took = l.task.Age()
+		if c.err == nil {
 			b.lastLoad.Store(int64(took))
 		}
 	}
@@ -46,7 +47,8 @@ func (b *Backed[K, V]) fetchAll(ctx context.Context, calls []call[K, item[V]]) {
 	for i := range calls {
 		c, ok := &calls[i], false
 		c.value.value, ok = values[c.key]
-		if c.err = err; err == nil && !ok {
+		c.err = err
+		if err == nil && !ok {
 			c.err = ErrNotFound
 		}
 	}
@@ -59,7 +61,8 @@ func (b *Backed[K, V]) describe(c *call[K, item[V]], took, ttl time.Duration) {
 		c.meta = b.cache.Meta(c.key, &c.value, b.freshness.begin(c.key, &c.value, took, ttl))
 	case errors.Is(c.err, ErrNotFound) && b.freshness.NegativeTTL > 0:
 		c.value, ttl = b.freshness.absence()
-		if c.meta = b.cache.Meta(c.key, &c.value, ttl); c.meta.Weight == 0 {
+		c.meta = b.cache.Meta(c.key, &c.value, ttl)
+		if c.meta.Weight == 0 {
 			// That would pin it, and anybody can ask for absent keys.
 			c.meta.Weight = uint32(min(absentWeight, max(1, b.cache.Cap()/1000)))
 		}

@@ -133,7 +133,8 @@ func (f *freshness[K, V]) begin(key K, r *item[V], took, ttl time.Duration) time
 		return life
 	}
 	now := f.clock.Now()
-	if r.nextLoad = cache.Later(now, f.RefreshAhead); !ends {
+	r.nextLoad = cache.Later(now, f.RefreshAhead)
+	if !ends {
 		return life
 	}
 	r.expires = f.Deadline(now, life)

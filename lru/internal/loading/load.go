@@ -87,7 +87,8 @@ func (ld *Loader[K, V]) newLoad(from source[K, V], keys int) *load[K, V] {
 		l = new(load[K, V])
 	}
 	l.loader, l.source = ld, from
-	if l.calls = l.single[:0]; keys > 1 {
+	l.calls = l.single[:0]
+	if keys > 1 {
 		l.calls = make([]call[K, V], 0, keys)
 	}
 	l.needed.Store(1)
@@ -168,7 +169,8 @@ func (l *load[K, V]) End(failure error) {
 func (l *load[K, V]) event(took time.Duration, failure error) Event {
 	e := Event{Method: "Load", Keys: len(l.calls), Duration: took, Err: l.calls[0].or(failure).err, Background: l.ended != nil}
 	if len(l.calls) > 1 {
-		if e.Method = "LoadAll"; e.Err == ErrNotFound { // of the first key only
+		e.Method = "LoadAll"
+		if e.Err == ErrNotFound { // of the first key only
 			e.Err = nil
 		}
 	}
@@ -183,7 +185,8 @@ func (l *load[K, V]) reportEvictions(calls []call[K, V]) {
 		}
 		defer l.reportEvictions(calls[i+1:]) // even if a callback ends the goroutine
 		task.Catch(c.evicted.Report, func(p *task.Panic) {
-			if l.panic.Store(p); c.unheard {
+			l.panic.Store(p)
+			if c.unheard {
 				l.loader.report(task.KeyError[K]{Key: c.key, Err: l.loader.failed(p, errCallbackPanic)})
 			}
 		})

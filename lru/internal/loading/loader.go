@@ -95,7 +95,8 @@ func (ld *Loader[K, V]) GetOrLoad(ctx context.Context, h uint64, key K, f source
 	if !ld.wait(ctx, h, key, call, nil) && ld.leave(h, key, call, false) {
 		return value, ctx.Err()
 	}
-	if value, err = call.Result.Value, call.Result.Err; l != nil {
+	value, err = call.Result.Value, call.Result.Err
+	if l != nil {
 		ld.raise(l.settle(ctx))
 	}
 	return value, err
@@ -109,7 +110,8 @@ type (
 
 func (f Func[K, V]) fetch(ctx context.Context, l *load[K, V]) {
 	c := &l.calls[0]
-	if c.value, c.err = f(ctx, c.key); c.err == nil {
+	c.value, c.err = f(ctx, c.key)
+	if c.err == nil {
 		c.meta = l.loader.cache.Meta(c.key, &c.value, 0)
 	}
 }
@@ -117,7 +119,8 @@ func (f Func[K, V]) fetch(ctx context.Context, l *load[K, V]) {
 func (f FuncWithTTL[K, V]) fetch(ctx context.Context, l *load[K, V]) {
 	c := &l.calls[0]
 	var ttl time.Duration
-	if c.value, ttl, c.err = f(ctx, c.key); c.err == nil {
+	c.value, ttl, c.err = f(ctx, c.key)
+	if c.err == nil {
 		c.meta = l.loader.cache.Meta(c.key, &c.value, ttl)
 	}
 }
@@ -140,7 +143,8 @@ func commitValue[K comparable, V any](l *load[K, V], failure error) {
 
 // count counts the load of one key.
 func (ld *Loader[K, V]) count(failed bool) {
-	if ld.loads.Add(1); failed {
+	ld.loads.Add(1)
+	if failed {
 		ld.loadErrors.Add(1)
 	}
 }

@@ -63,7 +63,8 @@ func (b *Backed[K, V]) lastUnsaved(key K) (r result[item[V]], ok bool) {
 		return r, false
 	}
 	w, ok := b.unsaved.Get(key)
-	if r.Value.value = w.Value; w.Deleted {
+	r.Value.value = w.Value
+	if w.Deleted {
 		r.Err = ErrNotFound
 	}
 	return r, ok
@@ -128,7 +129,8 @@ func (b *Backed[K, V]) join(ctx context.Context, w *waiter[K, V], batch *load[K,
 	} else if call != nil {
 		begun = call.Begun
 	} else if err := ctx.Err(); err != nil {
-		if w.result.Err = err; usable { // a stale value is better than none
+		w.result.Err = err
+		if usable { // a stale value is better than none
 			w.result = old.stale()
 		}
 		return
@@ -141,14 +143,17 @@ func (b *Backed[K, V]) join(ctx context.Context, w *waiter[K, V], batch *load[K,
 			return
 		}
 	}
-	if w.write = write; write != nil {
+	w.write = write
+	if write != nil {
 		return
 	}
-	if w.call = call; call != nil {
+	w.call = call
+	if call != nil {
 		call.Join()
 		return
 	}
-	if w.load = batch; batch == nil {
+	w.load = batch
+	if batch == nil {
 		w.load = b.newLoad(b, 1)
 	}
 	if w.load == nil {
@@ -236,7 +241,8 @@ func (b *Backed[K, V]) giveUp(ctx context.Context, w *waiter[K, V]) bool {
 	if !usable && err == nil || w.call != nil && !b.leave(w.hash, w.key, w.call, w.hasStale) {
 		return false
 	}
-	if w.result, w.load, w.gaveUp = (result[item[V]]{Err: err}), nil, err == nil; usable {
+	w.result, w.load, w.gaveUp = (result[item[V]]{Err: err}), nil, err == nil
+	if usable {
 		w.result = old.stale()
 	}
 	return true

@@ -58,7 +58,8 @@ func (r *refresher[K]) add(q refreshRequest[K]) bool {
 	if r.waiting == nil {
 		r.waiting = map[K]struct{}{}
 	}
-	if r.waiting[q.key] = struct{}{}; q.failures > 0 {
+	r.waiting[q.key] = struct{}{}
+	if q.failures > 0 {
 		r.retries = append(r.retries, q)
 	} else {
 		r.queue = append(r.queue, q)
@@ -90,7 +91,8 @@ func (r *refresher[K]) take(most int) *refreshCall[K] {
 		delete(r.waiting, q.key)
 	}
 	clear((*queue)[:n])
-	if *queue = (*queue)[n:]; len(*queue) == 0 {
+	*queue = (*queue)[n:]
+	if len(*queue) == 0 {
 		*queue = nil
 	}
 	return c
@@ -107,7 +109,8 @@ func (r *refresher[K]) release(c *refreshCall[K], ended bool) {
 		return
 	}
 	c.slow = true
-	if r.running--; c.retry {
+	r.running--
+	if c.retry {
 		r.retrying--
 	}
 }

@@ -54,7 +54,8 @@ func (b *Backed[K, V]) write(ctx context.Context, c *change[K, V]) error {
 	if b.closed.Load() {
 		return ErrClosed
 	}
-	if c.hash = b.cache.Hash(c.key); b.unsaved != nil {
+	c.hash = b.cache.Hash(c.key)
+	if b.unsaved != nil {
 		return b.writeBehind(ctx, c)
 	}
 	return b.writeNow(ctx, c)
@@ -65,7 +66,8 @@ func (b *Backed[K, V]) entry(c *change[K, V]) (item[V], cache.EntryMeta) {
 	// A value that was set has no load time, so use that of the last load.
 	r := item[V]{value: c.value}
 	life := b.freshness.begin(c.key, &r, time.Duration(b.lastLoad.Load()), c.ttl)
-	if r.own = r.own || c.continues; c.continues && c.expires != never {
+	r.own = r.own || c.continues
+	if c.continues && c.expires != never {
 		r.expires = c.expires
 		life = max(1, b.freshness.kept(&r, b.freshness.clock.Now()))
 	}
@@ -171,7 +173,8 @@ func (w *save[K, V]) End(failure error) {
 		w.panic.Store(p)
 	}
 	r := w.saved.or(b.failed(failure, errSavePanic))
-	if w.err = r.err; r.err != nil {
+	w.err = r.err
+	if r.err != nil {
 		b.saveErrors.Add(1)
 	}
 	if w.known.Swap(true) && errors.Is(r.err, ErrTimeout) {
@@ -238,7 +241,8 @@ func (b *Backed[K, V]) writeBehind(ctx context.Context, c *change[K, V]) (err er
 			s.Inflight().Wrote(c.key, c.result())
 			s.Put(&r)
 		}
-		if s.Commit().Report(); put {
+		s.Commit().Report()
+		if put {
 			return nil
 		} else if outdated {
 			return errOutdated
@@ -282,7 +286,8 @@ func (b *Backed[K, V]) tryUpdate(ctx context.Context, h uint64, key K, f func(ol
 		c.continues, c.expires = true, r.expires
 	}
 	fresh, keep := f(w.result.Value.value, err == nil)
-	if c.deletes = !keep; keep {
+	c.deletes = !keep
+	if keep {
 		c.value = fresh
 	}
 	if err := b.write(ctx, &c); err != nil {

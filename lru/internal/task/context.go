@@ -21,7 +21,8 @@ type taskContext struct {
 
 func (c *taskContext) cancel() {
 	c.mu.Lock()
-	if c.canceled = true; c.endOwn != nil {
+	c.canceled = true
+	if c.endOwn != nil {
 		c.endOwn()
 	}
 	c.mu.Unlock()
@@ -37,7 +38,8 @@ func (c *taskContext) cancelable(always bool) context.Context {
 		if !c.attached {
 			parent = context.WithoutCancel(parent)
 		}
-		if c.own, c.endOwn = context.WithCancel(parent); c.canceled {
+		c.own, c.endOwn = context.WithCancel(parent)
+		if c.canceled {
 			c.endOwn()
 		}
 	}

@@ -122,7 +122,8 @@ func (t *Task) Lead(done <-chan struct{}) {
 	t.mu.Lock()
 	t.led = !t.canceled
 	t.Go()
-	if t.started.Wait(); t.led {
+	t.started.Wait()
+	if t.led {
 		wake := make(chan struct{})
 		t.leader = wake
 		t.mu.Unlock()
@@ -142,7 +143,8 @@ func (t *Task) Lead(done <-chan struct{}) {
 
 // release lets Lead return. t is locked.
 func (t *Task) release() {
-	if t.led = false; t.leader != nil {
+	t.led = false
+	if t.leader != nil {
 		close(t.leader)
 		t.leader = nil
 	}
@@ -164,7 +166,8 @@ func (t *Task) run(ctx context.Context) {
 		t.ctx.cancel()
 		t.mu.Lock()
 		late, led := t.ended, t.led && !t.ended
-		if t.ended = true; led {
+		t.ended = true
+		if led {
 			t.leaderEnds = true
 			t.release()
 		}
@@ -196,7 +199,8 @@ func (t *Task) abort(err error) {
 	first := !t.ended
 	t.ended = true
 	t.mu.Unlock()
-	if t.Cancel(); first {
+	t.Cancel()
+	if first {
 		t.job.End(err)
 	}
 }

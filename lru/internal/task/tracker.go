@@ -40,7 +40,8 @@ const tick = 100 * time.Millisecond
 func (tr *Tracker) track(t *Task) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
-	if t.next = tr.first; t.next != nil {
+	t.next = tr.first
+	if t.next != nil {
 		t.next.prev = t
 	}
 	tr.first = t
@@ -95,7 +96,8 @@ func (t *Task) Settled() <-chan struct{} {
 	t.tracker.mu.Lock()
 	defer t.tracker.mu.Unlock()
 	if t.done == nil {
-		if t.done = make(chan struct{}); t.settled.Load() {
+		t.done = make(chan struct{})
+		if t.settled.Load() {
 			close(t.done)
 		}
 	}

@@ -31,8 +31,10 @@ func (e *entry[K, V]) tell(write uint64, err error) {
 			rest = append(rest, w)
 			continue
 		}
-		if w.by.left--; err != nil {
-			if w.by.failed++; w.by.err == nil {
+		w.by.left--
+		if err != nil {
+			w.by.failed++
+			if w.by.err == nil {
 				w.by.err = err
 			}
 		}

@@ -43,7 +43,8 @@ func (q *queue[K, V]) pop(n int) []*entry[K, V] {
 	n = min(n, q.ready)
 	keys := slices.Clone(q.keys[:n])
 	clear(q.keys[:n])
-	if q.keys, q.ready = q.keys[n:], q.ready-n; len(q.keys) == 0 {
+	q.keys, q.ready = q.keys[n:], q.ready-n
+	if len(q.keys) == 0 {
 		q.keys = nil
 	}
 	return keys

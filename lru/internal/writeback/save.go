@@ -143,7 +143,8 @@ func (b *Buffer[K, V]) start(batch *batch[K, V]) {
 	})
 	name := "SaveAll"
 	if len(batch.items) == 1 {
-		if name = "Save"; batch.items[0].write.Deleted {
+		name = "Save"
+		if batch.items[0].write.Deleted {
 			name = "Delete"
 		}
 	}
@@ -236,9 +237,11 @@ func (b *Buffer[K, V]) settle(items []item[K, V], errs []error, late bool) (fail
 		e.saving, e.err = 0, err
 		switch {
 		case err != nil:
-			if e.failures++; late {
+			e.failures++
+			if late {
 				e.failures += failuresPerTimeout - 1
-				if e.overdue++; e.overdue > 0 { // else Late came first
+				e.overdue++
+				if e.overdue > 0 { // else Late came first
 					b.overdue[e.key] = e
 				}
 			}
@@ -249,7 +252,8 @@ func (b *Buffer[K, V]) settle(items []item[K, V], errs []error, late bool) (fail
 			b.queue(e, 0, e.since.Add(b.config.Interval))
 		default:
 			delete(b.dirty, e.key)
-			if e.failures = 0; e.overdue == 0 {
+			e.failures = 0
+			if e.overdue == 0 {
 				*e = entry[K, V]{} // others of its chunk may be needed for longer
 			}
 		}
@@ -281,7 +285,8 @@ func (batch *batch[K, V]) Late() {
 	defer b.mu.Unlock()
 	for i := range items {
 		e := items[i].entry
-		if e.overdue--; e.overdue == 0 {
+		e.overdue--
+		if e.overdue == 0 {
 			delete(b.overdue, e.key)
 		}
 		if b.closed && len(b.dirty) == 0 {
@@ -290,7 +295,8 @@ func (batch *batch[K, V]) Late() {
 		if e.saving == e.writes {
 			e.since = time.Now()
 		}
-		if e.writes++; b.dirty[e.key] == nil {
+		e.writes++
+		if b.dirty[e.key] == nil {
 			b.add(e)
 		}
 	}

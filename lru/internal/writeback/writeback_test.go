@@ -96,7 +96,8 @@ func TestLastWriteIsSaved(t *testing.T) {
 				reserved, err := b.Reserve(t.Context(), key)
 				require.NoError(t, err)
 				require.True(t, b.Put(key, w, reserved))
-				if want[key] = i; w.Deleted {
+				want[key] = i
+				if w.Deleted {
 					delete(want, key)
 				}
 				last, ok := b.Get(key)
