@@ -35,7 +35,8 @@ func (o *operation) moveToBackground() {
 				continue
 			}
 			c.ctx.cancel(context.Canceled)
-			if o.votes.Overdue(i); o.advance() { // a stand-in, which needs a place too
+			o.votes.Overdue(i)
+			if o.advance() { // a stand-in, which needs a place too
 				waits, next = true, 0
 			}
 		}
@@ -84,7 +85,8 @@ func (o *operation) expire() {
 			}
 		}
 	}
-	if o.timer = nil; next != forever {
+	o.timer = nil
+	if next != forever {
 		o.expireIn(next)
 	}
 }

@@ -72,7 +72,8 @@ func (b *ballot) firstCalls(list []int) ([]int, error) {
 		reason, cause := contextReason(b.parent)
 		return nil, &Error{Op: b.name(), Failed: b.failures, reason: reason, cause: cause}
 	}
-	if list = b.plan(list); b.tracker.Result() == tracker.Lost {
+	list = b.plan(list)
+	if b.tracker.Result() == tracker.Lost {
 		return nil, &Error{Op: b.name(), Acked: b.nodes(tracker.Acked), Failed: b.failures, reason: ErrUnavailable}
 	}
 	return list, nil

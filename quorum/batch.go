@@ -46,7 +46,8 @@ func WriteBatch(ctx context.Context, c *Coordinator, keys int, prefs func(i int,
 	c.shared.writes.Add(uint64(keys))
 	b := &batch{tracker: tracker.NewBatch(c.write.Quorum, keys, c.n), fn: call, index: make(map[string]int32), errs: errs}
 	b.c, b.op, b.handler, b.votes, b.parent = c, opBatch, b, b.tracker, ctx
-	if b.addKeys(prefs); ctx.Err() == nil {
+	b.addKeys(prefs)
+	if ctx.Err() == nil {
 		b.run()
 	} else {
 		reason, cause := contextReason(ctx)

@@ -232,7 +232,8 @@ func TestWriteBatchHeedsItsDeadline(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		asked := 0
 		errs := quorum.WriteBatch(ctx, c, keys, func(i int, buf []string) []string {
-			if asked++; asked == 1000 {
+			asked++
+			if asked == 1000 {
 				cancel()
 			}
 			return spread(5, 3)(i, buf)

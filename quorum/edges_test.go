@@ -257,7 +257,8 @@ func TestMissedOfTheDown(t *testing.T) {
 func mendSick(t *testing.T, c *quorum.Coordinator, s *cluster) {
 	asked := 0
 	sick := view(t, c, quorum.WithRepair(quorum.RepairBlocking), quorum.WithHealth(func(string) bool {
-		if asked++; asked > 3 {
+		asked++
+		if asked > 3 {
 			panic("ouch")
 		}
 		return true

@@ -33,7 +33,8 @@ func (w *write) startMissed(missed []int) {
 			p := recover()
 			w.mu.Lock()
 			defer w.unref()
-			if w.reporting--; !w.gaveUp {
+			w.reporting--
+			if !w.gaveUp {
 				w.panicked = cmp.Or(p, w.panicked)
 				w.signal()
 			} else if w.c.shared.hungMissed.Add(-1); p != nil {

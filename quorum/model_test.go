@@ -309,7 +309,8 @@ func (s *scenario) simulateOne() (x expected) {
 			return x
 		}
 		x.receipt.Failed = append(x.receipt.Failed, quorum.NodeError{Node: node, Err: s.fault[node]})
-		if x.err = quorum.ErrNoQuorum; s.fault[node] != errBoom {
+		x.err = quorum.ErrNoQuorum
+		if s.fault[node] != errBoom {
 			x.err = errBoom
 			return x
 		}

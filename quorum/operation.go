@@ -136,14 +136,16 @@ func (o *operation) send(list []int) {
 		if i >= o.c.n {
 			c.target.Owner = o.calls[o.votes.Owner(i)].target.Node
 		}
-		if c.sent, c.ctx = now, o.common; contexts != nil {
+		c.sent, c.ctx = now, o.common
+		if contexts != nil {
 			c.ctx = &contexts[k]
 		}
 		if o.returned && !o.takePlace(c) {
 			o.fail(i, ErrSilent)
 			continue
 		}
-		if c.running = true; c.run == nil {
+		c.running = true
+		if c.run == nil {
 			c.run = func() { o.run(i) }
 		}
 		sent = append(sent, i)
@@ -264,7 +266,8 @@ func (o *operation) sleep(d time.Duration) {
 	case <-timeout:
 	case <-done:
 	}
-	if o.mu.Lock(); o.parent.Err() != nil {
+	o.mu.Lock()
+	if o.parent.Err() != nil {
 		o.stop(contextReason(o.parent))
 	}
 }
@@ -273,7 +276,8 @@ func (o *operation) sleep(d time.Duration) {
 // coordinator from closing.
 func (o *operation) detach() {
 	o.returned = true
-	if o.refs--; o.refs > 0 {
+	o.refs--
+	if o.refs > 0 {
 		o.c.shared.inFlight.Add(1)
 		o.mu.Unlock()
 		return
@@ -283,7 +287,8 @@ func (o *operation) detach() {
 
 // unref ends the part of a goroutine, and unlocks the mutex.
 func (o *operation) unref() {
-	if o.refs--; o.refs > 0 {
+	o.refs--
+	if o.refs > 0 {
 		o.mu.Unlock()
 		return
 	}

@@ -193,10 +193,12 @@ func (r *read[T]) result() (res Result[T], err error) {
 }
 
 func (r *read[T]) ask(ctx context.Context, i int, t Target) (err error) {
-	if r.values[i], err = r.fn.Call(ctx, t); err != nil || r.c.standIns == 0 {
+	r.values[i], err = r.fn.Call(ctx, t)
+	if err != nil || r.c.standIns == 0 {
 		return err
 	}
-	if r.calls[i].absent = r.fn.absent(&r.values[i]); r.calls[i].absent && t.Node != t.Owner {
+	r.calls[i].absent = r.fn.absent(&r.values[i])
+	if r.calls[i].absent && t.Node != t.Owner {
 		r.fn.discard(r.values[i])
 		return ErrNoHint
 	}

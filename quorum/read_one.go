@@ -116,7 +116,8 @@ func (r *inlineRead[T]) dismiss() {
 	s.inFlight.Add(1)
 	go func() { // the backup may be held up in the health function
 		defer s.end()
-		if <-b.done; b.err == nil {
+		<-b.done
+		if b.err == nil {
 			r.c.guard(opRead, b.res.Replies[0].Target, func() { r.fn.discard(b.res.Value) })
 		}
 	}()

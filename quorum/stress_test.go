@@ -71,7 +71,8 @@ func (x tree) operate(t *testing.T, rng *rand.Rand, sum *tally) {
 	good, failing := map[string]bool{}, int64(0)
 	var answers []string
 	for _, node := range x.prefs {
-		if good[node] = rng.IntN(4) > 0; good[node] {
+		good[node] = rng.IntN(4) > 0
+		if good[node] {
 			answers = append(answers, node)
 		} else {
 			failing++

@@ -93,7 +93,8 @@ func Write(ctx context.Context, c *Coordinator, prefs []string, op WriteOp) (Rec
 	w.moveToBackground()
 	receipt, err := w.receipt(), w.verdict()
 	w.countUnmet(err)
-	if w.detach(); panicked != nil {
+	w.detach()
+	if panicked != nil {
 		panic(panicked)
 	}
 	return receipt, err

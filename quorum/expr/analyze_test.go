@@ -121,7 +121,8 @@ func TestAnalysisOfMany(t *testing.T) {
 	require.Less(t, got, 1.0)
 	n := 0
 	for range m.Quorums() {
-		if n++; n == 1000 {
+		n++
+		if n == 1000 {
 			break
 		}
 	}

@@ -43,7 +43,8 @@ func (d *diagram) intern(v vertex) int32 {
 	if i, ok := d.known[v]; ok {
 		return i
 	}
-	if d.full = d.full || len(d.at) >= maxDiagram; d.full {
+	d.full = d.full || len(d.at) >= maxDiagram
+	if d.full {
 		return 0
 	}
 	i := int32(len(d.at))
@@ -66,7 +67,8 @@ func (d *diagram) ite(f, g, h int32) int32 {
 	if r, ok := d.memo[key]; ok {
 		return r
 	}
-	if d.full = d.full || len(d.memo) >= 4*maxDiagram; d.full {
+	d.full = d.full || len(d.memo) >= 4*maxDiagram
+	if d.full {
 		return 0
 	}
 	level := min(d.at[f].level, d.at[g].level, d.at[h].level)

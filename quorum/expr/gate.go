@@ -110,7 +110,8 @@ func (g *gate) eval(in func(name string) bool) bool {
 	got := 0
 	for i, kid := range g.kids {
 		if kid.eval(in) {
-			if got += g.weight(i); got >= g.need {
+			got += g.weight(i)
+			if got >= g.need {
 				return true
 			}
 		}

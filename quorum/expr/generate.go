@@ -88,7 +88,8 @@ func (m *master) cheapest(side int, price []float64) (best float64, set []int) {
 			}
 		}
 		total, q := m.pick[side].cheapest(fast)
-		if total += m.share(side) * slowest.Seconds() / m.costUnit; total < best {
+		total += m.share(side) * slowest.Seconds() / m.costUnit
+		if total < best {
 			best, set = total, q
 		}
 	}

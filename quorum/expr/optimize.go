@@ -36,7 +36,8 @@ func WithObjective(o Objective) OptimizeOption { return func(g *goal) { g.object
 // MinLoad.
 func WithLoadLimit(load float64) OptimizeOption {
 	return func(g *goal) {
-		if g.limit = load; !(load > 0) || math.IsInf(load, 1) {
+		g.limit = load
+		if !(load > 0) || math.IsInf(load, 1) {
 			g.Fail("load limit is %g, want > 0", load)
 		}
 	}
@@ -47,7 +48,8 @@ func WithLoadLimit(load float64) OptimizeOption {
 // because there would be no fixed set of nodes to wait for. Default: 0.
 func WithResilience(f int) OptimizeOption {
 	return func(g *goal) {
-		if g.resilience = f; f < 0 {
+		g.resilience = f
+		if f < 0 {
 			g.Fail("resilience is %d, want 0 or more", f)
 		}
 	}
@@ -97,7 +99,8 @@ func (s *System) Optimize(readFraction float64, opts ...OptimizeOption) (*Strate
 	}
 	for i, e := range []Expr{s.reads, s.writes} {
 		var err error
-		if m.pick[i], err = newPicker(e, s.nodes); err == nil && g.resilience > 0 {
+		m.pick[i], err = newPicker(e, s.nodes)
+		if err == nil && g.resilience > 0 {
 			err = m.pick[i].harden(g.resilience, e, s.nodes)
 		}
 		if err != nil {

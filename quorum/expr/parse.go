@@ -216,7 +216,8 @@ func (p *parser) weighted(need int) (*gate, error) {
 		if err != nil {
 			return nil, err
 		}
-		if weights[name], err = strconv.Atoi(number); err != nil || quoted {
+		weights[name], err = strconv.Atoi(number)
+		if err != nil || quoted {
 			return nil, fmt.Errorf("expr: weight of %q is %q, want a number", name, number)
 		}
 		if p.take(')') {

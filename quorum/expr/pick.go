@@ -27,7 +27,8 @@ func newPicker(e Expr, names []string) (*picker, error) {
 		return p, nil
 	}
 	p.d = newDiagram(names)
-	if p.f = p.d.build(e.root); p.d.full {
+	p.f = p.d.build(e.root)
+	if p.d.full {
 		return nil, fmt.Errorf("%w: diagram of more than %d nodes", ErrTooComplex, maxDiagram)
 	}
 	return p, nil

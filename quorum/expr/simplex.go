@@ -162,7 +162,8 @@ func (s *simplex) pivot(j int) bool {
 	if leave < 0 {
 		return false
 	}
-	if s.stall++; step > tiny {
+	s.stall++
+	if step > tiny {
 		s.stall = 0
 	}
 	scale := 1 / d[leave]
@@ -181,7 +182,8 @@ func (s *simplex) pivot(j int) bool {
 	s.x[leave] = step
 	s.in[s.basis[leave]], s.in[j] = false, true
 	s.basis[leave] = j
-	if s.age++; s.age >= refactorEach {
+	s.age++
+	if s.age >= refactorEach {
 		return s.factor()
 	}
 	s.price()

@@ -44,7 +44,8 @@ func (t *Table) setContact(change func(*contact)) {
 	defer t.mu.Unlock()
 	c := &t.nodes[t.self].contact
 	before := *c
-	if change(c); *c != before {
+	change(c)
+	if *c != before {
 		c.revision++
 		t.contacts = true
 		t.publish()

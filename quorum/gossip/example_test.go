@@ -152,7 +152,8 @@ func ExampleTable_Watch() {
 				fmt.Println(name, "left")
 			}
 		}
-		if before = members; len(members) == 0 {
+		before = members
+		if len(members) == 0 {
 			break
 		}
 		_ = t.Leave("a")

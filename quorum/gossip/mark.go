@@ -34,7 +34,8 @@ func accepts(cluster string) string {
 // name can read them.
 func (t *Table) marks() (cluster string, marks []string) {
 	all := t.clusters()
-	if cluster = t.cluster; slices.Contains(all, "") {
+	cluster = t.cluster
+	if slices.Contains(all, "") {
 		cluster = ""
 	}
 	for _, name := range all {

@@ -91,10 +91,12 @@ func (t *Table) Remove(node string) error {
 
 // administer records a decision.
 func (t *Table) administer(n *node, a Admin) error {
-	if a.Generation = n.admin.Generation; a == n.admin {
+	a.Generation = n.admin.Generation
+	if a == n.admin {
 		return nil
 	}
-	if a.Generation++; a.Generation == 0 {
+	a.Generation++
+	if a.Generation == 0 {
 		return fmt.Errorf("gossip: node %q was removed permanently", n.name)
 	}
 	n.admin, n.decided, n.summed = a, n.version, false

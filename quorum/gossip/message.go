@@ -211,7 +211,8 @@ func parseDelta(data []byte) (_ []entry, contacts map[string]contact, cluster st
 		e.version = c.version()
 		observers, before := c.uvarint(), ""
 		for range observers {
-			if before = c.next(before); c.err != nil {
+			before = c.next(before)
+			if c.err != nil {
 				break
 			}
 			e.suspects = append(e.suspects, before)

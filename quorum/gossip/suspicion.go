@@ -39,7 +39,8 @@ func (s *suspicion) drop(counts func(observer string) bool) bool {
 	if before == 0 {
 		return false
 	}
-	if s.by = slices.DeleteFunc(s.by, func(o string) bool { return !counts(o) }); len(s.by) == 0 {
+	s.by = slices.DeleteFunc(s.by, func(o string) bool { return !counts(o) })
+	if len(s.by) == 0 {
 		*s = suspicion{}
 	}
 	return len(s.by) < before

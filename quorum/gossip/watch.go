@@ -18,7 +18,8 @@ func (t *Table) Watch(ctx context.Context) iter.Seq[map[string]State] {
 		for ctx.Err() == nil {
 			members, wake := t.changedSince(last)
 			if members != nil {
-				if last = members; !yield(maps.Clone(members)) {
+				last = members
+				if !yield(maps.Clone(members)) {
 					return
 				}
 			}

@@ -36,7 +36,8 @@ func readFile(path string) (data []byte, whole bool, err error) {
 	data, whole = make([]byte, info.Size()), true
 	for at := 0; at < len(data); {
 		n, err := readAt(f, data[at:], int64(at))
-		switch at += n; {
+		at += n
+		switch {
 		case badSector(err):
 			at, whole = at-at%sectorSize+sectorSize, false
 		case err == io.EOF:

@@ -74,7 +74,8 @@ func (l *Log) loadSegment(name string) error {
 	firstID, _ := parseName(name, segmentSuffix)
 	header, ours := segmentHeader, segmentHeader
 	copy(header[:], data)
-	if ours[versionAt] = header[versionAt]; header == ours && header != segmentHeader {
+	ours[versionAt] = header[versionAt]
+	if header == ours && header != segmentHeader {
 		l.stats.Newer++
 		// The newer release may open all files again, and ids must ascend over all of them.
 		l.next = max(l.next, firstID+idSpan)

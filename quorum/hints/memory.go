@@ -173,7 +173,8 @@ func (m *Memory) delete(owner string, id uint64, count *uint64) {
 	m.stats.Bytes -= sizeOf(q.hints[i])
 	q.hints[i] = Hint{ID: id} // release the memory of the texts
 	q.gone[i] = true
-	if q.waiting--; q.waiting == 0 {
+	q.waiting--
+	if q.waiting == 0 {
 		delete(m.queues, owner)
 	} else {
 		q.tidy()

@@ -23,7 +23,8 @@ type config struct {
 // deleted. The defaults are 1 GiB and 256 MiB.
 func WithMaxBytes(total, perOwner int64) Option {
 	return func(c *config) {
-		if c.total, c.perOwner = total, perOwner; total <= 0 || perOwner <= 0 {
+		c.total, c.perOwner = total, perOwner
+		if total <= 0 || perOwner <= 0 {
 			c.given.Fail("maximum size is %d bytes, and %d bytes for an owner, want > 0", total, perOwner)
 		}
 	}
@@ -35,7 +36,8 @@ func WithMaxBytes(total, perOwner int64) Option {
 // default is 3 hours.
 func WithMaxAge(d time.Duration) Option {
 	return func(c *config) {
-		if c.maxAge = d; d <= 0 {
+		c.maxAge = d
+		if d <= 0 {
 			c.given.Fail("age is %v, want > 0", d)
 		}
 	}
@@ -46,7 +48,8 @@ func WithMaxAge(d time.Duration) Option {
 // counts them too.
 func WithExpired(f func(owner string, hints int)) Option {
 	return func(c *config) {
-		if c.expired = f; f == nil {
+		c.expired = f
+		if f == nil {
 			c.given.Fail("WithExpired(nil), want a function")
 		}
 	}
@@ -57,7 +60,8 @@ func WithExpired(f func(owner string, hints int)) Option {
 // known.
 func WithKnownOwner(f func(owner string) bool) Option {
 	return func(c *config) {
-		if c.known = f; f == nil {
+		c.known = f
+		if f == nil {
 			c.given.Fail("WithKnownOwner(nil), want a function")
 		}
 	}

@@ -152,7 +152,8 @@ func (l *Log) drop(owner string, s *segment) error {
 	}
 	l.stats.Bytes -= s.size
 	segments := slices.DeleteFunc(l.owners[owner], func(x *segment) bool { return x == s })
-	if l.owners[owner] = segments; len(segments) == 0 {
+	l.owners[owner] = segments
+	if len(segments) == 0 {
 		delete(l.owners, owner)
 	}
 	return s.remove()

@@ -41,7 +41,8 @@ func (d *deadLetters) take(h Hint, err error) error {
 // hours.
 func WithWindow(d time.Duration) ReplayOption {
 	return func(r *replay) {
-		if r.window = d; d <= 0 {
+		r.window = d
+		if d <= 0 {
 			r.Fail("window is %v, want > 0", d)
 		}
 	}
@@ -63,7 +64,8 @@ func WithRate(perSecond float64) ReplayOption {
 // so that not all nodes call a returning owner at the same moment. The default is 0.
 func WithJitter(d time.Duration) ReplayOption {
 	return func(r *replay) {
-		if r.jitter = d; d < 0 {
+		r.jitter = d
+		if d < 0 {
 			r.Fail("jitter is %v, want 0 or more", d)
 		}
 	}
@@ -80,7 +82,8 @@ func WithJitter(d time.Duration) ReplayOption {
 func WithDeadLetters(attempts int, f func(h Hint, err error) error) ReplayOption {
 	dead := &deadLetters{attempts: attempts, f: f}
 	return func(r *replay) {
-		if r.dead = dead; attempts < 1 {
+		r.dead = dead
+		if attempts < 1 {
 			r.Fail("number of attempts is %d, want at least 1", attempts)
 		} else if f == nil {
 			r.Fail("WithDeadLetters(%d, nil), want a function", attempts)

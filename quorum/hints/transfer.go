@@ -120,7 +120,8 @@ func (t *transfer) pass(ctx context.Context, turn turn) {
 			continue
 		}
 		if t.now.Sub(h.At) > t.window {
-			if t.expire(h); t.stopped {
+			t.expire(h)
+			if t.stopped {
 				break
 			}
 			continue
@@ -174,7 +175,8 @@ func (t *transfer) settle(ctx context.Context, turn turn, e end) {
 		t.delivered++
 		t.inARow = 0
 		t.stop(t.store.Done(t.owner, e.ID))
-		if t.round++; t.round >= t.limit {
+		t.round++
+		if t.round >= t.limit {
 			t.round = 0
 			t.limit = min(t.limit+1, maxConcurrency)
 		}

@@ -140,7 +140,8 @@ func (n *Node) callOne(ctx context.Context, peers []peer, attempts int) {
 			n.exchanges.Add(1)
 		}
 		n.busy.Delete(p)
-		if attempts--; !retry || attempts == 0 {
+		attempts--
+		if !retry || attempts == 0 {
 			return
 		}
 	}

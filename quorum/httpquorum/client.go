@@ -126,7 +126,8 @@ func (c *Client) call(ctx context.Context, method string, t quorum.Target, key s
 		return nil, err
 	}
 	defer resp.Body.Close()
-	switch status = resp.StatusCode; status {
+	status = resp.StatusCode
+	switch status {
 	case http.StatusNoContent:
 		return nil, c.verify(id, req, resp, nil)
 	case http.StatusOK:

@@ -156,7 +156,8 @@ func TestChangedCalls(t *testing.T) {
 			requireForeign(t, clientOf(t, only(serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				got := httptest.NewRecorder()
 				x.request(r)
-				if b.ServeHTTP(got, r); x.answer != nil {
+				b.ServeHTTP(got, r)
+				if x.answer != nil {
 					x.answer(got)
 				}
 				maps.Copy(w.Header(), got.Header())

@@ -47,7 +47,8 @@ func (d *Watchdog) Watch(w *Watch, call Call, deadline time.Time) {
 	s := &d.shards[rand.Uint32()%uint32(len(d.shards))]
 	w.Sent, w.call, w.shard = Now(), call, s
 	s.Lock()
-	if w.next = s.first; w.next != nil {
+	w.next = s.first
+	if w.next != nil {
 		w.next.prev = w
 	}
 	s.first = w
@@ -107,7 +108,8 @@ func (d *Watchdog) look() {
 		s := &d.shards[i]
 		s.Lock()
 		for w := s.first; w != nil; w = w.next {
-			if d.arm(); w.Sent.Since() >= patience {
+			d.arm()
+			if w.Sent.Since() >= patience {
 				w.bark()
 			}
 		}

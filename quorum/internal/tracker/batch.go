@@ -119,7 +119,8 @@ func (b *Batch) record(node int, s State, how Failure) {
 		if how != Permanent {
 			r = b.count(key)
 		}
-		if b.results[key] = r; r != Pending {
+		b.results[key] = r
+		if r != Pending {
 			b.pending--
 		}
 	}

@@ -20,7 +20,8 @@ func (t *Tracker) Next() (i int, ok bool) {
 	if t.first == 0 || t.policy < AllOwners {
 		i, owner = t.choose()
 	}
-	if t.planned = i < 0; t.planned {
+	t.planned = i < 0
+	if t.planned {
 		return -1, false
 	}
 	t.Start(i, owner)
@@ -86,7 +87,8 @@ func (t *Tracker) useful(own uint64, all tally) int {
 	var set uint64
 	order := t.candidates(make([]uint8, 0, MaxOwners))
 	for k, i := range order {
-		if set |= 1 << i; completes(set) {
+		set |= 1 << i
+		if completes(set) {
 			order = order[:k+1]
 			break
 		}

@@ -59,7 +59,8 @@ func (t *tally) add(r *replica) {
 	case Acked:
 		t.acked |= bit
 	case Running:
-		if t.running |= bit; !r.overdue {
+		t.running |= bit
+		if !r.overdue {
 			t.awaited |= bit
 		}
 	}
@@ -80,7 +81,8 @@ func (t *Tracker) everyOwner() uint64 { return ^uint64(0) >> (MaxOwners - t.owne
 // set changes the state of replica i.
 func (t *Tracker) set(i int, s State) {
 	r := &t.replicas[i]
-	if r.state = s; i < t.owners {
+	r.state = s
+	if i < t.owners {
 		others := ^(uint64(1) << (i % MaxOwners))
 		t.first &= others
 		t.own.running &= others
