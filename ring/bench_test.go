@@ -115,7 +115,8 @@ func BenchmarkNodes(b *testing.B) {
 				up := 0
 				for node := range r.Walk(hashes[i&(1<<16-1)]) {
 					if number, _ := strconv.Atoi(strings.TrimPrefix(node.ID, "node-")); number%3 != 1 {
-						if up++; up == 3 {
+						up++
+						if up == 3 {
 							break
 						}
 					}

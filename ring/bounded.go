@@ -84,7 +84,8 @@ func WithJumps() Option {
 func WithMinLoad(n int) Option {
 	return func(c *config) {
 		c.Note(setMinLoad)
-		if c.minLoad = n; n < 0 {
+		c.minLoad = n
+		if n < 0 {
 			c.Fail("minimum load is %d, want at least 0", n)
 		}
 	}

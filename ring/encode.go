@@ -150,7 +150,8 @@ func (r *ringImage) Restore(h codec.Header, payload []byte) error {
 // inherit sets what a ring with foreign tokens needs for changes. The encoding names a preset; a
 // function and Envoy's sizes are the receiver's.
 func (c *config) inherit(receiver *config, h codec.Header) {
-	if c.preset = preset(h.Must >> presetShift); c.preset != 0 {
+	c.preset = preset(h.Must >> presetShift)
+	if c.preset != 0 {
 		c.tokens = c.preset.tokens
 		return
 	}

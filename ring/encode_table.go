@@ -73,7 +73,8 @@ func (t *tableImage) Restore(h codec.Header, payload []byte) error {
 	}
 	c := config{partitions: int(partitions), secret: t.rest.cfg.secret}
 	next := &Table{copies: copies, replicas: replicas, version: version, rest: *makeRendezvous(c, nodes, newTableZoning(nodes))}
-	if next.cells, err = d.cells(next); err != nil {
+	next.cells, err = d.cells(next)
+	if err != nil {
 		return err
 	}
 	*t = tableImage(*next)

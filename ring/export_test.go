@@ -36,7 +36,8 @@ func slowFill(size int, turns []turn) []uint16 {
 	for left := size; ; {
 		for i := range turns {
 			t := &turns[i]
-			if t.credit += t.pace; t.credit < fullPace {
+			t.credit += t.pace
+			if t.credit < fullPace {
 				continue
 			}
 			t.credit -= fullPace
@@ -45,7 +46,8 @@ func slowFill(size int, turns []turn) []uint16 {
 			}
 			taken[t.next] = true
 			table[t.next] = uint16(i)
-			if left--; left == 0 {
+			left--
+			if left == 0 {
 				return table
 			}
 		}

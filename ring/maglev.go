@@ -143,12 +143,14 @@ func fill(size int, turns []turn) []uint16 {
 	for left := size; ; {
 		for i := range turns {
 			t := &turns[i]
-			if t.credit += t.pace; t.credit < fullPace {
+			t.credit += t.pace
+			if t.credit < fullPace {
 				continue
 			}
 			t.credit -= fullPace
 			take(i)
-			if left--; left == 0 {
+			left--
+			if left == 0 {
 				return table
 			}
 		}
@@ -193,7 +195,8 @@ func (q queue) postpone(turns uint64) {
 }
 
 func (t *turn) advance(size uint32) {
-	if t.next += t.skip; t.next >= size {
+	t.next += t.skip
+	if t.next >= size {
 		t.next -= size
 	}
 }
@@ -259,12 +262,14 @@ func (m *Maglev) AppendLocate(dst []int, h uint64, n int) []int {
 		node := int(m.table[v.entry])
 		if at := p.Offer(node); at >= 0 && at < n {
 			list[at] = node
-			if left--; left == 0 {
+			left--
+			if left == 0 {
 				break
 			}
 			wanted = 0
 		}
-		if patience--; patience < 0 && m.rare != nil {
+		patience--
+		if patience < 0 && m.rare != nil {
 			if wanted == 0 {
 				wanted = p.Wanted(n)
 			}

@@ -114,7 +114,8 @@ func (s *sweep) moves(yield func(Move) bool) {
 	head := first // the end of the run that wraps around
 	end, ok := ends()
 	for ; ok; end, ok = ends() {
-		if s.load(&run, end); !run.equal(&wrap) {
+		s.load(&run, end)
+		if !run.equal(&wrap) {
 			break
 		}
 		head = end
@@ -127,7 +128,8 @@ func (s *sweep) moves(yield func(Move) bool) {
 	}
 	start, last := head, end
 	for end, ok = ends(); ok; end, ok = ends() {
-		if s.load(&arc, end); !arc.equal(&run) {
+		s.load(&arc, end)
+		if !arc.equal(&run) {
 			if s.changed(&run) && !yield(s.move(start, last, &run)) {
 				return
 			}

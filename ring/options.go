@@ -112,7 +112,8 @@ func WithTokens(f func(dst []uint64, n Node, count int) []uint64) Option {
 func WithDecodeLimit(tokens int) Option {
 	return func(c *config) {
 		c.Note(setDecodeLimit)
-		if c.decodeLimit = tokens; tokens < 1 {
+		c.decodeLimit = tokens
+		if tokens < 1 {
 			c.Fail("decode limit is %d tokens, want at least 1", tokens)
 		}
 	}

@@ -64,7 +64,8 @@ func (p *placement) place(counts []int) error {
 }
 
 func (p *placement) spend(tokens int) error {
-	if p.spent += tokens; p.c.budget > 0 && p.spent > p.c.budget {
+	p.spent += tokens
+	if p.c.budget > 0 && p.spent > p.c.budget {
 		return codec.Incompatible("ring", "the search for a tolerance of %g places more than %d tokens for %d nodes", p.c.tolerance, p.c.budget, len(p.nodes))
 	}
 	return nil

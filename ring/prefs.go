@@ -68,7 +68,8 @@ func (r *Ring) appendSpread(dst []int, i, n int) []int {
 	points := r.idx.tokens()
 	begin, patience := i, patient(n)
 	for left := n; left > 0; i++ {
-		if patience--; patience < 0 && r.rare != nil {
+		patience--
+		if patience < 0 && r.rare != nil {
 			r.fillByZone(list, begin)
 			break
 		}
@@ -89,7 +90,8 @@ func (r *Ring) appendFar(dst []int, i, n int) []int {
 	points := r.idx.tokens()
 	begin, patience := i, patient(n)
 	for left := n; left > 0; i++ {
-		if patience--; patience < 0 && r.rare != nil {
+		patience--
+		if patience < 0 && r.rare != nil {
 			r.fillByZone(list, begin)
 			break
 		}

@@ -167,7 +167,8 @@ func (r *Ring) reach(p *zones.Places, i, n int) (start uint64, ok bool) {
 		if p.Next(own) >= n {
 			break
 		}
-		if i--; i < 0 {
+		i--
+		if i < 0 {
 			i = len(tokens) - 1
 		}
 	}

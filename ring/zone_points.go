@@ -101,7 +101,8 @@ func (r *Ring) fillByZone(list []int, begin int) {
 		}
 		c := &cursors[best]
 		list[place] = c.node
-		if c.taken++; c.taken < r.rare.sizes[best] {
+		c.taken++
+		if c.taken < r.rare.sizes[best] {
 			r.next(c, best, list, begin)
 		}
 	}
@@ -130,8 +131,10 @@ func (r *Ring) next(c *cursor, zone int, list []int, begin int) {
 			c.at = 0
 		}
 		i := int(points[c.at])
-		if c.node = int(tokens[i] & nodeMask); !slices.Contains(list, c.node) {
-			if c.steps = i - begin; c.steps < 0 {
+		c.node = int(tokens[i] & nodeMask)
+		if !slices.Contains(list, c.node) {
+			c.steps = i - begin
+			if c.steps < 0 {
 				c.steps += len(tokens)
 			}
 			return

@@ -220,7 +220,8 @@ func (f *flow) again(c *cycle) bool {
 	for k := range c.swaps {
 		s := &c.swaps[k]
 		for {
-			if s.p = f.task.nextFor(*s); s.p == f.task.partitions() {
+			s.p = f.task.nextFor(*s)
+			if s.p == f.task.partitions() {
 				return false
 			}
 			used := slices.ContainsFunc(c.swaps[:k], func(other swap) bool { return other.p == s.p })

@@ -103,7 +103,8 @@ func (a *assignment) updateLimits() {
 		} else if s.Low < s.High {
 			offer = a.limits[zone]
 		}
-		if second = max(second, min(worst, offer)); offer > worst {
+		second = max(second, min(worst, offer))
+		if offer > worst {
 			worst, worstZone = offer, zone
 		}
 	}

@@ -74,7 +74,8 @@ func (p *Places) nextIn(zone int) (at, rank int) {
 	}
 	for {
 		run := bits.TrailingZeros64(^(p.busy[at>>6] >> (at & 63))) // assigned places up to the next word
-		if at += run; run == 0 || at&63 != 0 {
+		at += run
+		if run == 0 || at&63 != 0 {
 			break
 		}
 	}
