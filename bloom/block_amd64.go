@@ -74,7 +74,8 @@ func containsBatch(b *blocks, out []bool, hs []uint64) (present int) {
 		hs, out = hs[n:], out[n:]
 	}
 	for i, h := range hs {
-		if out[i] = contains(b, h); out[i] {
+		out[i] = contains(b, h)
+		if out[i] {
 			present++
 		}
 	}

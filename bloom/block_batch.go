@@ -39,7 +39,8 @@ func containsBatchGo(b *blocks, out []bool, hs []uint64) (present int) {
 		for i := range part {
 			w := p[i].block
 			m0, m1, m2, m3 := masks(uint32(p[i].hash))
-			if out[i] = m0&^w[0]|m1&^w[1]|m2&^w[2]|m3&^w[3] == 0; out[i] {
+			out[i] = m0&^w[0]|m1&^w[1]|m2&^w[2]|m3&^w[3] == 0
+			if out[i] {
 				present++
 			}
 		}

@@ -183,7 +183,8 @@ func (c *Counting) AddHashes(hs []uint64) {
 // shorter slice. It returns how many results are true.
 func (c *Counting) ContainsHashes(out []bool, hs []uint64) (present int) {
 	for i := range min(len(out), len(hs)) {
-		if out[i] = c.ContainsHash(hs[i]); out[i] {
+		out[i] = c.ContainsHash(hs[i])
+		if out[i] {
 			present++
 		}
 	}

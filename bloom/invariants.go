@@ -157,7 +157,8 @@ func (s *Scalable) check() error {
 		// 8 bits there.
 		least, set := s.capacity(i), ones(l.words)
 		if i == len(s.layers)-1 {
-			if least = s.fresh; set > 8*s.fresh {
+			least = s.fresh
+			if set > 8*s.fresh {
 				return fmt.Errorf("%d keys set %d bits of the newest layer", s.fresh, set)
 			}
 		}

@@ -252,7 +252,8 @@ func (r *Rotating) ContainsHash(h uint64) bool {
 func (r *Rotating) ContainsHashes(out []bool, hs []uint64) (present int) {
 	now := r.now()
 	for i := range min(len(out), len(hs)) {
-		if out[i] = r.ContainsHashAt(now, hs[i]); out[i] {
+		out[i] = r.ContainsHashAt(now, hs[i])
+		if out[i] {
 			present++
 		}
 	}

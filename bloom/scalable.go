@@ -171,7 +171,8 @@ func (s *Scalable) ContainsHash(h uint64) bool {
 // shorter slice. It returns how many results are true.
 func (s *Scalable) ContainsHashes(out []bool, hs []uint64) (present int) {
 	for i := range min(len(out), len(hs)) {
-		if out[i] = s.ContainsHash(hs[i]); out[i] {
+		out[i] = s.ContainsHash(hs[i])
+		if out[i] {
 			present++
 		}
 	}

@@ -188,7 +188,8 @@ func (s *Static) ContainsHashes(out []bool, hs []uint64) (present int) {
 	hs = hs[:min(len(out), len(hs))]
 	if s.width != 8 || len(s.table) < 512<<10 { // a small table stays in the CPU's cache
 		for i, h := range hs {
-			if out[i] = s.ContainsHash(h); out[i] {
+			out[i] = s.ContainsHash(h)
+			if out[i] {
 				present++
 			}
 		}
@@ -204,7 +205,8 @@ func (s *Static) ContainsHashes(out []bool, hs []uint64) (present int) {
 		}
 		t := s.table
 		for i, k := range keys[:len(part)] {
-			if out[i] = byte(k.fingerprint)^load8(t, k.i0)^load8(t, k.i1)^load8(t, k.i2) == 0; out[i] {
+			out[i] = byte(k.fingerprint)^load8(t, k.i0)^load8(t, k.i1)^load8(t, k.i2) == 0
+			if out[i] {
 				present++
 			}
 		}

@@ -165,7 +165,8 @@ func TestStaticBatchMatchesSingleQueries(t *testing.T) {
 		for n := range 100 {
 			got, want, present := make([]bool, n), make([]bool, n), 0
 			for i := range want {
-				if want[i] = s.ContainsHash(all[i]); want[i] {
+				want[i] = s.ContainsHash(all[i])
+				if want[i] {
 					present++
 				}
 			}
