@@ -31,7 +31,8 @@ func newLastHour() (*lastHour, error) {
 	h := new(lastHour)
 	for i := range h.counts {
 		var err error
-		if h.counts[i], err = cms.NewTopK(tracked); err != nil {
+		h.counts[i], err = cms.NewTopK(tracked)
+		if err != nil {
 			return nil, err
 		}
 	}

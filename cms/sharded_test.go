@@ -38,7 +38,8 @@ func TestShardedMatchesSketch(t *testing.T) {
 						s.AddHash(s.HashString(key))
 						s.AddN([]byte(key), 3)
 						s.AddStringN(key, 4)
-						if added[key] += 10; s.Count([]byte(key)) < added[key] {
+						added[key] += 10
+						if s.Count([]byte(key)) < added[key] {
 							t.Errorf("the estimate of %s lacks additions that have returned", key)
 						}
 					}

@@ -104,7 +104,8 @@ func (s *sketchImage) Accept(h codec.Header, payload uint64) error {
 func (s *sketchImage) Restore(h codec.Header, r *codec.Reader) error {
 	c := counters{width: h.Params[0], depth: h.Params[1], conservative: h.Must&sketchConservative != 0}
 	var err error
-	if c.narrow, c.wide, err = readCells(r, c.width*c.depth, h.Must&sketchWide != 0); err != nil {
+	c.narrow, c.wide, err = readCells(r, c.width*c.depth, h.Must&sketchWide != 0)
+	if err != nil {
 		return err
 	}
 	if err := r.Verify(h, s.keys.Secret()); err != nil {

@@ -155,7 +155,8 @@ func (s *slots[V]) link(h uint64, n uint32) {
 	mask := uint64(len(s.index) - 1)
 	i, last := s.home(h), s.home(h)+mask
 	for s.index[i&mask] != 0 {
-		if i++; i > last {
+		i++
+		if i > last {
 			panic(damaged)
 		}
 	}
@@ -168,7 +169,8 @@ func (s *slots[V]) unlink(h uint64) {
 	mask := uint64(len(s.index) - 1)
 	i := s.home(h)
 	for last := i + mask; s.slots[s.index[i&mask]-1].hash != h; {
-		if i++; i > last {
+		i++
+		if i > last {
 			panic(damaged)
 		}
 	}

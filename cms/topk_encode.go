@@ -89,7 +89,8 @@ func (t *topKImage) Restore(h codec.Header, r *codec.Reader) error {
 	rest, total := h.Params[3], h.Params[4]
 	back := tail{width: width}
 	var err error
-	if back.narrow, back.wide, err = readCells(r, tailDepth*width, h.Must&topKWide != 0); err != nil {
+	back.narrow, back.wide, err = readCells(r, tailDepth*width, h.Must&topKWide != 0)
+	if err != nil {
 		return err
 	}
 	list, err := readItems(h, r, t.keys.Secret())
@@ -133,7 +134,8 @@ func parseItem(b []byte) (item slot[uint64], rest []byte, why string) {
 	item.hash, b = binary.LittleEndian.Uint64(b), b[8:]
 	for _, v := range []*uint64{&item.count, &item.err} {
 		var n int
-		if *v, n = codec.Uvarint(b); n == 0 {
+		*v, n = codec.Uvarint(b)
+		if n == 0 {
 			return item, nil, "has a number that is cut short or too long"
 		}
 		b = b[n:]

@@ -79,10 +79,12 @@ func (w *windowImage) Restore(h codec.Header, r *codec.Reader) error {
 	back.clock.Width = panes.Width(back.window, int(back.panes))
 	places := back.width * back.depth
 	var err error
-	if back.totals, err = r.Uint64s(back.panes); err != nil {
+	back.totals, err = r.Uint64s(back.panes)
+	if err != nil {
 		return err
 	}
-	if back.narrow, back.wide, err = readCells(r, places*back.panes, h.Must&windowWide != 0); err != nil {
+	back.narrow, back.wide, err = readCells(r, places*back.panes, h.Must&windowWide != 0)
+	if err != nil {
 		return err
 	}
 	if err := r.Verify(h, w.keys.Secret()); err != nil {
@@ -137,7 +139,8 @@ func (w *Window) resume(pane int64) error {
 	if last := math.MaxInt64 / w.clock.Width; pane < first || pane > last {
 		return codec.Corrupt(codec.CMSWindow, "newest pane is %d, want %d to %d", pane, first, last)
 	}
-	if w.set(pane); w.totals[w.slot] == 0 {
+	w.set(pane)
+	if w.totals[w.slot] == 0 {
 		return codec.Corrupt(codec.CMSWindow, "newest pane is empty")
 	}
 	return nil
