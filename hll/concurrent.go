@@ -187,7 +187,8 @@ func (c *Concurrent) Snapshot() *Sketch {
 	for i := range c.words {
 		binary.LittleEndian.PutUint64(s.regs[8*i:], atomic.LoadUint64(&c.words[i]))
 	}
-	if s.stats = count(s.regs, s.q()); int(s.zeros) == len(s.regs) {
+	s.stats = count(s.regs, s.q())
+	if int(s.zeros) == len(s.regs) {
 		s.regs, s.stats = nil, stats{}
 	}
 	return s

@@ -39,7 +39,8 @@ func imageOf(s stored) *image { return &image{of: s} }
 func (i *image) Format() codec.Format { return i.of.format() }
 
 func (i *image) Header() (h codec.Header, size int, ok bool) {
-	if h, i.payload, ok = i.of.encode(); !ok {
+	h, i.payload, ok = i.of.encode()
+	if !ok {
 		return h, 0, false
 	}
 	h.Params[len(h.Params)-1] = hash64.Check(i.of.key())

@@ -32,7 +32,8 @@ func (t tokenTable) find(token uint32) (slot *uint32, ok bool) {
 		if i == len(t) {
 			i = 0
 		}
-		switch slot = &t[i]; atomic.LoadUint32(slot) {
+		slot = &t[i]
+		switch atomic.LoadUint32(slot) {
 		case ^token:
 			return slot, true
 		case 0:

@@ -129,7 +129,8 @@ func (r *Redis) ReadFrom(src io.Reader) (int64, error) {
 func (r *Redis) restore(regs []uint8) {
 	r.Reset()
 	s := redisSketch(regs)
-	if s.stats, s.stale = count(regs, s.q()), false; int(s.zeros) < len(regs) {
+	s.stats, s.stale = count(regs, s.q()), false
+	if int(s.zeros) < len(regs) {
 		r.s = s
 	}
 }

@@ -110,7 +110,8 @@ func (t *tokens) added(token uint32) {
 	if t.paged != nil {
 		t.paged.count(token)
 	}
-	if t.n++; int(t.n) > max(maxListed, pageBuckets*t.pages()) {
+	t.n++
+	if int(t.n) > max(maxListed, pageBuckets*t.pages()) {
 		*t = newTokens(t.sorted())
 	}
 }
@@ -163,7 +164,8 @@ func (t *tokens) include(other *tokens, limit int) bool {
 	if n := int(t.n); n+int(other.n) > limit { // only tokens in common can make them fit
 		for token := range other.all {
 			if !t.has(token) {
-				if n++; n > limit {
+				n++
+				if n > limit {
 					return false
 				}
 			}

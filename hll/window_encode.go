@@ -140,7 +140,8 @@ func (s *Sketch) restorePane(r *codec.Reader) error {
 		if size := packedSize(1 << s.p); r.Len() < size {
 			return r.Corrupt("pane of %d bytes, want %d for precision %d", r.Len(), size, s.p)
 		}
-		if s.regs, err = readRegisters(r, s.p); err != nil {
+		s.regs, err = readRegisters(r, s.p)
+		if err != nil {
 			return err
 		}
 		s.stats = count(s.regs, s.q())
