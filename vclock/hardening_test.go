@@ -61,7 +61,8 @@ func TestDamageIsSeen(t *testing.T) {
 			refused(t, bin[:i], "cut at %d", i)
 			for bit := range 8 {
 				bad := append([]byte(nil), bin...)
-				if bad[i] ^= 1 << bit; i == 0 && bad[i] > 1 {
+				bad[i] ^= 1 << bit
+				if i == 0 && bad[i] > 1 {
 					require.ErrorIs(t, new(vclock.Clock).UnmarshalBinary(bad), vclock.ErrNewerVersion)
 					continue
 				}

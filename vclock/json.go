@@ -74,7 +74,8 @@ func (c *Clock) unmarshalToken(r *jsonReader) error {
 	if err != nil {
 		return err
 	}
-	if r.space(); r.i != len(r.data) {
+	r.space()
+	if r.i != len(r.data) {
 		return corrupt("JSON clock is followed by other data at byte %d", r.i)
 	}
 	return c.UnmarshalText([]byte(text))
@@ -157,7 +158,8 @@ func (r *jsonReader) object() ([]Dot, error) {
 		}
 		dots = append(dots, Dot{id, n})
 	}
-	if r.space(); r.i != len(r.data) {
+	r.space()
+	if r.i != len(r.data) {
 		return nil, corrupt("JSON clock is followed by other data at byte %d", r.i)
 	}
 	return dots, nil

@@ -120,7 +120,8 @@ func splice(out []byte, a, b string, replaced Ordering) (order Ordering, size in
 			}
 		}
 		na, nb, ea, eb := step(a, b, i, j)
-		if order |= compare(na, nb); compare(na, nb) == replaced {
+		order |= compare(na, nb)
+		if compare(na, nb) == replaced {
 			put(b[j:eb])
 		} else {
 			put(a[i:ea])

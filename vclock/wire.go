@@ -205,7 +205,8 @@ func alike(a, b string, out []byte, replaced Ordering) (order Ordering, i int) {
 			}
 			binary.LittleEndian.PutUint64(out[last:], x)
 		}
-		if i = last + 8; order == Concurrent && replaced == Equal {
+		i = last + 8
+		if order == Concurrent && replaced == Equal {
 			break
 		}
 	}

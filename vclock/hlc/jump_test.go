@@ -112,7 +112,8 @@ func TestPeersContradictALongJump(t *testing.T) {
 	for step := range 600 {
 		a.passed = time.Duration(step) * 100 * time.Millisecond
 		b.passed = a.passed
-		if a.error = 0; step >= 10 && step < 500 {
+		a.error = 0
+		if step >= 10 && step < 500 {
 			a.error = time.Hour
 		}
 		require.NoError(t, b.hear(a.now()), "step %d", step)

@@ -58,7 +58,8 @@ func (r *bitReader) number() (v uint64) {
 	size := 2
 	for r.bits(1) == 1 {
 		v += 1 << size
-		if size++; size > 62 {
+		size++
+		if size > 62 {
 			r.bad = true
 			return 0
 		}

@@ -56,13 +56,15 @@ type view struct {
 }
 
 func (f *filler) nextPart() {
-	if f.more = f.id != ""; f.more {
+	f.more = f.id != ""
+	if f.more {
 		f.owned, f.id = partAt(f.id, 0), f.id[partBytes:]
 	}
 }
 
 func (f *filler) nextLeaf() {
-	if f.from = f.to; f.from == len(f.event) {
+	f.from = f.to
+	if f.from == len(f.event) {
 		return
 	}
 	if f.from > 0 {

@@ -197,7 +197,8 @@ func TestDamageIsSeen(t *testing.T) {
 			refused(t, bin[:i], "cut")
 			for bit := range 8 {
 				bad := append([]byte(nil), bin...)
-				if bad[i] ^= 1 << bit; i == 0 { // the version, which the checksum does not cover
+				bad[i] ^= 1 << bit
+				if i == 0 { // the version, which the checksum does not cover
 					require.ErrorIs(t, new(itc.Stamp).UnmarshalBinary(bad), itc.ErrNewerVersion)
 					continue
 				}

@@ -58,11 +58,13 @@ func ParseExecutions(r io.Reader, f Format) ([]Execution, error) {
 	if f.Event == "" {
 		f = p.detect(f)
 	}
-	if p.event, err = compile("Event", f.Event, "host", "clock", "event"); err != nil {
+	p.event, err = compile("Event", f.Event, "host", "clock", "event")
+	if err != nil {
 		return nil, err
 	}
 	if f.Delimiter != "" {
-		if p.delimiter, err = compile("Delimiter", f.Delimiter); err != nil {
+		p.delimiter, err = compile("Delimiter", f.Delimiter)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -122,7 +124,8 @@ func (p *parser) detect(f Format) Format {
 	}
 	second, rest, _ := strings.Cut(rest, "\n")
 	p.text, p.line, p.escaped = rest, 3, isHeader(first)
-	if f.Event = "^" + first + "$"; p.escaped {
+	f.Event = "^" + first + "$"
+	if p.escaped {
 		f.Event = standard.Event
 	}
 	if second = strings.TrimSpace(second); f.Delimiter == "" && second != "" {
@@ -144,7 +147,8 @@ func (p *parser) executions() (all []Execution, err error) {
 			end = cuts[i][0]
 		}
 		x := Execution{Name: name}
-		if x.Entries, err = p.entries(p.text[start:end], line); err != nil {
+		x.Entries, err = p.entries(p.text[start:end], line)
+		if err != nil {
 			return nil, err
 		}
 		// Text before the first delimiter need not be an execution.

@@ -52,7 +52,8 @@ func (l *lines) raw() (string, error) {
 		return "", err
 	}
 	line := string(data)
-	switch l.n++; {
+	l.n++
+	switch {
 	case len(line) > maxLine:
 		return "", l.corrupt("want lines of at most %d bytes", maxLine)
 	case l.n > 1:

@@ -50,7 +50,8 @@ func (l *lines) event() (Event, error) {
 		return Event{}, err
 	}
 	e := Event{Host: nameOf(host)}
-	if e.Clock, err = parseClock(clock); err != nil {
+	e.Clock, err = parseClock(clock)
+	if err != nil {
 		return Event{}, l.corrupt("%w", err)
 	}
 	// The text of the last event may be missing. It was empty and an editor removed the line, or
