@@ -364,7 +364,8 @@ func TestContradictionsEnd(t *testing.T) {
 						in = slices.Concat(in[:f.from], []byte{1}, in[f.to:all[j-1].to])
 					}
 				case "old answers":
-					if old = append(old, in); n > 2 && rng.IntN(3) > 0 {
+					old = append(old, in)
+					if n > 2 && rng.IntN(3) > 0 {
 						in = old[rng.IntN(len(old))]
 					}
 				}

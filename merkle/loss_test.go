@@ -39,7 +39,8 @@ func carry(t *testing.T, s *merkle.Session, most int, respond func() *merkle.Ses
 		answer, _, err := respond().Next(nil, out)
 		require.NoError(t, err)
 		require.LessOrEqual(t, len(answer), most)
-		if n++; !lost(n - 1) {
+		n++
+		if !lost(n - 1) {
 			in = answer
 		}
 	}
@@ -91,7 +92,8 @@ func TestAnswersMayComeTwice(t *testing.T) {
 					require.ErrorIs(t, err, merkle.ErrCorrupt)
 					continue
 				}
-				if out = again; done {
+				out = again
+				if done {
 					break
 				}
 			}

@@ -85,7 +85,8 @@ func TestEstimates(t *testing.T) {
 			for range trials {
 				a, b := apart(t, rng, rng.IntN(d), d)
 				r := float64(merkle.Estimate(a, b, cells)) / float64(d)
-				if ratios = append(ratios, r); 0.4 <= r && r <= 2.5 {
+				ratios = append(ratios, r)
+				if 0.4 <= r && r <= 2.5 {
 					good++
 				}
 			}

@@ -52,7 +52,8 @@ func TestStoredSketchesFollowChanges(t *testing.T) {
 				}
 			case 1:
 				for h := range a.Snapshot().Entries(r) {
-					if a.DeleteHash(h); rng.IntN(100) == 0 {
+					a.DeleteHash(h)
+					if rng.IntN(100) == 0 {
 						break
 					}
 				}
@@ -62,7 +63,8 @@ func TestStoredSketchesFollowChanges(t *testing.T) {
 				b = a.Snapshot()
 			case 4:
 				for h, v := range b.Entries(r) {
-					if a.PutHash(h, v+1); rng.IntN(1000) == 0 {
+					a.PutHash(h, v+1)
+					if rng.IntN(1000) == 0 {
 						break
 					}
 				}

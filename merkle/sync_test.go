@@ -40,7 +40,8 @@ func over(t *testing.T, x, y *merkle.Tree, bytes int64, most int) (found map[uin
 			near = err
 			break
 		}
-		if found[d.Hash] = d; len(found) == most {
+		found[d.Hash] = d
+		if len(found) == most {
 			break
 		}
 	}

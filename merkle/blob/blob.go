@@ -97,7 +97,8 @@ func (b *Blob) ReadFrom(r io.Reader) (total int64, err error) {
 		head := make([]byte, b.chunk-b.open)
 		n, err := io.ReadFull(r, head)
 		_, _ = b.Write(head[:n])
-		if total += int64(n); err != nil {
+		total += int64(n)
+		if err != nil {
 			return total, endOf(err)
 		}
 	}

@@ -26,7 +26,8 @@ func proofs(t *testing.T) (root merkle.Hash, keys [][]byte, all []smt.Proof) {
 	for i := range 120 {
 		p := m.Prove(fmt.Append(nil, i))
 		kind := fmt.Sprint(i < 40, p.OtherLeaf() != nil, slices.Contains(p.Siblings, merkle.Hash{}))
-		if kinds[kind]++; kinds[kind] <= 3 {
+		kinds[kind]++
+		if kinds[kind] <= 3 {
 			keys, all = append(keys, fmt.Append(nil, i)), append(all, p)
 		}
 	}

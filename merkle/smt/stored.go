@@ -56,7 +56,8 @@ type Option func(*config)
 // changes wait for a [StoredMap.Flush] or for its commit, at the next call that takes a key.
 func WithCache(pages int) Option {
 	return func(c *config) {
-		if c.cache = pages; pages < 1 {
+		c.cache = pages
+		if pages < 1 {
 			c.given.Fail("cache is %d pages, want at least 1", pages)
 		}
 	}
@@ -126,7 +127,8 @@ func (s *StoredMap) confirm() error {
 	if !s.roots[root] {
 		return fmt.Errorf("smt: the database has the root %v, want %v; open the map again: %w", root, s.saved.Root(), merkle.ErrProof)
 	}
-	if s.behind = root != s.saved.Root(); !s.behind {
+	s.behind = root != s.saved.Root()
+	if !s.behind {
 		clear(s.roots)
 		s.roots[root], s.unconfirmed = true, nil
 	}

@@ -53,7 +53,8 @@ func OpenAppender(size uint64, root merkle.Hash, read func(path string) ([]byte,
 		return nil, err
 	}
 	for _, entry := range entries {
-		if a.bundle, err = AppendEntry(a.bundle, entry); err != nil {
+		a.bundle, err = AppendEntry(a.bundle, entry)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -63,7 +64,8 @@ func OpenAppender(size uint64, root merkle.Hash, read func(path string) ([]byte,
 // Append adds an entry and returns its index. If the entry is longer than [MaxEntrySize],
 // it returns merkle.ErrRange and does not add it.
 func (a *Appender) Append(entry []byte) (index uint64, err error) {
-	if a.bundle, err = AppendEntry(a.bundle, entry); err != nil {
+	a.bundle, err = AppendEntry(a.bundle, entry)
+	if err != nil {
 		return 0, err
 	}
 	if a.hasher == nil {

@@ -55,7 +55,8 @@ func (s *store) fold(lo, hi uint64, parts []merkle.Hash) merkle.Hash {
 		if k >= 0 {
 			parts[k] = h
 		}
-		if hi -= 1 << level; hi == lo {
+		hi -= 1 << level
+		if hi == lo {
 			return h
 		}
 		level = bits.TrailingZeros64(hi - lo)

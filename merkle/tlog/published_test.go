@@ -300,7 +300,8 @@ func TestFlushAfterAnError(t *testing.T) {
 		}
 		left := fails
 		err := a.Flush(func(path string, data []byte) error {
-			if left--; left < 0 {
+			left--
+			if left < 0 {
 				return full
 			}
 			return f.write(path, data)
@@ -351,7 +352,8 @@ func TestEntriesReadAhead(t *testing.T) {
 		require.Less(t, time.Since(start), 3*time.Second, "one by one it would be 20")
 
 		for range tiles.Entries(0) {
-			if n--; n%1000 == 0 {
+			n--
+			if n%1000 == 0 {
 				break
 			}
 		}

@@ -87,12 +87,14 @@ func parseTilePath(path string) (t Tile, ok bool) {
 	var err error
 	t.Level, t.Width = EntriesLevel, TileWidth
 	if level != "entries" {
-		if t.Level, err = strconv.Atoi(level); err != nil || t.Level < 0 || t.Level > maxTileLevel {
+		t.Level, err = strconv.Atoi(level)
+		if err != nil || t.Level < 0 || t.Level > maxTileLevel {
 			return t, false
 		}
 	}
 	if partial {
-		if t.Width, err = strconv.Atoi(width); err != nil || t.Width < 1 || t.Width >= TileWidth {
+		t.Width, err = strconv.Atoi(width)
+		if err != nil || t.Width < 1 || t.Width >= TileWidth {
 			return t, false
 		}
 	}
