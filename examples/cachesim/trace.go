@@ -42,7 +42,8 @@ func (t *trace) load(name string, stdin io.Reader) ([]uint64, error) {
 			err = t.addRun(text, fields)
 		} else {
 			if t.format == "" && (strings.ContainsAny(text, separators) || len(fields) > 1 && slices.ContainsFunc(fields, hasValue)) {
-				if rows++; rows == 1 {
+				rows++
+				if rows == 1 {
 					firstRow = line
 				}
 			}
@@ -52,7 +53,8 @@ func (t *trace) load(name string, stdin io.Reader) ([]uint64, error) {
 			return nil, line.Errorf("%w", err)
 		}
 		// A few keys may have a comma or a blank. If most have, the lines are rows of a table.
-		if lines++; lines == 1000 && 2*rows > lines {
+		lines++
+		if lines == 1000 && 2*rows > lines {
 			break
 		}
 	}

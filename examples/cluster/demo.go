@@ -61,7 +61,8 @@ func (o options) demonstrate(ctx context.Context, out io.Writer) (err error) {
 			return err
 		}
 	}
-	if d.traffic, err = newTraffic(ctx, f, s.N, writers, keysEach); err != nil {
+	d.traffic, err = newTraffic(ctx, f, s.N, writers, keysEach)
+	if err != nil {
 		return err
 	}
 	defer d.traffic.close()
@@ -132,7 +133,8 @@ func (d *demo) killOne(ctx context.Context) (tally, error) {
 }
 
 func (d *demo) back(ctx context.Context) (t tally, err error) {
-	if d.kept, err = d.hints(ctx); err != nil {
+	d.kept, err = d.hints(ctx)
+	if err != nil {
 		return t, err
 	}
 	return d.during(ctx, func(ctx context.Context) error {

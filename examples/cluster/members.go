@@ -68,7 +68,8 @@ func openMembers(self, dir, addr string, m meta, seeds []string, pause time.Dura
 		return nil, err
 	}
 	s := &members{self: self, path: filepath.Join(dir, "members"), seeds: seeds}
-	if s.table, err = gossip.New(self); err != nil {
+	s.table, err = gossip.New(self)
+	if err != nil {
 		return nil, err
 	}
 	nobody, err := gossip.New("nobody")

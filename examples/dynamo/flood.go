@@ -63,7 +63,8 @@ func granted(limit ratelimit.Limit, answered []time.Duration, slowest time.Durat
 	tokens, last := burst, time.Duration(0)
 	for _, at := range answered {
 		tokens = min(burst, tokens+rate*(at-last).Seconds())
-		if last = at; tokens >= 1 {
+		last = at
+		if tokens >= 1 {
 			tokens--
 			least++
 		}

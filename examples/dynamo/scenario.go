@@ -201,10 +201,12 @@ func (s *scenario) cut(ctx context.Context) (t Tally, err error) {
 		query  string
 		report *CutReport
 	}{{"strict=1&r=1", &s.report.strict}, {"r=1&w=1", &s.report.loose}} {
-		if *c.report, err = s.driver.conflict(ctx, c.query, sides); err != nil {
+		*c.report, err = s.driver.conflict(ctx, c.query, sides)
+		if err != nil {
 			return t, err
 		}
-		if c.report.Siblings, err = s.cluster.Conflicts(cutPrefix); err != nil {
+		c.report.Siblings, err = s.cluster.Conflicts(cutPrefix)
+		if err != nil {
 			return t, err
 		}
 	}
@@ -218,7 +220,8 @@ func (s *scenario) heal(ctx context.Context) (t Tally, err error) {
 	if _, err = s.settle(ctx, patience); err != nil {
 		return t, err
 	}
-	if s.report.loose.Siblings, err = s.cluster.Conflicts(cutPrefix); err != nil {
+	s.report.loose.Siblings, err = s.cluster.Conflicts(cutPrefix)
+	if err != nil {
 		return t, err
 	}
 	t = s.driver.reconcile(ctx)

@@ -193,7 +193,8 @@ func (s *simulation) measure(what, key string, began time.Time, err error) {
 		return
 	}
 	took := time.Since(began)
-	if l.all = append(l.all, took); took > slowest || err != nil {
+	l.all = append(l.all, took)
+	if took > slowest || err != nil {
 		s.violate("latency", key, "a %s beside a node that hangs took %v: %v", what, took, err)
 	}
 }

@@ -36,7 +36,8 @@ const (
 )
 
 func (r simRecord) apply(held map[string][]byte) {
-	if held[r.key] = r.value; r.value == nil {
+	held[r.key] = r.value
+	if r.value == nil {
 		delete(held, r.key)
 	}
 }

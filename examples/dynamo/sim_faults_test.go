@@ -165,7 +165,8 @@ func (s *simulation) restore() {
 		}
 	}
 	s.troubled = false
-	if s.agree(); !s.failed() {
+	s.agree()
+	if !s.failed() {
 		s.check()
 	}
 }
@@ -182,7 +183,8 @@ func (s *simulation) maintain() {
 			s.backUp(true)
 		}
 		s.traffic(func() { s.happened[s.work()]++ })
-		if s.restore(); s.failed() {
+		s.restore()
+		if s.failed() {
 			return
 		}
 	}
@@ -248,7 +250,8 @@ func (s *simulation) rest() {
 		s.sleep(time.Duration(s.plan.phase) * 7 * 24 * time.Hour / nights)
 		time.Sleep(s.beats(40))
 	}
-	if s.agree(); !s.failed() {
+	s.agree()
+	if !s.failed() {
 		s.checkSize()
 	}
 }

@@ -195,7 +195,8 @@ func simulate(t *testing.T, seed uint64, p plan) *simulation {
 	s.besideOneThatHangs()
 	for week := 0; week < p.weeks; week += p.phase {
 		for _, part := range []func(){s.turmoil, s.restore, s.maintain, s.drill, s.rest, s.restoreOldBackup, s.besideOneThatHangs} {
-			if part(); s.failed() {
+			part()
+			if s.failed() {
 				return s
 			}
 		}

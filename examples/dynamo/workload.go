@@ -79,7 +79,8 @@ func openWorkload(path string, stdin io.Reader, maxItems int) (*Workload, error)
 		lines++
 		text = append(append(text, line.Text...), '\n')
 		if access, err := input.ParseAccess(line.Text); err == nil {
-			if logged++; access.Method != "" {
+			logged++
+			if access.Method != "" {
 				log = append(log, access)
 			}
 		}
@@ -185,7 +186,8 @@ func words(name string, texts []Item, lines bool, maxItems int) *Workload {
 						mark = item.Key
 					}
 					for _, m := range word.FindAll(item.Value, wordsPerVisit) {
-						if n++; n%8 == 0 && !yield(Request{Look, w.Items[n*31%len(w.Items)].Key, mark}) {
+						n++
+						if n%8 == 0 && !yield(Request{Look, w.Items[n*31%len(w.Items)].Key, mark}) {
 							return
 						}
 						if !yield(Request{Visit, "word/" + string(m), mark}) {

@@ -94,7 +94,8 @@ func (c *cluster) owners(key string, n int) (owners []*node) {
 // get asks the candidates for key one after another until one answers. If all of them are
 // dead, it loads the text from the origin.
 func (c *cluster) get(ctx context.Context, key string) (string, error) {
-	if c.asked++; c.asked%500 == 0 {
+	c.asked++
+	if c.asked%500 == 0 {
 		c.certify()
 	}
 	c.top.AddString(key)

@@ -50,7 +50,8 @@ func run(args []string, _ io.Reader, out io.Writer) error {
 			return err
 		}
 		fmt.Fprintf(out, "%-26s %9.1f %%   %19d    %.2f x mean\n", way.name, 100-100*float64(o.loads)/requests, o.loads, o.busiest)
-		if usual = o; way.placement == spread {
+		usual = o
+		if way.placement == spread {
 			fmt.Fprintf(out, "\ncertainly more than %d %% of the requests each: %v\n", hotPercent, o.hot)
 		}
 	}

@@ -132,14 +132,16 @@ func parse(args []string) (l layout, err error) {
 	switch len(args) {
 	case 1, 2:
 		l.reads, err = expr.Parse(args[0])
-		if l.writes = l.reads.Dual(); err == nil && len(args) == 2 {
+		l.writes = l.reads.Dual()
+		if err == nil && len(args) == 2 {
 			l.writes, err = expr.Parse(args[1])
 		}
 		return l, err
 	case 3:
 		var n, r, w int
 		for i, p := range []*int{&n, &r, &w} {
-			if *p, err = strconv.Atoi(args[i]); err != nil || n < 1 || n > 26 {
+			*p, err = strconv.Atoi(args[i])
+			if err != nil || n < 1 || n > 26 {
 				return l, fmt.Errorf("quorums: N R W is %q, want numbers, N from 1 to 26", args)
 			}
 		}

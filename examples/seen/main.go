@@ -91,7 +91,8 @@ func dedupe(f *bloom.Filter, lines iter.Seq2[input.Line, error], out io.Writer, 
 		if !f.AddString(line.Text) {
 			continue
 		}
-		if fresh++; pass {
+		fresh++
+		if pass {
 			if _, err := fmt.Fprintln(out, line.Text); err != nil {
 				return read, fresh, err
 			}

@@ -31,7 +31,8 @@ func main() {
 	installed, _ := exec.LookPath("redis-server")
 	program := flag.String("redis-server", installed, "the Redis `program` to start; if empty, the embedded miniredis")
 	stay := flag.Bool("stay", false, "keep serving after the demonstration, until interrupted")
-	if flag.Parse(); flag.NArg() > 0 {
+	flag.Parse()
+	if flag.NArg() > 0 {
 		fmt.Fprintf(os.Stderr, "service: arguments are %q, want only flags\n", flag.Args())
 		os.Exit(2)
 	}
@@ -69,7 +70,8 @@ func (d *demo) run(ctx context.Context) (err error) {
 	}
 	d.redis = free.Addr().String()
 	free.Close()
-	if d.stopRedis, err = startRedis(ctx, d.program, d.redis); err != nil {
+	d.stopRedis, err = startRedis(ctx, d.program, d.redis)
+	if err != nil {
 		return err
 	}
 	defer func() { d.stopRedis() }()

@@ -54,7 +54,8 @@ func serveUntilRefused(t *testing.T, limits ratelimit.Decider, prices priceCache
 	served := 0
 	for ; served < 1000; served++ {
 		w := httptest.NewRecorder()
-		if handler.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/", nil)); w.Code != http.StatusOK {
+		handler.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/", nil))
+		if w.Code != http.StatusOK {
 			require.Equal(t, http.StatusTooManyRequests, w.Code)
 			break
 		}

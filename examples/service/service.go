@@ -63,14 +63,17 @@ func newService(c config) (s *service, err error) {
 		return nil, err
 	}
 
-	if s.customers, err = countCustomers(s.redis, c.name); err != nil {
+	s.customers, err = countCustomers(s.redis, c.name)
+	if err != nil {
 		return nil, err
 	}
 	s.metrics = newMetrics(s)
-	if s.http, err = s.httpServer(); err != nil {
+	s.http, err = s.httpServer()
+	if err != nil {
 		return nil, err
 	}
-	if s.grpc, err = s.grpcServer(); err != nil {
+	s.grpc, err = s.grpcServer()
+	if err != nil {
 		return nil, err
 	}
 	return s, nil

@@ -53,7 +53,8 @@ func (d *directory) scan(name string) error {
 	if err != nil {
 		return err
 	}
-	switch d.modes[name] = info.Mode(); {
+	d.modes[name] = info.Mode()
+	switch {
 	case info.Mode().IsRegular():
 		data, err := d.ReadFile(name)
 		h := distkit.HashString(name)

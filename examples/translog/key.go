@@ -36,10 +36,12 @@ func openKeys(name, origin string) (*keys, error) {
 	}
 	private, public, _ := strings.Cut(strings.TrimSpace(string(text)), "\n")
 	k := &keys{public: public}
-	if k.signer, err = note.NewSigner(private); err != nil {
+	k.signer, err = note.NewSigner(private)
+	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	if k.verifier, err = note.NewVerifier(public); err != nil {
+	k.verifier, err = note.NewVerifier(public)
+	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	if k.signer.Name() != origin {

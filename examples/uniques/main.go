@@ -75,7 +75,8 @@ func (h hours) read(log iter.Seq2[input.Line, error]) error {
 		}
 		hour := access.Time.UTC().Truncate(time.Hour)
 		if h[hour] == nil {
-			if h[hour], err = hll.New(14); err != nil {
+			h[hour], err = hll.New(14)
+			if err != nil {
 				return err
 			}
 		}

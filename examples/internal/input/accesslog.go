@@ -19,10 +19,12 @@ type Access struct {
 func ParseAccess(line string) (a Access, err error) {
 	who, rest, _ := strings.Cut(line, " [")
 	stamp, rest, _ := strings.Cut(rest, "]")
-	if a.Time, err = time.Parse("02/Jan/2006:15:04:05 -0700", stamp); err != nil {
+	a.Time, err = time.Parse("02/Jan/2006:15:04:05 -0700", stamp)
+	if err != nil {
 		return a, fmt.Errorf("line is %.60q, want the Common or Combined Log Format, with a time such as [01/May/2026:10:00:00 +0000]", line)
 	}
-	if a.Client = client(strings.Fields(who)); a.Client == "" || a.Client == "-" {
+	a.Client = client(strings.Fields(who))
+	if a.Client == "" || a.Client == "-" {
 		return a, fmt.Errorf("cannot tell the client in %.60q, want the Common or Combined Log Format: client, ident and user", who)
 	}
 	_, rest, _ = strings.Cut(rest, `"`)

@@ -113,7 +113,8 @@ var errUTF16 = errors.New("UTF-16 text has half a character")
 func (u *utf16Reader) Read(p []byte) (int, error) {
 	for u.err == nil && len(u.ready) < len(p) && (len(u.ready) == 0 || u.r.Buffered() > 0) {
 		var r rune
-		if r, u.err = u.unit(); u.err == nil && utf16.IsSurrogate(r) {
+		r, u.err = u.unit()
+		if u.err == nil && utf16.IsSurrogate(r) {
 			low, _ := u.unit() // 0 after an error, which makes no pair
 			if r = utf16.DecodeRune(r, low); r == utf8.RuneError {
 				u.err = errUTF16

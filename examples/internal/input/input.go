@@ -55,7 +55,8 @@ func (l Line) Errorf(format string, args ...any) error {
 func Lines(stdin io.Reader, names ...string) iter.Seq2[Line, error] {
 	return func(yield func(Line, error) bool) {
 		for line, err := range AllLines(stdin, names...) {
-			if line.Text = strings.TrimSpace(line.Text); (line.Text != "" || err != nil) && !yield(line, err) {
+			line.Text = strings.TrimSpace(line.Text)
+			if (line.Text != "" || err != nil) && !yield(line, err) {
 				return
 			}
 		}
@@ -92,7 +93,8 @@ func scan(name string, stdin io.Reader, yield func(Line, error) bool) bool {
 	// After a failed read, a Scanner still returns the incomplete line.
 	for ; s.Scan() && s.Err() == nil; line.Number++ {
 		// Files that were joined with cat have marks in the middle.
-		if line.Text = strings.TrimPrefix(s.Text(), byteOrderMark); !yield(line, nil) {
+		line.Text = strings.TrimPrefix(s.Text(), byteOrderMark)
+		if !yield(line, nil) {
 			return false
 		}
 	}

@@ -125,7 +125,8 @@ func (w *wal) sync(pos int64) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.fsync == storage.FsyncAlways && w.err == nil {
-		if w.err = w.f.Sync(); w.err == nil {
+		w.err = w.f.Sync()
+		if w.err == nil {
 			w.durable = w.written
 		}
 	}

@@ -196,7 +196,8 @@ func (c *catchUp) dropHints() error {
 // setAside merges v into what has been set aside of key.
 func (c *catchUp) setAside(key string, v Versions) (err error) {
 	if c.aside == nil {
-		if c.aside, err = c.platform.Open(filepath.Join(c.dir, setAsideDir, dataDir), c.Fsync); err != nil {
+		c.aside, err = c.platform.Open(filepath.Join(c.dir, setAsideDir, dataDir), c.Fsync)
+		if err != nil {
 			return err
 		}
 	}

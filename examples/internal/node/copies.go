@@ -114,7 +114,8 @@ func (n *Node) change(key string, f func(Versions) Versions, room int) (changed 
 		return Versions{}, nil, err
 	}
 	var data []byte
-	switch changed = f(old); {
+	changed = f(old)
+	switch {
 	case changed.Equal(old) && shard.durable == nil:
 		return old, func() error { return nil }, nil
 	case changed.Equal(old):

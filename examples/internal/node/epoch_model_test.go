@@ -332,7 +332,8 @@ func (m model) advance(s *modelState) {
 	}
 	if agrees {
 		n.folder = max(n.folder, steps[s.step][1])
-		if s.next++; s.next > m.owners || s.next == m.owners && m.without == allMembers {
+		s.next++
+		if s.next > m.owners || s.next == m.owners && m.without == allMembers {
 			s.step, s.next = s.step+1, 0
 		}
 	}

@@ -39,7 +39,8 @@ func openHandoff(dir string, fsync storage.Fsync, rate float64, member func(name
 	if fsync == storage.FsyncOff {
 		opts = append(opts, hints.WithSync(-1))
 	}
-	if h.log, err = hints.Open(dir, opts...); err != nil {
+	h.log, err = hints.Open(dir, opts...)
+	if err != nil {
 		return nil, err
 	}
 	for _, owner := range h.log.Owners() {
@@ -59,7 +60,8 @@ func (h *handoff) reindex(owner string) {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.held[owner] = held; len(held) == 0 {
+	h.held[owner] = held
+	if len(held) == 0 {
 		delete(h.held, owner)
 	}
 }

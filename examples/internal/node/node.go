@@ -100,16 +100,20 @@ func Start(name, dir string, s Settings, p Platform, l net.Listener, peers wire.
 			err = fmt.Errorf("starting %s in %s: %w", name, dir, errors.Join(err, n.Stop(true)))
 		}
 	}()
-	if n.epochs, err = openEpochs(dir); err != nil {
+	n.epochs, err = openEpochs(dir)
+	if err != nil {
 		return nil, err
 	}
-	if n.engine, err = p.Open(filepath.Join(dir, dataDir), s.Fsync); err != nil {
+	n.engine, err = p.Open(filepath.Join(dir, dataDir), s.Fsync)
+	if err != nil {
 		return nil, err
 	}
-	if n.members, err = p.Members(name, dir, s.Founders, peers); err != nil {
+	n.members, err = p.Members(name, dir, s.Founders, peers)
+	if err != nil {
 		return nil, err
 	}
-	if n.handler = n.routes(); l != nil {
+	n.handler = n.routes()
+	if l != nil {
 		n.server = &http.Server{
 			Handler:           n.handler,
 			ReadHeaderTimeout: 5 * time.Second,
@@ -119,10 +123,12 @@ func Start(name, dir string, s Settings, p Platform, l net.Listener, peers wire.
 		}
 		n.done.Go(func() { n.server.Serve(l) })
 	}
-	if n.hints, err = openHandoff(filepath.Join(dir, "hints"), s.Fsync, s.HintRate, n.knows, n.now); err != nil {
+	n.hints, err = openHandoff(filepath.Join(dir, "hints"), s.Fsync, s.HintRate, n.knows, n.now)
+	if err != nil {
 		return nil, err
 	}
-	if n.past, err = openPast(filepath.Join(dir, "past")); err != nil {
+	n.past, err = openPast(filepath.Join(dir, "past"))
+	if err != nil {
 		return nil, err
 	}
 	if err := n.index(); err != nil {
@@ -140,7 +146,8 @@ func Start(name, dir string, s Settings, p Platform, l net.Listener, peers wire.
 	} else {
 		n.actor = p.Actor(name) + recordedMark
 	}
-	if n.quorum, err = n.newCoordinator(); err != nil {
+	n.quorum, err = n.newCoordinator()
+	if err != nil {
 		return nil, err
 	}
 	close(n.started)

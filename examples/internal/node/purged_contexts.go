@@ -91,7 +91,8 @@ func (n *Node) collected(ctx context.Context, key string, held, seen vclock.Cloc
 		if err != nil || gone.UnmarshalBinary(answer) != nil || gone == (vclock.Clock{}) {
 			return // the node is down, runs the first release, or does not remember the key
 		}
-		if n.past.remember(key, gone); covers() {
+		n.past.remember(key, gone)
+		if covers() {
 			cancel()
 		}
 	})

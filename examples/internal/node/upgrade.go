@@ -63,7 +63,8 @@ func (n *Node) readAlone() error {
 	}
 	n.alone = copySet{}
 	for key, data := range all {
-		if n.alone[key], err = DecodeVersions(data); err != nil {
+		n.alone[key], err = DecodeVersions(data)
+		if err != nil {
 			return fmt.Errorf("decoding the versions of %q in %s: %w", key, dir, err)
 		}
 	}

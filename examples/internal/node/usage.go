@@ -144,7 +144,8 @@ func (u *usage) prune(member func(node string) bool) {
 		return cmp.Or(cmp.Compare(u.others[b].total, u.others[a].total), strings.Compare(a, b))
 	}) {
 		node := id[:max(strings.LastIndexByte(id, '~'), 0)]
-		if lives[node]++; lives[node] > livesOfNode || !member(node) {
+		lives[node]++
+		if lives[node] > livesOfNode || !member(node) {
 			delete(u.others, id)
 		}
 	}

@@ -83,7 +83,8 @@ func (x *weighted) acquire(*http.Request) (best *backend, release func()) {
 	total := 0
 	for _, b := range x.live {
 		total += b.weight
-		if b.current += b.weight; best == nil || b.current > best.current {
+		b.current += b.weight
+		if best == nil || b.current > best.current {
 			best = b
 		}
 	}

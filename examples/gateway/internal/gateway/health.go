@@ -23,7 +23,8 @@ func (h *health) observe(ok bool, threshold int) (changed bool) {
 		h.run = 0
 		return false
 	}
-	if h.run++; h.run < threshold {
+	h.run++
+	if h.run < threshold {
 		return false
 	}
 	h.up, h.run = ok, 0

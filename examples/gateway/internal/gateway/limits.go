@@ -113,7 +113,8 @@ func (x *limits) limit(r rule) (_ *limit, change func() error, err error) {
 	}
 	// A new decider is created in any case, because that checks the limits.
 	l := &limit{rule: r}
-	if l.decider, err = x.store(r.Name, limits); err != nil {
+	l.decider, err = x.store(r.Name, limits)
+	if err != nil {
 		return nil, nil, err
 	}
 	if old != nil && old.Per == r.Per {

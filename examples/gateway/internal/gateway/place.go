@@ -25,7 +25,8 @@ func place(backends []*backend) placed {
 		p.by[b.name] = b
 	}
 	var err error
-	if p.nodes, err = ring.NewRendezvous(nodes); err != nil {
+	p.nodes, err = ring.NewRendezvous(nodes)
+	if err != nil {
 		panic(err) // cannot happen: names are unique and not empty, weights are 1 to 1000
 	}
 	return p
@@ -74,7 +75,8 @@ func (x *bounded) alive(backends []*backend) {
 		return
 	}
 	var err error
-	if x.work, err = ring.NewBounded(p.nodes, loadFactor); err != nil {
+	x.work, err = ring.NewBounded(p.nodes, loadFactor)
+	if err != nil {
 		panic(err) // cannot happen: the factor is above 1
 	}
 }

@@ -30,7 +30,8 @@ func (g *gateway) watch(ctx context.Context) {
 			missing = true
 			continue
 		}
-		if missing = false; bytes.Equal(text, last) {
+		missing = false
+		if bytes.Equal(text, last) {
 			continue
 		}
 		last = text
