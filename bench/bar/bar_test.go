@@ -62,7 +62,8 @@ func TestPausesCountIfARowAllocates(t *testing.T) {
 	for size, want := range map[int]float64{0: 1, 64: 2} {
 		synctest.Test(t, func(t *testing.T) {
 			pausing := taking(func(i int) time.Duration {
-				if kept = make([]byte, size); i%1000 == 999 {
+				kept = make([]byte, size)
+				if i%1000 == 999 {
 					return 101 * time.Millisecond
 				}
 				return 100 * time.Microsecond

@@ -88,7 +88,8 @@ func (r Row) measure(rounds int) (res result) {
 	for k := range sides {
 		sizes[k] = sides[k].calibrate()
 		allocs, bytes := sides[k].garbage(sizes[k])
-		if allocates = allocates || bytes > littleGarbage; k == 0 {
+		allocates = allocates || bytes > littleGarbage
+		if k == 0 {
 			res.allocs = allocs
 		}
 	}

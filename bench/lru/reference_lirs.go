@@ -60,7 +60,8 @@ func (r *lirs) ask(key int32) bool {
 // recently requested one becomes cold.
 func (r *lirs) heat(key int32) {
 	r.hot[key] = true
-	if r.hots++; r.hots > r.capacity-r.cold {
+	r.hots++
+	if r.hots > r.capacity-r.cold {
 		r.cool()
 	}
 }

@@ -41,7 +41,8 @@ func (c *client) do(o op) (out outcome) {
 		out.result = l.PeekAt(at)
 	case opReserve:
 		r := l.ReserveAt(at, o.n)
-		if out.ok = r.OK(); out.ok {
+		out.ok = r.OK()
+		if out.ok {
 			out.delay = r.DelayFrom(at)
 			c.reserved[o.key] = &r
 		}

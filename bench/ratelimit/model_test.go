@@ -96,11 +96,13 @@ func (s bucketState) step(o op) (bucketState, outcome) {
 		out.result = s.take(o.at, max(1, out.granted))
 	case opPeek:
 		look := s
-		if out.result = look.take(o.at, 1); out.result.Allowed {
+		out.result = look.take(o.at, 1)
+		if out.result.Allowed {
 			out.result = s.take(o.at, 0)
 		}
 	case opReserve:
-		if out.ok = o.n <= s.limit.Burst; out.ok {
+		out.ok = o.n <= s.limit.Burst
+		if out.ok {
 			s.full = max(s.full, 2*o.at) + o.n*s.token()
 			act := max(o.at, nanoseconds(s.full-s.size()))
 			out.delay = time.Duration(act - o.at)

@@ -38,7 +38,8 @@ func (a sorted) compare(b sorted) vclock.Ordering {
 			less, b = true, b[1:]
 		}
 	}
-	switch less, more = less || len(b) > 0, more || len(a) > 0; {
+	less, more = less || len(b) > 0, more || len(a) > 0
+	switch {
 	case less && more:
 		return vclock.Concurrent
 	case less:
@@ -66,7 +67,8 @@ func (a sorted) merge(b sorted) sorted {
 
 func (a sorted) tick(id string) sorted {
 	i, found := slices.BinarySearchFunc(a, id, func(d vclock.Dot, id string) int { return strings.Compare(d.ID, id) })
-	if a = slices.Clone(a); !found {
+	a = slices.Clone(a)
+	if !found {
 		a = slices.Insert(a, i, vclock.Dot{ID: id})
 	}
 	a[i].N++

@@ -28,7 +28,8 @@ var (
 
 func main() {
 	log.SetFlags(0)
-	if flag.Parse(); *role != "" {
+	flag.Parse()
+	if *role != "" {
 		child(*role, flag.Args())
 		return
 	}

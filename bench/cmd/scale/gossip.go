@@ -41,7 +41,8 @@ func gossipRound(members int) (func() error, error) {
 func heartbeats(names []string, start time.Time, rounds int) (deltas [][]byte, err error) {
 	tables := make([]*gossip.Table, len(names))
 	for i, name := range names {
-		if tables[i], err = gossip.New(name); err != nil {
+		tables[i], err = gossip.New(name)
+		if err != nil {
 			return nil, err
 		}
 		if err := tables[i].Join(name, 1, ""); err != nil {
@@ -54,7 +55,8 @@ func heartbeats(names []string, start time.Time, rounds int) (deltas [][]byte, e
 		for _, t := range tables {
 			t.TickAt(now)
 		}
-		if deltas[r], err = collect(now, tables); err != nil {
+		deltas[r], err = collect(now, tables)
+		if err != nil {
 			return nil, err
 		}
 	}
