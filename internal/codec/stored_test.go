@@ -326,7 +326,8 @@ type fullDisk struct {
 
 func (w *fullDisk) Write(p []byte) (int, error) {
 	n := min(len(p), w.room)
-	if w.room -= n; n < len(p) {
+	w.room -= n
+	if n < len(p) {
 		return n, w.err
 	}
 	return n, nil

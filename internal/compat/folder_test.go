@@ -26,7 +26,8 @@ func (f files) read(name string) ([]byte, error) {
 
 // write deletes the file if data is nil.
 func (f files) write(name string, data []byte) error {
-	if f[name] = bytes.Clone(data); data == nil {
+	f[name] = bytes.Clone(data)
+	if data == nil {
 		delete(f, name)
 	}
 	return nil

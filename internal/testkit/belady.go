@@ -23,7 +23,8 @@ func Belady[K comparable](keys []K, capacity int) (hits int) {
 			continue
 		}
 		held.add(next[i])
-		if n++; n > capacity {
+		n++
+		if n > capacity {
 			held.remove(held.latest())
 			n--
 		}
@@ -57,7 +58,8 @@ func (t times) add(i int) {
 func (t times) remove(i int) {
 	for _, words := range t {
 		words[i/64] &^= 1 << (i % 64)
-		if i /= 64; words[i] != 0 {
+		i /= 64
+		if words[i] != 0 {
 			return
 		}
 	}

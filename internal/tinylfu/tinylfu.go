@@ -82,7 +82,8 @@ const batch = 16
 // time in a sketch that does not fit into the processor's cache.
 func (s *Sketch) TouchLater(h uint32) {
 	s.later[s.waiting%batch] = h
-	if s.waiting++; s.waiting == batch {
+	s.waiting++
+	if s.waiting == batch {
 		s.Flush()
 	}
 }
@@ -93,7 +94,8 @@ func (s *Sketch) Flush() {
 	var fetched uint64
 	for k, h := range s.later[:s.waiting] { // the processor waits for all these blocks at once
 		x := s.mix(uint64(h))
-		if mixed[k] = x; len(s.blocks) > 0 {
+		mixed[k] = x
+		if len(s.blocks) > 0 {
 			fetched += s.blocks[x&uint64(len(s.blocks)-1)][0]
 		}
 	}
