@@ -36,11 +36,11 @@ func TestForgedImagesAreRefused(t *testing.T) {
 	const params, length, payload = 8, 16, 24
 	first := binary.LittleEndian.Uint64(image[payload:])
 	for want, change := range map[string]func(b []byte) []byte{
-		"merkle: corrupt encoding: image has a secret for sums, but no check value":      func(b []byte) []byte { b[4] = 2; return b },
+		"merkle: corrupt encoding: encoding has a secret for sums, but no check value":      func(b []byte) []byte { b[4] = 2; return b },
 		"merkle: corrupt encoding: 0 parameters, want 1":                                 func(b []byte) []byte { b[6] = 0; copy(b[8:], b[16:24]); return append(b[:16], b[24:]...) },
 		"merkle: corrupt encoding: holds ring.Ring, want merkle.Tree":                    func(b []byte) []byte { b[2] = byte(codec.Ring); return b },
 		"merkle: corrupt encoding: payload of 88 bytes, want a multiple of 16":           func(b []byte) []byte { b[length] = 88; return append(b[:payload+88], b[payload+96:]...) },
-		"merkle: incompatible: image was made under a secret, receiver has none":         func(b []byte) []byte { b[params] = 1; return b },
+		"merkle: incompatible: encoding was made under a secret, receiver has none":         func(b []byte) []byte { b[params] = 1; return b },
 		"merkle: corrupt encoding: position 0x0 after FIRST, want ascending positions":   func(b []byte) []byte { clear(b[payload+16 : payload+24]); return b },
 		"merkle: corrupt encoding: position FIRST after FIRST, want ascending positions": func(b []byte) []byte { copy(b[payload+16:payload+24], b[payload:]); return b },
 	} {
@@ -74,11 +74,11 @@ func TestImagesAndSecrets(t *testing.T) {
 		}
 	}
 	err := few(t, 1, merkle.WithSecret(a)).UnmarshalBinary(must(few(t, 1, merkle.WithSumSecret(a)).MarshalBinary()))
-	assert.EqualError(t, err, "merkle: incompatible: one of image and receiver has its secret from WithSecret, the other from WithSumSecret")
+	assert.EqualError(t, err, "merkle: incompatible: one of encoding and receiver has its secret from WithSecret, the other from WithSumSecret")
 	err = few(t, 1, merkle.WithSecret(a)).UnmarshalBinary(must(few(t, 1).MarshalBinary()))
-	assert.EqualError(t, err, "merkle: incompatible: image was made without a secret, receiver has one")
+	assert.EqualError(t, err, "merkle: incompatible: encoding was made without a secret, receiver has one")
 	err = few(t, 1, merkle.WithSecret(a)).UnmarshalBinary(must(few(t, 1, merkle.WithSecret(b)).MarshalBinary()))
-	assert.EqualError(t, err, "merkle: incompatible: image was made under another secret")
+	assert.EqualError(t, err, "merkle: incompatible: encoding was made under another secret")
 }
 
 // An eavesdropper learns no sums: a session sends them hashed with a salt, which differs

@@ -107,7 +107,7 @@ func (*treeImage) Accept(h codec.Header, payload uint64) error {
 	case payload%entrySize != 0:
 		return corrupt("payload of %d bytes, want a multiple of %d", payload, entrySize)
 	case h.Must&flagSumOnly != 0 && h.Params[0] == 0:
-		return corrupt("image has a secret for sums, but no check value")
+		return corrupt("encoding has a secret for sums, but no check value")
 	}
 	return nil
 }
@@ -119,13 +119,13 @@ func (k *keying) acceptSecret(h codec.Header) error {
 	case check == hash64.Check(k.secret) && sumOnly == (k.secret != nil && !k.positions):
 		return nil
 	case check == 0:
-		return incompatible("image was made without a secret, receiver has one")
+		return incompatible("encoding was made without a secret, receiver has one")
 	case k.secret == nil:
-		return incompatible("image was made under a secret, receiver has none")
+		return incompatible("encoding was made under a secret, receiver has none")
 	case sumOnly == k.positions:
-		return incompatible("one of image and receiver has its secret from WithSecret, the other from WithSumSecret")
+		return incompatible("one of encoding and receiver has its secret from WithSecret, the other from WithSumSecret")
 	}
-	return incompatible("image was made under another secret")
+	return incompatible("encoding was made under another secret")
 }
 
 func (t *treeImage) Restore(h codec.Header, words []uint64) error {

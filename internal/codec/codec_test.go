@@ -178,8 +178,8 @@ func TestNewerImagesAreNotDamage(t *testing.T) {
 		value byte
 		want  string
 	}{
-		{3, 2, "bloom: written by a newer release: image of a bloom.Filter has version 2, this release reads up to version 1"},
-		{4, 6, "bloom: written by a newer release: image of a bloom.Filter has critical flags 0x06, this release understands 0x02"},
+		{3, 2, "bloom: written by a newer release: encoding of a bloom.Filter has version 2, this release reads up to version 1"},
+		{4, 6, "bloom: written by a newer release: encoding of a bloom.Filter has critical flags 0x06, this release understands 0x02"},
 	} {
 		data := image(6)
 		data[c.at] = c.value

@@ -247,9 +247,9 @@ func (d *Reader) fill(b []byte) error {
 	case err == nil:
 		return nil
 	case err == io.EOF && d.n == 0:
-		return Corrupt(d.kind, "no image: %w", io.EOF)
+		return Corrupt(d.kind, "no encoding: %w", io.EOF)
 	case err == io.EOF || errors.Is(err, io.ErrUnexpectedEOF):
 		return Corrupt(d.kind, "ends after %d bytes: %w", d.n, io.ErrUnexpectedEOF)
 	}
-	return fmt.Errorf("%s: reading an image: %w", d.kind.pkg(), err)
+	return fmt.Errorf("%s: reading an encoding: %w", d.kind.pkg(), err)
 }

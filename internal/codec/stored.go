@@ -67,11 +67,11 @@ func CheckSecret(k Kind, check uint64, receiver *[16]byte) error {
 	case check == hash64.Check(receiver):
 		return nil
 	case check == 0:
-		return Incompatible(k.pkg(), "image was made without a secret, receiver has one")
+		return Incompatible(k.pkg(), "encoding was made without a secret, receiver has one")
 	case receiver == nil:
-		return Incompatible(k.pkg(), "image was made under a secret, receiver has none")
+		return Incompatible(k.pkg(), "encoding was made under a secret, receiver has none")
 	}
-	return Incompatible(k.pkg(), "image was made under another secret")
+	return Incompatible(k.pkg(), "encoding was made under another secret")
 }
 
 // headed has the methods that [Encoder] and [StreamEncoder] have in common.

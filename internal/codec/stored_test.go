@@ -279,13 +279,13 @@ func TestStoredRefuses(t *testing.T) {
 		is    error
 	}{
 		{change(3, 2), nil, "bloom: corrupt encoding: version is 2, want at least 3", codec.ErrCorrupt},
-		{change(3, 4), nil, "bloom: written by a newer release: image of a bloom.Filter has version 4, this release reads up to version 3", codec.ErrNewerVersion},
+		{change(3, 4), nil, "bloom: written by a newer release: encoding of a bloom.Filter has version 4, this release reads up to version 3", codec.ErrNewerVersion},
 		{change(8, 9), nil, "bloom: corrupt encoding: length is 9, payload has 5", codec.ErrCorrupt},
 		{codec.AppendSum(bare, 0), nil, "bloom: corrupt encoding: 0 parameters, want 2", codec.ErrCorrupt},
 		{image("!", nil), nil, "bloom: corrupt encoding: text begins with !", codec.ErrCorrupt},
-		{image("hello", a), nil, "bloom: incompatible: image was made under a secret, receiver has none", codec.ErrIncompatible},
-		{image("hello", nil), a, "bloom: incompatible: image was made without a secret, receiver has one", codec.ErrIncompatible},
-		{image("hello", a), b, "bloom: incompatible: image was made under another secret", codec.ErrIncompatible},
+		{image("hello", a), nil, "bloom: incompatible: encoding was made under a secret, receiver has none", codec.ErrIncompatible},
+		{image("hello", nil), a, "bloom: incompatible: encoding was made without a secret, receiver has one", codec.ErrIncompatible},
+		{image("hello", a), b, "bloom: incompatible: encoding was made under another secret", codec.ErrIncompatible},
 	} {
 		n := &note{"mine", c.mine}
 		err := codec.Decode(n, c.image)

@@ -75,6 +75,6 @@ func (e *Writer) write(b []byte) {
 		err = io.ErrShortWrite
 	}
 	if err != nil {
-		e.err = fmt.Errorf("%s: writing an image: %w", e.kind.pkg(), err)
+		e.err = fmt.Errorf("%s: writing an encoding: %w", e.kind.pkg(), err)
 	}
 }

@@ -88,7 +88,7 @@ func TestEveryKindHasAnImage(t *testing.T) {
 			continue
 		}
 		kinds++
-		assert.NotEqual(t, unreleased[k], stored[k], "no image of a %v: add a subject to package compat, or the kind to the unreleased ones", k)
+		assert.NotEqual(t, unreleased[k], stored[k], "no encoding of a %v: add a subject to package compat, or the kind to the unreleased ones", k)
 	}
 	assert.GreaterOrEqual(t, kinds, 22)
 }
