@@ -5,53 +5,62 @@ import (
 	"time"
 )
 
-// takePlace gives a call a place in the background, if its replica may have one. Without
-// an answer, the replica will count as silent.
-func (o *operation) takePlace(c *call) bool {
+// takeSlot tries to give a call a slot in the background, and reports whether it has one. It also
+// tells the monitor that an answer is awaited, so that the replica turns silent without one.
+func (o *operation) takeSlot(c *call) bool {
 	s := o.c.shared
 	replica := s.writeHealth.Replica(c.target.Node)
 	if s.background.Acquire(replica) {
-		c.place = replica
+		c.slot = replica
 	}
-	if c.running || c.place != nil {
+	if c.running || c.slot != nil {
 		s.writeHealth.Await(replica, c.sent)
 	}
-	return c.place != nil
+	return c.slot != nil
 }
 
-// moveToBackground returns when every call in progress has a place in the background or is
-// canceled. The caller waits for a call without a place, which slows down a client that is
+// moveToBackground returns when every call in progress has a slot in the background or is
+// canceled. The caller waits for a call without a slot, which slows down a client that is
 // faster than a replica. But it does not wait for a silent replica, or beyond its context.
 func (o *operation) moveToBackground() {
 	for {
-		waits, next := false, forever
+		again := false // some call still has no slot
+		pause := forever
 		for i := range o.calls {
 			c := &o.calls[i]
-			if !c.running || c.place != nil || c.ctx.Err() == nil && o.takePlace(c) {
+			if !c.running || c.slot != nil {
+				continue
+			}
+			if c.ctx.Err() == nil && o.takeSlot(c) {
 				continue
 			}
 			if left := o.worthWaiting(c); left > 0 {
-				waits, next = true, min(next, left)
+				again = true
+				pause = min(pause, left)
 				continue
 			}
+
 			c.ctx.cancel(context.Canceled)
 			o.votes.Overdue(i)
-			if o.advance() { // a stand-in, which needs a place too
-				waits, next = true, 0
+			if o.advance() {
+				// A fallback has taken over, and needs a slot too.
+				again = true
+				pause = 0
 			}
 		}
-		if !waits {
+		if !again {
 			return
 		}
-		if next > 0 {
-			o.sleep(next)
+		if pause > 0 {
+			o.sleep(pause)
 		}
 	}
 }
 
-// worthWaiting returns how much longer the caller waits for a call without a place.
+// worthWaiting returns how much longer the caller waits for a call without a slot.
 func (o *operation) worthWaiting(c *call) time.Duration {
-	switch s := o.c.shared; {
+	s := o.c.shared
+	switch {
 	case c.ctx.Err() != nil || o.parent.Err() != nil:
 		return 0
 	case s.background.Limit == 0:
@@ -75,14 +84,17 @@ func (o *operation) expire() {
 	defer o.mu.Unlock()
 	o.stop(context.DeadlineExceeded, nil)
 	o.signal()
+
 	next := forever
 	for i := range o.calls {
-		if c := &o.calls[i]; c.running {
-			if left := time.Until(*c.ctx.deadline); left > 0 {
-				next = min(next, left)
-			} else {
-				c.ctx.cancel(context.DeadlineExceeded)
-			}
+		c := &o.calls[i]
+		if !c.running {
+			continue
+		}
+		if left := time.Until(*c.ctx.deadline); left > 0 {
+			next = min(next, left)
+		} else {
+			c.ctx.cancel(context.DeadlineExceeded)
 		}
 	}
 	o.timer = nil

@@ -40,13 +40,14 @@ func together(callers, times int, f func()) {
 	wg.Wait()
 }
 
-// However its calls get into the background, a hung replica holds half of the places, and
+// However its calls get into the background, a hung replica holds half of the slots, and
 // writes to other nodes leave their slow calls there as before.
 func TestAHungReplicaHoldsHalfOfTheBackground(t *testing.T) {
 	hang := hangOn("c")
 	repair := func(ctx context.Context, c *quorum.Coordinator, mode quorum.RepairMode) error {
 		s := newCluster()
-		s.value, s.delay["b"] = map[string]int{"a": 1, "b": 1}, 2*ms
+		s.value = map[string]int{"a": 1, "b": 1}
+		s.delay["b"] = 2 * ms
 		op := s.op()
 		op.Repair = func(ctx context.Context, t quorum.Target, _ int) error { return hang(ctx, t) }
 		_, err := quorum.Read(ctx, view(t, c, quorum.WithRepair(mode)), abc, op)
@@ -93,10 +94,10 @@ func TestAHungReplicaHoldsHalfOfTheBackground(t *testing.T) {
 	}
 }
 
-// Every write that a hung owner misses reaches a stand-in, although the level does not need
-// the owner: when the call times out, when it finds no place in the background, and when the
+// Every write that a hung owner misses reaches a fallback, although the level does not need
+// the owner: when the call times out, when it finds no slot in the background, and when the
 // owner is skipped.
-func TestAStandInForEveryWriteThatTimesOut(t *testing.T) {
+func TestAFallbackForEveryWriteThatTimesOut(t *testing.T) {
 	for _, x := range []struct {
 		limit, callers int
 		hung           []string
@@ -145,9 +146,9 @@ func TestASkippedOwnerIsTheLastResort(t *testing.T) {
 	})
 }
 
-// A stand-in that takes over after the write has returned needs a place too. Without one, the
+// A fallback that takes over after the write has returned needs a slot too. Without one, the
 // owner is missed.
-func TestAStandInWithoutAPlace(t *testing.T) {
+func TestAFallbackWithoutASlot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := build(t, 3, 2, 2, quorum.WithSloppy(1), quorum.WithMaxBackground(3))
 		first := newCluster()
@@ -155,11 +156,211 @@ func TestAStandInWithoutAPlace(t *testing.T) {
 		_, err := quorum.Write(t.Context(), c, []string{"a", "b", "d"}, first.writeOp())
 		require.NoError(t, err)
 		s := newCluster()
-		s.delay["c"], s.fault["c"] = 5*ms, errBoom
+		s.delay["c"] = 5 * ms
+		s.fault["c"] = errBoom
 		_, err = quorum.Write(t.Context(), c, abcde, s.writeOp())
 		require.NoError(t, err)
 		check(t, c)
 		require.Equal(t, map[string]error{"c": errBoom}, s.missed)
 		require.Equal(t, []quorum.NodeError{{"c", errBoom}, {"d", quorum.ErrSilent}}, s.done[0].Failed)
+	})
+}
+
+// hanging returns the Call of a write. Replicas answer after a millisecond, except the
+// one in hangs, which blocks until its context is done.
+func hanging(hangs *atomic.Pointer[string], sent map[string]*atomic.Int64) func(context.Context, quorum.Target) error {
+	return func(ctx context.Context, t quorum.Target) error {
+		sent[t.Node].Add(1)
+		if name := hangs.Load(); name != nil && *name == t.Node {
+			<-ctx.Done()
+			return ctx.Err()
+		}
+		time.Sleep(ms)
+		return nil
+	}
+}
+
+// While one replica hangs, writes still finish quickly on the other two, however many
+// writes there are. When the third replica answers again, writes use it again.
+func TestAHungReplicaDoesNotStopWrites(t *testing.T) {
+	for _, limit := range []int{8, 1024} {
+		synctest.Test(t, func(t *testing.T) {
+			c := build(t, 3, 2, 2, quorum.WithMaxBackground(limit))
+			sent := map[string]*atomic.Int64{"a": {}, "b": {}, "c": {}}
+			var hangs atomic.Pointer[string]
+			name := "c"
+			hangs.Store(&name)
+			var missed atomic.Int64
+			op := quorum.WriteOp{Call: hanging(&hangs, sent), Missed: func(owner string, err error) {
+				if owner == "c" && err != nil {
+					missed.Add(1)
+				}
+			}}
+			const writes = 2000
+			slowest := time.Duration(0)
+			avoided := 0
+			for range writes {
+				start := time.Now()
+				receipt, err := quorum.Write(t.Context(), c, abc, op)
+				require.NoError(t, err)
+				slowest = max(slowest, time.Since(start))
+				if len(receipt.Failed) > 0 && errors.Is(receipt.Failed[0], quorum.ErrSilent) {
+					avoided++
+				}
+			}
+			require.LessOrEqual(t, slowest, 251*ms)
+			require.Greater(t, avoided, writes/2, "the result says who was avoided, and why")
+			if limit == 1024 { // c counts as silent before 1024 calls hang
+				require.LessOrEqual(t, c.Stats().Background, limit/2, "there is room for others")
+			}
+
+			hangs.Store(nil)
+			rest(10 * time.Second) // the default straggler timeout
+			before := sent["c"].Load()
+			for range 100 {
+				_, err := quorum.Write(t.Context(), c, abc, op)
+				require.NoError(t, err)
+			}
+			require.EqualValues(t, 100, sent["c"].Load()-before)
+			rest(10 * time.Second)
+			require.EqualValues(t, writes, missed.Load(), "each write that c did not get has a hint")
+			check(t, c)
+		})
+	}
+}
+
+// Writes call a silent replica anyway if their level needs it.
+func TestSilentReplicasThatAreNeeded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := build(t, 3, 2, 3, quorum.WithMaxBackground(4))
+		slow := func(ctx context.Context, _ quorum.Target) error {
+			time.Sleep(time.Second)
+			return nil
+		}
+		for range 50 {
+			go func() {
+				_, err := quorum.Write(t.Context(), c, abc, quorum.WriteOp{Call: slow})
+				require.NoError(t, err)
+			}()
+			time.Sleep(100 * ms)
+		}
+		rest(time.Minute)
+		check(t, c)
+	})
+}
+
+// TestSilentReplica checks what a replica that never answers costs. It uses at most half of
+// the allowed number of background calls, each until the straggler timeout. Further writes
+// wait until the replica counts as silent, and then succeed without it. They do not pile
+// up.
+func TestSilentReplica(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const bound, writers = 16, 100
+		s := newCluster()
+		s.delay = map[string]time.Duration{"c": time.Hour}
+		c := build(t, 3, 2, 2, quorum.WithMaxBackground(bound), quorum.WithStragglerTimeout(time.Second))
+		var wg sync.WaitGroup
+		var mu sync.Mutex
+		quick, slow := 0, 0
+		start := time.Now()
+		for range writers {
+			wg.Go(func() {
+				_, err := quorum.Write(t.Context(), c, abc, quorum.WriteOp{Call: s.writeOp().Call})
+				if err != nil {
+					t.Error(err)
+				}
+				mu.Lock()
+				defer mu.Unlock()
+				switch took := time.Since(start); took {
+				case 0:
+					quick++
+				case 250 * ms:
+					slow++
+				default:
+					t.Errorf("a write took %v", took)
+				}
+			})
+		}
+		synctest.Wait()
+		require.Equal(t, bound/2, c.Stats().Background)
+		wg.Wait()
+		require.Equal(t, bound/2, quick)
+		require.Equal(t, writers-bound/2, slow)
+		rest(time.Second)
+		require.Zero(t, c.Stats().Background)
+		require.EqualValues(t, writers, c.Stats().Missed)
+		check(t, c)
+	})
+}
+
+func TestBackgroundIsBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newCluster()
+		s.delay = map[string]time.Duration{"a": 1 * ms, "b": 2 * ms, "c": 100 * ms}
+		c := build(t, 3, 2, 2, quorum.WithMaxBackground(1))
+		start := time.Now()
+		_, err := quorum.Write(t.Context(), c, abc, s.writeOp())
+		require.NoError(t, err)
+		require.Equal(t, 2*ms, time.Since(start))
+		receipt, err := quorum.Write(t.Context(), view(t, c), abc, s.writeOp())
+		require.NoError(t, err)
+		require.Equal(t, 102*ms, time.Since(start), "no slot: the second waits for its straggler")
+		require.Equal(t, abc, receipt.Acked)
+
+		_, err = quorum.Write(t.Context(), c, abc, s.writeOp())
+		require.NoError(t, err)
+		ctx, cancel := context.WithTimeout(t.Context(), 20*ms)
+		defer cancel()
+		start = time.Now()
+		receipt, err = quorum.Write(ctx, c, abc, s.writeOp())
+		require.NoError(t, err, "the level was met")
+		require.Equal(t, 20*ms, time.Since(start))
+		require.Equal(t, []string{"c"}, receipt.Pending)
+		synctest.Wait()
+		require.ErrorIs(t, s.missed["c"], context.DeadlineExceeded, "it does not outlive its caller beyond the bound")
+		require.Equal(t, 1, c.Stats().Background)
+
+		require.ErrorIs(t, c.Close(ctx), context.DeadlineExceeded)
+		check(t, c)
+	})
+}
+
+func TestNoBackgroundAtAll(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newCluster()
+		s.delay = map[string]time.Duration{"c": 100 * ms}
+		c := build(t, 3, 2, 1, quorum.WithMaxBackground(0))
+		start := time.Now()
+		receipt, err := quorum.Write(t.Context(), c, abc, s.writeOp())
+		require.NoError(t, err)
+		require.Equal(t, 100*ms, time.Since(start))
+		require.Equal(t, abc, receipt.Acked)
+		s.delay["c"] = time.Hour
+		_, err = quorum.Write(t.Context(), c, abc, quorum.WriteOp{Call: s.writeOp().Call})
+		require.NoError(t, err)
+		require.Equal(t, 100*ms+10*time.Second, time.Since(start), "the straggler time-out ends it")
+		check(t, c)
+	})
+}
+
+// There are 64 slots for owners and fallbacks. If more owners hang, the write uses as many
+// fallbacks as there are slots.
+func TestMoreHangingOwnersThanSlots(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := build(t, 40, 21, 21, quorum.WithSloppy(40))
+		prefs := make([]string, 80)
+		for i := range prefs {
+			prefs[i] = fmt.Sprintf("%02d", i)
+		}
+		receipt, err := quorum.Write(t.Context(), c, prefs, quorum.WriteOp{Call: func(ctx context.Context, target quorum.Target) error {
+			if target.Node < "40" {
+				<-ctx.Done()
+			}
+			return ctx.Err()
+		}})
+		require.NoError(t, err)
+		require.GreaterOrEqual(t, len(receipt.Hinted), 21)
+		rest(time.Minute)
+		check(t, c)
 	})
 }

@@ -10,21 +10,30 @@ import (
 )
 
 // ballot is an operation on one key: a read, a write or a repair. Call i goes to entry i of
-// the preference list.
+// the preference list. After the first calls, the mutex of the operation guards all fields.
 type ballot struct {
 	operation
-	tracker   tracker.Tracker
-	patience  time.Duration // the least time after which a call is overdue
-	hedge     time.Duration // between hedged calls, or 0
-	hedgedAt  health.Moment // of the last attempt to make one
-	escalated bool          // a call of a write was overdue
+	tracker  tracker.Tracker
+	patience time.Duration // no call is overdue earlier, unless a deadline is near
+	hedge    time.Duration // the time between hedged calls, or 0 if there are none
+	hedgedAt health.Moment // when sendHedge last tried to make a call
+
+	// escalated is set by markOverdue when the first call of a write is overdue. From then on,
+	// a fallback is overdue only if a deadline is near. Otherwise a cluster that is slow
+	// throughout would store every write on all fallbacks.
+	escalated bool
 }
 
 // prepare checks the preference list, and begins the count with the nodes that are down. It
-// copies what it keeps.
+// keeps no reference to prefs.
 func (b *ballot) prepare(ctx context.Context, c *Coordinator, op string, h handler, need *requirement, p tracker.Policy, prefs []string) error {
-	b.c, b.op, b.handler, b.votes, b.parent = c, op, h, &b.tracker, ctx
-	prefs, err := c.usable(b.name(), prefs, c.standIns)
+	b.c = c
+	b.op = op
+	b.handler = h
+	b.votes = &b.tracker
+	b.parent = ctx
+
+	prefs, err := c.usable(b.name(), prefs, c.fallbacks)
 	if err != nil {
 		return err
 	}
@@ -32,15 +41,18 @@ func (b *ballot) prepare(ctx context.Context, c *Coordinator, op string, h handl
 	if err != nil {
 		return err
 	}
+
 	b.tracker.Reset(q, p, c.n, len(prefs))
 	b.calls = slices.Grow(b.calls[:0], len(prefs))[:len(prefs)]
 	for i, node := range prefs {
-		b.calls[i].target = Target{node, node}
-		switch {
-		case c.up(node):
-		case i < c.n:
+		b.calls[i].target = Target{Node: node, Owner: node}
+		if c.up(node) {
+			continue
+		}
+		if i < c.n {
 			b.fail(i, ErrDown)
-		default:
+		} else {
+			// A fallback that is down is passed over, and is not listed as a failure.
 			b.tracker.Fail(i, tracker.Transient)
 		}
 	}
@@ -80,14 +92,20 @@ func (b *ballot) firstCalls(list []int) ([]int, error) {
 }
 
 // wait returns when the count has a result. As long as there are replicas left to call, it
-// watches the time.
+// also wakes up to send hedged calls and to replace overdue ones.
 func (b *ballot) wait() {
 	for b.tracker.Result() == tracker.Pending {
 		if b.tracker.Exhausted() {
 			b.sleep(forever)
-		} else if next := min(b.sendHedge(), b.markOverdue()); !b.advance() {
-			b.sleep(next)
+			continue
+		}
+		nextHedge := b.sendHedge()
+		nextOverdue := b.markOverdue()
+		sent := b.advance()
+		if !sent {
+			b.sleep(min(nextHedge, nextOverdue))
 		} else if b.hedge != 0 {
+			// The budget cannot refuse a call that the quorum needs, but later hedges pay for it.
 			b.c.shared.budget.Borrow()
 		}
 	}
@@ -98,27 +116,30 @@ func (b *ballot) wait() {
 // third of the straggler timeout, so that another replica can still answer.
 func (b *ballot) markOverdue() (next time.Duration) {
 	next = forever
-	now, patience := health.Now(), max(b.patience, b.monitor().Patience())
-	escalated := b.escalated
-	deadline, limited := b.parent.Deadline()
+	now := health.Now()
+	patience := max(b.patience, b.monitor().Patience())
+	escalated := b.escalated // as it was before this round
+	deadline, hasDeadline := b.parent.Deadline()
 	for i := range b.calls {
 		if !b.tracker.Awaited(i) {
 			continue
 		}
-		c, due := &b.calls[i], patience
-		if escalated && i >= b.c.n { // or a slow cluster would store every write on all stand-ins
+		c := &b.calls[i]
+		due := patience
+		if escalated && i >= b.c.n {
 			due = forever
 		}
 		if b.op != opRead {
 			due = min(due, b.c.straggler/3)
 		}
-		if limited {
+		if hasDeadline {
 			due = min(due, c.sent.Until(deadline)/2)
 		}
 		if left := due - time.Duration(now-c.sent); left > 0 {
 			next = min(next, left)
 			continue
 		}
+
 		b.tracker.Overdue(i)
 		b.monitor().Overdue(c.target.Node, c.sent)
 		b.escalated = b.op == opWrite
@@ -126,7 +147,7 @@ func (b *ballot) markOverdue() (next time.Duration) {
 	return next
 }
 
-// nodes returns the names of the replicas that are running or have acknowledged.
+// nodes returns the names of the replicas in state s, which is Running or Acked.
 func (b *ballot) nodes(s tracker.State) (names []string) {
 	for i := range b.tracker.All(s) {
 		names = append(names, b.calls[i].target.Node)
@@ -140,7 +161,12 @@ func (b *ballot) verdict() error {
 	if result == tracker.Won {
 		return nil
 	}
-	e := &Error{Op: b.name(), Acked: b.nodes(tracker.Acked), Failed: slices.Clone(b.failures), Pending: b.nodes(tracker.Running)}
+	e := &Error{
+		Op:      b.name(),
+		Acked:   b.nodes(tracker.Acked),
+		Failed:  slices.Clone(b.failures),
+		Pending: b.nodes(tracker.Running),
+	}
 	return b.explain(e, result)
 }
 
@@ -153,5 +179,8 @@ func (b *ballot) reset() {
 		calls[i].callState = callState{}
 	}
 	b.operation = operation{}
-	b.calls, b.patience, b.hedge, b.escalated = calls, 0, 0, false
+	b.calls = calls
+	b.patience = 0
+	b.hedge = 0
+	b.escalated = false
 }

@@ -16,7 +16,8 @@ import (
 // a deadline that is shorter than the time after which a call is overdue.
 func TestNoRequestFailsWhileAQuorumIsHealthy(t *testing.T) {
 	type opts = []quorum.Option
-	hedge, sloppy := quorum.WithHedge(quorum.Hedge{}), quorum.WithSloppy(2)
+	hedge := quorum.WithHedge(quorum.Hedge{})
+	sloppy := quorum.WithSloppy(2)
 	for name, x := range map[string]struct {
 		n, r, w int
 		opts    opts
@@ -30,7 +31,7 @@ func TestNoRequestFailsWhileAQuorumIsHealthy(t *testing.T) {
 		"R = 1":               {3, 1, 3, nil, []string{"a", "b"}, false},
 		"sloppy read":         {3, 2, 2, opts{sloppy}, []string{"a", "b"}, false},
 		"sloppy write":        {3, 2, 2, opts{sloppy}, []string{"a", "b"}, true},
-		"and a hung stand-in": {3, 2, 3, opts{sloppy}, []string{"a", "d"}, true},
+		"and a hung fallback": {3, 2, 3, opts{sloppy}, []string{"a", "d"}, true},
 		"short timeout":       {3, 2, 3, opts{sloppy, quorum.WithStragglerTimeout(20 * ms)}, []string{"a"}, true},
 	} {
 		for _, warm := range []int{0, 100} {

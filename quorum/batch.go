@@ -14,8 +14,8 @@ type batch struct {
 	operation
 	tracker *tracker.Batch
 	fn      func(ctx context.Context, node string, keys []int) error
-	index   map[string]int32 // of the calls
-	errs    []error          // by key
+	index   map[string]int32 // the index in calls of each node
+	errs    []error          // the result of WriteBatch: one error for each key
 }
 
 // WriteBatch writes many keys at once. It makes one call to each node with all keys that
@@ -44,15 +44,26 @@ func WriteBatch(ctx context.Context, c *Coordinator, keys int, prefs func(i int,
 	}
 	defer c.shared.end()
 	c.shared.writes.Add(uint64(keys))
-	b := &batch{tracker: tracker.NewBatch(c.write.Quorum, keys, c.n), fn: call, index: make(map[string]int32), errs: errs}
-	b.c, b.op, b.handler, b.votes, b.parent = c, opBatch, b, b.tracker, ctx
+
+	b := &batch{
+		tracker: tracker.NewBatch(c.write.Quorum, keys, c.n),
+		fn:      call,
+		index:   make(map[string]int32),
+		errs:    errs,
+	}
+	b.c = c
+	b.op = opBatch
+	b.handler = b
+	b.votes = b.tracker
+	b.parent = ctx
 	b.addKeys(prefs)
 	if ctx.Err() == nil {
-		b.run()
+		b.execute(b.plan(nil), b.await)
 	} else {
 		reason, cause := contextReason(ctx)
 		fillNil(errs, &Error{Op: opWrite, reason: reason, cause: cause})
 	}
+
 	unmet := uint64(0)
 	for _, err := range errs {
 		if isUnmet(err) {
@@ -77,7 +88,7 @@ func fillNil(errs []error, err error) []error {
 // returns early if the caller's context ends.
 func (b *batch) addKeys(prefs func(i int, buf []string) []string) {
 	const checkEvery = 512 // keys
-	buf := make([]string, 0, b.c.n+min(b.c.standIns, tracker.MaxOwners))
+	buf := make([]string, 0, b.c.n+min(b.c.fallbacks, tracker.MaxOwners))
 	for key := range b.errs {
 		if key%checkEvery == 0 && b.parent.Err() != nil {
 			return
@@ -87,18 +98,21 @@ func (b *batch) addKeys(prefs func(i int, buf []string) []string) {
 	b.tracker.Seal()
 }
 
+// addKey enters a key into the count, or returns why it cannot be sent.
 func (b *batch) addKey(key int, prefs []string) error {
 	owners, err := b.c.usable(opWrite, prefs, 0)
 	if err != nil {
 		return err
 	}
-	if b.c.write.Count == 0 { // zones or a system
+	if b.c.write.Count == 0 {
+		// With zones or a system, the quorum depends on the owners of the key.
 		q, err := b.c.quorumOf(&b.c.write, owners)
 		if err != nil {
 			return err
 		}
 		b.tracker.SetQuorum(key, q)
 	}
+
 	row := b.tracker.Owners(key)
 	for i, node := range owners {
 		at, ok := b.index[node]
@@ -115,48 +129,53 @@ func (b *batch) addKey(key int, prefs []string) error {
 	return nil
 }
 
+// addNode adds the call of a node, and returns its index.
 func (b *batch) addNode(node string) int32 {
-	c, state := callState{target: Target{node, node}}, tracker.Idle
+	c := callState{target: Target{Node: node, Owner: node}}
+	state := tracker.Idle
 	if !b.c.up(node) {
-		c.err, state = ErrDown, tracker.Failed
+		c.err = ErrDown
+		state = tracker.Failed
 	}
 	b.calls = append(b.calls, call{callState: c})
 	b.index[node] = b.tracker.AddNode(state)
 	return b.index[node]
 }
 
-// run makes the calls, and sets the errors of the keys that do not meet the level. Keys with
-// the same owners share an error.
-func (b *batch) run() {
-	b.launch(b.plan(nil))
-	defer b.detach()
+// await waits until every key has a result, and sets the errors of the keys that do not meet the
+// level. Keys with the same owners share an error.
+func (b *batch) await() {
 	for b.pending() {
 		b.sleep(forever)
 	}
 	b.moveToBackground()
-	first := make(map[uint64]int) // hash of the owners -> key
+
+	first := make(map[uint64]int) // the first failed key with these owners, by their hash
 	for key, err := range b.errs {
 		result := b.tracker.ResultOf(key)
 		if err != nil || result == tracker.Won {
 			continue
 		}
-		row, hash := b.tracker.Owners(key), uint64(0)
+		row := b.tracker.Owners(key)
+		var hash uint64
 		for _, node := range row {
 			hash = hash64.Integer(hash ^ uint64(node))
 		}
 		if other, ok := first[hash]; ok && slices.Equal(row, b.tracker.Owners(other)) {
 			b.errs[key] = b.errs[other]
 		} else {
-			first[hash], b.errs[key] = key, b.explain(b.describe(key), result)
+			first[hash] = key
+			b.errs[key] = b.explain(b.describe(key), result)
 		}
 	}
 }
 
-// describe returns an error without a reason that has the states of the owners of a key.
+// describe returns an Error that lists the owners of a key by their states. Its reason is not set.
 func (b *batch) describe(key int) *Error {
 	e := &Error{Op: opWrite}
 	for _, node := range b.tracker.Owners(key) {
-		switch c := &b.calls[node]; b.tracker.State(int(node)) {
+		c := &b.calls[node]
+		switch b.tracker.State(int(node)) {
 		case tracker.Acked:
 			e.Acked = append(e.Acked, c.target.Node)
 		case tracker.Running:

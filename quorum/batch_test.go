@@ -2,6 +2,7 @@ package quorum_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -28,7 +29,8 @@ func newFleet() *fleet {
 
 func (f *fleet) call(ctx context.Context, node string, keys []int) error {
 	f.mu.Lock()
-	delay, err := f.delay[node], f.fault[node]
+	delay := f.delay[node]
+	err := f.fault[node]
 	if _, twice := f.got[node]; twice {
 		panic("a second call to " + node)
 	}
@@ -111,7 +113,7 @@ func TestWriteBatchReturnsEarly(t *testing.T) {
 		g := newFleet()
 		g.delay["n2"] = time.Second
 		quorum.WriteBatch(t.Context(), c, 4, spread(3, 3), g.call)
-		require.Equal(t, 250*ms, time.Since(start), "no place in the background, and n2 is silent")
+		require.Equal(t, 250*ms, time.Since(start), "no slot in the background, and n2 is silent")
 		ctx, cancel := context.WithTimeout(t.Context(), 5*ms)
 		defer cancel()
 		g = newFleet()
@@ -263,6 +265,54 @@ func TestWriteBatchHeedsItsDeadline(t *testing.T) {
 		}
 		require.Len(t, different, 3)
 		rest(time.Minute)
+		check(t, c)
+	})
+}
+
+func TestWriteBatchObservedAndRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var mu sync.Mutex
+		seen := map[string]error{}
+		observe := quorum.WithObserver(func(e quorum.Event) {
+			mu.Lock()
+			defer mu.Unlock()
+			seen[fmt.Sprint(e.Op, " ", e.Target.Node)] = e.Err
+		})
+		f := newFleet()
+		f.fault["n1"] = errBoom
+		c := build(t, 3, 2, 2, observe)
+		require.NoError(t, errors.Join(quorum.WriteBatch(t.Context(), c, 1, spread(3, 3), f.call)...))
+		synctest.Wait()
+		require.Equal(t, map[string]error{"batch n0": nil, "batch n1": errBoom, "batch n2": nil}, seen)
+
+		row := func(int, []string) []string { return []string{"a", "b", "x"} }
+		sys := view(t, c, quorum.WithSystem(system(t, "majority(a,b,c)", "majority(a,b,c)")))
+		require.EqualError(t, quorum.WriteBatch(t.Context(), sys, 1, row, f.call)[0], `quorum: node "x" is not in the system`)
+		zones := view(t, c, quorum.WithZones(func(node string) string { return map[string]string{"a": "z"}[node] }), quorum.WithWriteLevel(quorum.EachZone(quorum.One())))
+		require.EqualError(t, quorum.WriteBatch(t.Context(), zones, 1, row, f.call)[0], `quorum: node "b" has no zone`)
+		check(t, c)
+	})
+}
+
+func TestAHungReplicaDoesNotStopBatches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := build(t, 3, 2, 2, quorum.WithMaxBackground(32))
+		slowest := time.Duration(0)
+		for range 1000 {
+			start := time.Now()
+			errs := quorum.WriteBatch(t.Context(), c, 10, func(int, []string) []string { return abc }, func(ctx context.Context, node string, _ []int) error {
+				if node == "c" {
+					<-ctx.Done()
+					return ctx.Err()
+				}
+				time.Sleep(ms)
+				return nil
+			})
+			require.NoError(t, errors.Join(errs...))
+			slowest = max(slowest, time.Since(start))
+		}
+		require.LessOrEqual(t, slowest, 251*ms)
+		rest(10 * time.Second)
 		check(t, c)
 	})
 }

@@ -24,7 +24,8 @@ func BenchmarkRead(b *testing.B) {
 			if err != nil {
 				b.Fatal(err)
 			}
-			prefs, ctx := names(x.n), context.Background()
+			prefs := names(x.n)
+			ctx := context.Background()
 			b.ReportAllocs()
 			for b.Loop() {
 				if _, err := quorum.Read(ctx, c, prefs, quorum.Op[int]{Call: instant}); err != nil {
@@ -42,7 +43,8 @@ func BenchmarkWrite(b *testing.B) {
 			if err != nil {
 				b.Fatal(err)
 			}
-			prefs, ctx := names(n), context.Background()
+			prefs := names(n)
+			ctx := context.Background()
 			b.ReportAllocs()
 			for b.Loop() {
 				if _, err := quorum.Write(ctx, c, prefs, quorum.WriteOp{Call: func(context.Context, quorum.Target) error { return nil }}); err != nil {
@@ -60,7 +62,8 @@ func BenchmarkWriteBatch(b *testing.B) {
 			if err != nil {
 				b.Fatal(err)
 			}
-			nodes, ctx := names(12), context.Background()
+			nodes := names(12)
+			ctx := context.Background()
 			prefs := func(i int, buf []string) []string {
 				return append(buf, nodes[i%12], nodes[(i+1)%12], nodes[(i+2)%12])
 			}

@@ -3,9 +3,6 @@ package quorum_test
 import (
 	"context"
 	"errors"
-	"fmt"
-	"math"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -79,95 +76,72 @@ func TestFunctionsThatPanicForASlowRead(t *testing.T) {
 	}
 }
 
-// An observer that panics does not end the process, and the operation continues.
-func TestObserverThatPanics(t *testing.T) {
+// A replica call that exits its goroutine counts as a failure. Another goroutine then
+// calls the next replica.
+func TestExitStartsTheNext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := build(t, 3, 2, 2, quorum.WithObserver(func(quorum.Event) { panic("oops") }))
-		op := quorum.Op[int]{Call: func(context.Context, quorum.Target) (int, error) { return 1, nil }}
-		_, err := quorum.Read(t.Context(), c, abc, op)
+		c := build(t, 3, 2, 2, quorum.WithHedge(quorum.Hedge{}))
+		res, err := quorum.Read(t.Context(), c, abc, quorum.Op[string]{Call: func(_ context.Context, t quorum.Target) (string, error) {
+			if t.Node == "a" {
+				exit()
+			}
+			return t.Node, nil
+		}})
 		require.NoError(t, err)
-		_, err = quorum.Write(t.Context(), c, abc, quorum.WriteOp{Call: func(context.Context, quorum.Target) error { return nil }})
-		require.NoError(t, err)
-		errs := quorum.WriteBatch(t.Context(), c, 2, func(_ int, buf []string) []string { return append(buf, abc...) },
-			func(context.Context, string, []int) error { return nil })
-		require.NoError(t, errors.Join(errs...))
+		require.Equal(t, "b", res.Replies[0].Value)
+		require.Equal(t, "c", res.Replies[1].Value)
 		synctest.Wait()
 		check(t, c)
 	})
 }
 
-// math.MaxInt means that all names after the owners may stand in.
-func TestAnyNumberOfStandIns(t *testing.T) {
+// If one of the caller's functions panics during an operation, the caller gets the panic.
+// The coordinator keeps working and can still be closed.
+func TestPanicsOfTheCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for _, r := range []int{1, 2} {
-			c := build(t, 3, r, 2, quorum.WithSloppy(math.MaxInt))
-			prefs := append(strings.Fields("a b c"), "d", "e")
-			_, err := quorum.Read(t.Context(), c, prefs, quorum.Op[int]{Call: func(context.Context, quorum.Target) (int, error) { return 1, nil }})
-			require.NoError(t, err)
-			receipt, err := quorum.Write(t.Context(), c, prefs, quorum.WriteOp{Call: func(_ context.Context, target quorum.Target) error {
-				if target.Node < "c" {
-					return errors.New("down")
-				}
-				return nil
-			}})
-			require.NoError(t, err)
-			synctest.Wait()
-			require.NotEmpty(t, receipt.Hinted)
-			errs := quorum.WriteBatch(t.Context(), c, 1, func(_ int, buf []string) []string { return append(buf, prefs...) },
-				func(context.Context, string, []int) error { return nil })
-			require.NoError(t, errors.Join(errs...))
+		s := newCluster()
+		s.delay = map[string]time.Duration{"c": 5 * ms}
+		bad := func() { panic("ouch") }
+		c := build(t, 3, 2, 2)
+		sick := view(t, c, quorum.WithHealth(func(string) bool { bad(); return true }))
+		one := view(t, sick, quorum.WithReadLevel(quorum.One()))
+		repair := view(t, c, quorum.WithRepair(quorum.RepairBlocking))
+		merge, same := s.op(), s.op()
+		merge.Merge = func(int, int) int { bad(); return 0 }
+		same.Same = func(int, int) bool { bad(); return true }
+		missed := s.writeOp()
+		missed.Missed = func(string, error) { bad() }
+		for name, f := range map[string]func(){
+			"merge":         func() { _, _ = quorum.Read(t.Context(), c, abc, merge) },
+			"same":          func() { _, _ = quorum.Read(t.Context(), repair, abc, same) },
+			"health, read":  func() { _, _ = quorum.Read(t.Context(), sick, abc, s.op()) },
+			"health, one":   func() { _, _ = quorum.Read(t.Context(), one, abc, s.op()) },
+			"health, write": func() { _, _ = quorum.Write(t.Context(), sick, abc, s.writeOp()) },
+			"missed":        func() { _, _ = quorum.Write(t.Context(), view(t, c, quorum.WithHealth(s.down("a"))), abc, missed) },
+			"batch, prefs": func() {
+				quorum.WriteBatch(t.Context(), c, 1, func(int, []string) []string { bad(); return nil }, newFleet().call)
+			},
+			"batch, health":   func() { quorum.WriteBatch(t.Context(), sick, 1, spread(3, 3), newFleet().call) },
+			"health of mends": func() { mendSick(t, c, s) },
+		} {
+			require.PanicsWithValue(t, "ouch", f, name)
+			_, err := quorum.Read(t.Context(), c, abc, s.op())
+			require.NoError(t, err, name)
 		}
-	})
-}
-
-// There are 64 places for owners and stand-ins. If more owners hang, the write uses as many
-// stand-ins as there are places.
-func TestMoreHangingOwnersThanPlaces(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := build(t, 40, 21, 21, quorum.WithSloppy(40))
-		prefs := make([]string, 80)
-		for i := range prefs {
-			prefs[i] = fmt.Sprintf("%02d", i)
-		}
-		receipt, err := quorum.Write(t.Context(), c, prefs, quorum.WriteOp{Call: func(ctx context.Context, target quorum.Target) error {
-			if target.Node < "40" {
-				<-ctx.Done()
-			}
-			return ctx.Err()
-		}})
-		require.NoError(t, err)
-		require.GreaterOrEqual(t, len(receipt.Hinted), 21)
-		rest(time.Minute)
+		rest(time.Second)
 		check(t, c)
 	})
 }
 
-// If an owner hangs, and then both the owner and its stand-in fail, only one further stand-in
-// takes over, and not two.
-func TestOneStandInForAnOwnerThatFailsLate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := build(t, 3, 2, 3, quorum.WithSloppy(4))
-		var mu sync.Mutex
-		var calls []quorum.Target
-		_, err := quorum.Write(t.Context(), c, strings.Fields("a b c d e f g"), quorum.WriteOp{Call: func(_ context.Context, target quorum.Target) error {
-			mu.Lock()
-			calls = append(calls, target)
-			mu.Unlock()
-			switch target.Node {
-			case "c": // a stand-in has the write when it fails
-				time.Sleep(time.Second)
-				return errors.New("c failed")
-			case "d":
-				time.Sleep(2 * time.Second)
-				return errors.New("d failed")
-			case "e", "f", "g":
-				time.Sleep(3 * time.Second)
-			}
-			return nil
-		}})
-		require.NoError(t, err)
-		rest(time.Minute)
-		require.ElementsMatch(t, []quorum.Target{{"a", "a"}, {"b", "b"}, {"c", "c"}, {"d", "c"}, {"e", "c"}}, calls)
-		check(t, c)
-	})
+// mendSick reads with a health function that panics when the repair begins.
+func mendSick(t *testing.T, c *quorum.Coordinator, s *cluster) {
+	asked := 0
+	sick := view(t, c, quorum.WithRepair(quorum.RepairBlocking), quorum.WithHealth(func(string) bool {
+		asked++
+		if asked > 3 {
+			panic("ouch")
+		}
+		return true
+	}))
+	_, _ = quorum.Read(t.Context(), sick, abc, s.op())
 }

@@ -13,19 +13,19 @@ import (
 // follows is set: the operation decides which calls outlive their caller.
 //
 // Users may keep a context for as long as they like. So it is never reused, and does not
-// refer to its operation, whose state may be.
+// refer to its operation, which is reused.
 type callContext struct {
 	parent   context.Context
-	deadline *time.Time // nil for the parent's
+	deadline *time.Time // nil if the deadline of the parent applies
 
 	// follows makes the context end with its parent, even after the operation. A read of one
 	// replica needs this, because its answer may be a stream.
 	follows bool
 
 	mu    sync.Mutex
-	err   error
-	done  chan struct{}
-	after map[*func()]struct{}
+	err   error                // set once, by cancel
+	done  chan struct{}        // made by the first call of Done
+	after map[*func()]struct{} // the functions of AfterFunc that have not run or been stopped
 }
 
 var _ context.Context = (*callContext)(nil)
@@ -54,8 +54,8 @@ func (c *callContext) Done() <-chan struct{} {
 	return c.done
 }
 
-// follow cancels c when the parent ends. The parent may live for as long as the process, so
-// it refers to c only while somebody else does.
+// follow cancels c when the parent ends. The parent may live for as long as the process, so it
+// holds only a weak pointer to c, and the registration is removed when c is collected.
 func (c *callContext) follow() {
 	held := weak.Make(c)
 	stop := context.AfterFunc(c.parent, func() {
@@ -109,7 +109,8 @@ func (c *callContext) cancel(err error) {
 	c.mu.Lock()
 	after := c.after
 	if c.err == nil {
-		c.err, c.after = err, nil
+		c.err = err
+		c.after = nil
 		if c.done != nil {
 			close(c.done)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/distkit/distkit/quorum/internal/tracker"
 )
 
+// The kinds of operations, as Event.Op names them.
 const (
 	opRead   = "read"
 	opWrite  = "write"
@@ -57,50 +58,55 @@ type Coordinator struct {
 	config
 	shared      *shared
 	read, write requirement
-	bit         map[string]uint8 // of the nodes of a system
+	bit         map[string]uint8 // the bit of each node in the rules of the system, if there is one
 }
 
 // requirement is the condition under which a read or a write succeeds.
 type requirement struct {
-	tracker.Quorum       // completed for each key if there are zones or a system
-	level          Level // unless there is a system
-	one            bool  // any one replica is enough
+	tracker.Quorum       // quorumOf completes it for each key if there are zones or a system
+	level          Level // unused if there is a system
+	one            bool  // the answer of any one replica is enough
 }
 
 // shared is the state that a coordinator and its views have in common.
 type shared struct {
 	counters
-	inFlight   atomic.Int64 // number of operations in progress, and the bit closed
-	idle       chan struct{}
+	inFlight   atomic.Int64  // the number of operations in progress, plus closedBit after Close
+	idle       chan struct{} // closed when Close was called and no operation is left
 	idleOnce   sync.Once
 	n, r, w    int          // as passed to New
-	hungMissed atomic.Int64 // calls of Missed that their write did not wait for
+	hungMissed atomic.Int64 // running calls of Missed for which their write has stopped waiting
 
-	unusedReads, unusedWrites sync.Pool // states of operations that have ended
+	unusedReads, unusedWrites sync.Pool // operations that have ended, for reuse
 
 	readHealth, writeHealth health.Monitor
-	watchdog                health.Watchdog // for reads on the caller's goroutine
-	budget                  health.Budget   // of hedged calls
-	background              health.Background
+	watchdog                health.Watchdog   // finds overdue calls on the goroutines of callers
+	budget                  health.Budget     // limits hedged calls
+	background              health.Background // limits calls that outlive their operation
 }
 
-const closed = int64(1) << 62
+// closedBit is the bit that Close sets in shared.inFlight.
+const closedBit = int64(1) << 62
 
 // New returns a coordinator for n replicas of each key. Reads wait for r of them and writes
-// for w, with 1 ≤ r, w ≤ n ≤ 64. docs/quorum.md explains the settings.
-// [Coordinator.Strict] reports whether a read sees the last completed write.
+// for w, with 1 ≤ r, w ≤ n ≤ 64. [Coordinator.Strict] reports whether a read sees the last
+// completed write. The manual explains the settings:
+// https://github.com/distkit/distkit/blob/main/docs/quorum.md
 func New(n, r, w int, opts ...Option) (*Coordinator, error) {
 	cfg := config{n: n, r: r, w: w, background: defaultBackground, straggler: defaultStraggler}
 	if err := options.Apply("quorum", "New", &cfg, &cfg.given, optionNames, viewOptions|optBackground, opts); err != nil {
 		return nil, err
 	}
-	c, err := build(cfg, false)
+	c, err := build(cfg)
 	if err != nil {
 		return nil, err
 	}
+
 	s := &shared{idle: make(chan struct{}), n: n, r: r, w: w}
-	s.readHealth.MinPatience, s.writeHealth.MinPatience = nextOwnerAfter, standInAfter
-	s.watchdog.Monitor, s.background.Limit = &s.readHealth, int64(c.background)
+	s.readHealth.MinPatience = nextOwnerAfter
+	s.writeHealth.MinPatience = fallbackAfter
+	s.watchdog.Monitor = &s.readHealth
+	s.background.Limit = int64(c.background)
 	c.shared = s
 	return c, nil
 }
@@ -117,7 +123,10 @@ func (c *Coordinator) With(opts ...Option) (*Coordinator, error) {
 	if err := options.Apply("quorum", "With", &cfg, &cfg.given, optionNames, viewOptions, opts); err != nil {
 		return nil, err
 	}
-	view, err := build(cfg, true)
+	if cfg.given.Has(optSystem) && cfg.system != nil {
+		cfg.n = len(cfg.system.Nodes()) // a view takes n from a new system
+	}
+	view, err := build(cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -126,8 +135,8 @@ func (c *Coordinator) With(opts ...Option) (*Coordinator, error) {
 }
 
 // build checks a configuration and compiles the rules for reads and writes.
-func build(cfg config, view bool) (*Coordinator, error) {
-	if err := cfg.checkSystem(view); err != nil {
+func build(cfg config) (*Coordinator, error) {
+	if err := cfg.checkSystem(); err != nil {
 		return nil, err
 	}
 	if err := cfg.check(); err != nil {
@@ -143,18 +152,19 @@ func build(cfg config, view bool) (*Coordinator, error) {
 	return c, nil
 }
 
-func (s *requirement) set(n, count int, level *Level) {
-	s.level = Count(count)
+// set makes q require level of n replicas, or count of them if level is nil.
+func (q *requirement) set(n, count int, level *Level) {
+	q.level = Count(count)
 	if level != nil {
-		s.level = *level
+		q.level = *level
 	}
-	if s.level.scope == everywhere {
-		s.Count = s.level.share.of(n)
-		s.one = s.Count == 1 && s.Primaries == 0
+	if q.level.scope == everywhere {
+		q.Count = q.level.share.of(n)
+		q.one = q.Count == 1 && q.Primaries == 0
 	}
 }
 
-// compile sets the rules of the system.
+// compile translates the read and write quorums of the system into rules.
 func (c *Coordinator) compile() error {
 	nodes := c.system.Nodes()
 	c.bit = make(map[string]uint8, len(nodes))
@@ -182,9 +192,10 @@ func (c *Coordinator) Close(ctx context.Context) error {
 		return nil
 	}
 	s := c.shared
-	if s.inFlight.Or(closed)&^closed == 0 {
+	if s.inFlight.Or(closedBit)&^closedBit == 0 {
 		s.signalIdle()
 	}
+	// If ctx has ended and nothing is running, a single select would choose at random.
 	select {
 	case <-s.idle:
 		return nil
@@ -194,12 +205,13 @@ func (c *Coordinator) Close(ctx context.Context) error {
 	case <-s.idle:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("quorum: %d operations have not ended: %w", s.inFlight.Load()&^closed, ctx.Err())
+		return fmt.Errorf("quorum: %d operations have not ended: %w", s.inFlight.Load()&^closedBit, ctx.Err())
 	}
 }
 
+// begin counts an operation as in progress until end. It returns false after Close.
 func (s *shared) begin() bool {
-	if s.inFlight.Add(1)&closed == 0 {
+	if s.inFlight.Add(1)&closedBit == 0 {
 		return true
 	}
 	s.end()
@@ -207,7 +219,7 @@ func (s *shared) begin() bool {
 }
 
 func (s *shared) end() {
-	if s.inFlight.Add(-1) == closed {
+	if s.inFlight.Add(-1) == closedBit {
 		s.signalIdle()
 	}
 }

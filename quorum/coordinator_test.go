@@ -38,7 +38,7 @@ func TestNewRefuses(t *testing.T) {
 		"WithZones(nil), want a function":                         {quorum.WithZones(nil)},
 		"WithHealth(nil), want a function":                        {quorum.WithHealth(nil)},
 		"WithObserver(nil), want a function":                      {quorum.WithObserver(nil)},
-		"number of stand-ins is -1, want 0 or more":               {quorum.WithSloppy(-1)},
+		"number of fallbacks is -1, want 0 or more":               {quorum.WithSloppy(-1)},
 		"numbers of primaries are 4 and 0, want 0 to n = 3":       {quorum.WithPrimaries(4, 0)},
 		"primaries are 0 and -1":                                  {quorum.WithPrimaries(0, -1)},
 		"repair mode is 3":                                        {quorum.WithRepair(3)},

@@ -32,5 +32,6 @@
 //	expr         quorum systems: zones, grids and leaders
 //	pbs          how stale the reads of partial quorums are
 //
-// docs/quorum.md explains how to choose r and w, and how to change the owners of a key.
+// The manual explains how to choose r and w, and how to change the owners of a key:
+// https://github.com/distkit/distkit/blob/main/docs/quorum.md
 package quorum

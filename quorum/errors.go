@@ -30,10 +30,10 @@ var (
 // see [WithMaxBackground]. A read of one replica passed it over, or left it for a faster one.
 var ErrSilent = errors.New("node does not answer")
 
-// ErrNoHint is the error of a fallback replica (stand-in) that was called for a read and
+// ErrNoHint is the error of a fallback replica that was called for a read and
 // has no hint for the owner, so that it cannot know whether the key exists. [Op.Absent]
 // recognizes such answers, and Call may also return the error itself.
-var ErrNoHint = errors.New("stand-in has no hint for the owner")
+var ErrNoHint = errors.New("fallback has no hint for the owner")
 
 // NodeError is the error of one replica.
 type NodeError struct {
@@ -57,8 +57,8 @@ type Error struct {
 	Failed  []NodeError // replicas that failed, or were down
 	Pending []string    // replicas that had not answered yet
 
-	reason error
-	cause  error // context.Cause, if it differs from reason
+	reason error // one of the four reasons above
+	cause  error // context.Cause of the caller's context, if it differs from reason
 }
 
 // Error names the operation, the reason and every replica.
@@ -73,7 +73,7 @@ func (e *Error) Error() string {
 			fmt.Fprintf(&b, "; %s %s", title, strings.Join(names, ", "))
 		}
 	}
-	if e.Op == "read" {
+	if e.Op == opRead {
 		list("answered", e.Acked)
 	} else {
 		list("acked", e.Acked)
@@ -149,6 +149,7 @@ type permanent struct{ err error }
 func (p *permanent) Error() string { return p.err.Error() }
 func (p *permanent) Unwrap() error { return p.err }
 
+// failureOf classifies the error of a replica for the tracker.
 func failureOf(err error) tracker.Failure {
 	switch {
 	case IsPermanent(err):
@@ -159,13 +160,14 @@ func failureOf(err error) tracker.Failure {
 	return tracker.Transient
 }
 
-// explain sets the reason of e, the error of a key that was not won.
+// explain sets the reason of e, the error of a key that has not met its level, and returns e.
 func (o *operation) explain(e *Error, result tracker.Result) error {
 	switch result {
 	case tracker.Lost:
 		e.reason = ErrNoQuorum
 	case tracker.Refused:
-		e.reason = e.Failed[slices.IndexFunc(e.Failed, func(f NodeError) bool { return IsPermanent(f.Err) })].Err
+		refusal := slices.IndexFunc(e.Failed, func(f NodeError) bool { return IsPermanent(f.Err) })
+		e.reason = e.Failed[refusal].Err
 	default:
 		e.reason, e.cause = o.reason, o.cause
 	}

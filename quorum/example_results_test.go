@@ -15,7 +15,7 @@ func ExampleOption() {
 	_, err = quorum.New(3, 2, 2, quorum.WithReadLevel(quorum.EachZone(quorum.One())))
 	fmt.Println(err)
 	// Output:
-	// quorum: number of stand-ins is -1, want 0 or more
+	// quorum: number of fallbacks is -1, want 0 or more
 	// quorum: level EachZone(Count(1)) without WithZones
 }
 

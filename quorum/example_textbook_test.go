@@ -127,7 +127,8 @@ func ExampleCoordinator_With() {
 	if err != nil {
 		panic(err)
 	}
-	s, prefs := newStore(), []string{"a", "b", "c"}
+	s := newStore()
+	prefs := []string{"a", "b", "c"}
 	get := func(session int) string {
 		op := quorum.Op[version]{Call: s.get, Merge: newer}
 		res, err := quorum.Read(context.Background(), c, prefs, op)

@@ -37,7 +37,8 @@ type Hedge struct {
 // slower than another that would take its place. One read in a hundred tries another
 // replica, so that a slow one can recover.
 func WithHedge(h Hedge) Option {
-	h.Quantile, h.Budget = cmp.Or(h.Quantile, 0.95), cmp.Or(h.Budget, 0.1)
+	h.Quantile = cmp.Or(h.Quantile, 0.95)
+	h.Budget = cmp.Or(h.Budget, 0.1)
 	return func(c *config) { c.hedge = &hedger{Hedge: h} }
 }
 
@@ -59,8 +60,8 @@ func (h *hedger) check() error {
 // hedger is a Hedge with its state.
 type hedger struct {
 	Hedge
-	slow  health.Quantile
-	reads atomic.Uint32
+	slow  health.Quantile // the response time from which an answer counts as slow
+	reads atomic.Uint32   // counts the reads, so that every hundredth can try another replica
 }
 
 // hedgeSamples is the number of answers before the first hedged call.
@@ -68,16 +69,20 @@ const hedgeSamples = 100
 
 // planHedges makes a read prefer the fastest owners, and sets the time between hedged calls.
 func (b *ballot) planHedges(owners []string) {
-	h, s := b.c.hedge, b.c.shared
-	b.tracker.Prefer(s.readHealth.Rank(make([]uint8, 0, tracker.MaxOwners), owners, h.reads.Add(1)))
+	h := b.c.hedge
+	s := b.c.shared
+	order := s.readHealth.Rank(make([]uint8, 0, tracker.MaxOwners), owners, h.reads.Add(1))
+	b.tracker.Prefer(order)
 	s.budget.Earn(h.Budget)
+
 	slow, samples := h.slow.Of(&s.readHealth, h.Quantile)
 	slow = max(slow, h.Min, 1)
-	// Calls for overdue ones are outside the budget. When all replicas become slow, the
-	// quantile follows much sooner than the median, and so keeps these calls rare.
+	// The budget cannot refuse a call that replaces an overdue one. When all replicas become
+	// slow, the quantile follows much sooner than the median, and so keeps such calls rare.
 	b.patience = min(slow, forever/2) * 2
 	if samples >= hedgeSamples {
-		b.hedge, b.hedgedAt = min(slow, cmp.Or(h.Max, forever)), health.Now()
+		b.hedge = min(slow, cmp.Or(h.Max, forever))
+		b.hedgedAt = health.Now()
 	}
 }
 

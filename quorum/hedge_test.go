@@ -175,3 +175,62 @@ func TestHedgeRefuses(t *testing.T) {
 		require.ErrorContains(t, err, want)
 	}
 }
+
+func TestHedgedReadEndsWithItsCaller(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newCluster()
+		for _, node := range abc {
+			s.delay[node] = ms
+		}
+		c := build(t, 3, 2, 2, quorum.WithHedge(quorum.Hedge{}))
+		for range 100 {
+			_, err := quorum.Read(t.Context(), c, abc, s.op())
+			require.NoError(t, err)
+		}
+		for _, node := range abc {
+			s.delay[node] = time.Hour
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 50*ms)
+		defer cancel()
+		start := time.Now()
+		_, err := quorum.Read(ctx, c, abc, s.op())
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.Equal(t, 50*ms, time.Since(start))
+		require.Len(t, asError(t, err).Pending, 3, "the hedge as well")
+		synctest.Wait()
+		check(t, c)
+	})
+}
+
+// When all replicas become slow or fail, reads send only a few more calls than they need,
+// and writes send no extra calls.
+func TestOutageIsNotAmplified(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newCluster()
+		for _, node := range abc {
+			s.delay[node] = ms
+		}
+		c := build(t, 3, 2, 2, quorum.WithHedge(quorum.Hedge{}))
+		read := func(n int) (calls float64) {
+			before := c.Stats().Calls
+			for range n {
+				_, _ = quorum.Read(t.Context(), c, abc, s.op())
+				synctest.Wait()
+			}
+			return float64(c.Stats().Calls-before) / float64(n)
+		}
+		require.Equal(t, 2.0, read(1000))
+		for _, node := range abc {
+			s.delay[node] = time.Second
+		}
+		require.LessOrEqual(t, read(1000), 2*1.06)
+		for _, node := range abc {
+			s.fault[node] = errBoom
+		}
+		require.LessOrEqual(t, read(100), 3.0, "a failure starts the next, and there are three")
+		_, err := quorum.Write(t.Context(), c, abc, quorum.WriteOp{Call: s.writeOp().Call})
+		require.ErrorIs(t, err, quorum.ErrNoQuorum)
+		synctest.Wait()
+		check(t, c)
+	})
+}

@@ -13,11 +13,12 @@ import (
 // [WithWriteLevel] refuse the zero Level.
 type Level struct {
 	scope scope
-	zone  string
-	zones int
+	zone  string // the name of the zone, for inZone
+	zones int    // the number of zones, for someZones
 	share share
 }
 
+// scope says among which replicas a level counts its share.
 type scope uint8
 
 const (
@@ -30,7 +31,7 @@ const (
 // share is the number of replicas needed from a set.
 type share struct {
 	kind shareKind
-	k    int
+	k    int // the number, for the kind exactly
 }
 
 type shareKind uint8
@@ -66,8 +67,8 @@ func EachZone(l Level) Level { return l.within(eachZone, "", 0) }
 // whole zones. An operation fails with [ErrUnavailable] if its replicas are in fewer zones.
 func SomeZones(k int, l Level) Level { return l.within(someZones, "", k) }
 
-// within makes l a level for zones. If l cannot be one, the result is a level that check
-// refuses.
+// within returns a level that needs l within zones. If l is a zone level itself or the zero Level,
+// the result has no share, and check refuses it.
 func (l Level) within(s scope, zone string, zones int) Level {
 	if l.scope != everywhere {
 		return Level{scope: s, zone: zone, zones: zones}
@@ -98,7 +99,7 @@ func (l Level) String() string {
 }
 
 // check returns an error if a level does not fit n replicas.
-func (l Level) check(n int, zones bool) error {
+func (l Level) check(n int, hasZones bool) error {
 	switch {
 	case l.scope == 0:
 		return fmt.Errorf("quorum: level is the zero Level, want One, Majority, All, Count or a zone level")
@@ -110,7 +111,7 @@ func (l Level) check(n int, zones bool) error {
 		return fmt.Errorf("quorum: level %v of %d replicas, want 1 to %d zones", l, n, n)
 	case l.scope == inZone && l.zone == "":
 		return fmt.Errorf("quorum: level %v has no zone", l)
-	case l.scope != everywhere && !zones:
+	case l.scope != everywhere && !hasZones:
 		return fmt.Errorf("quorum: level %v without WithZones", l)
 	}
 	return nil
@@ -141,10 +142,13 @@ func (l Level) zoned(owners []string, zoneOf func(string) string) (*expr.Rule, e
 		}
 		at := slices.Index(names, zone)
 		if at < 0 {
-			at, names, groups = len(names), append(names, zone), append(groups, expr.Group{})
+			at = len(names)
+			names = append(names, zone)
+			groups = append(groups, expr.Group{})
 		}
 		groups[at].Mask |= 1 << i
 	}
+
 	need := len(groups)
 	if l.scope == someZones {
 		need = l.zones

@@ -43,6 +43,7 @@ func (l *Level) UnmarshalYAML(unmarshal func(any) error) error {
 	return setting.YAML(l, unmarshal, l.UnmarshalJSON)
 }
 
+// parseLevel parses the forms that UnmarshalText lists. The level is meaningless if it returns false.
 func parseLevel(s string) (Level, bool) {
 	name, args := parseCall(s)
 	comma := strings.LastIndexByte(args, ',') // the name of a zone may have commas

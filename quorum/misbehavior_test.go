@@ -50,7 +50,8 @@ type trial struct {
 func trials() []trial {
 	type opts = []quorum.Option
 	down := func(node string) quorum.Option { return quorum.WithHealth(newCluster().down(node)) }
-	sloppy, all := quorum.WithSloppy(2), quorum.All()
+	sloppy := quorum.WithSloppy(2)
+	all := quorum.All()
 	return []trial{
 		{"`Read`: an owner", nil, "read a", (*patient).read},
 		{"`Read`, hedged: an owner", opts{quorum.WithHedge(quorum.Hedge{})}, "read a", (*patient).read},
@@ -88,7 +89,7 @@ func (p *patient) call(ctx context.Context, kind, node string) (version int, err
 		return 1, nil
 	case p.sick == "repair b" && kind+node == "readc": // so that b is in the read quorum
 		time.Sleep(ms)
-	case node > "c": // a stand-in has no hint
+	case node > "c": // a fallback has no hint
 		return 0, nil
 	}
 	return 2, nil

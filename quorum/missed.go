@@ -18,6 +18,7 @@ func (w *write) takeMissed() []int {
 	return missed
 }
 
+// miss calls the user's Missed for an owner.
 func (w *write) miss(owner int) { w.fn.Missed(w.calls[owner].target.Node, w.calls[owner].err) }
 
 // startMissed calls Missed on a goroutine, for owners that are not called and have no
@@ -27,33 +28,49 @@ func (w *write) startMissed(missed []int) {
 		return
 	}
 	w.refs++
-	w.reporting, w.reportedAt = w.reporting+1, health.Now()
+	w.reporting++
+	w.reportedAt = health.Now()
 	go func() {
-		defer func() {
-			p := recover()
-			w.mu.Lock()
-			defer w.unref()
-			w.reporting--
-			if !w.gaveUp {
-				w.panicked = cmp.Or(p, w.panicked)
-				w.signal()
-			} else if w.c.shared.hungMissed.Add(-1); p != nil {
-				w.mu.Unlock()
-				defer w.mu.Lock()
-				w.c.reportPanic(opWrite, w.calls[missed[0]].target, p)
-			}
-		}()
+		defer func() { w.finishMissed(missed[0], recover()) }()
 		for _, i := range missed {
 			w.miss(i)
 		}
 	}()
 }
 
+// finishMissed ends a goroutine of startMissed, whose first owner is given. If Missed has panicked
+// with p, the panic goes to the caller of Write, or to the observer if the caller no longer waits.
+func (w *write) finishMissed(owner int, p any) {
+	w.mu.Lock()
+	defer func() {
+		last := w.unref()
+		w.mu.Unlock()
+		if last {
+			w.endInBackground()
+		}
+	}()
+
+	w.reporting--
+	if !w.gaveUp {
+		w.panicked = cmp.Or(p, w.panicked)
+		w.signal()
+		return
+	}
+	w.c.shared.hungMissed.Add(-1)
+	if p != nil {
+		// The observer is the user's code, and must run without the mutex.
+		w.mu.Unlock()
+		defer w.mu.Lock()
+		w.c.reportPanic(opWrite, w.calls[owner].target, p)
+	}
+}
+
 // waitForMissed waits for the calls of startMissed, so that the hints are stored when Write
 // returns. It does not wait long, because the store of hints may hang, and not at all while a
 // call of another write hangs. It returns the value of a panic.
 func (w *write) waitForMissed() (panicked any) {
-	for s := w.c.shared; w.reporting > 0 && !w.gaveUp; {
+	s := w.c.shared
+	for w.reporting > 0 && !w.gaveUp {
 		left := s.writeHealth.Patience() - w.reportedAt.Since()
 		if left <= 0 || s.hungMissed.Load() > 0 || w.parent.Err() != nil {
 			s.hungMissed.Add(int64(w.reporting))

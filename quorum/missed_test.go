@@ -52,3 +52,49 @@ func TestMissedHangs(t *testing.T) {
 		})
 	}
 }
+
+// If an owner is down from the start, Write waits for the call of Missed and passes its
+// panic on to the caller, whatever the other replicas do. The variable missed has no
+// mutex, so the race detector reports a call that Write does not wait for.
+func TestMissedOfTheDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newCluster()
+		c := build(t, 3, 2, 2, quorum.WithHealth(s.down("a")))
+		missed := 0
+		op := s.writeOp()
+		op.Missed = func(owner string, err error) {
+			require.Equal(t, "a", owner)
+			require.ErrorIs(t, err, quorum.ErrDown)
+			missed++
+			panic("ouch")
+		}
+		for i := range 100 {
+			require.PanicsWithValue(t, "ouch", func() { _, _ = quorum.Write(t.Context(), c, abc, op) })
+			require.Equal(t, i+1, missed)
+		}
+		rest(time.Second)
+		check(t, c)
+	})
+}
+
+func TestWriteMissesWhoIsDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newCluster()
+		c := build(t, 3, 2, 2, quorum.WithHealth(s.down("b")))
+		receipt, err := quorum.Write(t.Context(), c, abc, s.writeOp())
+		require.NoError(t, err)
+		require.Equal(t, []string{"a", "c"}, receipt.Acked)
+		require.Equal(t, map[string]error{"b": quorum.ErrDown}, s.missed)
+		require.Equal(t, []string{"a", "c"}, s.targets())
+
+		unavailable := view(t, c, quorum.WithHealth(s.down("b", "c")))
+		receipt, err = quorum.Write(t.Context(), unavailable, abc, s.writeOp())
+		require.ErrorIs(t, err, quorum.ErrUnavailable)
+		require.False(t, asError(t, err).Indeterminate())
+		require.Len(t, receipt.Failed, 2)
+		synctest.Wait()
+		require.Len(t, s.missed, 1, "a write that was not sent leaves no hint")
+		require.Len(t, s.done, 1)
+		check(t, c)
+	})
+}

@@ -18,20 +18,20 @@ import (
 // scenario describes one operation: the response time and the answer of each node, the
 // nodes that are down, and which answers are enough.
 type scenario struct {
-	n, standIns, primaries int
-	prefs                  []string
-	down                   map[string]bool
-	delay                  map[string]time.Duration
-	fault                  map[string]error
-	read, write            func(set int) bool // if these owners are enough; bit i: owner i
-	one                    bool               // any single reply is enough for a read
-	opts                   []quorum.Option
-	text                   string
+	n, fallbacks, primaries int
+	prefs                   []string
+	down                    map[string]bool
+	delay                   map[string]time.Duration
+	fault                   map[string]error
+	read, write             func(set int) bool // if these owners are enough; bit i: owner i
+	one                     bool               // any single reply is enough for a read
+	opts                    []quorum.Option
+	text                    string
 }
 
 func drawScenario(rng *rand.Rand) *scenario {
 	n := 2 + rng.IntN(5)
-	s := &scenario{n: n, standIns: rng.IntN(4), down: map[string]bool{}, delay: map[string]time.Duration{}, fault: map[string]error{}}
+	s := &scenario{n: n, fallbacks: rng.IntN(4), down: map[string]bool{}, delay: map[string]time.Duration{}, fault: map[string]error{}}
 	zones := make([]int, n+4)
 	for i := range n + 4 {
 		zones[i] = rng.IntN(3)
@@ -50,7 +50,7 @@ func drawScenario(rng *rand.Rand) *scenario {
 		s.primaries = 1 + rng.IntN(n)
 	}
 	s.opts = []quorum.Option{
-		quorum.WithHealth(func(node string) bool { return !s.down[node] }), quorum.WithSloppy(s.standIns),
+		quorum.WithHealth(func(node string) bool { return !s.down[node] }), quorum.WithSloppy(s.fallbacks),
 		quorum.WithPrimaries(s.primaries, s.primaries), quorum.WithStragglerTimeout(time.Hour),
 	}
 	if rng.IntN(2) == 0 {
@@ -75,7 +75,8 @@ func drawTree(rng *rand.Rand, names []string) expr.Expr {
 	var kids []expr.Expr
 	for rest := names; len(rest) > 0; {
 		k := 1 + rng.IntN(min(len(rest), len(names)-1))
-		kids, rest = append(kids, drawTree(rng, rest[:k])), rest[k:]
+		kids = append(kids, drawTree(rng, rest[:k]))
+		rest = rest[k:]
 	}
 	if rng.IntN(3) == 0 { // one of the names appears twice
 		kids = append(kids, expr.Node(names[rng.IntN(len(names))]))
@@ -119,7 +120,7 @@ type expected struct {
 	missed  map[string]error
 }
 
-// place is the state of one owner in the model, or of the stand-in that replaced it.
+// place is the state of one owner in the model, or of the fallback that replaced it.
 type place struct {
 	t                            quorum.Target
 	running, acked, failed, last bool
@@ -160,14 +161,17 @@ func (m *simulation) hopeful() bool {
 	return m.holds(func(p place) bool { return p.acked || p.running })
 }
 
-// replace lets stand-ins take over for owners that failed. It replaces all of them, or
+// replace lets fallbacks take over for owners that failed. It replaces all of them, or
 // only as many as the level needs.
 func (m *simulation) replace(now time.Duration, all bool) {
 	for i := range m.places {
 		p := &m.places[i]
 		if len(m.spare) > 0 && p.failed && !p.last && (all || !m.hopeful()) {
-			p.t.Node, m.spare = m.spare[0], m.spare[1:]
-			p.failed, p.running, p.ends = false, true, now+m.delay[p.t.Node]
+			p.t.Node = m.spare[0]
+			m.spare = m.spare[1:]
+			p.failed = false
+			p.running = true
+			p.ends = now + m.delay[p.t.Node]
 		}
 	}
 }
@@ -232,12 +236,14 @@ func (s *scenario) start(write bool) *simulation {
 	for _, owner := range s.prefs[:s.n] {
 		p := place{t: quorum.Target{Node: owner, Owner: owner}, running: true, ends: s.delay[owner]}
 		if s.down[owner] {
-			p.running, p.failed, p.first = false, true, quorum.ErrDown
+			p.running = false
+			p.failed = true
+			p.first = quorum.ErrDown
 			m.fails = append(m.fails, quorum.NodeError{Node: owner, Err: quorum.ErrDown})
 		}
 		m.places = append(m.places, p)
 	}
-	for _, node := range s.prefs[s.n:][:s.standIns] {
+	for _, node := range s.prefs[s.n:][:s.fallbacks] {
 		if !s.down[node] {
 			m.spare = append(m.spare, node)
 		}
@@ -273,7 +279,9 @@ func (s *scenario) simulate(write bool) (x expected) {
 		default:
 			continue
 		}
-		decided, x.at, x.receipt = true, now, m.receipt()
+		decided = true
+		x.at = now
+		x.receipt = m.receipt()
 		for _, p := range m.places {
 			if p.acked {
 				x.targets = append(x.targets, p.t)
@@ -283,7 +291,8 @@ func (s *scenario) simulate(write bool) (x expected) {
 			return x
 		}
 	}
-	x.done, x.missed = m.receipt(), m.missed
+	x.done = m.receipt()
+	x.missed = m.missed
 	return x
 }
 
@@ -291,7 +300,7 @@ func (s *scenario) simulate(write bool) (x expected) {
 func (s *scenario) simulateOne() (x expected) {
 	x.err = quorum.ErrUnavailable
 	absent := 0
-	for i, node := range s.prefs[:s.n+s.standIns] {
+	for i, node := range s.prefs[:s.n+s.fallbacks] {
 		t := quorum.Target{Node: node, Owner: node}
 		switch {
 		case i < s.n && s.down[node]:
@@ -305,7 +314,8 @@ func (s *scenario) simulateOne() (x expected) {
 		}
 		x.at += s.delay[node]
 		if s.fault[node] == nil {
-			x.err, x.targets = nil, []quorum.Target{t}
+			x.err = nil
+			x.targets = []quorum.Target{t}
 			return x
 		}
 		x.receipt.Failed = append(x.receipt.Failed, quorum.NodeError{Node: node, Err: s.fault[node]})
@@ -338,7 +348,8 @@ func TestAgainstAModel(t *testing.T) {
 
 func (s *scenario) cluster() *cluster {
 	sim := newCluster()
-	sim.delay, sim.fault = s.delay, s.fault
+	sim.delay = s.delay
+	sim.fault = s.fault
 	return sim
 }
 
@@ -355,7 +366,8 @@ func outcomeOf(t *testing.T, err, want error, seed uint64) string {
 }
 
 func (s *scenario) checkWrite(t *testing.T, c *quorum.Coordinator, seed uint64) string {
-	sim, want := s.cluster(), s.simulate(true)
+	sim := s.cluster()
+	want := s.simulate(true)
 	start := time.Now()
 	receipt, err := quorum.Write(t.Context(), c, s.prefs, sim.writeOp())
 	at := time.Since(start)
@@ -375,7 +387,8 @@ func (s *scenario) checkWrite(t *testing.T, c *quorum.Coordinator, seed uint64) 
 }
 
 func (s *scenario) checkRead(t *testing.T, c *quorum.Coordinator, seed uint64) string {
-	sim, want := s.cluster(), s.simulate(false)
+	sim := s.cluster()
+	want := s.simulate(false)
 	if s.one {
 		want = s.simulateOne()
 	}

@@ -35,7 +35,7 @@ func learn(m *health.Monitor, ctx *callContext, node string, took time.Duration,
 	}
 }
 
-// report passes the end of a call to the observer.
+// report passes the end of a call to the observer. The mutex is not held.
 //
 // It is not inlined. Otherwise a call needs more than the initial stack of its goroutine,
 // and takes 50 % longer.
@@ -52,7 +52,8 @@ func (o *operation) report(c *call, took time.Duration, err error) {
 // with errors of their own, so the context tells whether it was one, and not the error.
 func (c *Coordinator) observeCall(ctx *callContext, e Event) {
 	if e.Err != nil && e.Op == opRead && ctx.Err() == context.Canceled && !errors.As(e.Err, new(panicError)) {
-		e.Err, e.Canceled = nil, true
+		e.Err = nil
+		e.Canceled = true
 	}
 	c.observe(e)
 }
@@ -78,6 +79,8 @@ func (c *Coordinator) guard(op string, t Target, f func()) {
 	f()
 }
 
+// reportPanic passes a panic that guard or finishMissed has recovered to the observer, or to slog.
+//
 //go:noinline
 func (c *Coordinator) reportPanic(op string, t Target, p any) {
 	err := panicked("Missed, Done or Discard", p)
@@ -91,6 +94,8 @@ func (c *Coordinator) reportPanic(op string, t Target, p any) {
 // panicError is the panic of a user's function, with its stack.
 type panicError struct{ error }
 
+// panicked returns the error for a panic with value p in the function that what names. Call it
+// from a deferred function, so that the stack shows where the panic began.
 func panicked(what string, p any) error {
 	return panicError{fmt.Errorf("quorum: %s panicked: %v\n%s", what, p, debug.Stack())}
 }
@@ -102,4 +107,5 @@ func callPanicked(op string, p any) error {
 	return panicked("call", p)
 }
 
+// errExit is the error of a call that has neither returned nor panicked, but called runtime.Goexit.
 var errExit = errors.New("quorum: call ended its goroutine")

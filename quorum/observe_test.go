@@ -59,7 +59,8 @@ func TestPanicsInTheBackgroundAreObserved(t *testing.T) {
 			}
 		}))
 		s := newCluster()
-		s.delay["c"], s.fault["c"] = 2*time.Second, errBoom
+		s.delay["c"] = 2 * time.Second
+		s.fault["c"] = errBoom
 		op := s.writeOp()
 		op.Missed = func(owner string, _ error) { time.Sleep(time.Second); panic("missed " + owner) }
 		op.Done = func(quorum.Receipt) { panic("done") }
@@ -70,5 +71,49 @@ func TestPanicsInTheBackgroundAreObserved(t *testing.T) {
 		for _, want := range []string{"missed b", "missed c", "done"} {
 			require.ErrorContains(t, <-panics, "Missed, Done or Discard panicked: "+want)
 		}
+	})
+}
+
+func TestObserver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newCluster()
+		s.delay = map[string]time.Duration{"a": 1 * ms, "b": 2 * ms, "c": 7 * ms}
+		s.fault = map[string]error{"a": errBoom}
+		var events []quorum.Event
+		c := build(t, 3, 1, 1, quorum.WithObserver(func(e quorum.Event) { events = append(events, e) }))
+		_, err := quorum.Write(t.Context(), c, abc, s.writeOp())
+		require.NoError(t, err)
+		rest(10 * ms)
+		_, err = quorum.Read(t.Context(), c, abc, s.op())
+		require.NoError(t, err)
+		a, b, cc := quorum.Target{"a", "a"}, quorum.Target{"b", "b"}, quorum.Target{"c", "c"}
+		require.Equal(t, []quorum.Event{
+			{Op: "write", Target: a, Latency: 1 * ms, Err: errBoom},
+			{Op: "write", Target: b, Latency: 2 * ms},
+			{Op: "write", Target: cc, Latency: 7 * ms, Background: true},
+			{Op: "read", Target: a, Latency: 1 * ms, Err: errBoom},
+			{Op: "read", Target: b, Latency: 2 * ms},
+		}, events)
+		require.InDelta(t, float64(2*ms), float64(c.Stats().ReadLatency(1)), float64(2*ms)/8)
+		require.InDelta(t, float64(7*ms), float64(c.Stats().WriteLatency(1)), float64(7*ms)/8)
+		require.Zero(t, c.Stats().ReadLatency(1.5))
+		check(t, c)
+	})
+}
+
+// An observer that panics does not end the process, and the operation continues.
+func TestObserverThatPanics(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := build(t, 3, 2, 2, quorum.WithObserver(func(quorum.Event) { panic("oops") }))
+		op := quorum.Op[int]{Call: func(context.Context, quorum.Target) (int, error) { return 1, nil }}
+		_, err := quorum.Read(t.Context(), c, abc, op)
+		require.NoError(t, err)
+		_, err = quorum.Write(t.Context(), c, abc, quorum.WriteOp{Call: func(context.Context, quorum.Target) error { return nil }})
+		require.NoError(t, err)
+		errs := quorum.WriteBatch(t.Context(), c, 2, func(_ int, buf []string) []string { return append(buf, abc...) },
+			func(context.Context, string, []int) error { return nil })
+		require.NoError(t, errors.Join(errs...))
+		synctest.Wait()
+		check(t, c)
 	})
 }

@@ -15,30 +15,41 @@ import (
 type Target struct{ Node, Owner string }
 
 // operation runs the replica calls of a read, a write, a repair or a batch. It owns the
-// goroutines and their contexts, and leaves it to votes whom to call and what the answers
-// mean.
+// goroutines and their contexts. Its votes decide whom to call and what the answers mean.
 //
-// No goroutine collects the answers. Each one that finishes a call locks the mutex, counts
-// its answer, starts the calls that have become necessary, and wakes the caller if there is
-// a result. The caller holds the mutex from launch to detach, except while it sleeps.
+// No goroutine collects the answers. Each goroutine that finishes a call locks the mutex, counts
+// its answer, starts the calls that have become necessary, and wakes the caller if there is a
+// result. The caller's part is execute. Only execute, finish, expire and their like lock the
+// mutex, and each unlocks it before it returns; the other methods expect it to be held.
+//
+// Calls may outlive the caller, so the operation counts references. Whoever drops the last one
+// calls handler.ended, after which the memory may belong to another operation.
 type operation struct {
+	// These fields are set before the first call, and do not change afterwards.
 	c       *Coordinator
-	op      string // as in Event
+	op      string // opRead, opWrite, opRepair or opBatch
 	handler handler
 	votes   votes
-	parent  context.Context
-	common  *callContext // of all calls, unless each has its own
+	parent  context.Context // the caller's context
+	common  *callContext    // the context that all calls share, or nil if each has its own
 
 	mu       sync.Mutex
-	calls    []call        // by the index that votes uses
+	calls    []call        // indexed like the replicas in votes
 	failures []NodeError   // in the order in which they happened
-	reason   error         // why the count was stopped
-	cause    error         // context.Cause, if it differs from reason
+	reason   error         // why stop ended the count before it had a result
+	cause    error         // context.Cause of the caller's context, if it differs from reason
 	woken    sync.Cond     // wakes a caller that waits for nothing else, without an allocation
-	wake     chan struct{} // wakes one that also has a timer or a context
-	timer    *time.Timer   // of the next straggler timeout
-	refs     int           // the caller, and the goroutines that have not finished
-	returned bool          // the caller has left
+	wake     chan struct{} // wakes a caller that also waits for a timer or a context
+	timer    *time.Timer   // runs expire at the next straggler timeout
+	refs     int           // one for the caller, and one for each goroutine that has not finished
+
+	// returned is set when the caller leaves execute, or from the start for a repair that nobody
+	// waits for. A further call then needs a slot in the background.
+	returned bool
+
+	// timerFired is set with the last reference if it was too late to stop the timer. expire may
+	// then still use the operation, so it must not be reused.
+	timerFired bool
 }
 
 // votes is a tracker.Tracker or a tracker.Batch.
@@ -54,37 +65,38 @@ type votes interface {
 
 // handler connects an operation with the user's functions.
 type handler interface {
-	// ask makes call i.
+	// ask makes call i, on the goroutine of that call and without the mutex.
 	ask(ctx context.Context, i int, t Target) error
 	// counted is called with the mutex held, after the end of call i was counted. It returns
 	// a function to run without the mutex, or nil.
 	counted(i int) func()
-	// ended is called after the last call, when the caller has left. reusable reports that
-	// nothing refers to the operation any more.
-	ended(reusable bool)
+	// ended is called once, without the mutex, when the caller has left and all calls have ended.
+	ended()
 }
 
-// Only reads and writes have functions for these events.
+// Repairs and batches inherit these methods of handler, because they have nothing to do then.
 func (*operation) counted(int) func() { return nil }
-func (*operation) ended(bool)         {}
+func (*operation) ended()             {}
 
 // call is the call of one replica.
 type call struct {
 	callState
-	run func() // starts it; a reused operation keeps this, which saves an allocation
+	run func() // the body of the call's goroutine; a reused operation keeps it, which saves an allocation
 }
 
+// callState is the part of a call that is cleared when its operation is reused.
 type callState struct {
-	target  Target
-	ctx     *callContext
-	sent    health.Moment
-	took    time.Duration
-	err     error
-	place   *health.Replica // set while it holds a place in the background
-	running bool
-	hedged  bool
-	absent  bool // the answer to a read has no value
-	late    bool // it ended after the count had a result
+	target Target
+	ctx    *callContext    // nil until send has tried to start the call
+	sent   health.Moment   // when the call began
+	took   time.Duration   // the response time, once the call has ended
+	err    error           // why the call failed, or why the replica was not called
+	slot   *health.Replica // the replica that is charged for the call's background slot, or nil
+
+	running bool // set by send and cleared by finish: the goroutine has not been counted yet
+	hedged  bool // set by sendHedge: the quorum did not need this call
+	absent  bool // set by read.ask in a sloppy quorum: the answer has no value
+	late    bool // set by finish: the call ended after the count had a result
 }
 
 // monitor returns the monitor that learns from the calls.
@@ -95,6 +107,7 @@ func (o *operation) monitor() *health.Monitor {
 	return &o.c.shared.writeHealth
 }
 
+// pending reports whether the count has no result yet.
 func (o *operation) pending() bool { return o.votes.Result() == tracker.Pending }
 
 // plan appends the replicas that must be called now.
@@ -105,12 +118,29 @@ func (o *operation) plan(list []int) []int {
 	return list
 }
 
-// launch makes the first calls, and locks the mutex for the caller.
-func (o *operation) launch(list []int) {
-	o.woken.L, o.refs = &o.mu, 1
-	o.send(list)
+// execute is the caller's part of an operation. It starts the calls in first, and runs await with
+// the mutex held, which await gives up only inside sleep. When execute returns, the operation
+// may have been reused, so await must copy whatever the caller needs.
+func (o *operation) execute(first []int, await func()) {
+	o.woken.L = &o.mu
+	o.refs = 1
+	o.send(first) // without the mutex, so that a quick call does not block on it
+
 	o.mu.Lock()
+	defer func() {
+		o.returned = true
+		last := o.unref()
+		if !last {
+			// The remaining calls keep the coordinator from closing, until endInBackground.
+			o.c.shared.inFlight.Add(1)
+		}
+		o.mu.Unlock()
+		if last {
+			o.handler.ended()
+		}
+	}()
 	o.expireIn(o.c.straggler)
+	await()
 }
 
 // advance makes the calls that the last change has made necessary, and reports whether
@@ -128,19 +158,22 @@ func (o *operation) advance() (sent bool) {
 }
 
 // send starts a goroutine for each replica of the list, which it overwrites. Once the caller
-// has left, a call fails unless it gets a place in the background.
+// has left, a call fails unless it gets a slot in the background.
 func (o *operation) send(list []int) {
-	contexts, now, sent := o.contexts(len(list)), health.Now(), list[:0]
+	contexts := o.contexts(len(list))
+	now := health.Now()
+	sent := list[:0]
 	for k, i := range list {
 		c := &o.calls[i]
 		if i >= o.c.n {
 			c.target.Owner = o.calls[o.votes.Owner(i)].target.Node
 		}
-		c.sent, c.ctx = now, o.common
+		c.sent = now
+		c.ctx = o.common
 		if contexts != nil {
 			c.ctx = &contexts[k]
 		}
-		if o.returned && !o.takePlace(c) {
+		if o.returned && !o.takeSlot(c) {
 			o.fail(i, ErrSilent)
 			continue
 		}
@@ -150,9 +183,11 @@ func (o *operation) send(list []int) {
 		}
 		sent = append(sent, i)
 	}
+
 	o.refs += len(sent)
 	o.c.shared.calls.Add(uint64(len(sent)))
-	for _, i := range sent { // last, because launch does not hold the mutex
+	// The goroutines start last, because execute calls send without the mutex.
+	for _, i := range sent {
 		go o.calls[i].run()
 	}
 }
@@ -171,7 +206,9 @@ func (o *operation) contexts(n int) []callContext {
 	contexts := make([]callContext, n)
 	for k := range contexts {
 		c := &contexts[k]
-		c.parent, c.deadline, c.follows = o.parent, deadline, deadline == nil
+		c.parent = o.parent
+		c.deadline = deadline
+		c.follows = deadline == nil
 	}
 	return contexts
 }
@@ -188,24 +225,29 @@ func (o *operation) run(i int) {
 	err = o.handler.ask(o.calls[i].ctx, i, o.calls[i].target)
 }
 
-// finish counts the end of call i.
+// finish counts the end of call i, and drops the reference of its goroutine.
 func (o *operation) finish(i int, err error) {
 	c := &o.calls[i]
 	took := c.sent.Since()
 	if o.c.observer != nil {
 		o.report(c, took, err)
 	}
+
 	o.mu.Lock()
 	learn(o.monitor(), c.ctx, c.target.Node, took, err)
-	c.running, c.took, c.late = false, took, !o.pending()
-	if c.place != nil {
-		o.c.shared.background.Release(c.place)
+	c.running = false
+	c.took = took
+	c.late = !o.pending()
+	if c.slot != nil {
+		o.c.shared.background.Release(c.slot)
 	}
 	if err == nil {
 		o.votes.Ack(i, !c.absent)
 	} else {
 		o.fail(i, err)
 	}
+
+	// A new call wakes the caller too, who must watch whether it becomes overdue.
 	if sent := o.advance(); !o.returned && (sent || !o.pending()) {
 		o.signal()
 	}
@@ -214,7 +256,12 @@ func (o *operation) finish(i int, err error) {
 		o.c.guard(o.op, c.target, after)
 		o.mu.Lock()
 	}
-	o.unref()
+	last := o.unref()
+	o.mu.Unlock()
+
+	if last {
+		o.endInBackground()
+	}
 }
 
 // fail records that replica i has failed, or is not called.
@@ -232,6 +279,7 @@ func (o *operation) stop(reason, cause error) {
 	}
 }
 
+// signal wakes the caller, in whichever of its two ways it sleeps.
 func (o *operation) signal() {
 	o.woken.Signal()
 	select {
@@ -251,6 +299,7 @@ func (o *operation) sleep(d time.Duration) {
 		o.woken.Wait()
 		return
 	}
+
 	if o.wake == nil {
 		o.wake = make(chan struct{}, 1)
 	}
@@ -260,6 +309,7 @@ func (o *operation) sleep(d time.Duration) {
 		defer timer.Stop()
 		timeout = timer.C
 	}
+
 	o.mu.Unlock()
 	select {
 	case <-o.wake:
@@ -272,37 +322,24 @@ func (o *operation) sleep(d time.Duration) {
 	}
 }
 
-// detach ends the caller's part, and unlocks the mutex. If calls are left, they keep the
-// coordinator from closing.
-func (o *operation) detach() {
-	o.returned = true
+// unref drops one reference, and reports whether it was the last. Then the caller of unref must
+// end the operation, after it has unlocked the mutex.
+func (o *operation) unref() (last bool) {
 	o.refs--
 	if o.refs > 0 {
-		o.c.shared.inFlight.Add(1)
-		o.mu.Unlock()
-		return
+		return false
 	}
-	o.end()
+	o.timerFired = o.timer != nil && !o.timer.Stop()
+	return true
 }
 
-// unref ends the part of a goroutine, and unlocks the mutex.
-func (o *operation) unref() {
-	o.refs--
-	if o.refs > 0 {
-		o.mu.Unlock()
-		return
-	}
+// endInBackground ends an operation that has outlived its caller. The mutex is not held.
+func (o *operation) endInBackground() {
 	defer o.c.shared.end()
 	if o.op == opWrite {
-		o.c.guard(o.op, o.calls[0].target, o.end) // for Done
+		// A write calls the user's Done, which may panic.
+		o.c.guard(o.op, o.calls[0].target, o.handler.ended)
 	} else {
-		o.end()
+		o.handler.ended()
 	}
-}
-
-// end ends the operation, and unlocks the mutex.
-func (o *operation) end() {
-	reusable := o.timer == nil || o.timer.Stop()
-	o.mu.Unlock()
-	o.handler.ended(reusable)
 }

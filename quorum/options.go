@@ -22,15 +22,15 @@ type config struct {
 	system     *expr.System
 	zones      func(node string) string
 	health     func(node string) bool
-	standIns   int
-	pr, pw     int
-	hedge      *hedger
+	fallbacks  int     // the maximum number of fallbacks for one operation
+	pr, pw     int     // the owners that must answer a read and a write themselves
+	hedge      *hedger // nil without WithHedge
 	repair     RepairMode
-	background int
-	straggler  time.Duration
+	background int           // the maximum number of background calls
+	straggler  time.Duration // the timeout of each call of a write or a repair
 	observer   func(Event)
 
-	given options.Given // by the last list of options
+	given options.Given // which options the last call of New or With has passed
 }
 
 const (
@@ -48,20 +48,26 @@ const (
 	defaultBackground = 1024
 	defaultStraggler  = 10 * time.Second
 
-	// The least times after which a call is overdue. A fallback weakens consistency, so the
-	// calls that it can replace get longer.
+	// A call is overdue after these times at the earliest. A fallback weakens consistency, so a
+	// call that a fallback would replace gets more time than one that another owner would.
 	nextOwnerAfter = 100 * time.Millisecond
-	standInAfter   = 250 * time.Millisecond
+	fallbackAfter   = 250 * time.Millisecond
 )
 
 // WithReadLevel makes reads wait for l instead of r replicas.
 func WithReadLevel(l Level) Option {
-	return func(c *config) { c.readLevel = &l; c.given.Note(optReadLevel) }
+	return func(c *config) {
+		c.readLevel = &l
+		c.given.Note(optReadLevel)
+	}
 }
 
 // WithWriteLevel makes writes wait for l instead of w replicas.
 func WithWriteLevel(l Level) Option {
-	return func(c *config) { c.writeLevel = &l; c.given.Note(optWriteLevel) }
+	return func(c *config) {
+		c.writeLevel = &l
+		c.given.Note(optWriteLevel)
+	}
 }
 
 // WithSystem makes reads and writes wait for quorums of s. It replaces r, w and the levels
@@ -69,23 +75,32 @@ func WithWriteLevel(l Level) Option {
 // options. n must be the number of its nodes, and a view made by [Coordinator.With] takes n
 // from the system. The first n names of a call must be exactly its nodes, in any order.
 func WithSystem(s *expr.System) Option {
-	return func(c *config) { c.system = s; c.given.Note(optSystem) }
+	return func(c *config) {
+		c.system = s
+		c.given.Note(optSystem)
+	}
 }
 
 // WithZones sets the function that returns the zone of a node, which zone levels need. An
 // operation fails if the function returns "" for one of its nodes.
 func WithZones(f func(node string) string) Option {
-	return func(c *config) { c.zones = f; c.need(f != nil, "WithZones") }
+	return func(c *config) {
+		c.zones = f
+		c.needFunc(f != nil, "WithZones")
+	}
 }
 
 // WithHealth sets the function that reports whether a node is up. Owners that are down are
 // not called, and an operation that cannot succeed without them fails at once. The function
 // is called for every replica of every operation. By default all nodes are up.
 func WithHealth(f func(node string) bool) Option {
-	return func(c *config) { c.health = f; c.need(f != nil, "WithHealth") }
+	return func(c *config) {
+		c.health = f
+		c.needFunc(f != nil, "WithHealth")
+	}
 }
 
-// WithSloppy makes the quorum sloppy: up to standIns of the names after the first n are
+// WithSloppy makes the quorum sloppy: up to the given number of names after the first n are
 // fallback replicas, which take the place of owners that are down or fail. Target.Owner is
 // the owner for whom the node keeps a hint, or answers from its hints. A fallback acts for
 // one owner, and if it fails, the next one follows. The default is 0. [Coordinator.Strict]
@@ -94,7 +109,7 @@ func WithHealth(f func(node string) bool) Option {
 // A fallback is also called for an owner whose answer is needed and overdue, and in a write
 // for one that is silent or reaches the straggler timeout. A fallback without a hint cannot
 // report that a key does not exist ([Op.Absent]).
-func WithSloppy(standIns int) Option { return func(c *config) { c.standIns = standIns } }
+func WithSloppy(fallbacks int) Option { return func(c *config) { c.fallbacks = fallbacks } }
 
 // WithPrimaries requires that at least pr answers to a read and pw acknowledgments of a
 // write come from the owners themselves, 0 ≤ pr, pw ≤ n. The default is 0 for both.
@@ -115,7 +130,10 @@ func WithRepair(m RepairMode) Option { return func(c *config) { c.repair = m } }
 // it ([ErrSilent]) unless the level needs it, and a fallback or a hint takes its place. It
 // is used again when it answers, or after the straggler timeout at the latest.
 func WithMaxBackground(calls int) Option {
-	return func(c *config) { c.background = calls; c.given.Note(optBackground) }
+	return func(c *config) {
+		c.background = calls
+		c.given.Note(optBackground)
+	}
 }
 
 // WithStragglerTimeout sets the longest duration of a replica call of a write or a repair.
@@ -128,7 +146,10 @@ func WithStragglerTimeout(d time.Duration) Option { return func(c *config) { c.s
 // Done and Discard on these goroutines. Without an observer they go to slog, and so do
 // panics of f itself.
 func WithObserver(f func(Event)) Option {
-	return func(c *config) { c.observer = f; c.need(f != nil, "WithObserver") }
+	return func(c *config) {
+		c.observer = f
+		c.needFunc(f != nil, "WithObserver")
+	}
 }
 
 // RepairMode determines whether a read updates the replicas that returned a value different
@@ -148,8 +169,9 @@ const (
 	RepairBlocking
 )
 
-func (c *config) need(ok bool, option string) {
-	if !ok {
+// needFunc records an error if an option was given a nil function.
+func (c *config) needFunc(given bool, option string) {
+	if !given {
 		c.given.Fail("%s(nil), want a function", option)
 	}
 }
@@ -177,8 +199,8 @@ func (c *config) check() error {
 		return err
 	}
 	switch {
-	case c.standIns < 0:
-		return fmt.Errorf("quorum: number of stand-ins is %d, want 0 or more", c.standIns)
+	case c.fallbacks < 0:
+		return fmt.Errorf("quorum: number of fallbacks is %d, want 0 or more", c.fallbacks)
 	case c.pr < 0 || c.pr > c.n || c.pw < 0 || c.pw > c.n:
 		return fmt.Errorf("quorum: numbers of primaries are %d and %d, want 0 to n = %d", c.pr, c.pw, c.n)
 	case c.repair > RepairBlocking:
@@ -191,8 +213,8 @@ func (c *config) check() error {
 	return nil
 }
 
-// checkSystem checks the system, and adapts n and the levels to it.
-func (c *config) checkSystem(view bool) error {
+// checkSystem checks the system, if there is one, and drops the levels that it replaces.
+func (c *config) checkSystem() error {
 	switch {
 	case c.given.Has(optSystem) && (c.system == nil || len(c.system.Nodes()) == 0):
 		return errors.New("quorum: system is nil or zero, want one that expr.NewSystem made")
@@ -200,8 +222,6 @@ func (c *config) checkSystem(view bool) error {
 		return nil
 	case c.given.Has(optReadLevel | optWriteLevel):
 		return errors.New("quorum: both a level and a system are given, want only one of them")
-	case view && c.given.Has(optSystem):
-		c.n = len(c.system.Nodes())
 	}
 	if nodes := len(c.system.Nodes()); nodes != c.n {
 		return fmt.Errorf("quorum: n is %d and the system has %d nodes, want the same", c.n, nodes)

@@ -7,20 +7,21 @@ import (
 	"github.com/distkit/distkit/quorum/internal/tracker"
 )
 
-// usable checks a preference list, and returns its owners and at most that many fallbacks.
-// op is the name of the operation for an error.
-func (c *Coordinator) usable(op string, prefs []string, standIns int) ([]string, error) {
+// usable checks a preference list, and returns its owners followed by at most the given number of
+// fallbacks. op is the name of the operation for an error.
+func (c *Coordinator) usable(op string, prefs []string, fallbacks int) ([]string, error) {
 	if len(prefs) < c.n {
 		return nil, &Error{Op: op, reason: fmt.Errorf("%w: %d nodes given, want %d", ErrUnavailable, len(prefs), c.n)}
 	}
-	prefs = prefs[:c.n+min(len(prefs)-c.n, standIns)]
-	if node, ok := repeated(prefs); ok { // it must not answer twice
+	prefs = prefs[:c.n+min(len(prefs)-c.n, fallbacks)]
+	if node, ok := repeated(prefs); ok { // one node must not count as two answers
 		return nil, fmt.Errorf("quorum: node %q is given twice", node)
 	}
 	return prefs, nil
 }
 
-// repeated returns a node that is listed twice.
+// repeated returns a node that is listed twice. It sorts a long list, and compares all pairs of a
+// short one, which needs no allocation.
 func repeated(prefs []string) (node string, ok bool) {
 	if len(prefs) > 16 {
 		prefs = slices.Sorted(slices.Values(prefs))

@@ -55,7 +55,7 @@ type Op[T any] struct {
 // Result is the answer to a read.
 type Result[T any] struct {
 	Value    T           // the merged value
-	Replies  []Reply[T]  // those that met the level, in the order of the preference list
+	Replies  []Reply[T]  // the answers that met the level, in the order of the preference list
 	Failed   []NodeError // replicas that had failed by then, or were down
 	Repaired []string    // replicas that the read itself has repaired
 }
@@ -68,11 +68,11 @@ type Reply[T any] struct {
 	Hedged  bool // called because another one was slow
 }
 
-// read is a read in progress. Its state is reused.
+// read is a read in progress. It is reused through shared.unusedReads.
 type read[T any] struct {
 	ballot
 	fn     Op[T]
-	values []T // by call
+	values []T // the answer of each call, written by the goroutine of that call
 	first  int // the call that was answered first, or -1
 }
 
@@ -99,6 +99,7 @@ func Read[T any](ctx context.Context, c *Coordinator, prefs []string, op Op[T]) 
 		return res, ErrClosed
 	}
 	defer c.shared.end()
+
 	if c.read.one && c.repair == RepairNone && (c.hedge == nil || c.n == 1) {
 		res, err = readOne(ctx, c, prefs, &op)
 	} else {
@@ -125,16 +126,18 @@ func readMany[T any](ctx context.Context, c *Coordinator, prefs []string, op *Op
 	if c.hedge != nil {
 		r.planHedges(prefs[:c.n])
 	} else {
-		r.patience = standInAfter
+		r.patience = fallbackAfter
 	}
 	list, err := r.firstCalls(make([]int, 0, 8))
 	if err != nil {
 		return res, err
 	}
-	r.launch(list)
-	r.wait()
-	res, err = r.result()
-	r.detach()
+
+	r.execute(list, func() {
+		r.wait()
+		res, err = r.result()
+	})
+
 	if err == nil && op.Merge != nil {
 		res.Value = res.Replies[0].Value
 		for _, reply := range res.Replies[1:] {
@@ -157,18 +160,21 @@ func newRead[T any](ctx context.Context, c *Coordinator, prefs []string, op *Op[
 	if r == nil { // there is none, or only one for values of another type
 		r = new(read[T])
 	}
-	r.fn, r.first = *op, -1
+	r.fn = *op
+	r.first = -1
 	err := r.prepare(ctx, c, opRead, r, &c.read, p, prefs)
 	r.values = slices.Grow(r.values[:0], len(r.calls))[:len(r.calls)]
 	return r, err
 }
 
-// result cancels the calls in progress, and returns the replies that arrived in time, also
-// with an error. The value is that of the first one.
+// result cancels the calls in progress, and returns the replies that arrived in time, even if it
+// also returns an error. The value of the result is the answer that arrived first.
 func (r *read[T]) result() (res Result[T], err error) {
-	why, running, answers := cmp.Or(r.reason, context.Canceled), 0, 0
+	why := cmp.Or(r.reason, context.Canceled)
+	var running, answers int
 	for i := range r.calls {
-		if c := &r.calls[i]; c.running {
+		c := &r.calls[i]
+		if c.running {
 			c.ctx.cancel(why)
 			running++
 		} else if c.ctx != nil && c.err == nil && !c.late {
@@ -180,10 +186,12 @@ func (r *read[T]) result() (res Result[T], err error) {
 	} else if r.common != nil {
 		r.common.cancel(why)
 	}
-	res.Replies, res.Failed = make([]Reply[T], 0, answers), slices.Clip(r.failures)
+
+	res.Replies = make([]Reply[T], 0, answers)
+	res.Failed = slices.Clip(r.failures)
 	for i := range r.tracker.All(tracker.Acked) {
 		if c := &r.calls[i]; !c.late {
-			res.Replies = append(res.Replies, Reply[T]{c.target, r.values[i], c.took, c.hedged})
+			res.Replies = append(res.Replies, Reply[T]{Target: c.target, Value: r.values[i], Latency: c.took, Hedged: c.hedged})
 		}
 	}
 	if r.first >= 0 {
@@ -192,9 +200,10 @@ func (r *read[T]) result() (res Result[T], err error) {
 	return res, r.verdict()
 }
 
+// ask reads from one replica. The absent value of a fallback becomes ErrNoHint.
 func (r *read[T]) ask(ctx context.Context, i int, t Target) (err error) {
 	r.values[i], err = r.fn.Call(ctx, t)
-	if err != nil || r.c.standIns == 0 {
+	if err != nil || r.c.fallbacks == 0 {
 		return err
 	}
 	r.calls[i].absent = r.fn.absent(&r.values[i])
@@ -205,6 +214,7 @@ func (r *read[T]) ask(ctx context.Context, i int, t Target) (err error) {
 	return nil
 }
 
+// counted notes which answer came first, and has an answer that came too late discarded.
 func (r *read[T]) counted(i int) func() {
 	c := &r.calls[i]
 	if r.returned {
@@ -215,6 +225,7 @@ func (r *read[T]) counted(i int) func() {
 	}
 	switch {
 	case c.err != nil:
+		// There is no value.
 	case c.late:
 		r.c.shared.late.Add(1)
 		if r.fn.Discard != nil {
@@ -226,7 +237,8 @@ func (r *read[T]) counted(i int) func() {
 	return nil
 }
 
-func (r *read[T]) ended(bool) {
+// ended makes the read available for reuse. A read has no timer that could still refer to it.
+func (r *read[T]) ended() {
 	unused := &r.c.shared.unusedReads
 	r.reset()
 	clear(r.values)

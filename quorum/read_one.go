@@ -17,9 +17,9 @@ type inlineRead[T any] struct {
 	c      *Coordinator
 	fn     Op[T]
 	prefs  []string
-	owner  int // the index of the replica in prefs
-	reply  [1]Reply[T]
-	backup *backupRead[T] // set by Overdue
+	owner  int            // the index in prefs of the replica that is called
+	reply  [1]Reply[T]    // the memory of Result.Replies, which saves an allocation
+	backup *backupRead[T] // set by Overdue; the caller may read it after Unwatch
 }
 
 // backupRead reads from the other replicas while the caller is held up in the first call.
@@ -30,9 +30,10 @@ type backupRead[T any] struct {
 	err  error
 }
 
-// readOne returns the first answer.
+// readOne performs a read that needs one answer. It calls the first owner that is neither down nor
+// silent on the caller's goroutine.
 func readOne[T any](ctx context.Context, c *Coordinator, prefs []string, op *Op[T]) (res Result[T], err error) {
-	if prefs, err = c.usable(opRead, prefs, c.standIns); err != nil {
+	if prefs, err = c.usable(opRead, prefs, c.fallbacks); err != nil {
 		c.shared.reads.Add(1)
 		return res, err
 	}
@@ -46,24 +47,27 @@ func readOne[T any](ctx context.Context, c *Coordinator, prefs []string, op *Op[
 			c.shared.inline.Add(1)
 			r := &inlineRead[T]{ctx: callContext{parent: ctx, follows: true}, c: c, fn: *op, prefs: prefs, owner: i}
 			if err := r.ask(); err != nil {
-				return r.goOn(err)
+				return r.recoverFrom(err)
 			}
-			res.Value, res.Replies = r.reply[0].Value, r.reply[:]
+			res.Value = r.reply[0].Value
+			res.Replies = r.reply[:]
 			return res, nil
 		}
 	}
 	c.shared.reads.Add(1)
-	return readInTurn(ctx, c, prefs, op, -1, nil)
+	return readInTurn(ctx, c, prefs, op, noneTried, nil)
 }
 
-// ask makes the call. The caller's replica has the first word: if it answers, the backup is
-// dismissed, even if that was faster.
+// ask makes the call. If the replica answers, its answer is the result and the backup is
+// dismissed, even if the backup was faster.
 func (r *inlineRead[T]) ask() (err error) {
-	s, reply := r.c.shared, &r.reply[0]
-	reply.Target = Target{r.prefs[r.owner], r.prefs[r.owner]}
+	s := r.c.shared
+	reply := &r.reply[0]
+	reply.Target = Target{Node: r.prefs[r.owner], Owner: r.prefs[r.owner]}
 	deadline, _ := r.ctx.parent.Deadline()
 	s.watchdog.Watch(&r.Watch, r, deadline)
-	err = errExit
+
+	err = errExit // unless Call returns or panics
 	defer func() {
 		r.Unwatch()
 		if p := recover(); p != nil {
@@ -82,15 +86,17 @@ func (r *inlineRead[T]) ask() (err error) {
 	return err
 }
 
-// Overdue starts the backup.
+// Overdue starts the backup. The watchdog calls it while the caller is still in the first call.
 func (r *inlineRead[T]) Overdue() {
 	if len(r.prefs) == 1 {
 		return
 	}
-	s, prefs := r.c.shared, slices.Clone(r.prefs)
+	s := r.c.shared
+	prefs := slices.Clone(r.prefs) // the backup may outlive the caller, who owns the slice
 	s.readHealth.Overdue(prefs[r.owner], r.Sent)
 	b := &backupRead[T]{ctx: callContext{parent: r.ctx.parent, follows: true}, done: make(chan struct{})}
 	r.backup = b
+
 	s.inFlight.Add(1)
 	go func() {
 		defer s.end()
@@ -100,17 +106,18 @@ func (r *inlineRead[T]) Overdue() {
 				b.err = &Error{Op: opRead, reason: ErrNoQuorum, cause: panicked("health function", p)}
 			}
 		}()
-		b.err = errExit
+		b.err = errExit // unless readInTurn returns or panics
 		b.res, b.err = readInTurn(&b.ctx, r.c, prefs, &r.fn, r.owner, ErrSilent)
 		if b.err == nil || IsPermanent(b.err) {
-			r.ctx.cancel(context.Canceled)
+			r.ctx.cancel(context.Canceled) // releases the caller from the first call
 		}
 	}()
 }
 
 // dismiss cancels the backup, and discards its answer if it has one.
 func (r *inlineRead[T]) dismiss() {
-	b, s := r.backup, r.c.shared
+	s := r.c.shared
+	b := r.backup
 	r.backup = nil
 	b.ctx.cancel(context.Canceled)
 	s.inFlight.Add(1)
@@ -123,12 +130,16 @@ func (r *inlineRead[T]) dismiss() {
 	}()
 }
 
-// goOn returns the result of a read whose first call has failed.
-func (r *inlineRead[T]) goOn(err error) (Result[T], error) {
+// recoverFrom returns the result of a read whose first call has failed with err. It waits for the
+// backup, or calls the other replicas itself if there is none.
+func (r *inlineRead[T]) recoverFrom(err error) (Result[T], error) {
 	b := r.backup
 	if b == nil {
 		return readInTurn(r.ctx.parent, r.c, r.prefs, &r.fn, r.owner, err)
 	}
+
+	// The backup lists the first replica as silent. If the call failed without being canceled,
+	// its own error says more.
 	failedItself := r.ctx.Err() != context.Canceled
 	<-b.done
 	failed := b.res.Failed
@@ -141,14 +152,17 @@ func (r *inlineRead[T]) goOn(err error) (Result[T], error) {
 	return b.res, b.err
 }
 
-// readInTurn calls one replica after the other until one answers. Owner tried was called
-// before and has failed with the given error, unless tried is -1.
+// noneTried tells readInTurn that no owner was called before.
+const noneTried = -1
+
+// readInTurn calls one replica after the other until one answers. tried is the index of an owner
+// that was called before and has failed with the given error, or noneTried.
 func readInTurn[T any](ctx context.Context, c *Coordinator, prefs []string, op *Op[T], tried int, failure error) (Result[T], error) {
 	r, err := newRead(ctx, c, prefs, op, tracker.OneByOne)
 	if err != nil {
 		return Result[T]{}, err
 	}
-	if tried >= 0 {
+	if tried != noneTried {
 		r.fail(tried, failure)
 	}
 	for _, i := range r.silent() {
@@ -158,14 +172,16 @@ func readInTurn[T any](ctx context.Context, c *Coordinator, prefs []string, op *
 		r.stop(contextReason(ctx))
 	}
 	list := r.plan(nil)
-	if tried < 0 && r.tracker.Result() == tracker.Lost {
+	if tried == noneTried && r.tracker.Result() == tracker.Lost {
 		return Result[T]{}, &Error{Op: opRead, Failed: r.failures, reason: ErrUnavailable}
 	}
-	r.launch(list)
-	r.wait()
-	r.listInTurn(tried)
-	res, err := r.result()
-	r.detach()
+
+	var res Result[T]
+	r.execute(list, func() {
+		r.wait()
+		r.listInTurn(tried)
+		res, err = r.result()
+	})
 	if err != nil {
 		return Result[T]{}, err
 	}
@@ -174,13 +190,15 @@ func readInTurn[T any](ctx context.Context, c *Coordinator, prefs []string, op *
 
 // listInTurn lists the failures in the order of the preference list, as far as the read has
 // come. An owner that it passed over or left waiting is listed as silent.
-func (r *read[T]) listInTurn(last int) {
+func (r *read[T]) listInTurn(tried int) {
+	last := tried // the last replica that the read has come to
 	result := r.tracker.Result()
 	for i := range r.calls {
 		if r.calls[i].ctx != nil || result == tracker.Lost {
 			last = max(last, i)
 		}
 	}
+
 	r.failures = nil
 	for i := range last + 1 {
 		err := r.calls[i].err

@@ -160,40 +160,6 @@ func TestReadRefusesBadCalls(t *testing.T) {
 	check(t, c)
 }
 
-func TestReadOneAfterTheOther(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newCluster()
-		s.delay = map[string]time.Duration{"a": 3 * ms, "b": 1 * ms, "d": 2 * ms}
-		s.fault = map[string]error{"a": errBoom, "c": errBoom}
-		s.value["d"] = 4
-		c := build(t, 3, 1, 3, quorum.WithHealth(s.down("b")), quorum.WithSloppy(2))
-		res, err := quorum.Read(t.Context(), c, abcde, s.op())
-		require.NoError(t, err)
-		require.Equal(t, 4, res.Value)
-		require.Equal(t, quorum.Target{Node: "d", Owner: "a"}, res.Replies[0].Target)
-		require.Equal(t, 2*ms, res.Replies[0].Latency)
-		require.Equal(t, []quorum.NodeError{{"b", quorum.ErrDown}, {"a", errBoom}, {"c", errBoom}}, byNode(res.Failed, "b", "a", "c"))
-		require.Equal(t, []string{"a", "c", "d for a"}, s.targets())
-
-		s.fault["a"] = quorum.Permanent(errBoom)
-		_, err = quorum.Read(t.Context(), c, abcde, s.op())
-		require.ErrorIs(t, err, errBoom)
-		require.NotErrorIs(t, err, quorum.ErrNoQuorum)
-		require.Len(t, s.asked, 4)
-
-		s.fault = map[string]error{"a": errBoom, "c": errBoom, "d": errBoom, "e": errBoom}
-		_, err = quorum.Read(t.Context(), c, abcde, s.op())
-		require.ErrorIs(t, err, quorum.ErrNoQuorum)
-		require.Len(t, asError(t, err).Failed, 5)
-
-		ctx, cancel := context.WithTimeout(t.Context(), 1*ms)
-		defer cancel()
-		_, err = quorum.Read(ctx, c, abcde, s.op())
-		require.ErrorIs(t, err, context.DeadlineExceeded)
-		check(t, c)
-	})
-}
-
 // byNode returns the errors in the order of the names.
 func byNode(errs []quorum.NodeError, names ...string) []quorum.NodeError {
 	var out []quorum.NodeError
@@ -212,28 +178,6 @@ func view(t *testing.T, c *quorum.Coordinator, opts ...quorum.Option) *quorum.Co
 	v, err := c.With(opts...)
 	require.NoError(t, err)
 	return v
-}
-
-func TestSloppyRead(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newCluster()
-		s.delay = map[string]time.Duration{"a": 1 * ms, "b": 1 * ms, "d": 4 * ms}
-		s.fault = map[string]error{"b": errBoom}
-		s.value = map[string]int{"d": 9}
-		c := build(t, 3, 2, 2, quorum.WithHealth(s.down("c")), quorum.WithSloppy(2))
-		res, err := quorum.Read(t.Context(), c, abcde, s.op())
-		require.NoError(t, err)
-		require.Equal(t, 9, res.Value)
-		require.Equal(t, []string{"a", "b", "d for b"}, s.targets(), "stand-ins only as needed")
-		require.Equal(t, quorum.Target{Node: "d", Owner: "b"}, res.Replies[1].Target)
-
-		s.asked = nil
-		_, err = quorum.Read(t.Context(), view(t, c, quorum.WithPrimaries(2, 0)), abcde, s.op())
-		require.ErrorIs(t, err, quorum.ErrNoQuorum, "a stand-in is no owner")
-		_, err = quorum.Read(t.Context(), view(t, c, quorum.WithPrimaries(1, 0)), abcde, s.op())
-		require.NoError(t, err)
-		check(t, c)
-	})
 }
 
 func TestCallsThatPanicOrExit(t *testing.T) {

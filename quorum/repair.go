@@ -30,6 +30,7 @@ func repairReplicas[T any](ctx context.Context, c *Coordinator, prefs []string, 
 			stale = append(stale, reply.Target)
 		}
 	}
+
 	need := &c.write
 	if c.repair == RepairAsync {
 		if stale == nil {
@@ -42,24 +43,26 @@ func repairReplicas[T any](ctx context.Context, c *Coordinator, prefs []string, 
 		return nil, err
 	}
 	for _, t := range same {
-		p.tracker.Ack(p.start(prefs, t), true)
+		const found = true
+		p.tracker.Ack(p.start(prefs, t), found)
 	}
-	// Every replica begins without the key, so there is nothing to write back. Repair would
-	// create the key.
+	// If all replies agree, there is nothing to write once they are a write quorum. Nor is there
+	// if the key is absent: every replica begins without it, and Repair would create it.
 	if stale == nil && (!p.pending() || op.absent(&p.value)) {
 		return nil, nil
 	}
+
 	var list []int
 	if c.repair == RepairAsync || !p.pending() {
 		for _, t := range stale {
 			list = append(list, p.start(prefs, t))
 		}
 		p.tracker.Stop()
-		p.returned = true
-		p.launch(list)
-		p.detach()
+		p.returned = true // so that each call needs a slot in the background
+		p.execute(list, func() {})
 		return nil, nil
 	}
+
 	silent := p.silent()
 	for _, i := range silent {
 		p.tracker.Avoid(i)
@@ -72,16 +75,18 @@ func repairReplicas[T any](ctx context.Context, c *Coordinator, prefs []string, 
 	if list, err = p.firstCalls(list); err != nil {
 		return nil, err
 	}
-	p.launch(list)
-	defer p.detach()
-	p.wait()
-	p.moveToBackground()
-	for i := range p.tracker.All(tracker.Acked) {
-		if p.calls[i].ctx != nil {
-			repaired = append(repaired, p.calls[i].target.Node)
+	p.execute(list, func() {
+		p.wait()
+		p.moveToBackground()
+		for i := range p.tracker.All(tracker.Acked) {
+			// A replica without a context was not called, but has agreed from the start.
+			if p.calls[i].ctx != nil {
+				repaired = append(repaired, p.calls[i].target.Node)
+			}
 		}
-	}
-	return repaired, p.verdict()
+		err = p.verdict()
+	})
+	return repaired, err
 }
 
 // start counts a replica that has answered the read as running, and returns its index.

@@ -2,6 +2,7 @@ package quorum_test
 
 import (
 	"context"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -105,7 +106,7 @@ func TestRepairBlockingGoesOnToOthers(t *testing.T) {
 	})
 }
 
-func TestRepairOfStandIns(t *testing.T) {
+func TestRepairOfFallbacks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newCluster()
 		s.value = map[string]int{"a": 3}
@@ -160,6 +161,38 @@ func TestAnAbsentKeyIsNotWrittenBack(t *testing.T) {
 		op.Absent = func(v int) bool { return v < 0 }
 		_, err = quorum.Read(t.Context(), c, abc, op)
 		require.ErrorIs(t, err, errBoom, "now 0 is a value")
+		check(t, c)
+	})
+}
+
+func TestRepairsThatFail(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newCluster()
+		s.value = map[string]int{"a": 2}
+		var mu sync.Mutex
+		var events []error
+		c := build(t, 2, 2, 2, quorum.WithRepair(quorum.RepairAsync), quorum.WithObserver(func(e quorum.Event) {
+			mu.Lock()
+			defer mu.Unlock()
+			if e.Op == "repair" {
+				events = append(events, e.Err)
+			}
+		}))
+		op := s.op()
+		op.Repair = func(context.Context, quorum.Target, int) error { panic("ouch") }
+		_, err := quorum.Read(t.Context(), c, []string{"a", "b"}, op)
+		require.NoError(t, err)
+		synctest.Wait()
+		require.Len(t, events, 1)
+		require.ErrorContains(t, events[0], "repair panicked: ouch\n")
+		require.Zero(t, c.Stats().Repaired)
+
+		blocking := view(t, c, quorum.WithRepair(quorum.RepairBlocking), quorum.WithZones(zoneOf), quorum.WithWriteLevel(quorum.InZone("x", quorum.One())))
+		_, err = quorum.Read(t.Context(), blocking, []string{"a", "b"}, s.op())
+		require.ErrorIs(t, err, quorum.ErrUnavailable, "no write quorum to write back to")
+		nowhere := view(t, c, quorum.WithRepair(quorum.RepairBlocking), quorum.WithZones(func(string) string { return "" }), quorum.WithWriteLevel(quorum.EachZone(quorum.One())))
+		_, err = quorum.Read(t.Context(), nowhere, []string{"a", "b"}, s.op())
+		require.EqualError(t, err, `quorum: node "a" has no zone`)
 		check(t, c)
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/quorum"
 	"github.com/stretchr/testify/require"
 )
@@ -83,5 +84,26 @@ func TestReadsInAndOutOfBubbles(t *testing.T) {
 	for range 20 {
 		read(t)
 		synctest.Test(t, read)
+	}
+}
+
+// TestAllocations limits the allocations of common operations. The limits are not checked
+// under the race detector, which allocates more.
+func TestAllocations(t *testing.T) {
+	for _, x := range []struct {
+		n, r int
+		want float64
+	}{{3, 1, 1}, {3, 2, 8}, {7, 4, 14}} {
+		c := build(t, x.n, x.r, 1)
+		prefs := names(x.n)
+		got := testing.AllocsPerRun(200, func() {
+			if _, err := quorum.Read(context.Background(), c, prefs, quorum.Op[int]{Call: instant}); err != nil {
+				t.Fatal(err)
+			}
+		})
+		if !testkit.Slow() {
+			require.LessOrEqual(t, got, x.want, "n=%d r=%d", x.n, x.r)
+		}
+		check(t, c)
 	}
 }

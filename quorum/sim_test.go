@@ -41,7 +41,10 @@ func newCluster() *cluster {
 func (s *cluster) serve(ctx context.Context, t quorum.Target) (int, error) {
 	s.mu.Lock()
 	s.asked = append(s.asked, t)
-	delay, err, deaf, v := s.delay[t.Node], s.fault[t.Node], s.deaf[t.Node], s.value[t.Node]
+	delay := s.delay[t.Node]
+	err := s.fault[t.Node]
+	deaf := s.deaf[t.Node]
+	v := s.value[t.Node]
 	s.mu.Unlock()
 	done := ctx.Done()
 	if deaf {

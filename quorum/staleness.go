@@ -28,7 +28,8 @@ func (s Stats) Fresh(t time.Duration) float64 {
 		return 0
 	}
 	read, write := half(&s.read), half(&s.write)
-	p, err := pbs.Predict(s.n, s.r, s.w, pbs.WARS{W: write, A: write, R: read, S: read}, freshTrials, rand.New(rand.NewPCG(1, 2)))
+	delays := pbs.WARS{W: write, A: write, R: read, S: read}
+	p, err := pbs.Predict(s.n, s.r, s.w, delays, freshTrials, rand.New(rand.NewPCG(1, 2)))
 	if err != nil {
 		return 0
 	}
@@ -37,7 +38,8 @@ func (s Stats) Fresh(t time.Duration) float64 {
 
 // half returns a function that draws random response times from the counts and halves them.
 func half(c *health.Counts) func(*rand.Rand) time.Duration {
-	var table [1024]time.Duration // quantiles: drawing must be cheap
+	// A table of quantiles makes each draw cheap.
+	var table [1024]time.Duration
 	for i := range table {
 		table[i] = c.Quantile((float64(i)+0.5)/float64(len(table))) / 2
 	}

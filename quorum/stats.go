@@ -26,10 +26,11 @@ type Stats struct {
 	UnmetReads  uint64 // reads that missed their level, or whose blocking repair did
 	UnmetWrites uint64 // writes, and keys of batches, that missed their level
 
-	read, write health.Counts
-	n, r, w     int
+	read, write health.Counts // the response times of replicas
+	n, r, w     int           // as passed to New, for Fresh
 }
 
+// counters are the live numbers behind Stats.
 type counters struct {
 	reads, writes, unmetReads, unmetWrites, calls, hedges, late, missed, repaired atomic.Uint64
 
@@ -44,15 +45,26 @@ func (c *Coordinator) Stats() Stats {
 		return Stats{}
 	}
 	s := c.shared
-	unmetReads, unmetWrites, inline := s.unmetReads.Load(), s.unmetWrites.Load(), s.inline.Load()
+	unmetReads := s.unmetReads.Load()
+	unmetWrites := s.unmetWrites.Load()
+	inline := s.inline.Load()
 	return Stats{
-		Background: s.background.Used() + int(s.lingering.Load()),
-		Reads:      s.reads.Load() + inline, Writes: s.writes.Load(),
-		Unmet: unmetReads + unmetWrites, UnmetReads: unmetReads, UnmetWrites: unmetWrites,
-		Calls: s.calls.Load() + inline, Hedges: s.hedges.Load(), Late: s.late.Load(),
-		Missed: s.missed.Load(), Repaired: s.repaired.Load(),
-		read: s.readHealth.Times(), write: s.writeHealth.Times(),
-		n: s.n, r: s.r, w: s.w,
+		Background:  s.background.Used() + int(s.lingering.Load()),
+		Reads:       s.reads.Load() + inline,
+		Writes:      s.writes.Load(),
+		Unmet:       unmetReads + unmetWrites,
+		UnmetReads:  unmetReads,
+		UnmetWrites: unmetWrites,
+		Calls:       s.calls.Load() + inline,
+		Hedges:      s.hedges.Load(),
+		Late:        s.late.Load(),
+		Missed:      s.missed.Load(),
+		Repaired:    s.repaired.Load(),
+		read:        s.readHealth.Times(),
+		write:       s.writeHealth.Times(),
+		n:           s.n,
+		r:           s.r,
+		w:           s.w,
 	}
 }
 

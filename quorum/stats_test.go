@@ -2,10 +2,12 @@ package quorum_test
 
 import (
 	"bytes"
+	"context"
 	"log/slog"
 	"regexp"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/distkit/distkit/quorum"
 	"github.com/stretchr/testify/require"
@@ -37,7 +39,8 @@ func TestStatsInALog(t *testing.T) {
 
 func TestStatsSeparateReadsFromWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, f := newCluster(), newFleet()
+		s := newCluster()
+		f := newFleet()
 		s.fault = map[string]error{"a": errBoom, "b": errBoom, "c": errBoom}
 		f.fault = map[string]error{"n0": errBoom, "n1": errBoom}
 		c := build(t, 3, 2, 2)
@@ -53,5 +56,45 @@ func TestStatsSeparateReadsFromWrites(t *testing.T) {
 		check(t, c)
 		stats := c.Stats()
 		require.Equal(t, []uint64{2, 3, 5}, []uint64{stats.UnmetReads, stats.UnmetWrites, stats.Unmet})
+	})
+}
+
+func TestHistogramOfLongTimes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := build(t, 1, 1, 1)
+		_, err := quorum.Read(t.Context(), c, []string{"a"}, quorum.Op[int]{Call: func(context.Context, quorum.Target) (int, error) {
+			time.Sleep(3 * time.Minute)
+			return 1, nil
+		}})
+		require.NoError(t, err)
+		require.Greater(t, c.Stats().ReadLatency(.5), 2*time.Minute, "what is longer than two minutes is just that")
+		check(t, c)
+	})
+}
+
+func TestFresh(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		require.Zero(t, quorum.Stats{}.Fresh(0))
+		require.Equal(t, 1.0, build(t, 3, 2, 2).Stats().Fresh(0))
+		c := build(t, 3, 1, 1)
+		require.Zero(t, c.Stats().Fresh(0), "nothing is known")
+		call := tail(3)
+		for range 300 {
+			_, err := quorum.Write(t.Context(), c, abc, quorum.WriteOp{Call: func(ctx context.Context, target quorum.Target) error {
+				_, err := call(ctx, target)
+				return err
+			}})
+			require.NoError(t, err)
+			_, err = quorum.Read(t.Context(), c, abc, quorum.Op[int]{Call: call})
+			require.NoError(t, err)
+		}
+		s := c.Stats()
+		at, later := s.Fresh(0), s.Fresh(100*ms)
+		require.Greater(t, at, .5)
+		require.Less(t, at, .99)
+		require.Equal(t, 1.0, later, "all writes have arrived by then")
+		require.Less(t, at, s.Fresh(2*ms))
+		require.Zero(t, s.Fresh(-1))
+		check(t, c)
 	})
 }

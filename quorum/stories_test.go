@@ -52,7 +52,8 @@ func (s *story) tell(c testkit.Case) string {
 		return s.build(c.Input)
 	case "down", "refuse", "up":
 		for _, node := range c.Args {
-			s.down[node], s.refuses[node] = c.Cmd == "down", c.Cmd == "refuse"
+			s.down[node] = c.Cmd == "down"
+			s.refuses[node] = c.Cmd == "refuse"
 		}
 		return s.state()
 	case "put":
@@ -97,9 +98,11 @@ func (s *story) build(input string) string {
 	var err error
 	s.ring, err = ring.New(nodes, ring.WithTokens(func(dst []uint64, n ring.Node, _ int) []uint64 { return append(dst, tokens[n.ID]) }))
 	require.NoError(s.t, err)
-	s.data, s.hints = map[string]map[string]int{}, map[string]*hints.Memory{}
+	s.data = map[string]map[string]int{}
+	s.hints = map[string]*hints.Memory{}
 	for _, node := range s.names {
-		s.data[node], s.hints[node] = map[string]int{}, hints.NewMemory(1<<20)
+		s.data[node] = map[string]int{}
+		s.hints[node] = hints.NewMemory(1 << 20)
 	}
 	return s.state()
 }
@@ -116,7 +119,7 @@ func (s *story) prefs(key string) []string {
 // case.
 func (s *story) coordinator(c testkit.Case) *quorum.Coordinator {
 	q, err := quorum.New(3, c.Int(s.t, "r", 2), c.Int(s.t, "w", 2),
-		quorum.WithSloppy(c.Int(s.t, "standins", 2)), quorum.WithPrimaries(c.Int(s.t, "pr", 0), c.Int(s.t, "pw", 0)),
+		quorum.WithSloppy(c.Int(s.t, "fallbacks", 2)), quorum.WithPrimaries(c.Int(s.t, "pr", 0), c.Int(s.t, "pw", 0)),
 		quorum.WithHealth(func(node string) bool { return !s.down[node] }))
 	require.NoError(s.t, err)
 	return q
@@ -170,7 +173,8 @@ func (s *story) look(t quorum.Target, key string) int {
 }
 
 func (s *story) put(c testkit.Case) string {
-	key, value := c.Args[0], c.Int(s.t, "value", 0)
+	key := c.Args[0]
+	value := c.Int(s.t, "value", 0)
 	q := s.coordinator(c)
 	var end quorum.Receipt
 	_, err := quorum.Write(s.t.Context(), q, s.prefs(key), quorum.WriteOp{

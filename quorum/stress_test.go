@@ -68,7 +68,8 @@ type tally struct {
 // operate reads or writes while some replicas fail. The operation must succeed if and
 // only if the replicas that answer are a quorum.
 func (x tree) operate(t *testing.T, rng *rand.Rand, sum *tally) {
-	good, failing := map[string]bool{}, int64(0)
+	good := map[string]bool{}
+	failing := int64(0)
 	var answers []string
 	for _, node := range x.prefs {
 		good[node] = rng.IntN(4) > 0
@@ -88,7 +89,8 @@ func (x tree) operate(t *testing.T, rng *rand.Rand, sum *tally) {
 		}
 		return errBoom
 	}
-	need, err := x.writes, error(nil)
+	need := x.writes
+	err := error(nil)
 	if rng.IntN(2) == 0 {
 		need = x.reads
 		_, err = quorum.Read(t.Context(), x.c, x.prefs, quorum.Op[string]{Call: func(ctx context.Context, t quorum.Target) (string, error) {
@@ -230,7 +232,9 @@ func TestStressOfSilence(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 9))
 			n := 2 + rng.IntN(4)
-			r, w, prefs := 1+rng.IntN(n), 1+rng.IntN(n), names(n+2)
+			r := 1 + rng.IntN(n)
+			w := 1 + rng.IntN(n)
+			prefs := names(n + 2)
 			opts := []quorum.Option{
 				quorum.WithSloppy(rng.IntN(3)), quorum.WithRepair(quorum.RepairMode(rng.IntN(4) % 3)),
 				quorum.WithMaxBackground([]int{1, 4, 1024}[rng.IntN(3)]),
@@ -238,9 +242,12 @@ func TestStressOfSilence(t *testing.T) {
 			if rng.IntN(3) == 0 {
 				opts = append(opts, quorum.WithHedge(quorum.Hedge{}))
 			}
-			c, s, sound := build(t, n, r, w, opts...), newCluster(), 0
+			c := build(t, n, r, w, opts...)
+			s := newCluster()
+			sound := 0
 			for i, node := range prefs {
-				s.delay[node], s.value[node] = []time.Duration{ms, ms, 2 * ms, 250 * ms, time.Hour}[rng.IntN(5)], 1+rng.IntN(2)
+				s.delay[node] = []time.Duration{ms, ms, 2 * ms, 250 * ms, time.Hour}[rng.IntN(5)]
+				s.value[node] = 1 + rng.IntN(2)
 				if rng.IntN(6) == 0 {
 					s.fault[node] = errBoom
 				} else if i < n && s.delay[node] < time.Hour {
@@ -256,7 +263,8 @@ func TestStressOfSilence(t *testing.T) {
 				need := w
 				switch turn.Add(1) % 3 {
 				case 0:
-					err, need = values.read(ctx, c, prefs, s), max(r, w)
+					err = values.read(ctx, c, prefs, s)
+					need = max(r, w)
 				case 1:
 					err = writeToAll(ctx, t, c, prefs, n, s)
 				default:

@@ -17,18 +17,18 @@ func (c *Coordinator) Strict() bool {
 		return false
 	case c.pr+c.pw > c.n:
 		return true
-	case c.standIns > 0:
+	case c.fallbacks > 0:
 		return false
 	case c.system != nil:
 		return true
 	}
-	return meet(c.n, c.read.level, c.write.level)
+	return intersect(c.n, c.read.level, c.write.level)
 }
 
-// meet reports whether a set of level a and one of level b have a replica in common for
+// intersect reports whether a set of level a and one of level b have a replica in common for
 // every distribution of n replicas over zones. It searches for a distribution in which both
 // levels hold on disjoint sets.
-func meet(n int, a, b Level) bool {
+func intersect(n int, a, b Level) bool {
 	if a.scope == everywhere && b.scope == everywhere {
 		return a.share.of(n)+b.share.of(n) > n
 	}
@@ -36,19 +36,21 @@ func meet(n int, a, b Level) bool {
 		a, b = b, a
 	}
 	if a.scope == inZone && b.scope == inZone && a.zone != b.zone {
-		return a.share.least()+b.share.least() > n
+		return a.share.minimum()+b.share.minimum() > n
 	}
+
 	start := spread{left: n, a: a.wanted(), b: b.wanted()}
 	if b.scope == everywhere {
 		start.free = b.share.of(n)
 	}
 	s := search{a: a, b: b, dead: make(map[spread]bool)}
-	return !s.zone(start, a.scope == inZone || b.scope == inZone)
+	named := a.scope == inZone || b.scope == inZone
+	return !s.zone(start, named)
 }
 
-// least returns the smallest number of replicas that a share can need, over all sizes of a
+// minimum returns the smallest number of replicas that a share can need, over all sizes of a
 // zone.
-func (s share) least() int {
+func (s share) minimum() int {
 	if s.kind == exactly {
 		return s.k
 	}
@@ -66,17 +68,22 @@ func (l Level) wanted() int {
 	return 1
 }
 
-// spread has the numbers that a search still has to distribute: replicas, zones in which a
-// and b must hold, and replicas that a level without zones needs for itself.
-type spread struct{ left, a, b, free int }
-
-type search struct {
-	a, b Level
-	dead map[spread]bool // these lead to no distribution
+// spread is what a search still has to distribute.
+type spread struct {
+	left int // replicas that are in no zone yet
+	a, b int // zones in which level a and level b must still hold
+	free int // replicas that a level without zones still needs for itself
 }
 
-// zone tries every size of the next zone and every choice of the levels that hold in it.
-// named reports whether it is the zone of an InZone level, which comes first.
+// search looks for a distribution of replicas over zones in which two levels hold on disjoint sets.
+type search struct {
+	a, b Level
+	dead map[spread]bool // the states that are known to lead to no such distribution
+}
+
+// zone reports whether the search succeeds from state at. It tries every size of the next zone and
+// every choice of the levels that hold in it. named is set for the zone of an InZone level, which
+// comes first.
 func (s *search) zone(at spread, named bool) bool {
 	if at.left == 0 {
 		return at.a <= 0 && at.b <= 0 && at.free <= 0
@@ -87,7 +94,8 @@ func (s *search) zone(at spread, named bool) bool {
 	for size := 1; size <= at.left; size++ {
 		for _, holdsA := range s.a.choices(named) {
 			for _, holdsB := range s.b.choices(named) {
-				next, used := at, 0
+				next := at
+				used := 0
 				next.left -= size
 				if holdsA {
 					next.a--
@@ -102,7 +110,8 @@ func (s *search) zone(at spread, named bool) bool {
 				}
 				next.a, next.b = max(next.a, 0), max(next.b, 0)
 				next.free = max(next.free-(size-used), 0)
-				if s.zone(next, false) {
+				const named = false // only the first zone can be
+				if s.zone(next, named) {
 					return true
 				}
 			}

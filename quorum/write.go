@@ -38,15 +38,16 @@ type Receipt struct {
 	Pending []string    // replicas that had not answered yet
 }
 
-// write is a write in progress. Its state is reused.
+// write is a write in progress. It is reused through shared.unusedWrites.
 type write struct {
 	ballot
 	fn WriteOp
 
-	reporting  int           // goroutines of startMissed
+	// The mutex guards these fields, which track the goroutines of startMissed.
+	reporting  int           // how many of them are running
 	reportedAt health.Moment // when the last one began
-	gaveUp     bool          // the caller does not wait for them
-	panicked   any           // in one of them, before that
+	gaveUp     bool          // set by waitForMissed: the caller no longer waits for them
+	panicked   any           // the value of a panic in Missed, for the caller to raise again
 }
 
 // Write sends a write to the owners in prefs, and to fallbacks for those that are down or
@@ -67,12 +68,14 @@ func Write(ctx context.Context, c *Coordinator, prefs []string, op WriteOp) (Rec
 	}
 	defer c.shared.end()
 	c.shared.writes.Add(1)
+
 	w, _ := c.shared.unusedWrites.Get().(*write)
 	if w == nil {
 		w = new(write)
 	}
 	w.fn = op
-	list, err := make([]int, 0, 8), w.prepare(ctx, c, opWrite, w, &c.write, tracker.AllCopies, prefs)
+	list := make([]int, 0, 8)
+	err := w.prepare(ctx, c, opWrite, w, &c.write, tracker.AllCopies, prefs)
 	if err == nil {
 		w.planAroundSilence()
 		list, err = w.firstCalls(list)
@@ -81,19 +84,25 @@ func Write(ctx context.Context, c *Coordinator, prefs []string, op WriteOp) (Rec
 		w.countUnmet(err)
 		return Receipt{Failed: w.failures}, err
 	}
-	absent := w.takeMissed()
-	w.launch(list)
-	w.startMissed(absent)
-	w.wait()
-	for i := range w.tracker.All(tracker.Idle) { // they were skipped, and not needed
-		w.fail(i, ErrSilent)
-	}
-	w.startMissed(w.takeMissed())
-	panicked := w.waitForMissed()
-	w.moveToBackground()
-	receipt, err := w.receipt(), w.verdict()
-	w.countUnmet(err)
-	w.detach()
+
+	down := w.takeMissed() // the owners that are down and have no fallback
+	var receipt Receipt
+	var panicked any
+	w.execute(list, func() {
+		w.startMissed(down)
+		w.wait()
+		// Owners that are still idle were skipped as silent, and the level did not need them.
+		for i := range w.tracker.All(tracker.Idle) {
+			w.fail(i, ErrSilent)
+		}
+		w.startMissed(w.takeMissed())
+		panicked = w.waitForMissed()
+		w.moveToBackground()
+
+		receipt = w.receipt()
+		err = w.verdict()
+		w.countUnmet(err)
+	})
 	if panicked != nil {
 		panic(panicked)
 	}
@@ -101,10 +110,11 @@ func Write(ctx context.Context, c *Coordinator, prefs []string, op WriteOp) (Rec
 }
 
 // planAroundSilence lets fallbacks begin at once for silent owners. Such an owner is called too
-// while its calls find places in the background, and otherwise only as the last resort.
+// while its calls find slots in the background, and otherwise only as the last resort.
 func (w *write) planAroundSilence() {
+	s := w.c.shared
 	for _, i := range w.silent() {
-		if s := w.c.shared; i < w.c.n && !s.background.Full(s.writeHealth.Replica(w.calls[i].target.Node)) {
+		if i < w.c.n && !s.background.Full(s.writeHealth.Replica(w.calls[i].target.Node)) {
 			w.tracker.Overdue(i)
 		} else {
 			w.tracker.Avoid(i)
@@ -122,7 +132,8 @@ func (w *write) countUnmet(err error) {
 func (w *write) receipt() Receipt {
 	r := Receipt{Failed: slices.Clip(w.failures), Pending: w.nodes(tracker.Running)}
 	for i := range w.tracker.All(tracker.Acked) {
-		if t := w.calls[i].target; i < w.c.n {
+		t := w.calls[i].target
+		if i < w.c.n {
 			r.Acked = append(slices.Grow(r.Acked, w.c.n-len(r.Acked)), t.Node)
 		} else {
 			r.Hinted = append(r.Hinted, t)
@@ -133,6 +144,7 @@ func (w *write) receipt() Receipt {
 
 func (w *write) ask(ctx context.Context, _ int, t Target) error { return w.fn.Call(ctx, t) }
 
+// counted returns a function that calls Missed for the owners that are now known to miss the write.
 func (w *write) counted(int) func() {
 	missed := w.takeMissed()
 	if missed == nil {
@@ -145,13 +157,18 @@ func (w *write) counted(int) func() {
 	}
 }
 
-func (w *write) ended(reusable bool) {
+// ended calls Done, and makes the write available for reuse.
+func (w *write) ended() {
 	if w.fn.Done != nil {
 		w.fn.Done(w.receipt())
 	}
-	if unused := &w.c.shared.unusedWrites; reusable {
-		w.reset()
-		w.fn, w.gaveUp, w.panicked = WriteOp{}, false, nil
-		unused.Put(w)
+	if w.timerFired {
+		return
 	}
+	unused := &w.c.shared.unusedWrites
+	w.reset()
+	w.fn = WriteOp{}
+	w.gaveUp = false
+	w.panicked = nil
+	unused.Put(w)
 }

@@ -3,11 +3,12 @@ package health
 import "sync/atomic"
 
 const (
-	token    = 1e9
-	tokenCap = 10 * token
+	token       = 1e9         // one call, in the unit of Budget.spent
+	tokenCap    = 10 * token  // the size of the bucket
+	maxBorrowed = 100 * token // how far Borrow may overdraw the bucket
 )
 
-// Budget is a token bucket of hedged calls that reads fill. It holds ten, and its zero
+// Budget is a token bucket of hedged calls that reads fill. It holds ten calls, and its zero
 // value is full.
 type Budget struct{ spent atomic.Int64 }
 
@@ -21,14 +22,15 @@ func (b *Budget) Earn(calls float64) {
 	}
 }
 
-// Borrow takes one call that is made in any case. Up to a hundred are paid back.
+// Borrow takes a call that is made even if the bucket is empty. Later reads pay back up to a
+// hundred such calls.
 func (b *Budget) Borrow() {
-	if b.spent.Add(token) > tokenCap+100*token {
+	if b.spent.Add(token) > tokenCap+maxBorrowed {
 		b.spent.Add(-token)
 	}
 }
 
-// Spend takes one call, if there is one.
+// Spend takes one call from the bucket, and reports whether there was one.
 func (b *Budget) Spend() bool {
 	if b.spent.Add(token) <= tokenCap {
 		return true

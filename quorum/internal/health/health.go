@@ -1,6 +1,9 @@
 // Package health knows which replicas are slow or silent, and limits what they may cost. A
 // [Monitor] learns from the calls of one kind, reads or writes, because a replica whose
 // disk hangs may still answer reads. Everything here is safe for concurrent use.
+//
+// The watchdog and the ranking are tested through package quorum, in read_one_test.go and
+// hedge_test.go.
 package health
 
 import (
@@ -24,22 +27,25 @@ const (
 // A replica is silent from the moment when one of its calls is overdue until it answers a
 // call in time.
 type Monitor struct {
-	// MinPatience is the least time after which a call is overdue. Set it before use.
+	// MinPatience is the earliest time after which a call is overdue. Set it before use.
 	MinPatience time.Duration
 
 	median   Quantile
-	replicas sync.Map // name -> *Replica
-	nodes    atomic.Int32
-	awaited  atomic.Int32 // replicas whose since is set; without any, no name is looked up
+	replicas sync.Map     // the *Replica of each node, by name
+	nodes    atomic.Int32 // the number of entries in replicas
+	awaited  atomic.Int32 // the number of replicas whose since is set; at 0, no name is looked up
 	times    histogram
 }
 
 // Replica is the recent behavior of one node.
 type Replica struct {
-	since  atomic.Int64 // Moment of the first awaited call after the last answer in time, or 0
-	probed atomic.Int64 // Moment when a call was last found overdue or sent as a probe, or 0
-	places atomic.Int64 // that it holds in the Background
-	score  atomic.Int64 // moving average of its response time, in nanoseconds
+	// since is the Moment of the oldest call that has been awaited since the replica last answered
+	// in time, or 0. Await sets it, and MarkResponsive clears it.
+	since atomic.Int64
+	// probed is the Moment at which a call was last found overdue or let through as a probe, or 0.
+	probed atomic.Int64
+	slots  atomic.Int64 // how many slots of the Background its calls hold
+	score  atomic.Int64 // the moving average of its response time, in nanoseconds
 }
 
 // Replica returns the record of a node. If there are too many nodes, it returns a new one
@@ -91,8 +97,8 @@ func (m *Monitor) Await(r *Replica, sent Moment) {
 	}
 }
 
-// Overdue records that an operation has stopped counting on a call. One that is in a hurry
-// may do so early. Then the replica is not silent yet, and is probed as soon as it is.
+// Overdue records that an operation has stopped counting on a call. An operation with a short
+// deadline may do so early. Then the replica is not silent yet, and is probed as soon as it is.
 func (m *Monitor) Overdue(node string, sent Moment) {
 	r := m.Replica(node)
 	m.Await(r, sent)
@@ -120,6 +126,10 @@ func (m *Monitor) Avoid(node string) bool {
 	if m.SilentIn(r) > 0 {
 		return false
 	}
-	probed, now := r.probed.Load(), int64(Now())
-	return probed != 0 && time.Duration(now-probed) < probeEvery || !r.probed.CompareAndSwap(probed, now)
+	probed := r.probed.Load()
+	now := int64(Now())
+	if probed != 0 && time.Duration(now-probed) < probeEvery {
+		return true
+	}
+	return !r.probed.CompareAndSwap(probed, now) // only one of several requests becomes the probe
 }

@@ -91,12 +91,13 @@ func TestBudget(t *testing.T) {
 	require.True(t, b.Spend(), "the debt has a limit")
 }
 
-// Replicas that take places in turn, and never give one back, leave some for the next.
+// Replicas that take slots in turn, and never give one back, leave some for the next.
 func TestShares(t *testing.T) {
 	for limit, want := range map[int64][]int{0: {0, 0}, 1: {1, 0}, 2: {1, 1, 0}, 9: {4, 2, 1}, 10: {5, 2, 1}, 64: {32, 16, 8}} {
 		b := Background{Limit: limit}
 		for _, share := range want {
-			r, held := new(Replica), 0
+			r := new(Replica)
+			held := 0
 			for b.Acquire(r) {
 				held++
 			}

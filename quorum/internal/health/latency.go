@@ -31,12 +31,13 @@ type histogram struct {
 }
 
 const (
-	subBuckets    = 8
-	latencyBits   = 14 // the first bucket ends at 2^14 ns
-	latencyPowers = 23
-	halveAfter    = 4096
+	subBuckets    = 8    // buckets for each power of two
+	latencyBits   = 14   // the first bucket ends at 2^14 ns
+	latencyPowers = 23   // powers of two that the buckets cover
+	halveAfter    = 4096 // samples
 )
 
+// bucketOf returns the bucket of d, from its highest bit and the three bits that follow.
 func bucketOf(d time.Duration) int {
 	if d < 1<<latencyBits {
 		return 0
@@ -53,7 +54,8 @@ func edge(i int) time.Duration {
 	if i == 0 {
 		return 0
 	}
-	power, sub := (i-1)/subBuckets+latencyBits, (i-1)%subBuckets
+	power := (i-1)/subBuckets + latencyBits
+	sub := (i - 1) % subBuckets
 	return time.Duration(subBuckets+sub) << (power - 3)
 }
 
@@ -104,8 +106,8 @@ func (c *Counts) Quantile(p float64) time.Duration {
 // Quantile caches one quantile of the response times of a Monitor, because computing it
 // costs more than a read.
 type Quantile struct {
-	value atomic.Int64
-	asOf  atomic.Uint32 // samples when it was computed
+	value atomic.Int64  // in nanoseconds
+	asOf  atomic.Uint32 // the number of samples when value was computed
 }
 
 // Of returns the p-quantile of m, and the number of samples so far. The value is computed

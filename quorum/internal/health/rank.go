@@ -7,9 +7,9 @@ import (
 )
 
 const (
-	scoreWeight = 8           // a new answer counts an eighth, a half if it is much faster
+	scoreWeight = 8           // a new answer counts an eighth, or a half if it is much faster
 	scoreFault  = time.Second // a failure counts as an answer after this time or more
-	badness     = 1.1         // a node loses its place if it is slower by this factor
+	tolerance   = 1.1         // a node loses its position if it is slower by this factor
 	rotateEvery = 100         // rounds after which another node is tried first
 )
 
@@ -20,7 +20,8 @@ func (m *Monitor) Score(node string, took time.Duration, failed bool) {
 		took = max(took, scoreFault)
 	}
 	score := &m.Replica(node).score
-	if old := time.Duration(score.Load()); took < old/2 {
+	old := time.Duration(score.Load())
+	if took < old/2 {
 		took = (took + old) / 2
 	} else if old > 0 {
 		took = old + (took-old)/scoreWeight
@@ -33,27 +34,32 @@ func (m *Monitor) Score(node string, took time.Duration, failed bool) {
 func (m *Monitor) ScoreCanceled(node string, ran time.Duration) {
 	m.times.add(ran)
 	if ran > time.Duration(m.Replica(node).score.Load()) {
-		m.Score(node, ran, false)
+		const failed = false
+		m.Score(node, ran, failed)
 	}
 }
 
 // Rank appends the indexes of at most 64 nodes to the empty slice order. It keeps their
 // order, unless a node would then come before one that is faster by more than the factor
-// badness; then it orders them by their averages. An unknown node counts as fast. Every
+// tolerance; then it orders them by their averages. An unknown node counts as fast. Every
 // 100th round puts another node first, so that a slow one can recover.
 func (m *Monitor) Rank(order []uint8, nodes []string, round uint32) []uint8 {
 	var score [64]int64
 	for i, node := range nodes {
-		score[i], order = m.Replica(node).score.Load(), append(order, uint8(i))
+		score[i] = m.Replica(node).score.Load()
+		order = append(order, uint8(i))
 	}
 	slices.SortStableFunc(order, func(a, b uint8) int { return cmp.Compare(score[a], score[b]) })
+
+	// Compare the node at each position of the given order with the one that sorting put there.
 	worse := false
-	for place, best := range order {
-		worse = worse || float64(score[place]) > badness*float64(score[best])
+	for position, best := range order {
+		worse = worse || float64(score[position]) > tolerance*float64(score[best])
 	}
 	if !worse {
 		slices.Sort(order)
 	}
+
 	if round%rotateEvery == 0 {
 		turn := int(round / rotateEvery % uint32(len(order)))
 		first := order[turn]

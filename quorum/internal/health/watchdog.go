@@ -7,6 +7,7 @@ import (
 	"time"
 )
 
+// watchEvery is the interval at which a Watchdog checks its calls.
 const watchEvery = 50 * time.Millisecond
 
 // Watchdog finds overdue calls that run on the goroutines of their callers. A timer for each
@@ -15,24 +16,25 @@ type Watchdog struct {
 	// Monitor says when a call is overdue. Set it before use.
 	Monitor *Monitor
 
-	armed  atomic.Bool
+	armed  atomic.Bool // set by arm and cleared by check: a timer for check is pending
 	shards [16]shard
 }
 
+// shard is a list of calls in progress. There are several, so that callers rarely share a lock.
 type shard struct {
 	sync.Mutex
 	first *Watch
-	_     [48]byte // a cache line for each
+	_     [48]byte // gives each shard a cache line of its own
 }
 
 // Watch is a call in the list of its shard, whose lock guards it.
 type Watch struct {
 	Sent Moment
 
-	call       Call // nil once it was overdue or has ended
+	call       Call // nil once the call was reported as overdue or has ended
 	shard      *shard
 	prev, next *Watch
-	timer      *time.Timer // only if the call cannot wait for the common one
+	timer      *time.Timer // set only if the deadline is too near to wait for the timer of the Watchdog
 }
 
 // Call is a call that can be watched.
@@ -45,7 +47,10 @@ type Call interface {
 // half of its time at the latest.
 func (d *Watchdog) Watch(w *Watch, call Call, deadline time.Time) {
 	s := &d.shards[rand.Uint32()%uint32(len(d.shards))]
-	w.Sent, w.call, w.shard = Now(), call, s
+	w.Sent = Now()
+	w.call = call
+	w.shard = s
+
 	s.Lock()
 	w.next = s.first
 	if w.next != nil {
@@ -53,6 +58,7 @@ func (d *Watchdog) Watch(w *Watch, call Call, deadline time.Time) {
 	}
 	s.first = w
 	s.Unlock()
+
 	if !d.armed.Load() {
 		d.arm()
 	}
@@ -63,7 +69,7 @@ func (d *Watchdog) Watch(w *Watch, call Call, deadline time.Time) {
 		w.timer = time.AfterFunc(half, func() {
 			s.Lock()
 			defer s.Unlock()
-			w.bark()
+			w.reportOverdue()
 		})
 	}
 }
@@ -82,26 +88,29 @@ func (w *Watch) Unwatch() {
 	} else {
 		w.shard.first = w.next
 	}
-	w.call, w.prev, w.next = nil, nil, nil
+	w.call = nil
+	w.prev, w.next = nil, nil
 	w.shard.Unlock()
 }
 
-func (w *Watch) bark() {
+// reportOverdue tells the call that it is overdue, at most once. The lock of the shard is held.
+func (w *Watch) reportOverdue() {
 	if w.call != nil {
 		w.call.Overdue()
 		w.call = nil
 	}
 }
 
+// arm schedules a check, unless one is pending.
 func (d *Watchdog) arm() {
 	if d.armed.CompareAndSwap(false, true) {
-		time.AfterFunc(watchEvery, d.look)
+		time.AfterFunc(watchEvery, d.check)
 	}
 }
 
-// look reports the calls that are overdue, and runs again while calls are in progress. It
+// check reports the calls that are overdue, and runs again while calls are in progress. It
 // disarms first, so that a call that it does not see arms the timer itself.
-func (d *Watchdog) look() {
+func (d *Watchdog) check() {
 	d.armed.Store(false)
 	patience := d.Monitor.Patience()
 	for i := range d.shards {
@@ -110,7 +119,7 @@ func (d *Watchdog) look() {
 		for w := s.first; w != nil; w = w.next {
 			d.arm()
 			if w.Sent.Since() >= patience {
-				w.bark()
+				w.reportOverdue()
 			}
 		}
 		s.Unlock()

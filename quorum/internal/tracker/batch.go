@@ -7,36 +7,45 @@ import (
 )
 
 // Batch counts the answers for many keys. Each node is called once for all its keys, and
-// there are no stand-ins, so a key needs no state but its result.
+// there are no fallbacks, so a key needs no state but its result.
 //
 // Add the nodes and the keys, call [Batch.Seal], and then use it like a [Tracker].
 type Batch struct {
 	checks invariants.Sampler
 
-	owners  int     // of each key
-	rows    []int32 // the owners of key i are the nodes rows[i*owners:][:owners]
-	common  Quorum
-	quorums []Quorum // by key, instead of common
-	results []Result
-	pending int // keys
-	stopped bool
+	owners  int      // the number of owners of each key
+	rows    []int32  // the owners of key i are the nodes rows[i*owners:][:owners]
+	common  Quorum   // the quorum of all keys, unless quorums is set
+	quorums []Quorum // the quorum of each key, after SetQuorum
+	results []Result // the result of each key
+	pending int      // the number of keys whose result is Pending
+	stopped bool     // set by Stop
 
-	states []State // of the nodes
-	keys   [][]int // of the nodes
-	sizes  []int   // the numbers of these keys
-	next   int     // first node that Next has not considered
+	states []State // the state of each node
+	keys   [][]int // the keys of each node, after Seal
+	sizes  []int   // the number of keys of each node
+	next   int     // the first node that Next has not considered
 
-	anyFailed bool // when it was added; otherwise the owners of every key are a common quorum
+	// anyFailed is set by AddNode for a node that is Failed from the start. Without such a node,
+	// all owners of a key together meet the common quorum, and Add need not count them.
+	anyFailed bool
 }
 
 // NewBatch returns a count for that many keys, which are all lost until they are added.
 func NewBatch(q Quorum, keys, owners int) *Batch {
-	return &Batch{common: q, owners: owners, rows: make([]int32, keys*owners), results: slices.Repeat([]Result{Lost}, keys)}
+	return &Batch{
+		common:  q,
+		owners:  owners,
+		rows:    make([]int32, keys*owners),
+		results: slices.Repeat([]Result{Lost}, keys),
+	}
 }
 
 // AddNode adds a node that is Idle or Failed, and returns its index.
 func (b *Batch) AddNode(s State) int32 {
-	b.states, b.sizes, b.anyFailed = append(b.states, s), append(b.sizes, 0), b.anyFailed || s == Failed
+	b.states = append(b.states, s)
+	b.sizes = append(b.sizes, 0)
+	b.anyFailed = b.anyFailed || s == Failed
 	return int32(len(b.states) - 1)
 }
 
@@ -51,7 +60,7 @@ func (b *Batch) SetQuorum(key int, q Quorum) {
 	b.quorums[key] = q
 }
 
-// Add adds a key, unless its owners that have not failed are no quorum.
+// Add adds a key. It returns false instead if the owners that have not failed are no quorum.
 func (b *Batch) Add(key int) bool {
 	if (b.anyFailed || b.quorums != nil) && b.count(key) == Lost {
 		return false
@@ -69,7 +78,8 @@ func (b *Batch) Seal() {
 	b.keys = make([][]int, len(b.states))
 	all := make([]int, b.pending*b.owners)
 	for node, size := range b.sizes {
-		b.keys[node], all = all[:0:size], all[size:]
+		b.keys[node] = all[:0:size]
+		all = all[size:]
 	}
 	for key, r := range b.results {
 		if r == Pending {
@@ -106,6 +116,7 @@ func (b *Batch) Ack(node int, _ bool) { b.record(node, Acked, Transient) }
 // Fail records that a node has failed for all its keys.
 func (b *Batch) Fail(node int, how Failure) { b.record(node, Failed, how) }
 
+// record sets the state of a node, and decides those of its keys that now have a result.
 func (b *Batch) record(node int, s State, how Failure) {
 	b.states[node] = s
 	if b.Result() != Pending {
@@ -132,9 +143,11 @@ func (b *Batch) record(node int, s State, how Failure) {
 // count returns the result that the answers give for a key.
 func (b *Batch) count(key int) Result {
 	var acked, live uint64
-	for _, node := range slices.Backward(b.Owners(key)) { // without a branch, which would be mispredicted
+	// The loop has no branch, because one would often be mispredicted.
+	for _, node := range slices.Backward(b.Owners(key)) {
 		s := b.states[node]
-		acked, live = acked<<1|bit(s == Acked), live<<1|bit(s != Failed)
+		acked = acked<<1 | bit(s == Acked)
+		live = live<<1 | bit(s != Failed)
 	}
 	q := &b.common
 	if b.quorums != nil {

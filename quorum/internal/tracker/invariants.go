@@ -6,7 +6,8 @@ import "fmt"
 func (t *Tracker) verify() error {
 	var problem string
 	all := t.all()
-	switch met := t.enough(t.own.acked, all.acked, 0); {
+	met := t.enough(t.own.acked, all.acked, 0)
+	switch {
 	case t.missed&(all.acked|all.running) != 0:
 		problem = "an owner is reported as missed, but may have the write"
 	case t.result == Won && !met:

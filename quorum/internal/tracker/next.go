@@ -15,6 +15,8 @@ func (t *Tracker) Next() (i int, ok bool) {
 	if t.planned || t.result == Refused || t.result != Pending && t.policy != AllCopies {
 		return -1, false
 	}
+
+	// These policies call every owner at once, without asking what the quorum needs.
 	i = lowest(t.first)
 	owner := i
 	if t.first == 0 || t.policy < AllOwners {
@@ -28,23 +30,30 @@ func (t *Tracker) Next() (i int, ok bool) {
 	return i, true
 }
 
-// choose returns a replica that is called because of the others, and its owner, or -1.
+// choose returns the replica that the state of the other calls makes necessary, and the owner for
+// which it is called. It returns -1 if there is none, and marks the count as lost if the calls in
+// progress cannot make a quorum either.
 func (t *Tracker) choose() (i, owner int) {
 	own, all := t.own, t.all()
+	// An owner is vacant if no answer for it has come or is expected in time.
 	vacant := t.everyOwner() &^ (all.acked | all.awaited | t.refused)
 	if t.policy == OneByOne {
 		vacant &^= t.replaced
 	}
-	switch replaceable := vacant != 0 && t.best(t.owners) >= 0; {
+	replaceable := vacant != 0 && t.best(t.owners) >= 0
+
+	switch {
 	case replaceable && t.policy == AllCopies:
 		return t.best(t.owners), lowest(vacant)
 	case t.result != Pending || t.enough(own.acked|own.awaited, all.acked, all.awaited):
+	// The count is decided, or the expected answers will decide it.
 	case slices.ContainsFunc(t.replicas[:t.owners], func(r replica) bool { return r.state == Idle }):
 		i := t.useful(own.acked|own.awaited, all)
 		return i, i
 	case replaceable:
 		return t.best(t.owners), lowest(vacant)
 	case !t.enough(own.acked|own.running, all.acked, all.running):
+		// Not even the answers of overdue calls would be enough.
 		t.result = Lost
 	}
 	return -1, 0
@@ -55,9 +64,11 @@ func (t *Tracker) choose() (i, owner int) {
 func (t *Tracker) best(from int) int {
 	best := -1
 	for i := from; i < len(t.replicas); i++ {
-		if r := t.replicas[i]; r.state == Idle && !r.avoided {
+		r := t.replicas[i]
+		if r.state == Idle && !r.avoided {
 			return i
-		} else if r.state == Idle && best < 0 {
+		}
+		if r.state == Idle && best < 0 {
 			best = i
 		}
 	}
@@ -93,6 +104,7 @@ func (t *Tracker) useful(own uint64, all tally) int {
 			break
 		}
 	}
+
 	best := order[0]
 	for _, i := range slices.Backward(order) {
 		if less := set &^ (1 << i); completes(less) {

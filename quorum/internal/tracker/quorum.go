@@ -1,6 +1,8 @@
 // Package tracker counts the answers of replicas, decides whether they are a quorum, and
 // says whom to call next. It has no goroutines, locks or clocks, and knows replicas only by
 // their index. A [Tracker] counts for one key, and a [Batch] for many.
+//
+// Batch is tested through package quorum, in batch_test.go.
 package tracker
 
 import (
@@ -14,14 +16,14 @@ const MaxOwners = 64
 
 // Quorum defines which sets of the owners of a key are enough.
 type Quorum struct {
-	Count     int        // the least number of owners
-	Rule      *expr.Rule // for zones and systems
-	Bits      []uint8    // the bit of each owner in Rule, if that has another order
+	Count     int        // the minimum number of owners
+	Rule      *expr.Rule // a further condition for zones and systems, or nil
+	Bits      []uint8    // the bit of each owner in Rule, or nil if owner i is bit i
 	Primaries int        // owners that must answer themselves
 }
 
-// met reports whether answers for the owners in set are enough. Those in own answered
-// themselves, and the others through stand-ins.
+// met reports whether answers for the owners in set are enough. The owners in own have answered
+// themselves, and the others through fallbacks.
 func (q *Quorum) met(set, own uint64) bool {
 	return bits.OnesCount64(set) >= q.Count && bits.OnesCount64(own) >= q.Primaries && (q.Rule == nil || q.obeysRule(set))
 }
@@ -56,7 +58,7 @@ type Failure uint8
 const (
 	Transient Failure = iota // another replica may do better
 	Permanent                // every replica would return this error
-	NoHint                   // a stand-in has no hint, and cannot know whether the key exists
+	NoHint                   // a fallback has no hint, and cannot know whether the key exists
 )
 
 // State is what has become of one replica.
@@ -70,4 +72,5 @@ const (
 	Failed
 )
 
+// lowest returns the first owner of a set, or MaxOwners if the set is empty.
 func lowest(set uint64) int { return bits.TrailingZeros64(set) }

@@ -11,51 +11,59 @@ type Policy uint8
 // The policies.
 const (
 	AsNeeded  Policy = iota // none
-	OneByOne                // none, and each owner gets at most one stand-in
+	OneByOne                // none, and each owner gets at most one fallback
 	AllOwners               // all owners
-	AllCopies               // all owners, and a stand-in for each that fails, even after the result
+	AllCopies               // all owners, and a fallback for each that fails, even after the result
 )
 
 // Tracker counts the answers for one key. Replica i is entry i of the preference list: the
-// owners come first, and then the stand-ins.
+// owners come first, and then the fallbacks.
 //
 // After every change, call [Tracker.Next] until it returns false. Only then is the result
 // up to date.
 type Tracker struct {
 	quorum   Quorum
 	policy   Policy
-	owners   int
+	owners   int // the number of owners
 	replicas []replica
-	order    []uint8 // in which owners are preferred
+	order    []uint8 // the owners in the order of Prefer, or empty for the order of the list
 	progress
 }
 
-// progress sums up the replicas. Its numbers are sets of owners.
+// progress sums up the states of the replicas. Each uint64 is a set of owners.
 type progress struct {
-	result   Result
-	found    bool   // some answer has a value
-	planned  bool   // Next has found nothing to do, and only good news has come since
-	own      tally  // their own calls
-	first    uint64 // they are idle and not avoided
-	replaced uint64 // a stand-in was called for them
-	noHint   uint64 // such a stand-in had no hint
-	refused  uint64 // they failed permanently, so that no stand-in follows
-	missed   uint64 // TakeMissed has returned them
+	result Result
+	found  bool // set by Ack: some answer has a value
+
+	// planned is set when Next finds nobody to call, and lets it return at once the next time.
+	// Every event that can make another call necessary clears it.
+	planned bool
+
+	own      tally  // the calls of the owners themselves, without fallbacks
+	first    uint64 // owners that are idle and not avoided
+	replaced uint64 // owners for which a fallback was called
+	noHint   uint64 // owners whose fallback had no hint
+	refused  uint64 // owners that have failed permanently, so that no fallback follows
+	missed   uint64 // owners that TakeMissed has returned
 }
 
 type replica struct {
 	state   State
-	owner   uint8 // for which it is called
-	overdue bool  // running, but not counted on
-	avoided bool  // called only if the quorum is out of reach otherwise
+	owner   uint8 // the owner for which the replica is called
+	overdue bool  // set by Overdue: the call is running, but Next does not count on it
+	avoided bool  // set by Avoid: the replica is called only if the quorum is out of reach otherwise
 }
 
-// tally has the owners for which a call was answered, is running, and is running without
-// being overdue.
-type tally struct{ acked, running, awaited uint64 }
+// tally has sets of owners, by the state of a call that was made for them.
+type tally struct {
+	acked   uint64 // the call was answered
+	running uint64 // the call is running
+	awaited uint64 // the call is running and not overdue
+}
 
 func (t *tally) add(r *replica) {
-	switch bit := uint64(1) << (r.owner % MaxOwners); r.state {
+	bit := uint64(1) << (r.owner % MaxOwners) // the remainder spares the check for a wide shift
+	switch r.state {
 	case Acked:
 		t.acked |= bit
 	case Running:
@@ -68,8 +76,12 @@ func (t *tally) add(r *replica) {
 
 // Reset begins a count in which all replicas are idle. It reuses the memory of t.
 func (t *Tracker) Reset(q Quorum, p Policy, owners, replicas int) {
-	t.replicas, t.order = slices.Grow(t.replicas[:0], replicas)[:replicas], t.order[:0]
-	t.quorum, t.policy, t.owners, t.progress = q, p, owners, progress{}
+	t.replicas = slices.Grow(t.replicas[:0], replicas)[:replicas]
+	t.order = t.order[:0]
+	t.quorum = q
+	t.policy = p
+	t.owners = owners
+	t.progress = progress{}
 	t.first = t.everyOwner()
 	for i := range t.replicas {
 		t.replicas[i] = replica{owner: uint8(min(i, owners-1))}
@@ -100,7 +112,7 @@ func (t *Tracker) Avoid(i int) {
 	t.first &^= 1 << i
 }
 
-// Start records that replica i is called for an owner, which is i unless it is a stand-in.
+// Start records that replica i is called for an owner, which is i unless it is a fallback.
 // Next does so itself for the replicas that it returns.
 func (t *Tracker) Start(i, owner int) {
 	t.replicas[i].owner = uint8(owner)
@@ -113,14 +125,17 @@ func (t *Tracker) Start(i, owner int) {
 // Overdue records that the call of replica i takes too long, or will. Its answer still counts,
 // but Next plans as if it had failed.
 func (t *Tracker) Overdue(i int) {
-	t.replicas[i].overdue, t.planned = true, false
+	t.replicas[i].overdue = true
+	t.planned = false
 	t.own.awaited &^= 1 << i
 }
 
 // Ack records the answer of replica i. found reports whether it has a value.
 func (t *Tracker) Ack(i int, found bool) {
 	t.set(i, Acked)
-	t.planned = t.planned && t.noHint == 0 // or the hope for a value may be gone
+	// A fallback without a hint counts only while an answer with a value may still come. This
+	// answer may have ended that hope, so Next must plan again.
+	t.planned = t.planned && t.noHint == 0
 	t.found = t.found || found
 	t.count()
 }
@@ -155,7 +170,7 @@ func (t *Tracker) count() {
 	}
 }
 
-// all counts the calls of the owners and of their stand-ins.
+// all counts the calls of the owners and of their fallbacks.
 func (t *Tracker) all() tally {
 	all := t.own
 	for i := t.owners; t.replaced != 0 && i < len(t.replicas); i++ {
@@ -165,7 +180,7 @@ func (t *Tracker) all() tally {
 }
 
 // enough reports whether the answers for the owners in acked are a quorum together with
-// future ones. own is the part of both that comes from the owners themselves. A stand-in
+// future ones. own has the owners in both sets that answer themselves. A fallback
 // without a hint counts only beside an answer that has a value, or may have one.
 func (t *Tracker) enough(own, acked, future uint64) bool {
 	if t.found || future != 0 {
@@ -205,7 +220,7 @@ func (t *Tracker) All(s State) iter.Seq[int] {
 	}
 }
 
-// TakeMissed returns the owners that have failed and for which no stand-in has answered or
+// TakeMissed returns the owners that have failed and for which no fallback has answered or
 // still may. It returns each of them once.
 func (t *Tracker) TakeMissed() (missed []int) {
 	all := t.all()

@@ -21,7 +21,7 @@ func calls(t interface{ Next() (int, bool) }) (list []int) {
 	return list
 }
 
-// Two of three owners are needed, owner 0 is down, and there are two stand-ins.
+// Two of three owners are needed, owner 0 is down, and there are two fallbacks.
 func TestPolicies(t *testing.T) {
 	for policy, want := range map[Policy][]int{AsNeeded: {1, 2}, AllOwners: {1, 2}, AllCopies: {1, 2, 3}} {
 		tr := begin(Quorum{Count: 2}, policy, 3, 5)

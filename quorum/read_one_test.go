@@ -1,0 +1,181 @@
+package quorum_test
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distkit/distkit/quorum"
+	"github.com/stretchr/testify/require"
+)
+
+func TestReadOneAfterTheOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newCluster()
+		s.delay = map[string]time.Duration{"a": 3 * ms, "b": 1 * ms, "d": 2 * ms}
+		s.fault = map[string]error{"a": errBoom, "c": errBoom}
+		s.value["d"] = 4
+		c := build(t, 3, 1, 3, quorum.WithHealth(s.down("b")), quorum.WithSloppy(2))
+		res, err := quorum.Read(t.Context(), c, abcde, s.op())
+		require.NoError(t, err)
+		require.Equal(t, 4, res.Value)
+		require.Equal(t, quorum.Target{Node: "d", Owner: "a"}, res.Replies[0].Target)
+		require.Equal(t, 2*ms, res.Replies[0].Latency)
+		require.Equal(t, []quorum.NodeError{{"b", quorum.ErrDown}, {"a", errBoom}, {"c", errBoom}}, byNode(res.Failed, "b", "a", "c"))
+		require.Equal(t, []string{"a", "c", "d for a"}, s.targets())
+
+		s.fault["a"] = quorum.Permanent(errBoom)
+		_, err = quorum.Read(t.Context(), c, abcde, s.op())
+		require.ErrorIs(t, err, errBoom)
+		require.NotErrorIs(t, err, quorum.ErrNoQuorum)
+		require.Len(t, s.asked, 4)
+
+		s.fault = map[string]error{"a": errBoom, "c": errBoom, "d": errBoom, "e": errBoom}
+		_, err = quorum.Read(t.Context(), c, abcde, s.op())
+		require.ErrorIs(t, err, quorum.ErrNoQuorum)
+		require.Len(t, asError(t, err).Failed, 5)
+
+		ctx, cancel := context.WithTimeout(t.Context(), 1*ms)
+		defer cancel()
+		_, err = quorum.Read(ctx, c, abcde, s.op())
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		check(t, c)
+	})
+}
+
+// If the first owner hangs, a read of one replica asks the second owner. If that one
+// hangs too, the read asks the third.
+func TestAReadOfOneGoesOnWhenAnOwnerHangs(t *testing.T) {
+	for hung := range 3 {
+		synctest.Test(t, func(t *testing.T) {
+			s := newCluster()
+			s.value = map[string]int{"a": 1, "b": 2, "c": 3}
+			for _, node := range abc[:hung] {
+				s.delay[node] = time.Hour
+			}
+			c := build(t, 3, 1, 3)
+			for range 3 {
+				start := time.Now()
+				res, err := quorum.Read(t.Context(), c, abc, s.op())
+				require.NoError(t, err)
+				require.Equal(t, hung+1, res.Value)
+				require.Equal(t, abc[hung], res.Replies[0].Target.Node)
+				require.LessOrEqual(t, time.Since(start), time.Duration(hung)*150*ms)
+			}
+			synctest.Wait()
+			for _, node := range abc[:hung] {
+				require.ErrorIs(t, s.ended[node], context.Canceled, "nothing is left behind")
+			}
+			check(t, c)
+			require.Empty(t, s.discards)
+		})
+	}
+}
+
+// After an owner hung, the next reads of one replica skip it, and try it again only once
+// a second.
+func TestReadsOfOneAvoidAnOwnerThatHung(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newCluster()
+		s.value = map[string]int{"a": 1, "b": 2, "c": 3}
+		s.delay = map[string]time.Duration{"a": time.Hour, "b": 5 * ms}
+		c := build(t, 3, 1, 3)
+		slow := 0
+		read := func() quorum.Result[int] {
+			start := time.Now()
+			res, err := quorum.Read(t.Context(), c, abc, s.op())
+			require.NoError(t, err)
+			if time.Since(start) > 5*ms {
+				slow++
+			}
+			return res
+		}
+		start := time.Now()
+		for time.Since(start) < 10*time.Second {
+			res := read()
+			require.Equal(t, 2, res.Value)
+			require.Equal(t, []quorum.NodeError{{"a", quorum.ErrSilent}}, res.Failed, "the result tells who was avoided")
+		}
+		require.LessOrEqual(t, slow, 10)
+		s.delay["a"] = 0
+		time.Sleep(time.Second)
+		for range 10 {
+			require.Equal(t, 1, read().Value, "it is used again")
+		}
+		// If all owners are slow, reads ask them anyway.
+		s.delay = map[string]time.Duration{"a": 300 * ms, "b": 300 * ms, "c": 300 * ms}
+		for range 10 {
+			read()
+		}
+		rest(time.Second)
+		check(t, c)
+	})
+}
+
+// A read of one replica returns one answer, and passes every other value to Discard once.
+// The call to the first owner runs on the caller's goroutine. If this call ignores that it
+// was canceled, the read waits for it and uses its answer, even if another replica was
+// faster.
+func TestAReadOfOneTakesTheFirstAnswer(t *testing.T) {
+	for _, slow := range []time.Duration{170 * ms, 700 * ms} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newCluster()
+			s.value = map[string]int{"a": 1, "b": 2, "c": 3}
+			s.delay = map[string]time.Duration{"a": slow, "b": 300 * ms, "c": time.Hour}
+			s.deaf = map[string]bool{"a": true, "b": true}
+			c := build(t, 3, 1, 3)
+			res, err := quorum.Read(t.Context(), c, abc, s.op())
+			require.NoError(t, err)
+			require.Equal(t, 1, res.Value, "a does not hear that b was faster, and the caller is with a")
+			rest(time.Second)
+			require.Equal(t, []int{2}, s.discards)
+
+			// The call to a fails after the read has also called b.
+			s.fault = map[string]error{"a": errBoom}
+			res, err = quorum.Read(t.Context(), c, abc, s.op())
+			require.NoError(t, err)
+			require.Equal(t, 2, res.Value)
+
+			// All owners fail, at different times.
+			s.fault = map[string]error{"a": errBoom, "b": errBoom, "c": errBoom}
+			s.delay["c"] = ms
+			_, err = quorum.Read(t.Context(), c, abc, s.op())
+			require.ErrorIs(t, err, quorum.ErrNoQuorum)
+			require.Len(t, asError(t, err).Failed, 3)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			s.delay = map[string]time.Duration{"a": time.Hour, "b": time.Hour, "c": time.Hour}
+			s.deaf = nil
+			_, err = quorum.Read(ctx, c, abc, s.op())
+			require.ErrorIs(t, err, context.DeadlineExceeded)
+			synctest.Wait()
+			check(t, c)
+		})
+	}
+}
+
+// A read of one replica may return a stream that still needs the context of its call. So
+// this context is not canceled when the read returns, but when the caller's context is
+// done.
+func TestAReadOfOneMayReturnAStream(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := build(t, 3, 1, 3)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		res, err := quorum.Read(ctx, c, abc, quorum.Op[context.Context]{Call: func(ctx context.Context, _ quorum.Target) (context.Context, error) {
+			require.NotNil(t, ctx.Done())
+			return ctx, nil
+		}})
+		require.NoError(t, err)
+		stream := res.Value
+		derived, stop := context.WithCancel(stream)
+		defer stop()
+		require.NoError(t, stream.Err())
+		time.Sleep(2 * time.Second)
+		<-stream.Done()
+		<-derived.Done()
+		require.ErrorIs(t, stream.Err(), context.DeadlineExceeded)
+		check(t, c)
+	})
+}

@@ -1,0 +1,259 @@
+package quorum_test
+
+import (
+	"context"
+	"errors"
+	"math"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distkit/distkit/quorum"
+	"github.com/stretchr/testify/require"
+)
+
+// replicas answer reads like the nodes of a store. An owner returns its copy, and a
+// fallback returns its hint for the owner. Calls to the nodes in broken fail.
+type replicas struct {
+	copies map[string]string
+	hints  map[quorum.Target]string
+	broken map[string]bool
+}
+
+func (r replicas) get(_ context.Context, t quorum.Target) (string, error) {
+	switch {
+	case r.broken[t.Node]:
+		return "", errBoom
+	case t.Node == t.Owner:
+		return r.copies[t.Node], nil
+	}
+	return r.hints[t], nil
+}
+
+func larger(a, b string) string { return max(a, b) }
+
+// A fallback without a hint for the owner does not know whether the key exists. However
+// many such fallbacks agree, the read must not report that the key does not exist.
+func TestSilenceIsNoEvidence(t *testing.T) {
+	all := replicas{copies: map[string]string{"a": "v", "b": "v", "c": "v"}}
+	hinted := replicas{hints: map[quorum.Target]string{{Node: "d", Owner: "a"}: "v"}}
+	for name, c := range map[string]struct {
+		replicas
+		down   []string
+		broken map[string]bool
+		want   string // empty if the read must fail
+	}{
+		"all owners are down":                       {replicas: all, down: abc},
+		"all owners fail":                           {replicas: all, broken: map[string]bool{"a": true, "b": true, "c": true}},
+		"one owner is left":                         {replicas: all, down: []string{"a", "b"}, want: "v"},
+		"one owner is left, and has missed the key": {replicas: replicas{copies: map[string]string{"a": "v", "b": "v"}}, down: []string{"a", "b"}},
+		"a fallback has a hint":                     {replicas: hinted, down: abc, want: "v"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c.replicas.broken = c.broken
+				two := build(t, 3, 2, 2, quorum.WithSloppy(2), quorum.WithHealth(newCluster().down(c.down...)))
+				one := view(t, two, quorum.WithReadLevel(quorum.One()))
+				hedged := view(t, two, quorum.WithHedge(quorum.Hedge{}))
+				for _, coordinator := range []*quorum.Coordinator{two, one, hedged} {
+					res, err := quorum.Read(t.Context(), coordinator, abcde, quorum.Op[string]{Call: c.get, Merge: larger})
+					if c.want == "" && !(coordinator == one && len(c.down) == 2) { // one owner is left, and is enough
+						require.ErrorIs(t, err, quorum.ErrNoQuorum)
+						require.ErrorIs(t, err, quorum.ErrNoHint)
+						continue
+					}
+					require.NoError(t, err)
+					require.Equal(t, c.want, res.Value)
+				}
+				synctest.Wait()
+				check(t, two)
+			})
+		})
+	}
+}
+
+// With Absent, a read can tell a missing value from a zero value.
+func TestAbsentValues(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := build(t, 3, 2, 2, quorum.WithSloppy(2), quorum.WithHealth(newCluster().down(abc...)))
+		op := quorum.Op[int]{Call: func(context.Context, quorum.Target) (int, error) { return 0, nil }}
+		_, err := quorum.Read(t.Context(), c, abcde, op)
+		require.ErrorIs(t, err, quorum.ErrNoHint)
+		op.Absent = func(v int) bool { return v < 0 }
+		res, err := quorum.Read(t.Context(), c, abcde, op)
+		require.NoError(t, err)
+		require.Zero(t, res.Value)
+		check(t, c)
+	})
+}
+
+func TestSloppyRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newCluster()
+		s.delay = map[string]time.Duration{"a": 1 * ms, "b": 1 * ms, "d": 4 * ms}
+		s.fault = map[string]error{"b": errBoom}
+		s.value = map[string]int{"d": 9}
+		c := build(t, 3, 2, 2, quorum.WithHealth(s.down("c")), quorum.WithSloppy(2))
+		res, err := quorum.Read(t.Context(), c, abcde, s.op())
+		require.NoError(t, err)
+		require.Equal(t, 9, res.Value)
+		require.Equal(t, []string{"a", "b", "d for b"}, s.targets(), "fallbacks only as needed")
+		require.Equal(t, quorum.Target{Node: "d", Owner: "b"}, res.Replies[1].Target)
+
+		s.asked = nil
+		_, err = quorum.Read(t.Context(), view(t, c, quorum.WithPrimaries(2, 0)), abcde, s.op())
+		require.ErrorIs(t, err, quorum.ErrNoQuorum, "a fallback is no owner")
+		_, err = quorum.Read(t.Context(), view(t, c, quorum.WithPrimaries(1, 0)), abcde, s.op())
+		require.NoError(t, err)
+		check(t, c)
+	})
+}
+
+func TestSloppyWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newCluster()
+		s.delay = map[string]time.Duration{"a": 1 * ms, "c": 2 * ms, "e": 3 * ms, "f": 4 * ms}
+		s.fault = map[string]error{"c": errBoom, "e": errBoom}
+		c := build(t, 3, 2, 3, quorum.WithHealth(s.down("b", "d")), quorum.WithSloppy(4))
+		require.False(t, c.Strict())
+		prefs := []string{"a", "b", "c", "d", "e", "f", "g", "h"}
+		receipt, err := quorum.Write(t.Context(), c, prefs, s.writeOp())
+		require.NoError(t, err)
+		require.Equal(t, []string{"a"}, receipt.Acked)
+		require.Equal(t, []quorum.Target{{"g", "b"}, {"f", "c"}}, receipt.Hinted)
+		require.Equal(t, []string{"a", "c", "e for b", "f for c", "g for b"}, s.targets())
+		require.Equal(t, []quorum.NodeError{{"b", quorum.ErrDown}, {"c", errBoom}, {"e", errBoom}}, receipt.Failed)
+		synctest.Wait()
+		require.Empty(t, s.missed, "somebody keeps it for each of them")
+		require.Equal(t, []quorum.Receipt{receipt}, s.done)
+
+		primaries := view(t, c, quorum.WithPrimaries(0, 2))
+		_, err = quorum.Write(t.Context(), primaries, prefs, quorum.WriteOp{Call: s.writeOp().Call})
+		require.ErrorIs(t, err, quorum.ErrNoQuorum)
+		require.ElementsMatch(t, []string{"a", "f", "g"}[:len(asError(t, err).Acked)], asError(t, err).Acked)
+		synctest.Wait()
+		check(t, c)
+	})
+}
+
+// A write that needs every owner uses a fallback for one that hangs.
+func TestAFallbackForAHangingOwner(t *testing.T) {
+	hint := func(node, owner string) quorum.Target { return quorum.Target{Node: node, Owner: owner} }
+	for name, x := range map[string]struct {
+		delay  map[string]time.Duration
+		fault  map[string]error
+		end    quorum.Receipt
+		missed map[string]error
+	}{
+		"it never answers": {
+			delay:  map[string]time.Duration{"c": time.Hour},
+			end:    quorum.Receipt{Acked: []string{"a", "b"}, Hinted: []quorum.Target{hint("d", "c")}, Failed: []quorum.NodeError{{"c", context.DeadlineExceeded}}},
+			missed: map[string]error{},
+		},
+		"it answers later": {
+			delay:  map[string]time.Duration{"c": time.Second},
+			end:    quorum.Receipt{Acked: abc, Hinted: []quorum.Target{hint("d", "c")}},
+			missed: map[string]error{},
+		},
+		"the first fallback fails": {
+			delay:  map[string]time.Duration{"c": time.Second},
+			fault:  map[string]error{"d": errBoom},
+			end:    quorum.Receipt{Acked: abc, Hinted: []quorum.Target{hint("e", "c")}, Failed: []quorum.NodeError{{"d", errBoom}}},
+			missed: map[string]error{},
+		},
+		"it fails after the fallback": {
+			delay: map[string]time.Duration{"c": time.Second},
+			fault: map[string]error{"c": errBoom, "d": errBoom},
+			end: quorum.Receipt{
+				Acked: []string{"a", "b"}, Hinted: []quorum.Target{hint("e", "c")},
+				Failed: []quorum.NodeError{{"d", errBoom}, {"c", errBoom}},
+			},
+			missed: map[string]error{},
+		},
+		"nobody takes its place": {
+			delay:  map[string]time.Duration{"c": time.Second},
+			fault:  map[string]error{"c": errBoom, "d": errBoom, "e": errBoom},
+			end:    quorum.Receipt{Acked: []string{"a", "b"}, Failed: []quorum.NodeError{{"d", errBoom}, {"e", errBoom}, {"c", errBoom}}},
+			missed: map[string]error{"c": errBoom},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newCluster()
+				s.delay = x.delay
+				s.fault = x.fault
+				c := build(t, 3, 2, 3, quorum.WithSloppy(2))
+				start := time.Now()
+				_, err := quorum.Write(t.Context(), c, abcde, s.writeOp())
+				if x.missed["c"] == nil {
+					require.NoError(t, err)
+				} else {
+					require.ErrorIs(t, err, quorum.ErrNoQuorum)
+				}
+				if x.fault == nil {
+					require.Equal(t, 250*ms, time.Since(start))
+				}
+				rest(10 * time.Second)
+				require.Equal(t, []quorum.Receipt{x.end}, s.done)
+				require.Equal(t, x.missed, s.missed)
+				check(t, c)
+			})
+		})
+	}
+}
+
+// math.MaxInt means that all names after the owners may be fallbacks.
+func TestAnyNumberOfFallbacks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, r := range []int{1, 2} {
+			c := build(t, 3, r, 2, quorum.WithSloppy(math.MaxInt))
+			prefs := append(strings.Fields("a b c"), "d", "e")
+			_, err := quorum.Read(t.Context(), c, prefs, quorum.Op[int]{Call: func(context.Context, quorum.Target) (int, error) { return 1, nil }})
+			require.NoError(t, err)
+			receipt, err := quorum.Write(t.Context(), c, prefs, quorum.WriteOp{Call: func(_ context.Context, target quorum.Target) error {
+				if target.Node < "c" {
+					return errors.New("down")
+				}
+				return nil
+			}})
+			require.NoError(t, err)
+			synctest.Wait()
+			require.NotEmpty(t, receipt.Hinted)
+			errs := quorum.WriteBatch(t.Context(), c, 1, func(_ int, buf []string) []string { return append(buf, prefs...) },
+				func(context.Context, string, []int) error { return nil })
+			require.NoError(t, errors.Join(errs...))
+		}
+	})
+}
+
+// If an owner hangs, and then both the owner and its fallback fail, only one further fallback
+// takes over, and not two.
+func TestOneFallbackForAnOwnerThatFailsLate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := build(t, 3, 2, 3, quorum.WithSloppy(4))
+		var mu sync.Mutex
+		var calls []quorum.Target
+		_, err := quorum.Write(t.Context(), c, strings.Fields("a b c d e f g"), quorum.WriteOp{Call: func(_ context.Context, target quorum.Target) error {
+			mu.Lock()
+			calls = append(calls, target)
+			mu.Unlock()
+			switch target.Node {
+			case "c": // a fallback has the write when it fails
+				time.Sleep(time.Second)
+				return errors.New("c failed")
+			case "d":
+				time.Sleep(2 * time.Second)
+				return errors.New("d failed")
+			case "e", "f", "g":
+				time.Sleep(3 * time.Second)
+			}
+			return nil
+		}})
+		require.NoError(t, err)
+		rest(time.Minute)
+		require.ElementsMatch(t, []quorum.Target{{"a", "a"}, {"b", "b"}, {"c", "c"}, {"d", "c"}, {"e", "c"}}, calls)
+		check(t, c)
+	})
+}
