@@ -2,9 +2,7 @@
 // and batches are compared with grafana/dskit, whose rings Mimir, Loki and Tempo are
 // built on, with failsafe-go, and with hand-written code. Replicas answer at once, except where latency is measured.
 //
-// The tests compare votes with etcd's raft, and simulate a replicated register, whose histories
-// porcupine checks for linearizability. The cluster runs in fake time, and its messages can be delayed or lost
-// before or after they take effect.
+// The tests compare votes with etcd's raft.
 package quorum
 
 import (

@@ -6,6 +6,7 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -20,7 +21,8 @@ func TestEveryPublishedModuleIsListed(t *testing.T) {
 	var published []string
 	for name := range files(t, func(name string) bool { return path.Base(name) == "go.mod" }) {
 		dir := path.Dir(name)
-		if !within(dir, "bench") && !within(dir, "tools") && !within(dir, "examples") && !strings.Contains(dir, "testdata") {
+		top, _, _ := strings.Cut(dir, "/")
+		if !slices.Contains([]string{"bench", "examples", "internal", "tools"}, top) && !strings.Contains(dir, "testdata") {
 			published = append(published, dir)
 		}
 	}
@@ -136,7 +138,8 @@ func TestUninstallable(t *testing.T) {
 	} {
 		var m goMod
 		require.NoError(t, json.Unmarshal([]byte(mod), &m))
-		if got := m.uninstallable(); want == "" {
+		got := m.uninstallable()
+		if want == "" {
 			assert.Empty(t, got)
 		} else {
 			assert.Contains(t, got, want)

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/anishathalye/porcupine"
-	"github.com/distkit/distkit/bench/bar"
 	"github.com/distkit/distkit/lru"
 	"github.com/stretchr/testify/require"
 )
@@ -177,13 +176,14 @@ func TestBackedIsLinearizable(t *testing.T) {
 	for _, mode := range []lru.WriteMode{lru.WriteThrough, lru.WriteAround, lru.WriteBehind} {
 		for _, fails := range []float64{0, 0.1} {
 			t.Run(fmt.Sprintf("%v/fails=%v", mode, fails), func(t *testing.T) {
+				t.Parallel() // most of the time is spent waiting for the store, or to retry
 				for round := range uint64(8) {
 					b := lru.Backing[int]{Writes: mode, NegativeTTL: time.Millisecond, RefreshAhead: 200 * time.Microsecond}
 					if mode == lru.WriteBehind {
 						b.FlushInterval, b.DirtyLimit = 300*time.Microsecond, 2
 					}
 					s := &slow{values: map[int]int{}, fails: fails}
-					c := bar.Must(lru.NewBacked(2, s, b, lru.WithTTL(time.Millisecond)))
+					c := must(lru.NewBacked(2, s, b, lru.WithTTL(time.Millisecond)))
 					begun := time.Now()
 					players := make([]player, 5)
 					var group sync.WaitGroup

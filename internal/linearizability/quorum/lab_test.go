@@ -7,12 +7,14 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/anishathalye/porcupine"
-	"github.com/distkit/distkit/bench/bar"
 	"github.com/distkit/distkit/quorum"
 	"github.com/distkit/distkit/vclock/hlc"
+	"github.com/stretchr/testify/require"
 )
 
 // version is a value with its place in the order of all writes: the timestamp from the
@@ -53,7 +55,7 @@ type stage struct {
 // newStage returns a stage that reads with c, and writes with a copy of c without read
 // repair.
 func newStage(c *quorum.Coordinator, prefs ...string) stage {
-	return stage{c, bar.Must(c.With(quorum.WithRepair(quorum.RepairNone))), prefs}
+	return stage{c, must(c.With(quorum.WithRepair(quorum.RepairNone))), prefs}
 }
 
 const (
@@ -187,7 +189,7 @@ func (c *client) write(s stage, id uint64, value int) (sent bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	v := version{bar.Must(c.clock.Observe(res.Value.at)), c.id, value}
+	v := version{must(c.clock.Observe(res.Value.at)), c.id, value}
 	_, err = quorum.Write(context.Background(), s.write, s.prefs, quorum.WriteOp{
 		Call: func(_ context.Context, t quorum.Target) error { return c.lab.put(id|3, t, v) },
 	})
@@ -208,15 +210,15 @@ func (c *client) record(call time.Time, in input, out int, end time.Time) {
 // register runs a simulation and returns its history. system returns a function that
 // gives each client its first stage. change runs at the same time as the clients, unless
 // it is nil.
-func register(seed uint64, system func() func(client int) stage, change func(*lab)) []porcupine.Operation {
+func register(t *testing.T, seed uint64, system func() func(client int) stage, change func(*lab)) []porcupine.Operation {
 	l := &lab{seed: seed}
-	inFakeTime(func() {
+	synctest.Test(t, func(t *testing.T) {
 		l.begun, l.over = time.Now(), make(chan struct{})
 		l.cells = make(map[quorum.Target]version)
 		first := system()
 		for i := range clients {
 			skew := time.Duration(i) * 3 * time.Millisecond
-			clock := bar.Must(hlc.New(hlc.WithSource(func() time.Time { return time.Now().Add(skew) }), hlc.WithMaxDrift(time.Minute)))
+			clock := must(hlc.New(hlc.WithSource(func() time.Time { return time.Now().Add(skew) }), hlc.WithMaxDrift(time.Minute)))
 			c := &client{lab: l, id: i + 1, clock: clock, rng: rand.New(rand.NewPCG(seed, uint64(i))), stage: make(chan stage, 1)}
 			c.stage <- first(i)
 			l.clients = append(l.clients, c)
@@ -229,9 +231,7 @@ func register(seed uint64, system func() func(client int) stage, change func(*la
 		close(l.over)
 		l.done.Wait()
 		for _, c := range l.clients {
-			if err := (<-c.stage).read.Close(context.Background()); err != nil {
-				panic(err)
-			}
+			require.NoError(t, (<-c.stage).read.Close(context.Background()))
 		}
 	})
 	return l.history
@@ -262,7 +262,7 @@ func turned(client int) []string {
 // (ABD).
 func counts(r, w int, opts ...quorum.Option) func() func(int) stage {
 	return func() func(int) stage {
-		c := bar.Must(quorum.New(3, r, w, opts...))
+		c := must(quorum.New(3, r, w, opts...))
 		return func(client int) stage { return newStage(c, turned(client)...) }
 	}
 }
@@ -270,9 +270,9 @@ func counts(r, w int, opts ...quorum.Option) func() func(int) stage {
 const seeds = 24
 
 // legal returns the number of seeds that produce a linearizable history.
-func legal(system func() func(int) stage) (n int) {
+func legal(t *testing.T, system func() func(int) stage) (n int) {
 	for seed := range uint64(seeds) {
-		if linearizable(register(seed, system, nil)) {
+		if linearizable(register(t, seed, system, nil)) {
 			n++
 		}
 	}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/anishathalye/porcupine"
-	"github.com/distkit/distkit/bench/bar"
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/stretchr/testify/require"
 )
@@ -100,6 +99,8 @@ func overlaps(history []porcupine.Operation) (n int) {
 	return n
 }
 
+var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+
 var modelLimits = []ratelimit.Limit{
 	{Events: 1, Period: 1024, Burst: 8}, {Events: 1, Period: 256, Burst: 5}, {Events: 2, Period: 4096, Burst: 12},
 }
@@ -125,7 +126,7 @@ func TestLimiterIsLinearizable(t *testing.T) {
 	met := 0
 	for seed := range uint64(300) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
-		l := bar.Must(ratelimit.New(modelLimits[0]))
+		l := must(ratelimit.New(modelLimits[0]))
 		var plans [][]op
 		for i := range modelClients {
 			plans = append(plans, plan(rnd, i, 16, all, 1<<20, 4096, 1))
@@ -149,7 +150,7 @@ func TestKeyedIsLinearizable(t *testing.T) {
 	met, reclaimed := 0, uint64(0)
 	for seed := range uint64(40) {
 		rnd := rand.New(rand.NewPCG(seed, 2))
-		k := bar.Must(ratelimit.NewKeyed(modelLimits[0]))
+		k := must(ratelimit.NewKeyed(modelLimits[0]))
 		clients := make([]*client, modelClients)
 		for i := range clients {
 			clients[i] = &client{func(key uint64) limiterLike { return k.KeyHash(key) }, k.SetLimitAt, map[uint64]*ratelimit.Reservation{}}
@@ -197,7 +198,7 @@ func TestWindowsAreLinearizable(t *testing.T) {
 	for _, a := range []ratelimit.Algorithm{ratelimit.FixedWindow, ratelimit.SlidingWindow} {
 		for seed := range uint64(150) {
 			rnd := rand.New(rand.NewPCG(seed, 3))
-			l := bar.Must(ratelimit.New(limit, ratelimit.WithAlgorithm(a), ratelimit.WithAlign(epoch)))
+			l := must(ratelimit.New(limit, ratelimit.WithAlgorithm(a), ratelimit.WithAlign(epoch)))
 			var plans [][]op
 			for i := range modelClients {
 				plans = append(plans, plan(rnd, i, 8, []opKind{opTake}, 5000, 2500, 1))

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/anishathalye/porcupine"
-	"github.com/distkit/distkit/bench/bar"
 	"github.com/distkit/distkit/lru"
 )
 
@@ -115,8 +114,8 @@ func TestConcurrentIsLinearizable(t *testing.T) {
 	model := register.ToModel()
 	for _, p := range []lru.Policy{lru.LRU, lru.S3FIFO, lru.SIEVE, lru.Adaptive} {
 		for seed := range uint64(10) {
-			words := bar.Must(lru.NewConcurrent[uint64, int](100, lru.WithPolicy(p)))
-			boxes := bar.Must(lru.NewConcurrent[string, int](100, lru.WithPolicy(p)))
+			words := must(lru.NewConcurrent[uint64, int](100, lru.WithPolicy(p)))
+			boxes := must(lru.NewConcurrent[string, int](100, lru.WithPolicy(p)))
 			for name, history := range map[string][]porcupine.Operation{
 				"words": play(words, func(k uint64) uint64 { return k }, seed),
 				"boxes": play(boxes, func(k uint64) string { return fmt.Sprint("key ", k) }, seed),

@@ -3,13 +3,11 @@ package quorum
 import (
 	"context"
 	"math/rand/v2"
-	"slices"
-	"sync"
+	"strconv"
 	"testing"
 	"time"
 
 	"github.com/anishathalye/porcupine"
-	"github.com/distkit/distkit/bench/bar"
 	"github.com/distkit/distkit/quorum"
 	"github.com/distkit/distkit/quorum/expr"
 	"github.com/stretchr/testify/require"
@@ -31,12 +29,12 @@ func TestTheJudge(t *testing.T) {
 // TestRegister checks that the register is linearizable with R = W = 2 of 3 and
 // RepairBlocking, although messages are delayed or lost and nodes are down. It also
 // checks that violations are detected with weaker settings: R = W = 1, reads without
-// repair, and stand-ins.
+// repair, and fallbacks.
 func TestRegister(t *testing.T) {
 	abd := counts(2, 2, quorum.WithRepair(quorum.RepairBlocking))
 	operations, open := 0, 0
 	for seed := range uint64(seeds) {
-		history := register(seed, abd, nil)
+		history := register(t, seed, abd, nil)
 		require.True(t, linearizable(history), "seed %d", seed)
 		operations += len(history)
 		for _, op := range history {
@@ -48,21 +46,21 @@ func TestRegister(t *testing.T) {
 	t.Logf("%d operations, of which %d never returned", operations, open)
 	require.Greater(t, operations, 100*seeds)
 	require.Greater(t, open, 10)
-	require.Less(t, legal(counts(1, 1)), seeds/2)
-	require.Less(t, legal(counts(2, 2)), seeds, "a read sees a half-done write, and the next does not")
-	require.Less(t, legal(standIns(false)), seeds, "stand-ins ack what the owners do not know")
-	require.Equal(t, seeds, legal(standIns(true)), "owners that meet must ack themselves")
+	require.Less(t, legal(t, counts(1, 1)), seeds/2)
+	require.Less(t, legal(t, counts(2, 2)), seeds, "a read sees a half-done write, and the next does not")
+	require.Less(t, legal(t, fallbacks(false)), seeds, "fallbacks ack what the owners do not know")
+	require.Equal(t, seeds, legal(t, fallbacks(true)), "owners that meet must ack themselves")
 }
 
-// standIns is the ABD register with two stand-ins for owners that fail. Stand-ins answer
+// fallbacks is the ABD register with two fallbacks for owners that fail. Fallbacks answer
 // reads from the hints that they keep for the owner.
-func standIns(primaries bool) func() func(int) stage {
+func fallbacks(primaries bool) func() func(int) stage {
 	return func() func(int) stage {
 		opts := []quorum.Option{quorum.WithRepair(quorum.RepairBlocking), quorum.WithSloppy(2)}
 		if primaries {
 			opts = append(opts, quorum.WithPrimaries(2, 2))
 		}
-		c := bar.Must(quorum.New(3, 2, 2, opts...))
+		c := must(quorum.New(3, 2, 2, opts...))
 		return func(client int) stage { return newStage(c, append(turned(client), "d", "e")...) }
 	}
 }
@@ -79,8 +77,8 @@ func majority(nodes string) expr.Expr {
 // under returns a stage that uses the given quorum system. All stages made from c share
 // its state.
 func under(c *quorum.Coordinator, reads, writes expr.Expr) stage {
-	s := bar.Must(expr.NewSystem(reads, writes))
-	return newStage(bar.Must(c.With(quorum.WithSystem(s))), s.Nodes()...)
+	s := must(expr.NewSystem(reads, writes))
+	return newStage(must(c.With(quorum.WithSystem(s))), s.Nodes()...)
 }
 
 // swap moves the register from nodes a, b, c to b, c, d while clients use it. If joint is
@@ -91,7 +89,7 @@ func swap(joint bool) (first func() func(int) stage, change func(*lab)) {
 	both := expr.All(before, after)
 	var old, reads, writes, next stage // one set of stages is enough, because runs do not overlap
 	first = func() func(int) stage {
-		c := bar.Must(quorum.New(3, 2, 2, quorum.WithRepair(quorum.RepairBlocking)))
+		c := must(quorum.New(3, 2, 2, quorum.WithRepair(quorum.RepairBlocking)))
 		old, next = under(c, before, before), under(c, after, after)
 		reads, writes = under(c, before, both), under(c, after, both)
 		return func(int) stage { return old }
@@ -134,11 +132,11 @@ func TestSwap(t *testing.T) {
 	caught := 0
 	for seed := range uint64(seeds) {
 		first, change := swap(true)
-		history := register(seed, first, change)
+		history := register(t, seed, first, change)
 		require.True(t, linearizable(history), "seed %d", seed)
 		require.Greater(t, len(history), 80)
 		first, change = swap(false)
-		if !linearizable(register(seed, first, change)) {
+		if !linearizable(register(t, seed, first, change)) {
 			caught++
 		}
 	}
@@ -148,13 +146,11 @@ func TestSwap(t *testing.T) {
 
 // TestRegistersAtOnce runs several simulations in parallel, for the race detector.
 func TestRegistersAtOnce(t *testing.T) {
-	var wg sync.WaitGroup
-	verdicts := make([]bool, 4)
-	for i := range verdicts {
-		wg.Go(func() {
-			verdicts[i] = linearizable(register(uint64(100+i), counts(2, 2, quorum.WithRepair(quorum.RepairBlocking)), nil))
+	for seed := uint64(100); seed < 104; seed++ {
+		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
+			t.Parallel()
+			history := register(t, seed, counts(2, 2, quorum.WithRepair(quorum.RepairBlocking)), nil)
+			require.True(t, linearizable(history))
 		})
 	}
-	wg.Wait()
-	require.False(t, slices.Contains(verdicts, false))
 }

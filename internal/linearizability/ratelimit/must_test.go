@@ -1,0 +1,8 @@
+package ratelimit
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
