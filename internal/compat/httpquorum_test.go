@@ -19,7 +19,7 @@ import (
 
 func init() {
 	laterParts["httpquorum-replicas"] = serveReplicas
-	laterParts["httpquorum-coordinator"] = coordinate
+	laterParts["httpquorum-coordinator"] = func() error { return coordinate() }
 }
 
 // replica is a store in memory. Some keys make it fail.
@@ -58,7 +58,7 @@ func serveReplicas() error {
 }
 
 // coordinate calls the replicas of serveReplicas, and records what each answer means to it.
-func coordinate() error {
+func coordinate(opts ...httpquorum.Option) error {
 	urls := map[string]string{}
 	for _, name := range replicaNames {
 		var url string
@@ -67,7 +67,7 @@ func coordinate() error {
 		}
 		urls[name] = url
 	}
-	ctx, client := context.Background(), must(httpquorum.NewClient(func(node string) string { return urls[node] }))
+	ctx, client := context.Background(), must(httpquorum.NewClient(func(node string) string { return urls[node] }, opts...))
 	record := func(what string, value []byte, err error) {
 		fmt.Fprintf(os.Stderr, "%s: value %q, absent %t, failed %t, permanent %t, no hint %t, late %t\n", what, value, value == nil,
 			err != nil, quorum.IsPermanent(err), errors.Is(err, quorum.ErrNoHint), errors.Is(err, context.DeadlineExceeded))

@@ -4,6 +4,7 @@ import (
 	"log"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/distkit/distkit/internal/testkit/repo"
@@ -66,7 +67,8 @@ func (r release) compat(t *testing.T) programs { return r.build(t, "internal/com
 func (r release) build(t *testing.T, pkg string, command ...string) programs {
 	t.Helper()
 	present, released := filepath.Join(repo.Root(t), pkg), filepath.Join(r.tree, pkg)
-	p := programs{old: filepath.Join(r.tree, filepath.Base(pkg)+".exe"), new: filepath.Join(scratch, filepath.Base(pkg)+".exe")}
+	name := strings.ReplaceAll(pkg, "/", "-") + ".exe"
+	p := programs{old: filepath.Join(r.tree, name), new: filepath.Join(scratch, name)}
 	if !exists(p.new) {
 		repo.Go(t, present, append(command, "-trimpath", "-o", p.new)...)
 	}

@@ -104,6 +104,9 @@ func TestGossip(t *testing.T) {
 			contacts := plain
 			contacts[slices.Index(pair[:], p.new)] += "-contacts"
 			assert.Equal(t, want, connect(t, pair, contacts), "%s, and new has addresses and metadata", who)
+			if both := [2]string{"gossip-first-contacts", "gossip-second-contacts"}; slices.Contains(parts(t, p.old), both[0]) {
+				assert.Equal(t, want, connect(t, pair, both), "%s, and both have addresses and metadata", who)
+			}
 			if named := [2]string{"gossip-first-named", "gossip-second-named"}; slices.Contains(parts(t, p.old), named[0]) {
 				assert.Equal(t, want, connect(t, pair, named), "%s in a cluster with a name", who)
 			}
@@ -123,6 +126,27 @@ func TestHTTPQuorum(t *testing.T) {
 		assert.Contains(t, want[0], `read: value "value", absent false, failed false`)
 		for who, pair := range p.pairs() {
 			assert.Equal(t, want[0], connect(t, pair, roles)[0], who)
+			if strict := [2]string{"httpquorum-strict-coordinator", roles[1]}; slices.Contains(parts(t, p.old), strict[0]) {
+				assert.Equal(t, want[0], connect(t, pair, strict)[0], "%s, and requires a proof with each answer", who)
+			}
+		}
+	})
+}
+
+// A node finds one of the other version through its URL as a seed, learns its address and
+// metadata, and is told when it leaves.
+func TestHTTPGossip(t *testing.T) {
+	eachRelease(t, func(t *testing.T, r release) {
+		p, roles := r.compat(t), [2]string{"httpgossip-seed", "httpgossip-visitor"}
+		if !slices.Contains(parts(t, p.old), roles[0]) {
+			t.Skip("this release has no httpgossip")
+		}
+		want := [2]string{
+			`visitor has metadata "größe visitor", and its address is right: true` + "\nvisitor has left\n",
+			`seed has metadata "größe seed", and its address is right: true` + "\n",
+		}
+		for who, pair := range p.pairs() {
+			assert.Equal(t, want, connect(t, pair, roles), who)
 		}
 	})
 }

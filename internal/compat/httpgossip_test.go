@@ -1,0 +1,89 @@
+//go:build !d6f9337 && !05be7ea
+
+package compat
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http/httptest"
+	"os"
+	"time"
+
+	"github.com/distkit/distkit/quorum/gossip"
+	"github.com/distkit/distkit/quorum/httpgossip"
+)
+
+func init() {
+	laterParts["httpgossip-seed"] = serveSeed
+	laterParts["httpgossip-visitor"] = visitSeed
+}
+
+// httpMember is a running node, and the URL of the node in the other program.
+type httpMember struct {
+	table    *gossip.Table
+	node     *httpgossip.Node
+	otherURL string
+}
+
+// startMember exchanges URLs with the other program and starts a node, which runs until this
+// program ends. Only the visitor is given a seed, so the other must learn the visitor's address.
+func startMember(name string) (*httpMember, error) {
+	server := httptest.NewUnstartedServer(nil)
+	url := "http://" + server.Listener.Addr().String()
+	fmt.Println(url)
+	m := &httpMember{table: must(gossip.New(name, gossip.WithCluster("shop"), gossip.WithInterval(50*time.Millisecond)))}
+	if _, err := fmt.Scanln(&m.otherURL); err != nil {
+		return nil, err
+	}
+	var seeds []string
+	if name == "visitor" {
+		seeds = []string{m.otherURL}
+	}
+	m.node = must(httpgossip.New(m.table, url, seeds))
+	server.Config.Handler = m.node
+	server.Start()
+	go m.node.Run(context.Background())
+	return m, errors.Join(m.table.SetMeta("größe "+name), m.table.Join(name, 1, ""))
+}
+
+// meet waits until m has called the other node and knows its metadata, and records what it knows.
+func (m *httpMember) meet(other string) {
+	until(func() bool { return m.node.Stats().Exchanges > 0 && m.table.State(other).Meta != "" })
+	state := m.table.State(other)
+	fmt.Fprintf(os.Stderr, "%s has metadata %q, and its address is right: %t\n", other, state.Meta, state.Address == m.otherURL)
+}
+
+// until waits for a condition. Package upgrade ends a program that waits too long.
+func until(holds func() bool) {
+	for !holds() {
+		time.Sleep(5 * time.Millisecond)
+	}
+}
+
+func serveSeed() error {
+	m, err := startMember("seed")
+	if err != nil {
+		return err
+	}
+	m.meet("visitor")
+	until(func() bool { return m.table.State("visitor").Admin.Status == gossip.Member })
+	fmt.Println("leave")
+	until(func() bool { return m.table.State("visitor").Admin.Status == gossip.Left })
+	fmt.Fprintln(os.Stderr, "visitor has left")
+	_, err = io.Copy(io.Discard, os.Stdin) // the visitor still needs the answer
+	return err
+}
+
+func visitSeed() error {
+	m, err := startMember("visitor")
+	if err != nil {
+		return err
+	}
+	m.meet("seed")
+	if _, err := fmt.Scanln(new(string)); err != nil {
+		return err
+	}
+	return m.node.Leave(context.Background())
+}

@@ -1,0 +1,41 @@
+//go:build !d6f9337 && !05be7ea
+
+package compat
+
+import (
+	"fmt"
+
+	"github.com/distkit/distkit/quorum/httpquorum"
+	"github.com/distkit/distkit/ring"
+)
+
+// This file has the preset rings and the proofs of httpquorum, which came with release 4eb3192.
+func init() {
+	for name, preset := range map[string]ring.Option{
+		"libmemcached":  ring.WithLibmemcached(),
+		"twemproxy":     ring.WithTwemproxy(""),
+		"twemproxy-md5": ring.WithTwemproxy("md5"),
+		"nginx":         ring.WithNginx(),
+	} {
+		made := func() *ring.Ring { return must(ring.New(cacheServers(5), preset)) }
+		laterSubjects = append(laterSubjects, func() []subject {
+			return []subject{value("ring/ring-"+name, made, zero, askRing).image()}
+		})
+		laterGroups["ring/preset-"+name] = func(a *answers) {
+			r := must(ring.New(cacheServers(30), preset))
+			askRingValues(a, r)
+			askRingValues(a, must(r.Remove(r.Node(0).ID)))
+		}
+	}
+	laterParts["httpquorum-strict-coordinator"] = func() error { return coordinate(httpquorum.WithRequireIdentity()) }
+}
+
+// cacheServers returns n nodes of different weights. Some have the default port of memcached,
+// which libmemcached leaves out when it hashes a name.
+func cacheServers(n int) []ring.Node {
+	nodes := make([]ring.Node, n)
+	for i := range nodes {
+		nodes[i] = ring.Node{ID: fmt.Sprintf("10.0.0.%d:%d", i+1, 11211+i%2), Weight: float64(1 + i%3)}
+	}
+	return nodes
+}

@@ -1,0 +1,92 @@
+package upgrade
+
+import (
+	"bufio"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// startCache starts a process of lru/redislru/testdata/peer, and returns a function that sends it
+// a command and returns the answer.
+func startCache(t *testing.T, program string, args ...string) func(command string) string {
+	cmd := exec.Command(program, args...)
+	cmd.Stderr = os.Stderr
+	stdin, err := cmd.StdinPipe()
+	require.NoError(t, err)
+	stdout, err := cmd.StdoutPipe()
+	require.NoError(t, err)
+	require.NoError(t, cmd.Start())
+	t.Cleanup(func() {
+		assert.NoError(t, stdin.Close())
+		assert.NoError(t, cmd.Wait())
+	})
+	answers := bufio.NewScanner(stdout)
+	return func(command string) string {
+		_, err := fmt.Fprintln(stdin, command)
+		require.NoError(t, err)
+		require.True(t, answers.Scan(), "no answer to %q", command)
+		return answers.Text()
+	}
+}
+
+// Processes of both versions share a cache. Each obeys the invalidations of the other, drops no
+// more than they name, and reads what the other has put into the second level.
+func TestCachesInRedis(t *testing.T) {
+	eachRelease(t, func(t *testing.T, r release) {
+		if !exists(filepath.Join(r.tree, "lru/redislru")) {
+			t.Skip("this release has no redislru")
+		}
+		p := r.build(t, "lru/redislru/testdata/peer", "build")
+		addr := startRedis(t)
+		for _, kind := range []string{"local", "second-level", "codec"} {
+			for who, pair := range p.pairs() {
+				t.Run(kind+" "+who, func(t *testing.T) {
+					database := t.TempDir()
+					writer := startCache(t, pair[0], addr, kind, database)
+					reader := startCache(t, pair[1], addr, kind, database)
+					testInvalidations(t, writer, reader)
+
+					writer("set 3 shared")
+					require.Equal(t, "shared loaded", writer("get 3"))
+					require.Equal(t, "absent loaded", writer("get 4"))
+					if kind == "codec" {
+						assert.Equal(t, "shared cached", reader("get 3"))
+						assert.Equal(t, "absent cached", reader("get 4"))
+					} else { // the default codec may take a value of another version for a miss
+						assert.Contains(t, reader("get 3"), "shared ")
+					}
+				})
+			}
+		}
+	})
+}
+
+func testInvalidations(t *testing.T, writer, reader func(command string) string) {
+	await := func(command, want string) {
+		t.Helper()
+		deadline := time.Now().Add(time.Minute)
+		for got := reader(command); !strings.HasPrefix(got, want); got = reader(command) {
+			require.True(t, time.Now().Before(deadline), "%s gives %q, want %q", command, got, want)
+			time.Sleep(5 * time.Millisecond)
+		}
+	}
+	await("get 1", "absent cached")
+	await("get 2", "absent cached")
+	writer("set 1 first")
+	await("get 1", "first ")
+	writer("set 1 second")
+	await("get 1", "second ")
+	writer("delete 1")
+	await("get 1", "absent ")
+	assert.Equal(t, "absent cached", reader("get 2"), "no message has named this key")
+	writer("invalidate")
+	await("get 2", "absent loaded")
+}

@@ -1,0 +1,123 @@
+// Command peer is one of several processes that share a cache. Package internal/compat/upgrade
+// builds it with the present code and with each release.
+//
+//	peer ADDRESS KIND FOLDER
+//
+// The folder is the database, and its path is also the name of the cache. The program answers each
+// line "get KEY", "set KEY VALUE", "delete KEY" or "invalidate" with one line.
+package main
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/distkit/distkit/lru"
+	"github.com/distkit/distkit/lru/redislru"
+	"github.com/redis/go-redis/v9"
+)
+
+type row struct{ Text string }
+
+// database keeps each row in a file.
+type database[K comparable] struct {
+	folder string
+	loads  atomic.Int64
+}
+
+func (d *database[K]) path(key K) string { return filepath.Join(d.folder, fmt.Sprint(key)) }
+
+func (d *database[K]) Load(_ context.Context, key K) (row, error) {
+	d.loads.Add(1)
+	text, err := os.ReadFile(d.path(key))
+	if errors.Is(err, fs.ErrNotExist) {
+		err = lru.ErrNotFound
+	}
+	return row{string(text)}, err
+}
+
+func (d *database[K]) Save(_ context.Context, key K, r row) error {
+	return os.WriteFile(d.path(key), []byte(r.Text), 0o600)
+}
+
+func (d *database[K]) Delete(_ context.Context, key K) error { return os.Remove(d.path(key)) }
+
+func main() {
+	text := func(word string) (string, error) { return "größe {" + word + "}", nil }
+	secondLevel := redislru.WithSecondLevel(time.Hour)
+	var err error
+	switch kind := os.Args[2]; kind {
+	case "local":
+		err = serve(text)
+	case "second-level":
+		err = serve(strconv.Atoi, secondLevel)
+	case "codec":
+		err = serve(text, secondLevel, redislru.WithCodec(json.Marshal, json.Unmarshal))
+	default:
+		err = fmt.Errorf("kind is %q, want local, second-level or codec", kind)
+	}
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+
+func serve[K redislru.Key](parse func(string) (K, error), opts ...redislru.Option) error {
+	// Nothing expires during a test, so only an invalidation can end a value.
+	opts = append(opts, redislru.WithTTL(time.Hour), redislru.WithNegativeTTL(time.Hour),
+		redislru.WithMaxStaleness(time.Hour), redislru.WithTimeout(time.Minute))
+	db := &database[K]{folder: os.Args[3]}
+	cache, err := redislru.New(redis.NewClient(&redis.Options{Addr: os.Args[1]}), db.folder, 100, db, opts...)
+	if err != nil {
+		return err
+	}
+	ctx := context.Background()
+	lines := bufio.NewScanner(os.Stdin)
+	for lines.Scan() {
+		words := append(strings.Fields(lines.Text()), "0")
+		key, err := parse(words[1])
+		if err != nil {
+			return err
+		}
+		answer := "done"
+		switch words[0] {
+		case "get":
+			answer, err = get(ctx, cache, db, key)
+		case "set":
+			err = cache.Set(ctx, key, row{words[2]})
+		case "delete":
+			err = cache.Delete(ctx, key)
+		case "invalidate":
+			err = cache.InvalidateAll(ctx)
+		}
+		if err != nil {
+			return err
+		}
+		fmt.Println(answer)
+	}
+	return errors.Join(lines.Err(), cache.Close(ctx))
+}
+
+// get returns the text of a row or "absent", followed by "loaded" or "cached".
+func get[K redislru.Key](ctx context.Context, cache *redislru.Cache[K, row], db *database[K], key K) (string, error) {
+	before := db.loads.Load()
+	r, err := cache.Get(ctx, key)
+	if errors.Is(err, lru.ErrNotFound) {
+		r.Text = "absent"
+	} else if err != nil {
+		return "", err
+	}
+	if db.loads.Load() > before {
+		return r.Text + " loaded", nil
+	}
+	return r.Text + " cached", nil
+}
