@@ -1,6 +1,6 @@
 // Package install tests that users can install the published modules. It installs
 // them from a clone of this repository into an empty module, with an empty module
-// cache.
+// cache, and into a program with older dependencies, which must keep their versions.
 //
 // Its tests compile the library and a Redis client as dependencies, which takes
 // minutes on a slow machine, so they run only with this command:

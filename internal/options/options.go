@@ -26,6 +26,9 @@
 //			}
 //		}
 //	}
+//
+// Published nested modules import this package, and a program may combine any release of them with
+// a later release of the library. So the exported names here must stay compatible.
 package options
 
 import (

@@ -1,4 +1,7 @@
 // Package sleep waits for a time that a context can end.
+//
+// Published nested modules import this package, and a program may combine any release of them with
+// a later release of the library. So the exported names here must stay compatible.
 package sleep
 
 import (

@@ -1,0 +1,98 @@
+package install
+
+import (
+	"encoding/json"
+	"path"
+	"path/filepath"
+	"testing"
+
+	"github.com/distkit/distkit/internal/testkit/repo"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// olderProgram is the go.mod of a program that was last updated in December 2025 or before. It has
+// the modules that the published ones require, and those that a newer x/exp would bring.
+const olderProgram = `module user
+
+go 1.25.0
+
+require (
+	github.com/alicebob/miniredis/v2 v2.35.0
+	github.com/cespare/xxhash/v2 v2.3.0
+	github.com/davecgh/go-spew v1.1.1
+	github.com/google/go-cmp v0.7.0
+	github.com/pmezard/go-difflib v1.0.0
+	github.com/redis/go-redis/v9 v9.17.0
+	github.com/stretchr/testify v1.10.0
+	github.com/yuin/gopher-lua v1.1.1
+	go.uber.org/atomic v1.11.0
+	go.yaml.in/yaml/v3 v3.0.4
+	golang.org/x/crypto v0.43.0
+	golang.org/x/exp v0.0.0-20250408133849-7e4ce0ab07d0
+	golang.org/x/mod v0.29.0
+	golang.org/x/net v0.46.0
+	golang.org/x/sync v0.17.0
+	golang.org/x/sys v0.37.0
+	golang.org/x/text v0.30.0
+	golang.org/x/tools v0.38.0
+	google.golang.org/genproto/googleapis/rpc v0.0.0-20250804133106-a7a43d27e69b
+	google.golang.org/grpc v1.76.0
+	google.golang.org/protobuf v1.36.10
+	gopkg.in/yaml.v3 v3.0.1
+)
+`
+
+// clients has the module through which each nested module reaches its outside system.
+var clients = map[string]string{
+	"lru/redislru":         "github.com/redis/go-redis/v9",
+	"ratelimit/redislimit": "github.com/redis/go-redis/v9",
+	"ratelimit/grpclimit":  "google.golang.org/grpc",
+}
+
+func TestLibraryMovesNoVersion(t *testing.T) {
+	assert.Empty(t, newUser(t).movedBy(library+"@"+branch))
+}
+
+func TestNestedModulesMoveOnlyWhatTheirClientsDo(t *testing.T) {
+	u := newUser(t)
+	for _, dir := range repo.Modules(t)[1:] {
+		client := clients[dir]
+		require.NotEmpty(t, client, "add %s to clients", dir)
+		required := versions(t, filepath.Join(repo.Root(t), dir))[client]
+
+		byClient := u.movedBy(client + "@" + required)
+		require.Equal(t, required, byClient[client])
+		assert.Equal(t, byClient, u.movedBy(path.Join(library, dir)+"@"+branch), dir)
+	}
+}
+
+// movedBy runs go get in olderProgram, and returns the new versions of the requirements that have
+// changed. Requirements that the program did not have before are left out.
+func (u *user) movedBy(query string) map[string]string {
+	u.write("go.mod", olderProgram)
+	before := versions(u.t, u.dir)
+	u.run("get", query)
+	moved := map[string]string{}
+	for module, version := range versions(u.t, u.dir) {
+		if old, ok := before[module]; ok && old != version {
+			moved[module] = version
+		}
+	}
+	return moved
+}
+
+// versions returns the versions in the go.mod of a folder, with its go line under the name "go".
+func versions(t *testing.T, dir string) map[string]string {
+	var mod struct {
+		Go      string
+		Require []struct{ Path, Version string }
+	}
+	printed := command(t, "go", "mod", "edit", "-json", filepath.Join(dir, "go.mod"))
+	require.NoError(t, json.Unmarshal([]byte(printed), &mod))
+	all := map[string]string{"go": mod.Go}
+	for _, r := range mod.Require {
+		all[r.Path] = r.Version
+	}
+	return all
+}
