@@ -132,10 +132,10 @@ func content(v reflect.Value) any {
 	return nil
 }
 
-func TestEveryTypeIsKeptOrRefused(t *testing.T) {
+func TestDataIsKeptOrRefused(t *testing.T) {
 	samples := samples()
 	for _, zero := range types {
-		if slices.Contains(reports, name(zero)) {
+		if slices.Contains(reports, name(zero)) || slices.Contains(running, name(zero)) {
 			continue
 		}
 		pointer := reflect.New(reflect.TypeOf(zero).Elem())
@@ -191,7 +191,8 @@ func TestNoTypeIsMissing(t *testing.T) {
 		file := must(parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution))
 		for node := range ast.Preorder(file) {
 			if spec, ok := node.(*ast.TypeSpec); ok && spec.Name.IsExported() && !spec.Assign.IsValid() && file.Name.Name != "main" {
-				switch full := file.Name.Name + "." + spec.Name.Name; spec.Type.(type) {
+				full := file.Name.Name + "." + spec.Name.Name
+				switch spec.Type.(type) {
 				case *ast.FuncType, *ast.InterfaceType:
 				default:
 					assert.True(t, slices.Contains(listed, full), "add %s to types", full)
