@@ -81,7 +81,8 @@ func BenchmarkDecide(b *testing.B) {
 	} {
 		for _, n := range []int{1 << 10, 1 << 20} {
 			b.Run(fmt.Sprintf("type=%s/n=%d", name, n), func(b *testing.B) {
-				d, i := decider(), 0
+				d := decider()
+				i := 0
 				for b.Loop() {
 					i++
 					_, _ = d.Decide(b.Context(), keys[i&(n-1)], 1)

@@ -27,14 +27,14 @@ func within(d int64) int64 { return max(-past, min(d, rule.LastInstant-past)) + 
 type source bool
 
 const (
-	clocked source = true
-	passed  source = false
+	fromClock  source = true  // the limiter has read its clock, so the instant is trusted
+	fromCaller source = false // the caller has passed a time, which may be wrong
 )
 
 // clock reads the time from the monotonic clock, or from the function of WithClock.
 type clock struct {
-	read   func() time.Duration
-	offset int64 // to add to a reading to get the nanoseconds since the process began
+	read   func() time.Duration // the function of WithClock, or nil for the monotonic clock
+	offset int64                // to add to a reading to get the nanoseconds since the process began
 }
 
 // newClock compares the current reading of read with the monotonic clock. read may be nil.
@@ -42,9 +42,10 @@ func newClock(read func() time.Duration) clock {
 	if read == nil {
 		return clock{}
 	}
-	return clock{read, int64(time.Since(processStart)) - int64(read())}
+	return clock{read: read, offset: int64(time.Since(processStart)) - int64(read())}
 }
 
+// now returns the present instant.
 func (c *clock) now() int64 {
 	if c.read != nil {
 		return within(int64(c.read()) + c.offset)

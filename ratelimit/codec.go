@@ -25,9 +25,9 @@ var ErrNewerVersion = codec.ErrNewerVersion
 var ErrIncompatible = codec.ErrIncompatible
 
 const (
-	imageVersion = 0
-	imageParams  = 3 // check value of the secret, algorithm, number of limits
-	limitWords   = 3 // events, period, burst
+	encodingVersion = 0
+	encodingParams  = 3 // check value of the secret, algorithm, number of limits
+	limitWords      = 3 // events, period, burst
 )
 
 // WriteTo writes a snapshot of the active keys, which ReadFrom restores in another process. So a
@@ -36,8 +36,8 @@ const (
 // The snapshot contains the time until each key has its whole limit again, because two processes
 // do not share a clock. Nothing refills between WriteTo and ReadFrom. Usage that SetLimit
 // remembers for an earlier limit is not written. Keys are written as their hashes under the
-// secret of WithSecret. Without a secret, WriteTo returns an error. docs/formats.md describes the
-// format.
+// secret of WithSecret. Without a secret, WriteTo returns an error.
+// https://github.com/distkit/distkit/blob/main/docs/formats.md describes the format.
 //
 // Decisions continue during the iteration. WriteTo takes about 50 bytes of memory for each
 // active key.
@@ -45,27 +45,28 @@ func (k *Keyed) WriteTo(w io.Writer) (int64, error) {
 	if k.hash.secret == nil {
 		return 0, errors.New("ratelimit: snapshots require WithSecret, because without it hashes differ in every process")
 	}
-	return codec.Stream(&keyedImage{k, k.words()}, w)
+	return codec.Stream(&keyedEncoding{k, k.words()}, w)
 }
 
-// keyedImage adds the methods that package codec needs to a Keyed.
-type keyedImage struct {
+// keyedEncoding adds the methods that package codec needs to a Keyed.
+type keyedEncoding struct {
 	*Keyed
-	encoded []uint64 // the payload, when writing
+	encoded []uint64 // the payload; set only by WriteTo
 }
 
-func (*keyedImage) Format() codec.Format {
-	return codec.Format{Kind: codec.LimitKeyed, Version: imageVersion}
+func (*keyedEncoding) Format() codec.Format {
+	return codec.Format{Kind: codec.LimitKeyed, Version: encodingVersion}
 }
 
-func (k *keyedImage) Header() (codec.Header, int, bool) {
+func (k *keyedEncoding) Header() (codec.Header, int, bool) {
 	params := []uint64{hash64.Check(k.hash.secret), uint64(k.Algorithm()), uint64(len(k.rules()))}
 	return codec.Header{Align: 3, Params: params}, 8 * len(k.encoded), true
 }
 
-func (k *keyedImage) WritePayload(w *codec.Writer) error { return w.Words(k.encoded) }
+func (k *keyedEncoding) WritePayload(w *codec.Writer) error { return w.Words(k.encoded) }
 
-// words returns the limits to which the debts belong, and the keys in debt.
+// words returns the payload of a snapshot: the limits, and then the hash and the usage of each
+// active key.
 func (k *Keyed) words() []uint64 {
 	now := k.clock.now()
 	rules, debtors := k.debtors(now)
@@ -83,7 +84,7 @@ func (k *Keyed) words() []uint64 {
 	return words
 }
 
-// ReadFrom replaces the usage of all keys by that of a snapshot. The receiver keeps its own limits
+// ReadFrom replaces the usage of all keys by the usage in a snapshot. The receiver keeps its own limits
 // and options, and converts the usage to its limits as SetLimit does. If its limit is [Unlimited],
 // it keeps the usage for a later limit. No key can have used more than a burst, so a forged
 // snapshot can at worst make the receiver refuse events.
@@ -98,11 +99,12 @@ func (k *Keyed) ReadFrom(r io.Reader) (int64, error) {
 	if k.hash.secret == nil {
 		return 0, codec.Incompatible("ratelimit", "snapshots require WithSecret, which the receiver does not have")
 	}
-	return codec.Read(&keyedImage{Keyed: k}, r)
+	return codec.Read(&keyedEncoding{Keyed: k}, r)
 }
 
-func (*keyedImage) Accept(h codec.Header, payload uint64) error {
-	if err := h.Check(imageParams, 3); err != nil {
+// Accept checks the header before any memory is taken for the payload.
+func (*keyedEncoding) Accept(h codec.Header, payload uint64) error {
+	if err := h.Check(encodingParams, 3); err != nil {
 		return err
 	}
 	limits := h.Params[2]
@@ -121,7 +123,8 @@ func corrupt(format string, args ...any) error {
 	return codec.Corrupt(codec.LimitKeyed, format, args...)
 }
 
-func (k *keyedImage) Restore(h codec.Header, words []uint64) error {
+// Restore checks the payload against the receiver, and then replaces the receiver's keys.
+func (k *keyedEncoding) Restore(h codec.Header, words []uint64) error {
 	if err := codec.CheckSecret(h.Kind, h.Params[0], k.hash.secret); err != nil {
 		return err
 	}
@@ -132,7 +135,8 @@ func (k *keyedImage) Restore(h codec.Header, words []uint64) error {
 	case h.Params[2] != uint64(limits):
 		return codec.Incompatible("ratelimit", "snapshot has %d limits, want %d", h.Params[2], limits)
 	}
-	var theirs rule.Set
+
+	var theirs rule.Set // the limits under which the snapshot was written
 	for i := range limits {
 		w := words[limitWords*i:]
 		l := Limit{int64(w[0]), time.Duration(w[1]), int64(w[2])}
@@ -145,18 +149,20 @@ func (k *keyedImage) Restore(h codec.Header, words []uint64) error {
 		}
 		theirs = append(theirs, r)
 	}
+
 	records := words[limitWords*limits:]
 	if err := checkRecords(theirs, records); err != nil {
 		return err
 	}
-	if keys, most := len(records)/(1+limits), k.load().MaxKeys; most > 0 && keys > most {
-		return codec.Incompatible("ratelimit", "snapshot has %d keys, want at most the %d of WithMaxKeys", keys, most)
+	keys := len(records) / (1 + limits)
+	if maxKeys := k.load().MaxKeys; maxKeys > 0 && keys > maxKeys {
+		return codec.Incompatible("ratelimit", "snapshot has %d keys, want at most the %d of WithMaxKeys", keys, maxKeys)
 	}
 	return k.install(theirs, records)
 }
 
-// checkRecords checks that the hashes ascend, that all debts are in range, and that each key has
-// a debt.
+// checkRecords checks that the hashes ascend, that each usage is in range, and that each key is
+// active.
 func checkRecords(rules rule.Set, records []uint64) error {
 	size := 1 + len(rules)
 	for i := 0; i < len(records); i += size {
@@ -166,15 +172,15 @@ func checkRecords(rules rule.Set, records []uint64) error {
 		case i > 0 && records[i] <= records[i-size]:
 			return corrupt("hash of key %d is not above the previous one", i/size)
 		}
-		owes := false
-		for j, debt := range records[i+1 : i+size] {
-			if most := rules[j].MaxOwed(); debt > uint64(most) {
-				return corrupt("debt of key %d is %d, want at most %d", i/size, debt, most)
+		active := false
+		for j, usage := range records[i+1 : i+size] {
+			if maxUsage := rules[j].MaxOwed(); usage > uint64(maxUsage) {
+				return corrupt("usage of key %d is %d, want at most %d", i/size, usage, maxUsage)
 			}
-			owes = owes || debt > 0
+			active = active || usage > 0
 		}
-		if !owes {
-			return corrupt("key %d has no debt", i/size)
+		if !active {
+			return corrupt("key %d has no usage", i/size)
 		}
 	}
 	return nil
@@ -186,15 +192,20 @@ func checkRecords(rules rule.Set, records []uint64) error {
 func (k *Keyed) install(theirs rule.Set, records []uint64) error {
 	k.whole.Lock()
 	defer k.whole.Unlock()
-	now, rules := k.clock.now(), k.rules()
+	now := k.clock.now()
+	rules := k.rules()
 	if !k.multi && rules[0].Kind == rule.Unlimited {
+		// The states stay under the limit of the snapshot, until SetLimit sets another one.
 		rules = rule.Set{rule.NewUnlimited(rules[0].Limit)}
 		rules[0].Follow(&theirs[0])
 	}
-	restored, states := entries{Width: len(rules)}, make([]int64, len(rules))
+
+	restored := entries{Width: len(rules)}
+	states := make([]int64, len(rules))
 	for record := range slices.Chunk(records, 1+len(rules)) {
 		for i := range rules {
-			states[i] = rules[i].Convert(&theirs[i], theirs[i].Owing(int64(record[1+i]), now), now)
+			theirState := theirs[i].Owing(int64(record[1+i]), now)
+			states[i] = rules[i].Convert(&theirs[i], theirState, now)
 		}
 		if rules.End(states) > now {
 			restored.Append(record[0], states...)
@@ -204,6 +215,7 @@ func (k *Keyed) install(theirs rule.Set, records []uint64) error {
 	if !ok {
 		return corrupt("the hashes of %d keys are too similar to come from a secret", restored.Len())
 	}
+
 	k.history.expire(rule.Never)
 	k.eras.restored.Store(k.eras.current.Add(1))
 	k.keys.Store(keys)

@@ -36,8 +36,8 @@ func snapshot(t testing.TB, k *ratelimit.Keyed) []byte {
 	return b.Bytes()
 }
 
-func read(k *ratelimit.Keyed, image []byte) error {
-	_, err := k.ReadFrom(bytes.NewReader(image))
+func read(k *ratelimit.Keyed, encoding []byte) error {
+	_, err := k.ReadFrom(bytes.NewReader(encoding))
 	return err
 }
 
@@ -58,8 +58,9 @@ func TestSnapshotWithoutDebt(t *testing.T) {
 		assert.NoError(t, read(must(ratelimit.NewKeyed(ratelimit.PerSecond(1), opts...)), snapshot(t, k)), "%v", a)
 	}
 	// A burst of one unit, at a rate of two units a nanosecond.
-	at, least := time.Hour, ratelimit.Limit{Events: 2, Period: 1, Burst: 1}
-	k := must(ratelimit.NewKeyed(least, ratelimit.WithSecret(secret), standing(&at)))
+	at := time.Hour
+	smallest := ratelimit.Limit{Events: 2, Period: 1, Burst: 1}
+	k := must(ratelimit.NewKeyed(smallest, ratelimit.WithSecret(secret), standing(&at)))
 	k.AllowString("one")
 	require.NoError(t, read(k, snapshot(t, k)))
 	assert.False(t, k.AllowString("one"))
@@ -70,26 +71,28 @@ func TestSnapshotSurvivesRestart(t *testing.T) {
 	for _, a := range algorithms {
 		t.Run(a.String(), func(t *testing.T) {
 			rnd := rand.New(rand.NewPCG(61, 62))
-			before, after := 100*time.Hour, 7*time.Minute // half past, by windows of an hour
+			before := 100 * time.Hour
+			after := 7 * time.Minute // half past, by windows of an hour
 			opts := []ratelimit.Option{ratelimit.WithAlgorithm(a), ratelimit.WithSecret(secret)}
 			old := must(ratelimit.NewKeyed(ratelimit.PerHour(100), append(opts, standing(&before))...))
 			for i := range 5000 {
 				old.TakeString(fmt.Sprint("key ", i), 1+rnd.Int64N(100))
 			}
 			before += 20 * time.Second // the debts of some are gone
-			image := snapshot(t, old)
+			encoding := snapshot(t, old)
 
 			k := must(ratelimit.NewKeyed(ratelimit.PerHour(100), append(opts, standing(&after))...))
 			k.AllowString("a debt that is replaced")
 			extra := []byte("what follows")
-			r := io.MultiReader(bytes.NewReader(image), bytes.NewReader(extra))
+			r := io.MultiReader(bytes.NewReader(encoding), bytes.NewReader(extra))
 			n, err := k.ReadFrom(r)
 			require.NoError(t, err)
-			assert.EqualValues(t, len(image), n)
+			assert.EqualValues(t, len(encoding), n)
 			rest, _ := io.ReadAll(r)
 			assert.Equal(t, extra, rest, "ReadFrom reads only its own snapshot")
 			for i := range 5000 {
-				was, is := old.KeyString(fmt.Sprint("key ", i)).Peek(), k.KeyString(fmt.Sprint("key ", i)).Peek()
+				was := old.KeyString(fmt.Sprint("key ", i)).Peek()
+				is := k.KeyString(fmt.Sprint("key ", i)).Peek()
 				require.Equal(t, was.Remaining, is.Remaining)
 				if a == ratelimit.TokenBucket {
 					require.InDelta(t, was.ResetAfter, is.ResetAfter, 2)
@@ -97,7 +100,7 @@ func TestSnapshotSurvivesRestart(t *testing.T) {
 			}
 			assert.EqualValues(t, 100, k.KeyString("a debt that is replaced").Peek().Remaining)
 			check(t, k)
-			assert.Equal(t, len(snapshot(t, k)), len(image))
+			assert.Equal(t, len(snapshot(t, k)), len(encoding))
 		})
 	}
 }
@@ -149,8 +152,8 @@ func TestSnapshotAndReservations(t *testing.T) {
 	k := must(ratelimit.NewKeyed(ratelimit.PerMinute(6), ratelimit.WithSecret(secret), standing(&at)))
 	k.TakeString("a", 6)
 	r := k.KeyString("a").Reserve(6)
-	image := snapshot(t, k) // its debt is at most one burst
-	require.NoError(t, read(k, image))
+	encoding := snapshot(t, k) // its debt is at most one burst
+	require.NoError(t, read(k, encoding))
 	r.Cancel()
 	assert.InDelta(t, time.Minute, k.KeyString("a").Peek().ResetAfter, 2)
 }
@@ -165,12 +168,12 @@ func TestSnapshotGolden(t *testing.T) {
 	k.KeyString("d").Reserve(4)
 	k.KeyString("d").Reserve(4)
 	k.TakeHash(77, 3)
-	image := snapshot(t, k)
-	testkit.Golden(t, "testdata/v0/keyed.bin", image)
-	assert.Len(t, image, 40+24+5*16+8)
+	encoding := snapshot(t, k)
+	testkit.Golden(t, "testdata/v0/keyed.bin", encoding)
+	assert.Len(t, encoding, 40+24+5*16+8)
 	again := must(ratelimit.NewKeyed(binaryLimit, ratelimit.WithSecret(secret), standing(&at)))
-	require.NoError(t, read(again, image))
-	assert.Equal(t, image, snapshot(t, again), "canonical")
+	require.NoError(t, read(again, encoding))
+	assert.Equal(t, encoding, snapshot(t, again), "canonical")
 	assert.EqualValues(t, 1, again.KeyHash(77).Peek().Remaining)
 }
 
@@ -181,16 +184,16 @@ func TestSnapshotErrors(t *testing.T) {
 	made := must(ratelimit.NewKeyed(binaryLimit, ratelimit.WithSecret(secret)))
 	made.AllowString("a")
 	made.AllowString("b")
-	image := snapshot(t, made)
+	encoding := snapshot(t, made)
 	for says, k := range map[string]*ratelimit.Keyed{
 		"snapshots require WithSecret, which the receiver does not have":  plain,
 		"snapshots require WithSecret, which the receiver does not have ": new(ratelimit.Keyed),
-		"encoding was made under another secret":                             must(ratelimit.NewKeyed(binaryLimit, ratelimit.WithSecret(distkit.Secret{1}))),
+		"encoding was made under another secret":                          must(ratelimit.NewKeyed(binaryLimit, ratelimit.WithSecret(distkit.Secret{1}))),
 		"algorithm of the snapshot is token bucket, want fixed window":    must(ratelimit.NewKeyed(ratelimit.PerSecond(1), ratelimit.WithSecret(secret), ratelimit.WithAlgorithm(ratelimit.FixedWindow))),
 		"snapshot has 1 limits, want 2":                                   must(ratelimit.NewKeyedMulti([]ratelimit.Limit{binaryLimit, binaryLimit}, ratelimit.WithSecret(secret))),
 		"snapshot has 2 keys, want at most the 1 of WithMaxKeys":          must(ratelimit.NewKeyed(binaryLimit, ratelimit.WithSecret(secret), ratelimit.WithMaxKeys(1))),
 	} {
-		err := read(k, image)
+		err := read(k, encoding)
 		assert.ErrorIs(t, err, ratelimit.ErrIncompatible)
 		assert.NotErrorIs(t, err, ratelimit.ErrCorrupt)
 		assert.Contains(t, err.Error()+" ", says)
@@ -208,24 +211,24 @@ func forge(words []uint64, params ...uint64) []byte {
 func TestHostileSnapshots(t *testing.T) {
 	k := must(ratelimit.NewKeyed(binaryLimit, ratelimit.WithSecret(secret)))
 	k.AllowString("a")
-	image := snapshot(t, k)
-	checkValue := binary.LittleEndian.Uint64(image[8:])
+	encoding := snapshot(t, k)
+	checkValue := binary.LittleEndian.Uint64(encoding[8:])
 	limit := []uint64{1, 1 << 30, 4}
 	with := func(words ...uint64) []uint64 { return append(append([]uint64{}, limit...), words...) }
 	for says, bad := range map[string][]byte{
-		"algorithm is 3, want at most":                                   forge(limit, checkValue, 3, 1),
-		"number of limits is 0, want 1 to 16":                            forge(limit, checkValue, 0, 0),
-		"number of limits is 18446744073709551615, want 1 to 16":         forge(limit, checkValue, 0, math.MaxUint64),
-		"payload has 16 bytes, want 24 and whole records of 16":          forge(limit[:2], checkValue, 0, 1),
-		"payload has 32 bytes, want 24 and whole records of 16":          forge(with(1), checkValue, 0, 1),
-		"limit 1 of 1: ratelimit: invalid limit: events is -1":           forge([]uint64{math.MaxUint64, 1, 1}, checkValue, 0, 1),
-		"burst of limit 1 of 1 is 0, want an explicit one":               forge([]uint64{1, 1, 0}, checkValue, 0, 1),
-		"hash of key 0 is 0, want at least 1":                            forge(with(0, 1), checkValue, 0, 1),
-		"hash of key 1 is not above the previous one":                    forge(with(5, 1, 5, 1), checkValue, 0, 1),
-		"key 1 has no debt":                                              forge(with(5, 1, 6, 0), checkValue, 0, 1),
-		"debt of key 0 is 18446744073709551615, want at most 4294967296": forge(with(5, math.MaxUint64), checkValue, 0, 1),
-		"debt of key 0 is 1, want at most 0":                             forge([]uint64{math.MaxInt64, 1, math.MaxInt64, 5, 1}, checkValue, 0, 1),
-		"parameters":                                                     forge(limit, checkValue, 0),
+		"algorithm is 3, want at most":                                    forge(limit, checkValue, 3, 1),
+		"number of limits is 0, want 1 to 16":                             forge(limit, checkValue, 0, 0),
+		"number of limits is 18446744073709551615, want 1 to 16":          forge(limit, checkValue, 0, math.MaxUint64),
+		"payload has 16 bytes, want 24 and whole records of 16":           forge(limit[:2], checkValue, 0, 1),
+		"payload has 32 bytes, want 24 and whole records of 16":           forge(with(1), checkValue, 0, 1),
+		"limit 1 of 1: ratelimit: invalid limit: events is -1":            forge([]uint64{math.MaxUint64, 1, 1}, checkValue, 0, 1),
+		"burst of limit 1 of 1 is 0, want an explicit one":                forge([]uint64{1, 1, 0}, checkValue, 0, 1),
+		"hash of key 0 is 0, want at least 1":                             forge(with(0, 1), checkValue, 0, 1),
+		"hash of key 1 is not above the previous one":                     forge(with(5, 1, 5, 1), checkValue, 0, 1),
+		"key 1 has no usage":                                              forge(with(5, 1, 6, 0), checkValue, 0, 1),
+		"usage of key 0 is 18446744073709551615, want at most 4294967296": forge(with(5, math.MaxUint64), checkValue, 0, 1),
+		"usage of key 0 is 1, want at most 0":                             forge([]uint64{math.MaxInt64, 1, math.MaxInt64, 5, 1}, checkValue, 0, 1),
+		"parameters":                                                      forge(limit, checkValue, 0),
 	} {
 		err := read(k, bad)
 		assert.ErrorIs(t, err, ratelimit.ErrCorrupt)
@@ -261,7 +264,8 @@ func TestDebtors(t *testing.T) {
 		k.TakeHash(uint64(1000+i), 1+int64(i%6))
 		want[5-int64(i%6)]++
 	}
-	got, last := map[int64]int{}, uint64(0)
+	got := map[int64]int{}
+	last := uint64(0)
 	for h, r := range k.Debtors() {
 		assert.Greater(t, h, last, "ascending")
 		last = h
@@ -298,9 +302,9 @@ func TestSnapshotWhileDeciding(t *testing.T) {
 		case <-done:
 			running--
 		default:
-			image := snapshot(t, k)
-			require.NoError(t, read(other, image))
-			require.NoError(t, read(k, image))
+			encoding := snapshot(t, k)
+			require.NoError(t, read(other, encoding))
+			require.NoError(t, read(k, encoding))
 		}
 	}
 	check(t, k)

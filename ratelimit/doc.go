@@ -30,5 +30,6 @@
 // in At take the time as an argument. For a Limiter, a time before one that it has seen only makes
 // the decision stricter.
 //
-// docs/ratelimit.md has recipes, the accuracy of each algorithm, and what happens when things fail.
+// https://github.com/distkit/distkit/blob/main/docs/ratelimit.md has recipes, the accuracy of each
+// algorithm, and what happens when things fail.
 package ratelimit

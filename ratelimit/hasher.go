@@ -12,8 +12,8 @@ import (
 // another one.
 type hasher struct {
 	seed   maphash.Seed
-	secret *[16]byte
-	remix  uint64 // mixed into hashes from the caller
+	secret *[16]byte // nil without WithSecret
+	remix  uint64    // mixed into the hashes that callers pass
 }
 
 func newHasher(secret *[16]byte) hasher {
@@ -43,4 +43,5 @@ func (h *hasher) string(key string) uint64 {
 // hash mixes x again, so that x need not be uniform and nobody can choose the group of a key.
 func (h *hasher) hash(x uint64) uint64 { return nonzero(hash64.Mix(x^h.remix, hash64.SaltLimit)) }
 
+// nonzero avoids the hash 0, which marks an empty slot.
 func nonzero(h uint64) uint64 { return max(1, h) }

@@ -18,8 +18,8 @@ type Key struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
-	of *Keyed
-	h  uint64
+	of *Keyed // nil in a zero Key
+	h  uint64 // hash of the key
 }
 
 // Key returns the limiter of key.
@@ -63,22 +63,22 @@ func (k Key) Allow() bool { return k.AllowN(1) }
 
 // AllowN reports whether n events may pass now, and charges them if so. Either all of them pass
 // or none.
-func (k Key) AllowN(n int64) bool { return k.keyed().allow(k.h, k.of.now(), n, clocked) }
+func (k Key) AllowN(n int64) bool { return k.keyed().allow(k.h, k.of.now(), n, fromClock) }
 
 // AllowAt is AllowN at the given time.
-func (k Key) AllowAt(now time.Time, n int64) bool { return k.of.allow(k.h, k.at(now), n, passed) }
+func (k Key) AllowAt(now time.Time, n int64) bool { return k.of.allow(k.h, k.at(now), n, fromCaller) }
 
 // Take does the same as AllowN and also returns the figures to report to the client.
 func (k Key) Take(n int64) Result {
-	return figures(k.serve(rule.Request{Now: k.keyed().now(), N: n}, clocked))
+	return figures(k.serve(rule.Request{Now: k.keyed().now(), N: n}, fromClock))
 }
 
 // TakeAt is Take at the given time.
 func (k Key) TakeAt(now time.Time, n int64) Result {
-	return figures(k.serve(rule.Request{Now: k.at(now), N: n}, passed))
+	return figures(k.serve(rule.Request{Now: k.at(now), N: n}, fromCaller))
 }
 
-// serve answers q. granted is for WantUpTo.
+// serve answers q and counts the decision. granted is set only for WantUpTo.
 func (k Key) serve(q rule.Request, from source) (granted int64, r Result) {
 	var a rule.Answer
 	k.of.serve(k.h, q, from, &a)
@@ -91,12 +91,12 @@ func (k Key) serve(q rule.Request, from source) (granted int64, r Result) {
 // TakeUpTo charges as many of n events as may pass now and returns their number; see
 // [Limiter.TakeUpTo].
 func (k Key) TakeUpTo(n int64) (granted int64, r Result) {
-	return k.serve(rule.Request{Want: rule.WantUpTo, Now: k.keyed().now(), N: n}, clocked)
+	return k.serve(rule.Request{Want: rule.WantUpTo, Now: k.keyed().now(), N: n}, fromClock)
 }
 
 // TakeUpToAt is TakeUpTo at the given time.
 func (k Key) TakeUpToAt(now time.Time, n int64) (granted int64, r Result) {
-	return k.serve(rule.Request{Want: rule.WantUpTo, Now: k.at(now), N: n}, passed)
+	return k.serve(rule.Request{Want: rule.WantUpTo, Now: k.at(now), N: n}, fromCaller)
 }
 
 // Peek returns the current state and charges nothing; see [Limiter.Peek]. A key of a zero Keyed
@@ -105,7 +105,7 @@ func (k Key) Peek() Result {
 	if k.of == nil || k.of.keys.Load() == nil {
 		return Result{}
 	}
-	return figures(k.serve(rule.Request{Want: rule.WantNothing, Now: k.of.now()}, clocked))
+	return figures(k.serve(rule.Request{Want: rule.WantNothing, Now: k.of.now()}, fromClock))
 }
 
 // PeekAt is Peek at the given time.
@@ -114,19 +114,19 @@ func (k Key) PeekAt(now time.Time) Result {
 		return Result{}
 	}
 	// A question about another time says nothing about the present, so it is not observed.
-	return figures(k.serve(rule.Request{Want: rule.WantNothing, Now: k.of.watermark.pass(instant(now))}, passed))
+	return figures(k.serve(rule.Request{Want: rule.WantNothing, Now: k.of.watermark.pass(instant(now))}, fromCaller))
 }
 
 // Reserve charges n events now and returns when they may pass; see [Limiter.Reserve]. The
 // reservation is not OK if the key is new and WithFull refuses it.
 func (k Key) Reserve(n int64) Reservation {
-	r, _ := k.reserve(k.keyed().now(), n, rule.Never, clocked)
+	r, _ := k.reserve(k.keyed().now(), n, rule.Never, fromClock)
 	return r
 }
 
 // ReserveAt is Reserve at the given time.
 func (k Key) ReserveAt(now time.Time, n int64) Reservation {
-	r, _ := k.reserve(k.at(now), n, rule.Never, passed)
+	r, _ := k.reserve(k.at(now), n, rule.Never, fromCaller)
 	return r
 }
 
@@ -159,7 +159,7 @@ func (k Key) WaitN(ctx context.Context, n int64) error {
 	}
 	if len(rules) == 1 && k.of.Algorithm() == TokenBucket {
 		now := k.of.now()
-		if r, full := k.reserve(now, n, deadline(ctx, now), clocked); !full {
+		if r, full := k.reserve(now, n, deadline(ctx, now), fromClock); !full {
 			return waitFor(ctx, r, now)
 		}
 	}
@@ -173,7 +173,9 @@ func (k Key) Refund(n int64) { k.refund(k.keyed().clock.now(), n) }
 func (k Key) RefundAt(now time.Time, n int64) { k.refund(instant(now), n) }
 
 func (k Key) refund(now, n int64) {
-	k.keyed().load().Lower(k.h, func(rules *rule.Set, i int, state int64) int64 { return (*rules)[i].Refund(state, now, n) })
+	k.keyed().load().Lower(k.h, func(rules *rule.Set, i int, state int64) int64 {
+		return (*rules)[i].Refund(state, now, n)
+	})
 }
 
 // Reset restores the whole limit of the key; see [Keyed.Reset].

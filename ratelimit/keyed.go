@@ -59,22 +59,22 @@ type Keyed struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
-	keys      atomic.Pointer[keyMap] // replaced by ReadFrom
-	decisions *decisions
+	keys      atomic.Pointer[keyMap] // nil in a zero Keyed; ReadFrom replaces it
+	decisions *decisions             // nil without WithStats
 	hash      hasher
 	clock     clock
 	counting  counting
-	multi     bool
+	multi     bool // NewKeyedMulti has made the Keyed, so SetLimit does not apply
 	full      FullPolicy
-	watermark watermark
+	watermark watermark // tells which inactive keys may be forgotten
 
-	history history
-	pending *keytable.Map[keytable.Expiry, pending]
+	history history                                 // usage under the limits that SetLimit has replaced
+	pending *keytable.Map[keytable.Expiry, pending] // what keys remember for Reservation.Cancel
 	eras    eras
 	stats   counters
 
-	// whole is held by calls that read or change all tables, one by one. It is taken before the
-	// slots of pending, then comes the lock of history, and then those of keys.
+	// whole is held by calls that read or change all tables, one by one. The order of the locks is
+	// whole, a slot of pending, history, and then the tables of keys.
 	whole sync.Mutex
 }
 
@@ -105,16 +105,24 @@ func newKeyed(constructor string, limits []Limit, opts []Option) (*Keyed, error)
 	if err != nil {
 		return nil, err
 	}
-	k := &Keyed{decisions: c.decisions(), hash: newHasher(c.secret), clock: newClock(c.clock), counting: c.counting(), full: c.full}
+	k := &Keyed{
+		decisions: c.decisions(),
+		hash:      newHasher(c.secret),
+		clock:     newClock(c.clock),
+		counting:  c.counting(),
+		full:      c.full,
+	}
 	rules, err := k.counting.rules(limits...)
 	if err != nil {
 		return nil, err
 	}
-	k.keys.Store(keytable.New[*rule.Set, struct{}](&rules, len(rules), keytable.Config{MaxKeys: c.maxKeys, Counters: &k.stats.Counters}))
+	tables := keytable.Config{MaxKeys: c.maxKeys, Counters: &k.stats.Counters}
+	k.keys.Store(keytable.New[*rule.Set, struct{}](&rules, len(rules), tables))
 	k.pending = keytable.NewValues[pending]()
 	return k, nil
 }
 
+// load returns the map of keys. It panics for a zero Keyed, so callers also use it as that check.
 func (k *Keyed) load() *keyMap {
 	keys := k.keys.Load()
 	if keys == nil {
@@ -123,7 +131,8 @@ func (k *Keyed) load() *keyMap {
 	return keys
 }
 
-// rules returns the rules. During SetLimit, some tables still have others.
+// rules returns the rules of the first table. While SetLimit runs, later tables still have the old
+// rules.
 func (k *Keyed) rules() rule.Set { return *k.load().Table(0).Layout }
 
 // now reads the clock for a decision.
@@ -138,19 +147,19 @@ func (k *Keyed) now() int64 {
 // Allow reports whether one event of key may pass now, and charges it if so.
 func (k *Keyed) Allow(key []byte) bool {
 	k.load()
-	return k.allow(k.hash.bytes(key), k.now(), 1, clocked)
+	return k.allow(k.hash.bytes(key), k.now(), 1, fromClock)
 }
 
 // AllowString is Allow for a string.
 func (k *Keyed) AllowString(key string) bool {
 	k.load()
-	return k.allow(k.hash.string(key), k.now(), 1, clocked)
+	return k.allow(k.hash.string(key), k.now(), 1, fromClock)
 }
 
 // AllowHash is Allow for the key that h identifies. h may be the hash of a trusted key, or any
 // other number that is different for different keys. Such keys are separate from keys that are
 // bytes or strings.
-func (k *Keyed) AllowHash(h uint64) bool { return k.allow(k.hash.hash(h), k.now(), 1, clocked) }
+func (k *Keyed) AllowHash(h uint64) bool { return k.allow(k.hash.hash(h), k.now(), 1, fromClock) }
 
 // Take reports whether n events of key may pass now, charges them if so, and returns the figures
 // to report to the client. Either all of them pass or none.
@@ -175,7 +184,8 @@ func (k *Keyed) WaitString(ctx context.Context, key string, n int64) error {
 	return k.KeyString(key).WaitN(ctx, n)
 }
 
-// Decide does the same as TakeString, and makes a Keyed a [Decider]. It ignores ctx and always returns a nil error.
+// Decide does the same as TakeString, and makes a Keyed a [Decider]. It ignores ctx and always
+// returns a nil error.
 func (k *Keyed) Decide(ctx context.Context, key string, n int64) (Result, error) {
 	return k.TakeString(key, n), nil
 }
@@ -221,7 +231,8 @@ func (k *Keyed) allow(h uint64, now, n int64, from source) bool {
 	if slot := t.Find(h); len(slot) == 1 {
 		r := &(*t.Layout)[0]
 		for state, ok := slot.First(); ok; state, ok = slot.First() {
-			if next, allowed := r.Step(state, now, n); !allowed || next == state || slot.SwapFirst(state, next) {
+			next, allowed := r.Step(state, now, n)
+			if !allowed || next == state || slot.SwapFirst(state, next) {
 				return k.decisions.count(h, allowed)
 			}
 		}
@@ -236,7 +247,8 @@ func (k *Keyed) serve(h uint64, q rule.Request, from source, a *rule.Answer) {
 	t := k.load().Table(h)
 	if slot := t.Find(h); len(slot) == 1 {
 		for state, ok := slot.First(); ok; state, ok = slot.First() {
-			if next := (*t.Layout)[0].Serve(state, q, a); next == state || slot.SwapFirst(state, next) {
+			next := (*t.Layout)[0].Serve(state, q, a)
+			if next == state || slot.SwapFirst(state, next) {
 				return
 			}
 		}
@@ -252,29 +264,34 @@ func (k *Keyed) serveAny(h uint64, q rule.Request, from source, a *rule.Answer) 
 		keys := k.load()
 		t, slot := keys.Load(h, buf[0][:])
 		rules := *t.Layout
-		old, next := buf[0][:len(rules)], buf[1][:len(rules)]
+		old := buf[0][:len(rules)]
+		next := buf[1][:len(rules)]
 		for i := range old {
 			if slot == nil {
 				old[i] = rule.Fresh
 			}
 			next[i] = old[i]
 		}
-		if slot == nil && from == clocked && q.Now < keys.Forgotten() {
+		if slot == nil && from == fromClock && q.Now < keys.Forgotten() {
 			q.Now = k.clock.now() // since the last reading, the debt of this key may have been dropped
 		}
+
 		rules.Serve(next, q, a)
 		if invariants.Enabled {
 			invariants.Check("ratelimit.Keyed", rules.Check(next))
 		}
+
 		switch {
-		case slices.Equal(old, next):
+		case slices.Equal(old, next): // nothing was charged
 			return
 		case slot != nil:
 			if slot.CompareAndSwap(old, next) {
 				return
 			}
-			continue
+			continue // another call has changed the states
 		}
+
+		// The key is new.
 		switch keys.Insert(t, h, next, k.watermark.horizon(q.Now)) {
 		case keytable.Inserted:
 			return

@@ -40,16 +40,19 @@ func (p FullPolicy) String() string {
 // must find room. If that time is wrong, the key that loses its slot is still one without debt,
 // unless all keys are in debt.
 func (k *Keyed) atCapacity(keys *keyMap, r *rule.Rule, now int64, a *rule.Answer) (final bool) {
-	earliest, ok := keys.Evict(now, k.full == EvictLeastDebt)
+	earliest, room := keys.Evict(now, k.full == EvictLeastDebt)
 	switch {
-	case ok || earliest == rule.Never: // the latter while all keys are still being inserted
+	case room:
+		return false
+	case earliest == rule.Never: // all keys are counted, but are still being inserted
 		return false
 	case k.full == AdmitNew:
 		k.stats.admitted.Add(1)
 		return true
 	}
 	k.stats.refused.Add(1)
-	pause := max(time.Duration(earliest-now), r.Limit.Period/time.Duration(r.Limit.Events), 1)
+	interval := r.Limit.Period / time.Duration(r.Limit.Events)
+	pause := max(time.Duration(earliest-now), interval, 1)
 	*a = rule.Answer{Result: rule.Result{Limit: r.MaxBurst, RetryAfter: pause, ResetAfter: pause}}
 	return true
 }
@@ -70,14 +73,18 @@ func (k *Keyed) Compact() int {
 	return k.load().Compact(horizon)
 }
 
-// observe shows the watermark a decision for the key of h, or for 0 if now is a reading of the clock.
-// Now and then it frees some memory.
+// observe shows the watermark a decision for the key of h. h is 0 if now is a reading of the clock.
+// Whenever the horizon has moved far enough, observe frees some memory.
 func (k *Keyed) observe(h uint64, now int64) {
-	if k.watermark.observe(h, now, &k.clock) && k.whole.TryLock() {
-		defer k.whole.Unlock()
-		horizon := k.watermark.horizon(now)
-		k.load().CompactStep(horizon)
-		k.pending.CompactStep(horizon)
-		k.history.expire(horizon)
+	if !k.watermark.observe(h, now, &k.clock) {
+		return
 	}
+	if !k.whole.TryLock() { // a decision must not wait for SetLimit or Compact
+		return
+	}
+	defer k.whole.Unlock()
+	horizon := k.watermark.horizon(now)
+	k.load().CompactStep(horizon)
+	k.pending.CompactStep(horizon)
+	k.history.expire(horizon)
 }

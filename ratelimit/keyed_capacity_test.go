@@ -39,20 +39,20 @@ func TestFullOptions(t *testing.T) {
 // When a table of any size is full, known keys are served as before. A new key is treated as the
 // policy says until the debt of another key is gone.
 func TestFullPolicies(t *testing.T) {
-	for _, most := range []int{1, 5, 8, 9, 100, 1000} {
+	for _, maxKeys := range []int{1, 5, 8, 9, 100, 1000} {
 		for _, policy := range []ratelimit.FullPolicy{ratelimit.RefuseNew, ratelimit.AdmitNew, ratelimit.EvictLeastDebt} {
-			t.Run(fmt.Sprint(policy, " at ", most), func(t *testing.T) {
-				k := must(ratelimit.NewKeyed(ratelimit.PerSecond(10), ratelimit.WithMaxKeys(most), ratelimit.WithFull(policy)))
-				for i := range most {
+			t.Run(fmt.Sprint(policy, " at ", maxKeys), func(t *testing.T) {
+				k := must(ratelimit.NewKeyed(ratelimit.PerSecond(10), ratelimit.WithMaxKeys(maxKeys), ratelimit.WithFull(policy)))
+				for i := range maxKeys {
 					require.True(t, k.KeyHash(uint64(i)).AllowAt(t0.Add(time.Duration(i)*time.Nanosecond), 5))
 				}
-				require.Equal(t, most, k.Len())
+				require.Equal(t, maxKeys, k.Len())
 				now := t0.Add(time.Millisecond)
 				stranger := k.KeyHash(1 << 40)
 				r := stranger.TakeAt(now, 3)
 				stats := k.Stats()
 				check(t, k)
-				require.LessOrEqual(t, k.Len(), most)
+				require.LessOrEqual(t, k.Len(), maxKeys)
 				switch policy {
 				case ratelimit.RefuseNew:
 					assert.False(t, r.Allowed)
@@ -73,7 +73,7 @@ func TestFullPolicies(t *testing.T) {
 					assert.True(t, r.Allowed)
 					assert.EqualValues(t, 7, stranger.PeekAt(now).Remaining)
 					assert.EqualValues(t, 1, stats.Evicted)
-					assert.Equal(t, most, k.Len())
+					assert.Equal(t, maxKeys, k.Len())
 				}
 			})
 		}
@@ -95,9 +95,9 @@ func TestEvictLeastDebt(t *testing.T) {
 
 // A flood of new keys in a full table is cheap. The table does not grow, and no debt is forgiven.
 func TestFloodAtTheCap(t *testing.T) {
-	const most = 5000
-	k := must(ratelimit.NewKeyed(ratelimit.PerHour(10), ratelimit.WithMaxKeys(most)))
-	for i := range most {
+	const maxKeys = 5000
+	k := must(ratelimit.NewKeyed(ratelimit.PerHour(10), ratelimit.WithMaxKeys(maxKeys)))
+	for i := range maxKeys {
 		require.True(t, k.KeyHash(uint64(i)).AllowAt(t0, 1+int64(i)%10))
 	}
 	var group sync.WaitGroup
@@ -109,11 +109,11 @@ func TestFloodAtTheCap(t *testing.T) {
 		})
 	}
 	group.Wait()
-	assert.Equal(t, most, k.Len())
+	assert.Equal(t, maxKeys, k.Len())
 	s := k.Stats()
 	assert.EqualValues(t, 100_000, s.FullRefused)
 	assert.Less(t, s.Resized, uint64(40))
-	for i := range most {
+	for i := range maxKeys {
 		require.EqualValues(t, 9-i%10, k.KeyHash(uint64(i)).PeekAt(t0).Remaining)
 	}
 	check(t, k)
@@ -129,7 +129,7 @@ func TestMemoryFollowsDebt(t *testing.T) {
 		k.KeyHash(uint64(i)).AllowAt(t0, 10)
 	}
 	now := t0
-	most := 0
+	maxSlots := 0
 	for i := range visitors {
 		if i%(visitors/10) == 0 { // the ten thousand come back
 			for j := range 10_000 {
@@ -138,9 +138,9 @@ func TestMemoryFollowsDebt(t *testing.T) {
 		}
 		k.KeyHash(1<<40+uint64(i)).AllowAt(now, 1)
 		now = now.Add(time.Millisecond) // a debt of one is gone after 6 s
-		most = max(most, k.Stats().Slots)
+		maxSlots = max(maxSlots, k.Stats().Slots)
 	}
-	assert.LessOrEqual(t, 16*most, 4<<20, "bytes")
+	assert.LessOrEqual(t, 16*maxSlots, 4<<20, "bytes")
 	check(t, k)
 }
 
@@ -236,7 +236,8 @@ func TestKeyedResetAndCancel(t *testing.T) {
 func TestKeyedAllocations(t *testing.T) {
 	k := must(ratelimit.NewKeyed(ratelimit.PerDay(1000)))
 	multi := must(ratelimit.NewKeyedMulti([]ratelimit.Limit{ratelimit.PerSecond(100), ratelimit.PerDay(1000)}))
-	key, rnd := []byte("some client"), rand.New(rand.NewPCG(71, 72))
+	key := []byte("some client")
+	rnd := rand.New(rand.NewPCG(71, 72))
 	for range 20_000 { // so that the table need not grow
 		k.AllowHash(rnd.Uint64())
 		multi.AllowHash(rnd.Uint64())

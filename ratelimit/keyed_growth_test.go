@@ -14,15 +14,15 @@ import (
 // Other callers wait for no longer than that. The flood makes tables split, and the hours after
 // it make them merge.
 func TestCallsMoveFewSlots(t *testing.T) {
-	for _, most := range []int{64, 0} {
-		t.Run(fmt.Sprint("tables of ", most), func(t *testing.T) {
+	for _, tableSlots := range []int{64, 0} {
+		t.Run(fmt.Sprint("tables of ", tableSlots), func(t *testing.T) {
 			k := must(ratelimit.NewKeyed(ratelimit.PerHour(10)))
 			bound := uint64(2 * ratelimit.TableSlots)
-			if most > 0 {
-				k.SplitAt(most)
-				bound = uint64(2 * most)
+			if tableSlots > 0 {
+				k.SplitAt(tableSlots)
+				bound = uint64(2 * tableSlots)
 			}
-			keys := fewer(200_000) / (1 + most/8)
+			keys := fewer(200_000) / (1 + tableSlots/8)
 			moves := func(f func()) {
 				t.Helper()
 				moved, times := k.Moved(), k.Stats().Resized
@@ -40,7 +40,8 @@ func TestCallsMoveFewSlots(t *testing.T) {
 			check(t, k)
 
 			// The same few clients go on and are always found, so nothing is inserted.
-			slots, tables := k.Stats().Slots, k.Tables()
+			slots := k.Stats().Slots
+			tables := k.Tables()
 			now := t0.Add(6 * time.Hour)
 			for i := range 2 * tables {
 				now = now.Add(time.Second)
@@ -99,10 +100,10 @@ func TestTablesStaySmall(t *testing.T) {
 func TestFullWithManyTables(t *testing.T) {
 	for _, policy := range []ratelimit.FullPolicy{ratelimit.RefuseNew, ratelimit.AdmitNew, ratelimit.EvictLeastDebt} {
 		t.Run(policy.String(), func(t *testing.T) {
-			const most = 1000
-			k := must(ratelimit.NewKeyed(ratelimit.PerSecond(10), ratelimit.WithMaxKeys(most), ratelimit.WithFull(policy)))
+			const maxKeys = 1000
+			k := must(ratelimit.NewKeyed(ratelimit.PerSecond(10), ratelimit.WithMaxKeys(maxKeys), ratelimit.WithFull(policy)))
 			k.SplitAt(32)
-			for i := range most {
+			for i := range maxKeys {
 				require.True(t, k.KeyHash(uint64(i)).AllowAt(t0.Add(time.Duration(i)*time.Nanosecond), 5))
 			}
 			require.Greater(t, k.Tables(), 20)
@@ -114,13 +115,13 @@ func TestFullWithManyTables(t *testing.T) {
 				if policy == ratelimit.EvictLeastDebt {
 					require.EqualValues(t, 7, stranger.PeekAt(now).Remaining)
 				}
-				require.Equal(t, most, k.Len())
+				require.Equal(t, maxKeys, k.Len())
 			}
 			check(t, k)
 			if policy == ratelimit.RefuseNew {
 				r := k.KeyHash(1<<50).TakeAt(now, 1)
 				require.True(t, k.KeyHash(1<<50).AllowAt(now.Add(r.RetryAfter), 1))
-				require.LessOrEqual(t, k.Len(), most)
+				require.LessOrEqual(t, k.Len(), maxKeys)
 			}
 		})
 	}

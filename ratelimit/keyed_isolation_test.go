@@ -65,7 +65,8 @@ type interruptible struct {
 }
 
 func (c *interruptible) read() time.Duration {
-	reading, f := c.at, c.meanwhile
+	reading := c.at
+	f := c.meanwhile
 	c.meanwhile = nil
 	if f != nil {
 		f()
@@ -161,12 +162,14 @@ func TestKeyDroppedAfterTheClockWasRead(t *testing.T) {
 
 // A customer without debt gets the whole new limit, whether or not the key has been forgotten.
 func TestUpgradeAfterAMonth(t *testing.T) {
-	small, large := ratelimit.PerDay(100), ratelimit.PerDay(100_000)
+	small := ratelimit.PerDay(100)
+	large := ratelimit.PerDay(100_000)
 	for _, others := range []int{0, 5000} {
 		var at time.Duration
 		current := plan(t, small)
 		p := must(ratelimit.NewPlans(func(string) *ratelimit.Plan { return current }, standing(&at)))
-		k, l := must(ratelimit.NewKeyed(small, standing(&at))), must(ratelimit.New(small, standing(&at)))
+		k := must(ratelimit.NewKeyed(small, standing(&at)))
+		l := must(ratelimit.New(small, standing(&at)))
 		decide := func(key string) []int64 {
 			return []int64{must(p.Decide(t.Context(), key, 1)).Remaining, k.TakeString(key, 1).Remaining}
 		}

@@ -8,8 +8,8 @@ import (
 
 // Debtors iterates over the active keys, those with less than their whole limit left, in
 // ascending order of their hashes, and yields the hash and the state of each key. While the
-// limit is [Unlimited] it yields none, although earlier usage is remembered. All states are
-// those of the time at which the iteration begins. Decisions continue during the iteration.
+// limit is [Unlimited] it yields none, although earlier usage is remembered. All states are as of
+// the time at which the iteration begins. Decisions continue during the iteration.
 // The iteration takes 8 bytes of memory for each key, plus 8 bytes for each of its limits.
 func (k *Keyed) Debtors() iter.Seq2[uint64, Result] {
 	return func(yield func(uint64, Result) bool) {
@@ -36,7 +36,8 @@ func (k *Keyed) Debtors() iter.Seq2[uint64, Result] {
 func (k *Keyed) debtors(now int64) (rule.Set, iter.Seq2[uint64, []int64]) {
 	k.whole.Lock()
 	defer k.whole.Unlock()
-	rules, all := k.rules(), k.load().All()
+	rules := k.rules()
+	all := k.load().All()
 	return rules, func(yield func(uint64, []int64) bool) {
 		for i := range all.Len() {
 			inDebt := false

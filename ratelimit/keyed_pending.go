@@ -11,22 +11,25 @@ import (
 // keys have one, so it is kept apart from the states.
 type pending struct {
 	gaps   rule.Gaps
-	era    uint64 // of the last Reset of the key
+	era    uint64 // the era that the last Reset of the key began
 	eraEnd int64  // from this instant on, no reservation of an earlier era can be canceled
 }
 
 // eras tell whether a reservation was made before a Reset or a ReadFrom. Each of these begins a new
 // era.
 type eras struct {
-	current  atomic.Uint64
+	current  atomic.Uint64 // incremented by Reset and ReadFrom
 	restored atomic.Uint64 // the era of the last ReadFrom
 	lastAct  atomic.Int64  // no reservation is for a later instant
 }
 
 // reserved records a reservation for the instant act. It rounds up, so that it seldom writes.
 func (e *eras) reserved(act int64) {
-	for last := e.lastAct.Load(); last < act && !e.lastAct.CompareAndSwap(last, act+tick); {
-		last = e.lastAct.Load()
+	for {
+		last := e.lastAct.Load()
+		if last >= act || e.lastAct.CompareAndSwap(last, act+tick) {
+			return
+		}
 	}
 }
 
@@ -45,13 +48,14 @@ func (k *Keyed) updatePending(h uint64, now int64, f func(pending) pending) {
 	})
 }
 
+// cancel gives back the events of r, unless a Reset or a ReadFrom has come since it was made.
 func (k *Keyed) cancel(r Reservation, now int64) {
 	k.updatePending(r.key, now, func(p pending) pending {
 		if r.era < p.era {
 			return p
 		}
 		k.load().Lower(r.key, func(rules *rule.Set, i int, state int64) int64 {
-			if len(*rules) > 1 { // they reserve nothing for later, so there are no gaps
+			if len(*rules) > 1 { // several limits reserve nothing for later, so there are no gaps
 				return (*rules)[i].Refund(state, r.act, r.n)
 			}
 			return (*rules)[0].Cancel(&p.gaps, state, r.act, r.n, now)
@@ -60,6 +64,7 @@ func (k *Keyed) cancel(r Reservation, now int64) {
 	})
 }
 
+// reset forgives all debts of the key of h, and begins a new era for its reservations.
 func (k *Keyed) reset(h uint64) {
 	k.load()
 	k.updatePending(h, k.clock.now(), func(p pending) pending {
@@ -71,6 +76,7 @@ func (k *Keyed) reset(h uint64) {
 			return rule.Fresh
 		})
 		// No reservation lasts beyond the debt of its key.
-		return pending{era: k.eras.current.Add(1), eraEnd: max(p.eraEnd, min(end, k.eras.lastAct.Load()+1))}
+		end = min(end, k.eras.lastAct.Load()+1)
+		return pending{era: k.eras.current.Add(1), eraEnd: max(p.eraEnd, end)}
 	})
 }

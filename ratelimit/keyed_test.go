@@ -148,10 +148,10 @@ func underPressure(t *testing.T, tableSlots int) {
 	}
 	group.Wait()
 	check(t, k)
-	most := limit.Burst + (clock.Load()+100_000+2)/int64(limit.Period) + 1
+	bound := limit.Burst + (clock.Load()+100_000+2)/int64(limit.Period) + 1
 	for id := range passed {
-		assert.LessOrEqual(t, passed[id].Load(), most, "key %d", id)
-		assert.Greater(t, passed[id].Load(), most/2, "key %d", id)
+		assert.LessOrEqual(t, passed[id].Load(), bound, "key %d", id)
+		assert.Greater(t, passed[id].Load(), bound/2, "key %d", id)
 	}
 }
 
@@ -236,4 +236,20 @@ func TestZeroKeyed(t *testing.T) {
 	assert.Zero(t, key.Peek())
 	assert.Zero(t, key.PeekAt(t0))
 	assert.PanicsWithValue(t, "ratelimit: a zero Key belongs to no Keyed; get keys from a Keyed that NewKeyed made", func() { key.Allow() })
+}
+
+// A refusal is cheaper than the request that it refuses, because it writes nothing. It neither
+// makes room for a key nor changes one.
+func TestRefusalsWriteNothing(t *testing.T) {
+	k := must(ratelimit.NewKeyed(ratelimit.PerHour(5), ratelimit.WithMaxKeys(10)))
+	for i := range uint64(10) {
+		k.KeyHash(i).AllowAt(t0, 5)
+	}
+	before := k.Entries()
+	for i := range uint64(1000) {
+		require.False(t, k.KeyHash(i%10).AllowAt(t0, 1))
+		require.False(t, k.KeyHash(i).TakeAt(t0, 1).Allowed)
+		require.False(t, k.KeyHash(i%10).ReserveAt(t0, 6).OK())
+	}
+	assert.Equal(t, before, k.Entries())
 }

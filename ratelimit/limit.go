@@ -25,6 +25,7 @@ type Limit struct {
 // Unlimited lets everything pass, at any cost n >= 0.
 var Unlimited = unlimited
 
+// unlimited is the value with which limits are compared, because a program can assign to Unlimited.
 var unlimited = Limit{Events: math.MaxInt64, Period: 1, Burst: math.MaxInt64}
 
 // PerSecond returns the limit of n events a second, with a burst of n.
@@ -69,7 +70,7 @@ func (l Limit) Share(servers int) (Limit, error) {
 	if err := l.check(); err != nil {
 		return Limit{}, err
 	}
-	l = l.full()
+	l = l.withExplicitBurst()
 	n := int64(servers)
 	if l.Burst < n {
 		return Limit{}, fmt.Errorf("%w: burst of %v is %d, want at least %d, one event for each server", ErrInvalidLimit, l, l.Burst, n)
@@ -89,8 +90,8 @@ func gcd(a, b int64) int64 {
 	return a
 }
 
-// full returns l with an explicit burst.
-func (l Limit) full() Limit {
+// withExplicitBurst returns l with its default burst filled in.
+func (l Limit) withExplicitBurst() Limit {
 	if l.Burst == 0 {
 		l.Burst = l.Events
 	}

@@ -36,29 +36,34 @@ func (k *Keyed) setLimit(now func() int64, limit Limit) error {
 	if err != nil {
 		return err
 	}
+
 	k.whole.Lock()
 	defer k.whole.Unlock()
-	keys, old := k.load(), &k.rules()[0]
+	keys := k.load()
+	old := &k.rules()[0]
 	if old.Limit == rules[0].Limit {
 		return nil
 	}
 	rules[0].Follow(old)
+
+	// Convert one table at a time, by ascending hashes. Reset may run between two tables.
 	h := &k.history
-	for first, done := uint64(0), false; !done; done = first == 0 {
+	convert := func(last uint64, e entries) entries { return h.convert(e, last, old.Owner(), rules, now()) }
+	h.beginChange()
+	for first := uint64(0); ; {
 		h.Lock()
-		if first == 0 {
-			h.debts, h.unconverted = nil, h.debts
-		}
-		first = keys.Rewrite(first, h.reach(keys.MaxSlots/2), &rules, k.watermark.horizon(now()), func(last uint64, e entries) entries {
-			return h.convert(e, last, old.Owner(), rules, now())
-		})
+		first = keys.Rewrite(first, h.reach(keys.MaxSlots/2), &rules, k.watermark.horizon(now()), convert)
 		h.Unlock()
+		if first == 0 {
+			break
+		}
 	}
-	h.Lock()
-	h.unconverted = nil
-	h.Unlock()
-	for keys.MaxKeys > 0 && keys.Len() > keys.MaxKeys { // debts have returned from the history
-		keys.Evict(now(), true)
+	h.endChange()
+
+	// Keys whose debts have returned from the history may exceed WithMaxKeys.
+	const evictActive = true
+	for keys.MaxKeys > 0 && keys.Len() > keys.MaxKeys {
+		keys.Evict(now(), evictActive)
 	}
 	return nil
 }
@@ -68,14 +73,30 @@ func (k *Keyed) setLimit(now func() int64, limit Limit) error {
 type history struct {
 	sync.Mutex
 	debts       []formerDebt // ascending by hash, and the oldest debt of a key first
-	unconverted []formerDebt // during SetLimit: those of the hashes that it has not reached
+	unconverted []formerDebt // during SetLimit: the debts of the hashes that it has not reached
 	end         int64        // no debt ends later
 }
 
+// formerDebt is the debt of one key under one earlier limit.
 type formerDebt struct {
 	hash  uint64
 	rule  *rule.Rule
 	state int64
+}
+
+// beginChange marks all debts as unconverted.
+func (h *history) beginChange() {
+	h.Lock()
+	defer h.Unlock()
+	h.unconverted = h.debts
+	h.debts = nil
+}
+
+// endChange frees the memory of the debts from before the change.
+func (h *history) endChange() {
+	h.Lock()
+	defer h.Unlock()
+	h.unconverted = nil
 }
 
 // reach returns the hash up to which at most n debts are unconverted.
@@ -87,36 +108,47 @@ func (h *history) reach(n int) uint64 {
 }
 
 // convert changes the limit for all hashes up to last that have an entry or a history. It returns
-// their new entries.
+// their new entries. e and h.unconverted both ascend by hash, so it merges the two lists.
 func (h *history) convert(e entries, last uint64, old *rule.Rule, rules rule.Set, now int64) entries {
 	next := entries{Width: 1}
 	var before, after []rule.Debt
 	for i := 0; ; {
-		hasEntry, hasHistory := i < e.Len(), len(h.unconverted) > 0 && h.unconverted[0].hash <= last
+		hasEntry := i < e.Len()
+		hasHistory := len(h.unconverted) > 0 && h.unconverted[0].hash <= last
 		if !hasEntry && !hasHistory {
 			return next
 		}
+
+		// Collect the debts of the next key.
 		var hash uint64
 		current := rule.Debt{Rule: old, State: rule.Fresh}
 		if hasEntry && (!hasHistory || e.Hash(i) <= h.unconverted[0].hash) {
-			hash, current.State = e.Hash(i), e.States(i)[0]
+			hash = e.Hash(i)
+			current.State = e.States(i)[0]
 			i++
 		} else {
 			hash = h.unconverted[0].hash
 		}
-		for before = append(before[:0], current); len(h.unconverted) > 0 && h.unconverted[0].hash == hash; h.unconverted = h.unconverted[1:] {
-			before = append(before, rule.Debt{Rule: h.unconverted[0].rule, State: h.unconverted[0].state, Role: rule.Replaced})
+		before = append(before[:0], current)
+		for len(h.unconverted) > 0 && h.unconverted[0].hash == hash {
+			d := h.unconverted[0]
+			before = append(before, rule.Debt{Rule: d.rule, State: d.state, Role: rule.Replaced})
+			h.unconverted = h.unconverted[1:]
 		}
-		if after = rule.Change(after[:0], before, rules, now); after[0].State != rule.Fresh {
+
+		// The first debt goes into the table, and the others into the history.
+		after = rule.Change(after[:0], before, rules, now)
+		if after[0].State != rule.Fresh {
 			next.Append(hash, after[0].State)
 		}
 		for _, d := range after[1:] {
-			h.debts, h.end = append(h.debts, formerDebt{hash, d.Rule, d.State}), max(h.end, d.Rule.End(d.State))
+			h.debts = append(h.debts, formerDebt{hash, d.Rule, d.State})
+			h.end = max(h.end, d.Rule.End(d.State))
 		}
 	}
 }
 
-// forgive forgives the debts of a key, and returns when they would have ended. The caller holds the
+// forgive clears the debts of a key, and returns when they would have ended. The caller holds the
 // lock.
 func (h *history) forgive(hash uint64) (end int64) {
 	for _, debts := range [][]formerDebt{h.debts, h.unconverted} {
@@ -134,7 +166,8 @@ func (h *history) expire(horizon int64) {
 	h.Lock()
 	defer h.Unlock()
 	if h.end <= horizon {
-		h.debts, h.end = nil, 0
+		h.debts = nil
+		h.end = 0
 	}
 }
 

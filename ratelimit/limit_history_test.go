@@ -34,11 +34,11 @@ func TestReturningLimitKnowsTheDebt(t *testing.T) {
 					}
 					require.NoError(t, l.set(now, limit))
 					left := l.PeekAt(now).Remaining
-					most := 100 - used
+					bound := 100 - used
 					if a == ratelimit.TokenBucket {
-						most = min(100, most+int64(now.Sub(t0).Hours()*100/24))
+						bound = min(100, bound+int64(now.Sub(t0).Hours()*100/24))
 					}
-					assert.LessOrEqual(t, left, most, "%s, %v: %d, then %v", name, a, used, others)
+					assert.LessOrEqual(t, left, bound, "%s, %v: %d, then %v", name, a, used, others)
 				}
 			}
 		}
@@ -90,7 +90,8 @@ func TestEightLimitsAreRemembered(t *testing.T) {
 // A key that has spent its limit has nothing left when that limit is set again, not even for calls
 // during SetLimit.
 func TestLimitReturnsDuringCalls(t *testing.T) {
-	small, fast := ratelimit.PerHour(100), ratelimit.PerSecond(1000)
+	small := ratelimit.PerHour(100)
+	fast := ratelimit.PerSecond(1000)
 	for range fewer(100) {
 		now := time.Now()
 		k, err := ratelimit.NewKeyed(small)
@@ -102,7 +103,8 @@ func TestLimitReturnsDuringCalls(t *testing.T) {
 		require.NoError(t, k.SetLimitAt(now, fast))
 		now = now.Add(2 * time.Second)
 		var calls sync.WaitGroup
-		stop, passed := make(chan struct{}), 0
+		stop := make(chan struct{})
+		passed := 0
 		calls.Go(func() {
 			for {
 				select {

@@ -27,20 +27,20 @@ import (
 //
 // A Limiter is safe for concurrent use and must not be copied. Decisions allocate nothing. An
 // admission is one atomic load and one compare-and-swap, and a refusal writes nothing. Only a
-// sliding window takes a lock, once its counts do not fit into one word, such as those of more than
-// 32,767 events a second. Make a Limiter with New. A zero Limiter has no limit and panics when it has
-// to decide.
+// sliding window takes a lock, once its counts do not fit into one word, which begins at 32,768
+// events a second. Make a Limiter with New. A zero Limiter has no limit and panics when it has to
+// decide.
 type Limiter struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
-	core     atomic.Pointer[core]
+	core     atomic.Pointer[core] // nil in a zero Limiter
 	clock    clock
 	counting counting
 
 	mu      sync.Mutex  // held while the state is frozen
-	history []rule.Debt // under earlier limits
-	gaps    rule.Gaps
+	history []rule.Debt // debts under the limits that SetLimit has replaced
+	gaps    rule.Gaps   // canceled reservations that are not given back yet
 }
 
 // core is a rule and its state. When the rule changes, the state of the old core stays frozen, and
@@ -76,6 +76,7 @@ func New(limit Limit, opts ...Option) (*Limiter, error) {
 	return l, nil
 }
 
+// install publishes a new core.
 func (l *Limiter) install(r rule.Rule, state int64, era uint64) {
 	c := &core{Rule: r, era: era}
 	c.swap(0, state)
@@ -90,6 +91,7 @@ func (c *core) swap(old, next int64) bool {
 	return c.state.CompareAndSwap(old, next)
 }
 
+// load returns the core. It panics for a zero Limiter.
 func (l *Limiter) load() *core {
 	c := l.core.Load()
 	if c == nil {
@@ -104,7 +106,8 @@ func (l *Limiter) now() int64 { return l.clock.now() }
 func (l *Limiter) update(f func(c *core, state int64) int64) {
 	c := l.load()
 	for state := c.state.Load(); state != frozen && c.Kind != rule.Wide; state = c.state.Load() {
-		if next := f(c, state); next == state || c.swap(state, next) {
+		next := f(c, state)
+		if next == state || c.swap(state, next) {
 			return
 		}
 	}
@@ -117,7 +120,8 @@ func (l *Limiter) locked(f func(c *core, state int64) int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c := l.load()
-	c.swap(frozen, f(c, c.state.Swap(frozen)))
+	state := c.state.Swap(frozen)
+	c.swap(frozen, f(c, state))
 }
 
 // Allow reports whether one event may pass now, and charges it if so.
@@ -130,13 +134,16 @@ func (l *Limiter) AllowN(n int64) bool { return l.allow(l.clock.now(), n) }
 // AllowAt is AllowN at the given time.
 func (l *Limiter) AllowAt(now time.Time, n int64) bool { return l.allow(instant(now), n) }
 
+// allow is the fast path of a token bucket.
 func (l *Limiter) allow(now, n int64) bool {
 	c := l.core.Load()
+	// The last comparison holds if n is below 1 or above the burst.
 	if c == nil || c.Kind != rule.Bucket || uint64(n-1) >= uint64(c.MaxBurst) {
 		return l.allowOther(now, n)
 	}
 	// This is Rule.Step, with the constant parts moved out of the loop.
-	from, cost := c.Clock(now), c.Cost(n)
+	from := c.Clock(now)
+	cost := c.Cost(n)
 	last := from + c.Burst() - cost // the largest state that leaves room for n
 	for {
 		state := c.state.Load()
@@ -152,7 +159,8 @@ func (l *Limiter) allow(now, n int64) bool {
 // allowOther is allow for windows, for a frozen state, and for an n that always or never passes.
 func (l *Limiter) allowOther(now, n int64) (ok bool) {
 	l.update(func(c *core, state int64) (next int64) {
-		if next, ok = c.Step(state, now, n); !ok {
+		next, ok = c.Step(state, now, n)
+		if !ok {
 			return state
 		}
 		return next
@@ -170,7 +178,7 @@ func (l *Limiter) TakeAt(now time.Time, n int64) Result {
 	return figures(l.serve(rule.Request{Now: instant(now), N: n}))
 }
 
-// serve answers q. granted is for WantUpTo.
+// serve answers q. granted is set only for WantUpTo.
 func (l *Limiter) serve(q rule.Request) (granted int64, r Result) {
 	var a rule.Answer
 	l.update(func(c *core, state int64) int64 { return c.Serve(state, q, &a) })
@@ -221,11 +229,13 @@ func (l *Limiter) ReserveAt(now time.Time, n int64) Reservation {
 func (l *Limiter) reserve(now, n, last int64) (r Reservation) {
 	l.update(func(c *core, state int64) int64 {
 		next, act, ok := c.Reserve(state, now, n, last)
-		r.of, r.n = nil, 0
+		r = Reservation{} // an earlier attempt may have filled it
 		if !ok {
 			return state
 		}
-		r.of, r.act, r.era = l, act, c.era
+		r.of = l
+		r.act = act
+		r.era = c.era
 		if next != state {
 			r.n = n
 		}
@@ -234,6 +244,7 @@ func (l *Limiter) reserve(now, n, last int64) (r Reservation) {
 	return r
 }
 
+// cancel gives back the events of r, unless a Reset has come since it was made.
 func (l *Limiter) cancel(r Reservation, now int64) {
 	l.locked(func(c *core, state int64) int64 {
 		if c.era != r.era {
@@ -299,7 +310,8 @@ func (l *Limiter) Reset() {
 	defer l.mu.Unlock()
 	c := l.load()
 	c.state.Store(frozen)
-	l.history, l.gaps = nil, rule.Gaps{}
+	l.history = nil
+	l.gaps = rule.Gaps{}
 	l.install(c.Rule, rule.Fresh, c.era+1)
 }
 
@@ -332,7 +344,9 @@ func (l *Limiter) setLimit(now func() int64, limit Limit) error {
 		return err
 	}
 	rules[0].Follow(&old.Rule)
-	debts := append([]rule.Debt{{Rule: old.Owner(), State: old.state.Swap(frozen)}}, l.history...)
+
+	current := rule.Debt{Rule: old.Owner(), State: old.state.Swap(frozen)}
+	debts := append([]rule.Debt{current}, l.history...)
 	debts = rule.Change(nil, debts, rules, now())
 	l.history = debts[1:]
 	l.install(rules[0], debts[0].State, old.era)

@@ -2,6 +2,7 @@ package ratelimit_test
 
 import (
 	"cmp"
+	"encoding/binary"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -34,7 +35,8 @@ func TestLimiterAgainstTwin(t *testing.T) {
 					l = awkward[i]
 				}
 				if a != ratelimit.TokenBucket {
-					l.Burst, l.Period = 0, l.Period+time.Millisecond
+					l.Burst = 0
+					l.Period = l.Period + time.Millisecond
 				}
 				twinHistory(t, rnd, l, a, 150)
 			}
@@ -63,13 +65,14 @@ func twinHistory(t *testing.T, rnd *rand.Rand, l ratelimit.Limit, a ratelimit.Al
 	require.NoError(t, err)
 	l = limiter.Limit()
 	slow := newTwin(must(ratelimit.NewRule(l, a)), l, a)
-	now, most := t0, limiter.Peek().Limit
+	now := t0
+	bound := limiter.Peek().Limit
 	for i := range steps {
-		n := rnd.Int64N(1 + 2*most>>rnd.IntN(8))
+		n := rnd.Int64N(1 + 2*bound>>rnd.IntN(8))
 		got := limiter.TakeAt(now, n)
 		at := ratelimit.Instant(now)
 		says := fmt.Sprintf("%v, step %d: %d at %d: %+v", l, i, n, at, got)
-		if n > most {
+		if n > bound {
 			require.Equal(t, ratelimit.InfDuration, got.RetryAfter, says)
 			require.False(t, got.Allowed, says)
 			continue
@@ -77,7 +80,7 @@ func twinHistory(t *testing.T, rnd *rand.Rand, l ratelimit.Limit, a ratelimit.Al
 		require.Equal(t, slow.allow(at, n), got.Allowed, says)
 		require.Equal(t, slow.free(at), got.Remaining, says)
 		require.Equal(t, slow.reset(at), at+int64(got.ResetAfter), says)
-		require.Equal(t, most, got.Limit, says)
+		require.Equal(t, bound, got.Limit, says)
 		require.Zero(t, got.Index)
 		peek := limiter.PeekAt(now)
 		require.Equal(t, got.Remaining > 0, peek.Allowed, says)
@@ -113,7 +116,8 @@ func TestOverAdmissionBound(t *testing.T) {
 		limiter := must(ratelimit.New(l))
 		type event struct{ at, n int64 }
 		var passed []event
-		now, mean := int64(0), int64(l.Period)/l.Events+1
+		now := int64(0)
+		mean := int64(l.Period)/l.Events + 1
 		for range 400 {
 			n := 1 + rnd.Int64N(l.Burst)>>rnd.IntN(8)
 			if limiter.AllowAt(t0.Add(time.Duration(now)), n) {
@@ -319,7 +323,8 @@ func TestConcurrentLinearizes(t *testing.T) {
 			rnd := rand.New(rand.NewPCG(9, uint64(i)))
 			var mine []event
 			for j := range 2000 {
-				at, n := int64(j)*50_000+rnd.Int64N(100_000), 1+rnd.Int64N(3)
+				at := int64(j)*50_000 + rnd.Int64N(100_000)
+				n := 1 + rnd.Int64N(3)
 				if limiter.AllowAt(t0.Add(time.Duration(at)), n) {
 					mine = append(mine, event{at, n})
 				}
@@ -343,7 +348,8 @@ func TestConcurrentLinearizes(t *testing.T) {
 }
 
 func TestAllocations(t *testing.T) {
-	allowed, denied := must(ratelimit.New(ratelimit.Unlimited)), must(ratelimit.New(ratelimit.PerDay(1)))
+	allowed := must(ratelimit.New(ratelimit.Unlimited))
+	denied := must(ratelimit.New(ratelimit.PerDay(1)))
 	many := must(ratelimit.New(ratelimit.PerSecond(1e9)))
 	denied.Allow()
 	for name, l := range map[string]*ratelimit.Limiter{"unlimited": allowed, "denied": denied, "allowed": many} {
@@ -458,4 +464,71 @@ func TestWholeNanosecondsAreExact(t *testing.T) {
 		at := now.Add(time.Duration(rnd.Int64N(int64(gap))))
 		require.Equal(t, time.Duration(n)*gap+gap-at.Sub(now), limiter.TakeAt(at, 1).RetryAfter, "%v", l)
 	}
+}
+
+// Costs from untrusted clients, such as the size of a request, never create tokens.
+func TestHostileCosts(t *testing.T) {
+	k := must(ratelimit.NewKeyed(ratelimit.PerHour(100)))
+	m := must(ratelimit.NewMulti([]ratelimit.Limit{ratelimit.PerHour(100), ratelimit.PerDay(1000)}))
+	l := must(ratelimit.New(ratelimit.PerHour(100)))
+	log := must(ratelimit.NewSlidingLog(ratelimit.PerHour(100)))
+	tiered := must(ratelimit.NewTiered(ratelimit.PerHour(60), 40, l))
+	key := k.KeyString("a")
+	for _, allow := range []func(time.Time, int64) bool{key.AllowAt, m.AllowAt, log.AllowAt, tiered.AllowAt} {
+		for _, n := range []int64{-1, -100, math.MinInt64, math.MinInt64 + 1, math.MaxInt64, math.MaxInt64 - 1, 1 << 62, 101} {
+			require.False(t, allow(t0, n), "%d", n)
+		}
+		require.True(t, allow(t0, 100))
+		for _, n := range []int64{-1, math.MinInt64, math.MaxInt64, 1} {
+			require.False(t, allow(t0, n), "%d", n)
+		}
+	}
+}
+
+// For all limits, times and costs: nothing panics, no delay is negative, and the events that pass
+// stay within the bound.
+func FuzzLimiter(f *testing.F) {
+	f.Add(int64(3), int64(time.Second), int64(5), []byte("\x01\x00\x00\x00\x01\x02\x03\x04"))
+	f.Add(int64(1), int64(1), int64(1), []byte("\xff\xff\xff\xff\x80\x00\x00\x01"))
+	f.Add(int64(math.MaxInt64), int64(math.MaxInt64), int64(1<<61-1), []byte("abcdefgh"))
+	f.Add(int64(1<<40), int64(3), int64(1<<50), []byte("12345678"))
+	f.Fuzz(func(t *testing.T, events, period, burst int64, data []byte) {
+		l := ratelimit.Limit{Events: events, Period: time.Duration(period), Burst: burst}
+		limiter, err := ratelimit.New(l)
+		if err != nil {
+			require.ErrorIs(t, err, ratelimit.ErrInvalidLimit)
+			return
+		}
+		l = limiter.Limit()
+		key := must(ratelimit.NewKeyed(l)).KeyHash(1)
+		var passed float64
+		low, high := int64(math.MaxInt64), int64(math.MinInt64)
+		for i := 0; len(data) >= 4; i++ {
+			at := int64(int16(binary.LittleEndian.Uint16(data))) << (data[3] % 32)
+			n := int64(int8(data[2])) << (data[3] % 56)
+			now := t0.Add(time.Duration(at))
+			r := limiter.TakeAt(now, n)
+			require.Equal(t, r, key.TakeAt(now, n))
+			require.False(t, r.RetryAfter < 0 || r.ResetAfter < 0 || r.Remaining < 0 || r.Remaining > l.Burst, "%+v", r)
+			require.Equal(t, !r.Allowed, r.RetryAfter > 0, "%+v", r)
+			if r.Allowed {
+				passed += float64(n)
+				low, high = min(low, at), max(high, at)
+			}
+			res := limiter.ReserveAt(now, n)
+			require.GreaterOrEqual(t, res.DelayFrom(now), time.Duration(0))
+			if delay := res.DelayFrom(now); res.OK() && delay > 0 {
+				res.CancelAt(now)
+			} else if res.OK() {
+				passed += float64(n)
+				low, high = min(low, at), max(high, at)
+				require.Equal(t, n, must2(key.TakeUpToAt(now, n)))
+			}
+			data = data[4:]
+		}
+		if passed > 0 {
+			bound := float64(l.Burst) + float64(l.Events)*(float64(high-low)+1)/float64(l.Period)
+			require.LessOrEqual(t, passed, bound*(1+1e-9), "%v", l)
+		}
+	})
 }

@@ -166,7 +166,8 @@ func keyedHistory(t *testing.T, h *history, a ratelimit.Algorithm, tableSlots in
 				r.CancelAt(now)
 			}
 		default:
-			r, s := want.ReserveAt(now, n), got.ReserveAt(now, n)
+			r := want.ReserveAt(now, n)
+			s := got.ReserveAt(now, n)
 			same(h, key, "ReserveAt", r.DelayFrom(now), s.DelayFrom(now))
 			reserved[key] = append(reserved[key], [2]*ratelimit.Reservation{&r, &s})
 		}
@@ -230,30 +231,35 @@ func TestKeyedMultiIsManyLimiters(t *testing.T) {
 
 // WithMaxKeys makes a difference only while that many keys are in debt, and then only to a new key.
 func TestMaxKeysCountsOnlyDebts(t *testing.T) {
-	const most = 20
+	const maxKeys = 20
 	seeds(t, 4, func(t *testing.T, h *history, _ int) {
 		a := ratelimit.WithAlgorithm(algorithms[h.IntN(3)])
-		k := must(ratelimit.NewKeyed(ratelimit.PerMinute(10), a, ratelimit.WithMaxKeys(most)))
+		k := must(ratelimit.NewKeyed(ratelimit.PerMinute(10), a, ratelimit.WithMaxKeys(maxKeys)))
 		k.SplitAt(16)
-		var own [4 * most]*ratelimit.Limiter
+		var own [4 * maxKeys]*ratelimit.Limiter
 		for i := range own {
 			own[i] = must(ratelimit.New(ratelimit.PerMinute(10), a))
 		}
 		full := uint64(0)
 		for range 2000 {
-			key, n, debtors := h.IntN(len(own)), 1+h.Int64N(4), 0
+			key := h.IntN(len(own))
+			n := 1 + h.Int64N(4)
+			debtors := 0
 			for _, l := range own {
 				if l.Peek().ResetAfter > 0 {
 					debtors++
 				}
 			}
 			got := k.KeyHash(uint64(key))
-			if debtors == most && own[key].Peek().ResetAfter == 0 {
+			if debtors == maxKeys && own[key].Peek().ResetAfter == 0 {
 				same(h, key, "AllowN when full", false, got.AllowN(n))
 				full++
-			} else if same(h, key, "Take", own[key].Take(n), got.Take(n)); h.IntN(3) == 0 {
-				own[key].Refund(n)
-				got.Refund(n)
+			} else {
+				same(h, key, "Take", own[key].Take(n), got.Take(n))
+				if h.IntN(3) == 0 {
+					own[key].Refund(n)
+					got.Refund(n)
+				}
 			}
 			time.Sleep(time.Duration(h.Int64N(int64(8*time.Second))) >> h.IntN(30))
 		}
@@ -284,9 +290,11 @@ func TestPlansAreManyLimiters(t *testing.T) {
 				of = append(of, plans[h.IntN(len(plans))])
 				own = append(own, must(ratelimit.New(of[len(own)].Limits()[0])))
 			}
-			want, name := own[key], fmt.Sprint(key)
+			want := own[key]
+			name := fmt.Sprint(key)
 			now, passed := h.time(key)
-			x, n := h.IntN(100), h.Int64N(7)
+			x := h.IntN(100)
+			n := h.Int64N(7)
 			if !passed && x < 3 {
 				want.Reset()
 				p.Reset(name)

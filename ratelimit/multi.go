@@ -14,7 +14,7 @@ import (
 // pass only if they pass all limits. Otherwise none of the limits is charged, not even for a
 // moment.
 //
-// The limits are token buckets. The answer is that of the limit that decided, and
+// The limits are token buckets. The answer comes from the limit that decided, and
 // Result.Index is its index. If several limits refuse, the one with the longest wait
 // decides. If all of them admit, the one with the fewest remaining events decides.
 //
@@ -25,7 +25,7 @@ type Multi struct {
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	rules  rule.Set
-	states []atomic.Int64 // changed under mu
+	states []atomic.Int64 // one for each rule; read without a lock, and changed under mu
 	clock  clock
 	mu     sync.Mutex
 }
@@ -85,6 +85,7 @@ func (m *Multi) serve(want rule.Want, now, n int64) Result {
 	if !a.Allowed || n == 0 {
 		return Result(a.Result)
 	}
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	states := m.read(buf[:0])

@@ -52,10 +52,12 @@ func TestMultiAgainstTwin(t *testing.T) {
 			limits = append(limits, l)
 			twin = append(twin, must(ratelimit.New(l)))
 		}
-		m, k := must(ratelimit.NewMulti(limits)), must(ratelimit.NewKeyedMulti(limits))
+		m := must(ratelimit.NewMulti(limits))
+		k := must(ratelimit.NewKeyedMulti(limits))
 		require.Equal(t, limits, m.Limits())
 		require.Equal(t, limits, k.Limits())
-		key, now := k.KeyString("a"), t0
+		key := k.KeyString("a")
+		now := t0
 		for range 300 {
 			n := rnd.Int64N(70) >> rnd.IntN(6)
 			want := twin.take(now, n)

@@ -40,13 +40,19 @@ type Option func(*config)
 
 // WithAlgorithm makes a Limiter or Keyed use the algorithm a. The default is TokenBucket.
 func WithAlgorithm(a Algorithm) Option {
-	return func(c *config) { c.algorithm = a; c.Note(optAlgorithm) }
+	return func(c *config) {
+		c.algorithm = a
+		c.Note(optAlgorithm)
+	}
 }
 
 // WithAlign makes the windows of a Limiter or Keyed begin at t, and at whole periods before and
 // after t. It requires an algorithm with windows. The default is the Unix epoch.
 func WithAlign(t time.Time) Option {
-	return func(c *config) { c.align = t; c.Note(optAlign) }
+	return func(c *config) {
+		c.align = t
+		c.Note(optAlign)
+	}
 }
 
 // WithClock makes a limiter of any type call the function now to read the time. The
@@ -97,7 +103,10 @@ func WithFull(p FullPolicy) Option {
 // require. It costs about 10 ns more for each key. By default a Keyed uses hash/maphash with a
 // random seed.
 func WithSecret(secret [16]byte) Option {
-	return func(c *config) { c.secret = &secret; c.Note(optSecret) }
+	return func(c *config) {
+		c.secret = &secret
+		c.Note(optSecret)
+	}
 }
 
 // WithStats makes a Keyed or a Plans count Allowed and Refused of its [Stats]. That costs an atomic
@@ -116,6 +125,7 @@ const (
 
 var optionNames = options.Names{"WithAlgorithm", "WithAlign", "WithClock", "WithMaxKeys", "WithFull", "WithSecret", "WithStats"}
 
+// config holds the values of all options.
 type config struct {
 	options.Given
 	algorithm Algorithm

@@ -39,7 +39,8 @@ var periods = []struct {
 //
 // New accepts every limit that ParseLimit returns. The error wraps [ErrInvalidLimit].
 func ParseLimit(s string) (Limit, error) {
-	l, err := parseLimit(strings.ToLower(strings.Join(strings.Fields(strings.TrimPrefix(s, "\ufeff")), " ")))
+	words := strings.Fields(strings.TrimPrefix(s, "\ufeff")) // editors may begin a file with a byte order mark
+	l, err := parseLimit(strings.ToLower(strings.Join(words, " ")))
 	if err != nil {
 		return Limit{}, fmt.Errorf("%w: %.64q: %v, as in 100/s or 1000/h;burst=50", ErrInvalidLimit, s, err)
 	}
@@ -54,6 +55,8 @@ func parseLimit(s string) (l Limit, err error) {
 	if s == "unlimited" {
 		return unlimited, nil
 	}
+
+	// Turn "100 per minute" and "1000-h" into the form with a slash.
 	s = strings.ReplaceAll(s, " per ", "/")
 	if n := len(s) - len("-s"); n > 0 && s[n] == '-' && !strings.Contains(s, "/") {
 		s = s[:n] + "/" + s[n+1:]
@@ -65,15 +68,17 @@ func parseLimit(s string) (l Limit, err error) {
 	if strings.Contains(rest, "/") {
 		return l, errors.New("there are several slashes, want one limit")
 	}
+
 	events = strings.TrimSpace(events)
 	number := strings.TrimRight(events, letters)
-	if noun := events[len(number):]; !slices.Contains([]string{"", "r", "req", "reqs", "request", "requests", "event", "events"}, noun) {
+	if noun := events[len(number):]; !slices.Contains(eventNouns, noun) {
 		number = events
 	}
 	l.Events, err = parseCount(number, "events")
 	if err != nil {
 		return l, err
 	}
+
 	period, burst, hasBurst := strings.Cut(rest, "burst")
 	l.Burst = l.Events
 	if hasBurst {
@@ -89,6 +94,9 @@ func parseLimit(s string) (l Limit, err error) {
 	l.Period, err = parsePeriod(strings.TrimSpace(period))
 	return l, err
 }
+
+// eventNouns may follow the number of events.
+var eventNouns = []string{"", "r", "req", "reqs", "request", "requests", "event", "events"}
 
 const (
 	digits  = "0123456789"
@@ -115,7 +123,8 @@ func parsePeriod(s string) (sum time.Duration, err error) {
 	if s != "" && strings.Trim(s, letters) == "" {
 		s = "1" + s
 	}
-	for s = strings.TrimPrefix(s, "+"); s != "" && s[0] != '-'; {
+	s = strings.TrimPrefix(s, "+")
+	for s != "" && s[0] != '-' {
 		rest := strings.TrimLeft(s, digits+".")
 		number := s[:len(s)-len(rest)]
 		rest = strings.TrimSpace(rest)
@@ -132,7 +141,8 @@ func parsePeriod(s string) (sum time.Duration, err error) {
 		if err != nil || d > (math.MaxInt64-sum)/factor {
 			return 0, errors.New("the period is too long, want at most 292 years")
 		}
-		sum, s = sum+d*factor, strings.TrimSpace(after)
+		sum += d * factor
+		s = strings.TrimSpace(after)
 	}
 	if sum == 0 || s != "" {
 		return 0, errors.New("want a positive period")
@@ -143,13 +153,13 @@ func parsePeriod(s string) (sum time.Duration, err error) {
 // parseUnit returns a unit as a multiple of one that time.ParseDuration knows.
 func parseUnit(name string) (unit string, factor time.Duration, err error) {
 	for _, p := range periods {
-		switch {
-		case !slices.Contains(p.names, name):
-		case p.period == day:
-			return "h", 24, nil
-		default:
-			return p.names[0], 1, nil
+		if !slices.Contains(p.names, name) {
+			continue
 		}
+		if p.period == day {
+			return "h", 24, nil
+		}
+		return p.names[0], 1, nil
 	}
 	switch strings.TrimSuffix(name, "s") {
 	case "w", "wk", "week":
@@ -174,6 +184,7 @@ func (l Limit) String() string {
 	return s
 }
 
+// formatPeriod returns a unit alone, a number of days, or a duration without its trailing zeros.
 func formatPeriod(d time.Duration) string {
 	for _, p := range periods {
 		if d == p.period {

@@ -37,12 +37,12 @@ type Plans struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
-	of        func(key string) *Plan
+	of        func(key string) *Plan // the function of NewPlans; nil in a zero Plans
 	clock     clock
 	hash      hasher
 	accounts  *keytable.Map[keytable.Expiry, rule.Account]
 	watermark watermark
-	decisions *decisions
+	decisions *decisions // nil without WithStats
 	stats     counters
 }
 
@@ -63,6 +63,7 @@ func NewPlans(of func(key string) *Plan, opts ...Option) (*Plans, error) {
 	return p, nil
 }
 
+// planOf returns the plan of key, or an error that wraps ErrNoPlan.
 func (p *Plans) planOf(key string) (*Plan, error) {
 	if p.of == nil {
 		return nil, fmt.Errorf("%w: a zero Plans has none; make one with NewPlans", ErrNoPlan)
@@ -76,19 +77,20 @@ func (p *Plans) planOf(key string) (*Plan, error) {
 // Decide reports whether n events of key may pass now, and charges them if so. Either all of them
 // pass or none. The error is [ErrNoPlan] or nil. ctx is ignored.
 func (p *Plans) Decide(ctx context.Context, key string, n int64) (Result, error) {
-	return p.serve(key, rule.Request{Now: p.clock.now(), N: n}, clocked)
+	return p.serve(key, rule.Request{Now: p.clock.now(), N: n}, fromClock)
 }
 
 // DecideAt is Decide at the given time.
 func (p *Plans) DecideAt(now time.Time, key string, n int64) (Result, error) {
-	return p.serve(key, rule.Request{Now: p.watermark.pass(instant(now)), N: n}, passed)
+	return p.serve(key, rule.Request{Now: p.watermark.pass(instant(now)), N: n}, fromCaller)
 }
 
 // Peek returns the current state of key and charges nothing; see [Limiter.Peek].
 func (p *Plans) Peek(key string) (Result, error) {
-	return p.serve(key, rule.Request{Want: rule.WantNothing, Now: p.clock.now()}, clocked)
+	return p.serve(key, rule.Request{Want: rule.WantNothing, Now: p.clock.now()}, fromClock)
 }
 
+// serve answers q and counts the decision.
 func (p *Plans) serve(key string, q rule.Request, from source) (Result, error) {
 	var answer rule.Answer
 	err := p.update(key, q.Now, from, func(a rule.Account, rules rule.Set, now int64) rule.Account {
@@ -103,7 +105,9 @@ func (p *Plans) serve(key string, q rule.Request, from source) (Result, error) {
 
 // Refund gives back n events that Decide charged to key; see [Refunder].
 func (p *Plans) Refund(ctx context.Context, key string, n int64) error {
-	return p.update(key, p.clock.now(), clocked, func(a rule.Account, _ rule.Set, now int64) rule.Account { return a.Refund(now, n) })
+	return p.update(key, p.clock.now(), fromClock, func(a rule.Account, _ rule.Set, now int64) rule.Account {
+		return a.Refund(now, n)
+	})
 }
 
 // update replaces the account of key, under the rules of its present plan, by the result of f. Other
@@ -122,7 +126,7 @@ func (p *Plans) update(key string, now int64, from source, f func(a rule.Account
 		return nil
 	}
 	keytable.Update(p.accounts, h, p.watermark.horizon(now), func(a rule.Account) (rule.Account, int64) {
-		if a == nil && from == clocked && now < p.accounts.Forgotten() {
+		if a == nil && from == fromClock && now < p.accounts.Forgotten() {
 			now = p.clock.now() // since the last reading, the debt of this key may have been dropped
 		}
 		a = f(a.Under(plan.rules, now), plan.rules, now)

@@ -26,7 +26,8 @@ func plan(t testing.TB, limits ...ratelimit.Limit) *ratelimit.Plan {
 // what is left.
 func TestPlans(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		free, pro := plan(t, ratelimit.PerMinute(60)), plan(t, ratelimit.PerMinute(600), ratelimit.PerDay(10_000))
+		free := plan(t, ratelimit.PerMinute(60))
+		pro := plan(t, ratelimit.PerMinute(600), ratelimit.PerDay(10_000))
 		open := plan(t, ratelimit.Unlimited)
 		of := map[string]*ratelimit.Plan{"alice": free, "bob": pro}
 		p, err := ratelimit.NewPlans(func(key string) *ratelimit.Plan { return of[key] })
@@ -84,7 +85,8 @@ func TestPlansCannotBeGamed(t *testing.T) {
 		current := plans[0]
 		p, err := ratelimit.NewPlans(func(string) *ratelimit.Plan { return current })
 		require.NoError(t, err)
-		passed, start := 0.0, now
+		passed := 0.0
+		start := now
 		for range 5000 {
 			current = plans[rnd.IntN(len(plans))]
 			if r, err := p.DecideAt(now, "alice", 1); assert.NoError(t, err) && r.Allowed {
@@ -110,7 +112,8 @@ func TestPlansAreLikeKeyed(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(3, 4))
 	now := time.Now()
 	for range fewer(30_000) {
-		key, n := fmt.Sprint(rnd.IntN(1000)), rnd.Int64N(5)
+		key := fmt.Sprint(rnd.IntN(1000))
+		n := rnd.Int64N(5)
 		a, err := p.DecideAt(now, key, n)
 		require.NoError(t, err)
 		require.Equal(t, k.KeyString(key).TakeAt(now, n), a)
@@ -224,13 +227,16 @@ func TestPlansRememberAcrossUnlimited(t *testing.T) {
 // A limit that the next plan does not have keeps counting, and is continued when it returns.
 func TestPlansParkALimit(t *testing.T) {
 	var at time.Duration
-	both, minute := plan(t, ratelimit.PerMinute(60), ratelimit.PerDay(100)), plan(t, ratelimit.PerMinute(60))
+	both := plan(t, ratelimit.PerMinute(60), ratelimit.PerDay(100))
+	minute := plan(t, ratelimit.PerMinute(60))
 	current := both
 	p := must(ratelimit.NewPlans(func(string) *ratelimit.Plan { return current }, standing(&at)))
 	require.True(t, must(p.Decide(t.Context(), "alice", 30)).Allowed)
-	current, at = minute, time.Minute
+	current = minute
+	at = time.Minute
 	require.True(t, must(p.Decide(t.Context(), "alice", 60)).Allowed)
 	require.NoError(t, p.Refund(t.Context(), "alice", 5))
-	current, at = both, 2*time.Minute
+	current = both
+	at = 2 * time.Minute
 	assert.EqualValues(t, 15, must(p.Peek("alice")).Remaining)
 }

@@ -37,9 +37,9 @@ type Queue struct {
 	capacity int
 
 	mu      sync.Mutex
-	next    int64     // virtual time of the next departure
-	waiting list.List // of channels, each of which is closed when its turn has come
-	timer   *time.Timer
+	next    int64       // virtual time of the next departure
+	waiting list.List   // a channel for each caller, which depart closes when its turn has come
+	timer   *time.Timer // calls depart; nil until a caller has waited
 }
 
 // NewQueue returns an empty queue. In each Period of rate, Events callers leave it at equal
@@ -84,7 +84,7 @@ func (q *Queue) Wait(ctx context.Context) error {
 	case <-w.Value.(chan struct{}):
 		return nil
 	case <-ctx.Done():
-		return q.leave(w, ctx)
+		return q.leave(ctx, w)
 	}
 }
 
@@ -136,7 +136,7 @@ func (q *Queue) depart() {
 }
 
 // leave removes a waiter whose context is done, unless its turn has come.
-func (q *Queue) leave(w *list.Element, ctx context.Context) error {
+func (q *Queue) leave(ctx context.Context, w *list.Element) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	waiting := q.waiting.Len()

@@ -14,10 +14,10 @@ type Reservation struct {
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	of  reserver // nil if the reservation is not OK
-	key uint64   // the hash, in a Keyed
-	act int64    // when the events may pass
+	key uint64   // hash of the key, if of is a Keyed
+	act int64    // instant at which the events may pass
 	n   int64    // number of events that Cancel gives back
-	era uint64   // tells whether a Reset has come since
+	era uint64   // era of the limiter when it reserved; Reset begins another
 }
 
 // reserver is a Limiter or a Keyed.

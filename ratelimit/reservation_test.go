@@ -102,9 +102,11 @@ func TestReservationsRespectTheBound(t *testing.T) {
 		limiter := must(ratelimit.New(l))
 		type event struct{ at, n int64 }
 		var kept []event
-		now, mean := int64(0), int64(l.Period)/l.Events+1
+		now := int64(0)
+		mean := int64(l.Period)/l.Events + 1
 		for range 60 {
-			at, n := t0.Add(time.Duration(now)), 1+rnd.Int64N(l.Burst)>>rnd.IntN(6)
+			at := t0.Add(time.Duration(now))
+			n := 1 + rnd.Int64N(l.Burst)>>rnd.IntN(6)
 			r := limiter.ReserveAt(at, n)
 			require.True(t, r.OK())
 			if delay := r.DelayFrom(at); rnd.IntN(2) == 0 && delay > 0 {
@@ -206,7 +208,8 @@ func TestSnapshotOfLowerWindow(t *testing.T) {
 	for _, a := range algorithms[1:] {
 		at := time.Hour
 		opts := []ratelimit.Option{ratelimit.WithAlgorithm(a), ratelimit.WithSecret(secret), standing(&at)}
-		lowered, other := must(ratelimit.NewKeyed(ratelimit.PerMinute(30_000), opts...)), must(ratelimit.NewKeyed(ratelimit.PerMinute(5), opts...))
+		lowered := must(ratelimit.NewKeyed(ratelimit.PerMinute(30_000), opts...))
+		other := must(ratelimit.NewKeyed(ratelimit.PerMinute(5), opts...))
 		require.NoError(t, lowered.SetLimit(ratelimit.PerMinute(5)))
 		for _, k := range []*ratelimit.Keyed{lowered, other} {
 			k.TakeString("alice", 3)
@@ -222,7 +225,8 @@ func TestSnapshotOfLowerWindow(t *testing.T) {
 func TestSetLimitNeverForgives(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(13, 14))
 	for range 3000 {
-		a, b := randomLimit(rnd), randomLimit(rnd)
+		a := randomLimit(rnd)
+		b := randomLimit(rnd)
 		limiter := must(ratelimit.New(a))
 		limiter.TakeUpToAt(t0, 1+rnd.Int64N(a.Burst))
 		if rnd.IntN(2) == 0 {
@@ -302,7 +306,8 @@ func TestCancelInAnyOrder(t *testing.T) {
 				n := 1 + rnd.Int64N(limit.Burst)
 				kept = append(kept, turn{l.ReserveAt(t0, n), n})
 				slices.SortFunc(kept, func(a, b turn) int { return cmp.Compare(a.DelayFrom(t0), b.DelayFrom(t0)) })
-				tokens, last := 0.0, time.Duration(0)
+				tokens := 0.0
+				last := time.Duration(0)
 				for _, r := range kept {
 					tokens = min(tokens+(r.DelayFrom(t0)-last).Seconds()*float64(limit.Events), float64(limit.Burst)) - float64(r.n)
 					last = r.DelayFrom(t0)

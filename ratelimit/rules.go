@@ -9,11 +9,11 @@ import (
 // maxLimits is the largest number of limits that apply at once.
 const maxLimits = rule.MaxRules
 
-// counting is an algorithm with its settings. It makes rules of limits.
+// counting is an algorithm with its settings. It turns limits into rules.
 type counting struct {
 	algorithm Algorithm
 	aligned   int64 // an instant at which a window begins
-	wide      bool  // rules of the kind rule.Wide are allowed
+	wide      bool  // set by New: a sliding window may be a rule.Wide, which only a Limiter can hold
 }
 
 // buckets counts with token buckets.
@@ -27,9 +27,9 @@ func (c counting) rule(l Limit) (r rule.Rule, err error) {
 	if err := l.check(); err != nil {
 		return r, err
 	}
-	l = l.full()
+	l = l.withExplicitBurst()
 	switch a := c.algorithm; {
-	case a == TokenBucket:
+	case a == TokenBucket: // the other checks concern windows
 	case a > SlidingWindow:
 		return r, fmt.Errorf("ratelimit: algorithm is %v, want TokenBucket, FixedWindow or SlidingWindow", a)
 	case l.Burst != l.Events:
@@ -67,6 +67,7 @@ func (c counting) rules(limits ...Limit) (rule.Set, error) {
 	return rules, nil
 }
 
+// limitsOf returns the limits from which rules were made.
 func limitsOf(rules rule.Set) []Limit {
 	var limits []Limit
 	for i := range rules {

@@ -32,9 +32,10 @@ type SlidingLog struct {
 
 	mu     sync.Mutex
 	passed []int64 // ring buffer of the last instants, ascending from next on
-	next   int
+	next   int     // index in passed of the oldest instant, which the next event replaces
 }
 
+// maxLog is the largest number of events in a log.
 const maxLog = 1 << 24
 
 // NewSlidingLog returns a log for limit. The burst must be 0 or equal to Events. Events may
@@ -48,7 +49,7 @@ func NewSlidingLog(limit Limit, opts ...Option) (*SlidingLog, error) {
 	if err := limit.check(); err != nil {
 		return nil, err
 	}
-	limit = limit.full()
+	limit = limit.withExplicitBurst()
 	switch {
 	case limit.Events > maxLog:
 		return nil, fmt.Errorf("%w: events of %v is %d, want at most %d in a log", ErrInvalidLimit, limit, limit.Events, maxLog)
@@ -93,18 +94,19 @@ func (l *SlidingLog) Limit() Limit { return l.limit }
 
 // Reset forgets all events.
 func (l *SlidingLog) Reset() {
-	l.lock()
+	l.checkMade()
+	l.mu.Lock()
 	defer l.mu.Unlock()
 	for i := range l.passed {
 		l.passed[i] = rule.Fresh
 	}
 }
 
-func (l *SlidingLog) lock() {
+// checkMade panics for a zero SlidingLog.
+func (l *SlidingLog) checkMade() {
 	if len(l.passed) == 0 {
 		panic("ratelimit: a zero SlidingLog has no limit; make one with NewSlidingLog")
 	}
-	l.mu.Lock()
 }
 
 // serve decides on n events, or only tells the state for WantNothing.
@@ -112,7 +114,8 @@ func (l *SlidingLog) serve(want rule.Want, now, n int64) (r Result) {
 	if len(l.passed) == 0 && want == rule.WantNothing {
 		return r
 	}
-	l.lock()
+	l.checkMade()
+	l.mu.Lock()
 	defer l.mu.Unlock()
 	ok := want != rule.WantNothing && l.charge(now, n)
 	if want == rule.WantPass {
@@ -154,6 +157,7 @@ func (l *SlidingLog) last(i int64) int64 {
 	return l.passed[(l.next+2*len(l.passed)-1-int(i))%len(l.passed)]
 }
 
+// state returns the figures at the instant now, without a decision.
 func (l *SlidingLog) state(now int64) Result {
 	// The events that still count are the last ones.
 	counted := int64(sort.Search(len(l.passed), func(i int) bool {

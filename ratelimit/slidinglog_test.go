@@ -55,10 +55,12 @@ func TestSlidingLogAgainstList(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(31, 32))
 	for range 40 {
 		l := ratelimit.Limit{Events: 1 + rnd.Int64N(20), Period: time.Duration(1 + rnd.Int64N(1000))}
-		limiter, slow := must(ratelimit.NewSlidingLog(l)), &logTwin{limit: l}
+		limiter := must(ratelimit.NewSlidingLog(l))
+		slow := &logTwin{limit: l}
 		now := t0
 		for i := range 200 {
-			at, n := ratelimit.Instant(now), 1+rnd.Int64N(l.Events)>>rnd.IntN(4)
+			at := ratelimit.Instant(now)
+			n := 1 + rnd.Int64N(l.Events)>>rnd.IntN(4)
 			n = max(1, n)
 			got := limiter.TakeAt(now, n)
 			require.Equal(t, slow.allow(at, n), got.Allowed, "step %d", i)

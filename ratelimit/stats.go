@@ -24,9 +24,10 @@ type Stats struct {
 	FullAdmitted uint64 // new keys that passed because of AdmitNew
 }
 
+// counters count the work of the tables.
 type counters struct {
 	keytable.Counters
-	refused, admitted atomic.Uint64
+	refused, admitted atomic.Uint64 // new keys that found no room under WithMaxKeys
 }
 
 // decisions counts the decisions of WithStats, and is nil without it. Keys are spread over cache
@@ -36,6 +37,7 @@ type decisions [16]struct {
 	_                [48]byte
 }
 
+// decisions returns the counters of WithStats, or nil without that option.
 func (c *config) decisions() *decisions {
 	if c.Has(optStats) {
 		return new(decisions)
@@ -43,7 +45,7 @@ func (c *config) decisions() *decisions {
 	return nil
 }
 
-// count counts a decision on the key of h, and returns it.
+// count counts a decision on the key of h, and returns allowed.
 func (d *decisions) count(h uint64, allowed bool) bool {
 	switch {
 	case d == nil:
@@ -55,13 +57,22 @@ func (d *decisions) count(h uint64, allowed bool) bool {
 	return allowed
 }
 
+// read returns the Stats for tables with that many keys and slots.
 func (c *counters) read(d *decisions, keys, slots int) Stats {
 	s := Stats{
-		Keys: keys, Slots: slots,
-		Inserted: c.Inserted.Load(), Reclaimed: c.Expired.Load(), Evicted: c.Evicted.Load(), Resized: c.Rebuilt.Load(),
-		FullRefused: c.refused.Load(), FullAdmitted: c.admitted.Load(),
+		Keys:         keys,
+		Slots:        slots,
+		Inserted:     c.Inserted.Load(),
+		Reclaimed:    c.Expired.Load(),
+		Evicted:      c.Evicted.Load(),
+		Resized:      c.Rebuilt.Load(),
+		FullRefused:  c.refused.Load(),
+		FullAdmitted: c.admitted.Load(),
 	}
-	for i := 0; d != nil && i < len(d); i++ {
+	if d == nil {
+		return s
+	}
+	for i := range d {
 		s.Allowed += d[i].allowed.Load()
 		s.Refused += d[i].refused.Load()
 	}

@@ -10,7 +10,8 @@ import (
 )
 
 func TestKeyedCountsEachDecisionOnce(t *testing.T) {
-	hour, day := ratelimit.PerHour(2), ratelimit.PerDay(9)
+	hour := ratelimit.PerHour(2)
+	day := ratelimit.PerDay(9)
 	for name, decide := range map[string]func(*ratelimit.Keyed, string){
 		"AllowString": func(k *ratelimit.Keyed, key string) { k.AllowString(key) },
 		"AllowAt":     func(k *ratelimit.Keyed, key string) { k.KeyString(key).AllowAt(k.Now(), 1) },
@@ -18,7 +19,8 @@ func TestKeyedCountsEachDecisionOnce(t *testing.T) {
 		"Decide":      func(k *ratelimit.Keyed, key string) { k.Decide(t.Context(), key, 1) },
 	} {
 		for _, limits := range [][]ratelimit.Limit{{hour}, {hour, day}} {
-			counted, plain := must(ratelimit.NewKeyedMulti(limits, ratelimit.WithStats())), must(ratelimit.NewKeyedMulti(limits))
+			counted := must(ratelimit.NewKeyedMulti(limits, ratelimit.WithStats()))
+			plain := must(ratelimit.NewKeyedMulti(limits))
 			var group sync.WaitGroup
 			for i := range 100 {
 				group.Go(func() {

@@ -35,12 +35,12 @@ type Tiered struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
-	pool *Limiter
+	pool *Limiter // nil in a zero Tiered
 
 	mu      sync.Mutex
 	own     rule.Debt       // the allocated bucket
 	all     rule.Debt       // both buckets together, with the same rate
-	history *[2][]rule.Debt // of own and all; a pointer keeps a Tiered comparable
+	history *[2][]rule.Debt // the histories of own and all; a pointer keeps a Tiered comparable
 }
 
 // NewTiered returns a limiter for a partition whose buckets are full. burst is the size of
@@ -64,20 +64,23 @@ func NewTiered(allocated Limit, burst int64, pool *Limiter) (*Tiered, error) {
 	return t, nil
 }
 
+// newTiers returns the rules of the allocated bucket, and of both buckets together.
 func newTiers(allocated Limit, burst int64) (own, all rule.Set, err error) {
 	if err := allocated.check(); err != nil {
 		return nil, nil, err
 	}
-	allocated = allocated.full()
+	allocated = allocated.withExplicitBurst()
 	if burst < 0 || burst > math.MaxInt64-allocated.Burst {
 		return nil, nil, fmt.Errorf("%w: burst is %d, want 0 to %d for a partition of %v", ErrInvalidLimit, burst, math.MaxInt64-allocated.Burst, allocated)
 	}
 	if allocated == unlimited {
 		return nil, nil, fmt.Errorf("%w: allocated limit is %v, want a rate", ErrInvalidLimit, allocated)
 	}
-	if own, err = buckets.rules(allocated); err == nil {
-		all, err = buckets.rules(allocated.WithBurst(allocated.Burst + burst))
+	own, err = buckets.rules(allocated)
+	if err != nil {
+		return nil, nil, err
 	}
+	all, err = buckets.rules(allocated.WithBurst(allocated.Burst + burst))
 	return own, all, err
 }
 
@@ -107,9 +110,12 @@ func (t *Tiered) PeekAt(now time.Time) Result { return t.serve(rule.WantNothing,
 
 // Reset fills both buckets. It does not change the pool.
 func (t *Tiered) Reset() {
-	t.lock()
+	t.checkMade()
+	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.own.State, t.all.State, t.history = rule.Fresh, rule.Fresh, new([2][]rule.Debt)
+	t.own.State = rule.Fresh
+	t.all.State = rule.Fresh
+	t.history = new([2][]rule.Debt)
 }
 
 // SetLimit changes the limits of the partition while it is in use, for example when it splits.
@@ -125,20 +131,27 @@ func (t *Tiered) SetLimitAt(now time.Time, allocated Limit, burst int64) error {
 }
 
 func (t *Tiered) setLimit(now int64, allocated Limit, burst int64) error {
-	t.lock()
+	t.checkMade()
+	t.mu.Lock()
 	defer t.mu.Unlock()
 	own, all, err := newTiers(allocated, burst)
 	if err != nil {
 		return err
 	}
-	state := all[0].Recall(all[0].ConvertNested(&own[0], t.all, t.own, now), t.history[1], now)
+
+	// Each of the two buckets keeps its own tokens, which leaves another state than the change of one
+	// large bucket would.
+	allState := all[0].ConvertNested(&own[0], t.all, t.own, now)
+	allState = all[0].Recall(allState, t.history[1], now)
+
 	change := func(d *rule.Debt, history *[]rule.Debt, next rule.Set) {
 		debts := rule.Change(nil, append([]rule.Debt{*d}, *history...), next, now)
-		*d, *history = debts[0], debts[1:]
+		*d = debts[0]
+		*history = debts[1:]
 	}
 	change(&t.own, &t.history[0], own)
 	change(&t.all, &t.history[1], all)
-	t.all.State = state // which is not that of one large bucket
+	t.all.State = allState
 	t.check()
 	return nil
 }
@@ -151,11 +164,11 @@ func (t *Tiered) now() int64 {
 	return t.pool.clock.now()
 }
 
-func (t *Tiered) lock() {
+// checkMade panics for a zero Tiered.
+func (t *Tiered) checkMade() {
 	if t.pool == nil {
 		panic("ratelimit: a zero Tiered has no limit; make one with NewTiered")
 	}
-	t.mu.Lock()
 }
 
 // serve decides on n events, or only tells the state for WantNothing.
@@ -163,13 +176,16 @@ func (t *Tiered) serve(want rule.Want, now, n int64) (r Result) {
 	if t.pool == nil && want == rule.WantNothing {
 		return r
 	}
-	t.lock()
+	t.checkMade()
+	t.mu.Lock()
 	defer t.mu.Unlock()
 	r.Allowed = want != rule.WantNothing && t.charge(now, n)
 	if want == rule.WantPass {
 		return r
 	}
-	r.Limit, r.Remaining, r.ResetAfter = t.all.Rule.MaxBurst, t.remaining(now), rule.Until(t.all.Rule.Reset(t.all.State, now), now)
+	r.Limit = t.all.Rule.MaxBurst
+	r.Remaining = t.remaining(now)
+	r.ResetAfter = rule.Until(t.all.Rule.Reset(t.all.State, now), now)
 	if want == rule.WantNothing {
 		r.Allowed = r.Remaining > 0
 	}
@@ -215,7 +231,8 @@ func (t *Tiered) remaining(now int64) int64 {
 // retry returns the first instant at which n events pass, if nobody charges the pool before. It
 // finds it by bisection, because the remaining events only grow.
 func (t *Tiered) retry(now, n int64) int64 {
-	if n < 0 || n > t.own.Rule.MaxBurst+min(t.all.Rule.MaxBurst-t.own.Rule.MaxBurst, t.pool.peek(now).Limit) {
+	maxBorrowed := min(t.all.Rule.MaxBurst-t.own.Rule.MaxBurst, t.pool.peek(now).Limit)
+	if n < 0 || n > t.own.Rule.MaxBurst+maxBorrowed {
 		return rule.Never
 	}
 	lo, hi := now, rule.LastInstant

@@ -96,7 +96,8 @@ func TestTieredTiers(t *testing.T) {
 // The pool refuses only bursts. Allocated events bring it into debt.
 func TestTieredPool(t *testing.T) {
 	pool := node(15)
-	p, neighbor := must(ratelimit.NewTiered(ratelimit.PerSecond(10), 20, pool)), must(ratelimit.NewTiered(ratelimit.PerSecond(10), 20, pool))
+	p := must(ratelimit.NewTiered(ratelimit.PerSecond(10), 20, pool))
+	neighbor := must(ratelimit.NewTiered(ratelimit.PerSecond(10), 20, pool))
 	assert.EqualValues(t, 25, p.PeekAt(t0).Remaining)
 	r := p.TakeAt(t0, 26)
 	assert.False(t, r.Allowed)
@@ -177,7 +178,8 @@ func TestTieredBound(t *testing.T) {
 	var passed [3]int64
 	now := t0
 	for range 20_000 {
-		i, n := rnd.IntN(3), 1+rnd.Int64N(10)
+		i := rnd.IntN(3)
+		n := 1 + rnd.Int64N(10)
 		r := parts[i].TakeAt(now, n)
 		if r.Allowed {
 			total += n

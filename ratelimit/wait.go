@@ -41,6 +41,7 @@ func deadline(ctx context.Context, now int64) int64 {
 	return rule.Never
 }
 
+// tooLong returns the error for events that are due after the deadline of ctx.
 func tooLong(ctx context.Context) error {
 	if t, ok := ctx.Deadline(); ok {
 		return fmt.Errorf("%w, which is in %v", ErrWaitTooLong, time.Until(t))
@@ -54,7 +55,8 @@ func waitFor(ctx context.Context, r Reservation, now int64) error {
 	if !r.OK() {
 		return tooLong(ctx)
 	}
-	if d := r.delay(now); d > 0 && !sleep.For(ctx, d) {
+	d := r.delay(now)
+	if d > 0 && !sleep.For(ctx, d) {
 		r.Cancel()
 		return ctx.Err()
 	}

@@ -14,19 +14,19 @@ import (
 // believed, one call for the future would forgive the debts of all keys. So once callers pass times,
 // the watermark is the earliest time in a run of recent decisions that spans several keys.
 type watermark struct {
-	passed  atomic.Bool  // a caller has passed a time
+	passed  atomic.Bool  // set by the first call that passes a time, and never cleared
 	settled atomic.Int64 // decisions within a tick of this instant need not be observed
-	agreed  atomic.Int64
+	agreed  atomic.Int64 // the time on which the samples agree; used only once passed is set
 
 	mu        sync.Mutex
-	witnesses [witnesses]witness // the latest one first
+	samples   [numSamples]sample // the latest one first
 	observed  int                // decisions since the time was last settled
 	ahead     int                // observed decisions in a row that were ahead of the clock
 	compacted int64              // horizon of the last compaction
 }
 
-// witness is a key, and the earliest time since its last observed decision.
-type witness struct {
+// sample is a key, and the earliest time since its last observed decision.
+type sample struct {
 	hash     uint64 // 0 for a time that the clock confirms, which counts as a key of its own
 	earliest int64
 	lag      int64 // how far that decision was behind the clock
@@ -35,12 +35,12 @@ type witness struct {
 const (
 	// disorder is how late a time may be and still find every debt that it could see.
 	disorder = int64(2 * time.Second)
-	// witnesses is the number of keys that must agree on a time.
-	witnesses = 4
+	// numSamples is the number of keys that must agree on a time.
+	numSamples = 4
 	// Whenever the time has moved by a tick, the next round of decisions is observed. The others
 	// write nothing here.
 	tick  = keytable.StepInterval
-	round = 2 * witnesses
+	round = 2 * numSamples
 	// simulation is the number of observed decisions in a row after which times ahead of the clock
 	// are believed.
 	simulation = 64
@@ -74,13 +74,14 @@ func (w *watermark) idleHorizon(reading int64) int64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now := reading
-	for _, witness := range w.witnesses {
-		now = min(now, reading-witness.lag)
+	for _, s := range w.samples {
+		now = min(now, reading-s.lag)
 	}
 	return max(0, max(now, w.agreed.Load())-disorder)
 }
 
-// due reports whether a decision at the instant now must call observe.
+// due reports whether a decision at the instant now must call observe, because now is at least a
+// tick away from the settled instant. One unsigned comparison checks both directions.
 func (w *watermark) due(now int64) bool { return uint64(now-w.settled.Load()+tick) >= uint64(2*tick) }
 
 // observe records a decision for the key of h, which may be 0 if now is a reading of c. It reports
@@ -92,36 +93,41 @@ func (w *watermark) observe(h uint64, now int64, c *clock) (compact bool) {
 	defer w.mu.Unlock()
 	settled := now
 	if w.passed.Load() {
-		w.agreed.Store(w.testify(h, now, c.now()))
+		w.agreed.Store(w.record(h, now, c.now()))
 		w.observed = (w.observed + 1) % round
 		if w.observed > 0 {
 			settled = unsettled
 		}
 	}
 	w.settled.Store(settled)
+
 	horizon := w.horizon(now)
-	if compact = horizon >= w.compacted+tick; compact || horizon < w.compacted {
+	compact = horizon >= w.compacted+tick
+	if compact || horizon < w.compacted {
 		w.compacted = horizon
 	}
 	return compact
 }
 
-// testify makes h the latest witness, and returns the time on which all witnesses agree. It is not
-// after the reading of the clock, unless a simulation runs ahead of it.
-func (w *watermark) testify(h uint64, now, reading int64) (agreed int64) {
+// record makes h the latest sample, and returns the time on which all samples agree. That time is
+// not after the reading of the clock, unless a simulation runs ahead of the clock.
+func (w *watermark) record(h uint64, now, reading int64) (agreed int64) {
 	if max(now-reading, reading-now) <= disorder {
-		h = 0 // the clock confirms it
+		h = 0 // the clock confirms the time
 	}
-	i := 0
-	for i < witnesses-1 && (h == 0 || w.witnesses[i].hash != h) {
-		i++
+
+	// The new sample replaces an earlier one of the same key, or else the oldest.
+	replaced := 0
+	for replaced < numSamples-1 && (h == 0 || w.samples[replaced].hash != h) {
+		replaced++
 	}
-	copy(w.witnesses[1:i+1], w.witnesses[:i])
-	w.witnesses[0] = witness{h, now, reading - now}
-	for i := range w.witnesses {
-		w.witnesses[i].earliest = min(w.witnesses[i].earliest, now)
+	copy(w.samples[1:replaced+1], w.samples[:replaced])
+	w.samples[0] = sample{hash: h, earliest: now, lag: reading - now}
+	for i := range w.samples {
+		w.samples[i].earliest = min(w.samples[i].earliest, now)
 	}
-	agreed = w.witnesses[witnesses-1].earliest
+	agreed = w.samples[numSamples-1].earliest
+
 	w.ahead = min(w.ahead+1, simulation)
 	if now <= reading+disorder {
 		w.ahead = 0

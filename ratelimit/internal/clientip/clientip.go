@@ -21,14 +21,18 @@ var Local = netip.AddrFrom4([4]byte{127, 0, 0, 1})
 // Finder finds the client of a request.
 type Finder struct {
 	trusted []netip.Prefix
-	header  string
-	bits    int
+	header  string // in canonical form
+	bits    int    // length of the prefix that identifies an IPv6 client
 }
 
 // New returns a Finder that reads header if one of the trusted proxies sent it, and groups IPv6
 // addresses by their first bits. The defaults are X-Forwarded-For and 64.
 func New(trusted []netip.Prefix, header string, bits int) *Finder {
-	return &Finder{slices.Clone(trusted), cmp.Or(canonical(header), "X-Forwarded-For"), cmp.Or(bits, 64)}
+	return &Finder{
+		trusted: slices.Clone(trusted),
+		header:  cmp.Or(canonical(header), "X-Forwarded-For"),
+		bits:    cmp.Or(bits, 64),
+	}
 }
 
 // Check returns an error of package pkg if the arguments of New are wrong. It names them as the
@@ -60,7 +64,8 @@ func (f *Finder) Key(peer netip.Addr, values func(header string) []string) (stri
 	addr := plain(peer)
 	if isTrusted(addr, f.trusted) {
 		var err error
-		if addr, err = behind(addr, f.header, values(f.header), f.trusted); err != nil {
+		addr, err = behind(addr, f.header, values(f.header), f.trusted)
+		if err != nil {
 			return "", err
 		}
 	}
@@ -72,7 +77,8 @@ const MaxKey = len("ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff")
 
 // AppendKey appends the key of a client, which is not a proxy.
 func (f *Finder) AppendKey(b []byte, client netip.Addr) []byte {
-	if client = client.Unmap(); client.Is6() {
+	client = client.Unmap()
+	if client.Is6() {
 		client = netip.PrefixFrom(client, f.bits).Masked().Addr()
 	}
 	return client.AppendTo(b)
@@ -83,8 +89,11 @@ func plain(addr netip.Addr) netip.Addr { return addr.Unmap().WithZone("") }
 
 // Parse parses an address with or without a port.
 func Parse(s string) (netip.Addr, error) {
-	inBrackets := strings.HasPrefix(s, "[")
-	if inBrackets && !strings.HasSuffix(s, "]") || !inBrackets && strings.Count(s, ":") == 1 {
+	hasPort := strings.Count(s, ":") == 1
+	if strings.HasPrefix(s, "[") {
+		hasPort = !strings.HasSuffix(s, "]")
+	}
+	if hasPort {
 		withPort, err := netip.ParseAddrPort(s)
 		return plain(withPort.Addr()), err
 	}

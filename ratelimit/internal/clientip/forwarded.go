@@ -10,7 +10,9 @@ import (
 // behind returns the address of the client behind a trusted proxy. It follows the header from the
 // nearest proxy towards the client. If a proxy hides an address, the request counts for that proxy.
 func behind(addr netip.Addr, header string, values []string, trusted []netip.Prefix) (netip.Addr, error) {
-	if header != "X-Forwarded-For" && header != "Forwarded" && (len(values) > 1 || len(values) == 1 && strings.Contains(values[0], ",")) {
+	isList := header == "X-Forwarded-For" || header == "Forwarded"
+	several := len(values) > 1 || len(values) == 1 && strings.Contains(values[0], ",")
+	if several && !isList {
 		return addr, fmt.Errorf("%s from a trusted proxy does not contain exactly one IP address", header)
 	}
 	for _, list := range slices.Backward(values) {
@@ -21,7 +23,8 @@ func behind(addr netip.Addr, header string, values []string, trusted []netip.Pre
 				list, node, ok = cutForwarded(list)
 			} else {
 				i := strings.LastIndexByte(list, ',')
-				list, node = list[:max(i, 0)], strings.TrimSpace(list[i+1:])
+				node = strings.TrimSpace(list[i+1:])
+				list = list[:max(i, 0)]
 			}
 			if ok && node == "" { // an empty element of a list (RFC 9110, 5.6.1.2)
 				continue
@@ -30,10 +33,11 @@ func behind(addr netip.Addr, header string, values []string, trusted []netip.Pre
 			if !ok || !valid {
 				return addr, fmt.Errorf("%s from a trusted proxy is malformed or contains an invalid IP address", header)
 			}
-			if !next.IsValid() {
+			if !next.IsValid() { // the proxy hides the address
 				return addr, nil
 			}
-			if addr = next; !isTrusted(addr, trusted) {
+			addr = next
+			if !isTrusted(addr, trusted) {
 				return addr, nil
 			}
 		}
@@ -45,8 +49,11 @@ func behind(addr netip.Addr, header string, values []string, trusted []netip.Pre
 // socket. A node that is unknown or obfuscated has the zero address.
 func parseNode(node string) (addr netip.Addr, ok bool) {
 	name := node
-	if i := strings.LastIndexByte(node, ':'); i >= 0 && (node[0] == '[' && i > strings.IndexByte(node, ']') || strings.Count(node, ":") == 1) {
-		name = node[:i] // a port may be obfuscated, and does not matter
+	if i := strings.LastIndexByte(node, ':'); i >= 0 {
+		afterBrackets := node[0] == '[' && i > strings.IndexByte(node, ']')
+		if afterBrackets || strings.Count(node, ":") == 1 {
+			name = node[:i] // a port may be obfuscated, and does not matter
+		}
 	}
 	switch {
 	case name == "unix":
@@ -58,8 +65,8 @@ func parseNode(node string) (addr netip.Addr, ok bool) {
 	return addr, err == nil
 }
 
-// cutForwarded removes the last element from a value of Forwarded, and returns the node of its
-// parameter for: "" if the element is empty, and "unknown" if it has none.
+// cutForwarded removes the last element from a value of Forwarded. node is the value of its parameter
+// "for". It is "" if the element is empty, and "unknown" if the element lacks that parameter.
 func cutForwarded(list string) (rest, node string, ok bool) {
 	rest, element, ok := cutLast(list, ',')
 	if !ok || strings.TrimSpace(element) == "" {
@@ -67,13 +74,15 @@ func cutForwarded(list string) (rest, node string, ok bool) {
 	}
 	for element != "" {
 		var pair string
-		element, pair, _ = cutLast(element, ';') // its quotes are balanced
-		if name, value, _ := strings.Cut(strings.TrimSpace(pair), "="); strings.EqualFold(name, "for") && value != "" && value != `""` {
-			if len(value) > 2 && value[0] == '"' && value[len(value)-1] == '"' {
-				value = strings.ReplaceAll(value[1:len(value)-1], `\`, "") // no node contains a backslash
-			}
-			return rest, value, value != ""
+		element, pair, _ = cutLast(element, ';') // the quotes of an element are balanced
+		name, value, _ := strings.Cut(strings.TrimSpace(pair), "=")
+		if !strings.EqualFold(name, "for") || value == "" || value == `""` {
+			continue
 		}
+		if len(value) > 2 && value[0] == '"' && value[len(value)-1] == '"' {
+			value = strings.ReplaceAll(value[1:len(value)-1], `\`, "") // no node contains a backslash
+		}
+		return rest, value, value != ""
 	}
 	return rest, "unknown", true
 }

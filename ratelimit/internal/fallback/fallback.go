@@ -1,8 +1,9 @@
 // Package fallback decides in memory for package redislimit, while its store is down. A key keeps its
-// debts when its limits change, as in ratelimit.Plans.
+// usage when its limits change, as in ratelimit.Plans. fallback_test.go of redislimit tests it too.
 //
 // redislimit is another module, and a program may combine any release of it with a later release of
-// this one. So the exported names here must stay compatible, and hide those of rule and keytable.
+// this one. So the exported names here must stay compatible, and must not expose the types of rule
+// and keytable.
 package fallback
 
 import (
@@ -34,11 +35,11 @@ func NewLimits(limits []ratelimit.Limit, a ratelimit.Algorithm, plan bool) (*Lim
 	return l, nil
 }
 
-// Store holds the debts of keys, under uniform hashes. It is safe for concurrent use.
+// Store holds the usage of keys, under uniform hashes. It is safe for concurrent use.
 type Store struct {
 	accounts  *keytable.Map[keytable.Expiry, rule.Account]
-	start     time.Time
-	compacted atomic.Int64
+	start     time.Time    // when New was called; instants follow the monotonic clock from there
+	compacted atomic.Int64 // instant of the last step of compaction
 }
 
 // New returns an empty store. Its windows begin at whole periods since the Unix epoch.
@@ -49,13 +50,16 @@ func New() *Store {
 // Len returns the number of keys that take memory.
 func (s *Store) Len() int { return s.accounts.Len() }
 
+// instant returns t as nanoseconds since the Unix epoch.
 func (s *Store) instant(t time.Time) int64 {
 	return max(0, min(s.start.UnixNano()+int64(t.Sub(s.start)), rule.LastInstant))
 }
 
+// update replaces the account of the key of h by the result of f. Now and then it frees some memory.
 func (s *Store) update(h uint64, f func(a rule.Account, now int64) rule.Account) {
 	now := s.instant(time.Now())
-	if last := s.compacted.Load(); now-last >= keytable.StepInterval && s.compacted.CompareAndSwap(last, now) {
+	last := s.compacted.Load()
+	if now-last >= keytable.StepInterval && s.compacted.CompareAndSwap(last, now) {
 		s.accounts.CompactStep(now)
 	}
 	keytable.Update(s.accounts, max(1, h), now, func(a rule.Account) (rule.Account, int64) {
@@ -89,5 +93,5 @@ func (s *Store) Refund(h uint64, n int64, charged time.Time) {
 	})
 }
 
-// Reset forgives the debts of the key of h.
+// Reset restores the whole limit of the key of h.
 func (s *Store) Reset(h uint64) { s.update(h, func(rule.Account, int64) rule.Account { return nil }) }

@@ -17,7 +17,8 @@ func TestStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // begins at midnight
 		l, err := NewLimits([]ratelimit.Limit{ratelimit.PerMinute(10)}, ratelimit.FixedWindow, false)
 		require.NoError(t, err)
-		s, first := New(), time.Now()
+		s := New()
+		first := time.Now()
 		time.Sleep(70 * time.Second)
 		s.Follow(7, l, []int64{4})
 		s.Follow(7, l, []int64{9})

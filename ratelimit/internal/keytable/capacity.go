@@ -14,6 +14,7 @@ const blockSlots = 32
 // noEnd is the end of an empty slot.
 const noEnd = math.MaxInt64
 
+// trackEnds gives a new table its bounds.
 func (t *Table[L, V]) trackEnds() {
 	t.ends = slices.Repeat([]int64{noEnd}, max(1, t.size()/blockSlots))
 	t.earliest.Store(noEnd)
@@ -52,7 +53,8 @@ func (m *Map[L, V]) Evict(now int64, force bool) (earliest int64, ok bool) {
 		earliest = noEnd
 		for t := range m.tables {
 			if end := t.earliest.Load(); end < earliest {
-				first, earliest = t, end
+				first = t
+				earliest = end
 			}
 		}
 		if earliest > latest {
@@ -73,13 +75,17 @@ func (m *Map[L, V]) evictFrom(t *Table[L, V], earliest, latest, now int64) (ok b
 	if t.replaced {
 		return false
 	}
-	// The block with the least bound comes first, because it usually has the entry.
-	block, end := t.earliestBlock, latest+1
+
+	// The block with the lowest bound comes first, because it usually has the entry.
+	block := t.earliestBlock
+	end := latest + 1
 	for range t.ends {
 		if t.ends[block] < end {
 			i, second := t.tighten(block)
-			if end = min(end, t.ends[block]); end <= earliest {
-				if ok = m.delete(t, i, end, now); ok {
+			end = min(end, t.ends[block])
+			if end <= earliest {
+				ok = m.delete(t, i, end, now)
+				if ok {
 					t.ends[block] = second
 				}
 				break
@@ -87,13 +93,15 @@ func (m *Map[L, V]) evictFrom(t *Table[L, V], earliest, latest, now int64) (ok b
 		}
 		block = (block + 1) & (len(t.ends) - 1)
 	}
-	least := int64(noEnd)
+
+	minEnd := int64(noEnd)
 	for block, end := range t.ends {
-		if end < least {
-			t.earliestBlock, least = block, end
+		if end < minEnd {
+			t.earliestBlock = block
+			minEnd = end
 		}
 	}
-	t.earliest.Store(least)
+	t.earliest.Store(minEnd)
 	return ok
 }
 
@@ -105,7 +113,8 @@ func (t *Table[L, V]) tighten(block int) (i int, second int64) {
 		end := t.endOf(j)
 		second = min(second, max(first, end))
 		if end < first {
-			i, first = j, end
+			i = j
+			first = end
 		}
 	}
 	t.ends[block] = first

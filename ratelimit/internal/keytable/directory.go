@@ -21,7 +21,8 @@ func newDirectory[L Layout, V any](depth int) *directory[L, V] {
 	return &directory[L, V]{depth, make([]atomic.Pointer[Table[L, V]], 1<<depth)}
 }
 
-// index shifts twice, because a shift by 64 for the depth 0 would need a branch.
+// index returns the leading bits of h. It shifts twice, because a shift by 64 for the depth 0 would
+// need a branch.
 func (d *directory[L, V]) index(h uint64) int { return int(h >> 1 >> ((63 - d.depth) & 63)) }
 
 // Table returns the table to which h belongs.
@@ -37,20 +38,24 @@ func (m *Map[L, V]) tables(yield func(*Table[L, V]) bool) {
 	}
 }
 
-// lock returns the table of h, locked.
-func (m *Map[L, V]) lock(h uint64) *Table[L, V] {
+// withTable calls f with the table of h, and holds the lock of that table meanwhile. It returns the
+// table, which f may have replaced.
+func (m *Map[L, V]) withTable(h uint64, f func(*Table[L, V])) *Table[L, V] {
 	for {
 		t := m.Table(h)
 		t.mu.Lock()
-		if !t.replaced {
-			return t
+		if t.replaced {
+			t.mu.Unlock()
+			continue
 		}
+		f(t)
 		t.mu.Unlock()
+		return t
 	}
 }
 
-// publish enters new tables, and enlarges the directory if they need that. It shrinks only when one
-// table is left, because it has a tiny part of the size that the tables had.
+// publish enters new tables, and enlarges the directory if they need that. The directory shrinks only
+// when one table is left, because it is tiny compared with the tables that it had.
 func (m *Map[L, V]) publish(tables []*Table[L, V]) {
 	m.dirMu.Lock()
 	defer m.dirMu.Unlock()

@@ -9,7 +9,7 @@ import (
 
 // Entries is a list of entries outside a table.
 type Entries[V any] struct {
-	Width  int
+	Width  int     // number of states of an entry
 	cells  []int64 // the hash and the states of each entry
 	values []V
 }
@@ -38,7 +38,8 @@ func (e *Entries[V]) States(i int) []int64 { return e.cells[i*(1+e.Width)+1:][:e
 func (e *Entries[V]) Less(i, j int) bool { return e.Hash(i) < e.Hash(j) }
 
 func (e *Entries[V]) Swap(i, j int) {
-	for k, stride := 0, 1+e.Width; k < stride; k++ {
+	stride := 1 + e.Width
+	for k := range stride {
 		e.cells[i*stride+k], e.cells[j*stride+k] = e.cells[j*stride+k], e.cells[i*stride+k]
 	}
 	e.values[i], e.values[j] = e.values[j], e.values[i]
@@ -75,9 +76,16 @@ func (m *Map[L, V]) build(tables []*Table[L, V], layout L, e Entries[V], first u
 		tables = m.build(tables, layout, e.slice(0, n), first, depth+1, minDepth)
 		return m.build(tables, layout, e.slice(n, e.Len()), middle, depth+1, minDepth)
 	}
+
 	t := &Table[L, V]{
-		Layout: layout, cells: make([]int64, size*(1+e.Width)), mask: uint64(size - 1), stride: 1 + e.Width,
-		values: make([]V, size), first: first, depth: depth, used: e.Len(),
+		Layout: layout,
+		cells:  make([]int64, size*(1+e.Width)),
+		mask:   uint64(size - 1),
+		stride: 1 + e.Width,
+		values: make([]V, size),
+		first:  first,
+		depth:  depth,
+		used:   e.Len(),
 	}
 	if m.MaxKeys > 0 {
 		t.trackEnds()
@@ -101,12 +109,18 @@ func (m *Map[L, V]) build(tables []*Table[L, V], layout L, e Entries[V], first u
 // drain takes the entries out of locked tables, which must be replaced before they are unlocked. It
 // drops those that have ended by the horizon, and returns their number too.
 func (m *Map[L, V]) drain(horizon int64, tables ...*Table[L, V]) (e Entries[V], dropped int) {
-	e = makeEntries[V](tables[0].stride-1, tables[0].used+tables[len(tables)-1].used*(len(tables)-1))
-	forgotten := int64(0)
+	capacity := 0
+	for _, t := range tables {
+		capacity += t.used
+	}
+	e = makeEntries[V](tables[0].stride-1, capacity)
+
+	forgotten := int64(0) // the latest end of a dropped entry
 	for _, t := range tables {
 		t.replaced = true
 		for i := range t.size() {
-			h, s := t.hash(i), t.slot(i)
+			h := t.hash(i)
+			s := t.slot(i)
 			if h == 0 {
 				continue
 			}
@@ -120,7 +134,8 @@ func (m *Map[L, V]) drain(horizon int64, tables ...*Table[L, V]) (e Entries[V], 
 				e.cells = append(e.cells, atomic.LoadInt64(&s[j]))
 			}
 			if end := t.Layout.End(e.cells[at+1:]); end <= horizon {
-				e.cells, forgotten = e.cells[:at], max(forgotten, end)
+				e.cells = e.cells[:at]
+				forgotten = max(forgotten, end)
 				dropped++
 				continue
 			}
@@ -136,8 +151,11 @@ func (m *Map[L, V]) drain(horizon int64, tables ...*Table[L, V]) (e Entries[V], 
 
 // forget counts n dropped entries, the last of which ended at the instant end.
 func (m *Map[L, V]) forget(n int, end int64) {
-	for old := m.forgotten.Load(); old < end && !m.forgotten.CompareAndSwap(old, end); {
-		old = m.forgotten.Load()
+	for {
+		old := m.forgotten.Load()
+		if old >= end || m.forgotten.CompareAndSwap(old, end) {
+			break
+		}
 	}
 	m.keys.Add(-int64(n))
 	m.Counters.Expired.Add(uint64(n))
@@ -148,7 +166,8 @@ func (m *Map[L, V]) forget(n int, end int64) {
 func (m *Map[L, V]) rebuild(horizon int64, minDepth int, tables ...*Table[L, V]) (dropped int) {
 	t := tables[0]
 	e, dropped := m.drain(horizon, tables...)
-	m.publish(m.build(nil, t.Layout, e, t.first, t.depth+1-len(tables), minDepth))
+	depth := t.depth + 1 - len(tables) // two siblings become their parent
+	m.publish(m.build(nil, t.Layout, e, t.first, depth, minDepth))
 	return dropped
 }
 
@@ -159,19 +178,22 @@ func (m *Map[L, V]) rebuild(horizon int64, minDepth int, tables ...*Table[L, V])
 // returns the new entries, and may leave out keys or add some, even above MaxKeys. Calls for these
 // hashes wait until it returns.
 func (m *Map[L, V]) Rewrite(first, through uint64, layout L, horizon int64, f func(last uint64, old Entries[V]) Entries[V]) (next uint64) {
-	t := m.lock(first)
-	for t.last() > through && t.depth < maxDepth {
-		m.rebuild(horizon, t.depth+1, t)
-		t.mu.Unlock()
-		t = m.lock(first)
+	for done := false; !done; {
+		t := m.withTable(first, func(t *Table[L, V]) {
+			if t.last() > through && t.depth < maxDepth {
+				m.rebuild(horizon, t.depth+1, t) // split the table, and go on with its first half
+				return
+			}
+			old, _ := m.drain(horizon, t)
+			sort.Sort(&old)
+			e := f(t.last(), old)
+			m.keys.Add(int64(e.Len() - old.Len()))
+			m.publish(m.build(nil, layout, e, t.first, t.depth, 0))
+			done = true
+		})
+		next = t.last() + 1
 	}
-	defer t.mu.Unlock()
-	old, _ := m.drain(horizon, t)
-	sort.Sort(&old)
-	e := f(t.last(), old)
-	m.keys.Add(int64(e.Len() - old.Len()))
-	m.publish(m.build(nil, layout, e, t.first, t.depth, 0))
-	return t.last() + 1
+	return next
 }
 
 // All returns a copy of the states of all entries, ascending by hash. It locks one table at a time,
@@ -180,17 +202,19 @@ func (m *Map[L, V]) All() Entries[struct{}] {
 	all := makeEntries[struct{}](m.Table(0).stride-1, m.Len())
 	states := make([]int64, all.Width)
 	for from := uint64(0); ; {
-		t, start := m.lock(from), all.Len()
-		for i := range t.size() {
-			// The table may have been merged with one that was copied already.
-			if h := t.hash(i); h >= max(1, from) && t.slot(i).read(states) != deleted {
-				all.Append(h, states...)
+		start := all.Len()
+		t := m.withTable(from, func(t *Table[L, V]) {
+			for i := range t.size() {
+				// The table may have been merged with one that was copied already.
+				if h := t.hash(i); h >= max(1, from) && t.slot(i).read(states) != deleted {
+					all.Append(h, states...)
+				}
 			}
-		}
-		t.mu.Unlock()
+		})
 		part := all.slice(start, all.Len())
 		sort.Sort(&part)
-		if from = t.last() + 1; from == 0 {
+		from = t.last() + 1
+		if from == 0 {
 			return all
 		}
 	}

@@ -5,6 +5,9 @@
 // Finding a key and changing its states take no lock. No call moves the keys of more than a few
 // tables of a bounded size, however many keys there are. The states contain no pointers, so the
 // garbage collector does not look at them.
+//
+// Besides map_test.go, the files keyed_capacity_test.go and keyed_growth_test.go of package ratelimit
+// test this package.
 package keytable
 
 import (
@@ -24,7 +27,7 @@ type Layout interface {
 // Config holds the settings of a Map.
 type Config struct {
 	MaxKeys  int       // 0 for any number
-	MaxSlots int       // of a table, a power of two; 0 for DefaultMaxSlots
+	MaxSlots int       // largest size of a table, a power of two; 0 for DefaultMaxSlots
 	Counters *Counters // may be shared by maps that replace each other
 }
 
@@ -37,7 +40,7 @@ type Counters struct {
 	Expired  atomic.Uint64 // entries that were dropped after their end
 	Evicted  atomic.Uint64 // entries that were dropped before their end
 	Rebuilt  atomic.Uint64 // how often tables were replaced
-	Moved    atomic.Uint64 // slots of those tables
+	Moved    atomic.Uint64 // slots of the replaced tables
 }
 
 // Map holds entries under hashes, which must be uniform and not 0. An entry has states, which are at
@@ -46,9 +49,9 @@ type Map[L Layout, V any] struct {
 	Config
 	dir atomic.Pointer[directory[L, V]]
 
-	_           [64]byte // lookups read the fields above, and insertions write those below
-	keys, slots atomic.Int64
-	forgotten   atomic.Int64
+	_           [64]byte      // lookups read the fields above, and insertions write those below
+	keys, slots atomic.Int64  // the results of Len and Slots
+	forgotten   atomic.Int64  // the result of Forgotten
 	hand        atomic.Uint64 // a hash of the table that CompactStep looks at next
 	dirMu       sync.Mutex    // held while dir changes; taken after the locks of tables
 }
@@ -69,8 +72,11 @@ func From[L Layout, V any](layout L, c Config, e Entries[V]) (m *Map[L, V], ok b
 		c.Counters = new(Counters)
 	}
 	m = &Map[L, V]{Config: c}
-	// Uniform hashes need a depth of about log2(keys/MaxSlots).
-	depth, run := min(maxDepth, bits.Len(uint(e.Len()/c.MaxSlots))+8), c.MaxSlots/2
+
+	// Uniform hashes need a depth of about log2(keys/MaxSlots). If half a table of them agrees in many
+	// more leading bits, the directory would grow out of proportion.
+	depth := min(maxDepth, bits.Len(uint(e.Len()/c.MaxSlots))+8)
+	run := c.MaxSlots / 2
 	for i := run; i < e.Len(); i++ {
 		if bits.LeadingZeros64(e.Hash(i)^e.Hash(i-run)) >= depth {
 			return nil, false
@@ -80,6 +86,7 @@ func From[L Layout, V any](layout L, c Config, e Entries[V]) (m *Map[L, V], ok b
 	if slices.ContainsFunc(tables, (*Table[L, V]).clustered) {
 		return nil, false
 	}
+
 	m.dir.Store(newDirectory[L, V](0))
 	m.keys.Store(int64(e.Len()))
 	m.publish(tables)
@@ -129,11 +136,13 @@ const (
 // entries that have ended by the horizon.
 func (m *Map[L, V]) Insert(t *Table[L, V], h uint64, states []int64, horizon int64) Outcome {
 	if m.MaxKeys > 0 && m.Len() >= m.MaxKeys {
-		if s := t.Find(h); m.Table(h) != t || s != nil && atomic.LoadInt64(&s[0]) != deleted {
-			return Retry // the entry that filled the map may be that of h
+		s := t.Find(h)
+		if m.Table(h) != t || s != nil && atomic.LoadInt64(&s[0]) != deleted {
+			return Retry // h itself may be the key that has filled the map
 		}
 		return Full
 	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	i, ok := m.vacancy(t, h, horizon)
@@ -213,6 +222,7 @@ func (m *Map[L, V]) Lower(h uint64, f func(layout L, i int, state int64) int64) 
 // Expiry is the layout of a map of values, whose only state is the end of the entry.
 type Expiry struct{}
 
+// End returns the only state.
 func (Expiry) End(states []int64) int64 { return states[0] }
 
 // NewValues returns an empty map of values.
@@ -236,6 +246,7 @@ func Update[V any](m *Map[Expiry, V], h uint64, horizon int64, f func(V) (value 
 	}
 }
 
+// create is Update for a key that t lacks. It returns false if the caller must look for the key again.
 func create[V any](m *Map[Expiry, V], t *Table[Expiry, V], h uint64, horizon int64, f func(V) (V, int64)) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

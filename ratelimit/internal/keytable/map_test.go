@@ -40,7 +40,8 @@ func add(m *testMap, h uint64, from, n, horizon int64) bool {
 }
 
 func contents(m *testMap) map[uint64]int64 {
-	all, ends := m.All(), map[uint64]int64{}
+	all := m.All()
+	ends := map[uint64]int64{}
 	for i := range all.Len() {
 		ends[all.Hash(i)] = slices.Max(all.States(i))
 	}
@@ -54,7 +55,8 @@ func TestEvictsTheEarliest(t *testing.T) {
 	m := New[widest, struct{}](2, 2, Config{MaxKeys: 500, MaxSlots: 256})
 	want := map[uint64]int64{}
 	for range 3000 {
-		h, n := spread(rnd.IntN(1000)), 1+rnd.Int64N(1<<40)
+		h := spread(rnd.IntN(1000))
+		n := 1 + rnd.Int64N(1<<40)
 		if end, ok := want[h]; ok && rnd.IntN(3) == 0 {
 			want[h] = end/2 + 1
 			m.Lower(h, func(widest, int, int64) int64 { return want[h] })

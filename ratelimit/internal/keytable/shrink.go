@@ -6,9 +6,9 @@ import "time"
 const StepInterval = int64(32 * time.Millisecond)
 
 const (
-	stepTables = 4                  // that one CompactStep looks at
-	samples    = 64                 // slots from which it estimates the load of a table
-	restTime   = int64(time.Second) // after which it looks at the same table again
+	stepTables = 4                  // tables that one CompactStep looks at
+	samples    = 64                 // slots from which CompactStep estimates the load of a table
+	restTime   = int64(time.Second) // time after which CompactStep looks at the same table again
 )
 
 // CompactStep looks at the next few tables, and shrinks or merges those in which few entries end after
@@ -18,17 +18,25 @@ func (m *Map[L, V]) CompactStep(horizon int64) {
 		t := m.Table(m.hand.Load())
 		m.hand.Store(t.last() + 1)
 		if t.mu.TryLock() {
-			if !t.replaced && (horizon < t.examined || horizon-t.examined >= restTime) {
-				t.examined = horizon
-				if _, merged := m.merge(t, horizon); !merged && t.size() > minSlots && t.estimate(horizon) < t.size()*sparseLoad/16 {
-					m.rebuild(horizon, 0, t)
-				}
-			}
+			m.shrink(t, horizon)
 			t.mu.Unlock()
 		}
 		if t.depth == 0 {
 			return
 		}
+	}
+}
+
+// shrink merges the locked table t with its sibling, or else makes it smaller, if it is sparse.
+func (m *Map[L, V]) shrink(t *Table[L, V], horizon int64) {
+	rests := horizon >= t.examined && horizon-t.examined < restTime
+	if t.replaced || rests {
+		return
+	}
+	t.examined = horizon
+	_, merged := m.merge(t, horizon)
+	if !merged && t.size() > minSlots && t.estimate(horizon) < t.size()*sparseLoad/16 {
+		m.rebuild(horizon, 0, t)
 	}
 }
 
@@ -50,7 +58,10 @@ func (m *Map[L, V]) merge(t *Table[L, V], horizon int64) (dropped int, ok bool) 
 		return 0, false
 	}
 	other := m.Table(t.first ^ 1<<(64-t.depth))
-	if other.depth != t.depth || other.Layout != t.Layout || !other.mu.TryLock() {
+	if other.depth != t.depth || other.Layout != t.Layout {
+		return 0, false
+	}
+	if !other.mu.TryLock() { // its holder may want the lock of t
 		return 0, false
 	}
 	defer other.mu.Unlock()
@@ -67,14 +78,12 @@ func (m *Map[L, V]) merge(t *Table[L, V], horizon int64) (dropped int, ok bool) 
 // as small as possible. It returns the number of dropped entries.
 func (m *Map[L, V]) Compact(horizon int64) (dropped int) {
 	for t := range m.tables {
-		t = m.lock(t.first)
-		dropped += m.rebuild(horizon, 0, t)
-		t.mu.Unlock()
-		for depth := t.depth; depth > 0; depth-- {
-			t = m.lock(t.first)
-			n, _ := m.merge(t, horizon)
-			dropped += n
-			t.mu.Unlock()
+		t = m.withTable(t.first, func(t *Table[L, V]) { dropped += m.rebuild(horizon, 0, t) })
+		for range t.depth {
+			t = m.withTable(t.first, func(t *Table[L, V]) {
+				n, _ := m.merge(t, horizon)
+				dropped += n
+			})
 		}
 	}
 	return dropped

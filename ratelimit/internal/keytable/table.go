@@ -24,24 +24,24 @@ import (
 //     old table notices that when it inserts the key, under the lock.
 type Table[L Layout, V any] struct {
 	Layout L
-	cells  []int64
-	mask   uint64 // number of slots - 1
-	stride int    // cells of a slot
-	values []V    // by slot
-	first  uint64 // lowest hash that belongs here
-	depth  int    // number of leading bits in which the hashes agree
+	cells  []int64 // the slots, one after the other
+	mask   uint64  // number of slots - 1
+	stride int     // number of cells in a slot
+	values []V     // by slot
+	first  uint64  // lowest hash that belongs here
+	depth  int     // number of leading bits in which the hashes agree
 
 	_        [64]byte // lookups read the fields above, and insertions write those below
 	mu       sync.Mutex
-	used     int // slots that are not empty
-	replaced bool
+	used     int     // slots that are not empty
+	replaced bool    // set by drain: the entries have moved, and the directory gets other tables
 	examined int64   // horizon at which CompactStep last looked at the table
 	scratch  []int64 // states for Layout.End
 
 	// With MaxKeys only; see Evict.
 	ends          []int64      // by block of slots: no entry there ends before this instant
-	earliest      atomic.Int64 // the least of ends
-	earliestBlock int          // its index
+	earliest      atomic.Int64 // the minimum of ends
+	earliestBlock int          // the index of that minimum in ends
 }
 
 // The marks that may stand in place of a first state.
@@ -55,9 +55,9 @@ const (
 
 // Loads of a table, in sixteenths of its slots.
 const (
-	maxLoad    = 13 // at which it is replaced
-	freshLoad  = 10 // at most, when it is new
-	sparseLoad = 2  // below which CompactStep shrinks it
+	maxLoad    = 13 // a table with this load is replaced
+	freshLoad  = 10 // a new table has at most this load
+	sparseLoad = 2  // CompactStep shrinks a table below this load
 )
 
 const minSlots = 8
@@ -101,7 +101,8 @@ func (t *Table[L, V]) clustered() bool {
 	return steps > 8*t.used+200
 }
 
-// awaitReplacement returns when the directory has the tables that replace t.
+// awaitReplacement returns when the directory has the tables that replace t. Whoever replaces t holds
+// its lock until then.
 func (t *Table[L, V]) awaitReplacement() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -192,7 +193,8 @@ func (s Slot) read(buf []int64) (first int64) {
 // changes nothing and returns that mark.
 func (s Slot) mark(mark int64) (first int64) {
 	for {
-		if first = s.settled(); first > MaxState || s.SwapFirst(first, mark) {
+		first = s.settled()
+		if first > MaxState || s.SwapFirst(first, mark) {
 			return first
 		}
 	}

@@ -33,10 +33,13 @@ func (a Account) Serve(rules Set, q Request, answer *Answer) Account {
 		a = make(Account, len(rules))
 	}
 	for i, d := range a {
-		if r := d.Rule; i < len(rules) {
-			a[i].Rule, a[i].State = &rules[i], states[i]
-		} else if d.Role == Parked && d.inDebt(q.Now) {
-			a[i].State = r.leave(d.State, r.Free(d.State, q.Now)-q.N, q.Now)
+		switch {
+		case i < len(rules):
+			a[i].Rule = &rules[i]
+			a[i].State = states[i]
+		case d.Role == Parked && d.inDebt(q.Now):
+			left := d.Rule.Free(d.State, q.Now) - q.N
+			a[i].State = d.Rule.leave(d.State, left, q.Now)
 		}
 	}
 	return a

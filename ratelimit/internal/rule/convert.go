@@ -58,11 +58,11 @@ func (r *Rule) ConvertNested(inner *Rule, old, oldInner Debt, now int64) int64 {
 
 // units converts u units of old to units of r, rounding down.
 func (r *Rule) units(old *Rule, u int64) int64 {
-	up := int(r.fine) - int(r.coarse) - int(old.fine) + int(old.coarse)
+	up := int(r.fine) - int(r.coarse) - int(old.fine) + int(old.coarse) // a unit of old is 2^up units of r
 	switch {
 	case up <= 0:
 		return u >> min(63, -up)
-	case bits.Len64(uint64(max(u, ^u)))+up <= 62:
+	case bits.Len64(uint64(max(u, ^u)))+up <= 62: // the result does not overflow
 		return u << up
 	case u < 0:
 		return -math.MaxInt64

@@ -22,7 +22,8 @@ const (
 // the time for a whole number of nanoseconds is never rounded.
 func newBucket(l Limit) (Rule, *RangeError) {
 	r := Rule{Limit: l, Kind: Bucket, MaxBurst: l.Burst}
-	events, period := uint64(l.Events), 2*uint64(l.Period)
+	events := uint64(l.Events)
+	period := 2 * uint64(l.Period) // in half nanoseconds
 	if events <= period {
 		room := bits.Len64(uint64(maxUnits)) - bits.Len64(uint64(l.Burst))
 		r.fine = uint8(max(0, min(bits.Len64(period/events)-1, room)))
@@ -35,13 +36,15 @@ func newBucket(l Limit) (Rule, *RangeError) {
 		period <<= r.coarse
 		r.round = 1<<r.coarse - 1
 		if l.Burst&r.round != 0 {
-			return r, &RangeError{"burst", l.Burst, fmt.Sprintf("a multiple of %d at such a rate", r.round+1)}
+			return r, &RangeError{Field: "burst", Value: l.Burst, Want: fmt.Sprintf("a multiple of %d at such a rate", r.round+1)}
 		}
 	}
+
 	r.burst = l.Burst >> r.coarse << r.fine
 	if r.burst > maxUnits {
-		return r, &RangeError{"burst", l.Burst, fmt.Sprint("at most ", maxUnits>>r.fine<<r.coarse)}
+		return r, &RangeError{Field: "burst", Value: l.Burst, Want: fmt.Sprint("at most ", maxUnits>>r.fine<<r.coarse)}
 	}
+
 	r.mult = math.MaxUint64 // two units a nanosecond
 	if events < period {
 		quo, rem := bits.Div64(events, 0, period)

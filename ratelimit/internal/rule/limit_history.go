@@ -19,6 +19,7 @@ type Debt struct {
 type Role uint8
 
 const (
+	// InForce is the debt under a limit that applies now.
 	InForce Role = iota
 	// Replaced is a debt in the history that another limit has continued. It only recovers.
 	Replaced
@@ -41,36 +42,48 @@ const maxHistory = 8
 //
 // A single unlimited rule must have followed the old one. It leaves the debts as they are.
 func Change(dst, old []Debt, next Set, now int64) []Debt {
-	n, history := 0, len(dst)+len(next)
+	historyStart := len(dst) + len(next)
+	n := 0 // old[:n] are in force, and old[n:] are the history
 	for n < len(old) && old[n].Role == InForce {
 		n++
 	}
-	if next.Limiting() == 0 || slices.EqualFunc(old[:n], next, func(d Debt, r Rule) bool { return d.Rule.Limit == r.Limit }) {
+	sameLimits := slices.EqualFunc(old[:n], next, func(d Debt, r Rule) bool { return d.Rule.Limit == r.Limit })
+	if sameLimits || next.Limiting() == 0 {
 		for i := range next {
 			dst = append(dst, Debt{Rule: &next[i], State: next[i].Convert(old[i].Rule, old[i].State, now)})
 		}
 		return append(dst, old[n:]...)
 	}
-	var open uint64 // a bit for each debt that can still be continued
+
+	// Find the debts that a new rule may continue.
+	var open uint64 // a bit for each of them, by its index in old
 	maxUsed := int64(0)
 	for j, d := range old {
 		if j < n && d.Rule.Kind != Unlimited || d.Role == Parked && d.inDebt(now) {
-			open, maxUsed = open|1<<j, max(maxUsed, d.used(now))
+			open |= 1 << j
+			maxUsed = max(maxUsed, d.used(now))
 		}
 	}
-	only := -1 // the old limit, if one replaces one
-	if inForce := open & (1<<n - 1); bits.OnesCount64(inForce) == 1 && next.Limiting() == 1 && !next[0].SamePeriod {
+	only := -1 // index of the old limit, if one limit replaces one
+	inForce := open & (1<<n - 1)
+	if bits.OnesCount64(inForce) == 1 && next.Limiting() == 1 && !next[0].SamePeriod {
 		only = bits.TrailingZeros64(inForce)
 	}
+
+	// Give each new rule its state.
 	for i := range next {
-		r, state := &next[i], int64(Fresh)
+		r := &next[i]
+		var state int64
 		if j := r.predecessor(old, open, only); j >= 0 {
-			state, open = r.Convert(old[j].Rule, old[j].State, now), open&^(1<<j)
+			state = r.Convert(old[j].Rule, old[j].State, now)
+			open &^= 1 << j
 		} else {
-			state = r.leave(state, r.MaxBurst-maxUsed, now)
+			state = r.leave(Fresh, r.MaxBurst-maxUsed, now)
 		}
 		dst = append(dst, Debt{Rule: r, State: r.Recall(state, old[n:], now)})
 	}
+
+	// The old debts that have not ended become the history.
 	for k := range old {
 		j := (n + k) % len(old) // the old history comes first
 		if d := old[j]; d.inDebt(now) && !next.has(d.Rule.Limit) {
@@ -81,7 +94,9 @@ func Change(dst, old []Debt, next Set, now int64) []Debt {
 			dst = append(dst, d)
 		}
 	}
-	return slices.Delete(dst, history, max(history, len(dst)-(maxHistory-1+max(1, n))))
+	maxLen := maxHistory - 1 + max(1, n)
+	excess := max(0, len(dst)-historyStart-maxLen)
+	return slices.Delete(dst, historyStart, historyStart+excess)
 }
 
 // predecessor returns the index of the open debt that r continues, or -1. It is the one with the same
@@ -93,7 +108,7 @@ func (r *Rule) predecessor(old []Debt, open uint64, only int) int {
 	found := only
 	for j, d := range slices.Backward(old) {
 		switch {
-		case open>>j&1 == 0:
+		case open>>j&1 == 0: // not open
 		case d.Rule.Limit == r.Limit:
 			return j
 		case d.Rule.Limit.Period == r.Limit.Period:
@@ -127,6 +142,7 @@ func (d *Debt) inDebt(now int64) bool { return d.Rule.InDebt(d.State, now) }
 // used returns the number of events that are missing from the whole limit.
 func (d *Debt) used(now int64) int64 { return d.Rule.MaxBurst - d.Rule.Free(d.State, now) }
 
+// has reports whether a rule of s has the limit l.
 func (s Set) has(l Limit) bool {
 	for i := range s {
 		if s[i].Limit == l {

@@ -6,17 +6,19 @@ import (
 )
 
 // Refund returns the state without n events of the instant act. A bucket does not give back events
-// that later reservations count on. A window gives back events only if it is still that of act. An
-// unlimited rule has charged nothing.
+// that later reservations count on. A window gives back events only if it contains act. An unlimited
+// rule has charged nothing.
 func (r *Rule) Refund(state, act, n int64) int64 {
 	switch {
 	case n <= 0 || r.Kind == Unlimited || state == Fresh:
 		return state
 	case r.Kind == Bucket:
-		return max(0, state-max(0, r.Cost(min(n, r.MaxBurst))-r.reservedAfter(state, act)))
+		units := r.Cost(min(n, r.MaxBurst)) - r.reservedAfter(state, act)
+		return max(0, state-max(0, units))
 	}
 	w := r.unpack(state)
-	if n = min(n, r.MaxBurst); w.index == r.indexAt(act) && w.cur >= n {
+	n = min(n, r.MaxBurst)
+	if w.index == r.indexAt(act) && w.cur >= n {
 		w.cur -= n
 		return r.pack(w)
 	}
@@ -32,12 +34,13 @@ func (r *Rule) reservedAfter(state, act int64) int64 { return max(0, state-r.bur
 // Lowering it for one in the middle would give the last turn to a second caller. So such a
 // reservation stays as a gap, until all behind it are canceled too. The zero value has no gaps.
 type Gaps struct {
-	rule  *Rule // defines the units
+	rule  *Rule // the rule in whose units the gaps are counted
 	list  []gap // ascending by start
-	given int64 // sum over list
-	last  int64 // not before the until of any gap
+	given int64 // sum of gap.given over list
+	last  int64 // no gap.until is later
 }
 
+// gap is one canceled reservation. All fields except until are in units.
 type gap struct {
 	start int64 // the state before the reservation
 	units int64 // what is left to give back
@@ -48,9 +51,12 @@ type gap struct {
 // Cancel gives back n events that were reserved for the instant act, which is not before now, and
 // returns the next state. It updates g.
 func (r *Rule) Cancel(g *Gaps, state, act, n, now int64) int64 {
-	if r = r.Owner(); r.Kind != Bucket || state == Fresh {
+	r = r.Owner()
+	if r.Kind != Bucket || state == Fresh {
 		return r.Refund(state, act, n)
 	}
+
+	// Drop the gaps that do not matter any more.
 	if g.rule != nil && g.rule.Limit != r.Limit {
 		*g = Gaps{}
 	}
@@ -58,6 +64,7 @@ func (r *Rule) Cancel(g *Gaps, state, act, n, now int64) int64 {
 		g.given -= g.list[0].given
 		g.list = g.list[1:]
 	}
+
 	cost := r.Cost(min(n, r.MaxBurst))
 	canceled := gap{start: r.burst + r.Clock(act) - cost, units: cost, until: act}
 	if len(g.list) == 0 {
@@ -72,27 +79,34 @@ func (r *Rule) Cancel(g *Gaps, state, act, n, now int64) int64 {
 			canceled.units -= canceled.given
 			canceled.until = min(r.When(state-r.burst), LastInstant)
 		}
-		*g = Gaps{r, []gap{canceled}, canceled.given, canceled.until}
+		*g = Gaps{rule: r, list: []gap{canceled}, given: canceled.given, last: canceled.until}
 		return next
 	}
+
 	at, _ := slices.BinarySearchFunc(g.list, canceled, func(a, b gap) int { return cmp.Compare(a.start, b.start) })
-	g.list, g.last = slices.Insert(g.list, at, canceled), max(g.last, act)
+	g.list = slices.Insert(g.list, at, canceled)
+	g.last = max(g.last, act)
 	return g.close(state)
 }
 
 // close gives back the gaps behind which nothing is reserved, and returns the next state.
 func (g *Gaps) close(state int64) int64 {
-	units, givenBefore := int64(0), g.given
+	units := int64(0)      // in this gap and the open ones behind it
+	givenBefore := g.given // by the gaps before this one
 	for i, gap := range slices.Backward(g.list) {
 		units += gap.units
 		givenBefore -= gap.given
-		reserved := state - units - gap.start // behind the gap; up to givenBefore more
-		if reserved > 0 && g.given == 0 {     // or else gaps overlap, and an earlier one may cover it
+		// This many units are reserved behind the gap, or up to givenBefore more.
+		reserved := state - units - gap.start
+		// If anything was given back at once, gaps overlap, and an earlier one may cover the rest.
+		if reserved > 0 && g.given == 0 {
 			break
 		}
 		if reserved+givenBefore <= 0 {
-			state, units = max(0, state-units), 0
-			g.list, g.given = g.list[:i], givenBefore
+			state = max(0, state-units)
+			units = 0
+			g.list = g.list[:i]
+			g.given = givenBefore
 		}
 	}
 	return state

@@ -5,6 +5,14 @@
 // The state of a limit is one int64, so a decision needs only one compare-and-swap. Every admission
 // raises it, so a larger state always means that less is left, whatever the times of the callers
 // are.
+//
+// A debt is the usage that a state records, as something that time pays off: a bucket refills, and
+// a window ends. A key is in debt until it has its whole limit again, which the manual calls active.
+// The code of ratelimit and redislimit uses the word in this sense; texts for users say usage.
+//
+// Besides gcra_test.go, these files of package ratelimit test this package: limiter_test.go and
+// model_test.go against the exact arithmetic of twin_test.go, and limit_history_test.go,
+// refund_test.go, reservation_test.go and limiter_wide_window_test.go.
 package rule
 
 import (
@@ -37,16 +45,16 @@ type Rule struct {
 	// SamePeriod makes Change find a predecessor only among the limits with the same period.
 	SamePeriod bool
 
-	// Bucket.
+	// Only for the kind Bucket.
 	mult   uint64 // units per half nanosecond, times 2^64, rounded up
-	burst  int64  // in units
+	burst  int64  // size of the bucket in units
 	fine   uint8  // a token is 2^fine units,
 	coarse uint8  // or a unit is 2^coarse tokens
 	round  int64  // 2^coarse - 1
 
-	// Windows.
+	// Only for windows.
 	phase int64 // to add to an instant, so that windows begin at multiples of the period
-	bits  uint8 // of a count
+	bits  uint8 // width of a count in the state
 	prev  int64 // Wide: events of the previous window
 
 	// Unlimited: the last rule that limited anything, or nil. The state still belongs to it.
@@ -68,9 +76,9 @@ const (
 
 // RangeError describes a field of a limit that an algorithm cannot count with.
 type RangeError struct {
-	Field string
+	Field string // name of the field, in lower case
 	Value int64
-	Want  string
+	Want  string // the values that would do
 }
 
 // New returns the rule of a bucket, or of windows of which one begins at the instant aligned. Their

@@ -8,8 +8,8 @@ import (
 // Request is one decision to make, by one rule or by several at once.
 type Request struct {
 	Want Want
-	Now  int64
-	N    int64
+	Now  int64 // the instant of the decision
+	N    int64 // number of events
 	Last int64 // WantTurn: the latest acceptable instant
 }
 
@@ -54,7 +54,8 @@ func (r *Rule) Serve(state int64, q Request, a *Answer) (next int64) {
 			a.Granted = q.N
 		}
 	case WantNothing:
-		r.describe(&a.Result, state, q.Now, 1, r.Free(state, q.Now) > 0)
+		allowed := r.Free(state, q.Now) > 0
+		r.describe(&a.Result, state, q.Now, 1, allowed)
 		return state
 	case WantUpTo:
 		if q.N > 0 {
@@ -77,7 +78,10 @@ func (r *Rule) Serve(state int64, q Request, a *Answer) (next int64) {
 
 // describe sets the figures for n events that were refused, or that passed and left that state.
 func (r *Rule) describe(a *Result, state, now, n int64, allowed bool) {
-	a.Allowed, a.Limit, a.Remaining, a.ResetAfter = allowed, r.MaxBurst, r.Free(state, now), Until(r.Reset(state, now), now)
+	a.Allowed = allowed
+	a.Limit = r.MaxBurst
+	a.Remaining = r.Free(state, now)
+	a.ResetAfter = Until(r.Reset(state, now), now)
 	a.RetryAfter = 0
 	if !allowed {
 		a.RetryAfter = Until(r.retry(state, now, n), now)
@@ -103,8 +107,8 @@ func (s Set) Serve(states []int64, q Request, a *Answer) {
 		states[0] = s[0].Serve(states[0], q, a)
 		return
 	}
+
 	*a = Answer{Result: Result{Allowed: true}, Act: q.Now}
-	var b Result
 	switch {
 	case q.Want == WantTurn:
 		a.Granted = q.N
@@ -117,11 +121,15 @@ func (s Set) Serve(states []int64, q Request, a *Answer) {
 		}
 		q.N = max(1, a.Granted)
 	}
+
+	// If several rules refuse, the one with the longest wait decides.
+	var b Result
 	for i := range s {
-		if _, ok := s[i].Step(states[i], q.Now, q.N); ok {
+		_, ok := s[i].Step(states[i], q.Now, q.N)
+		if ok {
 			continue
 		}
-		s[i].describe(&b, states[i], q.Now, q.N, false)
+		s[i].describe(&b, states[i], q.Now, q.N, ok)
 		if a.Allowed || b.RetryAfter > a.RetryAfter {
 			a.Result = b
 			a.Index = i
@@ -130,6 +138,8 @@ func (s Set) Serve(states []int64, q Request, a *Answer) {
 	if !a.Allowed {
 		return
 	}
+
+	// All rules admit the events. The one with the fewest remaining events decides.
 	for i := range s {
 		if q.Want != WantNothing {
 			states[i], _ = s[i].Step(states[i], q.Now, q.N)
@@ -137,7 +147,7 @@ func (s Set) Serve(states []int64, q Request, a *Answer) {
 		if q.Want == WantPass {
 			continue
 		}
-		s[i].describe(&b, states[i], q.Now, q.N, true)
+		s[i].describe(&b, states[i], q.Now, q.N, a.Allowed)
 		if i == 0 || b.Remaining < a.Remaining {
 			a.Result = b
 			a.Index = i

@@ -15,6 +15,7 @@ type window struct {
 	prev, cur int64 // events of the previous window and of this one
 }
 
+// newWindow returns the rule of windows, of which one begins at the instant aligned.
 func newWindow(l Limit, kind Kind, aligned int64) (Rule, *RangeError) {
 	period := int64(l.Period)
 	r := Rule{Limit: l, MaxBurst: l.Events, phase: (period - aligned%period) % period}
@@ -30,7 +31,8 @@ func newWindow(l Limit, kind Kind, aligned int64) (Rule, *RangeError) {
 		if kind == Fixed {
 			name = "fixed"
 		}
-		return r, &RangeError{"events", l.Events, fmt.Sprintf("at most %d in a %s window of that length", r.maxCount(), name)}
+		want := fmt.Sprintf("at most %d in a %s window of that length", r.maxCount(), name)
+		return r, &RangeError{Field: "events", Value: l.Events, Want: want}
 	}
 	return r, nil
 }
@@ -38,14 +40,18 @@ func newWindow(l Limit, kind Kind, aligned int64) (Rule, *RangeError) {
 // countAs sets the kind, and gives its counts all bits that the largest index leaves. So they also have
 // room for what a larger limit has counted.
 func (r *Rule) countAs(kind Kind) {
-	r.Kind, r.bits = kind, uint8(max(0, 62-bits.Len64(uint64(LastInstant/int64(r.Limit.Period)+2))))
+	maxIndex := LastInstant/int64(r.Limit.Period) + 2
+	r.Kind = kind
+	r.bits = uint8(max(0, 62-bits.Len64(uint64(maxIndex))))
 	if kind == Sliding {
 		r.bits /= 2
 	}
 }
 
+// maxCount returns the largest count that fits into a state.
 func (r *Rule) maxCount() int64 { return 1<<r.bits - 1 }
 
+// unpack is the inverse of pack.
 func (r *Rule) unpack(state int64) window {
 	mask := r.maxCount()
 	if r.Kind == Sliding {
@@ -95,11 +101,12 @@ func (r *Rule) fits(w window, into, n int64) bool {
 	if left < 0 {
 		return false
 	}
-	hi, lo := bits.Mul64(uint64(w.prev), uint64(int64(r.Limit.Period)-into))
-	high, low := bits.Mul64(uint64(left), uint64(r.Limit.Period))
-	return hi < high || hi == high && lo <= low
+	prevHi, prevLo := bits.Mul64(uint64(w.prev), uint64(int64(r.Limit.Period)-into))
+	leftHi, leftLo := bits.Mul64(uint64(left), uint64(r.Limit.Period))
+	return prevHi < leftHi || prevHi == leftHi && prevLo <= leftLo
 }
 
+// stepWindow is Step for windows, and for 1 <= n <= MaxBurst.
 func (r *Rule) stepWindow(state, now, n int64) (next int64, ok bool) {
 	w, into := r.at(state, now)
 	if !r.fits(w, into, n) {

@@ -1,0 +1,65 @@
+package ratelimit_test
+
+import (
+	"encoding/binary"
+	"fmt"
+	"math/bits"
+	"testing"
+
+	"github.com/distkit/distkit"
+	"github.com/distkit/distkit/ratelimit"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// collide returns another key of 16 bytes with the XXH64 of key, whatever the seed:
+// the first half flips a bit of the state that the second flips back.
+func collide(key [16]byte) [16]byte {
+	const p1, p2 = 0x9E3779B185EBCA87, 0xC2B2AE3D27D4EB4F
+	inverse := func(p uint64) uint64 {
+		x := p
+		for range 6 { // Newton
+			x *= 2 - p*x
+		}
+		return x
+	}
+	flip := func(k, mask uint64) uint64 {
+		r := bits.RotateLeft64(k*p2, 31) * p1
+		return bits.RotateLeft64((r^mask)*inverse(p1), -31) * inverse(p2)
+	}
+	k1, k2 := binary.LittleEndian.Uint64(key[:]), binary.LittleEndian.Uint64(key[8:])
+	binary.LittleEndian.PutUint64(key[:], flip(k1, bits.RotateLeft64(1<<63, -27)))
+	binary.LittleEndian.PutUint64(key[8:], flip(k2, 1<<63))
+	return key
+}
+
+// Anybody who reads the code can construct a key that collides with another one under XXH64, for
+// every seed. With it, they could spend the limit of the other key. So XXH64 does not hash keys
+// here.
+func TestCollidingKeys(t *testing.T) {
+	for _, opts := range [][]ratelimit.Option{nil, {ratelimit.WithSecret(distkit.Secret{1})}} {
+		k := must(ratelimit.NewKeyed(ratelimit.PerHour(5), opts...))
+		for i := range 1000 {
+			victim := [16]byte(fmt.Appendf(nil, "account-%08d", i))
+			attacker := collide(victim)
+			require.NotEqual(t, victim, attacker)
+			require.Equal(t, distkit.Hash(victim[:]), distkit.Hash(attacker[:]))
+			require.True(t, k.Take(attacker[:], 5).Allowed)
+			require.True(t, k.Take(victim[:], 5).Allowed)
+		}
+	}
+}
+
+// Hashes from the caller cannot be aimed at one group either. The Keyed mixes them with a secret,
+// so keys that differ in only a few bits spread over the table.
+func TestHashesThatAgree(t *testing.T) {
+	for _, shift := range []int{0, 3, 32, 48, 61} {
+		k := must(ratelimit.NewKeyed(ratelimit.PerHour(5)))
+		n := min(fewer(20_000), 1<<min(30, 64-shift))
+		for i := range n {
+			k.AllowHash(uint64(i) << shift)
+		}
+		assert.Equal(t, n, k.Len())
+		assert.LessOrEqual(t, k.Stats().Slots, max(8, 8*n), "shift %d", shift)
+	}
+}
