@@ -35,7 +35,8 @@ func KeyByClientIP(c ClientIP) (KeyFunc, error) {
 }
 
 func (c ClientIP) key() KeyFunc {
-	finder, direct := clientip.New(c.Trusted, c.Header, c.IPv6Prefix), len(c.Trusted) == 0
+	finder := clientip.New(c.Trusted, c.Header, c.IPv6Prefix)
+	direct := len(c.Trusted) == 0
 	return func(r *http.Request) (string, error) {
 		if host, _, _ := strings.Cut(r.RemoteAddr, ":"); direct && !strings.HasPrefix(host, "[") {
 			// The usual case. An IPv4 address has only one text form, so the text can be the key.

@@ -28,6 +28,7 @@
 // without a key gets 400 or the status of WithKeyStatus, even with WithFailOpen. No header contains
 // a key, and a refusal leaves nothing in memory.
 //
-// A Middleware and a transport are safe for concurrent use. docs/ratelimit.md has recipes, and
-// docs/formats.md describes the headers.
+// A Middleware and a transport are safe for concurrent use.
+// https://github.com/distkit/distkit/blob/main/docs/ratelimit.md has recipes, and
+// https://github.com/distkit/distkit/blob/main/docs/formats.md describes the headers.
 package httplimit

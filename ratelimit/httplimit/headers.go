@@ -29,13 +29,15 @@ const policyRefresh = time.Second
 // maxLimits is the largest number of limits in a plan.
 const maxLimits = 16
 
-// nameLimits checks the names of the limits, or makes names if there are none.
+// nameLimits checks the names of the limits, or makes names if there are none. It leaves them in
+// p.names as quoted strings.
 func (p *policy) nameLimits() error {
 	count := 1
 	if d, ok := p.decider.(ratelimit.Policies); ok {
 		count = len(d.Limits())
 	} else if _, ok := p.decider.(ratelimit.KeyPolicies); ok {
-		for count = maxLimits; len(p.names) > 0 && len(p.names) < count; { // a plan may have that many
+		count = maxLimits // a plan may have that many
+		for len(p.names) > 0 && len(p.names) < count {
 			p.names = append(slices.Clone(p.names), fmt.Sprintf("%s-%d", p.names[0], len(p.names)+1))
 		}
 	}
@@ -48,6 +50,7 @@ func (p *policy) nameLimits() error {
 	if len(p.names) != count {
 		return fmt.Errorf("number of policy names is %d, want %d, one for each limit", len(p.names), count)
 	}
+
 	quoted := make([]string, count)
 	for i, name := range p.names {
 		var ok bool
@@ -56,7 +59,8 @@ func (p *policy) nameLimits() error {
 			return fmt.Errorf("name of policy %d is %q, want printable ASCII", i, name)
 		}
 	}
-	p.answers, p.names = newAnswers(p.names), quoted
+	p.answers = newAnswers(p.names)
+	p.names = quoted
 	return nil
 }
 
@@ -123,10 +127,14 @@ func (p *policy) describe(limits []ratelimit.Limit) *policyHeader {
 // below one second. If no short window is a whole number of seconds and events, the quota is
 // rounded down.
 func quotaOf(l ratelimit.Limit) (quota, window int64) {
-	const second, short = int64(time.Second), 60
+	const (
+		second = int64(time.Second)
+		short  = 60 // seconds
+	)
 	period := int64(l.Period)
 	common := gcd(period, second)
-	if window = period / common; window <= short || common == second {
+	window = period / common
+	if window <= short || common == second {
 		hi, lo := bits.Mul64(uint64(l.Events), uint64(second/common))
 		if hi != 0 || lo > maxField {
 			return maxField, window
@@ -151,7 +159,7 @@ func (p *policy) headers(h http.Header, key string, result ratelimit.Result, val
 		return
 	}
 	alone := len(h) == 0
-	more := result.ResetAfter
+	more := result.ResetAfter // the time until more events may pass
 	if policies := p.policies(key); policies != nil && policies.value != "" {
 		values[0] = policies.value
 		list(h, "Ratelimit-Policy", values[:1:1], alone)
@@ -162,6 +170,7 @@ func (p *policy) headers(h http.Header, key string, result ratelimit.Result, val
 	if !result.Allowed && result.RetryAfter != ratelimit.InfDuration {
 		more = result.RetryAfter
 	}
+
 	var space [64]byte
 	b := append(space[:0], p.names[p.nameOf(result)]...)
 	b = append(b, ";r="...)
@@ -181,18 +190,24 @@ func (p *policy) headers(h http.Header, key string, result ratelimit.Result, val
 	values[1] = string(b)
 	list(h, "Ratelimit", values[1:2:2], alone)
 	if p.legacy {
-		h["X-Ratelimit-Limit"] = []string{strconv.FormatInt(result.Limit, 10)}
-		h["X-Ratelimit-Remaining"] = []string{strconv.FormatInt(max(result.Remaining, 0), 10)}
-		if result.ResetAfter == ratelimit.InfDuration { // nothing is ever refilled
-			delete(h, "X-Ratelimit-Reset") // an outer middleware may have set it
-			return
-		}
-		reset := seconds(result.ResetAfter)
-		if p.unixReset {
-			reset = seconds(time.Duration(time.Now().UnixNano()) + min(result.ResetAfter, 100*365*24*time.Hour))
-		}
-		h["X-Ratelimit-Reset"] = []string{strconv.FormatInt(reset, 10)}
+		p.legacyHeaders(h, result)
 	}
+}
+
+// legacyHeaders writes the headers of WithLegacyHeaders.
+func (p *policy) legacyHeaders(h http.Header, result ratelimit.Result) {
+	h["X-Ratelimit-Limit"] = []string{strconv.FormatInt(result.Limit, 10)}
+	h["X-Ratelimit-Remaining"] = []string{strconv.FormatInt(max(result.Remaining, 0), 10)}
+	if result.ResetAfter == ratelimit.InfDuration { // nothing is ever refilled
+		delete(h, "X-Ratelimit-Reset") // an outer middleware may have set it
+		return
+	}
+	reset := seconds(result.ResetAfter)
+	if p.unixReset {
+		const century = 100 * 365 * 24 * time.Hour // a longer time would overflow
+		reset = seconds(time.Duration(time.Now().UnixNano()) + min(result.ResetAfter, century))
+	}
+	h["X-Ratelimit-Reset"] = []string{strconv.FormatInt(reset, 10)}
 }
 
 // list adds a value to a header that is a list. Nested middlewares may have added values before;
@@ -222,7 +237,9 @@ func nextToken(interval float64, result ratelimit.Result) time.Duration {
 	return result.ResetAfter
 }
 
-// seconds rounds up, because a client that retries a moment too early would be refused again.
+// seconds returns d in seconds. It rounds up, because a client that retries a moment too early would
+// be refused again.
 func seconds(d time.Duration) int64 {
-	return int64((max(d, 0) + min(time.Second-1, math.MaxInt64-max(d, 0))) / time.Second)
+	d = max(d, 0)
+	return int64((d + min(time.Second-1, math.MaxInt64-d)) / time.Second)
 }

@@ -19,9 +19,9 @@ type Middleware struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
-	only  *policy            // from New
-	rules *http.ServeMux     // from NewRules: finds the pattern
-	by    map[string]*policy // policies by pattern
+	only  *policy            // set by New: the policy for all requests
+	rules *http.ServeMux     // set by NewRules: finds the pattern of a request
+	by    map[string]*policy // set by NewRules: the policy for each pattern
 }
 
 // New returns a middleware that calls d for every request. It accepts all options of this
@@ -70,19 +70,21 @@ func (m *Middleware) Serve(w http.ResponseWriter, r *http.Request, next func(*ht
 	}
 	if p.bounded {
 		defer p.running.Add(-1)
-		if p.running.Add(1) > p.most {
+		if p.running.Add(1) > p.maxRunning {
 			p.observe(r, ratelimit.Result{}, ErrBusy)
 			p.unavailable(w, r, 0, ErrBusy)
 			return false
 		}
 	}
 	ctx := p.admit(w, r)
-	if ctx != nil {
-		serveWith(ctx, r, next)
+	if ctx == nil {
+		return false
 	}
-	return ctx != nil
+	serveWith(ctx, r, next)
+	return true
 }
 
+// policyOf returns the policy for r, or nil if no rule applies.
 func (m *Middleware) policyOf(r *http.Request) *policy {
 	if m.rules == nil {
 		return m.only
@@ -104,13 +106,15 @@ func (p *policy) admit(w http.ResponseWriter, r *http.Request) *resultContext {
 	}
 	n := int64(1)
 	if p.cost != nil {
-		if n = p.cost(r); n < 0 {
+		n = p.cost(r)
+		if n < 0 {
 			err := fmt.Errorf("httplimit: cost is %d, want at least 0", n)
 			p.observe(r, ratelimit.Result{}, err)
 			p.fail(w, r, http.StatusBadRequest, err)
 			return nil
 		}
 	}
+
 	result, charged, err := p.decide(r.Context(), key, n)
 	p.observe(r, result, err)
 	if decided(err) {
@@ -165,7 +169,8 @@ func (p *policy) decide(ctx context.Context, key string, n int64) (result rateli
 		result, err = p.wait(ctx, k.KeyString(key), n, result)
 		return result, p.now(), err
 	}
-	for deadline := time.Now().Add(p.delay); decided(err) && !result.Allowed && result.RetryAfter <= time.Until(deadline); {
+	deadline := time.Now().Add(p.delay)
+	for decided(err) && !result.Allowed && result.RetryAfter <= time.Until(deadline) {
 		if !sleep.For(ctx, result.RetryAfter) {
 			return result, charged, context.Cause(ctx)
 		}
@@ -195,7 +200,8 @@ func (p *policy) wait(ctx context.Context, k ratelimit.Key, n int64, refused rat
 		return refused, nil
 	}
 	result := k.Peek()
-	result.Allowed, result.RetryAfter = true, 0
+	result.Allowed = true
+	result.RetryAfter = 0
 	return result, nil
 }
 
@@ -208,8 +214,8 @@ type resultContext struct {
 	context.Context
 	result  ratelimit.Result
 	charge  charge
-	headers [2]string
-	empty   bool // there is no result
+	headers [2]string // memory for the values of RateLimit-Policy and RateLimit
+	empty   bool      // set by undecided: the request has no result
 }
 
 // undecided returns the context of a request that passes without a decision. It shows Refund that
@@ -218,6 +224,7 @@ func undecided(r *http.Request) *resultContext {
 	return &resultContext{Context: r.Context(), empty: true}
 }
 
+// Value returns the Result for resultKey, and c itself for chargeKey.
 func (c *resultContext) Value(key any) any {
 	switch key {
 	case resultKey{}:

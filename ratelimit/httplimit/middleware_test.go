@@ -239,7 +239,8 @@ func TestModes(t *testing.T) {
 			h := middleware(t, keyed(t, ratelimit.PerSecond(100)), httplimit.WithDelay(time.Hour)).Handler(&served{})
 			var wg sync.WaitGroup
 			var mu sync.Mutex
-			counts, after := map[int]int{}, map[string]bool{}
+			counts := map[int]int{}
+			after := map[string]bool{}
 			for range 1200 {
 				wg.Go(func() {
 					w := get(h, "/")
@@ -268,7 +269,8 @@ func assertSoon(t *testing.T, h http.Header) {
 // Clients that were refused together, because too many requests are in progress, do not retry
 // together.
 func TestBusyClientsSpread(t *testing.T) {
-	in, finish := make(chan bool), make(chan bool)
+	in := make(chan bool)
+	finish := make(chan bool)
 	h := middleware(t, keyed(t, ratelimit.PerHour(1000)), httplimit.WithConcurrency(1)).Handler(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
 		in <- true
 		<-finish

@@ -21,41 +21,47 @@ type Option func(*config)
 type config struct {
 	key      KeyFunc
 	cost     func(*http.Request) int64
-	names    []string
-	shadow   bool
-	softened bool
-	extra    ratelimit.Limit
-	delayed  bool
-	delay    time.Duration
-	bounded  bool
-	most     int64 // requests in progress
 	failOpen bool
-	legacy   bool
 
-	unixReset bool // in X-RateLimit-Reset
-	renamed   bool // write the parameters a and w too
-	silent    bool
+	// What happens to a request over the limit. At most one of the three flags is set.
+	shadow   bool
+	softened bool // WithSoft was given, with the limit extra
+	extra    ratelimit.Limit
+	delayed  bool // WithDelay was given, with the longest wait delay
+	delay    time.Duration
+
+	bounded    bool // WithConcurrency was given, with the number maxRunning
+	maxRunning int64
+
+	// The headers.
+	names     []string // a name for each limit
+	legacy    bool     // write X-RateLimit-* too
+	unixReset bool     // write X-RateLimit-Reset as a Unix time
+	renamed   bool     // write the parameters a and w too
+	silent    bool     // write no headers about the limit
+
 	onDeny    http.Handler
 	observer  func(*http.Request, ratelimit.Result, error)
 	onError   func(w http.ResponseWriter, r *http.Request, status int, err error)
-	keyStatus int
+	keyStatus int // 0 without WithKeyStatus
 }
 
 // policy is a limiter with its options and state.
 type policy struct {
 	config
 	decider ratelimit.Decider
-	windows ratelimit.WindowRefunder // the decider, if a refund needs the time of the charge
-	soft    *ratelimit.Keyed         // second bucket of WithSoft
-	waiting atomic.Int64             // requests that wait because of WithDelay
-	running atomic.Int64             // requests in progress, for WithConcurrency
-	header  atomic.Pointer[policyHeader]
+	windows ratelimit.WindowRefunder     // the decider, if a refund needs the time of the charge
+	soft    *ratelimit.Keyed             // second bucket of WithSoft
+	waiting atomic.Int64                 // requests that wait because of WithDelay
+	running atomic.Int64                 // requests in progress, for WithConcurrency
+	header  atomic.Pointer[policyHeader] // the last RateLimit-Policy, if all keys have the same limits
 	answers answers
 }
 
 // algorithm is the optional method of a Decider that may count in windows.
 type algorithm interface{ Algorithm() ratelimit.Algorithm }
 
+// newPolicy checks the options in c, and returns their policy for d.
 func newPolicy(d ratelimit.Decider, c config) (*policy, error) {
 	if d == nil {
 		return nil, errors.New("limiter is nil, want a Decider")
@@ -70,6 +76,7 @@ func newPolicy(d ratelimit.Decider, c config) (*policy, error) {
 	if a, ok := d.(algorithm); !ok || a.Algorithm() != ratelimit.TokenBucket {
 		p.windows, _ = d.(ratelimit.WindowRefunder)
 	}
+
 	modes := 0
 	for _, on := range []bool{p.shadow, p.softened, p.delayed} {
 		if on {
@@ -81,8 +88,8 @@ func newPolicy(d ratelimit.Decider, c config) (*policy, error) {
 		return nil, errors.New("WithShadow, WithSoft and WithDelay exclude each other")
 	case p.delayed && p.delay <= 0:
 		return nil, fmt.Errorf("delay is %v, want more than 0", p.delay)
-	case p.bounded && p.most < 1:
-		return nil, fmt.Errorf("concurrency is %d, want at least 1", p.most)
+	case p.bounded && p.maxRunning < 1:
+		return nil, fmt.Errorf("concurrency is %d, want at least 1", p.maxRunning)
 	case p.keyStatus != 0 && (p.keyStatus < 400 || p.keyStatus > 499):
 		return nil, fmt.Errorf("status of requests without a key is %d, want 400 to 499", p.keyStatus)
 	case p.silent && p.renamed:
@@ -124,7 +131,10 @@ func WithShadow() Option { return func(c *config) { c.shadow = true } }
 // The second bucket is in the memory of this server. If there are several servers, give each one
 // a share of extra. The buckets take as much memory as a Keyed.
 func WithSoft(extra ratelimit.Limit) Option {
-	return func(c *config) { c.softened, c.extra = true, extra }
+	return func(c *config) {
+		c.softened = true
+		c.extra = extra
+	}
 }
 
 // WithDelay lets requests over the limit wait until they may pass, for at most max, which must be
@@ -132,7 +142,10 @@ func WithSoft(extra ratelimit.Limit) Option {
 // already, the answer is 503. A waiting request holds its goroutine. Requests wait in the order
 // in which they came if the Decider is a ratelimit.Keyed with one token bucket.
 func WithDelay(max time.Duration) Option {
-	return func(c *config) { c.delayed, c.delay = true, max }
+	return func(c *config) {
+		c.delayed = true
+		c.delay = max
+	}
 }
 
 // ErrBusy is the error that an observer gets for requests over the limit of WithConcurrency.
@@ -142,7 +155,10 @@ var ErrBusy = errors.New("httplimit: too many requests are in progress")
 // at least 1. Requests that wait because of WithDelay count too. Further requests are answered
 // with 503 and charged nothing. Use it because a rate does not limit how long requests take.
 func WithConcurrency(n int) Option {
-	return func(c *config) { c.bounded, c.most = true, int64(n) }
+	return func(c *config) {
+		c.bounded = true
+		c.maxRunning = int64(n)
+	}
 }
 
 // WithFailOpen lets requests pass if the limiter cannot decide because its store is down. By
@@ -157,7 +173,12 @@ func WithLegacyHeaders() Option { return func(c *config) { c.legacy = true } }
 
 // WithUnixReset does the same as WithLegacyHeaders, but writes X-RateLimit-Reset as a Unix time
 // in seconds, as GitHub and many others do.
-func WithUnixReset() Option { return func(c *config) { c.legacy, c.unixReset = true, true } }
+func WithUnixReset() Option {
+	return func(c *config) {
+		c.legacy = true
+		c.unixReset = true
+	}
+}
 
 // WithAvailableQuota writes the values of the parameters r and t of RateLimit also under the
 // names a and w, which the draft's editors discuss. Clients that read either form then understand
@@ -177,17 +198,17 @@ func WithOnDeny(h http.Handler) Option { return func(c *config) { c.onDeny = h }
 func WithKeyStatus(status int) Option { return func(c *config) { c.keyStatus = status } }
 
 // WithErrorHandler lets f answer the requests that could not be decided. These are requests
-// without a key or with a negative cost, with the status 400 or that of WithKeyStatus, and
+// without a key or with a negative cost, with the status 400 or the one from WithKeyStatus, and
 // requests with the status 503, whose Retry-After is already set. The error may contain internal
-// details, so log it and do not send it. By default the answer is problem+json, or that of
-// WithOnDeny for 503.
+// details, so log it and do not send it. By default the answer is problem+json, or the handler of
+// WithOnDeny writes a 503.
 func WithErrorHandler(f func(w http.ResponseWriter, r *http.Request, status int, err error)) Option {
 	return func(c *config) { c.onError = f }
 }
 
 // WithObserver calls f for every decision, before the answer is written. Use it for logs and
-// metrics. The error is that of the key function, of the limiter, or of a context that ended. f
-// runs on the goroutine of the request.
+// metrics. The error comes from the key function, from the limiter, or from a context that ended.
+// f runs on the goroutine of the request.
 func WithObserver(f func(*http.Request, ratelimit.Result, error)) Option {
 	return func(c *config) { c.observer = f }
 }

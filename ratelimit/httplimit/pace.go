@@ -13,8 +13,8 @@ import (
 // WithPacing spreads requests over time before the server refuses any. When a server reports that
 // half of a limit is used up, requests to that host are spaced so that the rest lasts until the
 // limit is refilled. All requests of the transport share one schedule, however many goroutines send
-// them, and after a 429 all of them wait. [Quotas] describes the headers; those of a response from a
-// cache are ignored. If a host has separate limits for routes or accounts, use a transport for each.
+// them, and after a 429 all of them wait. [Quotas] describes the headers, which are ignored in a
+// response from a cache. If a host has separate limits for routes or accounts, use a transport for each.
 // No request waits longer than WithMaxWait or its own deadline allows. A request that would have to
 // is sent at once.
 func WithPacing() TransportOption { return func(t *transport) { t.pacer = &pacer{} } }
@@ -32,7 +32,7 @@ type pace struct {
 	inFlight int           // requests without a response
 
 	next  time.Time     // the earliest time for the next request
-	gap   time.Duration // between requests
+	gap   time.Duration // time between two requests
 	since time.Time     // when a response last changed the gap
 	until time.Time     // when the reported figures expire
 	full  time.Time     // when the whole limit is available again, if a window ends then
@@ -70,32 +70,45 @@ func (p *pacer) host(name string, now time.Time) *pace {
 // wait waits until a request to a host may be sent, at most for room. It returns nil if the host is
 // not paced, and otherwise the caller must call answered. The error is the cause if ctx ends first.
 func (p *pacer) wait(ctx context.Context, host string, room time.Duration) (*pace, error) {
+	start := time.Now()
+	h, waits := p.enter(host, start, room)
+	if !waits {
+		return h, nil
+	}
+	err := p.queue(ctx, h, start.Add(room))
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	start := time.Now()
-	h := p.host(host, start)
-	if h == nil {
-		return nil, nil
-	}
-	if h.waiting == 0 && !start.Before(h.next) && !start.Before(h.until) {
-		h.gap = 0
-	}
-	last := h.next.Add(time.Duration(h.waiting) * h.gap)
-	if start.Before(h.full) && h.full.Before(last) {
-		last = h.full
-	}
-	if last.Sub(start) <= room {
-		h.waiting++
-		p.mu.Unlock()
-		err := p.queue(ctx, h, start.Add(room))
-		p.mu.Lock()
-		h.waiting--
-		if err != nil {
-			return nil, err
-		}
+	h.waiting--
+	if err != nil {
+		return nil, err
 	}
 	h.inFlight++
 	return h, nil
+}
+
+// enter counts a request as waiting if its turn comes within room, and otherwise as in flight. h is
+// nil if the host is not paced.
+func (p *pacer) enter(host string, now time.Time, room time.Duration) (h *pace, waits bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	h = p.host(host, now)
+	if h == nil {
+		return nil, false
+	}
+	if h.waiting == 0 && !now.Before(h.next) && !now.Before(h.until) {
+		h.gap = 0 // the reported figures have expired
+	}
+	turn := h.next.Add(time.Duration(h.waiting) * h.gap)
+	if now.Before(h.full) && h.full.Before(turn) {
+		turn = h.full
+	}
+	if turn.Sub(now) > room {
+		h.inFlight++
+		return h, false
+	}
+	h.waiting++
+	return h, true
 }
 
 // queue waits until all earlier requests have been sent and the next one may be, or until the end.
@@ -110,7 +123,8 @@ func (p *pacer) queue(ctx context.Context, h *pace, end time.Time) error {
 	}
 	for {
 		p.mu.Lock()
-		now, next := time.Now(), h.next
+		now := time.Now()
+		next := h.next
 		if !now.Before(next) {
 			h.next = now.Add(h.gap)
 		}
@@ -136,8 +150,11 @@ func (p *pacer) answered(h *pace, sent time.Time, resp *http.Response) {
 	if age, _ := parseSeconds(resp.Header.Get("Age")); age > 0 {
 		return // a cache has kept these figures
 	}
+
 	after, told := retryAfter(resp.Header)
 	refused := overLimit(resp)
+	// The strictest limit sets each of these: the time between requests, the time without any, the
+	// time for which the figures hold, and the time until the whole limit is available.
 	var gap, hold, valid, full time.Duration
 	if refused {
 		hold, _ = askedWait(resp)
@@ -151,7 +168,9 @@ func (p *pacer) answered(h *pace, sent time.Time, resp *http.Response) {
 			q.Reset = after
 		}
 		distance, pause := q.space(left, refused)
-		gap, hold, valid = max(gap, distance), max(hold, pause), max(valid, q.Reset)
+		gap = max(gap, distance)
+		hold = max(hold, pause)
+		valid = max(valid, q.Reset)
 		if q.Reset <= q.Window && q.Reset > q.interval()+time.Second { // a bucket gets its next token sooner
 			full = max(full, q.Reset)
 		}
@@ -159,8 +178,12 @@ func (p *pacer) answered(h *pace, sent time.Time, resp *http.Response) {
 	if gap < h.gap && sent.Before(h.since) {
 		return // the figures may be older than those that are known
 	}
+
 	now := time.Now()
-	h.gap, h.since, h.until, h.full = gap, now, now.Add(valid), now.Add(full)
+	h.gap = gap
+	h.since = now
+	h.until = now.Add(valid)
+	h.full = now.Add(full)
 	if earliest := now.Add(hold); hold > 0 && h.next.Before(earliest) {
 		h.next = earliest
 	}

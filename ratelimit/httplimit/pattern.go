@@ -35,8 +35,10 @@ func MuxPatterns(pattern string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
+	isSeparator := func(r rune) bool { return r == '|' || r == ',' || unicode.IsSpace(r) }
 	var patterns []string
-	for method := range strings.FieldsFuncSeq(strings.ToUpper(pattern[:start]), func(r rune) bool { return r == '|' || r == ',' || unicode.IsSpace(r) }) {
+	for method := range strings.FieldsFuncSeq(strings.ToUpper(pattern[:start]), isSeparator) {
 		if method == "ANY" || method == "ALL" || method == "*" {
 			return []string{host + path}, nil
 		}
@@ -48,6 +50,7 @@ func MuxPatterns(pattern string) ([]string, error) {
 	return patterns, nil
 }
 
+// muxPath translates the wildcards of other routers in path.
 func muxPath(path string) (string, error) {
 	if before, _, found := strings.Cut(path, "?"); found {
 		return "", fmt.Errorf("the path has a query or an optional part, want only a path such as %q", before)

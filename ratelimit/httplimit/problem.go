@@ -33,8 +33,8 @@ func (p problem) body() []byte {
 
 // answers holds the bodies of refusals. They are made only once, because refusing must be cheap.
 type answers struct {
-	quota [][]byte // 429, by the limit that decided
-	busy  []byte   // 503
+	quota [][]byte // bodies of 429, by the index of the limit that decided
+	busy  []byte   // body of 503
 }
 
 func newAnswers(names []string) answers {
@@ -52,10 +52,12 @@ func newAnswers(names []string) answers {
 	return a
 }
 
+// writeProblem writes a response with a body of type problem+json.
 func writeProblem(w http.ResponseWriter, status int, body []byte) {
-	h, values := w.Header(), new([2]string) // both in one allocation
-	values[0], values[1] = "application/problem+json", "no-store"
-	h["Content-Type"], h["Cache-Control"] = values[:1:1], values[1:2:2]
+	values := &[2]string{"application/problem+json", "no-store"} // both in one allocation
+	h := w.Header()
+	h["Content-Type"] = values[:1:1]
+	h["Cache-Control"] = values[1:2:2]
 	w.WriteHeader(status)
 	w.Write(body)
 }
@@ -82,13 +84,14 @@ func (p *policy) refuse(w http.ResponseWriter, r *http.Request, key string, resu
 		w.Header().Set("Retry-After", strconv.FormatInt(max(1, seconds(result.RetryAfter)), 10))
 	}
 	if p.onDeny != nil {
-		serveWith(&resultContext{Context: r.Context(), result: result}, r, func(r *http.Request) { p.onDeny.ServeHTTP(w, r) })
+		ctx := &resultContext{Context: r.Context(), result: result}
+		serveWith(ctx, r, func(r *http.Request) { p.onDeny.ServeHTTP(w, r) })
 		return
 	}
 	writeProblem(w, http.StatusTooManyRequests, p.answers.quota[p.nameOf(result)])
 }
 
-// maxPause is the longest time after which a client may try again that did nothing wrong.
+// maxPause is the longest Retry-After that unavailable chooses at random.
 const maxPause = 5 * time.Second
 
 // unavailable answers 503, because the client did nothing wrong. It uses the limiter's RetryAfter

@@ -49,7 +49,8 @@ func Quotas(h http.Header) []Quota {
 		}
 		for _, p := range policies {
 			if limit := p.params["q"]; p.name == item.name && limit > 0 && p.params["w"] > 0 {
-				q.Limit, q.Window = limit, ofSeconds(p.params["w"])
+				q.Limit = limit
+				q.Window = ofSeconds(p.params["w"])
 			}
 		}
 		quotas = append(quotas, q)
@@ -72,6 +73,7 @@ type listItem struct {
 	params map[string]int64
 }
 
+// either returns the parameter name, or else the parameter other.
 func (i listItem) either(name, other string) (int64, bool) {
 	if v, ok := i.params[name]; ok {
 		return v, true
@@ -80,7 +82,7 @@ func (i listItem) either(name, other string) (int64, bool) {
 	return v, ok
 }
 
-// parseItems returns nil if the list is malformed.
+// parseItems parses a list of a structured field. It returns nil if the list is malformed.
 func parseItems(s string) (items []listItem) {
 	for {
 		name, rest, ok := bareItem(strings.Trim(s, " \t"))
@@ -94,9 +96,12 @@ func parseItems(s string) (items []listItem) {
 			for n < len(rest) && strings.IndexByte("=;, \t", rest[n]) < 0 {
 				n++
 			}
-			key, value := rest[:n], "1" // a parameter without a value is true
-			if rest = rest[n:]; strings.HasPrefix(rest, "=") {
-				if value, rest, ok = bareItem(rest[1:]); !ok {
+			key := rest[:n]
+			rest = rest[n:]
+			value := "1" // a parameter without a value is true
+			if strings.HasPrefix(rest, "=") {
+				value, rest, ok = bareItem(rest[1:])
+				if !ok {
 					return nil
 				}
 			}
@@ -105,7 +110,8 @@ func parseItems(s string) (items []listItem) {
 			}
 		}
 		items = append(items, item)
-		if rest = strings.TrimLeft(rest, " \t"); rest == "" {
+		rest = strings.TrimLeft(rest, " \t")
+		if rest == "" {
 			return items
 		}
 		if rest[0] != ',' {

@@ -46,18 +46,19 @@ func member(dictionary, key string) string {
 	return ""
 }
 
-// aUnixTime separates the meanings of a number in a reset. Nobody waits for 28 years, so larger
+// minUnixTime separates the meanings of a number in a reset. Nobody waits for 28 years, so larger
 // numbers are Unix times, and those that are a thousand times larger count milliseconds.
-const aUnixTime = 900_000_000
+const minUnixTime = 900_000_000
 
 // parseReset returns the time until a reset, or InfDuration if value is malformed.
 func parseReset(value string, h http.Header) time.Duration {
-	if ms, err := strconv.ParseInt(value, 10, 64); err == nil && ms >= 1000*aUnixTime {
+	if ms, err := strconv.ParseInt(value, 10, 64); err == nil && ms >= 1000*minUnixTime {
 		return until(time.UnixMilli(ms), h)
 	}
-	if d, ok := parseSeconds(value); ok && d >= aUnixTime*time.Second {
-		return until(time.Unix(0, int64(d)), h)
-	} else if ok {
+	if d, ok := parseSeconds(value); ok {
+		if d >= minUnixTime*time.Second {
+			return until(time.Unix(0, int64(d)), h)
+		}
 		return d
 	}
 	if d, err := time.ParseDuration(value); err == nil && d >= 0 {
@@ -78,5 +79,10 @@ func shopifyQuota(value string) (Quota, bool) {
 	if err != nil || sizeErr != nil || size == 0 {
 		return Quota{}, false
 	}
-	return Quota{Remaining: int64(size - min(level, size)), Reset: shopifyDrain / time.Duration(size), Limit: int64(size), Window: shopifyDrain}, true
+	return Quota{
+		Remaining: int64(size - min(level, size)),
+		Reset:     shopifyDrain / time.Duration(size),
+		Limit:     int64(size),
+		Window:    shopifyDrain,
+	}, true
 }

@@ -15,8 +15,8 @@ type charge struct {
 	from     ratelimit.Decider
 	key      string
 	n        int64
-	at       time.Time // set only if from is a WindowRefunder that counts in windows
-	refunded atomic.Bool
+	at       time.Time   // set only if from is a WindowRefunder that counts in windows
+	refunded atomic.Bool // set by Refund while it gives the events back, and afterwards
 }
 
 // chargeKey is the key of the innermost charge in a context.
@@ -40,7 +40,7 @@ func Refund(ctx context.Context) error {
 		return ErrNoMiddleware
 	}
 	var errs []error
-	for c, _ := ctx.Value(chargeKey{}).(*resultContext); c != nil; c, _ = c.Context.Value(chargeKey{}).(*resultContext) {
+	for c := innermost(ctx); c != nil; c = innermost(c.Context) {
 		if c.charge.n <= 0 || c.charge.refunded.Swap(true) {
 			continue
 		}
@@ -53,6 +53,13 @@ func Refund(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
+// innermost returns the context of the last middleware that ctx has passed, or nil.
+func innermost(ctx context.Context) *resultContext {
+	c, _ := ctx.Value(chargeKey{}).(*resultContext)
+	return c
+}
+
+// refund gives the events back to their limiter.
 func (c *charge) refund(ctx context.Context) error {
 	if from, ok := c.from.(ratelimit.WindowRefunder); ok && !c.at.IsZero() {
 		return from.RefundCharge(ctx, c.key, c.n, c.at)

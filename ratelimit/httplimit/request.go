@@ -79,7 +79,7 @@ func sharePathValues(r *http.Request) {
 // writePathValues makes r return the same path values as inner.
 func writePathValues(r, inner *http.Request) {
 	if r.Pattern != "" {
-		writeValues(r, inner, wildcards(r.Pattern)) // which inner may not have any more
+		writeValues(r, inner, wildcards(r.Pattern)) // inner may not have these names any more
 	}
 	if r.Pattern != inner.Pattern {
 		writeValues(r, inner, wildcards(inner.Pattern))
@@ -91,12 +91,16 @@ func writePathValues(r, inner *http.Request) {
 	others := reflect.ValueOf(inner).Elem().Field(otherValues)
 	if others.Len() > 0 && others.Pointer() != reflect.ValueOf(r).Elem().Field(otherValues).Pointer() {
 		writeValues(r, inner, func(yield func(string) bool) {
-			for names := others.MapRange(); names.Next() && yield(names.Key().String()); {
+			for names := others.MapRange(); names.Next(); {
+				if !yield(names.Key().String()) {
+					return
+				}
 			}
 		})
 	}
 }
 
+// writeValues copies the path values with these names from inner to r, if they differ.
 func writeValues(r, inner *http.Request, names iter.Seq[string]) {
 	for name := range names {
 		if value := inner.PathValue(name); r.PathValue(name) != value {
@@ -105,6 +109,7 @@ func writeValues(r, inner *http.Request, names iter.Seq[string]) {
 	}
 }
 
+// set writes value to *to only if it differs.
 func set[T comparable](to *T, value T) {
 	if *to != value {
 		*to = value

@@ -51,12 +51,13 @@ func retryAfter(h http.Header) (time.Duration, bool) {
 
 // askedWait returns how long a response asks the client to wait, if it says so.
 func askedWait(resp *http.Response) (wait time.Duration, known bool) {
-	if wait, known = retryAfter(resp.Header); known {
-		return wait, true
+	if after, ok := retryAfter(resp.Header); ok {
+		return after, true
 	}
 	for _, q := range Quotas(resp.Header) {
 		if q.Remaining == 0 && q.Reset != ratelimit.InfDuration {
-			wait, known = min(max(wait, q.Reset), longestWait), true
+			wait = min(max(wait, q.Reset), longestWait)
+			known = true
 		}
 	}
 	if !known && resp.StatusCode == http.StatusTooManyRequests && resp.Header.Get("X-GitHub-Request-Id") != "" {
@@ -81,19 +82,20 @@ func temporary(resp *http.Response) bool {
 	if resp.StatusCode < http.StatusBadRequest {
 		return false
 	}
-	if advice := cmp.Or(resp.Header.Get("Stripe-Should-Retry"), resp.Header.Get("X-Should-Retry")); advice == "true" || advice == "false" {
+	advice := cmp.Or(resp.Header.Get("Stripe-Should-Retry"), resp.Header.Get("X-Should-Retry"))
+	if advice == "true" || advice == "false" {
 		return advice == "true"
 	}
 	return resp.StatusCode == http.StatusServiceUnavailable || overLimit(resp)
 }
 
-// retryWait returns the least time that a response asks the client to wait, and a random time to
+// retryWait returns the shortest time that a response asks the client to wait, and a random time to
 // wait, which spreads the clients.
-func retryWait(resp *http.Response, try int) (least, wait time.Duration) {
+func retryWait(resp *http.Response, try int) (minWait, wait time.Duration) {
 	backoff := min(maxBackoff, firstBackoff<<min(try, 10))
-	least, known := askedWait(resp)
+	minWait, known := askedWait(resp)
 	if !known {
 		return 0, rand.N(backoff)
 	}
-	return least, max(least, backoff/2) + rand.N(max(backoff/2, least/10))
+	return minWait, max(minWait, backoff/2) + rand.N(max(backoff/2, minWait/10))
 }

@@ -16,7 +16,8 @@ import (
 // server sees its second request.
 func secondRequestAt(t *testing.T, status int, header []string, opts ...httplimit.TransportOption) (at time.Duration) {
 	synctest.Test(t, func(t *testing.T) {
-		start, seen := time.Now(), 0
+		start := time.Now()
+		seen := 0
 		transport := httplimit.NewTransport(roundTrip(func(*http.Request) (*http.Response, error) {
 			resp := &http.Response{StatusCode: http.StatusOK, Header: http.Header{}, Body: http.NoBody}
 			seen++

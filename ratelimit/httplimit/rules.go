@@ -69,6 +69,7 @@ func (r Rule) names() []string {
 	return names
 }
 
+// add makes p the policy for the requests that match pattern.
 func (m *Middleware) add(pattern string, p *policy) (err error) {
 	defer func() {
 		if reason := recover(); reason != nil { // the mux panics if the pattern is invalid

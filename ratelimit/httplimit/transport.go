@@ -48,7 +48,7 @@ func WithIdempotent(safe func(*http.Request) bool) TransportOption {
 const (
 	firstBackoff = 500 * time.Millisecond
 	maxBackoff   = 30 * time.Second
-	retryBurst   = 10
+	retryBurst   = 10          // retries that the budget allows before any request has earned one
 	budgetSpan   = time.Minute // the share of older requests may expire unused
 	maxDrained   = 64 << 10    // bytes of a response to read, so that the connection can be reused
 )
@@ -59,9 +59,9 @@ type transport struct {
 	retries int
 	maxWait time.Duration
 	budget  retryBudget
-	safe    *func(*http.Request) bool
-	pacer   *pacer // nil without WithPacing
-	err     error  // error of an option
+	safe    *func(*http.Request) bool // the function of WithIdempotent, or nil
+	pacer   *pacer                    // nil without WithPacing
+	err     error                     // error of an option
 }
 
 // NewTransport returns a RoundTripper that waits after a response with status 429 or 503 and sends
@@ -97,6 +97,7 @@ func NewTransport(next http.RoundTripper, opts ...TransportOption) http.RoundTri
 	return t
 }
 
+// check returns the error of an option.
 func (t *transport) check() error {
 	switch {
 	case t.err != nil:
@@ -124,12 +125,14 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		if t.pacer != nil {
 			start := time.Now()
 			var err error
-			if host, err = t.pacer.wait(r.Context(), r.URL.Host, room(r, left)); err != nil {
+			host, err = t.pacer.wait(r.Context(), r.URL.Host, room(r, left))
+			if err != nil {
 				closeBody(r)
 				return nil, err
 			}
 			left -= time.Since(start)
 		}
+
 		sent := time.Now()
 		resp, err := t.next.RoundTrip(r)
 		if host != nil {
@@ -138,15 +141,17 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		if err != nil || resp == nil || try >= t.retries || !temporary(resp) || !t.repeatable(r, resp) {
 			return resp, err
 		}
-		least, wait := retryWait(resp, try)
+
+		minWait, wait := retryWait(resp, try)
 		// Even if there is little time left, clients must not retry together.
-		if most := max(left, least+least/10); wait > most {
-			wait = least + rand.N(most-least+1)
+		if maxWait := max(left, minWait+minWait/10); wait > maxWait {
+			wait = minWait + rand.N(maxWait-minWait+1)
 		}
-		if least > left || wait > room(r, wait) || !t.budget.spend() {
+		if minWait > left || wait > room(r, wait) || !t.budget.spend() {
 			return resp, nil
 		}
-		if r, err = rewind(r); err != nil {
+		r, err = rewind(r)
+		if err != nil {
 			return resp, nil // a RoundTripper that has a response must return it
 		}
 		if resp.Body != nil { // http.Client accepts a RoundTripper that leaves it out
@@ -222,24 +227,28 @@ type retryBudget struct {
 	share float64
 
 	mu     sync.Mutex
-	left   float64    // retries
+	left   float64    // retries that may be made now
 	earned [2]float64 // retries for the requests of this span, and of the one before
-	start  time.Time  // of this span
+	start  time.Time  // when this span began
 }
 
+// earn adds the share of one request to the budget.
 func (b *retryBudget) earn() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch passed := time.Since(b.start); {
 	case passed >= 2*budgetSpan:
-		b.start, b.earned = time.Now(), [2]float64{}
+		b.start = time.Now()
+		b.earned = [2]float64{}
 	case passed >= budgetSpan:
-		b.start, b.earned = b.start.Add(budgetSpan), [2]float64{0, b.earned[0]}
+		b.start = b.start.Add(budgetSpan)
+		b.earned = [2]float64{0, b.earned[0]}
 	}
 	b.earned[0] += b.share
 	b.left = min(b.left+b.share, retryBurst+b.earned[0]+b.earned[1])
 }
 
+// spend takes one retry from the budget, if it has one.
 func (b *retryBudget) spend() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

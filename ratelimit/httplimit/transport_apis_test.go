@@ -79,7 +79,8 @@ func TestRefusalsOfAPIs(t *testing.T) {
 	} {
 		for _, pacing := range [][]httplimit.TransportOption{nil, {httplimit.WithPacing()}} {
 			synctest.Test(t, func(t *testing.T) {
-				start, heads := time.Now(), []string{c.head, "201"}
+				start := time.Now()
+				heads := []string{c.head, "201"}
 				transport := httplimit.NewTransport(roundTrip(func(*http.Request) (*http.Response, error) {
 					defer func() { heads = heads[1:] }()
 					return response(t, heads[0], c.body), nil

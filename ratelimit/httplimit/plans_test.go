@@ -1,0 +1,62 @@
+package httplimit_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"testing"
+
+	"github.com/distkit/distkit/ratelimit"
+	"github.com/distkit/distkit/ratelimit/httplimit"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// Each customer sees the limits of its own plan. A customer without a plan gets the chosen status.
+func TestCustomers(t *testing.T) {
+	free, err := ratelimit.NewPlan(ratelimit.PerMinute(1))
+	require.NoError(t, err)
+	pro, err := ratelimit.NewPlan(ratelimit.PerMinute(100), ratelimit.PerDay(1000))
+	require.NoError(t, err)
+	plans := map[string]*ratelimit.Plan{"alice": free, "bob": pro}
+	customers, err := ratelimit.NewPlans(func(key string) *ratelimit.Plan { return plans[key] })
+	require.NoError(t, err)
+	h := middleware(t, customers, httplimit.WithKey(httplimit.KeyByHeader("API-Key")), httplimit.WithKeyStatus(http.StatusUnauthorized),
+		httplimit.WithPolicy("plan"), httplimit.WithFailOpen()).Handler(&served{})
+	w := get(h, "/", "API-Key", "alice")
+	assert.Equal(t, 200, w.Code)
+	assert.Equal(t, `"plan";q=1;w=60`, w.Header().Get("RateLimit-Policy"))
+	assert.Equal(t, 429, get(h, "/", "API-Key", "alice").Code)
+	w = get(h, "/", "API-Key", "bob")
+	assert.Equal(t, `"plan";q=100;w=60,"plan-2";q=1000;w=86400`, w.Header().Get("RateLimit-Policy"))
+	assert.Equal(t, `"plan";r=99;t=1`, w.Header().Get("RateLimit"))
+	w = get(h, "/", "API-Key", "carol")
+	assert.Equal(t, 401, w.Code, "a customer without a plan does not pass, even with WithFailOpen")
+	assert.Contains(t, w.Body.String(), "ratelimit: key has no plan")
+	assert.Equal(t, 401, get(h, "/").Code)
+	_, err = httplimit.New(customers, httplimit.WithKeyStatus(200))
+	assert.EqualError(t, err, "httplimit: status of requests without a key is 200, want 400 to 499")
+}
+
+func TestErrorHandler(t *testing.T) {
+	opt := httplimit.WithErrorHandler(func(w http.ResponseWriter, _ *http.Request, status int, err error) {
+		w.WriteHeader(status)
+		fmt.Fprint(w, "own page: ", err)
+	})
+	w := get(middleware(t, keyed(t, ratelimit.PerHour(1)), opt, httplimit.WithKey(httplimit.KeyByHeader("K"))).Handler(&served{}), "/")
+	assert.Equal(t, 400, w.Code)
+	assert.Equal(t, "own page: httplimit: header K has 0 values, want one that is not empty", w.Body.String())
+	w = get(middleware(t, broken{err: errors.New("down")}, opt).Handler(&served{}), "/")
+	assert.Equal(t, 503, w.Code)
+	assertSoon(t, w.Header())
+	assert.Equal(t, "own page: down", w.Body.String())
+	w = get(middleware(t, keyed(t, ratelimit.PerHour(1)), opt, httplimit.WithCost(func(*http.Request) int64 { return -1 })).Handler(&served{}), "/")
+	assert.Equal(t, 400, w.Code)
+}
+
+type failing struct{}
+
+func (failing) Decide(context.Context, string, int64) (ratelimit.Result, error) {
+	return ratelimit.Result{}, errors.New("the store is down")
+}
