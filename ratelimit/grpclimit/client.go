@@ -50,7 +50,7 @@ func (l *Interceptor) StreamClient(ctx context.Context, desc *grpc.StreamDesc, c
 		abort()
 		return nil, err
 	}
-	return &clientStream{stream, c, abort, desc.ClientStreams}, nil
+	return &clientStream{ClientStream: stream, call: c, abort: abort, many: desc.ClientStreams}, nil
 }
 
 // begin waits until a client may begin a call.
@@ -60,7 +60,8 @@ func (c *call) begin(conn *grpc.ClientConn, req any) *refusal {
 	} else {
 		// Key functions read the metadata that the server will see.
 		md, _ := metadata.FromOutgoingContext(c.ctx)
-		if r := c.identify(c.keyOf(metadata.NewIncomingContext(c.ctx, md), c.method)); r != nil {
+		key, err := c.keyOf(metadata.NewIncomingContext(c.ctx, md), c.method)
+		if r := c.identify(key, err); r != nil {
 			return r
 		}
 	}
@@ -71,12 +72,16 @@ func (c *call) begin(conn *grpc.ClientConn, req any) *refusal {
 type clientStream struct {
 	grpc.ClientStream
 	call  call
-	abort context.CancelFunc
-	many  bool // generated code sends a single request itself, and returns its error to the caller
+	abort context.CancelFunc // ends the stream
+	// many is true if the client streams its requests. Otherwise generated code sends the only request
+	// itself, and returns the error of SendMsg to the caller.
+	many bool
 }
 
+// SendMsg waits until the limit lets m pass, and sends it.
 func (s *clientStream) SendMsg(m any) error {
-	switch r := s.call.admit(s.call.messages, m, ratelimit.InfDuration); {
+	r := s.call.admit(s.call.messages, m, ratelimit.InfDuration)
+	switch {
 	case r == nil:
 		return s.ClientStream.SendMsg(m)
 	case s.many && s.call.ctx.Err() != nil:

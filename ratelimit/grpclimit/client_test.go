@@ -18,7 +18,8 @@ func TestClientWaits(t *testing.T) {
 		func() ratelimit.Decider { return plans(ratelimit.Every(time.Minute)) },
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s, start := inMemory(t, must(grpclimit.New(limit()))), time.Now()
+			s := inMemory(t, must(grpclimit.New(limit())))
+			start := time.Now()
 			c := s.dial(t, must(grpclimit.New(limit(), costOfValue)).DialOptions()...)
 			assert.Zero(t, c.call(t.Context(), get, 1))
 			assert.Zero(t, c.upload(t.Context(), 1))
@@ -43,7 +44,8 @@ func TestClientCountsByOutgoingMetadata(t *testing.T) {
 	limit := must(grpclimit.NewRules(grpclimit.Rule{
 		Method: get, Limiter: keyed(ratelimit.PerDay(1)), Options: []grpclimit.Option{grpclimit.WithKey(grpclimit.KeyByMetadata("account"))},
 	}))
-	c, ctx := overLoopback(t, new(grpclimit.Interceptor)).dial(t, limit.DialOptions()...), within(t, time.Hour)
+	c := overLoopback(t, new(grpclimit.Interceptor)).dial(t, limit.DialOptions()...)
+	ctx := within(t, time.Hour)
 	assert.Zero(t, c.call(as(ctx, "ann"), get, 1))
 	assert.Zero(t, c.call(as(ctx, "bob"), get, 1))
 	assert.Equal(t, exhausted, c.call(as(ctx, "ann"), get, 1).code)
@@ -55,7 +57,8 @@ func TestClientCountsByOutgoingMetadata(t *testing.T) {
 func TestClientPacesMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		limit := must(grpclimit.New(keyed(ratelimit.Unlimited), grpclimit.WithMessages(keyed(ratelimit.Every(time.Minute)), 0), costOfValue))
-		s, start := inMemory(t, new(grpclimit.Interceptor)), time.Now()
+		s := inMemory(t, new(grpclimit.Interceptor))
+		start := time.Now()
 		c := s.dial(t, limit.DialOptions()...)
 		assert.Zero(t, c.upload(t.Context(), 1, 1, 1))
 		assert.Equal(t, 2*time.Minute, time.Since(start))

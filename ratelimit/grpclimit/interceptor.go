@@ -18,8 +18,8 @@ type Interceptor struct {
 	// NoEncoding has no effect.
 	NoEncoding hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
-	by    map[string]*policy // by "/service/method" or "/service/"
-	other *policy
+	by    map[string]*policy // policies by "/service/method" or "/service/"
+	other *policy            // policy for all other methods, or nil
 }
 
 // New returns an interceptor that calls d for every unary call and every new stream. It returns an
@@ -44,6 +44,7 @@ type Rule struct {
 	Options []Option
 }
 
+// methodPattern captures the service and the method, which is empty for a whole service.
 var methodPattern = regexp.MustCompile(`^/?([\w.-]+)/(?:([\w-]*)|\*)$`)
 
 // NewRules returns an interceptor with a limit for each rule. Only the most specific rule applies
@@ -74,7 +75,7 @@ func NewRules(rules ...Rule) (*Interceptor, error) {
 	return &Interceptor{by: by, other: other}, nil
 }
 
-// policyOf returns nil if no rule applies to method.
+// policyOf returns the policy of the most specific rule for method, or nil if no rule applies.
 func (l *Interceptor) policyOf(method string) *policy {
 	if len(l.by) > 0 {
 		if p := l.by[method]; p != nil {
@@ -91,15 +92,17 @@ func (l *Interceptor) policyOf(method string) *policy {
 // WithMessages that applies to no stream. Call it after you have registered the services.
 func (l *Interceptor) Check(server *grpc.Server) error {
 	var methods []string
-	streams := map[*policy]bool{} // has the policies that apply
+	streams := map[*policy]bool{} // for each policy that applies to a method: whether it applies to a stream
 	for service, info := range server.GetServiceInfo() {
 		for _, m := range info.Methods {
 			name := "/" + service + "/" + m.Name
 			p := l.policyOf(name)
-			methods, streams[p] = append(methods, name), streams[p] || m.IsClientStream || m.IsServerStream
+			methods = append(methods, name)
+			streams[p] = streams[p] || m.IsClientStream || m.IsServerStream
 		}
 	}
 	slices.Sort(methods)
+
 	var errs []error
 	check := func(name string, p *policy) {
 		if stream, applies := streams[p]; !applies {

@@ -26,7 +26,7 @@ type KeyFunc func(ctx context.Context, method string) (string, error)
 // key is the rightmost address in x-forwarded-for that does not belong to a trusted proxy.
 func KeyByPeer(trusted ...netip.Prefix) KeyFunc { return ClientIP{Trusted: trusted}.key() }
 
-// ClientIP configures [KeyByClientIP]. Its fields are those of httplimit.ClientIP.
+// ClientIP configures [KeyByClientIP]. It has the same fields as httplimit.ClientIP.
 type ClientIP struct {
 	Trusted    []netip.Prefix // the proxies whose Header is read
 	Header     string         // x-forwarded-for by default, forwarded, or one with a single address
@@ -56,13 +56,14 @@ func (c ClientIP) key() KeyFunc {
 	}
 }
 
+// ipOf returns the IP address of a peer, or clientip.Local if it has none.
 func ipOf(addr net.Addr) netip.Addr {
 	switch a := addr.(type) {
 	case *net.TCPAddr:
 		if ip, ok := netip.AddrFromSlice(a.IP); ok {
 			return ip
 		}
-	case *net.UnixAddr: // the client chooses its name
+	case *net.UnixAddr: // the client chooses the name of its socket, which may look like an address
 	default:
 		if ip, err := clientip.Parse(a.String()); err == nil {
 			return ip

@@ -47,7 +47,8 @@ func TestAddressesHaveTheKeysOfHTTP(t *testing.T) {
 
 func TestKeyByMetadata(t *testing.T) {
 	limit := must(grpclimit.New(plans(ratelimit.PerDay(1)), grpclimit.WithKey(grpclimit.KeyByMetadata(" Account")), grpclimit.WithKeyCode(codes.Unauthenticated)))
-	c, ctx := overLoopback(t, limit).dial(t), t.Context()
+	c := overLoopback(t, limit).dial(t)
+	ctx := t.Context()
 	assert.Zero(t, c.call(as(ctx, "ann"), get, 1))
 	assert.Zero(t, c.call(as(ctx, "bob"), get, 1))
 	assert.Equal(t, exhausted, c.call(as(ctx, "ann"), put, 1).code)

@@ -14,6 +14,7 @@ import (
 // Option configures New, and the rules of NewRules.
 type Option func(*policy)
 
+// newPolicy applies opts to a policy for d. Errors name the constructor.
 func newPolicy(constructor string, d ratelimit.Decider, opts []Option) (*policy, error) {
 	if isNil(d) {
 		return nil, fmt.Errorf("grpclimit: limiter of %s is nil, want a Decider", constructor)
@@ -26,11 +27,13 @@ func newPolicy(constructor string, d ratelimit.Decider, opts []Option) (*policy,
 	return p, err
 }
 
+// isNil reports whether x is nil, or holds a nil pointer or function.
 func isNil(x any) bool {
 	v := reflect.ValueOf(x)
 	return x == nil || (v.Kind() == reflect.Pointer || v.Kind() == reflect.Func) && v.IsNil()
 }
 
+// need records an error if the argument of an option is nil.
 func (p *policy) need(option string, argument any) {
 	if isNil(argument) {
 		p.given.Fail("argument of %s is nil, want one that is not", option)
@@ -40,7 +43,10 @@ func (p *policy) need(option string, argument any) {
 // WithKey counts calls by key. The default is KeyByPeer() on a server, and the target of the
 // connection on a client.
 func WithKey(key KeyFunc) Option {
-	return func(p *policy) { p.keyOf = key; p.need("WithKey", key) }
+	return func(p *policy) {
+		p.keyOf = key
+		p.need("WithKey", key)
+	}
 }
 
 // WithKeyCode sets the code for calls without a key or a plan, such as Unauthenticated. The default
@@ -49,7 +55,7 @@ func WithKeyCode(code codes.Code) Option {
 	return func(p *policy) {
 		p.keyCode = code
 		if code == codes.OK || code > codes.Unauthenticated {
-			p.given.Fail("code of calls without a key is %v, want that of an error", code)
+			p.given.Fail("code of calls without a key is %v, want the code of an error", code)
 		}
 	}
 }
@@ -57,7 +63,10 @@ func WithKeyCode(code codes.Code) Option {
 // WithCost charges cost events instead of one. message is the request of a unary call, nil for a
 // new stream, and each message that WithMessages limits.
 func WithCost(cost func(ctx context.Context, method string, message any) int64) Option {
-	return func(p *policy) { p.cost = cost; p.need("WithCost", cost) }
+	return func(p *policy) {
+		p.cost = cost
+		p.need("WithCost", cost)
+	}
 }
 
 // WithMessages also limits the messages that clients send on streams. d counts them under the key
@@ -69,7 +78,8 @@ func WithCost(cost func(ctx context.Context, method string, message any) int64) 
 // client waits as long as its deadline allows, whatever maxWait is.
 func WithMessages(d ratelimit.Decider, maxWait time.Duration) Option {
 	return func(p *policy) {
-		p.messages, p.maxWait = d, maxWait
+		p.messages = d
+		p.maxWait = maxWait
 		p.need("WithMessages", d)
 		if maxWait < 0 {
 			p.given.Fail("maximum wait of a message is %v, want at least 0", maxWait)
@@ -83,8 +93,11 @@ func WithMessages(d ratelimit.Decider, maxWait time.Duration) Option {
 func WithFailOpen() Option { return func(p *policy) { p.failOpen = true } }
 
 // WithObserver calls f once for every call and every limited message, on its goroutine. Use it for
-// logs and metrics. The error is that of the key function, of the limiter, or of a context that
+// logs and metrics. The error comes from the key function, from the limiter, or from a context that
 // ended. If it wraps [ratelimit.ErrDegraded], the Result was applied.
 func WithObserver(f func(ctx context.Context, method string, r ratelimit.Result, err error)) Option {
-	return func(p *policy) { p.observer = f; p.need("WithObserver", f) }
+	return func(p *policy) {
+		p.observer = f
+		p.need("WithObserver", f)
+	}
 }

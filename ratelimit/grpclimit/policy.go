@@ -19,15 +19,15 @@ import (
 // policy is a limiter with its options.
 type policy struct {
 	given    options.Given
-	calls    ratelimit.Decider
-	messages ratelimit.Decider
-	maxWait  time.Duration // of a message on a server
-	keyOf    KeyFunc
+	calls    ratelimit.Decider // decides on unary calls and new streams
+	messages ratelimit.Decider // decides on the messages of streams; nil without WithMessages
+	maxWait  time.Duration     // longest time for which a server delays a message
+	keyOf    KeyFunc           // nil without WithKey
 	keyCode  codes.Code
 	cost     func(ctx context.Context, method string, message any) int64
 	failOpen bool
 	observer func(ctx context.Context, method string, r ratelimit.Result, err error)
-	direct   *ratelimit.Keyed // calls, if no option needs the figures or the key of a call that passes
+	direct   *ratelimit.Keyed // the same as calls, if that is a Keyed and no option needs the figures or the key of a call that passes
 }
 
 // call is a unary call or a stream.
@@ -66,12 +66,14 @@ func (c *call) identify(key string, err error) *refusal {
 func (c *call) admit(d ratelimit.Decider, message any, maxWait time.Duration) *refusal {
 	n := int64(1)
 	if c.cost != nil {
-		if n = c.cost(c.ctx, c.method, message); n < 0 {
+		n = c.cost(c.ctx, c.method, message)
+		if n < 0 {
 			err := fmt.Errorf("grpclimit: cost is %d, want at least 0", n)
 			c.observe(ratelimit.Result{}, err)
 			return &refusal{err: status.Error(codes.InvalidArgument, err.Error())}
 		}
 	}
+
 	r, err := d.Decide(c.ctx, c.key, n)
 	if !r.Allowed && maxWait > 0 {
 		r, err = c.wait(d, n, maxWait, r, err)
@@ -96,17 +98,19 @@ func (c *call) admit(d ratelimit.Decider, message any, maxWait time.Duration) *r
 // decided reports whether a Decider that has returned err has returned a decision too.
 func decided(err error) bool { return err == nil || errors.Is(err, ratelimit.ErrDegraded) }
 
-// wait follows a first answer of d. It returns a refusal as soon as the time cannot suffice.
+// wait waits until n events pass, after d has first answered r and err. It returns a refusal as soon
+// as the time cannot suffice.
 func (c *call) wait(d ratelimit.Decider, n int64, maxWait time.Duration, r ratelimit.Result, err error) (ratelimit.Result, error) {
 	ctx, cancel := context.WithTimeout(c.ctx, maxWait)
 	defer cancel()
-	if k, ok := d.(*ratelimit.Keyed); ok { // it reserves, so callers pass in order
+	if k, ok := d.(*ratelimit.Keyed); ok { // a Keyed reserves, so callers pass in order
 		key := k.KeyString(c.key)
 		if key.WaitN(ctx, n) != nil {
 			return r, c.ctx.Err()
 		}
 		r = key.Peek()
-		r.Allowed, r.RetryAfter = true, 0
+		r.Allowed = true
+		r.RetryAfter = 0
 		return r, nil
 	}
 	for decided(err) && !r.Allowed && inTime(ctx, r.RetryAfter) {
@@ -124,10 +128,12 @@ func inTime(ctx context.Context, wait time.Duration) bool {
 	return wait != ratelimit.InfDuration && (!ok || wait < time.Until(deadline))
 }
 
+// exceeded returns the refusal for a call over the limit.
 func exceeded(r ratelimit.Result) *refusal {
 	return retryLater(codes.ResourceExhausted, "rate limit exceeded", max(r.RetryAfter, 1))
 }
 
+// retryLater returns a refusal whose status tells when to try again.
 func retryLater(code codes.Code, text string, after time.Duration) *refusal {
 	s := status.New(code, text)
 	if after == ratelimit.InfDuration {
@@ -135,5 +141,5 @@ func retryLater(code codes.Code, text string, after time.Duration) *refusal {
 	} else if detailed, err := s.WithDetails(&errdetails.RetryInfo{RetryDelay: durationpb.New(after)}); err == nil {
 		s = detailed
 	}
-	return &refusal{s.Err(), after}
+	return &refusal{err: s.Err(), retryAfter: after}
 }

@@ -39,23 +39,29 @@ func (l *Interceptor) StreamServer(srv any, stream grpc.ServerStream, info *grpc
 		return handler(srv, stream)
 	}
 	c := call{policy: p, ctx: stream.Context(), method: info.FullMethod}
-	r := c.accept(nil)
-	if r == nil && p.messages == nil {
+	if r := c.accept(nil); r != nil {
+		stream.SetTrailer(r.trailer(c.ctx))
+		return r.err
+	}
+	if p.messages == nil {
 		return handler(srv, stream)
 	}
-	if r == nil {
-		limited := &serverStream{ServerStream: stream, call: c}
-		err := handler(srv, limited)
-		// The client must learn that a message was dropped, whatever the handler has made of that.
-		if r = limited.refused.Load(); r == nil {
-			return err
-		}
+
+	limited := &serverStream{ServerStream: stream, call: c}
+	err := handler(srv, limited)
+	// The client must learn that a message was dropped, whatever the handler has made of that.
+	if r := limited.refused.Load(); r != nil {
+		stream.SetTrailer(r.trailer(c.ctx))
+		return r.err
 	}
-	stream.SetTrailer(r.trailer(c.ctx))
-	return r.err
+	return err
 }
 
-var keyByPeer, peers = KeyByPeer(), clientip.New(nil, "", 0)
+// A server without WithKey uses these two, which give the same keys. peers allocates nothing.
+var (
+	keyByPeer = KeyByPeer()
+	peers     = clientip.New(nil, "", 0)
+)
 
 // accept decides on a new call to a server.
 func (c *call) accept(req any) *refusal {
@@ -83,7 +89,8 @@ func allow(key ratelimit.Key) *refusal {
 	}
 	r := key.Peek()
 	if r.Allowed { // a token has just arrived, or WithMaxKeys has no room for the key
-		if r = key.Take(1); r.Allowed {
+		r = key.Take(1)
+		if r.Allowed {
 			return nil
 		}
 	}
@@ -107,10 +114,13 @@ func (r *refusal) trailer(ctx context.Context) metadata.MD {
 type serverStream struct {
 	grpc.ServerStream
 	call     call
-	received bool
-	refused  atomic.Pointer[refusal] // a goroutine of the handler may receive after it has returned
+	received bool // the handler has got a message, so a retry would repeat it
+	// refused is set by the first refusal. It is atomic because a goroutine of the handler may still
+	// receive after the handler has returned.
+	refused atomic.Pointer[refusal]
 }
 
+// RecvMsg receives a message, and holds it back until the limit lets it pass.
 func (s *serverStream) RecvMsg(m any) error {
 	if r := s.refused.Load(); r != nil {
 		return r.err

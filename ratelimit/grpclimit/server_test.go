@@ -104,7 +104,8 @@ func TestMessagesOfAStream(t *testing.T) {
 			assert.Zero(t, c.upload(t.Context(), 1), "a stream that has done nothing is retried")
 		})
 		synctest.Test(t, func(t *testing.T) {
-			s, begin := start(t, 15*time.Second), time.Now()
+			s := start(t, 15*time.Second)
+			begin := time.Now()
 			assert.Zero(t, s.dial(t).upload(t.Context(), 1, 1, 1, 1))
 			assert.Equal(t, outcome{exhausted, "20000", 20 * time.Second}, s.dial(t).upload(t.Context(), 2))
 			assert.Equal(t, 20*time.Second, time.Since(begin))
@@ -137,7 +138,8 @@ func TestOptionsChangeNoDecision(t *testing.T) {
 
 func TestAnAllowedCallAllocatesNothing(t *testing.T) {
 	limit := must(grpclimit.New(keyed(ratelimit.PerHour(1000))))
-	ctx, info := from(t, "[2001:db8::1]:1"), &grpc.UnaryServerInfo{FullMethod: get}
+	ctx := from(t, "[2001:db8::1]:1")
+	info := &grpc.UnaryServerInfo{FullMethod: get}
 	assert.Zero(t, testing.AllocsPerRun(100, func() { limit.UnaryServer(ctx, nil, info, nothing) }))
 }
 
