@@ -103,7 +103,8 @@ func TestStoreThatHangs(t *testing.T) {
 		for last := time.Now(); len(probes) < 8; {
 			time.Sleep(10 * time.Millisecond)
 			before := m.count()
-			if _, err := l.Decide(ctx, "probe", 1); m.count() > before {
+			_, err := l.Decide(ctx, "probe", 1)
+			if m.count() > before {
 				assert.ErrorIs(t, err, ErrUnavailable)
 				probes = append(probes, time.Since(last)-time.Second)
 				last = time.Now()
@@ -138,7 +139,10 @@ func TestOneProbe(t *testing.T) {
 		}
 		assert.True(t, l.Stats().Down)
 		time.Sleep(pipeline.MinBackoff)
-		m.set(func() { m.err, m.latency = nil, 100*time.Millisecond })
+		m.set(func() {
+			m.err = nil
+			m.latency = 100 * time.Millisecond
+		})
 		var group sync.WaitGroup
 		failed := make(chan error, 10)
 		for range 10 {

@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
+// checkClient returns an error if c is nil.
 func checkClient(c redis.Scripter) error {
 	if c == nil {
 		return errors.New("redislimit: client is nil, want a redis.Scripter, such as redis.NewClient")
@@ -44,6 +45,7 @@ type cluster interface {
 	ForEachMaster(ctx context.Context, fn func(context.Context, *redis.Client) error) error
 }
 
+// addressOf returns the address of the node that a look-up has found, or "" if it found none.
 func addressOf(c *redis.Client, err error) (string, error) {
 	if err != nil || c == nil {
 		return "", err

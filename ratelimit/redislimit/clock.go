@@ -10,7 +10,7 @@ import (
 // that time. Therefore this clock also follows steps of the wall clock, but only forward.
 type clock struct {
 	read  func() (monotonic, wall time.Duration) // time since the clock was made
-	slept atomic.Int64
+	slept atomic.Int64                           // nanoseconds by which the wall clock has been ahead of the monotonic one
 }
 
 // tolerated is the largest difference between the two clocks that is ignored. It may come from an
@@ -29,14 +29,17 @@ func newClock() *clock {
 // now returns the time since the clock was made, including the time asleep.
 func (c *clock) now() time.Duration {
 	monotonic, wall := c.read()
-	slept := c.slept.Load()
-	for ahead := int64(wall - monotonic); ahead > slept+int64(tolerated); slept = c.slept.Load() {
+	ahead := int64(wall - monotonic)
+	for {
+		slept := c.slept.Load()
+		if ahead <= slept+int64(tolerated) {
+			return monotonic + time.Duration(slept)
+		}
 		if c.slept.CompareAndSwap(slept, ahead) {
-			slept = ahead
-			break
+			return wall
 		}
 	}
-	return monotonic + time.Duration(slept)
 }
 
+// micros returns now in microseconds.
 func (c *clock) micros() int64 { return c.now().Microseconds() }

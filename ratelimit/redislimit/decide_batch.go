@@ -29,21 +29,25 @@ func (l *Limiter) DecideBatch(ctx context.Context, reqs []Request) ([]ratelimit.
 	silent := pipeline.Silences{}
 	for chunk := range slices.Chunk(reqs, 1000) {
 		var err error
-		if results, err = l.decideChunk(ctx, chunk, results, silent); err != nil && first == nil {
+		results, err = l.decideChunk(ctx, chunk, results, silent)
+		if first == nil {
 			first = err
 		}
 	}
 	return results, first
 }
 
+// decideChunk decides reqs with one trip to each node, and appends to results. It returns the first
+// error.
 func (l *Limiter) decideChunk(ctx context.Context, reqs []Request, results []ratelimit.Result, silent pipeline.Silences) ([]ratelimit.Result, error) {
 	var first error
 	var calls []*call
-	var of []int // index in results for each call
+	var places []int // index in results for each call
 	for _, q := range reqs {
 		c, r, err := l.decideLocally(ctx, q.Key, q.N)
 		if c != nil {
-			calls, of = append(calls, c), append(of, len(results))
+			calls = append(calls, c)
+			places = append(places, len(results))
 		}
 		if first == nil {
 			first = err
@@ -53,16 +57,16 @@ func (l *Limiter) decideChunk(ctx context.Context, reqs []Request, results []rat
 	if len(calls) == 0 {
 		return results, first
 	}
-	gone := l.store.DoBatch(ctx, calls, silent)
-	if gone != nil {
-		return results, gone
+
+	if err := l.store.DoBatch(ctx, calls, silent); err != nil {
+		return results, err
 	}
 	for i, c := range calls {
 		r, err := c.Request.result, c.Err
 		if err != nil {
 			r, err = l.policy(c.Request.rules, c.Request.hash, c.Request.n, err)
 		}
-		results[of[i]] = r
+		results[places[i]] = r
 		if first == nil {
 			first = err
 		}

@@ -17,7 +17,8 @@ type denial struct {
 	rules      *rules
 }
 
-const denialSpan = 1_000_000 // µs
+// denialSpan is the longest time for which a denial holds, in microseconds.
+const denialSpan = 1_000_000
 
 // denyCache remembers recent refusals.
 type denyCache struct {
@@ -32,7 +33,7 @@ func (d *denyCache) note(h uint64, r *rules, debts []span, n, start, end int64) 
 	g := d.keys.shard(h)
 	g.Lock()
 	defer g.Unlock()
-	g.put(h, denial{start, end, slices.Clone(debts), r}, end, denialSpan)
+	g.put(h, denial{start: start, end: end, debts: slices.Clone(debts), rules: r}, end, denialSpan)
 }
 
 // refuse refuses n events of the key of h if they certainly cannot pass.
@@ -47,14 +48,15 @@ func (d *denyCache) refuse(h uint64, r *rules, n, now int64) (ratelimit.Result, 
 	if !ok || v.rules != r || now-v.start >= denialSpan {
 		return ratelimit.Result{}, false
 	}
+
 	// Compute the smallest possible debts. The two clocks run at the same speed, to a thousandth.
 	passed := now - v.start + (now-v.start)>>10
 	certain := false
 	var late [maxLimits]span // the largest possible debts, for the figures
 	for i := range v.debts {
 		q := &r.quotas[i]
-		certain = certain || q.retry(q.later(v.debts[i], passed, false), n) > 0
-		late[i] = q.later(v.debts[i], now-v.end, true)
+		certain = certain || q.retry(q.minLater(v.debts[i], passed), n) > 0
+		late[i] = q.maxLater(v.debts[i], now-v.end)
 	}
 	if !certain {
 		return ratelimit.Result{}, false
@@ -63,6 +65,7 @@ func (d *denyCache) refuse(h uint64, r *rules, n, now int64) (ratelimit.Result, 
 	return r.decide(late[:len(v.debts)], n), true
 }
 
+// forget drops the denial of the key of h.
 func (d *denyCache) forget(h uint64) {
 	g := d.keys.shard(h)
 	g.Lock()

@@ -25,10 +25,13 @@ func TestDenyCacheChangesNoDecision(t *testing.T) {
 			}
 			r, err := newRules(limits, ratelimit.TokenBucket)
 			require.NoError(t, err)
-			with, without := newMemory(r), newMemory(r)
-			cached, plain := over(t, with), over(t, without, WithoutDenyCache())
+			with := newMemory(r)
+			without := newMemory(r)
+			cached := over(t, with)
+			plain := over(t, without, WithoutDenyCache())
 			for range 1000 {
-				key, n := strconv.Itoa(rnd.IntN(3)), rnd.Int64N(6)
+				key := strconv.Itoa(rnd.IntN(3))
+				n := rnd.Int64N(6)
 				a, err := cached.Decide(ctx, key, n)
 				require.NoError(t, err)
 				b, err := plain.Decide(ctx, key, n)

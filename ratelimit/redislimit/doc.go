@@ -27,6 +27,7 @@
 // limiter fails closed.
 //
 // Set maxmemory-policy noeviction, because an evicted key has its whole limit again.
-// docs/ratelimit.md has the client's settings, the ACL and the table of failures, and
-// docs/formats.md the state in Redis.
+// https://github.com/distkit/distkit/blob/main/docs/ratelimit.md has the client's settings, the ACL
+// and the table of failures. https://github.com/distkit/distkit/blob/main/docs/formats.md describes
+// the state in Redis.
 package redislimit

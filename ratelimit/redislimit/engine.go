@@ -16,9 +16,9 @@ type ask struct {
 	must    bool      // try the other charges only if the first one passes
 	forget  bool      // only delete the key
 	refund  bool      // give back the first charge
-	charged time.Time // of a refund; zero for the present window
+	charged time.Time // when the refunded events were charged; zero for the present window
 	rules   *rules
-	over    *atomic.Bool // the callers have been answered, so that it is too late to charge anything
+	over    *atomic.Bool // set when the callers have been answered, so that it is too late to charge anything
 
 	debts []span // the reply: the debts before the charges
 	err   error
@@ -50,11 +50,14 @@ func (e *scripted) serve(ctx context.Context, asks []ask) {
 		e.serveAll(ctx, asks)
 		err = e.shards.check(asks[0].key)
 	}
-	for i := 0; err != nil && i < len(asks); i++ {
-		asks[i].err = err
+	if err != nil {
+		for i := range asks {
+			asks[i].err = err
+		}
 	}
 }
 
+// serveAll sends the commands, in one pipeline if the client can do that.
 func (e *scripted) serveAll(ctx context.Context, asks []ask) {
 	p, ok := e.client.(pipeliner)
 	if len(asks) == 1 || !ok {
@@ -64,12 +67,14 @@ func (e *scripted) serveAll(ctx context.Context, asks []ask) {
 		return
 	}
 	e.pipeline(ctx, p, asks, evalSha)
+
 	// After a restart or SCRIPT FLUSH, the server needs the text of the script.
 	var again []ask
-	var at []int
+	var at []int // index in asks for each of again
 	for i := range asks {
 		if noScript(asks[i].err) {
-			again, at = append(again, asks[i]), append(at, i)
+			again = append(again, asks[i])
+			at = append(at, i)
 		}
 	}
 	if len(again) > 0 {
@@ -95,9 +100,10 @@ const (
 // writes the command. Then it writes a PING instead, which charges nobody.
 type once struct {
 	*redis.Cmd
-	over *atomic.Bool
+	over *atomic.Bool // the field over of the ask
 }
 
+// NoRetry tells go-redis not to send the command again.
 func (once) NoRetry() bool { return true }
 
 // Args returns the words that the client writes.
@@ -111,23 +117,30 @@ func (c once) Args() []any {
 // send sends the command for a with p, or with the client if p is nil.
 func (e *scripted) send(ctx context.Context, p processor, a *ask, how evaluation) *redis.Cmd {
 	script, args := a.call()
-	if p == nil && how == eval {
-		return script.Eval(ctx, e.client, []string{a.key}, args...)
-	} else if p == nil {
+	if p == nil {
+		if how == eval {
+			return script.Eval(ctx, e.client, []string{a.key}, args...)
+		}
 		return script.EvalSha(ctx, e.client, []string{a.key}, args...)
 	}
-	words := make([]any, 4, 4+len(args))
-	words[0], words[1], words[2], words[3] = "evalsha", script.Hash(), 1, a.key
+
+	words := make([]any, 0, 4+len(args))
 	if how == eval {
-		words[0], words[1] = "eval", script.text
+		words = append(words, "eval", script.text)
+	} else {
+		words = append(words, "evalsha", script.Hash())
 	}
+	words = append(words, 1, a.key)
 	cmd := redis.NewCmd(ctx, append(words, args...)...)
+	// Without the position and the step of the keys, the client of a cluster asks any node for them,
+	// for up to five seconds.
 	cmd.SetFirstKeyPos(3)
-	cmd.SetStepCount(1)                   // else the client of a cluster asks any node for it, for up to five seconds
+	cmd.SetStepCount(1)
 	_ = p.Process(ctx, once{cmd, a.over}) // cmd contains the error
 	return cmd
 }
 
+// evaluate makes a trip for one command, and a second one if the store lacks the script.
 func (e *scripted) evaluate(ctx context.Context, a *ask) {
 	a.receive(e.send(ctx, e.direct, a, evalSha))
 	if noScript(a.err) {
@@ -135,6 +148,7 @@ func (e *scripted) evaluate(ctx context.Context, a *ask) {
 	}
 }
 
+// pipeline makes one trip for all commands.
 func (e *scripted) pipeline(ctx context.Context, p pipeliner, asks []ask, how evaluation) {
 	cmds := make([]*redis.Cmd, len(asks))
 	_, _ = p.Pipelined(ctx, func(pipe redis.Pipeliner) error {
@@ -151,5 +165,9 @@ func (e *scripted) pipeline(ctx context.Context, p pipeliner, asks []ask, how ev
 // noScript reports whether the store does not know the script. Other clients than go-redis return its
 // words in errors of their own.
 func noScript(err error) bool {
-	return err != nil && (strings.HasPrefix(err.Error(), "NOSCRIPT") || strings.Contains(err.Error(), " NOSCRIPT") || strings.Contains(err.Error(), "No matching script"))
+	if err == nil {
+		return false
+	}
+	text := err.Error()
+	return strings.HasPrefix(text, "NOSCRIPT") || strings.Contains(text, " NOSCRIPT") || strings.Contains(text, "No matching script")
 }

@@ -28,7 +28,8 @@ func (p parrot) EvalSha(ctx context.Context, sha string, keys []string, args ...
 
 // If a proxy or another script gives an invalid reply, the store counts as unavailable.
 func TestRepliesOfStrangers(t *testing.T) {
-	one, two := []ratelimit.Limit{ratelimit.PerHour(7)}, []ratelimit.Limit{ratelimit.PerHour(7), ratelimit.PerDay(50)}
+	one := []ratelimit.Limit{ratelimit.PerHour(7)}
+	two := []ratelimit.Limit{ratelimit.PerHour(7), ratelimit.PerDay(50)}
 	for _, test := range []struct {
 		limits []ratelimit.Limit
 		reply  any
@@ -41,10 +42,10 @@ func TestRepliesOfStrangers(t *testing.T) {
 		{two, []any{int64(1), int64(2)}, nil, "want two numbers for each of 2 limits"},
 		{one, []any{"1", int64(2)}, nil, "want integers"},
 		{one, []any{int64(1), 2.5}, nil, "want integers"},
-		{one, []any{int64(-1), int64(0)}, nil, "want debts"},
-		{one, []any{int64(0), int64(-1)}, nil, "want debts"},
-		{one, []any{int64(0), int64(7)}, nil, "want debts"},
-		{[]ratelimit.Limit{ratelimit.PerHour(6)}, int64(maxSpan) + grace + 1, nil, "want debts"},
+		{one, []any{int64(-1), int64(0)}, nil, "want usage"},
+		{one, []any{int64(0), int64(-1)}, nil, "want usage"},
+		{one, []any{int64(0), int64(7)}, nil, "want usage"},
+		{[]ratelimit.Limit{ratelimit.PerHour(6)}, int64(maxSpan) + grace + 1, nil, "want usage"},
 		{one, nil, errors.New("refused"), "refused"},
 	} {
 		l, err := NewMulti(parrot{reply: test.reply, err: test.err}, test.limits)

@@ -17,7 +17,8 @@ import (
 func TestEvictionPolicies(t *testing.T) {
 	testkit.NotUnderRace(t)
 	waits(t)
-	s, entry := start(t), strings.Repeat("x", 4000)
+	s := start(t)
+	entry := strings.Repeat("x", 4000)
 	for _, policy := range []string{"noeviction", "volatile-ttl", "volatile-random", "volatile-lru", "volatile-lfu", "allkeys-random", "allkeys-lru", "allkeys-lfu"} {
 		s.do(t, "config set maxmemory 0")
 		s.do(t, "flushall")

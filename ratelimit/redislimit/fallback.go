@@ -19,17 +19,20 @@ type shares struct {
 // shares returns a share of each limit of r that is not Unlimited. It keeps the last result, because a
 // plan does not know the share of the limiter that will use it.
 func (l *Limiter) shares(r *rules) (*fallback.Limits, error) {
-	s, share := r.shared.Load(), l.config.share
+	share := l.config.share
+	s := r.shared.Load()
 	if s != nil && s.share == share {
 		return s.limits, s.err
 	}
+
 	s = &shares{share: share}
 	limits := make([]ratelimit.Limit, len(r.quotas))
 	for i := 0; i < len(limits) && s.err == nil; i++ {
 		limits[i], s.err = shareOf(&r.quotas[i], share)
 	}
 	if s.err == nil {
-		s.limits, s.err = fallback.NewLimits(limits, l.config.algorithm, l.plan != nil)
+		isPlan := l.plan != nil
+		s.limits, s.err = fallback.NewLimits(limits, l.config.algorithm, isPlan)
 	}
 	r.shared.Store(s)
 	return s.limits, s.err
@@ -66,11 +69,13 @@ func (l *Limiter) fallbackOf(r *rules) *fallback.Limits {
 // follow copies the debts of a key from a reply of the store, so that a key that has spent its limit
 // does not get a new one when the store goes down.
 func (l *Limiter) follow(r *rules, h uint64, debts []span) {
-	if limits := l.fallbackOf(r); limits != nil {
-		var left [maxLimits]int64
-		for i := range r.quotas {
-			left[i] = int64(math.Ceil(float64(r.quotas[i].free(debts[i])) * l.config.share))
-		}
-		l.fallback.Follow(h, limits, left[:])
+	limits := l.fallbackOf(r)
+	if limits == nil {
+		return
 	}
+	var left [maxLimits]int64
+	for i := range r.quotas {
+		left[i] = int64(math.Ceil(float64(r.quotas[i].free(debts[i])) * l.config.share))
+	}
+	l.fallback.Follow(h, limits, left[:])
 }

@@ -92,9 +92,12 @@ func TestFallbackOfAnotherPlan(t *testing.T) {
 			require.NoError(t, err)
 			return p
 		}
-		free, pro := plan(ratelimit.PerHour(100)), plan(ratelimit.PerHour(1000), ratelimit.PerDay(5000))
-		small, open := plan(ratelimit.PerMinute(10)), plan(ratelimit.Unlimited)
-		m, current := newMemory(free.rules), free
+		free := plan(ratelimit.PerHour(100))
+		pro := plan(ratelimit.PerHour(1000), ratelimit.PerDay(5000))
+		small := plan(ratelimit.PerMinute(10))
+		open := plan(ratelimit.Unlimited)
+		m := newMemory(free.rules)
+		current := free
 		l, err := newLimiter(m, pipeline.Client{}, nil, func(string) *Plan { return current }, []Option{WithFallback(0.5)})
 		require.NoError(t, err)
 		for key, n := range map[string]int64{"spent": 100, "half": 50} {
@@ -125,7 +128,8 @@ func TestFallbackOfAnotherPlan(t *testing.T) {
 
 // The same holds for all keys when SetLimit changes the limits, their number or their order.
 func TestFallbackAfterSetLimit(t *testing.T) {
-	hour, second := ratelimit.PerHour(100), ratelimit.PerSecond(20)
+	hour := ratelimit.PerHour(100)
+	second := ratelimit.PerSecond(20)
 	for _, a := range []ratelimit.Algorithm{ratelimit.TokenBucket, ratelimit.FixedWindow} {
 		synctest.Test(t, func(t *testing.T) {
 			l, err := New(parrot{err: errBroken}, hour, WithAlgorithm(a), WithFallback(1))

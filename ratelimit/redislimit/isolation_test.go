@@ -98,7 +98,8 @@ func TestDeadNodeFailsAlone(t *testing.T) {
 // addReplica starts a replica of the first node, and returns a function that makes it take over.
 func addReplica(t *testing.T, nodes []*server) (replica *server, takeOver func()) {
 	replica = start(t, "--cluster-enabled", "yes", "--cluster-node-timeout", "60000", "--cluster-require-full-coverage", "no")
-	id, master := replica.do(t, "cluster myid").(string), nodes[0].do(t, "cluster myid").(string)
+	id := replica.do(t, "cluster myid").(string)
+	master := nodes[0].do(t, "cluster myid").(string)
 	for _, n := range nodes {
 		replica.do(t, "cluster meet "+strings.Replace(n.addr, ":", " ", 1))
 		eventually(t, func() bool { return strings.Contains(n.client.ClusterNodes(ctx).Val(), id) })

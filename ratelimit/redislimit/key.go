@@ -19,13 +19,14 @@ type naming struct {
 	tagged bool // the prefix contains the braces that choose the slot
 }
 
+// newNaming returns an error if prefix opens a hash tag that a key could complete.
 func newNaming(prefix string) (naming, error) {
 	_, after, open := strings.Cut(prefix, "{")
 	tag, _, closed := strings.Cut(after, "}")
 	if open && (!closed || tag == "") {
 		return naming{}, fmt.Errorf("redislimit: prefix is %.64q, want no {, or a hash tag such as {limits}", prefix)
 	}
-	return naming{prefix, open}, nil
+	return naming{prefix: prefix, tagged: open}, nil
 }
 
 // name returns the prefix and the key. If the key is empty, long or contains an opening brace,

@@ -9,11 +9,11 @@ import (
 // lease holds the events of a key that this server has taken in advance, and counts how busy the
 // key is here.
 type lease struct {
-	tokens int64 // left to spend
-	ends   int64 // time at which they expire, in microseconds
-	asking bool  // a call is taking more events
-	taken  int64 // time of the result
-	result ratelimit.Result
+	tokens int64            // leased events that are left to spend
+	ends   int64            // time at which they expire, in microseconds
+	asking bool             // set by ask and cleared by settle: a call is taking more events
+	taken  int64            // time at which the trip for the lease began
+	result ratelimit.Result // the store's answer on that trip
 
 	since         int64 // beginning of the current counting period
 	asked, before int64 // events requested in the current period and in the previous one
@@ -55,9 +55,9 @@ func (l *leases) spend(h uint64, n, now int64) (r ratelimit.Result, ok bool) {
 }
 
 // ask returns how many events of the key of h to lease in addition to n. It is the number of
-// events requested in this period of ttl or in the previous one, but at most size and most. It is
-// 0 if another call is taking a lease. If it is positive, settle must follow.
-func (l *leases) ask(h uint64, n, most int64) int64 {
+// events requested in this period of ttl or in the previous one, but at most size and maxBurst. It
+// is 0 if another call is taking a lease. If it is positive, settle must follow.
+func (l *leases) ask(h uint64, n, maxBurst int64) int64 {
 	g := l.keys.shard(h)
 	g.Lock()
 	defer g.Unlock()
@@ -65,7 +65,7 @@ func (l *leases) ask(h uint64, n, most int64) int64 {
 	if v == nil || v.asking {
 		return 0
 	}
-	more := max(0, min(l.size, most, max(v.asked, v.before)-n))
+	more := max(0, min(l.size, maxBurst, max(v.asked, v.before)-n))
 	v.asking = more > 0
 	return more
 }
@@ -77,7 +77,8 @@ func (v *lease) count(n, now, span int64) {
 		if age >= 2*span {
 			v.before = 0
 		}
-		v.asked, v.since = 0, now
+		v.asked = 0
+		v.since = now
 	}
 	v.asked += n
 }
@@ -102,10 +103,14 @@ func (l *leases) settle(h uint64, n int64, r ratelimit.Result, start int64) {
 	}
 	v.asking = false
 	if n > 0 {
-		v.tokens, v.ends, v.taken, v.result = n, start+l.ttl, start, r
+		v.tokens = n
+		v.ends = start + l.ttl
+		v.taken = start
+		v.result = r
 	}
 }
 
+// forget drops the lease of the key of h.
 func (l *leases) forget(h uint64) {
 	g := l.keys.shard(h)
 	g.Lock()

@@ -26,8 +26,8 @@ func bound(t *testing.T, admissions []admission, limit ratelimit.Limit, slack ti
 		for _, a := range admissions[i:] {
 			sum += a.n
 			w := a.at - admissions[i].at + slack
-			most := int64(w)*limit.Events/int64(limit.Period) + limit.Burst + extra
-			require.LessOrEqual(t, sum, most, "from %v to %v", admissions[i].at, a.at)
+			bound := int64(w)*limit.Events/int64(limit.Period) + limit.Burst + extra
+			require.LessOrEqual(t, sum, bound, "from %v to %v", admissions[i].at, a.at)
 		}
 	}
 }

@@ -81,18 +81,18 @@ type Limiter struct {
 	// NoEncoding has no effect.
 	NoEncoding hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
-	rules    atomic.Pointer[rules]  // nil with plans
-	first    *rules                 // those of New
+	rules    atomic.Pointer[rules]  // the rules of all keys, which SetLimit replaces; nil with plans
+	first    *rules                 // the rules that New made, for stored keys that do not name their limits
 	plan     func(key string) *Plan // nil without plans
 	naming   naming
 	config   config
 	clock    *clock
 	engine   engine
-	store    *pipeline.Dispatcher[request]
-	denials  *denyCache      // nil without the cache
-	leases   *leases         // nil without leases
-	fallback *fallback.Store // nil without WithFallback
-	calls    sync.Pool
+	store    *pipeline.Dispatcher[request] // nil in a zero Limiter
+	denials  *denyCache                    // nil without the cache
+	leases   *leases                       // nil without leases
+	fallback *fallback.Store               // nil without WithFallback
+	calls    sync.Pool                     // calls that have been answered, for reuse
 }
 
 // New returns a limiter that enforces limit for every key and keeps its state in the Redis of c. c
@@ -122,6 +122,7 @@ func connect(c redis.Scripter, limits []ratelimit.Limit, plan func(string) *Plan
 	return newLimiter(e, describeClient(c, e.shards), limits, plan, opts)
 }
 
+// newLimiter returns a limiter that sends its commands to e. If plan is nil, all keys have the limits.
 func newLimiter(e engine, client pipeline.Client, limits []ratelimit.Limit, plan func(string) *Plan, opts []Option) (*Limiter, error) {
 	config, err := newConfig(plan != nil, opts)
 	if err != nil {
@@ -148,10 +149,14 @@ func newLimiter(e engine, client pipeline.Client, limits []ratelimit.Limit, plan
 		}
 		l.rules.Store(l.first)
 	}
+
 	l.calls.New = func() any { return new(call) }
 	l.store = pipeline.New(pipeline.Config[request]{
-		Client: client, Timeout: config.timeout, Batching: !config.has(optNoBatching), Now: l.clock.now,
-		NewTrip: func() pipeline.Trip[request] { return &trip{Limiter: l, byKey: map[string]int{}} },
+		Client:   client,
+		Timeout:  config.timeout,
+		Batching: !config.has(optNoBatching),
+		Now:      l.clock.now,
+		NewTrip:  func() pipeline.Trip[request] { return &trip{Limiter: l, byKey: map[string]int{}} },
 		Finished: func(c *call, start time.Duration) {
 			if q := &c.Request; q.lease > 0 {
 				l.leases.settle(q.hash, q.leased, q.result, start.Microseconds())
@@ -190,9 +195,11 @@ func (l *Limiter) Decide(ctx context.Context, key string, n int64) (ratelimit.Re
 	if c == nil {
 		return r, err
 	}
-	rules, h := c.Request.rules, c.Request.hash
+	// After an error the dispatcher may still use c, so these are read before.
+	rules := c.Request.rules
+	h := c.Request.hash
 	if l.leases != nil && rules.charges(n) {
-		c.Request.lease = l.leases.ask(h, n, rules.most)
+		c.Request.lease = l.leases.ask(h, n, rules.maxBurst)
 	}
 	if err := l.store.Do(ctx, c); err != nil {
 		return l.policy(rules, h, n, err)
@@ -221,7 +228,9 @@ func (l *Limiter) decideLocally(ctx context.Context, key string, n int64) (*call
 	if len(rules.quotas) == 0 {
 		return nil, rules.unlimited(n), nil
 	}
-	h, now := hashOf(key), l.clock.micros()
+
+	h := hashOf(key)
+	now := l.clock.micros()
 	if l.leases != nil && rules.charges(n) {
 		if r, ok := l.leases.spend(h, n, now); ok {
 			return nil, r, nil
@@ -232,18 +241,20 @@ func (l *Limiter) decideLocally(ctx context.Context, key string, n int64) (*call
 			return nil, r, nil
 		}
 	}
+
 	c := l.calls.Get().(*call)
-	c.Key, c.Request = l.naming.name(key), request{hash: h, rules: rules, n: n}
+	c.Key = l.naming.name(key)
+	c.Request = request{hash: h, rules: rules, n: n}
 	return c, ratelimit.Result{}, nil
 }
 
 // policy returns the decision for n events of the key of h while the store is down. err is the
-// reason. Other errors, such as ErrClosed and that of a context, get no decision.
+// reason. Other errors, such as ErrClosed and the error of a context, get no decision.
 func (l *Limiter) policy(rules *rules, h uint64, n int64, err error) (ratelimit.Result, error) {
 	if !errors.Is(err, ErrUnavailable) {
 		return ratelimit.Result{}, err
 	}
-	r := ratelimit.Result{Limit: rules.most}
+	r := ratelimit.Result{Limit: rules.maxBurst}
 	if limits := l.fallbackOf(rules); limits != nil {
 		r = l.fallback.Take(h, limits, n)
 		r.Index = rules.index[r.Index]
@@ -257,6 +268,7 @@ func (l *Limiter) policy(rules *rules, h uint64, n int64, err error) (ratelimit.
 			r.RetryAfter = time.Second + rand.N(4*time.Second)
 		}
 	}
+
 	if l.config.handler != nil {
 		l.config.handler(err)
 		return r, nil
@@ -300,7 +312,7 @@ func (l *Limiter) SetLimit(limits ...ratelimit.Limit) error {
 		return err
 	}
 	if l.config.algorithm == ratelimit.TokenBucket {
-		r.form = newBucketForm(r.quotas, l.first.quotas, true)
+		r.form = newBucketForm(r.quotas, l.first.quotas, ofLimiter)
 	}
 	l.rules.Store(r)
 	return nil
@@ -312,8 +324,8 @@ func (l *Limiter) newRules(limits []ratelimit.Limit) (*rules, error) {
 	switch {
 	case err != nil:
 		return nil, err
-	case l.leases != nil && l.config.leaseSize > r.most:
-		return nil, fmt.Errorf("redislimit: size of a lease is %d, want at most the burst, %d", l.config.leaseSize, r.most)
+	case l.leases != nil && l.config.leaseSize > r.maxBurst:
+		return nil, fmt.Errorf("redislimit: size of a lease is %d, want at most the burst, %d", l.config.leaseSize, r.maxBurst)
 	case l.fallback != nil:
 		_, err = l.shares(r)
 	}

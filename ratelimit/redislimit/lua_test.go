@@ -38,7 +38,8 @@ func startLua(t *testing.T, now time.Time) *luaStore {
 	if cmd.Err != nil && os.Getenv("REDISLIMIT_LUA") != "required" {
 		t.Skip("needs lua5.4")
 	}
-	in, out := must[io.WriteCloser](t)(cmd.StdinPipe()), must[io.ReadCloser](t)(cmd.StdoutPipe())
+	in := must[io.WriteCloser](t)(cmd.StdinPipe())
+	out := must[io.ReadCloser](t)(cmd.StdoutPipe())
 	require.NoError(t, cmd.Start())
 	t.Cleanup(func() { assert.NoError(t, errors.Join(in.Close(), cmd.Wait())) })
 	return &luaStore{now: now, in: in, out: bufio.NewScanner(out), scripts: map[string]string{}}
@@ -92,7 +93,9 @@ func TestLua54(t *testing.T) {
 				redislimit.WithAlgorithm(ratelimit.Algorithm(round%3)), redislimit.WithoutDenyCache(), redislimit.WithTimeout(time.Minute))))
 		}
 		for step := range 30 {
-			x, n, next := rnd.IntN(10), rnd.Int64N(5), limits[rnd.IntN(3)]
+			x := rnd.IntN(10)
+			n := rnd.Int64N(5)
+			next := limits[rnd.IntN(3)]
 			var results []ratelimit.Result
 			for _, l := range both {
 				switch {

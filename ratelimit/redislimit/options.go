@@ -40,7 +40,11 @@ func WithAlgorithm(a ratelimit.Algorithm) Option {
 //	rate*W + burst + s*n     because servers may hold n events each at the beginning
 //	rate*(W + ttl) + burst   because leased events were charged at most ttl earlier
 func WithLease(n int64, ttl time.Duration) Option {
-	return func(c *config) { c.leaseSize, c.leaseTTL = n, ttl; c.given.Note(optLease) }
+	return func(c *config) {
+		c.leaseSize = n
+		c.leaseTTL = ttl
+		c.given.Note(optLease)
+	}
 }
 
 // WithFailOpen lets all events pass while Redis does not answer. By default none pass.
@@ -55,7 +59,10 @@ func WithFailOpen() Option {
 // keeps what it had left. The fallback takes about 100 bytes for each active key. By default no
 // events pass.
 func WithFallback(share float64) Option {
-	return func(c *config) { c.share = share; c.given.Note(optFallback) }
+	return func(c *config) {
+		c.share = share
+		c.given.Note(optFallback)
+	}
 }
 
 // WithErrorHandler passes the errors of Redis to f. Decide then returns a nil error and the
@@ -64,7 +71,10 @@ func WithFallback(share float64) Option {
 // while Redis is down, by many goroutines at once, so it must be fast. By default Decide returns
 // the error together with the decision.
 func WithErrorHandler(f func(error)) Option {
-	return func(c *config) { c.handler = f; c.given.Note(optHandler) }
+	return func(c *config) {
+		c.handler = f
+		c.given.Note(optHandler)
+	}
 }
 
 // WithTimeout sets the longest time that a decision takes, at least 1 ms. It holds whatever the
@@ -97,19 +107,21 @@ const (
 	optNoBatching
 )
 
+// config holds the values of all options.
 type config struct {
 	prefix    string
 	algorithm ratelimit.Algorithm
 	leaseSize int64
 	leaseTTL  time.Duration
-	share     float64
-	handler   func(error)
+	share     float64     // the argument of WithFallback
+	handler   func(error) // the argument of WithErrorHandler
 	timeout   time.Duration
 	given     options.Given
 }
 
 func (c *config) has(o options.Set) bool { return c.given.Has(o) }
 
+// newConfig applies opts for NewPlans if plans is true, and otherwise for New.
 func newConfig(plans bool, opts []Option) (config, error) {
 	constructor := "New"
 	if plans {
@@ -125,6 +137,7 @@ func newConfig(plans bool, opts []Option) (config, error) {
 	return c, c.check()
 }
 
+// check returns an error for options that are out of range or contradict each other.
 func (c *config) check() error {
 	switch {
 	case c.has(optFailOpen) && c.has(optFallback):
@@ -140,7 +153,7 @@ func (c *config) check() error {
 	case c.has(optLease) && c.leaseSize < 1:
 		return fmt.Errorf("redislimit: size of a lease is %d, want at least 1", c.leaseSize)
 	case c.has(optLease) && c.leaseTTL < time.Millisecond:
-		return fmt.Errorf("redislimit: time to live of a lease is %v, want at least 1ms", c.leaseTTL)
+		return fmt.Errorf("redislimit: TTL of a lease is %v, want at least 1ms", c.leaseTTL)
 	}
 	return nil
 }

@@ -133,7 +133,8 @@ func TestStoreComesBack(t *testing.T) {
 // WithTimeout and no longer.
 func TestSilentStoreDelaysOnce(t *testing.T) {
 	waits(t)
-	addr, timeout := silent(t), 4*time.Second
+	addr := silent(t)
+	timeout := 4 * time.Second
 	slots := func(context.Context) ([]redis.ClusterSlot, error) {
 		time.Sleep(timeout * 3 / 4)
 		return []redis.ClusterSlot{{End: 16383, Nodes: []redis.ClusterNode{{Addr: addr}}}}, nil

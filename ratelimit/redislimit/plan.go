@@ -25,7 +25,7 @@ func NewPlan(limits ...ratelimit.Limit) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.form = newBucketForm(r.quotas, r.quotas, false)
+	r.form = newBucketForm(r.quotas, r.quotas, ofPlan)
 	return &Plan{rules: r}, nil
 }
 
@@ -77,9 +77,10 @@ func NewPlans(c redis.Scripter, of func(key string) *Plan, opts ...Option) (*Pla
 // errZeroPlans is returned by a zero Plans.
 var errZeroPlans = fmt.Errorf("%w: a zero Plans has none; make one with NewPlans", ratelimit.ErrNoPlan)
 
-// noPlans stands in for the limiter of a zero Plans.
+// noPlans is the limiter of a zero Plans.
 var noPlans = &Limiter{plan: func(string) *Plan { return nil }}
 
+// get returns the limiter that does the work of p.
 func (p *Plans) get() *Limiter { return cmp.Or(p.limiter, noPlans) }
 
 // Decide reports whether n events of key may pass now, and charges them if so; see

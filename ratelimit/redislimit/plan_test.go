@@ -24,7 +24,8 @@ func plan(t testing.TB, limits ...ratelimit.Limit) *redislimit.Plan {
 // Customers have the limits of their plans on all servers, and a change forgives no debt.
 func TestPlans(t *testing.T) {
 	m, c, now := startMini(t)
-	free, pro := plan(t, ratelimit.PerMinute(60)), plan(t, ratelimit.PerMinute(600), ratelimit.PerDay(10_000))
+	free := plan(t, ratelimit.PerMinute(60))
+	pro := plan(t, ratelimit.PerMinute(600), ratelimit.PerDay(10_000))
 	open := plan(t, ratelimit.Unlimited)
 	of := map[string]*redislimit.Plan{"alice": free, "bob": pro}
 	var servers []*redislimit.Plans
@@ -89,7 +90,8 @@ func TestPlansCannotBeGamed(t *testing.T) {
 		}
 		current := plans[0]
 		p := must[*redislimit.Plans](t)(redislimit.NewPlans(c, func(string) *redislimit.Plan { return current }, redislimit.WithPrefix(fmt.Sprint(seed))))
-		passed, start := 0.0, now
+		passed := 0.0
+		start := now
 		for range 1000 {
 			current = plans[rnd.IntN(len(plans))]
 			if must[ratelimit.Result](t)(p.Decide(ctx, "alice", 1)).Allowed {
@@ -118,9 +120,11 @@ func TestOnePlanIsLikeKeyed(t *testing.T) {
 		p := must[*redislimit.Plans](t)(redislimit.NewPlans(c, func(string) *redislimit.Plan { return only }, redislimit.WithPrefix(fmt.Sprint(round)), redislimit.WithoutDenyCache(), patient))
 		twin := must[*ratelimit.Keyed](t)(ratelimit.NewKeyedMulti(limits))
 		for range 50 {
-			key, n := fmt.Sprint(rnd.IntN(2)), rnd.Int64N(5)
+			key := fmt.Sprint(rnd.IntN(2))
+			n := rnd.Int64N(5)
 			want := twin.TakeAt(now, []byte(key), n)
-			want.RetryAfter, want.ResetAfter = micro(want.RetryAfter), micro(want.ResetAfter)
+			want.RetryAfter = micro(want.RetryAfter)
+			want.ResetAfter = micro(want.ResetAfter)
 			require.Equal(t, want, must[ratelimit.Result](t)(p.Decide(ctx, key, n)), "%v", limits)
 			step := time.Duration(rnd.Int64N(2_000)) * time.Duration(rnd.Int64N(1_000)) * time.Microsecond
 			now = now.Add(step)
@@ -228,7 +232,8 @@ func TestPlansBadInput(t *testing.T) {
 // If the plan function panics or hangs, only one customer is affected.
 func TestPlanFunctionMisbehaves(t *testing.T) {
 	c, prefix := connect(t)
-	ok, hang := plan(t, ratelimit.PerHour(5)), make(chan struct{})
+	ok := plan(t, ratelimit.PerHour(5))
+	hang := make(chan struct{})
 	var hanging atomic.Int32
 	p := must[*redislimit.Plans](t)(redislimit.NewPlans(c, func(key string) *redislimit.Plan {
 		switch {
@@ -280,11 +285,13 @@ func TestPlanChangesAreLikeLocalOnes(t *testing.T) {
 	shared := must[*redislimit.Plans](t)(redislimit.NewPlans(c, func(string) *redislimit.Plan { return plan(t, limits...) }, redislimit.WithoutDenyCache(), patient))
 	local := must[*ratelimit.Plans](t)(ratelimit.NewPlans(func(string) *ratelimit.Plan { return must[*ratelimit.Plan](t)(ratelimit.NewPlan(limits...)) }))
 	for round := range 50 {
-		rnd, key := rand.New(rand.NewPCG(uint64(round), 8)), fmt.Sprint(round)
+		rnd := rand.New(rand.NewPCG(uint64(round), 8))
+		key := fmt.Sprint(round)
 		for step := range 10 {
 			limits = all[rnd.IntN(len(all))]
 			n := rnd.Int64N(12)
-			want, got := must[ratelimit.Result](t)(local.DecideAt(now, key, n)), must[ratelimit.Result](t)(shared.Decide(ctx, key, n))
+			want := must[ratelimit.Result](t)(local.DecideAt(now, key, n))
+			got := must[ratelimit.Result](t)(shared.Decide(ctx, key, n))
 			require.Equal(t, want.Allowed, got.Allowed, "round %d, step %d", round, step)
 			require.InDelta(t, want.Remaining, got.Remaining, 1, "round %d, step %d: %v", round, step, limits)
 			pause := time.Duration(rnd.Int64N(int64(3*time.Hour)) >> rnd.IntN(12)).Truncate(time.Microsecond)

@@ -18,8 +18,8 @@ type span struct {
 
 // quota is one limit in the arithmetic of the store, whose clock counts microseconds.
 //
-// A token takes token/unit microseconds, which is a reduced fraction. The debt of a key is the
-// time until its bucket is full again.
+// A token takes token/unit microseconds, which is a reduced fraction. The debt of a key is its usage,
+// as the time until its bucket is full again.
 type quota struct {
 	limit ratelimit.Limit // with an explicit burst
 	token int64
@@ -73,10 +73,12 @@ func (q *quota) times(n int64) span {
 	return span{whole: int64(whole), part: int64(part)}
 }
 
+// add returns a + b.
 func (q *quota) add(a, b span) span {
 	c := span{whole: a.whole + b.whole, part: a.part + b.part}
 	if c.part >= q.unit {
-		c.whole, c.part = c.whole+1, c.part-q.unit
+		c.whole++
+		c.part -= q.unit
 	}
 	return c
 }
@@ -85,7 +87,8 @@ func (q *quota) add(a, b span) span {
 func (q *quota) sub(a, b span) span {
 	c := span{whole: a.whole - b.whole, part: a.part - b.part}
 	if c.part < 0 {
-		c.whole, c.part = c.whole-1, c.part+q.unit
+		c.whole--
+		c.part += q.unit
 	}
 	return c
 }
@@ -146,18 +149,20 @@ func (q *quota) reset(debt span) time.Duration {
 	return q.up(debt)
 }
 
-// later returns a debt after some microseconds: the largest possible one if most is true, and
-// otherwise the smallest possible one.
-func (q *quota) later(debt span, passed int64, most bool) span {
-	switch {
-	case q.window == nil && most:
-		return span{whole: max(0, debt.whole+1-passed)}
-	case q.window == nil:
-		return span{whole: max(0, debt.whole-passed)}
-	case most:
+// minLater returns the smallest debt that may be left of debt after some microseconds.
+func (q *quota) minLater(debt span, passed int64) span {
+	if q.window != nil {
+		return q.window.later(debt, passed/1000+1)
+	}
+	return span{whole: max(0, debt.whole-passed)}
+}
+
+// maxLater returns the largest debt that may be left of debt after some microseconds.
+func (q *quota) maxLater(debt span, passed int64) span {
+	if q.window != nil {
 		return q.window.later(debt, max(0, passed)/1000)
 	}
-	return q.window.later(debt, passed/1000+1)
+	return span{whole: max(0, debt.whole+1-passed)}
 }
 
 // result returns the answer for n events. If they are allowed, debt already includes them.

@@ -21,7 +21,7 @@ func (l *Limiter) RefundCharge(ctx context.Context, key string, n int64, charged
 	if err != nil || n <= 0 || len(r.quotas) == 0 {
 		return err
 	}
-	q, err := l.send(ctx, key, request{hash: hashOf(key), rules: r, n: min(n, r.most), refund: true, charged: charged})
+	q, err := l.send(ctx, key, request{hash: hashOf(key), rules: r, n: min(n, r.maxBurst), refund: true, charged: charged})
 	if l.denials != nil {
 		l.denials.forget(q.hash)
 	}

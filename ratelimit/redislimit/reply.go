@@ -22,8 +22,8 @@ func (a *ask) receive(cmd *redis.Cmd) {
 	}
 }
 
-// integer returns a whole number of a reply. Stores with another Lua than that of Redis may send it as
-// a float, and other clients may choose another type.
+// integer returns a whole number of a reply. A store with another implementation of Lua may send it
+// as a float, and other clients may choose another type.
 func integer(reply any) (n int64, ok bool) {
 	switch v := reply.(type) {
 	case int64:
@@ -36,10 +36,12 @@ func integer(reply any) (n int64, ok bool) {
 	return 0, false
 }
 
+// badReply returns the error for a reply that the script cannot have sent.
 func badReply(reply any, want string, args ...any) error {
 	return fmt.Errorf("reply to the script is %.64s, want %s", fmt.Sprint(reply), fmt.Sprintf(want, args...))
 }
 
+// receiveBuckets reads the reply of bucket.lua into a.debts.
 func (a *ask) receiveBuckets(reply any) error {
 	quotas := a.rules.quotas
 	numbers, _ := reply.([]any)
@@ -56,13 +58,14 @@ func (a *ask) receiveBuckets(reply any) error {
 			return badReply(reply, "integers")
 		}
 		if whole < 0 || whole > maxSpan+grace || part < 0 || part >= quotas[i].unit {
-			return badReply(reply, "debts of %v", quotas[i].limit)
+			return badReply(reply, "usage of %v", quotas[i].limit)
 		}
 		a.debts = append(a.debts, span{whole: whole, part: part})
 	}
 	return nil
 }
 
+// receiveWindows reads the reply of window.lua into a.debts.
 func (a *ask) receiveWindows(reply any) error {
 	quotas := a.rules.quotas
 	numbers, _ := reply.([]any)
@@ -74,8 +77,8 @@ func (a *ask) receiveWindows(reply any) error {
 		part, ok2 := integer(numbers[3*i+1])
 		rest, ok3 := integer(numbers[3*i+2])
 		period := quotas[i].window.period
-		most := maxSpan / period // another limit may have counted more than this one allows
-		if !ok1 || !ok2 || !ok3 || whole < 0 || whole > most || part < 0 || part > most || rest < 1 || rest > period {
+		maxCount := maxSpan / period // another limit may have counted more than this one allows
+		if !ok1 || !ok2 || !ok3 || whole < 0 || whole > maxCount || part < 0 || part > maxCount || rest < 1 || rest > period {
 			return badReply(reply, "windows of %v", quotas[i].limit)
 		}
 		a.debts = append(a.debts, span{whole: whole, part: part, rest: rest})

@@ -31,6 +31,7 @@ type ringShards struct {
 	mu    sync.Mutex // held while known is replaced
 }
 
+// knownShards are the shards that have been seen up. A value never changes.
 type knownShards struct {
 	clients map[string]*redis.Client // by name
 	hash    redis.ConsistentHash
@@ -66,6 +67,7 @@ func (s *ringShards) check(key string) error {
 	return nil
 }
 
+// locate returns the shard that has the usage of a key, and whether that shard is down.
 func (s *ringShards) locate(key string) (shard *redis.Client, down bool) {
 	routed, _ := s.ring.GetShardClientForKey(key) // nil if all shards are down
 	if home := s.known.Load().home(key); home == routed {
@@ -95,7 +97,8 @@ func (k *knownShards) home(key string) *redis.Client {
 func (s *ringShards) refresh(up []*redis.Client) *knownShards {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	known, options := s.known.Load(), s.ring.Options()
+	known := s.known.Load()
+	options := s.ring.Options()
 	clients := maps.Clone(known.clients)
 	maps.DeleteFunc(clients, func(_ string, c *redis.Client) bool { return !slices.Contains(up, c) && isClosed(c) })
 	for name, address := range options.Addrs {

@@ -41,7 +41,8 @@ func TestRolloutOfALargerLimit(t *testing.T) {
 				limiter := func(l ratelimit.Limit) *redislimit.Limiter {
 					return newLimiter(t, c, l, redislimit.WithPrefix(t.Name()), redislimit.WithoutDenyCache())
 				}
-				old, updated := limiter(before), start(t, before, after, limiter)
+				old := limiter(before)
+				updated := start(t, before, after, limiter)
 				take := func(l *redislimit.Limiter, key string, n int64) int64 {
 					granted, _, err := l.TakeUpTo(ctx, key, n)
 					require.NoError(t, err)
@@ -55,11 +56,12 @@ func TestRolloutOfALargerLimit(t *testing.T) {
 					assert.Zero(t, take(old, "all", 1e9)+take(updated, "all", 1e9), "nothing is forgiven")
 				}
 
-				begin, passed := now, int64(0)
+				begin := now
+				passed := int64(0)
 				for i := range 60 {
 					passed += take([]*redislimit.Limiter{old, updated}[i%2], "greedy", 1e9)
-					most := float64(after.Burst) + now.Sub(begin).Seconds()*float64(after.Events)/after.Period.Seconds()
-					require.LessOrEqual(t, float64(passed), most+1, "after %v", now.Sub(begin))
+					bound := float64(after.Burst) + now.Sub(begin).Seconds()*float64(after.Events)/after.Period.Seconds()
+					require.LessOrEqual(t, float64(passed), bound+1, "after %v", now.Sub(begin))
 					now = now.Add(5 * time.Second)
 					m.SetTime(now)
 					m.FastForward(5 * time.Second)
@@ -79,7 +81,8 @@ func TestRolloutOfALargerWindow(t *testing.T) {
 				limiter := func(l ratelimit.Limit) *redislimit.Limiter {
 					return newLimiter(t, c, l, redislimit.WithPrefix(t.Name()), redislimit.WithoutDenyCache(), redislimit.WithAlgorithm(a))
 				}
-				old, updated := limiter(ratelimit.PerMinute(10)), start(t, ratelimit.PerMinute(10), ratelimit.PerMinute(100), limiter)
+				old := limiter(ratelimit.PerMinute(10))
+				updated := start(t, ratelimit.PerMinute(10), ratelimit.PerMinute(100), limiter)
 				left := func(l *redislimit.Limiter) int64 {
 					return must[ratelimit.Result](t)(l.Decide(ctx, "alice", 0)).Remaining
 				}
@@ -155,7 +158,8 @@ func TestFallbackOfALargerLimit(t *testing.T) {
 // While servers have different limits, each decision still take one command.
 func TestRolloutTakesOneTrip(t *testing.T) {
 	m, c, _ := startMini(t)
-	old, updated := newLimiter(t, c, ratelimit.PerHour(100)), newLimiter(t, c, ratelimit.PerHour(1000))
+	old := newLimiter(t, c, ratelimit.PerHour(100))
+	updated := newLimiter(t, c, ratelimit.PerHour(1000))
 	decide := func(n int) {
 		for range n {
 			for _, l := range []*redislimit.Limiter{old, updated} {

@@ -13,20 +13,21 @@ const maxLimits = 16
 
 // rules are the limits of a limiter.
 type rules struct {
-	limits []ratelimit.Limit
-	quotas []quota                // quotas of all limits except Unlimited
-	index  []int                  // index of each quota in limits
-	most   int64                  // largest number of events that can pass at once
-	form   form                   // how to call the script
-	shared atomic.Pointer[shares] // see Limiter.shares
+	limits   []ratelimit.Limit
+	quotas   []quota                // quotas of all limits except Unlimited
+	index    []int                  // index of each quota in limits
+	maxBurst int64                  // largest number of events that can pass at once
+	form     form                   // how to call the script
+	shared   atomic.Pointer[shares] // see Limiter.shares
 }
 
+// newRules checks limits and returns their rules.
 func newRules(limits []ratelimit.Limit, a ratelimit.Algorithm) (*rules, error) {
 	valid, err := ratelimit.NewKeyedMulti(limits, ratelimit.WithAlgorithm(a))
 	if err != nil {
 		return nil, fmt.Errorf("redislimit: %w", err)
 	}
-	r := &rules{limits: valid.Limits(), most: math.MaxInt64}
+	r := &rules{limits: valid.Limits(), maxBurst: math.MaxInt64}
 	for i, l := range r.limits {
 		var q quota
 		switch {
@@ -45,7 +46,7 @@ func newRules(limits []ratelimit.Limit, a ratelimit.Algorithm) (*rules, error) {
 		}
 		r.quotas = append(r.quotas, q)
 		r.index = append(r.index, i)
-		r.most = min(r.most, l.Burst)
+		r.maxBurst = min(r.maxBurst, l.Burst)
 	}
 	if len(r.quotas) > 0 {
 		r.form = newForm(r.quotas)
@@ -54,7 +55,7 @@ func newRules(limits []ratelimit.Limit, a ratelimit.Algorithm) (*rules, error) {
 }
 
 // charges reports whether n events could be charged at all.
-func (r *rules) charges(n int64) bool { return n >= 1 && n <= r.most }
+func (r *rules) charges(n int64) bool { return n >= 1 && n <= r.maxBurst }
 
 // decide returns the answer for n events of a key with these debts, and adds the events to debts
 // if they pass. The script computes the same.
@@ -63,6 +64,9 @@ func (r *rules) decide(debts []span, n int64) ratelimit.Result {
 	if r.charges(n) {
 		allowed = r.charge(debts, n)
 	}
+
+	// Of the limits that refuse, the one with the longest wait decides. If all admit, the one with the
+	// fewest remaining events does.
 	var binding ratelimit.Result
 	for i := range r.quotas {
 		q := &r.quotas[i]
@@ -78,6 +82,7 @@ func (r *rules) decide(debts []span, n int64) ratelimit.Result {
 	return binding
 }
 
+// passes reports whether the limit q alone would let n events pass.
 func (r *rules) passes(q *quota, debt span, n int64) bool {
 	return n >= 0 && n <= q.limit.Burst && q.retry(debt, n) == 0
 }

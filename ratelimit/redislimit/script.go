@@ -57,16 +57,25 @@ func newForm(quotas []quota) form {
 		}
 		return f.complete(quotas)
 	case len(quotas) == 1 && quotas[0].unit == 1:
-		return form{script: charging, one: true, head: []any{"one", quotas[0].fill.whole, ";" + describe(quotas) + ";"}}.complete(quotas)
+		head := []any{"one", quotas[0].fill.whole, ";" + describe(quotas) + ";"}
+		return form{script: charging, one: true, head: head}.complete(quotas)
 	}
-	return newBucketForm(quotas, quotas, true)
+	return newBucketForm(quotas, quotas, ofLimiter)
 }
 
-// newBucketForm returns the long form for the limits of a plan, or for those that all keys of a limiter
-// share. The limits before apply to keys in the store that do not contain their limits.
-func newBucketForm(quotas, before []quota, shared bool) form {
+// owner tells the script whose limits it gets, which decides how a change of limits converts a debt.
+type owner bool
+
+const (
+	ofPlan    owner = false // the limits of one customer
+	ofLimiter owner = true  // the limits that all keys of a limiter share
+)
+
+// newBucketForm returns the long form for token buckets. The limits before apply to keys in the store
+// that do not contain their limits.
+func newBucketForm(quotas, before []quota, limits owner) form {
 	number := strconv.Itoa(len(quotas))
-	if shared {
+	if limits == ofLimiter {
 		number += "+"
 	}
 	f := form{script: charging, head: []any{number, describe(quotas), describe(before)}}
@@ -76,6 +85,7 @@ func newBucketForm(quotas, before []quota, shared bool) form {
 	return f.complete(quotas)
 }
 
+// complete returns f with the arguments for a charge of one event, which most calls use.
 func (f form) complete(quotas []quota) form {
 	f.head = slices.Clip(f.head)
 	f.single = f.charge(quotas, f.head, 1)
@@ -119,7 +129,8 @@ func (a *ask) call() (script, []any) {
 	case a.refund && r.form.window:
 		args := append(slices.Clip(r.form.head), -a.events[0])
 		if !a.charged.IsZero() {
-			args[0] = fmt.Sprint(args[0], "-", max(0, time.Since(a.charged)+time.Millisecond-1).Milliseconds())
+			age := max(0, time.Since(a.charged)+time.Millisecond-1).Milliseconds() // rounded up
+			args[0] = fmt.Sprint(args[0], "-", age)
 		}
 		return r.form.script, args
 	case a.refund:
@@ -134,6 +145,7 @@ func (a *ask) call() (script, []any) {
 	case len(a.events) == 1 && a.events[0] == 1:
 		return r.form.script, r.form.single
 	}
+
 	args := make([]any, len(r.form.head), len(r.form.head)+(2*len(r.quotas)+1)*len(a.events))
 	copy(args, r.form.head)
 	if a.must {

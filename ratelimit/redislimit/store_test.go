@@ -138,7 +138,8 @@ func TestScriptFlush(t *testing.T) {
 	require.NoError(t, c.ScriptFlush(ctx).Err())
 	assert.NoError(t, l.Reset(ctx, "alice"))
 	assert.Equal(t, int64(9), must[ratelimit.Result](t)(l.Decide(ctx, "alice", 1)).Remaining)
-	failed, down := l.Stats().Failures, l.Stats().Down
+	failed := l.Stats().Failures
+	down := l.Stats().Down
 	assert.Zero(t, failed)
 	assert.False(t, down)
 }

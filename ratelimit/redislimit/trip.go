@@ -15,28 +15,30 @@ type call = pipeline.Call[request]
 
 // request is what a call asks for, and its answer.
 type request struct {
-	hash    uint64
+	hash    uint64 // hash of the key, for the caches and the fallback
 	rules   *rules
 	n       int64
-	lease   int64 // number of events to lease in addition to n
-	forget  bool
-	refund  bool
-	charged time.Time // of a refund; zero for the present window
-	upTo    bool      // charge as many of n events as may pass
+	lease   int64     // number of events to lease in addition to n
+	forget  bool      // set by Reset: delete the key
+	refund  bool      // set by RefundCharge: give back n events
+	charged time.Time // when the refunded events were charged; zero for the present window
+	upTo    bool      // set by TakeUpTo: charge as many of n events as may pass
 
-	events  [1]int64
-	command int // its index in the trip
+	// Prepare sets these.
+	events  [1]int64 // memory for ask.events
+	command int      // index in trip.asks
 
+	// Answer sets these.
 	result  ratelimit.Result
-	leased  int64
-	granted int64 // result of upTo
+	leased  int64 // events that were leased
+	granted int64 // events that passed, for upTo
 }
 
 // trip turns the calls of a batch into commands, and the replies into answers.
 type trip struct {
 	*Limiter
 	asks  []ask
-	byKey map[string]int
+	byKey map[string]int // index in asks of the last command for a key that further calls may share
 }
 
 // Prepare makes the commands. Calls for the same key share one, in their order, because one script
@@ -48,7 +50,7 @@ func (t *trip) Prepare(calls []*call, late *atomic.Bool) (commands int) {
 		q := &c.Request
 		charges := q.rules != nil && q.rules.charges(q.n)
 		q.events[0] = q.n
-		if len(calls) == 1 || q.lease > 0 || q.forget || q.refund || q.upTo {
+		if len(calls) == 1 || q.lease > 0 || q.forget || q.refund || q.upTo { // a command of its own
 			a := ask{key: c.Key, forget: q.forget, refund: q.refund, charged: q.charged, rules: q.rules, over: late}
 			switch {
 			case q.upTo:
@@ -57,11 +59,13 @@ func (t *trip) Prepare(calls []*call, late *atomic.Bool) (commands int) {
 				a.events = q.events[:1:1]
 			}
 			if q.lease > 0 {
-				a.events, a.must = leaseChunks(a.events, q.lease), true
+				a.events = leaseChunks(a.events, q.lease)
+				a.must = true
 			}
 			q.command = t.add(a)
 			continue
 		}
+
 		at, ok := t.byKey[c.Key]
 		if !ok || len(t.asks[at].events) >= maxEvents || t.asks[at].rules != q.rules {
 			at = t.add(ask{key: c.Key, rules: q.rules, over: late})
@@ -106,7 +110,8 @@ func leaseChunks(events []int64, n int64) []int64 {
 func (t *trip) Send(ctx context.Context) (cause error) {
 	t.engine.serve(ctx, t.asks)
 	for i := range t.asks {
-		if cause = t.asks[i].err; cause == nil || ofKey(cause) {
+		cause = t.asks[i].err
+		if cause == nil || ofKey(cause) {
 			return nil
 		}
 	}
@@ -119,7 +124,9 @@ func ofKey(err error) bool { return strings.Contains(err.Error(), "WRONGTYPE") }
 
 // Answer answers c with the reply of the store.
 func (t *trip) Answer(c *call, start, end time.Duration) {
-	switch q, a := &c.Request, &t.asks[c.Request.command]; {
+	q := &c.Request
+	a := &t.asks[q.command]
+	switch {
 	case a.err != nil:
 		c.Err = pipeline.Unavailable(a.err)
 	case !q.forget && !q.refund:
@@ -142,10 +149,12 @@ func (t *trip) decide(q *request, a *ask, start, end int64) {
 		q.leased = a.replay(a.events[1:])
 		q.result = q.rules.decide(a.debts, 0)
 	}
-	if d := t.denials; d != nil && q.result.Allowed {
-		d.forget(q.hash) // the cached debts are outdated
-	} else if d != nil {
-		d.note(q.hash, q.rules, a.debts, q.n, start, end)
+	if t.denials != nil {
+		if q.result.Allowed {
+			t.denials.forget(q.hash) // the cached debts are outdated
+		} else {
+			t.denials.note(q.hash, q.rules, a.debts, q.n, start, end)
+		}
 	}
 	t.follow(q.rules, q.hash, a.debts)
 }

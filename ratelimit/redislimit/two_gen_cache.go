@@ -21,7 +21,7 @@ const (
 type generations[V any] struct {
 	sync.Mutex
 	young, old map[uint64]V
-	turned     int64
+	turned     int64  // when the young generation began
 	hits       uint64 // requests answered from this shard
 	_          [64]byte
 }
@@ -31,11 +31,12 @@ var seed = maphash.MakeSeed()
 
 func hashOf(key string) uint64 { return maphash.String(seed, key) }
 
-func (r *twoGenCache[V]) shard(h uint64) *generations[V] { return &r.shards[h%shards] }
+// shard returns the shard for the key of h.
+func (c *twoGenCache[V]) shard(h uint64) *generations[V] { return &c.shards[h%shards] }
 
 // get returns the value for the key of h.
 func (g *generations[V]) get(h uint64) (v V, ok bool) {
-	if v, ok = g.young[h]; ok {
+	if v, ok := g.young[h]; ok {
 		return v, true
 	}
 	v, ok = g.old[h]
@@ -49,7 +50,9 @@ func (g *generations[V]) put(h uint64, v V, now, span int64) {
 		if age >= 2*span {
 			g.young = nil
 		}
-		g.old, g.young, g.turned = g.young, nil, now
+		g.old = g.young
+		g.young = nil
+		g.turned = now
 	}
 	if g.young == nil {
 		g.young = map[uint64]V{}
@@ -64,9 +67,9 @@ func (g *generations[V]) drop(h uint64) {
 }
 
 // hits returns the number of requests that were answered from the cache.
-func (r *twoGenCache[V]) hits() (n uint64) {
-	for i := range r.shards {
-		g := &r.shards[i]
+func (c *twoGenCache[V]) hits() (n uint64) {
+	for i := range c.shards {
+		g := &c.shards[i]
 		g.Lock()
 		n += g.hits
 		g.Unlock()

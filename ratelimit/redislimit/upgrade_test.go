@@ -63,7 +63,8 @@ func TestUpgradeOneByOne(t *testing.T) {
 		plans, err := NewPlans(c, func(string) *Plan { return plan }, WithPrefix(name), WithoutDenyCache())
 		require.NoError(t, err)
 		for first, deciders := range [][]ratelimit.Decider{{old, static}, {old, changed}, {plans, old}, {old, static, changed, plans}} {
-			key, passed := fmt.Sprint(first), 0
+			key := fmt.Sprint(first)
+			passed := 0
 			for i := range 120 {
 				r, err := deciders[i%len(deciders)].Decide(ctx, key, 1)
 				require.NoError(t, err)

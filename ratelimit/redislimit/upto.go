@@ -29,15 +29,18 @@ func (l *Limiter) TakeUpTo(ctx context.Context, key string, n int64) (granted in
 			return 0, r, nil
 		}
 	}
-	n = min(n, rules.most)
+
+	n = min(n, rules.maxBurst)
 	q, err := l.send(ctx, key, request{hash: h, rules: rules, n: n, upTo: true})
 	if err == nil {
 		return q.granted, q.result, nil
 	}
+
 	if limits := l.fallbackOf(rules); limits != nil {
 		n = max(1, min(n, l.fallback.Take(h, limits, 0).Remaining))
 	}
-	if r, err = l.policy(rules, h, n, err); r.Allowed {
+	r, err = l.policy(rules, h, n, err)
+	if r.Allowed {
 		granted = n
 	}
 	return granted, r, err

@@ -27,7 +27,8 @@ func TestTakeUpTo(t *testing.T) {
 		for range 40 {
 			n := rnd.Int64N(100)
 			want, figures := twin.KeyString("alice").TakeUpToAt(now, n)
-			figures.RetryAfter, figures.ResetAfter = micro(figures.RetryAfter), micro(figures.ResetAfter)
+			figures.RetryAfter = micro(figures.RetryAfter)
+			figures.ResetAfter = micro(figures.ResetAfter)
 			granted, r, err := l.TakeUpTo(ctx, "alice", n)
 			require.NoError(t, err)
 			require.Equal(t, want, granted, "%d of %v", n, limits)

@@ -8,8 +8,8 @@ import (
 )
 
 // window is a limit that counts in windows, with times in milliseconds. The debt of a key is a
-// span with other meanings: whole is the number of events in this window, part is that of the
-// previous window, and rest is the time until this window ends.
+// span with other meanings: whole is the number of events in this window, part is their number in
+// the previous window, and rest is the time until this window ends.
 type window struct {
 	period  int64
 	sliding bool
@@ -24,7 +24,7 @@ func newWindowQuota(l ratelimit.Limit, a ratelimit.Algorithm) (quota, error) {
 	if l.Events > maxSpan/period {
 		return quota{}, fmt.Errorf("redislimit: %w: events of %v is %d, want at most %d in a %v of that length", ratelimit.ErrInvalidLimit, l, l.Events, maxSpan/period, a)
 	}
-	return quota{limit: l, token: 1, unit: 1, window: &window{period, a == ratelimit.SlidingWindow}}, nil
+	return quota{limit: l, token: 1, unit: 1, window: &window{period: period, sliding: a == ratelimit.SlidingWindow}}, nil
 }
 
 // weight returns how many events of the previous window still count.
@@ -51,22 +51,23 @@ func (w *window) later(d span, passed int64) span {
 	return span{rest: w.period - passed%w.period}
 }
 
-// retry returns the time until n events pass, for 1 <= n <= most.
-func (w *window) retry(d span, n, most int64) time.Duration {
-	if w.weight(d)+d.whole+n <= most {
+// retry returns the time until n events pass, for 1 <= n <= maxEvents.
+func (w *window) retry(d span, n, maxEvents int64) time.Duration {
+	if w.weight(d)+d.whole+n <= maxEvents {
 		return 0
 	}
 	wait := d.rest
 	switch {
-	case d.whole+n <= most:
-		wait -= w.fades(d.part, most-d.whole-n)
+	case d.whole+n <= maxEvents:
+		wait -= w.fades(d.part, maxEvents-d.whole-n)
 	case w.sliding:
-		wait += w.period - w.fades(d.whole, most-n)
+		wait += w.period - w.fades(d.whole, maxEvents-n)
 	}
 	return time.Duration(wait) * time.Millisecond
 }
 
-// fades returns the rest of a window at which events of the previous window count as left.
+// fades returns the time before the end of a window from which that many events of the previous
+// window count as at most left events.
 func (w *window) fades(events, left int64) int64 {
 	if events <= left {
 		return w.period

@@ -41,7 +41,8 @@ func TestWindowsAreLikeKeyed(t *testing.T) {
 		for range 50 {
 			n := rnd.Int64N(8) - 1
 			want := twin.TakeAt(now, []byte("alice"), n)
-			want.RetryAfter, want.ResetAfter = milli(want.RetryAfter), milli(want.ResetAfter)
+			want.RetryAfter = milli(want.RetryAfter)
+			want.ResetAfter = milli(want.ResetAfter)
 			require.Equal(t, want, must[ratelimit.Result](t)(ours.Decide(ctx, "alice", n)), "%v %v: %d at %v", alg, limits, n, now)
 			step := time.Duration(rnd.Int64N(60)*rnd.Int64N(60)) * time.Millisecond
 			now = now.Add(step)
@@ -56,7 +57,8 @@ func TestWindowsOfManyServers(t *testing.T) {
 	c, prefix := connect(t)
 	for name, opts := range modes {
 		for _, alg := range []ratelimit.Algorithm{ratelimit.FixedWindow, ratelimit.SlidingWindow} {
-			key, passed := fmt.Sprint(name, alg), 0
+			key := fmt.Sprint(name, alg)
+			passed := 0
 			var servers []*redislimit.Limiter
 			for range 2 {
 				servers = append(servers, newLimiter(t, c, ratelimit.Limit{Events: 50, Period: 100 * 365 * 24 * time.Hour / 2}, append(opts, redislimit.WithPrefix(prefix), redislimit.WithAlgorithm(alg))...))

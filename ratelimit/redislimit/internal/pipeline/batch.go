@@ -13,13 +13,13 @@ type batch[R any] struct {
 	*batcher[R]
 	calls  []*Call[R]
 	trip   Trip[R]
-	queued bool          // counted in inFlight
-	quick  bool          // copied from the batcher
-	limit  time.Duration // for the answer
-	probe  bool
-	start  time.Duration
-	ended  atomic.Bool
-	timer  *time.Timer
+	queued bool          // the batch is counted in batcher.inFlight, so pending calls follow it
+	quick  bool          // batcher.quick when the batch was made
+	limit  time.Duration // longest time to wait for the answer
+	probe  bool          // set by execute: the breaker is open, and this trip tests the node
+	start  time.Duration // when the trip began
+	ended  atomic.Bool   // set by execute or onTimeout, whichever answers the calls
+	timer  *time.Timer   // calls onTimeout
 	late   chan struct{} // closed by onTimeout
 }
 
@@ -47,17 +47,22 @@ const connectTrips = 6
 // execute makes the trip and answers the calls. If calls are pending, it returns the next batch.
 func (b *batch[R]) execute() *batch[R] {
 	node := b.batcher
+	queued := b.queued // b may belong to another trip once it is recycled
 	var ok bool
 	b.probe, ok = node.breaker.allow()
 	if !ok {
 		b.fail(node.breaker.open())
-		return node.next(b, true)
+		node.recycle(b)
+		return node.next(queued)
 	}
+
 	cause := b.send()
 	if !b.ended.CompareAndSwap(false, true) {
 		return nil // onTimeout has answered the calls
 	}
-	reusable, end := b.timer.Stop(), b.Now()
+
+	reusable := b.timer.Stop() // otherwise onTimeout may still look at b
+	end := b.Now()
 	if cause != nil {
 		node.fail(b.calls[0].Key, cause, b.probe)
 	} else {
@@ -70,12 +75,16 @@ func (b *batch[R]) execute() *batch[R] {
 		b.trip.Answer(c, b.start, end)
 		b.finish(c, b.start)
 	}
-	return node.next(b, reusable)
+	if reusable {
+		node.recycle(b)
+	}
+	return node.next(queued)
 }
 
+// send starts the timer and makes the trip. It returns an error if the node has failed.
 func (b *batch[R]) send() error {
 	ctx := context.Background()
-	if len(b.calls) == 1 && b.calls[0].ctx != nil { // for its values
+	if len(b.calls) == 1 && b.calls[0].ctx != nil { // hooks of the client may read the values of the context
 		ctx = context.WithoutCancel(b.calls[0].ctx)
 	}
 	b.trips.Add(1)
@@ -88,13 +97,14 @@ func (b *batch[R]) send() error {
 	} else {
 		b.timer.Reset(b.limit)
 	}
+
 	// The timer above answers the callers in time, whatever the client does.
 	if b.Patient && !b.quick {
 		ctx, cancel := context.WithTimeout(ctx, connectTrips*b.limit)
 		defer cancel()
 		return b.trip.Send(ctx)
 	}
-	return b.trip.Send(&tripContext{ctx, time.Now().Add(b.limit), b.late})
+	return b.trip.Send(&tripContext{Context: ctx, deadline: time.Now().Add(b.limit), late: b.late})
 }
 
 // onTimeout answers the calls with an error. The reply may still come, and is then ignored.
@@ -103,10 +113,12 @@ func (b *batch[R]) onTimeout() {
 		return
 	}
 	close(b.late)
-	node, cause := b.batcher, noAnswer(b.limit)
+	node := b.batcher
+	cause := noAnswer(b.limit)
 	node.fail(b.calls[0].Key, cause, b.probe)
 	b.fail(Unavailable(cause))
-	if next := node.next(b, false); next != nil {
+	// The trip may still use b, so b is not recycled.
+	if next := node.next(b.queued); next != nil {
 		go next.run()
 	}
 }

@@ -22,88 +22,112 @@ type batcher[R any] struct {
 
 	mu       sync.Mutex
 	inFlight int           // batches of submit that have not returned
-	started  time.Duration // time of the last one
-	pending  []*Call[R]
+	started  time.Duration // when the last of these batches was made
+	pending  []*Call[R]    // calls that wait for the next batch
 }
 
 const (
-	MaxInFlight = 2
-	maxSlow     = 64                   // the same for a slow node
+	MaxInFlight = 2                    // batches in flight to one node
+	maxSlow     = 64                   // batches in flight to a slow node
 	slowTrip    = 5 * time.Millisecond // a node is slow if it has not answered for so long
-	maxBatch    = 256                  // calls
+	maxBatch    = 256                  // calls in a batch
 )
 
 // submit sends c. c.done receives a value when c has its answer. If own is true, the calling
 // goroutine sends the call itself, which saves two wake-ups. That requires a client that respects
 // deadlines, and a node that is quick.
 func (b *batcher[R]) submit(c *Call[R], own bool) {
-	b.mu.Lock()
+	batch, closed := b.enqueue(c)
 	switch {
-	case b.closed.Load():
-		b.mu.Unlock()
+	case closed:
 		c.Err = ErrClosed
 		b.finish(c, 0)
-		return
-	case b.Batching && b.inFlight >= MaxInFlight && (b.inFlight >= maxSlow || b.Now()-b.started < slowTrip):
-		b.pending = append(b.pending, c)
-		b.mu.Unlock()
-		return
+	case batch == nil: // c is pending
+	case !own || !batch.quick:
+		go batch.run()
+	default:
+		if next := batch.execute(); next != nil {
+			go next.run()
+		}
 	}
-	batch := b.newBatch(b.Batching)
+}
+
+// enqueue returns a batch with the pending calls and c, which the caller must run. If enough batches
+// are in flight, it makes c pending and returns nil.
+func (b *batcher[R]) enqueue(c *Call[R]) (_ *batch[R], closed bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.closed.Load() {
+		return nil, true
+	}
+	if b.Batching && b.inFlight >= MaxInFlight && (b.inFlight >= maxSlow || b.Now()-b.started < slowTrip) {
+		b.pending = append(b.pending, c)
+		return nil, false
+	}
+	batch := b.newBatch()
+	if b.Batching {
+		b.countInFlight(batch)
+	}
 	b.dropAbandoned()
 	b.take(batch, maxBatch-1)
 	batch.calls = append(batch.calls, c)
-	b.mu.Unlock()
-	if !own || !batch.quick {
-		go batch.run()
-	} else if next := batch.execute(); next != nil {
-		go next.run()
-	}
+	return batch, false
 }
 
 // submitBatch sends calls together, ahead of pending ones. The done channel of the last call
 // receives a value when all calls have their answers, at the latest after limit.
 func (b *batcher[R]) submitBatch(calls []*Call[R], limit time.Duration) {
 	calls[len(calls)-1].done = make(chan struct{}, 1)
+	var batch *batch[R]
 	b.mu.Lock()
-	if b.closed.Load() {
-		b.mu.Unlock()
+	if !b.closed.Load() {
+		batch = b.newBatch()
+	}
+	b.mu.Unlock()
+
+	if batch == nil {
 		for _, c := range calls {
 			c.Err = ErrClosed
 			b.finish(c, 0)
 		}
 		return
 	}
-	batch := b.newBatch(false)
 	batch.limit = limit
-	b.mu.Unlock()
 	batch.calls = append(batch.calls, calls...)
 	go batch.run()
 }
 
 // newBatch returns an empty batch. The caller holds the lock.
-func (b *batcher[R]) newBatch(queued bool) *batch[R] {
-	if queued {
-		b.inFlight++
-		b.started = b.Now()
-	}
+func (b *batcher[R]) newBatch() *batch[R] {
 	b.running.Add(1)
 	next, _ := b.batches.Get().(*batch[R])
 	if next == nil {
 		next = &batch[R]{trip: b.NewTrip()}
 	}
-	next.batcher, next.queued, next.quick, next.limit = b, queued, b.quick.Load(), b.Timeout
+	next.batcher = b
+	next.queued = false
+	next.quick = b.quick.Load()
+	next.limit = b.Timeout
 	return next
 }
 
-// next ends a batch. If calls are pending, it returns a new batch with them.
-func (b *batcher[R]) next(ended *batch[R], reusable bool) *batch[R] {
-	queued := ended.queued
-	if reusable {
-		clear(ended.calls)
-		ended.calls = ended.calls[:0]
-		b.batches.Put(ended)
-	}
+// countInFlight makes a new batch one of those that pending calls wait for. The caller holds the lock.
+func (b *batcher[R]) countInFlight(next *batch[R]) {
+	next.queued = true
+	b.inFlight++
+	b.started = b.Now()
+}
+
+// recycle keeps a batch whose calls are answered for a later trip.
+func (b *batcher[R]) recycle(ended *batch[R]) {
+	clear(ended.calls)
+	ended.calls = ended.calls[:0]
+	b.batches.Put(ended)
+}
+
+// next records the end of a batch, whose field queued had the given value. If calls are pending, it
+// returns a new batch with them.
+func (b *batcher[R]) next(queued bool) *batch[R] {
 	defer b.running.Done()
 	if !queued {
 		return nil
@@ -115,7 +139,8 @@ func (b *batcher[R]) next(ended *batch[R], reusable bool) *batch[R] {
 	if len(b.pending) == 0 {
 		return nil
 	}
-	following := b.newBatch(true)
+	following := b.newBatch()
+	b.countInFlight(following)
 	b.take(following, maxBatch)
 	return following
 }
@@ -132,9 +157,9 @@ func (b *batcher[R]) dropAbandoned() {
 	})
 }
 
-// take moves up to most pending calls to a batch. The caller holds the lock.
-func (b *batcher[R]) take(to *batch[R], most int) {
-	n := min(len(b.pending), most)
+// take moves up to maxCalls pending calls to a batch. The caller holds the lock.
+func (b *batcher[R]) take(to *batch[R], maxCalls int) {
+	n := min(len(b.pending), maxCalls)
 	to.calls = append(to.calls, b.pending[:n]...)
 	b.pending = slices.Delete(b.pending, 0, n)
 }

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	TripAfter  = 3 // failed trips in a row
+	TripAfter  = 3 // failed trips in a row that open the breaker
 	MinBackoff = 100 * time.Millisecond
 	MaxBackoff = 2 * time.Second
 	forgetNode = 10 * time.Second // a node that no call has wanted for so long may have left the cluster
@@ -26,8 +26,8 @@ type breaker struct {
 	wanted   atomic.Int64 // time of the last call that was stopped or failed
 
 	mu      sync.Mutex
-	backoff time.Duration
-	cause   error // of the last failure
+	backoff time.Duration // the last pause, before its random part was taken off; 0 while the breaker is closed
+	cause   error         // error of the last failed trip
 }
 
 // allow reports whether a call may go to the node. If the breaker is open, that is the one probe,
@@ -58,6 +58,7 @@ func (b *breaker) open() error {
 	return fmt.Errorf("%w: circuit breaker is open after: %w", ErrUnavailable, b.cause)
 }
 
+// succeed records a trip with an answer, and closes the breaker. It writes nothing if all is well.
 func (b *breaker) succeed() {
 	if b.failures.Load() != 0 {
 		b.failures.Store(0)
@@ -70,12 +71,16 @@ func (b *breaker) succeed() {
 	}
 }
 
+// fail records a trip without an answer. probe is the result of allow for that trip.
 func (b *breaker) fail(cause error, probe bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.cause = cause
 	b.wanted.Store(b.clock())
-	if n := b.failures.Add(1); n < TripAfter || b.opens.Load() != 0 && !probe {
+	if b.failures.Add(1) < TripAfter {
+		return
+	}
+	if b.isOpen() && !probe { // the trip began before the breaker opened
 		return
 	}
 	b.backoff = min(max(2*b.backoff, MinBackoff), MaxBackoff)
@@ -83,6 +88,7 @@ func (b *breaker) fail(cause error, probe bool) {
 	b.opens.Store(b.clock() + int64(pause))
 }
 
+// isOpen reports whether calls are stopped, apart from probes.
 func (b *breaker) isOpen() bool { return b.opens.Load() != 0 }
 
 // failing reports whether the last trip has failed, and calls have wanted the node lately.

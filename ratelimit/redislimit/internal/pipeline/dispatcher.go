@@ -1,6 +1,9 @@
 // Package pipeline sends requests to the nodes of a store, within a timeout. Requests that arrive
 // together share a round trip, and each node has its own circuit breaker. The package knows nothing
 // about rate limits or Redis: a [Trip] makes the commands and reads the replies.
+//
+// Besides dispatcher_test.go, these files of package redislimit test this package: batch_test.go,
+// cluster_test.go, connect_test.go, isolation_test.go, outage_test.go and timeout_test.go.
 package pipeline
 
 import (
@@ -37,8 +40,8 @@ type Trip[R any] interface {
 // Config holds the settings of a Dispatcher.
 type Config[R any] struct {
 	Client
-	Timeout  time.Duration
-	Batching bool
+	Timeout  time.Duration // longest time from a call to its answer
+	Batching bool          // calls that arrive together share a trip
 	Now      func() time.Duration
 	NewTrip  func() Trip[R]
 	// Finished is called once for each call of Do when it has its answer or error, even if the caller
@@ -48,8 +51,8 @@ type Config[R any] struct {
 
 // Client describes the client of the store.
 type Client struct {
-	Direct   bool      // it respects deadlines
-	Patient  bool      // it may set up a connection after the callers have been answered
+	Direct   bool      // the client ends a command at the deadline of its context
+	Patient  bool      // the client may set up a connection after the callers have been answered
 	Topology *Topology // nil for a store with one node
 }
 
@@ -58,14 +61,14 @@ type Dispatcher[R any] struct {
 	Config[R]
 	locator *locator
 
-	trips, commands, failures atomic.Uint64
-	batches                   sync.Pool
+	trips, commands, failures atomic.Uint64 // the results of Counts
+	batches                   sync.Pool     // batches that have ended, for reuse
 
 	mu      sync.RWMutex
-	nodes   map[string]*batcher[R]
-	closed  atomic.Bool
-	closing chan struct{}
-	running sync.WaitGroup // batches in flight
+	nodes   map[string]*batcher[R] // by address
+	closed  atomic.Bool            // set by Close: no new batch is made
+	closing chan struct{}          // closed by Close, to end the goroutines of watch
+	running sync.WaitGroup         // batches in flight
 }
 
 // maxNodes is the number of batchers above which idle ones are dropped.
@@ -94,7 +97,8 @@ func (d *Dispatcher[R]) Do(ctx context.Context, c *Call[R]) error {
 	}
 	// Only a caller that nobody can cancel, and that has the whole timeout left, may wait for its
 	// own trip.
-	node.submit(c, d.Direct && ctx.Done() == nil && left == d.Timeout)
+	own := d.Direct && ctx.Done() == nil && left == d.Timeout
+	node.submit(c, own)
 	if err := c.wait(ctx, left); err != nil {
 		return err
 	}
@@ -110,9 +114,10 @@ func (d *Dispatcher[R]) of(key string) *batcher[R] {
 	if b != nil {
 		return b
 	}
+
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if b = d.nodes[node]; b != nil {
+	if b := d.nodes[node]; b != nil {
 		return b
 	}
 	if len(d.nodes) >= maxNodes {
@@ -140,22 +145,24 @@ func (d *Dispatcher[R]) prepare(ctx context.Context, key string) (left time.Dura
 	if b.breaker.blocked() {
 		return 0, b.breaker.open()
 	}
-	one := d.locator.load(key, d.Timeout, func(err error) {
+	attempt := d.locator.load(key, d.Timeout, func(err error) {
 		if err == nil {
 			b.breaker.succeed()
 			return
 		}
-		b.fail(key, err, b.breaker.isOpen())
+		probe := b.breaker.isOpen()
+		b.fail(key, err, probe)
 	})
 	select {
 	case <-ctx.Done():
 		return 0, context.Cause(ctx)
-	case <-one.done:
+	case <-attempt.done:
 	}
-	if one.err != nil {
-		return 0, Unavailable(one.err)
+	if attempt.err != nil {
+		return 0, Unavailable(attempt.err)
 	}
-	if left = d.Timeout - (d.Now() - start); left <= 0 {
+	left = d.Timeout - (d.Now() - start)
+	if left <= 0 {
 		return 0, Unavailable(noAnswer(d.Timeout))
 	}
 	return left, nil
@@ -165,9 +172,9 @@ func (d *Dispatcher[R]) prepare(ctx context.Context, key string) (left time.Dura
 // trips are not made, so that the caller waits for such a node only once.
 type Silences map[string]error
 
-// DoBatch sends calls, those for the same node together. It returns nil when all have their
-// answers or errors, or the cause if ctx ends first. It adds the nodes that did not answer to silent, unless
-// silent is nil.
+// DoBatch sends calls, and those for the same node share a trip. It returns nil when all have their
+// answers or errors, or the cause if ctx ends first. It adds the nodes that did not answer to silent,
+// unless silent is nil.
 func (d *Dispatcher[R]) DoBatch(ctx context.Context, calls []*Call[R], silent Silences) error {
 	var left time.Duration
 	first := d.of(calls[0].Key) // has all keys if its address is unknown
@@ -183,9 +190,11 @@ func (d *Dispatcher[R]) DoBatch(ctx context.Context, calls []*Call[R], silent Si
 			silent[first.node] = err
 		}
 		return nil
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
+
 	byNode := map[*batcher[R]][]*Call[R]{}
 	for _, c := range calls {
 		b := d.of(c.Key)
@@ -201,6 +210,7 @@ func (d *Dispatcher[R]) DoBatch(ctx context.Context, calls []*Call[R], silent Si
 		}
 		b.submitBatch(some, left)
 	}
+
 	for b, some := range byNode {
 		select {
 		case <-some[len(some)-1].done:

@@ -49,7 +49,8 @@ func TestReplicaTakesOver(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	for range 30 {
 		synctest.Test(t, func(t *testing.T) {
-			c, start := new(cluster), time.Now()
+			c := new(cluster)
+			start := time.Now()
 			d := New(Config[struct{}]{
 				Client:  Client{Topology: &Topology{c.find, c.reload}},
 				Timeout: 500 * time.Millisecond, Batching: true, Now: func() time.Duration { return time.Since(start) },

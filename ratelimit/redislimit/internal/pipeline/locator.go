@@ -19,7 +19,7 @@ type Topology struct {
 // locator finds the node that has a key, if the client knows it.
 type locator struct {
 	Topology
-	ready atomic.Bool // whether Find returns at once
+	ready atomic.Bool // set once the client has the map of slots, so that Find returns at once
 
 	mu      sync.Mutex
 	loading *loading // nil if nobody waits for the map
@@ -32,8 +32,8 @@ type loading struct {
 }
 
 const (
-	askAnother  = 50 * time.Millisecond  // after which another node is asked for the map of slots
-	reloadEvery = 500 * time.Millisecond // while a node fails
+	askAnother  = 50 * time.Millisecond  // time after which another node is asked for the map of slots
+	reloadEvery = 500 * time.Millisecond // time between two loads of the map while a node fails
 )
 
 func newLocator(t *Topology) *locator {
@@ -63,24 +63,27 @@ func (l *locator) node(key string) string {
 func (l *locator) load(key string, limit time.Duration, report func(error)) *loading {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.loading == nil {
-		l.loading = &loading{done: make(chan struct{})}
-		go func(one *loading) {
-			one.err = hedge(limit, func(ctx context.Context) error {
-				_, err := l.Find(ctx, key)
-				if err == nil {
-					l.ready.Store(true)
-				}
-				return err
-			})
-			report(one.err)
-			l.mu.Lock()
-			defer l.mu.Unlock()
-			l.loading = nil
-			close(one.done)
-		}(l.loading)
+	if l.loading != nil {
+		return l.loading
 	}
-	return l.loading
+	attempt := &loading{done: make(chan struct{})}
+	l.loading = attempt
+	go func() {
+		attempt.err = hedge(limit, func(ctx context.Context) error {
+			_, err := l.Find(ctx, key)
+			if err == nil {
+				l.ready.Store(true)
+			}
+			return err
+		})
+		report(attempt.err)
+
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.loading = nil
+		close(attempt.done)
+	}()
+	return attempt
 }
 
 // hedge returns the first result of load, which loads the map of slots, or an error after limit. The

@@ -50,7 +50,8 @@ func outcome(l *Limiter, key string) string {
 	if err != nil {
 		return err.Error()
 	}
-	start, w := time.Now(), httptest.NewRecorder()
+	start := time.Now()
+	w := httptest.NewRecorder()
 	m.Handler(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/", nil))
 	text := map[int]string{http.StatusOK: "passes", http.StatusServiceUnavailable: "refused"}[w.Code]
 	if failure == nil && w.Code == http.StatusOK {
