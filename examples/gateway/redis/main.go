@@ -64,14 +64,18 @@ func parse(address string) (*redis.UniversalOptions, error) {
 		if err != nil {
 			return nil, fmt.Errorf("-redis: %w", err)
 		}
-		o.Addrs, o.DB, o.TLSConfig = []string{parsed.Addr}, parsed.DB, parsed.TLSConfig
-		o.Username, o.Password = parsed.Username, parsed.Password
+		o.Addrs = []string{parsed.Addr}
+		o.DB = parsed.DB
+		o.TLSConfig = parsed.TLSConfig
+		o.Username = parsed.Username
+		o.Password = parsed.Password
 	}
 	o.ContextTimeoutEnabled = true // lets the calling goroutine make the request itself
 	o.DisableIdentity = true       // saves a round trip for each new connection
 	// The client does not repeat commands, because a repeated one might be charged twice, and
 	// a request must not wait long for a Redis that is down.
-	o.MaxRetries, o.DialerRetries = -1, 1
+	o.MaxRetries = -1
+	o.DialerRetries = 1
 	return o, nil
 }
 

@@ -94,7 +94,8 @@ func TestFourGateways(t *testing.T) {
 // applies its share of the limit instead. A rule with "open": true lets requests pass.
 func TestRedisIsDown(t *testing.T) {
 	store := miniredis.RunT(t)
-	url, shared := start(t, "-redis", "redis://"+store.Addr()+"/0"), start(t, "-redis", store.Addr(), "-fallback", "0.25")
+	url := start(t, "-redis", "redis://"+store.Addr()+"/0")
+	shared := start(t, "-redis", store.Addr(), "-fallback", "0.25")
 	assert.Equal(t, 200, get(t, url))
 	store.Close()
 	assert.Equal(t, 503, get(t, url))

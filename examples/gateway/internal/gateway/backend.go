@@ -17,9 +17,9 @@ type backend struct {
 	name   string // its URL, for the log and for the ring
 	weight int
 
-	health  // guarded by the pool's lock
-	busy    atomic.Int64
-	current int // used by the weighted balancer
+	health               // guarded by the pool's lock
+	busy    atomic.Int64 // requests in progress, counted by the balancer least
+	current int          // credit in the rounds of the balancer weighted
 }
 
 func parseBackends(flags []string) ([]*backend, error) {
@@ -66,7 +66,7 @@ func parseBackend(s string) (*backend, error) {
 type pool struct {
 	all       []*backend
 	balance   balancer
-	threshold int
+	threshold int // results in a row after which a backend counts as up or down
 	log       *log.Logger
 
 	mu sync.Mutex // guards each health and calls of balance.alive

@@ -32,13 +32,14 @@ var balancers = map[string]func(trust []netip.Prefix) balancer{
 func balancerNames() []string { return slices.Sorted(maps.Keys(balancers)) }
 
 func newBalancer(name string, trust []netip.Prefix) (balancer, error) {
-	make, ok := balancers[name]
+	newOne, ok := balancers[name]
 	if !ok {
 		return nil, fmt.Errorf("-balance is %q, want %s", name, strings.Join(balancerNames(), ", "))
 	}
-	return make(trust), nil
+	return newOne(trust), nil
 }
 
+// nothing is the release function of balancers that do not count requests.
 func nothing() {}
 
 // roundRobin uses the backends in turn.
@@ -99,13 +100,14 @@ func (x *weighted) acquire(*http.Request) (best *backend, release func()) {
 type least struct {
 	mu   sync.Mutex
 	live []*backend
-	next int
+	next int // index in live at which the next search begins
 }
 
 func (x *least) alive(backends []*backend) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.live, x.next = backends, 0
+	x.live = backends
+	x.next = 0
 }
 
 func (x *least) acquire(*http.Request) (best *backend, release func()) {
@@ -114,8 +116,11 @@ func (x *least) acquire(*http.Request) (best *backend, release func()) {
 	at := 0
 	for i := range x.live {
 		j := (x.next + i) % len(x.live)
-		if b := x.live[j]; best == nil || b.busy.Load()*int64(best.weight) < best.busy.Load()*int64(b.weight) {
-			best, at = b, j
+		b := x.live[j]
+		// This compares busy/weight of both backends without a division.
+		if best == nil || b.busy.Load()*int64(best.weight) < best.busy.Load()*int64(b.weight) {
+			best = b
+			at = j
 		}
 	}
 	if best == nil {

@@ -84,7 +84,8 @@ func TestLeast(t *testing.T) {
 	var releases []func()
 	for range 8 { // the requests stay open, and b has twice the weight
 		b, release := x.acquire(nil)
-		got, releases = append(got, b.url.Host), append(releases, release)
+		got = append(got, b.url.Host)
+		releases = append(releases, release)
 	}
 	assert.Equal(t, "a b c b c a b b", strings.Join(got, " "))
 	releases[5]()
@@ -154,8 +155,8 @@ func TestBounded(t *testing.T) {
 	for i := range 200 {
 		b, release := x.acquire(from("192.0.2.1", "/hot"))
 		load[b]++
-		most := math.Ceil(loadFactor * float64(i+1) * float64(b.weight) / 4)
-		assert.LessOrEqual(t, float64(load[b]), most)
+		bound := math.Ceil(loadFactor * float64(i+1) * float64(b.weight) / 4)
+		assert.LessOrEqual(t, float64(load[b]), bound)
 		releases = append(releases, release)
 	}
 	assert.Len(t, load, 3, "a hot path is served by all")

@@ -23,7 +23,10 @@ func (o *options) parse(args []string, errs io.Writer) error {
 	flags := flag.NewFlagSet("gateway", flag.ContinueOnError)
 	flags.SetOutput(errs)
 	list := func(to *[]string) func(string) error {
-		return func(s string) error { *to = append(*to, s); return nil }
+		return func(s string) error {
+			*to = append(*to, s)
+			return nil
+		}
 	}
 	flags.StringVar(&o.listen, "listen", "localhost:8080", "serve at this `address`")
 	flags.Func("backend", "forward requests to this `URL`, which may end in ,weight=N; repeat the flag for more backends", list(&o.backends))
@@ -41,6 +44,7 @@ func (o *options) parse(args []string, errs io.Writer) error {
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
+
 	switch {
 	case flags.NArg() > 0:
 		return fmt.Errorf("arguments are %q, want only flags", flags.Args())

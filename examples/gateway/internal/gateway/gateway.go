@@ -53,7 +53,9 @@ func (p Program) Run(ctx context.Context, args []string, out io.Writer) error {
 	if len(o.backends) == 0 {
 		return demo(ctx, out)
 	}
-	store, logger := Local, log.New(out, "gateway: ", 0)
+
+	logger := log.New(out, "gateway: ", 0)
+	store := Local
 	if o.redis != "" {
 		if p.Redis == nil {
 			return errors.New("-redis needs a client for Redis, which this program does not have: go run ./examples/gateway/redis")
@@ -65,6 +67,7 @@ func (p Program) Run(ctx context.Context, args []string, out io.Writer) error {
 		defer closer.Close()
 		store = remote
 	}
+
 	rules, err := readRules(o.rules)
 	if err != nil {
 		return err
@@ -109,19 +112,25 @@ func (o options) gateway(store Store, logger *log.Logger, transport http.RoundTr
 	if err := l.load(rules); err != nil {
 		return nil, fmt.Errorf("rules: %w", err)
 	}
-	return &gateway{options: o, log: logger, pool: p, limits: l, text: rules, client: &http.Client{
-		Transport:     transport,
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }, // a redirect is an answer of a healthy backend
-	}}, nil
+	client := &http.Client{
+		Transport: transport,
+		// A redirect is an answer of a healthy backend.
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+	return &gateway{options: o, log: logger, pool: p, limits: l, text: rules, client: client}, nil
 }
 
 // dialTimeout is the longest time to connect to a backend.
 const dialTimeout = 2 * time.Second
 
+// transport returns the transport for requests to backends.
 func (o options) transport() *http.Transport {
 	return &http.Transport{
-		DialContext:         (&net.Dialer{Timeout: dialTimeout}).DialContext,
-		TLSHandshakeTimeout: dialTimeout, ResponseHeaderTimeout: o.timeout,
-		MaxIdleConnsPerHost: 100, IdleConnTimeout: 90 * time.Second, ForceAttemptHTTP2: true,
+		DialContext:           (&net.Dialer{Timeout: dialTimeout}).DialContext,
+		TLSHandshakeTimeout:   dialTimeout,
+		ResponseHeaderTimeout: o.timeout,
+		MaxIdleConnsPerHost:   100,
+		IdleConnTimeout:       90 * time.Second,
+		ForceAttemptHTTP2:     true,
 	}
 }

@@ -27,7 +27,8 @@ func (h *health) observe(ok bool, threshold int) (changed bool) {
 	if h.run < threshold {
 		return false
 	}
-	h.up, h.run = ok, 0
+	h.up = ok
+	h.run = 0
 	return true
 }
 

@@ -32,11 +32,13 @@ func keyFunc(per string, trust []netip.Prefix) (httplimit.KeyFunc, error) {
 	var keys []httplimit.KeyFunc
 	for part := range strings.SplitSeq(per, "+") {
 		kind, name, named := strings.Cut(part, ":")
-		kind, name = strings.ToLower(strings.TrimSpace(kind)), strings.TrimSpace(name)
-		if needs := kind != "ip" && kind != "all"; named != needs || named && name == "" {
+		kind = strings.ToLower(strings.TrimSpace(kind))
+		name = strings.TrimSpace(name)
+		needsName := kind != "ip" && kind != "all"
+		if named != needsName || named && name == "" {
 			return nil, badKey(per)
 		}
-		if (kind == "header" || kind == "cookie") && (&http.Cookie{Name: name}).Valid() != nil { // both names are tokens
+		if (kind == "header" || kind == "cookie") && (&http.Cookie{Name: name}).Valid() != nil { // the name of a header has the same syntax as that of a cookie
 			return nil, fmt.Errorf("per is %q, but no request has a %s named %q", per, kind, name)
 		}
 		switch kind {
@@ -93,7 +95,8 @@ func keyByField(name, mediaType string, field func(body []byte, name string) (st
 		if err != nil {
 			return "", err
 		}
-		if value = strings.ToLower(strings.TrimSpace(value)); value == "" {
+		value = strings.ToLower(strings.TrimSpace(value))
+		if value == "" {
 			return "", fmt.Errorf("field %s is missing", name)
 		}
 		return value, nil

@@ -28,9 +28,9 @@ type limits struct {
 	store Store
 	trust []netip.Prefix
 	next  http.Handler
-	now   atomic.Pointer[router]
+	now   atomic.Pointer[router] // the current rules, which load replaces
 
-	loading sync.Mutex
+	loading sync.Mutex        // held by load, and guards live
 	live    map[string]*limit // by name
 }
 
@@ -47,6 +47,7 @@ func newLimits(store Store, trust []netip.Prefix, next http.Handler) *limits {
 
 func (x *limits) ServeHTTP(w http.ResponseWriter, r *http.Request) { x.now.Load().ServeHTTP(w, r) }
 
+// count returns the number of rules in force.
 func (x *limits) count() int {
 	x.loading.Lock()
 	defer x.loading.Unlock()
@@ -64,6 +65,7 @@ func (x *limits) load(text []byte) error {
 	if err != nil {
 		return err
 	}
+
 	live := map[string]*limit{}
 	var chain []*limit
 	var changes []func() error
@@ -82,6 +84,7 @@ func (x *limits) load(text []byte) error {
 	if err != nil {
 		return err
 	}
+
 	for _, change := range changes { // after all rules have been checked
 		if err := change(); err != nil {
 			return err
@@ -111,6 +114,7 @@ func (x *limits) limit(r rule) (_ *limit, change func() error, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
+
 	// A new decider is created in any case, because that checks the limits.
 	l := &limit{rule: r}
 	l.decider, err = x.store(r.Name, limits)
@@ -123,9 +127,11 @@ func (x *limits) limit(r rule) (_ *limit, change func() error, err error) {
 		case old.Limit == r.Limit:
 			l.decider = old.decider
 		case local && len(limits) == 1 && len(k.Limits()) == 1:
-			l.decider, change = k, func() error { return k.SetLimit(limits[0]) }
+			l.decider = k
+			change = func() error { return k.SetLimit(limits[0]) }
 		}
 	}
-	l.middleware, err = httplimit.New(l.decider, append(opts, httplimit.WithKey(key), httplimit.WithPolicy(r.names(len(limits))...))...)
+	opts = append(opts, httplimit.WithKey(key), httplimit.WithPolicy(r.names(len(limits))...))
+	l.middleware, err = httplimit.New(l.decider, opts...)
 	return l, change, err
 }

@@ -88,7 +88,8 @@ func TestRules(t *testing.T) {
 }
 
 func TestAtOnce(t *testing.T) {
-	arrived, finish := make(chan struct{}), make(chan struct{})
+	arrived := make(chan struct{})
+	finish := make(chan struct{})
 	f := newFront(t, options{}, `[{"name": "export", "pattern": "/export", "per": "ip", "limit": "100/s", "at_once": 1}]`, func(http.ResponseWriter, *http.Request) {
 		arrived <- struct{}{}
 		<-finish
@@ -257,7 +258,8 @@ func TestReload(t *testing.T) {
 func TestWatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, said := limited(t, noRules)
-		g.text, g.rules = []byte(noRules), filepath.Join(t.TempDir(), "rules.json")
+		g.text = []byte(noRules)
+		g.rules = filepath.Join(t.TempDir(), "rules.json")
 		write := func(text string) { require.NoError(t, os.WriteFile(g.rules, []byte(text), 0o600)) }
 		write(noRules)
 		ctx, cancel := context.WithCancel(t.Context())

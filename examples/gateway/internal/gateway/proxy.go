@@ -69,6 +69,7 @@ func (x *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	unavailable(w)
 }
 
+// try forwards r to one backend. The backend of the attempt is nil if none is up.
 func (x *proxy) try(w http.ResponseWriter, r *http.Request, body *unread) *attempt {
 	b, release := x.pool.balance.acquire(r)
 	a := &attempt{backend: b}

@@ -42,12 +42,14 @@ func newFront(t *testing.T, o options, rules string, handlers ...http.HandlerFun
 	if o.balance == "" {
 		o.balance = "roundrobin"
 	}
-	o.threshold, o.interval = 2, time.Second
+	o.threshold = 2
+	o.interval = time.Second
 	transport := o.transport()
 	t.Cleanup(transport.CloseIdleConnections)
 	g, err := o.gateway(Local, log.New(&f.said, "", 0), transport, []byte(rules))
 	require.NoError(t, err)
-	f.gateway, f.server = g, httptest.NewServer(g.limits)
+	f.gateway = g
+	f.server = httptest.NewServer(g.limits)
 	t.Cleanup(f.server.Close)
 	return f
 }

@@ -13,9 +13,9 @@ import (
 
 // router applies the rules of the most specific pattern that matches a request.
 type router struct {
-	patterns *http.ServeMux
-	chains   map[string]http.Handler
-	rest     http.Handler // for requests that match no pattern
+	patterns *http.ServeMux          // finds the pattern of a request
+	chains   map[string]http.Handler // the middlewares of each pattern
+	rest     http.Handler            // for requests that match no pattern
 }
 
 func newRouter(chain []*limit, next http.Handler) (_ *router, err error) {
@@ -24,7 +24,7 @@ func newRouter(chain []*limit, next http.Handler) (_ *router, err error) {
 			err = fmt.Errorf("%v", reason)
 		}
 	}()
-	x := &router{http.NewServeMux(), map[string]http.Handler{}, next}
+	x := &router{patterns: http.NewServeMux(), chains: map[string]http.Handler{}, rest: next}
 	for _, l := range slices.Backward(chain) { // the first rule of a pattern is the outermost handler
 		patterns, err := httplimit.MuxPatterns(l.Pattern)
 		if err != nil {

@@ -34,7 +34,7 @@ type rule struct {
 	Mode    string `json:"mode"`    // "hard", which is also "", "soft", "shadow" or "delay"
 	Extra   string `json:"extra"`   // for mode soft: requests beyond Limit that pass with a mark
 	Delay   string `json:"delay"`   // for mode delay: the longest wait, for time.ParseDuration
-	AtOnce  int    `json:"at_once"` // most requests of all clients at the same time; more get 503; 0 is no limit
+	AtOnce  int    `json:"at_once"` // largest number of requests of all clients at the same time; more get 503; 0 is no limit
 	Open    bool   `json:"open"`    // lets requests pass while Redis does not answer, unless there is -fallback
 }
 

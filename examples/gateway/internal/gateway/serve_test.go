@@ -21,7 +21,10 @@ import (
 // serving starts a gateway. stop stops it and returns the result of serve.
 func serving(t *testing.T, o options, store Store, rules string) (url string, said *notes, stop func() error) {
 	t.Helper()
-	o.balance, o.threshold, o.interval, o.poll = "roundrobin", 2, time.Hour, time.Hour
+	o.balance = "roundrobin"
+	o.threshold = 2
+	o.interval = time.Hour
+	o.poll = time.Hour
 	said = &notes{}
 	transport := o.transport()
 	g, err := o.gateway(store, log.New(said, "", 0), transport, []byte(rules))
@@ -46,7 +49,8 @@ func backendOf(t *testing.T, h http.HandlerFunc) []string {
 
 // When the gateway stops, it finishes current requests and accepts no new ones.
 func TestGracefulStop(t *testing.T) {
-	arrived, finish := make(chan struct{}), make(chan struct{})
+	arrived := make(chan struct{})
+	finish := make(chan struct{})
 	slow := func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/slow" {
 			close(arrived)

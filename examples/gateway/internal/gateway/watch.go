@@ -15,7 +15,8 @@ func (g *gateway) watch(ctx context.Context) {
 	}
 	tick := time.NewTicker(g.poll)
 	defer tick.Stop()
-	last, missing := g.text, false
+	last := g.text
+	missing := false // the last read has failed, which is logged once
 	for {
 		select {
 		case <-ctx.Done():
