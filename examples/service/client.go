@@ -58,7 +58,8 @@ func (i instance) call(ctx context.Context, apiKey, product string) string {
 // metric returns the sum of those series of a metric whose labels contain the given text.
 func (i instance) metric(ctx context.Context, name, labels string) (sum float64) {
 	for line := range strings.Lines(i.request(ctx, "", http.MethodGet, "/metrics", "")) {
-		if series, value, _ := strings.Cut(strings.TrimSpace(line), " "); strings.HasPrefix(series, name) && strings.Contains(series, labels) {
+		series, value, _ := strings.Cut(strings.TrimSpace(line), " ")
+		if strings.HasPrefix(series, name) && strings.Contains(series, labels) {
 			v, _ := strconv.ParseFloat(value, 64)
 			sum += v
 		}
@@ -66,13 +67,15 @@ func (i instance) metric(ctx context.Context, name, labels string) (sum float64)
 	return sum
 }
 
+// fleet is all instances.
 type fleet []instance
 
 // read asks n times for a price, from each instance in turn and by both protocols, and counts the answers.
 func (f fleet) read(ctx context.Context, apiKey, product string, n int) string {
 	answers := map[string]int{}
 	for i := range n {
-		if to := f[i%len(f)]; i%2 == 0 {
+		to := f[i%len(f)]
+		if i%2 == 0 {
 			answers[to.request(ctx, apiKey, http.MethodGet, "/prices/"+product, "")]++
 		} else {
 			answers[to.call(ctx, apiKey, product)]++

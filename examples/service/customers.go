@@ -17,7 +17,7 @@ type customers struct {
 	mu     sync.Mutex
 	window *hll.Window
 	stop   context.CancelFunc
-}
+} // ends the goroutine that exchanges sketches
 
 func countCustomers(client *redis.Client, instance string) (*customers, error) {
 	window, err := hll.NewWindow(14, time.Hour)
@@ -53,6 +53,7 @@ func (c *customers) estimate() uint64 {
 	return c.window.Estimate()
 }
 
+// exchange merges the sketches of all instances, and stores the result under the name of this one.
 func (c *customers) exchange(ctx context.Context, client *redis.Client, instance string) error {
 	stored, err := client.HVals(ctx, "customers").Result()
 	if err != nil {

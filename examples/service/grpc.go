@@ -41,7 +41,7 @@ func (s *service) Get(ctx context.Context, product *wrapperspb.StringValue) (*wr
 	return wrapperspb.String(price), nil
 }
 
-// The rest stands in for the code that protoc would generate from
+// The rest is what protoc would generate from
 //
 //	service Prices { rpc Get(google.protobuf.StringValue) returns (google.protobuf.StringValue); }
 

@@ -47,13 +47,14 @@ func main() {
 	}
 }
 
+// demo runs the demonstration.
 type demo struct {
 	out     io.Writer
-	program string
-	timeout time.Duration
-	stay    bool
+	program string        // the Redis to start, or "" for miniredis
+	timeout time.Duration // limit for a call to Redis
+	stay    bool          // keep serving after the demonstration
 
-	redis     string // address
+	redis     string // address of Redis
 	stopRedis func()
 	db        database
 	fleet     fleet
@@ -81,7 +82,7 @@ func (d *demo) run(ctx context.Context) (err error) {
 	plans := map[string]string{"ann": "free", "bob": "pro", "eve": "free", "joe": "free"}
 	names := []string{"a", "b", "c"}
 	for _, name := range names {
-		s, failed := newService(config{name, len(names), d.redis, d.timeout, &d.db, plans})
+		s, failed := newService(config{name: name, instances: len(names), redis: d.redis, timeout: d.timeout, db: &d.db, plans: plans})
 		if failed != nil {
 			return failed
 		}

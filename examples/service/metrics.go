@@ -43,14 +43,17 @@ func newMetrics(s *service) *metrics {
 // decided is the observer of httplimit and grpclimit. The customer is no label, because each label
 // value makes a time series.
 func (m *metrics) decided(protocol string, r ratelimit.Result, err error) {
-	outcome, by := "refused", "redis"
+	outcome := "refused"
 	if r.Allowed {
 		outcome = "allowed"
 	}
+
+	by := "redis"
 	if errors.Is(err, ratelimit.ErrDegraded) {
 		by = "fallback"
 	} else if err != nil { // no key, no plan, or a request that has ended
-		outcome, by = "error", "nobody"
+		outcome = "error"
+		by = "nobody"
 	}
 	m.decisions.WithLabelValues(protocol, outcome, by).Inc()
 }

@@ -17,10 +17,10 @@ import (
 
 // config is what an instance would read from its flags.
 type config struct {
-	name      string // stays the same across restarts
-	instances int
-	redis     string        // address
-	timeout   time.Duration // of a call to Redis
+	name      string        // stays the same across restarts
+	instances int           // number of instances that share the limits
+	redis     string        // address of Redis
+	timeout   time.Duration // limit for a call to Redis
 	db        lru.Store[string, string]
 	plans     map[string]string // the name of a plan for each API key
 }

@@ -1,5 +1,6 @@
-// Package frameworks puts httplimit in front of gin, echo, chi and fiber. docs/ratelimit.md shows
-// this code, and the tests run it on real servers.
+// Package frameworks puts httplimit in front of gin, echo, chi and fiber. The manual shows this code
+// (https://github.com/distkit/distkit/blob/main/docs/ratelimit.md), and the tests run it on real
+// servers.
 package frameworks
 
 import (
@@ -36,7 +37,8 @@ func Gin(router gin.IRoutes, limit *httplimit.Middleware) {
 // Fiber limits the routes that are added to app afterwards.
 func Fiber(app fiber.Router, limit *httplimit.Middleware) {
 	app.Use(func(c fiber.Ctx) error {
-		r, err := adaptor.ConvertRequest(c, true)
+		const forServer = true // sets RequestURI, as a server would
+		r, err := adaptor.ConvertRequest(c, forServer)
 		if err != nil {
 			return err
 		}
@@ -50,6 +52,7 @@ func Fiber(app fiber.Router, limit *httplimit.Middleware) {
 	})
 }
 
+// fiberWriter is an http.ResponseWriter that writes to the response of fiber.
 type fiberWriter struct {
 	fiber.Ctx
 	header http.Header

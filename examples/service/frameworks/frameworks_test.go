@@ -114,7 +114,9 @@ func TestRefusedRequestsDoNotReachTheHandler(t *testing.T) {
 func TestConcurrency(t *testing.T) {
 	for name, start := range servers {
 		t.Run(name, func(t *testing.T) {
-			running, finish, first := make(chan bool), make(chan bool), make(chan int)
+			running := make(chan bool)
+			finish := make(chan bool)
+			first := make(chan int)
 			url := start(t, must(httplimit.New(perDay(100), httplimit.WithConcurrency(1))), func(_, _ context.Context, id string) string {
 				if id == "slow" {
 					close(running)

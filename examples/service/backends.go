@@ -14,7 +14,7 @@ import (
 	"github.com/distkit/distkit/lru"
 )
 
-// database stands in for yours. An lru.Store needs these three methods.
+// database takes the place of yours. An lru.Store needs these three methods.
 type database struct {
 	rows  sync.Map
 	reads atomic.Int64
