@@ -23,7 +23,8 @@ func request(name string, perHour int) bar.Row {
 
 func serve(around func(http.Handler) http.Handler) bar.Op {
 	h := around(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
-	w, r := &answer{header: http.Header{}}, httptest.NewRequest(http.MethodGet, "/", nil)
+	w := &answer{header: http.Header{}}
+	r := httptest.NewRequest(http.MethodGet, "/", nil)
 	return func(int) uint64 {
 		clear(w.header)
 		h.ServeHTTP(w, r)

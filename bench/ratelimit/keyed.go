@@ -88,7 +88,8 @@ func strangers(allow limiter) bar.Op {
 }
 
 var memory = bar.Table{Name: "Bytes for each of a million keys", Rows: func() [][]string {
-	keys, row := bar.Sequence(clients), []string{}
+	keys := bar.Sequence(clients)
+	var row []string
 	for _, newLimiter := range []func() limiter{newKeyed, newMap, newSethvargo, newThrottled} {
 		row = append(row, fmt.Sprint(testkit.LiveBytes(func() any { return fill(newLimiter(), keys) })/clients))
 	}

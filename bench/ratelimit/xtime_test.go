@@ -29,7 +29,8 @@ func mismatches(steps int) (wrong int) {
 		l := ratelimit.Limit{Events: 1 + rnd.Int64N(1000), Period: time.Duration(1 + rnd.Int64N(1<<(20+rnd.IntN(20)))), Burst: 1 + rnd.Int64N(100)}
 		ours := bar.Must(ratelimit.New(l))
 		theirs := rate.NewLimiter(rate.Limit(float64(l.Events)/l.Period.Seconds()), int(l.Burst))
-		now, mean := epoch, int64(l.Period)/l.Events+1
+		now := epoch
+		mean := int64(l.Period)/l.Events + 1
 		slack := 2*time.Microsecond + time.Duration(mean/1_000_000)
 		for range 100 {
 			done++
@@ -44,7 +45,8 @@ func mismatches(steps int) (wrong int) {
 					break // the states differ after this decision
 				}
 			} else {
-				r, s := ours.ReserveAt(now, n), theirs.ReserveN(now, int(n))
+				r := ours.ReserveAt(now, n)
+				s := theirs.ReserveN(now, int(n))
 				if off := r.DelayFrom(now) - s.DelayFrom(now); r.OK() != s.OK() || off < -slack || off > slack {
 					wrong++
 					break

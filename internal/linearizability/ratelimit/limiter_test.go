@@ -30,7 +30,8 @@ type client struct {
 }
 
 func (c *client) do(o op) (out outcome) {
-	l, at := c.limiter(o.key), epoch.Add(time.Duration(o.at))
+	l := c.limiter(o.key)
+	at := epoch.Add(time.Duration(o.at))
 	switch o.kind {
 	case opTake:
 		out.result = l.TakeAt(at, o.n)
@@ -147,7 +148,8 @@ func TestLimiterIsLinearizable(t *testing.T) {
 // without debt.
 func TestKeyedIsLinearizable(t *testing.T) {
 	kinds := []opKind{opTake, opTake, opTakeUpTo, opPeek, opReserve, opCancel, opSetLimit}
-	met, reclaimed := 0, uint64(0)
+	met := 0
+	reclaimed := uint64(0)
 	for seed := range uint64(40) {
 		rnd := rand.New(rand.NewPCG(seed, 2))
 		k := must(ratelimit.NewKeyed(modelLimits[0]))

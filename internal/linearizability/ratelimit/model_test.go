@@ -106,7 +106,9 @@ func (s bucketState) step(o op) (bucketState, outcome) {
 			s.full = max(s.full, 2*o.at) + o.n*s.token()
 			act := max(o.at, nanoseconds(s.full-s.size()))
 			out.delay = time.Duration(act - o.at)
-			s.reserved[o.client].act, s.reserved[o.client].n, s.reserved[o.client].era = act, o.n, s.era
+			s.reserved[o.client].act = act
+			s.reserved[o.client].n = o.n
+			s.reserved[o.client].era = s.era
 		}
 	case opCancel:
 		if r := s.reserved[o.client]; r.n > 0 && r.act >= o.at && r.era == s.era {
@@ -114,7 +116,9 @@ func (s bucketState) step(o op) (bucketState, outcome) {
 		}
 		s.reserved[o.client].n = 0
 	case opReset:
-		s.full, s.former, s.gaps = unused, [8]formerState{}, [64]gap{}
+		s.full = unused
+		s.former = [8]formerState{}
+		s.gaps = [64]gap{}
 		s.era++
 	case opSetLimit:
 		s.setLimit(o.at, o.limit)
@@ -156,7 +160,8 @@ func (s *bucketState) cancel(at, act, n int64) {
 		if later < g.units {
 			g = gap{g.start, later, g.units - later, nanoseconds(s.full - s.size())}
 		}
-		s.full, gaps = s.full-g.given, []gap{g}
+		s.full = s.full - g.given
+		gaps = []gap{g}
 	default:
 		gaps = append([]gap{g}, gaps...)
 		slices.SortStableFunc(gaps, func(a, b gap) int { return cmp.Compare(a.start, b.start) })
@@ -169,11 +174,13 @@ func (s *bucketState) cancel(at, act, n int64) {
 				units += g.units
 			}
 			if s.full+given-units <= gaps[i].start {
-				s.full, gaps = s.full-units, gaps[:i]
+				s.full = s.full - units
+				gaps = gaps[:i]
 			}
 		}
 	}
-	s.gaps, s.gapsOf = [64]gap{}, s.limit
+	s.gaps = [64]gap{}
+	s.gapsOf = s.limit
 	copy(s.gaps[:], gaps)
 }
 
@@ -184,7 +191,8 @@ func (s *bucketState) setLimit(at int64, limit ratelimit.Limit) {
 	if limit == last.limit {
 		return
 	}
-	s.limit, s.full = limit, unused
+	s.limit = limit
+	s.full = unused
 	if left := floorDiv(last.left(at)*s.token(), last.token()); last.full > 2*at && left < s.size() {
 		s.full = 2*at + s.size() - left
 	}
@@ -260,9 +268,13 @@ func (s windowState) step(o op) (windowState, bool, int64) {
 	index, into := o.at/period, o.at%period
 	switch {
 	case index == s.index+1:
-		s.index, s.prev, s.cur = index, s.cur, 0
+		s.index = index
+		s.prev = s.cur
+		s.cur = 0
 	case index > s.index:
-		s.index, s.prev, s.cur = index, 0, 0
+		s.index = index
+		s.prev = 0
+		s.cur = 0
 	case index < s.index: // a time before the newest window counts as the beginning of that window
 		into = 0
 	}
