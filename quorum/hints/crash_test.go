@@ -124,7 +124,8 @@ func TestDamage(t *testing.T) {
 			require.Len(t, pending(l, "owner"), sound, "byte %d", at)
 			require.Equal(t, sound+1, l.Stats().Hints)
 			require.EqualValues(t, 3-sound, l.Stats().Damaged)
-			if err := l.Close(); sound < 3 {
+			err := l.Close()
+			if sound < 3 {
 				require.ErrorIs(t, err, hints.ErrCorrupt)
 			}
 		}

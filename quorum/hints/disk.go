@@ -18,7 +18,7 @@ var (
 
 const sectorSize = 512
 
-// badSector reports whether a read has failed because of the place that it reads.
+// badSector reports whether a read has failed because the disk cannot read that part of the file.
 func badSector(err error) bool { return errors.Is(err, syscall.EIO) }
 
 // readFile returns the content of a file, with zeros for sectors that cannot be read. whole
@@ -33,13 +33,16 @@ func readFile(path string) (data []byte, whole bool, err error) {
 	if err != nil {
 		return nil, false, err
 	}
-	data, whole = make([]byte, info.Size()), true
+
+	data = make([]byte, info.Size())
+	whole = true
 	for at := 0; at < len(data); {
 		n, err := readAt(f, data[at:], int64(at))
 		at += n
 		switch {
 		case badSector(err):
-			at, whole = at-at%sectorSize+sectorSize, false
+			at += sectorSize - at%sectorSize
+			whole = false
 		case err == io.EOF:
 			return data[:at], whole, nil
 		case err != nil:

@@ -60,18 +60,18 @@ type Store interface {
 
 // Stats has the size of a store and the counts since it was made.
 type Stats struct {
-	Hints     int    // stored now
-	Owners    int    // with hints
-	Bytes     int64  // of memory, or of the segment files
-	Stored    uint64 // accepted
-	Delivered uint64 // deleted by Done
-	Expired   uint64 // deleted because they were too old
-	Refused   uint64 // because of a limit or an unknown owner
+	Hints     int    // hints that are stored now
+	Owners    int    // nodes that have hints now
+	Bytes     int64  // the size of the hints in memory, or of the segment files
+	Stored    uint64 // hints that were accepted
+	Delivered uint64 // hints that Done has deleted
+	Expired   uint64 // hints that were deleted because they were too old
+	Refused   uint64 // hints that were refused because of a limit or an unknown owner
 	Damaged   uint64 // records that were found damaged; an estimate if their ids do not tell
 	Newer     uint64 // files that only a newer release can read
 
-	Undelivered uint64 // given up after too many attempts, see WithDeadLetters
-	Dropped     uint64 // deleted by Drop
+	Undelivered uint64 // hints that were given up after too many attempts; see WithDeadLetters
+	Dropped     uint64 // hints that Drop has deleted
 }
 
 // checkHint returns an error for a hint that no store accepts.

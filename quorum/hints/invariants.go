@@ -7,12 +7,14 @@ import (
 
 // checkInvariants adds up the hints of all owners. The caller holds the mutex.
 func (m *Memory) checkInvariants() error {
-	waiting, bytes := 0, int64(0)
+	var waiting int
+	var bytes int64
 	for owner, q := range m.queues {
 		if len(q.hints) != len(q.gone) || q.waiting == 0 || q.gone[0] {
 			return fmt.Errorf("queue of %q has %d hints, %d marks and %d hints that wait", owner, len(q.hints), len(q.gone), q.waiting)
 		}
-		last, own := uint64(0), 0
+		var last uint64
+		own := 0
 		for i, h := range q.hints {
 			if h.ID <= last || h.ID > m.last {
 				return fmt.Errorf("hint %d of %q follows %d, the last of all is %d", h.ID, owner, last, m.last)
@@ -60,19 +62,23 @@ func (l *Log) checkChange() error {
 
 // checkInvariants adds up the records of all segments. The caller holds the mutex.
 func (l *Log) checkInvariants() error {
-	waiting, bytes := 0, int64(0)
+	var waiting int
+	var bytes int64
 	for owner, segments := range l.owners {
 		last := uint64(0)
 		for i, s := range segments {
 			if i < len(segments)-1 && !s.full {
 				return fmt.Errorf("segment %d of %d of %q is still appended to", i, len(segments), owner)
 			}
-			own, end := 0, int64(headerSize)
+			own := 0
+			end := int64(headerSize)
 			for _, e := range s.entries {
-				if e.id <= last || e.id >= l.next || e.at < end || e.at > end && !s.full { // Open leaves gaps where there is damage
+				// Open leaves gaps where there is damage, and marks such a segment as full.
+				if e.id <= last || e.id >= l.next || e.at < end || e.at > end && !s.full {
 					return fmt.Errorf("hint %d of %q is at byte %d, after hint %d that ends at %d; the next of all is %d", e.id, owner, e.at, last, end, l.next)
 				}
-				last, end = e.id, end+int64(e.size)
+				last = e.id
+				end += int64(e.size)
 				if !e.done {
 					own++
 				}
@@ -80,7 +86,8 @@ func (l *Log) checkInvariants() error {
 			if own != s.waiting || end != s.size {
 				return fmt.Errorf("%d hints of %q wait in %d bytes, but %d in %d bytes are counted", own, owner, end, s.waiting, s.size)
 			}
-			waiting, bytes = waiting+own, bytes+s.size
+			waiting += own
+			bytes += s.size
 		}
 	}
 	if l.stats.Hints != waiting || l.stats.Bytes != bytes {

@@ -13,6 +13,7 @@ import (
 // fileName returns the name of a file. id is the first id that is or may be in it.
 func fileName(id uint64, suffix string) string { return fmt.Sprintf("%016x%s", id, suffix) }
 
+// parseName is the inverse of fileName.
 func parseName(name, suffix string) (id uint64, ok bool) {
 	digits, ok := strings.CutSuffix(name, suffix)
 	if !ok || len(digits) != 16 || strings.ToLower(digits) != digits {
@@ -28,19 +29,27 @@ func (l *Log) load() error {
 	if err != nil {
 		return err
 	}
+
+	// The list is in the order of the names, and therefore of the ids.
 	var segments, notes, marks []string
-	for _, file := range list { // in the order of the names, and therefore of the ids
+	for _, file := range list {
+		if !file.Type().IsRegular() {
+			continue
+		}
 		name := file.Name()
-		for suffix, into := range map[string]*[]string{segmentSuffix: &segments, notesSuffix: &notes, markSuffix: &marks} {
-			if id, ok := parseName(name, suffix); ok && file.Type().IsRegular() {
-				*into = append(*into, name)
-				if suffix == segmentSuffix {
-					id++
-				}
-				l.next = max(l.next, id)
-			}
+		if id, ok := parseName(name, segmentSuffix); ok {
+			segments = append(segments, name)
+			l.next = max(l.next, id+1)
+		} else if id, ok := parseName(name, notesSuffix); ok {
+			notes = append(notes, name)
+			l.next = max(l.next, id)
+		} else if id, ok := parseName(name, markSuffix); ok {
+			marks = append(marks, name)
+			l.next = max(l.next, id)
 		}
 	}
+
+	// Only the last mark counts. A crash in keepNext may have left an earlier one.
 	for i, name := range marks {
 		if i == len(marks)-1 {
 			l.mark = name
@@ -53,7 +62,8 @@ func (l *Log) load() error {
 			return err
 		}
 	}
-	for _, name := range notes { // delete notes whose segment was deleted before a crash
+	// Delete the notes whose segment was deleted just before a crash.
+	for _, name := range notes {
 		if !slices.Contains(segments, strings.TrimSuffix(name, notesSuffix)+segmentSuffix) {
 			if err := os.Remove(filepath.Join(l.dir, name)); err != nil {
 				return err
@@ -72,8 +82,10 @@ func (l *Log) loadSegment(name string) error {
 		return err
 	}
 	firstID, _ := parseName(name, segmentSuffix)
-	header, ours := segmentHeader, segmentHeader
+	// A header that differs from ours only in the version belongs to a newer release.
+	header := segmentHeader
 	copy(header[:], data)
+	ours := segmentHeader
 	ours[versionAt] = header[versionAt]
 	if header == ours && header != segmentHeader {
 		l.stats.Newer++
@@ -81,6 +93,7 @@ func (l *Log) loadSegment(name string) error {
 		l.next = max(l.next, firstID+idSpan)
 		return nil
 	}
+
 	runs := genuine(findRuns(data), len(data), firstID, func(owner string) uint64 {
 		if later := l.owners[owner]; len(later) > 0 {
 			return later[0].entries[0].id
@@ -88,23 +101,27 @@ func (l *Log) loadSegment(name string) error {
 		return firstID + idSpan
 	})
 	lost := countLost(runs, data, firstID)
-	if header != segmentHeader || !whole {
+	damaged := header != segmentHeader || !whole
+	if damaged {
 		lost = max(lost, 1)
 	}
 	l.stats.Damaged += lost
 	if len(runs) == 0 {
-		if header != segmentHeader || !whole { // somebody may want to look at it
-			return nil
+		if damaged {
+			return nil // the file stays, because somebody may want to examine it
 		}
 		return os.Remove(s.path)
 	}
+
 	for _, r := range runs {
-		s.entries, s.size = append(s.entries, r.entries...), r.end()
+		s.entries = append(s.entries, r.entries...)
+		s.size = r.end()
 		if r.latest.After(s.latest) {
 			s.latest = r.latest
 		}
 	}
-	s.waiting, s.synced = len(s.entries), s.size
+	s.waiting = len(s.entries)
+	s.synced = s.size
 	if whole && s.size < int64(len(data)) {
 		if err := os.Truncate(s.path, s.size); err != nil {
 			return err
@@ -113,6 +130,7 @@ func (l *Log) loadSegment(name string) error {
 	if err := l.loadNotes(s); err != nil {
 		return err
 	}
+
 	owner := runs[0].owner
 	l.next = max(l.next, s.entries[len(s.entries)-1].id+1)
 	l.stats.Bytes += s.size
@@ -134,6 +152,8 @@ func (l *Log) loadNotes(s *segment) error {
 	if err != nil {
 		return err
 	}
+
+	// Behind a damaged note, every offset is tried.
 	end := 0
 	for at := headerSize; at+noteSize <= len(data); at++ {
 		payload, _, ok := unframe(data[at : at+noteSize])

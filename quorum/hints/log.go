@@ -34,13 +34,13 @@ type Log struct {
 	paces paces
 
 	mu     sync.Mutex
-	next   uint64 // id of the next hint
-	owners map[string][]*segment
-	mark   string // name of the file that stores next if no segment does
+	next   uint64                // the id of the next hint
+	owners map[string][]*segment // the segments of each owner, oldest first
+	mark   string                // the name of the empty file that preserves next; see keepNext
 	stats  Stats
-	timer  *time.Timer // for WithSync(> 0), runs while something is not synced
-	failed error       // first error of a sync in the background
-	closed bool
+	timer  *time.Timer // with a positive WithSync, pending while something is not synced
+	failed error       // the first error that no caller could be given; Close returns it
+	closed bool        // set by Close
 }
 
 // Open opens the store in dir, and creates the directory durably if it does not exist. If a
@@ -54,7 +54,7 @@ func Open(dir string, opts ...Option) (*Log, error) {
 	if err := options.Apply("hints", "Open", &l.config, &l.given, nil, 0, opts); err != nil {
 		return nil, err
 	}
-	if err := makeDir(dir, l.config.sync >= 0); err != nil {
+	if err := makeDir(dir, l.durable()); err != nil {
 		return nil, fmt.Errorf("hints: %w", err)
 	}
 	if err := l.load(); err != nil {
@@ -83,7 +83,7 @@ func (l *Log) PutAt(now time.Time, h Hint) error {
 			l.expired(owner, n)
 		}
 	}
-	if err != nil || l.config.sync != 0 {
+	if err != nil || l.syncEvery != 0 {
 		return err
 	}
 	if err := s.sync(end); err != nil {
@@ -92,8 +92,8 @@ func (l *Log) PutAt(now time.Time, h Hint) error {
 	return nil
 }
 
-// put appends the record. It returns its segment, and the offset up to which the segment
-// must be synced.
+// put appends the record of a hint. It returns the segment, the offset up to which the segment
+// must be synced, and how many hints of each owner were deleted to make room.
 func (l *Log) put(now time.Time, h Hint, known bool) (s *segment, end int64, expired map[string]int, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -104,7 +104,9 @@ func (l *Log) put(now time.Time, h Hint, known bool) (s *segment, end int64, exp
 		l.stats.Refused++
 		return nil, 0, nil, fmt.Errorf("hints: owner %q is not known", h.Owner)
 	}
-	h.ID, h.At = l.next, now
+
+	h.ID = l.next
+	h.At = now
 	record := appendHint(nil, h)
 	size := int64(len(record))
 	if size > math.MaxInt32-headerSize {
@@ -118,16 +120,19 @@ func (l *Log) put(now time.Time, h Hint, known bool) (s *segment, end int64, exp
 		l.stats.Refused++
 		return nil, 0, expired, ErrFull
 	}
+
 	if s, err = l.active(h.Owner); err != nil {
 		return nil, 0, expired, fmt.Errorf("hints: %w", err)
 	}
 	if _, err := s.file.WriteAt(record, s.size); err != nil {
-		if s.file.Truncate(s.size) != nil { // otherwise, it is truncated when the store is opened again
+		if s.file.Truncate(s.size) != nil {
+			// Part of the record stays until the next Open, so nothing may follow it or share its id.
 			s.full = true
 			l.next++
 		}
 		return nil, 0, expired, fmt.Errorf("hints: %w", err)
 	}
+
 	s.entries = append(s.entries, entry{id: h.ID, at: s.size, size: int32(size)})
 	s.size += size
 	s.waiting++
@@ -138,13 +143,14 @@ func (l *Log) put(now time.Time, h Hint, known bool) (s *segment, end int64, exp
 	l.stats.Bytes += size
 	l.stats.Hints++
 	l.stats.Stored++
-	l.soon()
+	l.scheduleSync()
 	if invariants.Enabled {
 		invariants.Check("hints.Log", l.checkPut(h.Owner, s))
 	}
 	return s, s.size, expired, nil
 }
 
+// fits reports whether the limits allow a record of this size, even if it needs a new segment.
 func (l *Log) fits(owner string, size int64) bool {
 	return headerSize+size+l.stats.Bytes <= l.total && headerSize+size+l.bytes(owner) <= l.perOwner
 }
@@ -164,15 +170,17 @@ func (l *Log) active(owner string) (*segment, error) {
 		if !s.full && !s.broken.Load() && s.size < l.segmentBytes() {
 			return s, nil
 		}
-		l.fail(s.retire(l.config.sync >= 0))
+		l.fail(s.retire(l.durable()))
 	}
+
 	s := &segment{path: filepath.Join(l.dir, fileName(l.next, segmentSuffix))}
 	if err := s.create(); err != nil {
 		return nil, err
 	}
-	if l.config.sync >= 0 {
+	if l.durable() {
 		if err := syncDir(l.dir); err != nil {
-			return nil, errors.Join(err, s.remove()) // or the next call could not create it
+			// The file must go, or the next call could not create it.
+			return nil, errors.Join(err, s.remove())
 		}
 	}
 	l.stats.Bytes += s.size
@@ -194,10 +202,10 @@ func (l *Log) Owners() []string {
 	return names
 }
 
-// soon starts the timer for the next sync, if it is not running.
-func (l *Log) soon() {
-	if l.config.sync > 0 && l.timer == nil {
-		l.timer = time.AfterFunc(l.config.sync, l.flush)
+// scheduleSync starts the timer for the next sync, if it is not running. The mutex is held.
+func (l *Log) scheduleSync() {
+	if l.syncEvery > 0 && l.timer == nil {
+		l.timer = time.AfterFunc(l.syncEvery, l.flush)
 	}
 }
 
@@ -214,6 +222,7 @@ func (l *Log) flush() {
 		}
 	}
 	l.mu.Unlock()
+
 	for s, size := range dirty {
 		if err := s.sync(size); err != nil {
 			l.mu.Lock()
@@ -223,6 +232,7 @@ func (l *Log) flush() {
 	}
 }
 
+// fail keeps the first error for Close. The mutex is held.
 func (l *Log) fail(err error) {
 	if l.failed == nil && err != nil {
 		l.failed = fmt.Errorf("hints: %w", err)
@@ -245,9 +255,10 @@ func (l *Log) Close() error {
 	}
 	for _, segments := range l.owners {
 		for _, s := range segments {
-			l.fail(s.retire(l.config.sync >= 0))
+			l.fail(s.retire(l.durable()))
 		}
 	}
+
 	errs := []error{l.failed}
 	if l.stats.Damaged > 0 {
 		errs = append(errs, codec.CorruptIn("hints", "%d damaged records or files", l.stats.Damaged))

@@ -24,10 +24,10 @@ type Memory struct {
 	checks invariants.Sampler
 
 	mu     sync.Mutex
-	max    int64
-	closed bool
-	last   uint64
-	queues map[string]*queue
+	max    int64             // the limit of stats.Bytes
+	closed bool              // set by Close
+	last   uint64            // the id of the newest hint
+	queues map[string]*queue // by owner; a queue without waiting hints is deleted
 	stats  Stats
 	paces  paces
 }
@@ -36,8 +36,8 @@ type Memory struct {
 // removed from the front. Others remain as gaps until there are many.
 type queue struct {
 	hints   []Hint
-	gone    []bool
-	waiting int
+	gone    []bool // whether the hint at the same index is done
+	waiting int    // the number of hints that are not done
 }
 
 // NewMemory returns a store for at most maxBytes of hints. A hint counts as the length of
@@ -73,14 +73,18 @@ func (m *Memory) PutAt(now time.Time, h Hint) error {
 		m.stats.Refused++
 		return ErrFull
 	}
+
 	m.last++
-	h.ID, h.At, h.Value = m.last, now, slices.Clone(h.Value)
+	h.ID = m.last
+	h.At = now
+	h.Value = slices.Clone(h.Value)
 	q := m.queues[h.Owner]
 	if q == nil {
 		q = new(queue)
 		m.queues[h.Owner] = q
 	}
-	q.hints, q.gone = append(q.hints, h), append(q.gone, false)
+	q.hints = append(q.hints, h)
+	q.gone = append(q.gone, false)
 	q.waiting++
 	m.stats.Stored++
 	m.stats.Hints++
@@ -152,6 +156,7 @@ func (m *Memory) giveUp(owner string, id uint64) error {
 	return nil
 }
 
+// remove deletes a hint if it exists, and then increments count, which is a field of m.stats.
 func (m *Memory) remove(owner string, id uint64, count *uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -171,7 +176,7 @@ func (m *Memory) delete(owner string, id uint64, count *uint64) {
 	*count++
 	m.stats.Hints--
 	m.stats.Bytes -= sizeOf(q.hints[i])
-	q.hints[i] = Hint{ID: id} // release the memory of the texts
+	q.hints[i] = Hint{ID: id} // releases the memory of the key and the value
 	q.gone[i] = true
 	q.waiting--
 	if q.waiting == 0 {
@@ -191,7 +196,8 @@ func (q *queue) tidy() {
 	for q.gone[front] {
 		front++
 	}
-	q.hints, q.gone = q.hints[front:], q.gone[front:]
+	q.hints = q.hints[front:]
+	q.gone = q.gone[front:]
 	if len(q.hints) < 2*q.waiting+32 {
 		return
 	}
@@ -201,7 +207,8 @@ func (q *queue) tidy() {
 			hints = append(hints, h)
 		}
 	}
-	q.hints, q.gone = hints, make([]bool, len(hints))
+	q.hints = hints
+	q.gone = make([]bool, len(hints))
 }
 
 // Close closes the store, so that it refuses further hints. Waiting hints can still be

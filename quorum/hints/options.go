@@ -10,9 +10,9 @@ import (
 type Option func(*config)
 
 type config struct {
-	total, perOwner int64
-	known           func(string) bool
-	sync            time.Duration
+	total, perOwner int64 // the limits in bytes
+	known           func(owner string) bool
+	syncEvery       time.Duration // as in WithSync
 	maxAge          time.Duration
 	expired         func(owner string, hints int)
 	given           options.Given
@@ -71,7 +71,10 @@ func WithKnownOwner(f func(owner string) bool) Option {
 // disk before PutAt returns, and concurrent calls share an fsync. A positive duration is
 // the maximum delay until they are on the disk. With a negative duration, the operating
 // system decides.
-func WithSync(every time.Duration) Option { return func(c *config) { c.sync = every } }
+func WithSync(every time.Duration) Option { return func(c *config) { c.syncEvery = every } }
+
+// durable reports whether the log syncs its files and directories at all.
+func (c *config) durable() bool { return c.syncEvery >= 0 }
 
 // segmentBytes is the size at which a segment is closed and the next one begins. Eight
 // segments fit within the limits.

@@ -40,14 +40,17 @@ func (l *Log) pending(owner string, unread *error) iter.Seq[Hint] {
 					return
 				}
 			case err == nil, errors.Is(err, ErrCorrupt):
-				l.damaged(owner, s, e.id, e.id)
+				l.discardDamaged(owner, s, e.id, e.id)
 			case errors.Is(err, io.EOF), errors.Is(err, fs.ErrNotExist):
-				l.damaged(owner, s, e.id, math.MaxUint64)
-			default: // the hint remains for a later call
+				// The rest of the segment is gone too.
+				l.discardDamaged(owner, s, e.id, math.MaxUint64)
+			default:
+				// The hint remains for a later call.
 				l.mu.Lock()
 				l.fail(err)
 				l.mu.Unlock()
-				if !badSector(err) { // which would hold up the hints behind it for good
+				// A bad sector is skipped, or it would hold up the hints behind it for ever.
+				if !badSector(err) {
 					*unread = fmt.Errorf("hints: %w", err)
 					return
 				}
@@ -87,6 +90,7 @@ func (l *Log) giveUp(owner string, id uint64) error {
 	return l.remove(owner, id, &l.stats.Undelivered)
 }
 
+// remove deletes a hint if it exists, and then increments count, which is a field of l.stats.
 func (l *Log) remove(owner string, id uint64, count *uint64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -102,8 +106,11 @@ func (l *Log) remove(owner string, id uint64, count *uint64) error {
 		s.waiting--
 		*count++
 		l.stats.Hints--
+
+		// If the segment cannot be deleted now, the note lets the next Open delete it.
 		var err error
-		if s.waiting > 0 || l.drop(owner, s) != nil { // a file that cannot be deleted here is deleted when the log is opened again
+		dropped := s.waiting == 0 && l.drop(owner, s) == nil
+		if !dropped {
 			err = s.note(id)
 		}
 		if invariants.Enabled {
@@ -117,9 +124,9 @@ func (l *Log) remove(owner string, id uint64, count *uint64) error {
 	return nil
 }
 
-// damaged gives up the records with ids from id to last, unless the first one was deleted
+// discardDamaged gives up the records with ids from id to last, unless the first one was deleted
 // in the meantime.
-func (l *Log) damaged(owner string, s *segment, id, last uint64) {
+func (l *Log) discardDamaged(owner string, s *segment, id, last uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	i := s.find(id)
@@ -171,7 +178,7 @@ func (l *Log) keepNext() error {
 		return err
 	}
 	err = f.Close()
-	if l.config.sync >= 0 && err == nil {
+	if l.durable() && err == nil {
 		err = syncDir(l.dir)
 	}
 	if err == nil && l.mark != "" {

@@ -9,27 +9,29 @@ import (
 	"github.com/distkit/distkit/internal/options"
 )
 
-const (
-	maxConcurrency = 64
-)
+// maxConcurrency is the maximum number of sends of one replay at a time.
+const maxConcurrency = 64
 
 // ReplayOption configures one [Replay].
 type ReplayOption func(*replay)
 
+// replay has the options of one Replay.
 type replay struct {
 	options.Given
 	window   time.Duration
-	interval time.Duration
+	interval time.Duration // the time between two sends, or 0 without WithRate
 	jitter   time.Duration
-	dead     *deadLetters // nil without the option
+	dead     *deadLetters // nil without WithDeadLetters
 }
 
+// deadLetters is the state of one WithDeadLetters, which several replays may share.
 type deadLetters struct {
 	attempts int
-	mu       sync.Mutex
+	mu       sync.Mutex // held during a call of f
 	f        func(Hint, error) error
 }
 
+// take passes a hint that is given up to the user's function.
 func (d *deadLetters) take(h Hint, err error) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -102,8 +104,8 @@ func Replay(ctx context.Context, s Store, owner string, send func(context.Contex
 //
 // A hint whose send fails waits for a later replay and does not hold up the others. After
 // three failures in a row, or a send that times out, the replay assumes that the owner is
-// down, and ends. The next replay begins after the hints that failed. The error is that of
-// the first hint that is still stored, or nil if there is none.
+// down, and ends. The next replay begins after the hints that failed. ReplayAt returns the
+// error of the first failed hint that is still stored, or nil if there is none.
 //
 // Sends run concurrently. Their number begins at one, and grows by one after that many
 // successes, up to 64. A send that times out (an error that is context.DeadlineExceeded or
@@ -120,6 +122,8 @@ func ReplayAt(ctx context.Context, now time.Time, s Store, owner string,
 	if err := options.Apply("hints", "Replay", &r, &r.Given, nil, 0, opts); err != nil {
 		return err
 	}
+
+	// A Store of another package keeps nothing between replays.
 	p := new(paces)
 	if own, ok := s.(interface{ pace() *paces }); ok {
 		p = own.pace()
@@ -129,7 +133,17 @@ func ReplayAt(ctx context.Context, now time.Time, s Store, owner string,
 		return ErrBusy
 	}
 	defer p.end(owner, state)
-	t := transfer{replay: r, now: now, store: s, owner: owner, send: send, state: state, limit: max(state.limit, 1), ends: make(chan end, maxConcurrency)}
+
+	t := transfer{
+		replay:   r,
+		now:      now,
+		store:    s,
+		owner:    owner,
+		send:     send,
+		state:    state,
+		limit:    max(state.limit, 1),
+		outcomes: make(chan outcome, maxConcurrency),
+	}
 	return t.run(ctx)
 }
 
@@ -144,18 +158,20 @@ func timedOut(err error) bool {
 // paces has the state that a store keeps between replays, for each owner.
 type paces struct {
 	mu     sync.Mutex
-	busy   map[string]bool
+	busy   map[string]bool // the owners that have a replay in progress
 	states map[string]*pace
 }
 
 // pace is the state that one replay leaves for the next.
 type pace struct {
-	limit    int            // of concurrent sends; 0 means one
+	limit    int            // the number of concurrent sends to begin with; 0 means one
 	start    uint64         // begin after this id, because the hints up to it failed last time
 	refused  uint64         // try refused hints after this id first, so that each gets its turn
-	attempts map[uint64]int // failed attempts of hints that the owner refused
+	attempts map[uint64]int // the number of failed attempts of each hint that the owner refused
 }
 
+// begin marks an owner as busy until end, and returns the state that its last replay has left.
+// ok is false if the owner is busy already.
 func (p *paces) begin(owner string) (state *pace, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -163,7 +179,8 @@ func (p *paces) begin(owner string) (state *pace, ok bool) {
 		return nil, false
 	}
 	if p.busy == nil {
-		p.busy, p.states = make(map[string]bool), make(map[string]*pace)
+		p.busy = make(map[string]bool)
+		p.states = make(map[string]*pace)
 	}
 	p.busy[owner] = true
 	if state = p.states[owner]; state == nil {
@@ -172,6 +189,7 @@ func (p *paces) begin(owner string) (state *pace, ok bool) {
 	return state, true
 }
 
+// end frees an owner for the next replay, and keeps its state unless that is empty.
 func (p *paces) end(owner string, state *pace) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

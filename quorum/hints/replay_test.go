@@ -27,7 +27,7 @@ func filled(t *testing.T, n int) *hints.Memory {
 // receiver simulates an owner and counts how many sends run at once.
 type receiver struct {
 	mu        sync.Mutex
-	now, most int
+	now, peak int
 	got       []string
 	delay     time.Duration
 	fail      func(key string, atOnce int) error
@@ -36,7 +36,7 @@ type receiver struct {
 func (r *receiver) send(ctx context.Context, h hints.Hint) error {
 	r.mu.Lock()
 	r.now++
-	r.most = max(r.most, r.now)
+	r.peak = max(r.peak, r.now)
 	atOnce := r.now
 	r.mu.Unlock()
 	time.Sleep(r.delay)
@@ -98,7 +98,7 @@ func TestReplayAsksAsMuchAsTheOwnerBears(t *testing.T) {
 			rounds++
 			require.Less(t, rounds, 100)
 		}
-		require.Equal(t, 11, r.most, "never more than one above what it bears")
+		require.Equal(t, 11, r.peak, "never more than one above what it bears")
 		require.Greater(t, rounds, 2)
 		require.Less(t, rounds, 20, "it does not begin from one each time")
 
@@ -106,7 +106,7 @@ func TestReplayAsksAsMuchAsTheOwnerBears(t *testing.T) {
 		r = receiver{delay: time.Millisecond}
 		start := time.Now()
 		require.NoError(t, hints.Replay(t.Context(), m, "a", r.send))
-		require.Equal(t, 64, r.most)
+		require.Equal(t, 64, r.peak)
 		require.Less(t, time.Since(start), 200*time.Millisecond)
 	})
 }

@@ -26,7 +26,9 @@ func TestExpiredHintsMakeRoom(t *testing.T) {
 		Stats() hints.Stats
 	}{"log": l, "memory": hints.NewMemory(64 << 10)} {
 		clear(expired)
-		value, at, stored := make([]byte, 900), noon, 0
+		value := make([]byte, 900)
+		at := noon
+		stored := 0
 		fill := func(owner string) (err error) {
 			for range 200 {
 				if err = s.PutAt(at, hints.Hint{Owner: owner, Key: "k", Value: value}); err != nil {

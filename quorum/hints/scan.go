@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// idSpan is more than the ids in one file can differ by.
+	// idSpan is an upper bound of the difference between two ids in one file.
 	idSpan = 1 << 32
 	// minRecord is the size of a hint with a one-byte owner and nothing else.
 	minRecord = frameSize + 8 + 4 + 8
@@ -19,7 +19,7 @@ const (
 type run struct {
 	owner   string
 	entries []entry
-	latest  time.Time
+	latest  time.Time // when the newest hint was stored
 }
 
 func (r *run) first() entry { return r.entries[0] }
@@ -30,9 +30,10 @@ func (r *run) end() int64   { return r.last().at + int64(r.last().size) }
 // offset, because a damaged length may point anywhere.
 func findRuns(data []byte) (runs []*run) {
 	var r *run
-	for at, aligned := headerSize, true; at < len(data); {
-		// The length and the fields of a record agree only by design, so this is a cheap test
-		// for the start of one, and tells its end even if the rest is damaged or missing.
+	aligned := true // at is the end of the previous record, and not a guess
+	for at := headerSize; at < len(data); {
+		// Random bytes rarely have a length that agrees with the fields. So this is a cheap test
+		// for the start of a record, and gives its end even if the rest is damaged or missing.
 		size, framed := framedSize(data[at:])
 		if framed || aligned {
 			if h, size, ok := readRecord(data[at:]); ok && h.ID > 0 {
@@ -44,11 +45,13 @@ func findRuns(data []byte) (runs []*run) {
 				if h.At.After(r.latest) {
 					r.latest = h.At
 				}
-				at, aligned = at+size, true
+				at += size
+				aligned = true
 				continue
 			}
 		}
-		if aligned = aligned && framed; aligned {
+		aligned = aligned && framed
+		if aligned {
 			at += int(min(size, int64(len(data)-at)))
 		} else {
 			at++
@@ -75,7 +78,8 @@ func genuine(runs []*run, size int, firstID uint64, limit func(owner string) uin
 	weight := func(r *run) int {
 		if r.first().at == headerSize {
 			return math.MaxInt
-		} else if r.end() == int64(size) {
+		}
+		if r.end() == int64(size) {
 			return math.MaxInt - 1
 		}
 		return len(r.entries)
@@ -85,9 +89,13 @@ func genuine(runs []*run, size int, firstID uint64, limit func(owner string) uin
 		i, _ := slices.BinarySearchFunc(kept, r, func(a, b *run) int { return cmp.Compare(a.first().at, b.first().at) })
 		switch {
 		case r.first().at != headerSize && (r.first().id < firstID || r.last().id >= limit(r.owner)):
+		// Its ids cannot be in this file.
 		case len(kept) > 0 && r.owner != kept[0].owner:
+		// A file has only one owner.
 		case i > 0 && kept[i-1].last().id >= r.first().id:
+		// Its ids do not follow the run before it.
 		case i < len(kept) && r.last().id >= kept[i].first().id:
+			// Its ids do not precede the run after it.
 		default:
 			kept = slices.Insert(kept, i, r)
 		}
@@ -102,19 +110,24 @@ func countLost(runs []*run, data []byte, firstID uint64) (lost uint64) {
 	var records, bytes int64
 	consecutive := true
 	for _, r := range runs {
-		records, bytes = records+int64(len(r.entries)), bytes+r.end()-r.first().at
+		records += int64(len(r.entries))
+		bytes += r.end() - r.first().at
 		consecutive = consecutive && r.last().id-r.first().id == uint64(len(r.entries)-1)
 	}
 	bySize := func(gap int64) uint64 { return uint64(max(1, (gap*records+bytes/2)/max(bytes, 1))) }
-	end, next := int64(headerSize), firstID
+
+	end := int64(headerSize)
+	next := firstID
 	for _, r := range runs {
-		gap, ids := r.first().at-end, r.first().id-next
+		gap := r.first().at - end
+		ids := r.first().id - next
 		if gap > 0 && consecutive && ids <= uint64(gap/minRecord) {
 			lost += max(1, ids)
 		} else if gap > 0 {
 			lost += max(1, min(ids, bySize(gap)))
 		}
-		end, next = r.end(), r.last().id+1
+		end = r.end()
+		next = r.last().id + 1
 	}
 	if tail := data[min(end, int64(len(data))):]; !interrupted(tail, next) {
 		lost += bySize(int64(len(tail)))
@@ -128,7 +141,8 @@ func interrupted(tail []byte, next uint64) bool {
 	if len(tail) < frameSize+8 {
 		return true
 	}
-	length, rest := int64(binary.LittleEndian.Uint32(tail)), int64(len(tail)-frameSize)
+	length := int64(binary.LittleEndian.Uint32(tail))
+	rest := int64(len(tail) - frameSize)
 	id := binary.LittleEndian.Uint64(tail[frameSize:])
 	return length == rest || length > rest && (id == 0 || id-next < idSpan)
 }

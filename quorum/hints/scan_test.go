@@ -26,7 +26,8 @@ func fillings(size int) map[string][]byte {
 
 // segmentOf returns a segment file, and the offsets at which its records begin and end.
 func segmentOf(n int, hint func(i int) hints.Hint) (data []byte, bounds []int) {
-	data, bounds = slices.Clone(header), []int{len(header)}
+	data = slices.Clone(header)
+	bounds = []int{len(header)}
 	for i := range n {
 		data = hints.AppendHint(data, hint(i))
 		bounds = append(bounds, len(data))
@@ -75,12 +76,15 @@ func TestDamageAtEveryOffset(t *testing.T) {
 					got, counted := hints.Scan(bad)
 					var want []uint64
 					for i := range n { // one whose length alone is damaged may be found too
-						from, to, id := bounds[i], bounds[i+1], x.hint(i).ID
+						from := bounds[i]
+						to := bounds[i+1]
+						id := x.hint(i).ID
 						if bytes.Equal(bad[from:to], whole[from:to]) || bytes.Equal(bad[from+4:to], whole[from+4:to]) && slices.Contains(got, id) {
 							want = append(want, id)
 						}
 					}
-					lost, atEnd := uint64(n-len(got)), !slices.Contains(got, x.hint(n-1).ID)
+					lost := uint64(n - len(got))
+					atEnd := !slices.Contains(got, x.hint(n-1).ID)
 					switch {
 					case !slices.Equal(want, got):
 					case counted == lost, atEnd && lost == 1 && counted == 0: // like an interrupted write
@@ -103,7 +107,8 @@ func TestABadSector(t *testing.T) {
 	for filling, junk := range fillings(512) {
 		for _, at := range []int{0, 1024, bounds[500]} {
 			dir := t.TempDir()
-			path, bad := filepath.Join(dir, "0000000000000001.hints"), slices.Clone(whole)
+			path := filepath.Join(dir, "0000000000000001.hints")
+			bad := slices.Clone(whole)
 			copy(bad[at:], junk)
 			require.NoError(t, os.WriteFile(path, bad, 0o600))
 			touched := 0

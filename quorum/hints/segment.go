@@ -22,7 +22,7 @@ const (
 	markSuffix    = ".next"
 
 	headerSize = 8
-	versionAt  = 4     // in a header
+	versionAt  = 4     // the offset of the version in a header
 	frameSize  = 4 + 8 // length and checksum of a record
 	noteSize   = frameSize + 8
 )
@@ -38,28 +38,29 @@ var (
 type segment struct {
 	path    string
 	size    int64
-	entries []entry // by id
-	waiting int
+	entries []entry   // in the order of their ids
+	waiting int       // the number of entries that are not done
 	full    bool      // no more hints are appended
-	latest  time.Time // time of the newest hint
+	latest  time.Time // when the newest hint was stored
 
 	file  *os.File // open while it is appended to
 	notes *os.File // open once something was noted
 
-	syncing sync.Mutex
-	synced  int64
-	failure error       // of a sync; it applies to all data that was not synced before
-	broken  atomic.Bool // a sync has failed, so no more hints are appended
+	syncing sync.Mutex  // held during an fsync; guards synced and failure, and the closing of file
+	synced  int64       // the number of bytes that are on the disk
+	failure error       // the error of a failed sync; it applies to all bytes after synced
+	broken  atomic.Bool // set with failure, for those who hold only the mutex of the Log
 }
 
 // entry has the position of a record in its file.
 type entry struct {
 	id   uint64
-	at   int64
+	at   int64 // the offset of the record
 	size int32
-	done bool
+	done bool // the hint was delivered, given up or found damaged
 }
 
+// find returns the index of the first entry with the given id or a larger one.
 func (s *segment) find(id uint64) int {
 	return sort.Search(len(s.entries), func(i int) bool { return s.entries[i].id >= id })
 }
@@ -72,7 +73,8 @@ func (s *segment) create() error {
 	if _, err := f.Write(segmentHeader[:]); err != nil {
 		return errors.Join(err, f.Close(), os.Remove(s.path))
 	}
-	s.file, s.size = f, headerSize
+	s.file = f
+	s.size = headerSize
 	return nil
 }
 
@@ -105,12 +107,12 @@ func (s *segment) sync(end int64) error {
 	return nil
 }
 
-// retire closes the files, after a sync if sync is true.
-func (s *segment) retire(sync bool) error {
+// retire closes the files. If flush is set, it syncs the hints first.
+func (s *segment) retire(flush bool) error {
 	s.full = true
 	var errs []error
 	if s.file != nil {
-		if sync {
+		if flush {
 			errs = append(errs, s.sync(s.size))
 		}
 		s.syncing.Lock()
@@ -136,15 +138,18 @@ func (s *segment) note(id uint64) error {
 			return err
 		}
 		s.notes = f
-		if info, err := f.Stat(); err != nil {
+		info, err := f.Stat()
+		if err != nil {
 			return err
-		} else if info.Size() == 0 {
+		}
+		if info.Size() == 0 {
 			if _, err := f.Write(notesHeader[:]); err != nil {
 				return err
 			}
 		}
 	}
-	_, err := s.notes.Write(frame(binary.LittleEndian.AppendUint64(make([]byte, frameSize, noteSize), id)))
+	record := binary.LittleEndian.AppendUint64(make([]byte, frameSize, noteSize), id)
+	_, err := s.notes.Write(frame(record))
 	return err
 }
 
@@ -153,7 +158,8 @@ func (s *segment) remove() error {
 	s.syncing.Lock()
 	s.synced = math.MaxInt64 // callers that wait for a sync of this file can return
 	s.syncing.Unlock()
-	err := errors.Join(s.retire(false), os.Remove(s.path))
+	const flush = false
+	err := errors.Join(s.retire(flush), os.Remove(s.path))
 	if gone := os.Remove(s.notesPath()); !errors.Is(gone, fs.ErrNotExist) {
 		err = errors.Join(err, gone)
 	}
@@ -201,9 +207,13 @@ func appendHint(b []byte, h Hint) []byte {
 // length was damaged, it computes the length from the fields of the payload.
 func readRecord(data []byte) (h Hint, size int, ok bool) {
 	payload, rest, sound := unframe(data)
-	if n, known := payloadSize(data[min(frameSize, len(data)):]); !sound && known && n <= int64(len(data)-frameSize) {
-		if p := data[frameSize : frameSize+n]; binary.LittleEndian.Uint64(data[4:]) == xxhash.Sum64(p) {
-			payload, rest, sound = p, data[frameSize+n:], true
+	n, known := payloadSize(data[min(frameSize, len(data)):])
+	if !sound && known && n <= int64(len(data)-frameSize) {
+		p := data[frameSize : frameSize+n]
+		if binary.LittleEndian.Uint64(data[4:]) == xxhash.Sum64(p) {
+			payload = p
+			rest = data[frameSize+n:]
+			sound = true
 		}
 	}
 	if payload == nil {
@@ -218,8 +228,8 @@ func readRecord(data []byte) (h Hint, size int, ok bool) {
 // payloadSize returns the size that the fields at the start of p give for the payload of a
 // hint. p may end within the value.
 func payloadSize(p []byte) (n int64, ok bool) {
-	n = 8 // the id
-	for range 3 {
+	n = 8         // the id
+	for range 3 { // the owner, the key and the value
 		if n >= int64(len(p)) {
 			return 0, false
 		}
@@ -246,9 +256,12 @@ func parseHint(p []byte) (h Hint, ok bool) {
 		if used <= 0 || n > uint64(len(p)-used) {
 			return Hint{}, false
 		}
-		fields[i], p = p[used:used+int(n)], p[used+int(n):]
+		fields[i] = p[used : used+int(n)]
+		p = p[used+int(n):]
 	}
-	h.Owner, h.Key, h.Value = string(fields[0]), string(fields[1]), fields[2]
+	h.Owner = string(fields[0])
+	h.Key = string(fields[1])
+	h.Value = fields[2]
 	return h, len(p) == 0 && h.Owner != ""
 }
 

@@ -15,32 +15,34 @@ import (
 // failuresInARow is the number of consecutive failures after which an owner counts as down.
 const failuresInARow = 3
 
-// transfer is one replay in progress.
+// transfer is one replay in progress. Only the goroutine of the replay changes it.
 type transfer struct {
 	replay
-	now      time.Time
-	store    Store
-	owner    string
-	send     func(context.Context, Hint) error
-	state    *pace // of the last replay; changed at the end
-	limit    int   // maximum number of concurrent sends
-	resume   int   // limit with which the next replay begins; 0 means one
-	inFlight int
-	round    int // successes since the limit last rose
-	ends     chan end
-	due      time.Time // time of the next send, if there is a rate
+	now   time.Time
+	store Store
+	owner string
+	send  func(context.Context, Hint) error
+	state *pace // what the last replay has left; finish replaces it
 
-	delivered int
-	inARow    int // failures
-	failed    []end
-	stopped   bool
-	partial   bool   // some hints have not had their turn
-	refused   uint64 // the last hint sent that was refused before
-	err       error  // of the store or the context
-	kept      error  // of an expired hint for which the user's function returned an error
+	limit    int          // the maximum number of concurrent sends
+	resume   int          // the limit with which the next replay begins; 0 means one
+	inFlight int          // sends whose outcome has not been settled
+	round    int          // successes since the limit last rose
+	outcomes chan outcome // has room for every send in flight
+	due      time.Time    // the time of the next send, with WithRate
+
+	delivered int       // sends that have succeeded
+	inARow    int       // failures since the last success that suggest that the owner is down
+	failed    []outcome // sends that have failed
+	stopped   bool      // no more sends begin, after an error, a timeout or too many failures
+	partial   bool      // set by settle: a failed send has left some hints without their turn
+	refused   uint64    // the id of the last hint sent that the owner had refused before
+	err       error     // the first error from the store or the context
+	expireErr error     // the first error from the user's function for an expired hint
 }
 
-type end struct {
+// outcome is the result of one send.
+type outcome struct {
 	Hint
 	err error
 }
@@ -63,26 +65,27 @@ func isRefusal(err error) bool {
 	return err != nil && errors.As(err, new(*refusal))
 }
 
-// turn is the pass of a replay in which a hint is sent.
+// turn is the pass of a replay in which a hint is sent. Hints that have failed before come later,
+// so that they cannot hold up the others.
 type turn int
 
 const (
-	first  turn = iota
-	second      // it failed last time, when no hint was delivered
-	third       // it was refused before, and did not have its turn last time
-	fourth      // it was refused before
+	freshHints      turn = iota // no failure of the hint is known
+	failedHints                 // the hint failed last time, when no hint was delivered
+	refusedWaiting              // the hint was refused before, and did not have its turn last time
+	refusedRecently             // the hint was refused before, and has had its turn since
 )
 
 func (t *transfer) turnOf(id uint64) turn {
 	switch {
 	case t.state.attempts[id] > 0 && id > t.state.refused:
-		return third
+		return refusedWaiting
 	case t.state.attempts[id] > 0:
-		return fourth
+		return refusedRecently
 	case id <= t.state.start:
-		return second
+		return failedHints
 	}
-	return first
+	return freshHints
 }
 
 func (t *transfer) run(ctx context.Context) error {
@@ -90,17 +93,18 @@ func (t *transfer) run(ctx context.Context) error {
 		return ctx.Err()
 	}
 	t.due = time.Now()
-	t.pass(ctx, first)
+	t.pass(ctx, freshHints)
 	if t.state.start > 0 {
-		t.pass(ctx, second)
+		t.pass(ctx, failedHints)
 	}
 	if t.inARow >= failuresInARow && t.err == nil {
 		// The hints that were refused must get a turn even if others are refused too.
-		t.stopped, t.inARow = false, 0
+		t.stopped = false
+		t.inARow = 0
 	}
 	if len(t.state.attempts) > 0 {
-		t.pass(ctx, third)
-		t.pass(ctx, fourth)
+		t.pass(ctx, refusedWaiting)
+		t.pass(ctx, refusedRecently)
 	}
 	return t.finish()
 }
@@ -115,6 +119,7 @@ func (t *transfer) pass(ctx context.Context, turn turn) {
 	if log, ok := t.store.(*Log); ok {
 		waiting = log.pending(t.owner, &unread)
 	}
+
 	for h := range waiting {
 		if t.turnOf(h.ID) != turn {
 			continue
@@ -127,41 +132,47 @@ func (t *transfer) pass(ctx context.Context, turn turn) {
 			continue
 		}
 		for t.inFlight >= t.limit && !t.stopped {
-			t.settle(ctx, turn, <-t.ends)
+			t.settle(ctx, turn, <-t.outcomes)
 		}
 		if t.interval > 0 && !t.stopped {
-			if wait := time.Until(t.due); wait > 0 {
-				sleep.For(ctx, wait)
-			}
-			t.due = t.due.Add(t.interval)
-			if late := time.Now(); t.due.Before(late) {
-				t.due = late // no burst after a slow send
-			}
+			t.waitForRate(ctx)
 		}
 		if t.stopped || t.stop(ctx.Err()) {
 			break
 		}
-		if turn >= third {
+		if turn >= refusedWaiting {
 			t.refused = h.ID
 		}
 		t.inFlight++
 		go t.attempt(ctx, h)
 	}
+
 	t.stop(unread)
 	for t.inFlight > 0 {
-		t.settle(ctx, turn, <-t.ends)
+		t.settle(ctx, turn, <-t.outcomes)
+	}
+}
+
+// waitForRate waits until WithRate allows the next send.
+func (t *transfer) waitForRate(ctx context.Context) {
+	if wait := time.Until(t.due); wait > 0 {
+		sleep.For(ctx, wait)
+	}
+	t.due = t.due.Add(t.interval)
+	if now := time.Now(); t.due.Before(now) {
+		t.due = now // so that no burst follows a slow send
 	}
 }
 
 // attempt sends a hint. If send panics or ends its goroutine, this counts as a failure of
 // the hint.
 func (t *transfer) attempt(ctx context.Context, h Hint) {
-	e := end{h, errExit}
+	e := outcome{h, errExit}
 	defer func() {
 		if p := recover(); p != nil {
 			e.err = fmt.Errorf("hints: send panicked: %v\n%s", p, debug.Stack())
 		}
-		t.ends <- e
+		t.outcomes <- e
 	}()
 	e.err = t.send(ctx, h)
 }
@@ -169,7 +180,7 @@ func (t *transfer) attempt(ctx context.Context, h Hint) {
 var errExit = errors.New("hints: send ended its goroutine")
 
 // settle updates the state after a send has ended.
-func (t *transfer) settle(ctx context.Context, turn turn, e end) {
+func (t *transfer) settle(ctx context.Context, turn turn, e outcome) {
 	t.inFlight--
 	if e.err == nil {
 		t.delivered++
@@ -182,6 +193,7 @@ func (t *transfer) settle(ctx context.Context, turn turn, e end) {
 		}
 		return
 	}
+
 	t.failed = append(t.failed, e)
 	switch {
 	case ctx.Err() != nil:
@@ -191,7 +203,7 @@ func (t *transfer) settle(ctx context.Context, turn turn, e end) {
 			t.resume = t.limit / 2
 		}
 		t.stopped = true
-	case isRefusal(e.err), turn >= third && t.delivered > 0:
+	case isRefusal(e.err), turn >= refusedWaiting && t.delivered > 0:
 		// The owner is up.
 	default:
 		t.inARow++
@@ -200,7 +212,8 @@ func (t *transfer) settle(ctx context.Context, turn turn, e end) {
 	t.partial = t.partial || t.stopped
 }
 
-// stop ends the replay if err is not nil. Such errors do not concern a single hint.
+// stop ends the replay if err is not nil, and reports whether the replay has stopped. It is for
+// errors that do not concern a single hint.
 func (t *transfer) stop(err error) bool {
 	if err != nil {
 		t.stopped = true
@@ -218,19 +231,21 @@ func (t *transfer) finish() error {
 	if next.attempts == nil {
 		next.attempts = make(map[uint64]int)
 	}
+
 	err := t.err
 	for _, e := range t.failed {
+		// An attempt counts only if the owner was reachable.
 		if t.err == nil && (t.delivered > 0 || isRefusal(e.err)) {
 			next.attempts[e.ID]++
 			if t.dead != nil && next.attempts[e.ID] >= t.dead.attempts {
-				lost := t.dead.take(e.Hint, e.err)
-				if lost == nil {
-					lost = t.remove(e.ID, giver.giveUp)
+				giveUpErr := t.dead.take(e.Hint, e.err)
+				if giveUpErr == nil {
+					giveUpErr = t.remove(e.ID, countingStore.giveUp)
 				}
-				if lost == nil {
+				if giveUpErr == nil {
 					continue
 				}
-				e.err = errors.Join(e.err, lost)
+				e.err = errors.Join(e.err, giveUpErr)
 			}
 		} else if t.delivered == 0 {
 			next.start = max(next.start, e.ID)
@@ -239,7 +254,9 @@ func (t *transfer) finish() error {
 			err = e.err
 		}
 	}
-	if !t.partial && t.err == nil { // all hints had their turn, so drop the attempts of hints that no longer exist
+
+	if !t.partial && t.err == nil {
+		// All hints have had their turn, so any that did not fail no longer exists.
 		failed := make(map[uint64]int)
 		for _, e := range t.failed {
 			if n := next.attempts[e.ID]; n > 0 {
@@ -249,17 +266,18 @@ func (t *transfer) finish() error {
 		next.attempts = failed
 	}
 	*t.state = next
-	return cmp.Or(err, t.kept)
+	return cmp.Or(err, t.expireErr)
 }
 
-// giver is implemented by the stores of this package, which count why a hint is deleted.
-type giver interface {
+// countingStore is implemented by the stores of this package, which count why a hint is deleted.
+type countingStore interface {
 	expire(owner string, id uint64) error
 	giveUp(owner string, id uint64) error
 }
 
-func (t *transfer) remove(id uint64, how func(giver, string, uint64) error) error {
-	if own, ok := t.store.(giver); ok {
+// remove deletes an undelivered hint with the method how, or with Done if the store lacks it.
+func (t *transfer) remove(id uint64, how func(countingStore, string, uint64) error) error {
+	if own, ok := t.store.(countingStore); ok {
 		return how(own, t.owner, id)
 	}
 	return t.store.Done(t.owner, id)
@@ -269,9 +287,9 @@ func (t *transfer) remove(id uint64, how func(giver, string, uint64) error) erro
 func (t *transfer) expire(h Hint) {
 	if t.dead != nil {
 		if err := t.dead.take(h, ErrExpired); err != nil {
-			t.kept = cmp.Or(t.kept, errors.Join(ErrExpired, err))
+			t.expireErr = cmp.Or(t.expireErr, errors.Join(ErrExpired, err))
 			return
 		}
 	}
-	t.stop(t.remove(h.ID, giver.expire))
+	t.stop(t.remove(h.ID, countingStore.expire))
 }
