@@ -21,7 +21,8 @@ func TestNodesAgreeAfterChanges(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 8))
 		opts := []gossip.Option{gossip.WithForget([]time.Duration{20 * time.Second, time.Minute, time.Hour}[seed%3])}
 		c := newCluster(t, n, opts...)
-		c.rng, c.loss = rng, 0.2
+		c.rng = rng
+		c.loss = 0.2
 		for range 200 {
 			c.rounds(1 + rng.IntN(4))
 			i := rng.IntN(n)
@@ -33,10 +34,10 @@ func TestNodesAgreeAfterChanges(t *testing.T) {
 				c.tables[i] = table(t, self, opts...)
 				require.NoError(t, c.tables[i].Join(self, float64(1+rng.IntN(3)), ""))
 			case 2:
-				image, err := c.tables[i].MarshalBinary()
+				encoding, err := c.tables[i].MarshalBinary()
 				require.NoError(t, err)
 				c.tables[i] = table(t, self, opts...)
-				require.NoError(t, c.tables[i].UnmarshalBinary(image))
+				require.NoError(t, c.tables[i].UnmarshalBinary(encoding))
 			case 3:
 				require.NoError(t, c.tables[i].Join(self, float64(1+rng.IntN(3)), ""))
 			case 4: // a worker, which lives for a short time

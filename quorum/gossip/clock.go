@@ -8,18 +8,19 @@ import "time"
 // declare the rest of the cluster down.
 type clock struct {
 	ticks  detector  // has the gaps between ticks, which may be longer than the interval
-	ticked time.Time // the caller's time of the last tick
-	now    time.Time // this clock's time of the last tick
+	ticked time.Time // the time of the last tick, as the caller gave it
+	now    time.Time // the time of the last tick on this clock
 }
 
 const (
 	steadyTicks = 3   // the number of gaps from which the usual one is known
-	longestGap  = 1.5 // in usual gaps
+	longestGap  = 1.5 // between two ticks the clock advances by at most this many usual gaps
 )
 
 // tick records a tick, and returns its time on this clock.
 func (c *clock) tick(now time.Time, interval time.Duration) time.Time {
-	c.now, c.ticked = c.read(now, interval), now
+	c.now = c.read(now, interval)
+	c.ticked = now
 	c.ticks.beat(now, interval, defaultPhi)
 	return c.now
 }

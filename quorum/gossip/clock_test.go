@@ -39,12 +39,12 @@ func TestWrongClocksDecideNothing(t *testing.T) {
 					c.rounds(60)
 					clear(c.skew)
 				}
-				if when == "corrected by a restart" { // with the image, and without
-					image, err := c.tables[4].MarshalBinary()
+				if when == "corrected by a restart" { // with the encoding, and without
+					encoding, err := c.tables[4].MarshalBinary()
 					require.NoError(t, err)
 					c.tables[3], c.tables[4] = table(t, "node-3"), table(t, "node-4")
 					require.NoError(t, c.tables[3].Join("node-3", 1, "z"))
-					require.NoError(t, c.tables[4].UnmarshalBinary(image))
+					require.NoError(t, c.tables[4].UnmarshalBinary(encoding))
 				}
 				c.requireHealthy()
 			})

@@ -17,7 +17,10 @@ import (
 // WithCluster("name"). During this time every node hears all others.
 func WithCluster(name string, also ...string) Option {
 	also = slices.Clone(also)
-	return func(c *config) { c.cluster, c.others = name, &also }
+	return func(c *config) {
+		c.cluster = name
+		c.others = &also
+	}
 }
 
 func (c *config) checkCluster() error {
@@ -35,8 +38,8 @@ func (c *config) checkCluster() error {
 	return nil
 }
 
-// clusters returns the names of all clusters whose messages are accepted, the own one
-// first.
+// clusters returns the names of all clusters whose messages are accepted, beginning with this
+// node's own.
 func (c *config) clusters() []string {
 	if c.others == nil {
 		return []string{c.cluster}
@@ -52,16 +55,17 @@ func (t *Table) accept(cluster string) error {
 	return t.foreign(cluster)
 }
 
+// foreign counts a message of another cluster, and returns the error for it.
 func (t *Table) foreign(cluster string) error {
 	t.stats.Foreign++
 	return codec.Incompatible("gossip", "message of cluster %q, want %q", cluster, t.cluster)
 }
 
-// shared returns the name of a cluster whose messages are accepted by this node and by the
+// commonCluster returns the name of a cluster whose messages are accepted by this node and by the
 // sender of a digest.
-func (t *Table) shared(cluster string, theirs map[string]known) (string, error) {
+func (t *Table) commonCluster(cluster string, theirs map[string]known) (string, error) {
 	for _, name := range t.clusters() {
-		if name == cluster || has(theirs, accepts(name)) {
+		if name == cluster || hasMark(theirs, acceptsMark(name)) {
 			return name, nil
 		}
 	}

@@ -62,10 +62,10 @@ func TestRenameARunningCluster(t *testing.T) {
 			c.rounds(60)
 			for _, opts := range [][]gossip.Option{step.between, step.after} {
 				for i, tab := range c.tables {
-					image, err := tab.MarshalBinary()
+					encoding, err := tab.MarshalBinary()
 					require.NoError(t, err)
 					c.tables[i] = table(t, fmt.Sprint("node-", i), opts...)
-					require.NoError(t, c.tables[i].UnmarshalBinary(image))
+					require.NoError(t, c.tables[i].UnmarshalBinary(encoding))
 					for range 60 {
 						c.rounds(1)
 						for _, tab := range c.tables {

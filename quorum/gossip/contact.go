@@ -17,7 +17,7 @@ type contact struct {
 
 // SetAddress sets where the other members reach this node: up to 255 bytes in a form that the
 // transport understands. They find it in [State.Address] once the node is a member. The address
-// may change at any time, and replaces that of an earlier process with the same name.
+// may change at any time, and replaces the address of an earlier process with the same name.
 func (t *Table) SetAddress(address string) error {
 	t.must("SetAddress")
 	if len(address) > maxAddress {
@@ -39,6 +39,7 @@ func (t *Table) SetMeta(meta string) error {
 	return nil
 }
 
+// setContact changes the contact of this node, and raises its revision if that made a difference.
 func (t *Table) setContact(change func(*contact)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -57,18 +58,20 @@ func (c contact) after(d contact) bool {
 	return cmp.Or(cmp.Compare(c.revision, d.revision), cmp.Compare(c.address, d.address), cmp.Compare(c.meta, d.meta)) > 0
 }
 
-// refute makes the contact of this node replace that of an earlier process.
+// refute raises the revision of this node's contact above the one that an earlier process has left.
 func (c *contact) refute(earlier contact) {
 	if earlier.after(*c) {
 		c.revision = earlier.revision + 1
 	}
 }
 
-// mergeContacts merges the contacts of a delta, up to the given revision.
+// mergeContacts merges the contacts of a delta, and refuses those with a revision above limit.
 func (t *Table) mergeContacts(contacts map[string]contact, limit uint64) {
 	for name, c := range contacts {
-		switch n := t.nodes[name]; {
+		n := t.nodes[name]
+		switch {
 		case n == nil:
+			// The node is forgotten, or the table had no room for it.
 		case c.revision > limit:
 			t.stats.Refused++
 		case name == t.self:
@@ -80,10 +83,10 @@ func (t *Table) mergeContacts(contacts map[string]contact, limit uint64) {
 	}
 }
 
-// contactsFor returns the encoded contacts if the sender of a digest reads them and has others,
-// and otherwise nil. They rarely change, so one hash stands for all of them.
+// contactsFor returns the encoded contacts if the sender of a digest understands contacts and its
+// own differ, and otherwise nil. Contacts rarely change, so one hash stands for all of them.
 func (t *Table) contactsFor(digest map[string]known) []byte {
-	if !has(digest, contactMark) {
+	if !hasMark(digest, contactMark) {
 		return nil
 	}
 	t.contacts = true
@@ -97,19 +100,21 @@ func (t *Table) contactsFor(digest map[string]known) []byte {
 func (t *Table) encodeContacts() (b []byte) {
 	for _, name := range t.names() {
 		if n := t.nodes[name]; n.member() && n.contact.revision > 0 {
-			b = binary.AppendUvarint(appendText(b, name), n.contact.revision)
-			b = appendText(appendText(b, n.contact.address), n.contact.meta)
+			b = appendText(b, name)
+			b = binary.AppendUvarint(b, n.contact.revision)
+			b = appendText(b, n.contact.address)
+			b = appendText(b, n.contact.meta)
 		}
 	}
 	return b
 }
 
-// contacts reads the rest, which has at least one contact.
+// contacts reads the remaining bytes as a list of at least one contact.
 func (c *cursor) contacts() map[string]contact {
 	all := make(map[string]contact)
 	for name := ""; c.err == nil && (name == "" || len(c.rest) > 0); {
 		name = c.next(name)
-		one := contact{c.uvarint(), c.text(maxAddress), c.text(maxMeta)}
+		one := contact{revision: c.uvarint(), address: c.text(maxAddress), meta: c.text(maxMeta)}
 		if one.revision == 0 || one.revision >= 1<<63 {
 			c.fail("revision of the contact of %q is %d, want 1 to 2^63-1", name, one.revision)
 		}

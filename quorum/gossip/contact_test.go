@@ -18,12 +18,13 @@ func sampleWithContacts(t testing.TB) *gossip.Table {
 	return a
 }
 
-func withContacts(t testing.TB) (image, digest, delta []byte) {
-	tab, asker := sampleWithContacts(t), table(t, "asker")
+func withContacts(t testing.TB) (encoding, digest, delta []byte) {
+	tab := sampleWithContacts(t)
+	asker := table(t, "asker")
 	require.NoError(t, asker.SetAddress("http://asker/"))
-	image, err := tab.MarshalBinary()
+	encoding, err := tab.MarshalBinary()
 	require.NoError(t, err)
-	return image, tab.AppendDigest(nil), mustDelta(t, tab, asker.AppendDigest(nil))
+	return encoding, tab.AppendDigest(nil), mustDelta(t, tab, asker.AppendDigest(nil))
 }
 
 func (c *cluster) requireContact(node, address, meta string) {
@@ -47,7 +48,8 @@ func TestContactsSpreadAndChange(t *testing.T) {
 	require.NotContains(t, string(mustDelta(t, c.tables[3], c.tables[0].AppendDigest(nil))), "first", "tables that agree send no contacts")
 
 	for _, address := range []string{"elsewhere", "another", ""} { // a restart with an empty disk and a slow clock
-		c.tables[3], c.skew[3] = table(t, "node-3"), -time.Hour
+		c.tables[3] = table(t, "node-3")
+		c.skew[3] = -time.Hour
 		require.NoError(t, c.tables[3].Join("node-3", 1, "z"))
 		require.NoError(t, c.tables[3].SetAddress(address))
 		c.rounds(10)
@@ -57,11 +59,11 @@ func TestContactsSpreadAndChange(t *testing.T) {
 }
 
 func TestContactsAreStored(t *testing.T) {
-	image, _, _ := withContacts(t)
+	encoding, _, _ := withContacts(t)
 	same, moved := table(t, "a"), table(t, "a")
 	require.NoError(t, moved.SetAddress("elsewhere"))
 	for want, tab := range map[string]*gossip.Table{"http://a/": same, "elsewhere": moved} {
-		require.NoError(t, tab.UnmarshalBinary(image))
+		require.NoError(t, tab.UnmarshalBinary(encoding))
 		require.Equal(t, want, tab.State("a").Address)
 		require.Equal(t, "\x00größe\xff", tab.State("b").Meta)
 		other := table(t, "x")

@@ -7,7 +7,8 @@ import (
 	"github.com/distkit/distkit/internal/codec"
 )
 
-// cursor reads fields until the first invalid one.
+// cursor reads the fields of a message or an encoding. It keeps the first error, and returns zero
+// values from then on.
 type cursor struct {
 	rest []byte
 	err  error
@@ -27,6 +28,7 @@ func (c *cursor) close() error {
 	return c.err
 }
 
+// take returns the next n bytes, or nil after an error.
 func (c *cursor) take(n uint64) []byte {
 	if n > uint64(len(c.rest)) {
 		c.fail("%d bytes are left, want %d", len(c.rest), n)
@@ -80,11 +82,11 @@ func (c *cursor) version() version {
 }
 
 func (c *cursor) admin() (a Admin) {
-	if b := c.take(1); c.err == nil {
+	if b := c.take(1); b != nil {
 		a.Status = Status(b[0])
 	}
 	a.Generation = c.uvarint()
-	if b := c.take(8); c.err == nil {
+	if b := c.take(8); b != nil {
 		a.Weight = math.Float64frombits(binary.LittleEndian.Uint64(b))
 	}
 	a.Zone = c.text(maxZone)

@@ -7,11 +7,11 @@ import "time"
 // unlikely the current silence is: φ = -log10 P(gap > silence). Times are local, because
 // the clocks of other nodes may be wrong.
 type detector struct {
-	last  time.Time // time of the last heartbeat; zero while none is expected
-	gaps  []uint32  // ring of the last gaps, in units of 0.1 ms
-	next  int
-	sum   uint64
-	heard bool // last is the time of a heartbeat, and not the start of waiting
+	last  time.Time // the time of the last heartbeat; zero while none is expected
+	gaps  []uint32  // a ring of the last gaps between heartbeats, in units of gapUnit
+	next  int       // the index of the oldest gap, once the ring is full
+	sum   uint64    // the sum of gaps
+	heard bool      // set by beat: last is the time of a heartbeat, and not the start of waiting
 }
 
 const (
@@ -34,7 +34,8 @@ func (d *detector) beat(now time.Time, interval time.Duration, threshold float64
 	if d.heard && gap >= 0 && d.phi(now, interval) < threshold {
 		d.add(uint32(min(gap/gapUnit, 1<<31)))
 	}
-	d.last, d.heard = now, true
+	d.last = now
+	d.heard = true
 }
 
 func (d *detector) add(gap uint32) {
@@ -60,7 +61,7 @@ func (d *detector) mean(interval time.Duration) float64 {
 	return max(float64(interval), float64(d.sum)/float64(len(d.gaps))*float64(gapUnit))
 }
 
-// phi returns 0 while no heartbeat is expected.
+// phi returns φ for the silence until now, or 0 while no heartbeat is expected.
 func (d *detector) phi(now time.Time, interval time.Duration) float64 {
 	silence := now.Sub(d.last)
 	if d.last.IsZero() || silence <= 0 {

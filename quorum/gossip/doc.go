@@ -27,6 +27,6 @@
 // see different members for some rounds. If an orchestrator or a database already knows the
 // members, use that instead.
 //
-// Messages are not authenticated, so use a transport that accepts only members. docs/formats.md
-// has the layouts of messages and stored tables.
+// Messages are not authenticated, so use a transport that accepts only members. The layouts of
+// messages and stored tables are in https://github.com/distkit/distkit/blob/main/docs/formats.md.
 package gossip

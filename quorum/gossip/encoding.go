@@ -20,33 +20,36 @@ const contactsVersion = 1
 func (t *Table) MarshalBinary() ([]byte, error) { return t.AppendBinary(nil) }
 
 // AppendBinary appends the encoding to dst. See [Table.MarshalBinary].
-func (t *Table) AppendBinary(dst []byte) ([]byte, error) { return codec.Append(t.image(), dst) }
+func (t *Table) AppendBinary(dst []byte) ([]byte, error) { return codec.Append(t.encoder(), dst) }
 
-// tableImage is a table with the methods that encode and decode it. params and encoded are
+// tableCodec is a table with the methods that encode and decode it. params and encoded are
 // used only for encoding, and have the state of the table at one moment.
-type tableImage struct {
+type tableCodec struct {
 	*Table
 	version byte     // the layout to write, or the newest one to read
 	params  []uint64 // the largest incarnation that was used, and the number of nodes
 	encoded []byte
 }
 
-func (t *tableImage) Format() codec.Format {
+func (t *tableCodec) Format() codec.Format {
 	return codec.Format{Kind: codec.GossipTable, Version: t.version}
 }
 
-func (t *tableImage) Header() (codec.Header, int, bool) {
+func (t *tableCodec) Header() (codec.Header, int, bool) {
 	return codec.Header{Params: t.params}, len(t.encoded), t.params != nil
 }
 
-func (t *tableImage) AppendPayload(b []byte) []byte { return append(b, t.encoded...) }
+func (t *tableCodec) AppendPayload(b []byte) []byte { return append(b, t.encoded...) }
 
-func (t *Table) image() *tableImage {
+// encoder returns a tableCodec with the present state of the table.
+func (t *Table) encoder() *tableCodec {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.nodes == nil {
-		return &tableImage{Table: t}
+		return &tableCodec{Table: t}
 	}
+
+	// The nodes that left last get whatever room the other decisions leave.
 	decisions := make(map[string]Admin, len(t.nodes))
 	for name, n := range t.nodes {
 		if n.admin.Status != Unknown && !n.expired {
@@ -60,16 +63,18 @@ func (t *Table) image() *tableImage {
 	for _, name := range t.last[max(0, len(t.last)-room):] {
 		decisions[name] = t.gone[name]
 	}
+
 	payload := appendText(nil, t.self)
 	for _, name := range slices.Sorted(maps.Keys(decisions)) {
 		payload = decisions[name].append(appendText(payload, name))
 	}
-	image := &tableImage{Table: t, encoded: payload}
-	image.params = []uint64{max(t.floor, t.nodes[t.self].version.incarnation), uint64(len(decisions))}
+	enc := &tableCodec{Table: t, encoded: payload}
+	enc.params = []uint64{max(t.floor, t.nodes[t.self].version.incarnation), uint64(len(decisions))}
 	if contacts := t.encodeContacts(); contacts != nil {
-		image.version, image.encoded = contactsVersion, append(payload, contacts...)
+		enc.version = contactsVersion
+		enc.encoded = append(payload, contacts...)
 	}
-	return image
+	return enc
 }
 
 // UnmarshalBinary restores the membership from an encoding. As in a new process, no node has
@@ -79,10 +84,10 @@ func (t *Table) image() *tableImage {
 // of another node, or of more nodes than WithMaxNodes allows, and ErrCorrupt for a damaged one.
 // After an error the table is unchanged.
 func (t *Table) UnmarshalBinary(data []byte) error {
-	return codec.Decode(&tableImage{Table: t, version: contactsVersion}, data)
+	return codec.Decode(&tableCodec{Table: t, version: contactsVersion}, data)
 }
 
-func (*tableImage) Accept(h codec.Header, _ uint64) error {
+func (*tableCodec) Accept(h codec.Header, _ uint64) error {
 	if err := h.Check(2, 0); err != nil {
 		return err
 	}
@@ -92,7 +97,7 @@ func (*tableImage) Accept(h codec.Header, _ uint64) error {
 	return nil
 }
 
-func (t *tableImage) Restore(h codec.Header, payload []byte) error {
+func (t *tableCodec) Restore(h codec.Header, payload []byte) error {
 	c := &cursor{rest: payload}
 	self := c.next("")
 	nodes := make(map[string]*node)
@@ -120,27 +125,33 @@ func (t *tableImage) Restore(h codec.Header, payload []byte) error {
 	if err := c.close(); err != nil {
 		return err
 	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	cfg := t.config
 	if t.nodes == nil {
 		cfg = defaults()
 	} else if self != t.self {
-		return codec.Incompatible("gossip", "image of node %q, table of node %q", self, t.self)
+		return codec.Incompatible("gossip", "encoding of node %q, table of node %q", self, t.self)
 	}
 	if nodes[self] == nil {
 		nodes[self] = &node{name: self}
 	}
 	if len(nodes) > cfg.maxNodes {
-		return codec.Incompatible("gossip", "image of %d nodes, want at most %d", len(nodes), cfg.maxNodes)
+		return codec.Incompatible("gossip", "encoding of %d nodes, want at most %d", len(nodes), cfg.maxNodes)
 	}
+
 	if me := t.nodes[self]; me != nil && me.contact.revision > 0 {
 		me.contact.refute(nodes[self].contact)
 		nodes[self].contact = me.contact
 	}
 	t.contacts = t.contacts || h.Version == contactsVersion
-	t.self, t.config, t.nodes, t.floor = self, cfg, nodes, h.Params[0]
-	t.forgotten, t.newcomer = forgotten{}, newcomer{}
+	t.self = self
+	t.config = cfg
+	t.nodes = nodes
+	t.floor = h.Params[0]
+	t.forgotten = forgotten{}
+	t.newcomer = newcomer{}
 	for _, name := range slices.Sorted(maps.Keys(nodes)) {
 		// The other nodes know of earlier departures, and may have forgotten them already.
 		if n := nodes[name]; n.admin.mayForget() && name != self {
@@ -150,7 +161,8 @@ func (t *tableImage) Restore(h codec.Header, payload []byte) error {
 	t.order = nil
 	t.publish()
 	if invariants.Enabled {
-		invariants.Check("gossip.Table", t.checkInvariants(true))
+		const sumGaps = true
+		invariants.Check("gossip.Table", t.checkInvariants(sumGaps))
 	}
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 // digests. Another node hears of such a decision only if it still has an earlier one.
 type forgotten struct {
 	gone map[string]Admin
-	last []string // their names, the latest last
+	last []string // the keys of gone, in the order in which the nodes were forgotten
 }
 
 // A table remembers this many departures for each node that it has room for. Names of machines in
@@ -53,13 +53,13 @@ func (t *Table) makeRoom(newcomer string) error {
 		return nil
 	}
 	var oldest *node
-	forGood := 0
+	permanent := 0
 	for _, n := range t.nodes {
 		if t.forgettable(n) && (oldest == nil || n.left.Before(oldest.left)) {
 			oldest = n
 		}
 		if n.admin.Generation == removed {
-			forGood++
+			permanent++
 		}
 	}
 	if oldest != nil {
@@ -67,14 +67,14 @@ func (t *Table) makeRoom(newcomer string) error {
 		return nil
 	}
 	err := fmt.Errorf("gossip: no room for node %q, want at most %d nodes", newcomer, t.maxNodes)
-	if forGood > 0 {
-		err = fmt.Errorf("%w, of which %d were removed permanently", err, forGood)
+	if permanent > 0 {
+		err = fmt.Errorf("%w, of which %d were removed permanently", err, permanent)
 	}
 	return err
 }
 
-// drop moves a node that left to the forgotten ones. Of a member that left by itself nothing
-// is kept, because its next heartbeat is to bring it back.
+// drop moves a node that left to the forgotten ones. Nothing is kept of a member that left through
+// WithAutoLeave, because its next heartbeat must bring it back.
 func (t *Table) drop(n *node) {
 	delete(t.nodes, n.name)
 	t.order = nil
@@ -120,21 +120,25 @@ func (t *Table) outdated(name string, a Admin) bool {
 	return ok && (a.Generation < last.Generation || a.Generation == last.Generation && a.Status == Left)
 }
 
-// isNews reports whether a node must hear of n, although it does not know n. If it remembers
-// who left, and n left some time ago, it has already forgotten n. A member that is about to
-// leave by itself would start its time anew in each new table, and so might never leave.
-func (t *Table) isNews(n *node, remembers bool) bool {
-	return !t.expires(n) && (!remembers || n.left.IsZero() || t.clock.ticked.Sub(n.left) < newsRounds*t.interval)
+// isNews reports whether to tell a peer about n, although the peer's digest lacks n. If the peer
+// remembers who left, and n left some time ago, the peer has already forgotten n. Nor is a peer
+// told of a member that is about to leave through WithAutoLeave: each new table would start that
+// wait again, so the member might never leave.
+func (t *Table) isNews(n *node, peerRemembers bool) bool {
+	if t.expires(n) {
+		return false
+	}
+	return !peerRemembers || n.left.IsZero() || t.clock.ticked.Sub(n.left) < newsRounds*t.interval
 }
 
 // reminders returns the forgotten nodes that the sender of a digest still has as members,
 // because they left while it was away. An empty table gets the nodes that left last, as many as
 // a table has room for.
 func (t *Table) reminders(theirs map[string]known) (all []*node) {
-	blank := true
-	for name, has := range theirs {
-		blank = blank && has == known{sum: has.sum}
-		if a, ok := t.gone[name]; ok && has.generation < a.Generation {
+	blank := true // the digest knows no decision and no heartbeat
+	for name, their := range theirs {
+		blank = blank && their.blank()
+		if a, ok := t.gone[name]; ok && their.generation < a.Generation {
 			all = append(all, &node{name: name, admin: a})
 		}
 	}

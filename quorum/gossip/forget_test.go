@@ -55,10 +55,10 @@ func TestOldTablesBringNobodyBack(t *testing.T) {
 	require.Equal(t, gossip.Left, a.State("gone").Status)
 
 	// The decision survives a restart of a, and nodes that were away learn of it.
-	image, err := a.MarshalBinary()
+	encoding, err := a.MarshalBinary()
 	require.NoError(t, err)
 	again := table(t, "a", gossip.WithForget(time.Hour))
-	require.NoError(t, again.UnmarshalBinary(image))
+	require.NoError(t, again.UnmarshalBinary(encoding))
 	require.Equal(t, gossip.Left, again.State("gone").Status)
 	for _, tab := range []*gossip.Table{a, again} {
 		returned := table(t, "away")
@@ -122,10 +122,10 @@ func TestRemovedNodesAreNotForgotten(t *testing.T) {
 	refuses(a)
 	talk(t, later.Add(100*time.Hour), a, b)
 	refuses(b)
-	image, err := a.MarshalBinary()
+	encoding, err := a.MarshalBinary()
 	require.NoError(t, err)
 	a = table(t, "a", gossip.WithMaxNodes(limit))
-	require.NoError(t, a.UnmarshalBinary(image))
+	require.NoError(t, a.UnmarshalBinary(encoding))
 	refuses(a)
 
 	for i := len(removed) + 1; i < limit; i++ {
@@ -144,7 +144,8 @@ func TestRemovedNodesAreNotForgotten(t *testing.T) {
 func TestRestartRepeatsNoDepartures(t *testing.T) {
 	for name, pause := range map[string]time.Duration{"after they were forgotten": 4 * 24 * time.Hour, "before": time.Hour} {
 		t.Run(name, func(t *testing.T) {
-			now, tabs := noon, [2]*gossip.Table{table(t, "a"), table(t, "b")}
+			now := noon
+			tabs := [2]*gossip.Table{table(t, "a"), table(t, "b")}
 			require.NoError(t, tabs[0].Join("a", 1, ""))
 			require.NoError(t, tabs[1].Join("b", 1, ""))
 			size := 0
@@ -169,10 +170,10 @@ func TestRestartRepeatsNoDepartures(t *testing.T) {
 			step(time.Second)
 			before := size
 			for i, tab := range tabs {
-				image, err := tab.MarshalBinary()
+				encoding, err := tab.MarshalBinary()
 				require.NoError(t, err)
 				tabs[i] = table(t, []string{"a", "b"}[i])
-				require.NoError(t, tabs[i].UnmarshalBinary(image))
+				require.NoError(t, tabs[i].UnmarshalBinary(encoding))
 				require.Equal(t, gossip.Left, tabs[i].State("worker-7").Status)
 				step(time.Second)
 				step(time.Second)
@@ -190,10 +191,10 @@ func TestAllDecisions(t *testing.T) {
 	require.NoError(t, a.Join("gone", 1, ""))
 	require.NoError(t, away.ApplyAt(noon, mustDelta(t, a, table(t, "nobody").AppendDigest(nil))))
 	require.NoError(t, a.Leave("gone"))
-	image, err := a.MarshalBinary()
+	encoding, err := a.MarshalBinary()
 	require.NoError(t, err)
 	a = table(t, "a")
-	require.NoError(t, a.UnmarshalBinary(image))
+	require.NoError(t, a.UnmarshalBinary(encoding))
 	require.NoError(t, away.ApplyAt(noon, mustDelta(t, a, table(t, "nobody").AppendDigest(nil))))
 	require.Equal(t, gossip.Left, away.State("gone").Status)
 }
@@ -211,10 +212,10 @@ func TestOldMessagesWithinTheLimit(t *testing.T) {
 		require.NoError(t, a.Leave(name))
 		a.TickAt(noon.Add(time.Duration(i) * time.Minute))
 	}
-	image, err := a.MarshalBinary()
+	encoding, err := a.MarshalBinary()
 	require.NoError(t, err)
 	again := table(t, "a", gossip.WithMaxNodes(limit))
-	require.NoError(t, again.UnmarshalBinary(image))
+	require.NoError(t, again.UnmarshalBinary(encoding))
 	for _, tab := range []*gossip.Table{a, again} {
 		for _, message := range old {
 			require.NoError(t, tab.ApplyAt(noon, message))
@@ -247,7 +248,7 @@ func TestOldMessagesBeyondTheLimit(t *testing.T) {
 	check(t, a)
 }
 
-// A restarted table has forgotten departures for which its image had no room. If an old message
+// A restarted table has forgotten departures for which its encoding had no room. If an old message
 // brings such a node back there, the next exchange with another member corrects it.
 func TestMembersCorrectARestartedTable(t *testing.T) {
 	const limit = 20
@@ -269,12 +270,12 @@ func TestMembersCorrectARestartedTable(t *testing.T) {
 		b.TickAt(now)
 		talk(t, now, a, b)
 	}
-	image, err := a.MarshalBinary()
+	encoding, err := a.MarshalBinary()
 	require.NoError(t, err)
 	again := table(t, "a", gossip.WithMaxNodes(limit))
-	require.NoError(t, again.UnmarshalBinary(image))
+	require.NoError(t, again.UnmarshalBinary(encoding))
 	require.NoError(t, again.ApplyAt(now, old))
-	require.Equal(t, gossip.Member, again.State("worker-0").Status, "the image had no room for its departure")
+	require.Equal(t, gossip.Member, again.State("worker-0").Status, "the encoding had no room for its departure")
 	talk(t, now, again, b)
 	require.NotEqual(t, gossip.Member, again.State("worker-0").Status)
 	require.NotEqual(t, gossip.Member, b.State("worker-0").Status)

@@ -99,7 +99,8 @@ func newCluster(t testing.TB, n int, opts ...gossip.Option) *cluster {
 		if i > 0 {
 			require.NoError(t, tab.Join("node-0", 1, "z")) // the seed
 		}
-		c.tables, c.step = append(c.tables, tab), tab.Interval()
+		c.tables = append(c.tables, tab)
+		c.step = tab.Interval()
 	}
 	return c
 }
@@ -168,140 +169,17 @@ func TestClusterConverges(t *testing.T) {
 	}
 }
 
-func TestCrashIsSeenAndChangesNoMembership(t *testing.T) {
-	c := newCluster(t, 8)
-	c.rounds(60)
-	before := admin(c.tables[0])
-	c.dead[5] = true
-	c.rounds(15)
-	require.Zero(t, c.live("node-5")[gossip.Down])
-	c.rounds(85)
-	require.Equal(t, map[gossip.Liveness]int{gossip.Down: 7}, c.live("node-5"))
-	for i, tab := range c.tables {
-		if i != 5 {
-			require.Equal(t, before, admin(tab))
-			require.Equal(t, 7, tab.Stats().Alive)
-			require.False(t, tab.Up("node-5"))
-			check(t, tab)
-		}
-	}
-	c.dead[5] = false // the node is back after a partition, with its old state
-	c.rounds(10)
-	require.Equal(t, map[gossip.Liveness]int{gossip.Alive: 8}, c.live("node-5"))
-}
-
-func TestNoFalseAlarms(t *testing.T) {
-	c := newCluster(t, 8)
-	c.loss = 0.3
-	for range 100 {
-		c.rounds(5)
-		for _, tab := range c.tables {
-			require.Zero(t, tab.Stats().Down)
-		}
-	}
-}
-
-// One observer makes a node suspect, and two observers make it down.
-func TestOneObserverIsASuspicionTwoAreADeath(t *testing.T) {
-	opts := []gossip.Option{gossip.WithSuspicion(3*time.Second, 3*time.Second)}
-	a, b, x := table(t, "a", opts...), table(t, "b", opts...), table(t, "x", opts...)
-	for _, tab := range []*gossip.Table{a, b, x} {
-		for _, name := range []string{"a", "b", "x"} {
-			require.NoError(t, tab.Join(name, 1, ""))
-		}
-		tab.TickAt(noon)
-	}
-	talk(t, noon, a, x)
-	talk(t, noon, b, x)
-	talk(t, noon, a, b)
-	require.Equal(t, gossip.Alive, a.StateAt(noon, "x").Live)
-
-	now := noon.Add(19 * time.Second) // φ is 8 after 18.4 intervals
-	a.TickAt(now)
-	require.InDelta(t, 8.25, a.StateAt(now, "x").Phi, 0.01)
-	require.Equal(t, gossip.Suspect, a.StateAt(now, "x").Live)
-	a.TickAt(now.Add(time.Hour))
-	require.Equal(t, gossip.Suspect, a.StateAt(now, "x").Live, "one alone, however long")
-	require.True(t, a.Up("x"))
-
-	a, late := table(t, "a", opts...), now.Add(time.Hour)
-	for _, name := range []string{"a", "b", "x"} {
-		require.NoError(t, a.Join(name, 1, ""))
-	}
-	a.TickAt(noon)
-	talk(t, noon, a, b)
-	a.TickAt(late)
-	b.TickAt(late)
-	talk(t, late, a, b)
-	s := a.StateAt(late, "x")
-	require.Equal(t, 2, s.Observers)
-	require.Equal(t, gossip.Suspect, s.Live, "not yet for long enough")
-	later := late.Add(3 * time.Second)
-	a.TickAt(later)
-	b.TickAt(later)
-	require.Equal(t, gossip.Down, a.StateAt(later, "x").Live)
-	require.Equal(t, gossip.Down, b.StateAt(later, "x").Live)
-	require.Equal(t, gossip.Alive, a.StateAt(later, "b").Live)
-	check(t, a)
-
-	talk(t, later, x, b) // x was cut off, and now learns that it is suspected
-	require.Equal(t, gossip.Alive, b.StateAt(later, "x").Live)
-	require.True(t, b.Up("x"))
-	require.Greater(t, b.StateAt(later, "x").Incarnation, s.Incarnation, "it refuted")
-	talk(t, later, a, b)
-	require.Equal(t, gossip.Alive, a.StateAt(later, "x").Live)
-}
-
-// Reports count only if the observer is a member. Otherwise a node that lies could invent
-// observers.
-func TestReportsOfStrangersCountNothing(t *testing.T) {
-	liar, a := table(t, "liar", gossip.WithSuspicion(0, 0)), table(t, "a", gossip.WithSuspicion(0, 0))
-	for _, name := range []string{"a", "x", "liar", "ghost-1", "ghost-2"} {
-		require.NoError(t, liar.Join(name, 1, ""))
-	}
-	require.NoError(t, a.Join("a", 1, ""))
-	require.NoError(t, a.Join("x", 1, ""))
-	ghosts := [2]*gossip.Table{table(t, "ghost-1"), table(t, "ghost-2")}
-	for _, ghost := range ghosts {
-		require.NoError(t, ghost.Join("x", 1, ""))
-		ghost.TickAt(noon)
-		ghost.TickAt(noon.Add(time.Hour))
-		talk(t, noon, liar, ghost)
-	}
-	require.Equal(t, 2, liar.StateAt(noon, "x").Observers)
-	require.NoError(t, liar.Leave("ghost-1"))
-	require.NoError(t, liar.Leave("ghost-2"))
-	talk(t, noon, a, liar)
-	a.TickAt(noon)
-	require.Zero(t, a.StateAt(noon, "x").Observers)
-	require.Equal(t, gossip.Unheard, a.StateAt(noon, "x").Live)
-}
-
-func TestMembersNeverHeardOfAreSuspectedToo(t *testing.T) {
-	a := table(t, "a", gossip.WithObservers(1), gossip.WithSuspicion(0, 0))
-	require.NoError(t, a.Join("x", 1, ""))
-	a.TickAt(noon)
-	require.Equal(t, gossip.Unheard, a.StateAt(noon, "x").Live)
-	a.TickAt(noon.Add(18 * time.Second))
-	require.Equal(t, gossip.Unheard, a.StateAt(noon, "x").Live)
-	a.TickAt(noon.Add(19 * time.Second))
-	require.Equal(t, gossip.Down, a.StateAt(noon, "x").Live)
-	require.False(t, a.Up("x"))
-	require.True(t, a.Up("a"))
-	require.True(t, a.Up("nobody"))
-}
-
 func TestRestart(t *testing.T) {
 	c := newCluster(t, 5)
 	c.rounds(30)
 	c.dead[4] = true
 	c.rounds(80)
-	image, err := c.tables[1].MarshalBinary()
+	encoding, err := c.tables[1].MarshalBinary()
 	require.NoError(t, err)
 	old := c.tables[1].StateAt(c.now, "node-1")
 
 	again := table(t, "node-1")
-	require.NoError(t, again.UnmarshalBinary(image))
+	require.NoError(t, again.UnmarshalBinary(encoding))
 	require.Equal(t, admin(c.tables[1]), admin(again), "membership is kept")
 	for name, s := range again.Members() {
 		require.Equal(t, gossip.Unheard, s.Live, "%s: liveness is forgotten", name)
@@ -315,50 +193,12 @@ func TestRestart(t *testing.T) {
 	require.Equal(t, map[gossip.Liveness]int{gossip.Alive: 4}, c.live("node-1"))
 	require.Equal(t, map[gossip.Liveness]int{gossip.Down: 4}, c.live("node-4"))
 
-	blank := table(t, "node-1") // a restart without the image: the others tell the node what it was
+	blank := table(t, "node-1") // a restart without the encoding: the others tell the node what it was
 	c.tables[1] = blank
 	talk(t, c.now, blank, c.tables[0])
 	c.rounds(20)
 	require.Equal(t, admin(c.tables[0]), admin(blank))
 	require.Equal(t, map[gossip.Liveness]int{gossip.Alive: 4}, c.live("node-1"))
-}
-
-// All tables end with the same decisions, in whatever order the decisions arrive.
-func TestAdministrationMerges(t *testing.T) {
-	rng := rand.New(rand.NewPCG(5, 6))
-	for range 200 {
-		tabs := make([]*gossip.Table, 4)
-		for i := range tabs {
-			tabs[i] = table(t, fmt.Sprint(i))
-		}
-		for range 30 {
-			tab := tabs[rng.IntN(4)]
-			node := fmt.Sprint("n", rng.IntN(3))
-			if rng.IntN(3) == 0 {
-				_ = tab.Leave(node) // the table may not know the node
-			} else {
-				require.NoError(t, tab.Join(node, float64(1+rng.IntN(3)), string(rune('a'+rng.IntN(3)))))
-			}
-			if rng.IntN(3) == 0 {
-				talk(t, noon, tabs[rng.IntN(4)], tabs[rng.IntN(4)])
-			}
-		}
-		for _, i := range []int{0, 1, 2} { // send messages along the chain of tables, and then back
-			talk(t, noon, tabs[i], tabs[i+1])
-		}
-		for _, i := range []int{2, 1, 0} {
-			talk(t, noon, tabs[i], tabs[i+1])
-		}
-		for _, tab := range tabs {
-			require.Equal(t, admin(tabs[0]), admin(tab))
-			check(t, tab)
-		}
-		before := tabs[0].Stats()
-		empty, err := tabs[1].AppendDelta(nil, tabs[0].AppendDigest(nil))
-		require.NoError(t, err)
-		require.NoError(t, tabs[0].ApplyAt(noon, empty))
-		require.Equal(t, before, tabs[0].Stats(), "who agree tell each other nothing")
-	}
 }
 
 func TestJoinAndLeave(t *testing.T) {
@@ -423,9 +263,9 @@ func TestZeroTable(t *testing.T) {
 	require.ErrorContains(t, z.Apply(mustDelta(t, a, z.AppendDigest(nil))), "New did not make")
 	require.NoError(t, a.Join("a", 1, "z"))
 	a.Tick()
-	image, err := a.MarshalBinary()
+	encoding, err := a.MarshalBinary()
 	require.NoError(t, err)
-	require.NoError(t, z.UnmarshalBinary(image))
+	require.NoError(t, z.UnmarshalBinary(encoding))
 	require.Equal(t, admin(a), admin(&z))
 	z.Tick()
 	require.Equal(t, gossip.Alive, z.State("a").Live)
@@ -436,53 +276,6 @@ func mustDelta(t testing.TB, tab *gossip.Table, digest []byte) []byte {
 	delta, err := tab.AppendDelta(nil, digest)
 	require.NoError(t, err)
 	return delta
-}
-
-func TestDetector(t *testing.T) {
-	d := gossip.NewDetector(100 * time.Millisecond)
-	require.Zero(t, d.Phi(noon))
-	now := noon
-	rng := rand.New(rand.NewPCG(1, 1))
-	var gaps []float64
-	d.Beat(now)
-	for range 2500 {
-		gap := time.Duration(200+rng.IntN(200)) * time.Millisecond
-		now = now.Add(gap)
-		d.Beat(now)
-		gaps = append(gaps, gap.Seconds())
-	}
-	require.Equal(t, 1000, d.Gaps())
-	mean := 0.0
-	for _, gap := range gaps[1500:] {
-		mean += gap / 1000
-	}
-	for _, silence := range []float64{0.1, 1, 5.5} {
-		want := -math.Log10(math.Exp(-silence / mean))
-		got := d.Phi(now.Add(time.Duration(silence * float64(time.Second))))
-		require.InEpsilon(t, want, got, 1e-3)
-	}
-	d.Beat(now.Add(time.Hour)) // the time that a node was away does not count as a gap
-	require.Equal(t, 1000, d.Gaps())
-	require.InDelta(t, 0.4343/mean, d.Phi(now.Add(time.Hour+time.Second)), 1e-3)
-	require.Zero(t, d.Phi(now), "a clock that jumped back")
-
-	burst := gossip.NewDetector(time.Second)
-	for i := range 100 {
-		burst.Beat(noon.Add(time.Duration(i) * time.Millisecond))
-	}
-	require.InDelta(t, 0.4343, burst.Phi(noon.Add(1099*time.Millisecond)), 1e-3, "the mean has a floor")
-}
-
-func TestTimeoutShrinks(t *testing.T) {
-	at := func(observers int) float64 {
-		return gossip.Timeout(observers, 2, 9, time.Second, 9*time.Second).Seconds()
-	}
-	require.Equal(t, 9.0, at(2))
-	require.InDelta(t, 9-8*math.Log(2)/math.Log(3), at(3), 1e-6)
-	require.Equal(t, 1.0, at(4))
-	require.Equal(t, 1.0, at(5))
-	require.Equal(t, time.Second, gossip.Timeout(2, 2, 2, time.Second, 9*time.Second), "all there are")
-	require.Equal(t, time.Second, gossip.Timeout(1, 1, 1, time.Second, 9*time.Second))
 }
 
 func TestStrings(t *testing.T) {
@@ -527,7 +320,8 @@ func TestMemoryOfAMember(t *testing.T) {
 	testkit.NotUnderInvariants(t)
 	const members = 20
 	size := testkit.LiveBytes(func() any {
-		a, everything := table(t, "a"), new(gossip.Table).AppendDigest(nil)
+		a := table(t, "a")
+		everything := new(gossip.Table).AppendDigest(nil)
 		others := make([]*gossip.Table, members)
 		for i := range others {
 			others[i] = table(t, fmt.Sprint("node-", i))

@@ -6,9 +6,9 @@ import (
 )
 
 // checkInvariants checks every node of the table, and that Up has the nodes that are
-// down. With gaps, it also adds up the heartbeat gaps, up to 1000 a node. The caller
+// down. With sumGaps, it also adds up the heartbeat gaps, up to 1000 a node. The caller
 // holds the mutex.
-func (t *Table) checkInvariants(gaps bool) error {
+func (t *Table) checkInvariants(sumGaps bool) error {
 	if t.nodes[t.self] == nil || len(t.nodes) > t.maxNodes {
 		return fmt.Errorf("%d nodes, want %q and at most %d", len(t.nodes), t.self, t.maxNodes)
 	}
@@ -23,7 +23,7 @@ func (t *Table) checkInvariants(gaps bool) error {
 		if n.name != name {
 			return fmt.Errorf("%q is stored as %q", n.name, name)
 		}
-		if err := n.checkInvariants(gaps); err != nil {
+		if err := n.checkInvariants(sumGaps); err != nil {
 			return fmt.Errorf("node %q: %w", name, err)
 		}
 		if n.live == Down {
@@ -39,7 +39,7 @@ func (t *Table) checkInvariants(gaps bool) error {
 	return nil
 }
 
-func (n *node) checkInvariants(gaps bool) error {
+func (n *node) checkInvariants(sumGaps bool) error {
 	switch a := n.admin; {
 	case a.Status == Unknown && a != (Admin{}):
 		return fmt.Errorf("nobody decided on its membership, but it is %+v", a)
@@ -56,7 +56,7 @@ func (n *node) checkInvariants(gaps bool) error {
 	if len(d.gaps) > maxGaps || d.next > 0 && len(d.gaps) < maxGaps || d.next >= maxGaps {
 		return fmt.Errorf("%d heartbeat gaps, the oldest at %d", len(d.gaps), d.next)
 	}
-	if gaps {
+	if sumGaps {
 		sum := uint64(0)
 		for _, gap := range d.gaps {
 			sum += uint64(gap)

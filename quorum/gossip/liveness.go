@@ -29,24 +29,27 @@ func (t *Table) TickAt(now time.Time) {
 		t.newcomer.began = me.version.incarnation
 	}
 	me.version.heartbeat++
-	me.suspicion, me.summed = suspicion{}, false
-	contact := false
+	me.suspicion = suspicion{}
+	me.summed = false
+
+	inTouch := false // some other member has been heard
 	for _, n := range t.nodes {
 		if n != me && n.member() {
-			contact = contact || n.detector.heard
+			inTouch = inTouch || n.detector.heard
 			n.detector.begin(local)
 			if n.detector.phi(local, t.interval) >= t.threshold && n.suspicion.add(t.self, local, &t.config) {
 				n.summed = false
 			}
 		}
 	}
-	t.settle(contact)
+	t.settle(inTouch)
 	t.forget(now)
 	t.evaluateAll(local)
 }
 
-// counts reports whether a report of an observer counts. Only reports of members do.
-func (t *Table) counts(observer string, n *node) bool {
+// reportCounts reports whether an observer's suspicion of n counts. The observer must be this node
+// or another member.
+func (t *Table) reportCounts(observer string, n *node) bool {
 	return observer == t.self || t.member(observer) && observer != n.name
 }
 
@@ -54,7 +57,7 @@ func (t *Table) counts(observer string, n *node) bool {
 func (t *Table) observers(n *node) int {
 	k := 0
 	for _, name := range n.suspicion.by {
-		if t.counts(name, n) {
+		if t.reportCounts(name, n) {
 			k++
 		}
 	}
@@ -69,9 +72,10 @@ func (t *Table) member(name string) bool {
 // evaluateAll sets the liveness of all nodes at a time of the table's clock, and publishes it.
 func (t *Table) evaluateAll(now time.Time) {
 	members := 0
-	able, heard := 0, 0 // observers: this node and the members that are not down; those of them that nobody suspects
+	able := 0  // possible observers: this node, and the members that are not down
+	heard := 0 // the possible observers that nobody suspects
 	for name, n := range t.nodes {
-		if n.suspicion.drop(func(observer string) bool { return t.counts(observer, n) }) {
+		if n.suspicion.drop(func(observer string) bool { return t.reportCounts(observer, n) }) {
 			n.summed = false
 		}
 		if n.member() {
@@ -84,6 +88,7 @@ func (t *Table) evaluateAll(now time.Time) {
 			}
 		}
 	}
+
 	for _, n := range t.nodes {
 		possible := able
 		if n.name == t.self || n.able() {
@@ -100,9 +105,11 @@ func (t *Table) evaluateAll(now time.Time) {
 	}
 }
 
-// evaluate sets the liveness of n. needed observers must suspect it before it is down.
+// evaluate sets the liveness of n. needed observers must suspect it before it is down, and others
+// is the number of members that could.
 func (t *Table) evaluate(n *node, now time.Time, needed, others int) {
-	k, was := t.observers(n), n.live
+	k := t.observers(n)
+	was := n.live
 	switch {
 	case n.name == t.self && n.version.incarnation > 0:
 		n.live = Alive
@@ -120,7 +127,8 @@ func (t *Table) evaluate(n *node, now time.Time, needed, others int) {
 	}
 	expired := t.expires(n) && (n.expired || now.Sub(n.since) >= t.autoLeave)
 	if expired != n.expired {
-		n.expired, n.summed = expired, false
+		n.expired = expired
+		n.summed = false
 	}
 }
 

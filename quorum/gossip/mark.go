@@ -15,17 +15,17 @@ import (
 // marked is the version in a mark. No node reaches it, because of counterLimit.
 var marked = version{math.MaxUint64, math.MaxUint64}
 
-// remembers is the mark of a node that knows which nodes left long ago.
-const remembers = "remembers who left"
+// remembersMark is the mark of a node that knows which nodes left long ago.
+const remembersMark = "remembers who left"
 
-// contactMark is the mark of a node that reads contacts. Its generation is the hash of those
-// that it has. A table sends it once it has a contact or has seen the mark, so a cluster
-// without addresses and metadata pays nothing for them.
+// contactMark is the mark of a node that reads contacts. The generation in the mark is the hash of
+// the node's contacts. A table sends the mark once it has a contact or has seen the mark, so a
+// cluster without addresses and metadata pays nothing for them.
 const contactMark = "has contacts"
 
-// accepts returns the mark of a node that accepts messages of a cluster. It has a hash,
-// because the name of a cluster can be that of a node, or empty.
-func accepts(cluster string) string {
+// acceptsMark returns the mark of a node that accepts messages of a cluster. It has a hash,
+// because the name of a cluster can be empty or equal to the name of a node.
+func acceptsMark(cluster string) string {
 	return fmt.Sprintf("accepts cluster %016x", xxhash.Sum64String(cluster))
 }
 
@@ -40,11 +40,11 @@ func (t *Table) marks() (cluster string, marks []string) {
 	}
 	for _, name := range all {
 		if name != cluster {
-			marks = append(marks, accepts(name))
+			marks = append(marks, acceptsMark(name))
 		}
 	}
 	if len(t.gone) > 0 {
-		marks = append(marks, remembers)
+		marks = append(marks, remembersMark)
 	}
 	if t.contacts {
 		marks = append(marks, contactMark)
@@ -52,5 +52,5 @@ func (t *Table) marks() (cluster string, marks []string) {
 	return cluster, marks
 }
 
-// has reports whether a digest has a mark.
-func has(digest map[string]known, mark string) bool { return digest[mark].version == marked }
+// hasMark reports whether a digest has a mark.
+func hasMark(digest map[string]known, mark string) bool { return digest[mark].version == marked }

@@ -28,6 +28,7 @@ func (t *Table) Join(node string, weight float64, zone string) error {
 	if len(zone) > maxZone {
 		return fmt.Errorf("gossip: zone of %q has %d bytes, want at most %d", node, len(zone), maxZone)
 	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	n, err := t.entry(node)
@@ -84,12 +85,15 @@ func (t *Table) Remove(node string) error {
 	if n == nil || n.admin.Status == Unknown {
 		return fmt.Errorf("gossip: node %q is not a member", node)
 	}
-	n.admin.Status, n.admin.Generation, n.summed = Left, removed, false
+	n.admin.Status = Left
+	n.admin.Generation = removed
+	n.summed = false
 	t.evaluateAll(t.clock.now)
 	return nil
 }
 
-// administer records a decision.
+// administer records a decision of this node's user, with the next generation. A decision that
+// changes nothing is ignored.
 func (t *Table) administer(n *node, a Admin) error {
 	a.Generation = n.admin.Generation
 	if a == n.admin {
@@ -99,7 +103,9 @@ func (t *Table) administer(n *node, a Admin) error {
 	if a.Generation == 0 {
 		return fmt.Errorf("gossip: node %q was removed permanently", n.name)
 	}
-	n.admin, n.decided, n.summed = a, n.version, false
+	n.admin = a
+	n.decided = n.version
+	n.summed = false
 	t.evaluateAll(t.clock.now)
 	return nil
 }

@@ -27,16 +27,20 @@ func (t *Table) ApplyAt(now time.Time, delta []byte) error {
 	if err := t.accept(cluster); err != nil {
 		return err
 	}
-	local, limit := t.clock.read(now, t.interval), counterLimit(now)
-	told := make([]bool, len(entries))
-	for i, e := range entries { // first update the members, because only their reports count
+	local := t.clock.read(now, t.interval)
+	limit := counterLimit(now)
+
+	// Membership comes first, because only the reports of members count.
+	changed := make([]bool, len(entries)) // whether each entry has changed the table
+	for i, e := range entries {
 		if t.nodes[e.name] == nil && t.outdated(e.name, e.admin) {
 			continue
 		}
 		if n, err := t.entry(e.name); err == nil {
-			told[i] = n.name == t.self && t.rejoin(n, e) || n.decide(e)
+			changed[i] = n.name == t.self && t.rejoin(n, e) || n.decide(e)
 		}
 	}
+
 	for i, e := range entries {
 		n := t.nodes[e.name]
 		switch {
@@ -47,14 +51,14 @@ func (t *Table) ApplyAt(now time.Time, delta []byte) error {
 			t.stats.Refused++
 			continue
 		case n.name == t.self:
-			told[i] = t.refute(n, e) || told[i]
+			changed[i] = t.refute(n, e) || changed[i]
 		case n.admin.Status == Left && e.admin != n.admin:
 			// A new node with this name may not know yet that an earlier one left. The
-			// departure keeps the version of that one, so that the new node can recognize it.
+			// departure keeps the version of the earlier node, so that the new one can tell them apart.
 		default:
-			told[i] = t.hear(n, e, local) || told[i]
+			changed[i] = t.hear(n, e, local) || changed[i]
 		}
-		if told[i] {
+		if changed[i] {
 			t.stats.Applied++
 		} else {
 			t.stats.Stale++
@@ -70,14 +74,16 @@ func (t *Table) ApplyAt(now time.Time, delta []byte) error {
 // years ahead, so that no wrong clock reaches it.
 func counterLimit(now time.Time) uint64 { return uint64(max(now.UnixMilli(), 0)) + 1<<48 }
 
-// decide merges the membership record. The higher generation wins, and of equal generations
-// the greater encoding.
+// decide merges the membership record of an entry, and reports whether that changed n. The higher
+// generation wins, and among equal generations the greater encoding.
 func (n *node) decide(e entry) bool {
 	a := e.admin
 	if a.Generation < n.admin.Generation || a.Generation == n.admin.Generation && !greater(a, n.admin) {
 		return false
 	}
-	n.admin, n.decided, n.summed = a, e.version, false
+	n.admin = a
+	n.decided = e.version
+	n.summed = false
 	return true
 }
 
@@ -91,14 +97,18 @@ func (t *Table) hear(n *node, e entry, now time.Time) (changed bool) {
 		if e.version.incarnation > n.version.incarnation {
 			n.detector = detector{}
 		}
-		n.version, n.suspicion, n.expired, n.summed = e.version, suspicion{}, false, false
+		n.version = e.version
+		n.suspicion = suspicion{}
+		n.expired = false
+		n.summed = false
 		n.detector.beat(now, t.interval, t.threshold)
 		changed = true
 	}
 	for _, observer := range e.suspects {
 		if t.member(observer) && observer != t.self { // this node knows its own reports
 			if n.suspicion.add(observer, now, &t.config) {
-				changed, n.summed = true, false
+				n.summed = false
+				changed = true
 			}
 		}
 	}
@@ -106,7 +116,8 @@ func (t *Table) hear(n *node, e entry, now time.Time) (changed bool) {
 }
 
 // refute raises the incarnation of this node if others suspect its current version, or have
-// a later version, which comes from an earlier process or a forged message.
+// a later version, which comes from an earlier process or a forged message. It reports whether
+// it has changed anything.
 func (t *Table) refute(me *node, e entry) bool {
 	if me.version.incarnation == 0 { // there was no tick yet
 		old := t.floor

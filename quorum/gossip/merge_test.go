@@ -76,3 +76,65 @@ func TestMergeInAnyGrouping(t *testing.T) {
 	}
 	require.Greater(t, suspicions, 20, "or the half of the living was hardly tested")
 }
+
+// Nobody could refute an incarnation at the end of the range. One at the limit can be refuted
+// a moment later.
+func TestImpossibleIncarnations(t *testing.T) {
+	liar, a := table(t, "liar"), table(t, "a")
+	require.NoError(t, liar.Join("liar", 1, ""))
+	liar.TickAt(time.UnixMilli(noon.UnixMilli() + 1<<48 + 1))
+	delta := mustDelta(t, liar, a.AppendDigest(nil))
+	require.NoError(t, a.ApplyAt(noon, delta))
+	require.EqualValues(t, 1, a.Stats().Refused)
+	require.Zero(t, a.StateAt(noon, "liar").Incarnation)
+	require.NoError(t, a.ApplyAt(noon.Add(time.Millisecond), delta))
+	require.NotZero(t, a.StateAt(noon, "liar").Incarnation)
+}
+
+func TestTooManyNodes(t *testing.T) {
+	crowd, a := table(t, "crowd"), table(t, "a", gossip.WithMaxNodes(10))
+	for i := range 50 {
+		require.NoError(t, crowd.Join(string(rune('a'+i)), 1, ""))
+	}
+	require.NoError(t, a.ApplyAt(noon, mustDelta(t, crowd, a.AppendDigest(nil))))
+	require.Equal(t, 10, a.Stats().Members)
+	require.EqualValues(t, 40, a.Stats().Refused)
+}
+
+// All tables end with the same decisions, in whatever order the decisions arrive.
+func TestAdministrationMerges(t *testing.T) {
+	rng := rand.New(rand.NewPCG(5, 6))
+	for range 200 {
+		tabs := make([]*gossip.Table, 4)
+		for i := range tabs {
+			tabs[i] = table(t, fmt.Sprint(i))
+		}
+		for range 30 {
+			tab := tabs[rng.IntN(4)]
+			node := fmt.Sprint("n", rng.IntN(3))
+			if rng.IntN(3) == 0 {
+				_ = tab.Leave(node) // the table may not know the node
+			} else {
+				require.NoError(t, tab.Join(node, float64(1+rng.IntN(3)), string(rune('a'+rng.IntN(3)))))
+			}
+			if rng.IntN(3) == 0 {
+				talk(t, noon, tabs[rng.IntN(4)], tabs[rng.IntN(4)])
+			}
+		}
+		for _, i := range []int{0, 1, 2} { // send messages along the chain of tables, and then back
+			talk(t, noon, tabs[i], tabs[i+1])
+		}
+		for _, i := range []int{2, 1, 0} {
+			talk(t, noon, tabs[i], tabs[i+1])
+		}
+		for _, tab := range tabs {
+			require.Equal(t, admin(tabs[0]), admin(tab))
+			check(t, tab)
+		}
+		before := tabs[0].Stats()
+		empty, err := tabs[1].AppendDelta(nil, tabs[0].AppendDigest(nil))
+		require.NoError(t, err)
+		require.NoError(t, tabs[0].ApplyAt(noon, empty))
+		require.Equal(t, before, tabs[0].Stats(), "who agree tell each other nothing")
+	}
+}

@@ -18,7 +18,7 @@ const (
 	kindDelta    = 'e'
 	kindContacts = 'f' // a delta with contacts
 	layout       = 0   // without the name of a cluster
-	namedLayout  = 1
+	namedLayout  = 1   // with the name of a cluster
 	messageHead  = len(magic) + 2
 	sumSize      = 8
 )
@@ -28,16 +28,18 @@ type entry struct {
 	name     string
 	admin    Admin
 	version  version
-	suspects []string
+	suspects []string // the observers that suspect the node in this version
 }
 
-// known is a node in a digest. Sum differs if the records of sender and receiver are
-// different, but have the same generation and version.
+// known is a node in a digest. sum tells records apart that have the same generation and version.
 type known struct {
 	generation uint64
 	version    version
 	sum        uint32
 }
+
+// blank reports whether neither a decision about the node nor a heartbeat is known.
+func (k known) blank() bool { return k == known{sum: k.sum} }
 
 // AppendDigest appends a summary of the table, about 30 bytes for each node. It is the
 // message SYN.
@@ -66,6 +68,7 @@ func (t *Table) AppendDigest(dst []byte) []byte {
 	return codec.AppendSum(dst, start)
 }
 
+// known returns the entry of n in a digest.
 func (n *node) known() known {
 	if !n.summed {
 		b := n.admin.append(nil)
@@ -74,7 +77,8 @@ func (n *node) known() known {
 				b = appendText(b, observer)
 			}
 		}
-		n.sum, n.summed = uint32(xxhash.Sum64(b)), true
+		n.sum = uint32(xxhash.Sum64(b))
+		n.summed = true
 	}
 	return known{n.admin.Generation, n.version, n.sum}
 }
@@ -83,13 +87,13 @@ func (n *node) known() known {
 func (n *node) hasNews(their known) bool {
 	ours := n.known()
 	switch {
-	case ours == known{sum: ours.sum}: // nothing is known about this node
+	case ours.blank():
 		return false
 	case ours.generation > their.generation || ours.version.after(their.version):
 		return true
 	}
-	// Even if their version is later: a new machine may have a decision of the same generation
-	// as the one that it replaces, and its own version is always the latest.
+	// Different sums are news even if their version is later: a new machine may have a decision of
+	// the same generation as the machine that it replaces, and its own version is always the latest.
 	return ours.generation == their.generation && ours.sum != their.sum
 }
 
@@ -115,10 +119,11 @@ func (t *Table) AppendDelta(dst, digest []byte) ([]byte, error) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if cluster, err = t.shared(cluster, theirs); err != nil {
+	if cluster, err = t.commonCluster(cluster, theirs); err != nil {
 		return dst, err
 	}
-	remembers := has(theirs, remembers)
+
+	remembers := hasMark(theirs, remembersMark)
 	var lacks []*node
 	for _, name := range t.names() {
 		n := t.nodes[name]
@@ -129,8 +134,10 @@ func (t *Table) AppendDelta(dst, digest []byte) ([]byte, error) {
 	}
 	lacks = append(lacks, t.reminders(theirs)...)
 	slices.SortFunc(lacks, func(a, b *node) int { return cmp.Compare(a.name, b.name) })
+
 	start := len(dst)
-	kind, contacts := byte(kindDelta), t.contactsFor(theirs)
+	kind := byte(kindDelta)
+	contacts := t.contactsFor(theirs)
 	if contacts != nil {
 		kind = kindContacts
 	}
@@ -185,13 +192,12 @@ func parseDigest(data []byte) (_ map[string]known, cluster string, err error) {
 	for range n {
 		name := c.next(last)
 		k := known{generation: c.uvarint(), version: c.version()}
-		if b := c.take(4); c.err == nil {
-			k.sum = binary.LittleEndian.Uint32(b)
-			out[name] = k
-		}
+		sum := c.take(4)
 		if c.err != nil {
 			break
 		}
+		k.sum = binary.LittleEndian.Uint32(sum)
+		out[name] = k
 		last = name
 	}
 	return out, cluster, c.close()
@@ -209,13 +215,14 @@ func parseDelta(data []byte) (_ []entry, contacts map[string]contact, cluster st
 		e := entry{name: c.next(last)}
 		e.admin = c.admin()
 		e.version = c.version()
-		observers, before := c.uvarint(), ""
+		observers := c.uvarint()
+		observer := ""
 		for range observers {
-			before = c.next(before)
+			observer = c.next(observer)
 			if c.err != nil {
 				break
 			}
-			e.suspects = append(e.suspects, before)
+			e.suspects = append(e.suspects, observer)
 		}
 		if c.err != nil {
 			break

@@ -128,7 +128,9 @@ func (m *failureModel) hear(x, y *modelEntry, j, self int) {
 			x.gaps++
 			x.sumGap += uint8(m.now) - x.last
 		}
-		x.heartbeat, x.last, x.by = y.heartbeat, uint8(m.now), [4]uint16{}
+		x.heartbeat = y.heartbeat
+		x.last = uint8(m.now)
+		x.by = [4]uint16{}
 	}
 	for _, observer := range y.by {
 		if observer > 0 && int(observer) != self+1 {

@@ -11,13 +11,13 @@ type Option func(*config)
 
 type config struct {
 	interval  time.Duration
-	threshold float64
-	min, max  time.Duration // duration of a suspicion
-	timed     bool          // min and max were set; otherwise they depend on the interval
-	observers int
+	threshold float64       // the φ at which a node is suspected
+	min, max  time.Duration // the bounds of the time from suspicion to down
+	timed     bool          // set by WithSuspicion; otherwise min and max follow the interval
+	observers int           // how many members must suspect a node
 	maxNodes  int
-	forget    time.Duration
-	autoLeave time.Duration // 0 for never
+	forget    time.Duration // the time from a departure until the node is forgotten
+	autoLeave time.Duration // the time from down until a member leaves, or 0 for never
 	cluster   string
 	others    *[]string // further clusters whose messages are accepted, or nil
 }
@@ -53,8 +53,11 @@ func (c *config) followInterval() {
 // WithAutoLeave(30*time.Second) and WithForget(time.Hour). Options after it override these.
 func WithReplaceableMembers() Option {
 	return func(c *config) {
-		c.interval, c.threshold, c.observers = 250*time.Millisecond, 6, 1
-		c.autoLeave, c.forget = 30*time.Second, time.Hour
+		c.interval = 250 * time.Millisecond
+		c.threshold = 6
+		c.observers = 1
+		c.autoLeave = 30 * time.Second
+		c.forget = time.Hour
 	}
 }
 
@@ -79,7 +82,10 @@ func WithPhi(threshold float64) Option { return func(c *config) { c.threshold = 
 // requires. It is min if two more agree, or all members. The defaults are two and ten
 // intervals.
 func WithSuspicion(min, max time.Duration) Option {
-	return func(c *config) { c.min, c.max, c.timed = min, max, true }
+	return func(c *config) {
+		c.min, c.max = min, max
+		c.timed = true
+	}
 }
 
 // WithObservers sets the number of members that must suspect a node before it counts as
@@ -105,6 +111,7 @@ func WithMaxNodes(n int) Option { return func(c *config) { c.maxNodes = n } }
 // Nodes that were removed permanently ([Table.Remove]) are never forgotten.
 func WithForget(d time.Duration) Option { return func(c *config) { c.forget = d } }
 
+// check returns an error for an invalid setting, and completes those that depend on the interval.
 func (c *config) check() error {
 	switch {
 	case c.interval < time.Millisecond || c.interval > maxInterval:

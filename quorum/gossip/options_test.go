@@ -81,7 +81,8 @@ func TestReplaceableMembers(t *testing.T) {
 		c.rng = rand.New(rand.NewPCG(seed, 1))
 		c.rounds(60)
 		c.dead[n-1] = true
-		crashed, at := fmt.Sprint("node-", n-1), c.now
+		crashed := fmt.Sprint("node-", n-1)
+		at := c.now
 		for c.live(crashed)[gossip.Down] < n-1 {
 			c.rounds(1)
 		}

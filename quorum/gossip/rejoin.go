@@ -9,21 +9,23 @@ type newcomer struct {
 	rounds int    // further ticks in which the node may hear of an old decision
 }
 
-// rejoin reports whether the node has joined again because an entry has a decision about an
-// earlier node with its name.
+// rejoin makes this node join again if an entry has a decision about an earlier node with its name,
+// and reports whether it did.
 func (t *Table) rejoin(me *node, e entry) bool {
 	if me.admin.Status != Member || e.admin.Generation < me.admin.Generation || !t.isEarlier(me, e) {
 		return false
 	}
 	own := me.admin == t.newcomer.joined
-	me.admin.Generation, me.summed = e.admin.Generation+1, false
+	me.admin.Generation = e.admin.Generation + 1
+	me.summed = false
 	if own {
 		t.newcomer.joined = me.admin
 	}
 	return true
 }
 
-// isEarlier reports whether a decision that contradicts that of this node is about an earlier node.
+// isEarlier reports whether the decision in e, which contradicts this node's own, is about an
+// earlier node with the same name.
 func (t *Table) isEarlier(me *node, e entry) bool {
 	isNew := t.newcomer.rounds > 0
 	switch {
@@ -47,8 +49,8 @@ func (t *Table) heardOfThis(me *node, e entry) bool {
 
 // settle counts a tick in which the node has been in contact with others. After some
 // rounds, all old departures have arrived.
-func (t *Table) settle(contact bool) {
-	if contact && t.newcomer.rounds > 0 {
+func (t *Table) settle(inTouch bool) {
+	if inTouch && t.newcomer.rounds > 0 {
 		t.newcomer.rounds--
 	}
 }

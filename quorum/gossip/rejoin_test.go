@@ -34,7 +34,9 @@ func TestNameOfANodeThatLeft(t *testing.T) {
 		{"after that its weight changes, and it is asked", 30 * 24 * time.Hour, 0, false, false, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			a, first, now := table(t, "a"), table(t, "w"), noon
+			a := table(t, "a")
+			first := table(t, "w")
+			now := noon
 			require.NoError(t, a.Join("a", 1, ""))
 			require.NoError(t, first.Join("w", 1, "old"))
 			for range 5 {
@@ -50,10 +52,10 @@ func TestNameOfANodeThatLeft(t *testing.T) {
 			now = now.Add(c.absence)
 			a.TickAt(now)
 			if c.restart {
-				image, err := a.MarshalBinary()
+				encoding, err := a.MarshalBinary()
 				require.NoError(t, err)
 				a = table(t, "a")
-				require.NoError(t, a.UnmarshalBinary(image))
+				require.NoError(t, a.UnmarshalBinary(encoding))
 				a.TickAt(now)
 			}
 
@@ -123,7 +125,9 @@ func TestNewMachineInAnyOrder(t *testing.T) {
 		for changes := range 3 { // of the old machine's record
 			// The letters are the exchanges of the new machine n, the seed s and another newcomer o.
 			for _, calls := range []string{"ns ns", "sn sn", "no no no os on", "no no os no ns", "on on so on"} {
-				now, s, old := noon, table(t, "s"), table(t, "n")
+				now := noon
+				s := table(t, "s")
+				old := table(t, "n")
 				require.NoError(t, s.Join("s", 1, ""))
 				for i := changes; i >= 0; i-- {
 					require.NoError(t, old.Join("n", float64(1+10*i), "zone-1"))

@@ -75,7 +75,9 @@ func deaths(t testing.TB, pauses int) []time.Duration {
 		b.pauses = pauses
 		b.run(5*time.Second, func() {})
 		b.dead = int(seed % 5)
-		killed, last, name := b.now, b.now, fmt.Sprint("n", b.dead)
+		killed := b.now
+		last := b.now
+		name := fmt.Sprint("n", b.dead)
 		b.run(5*time.Second, func() {
 			for i, tab := range b.tables {
 				if i != b.dead && tab.Up(name) {
@@ -108,7 +110,8 @@ func TestTheBusyAreNotDead(t *testing.T) {
 	b.run(10*time.Minute, func() {
 		for _, tab := range b.tables {
 			s := tab.Stats()
-			down, suspect = down+s.Down, suspect+s.Suspect
+			down = down + s.Down
+			suspect = suspect + s.Suspect
 		}
 	})
 	t.Logf("suspected in %d views", suspect)

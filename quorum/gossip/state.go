@@ -98,8 +98,13 @@ func (t *Table) StateAt(now time.Time, node string) State {
 // state returns the state of a node, with Phi for a time of the table's clock.
 func (t *Table) state(n *node, now time.Time) State {
 	s := State{
-		Admin: n.admin, Live: n.live, Incarnation: n.version.incarnation, Heartbeat: n.version.heartbeat,
-		Observers: t.observers(n), Address: n.contact.address, Meta: n.contact.meta,
+		Admin:       n.admin,
+		Live:        n.live,
+		Incarnation: n.version.incarnation,
+		Heartbeat:   n.version.heartbeat,
+		Observers:   t.observers(n),
+		Address:     n.contact.address,
+		Meta:        n.contact.meta,
 	}
 	if n.expired {
 		s.Status = Left
@@ -148,8 +153,8 @@ func (t *Table) Up(node string) bool {
 	if down == nil {
 		return true
 	}
-	_, is := (*down)[node]
-	return !is
+	_, isDown := (*down)[node]
+	return !isDown
 }
 
 // Stats has the numbers of members, and what happened to the entries of messages.

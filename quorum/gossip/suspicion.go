@@ -14,8 +14,8 @@ import (
 // cluster fails at once, every other member observes every failure, and the names of all
 // observers would fill messages and memory.
 type suspicion struct {
-	by    []string  // names of the observers, in order
-	since time.Time // local
+	by    []string  // the names of the observers, sorted
+	since time.Time // when the first report arrived, by the table's clock
 }
 
 // add adds an observer, and reports whether that changed anything.
@@ -53,7 +53,8 @@ func (c *config) enough() int { return c.observers + 2 }
 // declares a node down. It decreases with each observer beyond the needed ones (Dadgar et
 // al., "Lifeguard", DSN 2018), and reaches its minimum with two more, or with all others.
 func (c *config) timeout(observers, needed, others int) time.Duration {
-	confirmed, wanted := observers-needed, min(others-needed, 2)
+	confirmed := observers - needed
+	wanted := min(others-needed, 2)
 	if confirmed >= wanted {
 		return c.min
 	}

@@ -51,31 +51,36 @@ type Table struct {
 	floor uint64 // the largest incarnation that this node has used before
 	config
 	nodes map[string]*node
-	order []string // the names of nodes in order, nil after a change
+	order []string // the keys of nodes, sorted; nil after a change, until names sorts them again
 	forgotten
 	newcomer newcomer
 	clock    clock
-	contacts bool // whether digests ask for contacts; see contactMark
 	stats    Stats
-	wake     chan struct{}                       // for Watch: closed after a tick, a message or a call that may have changed something
-	down     atomic.Pointer[map[string]struct{}] // for Up; replaced, not changed
+
+	// contacts is set once this table has a contact or has seen contactMark. Its digests then
+	// carry that mark.
+	contacts bool
+	// wake is made by Watch, and closed by publish after anything that may have changed a member.
+	wake chan struct{}
+	// down has the nodes that are down, for Up. publish replaces the map and never changes it.
+	down atomic.Pointer[map[string]struct{}]
 }
 
 // node is the entry of one node. Membership, liveness and contact are merged separately.
 type node struct {
 	name      string
 	admin     Admin
-	decided   version // of the node when admin was decided, which tells the process that it is about
+	decided   version // the node's version when admin was decided; it tells which process is meant
 	contact   contact
-	version   version
+	version   version // the newest heartbeat that this table has heard of
 	suspicion suspicion
 	detector  detector
 	live      Liveness
-	expired   bool      // it is a member that stayed down for the time of WithAutoLeave
+	expired   bool      // set by evaluate: a member that stayed down for the time of WithAutoLeave
 	since     time.Time // when live last changed, by the table's clock
-	left      time.Time // when a tick first saw that it had left
-	sum       uint32    // of the digest, if summed
-	summed    bool
+	left      time.Time // when a tick first saw that the node had left
+	sum       uint32    // the hash of admin and suspicion for digests, if summed is set
+	summed    bool      // set by known; whoever changes admin, suspicion or expired must clear it
 }
 
 // version orders the liveness records of a node.
@@ -132,6 +137,7 @@ func checkName(name string) error {
 	return nil
 }
 
+// must panics if t is a zero Table. op is the name of the calling method.
 func (t *Table) must(op string) {
 	if t.nodes == nil {
 		panic("gossip: " + op + " on a Table that New did not make")
@@ -146,7 +152,8 @@ func (t *Table) entry(name string) (*node, error) {
 			return nil, err
 		}
 		n = &node{name: name, admin: t.recall(name)}
-		t.nodes[name], t.order = n, nil
+		t.nodes[name] = n
+		t.order = nil
 	}
 	return n, nil
 }

@@ -31,7 +31,7 @@ func (t *Table) Watch(ctx context.Context) iter.Seq[map[string]State] {
 	}
 }
 
-// changedSince returns the members, or nil if they are those of last, and a channel that is
+// changedSince returns the members, or nil if they are the same as in last, and a channel that is
 // closed when it is worth asking again.
 func (t *Table) changedSince(last map[string]State) (members map[string]State, wake <-chan struct{}) {
 	t.mu.Lock()
@@ -39,7 +39,9 @@ func (t *Table) changedSince(last map[string]State) (members map[string]State, w
 	if t.wake == nil {
 		t.wake = make(chan struct{})
 	}
-	count, same := 0, last != nil
+
+	count := 0
+	same := last != nil
 	for name, n := range t.nodes {
 		if n.member() {
 			s := last[name]
@@ -50,6 +52,7 @@ func (t *Table) changedSince(last map[string]State) (members map[string]State, w
 	if same && count == len(last) {
 		return nil, t.wake
 	}
+
 	members = make(map[string]State, count)
 	for name, n := range t.nodes {
 		if n.member() {

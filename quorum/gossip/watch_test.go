@@ -34,7 +34,8 @@ func TestWatch(t *testing.T) {
 				c.rounds(1)
 				synctest.Wait()
 			}
-			states, fast = fast, nil
+			states = fast
+			fast = nil
 			return states
 		}
 		synctest.Wait()

@@ -31,23 +31,23 @@ func sample(t testing.TB) *gossip.Table {
 	return a
 }
 
-func messages(t testing.TB) (image, digest, delta []byte) {
+func messages(t testing.TB) (encoding, digest, delta []byte) {
 	tab := sample(t)
-	image, err := tab.MarshalBinary()
+	encoding, err := tab.MarshalBinary()
 	require.NoError(t, err)
-	return image, tab.AppendDigest(nil), mustDelta(t, tab, new(gossip.Table).AppendDigest(nil))
+	return encoding, tab.AppendDigest(nil), mustDelta(t, tab, new(gossip.Table).AppendDigest(nil))
 }
 
 func TestFormats(t *testing.T) {
-	image, digest, delta := messages(t)
-	testkit.Golden(t, "testdata/v0/image.bin", image)
+	encoding, digest, delta := messages(t)
+	testkit.Golden(t, "testdata/v0/image.bin", encoding)
 	testkit.Golden(t, "testdata/v0/digest.bin", digest)
 	testkit.Golden(t, "testdata/v0/delta.bin", delta)
 	digest, delta = marked(t)
 	testkit.Golden(t, "testdata/v0/digest-marks.bin", digest)
 	testkit.Golden(t, "testdata/v0/delta-cluster.bin", delta)
-	image, digest, delta = withContacts(t)
-	testkit.Golden(t, "testdata/v1/image.bin", image)
+	encoding, digest, delta = withContacts(t)
+	testkit.Golden(t, "testdata/v1/image.bin", encoding)
 	testkit.Golden(t, "testdata/v1/digest.bin", digest)
 	testkit.Golden(t, "testdata/v1/delta.bin", delta)
 }
@@ -108,24 +108,24 @@ func TestDamagedMessages(t *testing.T) {
 	}
 }
 
-func TestImageOfAnother(t *testing.T) {
-	image, _, _ := messages(t)
-	require.ErrorIs(t, table(t, "b").UnmarshalBinary(image), gossip.ErrIncompatible)
-	require.ErrorIs(t, table(t, "a", gossip.WithMaxNodes(3)).UnmarshalBinary(image), gossip.ErrIncompatible)
+func TestEncodingOfAnotherNode(t *testing.T) {
+	encoding, _, _ := messages(t)
+	require.ErrorIs(t, table(t, "b").UnmarshalBinary(encoding), gossip.ErrIncompatible)
+	require.ErrorIs(t, table(t, "a", gossip.WithMaxNodes(3)).UnmarshalBinary(encoding), gossip.ErrIncompatible)
 	again := table(t, "a", gossip.WithMaxNodes(4))
-	require.NoError(t, again.UnmarshalBinary(image))
+	require.NoError(t, again.UnmarshalBinary(encoding))
 	data, err := again.AppendBinary([]byte("x"))
 	require.NoError(t, err)
-	require.Equal(t, "x"+string(image), string(data), "canonical")
+	require.Equal(t, "x"+string(encoding), string(data), "canonical")
 }
 
-// A zero Table accepts the image of any node, and gets the options that New uses by
-// default. So the same image gives a zero table and a table with defaults the same state.
-func TestImageMakesAZeroTable(t *testing.T) {
-	image, _, _ := messages(t)
+// A zero Table accepts the encoding of any node, and gets the options that New uses by
+// default. So the same encoding gives a zero table and a table with defaults the same state.
+func TestEncodingFillsAZeroTable(t *testing.T) {
+	encoding, _, _ := messages(t)
 	made, zero := table(t, "a"), new(gossip.Table)
-	require.NoError(t, made.UnmarshalBinary(image))
-	require.NoError(t, zero.UnmarshalBinary(image))
+	require.NoError(t, made.UnmarshalBinary(encoding))
+	require.NoError(t, zero.UnmarshalBinary(encoding))
 	for _, tab := range []*gossip.Table{made, zero} {
 		for at := range 60 { // nodes become suspect and down after the default times
 			tab.TickAt(noon.Add(time.Duration(at) * time.Second))
@@ -137,7 +137,7 @@ func TestImageMakesAZeroTable(t *testing.T) {
 	}
 	require.Equal(t, made.Stats(), zero.Stats())
 
-	// If an image has more nodes than the default limit, neither table changes.
+	// If an encoding has more nodes than the default limit, neither table changes.
 	large := []byte("\x01a")
 	for i := range 4097 {
 		large = append(large, fmt.Sprintf("\x05%05d\x01\x01\x00\x00\x00\x00\x00\x00\xf8\x3f\x00", i)...)
@@ -149,7 +149,7 @@ func TestImageMakesAZeroTable(t *testing.T) {
 	require.NoError(t, err)
 	empty := new(gossip.Table)
 	for _, tab := range []*gossip.Table{made, empty} {
-		require.EqualError(t, tab.UnmarshalBinary(large), "gossip: incompatible: image of 4098 nodes, want at most 4096")
+		require.EqualError(t, tab.UnmarshalBinary(large), "gossip: incompatible: encoding of 4098 nodes, want at most 4096")
 	}
 	after, err := made.MarshalBinary()
 	require.NoError(t, err)
@@ -171,28 +171,4 @@ func TestNewerMessages(t *testing.T) {
 		require.EqualError(t, err, "gossip: written by a newer release: version of a message is 2, this release reads up to 1")
 		require.ErrorIs(t, err, gossip.ErrNewerVersion)
 	}
-}
-
-// Nobody could refute an incarnation at the end of the range. One at the limit can be refuted
-// a moment later.
-func TestImpossibleIncarnations(t *testing.T) {
-	liar, a := table(t, "liar"), table(t, "a")
-	require.NoError(t, liar.Join("liar", 1, ""))
-	liar.TickAt(time.UnixMilli(noon.UnixMilli() + 1<<48 + 1))
-	delta := mustDelta(t, liar, a.AppendDigest(nil))
-	require.NoError(t, a.ApplyAt(noon, delta))
-	require.EqualValues(t, 1, a.Stats().Refused)
-	require.Zero(t, a.StateAt(noon, "liar").Incarnation)
-	require.NoError(t, a.ApplyAt(noon.Add(time.Millisecond), delta))
-	require.NotZero(t, a.StateAt(noon, "liar").Incarnation)
-}
-
-func TestTooManyNodes(t *testing.T) {
-	crowd, a := table(t, "crowd"), table(t, "a", gossip.WithMaxNodes(10))
-	for i := range 50 {
-		require.NoError(t, crowd.Join(string(rune('a'+i)), 1, ""))
-	}
-	require.NoError(t, a.ApplyAt(noon, mustDelta(t, crowd, a.AppendDigest(nil))))
-	require.Equal(t, 10, a.Stats().Members)
-	require.EqualValues(t, 40, a.Stats().Refused)
 }

@@ -1,0 +1,222 @@
+package gossip_test
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/quorum/gossip"
+	"github.com/stretchr/testify/require"
+)
+
+func TestCrashIsSeenAndChangesNoMembership(t *testing.T) {
+	c := newCluster(t, 8)
+	c.rounds(60)
+	before := admin(c.tables[0])
+	c.dead[5] = true
+	c.rounds(15)
+	require.Zero(t, c.live("node-5")[gossip.Down])
+	c.rounds(85)
+	require.Equal(t, map[gossip.Liveness]int{gossip.Down: 7}, c.live("node-5"))
+	for i, tab := range c.tables {
+		if i != 5 {
+			require.Equal(t, before, admin(tab))
+			require.Equal(t, 7, tab.Stats().Alive)
+			require.False(t, tab.Up("node-5"))
+			check(t, tab)
+		}
+	}
+	c.dead[5] = false // the node is back after a partition, with its old state
+	c.rounds(10)
+	require.Equal(t, map[gossip.Liveness]int{gossip.Alive: 8}, c.live("node-5"))
+}
+
+func TestNoFalseAlarms(t *testing.T) {
+	c := newCluster(t, 8)
+	c.loss = 0.3
+	for range 100 {
+		c.rounds(5)
+		for _, tab := range c.tables {
+			require.Zero(t, tab.Stats().Down)
+		}
+	}
+}
+
+// One observer makes a node suspect, and two observers make it down.
+func TestOneObserverIsASuspicionTwoAreADeath(t *testing.T) {
+	opts := []gossip.Option{gossip.WithSuspicion(3*time.Second, 3*time.Second)}
+	a, b, x := table(t, "a", opts...), table(t, "b", opts...), table(t, "x", opts...)
+	for _, tab := range []*gossip.Table{a, b, x} {
+		for _, name := range []string{"a", "b", "x"} {
+			require.NoError(t, tab.Join(name, 1, ""))
+		}
+		tab.TickAt(noon)
+	}
+	talk(t, noon, a, x)
+	talk(t, noon, b, x)
+	talk(t, noon, a, b)
+	require.Equal(t, gossip.Alive, a.StateAt(noon, "x").Live)
+
+	now := noon.Add(19 * time.Second) // φ is 8 after 18.4 intervals
+	a.TickAt(now)
+	require.InDelta(t, 8.25, a.StateAt(now, "x").Phi, 0.01)
+	require.Equal(t, gossip.Suspect, a.StateAt(now, "x").Live)
+	a.TickAt(now.Add(time.Hour))
+	require.Equal(t, gossip.Suspect, a.StateAt(now, "x").Live, "one alone, however long")
+	require.True(t, a.Up("x"))
+
+	a = table(t, "a", opts...)
+	late := now.Add(time.Hour)
+	for _, name := range []string{"a", "b", "x"} {
+		require.NoError(t, a.Join(name, 1, ""))
+	}
+	a.TickAt(noon)
+	talk(t, noon, a, b)
+	a.TickAt(late)
+	b.TickAt(late)
+	talk(t, late, a, b)
+	s := a.StateAt(late, "x")
+	require.Equal(t, 2, s.Observers)
+	require.Equal(t, gossip.Suspect, s.Live, "not yet for long enough")
+	later := late.Add(3 * time.Second)
+	a.TickAt(later)
+	b.TickAt(later)
+	require.Equal(t, gossip.Down, a.StateAt(later, "x").Live)
+	require.Equal(t, gossip.Down, b.StateAt(later, "x").Live)
+	require.Equal(t, gossip.Alive, a.StateAt(later, "b").Live)
+	check(t, a)
+
+	talk(t, later, x, b) // x was cut off, and now learns that it is suspected
+	require.Equal(t, gossip.Alive, b.StateAt(later, "x").Live)
+	require.True(t, b.Up("x"))
+	require.Greater(t, b.StateAt(later, "x").Incarnation, s.Incarnation, "it refuted")
+	talk(t, later, a, b)
+	require.Equal(t, gossip.Alive, a.StateAt(later, "x").Live)
+}
+
+// Reports count only if the observer is a member. Otherwise a node that lies could invent
+// observers.
+func TestReportsOfStrangersCountNothing(t *testing.T) {
+	liar, a := table(t, "liar", gossip.WithSuspicion(0, 0)), table(t, "a", gossip.WithSuspicion(0, 0))
+	for _, name := range []string{"a", "x", "liar", "ghost-1", "ghost-2"} {
+		require.NoError(t, liar.Join(name, 1, ""))
+	}
+	require.NoError(t, a.Join("a", 1, ""))
+	require.NoError(t, a.Join("x", 1, ""))
+	ghosts := [2]*gossip.Table{table(t, "ghost-1"), table(t, "ghost-2")}
+	for _, ghost := range ghosts {
+		require.NoError(t, ghost.Join("x", 1, ""))
+		ghost.TickAt(noon)
+		ghost.TickAt(noon.Add(time.Hour))
+		talk(t, noon, liar, ghost)
+	}
+	require.Equal(t, 2, liar.StateAt(noon, "x").Observers)
+	require.NoError(t, liar.Leave("ghost-1"))
+	require.NoError(t, liar.Leave("ghost-2"))
+	talk(t, noon, a, liar)
+	a.TickAt(noon)
+	require.Zero(t, a.StateAt(noon, "x").Observers)
+	require.Equal(t, gossip.Unheard, a.StateAt(noon, "x").Live)
+}
+
+func TestMembersNeverHeardOfAreSuspectedToo(t *testing.T) {
+	a := table(t, "a", gossip.WithObservers(1), gossip.WithSuspicion(0, 0))
+	require.NoError(t, a.Join("x", 1, ""))
+	a.TickAt(noon)
+	require.Equal(t, gossip.Unheard, a.StateAt(noon, "x").Live)
+	a.TickAt(noon.Add(18 * time.Second))
+	require.Equal(t, gossip.Unheard, a.StateAt(noon, "x").Live)
+	a.TickAt(noon.Add(19 * time.Second))
+	require.Equal(t, gossip.Down, a.StateAt(noon, "x").Live)
+	require.False(t, a.Up("x"))
+	require.True(t, a.Up("a"))
+	require.True(t, a.Up("nobody"))
+}
+
+func TestDetector(t *testing.T) {
+	d := gossip.NewDetector(100 * time.Millisecond)
+	require.Zero(t, d.Phi(noon))
+	now := noon
+	rng := rand.New(rand.NewPCG(1, 1))
+	var gaps []float64
+	d.Beat(now)
+	for range 2500 {
+		gap := time.Duration(200+rng.IntN(200)) * time.Millisecond
+		now = now.Add(gap)
+		d.Beat(now)
+		gaps = append(gaps, gap.Seconds())
+	}
+	require.Equal(t, 1000, d.Gaps())
+	mean := 0.0
+	for _, gap := range gaps[1500:] {
+		mean += gap / 1000
+	}
+	for _, silence := range []float64{0.1, 1, 5.5} {
+		want := -math.Log10(math.Exp(-silence / mean))
+		got := d.Phi(now.Add(time.Duration(silence * float64(time.Second))))
+		require.InEpsilon(t, want, got, 1e-3)
+	}
+	d.Beat(now.Add(time.Hour)) // the time that a node was away does not count as a gap
+	require.Equal(t, 1000, d.Gaps())
+	require.InDelta(t, 0.4343/mean, d.Phi(now.Add(time.Hour+time.Second)), 1e-3)
+	require.Zero(t, d.Phi(now), "a clock that jumped back")
+
+	burst := gossip.NewDetector(time.Second)
+	for i := range 100 {
+		burst.Beat(noon.Add(time.Duration(i) * time.Millisecond))
+	}
+	require.InDelta(t, 0.4343, burst.Phi(noon.Add(1099*time.Millisecond)), 1e-3, "the mean has a floor")
+}
+
+func TestTimeoutShrinks(t *testing.T) {
+	at := func(observers int) float64 {
+		return gossip.Timeout(observers, 2, 9, time.Second, 9*time.Second).Seconds()
+	}
+	require.Equal(t, 9.0, at(2))
+	require.InDelta(t, 9-8*math.Log(2)/math.Log(3), at(3), 1e-6)
+	require.Equal(t, 1.0, at(4))
+	require.Equal(t, 1.0, at(5))
+	require.Equal(t, time.Second, gossip.Timeout(2, 2, 2, time.Second, 9*time.Second), "all there are")
+	require.Equal(t, time.Second, gossip.Timeout(1, 1, 1, time.Second, 9*time.Second))
+}
+
+// After a minute, one of the nodes crashes, and another one finds it suspect and then down.
+// The times depend on the random partners. The documentation has these limits.
+func TestTimesOfACrash(t *testing.T) {
+	testkit.NotUnderRace(t)
+	for _, c := range []struct {
+		opts          []gossip.Option
+		suspect, down [2]int // seconds, the earliest and the latest
+	}{
+		{nil, [2]int{19, 28}, [2]int{21, 31}},
+		{[]gossip.Option{gossip.WithPhi(2), gossip.WithSuspicion(0, 0)}, [2]int{4, 10}, [2]int{6, 12}},
+	} {
+		for i := range uint64(40) {
+			n := []int{3, 10}[i%2]
+			cluster := newCluster(t, n, c.opts...)
+			cluster.rng = rand.New(rand.NewPCG(i, 1))
+			cluster.rounds(60)
+			cluster.dead[n-1] = true
+			crashed := fmt.Sprint("node-", n-1)
+			observer := cluster.tables[0]
+			wait := func(want gossip.Liveness) (seconds int) {
+				for observer.State(crashed).Live < want {
+					cluster.rounds(1)
+				}
+				return int(cluster.now.Sub(noon).Seconds()) - 60
+			}
+			suspect, down := wait(gossip.Suspect), wait(gossip.Down)
+			within(t, c.suspect, suspect)
+			within(t, c.down, down)
+		}
+	}
+}
+
+func within(t *testing.T, limits [2]int, seconds int) {
+	t.Helper()
+	require.GreaterOrEqual(t, seconds, limits[0])
+	require.LessOrEqual(t, seconds, limits[1])
+}
