@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	nodeParameter = "gossip-node" // of a request: the member that is called
-	nodeHeader    = "Gossip-Node" // of an answer: the node that gives it
+	nodeParameter = "gossip-node" // in a request, it names the member that is called
+	nodeHeader    = "Gossip-Node" // in an answer, it names the node that answers
 	contentType   = "application/octet-stream"
 )
 
@@ -51,8 +51,10 @@ func (n *Node) exchange(ctx context.Context, p peer) error {
 	return nil
 }
 
+// pushPull sends SYN, merges the ACK, and sends ACK2.
 func (n *Node) pushPull(ctx context.Context, p peer) error {
-	ack, from, err := n.call(ctx, p, message{digest: n.table.AppendDigest(nil)}, false)
+	const keepOpen = false
+	ack, from, err := n.call(ctx, p, message{digest: n.table.AppendDigest(nil)}, keepOpen)
 	if err != nil {
 		return err
 	}
@@ -69,7 +71,8 @@ func (n *Node) pushPull(ctx context.Context, p peer) error {
 	return err
 }
 
-// call sends a message, and returns the answer of the peer and its name.
+// call sends a message, and returns the answer of the peer and its name. With hangUp, it closes the
+// connection afterwards.
 func (n *Node) call(ctx context.Context, p peer, m message, hangUp bool) (answer message, from string, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, p.address, bytes.NewReader(m.encode()))
 	if err != nil {
@@ -77,8 +80,10 @@ func (n *Node) call(ctx context.Context, p peer, m message, hangUp bool) (answer
 	}
 	query := req.URL.Query()
 	query.Set(nodeParameter, p.name)
-	req.URL.RawQuery, req.Close = query.Encode(), hangUp
+	req.URL.RawQuery = query.Encode()
+	req.Close = hangUp
 	req.Header.Set("Content-Type", contentType)
+
 	resp, err := httpcall.Do(n.client, req)
 	if err != nil {
 		return message{}, "", err
@@ -89,7 +94,7 @@ func (n *Node) call(ctx context.Context, p peer, m message, hangUp bool) (answer
 	}
 	from, _ = url.PathUnescape(resp.Header.Get(nodeHeader)) // empty after an error
 	if from == "" || p.name != "" && from != p.name {
-		return message{}, "", fmt.Errorf("the answer is not that of the node that was called: %s is %.255q", nodeHeader, from)
+		return message{}, "", fmt.Errorf("the answer is not from the node that was called: %s is %.255q", nodeHeader, from)
 	}
 	body, err := httpcall.ReadAtMost(resp.Body, n.maxMessage)
 	if err == nil {
@@ -101,8 +106,10 @@ func (n *Node) call(ctx context.Context, p peer, m message, hangUp bool) (answer
 // ServeHTTP answers the call of another node, on any path.
 func (n *Node) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	// Behind a middleware that hides the connection, the timeouts of the server apply.
-	conn, deadline := http.NewResponseController(w), time.Now().Add(n.timeout)
-	_, _ = conn.SetReadDeadline(deadline), conn.SetWriteDeadline(deadline)
+	conn := http.NewResponseController(w)
+	deadline := time.Now().Add(n.timeout)
+	_ = conn.SetReadDeadline(deadline)
+	_ = conn.SetWriteDeadline(deadline)
 
 	self := n.table.Name()
 	w.Header().Set(nodeHeader, url.PathEscape(self))
@@ -117,7 +124,9 @@ func (n *Node) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, fmt.Sprintf("httpgossip: this is %q, not %.255q", self, called), http.StatusMisdirectedRequest)
 		return
 	}
-	switch answer, err := n.answer(r); {
+
+	answer, err := n.answer(r)
+	switch {
 	case errors.Is(err, httpcall.ErrTooLarge):
 		http.Error(w, err.Error(), http.StatusRequestEntityTooLarge)
 	case err != nil:
@@ -128,6 +137,7 @@ func (n *Node) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// answer returns the ACK for a SYN. It merges an ACK2, whose answer is empty.
 func (n *Node) answer(r *http.Request) (message, error) {
 	body, err := httpcall.ReadAtMost(r.Body, n.maxMessage)
 	if err != nil {

@@ -73,7 +73,8 @@ func TestSeedThatStandsForManyNodes(t *testing.T) {
 			servers[i].StartTLS()
 			defer servers[i].Close()
 		}
-		client, dials := servers[0].Client(), 0
+		client := servers[0].Client()
+		dials := 0
 		var mu sync.Mutex
 		client.Transport.(*http.Transport).DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
 			mu.Lock()

@@ -26,7 +26,7 @@ type Node struct {
 	config
 	table *gossip.Table
 	seeds []peer
-	busy  sync.Map // has the peers with an exchange of Run in progress
+	busy  sync.Map // its keys are the peers with which Run has an exchange in progress
 
 	exchanges, failures atomic.Uint64
 }
@@ -80,7 +80,7 @@ func checkURL(what, address string) error {
 
 // Run ticks the table at its interval, and after each tick starts an exchange with a random
 // member. It also keeps calling the seeds and the members that are down, so that a partition
-// heals. Run returns when ctx has ended, and its exchanges with it. Call it once at a time.
+// heals. Run returns when ctx and its exchanges have ended. Do not run it twice at the same time.
 func (n *Node) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -123,8 +123,8 @@ func (n *Node) members() (up, down []peer) {
 	return up, down
 }
 
-// callOne tries random peers until an exchange succeeds. It skips those that are busy, so a peer
-// that hangs takes one round in a timeout. It reorders peers.
+// callOne tries random peers until an exchange succeeds. It skips peers that are busy, so one
+// that hangs costs only one round in each timeout. It reorders peers.
 func (n *Node) callOne(ctx context.Context, peers []peer, attempts int) {
 	rand.Shuffle(len(peers), func(i, j int) { peers[i], peers[j] = peers[j], peers[i] })
 	for _, p := range peers {
@@ -147,6 +147,9 @@ func (n *Node) callOne(ctx context.Context, peers []peer, attempts int) {
 	}
 }
 
+// maxToldOfLeave is the number of members that Leave calls.
+const maxToldOfLeave = 16
+
 // Leave ends the membership of this node and tells up to 16 members, who tell the others. Call
 // it before a planned shutdown, so that nobody has to detect a crash. It takes at most the
 // timeout, and returns an error if none of them could be told. It also works after Run has
@@ -156,7 +159,7 @@ func (n *Node) Leave(ctx context.Context) error {
 		return err
 	}
 	up, _ := n.members()
-	errs := make([]error, min(len(up), 16))
+	errs := make([]error, min(len(up), maxToldOfLeave))
 	var running sync.WaitGroup
 	for i, at := range rand.Perm(len(up))[:len(errs)] {
 		running.Go(func() { errs[i] = n.exchange(ctx, up[at]) })
@@ -170,8 +173,8 @@ func (n *Node) Leave(ctx context.Context) error {
 
 // Stats counts the exchanges that Run has started.
 type Stats struct {
-	Exchanges uint64 // that succeeded
-	Failures  uint64 // that failed; see WithErrorHandler
+	Exchanges uint64 // exchanges that succeeded
+	Failures  uint64 // exchanges that failed; see WithErrorHandler
 }
 
 // Stats returns the counts so far.

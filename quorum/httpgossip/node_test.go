@@ -59,7 +59,8 @@ type link struct {
 
 func (l link) RoundTrip(r *http.Request) (*http.Response, error) {
 	l.mu.Lock()
-	serve, cut := l.hosts[r.URL.Host], l.cut != nil && l.cut(l.from, r.URL.Host)
+	serve := l.hosts[r.URL.Host]
+	cut := l.cut != nil && l.cut(l.from, r.URL.Host)
 	l.mu.Unlock()
 	switch {
 	case cut:
@@ -227,7 +228,7 @@ func TestBadPeersCostOnlyTheirExchange(t *testing.T) {
 		"status 302":        redirect(http.StatusFound, urlOf("a")),
 		"status 307":        redirect(http.StatusTemporaryRedirect, "/gossip"),
 		`this is \"a\"`:     redirect(http.StatusPermanentRedirect, urlOf("a")),
-		"not that of the node": handler(func(w http.ResponseWriter, _ *http.Request) {
+		"not from the node": handler(func(w http.ResponseWriter, _ *http.Request) {
 			fmt.Fprint(w, "<html>Welcome</html>")
 		}),
 		"is not a message": handler(func(w http.ResponseWriter, r *http.Request) {

@@ -20,6 +20,7 @@ import (
 	"github.com/distkit/distkit/quorum/internal/httpcall"
 )
 
+// timeoutHeader carries the milliseconds that are left until the deadline of a call.
 const timeoutHeader = "Quorum-Timeout"
 
 // Client calls the Handlers of replicas over HTTP.
@@ -44,7 +45,7 @@ type Client struct {
 
 	config
 	url        func(node string) string
-	identified *sync.Map // has the nodes that have sent a proof
+	identified *sync.Map // its keys are the nodes that have sent a proof
 }
 
 // NewClient returns a client. url returns the address of the [Handler] of a node, such as
@@ -54,7 +55,8 @@ func NewClient(url func(node string) string, opts ...Option) (*Client, error) {
 		return nil, errors.New("httpquorum: url is nil, want a function")
 	}
 	c := &Client{config: defaults(), url: url, identified: new(sync.Map)}
-	if err := options.Apply("httpquorum", "NewClient", &c.config, &c.given, optionNames, optClient|optTimeout|optMaxValue|optRequireIdentity, opts); err != nil {
+	const allowed = optClient | optTimeout | optMaxValue | optRequireIdentity
+	if err := options.Apply("httpquorum", "NewClient", &c.config, &c.given, optionNames, allowed, opts); err != nil {
 		return nil, err
 	}
 	return c, nil
@@ -79,7 +81,8 @@ func (c *Client) Read(key string, merge func(a, b []byte) []byte) quorum.Op[[]by
 		op.Merge = func(a, b []byte) []byte {
 			if a == nil {
 				return b
-			} else if b == nil {
+			}
+			if b == nil {
 				return a
 			}
 			return merge(a, b)
@@ -114,18 +117,22 @@ func (c *Client) Put(ctx context.Context, t quorum.Target, key string, value []b
 func (c *Client) call(ctx context.Context, method string, t quorum.Target, key string, body []byte) (value []byte, err error) {
 	start := time.Now()
 	status := 0
-	defer func() { noteAttempt(ctx, Attempt{method, t, start, time.Since(start), status, err}) }()
+	defer func() {
+		noteAttempt(ctx, Attempt{Method: method, Target: t, Start: start, Took: time.Since(start), Status: status, Err: err})
+	}()
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, c.timeout)
 		defer cancel()
 	}
-	id := call{t.Node, method, t.Owner, key, strconv.FormatUint(rand.Uint64(), 16)}
+
+	id := call{node: t.Node, method: method, owner: t.Owner, key: key, nonce: strconv.FormatUint(rand.Uint64(), 16)}
 	req, resp, err := c.send(ctx, id, body)
 	if err != nil {
 		return nil, err
 	}
 	defer resp.Body.Close()
+
 	status = resp.StatusCode
 	switch status {
 	case http.StatusNoContent:
@@ -172,7 +179,7 @@ type StatusError struct {
 	Code int    // the HTTP status
 	Text string // the error message, in one line
 
-	is error
+	is error // what Unwrap returns
 }
 
 // Error returns the node, the status and the text.
@@ -185,7 +192,7 @@ func (e *StatusError) Error() string {
 func (e *StatusError) Unwrap() error { return e.is }
 
 // errorOf returns the error for a status, as the package comment describes. foreign is nil
-// if the answer counts as that of the replica.
+// if the answer is known to come from the replica.
 func errorOf(node string, status int, body []byte, foreign error) error {
 	e := &StatusError{Node: node, Code: status, Text: strings.Join(strings.Fields(string(body)), " ")}
 	switch status {

@@ -49,7 +49,8 @@ type cluster struct {
 func startCluster(nodes ...string) *cluster {
 	c := &cluster{servers: map[string]*httptest.Server{}, stores: map[string]*memory{}, hints: map[string]*hints.Memory{}, down: map[string]bool{}}
 	for _, node := range nodes {
-		c.stores[node], c.hints[node] = &memory{values: map[string][]byte{}}, hints.NewMemory(1<<20)
+		c.stores[node] = &memory{values: map[string][]byte{}}
+		c.hints[node] = hints.NewMemory(1 << 20)
 		handler, err := httpquorum.NewHandler(node, c.stores[node], c.hints[node])
 		if err != nil {
 			panic(err)

@@ -21,7 +21,7 @@
 //
 //	status  from the Handler                     at the coordinator
 //	200     a value                              the value
-//	204     no value, or a stored one            nil; of a fallback's GET quorum.ErrNoHint
+//	204     no value, or a stored one            nil, or quorum.ErrNoHint for a GET from a fallback
 //	400     quorum.Permanent(err)                a permanent error, which ends the operation
 //	413     a value above WithMaxValue           the same
 //	421     a request that fails its check       a *StatusError
@@ -31,5 +31,6 @@
 //
 // Everybody who can reach a Handler can read and write every key. Keep it on a private network, or
 // add authentication in front of it and in the Transport of [WithHTTPClient]. Proofs detect
-// accidents, not forgery. docs/formats.md describes the protocol.
+// accidents, not forgery. The protocol is described in
+// https://github.com/distkit/distkit/blob/main/docs/formats.md.
 package httpquorum

@@ -26,7 +26,8 @@ func Example() {
 	if err != nil {
 		panic(err)
 	}
-	ctx, prefs := context.Background(), []string{"a", "b", "c", "d"}
+	ctx := context.Background()
+	prefs := []string{"a", "b", "c", "d"}
 
 	nodes.set("b", true)
 	_, err = quorum.Write(ctx, c, prefs, client.Write("cart", []byte("1 milk")))
@@ -76,7 +77,8 @@ func ExampleClient() {
 	if err != nil {
 		panic(err)
 	}
-	ctx, a := context.Background(), quorum.Target{Node: "a", Owner: "a"}
+	ctx := context.Background()
+	a := quorum.Target{Node: "a", Owner: "a"}
 	fmt.Println(client.Put(ctx, a, "cart", []byte("1 milk")))
 	value, err := client.Get(ctx, a, "cart")
 	fmt.Println(string(value), err)

@@ -38,11 +38,10 @@ type Handler struct {
 	hints hints.Store
 }
 
-// NewHandler returns the handler of the node self, which must be the name by which
-// coordinators call it. h keeps the hints that this node stores
-// as a fallback for other owners, and may be nil if there are no fallbacks. [HandOff]
-// delivers them. A read from a fallback takes time in proportion to the number of hints for
-// the owner.
+// NewHandler returns the handler of the node self, which must be the name by which coordinators
+// call it. h keeps the hints that this node stores as a fallback for other owners, and may be nil
+// if there are no fallbacks. [HandOff] delivers them. A read from a fallback takes time in
+// proportion to the number of hints for the owner.
 func NewHandler(self string, store Store, h hints.Store, opts ...Option) (*Handler, error) {
 	if self == "" || store == nil {
 		return nil, fmt.Errorf("httpquorum: node is %q and its store %v, want both", self, store)
@@ -57,20 +56,24 @@ func NewHandler(self string, store Store, h hints.Store, opts ...Option) (*Handl
 // ServeHTTP answers one call.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	timeout := h.timeout
-	if ms, err := strconv.ParseInt(r.Header.Get(timeoutHeader), 10, 64); err == nil && ms > 0 && ms < int64(h.timeout/time.Millisecond) {
+	ms, err := strconv.ParseInt(r.Header.Get(timeoutHeader), 10, 64)
+	if err == nil && ms > 0 && ms < int64(h.timeout/time.Millisecond) {
 		timeout = time.Duration(ms) * time.Millisecond
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), timeout)
 	defer cancel()
+
 	query := r.URL.Query()
-	id := call{h.self, r.Method, query.Get("owner"), query.Get("key"), query.Get("nonce")}
+	id := call{node: h.self, method: r.Method, owner: query.Get("owner"), key: query.Get("key"), nonce: query.Get("nonce")}
 	value, err := h.serve(ctx, id, query.Get("check"), r.Body)
 	status := http.StatusOK
 	if err != nil {
-		status, value = statusOf(err), nil
+		status = statusOf(err)
+		value = nil
 	} else if value == nil {
 		status = http.StatusNoContent
 	}
+
 	w.Header().Set(nodeHeader, url.PathEscape(h.self))
 	w.Header().Set(proofHeader, id.proof(status, value))
 	w.Header().Set("Cache-Control", "no-store, no-transform")
@@ -87,7 +90,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 var errMisdirected = errors.New("the request is for another node, or was changed on the way")
 
-// serve carries out a call. check is empty if the client is from before the proofs.
+// serve carries out a call. check is empty if the client is of a release without proofs.
 func (h *Handler) serve(ctx context.Context, id call, check string, body io.Reader) (value []byte, err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -101,7 +104,9 @@ func (h *Handler) serve(ctx context.Context, id call, check string, body io.Read
 			return nil, err
 		}
 	}
-	switch get := id.method == http.MethodGet; {
+
+	get := id.method == http.MethodGet
+	switch {
 	case check != "" && check != id.check(value):
 		return nil, fmt.Errorf("this is %s, and %w", h.self, errMisdirected)
 	case id.owner == "" || !get && id.method != http.MethodPut:
@@ -111,7 +116,7 @@ func (h *Handler) serve(ctx context.Context, id call, check string, body io.Read
 	case id.owner == h.self:
 		return nil, h.store.Put(ctx, id.key, value)
 	case h.hints == nil:
-		return nil, fmt.Errorf("%s keeps no hints, and was asked to stand in for %s", h.self, id.owner)
+		return nil, fmt.Errorf("%s keeps no hints, and was called as a fallback for %s", h.self, id.owner)
 	case get:
 		return h.hinted(ctx, id.owner, id.key)
 	}

@@ -21,11 +21,12 @@ func HandOff(ctx context.Context, c *Client, s hints.Store, every time.Duration,
 	if err := hints.Replay(canceled, hints.NewMemory(1), "nobody", nil, opts...); err != nil && err != context.Canceled {
 		return err
 	}
+
 	ticker := time.NewTicker(max(every, time.Millisecond))
 	defer ticker.Stop()
 	var replays sync.WaitGroup
 	defer replays.Wait()
-	var busy sync.Map // has the owners with a replay
+	var busy sync.Map // its keys are the owners with a replay in progress
 	for {
 		for _, owner := range s.Owners() {
 			if _, running := busy.LoadOrStore(owner, struct{}{}); !running {
@@ -45,7 +46,8 @@ func HandOff(ctx context.Context, c *Client, s hints.Store, every time.Duration,
 	}
 }
 
-// deliver sends a hint to its owner. The deadline of ctx, if any, is that of the whole handoff.
+// deliver sends a hint to its owner. It sets a timeout of its own, because a deadline of ctx
+// applies to the whole handoff.
 func (c *Client) deliver(ctx context.Context, h hints.Hint) error {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()

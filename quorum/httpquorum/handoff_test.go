@@ -38,7 +38,8 @@ func TestSilentOwnersDelayNoOther(t *testing.T) {
 		for i := range 12 {
 			owners = append(owners, fmt.Sprint("silent-", i))
 		}
-		z, m := newReplica(t, "z", false), hintsFor(t, owners...)
+		z := newReplica(t, "z", currentRelease)
+		m := hintsFor(t, owners...)
 		var hung atomic.Int64
 		h := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.Host == "z" {
@@ -66,10 +67,11 @@ func TestHandOffWithJitterEndsWithItsContext(t *testing.T) {
 
 // A foreign answer neither delivers a hint nor refuses it.
 func TestHandOffKeepsHintsThatNobodyTook(t *testing.T) {
-	b, mux := newReplica(t, "b", false), http.NewServeMux()
+	b := newReplica(t, "b", currentRelease)
+	mux := http.NewServeMux()
 	mux.Handle("/new", b)
 	mux.Handle("/", redirects(301, "/new"))
-	for _, h := range []http.Handler{mux, newReplica(t, "d", false), answers(200, ""), answers(400, "")} {
+	for _, h := range []http.Handler{mux, newReplica(t, "d", currentRelease), answers(200, ""), answers(400, "")} {
 		synctest.Test(t, func(t *testing.T) {
 			m := hintsFor(t, "b")
 			handOff(t, h, m, 5*time.Second, hints.WithDeadLetters(1, func(hints.Hint, error) error { return nil }))

@@ -124,12 +124,12 @@ func TestDeadlinesTravel(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 	defer cancel()
 	for _, c := range []struct {
-		ctx  context.Context
-		most time.Duration
+		ctx   context.Context
+		limit time.Duration
 	}{{ctx, 2 * time.Second}, {t.Context(), 3 * time.Second}} {
 		_, err := client.Get(c.ctx, at("a", "a"), "k")
 		require.NoError(t, err)
-		require.LessOrEqual(t, <-left, c.most)
+		require.LessOrEqual(t, <-left, c.limit)
 	}
 	require.ErrorContains(t, client.Put(t.Context(), at("a", "b"), "k", nil), "a keeps no hints")
 }

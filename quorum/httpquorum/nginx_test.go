@@ -67,7 +67,7 @@ http {
 }
 
 func TestBehindNginx(t *testing.T) {
-	b, old, d := newReplica(t, "b", false), newReplica(t, "b", true), newReplica(t, "d", false)
+	b, old, d := newReplica(t, "b", currentRelease), newReplica(t, "b", oldRelease), newReplica(t, "d", currentRelease)
 	client := startNginx(t, strings.NewReplacer("TO_B", serve(t, b), "TO_OLD", serve(t, old), "TO_D", serve(t, d)).Replace(`
 	location /plain { proxy_pass TO_B; }
 	location /old { proxy_pass TO_OLD; }

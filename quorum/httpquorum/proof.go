@@ -28,7 +28,7 @@ const (
 // call identifies one request, as the client means it or as a handler has received it.
 type call struct {
 	node, method, owner, key string
-	nonce                    string // so that no cache has an answer for it
+	nonce                    string // random, so that no cache has an answer for the request
 }
 
 // check returns the digest by which a handler sees that a request is for it, and unchanged.
@@ -51,13 +51,16 @@ func (c call) digest(status int, value []byte) string {
 // verify returns an error unless resp may count as the answer to sent, the request of a call.
 // body is the value or the error text in it.
 func (c *Client) verify(id call, sent *http.Request, resp *http.Response, body []byte) error {
-	proof, value := resp.Header.Get(proofHeader), body
+	proof := resp.Header.Get(proofHeader)
+	node := resp.Header.Get(nodeHeader)
+	value := body
 	if resp.StatusCode != http.StatusOK {
 		value = nil
 	}
 	_, known := c.identified.Load(id.node)
+
 	var why string
-	switch node := resp.Header.Get(nodeHeader); {
+	switch {
 	case proof == id.proof(resp.StatusCode, value):
 		if !known {
 			c.identified.Store(id.node, struct{}{})
@@ -84,7 +87,8 @@ func (c *Client) verify(id call, sent *http.Request, resp *http.Response, body [
 // proofs gives it.
 func (c *Client) fromOldHandler(id call, sent *http.Request, resp *http.Response, body []byte) bool {
 	if final := resp.Request; final != nil && final.URL.Host != sent.URL.Host {
-		if upgraded := final.URL.Hostname() == sent.URL.Hostname() && final.URL.Scheme != sent.URL.Scheme; !upgraded {
+		upgraded := final.URL.Hostname() == sent.URL.Hostname() && final.URL.Scheme != sent.URL.Scheme
+		if !upgraded {
 			return false
 		}
 	}
@@ -105,7 +109,8 @@ func (c *Client) fromOldHandler(id call, sent *http.Request, resp *http.Response
 // as an old Handler does, and a permanent error would end the operation for all replicas. But
 // only a Handler refuses another method with these words.
 func (c *Client) challenge(ctx context.Context, id call) bool {
-	id.method, id.owner = http.MethodOptions, id.nonce
+	id.method = http.MethodOptions
+	id.owner = id.nonce // the Handler repeats the owner, which no cached answer can
 	_, resp, err := c.send(ctx, id, nil)
 	if err != nil {
 		return false
@@ -115,7 +120,8 @@ func (c *Client) challenge(ctx context.Context, id call) bool {
 	return string(text) == errMethod(id).Error()+"\n"
 }
 
-// errMethod returns the error for a request that is no call. Its words must not change.
+// errMethod returns the error for a request that is not a call. Its words must not change,
+// because challenge compares them with the answers of earlier releases.
 func errMethod(id call) error {
 	return fmt.Errorf("%s for owner %q, want GET or PUT for a node", id.method, id.owner)
 }

@@ -32,6 +32,9 @@ type replica struct {
 	hints *hints.Memory
 }
 
+// The values of the parameter old of newReplica.
+const currentRelease, oldRelease = false, true
+
 func newReplica(t *testing.T, name string, old bool) *replica {
 	r := &replica{store: &memory{values: map[string][]byte{}}, hints: hints.NewMemory(1 << 20)}
 	var err error
@@ -98,7 +101,7 @@ func redirects(status int, to string) http.HandlerFunc {
 }
 
 func TestOtherServersAreNoReplicas(t *testing.T) {
-	d := newReplica(t, "d", false)
+	d := newReplica(t, "d", currentRelease)
 	for name, h := range map[string]http.Handler{
 		"a page":                   answers(200, "text/html"),
 		"201":                      answers(201, ""),
@@ -109,7 +112,7 @@ func TestOtherServersAreNoReplicas(t *testing.T) {
 		"another node":             d,
 		"a redirect to a login":    http.RedirectHandler(serve(t, answers(204, "")), http.StatusTemporaryRedirect),
 		"a redirect to a new node": redirects(307, serve(t, d)),
-		"a redirect to an old one": redirects(307, serve(t, newReplica(t, "d", true))),
+		"a redirect to an old one": redirects(307, serve(t, newReplica(t, "d", oldRelease))),
 		"a redirect to itself":     redirects(307, "/"),
 	} {
 		t.Run(name, func(t *testing.T) { requireForeign(t, clientOf(t, only(serve(t, h)))) })
@@ -149,7 +152,7 @@ func TestChangedCalls(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := newReplica(t, "b", false)
+			b := newReplica(t, "b", currentRelease)
 			b.store.values["key"] = []byte("1")
 			first = httptest.NewRecorder()
 			b.ServeHTTP(first, httptest.NewRequest("GET", "/?key=key&owner=b", nil))
@@ -173,17 +176,19 @@ func TestChangedCalls(t *testing.T) {
 func TestRedirects(t *testing.T) {
 	for _, old := range []bool{false, true} {
 		for _, status := range []int{301, 302, 303, 307, 308} {
-			b, mux := newReplica(t, "b", old), http.NewServeMux()
+			b := newReplica(t, "b", old)
+			mux := http.NewServeMux()
 			mux.Handle("/new", b)
 			mux.Handle("/old", redirects(status, "/new"))
 			addr := only(serve(t, mux) + "/old")
-			if c := clientOf(t, addr); status >= 307 {
+			c := clientOf(t, addr)
+			if status >= 307 {
 				requireWorks(t, c, b, "key")
 			} else {
 				require.ErrorIs(t, c.Put(t.Context(), at("b", "b"), "key", []byte("1")), httpquorum.ErrForeignAnswer, status)
 			}
 			never := errors.New("no redirects")
-			c := clientOf(t, addr, httpquorum.WithHTTPClient(&http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return never }}))
+			c = clientOf(t, addr, httpquorum.WithHTTPClient(&http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return never }}))
 			_, err := c.Get(t.Context(), at("b", "b"), "key")
 			require.ErrorIs(t, err, never)
 		}
@@ -193,12 +198,12 @@ func TestRedirects(t *testing.T) {
 // The address of b leads to d, or to a server that wants TLS. Neither counts as b, and neither
 // makes an operation fail that does not need b.
 func TestOneWrongAddress(t *testing.T) {
-	secure := httptest.NewUnstartedServer(newReplica(t, "b", false))
+	secure := httptest.NewUnstartedServer(newReplica(t, "b", currentRelease))
 	secure.Config.ErrorLog = log.New(io.Discard, "", 0)
 	secure.StartTLS()
 	defer secure.Close()
-	for _, wrong := range []string{serve(t, newReplica(t, "d", false)), strings.Replace(secure.URL, "https", "http", 1)} {
-		a, c := newReplica(t, "a", false), newReplica(t, "c", false)
+	for _, wrong := range []string{serve(t, newReplica(t, "d", currentRelease)), strings.Replace(secure.URL, "https", "http", 1)} {
+		a, c := newReplica(t, "a", currentRelease), newReplica(t, "c", currentRelease)
 		addrs := map[string]string{"a": serve(t, a), "b": wrong, "c": serve(t, c)}
 		client := clientOf(t, func(node string) string { return addrs[node] })
 		q, err := quorum.New(3, 2, 2, quorum.WithPrimaries(2, 2))
@@ -277,7 +282,7 @@ func TestShapesOfAddresses(t *testing.T) {
 
 	// These hosts exist only in the transport.
 	for _, addr := range []string{"http://[::1]:8080/r", "http://[fe80::1%25eth0]/r?x", "https://b.example.:/r", "http://bücher.example"} {
-		b := newReplica(t, "b", false)
+		b := newReplica(t, "b", currentRelease)
 		requireWorks(t, clientOf(t, only(addr), httpquorum.WithHTTPClient(inMemory(b))), b, addr)
 	}
 }
@@ -295,7 +300,7 @@ func (h handlerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 
 func TestNamesOfNodesStayText(t *testing.T) {
 	for _, name := range []string{"größe", "a b\r\nSet-Cookie: x", " ", "10.0.0.7:80/%"} {
-		c := clientOf(t, only(serve(t, newReplica(t, name, false))), httpquorum.WithRequireIdentity())
+		c := clientOf(t, only(serve(t, newReplica(t, name, currentRelease))), httpquorum.WithRequireIdentity())
 		require.NoError(t, c.Put(t.Context(), at(name, name), "key", nil))
 		require.ErrorIs(t, c.Put(t.Context(), at("b", "b"), "key", nil), httpquorum.ErrForeignAnswer)
 	}
@@ -303,7 +308,8 @@ func TestNamesOfNodesStayText(t *testing.T) {
 
 // The nodes are upgraded one after the other, while coordinators of both releases use them.
 func TestUpgrade(t *testing.T) {
-	addrs, replicas := map[string]string{}, map[string]*replica{}
+	addrs := map[string]string{}
+	replicas := map[string]*replica{}
 	for _, node := range abc {
 		replicas[node] = newReplica(t, node, true)
 		addrs[node] = serve(t, replicas[node])
@@ -355,7 +361,7 @@ func TestUpgrade(t *testing.T) {
 	require.NoError(t, q.Close(t.Context()))
 
 	// From its first proof on, a node is not taken on trust, even without the option.
-	for _, h := range []http.Handler{newReplica(t, "d", true), answers(204, "")} {
+	for _, h := range []http.Handler{newReplica(t, "d", oldRelease), answers(204, "")} {
 		addrs["b"] = serve(t, h)
 		requireForeign(t, present)
 		requireForeign(t, clientOf(t, addr, httpquorum.WithRequireIdentity()))
@@ -366,7 +372,7 @@ func TestUpgrade(t *testing.T) {
 // describes them.
 func TestFormatOfAProof(t *testing.T) {
 	w := httptest.NewRecorder()
-	newReplica(t, "b", false).ServeHTTP(w, httptest.NewRequest("PUT", "/?key=k&owner=b&nonce=7&check="+digest(0, "v"), strings.NewReader("v")))
+	newReplica(t, "b", currentRelease).ServeHTTP(w, httptest.NewRequest("PUT", "/?key=k&owner=b&nonce=7&check="+digest(0, "v"), strings.NewReader("v")))
 	require.Equal(t, http.StatusNoContent, w.Code)
 	require.Equal(t, digest(http.StatusNoContent, ""), w.Header().Get("Quorum-Proof"))
 	require.Equal(t, "b", w.Header().Get("Quorum-Node"))
