@@ -42,9 +42,9 @@ func (e Expr) Quorums() iter.Seq[[]string] {
 // the rest is minimal for the function with v, and is not enough without v (Rauzy 1993).
 func (d *diagram) minimal(f int32) int32 {
 	memo := make(map[int32]int32)
-	without := make(map[[2]int32]int32)
-	var min func(f int32) int32
-	min = func(f int32) int32 {
+	withoutMemo := make(map[[2]int32]int32)
+	var minimize func(f int32) int32
+	minimize = func(f int32) int32 {
 		if f <= 1 {
 			return f
 		}
@@ -52,11 +52,13 @@ func (d *diagram) minimal(f int32) int32 {
 			return m
 		}
 		v := d.at[f]
-		m := d.set(v.level, min(v.no), d.without(min(v.yes), v.no, without))
+		no := minimize(v.no)
+		yes := d.without(minimize(v.yes), v.no, withoutMemo)
+		m := d.set(v.level, no, yes)
 		memo[f] = m
 		return m
 	}
-	return min(f)
+	return minimize(f)
 }
 
 // without returns the sets of m that do not satisfy f.
@@ -135,7 +137,9 @@ func (e Expr) Availability(fail func(node string) float64) float64 {
 		}
 		up[name] = 1 - p
 	}
-	if e.root.size == len(names) && e.root.light() { // no node appears twice, so the members of a gate are independent
+
+	// If no node appears twice, the members of a gate are independent.
+	if e.root.size == len(names) && e.root.light() {
 		return e.root.availability(up)
 	}
 	d := newDiagram(names)
@@ -143,9 +147,10 @@ func (e Expr) Availability(fail func(node string) float64) float64 {
 	if d.full {
 		return math.NaN()
 	}
+	// p[i] is the probability that vertex i is true. A vertex comes after its successors.
 	p := make([]float64, len(d.at))
 	p[1] = 1
-	for i := 2; i < len(d.at); i++ { // a vertex follows those below it
+	for i := 2; i < len(d.at); i++ {
 		v := d.at[i]
 		up := up[names[v.level]]
 		p[i] = up*p[v.yes] + (1-up)*p[v.no]
@@ -163,7 +168,8 @@ func (g *gate) availability(up map[string]float64) float64 {
 	chance := make([]float64, g.need+1)
 	chance[0] = 1
 	for i, kid := range g.kids {
-		p, w := kid.availability(up), g.weight(i)
+		p := kid.availability(up)
+		w := g.weight(i)
 		for have := g.need; have >= 0; have-- {
 			gain := p * chance[have]
 			if have < g.need {

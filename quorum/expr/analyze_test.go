@@ -155,7 +155,8 @@ func TestTooComplexToAnalyze(t *testing.T) {
 	testkit.NotUnderRace(t)
 	// The nodes of a grid come in the order of its rows. So the diagram must remember
 	// every partial column, and gets too large.
-	rows, columns := make([]expr.Expr, 22), make([][]expr.Expr, 22)
+	rows := make([]expr.Expr, 22)
+	columns := make([][]expr.Expr, 22)
 	for i := range rows {
 		row := make([]expr.Expr, 22)
 		for j := range row {

@@ -8,11 +8,11 @@ const maxDiagram = 1 << 20
 // in their order (Bryant 1986). Equal functions have the same number. 0 is false, and 1 is
 // true. If the diagram overflows, it sets full, and all later results are invalid.
 type diagram struct {
-	index map[string]int32
-	at    []vertex
-	known map[vertex]int32
-	memo  map[[3]int32]int32
-	full  bool
+	index map[string]int32   // the level of each node
+	at    []vertex           // the vertices, by their numbers
+	known map[vertex]int32   // the inverse of at
+	memo  map[[3]int32]int32 // the results of ite
+	full  bool               // set by whichever step exceeds a limit
 }
 
 // vertex branches on whether the set has the node of its level.
@@ -32,6 +32,7 @@ func newDiagram(nodes []string) *diagram {
 	return d
 }
 
+// node returns the number of the function that v describes. A vertex with equal branches is left out.
 func (d *diagram) node(v vertex) int32 {
 	if v.no == v.yes {
 		return v.no
@@ -39,6 +40,7 @@ func (d *diagram) node(v vertex) int32 {
 	return d.intern(v)
 }
 
+// intern returns the number of v, and adds v if it is new.
 func (d *diagram) intern(v vertex) int32 {
 	if i, ok := d.known[v]; ok {
 		return i
@@ -80,6 +82,7 @@ func (d *diagram) ite(f, g, h int32) int32 {
 	return r
 }
 
+// split returns what is left of f if the set lacks the node of a level, and if it has that node.
 func (d *diagram) split(f, level int32) (no, yes int32) {
 	if d.at[f].level == level {
 		return d.at[f].no, d.at[f].yes
@@ -94,11 +97,13 @@ func (d *diagram) build(g *gate) int32 {
 		return d.node(vertex{d.index[g.name], 0, 1})
 	}
 	kids := make([]int32, len(g.kids))
-	rest := make([]int, len(g.kids)+1) // weight of the members from i on
+	rest := make([]int, len(g.kids)+1) // rest[i] is the weight of the members from i on
 	for i := len(kids) - 1; i >= 0; i-- {
 		kids[i] = d.build(g.kids[i])
 		rest[i] = rest[i+1] + g.weight(i)
 	}
+
+	// from returns the function "the satisfied members from i on weigh at least need".
 	type state struct{ i, need int }
 	memo := make(map[state]int32)
 	var from func(i, need int) int32

@@ -40,8 +40,8 @@ type gate struct {
 	kids    []*gate
 	weights []int // nil if every member counts 1
 	size    int   // number of places that name a node
-	depth   int
-	err     error
+	depth   int   // levels of gates down to the deepest node
+	err     error // why the expression is invalid; the other fields are then unset
 }
 
 // Node returns an expression that is satisfied by every set that contains the node with
@@ -85,8 +85,10 @@ func Choose(k int, e ...Expr) Expr {
 // weights.
 func Weighted(limit int, weights map[string]int) Expr {
 	names := slices.Sorted(maps.Keys(weights))
-	kids, w, sum := make([]*gate, len(names)), make([]int, len(names)), 0
-	plain := true
+	kids := make([]*gate, len(names))
+	w := make([]int, len(names))
+	sum := 0
+	plain := true // all weights are 1
 	for i, name := range names {
 		w[i] = weights[name]
 		if name == "" {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 )
 
+// bad returns an invalid expression.
 func bad(err error) Expr { return Expr{&gate{err: err}} }
 
 func leaf(name string) *gate { return &gate{name: name, size: 1} }
@@ -92,6 +93,7 @@ func (g *gate) weight(i int) int {
 	return g.weights[i]
 }
 
+// total returns the sum of the weights of all members.
 func (g *gate) total() int {
 	if g.weights == nil {
 		return len(g.kids)
@@ -103,6 +105,7 @@ func (g *gate) total() int {
 	return sum
 }
 
+// eval reports whether the set of the nodes for which in returns true satisfies g.
 func (g *gate) eval(in func(name string) bool) bool {
 	if len(g.kids) == 0 {
 		return in(g.name)

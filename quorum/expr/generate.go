@@ -6,7 +6,7 @@ import (
 )
 
 const (
-	gap        = 1e-9 // accepted difference between the strategy and its bound
+	gap        = 1e-9 // the relative difference between the strategy and its bound that is accepted
 	maxColumns = 20_000
 )
 
@@ -33,7 +33,9 @@ func (m *master) generate() {
 // improve the solution. It returns the bound that the prices prove.
 func (m *master) demand() (bound float64, added bool) {
 	n := len(m.s.nodes)
-	y := make([]float64, n*len(m.frac)) // prices: ≥ 0, and for the load they sum to the weight
+	// y has the price of each node at each read fraction. No price is negative. When the load is
+	// minimized, the prices at a fraction add up to its weight.
+	y := make([]float64, n*len(m.frac))
 	for f := range m.frac {
 		sum := 0.0
 		for x := range n {
@@ -48,6 +50,7 @@ func (m *master) demand() (bound float64, added bool) {
 			}
 		}
 	}
+
 	for side := range 2 {
 		price := make([]float64, n)
 		for f := range m.frac {
@@ -66,7 +69,7 @@ func (m *master) demand() (bound float64, added bool) {
 }
 
 // cheapest returns the cheapest quorum for the prices and the objective. The latency of a
-// quorum is that of the slowest node it waits for. So cheapest tries each node as the
+// quorum is the latency of its slowest node. So cheapest tries each node as the
 // slowest, and chooses the others among those that are not slower.
 func (m *master) cheapest(side int, price []float64) (best float64, set []int) {
 	if !m.costs {
@@ -78,6 +81,7 @@ func (m *master) cheapest(side int, price []float64) (best float64, set []int) {
 		}
 		return m.pick[side].cheapest(price)
 	}
+
 	best = math.Inf(1)
 	for x := range price {
 		slowest := m.s.nodeLatency(x)

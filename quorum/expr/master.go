@@ -9,31 +9,40 @@ import (
 	"time"
 )
 
+// The two sides of a system. They index pairs of values, and the first two rows of the program.
+const (
+	readSide  = 0
+	writeSide = 1
+)
+
 // master is the linear program. It has one row each for the sum of the probabilities of the
 // reads and of the writes, a row "load - L ≤ 0" for each read fraction and node, and a row
 // "L ≤ limit" for each fraction with a limit.
 type master struct {
 	s *System
 	goal
-	frac, weight []float64
-	pick         [2]*picker // reads, writes
-	lp           simplex
-	quorums      []quorumColumn
-	levels       []int     // columns of L
-	unit         float64   // of loads in the program: approximately the lowest load
-	scale        []float64 // of the rows, so that slow nodes have entries of normal size
-	costs        bool      // the objective is not the load
-	costUnit     float64   // of other objectives: the value of the first strategy
-	bound        float64
+	frac     []float64  // the read fractions, sorted
+	weight   []float64  // the weight of each fraction; they add up to 1
+	pick     [2]*picker // by side
+	lp       simplex
+	quorums  []quorumColumn // the quorums that have a column so far
+	levels   []int          // the column of L for each fraction
+	unit     float64        // the unit of loads in the program, which is near the lowest load
+	scale    []float64      // a factor for each row of loads, so that slow nodes have entries of normal size
+	costs    bool           // set by turnToCosts and solveWithoutLimit: latency or network is minimized
+	costUnit float64        // the unit of these costs, which is the cost of the first strategy
+	bound    float64        // the best lower bound of the objective that prices have proved so far
 }
 
+// quorumColumn is a quorum and its column in the program.
 type quorumColumn struct {
 	column, side int
-	set          []int
+	set          []int // indexes of nodes, sorted
 	latency      time.Duration
 }
 
-func (m *master) fractions() error {
+// setFractions checks the read fractions of the goal, and sets frac and weight.
+func (m *master) setFractions() error {
 	sum := 0.0
 	for _, f := range slices.Sorted(maps.Keys(m.goal.fractions)) {
 		w := m.goal.fractions[f]
@@ -44,7 +53,8 @@ func (m *master) fractions() error {
 			return fmt.Errorf("expr: weight of read fraction %g is %g, want 0 or more", f, w)
 		}
 		if w > 0 {
-			m.frac, m.weight = append(m.frac, f), append(m.weight, w)
+			m.frac = append(m.frac, f)
+			m.weight = append(m.weight, w)
 			sum += w
 		}
 	}
@@ -61,7 +71,7 @@ func (m *master) fractions() error {
 // there is one.
 func (m *master) solve() error {
 	if m.objective != MinLoad && m.limit == 0 {
-		m.free()
+		m.solveWithoutLimit()
 		return nil
 	}
 	if err := m.setUp(); err != nil {
@@ -84,11 +94,11 @@ func (m *master) solve() error {
 // checkLimit returns an error if the lowest possible load exceeds the limit.
 func (m *master) checkLimit() error {
 	for _, f := range m.frac {
-		if least := m.strategy().Load(f); least > m.limit {
+		if load := m.strategy().Load(f); load > m.limit {
 			if len(m.frac) > 1 {
-				return fmt.Errorf("expr: load limit is %g, but the strategy with the lowest mean load has %g at a read fraction of %g", m.limit, least, f)
+				return fmt.Errorf("expr: load limit is %g, but the strategy with the lowest mean load has %g at a read fraction of %g", m.limit, load, f)
 			}
-			return fmt.Errorf("expr: load limit is %g, want at least %g, the lowest possible load", m.limit, least)
+			return fmt.Errorf("expr: load limit is %g, want at least %g, the lowest possible load", m.limit, load)
 		}
 	}
 	return nil
@@ -98,7 +108,9 @@ func (m *master) checkLimit() error {
 // and gets a row that limits it. A quorum costs its latency or size, in units of the
 // strategy with the least load.
 func (m *master) turnToCosts() error {
-	m.costs, m.bound, m.costUnit = true, 0, 1
+	m.costs = true
+	m.bound = 0
+	m.costUnit = 1
 	first := 0.0
 	for _, q := range m.quorums {
 		if i := slices.Index(m.lp.basis, q.column); i >= 0 {
@@ -108,12 +120,15 @@ func (m *master) turnToCosts() error {
 	if first > 0 {
 		m.costUnit = first
 	}
+
 	basis := m.lp.basis
 	for _, level := range m.levels {
 		row := len(m.lp.b)
 		m.lp.b = append(m.lp.b, m.limit/m.unit)
 		c := &m.lp.cols[level]
-		c.cost, c.row, c.val = 0, append(c.row, row), append(c.val, 1)
+		c.cost = 0
+		c.row = append(c.row, row)
+		c.val = append(c.val, 1)
 		basis = append(basis, m.lp.add(column{row: []int{row}, val: []float64{1}}))
 	}
 	for _, q := range m.quorums {
@@ -125,17 +140,21 @@ func (m *master) turnToCosts() error {
 	return nil
 }
 
-// free sets the solution for an objective without a load limit: the cheapest quorum on each
-// side.
-func (m *master) free() {
-	m.unit, m.costs, m.costUnit = 1, true, 1
+// solveWithoutLimit sets the solution for an objective without a load limit: the cheapest quorum
+// on each side.
+func (m *master) solveWithoutLimit() {
+	m.unit = 1
+	m.costs = true
+	m.costUnit = 1
 	for side := range 2 {
 		cost, set := m.cheapest(side, make([]float64, len(m.s.nodes)))
 		m.bound += cost
-		m.lp.basis, m.lp.x = append(m.lp.basis, m.add(side, set)), append(m.lp.x, 1)
+		m.lp.basis = append(m.lp.basis, m.add(side, set))
+		m.lp.x = append(m.lp.x, 1)
 	}
 }
 
+// row returns the row for the load of a node at fraction f.
 func (m *master) row(f, node int) int { return 2 + f*len(m.s.nodes) + node }
 
 // errUneven means that the capacities differ too much for reliable arithmetic.
@@ -145,7 +164,7 @@ var errUneven = errors.New("expr: capacities are too uneven, want them to differ
 func (m *master) setUp() error {
 	n := len(m.s.nodes)
 	m.lp.b = make([]float64, 2+n*len(m.frac))
-	m.lp.b[0], m.lp.b[1] = 1, 1
+	m.lp.b[readSide], m.lp.b[writeSide] = 1, 1
 	sets, err := m.leastWork()
 	if err != nil {
 		return err
@@ -153,7 +172,7 @@ func (m *master) setUp() error {
 	m.scale = make([]float64, n*len(m.frac))
 	for f := range m.frac {
 		for x := range n {
-			m.scale[f*n+x] = 1 / max(1, m.work(0, f, x), m.work(1, f, x))
+			m.scale[f*n+x] = 1 / max(1, m.work(readSide, f, x), m.work(writeSide, f, x))
 		}
 	}
 	basis := make([]int, len(m.lp.b))
@@ -175,23 +194,23 @@ func (m *master) setUp() error {
 // needs at most all of it.
 func (m *master) leastWork() (sets [2][]int, err error) {
 	m.unit = 1
-	least, most := 0.0, 0.0
+	var minTotal, maxSingle float64 // the work of the two quorums, and the most that one node can have
 	for side := range 2 {
 		price := make([]float64, len(m.s.nodes))
 		for x := range price {
 			for f, w := range m.weight {
 				price[x] += w * m.work(side, f, x)
-				most = max(most, m.work(side, f, x))
+				maxSingle = max(maxSingle, m.work(side, f, x))
 			}
 		}
 		var work float64
 		work, sets[side] = m.pick[side].cheapest(price)
-		least += work
+		minTotal += work
 	}
-	if !(least > 0) || math.IsInf(least, 1) || most/least > 1e12 {
+	if !(minTotal > 0) || math.IsInf(minTotal, 1) || maxSingle/minTotal > 1e12 {
 		return sets, errUneven
 	}
-	m.unit = least
+	m.unit = minTotal
 	return sets, nil
 }
 
@@ -200,11 +219,13 @@ func (m *master) leastWork() (sets [2][]int, err error) {
 // feasible.
 func (m *master) addLevel(f int, basis []int) {
 	n := len(m.s.nodes)
-	busy, most := 0, -1.0
+	busiest := 0 // the row of the node with maxLoad
+	maxLoad := -1.0
 	level := column{cost: m.weight[f]}
 	for x := range n {
 		row := m.row(f, x)
-		level.row, level.val = append(level.row, row), append(level.val, -m.scale[f*n+x])
+		level.row = append(level.row, row)
+		level.val = append(level.val, -m.scale[f*n+x])
 		basis[row] = m.lp.add(column{row: []int{row}, val: []float64{1}})
 		load := 0.0
 		for _, q := range m.quorums {
@@ -212,27 +233,28 @@ func (m *master) addLevel(f int, basis []int) {
 				load += m.work(q.side, f, x)
 			}
 		}
-		if load > most {
-			busy, most = row, load
+		if load > maxLoad {
+			busiest, maxLoad = row, load
 		}
 	}
-	basis[busy] = m.lp.add(level)
-	m.levels = append(m.levels, basis[busy])
+	basis[busiest] = m.lp.add(level)
+	m.levels = append(m.levels, basis[busiest])
 }
 
 // work returns the load of a node that is in every quorum of a side, in units of the
 // program.
 func (m *master) work(side, f, node int) float64 {
 	read, write := m.s.capacityOf(node)
-	if side == 0 {
+	if side == readSide {
 		return m.frac[f] / read / m.unit
 	}
 	return (1 - m.frac[f]) / write / m.unit
 }
 
+// share returns the mean share of one side among all operations.
 func (m *master) share(side int) (sum float64) {
 	for f, w := range m.weight {
-		if side == 0 {
+		if side == readSide {
 			sum += w * m.frac[f]
 		} else {
 			sum += w * (1 - m.frac[f])
@@ -252,6 +274,7 @@ func (m *master) cost(side int, set []int, latency time.Duration) float64 {
 	return m.share(side) * latency.Seconds() / m.costUnit
 }
 
+// add adds a quorum to the program, and returns its column.
 func (m *master) add(side int, set []int) int {
 	slices.Sort(set)
 	q := quorumColumn{side: side, set: set, latency: m.s.latencyOf(side, set)}
@@ -259,7 +282,8 @@ func (m *master) add(side int, set []int) int {
 	for f := range m.frac {
 		for _, x := range set {
 			if w := m.work(side, f, x); w > 0 && m.scale != nil {
-				c.row, c.val = append(c.row, m.row(f, x)), append(c.val, w*m.scale[f*len(m.s.nodes)+x])
+				c.row = append(c.row, m.row(f, x))
+				c.val = append(c.val, w*m.scale[f*len(m.s.nodes)+x])
 			}
 		}
 	}

@@ -24,9 +24,9 @@ type OptimizeOption func(*goal)
 type goal struct {
 	options.Given
 	objective  Objective
-	limit      float64 // 0 for no limit
+	limit      float64 // the maximum load, or 0 for none
 	resilience int
-	fractions  map[float64]float64
+	fractions  map[float64]float64 // the weight of each read fraction
 }
 
 // WithObjective sets the quantity to minimize. Default: MinLoad.
@@ -86,7 +86,7 @@ func (s *System) Optimize(readFraction float64, opts ...OptimizeOption) (*Strate
 		g.fractions = map[float64]float64{readFraction: 1}
 	}
 	m := &master{s: s, goal: g}
-	if err := m.fractions(); err != nil {
+	if err := m.setFractions(); err != nil {
 		return nil, err
 	}
 	switch {
@@ -97,11 +97,12 @@ func (s *System) Optimize(readFraction float64, opts ...OptimizeOption) (*Strate
 	case g.objective == MinLoad && g.limit > 0:
 		return nil, fmt.Errorf("expr: load limit is %g, want another objective than MinLoad", g.limit)
 	}
-	for i, e := range []Expr{s.reads, s.writes} {
+
+	for side, e := range []Expr{readSide: s.reads, writeSide: s.writes} {
 		var err error
-		m.pick[i], err = newPicker(e, s.nodes)
+		m.pick[side], err = newPicker(e, s.nodes)
 		if err == nil && g.resilience > 0 {
-			err = m.pick[i].harden(g.resilience, e, s.nodes)
+			err = m.pick[side].harden(g.resilience, e, s.nodes)
 		}
 		if err != nil {
 			return nil, err

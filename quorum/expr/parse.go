@@ -85,6 +85,7 @@ func (g *gate) print(b *strings.Builder) {
 	}
 }
 
+// list prints the members of g with the function member, and sep between them.
 func (g *gate) list(b *strings.Builder, sep string, member func(*gate)) {
 	for i, kid := range g.kids {
 		if i > 0 {
@@ -107,15 +108,17 @@ func inName(r rune) bool {
 	return r != utf8.RuneError && (unicode.IsLetter(r) || unicode.IsDigit(r) || strings.ContainsRune("_-.:/@", r))
 }
 
-// parser is a recursive descent parser. depth counts the open parentheses.
+// parser is a recursive descent parser. The parameter depth of its methods counts the open
+// parentheses.
 type parser struct {
 	in string
-	at int
+	at int // the offset of the next byte to read
 }
 
 func (p *parser) any(depth int) (*gate, error) { return p.chain(depth, '+', (*parser).all) }
 func (p *parser) all(depth int) (*gate, error) { return p.chain(depth, '*', (*parser).factor) }
 
+// chain reads members that are separated by the operator op.
 func (p *parser) chain(depth int, op byte, member func(*parser, int) (*gate, error)) (*gate, error) {
 	var kids []*gate
 	for {
@@ -134,6 +137,7 @@ func (p *parser) chain(depth int, op byte, member func(*parser, int) (*gate, err
 	return threshold(1, kids), nil
 }
 
+// factor reads a node, a named gate, or an expression in parentheses.
 func (p *parser) factor(depth int) (*gate, error) {
 	if depth > maxDepth {
 		return nil, fmt.Errorf("%w: more than %d open parentheses at byte %d", ErrTooComplex, maxDepth, p.at)
@@ -163,20 +167,21 @@ func (p *parser) factor(depth int) (*gate, error) {
 // gate reads the members of a gate and the closing parenthesis.
 func (p *parser) gate(name string, start, depth int) (*gate, error) {
 	word := strings.TrimRight(name, "0123456789")
+	numbered := word != name
 	need := 0
-	if word != name {
+	if numbered {
 		var err error
 		if need, err = strconv.Atoi(name[len(word):]); err != nil {
 			return nil, fmt.Errorf("expr: number of %q at byte %d is too large", name, start)
 		}
 	}
-	switch {
-	case word == "weighted" && word != name:
+	if word == "weighted" && numbered {
 		return p.weighted(need)
-	case word == "choose" && word != name, name == "majority":
-	default:
+	}
+	if known := word == "choose" && numbered || name == "majority"; !known {
 		return nil, fmt.Errorf("expr: unknown gate %q at byte %d, want chooseK, majority or weightedK", name, start)
 	}
+
 	var kids []*gate
 	for {
 		kid, err := p.any(depth)
@@ -197,6 +202,7 @@ func (p *parser) gate(name string, start, depth int) (*gate, error) {
 	return threshold(need, kids), nil
 }
 
+// weighted reads the nodes and weights of a weighted gate, and the closing parenthesis.
 func (p *parser) weighted(need int) (*gate, error) {
 	weights := make(map[string]int)
 	for {
@@ -265,6 +271,7 @@ func (p *parser) skip() bool {
 	return p.at < len(p.in)
 }
 
+// take consumes c if it is the next byte after spaces, and reports whether it was.
 func (p *parser) take(c byte) bool {
 	if p.skip() && p.in[p.at] == c {
 		p.at++

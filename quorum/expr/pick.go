@@ -12,9 +12,9 @@ import (
 // through the diagram.
 type picker struct {
 	root  *gate
-	index map[string]int
-	d     *diagram // nil if the tree is enough
-	f     int32
+	index map[string]int // the index of each node in the prices
+	d     *diagram       // nil if the tree is enough
+	f     int32          // the function of root in d
 }
 
 // newPicker returns a picker for prices in the order of names.
@@ -86,9 +86,12 @@ func (p *picker) cheapest(price []float64) (cost float64, set []int) {
 	if p.d == nil {
 		return p.tree(p.root, price)
 	}
+
+	// costs[i] is the price of the cheapest path from vertex i to true. A vertex comes after its
+	// successors.
 	costs := make([]float64, len(p.d.at))
 	costs[0] = math.Inf(1)
-	for i := 2; i < len(costs); i++ { // a vertex follows those below it
+	for i := 2; i < len(costs); i++ {
 		v := p.d.at[i]
 		costs[i] = min(costs[v.no], costs[v.yes]+price[v.level])
 	}
@@ -103,6 +106,7 @@ func (p *picker) cheapest(price []float64) (cost float64, set []int) {
 	return costs[p.f], set
 }
 
+// tree returns the cheapest set that satisfies g, in which no node may appear twice.
 func (p *picker) tree(g *gate, price []float64) (cost float64, set []int) {
 	if len(g.kids) == 0 {
 		i := p.index[g.name]
@@ -142,7 +146,7 @@ func (p *picker) tree(g *gate, price []float64) (cost float64, set []int) {
 // knapsack problem, solved with tables over the weight that is still needed.
 func cover(g *gate, costs []float64) (take []int) {
 	n := len(costs)
-	best := make([][]float64, n+1) // costs of the members from i on
+	best := make([][]float64, n+1) // best[i][need] is the lowest cost of that weight with the members from i on
 	best[n] = make([]float64, g.need+1)
 	for need := 1; need <= g.need; need++ {
 		best[n][need] = math.Inf(1)
@@ -153,7 +157,9 @@ func cover(g *gate, costs []float64) (take []int) {
 			best[i][need] = min(best[i+1][need], costs[i]+best[i+1][max(need-g.weights[i], 0)])
 		}
 	}
-	if math.IsInf(best[0][g.need], 1) { // impossible without an excluded member, so the choice does not matter
+
+	if math.IsInf(best[0][g.need], 1) {
+		// Every choice needs a member whose price is infinite, so any choice will do.
 		for i := range costs {
 			take = append(take, i)
 		}

@@ -16,8 +16,8 @@ import (
 type Rule struct {
 	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
 
-	voters uint64
-	need   int     // of groups
+	voters uint64  // the bits that the rule looks at
+	need   int     // the number of groups that must be satisfied
 	only   Group   // the group, if there is just one
 	groups []Group // the groups, if there are several
 	tree   *branch // used instead if there are more than two levels of thresholds
@@ -46,7 +46,8 @@ func NewRule(need int, groups ...Group) (Rule, error) {
 		r.voters |= g.Mask
 	}
 	if need == 1 && len(groups) == 1 {
-		r.only, r.groups = groups[0], nil
+		r.only = groups[0]
+		r.groups = nil
 	}
 	return r, nil
 }
@@ -76,6 +77,8 @@ func (e Expr) Compile(nodes []string) (Rule, error) {
 		}
 		voters |= 1 << i
 	}
+
+	// One or two levels of plain thresholds have the faster form of groups.
 	if g, ok := group(e.root, index); ok {
 		return NewRule(1, g)
 	}
@@ -125,6 +128,7 @@ func (r Rule) Decide(yes, no uint64) Outcome {
 	return Pending
 }
 
+// ok reports whether set contains a quorum.
 func (r *Rule) ok(set uint64) bool {
 	if r.only.Need > 0 {
 		return bits.OnesCount64(set&r.only.Mask) >= r.only.Need
@@ -146,7 +150,7 @@ func (r *Rule) ok(set uint64) bool {
 type branch struct {
 	mask   uint64
 	need   int
-	weight int
+	weight int // what this branch counts in its parent
 	kids   []branch
 }
 

@@ -6,17 +6,18 @@ import "math"
 // and columns may be added between steps. It stores the inverse of the basis and recomputes
 // it from time to time.
 type simplex struct {
-	b     []float64
-	cols  []column
-	basis []int // column of each row
-	in    []bool
-	inv   [][]float64
-	x     []float64 // of the basis
-	dual  []float64
-	age   int // pivots since inv was computed
-	stall int // pivots without progress
+	b     []float64   // the right-hand side
+	cols  []column    // the columns of A
+	basis []int       // the basic column of each row
+	in    []bool      // whether each column is in the basis
+	inv   [][]float64 // the inverse of the basis
+	x     []float64   // the value of each basic variable, by row
+	dual  []float64   // the dual price of each row
+	age   int         // pivots since inv was computed
+	stall int         // pivots without progress
 }
 
+// column is a sparse column of A, which has val[i] in row[i], and the cost of its variable.
 type column struct {
 	cost float64
 	row  []int
@@ -24,9 +25,9 @@ type column struct {
 }
 
 const (
-	tiny         = 1e-11
-	refactorEach = 100
-	stallLimit   = 50
+	tiny         = 1e-11 // smaller differences count as rounding errors
+	refactorEach = 100   // pivots after which the inverse is computed again
+	stallLimit   = 50    // pivots without progress after which Bland's rule takes over
 )
 
 func (s *simplex) add(c column) int {
@@ -35,7 +36,7 @@ func (s *simplex) add(c column) int {
 	return len(s.cols) - 1
 }
 
-// start sets the basis, which must be feasible.
+// start sets the basis, which must be feasible. It returns false if the basis is singular.
 func (s *simplex) start(basis []int) bool {
 	s.basis = basis
 	clear(s.in)
@@ -46,7 +47,7 @@ func (s *simplex) start(basis []int) bool {
 }
 
 // factor computes the inverse of the basis by Gauss-Jordan elimination with the largest
-// pivot.
+// pivot. It returns false if the basis is singular.
 func (s *simplex) factor() bool {
 	m := len(s.b)
 	a := make([][]float64, m) // the basis beside the unit matrix
@@ -82,7 +83,10 @@ func (s *simplex) factor() bool {
 			}
 		}
 	}
-	s.inv, s.x, s.age = make([][]float64, m), make([]float64, m), 0
+
+	s.inv = make([][]float64, m)
+	s.x = make([]float64, m)
+	s.age = 0
 	for i := range m {
 		s.inv[i] = a[i][m:]
 		for j, b := range s.b {
@@ -94,6 +98,7 @@ func (s *simplex) factor() bool {
 	return true
 }
 
+// price computes the dual prices from the inverse.
 func (s *simplex) price() {
 	s.dual = make([]float64, len(s.b))
 	for i, j := range s.basis {
@@ -125,7 +130,8 @@ func (s *simplex) improve() bool {
 			}
 			if r := s.reduced(j); r < best {
 				best, enter = r, j
-				if s.stall > stallLimit { // the first column: Bland's rule cannot cycle
+				if s.stall > stallLimit {
+					// Take the first such column, because Bland's rule cannot cycle.
 					break
 				}
 			}
@@ -140,15 +146,18 @@ func (s *simplex) improve() bool {
 	return false
 }
 
-// pivot brings column j into the basis.
+// pivot brings column j into the basis. It returns false if no row limits the step, or the new
+// basis is singular.
 func (s *simplex) pivot(j int) bool {
 	m := len(s.b)
-	d := make([]float64, m)
+	d := make([]float64, m) // column j in terms of the basis
 	for i := range d {
 		for k, row := range s.cols[j].row {
 			d[i] += s.inv[i][row] * s.cols[j].val[k]
 		}
 	}
+
+	// The row that reaches zero first leaves. Among equal ones, the lowest column does.
 	leave, step := -1, math.Inf(1)
 	for i := range d {
 		if d[i] <= 1e-9 {
@@ -166,6 +175,7 @@ func (s *simplex) pivot(j int) bool {
 	if step > tiny {
 		s.stall = 0
 	}
+
 	scale := 1 / d[leave]
 	for k := range m {
 		s.inv[leave][k] *= scale
@@ -180,7 +190,8 @@ func (s *simplex) pivot(j int) bool {
 		}
 	}
 	s.x[leave] = step
-	s.in[s.basis[leave]], s.in[j] = false, true
+	s.in[s.basis[leave]] = false
+	s.in[j] = true
 	s.basis[leave] = j
 	s.age++
 	if s.age >= refactorEach {

@@ -28,17 +28,20 @@ import (
 type Strategy struct {
 	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
 
-	system  *System
-	sides   [2][]weighted // reads, writes
-	touch   [2][]float64  // probability that a node is in the quorum
-	bound   float64
-	latency [2]float64 // mean, in seconds
-	size    [2]float64 // mean
+	system *System
+	bound  float64 // what LowerBound returns
+
+	// Each of these has an entry for readSide and one for writeSide.
+	sides   [2][]weighted // the quorums
+	touch   [2][]float64  // the probability that each node is in the quorum
+	latency [2]float64    // the mean latency, in seconds
+	size    [2]float64    // the mean number of nodes in the quorum
 }
 
+// weighted is a quorum of a strategy.
 type weighted struct {
 	set []int
-	sum float64 // of the probabilities up to here
+	sum float64 // its probability, plus the probabilities of all quorums before it
 }
 
 // strategy returns the solution of the linear program: the probability of each quorum in
@@ -91,7 +94,7 @@ func (s *Strategy) Load(readFraction float64) (load float64) {
 
 func (s *Strategy) nodeLoad(x int, readFraction float64) float64 {
 	read, write := s.system.capacityOf(x)
-	return readFraction*s.touch[0][x]/read + (1-readFraction)*s.touch[1][x]/write
+	return readFraction*s.touch[readSide][x]/read + (1-readFraction)*s.touch[writeSide][x]/write
 }
 
 // LowerBound returns a lower bound of the objective for all strategies, as the mean over
@@ -130,7 +133,7 @@ func (s *Strategy) Latency(readFraction float64) time.Duration {
 	if s == nil {
 		return 0
 	}
-	return time.Duration((readFraction*s.latency[0] + (1-readFraction)*s.latency[1]) * float64(time.Second))
+	return time.Duration((readFraction*s.latency[readSide] + (1-readFraction)*s.latency[writeSide]) * float64(time.Second))
 }
 
 // Network returns the mean number of nodes that are called.
@@ -138,20 +141,21 @@ func (s *Strategy) Network(readFraction float64) float64 {
 	if s == nil {
 		return 0
 	}
-	return readFraction*s.size[0] + (1-readFraction)*s.size[1]
+	return readFraction*s.size[readSide] + (1-readFraction)*s.size[writeSide]
 }
 
 // Read returns a random quorum to read from, with the probabilities of the strategy.
-func (s *Strategy) Read(rng *rand.Rand) []string { return s.draw(0, rng) }
+func (s *Strategy) Read(rng *rand.Rand) []string { return s.draw(readSide, rng) }
 
 // Write returns a random quorum to write to, with the probabilities of the strategy.
-func (s *Strategy) Write(rng *rand.Rand) []string { return s.draw(1, rng) }
+func (s *Strategy) Write(rng *rand.Rand) []string { return s.draw(writeSide, rng) }
 
 func (s *Strategy) draw(side int, rng *rand.Rand) []string {
 	if s == nil || len(s.sides[side]) == 0 {
 		return nil
 	}
-	quorums, p := s.sides[side], rng.Float64()
+	quorums := s.sides[side]
+	p := rng.Float64()
 	i, _ := slices.BinarySearchFunc(quorums, p, func(q weighted, p float64) int { return cmp.Compare(q.sum, p) })
 	set := quorums[min(i, len(quorums)-1)].set
 	names := make([]string, len(set))
@@ -179,7 +183,7 @@ func (s *System) nodeLatency(node int) time.Duration {
 // quorum.
 func (s *System) latencyOf(side int, set []int) time.Duration {
 	e := s.reads
-	if side == 1 {
+	if side == writeSide {
 		e = s.writes
 	}
 	order := slices.Clone(set)

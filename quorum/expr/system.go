@@ -119,21 +119,25 @@ func (s *System) Nodes() []string {
 // if there are none.
 func disjoint(s *System) (read, write []string, err error) {
 	d := newDiagram(s.nodes)
-	writes, meets := d.build(s.writes.root), d.build(dual(s.reads.root))
-	f := d.ite(meets, 0, writes)
+	writes := d.build(s.writes.root)
+	meets := d.build(dual(s.reads.root))
+	f := d.ite(meets, 0, writes) // the write quorums that miss some read quorum
 	if d.full {
 		return nil, nil, fmt.Errorf("%w: no proof within %d steps", ErrTooComplex, maxDiagram)
 	}
 	if f == 0 {
 		return nil, nil, nil
 	}
-	for f != 1 { // the largest set that the diagram yields
+
+	// Follow a path to true, and take each node on it if possible.
+	for f != 1 {
 		v := d.at[f]
-		if f = v.yes; f == 0 {
+		if v.yes == 0 {
 			f = v.no
-		} else {
-			write = append(write, s.nodes[v.level])
+			continue
 		}
+		write = append(write, s.nodes[v.level])
+		f = v.yes
 	}
 	write = shrink(s.writes, write)
 	for _, name := range s.nodes {
@@ -155,6 +159,7 @@ func shrink(e Expr, set []string) []string {
 	return set
 }
 
+// product returns a set in the language of Parse, such as a*b*c.
 func product(set []string) string {
 	names := make([]string, len(set))
 	for i, name := range set {

@@ -94,9 +94,11 @@ func TestVotesOfRaft(t *testing.T) {
 		for i, id := range all {
 			switch x.votes[i] {
 			case 'y':
-				yes, masks[0] = append(yes, id), masks[0]|1<<i
+				yes = append(yes, id)
+				masks[0] |= 1 << i
 			case 'n':
-				no, masks[1] = append(no, id), masks[1]|1<<i
+				no = append(no, id)
+				masks[1] |= 1 << i
 			}
 		}
 		require.Equal(t, x.want, e.Decide(yes, no), "%v of %v", x.votes, e)

@@ -10,7 +10,8 @@ func StaleProbability(n, r, w, k int) float64 {
 		return math.NaN()
 	}
 	p := 1.0
-	for i := range r { // the next replica read is none of the w
+	for i := range r {
+		// The next replica that is read must not be one of the w.
 		p *= float64(max(n-w-i, 0)) / float64(n-i)
 	}
 	return math.Pow(p, float64(k))

@@ -105,7 +105,8 @@ func TestSimulationAgainstTheClosedForm(t *testing.T) {
 
 func TestPredictRefuses(t *testing.T) {
 	d := func(*rand.Rand) time.Duration { return 0 }
-	m, rng := pbs.WARS{W: d, A: d, R: d, S: d}, rand.New(rand.NewPCG(1, 1))
+	m := pbs.WARS{W: d, A: d, R: d, S: d}
+	rng := rand.New(rand.NewPCG(1, 1))
 	for want, f := range map[string]func() (*pbs.Prediction, error){
 		"n is 0, want 1 to 1024":        func() (*pbs.Prediction, error) { return pbs.Predict(0, 1, 1, m, 1, rng) },
 		"r is 4, want 1 to n = 3":       func() (*pbs.Prediction, error) { return pbs.Predict(3, 4, 1, m, 1, rng) },

@@ -12,7 +12,7 @@ import (
 	"github.com/distkit/distkit/internal/nocopy"
 )
 
-// WARS has functions that return random delays between the coordinator and one replica: of
+// WARS has functions that return random delays between the coordinator and one replica, for
 // the write (W), its acknowledgment (A), the read request (R) and the answer (S). All four
 // are required, and none may return a negative delay.
 type WARS struct {
@@ -24,9 +24,10 @@ type Prediction struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
-	visible []time.Duration // time after a write from which a read sees it, sorted
-	read    []time.Duration
-	write   []time.Duration
+	// Each slice has one entry for each trial, and is sorted.
+	visible []time.Duration // the time after a write from which a read sees it
+	read    []time.Duration // the duration of the read
+	write   []time.Duration // the duration of the write
 }
 
 // maxTrials keeps a Prediction below half a gigabyte.
@@ -51,19 +52,25 @@ func Predict(n, r, w int, m WARS, trials int, rng *rand.Rand) (*Prediction, erro
 	case rng == nil:
 		return nil, errors.New("pbs: random source is nil")
 	}
+
 	p := &Prediction{
-		visible: make([]time.Duration, trials), read: make([]time.Duration, trials), write: make([]time.Duration, trials),
+		visible: make([]time.Duration, trials),
+		read:    make([]time.Duration, trials),
+		write:   make([]time.Duration, trials),
 	}
-	replicas, acks := make([]replica, n), make([]time.Duration, n)
+	replicas := make([]replica, n)
+	acks := make([]time.Duration, n)
 	for trial := range trials {
 		for i := range replicas {
 			arrives := m.W(rng)
 			acks[i] = arrives + m.A(rng)
 			asked := m.R(rng)
-			replicas[i] = replica{arrives - asked, asked + m.S(rng)}
+			replicas[i] = replica{since: arrives - asked, answers: asked + m.S(rng)}
 		}
 		slices.Sort(acks)
 		slices.SortFunc(replicas, func(a, b replica) int { return cmp.Compare(a.answers, b.answers) })
+
+		// The read sees the write if any of the r fastest replicas has it.
 		first := replicas[0].since
 		for _, x := range replicas[1:r] {
 			first = min(first, x.since)
@@ -78,9 +85,11 @@ func Predict(n, r, w int, m WARS, trials int, rng *rand.Rand) (*Prediction, erro
 	return p, nil
 }
 
-// replica is the state of one replica in a trial. A read that begins at the time since, or
-// later, finds the write on it.
-type replica struct{ since, answers time.Duration }
+// replica is the state of one replica in a trial.
+type replica struct {
+	since   time.Duration // a read that begins this long after the write began, or later, finds it here
+	answers time.Duration // the time that the replica takes to answer the read
+}
 
 // Fresh returns the probability that a read sees a write if the read begins t after the
 // write has completed. A write completes when its w-th acknowledgment arrives.
@@ -88,13 +97,13 @@ func (p *Prediction) Fresh(t time.Duration) float64 {
 	if p == nil || len(p.visible) == 0 || t < 0 {
 		return 0
 	}
-	stale, _ := slices.BinarySearchFunc(p.visible, t, func(v, t time.Duration) int {
+	fresh, _ := slices.BinarySearchFunc(p.visible, t, func(v, t time.Duration) int {
 		if v <= t {
 			return -1
 		}
 		return 1
 	})
-	return float64(stale) / float64(len(p.visible))
+	return float64(fresh) / float64(len(p.visible))
 }
 
 // Visible returns the time that must pass between the completion of a write and the

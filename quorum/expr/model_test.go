@@ -28,7 +28,8 @@ func draw(rng *rand.Rand, n, depth int) twin {
 	}
 	m := 1 + rng.IntN(4)
 	k := 1 + rng.IntN(m)
-	kids, exprs := make([]twin, m), make([]expr.Expr, m)
+	kids := make([]twin, m)
+	exprs := make([]expr.Expr, m)
 	for i := range kids {
 		kids[i] = draw(rng, n, depth-1)
 		exprs[i] = kids[i].Expr
@@ -54,7 +55,8 @@ func draw(rng *rand.Rand, n, depth int) twin {
 }
 
 func drawWeighted(rng *rand.Rand, n int) twin {
-	weights, sum := make(map[string]int), 0
+	weights := make(map[string]int)
+	sum := 0
 	of := make([]int, n)
 	for i := range n {
 		of[i] = rng.IntN(4)
