@@ -367,7 +367,7 @@ func outcomeOf(t *testing.T, err, want error, seed uint64) string {
 
 func (s *scenario) checkWrite(t *testing.T, c *quorum.Coordinator, seed uint64) string {
 	sim := s.cluster()
-	want := s.simulate(true)
+	want := s.simulate(asWrite)
 	start := time.Now()
 	receipt, err := quorum.Write(t.Context(), c, s.prefs, sim.writeOp())
 	at := time.Since(start)
@@ -388,7 +388,7 @@ func (s *scenario) checkWrite(t *testing.T, c *quorum.Coordinator, seed uint64) 
 
 func (s *scenario) checkRead(t *testing.T, c *quorum.Coordinator, seed uint64) string {
 	sim := s.cluster()
-	want := s.simulate(false)
+	want := s.simulate(asRead)
 	if s.one {
 		want = s.simulateOne()
 	}
@@ -429,3 +429,6 @@ func (s *scenario) checkRead(t *testing.T, c *quorum.Coordinator, seed uint64) s
 	require.Empty(t, discarded)
 	return outcome
 }
+
+// The values of the parameter write of simulate.
+const asRead, asWrite = false, true

@@ -43,7 +43,7 @@ func TestAnOverdueOwnerStillCounts(t *testing.T) {
 	tr := begin(Quorum{Count: 3}, AllCopies, 3, 6)
 	tr.Avoid(3)
 	require.Equal(t, []int{0, 1, 2}, calls(tr))
-	tr.Ack(0, true)
+	tr.Ack(0, found)
 	tr.Overdue(1)
 	require.Equal(t, []int{4}, calls(tr))
 	require.Equal(t, `pending
@@ -60,8 +60,8 @@ func TestAnOverdueOwnerStillCounts(t *testing.T) {
 	tr.Fail(3, Transient)
 	require.Empty(t, calls(tr))
 	require.Empty(t, tr.TakeMissed())
-	tr.Ack(2, true)
-	tr.Ack(1, true)
+	tr.Ack(2, found)
+	tr.Ack(1, found)
 	require.Equal(t, Won, tr.Result())
 	require.Equal(t, []int{0, 1, 2}, slices.Collect(tr.All(Acked)))
 }
@@ -81,7 +81,7 @@ func TestAgainstTheRule(t *testing.T) {
 			tr.Prefer([]uint8{3, 1, 4, 0, 2})
 			for running := calls(tr); tr.Result() == Pending; running = append(running[1:], calls(tr)...) {
 				if i := running[0]; good>>i&1 == 1 {
-					tr.Ack(i, true)
+					tr.Ack(i, found)
 				} else {
 					tr.Fail(i, Transient)
 				}
@@ -96,7 +96,7 @@ func TestAgainstTheRule(t *testing.T) {
 			b.Seal()
 			for _, i := range calls(b) {
 				if good>>i&1 == 1 {
-					b.Ack(i, true)
+					b.Ack(i, found)
 				} else {
 					b.Fail(i, Transient)
 				}
@@ -131,3 +131,6 @@ func TestInvariantsFindDamage(t *testing.T) {
 		require.ErrorContains(t, b.verify(), want)
 	}
 }
+
+// found tells Ack that an answer has a value.
+const found = true
