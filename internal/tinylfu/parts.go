@@ -10,16 +10,22 @@ const (
 	partBits = 12
 	partLen  = 1 << partBits // blocks in a part, which has 256 kB
 
-	mostBlocks = 4 * partLen // of a sketch without parts
+	maxBlocks = 4 * partLen // the size of the largest sketch without parts
 )
 
 // part is a part of a sketch. After the sketch has grown, several places of its list have the same part,
 // until their counts differ.
 type part struct {
 	blocks   []block
-	places   int
-	halvings int // of the sketch, up to the last use of this part
+	places   int // how often Sketch.parts refers to this part
+	halvings int // Sketch.halvings at the last use of this part
 }
+
+// Values for the parameter write of inPart.
+const (
+	forWriting = true
+	forReading = false
+)
 
 // inPart returns the block of a key in a sketch with parts. The caller may change it if write is true.
 func (s *Sketch) inPart(x uint64, write bool) *block {
@@ -29,7 +35,7 @@ func (s *Sketch) inPart(x uint64, write bool) *block {
 	s.catchUp(p)
 	if write && p.places > 1 {
 		p.places--
-		p = &part{slices.Clone(p.blocks), 1, p.halvings}
+		p = &part{blocks: slices.Clone(p.blocks), places: 1, halvings: p.halvings}
 		*place = p
 	}
 	return &p.blocks[i%partLen]
@@ -40,11 +46,11 @@ func (s *Sketch) catchUp(p *part) {
 	// Four halvings make every counter of four bits 0.
 	for p.halvings = max(p.halvings, s.halvings-4); p.halvings < s.halvings; p.halvings++ {
 		odd := halve(p.blocks) * uint64(p.places)
-		s.additions -= min(odd/rows/2, s.additions) // halve did not know them
+		s.additions -= min(odd/rows/2, s.additions) // Sketch.halve could not count the odd counters of this part
 	}
 }
 
-// resizeParts changes the number of blocks to size, which is more than mostBlocks.
+// resizeParts changes the number of blocks to size, which is more than maxBlocks.
 func (s *Sketch) resizeParts(size int) {
 	if len(s.parts)*partLen > size { // the user made the cache smaller
 		s.joinParts()
@@ -53,7 +59,7 @@ func (s *Sketch) resizeParts(size int) {
 	if len(s.parts) == 0 {
 		s.blocks = resized(s.blocks, max(len(s.blocks), partLen))
 		for blocks := range slices.Chunk(s.blocks, partLen) {
-			s.parts = append(s.parts, &part{blocks, 1, s.halvings})
+			s.parts = append(s.parts, &part{blocks: blocks, places: 1, halvings: s.halvings})
 		}
 		s.blocks = nil
 	}

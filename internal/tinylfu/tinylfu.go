@@ -14,11 +14,11 @@ import (
 )
 
 const (
-	rows    = 4
-	most    = 15 // largest value of a counter
-	sample  = 10 // additions per key of the cache before all counts are halved
-	oneMask = 0x1111111111111111
-	lowMask = 0x7777777777777777
+	rows     = 4
+	maxCount = 15                 // largest value of a counter
+	sample   = 10                 // additions per key of the cache before all counts are halved
+	oneMask  = 0x1111111111111111 // the lowest bit of each counter
+	lowMask  = 0x7777777777777777 // the lower three bits of each counter
 )
 
 // block is a cache line. It has 32 counters of 4 bits in each row, and a row has two
@@ -28,16 +28,16 @@ type block [2 * rows]uint64
 // Sketch counts keys by 64-bit hashes, which need not be uniform. It is not safe
 // for concurrent use. Touch and Estimate allocate nothing.
 type Sketch struct {
-	blocks    []block // their number is a power of two; none if there are parts
-	parts     []*part // of a large sketch; their number is a power of two
-	halvings  int     // see part
+	blocks    []block // the counters of a small sketch; the length is a power of two
+	parts     []*part // the counters of a large sketch; the length is a power of two
+	halvings  int     // how often the counts were halved; parts catch up with it
 	seed      uint64
 	additions uint64 // sum of all counts; each addition is in four counters
 	limit     uint64 // number of additions at which all counts are halved
 
 	fetched uint64        // keeps the compiler from removing loads
-	waiting uint32        // in later
-	later   [batch]uint32 // see TouchLater
+	waiting uint32        // how many hashes later holds
+	later   [batch]uint32 // the hashes that TouchLater has collected
 }
 
 // New returns an empty Sketch for a cache of n keys, or of 8 if n is less. It takes 8
@@ -53,8 +53,8 @@ func New(n int, seed uint64) *Sketch {
 // blocksFor returns the number of blocks that have at least n words, a power of two.
 func blocksFor(n int) int { return 1 << bits.Len(uint(max(n-1, 0))/8) }
 
-// mix mixes the hash of a key. The lower half of the result chooses the key's block. The upper half chooses
-// its counters there: byte i has the number of the counter in row i, in its low 5 bits.
+// mix mixes the hash of a key. The lower half of the result chooses the key's block. The upper half
+// chooses its counters there: the low 5 bits of byte i are the number of the counter in row i.
 func (s *Sketch) mix(h uint64) uint64 { return hash64.Mix(h, s.seed) }
 
 // Touch counts one use of the key with the hash h. After ten uses per key of the
@@ -63,10 +63,10 @@ func (s *Sketch) Touch(h uint64) { s.touch(s.mix(h)) }
 
 func (s *Sketch) touch(x uint64) {
 	var b *block
-	if n := len(s.blocks); n > 0 { // a call of a function for this would slow every hit
+	if n := len(s.blocks); n > 0 { // written out, because a call would slow every hit
 		b = &s.blocks[x&uint64(n-1)]
 	} else {
-		b = s.inPart(x, true)
+		b = s.inPart(x, forWriting)
 	}
 	at := x >> 32
 	s.additions += b.add(0, at) | b.add(1, at>>8) | b.add(2, at>>16) | b.add(3, at>>24)
@@ -102,14 +102,15 @@ func (s *Sketch) Flush() {
 	for _, x := range mixed[:s.waiting] {
 		s.touch(x)
 	}
-	s.waiting, s.fetched = 0, fetched
+	s.waiting = 0
+	s.fetched = fetched
 }
 
 // add adds 1 to a counter of a row, unless the counter is full, and returns the
 // amount added. It has no branch.
 func (b *block) add(row, at uint64) uint64 {
 	w, shift := &b[(2*row+at>>4&1)%(2*rows)], at&15*4
-	one := (*w>>shift&most+1)>>4 ^ 1
+	one := (*w>>shift&maxCount+1)>>4 ^ 1 // 0 if the counter is full, and otherwise 1
 	*w += one << shift
 	return one
 }
@@ -122,7 +123,7 @@ func (s *Sketch) Estimate(h uint64) uint8 {
 	if n := len(s.blocks); n > 0 {
 		b = &s.blocks[x&uint64(n-1)]
 	} else {
-		b = s.inPart(x, false)
+		b = s.inPart(x, forReading)
 	}
 	at := x >> 32
 	return uint8(min(b.get(0, at), b.get(1, at>>8), b.get(2, at>>16), b.get(3, at>>24)))
@@ -130,7 +131,7 @@ func (s *Sketch) Estimate(h uint64) uint8 {
 
 // get returns a counter of a row.
 func (b *block) get(row, at uint64) uint64 {
-	return b[(2*row+at>>4&1)%(2*rows)] >> (at & 15 * 4) & most
+	return b[(2*row+at>>4&1)%(2*rows)] >> (at & 15 * 4) & maxCount
 }
 
 // halve halves all counts. An odd counter loses half a count, and each addition is in
@@ -151,12 +152,12 @@ func halve(blocks []block) (odd uint64) {
 	return odd
 }
 
-// Resize changes the size of s to that for a cache of n keys. Growing changes no estimate.
+// Resize fits s to a cache of n keys. Growing changes no estimate.
 // Shrinking lowers none, unless the smaller sketch must halve its counts. Resize allocates
 // only if the number of blocks changes, which is a power of two.
 func (s *Sketch) Resize(n int) {
 	s.limit = sample * uint64(max(n, 8))
-	if size := blocksFor(n); size > mostBlocks {
+	if size := blocksFor(n); size > maxBlocks {
 		s.resizeParts(size)
 	} else {
 		s.joinParts()
@@ -167,7 +168,7 @@ func (s *Sketch) Resize(n int) {
 	}
 }
 
-// resized returns blocks with the counts of others, in that number.
+// resized returns size blocks with the counts of old.
 func resized(old []block, size int) []block {
 	if size == len(old) {
 		return old
@@ -187,11 +188,11 @@ func resized(old []block, size int) []block {
 	return blocks
 }
 
-// raise makes each counter of b at least as large as that of c.
+// raise makes each counter of b at least as large as the same counter of c.
 func (b *block) raise(c *block) {
 	for i := range b {
 		for shift := 0; shift < 64; shift += 4 {
-			b[i] = b[i]&^(most<<shift) | max(b[i]&(most<<shift), c[i]&(most<<shift))
+			b[i] = b[i]&^(maxCount<<shift) | max(b[i]&(maxCount<<shift), c[i]&(maxCount<<shift))
 		}
 	}
 }
@@ -200,7 +201,8 @@ func (b *block) raise(c *block) {
 func (s *Sketch) Reset() {
 	s.joinParts()
 	clear(s.blocks)
-	s.additions, s.waiting = 0, 0
+	s.additions = 0
+	s.waiting = 0
 }
 
 // SizeBytes returns the memory that the counters take.

@@ -50,11 +50,11 @@ func (t *twin) touch(h uint64) {
 
 func (t *twin) estimate(h uint64) uint8 {
 	block, columns := t.columns(h)
-	least := uint8(15)
+	minCount := uint8(15)
 	for row, column := range columns {
-		least = min(least, t.cells[block][row][column])
+		minCount = min(minCount, t.cells[block][row][column])
 	}
-	return least
+	return minCount
 }
 
 func (t *twin) age() {
@@ -110,7 +110,8 @@ func TestAgainstTwin(t *testing.T) {
 				require.Equal(t, 64*len(slow.cells), s.SizeBytes())
 			case i == 20_000:
 				s.Reset()
-				slow.cells, slow.additions = make([][4][32]uint8, len(slow.cells)), 0
+				slow.cells = make([][4][32]uint8, len(slow.cells))
+				slow.additions = 0
 			case i%3 == 0:
 				require.Equal(t, slow.estimate(h), s.Estimate(h), "step %d", i)
 			default:
