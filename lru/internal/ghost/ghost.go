@@ -7,27 +7,30 @@ import (
 	"math/rand/v2"
 )
 
-// Queue is a ghost queue, and the zero Queue is empty. A large one has several parts, chosen by the highest bits of a hash, because
-// a rebuild of millions of hashes would stop the cache for a second. It is an extendible hash table: the
-// list of parts doubles, and then each part is split when it is used next.
+// Queue is a ghost queue. The zero Queue is empty.
+//
+// A large Queue has several parts, chosen by the highest bits of a hash, because a rebuild of millions
+// of hashes would stop the cache for a second. The parts form an extendible hash table: their list
+// doubles, and then each part is split when it is used next.
 type Queue struct {
 	only  ghost    // the whole queue, as long as parts is nil
-	parts []*ghost // 1<<depth
-	depth uint
+	parts []*ghost // has 1<<depth elements, of which neighbors may be the same part
+	depth uint     // how many bits of a hash choose its part
 }
 
-// mostGhosts is the largest number of hashes in a part. Rebuilding a part of this size takes a few
+// maxGhosts is the largest number of hashes in a part. Rebuilding a part of this size takes a few
 // milliseconds. Tests set a smaller number.
-var mostGhosts uint64 = 1 << 16
+var maxGhosts uint64 = 1 << 16
 
 // part returns the part of a hash.
 func (q *Queue) part(h uint32) *ghost {
 	if q.parts == nil {
 		return &q.only
 	}
-	return q.find(named(h))
+	return q.find(nonzero(h))
 }
 
+// find returns the part of h, after splitting it as often as the list has doubled.
 func (q *Queue) find(h uint32) *ghost {
 	for {
 		g := q.parts[uint64(h)<<q.depth>>32]
@@ -53,9 +56,10 @@ func (q *Queue) split(g *ghost, h uint32) {
 	}
 }
 
-// Add remembers h as the newest, and forgets the oldest of its part if there are more than limit.
+// Add remembers h as the newest hash. If its part then exceeds its share of limit, the part forgets
+// its oldest hashes.
 func (q *Queue) Add(h uint32, limit uint64) {
-	for limit > mostGhosts<<q.depth {
+	for limit > maxGhosts<<q.depth {
 		q.double()
 	}
 	g := q.part(h)
@@ -63,11 +67,12 @@ func (q *Queue) Add(h uint32, limit uint64) {
 	g.trim(limit)
 }
 
-// double makes each part, or the whole queue, two entries of the list.
+// double doubles the list of parts. Each part appears twice until it is split.
 func (q *Queue) double() {
 	if q.parts == nil {
 		first := q.only
-		q.parts, q.only = []*ghost{&first}, ghost{}
+		q.parts = []*ghost{&first}
+		q.only = ghost{}
 	}
 	parts := make([]*ghost, 0, 2*len(q.parts))
 	for _, g := range q.parts {
@@ -100,25 +105,26 @@ func (q *Queue) Trim(limit uint64) {
 // thousand look-ups.
 type ghost struct {
 	ring  []uint32 // hashes, which are never 0, and 0 for holes and free places
-	first uint32   // index in ring of the oldest hash or hole
-	span  uint32   // hashes and holes
-	live  uint32   // hashes
+	first uint32   // the index in ring of the oldest hash or hole
+	span  uint32   // the number of hashes and holes
+	live  uint32   // the number of hashes
 
 	// slots is a hash table with linear probing. A slot has the index of a hash in the
 	// ring, plus 1, or 0 if it is empty. The remaining bits of a slot have the lowest
 	// bits of the hash, so that few searches read the ring for another hash.
 	slots []uint32
-	used  uint32 // slots that are not empty
-	bits  uint   // of an index plus 1
-	odd   uint64 // a secret, by which hashes are spread over the slots
+	used  uint32 // the number of slots that are not empty
+	bits  uint   // how many bits of a slot hold the index
+	odd   uint64 // a secret multiplier that spreads the hashes over the slots
 
-	depth uint // how many bits the hashes have in common: see Queue
+	depth uint // how many leading bits all hashes of this part have in common
 }
 
+// firstGhosts is the size of the first ring.
 const firstGhosts = 8
 
-// named returns the hash that the queue stores for h: 0 means a hole, so 0 becomes 1.
-func named(h uint32) uint32 { return max(h, 1) }
+// nonzero returns the hash that the queue stores for h. In the ring 0 means a hole, so 0 becomes 1.
+func nonzero(h uint32) uint32 { return max(h, 1) }
 
 // add remembers h as the newest.
 func (g *ghost) add(h uint32) {
@@ -126,10 +132,10 @@ func (g *ghost) add(h uint32) {
 		g.rebuild()
 	}
 	at := g.index(g.span)
-	g.ring[at] = named(h)
+	g.ring[at] = nonzero(h)
 	g.span++
 	g.live++
-	g.enter(named(h), at)
+	g.enter(nonzero(h), at)
 }
 
 // take removes h, and reports whether it was there.
@@ -137,7 +143,7 @@ func (g *ghost) take(h uint32) bool {
 	if g.live == 0 {
 		return false
 	}
-	h = named(h)
+	h = nonzero(h)
 	for s := g.start(h); g.slots[s] != 0; s = g.next(s) {
 		if (g.slots[s]^h<<g.bits)>>g.bits != 0 {
 			continue
@@ -183,6 +189,7 @@ func (g *ghost) rebuild() {
 		}
 	}
 	g.span = live
+
 	if g.odd == 0 {
 		g.odd = rand.Uint64() | 1
 	}
@@ -192,11 +199,14 @@ func (g *ghost) rebuild() {
 		for k := range live {
 			ring[k] = g.ring[g.index(k)]
 		}
-		g.ring, g.first = ring, 0
-		g.slots, g.bits = make([]uint32, size+size/4), uint(bits.Len(uint(size)))
+		g.ring = ring
+		g.first = 0
+		g.slots = make([]uint32, size+size/4)
+		g.bits = uint(bits.Len(uint(size)))
 	} else {
 		clear(g.slots)
 	}
+
 	g.used = 0
 	for k := range live {
 		at := g.index(k)
@@ -214,6 +224,7 @@ func (g *ghost) index(k uint32) uint32 {
 	return uint32(at)
 }
 
+// start returns the slot where the search for h begins.
 func (g *ghost) start(h uint32) uint32 {
 	return uint32(uint64(h) * g.odd >> 32 * uint64(len(g.slots)) >> 32)
 }
@@ -226,6 +237,7 @@ func (g *ghost) next(s uint32) uint32 {
 	return 0
 }
 
+// enter adds a slot for the hash h, which is at index at of the ring.
 func (g *ghost) enter(h, at uint32) {
 	s := g.start(h)
 	for g.slots[s] != 0 {
@@ -258,7 +270,9 @@ func (q *Queue) Check() error {
 
 // check returns what is wrong with g.
 func (g *ghost) check() error {
-	used, leads, live := 0, map[uint32]bool{}, 0
+	used := 0
+	leads := map[uint32]bool{}
+	live := 0
 	for s, slot := range g.slots {
 		if slot == 0 {
 			continue
@@ -267,7 +281,7 @@ func (g *ghost) check() error {
 		at := slot&(1<<g.bits-1) - 1
 		h := g.ring[at]
 		if h == 0 || h<<g.bits != slot&^(1<<g.bits-1) {
-			continue // it leads nowhere
+			continue // the slot leads to a hole or to another hash
 		}
 		for way := g.start(h); ; way = g.next(way) {
 			if int(way) == s {

@@ -93,8 +93,8 @@ func TestGhostSpreadsHashes(t *testing.T) {
 // them.
 func TestGhostsInParts(t *testing.T) {
 	testkit.NotUnderRace(t)
-	defer func(before uint64) { mostGhosts = before }(mostGhosts)
-	mostGhosts = 64
+	defer func(before uint64) { maxGhosts = before }(maxGhosts)
+	maxGhosts = 64
 	var q Queue
 	var added []uint32
 	for step := range 40_000 {
@@ -121,15 +121,15 @@ func TestGhostsInParts(t *testing.T) {
 }
 
 // farthest returns the most slots that a search for a hash passes.
-func (g *ghost) farthest() (most int) {
+func (g *ghost) farthest() (maxPassed int) {
 	for _, h := range g.ring {
 		passed := 0
 		for s := g.start(h); h != 0 && g.slots[s] != 0; s = g.next(s) {
 			passed++
 		}
-		most = max(most, passed)
+		maxPassed = max(maxPassed, passed)
 	}
-	return most
+	return maxPassed
 }
 
 // len returns the number of hashes.
