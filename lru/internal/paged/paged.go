@@ -12,15 +12,16 @@ import "math/bits"
 // valid, and shares its full pages with the original.
 type Array[E any] struct {
 	block []E
-	pages []page[E] // if block is empty
+	pages []page[E] // nil while the array is one block
 	len   int
 }
 
-// A block of mostCopied bytes or more gets pages when it grows, so it is copied for the last time.
-const mostCopied = 8 << 20
+// A block of maxCopied bytes or more is split into pages when it grows, so it is copied for the
+// last time.
+const maxCopied = 8 << 20
 
-// LargestBlock is the size up to which an array that grows to it at once has no pages. Its elements
-// are found a little faster. It is a variable for tests.
+// LargestBlock is the largest size in bytes to which an array grows in one step without getting
+// pages. The elements of a block are found a little faster. It is a variable for tests.
 var LargestBlock uint64 = 32 << 20
 
 // pageBits returns the binary logarithm of the number of elements in a page: 8192 small elements,
@@ -37,10 +38,10 @@ func (a *Array[E]) Grow(n int) { a.grow(n, nil) }
 // staysBlock reports whether a has no pages after it has grown to n elements.
 func (a *Array[E]) staysBlock(n int) bool {
 	size := uint64(sizeOf[E]())
-	return a.pages == nil && uint64(a.len)*size < mostCopied && uint64(n)*size <= LargestBlock
+	return a.pages == nil && uint64(a.len)*size < maxCopied && uint64(n)*size <= LargestBlock
 }
 
-// grow uses shared, unless it is nil, for all new pages that are full.
+// grow makes room for n elements. Unless shared is nil, it stands for all new pages that are full.
 func (a *Array[E]) grow(n int, shared page[E]) {
 	extended := func(old []E, n int) []E {
 		fresh := make([]E, n)
@@ -51,9 +52,11 @@ func (a *Array[E]) grow(n int, shared page[E]) {
 		return
 	}
 	if a.staysBlock(n) {
-		a.block, a.len = extended(a.block, n), n
+		a.block = extended(a.block, n)
+		a.len = n
 		return
 	}
+
 	perPage := 1 << pageBits(sizeOf[E]())
 	pages := make([]page[E], (n-1)/perPage+1)
 	for k := range pages {
@@ -64,7 +67,7 @@ func (a *Array[E]) grow(n int, shared page[E]) {
 			old = elements(a.pages[k], had)
 		}
 		switch needs := min(perPage, n-k*perPage); {
-		case len(old) == needs && a.pages != nil: // a part of the block would keep all of it alive
+		case len(old) == needs && a.pages != nil: // a slice of the old block would keep the whole block alive
 			pages[k] = pageOf(old)
 		case old == nil && needs == perPage && shared != nil:
 			pages[k] = shared
@@ -72,7 +75,9 @@ func (a *Array[E]) grow(n int, shared page[E]) {
 			pages[k] = pageOf(extended(old, needs))
 		}
 	}
-	a.block, a.pages, a.len = nil, pages, n
+	a.block = nil
+	a.pages = pages
+	a.len = n
 }
 
 // Sparse is an Array that can grow by much at once, because the new pages take memory only when
@@ -82,7 +87,7 @@ type Sparse[E any] struct {
 	zeros page[E] // stands for all pages that have no memory yet, or nil
 }
 
-// Grow makes room for n elements, as Grow of Array does.
+// Grow makes room for n elements, like Array.Grow.
 func (s *Sparse[E]) Grow(n int) {
 	if perPage := 1 << pageBits(sizeOf[E]()); s.zeros == nil && n-s.len > 2*perPage && !s.staysBlock(n) {
 		s.zeros = pageOf(make([]E, perPage))
@@ -98,6 +103,7 @@ func (s *Sparse[E]) Own(i uint32) *E {
 	return s.ownInPage(i)
 }
 
+// ownInPage is Own for an array with pages. It gives the page of element i memory of its own.
 func (s *Sparse[E]) ownInPage(i uint32) *E {
 	shift := pageBits(sizeOf[E]())
 	if p := &s.pages[i>>shift]; s.zeros != nil && same(*p, s.zeros) {

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const pageLen = 8192 // of small elements
+const pageLen = 8192 // the number of small elements in a page
 
 // largestBlock changes LargestBlock until the test ends.
 func largestBlock(t *testing.T, bytes uint64) {

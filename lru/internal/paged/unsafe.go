@@ -49,9 +49,11 @@ type Fields[F any] struct {
 // FieldsOf returns the Fields of a, until that grows. field must return the first field of an
 // element.
 func FieldsOf[E, F any](a *Array[E], field func(*E) *F) Fields[F] {
-	pages, shift := a.pages, uint32(pageBits(sizeOf[E]()))
+	pages := a.pages
+	shift := uint32(pageBits(sizeOf[E]()))
 	if pages == nil { // the block is one large page, so At needs no branch
-		pages, shift = []page[E]{pageOf(a.block)}, 31
+		pages = []page[E]{pageOf(a.block)}
+		shift = 31
 	}
 	return Fields[F]{(*unsafe.Pointer)(unsafe.Pointer(&pages[0])), sizeOf[E](), shift, 1<<shift - 1}
 }
