@@ -29,11 +29,11 @@ import (
 //
 // If the deadline of an entry becomes later, the entry stays in its list until that is due.
 type Wheel struct {
-	time         uint64              // see toUint64
-	occupied     [digits]uint64      // lists that may have entries
-	nodes        int                 // how many there is room for
-	links        paged.Sparse[link]  // heads first, then nodes
-	BeforeNever  paged.Sparse[int64] // by node: how long before Never its deadline is, so 0 means none
+	time         uint64              // the time of the last Move, converted by toUint64
+	occupied     [digits]uint64      // a bit for each list that may have entries
+	nodes        int                 // how many nodes there is room for
+	links        paged.Sparse[link]  // the heads first, then the nodes
+	BeforeNever  paged.Sparse[int64] // for each node, Never minus its deadline, so that 0 means no deadline
 	NextDeadline atomic.Int64        // the earliest deadline, or an earlier time
 
 	// Quiet identifies a period before NextDeadline, or is a small number. Set ends the period
@@ -42,7 +42,7 @@ type Wheel struct {
 	Quiet   atomic.Uint64
 	earlier uint64 // how often a deadline became the earliest one
 
-	Shared bool // deadlines are read while they are written
+	Shared bool // set by the owner if goroutines read deadlines while they are written
 }
 
 // link links a node to its neighbors, and a head to its last and first entry. If a
@@ -61,14 +61,14 @@ const (
 	slots     = 1 << digitBits
 	digits    = (64 + digitBits - 1) / digitBits
 
-	due       = 1       // head of the entries to examine
-	firstSlot = due + 1 // of the least digit
+	due       = 1       // the head of the list of entries to examine
+	firstSlot = due + 1 // the head of the first list of the lowest digit
 )
 
 // toUint64 maps times to words in the same order.
 func toUint64(t int64) uint64 { return uint64(t) ^ 1<<63 }
 
-// New returns a Wheel with room for nodes below that number.
+// New returns a Wheel with room for nodes below the given number.
 func New(now int64, nodes int) *Wheel {
 	w := &Wheel{time: toUint64(now)}
 	w.NextDeadline.Store(Never)
@@ -98,6 +98,7 @@ func (w *Wheel) Set(i uint32, deadline int64) {
 		w.earlier++
 		w.Quiet.Store(w.earlier)
 	}
+
 	switch { // a node with a deadline is in a list, so most calls need not read its link
 	case before != Never && deadline >= before:
 	case w.links.At(Heads+i).next == 0:
@@ -118,8 +119,10 @@ func (w *Wheel) Remove(i uint32) {
 	}
 }
 
+// put stores the deadline of node i, and changes no list.
 func (w *Wheel) put(i uint32, deadline int64) {
-	if r := w.BeforeNever.Own(i); w.Shared {
+	r := w.BeforeNever.Own(i)
+	if w.Shared {
 		atomic.StoreInt64(r, Never-deadline)
 	} else {
 		*r = Never - deadline
@@ -128,7 +131,8 @@ func (w *Wheel) put(i uint32, deadline int64) {
 
 func (w *Wheel) unlink(i uint32) {
 	l := w.links.At(Heads + i)
-	w.links.At(l.prev).next, w.links.At(l.next).prev = l.next, l.prev
+	w.links.At(l.prev).next = l.next
+	w.links.At(l.next).prev = l.prev
 	*l = link{}
 }
 
@@ -144,9 +148,11 @@ func (w *Wheel) schedule(i uint32) {
 		w.occupied[d] |= 1 << slot
 		head = slotHead(d, slot)
 	}
-	last, at := w.links.At(head).prev, Heads+i
+	last := w.links.At(head).prev
+	at := Heads + i
 	*w.links.Own(at) = link{last, head}
-	w.links.At(last).next, w.links.At(head).prev = at, at
+	w.links.At(last).next = at
+	w.links.At(head).prev = at
 }
 
 // digitOf returns the first digit in which two times differ. diff has the bits that
@@ -163,11 +169,13 @@ func (w *Wheel) Move(now int64) {
 	if to == w.time {
 		return
 	}
+
 	top := digitOf(to ^ w.time)
-	from, head := digit(w.time, top), uint32(due)
+	from := digit(w.time, top)
+	head := uint32(due)
 	if to < w.time {
-		// An entry of a later digit differs from the old time there, and from the new time
-		// already in this digit.
+		// Time goes back. The entries in the lists of lower digits agree with the old time in digit top,
+		// so they now differ from the wheel's time there, and move to the list of the old value.
 		head = slotHead(top, from)
 		w.occupied[top] |= 1 << from
 	} else {
@@ -180,7 +188,7 @@ func (w *Wheel) Move(now int64) {
 	w.time = to
 }
 
-// join moves the entries of some lists of a digit to the end of another list.
+// join moves the entries of some lists of digit d to the end of the list to. lists has a bit for each.
 func (w *Wheel) join(d int, lists uint64, to uint32) {
 	w.occupied[d] &^= lists
 	for ; lists != 0; lists &= lists - 1 {
@@ -189,8 +197,10 @@ func (w *Wheel) join(d int, lists uint64, to uint32) {
 		if from.next == h {
 			continue
 		}
-		w.links.At(end.prev).next, w.links.At(from.next).prev = from.next, end.prev
-		w.links.At(from.prev).next, end.prev = to, from.prev
+		w.links.At(end.prev).next = from.next
+		w.links.At(from.next).prev = end.prev
+		w.links.At(from.prev).next = to
+		end.prev = from.prev
 		*from = link{h, h}
 	}
 }
@@ -214,8 +224,9 @@ func (w *Wheel) UpdateNextDeadline() {
 	w.NextDeadline.Store(Never)
 }
 
-// Take returns a node that has expired, if there is one among the next due ones, and takes it
-// out of its list; the caller must Remove it. It schedules the others again. Each examined node costs one of budget.
+// Take examines due nodes until it finds one that has expired, and schedules the others again. It
+// takes the expired node out of its list and returns it; the caller must Remove it. Each examined node
+// costs one unit of budget.
 func (w *Wheel) Take(budget *int) (node uint32, ok bool) {
 	for ; *budget > 0; *budget-- {
 		at := w.links.At(due).next
@@ -259,6 +270,7 @@ func (w *Wheel) Check(used []bool) error {
 			return fmt.Errorf("wheel: list %d ends with %d, recorded %d", h, last, w.links.At(h).prev)
 		}
 	}
+
 	for i := range uint32(w.nodes) {
 		if nextDeadline := w.NextDeadline.Load(); w.Deadline(i) < nextDeadline {
 			return fmt.Errorf("wheel: node %d has deadline %d, but nextDeadline is %d", i, w.Deadline(i), nextDeadline)

@@ -23,7 +23,8 @@ func TestWheelFindsWhatHasExpired(t *testing.T) {
 		now := distance()
 		w := timerwheel.New(now, nodes)
 		for range 1000 {
-			switch i := uint32(1 + r.IntN(nodes-1)); r.IntN(4) {
+			i := uint32(1 + r.IntN(nodes-1))
+			switch r.IntN(4) {
 			case 0, 1:
 				if d := distance(); now < timerwheel.Never-d {
 					w.Set(i, now+d)
