@@ -14,7 +14,7 @@ import (
 type Result[V any] struct {
 	Value   V
 	Err     error
-	LoadErr error // of a load that has failed, if Value is the one from before
+	LoadErr error // the error of a failed load, if Value is the value from before that load
 	Stale   bool  // Value has expired
 }
 
@@ -22,8 +22,8 @@ type Result[V any] struct {
 // of a Group and its parts, except Call.Finished, Call.Private, Write.Turn and Write.Done. So a change
 // of the owner's cache and of the Group is one step. The zero Group is empty and ready.
 type Group[K comparable, V any] struct {
-	first *Key[K, V]       // one of them, or nil: mostly there is no other
-	keys  map[K]*Key[K, V] // the others
+	first *Key[K, V]       // one key, or nil; mostly there is no other, which saves the map
+	keys  map[K]*Key[K, V] // all other keys
 }
 
 func (g *Group[K, V]) find(key K) *Key[K, V] {
@@ -39,15 +39,15 @@ func (g *Group[K, V]) find(key K) *Key[K, V] {
 // Key is the state of one key while a call or write of it is in progress, or a caller
 // holds it.
 type Key[K comparable, V any] struct {
-	Writes  uint64 // changes when a write begins or ends, and with invalidations
-	Changes uint64 // changes with invalidations and with Changed
+	Writes  uint64 // grows when a write begins or ends, and with each invalidation
+	Changes uint64 // grows with each invalidation and each call of Changed
 
 	group   *Group[K, V]
 	key     K
-	holders int            // calls, writes and callers of Hold
-	calls   *Call[K, V]    // the newest, or nil; the older ones are invalidated
-	write   *Write[K, V]   // in progress, or nil
-	queue   []*Write[K, V] // they wait for their turn
+	holders int            // the number of calls, writes and callers of Hold
+	calls   *Call[K, V]    // the newest call, or nil; older calls are invalidated
+	write   *Write[K, V]   // the write in progress, or nil
+	queue   []*Write[K, V] // the writes that wait for their turn
 }
 
 // Len returns the number of keys with something in progress.
@@ -73,19 +73,22 @@ func (g *Group[K, V]) Keys(keys []K) []K {
 // whether the key has changed.
 func (g *Group[K, V]) Hold(key K) *Key[K, V] { return g.hold(key, nil) }
 
-// hold uses room, if that is not nil, for a new Key.
+// hold is Hold. If it needs a new Key and room is not nil, it uses room instead of allocating.
 func (g *Group[K, V]) hold(key K, room *Key[K, V]) *Key[K, V] {
 	k := g.find(key)
 	if k == nil {
-		if k = room; k == nil {
+		k = room
+		if k == nil {
 			k = new(Key[K, V])
 		}
-		k.group, k.key = g, key
-		if key != key {
-			// a NaN would never be found again
-		} else if g.first == nil {
+		k.group = g
+		k.key = key
+		switch {
+		case key != key:
+		// A NaN would never be found again, so it is not stored.
+		case g.first == nil:
 			g.first = k
-		} else {
+		default:
 			if g.keys == nil {
 				g.keys = map[K]*Key[K, V]{}
 			}
@@ -151,19 +154,20 @@ type Call[K comparable, V any] struct {
 	// that began during the call, and whose result replaces Result. It may be nil.
 	Result      Result[V]
 	OvertakenBy *Write[K, V]
-	Begun       int64 // by the owner's clock; the owner sets it
+	Begun       int64 // the start of the call by the owner's clock; the owner sets it
 
-	runner      Runner
-	key         *Key[K, V]
-	own         Key[K, V]     // key, if nothing else was in progress
-	older       *Call[K, V]   // of the same key
-	done        chan struct{} // nil until somebody needs it
-	waiters     int32
-	finished    atomic.Bool
-	background  bool // it continues without waiters
-	abandoned   bool
-	invalidated bool // it is too old to join
-	shared      bool // see Private
+	runner  Runner
+	key     *Key[K, V]
+	own     Key[K, V]     // key points here if nothing else was in progress, which saves an allocation
+	older   *Call[K, V]   // the previous call of the same key, or nil
+	done    chan struct{} // closed by end; nil until somebody calls Done
+	waiters int32
+
+	finished    atomic.Bool // set by end: the call has a result, or was overtaken or abandoned
+	background  bool        // set by Start, or by Leave with detach: the call continues without waiters
+	abandoned   bool        // set by the last Leave: nobody needs the result
+	invalidated bool        // set by an invalidation: the result is not cached, and nobody may join
+	shared      bool        // set by Join or end: others may point into the Call, so it must not be reused
 }
 
 // Runner computes the result of a Call.
@@ -172,18 +176,21 @@ type Runner interface {
 	Abandon()
 }
 
-// Start makes c, which is zero, the call of key. There must be none to join. Unless it is for the
-// background, it has one waiter.
+// Start makes c, which is zero, the call of key. Pending must have returned no call. Unless the call
+// is for the background, the caller is its first waiter.
 func (g *Group[K, V]) Start(key K, c *Call[K, V], r Runner, background bool) {
 	k := g.hold(key, &c.own)
-	c.key, c.older, k.calls = k, k.calls, c
-	c.runner, c.background = r, background
+	c.key = k
+	c.older = k.calls
+	k.calls = c
+	c.runner = r
+	c.background = background
 	if !background {
 		c.waiters = 1
 	}
 }
 
-// Pending returns the call of key that may be joined, and the write in progress. Both may be nil.
+// Pending returns the call of key that may be joined, and the write in progress. Each may be nil.
 func (g *Group[K, V]) Pending(key K) (*Call[K, V], *Write[K, V]) {
 	k := g.find(key)
 	if k == nil {
@@ -215,7 +222,7 @@ func (c *Call[K, V]) Done() <-chan struct{} {
 // Finished reports whether c has a result, or was overtaken or abandoned.
 func (c *Call[K, V]) Finished() bool { return c.finished.Load() }
 
-// Private reports whether c is finished, and only the one who started it can have a pointer into it.
+// Private reports whether c is finished, and only the caller of Start can have a pointer into it.
 func (c *Call[K, V]) Private() bool { return c.Finished() && !c.shared }
 
 // Abandoned reports whether all waiters have left c.
@@ -236,8 +243,8 @@ func (c *Call[K, V]) Finish(r *Result[V]) {
 	}
 }
 
-// Leave removes a waiter, or returns false if c is finished. The last one abandons the call, unless
-// one has left with detach.
+// Leave removes a waiter, or returns false if c is finished. The last waiter abandons the call, unless
+// it runs in the background or any waiter has left with detach.
 func (c *Call[K, V]) Leave(detach bool) bool {
 	if c.Finished() {
 		return false
@@ -252,12 +259,15 @@ func (c *Call[K, V]) Leave(detach bool) bool {
 	return true
 }
 
+// end takes c out of the list of its key, and wakes its waiters.
 func (c *Call[K, V]) end() {
 	link := &c.key.calls
 	for *link != c {
 		link = &(*link).older
 	}
-	*link, c.older = c.older, nil
+	*link = c.older
+	c.older = nil
+
 	c.key.Release()
 	if c.own.holders > 0 {
 		c.shared = true
@@ -271,12 +281,12 @@ func (c *Call[K, V]) end() {
 // Write is a write of a key that others wait for.
 type Write[K comparable, V any] struct {
 	Result Result[V] // what a reader of the key gets if the write succeeds
-	Failed bool      // final when Done is closed; the write may or may not have had an effect
-	Begun  int64     // by the owner's clock; the owner sets it
+	Failed bool      // final when Done is closed; a failed write may or may not have had an effect
+	Begun  int64     // the start of the write by the owner's clock; the owner sets it
 
 	key         *Key[K, V]
 	turn, done  chan struct{}
-	invalidated bool
+	invalidated bool // set by an invalidation: the written value is not cached
 }
 
 // Write adds a write to the queue of key. It may begin when its Turn is closed.
@@ -299,6 +309,7 @@ func (g *Group[K, V]) Wrote(key K, r Result[V]) {
 	}
 }
 
+// closed is a channel that is always closed.
 var closed = func() chan struct{} {
 	c := make(chan struct{})
 	close(c)

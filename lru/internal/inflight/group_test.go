@@ -90,7 +90,9 @@ func TestWrites(t *testing.T) {
 	c := start(&g, "a", false)
 	k := g.Hold("a")
 	before := k.Writes
-	first, second, third := g.Write("a", result{Value: 1}), g.Write("a", result{Value: 2}), g.Write("a", result{Value: 3})
+	first := g.Write("a", result{Value: 1})
+	second := g.Write("a", result{Value: 2})
+	third := g.Write("a", result{Value: 3})
 	<-c.Done()
 	assert.Same(t, first, c.OvertakenBy)
 	assert.True(t, c.abandons == 1 && !c.Abandoned(), "its waiters have not left")
