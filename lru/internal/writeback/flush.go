@@ -10,17 +10,16 @@ import (
 
 // flush is a call of Flush.
 type flush struct {
-	left   int // keys that were not tried yet
-	failed int
-	err    error // the first
+	left   int   // how many keys were not tried yet
+	failed int   // how many keys could not be saved
+	err    error // the first error
 	done   chan struct{}
 }
 
-// flushWaiter is a flush that waits until that write of a key, or a later one, is
-// saved.
+// flushWaiter is a flush that waits until a certain write of a key, or a later one, is saved.
 type flushWaiter struct {
 	by    *flush
-	write uint64
+	write uint64 // the number of that write; see entry.writes
 }
 
 // tell reports the result of a save to the flushes that wait for that write or an earlier one.
@@ -49,11 +48,12 @@ func (e *entry[K, V]) tell(write uint64, err error) {
 // them are still unsaved, and the first error.
 func (b *Buffer[K, V]) Flush(ctx context.Context) (unsaved int, err error) {
 	b.mu.Lock()
-	if b.closed || len(b.dirty) == 0 {
-		defer b.mu.Unlock()
-		if b.closed {
-			return 0, ErrClosed
-		}
+	if b.closed {
+		b.mu.Unlock()
+		return 0, ErrClosed
+	}
+	if len(b.dirty) == 0 {
+		b.mu.Unlock()
 		return 0, nil
 	}
 	f := &flush{left: len(b.dirty), done: make(chan struct{})}
@@ -75,7 +75,8 @@ func (b *Buffer[K, V]) Flush(ctx context.Context) (unsaved int, err error) {
 
 // releaseAll makes all unsaved keys due now.
 func (b *Buffer[K, V]) releaseAll() {
-	b.failedInARow, b.pausedUntil = 0, time.Time{}
+	b.failedInARow = 0
+	b.pausedUntil = time.Time{}
 	for i := range b.queues {
 		b.queues[i].release()
 	}
@@ -89,7 +90,7 @@ func (b *Buffer[K, V]) Close(ctx context.Context, aborted error) (unsaved []task
 	b.mu.Lock()
 	b.closed = true
 	for len(b.waiters) > 0 {
-		b.wake(false)
+		b.wake(noRoom)
 	}
 	b.aborted = false
 	if b.idle == nil {
@@ -105,13 +106,15 @@ func (b *Buffer[K, V]) Close(ctx context.Context, aborted error) (unsaved []task
 	case <-idle:
 	case <-ctx.Done():
 	}
+
 	b.mu.Lock()
 	b.closing--
 	if len(b.dirty) == 0 {
 		b.mu.Unlock()
 		return nil
 	}
-	abort := b.closing == 0
+
+	abort := b.closing == 0 // only the last call of Close gives up
 	if abort {
 		b.aborted = true
 		b.schedule() // stops the timer
@@ -127,6 +130,7 @@ func (b *Buffer[K, V]) Close(ctx context.Context, aborted error) (unsaved []task
 		}
 	}
 	b.mu.Unlock()
+
 	if abort {
 		b.tasks.Abort(ctx.Err())
 	}

@@ -9,11 +9,11 @@ import (
 type entry[K comparable, V any] struct {
 	key      K
 	last     Write[V]
-	writes   uint64    // number of writes so far
-	since    time.Time // of the first write that is not being saved
+	writes   uint64    // the number of writes so far
+	since    time.Time // the time of the first write that is not being saved
 	saving   uint64    // the number of the write that is being saved, or 0
-	failures int       // in a row
-	err      error     // of the last save
+	failures int       // how many saves have failed in a row
+	err      error     // the result of the last save
 	flushes  []flushWaiter
 
 	// overdue counts saves that timed out and have not returned. If one returns later,
@@ -22,11 +22,11 @@ type entry[K comparable, V any] struct {
 	overdue int
 }
 
-// queue has the keys that wait equally long. The first ready ones may be saved.
+// queue has the keys that wait equally long.
 type queue[K comparable, V any] struct {
 	keys  []*entry[K, V]
-	ready int
-	due   time.Time // the earliest among the others
+	ready int       // how many keys, from the front, may be saved now
+	due   time.Time // the earliest time at which one of the other keys is due
 }
 
 func (q *queue[K, V]) push(e *entry[K, V], due time.Time) {
@@ -36,6 +36,7 @@ func (q *queue[K, V]) push(e *entry[K, V], due time.Time) {
 	q.keys = append(q.keys, e)
 }
 
+// release makes all keys ready.
 func (q *queue[K, V]) release() { q.ready = len(q.keys) }
 
 // pop takes up to n keys that are ready.
@@ -43,7 +44,8 @@ func (q *queue[K, V]) pop(n int) []*entry[K, V] {
 	n = min(n, q.ready)
 	keys := slices.Clone(q.keys[:n])
 	clear(q.keys[:n])
-	q.keys, q.ready = q.keys[n:], q.ready-n
+	q.keys = q.keys[n:]
+	q.ready = q.ready - n
 	if len(q.keys) == 0 {
 		q.keys = nil
 	}

@@ -12,7 +12,7 @@ var ErrClosed = errors.New("writeback: closed")
 // roomWaiter is a write that waits for room.
 type roomWaiter struct {
 	done     chan struct{}
-	reserved bool // false if the Buffer is closed
+	reserved bool // set by wake; false if the Buffer was closed
 }
 
 func (b *Buffer[K, V]) full() bool { return len(b.dirty)+b.reserved >= b.config.Limit }
@@ -58,14 +58,21 @@ func (b *Buffer[K, V]) Unreserve() {
 	b.admit()
 }
 
-// admit reserves room for those that wait for it, first come, first served.
+// admit reserves room for the waiting writes, in the order of their arrival.
 func (b *Buffer[K, V]) admit() {
 	for len(b.waiters) > 0 && !b.full() {
 		b.reserved++
-		b.wake(true)
+		b.wake(roomReserved)
 	}
 }
 
+// Values for the parameter reserved of wake.
+const (
+	roomReserved = true
+	noRoom       = false
+)
+
+// wake lets the first waiting write continue.
 func (b *Buffer[K, V]) wake(reserved bool) {
 	w := b.waiters[0]
 	b.waiters[0] = nil

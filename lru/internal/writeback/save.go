@@ -15,9 +15,10 @@ const (
 
 	// A save that takes longer than slowSave probably hangs. It goes on, but its worker begins
 	// another one, so that the keys on which the Store hangs do not hold up the others.
-	slowSave    = time.Second
-	maxSaves    = 256 // in progress, with the slow ones
-	outagePause = 500 * time.Millisecond
+	slowSave = time.Second
+	maxSaves = 256 // the limit for all saves in progress, including the slow ones
+
+	outagePause = 500 * time.Millisecond // see Buffer.pausedUntil
 
 	// A batch that timed out has cost much time, so the next ones are much smaller.
 	failuresPerTimeout = 4
@@ -33,11 +34,11 @@ type item[K comparable, V any] struct {
 type batch[K comparable, V any] struct {
 	buffer *Buffer[K, V]
 	task   task.Task
-	timer  *time.Timer // for slowSave
+	timer  *time.Timer // fires after slowSave
 	items  []item[K, V]
-	errs   []error // of the items, by Run
-	retry  bool    // the items failed before
-	slow   bool    // its worker does not wait for it any more
+	errs   []error // the result for each item; Run sets it
+	retry  bool    // the items have failed before
+	slow   bool    // set by free: the batch no longer occupies a worker
 }
 
 // schedule starts workers for the keys that are due, and the timer for the others. It is
@@ -58,6 +59,7 @@ func (b *Buffer[K, V]) schedule() {
 			next = q.due
 		}
 	}
+
 	for b.workers < saveWorkers && b.saves < maxSaves {
 		batch := b.take()
 		if batch == nil {
@@ -65,6 +67,7 @@ func (b *Buffer[K, V]) schedule() {
 		}
 		b.start(batch)
 	}
+
 	if !b.pausedUntil.IsZero() && (next.IsZero() || b.pausedUntil.Before(next)) {
 		next = b.pausedUntil
 	}
@@ -74,6 +77,7 @@ func (b *Buffer[K, V]) schedule() {
 	b.setTimer(next)
 }
 
+// setTimer makes the timer fire at the given time, or stops it if the time is zero.
 func (b *Buffer[K, V]) setTimer(at time.Time) {
 	switch {
 	case at.Equal(b.next):
@@ -106,15 +110,16 @@ func (b *Buffer[K, V]) take() *batch[K, V] {
 		}
 		b.pausedUntil = time.Time{}
 	}
-	most := task.MaxBatch
+
+	maxKeys := task.MaxBatch
 	if b.config.SaveAll == nil {
-		most = 1
+		maxKeys = 1
 	}
 	for i := range b.queues {
 		if i > 0 && b.retrying == retryWorkers {
 			break
 		}
-		keys := b.queues[i].pop(max(1, most>>i))
+		keys := b.queues[i].pop(max(1, maxKeys>>i))
 		if len(keys) == 0 {
 			continue
 		}
@@ -141,6 +146,7 @@ func (b *Buffer[K, V]) start(batch *batch[K, V]) {
 		b.free(batch)
 		b.schedule()
 	})
+
 	name := "SaveAll"
 	if len(batch.items) == 1 {
 		name = "Save"
@@ -167,9 +173,12 @@ func (b *Buffer[K, V]) free(batch *batch[K, V]) {
 
 // Run saves the items. ctx has the values of the first write.
 func (batch *batch[K, V]) Run(ctx context.Context) {
-	b, items, errs := batch.buffer, batch.items, make([]error, len(batch.items))
+	b := batch.buffer
+	items := batch.items
+	errs := make([]error, len(items))
 	batch.errs = errs
-	var all map[K]V
+
+	var all map[K]V // the values for SaveAll
 	for i := range items {
 		switch s := &items[i]; {
 		case s.write.Deleted:
@@ -186,6 +195,7 @@ func (batch *batch[K, V]) Run(ctx context.Context) {
 	if all == nil {
 		return
 	}
+
 	err := b.config.SaveAll(ctx, all)
 	for i := range items {
 		if !items[i].write.Deleted {
@@ -202,7 +212,7 @@ func (b *Buffer[K, V]) delete(ctx context.Context, s *item[K, V]) error {
 	return b.config.Delete(own, s.key)
 }
 
-// End enters the results.
+// End records the results of the batch, and starts the next ones.
 func (batch *batch[K, V]) End(failure error) {
 	b := batch.buffer
 	var errs []error
@@ -215,9 +225,11 @@ func (batch *batch[K, V]) End(failure error) {
 		b.config.Observe(&batch.task, len(errs), cmp.Or(errs...))
 	}
 	batch.timer.Stop()
+
 	_, panicked := failure.(*task.Panic)
+	stillRunning := failure != nil && !panicked
 	b.mu.Lock()
-	failures := b.settle(batch.items, errs, failure != nil && !panicked)
+	failures := b.settle(batch.items, errs, stillRunning)
 	b.saves--
 	b.free(batch)
 	b.schedule()
@@ -226,22 +238,24 @@ func (batch *batch[K, V]) End(failure error) {
 	b.config.Report(failures...)
 }
 
-// settle removes saved keys, puts the others into queues again, and returns the
-// failures.
-func (b *Buffer[K, V]) settle(items []item[K, V], errs []error, late bool) (failures []task.KeyError[K]) {
+// settle removes saved keys, puts the others into queues again, and returns the failures.
+// stillRunning is true if the call of the Store has not returned, so that Late will follow.
+func (b *Buffer[K, V]) settle(items []item[K, V], errs []error, stillRunning bool) (failures []task.KeyError[K]) {
 	now := time.Now()
 	for i := range items {
-		e, err := items[i].entry, errs[i]
+		e := items[i].entry
+		err := errs[i]
 		e.tell(e.saving, err)
 		newer := e.writes != e.saving
-		e.saving, e.err = 0, err
+		e.saving = 0
+		e.err = err
 		switch {
 		case err != nil:
 			e.failures++
-			if late {
+			if stillRunning {
 				e.failures += failuresPerTimeout - 1
 				e.overdue++
-				if e.overdue > 0 { // else Late came first
+				if e.overdue > 0 { // otherwise Late has come first
 					b.overdue[e.key] = e
 				}
 			}
@@ -254,15 +268,20 @@ func (b *Buffer[K, V]) settle(items []item[K, V], errs []error, late bool) (fail
 			delete(b.dirty, e.key)
 			e.failures = 0
 			if e.overdue == 0 {
-				*e = entry[K, V]{} // others of its chunk may be needed for longer
+				*e = entry[K, V]{} // frees the value, because other entries may keep the chunk alive
 			}
 		}
 	}
+
 	b.failed += uint64(len(failures))
 	if len(failures) < len(items) {
-		b.failedInARow, b.pausedUntil = 0, time.Time{}
-	} else if b.failedInARow++; b.failedInARow >= saveWorkers {
-		b.pausedUntil = now.Add(outagePause)
+		b.failedInARow = 0
+		b.pausedUntil = time.Time{}
+	} else {
+		b.failedInARow++
+		if b.failedInARow >= saveWorkers {
+			b.pausedUntil = now.Add(outagePause)
+		}
 	}
 	b.admit()
 	return failures

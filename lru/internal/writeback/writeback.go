@@ -20,12 +20,12 @@ type Config[K comparable, V any] struct {
 
 	Interval time.Duration // how long a key waits before it is saved
 	Limit    int           // the largest number of unsaved keys
-	Timeout  time.Duration // of Save, Delete and SaveAll
+	Timeout  time.Duration // limits each call of Save, Delete and SaveAll
 
-	// Unreturned makes the error for the failure of a task.
+	// Unreturned converts the failure of a task, such as a panic or a timeout, to the user's error.
 	Unreturned func(failure error) error
-	// Observe, unless it is nil, is called with the first error of each batch, before that counts as
-	// saved or failed.
+	// Observe, unless it is nil, is called with the first error of each batch, before the batch counts
+	// as saved or failed.
 	Observe func(t *task.Task, keys int, err error)
 	// Report receives the errors of saves that failed and will be repeated.
 	Report func(...task.KeyError[K])
@@ -48,12 +48,12 @@ type Buffer[K comparable, V any] struct {
 
 	mu       sync.Mutex
 	dirty    map[K]*entry[K, V]
-	overdue  map[K]*entry[K, V] // see entry
-	unused   []entry[K, V]      // the rest of a chunk
+	overdue  map[K]*entry[K, V] // see entry.overdue
+	unused   []entry[K, V]      // the rest of the chunk from which newEntry allocates
 	queues   [task.BackOffs]queue[K, V]
-	saves    int // in progress
-	workers  int // that wait for a save
-	retrying int // the same for keys that failed before
+	saves    int // the number of batches in progress
+	workers  int // how many of these batches are not slow yet
+	retrying int // how many of the workers save keys that have failed before
 	timer    *time.Timer
 	next     time.Time // when the timer fires; zero if it is stopped
 
@@ -64,13 +64,13 @@ type Buffer[K comparable, V any] struct {
 	failedInARow int
 	pausedUntil  time.Time
 
-	reserved int // room for writes that are about to come
+	reserved int // how much room Reserve has promised to writes that are about to come
 	waiters  []*roomWaiter
 
 	tasks   task.Tracker
-	closed  bool
-	closing int           // calls of Close that wait
-	aborted bool          // all calls of Close gave up
+	closed  bool          // set by Close: writes are refused
+	closing int           // how many calls of Close are waiting
+	aborted bool          // set when the last Close gives up, and cleared by the next: no save may begin
 	idle    chan struct{} // closed when nothing is left to do; nil if Close does not wait
 }
 
@@ -83,7 +83,7 @@ func New[K comparable, V any](c Config[K, V]) *Buffer[K, V] {
 type Write[V any] struct {
 	Value   V
 	Deleted bool
-	Context context.Context // of the writer; the save gets its values
+	Context context.Context // the writer's context, whose values the save gets
 }
 
 // Get returns the unsaved write of key, and true if there is one.
@@ -116,6 +116,7 @@ func (b *Buffer[K, V]) Put(key K, w Write[V], reserved bool) bool {
 	if b.closed {
 		return false
 	}
+
 	e := b.dirty[key]
 	if e == nil {
 		if b.full() {
@@ -133,6 +134,7 @@ func (b *Buffer[K, V]) Put(key K, w Write[V], reserved bool) bool {
 	}
 	e.last = w
 	e.writes++
+
 	q := &b.queues[0]
 	if 2*len(q.keys) >= b.config.Limit || b.full() {
 		q.release()
@@ -143,7 +145,7 @@ func (b *Buffer[K, V]) Put(key K, w Write[V], reserved bool) bool {
 	return true
 }
 
-// newEntry allocates entries in chunks, of which the first ones are small.
+// newEntry returns a new entry. It allocates them in chunks, which grow with the number of unsaved keys.
 func (b *Buffer[K, V]) newEntry(key K) *entry[K, V] {
 	if len(b.unused) == 0 {
 		b.unused = make([]entry[K, V], min(len(b.dirty)+1, maxChunk))
@@ -162,7 +164,7 @@ func (b *Buffer[K, V]) add(e *entry[K, V]) {
 	b.dirty[e.key] = e
 	q := &b.queues[0]
 	due := q.due
-	if q.ready == len(q.keys) { // else the first of the others is due before e
+	if q.ready == len(q.keys) { // otherwise the queue has a key that is due before e
 		due = time.Now().Add(b.config.Interval)
 	}
 	q.push(e, due)

@@ -53,7 +53,8 @@ func (d *database) Delete(_ context.Context, key int) error {
 
 func (d *database) change(keys map[int]int, apply func()) error {
 	d.mu.Lock()
-	luck, takes := d.random.IntN(10), time.Duration(d.random.IntN(2000))*time.Millisecond
+	luck := d.random.IntN(10)
+	takes := time.Duration(d.random.IntN(2000)) * time.Millisecond
 	if d.healthy {
 		luck = 9
 	}
@@ -92,7 +93,8 @@ func TestLastWriteIsSaved(t *testing.T) {
 			b := writeback.New(d.config())
 			want := map[int]int{}
 			for i := range 2000 {
-				key, w := random.IntN(80), writeback.Write[int]{Context: t.Context(), Value: i, Deleted: random.IntN(4) == 0}
+				key := random.IntN(80)
+				w := writeback.Write[int]{Context: t.Context(), Value: i, Deleted: random.IntN(4) == 0}
 				reserved, err := b.Reserve(t.Context(), key)
 				require.NoError(t, err)
 				require.True(t, b.Put(key, w, reserved))
