@@ -1,5 +1,7 @@
 // Package clock provides the time for a cache. Reading the system's clock takes longer than a
 // hit, so a hit uses Latest, which reads the clock only every 16 ms or so.
+//
+// Released versions of redislru import this package, so its exported names can never change.
 package clock
 
 import (
@@ -12,7 +14,7 @@ import (
 // goroutines may use it.
 type Clock struct {
 	*timeline
-	timer *timer // of a coarse clock, else nil
+	timer *timer // nil unless the clock is coarse
 }
 
 // start is time 0 of all clocks. It is a variable, and not a field of each clock, because the
@@ -23,9 +25,9 @@ var start = time.Now()
 // happens when a cache is used outside of a testing/synctest bubble after it was used
 // inside: the clock of a bubble begins in the year 2000.
 type timeline struct {
-	seen  atomic.Int64 // the time since start, at most seenFor ago
-	shift atomic.Int64 // from the time since start to that of the cache
-	mu    sync.Mutex
+	seen  atomic.Int64 // the time since start at a recent call, at most seenFor ago
+	shift atomic.Int64 // what to add to the time since start to get the time of the cache
+	mu    sync.Mutex   // serializes see
 
 	last reading
 }
@@ -77,10 +79,11 @@ func (t *timeline) see(now int64) {
 // At converts t to the time of this clock. It uses the monotonic reading of t if
 // there is one.
 func (c *Clock) At(t time.Time) int64 {
-	if c.timeline == nil { // of a zero Cache
+	if c.timeline == nil { // the clock of a zero Cache
 		return 0
 	}
-	d, shift := int64(t.Sub(start)), c.shift.Load()
+	d := int64(t.Sub(start))
+	shift := c.shift.Load()
 	if sum := d + shift; (sum > d) == (shift > 0) {
 		return sum
 	}
@@ -108,8 +111,8 @@ func (c *Clock) Latest() int64 {
 	return now
 }
 
-// Reading identifies the reading that Latest uses, for InUse and CoarseInUse. It is 0 if there is
-// none, and otherwise a large number.
+// Reading identifies the reading of the system's clock that Latest uses, for InUse and CoarseInUse.
+// It is 0 if there is none, and otherwise a large number.
 func (c *Clock) Reading() uint64 {
 	if c.timer != nil {
 		return c.timer.reading()
@@ -139,9 +142,8 @@ type reading struct {
 	time  atomic.Int64
 }
 
-// latest returns a time that has not passed yet, if the reading is less than a moment old. It
-// loads ticks first and set stores them last, so the time belongs to these ticks or to later
-// ones.
+// latest returns a time that has not passed yet, if the reading is less than a moment old. It loads
+// the ticks first, and set stores them last, so the time belongs to these ticks or to later ones.
 func (r *reading) latest(ticks uint64) (int64, bool) {
 	if ticks-r.ticks.Load() >= ticksPerMoment {
 		return 0, false

@@ -8,8 +8,8 @@ func counter() uint64
 // powerManagement returns the fourth register of the CPUID leaf about power management.
 func powerManagement() uint32
 
-// The counter must run at a constant rate in every power state, which bit 8 promises. Its
-// rate is more than 0.5 GHz, so a moment has at least the ticks of that rate.
+// The counter must run at a constant rate in every power state, which bit 8 promises. That rate is
+// above 0.5 GHz, so counting at 0.5 GHz never makes a moment too long.
 var ticksPerMoment = func() uint64 {
 	if powerManagement()>>8&1 == 0 {
 		return 0

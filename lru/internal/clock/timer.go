@@ -5,9 +5,8 @@ import (
 	"time"
 )
 
-// timer keeps a reading of the clock for many calls of Latest. A timer of the process,
-// which can be late, drops the reading. At most one runs at a time, and none while the
-// cache is not used.
+// timer keeps one reading of the clock for many calls of Latest. A runtime timer, which can be late,
+// drops the reading. At most one runtime timer is pending, and none while the cache is not used.
 type timer struct {
 	last   atomic.Int64 // when the clock was read and the timer set, or unknownTime
 	forget func()       // called by the timer
@@ -30,6 +29,7 @@ func newTimer() *timer {
 // reading is 0 for unknownTime, and has its top bit set for every other time.
 func (t *timer) reading() uint64 { return ^uint64(t.last.Load()) }
 
+// latest is Latest of a coarse clock.
 func (t *timer) latest(c *Clock) int64 {
 	last := t.last.Load()
 	if last == unknownTime {
