@@ -1,5 +1,5 @@
-// Package coder encodes the keys and values of a cache for its image, by their type. See
-// docs/formats.md.
+// Package coder encodes the keys and values of a cache by their type. The format is described in
+// https://github.com/distkit/distkit/blob/main/docs/formats.md.
 package coder
 
 import (
@@ -31,7 +31,7 @@ const (
 	codeFloat    TypeCode = 0x40
 	codeString   TypeCode = 0x50
 	codeBytes    TypeCode = 0x60
-	codeBinary   TypeCode = 0x70 // by methods of the type
+	codeBinary   TypeCode = 0x70 // the type has MarshalBinary and UnmarshalBinary
 )
 
 // Name returns the type in words. It is not called String, because the linker would keep it in
@@ -58,17 +58,19 @@ func (c TypeCode) Name() string {
 	return fmt.Sprintf("type %#02x", byte(c))
 }
 
-// New returns the Coder of T; what names T's role in errors.
+// New returns the Coder of T. what names the role of T in errors, such as "type of keys".
 func New[T any](what string) (Coder[T], error) {
 	if c, ok := binaryCoder[T](); ok {
 		return c, nil
 	}
+
 	t := reflect.TypeFor[T]()
-	size := TypeCode(8) // of an int, on every machine
-	if k := t.Kind(); k != reflect.Int && k != reflect.Uint && k != reflect.Uintptr {
+	k := t.Kind()
+	size := TypeCode(8) // an int is encoded in 8 bytes on every machine
+	if k != reflect.Int && k != reflect.Uint && k != reflect.Uintptr {
 		size = TypeCode(t.Size() & 0xf)
 	}
-	switch k := t.Kind(); {
+	switch {
 	case k == reflect.Bool:
 		return Coder[T]{codeBool, appendBool[T], takeBool[T]}, nil
 	case reflect.Int <= k && k <= reflect.Int64, reflect.Uint <= k && k <= reflect.Uintptr, k == reflect.Float32, k == reflect.Float64:
@@ -82,11 +84,17 @@ func New[T any](what string) (Coder[T], error) {
 	case k == reflect.String:
 		return lengthCoder(codeString,
 			func(b []byte, v *T) ([]byte, error) { return append(b, reflect.ValueOf(v).Elem().String()...), nil },
-			func(b []byte, v *T) error { reflect.ValueOf(v).Elem().SetString(string(b)); return nil }), nil
+			func(b []byte, v *T) error {
+				reflect.ValueOf(v).Elem().SetString(string(b))
+				return nil
+			}), nil
 	case k == reflect.Slice && t.Elem().Kind() == reflect.Uint8:
 		return lengthCoder(codeBytes,
 			func(b []byte, v *T) ([]byte, error) { return append(b, reflect.ValueOf(v).Elem().Bytes()...), nil },
-			func(b []byte, v *T) error { reflect.ValueOf(v).Elem().SetBytes(bytes.Clone(b)); return nil }), nil
+			func(b []byte, v *T) error {
+				reflect.ValueOf(v).Elem().SetBytes(bytes.Clone(b))
+				return nil
+			}), nil
 	}
 	return Coder[T]{}, fmt.Errorf("lru: %s is %v, want a number, bool, string, []byte or a type with MarshalBinary and UnmarshalBinary", what, t)
 }
@@ -106,6 +114,7 @@ func takeBool[T any](b []byte, v *T) ([]byte, error) {
 	return b[1:], nil
 }
 
+// numberCoder encodes a number in size bytes, with the lowest byte first.
 func numberCoder[T any](code TypeCode, size int) Coder[T] {
 	return Coder[T]{
 		code,
@@ -148,19 +157,19 @@ func setNumber(v reflect.Value, word uint64, size int) error {
 		unused := 64 - 8*size
 		n := int64(word<<unused) >> unused
 		if v.OverflowInt(n) {
-			return codec.Incompatible("lru", "image holds %d, which is more than an %v of this machine holds", n, v.Type())
+			return codec.Incompatible("lru", "encoding holds %d, which is more than an %v of this machine holds", n, v.Type())
 		}
 		v.SetInt(n)
 	default:
 		if v.OverflowUint(word) {
-			return codec.Incompatible("lru", "image holds %d, which is more than a %v of this machine holds", word, v.Type())
+			return codec.Incompatible("lru", "encoding holds %d, which is more than a %v of this machine holds", word, v.Type())
 		}
 		v.SetUint(word)
 	}
 	return nil
 }
 
-// lengthCoder encodes a value as the bytes that app appends, after their number.
+// lengthCoder encodes a value as a length and the bytes that app appends. set decodes those bytes.
 func lengthCoder[T any](code TypeCode, app func([]byte, *T) ([]byte, error), set func([]byte, *T) error) Coder[T] {
 	return Coder[T]{
 		code,
@@ -185,8 +194,8 @@ func lengthCoder[T any](code TypeCode, app func([]byte, *T) ([]byte, error), set
 	}
 }
 
-// binaryCoder returns the coder of a type that encodes itself, by its own methods
-// or those of its pointer. A pointer type decodes into what a new one points to.
+// binaryCoder returns the coder of a type that has methods to encode and decode itself, or whose
+// pointer has them. A pointer type decodes into a newly allocated value.
 func binaryCoder[T any]() (Coder[T], bool) {
 	t := reflect.TypeFor[T]()
 	isPointer := t.Kind() == reflect.Pointer
@@ -194,13 +203,15 @@ func binaryCoder[T any]() (Coder[T], bool) {
 	_, byAppend := any(*new(T)).(encoding.BinaryAppender)
 	_, byPointer := any(new(T)).(encoding.BinaryMarshaler)
 	_, byPointerAppend := any(new(T)).(encoding.BinaryAppender)
-	_, back := any(new(T)).(encoding.BinaryUnmarshaler)
+	_, decodes := any(new(T)).(encoding.BinaryUnmarshaler)
 	if isPointer {
-		_, back = any(*new(T)).(encoding.BinaryUnmarshaler)
+		_, decodes = any(*new(T)).(encoding.BinaryUnmarshaler)
 	}
-	if t.Kind() == reflect.Interface || !back || !byValue && !byAppend && !byPointer && !byPointerAppend {
+	encodes := byValue || byAppend || byPointer || byPointerAppend
+	if t.Kind() == reflect.Interface || !encodes || !decodes {
 		return Coder[T]{}, false
 	}
+
 	return lengthCoder(codeBinary,
 		func(b []byte, v *T) ([]byte, error) {
 			var self any = v
@@ -213,8 +224,8 @@ func binaryCoder[T any]() (Coder[T], bool) {
 			if a, ok := self.(encoding.BinaryAppender); ok {
 				return a.AppendBinary(b)
 			}
-			image, err := self.(encoding.BinaryMarshaler).MarshalBinary()
-			return append(b, image...), err
+			data, err := self.(encoding.BinaryMarshaler).MarshalBinary()
+			return append(b, data...), err
 		},
 		func(b []byte, v *T) error {
 			self := any(v)
@@ -229,12 +240,12 @@ func binaryCoder[T any]() (Coder[T], bool) {
 		}), true
 }
 
-// Corrupt returns an error for an image that cannot be decoded.
+// Corrupt returns an error for an encoding that cannot be decoded.
 func Corrupt(format string, args ...any) error {
 	return codec.Corrupt(codec.LRUCache, format, args...)
 }
 
-// TakeUvarint takes a number in its shortest form.
+// TakeUvarint decodes a varint, which must be in its shortest form, and returns the rest of b.
 func TakeUvarint(b []byte) (uint64, []byte, error) {
 	v, n := codec.Uvarint(b)
 	if n == 0 {

@@ -117,7 +117,7 @@ func TestBigIntsOnSmallMachines(t *testing.T) {
 	_, err2 := newCoder[uint](t).Take(b, &u)
 	if math.MaxInt == math.MaxInt32 {
 		require.ErrorIs(t, err, codec.ErrIncompatible)
-		require.ErrorContains(t, err, "image holds 1099511627776, which is more than an int of this machine holds")
+		require.ErrorContains(t, err, "encoding holds 1099511627776, which is more than an int of this machine holds")
 		require.ErrorIs(t, err2, codec.ErrIncompatible)
 		return
 	}
