@@ -6,16 +6,17 @@ import (
 	"time"
 )
 
-// taskContext is the context of Run. Many functions never ask whether their context has ended, so it
-// allocates the context that can end only for those that do. It is no part of the Task, because the
-// function may keep it.
+// taskContext is the context of Run. Many functions never ask whether their context has ended, so a
+// cancelable context is allocated only on demand. A taskContext is not a field of the Task, because
+// the function may keep it after the Task is recycled.
 type taskContext struct {
 	parent   context.Context
-	attached bool
+	attached bool // see Spec.Attached
 
-	canceled bool
+	// mu guards the following fields.
+	canceled bool // set by cancel
 	mu       sync.Mutex
-	own      context.Context
+	own      context.Context // the cancelable context, or nil
 	endOwn   context.CancelFunc
 }
 
@@ -28,8 +29,14 @@ func (c *taskContext) cancel() {
 	c.mu.Unlock()
 }
 
-// cancelable returns the context that can end. If there is none yet, it makes one only if always is
-// true or the task is canceled, and otherwise returns nil.
+// Values for the parameter always of cancelable.
+const (
+	makeAlways     = true
+	makeIfCanceled = false
+)
+
+// cancelable returns the context that can end. If there is none yet, it makes one if always is true
+// or the task is canceled, and otherwise returns nil.
 func (c *taskContext) cancelable(always bool) context.Context {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -46,7 +53,7 @@ func (c *taskContext) cancelable(always bool) context.Context {
 	return c.own
 }
 
-func (c *taskContext) Done() <-chan struct{} { return c.cancelable(true).Done() }
+func (c *taskContext) Done() <-chan struct{} { return c.cancelable(makeAlways).Done() }
 
 func (c *taskContext) Err() error {
 	if own := c.cancelable(c.attached); own != nil {
@@ -62,10 +69,10 @@ func (c *taskContext) Deadline() (deadline time.Time, ok bool) {
 	return deadline, false
 }
 
-// Value returns a value of the caller's context. Package context also asks it for the context
-// that can end, and then needs no goroutine to end the contexts derived from this one.
+// Value returns a value of the caller's context. Package context also calls Value to find the
+// cancelable context, and then needs no goroutine to end the contexts derived from this one.
 func (c *taskContext) Value(key any) any {
-	if own := c.cancelable(false); own != nil {
+	if own := c.cancelable(makeIfCanceled); own != nil {
 		return own.Value(key)
 	}
 	return c.parent.Value(key)

@@ -14,8 +14,8 @@ const MaxBatch = 256
 const (
 	firstBackOff = 100 * time.Millisecond
 
-	// BackOffs is the number of different waits: none before the first failure, and those
-	// of BackOff(1) to BackOff(10).
+	// BackOffs is the number of different waits: none before the first failure, and BackOff(1) to
+	// BackOff(10).
 	BackOffs = 11
 )
 

@@ -16,7 +16,7 @@ type Job interface {
 	// Run calls the function. Its context ends when the limit is over, or after Cancel.
 	Run(context.Context)
 	// End is called once. failure is nil if Run has returned, and only then may End read what Run
-	// has written. Otherwise it is a *Panic, a *Timeout, or the error of Tracker.Abort.
+	// has written. Otherwise failure is a *Panic, a *Timeout, or the error of Tracker.Abort.
 	End(failure error)
 	// Late is called if Run returns after End was called.
 	Late()
@@ -24,10 +24,11 @@ type Job interface {
 
 // Spec describes a Task.
 type Spec struct {
-	Name  string        // of the function, for errors
+	Name  string        // the name of the user's function, for errors
 	Limit time.Duration // the longest that Run and End may take together, or Unlimited
-	// Attached makes the context of Run end with that of the caller. Otherwise it has only its
-	// values.
+
+	// Attached makes the context of Run end with the caller's context. Otherwise Run gets only the
+	// values of the caller's context.
 	Attached bool
 }
 
@@ -37,11 +38,22 @@ const Unlimited time.Duration = 1<<63 - 1
 // Task is one execution of a Job. It is meant to be a field of the Job, so that both take one
 // allocation. Call Init, and then one of Go, Lead and RunInline.
 //
-// A task is settled when End has returned or the limit is over.
+// A task passes through these states. Whoever sets ended first, run or abort, decides how it ends.
+//
+//	state      flags              entered when                          who calls End
+//	running    none               Go or RunInline is called
+//	led        led                Lead is called
+//	ending     ended              Run returns, and no leader waits      the goroutine of Run
+//	handed on  ended, leaderEnds  Run returns while the leader waits    the leader
+//	cut short  ended, canceled    the limit is over, or Abort is called the timer, or Abort
+//	settled    ended, settled     End has returned, or was cut short
+//
+// A leader that stops waiting takes the task from led back to running. Cancel does so too, and ends
+// the context of Run. If Run returns after the task was cut short, its goroutine calls Late.
 type Task struct {
 	mu      sync.Mutex
-	started sync.Cond // see Lead
-	start   func()    // of the new goroutine; a go statement with arguments would allocate
+	started sync.Cond // signaled by the new goroutine, for Lead
+	start   func()    // runs on the new goroutine; a go statement with arguments would allocate
 	execution
 }
 
@@ -50,50 +62,55 @@ type execution struct {
 	spec  Spec
 	job   Job
 	ctx   *taskContext
-	begun time.Duration // since epoch
-	panic *Panic        // of Run
+	begun time.Duration // the time of Init, since epoch
+	panic *Panic        // set by run if Run did not return
 
 	// Task.mu guards these fields.
-	leader     chan struct{} // closed to wake the goroutine in Lead; nil if that needs none
-	led        bool          // a goroutine waits in Lead
-	canceled   bool
-	ended      bool // somebody calls End, or is about to
-	leaderEnds bool // and that is the goroutine in Lead or RunInline
+	leader     chan struct{} // closed to wake the goroutine in Lead; nil unless that goroutine blocks
+	led        bool          // set by Lead while it waits, and cleared by release
+	canceled   bool          // set by Cancel, so that a later Lead does not wait
+	ended      bool          // set by run or abort: End is being called, or is about to be
+	leaderEnds bool          // set by run or RunInline: the goroutine that called Init calls End
 
-	// The tracker guards these fields.
-	aborted    bool
-	settled    atomic.Bool
+	// Tracker.mu guards these fields.
+	aborted    bool        // set by Tracker.Abort, whose goroutine may still use the task
+	settled    atomic.Bool // set by Tracker.settle; Wait also reads it without the lock
 	tracker    *Tracker
-	prev, next *Task
-	timer      *time.Timer
-	done       chan struct{} // closed when settled; nil if nobody waits
+	prev, next *Task         // the neighbors in the tracker's list
+	timer      *time.Timer   // enforces the limit; nil until the task has run for a tick
+	done       chan struct{} // closed when the task is settled; nil if nobody waits
 }
 
 // epoch is time 0 of all tasks. The time of a testing/synctest bubble is before it.
 var epoch = time.Now()
 
-// Init starts the clock of t. The caller has called Add of the tracker, and t calls Done when it is
+// Init starts the clock of t. The caller has called tracker.Add, and t calls tracker.Done when it is
 // settled.
 func (t *Task) Init(ctx context.Context, tracker *Tracker, spec Spec, job Job) {
 	if t.start == nil {
-		t.started.L, t.start = &t.mu, t.runAfterSignal
+		t.started.L = &t.mu
+		t.start = t.runAfterSignal
 	}
-	t.spec, t.job, t.tracker, t.begun = spec, job, tracker, time.Since(epoch)
+	t.spec = spec
+	t.job = job
+	t.tracker = tracker
+	t.begun = time.Since(epoch)
 	t.ctx = &taskContext{parent: ctx, attached: spec.Attached}
 	tracker.track(t)
 }
 
 // Recycle prepares t for another Init, or returns false if a timer or another goroutine may still
-// use it. It is for the goroutine that has called Init.
+// use it. Only the goroutine that called Init may call Recycle.
 func (t *Task) Recycle() bool {
-	private := t.leaderEnds && t.timer == nil && !t.aborted // t is settled then, so these are final
+	// If leaderEnds is set, this goroutine has settled t, so the other two fields are final.
+	private := t.leaderEnds && t.timer == nil && !t.aborted
 	if private {
 		t.execution = execution{}
 	}
 	return private
 }
 
-// Name returns that of the Spec.
+// Name returns Spec.Name.
 func (t *Task) Name() string { return t.spec.Name }
 
 // Parent returns the context that Init got.
@@ -105,8 +122,8 @@ func (t *Task) Age() time.Duration { return time.Since(epoch) - t.begun }
 // Go calls Run and End on a new goroutine.
 func (t *Task) Go() { go t.start() }
 
-// RunInline calls Run and End on this goroutine, which neither a limit nor Cancel can free. Run
-// gets the context of the caller.
+// RunInline calls Run and End on this goroutine, so neither the limit nor Cancel can interrupt the
+// caller. Run gets the caller's context.
 func (t *Task) RunInline() {
 	t.leaderEnds = true
 	t.run(t.ctx.parent)
@@ -116,8 +133,8 @@ func (t *Task) RunInline() {
 // case it calls End itself, which must not hang then. That spares the new goroutine from growing its
 // stack, which takes longer than the rest of a short task.
 //
-// At first it waits only for the start of that goroutine. The scheduler usually resumes it when Run
-// has returned or blocks, so a Run that does not block needs no channel and no select.
+// At first Lead waits only for the start of the new goroutine. The scheduler usually resumes the
+// leader when Run has returned or blocks, so a Run that does not block needs no channel and no select.
 func (t *Task) Lead(done <-chan struct{}) {
 	t.mu.Lock()
 	t.led = !t.canceled
@@ -136,12 +153,13 @@ func (t *Task) Lead(done <-chan struct{}) {
 	}
 	ends := t.leaderEnds
 	t.mu.Unlock()
+
 	if ends {
 		t.end()
 	}
 }
 
-// release lets Lead return. t is locked.
+// release lets Lead return. The caller holds t.mu.
 func (t *Task) release() {
 	t.led = false
 	if t.leader != nil {
@@ -157,6 +175,7 @@ func (t *Task) runAfterSignal() {
 	t.run(t.ctx)
 }
 
+// run calls Run, and then End or Late, unless the leader calls End.
 func (t *Task) run(ctx context.Context) {
 	returned := false
 	defer func() { // also after runtime.Goexit
@@ -164,14 +183,17 @@ func (t *Task) run(ctx context.Context) {
 			t.panic = &Panic{recover(), debug.Stack()}
 		}
 		t.ctx.cancel()
+
 		t.mu.Lock()
-		late, led := t.ended, t.led && !t.ended
+		late := t.ended
+		led := t.led && !t.ended
 		t.ended = true
 		if led {
 			t.leaderEnds = true
 			t.release()
 		}
 		t.mu.Unlock()
+
 		if late {
 			t.job.Late()
 		} else if !led {
@@ -192,7 +214,7 @@ func (t *Task) end() {
 	}
 }
 
-// abort calls End with err unless that was called already, and settles t.
+// abort calls End with err, unless End was called already, and settles t.
 func (t *Task) abort(err error) {
 	defer t.tracker.settle(t) // also after runtime.Goexit
 	t.mu.Lock()
@@ -251,8 +273,8 @@ func (p *Panic) Error() string {
 	return fmt.Sprint(p.Value)
 }
 
-// Catch calls f, and then threw if f did not return. After runtime.Goexit it does not return
-// either.
+// Catch calls f. If f panics or calls runtime.Goexit, Catch calls threw. After runtime.Goexit, Catch
+// does not return either.
 func Catch(f func(), threw func(*Panic)) {
 	returned := false
 	defer func() {
@@ -264,7 +286,7 @@ func Catch(f func(), threw func(*Panic)) {
 	returned = true
 }
 
-// Start runs a job that consists of two functions with Go.
+// Start runs a Job that consists of the functions run and end, on a new goroutine.
 func Start(ctx context.Context, tracker *Tracker, spec Spec, run func(context.Context), end func(failure error)) *Task {
 	j := &funcs{run: run, end: end}
 	tracker.Add()
@@ -273,6 +295,7 @@ func Start(ctx context.Context, tracker *Tracker, spec Spec, run func(context.Co
 	return &j.task
 }
 
+// funcs is the Job of Start.
 type funcs struct {
 	task Task
 	run  func(context.Context)

@@ -96,7 +96,8 @@ func TestLead(t *testing.T) {
 			func(j *job, _ chan struct{}) { time.AfterFunc(time.Second, j.Cancel) },
 			func(j *job, _ chan struct{}) { j.Cancel() },
 		} {
-			j, done := newJob(t.Context(), &tracker, task.Unlimited, hang), make(chan struct{})
+			j := newJob(t.Context(), &tracker, task.Unlimited, hang)
+			done := make(chan struct{})
 			leave(j, done)
 			j.Lead(done)
 			assert.LessOrEqual(t, j.Age(), time.Second)

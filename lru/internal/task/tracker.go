@@ -10,17 +10,17 @@ import (
 // Tracker counts tasks until they are settled, and gives them their timers. It is a sync.WaitGroup
 // whose Wait has a context. The zero Tracker is ready.
 type Tracker struct {
-	n       atomic.Int64 // falls only under mu
+	n       atomic.Int64 // the count, which falls only under mu
 	mu      sync.Mutex
-	first   *Task         // the newest
-	ticking bool          // tick will run soon
+	first   *Task         // the newest task in the list of those that are not settled
+	ticking bool          // set by track when it schedules tick, and cleared by tick
 	zero    chan struct{} // closed when n becomes 0; nil if nobody waits
 }
 
 // Add counts an operation until Done, or a Task that is about to begin.
 func (tr *Tracker) Add() { tr.n.Add(1) }
 
-// Done ends what Add counted.
+// Done ends an operation that Add has counted.
 func (tr *Tracker) Done() {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
@@ -37,6 +37,7 @@ func (tr *Tracker) done() {
 // tick is the longest time that a task runs without a timer. Most tasks end sooner, and so need none.
 const tick = 100 * time.Millisecond
 
+// track adds t to the list, and makes sure that it gets a timer in time.
 func (tr *Tracker) track(t *Task) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
@@ -45,9 +46,12 @@ func (tr *Tracker) track(t *Task) {
 		t.next.prev = t
 	}
 	tr.first = t
+
 	switch {
 	case t.spec.Limit == Unlimited:
-	case t.spec.Limit <= tick, t.begun < 0: // a tick from outside of a bubble would not come in its time
+	case t.spec.Limit <= tick, t.begun < 0:
+		// A task that began before epoch runs in a testing/synctest bubble. A tick that was scheduled
+		// outside of the bubble would not come in its virtual time.
 		t.timer = time.AfterFunc(t.spec.Limit, t.expire)
 	case !tr.ticking:
 		tr.ticking = true
@@ -67,6 +71,7 @@ func (tr *Tracker) tick() {
 	}
 }
 
+// settle takes t out of the list and the count, and wakes its waiters. Later calls do nothing.
 func (tr *Tracker) settle(t *Task) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
@@ -76,6 +81,7 @@ func (tr *Tracker) settle(t *Task) {
 	if t.timer != nil {
 		t.timer.Stop()
 	}
+
 	if t.prev == nil {
 		tr.first = t.next
 	} else {
@@ -84,7 +90,8 @@ func (tr *Tracker) settle(t *Task) {
 	if t.next != nil {
 		t.next.prev = t.prev
 	}
-	t.prev, t.next = nil, nil // a function that hangs keeps t alive, but not the others
+	t.prev, t.next = nil, nil // a function that hangs keeps t alive, but must not keep the other tasks alive
+
 	if t.done != nil {
 		close(t.done)
 	}
@@ -104,7 +111,7 @@ func (t *Task) Settled() <-chan struct{} {
 	return t.done
 }
 
-// Len returns the count.
+// Len returns the number of tasks and operations in progress.
 func (tr *Tracker) Len() int { return int(tr.n.Load()) }
 
 // Wait waits until the count is 0. If ctx ends first, it returns the count.
@@ -119,6 +126,7 @@ func (tr *Tracker) Wait(ctx context.Context) int {
 	}
 	zero := tr.zero
 	tr.mu.Unlock()
+
 	select {
 	case <-zero:
 		return 0
@@ -127,7 +135,7 @@ func (tr *Tracker) Wait(ctx context.Context) int {
 	}
 }
 
-// Unwinding is how long somebody who has given up still waits for a function to return.
+// Unwinding is how long a caller that has given up still waits for a function to return.
 const Unwinding = 100 * time.Millisecond
 
 // Abort ends all tasks with err, as if their time were over. It returns when they are settled, or
@@ -136,10 +144,12 @@ func (tr *Tracker) Abort(err error) {
 	tr.mu.Lock()
 	var all []*Task
 	for t := tr.first; t != nil; t = t.next {
-		all, t.aborted = append(all, t), true
+		all = append(all, t)
+		t.aborted = true
 		go t.abort(err)
 	}
 	tr.mu.Unlock()
+
 	late, cancel := context.WithTimeout(context.Background(), Unwinding)
 	defer cancel()
 	for _, t := range all {
