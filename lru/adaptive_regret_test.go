@@ -20,7 +20,8 @@ func generated(n int) map[string][]uint64 {
 		}
 		return keys
 	}
-	rank, flat := testkit.Zipf(1, 1, 20_000), testkit.Zipf(2, 0.7, 20_000)
+	rank := testkit.Zipf(1, 1, 20_000)
+	flat := testkit.Zipf(2, 0.7, 20_000)
 	rng := rand.New(rand.NewPCG(3, 4))
 	span := uint64(n)
 	vault := func(i uint64) uint64 { // two new keys, then the first of them again
@@ -79,7 +80,8 @@ func TestAdaptiveIsNowhereFarBelowLRU(t *testing.T) {
 	}
 	for name, keys := range generated(n) {
 		for _, capacity := range capacities {
-			got, plain := readThrough(lru.Adaptive, capacity, keys), readThrough(lru.LRU, capacity, keys)
+			got := readThrough(lru.Adaptive, capacity, keys)
+			plain := readThrough(lru.LRU, capacity, keys)
 			t.Logf("%s, %d entries: %.2f %%, LRU %.2f %%", name, capacity, 100*got, 100*plain)
 			assert.GreaterOrEqual(t, got, plain-0.01, "%s, %d entries", name, capacity)
 		}

@@ -7,19 +7,19 @@ import (
 	"github.com/distkit/distkit/internal/tinylfu"
 )
 
-// mannerSim is a mode of W-TinyLFU: the size of the window in percent, up to which number
+// modeSim is a mode of W-TinyLFU: the size of the window in percent, up to which number
 // the uses of a victim count, and how many more uses a candidate needs to displace it.
-type mannerSim struct{ window, most, lead int }
+type modeSim struct{ window, maxUses, lead int }
 
 var (
-	recent   = mannerSim{window: 100}
-	frequent = mannerSim{1, 15, 2}
-	twice    = mannerSim{25, 1, 1}
+	recent   = modeSim{window: 100}
+	frequent = modeSim{1, 15, 2}
+	twice    = modeSim{25, 1, 1}
 )
 
 // segmentSim is W-TinyLFU with slices as segments, oldest entry first.
 type segmentSim[K comparable] struct {
-	manner                       mannerSim
+	settings                     modeSim
 	capacity                     int
 	window, probation, protected []K
 	weights                      map[K]int
@@ -27,7 +27,7 @@ type segmentSim[K comparable] struct {
 }
 
 func (s *segmentSim[K]) order() []K { return slices.Concat(s.window, s.probation, s.protected) }
-func (s *segmentSim[K]) part() int  { return max(1, s.capacity*s.manner.window/100) }
+func (s *segmentSim[K]) part() int  { return max(1, s.capacity*s.settings.window/100) }
 
 func (s *segmentSim[K]) weigh(lists ...[]K) (sum int) {
 	for _, list := range lists {
@@ -43,12 +43,14 @@ func (s *segmentSim[K]) has(k K) bool {
 }
 
 func (s *segmentSim[K]) remove(k K) {
-	s.window, s.probation, s.protected = without(s.window, k), without(s.probation, k), without(s.protected, k)
+	s.window = without(s.window, k)
+	s.probation = without(s.probation, k)
+	s.protected = without(s.protected, k)
 }
 
 // demote moves the oldest entries of a list that is too large to probation, at most 16.
-func (s *segmentSim[K]) demote(list *[]K, k K, most int) {
-	for n, held := 0, s.weigh(*list); n < 16 && held > most && (*list)[0] != k; n++ {
+func (s *segmentSim[K]) demote(list *[]K, k K, maxWeight int) {
+	for n, held := 0, s.weigh(*list); n < 16 && held > maxWeight && (*list)[0] != k; n++ {
 		held -= s.weights[(*list)[0]]
 		s.probation = append(s.probation, (*list)[0])
 		*list = (*list)[1:]
@@ -62,7 +64,8 @@ func (s *segmentSim[K]) insert(k K, w int) {
 }
 
 func (s *segmentSim[K]) hit(k K) {
-	inWindow, inProtected := slices.Contains(s.window, k), slices.Contains(s.protected, k)
+	inWindow := slices.Contains(s.window, k)
+	inProtected := slices.Contains(s.protected, k)
 	if inWindow || s.weigh(s.window) < s.part() {
 		s.remove(k)
 		s.window = append(s.window, k)
@@ -91,7 +94,7 @@ func (s *segmentSim[K]) evict(keep *K) (out K) {
 			s.remove(candidate)
 			s.probation = append(s.probation, candidate)
 			continue
-		case s.uses(candidate) < min(s.uses(victim), s.manner.most)+s.manner.lead:
+		case s.uses(candidate) < min(s.uses(victim), s.settings.maxUses)+s.settings.lead:
 			out = candidate
 		default:
 			s.remove(candidate)
@@ -131,14 +134,14 @@ type adaptiveSim[K comparable] struct {
 	weighted bool
 	place    func(K) uint64
 	models   [3]*segmentSim[K]
-	sizes    [4]*segmentSim[K] // of a quarter, half, twice and four times the size
+	sizes    [4]*segmentSim[K] // shadow caches for a quarter, half, twice and four times the size
 	gains    [3]int
 	mode     int
 	room     int // for entries
 	shift    int
 	returned uint64
 	sampleOf uint64
-	hits     [5]uint64 // of the sample, by size
+	hits     [5]uint64 // hits of the sample, by size
 
 	rng    *rand.Rand
 	sketch *tinylfu.Sketch
@@ -158,9 +161,12 @@ func follow[K comparable, V any](slow *twin[K, V], c cache[K, V]) {
 func (s *adaptiveSim[K]) clear() {
 	s.sketch, s.sized = tinylfu.New(256, s.rng.Uint64()), 256
 	s.uses = func(k K) int { return int(s.sketch.Estimate(s.place(k))) }
-	s.window, s.probation, s.protected, s.weights = nil, nil, nil, map[K]int{}
-	model := func(m mannerSim) *segmentSim[K] {
-		return &segmentSim[K]{manner: m, uses: s.uses, weights: map[K]int{}}
+	s.window = nil
+	s.probation = nil
+	s.protected = nil
+	s.weights = map[K]int{}
+	model := func(m modeSim) *segmentSim[K] {
+		return &segmentSim[K]{settings: m, uses: s.uses, weights: map[K]int{}}
 	}
 	s.models = [3]*segmentSim[K]{model(recent), model(frequent), model(twice)}
 	for i := range s.sizes {
@@ -212,9 +218,9 @@ func (s *adaptiveSim[K]) sampled(k K) bool { return s.place(k)>>7%(1<<s.shift) =
 
 func (s *adaptiveSim[K]) switchTo(mode int) {
 	s.mode, s.gains = mode, [3]int{}
-	s.manner = s.models[mode].manner
+	s.settings = s.models[mode].settings
 	for _, m := range s.sizes {
-		m.manner = s.manner
+		m.settings = s.settings
 	}
 }
 
@@ -232,11 +238,11 @@ func (s *adaptiveSim[K]) access(k K) bool {
 			had[i] = 1
 		}
 	}
-	best, most := s.mode, s.models[0].capacity
+	best, maxGain := s.mode, s.models[0].capacity
 	for i := range s.models {
 		s.gains[i] = max(0, s.gains[i]+had[i]-had[s.mode])
-		if s.gains[i] > most {
-			best, most = i, s.gains[i]
+		if s.gains[i] > maxGain {
+			best, maxGain = i, s.gains[i]
 		}
 	}
 	s.sampleOf++

@@ -40,14 +40,14 @@ type Backed[K comparable, V any] struct {
 }
 
 // The compiler inlines a function of an internal package into the generic code that a user
-// instantiates only if it has inlined it in this package too. Without this line, each small helper
-// on the path of a hit would be a call. The linker drops the code.
+// instantiates only if it has inlined that function in this package too. Without this line, each
+// small helper on the path of a hit would be a call. The linker drops the code.
 var _ = NewBacked[int, int]
 
 // NewBacked returns an empty cache in front of s. capacity is the largest number of entries,
 // or with WithWeigher their largest total weight, and at least 1. It returns an error for a
 // field of b that is negative, or that has no effect with the other fields and options. The
-// options are those of NewConcurrent except WithLoadTimeout. The function of WithOnEvict may
+// options are the same as for NewConcurrent, except WithLoadTimeout. The function of WithOnEvict may
 // run on a goroutine of the cache.
 func NewBacked[K comparable, V any](capacity int, s Store[K, V], b Backing[K], opts ...Option) (*Backed[K, V], error) {
 	if s == nil {
@@ -59,18 +59,28 @@ func NewBacked[K comparable, V any](capacity int, s Store[K, V], b Backing[K], o
 	}
 	store := methodsOf(s)
 	config, err := typedConfig[K, V](&o)
-	if err := cmp.Or(b.check(&o, store.LoadWithTTL != nil), err); err != nil {
+	err = cmp.Or(b.check(&o, store.LoadWithTTL != nil), err)
+	if err != nil {
 		return nil, err
 	}
+
 	loads := loaderConfig[K](&o, b.LoadTimeout)
 	loads.OnError = b.OnError
-	return &Backed[K, V]{made: loading.NewBacked(config, loads, store, loading.Writes{
-		Around: b.Writes == WriteAround, Behind: b.Writes == WriteBehind, DirtyLimit: cmp.Or(b.DirtyLimit, capacity),
-		FlushInterval: cmp.Or(b.FlushInterval, defaultFlushInterval), SaveTimeout: cmp.Or(b.SaveTimeout, defaultTimeout),
-	}, loading.Freshness{
-		RefreshAhead: b.RefreshAhead, EarlyExpiry: b.EarlyExpiry,
-		StaleIfError: b.StaleIfError, StaleAfter: b.StaleAfter, NegativeTTL: b.NegativeTTL,
-	})}, nil
+	writes := loading.Writes{
+		Around:        b.Writes == WriteAround,
+		Behind:        b.Writes == WriteBehind,
+		DirtyLimit:    cmp.Or(b.DirtyLimit, capacity),
+		FlushInterval: cmp.Or(b.FlushInterval, defaultFlushInterval),
+		SaveTimeout:   cmp.Or(b.SaveTimeout, defaultTimeout),
+	}
+	freshness := loading.Freshness{
+		RefreshAhead: b.RefreshAhead,
+		EarlyExpiry:  b.EarlyExpiry,
+		StaleIfError: b.StaleIfError,
+		StaleAfter:   b.StaleAfter,
+		NegativeTTL:  b.NegativeTTL,
+	}
+	return &Backed[K, V]{made: loading.NewBacked(config, loads, store, writes, freshness)}, nil
 }
 
 // backed returns the cache for a call that needs a Store. It panics for a zero Backed.
@@ -121,8 +131,8 @@ func (b *Backed[K, V]) Set(ctx context.Context, key K, value V) error {
 }
 
 // SetWithTTL sets the value of key, as Set does, and its TTL in the cache. After
-// that Get loads the value again. A ttl of 0 means the TTL of WithExpiry, or else
-// of WithTTL. With a negative ttl the value is saved but not cached.
+// that Get loads the value again. A ttl of 0 means the TTL from WithExpiry, or else
+// from WithTTL. With a negative ttl the value is saved but not cached.
 func (b *Backed[K, V]) SetWithTTL(ctx context.Context, key K, value V, ttl time.Duration) error {
 	return b.backed().Set(ctx, key, value, ttl)
 }
@@ -233,7 +243,7 @@ func (b *Backed[K, V]) Weight() uint64 {
 // change DirtyLimit.
 func (b *Backed[K, V]) Resize(capacity int) error { return b.backed().Cache().Resize(capacity) }
 
-// Stats returns the counts of b. Hits and misses are those of Get and GetMany, and are
+// Stats returns the counts of b. Hits and misses count the keys of Get and GetMany, and are
 // counted only with WithStats. A hit is an answer without a call of the Store.
 func (b *Backed[K, V]) Stats() Stats {
 	if b.made == nil {

@@ -29,12 +29,12 @@ func expiring(t *testing.T, test func(t *testing.T, expire func(*lru.Backed[int,
 func down(context.Context, string, int) error { return errStore }
 
 // An expired value is loaded again, and serves for StaleIfError from the first Expire on. That also
-// holds for a value that had no lifetime.
+// holds for a value that had no TTL.
 func TestExpireKeepsTheValueForAnOutage(t *testing.T) {
-	for _, lifetime := range []lru.Option{lru.WithTTL(24 * time.Hour), lru.WithExpiry(func(int, int) time.Duration { return 0 })} {
+	for _, ttl := range []lru.Option{lru.WithTTL(24 * time.Hour), lru.WithExpiry(func(int, int) time.Duration { return 0 })} {
 		expiring(t, func(t *testing.T, expire func(*lru.Backed[int, int])) {
 			s := newShelf(t, map[int]int{1: 10})
-			c := newBacked(t, 100, s, lru.Backing[int]{StaleIfError: time.Hour}, lifetime)
+			c := newBacked(t, 100, s, lru.Backing[int]{StaleIfError: time.Hour}, ttl)
 			wants(t, c, 1, 10)
 			s.put(1, 11)
 			expire(c)

@@ -2,7 +2,9 @@ package lru_test
 
 import (
 	"context"
+	"fmt"
 	"math"
+	"math/rand/v2"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -261,9 +263,9 @@ func TestStaleIfError(t *testing.T) {
 
 func TestNegativeTTL(t *testing.T) {
 	for name, opts := range map[string][]lru.Option{
-		"no other lifetime": nil,
-		"WithTTL":           {lru.WithTTL(time.Second)},
-		"WithSliding":       {lru.WithTTL(time.Second), lru.WithSliding()},
+		"no other TTL": nil,
+		"WithTTL":      {lru.WithTTL(time.Second)},
+		"WithSliding":  {lru.WithTTL(time.Second), lru.WithSliding()},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -295,8 +297,8 @@ func TestNegativeTTL(t *testing.T) {
 	}
 }
 
-// Lifetimes work as in a Concurrent.
-func TestBackedLifetimes(t *testing.T) {
+// TTLs work as in a Concurrent.
+func TestBackedTTLs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newShelf(t, map[int]int{1: 10, 2: 20, 3: 30})
 		c := newBacked(t, 100, s, lru.Backing[int]{RefreshAhead: 3 * time.Hour}, lru.WithTTL(time.Hour), lru.WithExpiry(func(key, _ int) time.Duration {
@@ -384,3 +386,53 @@ func TestAllKeysBackOff(t *testing.T) {
 		closes(t, c)
 	})
 }
+
+// While the Store hangs, a Get waits only briefly before it returns a stale value.
+func TestStaleValueIsServedAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShelf(t, map[int]int{1: 10})
+		c := newBacked(t, 100, s, lru.Backing[int]{StaleIfError: 24 * time.Hour}, lru.WithTTL(time.Minute))
+		wants(t, c, 1, 10)
+		time.Sleep(time.Minute)
+		hangs(t, s, "load", 1<<40)
+		waited, reads := time.Duration(0), 0
+		for range 600 {
+			begun := time.Now()
+			v, err := c.Get(within(t, 10*time.Second), 1)
+			assert.NoError(t, err)
+			assert.Equal(t, 10, v)
+			took := time.Since(begun)
+			assert.LessOrEqual(t, took, 100*time.Millisecond)
+			waited += took
+			if took > 0 {
+				reads++
+			}
+			time.Sleep(time.Second)
+		}
+		assert.Less(t, reads, 12, "only those that begin a load wait, and those briefly")
+		_ = c.Close(within(t, time.Second))
+	})
+}
+
+// The absent keys that a cache remembers count toward its capacity, like entries.
+func TestAbsentKeysAreBounded(t *testing.T) {
+	testkit.NotUnderRace(t)
+	s := newStringStore()
+	c, err := lru.NewBacked(1<<20, s, lru.Backing[string]{NegativeTTL: time.Hour}, lru.WithWeigher(func(_, value string) uint32 { return uint32(len(value)) }))
+	require.NoError(t, err)
+	for range 20_000 {
+		_, err := c.Get(bg, fmt.Sprint(rand.Uint64()))
+		require.ErrorIs(t, err, lru.ErrNotFound)
+	}
+	assert.LessOrEqual(t, c.Len(), 1<<20/256)
+	assert.Positive(t, c.Len())
+}
+
+// stringStore is a Store without any values.
+type stringStore struct{}
+
+func newStringStore() stringStore { return stringStore{} }
+
+func (stringStore) Load(context.Context, string) (string, error) { return "", lru.ErrNotFound }
+func (stringStore) Save(context.Context, string, string) error   { return nil }
+func (stringStore) Delete(context.Context, string) error         { return nil }

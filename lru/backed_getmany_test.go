@@ -82,9 +82,9 @@ func TestEachBatchMethodIsUsedWithoutTheOther(t *testing.T) {
 func TestGetManyByLoads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newShelf(t, nil)
-		var at, most atomic.Int64
+		var at, maxLoads atomic.Int64
 		s.meddle = func(context.Context, string, int) error {
-			most.Store(max(most.Load(), at.Add(1)))
+			maxLoads.Store(max(maxLoads.Load(), at.Add(1)))
 			time.Sleep(time.Second)
 			at.Add(-1)
 			return nil
@@ -100,7 +100,7 @@ func TestGetManyByLoads(t *testing.T) {
 		assert.NoError(t, err)
 		assert.Len(t, got, 100)
 		assert.Equal(t, 7*time.Second, time.Since(begun))
-		assert.EqualValues(t, 16, most.Load())
+		assert.EqualValues(t, 16, maxLoads.Load())
 		assert.EqualValues(t, 100, c.Stats().Loads)
 		closes(t, c)
 	})
@@ -317,4 +317,107 @@ func TestGetManyFindsTheUnreadableRow(t *testing.T) {
 	assert.Empty(t, got)
 	assert.Len(t, s.calls(), 3)
 	closes(t, c)
+}
+
+// Callers of keys that came with one LoadAll get their values although the callbacks of all
+// evictions hang.
+func TestHungCallbacksDoNotDelayABatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShelf(t, nil)
+		hang := testkit.Misbehave(t, testkit.Hangs, nil)
+		c := newBacked(t, 20, batchShelf{s}, lru.Backing[int]{}, lru.WithShards(1),
+			lru.WithOnEvict(func(int, int, lru.Reason) { _ = hang() }))
+		var keys []int
+		for key := range 30 {
+			s.put(key, key)
+			if key < 20 {
+				wants(t, c, key, key)
+			} else {
+				keys = append(keys, key)
+			}
+		}
+		s.takes = time.Second
+		begun := time.Now()
+		var group sync.WaitGroup
+		group.Go(func() {
+			got, err := c.GetMany(bg, keys)
+			assert.NoError(t, err)
+			assert.Len(t, got, len(keys))
+		})
+		synctest.Wait()
+		for _, key := range keys {
+			group.Go(func() {
+				wants(t, c, key, key)
+				assert.Equal(t, time.Second, time.Since(begun), "key %d", key)
+			})
+		}
+		group.Wait()
+		assert.Equal(t, 1, s.count("loadall"))
+		closes(t, c)
+	})
+}
+
+// When a LoadAll fails, the callers wait for a slow OnError only briefly, however many keys
+// it gets.
+func TestSlowOnErrorDoesNotDelayABatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var r reported
+		s := newShelf(t, nil)
+		c := newBacked(t, 100, batchShelf{s}, lru.Backing[int]{StaleIfError: time.Hour, OnError: func(key int, err error) {
+			time.Sleep(50 * time.Millisecond)
+			r.onError(key, err)
+		}}, lru.WithTTL(time.Minute))
+		var keys []int
+		for key := range 40 {
+			s.put(key, key)
+			keys = append(keys, key)
+		}
+		must(c.GetMany(bg, keys))
+		time.Sleep(time.Minute)
+		s.meddle = func(context.Context, string, int) error { return errDown }
+		begun := time.Now()
+		got, err := c.GetMany(bg, keys)
+		assert.NoError(t, err)
+		assert.Len(t, got, len(keys))
+		assert.LessOrEqual(t, time.Since(begun), 100*time.Millisecond)
+		time.Sleep(time.Minute)
+		assert.Len(t, r.all(), len(keys))
+		closes(t, c)
+	})
+}
+
+// GetMany waits StaleAfter once, and not for each key whose load hangs. A key that was loaded
+// in this time has the new value.
+func TestGetManyWaitsOnceForStaleValues(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShelf(t, nil)
+		c := newBacked(t, 100, batchShelf{s}, lru.Backing[int]{StaleIfError: time.Hour, StaleAfter: time.Second}, lru.WithTTL(time.Minute))
+		want := map[int]int{}
+		var keys []int
+		for key := range 41 {
+			s.put(key, key)
+			want[key] = key
+			keys = append(keys, key)
+		}
+		must(c.GetMany(bg, keys))
+		time.Sleep(time.Minute)
+		hang := testkit.Misbehave(t, testkit.Hangs, nil)
+		s.meddle = func(_ context.Context, _ string, key int) error {
+			if key < 40 {
+				return hang()
+			}
+			time.Sleep(time.Second / 2)
+			return nil
+		}
+		s.put(40, 41)
+		want[40] = 41
+		go func() { _, _ = c.Get(bg, 40) }()
+		synctest.Wait()
+		begun := time.Now()
+		got, err := c.GetMany(bg, keys)
+		assert.NoError(t, err)
+		assert.Equal(t, want, got)
+		assert.Equal(t, time.Second, time.Since(begun))
+		_ = c.Close(within(t, time.Second))
+	})
 }

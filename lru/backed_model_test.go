@@ -185,7 +185,9 @@ func scenarios() (all []scenario) {
 					plain.FlushInterval, plain.DirtyLimit = 30*time.Millisecond, 3
 				}
 				full := plain
-				full.RefreshAhead, full.EarlyExpiry, full.NegativeTTL = 20*time.Millisecond, 1, 10*time.Millisecond
+				full.RefreshAhead = 20 * time.Millisecond
+				full.EarlyExpiry = 1
+				full.NegativeTTL = 10 * time.Millisecond
 				all = append(all, scenario{plain, []lru.Option{lru.WithPolicy(lru.LRU)}, batches, fails},
 					scenario{full, []lru.Option{lru.WithTTL(50 * time.Millisecond), lru.WithJitter(0.5)}, batches, fails})
 			}

@@ -6,9 +6,11 @@ import (
 	"maps"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/lru"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -196,4 +198,36 @@ func wants(t testing.TB, c *lru.Backed[int, int], key, want int) {
 func closes(t testing.TB, c *lru.Backed[int, int]) {
 	t.Helper()
 	assert.NoError(t, c.Close(context.Background()))
+}
+
+// hangs makes the next n calls of op hang, even after their context is done. All other
+// calls work.
+func hangs(t testing.TB, s *shelf, op string, n int64) {
+	hang := testkit.Misbehave(t, testkit.Hangs, nil)
+	var left atomic.Int64
+	left.Store(n)
+	s.meddle = func(_ context.Context, called string, _ int) error {
+		if called == op && left.Add(-1) >= 0 {
+			return hang()
+		}
+		return nil
+	}
+}
+
+// reported collects the errors that OnError gets.
+type reported struct {
+	mu   sync.Mutex
+	errs []error
+}
+
+func (r *reported) onError(_ int, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.errs = append(r.errs, err)
+}
+
+func (r *reported) all() []error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.errs
 }

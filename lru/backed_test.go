@@ -263,7 +263,8 @@ func TestFailedWrites(t *testing.T) {
 				_, ok := c.Peek(1)
 				assert.False(t, ok)
 				wants(t, c, 1, 10)
-				s.meddle, s.lose = nil, func(string, int) error { return errDown }
+				s.meddle = nil
+				s.lose = func(string, int) error { return errDown }
 				var group sync.WaitGroup
 				c.Invalidate(1)
 				group.Go(func() { assert.Equal(t, errDown, write()) })

@@ -5,10 +5,12 @@ import (
 	"errors"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/lru"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -417,5 +419,71 @@ func TestFlushEndsWhenCloseGivesUp(t *testing.T) {
 		s.meddle = nil
 		closes(t, c)
 		assert.Len(t, s.values, 20)
+	})
+}
+
+// A save that hangs delays other saves at most until it times out.
+func TestHungSavesDoNotStopTheOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var r reported
+		s := newShelf(t, nil)
+		s.overlap = true
+		c := newBacked(t, 100, s, lru.Backing[int]{Writes: lru.WriteBehind, OnError: r.onError})
+		hang := testkit.Misbehave(t, testkit.Hangs, nil)
+		s.meddle = func(_ context.Context, op string, key int) error {
+			if key < 8 {
+				return hang()
+			}
+			return nil
+		}
+		for key := range 8 {
+			require.NoError(t, c.Set(bg, key, key))
+		}
+		time.Sleep(2 * time.Second)
+		for key := 8; key < 1000; key++ {
+			require.NoError(t, c.Set(within(t, 2*time.Minute), key, key))
+		}
+		time.Sleep(2 * time.Minute)
+		for key := 8; key < 1000; key++ {
+			_, ok := s.get(key)
+			require.True(t, ok, "key %d", key)
+		}
+		assert.GreaterOrEqual(t, c.Stats().SaveErrors, uint64(8))
+		assert.GreaterOrEqual(t, len(r.all()), 8)
+		_ = c.Close(within(t, time.Second))
+	})
+}
+
+// stuckStore hangs on saves of keys below 200 until it is released.
+type stuckStore struct {
+	lru.Store[int, int]
+	release chan struct{}
+	saved   atomic.Bool // key 200
+}
+
+func (s *stuckStore) Save(_ context.Context, key, _ int) error {
+	if key < 200 {
+		<-s.release
+	}
+	s.saved.Store(key == 200)
+	return nil
+}
+
+// Keys on which the Store hangs hold up the saves of other keys only briefly, even if there are
+// many of them.
+func TestManyHungSaves(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &stuckStore{release: make(chan struct{})}
+		c := newBacked(t, 1000, s, lru.Backing[int]{Writes: lru.WriteBehind})
+		for key := range 201 {
+			require.NoError(t, c.Set(bg, key, key))
+		}
+		begun := time.Now()
+		for !s.saved.Load() {
+			time.Sleep(time.Second)
+		}
+		assert.Less(t, time.Since(begun), 30*time.Second)
+		close(s.release)
+		closes(t, c)
 	})
 }

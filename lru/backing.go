@@ -23,7 +23,7 @@ const (
 	// Store fails. A save that fails is tried again after 100 ms. With each further failure
 	// the wait doubles, up to 51.2 s, until the save succeeds or Close gives up. Its context has
 	// the values of the context of the last write of the key, such as a trace parent, but does not
-	// end with it. SaveAll gets those of the first key of its batch.
+	// end with it. SaveAll gets the values for the first key of its batch.
 	WriteBehind
 )
 
@@ -104,8 +104,8 @@ type Backing[K comparable] struct {
 
 const defaultFlushInterval = time.Second
 
-// check returns what is wrong with b for a cache with that configuration.
-// expiring is true if the Store chooses TTLs.
+// check returns what is wrong with b for a cache with the options o. expiring is true if the Store
+// chooses TTLs.
 func (b *Backing[K]) check(o *config, expiring bool) error {
 	if b.Writes > WriteBehind {
 		return fmt.Errorf("lru: Backing.Writes is %v, want WriteThrough, WriteAround or WriteBehind", b.Writes)
@@ -135,7 +135,7 @@ func (b *Backing[K]) check(o *config, expiring bool) error {
 	if err := b.checkWrites(o); err != nil {
 		return err
 	}
-	return b.checkLifetimes(o, expiring)
+	return b.checkTTLs(o, expiring)
 }
 
 // checkWrites returns an error for a field that has no effect with the WriteMode.
@@ -153,19 +153,19 @@ func (b *Backing[K]) checkWrites(o *config) error {
 	return nil
 }
 
-// checkLifetimes returns an error for a field that has no effect with the TTLs of
-// o.
-func (b *Backing[K]) checkLifetimes(o *config, expiring bool) error {
+// checkTTLs returns an error for a field that has no effect with the TTLs of o.
+func (b *Backing[K]) checkTTLs(o *config, expiring bool) error {
 	if o.loadTimeout != 0 {
 		return errors.New("lru: WithLoadTimeout is for NewConcurrent, want Backing.LoadTimeout with NewBacked")
 	}
 	if b.StaleAfter != 0 && b.StaleIfError == 0 {
 		return fmt.Errorf("lru: Backing.StaleAfter is %v, but it needs StaleIfError", b.StaleAfter)
 	}
-	// If the user's function or the Store chooses TTLs, they may be longer than
-	// that of WithTTL. With WithSliding values live as long as they are used.
+
+	// If the user's function or the Store chooses TTLs, they may be longer than the argument of
+	// WithTTL. With WithSliding, values live as long as they are used.
 	if o.ttl > 0 && o.expiry == nil && !expiring && !o.sliding && b.RefreshAhead >= o.ttl {
-		return fmt.Errorf("lru: Backing.RefreshAhead is %v, want less than the lifetime of WithTTL, %v", b.RefreshAhead, o.ttl)
+		return fmt.Errorf("lru: Backing.RefreshAhead is %v, want less than the TTL of WithTTL, %v", b.RefreshAhead, o.ttl)
 	}
 	for _, f := range []struct {
 		name  string

@@ -37,7 +37,7 @@ func TestBackingFields(t *testing.T) {
 		{lru.Backing[int]{EarlyExpiry: 0.5}, []lru.Option{ttl, lru.WithSliding()}, "lru: Backing.EarlyExpiry is 0.5, want 0 with WithSliding, where values that are used do not expire"},
 		{lru.Backing[int]{StaleIfError: 1}, []lru.Option{ttl, lru.WithSliding()}, "lru: Backing.StaleIfError is 1ns, want 0 with WithSliding, where values that are used do not expire"},
 		{lru.Backing[int]{}, []lru.Option{nil}, "lru: option 0 is nil"},
-		{lru.Backing[int]{}, []lru.Option{lru.WithTTL(-1)}, "lru: lifetime of WithTTL is -1ns, want at least 0"},
+		{lru.Backing[int]{}, []lru.Option{lru.WithTTL(-1)}, "lru: TTL of WithTTL is -1ns, want at least 0"},
 		{lru.Backing[int]{}, []lru.Option{lru.WithWeigher(func(string, int) uint32 { return 1 })}, "lru: WithWeigher has a func(string, int) uint32, want a func(int, int) uint32"},
 		{lru.Backing[int]{}, []lru.Option{lru.WithOnEvict(func(int, string, lru.Reason) {})}, "lru: WithOnEvict has a func(int, string, lru.Reason), want a func(int, int, lru.Reason)"},
 		{lru.Backing[int]{}, []lru.Option{lru.WithExpiry(func(int, string) time.Duration { return 1 })}, "lru: WithExpiry has a func(int, string) time.Duration, want a func(int, int) time.Duration"},

@@ -118,7 +118,7 @@ func (c *Cache[K, V]) GetOrSet(key K, value V) (actual V, loaded bool) {
 // old value, and false if there is none. Update returns the new value, and true if the cache
 // holds it. It works like Set, and counts neither as a hit nor as a miss. A TTL from
 // SetWithTTL or Renew continues; any other starts again. f may use the cache; its changes
-// take effect before that of Update.
+// take effect before Update's own change.
 func (c *Cache[K, V]) Update(key K, f func(old V, ok bool) (V, bool)) (value V, ok bool) {
 	return c.cache.Update(key, f)
 }
@@ -193,10 +193,10 @@ func (c *Cache[K, V]) Clear() { c.cache.Clear() }
 // not count as an access. The loop may change the cache. An entry that the loop sets or gets
 // may become newer and be visited again, but the loop has at most as many iterations as
 // there were entries.
-func (c *Cache[K, V]) All() iter.Seq2[K, V] { return c.cache.All(false) }
+func (c *Cache[K, V]) All() iter.Seq2[K, V] { return c.cache.All(cache.Forward) }
 
 // Backward yields the entries in the reverse order of All.
-func (c *Cache[K, V]) Backward() iter.Seq2[K, V] { return c.cache.All(true) }
+func (c *Cache[K, V]) Backward() iter.Seq2[K, V] { return c.cache.All(cache.Backward) }
 
 // Stats returns the counts of c. Hits and misses are counted only with WithStats.
 //

@@ -76,7 +76,7 @@ func play[K comparable](t *testing.T, p lru.Policy, capacity, n int, key func(i 
 // asCache returns the options that make a Concurrent decide like a Cache.
 func asCache(p lru.Policy) []lru.Option {
 	opts := []lru.Option{lru.WithShards(1)}
-	if p == lru.Adaptive { // so that a Get takes the lock; there are no lifetimes that it could restart
+	if p == lru.Adaptive { // so that a Get takes the lock; there are no TTLs that it could restart
 		opts = append(opts, lru.WithSliding())
 	}
 	return opts
@@ -276,7 +276,8 @@ func TestHashesOfAllTypes(t *testing.T) {
 // same hash, or if two caches give the same hashes to the keys.
 func hashes[K comparable](t *testing.T, n int, key func(i int) K) {
 	t.Helper()
-	hash, other := must(lru.New[K, int](1)).Hash, must(lru.New[K, int](1)).Hash
+	hash := must(lru.New[K, int](1)).Hash
+	other := must(lru.New[K, int](1)).Hash
 	seen := map[uint64]bool{}
 	same := 0
 	for i := range n {
@@ -357,7 +358,7 @@ func TestNewRefusesBadParameters(t *testing.T) {
 		"lru: function of WithWeigher is nil":                                           newErr[int, int](1, lru.WithWeigher[int, int](nil)),
 		"lru: function of WithOnEvict is nil":                                           newErr[int, int](1, lru.WithOnEvict[int, int](nil)),
 		"lru: function of WithExpiry is nil":                                            newErr[int, int](1, lru.WithExpiry[int, int](nil)),
-		"lru: lifetime of WithTTL is -1ns, want at least 0":                             newErr[int, int](1, lru.WithTTL(-1)),
+		"lru: TTL of WithTTL is -1ns, want at least 0":                                  newErr[int, int](1, lru.WithTTL(-1)),
 		"lru: fraction of WithJitter is -0.1, want 0 <= fraction <= 1":                  newErr[int, int](1, lru.WithJitter(-0.1)),
 		"lru: fraction of WithJitter is 1.5, want 0 <= fraction <= 1":                   newErr[int, int](1, lru.WithJitter(1.5)),
 		"lru: fraction of WithJitter is NaN, want 0 <= fraction <= 1":                   newErr[int, int](1, lru.WithJitter(math.NaN())),
@@ -400,7 +401,7 @@ func TestNoLimit(t *testing.T) {
 			assert.Equal(t, []int{5000, 5000}, []int{alone.Len(), shared.Len()})
 			assert.Equal(t, []int{math.MaxInt, math.MaxInt}, []int{alone.Cap(), shared.Cap()})
 			var zero lru.Cache[int, int]
-			_, err := zero.ReadFrom(bytes.NewReader(imageOf(t, shared)))
+			_, err := zero.ReadFrom(bytes.NewReader(encodingOf(t, shared)))
 			require.NoError(t, err)
 			assert.Equal(t, math.MaxInt, zero.Cap())
 			check(t, alone)
@@ -483,4 +484,19 @@ func TestZeroCacheFindsNothing(t *testing.T) {
 	assert.Zero(t, c.DeleteExpired()+c.DeleteExpiredAt(now)+c.DeleteFunc(func(int, int) bool { return true }))
 	_, _, ok := c.Evict()
 	assert.False(t, ok)
+}
+
+func TestWeightsNearTheLimits(t *testing.T) {
+	const heavy = min(math.MaxInt/2000, math.MaxUint32) // a capacity is an int
+	c := must(lru.New[int, int](math.MaxInt, lru.WithWeigher(func(_, v int) uint32 { return uint32(v) })))
+	for i := range 1000 {
+		require.True(t, c.Set(i, heavy))
+	}
+	assert.Equal(t, uint64(1000)*heavy, c.Weight())
+	require.NoError(t, c.Resize(heavy))
+	assert.Equal(t, 1, c.Len())
+	require.NoError(t, c.Resize(heavy-1))
+	assert.Zero(t, c.Len())
+	assert.Zero(t, c.Weight())
+	check(t, c)
 }

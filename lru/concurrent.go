@@ -37,8 +37,8 @@ import (
 // another.
 //
 // Functions that you pass run on the goroutine that calls the method. They may use the
-// cache, because no lock is held. Only the function of GetOrLoad, with the callbacks of its
-// result, and that of WithObserver run on other goroutines.
+// cache, because no lock is held. Only the function of GetOrLoad, the callbacks that its result
+// causes, and the observer run on other goroutines.
 //
 // The zero Concurrent is empty: queries find nothing, and changes panic.
 type Concurrent[K comparable, V any] struct {
@@ -48,21 +48,22 @@ type Concurrent[K comparable, V any] struct {
 	made atomic.Pointer[shared[K, V]] // nil in a zero Concurrent
 }
 
+// shared is the state of a Concurrent that is not zero.
 type shared[K comparable, V any] struct {
 	cache.Sharded[K, V]
 	loader loading.Loader[K, V]
 }
 
 func newShared[K comparable, V any](c cache.Config[K, V], o *config) *shared[K, V] {
-	e := new(shared[K, V])
-	e.Init(c)
-	e.loader.Init(&e.Sharded, loaderConfig[K](o, o.loadTimeout))
-	return e
+	s := new(shared[K, V])
+	s.Init(c)
+	s.loader.Init(&s.Sharded, loaderConfig[K](o, o.loadTimeout))
+	return s
 }
 
 // NewConcurrent returns an empty cache for at most capacity entries, or with
 // WithWeigher for entries of at most that total weight. capacity is at least 1, and
-// math.MaxInt means no limit, as for New. Options: those of New, WithShards,
+// math.MaxInt means no limit, as for New. Options: all options of New, WithShards,
 // WithLoadTimeout and WithObserver.
 func NewConcurrent[K comparable, V any](capacity int, opts ...Option) (*Concurrent[K, V], error) {
 	o, err := newSharedConfig(capacity, opts)
@@ -82,42 +83,42 @@ const zeroConcurrent = "lru: change of a zero Concurrent, make one with NewConcu
 
 // shared returns the cache for a change. It panics for a zero Concurrent.
 func (c *Concurrent[K, V]) shared() *shared[K, V] {
-	e := c.made.Load()
-	if e == nil {
+	s := c.made.Load()
+	if s == nil {
 		panic(zeroConcurrent)
 	}
-	return e
+	return s
 }
 
 // Hash returns the hash of key for GetHashed and SetHashed: the result of WithHasher's
 // function, or a hash under a secret of c.
 func (c *Concurrent[K, V]) Hash(key K) uint64 {
-	if e := c.made.Load(); e != nil {
-		return e.Hash(key)
+	if s := c.made.Load(); s != nil {
+		return s.Hash(key)
 	}
 	return 0
 }
 
 // Get returns the value of key, and true if there is one. It counts as an access.
 func (c *Concurrent[K, V]) Get(key K) (value V, ok bool) {
-	if e := c.made.Load(); e != nil {
-		return e.Get(key)
+	if s := c.made.Load(); s != nil {
+		return s.Get(key)
 	}
 	return value, false
 }
 
 // GetHashed is like Get, for a key with the hash h, which must be c.Hash(key).
 func (c *Concurrent[K, V]) GetHashed(h uint64, key K) (value V, ok bool) {
-	if e := c.made.Load(); e != nil {
-		return e.GetHashed(h, key)
+	if s := c.made.Load(); s != nil {
+		return s.GetHashed(h, key)
 	}
 	return value, false
 }
 
 // GetAt is like Get, but takes the current time from the caller.
 func (c *Concurrent[K, V]) GetAt(now time.Time, key K) (value V, ok bool) {
-	if e := c.made.Load(); e != nil {
-		return e.GetAt(e.At(now), key)
+	if s := c.made.Load(); s != nil {
+		return s.GetAt(s.At(now), key)
 	}
 	return value, false
 }
@@ -127,8 +128,8 @@ func (c *Concurrent[K, V]) getBytes(key []byte) (V, bool) { return c.Get(cache.V
 // Peek returns the value of key, and true if there is one. It does not count as an
 // access: it changes neither the order of eviction nor the counts of Stats.
 func (c *Concurrent[K, V]) Peek(key K) (value V, ok bool) {
-	if e := c.made.Load(); e != nil {
-		return e.Peek(key)
+	if s := c.made.Load(); s != nil {
+		return s.Peek(key)
 	}
 	return value, false
 }
@@ -157,33 +158,33 @@ func (c *Concurrent[K, V]) Contains(key K) bool {
 // if it asks for key itself, it waits for itself until it times out. After Close,
 // GetOrLoad returns ErrClosed for keys that it would have to load.
 func (c *Concurrent[K, V]) GetOrLoad(ctx context.Context, key K, load func(context.Context, K) (V, error)) (V, error) {
-	e := c.shared()
-	h := e.Hash(key)
-	if value, ok := e.GetHashed(h, key); ok {
+	s := c.shared()
+	h := s.Hash(key)
+	if value, ok := s.GetHashed(h, key); ok {
 		return value, nil
 	}
-	return e.loader.GetOrLoad(ctx, h, key, loading.Func[K, V](load))
+	return s.loader.GetOrLoad(ctx, h, key, loading.Func[K, V](load))
 }
 
 // GetOrLoadWithTTL is like GetOrLoad, but load also returns the TTL of the value,
-// for example that of a token or an HTTP response. A TTL of 0 means that of
-// WithExpiry, or else of WithTTL. A value with a negative TTL is returned but not
+// for example the TTL of a token or an HTTP response. A TTL of 0 means the TTL from
+// WithExpiry, or else from WithTTL. A value with a negative TTL is returned but not
 // cached.
 func (c *Concurrent[K, V]) GetOrLoadWithTTL(ctx context.Context, key K, load func(context.Context, K) (V, time.Duration, error)) (V, error) {
-	e := c.shared()
-	h := e.Hash(key)
-	if value, ok := e.GetHashed(h, key); ok {
+	s := c.shared()
+	h := s.Hash(key)
+	if value, ok := s.GetHashed(h, key); ok {
 		return value, nil
 	}
-	return e.loader.GetOrLoad(ctx, h, key, loading.FuncWithTTL[K, V](load))
+	return s.loader.GetOrLoad(ctx, h, key, loading.FuncWithTTL[K, V](load))
 }
 
 // Set sets the value of key. If there is no room, it evicts other entries first. It returns
 // false if value is heavier than the whole capacity: then it drops the key's old value too,
 // and changes nothing else.
 func (c *Concurrent[K, V]) Set(key K, value V) bool {
-	e := c.shared()
-	return e.Set(cache.Time{}, e.Hash(key), key, value, 0)
+	s := c.shared()
+	return s.Set(cache.Time{}, s.Hash(key), key, value, 0)
 }
 
 // SetHashed is like Set, for a key with the hash h, which must be c.Hash(key).
@@ -195,14 +196,14 @@ func (c *Concurrent[K, V]) SetHashed(h uint64, key K, value V) bool {
 // no Get finds it. A ttl of 0 means the TTL of WithExpiry, or else of WithTTL. With a
 // negative ttl the value expires at once, so key has no value afterwards.
 func (c *Concurrent[K, V]) SetWithTTL(key K, value V, ttl time.Duration) bool {
-	e := c.shared()
-	return e.Set(cache.Time{}, e.Hash(key), key, value, ttl)
+	s := c.shared()
+	return s.Set(cache.Time{}, s.Hash(key), key, value, ttl)
 }
 
 // SetAt is like SetWithTTL, but takes the current time from the caller.
 func (c *Concurrent[K, V]) SetAt(now time.Time, key K, value V, ttl time.Duration) bool {
-	e := c.shared()
-	return e.Set(e.At(now), e.Hash(key), key, value, ttl)
+	s := c.shared()
+	return s.Set(s.At(now), s.Hash(key), key, value, ttl)
 }
 
 // GetOrSet returns the value of key and true if there is one. Otherwise it sets key to
@@ -227,8 +228,8 @@ func (c *Concurrent[K, V]) Update(key K, f func(old V, ok bool) (V, bool)) (V, b
 
 // Delete removes key and returns its value, and true if there was one.
 func (c *Concurrent[K, V]) Delete(key K) (value V, ok bool) {
-	if e := c.made.Load(); e != nil {
-		return e.Delete(key)
+	if s := c.made.Load(); s != nil {
+		return s.Delete(key)
 	}
 	return value, false
 }
@@ -236,8 +237,8 @@ func (c *Concurrent[K, V]) Delete(key K) (value V, ok bool) {
 // DeleteFunc removes the entries for which del returns true, and returns their number. If an
 // entry changes while del looks at it, del is called again with the new value.
 func (c *Concurrent[K, V]) DeleteFunc(del func(key K, value V) bool) int {
-	if e := c.made.Load(); e != nil {
-		return e.DeleteFunc(del)
+	if s := c.made.Load(); s != nil {
+		return s.DeleteFunc(del)
 	}
 	return 0
 }
@@ -246,16 +247,16 @@ func (c *Concurrent[K, V]) DeleteFunc(del func(key K, value V) bool) int {
 // Get never finds expired entries. The cache removes them when it needs room, and up to a
 // thousand at a time whenever it is used.
 func (c *Concurrent[K, V]) DeleteExpired() int {
-	if e := c.made.Load(); e != nil {
-		return e.DeleteExpired(cache.Time{})
+	if s := c.made.Load(); s != nil {
+		return s.DeleteExpired(cache.Time{})
 	}
 	return 0
 }
 
 // DeleteExpiredAt is like DeleteExpired, but takes the current time from the caller.
 func (c *Concurrent[K, V]) DeleteExpiredAt(now time.Time) int {
-	if e := c.made.Load(); e != nil {
-		return e.DeleteExpired(e.At(now))
+	if s := c.made.Load(); s != nil {
+		return s.DeleteExpired(s.At(now))
 	}
 	return 0
 }
@@ -264,8 +265,8 @@ func (c *Concurrent[K, V]) DeleteExpiredAt(now time.Time) int {
 // there is one. It removes expired entries first and does not return them. Entries of weight
 // 0 are never evicted.
 func (c *Concurrent[K, V]) Evict() (key K, value V, ok bool) {
-	if e := c.made.Load(); e != nil {
-		return e.Evict()
+	if s := c.made.Load(); s != nil {
+		return s.Evict()
 	}
 	return key, value, false
 }
@@ -273,45 +274,45 @@ func (c *Concurrent[K, V]) Evict() (key K, value V, ok bool) {
 // Renew gives the entry of key a new TTL that begins now, as SetWithTTL would with
 // the same value. It returns false if there is no entry. It does not count as an access.
 func (c *Concurrent[K, V]) Renew(key K, ttl time.Duration) bool {
-	e := c.made.Load()
-	return e != nil && e.Renew(cache.Time{}, key, ttl)
+	s := c.made.Load()
+	return s != nil && s.Renew(cache.Time{}, key, ttl)
 }
 
 // RenewAt is like Renew, but takes the current time from the caller.
 func (c *Concurrent[K, V]) RenewAt(now time.Time, key K, ttl time.Duration) bool {
-	e := c.made.Load()
-	return e != nil && e.Renew(e.At(now), key, ttl)
+	s := c.made.Load()
+	return s != nil && s.Renew(s.At(now), key, ttl)
 }
 
 // TTL returns the time until the entry of key expires, and true if there is one. For an entry
 // that never expires it is the longest Duration, 292 years. It does not count as an access.
 func (c *Concurrent[K, V]) TTL(key K) (time.Duration, bool) {
-	if e := c.made.Load(); e != nil {
-		return e.TTL(cache.Time{}, key)
+	if s := c.made.Load(); s != nil {
+		return s.TTL(cache.Time{}, key)
 	}
 	return 0, false
 }
 
 // TTLAt is like TTL, but takes the current time from the caller.
 func (c *Concurrent[K, V]) TTLAt(now time.Time, key K) (time.Duration, bool) {
-	if e := c.made.Load(); e != nil {
-		return e.TTL(e.At(now), key)
+	if s := c.made.Load(); s != nil {
+		return s.TTL(s.At(now), key)
 	}
 	return 0, false
 }
 
 // Len returns the number of entries. It includes entries that are being inserted.
 func (c *Concurrent[K, V]) Len() int {
-	if e := c.made.Load(); e != nil {
-		return e.Len()
+	if s := c.made.Load(); s != nil {
+		return s.Len()
 	}
 	return 0
 }
 
 // Cap returns the capacity, in entries or with WithWeigher in weight.
 func (c *Concurrent[K, V]) Cap() int {
-	if e := c.made.Load(); e != nil {
-		return e.Cap()
+	if s := c.made.Load(); s != nil {
+		return s.Cap()
 	}
 	return 0
 }
@@ -319,8 +320,8 @@ func (c *Concurrent[K, V]) Cap() int {
 // Weight returns the total weight of the entries. Without WithWeigher that is their
 // number. It is never more than Cap.
 func (c *Concurrent[K, V]) Weight() uint64 {
-	if e := c.made.Load(); e != nil {
-		return e.Weight()
+	if s := c.made.Load(); s != nil {
+		return s.Weight()
 	}
 	return 0
 }
@@ -332,8 +333,8 @@ func (c *Concurrent[K, V]) Resize(capacity int) error { return c.shared().Resize
 // Clear removes all entries and frees their memory. The capacity and the counts of
 // Stats do not change.
 func (c *Concurrent[K, V]) Clear() {
-	if e := c.made.Load(); e != nil {
-		e.Clear()
+	if s := c.made.Load(); s != nil {
+		s.Clear()
 	}
 }
 
@@ -341,34 +342,34 @@ func (c *Concurrent[K, V]) Clear() {
 // not count as an access. The loop and other goroutines may change the cache. Entries that
 // are in the cache during the whole loop are visited once. Entries that are removed before
 // their turn are not visited, and new ones may be.
-func (c *Concurrent[K, V]) All() iter.Seq2[K, V] { return c.entries(false) }
+func (c *Concurrent[K, V]) All() iter.Seq2[K, V] { return c.entries(cache.Forward) }
 
 // Backward yields the entries in the reverse order of All.
-func (c *Concurrent[K, V]) Backward() iter.Seq2[K, V] { return c.entries(true) }
+func (c *Concurrent[K, V]) Backward() iter.Seq2[K, V] { return c.entries(cache.Backward) }
 
-func (c *Concurrent[K, V]) entries(backward bool) iter.Seq2[K, V] {
+func (c *Concurrent[K, V]) entries(direction cache.Direction) iter.Seq2[K, V] {
 	return func(yield func(K, V) bool) {
-		if e := c.made.Load(); e != nil {
-			e.All(backward)(yield)
+		if s := c.made.Load(); s != nil {
+			s.All(direction)(yield)
 		}
 	}
 }
 
 // Stats returns the counts of c; see [Cache.Stats].
 func (c *Concurrent[K, V]) Stats() Stats {
-	e := c.made.Load()
-	if e == nil {
+	s := c.made.Load()
+	if s == nil {
 		return Stats{}
 	}
-	return Stats(e.loader.Stats())
+	return Stats(s.loader.Stats())
 }
 
 // Close stops GetOrLoad from starting loads, and waits until the loads in progress
 // have returned or timed out. All other methods continue to work. Close always returns
 // nil, and may be called again.
 func (c *Concurrent[K, V]) Close() error {
-	if e := c.made.Load(); e != nil {
-		e.loader.Close()
+	if s := c.made.Load(); s != nil {
+		s.loader.Close()
 	}
 	return nil
 }

@@ -35,6 +35,7 @@
 // Backed, has a timeout, by default one minute. After that its callers get an error that wraps
 // [ErrTimeout], and the next caller starts a new call.
 //
-// The page docs/lru.md of the module has recipes, hit ratios, limits, and what happens when a
-// function hangs or panics. docs/formats.md describes the dump that WriteTo writes.
+// https://github.com/distkit/distkit/blob/main/docs/lru.md has recipes, hit ratios, limits, and what
+// happens when a function hangs or panics. https://github.com/distkit/distkit/blob/main/docs/formats.md
+// describes the encoding that WriteTo writes.
 package lru

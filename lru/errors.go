@@ -33,12 +33,12 @@ var ErrLoadPanic = loading.ErrLoadPanic
 
 // All packages of distkit share these values.
 var (
-	// ErrCorrupt means that bytes are not a dump of a cache, or are damaged.
+	// ErrCorrupt means that bytes are not an encoding of a cache, or are damaged.
 	ErrCorrupt = codec.ErrCorrupt
-	// ErrNewerVersion means that a dump is valid, but that only a newer release can read its
+	// ErrNewerVersion means that an encoding is valid, but that only a newer release can read its
 	// layout.
 	ErrNewerVersion = codec.ErrNewerVersion
-	// ErrIncompatible means that a dump is valid but does not fit this cache: it has other
+	// ErrIncompatible means that an encoding is valid but does not fit this cache: it has other
 	// types, or weights although the cache has no weigher.
 	ErrIncompatible = codec.ErrIncompatible
 )

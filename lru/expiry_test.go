@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// book is the reference model of a cache with lifetimes: a map with deadlines. The cache
+// book is the reference model of a cache with TTLs: a map with deadlines. The cache
 // may choose when it removes an expired entry. Its eviction callback is left, which fails
 // the test if the entry had to stay.
 type book struct {
@@ -162,7 +162,8 @@ func playTime(t *testing.T, seed uint64, capacity, n int, back, sliding, concurr
 		if p.r.IntN(3) == 0 {
 			p.pass()
 		}
-		switch k := p.r.IntN(2*capacity + 2); p.r.IntN(9) {
+		k := p.r.IntN(2*capacity + 2)
+		switch p.r.IntN(9) {
 		case 0, 1, 2:
 			p.set(k, step)
 		case 3, 4, 5, 6:
@@ -180,7 +181,7 @@ func playTime(t *testing.T, seed uint64, capacity, n int, back, sliding, concurr
 	check(t, p.c)
 }
 
-func TestLifetimesMatchBook(t *testing.T) {
+func TestTTLsMatchBook(t *testing.T) {
 	testkit.NotUnderRace(t)
 	for _, capacity := range []int{1, 3, 30, 300} {
 		for _, back := range []bool{false, true} {
@@ -195,7 +196,7 @@ func TestLifetimesMatchBook(t *testing.T) {
 }
 
 // By the cache's own clock, entries expire exactly to the nanosecond.
-func TestLifetimes(t *testing.T) {
+func TestTTLs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log []string
 		c := must(lru.New[string, int](10, lru.WithTTL(time.Hour), lru.WithStats(), lru.WithOnEvict(func(k string, _ int, why lru.Reason) {
@@ -230,7 +231,7 @@ func TestLifetimes(t *testing.T) {
 		assert.Equal(t, []string{"short expired"}, log)
 
 		time.Sleep(time.Hour - time.Minute - 1)
-		c.Set("usual", 4) // restarts the lifetime
+		c.Set("usual", 4) // restarts the TTL
 		time.Sleep(time.Hour - 1)
 		_, ok = c.Get("usual")
 		assert.True(t, ok)
@@ -331,7 +332,7 @@ func TestResizeAndEvictTakeTheDeadFirst(t *testing.T) {
 	})
 }
 
-func TestSlidingLifetimes(t *testing.T) {
+func TestSlidingTTLs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := must(lru.New[string, int](10, lru.WithTTL(time.Minute), lru.WithSliding()))
 		c.Set("a", 1)
@@ -343,14 +344,14 @@ func TestSlidingLifetimes(t *testing.T) {
 			require.False(t, ok && !c.Contains("a"))
 		}
 		assert.False(t, c.Contains("b"))
-		c.Peek("a") // Peek does not restart the lifetime
+		c.Peek("a") // Peek does not restart the TTL
 		time.Sleep(time.Minute)
 		assert.False(t, c.Contains("a"))
 		check(t, c)
 	})
 }
 
-func TestLifetimeByEntry(t *testing.T) {
+func TestTTLByEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := must(lru.New[string, int](10, lru.WithTTL(time.Hour), lru.WithExpiry(func(k string, v int) time.Duration {
 			return time.Duration(v) * time.Minute
@@ -407,12 +408,12 @@ func TestJitterShortensEvenly(t *testing.T) {
 	for range 100 {
 		one.SetAt(start, 1, 1, 1)
 		left, ok := one.TTLAt(start, 1)
-		require.True(t, ok && left == 1, "a lifetime is never shortened to nothing")
+		require.True(t, ok && left == 1, "a TTL is never shortened to nothing")
 	}
 	check(t, c)
 }
 
-// Lifetimes and times at the limits of a Duration are accepted.
+// TTLs and times at the limits of a Duration are accepted.
 func TestExtremeTimes(t *testing.T) {
 	c := must(lru.New[int, int](100))
 	now := time.Now()
@@ -434,9 +435,9 @@ func TestExtremeTimes(t *testing.T) {
 	}
 }
 
-// A cache without WithTTL accepts lifetimes of single entries, and allocates memory for
-// lifetimes only when it gets the first one.
-func TestFirstLifetime(t *testing.T) {
+// A cache without WithTTL accepts TTLs of single entries, and allocates memory for
+// TTLs only when it gets the first one.
+func TestFirstTTL(t *testing.T) {
 	c := digits()
 	plain := liveBytesEach(func() any { return digits() })
 	assert.Less(t, plain, uint64(1500))
@@ -462,9 +463,9 @@ func TestGetReadsTheClockWhereItMatters(t *testing.T) {
 	}
 }
 
-// While no entry expires, a Get does not look at deadlines. An entry with a short lifetime ends
+// While no entry expires, a Get does not look at deadlines. An entry with a short TTL ends
 // that at once. This needs real time: in a bubble of testing/synctest, each Get reads the clock.
-func TestShortLifetimeWhileNothingExpires(t *testing.T) {
+func TestShortTTLWhileNothingExpires(t *testing.T) {
 	c := must(lru.New[int, int](4, lru.WithTTL(time.Hour)))
 	c.Set(1, 1)
 	for range 10 {
@@ -497,5 +498,72 @@ func testExactExpiry(t *testing.T, c cache[int, int]) {
 		_, ok := c.Get(1)
 		require.Equal(t, ms < 100, ok, "after %d ms", ms)
 		time.Sleep(time.Millisecond)
+	}
+}
+
+// Expired entries leave a cache that is only read, whichever keys are read.
+func TestReadsRemoveExpiredEntries(t *testing.T) {
+	testkit.NotUnderRace(t)
+	for _, policy := range []lru.Policy{lru.LRU, lru.Adaptive} {
+		for _, read := range []string{"a key that expires later", "a key that never expires", "no key"} {
+			t.Run(fmt.Sprint(policy, "/", read), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					expired := 0
+					c := must(lru.NewConcurrent[string, int](1000, lru.WithPolicy(policy), lru.WithShards(8), lru.WithOnEvict(func(_ string, _ int, why lru.Reason) {
+						assert.Equal(t, lru.Expired, why)
+						expired++
+					})))
+					for i := range 500 {
+						c.SetWithTTL(fmt.Sprint(i), i, time.Minute)
+					}
+					c.SetWithTTL("a key that expires later", 1, time.Hour)
+					c.Set("a key that never expires", 1)
+					time.Sleep(time.Minute)
+					for range 100 {
+						for range 1000 {
+							c.Get(read)
+						}
+						time.Sleep(10 * time.Millisecond)
+					}
+					assert.Equal(t, 500, expired)
+					assert.Equal(t, 2, c.Len())
+					check(t, c)
+				})
+			})
+		}
+	}
+}
+
+// A cache that was used in a synctest bubble works afterwards.
+func TestClockAfterABubble(t *testing.T) {
+	for _, policy := range []lru.Policy{lru.LRU, lru.Adaptive} {
+		outside := must(lru.NewConcurrent[int, int](100, lru.WithPolicy(policy)))
+		var inside *lru.Concurrent[int, int]
+		alone := must(lru.New[int, int](100, lru.WithPolicy(policy)))
+		synctest.Test(t, func(*testing.T) {
+			inside = must(lru.NewConcurrent[int, int](100, lru.WithPolicy(policy)))
+			for _, c := range []*lru.Concurrent[int, int]{inside, outside} {
+				c.SetWithTTL(1, 1, time.Millisecond)
+				c.Get(1)
+			}
+			alone.SetWithTTL(1, 1, time.Millisecond)
+			alone.Get(1)
+		})
+		for name, c := range map[string]interface {
+			SetWithTTL(int, int, time.Duration) bool
+			Get(int) (int, bool)
+		}{"made inside": inside, "made outside": outside, "Cache": alone} {
+			c.SetWithTTL(2, 2, time.Millisecond)
+			c.SetWithTTL(3, 3, time.Hour)
+			for begun := time.Now(); time.Since(begun) < 2*time.Millisecond; {
+				c.Get(3)
+			}
+			_, ok := c.Get(2)
+			assert.False(t, ok, "%v, %s: set after the bubble", policy, name)
+			_, ok = c.Get(1)
+			assert.False(t, ok, "%v, %s: set in the bubble", policy, name)
+			_, ok = c.Get(3)
+			assert.True(t, ok, "%v, %s", policy, name)
+		}
 	}
 }

@@ -68,24 +68,24 @@ func FuzzCache(f *testing.F) {
 	})
 }
 
-// ReadFrom refuses its input, or makes a sound cache that writes the same image.
+// ReadFrom refuses its input, or makes a sound cache that writes the same encoding.
 func FuzzReadFrom(f *testing.F) {
 	for _, c := range goldens(f) {
-		f.Add(imageOf(f, c))
+		f.Add(encodingOf(f, c))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		for _, image := range [][]byte{data, mend(bytes.Clone(data))} {
-			if !tries(t, image) {
+		for _, encoded := range [][]byte{data, mend(bytes.Clone(data))} {
+			if !tries(t, encoded) {
 				continue
 			}
 			var c lru.Cache[string, uint32]
-			n, err := c.ReadFrom(bytes.NewReader(image))
-			if err != nil || image[5] != 0 {
-				continue // images with weights are refused, and optional flags are not written again
+			n, err := c.ReadFrom(bytes.NewReader(encoded))
+			if err != nil || encoded[5] != 0 {
+				continue // encodings with weights are refused, and optional flags are not written again
 			}
 			for range c.All() {
-				if image[4] == 0 && image[8] != byte(lru.Adaptive) { // lifetimes continue, and the counts of Adaptive are estimates
-					require.Equal(t, image[:n], imageOf(t, &c))
+				if encoded[4] == 0 && encoded[8] != byte(lru.Adaptive) { // TTLs continue, and the counts of Adaptive are estimates
+					require.Equal(t, encoded[:n], encodingOf(t, &c))
 				}
 				break
 			}

@@ -1,12 +1,14 @@
 package lru_test
 
 import (
+	"math"
 	"math/rand/v2"
 	"testing"
 
 	"github.com/distkit/distkit/internal/invariants"
 	"github.com/distkit/distkit/lru"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // allocsOfEvictions fills a cache and returns all allocations of many further insertions. An
@@ -60,5 +62,44 @@ func TestDeletionsKeepAllOtherEntries(t *testing.T) {
 			}
 			check(t, c)
 		}
+	}
+}
+
+// Keys that are not equal to themselves cannot be found, but they can be evicted,
+// iterated over and deleted with DeleteFunc.
+func TestNaNKeysStayBounded(t *testing.T) {
+	c := must(lru.New[float64, whole](10))
+	for i := range uint64(1000) {
+		require.True(t, c.Set(math.NaN(), whole{a: i}))
+		require.LessOrEqual(t, c.Len(), 10)
+		require.False(t, c.Contains(math.NaN()))
+		check(t, c)
+	}
+	c.Set(math.Copysign(0, -1), whole{a: 1})
+	v, ok := c.Get(0)
+	assert.True(t, ok && v.a == 1, "0 and -0 are equal")
+	assert.Equal(t, 9, c.DeleteFunc(func(k float64, _ whole) bool { return k != k }))
+	assert.Equal(t, 1, c.Len())
+	check(t, c)
+}
+
+// If a user's function returns different hashes for equal keys, the cache may not find
+// these keys, but its size and its iterations stay correct.
+func TestHasherThatLies(t *testing.T) {
+	r := rand.New(rand.NewPCG(4, 4))
+	c := must(lru.New[int, int](50, lru.WithHasher(func(int) uint64 { return r.Uint64N(5) << 40 })))
+	for i := range 5000 {
+		c.Set(i%70, i)
+		if v, ok := c.Get(i % 90); ok {
+			require.Equal(t, i%90, v%70)
+		}
+		c.Delete(i % 7)
+		// check would fail, because it expects to find every key.
+		require.LessOrEqual(t, c.Len(), 50)
+		n := 0
+		for range c.All() {
+			n++
+		}
+		require.Equal(t, c.Len(), n)
 	}
 }

@@ -98,7 +98,8 @@ func TestErrorsGoToAllAndAreNotKept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := must(lru.NewConcurrent[string, int](100))
 		h := newHeld()
-		first, second := ask(t.Context(), c, "a", h.load), ask(t.Context(), c, "a", h.load)
+		first := ask(t.Context(), c, "a", h.load)
+		second := ask(t.Context(), c, "a", h.load)
 		synctest.Wait()
 		h.end <- returns(3, errStore)
 		assert.Equal(t, answer{3, errStore, nil, false}, <-first)

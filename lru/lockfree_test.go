@@ -88,7 +88,7 @@ func meet[K comparable, V any](t *testing.T, p lru.Policy, keys uint64, key func
 				written[k].Store(n + 1)
 				continue
 			}
-			least := written[k].Load()
+			minCount := written[k].Load()
 			v, ok := c.Get(key(k))
 			if !ok {
 				continue
@@ -96,8 +96,8 @@ func meet[K comparable, V any](t *testing.T, p lru.Policy, keys uint64, key func
 			if !of(v, k) {
 				t.Errorf("key %d has value %v", k, v)
 			}
-			if count(v) < least && written[k].Load() == least {
-				t.Errorf("key %d has value %d after %d was written", k, count(v), least)
+			if count(v) < minCount && written[k].Load() == minCount {
+				t.Errorf("key %d has value %d after %d was written", k, count(v), minCount)
 			}
 		}
 	})
@@ -226,7 +226,7 @@ func TestHitRatioWithoutTheLock(t *testing.T) {
 }
 
 // Adaptive begins as LRU, so entries that were hit stay, however old they are. This also
-// holds for hits without the lock, and in an image of the cache.
+// holds for hits without the lock, and in an encoding of the cache.
 func TestHitsWithoutTheLockKeepEntries(t *testing.T) {
 	c := must(lru.NewConcurrent[uint64, uint64](100, lru.WithShards(1)))
 	for k := range uint64(100) {
@@ -244,13 +244,13 @@ func TestHitsWithoutTheLockKeepEntries(t *testing.T) {
 	for k := range uint64(10) {
 		c.Get(130 + k)
 	}
-	image := c.Snapshot()
-	require.Equal(t, 100, image.Len())
+	snapshot := c.Snapshot()
+	require.Equal(t, 100, snapshot.Len())
 	for range 90 {
-		image.Evict()
+		snapshot.Evict()
 	}
 	for k := range uint64(10) {
-		assert.True(t, image.Contains(130+k), "key %d", 130+k)
+		assert.True(t, snapshot.Contains(130+k), "key %d", 130+k)
 	}
 	check(t, c)
 }

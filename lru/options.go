@@ -14,16 +14,17 @@ import (
 // function, the constructor checks that its types are those of the cache.
 type Option func(*config)
 
+// config collects the options.
 type config struct {
 	base                              cache.Options
-	hasPolicy                         bool
+	hasPolicy                         bool // set by WithPolicy; otherwise the constructor chooses the default
 	ttl                               time.Duration
 	sliding                           bool
 	jitter                            float64
-	weigher, onEvict, hashing, expiry any           // functions of the constructor's K and V
-	loadTimeout                       time.Duration // 0 by default
+	weigher, onEvict, hashing, expiry any           // the user's functions, whose types typedConfig checks
+	loadTimeout                       time.Duration // 0 selects the default
 	observer                          func(context.Context, loading.Event)
-	err                               error
+	err                               error // the first error of an option
 }
 
 // WithPolicy (Cache, Concurrent, Backed) sets the eviction policy. Default: LRU for
@@ -31,7 +32,8 @@ type config struct {
 func WithPolicy(p Policy) Option {
 	return func(c *config) {
 		choice, err := cache.Choose(cache.Policy(p))
-		c.base.Policy, c.hasPolicy = choice, true
+		c.base.Policy = choice
+		c.hasPolicy = true
 		c.fail(err)
 	}
 }
@@ -56,13 +58,13 @@ func WithTTL(d time.Duration) Option {
 	return func(c *config) {
 		c.ttl = d
 		if d < 0 {
-			c.fail(cache.Errorf("lru: lifetime of WithTTL is %v, want at least 0", d))
+			c.fail(cache.Errorf("lru: TTL of WithTTL is %v, want at least 0", d))
 		}
 	}
 }
 
 // WithExpiry (Cache, Concurrent, Backed) gives each entry the TTL that f returns for it,
-// which begins with its Set. If f returns 0, the entry gets that of WithTTL. If f
+// which begins with its Set. If f returns 0, the entry gets the TTL from WithTTL. If f
 // returns a negative duration, the entry expires at once. f is called once per write, before
 // anything is changed. Default: none.
 func WithExpiry[K comparable, V any](f func(key K, value V) time.Duration) Option {
@@ -107,10 +109,12 @@ func WithHasher[K comparable](f func(key K) uint64) Option {
 
 // WithShards (Concurrent, Backed) divides the cache into n parts that share the capacity,
 // each with a lock of its own. n is a power of two, at most 65536. More shards let more
-// goroutines write at once, but the order of eviction is less exact. Default: four for each
-// processor that Go uses, as long as each has 64 entries. If the capacity is a number of entries,
-// there are up to 16 if each then has 2,048, and more, up to 4096 in all, if each would have over
-// 65,536, because a shard is locked while it grows.
+// goroutines write at once, but the order of eviction is less exact.
+//
+// The default is four shards for each processor that Go uses, or fewer if a shard would have less
+// than 64 entries. If the capacity is a number of entries, a large cache gets more: up to 16 for each
+// processor while every shard keeps 2,048 entries, and up to 4,096 in all to keep every shard below
+// 65,536 entries, because a shard is locked while it grows.
 func WithShards(n int) Option {
 	return func(c *config) {
 		c.base.Shards = n
@@ -129,10 +133,10 @@ func WithStats() Option {
 
 // WithCoarseClock (Cache, Concurrent, Backed) makes hits in a cache with TTLs faster: a
 // little on most processors, and several times on the few without a time-stamp counter that runs
-// at a constant rate. Get then uses each reading of the clock for 16 ms. It relies on a timer of the process
-// for that. So Get may return expired entries if the timer is late: for some milliseconds after
-// the process was frozen and continued, and for ever after the cache was used in a
-// testing/synctest bubble. Default: Get never finds an expired entry.
+// at a constant rate. Get then uses each reading of the clock for 16 ms, until a timer drops the
+// reading. So Get may return expired entries if the timer is late: for some milliseconds after the
+// process was frozen and continued, and for ever after the cache was used in a testing/synctest
+// bubble. Default: Get never finds an expired entry.
 func WithCoarseClock() Option {
 	return func(c *config) { c.base.Coarse = true }
 }
@@ -165,20 +169,23 @@ func WithObserver(f func(ctx context.Context, e Event)) Option {
 
 // NoTimeout, for WithLoadTimeout and Backing.LoadTimeout, lets loads take as long as they
 // need. Use it only for loads that cannot hang, because they stop when their context ends, or
-// because they only compute something. Then a caller whose context cannot end, such as context.Background(),
-// loads on its own goroutine, which takes less than half the time.
+// because they only compute something. Then a caller whose context cannot end, such as
+// context.Background(), loads on its own goroutine, which takes less than half the time.
 const NoTimeout time.Duration = math.MaxInt64
 
 // defaultTimeout is the default timeout of a load or a save. It is longer than a
 // database takes for any query that a user waits for.
 const defaultTimeout = time.Minute
 
+// fail records err unless an earlier option has failed.
 func (c *config) fail(err error) {
 	if c.err == nil {
 		c.err = err
 	}
 }
 
+// function returns f, and records an error if it is nil. In an interface, a nil function is not nil,
+// so the caller passes isNil.
 func (c *config) function(option string, f any, isNil bool) any {
 	if isNil {
 		c.fail(cache.Errorf("lru: function of %s is nil", option))
@@ -207,24 +214,31 @@ func newSharedConfig(capacity int, opts []Option) (config, error) {
 	return c, err
 }
 
-// typedConfig checks that the functions of o have these types.
+// typedConfig converts o for a cache of K and V, and checks that the user's functions have these types.
 func typedConfig[K comparable, V any](o *config) (cache.Config[K, V], error) {
 	c := cache.Config[K, V]{Options: o.base}
-	c.TTL, c.Jitter, c.Sliding = o.ttl, o.jitter, o.sliding
+	c.TTL = o.ttl
+	c.Jitter = o.jitter
+	c.Sliding = o.sliding
+
 	var onEvict func(K, V, Reason)
-	err := cmp.Or(typed(&c.Weigher, o.weigher, "WithWeigher"), typed(&onEvict, o.onEvict, "WithOnEvict"),
-		typed(&c.Hasher, o.hashing, "WithHasher"), typed(&c.Expiry, o.expiry, "WithExpiry"))
+	err := cmp.Or(
+		typed(&c.Weigher, o.weigher, "WithWeigher"),
+		typed(&onEvict, o.onEvict, "WithOnEvict"),
+		typed(&c.Hasher, o.hashing, "WithHasher"),
+		typed(&c.Expiry, o.expiry, "WithExpiry"),
+	)
 	if onEvict != nil {
 		c.OnEvict = func(key K, value V, why cache.Reason) { onEvict(key, value, Reason(why)) }
 	}
 	return c, err
 }
 
-// loaderConfig returns the configuration for loads with that timeout, or 0 for the default.
+// loaderConfig returns the configuration for loads. A timeout of 0 selects the default.
 func loaderConfig[K comparable](o *config, timeout time.Duration) loading.Config[K] {
 	timeout = cmp.Or(timeout, defaultTimeout)
 	c := loading.Config[K]{LoadTimeout: timeout, CallbackTimeout: timeout, Observer: o.observer, PanicError: panicError}
-	if timeout == NoTimeout { // which is said of loads, not of callbacks
+	if timeout == NoTimeout { // callbacks keep a limit even if loads have none
 		c.CallbackTimeout = defaultTimeout
 	}
 	return c

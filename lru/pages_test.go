@@ -30,8 +30,8 @@ func TestPages(t *testing.T) {
 		t.Run(p.String(), func(t *testing.T) { play(t, p, 300, 5000, func(i int) int { return i }, nil) })
 	}
 	for name, opts := range map[string][]lru.Option{
-		"plain":                 nil,
-		"weights and lifetimes": {lru.WithWeigher(func(k string, _ int) uint32 { return uint32(len(k)) }), lru.WithTTL(time.Hour), lru.WithSliding()},
+		"plain":            nil,
+		"weights and TTLs": {lru.WithWeigher(func(k string, _ int) uint32 { return uint32(len(k)) }), lru.WithTTL(time.Hour), lru.WithSliding()},
 	} {
 		for _, p := range policies {
 			t.Run(name+" "+p.String(), func(t *testing.T) {
@@ -54,7 +54,7 @@ func TestPages(t *testing.T) {
 				check(t, c)
 
 				copied := must(lru.New[string, int](9000, append(opts, lru.WithPolicy(p))...))
-				_, err := copied.ReadFrom(bytes.NewReader(imageOf(t, c)))
+				_, err := copied.ReadFrom(bytes.NewReader(encodingOf(t, c)))
 				require.NoError(t, err)
 				assert.Equal(t, keysOf(c.All()), keysOf(copied.All()))
 				check(t, copied)
@@ -63,9 +63,9 @@ func TestPages(t *testing.T) {
 	}
 }
 
-// The first lifetime in a large cache allocates no deadlines for the other entries, and all entries
+// The first TTL in a large cache allocates no deadlines for the other entries, and all entries
 // continue to live.
-func TestFirstLifetimeInPages(t *testing.T) {
+func TestFirstTTLInPages(t *testing.T) {
 	growByPages(t)
 	c := must(lru.New[int, int](20_000))
 	for i := range 20_000 {
@@ -89,15 +89,15 @@ func TestGrowthAllocatesInSteps(t *testing.T) {
 	testkit.NotUnderInvariants(t)
 	type value [30]uint64
 	for _, c := range []cache[uint64, value]{must(lru.New[uint64, value](1 << 19)), must(lru.NewConcurrent[uint64, value](1<<19, lru.WithShards(1)))} {
-		most, before := uint64(0), allocated()
+		maxBytes, before := uint64(0), allocated()
 		for i := range uint64(1 << 18) {
 			c.Set(i, value{})
 			if i%256 == 0 {
 				now := allocated()
-				most, before = max(most, now-before), now
+				maxBytes, before = max(maxBytes, now-before), now
 			}
 		}
-		assert.Less(t, most, uint64(16<<20), "bytes for 256 insertions; all nodes together have 64 MiB")
+		assert.Less(t, maxBytes, uint64(16<<20), "bytes for 256 insertions; all nodes together have 64 MiB")
 		check(t, c)
 	}
 }

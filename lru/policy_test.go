@@ -21,7 +21,8 @@ func requests(n, capacity int) []uint64 {
 	r := rand.New(rand.NewPCG(uint64(capacity), 3))
 	keys := make([]uint64, 0, n)
 	for scan := uint64(1 << 32); len(keys) < n; {
-		switch shift := uint64(len(keys) * 4 / n * capacity); r.IntN(3 * capacity) {
+		shift := uint64(len(keys) * 4 / n * capacity)
+		switch r.IntN(3 * capacity) {
 		case 0:
 			for range 2 * capacity {
 				scan++
@@ -83,8 +84,8 @@ func TestPoliciesDecideAsTheirDefinitions(t *testing.T) {
 func TestPoliciesMatchTwin(t *testing.T) {
 	testkit.NotUnderRace(t)
 	number := func(i int) int { return i }
-	weights := func(most int) func(int, int) uint32 {
-		return func(_, v int) uint32 { return uint32(v % most) }
+	weights := func(maxWeight int) func(int, int) uint32 {
+		return func(_, v int) uint32 { return uint32(v % maxWeight) }
 	}
 	for _, p := range policies[1:] { // LRU has tests of its own
 		t.Run(p.String(), func(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// timedCache has the methods of a Cache, a Concurrent or a Backed that concern lifetimes.
+// timedCache has the methods of a Cache, a Concurrent or a Backed that concern TTLs.
 type timedCache struct {
 	set    func(key, value int, ttl time.Duration)
 	update func(key int, f func(int, bool) (int, bool))
@@ -23,9 +23,10 @@ type timedCache struct {
 }
 
 // timedCaches returns a cache of each type, and a Backed for each way in which it keeps
-// lifetimes.
+// TTLs.
 func timedCaches(t *testing.T, opts ...lru.Option) map[string]timedCache {
-	alone, shared := must(lru.New[int, int](100, opts...)), must(lru.NewConcurrent[int, int](100, opts...))
+	alone := must(lru.New[int, int](100, opts...))
+	shared := must(lru.NewConcurrent[int, int](100, opts...))
 	all := map[string]timedCache{
 		"Cache": {
 			func(key, value int, ttl time.Duration) { alone.SetWithTTL(key, value, ttl) },
@@ -65,8 +66,8 @@ func timedCaches(t *testing.T, opts ...lru.Option) map[string]timedCache {
 
 const forever = time.Duration(1<<63 - 1)
 
-// An entry keeps its own lifetime when its value is updated. Renew gives it another one.
-func TestLifetimesOfTheirOwn(t *testing.T) {
+// An entry keeps its own TTL when its value is updated. Renew gives it another one.
+func TestTTLsOfTheirOwn(t *testing.T) {
 	for usual, opts := range map[time.Duration][]lru.Option{forever: nil, time.Hour: {lru.WithTTL(time.Hour)}} {
 		synctest.Test(t, func(t *testing.T) {
 			for name, c := range timedCaches(t, opts...) {
@@ -110,8 +111,8 @@ func TestLifetimesOfTheirOwn(t *testing.T) {
 	}
 }
 
-// With WithSliding a hit restarts the lifetime that the entry has, also after an Update.
-func TestSlidingLifetimesOfTheirOwn(t *testing.T) {
+// With WithSliding a hit restarts the TTL that the entry has, also after an Update.
+func TestSlidingTTLsOfTheirOwn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := must(lru.NewConcurrent[int, int](100, lru.WithTTL(time.Hour), lru.WithSliding()))
 		c.SetWithTTL(1, 1, time.Minute)
@@ -129,7 +130,7 @@ func TestSlidingLifetimesOfTheirOwn(t *testing.T) {
 	})
 }
 
-// tokens is a Store whose values have lifetimes of their own.
+// tokens is a Store whose values have TTLs of their own.
 type tokens struct {
 	*shelf
 	ttl func(key int) time.Duration
@@ -140,7 +141,7 @@ func (s tokens) LoadWithTTL(ctx context.Context, key int) (int, time.Duration, e
 	return v, s.ttl(key), err
 }
 
-func TestLoadersChooseLifetimes(t *testing.T) {
+func TestLoadersChooseTTLs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ttls := []time.Duration{0, time.Minute, -1}
 		s := tokens{newShelf(t, map[int]int{0: 1, 1: 1, 2: 1}), func(key int) time.Duration { return ttls[key] }}
@@ -164,9 +165,9 @@ func TestLoadersChooseLifetimes(t *testing.T) {
 	})
 }
 
-// A Backed can be saved and restored. ReadFromAged subtracts the age of the image from
-// the lifetimes.
-func TestBackedImages(t *testing.T) {
+// A Backed can be saved and restored. ReadFromAged subtracts the age of the encoding from
+// the TTLs.
+func TestBackedEncodings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newShelf(t, map[int]int{1: 10, 2: 20, 3: 30})
 		b := lru.Backing[int]{Writes: lru.WriteBehind, FlushInterval: time.Hour, NegativeTTL: time.Hour}
@@ -177,10 +178,10 @@ func TestBackedImages(t *testing.T) {
 		require.NoError(t, c.SetWithTTL(bg, 4, 40, time.Minute))
 		require.NoError(t, c.Flush(bg))
 		require.NoError(t, c.Set(bg, 3, 31))
-		var image bytes.Buffer
-		n, err := c.WriteTo(&image)
+		var encoded bytes.Buffer
+		n, err := c.WriteTo(&encoded)
 		require.NoError(t, err)
-		assert.EqualValues(t, image.Len(), n)
+		assert.EqualValues(t, encoded.Len(), n)
 		snap := c.Snapshot()
 		check(t, snap)
 		assert.Equal(t, 3, snap.Len(), "neither the unsaved value nor the absent one")
@@ -197,7 +198,7 @@ func TestBackedImages(t *testing.T) {
 				"Backed":     newBacked(t, 100, s, b, lru.WithTTL(time.Hour)),
 			}
 			for name, d := range read {
-				_, err := d.ReadFromAged(bytes.NewReader(image.Bytes()), age)
+				_, err := d.ReadFromAged(bytes.NewReader(encoded.Bytes()), age)
 				require.NoError(t, err)
 				assert.Equal(t, len(want), d.Len(), "%s after %v", name, age)
 				for _, key := range want {
@@ -205,15 +206,15 @@ func TestBackedImages(t *testing.T) {
 					assert.True(t, ok, name)
 					assert.Equal(t, map[bool]time.Duration{true: time.Minute, false: time.Hour}[key == 4]-age, left, name)
 				}
-				_, err = d.ReadFromAged(bytes.NewReader(image.Bytes()), -1)
-				assert.EqualError(t, err, "lru: age of an image is -1ns, want at least 0")
+				_, err = d.ReadFromAged(bytes.NewReader(encoded.Bytes()), -1)
+				assert.EqualError(t, err, "lru: age of an encoding is -1ns, want at least 0")
 			}
 		}
 	})
 }
 
 // A restored value is served, and refreshed in the background if the cache has
-// RefreshAhead. An unsaved write is newer than any image, so ReadFrom does not replace
+// RefreshAhead. An unsaved write is newer than any encoding, so ReadFrom does not replace
 // it.
 func TestBackedReadFrom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -221,8 +222,8 @@ func TestBackedReadFrom(t *testing.T) {
 		old := newBacked(t, 100, s, lru.Backing[int]{})
 		wants(t, old, 1, 10)
 		wants(t, old, 2, 20)
-		var image bytes.Buffer
-		_, err := old.WriteTo(&image)
+		var encoded bytes.Buffer
+		_, err := old.WriteTo(&encoded)
 		require.NoError(t, err)
 		s.put(1, 11)
 		c := newBacked(t, 100, s, lru.Backing[int]{Writes: lru.WriteBehind, FlushInterval: time.Hour, RefreshAhead: time.Minute}, lru.WithTTL(time.Hour))
@@ -230,7 +231,7 @@ func TestBackedReadFrom(t *testing.T) {
 		require.NoError(t, c.Set(bg, 3, 31))
 		require.NoError(t, c.Flush(bg))
 		require.NoError(t, c.Set(bg, 2, 22))
-		_, err = c.ReadFrom(&image)
+		_, err = c.ReadFrom(&encoded)
 		require.NoError(t, err)
 		wants(t, c, 1, 10)
 		synctest.Wait()
@@ -246,7 +247,7 @@ func TestBackedReadFrom(t *testing.T) {
 	})
 }
 
-// If the value changes while WithExpiry's function calculates the lifetime for Renew, the new
+// If the value changes while WithExpiry's function calculates the TTL for Renew, the new
 // value gets its own.
 func TestRenewOfAValueThatChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -119,7 +119,8 @@ func (s *lfuSim[K]) set(k K) { s.hit(k) }
 
 func (s *lfuSim[K]) remove(k K) {
 	i := slices.Index(s.keys, k)
-	s.keys, s.counts = slices.Delete(s.keys, i, i+1), slices.Delete(s.counts, i, i+1)
+	s.keys = slices.Delete(s.keys, i, i+1)
+	s.counts = slices.Delete(s.counts, i, i+1)
 }
 
 func (s *lfuSim[K]) order() []K {

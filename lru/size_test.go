@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// mostLinked is how many bytes a Cache may add to a small program.
-const mostLinked = 250_000
+// maxLinked is how many bytes a Cache may add to a small program.
+const maxLinked = 250_000
 
 // A program that only needs a small cache should not become much larger by it. The size
 // depends on the platform, so only one is tested.
@@ -47,13 +47,14 @@ func main() {
 `)
 	t.Logf("a cache adds %d bytes", cached-plain)
 	assert.Greater(t, cached, plain)
-	assert.Less(t, cached-plain, int64(mostLinked))
+	assert.Less(t, cached-plain, int64(maxLinked))
 }
 
 func linkedSize(t *testing.T, source string) int64 {
 	t.Helper()
 	dir := t.TempDir()
-	file, program := filepath.Join(dir, "main.go"), filepath.Join(dir, "program")
+	file := filepath.Join(dir, "main.go")
+	program := filepath.Join(dir, "program")
 	require.NoError(t, os.WriteFile(file, []byte(source), 0o600))
 	cmd := exec.Command("go", "build", "-ldflags=-s -w", "-o", program, file)
 	cmd.Env = append(os.Environ(), "GOWORK=off", "CGO_ENABLED=0")

@@ -13,9 +13,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The image of a Concurrent, which is written without making a Cache first, is that of its Snapshot:
-// the same entries in the same order, with their lifetimes. Some entries are pinned.
-func TestImageOfShardsIsThatOfTheSnapshot(t *testing.T) {
+// The encoding of a Concurrent, which is written without making a Cache first, is that of its Snapshot:
+// the same entries in the same order, with their TTLs. Some entries are pinned.
+func TestEncodingOfShardsIsThatOfTheSnapshot(t *testing.T) {
 	testkit.NotUnderRace(t)
 	for _, p := range policies {
 		for _, timed := range []bool{false, true} {
@@ -36,12 +36,12 @@ func TestImageOfShardsIsThatOfTheSnapshot(t *testing.T) {
 					}
 					time.Sleep(5 * time.Minute)
 					snap := c.Snapshot()
-					image := imageOf(t, c)
+					encoded := encodingOf(t, c)
 					if p != lru.Adaptive { // its numbers of uses are estimates
-						require.Equal(t, imageOf(t, snap), image)
+						require.Equal(t, encodingOf(t, snap), encoded)
 					}
 					read := must(lru.New[int, int](1000, lru.WithPolicy(p), options[2]))
-					_, err := read.ReadFrom(bytes.NewReader(image))
+					_, err := read.ReadFrom(bytes.NewReader(encoded))
 					require.NoError(t, err)
 					assert.Equal(t, keysOf(snap.All()), keysOf(read.All()))
 					for k := range snap.All() {

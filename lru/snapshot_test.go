@@ -20,7 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func imageOf(t testing.TB, c io.WriterTo) []byte {
+func encodingOf(t testing.TB, c io.WriterTo) []byte {
 	t.Helper()
 	var b bytes.Buffer
 	n, err := c.WriteTo(&b)
@@ -29,18 +29,18 @@ func imageOf(t testing.TB, c io.WriterTo) []byte {
 	return b.Bytes()
 }
 
-func restored[K comparable, V any](t testing.TB, image []byte, c *lru.Cache[K, V]) *lru.Cache[K, V] {
+func restored[K comparable, V any](t testing.TB, encoded []byte, c *lru.Cache[K, V]) *lru.Cache[K, V] {
 	t.Helper()
-	n, err := c.ReadFrom(iotest.HalfReader(bytes.NewReader(append(bytes.Clone(image), "more"...))))
+	n, err := c.ReadFrom(iotest.HalfReader(bytes.NewReader(append(bytes.Clone(encoded), "more"...))))
 	require.NoError(t, err)
-	require.EqualValues(t, len(image), n, "one image and no more")
+	require.EqualValues(t, len(encoded), n, "one encoding and no more")
 	require.NoError(t, lru.Check(c))
 	return c
 }
 
-// A restored cache has the same entries in the same order, writes the same image, and
-// makes the same decisions as the cache that wrote the image.
-func TestImagesRestoreCaches(t *testing.T) {
+// A restored cache has the same entries in the same order, writes the same encoding, and
+// makes the same decisions as the cache that wrote the encoding.
+func TestEncodingsRestoreCaches(t *testing.T) {
 	const capacity = 60
 	weigh := lru.WithWeigher(func(_, v uint64) uint32 { return uint32(v % 4) }) // some are pinned
 	for _, p := range policies {
@@ -53,16 +53,16 @@ func TestImagesRestoreCaches(t *testing.T) {
 				for i, k := range keys[:2000] {
 					c.GetOrSet(k, uint64(i))
 				}
-				image := imageOf(t, c)
-				d := restored(t, image, must(lru.New[uint64, uint64](capacity, opts...)))
+				encoded := encodingOf(t, c)
+				d := restored(t, encoded, must(lru.New[uint64, uint64](capacity, opts...)))
 				if p != lru.Adaptive { // its sketch shares counters among other keys in each cache
-					assert.Equal(t, image, imageOf(t, d), "read, then written, is the same")
+					assert.Equal(t, encoded, encodingOf(t, d), "read, then written, is the same")
 				}
 				assert.Equal(t, keysOf(c.All()), keysOf(d.All()))
 				assert.Equal(t, keysOf(c.Backward()), keysOf(d.Backward()))
 				assert.Equal(t, c.Weight(), d.Weight())
 				if p == lru.Random || p == lru.S3FIFO || p == lru.Adaptive {
-					// The random numbers and the evicted keys are not in the image, so
+					// The random numbers and the evicted keys are not in the encoding, so
 					// the decisions differ.
 					return
 				}
@@ -82,7 +82,7 @@ func TestImagesRestoreCaches(t *testing.T) {
 	}
 }
 
-func TestImagesKeepLifetimes(t *testing.T) {
+func TestEncodingsKeepTTLs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, opts := range [][]lru.Option{nil, {lru.WithSliding()}} {
 			c := must(lru.New[string, int](10, opts...))
@@ -91,17 +91,17 @@ func TestImagesKeepLifetimes(t *testing.T) {
 			c.SetWithTTL("minute", 3, time.Minute)
 			c.SetWithTTL("gone", 4, time.Second)
 			time.Sleep(30 * time.Second)
-			image := imageOf(t, c)
-			time.Sleep(24 * time.Hour) // time that passes before the image is read does not count
+			encoded := encodingOf(t, c)
+			time.Sleep(24 * time.Hour) // time that passes before the encoding is read does not count
 
-			d := restored(t, image, must(lru.New[string, int](10, append(opts, lru.WithTTL(5*time.Hour))...)))
+			d := restored(t, encoded, must(lru.New[string, int](10, append(opts, lru.WithTTL(5*time.Hour))...)))
 			assert.Equal(t, []string{"never", "hour", "minute"}, keysOf(d.All()))
 			for k, want := range map[string]time.Duration{"never": math.MaxInt64, "hour": time.Hour - 30*time.Second, "minute": 30 * time.Second} {
 				got, ok := d.TTL(k)
 				assert.True(t, ok)
 				assert.Equal(t, want, got, k)
 			}
-			assert.Equal(t, image, imageOf(t, d))
+			assert.Equal(t, encoded, encodingOf(t, d))
 			_, ok := d.Get("minute")
 			assert.True(t, ok)
 			if opts != nil {
@@ -113,7 +113,7 @@ func TestImagesKeepLifetimes(t *testing.T) {
 			check(t, d)
 		}
 
-		// Lifetimes are also kept if most entries do not fit and the cache then frees
+		// TTLs are also kept if most entries do not fit and the cache then frees
 		// their memory.
 		long := must(lru.New[int, int](1000))
 		long.SetWithTTL(0, 0, time.Hour)
@@ -121,7 +121,7 @@ func TestImagesKeepLifetimes(t *testing.T) {
 			long.SetWithTTL(i, i, time.Duration(i%2)*time.Hour)
 		}
 		for _, opts := range [][]lru.Option{{lru.WithTTL(time.Minute)}, {lru.WithTTL(time.Minute), lru.WithSliding()}} {
-			short := restored(t, imageOf(t, long), must(lru.New[int, int](10, opts...)))
+			short := restored(t, encodingOf(t, long), must(lru.New[int, int](10, opts...)))
 			left, ok := short.TTL(999)
 			assert.True(t, ok && left == time.Hour)
 			left, ok = short.TTL(998)
@@ -130,9 +130,9 @@ func TestImagesKeepLifetimes(t *testing.T) {
 		}
 
 		plain := digits()
-		image := imageOf(t, plain)
-		d := restored(t, image, must(lru.New[int, int](10, lru.WithExpiry(func(k, _ int) time.Duration { return time.Duration(k-3) * time.Hour }))))
-		assert.Equal(t, []int{3, 4, 5, 6, 7, 8, 9}, keysOf(d.All()), "lifetimes begin where the image has none")
+		encoded := encodingOf(t, plain)
+		d := restored(t, encoded, must(lru.New[int, int](10, lru.WithExpiry(func(k, _ int) time.Duration { return time.Duration(k-3) * time.Hour }))))
+		assert.Equal(t, []int{3, 4, 5, 6, 7, 8, 9}, keysOf(d.All()), "TTLs begin where the encoding has none")
 		left, ok := d.TTL(5)
 		assert.True(t, ok && left == 2*time.Hour)
 		check(t, d)
@@ -140,7 +140,7 @@ func TestImagesKeepLifetimes(t *testing.T) {
 }
 
 // The receiver keeps its own capacity and policy.
-func TestImagesOfOtherCaches(t *testing.T) {
+func TestEncodingsOfOtherCaches(t *testing.T) {
 	c := must(lru.New[int, int](100, lru.WithPolicy(lru.LFU)))
 	for k := range 100 {
 		c.Set(k, k)
@@ -148,26 +148,26 @@ func TestImagesOfOtherCaches(t *testing.T) {
 			c.Get(k)
 		}
 	}
-	image := imageOf(t, c)
-	smaller := restored(t, image, must(lru.New[int, int](14, lru.WithPolicy(lru.LFU))))
+	encoded := encodingOf(t, c)
+	smaller := restored(t, encoded, must(lru.New[int, int](14, lru.WithPolicy(lru.LFU))))
 	assert.Equal(t, keysOf(c.All())[86:], keysOf(smaller.All()), "keeps what it would evict last")
 	assert.Equal(t, 14, smaller.Cap())
-	used := liveBytesEach(func() any { return restored(t, image, must(lru.New[int, int](14, lru.WithPolicy(lru.LFU)))) })
+	used := liveBytesEach(func() any { return restored(t, encoded, must(lru.New[int, int](14, lru.WithPolicy(lru.LFU)))) })
 	assert.Less(t, used, uint64(3<<10), "memory is that of a small cache")
 
-	other := restored(t, image, must(lru.New[int, int](14, lru.WithPolicy(lru.LRU))))
+	other := restored(t, encoded, must(lru.New[int, int](14, lru.WithPolicy(lru.LRU))))
 	assert.Equal(t, keysOf(c.All())[86:], keysOf(other.All()), "enter in their order")
-	oldest := restored(t, image, must(lru.New[int, int](14, lru.WithPolicy(lru.LIFO))))
+	oldest := restored(t, encoded, must(lru.New[int, int](14, lru.WithPolicy(lru.LIFO))))
 	assert.Equal(t, keysOf(c.All())[:14], keysOf(oldest.All()))
 	for _, p := range policies {
-		d := restored(t, image, must(lru.New[int, int](1000, lru.WithPolicy(p), lru.WithTTL(time.Hour))))
+		d := restored(t, encoded, must(lru.New[int, int](1000, lru.WithPolicy(p), lru.WithTTL(time.Hour))))
 		assert.Equal(t, 100, d.Len())
-		restored(t, imageOf(t, d), must(lru.New[int, int](5, lru.WithPolicy(lru.S3FIFO))))
+		restored(t, encodingOf(t, d), must(lru.New[int, int](5, lru.WithPolicy(lru.S3FIFO))))
 	}
 
 	var zero lru.Cache[int, int]
-	restored(t, image, &zero)
-	assert.Equal(t, image, imageOf(t, &zero), "a zero Cache takes capacity and policy")
+	restored(t, encoded, &zero)
+	assert.Equal(t, encoded, encodingOf(t, &zero), "a zero Cache takes capacity and policy")
 	assert.True(t, zero.Set(1000, 1))
 	assert.Equal(t, 100, zero.Len())
 	check(t, &zero)
@@ -175,12 +175,12 @@ func TestImagesOfOtherCaches(t *testing.T) {
 	weighted := must(lru.New[int, int](100, lru.WithWeigher(func(int, int) uint32 { return 10 })))
 	weighted.Set(1, 1)
 	var none lru.Cache[int, int]
-	_, err := none.ReadFrom(bytes.NewReader(imageOf(t, weighted)))
+	_, err := none.ReadFrom(bytes.NewReader(encodingOf(t, weighted)))
 	assert.ErrorIs(t, err, lru.ErrIncompatible)
 	assert.Zero(t, none.Cap())
-	assert.Equal(t, uint64(100), restored(t, image, weighted).Weight())
+	assert.Equal(t, uint64(100), restored(t, encoded, weighted).Weight())
 	assert.Equal(t, 10, weighted.Len(), "its own weigher counts")
-	restored(t, imageOf(t, weighted), digits())
+	restored(t, encodingOf(t, weighted), digits())
 }
 
 func TestReadFromReplaces(t *testing.T) {
@@ -191,7 +191,7 @@ func TestReadFromReplaces(t *testing.T) {
 	c.Get(50)
 	stats := c.Stats()
 	for range c.All() {
-		restored2(t, imageOf(t, digits()), c) // this ends the loop
+		restored2(t, encodingOf(t, digits()), c) // this ends the loop
 	}
 	assert.Equal(t, []string{"51 cleared", "50 cleared"}, log)
 	assert.Equal(t, []int{7, 8, 9}, keysOf(c.All()))
@@ -201,18 +201,18 @@ func TestReadFromReplaces(t *testing.T) {
 
 // restored2 is restored for use in a loop, where Check would report an unfinished
 // iteration.
-// Two goroutines may read images into the same zero Concurrent. The image that is complete last stays.
+// Two goroutines may read encodings into the same zero Concurrent. The encoding that is complete last stays.
 func TestReadFromMeetsReadFrom(t *testing.T) {
-	image := func(key int) []byte {
+	encoded := func(key int) []byte {
 		c := must(lru.NewConcurrent[int, int](100))
 		c.Set(key, key)
-		return imageOf(t, c)
+		return encodingOf(t, c)
 	}
 	var c lru.Concurrent[int, int]
-	last := bytes.NewReader(image(2))
+	last := bytes.NewReader(encoded(2))
 	_, err := c.ReadFrom(readerFunc(func(b []byte) (int, error) {
 		if c.Len() == 0 {
-			_, err := c.ReadFrom(bytes.NewReader(image(1)))
+			_, err := c.ReadFrom(bytes.NewReader(encoded(1)))
 			require.NoError(t, err)
 		}
 		return last.Read(b)
@@ -225,12 +225,12 @@ type readerFunc func(b []byte) (int, error)
 
 func (f readerFunc) Read(b []byte) (int, error) { return f(b) }
 
-func restored2(t *testing.T, image []byte, c *lru.Cache[int, int]) {
-	_, err := c.ReadFrom(bytes.NewReader(image))
+func restored2(t *testing.T, encoded []byte, c *lru.Cache[int, int]) {
+	_, err := c.ReadFrom(bytes.NewReader(encoded))
 	require.NoError(t, err)
 }
 
-func TestImageOfStrings(t *testing.T) {
+func TestEncodingOfStrings(t *testing.T) {
 	c := must(lru.New[string, string](10))
 	for _, v := range []string{"a", "bc", ""} {
 		c.Set("key of "+v, v)
@@ -241,17 +241,17 @@ func TestImageOfStrings(t *testing.T) {
 func sameAfter[K comparable, V any](t *testing.T, c *lru.Cache[K, V]) {
 	t.Helper()
 	var d lru.Cache[K, V]
-	image := imageOf(t, c)
-	restored(t, image, &d)
+	encoded := encodingOf(t, c)
+	restored(t, encoded, &d)
 	assert.Equal(t, keysOf(c.All()), keysOf(d.All()))
 	for k, v := range c.All() {
 		got, _ := d.Peek(k)
 		assert.Equal(t, v, got)
 	}
-	assert.Equal(t, image, imageOf(t, &d))
+	assert.Equal(t, encoded, encodingOf(t, &d))
 }
 
-func TestTypesWithoutImages(t *testing.T) {
+func TestTypesWithoutEncodings(t *testing.T) {
 	var out bytes.Buffer
 	c := must(lru.New[float64, whole](1))
 	_, err := c.WriteTo(&out)
@@ -260,14 +260,14 @@ func TestTypesWithoutImages(t *testing.T) {
 	assert.EqualError(t, err, "lru: zero Cache has nothing to encode, make one with New")
 	assert.Zero(t, out.Len(), "an error before the first byte")
 
-	_, err = c.ReadFrom(bytes.NewReader(imageOf(t, digits())))
+	_, err = c.ReadFrom(bytes.NewReader(encodingOf(t, digits())))
 	assert.ErrorContains(t, err, "lru: type of values is lru_test.whole, want")
 	for _, c := range []io.ReaderFrom{must(lru.New[string, int](1)), must(lru.New[string, string](1))} {
-		_, err := c.ReadFrom(bytes.NewReader(imageOf(t, digits())))
+		_, err := c.ReadFrom(bytes.NewReader(encodingOf(t, digits())))
 		assert.ErrorIs(t, err, lru.ErrIncompatible)
 	}
-	_, err = must(lru.New[string, int](1)).ReadFrom(bytes.NewReader(imageOf(t, digits())))
-	assert.EqualError(t, err, "lru: incompatible: image is of int64 to int64, cache of string to int64")
+	_, err = must(lru.New[string, int](1)).ReadFrom(bytes.NewReader(encodingOf(t, digits())))
+	assert.EqualError(t, err, "lru: incompatible: encoding is of int64 to int64, cache of string to int64")
 }
 
 func TestWriteToReportsTheWriter(t *testing.T) {
@@ -296,7 +296,7 @@ func (w *narrow) Write(b []byte) (int, error) {
 	return n, nil
 }
 
-// goldens returns the caches whose images are in testdata.
+// goldens returns the caches whose encodings are in testdata.
 func goldens(t testing.TB) map[string]*lru.Cache[string, uint32] {
 	m := map[string]*lru.Cache[string, uint32]{"empty": must(lru.New[string, uint32](7))}
 	for _, p := range policies {
@@ -317,16 +317,16 @@ func goldens(t testing.TB) map[string]*lru.Cache[string, uint32] {
 	return m
 }
 
-func TestGoldenImages(t *testing.T) {
+func TestGoldenEncodings(t *testing.T) {
 	for name, c := range goldens(t) {
 		t.Run(name, func(t *testing.T) {
-			image := imageOf(t, c)
-			testkit.Golden(t, "testdata/v0/"+name+".bin", image)
+			encoded := encodingOf(t, c)
+			testkit.Golden(t, "testdata/v0/"+name+".bin", encoded)
 			d := must(lru.New[string, uint32](max(5, c.Cap())))
 			if name != "weighted" {
 				d = new(lru.Cache[string, uint32])
 			}
-			restored(t, image, d)
+			restored(t, encoded, d)
 			assert.Equal(t, keysOf(c.All()), keysOf(d.All()))
 		})
 	}
@@ -335,11 +335,11 @@ func TestGoldenImages(t *testing.T) {
 		c.Set("a", 1)
 		time.Sleep(time.Minute)
 		c.SetWithTTL("b", 2, time.Second)
-		testkit.Golden(t, "testdata/v0/lifetimes.bin", imageOf(t, c))
+		testkit.Golden(t, "testdata/v0/lifetimes.bin", encodingOf(t, c))
 	})
 }
 
-// Entries that expire while ReadFrom works do not make it refuse the image.
+// Entries that expire while ReadFrom works do not make it refuse the encoding.
 func TestReadFromOfWhatExpiresMeanwhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := must(lru.New[int, int](500))
@@ -349,31 +349,31 @@ func TestReadFromOfWhatExpiresMeanwhile(t *testing.T) {
 				all.SetWithTTL(i, i, 100*time.Millisecond)
 			}
 		}
-		image := imageOf(t, all)
+		encoded := encodingOf(t, all)
 		few := must(lru.New[int, int](10, lru.WithHasher(func(key int) uint64 {
 			time.Sleep(time.Millisecond)
 			return uint64(key)
 		})))
-		must(few.ReadFrom(bytes.NewReader(image)))
+		must(few.ReadFrom(bytes.NewReader(encoded)))
 		assert.Equal(t, 5, few.DeleteExpired())
 		assert.Equal(t, []int{490, 491, 492, 493, 494}, keysOf(few.All()))
 		check(t, few)
 	})
 }
 
-// ReadFrom continues in the mode of Adaptive in which the image was written.
+// ReadFrom continues in the mode of Adaptive in which the encoding was written.
 func TestReadFromKeepsTheMode(t *testing.T) {
 	const entries, start, size, keepFrequent = 100, 8 + 5*8 + 8, 17, 1
 	c := must(lru.New[uint64, uint64](entries, lru.WithPolicy(lru.Adaptive)))
 	for i := range uint64(entries) {
 		c.Set(i, i)
 	}
-	image := imageOf(t, c)
-	require.Len(t, image, start+entries*size+8)
+	encoded := encodingOf(t, c)
+	require.Len(t, encoded, start+entries*size+8)
 	for i := range entries { // the last byte of each entry is its note
-		image[start+i*size+16] |= keepFrequent << 2
+		encoded[start+i*size+16] |= keepFrequent << 2
 	}
-	mend(image)
+	mend(encoded)
 	for name, c := range map[string]interface {
 		io.ReaderFrom
 		io.WriterTo
@@ -382,36 +382,36 @@ func TestReadFromKeepsTheMode(t *testing.T) {
 		"Cache":      must(lru.New[uint64, uint64](entries, lru.WithPolicy(lru.Adaptive))),
 		"Concurrent": must(lru.NewConcurrent[uint64, uint64](entries, lru.WithShards(4))),
 	} {
-		must(c.ReadFrom(bytes.NewReader(image)))
+		must(c.ReadFrom(bytes.NewReader(encoded)))
 		for i := range uint64(20) {
 			c.Set(1000+i, i)
 		}
-		again := imageOf(t, c)
+		again := encodingOf(t, c)
 		for at := start + 16; at < len(again)-8; at += size {
 			require.EqualValues(t, keepFrequent, again[at]>>2&3, name)
 		}
 	}
 }
 
-// A count of LFU stays at the highest number that an image can hold.
+// A count of LFU stays at the highest number that an encoding can hold.
 func TestHighestCountOfLFU(t *testing.T) {
 	c := must(lru.New[uint8, uint8](4, lru.WithPolicy(lru.LFU)))
 	for key := range uint8(4) {
 		c.Set(key, key)
 	}
-	image := imageOf(t, c)
+	encoded := encodingOf(t, c)
 	const start = 8 + 5*8
-	payload := slices.Clone(image[start+8 : start+8+2*3]) // the last two of four entries follow
+	payload := slices.Clone(encoded[start+8 : start+8+2*3]) // the last two of four entries follow
 	for key := range uint8(2) {
 		payload = append(payload, 2+key, 2+key)
 		payload = binary.AppendUvarint(payload, math.MaxUint64)
 	}
-	image = binary.LittleEndian.AppendUint64(image[:start], uint64(len(payload)))
-	image = mend(append(append(image, payload...), make([]byte, 8)...))
-	must(c.ReadFrom(bytes.NewReader(image)))
+	encoded = binary.LittleEndian.AppendUint64(encoded[:start], uint64(len(payload)))
+	encoded = mend(append(append(encoded, payload...), make([]byte, 8)...))
+	must(c.ReadFrom(bytes.NewReader(encoded)))
 	assert.Equal(t, []uint8{0, 1, 2, 3}, keysOf(c.All()))
 	c.Get(2)
 	check(t, c)
 	assert.Equal(t, []uint8{0, 1, 2, 3}, keysOf(c.All()))
-	must(c.ReadFrom(bytes.NewReader(imageOf(t, c))))
+	must(c.ReadFrom(bytes.NewReader(encodingOf(t, c))))
 }

@@ -61,13 +61,15 @@ func (s Stats) HitRatioAt(size float64) (ratio float64, ok bool) {
 	if s.Sampled == 0 || !(size >= sizes[0] && size <= sizes[len(sizes)-1]) {
 		return 0, false
 	}
+
 	at := math.Log2(size) - math.Log2(sizes[0]) // an index, because each size is twice the one before
 	k := min(int(at), len(sizes)-2)
-	of := func(k int) float64 { return float64(s.SampledHits[k]) / float64(s.Sampled) }
-	ratio = of(k) + (at-float64(k))*(of(k+1)-of(k))
+	sampled := func(k int) float64 { return float64(s.SampledHits[k]) / float64(s.Sampled) }
+	ratio = sampled(k) + (at-float64(k))*(sampled(k+1)-sampled(k))
+
 	// The sample may have more or fewer hits than all keys have. Assume the same
 	// difference at all sizes.
-	ratio += s.HitRatio() - of(cache.SameSize)
+	ratio += s.HitRatio() - sampled(cache.SameSize)
 	return min(max(ratio, 0), 1), true
 }
 

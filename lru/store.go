@@ -59,7 +59,8 @@ func methodsOf[K comparable, V any](s Store[K, V]) loading.Store[K, V] {
 		m.SaveAll = batches.SaveAll
 	}
 	if expiring, ok := s.(ExpiringStore[K, V]); ok {
-		m.LoadWithTTL, m.LoadAll = expiring.LoadWithTTL, nil // LoadAll returns no lifetimes
+		m.LoadWithTTL = expiring.LoadWithTTL
+		m.LoadAll = nil // LoadAll returns no TTLs
 	}
 	return m
 }

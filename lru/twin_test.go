@@ -15,7 +15,7 @@ type twin[K comparable, V any] struct {
 	capacity uint64
 	weigh    func(K, V) uint32
 	entries  map[K]*twinEntry[V]
-	weight   uint64 // of all entries
+	weight   uint64 // total weight of the entries
 	sim      simulator[K]
 	pinned   []K
 	log      []left[K, V]

@@ -4,6 +4,10 @@
 //
 // Begin with insert in cache_write.go, makeRoom in core.go and the file of a policy, which decide
 // what is evicted. index.go finds entries, and lockfree.go does so without a lock.
+//
+// The tests here cover details of the index and the shards. Everything else is tested through package
+// lru, chiefly by cache_test.go, concurrent_test.go, expiry_test.go, lockfree_test.go, policy_test.go
+// and snapshot*_test.go.
 package cache
 
 import (
@@ -17,23 +21,26 @@ import (
 	"github.com/distkit/distkit/lru/internal/paged"
 )
 
-// Config describes a cache. Package lru has checked it.
+// Config describes a cache. Package lru has validated it.
 type Config[K comparable, V any] struct {
 	Options
-	Lifetimes[K, V]
+	TTLOptions[K, V]
 	Weigher func(K, V) uint32
 	OnEvict func(K, V, Reason)
 	Hasher  func(K) uint64
-	// RunCallbacks, unless it is nil, calls report for the evictions of each change of a Sharded.
-	// report stores the key of the current call of OnEvict in at.
-	RunCallbacks func(report func(at *atomic.Pointer[K]))
+
+	// RunCallbacks, unless it is nil, wraps the calls of OnEvict for each change of a Sharded. It
+	// must call report, which stores each key in current before it passes the key to OnEvict.
+	RunCallbacks func(report func(current *atomic.Pointer[K]))
 }
 
 // Options is the part of a Config that does not depend on the types of keys and values.
 type Options struct {
-	Capacity, Shards int // 0 shards: the default
-	Policy           Choice
-	Stats, Coarse    bool
+	Capacity int
+	Shards   int // 0 selects the default
+	Policy   Choice
+	Stats    bool // set by WithStats
+	Coarse   bool // set by WithCoarseClock
 }
 
 // Cache is a cache for one goroutine, or one shard. It must not be copied after Init.
@@ -42,15 +49,17 @@ type Cache[K comparable, V any] struct {
 	nodes   paged.Array[node[K, V]]
 	hash    hasher[K]
 	weigher func(K, V) uint32
-	expiry  func(K, V) time.Duration    // WithExpiry
-	layout  layout                      // of the nodes, in a shard that is read without its lock
-	view    *atomic.Pointer[view[K, V]] // of that shard; nil before the cache has one
+	ttlFunc func(K, V) time.Duration // the function of WithExpiry, or nil
+
+	// These fields are set only in a shard that is read without its lock.
+	layout layout                      // which words of an entry are pointers
+	view   *atomic.Pointer[view[K, V]] // where publish stores the view; attach sets it
 
 	checks   invariants.Sampler
 	onEvict  func(K, V, Reason)
-	left     []eviction[K, V]
-	reported int // how many of left are reported
-	renewals *renewal[K]
+	evicted  []eviction[K, V] // removed entries that wait for onEvict
+	reported int              // how many of evicted were passed to onEvict already
+	renewals *renewal[K]      // the innermost Renew that waits for ttlFunc, or nil
 }
 
 // Init makes c an empty cache.
@@ -61,12 +70,26 @@ func (c *Cache[K, V]) Init(config Config[K, V]) {
 }
 
 // configure makes c a template: a cache without a capacity and without nodes.
-func (c *Cache[K, V]) configure(o Config[K, V]) {
-	p := o.Policy.policy
-	c.counting, c.Choice, c.queue, c.heads = o.Stats, o.Policy, queueOf(p), p.heads()
-	c.weigher, c.onEvict, c.expiry, c.weighted = o.Weigher, o.OnEvict, o.Expiry, o.Weigher != nil
-	c.life = lifetimes{usual: o.TTL, byValue: o.Expiry != nil, jitter: o.Jitter, sliding: o.Sliding, clock: clock.New(o.Coarse)}
-	c.hash, c.fixedHash = newHasher(o.Hasher), o.Hasher != nil
+func (c *Cache[K, V]) configure(config Config[K, V]) {
+	c.Choice = config.Policy
+	c.queue = queueOf(c.policy)
+	c.heads = c.policy.heads()
+
+	c.counting = config.Stats
+	c.weigher = config.Weigher
+	c.weighted = config.Weigher != nil
+	c.onEvict = config.OnEvict
+	c.ttlFunc = config.Expiry
+	c.ttls = ttlState{
+		defaultTTL: config.TTL,
+		byValue:    config.Expiry != nil,
+		jitter:     config.Jitter,
+		sliding:    config.Sliding,
+		clock:      clock.New(config.Coarse),
+	}
+
+	c.hash = newHasher(config.Hasher)
+	c.fixedHash = config.Hasher != nil
 	c.keepsHashes = !c.hash.repeatable()
 	c.nodeSize = uint32(reflect.TypeFor[node[K, V]]().Size())
 }
@@ -94,8 +117,8 @@ func CheckCapacity(capacity int) error {
 	return nil
 }
 
-// Errorf is like fmt.Errorf without %w. All programs with a cache contain it, and they would
-// be 8 kB larger with fmt.Errorf.
+// Errorf is like fmt.Errorf without %w. Every program with a cache links the callers of Errorf, and
+// fmt.Errorf would make it 8 kB larger.
 func Errorf(format string, args ...any) error { return textError(fmt.Sprintf(format, args...)) }
 
 type textError string
@@ -119,13 +142,14 @@ func (c *Cache[K, V]) hashOf(i uint32) uint32 {
 
 func (c *Cache[K, V]) Hash(key K) uint64 { return c.hash.sum(key) }
 
-// find returns the number of the node of key, or none. It ignores lifetimes.
+// find returns the number of the node of key, or none. It ignores TTLs.
 func (c *Cache[K, V]) find(hash uint32, key K) uint32 {
 	i, _, _ := c.search(hash, key)
 	return i
 }
 
-// search returns the number of the node of key, the node and its group, or none.
+// search returns the number of the node of key, the node itself and the index group that holds it.
+// The number is none if key is absent.
 func (c *Cache[K, V]) search(hash uint32, key K) (uint32, *node[K, V], *group) {
 	for a := &c.table.groups; a.Len() > 0; a = a.old {
 		spread := a.spread(hash)
@@ -137,7 +161,8 @@ func (c *Cache[K, V]) search(hash uint32, key K) (uint32, *node[K, V], *group) {
 					return i, n, g
 				}
 			}
-			if at = a.next(at); overflow(g.control[1], spread) == 0 || at == a.start(spread) {
+			at = a.next(at)
+			if overflow(g.control[1], spread) == 0 || at == a.start(spread) {
 				break
 			}
 		}
@@ -148,10 +173,16 @@ func (c *Cache[K, V]) search(hash uint32, key K) (uint32, *node[K, V], *group) {
 	return none, nil, nil
 }
 
-func (c *Cache[K, V]) Get(key K) (V, bool)                 { return c.get(0, false, key) }
-func (c *Cache[K, V]) GetHashed(h uint64, key K) (V, bool) { return c.get(h, true, key) }
+// Values for the parameter hashed of the methods get.
+const (
+	hashGiven   = true
+	hashMissing = false
+)
 
-// get computes h unless hashed is true. That saves Get a call.
+func (c *Cache[K, V]) Get(key K) (V, bool)                 { return c.get(0, hashMissing, key) }
+func (c *Cache[K, V]) GetHashed(h uint64, key K) (V, bool) { return c.get(h, hashGiven, key) }
+
+// get looks up key. It computes the hash h unless hashed is true, which saves Get a call.
 func (c *Cache[K, V]) get(h uint64, hashed bool, key K) (value V, ok bool) {
 	if invariants.Enabled {
 		defer c.checkInvariants()
@@ -161,14 +192,20 @@ func (c *Cache[K, V]) get(h uint64, hashed bool, key K) (value V, ok bool) {
 	} else if !hashed {
 		h = c.hash.sum(key)
 	}
+
 	hash := c.hash.short(h)
 	i, n, _ := c.search(hash, key)
-	if c.watched && (i == none || c.life.wheel == nil || !c.life.clock.InUse(c.life.wheel.Quiet.Load())) && !c.knownAlive(i) {
-		return c.gotWatched(c.liveOrExpire(i), hash)
+	if c.watched {
+		// While the wheel is quiet, no entry can have expired, and a hit need not read its deadline.
+		w := c.ttls.wheel
+		if (i == none || w == nil || !c.ttls.clock.InUse(w.Quiet.Load())) && !c.knownAlive(i) {
+			return c.finishGet(c.liveOrExpire(i), hash)
+		}
 	}
 	if i == none {
 		return value, false
 	}
+
 	if c.renews {
 		c.renewHit(i, n)
 	} else {
@@ -177,8 +214,8 @@ func (c *Cache[K, V]) get(h uint64, hashed bool, key K) (value V, ok bool) {
 	return n.value, true
 }
 
-// renewHit makes n, which is node i, the newest of list recent. slab.touch does the same for nodes of
-// any size, and takes longer. Hits under LRU spend most of their time here.
+// renewHit makes n, which is node i, the newest of list recent. Hits under LRU spend most of their
+// time here. slab.touch does the same for nodes of any size, but takes longer.
 func (c *Cache[K, V]) renewHit(i uint32, n *node[K, V]) {
 	nodes := &c.nodes
 	head := nodes.At(recent)
@@ -186,6 +223,7 @@ func (c *Cache[K, V]) renewHit(i uint32, n *node[K, V]) {
 	if newest == i {
 		return
 	}
+
 	l := n.link
 	nodes.At(l.older).newer = l.newer
 	nodes.At(l.newer).older = l.older
@@ -197,8 +235,8 @@ func (c *Cache[K, V]) renewHit(i uint32, n *node[K, V]) {
 	head.older = i
 }
 
-// gotWatched answers a Get that found i, which has not expired, or none.
-func (c *Cache[K, V]) gotWatched(i, hash uint32) (value V, ok bool) {
+// finishGet counts and answers a Get that has found the live entry i, or none.
+func (c *Cache[K, V]) finishGet(i, hash uint32) (value V, ok bool) {
 	if i != none {
 		c.access(i, hash)
 		value, ok = c.nodes.At(i).value, true
@@ -208,7 +246,7 @@ func (c *Cache[K, V]) gotWatched(i, hash uint32) (value V, ok bool) {
 	} else if c.counting {
 		c.stats.Misses++
 	}
-	if len(c.left) > 0 && !c.inShard { // expired entries
+	if len(c.evicted) > 0 && !c.inShard { // the Get has removed expired entries
 		c.report()
 	}
 	return value, ok
@@ -220,15 +258,15 @@ func (c *Cache[K, V]) GetAt(now Time, h uint64, key K) (V, bool) {
 	}
 	hash := c.hash.short(h)
 	i := c.find(hash, key)
-	if c.life.wheel != nil {
-		c.life.reads++
+	if c.ttls.wheel != nil {
+		c.ttls.reads++
 		i = c.currentAt(now.at, i)
 	}
-	return c.gotWatched(i, hash)
+	return c.finishGet(i, hash)
 }
 
 func (c *Cache[K, V]) Peek(h uint64, key K) (value V, ok bool) {
-	if i, n, _ := c.search(c.hash.short(h), key); i != none && !c.deadYet(i) {
+	if i, n, _ := c.search(c.hash.short(h), key); i != none && !c.isExpiredNow(i) {
 		return n.value, true
 	}
 	return value, false
@@ -249,7 +287,7 @@ func (c *Cache[K, V]) Resize(capacity int) error {
 	if err := CheckCapacity(capacity); err != nil {
 		return err
 	}
-	c.resize(c.life.clock.Now(), uint64(capacity))
+	c.resize(c.ttls.clock.Now(), uint64(capacity))
 	c.report()
 	return nil
 }

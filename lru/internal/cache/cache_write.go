@@ -12,10 +12,11 @@ func (c *Cache[K, V]) SetHashed(h uint64, key K, value V) bool {
 	if invariants.Enabled {
 		defer c.checkInvariants()
 	}
-	if c.capacity == 0 || c.weighted || c.onEvict != nil || c.life.timed() {
-		return c.set(Time{}, h, key, value, 0, false)
+	if c.capacity == 0 || c.weighted || c.onEvict != nil || c.ttls.timed() {
+		return c.set(Time{}, h, key, value, 0, restartTTL)
 	}
-	// Without lifetimes, weights and a callback, most of assign has nothing to do.
+
+	// Without TTLs, weights and a callback, most of assign has nothing to do.
 	hash := c.hash.short(h)
 	switch i, n, _ := c.search(hash, key); {
 	case i != none:
@@ -32,21 +33,28 @@ func (c *Cache[K, V]) SetHashed(h uint64, key K, value V) bool {
 }
 
 func (c *Cache[K, V]) SetAt(now Time, key K, value V, ttl time.Duration) bool {
-	return c.set(now, c.hash.sum(key), key, value, ttl, false)
+	return c.set(now, c.hash.sum(key), key, value, ttl, restartTTL)
 }
 
-// set is the general form of Set. For updates see EntryMeta.
-func (c *Cache[K, V]) set(at Time, h uint64, key K, value V, ttl time.Duration, updates bool) bool {
+// Values for the parameter keepsTTL of set.
+const (
+	restartTTL = false
+	keepOwnTTL = true
+)
+
+// set is the general form of Set. For keepsTTL, see EntryMeta.
+func (c *Cache[K, V]) set(at Time, h uint64, key K, value V, ttl time.Duration, keepsTTL bool) bool {
 	if invariants.Enabled {
 		defer c.checkInvariants()
 	}
 	c.mustBeMade()
-	if ttl != 0 || c.life.timed() {
-		at.read(&c.life.clock)
+	if ttl != 0 || c.ttls.timed() {
+		at.read(&c.ttls.clock)
 	}
+
 	t := target[K]{key: key, now: at, hash: c.hash.short(h)}
 	c.meta(&t.EntryMeta, key, &value, ttl)
-	t.Updates = updates
+	t.KeepsTTL = keepsTTL
 	c.prepare(&t)
 	t.fits = uint64(t.Weight) <= c.capacity && (t.node != none || !c.crowded())
 	c.assign(&t, &value)
@@ -56,46 +64,48 @@ func (c *Cache[K, V]) set(at Time, h uint64, key K, value V, ttl time.Duration, 
 	return t.fits
 }
 
-// target has all that a write knows besides the value. The steps of the write share it by a pointer,
-// because Go saves and reloads every argument around each call.
+// target holds everything that a write knows besides the value. The steps of the write share it by a
+// pointer, because Go saves and reloads every argument around each call.
 type target[K comparable] struct {
 	key   K
 	now   Time
 	hash  uint32
-	node  uint32 // of the key, or none; see prepare
-	group *group // of that node
+	node  uint32 // the node that holds the key, or none; prepare sets it
+	group *group // the index group that holds the node
 	fits  bool   // false if the value is too heavy for the cache
 	EntryMeta
 }
 
-// EntryMeta has the weight and the lifetime of a new value.
+// EntryMeta has the weight and the TTL of a new value.
 type EntryMeta struct {
-	Life    time.Duration // 0 if it never expires, negative if it has expired
-	Weight  uint32
-	Own     bool // Life was given for this value, not by WithTTL or WithExpiry
-	Updates bool // if the old value was given a lifetime, that continues
+	TTL      time.Duration // 0 if the value never expires, negative if it has expired
+	Weight   uint32
+	Own      bool // the caller gave TTL for this value; it is not from WithTTL or WithExpiry
+	KeepsTTL bool // set by Update: if the old value has a TTL of its own, that TTL continues
 }
 
-// meta calls the functions of the user for the weight and the TTL of a new value.
+// meta calls the user's functions for the weight and the TTL of a new value, and fills in t.
 func (c *Cache[K, V]) meta(t *EntryMeta, key K, value *V, ttl time.Duration) {
-	t.Weight, t.Life, t.Own = 1, ttl, ttl != 0
+	t.Weight = 1
+	t.TTL = ttl
+	t.Own = ttl != 0
 	if c.weigher != nil {
 		t.Weight = c.weigher(key, *value)
 	}
-	if ttl == 0 && (c.life.usual != 0 || c.expiry != nil) {
-		t.Life = c.lifetimeOf(key, *value, ttl)
+	if ttl == 0 && (c.ttls.defaultTTL != 0 || c.ttlFunc != nil) {
+		t.TTL = c.ttlOf(key, *value, ttl)
 	}
 }
 
-// prepare finds the node of t before a change. It removes some of the expired entries, including
-// that of the key.
+// prepare finds the node of t before a change. It removes some expired entries, always including
+// an expired entry of t's key.
 func (c *Cache[K, V]) prepare(t *target[K]) {
-	due := c.life.wheel != nil && t.now.read(&c.life.clock) >= c.life.wheel.NextDeadline.Load()
+	due := c.ttls.wheel != nil && t.now.read(&c.ttls.clock) >= c.ttls.wheel.NextDeadline.Load()
 	if due {
 		c.advance(t.now.at, maxExpirePerOp)
 	}
 	t.node, _, t.group = c.search(t.hash, t.key)
-	if due && t.node != none && c.dead(t.node, t.now.at) {
+	if due && t.node != none && c.isExpired(t.node, t.now.at) {
 		c.expire(t.node)
 		t.node = none
 	}
@@ -111,26 +121,28 @@ func (c *Cache[K, V]) assign(t *target[K], value *V) {
 		c.stats.Rejections++
 		return
 	}
-	if t.Life != 0 && c.life.wheel == nil {
+
+	if t.TTL != 0 && c.ttls.wheel == nil {
 		c.startTiming(t.now.at)
 	}
 	for r := c.renewals; r != nil; r = r.outer {
 		r.outdated = r.outdated || r.key == t.key
 	}
-	goesOn := t.Updates && i != none && c.life.isOwn(i)
+
+	keepsTTL := t.KeepsTTL && i != none && c.ttls.isOwn(i)
 	switch {
-	case t.Life < 0 && !goesOn:
-		c.pass(i, t.key, *value)
+	case t.TTL < 0 && !keepsTTL:
+		c.passThrough(i, t.key, *value)
 	case i == none:
 		c.insert(t, value)
 	default:
 		c.queueReport(i, Replaced)
-		change := c.table.change(t.group)
+		change := c.table.beginChange(t.group)
 		switch {
-		case !goesOn && c.life.wheel != nil:
-			c.life.start(i, t.now.at, t.EntryMeta)
-		case goesOn && c.life.sliding:
-			c.life.start(i, t.now.at, EntryMeta{Life: time.Duration(*c.life.restarts.At(i)), Own: true})
+		case !keepsTTL && c.ttls.wheel != nil:
+			c.ttls.start(i, t.now.at, t.EntryMeta)
+		case keepsTTL && c.ttls.sliding:
+			c.ttls.start(i, t.now.at, EntryMeta{TTL: time.Duration(*c.ttls.restarts.At(i)), Own: true})
 		}
 		c.storeValue(i, value)
 		change.done()
@@ -138,9 +150,9 @@ func (c *Cache[K, V]) assign(t *target[K], value *V) {
 	}
 }
 
-// pass handles a value whose lifetime is negative: it is inserted and expires at once. It
-// replaces the old value of its key, in node i, and evicts nothing.
-func (c *Cache[K, V]) pass(i uint32, key K, value V) {
+// passThrough handles a value whose TTL is negative, which counts as inserted and expires at once.
+// The value replaces the old one in node i, if there is one, and evicts nothing.
+func (c *Cache[K, V]) passThrough(i uint32, key K, value V) {
 	if i != none {
 		c.remove(i, Replaced)
 	} else {
@@ -148,18 +160,20 @@ func (c *Cache[K, V]) pass(i uint32, key K, value V) {
 	}
 	c.stats.Expirations++
 	if c.onEvict != nil {
-		c.left = append(c.left, eviction[K, V]{key, value, Expired})
+		c.evicted = append(c.evicted, eviction[K, V]{key, value, Expired})
 	}
 }
 
 // insert adds an entry for a key that has none. In a full cache without weights or expired entries,
-// it takes over the node of the evicted one, which changes few links and no weight.
+// the new entry takes over the node of the evicted one, which changes few links and no weight.
 func (c *Cache[K, V]) insert(t *target[K], value *V) {
 	if c.evictor != nil && t.Weight > 0 && c.evictor.miss(t.hash) {
 		c.stats.GhostHits++
 	}
+
 	var i uint32
-	full := c.weight == c.capacity && !c.weighted && (c.life.wheel == nil || t.now.at < c.life.wheel.NextDeadline.Load())
+	full := c.weight == c.capacity && !c.weighted &&
+		(c.ttls.wheel == nil || t.now.at < c.ttls.wheel.NextDeadline.Load())
 	if full {
 		i = c.recycle()
 		if c.onEvict != nil {
@@ -173,9 +187,10 @@ func (c *Cache[K, V]) insert(t *target[K], value *V) {
 		c.makeRoom(t.now.at, uint64(t.Weight), none)
 		i = c.reserve(t.Weight)
 	}
+
 	c.store(i, t.key, value)
-	if c.life.wheel != nil {
-		c.life.start(i, t.now.at, t.EntryMeta)
+	if c.ttls.wheel != nil {
+		c.ttls.start(i, t.now.at, t.EntryMeta)
 	}
 	c.addToIndex(i, t.hash)
 	if !full {
@@ -198,7 +213,7 @@ func (c *Cache[K, V]) Update(key K, f func(old V, ok bool) (V, bool)) (value V, 
 	c.mustBeMade()
 	h := c.hash.sum(key)
 	fresh, keep := f(c.Peek(h, key))
-	if keep && c.set(Time{}, h, key, fresh, 0, true) {
+	if keep && c.set(Time{}, h, key, fresh, 0, keepOwnTTL) {
 		return fresh, true
 	}
 	if !keep {
@@ -214,15 +229,14 @@ type eviction[K comparable, V any] struct {
 	why   Reason
 }
 
-// keptEvictions is the number of evictions for which a cache keeps memory between
-// changes.
+// keptEvictions is the largest list of evictions whose memory a cache keeps between changes.
 const keptEvictions = 256
 
-// queueReport remembers entry i for the callback, before it leaves.
+// queueReport remembers entry i for the callback. It is called before the entry is removed.
 func (c *Cache[K, V]) queueReport(i uint32, why Reason) {
 	if c.onEvict != nil {
 		n := c.nodes.At(i)
-		c.left = append(c.left, eviction[K, V]{n.key, n.value, why})
+		c.evicted = append(c.evicted, eviction[K, V]{n.key, n.value, why})
 	}
 }
 
@@ -233,20 +247,22 @@ func (c *Cache[K, V]) drop(i uint32, why Reason) {
 	c.store(i, *new(K), new(V))
 }
 
-// report calls the function of WithOnEvict for each removed entry. The function may change
-// the cache. Then the report of that change continues where this one is.
+// report calls the function of WithOnEvict for each removed entry. The function may change the
+// cache. The report of such a nested change continues at the position that this one has reached.
 func (c *Cache[K, V]) report() {
-	for c.reported < len(c.left) {
-		d := c.left[c.reported]
-		c.left[c.reported] = eviction[K, V]{}
+	for c.reported < len(c.evicted) {
+		d := c.evicted[c.reported]
+		c.evicted[c.reported] = eviction[K, V]{}
 		c.reported++
 		c.onEvict(d.key, d.value, d.why)
 	}
+
 	if c.reported > 0 {
-		c.left, c.reported = c.left[:0], 0
+		c.evicted = c.evicted[:0]
+		c.reported = 0
 	}
-	if cap(c.left) > keptEvictions {
-		c.left = nil
+	if cap(c.evicted) > keptEvictions {
+		c.evicted = nil
 	}
 }
 
@@ -265,7 +281,7 @@ func (c *Cache[K, V]) deleteHashed(h uint64, key K) (value V, ok bool) {
 func (c *Cache[K, V]) takeOut(i uint32) (value V, ok bool) {
 	switch {
 	case i == none:
-	case c.deadYet(i):
+	case c.isExpiredNow(i):
 		c.expire(i)
 	default:
 		value, ok = c.nodes.At(i).value, true
@@ -279,15 +295,16 @@ func (c *Cache[K, V]) DeleteFunc(del func(key K, value V) bool) int {
 		defer c.checkInvariants()
 	}
 	deleted := 0
-	c.walk(false, c.living(func(i uint32) bool {
-		inserts, held := c.stats.Inserts, c.Len()
+	c.walk(Forward, c.unexpired(func(i uint32) bool {
+		inserts := c.stats.Inserts
+		length := c.Len()
 		key := c.nodes.At(i).key
 		if !del(key, c.nodes.At(i).value) {
 			return true
 		}
-		// Unless del inserted or removed an entry, node i still belongs to key. A key that is
-		// not equal to itself cannot be found.
-		if c.stats.Inserts != inserts || c.Len() != held {
+		// Unless del has inserted or removed an entry, node i still belongs to key. Searching only
+		// after such a change also lets del remove a NaN, which no search finds.
+		if c.stats.Inserts != inserts || c.Len() != length {
 			i = c.find(c.Place(key), key)
 		}
 		if i != none {
@@ -308,6 +325,7 @@ func (c *Cache[K, V]) Evict() (key K, value V, ok bool) {
 	if c.weight == 0 {
 		return key, value, false
 	}
+
 	i := c.evict(none)
 	key, value = c.nodes.At(i).key, c.nodes.At(i).value
 	c.drop(i, Capacity)
@@ -326,9 +344,10 @@ func (c *Cache[K, V]) Clear() {
 	c.report()
 }
 
+// empty removes all entries, and queues them for the callback.
 func (c *Cache[K, V]) empty() {
 	if c.onEvict != nil {
-		c.walk(false, func(i uint32) bool {
+		c.walk(Forward, func(i uint32) bool {
 			c.queueReport(i, Cleared)
 			return true
 		})

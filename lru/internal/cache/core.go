@@ -13,31 +13,32 @@ import (
 type core struct {
 	slab
 
-	// What each insertion writes is side by side, so that few cache lines move between processors.
+	// The fields that each insertion writes are adjacent, so that few cache lines move between processors.
 	table  table
-	weight uint64 // of all entries
+	weight uint64 // total weight of the entries
 	stats  Stats
 
-	life    lifetimes
-	evictor evictionPolicy // instead of queue, or nil
+	ttls    ttlState
+	evictor evictionPolicy // nil under LRU, MRU, FIFO and LIFO, for which queue is enough
 
 	Choice
 	queue     queue
-	counting  bool
-	inShard   bool // the shard reports evictions and checks invariants, when it unlocks
-	fixedHash bool // a user's function hashes the keys
-	renews    bool // a hit only makes an entry the newest of list recent
-	watched   bool // hits are counted, or entries may have expired
+	counting  bool // set by WithStats: hits and misses are counted
+	inShard   bool // set by Sharded, which reports evictions and checks invariants when it unlocks
+	fixedHash bool // set by WithHasher: the user's function hashes the keys
+	renews    bool // set by begin: a hit only makes its entry the newest of list recent
+	watched   bool // set with counting or by the first TTL: a Get has more to do than the hit
 
-	capacity uint64 // 0: a zero Cache
-	asked    uint64 // the capacity from the user if that is more than the numbers of nodes allow, else 0
-	share    uint64 // in a shard: the expected part of the whole capacity
+	capacity uint64 // 0 in a zero Cache
+	asked    uint64 // the user's capacity if that exceeds maxEntries, and otherwise 0
+	share    uint64 // in a shard, its expected part of the whole capacity
 }
 
 // begin makes c empty. It allocates new slices, so a copy of c stays as it is.
 func (c *core) begin(h holder) {
 	c.holder = h
 	c.slab.reset()
+
 	var stats *Stats
 	if c.counting {
 		stats = &c.stats
@@ -49,15 +50,17 @@ func (c *core) begin(h holder) {
 	if c.evictor != nil {
 		c.evictor.resize(c.capacity)
 	}
+
 	c.renews = c.queue.moves && !c.weighted
 	c.cursors = nil
 	c.clear()
 }
 
-// clear drops the table, the lifetimes and the weight.
+// clear drops the table, the deadlines and the weight.
 func (c *core) clear() {
 	c.table = table{shared: c.hitMarks != nil}
-	c.life.wheel, c.life.timedNodes = nil, nil
+	c.ttls.wheel = nil
+	c.ttls.timedNodes = nil
 	c.watched = c.counting
 	c.weight = 0
 }
@@ -75,7 +78,7 @@ func (c *core) empty() {
 }
 
 // limit returns the largest number of entries to allocate nodes for. A shard may get any part
-// of the whole capacity, so its limit is a little more than what it holds or expects.
+// of the whole capacity, so its limit is a little more than the entries that it holds or expects.
 func (c *core) limit() uint64 {
 	switch {
 	case c.weighted:
@@ -94,9 +97,11 @@ func (c *core) maxEntries() uint64 {
 }
 
 func (c *core) setCapacity(capacity uint64) {
-	c.capacity, c.asked = capacity, 0
-	if most := c.maxEntries(); !c.weighted && capacity > most {
-		c.capacity, c.asked = most, capacity
+	c.capacity = capacity
+	c.asked = 0
+	if limit := c.maxEntries(); !c.weighted && capacity > limit {
+		c.capacity = limit
+		c.asked = capacity
 	}
 }
 
@@ -115,7 +120,7 @@ func (c *core) crowded() bool {
 	return uint64(c.table.live) == c.maxEntries() && uint64(c.table.live) != c.capacity
 }
 
-// access informs the policy that a Get found entry i, whose key has that hash.
+// access informs the policy that a Get has found entry i, whose key has the given hash.
 func (c *core) access(i, hash uint32) {
 	switch {
 	case c.evictor == nil:
@@ -136,7 +141,7 @@ func (c *core) renew(i uint32) {
 	}
 }
 
-// reconsider gives entry i, which has a new value, its new weight, and informs the policy.
+// reconsider sets the weight of entry i, which has a new value, to w, and informs the policy.
 func (c *core) reconsider(now int64, i, hash, w uint32) {
 	if c.weighted && *c.weights.At(i) != w {
 		c.reweigh(now, i, hash, w)
@@ -147,10 +152,10 @@ func (c *core) reconsider(now int64, i, hash, w uint32) {
 	}
 }
 
-// reweigh changes the weight of i, which has a new value, and evicts other entries if c is too
-// heavy then. An entry that is no longer pinned enters as the newest.
+// reweigh changes the weight of entry i, which has a new value, and evicts other entries if c has
+// become too heavy. An entry that is no longer pinned enters as the newest.
 func (c *core) reweigh(now int64, i, hash, w uint32) {
-	by := uint64(w) - c.weightOf(i)
+	by := uint64(w) - c.weightOf(i) // modulo 2^64
 	c.weight += by
 	switch {
 	case c.isPinned(i), w == 0:
@@ -172,10 +177,10 @@ func (c *core) reweigh(now int64, i, hash, w uint32) {
 // additional weight of w fits. Pinned entries weigh nothing, so as long as c is too heavy
 // there is an entry to evict.
 func (c *core) makeRoom(now int64, w uint64, keep uint32) {
-	if c.weight+w > c.capacity && c.life.wheel != nil {
-		c.life.wheel.Move(now)
-		for budget := all; c.weight+w > c.capacity; {
-			i, ok := c.life.wheel.Take(&budget)
+	if c.weight+w > c.capacity && c.ttls.wheel != nil {
+		c.ttls.wheel.Move(now)
+		for budget := noLimit; c.weight+w > c.capacity; {
+			i, ok := c.ttls.wheel.Take(&budget)
 			if !ok {
 				break
 			}
@@ -207,9 +212,11 @@ func (c *core) recycle() (i uint32) {
 		i = c.next(c.queue, none)
 		c.touch(recent, i)
 	}
-	// Under most policies the oldest entry is evicted next. Its group is seldom in the processor's cache.
-	if t := &c.table; c.inShard && t.live >= ample {
-		cpu.Prefetch(&t.At(t.start(t.spread(c.hashOf(c.head[recent].newer)))).control[0])
+	// Under most policies the oldest entry is evicted next, and its index group is seldom in the
+	// processor's cache.
+	if t := &c.table; c.inShard && t.live >= amplePerShard {
+		hash := t.spread(c.hashOf(c.head[recent].newer))
+		cpu.Prefetch(&t.At(t.start(hash)).control[0])
 	}
 	return i
 }
@@ -222,7 +229,8 @@ func (c *core) remove(i uint32, why Reason) {
 
 // enter makes i the newest entry of a list.
 func (c *core) enter(i uint32) {
-	c.seen(i) // forgets the hits of the entry that had the node before, or while it was pinned
+	// Forget the hits from the node's previous entry, or from the time when the entry was pinned.
+	c.takeMarks(i)
 	switch {
 	case c.isPinned(i):
 		c.append(pinned, i)
@@ -242,7 +250,7 @@ func (c *core) leave(i uint32) {
 	}
 }
 
-// reserve returns a node for a new entry of weight w, which is in no list and not in the table.
+// reserve returns a node for a new entry of weight w. The node is in no list and not in the table.
 func (c *core) reserve(w uint32) uint32 {
 	c.fitTable()
 	if c.full() {
@@ -256,8 +264,7 @@ func (c *core) reserve(w uint32) uint32 {
 	return i
 }
 
-// expect makes room for n entries in an empty cache, which takes less time than growing with
-// them.
+// expect makes room for n entries in an empty cache, which is faster than growing step by step.
 func (c *core) expect(n int) {
 	if n > 0 {
 		c.table.Grow(groupsFor(uint64(n)))
@@ -265,16 +272,17 @@ func (c *core) expect(n int) {
 	}
 }
 
+// growTo makes room for nodes below n in all arrays.
 func (c *core) growTo(n int) {
 	c.holder.extend(n)
 	c.growDetails(n)
 	if c.evictor != nil {
 		c.evictor.grow(n)
 	}
-	if c.life.wheel != nil {
-		c.life.wheel.Grow(n)
-		if c.life.sliding {
-			c.life.restarts.Grow(n)
+	if c.ttls.wheel != nil {
+		c.ttls.wheel.Grow(n)
+		if c.ttls.sliding {
+			c.ttls.restarts.Grow(n)
 		}
 	}
 	c.holder.publish()
@@ -295,8 +303,8 @@ func (c *core) addToIndex(i, hash uint32) {
 func (c *core) removeFromIndex(i, hash uint32) {
 	c.table.remove(hash, i)
 	c.put(i)
-	if c.life.wheel != nil {
-		c.life.wheel.Remove(i)
+	if c.ttls.wheel != nil {
+		c.ttls.wheel.Remove(i)
 	}
 	c.weight -= c.weightOf(i)
 }

@@ -11,122 +11,128 @@ import (
 	"github.com/distkit/distkit/lru/internal/timerwheel"
 )
 
-// Lifetimes has the options of package lru with these names.
-type Lifetimes[K comparable, V any] struct {
+// TTLOptions holds the arguments of WithTTL, WithExpiry, WithJitter and WithSliding.
+type TTLOptions[K comparable, V any] struct {
 	TTL     time.Duration
 	Expiry  func(K, V) time.Duration
 	Jitter  float64
 	Sliding bool
 }
 
-// Of returns the lifetime of a new value, or 0 if it never expires.
-func (l *Lifetimes[K, V]) Of(key K, value V, given time.Duration) time.Duration {
-	if given == 0 && l.Expiry != nil {
-		given = l.Expiry(key, value)
+// Of returns the TTL of a new value, or 0 if it never expires. given is the caller's TTL, or 0.
+func (o *TTLOptions[K, V]) Of(key K, value V, given time.Duration) time.Duration {
+	if given == 0 && o.Expiry != nil {
+		given = o.Expiry(key, value)
 	}
 	if given == 0 {
-		return l.TTL
+		return o.TTL
 	}
 	return given
 }
 
-// Deadline returns the deadline of a lifetime that starts now.
-func (l *Lifetimes[K, V]) Deadline(now int64, life time.Duration) int64 {
-	return deadline(now, life, l.Jitter)
+// Deadline returns the end of a TTL that starts now.
+func (o *TTLOptions[K, V]) Deadline(now int64, ttl time.Duration) int64 {
+	return deadline(now, ttl, o.Jitter)
 }
 
 // Clock is the clock of a cache.
 type Clock = clock.Clock
 
-// Time is the time of a call. The zero Time is now, and reads the clock only if that matters.
+// Time is the time of a call. The zero Time means now, and the clock is read only if that matters.
 type Time struct {
 	at    int64
 	known bool
 }
 
-// read returns the time, and keeps it.
+// read returns the time. If t is zero, it reads the clock and keeps the result in t.
 func (t *Time) read(c *Clock) int64 {
 	if !t.known {
-		*t = Time{c.Now(), true}
+		*t = Time{at: c.Now(), known: true}
 	}
 	return t.at
 }
 
-// At converts a time of the caller.
-func (c *Cache[K, V]) At(t time.Time) Time   { return Time{c.life.clock.At(t), true} }
-func (e *Sharded[K, V]) At(t time.Time) Time { return Time{e.clock.At(t), true} }
+// At converts a time of the caller to the clock of the cache.
+func (c *Cache[K, V]) At(t time.Time) Time { return Time{at: c.ttls.clock.At(t), known: true} }
 
-// lifetimes has the rules for lifetimes, and the deadlines of the entries.
-type lifetimes struct {
-	usual   time.Duration // WithTTL; 0 for none
-	byValue bool          // WithExpiry's function chooses them
-	jitter  float64
-	sliding bool
+// At is like Cache.At.
+func (sc *Sharded[K, V]) At(t time.Time) Time { return Time{at: sc.clock.At(t), known: true} }
+
+// ttlState has the rules for TTLs, and the deadlines of the entries.
+type ttlState struct {
+	defaultTTL time.Duration // the argument of WithTTL, or 0
+	byValue    bool          // set by WithExpiry: the user's function chooses the TTLs
+	jitter     float64
+	sliding    bool // set by WithSliding: a hit restarts the TTL
 
 	clock       clock.Clock
-	wheel       *timerwheel.Wheel // nil before the first lifetime
-	*timedNodes                   // nil before the first lifetime
-	reads       uint8
+	wheel       *timerwheel.Wheel // nil until an entry gets a TTL
+	*timedNodes                   // nil until an entry gets a TTL
+	reads       uint8             // counts Gets, for readsPerSweep
 }
 
-// timedNodes has what a cache must know about lifetimes in addition to the deadlines.
+// timedNodes has what a cache must know about the TTL of each node, besides its deadline.
 type timedNodes struct {
-	restarts paged.Sparse[int64] // with sliding: the lifetime that a hit restarts
-	own      paged.Array[uint32] // a bit for each node: see isOwn; may be shorter
+	restarts paged.Sparse[int64] // with WithSliding, the TTL that a hit restarts
+	own      paged.Array[uint32] // a bit for each node, which isOwn reads; bits beyond the end are 0
 }
 
 // maxExpirePerOp is the number of expired entries that one call removes or examines in
 // addition to its own work. Later calls continue.
 const maxExpirePerOp = 1000
 
-// readsPerLook is the number of Gets for each one that removes expired entries.
-const readsPerLook = 64
+// One of every readsPerSweep Gets also removes expired entries of other keys.
+const readsPerSweep = 64
 
-// timed reports whether a Set without a lifetime has to consider lifetimes.
-func (l *lifetimes) timed() bool { return l.wheel != nil || l.usual != 0 || l.byValue }
+// timed reports whether even a Set without a TTL has to deal with deadlines.
+func (ts *ttlState) timed() bool { return ts.wheel != nil || ts.defaultTTL != 0 || ts.byValue }
 
-func (c *Cache[K, V]) lifetimeOf(key K, value V, given time.Duration) time.Duration {
-	return (&Lifetimes[K, V]{TTL: c.life.usual, Expiry: c.expiry}).Of(key, value, given)
+// ttlOf returns the TTL of a new value, like TTLOptions.Of.
+func (c *Cache[K, V]) ttlOf(key K, value V, given time.Duration) time.Duration {
+	return (&TTLOptions[K, V]{TTL: c.ttls.defaultTTL, Expiry: c.ttlFunc}).Of(key, value, given)
 }
 
-func deadline(now int64, life time.Duration, jitter float64) int64 {
-	if life == 0 {
+// deadline returns the end of a TTL that starts now, shortened at random by the jitter.
+func deadline(now int64, ttl time.Duration, jitter float64) int64 {
+	if ttl == 0 {
 		return Never
 	}
 	if jitter > 0 {
-		life = max(1, life-time.Duration(float64(life)*jitter*rand.Float64()))
+		ttl = max(1, ttl-time.Duration(float64(ttl)*jitter*rand.Float64()))
 	}
-	return Later(now, life)
+	return Later(now, ttl)
 }
 
 // startTiming allocates the deadlines, before the first entry has one.
 func (c *core) startTiming(now int64) {
-	c.life.wheel = timerwheel.New(now, c.size())
-	c.life.wheel.Shared = c.hitMarks != nil
-	c.life.timedNodes = new(timedNodes)
+	c.ttls.wheel = timerwheel.New(now, c.size())
+	c.ttls.wheel.Shared = c.hitMarks != nil
+	c.ttls.timedNodes = new(timedNodes)
 	c.watched = true
-	if c.life.sliding {
-		c.life.restarts.Grow(c.size())
+	if c.ttls.sliding {
+		c.ttls.restarts.Grow(c.size())
 	}
 	c.holder.publish()
 }
 
-// start gives entry i the lifetime of t. The cache has a wheel.
-func (l *lifetimes) start(i uint32, now int64, t EntryMeta) {
-	l.schedule(i, deadline(now, t.Life, l.jitter), t.Life, t.Own)
+// start gives entry i the TTL of t. The wheel must exist.
+func (ts *ttlState) start(i uint32, now int64, t EntryMeta) {
+	ts.schedule(i, deadline(now, t.TTL, ts.jitter), t.TTL, t.Own)
 }
 
-// schedule sets the deadline of entry i, the lifetime that a hit restarts, and what isOwn returns.
-func (l *lifetimes) schedule(i uint32, deadline int64, life time.Duration, own bool) {
-	l.wheel.Set(i, deadline)
-	if l.sliding {
-		*l.restarts.Own(i) = int64(life)
+// schedule sets the deadline of entry i, the TTL that a hit restarts, and the result of isOwn.
+func (ts *ttlState) schedule(i uint32, deadline int64, ttl time.Duration, own bool) {
+	ts.wheel.Set(i, deadline)
+	if ts.sliding {
+		*ts.restarts.Own(i) = int64(ttl)
 	}
-	if own && int(i/32) >= l.own.Len() && (l.usual != 0 || l.byValue) { // else isOwn needs no bit
-		l.own.Grow(l.wheel.BeforeNever.Len()/32 + 1)
+
+	// Without WithTTL and WithExpiry, every TTL is the entry's own, and isOwn needs no bit.
+	if own && int(i/32) >= ts.own.Len() && (ts.defaultTTL != 0 || ts.byValue) {
+		ts.own.Grow(ts.wheel.BeforeNever.Len()/32 + 1)
 	}
-	if int(i/32) < l.own.Len() {
-		bits := l.own.At(i / 32)
+	if int(i/32) < ts.own.Len() {
+		bits := ts.own.At(i / 32)
 		*bits &^= 1 << (i % 32)
 		if own {
 			*bits |= 1 << (i % 32)
@@ -134,90 +140,93 @@ func (l *lifetimes) schedule(i uint32, deadline int64, life time.Duration, own b
 	}
 }
 
-// isOwn reports whether SetWithTTL or Renew gave entry i its lifetime.
-func (l *lifetimes) isOwn(i uint32) bool {
+// isOwn reports whether SetWithTTL or Renew gave entry i its TTL.
+func (ts *ttlState) isOwn(i uint32) bool {
 	switch {
-	case l.wheel == nil || l.wheel.Deadline(i) == Never:
+	case ts.wheel == nil || ts.wheel.Deadline(i) == Never:
 		return false
-	case l.usual == 0 && !l.byValue:
+	case ts.defaultTTL == 0 && !ts.byValue:
 		return true
 	}
-	return int(i/32) < l.own.Len() && *l.own.At(i / 32)>>(i%32)&1 == 1
+	return int(i/32) < ts.own.Len() && *ts.own.At(i / 32)>>(i%32)&1 == 1
 }
 
-// dead reports whether entry i has expired.
-func (c *core) dead(i uint32, now int64) bool {
-	return c.life.wheel != nil && c.life.wheel.Deadline(i) <= now
+// isExpired reports whether entry i has expired.
+func (c *core) isExpired(i uint32, now int64) bool {
+	return c.ttls.wheel != nil && c.ttls.wheel.Deadline(i) <= now
 }
 
-// deadYet is like dead, at the current time. It changes nothing.
-func (c *core) deadYet(i uint32) bool {
-	return c.life.wheel != nil && c.life.wheel.Deadline(i) != Never && c.dead(i, c.life.clock.Now())
+// isExpiredNow is like isExpired at the current time. It changes nothing.
+func (c *core) isExpiredNow(i uint32) bool {
+	return c.ttls.wheel != nil && c.ttls.wheel.Deadline(i) != Never && c.isExpired(i, c.ttls.clock.Now())
 }
 
 // liveOrExpire returns i if the entry has not expired. Otherwise it removes the entry and
-// returns none. It reads the clock only if the answer or a sliding lifetime depends on the
+// returns none. It reads the clock only if the answer or a sliding TTL depends on the
 // time.
 func (c *core) liveOrExpire(i uint32) uint32 {
-	l := &c.life
-	if l.wheel == nil {
+	ts := &c.ttls
+	if ts.wheel == nil {
 		return i
 	}
-	l.reads++
-	if l.reads%readsPerLook != 0 && (i == none || !l.sliding && l.wheel.Deadline(i) > l.clock.Latest()) {
+	ts.reads++
+	if ts.reads%readsPerSweep != 0 && (i == none || !ts.sliding && ts.wheel.Deadline(i) > ts.clock.Latest()) {
 		return i
 	}
-	return c.currentAt(l.clock.Now(), i)
+	return c.currentAt(ts.clock.Now(), i)
 }
 
-// knownAlive reports whether entry i has not expired and a Get has nothing else to do about
-// lifetimes and counts. If nothing expires soon, it does not read the deadline of i, which
-// lies in a cache line of its own.
+// knownAlive reports whether entry i has not expired, and a Get has no other work to do for TTLs
+// or counts. If nothing expires soon, it does not read the deadline of i, which lies in a cache
+// line of its own.
 func (c *core) knownAlive(i uint32) bool {
-	l := &c.life
-	if i == none || c.counting || l.sliding || l.wheel == nil || (l.reads+1)%readsPerLook == 0 {
+	ts := &c.ttls
+	if i == none || c.counting || ts.sliding || ts.wheel == nil || (ts.reads+1)%readsPerSweep == 0 {
 		return false
 	}
-	if latest, quiet := quietUntil(l.wheel, &l.clock); !quiet && l.wheel.Deadline(i) <= latest {
+	if latest, quiet := quietUntil(ts.wheel, &ts.clock); !quiet && ts.wheel.Deadline(i) <= latest {
 		return false
 	}
-	l.reads++
+	ts.reads++
 	return true
 }
 
-// quietUntil returns c.Latest, and true if no entry expires before that. In this case Gets need
-// not look at deadlines as long as the clock uses the same reading, which w.Quiet holds for them.
+// quietUntil returns c.Latest, and whether no entry expires before that time. If so, Gets need not
+// look at deadlines while the clock uses the same reading, so it stores that reading in w.Quiet.
 func quietUntil(w *timerwheel.Wheel, c *clock.Clock) (latest int64, quiet bool) {
-	was, reading := w.Quiet.Load(), c.Reading() // first, because another goroutine may change them
+	// Load these two first, because another goroutine may change them.
+	was := w.Quiet.Load()
+	reading := c.Reading()
 	latest = c.Latest()
 	if w.NextDeadline.Load() <= latest {
 		return latest, false
 	}
-	if reading != 0 && reading != was { // 0: the clock has no reading
+	if reading != 0 && reading != was { // 0 means that the clock has no reading
 		w.Quiet.CompareAndSwap(was, reading)
 	}
 	return latest, true
 }
 
+// currentAt is liveOrExpire at a given time. It also restarts a sliding TTL.
 func (c *core) currentAt(now int64, i uint32) uint32 {
-	l := &c.life
-	if i != none && l.wheel.Deadline(i) <= now {
+	ts := &c.ttls
+	if i != none && ts.wheel.Deadline(i) <= now {
 		c.expire(i)
 		i = none
 	}
-	if i != none && l.sliding {
-		l.restart(i, now)
+	if i != none && ts.sliding {
+		ts.restart(i, now)
 	}
-	if l.reads%readsPerLook == 0 {
+	if ts.reads%readsPerSweep == 0 {
 		c.advance(now, maxExpirePerOp)
 	}
 	return i
 }
 
-// restart begins the sliding lifetime of entry i again.
-func (l *lifetimes) restart(i uint32, now int64) {
-	if life := *l.restarts.At(i); life != 0 {
-		l.wheel.Set(i, deadline(now, time.Duration(life), l.jitter))
+// restart begins the sliding TTL of entry i again.
+func (ts *ttlState) restart(i uint32, now int64) {
+	if ttl := *ts.restarts.At(i); ttl != 0 {
+		ts.wheel.Set(i, deadline(now, time.Duration(ttl), ts.jitter))
 	}
 }
 
@@ -227,9 +236,9 @@ func (c *core) expire(i uint32) {
 	c.remove(i, Expired)
 }
 
-// advance removes expired entries. It examines at most budget entries.
+// advance removes expired entries and returns their number. It examines at most budget entries.
 func (c *core) advance(now int64, budget int) (expired int) {
-	w := c.life.wheel
+	w := c.ttls.wheel
 	if now < w.NextDeadline.Load() {
 		return 0
 	}
@@ -244,7 +253,8 @@ func (c *core) advance(now int64, budget int) (expired int) {
 	return expired
 }
 
-const all = int(^uint(0) >> 1) // a budget that never ends
+// noLimit is a budget that never runs out.
+const noLimit = math.MaxInt
 
 func (c *Cache[K, V]) Renew(at Time, key K, ttl time.Duration) bool {
 	if invariants.Enabled {
@@ -252,14 +262,16 @@ func (c *Cache[K, V]) Renew(at Time, key K, ttl time.Duration) bool {
 	}
 	hash := c.Place(key)
 	i := c.find(hash, key)
-	if i == none || c.dead(i, at.read(&c.life.clock)) {
+	if i == none || c.isExpired(i, at.read(&c.ttls.clock)) {
 		return false
 	}
-	t := EntryMeta{Life: ttl, Own: ttl != 0}
+
+	t := EntryMeta{TTL: ttl, Own: ttl != 0}
 	if ttl == 0 {
 		var outdated bool
-		t.Life, outdated = c.usualLifetime(key, c.nodes.At(i).value)
-		if i = c.find(hash, key); i == none || outdated {
+		t.TTL, outdated = c.defaultTTLOf(key, c.nodes.At(i).value)
+		i = c.find(hash, key) // the user's function may have changed the cache
+		if i == none || outdated {
 			return i != none
 		}
 	}
@@ -271,42 +283,45 @@ func (c *Cache[K, V]) Renew(at Time, key K, ttl time.Duration) bool {
 // renewal is a Renew that waits for WithExpiry's function.
 type renewal[K comparable] struct {
 	key      K
-	outdated bool        // the function has set the key, so the new value has its lifetime
-	outer    *renewal[K] // the one whose function called this Renew
+	outdated bool        // set by assign: the function has set the key, and the new value has its own TTL
+	outer    *renewal[K] // the Renew whose function called this one, or nil
 }
 
-func (c *Cache[K, V]) usualLifetime(key K, value V) (life time.Duration, outdated bool) {
-	if c.expiry == nil {
-		return c.life.usual, false
+// defaultTTLOf returns the TTL that the options give to a value. outdated is true if the function of
+// WithExpiry has set the key meanwhile.
+func (c *Cache[K, V]) defaultTTLOf(key K, value V) (ttl time.Duration, outdated bool) {
+	if c.ttlFunc == nil {
+		return c.ttls.defaultTTL, false
 	}
 	r := renewal[K]{key: key, outer: c.renewals}
 	c.renewals = &r
 	defer func() { c.renewals = r.outer }()
-	life = c.lifetimeOf(key, value, 0) // may set r.outdated
-	return life, r.outdated
+	ttl = c.ttlOf(key, value, 0) // may set r.outdated
+	return ttl, r.outdated
 }
 
+// renewNode restarts entry i with the TTL of t, or removes the entry if that TTL is negative.
 func (c *core) renewNode(i uint32, now int64, t EntryMeta) {
-	if t.Life < 0 {
+	if t.TTL < 0 {
 		c.expire(i)
 		return
 	}
-	if t.Life != 0 && c.life.wheel == nil {
+	if t.TTL != 0 && c.ttls.wheel == nil {
 		c.startTiming(now)
 	}
-	if c.life.wheel != nil {
-		c.life.start(i, now, t)
+	if c.ttls.wheel != nil {
+		c.ttls.start(i, now, t)
 	}
 }
 
 func (c *Cache[K, V]) TTL(now Time, h uint64, key K) (time.Duration, bool) {
 	switch i := c.find(c.hash.short(h), key); {
-	case i != none && c.life.wheel == nil:
+	case i != none && c.ttls.wheel == nil:
 		return Never, true
-	case i == none || c.dead(i, now.read(&c.life.clock)):
+	case i == none || c.isExpired(i, now.read(&c.ttls.clock)):
 		return 0, false
 	default:
-		return until(c.life.wheel.Deadline(i), now.at), true
+		return until(c.ttls.wheel.Deadline(i), now.at), true
 	}
 }
 
@@ -315,17 +330,17 @@ func until(deadline, now int64) time.Duration {
 	if d := deadline - now; deadline != Never && d > 0 {
 		return time.Duration(d)
 	}
-	return Never // or more than a Duration holds
+	return Never // also if the difference overflows a Duration
 }
 
 func (c *Cache[K, V]) DeleteExpired(now Time) int {
 	if invariants.Enabled {
 		defer c.checkInvariants()
 	}
-	if c.life.wheel == nil {
+	if c.ttls.wheel == nil {
 		return 0
 	}
-	n := c.advance(now.read(&c.life.clock), all)
+	n := c.advance(now.read(&c.ttls.clock), noLimit)
 	c.report()
 	return n
 }
@@ -333,7 +348,7 @@ func (c *Cache[K, V]) DeleteExpired(now Time) int {
 // Never is the deadline of an entry that does not expire.
 const Never = timerwheel.Never
 
-// Later returns now + d, or never if that overflows.
+// Later returns now + d, or Never if that overflows.
 func Later(now int64, d time.Duration) int64 {
 	if d > 0 && now > math.MaxInt64-int64(d) {
 		return Never

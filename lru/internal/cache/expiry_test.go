@@ -13,7 +13,7 @@ import (
 func TestNothingEndsSoon(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCache[int, int](100, LRU)
-		quiet := func() time.Duration { return time.Duration(c.life.wheel.NextDeadline.Load() - c.life.clock.Now()) }
+		quiet := func() time.Duration { return time.Duration(c.ttls.wheel.NextDeadline.Load() - c.ttls.clock.Now()) }
 		c.SetAt(Time{}, 1, 1, time.Hour)
 		assert.Equal(t, time.Hour, quiet())
 		c.SetAt(Time{}, 2, 2, time.Minute)

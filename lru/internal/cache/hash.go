@@ -22,7 +22,7 @@ type hasher[K comparable] struct {
 type hashMode uint8
 
 const (
-	hashNothing hashMode = iota // a zero cache
+	hashNothing hashMode = iota // in a zero Cache
 	hashAny
 	hashString
 	hashInt8
@@ -58,6 +58,7 @@ func modeFor(t reflect.Type) hashMode {
 // again. A user's function may return anything, and a NaN has a different hash each time.
 func (h *hasher[K]) repeatable() bool { return h.mode >= hashInt8 && h.mode <= hashInt64 }
 
+// integer returns the hash of an integer key.
 func (h *hasher[K]) integer(x uint64) uint64 {
 	hi, lo := bits.Mul64(x^h.key[0], h.key[1])
 	hi, lo = bits.Mul64(hi^lo^h.key[2], h.key[3])
@@ -77,11 +78,11 @@ func (h *hasher[K]) mixed(sum uint64) uint64 {
 	return sum
 }
 
-// Place returns the hash by which the table and the policy know key.
+// Place returns the hash that the table and the policy use for key.
 func (c *Cache[K, V]) Place(key K) uint32 { return c.hash.short(c.hash.sum(key)) }
 
-// Seed makes c, which is empty, decide the same in every run of a test. hash replaces a maphash,
-// whose seed cannot be chosen.
+// Seed makes c, which is empty, decide the same in every run of a test. If c uses maphash, whose seed
+// cannot be chosen, hash replaces it.
 func (c *Cache[K, V]) Seed(seed uint64, hash func(K) uint64) {
 	h := &c.hash
 	for i := range h.key {
@@ -90,7 +91,8 @@ func (c *Cache[K, V]) Seed(seed uint64, hash func(K) uint64) {
 	other := *h
 	other.seed = maphash.MakeSeed()
 	if key := *new(K); h.custom == nil && h.sum(key) != other.sum(key) {
-		h.mode, h.custom = hashCustom, hash
+		h.mode = hashCustom
+		h.custom = hash
 	}
 	switch p := c.evictor.(type) {
 	case *random:
@@ -101,13 +103,14 @@ func (c *Cache[K, V]) Seed(seed uint64, hash func(K) uint64) {
 	}
 }
 
-// Place and Seed are like those of a Cache.
-func (e *Sharded[K, V]) Place(key K) uint32 { return e.template.Place(key) }
+// Place is like Cache.Place.
+func (sc *Sharded[K, V]) Place(key K) uint32 { return sc.template.Place(key) }
 
-func (e *Sharded[K, V]) Seed(seed uint64, hash func(K) uint64) {
-	for k := range e.shards {
-		e.shards[k].cache.Seed(seed, hash)
+// Seed is like Cache.Seed.
+func (sc *Sharded[K, V]) Seed(seed uint64, hash func(K) uint64) {
+	for k := range sc.shards {
+		sc.shards[k].cache.Seed(seed, hash)
 	}
-	e.template.Seed(seed, hash)
-	e.hash = e.template.hash
+	sc.template.Seed(seed, hash)
+	sc.hash = sc.template.hash
 }

@@ -32,7 +32,7 @@ func check(t *testing.T, c interface{ Check() error }) {
 }
 
 func keysOf[K comparable, V any](c *Cache[K, V]) (keys []K) {
-	for key := range c.All(false) {
+	for key := range c.All(Forward) {
 		keys = append(keys, key)
 	}
 	return keys

@@ -21,16 +21,16 @@ import (
 // A look-up begins at the group that the highest bits of the hash choose, and goes from group to
 // group. As in F14, an overflow count o is the number of entries that have passed the group because
 // it was full. The lowest two bits of the hash choose one of the four counts, and a look-up ends at
-// the first group where that is 0. So a removal leaves no tombstone, entries move only when the
+// the first group where that count is 0. So a removal leaves no tombstone, entries move only when the
 // table grows, and a full cache never rebuilds its table.
 //
 // The number of groups need not be a power of two, because a multiplication chooses the
 // group. So a table takes what the capacity needs: 8 bytes per entry.
 //
-// An attacker who sees hashes can choose keys whose searches all begin at one group. So
-// when the table has to put an entry far from there, it draws a secret and mixes the hashes
-// with it from then on; Hash returns the same values as before. Chance alone never causes
-// that, because at most eight of eleven slots are full.
+// An attacker who sees hashes can choose keys whose searches all begin at one group. So when the
+// table has to put an entry far from its first group, it draws a secret and mixes the hashes with
+// it from then on; Hash returns the same values as before. Chance alone never causes this, because
+// at most eight of eleven slots are full.
 //
 // In a shared table, goroutines look up keys while another one changes it; see lockfree.go. There
 // all fields are written by atomic stores, and the version is a sequence lock: a removal adds 2
@@ -41,10 +41,10 @@ import (
 // that finds nothing in the new array searches the old one.
 type table struct {
 	groups
-	shared   bool
-	cooldown uint64 // see rekey
-	moved    int    // groups of old without entries, from the first on
-	live     int    // entries, in both arrays
+	shared   bool   // goroutines read the table without a lock
+	cooldown uint64 // the age before which rekey refuses a new secret
+	moved    int    // how many groups of the old array a rebuild has emptied
+	live     int    // the number of entries in both arrays
 }
 
 // groups is the array of a table.
@@ -62,15 +62,15 @@ type group struct {
 
 const (
 	groupSize      = 11
-	loadFull       = 8  // entries a group on average, at most
-	farthest       = 46 // an entry beyond so many full groups is far
-	movesPerInsert = 8  // groups, during a rebuild
+	maxLoad        = 8  // the largest average number of entries in a group
+	maxProbes      = 46 // an entry that passes more full groups is far, and makes the table draw a secret
+	movesPerInsert = 8  // how many groups each insert moves during a rebuild
 
-	lowBits  = 0x0101010101010101 // the lowest bit of each byte
-	highBits = 0x8080808080808080 // the highest bit of each byte
-	lastTags = 1<<(8*(groupSize-8)) - 1
+	lowBits  = 0x0101010101010101       // the lowest bit of each byte
+	highBits = 0x8080808080808080       // the highest bit of each byte
+	lastTags = 1<<(8*(groupSize-8)) - 1 // the bytes of the second control word that are tags
 
-	mostOverflow = 255 // a count that has reached this stays, until the next rebuild
+	maxOverflow = 255 // a count that reaches this value keeps it until the next rebuild
 )
 
 // tag returns the tag of a key with that hash. It is never 0 or 1; see matches.
@@ -107,7 +107,7 @@ func (g *group) tagOf(s uint) uint64 { return g.control[s/8%2] >> (s % 8 * 8) & 
 // overflowShift returns where the second control word has the overflow count for a hash.
 func overflowShift(hash uint32) uint32 { return 32 + hash%4*8 }
 
-// overflow returns that count.
+// overflow returns the overflow count for a hash, from the second control word of a group.
 func overflow(second uint64, hash uint32) uint8 { return uint8(second >> overflowShift(hash)) }
 
 // spread returns the hash that g uses instead of the given one. If there is a secret, it is
@@ -132,7 +132,7 @@ func (g *groups) next(i uint32) uint32 {
 	return 0
 }
 
-// add adds to a control word.
+// add adds n to a control word, atomically if the table is shared.
 func (t *table) add(control *uint64, n uint64) {
 	if t.shared {
 		atomic.StoreUint64(control, *control+n)
@@ -143,13 +143,13 @@ func (t *table) add(control *uint64, n uint64) {
 
 // countOverflow adds n, which is 1 or -1, to the overflow count of g for a hash.
 func (t *table) countOverflow(g *group, hash uint32, n int64) {
-	if overflow(g.control[1], hash) != mostOverflow {
+	if overflow(g.control[1], hash) != maxOverflow {
 		t.add(&g.control[1], uint64(n)<<overflowShift(hash))
 	}
 }
 
-// insert adds a node whose key the table does not have. There must be an empty slot: see
-// fitTable. It reports whether the slot is far from where a search begins.
+// insert adds a node whose key is not in the table. fitTable must have made room for it. insert
+// reports whether the slot is far from the group where a search begins.
 func (t *table) insert(hash, node uint32) (far bool) {
 	hash = t.spread(hash)
 	t.live++
@@ -163,14 +163,14 @@ func (t *table) insert(hash, node uint32) (far bool) {
 				g.nodes[s] = node
 			}
 			t.add(&g.control[s/8%2], tag(hash)<<(s%8*8))
-			return passed > farthest
+			return passed > maxProbes
 		}
 		t.countOverflow(g, hash, 1)
 	}
 }
 
-// of returns the array, the group and the slot of a node, which the table must have.
-func (t *table) of(hash, node uint32) (a *groups, g *group, s uint) {
+// locate returns the array, the group and the slot of a node, which must be in the table.
+func (t *table) locate(hash, node uint32) (a *groups, g *group, s uint) {
 	for a = &t.groups; ; a = a.old {
 		spread := a.spread(hash)
 		for at, left := a.start(spread), a.Len(); left > 0; at, left = a.next(at), left-1 {
@@ -197,7 +197,7 @@ func (t *table) empty(g *group, s uint) {
 func (t *table) remove(hash, node uint32) {
 	a := &t.groups
 	if t.old != nil {
-		a, _, _ = t.of(hash, node)
+		a, _, _ = t.locate(hash, node)
 	}
 	hash = a.spread(hash)
 	for at := a.start(hash); ; at = a.next(at) {
@@ -215,11 +215,11 @@ func (t *table) remove(hash, node uint32) {
 	}
 }
 
-// rekey returns a new secret for a rebuild. It refuses if the entries that were inserted
-// since the last secret are fewer than half of the table. So an attacker cannot make the
-// rebuilds expensive. inserts is the number of all inserts so far.
+// rekey returns a new secret for a rebuild. It refuses until half as many entries as the table holds
+// have been inserted since the last secret, so an attacker cannot make the rebuilds expensive.
+// inserts is the number of all inserts so far.
 func (t *table) rekey(inserts uint64) (secret uint64, ok bool) {
-	age := inserts + uint64(t.live) // while an image is read, inserts are not counted, but live grows
+	age := inserts + uint64(t.live) // ReadFrom counts no inserts, but live grows
 	if age < t.cooldown {
 		return 0, false
 	}
@@ -227,12 +227,12 @@ func (t *table) rekey(inserts uint64) (secret uint64, ok bool) {
 	return rand.Uint64() | 1, true
 }
 
-func groupsFor(entries uint64) int { return int((entries + loadFull - 1) / loadFull) }
+func groupsFor(entries uint64) int { return int((entries + maxLoad - 1) / maxLoad) }
 
 // fitTable makes room in the table for one more entry.
 func (c *core) fitTable() {
 	switch t := &c.table; {
-	case t.live >= loadFull*t.Len():
+	case t.live >= maxLoad*t.Len():
 		c.rebuild(min(max(2*t.Len(), 1), groupsFor(c.limit())), t.secret)
 	case t.old != nil:
 		c.move(movesPerInsert)
@@ -250,12 +250,13 @@ func (c *core) relieve() {
 	}
 }
 
-// rebuild begins to move the entries to an array with that many groups and that secret.
+// rebuild begins to move the entries to a new array of size groups, which uses the given secret.
 func (c *core) rebuild(size int, secret uint64) {
 	t := &c.table
-	c.move(all)
+	c.move(noLimit)
 	old := t.groups
-	t.groups, t.moved = groups{secret: secret}, 0
+	t.groups = groups{secret: secret}
+	t.moved = 0
 	t.Grow(size)
 	if t.live > 0 {
 		t.old = &old
@@ -264,13 +265,15 @@ func (c *core) rebuild(size int, secret uint64) {
 	c.move(movesPerInsert)
 }
 
-// move continues a rebuild in progress by that many groups. Their overflow counts stay, so searches
-// for the entries of later groups still pass.
+// move continues a rebuild in progress by the given number of groups. Their overflow counts stay, so
+// searches for the entries of later groups still pass them.
 func (c *core) move(groups int) {
 	for t := &c.table; groups > 0 && t.old != nil; groups-- {
 		g := t.old.At(uint32(t.moved))
+
+		// Hash all keys first, so that the processor fetches them at once.
 		var hashes [groupSize]uint32
-		for s := range uint(groupSize) { // first, so that the processor fetches all keys at once
+		for s := range uint(groupSize) {
 			if g.tagOf(s) != 0 {
 				hashes[s] = c.hashOf(g.nodes[s])
 			}
@@ -281,6 +284,7 @@ func (c *core) move(groups int) {
 				t.insert(hashes[s], g.nodes[s])
 			}
 		}
+
 		t.moved++
 		if t.moved == t.old.Len() {
 			t.old = nil

@@ -12,27 +12,27 @@ import (
 )
 
 // longestSearch returns the most groups that a search for an entry passes.
-func longestSearch(c *Cache[uint64, uint64]) (most int) {
+func longestSearch(c *Cache[uint64, uint64]) (maxPassed int) {
 	t := &c.table
-	c.move(all)
-	c.walk(false, func(i uint32) bool {
-		_, g, _ := t.of(c.hashOf(i), i)
+	c.move(noLimit)
+	c.walk(Forward, func(i uint32) bool {
+		_, g, _ := t.locate(c.hashOf(i), i)
 		passed := 0
 		for at := t.start(t.spread(c.hashOf(i))); t.At(at) != g; at = t.next(at) {
 			passed++
 		}
-		most = max(most, passed)
+		maxPassed = max(maxPassed, passed)
 		return true
 	})
-	return most
+	return maxPassed
 }
 
-// restore gives c the entries of the image of from.
+// restore gives c the entries of the encoding of from.
 func restore(t *testing.T, from, c *Cache[uint64, uint64]) *Cache[uint64, uint64] {
-	var image bytes.Buffer
-	_, err := from.WriteTo(&image)
+	var encoded bytes.Buffer
+	_, err := from.WriteTo(&encoded)
 	require.NoError(t, err)
-	_, err = c.ReadFromAged(&image, 0)
+	_, err = c.ReadFromAged(&encoded, 0)
 	require.NoError(t, err)
 	return c
 }
@@ -61,15 +61,15 @@ func TestCollidingKeysAreSpread(t *testing.T) {
 			for i, k := range keys {
 				hashes[i] = c.Hash(k)
 				c.Set(k, uint64(i))
-				if i < groupSize*farthest {
+				if i < groupSize*maxProbes {
 					require.Zero(t, c.table.secret)
 				}
-				if i == groupSize*farthest {
-					require.Equal(t, farthest, longestSearch(c))
+				if i == groupSize*maxProbes {
+					require.Equal(t, maxProbes, longestSearch(c))
 				}
 			}
 			require.NotZero(t, c.table.secret)
-			assert.Less(t, longestSearch(c), farthest/2)
+			assert.Less(t, longestSearch(c), maxProbes/2)
 			assert.Equal(t, 2000, c.Len())
 			check(t, c)
 			for i, k := range keys {
@@ -94,14 +94,14 @@ func TestCollidingKeysAreSpread(t *testing.T) {
 				c.SetHashed(hashes[i], k, uint64(len(keys)+i))
 			}
 			assert.Equal(t, 2000, c.Len())
-			assert.Less(t, longestSearch(c), farthest/2)
+			assert.Less(t, longestSearch(c), maxProbes/2)
 			check(t, c)
 			c.Clear()
 			check(t, c)
 			for i, k := range keys {
 				c.Set(k, uint64(i))
 			}
-			assert.Less(t, longestSearch(c), farthest/2)
+			assert.Less(t, longestSearch(c), maxProbes/2)
 			check(t, c)
 		})
 	}
@@ -141,7 +141,7 @@ func TestChanceDrawsNoSecret(t *testing.T) {
 		c.Set(i, i)
 	}
 	assert.Zero(t, c.table.secret)
-	assert.Less(t, longestSearch(c), farthest)
+	assert.Less(t, longestSearch(c), maxProbes)
 }
 
 // If a user's function returns the same hash for all keys, no secret can spread them. A
@@ -149,7 +149,8 @@ func TestChanceDrawsNoSecret(t *testing.T) {
 func TestHasherThatCollides(t *testing.T) {
 	testkit.NotUnderRace(t)
 	for _, p := range []Policy{LRU, S3FIFO} {
-		c, config := new(Cache[uint64, uint64]), configOf[uint64, uint64](1500, p, 0)
+		c := new(Cache[uint64, uint64])
+		config := configOf[uint64, uint64](1500, p, 0)
 		config.Hasher = func(uint64) uint64 { return 7 }
 		c.Init(config)
 		for i := range uint64(2000) {
@@ -189,17 +190,17 @@ func TestConcurrentSpreadsCollidingKeys(t *testing.T) {
 		for k := range c.shards {
 			core := c.shards[k].cache
 			assert.NotZero(t, core.table.secret)
-			assert.Less(t, longestSearch(core), farthest/2)
+			assert.Less(t, longestSearch(core), maxProbes/2)
 		}
 		check(t, c)
-		var image bytes.Buffer
-		_, err := PlainImages(c).WriteTo(&image)
+		var encoded bytes.Buffer
+		_, err := PlainCopier(c).WriteTo(&encoded)
 		require.NoError(t, err)
-		read, _, err := ReadImage[uint64, uint64](&image, 0, false)
+		read, _, err := ReadEncoding[uint64, uint64](&encoded, 0, false)
 		require.NoError(t, err)
-		require.NoError(t, PlainImages(c).Restore(read))
+		require.NoError(t, PlainCopier(c).Restore(read))
 		snap := new(Cache[uint64, uint64])
-		PlainImages(c).Snapshot(snap, Stats{})
+		PlainCopier(c).Snapshot(snap, Stats{})
 		assert.ElementsMatch(t, keys, keysOf(snap))
 		check(t, c)
 		check(t, snap)

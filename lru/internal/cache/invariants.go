@@ -8,9 +8,9 @@ import (
 	"github.com/distkit/distkit/internal/invariants"
 )
 
-// In programs with the build tag invariants every method that may change a Cache ends
-// with checkInvariants, and every change of a shard of a Concurrent with checkChange. The
-// larger a cache is, the rarer are the checks, so that they take constant time a change.
+// With the build tag invariants, every method that may change a Cache ends with checkInvariants, and
+// every change of a shard ends with checkChange. Checks become rarer as a cache grows, so that they
+// take constant time for each change on average.
 
 func (c *Cache[K, V]) checkInvariants() {
 	if !c.inShard && c.checks.Due(c.Len()) {
@@ -20,51 +20,54 @@ func (c *Cache[K, V]) checkInvariants() {
 
 // Check returns an error if c is damaged. It is for tests, and no method of c may run meanwhile.
 func (c *Cache[K, V]) Check() error {
-	if c.cursors != nil || c.reported != len(c.left) {
-		return fmt.Errorf("an iteration is left, or only %d of %d evictions are reported", c.reported, len(c.left))
+	if c.cursors != nil || c.reported != len(c.evicted) {
+		return fmt.Errorf("an iteration is left, or only %d of %d evictions are reported", c.reported, len(c.evicted))
 	}
 	return c.check()
 }
 
-// Check is like that of a Cache.
-func (e *Sharded[K, V]) Check() error {
-	weight, entries := uint64(0), 0
-	for k := range e.shards {
-		s := &e.shards[k]
+// Check is like Cache.Check.
+func (sc *Sharded[K, V]) Check() error {
+	weight := uint64(0)
+	entries := 0
+	for k := range sc.shards {
+		s := &sc.shards[k]
 		if n := s.inflight.Len(); n != 0 {
 			return fmt.Errorf("shard %d: %d keys in flight", k, n)
 		}
-		if err := cmp.Or(e.checkShard(s), e.checkKeys(s)); err != nil {
+		if err := cmp.Or(sc.checkShard(s), sc.checkKeys(s)); err != nil {
 			return fmt.Errorf("shard %d: %w", k, err)
 		}
 		weight += s.cache.weight
 		entries += s.cache.Len()
 	}
-	if limit := e.quota.limit.Load(); weight != e.Weight() || weight > limit || limit != e.usable(e.capacity.Load()) || entries != e.Len() {
-		return fmt.Errorf("%d entries weigh %d; Len %d, Weight %d, Cap %d, limit %d", entries, weight, e.Len(), e.Weight(), e.Cap(), limit)
+
+	limit := sc.quota.limit.Load()
+	if weight != sc.Weight() || weight > limit || limit != sc.usable(sc.capacity.Load()) || entries != sc.Len() {
+		return fmt.Errorf("%d entries weigh %d; Len %d, Weight %d, Cap %d, limit %d", entries, weight, sc.Len(), sc.Weight(), sc.Cap(), limit)
 	}
 	return nil
 }
 
-// checkChange checks s, which is locked. So it calls no function of the user.
-func (e *Sharded[K, V]) checkChange(s *shard[K, V]) {
+// checkChange checks s, which is locked. Because of the lock it must call no function of the user.
+func (sc *Sharded[K, V]) checkChange(s *shard[K, V]) {
 	if !s.cache.checks.Due(s.cache.Len()) {
 		return
 	}
-	err := e.checkShard(s)
-	if err == nil && e.hash.custom == nil {
-		err = e.checkKeys(s)
+	err := sc.checkShard(s)
+	if err == nil && sc.hash.custom == nil {
+		err = sc.checkKeys(s)
 	}
 	invariants.Check("lru.Concurrent", err)
 }
 
 // checkShard returns what is wrong with s after a change.
-func (e *Sharded[K, V]) checkShard(s *shard[K, V]) error {
+func (sc *Sharded[K, V]) checkShard(s *shard[K, V]) error {
 	c := *s.cache
 	if c.capacity != c.weight || s.weight.Load() != c.weight {
 		return fmt.Errorf("weight %d, capacity %d, published %d", c.weight, c.capacity, s.weight.Load())
 	}
-	if err := e.checkView(s); err != nil {
+	if err := sc.checkView(s); err != nil {
 		return err
 	}
 	c.capacity++ // a shard without entries is not a zero Cache
@@ -72,12 +75,12 @@ func (e *Sharded[K, V]) checkShard(s *shard[K, V]) error {
 }
 
 // checkKeys returns an error for a key that is in the wrong shard.
-func (e *Sharded[K, V]) checkKeys(s *shard[K, V]) error {
+func (sc *Sharded[K, V]) checkKeys(s *shard[K, V]) error {
 	c := s.cache
 	for list := range c.heads {
 		for _, i := range c.order(list) {
 			key := c.nodes.At(i).key
-			if at, _ := e.locate(e.hash.sum(key)); at != s && key == key {
+			if at, _ := sc.locate(sc.hash.sum(key)); at != s && key == key {
 				return fmt.Errorf("key %v belongs to another shard", key)
 			}
 		}
@@ -86,16 +89,18 @@ func (e *Sharded[K, V]) checkKeys(s *shard[K, V]) error {
 }
 
 // checkView returns what is wrong with the view of s, which readers use.
-func (e *Sharded[K, V]) checkView(s *shard[K, V]) error {
+func (sc *Sharded[K, V]) checkView(s *shard[K, V]) error {
 	c := s.cache
 	if !c.table.shared {
 		return nil
 	}
 	v := s.view.Load()
-	if v.nodes.Len() != c.size() || v.nodes.At(0) != c.nodes.At(0) || v.Len() != c.table.Len() || v.Len() > 0 && v.At(0) != c.table.At(0) {
+	sameNodes := v.nodes.Len() == c.size() && v.nodes.At(0) == c.nodes.At(0)
+	sameGroups := v.Len() == c.table.Len() && (v.Len() == 0 || v.At(0) == c.table.At(0))
+	if !sameNodes || !sameGroups {
 		return fmt.Errorf("the view is not of the cache: %d nodes of %d, %d groups of %d", v.nodes.Len(), c.size(), v.Len(), c.table.Len())
 	}
-	if v.wheel != c.life.wheel || v.wheel != nil && v.deadlines.At(0) != v.wheel.BeforeNever.At(0) {
+	if v.wheel != c.ttls.wheel || v.wheel != nil && v.deadlines.At(0) != v.wheel.BeforeNever.At(0) {
 		return fmt.Errorf("the view has other deadlines than the cache")
 	}
 	for i := range uint32(v.Len()) {
@@ -119,8 +124,11 @@ func (c *Cache[K, V]) check() error {
 			return fmt.Errorf("head %d holds a key", list)
 		}
 	}
+
+	// Every entry is in one list, and the table finds it.
 	seen := make([]bool, c.size())
-	entries, weight := 0, uint64(0)
+	entries := 0
+	weight := uint64(0)
 	for list := range c.heads {
 		last := list
 		for i := c.nodes.At(list).newer; i != list; i = c.nodes.At(i).newer {
@@ -133,7 +141,8 @@ func (c *Cache[K, V]) check() error {
 			if c.isPinned(i) != (list == pinned) {
 				return fmt.Errorf("node %d is in list %d", i, list)
 			}
-			seen[i], last = true, i
+			seen[i] = true
+			last = i
 			entries++
 			if c.weigher != nil {
 				weight += uint64(*c.weights.At(i))
@@ -150,6 +159,8 @@ func (c *Cache[K, V]) check() error {
 			return fmt.Errorf("list %d ends in %d, but the head has %d", list, last, c.nodes.At(list).older)
 		}
 	}
+
+	// Every other node that was ever used is free.
 	used := slices.Clone(seen)
 	free := 0
 	for i := c.free; i != none; i = c.nodes.At(i).newer {
@@ -165,6 +176,7 @@ func (c *Cache[K, V]) check() error {
 	if int(c.heads)+entries+free != int(c.fresh) {
 		return fmt.Errorf("%d entries and %d free nodes of %d", entries, free, c.fresh)
 	}
+
 	switch {
 	case entries != c.Len():
 		return fmt.Errorf("%d entries, Len is %d", entries, c.Len())
@@ -178,11 +190,11 @@ func (c *Cache[K, V]) check() error {
 	if err := c.checkPolicy(); err != nil {
 		return err
 	}
-	if w := c.life.wheel; w != nil {
+	if w := c.ttls.wheel; w != nil {
 		if err := w.Check(used); err != nil {
 			return err
 		}
-		if next, now := w.NextDeadline.Load(), c.life.clock.Now(); next <= now && c.life.clock.InUse(w.Quiet.Load()) {
+		if next, now := w.NextDeadline.Load(), c.ttls.clock.Now(); next <= now && c.ttls.clock.InUse(w.Quiet.Load()) {
 			return fmt.Errorf("a quiet period lasts until %d at least, and an entry expires at %d", now, next)
 		}
 	}
@@ -197,6 +209,7 @@ func (s *slab) order(list uint32) (nodes []uint32) {
 	return nodes
 }
 
+// checkPolicy returns what is wrong with the data of the policy.
 func (c *core) checkPolicy() error {
 	nodes := c.order(recent)
 	switch p := c.evictor.(type) {
@@ -210,7 +223,8 @@ func (c *core) checkPolicy() error {
 			}
 		}
 	case *lfu:
-		last, used := uint64(0), 0
+		last := uint64(0)
+		used := 0
 		for at, i := range nodes {
 			b := p.buckets[*p.of.At(i)]
 			ends := at == len(nodes)-1 || *p.of.At(nodes[at+1]) != *p.of.At(i)
@@ -246,7 +260,8 @@ func (c *core) checkPolicy() error {
 		}
 		return p.ghost.Check()
 	case *adaptive:
-		entries, sums := uint64(0), [protected + 1]uint64{}
+		entries := uint64(0)
+		sums := [protected + 1]uint64{}
 		for _, list := range noteLists {
 			for _, i := range c.order(uint32(list)) {
 				sums[list] += c.weightOf(i)
@@ -264,11 +279,11 @@ func (c *core) checkPolicy() error {
 	return nil
 }
 
-func (m *shadowCaches) check() (err error) {
-	m.each(func(c *shadowCache, _ float64) {
+func (s *shadowCaches) check() (err error) {
+	s.each(func(c *shadowCache, _ float64) {
 		err = cmp.Or(err, c.check())
-		for hash := range c.All(false) {
-			if !m.sampled(hash) {
+		for hash := range c.All(Forward) {
+			if !s.sampled(hash) {
 				err = fmt.Errorf("a shadow cache has %#x, which is not in the sample", hash)
 			}
 		}
@@ -278,7 +293,8 @@ func (m *shadowCaches) check() (err error) {
 
 // checkTable returns what is wrong with the control words of the table.
 func (c *core) checkTable() error {
-	indexed, entries := make([]bool, c.size()), 0
+	indexed := make([]bool, c.size())
+	entries := 0
 	for a := &c.table.groups; a != nil; a = a.old {
 		passed := make([][4]int, a.Len())
 		for at := range uint32(a.Len()) {
@@ -303,13 +319,13 @@ func (c *core) checkTable() error {
 			for hash, n := range passed[at] {
 				// An old array keeps the counts of the entries that have moved.
 				count := int(overflow(a.At(uint32(at)).control[1], uint32(hash)))
-				if count != mostOverflow && (count < n || count > n && a != c.table.old) {
+				if count != maxOverflow && (count < n || count > n && a != c.table.old) {
 					return fmt.Errorf("group %d has an overflow of %d, but %d entries have passed it", at, count, n)
 				}
 			}
 		}
 	}
-	if t := &c.table; entries != t.live || t.live > loadFull*t.Len() {
+	if t := &c.table; entries != t.live || t.live > maxLoad*t.Len() {
 		return fmt.Errorf("table: %d entries in %d groups, recorded %d", entries, t.Len(), t.live)
 	}
 	return nil

@@ -18,7 +18,7 @@ func TestInvariantsFindDamage(t *testing.T) {
 		"is found in":                   func(c *Cache[int, int]) { c.nodes.At(c.nodes.At(recent).newer).key = 99 },
 		"follows":                       func(c *Cache[int, int]) { c.nodes.At(c.nodes.At(recent).newer).older++ },
 		"has an overflow of":            func(c *Cache[int, int]) { c.table.countOverflow(c.table.At(0), 0, 1) },
-		"but nextDeadline is":           func(c *Cache[int, int]) { c.life.wheel.NextDeadline.Store(Never) },
+		"but nextDeadline is":           func(c *Cache[int, int]) { c.ttls.wheel.NextDeadline.Store(Never) },
 	} {
 		t.Run(want, func(t *testing.T) {
 			c := newCache[int, int](100, LRU)

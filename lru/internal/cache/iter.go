@@ -2,12 +2,21 @@ package cache
 
 import "iter"
 
+// Direction is the order of an iteration.
+type Direction bool
+
+const (
+	Forward  Direction = false // oldest first
+	Backward Direction = true
+)
+
 // cursor is an iteration in progress. If its next entry leaves the list, the slab moves the
 // cursor.
 type cursor struct {
-	at, list uint32
-	backward bool
-	outer    *cursor
+	at        uint32 // the node to visit next
+	list      uint32 // the list that contains the node
+	direction Direction
+	outer     *cursor // the iteration whose loop began this one, or nil
 }
 
 // leave moves c, and the iterations around it, away from node i.
@@ -15,7 +24,7 @@ func (c *cursor) leave(i, older, newer uint32) {
 	for ; c != nil; c = c.outer {
 		switch {
 		case c.at != i:
-		case c.backward:
+		case c.direction == Backward:
 			c.at = older
 		default:
 			c.at = newer
@@ -23,37 +32,43 @@ func (c *cursor) leave(i, older, newer uint32) {
 	}
 }
 
-func (c *Cache[K, V]) All(backward bool) iter.Seq2[K, V] {
+func (c *Cache[K, V]) All(direction Direction) iter.Seq2[K, V] {
 	return func(yield func(K, V) bool) {
-		c.walk(backward, c.living(func(i uint32) bool { return yield(c.nodes.At(i).key, c.nodes.At(i).value) }))
+		c.walk(direction, c.unexpired(func(i uint32) bool {
+			n := c.nodes.At(i)
+			return yield(n.key, n.value)
+		}))
 	}
 }
 
-// living returns a function that calls visit for each entry, unless it had expired
+// unexpired returns a function that calls visit for each entry, unless it had expired
 // when the iteration began.
-func (c *core) living(visit func(i uint32) bool) func(i uint32) bool {
-	if c.life.wheel == nil {
+func (c *core) unexpired(visit func(i uint32) bool) func(i uint32) bool {
+	if c.ttls.wheel == nil {
 		return visit
 	}
-	now := c.life.clock.Now()
-	return func(i uint32) bool { return c.dead(i, now) || visit(i) }
+	now := c.ttls.clock.Now()
+	return func(i uint32) bool { return c.isExpired(i, now) || visit(i) }
 }
 
-func (c *core) walk(backward bool, visit func(i uint32) bool) {
+// walk calls visit for each entry until it returns false. visit may change the cache, so the number
+// of visits is limited to the number of entries at the start.
+func (c *core) walk(direction Direction, visit func(i uint32) bool) {
 	if c.table.live == 0 {
 		return
 	}
-	cur := &cursor{backward: backward, outer: c.cursors}
+	cur := &cursor{direction: direction, outer: c.cursors}
 	c.cursors = cur
 	defer c.forget(cur)
 
 	turns := c.table.live
 	for at := range c.heads {
 		list := c.inOrder(at)
-		if backward {
+		if direction == Backward {
 			list = c.inOrder(c.heads - 1 - at)
 		}
-		cur.list, cur.at = list, list
+		cur.list = list
+		cur.at = list
 		cur.step(c.at(list).older, c.at(list).newer)
 		for ; turns > 0 && cur.at != list; turns-- {
 			i := cur.at
@@ -65,9 +80,10 @@ func (c *core) walk(backward bool, visit func(i uint32) bool) {
 	}
 }
 
+// step moves c to one of the neighbors of its node.
 func (c *cursor) step(older, newer uint32) {
 	c.at = newer
-	if c.backward {
+	if c.direction == Backward {
 		c.at = older
 	}
 }

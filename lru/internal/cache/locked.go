@@ -14,44 +14,60 @@ type Locked[K comparable, V any] struct {
 	shard *shard[K, V]
 }
 
-// Meta calls the functions of the user for the weight and the TTL of a new value.
-func (e *Sharded[K, V]) Meta(key K, value *V, ttl time.Duration) (t EntryMeta) {
-	e.template.meta(&t, key, value, ttl)
+// Meta calls the user's functions for the weight and the TTL of a new value.
+func (sc *Sharded[K, V]) Meta(key K, value *V, ttl time.Duration) (t EntryMeta) {
+	sc.template.meta(&t, key, value, ttl)
 	return t
 }
 
 // Lock locks the shard of key, whose hash is h. The compiler inlines it, so the result is on the
 // caller's stack and is never copied.
-func (e *Sharded[K, V]) Lock(h uint64, key K) *Locked[K, V] { return new(Locked[K, V]).lock(e, h, key) }
-
-// LockFor is like Lock, and prepares for a Put with that weight and TTL. It needs Commit.
-func (e *Sharded[K, V]) LockFor(h uint64, key K, t EntryMeta) *Locked[K, V] {
-	return new(Locked[K, V]).lockFor(e, h, key, t)
+func (sc *Sharded[K, V]) Lock(h uint64, key K) *Locked[K, V] {
+	return new(Locked[K, V]).lock(sc, h, key)
 }
 
-func (l *Locked[K, V]) lock(e *Sharded[K, V], h uint64, key K) *Locked[K, V] {
-	l.cache, l.key = e, key
-	l.shard, l.hash = e.locate(h)
+// LockFor is like Lock, and prepares for a Put with the weight and the TTL of t. End with Commit.
+func (sc *Sharded[K, V]) LockFor(h uint64, key K, t EntryMeta) *Locked[K, V] {
+	return new(Locked[K, V]).lockFor(sc, h, key, t)
+}
+
+func (l *Locked[K, V]) lock(sc *Sharded[K, V], h uint64, key K) *Locked[K, V] {
+	l.cache = sc
+	l.key = key
+	l.shard, l.hash = sc.locate(h)
 	l.shard.mu.Lock()
 	l.node, _, l.group = l.shard.cache.search(l.hash, key)
 	return l
 }
 
-func (l *Locked[K, V]) lockFor(e *Sharded[K, V], h uint64, key K, t EntryMeta) *Locked[K, V] {
-	l.cache, l.key, l.EntryMeta = e, key, t
-	l.shard = e.lockFor(h, &l.target)
+func (l *Locked[K, V]) lockFor(sc *Sharded[K, V], h uint64, key K, t EntryMeta) *Locked[K, V] {
+	l.cache = sc
+	l.key = key
+	l.EntryMeta = t
+	l.shard, l.hash = sc.locate(h)
+	if t.TTL != 0 {
+		sc.expectExpiry()
+		l.now.read(&sc.clock)
+	}
+	l.shard.mu.Lock()
+	sc.claimFor(l.shard, &l.target)
 	return l
 }
 
 // InvalidateEach invalidates all calls and writes in progress, and calls change for each entry.
-// change must not end the Locked.
-func (e *Sharded[K, V]) InvalidateEach(change func(*Locked[K, V])) {
+// change must call neither Commit nor Unlock.
+func (sc *Sharded[K, V]) InvalidateEach(change func(*Locked[K, V])) {
 	var l Locked[K, V]
-	e.invalidateAll(func(s *shard[K, V]) {
-		c, now := s.cache, Time{e.clock.Now(), true}
-		c.walk(false, func(i uint32) bool {
-			l = Locked[K, V]{target[K]{key: c.nodes.At(i).key, now: now, hash: c.hashOf(i), node: i}, e, s}
-			_, l.group, _ = c.table.of(l.hash, i)
+	sc.invalidateAll(func(s *shard[K, V]) {
+		c := s.cache
+		now := Time{at: sc.clock.Now(), known: true}
+		c.walk(Forward, func(i uint32) bool {
+			l = Locked[K, V]{
+				target: target[K]{key: c.nodes.At(i).key, now: now, hash: c.hashOf(i), node: i},
+				cache:  sc,
+				shard:  s,
+			}
+			_, l.group, _ = c.table.locate(l.hash, i)
 			change(&l)
 			return true
 		})
@@ -59,9 +75,9 @@ func (e *Sharded[K, V]) InvalidateEach(change func(*Locked[K, V])) {
 }
 
 // InflightKeys returns the keys with a call or a write in progress.
-func (e *Sharded[K, V]) InflightKeys() (keys []K) {
-	for k := range e.shards {
-		s := &e.shards[k]
+func (sc *Sharded[K, V]) InflightKeys() (keys []K) {
+	for k := range sc.shards {
+		s := &sc.shards[k]
 		s.mu.Lock()
 		keys = s.inflight.Keys(keys)
 		s.mu.Unlock()
@@ -78,22 +94,22 @@ func (l *Locked[K, V]) Peek() (value V, ok bool) {
 	if l.node == none {
 		return value, false
 	}
-	if c.life.wheel != nil {
+	if c.ttls.wheel != nil {
 		l.now.read(&l.cache.clock)
-		if c.dead(l.node, l.now.at) {
+		if c.isExpired(l.node, l.now.at) {
 			return value, false
 		}
 	}
 	return c.nodes.At(l.node).value, true
 }
 
-// Get is like Peek, but is an access for the policy and for a sliding lifetime.
+// Get is like Peek, but counts as an access for the policy, and restarts a sliding TTL.
 func (l *Locked[K, V]) Get() (value V, ok bool) {
 	if value, ok = l.Peek(); ok {
 		c := l.shard.cache
 		c.access(l.node, l.hash)
-		if c.life.sliding && c.life.wheel != nil {
-			c.life.restart(l.node, l.now.at)
+		if c.ttls.sliding && c.ttls.wheel != nil {
+			c.ttls.restart(l.node, l.now.at)
 		}
 	}
 	return value, ok
@@ -109,18 +125,18 @@ func (l *Locked[K, V]) Put(value *V) {
 // Delete removes the entry, if there is one.
 func (l *Locked[K, V]) Delete() { l.shard.cache.takeOut(l.node) }
 
-// Replace changes the value of the entry, which must exist. It is neither an access nor reported,
-// and the weight stays.
+// Replace changes the value of the entry, which must exist. The change is not an access, it is not
+// reported, and the weight stays.
 func (l *Locked[K, V]) Replace(value V) {
 	c := l.shard.cache
-	change := c.table.change(l.group)
+	change := c.table.beginChange(l.group)
 	c.storeValue(l.node, &value)
 	change.done()
 }
 
-// Renew is like Replace, and also begins the lifetime of t.
+// Renew is like Replace, and also starts the TTL of t.
 func (l *Locked[K, V]) Renew(value V, t EntryMeta) {
-	if t.Life != 0 {
+	if t.TTL != 0 {
 		l.cache.expectExpiry()
 		l.now.read(&l.cache.clock)
 	}
@@ -131,7 +147,7 @@ func (l *Locked[K, V]) Renew(value V, t EntryMeta) {
 // Unlock unlocks the shard.
 func (l *Locked[K, V]) Unlock() { l.shard.mu.Unlock() }
 
-// Commit unlocks the shard after a change. The caller must report the result.
+// Commit unlocks the shard after a change. The caller must call Report on the result.
 func (l *Locked[K, V]) Commit() Evictions[K, V] {
-	return Evictions[K, V]{l.cache, l.shard, l.cache.release(l.shard)}
+	return Evictions[K, V]{l.cache, l.shard, l.cache.unlockAfterChange(l.shard)}
 }

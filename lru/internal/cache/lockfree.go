@@ -43,14 +43,14 @@ import (
 
 // view has the arrays that readers use. When an array grows, a new view replaces this one.
 type view[K comparable, V any] struct {
-	groups   // if old is not nil, a miss is not certain
+	groups   // while groups.old is not nil, a miss is not certain
 	nodes    paged.Array[node[K, V]]
 	layout   layout
 	counting bool
 	hitMarks
 
-	wheel     *timerwheel.Wheel   // or nil
-	deadlines paged.Sparse[int64] // BeforeNever of the wheel
+	wheel     *timerwheel.Wheel   // nil until an entry gets a TTL
+	deadlines paged.Sparse[int64] // a copy of wheel.BeforeNever
 }
 
 // publish shows the current arrays to readers.
@@ -58,7 +58,14 @@ func (c *Cache[K, V]) publish() {
 	if c.view == nil {
 		return
 	}
-	v := &view[K, V]{groups: c.table.groups, nodes: c.nodes, layout: c.layout, counting: c.counting, hitMarks: *c.hitMarks, wheel: c.life.wheel}
+	v := &view[K, V]{
+		groups:   c.table.groups,
+		nodes:    c.nodes,
+		layout:   c.layout,
+		counting: c.counting,
+		hitMarks: *c.hitMarks,
+		wheel:    c.ttls.wheel,
+	}
 	if v.wheel != nil {
 		v.deadlines = v.wheel.BeforeNever
 	}
@@ -77,21 +84,23 @@ func (s *shard[K, V]) attach(c *Cache[K, V]) {
 	}
 }
 
-// get finds key. It computes h unless hashed is true, and access is false for Peek. It takes the lock
-// if something changed during the look-up, the entry may have expired, or it is time to look for
-// expired entries.
-func (e *Sharded[K, V]) get(h uint64, hashed bool, key K, access bool) (value V, ok bool) {
-	if x, isWord := e.hash.word(key); isWord && !hashed {
-		h = e.hash.integer(x)
+// get looks up key. It computes the hash h unless hashed is true, and access is false for Peek. It
+// takes the lock if something changed during the look-up, if the entry may have expired, or if it is
+// time to look for expired entries.
+func (sc *Sharded[K, V]) get(h uint64, hashed bool, key K, access bool) (value V, ok bool) {
+	if x, isWord := sc.hash.word(key); isWord && !hashed {
+		h = sc.hash.integer(x)
 	} else if !hashed {
-		h = e.hash.sum(key)
+		h = sc.hash.sum(key)
 	}
-	mixed := e.hash.mixed(h)
-	s, hash := e.of(mixed), uint32(mixed)
+	mixed := sc.hash.mixed(h)
+	s := sc.shardOf(mixed)
+	hash := uint32(mixed)
 	v := s.view.Load()
 	if v == nil {
-		return e.getLocked(h, key, access)
+		return sc.getLocked(h, key, access)
 	}
+
 	spread := v.spread(hash)
 	for at := v.start(spread); v.Len() > 0; {
 		g := v.ReadAt(at)
@@ -99,18 +108,21 @@ func (e *Sharded[K, V]) get(h uint64, hashed bool, key K, access bool) (value V,
 		first, second := atomic.LoadUint64(&g.control[0]), atomic.LoadUint64(&g.control[1])
 		for m := matches(first, second, tag(spread)); m != 0; m &= m - 1 {
 			i := atomic.LoadUint32(&g.nodes[slot(m)])
-			if uint(i) >= uint(v.nodes.Len()) { // it is newer than v
-				return e.getLocked(h, key, access)
+			if uint(i) >= uint(v.nodes.Len()) { // the node is newer than the view
+				return sc.getLocked(h, key, access)
 			}
+
+			// Copy the entry, and validate the copy before any use.
 			var found entry[K, V]
 			loadWords(v.layout, &found, &v.nodes.At(i).entry)
-			if e.expires.Load() && !e.lives(v, i) || atomic.LoadUint32(&g.version) != version || s.view.Load() != v {
-				return e.getLocked(h, key, access)
+			if sc.expires.Load() && !sc.isAlive(v, i) || atomic.LoadUint32(&g.version) != version || s.view.Load() != v {
+				return sc.getLocked(h, key, access)
 			}
 			if found.key != key {
 				continue
 			}
-			if access && (v.count(i) < v.most || v.buffers(hash)) {
+
+			if access && (v.count(i) < v.maxCount || v.buffers(hash)) {
 				v.mark(i, hash)
 			}
 			if access && v.counting {
@@ -118,12 +130,15 @@ func (e *Sharded[K, V]) get(h uint64, hashed bool, key K, access bool) (value V,
 			}
 			return found.value, true
 		}
-		if at = v.next(at); overflow(second, spread) == 0 || at == v.start(spread) {
+		at = v.next(at)
+		if overflow(second, spread) == 0 || at == v.start(spread) {
 			break
 		}
 	}
-	if v.old != nil || s.view.Load() != v || e.expires.Load() && e.clock.Latest() >= e.sweepAt.Load() {
-		return e.getLocked(h, key, access)
+
+	// A miss is certain unless the table is being rebuilt or was replaced.
+	if v.old != nil || s.view.Load() != v || sc.expires.Load() && sc.clock.Latest() >= sc.sweepAt.Load() {
+		return sc.getLocked(h, key, access)
 	}
 	if access && v.counting {
 		s.misses.Add(1)
@@ -131,22 +146,22 @@ func (e *Sharded[K, V]) get(h uint64, hashed bool, key K, access bool) (value V,
 	return value, false
 }
 
-// lives reports whether node i has certainly not expired, and it is not yet time to
+// isAlive reports whether node i has certainly not expired, and it is not yet time to
 // look for expired entries.
-func (e *Sharded[K, V]) lives(v *view[K, V], i uint32) bool {
+func (sc *Sharded[K, V]) isAlive(v *view[K, V], i uint32) bool {
 	if v.wheel == nil {
-		return e.clock.Latest() < e.sweepAt.Load()
+		return sc.clock.Latest() < sc.sweepAt.Load()
 	}
-	if reading := v.wheel.Quiet.Load(); e.clock.InUse(reading) || e.clock.CoarseInUse(reading) {
+	if reading := v.wheel.Quiet.Load(); sc.clock.InUse(reading) || sc.clock.CoarseInUse(reading) {
 		return true
 	}
-	latest, quiet := quietUntil(v.wheel, &e.clock)
-	return latest < e.sweepAt.Load() && (quiet || latest < Never-atomic.LoadInt64(v.deadlines.ReadAt(i)))
+	latest, quiet := quietUntil(v.wheel, &sc.clock)
+	return latest < sc.sweepAt.Load() && (quiet || latest < Never-atomic.LoadInt64(v.deadlines.ReadAt(i)))
 }
 
-// change begins to change the value of a node of g in a shared table. The caller calls done on the
-// result, which is nil if the table is not shared.
-func (t *table) change(g *group) *seqlockWrite {
+// beginChange makes the version of g odd, before the value of one of its nodes changes. The caller
+// calls done on the result, which is nil if the table is not shared.
+func (t *table) beginChange(g *group) *seqlockWrite {
 	if !t.shared {
 		return nil
 	}
@@ -165,17 +180,17 @@ func (w *seqlockWrite) done() {
 
 // hitMarks counts the hits that took no lock, until the policy reads them.
 type hitMarks struct {
-	marks  []uint32    // atomic; two bits for each node: its hits that the policy has not counted
-	most   uint32      // the largest count
-	sample uint32      // see shadowCaches.mask
-	reads  *readBuffer // under Adaptive
+	marks    []uint32    // two bits for each node count the hits that the policy has not seen; atomic
+	maxCount uint32      // the count at which further hits are not marked
+	sample   uint32      // a copy of shadowCaches.mask
+	reads    *readBuffer // nil except under Adaptive
 }
 
 const marksPerWord = 16
 
-// mostMarks returns how many hits of an entry p distinguishes, or 0 if a Get must take the
+// maxMarks returns how many hits of an entry p distinguishes, or 0 if a Get must take the
 // lock because p needs each hit at once.
-func (p Policy) mostMarks() uint32 {
+func (p Policy) maxMarks() uint32 {
 	switch p {
 	case SIEVE, Adaptive:
 		return 1
@@ -186,7 +201,7 @@ func (p Policy) mostMarks() uint32 {
 }
 
 func newHitMarks(p Policy) *hitMarks {
-	m := &hitMarks{most: p.mostMarks(), sample: noSample}
+	m := &hitMarks{maxCount: p.maxMarks(), sample: noSample}
 	if p == Adaptive {
 		m.reads = new(readBuffer)
 	}
@@ -206,16 +221,16 @@ func (m *hitMarks) grow(n int) {
 	m.marks = m.marks[:words]
 }
 
-// count returns the marked hits of node i, at most m.most.
+// count returns the marked hits of node i, at most m.maxCount.
 func (m *hitMarks) count(i uint32) uint32 {
 	return atomic.LoadUint32(&m.marks[i/marksPerWord]) >> (i % marksPerWord * 2) & 3
 }
 
-// mark marks a hit of node i, whose key has that hash. If two goroutines do so at once, one mark
+// mark marks a hit of node i, whose key has the given hash. If two goroutines do so at once, one mark
 // may be lost. A hot entry has the largest count already, so its hits write nothing.
 func (m *hitMarks) mark(i, hash uint32) {
 	w, shift := &m.marks[i/marksPerWord], i%marksPerWord*2
-	if marks := atomic.LoadUint32(w); marks>>shift&3 < m.most {
+	if marks := atomic.LoadUint32(w); marks>>shift&3 < m.maxCount {
 		atomic.CompareAndSwapUint32(w, marks, marks+1<<shift)
 	}
 	if m.buffers(hash) {
@@ -223,14 +238,14 @@ func (m *hitMarks) mark(i, hash uint32) {
 	}
 }
 
-// buffers reports whether the hits of a key with that hash go to the readBuffer.
+// buffers reports whether the hits of a key with the given hash go to the readBuffer.
 func (m *hitMarks) buffers(hash uint32) bool { return hash&m.sample == 0 && m.sample != noSample }
 
 // marked reports whether node i has hits that the policy has not counted. m may be nil.
 func (m *hitMarks) marked(i uint32) bool { return m != nil && m.count(i) > 0 }
 
-// seen returns the marked hits of node i, and clears them.
-func (m *hitMarks) seen(i uint32) uint32 {
+// takeMarks returns the marked hits of node i, and clears them.
+func (m *hitMarks) takeMarks(i uint32) uint32 {
 	if !m.marked(i) {
 		return 0
 	}

@@ -17,7 +17,7 @@ type entry[K comparable, V any] struct {
 	value V
 }
 
-// renewNodes drops all nodes and allocates those of the list heads.
+// renewNodes drops all nodes, and allocates new ones for the heads of the lists.
 func (c *Cache[K, V]) renewNodes() {
 	c.nodes = paged.Array[node[K, V]]{}
 	c.extend(int(c.heads))
@@ -26,15 +26,17 @@ func (c *Cache[K, V]) renewNodes() {
 // extend makes room for nodes below n.
 func (c *Cache[K, V]) extend(n int) {
 	c.nodes.Grow(n)
-	c.links, c.total = paged.FieldsOf(&c.nodes, func(n *node[K, V]) *link { return &n.link }), uint32(n)
+	c.links = paged.FieldsOf(&c.nodes, func(n *node[K, V]) *link { return &n.link })
+	c.total = uint32(n)
 	for list := range c.heads {
 		c.head[list] = c.at(list)
 	}
 }
 
-// store makes key and value those of node i.
+// store writes key and value to node i.
 func (c *Cache[K, V]) store(i uint32, key K, value *V) {
-	if n := c.nodes.At(i); c.table.shared {
+	n := c.nodes.At(i)
+	if c.table.shared {
 		storeWords(c.layout, &n.entry, &entry[K, V]{key: key, value: *value})
 	} else {
 		n.key, n.value = key, *value

@@ -20,8 +20,9 @@ const (
 	Adaptive
 )
 
-// Choice is a Policy with its code. The zero Choice is LRU. Nothing else refers to newPolicy, so a
-// program that never calls Choose does not contain the other policies, which take 50 kB.
+// Choice is a Policy with the function that implements it. The zero Choice is LRU. Only a Choice
+// refers to newPolicy, so a program that never calls Choose does not link the other policies, which
+// take 50 kB.
 type Choice struct {
 	policy    Policy
 	newPolicy func(Policy, *slab, *Stats) evictionPolicy
@@ -44,10 +45,10 @@ func (p Policy) String() string {
 	return fmt.Sprintf("Policy(%d)", uint8(p))
 }
 
-// evictionPolicy is a policy that needs more than the order of one list, which is all that a
-// queue has. It refers to entries by the numbers of their nodes, and keeps them in lists of
-// the slab other than pinned. Other data of the policy is in slices of its own, indexed by
-// node. It never sees entries of weight 0.
+// evictionPolicy is a policy that needs more state than a queue, which has only the order of one
+// list. It refers to entries by the numbers of their nodes, and keeps them in lists of the slab other
+// than pinned. Its other data is in arrays of its own, indexed by node. It never sees entries of
+// weight 0.
 //
 // For a Set of a new key, the cache calls miss, then evict until there is room, and then
 // insert. A full cache without weights calls miss and recycle.
@@ -63,17 +64,17 @@ type evictionPolicy interface {
 	// reset drops everything except the capacity.
 	reset()
 
-	// miss is called before a new key with that hash is set. It reports whether the key was
-	// evicted shortly before: a larger cache would still have it.
+	// miss is called before a new key with the given hash is set. It reports whether the key was
+	// evicted shortly before, so that a larger cache would still have it.
 	miss(hash uint32) bool
 	// insert adds a new entry.
 	insert(i uint32)
-	// hit is called when a Get finds the entry, whose key has that hash.
+	// hit is called when a Get finds entry i, whose key has the given hash.
 	hit(i, hash uint32)
 	// set is called when the entry gets a new value.
 	set(i, hash uint32)
-	// reweigh is called when the weight of the entry has grown by that much. If it has
-	// shrunk, by is the difference modulo 2^64.
+	// reweigh is called when the weight of entry i has changed. by is the new weight minus the
+	// old one, modulo 2^64.
 	reweigh(i uint32, by uint64)
 	// evict chooses an entry other than keep, takes it out of its list and returns it. There
 	// must be one.
@@ -83,12 +84,12 @@ type evictionPolicy interface {
 	// remove takes out an entry that the cache deletes for another reason.
 	remove(i uint32)
 
-	// note returns what an image stores of the entry, in addition to its position in the
-	// order.
+	// note returns the policy's state for entry i, which the encoding stores in addition to the
+	// position of the entry.
 	note(i uint32) uint64
-	// restore adds an entry with that note as the newest. It returns false if no entry can
-	// have the note, or none after the entries before it. It is called for all entries of an
-	// image, in the order of iterations.
+	// restore adds entry i, with the state in note, as the newest. It is called for all entries of
+	// an encoding, in the order of iterations. It returns false if the policy cannot have written
+	// this note after the previous ones.
 	restore(i uint32, note uint64) bool
 }
 

@@ -15,21 +15,21 @@ import (
 // Saks, "An optimal on-line algorithm for metrical task systems", 1992).
 type adaptive struct {
 	wtinylfu
-	count   uint64 // of entries
-	mode    int    // which of policyModes
+	count   uint64 // the number of entries
+	mode    int    // the index of the current mode in policyModes
 	votes   *modeSelector
 	shadows shadowCaches
-	stats   *Stats // or nil
+	stats   *Stats // nil without WithStats
 
-	sized uint64 // number of entries for which the sketch is made
-	room  uint64 // expected number of entries
+	sized uint64 // the number of entries for which the sketch is made
+	room  uint64 // the number of entries for which the shadow caches are made
 	rng   *rand.Rand
 }
 
 var policyModes = [...]policyMode{
-	{window: 100},                  // keep the most recently used
-	{window: 1, most: 15, lead: 2}, // the most frequently used
-	{window: 25, most: 1, lead: 1}, // those used more than once
+	{window: 100},                     // keeps the most recently used entries
+	{window: 1, maxUses: 15, lead: 2}, // keeps the most frequently used entries
+	{window: 25, maxUses: 1, lead: 1}, // keeps the entries that were used more than once
 }
 
 // sketchStart is the number of entries for which the sketch is made at first. In a smaller
@@ -38,7 +38,8 @@ const sketchStart = 256
 
 func newAdaptive(s *slab, stats *Stats) *adaptive {
 	p := &adaptive{rng: rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())), stats: stats}
-	p.slab, p.votes = s, s.seat.votes
+	p.slab = s
+	p.votes = s.seat.votes
 	if p.votes == nil {
 		p.votes = newVotes(1)
 	}
@@ -48,7 +49,8 @@ func newAdaptive(s *slab, stats *Stats) *adaptive {
 
 func (p *adaptive) reset() {
 	p.wtinylfu.reset()
-	p.count, p.sized = 0, sketchStart
+	p.count = 0
+	p.sized = sketchStart
 	p.sketch = tinylfu.New(sketchStart, p.rng.Uint64())
 	p.shadows = shadowCaches{}
 	p.expect(p.room)
@@ -87,13 +89,14 @@ func (p *adaptive) switchTo(mode int) {
 	p.follow(mode)
 }
 
+// follow applies a mode to this shard.
 func (p *adaptive) follow(mode int) {
 	p.mode = mode
 	p.setMode(policyModes[mode])
 	p.shadows.follow(mode)
 }
 
-// ask counts a use of the key with that hash, and chooses the mode by the shadow caches.
+// ask counts a use of the key with the given hash, and lets the shadow caches vote on the mode.
 func (p *adaptive) ask(hash uint32) {
 	if mode := int(p.votes.mode.Load()); mode != p.mode { // other shards changed it
 		p.follow(mode)
@@ -102,6 +105,7 @@ func (p *adaptive) ask(hash uint32) {
 		p.touchSketch(hash)
 		return
 	}
+
 	p.sketch.Touch(uint64(hash))
 	hits := p.shadows.ask(hash)
 	best := p.votes.vote(hits, p.mode, p.shadows.room*p.shadows.voters)
@@ -158,9 +162,12 @@ func (p *adaptive) miss(hash uint32) bool {
 		p.ask(hash)
 		return false
 	}
-	larger := p.stats.SampledHits[twiceAsLarge]
+
+	before := p.stats.SampledHits[twiceAsLarge]
 	p.ask(hash)
-	if p.stats.SampledHits[twiceAsLarge] > larger { // and so would about as many for each key outside the sample
+	if p.stats.SampledHits[twiceAsLarge] > before {
+		// A cache of twice the size would have had the key. Count as many hits as the number of keys
+		// for which this one stands in the sample.
 		p.stats.GhostHits += p.votes.shards << p.shadows.shift / p.shadows.voters
 	}
 	return false
@@ -171,7 +178,7 @@ func (p *adaptive) hit(i, hash uint32) {
 	p.wtinylfu.hit(i, hash)
 }
 
-// set counts a new value as a hit. In a shard that only sets the mark, which costs no cache miss.
+// set counts a new value as a hit. In a shard it only marks the entry, which costs no cache miss.
 func (p *adaptive) set(i, hash uint32) {
 	if p.hitMarks != nil {
 		p.mark(i, hash)
@@ -191,7 +198,7 @@ func (p *adaptive) add() {
 	if p.count > p.sized {
 		p.fit(min(2*p.sized, max(p.capacity, p.count)))
 	}
-	if p.weighted && p.count > p.room { // the capacity is a weight, and does not limit their number
+	if p.weighted && p.count > p.room { // a capacity in weight does not limit the number of entries
 		p.expect(2 * p.count)
 	}
 }
@@ -211,8 +218,8 @@ func (p *adaptive) evict(keep uint32) uint32 {
 	return p.wtinylfu.evict(keep)
 }
 
-// A note has the list of an entry in two bits, the mode in two, and the number of its uses
-// above.
+// noteLists has the lists by their numbers in a note. A note has the list of an entry in its lowest
+// two bits, the mode in the next two, and the number of uses in the rest.
 var noteLists = [...]uint8{recent, main, protected}
 
 func (p *adaptive) note(i uint32) uint64 {
@@ -221,11 +228,15 @@ func (p *adaptive) note(i uint32) uint64 {
 }
 
 func (p *adaptive) restore(i uint32, note uint64) bool {
-	at, mode, uses := note&3, int(note>>2&3), note>>4
+	at := note & 3
+	mode := int(note >> 2 & 3)
+	uses := note >> 4
 	if at >= uint64(len(noteLists)) || mode >= len(policyModes) || uses > 15 {
 		p.insert(i)
 		return false
 	}
+
+	// The lists were written in order, so all later ones must still be empty.
 	sound := true
 	for _, later := range noteLists[at+1:] {
 		sound = sound && p.weight[later] == 0
@@ -246,8 +257,8 @@ func (p *adaptive) restore(i uint32, note uint64) bool {
 type modeSelector struct {
 	shards uint64
 	mode   atomic.Uint32
-	_      [116]byte // every miss reads mode, and votes write gains
-	// gains counts how many more hits each mode had than the current one, at least 0.
+	_      [116]byte // padding, because every miss reads mode while votes write gains
+	// gains counts for each mode how many more hits it had than the current one. It is never negative.
 	gains [len(policyModes)]atomic.Int64
 }
 
@@ -260,27 +271,30 @@ type seat struct {
 }
 
 // choose sets the mode and clears the score.
-func (v *modeSelector) choose(mode int) {
-	v.mode.Store(uint32(mode))
-	for k := range v.gains {
-		v.gains[k].Store(0)
+func (s *modeSelector) choose(mode int) {
+	s.mode.Store(uint32(mode))
+	for k := range s.gains {
+		s.gains[k].Store(0)
 	}
 }
 
-// vote counts which shadow caches of a shard had a key. mode is the current mode of the
-// shard, and room the capacity of all shadow caches of a mode. It returns the best mode.
-func (v *modeSelector) vote(hits [len(policyModes)]bool, mode int, room uint64) int {
-	best, most := mode, int64(room)
+// vote counts which shadow caches of a shard had a key, and returns the best mode. mode is the
+// current mode of the shard. Another one must be ahead by more than room, which is the capacity of
+// all shadow caches of one mode together.
+func (s *modeSelector) vote(hits [len(policyModes)]bool, mode int, room uint64) int {
+	best := mode
+	maxGain := int64(room)
 	for k := range hits {
-		g := &v.gains[k]
+		g := &s.gains[k]
 		switch {
 		case hits[k] && !hits[mode]:
 			g.Add(1)
 		case !hits[k] && hits[mode] && g.Load() > 0:
 			g.Add(-1)
 		}
-		if n := g.Load(); n > most {
-			best, most = k, n
+		if n := g.Load(); n > maxGain {
+			best = k
+			maxGain = n
 		}
 	}
 	return best
@@ -288,17 +302,17 @@ func (v *modeSelector) vote(hits [len(policyModes)]bool, mode int, room uint64) 
 
 // readBuffer is a lossy buffer of hits, as in Caffeine: Gets that take no lock leave the
 // hashes of sampled keys here, and the next goroutine with the lock shows them to Adaptive.
-// Hits are lost if the buffer is full, and sometimes if two come at once. That does not
-// matter, because then there are many.
+// Hits are lost if the buffer is full, and sometimes if two come at once. The loss does not matter,
+// because in both cases there are many hits.
 type readBuffer struct {
 	count  atomic.Uint32
-	hashes [readBufferSize]atomic.Uint32 // 0 if empty, so the hits of that one hash are lost
+	hashes [readBufferSize]atomic.Uint32 // 0 marks an empty place, so hits with the hash 0 are lost
 }
 
 const readBufferSize = 64
 
-func (h *readBuffer) add(hash uint32) {
-	if n := h.count.Load(); n < readBufferSize && h.count.CompareAndSwap(n, n+1) {
-		h.hashes[n].Store(hash)
+func (b *readBuffer) add(hash uint32) {
+	if n := b.count.Load(); n < readBufferSize && b.count.CompareAndSwap(n, n+1) {
+		b.hashes[n].Store(hash)
 	}
 }

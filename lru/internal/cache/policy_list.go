@@ -9,8 +9,8 @@ import (
 // queue is a policy with one list: LRU, MRU, FIFO or LIFO. They differ in whether an access
 // makes an entry the newest, and in the end at which they evict.
 type queue struct {
-	moves  bool // LRU, MRU
-	newest bool // LIFO, MRU
+	moves  bool // an access makes the entry the newest: LRU and MRU
+	newest bool // the newest entry is evicted: LIFO and MRU
 }
 
 func queueOf(p Policy) queue {
@@ -30,9 +30,9 @@ func (s *slab) next(q queue, keep uint32) uint32 {
 type random struct {
 	*slab
 	basePolicy
-	entries paged.Array[uint32]
-	count   uint32              // of entries
-	at      paged.Array[uint32] // by node: its index in entries
+	entries paged.Array[uint32] // the nodes of all entries, without gaps
+	count   uint32              // the number of entries
+	at      paged.Array[uint32] // for each node, its index in entries
 	rng     *rand.Rand
 }
 
@@ -47,11 +47,16 @@ func (p *random) grow(n int) {
 	p.at.Grow(n)
 }
 
-func (p *random) reset() { p.entries, p.at, p.count = paged.Array[uint32]{}, paged.Array[uint32]{}, 0 }
+func (p *random) reset() {
+	p.entries = paged.Array[uint32]{}
+	p.at = paged.Array[uint32]{}
+	p.count = 0
+}
 
 func (p *random) insert(i uint32) {
 	p.append(recent, i)
-	*p.at.At(i), *p.entries.At(p.count) = p.count, i
+	*p.at.At(i) = p.count
+	*p.entries.At(p.count) = i
 	p.count++
 }
 
@@ -64,11 +69,15 @@ func (p *random) restore(i uint32, note uint64) bool {
 
 func (p *random) evict(keep uint32) uint32 {
 	n := uint64(p.count)
-	i := *p.entries.At(p.count - 1)
+	var i uint32
 	if keep == none {
 		i = *p.entries.At(uint32(p.rng.Uint64N(n)))
-	} else if k := *p.entries.At(uint32(p.rng.Uint64N(n - 1))); k != keep { // keep stands for the last
-		i = k
+	} else {
+		// Draw among all but the last entry, which takes the place of keep.
+		i = *p.entries.At(uint32(p.rng.Uint64N(n - 1)))
+		if i == keep {
+			i = *p.entries.At(p.count - 1)
+		}
 	}
 	p.remove(i)
 	return i
@@ -90,12 +99,15 @@ func (p *random) remove(i uint32) {
 type sieve struct {
 	*slab
 	basePolicy
-	visited paged.Array[uint8] // by node
+	visited paged.Array[uint8] // for each node, 1 if it had a hit since the hand passed it
 	hand    uint32             // where the next search begins; none for the oldest entry
 }
 
-func (p *sieve) grow(n int)      { p.visited.Grow(n) }
-func (p *sieve) reset()          { p.visited, p.hand = paged.Array[uint8]{}, none }
+func (p *sieve) grow(n int) { p.visited.Grow(n) }
+func (p *sieve) reset() {
+	p.visited = paged.Array[uint8]{}
+	p.hand = none
+}
 func (p *sieve) hit(i, _ uint32) { *p.visited.At(i) = 1 }
 
 func (p *sieve) insert(i uint32) {
@@ -134,7 +146,7 @@ func (p *sieve) restore(i uint32, note uint64) bool {
 
 // catchUp marks i if it had hits that took no lock.
 func (p *sieve) catchUp(i uint32) {
-	if p.seen(i) > 0 {
+	if p.takeMarks(i) > 0 {
 		*p.visited.At(i) = 1
 	}
 }
@@ -158,7 +170,7 @@ func (p *sieve) recycle() uint32 { return evictAndInsert(p) }
 
 func (p *sieve) remove(i uint32) {
 	if p.hand == i {
-		p.hand = p.at(i).newer // the head, which is none, after the newest
+		p.hand = p.at(i).newer // after the newest entry comes the head, which equals none
 	}
 	p.unlink(i)
 }
@@ -174,9 +186,9 @@ func (p *sieve) remove(i uint32) {
 type lfu struct {
 	*slab
 	basePolicy
-	of      paged.Array[uint32] // by node: the number of its bucket
+	of      paged.Array[uint32] // for each node, the number of its bucket
 	buckets []bucket
-	free    uint32 // first bucket that is free, chained by newest
+	free    uint32 // the first free bucket; free buckets are chained by their field newest
 }
 
 type bucket struct {
@@ -184,15 +196,20 @@ type bucket struct {
 	newest uint32
 }
 
-const noBucket = 0 // of the head of the list; its bucket has count 0
+// noBucket is the bucket of the list's head. Its count is 0, so no entry belongs to it.
+const noBucket = 0
 
 func (p *lfu) grow(n int) { p.of.Grow(n) }
-func (p *lfu) reset()     { p.of, p.buckets, p.free = paged.Array[uint32]{}, nil, noBucket }
+func (p *lfu) reset() {
+	p.of = paged.Array[uint32]{}
+	p.buckets = nil
+	p.free = noBucket
+}
 
 func (p *lfu) insert(i uint32) { p.enter(i, 1, recent) }
 
-// enter adds i with that count to the entries that have it already. after is a node behind
-// which no entry has a lower count.
+// enter adds i as the newest of the entries with the given count. No entry behind the node after
+// may have a lower count.
 func (p *lfu) enter(i uint32, count uint64, after uint32) {
 	if len(p.buckets) == 0 {
 		p.buckets = append(p.buckets, bucket{})
@@ -203,7 +220,8 @@ func (p *lfu) enter(i uint32, count uint64, after uint32) {
 	} else {
 		b = p.newBucket(count)
 	}
-	*p.of.At(i), p.buckets[b].newest = b, i
+	*p.of.At(i) = b
+	p.buckets[b].newest = i
 	p.linkAfter(after, i)
 }
 
@@ -221,21 +239,25 @@ func (p *lfu) newBucket(count uint64) uint32 {
 
 func (p *lfu) hit(i, _ uint32) {
 	b := *p.of.At(i)
-	newest, count := p.buckets[b].newest, p.buckets[b].count+1
+	newest := p.buckets[b].newest
+	count := p.buckets[b].count + 1
 	next := *p.of.At(p.at(newest).newer)
 	switch {
-	case count == 0: // an image had the highest count, which stays
-	case newest != i: // so its bucket does not refer to it
+	case count == 0:
+	// The count has overflowed, which is possible after ReadFrom. It stays at the maximum.
+	case newest != i:
+		// The bucket does not refer to i, so it needs no change.
 		p.unlink(i)
 		p.enter(i, count, newest)
 	case p.buckets[next].count == count:
 		older := p.at(i).older
 		p.remove(i)
 		p.enter(i, count, older)
-	default: // it stays where it is
+	default: // i keeps its position, in a bucket of its own
 		p.leave(i)
 		b = p.newBucket(count)
-		*p.of.At(i), p.buckets[b].newest = b, i
+		*p.of.At(i) = b
+		p.buckets[b].newest = i
 	}
 }
 
@@ -250,7 +272,7 @@ func (p *lfu) restore(i uint32, note uint64) bool {
 		return false
 	}
 	if len(p.buckets) > 0 && p.note(last) == note {
-		last = p.at(last).older // so that its bucket comes next
+		last = p.at(last).older // so that enter finds the bucket of last
 	}
 	p.enter(i, note, last)
 	return true
@@ -272,9 +294,10 @@ func (p *lfu) remove(i uint32) {
 // leave takes i out of its bucket, but not out of the list.
 func (p *lfu) leave(i uint32) {
 	b := *p.of.At(i)
-	if older := p.at(i).older; p.buckets[b].newest != i {
-		// Another entry ends the bucket.
-	} else if *p.of.At(older) == b {
+	if p.buckets[b].newest != i {
+		return // another entry ends the bucket
+	}
+	if older := p.at(i).older; *p.of.At(older) == b {
 		p.buckets[b].newest = older
 	} else {
 		p.buckets[b] = bucket{newest: p.free}

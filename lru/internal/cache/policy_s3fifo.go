@@ -16,32 +16,38 @@ import (
 type s3fifo struct {
 	*slab
 	basePolicy
-	state paged.Array[uint8] // by node: hits, and whether it is in main
+	state paged.Array[uint8] // for each node, its hits and whether it is in main
 	ghost ghost.Queue
-	known bool // the key to be inserted was in ghost
+	known bool // set by miss for the next insert: the key was in the ghost queue
 
 	capacity    uint64
-	smallTarget uint64 // weight at which evictions begin with small
+	smallTarget uint64 // evictions begin with small if it weighs at least this much
 	smallWeight uint64
 	mainWeight  uint64
-	count       uint64 // of entries
+	count       uint64 // the number of entries
 }
 
+// Bits of the state of a node.
 const (
 	hitsMask = 3
 	inMain   = 4
 )
 
 func (p *s3fifo) resize(capacity uint64) {
-	p.capacity, p.smallTarget = capacity, max(1, capacity/10)
+	p.capacity = capacity
+	p.smallTarget = max(1, capacity/10)
 	p.trimGhost()
 }
 
 func (p *s3fifo) grow(n int) { p.state.Grow(n) }
 
 func (p *s3fifo) reset() {
-	p.state, p.ghost, p.known = paged.Array[uint8]{}, ghost.Queue{}, false
-	p.smallWeight, p.mainWeight, p.count = 0, 0, 0
+	p.state = paged.Array[uint8]{}
+	p.ghost = ghost.Queue{}
+	p.known = false
+	p.smallWeight = 0
+	p.mainWeight = 0
+	p.count = 0
 }
 
 func (p *s3fifo) miss(hash uint32) bool {
@@ -66,7 +72,7 @@ func (p *s3fifo) note(i uint32) uint64 {
 
 // catchUp counts the hits of i that took no lock.
 func (p *s3fifo) catchUp(i uint32) {
-	for range p.seen(i) {
+	for range p.takeMarks(i) {
 		p.hit(i, 0)
 	}
 }
@@ -75,7 +81,9 @@ func (p *s3fifo) restore(i uint32, note uint64) bool {
 	*p.state.At(i) = uint8(note)
 	p.count++
 	p.enter(i)
-	return note <= inMain|hitsMask && (note&inMain != 0 || p.oldest(main, none) == main)
+	valid := note <= inMain|hitsMask
+	inOrder := note&inMain != 0 || p.oldest(main, none) == main // small is written before main
+	return valid && inOrder
 }
 
 // enter makes i the newest entry of the queue that its state names.
@@ -154,6 +162,7 @@ func (p *s3fifo) evictMain(keep uint32) uint32 {
 	}
 }
 
+// remember adds the key of the evicted entry i to the ghost queue.
 func (p *s3fifo) remember(i uint32) { p.ghost.Add(p.hashOf(i), p.ghostLimit()) }
 
 func (p *s3fifo) trimGhost() { p.ghost.Trim(p.ghostLimit()) }

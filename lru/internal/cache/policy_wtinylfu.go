@@ -8,8 +8,9 @@ import (
 
 // policyMode has the window size and the admission rule of a wtinylfu.
 type policyMode struct {
-	window     uint64 // in hundredths of the capacity
-	most, lead uint8  // uses of a victim count up to most; a candidate needs lead more than that
+	window  uint64 // in hundredths of the capacity
+	maxUses uint8  // the uses of a victim count up to this number
+	lead    uint8  // a candidate is admitted if it has this many more uses than the victim
 }
 
 // wtinylfu is W-TinyLFU (Einziger, Eytan, Friedman and Manes, "Adaptive Software Cache
@@ -27,12 +28,12 @@ type policyMode struct {
 type wtinylfu struct {
 	*slab
 	settings policyMode
-	sketch   *tinylfu.Sketch // the owner counts uses in it
+	sketch   *tinylfu.Sketch // the owner of the policy counts the uses of keys in it
 	capacity uint64
 	window   uint64 // largest weight of list recent, at least 1
 
-	lists  []uint8 // two bits for each node: its list
-	weight [protected + 1]uint64
+	lists  []uint8               // two bits for each node name its list
+	weight [protected + 1]uint64 // the total weight of each list
 }
 
 // wholeShard is a window without a limit.
@@ -47,7 +48,10 @@ const maxMovesPerOp = 16
 const maxSecondChances = 64
 
 func (p *wtinylfu) grow(n int) { p.lists = append(p.lists, make([]uint8, n/4+1-len(p.lists))...) }
-func (p *wtinylfu) reset()     { p.lists, p.weight = nil, [protected + 1]uint64{} }
+func (p *wtinylfu) reset() {
+	p.lists = nil
+	p.weight = [protected + 1]uint64{}
+}
 
 func (p *wtinylfu) listOf(i uint32) uint8 { return p.lists[i/4] >> (i % 4 * 2) & 3 }
 
@@ -56,11 +60,12 @@ func (p *wtinylfu) resize(capacity uint64) {
 	p.setMode(p.settings)
 }
 
-// setMode changes the mode.
+// setMode sets the admission rule, and the size of the window.
 func (p *wtinylfu) setMode(m policyMode) {
 	p.settings = m
 	p.window = max(1, p.capacity/100*m.window+p.capacity%100*m.window/100)
-	// One of several shards may hold more than it expects. Then each entry would pass probation too.
+	// A shard may hold more than its expected share. With a window of that share, the other entries
+	// would pass through probation, and the order would differ from LRU.
 	if v := p.seat.votes; m.window == 100 && v != nil && v.shards > 1 {
 		p.window = wholeShard
 	}
@@ -95,11 +100,11 @@ func (p *wtinylfu) set(i, hash uint32) { p.hit(i, hash) }
 func (p *wtinylfu) reweigh(i uint32, by uint64) { p.weight[p.listOf(i)] += by }
 
 // shrink moves the oldest entries of a list to probation, except i, while the list weighs
-// more than most.
-func (p *wtinylfu) shrink(list uint8, i uint32, most uint64) {
+// more than maxWeight.
+func (p *wtinylfu) shrink(list uint8, i uint32, maxWeight uint64) {
 	for range maxMovesPerOp {
 		oldest := p.oldest(uint32(list), none)
-		if p.weight[list] <= most || oldest == i {
+		if p.weight[list] <= maxWeight || oldest == i {
 			return
 		}
 		if !p.catchUp(oldest) {
@@ -132,7 +137,7 @@ func (p *wtinylfu) evict(keep uint32) uint32 {
 	return i
 }
 
-// recycle changes no weight and no list of a node if the candidate loses, which it mostly does.
+// recycle is fast if the candidate loses, as it mostly does: its node then stays in the window.
 func (p *wtinylfu) recycle() uint32 {
 	i, inWindow := p.loser(none)
 	if inWindow {
@@ -152,20 +157,24 @@ func (p *wtinylfu) loser(keep uint32) (i uint32, inWindow bool) {
 	for moved := 0; ; moved++ {
 		candidate, victim := p.oldest(recent, keep), p.oldest(main, keep)
 		if victim == main {
-			if victim = p.oldest(protected, keep); victim == protected {
+			victim = p.oldest(protected, keep)
+			if victim == protected {
 				victim = none
 			}
 		}
 		if victim != none && p.weight[recent] < p.window { // the window keeps its entries
 			candidate = none
 		}
+
+		// Hits that took no lock may save either entry.
 		if p.marked(candidate) || victim != none && p.marked(victim) {
 			if moved < maxSecondChances && (p.catchUp(candidate) || p.catchUp(victim)) {
 				continue
 			}
-			p.seen(candidate)
-			p.seen(victim)
+			p.takeMarks(candidate)
+			p.takeMarks(victim)
 		}
+
 		switch {
 		case victim == none:
 			return candidate, true
@@ -185,7 +194,7 @@ func (p *wtinylfu) loser(keep uint32) (i uint32, inWindow bool) {
 // catchUp counts the hits of i that took no lock as one hit, and reports whether there were
 // any. If the key is in the sample, the sketch has counted them already: see readBuffer.
 func (p *wtinylfu) catchUp(i uint32) bool {
-	if p.seen(i) == 0 {
+	if p.takeMarks(i) == 0 {
 		return false
 	}
 	hash := p.hashOf(i)
@@ -196,7 +205,8 @@ func (p *wtinylfu) catchUp(i uint32) bool {
 	return true
 }
 
-// longWindow is a window that an entry takes much longer to pass than TouchLater takes to count it.
+// longWindow is the size of a window that an entry takes much longer to pass than TouchLater takes
+// to count it.
 const longWindow = 24
 
 // touchSketch counts a use of a key. A shard need not be exact, so it may count a little later.
@@ -208,18 +218,19 @@ func (p *wtinylfu) touchSketch(hash uint32) {
 	}
 }
 
-// admits reads only the estimates that matter, because each costs a cache miss.
+// admits reports whether the candidate may replace the victim. It reads only the estimates that
+// matter, because each costs a cache miss.
 func (p *wtinylfu) admits(candidate, victim uint32) bool {
-	most, lead := p.settings.most, p.settings.lead
-	if most+lead == 0 {
+	maxUses, lead := p.settings.maxUses, p.settings.lead
+	if maxUses+lead == 0 {
 		return true
 	}
 	uses := p.uses(candidate)
-	return uses >= lead && uses >= min(p.uses(victim), most)+lead
+	return uses >= lead && uses >= min(p.uses(victim), maxUses)+lead
 }
 
 func (p *wtinylfu) uses(i uint32) uint8 { return p.sketch.Estimate(uint64(p.hashOf(i))) }
 
-// Shadow caches have no images.
+// A plain wtinylfu serves only shadow caches, which are never encoded.
 func (p *wtinylfu) note(uint32) uint64          { return 0 }
 func (p *wtinylfu) restore(uint32, uint64) bool { return false }

@@ -10,7 +10,8 @@ import (
 // of it as its entries weigh. The sum of the claims never exceeds the limit, and is never
 // less than the weight of all entries.
 type quota struct {
-	limit, used atomic.Uint64
+	limit atomic.Uint64
+	used  atomic.Uint64 // the sum of the claims
 
 	// gathering is locked while a goroutine collects quota from several shards. Two
 	// goroutines that do this at once could each wait for quota that the other one holds.
@@ -31,194 +32,208 @@ func (q *quota) claim(n uint64) uint64 {
 	}
 }
 
-// spent lets a shard of a full cache skip claim, and with it a write to its own capacity.
+// spent reports whether all quota is claimed. It lets a shard of a full cache skip claim, and with
+// it a write to its own capacity.
 func (q *quota) spent() bool { return q.used.Load() >= q.limit.Load() }
 
+// give returns n of a claim.
 func (q *quota) give(n uint64) { q.used.Add(-n) }
 
-// A shard that needs room lets another shard evict once in this many times. That costs
-// hits, because then the policy does not compare the new entry with the evicted one.
-const elsewhere = 64
+// A shard that needs room lets another shard evict once in rebalanceEvery times. Doing so costs
+// hits, because the policy then does not compare the new entry with the evicted one.
+const rebalanceEvery = 64
 
-const attempts = 8 // to choose that shard
+// rebalanceDraws is the number of attempts to choose the other shard.
+const rebalanceDraws = 8
 
-// lockFor locks the shard of t, whose key has the hash h, prepares t, and gets the quota for its
-// weight. If the quota of the shard is still too small afterwards, the shard must evict entries of
-// its own.
-func (e *Sharded[K, V]) lockFor(h uint64, t *target[K]) *shard[K, V] {
-	h = e.hash.mixed(h)
-	s := e.of(h)
-	t.hash = uint32(h)
-	if t.Life != 0 {
-		e.expectExpiry()
-		t.now.read(&e.clock)
-	}
-	s.mu.Lock()
-	for tried := false; ; tried = true {
-		c := s.cache // which ReadFrom may change when s is unlocked
+// claimFor prepares t, and gets the quota for its weight. If the quota of s is still too small
+// afterwards, s must evict entries of its own. The caller holds the lock of s, which claimFor may
+// release and take again.
+func (sc *Sharded[K, V]) claimFor(s *shard[K, V], t *target[K]) {
+	for rebalanced := false; ; rebalanced = true {
+		c := s.cache // ReadFrom may replace the cache while s is unlocked
 		c.prepare(t)
-		t.fits = uint64(t.Weight) <= e.quota.limit.Load() && (t.node != none || !c.crowded())
+		t.fits = uint64(t.Weight) <= sc.quota.limit.Load() && (t.node != none || !c.crowded())
 		if !t.fits {
-			return s
+			return
 		}
-		others := c.weight
+
+		others := c.weight // the weight of the entries that s could evict
 		if t.node != none {
 			others -= c.weightOf(t.node)
 		}
 		needed := others + uint64(t.Weight)
-		if needed > c.capacity && !e.quota.spent() {
-			c.capacity += e.quota.claim(needed - c.capacity)
+		if needed > c.capacity && !sc.quota.spent() {
+			c.capacity += sc.quota.claim(needed - c.capacity)
 		}
+
 		switch {
 		case needed <= c.capacity:
-			return s
-		case others < needed-c.capacity:
-			e.collectQuota(s, &t.now, needed-c.weight)
-		case tried:
-			return s
+			return
+		case others < needed-c.capacity: // s cannot make enough room itself
+			sc.collectQuota(s, &t.now, needed-c.weight)
+		case rebalanced:
+			return
 		case s.turns > 0:
 			s.turns--
-			return s
-		case !e.rebalance(s, &t.now):
-			return s
+			return
+		case !sc.rebalance(s, &t.now):
+			return
 		}
 	}
 }
 
 // rebalance adapts the policy of s to the size of s, and lets another shard evict an entry in
 // favor of s. The probability of each shard is proportional to its weight, as if one of all entries
-// were drawn. It reports whether it has unlocked s meanwhile.
-func (e *Sharded[K, V]) rebalance(s *shard[K, V], m *Time) bool {
-	c, mean := s.cache, e.quota.used.Load()>>(64-e.shift)
-	s.turns = elsewhere - 1
+// were drawn. The caller holds the lock of s, and rebalance reports whether it has released that
+// lock meanwhile.
+func (sc *Sharded[K, V]) rebalance(s *shard[K, V], now *Time) bool {
+	c := s.cache
+	mean := sc.quota.used.Load() >> (64 - sc.shift) // the mean weight of a shard
+	s.turns = rebalanceEvery - 1
 	switch {
-	case len(e.shards) == 1:
+	case len(sc.shards) == 1:
 		return false
-	case c.weight < mean/2: // its keys came late
+	case c.weight < mean/2: // the keys of s came late, so it must catch up fast
 		s.turns = 1
 	case c.weight < mean-mean/8:
-		s.turns = elsewhere/4 - 1
+		s.turns = rebalanceEvery/4 - 1
 	}
 	if c.weight > c.share+c.share/4+1 || c.weight < c.share-c.share/4 {
 		c.fit(c.weight)
 	}
-	for range attempts {
-		other := &e.shards[rand.Uint64()&uint64(len(e.shards)-1)]
+
+	for range rebalanceDraws {
+		other := &sc.shards[rand.Uint64()&uint64(len(sc.shards)-1)]
 		if rand.Uint64N(2*mean+2) >= other.weight.Load() {
 			continue
 		}
 		if other == s {
 			return false
 		}
-		left := e.unlockForRebalance(s)
-		n, gone := e.evictFrom(other, m, 1)
-		e.relockAfterRebalance(s, n, append(left, gone...))
+
+		// No goroutine holds the locks of two shards, except in exchange.
+		evicted := sc.pauseChange(s)
+		s.mu.Unlock()
+		n, more := sc.evictFrom(other, now, 1)
+		s.mu.Lock()
+		s.resumeChange(n, append(evicted, more...))
 		return true
 	}
 	return false
 }
 
-// unlockForRebalance unlocks s during a change, and returns the evictions that are not
-// reported yet. It gives unused quota of s back, because others may need it.
-func (e *Sharded[K, V]) unlockForRebalance(s *shard[K, V]) (left []eviction[K, V]) {
-	e.releaseQuota(s)
-	left, s.cache.left = s.cache.left, nil
-	s.mu.Unlock()
-	return left
+// pauseChange comes before s is unlocked in the middle of a change. It gives the unused quota of s
+// back, because others may need it, and takes the evictions that are not reported yet.
+func (sc *Sharded[K, V]) pauseChange(s *shard[K, V]) []eviction[K, V] {
+	sc.releaseQuota(s)
+	evicted := s.cache.evicted
+	s.cache.evicted = nil
+	return evicted
 }
 
-// relockAfterRebalance locks s again, and adds n to its quota, and evictions to its report.
-func (e *Sharded[K, V]) relockAfterRebalance(s *shard[K, V], n uint64, left []eviction[K, V]) {
-	s.mu.Lock()
+// resumeChange comes after s is locked again. It adds n to the quota of s, and queues the evictions
+// for the report at the end of the change.
+func (s *shard[K, V]) resumeChange(n uint64, evicted []eviction[K, V]) {
 	s.cache.capacity += n
-	if len(left) > 0 {
-		s.cache.left = append(left, s.cache.left...)
+	if len(evicted) > 0 {
+		s.cache.evicted = append(evicted, s.cache.evicted...)
 	}
 }
 
 // evictFrom lets s evict until it has given up a weight of n, or all it has. It returns that
 // weight, which the caller now owns, and the evictions to report.
-func (e *Sharded[K, V]) evictFrom(s *shard[K, V], m *Time, n uint64) (taken uint64, left []eviction[K, V]) {
+func (sc *Sharded[K, V]) evictFrom(s *shard[K, V], now *Time, n uint64) (taken uint64, evicted []eviction[K, V]) {
 	s.mu.Lock()
+	defer s.mu.Unlock()
+
 	c := s.cache
-	if c.life.wheel != nil {
-		m.read(&e.clock)
+	if c.ttls.wheel != nil {
+		now.read(&sc.clock)
 	}
-	if n = min(n, c.weight); n > 0 {
-		c.makeRoom(m.at, n, none)
-		taken, c.capacity = c.capacity-c.weight, c.weight
+	n = min(n, c.weight)
+	if n > 0 {
+		c.makeRoom(now.at, n, none)
+		taken = c.capacity - c.weight
+		c.capacity = c.weight
 	}
-	return taken, e.unlockForRebalance(s)
+	return taken, sc.pauseChange(s)
 }
 
 // collectQuota collects a quota of n for s: first free quota, and then from one shard after
 // another, which evict entries for it. It may get less if the others have nothing left. Then
-// s can evict the rest itself, or another goroutine is about to.
-func (e *Sharded[K, V]) collectQuota(s *shard[K, V], m *Time, n uint64) {
-	left := e.unlockForRebalance(s)
-	e.quota.gathering.Lock()
-	defer e.quota.gathering.Unlock()
-	got := e.quota.claim(n)
+// s can evict the rest itself, or another goroutine is about to. The caller holds the lock of s,
+// which collectQuota releases and takes again.
+func (sc *Sharded[K, V]) collectQuota(s *shard[K, V], now *Time, n uint64) {
+	evicted := sc.pauseChange(s)
+	s.mu.Unlock()
+	sc.quota.gathering.Lock()
+	defer sc.quota.gathering.Unlock()
+
+	got := sc.quota.claim(n)
 	first := rand.Uint64()
-	for k := range uint64(len(e.shards)) {
-		other := &e.shards[(first+k)&uint64(len(e.shards)-1)]
+	for k := range uint64(len(sc.shards)) {
+		other := &sc.shards[(first+k)&uint64(len(sc.shards)-1)]
 		if got >= n {
 			break
 		}
 		if other != s {
-			more, gone := e.evictFrom(other, m, n-got)
+			more, gone := sc.evictFrom(other, now, n-got)
 			got += more
-			left = append(left, gone...)
+			evicted = append(evicted, gone...)
 		}
 	}
-	e.relockAfterRebalance(s, got, left)
+
+	s.mu.Lock()
+	s.resumeChange(got, evicted)
 }
 
-// Resize changes the capacity. Cap returns a smaller one only when no shard exceeds it any
-// more.
-func (e *Sharded[K, V]) Resize(capacity int) error {
+// Resize changes the capacity. Cap returns a smaller capacity only after the entries fit into it.
+func (sc *Sharded[K, V]) Resize(capacity int) error {
 	if err := CheckCapacity(capacity); err != nil {
 		return err
 	}
-	e.quota.gathering.Lock()
+
+	sc.quota.gathering.Lock()
 	to := uint64(capacity)
-	if to > e.capacity.Load() {
-		e.capacity.Store(to)
+	if to > sc.capacity.Load() {
+		sc.capacity.Store(to)
 	}
-	to = e.usable(to)
-	e.quota.limit.Store(to)
-	for i := range e.shards {
+	to = sc.usable(to)
+	sc.quota.limit.Store(to)
+	for i := range sc.shards {
 		// Quota is claimed only with the shard locked. So after this loop, every claim has
 		// seen the new limit.
-		s := &e.shards[i]
+		s := &sc.shards[i]
 		s.mu.Lock()
-		s.cache.fit(e.share())
+		s.cache.fit(sc.share())
 		s.mu.Unlock()
 	}
-	var left []eviction[K, V]
+
+	var evicted []eviction[K, V]
 	var m Time
 	for {
-		used := e.quota.used.Load()
+		used := sc.quota.used.Load()
 		if used <= to {
 			break
 		}
-		for i := range e.shards {
-			s := &e.shards[i]
-			excess := e.quota.used.Load()
+		for i := range sc.shards {
+			s := &sc.shards[i]
+			excess := sc.quota.used.Load()
 			if excess <= to {
 				break
 			}
-			// Each gives up a part in proportion to its weight, so that none loses
-			// all entries.
+			// Each shard gives up a part in proportion to its weight, so that none loses all entries.
 			excess -= to
 			part := float64(excess) * float64(s.weight.Load()) / float64(used)
-			n, gone := e.evictFrom(s, &m, min(excess, uint64(part)+1))
-			e.quota.give(n)
-			left = append(left, gone...)
+			n, gone := sc.evictFrom(s, &m, min(excess, uint64(part)+1))
+			sc.quota.give(n)
+			evicted = append(evicted, gone...)
 		}
 	}
-	e.capacity.Store(uint64(capacity))
-	e.quota.gathering.Unlock()
-	e.report(left)
+	sc.capacity.Store(uint64(capacity))
+	sc.quota.gathering.Unlock()
+
+	sc.report(evicted)
 	return nil
 }

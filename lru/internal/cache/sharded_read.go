@@ -2,14 +2,22 @@ package cache
 
 import "time"
 
-func (e *Sharded[K, V]) Hash(key K) uint64                   { return e.hash.sum(key) }
-func (e *Sharded[K, V]) Get(key K) (V, bool)                 { return e.get(0, false, key, true) }
-func (e *Sharded[K, V]) GetHashed(h uint64, key K) (V, bool) { return e.get(h, true, key, true) }
-func (e *Sharded[K, V]) Peek(key K) (V, bool)                { return e.get(0, false, key, false) }
+// Values for the parameter access of get.
+const (
+	asAccess = true
+	noAccess = false
+)
+
+func (sc *Sharded[K, V]) Hash(key K) uint64   { return sc.hash.sum(key) }
+func (sc *Sharded[K, V]) Get(key K) (V, bool) { return sc.get(0, hashMissing, key, asAccess) }
+func (sc *Sharded[K, V]) GetHashed(h uint64, key K) (V, bool) {
+	return sc.get(h, hashGiven, key, asAccess)
+}
+func (sc *Sharded[K, V]) Peek(key K) (V, bool) { return sc.get(0, hashMissing, key, noAccess) }
 
 // getLocked is get with the lock.
-func (e *Sharded[K, V]) getLocked(h uint64, key K, access bool) (value V, ok bool) {
-	s := e.of(e.hash.mixed(h))
+func (sc *Sharded[K, V]) getLocked(h uint64, key K, access bool) (value V, ok bool) {
+	s := sc.shardOf(sc.hash.mixed(h))
 	s.mu.Lock()
 	c := s.cache
 	if c.table.old != nil { // misses need the lock until the move is complete
@@ -20,33 +28,35 @@ func (e *Sharded[K, V]) getLocked(h uint64, key K, access bool) (value V, ok boo
 		s.mu.Unlock()
 		return value, ok
 	}
-	if e.lockFreeReads { // other Gets did not remove expired entries
-		c.life.reads |= readsPerLook - 1
+
+	if sc.lockFreeReads { // Gets without the lock remove no expired entries, so this one does
+		c.ttls.reads |= readsPerSweep - 1
 	}
 	held := c.Len()
 	value, ok = c.GetHashed(h, key)
 	if c.Len() == held { // nothing has expired
 		s.mu.Unlock()
 	} else {
-		e.unlock(s)
+		sc.unlockAndReport(s)
 	}
-	if e.expires.Load() {
-		e.sweep()
+
+	if sc.expires.Load() {
+		sc.sweep()
 	}
 	return value, ok
 }
 
-func (e *Sharded[K, V]) GetAt(now Time, key K) (V, bool) {
-	h := e.hash.sum(key)
-	s, _ := e.locate(h)
+func (sc *Sharded[K, V]) GetAt(now Time, key K) (V, bool) {
+	h := sc.hash.sum(key)
+	s, _ := sc.locate(h)
 	s.mu.Lock()
-	defer e.unlock(s)
+	defer sc.unlockAndReport(s)
 	return s.cache.GetAt(now, h, key)
 }
 
-func (e *Sharded[K, V]) TTL(now Time, key K) (time.Duration, bool) {
-	h := e.hash.sum(key)
-	s, _ := e.locate(h)
+func (sc *Sharded[K, V]) TTL(now Time, key K) (time.Duration, bool) {
+	h := sc.hash.sum(key)
+	s, _ := sc.locate(h)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.cache.TTL(now, h, key)
@@ -57,37 +67,39 @@ func (e *Sharded[K, V]) TTL(now Time, key K) (time.Duration, bool) {
 
 const (
 	sweepInterval = 100 * time.Millisecond
-	maxSwept      = 1024 // shards, each time
+	maxSwept      = 1024 // how many shards one sweep visits
 )
 
-// expectExpiry is called before an entry gets a lifetime. After the first call, Gets read
+// expectExpiry is called before an entry gets a TTL. After the first call, Gets read
 // the clock.
-func (e *Sharded[K, V]) expectExpiry() {
-	if !e.expires.Load() {
-		e.expires.Store(true)
+func (sc *Sharded[K, V]) expectExpiry() {
+	if !sc.expires.Load() {
+		sc.expires.Store(true)
 	}
 }
 
 // sweep removes expired entries from all shards if it is time for that, up to
 // maxExpirePerOp altogether.
-func (e *Sharded[K, V]) sweep() {
-	at := e.sweepAt.Load()
-	if e.clock.Latest() < at {
+func (sc *Sharded[K, V]) sweep() {
+	at := sc.sweepAt.Load()
+	if sc.clock.Latest() < at {
 		return
 	}
-	now, budget := e.clock.Now(), maxExpirePerOp
-	if !e.sweepAt.CompareAndSwap(at, Later(now, sweepInterval)) {
+	now := sc.clock.Now()
+	budget := maxExpirePerOp
+	if !sc.sweepAt.CompareAndSwap(at, Later(now, sweepInterval)) {
 		return
 	}
-	for range min(len(e.shards), maxSwept) {
-		s := &e.shards[e.swept.Add(1)%uint32(len(e.shards))]
+
+	for range min(len(sc.shards), maxSwept) {
+		s := &sc.shards[sc.swept.Add(1)%uint32(len(sc.shards))]
 		s.mu.Lock()
-		if w := s.cache.life.wheel; w != nil && w.NextDeadline.Load() <= now {
+		if w := s.cache.ttls.wheel; w != nil && w.NextDeadline.Load() <= now {
 			budget -= s.cache.advance(now, budget)
 		}
-		e.unlock(s)
+		sc.unlockAndReport(s)
 		if budget <= 0 {
-			e.sweepAt.Store(now) // the next Get continues
+			sc.sweepAt.Store(now) // the next Get continues
 			return
 		}
 	}

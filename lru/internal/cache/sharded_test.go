@@ -23,26 +23,27 @@ func TestLargeCachesHaveMoreShards(t *testing.T) {
 	}
 	require.Equal(t, usual, defaultShards(math.MaxInt64, false))
 	require.Equal(t, usual/4, defaultShards(1e8, true))
-	require.Equal(t, usual/2, defaultShards(usual*ample-1, false))
-	require.Equal(t, usual/4, defaultShards(usual/2*ample-1, false))
+	require.Equal(t, usual/2, defaultShards(usual*amplePerShard-1, false))
+	require.Equal(t, usual/4, defaultShards(usual/2*amplePerShard-1, false))
 }
 
-// If the capacity shrinks while an image is written, the image has no more entries than fit.
-func TestImageFitsSmallerCapacity(t *testing.T) {
+// If the capacity shrinks while an encoding is written, the encoding has no more entries than fit.
+func TestEncodingFitsSmallerCapacity(t *testing.T) {
 	testkit.NotUnderRace(t)
 	for _, p := range policies {
-		e, config := new(Sharded[int, int]), configOf[int, int](1000, p, 8)
+		e := new(Sharded[int, int])
+		config := configOf[int, int](1000, p, 8)
 		config.OnEvict = func(k, _ int, why Reason) { t.Errorf("%d left: %v", k, why) }
 		e.Init(config)
 		for k := range 1000 {
 			set(e, k, k)
 		}
 		e.capacity.Store(300) // as Resize does when WriteTo has copied the entries
-		var image bytes.Buffer
-		_, err := PlainImages(e).WriteTo(&image)
+		var encoded bytes.Buffer
+		_, err := PlainCopier(e).WriteTo(&encoded)
 		require.NoError(t, err)
 		var read Cache[int, int]
-		_, err = read.ReadFromAged(&image, 0)
+		_, err = read.ReadFromAged(&encoded, 0)
 		require.NoError(t, err)
 		assert.Equal(t, 300, read.Cap())
 		assert.Equal(t, 300, read.Len())

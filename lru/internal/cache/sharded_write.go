@@ -5,23 +5,33 @@ import (
 	"time"
 )
 
-func (e *Sharded[K, V]) Set(m Time, h uint64, key K, value V, ttl time.Duration) bool {
-	t := target[K]{key: key, now: m}
-	e.template.meta(&t.EntryMeta, key, &value, ttl)
-	s := e.lockFor(h, &t)
+func (sc *Sharded[K, V]) Set(now Time, h uint64, key K, value V, ttl time.Duration) bool {
+	t := target[K]{key: key, now: now}
+	sc.template.meta(&t.EntryMeta, key, &value, ttl)
+
+	s, hash := sc.locate(h)
+	t.hash = hash
+	if t.TTL != 0 {
+		sc.expectExpiry()
+		t.now.read(&sc.clock)
+	}
+
+	s.mu.Lock()
+	sc.claimFor(s, &t)
 	s.inflight.Invalidate(key)
 	s.cache.assign(&t, &value)
-	e.unlock(s)
+	sc.unlockAndReport(s)
 	return t.fits
 }
 
-func (e *Sharded[K, V]) GetOrSet(key K, value V) (actual V, loaded bool) {
-	h := e.hash.sum(key)
-	if actual, loaded = e.GetHashed(h, key); loaded {
+func (sc *Sharded[K, V]) GetOrSet(key K, value V) (actual V, loaded bool) {
+	h := sc.hash.sum(key)
+	if actual, loaded = sc.GetHashed(h, key); loaded {
 		return actual, true
 	}
-	l := e.LockFor(h, key, e.Meta(key, &value, 0))
-	if actual, loaded = l.Get(); !loaded { // else another goroutine was faster
+	l := sc.LockFor(h, key, sc.Meta(key, &value, 0))
+	actual, loaded = l.Get() // another goroutine may have been faster
+	if !loaded {
 		l.Inflight().Invalidate(key)
 		l.Put(&value)
 		actual = value
@@ -44,26 +54,29 @@ const (
 type computeFunc[V any] func(old V, ok bool) (V, EntryMeta, computeOp)
 
 // compute changes the entry of key as f decides, atomically: if the entry has changed while f ran,
-// f is called again. It returns what it has done, and the value if it has set one.
-func (e *Sharded[K, V]) compute(m Time, key K, f computeFunc[V]) (V, computeOp) {
-	h := e.hash.sum(key)
+// f is called again. It returns the value if it has set one, and the change that it has made.
+func (sc *Sharded[K, V]) compute(now Time, key K, f computeFunc[V]) (V, computeOp) {
+	h := sc.hash.sum(key)
 	for {
-		if value, op, done := e.tryCompute(m, h, key, f); done {
+		if value, op, done := sc.tryCompute(now, h, key, f); done {
 			return value, op
 		}
 	}
 }
 
-func (e *Sharded[K, V]) tryCompute(m Time, h uint64, key K, f computeFunc[V]) (value V, op computeOp, done bool) {
-	l := e.Lock(h, key)
-	l.now = m
+// tryCompute is one attempt of compute. done is false if the entry has changed while f ran.
+func (sc *Sharded[K, V]) tryCompute(now Time, h uint64, key K, f computeFunc[V]) (value V, op computeOp, done bool) {
+	l := sc.Lock(h, key)
+	l.now = now
 	old, had := l.Peek()
 	state := l.Inflight().Hold(key)
-	before, locked := state.Changes, false
+	before := state.Changes
 	l.Unlock()
+
+	locked := false
 	defer func() {
 		if !locked { // f has panicked, or there is nothing to do
-			l.lock(e, h, key)
+			l.lock(sc, h, key)
 		}
 		state.Release()
 		l.Commit().Report()
@@ -73,8 +86,9 @@ func (e *Sharded[K, V]) tryCompute(m Time, h uint64, key K, f computeFunc[V]) (v
 	if op == keepEntry {
 		return value, op, true
 	}
-	l.now = m // Peek may have read the clock, but f has taken time
-	l.lockFor(e, h, key, t)
+
+	l.now = now // Peek may have read the clock, but f has taken time
+	l.lockFor(sc, h, key, t)
 	locked = true
 	switch {
 	case state.Changes != before || had != (l.node != none):
@@ -95,29 +109,29 @@ func (e *Sharded[K, V]) tryCompute(m Time, h uint64, key K, f computeFunc[V]) (v
 	return value, op, true
 }
 
-func (e *Sharded[K, V]) Update(key K, f func(old V, ok bool) (V, bool)) (V, bool) {
-	value, op := e.compute(Time{}, key, func(old V, ok bool) (V, EntryMeta, computeOp) {
+func (sc *Sharded[K, V]) Update(key K, f func(old V, ok bool) (V, bool)) (V, bool) {
+	value, op := sc.compute(Time{}, key, func(old V, ok bool) (V, EntryMeta, computeOp) {
 		fresh, keep := f(old, ok)
 		if !keep {
 			return old, EntryMeta{}, deleteEntry
 		}
-		t := e.Meta(key, &fresh, 0)
-		t.Updates = true
+		t := sc.Meta(key, &fresh, 0)
+		t.KeepsTTL = true
 		return fresh, t, setEntry
 	})
 	return value, op == setEntry
 }
 
-func (e *Sharded[K, V]) Renew(m Time, key K, ttl time.Duration) bool {
-	return e.RenewFunc(m, key, func(old V) (V, EntryMeta, bool) {
-		return old, EntryMeta{Life: e.template.lifetimeOf(key, old, ttl), Own: ttl != 0}, true
+func (sc *Sharded[K, V]) Renew(now Time, key K, ttl time.Duration) bool {
+	return sc.RenewFunc(now, key, func(old V) (V, EntryMeta, bool) {
+		return old, EntryMeta{TTL: sc.template.ttlOf(key, old, ttl), Own: ttl != 0}, true
 	})
 }
 
 // RenewFunc calls Locked.Renew with the results of f for the value of key, unless there is none or f
 // returns false. If the value changes while f runs, f is called again.
-func (e *Sharded[K, V]) RenewFunc(m Time, key K, f func(old V) (V, EntryMeta, bool)) bool {
-	_, op := e.compute(m, key, func(old V, ok bool) (V, EntryMeta, computeOp) {
+func (sc *Sharded[K, V]) RenewFunc(now Time, key K, f func(old V) (V, EntryMeta, bool)) bool {
+	_, op := sc.compute(now, key, func(old V, ok bool) (V, EntryMeta, computeOp) {
 		if ok {
 			if fresh, t, ok := f(old); ok {
 				return fresh, t, renewEntry
@@ -128,35 +142,35 @@ func (e *Sharded[K, V]) RenewFunc(m Time, key K, f func(old V) (V, EntryMeta, bo
 	return op == renewEntry
 }
 
-func (e *Sharded[K, V]) Delete(key K) (value V, ok bool) {
-	s, hash := e.locate(e.hash.sum(key))
+func (sc *Sharded[K, V]) Delete(key K) (value V, ok bool) {
+	s, hash := sc.locate(sc.hash.sum(key))
 	s.mu.Lock()
 	s.inflight.Invalidate(key)
 	value, ok = s.cache.takeOut(s.cache.find(hash, key))
-	e.unlock(s)
+	sc.unlockAndReport(s)
 	return value, ok
 }
 
-func (e *Sharded[K, V]) DeleteExpired(now Time) (deleted int) {
-	for k := range e.shards {
-		s := &e.shards[k]
+func (sc *Sharded[K, V]) DeleteExpired(now Time) (deleted int) {
+	for k := range sc.shards {
+		s := &sc.shards[k]
 		s.mu.Lock()
-		if s.cache.life.wheel != nil {
-			deleted += s.cache.advance(now.read(&e.clock), all)
+		if s.cache.ttls.wheel != nil {
+			deleted += s.cache.advance(now.read(&sc.clock), noLimit)
 		}
-		e.unlock(s)
+		sc.unlockAndReport(s)
 	}
 	return deleted
 }
 
 // Evict evicts an entry of the heaviest shard.
-func (e *Sharded[K, V]) Evict() (key K, value V, ok bool) {
-	e.DeleteExpired(Time{})
+func (sc *Sharded[K, V]) Evict() (key K, value V, ok bool) {
+	sc.DeleteExpired(Time{})
 	for {
-		s := &e.shards[0]
-		for k := range e.shards {
-			if e.shards[k].weight.Load() > s.weight.Load() {
-				s = &e.shards[k]
+		s := &sc.shards[0]
+		for k := range sc.shards {
+			if sc.shards[k].weight.Load() > s.weight.Load() {
+				s = &sc.shards[k]
 			}
 		}
 		if s.weight.Load() == 0 {
@@ -165,97 +179,103 @@ func (e *Sharded[K, V]) Evict() (key K, value V, ok bool) {
 		s.mu.Lock()
 		if c := s.cache; c.weight > 0 {
 			i := c.evict(none)
-			key, value, ok = c.nodes.At(i).key, c.nodes.At(i).value, true
+			key = c.nodes.At(i).key
+			value = c.nodes.At(i).value
+			ok = true
 			c.drop(i, Capacity)
 		}
-		e.unlock(s)
+		sc.unlockAndReport(s)
 		if ok {
 			return key, value, true
 		}
 	}
 }
 
-func (e *Sharded[K, V]) Clear() { e.invalidateAll(func(s *shard[K, V]) { s.cache.empty() }) }
+func (sc *Sharded[K, V]) Clear() {
+	sc.invalidateAll(func(s *shard[K, V]) { s.cache.empty() })
+}
 
-// invalidateAll invalidates all calls and writes in progress, and changes each shard at the same
-// moment. It reports evictions only when all are changed, because a callback may hang or panic.
-func (e *Sharded[K, V]) invalidateAll(change func(*shard[K, V])) {
-	var left []eviction[K, V]
-	for k := range e.shards {
-		s := &e.shards[k]
+// invalidateAll invalidates the calls and writes in progress of each shard, and calls change under
+// the same lock. It reports evictions only after the last shard, because a callback may hang or panic.
+func (sc *Sharded[K, V]) invalidateAll(change func(*shard[K, V])) {
+	var evicted []eviction[K, V]
+	for k := range sc.shards {
+		s := &sc.shards[k]
 		s.mu.Lock()
 		s.inflight.InvalidateAll()
 		change(s)
-		left = append(left, e.unlockForRebalance(s)...)
+		evicted = append(evicted, sc.pauseChange(s)...)
+		s.mu.Unlock()
 	}
-	e.report(left)
+	sc.report(evicted)
 }
 
-// held is an entry that list found.
-type held[K comparable, V any] struct {
+// listed is an entry that list has found.
+type listed[K comparable, V any] struct {
 	key   K
 	value V
 	node  uint32
 }
 
-// list returns the entries of s that have not expired, in the order of the policy, and the
-// value of changes at that moment.
-func (e *Sharded[K, V]) list(s *shard[K, V], backward bool) (entries []held[K, V], state uint64) {
+// list returns the entries of s that have not expired, in the order of the policy, and s.changes at
+// that moment.
+func (sc *Sharded[K, V]) list(s *shard[K, V], direction Direction) (entries []listed[K, V], changes uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c := s.cache
-	entries = make([]held[K, V], 0, c.Len())
-	c.walk(backward, c.living(func(i uint32) bool {
-		entries = append(entries, held[K, V]{c.nodes.At(i).key, c.nodes.At(i).value, i})
+	entries = make([]listed[K, V], 0, c.Len())
+	c.walk(direction, c.unexpired(func(i uint32) bool {
+		entries = append(entries, listed[K, V]{c.nodes.At(i).key, c.nodes.At(i).value, i})
 		return true
 	}))
 	return entries, s.changes
 }
 
-func (e *Sharded[K, V]) All(backward bool) iter.Seq2[K, V] {
-	return func(yield func(K, V) bool) { e.each(backward, yield) }
+func (sc *Sharded[K, V]) All(direction Direction) iter.Seq2[K, V] {
+	return func(yield func(K, V) bool) { sc.each(direction, yield) }
 }
 
 // each yields the entries of one shard after another.
-func (e *Sharded[K, V]) each(backward bool, yield func(K, V) bool) {
-	for k := range e.shards {
-		s := &e.shards[k]
-		if backward {
-			s = &e.shards[len(e.shards)-1-k]
+func (sc *Sharded[K, V]) each(direction Direction, yield func(K, V) bool) {
+	for k := range sc.shards {
+		s := &sc.shards[k]
+		if direction == Backward {
+			s = &sc.shards[len(sc.shards)-1-k]
 		}
-		entries, _ := e.list(s, backward)
-		for _, h := range entries {
-			value, ok := e.Peek(h.key)
-			if h.key != h.key { // a NaN, which no look-up finds
-				value, ok = h.value, true
+		entries, _ := sc.list(s, direction)
+		for _, entry := range entries {
+			value, ok := sc.Peek(entry.key)
+			if entry.key != entry.key { // a NaN, which no look-up finds
+				value, ok = entry.value, true
 			}
-			if ok && !yield(h.key, value) {
+			if ok && !yield(entry.key, value) {
 				return
 			}
 		}
 	}
 }
 
-func (e *Sharded[K, V]) DeleteFunc(del func(key K, value V) bool) (deleted int) {
-	for k := range e.shards {
-		s := &e.shards[k]
-		entries, state := e.list(s, false)
-		for _, h := range entries {
-			if !del(h.key, h.value) {
+func (sc *Sharded[K, V]) DeleteFunc(del func(key K, value V) bool) (deleted int) {
+	for k := range sc.shards {
+		s := &sc.shards[k]
+		entries, changes := sc.list(s, Forward)
+		for _, entry := range entries {
+			if !del(entry.key, entry.value) {
 				continue
 			}
+
 			s.mu.Lock()
-			if s.changes != state { // this entry may have changed
+			if s.changes != changes { // this entry may have changed
 				s.mu.Unlock()
-				if e.deleteIf(h.key, del) {
+				if sc.deleteIf(entry.key, del) {
 					deleted++
 				}
 				continue
 			}
-			s.inflight.Invalidate(h.key)
-			s.cache.remove(h.node, Deleted)
-			e.unlock(s)
-			state++
+			s.inflight.Invalidate(entry.key)
+			s.cache.remove(entry.node, Deleted)
+			sc.unlockAndReport(s)
+			changes++ // this removal is the only change, so the other nodes are still valid
 			deleted++
 		}
 	}
@@ -263,8 +283,8 @@ func (e *Sharded[K, V]) DeleteFunc(del func(key K, value V) bool) (deleted int) 
 }
 
 // deleteIf removes key if del returns true for its current value.
-func (e *Sharded[K, V]) deleteIf(key K, del func(key K, value V) bool) bool {
-	_, op := e.compute(Time{}, key, func(old V, ok bool) (V, EntryMeta, computeOp) {
+func (sc *Sharded[K, V]) deleteIf(key K, del func(key K, value V) bool) bool {
+	_, op := sc.compute(Time{}, key, func(old V, ok bool) (V, EntryMeta, computeOp) {
 		if ok && del(key, old) {
 			return old, EntryMeta{}, deleteEntry
 		}

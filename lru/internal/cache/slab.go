@@ -7,8 +7,8 @@ import "github.com/distkit/distkit/lru/internal/paged"
 // have no pointers.
 type link struct{ older, newer uint32 }
 
-// The first nodes of a slab are the heads of circular lists: newer of a head is
-// its oldest entry, older of a head its newest. Free nodes are chained by newer.
+// The first nodes of a slab are the heads of circular lists. The field newer of a head leads to the
+// oldest entry, and the field older to the newest. Free nodes are chained by newer.
 const (
 	recent    = iota // entries that may be evicted, or the newer part of them
 	pinned           // entries of weight 0
@@ -16,7 +16,8 @@ const (
 	protected        // the third part, under policies with three
 )
 
-const none = recent // no node: it is a head, so it is never an entry
+// none means no node. It is the number of a head, so no entry has it.
+const none = recent
 
 // slab has the lists of nodes, and arrays of the same length with data that only some caches
 // need for each node. It grows when it is full, up to the capacity. The nodes themselves
@@ -24,22 +25,22 @@ const none = recent // no node: it is a head, so it is never an entry
 // not know.
 type slab struct {
 	heads   uint32               // how many lists there are
-	free    uint32               // first free node
-	links   paged.Fields[link]   // of the nodes
-	head    [protected + 1]*link // by list: the link of its head, without the cost of links.At
-	hashes  paged.Array[uint32]  // of the keys, if keepsHashes
-	weights paged.Array[uint32]  // if weighted
+	free    uint32               // the first free node, or none
+	links   paged.Fields[link]   // the links inside the holder's nodes
+	head    [protected + 1]*link // the link of each list's head, without the cost of links.At
+	hashes  paged.Array[uint32]  // the hash of each node's key, if keepsHashes
+	weights paged.Array[uint32]  // the weight of each node, if weighted
 	total   uint32               // how many nodes there are
-	fresh   uint32               // nodes from here on were never used
-	cursors *cursor              // iterations in progress
+	fresh   uint32               // nodes from this number on were never used
+	cursors *cursor              // the innermost iteration in progress, or nil
 	holder  holder
-	seat    seat // for Adaptive
+	seat    seat // the place of the shard in the votes of Adaptive
 
-	keepsHashes bool   // because hashing a key again may give another hash
-	weighted    bool   // there is a weigher
+	keepsHashes bool   // set for all keys but integers, because hashing them again may give another hash
+	weighted    bool   // set by WithWeigher
 	nodeSize    uint32 // in bytes
 
-	*hitMarks // in a cache that is looked up while it is changed, else nil
+	*hitMarks // nil unless the cache is read without a lock
 }
 
 // holder has the nodes of a slab.
@@ -54,13 +55,15 @@ type holder interface {
 	publish()
 }
 
-// reset empties s and gives its memory back. The holder has new nodes, for the heads.
+// reset empties s and gives its memory back. The holder must have allocated new nodes for the heads.
 func (s *slab) reset() {
-	s.free, s.fresh = none, s.heads
+	s.free = none
+	s.fresh = s.heads
 	for i := range s.heads {
 		*s.at(i) = link{i, i}
 	}
-	s.hashes, s.weights = paged.Array[uint32]{}, paged.Array[uint32]{}
+	s.hashes = paged.Array[uint32]{}
+	s.weights = paged.Array[uint32]{}
 	if s.hitMarks != nil {
 		s.marks = nil
 	}
@@ -82,21 +85,22 @@ func (s *slab) take() uint32 {
 	return s.fresh - 1
 }
 
-// mostGrowth is the number of bytes up to which a slab doubles. Then it grows by that much at a
-// time, unless its final size fits into a block.
-const mostGrowth = 4 << 20
+// A slab doubles until it has maxGrowth bytes. From then on it grows by maxGrowth at a time, or at
+// once to its final size if that fits into one block.
+const maxGrowth = 4 << 20
 
 // nextSize returns the number of nodes to grow to if there will be at most limit entries.
 func (s *slab) nextSize(limit uint64) int {
-	size, most := uint64(s.total), limit+uint64(s.heads)
-	step := uint64(max(mostGrowth/s.nodeSize, 64)) // at least a page
-	if size >= step && most*uint64(s.nodeSize) <= paged.LargestBlock {
-		return int(most)
+	size := uint64(s.total)
+	maxSize := limit + uint64(s.heads)
+	step := uint64(max(maxGrowth/s.nodeSize, 64)) // at least a page
+	if size >= step && maxSize*uint64(s.nodeSize) <= paged.LargestBlock {
+		return int(maxSize)
 	}
-	return int(min(max(size+min(size, step), 8), most))
+	return int(min(max(size+min(size, step), 8), maxSize))
 }
 
-// growDetails makes room for nodes below n in all arrays but that of the holder.
+// growDetails makes room for nodes below n in the arrays of the slab. The holder grows its own.
 func (s *slab) growDetails(n int) {
 	if s.keepsHashes {
 		s.hashes.Grow(n)
@@ -118,11 +122,12 @@ func (s *slab) put(i uint32) {
 	s.free = i
 }
 
-// The methods of lists copy links, so that it stays in registers while they write.
+// The following methods copy s.links to a variable, so that it stays in registers while they write.
 
 // append makes i the newest entry of a list.
 func (s *slab) append(list, i uint32) {
-	l, head := s.links, s.head[list]
+	l := s.links
+	head := s.head[list]
 	newest := head.older
 	*l.At(i) = link{newest, list}
 	l.At(newest).newer = i
@@ -200,7 +205,8 @@ func (s *slab) inOrder(at uint32) uint32 {
 
 // touch makes i the newest entry of its list. It is unlink and append in one call.
 func (s *slab) touch(list, i uint32) {
-	l, head := s.links, s.head[list]
+	l := s.links
+	head := s.head[list]
 	newest := head.older
 	if newest == i {
 		return

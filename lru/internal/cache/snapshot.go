@@ -12,12 +12,12 @@ import (
 )
 
 const (
-	imageVersion = 0
+	encodingVersion = 0
 
 	// Flags that a reader must understand.
 	flagWeighted = 1 << 0 // the capacity is a weight
 	flagTimed    = 1 << 1 // entries have deadlines
-	flagSliding  = 1 << 2 // and lifetimes that a hit restarts
+	flagSliding  = 1 << 2 // entries also have the TTL that a hit restarts
 
 	// Parameters.
 	paramPolicy   = 0
@@ -25,38 +25,42 @@ const (
 	paramEntries  = 2
 	paramPinned   = 3 // number of entries of weight 0, which are the last ones
 	paramTypes    = 4 // the TypeCodes of keys and, shifted by 8, of values
-	imageParams   = 5
+	numParams     = 5
 )
 
 func (c *Cache[K, V]) WriteTo(w io.Writer) (int64, error) {
 	if c.capacity == 0 {
 		return 0, errors.New("lru: zero Cache has nothing to encode, make one with New")
 	}
-	now := c.life.clock.Now()
+	now := c.ttls.clock.Now()
 	var s summary
-	c.walk(false, func(i uint32) bool {
-		if !c.dead(i, now) {
-			s.add(c.weightOf(i), c.life.wheel != nil && c.life.wheel.Deadline(i) != Never)
+	c.walk(Forward, func(i uint32) bool {
+		if !c.isExpired(i, now) {
+			s.add(c.weightOf(i), c.ttls.wheel != nil && c.ttls.wheel.Deadline(i) != Never)
 		}
 		return true
 	})
-	return c.writeImage(w, s, c.records(now), c.records(now), now)
+	return c.encode(w, s, c.records(now), c.records(now), now)
 }
 
-// summary is what the header of an image contains about the entries.
+// summary is what the header of an encoding says about the entries.
 type summary struct {
-	entries, pins, weight uint64
-	timed                 bool
+	entries uint64
+	pins    uint64 // the number of entries of weight 0
+	weight  uint64
+	timed   bool // an entry has a deadline
 }
 
 func (s *summary) add(weight uint64, timed bool) {
-	s.entries, s.weight, s.timed = s.entries+1, s.weight+weight, s.timed || timed
+	s.entries = s.entries + 1
+	s.weight = s.weight + weight
+	s.timed = s.timed || timed
 	if weight == 0 {
 		s.pins++
 	}
 }
 
-// encoder writes entries to an image.
+// encoder writes entries to an encoding.
 type encoder[K comparable, V any] struct {
 	header codec.Header
 	keys   coder.Coder[K]
@@ -64,37 +68,48 @@ type encoder[K comparable, V any] struct {
 	now    int64
 }
 
-// writeImage writes records of a cache with the options of c. same yields the same ones in any order,
-// and is used for the length of the image.
-func (c *Cache[K, V]) writeImage(w io.Writer, s summary, same, records iter.Seq[*record[K, V]], now int64) (int64, error) {
-	keys, err := coder.New[K]("type of keys")
-	values, err2 := coder.New[V]("type of values")
-	if err := cmp.Or(err, err2); err != nil {
+// encode writes the records as the encoding of a cache with the options of c. The header needs the
+// length first, so it measures unordered, which yields the same records in any order.
+func (c *Cache[K, V]) encode(w io.Writer, s summary, unordered, records iter.Seq[*record[K, V]], now int64) (int64, error) {
+	keys, keysErr := coder.New[K]("type of keys")
+	values, valuesErr := coder.New[V]("type of values")
+	if err := cmp.Or(keysErr, valuesErr); err != nil {
 		return 0, err
 	}
-	e := &encoder[K, V]{codec.Header{Kind: codec.LRUCache, Version: imageVersion}, keys, values, now}
+
+	e := &encoder[K, V]{codec.Header{Kind: codec.LRUCache, Version: encodingVersion}, keys, values, now}
 	if c.weigher != nil {
 		e.header.Must |= flagWeighted
 	}
 	if s.timed {
 		e.header.Must |= flagTimed
-		if c.life.sliding {
+		if c.ttls.sliding {
 			e.header.Must |= flagSliding
 		}
 	}
 	e.header.Params = []uint64{
-		uint64(c.policy), max(c.capacity, c.asked), s.entries, s.pins, uint64(keys.Code) | uint64(values.Code)<<8,
+		paramPolicy:   uint64(c.policy),
+		paramCapacity: max(c.capacity, c.asked),
+		paramEntries:  s.entries,
+		paramPinned:   s.pins,
+		paramTypes:    uint64(keys.Code) | uint64(values.Code)<<8,
 	}
-	payload := 0
-	if err := e.each(same, func(b []byte) error { payload += len(b); return nil }); err != nil {
+
+	length := 0
+	measure := func(b []byte) error {
+		length += len(b)
+		return nil
+	}
+	if err := e.each(unordered, measure); err != nil {
 		return 0, err
 	}
-	out, err := codec.NewWriter(w, e.header, payload)
+
+	out, err := codec.NewWriter(w, e.header, length)
 	if err == nil {
 		err = e.each(records, out.Bytes)
 	}
-	n, err2 := out.Close()
-	return n, cmp.Or(err, err2)
+	n, closeErr := out.Close()
+	return n, cmp.Or(err, closeErr)
 }
 
 // each calls write with the bytes of all entries, some entries at a time.
@@ -115,6 +130,7 @@ func (e *encoder[K, V]) each(entries iter.Seq[*record[K, V]], write func([]byte)
 	return write(b)
 }
 
+// append appends the bytes of one entry to b.
 func (e *encoder[K, V]) append(b []byte, r *record[K, V]) ([]byte, error) {
 	b, err := e.keys.Append(b, &r.key)
 	if err != nil {
@@ -127,7 +143,7 @@ func (e *encoder[K, V]) append(b []byte, r *record[K, V]) ([]byte, error) {
 		b = binary.LittleEndian.AppendUint64(b, uint64(until(r.Deadline, e.now)))
 	}
 	if e.header.Must&flagSliding != 0 {
-		b = binary.LittleEndian.AppendUint64(b, uint64(r.life))
+		b = binary.LittleEndian.AppendUint64(b, uint64(r.slidingTTL))
 	}
 	if r.noted {
 		b = binary.AppendUvarint(b, r.note)

@@ -8,65 +8,70 @@ import (
 	"github.com/distkit/distkit/lru/internal/coder"
 )
 
-// record is an entry on its way into an image or another cache.
+// record is an entry on its way into an encoding or another cache.
 type record[K comparable, V any] struct {
 	key   K
 	value V
 	recordMeta
 }
 
+// recordMeta is the part of a record that has no type parameters.
 type recordMeta struct {
-	Lifetime
-	life   time.Duration // that a hit restarts
-	note   uint64        // of the policy, if noted
-	hash   uint32        // only from a cache that keeps hashes
-	weight uint32
-	list   uint32 // the position of its list in iterations
-	noted  bool
+	Expiration
+	slidingTTL time.Duration // the TTL that a hit restarts
+	note       uint64        // the policy's state for the entry, if noted
+	hash       uint32        // set only by a cache that keeps hashes
+	weight     uint32
+	list       uint32 // the position of the entry's list in iterations
+	noted      bool
 }
 
-// Lifetime is that of a copied entry.
-type Lifetime struct {
+// Expiration says when a copied entry expires.
+type Expiration struct {
 	Deadline int64
-	Own      bool // see EntryMeta
+	Own      bool // see EntryMeta.Own
 }
 
-// records yields the entries that have not expired at instant now, in the order of All. They share
-// one record.
+// records yields the entries that have not expired at instant now, in the order of All. It reuses
+// one record for all of them.
 func (c *Cache[K, V]) records(now int64) iter.Seq[*record[K, V]] {
 	return func(yield func(*record[K, V]) bool) {
 		if p, ok := c.evictor.(*adaptive); ok {
 			p.settle()
 		}
 		var r record[K, V]
-		c.walk(false, func(i uint32) bool {
-			if c.dead(i, now) {
+		c.walk(Forward, func(i uint32) bool {
+			if c.isExpired(i, now) {
 				return true
 			}
 			n := c.nodes.At(i)
-			r.key, r.value = n.key, n.value
+			r.key = n.key
+			r.value = n.value
 			c.describe(i, &r.recordMeta)
 			return yield(&r)
 		})
 	}
 }
 
-// describe fills in m for entry i, at which the innermost iteration is.
+// describe fills in m for entry i, which the innermost iteration is visiting.
 func (c *core) describe(i uint32, m *recordMeta) {
-	m.Deadline, m.weight, m.list, m.note = Never, uint32(c.weightOf(i)), c.cursors.list, 0
+	m.Deadline = Never
+	m.weight = uint32(c.weightOf(i))
+	m.list = c.cursors.list
+	m.note = 0
 	if c.keepsHashes {
 		m.hash = *c.hashes.At(i)
 	}
 	m.noted = c.evictor != nil && m.weight > 0
 	if m.noted {
 		m.note = c.evictor.note(i)
-	} else if m.weight == 0 { // these come last
+	} else if m.weight == 0 { // pinned entries come last
 		m.list = c.heads
 	}
-	if c.life.wheel != nil {
-		m.Lifetime = (Lifetime{c.life.wheel.Deadline(i), c.life.isOwn(i)})
-		if c.life.sliding {
-			m.life = time.Duration(*c.life.restarts.At(i))
+	if c.ttls.wheel != nil {
+		m.Expiration = Expiration{Deadline: c.ttls.wheel.Deadline(i), Own: c.ttls.isOwn(i)}
+		if c.ttls.sliding {
+			m.slidingTTL = time.Duration(*c.ttls.restarts.At(i))
 		}
 	}
 }
@@ -75,26 +80,37 @@ func (c *core) describe(i uint32, m *recordMeta) {
 // the same time, but cannot do that for many more.
 const addedAtOnce = 32
 
-// addAll adds each record to the cache that into returns for it, which also sets its hash. If these
-// come from an image, it returns the first error. It evicts nothing.
-func addAll[K comparable, V any](records iter.Seq[*record[K, V]], now int64, fromImage bool, into func(*record[K, V]) *Cache[K, V]) (err error) {
-	batch, caches, added := make([]record[K, V], 0, addedAtOnce), [addedAtOnce]*Cache[K, V]{}, 0
+// Values for the parameter strict of addAll.
+const (
+	fromEncoding = true  // the records may be damaged
+	fromCache    = false // a key occurs twice if it moved while the shards were copied
+)
+
+// addAll adds each record to the cache that into returns for it. into also sets the hash of the
+// record. If strict is true, addAll stops at the first error of add and returns it. It evicts nothing.
+func addAll[K comparable, V any](records iter.Seq[*record[K, V]], now int64, strict bool, into func(*record[K, V]) *Cache[K, V]) (err error) {
+	batch := make([]record[K, V], 0, addedAtOnce)
+	var caches [addedAtOnce]*Cache[K, V]
+	added := 0
 	flush := func() bool {
 		for k := range batch {
 			caches[k] = into(&batch[k])
 			caches[k].prefetch(batch[k].hash, batch[k].key)
 		}
 		for k := range batch {
-			if fault := caches[k].add(&batch[k], now, added+k); fault != nil && fromImage {
+			if fault := caches[k].add(&batch[k], now, added+k); fault != nil && strict {
 				err = fault
 				return false
 			}
 		}
-		batch, added = batch[:0], added+len(batch)
+		added += len(batch)
+		batch = batch[:0]
 		return true
 	}
+
 	for r := range records {
-		if batch = append(batch, *r); len(batch) == addedAtOnce && !flush() {
+		batch = append(batch, *r)
+		if len(batch) == addedAtOnce && !flush() {
 			return err
 		}
 	}
@@ -111,9 +127,9 @@ func (c *Cache[K, V]) prefetch(hash uint32, key K) {
 	}
 }
 
-// add inserts r, which is number at, as the newest entry of a cache that has no readers yet. It leaves
-// out r if that has expired or is too heavy. It returns an error if no single cache can have had r
-// after the records before it, but leaves c intact.
+// add inserts r as the newest entry of a cache that has no readers yet, unless r has expired or is too
+// heavy. It returns an error if no cache can have had r after the records before it, but leaves c
+// intact. at is the number of r, for that error.
 func (c *Cache[K, V]) add(r *record[K, V], now int64, at int) (err error) {
 	if c.find(r.hash, r.key) != none {
 		return coder.Corrupt("key of entry %d occurs twice", at)
@@ -121,6 +137,7 @@ func (c *Cache[K, V]) add(r *record[K, V], now int64, at int) (err error) {
 	if r.Deadline <= now || uint64(r.weight) > c.capacity || c.crowded() {
 		return nil
 	}
+
 	i := c.reserve(r.weight)
 	c.store(i, r.key, &r.value)
 	c.addToIndex(i, r.hash)
@@ -129,22 +146,23 @@ func (c *Cache[K, V]) add(r *record[K, V], now int64, at int) (err error) {
 	} else if !c.evictor.restore(i, r.note) {
 		err = coder.Corrupt("%v does not allow note %d in entry %d", c.policy, r.note, at)
 	}
-	if r.Deadline != Never && c.life.wheel == nil {
+
+	if r.Deadline != Never && c.ttls.wheel == nil {
 		c.startTiming(now)
 	}
-	if c.life.wheel != nil {
-		c.life.schedule(i, r.Deadline, r.life, r.Own)
+	if c.ttls.wheel != nil {
+		c.ttls.schedule(i, r.Deadline, r.slidingTTL, r.Own)
 	}
 	return err
 }
 
-// fill inserts n records of caches with the same hash and policy into c, which is empty and has no
-// callback. It evicts those that do not fit.
+// fill inserts n records into c, which is empty and has no callback, and evicts the entries that do
+// not fit. The records come from caches with the same hash and policy as c.
 func (c *Cache[K, V]) fill(records iter.Seq[*record[K, V]], n int, now int64) {
 	capacity := uint64(c.Cap())
-	c.capacity = math.MaxUint64 // an entry may have moved from shard to shard meanwhile
+	c.capacity = math.MaxUint64 // the shards were copied at different times, so the records may weigh more
 	c.expect(n)
-	_ = addAll(records, now, false, func(r *record[K, V]) *Cache[K, V] {
+	_ = addAll(records, now, fromCache, func(r *record[K, V]) *Cache[K, V] {
 		if !c.keepsHashes {
 			r.hash = c.Place(r.key)
 		}

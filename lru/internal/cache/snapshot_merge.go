@@ -28,10 +28,12 @@ func merge[K comparable, V any](shards [][]record[K, V], byNote bool) iter.Seq[*
 			if first == nil {
 				return
 			}
-			var runs [][]record[K, V] // of records that are equal to the first one
+
+			var runs [][]record[K, V] // from each shard, the records that compare equal to first
 			for k, s := range rest {
 				if n := sort.Search(len(s), func(i int) bool { return compare(&s[i], first) > 0 }); n > 0 {
-					runs, rest[k] = append(runs, s[:n]), s[n:]
+					runs = append(runs, s[:n])
+					rest[k] = s[n:]
 				}
 			}
 			if !interleave(runs, yield) {
@@ -48,8 +50,9 @@ func interleave[E any](runs [][]E, yield func(*E) bool) bool {
 	for _, r := range runs {
 		steps = max(steps, len(r))
 	}
-	due := make([]int, len(runs)) // the share of each run that it has not yielded yet, in parts of steps
-	at := make([]int, len(runs))
+
+	due := make([]int, len(runs)) // how far each run is behind, in units of 1/steps of an element
+	at := make([]int, len(runs))  // the next element of each run
 	for range steps {
 		for k, r := range runs {
 			due[k] += len(r)

@@ -7,81 +7,85 @@ import (
 	"math"
 )
 
-// Images copies the entries of a Sharded to and from images and other caches. These have values of
-// type V, and the Sharded has them as W.
-type Images[K comparable, V, W any] struct {
+// Copier copies the entries of a Sharded to and from encodings and other caches. The Sharded stores
+// values of type W, and the copies have values of type V.
+type Copier[K comparable, V, W any] struct {
 	cache   *Sharded[K, W]
 	plain   *Cache[K, V] // a template with the options for V
-	export  func(key K, stored W, life Lifetime, now int64) (V, Lifetime, bool)
-	restore func(value V, life Lifetime, now int64) (W, Lifetime)
+	export  func(key K, stored W, exp Expiration, now int64) (V, Expiration, bool)
+	restore func(value V, exp Expiration, now int64) (W, Expiration)
 
 	// Outdated, unless it is nil, returns the keys that Restore leaves out. All shards are locked.
 	Outdated func() []K
 }
 
-// ImagesOf returns the Images of e for the values that config describes. export converts an entry
+// NewCopier returns a Copier of sc for the values that config describes. export converts an entry
 // while its shard is locked, or returns false to leave it out. restore converts it back.
-func ImagesOf[K comparable, V, W any](e *Sharded[K, W], config Config[K, V],
-	export func(K, W, Lifetime, int64) (V, Lifetime, bool), restore func(V, Lifetime, int64) (W, Lifetime),
-) Images[K, V, W] {
+func NewCopier[K comparable, V, W any](sc *Sharded[K, W], config Config[K, V],
+	export func(K, W, Expiration, int64) (V, Expiration, bool), restore func(V, Expiration, int64) (W, Expiration),
+) Copier[K, V, W] {
 	plain := new(Cache[K, V])
 	plain.configure(config)
-	plain.hash, plain.life.clock = e.hash, e.clock
-	return Images[K, V, W]{cache: e, plain: plain, export: export, restore: restore}
+	plain.hash = sc.hash
+	plain.ttls.clock = sc.clock
+	return Copier[K, V, W]{cache: sc, plain: plain, export: export, restore: restore}
 }
 
-// PlainImages returns the Images of e for its values as they are.
-func PlainImages[K comparable, V any](e *Sharded[K, V]) *Images[K, V, V] {
-	return &Images[K, V, V]{
-		cache: e, plain: e.template,
-		export:  func(_ K, v V, l Lifetime, _ int64) (V, Lifetime, bool) { return v, l, true },
-		restore: func(v V, l Lifetime, _ int64) (V, Lifetime) { return v, l },
+// PlainCopier returns a Copier that copies the values of sc as they are.
+func PlainCopier[K comparable, V any](sc *Sharded[K, V]) *Copier[K, V, V] {
+	return &Copier[K, V, V]{
+		cache: sc, plain: sc.template,
+		export:  func(_ K, v V, l Expiration, _ int64) (V, Expiration, bool) { return v, l, true },
+		restore: func(v V, l Expiration, _ int64) (V, Expiration) { return v, l },
 	}
 }
 
 // empty returns an empty Cache with the present capacity.
-func (m *Images[K, V, W]) empty() *Cache[K, V] {
+func (cp *Copier[K, V, W]) empty() *Cache[K, V] {
 	c := new(Cache[K, V])
-	c.initLike(m.plain, m.cache.capacity.Load())
+	c.initLike(cp.plain, cp.cache.capacity.Load())
 	return c
 }
 
-// Snapshot makes c a copy of the cache, with these counts.
-func (m *Images[K, V, W]) Snapshot(c *Cache[K, V], stats Stats) {
-	c.initLike(m.plain, m.cache.capacity.Load())
-	now := m.cache.clock.Now()
-	shards, sum := m.records(now)
+// Snapshot makes c a copy of the cache, with the counts in stats.
+func (cp *Copier[K, V, W]) Snapshot(c *Cache[K, V], stats Stats) {
+	c.initLike(cp.plain, cp.cache.capacity.Load())
+	now := cp.cache.clock.Now()
+	shards, sum := cp.records(now)
 	c.fill(merge(shards, c.policy == LFU), int(sum.entries), now)
 	c.stats = stats
 }
 
-// WriteTo writes the image of the Snapshot. It makes that only if the records are too many, because
-// it takes most of the time.
-func (m *Images[K, V, W]) WriteTo(w io.Writer) (int64, error) {
-	c, now := m.empty(), m.cache.clock.Now()
-	shards, sum := m.records(now)
+// WriteTo writes the encoding of the Snapshot. Making a Snapshot takes most of the time, so WriteTo
+// makes one only if the records exceed the capacity and the policy must choose among them.
+func (cp *Copier[K, V, W]) WriteTo(w io.Writer) (int64, error) {
+	c := cp.empty()
+	now := cp.cache.clock.Now()
+	shards, sum := cp.records(now)
 	merged := merge(shards, c.policy == LFU)
 	if sum.weight > c.capacity {
 		c.fill(merged, int(sum.entries), now)
 		return c.WriteTo(w)
 	}
-	return c.writeImage(w, sum, pointersTo(shards...), merged, now)
+	return c.encode(w, sum, pointersTo(shards...), merged, now)
 }
 
 // records returns the entries of each shard, in the order of iterations.
-func (m *Images[K, V, W]) records(now int64) (_ [][]record[K, V], sum summary) {
-	shards, hasHand := make([][]record[K, V], len(m.cache.shards)), false
+func (cp *Copier[K, V, W]) records(now int64) (_ [][]record[K, V], sum summary) {
+	shards := make([][]record[K, V], len(cp.cache.shards))
+	hasHand := false
 	for k := range shards {
-		s := &m.cache.shards[k]
+		s := &cp.cache.shards[k]
 		s.mu.Lock()
 		shards[k] = make([]record[K, V], 0, s.cache.Len())
 		for r := range s.cache.records(now) {
-			to, ok := record[K, V]{key: r.key, recordMeta: r.recordMeta}, false
-			to.value, to.Lifetime, ok = m.export(r.key, r.value, r.Lifetime, now)
+			to := record[K, V]{key: r.key, recordMeta: r.recordMeta}
+			var ok bool
+			to.value, to.Expiration, ok = cp.export(r.key, r.value, r.Expiration, now)
 			if !ok {
 				continue
 			}
-			if m.plain.policy == SIEVE && to.note&sieveHand != 0 { // one cache has only one hand
+			if cp.plain.policy == SIEVE && to.note&sieveHand != 0 { // one cache has only one hand
 				if hasHand {
 					to.note &^= sieveHand
 				}
@@ -95,34 +99,36 @@ func (m *Images[K, V, W]) records(now int64) (_ [][]record[K, V], sum summary) {
 	return shards, sum
 }
 
-// Restore replaces the entries of the cache with those of an image, or changes nothing.
-func (m *Images[K, V, W]) Restore(d *Image[K, V]) error {
-	caches, err := m.distribute(d)
+// Restore replaces the entries of the cache with the encoded ones. After an error, nothing has changed.
+func (cp *Copier[K, V, W]) Restore(enc *Encoding[K, V]) error {
+	caches, err := cp.distribute(enc)
 	if err != nil {
 		return err
 	}
-	e := m.cache
+	sc := cp.cache
 	for _, c := range caches {
-		if c.life.wheel != nil {
-			e.expectExpiry()
+		if c.ttls.wheel != nil {
+			sc.expectExpiry()
 		}
 	}
-	e.quota.gathering.Lock()
-	left := e.exchange(caches, m.Outdated)
-	e.quota.gathering.Unlock()
-	e.report(left)
+
+	sc.quota.gathering.Lock()
+	evicted := sc.exchange(caches, cp.Outdated)
+	sc.quota.gathering.Unlock()
+	sc.report(evicted)
 	return nil
 }
 
-// distribute returns new caches for the shards, with the entries of an image. If not all fit, a
+// distribute returns new caches for the shards, with the encoded entries. If not all fit, a
 // single Cache first chooses by its policy which to keep.
-func (m *Images[K, V, W]) distribute(d *Image[K, V]) ([]*Cache[K, W], error) {
-	e, rules := m.cache, m.empty()
-	now := e.clock.Now()
-	if rules.weighted || d.entries <= rules.capacity {
+func (cp *Copier[K, V, W]) distribute(enc *Encoding[K, V]) ([]*Cache[K, W], error) {
+	sc := cp.cache
+	rules := cp.empty()
+	now := sc.clock.Now()
+	if rules.weighted || enc.entries <= rules.capacity {
 		var damage error
-		caches := e.parts(d.room(e.template.nodeSize))
-		err := m.spread(caches, d.records(rules, now, &damage), now, true)
+		caches := sc.newShardCaches(enc.room(sc.template.nodeSize))
+		err := cp.spread(caches, enc.records(rules, now, &damage), now, fromEncoding)
 		weight := uint64(0)
 		for _, c := range caches {
 			weight += c.weight
@@ -131,90 +137,103 @@ func (m *Images[K, V, W]) distribute(d *Image[K, V]) ([]*Cache[K, W], error) {
 			return caches, err
 		}
 	}
-	if err := rules.restore(d); err != nil {
+
+	if err := rules.restore(enc); err != nil {
 		return nil, err
 	}
-	caches := e.parts(rules.Len())
-	return caches, m.spread(caches, rules.records(now), now, false)
+	caches := sc.newShardCaches(rules.Len())
+	return caches, cp.spread(caches, rules.records(now), now, fromCache)
 }
 
 // spread adds each record to the cache of its shard; see addAll.
-func (m *Images[K, V, W]) spread(caches []*Cache[K, W], records iter.Seq[*record[K, V]], now int64, fromImage bool) error {
+func (cp *Copier[K, V, W]) spread(caches []*Cache[K, W], records iter.Seq[*record[K, V]], now int64, strict bool) error {
 	converted := func(yield func(*record[K, W]) bool) {
 		var to record[K, W]
 		for r := range records {
-			to.key, to.recordMeta = r.key, r.recordMeta
-			to.value, to.Lifetime = m.restore(r.value, r.Lifetime, now)
+			to.key = r.key
+			to.recordMeta = r.recordMeta
+			to.value, to.Expiration = cp.restore(r.value, r.Expiration, now)
 			if !yield(&to) {
 				return
 			}
 		}
 	}
-	return addAll(converted, now, fromImage, func(r *record[K, W]) (c *Cache[K, W]) {
-		c, r.hash = m.cache.among(caches, r.key)
+	return addAll(converted, now, strict, func(r *record[K, W]) (c *Cache[K, W]) {
+		c, r.hash = cp.cache.cacheAmong(caches, r.key)
 		return c
 	})
 }
 
-// parts returns new caches for all shards, with room for that many entries together.
-func (e *Sharded[K, V]) parts(entries int) []*Cache[K, V] {
-	caches, votes := make([]*Cache[K, V], len(e.shards)), newVotes(len(e.shards))
+// newShardCaches returns new caches for all shards, with room for the given total of entries.
+func (sc *Sharded[K, V]) newShardCaches(entries int) []*Cache[K, V] {
+	caches := make([]*Cache[K, V], len(sc.shards))
+	votes := newVotes(len(sc.shards))
 	share := float64(entries) / float64(len(caches))
 	for k := range caches {
-		c := e.part(seat{votes, uint64(k)})
-		c.onEvict, c.capacity = nil, math.MaxUint64
+		c := sc.newShardCache(seat{votes: votes, rank: uint64(k)})
+		c.onEvict = nil
+		c.capacity = math.MaxUint64
 		c.expect(int(share + 3*math.Sqrt(share))) // three standard deviations more than the mean
 		caches[k] = c
 	}
 	return caches
 }
 
-// among returns the cache of key, of one for each shard, and the hash by which its table finds the key.
-func (e *Sharded[K, V]) among(caches []*Cache[K, V], key K) (c *Cache[K, V], hash uint32) {
-	x := e.hash.mixed(e.hash.sum(key))
-	return caches[x>>(e.shift&63)&uint64(len(caches)-1)], uint32(x)
+// cacheAmong returns the cache of key among caches, which has one for each shard. It also returns the
+// hash by which the table finds the key.
+func (sc *Sharded[K, V]) cacheAmong(caches []*Cache[K, V], key K) (c *Cache[K, V], hash uint32) {
+	x := sc.hash.mixed(sc.hash.sum(key))
+	return caches[x>>(sc.shift&63)&uint64(len(caches)-1)], uint32(x)
 }
 
 // exchange replaces the caches of all shards at one moment. Before that, the new caches
 // lose the outdated keys, and evict entries until they fit into the capacity.
-func (e *Sharded[K, V]) exchange(caches []*Cache[K, V], outdated func() []K) (left []eviction[K, V]) {
-	for k := range e.shards {
-		e.shards[k].mu.Lock()
+func (sc *Sharded[K, V]) exchange(caches []*Cache[K, V], outdated func() []K) (evicted []eviction[K, V]) {
+	for k := range sc.shards {
+		sc.shards[k].mu.Lock()
 	}
+
 	if outdated != nil {
 		for _, key := range outdated() {
-			c, hash := e.among(caches, key)
+			c, hash := sc.cacheAmong(caches, key)
 			if i := c.find(hash, key); i != none {
 				c.remove(i, Deleted)
 			}
 		}
 	}
-	now, before, after := e.clock.Now(), uint64(0), uint64(0)
-	for k := range e.shards {
-		before += e.shards[k].cache.weight
+
+	now := sc.clock.Now()
+	before := uint64(0)
+	after := uint64(0)
+	for k := range sc.shards {
+		before += sc.shards[k].cache.weight
 		after += caches[k].weight
 	}
-	underway := e.quota.used.Load() - before // of goroutines that wait for the lock of a shard
-	for k := 0; after+underway > e.quota.limit.Load(); k = (k + 1) % len(caches) {
+	// Goroutines that wait for the lock of a shard may hold quota too.
+	underway := sc.quota.used.Load() - before
+	for k := 0; after+underway > sc.quota.limit.Load(); k = (k + 1) % len(caches) {
 		c := caches[k]
-		if n := min(after+underway-e.quota.limit.Load(), c.weight/16+1); c.weight >= n {
+		if n := min(after+underway-sc.quota.limit.Load(), c.weight/16+1); c.weight >= n {
 			after -= c.weight
 			c.capacity = c.weight
 			c.makeRoom(now, n, none)
 			after += c.weight
 		}
 	}
-	e.quota.used.Add(after - before)
-	for k := range e.shards {
-		s := &e.shards[k]
+	sc.quota.used.Add(after - before)
+
+	for k := range sc.shards {
+		s := &sc.shards[k]
 		old := s.cache
 		s.attach(caches[k])
 		old.empty()
-		left = append(left, old.left...)
-		s.cache.onEvict, s.cache.stats, s.cache.capacity = e.onEvict, old.stats, s.cache.weight
+		evicted = append(evicted, old.evicted...)
+		s.cache.onEvict = sc.onEvict
+		s.cache.stats = old.stats
+		s.cache.capacity = s.cache.weight
 		s.inflight.InvalidateAll()
-		e.releaseQuota(s)
+		sc.releaseQuota(s)
 		s.mu.Unlock()
 	}
-	return left
+	return evicted
 }

@@ -30,7 +30,7 @@ func (s *Stats) add(t Stats) {
 // capacity.
 var Sizes = [...]float64{0.25, 0.5, 1, 2, 4}
 
-// Indexes in Sizes.
+// Indexes into Sizes.
 const (
 	SameSize     = 2
 	twiceAsLarge = 3

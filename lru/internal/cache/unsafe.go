@@ -12,7 +12,7 @@ import (
 // This file has the functions that are faster with package unsafe. purego.go replaces
 // it under the tag purego.
 
-// sum returns the hash of key. newHasher has chosen the mode. Reading the key through a
+// sum returns the hash of key, in the mode that newHasher has chosen. Reading the key through a
 // pointer avoids an interface, and works for named types too.
 func (h *hasher[K]) sum(key K) uint64 {
 	p := unsafe.Pointer(&key)
@@ -55,8 +55,8 @@ const wordSize = unsafe.Sizeof(uintptr(0))
 // layout has a bit for each word of an entry, which is set if the word is a pointer.
 type layout uint64
 
-// layoutOf returns false if an entry has more than 64 words. An atomic store for each word of such
-// an entry takes so long that the lock is cheaper.
+// layoutOf returns the layout of an entry, or false if it has more than 64 words. An atomic store for
+// each word of such an entry takes so long that the lock is cheaper.
 func layoutOf[K comparable, V any]() (l layout, ok bool) {
 	t := reflect.TypeFor[entry[K, V]]()
 	if t.Size() > 64*wordSize {
@@ -65,7 +65,7 @@ func layoutOf[K comparable, V any]() (l layout, ok bool) {
 	return pointers(t), true
 }
 
-// pointers returns the layout of a value of type t that begins at a word.
+// pointers returns the layout of a value of type t that begins at a word boundary.
 func pointers(t reflect.Type) (l layout) {
 	switch t.Kind() {
 	case reflect.Pointer, reflect.UnsafePointer, reflect.Map, reflect.Chan, reflect.Func, reflect.String, reflect.Slice:
@@ -105,7 +105,9 @@ func storeWords[K comparable, V any](l layout, to, from *entry[K, V]) {
 // loadWords copies an entry while another goroutine may call storeWords. The words of the copy
 // may come from different entries, so the caller must validate it before any use.
 func loadWords[K comparable, V any](l layout, to, from *entry[K, V]) {
-	dst, src, words := unsafe.Pointer(to), unsafe.Pointer(from), unsafe.Sizeof(*to)/wordSize
+	dst, src := unsafe.Pointer(to), unsafe.Pointer(from)
+	words := unsafe.Sizeof(*to) / wordSize
+
 	// Most entries have up to three words. For them the compiler leaves straight code.
 	if words > 0 {
 		l.load(dst, src, 0)
@@ -129,7 +131,7 @@ func loadWords[K comparable, V any](l layout, to, from *entry[K, V]) {
 	}
 }
 
-// load copies word k.
+// load copies word k from src to dst.
 func (l layout) load(dst, src unsafe.Pointer, k uintptr) {
 	dst, src = unsafe.Add(dst, k*wordSize), unsafe.Add(src, k*wordSize)
 	if l>>(k%64)&1 != 0 {

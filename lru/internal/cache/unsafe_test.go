@@ -61,7 +61,8 @@ func TestCopiesByWords(t *testing.T) {
 func copies[K comparable, V any](t *testing.T, key K, value V) {
 	t.Helper()
 	l, _ := layoutOf[K, V]()
-	nodes, want := make([]node[K, V], 3), entry[K, V]{key: key, value: value}
+	nodes := make([]node[K, V], 3)
+	want := entry[K, V]{key: key, value: value}
 	storeWords(l, &nodes[1].entry, &want)
 	var got entry[K, V]
 	loadWords(l, &got, &nodes[1].entry)
@@ -87,8 +88,8 @@ func TestDeadlineIsSetBeforeAnEntryIsPublished(t *testing.T) {
 		s, inserts := &e.shards[0], 0
 		s.cache.evictor = spy{s.cache.evictor, func(i uint32) {
 			inserts++
-			assert.True(t, s.cache.deadYet(i))
-			assert.False(t, e.lives(s.view.Load(), i), "a reader takes it for alive")
+			assert.True(t, s.cache.isExpiredNow(i))
+			assert.False(t, e.isAlive(s.view.Load(), i), "a reader takes it for alive")
 		}}
 		e.sweepAt.Store(Never) // so that lives depends on the deadline alone
 		for key := range 10 {

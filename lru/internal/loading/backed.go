@@ -11,19 +11,20 @@ import (
 	"github.com/distkit/distkit/lru/internal/writeback"
 )
 
-// Store has the methods of an lru.Store. Those that it lacks are nil.
+// Store has the methods of an lru.Store. Optional methods that the user's store lacks are nil.
 type Store[K comparable, V any] struct {
 	Load        func(context.Context, K) (V, error)
-	LoadWithTTL func(context.Context, K) (V, time.Duration, error) // instead of Load
+	LoadWithTTL func(context.Context, K) (V, time.Duration, error) // if it is set, Load is not used
 	LoadAll     func(context.Context, []K) (map[K]V, error)
 	Save        func(context.Context, K, V) error
 	SaveAll     func(context.Context, map[K]V) error
 	Delete      func(context.Context, K) error
 }
 
-// Writes says how a Backed writes; see lru.Backing.
+// Writes holds the fields of lru.Backing that concern writes.
 type Writes struct {
-	Around, Behind             bool
+	Around                     bool // the mode is WriteAround
+	Behind                     bool // the mode is WriteBehind
 	FlushInterval, SaveTimeout time.Duration
 	DirtyLimit                 int
 }
@@ -31,48 +32,54 @@ type Writes struct {
 // Backed is a cache in front of a Store.
 type Backed[K comparable, V any] struct {
 	Loader[K, item[V]]
-	Images cache.Images[K, V, item[V]]
+	Copier cache.Copier[K, V, item[V]]
 
 	store     Store[K, V]
 	writes    Writes
 	freshness freshness[K, V]
-	unsaved   *writeback.Buffer[K, V] // with WriteBehind, or nil
+	unsaved   *writeback.Buffer[K, V] // nil except with WriteBehind
 	refresher refresher[K]
-	aborted   atomic.Bool // Close gave up: no call of the Store begins any more
+	aborted   atomic.Bool // set when Close gives up; from then on no call of the Store begins
 
-	lastLoad     atomic.Int64 // duration of the last one that succeeded, if freshness needs it
+	lastLoad     atomic.Int64 // the duration of the last successful load, if freshness needs it
 	saveErrors   atomic.Uint64
 	refreshes    atomic.Uint64
 	staleAnswers atomic.Uint64
-	falseHits    atomic.Uint64 // hits of the cache that found an expired value
-	lateHits     atomic.Uint64 // misses of the cache that were answered without the Store
+
+	// Stats corrects the hits and misses of the inner cache by these counts.
+	falseHits atomic.Uint64 // hits that found an expired value
+	lateHits  atomic.Uint64 // misses that were answered without the Store
 }
 
-// NewBacked returns an empty cache. All arguments are valid.
-func NewBacked[K comparable, V any](of cache.Config[K, V], config Config[K], s Store[K, V], w Writes, f Freshness) *Backed[K, V] {
+// NewBacked returns an empty cache. Package lru has validated all arguments.
+func NewBacked[K comparable, V any](plain cache.Config[K, V], config Config[K], s Store[K, V], w Writes, f Freshness) *Backed[K, V] {
 	b := &Backed[K, V]{store: s, writes: w}
-	items := cache.Config[K, item[V]]{Options: of.Options, Hasher: of.Hasher, RunCallbacks: b.limitCallbacks}
-	if of.Sliding {
-		items.Sliding, items.Jitter = true, of.Jitter
+
+	// The inner cache stores items, so the user's functions need adapters.
+	items := cache.Config[K, item[V]]{Options: plain.Options, Hasher: plain.Hasher, RunCallbacks: b.limitCallbacks}
+	if plain.Sliding {
+		items.Sliding = true
+		items.Jitter = plain.Jitter
 	}
-	if weigh := of.Weigher; weigh != nil {
-		items.Weigher = func(key K, r item[V]) uint32 { return weigh(key, r.value) }
+	if weigh := plain.Weigher; weigh != nil {
+		items.Weigher = func(key K, it item[V]) uint32 { return weigh(key, it.value) }
 	}
-	if onEvict := of.OnEvict; onEvict != nil {
-		items.OnEvict = func(key K, r item[V], why cache.Reason) {
-			if !r.absent {
-				onEvict(key, r.value, why)
+	if onEvict := plain.OnEvict; onEvict != nil {
+		items.OnEvict = func(key K, it item[V], why cache.Reason) {
+			if !it.absent {
+				onEvict(key, it.value, why)
 			}
 		}
 	}
+
 	c := new(cache.Sharded[K, item[V]])
 	c.Init(items)
 	b.Init(c, config)
-	b.freshness = freshness[K, V]{of.Lifetimes, f, c.Clock()}
-	b.Images = cache.ImagesOf(c, of, b.export, b.restore)
+	b.freshness = freshness[K, V]{plain.TTLOptions, f, c.Clock()}
+	b.Copier = cache.NewCopier(c, plain, b.export, b.restore)
 	if w.Behind {
 		b.unsaved = b.newBuffer()
-		b.Images.Outdated = b.unsaved.Keys
+		b.Copier.Outdated = b.unsaved.Keys
 	}
 	return b
 }
@@ -80,32 +87,34 @@ func NewBacked[K comparable, V any](of cache.Config[K, V], config Config[K], s S
 // Cache returns the cache of b, for its size and capacity.
 func (b *Backed[K, V]) Cache() *cache.Sharded[K, item[V]] { return b.cache }
 
-// export returns the value of r for an image, unless there is none, or it is expired or unsaved.
-func (b *Backed[K, V]) export(key K, r item[V], life cache.Lifetime, now int64) (V, cache.Lifetime, bool) {
-	life.Own = r.own
-	if r.expires != never {
-		life.Deadline = r.expires
+// export returns the value of it for a copy of the cache. It returns false if it has no value, has
+// expired or is unsaved.
+func (b *Backed[K, V]) export(key K, it item[V], exp cache.Expiration, now int64) (V, cache.Expiration, bool) {
+	exp.Own = it.own
+	if it.expires != never {
+		exp.Deadline = it.expires
 	}
 	_, unsaved := b.lastUnsaved(key)
-	return r.value, life, !r.absent && now < r.expires && !unsaved
+	return it.value, exp, !it.absent && now < it.expires && !unsaved
 }
 
-// restore returns the item for a value of an image. Its age is unknown, so a refresh is due.
-func (b *Backed[K, V]) restore(value V, life cache.Lifetime, now int64) (item[V], cache.Lifetime) {
-	r := item[V]{value: value, nextLoad: now, expires: never, own: life.Own}
-	if life.Deadline != never && !b.freshness.Sliding {
-		r.expires, life.Deadline = life.Deadline, cache.Later(life.Deadline, b.freshness.StaleIfError)
+// restore returns the item for a value from an encoding. Its age is unknown, so a refresh is due.
+func (b *Backed[K, V]) restore(value V, exp cache.Expiration, now int64) (item[V], cache.Expiration) {
+	it := item[V]{value: value, nextLoad: now, expires: never, own: exp.Own}
+	if exp.Deadline != never && !b.freshness.Sliding {
+		it.expires = exp.Deadline
+		exp.Deadline = cache.Later(exp.Deadline, b.freshness.StaleIfError)
 	}
-	return r, cache.Lifetime{Deadline: life.Deadline}
+	return it, cache.Expiration{Deadline: exp.Deadline}
 }
 
 func (b *Backed[K, V]) TTL(key K) (time.Duration, bool) {
-	r, ok := b.cache.Peek(key)
-	if !ok || !b.freshness.usable(&r) {
+	it, ok := b.cache.Peek(key)
+	if !ok || !b.freshness.usable(&it) {
 		return 0, false
 	}
-	if r.expires != never {
-		return time.Duration(r.expires - b.freshness.clock.Now()), true
+	if it.expires != never {
+		return time.Duration(it.expires - b.freshness.clock.Now()), true
 	}
 	return b.cache.TTL(cache.Time{}, key)
 }
@@ -115,9 +124,9 @@ func (b *Backed[K, V]) Renew(key K, ttl time.Duration) bool {
 		if !b.freshness.usable(&old) {
 			return old, cache.EntryMeta{}, false
 		}
-		r := item[V]{value: old.value}
-		life := b.freshness.begin(key, &r, time.Duration(old.took)*time.Microsecond, ttl)
-		return r, cache.EntryMeta{Life: life, Own: ttl != 0}, true
+		it := item[V]{value: old.value}
+		kept := b.freshness.begin(key, &it, time.Duration(old.took)*time.Microsecond, ttl)
+		return it, cache.EntryMeta{TTL: kept, Own: ttl != 0}, true
 	})
 }
 
@@ -126,10 +135,13 @@ func (b *Backed[K, V]) Stats() cache.Stats {
 	falseHits, lateHits := b.falseHits.Load(), b.lateHits.Load()
 	s.Hits += lateHits - falseHits
 	s.Misses += falseHits - lateHits
-	s.SaveErrors, s.Refreshes, s.StaleAnswers = b.saveErrors.Load(), b.refreshes.Load(), b.staleAnswers.Load()
+	s.SaveErrors = b.saveErrors.Load()
+	s.Refreshes = b.refreshes.Load()
+	s.StaleAnswers = b.staleAnswers.Load()
 	if b.unsaved != nil {
 		u := b.unsaved.Stats()
-		s.Dirty, s.SaveErrors = uint64(u.Dirty), s.SaveErrors+u.Failed
+		s.Dirty = uint64(u.Dirty)
+		s.SaveErrors = s.SaveErrors + u.Failed
 	}
 	return s
 }
@@ -137,24 +149,27 @@ func (b *Backed[K, V]) Stats() cache.Stats {
 func (b *Backed[K, V]) Invalidate(key K) bool {
 	return b.outdate(key, (*cache.Locked[K, item[V]]).Delete)
 }
+
 func (b *Backed[K, V]) Expire(key K) bool { return b.outdate(key, b.expire) }
 func (b *Backed[K, V]) ExpireAll()        { b.cache.InvalidateEach(b.expire) }
 
-// outdate discards the load of key, changes its entry, and reports whether it had a valid value.
+// outdate keeps the load of key out of the cache, applies change to its entry, and reports whether
+// the entry had a valid value.
 func (b *Backed[K, V]) outdate(key K, change func(*cache.Locked[K, item[V]])) bool {
-	s := b.cache.Lock(b.cache.Hash(key), key)
-	r, had := s.Peek()
-	had = had && b.freshness.usable(&r)
-	s.Inflight().Invalidate(key)
-	change(s)
-	s.Commit().Report()
+	locked := b.cache.Lock(b.cache.Hash(key), key)
+	it, had := locked.Peek()
+	had = had && b.freshness.usable(&it)
+	locked.Inflight().Invalidate(key)
+	change(locked)
+	locked.Commit().Report()
 	return had
 }
 
-func (b *Backed[K, V]) expire(s *cache.Locked[K, item[V]]) {
-	if r, ok := s.Peek(); ok {
-		kept := b.freshness.expire(&r)
-		s.Renew(r, cache.EntryMeta{Life: kept})
+// expire ends the TTL of the locked entry.
+func (b *Backed[K, V]) expire(locked *cache.Locked[K, item[V]]) {
+	if it, ok := locked.Peek(); ok {
+		kept := b.freshness.expire(&it)
+		locked.Renew(it, cache.EntryMeta{TTL: kept})
 	}
 }
 
@@ -168,7 +183,7 @@ func (b *Backed[K, V]) InvalidateFunc(match func(key K) bool) (dropped int) {
 	for _, key := range b.cache.InflightKeys() {
 		invalidate(key)
 	}
-	for key := range b.cache.All(false) {
+	for key := range b.cache.All(cache.Forward) {
 		invalidate(key)
 	}
 	return dropped
@@ -181,7 +196,8 @@ func (b *Backed[K, V]) Flush(ctx context.Context) error {
 	if b.unsaved == nil {
 		return nil
 	}
-	switch n, err := b.unsaved.Flush(ctx); {
+	n, err := b.unsaved.Flush(ctx)
+	switch {
 	case n > 0:
 		return unsavedError(n, err)
 	case err != nil:
@@ -199,6 +215,7 @@ const finalReport = time.Second
 
 func (b *Backed[K, V]) Close(ctx context.Context) error {
 	b.closed.Store(true)
+
 	var unsaved, busy error
 	if b.unsaved != nil {
 		if left := b.unsaved.Close(ctx, errAborted); len(left) > 0 {
@@ -208,6 +225,7 @@ func (b *Backed[K, V]) Close(ctx context.Context) error {
 			unsaved = unsavedError(len(left), left[0].Err)
 		}
 	}
+
 	if n := b.tasks.Wait(ctx); n > 0 {
 		busy = fmt.Errorf("lru: calls of the Store in progress: %d: %w", n, ctx.Err())
 		b.aborted.Store(true)

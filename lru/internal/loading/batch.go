@@ -16,6 +16,7 @@ func (b *Backed[K, V]) GetMany(ctx context.Context, keys []K) (got map[K]V, firs
 	if b.closed.Load() {
 		return got, ErrClosed
 	}
+
 	var waiters []waiter[K, V]
 	for i, key := range keys {
 		h := b.cache.Hash(key)
@@ -25,11 +26,13 @@ func (b *Backed[K, V]) GetMany(ctx context.Context, keys []K) (got map[K]V, firs
 			got[key] = found.value
 		}
 	}
+
 	if b.store.LoadAll != nil && len(waiters) > 1 {
 		b.raise(b.missBatch(ctx, waiters))
 	} else if len(waiters) > 0 {
 		b.raise(b.missMany(ctx, waiters))
 	}
+
 	for i := range waiters {
 		if value, err := b.deliver(&waiters[i].result); err == nil {
 			got[waiters[i].key] = value
@@ -43,10 +46,10 @@ func (b *Backed[K, V]) GetMany(ctx context.Context, keys []K) (got map[K]V, firs
 // maxLoads is the number of loads that GetMany, and the refresher, run at a time.
 const maxLoads = 16
 
-// missMany gets keys by a Load for each. After a Load that is so slow that the caller gets a
-// stale value instead, its worker stops. When all workers have stopped, the Store seems to
-// hang. The caller then gets the other stale values at once, and new ones are loaded in the
-// background.
+// missMany gets keys by one Load each, on up to maxLoads workers. A worker stops after a Load that
+// was so slow that the caller got a stale value instead. When all workers have stopped, the Store
+// seems to hang. A second pass then gives the caller the other stale values at once, and loads new
+// ones in the background.
 func (b *Backed[K, V]) missMany(ctx context.Context, waiters []waiter[K, V]) *task.Panic {
 	panics := make([]*task.Panic, len(waiters))
 	var next atomic.Int64
@@ -56,7 +59,8 @@ func (b *Backed[K, V]) missMany(ctx context.Context, waiters []waiter[K, V]) *ta
 			group.Go(func() {
 				for i := int(next.Add(1)) - 1; i < len(waiters); i = int(next.Add(1)) - 1 {
 					w := &waiters[i]
-					w.hash, w.demand = b.cache.Hash(w.key), d
+					w.hash = b.cache.Hash(w.key)
+					w.demand = d
 					panics[i] = b.miss(ctx, w)
 					if w.gaveUp {
 						return
@@ -80,9 +84,12 @@ func (b *Backed[K, V]) missBatch(ctx context.Context, waiters []waiter[K, V]) *t
 	failed, p := b.missTogether(ctx, all)
 	for p == nil && len(failed) > 1 && ctx.Err() == nil {
 		refused := failed
-		left, p1 := b.missTogether(ctx, refused[:len(refused)/2])
-		right, p2 := b.missTogether(ctx, refused[len(refused)/2:])
-		if failed, p = append(left, right...), cmp.Or(p1, p2); len(failed) == len(refused) {
+		half := len(refused) / 2
+		left, leftPanic := b.missTogether(ctx, refused[:half])
+		right, rightPanic := b.missTogether(ctx, refused[half:])
+		failed = append(left, right...)
+		p = cmp.Or(leftPanic, rightPanic)
+		if len(failed) == len(refused) {
 			break
 		}
 	}
@@ -92,22 +99,25 @@ func (b *Backed[K, V]) missBatch(ctx context.Context, waiters []waiter[K, V]) *t
 // missTogether gets keys by one LoadAll. failed has the waiters for which this call returned an
 // error.
 func (b *Backed[K, V]) missTogether(ctx context.Context, waiters []*waiter[K, V]) (failed []*waiter[K, V], p *task.Panic) {
-	batch, patient := b.newLoad(b, len(waiters)), true
+	batch := b.newLoad(b, len(waiters))
+	patient := true
 	for _, w := range waiters {
 		*w = waiter[K, V]{key: w.key, hash: b.cache.Hash(w.key)}
 		b.join(ctx, w, batch)
-		patient = patient && !w.hasStale // it must be free to return that if the Store is slow
+		patient = patient && !w.hasStale // a caller with a stale value must be free to return it
 	}
-	if batch != nil { // else the cache is closed
+	if batch != nil { // nil means that the cache is closed
 		batch.start(ctx, "Load", patient)
 	}
+
 	for _, w := range waiters {
 		if !b.await(ctx, w) {
 			p = cmp.Or(p, b.miss(ctx, w))
 			continue
 		}
 		p = cmp.Or(p, w.panicked(ctx))
-		if err := w.result.Err; err != nil && w.load != nil && !errors.Is(err, ErrNotFound) && !errors.Is(err, ErrTimeout) {
+		err := w.result.Err
+		if err != nil && w.load != nil && !errors.Is(err, ErrNotFound) && !errors.Is(err, ErrTimeout) {
 			failed = append(failed, w)
 		}
 	}

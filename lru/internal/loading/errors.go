@@ -30,18 +30,22 @@ var (
 type wrapped struct {
 	text   string
 	causes []error
-	stack  []byte // of a panic; not in the text, because callers may show that to their clients
+	stack  []byte // a panic's stack, which is not in the text because callers may show that to their clients
 }
 
 func (w *wrapped) Error() string   { return w.text }
 func (w *wrapped) Unwrap() []error { return w.causes }
 
-// failed returns the error that users get for the failure of a task, and counts a timeout. kind is
-// ErrLoadPanic or a similar error.
+// failed converts the failure of a task to the error that users get, and counts timeouts. For a
+// panic the result wraps kind, which is ErrLoadPanic or a similar error.
 func (r *reporter[K]) failed(failure, kind error) error {
 	switch f := failure.(type) {
 	case *task.Panic:
-		return &wrapped{kind.Error() + ": " + f.Error(), []error{kind, r.config.PanicError(f)}, f.Stack}
+		return &wrapped{
+			text:   kind.Error() + ": " + f.Error(),
+			causes: []error{kind, r.config.PanicError(f)},
+			stack:  f.Stack,
+		}
 	case *task.Timeout:
 		r.timeouts.Add(1)
 		return &wrapped{text: "lru: " + f.Error(), causes: []error{ErrTimeout, context.DeadlineExceeded}}
@@ -49,7 +53,7 @@ func (r *reporter[K]) failed(failure, kind error) error {
 	return failure
 }
 
-// raise panics or calls runtime.Goexit, as the function did that the caller had started. It does
+// raise repeats p, a panic or a call of runtime.Goexit, on the goroutine of the caller. It does
 // nothing if p is nil.
 func (r *reporter[K]) raise(p *task.Panic) {
 	switch {

@@ -9,7 +9,7 @@ import (
 	"github.com/distkit/distkit/lru/internal/task"
 )
 
-// This file makes a Backed the source of its loads.
+// This file implements the interface source for a Backed.
 
 func (b *Backed[K, V]) fetch(ctx context.Context, l *load[K, item[V]]) {
 	c := &l.calls[0]
@@ -26,6 +26,7 @@ func (b *Backed[K, V]) fetch(ctx context.Context, l *load[K, item[V]]) {
 	default:
 		c.value.value, c.err = b.store.Load(ctx, c.key)
 	}
+
 	var took time.Duration
 	if b.freshness.checksAge() {
 		took = l.task.Age()
@@ -45,7 +46,8 @@ func (b *Backed[K, V]) fetchAll(ctx context.Context, calls []call[K, item[V]]) {
 	}
 	values, err := b.store.LoadAll(ctx, keys)
 	for i := range calls {
-		c, ok := &calls[i], false
+		c := &calls[i]
+		var ok bool
 		c.value.value, ok = values[c.key]
 		c.err = err
 		if err == nil && !ok {
@@ -63,7 +65,7 @@ func (b *Backed[K, V]) describe(c *call[K, item[V]], took, ttl time.Duration) {
 		c.value, ttl = b.freshness.absence()
 		c.meta = b.cache.Meta(c.key, &c.value, ttl)
 		if c.meta.Weight == 0 {
-			// That would pin it, and anybody can ask for absent keys.
+			// A weight of 0 would pin the entry, and anybody can ask for absent keys.
 			c.meta.Weight = uint32(min(absentWeight, max(1, b.cache.Cap()/1000)))
 		}
 	}
@@ -73,7 +75,8 @@ func (b *Backed[K, V]) describe(c *call[K, item[V]], took, ttl time.Duration) {
 // In caches that count bytes, that is about its size.
 const absentWeight = 256
 
-// commit finishes the calls whose errors no caller gets only after OnError has got them.
+// commit caches the results of l and finishes its calls. If no caller will get the error of a failed
+// call, commit reports that error to OnError before it finishes the call.
 func (b *Backed[K, V]) commit(l *load[K, item[V]], failure error) {
 	var errs []task.KeyError[K]
 	var finish []func()
@@ -81,9 +84,11 @@ func (b *Backed[K, V]) commit(l *load[K, item[V]], failure error) {
 		c := &l.calls[i]
 		f := c.or(failure)
 		if later := b.commitCall(c, f); later != nil {
-			errs, finish = append(errs, task.KeyError[K]{Key: c.key, Err: f.err}), append(finish, later)
+			errs = append(errs, task.KeyError[K]{Key: c.key, Err: f.err})
+			finish = append(finish, later)
 		}
 	}
+
 	if len(errs) > 0 {
 		b.reportFirst(errs)
 		for _, f := range finish {
@@ -92,49 +97,53 @@ func (b *Backed[K, V]) commit(l *load[K, item[V]], failure error) {
 	}
 }
 
-// commitCall gives f to the cache, and finishes c or returns a function that does.
+// commitCall caches f, the result of c. It finishes c, unless the error must be reported first. In
+// that case it returns a function that finishes c.
 func (b *Backed[K, V]) commitCall(c *call[K, item[V]], f *fetched[item[V]]) (later func()) {
-	failed, timedOut := f.err != nil && !errors.Is(f.err, ErrNotFound), f.err != nil && errors.Is(f.err, ErrTimeout)
+	failed := f.err != nil && !errors.Is(f.err, ErrNotFound)
+	timedOut := f.err != nil && errors.Is(f.err, ErrTimeout)
 	b.count(failed)
-	s := b.cache.LockFor(c.hash, c.key, f.meta)
+
+	locked := b.cache.LockFor(c.hash, c.key, f.meta)
 	r := result[item[V]]{Value: f.value, Err: f.err}
-	c.unheard = c.InBackground() && !c.Finished() || c.Abandoned() && timedOut
+	c.unheard = (c.InBackground() && !c.Finished()) || (c.Abandoned() && timedOut)
 	switch {
 	case failed:
-		r = b.fallBack(s, c, r)
+		r = b.fallBack(locked, c, r)
 	case !c.Cacheable():
 	case f.err == nil || f.value.absent:
-		s.Put(&f.value)
+		locked.Put(&f.value)
 	default:
-		s.Delete()
+		locked.Delete()
 	}
+
 	if failed && c.unheard {
 		later = b.finisher(c, r)
 	} else {
 		c.Finish(&r)
 	}
-	c.evicted = s.Commit()
+	c.evicted = locked.Commit()
 	return later
 }
 
 // finisher returns a function that gives r to the waiters of c.
 func (b *Backed[K, V]) finisher(c *call[K, item[V]], r result[item[V]]) func() {
 	return func() {
-		s := b.cache.Lock(c.hash, c.key)
-		defer s.Unlock()
+		locked := b.cache.Lock(c.hash, c.key)
+		defer locked.Unlock()
 		c.Finish(&r)
 	}
 }
 
-// fallBack returns the result of a load that has failed: the old value if there is one, and else r.
-func (b *Backed[K, V]) fallBack(s *cache.Locked[K, item[V]], c *call[K, item[V]], r result[item[V]]) result[item[V]] {
-	old, ok := s.Peek()
+// fallBack returns the result for a failed load: the old value if the cache has one, and otherwise r.
+func (b *Backed[K, V]) fallBack(locked *cache.Locked[K, item[V]], c *call[K, item[V]], r result[item[V]]) result[item[V]] {
+	old, ok := locked.Peek()
 	if !ok || old.absent || c.Finished() {
 		return r
 	}
 	if c.Cacheable() {
 		old.failed(b.freshness.clock.Now())
-		s.Replace(old)
+		locked.Replace(old)
 	}
 	c.unheard = true
 	return result[item[V]]{Value: old, Stale: b.freshness.expired(&old), LoadErr: r.Err}

@@ -16,27 +16,28 @@ const never = cache.Never
 type item[V any] struct {
 	value    V
 	nextLoad int64  // when a refresh is due, or after a failure, when the next load may start
-	expires  int64  // the end of its lifetime; for StaleIfError the cache keeps it longer
-	took     uint32 // microseconds to load it
-	failures uint8  // loads that have failed since
-	absent   bool   // the Store has no value
-	own      bool   // the lifetime was given for this value, not by WithTTL or WithExpiry
+	expires  int64  // the end of the TTL; for StaleIfError the cache keeps the item longer
+	took     uint32 // how many microseconds the load took
+	failures uint8  // how many loads have failed since then
+	absent   bool   // the Store has no value, and the item exists for NegativeTTL
+	own      bool   // the TTL was given for this value; it is not from WithTTL or WithExpiry
 }
 
-func (r *item[V]) result() result[item[V]] {
-	if r.absent {
+// result returns it as the answer for a caller.
+func (it *item[V]) result() result[item[V]] {
+	if it.absent {
 		return result[item[V]]{Err: ErrNotFound}
 	}
-	return result[item[V]]{Value: *r}
+	return result[item[V]]{Value: *it}
 }
 
-// stale returns r as the answer for a caller that should have got a newer value.
-func (r *item[V]) stale() result[item[V]] { return result[item[V]]{Value: *r, Stale: true} }
+// stale returns it as the answer for a caller that should have got a newer value.
+func (it *item[V]) stale() result[item[V]] { return result[item[V]]{Value: *it, Stale: true} }
 
-// failed makes the next load of r wait.
-func (r *item[V]) failed(now int64) {
-	r.failures = min(r.failures+1, task.BackOffs)
-	r.nextLoad = cache.Later(now, task.BackOff(int(r.failures)))
+// failed counts a failed load, and postpones the next one.
+func (it *item[V]) failed(now int64) {
+	it.failures = min(it.failures+1, task.BackOffs)
+	it.nextLoad = cache.Later(now, task.BackOff(int(it.failures)))
 }
 
 // state is the freshness of an item.
@@ -48,15 +49,15 @@ const (
 	stale            // expired; good enough if the Store has no answer
 )
 
-// freshness has the rules for the age of items. The cache of a Backed has no lifetimes of its own,
-// but restarts those of WithSliding.
+// freshness has the rules for the age of items. It calculates all TTLs, so the inner cache of a
+// Backed has no TTL options, except that it restarts TTLs under WithSliding.
 type freshness[K comparable, V any] struct {
-	cache.Lifetimes[K, V]
+	cache.TTLOptions[K, V]
 	Freshness
 	clock cache.Clock
 }
 
-// Freshness has the fields of lru.Backing with these names.
+// Freshness holds the fields of lru.Backing that have the same names.
 type Freshness struct {
 	RefreshAhead, StaleIfError, StaleAfter, NegativeTTL time.Duration
 	EarlyExpiry                                         float64
@@ -68,98 +69,104 @@ func (f *Freshness) checksAge() bool {
 	return f.RefreshAhead > 0 || f.StaleIfError > 0 || f.EarlyExpiry > 0
 }
 
-// state returns the state of r for a Get.
-func (f *freshness[K, V]) state(r *item[V]) state {
-	if !r.absent && !f.checksAge() {
+// state returns the state of it for a Get.
+func (f *freshness[K, V]) state(it *item[V]) state {
+	if !it.absent && !f.checksAge() {
 		return valid
 	}
 	// Early expiry is random, and is decided once for each Get.
-	if f.EarlyExpiry == 0 && f.stateAt(r, f.clock.Latest()) == valid {
+	if f.EarlyExpiry == 0 && f.stateAt(it, f.clock.Latest()) == valid {
 		return valid
 	}
-	return f.stateAt(r, f.clock.Now())
+	return f.stateAt(it, f.clock.Now())
 }
 
-func (f *freshness[K, V]) stateAt(r *item[V], now int64) state {
+func (f *freshness[K, V]) stateAt(it *item[V], now int64) state {
 	switch {
-	case now >= r.expires:
+	case now >= it.expires:
 		return stale
-	case r.absent:
+	case it.absent:
 		return valid
-	case f.RefreshAhead > 0 && now >= r.nextLoad,
-		f.EarlyExpiry > 0 && r.expires != never && f.expiresEarly(r, now):
+	case f.RefreshAhead > 0 && now >= it.nextLoad,
+		f.EarlyExpiry > 0 && it.expires != never && f.expiresEarly(it, now):
 		return refreshDue
 	}
 	return valid
 }
 
-// expiresEarly reports whether a hit refreshes r before it expires, by the rule of
+// expiresEarly reports whether a hit refreshes it before it expires, by the rule of
 // XFetch.
-func (f *freshness[K, V]) expiresEarly(r *item[V], now int64) bool {
-	ahead := float64(r.took) * 1e3 * f.EarlyExpiry * -math.Log(1-rand.Float64())
-	return ahead >= float64(r.expires-now)
+func (f *freshness[K, V]) expiresEarly(it *item[V], now int64) bool {
+	ahead := float64(it.took) * 1e3 * f.EarlyExpiry * -math.Log(1-rand.Float64())
+	return ahead >= float64(it.expires-now)
 }
 
-// expired reports whether r has expired but is still cached, for StaleIfError or NegativeTTL.
-func (f *freshness[K, V]) expired(r *item[V]) bool {
-	return (r.absent || f.StaleIfError > 0) && f.clock.Now() >= r.expires
+// expired reports whether it has expired but is still cached, for StaleIfError or NegativeTTL.
+func (f *freshness[K, V]) expired(it *item[V]) bool {
+	return (it.absent || f.StaleIfError > 0) && f.clock.Now() >= it.expires
 }
 
-// usable reports whether r has a value that has not expired.
-func (f *freshness[K, V]) usable(r *item[V]) bool { return !r.absent && !f.expired(r) }
+// usable reports whether it has a value that has not expired.
+func (f *freshness[K, V]) usable(it *item[V]) bool { return !it.absent && !f.expired(it) }
 
-// backsOff reports whether the next load of r must wait.
-func (f *freshness[K, V]) backsOff(r *item[V]) bool {
-	return r.failures > 0 && f.clock.Now() < r.nextLoad
+// backsOff reports whether the next load of it must wait.
+func (f *freshness[K, V]) backsOff(it *item[V]) bool {
+	return it.failures > 0 && f.clock.Now() < it.nextLoad
 }
 
 const minStaleAfter = 100 * time.Millisecond
 
-// staleWait returns the age of a load from which callers get r, which is stale.
-func (f *freshness[K, V]) staleWait(r *item[V]) time.Duration {
+// staleWait returns how long a load may take before its callers get the stale item it.
+func (f *freshness[K, V]) staleWait(it *item[V]) time.Duration {
 	if f.StaleAfter > 0 {
 		return f.StaleAfter
 	}
-	return max(minStaleAfter, 2*time.Duration(r.took)*time.Microsecond)
+	return max(minStaleAfter, 2*time.Duration(it.took)*time.Microsecond)
 }
 
-// begin gives r, which has a new value, a lifetime that begins now. It returns the lifetime that r has
-// in the cache: 0 if it never expires, and negative if it has expired.
-func (f *freshness[K, V]) begin(key K, r *item[V], took, ttl time.Duration) time.Duration {
-	r.took, r.expires, r.own = uint32(min(max(took.Microseconds(), 0), math.MaxUint32)), never, ttl != 0
-	life := f.Of(key, r.value, ttl)
-	ends := life > 0 && !f.Sliding
+// begin starts the TTL of it, which has a new value. given is the caller's TTL, or 0. begin returns
+// how long the inner cache must keep it: 0 if it never expires, and negative if it has expired.
+func (f *freshness[K, V]) begin(key K, it *item[V], took, given time.Duration) time.Duration {
+	it.took = uint32(min(max(took.Microseconds(), 0), math.MaxUint32))
+	it.expires = never
+	it.own = given != 0
+
+	ttl := f.Of(key, it.value, given)
+	ends := ttl > 0 && !f.Sliding
 	if !ends && f.RefreshAhead == 0 {
-		return life
+		return ttl // without the cost of reading the clock
 	}
+
 	now := f.clock.Now()
-	r.nextLoad = cache.Later(now, f.RefreshAhead)
+	it.nextLoad = cache.Later(now, f.RefreshAhead)
 	if !ends {
-		return life
+		return ttl
 	}
-	r.expires = f.Deadline(now, life)
-	return f.kept(r, now)
+	it.expires = f.Deadline(now, ttl)
+	return f.kept(it, now)
 }
 
-// kept returns how long the cache keeps r, which has a deadline.
-func (f *freshness[K, V]) kept(r *item[V], now int64) time.Duration {
-	return time.Duration(cache.Later(r.expires-now, f.StaleIfError))
+// kept returns how long the cache keeps it, which has a deadline.
+func (f *freshness[K, V]) kept(it *item[V], now int64) time.Duration {
+	return time.Duration(cache.Later(it.expires-now, f.StaleIfError))
 }
 
-// absence returns the item for a key that has no value in the Store, and its lifetime.
+// absence returns the item for a key that has no value in the Store, and its TTL.
 func (f *freshness[K, V]) absence() (item[V], time.Duration) {
 	now := f.clock.Now()
-	r := item[V]{expires: f.Deadline(now, f.NegativeTTL), absent: true}
-	return r, time.Duration(r.expires - now)
+	it := item[V]{expires: f.Deadline(now, f.NegativeTTL), absent: true}
+	return it, time.Duration(it.expires - now)
 }
 
-// expire ends the lifetime of r now, unless it has ended before, and returns how long the cache
-// keeps r: a negative duration if not at all. Failures are forgotten, because they were about an
+// expire ends the TTL of it now, unless it has ended before, and returns how long the cache
+// keeps it: a negative duration if not at all. Failures are forgotten, because they were about an
 // older value.
-func (f *freshness[K, V]) expire(r *item[V]) time.Duration {
+func (f *freshness[K, V]) expire(it *item[V]) time.Duration {
 	now := f.clock.Now()
-	r.expires, r.failures, r.own = min(r.expires, now), 0, false
-	if kept := f.kept(r, now); kept > 0 && !r.absent {
+	it.expires = min(it.expires, now)
+	it.failures = 0
+	it.own = false
+	if kept := f.kept(it, now); kept > 0 && !it.absent {
 		return kept
 	}
 	return -1

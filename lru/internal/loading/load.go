@@ -14,7 +14,7 @@ type result[V any] = inflight.Result[V]
 
 // source is the part of a load that differs between a Concurrent and a Backed.
 type source[K comparable, V any] interface {
-	// fetch calls the function of the user, and fills in what it has fetched for each call of l.
+	// fetch calls the user's function, and stores the result in each call of l.
 	fetch(ctx context.Context, l *load[K, V])
 	// commit gives the outcome to the cache and finishes each call of l. failure is the error of a
 	// fetch that did not return.
@@ -32,11 +32,11 @@ type load[K comparable, V any] struct {
 type loadState[K comparable, V any] struct {
 	loader *Loader[K, V]
 	source source[K, V]
-	calls  []call[K, V]               // never reallocated, because others point to them
-	needed atomic.Int32               // calls that are not abandoned, and 1 until start
-	panic  atomic.Pointer[task.Panic] // of the function or a callback, for the caller that started the load
-	ended  func()                     // of a refresh: called when the function has returned or timed out
-	single [1]call[K, V]
+	calls  []call[K, V]               // never reallocated, because waiters point to its elements
+	needed atomic.Int32               // the number of calls that are not abandoned, plus 1 until start
+	panic  atomic.Pointer[task.Panic] // from the function or a callback, for the caller that started the load
+	ended  func()                     // set for a refresh, and called when the function has returned or timed out
+	single [1]call[K, V]              // backs calls in a load of one key, to save an allocation
 }
 
 // call is the part of a load for one key.
@@ -45,8 +45,8 @@ type call[K comparable, V any] struct {
 	key  K
 	hash uint64
 	fetched[V]
-	evicted cache.Evictions[K, V] // by the new value
-	unheard bool                  // no caller gets its errors, so OnError does
+	evicted cache.Evictions[K, V] // the entries that the new value has evicted
+	unheard bool                  // set by commit if no caller gets the errors of this call, so OnError must
 }
 
 // fetched is what the function of the user has returned for a key.
@@ -56,8 +56,8 @@ type fetched[V any] struct {
 	meta  cache.EntryMeta
 }
 
-// or returns f, or only the failure if there is one. In that case the function may still be
-// running, so f must not be read.
+// or returns f, or a result with only the failure if failure is not nil. In that case the function
+// may still be running, so f must not be read.
 func (f *fetched[V]) or(failure error) *fetched[V] {
 	if failure != nil {
 		return &fetched[V]{err: failure}
@@ -66,7 +66,7 @@ func (f *fetched[V]) or(failure error) *fetched[V] {
 }
 
 // admit makes Close wait for a task that is about to begin, or returns false if it is too late. Close
-// sets closed before it waits, so it either waits for the task or is seen here.
+// sets closed before it waits, so either Close waits for the task, or admit sees closed.
 func (ld *Loader[K, V]) admit() bool {
 	ld.tasks.Add()
 	if ld.closed.Load() {
@@ -76,8 +76,8 @@ func (ld *Loader[K, V]) admit() bool {
 	return true
 }
 
-// newLoad returns a load with room for that many keys, which the caller must start. It returns nil
-// if the cache is closed.
+// newLoad returns a load with room for the given number of keys, which the caller must start. It
+// returns nil if the cache is closed.
 func (ld *Loader[K, V]) newLoad(from source[K, V], keys int) *load[K, V] {
 	if !ld.admit() {
 		return nil
@@ -86,7 +86,8 @@ func (ld *Loader[K, V]) newLoad(from source[K, V], keys int) *load[K, V] {
 	if l == nil {
 		l = new(load[K, V])
 	}
-	l.loader, l.source = ld, from
+	l.loader = ld
+	l.source = from
 	l.calls = l.single[:0]
 	if keys > 1 {
 		l.calls = make([]call[K, V], 0, keys)
@@ -95,14 +96,21 @@ func (ld *Loader[K, V]) newLoad(from source[K, V], keys int) *load[K, V] {
 	return l
 }
 
+// Values for the parameter background of add.
+const (
+	forCaller    = false
+	inBackground = true
+)
+
 // add makes l the load of a key that has none in progress. Unless it is for the background, the
 // caller is its first waiter.
-func (l *load[K, V]) add(s *cache.Locked[K, V], h uint64, key K, background bool) *inflight.Call[K, V] {
+func (l *load[K, V]) add(locked *cache.Locked[K, V], h uint64, key K, background bool) *inflight.Call[K, V] {
 	l.calls = l.calls[:len(l.calls)+1]
 	c := &l.calls[len(l.calls)-1]
-	c.key, c.hash = key, h
+	c.key = key
+	c.hash = h
 	l.needed.Add(1)
-	s.Inflight().Start(key, &c.Call, l, background)
+	locked.Inflight().Start(key, &c.Call, l, background)
 	return &c.Call
 }
 
@@ -113,9 +121,15 @@ func (l *load[K, V]) Abandon() {
 	}
 }
 
-// start runs l for a caller with that context. name is that of the function for one key. If patient
-// is true, the caller has nothing to do before the load or the context ends, and start may take that
-// long.
+// Values for the parameter patient of start.
+const (
+	mayBlock   = true
+	mustReturn = false
+)
+
+// start runs l for a caller with the context ctx. name is the name of the function that loads one
+// key, for errors. If patient is true, the caller has nothing to do until the load or the context
+// ends, and start may block that long.
 func (l *load[K, V]) start(ctx context.Context, name string, patient bool) {
 	ld := l.loader
 	if len(l.calls) == 0 {
@@ -125,8 +139,9 @@ func (l *load[K, V]) start(ctx context.Context, name string, patient bool) {
 	if len(l.calls) > 1 {
 		name = "LoadAll"
 	}
+
 	l.task.Init(ctx, &ld.tasks, task.Spec{Name: name, Limit: ld.config.LoadTimeout}, l)
-	l.Abandon()
+	l.Abandon() // drops the count that newLoad has added
 	switch {
 	case patient && ld.config.LoadTimeout == task.Unlimited && ctx.Done() == nil:
 		l.task.RunInline()
@@ -147,6 +162,7 @@ func (l *load[K, V]) End(failure error) {
 		l.panic.Store(p)
 	}
 	failure = ld.failed(failure, ErrLoadPanic)
+
 	var took time.Duration
 	if ld.counting || ld.config.Observer != nil {
 		took = l.task.Age()
@@ -154,6 +170,7 @@ func (l *load[K, V]) End(failure error) {
 	if ld.counting {
 		ld.loadTime.Add(int64(took))
 	}
+
 	if l.ended != nil {
 		l.ended()
 	}
@@ -166,17 +183,25 @@ func (l *load[K, V]) End(failure error) {
 	}
 }
 
+// event describes l for the observer.
 func (l *load[K, V]) event(took time.Duration, failure error) Event {
-	e := Event{Method: "Load", Keys: len(l.calls), Duration: took, Err: l.calls[0].or(failure).err, Background: l.ended != nil}
+	e := Event{
+		Method:     "Load",
+		Keys:       len(l.calls),
+		Duration:   took,
+		Err:        l.calls[0].or(failure).err,
+		Background: l.ended != nil,
+	}
 	if len(l.calls) > 1 {
 		e.Method = "LoadAll"
-		if e.Err == ErrNotFound { // of the first key only
+		if e.Err == ErrNotFound { // only the first key is absent, and LoadAll has succeeded
 			e.Err = nil
 		}
 	}
 	return e
 }
 
+// reportEvictions runs the eviction callbacks of calls, and keeps their panics for settle.
 func (l *load[K, V]) reportEvictions(calls []call[K, V]) {
 	for i := range calls {
 		c := &calls[i]
@@ -195,12 +220,13 @@ func (l *load[K, V]) reportEvictions(calls []call[K, V]) {
 }
 
 // settle waits for the callbacks of l, as a Set would, and returns the panic of the function or of
-// a callback. It is the last use of a call by the caller that started l. If nobody else has ever known
-// l, the next load reuses it.
+// a callback. The caller that started l must not use l or its calls afterwards, because the next load
+// reuses l unless another goroutine has seen it.
 func (l *load[K, V]) settle(ctx context.Context) *task.Panic {
 	l.task.Wait(ctx.Done())
 	p := l.panic.Load()
-	if ld := l.loader; len(l.calls) == 1 && l.calls[0].Private() && l.task.Recycle() {
+	if len(l.calls) == 1 && l.calls[0].Private() && l.task.Recycle() {
+		ld := l.loader
 		l.loadState = loadState[K, V]{}
 		ld.spare.Put(l)
 	}
@@ -212,15 +238,16 @@ func (ld *Loader[K, V]) wait(ctx context.Context, h uint64, key K, c *inflight.C
 	if c.Finished() {
 		return true
 	}
-	s := ld.cache.Lock(h, key)
+	locked := ld.cache.Lock(h, key)
 	done := c.Done()
-	s.Unlock()
+	locked.Unlock()
 	return waitFor(ctx, done, timer)
 }
 
+// waitFor waits until done is closed. It returns false if ctx ends or the timer fires first.
 func waitFor(ctx context.Context, done <-chan struct{}, timer <-chan time.Time) bool {
 	select {
-	case <-done: // even if time was up before: GetMany waits for one key after another
+	case <-done: // a result wins even if time was up before, because GetMany waits for one key after another
 		return true
 	default:
 	}
@@ -233,10 +260,13 @@ func waitFor(ctx context.Context, done <-chan struct{}, timer <-chan time.Time) 
 	return false
 }
 
-// leave removes a waiter from c, which continues without any if detach is true. It returns false if
-// c has a result.
+// cancelIfLast is the value of detach for a waiter that does not keep the call running.
+const cancelIfLast = false
+
+// leave removes a waiter from c. If detach is true, c continues even without waiters. leave returns
+// false if c has a result already.
 func (ld *Loader[K, V]) leave(h uint64, key K, c *inflight.Call[K, V], detach bool) bool {
-	s := ld.cache.Lock(h, key)
-	defer s.Unlock()
+	locked := ld.cache.Lock(h, key)
+	defer locked.Unlock()
 	return c.Leave(detach)
 }

@@ -2,11 +2,11 @@
 //
 // A [Loader] shares one load among all callers that miss a key (singleflight), and is all that
 // lru.Concurrent needs. [Backed] adds a Store to it: writes, batches, refreshes and stale values.
-// Both use the one type in load.go. The calls in progress for a key are guarded by the lock of its
-// shard, so a change of the cache and of these calls is one step. No function of the user runs
-// under that lock.
+// Both use the type load. The calls in progress for a key are guarded by the lock of its shard, so a
+// change of the cache and of these calls is one step. No function of the user runs under that lock.
 //
-// The exported methods are documented in package lru.
+// The exported methods are documented in package lru, and tested through it: the Loader by
+// load*_test.go and timeout*_test.go, and Backed by backed*_test.go.
 package loading
 
 import (
@@ -22,7 +22,7 @@ import (
 // Config configures a Loader.
 type Config[K comparable] struct {
 	LoadTimeout     time.Duration
-	CallbackTimeout time.Duration // of OnError, Observer and the eviction callbacks of a Backed
+	CallbackTimeout time.Duration // limits OnError, Observer and the eviction callbacks of a Backed
 	OnError         func(K, error)
 	Observer        func(context.Context, Event)
 	// PanicError converts a panic to the type that users know.
@@ -33,11 +33,12 @@ type Config[K comparable] struct {
 type Loader[K comparable, V any] struct {
 	reporter[K]
 	cache    *cache.Sharded[K, V]
-	spare    sync.Pool // of *load[K, V]
-	closed   atomic.Bool
-	counting bool
-	// callbacks says that the end of a task calls functions of the user. They may hang, so a caller
-	// must not run it.
+	spare    sync.Pool   // values of type *load[K, V] for reuse
+	closed   atomic.Bool // set by Close: no load may begin
+	counting bool        // set by WithStats
+
+	// callbacks is true if the end of a task calls functions of the user. They may hang, so the
+	// goroutine of a caller must not run that end.
 	callbacks bool
 
 	loads, loadErrors atomic.Uint64
@@ -46,19 +47,23 @@ type Loader[K comparable, V any] struct {
 
 // Init makes ld the Loader of c.
 func (ld *Loader[K, V]) Init(c *cache.Sharded[K, V], config Config[K]) {
-	ld.cache, ld.config, ld.counting = c, config, c.Counting()
+	ld.cache = c
+	ld.config = config
+	ld.counting = c.Counting()
 	ld.callbacks = c.HasCallback() || config.Observer != nil
 }
 
 // Stats returns the counts of the cache and of its loads.
 func (ld *Loader[K, V]) Stats() cache.Stats {
 	s := ld.cache.Stats()
-	s.Loads, s.LoadErrors, s.Timeouts = ld.loads.Load(), ld.loadErrors.Load(), ld.timeouts.Load()
+	s.Loads = ld.loads.Load()
+	s.LoadErrors = ld.loadErrors.Load()
+	s.Timeouts = ld.timeouts.Load()
 	s.LoadTime = time.Duration(ld.loadTime.Load())
 	return s
 }
 
-// Close refuses further loads, and waits for the others.
+// Close refuses further loads, and waits for the loads in progress.
 func (ld *Loader[K, V]) Close() {
 	ld.closed.Store(true)
 	ld.tasks.Wait(context.Background())
@@ -73,26 +78,31 @@ func (ld *Loader[K, V]) GetOrLoad(ctx context.Context, h uint64, key K, f source
 	if err := ctx.Err(); err != nil {
 		return value, err
 	}
-	s := ld.cache.Lock(h, key)
-	if value, ok := s.Get(); ok {
-		s.Unlock()
+
+	locked := ld.cache.Lock(h, key)
+	if value, ok := locked.Get(); ok {
+		locked.Unlock()
 		return value, nil
 	}
 	var l *load[K, V]
-	call, _ := s.Inflight().Pending(key)
+	call, _ := locked.Inflight().Pending(key)
 	if call != nil {
 		call.Join()
-	} else if l = ld.newLoad(f, 1); l != nil {
-		call = l.add(s, h, key, false)
+	} else {
+		l = ld.newLoad(f, 1)
+		if l != nil {
+			call = l.add(locked, h, key, forCaller)
+		}
 	}
-	s.Unlock()
+	locked.Unlock()
+
 	switch {
 	case call == nil:
 		return value, ErrClosed
 	case l != nil:
-		l.start(ctx, "load", true)
+		l.start(ctx, "load", mayBlock)
 	}
-	if !ld.wait(ctx, h, key, call, nil) && ld.leave(h, key, call, false) {
+	if !ld.wait(ctx, h, key, call, nil) && ld.leave(h, key, call, cancelIfLast) {
 		return value, ctx.Err()
 	}
 	value, err = call.Result.Value, call.Result.Err
@@ -130,15 +140,16 @@ func (FuncWithTTL[K, V]) commit(l *load[K, V], failure error) { commitValue(l, f
 
 // commitValue caches the loaded value, unless its key was changed meanwhile.
 func commitValue[K comparable, V any](l *load[K, V], failure error) {
-	c, ld := &l.calls[0], l.loader
+	c := &l.calls[0]
+	ld := l.loader
 	f := c.or(failure)
 	ld.count(f.err != nil)
-	s := ld.cache.LockFor(c.hash, c.key, f.meta)
+	locked := ld.cache.LockFor(c.hash, c.key, f.meta)
 	if f.err == nil && c.Cacheable() {
-		s.Put(&f.value)
+		locked.Put(&f.value)
 	}
 	c.Finish(&result[V]{Value: f.value, Err: f.err})
-	c.evicted = s.Commit()
+	c.evicted = locked.Commit()
 }
 
 // count counts the load of one key.

@@ -13,6 +13,7 @@ func (b *Backed[K, V]) Get(ctx context.Context, key K) (value V, err error) {
 	if b.closed.Load() {
 		return value, ErrClosed
 	}
+
 	h := b.cache.Hash(key)
 	found, ok := b.cache.GetHashed(h, key)
 	if ok && !found.absent && !b.freshness.checksAge() { // the usual case
@@ -22,12 +23,13 @@ func (b *Backed[K, V]) Get(ctx context.Context, key K) (value V, err error) {
 		r := found.result()
 		return r.Value.value, r.Err
 	}
+
 	w := waiter[K, V]{key: key, hash: h, demand: staleIfSlow}
 	b.raise(b.miss(ctx, &w))
 	return b.deliver(&w.result)
 }
 
-// deliver returns r to a caller.
+// deliver returns the value and the error of r, and counts stale answers.
 func (b *Backed[K, V]) deliver(r *result[item[V]]) (V, error) {
 	if r.Stale {
 		b.staleAnswers.Add(1)
@@ -70,8 +72,8 @@ func (b *Backed[K, V]) lastUnsaved(key K) (r result[item[V]], ok bool) {
 	return r, ok
 }
 
-// waiter is a caller that the cache did not answer. It waits for a call or a write, or has its
-// result if both are nil.
+// waiter is a caller that the cache did not answer. It waits for call or for write. If both are nil,
+// it has its result.
 type waiter[K comparable, V any] struct {
 	key    K
 	hash   uint64
@@ -80,10 +82,10 @@ type waiter[K comparable, V any] struct {
 
 	call     *inflight.Call[K, item[V]]
 	write    *inflight.Write[K, item[V]]
-	load     *load[K, item[V]] // if this caller started the call and has not left it
-	hasStale bool              // there is a stale value, and the caller gets it at staleAt
+	load     *load[K, item[V]] // set if this caller started the call and has not left it
+	hasStale bool              // set by join: there is a stale value, which the caller gets at staleAt
 	staleAt  int64             // by the clock of the cache
-	gaveUp   bool              // it got the stale value because the Store was too slow
+	gaveUp   bool              // set by giveUp: the caller got the stale value because the Store was too slow
 }
 
 // demand is what a caller accepts from a cache that has only a stale value.
@@ -91,7 +93,7 @@ type demand uint8
 
 const (
 	staleIfSlow demand = iota // the stale value if the Store is slow
-	staleAtOnce               // the stale value
+	staleAtOnce               // the stale value without waiting
 	newest                    // only the value in the Store
 )
 
@@ -111,19 +113,21 @@ func (b *Backed[K, V]) miss(ctx context.Context, w *waiter[K, V]) *task.Panic {
 	}
 }
 
-// join finds out how w gets its value. If nobody loads it yet, join adds the key to batch, or to a
-// new load if that is nil. The caller must start that load.
+// join decides how w gets its value. If nobody loads the key yet, join adds it to batch, or to a new
+// load if batch is nil. The caller must start that load.
 func (b *Backed[K, V]) join(ctx context.Context, w *waiter[K, V], batch *load[K, item[V]]) {
-	s := b.cache.Lock(w.hash, w.key)
-	defer s.Unlock()
-	old, cached := s.Peek()
+	locked := b.cache.Lock(w.hash, w.key)
+	defer locked.Unlock()
+
+	old, cached := locked.Peek()
 	usable := cached && !old.absent && w.demand != newest
 	if b.answer(w, &old, cached, usable) {
 		return
 	}
+
 	now := b.now()
 	begun := now
-	call, write := s.Inflight().Pending(w.key)
+	call, write := locked.Inflight().Pending(w.key)
 	if write != nil {
 		begun = write.Begun
 	} else if call != nil {
@@ -135,14 +139,17 @@ func (b *Backed[K, V]) join(ctx context.Context, w *waiter[K, V], batch *load[K,
 		}
 		return
 	}
+
 	if usable {
-		w.hasStale, w.staleAt = true, cache.Later(begun, b.freshness.staleWait(&old))
+		w.hasStale = true
+		w.staleAt = cache.Later(begun, b.freshness.staleWait(&old))
 		if w.demand == staleAtOnce || w.staleAt <= now {
 			w.result = old.stale()
 			b.countLateHit(w)
 			return
 		}
 	}
+
 	w.write = write
 	if write != nil {
 		return
@@ -152,6 +159,7 @@ func (b *Backed[K, V]) join(ctx context.Context, w *waiter[K, V], batch *load[K,
 		call.Join()
 		return
 	}
+
 	w.load = batch
 	if batch == nil {
 		w.load = b.newLoad(b, 1)
@@ -160,7 +168,7 @@ func (b *Backed[K, V]) join(ctx context.Context, w *waiter[K, V], batch *load[K,
 		w.result.Err = ErrClosed
 		return
 	}
-	w.call = w.load.add(s, w.hash, w.key, false)
+	w.call = w.load.add(locked, w.hash, w.key, forCaller)
 	w.call.Begun = now
 }
 
@@ -172,8 +180,9 @@ func (b *Backed[K, V]) now() int64 {
 	return b.freshness.clock.Now()
 }
 
-// answer gives w its result if that needs no call of the Store: a value that was cached since the
-// caller missed it, an unsaved one, or a stale one while the next load must wait.
+// answer gives w its result if that needs no call of the Store, and reports whether it did. The
+// result is a value that was cached since the caller missed it, an unsaved value, or a stale value
+// while the next load must wait.
 func (b *Backed[K, V]) answer(w *waiter[K, V], old *item[V], cached, usable bool) bool {
 	if b.closed.Load() {
 		w.result.Err = ErrClosed
@@ -207,9 +216,12 @@ func (b *Backed[K, V]) await(ctx context.Context, w *waiter[K, V]) bool {
 		defer t.Stop()
 		staleDue = t.C
 	}
+
 	for w.call != nil {
 		if b.wait(ctx, w.hash, w.key, w.call, staleDue) {
-			w.result, w.write, w.call = w.call.Result, w.call.OvertakenBy, nil
+			w.result = w.call.Result
+			w.write = w.call.OvertakenBy
+			w.call = nil
 		} else if b.giveUp(ctx, w) {
 			return true
 		}
@@ -217,6 +229,7 @@ func (b *Backed[K, V]) await(ctx context.Context, w *waiter[K, V]) bool {
 	if w.write == nil {
 		return true
 	}
+
 	w.load = nil
 	for !waitFor(ctx, w.write.Done(), staleDue) {
 		if b.giveUp(ctx, w) {
@@ -235,27 +248,36 @@ func (b *Backed[K, V]) await(ctx context.Context, w *waiter[K, V]) bool {
 // waiting, because its call has just ended or the stale value is gone.
 func (b *Backed[K, V]) giveUp(ctx context.Context, w *waiter[K, V]) bool {
 	old, ok := b.cache.Peek(w.key)
-	usable, err := w.hasStale && ok && !old.absent, ctx.Err()
-	// A caller that gets the stale value lets the load continue. Otherwise callers that cannot
-	// wait that long would cancel one load after another, and the value would never be renewed.
-	if !usable && err == nil || w.call != nil && !b.leave(w.hash, w.key, w.call, w.hasStale) {
+	usable := w.hasStale && ok && !old.absent
+	err := ctx.Err()
+	if !usable && err == nil {
 		return false
 	}
-	w.result, w.load, w.gaveUp = (result[item[V]]{Err: err}), nil, err == nil
+
+	// A caller that gets the stale value lets the load continue. Otherwise callers that cannot
+	// wait that long would cancel one load after another, and the value would never be renewed.
+	if w.call != nil && !b.leave(w.hash, w.key, w.call, w.hasStale) {
+		return false
+	}
+
+	w.load = nil
+	w.gaveUp = err == nil
+	w.result = result[item[V]]{Err: err}
 	if usable {
 		w.result = old.stale()
 	}
 	return true
 }
 
-// panicked returns the panic of the load that w started, or of its callbacks. If w has got an old
-// value instead, OnError has got the panic.
+// panicked returns the panic of the load that w started, or of its callbacks. It returns nil if w got
+// an old value instead, because OnError has then received the panic.
 func (w *waiter[K, V]) panicked(ctx context.Context) *task.Panic {
 	if w.load == nil {
 		return nil
 	}
-	if p := w.load.settle(ctx); w.result.LoadErr == nil {
-		return p
+	p := w.load.settle(ctx)
+	if w.result.LoadErr != nil {
+		return nil
 	}
-	return nil
+	return p
 }

@@ -19,36 +19,36 @@ import (
 // are soon loaded alone, and do not delay the others.
 type refresher[K comparable] struct {
 	mu       sync.Mutex
-	waiting  map[K]struct{} // the keys of both queues
+	waiting  map[K]struct{} // the keys in both queues
 	queue    []refreshRequest[K]
-	retries  []refreshRequest[K]
-	calls    int // in progress
-	running  int // those that are not slow
-	retrying int // the same for retries
+	retries  []refreshRequest[K] // keys whose last load failed
+	calls    int                 // the number of calls in progress
+	running  int                 // how many of these calls are not slow yet
+	retrying int                 // how many of the running calls are retries
 }
 
-// A call that takes longer than slowLoad probably hangs. It goes on, but others may begin, so
-// that the keys on which the Store hangs do not hold up the others.
+// A call that takes longer than slowLoad probably hangs. It goes on, but no longer counts towards
+// maxLoads, so that the keys on which the Store hangs do not hold up the others.
 const (
 	slowLoad     = time.Second
-	maxRefreshes = 256 // calls in progress, with the slow ones
+	maxRefreshes = 256 // the limit for all calls in progress, including the slow ones
 )
 
 type refreshRequest[K comparable] struct {
-	ctx      context.Context // of the Get that found the old value
+	ctx      context.Context // the context of the Get that found the old value
 	hash     uint64
 	key      K
-	failures uint8 // in a row
+	failures uint8 // how many loads of the key have failed in a row
 }
 
 // refreshCall is a call that the refresher has allowed.
 type refreshCall[K comparable] struct {
 	keys  []refreshRequest[K]
-	retry bool
-	slow  bool // it does not count as running any more
+	retry bool // the keys come from the queue of retries
+	slow  bool // set by release: the call no longer counts as running
 }
 
-// add returns false if the key waits already.
+// add queues a request. It returns false if the key is in a queue already.
 func (r *refresher[K]) add(q refreshRequest[K]) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -67,10 +67,11 @@ func (r *refresher[K]) add(q refreshRequest[K]) bool {
 	return true
 }
 
-// take returns the next keys to load together, at most that many, or nil if no call may start.
-func (r *refresher[K]) take(most int) *refreshCall[K] {
+// take returns up to maxKeys keys to load together, or nil if no call may start.
+func (r *refresher[K]) take(maxKeys int) *refreshCall[K] {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	queue := &r.queue
 	switch {
 	case r.running == maxLoads, r.calls == maxRefreshes:
@@ -78,14 +79,15 @@ func (r *refresher[K]) take(most int) *refreshCall[K] {
 	case len(r.queue) > 0:
 	case len(r.retries) > 0 && r.retrying < maxLoads/2:
 		queue = &r.retries
-		most = max(1, most>>(2*min(r.retries[0].failures, 8)))
+		maxKeys = max(1, maxKeys>>(2*min(r.retries[0].failures, 8)))
 		r.retrying++
 	default:
 		return nil
 	}
+
 	r.calls++
 	r.running++
-	n := min(most, len(*queue))
+	n := min(maxKeys, len(*queue))
 	c := &refreshCall[K]{keys: slices.Clone((*queue)[:n]), retry: queue == &r.retries}
 	for _, q := range c.keys {
 		delete(r.waiting, q.key)
@@ -97,6 +99,12 @@ func (r *refresher[K]) take(most int) *refreshCall[K] {
 	}
 	return c
 }
+
+// Values for the parameter ended of release.
+const (
+	callEnded  = true
+	callIsSlow = false
+)
 
 // release lets another call begin, because c is slow or has ended.
 func (r *refresher[K]) release(c *refreshCall[K], ended bool) {
@@ -117,18 +125,19 @@ func (r *refresher[K]) release(c *refreshCall[K], ended bool) {
 
 // refresh loads key in the background, unless it is being loaded or written already.
 func (b *Backed[K, V]) refresh(ctx context.Context, h uint64, key K) {
-	s := b.cache.Lock(h, key)
-	failures, needed := b.mayRefresh(s, key)
-	s.Unlock()
+	locked := b.cache.Lock(h, key)
+	failures, needed := b.mayRefresh(locked, key)
+	locked.Unlock()
 	if needed && b.refresher.add(refreshRequest[K]{ctx, h, key, failures}) {
 		b.refreshNext()
 	}
 }
 
-// mayRefresh reports whether a load of key makes sense, and how many have failed in a row.
-func (b *Backed[K, V]) mayRefresh(s *cache.Locked[K, item[V]], key K) (failures uint8, ok bool) {
-	old, _ := s.Peek()
-	if call, write := s.Inflight().Pending(key); b.closed.Load() || call != nil || write != nil || b.freshness.backsOff(&old) {
+// mayRefresh reports whether a load of key makes sense, and how many loads have failed in a row.
+func (b *Backed[K, V]) mayRefresh(locked *cache.Locked[K, item[V]], key K) (failures uint8, ok bool) {
+	old, _ := locked.Peek()
+	call, write := locked.Inflight().Pending(key)
+	if b.closed.Load() || call != nil || write != nil || b.freshness.backsOff(&old) {
 		return 0, false
 	}
 	_, unsaved := b.lastUnsaved(key)
@@ -137,42 +146,45 @@ func (b *Backed[K, V]) mayRefresh(s *cache.Locked[K, item[V]], key K) (failures 
 
 // refreshNext starts as many of the waiting loads as the limits allow.
 func (b *Backed[K, V]) refreshNext() {
-	most := 1
+	maxKeys := 1
 	if b.store.LoadAll != nil {
-		most = task.MaxBatch
+		maxKeys = task.MaxBatch
 	}
-	for c := b.refresher.take(most); c != nil; c = b.refresher.take(most) {
+	for c := b.refresher.take(maxKeys); c != nil; c = b.refresher.take(maxKeys) {
 		l := b.newLoad(b, len(c.keys))
 		if l == nil {
-			b.refresher.release(c, true)
+			b.refresher.release(c, callEnded)
 			continue
 		}
+
 		for _, q := range c.keys {
-			s := b.cache.Lock(q.hash, q.key)
-			if _, ok := b.mayRefresh(s, q.key); ok {
-				l.add(s, q.hash, q.key, true).Begun = b.now()
+			locked := b.cache.Lock(q.hash, q.key)
+			if _, ok := b.mayRefresh(locked, q.key); ok {
+				call := l.add(locked, q.hash, q.key, inBackground)
+				call.Begun = b.now()
 			}
-			s.Unlock()
+			locked.Unlock()
 		}
+
 		if len(l.calls) == 0 {
-			b.refresher.release(c, true)
+			b.refresher.release(c, callEnded)
 		} else {
 			b.refreshes.Add(uint64(len(l.calls)))
 			l.ended = b.watch(c)
 		}
-		l.start(c.keys[0].ctx, "Load", false)
+		l.start(c.keys[0].ctx, "Load", mustReturn)
 	}
 }
 
-// watch starts further loads when c is slow, and when the function that it returns is called.
+// watch starts further loads as soon as c is slow. It returns the function to call when c has ended.
 func (b *Backed[K, V]) watch(c *refreshCall[K]) (ended func()) {
 	timer := time.AfterFunc(slowLoad, func() {
-		b.refresher.release(c, false)
+		b.refresher.release(c, callIsSlow)
 		b.refreshNext()
 	})
 	return func() {
 		timer.Stop()
-		b.refresher.release(c, true)
+		b.refresher.release(c, callEnded)
 		b.refreshNext()
 	}
 }

@@ -11,14 +11,14 @@ import (
 	"github.com/distkit/distkit/lru/internal/task"
 )
 
-// reporter calls the functions that tell the user what has happened. They may hang, so each call is
-// a task.
+// reporter calls OnError, the observer and the eviction callbacks. These functions of the user may
+// hang, so each call is a task.
 type reporter[K comparable] struct {
 	config   Config[K]
-	tasks    task.Tracker // these and all other tasks of the cache
+	tasks    task.Tracker // counts all tasks of the cache, including loads and saves
 	timeouts atomic.Uint64
 	reports  atomic.Int64 // calls of OnError in progress
-	slow     atomic.Bool  // until one of them returns
+	slow     atomic.Bool  // set when a caller stops waiting for OnError, and cleared when a call of it returns
 }
 
 // Event is lru.Event.
@@ -32,18 +32,20 @@ type Event struct {
 
 // observe calls the observer and waits for it.
 func (r *reporter[K]) observe(ctx context.Context, e Event) {
-	r.run(ctx, "observer", r.config.CallbackTimeout, func(ctx context.Context) { r.config.Observer(ctx, e) }).Wait(nil)
+	call := func(ctx context.Context) { r.config.Observer(ctx, e) }
+	r.run(ctx, "observer", r.config.CallbackTimeout, call).Wait(nil)
 }
 
-// run starts a function whose panic concerns no caller.
+// run starts f as a task. No caller can receive a panic of f, so it is printed.
 func (r *reporter[K]) run(ctx context.Context, name string, limit time.Duration, f func(context.Context)) *task.Task {
 	return task.Start(ctx, &r.tasks, task.Spec{Name: name, Limit: limit}, f, func(failure error) {
-		if p, ok := failure.(*task.Panic); ok { // package log would make programs larger
+		if p, ok := failure.(*task.Panic); ok { // not with package log, which would make programs larger
 			fmt.Fprintf(os.Stderr, "lru: %s panicked: %v\n", name, r.config.PanicError(p))
 		}
 	})
 }
 
+// maxReports limits the calls of OnError in progress. Further errors are dropped.
 const maxReports = 1000
 
 // report calls OnError in the background.
@@ -66,7 +68,8 @@ func (r *reporter[K]) reportFirst(errs []task.KeyError[K]) {
 	}
 }
 
-// start returns the task that reports errs, or nil if they are not reported.
+// start returns the task that passes errs to OnError, or nil if there is no OnError or too many of
+// its calls hang.
 func (r *reporter[K]) start(limit time.Duration, errs []task.KeyError[K]) *task.Task {
 	if r.config.OnError == nil || len(errs) == 0 {
 		return nil
@@ -95,16 +98,19 @@ func withStack(err error) error {
 
 // limitCallbacks runs the eviction callbacks of a change of a Backed. It waits for them, but not for
 // ever, because any call may evict an entry for which the callback hangs.
-func (r *reporter[K]) limitCallbacks(report func(at *atomic.Pointer[K])) {
-	var at atomic.Pointer[K]
+func (r *reporter[K]) limitCallbacks(report func(current *atomic.Pointer[K])) {
+	var current atomic.Pointer[K]
 	var threw atomic.Pointer[task.Panic]
-	spec := task.Spec{Name: "eviction callback", Limit: r.config.CallbackTimeout}
-	task.Start(context.Background(), &r.tasks, spec, func(context.Context) { report(&at) }, func(failure error) {
+	run := func(context.Context) { report(&current) }
+	end := func(failure error) {
 		if p, ok := failure.(*task.Panic); ok {
 			threw.Store(p)
-		} else if key := at.Load(); failure != nil && key != nil {
+		} else if key := current.Load(); failure != nil && key != nil {
 			r.report(task.KeyError[K]{Key: *key, Err: r.failed(failure, errCallbackPanic)})
 		}
-	}).Wait(nil)
+	}
+
+	spec := task.Spec{Name: "eviction callback", Limit: r.config.CallbackTimeout}
+	task.Start(context.Background(), &r.tasks, spec, run, end).Wait(nil)
 	r.raise(threw.Load())
 }

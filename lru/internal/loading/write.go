@@ -29,11 +29,11 @@ type change[K comparable, V any] struct {
 	deletes bool
 	ttl     time.Duration // as for SetWithTTL
 
-	// Update writes only if nothing else was written since it read the value.
-	state     *inflight.Key[K, item[V]]
-	writes    uint64
-	continues bool  // the lifetime of the old value
-	expires   int64 // of the old value
+	// Only Update sets these fields. It writes only if nothing else was written since it read the value.
+	state    *inflight.Key[K, item[V]]
+	writes   uint64 // state.Writes at the time of that read
+	keepsTTL bool   // the old value has a TTL of its own, which continues
+	expires  int64  // the end of that TTL
 }
 
 // result returns what readers get after c.
@@ -61,19 +61,20 @@ func (b *Backed[K, V]) write(ctx context.Context, c *change[K, V]) error {
 	return b.writeNow(ctx, c)
 }
 
-// entry returns the item for the value of c. It calls functions of the user, so no lock is held.
+// entry returns the item for the value of c. It calls functions of the user, so the caller must hold
+// no lock.
 func (b *Backed[K, V]) entry(c *change[K, V]) (item[V], cache.EntryMeta) {
-	// A value that was set has no load time, so use that of the last load.
-	r := item[V]{value: c.value}
-	life := b.freshness.begin(c.key, &r, time.Duration(b.lastLoad.Load()), c.ttl)
-	r.own = r.own || c.continues
-	if c.continues && c.expires != never {
-		r.expires = c.expires
-		life = max(1, b.freshness.kept(&r, b.freshness.clock.Now()))
+	// A value that was set has no load time, so use the duration of the last load.
+	it := item[V]{value: c.value}
+	kept := b.freshness.begin(c.key, &it, time.Duration(b.lastLoad.Load()), c.ttl)
+	it.own = it.own || c.keepsTTL
+	if c.keepsTTL && c.expires != never {
+		it.expires = c.expires
+		kept = max(1, b.freshness.kept(&it, b.freshness.clock.Now()))
 	}
-	meta := b.cache.Meta(c.key, &r, life)
-	meta.Updates = c.continues // with WithSliding the cache has the lifetime
-	return r, meta
+	meta := b.cache.Meta(c.key, &it, kept)
+	meta.KeepsTTL = c.keepsTTL // with WithSliding, only the inner cache knows the TTL
+	return it, meta
 }
 
 // save is a call of Save or Delete in progress.
@@ -82,15 +83,15 @@ type save[K comparable, V any] struct {
 	b     *Backed[K, V]
 	task  task.Task
 	write *inflight.Write[K, item[V]]
-	saved fetched[item[V]] // by Run
-	err   error            // by End
-	known atomic.Bool      // err is set, or the caller has left
+	saved fetched[item[V]] // set by Run
+	err   error            // set by End
+	known atomic.Bool      // set by End or by a caller that leaves; the second of them handles err
 	panic atomic.Pointer[task.Panic]
 }
 
 // writeNow writes to the Store, and then to the cache.
 func (b *Backed[K, V]) writeNow(ctx context.Context, c *change[K, V]) error {
-	w := &save[K, V]{change: *c, b: b}
+	s := &save[K, V]{change: *c, b: b}
 	spec := task.Spec{Name: "Save", Limit: b.writes.SaveTimeout, Attached: true}
 	if c.deletes {
 		spec.Name = "Delete"
@@ -98,64 +99,75 @@ func (b *Backed[K, V]) writeNow(ctx context.Context, c *change[K, V]) error {
 	if !b.admit() {
 		return ErrClosed
 	}
-	if err := w.waitForTurn(ctx); err != nil {
+	if err := s.waitForTurn(ctx); err != nil {
 		b.tasks.Done()
 		return err
 	}
-	w.task.Init(ctx, &b.tasks, spec, w)
+
+	s.task.Init(ctx, &b.tasks, spec, s)
 	if b.callbacks {
-		w.task.Go()
+		s.task.Go()
 	} else {
-		w.task.Lead(ctx.Done())
+		s.task.Lead(ctx.Done())
 	}
-	if !w.task.Wait(ctx.Done()) {
+
+	if !s.task.Wait(ctx.Done()) {
 		// The Store has the same context, and its answer says more than the error of ctx.
 		t := time.NewTimer(task.Unwinding)
 		defer t.Stop()
-		if !waitFor(context.Background(), w.task.Settled(), t.C) {
-			if w.known.Swap(true) && w.err != nil {
-				return w.err
+		if !waitFor(context.Background(), s.task.Settled(), t.C) {
+			if s.known.Swap(true) && s.err != nil {
+				return s.err
 			}
 			return ctx.Err()
 		}
 	}
-	<-w.write.Done() // the limit may have settled the task just when End began
-	b.raise(w.panic.Load())
-	return w.err
+
+	<-s.write.Done() // the limit may have settled the task just when End began
+	b.raise(s.panic.Load())
+	return s.err
 }
 
-// waitForTurn puts w into the queue of its key, and waits until it may begin.
-func (w *save[K, V]) waitForTurn(ctx context.Context) error {
-	s := w.b.cache.Lock(w.hash, w.key)
-	if _, busy := s.Inflight().Pending(w.key); w.outdated() || w.state != nil && busy != nil {
-		s.Unlock()
+// waitForTurn puts s into the queue of its key, and waits until it may begin.
+func (s *save[K, V]) waitForTurn(ctx context.Context) error {
+	locked := s.b.cache.Lock(s.hash, s.key)
+	_, busy := locked.Inflight().Pending(s.key)
+	isUpdate := s.state != nil
+	if s.outdated() || (isUpdate && busy != nil) {
+		locked.Unlock()
 		if busy != nil && !waitFor(ctx, busy.Done(), nil) {
 			return ctx.Err()
 		}
 		return errOutdated
 	}
-	w.write = s.Inflight().Write(w.key, w.result())
-	w.write.Begun = w.b.now()
-	s.Unlock()
-	if waitFor(ctx, w.write.Turn(), nil) {
+	s.write = locked.Inflight().Write(s.key, s.result())
+	s.write.Begun = s.b.now()
+	locked.Unlock()
+
+	if waitFor(ctx, s.write.Turn(), nil) {
 		return nil
 	}
-	s = w.b.cache.Lock(w.hash, w.key)
-	defer s.Unlock()
-	if w.write.Leave() {
+
+	locked = s.b.cache.Lock(s.hash, s.key)
+	defer locked.Unlock()
+	if s.write.Leave() {
 		return ctx.Err()
 	}
 	return nil // its turn came at the same time
 }
 
-func (w *save[K, V]) Run(ctx context.Context) {
-	b, r := w.b, &w.saved
+func (s *save[K, V]) Run(ctx context.Context) {
+	b := s.b
+	r := &s.saved
 	if b.aborted.Load() {
 		r.err = errAborted
-	} else if w.deletes {
-		r.err = b.delete(ctx, w.key)
-	} else if r.err = b.store.Save(ctx, w.key, w.value); r.err == nil && !b.writes.Around {
-		r.value, r.meta = b.entry(&w.change)
+	} else if s.deletes {
+		r.err = b.delete(ctx, s.key)
+	} else {
+		r.err = b.store.Save(ctx, s.key, s.value)
+		if r.err == nil && !b.writes.Around {
+			r.value, r.meta = b.entry(&s.change)
+		}
 	}
 }
 
@@ -167,44 +179,51 @@ func (b *Backed[K, V]) delete(ctx context.Context, key K) error {
 	return nil
 }
 
-func (w *save[K, V]) End(failure error) {
-	b := w.b
+func (s *save[K, V]) End(failure error) {
+	b := s.b
 	if p, ok := failure.(*task.Panic); ok {
-		w.panic.Store(p)
+		s.panic.Store(p)
 	}
-	r := w.saved.or(b.failed(failure, errSavePanic))
-	w.err = r.err
+	r := s.saved.or(b.failed(failure, errSavePanic))
+	s.err = r.err
 	if r.err != nil {
 		b.saveErrors.Add(1)
 	}
-	if w.known.Swap(true) && errors.Is(r.err, ErrTimeout) {
-		b.report(task.KeyError[K]{Key: w.key, Err: r.err})
+	if s.known.Swap(true) && errors.Is(r.err, ErrTimeout) {
+		b.report(task.KeyError[K]{Key: s.key, Err: r.err})
 	}
-	s := b.cache.LockFor(w.hash, w.key, r.meta)
-	if r.err == nil && !w.deletes && !b.writes.Around && w.write.Cacheable() {
-		s.Put(&r.value)
+
+	locked := b.cache.LockFor(s.hash, s.key, r.meta)
+	if r.err == nil && !s.deletes && !b.writes.Around && s.write.Cacheable() {
+		locked.Put(&r.value)
 	} else {
-		s.Delete()
+		locked.Delete()
 	}
-	w.write.Finish(r.err != nil)
-	evicted := s.Commit()
+	s.write.Finish(r.err != nil)
+	evicted := locked.Commit()
+
 	if b.config.Observer != nil {
-		b.observe(w.task.Parent(), Event{Method: w.task.Name(), Keys: 1, Duration: w.task.Age(), Err: r.err})
+		b.observe(s.task.Parent(), Event{Method: s.task.Name(), Keys: 1, Duration: s.task.Age(), Err: r.err})
 	}
-	task.Catch(evicted.Report, w.panic.Store)
+	task.Catch(evicted.Report, s.panic.Store)
 }
 
-// Late drops the key, because the Store may have overwritten a newer value.
-func (w *save[K, V]) Late() {
-	task.Catch(func() { w.b.Invalidate(w.key) }, func(p *task.Panic) {
-		w.b.report(task.KeyError[K]{Key: w.key, Err: w.b.failed(p, errCallbackPanic)})
+// Late drops the cached value, because the late save may have overwritten a newer one in the Store.
+func (s *save[K, V]) Late() {
+	task.Catch(func() { s.b.Invalidate(s.key) }, func(p *task.Panic) {
+		s.b.report(task.KeyError[K]{Key: s.key, Err: s.b.failed(p, errCallbackPanic)})
 	})
 }
 
+// newBuffer returns the buffer for the unsaved writes of WriteBehind.
 func (b *Backed[K, V]) newBuffer() *writeback.Buffer[K, V] {
 	c := writeback.Config[K, V]{
-		Save: b.store.Save, SaveAll: b.store.SaveAll, Delete: b.delete,
-		Interval: b.writes.FlushInterval, Limit: b.writes.DirtyLimit, Timeout: b.writes.SaveTimeout,
+		Save:       b.store.Save,
+		SaveAll:    b.store.SaveAll,
+		Delete:     b.delete,
+		Interval:   b.writes.FlushInterval,
+		Limit:      b.writes.DirtyLimit,
+		Timeout:    b.writes.SaveTimeout,
 		Unreturned: func(failure error) error { return b.failed(failure, errSavePanic) },
 		Report:     b.report,
 	}
@@ -227,27 +246,32 @@ func (b *Backed[K, V]) writeBehind(ctx context.Context, c *change[K, V]) (err er
 	if !c.deletes {
 		r, meta = b.entry(c)
 	}
+
 	for reserved := false; ; {
-		s := b.cache.LockFor(c.hash, c.key, meta)
+		locked := b.cache.LockFor(c.hash, c.key, meta)
 		outdated := c.outdated()
 		put := !outdated && b.unsaved.Put(c.key, writeback.Write[V]{Value: c.value, Deleted: c.deletes, Context: ctx}, reserved)
 		switch {
 		case outdated && reserved:
 			b.unsaved.Unreserve()
 		case put && c.deletes:
-			s.Inflight().Wrote(c.key, c.result())
-			s.Delete()
+			locked.Inflight().Wrote(c.key, c.result())
+			locked.Delete()
 		case put:
-			s.Inflight().Wrote(c.key, c.result())
-			s.Put(&r)
+			locked.Inflight().Wrote(c.key, c.result())
+			locked.Put(&r)
 		}
-		s.Commit().Report()
+		locked.Commit().Report()
+
 		if put {
 			return nil
-		} else if outdated {
+		}
+		if outdated {
 			return errOutdated
 		}
-		if reserved, err = b.unsaved.Reserve(ctx, c.key); err == writeback.ErrClosed {
+
+		reserved, err = b.unsaved.Reserve(ctx, c.key)
+		if err == writeback.ErrClosed {
 			return ErrClosed
 		} else if err != nil {
 			return fmt.Errorf("%w: %d: %w", ErrFull, b.writes.DirtyLimit, err)
@@ -264,27 +288,32 @@ func (b *Backed[K, V]) Update(ctx context.Context, key K, f func(old V, ok bool)
 	}
 }
 
+// tryUpdate is one attempt of Update. It returns errOutdated if another write came in between.
 func (b *Backed[K, V]) tryUpdate(ctx context.Context, h uint64, key K, f func(old V, ok bool) (V, bool)) (none V, err error) {
-	s := b.cache.Lock(h, key)
-	c := change[K, V]{key: key, state: s.Inflight().Hold(key)}
+	locked := b.cache.Lock(h, key)
+	c := change[K, V]{key: key, state: locked.Inflight().Hold(key)}
 	c.writes = c.state.Writes
-	s.Unlock()
+	locked.Unlock()
 	defer func() {
-		s := b.cache.Lock(h, key)
-		defer s.Unlock()
+		locked := b.cache.Lock(h, key)
+		defer locked.Unlock()
 		c.state.Release()
 	}()
+
 	w := waiter[K, V]{key: key, hash: h, demand: newest}
 	b.raise(b.miss(ctx, &w))
-	if err = w.result.Err; err == nil {
+	err = w.result.Err
+	if err == nil {
 		err = w.result.LoadErr
 	}
 	if err != nil && !errors.Is(err, ErrNotFound) {
 		return none, err
 	}
 	if r, ok := b.cache.Peek(key); ok && r.own && !r.absent {
-		c.continues, c.expires = true, r.expires
+		c.keepsTTL = true
+		c.expires = r.expires
 	}
+
 	fresh, keep := f(w.result.Value.value, err == nil)
 	c.deletes = !keep
 	if keep {

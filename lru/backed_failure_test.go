@@ -61,7 +61,9 @@ func (s suspect) start(t *testing.T, misbehave func() error) (*lru.Backed[int, i
 		return strike(map[string]string{"load": "`Load`", "loadall": "`LoadAll`", "save": "`Save`", "delete": "`Delete`"}[op], key)
 	}
 	if s.name == saveBehind || s.name == "`OnError`" {
-		b.Writes, b.DirtyLimit, b.FlushInterval = lru.WriteBehind, 100, time.Microsecond
+		b.Writes = lru.WriteBehind
+		b.DirtyLimit = 100
+		b.FlushInterval = time.Microsecond
 		shelf.overlap = true
 		b.OnError = func(key int, _ error) { _ = strike("`OnError`", key) }
 		var saved atomic.Bool
@@ -170,7 +172,8 @@ func (s suspect) try(t *testing.T, how testkit.Misbehavior, closes bool) (caller
 // Other keys are not affected, and Close returns. The results for the same key form two tables,
 // which the documentation shows: one for the caller of the function, and one for another caller.
 func TestMisbehavior(t *testing.T) {
-	stderr, null := os.Stderr, must(os.OpenFile(os.DevNull, os.O_WRONLY, 0))
+	stderr := os.Stderr
+	null := must(os.OpenFile(os.DevNull, os.O_WRONLY, 0))
 	os.Stderr = null // a panic of OnError is printed there
 	defer func() { os.Stderr = stderr; null.Close() }()
 	var header strings.Builder

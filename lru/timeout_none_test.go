@@ -47,7 +47,7 @@ func (s loadingShelf) Load(ctx context.Context, key int) (int, error) { return s
 
 // With NoTimeout a load runs on the goroutine of a caller whose context cannot end, and on one of
 // its own for any other caller.
-func TestTrustedLoadsRunOnTheirCaller(t *testing.T) {
+func TestNoTimeoutLoadsRunOnTheirCaller(t *testing.T) {
 	var stack string
 	for name, c := range getters(t, func(context.Context, int) (int, error) {
 		stack = string(debug.Stack())
@@ -56,19 +56,19 @@ func TestTrustedLoadsRunOnTheirCaller(t *testing.T) {
 		v, err := c.get(bg, 1)
 		require.NoError(t, err, name)
 		assert.Equal(t, 7, v, name)
-		assert.Contains(t, stack, "TestTrustedLoadsRunOnTheirCaller", name)
+		assert.Contains(t, stack, "TestNoTimeoutLoadsRunOnTheirCaller", name)
 
 		v, err = c.get(within(t, time.Hour), 2)
 		require.NoError(t, err, name)
 		assert.Equal(t, 7, v, name)
-		assert.NotContains(t, stack, "TestTrustedLoadsRunOnTheirCaller(0", name)
+		assert.NotContains(t, stack, "TestNoTimeoutLoadsRunOnTheirCaller(0", name)
 		assert.NoError(t, c.close(), name)
 	}
 }
 
-// Others join a trusted load and leave it when their time is up. A Set during the load wins, and
+// Others join a load with NoTimeout and leave it when their time is up. A Set during the load wins, and
 // Close waits for the load.
-func TestTrustedLoadsAreShared(t *testing.T) {
+func TestNoTimeoutLoadsAreShared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for name, c := range getters(t, func(context.Context, int) (int, error) {
 			time.Sleep(time.Hour)
@@ -107,8 +107,8 @@ func TestTrustedLoadsAreShared(t *testing.T) {
 	})
 }
 
-// A panic and runtime.Goexit of a trusted load reach the caller, and the key can be loaded again.
-func TestTrustedLoadsPanic(t *testing.T) {
+// A panic and runtime.Goexit of a load with NoTimeout reach the caller, and the key can be loaded again.
+func TestNoTimeoutLoadsPanic(t *testing.T) {
 	errBroken := errors.New("broken")
 	for name, c := range getters(t, func(_ context.Context, key int) (int, error) {
 		if key < 0 {
@@ -144,7 +144,7 @@ func (s hookedBatches) LoadAll(ctx context.Context, keys []int) (map[int]int, er
 	return s.batchShelf.LoadAll(ctx, keys)
 }
 
-func TestTrustedBatchesRunOnTheirCaller(t *testing.T) {
+func TestNoTimeoutBatchesRunOnTheirCaller(t *testing.T) {
 	var stack string
 	broken := false
 	s := hookedBatches{batchShelf{newShelf(t, map[int]int{1: 10, 2: 20})}, func() {
@@ -165,7 +165,7 @@ func TestTrustedBatchesRunOnTheirCaller(t *testing.T) {
 }
 
 // NoTimeout does not make a caller wait for a slow batch if there are stale values.
-func TestTrustedBatchesServeStaleValues(t *testing.T) {
+func TestNoTimeoutBatchesServeStaleValues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := hookedBatches{batchShelf{newShelf(t, map[int]int{1: 10, 2: 20})}, func() { time.Sleep(time.Hour) }}
 		b := newBacked(t, 100, s, lru.Backing[int]{LoadTimeout: lru.NoTimeout, StaleIfError: 24 * time.Hour}, lru.WithTTL(time.Minute))

@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A Cache can read the image of a Concurrent and the other way round, under every policy.
-func TestConcurrentAndCacheShareImages(t *testing.T) {
+// A Cache can read the encoding of a Concurrent and the other way round, under every policy.
+func TestConcurrentAndCacheShareEncodings(t *testing.T) {
 	for _, p := range policies {
 		t.Run(p.String(), func(t *testing.T) {
 			c := must(lru.NewConcurrent[string, int](100, lru.WithPolicy(p), lru.WithShards(4)))
@@ -26,28 +26,28 @@ func TestConcurrentAndCacheShareImages(t *testing.T) {
 					c.Set(k, int(r.Uint32()))
 				}
 			}
-			image := imageOf(t, c)
+			encoded := encodingOf(t, c)
 			want := maps.Collect(c.All())
 			require.Len(t, want, 100)
 
 			var plain lru.Cache[string, int]
-			restored(t, image, &plain)
+			restored(t, encoded, &plain)
 			assert.Equal(t, want, maps.Collect(plain.All()))
 			check(t, &plain)
 			if p != lru.Adaptive { // its sketch shares counters among other keys in each cache
-				assert.Equal(t, image, imageOf(t, &plain))
+				assert.Equal(t, encoded, encodingOf(t, &plain))
 			}
 
 			var again lru.Concurrent[string, int]
-			n, err := again.ReadFrom(bytes.NewReader(image))
+			n, err := again.ReadFrom(bytes.NewReader(encoded))
 			require.NoError(t, err)
-			assert.EqualValues(t, len(image), n)
+			assert.EqualValues(t, len(encoded), n)
 			assert.Equal(t, want, maps.Collect(again.All()))
 			assert.Equal(t, 100, again.Cap())
 			check(t, &again)
 
 			smaller := must(lru.NewConcurrent[string, int](30, lru.WithPolicy(p)))
-			_, err = smaller.ReadFrom(bytes.NewReader(image))
+			_, err = smaller.ReadFrom(bytes.NewReader(encoded))
 			require.NoError(t, err)
 			assert.Equal(t, 30, smaller.Len())
 			for k, v := range smaller.All() {
@@ -67,17 +67,17 @@ func TestConcurrentReadFrom(t *testing.T) {
 	good := must(lru.New[string, int](10))
 	good.Set("a", 1)
 	good.Set("b", 2)
-	image := imageOf(t, good)
-	for n := range image {
-		_, err := c.ReadFrom(bytes.NewReader(image[:n]))
+	encoded := encodingOf(t, good)
+	for n := range encoded {
+		_, err := c.ReadFrom(bytes.NewReader(encoded[:n]))
 		require.ErrorIs(t, err, lru.ErrCorrupt)
 	}
-	_, err := c.ReadFrom(bytes.NewReader(imageOf(t, must(lru.New[string, string](3)))))
+	_, err := c.ReadFrom(bytes.NewReader(encodingOf(t, must(lru.New[string, string](3)))))
 	require.ErrorIs(t, err, lru.ErrIncompatible)
 	require.Equal(t, []string{"before"}, keysOf(c.All()))
 	require.Empty(t, log)
 
-	_, err = c.ReadFrom(bytes.NewReader(image))
+	_, err = c.ReadFrom(bytes.NewReader(encoded))
 	require.NoError(t, err)
 	assert.Equal(t, []string{"before cleared"}, log)
 	assert.Equal(t, map[string]int{"a": 1, "b": 2}, maps.Collect(c.All()))
@@ -86,24 +86,24 @@ func TestConcurrentReadFrom(t *testing.T) {
 
 	var zero lru.Concurrent[string, int]
 	weighted := must(lru.New[string, int](10, lru.WithWeigher(func(string, int) uint32 { return 2 })))
-	_, err = zero.ReadFrom(bytes.NewReader(imageOf(t, weighted)))
+	_, err = zero.ReadFrom(bytes.NewReader(encodingOf(t, weighted)))
 	require.ErrorIs(t, err, lru.ErrIncompatible)
 	assert.Zero(t, zero.Cap())
 }
 
-func TestConcurrentImagesKeepLifetimes(t *testing.T) {
+func TestConcurrentEncodingsKeepTTLs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := must(lru.NewConcurrent[string, int](10, lru.WithSliding()))
 		c.SetWithTTL("short", 1, time.Minute)
 		c.SetWithTTL("long", 2, time.Hour)
 		c.Set("ever", 3)
 		time.Sleep(30 * time.Second)
-		image := imageOf(t, c)
+		encoded := encodingOf(t, c)
 		time.Sleep(30 * time.Second)
 		var zero lru.Concurrent[string, int]
 		same := must(lru.NewConcurrent[string, int](10, lru.WithSliding()))
 		for _, d := range []*lru.Concurrent[string, int]{&zero, same} {
-			_, err := d.ReadFrom(bytes.NewReader(image))
+			_, err := d.ReadFrom(bytes.NewReader(encoded))
 			require.NoError(t, err)
 			left, ok := d.TTL("short")
 			assert.True(t, ok)
@@ -130,14 +130,14 @@ func TestReadFromUnderLoad(t *testing.T) {
 	for k := range 300 {
 		full.Set(k, k)
 	}
-	image := imageOf(t, full)
+	encoded := encodingOf(t, full)
 	c := must(lru.NewConcurrent[int, int](300, lru.WithShards(8)))
 	stop := watchSize(t, c)
 	crowd(4, func(g int, r *rand.Rand) {
 		for i := range 2000 {
 			switch {
 			case g == 0 && i%50 == 0:
-				if _, err := c.ReadFrom(bytes.NewReader(image)); err != nil {
+				if _, err := c.ReadFrom(bytes.NewReader(encoded)); err != nil {
 					t.Error(err)
 				}
 			case g == 1 && i%50 == 0:

@@ -51,7 +51,7 @@ func TestExpiredWhileTheProcessWasStopped(t *testing.T) {
 }
 
 // readAfterAStop fills caches, reads them all the time, and prints how many reads that began
-// after the lifetime of an entry found it.
+// after the TTL of an entry found it.
 func readAfterAStop() {
 	must := func(err error) {
 		if err != nil {

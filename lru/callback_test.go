@@ -2,7 +2,9 @@ package lru_test
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
+	"runtime"
 	"sync/atomic"
 	"testing"
 
@@ -10,6 +12,101 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
+
+func TestCallbacksMayUseTheCache(t *testing.T) {
+	var c *lru.Cache[int, int]
+	var log []string
+	c = must(lru.New[int, int](2, lru.WithOnEvict(func(k, v int, why lru.Reason) {
+		log = append(log, fmt.Sprint(k, v, why))
+		if k < 3 {
+			c.Set(k+10, v) // evicts another entry
+		}
+		if k == 11 {
+			c.Delete(12)
+		}
+	})))
+	c.Set(1, 1)
+	c.Set(2, 2)
+	c.Set(3, 3) // evicts 1; so 11 is set and evicts 2; so 12 is set and evicts 3
+	assert.Equal(t, []string{"1 1 capacity", "2 2 capacity", "3 3 capacity"}, log)
+	assert.Equal(t, []int{11, 12}, keysOf(c.All()))
+	check(t, c)
+	log = nil
+	c.Clear()
+	assert.Equal(t, []string{"11 1 cleared", "12 2 cleared"}, log)
+	assert.Zero(t, c.Len())
+	check(t, c)
+}
+
+func TestCallbackThatPanics(t *testing.T) {
+	fail := true
+	var log []int
+	c := must(lru.New[int, int](3, lru.WithOnEvict(func(k, _ int, _ lru.Reason) {
+		if fail && k == 1 {
+			panic("callback")
+		}
+		log = append(log, k)
+	})))
+	for i := range 3 {
+		c.Set(i, i)
+	}
+	assert.PanicsWithValue(t, "callback", func() { must(0, c.Resize(1)) })
+	assert.Equal(t, []int{2}, keysOf(c.All()), "the change is complete")
+	fail = false
+	c.Set(5, 5) // first reports the evictions that the panic left unreported
+	assert.Equal(t, []int{0, 2}, log)
+	check(t, c)
+
+	c = must(lru.New[int, int](1, lru.WithOnEvict(func(k, _ int, _ lru.Reason) { runtime.Goexit() })))
+	c.Set(1, 1)
+	done := make(chan bool)
+	go func() {
+		defer close(done)
+		c.Set(2, 2)
+	}()
+	<-done
+	assert.Equal(t, []int{2}, keysOf(c.All()))
+	check(t, c)
+}
+
+func TestFunctionsThatPanicChangeNothing(t *testing.T) {
+	panics := false
+	boom := func() {
+		if panics {
+			panic("user")
+		}
+	}
+	c := must(lru.New[int, int](3,
+		lru.WithHasher(func(k int) uint64 { boom(); return uint64(k) }),
+		lru.WithWeigher(func(_, v int) uint32 { boom(); return uint32(v) })))
+	c.Set(1, 1)
+	c.Set(2, 2)
+	panics = true
+	for _, f := range []func(){
+		func() { c.Set(3, 3) }, func() { c.Get(1) }, func() { c.SetHashed(0, 3, 3) }, func() { c.Delete(1) },
+	} {
+		assert.PanicsWithValue(t, "user", f)
+	}
+	panics = false
+	assert.PanicsWithValue(t, "user", func() { c.Update(1, func(int, bool) (int, bool) { panic("user") }) })
+	assert.PanicsWithValue(t, "user", func() { c.DeleteFunc(func(int, int) bool { panic("user") }) })
+	assert.Equal(t, []int{1, 2}, keysOf(c.All()))
+	check(t, c)
+}
+
+func TestUpdateFunctionMayUseTheCache(t *testing.T) {
+	c := must(lru.New[string, int](2))
+	c.Set("a", 1)
+	v, ok := c.Update("a", func(old int, _ bool) (int, bool) {
+		c.Set("b", 2)
+		c.Set("c", 3) // "a" is evicted
+		return old + 10, true
+	})
+	assert.True(t, ok)
+	assert.Equal(t, 11, v)
+	assert.Equal(t, []string{"c", "a"}, keysOf(c.All()))
+	check(t, c)
+}
 
 // No lock is held while the user's functions run, so they may call any method.
 func TestFunctionsMayUseTheConcurrent(t *testing.T) {

@@ -19,12 +19,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// mend corrects the checksum of a changed image.
-func mend(image []byte) []byte {
-	if n := len(image) - 8; n >= 0 {
-		binary.LittleEndian.PutUint64(image[n:], xxhash.Sum64(image[:n]))
+// mend corrects the checksum of a changed encoding.
+func mend(encoded []byte) []byte {
+	if n := len(encoded) - 8; n >= 0 {
+		binary.LittleEndian.PutUint64(encoded[n:], xxhash.Sum64(encoded[:n]))
 	}
-	return image
+	return encoded
 }
 
 // receivers returns caches of every policy and kind. All but the zero Cache hold an
@@ -46,21 +46,21 @@ func receivers() map[string]*lru.Cache[string, uint32] {
 	return m
 }
 
-// tries reads image into every receiver. A receiver that refuses the image must be
+// tries reads encoding into every receiver. A receiver that refuses the encoding must be
 // unchanged, and one that accepts it must be sound. The memory that ReadFrom allocates
-// must be in proportion to the size of the image.
-func tries(t *testing.T, image []byte) (accepted bool) {
+// must be in proportion to the size of the encoding.
+func tries(t *testing.T, encoded []byte) (accepted bool) {
 	t.Helper()
 	for name, c := range receivers() {
 		before := keysOf(c.All())
 		var n int64
 		var err error
-		used := testkit.AllocatedBytes(func() { n, err = c.ReadFrom(bytes.NewReader(image)) })
-		require.LessOrEqual(t, used, uint64(100*len(image)+256<<10), name)
+		used := testkit.AllocatedBytes(func() { n, err = c.ReadFrom(bytes.NewReader(encoded)) })
+		require.LessOrEqual(t, used, uint64(100*len(encoded)+256<<10), name)
 		require.NoError(t, lru.Check(c), name)
 		if err == nil {
 			accepted = true
-			require.LessOrEqual(t, n, int64(len(image)), "what follows an image stays unread")
+			require.LessOrEqual(t, n, int64(len(encoded)), "what follows an encoding stays unread")
 			continue
 		}
 		require.True(t, errors.Is(err, lru.ErrCorrupt) || errors.Is(err, lru.ErrIncompatible), "%s: %v", name, err)
@@ -75,12 +75,12 @@ func tries(t *testing.T, image []byte) (accepted bool) {
 	return accepted
 }
 
-func TestDamagedImagesAreRefused(t *testing.T) {
+func TestDamagedEncodingsAreRefused(t *testing.T) {
 	for name, c := range goldens(t) {
-		image := imageOf(t, c)
-		for n := range image {
+		encoded := encodingOf(t, c)
+		for n := range encoded {
 			d := must(lru.New[string, uint32](5))
-			_, err := d.ReadFrom(bytes.NewReader(image[:n]))
+			_, err := d.ReadFrom(bytes.NewReader(encoded[:n]))
 			require.ErrorIs(t, err, lru.ErrCorrupt, "%s cut to %d", name, n)
 			end := io.ErrUnexpectedEOF
 			if n == 0 {
@@ -90,12 +90,12 @@ func TestDamagedImagesAreRefused(t *testing.T) {
 		}
 		d := must(lru.New[string, uint32](5))
 		d.Set("before", 1)
-		for i := range image {
+		for i := range encoded {
 			for bit := range 8 {
-				image[i] ^= 1 << bit
-				_, err := d.ReadFrom(bytes.NewReader(image))
+				encoded[i] ^= 1 << bit
+				_, err := d.ReadFrom(bytes.NewReader(encoded))
 				require.ErrorIs(t, err, lru.ErrCorrupt, "%s: bit %d of byte %d", name, bit, i)
-				image[i] ^= 1 << bit
+				encoded[i] ^= 1 << bit
 			}
 		}
 		require.Equal(t, []string{"before"}, keysOf(d.All()))
@@ -103,7 +103,7 @@ func TestDamagedImagesAreRefused(t *testing.T) {
 	}
 }
 
-// An image may have an extreme number at any position and still a valid checksum.
+// An encoding may have an extreme number at any position and still a valid checksum.
 func TestBombs(t *testing.T) {
 	testkit.NotUnderRace(t)
 	extremes := []uint64{
@@ -111,18 +111,18 @@ func TestBombs(t *testing.T) {
 		math.MaxInt64, math.MaxUint64, 0x8080808080808080, 0x0101010101010101,
 	}
 	for _, name := range []string{"weighted", "S3FIFO", "LFU", "SIEVE"} {
-		whole := imageOf(t, goldens(t)[name])
+		whole := encodingOf(t, goldens(t)[name])
 		for at := 6; at+8 <= len(whole)-8; at += 3 {
 			for _, v := range extremes {
-				image := bytes.Clone(whole)
-				binary.LittleEndian.PutUint64(image[at:], v)
-				tries(t, mend(image))
+				encoded := bytes.Clone(whole)
+				binary.LittleEndian.PutUint64(encoded[at:], v)
+				tries(t, mend(encoded))
 			}
 		}
 	}
 }
 
-func TestImagesThatAreNotSound(t *testing.T) {
+func TestEncodingsThatAreNotSound(t *testing.T) {
 	const params = 8
 	put := func(b []byte, param int, v uint64) { binary.LittleEndian.PutUint64(b[params+8*param:], v) }
 	payload := params + 5*8 + 8
@@ -152,7 +152,7 @@ func TestImagesThatAreNotSound(t *testing.T) {
 		{"weighted", "more pinned entries than entries", "5 pinned entries of 4", func(b []byte) []byte { put(b, 3, 5); return b }},
 		{"LRU", "types", "types are 0x1", func(b []byte) []byte { put(b, 4, 1<<40); return b }},
 		{"LRU", "unknown flag", "critical flags 0x08", func(b []byte) []byte { b[4] |= 8; return b }},
-		{"LRU", "lifetimes without deadlines", "lifetimes without deadlines", func(b []byte) []byte { b[4] |= 4; return b }},
+		{"LRU", "TTLs without deadlines", "TTLs without deadlines", func(b []byte) []byte { b[4] |= 4; return b }},
 		{"LRU", "version", "version 1", func(b []byte) []byte { b[3] = 1; return b }},
 		{"LRU", "long key", "length is 127", func(b []byte) []byte { b[payload] = 127; return b }},
 		{"LRU", "key twice", "key of entry 1 occurs twice", func(b []byte) []byte {
@@ -167,10 +167,10 @@ func TestImagesThatAreNotSound(t *testing.T) {
 		{"S3FIFO", "main before small", "S3FIFO does not allow", func(b []byte) []byte { *note(b, 0), *note(b, 1) = 4, 0; return b }},
 		{"Random", "note", "Random does not allow note 1 in entry 0", func(b []byte) []byte { *note(b, 0) = 1; return b }},
 	} {
-		image := mend(test.change(bytes.Clone(imageOf(t, goldens(t)[test.of]))))
+		encoded := mend(test.change(bytes.Clone(encodingOf(t, goldens(t)[test.of]))))
 		d := must(lru.New[string, uint32](5, lru.WithPolicy(goldenPolicy(test.of)), lru.WithWeigher(func(string, uint32) uint32 { return 1 })))
 		d.Set("before", 1)
-		_, err := d.ReadFrom(bytes.NewReader(image))
+		_, err := d.ReadFrom(bytes.NewReader(encoded))
 		want := lru.ErrCorrupt
 		if test.what == "unknown flag" || test.what == "version" {
 			want = lru.ErrNewerVersion
@@ -191,9 +191,9 @@ func goldenPolicy(name string) lru.Policy {
 	return lru.LRU
 }
 
-// If a user's function panics while an image is read, the cache keeps its entries.
+// If a user's function panics while an encoding is read, the cache keeps its entries.
 func TestReadFromIsAllOrNothing(t *testing.T) {
-	image := imageOf(t, digits())
+	encoded := encodingOf(t, digits())
 	calls := 0
 	boom := func() {
 		calls++
@@ -210,18 +210,18 @@ func TestReadFromIsAllOrNothing(t *testing.T) {
 		c := must(lru.New[int, int](10, opts...))
 		c.Set(77, 7)
 		calls = 0
-		assert.PanicsWithValue(t, "user", func() { must(c.ReadFrom(bytes.NewReader(image))) }, name)
+		assert.PanicsWithValue(t, "user", func() { must(c.ReadFrom(bytes.NewReader(encoded))) }, name)
 		calls = 100
 		assert.Equal(t, []int{77}, keysOf(c.All()))
 		check(t, c)
-		must(c.ReadFrom(bytes.NewReader(image)))
+		must(c.ReadFrom(bytes.NewReader(encoded)))
 		assert.Equal(t, 10, c.Len())
 		check(t, c)
 	}
 }
 
 // ReadFrom needs at most twice the memory of its input: first to join the parts that it
-// has read, then to hold the image and the entries.
+// has read, then to hold the encoding and the entries.
 func TestMemoryOfReadFrom(t *testing.T) {
 	testkit.NotUnderInvariants(t)
 	const n, size = 1000, 4 << 10
@@ -229,7 +229,7 @@ func TestMemoryOfReadFrom(t *testing.T) {
 	for k := range n {
 		c.Set(fmt.Sprint(k), strings.Repeat("x", size))
 	}
-	image := imageOf(t, c)
+	encoded := encodingOf(t, c)
 	var before, first, last runtime.MemStats
 	calls := 0
 	d := must(lru.New[string, string](n, lru.WithWeigher(func(string, string) uint32 {
@@ -245,50 +245,50 @@ func TestMemoryOfReadFrom(t *testing.T) {
 	})))
 	runtime.GC()
 	runtime.ReadMemStats(&before)
-	must(d.ReadFrom(bytes.NewReader(image)))
-	most := uint64(2*len(image) + 256<<10)
+	must(d.ReadFrom(bytes.NewReader(encoded)))
+	maxBytes := uint64(2*len(encoded) + 256<<10)
 	if !testkit.Slow() { // with the race detector, joining slices takes another copy
-		assert.Less(t, first.TotalAlloc-before.TotalAlloc, most, "before the first entry is there")
+		assert.Less(t, first.TotalAlloc-before.TotalAlloc, maxBytes, "before the first entry is there")
 	}
-	assert.Less(t, last.HeapAlloc-before.HeapAlloc, most, "when the last one comes")
+	assert.Less(t, last.HeapAlloc-before.HeapAlloc, maxBytes, "when the last one comes")
 
-	// Small entries take more memory in a cache than in its image, and the cache grows
+	// Small entries take more memory in a cache than in its encoding, and the cache grows
 	// while they are read. A Concurrent also distributes them to its shards.
 	for _, each := range []struct {
-		into io.ReaderFrom
-		most uint64
+		into     io.ReaderFrom
+		maxBytes uint64
 	}{{must(lru.New[int, int](100 * n)), 200}, {must(lru.NewConcurrent[int, int](100 * n)), 450}} {
 		src := must(lru.New[int, int](100 * n))
 		for k := range 100 * n {
 			src.Set(k, k)
 		}
-		image := imageOf(t, src)
-		used := testkit.AllocatedBytes(func() { must(each.into.ReadFrom(bytes.NewReader(image))) })
-		assert.Less(t, used/(100*n), each.most, "bytes an entry")
+		encoded := encodingOf(t, src)
+		used := testkit.AllocatedBytes(func() { must(each.into.ReadFrom(bytes.NewReader(encoded))) })
+		assert.Less(t, used/(100*n), each.maxBytes, "bytes an entry")
 	}
 }
 
-// page takes 4 KB of memory, and no byte of an image beside its length.
+// page takes 4 KB of memory, and no byte of an encoding beside its length.
 type page [512]uint64
 
 func (page) MarshalBinary() ([]byte, error) { return nil, nil }
 func (*page) UnmarshalBinary([]byte) error  { return nil }
 
-// An image that promises many entries and has few takes no memory for the others, however
+// An encoding that promises many entries and has few takes no memory for the others, however
 // large values are.
-func TestImageThatPromisesEntries(t *testing.T) {
+func TestEncodingThatPromisesEntries(t *testing.T) {
 	c := must(lru.New[string, page](10))
 	c.Set("", page{})
-	image := imageOf(t, c)
+	encoded := encodingOf(t, c)
 	const params, payload = 8, 100 << 10
-	image = image[:params+5*8]
-	binary.LittleEndian.PutUint64(image[params+8:], 1<<40)       // capacity
-	binary.LittleEndian.PutUint64(image[params+2*8:], payload/2) // entries
-	image = binary.LittleEndian.AppendUint64(image, payload)
-	image = mend(append(image, make([]byte, payload+8)...)) // the second key is the first one again
+	encoded = encoded[:params+5*8]
+	binary.LittleEndian.PutUint64(encoded[params+8:], 1<<40)       // capacity
+	binary.LittleEndian.PutUint64(encoded[params+2*8:], payload/2) // entries
+	encoded = binary.LittleEndian.AppendUint64(encoded, payload)
+	encoded = mend(append(encoded, make([]byte, payload+8)...)) // the second key is the first one again
 	var err error
-	used := testkit.AllocatedBytes(func() { _, err = c.ReadFrom(bytes.NewReader(image)) })
+	used := testkit.AllocatedBytes(func() { _, err = c.ReadFrom(bytes.NewReader(encoded)) })
 	require.ErrorIs(t, err, lru.ErrCorrupt)
 	require.ErrorContains(t, err, "key of entry 1 occurs twice")
-	require.LessOrEqual(t, used, uint64(20*len(image)))
+	require.LessOrEqual(t, used, uint64(20*len(encoded)))
 }

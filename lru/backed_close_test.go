@@ -1,0 +1,92 @@
+package lru_test
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/lru"
+	"github.com/stretchr/testify/assert"
+)
+
+// A write that waits for its turn when Close gives up never reaches the Store.
+func TestQueuedWritesEndWithClose(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShelf(t, nil)
+		s.meddle = func(ctx context.Context, _ string, _ int) error {
+			<-ctx.Done()
+			return ctx.Err()
+		}
+		c := newBacked(t, 100, s, lru.Backing[int]{})
+		var group sync.WaitGroup
+		begun := time.Now()
+		for i := range 5 {
+			group.Go(func() {
+				assert.ErrorIs(t, c.Set(bg, 1, i), lru.ErrClosed)
+				assert.Equal(t, time.Second, time.Since(begun))
+			})
+		}
+		synctest.Wait()
+		assert.ErrorIs(t, c.Close(within(t, time.Second)), context.DeadlineExceeded)
+		group.Wait()
+		assert.Equal(t, 1, s.count("save"))
+		closes(t, c)
+	})
+}
+
+// Close also waits for a LoadAll that is about to begin.
+func TestCloseWaitsForABatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShelf(t, map[int]int{1: 10, 2: 20})
+		asked := 0
+		c := newBacked(t, 100, batchShelf{s}, lru.Backing[int]{}, lru.WithHasher(func(key int) uint64 {
+			if key == 2 {
+				asked++
+				if asked == 2 { // GetMany has noted that it loads key 1
+					time.Sleep(time.Second)
+				}
+			}
+			return uint64(key)
+		}))
+		var group sync.WaitGroup
+		group.Go(func() {
+			got, err := c.GetMany(bg, []int{1, 2})
+			assert.ErrorIs(t, err, lru.ErrClosed)
+			assert.Equal(t, map[int]int{1: 10}, got)
+		})
+		synctest.Wait()
+		closes(t, c)
+		assert.Equal(t, 1, s.count("load"))
+		group.Wait()
+	})
+}
+
+// Close returns soon after its context has ended, even if eviction callbacks hang.
+func TestCloseReturnsWhileCallbacksHang(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShelf(t, nil)
+		hang := testkit.Misbehave(t, testkit.Hangs, nil)
+		c := newBacked(t, 100, s, lru.Backing[int]{}, lru.WithOnEvict(func(int, int, lru.Reason) { _ = hang() }))
+		var group sync.WaitGroup
+		for key := range 10 {
+			s.put(key, key)
+			wants(t, c, key, key)
+		}
+		s.meddle = func(ctx context.Context, _ string, _ int) error {
+			<-ctx.Done()
+			return ctx.Err()
+		}
+		for key := range 10 {
+			group.Go(func() { assert.ErrorIs(t, c.Set(bg, key, 0), lru.ErrClosed) })
+		}
+		synctest.Wait()
+		begun := time.Now()
+		assert.ErrorIs(t, c.Close(within(t, time.Second)), context.DeadlineExceeded)
+		assert.LessOrEqual(t, time.Since(begun), 1100*time.Millisecond)
+		group.Wait()
+		closes(t, c)
+	})
+}

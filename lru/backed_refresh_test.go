@@ -1,0 +1,171 @@
+package lru_test
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/lru"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// A refresh that hangs times out, is reported and is tried again.
+func TestHungRefreshDoesNotFreezeItsKey(t *testing.T) {
+	for name, opts := range map[string][]lru.Option{"no TTL": nil, "with TTL": {lru.WithTTL(time.Hour)}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var r reported
+				s := newShelf(t, map[int]int{1: 10})
+				c := newBacked(t, 100, s, lru.Backing[int]{RefreshAhead: time.Minute, OnError: r.onError}, opts...)
+				wants(t, c, 1, 10)
+				hangs(t, s, "load", 1)
+				s.put(1, 11)
+				for range 3 * 60 * 60 {
+					time.Sleep(time.Second)
+					_, _ = c.Get(within(t, time.Second), 1)
+				}
+				wants(t, c, 1, 11)
+				assert.Len(t, r.all(), 1)
+				assert.EqualValues(t, 1, c.Stats().LoadErrors)
+				closes(t, c)
+			})
+		})
+	}
+}
+
+// When many keys are due for a refresh at once, they are loaded a few at a time, in
+// batches if the Store is a BatchStore.
+func TestRefreshesAreNoFlood(t *testing.T) {
+	for _, batches := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			const keys = 5000
+			s := newShelf(t, nil)
+			var all []int
+			for key := range keys {
+				s.put(key, key)
+				all = append(all, key)
+			}
+			var store lru.Store[int, int] = s
+			if batches {
+				store = batchShelf{s}
+			}
+			c := newBacked(t, keys, store, lru.Backing[int]{RefreshAhead: time.Minute})
+			_, err := c.GetMany(bg, all)
+			require.NoError(t, err)
+			time.Sleep(time.Hour)
+			s.calls()
+			s.takes = time.Second
+			for key := range keys {
+				s.put(key, key+1)
+				wants(t, c, key, key)
+			}
+			synctest.Wait()
+			assert.LessOrEqual(t, len(s.calls()), 16)
+			time.Sleep(10 * time.Minute)
+			synctest.Wait()
+			if batches {
+				assert.LessOrEqual(t, len(s.calls()), keys/100)
+			}
+			for key := range keys {
+				v, _ := c.Peek(key)
+				require.Equal(t, key+1, v)
+			}
+			closes(t, c)
+		})
+	}
+}
+
+// Keys on which the store always hangs do not keep the others from being refreshed, alone
+// or in batches.
+func TestHungRefreshesDoNotStopTheOthers(t *testing.T) {
+	seconds := 1800
+	if testkit.Slow() {
+		seconds = 600
+	}
+	for _, batches := range []bool{false, true} {
+		t.Run(fmt.Sprint("batches: ", batches), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				const keys, hung = 100, 40
+				s := newShelf(t, nil)
+				var all []int
+				for key := range keys {
+					s.put(key, 0)
+					all = append(all, key)
+				}
+				var store lru.Store[int, int] = s
+				if batches {
+					store = batchShelf{s}
+				}
+				c := newBacked(t, keys, store, lru.Backing[int]{RefreshAhead: 10 * time.Second})
+				_, err := c.GetMany(bg, all)
+				require.NoError(t, err)
+				hang := testkit.Misbehave(t, testkit.Hangs, nil)
+				s.meddle = func(_ context.Context, _ string, key int) error {
+					if key < hung {
+						return hang()
+					}
+					return nil
+				}
+				oldest := 0
+				for second := range seconds {
+					time.Sleep(time.Second)
+					for key := range keys {
+						s.put(key, second)
+						v, err := c.Get(bg, key)
+						require.NoError(t, err)
+						if key >= hung && second > seconds/2 {
+							oldest = max(oldest, second-v)
+						}
+					}
+				}
+				assert.LessOrEqual(t, oldest, 15, "seconds")
+				_ = c.Close(within(t, time.Second))
+			})
+		})
+	}
+}
+
+// NewBacked refuses a RefreshAhead that has no effect because every entry expires before.
+func TestRefreshAheadBeyondTheTTL(t *testing.T) {
+	s := newShelf(t, nil)
+	for _, ahead := range []time.Duration{time.Minute, time.Hour} {
+		_, err := lru.NewBacked(100, s, lru.Backing[int]{RefreshAhead: ahead}, lru.WithTTL(time.Minute))
+		assert.EqualError(t, err, fmt.Sprintf("lru: Backing.RefreshAhead is %v, want less than the TTL of WithTTL, 1m0s", ahead))
+	}
+	newBacked(t, 100, s, lru.Backing[int]{RefreshAhead: time.Minute - 1}, lru.WithTTL(time.Minute))
+	newBacked(t, 100, s, lru.Backing[int]{RefreshAhead: time.Hour}, lru.WithTTL(time.Minute), lru.WithSliding())
+}
+
+// The same holds for refreshes.
+func TestManyHungRefreshes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShelf(t, nil)
+		hang := testkit.Misbehave(t, testkit.Hangs, nil)
+		c := newBacked(t, 1000, s, lru.Backing[int]{RefreshAhead: time.Hour})
+		for key := range 201 {
+			s.put(key, key)
+			wants(t, c, key, key)
+		}
+		time.Sleep(2 * time.Hour)
+		s.meddle = func(_ context.Context, _ string, key int) error {
+			if key < 200 {
+				return hang()
+			}
+			return nil
+		}
+		s.put(200, -1)
+		for key := range 201 {
+			wants(t, c, key, key) // and is refreshed
+		}
+		begun := time.Now()
+		for v, _ := c.Peek(200); v != -1; v, _ = c.Peek(200) {
+			time.Sleep(time.Second)
+		}
+		assert.Less(t, time.Since(begun), 30*time.Second)
+		closes(t, c)
+	})
+}

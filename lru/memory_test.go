@@ -1,0 +1,83 @@
+package lru_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/lru"
+	"github.com/stretchr/testify/assert"
+)
+
+// liveBytesEach is testkit.LiveBytes for small values. The runtime sometimes allocates a
+// few kilobytes for itself, which matters little if many values are measured together.
+func liveBytesEach(build func() any) uint64 {
+	const many = 64
+	return testkit.LiveBytes(func() any {
+		var all [many]any
+		for i := range all {
+			all[i] = build()
+		}
+		return all
+	}) / many
+}
+
+// Memory depends on the number of entries and not on the capacity, and removed entries
+// are not retained.
+func TestMemory(t *testing.T) {
+	testkit.NotUnderInvariants(t)
+	empty := liveBytesEach(func() any { return must(lru.New[uint64, uint64](50_000_000)) })
+	assert.Less(t, empty, uint64(1<<10))
+
+	const n = 1 << 17
+	fill := func(c *lru.Cache[uint64, uint64]) *lru.Cache[uint64, uint64] {
+		for i := range 2 * uint64(c.Cap()) {
+			c.Set(i, i)
+		}
+		return c
+	}
+	full := testkit.LiveBytes(func() any { return fill(must(lru.New[uint64, uint64](n))) })
+	assert.Less(t, float64(full)/n-16, 16.5, "bytes an entry beside key and value")
+
+	for p, maxBytes := range map[lru.Policy]float64{lru.LFU: 20.5, lru.Random: 24.5, lru.SIEVE: 17.5, lru.S3FIFO: 36, lru.Adaptive: 36} {
+		full := testkit.LiveBytes(func() any { return fill(must(lru.New[uint64, uint64](n, lru.WithPolicy(p)))) })
+		assert.Less(t, float64(full)/n-16, maxBytes, "bytes an entry under %v", p)
+	}
+
+	cleared := liveBytesEach(func() any {
+		c := fill(must(lru.New[uint64, uint64](1 << 12)))
+		c.Clear()
+		return c
+	})
+	assert.Less(t, cleared, uint64(1<<10))
+
+	big := testkit.LiveBytes(func() any {
+		c := must(lru.New[string, string](4))
+		for i := range 64 {
+			c.Set(fmt.Sprint(i), strings.Repeat("x", 1<<20))
+		}
+		for i := 60; i < 63; i++ {
+			c.Delete(fmt.Sprint(i))
+		}
+		return c
+	})
+	assert.Less(t, big, uint64(3<<19), "one megabyte is held")
+}
+
+// A full cache has no room for further values, however large they are. Only the heads of its lists
+// have the size of an entry too.
+func TestMemoryOfLargeValues(t *testing.T) {
+	testkit.NotUnderInvariants(t)
+	const n, size = 600, 1 << 16
+	fill := func(c cache[int, [size]byte]) float64 {
+		return float64(testkit.LiveBytes(func() any {
+			for k := range n + 10 {
+				c.Set(k, [size]byte{})
+			}
+			return c
+		}))
+	}
+	assert.Less(t, fill(must(lru.New[int, [size]byte](n))), float64((n+2)*(size+8)+n*220))
+	assert.Less(t, fill(must(lru.NewConcurrent[int, [size]byte](n, lru.WithShards(2)))), 1.15*n*size)
+}
