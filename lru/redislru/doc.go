@@ -19,5 +19,6 @@
 // that change the database without a Cache call [Invalidate].
 //
 // The package works with one server, Sentinel and Cluster, on Redis 6.2 or later and on Valkey.
-// docs/lru.md has the table of failures and the ACL line, and docs/formats.md the keys and messages.
+// https://github.com/distkit/distkit/blob/main/docs/lru.md has the table of failures and the ACL
+// line, and https://github.com/distkit/distkit/blob/main/docs/formats.md the keys and messages.
 package redislru

@@ -33,7 +33,7 @@ type follower struct {
 
 	mu          sync.Mutex
 	applied     position
-	history     string // of the server that answered the last check
+	history     string // identifies the server that answered the last check
 	resetAt     int64  // when a read last expired all values
 	provenUntil int64  // like trustedUntil, but by checks alone
 	sharesFrom  int64  // see epoch
@@ -64,7 +64,8 @@ func (f *follower) enforce() {
 }
 
 func (f *follower) checkTrust() {
-	if reading := f.clock.Reading(); f.clock.Latest() < f.trustedUntil.Load() {
+	reading := f.clock.Reading()
+	if f.clock.Latest() < f.trustedUntil.Load() {
 		if f.trusted.Load() != reading { // always equal if the processor has no counter
 			f.trusted.Store(reading)
 		}

@@ -71,7 +71,7 @@ func newEntry(id any, fields map[string]any) entry {
 // tail is the end of the log.
 type tail struct {
 	history string   // see history.lua
-	head    position // of the last entry
+	head    position // the position of the last entry
 	entries []entry  // the first maxRead that the reader lacks; none if it is in another epoch
 }
 

@@ -57,10 +57,10 @@ func unmarshalStrictly(data []byte, v any) error {
 // maxDuration keeps sums of times from overflowing.
 const maxDuration = 10 * 365 * 24 * time.Hour
 
-func (c *config) set(field *time.Duration, option string, d, least time.Duration) {
+func (c *config) set(field *time.Duration, option string, d, minimum time.Duration) {
 	*field = d
-	if d < least || d > maxDuration {
-		c.Fail("%s is %v, want %v to ten years", option, d, least)
+	if d < minimum || d > maxDuration {
+		c.Fail("%s is %v, want %v to ten years", option, d, minimum)
 	}
 }
 

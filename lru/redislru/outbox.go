@@ -24,7 +24,7 @@ type outbox struct {
 	unsent       map[string]uint64 // keys, with the number of their last failure
 	all          uint64            // the same for an invalidation of all keys, or 0
 	failures     uint64
-	cause        error         // of the last attempt; while it is set, callers do not wait for Redis
+	cause        error         // the error of the last attempt; while it is set, callers do not wait for Redis
 	progress     chan struct{} // closed and replaced when a retry succeeds
 	sent, failed uint64
 }

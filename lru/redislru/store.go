@@ -57,7 +57,8 @@ func (s *source[K, V]) loadFromStore(ctx context.Context, keys []K, found map[K]
 		workers.Go(func() {
 			returned := false
 			defer func() { // lru catches a panic only on the goroutine that it has started
-				if p := recover(); !returned {
+				p := recover()
+				if !returned {
 					mu.Lock()
 					defer mu.Unlock()
 					panicked = p
