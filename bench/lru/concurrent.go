@@ -120,7 +120,8 @@ func bytesPerEntry[V any](library string, value V) string {
 // a million entries is alive.
 func collection(library string) string {
 	defer bar.CleanUp()
-	c, keys := newCache[*user](library, many, 0), bar.Sequence(many)
+	c := newCache[*user](library, many, 0)
+	keys := bar.Sequence(many)
 	defer runtime.KeepAlive(c)
 	for i := range many {
 		c.set(keys.String(i), newUser(uint64(i)))
@@ -131,12 +132,14 @@ func collection(library string) string {
 		metrics.Read(s)
 		return s[0].Value.Float64()
 	}
-	least, before := time.Hour.Seconds(), spent()
+	fastest := time.Hour.Seconds()
+	before := spent()
 	for range 7 {
 		after := spent()
-		least, before = min(least, after-before), after
+		fastest = min(fastest, after-before)
+		before = after
 	}
-	return fmt.Sprintf("%.0f ms", 1000*least)
+	return fmt.Sprintf("%.0f ms", 1000*fastest)
 }
 
 var memoryTable = bar.Table{Name: "Memory of the caches for many goroutines", Rows: func() [][]string {

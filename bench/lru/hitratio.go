@@ -27,7 +27,7 @@ func compare(loads []load) (cells []outcome) {
 	for _, l := range loads {
 		for _, part := range capacities {
 			capacity := int(part * float64(l.distinct))
-			if capacity < leastCapacity {
+			if capacity < minCapacity {
 				continue
 			}
 			cells = append(cells, outcome{l, part, capacity, map[string]float64{}})
@@ -61,7 +61,8 @@ func compare(loads []load) (cells []outcome) {
 // meanShare returns a contender's hit ratio relative to the best possible one. It is the
 // mean over the capacities of each load, and then over the loads.
 func meanShare(cells []outcome, contender string) float64 {
-	sum, loads := 0.0, 0
+	sum := 0.0
+	loads := 0
 	for len(cells) > 0 {
 		end := slices.IndexFunc(cells, func(c outcome) bool { return c.load.name != cells[0].load.name })
 		if end < 0 {
@@ -94,7 +95,8 @@ func compareAll() []outcome {
 // rows formats the cells as a table, followed by the mean shares. The best hit ratio of
 // each row, apart from Belady's, is in bold.
 func rows(cells []outcome) [][]string {
-	head, mean := []string{"load", "capacity"}, []string{"mean share of what is possible", ""}
+	head := []string{"load", "capacity"}
+	mean := []string{"mean share of what is possible", ""}
 	for _, c := range contenders {
 		head = append(head, c.name)
 		mean = append(mean, fmt.Sprintf("%.3f", meanShare(cells, c.name)))

@@ -31,7 +31,8 @@ func (instant) LoadAll(_ context.Context, keys []string) (map[string]*user, erro
 type getter func(context.Context, string) (*user, error)
 
 func newGetOrLoad(capacity int, timeout time.Duration) getter {
-	c, load := bar.Must(lru.NewConcurrent[string, *user](capacity, lru.WithLoadTimeout(timeout))), instant{}.Load
+	c := bar.Must(lru.NewConcurrent[string, *user](capacity, lru.WithLoadTimeout(timeout)))
+	load := instant{}.Load
 	return func(ctx context.Context, key string) (*user, error) { return c.GetOrLoad(ctx, key, load) }
 }
 
@@ -44,7 +45,7 @@ func newOtter(capacity int, _ time.Duration) getter {
 	return func(ctx context.Context, key string) (*user, error) { return c.Get(ctx, key, instant{}) }
 }
 
-// request returns a context that can be canceled, as that of a request can.
+// request returns a context that can be canceled, like the context of an HTTP request.
 func request() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	bar.Defer(cancel)
@@ -63,7 +64,10 @@ type loading struct {
 func (l loading) row(name string, ours func(int, time.Duration) getter) bar.Row {
 	setup := func(newGetter func(int, time.Duration) getter) bar.Setup {
 		return func() bar.Op {
-			get, first, keys, ctx := newGetter(l.capacity, l.timeout), bar.Sequence(entries), l.keys(), l.context()
+			get := newGetter(l.capacity, l.timeout)
+			first := bar.Sequence(entries)
+			keys := l.keys()
+			ctx := l.context()
 			for i := range entries {
 				bar.Must(get(ctx, first.String(i)))
 			}
@@ -96,10 +100,13 @@ func loadingRows() []bar.Row {
 // halfLoaded asks for fifty keys that every call has, and for fifty new ones.
 func halfLoaded(getMany func(context.Context, []string) (map[string]*user, error)) bar.Op {
 	const half = 50
-	keys, batch, ctx := bar.Sequence(many), make([]string, 2*half), request()
+	keys := bar.Sequence(many)
+	batch := make([]string, 2*half)
+	ctx := request()
 	return func(i int) uint64 {
 		for k := range half {
-			batch[2*k], batch[2*k+1] = keys.String(k), keys.String((i+1)*half+k)
+			batch[2*k] = keys.String(k)
+			batch[2*k+1] = keys.String((i+1)*half + k)
 		}
 		return uint64(len(bar.Must(getMany(ctx, batch))))
 	}

@@ -155,7 +155,7 @@ func sequence(parts ...[]uint64) (all []uint64) {
 // capacities lists the cache sizes of the comparison, as shares of the distinct keys.
 var capacities = []float64{0.001, 0.01, 0.05, 0.10, 0.25, 0.50}
 
-const leastCapacity = 10 // in smaller caches, the hit ratio depends mostly on chance
+const minCapacity = 10 // in smaller caches, the hit ratio depends mostly on chance
 
 func (l load) describe() string {
 	return fmt.Sprintf("%s (%s / %s)", l.name, short(len(l.keys)), short(l.distinct))

@@ -59,7 +59,8 @@ type job[V any] func(c cache[V], values *[variants]V) bar.Op
 
 // start fills c and returns the Op of j for it.
 func (j job[V]) start(c cache[V], newValue func(uint64) V) bar.Op {
-	values, keys := new([variants]V), bar.Sequence(entries)
+	values := new([variants]V)
+	keys := bar.Sequence(entries)
 	for i := range values {
 		values[i] = newValue(uint64(i))
 	}

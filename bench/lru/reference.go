@@ -11,15 +11,16 @@ type reference interface{ ask(key int32) (hit bool) }
 type lists struct {
 	prev, next []int32 // links of the keys, followed by those of the lists' sentinels
 	in         []uint8 // list of each key, or 0
-	len        [mostLists]int
+	len        [maxLists]int
 }
 
-const mostLists = 6
+const maxLists = 6
 
 func newLists(keys int) lists {
-	l := lists{prev: make([]int32, keys+mostLists), next: make([]int32, keys+mostLists), in: make([]uint8, keys)}
+	l := lists{prev: make([]int32, keys+maxLists), next: make([]int32, keys+maxLists), in: make([]uint8, keys)}
 	for i := range l.prev {
-		l.prev[i], l.next[i] = int32(i), int32(i)
+		l.prev[i] = int32(i)
+		l.next[i] = int32(i)
 	}
 	return l
 }
@@ -31,15 +32,18 @@ func (l *lists) oldest(list uint8) int32 { return l.next[l.end(list)] }
 func (l *lists) push(list uint8, key int32) {
 	end := l.end(list)
 	last := l.prev[end]
-	l.prev[key], l.next[key] = last, end
-	l.next[last], l.prev[end] = key, key
+	l.prev[key] = last
+	l.next[key] = end
+	l.next[last] = key
+	l.prev[end] = key
 	l.in[key] = list
 	l.len[list]++
 }
 
 // pull removes a key from its list.
 func (l *lists) pull(key int32) {
-	l.next[l.prev[key]], l.prev[l.next[key]] = l.next[key], l.prev[key]
+	l.next[l.prev[key]] = l.next[key]
+	l.prev[l.next[key]] = l.prev[key]
 	l.len[l.in[key]]--
 	l.in[key] = 0
 }

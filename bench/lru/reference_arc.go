@@ -38,7 +38,8 @@ func (r *arc) ask(key int32) bool {
 }
 
 func (r *arc) makeRoom() {
-	once, twice := r.len[arcOnce]+r.len[arcOnceGone], r.len[arcTwice]+r.len[arcTwiceGone]
+	once := r.len[arcOnce] + r.len[arcOnceGone]
+	twice := r.len[arcTwice] + r.len[arcTwiceGone]
 	switch {
 	case once == r.capacity && r.len[arcOnce] == r.capacity:
 		r.pop(arcOnce)

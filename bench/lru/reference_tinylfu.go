@@ -96,7 +96,8 @@ func (r *windowed) drop(key int32) {
 }
 
 func (r *windowed) admits(candidate, victim int32) bool {
-	c, v := r.sketch.Estimate(uint64(candidate)), r.sketch.Estimate(uint64(victim))
+	c := r.sketch.Estimate(uint64(candidate))
+	v := r.sketch.Estimate(uint64(victim))
 	return c > v || c >= 6 && r.rng.Uint64N(128) == 0 // otherwise, an attacker who knows the hash could keep all new keys out
 }
 
@@ -131,17 +132,20 @@ func (r *climber) ask(key int32) bool {
 	}
 	if r.asked >= 10*r.capacity {
 		r.climb(float64(r.hits) / float64(r.asked))
-		r.asked, r.hits = 0, 0
+		r.asked = 0
+		r.hits = 0
 	}
 	return hit
 }
 
 func (r *climber) climb(ratio float64) {
-	change, amount := ratio-r.ratio, r.step
+	change := ratio - r.ratio
+	amount := r.step
 	if change < 0 {
 		amount = -r.step
 	}
-	r.ratio, r.step = ratio, climbDecay*amount
+	r.ratio = ratio
+	r.step = climbDecay * amount
 	if change >= climbRestart || change <= -climbRestart {
 		r.step = climbStep * float64(r.capacity)
 		if amount < 0 {
@@ -187,13 +191,14 @@ func newGhosted(capacity, keys int) reference {
 }
 
 func (r *ghosted) ask(key int32) bool {
-	least := max(1, r.capacity/100)
-	rejected, lost := r.left.len[wWindow], r.left.len[wProbation]
+	minWindow := max(1, r.capacity/100)
+	rejected := r.left.len[wWindow]
+	lost := r.left.len[wProbation]
 	switch r.left.in[key] {
 	case wWindow:
-		r.aim(min(max(least, r.capacity/10*9), r.window+max(1, lost/rejected)))
+		r.aim(min(max(minWindow, r.capacity/10*9), r.window+max(1, lost/rejected)))
 	case wProbation:
-		r.aim(max(least, r.window-max(1, rejected/lost)))
+		r.aim(max(minWindow, r.window-max(1, rejected/lost)))
 	}
 	if r.left.in[key] != 0 {
 		r.left.pull(key)
@@ -202,7 +207,8 @@ func (r *ghosted) ask(key int32) bool {
 }
 
 func (r *ghosted) aim(window int) {
-	r.window, r.protected = window, (r.capacity-window)*8/10
+	r.window = window
+	r.protected = (r.capacity - window) * 8 / 10
 	for r.len[wWindow] > window {
 		r.move(wProbation, r.oldest(wWindow))
 	}
