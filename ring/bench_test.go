@@ -92,8 +92,8 @@ func BenchmarkNodes(b *testing.B) {
 				_, _ = ring.New(nodes)
 			}
 			b.ReportMetric(float64(after.HeapAlloc-before.HeapAlloc), "B/ring")
-			image, _ := r.MarshalBinary()
-			b.ReportMetric(float64(len(image)), "B/image")
+			encoded, _ := r.MarshalBinary()
+			b.ReportMetric(float64(len(encoded)), "B/encoding")
 		})
 		r, err := ring.New(nodes)
 		if err != nil {

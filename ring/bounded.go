@@ -31,16 +31,16 @@ type Bounded struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
-	calls  invariants.Value[calls]
-	factor float64
-	least  float64 // the load below which a node always has room
-	jumps  bool
-	total  paddedInt
-	roster atomic.Pointer[roster]
-	cells  sync.Pool // of *cell
+	calls   invariants.Value[calls] // counts the calls in progress, for the invariant checks
+	factor  float64
+	minLoad float64   // the load below which a node always has room
+	jumps   bool      // see WithJumps
+	total   paddedInt // pieces of work in progress on all nodes
+	roster  atomic.Pointer[roster]
+	cells   sync.Pool // holds the *cell values of released leases
 
 	mu    sync.Mutex         // serializes SetLocator
-	loads map[string]*padded // of all nodes, and of removed nodes with work in progress
+	loads map[string]*padded // by ID; has the current nodes, and removed nodes with work in progress
 }
 
 // roster is a set of nodes with their loads, by index.
@@ -49,7 +49,7 @@ type roster struct {
 	nodes   []Node
 	loads   []*padded
 	weights []float64 // scaled by a power of two, so that their sum is finite
-	sum     float64
+	sum     float64   // the sum of weights
 }
 
 // padded is a counter on a cache line of its own.
@@ -58,13 +58,14 @@ type padded struct {
 	_ [56]byte
 }
 
+// paddedInt is a counter that also shares no cache line with the fields before it.
 type paddedInt struct {
 	_ [64]byte
 	padded
 }
 
-// cell shows whether a lease has been released: it has not if the generations of cell
-// and lease are equal. Cells are reused, generations are not.
+// cell records whether a lease has been released. The lease is held while its generation
+// equals the cell's. Cells are reused, but a generation never is.
 type cell struct{ generation atomic.Uint64 }
 
 // WithJumps changes which node gets the work if a node has no room. It is the owner of
@@ -104,7 +105,7 @@ func NewBounded(l Locator, factor float64, opts ...Option) (*Bounded, error) {
 	if l == nil {
 		return nil, fmt.Errorf("ring: locator is nil")
 	}
-	b := &Bounded{factor: factor, least: float64(c.minLoad), jumps: c.Has(setJumps), loads: make(map[string]*padded)}
+	b := &Bounded{factor: factor, minLoad: float64(c.minLoad), jumps: c.Has(setJumps), loads: make(map[string]*padded)}
 	b.cells.New = func() any { return new(cell) }
 	b.SetLocator(l)
 	return b, nil
@@ -193,7 +194,8 @@ func (b *Bounded) Acquire(h uint64) (Lease, bool) {
 		if i >= 0 {
 			r.loads[i].Add(-1)
 		}
-		if r = now; len(r.nodes) == 0 {
+		r = now
+		if len(r.nodes) == 0 {
 			b.total.Add(-1)
 			if invariants.Enabled {
 				invariants.Check("ring.Bounded", b.checkCall(0, Lease{}))
@@ -238,7 +240,7 @@ func (b *Bounded) take(r *roster, i int, total float64) bool {
 	load := r.loads[i]
 	for {
 		n := load.Load()
-		if float64(n) >= capacity && float64(n) >= b.least {
+		if float64(n) >= capacity && float64(n) >= b.minLoad {
 			return false
 		}
 		if load.CompareAndSwap(n, n+1) {

@@ -14,6 +14,7 @@ type delta struct {
 	fresh []int    // new indices, ascending, of the nodes that need new tokens
 }
 
+// gone marks a node whose old tokens are dropped. rename relies on its being the top bit.
 const gone = 1 << 31
 
 // Add returns a ring with nodes added. It takes one pass over all tokens, so add
@@ -125,6 +126,7 @@ func (r *Ring) mustBeMade(method string) {
 	}
 }
 
+// keep appends node n, which had the index i, and keeps its tokens.
 func (d *delta) keep(i int, n Node) {
 	d.from[i] = uint32(len(d.nodes))
 	d.nodes = append(d.nodes, n)

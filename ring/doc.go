@@ -24,5 +24,6 @@
 // its history. Placement is not consensus: give all processes the same nodes, and compare
 // [Ring.Fingerprint]. If untrusted clients choose keys or node IDs, use [WithSecret].
 //
-// docs/formats.md specifies the placement and the stored forms.
+// The placement and the stored forms are specified in
+// https://github.com/distkit/distkit/blob/main/docs/formats.md.
 package ring

@@ -12,14 +12,14 @@ import (
 
 // The layout of a ring's encoding, version 0. docs/formats.md describes it.
 const (
-	imageVersion  = 0
-	imageForeign  = 1 << 0 // critical flag: the tokens follow the nodes
-	imageEnvoy    = 1 << 0 // flag to ignore: the tokens of a node depend on all nodes
-	imageOrdered  = 1 << 1 // flag to ignore: they also depend on the order of the nodes
-	presetShift   = 4      // the critical flags from this bit on are the preset
-	imageParams   = 4
-	tokenSize     = 6             // the low 16 bits are ones
-	leastNodeSize = 1 + 1 + 1 + 8 // an ID of one byte, no zone, a weight
+	ringVersion = 0
+	flagForeign = 1 << 0 // critical flag: the tokens follow the nodes
+	flagEnvoy   = 1 << 0 // ignorable flag: the tokens of a node depend on all nodes
+	flagOrdered = 1 << 1 // ignorable flag: the tokens also depend on the order of the nodes
+	presetShift = 4      // the critical flags from this bit on are the preset
+	ringParams  = 4
+	tokenSize   = 6             // the low 16 bits are ones
+	minNodeSize = 1 + 1 + 1 + 8 // an ID of one byte, no zone, a weight
 )
 
 // Limits for decoding one encoding. Tokens take memory although the encoding does not contain
@@ -31,35 +31,35 @@ var (
 	decodedTokensPerNode = 1 << 12
 )
 
-// ringImage is Ring with the methods of its encoding.
-type ringImage Ring
+// ringEncoding is Ring with the methods that package codec needs.
+type ringEncoding Ring
 
-func (*ringImage) Format() codec.Format {
-	return codec.Format{Kind: codec.Ring, Version: imageVersion, Flags: imageForeign | 7<<presetShift}
+func (*ringEncoding) Format() codec.Format {
+	return codec.Format{Kind: codec.Ring, Version: ringVersion, Flags: flagForeign | 7<<presetShift}
 }
 
-func (r *ringImage) Header() (h codec.Header, payload int, ok bool) {
+func (r *ringEncoding) Header() (h codec.Header, payload int, ok bool) {
 	// A zero Ring is encoded as an empty one.
 	virtual := cmp.Or(r.cfg.virtual, defaultVirtualNodes)
 	h.Params = []uint64{uint64(virtual), math.Float64bits(r.cfg.tolerance), hash64.Check(r.cfg.secret), uint64(len(r.nodes))}
 	payload = nodesSize(r.nodes)
 	if r.cfg.Has(setTokens) {
-		h.Must = imageForeign | byte(r.cfg.preset)<<presetShift
+		h.Must = flagForeign | byte(r.cfg.preset)<<presetShift
 		for _, n := range r.tokenCounts() {
 			payload += codec.UvarintLen(uint64(n)) + tokenSize*n
 		}
 	}
 	if r.cfg.Has(setEnvoy) {
-		h.May = imageEnvoy
+		h.May = flagEnvoy
 	}
 	if r.cfg.Has(setEnvoyOrder) {
-		h.May |= imageOrdered
+		h.May |= flagOrdered
 	}
 	return h, payload, true
 }
 
 // tokenCounts returns the number of tokens of each node.
-func (r *ringImage) tokenCounts() []int {
+func (r *ringEncoding) tokenCounts() []int {
 	counts := make([]int, len(r.nodes))
 	for _, p := range r.idx.tokens() {
 		counts[p&nodeMask]++
@@ -67,7 +67,7 @@ func (r *ringImage) tokenCounts() []int {
 	return counts
 }
 
-func (r *ringImage) AppendPayload(b []byte) []byte {
+func (r *ringEncoding) AppendPayload(b []byte) []byte {
 	b = appendNodes(b, r.nodes)
 	if !r.cfg.Has(setTokens) {
 		return b
@@ -103,13 +103,13 @@ func appendNodes(b []byte, nodes []Node) []byte {
 	return b
 }
 
-func (*ringImage) Accept(h codec.Header, _ uint64) error {
-	if err := h.Check(imageParams, 0); err != nil {
+func (*ringEncoding) Accept(h codec.Header, _ uint64) error {
+	if err := h.Check(ringParams, 0); err != nil {
 		return err
 	}
 	virtual, tolerance := h.Params[0], math.Float64frombits(h.Params[1])
 	switch p := preset(h.Must >> presetShift); {
-	case p > nginx || p != 0 && (h.Must&imageForeign == 0 || h.Params[1] != 0 || h.Params[2] != 0):
+	case p > nginx || p != 0 && (h.Must&flagForeign == 0 || h.Params[1] != 0 || h.Params[2] != 0):
 		return codec.Newer("ring", "critical flags are %#x, which this release does not know for such a ring", h.Must)
 	case virtual < 1 || virtual > maxTokens:
 		return codec.Corrupt(codec.Ring, "virtual nodes is %d, want 1 to %d", virtual, maxTokens)
@@ -119,7 +119,7 @@ func (*ringImage) Accept(h codec.Header, _ uint64) error {
 	return nil
 }
 
-func (r *ringImage) Restore(h codec.Header, payload []byte) error {
+func (r *ringEncoding) Restore(h codec.Header, payload []byte) error {
 	if err := codec.CheckSecret(codec.Ring, h.Params[2], r.cfg.secret); err != nil {
 		return err
 	}
@@ -133,7 +133,7 @@ func (r *ringImage) Restore(h codec.Header, payload []byte) error {
 		return err
 	}
 	var next *Ring
-	if h.Must&imageForeign != 0 {
+	if h.Must&flagForeign != 0 {
 		c.Note(setTokens)
 		c.inherit(&r.cfg, h)
 		next, err = d.foreign(c, nodes)
@@ -143,7 +143,7 @@ func (r *ringImage) Restore(h codec.Header, payload []byte) error {
 	if err != nil {
 		return err
 	}
-	*r = ringImage(*next)
+	*r = ringEncoding(*next)
 	return nil
 }
 
@@ -158,10 +158,11 @@ func (c *config) inherit(receiver *config, h codec.Header) {
 	if receiver.preset == 0 {
 		c.tokens = receiver.tokens
 	}
-	if receiver.Has(setEnvoy) || h.May&imageEnvoy != 0 {
+	if receiver.Has(setEnvoy) || h.May&flagEnvoy != 0 {
 		c.Note(setEnvoy)
-		c.envoyLeast, c.envoyMost = receiver.envoyLeast, receiver.envoyMost
-		if receiver.Has(setEnvoyOrder) || h.May&imageOrdered != 0 {
+		c.envoyMinSize = receiver.envoyMinSize
+		c.envoyMaxSize = receiver.envoyMaxSize
+		if receiver.Has(setEnvoyOrder) || h.May&flagOrdered != 0 {
 			c.Note(setEnvoyOrder)
 		}
 	}
@@ -170,18 +171,18 @@ func (c *config) inherit(receiver *config, h codec.Header) {
 // AppendBinary appends the encoding of r to b: its nodes and options, and its tokens if
 // they come from a function. The encoding contains a check value of the secret, not the
 // secret. The error is always nil. It implements encoding.BinaryAppender.
-func (r *Ring) AppendBinary(b []byte) ([]byte, error) { return codec.Append((*ringImage)(r), b) }
+func (r *Ring) AppendBinary(b []byte) ([]byte, error) { return codec.Append((*ringEncoding)(r), b) }
 
 // MarshalBinary returns the encoding of r, as AppendBinary does.
 func (r *Ring) MarshalBinary() ([]byte, error) { return r.AppendBinary(nil) }
 
 // WriteTo writes the encoding of r to w. You can write several encodings one after another;
 // ReadFrom reads them one by one.
-func (r *Ring) WriteTo(w io.Writer) (int64, error) { return codec.Write((*ringImage)(r), w) }
+func (r *Ring) WriteTo(w io.Writer) (int64, error) { return codec.Write((*ringEncoding)(r), w) }
 
 // MarshalText returns the binary form of r in base64. With it, encoding/json can encode a
 // ring.
-func (r *Ring) MarshalText() ([]byte, error) { return codec.MarshalText((*ringImage)(r)) }
+func (r *Ring) MarshalText() ([]byte, error) { return codec.MarshalText((*ringEncoding)(r)) }
 
 // UnmarshalBinary replaces r with the ring encoded in data. r keeps its own secret.
 // It takes as long as New. After an error, r is unchanged. Do not use r concurrently.
@@ -191,23 +192,23 @@ func (r *Ring) MarshalText() ([]byte, error) { return codec.MarshalText((*ringIm
 // of an encoding: decoding takes up to half a second and 130 MB, and the ring then takes up to 90
 // MB. Each node adds up to 0.25 ms and 0.1 MB: an encoding of 150 kB with 10,000 nodes can take 3
 // s and 1 GB. A tolerance can double these figures, and [WithDecodeLimit] lowers them. The
-// error is [ErrNewerVersion] if only
-// a newer release can read the encoding. All other errors are [ErrCorrupt].
+// error is [ErrNewerVersion] if only a newer release can read the encoding. All other errors
+// are [ErrCorrupt].
 //
 // If the tokens come from a function, the encoding contains them, but not the function. To
 // change such a ring after decoding, create the receiver with WithTokens. In the same way,
 // use WithEnvoyRing for a ring that was made with it. The options for memcached's clients and
 // nginx are part of the encoding.
-func (r *Ring) UnmarshalBinary(data []byte) error { return codec.Decode((*ringImage)(r), data) }
+func (r *Ring) UnmarshalBinary(data []byte) error { return codec.Decode((*ringEncoding)(r), data) }
 
 // UnmarshalText replaces r with the ring in text, which MarshalText returned. It has
 // the errors of UnmarshalBinary.
-func (r *Ring) UnmarshalText(text []byte) error { return codec.UnmarshalText((*ringImage)(r), text) }
+func (r *Ring) UnmarshalText(text []byte) error { return codec.UnmarshalText((*ringEncoding)(r), text) }
 
 // ReadFrom reads one encoding from src, and no byte after it, and replaces r with its
 // ring. It has the errors of UnmarshalBinary. If src is at its end, the error also
 // wraps io.EOF; if src ends within an encoding, it wraps io.ErrUnexpectedEOF.
-func (r *Ring) ReadFrom(src io.Reader) (int64, error) { return codec.Read((*ringImage)(r), src) }
+func (r *Ring) ReadFrom(src io.Reader) (int64, error) { return codec.Read((*ringEncoding)(r), src) }
 
 // decoder reads the payload of an encoding of the given kind.
 type decoder struct {
@@ -216,7 +217,7 @@ type decoder struct {
 }
 
 func (d *decoder) nodes(count uint64) ([]Node, error) {
-	if count > maxNodes || count*leastNodeSize > uint64(len(d.rest)) {
+	if count > maxNodes || count*minNodeSize > uint64(len(d.rest)) {
 		return nil, codec.Corrupt(d.kind, "%d nodes do not fit into %d bytes", count, len(d.rest))
 	}
 	nodes := make([]Node, 0, count)
@@ -250,7 +251,7 @@ func (d *decoder) native(c config, nodes []Node) (*Ring, error) {
 	}
 	limit := min(maxTokens, decodedTokens+decodedTokensPerNode*len(nodes), cmp.Or(c.decodeLimit, maxTokens))
 	if sum > float64(limit) {
-		return nil, codec.Incompatible("ring", "the image needs %g tokens, want at most %d for %d nodes", sum, limit, len(nodes))
+		return nil, codec.Incompatible("ring", "the encoding needs %g tokens, want at most %d for %d nodes", sum, limit, len(nodes))
 	}
 	if c.Has(setTolerance) {
 		c.budget = 2 * limit
@@ -274,7 +275,7 @@ func (d *decoder) foreign(c config, nodes []Node) (*Ring, error) {
 			return nil, codec.Corrupt(codec.Ring, "tokens of %q are truncated", n.ID)
 		}
 		if c.decodeLimit > 0 && len(points)+int(count) > c.decodeLimit {
-			return nil, codec.Incompatible("ring", "the image has more than the %d tokens of WithDecodeLimit", c.decodeLimit)
+			return nil, codec.Incompatible("ring", "the encoding has more than the %d tokens of WithDecodeLimit", c.decodeLimit)
 		}
 		last := uint64(0)
 		for range count {

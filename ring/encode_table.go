@@ -16,14 +16,14 @@ const (
 	cellSize     = 2
 )
 
-// tableImage is Table with the methods of its encoding.
-type tableImage Table
+// tableEncoding is Table with the methods that package codec needs.
+type tableEncoding Table
 
-func (*tableImage) Format() codec.Format {
+func (*tableEncoding) Format() codec.Format {
 	return codec.Format{Kind: codec.RingTable, Version: tableVersion}
 }
 
-func (t *tableImage) Header() (h codec.Header, payload int, ok bool) {
+func (t *tableEncoding) Header() (h codec.Header, payload int, ok bool) {
 	if t.replicas == 0 {
 		return h, 0, false
 	}
@@ -33,7 +33,7 @@ func (t *tableImage) Header() (h codec.Header, payload int, ok bool) {
 	return h, nodesSize(t.rest.nodes) + cellSize*len(t.cells), true
 }
 
-func (t *tableImage) AppendPayload(b []byte) []byte {
+func (t *tableEncoding) AppendPayload(b []byte) []byte {
 	b = appendNodes(b, t.rest.nodes)
 	for _, i := range t.cells {
 		b = binary.LittleEndian.AppendUint16(b, i)
@@ -41,11 +41,13 @@ func (t *tableImage) AppendPayload(b []byte) []byte {
 	return b
 }
 
-func (*tableImage) Accept(h codec.Header, _ uint64) error {
+func (*tableEncoding) Accept(h codec.Header, _ uint64) error {
 	if err := h.Check(tableParams, 0); err != nil {
 		return err
 	}
-	partitions, replicas, version := h.Params[0], h.Params[1], h.Params[2]
+	partitions := h.Params[0]
+	replicas := h.Params[1]
+	version := h.Params[2]
 	switch {
 	case partitions < 1 || partitions > maxPartitions || partitions&(partitions-1) != 0:
 		return codec.Corrupt(codec.RingTable, "partitions is %d, want a power of two up to %d", partitions, maxPartitions)
@@ -57,8 +59,12 @@ func (*tableImage) Accept(h codec.Header, _ uint64) error {
 	return nil
 }
 
-func (t *tableImage) Restore(h codec.Header, payload []byte) error {
-	partitions, replicas, version, check, count := h.Params[0], int(h.Params[1]), h.Params[2], h.Params[3], h.Params[4]
+func (t *tableEncoding) Restore(h codec.Header, payload []byte) error {
+	partitions := h.Params[0]
+	replicas := int(h.Params[1])
+	version := h.Params[2]
+	check := h.Params[3]
+	count := h.Params[4]
 	if err := codec.CheckSecret(codec.RingTable, check, t.rest.cfg.secret); err != nil {
 		return err
 	}
@@ -77,25 +83,25 @@ func (t *tableImage) Restore(h codec.Header, payload []byte) error {
 	if err != nil {
 		return err
 	}
-	*t = tableImage(*next)
+	*t = tableEncoding(*next)
 	return nil
 }
 
 // AppendBinary appends the encoding of t to b: its nodes, its placement and its version.
 // The encoding contains a check value of the secret, not the secret. A zero Table is an
 // error. It implements encoding.BinaryAppender.
-func (t *Table) AppendBinary(b []byte) ([]byte, error) { return codec.Append((*tableImage)(t), b) }
+func (t *Table) AppendBinary(b []byte) ([]byte, error) { return codec.Append((*tableEncoding)(t), b) }
 
 // MarshalBinary returns the encoding of t, as AppendBinary does.
 func (t *Table) MarshalBinary() ([]byte, error) { return t.AppendBinary(nil) }
 
 // WriteTo writes the encoding of t to w. You can write several encodings one after another;
 // ReadFrom reads them one by one.
-func (t *Table) WriteTo(w io.Writer) (int64, error) { return codec.Write((*tableImage)(t), w) }
+func (t *Table) WriteTo(w io.Writer) (int64, error) { return codec.Write((*tableEncoding)(t), w) }
 
 // MarshalText returns the binary form of t in base64. With it, encoding/json can encode a
 // table.
-func (t *Table) MarshalText() ([]byte, error) { return codec.MarshalText((*tableImage)(t)) }
+func (t *Table) MarshalText() ([]byte, error) { return codec.MarshalText((*tableEncoding)(t)) }
 
 // UnmarshalBinary replaces t with the table encoded in data. t keeps its own secret,
 // and the error is [ErrIncompatible] if the encoding was made with another one. It is
@@ -104,16 +110,18 @@ func (t *Table) MarshalText() ([]byte, error) { return codec.MarshalText((*table
 //
 // Decoding verifies the zone rule but not the balance. The next Rebalance restores the
 // balance.
-func (t *Table) UnmarshalBinary(data []byte) error { return codec.Decode((*tableImage)(t), data) }
+func (t *Table) UnmarshalBinary(data []byte) error { return codec.Decode((*tableEncoding)(t), data) }
 
 // UnmarshalText replaces t with the table in text, which MarshalText returned. It has
 // the errors of UnmarshalBinary.
-func (t *Table) UnmarshalText(text []byte) error { return codec.UnmarshalText((*tableImage)(t), text) }
+func (t *Table) UnmarshalText(text []byte) error {
+	return codec.UnmarshalText((*tableEncoding)(t), text)
+}
 
 // ReadFrom reads one encoding from src, and no byte after it, and replaces t with its
 // table. It has the errors of UnmarshalBinary. If src is at its end, the error also
 // wraps io.EOF; if src ends within an encoding, it wraps io.ErrUnexpectedEOF.
-func (t *Table) ReadFrom(src io.Reader) (int64, error) { return codec.Read((*tableImage)(t), src) }
+func (t *Table) ReadFrom(src io.Reader) (int64, error) { return codec.Read((*tableEncoding)(t), src) }
 
 // cells reads the nodes of all partitions of t, which must be in an order that the zone
 // rule allows.

@@ -23,9 +23,9 @@ func marshalTable(t testing.TB, tab *ring.Table) []byte {
 	return b
 }
 
-// tableImages returns tables that together use every part of the format, with receivers
+// tableEncodings returns tables that together use every part of the format, with receivers
 // for them.
-func tableImages(t testing.TB) map[string][2]*ring.Table {
+func tableEncodings(t testing.TB) map[string][2]*ring.Table {
 	few := ring.WithPartitions(8)
 	return map[string][2]*ring.Table{
 		"table-empty":  {mustTable(t, nil, 3), {}},
@@ -35,20 +35,20 @@ func tableImages(t testing.TB) map[string][2]*ring.Table {
 	}
 }
 
-func TestTableImagesAreGolden(t *testing.T) {
-	for name, pair := range tableImages(t) {
+func TestTableEncodingsAreGolden(t *testing.T) {
+	for name, pair := range tableEncodings(t) {
 		testkit.Golden(t, "testdata/v0/"+name+".bin", marshalTable(t, pair[0]))
 	}
 }
 
 func TestTableEncodingRoundTrip(t *testing.T) {
-	for name, pair := range tableImages(t) {
-		tab, image := pair[0], marshalTable(t, pair[0])
+	for name, pair := range tableEncodings(t) {
+		tab, encoded := pair[0], marshalTable(t, pair[0])
 		for form, decode := range map[string]func(to *ring.Table) error{
-			"binary": func(to *ring.Table) error { return to.UnmarshalBinary(image) },
+			"binary": func(to *ring.Table) error { return to.UnmarshalBinary(encoded) },
 			"stream": func(to *ring.Table) error {
-				n, err := to.ReadFrom(iotest.OneByteReader(bytes.NewReader(append(bytes.Clone(image), 'x'))))
-				assert.EqualValues(t, len(image), n)
+				n, err := to.ReadFrom(iotest.OneByteReader(bytes.NewReader(append(bytes.Clone(encoded), 'x'))))
+				assert.EqualValues(t, len(encoded), n)
 				return err
 			},
 			"text": func(to *ring.Table) error {
@@ -63,17 +63,17 @@ func TestTableEncodingRoundTrip(t *testing.T) {
 			assert.Equal(t, sparseOf(tab), sparseOf(&to), "%s, %s", name, form)
 			assert.Equal(t, problemOf(tab), problemOf(&to))
 			assert.Equal(t, [2]any{tab.Version(), tab.Replicas()}, [2]any{to.Version(), to.Replicas()})
-			assert.Equal(t, image, marshalTable(t, &to))
+			assert.Equal(t, encoded, marshalTable(t, &to))
 			assert.Equal(t, tab.AppendOwnersString(nil, "key", 5), to.AppendOwnersString(nil, "key", 5))
 		}
 		var buf bytes.Buffer
 		n, err := tab.WriteTo(&buf)
 		require.NoError(t, err)
-		assert.EqualValues(t, len(image), n)
-		assert.Equal(t, image, buf.Bytes())
+		assert.EqualValues(t, len(encoded), n)
+		assert.Equal(t, encoded, buf.Bytes())
 		appended, err := tab.AppendBinary([]byte("head"))
 		require.NoError(t, err)
-		assert.Equal(t, append([]byte("head"), image...), appended)
+		assert.Equal(t, append([]byte("head"), encoded...), appended)
 	}
 	type state struct{ Table *ring.Table }
 	b, err := json.Marshal(state{mustTable(t, zoned, 2)})
@@ -83,7 +83,7 @@ func TestTableEncodingRoundTrip(t *testing.T) {
 	assert.Equal(t, sparseOf(mustTable(t, zoned, 2)), sparseOf(s.Table))
 }
 
-func TestTableImagesConcatenate(t *testing.T) {
+func TestTableEncodingsConcatenate(t *testing.T) {
 	var stream bytes.Buffer
 	for range 2 {
 		_, err := mustTable(t, zoned, 2, ring.WithPartitions(16)).WriteTo(&stream)
@@ -106,7 +106,7 @@ func TestTableImagesConcatenate(t *testing.T) {
 }
 
 // A zero table has no number of replicas, so it cannot be encoded.
-func TestZeroTableHasNoImage(t *testing.T) {
+func TestZeroTableHasNoEncoding(t *testing.T) {
 	var tab ring.Table
 	_, err := tab.MarshalBinary()
 	assert.EqualError(t, err, "ring: zero value has nothing to encode, make one with NewTable")
@@ -134,43 +134,43 @@ func TestTableSecretsMustMatch(t *testing.T) {
 	}
 }
 
-// mustRefuseTable checks that all decoders refuse the image as corrupt, allocate no
+// mustRefuseTable checks that all decoders refuse the encoding as corrupt, allocate no
 // more than it justifies, and leave the receiver unchanged.
-func mustRefuseTable(t *testing.T, image []byte, why string, args ...any) {
+func mustRefuseTable(t *testing.T, encoded []byte, why string, args ...any) {
 	t.Helper()
 	tab := mustTable(t, ring.Nodes("old"), 1, ring.WithPartitions(2))
 	before := marshalTable(t, tab)
 	var err, err2 error
 	used := testkit.AllocatedBytes(func() {
-		err = tab.UnmarshalBinary(image)
-		_, err2 = tab.ReadFrom(bytes.NewReader(image))
+		err = tab.UnmarshalBinary(encoded)
+		_, err2 = tab.ReadFrom(bytes.NewReader(encoded))
 	})
 	require.ErrorIs(t, err, ring.ErrCorrupt, why, args)
 	require.ErrorIs(t, err2, ring.ErrCorrupt, why, args)
-	require.LessOrEqual(t, used, uint64(1<<20+8*len(image)), why, args)
+	require.LessOrEqual(t, used, uint64(1<<20+8*len(encoded)), why, args)
 	require.Equal(t, before, marshalTable(t, tab), why, args)
 }
 
 // Threat: damage in transit or on disk.
 func TestDamagedTables(t *testing.T) {
 	for _, name := range []string{"table-plain", "table-zoned"} {
-		image := marshalTable(t, tableImages(t)[name][0])
-		for cut := range image {
-			mustRefuseTable(t, image[:cut], "%s cut to %d", name, cut)
+		encoded := marshalTable(t, tableEncodings(t)[name][0])
+		for cut := range encoded {
+			mustRefuseTable(t, encoded[:cut], "%s cut to %d", name, cut)
 		}
-		for bit := 0; bit < 8*len(image); bit += 7 { // each bit of a byte somewhere
-			damaged := bytes.Clone(image)
+		for bit := 0; bit < 8*len(encoded); bit += 7 { // each bit of a byte somewhere
+			damaged := bytes.Clone(encoded)
 			damaged[bit/8] ^= 1 << (bit % 8)
 			mustRefuseTable(t, damaged, "%s, bit %d", name, bit)
 		}
-		require.ErrorIs(t, new(ring.Table).UnmarshalBinary(append(bytes.Clone(image), 0)), ring.ErrCorrupt)
+		require.ErrorIs(t, new(ring.Table).UnmarshalBinary(append(bytes.Clone(encoded), 0)), ring.ErrCorrupt)
 	}
 	assert.ErrorIs(t, new(ring.Table).UnmarshalText([]byte("no base64!")), ring.ErrCorrupt)
 	_, err := new(ring.Table).ReadFrom(iotest.ErrReader(errFull))
 	assert.ErrorIs(t, err, errFull)
 }
 
-// craftTable returns an image with a correct checksum.
+// craftTable returns an encoding with a correct checksum.
 func craftTable(must byte, params []uint64, payload ...[]byte) []byte {
 	body := bytes.Join(payload, nil)
 	h := codec.Header{Kind: codec.RingTable, Must: must, Params: params}
@@ -185,7 +185,7 @@ func cells(nodes ...uint16) []byte {
 	return b
 }
 
-// Threat: an image with correct structure and checksum, but wrong values.
+// Threat: an encoding with correct structure and checksum, but wrong values.
 func TestCraftedTables(t *testing.T) {
 	a, b, other := node("a", "x", 1), node("b", "x", 1), node("c", "y", 1)
 	two := []uint64{2, 2, 1, 0, 3} // partitions, replicas, version, secret, nodes
@@ -196,30 +196,30 @@ func TestCraftedTables(t *testing.T) {
 		p[i] = v
 		return p
 	}
-	for name, image := range map[string][]byte{
-		"a parameter less":      craftTable(0, two[:4], a, b, other, cells(0, 2, 2, 1)),
-		"no partitions":         craftTable(0, param(0, 0), a, b, other),
-		"three partitions":      craftTable(0, param(0, 3), a, b, other, cells(0, 2, 2, 1, 0, 2)),
-		"more partitions":       craftTable(0, param(0, 4), a, b, other, cells(0, 2, 2, 1)),
-		"very many partitions":  craftTable(0, param(0, 1<<63), a, b, other, cells(0, 2, 2, 1)),
-		"no replicas":           craftTable(0, param(1, 0), a, b, other),
-		"more replicas":         craftTable(0, param(1, 3), a, b, other, cells(0, 2, 2, 1)),
-		"very many replicas":    craftTable(0, param(1, math.MaxUint64), a, b, other, cells(0, 2, 2, 1)),
-		"version 0":             craftTable(0, param(2, 0), a, b, other, cells(0, 2, 2, 1)),
-		"fewer nodes":           craftTable(0, param(4, 2), a, b, other, cells(0, 2, 2, 1)),
-		"more nodes":            craftTable(0, param(4, 4), a, b, other, cells(0, 2, 2, 1)),
-		"very many nodes":       craftTable(0, param(4, math.MaxUint64), a, b, other, cells(0, 2, 2, 1)),
-		"nodes not sorted":      craftTable(0, two, b, a, other, cells(0, 2, 2, 1)),
-		"weight NaN":            craftTable(0, two, node("a", "x", math.NaN()), b, other, cells(0, 2, 2, 1)),
-		"a node that is not":    craftTable(0, two, a, b, other, cells(0, 2, 2, 3)),
-		"a node twice":          craftTable(0, two, a, b, other, cells(0, 2, 2, 2)),
-		"a zone twice":          craftTable(0, two, a, b, other, cells(0, 2, 0, 1)),
-		"a byte less":           craftTable(0, two, a, b, other, cells(0, 2, 2, 1)[:7]),
-		"bytes behind":          craftTable(0, two, a, b, other, cells(0, 2, 2, 1, 0)),
-		"cells without nodes":   craftTable(0, param(4, 0), cells(0, 0)),
-		"another kind of image": codec.AppendSum(codec.AppendHeader(nil, codec.Header{Kind: codec.Ring, Params: two}, 0), 0),
+	for name, encoded := range map[string][]byte{
+		"a parameter less":         craftTable(0, two[:4], a, b, other, cells(0, 2, 2, 1)),
+		"no partitions":            craftTable(0, param(0, 0), a, b, other),
+		"three partitions":         craftTable(0, param(0, 3), a, b, other, cells(0, 2, 2, 1, 0, 2)),
+		"more partitions":          craftTable(0, param(0, 4), a, b, other, cells(0, 2, 2, 1)),
+		"very many partitions":     craftTable(0, param(0, 1<<63), a, b, other, cells(0, 2, 2, 1)),
+		"no replicas":              craftTable(0, param(1, 0), a, b, other),
+		"more replicas":            craftTable(0, param(1, 3), a, b, other, cells(0, 2, 2, 1)),
+		"very many replicas":       craftTable(0, param(1, math.MaxUint64), a, b, other, cells(0, 2, 2, 1)),
+		"version 0":                craftTable(0, param(2, 0), a, b, other, cells(0, 2, 2, 1)),
+		"fewer nodes":              craftTable(0, param(4, 2), a, b, other, cells(0, 2, 2, 1)),
+		"more nodes":               craftTable(0, param(4, 4), a, b, other, cells(0, 2, 2, 1)),
+		"very many nodes":          craftTable(0, param(4, math.MaxUint64), a, b, other, cells(0, 2, 2, 1)),
+		"nodes not sorted":         craftTable(0, two, b, a, other, cells(0, 2, 2, 1)),
+		"weight NaN":               craftTable(0, two, node("a", "x", math.NaN()), b, other, cells(0, 2, 2, 1)),
+		"a node that is not":       craftTable(0, two, a, b, other, cells(0, 2, 2, 3)),
+		"a node twice":             craftTable(0, two, a, b, other, cells(0, 2, 2, 2)),
+		"a zone twice":             craftTable(0, two, a, b, other, cells(0, 2, 0, 1)),
+		"a byte less":              craftTable(0, two, a, b, other, cells(0, 2, 2, 1)[:7]),
+		"bytes behind":             craftTable(0, two, a, b, other, cells(0, 2, 2, 1, 0)),
+		"cells without nodes":      craftTable(0, param(4, 0), cells(0, 0)),
+		"another kind of encoding": codec.AppendSum(codec.AppendHeader(nil, codec.Header{Kind: codec.Ring, Params: two}, 0), 0),
 	} {
-		mustRefuseTable(t, image, name)
+		mustRefuseTable(t, encoded, name)
 	}
 
 	// A table that is not balanced is valid, and the next Rebalance balances it.

@@ -24,9 +24,9 @@ var (
 	zoned      = []ring.Node{{ID: "a", Zone: "x"}, {ID: "b", Weight: 2.5, Zone: "y"}, {ID: "ç", Zone: "x"}}
 )
 
-// images returns rings that together use every part of the format, with receivers for
+// encodings returns rings that together use every part of the format, with receivers for
 // them.
-func images(t testing.TB) map[string][2]*ring.Ring {
+func encodings(t testing.TB) map[string][2]*ring.Ring {
 	return map[string][2]*ring.Ring{
 		"empty":     {mustNew(t, nil), {}},
 		"plain":     {mustNew(t, ring.Nodes("a", "b", "c")), {}},
@@ -44,20 +44,20 @@ func marshal(t testing.TB, r *ring.Ring) []byte {
 	return b
 }
 
-func TestImagesAreGolden(t *testing.T) {
-	for name, pair := range images(t) {
+func TestEncodingsAreGolden(t *testing.T) {
+	for name, pair := range encodings(t) {
 		testkit.Golden(t, "testdata/v0/"+name+".bin", marshal(t, pair[0]))
 	}
 }
 
 func TestEncodingRoundTrip(t *testing.T) {
-	for name, pair := range images(t) {
-		r, image := pair[0], marshal(t, pair[0])
+	for name, pair := range encodings(t) {
+		r, encoded := pair[0], marshal(t, pair[0])
 		for form, decode := range map[string]func(to *ring.Ring) error{
-			"binary": func(to *ring.Ring) error { return to.UnmarshalBinary(image) },
+			"binary": func(to *ring.Ring) error { return to.UnmarshalBinary(encoded) },
 			"stream": func(to *ring.Ring) error {
-				n, err := to.ReadFrom(iotest.OneByteReader(bytes.NewReader(append(slices.Clone(image), 'x'))))
-				assert.EqualValues(t, len(image), n)
+				n, err := to.ReadFrom(iotest.OneByteReader(bytes.NewReader(append(slices.Clone(encoded), 'x'))))
+				assert.EqualValues(t, len(encoded), n)
 				return err
 			},
 			"text": func(to *ring.Ring) error {
@@ -70,7 +70,7 @@ func TestEncodingRoundTrip(t *testing.T) {
 			require.NoError(t, decode(&to), "%s, %s", name, form)
 			assert.Equal(t, ring.Layout(r), ring.Layout(&to), "%s, %s", name, form)
 			assert.Equal(t, r.Fingerprint(), to.Fingerprint())
-			assert.Equal(t, image, marshal(t, &to))
+			assert.Equal(t, encoded, marshal(t, &to))
 			id, _ := r.OwnerString("key")
 			got, _ := to.OwnerString("key")
 			assert.Equal(t, id, got)
@@ -84,11 +84,11 @@ func TestEncodingRoundTrip(t *testing.T) {
 		var buf bytes.Buffer
 		n, err := r.WriteTo(&buf)
 		require.NoError(t, err)
-		assert.EqualValues(t, len(image), n)
-		assert.Equal(t, image, buf.Bytes())
+		assert.EqualValues(t, len(encoded), n)
+		assert.Equal(t, encoded, buf.Bytes())
 		appended, err := r.AppendBinary([]byte("head"))
 		require.NoError(t, err)
-		assert.Equal(t, append([]byte("head"), image...), appended)
+		assert.Equal(t, append([]byte("head"), encoded...), appended)
 	}
 }
 
@@ -113,7 +113,7 @@ func TestZeroRingEncodesAsEmpty(t *testing.T) {
 	assert.NoError(t, err, "a decoded ring is no zero ring")
 }
 
-func TestImagesConcatenate(t *testing.T) {
+func TestEncodingsConcatenate(t *testing.T) {
 	var stream bytes.Buffer
 	for range 3 {
 		_, err := mustNew(t, zoned).WriteTo(&stream)
@@ -154,10 +154,10 @@ func TestSecretsMustMatch(t *testing.T) {
 		assert.NotErrorIs(t, err, ring.ErrCorrupt, name)
 		assert.Equal(t, before, ring.Layout(c.to), name)
 	}
-	assert.NotContains(t, string(marshal(t, with(7))), string([]byte{7, 0, 0, 0, 0, 0, 0, 0}), "no secret in the image")
+	assert.NotContains(t, string(marshal(t, with(7))), string([]byte{7, 0, 0, 0, 0, 0, 0, 0}), "no secret in the encoding")
 }
 
-// The image contains the tokens, but not the function.
+// The encoding contains the tokens, but not the function.
 func TestForeignTokensWithoutTheFunction(t *testing.T) {
 	r := mustNew(t, zoned, ring.WithTokens(ring.EnvoyTokens))
 	var to ring.Ring
@@ -198,7 +198,7 @@ func TestWriteErrors(t *testing.T) {
 	}
 	_, err := new(ring.Ring).ReadFrom(iotest.ErrReader(errFull))
 	assert.ErrorIs(t, err, errFull)
-	assert.NotErrorIs(t, err, ring.ErrCorrupt, "the source failed, not the image")
+	assert.NotErrorIs(t, err, ring.ErrCorrupt, "the source failed, not the encoding")
 }
 
 // Placement never changes: the owners are the same on every architecture and in every
@@ -228,24 +228,24 @@ func TestLargestRing(t *testing.T) {
 	assert.Equal(t, r.Fingerprint(), to.Fingerprint())
 }
 
-// An image of 78 bytes asks for four million tokens and a tolerance that cannot be reached. It
+// An encoding of 78 bytes asks for four million tokens and a tolerance that cannot be reached. It
 // takes little more memory than without the tolerance.
-func TestSmallImagesHaveASmallCost(t *testing.T) {
+func TestSmallEncodingsHaveASmallCost(t *testing.T) {
 	testkit.NotUnderInvariants(t)
 	cost := func(opts ...ring.Option) uint64 {
-		image := marshal(t, mustNew(t, ring.Nodes("a", "b"), append(opts, ring.WithVirtualNodes(1))...))
-		binary.LittleEndian.PutUint64(image[8:], 1<<21) // virtual nodes
-		image = testkit.Resum(image)
-		require.Len(t, image, 78)
-		return testkit.AllocatedBytes(func() { require.NoError(t, new(ring.Ring).UnmarshalBinary(image)) })
+		encoded := marshal(t, mustNew(t, ring.Nodes("a", "b"), append(opts, ring.WithVirtualNodes(1))...))
+		binary.LittleEndian.PutUint64(encoded[8:], 1<<21) // virtual nodes
+		encoded = testkit.Resum(encoded)
+		require.Len(t, encoded, 78)
+		return testkit.AllocatedBytes(func() { require.NoError(t, new(ring.Ring).UnmarshalBinary(encoded)) })
 	}
 	plain := cost()
 	require.Less(t, cost(ring.WithTolerance(1e-9)), 2*plain)
 }
 
-// A small image that asks for as many tokens as it may have takes 31 bytes of memory for each,
+// A small encoding that asks for as many tokens as it may have takes 31 bytes of memory for each,
 // however many nodes they belong to.
-func TestMemoryOfSmallImages(t *testing.T) {
+func TestMemoryOfSmallEncodings(t *testing.T) {
 	testkit.NotUnderInvariants(t)
 	for name, zones := range map[string][]string{"no zones": {"", "", "", ""}, "zones": {"x", "y", "x", "y"}, "a small zone": {"x", "x", "x", "y"}} {
 		nodes := ring.Nodes("a", "b", "c", "d")
@@ -253,14 +253,14 @@ func TestMemoryOfSmallImages(t *testing.T) {
 			nodes[i].Zone = zones[i]
 		}
 		nodes[3].Weight = 0.01
-		image := marshal(t, mustNew(t, nodes, ring.WithVirtualNodes(1)))
+		encoded := marshal(t, mustNew(t, nodes, ring.WithVirtualNodes(1)))
 		const tokens = 1<<22 + 1<<14
-		binary.LittleEndian.PutUint64(image[8:], tokens*100/301) // virtual nodes
-		image = testkit.Resum(image)
+		binary.LittleEndian.PutUint64(encoded[8:], tokens*100/301) // virtual nodes
+		encoded = testkit.Resum(encoded)
 		for range 3 { // frees the memory that earlier tests have left for reuse
 			runtime.GC()
 		}
-		bytes := testkit.AllocatedBytes(func() { require.NoError(t, new(ring.Ring).UnmarshalBinary(image)) })
+		bytes := testkit.AllocatedBytes(func() { require.NoError(t, new(ring.Ring).UnmarshalBinary(encoded)) })
 		require.Less(t, float64(bytes)/tokens, 31., name)
 	}
 }

@@ -30,10 +30,10 @@ const DefaultEnvoyRingSize = 1024
 func WithEnvoyRing(minimum, maximum int) Option {
 	return func(c *config) {
 		c.Note(setEnvoy)
-		c.envoyLeast, c.envoyMost = minimum, maximum
-		const most = 1 << 23
-		if minimum < 1 || maximum > most || minimum > maximum {
-			c.Fail("ring sizes of WithEnvoyRing are %d and %d, want 1 to %d in ascending order", minimum, maximum, most)
+		c.envoyMinSize, c.envoyMaxSize = minimum, maximum
+		const maxSize = 1 << 23
+		if minimum < 1 || maximum > maxSize || minimum > maximum {
+			c.Fail("ring sizes of WithEnvoyRing are %d and %d, want 1 to %d in ascending order", minimum, maximum, maxSize)
 		}
 	}
 }
@@ -84,20 +84,21 @@ func (c *config) envoyCounts(nodes []Node) ([]int, error) {
 	if len(nodes) == 0 {
 		return nil, nil
 	}
-	if c.envoyMost == 0 {
-		return nil, codec.Incompatible("ring", "the tokens depend on the ring sizes of WithEnvoyRing, which images do not contain: decode into a ring created with WithEnvoyRing")
+	if c.envoyMaxSize == 0 {
+		return nil, codec.Incompatible("ring", "the tokens depend on the ring sizes of WithEnvoyRing, which encodings do not contain: decode into a ring created with WithEnvoyRing")
 	}
 	order := c.roundingOrder(nodes)
 	if len(order) != len(nodes) {
-		return nil, codec.Incompatible("ring", "the tokens depend on the order of WithEnvoyOrder, which images do not contain: use Set")
+		return nil, codec.Incompatible("ring", "the tokens depend on the order of WithEnvoyOrder, which encodings do not contain: use Set")
 	}
-	sum, least := 0.0, math.Inf(1)
+	sum := 0.0
+	lightest := math.Inf(1)
 	for _, n := range nodes {
 		sum += n.Weight
-		least = min(least, n.Weight)
+		lightest = min(lightest, n.Weight)
 	}
-	least /= sum
-	scale := min(math.Ceil(float64(least*float64(c.envoyLeast)))/least, float64(c.envoyMost))
+	lightest /= sum
+	scale := min(math.Ceil(float64(lightest*float64(c.envoyMinSize)))/lightest, float64(c.envoyMaxSize))
 	counts := make([]int, len(nodes))
 	current, target := 0.0, 0.0
 	for _, i := range order {
@@ -108,7 +109,7 @@ func (c *config) envoyCounts(nodes []Node) ([]int, error) {
 		}
 	}
 	if current == 0 {
-		return nil, fmt.Errorf("%w: weights add up to %g and the least is %g of that, want finite numbers > 0", ErrInvalidNode, sum, least)
+		return nil, fmt.Errorf("%w: weights add up to %g and the least is %g of that, want finite numbers > 0", ErrInvalidNode, sum, lightest)
 	}
 	return counts, nil
 }

@@ -78,10 +78,10 @@ func TestWithEnvoyRingChecks(t *testing.T) {
 	require.ErrorIs(t, err, ring.ErrInvalidNode)
 
 	r := mustNew(t, ring.Nodes(names(5)...), ring.WithEnvoyRing(ring.DefaultEnvoyRingSize, 4096))
-	image, err := r.MarshalBinary()
+	encoded, err := r.MarshalBinary()
 	require.NoError(t, err)
 	back := mustNew(t, nil, ring.WithEnvoyRing(ring.DefaultEnvoyRingSize, 4096))
-	require.NoError(t, back.UnmarshalBinary(image))
+	require.NoError(t, back.UnmarshalBinary(encoded))
 	require.Equal(t, r.Fingerprint(), back.Fingerprint())
 	next, err := back.Remove(names(5)[0])
 	require.NoError(t, err)
@@ -92,11 +92,11 @@ func TestWithEnvoyRingChecks(t *testing.T) {
 // returns an error when the hosts change, as it cannot give the owners of Envoy.
 func TestDecodedEnvoyRing(t *testing.T) {
 	r := mustNew(t, ring.Nodes(names(5)...), ring.WithEnvoyRing(ring.DefaultEnvoyRingSize, 8<<20))
-	image := marshal(t, r)
+	encoded := marshal(t, r)
 	for name, to := range map[string]*ring.Ring{"zero": {}, "with the tokens": mustNew(t, nil, ring.WithTokens(ring.EnvoyTokens))} {
-		require.NoError(t, to.UnmarshalBinary(image))
+		require.NoError(t, to.UnmarshalBinary(encoded))
 		require.Equal(t, r.Fingerprint(), to.Fingerprint())
-		require.Equal(t, image, marshal(t, to))
+		require.Equal(t, encoded, marshal(t, to))
 		for change, f := range map[string]func() (*ring.Ring, error){
 			"Add":    func() (*ring.Ring, error) { return to.Add(ring.Nodes("new")...) },
 			"Remove": func() (*ring.Ring, error) { return to.Remove(names(5)[2]) },

@@ -32,17 +32,17 @@ func FuzzChanges(f *testing.F) {
 // Encoding a decoded ring gives the same bytes.
 func FuzzUnmarshal(f *testing.F) {
 	f.Cleanup(ring.DecodeFewTokens())
-	for _, pair := range images(f) {
+	for _, pair := range encodings(f) {
 		f.Add(marshal(f, pair[0]))
 	}
 	f.Add(craft(1, []uint64{1, 0, 0, 1}, node("a", "", 1), []byte{1, 1, 2, 3, 4, 5, 6}))
-	f.Fuzz(func(t *testing.T, image []byte) {
-		if len(image) < 8 {
+	f.Fuzz(func(t *testing.T, encoded []byte) {
+		if len(encoded) < 8 {
 			return
 		}
 		// Correct the checksum, or the fuzzer would never get past it.
-		body := image[:len(image)-8]
-		for _, data := range [][]byte{bytes.Clone(image), resum(body)} {
+		body := encoded[:len(encoded)-8]
+		for _, data := range [][]byte{bytes.Clone(encoded), resum(body)} {
 			var r ring.Ring
 			if r.UnmarshalBinary(data) != nil {
 				require.Zero(t, r.Len())
@@ -77,24 +77,24 @@ func FuzzRebalance(f *testing.F) {
 
 // Encoding a decoded table gives the same bytes.
 func FuzzUnmarshalTable(f *testing.F) {
-	for _, pair := range tableImages(f) {
+	for _, pair := range tableEncodings(f) {
 		f.Add(marshalTable(f, pair[0]))
 	}
-	f.Fuzz(func(t *testing.T, image []byte) {
-		if len(image) < 8 {
+	f.Fuzz(func(t *testing.T, encoded []byte) {
+		if len(encoded) < 8 {
 			return
 		}
 		var tab ring.Table
-		if tab.UnmarshalBinary(image) != nil {
-			image = resum(image[:len(image)-8])
-			if tab.UnmarshalBinary(image) != nil {
+		if tab.UnmarshalBinary(encoded) != nil {
+			encoded = resum(encoded[:len(encoded)-8])
+			if tab.UnmarshalBinary(encoded) != nil {
 				require.Zero(t, tab.Partitions())
 				return
 			}
 		}
-		image = bytes.Clone(image)
-		image[5] = 0 // flags that a reader may ignore, as this one does
-		require.Equal(t, resum(image[:len(image)-8]), marshalTable(t, &tab))
+		encoded = bytes.Clone(encoded)
+		encoded[5] = 0 // flags that a reader may ignore, as this one does
+		require.Equal(t, resum(encoded[:len(encoded)-8]), marshalTable(t, &tab))
 		require.Len(t, tab.AppendOwnersString(nil, "key", tab.Len()), tab.Len())
 	})
 }

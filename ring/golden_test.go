@@ -3,7 +3,12 @@ package ring_test
 import (
 	"bytes"
 	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"github.com/distkit/distkit/internal/hash64"
 	"github.com/distkit/distkit/ring"
@@ -54,4 +59,22 @@ func ownersGolden(t *testing.T) []byte {
 		fmt.Fprintln(&b)
 	}
 	return b.Bytes()
+}
+
+// Threat: two architectures that disagree about owners. Some compute logarithms and
+// powers in assembly, so placement must not use them.
+func TestPlacementUsesNoFunctionsOfTheArchitecture(t *testing.T) {
+	files, err := filepath.Glob("*.go")
+	require.NoError(t, err)
+	seen := 0
+	for _, name := range files {
+		if strings.HasSuffix(name, "_test.go") {
+			continue
+		}
+		source, err := os.ReadFile(name)
+		require.NoError(t, err)
+		assert.NotRegexp(t, `math\.(Log|Pow|Exp|Cbrt|Hypot|FMA)\w*\(`, string(source), name)
+		seen++
+	}
+	assert.Greater(t, seen, 20, "the package's files")
 }

@@ -23,7 +23,7 @@ import "math/bits"
 type index struct {
 	entries []uint64 // one for each bucket, the nearest token in the lowest lane
 	points  []uint64 // sorted, followed by the sentinels
-	rank    []uint32 // by group of buckets: the position of its first point; at the end the number of points
+	rank    []uint32 // by group of buckets: the position of its first point; the last element is the number of points
 	nodes   uint32   // mask of the node's bits in a lane
 	shift   uint8    // h >> shift is the bucket and the bits of a lane
 }
@@ -59,7 +59,8 @@ func newIndex(points []uint64, nodes int) index {
 
 // fillRank counts the points of each group and sums up the counts.
 func (x *index) fillRank(groups int) {
-	rank, shift := make([]uint32, groups+1), (x.shift+laneBits+groupBits)&63
+	rank := make([]uint32, groups+1)
+	shift := (x.shift + laneBits + groupBits) & 63
 	for _, p := range x.tokens() {
 		rank[p>>shift+1]++
 	}
@@ -83,7 +84,10 @@ func (x *index) fillEntries(n int) {
 	// A lane is place|node in the point's own bucket, and place|node|last in the
 	// buckets before.
 	const inAll = 1 + 1<<laneBits + 1<<(2*laneBits)
-	points, shift, last, next := x.points, x.shift&63, lane&^uint64(x.nodes), 0
+	points := x.points
+	shift := x.shift & 63
+	last := lane &^ uint64(x.nodes)
+	next := 0
 	p, q := points[0]>>shift, points[1]>>shift
 	first, second := p&last|points[0]&nodeMask, q&last|points[1]&nodeMask
 	p, q = p>>laneBits, q>>laneBits
@@ -101,12 +105,14 @@ func (x *index) fillEntries(n int) {
 		}
 		// The sign of p-q shows whether q is in a later bucket.
 		entry := first | (second|last&uint64(int64(p-q)>>63))<<laneBits | (third|last&uint64(int64(p-r)>>63))<<(2*laneBits)
-		if old := entries[p]; int(p) < next {
+		old := entries[p] // loaded before the test, so that the compiler needs no branch
+		if int(p) < next {
 			entry = old // p is not the first point of its bucket
 		}
 		entries[p] = entry
 		next = int(p) + 1
-		p, first, q, second = q, second, r, third
+		p, q = q, r
+		first, second = second, third
 	}
 	for j := next; j < n; j++ {
 		entries[j] = (points[0]&nodeMask | last) * inAll
@@ -150,9 +156,9 @@ func (x *index) node(h uint64) int {
 //go:noinline
 func (x *index) scan(h uint64) int { return int(x.points[x.find(h)] & nodeMask) }
 
-// longScan is the number of points in a group after which the search becomes binary.
+// maxLinearScan is the number of points in a group after which the search becomes binary.
 // Only tokens from a user's function crowd together like that.
-const longScan = 24
+const maxLinearScan = 24
 
 // find returns the position of the first point at or after h, or of a sentinel if there
 // is none. It compares four points at once, because the CPU cannot predict where a loop
@@ -160,7 +166,7 @@ const longScan = 24
 func (x *index) find(h uint64) int {
 	group := h >> ((x.shift + laneBits + groupBits) & 63)
 	i := int(x.rank[group])
-	for end := i + longScan; i < end; i += 4 {
+	for end := i + maxLinearScan; i < end; i += 4 {
 		p := (*[sentinels]uint64)(x.points[i:])
 		_, a := bits.Sub64(p[0]|nodeMask, h, 0)
 		_, b := bits.Sub64(p[1]|nodeMask, h, 0)

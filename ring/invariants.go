@@ -182,8 +182,9 @@ func (b *Bounded) checkCall(alone int64, l Lease) error {
 		if l.r == nil || alone != b.calls.Get().begun.Load() {
 			return nil
 		}
-		load, total := l.r.loads[l.i].Load(), float64(b.total.Load())
-		if capacity := max(b.least, math.Ceil(b.factor*total*l.r.weights[l.i]/l.r.sum)); float64(load) > capacity {
+		load := l.r.loads[l.i].Load()
+		total := float64(b.total.Load())
+		if capacity := max(b.minLoad, math.Ceil(b.factor*total*l.r.weights[l.i]/l.r.sum)); float64(load) > capacity {
 			return fmt.Errorf("%q has %d of %g pieces of work, want at most %g", l.Node().ID, load, total, capacity)
 		}
 		return nil

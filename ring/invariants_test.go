@@ -12,8 +12,11 @@ import (
 
 func TestInvariantsFindDamage(t *testing.T) {
 	for want, damage := range map[string]func(r *Ring){
-		"gives":                         func(r *Ring) { r.idx.entries[100] ^= 1 },
-		"follows":                       func(r *Ring) { p := r.idx.points; p[7], p[8] = p[8], p[7] },
+		"gives": func(r *Ring) { r.idx.entries[100] ^= 1 },
+		"follows": func(r *Ring) {
+			p := r.idx.points
+			p[7], p[8] = p[8], p[7]
+		},
 		"the search for":                func(r *Ring) { r.idx.rank[50] += 5 },
 		"node 2, {ID:c ":                func(r *Ring) { r.ids[2] = "b" },
 		`"b" of weight 2 has 512 token`: func(r *Ring) { r.nodes[1].Weight = 2 },
@@ -47,8 +50,11 @@ func TestTableInvariantsFindDamage(t *testing.T) {
 	for want, damage := range map[string]func(tab *Table){
 		"has node ":        func(tab *Table) { tab.cells[1] = tab.cells[0] },
 		"partitions, want": func(tab *Table) { tab.cells[0] = (tab.cells[0] + 3) % 6 },
-		"of the ":          func(tab *Table) { row := tab.row(5); row[0], row[1] = row[1], row[0] },
-		"replicas, want":   func(tab *Table) { tab.cells = tab.cells[1:] },
+		"of the ": func(tab *Table) {
+			row := tab.row(5)
+			row[0], row[1] = row[1], row[0]
+		},
+		"replicas, want": func(tab *Table) { tab.cells = tab.cells[1:] },
 	} {
 		tab, err := NewTable(nodes, 2, WithPartitions(512))
 		require.NoError(t, err)

@@ -23,6 +23,7 @@ func Jump(h uint64, buckets int) int {
 	}
 	// The paper compares the integer part of next with buckets. That gives the same
 	// result, but the branch, which the CPU cannot predict, would have to wait for it.
+
 	b, limit := int64(0), float64(buckets)
 	for {
 		h = h*2862933555777941757 + 1

@@ -45,7 +45,10 @@ var _ Locator = (*Maglev)(nil)
 // times the number of nodes keeps shares within 1 %. A larger table moves fewer keys
 // and takes longer to build, about 30 ns for each entry.
 func WithTableSize(m int) Option {
-	return func(c *config) { c.Note(setTableSize); c.tableSize = m }
+	return func(c *config) {
+		c.Note(setTableSize)
+		c.tableSize = m
+	}
 }
 
 // NewMaglev returns a Maglev of nodes, which may be in any order. It may have no nodes.
@@ -74,7 +77,8 @@ func NewMaglev(nodes []Node, opts ...Option) (*Maglev, error) {
 	}
 	for i, n := range sorted {
 		m.ids = append(m.ids, n.ID)
-		h, size := c.hashString(n.ID), uint64(c.tableSize)
+		h := c.hashString(n.ID)
+		size := uint64(c.tableSize)
 		turns[i] = turn{
 			next: uint32(h % size),
 			skip: uint32(hash64.Mix(h, hash64.SaltRing)%(size-1) + 1),
@@ -104,6 +108,7 @@ type turn struct {
 	credit     uint64 // what the node has saved towards its next entry
 }
 
+// fullPace is the pace of the heaviest node, which takes an entry in every turn.
 const fullPace = 1 << 32
 
 // fill lets the nodes take entries in turns. Each takes the first free entry in its own
@@ -181,7 +186,8 @@ func (q queue) first() int { return int(q[0] & nodeMask) }
 
 // postpone adds that many turns to the first item.
 func (q queue) postpone(turns uint64) {
-	item, i := q[0]+turns<<16, 0
+	item := q[0] + turns<<16
+	i := 0
 	for k := 1; k < len(q); k = 2*i + 1 {
 		if k+1 < len(q) && q[k+1] < q[k] {
 			k++
@@ -189,7 +195,8 @@ func (q queue) postpone(turns uint64) {
 		if item < q[k] {
 			break
 		}
-		q[i], i = q[k], k
+		q[i] = q[k]
+		i = k
 	}
 	q[i] = item
 }
@@ -257,7 +264,9 @@ func (m *Maglev) AppendLocate(dst []int, h uint64, n int) []int {
 	list, dst := extend(dst, n)
 	p := m.zones.Places(len(m.nodes))
 	v := m.visit(h)
-	wanted, patience := uint64(0), patient(n)
+	// After a few entries, skip to the rare zones if only those can still fill a place.
+
+	wanted, patience := uint64(0), walkLimit(n)
 	for left := n; ; {
 		node := int(m.table[v.entry])
 		if at := p.Offer(node); at >= 0 && at < n {

@@ -80,6 +80,7 @@ type sweep struct {
 // lists holds the preference lists of both rings, by index.
 type lists struct{ from, to []int }
 
+// load sets l to the preference lists at position h.
 func (s *sweep) load(l *lists, h uint64) {
 	l.from = s.before.AppendLocate(l.from[:0], h, s.n)
 	l.to = s.after.AppendLocate(l.to[:0], h, s.n)

@@ -40,19 +40,19 @@ func optionName(option options.Set) string { return optionNames[bits.TrailingZer
 
 type config struct {
 	options.Given
-	virtual     int
-	tolerance   float64
-	secret      *[16]byte
-	tokens      func(dst []uint64, n Node, count int) []uint64
-	tableSize   int
-	partitions  int
-	envoyLeast  int // WithEnvoyRing's ring sizes
-	budget      int // while decoding: how many tokens the rounds of WithTolerance may place, or 0 for no limit
-	envoyMost   int
-	order       []string // WithEnvoyOrder: the IDs in the order in which they were given
-	preset      preset
-	minLoad     int
-	decodeLimit int // 0 for none
+	virtual      int // tokens for each unit of weight; 0 only in a zero Ring
+	tolerance    float64
+	secret       *[16]byte
+	tokens       func(dst []uint64, n Node, count int) []uint64
+	tableSize    int
+	partitions   int
+	envoyMinSize int      // minimum_ring_size, from WithEnvoyRing
+	envoyMaxSize int      // maximum_ring_size, from WithEnvoyRing
+	budget       int      // while decoding: how many tokens the rounds of WithTolerance may place, or 0 for no limit
+	order        []string // the IDs in the order in which they were given, with WithEnvoyOrder
+	preset       preset
+	minLoad      int
+	decodeLimit  int // the most tokens that decoding may need, or 0 for no limit
 }
 
 const defaultVirtualNodes = 512
@@ -65,7 +65,10 @@ const defaultVirtualNodes = 512
 // tokens and 7.9 % for 160. A token takes 15 to 28 bytes. The time of a lookup does not
 // depend on v, as long as the index fits into the CPU's cache.
 func WithVirtualNodes(n int) Option {
-	return func(c *config) { c.Note(setVirtualNodes); c.virtual = n }
+	return func(c *config) {
+		c.Note(setVirtualNodes)
+		c.virtual = n
+	}
 }
 
 // WithTolerance keeps every node's share of the keys within eps of its fair share, 0 <
@@ -78,7 +81,10 @@ func WithVirtualNodes(n int) Option {
 // four take about ten times as long. If the ring cannot be balanced that well, for example
 // with very few virtual nodes, it uses the best result of 60 rounds.
 func WithTolerance(eps float64) Option {
-	return func(c *config) { c.Note(setTolerance); c.tolerance = eps }
+	return func(c *config) {
+		c.Note(setTolerance)
+		c.tolerance = eps
+	}
 }
 
 // WithSecret hashes keys and node IDs with SipHash-2-4 under the secret instead of
@@ -88,7 +94,10 @@ func WithTolerance(eps float64) Option {
 // encodings do not contain it. A secret seed for XXH64 would not do, because its collisions can be
 // found by trying. You can pass a distkit.Secret.
 func WithSecret(secret [16]byte) Option {
-	return func(c *config) { c.Note(setSecret); c.secret = &secret }
+	return func(c *config) {
+		c.Note(setSecret)
+		c.secret = &secret
+	}
 }
 
 // WithTokens takes the tokens from f instead of this package's own sequence: to follow
@@ -101,7 +110,10 @@ func WithSecret(secret [16]byte) Option {
 // must depend only on its arguments. The tokens for a smaller count should be a prefix
 // of those for a larger one. Otherwise a new weight moves more keys than necessary.
 func WithTokens(f func(dst []uint64, n Node, count int) []uint64) Option {
-	return func(c *config) { c.Note(setTokens); c.tokens = f }
+	return func(c *config) {
+		c.Note(setTokens)
+		c.tokens = f
+	}
 }
 
 // WithDecodeLimit makes a ring refuse to decode an encoding that needs more than the given number

@@ -13,9 +13,9 @@ import (
 type placement struct {
 	c       *config
 	nodes   []Node
-	counts  []int      // of the tokens of each node
-	share   []uint64   // of each node, in units of 2^-64
-	points  []uint64   // sorted, or nil if they are in parts
+	counts  []int      // by node: its number of tokens
+	share   []uint64   // by node: its part of the circle, in units of 2^-64
+	points  []uint64   // all points in order, or nil after divide has moved them to parts
 	parts   [][]uint64 // point p is in parts[p>>shift], which is sorted
 	shift   uint
 	changed int // number of tokens that changed since all were placed
@@ -26,9 +26,9 @@ const (
 	// changeCost is the time to change one token, relative to placing it together with all
 	// others.
 	changeCost = 16
-	// partMost limits the size of a part. Only IDs that somebody chose for it have so many tokens
-	// in one place.
-	partMost = 256
+	// maxPartSize limits the size of a part. Only IDs that were chosen to collide put so many
+	// tokens into one place.
+	maxPartSize = 256
 )
 
 // place gives each node its number of tokens in counts.
@@ -57,12 +57,15 @@ func (p *placement) place(counts []int) error {
 	if err != nil {
 		return err
 	}
-	p.points, p.parts, p.changed = points, nil, 0
+	p.points = points
+	p.parts = nil
+	p.changed = 0
 	p.share = shares(points, len(p.nodes))
 	p.counts = slices.Clone(counts)
 	return nil
 }
 
+// spend counts the work of placing that many tokens, and fails once it exceeds the budget.
 func (p *placement) spend(tokens int) error {
 	p.spent += tokens
 	if p.c.budget > 0 && p.spent > p.c.budget {
@@ -98,17 +101,19 @@ func (p *placement) change(counts []int) bool {
 // divide puts the points into parts of 16 to 32 on average. It reports false if one is too large.
 func (p *placement) divide() bool {
 	k := bits.Len(uint(len(p.points) / 32))
-	p.parts, p.shift = make([][]uint64, 1<<k), uint(64-k)
+	p.parts = make([][]uint64, 1<<k)
+	p.shift = uint(64 - k)
 	rest := p.points
 	for i := range p.parts {
 		n := 0
 		for n < len(rest) && rest[n]>>p.shift == uint64(i) {
 			n++
 		}
-		if n > partMost {
+		if n > maxPartSize {
 			return false
 		}
-		p.parts[i], rest = rest[:n:n], rest[n:]
+		p.parts[i] = rest[:n:n]
+		rest = rest[n:]
 	}
 	p.points = nil
 	return true
@@ -123,7 +128,7 @@ func (p *placement) add(point uint64) bool {
 	p.share[point&nodeMask] += arc
 	p.share[next] -= arc
 	*part = slices.Insert(*part, at, point)
-	return len(*part) <= partMost
+	return len(*part) <= maxPartSize
 }
 
 // remove removes a point, whose arc goes to the next one.
@@ -140,15 +145,18 @@ func (p *placement) remove(point uint64) {
 // it. The point itself is not among the others; its index in its part would be at.
 func (p *placement) arc(point uint64, at int) (arc, next uint64) {
 	last := len(p.parts) - 1
-	i, k := int(point>>p.shift), at
+	i := int(point >> p.shift)
+	k := at
 	for k == 0 {
 		i = (i - 1) & last
 		k = len(p.parts[i])
 	}
 	before := p.parts[i][k-1]
-	i, k = int(point>>p.shift), at
+	i = int(point >> p.shift)
+	k = at
 	for k == len(p.parts[i]) {
-		i, k = (i+1)&last, 0
+		i = (i + 1) & last
+		k = 0
 	}
 	return point&^nodeMask - before&^nodeMask, p.parts[i][k] & nodeMask
 }

@@ -13,7 +13,7 @@ const narrow = 8
 
 // newZoning returns the zone rule for nodes.
 func newZoning(nodes []Node) zones.Rule {
-	return zones.New(len(nodes), func(i int) string { return nodes[i].Zone }, true)
+	return zones.New(len(nodes), func(i int) string { return nodes[i].Zone }, zones.Anywhere)
 }
 
 // AppendLocate appends the indices of the first n distinct nodes for h to dst, in order
@@ -56,7 +56,8 @@ next:
 				continue next
 			}
 		}
-		if dst = append(dst, node); len(dst)-base == n {
+		dst = append(dst, node)
+		if len(dst)-base == n {
 			return dst
 		}
 	}
@@ -66,7 +67,8 @@ next:
 func (r *Ring) appendSpread(dst []int, i, n int) []int {
 	list, dst := extend(dst, n)
 	points := r.idx.tokens()
-	begin, patience := i, patient(n)
+	begin := i
+	patience := walkLimit(n)
 	for left := n; left > 0; i++ {
 		patience--
 		if patience < 0 && r.rare != nil {
@@ -88,7 +90,8 @@ func (r *Ring) appendFar(dst []int, i, n int) []int {
 	list, dst := extend(dst, n)
 	p := r.zones.Places(len(r.nodes))
 	points := r.idx.tokens()
-	begin, patience := i, patient(n)
+	begin := i
+	patience := walkLimit(n)
 	for left := n; left > 0; i++ {
 		patience--
 		if patience < 0 && r.rare != nil {

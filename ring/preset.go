@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// preset is a placement of another system with 32-bit points, which are the high halves of
-// positions here. Encodings have these numbers. 0 is none.
+// preset is the placement of another system whose points have 32 bits. They are the high halves
+// of positions here. The values of the constants are stored in encodings, and 0 means no preset.
 type preset uint8
 
 const (
@@ -33,7 +33,10 @@ const pointsPerWeight = 160
 // the same 32-bit point, as in one of 500 rings of 25 servers, the lower ID gets its keys; the
 // original leaves that to its sort.
 func WithLibmemcached() Option {
-	return func(c *config) { c.Note(setLibmemcached); c.preset = ketamaMD5 }
+	return func(c *config) {
+		c.Note(setLibmemcached)
+		c.preset = ketamaMD5
+	}
 }
 
 // WithTwemproxy is like [WithLibmemcached] for a pool of twemproxy (nutcracker) with
@@ -58,7 +61,10 @@ func WithTwemproxy(hash string) Option {
 // is the address as it is written after "server". A change moves only the keys of the servers
 // that change.
 func WithNginx() Option {
-	return func(c *config) { c.Note(setNginx); c.preset = nginx }
+	return func(c *config) {
+		c.Note(setNginx)
+		c.preset = nginx
+	}
 }
 
 func (p preset) isKetama() bool { return p == ketamaMD5 || p == ketamaFNV }
@@ -122,7 +128,8 @@ func (p preset) tokens(dst []uint64, n Node, count int) []uint64 {
 	} else if rest, ok := strings.CutSuffix(strings.TrimRight(host, "0123456789"), ":"); ok {
 		host, port = rest, host[len(rest)+1:]
 	}
-	name, point := []byte(host+"\x00"+port+"0000"), uint32(0)
+	name := []byte(host + "\x00" + port + "0000")
+	point := uint32(0)
 	for range count {
 		binary.LittleEndian.PutUint32(name[len(name)-4:], point)
 		point = crc32.ChecksumIEEE(name)

@@ -53,7 +53,7 @@ func TestPresets(t *testing.T) {
 	}
 }
 
-func TestImagesOfPresets(t *testing.T) {
+func TestEncodingsOfPresets(t *testing.T) {
 	for _, name := range []string{"hash md5", "default hash", "hash consistent"} {
 		path := fmt.Sprintf("testdata/v1/%s.bin", strings.ReplaceAll(name, " ", "-"))
 		testkit.Golden(t, path, marshal(t, mustNew(t, ring.Nodes("a:11211", "unix:/b"), presets[name])))

@@ -47,8 +47,8 @@ func (r *Ring) Ranges(id string, n int) iter.Seq[Range] {
 }
 
 // SharedRanges yields the positions for which both nodes are among the first n nodes.
-// These are the keys to compare when the two synchronize their copies. The order is
-// that of [Ring.Ranges].
+// These are the keys to compare when the two synchronize their copies. They come in the
+// same order as from [Ring.Ranges].
 func (r *Ring) SharedRanges(a, b string, n int) iter.Seq[Range] {
 	return func(yield func(Range) bool) {
 		for _, arc := range intersect(segments(r.ranges(a, n)), segments(r.ranges(b, n))) {
@@ -116,6 +116,7 @@ func (r *Ring) Share(id string, n int) float64 {
 	return float64(sum) / (1 << 64)
 }
 
+// ranges returns what [Ring.Ranges] yields.
 func (r *Ring) ranges(id string, n int) []Range {
 	node, found := search(r.nodes, id)
 	if !found || n <= 0 {
@@ -157,7 +158,8 @@ func (r *Ring) reach(p *zones.Places, i, n int) (start uint64, ok bool) {
 		// The arc between equal tokens is empty. But if all tokens are equal, the arc
 		// of the first one is the whole circle.
 		if i == 0 || prev|nodeMask != tokens[i]|nodeMask {
-			start, ok = prev|nodeMask, true
+			start = prev | nodeMask
+			ok = true
 		}
 		node := int(prev & nodeMask)
 		if node == own {
@@ -181,7 +183,8 @@ func ascending(ranges []Range) []Range {
 	if len(ranges) == 0 {
 		return nil
 	}
-	first, last := ranges[0], &ranges[len(ranges)-1]
+	first := ranges[0]
+	last := &ranges[len(ranges)-1]
 	switch {
 	case first.Start == last.End && len(ranges) == 1:
 		ranges[0] = Range{}

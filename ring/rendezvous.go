@@ -216,7 +216,8 @@ func (d *draws) heapify() {
 // pop removes the first node.
 func (d *draws) pop() int {
 	h := *d
-	first, last := h[0].node, len(h)-1
+	first := h[0].node
+	last := len(h) - 1
 	h[0] = h[last]
 	*d = h[:last]
 	d.sink(0)

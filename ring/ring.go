@@ -33,7 +33,7 @@ type Ring struct {
 	zones zones.Rule
 	rare  *zonePoints // nil unless some zone has few tokens
 	cfg   config
-	print *atomic.Uint64 // 0 until Fingerprint computes it
+	cachedFingerprint *atomic.Uint64 // 0 until Fingerprint computes it
 }
 
 var _ Locator = (*Ring)(nil)
@@ -76,7 +76,7 @@ func build(c config, nodes []Node) (*Ring, error) {
 
 // assemble returns a ring of sorted nodes and points, and keeps both slices.
 func assemble(c config, nodes []Node, points []uint64) *Ring {
-	r := &Ring{nodes: nodes, ids: make([]string, len(nodes)), zones: newZoning(nodes), cfg: c, print: new(atomic.Uint64)}
+	r := &Ring{nodes: nodes, ids: make([]string, len(nodes)), zones: newZoning(nodes), cfg: c, cachedFingerprint: new(atomic.Uint64)}
 	for i, n := range nodes {
 		r.ids[i] = n.ID
 	}
@@ -163,13 +163,13 @@ func (r *Ring) Tokens() iter.Seq2[uint64, Node] {
 // each other's placement: that finds different virtual nodes, secrets or members. The
 // first call takes O(t) time for t tokens; later calls return the stored result.
 func (r *Ring) Fingerprint() uint64 {
-	if r.print == nil {
+	if r.cachedFingerprint == nil {
 		return r.fingerprint()
 	}
-	f := r.print.Load()
+	f := r.cachedFingerprint.Load()
 	if f == 0 {
 		f = r.fingerprint()
-		r.print.Store(f)
+		r.cachedFingerprint.Store(f)
 	}
 	return f
 }

@@ -279,7 +279,7 @@ func TestConstructionErrors(t *testing.T) {
 
 func TestChangeErrorsLeaveTheRing(t *testing.T) {
 	r := mustNew(t, ring.Nodes("a", "b"), ring.WithVirtualNodes(10))
-	print := r.Fingerprint()
+	cachedFingerprint := r.Fingerprint()
 	change := func(_ *ring.Ring, err error) error { return err }
 	assert.ErrorIs(t, change(r.Add(ring.Nodes("b")...)), ring.ErrDuplicateNode)
 	assert.ErrorIs(t, change(r.Add(ring.Nodes("c", "c")...)), ring.ErrDuplicateNode)
@@ -291,7 +291,7 @@ func TestChangeErrorsLeaveTheRing(t *testing.T) {
 	assert.ErrorIs(t, change(r.Update(ring.Node{ID: "a", Weight: -2})), ring.ErrInvalidNode)
 	assert.ErrorIs(t, change(r.Update(ring.Nodes("a", "a")...)), ring.ErrDuplicateNode)
 	assert.ErrorIs(t, change(r.Update(ring.Node{ID: "a", Weight: 1e9})), ring.ErrTooManyNodes)
-	assert.Equal(t, print, r.Fingerprint())
+	assert.Equal(t, cachedFingerprint, r.Fingerprint())
 	checkRing(t, newTwin(10, ring.Nodes("a", "b")...), r)
 }
 
@@ -421,4 +421,18 @@ func TestLookupsDoNotAllocate(t *testing.T) {
 			r.AppendLocate(list, 1<<61, 3)
 		}), name)
 	}
+}
+
+// Threat: names chosen to look like others when they are joined. Nothing is joined
+// here.
+func TestNamesWithAnyBytes(t *testing.T) {
+	var nodes []ring.Node
+	for i := range 40 {
+		nodes = append(nodes, ring.Node{ID: fmt.Sprintf("\x00%c\xff_%d", rune(i), i%3), Zone: string(make([]byte, i%3))})
+	}
+	r := mustNew(t, nodes, ring.WithVirtualNodes(4))
+	checkRing(t, newTwin(4, nodes...), r)
+	var to ring.Ring
+	require.NoError(t, to.UnmarshalBinary(marshal(t, r)))
+	assert.Equal(t, ring.Layout(r), ring.Layout(&to))
 }

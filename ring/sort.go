@@ -8,9 +8,9 @@ import (
 
 // scratch is temporary memory for sorting.
 type scratch struct {
-	points []uint64 // not sorted yet
-	part   []uint64
-	ends   []uint32 // of buckets
+	points []uint64 // the points of a ring before they are sorted
+	part   []uint64 // a copy of the part that is being sorted
+	ends   []uint32 // by bucket: where it ends
 }
 
 var scratches = sync.Pool{New: func() any { return new(scratch) }}
@@ -51,15 +51,15 @@ func (s *scratch) sort(points []uint64) []uint64 {
 	return sorted
 }
 
-// scatter copies points to out, each near its final position. All of them have the same first bits,
-// and same is the number of these bits. If a user's function returned tokens that crowd together, it
-// sorts them by comparison.
+// scatter copies points to out, each near its final position. same is the number of leading bits
+// that all of them share. If a user's function returned tokens that crowd together, scatter sorts
+// them by comparison.
 func (s *scratch) scatter(out, points []uint64, same int) {
 	const crowd = 128
 	k := bits.Len(uint(len(points)))
 	ends := slices.Grow(s.ends[:0], 1<<k)[:1<<k]
 	s.ends = ends
-	if most := distribute(out, points, ends, uint(64-same-k)); most > crowd {
+	if largest := distribute(out, points, ends, uint(64-same-k)); largest > crowd {
 		slices.Sort(out)
 	}
 }
@@ -67,7 +67,7 @@ func (s *scratch) scatter(out, points []uint64, same int) {
 // distribute copies points to out in the order of their buckets, and returns the size of the
 // largest one. The number of a bucket is in the bits of a point from shift on; there are
 // len(ends) buckets, a power of two. ends gets the end of each.
-func distribute(out, points []uint64, ends []uint32, shift uint) (most uint32) {
+func distribute(out, points []uint64, ends []uint32, shift uint) (largest uint32) {
 	clear(ends)
 	last := uint64(len(ends) - 1)
 	for _, p := range points {
@@ -77,14 +77,14 @@ func distribute(out, points []uint64, ends []uint32, shift uint) (most uint32) {
 	for b, count := range ends {
 		ends[b] = sum
 		sum += count
-		most = max(most, count)
+		largest = max(largest, count)
 	}
 	for _, p := range points {
 		end := &ends[p>>(shift&63)&last]
 		out[*end] = p
 		*end++
 	}
-	return most
+	return largest
 }
 
 // insert sorts points that are near their final positions. In the usual case, in which
@@ -106,7 +106,8 @@ func insert(points []uint64) {
 			before = points[i-1]
 			continue
 		}
-		points[j], before = p, p
+		points[j] = p
+		before = p
 	}
 	points[len(points)-1] = last
 }

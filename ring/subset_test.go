@@ -144,10 +144,10 @@ func TestSubsetsOverlapAsChanceHasIt(t *testing.T) {
 func TestSubsetOfADecodedRing(t *testing.T) {
 	r, err := ring.New(nodesIn(9, 3), ring.WithTokens(ring.EnvoyTokens), ring.WithVirtualNodes(20))
 	require.NoError(t, err)
-	image, err := r.MarshalBinary()
+	encoded, err := r.MarshalBinary()
 	require.NoError(t, err)
 	var decoded ring.Ring
-	require.NoError(t, decoded.UnmarshalBinary(image))
+	require.NoError(t, decoded.UnmarshalBinary(encoded))
 	for tenant := range uint64(20) {
 		want, err := r.Subset(tenant, 4)
 		require.NoError(t, err)

@@ -48,14 +48,17 @@ var _ Locator = (*Table)(nil)
 const (
 	defaultPartitions = 1 << 12
 	maxPartitions     = 1 << 20
-	maxReplicas       = 1 << 26 // of all partitions
+	maxReplicas       = 1 << 26 // limits the replicas of all partitions together
 )
 
 // WithPartitions sets the number of partitions: a power of two up to 2^20. The default
 // is 4096. It applies to Table. A hundred times the number of nodes keeps shares within
 // 1 %. You cannot change it later.
 func WithPartitions(n int) Option {
-	return func(c *config) { c.Note(setPartitions); c.partitions = n }
+	return func(c *config) {
+		c.Note(setPartitions)
+		c.partitions = n
+	}
 }
 
 // NewTable returns a Table with version 1 that keeps every partition on the given
@@ -278,10 +281,11 @@ func (t *Table) AppendOwnersHash(dst []string, h uint64, n int) []string {
 // one common zone. Stored tables were balanced by that rule, and opening them verifies
 // it.
 func newTableZoning(nodes []Node) zones.Rule {
-	return zones.New(len(nodes), func(i int) string { return nodes[i].Zone }, false)
+	return zones.New(len(nodes), func(i int) string { return nodes[i].Zone }, zones.Together)
 }
 
-// problem describes for the solver how t, whose nodes are set, follows before.
+// problem describes to the solver the change from the table before to t, which has its nodes but
+// no cells yet.
 func (t *Table) problem(before *Table) assign.Problem {
 	renamed := make([]int32, before.Len())
 	for i, n := range before.rest.nodes {

@@ -15,7 +15,7 @@ import (
 // every partition in every pass. That release computed the checksum.
 func TestPruningChangesNoTable(t *testing.T) {
 	testkit.NotUnderRace(t)
-	images := xxhash.New()
+	encodings := xxhash.New()
 	for seed := range uint64(60) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		zones, heaviest := 1+r.IntN(6), 1+r.IntN(4)
@@ -30,9 +30,9 @@ func TestPruningChangesNoTable(t *testing.T) {
 		for _, next := range [][]Node{nodes, nodes[1:], moved, moved[2:]} {
 			table, err = table.Rebalance(next)
 			require.NoError(t, err)
-			_, err = table.WriteTo(images)
+			_, err = table.WriteTo(encodings)
 			require.NoError(t, err)
 		}
 	}
-	require.Equal(t, "ac88668d1531b227", fmt.Sprintf("%016x", images.Sum64()))
+	require.Equal(t, "ac88668d1531b227", fmt.Sprintf("%016x", encodings.Sum64()))
 }

@@ -25,8 +25,8 @@ func buildBalanced(c config, nodes []Node, counts []int) (*Ring, error) {
 	eps := uint64(c.tolerance * 0x1p64)
 	p := placement{c: &c, nodes: nodes}
 	var best []int
-	var least imbalance
-	for round, found := 0, 0; round < balanceRounds && round-found <= patientRounds; round++ {
+	var minImbalance imbalance
+	for round, bestRound := 0, 0; round < balanceRounds && round-bestRound <= patientRounds; round++ {
 		total := 0
 		for _, n := range counts {
 			total += n
@@ -38,8 +38,10 @@ func buildBalanced(c config, nodes []Node, counts []int) (*Ring, error) {
 			return nil, err
 		}
 		now := adjust(counts, p.share, fair, eps)
-		if round == 0 || now.less(least) {
-			best, least, found = p.counts, now, round
+		if round == 0 || now.less(minImbalance) {
+			best = p.counts
+			minImbalance = now
+			bestRound = round
 		}
 		if now.outside == 0 {
 			break

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/distkit/distkit/internal/hash64"
 	"github.com/distkit/distkit/internal/testkit"
@@ -231,4 +232,57 @@ func TestToleranceMovesSingleTokens(t *testing.T) {
 			}
 		}
 	}
+}
+
+// Threat: weights that cannot be balanced. They must not keep the decoder busy, nor
+// prevent balancing the other nodes.
+func TestToleranceThatCannotBeReached(t *testing.T) {
+	nodes := ring.Nodes(names(20)...)
+	nodes[3].Weight = 1e-12
+	nodes[7].Weight = 1e-300
+	r := mustNew(t, nodes, ring.WithTolerance(0.05))
+	for i, s := range sharesOf(r) {
+		if w := r.Node(i).Weight; w == 1 {
+			assert.InEpsilon(t, 1./18, s, 0.051, r.Node(i).ID)
+		} else {
+			assert.Less(t, s, 1e-3, "one token")
+		}
+	}
+	one := mustNew(t, ring.Nodes("a"), ring.WithTolerance(0.01))
+	assert.Equal(t, 1.0, one.Share("a", 1))
+	lopsided := mustNew(t, []ring.Node{{ID: "a", Weight: 1e-200}, {ID: "b", Weight: 1}}, ring.WithTolerance(0.01))
+	assert.Greater(t, lopsided.Share("b", 1), 0.99)
+}
+
+// Threat: a small encoding with a tolerance that no ring can reach. If each round placed all tokens
+// again, it would take twenty times as long as without a tolerance.
+func TestUnreachableToleranceTakesLittleLonger(t *testing.T) {
+	testkit.NotUnderRace(t)
+	measure := func(opts ...ring.Option) time.Duration {
+		encoded := marshal(t, mustNew(t, ring.Nodes(names(300)...), append(opts, ring.WithVirtualNodes(2000))...))
+		least := time.Duration(math.MaxInt64)
+		for range 5 {
+			start := time.Now()
+			require.NoError(t, new(ring.Ring).UnmarshalBinary(encoded))
+			least = min(least, time.Since(start))
+		}
+		return least
+	}
+	require.Less(t, measure(ring.WithTolerance(1e-12)), 6*measure())
+}
+
+// Threat: IDs chosen so that each round of WithTolerance needs many more tokens. The limit for all
+// rounds together is twice that for a ring.
+func TestRoundsOfToleranceAreBounded(t *testing.T) {
+	defer ring.DecodeFewTokens()()
+	var payload [][]byte
+	for _, id := range slices.Sorted(slices.Values(colliding(100))) {
+		payload = append(payload, node(id, "", 1))
+	}
+	encoded := craft(0, []uint64{300, math.Float64bits(0.01), 0, 100}, payload...)
+	var err error
+	used := testkit.AllocatedBytes(func() { err = new(ring.Ring).UnmarshalBinary(encoded) })
+	require.ErrorIs(t, err, ring.ErrIncompatible)
+	require.ErrorContains(t, err, "the search for a tolerance of 0.01 places more than 237568 tokens for 100 nodes")
+	require.Less(t, used, uint64(32<<20))
 }

@@ -12,20 +12,24 @@ import (
 type visit struct {
 	m     *Maglev
 	h     uint64
-	jumps int    // how many are left
-	entry uint64 // the current one
+	jumps int    // jumps that remain before it takes the entries in order
+	entry uint64 // index of the current entry
 }
 
 func (m *Maglev) visit(h uint64) visit {
 	return visit{m, h, 4 * len(m.nodes), hash64.Reduce(h, uint64(len(m.table)))}
 }
 
+// next moves to the next entry.
 func (v *visit) next() {
 	if v.jumps > 0 {
 		v.jumps--
 		v.h += golden
 		v.entry = jumpTo(v.h, uint64(len(v.m.table)))
-	} else if v.entry++; v.entry == uint64(len(v.m.table)) {
+		return
+	}
+	v.entry++
+	if v.entry == uint64(len(v.m.table)) {
 		v.entry = 0
 	}
 }
@@ -42,7 +46,7 @@ type rareEntries struct {
 // newRareEntries returns nil if every zone is found soon. It also returns nil if there are
 // many zones, because then nearly every list is full before it needs a certain one.
 func newRareEntries(z *zones.Rule, table []uint16) *rareEntries {
-	if z.Of == nil || z.Count > mostRareZones {
+	if z.Of == nil || z.Count > maxRareZones {
 		return nil
 	}
 	counts := make([]int, z.Count)
@@ -64,21 +68,27 @@ func newRareEntries(z *zones.Rule, table []uint16) *rareEntries {
 	return r
 }
 
-// nextRare does the same as next until it reaches an entry that is marked as rare. It keeps
-// everything in registers.
+// nextRare has the effect of calling next until it reaches an entry that is marked as rare. It
+// works on local variables, which the compiler keeps in registers.
 func (v *visit) nextRare() {
-	marked, size, h := v.m.rare.bits, uint64(len(v.m.table)), v.h
+	marked := v.m.rare.bits
+	size := uint64(len(v.m.table))
+	h := v.h
 	for jumps := v.jumps; jumps > 0; jumps-- {
 		h += golden
 		if entry := jumpTo(h, size); marked[entry>>6]>>(entry&63)&1 != 0 {
-			v.h, v.jumps, v.entry = h, jumps-1, entry
+			v.h = h
+			v.jumps = jumps - 1
+			v.entry = entry
 			return
 		}
 	}
 	if v.jumps > 0 {
-		v.jumps, v.entry = 0, jumpTo(h, size)
+		v.jumps = 0
+		v.entry = jumpTo(h, size)
 	}
-	for v.next(); marked[v.entry>>6]>>(v.entry&63)&1 == 0; {
+	v.next()
+	for marked[v.entry>>6]>>(v.entry&63)&1 == 0 {
 		v.next()
 	}
 }

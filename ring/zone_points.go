@@ -10,26 +10,26 @@ import (
 // a node of a small zone would have to walk past nearly all tokens of the others.
 type zonePoints struct {
 	points [][]uint32 // by zone: the positions of its points, ascending
-	sizes  []int      // by zone: its nodes
+	sizes  []int      // by zone: its number of nodes
 }
 
 const (
 	// A zone with more than 1/commonZone of all tokens is found soon by walking.
 	commonZone = 16
-	// mostRareZones limits the time of a lookup, which examines every zone for each
+	// maxRareZones limits the time of a lookup, which examines every zone for each
 	// node.
-	mostRareZones = 64
+	maxRareZones = 64
 )
 
-// patient returns how many tokens the walk for a list of n nodes may pass before it
+// walkLimit returns how many tokens the walk for a list of n nodes may pass before it
 // searches by zone.
-func patient(n int) int { return 8 + 4*n }
+func walkLimit(n int) int { return 8 + 4*n }
 
 // newZonePoints returns nil if walking finds every zone soon. It also returns nil if
 // there are many zones, because then nearly every list is full before it needs a
 // certain zone.
 func newZonePoints(z *zones.Rule, tokens []uint64) *zonePoints {
-	if z.Of == nil || z.Count > mostRareZones {
+	if z.Of == nil || z.Count > maxRareZones {
 		return nil
 	}
 	counts := make([]int, z.Count)
@@ -55,10 +55,11 @@ func newZonePoints(z *zones.Rule, tokens []uint64) *zonePoints {
 
 // cursor points to the next node of a zone that is not in the list yet.
 type cursor struct {
-	at, left int // the position among the zone's points, and how many of them remain
-	taken    int // nodes of the zone in the list
-	node     int // the next node
-	steps    int // the distance to its token, in tokens from the beginning of the list
+	at    int // position among the zone's points
+	left  int // how many of the zone's points have not been passed
+	taken int // nodes of the zone in the list
+	node  int // the next node
+	steps int // the distance to its token, in tokens from the beginning of the list
 }
 
 // fillByZone fills list with the nodes that a walk from point begin would find. In each
@@ -68,14 +69,14 @@ func (r *Ring) fillByZone(list []int, begin int) {
 	for i := range list {
 		list[i] = -1
 	}
-	var room [mostRareZones]cursor
+	var room [maxRareZones]cursor
 	cursors := room[:r.zones.Count]
 	for zone, points := range r.rare.points {
 		cursors[zone] = cursor{at: r.after(points, begin), left: len(points)}
 		r.next(&cursors[zone], zone, list, begin)
 	}
 	var few [narrow]int
-	fill := few[:0] // by rank k: how many places from levels[k] on are known to be taken
+	fill := few[:0] // by rank k: how many places from Levels[k] on are known to be taken
 	for range list {
 		best, place := -1, 0
 		for zone := range cursors {
@@ -125,7 +126,8 @@ func (r *Ring) after(points []uint32, begin int) int {
 
 // next moves c to the next node of its zone that is not in list.
 func (r *Ring) next(c *cursor, zone int, list []int, begin int) {
-	points, tokens := r.rare.points[zone], r.idx.tokens()
+	points := r.rare.points[zone]
+	tokens := r.idx.tokens()
 	for ; c.left > 0; c.left-- {
 		if c.at == len(points) {
 			c.at = 0

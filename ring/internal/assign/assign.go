@@ -1,5 +1,8 @@
 // Package assign places the replicas of partitions on nodes: exact shares under the zone rule,
 // with the fewest moves, by minimum-cost flow.
+//
+// Apart from pruning, it is tested through package ring, by table_test.go, table_twin_test.go and
+// table_golden_test.go.
 package assign
 
 import (
@@ -14,7 +17,7 @@ import (
 // moves.
 type assignment struct {
 	zones  *zones.Rule
-	byZone [][]int32    // nodes
+	byZone [][]int32    // by zone: its nodes
 	spans  []zones.Span // by zone
 	copies int
 	size   int     // the number of partitions
@@ -23,9 +26,11 @@ type assignment struct {
 	width  int
 	*flow
 
-	heads, counts []int   // scratch, by place in a row: the first place of the same zone, and the number of places of that zone
-	parts         []int   // scratch: partitions that are worth entering
-	places        [][]int // scratch, by zone: places that are worth entering
+	// These slices are scratch memory for relax.
+	heads  []int   // by place in a row: the first place of the same zone
+	counts []int   // by place in a row: the number of places of that zone, if this is the first one
+	parts  []int   // partitions that are worth entering
+	places [][]int // by zone: places that are worth entering
 
 	// An offer is a vertex through which a node can enter a partition. Each node keeps the
 	// first offer with the lowest label, or -1 if it has none.
@@ -88,7 +93,8 @@ func newAssignment(p Problem) *assignment {
 		heads: make([]int, p.Copies), counts: make([]int, p.Copies),
 		viaPart: make([]int, nodes), viaPlace: make([]int, nodes),
 	}
-	a.byZone, a.places = make([][]int32, len(a.spans)), make([][]int, len(a.spans))
+	a.byZone = make([][]int32, len(a.spans))
+	a.places = make([][]int, len(a.spans))
 	for i := range nodes {
 		zone := p.Zones.Zone(i)
 		a.byZone[zone] = append(a.byZone[zone], int32(i))
@@ -100,8 +106,10 @@ func newAssignment(p Problem) *assignment {
 
 func (a *assignment) partitions() int { return a.size }
 
+// row returns the nodes that hold partition p now.
 func (a *assignment) row(p int) []int32 { return a.rows[p*a.copies : (p+1)*a.copies] }
 
+// held returns the nodes that held partition p in the previous table.
 func (a *assignment) held(p int) []int32 { return a.before[p*a.width : (p+1)*a.width] }
 
 // The graph of [flow] has two kinds of vertices after the hub: first one for each

@@ -26,7 +26,8 @@ func (u *urn) set(i, lots int) {
 // one lot.
 func (u *urn) draw(h uint64) int {
 	hi, _ := bits.Mul64(h, uint64(u.sum))
-	left, i := int(hi), 0
+	left := int(hi)
+	i := 0
 	for step := 1 << bits.Len(uint(len(u.lots))); step > 0; step >>= 1 {
 		if next := i + step; next < len(u.tree) && u.tree[next] <= left {
 			i = next

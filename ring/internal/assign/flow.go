@@ -18,7 +18,7 @@ type flow struct {
 	quotas []Quota
 	dist   []int64 // by vertex: the cost of the cheapest known path to it, from anywhere
 	from   []int32 // by vertex: the previous vertex on that path, or -1
-	seen   []int32 // scratch, by vertex
+	seen   []int32 // by vertex: the marks of the walks in cancel
 }
 
 // task defines the problem that a flow solves: which nodes may replace each other in a
@@ -71,7 +71,8 @@ func (f *flow) improve() bool {
 	f.unlabel(0, f.hub()+1)
 	f.task.restart()
 	for {
-		hub, rest := f.relaxHub(), f.task.relax()
+		hub := f.relaxHub()
+		rest := f.task.relax()
 		if !hub && !rest {
 			return false
 		}
@@ -84,7 +85,8 @@ func (f *flow) improve() bool {
 // unlabel resets the labels of n vertices, beginning with first.
 func (f *flow) unlabel(first, n int) {
 	for v := first; v < first+n; v++ {
-		f.dist[v], f.from[v] = 0, -1
+		f.dist[v] = 0
+		f.from[v] = -1
 	}
 }
 
@@ -92,7 +94,8 @@ func (f *flow) unlabel(first, n int) {
 // whether it did.
 func (f *flow) shorten(u, v int, cost int64) bool {
 	if d := f.dist[u] + cost; d < f.dist[v] {
-		f.dist[v], f.from[v] = d, int32(u)
+		f.dist[v] = d
+		f.from[v] = int32(u)
 		return true
 	}
 	return false
@@ -173,19 +176,23 @@ func (f *flow) trace(v int32) *cycle {
 		v = f.from[v]
 	}
 	// Walk backwards from a node until the same node comes again.
+
 	in, p := v, -1
 	for u := f.from[v]; ; u = f.from[u] {
 		switch {
 		case int(u) > f.hub():
 			p = f.task.partitionOf(int(u))
 		case int(u) == f.hub():
-			c.less, c.more = int(in), int(f.from[u])
-			in, p = u, -1
+			c.less = int(in)
+			c.more = int(f.from[u])
+			in = u
+			p = -1
 		default:
 			if p >= 0 {
 				c.swaps = append(c.swaps, swap{p, int(u), int(in), f.task.costs(p, int(u), int(in))})
 			}
-			in, p = u, -1
+			in = u
+			p = -1
 		}
 		if u == v {
 			break

@@ -14,12 +14,14 @@ import (
 // all other nodes, which share its work when it fails.
 type filler struct {
 	*assignment
-	lack, room *urn // by node: replicas missing up to the lower quota, and from there to the upper one
-	spare      int  // nodes of a partition beyond the low ends of all zones' spans
-	state      uint64
-	rest       []int32 // scratch
+	lack  *urn    // by node: the replicas that it lacks to reach its lower quota
+	room  *urn    // by node: the further replicas that it may take, up to its upper quota
+	spare int     // nodes of a partition beyond the low ends of all zones' spans
+	state uint64  // state of the random number generator
+	rest  []int32 // scratch memory: a row without the node that leaves it
 }
 
+// fill makes the first assignment.
 func (a *assignment) fill(seed uint64) {
 	f := &filler{assignment: a, lack: newUrn(len(a.loads)), room: newUrn(len(a.loads)), spare: a.copies, state: seed}
 	for _, s := range a.spans {
@@ -44,7 +46,8 @@ func (a *assignment) fill(seed uint64) {
 // the same partitions from always moving first.
 func (f *filler) tour(visit func(p int)) {
 	last := f.partitions() - 1
-	at, step := int(f.random()>>33), int(f.random()>>33)|1
+	at := int(f.random() >> 33)
+	step := int(f.random()>>33) | 1
 	for range f.partitions() {
 		visit(at & last)
 		at = at&last + step
@@ -59,7 +62,8 @@ func (f *filler) random() uint64 {
 // count adds by to the load of a node.
 func (f *filler) count(node, by int) {
 	f.loads[node] += by
-	load, q := f.loads[node], f.quotas[node]
+	load := f.loads[node]
+	q := f.quotas[node]
 	f.lack.set(node, max(0, q.Low-load))
 	f.room.set(node, max(0, q.High-max(load, q.Low)))
 }
@@ -67,7 +71,8 @@ func (f *filler) count(node, by int) {
 // keep fills the row of p with the nodes that held p before, if they still exist and
 // the zone rule allows them. The free places follow.
 func (f *filler) keep(p int) {
-	row, n := f.row(p), 0
+	row := f.row(p)
+	n := 0
 	for k := range row {
 		row[k] = -1
 	}
@@ -82,7 +87,9 @@ func (f *filler) keep(p int) {
 
 // takes reports whether row, which does not contain node, may take it.
 func (f *filler) takes(row []int32, node int) bool {
-	zone, count, spare := f.zones.Zone(node), 0, f.spare
+	zone := f.zones.Zone(node)
+	count := 0
+	spare := f.spare
 	for k, i := range row {
 		z := f.zones.Zone(int(i))
 		if z == zone {
@@ -118,12 +125,15 @@ func (f *filler) relieve(tooMany func(load int, q Quota) int, to *urn) {
 	}
 }
 
+// relieveOne moves one replica of p away from its most overloaded node, and reports whether it did.
 func (f *filler) relieveOne(p int, tooMany func(load int, q Quota) int, to *urn) bool {
 	row := f.row(p)
-	over, most := -1, 0
+	over := -1
+	maxOver := 0
 	for k, i := range row {
-		if i >= 0 && tooMany(f.loads[i], f.quotas[i]) > most {
-			over, most = k, tooMany(f.loads[i], f.quotas[i])
+		if i >= 0 && tooMany(f.loads[i], f.quotas[i]) > maxOver {
+			over = k
+			maxOver = tooMany(f.loads[i], f.quotas[i])
 		}
 	}
 	if over < 0 {

@@ -11,6 +11,7 @@ type leaders struct {
 	*flow
 }
 
+// lead returns the owner of each partition.
 func (a *assignment) lead() []int32 {
 	n := len(a.loads)
 	quotas := make([]Quota, n)
@@ -20,8 +21,8 @@ func (a *assignment) lead() []int32 {
 	l := &leaders{of: a, owners: make([]int32, a.partitions())}
 	l.flow = newFlow(l, make([]int, n), quotas, a.partitions())
 	l.begin()
-	l.settle(false)
-	l.settle(true)
+	l.settle(newOwners)
+	l.settle(keptOwners)
 	l.minimize()
 	return l.owners
 }
@@ -90,9 +91,15 @@ func (l *leaders) begin() {
 	}
 }
 
+// The partitions that one call of settle considers. A partition with a new owner can be passed
+// on at no cost, so these go first.
+const (
+	newOwners  = false
+	keptOwners = true
+)
+
 // settle passes partitions from owners that have too many to nodes that lack some, as
-// long as there are any. With kept == false it passes only partitions whose owner is
-// new anyway, otherwise only the others.
+// long as there are any. kept is newOwners or keptOwners.
 func (l *leaders) settle(kept bool) {
 	for passed := true; passed; {
 		passed = false
@@ -117,7 +124,8 @@ func (l *leaders) settle(kept bool) {
 // nodes that hold the partition. A changed owner costs as much as a move.
 func (l *leaders) relax() (shorter bool) {
 	for p, owner := range l.owners {
-		part, was := l.hub()+1+p, l.was(p)
+		part := l.hub() + 1 + p
+		was := l.was(p)
 		cost := int64(0)
 		if owner == was {
 			cost = 1

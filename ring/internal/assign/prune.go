@@ -35,7 +35,7 @@ func (a *assignment) preparePruning() {
 	}
 }
 
-// noteRow records how the nodes of p differ from those before.
+// noteRow records how the nodes of p differ from the nodes that held it before.
 func (a *assignment) noteRow(p int) {
 	row, held := a.row(p), a.held(p)
 	a.gained.set(p, slices.ContainsFunc(row, func(i int32) bool { return !slices.Contains(held, i) }))
@@ -93,8 +93,9 @@ func (a *assignment) visit(p int) {
 // updateLimits sets the limit of each zone to the worst offer among the nodes that could
 // replace one of its nodes.
 func (a *assignment) updateLimits() {
-	// These are the worst offers of the two zones that need a replica of another zone most.
-	worst, second, worstZone := int64(math.MinInt64), int64(math.MinInt64), -1
+	// worst and second are the worst offers of the two zones that most need a replica of another zone.
+	worst, second := int64(math.MinInt64), int64(math.MinInt64)
+	worstZone := -1
 	for zone, s := range a.spans {
 		a.limits[zone] = a.worstOffer(zone, a.viaPlace)
 		offer := int64(math.MinInt64)
@@ -105,7 +106,8 @@ func (a *assignment) updateLimits() {
 		}
 		second = max(second, min(worst, offer))
 		if offer > worst {
-			worst, worstZone = offer, zone
+			worst = offer
+			worstZone = zone
 		}
 	}
 	a.slack = 0

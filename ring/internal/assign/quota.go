@@ -35,7 +35,8 @@ func Quotas(weights []float64, z *zones.Rule, spans []zones.Span, partitions, co
 	var all []bend
 	held := 0
 	for rest := classes; len(rest) > 0; {
-		zone, n := rest[0].zone, 1
+		zone := rest[0].zone
+		n := 1
 		for n < len(rest) && rest[n].zone == zone {
 			n++
 		}
@@ -44,9 +45,10 @@ func Quotas(weights []float64, z *zones.Rule, spans []zones.Span, partitions, co
 			own = c.appendBends(own, new(big.Rat), c.end(full))
 		}
 		s := spans[zone]
-		low[zone], high[zone] = levelOf(0, own, s.Low*partitions), levelOf(0, own, s.High*partitions)
+		low[zone] = levelOf(0, own, s.Low*partitions)
+		high[zone] = levelOf(0, own, s.High*partitions)
 		for _, c := range rest[:n] {
-			all = c.appendBends(all, low[zone], least(high[zone], c.end(full)))
+			all = c.appendBends(all, low[zone], minRat(high[zone], c.end(full)))
 		}
 		held += s.Low * partitions
 		rest = rest[n:]
@@ -54,8 +56,8 @@ func Quotas(weights []float64, z *zones.Rule, spans []zones.Span, partitions, co
 	level := levelOf(held, all, copies*partitions)
 	q := make([]Quota, len(weights))
 	for _, c := range classes {
-		own := least(most(level, low[c.zone]), high[c.zone])
-		share := least(new(big.Rat).Mul(c.weight, own), full)
+		own := minRat(maxRat(level, low[c.zone]), high[c.zone])
+		share := minRat(new(big.Rat).Mul(c.weight, own), full)
 		down, rest := new(big.Int).QuoRem(share.Num(), share.Denom(), new(big.Int))
 		each := Quota{int(down.Int64()), int(down.Int64()) + rest.Sign()}
 		for _, i := range c.members {
@@ -65,6 +67,7 @@ func Quotas(weights []float64, z *zones.Rule, spans []zones.Span, partitions, co
 	return q
 }
 
+// classify groups the nodes into classes, sorted by zone.
 func classify(weights []float64, z *zones.Rule) []class {
 	order := make([]int, len(weights))
 	for i := range order {
@@ -121,14 +124,14 @@ func levelOf(start int, bends []bend, target int) *big.Rat {
 	return level
 }
 
-func least(a, b *big.Rat) *big.Rat {
+func minRat(a, b *big.Rat) *big.Rat {
 	if a.Cmp(b) <= 0 {
 		return a
 	}
 	return b
 }
 
-func most(a, b *big.Rat) *big.Rat {
+func maxRat(a, b *big.Rat) *big.Rat {
 	if a.Cmp(b) >= 0 {
 		return a
 	}

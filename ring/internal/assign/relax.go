@@ -39,7 +39,8 @@ const minBatch = 64
 func (a *assignment) survey(p int) {
 	row := a.row(p)
 	for k, i := range row {
-		head, zone := 0, a.zones.Zone(int(i))
+		head := 0
+		zone := a.zones.Zone(int(i))
 		for a.zones.Zone(int(row[head])) != zone {
 			head++
 		}
@@ -52,7 +53,8 @@ func (a *assignment) survey(p int) {
 // leave shortens paths along the arcs of nodes that leave partition p, and along the
 // arcs between its zones. If the node held the partition before, leaving costs a move.
 func (a *assignment) leave(p int) (shorter bool) {
-	row, part := a.row(p), a.part(p)
+	row := a.row(p)
+	part := a.part(p)
 	for k, i := range row {
 		cost := int64(0)
 		if slices.Contains(a.held(p), i) {
@@ -169,7 +171,8 @@ func (a *assignment) enterPlaces() {
 		for _, i := range a.byZone[zone] {
 			from := best
 			if slices.Contains(row, i) {
-				if from = a.lowest(places, i); from < 0 {
+				from = a.lowest(places, i)
+				if from < 0 {
 					continue
 				}
 			}

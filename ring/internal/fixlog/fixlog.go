@@ -25,7 +25,8 @@ func NegLog2(u uint64) uint64 {
 	q, _ = bits.Mul64(d, 1<<63-q)
 	q, _ = bits.Mul64(d, q)
 	q, _ = bits.Mul64(d-q, log2e)
-	whole, part := uint64(zeros+1)<<57, logTable[i]+q
+	whole := uint64(zeros+1) << 57
+	part := logTable[i] + q
 	if part >= whole {
 		return 1
 	}

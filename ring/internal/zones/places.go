@@ -97,7 +97,8 @@ func (p *Places) Wanted(n int) (zones uint64) {
 // Offer assigns a place to node and returns it, or returns -1 if node has one already.
 // Offer nodes in the order without zones.
 func (p *Places) Offer(node int) int {
-	word, bit := &p.seen[node>>6], uint64(1)<<(node&63)
+	word := &p.seen[node>>6]
+	bit := uint64(1) << (node & 63)
 	if *word&bit != 0 {
 		return -1
 	}

@@ -16,14 +16,23 @@ package zones
 // hold nearly all keys. If each were in a zone of its own, the last one of them would.
 type Rule struct {
 	Of     []uint16 // by node: its zone; nil if the rule changes nothing
-	Levels []int
-	Named  int // number of zones; in Of it stands for nodes without a zone
-	Count  int // number of different values in Of
+	Levels []int    // by rank k: the number of nodes with a lower rank
+	Named  int      // number of named zones; in Of, this number stands for "no zone"
+	Count  int      // number of different values in Of
 }
 
-// New numbers the zones in order of appearance. If free is true, nodes without a zone may get
-// any place. Otherwise they are in a zone whose name is empty.
-func New(nodes int, zoneOf func(node int) string, free bool) Rule {
+// Unzoned says how a Rule treats nodes without a zone.
+type Unzoned int
+
+const (
+	// Anywhere lets them take any place.
+	Anywhere Unzoned = iota
+	// Together puts them into one zone, whose name is empty.
+	Together
+)
+
+// New returns the rule for that many nodes. It numbers the zones in order of appearance.
+func New(nodes int, zoneOf func(node int) string, unzoned Unzoned) Rule {
 	single := true
 	for i := range nodes {
 		single = single && zoneOf(i) == zoneOf(0)
@@ -36,7 +45,7 @@ func New(nodes int, zoneOf func(node int) string, free bool) Rule {
 	var sizes, ranks []int // ranks[k] is the number of nodes with rank k
 	for i := range nodes {
 		name := zoneOf(i)
-		if free && name == "" {
+		if unzoned == Anywhere && name == "" {
 			continue
 		}
 		zone, ok := numbers[name]
@@ -56,9 +65,10 @@ func New(nodes int, zoneOf func(node int) string, free bool) Rule {
 	if len(sizes) == 1 || len(ranks) == 1 {
 		return Rule{} // one zone has all nodes that have any, or each has its own
 	}
-	z.Named, z.Count = len(sizes), len(sizes)
+	z.Named = len(sizes)
+	z.Count = len(sizes)
 	for i := range nodes {
-		if free && zoneOf(i) == "" {
+		if unzoned == Anywhere && zoneOf(i) == "" {
 			z.Of[i] = uint16(z.Named)
 			z.Count = z.Named + 1
 		}

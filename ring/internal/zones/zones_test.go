@@ -1,0 +1,54 @@
+package zones
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+)
+
+// ruleOf returns the rule for nodes whose zones are the letters of layout. A dash is no zone.
+func ruleOf(layout string, unzoned Unzoned) Rule {
+	return New(len(layout), func(node int) string { return strings.Trim(layout[node:node+1], "-") }, unzoned)
+}
+
+// Each case offers the nodes 0, 1, 2 and so on, and shows the preference list that results.
+func TestOrderOfNodes(t *testing.T) {
+	for _, c := range []struct {
+		layout  string
+		unzoned Unzoned
+		want    []int
+	}{
+		{"aaa", Anywhere, []int{0, 1, 2}},
+		{"aabb", Anywhere, []int{0, 2, 1, 3}},
+		{"aaabc", Anywhere, []int{0, 3, 4, 1, 2}},
+		{"--aab", Anywhere, []int{0, 1, 2, 3, 4}},
+		{"--aab", Together, []int{0, 2, 4, 1, 3}},
+	} {
+		rule := ruleOf(c.layout, c.unzoned)
+		places := rule.Places(len(c.layout))
+		list := make([]int, len(c.layout))
+		for node := range list {
+			list[places.Offer(node)] = node
+		}
+		assert.Equal(t, c.want, list, c.layout)
+		assert.Equal(t, -1, places.Offer(0), "a node gets one place")
+		places.Release()
+
+		if rule.Of != nil {
+			short := slices.Repeat([]int{-1}, 3)
+			for node := range list {
+				rule.Offer(short, node)
+			}
+			assert.Equal(t, c.want[:3], short, "a short list of %s begins alike", c.layout)
+		}
+	}
+}
+
+func TestSpans(t *testing.T) {
+	rule := ruleOf("aaabbbc", Together)
+	assert.Equal(t, []Span{{0, 1}, {0, 1}, {0, 1}}, rule.Spans(2))
+	assert.Equal(t, []Span{{1, 1}, {1, 1}, {1, 1}}, rule.Spans(3))
+	assert.Equal(t, []Span{{1, 2}, {1, 2}, {1, 1}}, rule.Spans(4))
+}
