@@ -35,14 +35,14 @@ type Causal[M any] struct {
 
 	checks invariants.Sampler
 
-	id    string
-	limit int
+	id         string
+	maxPending int
 
 	mu      sync.Mutex
-	clock   Clock                // delivered messages of each member
+	clock   Clock                // by member: the number of its messages that were delivered
 	waiting map[Dot][]message[M] // waiting messages, by a missing message that they wait for
 	held    map[Dot]bool         // dots of the messages in waiting
-	counts  map[string]uint64    // the counters of clock while messages wait, or nil
+	counts  map[string]uint64    // clock as a map, for quick look-ups while messages wait; otherwise nil
 }
 
 // message is a message that waits. Its dot is (from, stamp.Get(from)).
@@ -50,7 +50,7 @@ type message[M any] struct {
 	dot   Dot
 	stamp Clock
 	next  int // offset of the first entry in stamp that may count a missing message
-	m     M
+	m     M   // the caller's message
 }
 
 // NewCausal returns a Causal for the member with this id. The id must have 1 to 1024 bytes, and
@@ -65,7 +65,7 @@ func NewCausal[M any](id string, maxPending int) (*Causal[M], error) {
 	case maxPending < 1:
 		return nil, fmt.Errorf("vclock: number of messages that may wait is %d, want at least 1", maxPending)
 	}
-	return &Causal[M]{id: id, limit: maxPending, waiting: make(map[Dot][]message[M]), held: make(map[Dot]bool)}, nil
+	return &Causal[M]{id: id, maxPending: maxPending, waiting: make(map[Dot][]message[M]), held: make(map[Dot]bool)}, nil
 }
 
 // Send returns the stamp of a new message of this member.
@@ -110,8 +110,8 @@ func (c *Causal[M]) Receive(from string, stamp Clock, m M) ([]M, error) {
 		}
 		return released, nil
 	}
-	if len(c.held) >= c.limit {
-		return nil, fmt.Errorf("%w: message %d of %s would have to wait, and %d wait already", ErrFull, dot.N, brief(from), c.limit)
+	if len(c.held) >= c.maxPending {
+		return nil, fmt.Errorf("%w: message %d of %s would have to wait, and %d wait already", ErrFull, dot.N, brief(from), c.maxPending)
 	}
 	c.hold(message[M]{dot: dot, stamp: stamp, m: m})
 	if invariants.Enabled && c.checks.Due(len(c.held)) {
@@ -187,7 +187,8 @@ func (c *Causal[M]) deliver(dot Dot, m M) []M {
 	if len(c.waiting) == 0 {
 		return []M{m}
 	}
-	out, done := []M{m}, []Dot{dot}
+	out := []M{m}
+	done := []Dot{dot}
 	for len(done) > 0 {
 		woken := c.waiting[done[0]]
 		delete(c.waiting, done[0])
@@ -198,7 +199,8 @@ func (c *Causal[M]) deliver(dot Dot, m M) []M {
 			}
 			delete(c.held, w.dot)
 			c.count(w.dot.ID)
-			out, done = append(out, w.m), append(done, w.dot)
+			out = append(out, w.m)
+			done = append(done, w.dot)
 		}
 	}
 	return out
@@ -224,7 +226,8 @@ func (c *Causal[M]) CatchUp(delivered Clock) []M {
 	defer c.mu.Unlock()
 	c.clock = c.clock.Merge(delivered)
 	waiting := c.waiting
-	c.waiting, c.held = make(map[Dot][]message[M]), make(map[Dot]bool)
+	c.waiting = make(map[Dot][]message[M])
+	c.held = make(map[Dot]bool)
 	c.counts = nil
 	var out []M
 	for _, missing := range slices.SortedFunc(maps.Keys(waiting), compareDots) {

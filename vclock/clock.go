@@ -35,9 +35,9 @@ type Clock struct{ enc string }
 
 // Limits of what can be encoded and decoded.
 const (
-	maxID      = 1024    // bytes
-	maxCounter = 1 << 62 // leaves enough ticks to every receiver of the counter
-	maxClock   = 64 << 10
+	maxID      = 1024     // bytes of an id
+	maxCounter = 1 << 62  // leaves enough ticks to every receiver of the counter
+	maxClock   = 64 << 10 // bytes of all entries
 )
 
 // Make returns the clock with the given counters, in any order. It ignores dots with N = 0. It

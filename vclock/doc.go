@@ -30,5 +30,6 @@
 // contexts, or call [Siblings.Knows] before each write. Decoders accept only canonical encodings,
 // and counters up to 2^62.
 //
-// docs/vclock.md has recipes, and docs/formats.md the binary, text and JSON forms.
+// Recipes are in https://github.com/distkit/distkit/blob/main/docs/vclock.md, and the binary, text
+// and JSON forms in https://github.com/distkit/distkit/blob/main/docs/formats.md.
 package vclock

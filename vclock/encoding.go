@@ -8,7 +8,7 @@ import (
 	"github.com/distkit/distkit/internal/hash64"
 )
 
-var clockFormat = codec.Compact{Package: "vclock", Value: "clock", Version: 1, Most: maxClock}
+var clockFormat = codec.Compact{Package: "vclock", Value: "clock", Version: 1, MaxSize: maxClock}
 
 // AppendBinary appends the binary form of the clock to dst: five bytes and the entries, as
 // docs/formats.md describes. Equal clocks have equal bytes. If a decoder would refuse the clock,
@@ -69,10 +69,11 @@ func (c Clock) fits() error {
 	if len(c.enc) <= maxID && !mayHoldHuge(c.enc) {
 		return nil
 	}
-	return c.misfit()
+	return c.checkLimits()
 }
 
-func (c Clock) misfit() error {
+// checkLimits is the slow path of fits, which examines every entry.
+func (c Clock) checkLimits() error {
 	if len(c.enc) > maxClock {
 		return fmt.Errorf("vclock: clock has %d bytes, want at most %d", len(c.enc), maxClock)
 	}

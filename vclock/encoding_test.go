@@ -29,8 +29,8 @@ var (
 	_ json.Unmarshaler           = (*vclock.Clock)(nil)
 )
 
-// image returns the binary form of any entries, valid or not, with a correct checksum.
-func image(entries string) []byte {
+// encoding returns the binary form of any entries, valid or not, with a correct checksum.
+func encoded(entries string) []byte {
 	b := binary.LittleEndian.AppendUint32([]byte{1}, uint32(xxhash.Sum64String(entries)))
 	return append(b, entries...)
 }
@@ -41,7 +41,7 @@ func TestRoundTrip(t *testing.T) {
 		c := randomTwin(rng).clock(t)
 		bin, err := c.MarshalBinary()
 		require.NoError(t, err)
-		require.Equal(t, image(c.Enc()), bin)
+		require.Equal(t, encoded(c.Enc()), bin)
 		var d vclock.Clock
 		require.NoError(t, d.UnmarshalBinary(bin))
 		require.Equal(t, c, d)
@@ -74,15 +74,15 @@ func TestAppendKeepsPrefix(t *testing.T) {
 	c := twin{"a": 1}.clock(t)
 	b, err := c.AppendBinary([]byte("x"))
 	require.NoError(t, err)
-	require.Equal(t, "x"+string(image("\x01a\x01")), string(b))
+	require.Equal(t, "x"+string(encoded("\x01a\x01")), string(b))
 	b, err = c.AppendText([]byte("x"))
 	require.NoError(t, err)
 	text, _ := c.MarshalText()
 	require.Equal(t, "x"+string(text), string(b))
 }
 
-// Every release reads these images and writes the same bytes.
-func TestFrozenImages(t *testing.T) {
+// Every release reads these encodings and writes the same bytes.
+func TestFrozenEncodings(t *testing.T) {
 	for name, c := range map[string]vclock.Clock{
 		"empty":    {},
 		"two":      twin{"a": 1, "b": 2}.clock(t),
@@ -123,7 +123,7 @@ func TestFormatExample(t *testing.T) {
 	bin, err := twin{"a": 1, "b": 2}.clock(t).MarshalBinary()
 	require.NoError(t, err)
 	require.Equal(t, "01 74 e3 34 3b 01 61 01 01 62 02", fmt.Sprintf("% x", bin))
-	require.Equal(t, hex.EncodeToString(image("\x01a\x01\x01b\x02")), hex.EncodeToString(bin))
+	require.Equal(t, hex.EncodeToString(encoded("\x01a\x01\x01b\x02")), hex.EncodeToString(bin))
 }
 
 func TestJSONForms(t *testing.T) {

@@ -14,7 +14,7 @@ func FuzzUnmarshalBinary(f *testing.F) {
 		f.Add([]byte(entries))
 	}
 	f.Fuzz(func(t *testing.T, entries []byte) {
-		data := image(string(entries)) // the fuzzer would not guess a checksum
+		data := encoded(string(entries)) // the fuzzer would not guess a checksum
 		var c vclock.Clock
 		if err := c.UnmarshalBinary(data); err != nil {
 			require.ErrorIs(t, err, vclock.ErrCorrupt)
@@ -78,7 +78,7 @@ func FuzzDecodeSiblings(f *testing.F) {
 		f.Add([]byte(body))
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
-		data := siblingsImage(string(body))
+		data := siblingsEncoding(string(body))
 		s, err := vclock.DecodeSiblings(data, decodeString)
 		if err != nil {
 			require.ErrorIs(t, err, vclock.ErrCorrupt)

@@ -8,12 +8,14 @@ import (
 // checkInvariants checks that c is encoded canonically: ids ascend, no counter is 0, and all
 // numbers are in their shortest form.
 func (c Clock) checkInvariants() error {
-	last, size := "", 0
+	last := ""
+	size := 0
 	for id, n := range c.All() {
 		if size > 0 && id <= last || n == 0 {
 			return fmt.Errorf("counter %d of %s follows that of %s", n, brief(id), brief(last))
 		}
-		last, size = id, size+entryLen(id, n)
+		last = id
+		size = size + entryLen(id, n)
 	}
 	if size != len(c.enc) {
 		return fmt.Errorf("clock of %d bytes, want %d", len(c.enc), size)
@@ -21,8 +23,8 @@ func (c Clock) checkInvariants() error {
 	return nil
 }
 
-// checkInvariants checks that the values are in order, and that those of each id are the newest
-// ones that the context counts, without a gap.
+// checkInvariants checks that the values are in order, and that the values of each id are the
+// newest ones that the context counts, without a gap.
 func (s Siblings[T]) checkInvariants() error {
 	for i, v := range s.live {
 		newest := i == 0 || s.live[i-1].dot.ID != v.dot.ID
@@ -43,8 +45,8 @@ func (s Siblings[T]) checkInvariants() error {
 // checkInvariants checks that every waiting message waits for one that has not been delivered.
 // The caller holds the lock.
 func (c *Causal[M]) checkInvariants() error {
-	if len(c.held) > c.limit {
-		return fmt.Errorf("%d messages wait, want at most %d", len(c.held), c.limit)
+	if len(c.held) > c.maxPending {
+		return fmt.Errorf("%d messages wait, want at most %d", len(c.held), c.maxPending)
 	}
 	waiting := 0
 	for missing, messages := range c.waiting {

@@ -42,12 +42,18 @@ func TestCausalInvariantsFindDamage(t *testing.T) {
 	}
 	for want, damage := range map[string]func(c *Causal[int]){
 		"2 messages wait, but 3 are held": func(c *Causal[int]) { c.held[Dot{"x", 9}] = true },
-		"is not held or was delivered":    func(c *Causal[int]) { delete(c.held, Dot{"b", 3}); c.held[Dot{"x", 9}] = true },
+		"is not held or was delivered": func(c *Causal[int]) {
+			delete(c.held, Dot{"b", 3})
+			c.held[Dot{"x", 9}] = true
+		},
 		"which was delivered or need not": func(c *Causal[int]) { c.clock = c.clock.Tick("b").Tick("b") },
 		"which its stamp does not name": func(c *Causal[int]) {
 			c.waiting[Dot{"x", 1}], c.waiting = c.waiting[Dot{"b", 2}], map[Dot][]message[int]{{"x", 1}: c.waiting[Dot{"b", 2}]}
 		},
-		"3 messages wait, want at most 1": func(c *Causal[int]) { c.limit = 1; c.held[Dot{"x", 9}] = true },
+		"3 messages wait, want at most 1": func(c *Causal[int]) {
+			c.limit = 1
+			c.held[Dot{"x", 9}] = true
+		},
 	} {
 		t.Run(want, func(t *testing.T) {
 			c, err := NewCausal[int]("a", 10)

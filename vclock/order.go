@@ -44,7 +44,8 @@ func (c Clock) Compare(o Clock) Ordering {
 		order |= compare(na, nb)
 		if beginAlike(a, b, i, j) {
 			run, n := alike(a[i:], b[j:], nil, Equal)
-			order, i, j = order|run, i+n, j+n
+			order |= run
+			i, j = i+n, j+n
 		}
 	}
 	return Concurrent
@@ -76,8 +77,8 @@ func (c Clock) Merge(o Clock) Clock { return c.bound(o, Before) }
 // allocates nothing.
 func (c Clock) Meet(o Clock) Clock { return c.bound(o, After) }
 
-// bound returns c with the entry of o in place of each one whose relation to it is replaced: Before
-// for the join, After for the meet.
+// bound merges c and o entry by entry. It takes the entry of o if the entry of c has the relation
+// replaced to it: Before for Merge, and After for Meet.
 func (c Clock) bound(o Clock, replaced Ordering) Clock {
 	if c.enc == o.enc {
 		return c
@@ -115,7 +116,10 @@ func splice(out []byte, a, b string, replaced Ordering) (order Ordering, size in
 	for i < len(a) && j < len(b) {
 		if beginAlike(a, b, i, j) {
 			run, n := alike(a[i:], b[j:], out[min(size, len(out)):], replaced)
-			if order, size, i, j = order|run, size+n, i+n, j+n; i == len(a) || j == len(b) {
+			order |= run
+			size += n
+			i, j = i+n, j+n
+			if i == len(a) || j == len(b) {
 				break
 			}
 		}

@@ -28,7 +28,7 @@ import (
 // the same Siblings make the same dot twice (see [NewActor]). Operations take time in proportion
 // to the size of the context and the number of values.
 type Siblings[T any] struct {
-	seen Clock
+	seen Clock        // the context
 	live []version[T] // ascending by id, newest first; never modified
 }
 
@@ -161,7 +161,8 @@ func (s Siblings[T]) Without(ids ...string) Siblings[T] {
 // both have, and those that one has and whose writes the other does not know. It is commutative,
 // associative and idempotent. If o contains nothing new, Merge returns s.
 func (s Siblings[T]) Merge(o Siblings[T]) Siblings[T] {
-	known, there := cursor{enc: o.seen.enc}, o.live
+	known := cursor{enc: o.seen.enc}
+	there := o.live // the versions of o that are not before the current one of s
 	mine := filter(s.live, func(d Dot) bool {
 		if d.N > known.seek(d.ID) {
 			return true
@@ -272,9 +273,11 @@ func interleave[T any](a, b []version[T]) []version[T] {
 	all := make([]version[T], 0, len(a)+len(b))
 	for len(a) > 0 && len(b) > 0 {
 		if before(a[0].dot, b[0].dot) {
-			all, a = append(all, a[0]), a[1:]
+			all = append(all, a[0])
+			a = a[1:]
 		} else {
-			all, b = append(all, b[0]), b[1:]
+			all = append(all, b[0])
+			b = b[1:]
 		}
 	}
 	return append(append(all, a...), b...)

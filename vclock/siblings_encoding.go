@@ -8,7 +8,7 @@ import (
 	"github.com/distkit/distkit/internal/codec"
 )
 
-var siblingsFormat = codec.Compact{Package: "vclock", Value: "siblings", Version: 0, Most: math.MaxInt - codec.CompactHeader}
+var siblingsFormat = codec.Compact{Package: "vclock", Value: "siblings", Version: 0, MaxSize: math.MaxInt - codec.CompactHeader}
 
 // AppendSiblings appends the encoding of s to dst. It calls enc to append the encoding of each
 // value to a slice. Equal siblings with equal values have equal bytes. If enc fails or the

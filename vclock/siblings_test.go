@@ -213,7 +213,10 @@ func TestSiblingsAreImmutable(t *testing.T) {
 	s.Put(vclock.Clock{}, "a", "5")
 	s.Put(s.Context(), "c", "6")
 	s.Discard(s.Context())
-	s.Reconcile("b", func(vs []string) string { vs[0] = "gone"; return "7" })
+	s.Reconcile("b", func(vs []string) string {
+		vs[0] = "gone"
+		return "7"
+	})
 	other, _ := s.Put(s.Context(), "z", "8")
 	s.Merge(other)
 	require.Equal(t, before, drawing(s))
@@ -275,4 +278,20 @@ func TestSiblingsPrintNoControlCharacters(t *testing.T) {
 	var s vclock.Siblings[string]
 	s, _ = s.Put(vclock.Clock{}, "a", "caf\u00e9\x1b[2J\n\u202e")
 	require.Equal(t, `{"a":1} [caf\u00e9\x1b[2J\n\u202e]`, strings.ReplaceAll(s.String(), "\u00e9", `\u00e9`))
+}
+
+// A client invents a context that claims future writes. If the server reduces it to what it
+// knows, it does no harm.
+func TestPoisonedContext(t *testing.T) {
+	var s vclock.Siblings[string]
+	s, _ = s.Put(vclock.Clock{}, "victim", "old")
+	poison := twin{"victim": 1 << 62, "stranger": 9}.clock(t)
+	clean, dot := s.Put(poison.Meet(s.Context()), "victim", "new")
+	require.Equal(t, vclock.Dot{ID: "victim", N: 2}, dot)
+	require.Equal(t, "{victim,2,[new]}", drawing(clean))
+
+	// If the server does not reduce the context, encoding the siblings returns an error.
+	dirty, _ := s.Put(poison, "victim", "new")
+	_, err := vclock.AppendSiblings(nil, dirty, appendString)
+	require.ErrorContains(t, err, "want at most 2^62")
 }

@@ -59,8 +59,11 @@ func find(s, id string) (mid int, ok bool) {
 	if len(id) == 0 || len(id) >= 0x80 {
 		return findRare(s, id)
 	}
-	t, want := textOf(s), len(id)
-	last, tail, long := uint64(id[want-1]), uint64(0), want >= 8
+	t := textOf(s)
+	want := len(id)
+	last := uint64(id[want-1])
+	tail := uint64(0)
+	long := want >= 8
 	if long {
 		tail = wordAt(textOf(id), want-8)
 	}
@@ -155,12 +158,13 @@ func beginAlike(a, b string, i, j int) bool {
 	return i+8 < len(a) && j+8 < len(b) && byteAt(ta, i) >= 7 && wordAt(ta, i) == wordAt(tb, j)
 }
 
-// alike returns the relation and the size of the leading entries in which a and b differ only by the
-// values of their counters, as the clocks of one system usually do. It stops at what only step can
-// read: an id of less than 7 or more than 127 bytes, or a counter of more than 8.
+// alike is the fast path for the usual case, in which two clocks have the same ids. It reads the
+// leading entries that differ only in the values of their counters, and returns their relation and
+// their size in bytes. It stops at an entry that only step can read: one with an id of less than 7 or
+// more than 127 bytes, or with a counter of more than 8 bytes.
 //
-// It writes the result of [Clock.bound] for these entries to out, unless that is empty. If replaced
-// is Equal, only the relation is wanted, and alike returns once that is Concurrent.
+// It writes the result of [Clock.bound] for these entries to out, unless out is empty. If replaced
+// is Equal, only the relation is wanted, and alike returns once the relation is Concurrent.
 //
 // It is much faster than a loop over step, because it calls nothing and decodes no counters.
 func alike(a, b string, out []byte, replaced Ordering) (order Ordering, i int) {
@@ -184,7 +188,8 @@ func alike(a, b string, out []byte, replaced Ordering) (order Ordering, i int) {
 		var x, y uint64
 		for {
 			last++
-			if x, y = wordAt(ta, last), wordAt(tb, last); int64(x&y) >= 0 {
+			x, y = wordAt(ta, last), wordAt(tb, last)
+			if int64(x&y) >= 0 {
 				break
 			}
 		}

@@ -41,9 +41,9 @@ type Clock struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
-	last   atomic.Uint64
+	last   atomic.Uint64 // the last Timestamp that was issued
 	source func() time.Time
-	drift  uint64 // microseconds
+	drift  uint64 // the maximum drift, in microseconds
 	jumps  jumps
 
 	system  bool // whether the source is time.Now
@@ -87,7 +87,10 @@ func WithMaxJump(d time.Duration) Option {
 // several times cheaper if the source only returns a time that a ticker updates, but its
 // timestamps then lag by up to a tick.
 func WithSource(now func() time.Time) Option {
-	return func(c *config) { c.source, c.system = now, false }
+	return func(c *config) {
+		c.source = now
+		c.system = false
+	}
 }
 
 // WithFloor makes all timestamps larger than t. After a restart, pass the last value of Last that
@@ -114,7 +117,8 @@ func New(opts ...Option) (*Clock, error) {
 		cfg.jump = max(cfg.drift, minJump)
 	}
 	c := &Clock{source: cfg.source, drift: uint64(cfg.drift.Microseconds())}
-	c.jumps.start, c.jumps.most = time.Now(), cfg.jump
+	c.jumps.start = time.Now()
+	c.jumps.maxJump = cfg.jump
 	c.system = cfg.system
 	c.reading.taken.Store(-int64(readEvery))
 	c.last.Store(uint64(cfg.floor))
@@ -175,16 +179,19 @@ func (c *Clock) ObserveAt(now time.Time, r Timestamp) (Timestamp, error) {
 	return c.observe(now, now.Sub(c.jumps.start), r)
 }
 
+// observe does the same as ObserveAt. passed is the time since New on the monotonic clock.
 func (c *Clock) observe(at time.Time, passed time.Duration, r Timestamp) (Timestamp, error) {
 	followed, jumped := c.jumps.follow(at, passed)
-	wall, theirs := micros(followed), uint64(r>>logicalBits)
+	wall := micros(followed)
+	theirs := uint64(r >> logicalBits)
 	drift := time.Duration(c.drift) * time.Microsecond
 	switch {
 	case !jumped:
 	case theirs > wall+c.drift && r.Time().Sub(at).Abs() <= drift:
 		// The clock of the peer agrees with the source, so the source was corrected.
 		c.jumps.accept(int64(at.Sub(c.jumps.start.Round(0)) - passed))
-		wall, jumped = micros(at), false
+		wall = micros(at)
+		jumped = false
 	case r&holding != holding && r.Time().Sub(followed).Abs() <= drift:
 		c.jumps.contradict(passed)
 	}

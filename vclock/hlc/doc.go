@@ -18,5 +18,6 @@
 // [Clock.Observe] refuses it if it is further ahead than the maximum drift, and changes nothing.
 // Within that limit a peer can still advance the time.
 //
-// A Clock is safe for concurrent use and takes no lock. docs/formats.md describes the encodings.
+// A Clock is safe for concurrent use and takes no lock. The encodings are described in
+// https://github.com/distkit/distkit/blob/main/docs/formats.md.
 package hlc

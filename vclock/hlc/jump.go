@@ -35,12 +35,12 @@ func markOf(jumped bool) uint64 {
 // monotonic clock of the process, which nobody can set. jumps stores the difference of the two
 // clocks that the Clock follows.
 type jumps struct {
-	start time.Time     // has a reading of both clocks
-	most  time.Duration // a larger difference is a jump; if it is 0, the clock follows every jump
-	step  atomic.Int64  // difference of the two clocks since start that the Clock follows
-	since atomic.Int64  // monotonic time at which the current jump was detected, or 0
-	seen  atomic.Int64  // readings during the current jump
-	ahead atomic.Int64  // how far the wall clock is ahead during a jump
+	start   time.Time     // has a reading of both clocks
+	maxJump time.Duration // a larger difference is a jump; if it is 0, the clock follows every jump
+	step    atomic.Int64  // difference of the two clocks since start that the Clock follows
+	since   atomic.Int64  // monotonic time at which the current jump was detected, or 0
+	seen    atomic.Int64  // readings during the current jump
+	ahead   atomic.Int64  // how far the wall clock is ahead during a jump
 }
 
 // follow returns the time to use when the source returns now. passed is the time since start by
@@ -48,12 +48,12 @@ type jumps struct {
 func (j *jumps) follow(now time.Time, passed time.Duration) (t time.Time, jumped bool) {
 	step := int64(now.Sub(j.start.Round(0)) - passed)
 	// The difference is exactly 0 for a source without a monotonic clock.
-	if j.most == 0 || step == 0 {
+	if j.maxJump == 0 || step == 0 {
 		return now, false
 	}
 	ahead := time.Duration(step - j.step.Load())
-	if ahead <= j.most {
-		if ahead.Abs() > j.most/4 { // follow small corrections before they add up to a jump
+	if ahead <= j.maxJump {
+		if ahead.Abs() > j.maxJump/4 { // follow small corrections before they add up to a jump
 			j.accept(step)
 		} else if j.since.Load() != 0 {
 			j.end()
@@ -71,11 +71,11 @@ func (j *jumps) follow(now time.Time, passed time.Duration) (t time.Time, jumped
 	return now.Add(-ahead), true
 }
 
-// none reports whether follow returns now and changes nothing.
+// none reports whether there is no jump to detect or to end, so that follow would change nothing.
 func (j *jumps) none(now time.Time, passed time.Duration) bool {
 	step := int64(now.Sub(j.start.Round(0)) - passed)
 	ahead := time.Duration(step - j.step.Load())
-	return j.most == 0 || step == 0 || ahead.Abs() <= j.most/4 && j.since.Load() == 0
+	return j.maxJump == 0 || step == 0 || ahead.Abs() <= j.maxJump/4 && j.since.Load() == 0
 }
 
 // accept makes the clock follow the present time of its source.

@@ -9,9 +9,9 @@ const (
 	// readEvery is the time after which Now and Observe read the wall clock again.
 	readEvery = 100 * time.Microsecond
 
-	// readMost is the longest time that a reading of both clocks may take. After a longer one, for
+	// maxReadTime is the longest time that a reading of both clocks may take. After a longer one, for
 	// example because the scheduler interrupted it, the difference of the clocks is not exact.
-	readMost = 10 * time.Microsecond
+	maxReadTime = 10 * time.Microsecond
 )
 
 // reading is the last reading of both clocks of the system. Until it is too old, the wall time is
@@ -44,7 +44,7 @@ func (c *Clock) read() (wall uint64, now time.Time, ok bool) {
 // leaves out a reading that may be part of a jump, because only follow can decide about it.
 func (c *Clock) keep(now time.Time, began, ended time.Duration) {
 	wall := micros(now)
-	if ended-began > readMost || wall == 0 || wall == maxMicros || !c.jumps.none(now, ended) {
+	if ended-began > maxReadTime || wall == 0 || wall == maxMicros || !c.jumps.none(now, ended) {
 		return
 	}
 	c.reading.ahead.Store(now.UnixNano() - int64(ended))

@@ -24,5 +24,6 @@
 // The decoder does not recurse, accepts trees of up to 64 levels, and refuses everything that is
 // not canonical. It turns 64 KiB of bit code into at most 2 MB. The checksum detects damage but not
 // forgery. Somebody who can invent stamps can own the parts of others, or claim events that have
-// not happened. So authenticate the stamps that you join. docs/formats.md describes the encoding.
+// not happened. So authenticate the stamps that you join. The encoding is described in
+// https://github.com/distkit/distkit/blob/main/docs/formats.md.
 package itc

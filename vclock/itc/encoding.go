@@ -9,10 +9,10 @@ import (
 
 const (
 	maxCounter = 1 << 62
-	maxBits    = 64 << 10 // bytes of bit code
+	maxBits    = 64 << 10 // the longest bit code, in bytes
 )
 
-var stampFormat = codec.Compact{Package: "itc", Value: "stamp", Version: 0, Most: maxBits}
+var stampFormat = codec.Compact{Package: "itc", Value: "stamp", Version: 0, MaxSize: maxBits}
 
 // AppendBinary appends the encoding of the stamp to dst: five bytes and the bit code of the
 // paper, as docs/formats.md describes. Equal stamps have equal bytes. If a decoder would
@@ -28,11 +28,11 @@ func (s Stamp) AppendBinary(dst []byte) ([]byte, error) {
 		}
 	}
 	encodeEvent(&w, ls, 0, 0)
-	image := w.out[len(dst):]
-	if size := len(image) - codec.CompactHeader; size > maxBits {
+	encoded := w.out[len(dst):]
+	if size := len(encoded) - codec.CompactHeader; size > maxBits {
 		return dst, fmt.Errorf("itc: stamp has %d bytes, want at most %d", size, maxBits)
 	}
-	stampFormat.SetSum(image)
+	stampFormat.SetSum(encoded)
 	return w.out, nil
 }
 
@@ -132,9 +132,9 @@ func encodeEvent(w *bitWriter, ls []leaf, depth int, base uint64) {
 		return
 	}
 	left, right := split(ls, depth)
-	least := least(ls)
-	hasLeft := left[0] != leaf{depth + 1, least}
-	hasRight := right[0] != leaf{depth + 1, least}
+	common := minEvents(ls)
+	hasLeft := left[0] != leaf{depth + 1, common}
+	hasRight := right[0] != leaf{depth + 1, common}
 	var sides uint64 // which halves follow: 0 right, 1 left, 2 both
 	switch {
 	case !hasLeft:
@@ -145,7 +145,7 @@ func encodeEvent(w *bitWriter, ls []leaf, depth int, base uint64) {
 		sides = 2
 	}
 	w.bits(0, 1)
-	if least == base {
+	if common == base {
 		w.bits(sides, 2)
 	} else {
 		w.bits(3, 2)
@@ -155,13 +155,13 @@ func encodeEvent(w *bitWriter, ls []leaf, depth int, base uint64) {
 			w.bits(sides, 2)
 		}
 		w.bits(1, 1)
-		w.number(least - base)
+		w.number(common - base)
 	}
 	if hasLeft {
-		encodeEvent(w, left, depth+1, least)
+		encodeEvent(w, left, depth+1, common)
 	}
 	if hasRight {
-		encodeEvent(w, right, depth+1, least)
+		encodeEvent(w, right, depth+1, common)
 	}
 }
 
@@ -196,7 +196,8 @@ func decodeID(r *bitReader) (string, error) {
 		case 2:
 			p = left
 		default:
-			p, later[k] = left, right
+			p = left
+			later[k] = right
 			k++
 		}
 	}
@@ -228,7 +229,8 @@ func decodeEvent(r *bitReader) (string, error) {
 			}
 			half := later{part{t.start, t.depth + 1}, t.base + n, sides == 0}
 			todo[k+1] = half
-			half.start, half.leaf = t.start+t.half(), sides == 1
+			half.start = t.start + t.half()
+			half.leaf = sides == 1
 			todo[k] = half
 			k += 2
 			continue
@@ -251,7 +253,8 @@ func decodeEvent(r *bitReader) (string, error) {
 // eventNode reads which halves of a tree follow, and the number that they have in common. sides
 // is 0 for the right half, 1 for the left half and 2 for both.
 func eventNode(r *bitReader) (sides, n uint64) {
-	if sides = r.bits(2); sides < 3 {
+	sides = r.bits(2)
+	if sides < 3 {
 		return sides, 0
 	}
 	if r.bits(1) == 1 {

@@ -22,7 +22,9 @@ const nothing = "\x00\x00"
 
 // leafAt reads the leaf at s[i:] and returns the start of the next one in end.
 func leafAt(s string, i int) (depth int, n uint64, end int) {
-	depth, n, end = int(s[i]), uint64(s[i+1]), i+2
+	depth = int(s[i])
+	n = uint64(s[i+1])
+	end = i + 2
 	if n < 0x80 {
 		return depth, n, end
 	}
@@ -37,6 +39,7 @@ func leafAt(s string, i int) (depth int, n uint64, end int) {
 	}
 }
 
+// leavesOf returns the leaves of an event string, which are never empty.
 func leavesOf(event string) string {
 	if event == "" {
 		return nothing
@@ -44,6 +47,7 @@ func leavesOf(event string) string {
 	return event
 }
 
+// eventOf is the reverse of leavesOf.
 func eventOf(leaves []byte) string {
 	if string(leaves) == nothing {
 		return ""
@@ -55,7 +59,7 @@ func eventOf(leaves []byte) string {
 // last leaf is the other half and has the same number, appendLeaf joins them.
 func appendLeaf(b []byte, p part, n uint64) []byte {
 	for p.isRight() {
-		i := len(b) - 1 // the last byte of the leaf before, and back to its first
+		i := len(b) - 1 // starts at the last byte of the previous leaf, and moves back to its first
 		for b[i-1] >= 0x80 {
 			i--
 		}
@@ -66,13 +70,14 @@ func appendLeaf(b []byte, p part, n uint64) []byte {
 		if before, _ := binary.Uvarint(b[i+1:]); before != n {
 			break
 		}
-		b, p = b[:i], p.parent()
+		b = b[:i]
+		p = p.parent()
 	}
 	b = append(b, byte(p.depth))
 	return binary.AppendUvarint(b, n)
 }
 
-// relate reports whether any number of a is less than that of b, and whether any is larger.
+// relate reports whether a has a smaller number than b at any point, and whether it has a larger one.
 func relate(a, b string) (less, more bool) {
 	if a == b {
 		return false, false
@@ -115,6 +120,7 @@ func join(a, b string) string {
 	pa, pb := part{0, da}, part{0, db}
 	for {
 		// One interval contains the other, because both come from halving.
+
 		p, la, lb := pa, pa.last(), pb.last()
 		if pb.depth > pa.depth {
 			p = pb
@@ -147,11 +153,11 @@ func writeEvent(b *strings.Builder, ls []leaf, depth int, base uint64) {
 		return
 	}
 	left, right := split(ls, depth)
-	least := least(ls)
-	b.WriteString("(" + strconv.FormatUint(least-base, 10) + ", ")
-	writeEvent(b, left, depth+1, least)
+	common := minEvents(ls)
+	b.WriteString("(" + strconv.FormatUint(common-base, 10) + ", ")
+	writeEvent(b, left, depth+1, common)
 	b.WriteString(", ")
-	writeEvent(b, right, depth+1, least)
+	writeEvent(b, right, depth+1, common)
 	b.WriteByte(')')
 }
 
@@ -173,7 +179,8 @@ func parse(event string) (ls []leaf) {
 
 // split divides the leaves of an interval, which must be more than one, into those of its halves.
 func split(ls []leaf, depth int) (left, right []leaf) {
-	n, filled := 0, uint64(0) // filled part of the left half, as a fraction of 2^64
+	n := 0
+	filled := uint64(0) // filled part of the left half, as a fraction of 2^64
 	for n == 0 || filled != 0 {
 		filled += 1 << (maxDepth - (ls[n].depth - depth - 1))
 		n++
@@ -181,7 +188,8 @@ func split(ls []leaf, depth int) (left, right []leaf) {
 	return ls[:n], ls[n:]
 }
 
-func least(ls []leaf) uint64 {
+// minEvents returns the smallest number among the leaves.
+func minEvents(ls []leaf) uint64 {
 	n := ls[0].n
 	for _, l := range ls {
 		n = min(n, l.n)

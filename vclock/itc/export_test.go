@@ -99,5 +99,5 @@ func (v slowView) raise(event string, n uint64) string {
 }
 
 func (v slowView) view() view {
-	return view{part: v.part, from: v.from, to: v.to, cover: v.cover, most: v.most}
+	return view{part: v.part, from: v.from, to: v.to, cover: v.cover, high: v.most}
 }

@@ -18,7 +18,7 @@ func happen(id, event string) string {
 	if f.owned == (part{}) {
 		raises = append(raises, f.settle(f.meet(), 0))
 	} else {
-		_, raises = f.fill(part{}, raises, false)
+		_, raises = f.fill(part{}, raises, lowUnneeded)
 	}
 	if f.raised {
 		return raiseAll(f.event, raises)
@@ -29,14 +29,15 @@ func happen(id, event string) string {
 // filler walks through the owned parts and the leaves together, because both are in ascending
 // order. So it reads each of them once.
 type filler struct {
-	id, event string // id without the parts that were read
-	owned     part   // next owned part
-	more      bool   // whether there is one
-	leaf      part   // current leaf, its number, and its position in event
-	n         uint64
-	from, to  int
-	raised    bool // whether any part is raised
-	best      view // the part where the tree grows least
+	id       string // the owned parts that nextPart has not read yet
+	event    string // all leaves
+	owned    part   // the next owned part
+	more     bool   // set by nextPart while owned is valid
+	leaf     part   // the current leaf
+	n        uint64 // the number of the current leaf
+	from, to int    // the position of the current leaf in event
+	raised   bool   // set by settle when it raises a part
+	best     view   // the owned part in which the tree grows least
 }
 
 // raise is a part that gets the number n instead of the leaves in [from, to). It is empty if the
@@ -52,13 +53,14 @@ type view struct {
 	part
 	from, to int    // position of these leaves
 	cover    part   // first of these leaves
-	most     uint64 // largest number
+	high     uint64 // largest number
 }
 
 func (f *filler) nextPart() {
 	f.more = f.id != ""
 	if f.more {
-		f.owned, f.id = partAt(f.id, 0), f.id[partBytes:]
+		f.owned = partAt(f.id, 0)
+		f.id = f.id[partBytes:]
 	}
 }
 
@@ -73,65 +75,76 @@ func (f *filler) nextLeaf() {
 	f.leaf.depth, f.n, f.to = leafAt(f.event, f.from)
 }
 
-// read reads the leaves up to the one that ends at last.
-func (f *filler) read(last uint64) (most, least uint64) {
-	most, least = f.n, f.n
-	event, end, to := f.event, f.leaf.last(), f.to
+// read reads the leaves up to the one that ends at last, and returns their largest and smallest number.
+func (f *filler) read(last uint64) (high, low uint64) {
+	high, low = f.n, f.n
+	event := f.event
+	end := f.leaf.last()
+	to := f.to
 	for end != last {
 		var depth int
 		var n uint64
 		depth, n, to = leafAt(event, to)
 		end += 1 << (maxDepth - depth)
-		most, least = max(most, n), min(least, n)
+		high = max(high, n)
+		low = min(low, n)
 	}
-	f.to, f.leaf = to, part{end, maxDepth} // only its end matters
+	f.to = to
+	f.leaf = part{end, maxDepth} // only its end matters
 	f.nextLeaf()
-	return most, least
+	return high, low
 }
+
+// Whether the caller of fill needs the smallest number of the interval.
+const (
+	lowNeeded   = true
+	lowUnneeded = false
+)
 
 // fill finds out which owned parts of an interval are raised, and appends them to raises in
 // ascending order. The interval is not owned completely, and the current leaf is its first one.
-// least is the smallest number in the interval after that. If it is not needed, fill reads no
+// low is the smallest number in the interval after that. If low is not needed, fill reads no
 // leaves after the last owned part.
-func (f *filler) fill(in part, raises []raise, needed bool) (least uint64, _ []raise) {
+func (f *filler) fill(in part, raises []raise, needed bool) (low uint64, _ []raise) {
 	last := in.last()
 	if !f.more && !needed {
 		return 0, raises
 	}
 	if !f.more || f.owned.start > last {
-		_, least = f.read(last)
-		return least, raises
+		_, low = f.read(last)
+		return low, raises
 	}
 	if f.leaf.depth == in.depth {
 		for f.more && f.owned.start <= last {
-			f.consider(view{part: f.owned, from: f.from, to: f.to, cover: f.leaf, most: f.n})
+			f.consider(view{part: f.owned, from: f.from, to: f.to, cover: f.leaf, high: f.n})
 			f.nextPart()
 		}
-		least = f.n
+		low = f.n
 		f.nextLeaf()
-		return least, raises
+		return low, raises
 	}
 	// A half that is owned gets at least the smallest number of the other half.
 	left, right := part{in.start, in.depth + 1}, part{in.start + in.half(), in.depth + 1}
 	if f.owned == left {
-		v, i := f.meet(), len(raises)
-		least, raises = f.fill(right, append(raises, raise{}), true)
-		raises[i] = f.settle(v, least)
-		return least, raises
+		v := f.meet()
+		i := len(raises)
+		low, raises = f.fill(right, append(raises, raise{}), lowNeeded)
+		raises[i] = f.settle(v, low)
+		return low, raises
 	}
-	least, raises = f.fill(left, raises, needed)
+	low, raises = f.fill(left, raises, needed)
 	if f.more && f.owned == right {
-		return least, append(raises, f.settle(f.meet(), least))
+		return low, append(raises, f.settle(f.meet(), low))
 	}
 	other, raises := f.fill(right, raises, needed)
-	return min(least, other), raises
+	return min(low, other), raises
 }
 
 // meet reads the next owned part, which has one leaf or more, and its leaves.
 func (f *filler) meet() view {
 	v := view{part: f.owned, from: f.from, cover: f.leaf}
 	f.nextPart()
-	v.most, _ = f.read(v.last())
+	v.high, _ = f.read(v.last())
 	v.to = f.from
 	return v
 }
@@ -139,7 +152,7 @@ func (f *filler) meet() view {
 // settle decides whether a part is raised. beside is the smallest number in the other half of
 // its parent, or 0 for the whole interval.
 func (f *filler) settle(v view, beside uint64) raise {
-	if n := max(v.most, beside); v.cover.depth > v.depth || n > v.most {
+	if n := max(v.high, beside); v.cover.depth > v.depth || n > v.high {
 		f.raised = true
 		return raise{v.part, n, v.from, v.to}
 	}
@@ -147,6 +160,7 @@ func (f *filler) settle(v view, beside uint64) raise {
 	return raise{}
 }
 
+// consider makes v the place to grow if it is the cheapest so far.
 func (f *filler) consider(v view) {
 	if f.best.to == 0 || v.cheaper(f.best) {
 		f.best = v
@@ -157,11 +171,12 @@ func (f *filler) consider(v view) {
 func raiseAll(event string, raises []raise) string {
 	var small [256]byte
 	out := small[:0]
-	next, i := uint64(0), 0 // the first leaf that is not in out: its start and its position
+	next, i := uint64(0), 0 // the start of the first leaf that is not in out, and its position in event
 	for _, r := range raises {
 		if r.to > 0 {
 			out = appendLeaf(appendLeaves(out, next, event[i:r.from]), r.part, r.n)
-			next, i = r.last()+1, r.to
+			next = r.last() + 1
+			i = r.to
 		}
 	}
 	return string(appendLeaves(out, next, event[i:]))
@@ -171,11 +186,14 @@ func raiseAll(event string, raises []raise) string {
 func appendLeaves(out []byte, start uint64, leaves string) []byte {
 	for i := 0; i < len(leaves); {
 		depth, n, end := leafAt(leaves, i)
-		p, before := part{start, depth}, len(out)
-		if out = appendLeaf(out, p, n); len(out) > before {
+		p := part{start, depth}
+		before := len(out)
+		out = appendLeaf(out, p, n)
+		if len(out) > before {
 			return append(out, leaves[end:]...) // no more halves to join
 		}
-		i, start = end, p.last()+1
+		i = end
+		start = p.last() + 1
 	}
 	return out
 }
@@ -203,14 +221,14 @@ func (v view) grow(event string) string {
 	for depth := v.cover.depth + 1; depth <= v.depth; depth++ {
 		if v.start&(1<<(maxDepth-depth)) != 0 {
 			out = append(out, byte(depth))
-			out = binary.AppendUvarint(out, v.most)
+			out = binary.AppendUvarint(out, v.high)
 		}
 	}
 	out = append(out, byte(v.depth))
-	out = binary.AppendUvarint(out, v.most+1)
+	out = binary.AppendUvarint(out, v.high+1)
 	for _, depth := range right[:k] {
 		out = append(out, byte(depth))
-		out = binary.AppendUvarint(out, v.most)
+		out = binary.AppendUvarint(out, v.high)
 	}
 	return string(append(out, event[v.to:]...))
 }

@@ -22,6 +22,7 @@ type part struct {
 
 const partBytes = 9
 
+// whole is the id that owns all of [0, 1).
 const whole = "\x00\x00\x00\x00\x00\x00\x00\x00\x00"
 
 // last returns the last point of the interval. The end of the whole interval would not fit into
@@ -50,7 +51,8 @@ func appendPart(b []byte, p part) []byte {
 		if left.depth != p.depth || left.last()+1 != p.start {
 			break
 		}
-		b, p = b[:len(b)-partBytes], p.parent()
+		b = b[:len(b)-partBytes]
+		p = p.parent()
 	}
 	b = binary.BigEndian.AppendUint64(b, p.start)
 	return append(b, byte(p.depth))
@@ -65,14 +67,17 @@ func sum(a, b string) (string, error) {
 		return a, nil
 	}
 	out := make([]byte, 0, len(a)+len(b))
-	next, taken := uint64(0), false // least allowed start of the next interval, and whether the interval is used up
+	next := uint64(0) // the first point after the intervals in out
+	taken := false    // whether out reaches the end of the whole interval, where next wraps to 0
 	for i, j := 0, 0; i < len(a) || j < len(b); {
 		var p part
 		// Fractions are big-endian, so strings sort as their starts do.
 		if j == len(b) || i < len(a) && a[i:i+partBytes] < b[j:j+partBytes] {
-			p, i = partAt(a, i), i+partBytes
+			p = partAt(a, i)
+			i = i + partBytes
 		} else {
-			p, j = partAt(b, j), j+partBytes
+			p = partAt(b, j)
+			j = j + partBytes
 		}
 		if taken || p.start < next {
 			return "", ErrOverlap

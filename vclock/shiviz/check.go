@@ -48,7 +48,8 @@ func check(all []Event) (int, error) {
 		})
 		clocks := make([]vclock.Clock, len(events))
 		for n, i := range events {
-			rank[i], clocks[n] = n, all[i].Clock
+			rank[i] = n
+			clocks[n] = all[i].Clock
 		}
 		hosts[host] = clocks
 	}

@@ -24,5 +24,6 @@
 //
 // A log from an untrusted source may claim anything. Check finds what is impossible, but not what
 // is untrue. Parse limits the length of lines and the size of clocks; ParseExecutions holds the
-// whole log in memory. docs/formats.md describes the log.
+// whole log in memory. The log is described in
+// https://github.com/distkit/distkit/blob/main/docs/formats.md.
 package shiviz

@@ -24,6 +24,7 @@ func appendName(b []byte, id string) []byte {
 	return b
 }
 
+// plainRune reports whether a name may contain r without an escape. size is its length in the name.
 func plainRune(r rune, size int) bool {
 	switch r {
 	case '%', '"', '\\':

@@ -34,8 +34,8 @@ type Entry struct {
 	Fields map[string]string // text of all other named groups
 }
 
-// The format of this package and of GoVector, which may write a timestamp before
-// the host and names executions as "Execution #" and a date.
+// standard is the format of this package and of GoVector. GoVector may write a timestamp before
+// the host, and names executions as "Execution #" and a date.
 var standard = Format{
 	Event:     `^[ \t]*(?:(?<timestamp>\d+) )?(?<host>\S+)[ \t]+(?<clock>{.*})[ \t]*(?:\n|\z)(?<event>.*)$`,
 	Delimiter: `^=== (?<trace>.*) ===[ \t]*$`,
@@ -105,9 +105,9 @@ func compile(field, expression string, groups ...string) (*regexp.Regexp, error)
 
 type parser struct {
 	text      string // the log without its header
-	line      int    // the first line of text
+	line      int    // the number that the first line of text has in the log
 	event     *regexp.Regexp
-	delimiter *regexp.Regexp // or nil
+	delimiter *regexp.Regexp // nil if the log is one execution
 	escaped   bool           // whether the log has the escapes of the standard format
 }
 
@@ -123,12 +123,15 @@ func (p *parser) detect(f Format) Format {
 		return f
 	}
 	second, rest, _ := strings.Cut(rest, "\n")
-	p.text, p.line, p.escaped = rest, 3, isHeader(first)
+	p.text = rest
+	p.line = 3
+	p.escaped = isHeader(first)
 	f.Event = "^" + first + "$"
 	if p.escaped {
 		f.Event = standard.Event
 	}
-	if second = strings.TrimSpace(second); f.Delimiter == "" && second != "" {
+	second = strings.TrimSpace(second)
+	if f.Delimiter == "" && second != "" {
 		f.Delimiter = "^" + second + "$"
 	}
 	return f
@@ -140,7 +143,10 @@ func (p *parser) executions() (all []Execution, err error) {
 	if p.delimiter != nil {
 		cuts = p.delimiter.FindAllStringSubmatchIndex(p.text, -1)
 	}
-	name, start, line, events := "", 0, p.line, 0
+	name := ""
+	start := 0
+	line := p.line
+	events := 0
 	for i := range len(cuts) + 1 {
 		end := len(p.text)
 		if i < len(cuts) {
@@ -158,7 +164,8 @@ func (p *parser) executions() (all []Execution, err error) {
 		events += len(x.Entries)
 		if i < len(cuts) {
 			line += strings.Count(p.text[start:cuts[i][1]], "\n")
-			name, start = group(p.delimiter, p.text, cuts[i], "trace"), cuts[i][1]
+			name = group(p.delimiter, p.text, cuts[i], "trace")
+			start = cuts[i][1]
 		}
 	}
 	if events == 0 {
@@ -176,7 +183,8 @@ func (p *parser) entries(text string, line int) (all []Entry, err error) {
 		e := Entry{Line: line, Event: Event{Host: group(p.event, text, at, "host"), Text: group(p.event, text, at, "event")}}
 		clock := group(p.event, text, at, "clock")
 		if p.escaped {
-			e.Host, e.Text = nameOf(e.Host), textOf(e.Text)
+			e.Host = nameOf(e.Host)
+			e.Text = textOf(e.Text)
 			e.Clock, err = parseClock(clock)
 		} else if err = e.Clock.UnmarshalJSON([]byte(clock)); err != nil {
 			// Some programs print the clock as a string, with escaped quotation marks.

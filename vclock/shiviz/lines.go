@@ -56,7 +56,7 @@ func (l *lines) raw() (string, error) {
 	switch {
 	case len(line) > maxLine:
 		return "", l.corrupt("want lines of at most %d bytes", maxLine)
-	case l.n > 1:
+	case l.n > 1: // only the first line can show the encoding of the file
 	case strings.HasPrefix(line, "\xff\xfe"), strings.HasPrefix(line, "\xfe\xff"):
 		return "", l.corrupt("the log is UTF-16, want UTF-8")
 	case strings.HasPrefix(line, "\x1f\x8b"):

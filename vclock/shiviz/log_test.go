@@ -281,7 +281,10 @@ func (c chatty) LogValue() slog.Value {
 
 type chattyString struct{ c chatty }
 
-func (s chattyString) String() string { s.c.log.Info("String"); return "s" }
+func (s chattyString) String() string {
+	s.c.log.Info("String")
+	return "s"
+}
 
 type chattyText struct{ c chatty }
 

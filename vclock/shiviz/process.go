@@ -57,6 +57,7 @@ func (p *Process) Send() vclock.Clock { return p.stamp(vclock.Clock{}) }
 // outdated. Receive ignores that counter, so that the process does not skip numbers.
 func (p *Process) Receive(from vclock.Clock) vclock.Clock { return p.stamp(from) }
 
+// stamp counts an event that has seen from, and returns its clock.
 func (p *Process) stamp(from vclock.Clock) vclock.Clock {
 	if p.id == "" {
 		panic("shiviz: the zero Process has no id; make one with NewProcess")

@@ -54,7 +54,9 @@ func (h *handler) attrs(ctx context.Context, r slog.Record) string {
 		text = text.WithGroup(name)
 	}
 	bare := r.Clone()
-	bare.Time, bare.Message, bare.PC = time.Time{}, "", 0
+	bare.Time = time.Time{}
+	bare.Message = ""
+	bare.PC = 0
 	_ = text.Handle(ctx, bare) // writing to a buffer cannot fail
 	line := strings.TrimSuffix(buf.String(), "\n")
 	return h.before + strings.TrimPrefix(line, "level="+r.Level.String()+` msg=""`)

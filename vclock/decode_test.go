@@ -26,7 +26,7 @@ func refused(t *testing.T, data []byte, why ...any) {
 // A valid encoding in a newer version is not reported as damage. The checksum does not cover the
 // version.
 func TestNewerVersions(t *testing.T) {
-	clock, siblings := image("\x01a\x01"), siblingsImage("\x00")
+	clock, siblings := encoded("\x01a\x01"), siblingsEncoding("\x00")
 	clock[0], siblings[0] = 2, 1
 	c := twin{"kept": 1}.clock(t)
 	before := c
@@ -75,7 +75,7 @@ func TestDamageIsSeen(t *testing.T) {
 	refused(t, nil)
 }
 
-// A second encoding of a clock would break ==, and every cache or hash of its bytes. These images
+// A second encoding of a clock would break ==, and every cache or hash of its bytes. These encodings
 // have correct checksums, but their entries are not canonical.
 func TestOneSpelling(t *testing.T) {
 	for why, entries := range map[string]string{
@@ -98,9 +98,9 @@ func TestOneSpelling(t *testing.T) {
 		"a longer id before its start": "\x02aa\x01\x01a\x01",
 		"something after the entries":  "\x01a\x01\x00",
 	} {
-		refused(t, image(entries), why)
+		refused(t, encoded(entries), why)
 		s := binary.AppendUvarint(nil, uint64(len(entries)))
-		_, err := vclock.DecodeSiblings(siblingsImage(string(s)+entries+"\x00"), decodeString)
+		_, err := vclock.DecodeSiblings(siblingsEncoding(string(s)+entries+"\x00"), decodeString)
 		require.ErrorIs(t, err, vclock.ErrCorrupt, why)
 	}
 }
@@ -118,7 +118,7 @@ func TestOneToken(t *testing.T) {
 	} {
 		require.ErrorIs(t, c.UnmarshalText([]byte(bad)), vclock.ErrCorrupt, "%.40q", bad)
 	}
-	std := base64.RawStdEncoding.EncodeToString(image("\x03\xff\xff\xff\x01"))
+	std := base64.RawStdEncoding.EncodeToString(encoded("\x03\xff\xff\xff\x01"))
 	require.ErrorIs(t, c.UnmarshalText([]byte(std)), vclock.ErrCorrupt, "%s", std)
 }
 
@@ -149,7 +149,7 @@ func TestHostileJSON(t *testing.T) {
 // Large lengths in a short input allocate nothing.
 func TestDecodingIsBounded(t *testing.T) {
 	var c vclock.Clock
-	huge := image(strings.Repeat("\x01a\x01", 1<<20))
+	huge := encoded(strings.Repeat("\x01a\x01", 1<<20))
 	cost := testkit.AllocatedBytes(func() {
 		for range 100 {
 			require.ErrorIs(t, c.UnmarshalBinary(huge), vclock.ErrCorrupt)
@@ -162,14 +162,14 @@ func TestDecodingIsBounded(t *testing.T) {
 	many = binary.AppendUvarint(many, 1<<62)
 	cost = testkit.AllocatedBytes(func() {
 		for range 100 {
-			_, err := vclock.DecodeSiblings(siblingsImage(string(many)), decodeString)
+			_, err := vclock.DecodeSiblings(siblingsEncoding(string(many)), decodeString)
 			require.ErrorIs(t, err, vclock.ErrCorrupt)
 		}
 	})
 	require.Less(t, cost, uint64(1<<20))
 }
 
-func siblingsImage(body string) []byte {
+func siblingsEncoding(body string) []byte {
 	b := binary.LittleEndian.AppendUint32([]byte{0}, uint32(xxhash.Sum64String(body)))
 	return append(b, body...)
 }
@@ -194,7 +194,7 @@ func TestHostileSiblings(t *testing.T) {
 		"\x00\x00":                    "corrupt",
 		strings.Repeat("\xff", 1<<10): "corrupt",
 	} {
-		data := siblingsImage(body)
+		data := siblingsEncoding(body)
 		s, err := vclock.DecodeSiblings(data, decodeString)
 		if want == "corrupt" {
 			require.ErrorIs(t, err, vclock.ErrCorrupt, "%.40q", body)
@@ -218,20 +218,4 @@ func TestHostileSiblings(t *testing.T) {
 			}
 		}
 	}
-}
-
-// A client invents a context that claims future writes. If the server reduces it to what it
-// knows, it does no harm.
-func TestPoisonedContext(t *testing.T) {
-	var s vclock.Siblings[string]
-	s, _ = s.Put(vclock.Clock{}, "victim", "old")
-	poison := twin{"victim": 1 << 62, "stranger": 9}.clock(t)
-	clean, dot := s.Put(poison.Meet(s.Context()), "victim", "new")
-	require.Equal(t, vclock.Dot{ID: "victim", N: 2}, dot)
-	require.Equal(t, "{victim,2,[new]}", drawing(clean))
-
-	// If the server does not reduce the context, encoding the siblings returns an error.
-	dirty, _ := s.Put(poison, "victim", "new")
-	_, err := vclock.AppendSiblings(nil, dirty, appendString)
-	require.ErrorContains(t, err, "want at most 2^62")
 }

@@ -26,8 +26,8 @@ var (
 	_ encoding.TextUnmarshaler   = (*itc.Stamp)(nil)
 )
 
-// image returns the encoding of any bit code, valid or not, with a correct checksum.
-func image(code string) []byte {
+// encoding returns the encoding of any bit code, valid or not, with a correct checksum.
+func encoded(code string) []byte {
 	b := binary.LittleEndian.AppendUint32([]byte{0}, uint32(xxhash.Sum64String(code)))
 	return append(b, code...)
 }
@@ -64,7 +64,7 @@ func TestBitCode(t *testing.T) {
 		"10 001 0 11 0 1 1 0 10 1001":         "((1, 0), (2, 1, 0))",
 		"10 001 0 11 1 1 0 10 0 00 1001 1010": "((1, 0), (2, (0, 0, 1), 2))",
 	} {
-		data := image(pack(t, bits))
+		data := encoded(pack(t, bits))
 		var s itc.Stamp
 		require.NoError(t, s.UnmarshalBinary(data), want)
 		require.Equal(t, want, s.String())
@@ -113,15 +113,15 @@ func TestOneSpelling(t *testing.T) {
 		"events both ways":           "001" + strings.Repeat("010", 500),
 		"65 levels":                  strings.Repeat("10", 65) + "001 1000",
 	} {
-		refused(t, image(pack(t, bits)), why)
+		refused(t, encoded(pack(t, bits)), why)
 	}
 	large, err := simulate(t, rand.New(rand.NewPCG(6, 6)), 600, 64, func([]actor, ...int) {})[0].stamp.MarshalBinary()
 	require.NoError(t, err)
-	refused(t, image(string(large[5:])+"\x00"), "large, with a byte after the end")
+	refused(t, encoded(string(large[5:])+"\x00"), "large, with a byte after the end")
 	refused(t, nil, "nothing")
 	refused(t, []byte{0, 0, 0, 0, 0}, "header alone")
-	refused(t, image(""), "no code")
-	sound := image(pack(t, "001 1000"))
+	refused(t, encoded(""), "no code")
+	sound := encoded(pack(t, "001 1000"))
 	var s itc.Stamp
 	require.NoError(t, s.UnmarshalBinary(sound))
 	sound[0] = 1
@@ -129,7 +129,7 @@ func TestOneSpelling(t *testing.T) {
 	require.EqualError(t, err, "itc: written by a newer release: version of stamp is 1, this release reads up to 0")
 	require.ErrorIs(t, err, itc.ErrNewerVersion)
 	require.NotErrorIs(t, err, itc.ErrCorrupt)
-	deep := image(pack(t, strings.Repeat("10", 64)+"001 1000"))
+	deep := encoded(pack(t, strings.Repeat("10", 64)+"001 1000"))
 	require.NoError(t, s.UnmarshalBinary(deep), "64 levels")
 }
 
@@ -149,13 +149,13 @@ func TestCountersAreBounded(t *testing.T) {
 		return b.String()
 	}
 	var s itc.Stamp
-	require.NoError(t, s.UnmarshalBinary(image(pack(t, "001 1"+number(1<<62)))))
+	require.NoError(t, s.UnmarshalBinary(encoded(pack(t, "001 1"+number(1<<62)))))
 	require.Equal(t, "(1, 4611686018427387904)", s.String())
 	_, err := s.Event().AppendText([]byte("kept"))
 	require.EqualError(t, err, "itc: number of events is 4611686018427387905, want at most 2^62")
-	refused(t, image(pack(t, "001 1"+number(1<<62+1))), "2^62+1")
-	refused(t, image(pack(t, "001 0 11 0 0 1"+number(1<<62)+"1 001")), "2^62 and one")
-	refused(t, image(pack(t, "001 0 11 0 0 1"+number(1<<62-1)+"0 11 0 0 1"+number(2)+"1 001")), "level by level")
+	refused(t, encoded(pack(t, "001 1"+number(1<<62+1))), "2^62+1")
+	refused(t, encoded(pack(t, "001 0 11 0 0 1"+number(1<<62)+"1 001")), "2^62 and one")
+	refused(t, encoded(pack(t, "001 0 11 0 0 1"+number(1<<62-1)+"0 11 0 0 1"+number(2)+"1 001")), "level by level")
 }
 
 // The text form, which is also that in JSON, has only one form too.
@@ -213,14 +213,14 @@ func TestDamageIsSeen(t *testing.T) {
 // refused and takes none.
 func TestDecodingIsBounded(t *testing.T) {
 	var s itc.Stamp
-	huge := image(strings.Repeat("\xff", 1<<20))
+	huge := encoded(strings.Repeat("\xff", 1<<20))
 	require.Less(t, testkit.AllocatedBytes(func() {
 		for range 100 {
 			require.ErrorIs(t, s.UnmarshalBinary(huge), itc.ErrCorrupt)
 		}
 	}), uint64(1<<20))
 	// This id consists of as many parts as the maximum number of bits allows.
-	comb := image(strings.Repeat(pack(t, "11 001 11 001 11 001 11 001 1111"), 3000))
+	comb := encoded(strings.Repeat(pack(t, "11 001 11 001 11 001 11 001 1111"), 3000))
 	require.Less(t, testkit.AllocatedBytes(func() { require.Error(t, s.UnmarshalBinary(comb)) }), uint64(4<<20))
 }
 
@@ -261,7 +261,7 @@ func FuzzUnmarshalBinary(f *testing.F) {
 		f.Add([]byte(pack(f, bits)))
 	}
 	f.Fuzz(func(t *testing.T, code []byte) {
-		data := image(string(code))
+		data := encoded(string(code))
 		var s itc.Stamp
 		if err := s.UnmarshalBinary(data); err != nil {
 			require.ErrorIs(t, err, itc.ErrCorrupt)
