@@ -22,13 +22,15 @@ type builder struct {
 // shares distributes n things over a number of nodes, as evenly as possible.
 type shares struct{ n, nodes int }
 
-func divided(n, fill, most int) shares {
-	if n <= most {
+// divided spreads n things over nodes that take about fill each, or over one node if they fit.
+func divided(n, fill, maxSize int) shares {
+	if n <= maxSize {
 		return shares{n, 1}
 	}
 	return shares{n, (n + fill - 1) / fill}
 }
 
+// next returns the number of things for the next node.
 func (s *shares) next() int {
 	k := (s.n + s.nodes - 1) / s.nodes
 	s.n -= k
@@ -45,10 +47,12 @@ func (t *Tree) builder(n int) *builder {
 
 func (b *builder) add(h, v uint64) {
 	if b.room == 0 {
-		b.leaf, b.room = b.t.newLeaf(), b.shares.next()
+		b.leaf = b.t.newLeaf()
+		b.room = b.shares.next()
 		b.leaves = append(b.leaves, part{leaf: b.leaf, key: h})
 	}
-	l, one := b.leaf, b.t.keying.one(h, v)
+	l := b.leaf
+	one := b.t.keying.one(h, v)
 	l.e[l.n] = entry{Hash: h, Version: v}
 	l.n++
 	b.room--

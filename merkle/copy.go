@@ -47,8 +47,12 @@ func (t *Tree) Reset() { t.become(part{}) }
 
 // take moves the content of from into t. from must not be used afterwards.
 func (t *Tree) take(from *Tree) {
-	t.keying, t.patterns, t.sketched = from.keying, from.patterns, from.sketched
-	t.root, t.height, t.total = from.root, from.height, from.total
+	t.keying = from.keying
+	t.patterns = from.patterns
+	t.sketched = from.sketched
+	t.root = from.root
+	t.height = from.height
+	t.total = from.total
 	t.owner.Store(from.owner.Load())
 }
 

@@ -21,7 +21,8 @@ func (t *Tree) Cut(r Range) *Tree {
 		inside = span{Lo: a.Last + 1, Last: b.Lo - 1} // the entries that stay in t
 	}
 	left, rest := t.split(t.whole(), inside.Lo)
-	middle, right := rest, part{}
+	middle := rest
+	right := part{}
 	if inside.Last < everything.Last && !rest.empty() {
 		middle, right = t.split(rest, inside.Last+1)
 	}
@@ -38,6 +39,7 @@ func (t *Tree) Cut(r Range) *Tree {
 	return s
 }
 
+// whole returns the content of t as a part.
 func (t *Tree) whole() part {
 	if t.root == nil {
 		return part{}
@@ -53,7 +55,9 @@ func (t *Tree) become(p part) {
 		t.markPart(x, p)
 		p = part{level: 1, inner: x, total: p.total}
 	}
-	t.root, t.height, t.total = p.inner, p.level, p.total
+	t.root = p.inner
+	t.height = p.level
+	t.total = p.total
 	if p.inner != nil {
 		t.lower()
 	}
@@ -125,13 +129,13 @@ func (t *Tree) concat(a, b part) part {
 	}
 	if a.level > b.level {
 		a = t.own(a)
-		over := t.graft(a.inner, a.level, b, true)
+		over := t.graft(a.inner, a.level, b, atRight)
 		a.total.Add(b.total)
 		a.total.Sub(over.total)
 		return t.crown(a, over)
 	}
 	b = t.own(b)
-	over := t.graft(b.inner, b.level, a, false)
+	over := t.graft(b.inner, b.level, a, atLeft)
 	b.total.Add(a.total)
 	b.total.Sub(over.total)
 	return t.crown(b, over)
@@ -155,15 +159,21 @@ func (t *Tree) crown(a, b part) part {
 // fit merges or balances two neighbors of equal level if one of them is too small. Both
 // belong to t.
 func (t *Tree) fit(a, b part) (part, part) {
-	least := innerMin
+	minSize := innerMin
 	if a.leaf != nil {
-		least = leafMin
+		minSize = leafMin
 	}
-	if a.size() >= least && b.size() >= least {
+	if a.size() >= minSize && b.size() >= minSize {
 		return a, b
 	}
 	return t.balance(a, b)
 }
+
+// The ends of a node, for graft.
+const (
+	atLeft  = false
+	atRight = true
+)
 
 // graft adds p at the right or left end of x, which belongs to t and has a higher level. If
 // x has to be split, graft returns its new right neighbor.

@@ -13,7 +13,8 @@ func (t *Tree) DeleteHash(h uint64) bool {
 	}
 	var way path
 	l := t.descend(&way, h)
-	x, i := way.nodes[1], int(way.at[1])
+	x := way.nodes[1]
+	i := int(way.at[1])
 	l.remove(x.place(i, h))
 	f := t.keying.one(h, v)
 	if x.cells != nil {
@@ -91,8 +92,7 @@ func (t *Tree) balance(a, b part) (part, part) {
 	return a, b
 }
 
-// moveCells subtracts the entries of p from the cells of one node and adds them to those of
-// another, when p moves there.
+// moveCells updates the sketches of two nodes when p moves from one to the other.
 func (t *Tree) moveCells(to, from *inner, p part) {
 	if to.cells == nil || p.leaf == nil {
 		return
@@ -112,13 +112,15 @@ func (t *Tree) balanceLeaves(a, b part, n int) (part, part) {
 		return a, part{}
 	}
 	var e [2 * leafMax]entry
-	copy(e[copy(e[:], l.e[:l.n]):], r.e[:r.n])
+	copy(e[:], l.e[:l.n])
+	copy(e[l.n:], r.e[:r.n])
 	a.total.Add(b.total)
 	l.n = n / 2
 	r.n = n - l.n
 	copy(l.e[:], e[:l.n])
 	copy(r.e[:], e[l.n:n])
-	b.key, b.total = r.e[0].Hash, r.sum(t.keying)
+	b.key = r.e[0].Hash
+	b.total = r.sum(t.keying)
 	a.total.Sub(b.total)
 	return a, b
 }
@@ -130,6 +132,7 @@ func (t *Tree) lower() {
 		t.height--
 	}
 	if t.total.Count == 0 {
-		t.root, t.height = nil, 0
+		t.root = nil
+		t.height = 0
 	}
 }

@@ -25,7 +25,8 @@ func (t *Tree) checkAround(h uint64) error {
 	if err := t.checkRoot(); err != nil || t.root == nil {
 		return err
 	}
-	x, in := t.root, everything
+	x := t.root
+	in := everything
 	for level := t.height; ; level-- {
 		i := x.find(h)
 		for k := max(i-1, 0); k <= min(i+1, x.n-1); k++ {
@@ -87,24 +88,27 @@ func (t *Tree) checkBelow(x *inner, level int, in span) error {
 
 // checkChild checks child i of x, and the total that x stores for it.
 func (t *Tree) checkChild(x *inner, i, level int, in span) error {
-	p, least, most, sum := x.kid(i, level), innerMin, innerMax, total{}
+	p := x.kid(i, level)
+	minSize, maxSize := innerMin, innerMax
+	var sum total
 	in = x.bounds(i, in)
 	var err error
 	if p.leaf != nil {
-		least, most, sum = leafMin, leafMax, p.leaf.sum(t.keying)
+		minSize, maxSize = leafMin, leafMax
+		sum = p.leaf.sum(t.keying)
 		err = p.leaf.checkOrder(in)
 	} else {
 		sum = p.inner.sum()
 		err = t.checkInner(p.inner, level-1, in)
 	}
 	if x.n == 1 { // only the root of a tree with a single leaf
-		least = 1
+		minSize = 1
 	}
 	switch {
 	case err != nil:
 		return err
-	case p.size() < least || p.size() > most:
-		return fmt.Errorf("node at level %d has %d children or entries, want %d to %d", level-1, p.size(), least, most)
+	case p.size() < minSize || p.size() > maxSize:
+		return fmt.Errorf("node at level %d has %d children or entries, want %d to %d", level-1, p.size(), minSize, maxSize)
 	case sum != p.total:
 		return fmt.Errorf("total at level %d is %v, but the node below adds up to %v", level, p.total, sum)
 	}

@@ -14,7 +14,10 @@ import (
 func TestInvariantsFindDamage(t *testing.T) {
 	const n, step = 5000, 1 << 40
 	for want, damage := range map[string]func(tree *Tree, x *inner){
-		"out of order":               func(tree *Tree, x *inner) { l := x.leaves[1]; l.e[3], l.e[4] = l.e[4], l.e[3] },
+		"out of order": func(tree *Tree, x *inner) {
+			l := x.leaves[1]
+			l.e[3], l.e[4] = l.e[4], l.e[3]
+		},
 		"adds up to":                 func(tree *Tree, x *inner) { x.totals[1].Lo++ },
 		"the node below adds up to":  func(tree *Tree, x *inner) { x.leaves[1].e[2].Version++ },
 		"is not that of the entries": func(tree *Tree, x *inner) { x.cells[7].Version++ },

@@ -31,13 +31,15 @@ func (t *Tree) Join(o *Tree) error {
 		}
 		return nil
 	}
-	a, b, all := t.whole(), t.adopt(s).whole(), part{}
+	a, b := t.whole(), t.adopt(s).whole()
+	var all part
 	for !a.empty() && !b.empty() {
 		if a.first() > b.first() {
 			a, b = b, a
 		}
 		head, rest := t.split(a, b.first())
-		all, a = t.concat(all, head), rest
+		all = t.concat(all, head)
+		a = rest
 	}
 	t.become(t.concat(t.concat(all, a), b))
 	if invariants.Enabled {

@@ -16,7 +16,13 @@ type keying struct {
 	session   reconcile.Key // derived key of the tags that sessions send
 }
 
-var unkeyed = newKeying(nil, false)
+// What the secret of a keying applies to.
+const (
+	sumsOnly         = false
+	positionsAndSums = true
+)
+
+var unkeyed = newKeying(nil, sumsOnly)
 
 func newKeying(secret *[16]byte, positions bool) *keying {
 	k := &keying{secret: secret, positions: positions}
@@ -28,12 +34,17 @@ func newKeying(secret *[16]byte, positions bool) *keying {
 	if positions {
 		label = "positions and sums"
 	}
-	for dst, purpose := range map[*[16]byte]string{&k.sums: "distkit/merkle sums: ", (*[16]byte)(&k.session): "distkit/merkle sessions: "} {
-		lo, hi := hash64.Sip128(base, []byte(purpose+label))
-		binary.LittleEndian.PutUint64(dst[:8], lo)
-		binary.LittleEndian.PutUint64(dst[8:], hi)
-	}
+	k.sums = deriveKey(base, "distkit/merkle sums: "+label)
+	k.session = deriveKey(base, "distkit/merkle sessions: "+label)
 	return k
+}
+
+// deriveKey returns a key for one purpose, which reveals nothing about those for other purposes.
+func deriveKey(secret *[16]byte, purpose string) (key [16]byte) {
+	lo, hi := hash64.Sip128(secret, []byte(purpose))
+	binary.LittleEndian.PutUint64(key[:8], lo)
+	binary.LittleEndian.PutUint64(key[8:], hi)
+	return key
 }
 
 func (k *keying) equal(o *keying) bool {

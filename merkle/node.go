@@ -27,14 +27,14 @@ const (
 type entry = reconcile.Entry
 
 type leaf struct {
-	owner uint64
-	n     int
-	e     [leafMax]entry // by position
+	owner uint64         // the token of the tree that may change this leaf
+	n     int            // the number of entries
+	e     [leafMax]entry // the entries, ascending by position
 }
 
 type inner struct {
-	owner  uint64
-	n      int
+	owner  uint64            // the token of the tree that may change this node
+	n      int               // the number of children
 	kids   *[innerMax]*inner // above level 1
 	leaves *[innerMax]*leaf  // at level 1
 	cells  *riblt.Cells      // at level 1, unless the tree has no sketches
@@ -49,7 +49,7 @@ type inner struct {
 	summed atomic.Pointer[riblt.Cells]
 
 	keys   [innerMax]uint64 // no entry of child i is below keys[i]; keys[0] is not used, and keys[n:] have the last position
-	totals [innerMax]total
+	totals [innerMax]total  // by child: the total of its entries
 }
 
 // place returns the first index in child k, a leaf, whose position is at least h.
@@ -67,7 +67,8 @@ func (x *inner) place(k int, h uint64) int {
 
 // predict returns the index at which place looks first.
 func (x *inner) predict(k int, h uint64) int {
-	lo, hi, n := x.keys[k], x.upper(k), x.totals[k].Count
+	lo, hi := x.keys[k], x.upper(k)
+	n := x.totals[k].Count
 	if h <= lo || hi <= h {
 		return int(n / 2)
 	}
@@ -119,7 +120,8 @@ func (l *leaf) search(i, j int, h uint64) int {
 // binary search compares less often, but each of its steps has to wait for the memory that
 // the step before has read.
 func (x *inner) find(h uint64) int {
-	k, at := &x.keys, 0
+	k := &x.keys
+	at := 0
 	if k[8] <= h {
 		at = 8
 	}
@@ -201,7 +203,8 @@ func (x *inner) kid(i, level int) part {
 // set makes p child i of x. It does not update the cells of x.
 func (x *inner) set(i int, p part) {
 	x.owned = 0
-	x.keys[i], x.totals[i] = p.key, p.total
+	x.keys[i] = p.key
+	x.totals[i] = p.total
 	if p.leaf != nil {
 		x.leaves[i] = p.leaf
 	} else {
@@ -227,7 +230,8 @@ func (x *inner) empty(n int) {
 	for i := n; i < innerMax; i++ {
 		x.keys[i] = everything.Last
 	}
-	x.n, x.owned = n, 0
+	x.n = n
+	x.owned = 0
 }
 
 // drop removes child i of x. It does not update the cells of x.
@@ -235,7 +239,8 @@ func (x *inner) drop(i int) {
 	copy(x.keys[i:], x.keys[i+1:x.n])
 	copy(x.totals[i:], x.totals[i+1:x.n])
 	x.n--
-	x.keys[x.n], x.owned = everything.Last, 0
+	x.keys[x.n] = everything.Last
+	x.owned = 0
 	if x.leaves != nil {
 		copy(x.leaves[i:], x.leaves[i+1:x.n+1])
 		x.leaves[x.n] = nil

@@ -19,13 +19,16 @@ type path struct {
 func (t *Tree) PutHash(h, version uint64) {
 	t.mustBeMade("Put")
 	if t.root == nil {
-		t.root, t.height = t.newInner(1), 1
+		t.root = t.newInner(1)
+		t.height = 1
 		t.root.insert(0, part{leaf: t.newLeaf()})
 	}
 	var way path
 	l := t.descend(&way, h)
-	x, i := way.nodes[1], int(way.at[1])
-	n, g := int(x.totals[i].Count), x.predict(i, h)
+	x := way.nodes[1]
+	i := int(way.at[1])
+	n := int(x.totals[i].Count)
+	g := x.predict(i, h)
 	at := l.e[g].Hash
 	f := t.keying.one(h, version)
 	// The leaf is rarely in the cache. While the processor waits for it, it can add the new entry to

@@ -19,12 +19,18 @@ func (t *Tree) sum(s span) total {
 	if s == everything {
 		return t.total
 	}
-	return t.below(s.Last, true).Minus(t.below(s.Lo, false))
+	return t.below(s.Last, inclusive).Minus(t.below(s.Lo, exclusive))
 }
 
-// below returns the total of the entries before h, including h itself if and is true.
-func (t *Tree) below(h uint64, and bool) (s total) {
-	if and && h == everything.Last {
+// Whether below counts the entry at its position.
+const (
+	exclusive = false
+	inclusive = true
+)
+
+// below returns the total of the entries before h, and of the one at h if withH is set.
+func (t *Tree) below(h uint64, withH bool) (s total) {
+	if withH && h == everything.Last {
 		return t.total
 	}
 	x := t.root
@@ -37,7 +43,7 @@ func (t *Tree) below(h uint64, and bool) (s total) {
 		}
 		l := x.leaves[i]
 		p := x.place(i, h)
-		if and && p < l.n && l.e[p].Hash == h {
+		if withH && p < l.n && l.e[p].Hash == h {
 			p++
 		}
 		if p > l.n/2 {
@@ -54,6 +60,7 @@ func (t *Tree) below(h uint64, and bool) (s total) {
 	}
 }
 
+// prefix returns the total of the first i children of x.
 func (x *inner) prefix(i int) (s total) {
 	for k := range x.totals[:i] {
 		s.Add(x.totals[k])
@@ -75,7 +82,7 @@ func (t *Tree) gatherIn(dst []riblt.Cell, x *inner, level int, s, bounds span) {
 	case bounds.Within(s):
 		riblt.Add(dst, x.sketch(level)[:])
 		return
-	case level == 1 && t.mostly(x, s):
+	case level == 1 && t.mostlyIn(x, s):
 		riblt.Add(dst, x.cells[:])
 		t.markOutside(dst, x, s)
 		return
@@ -117,8 +124,8 @@ func (x *inner) sketch(level int) *riblt.Cells {
 	return c
 }
 
-// mostly reports whether at least about half of the leaves of x are in s.
-func (t *Tree) mostly(x *inner, s span) bool {
+// mostlyIn reports whether at least about half of the leaves of x are in s.
+func (t *Tree) mostlyIn(x *inner, s span) bool {
 	return x.find(s.Last)-x.find(s.Lo) > x.n/2
 }
 
@@ -147,7 +154,7 @@ func (l *leaf) part(s span) (from, to int) {
 // rank returns the position of the entry of s that has k entries of s before it. k must be
 // less than the number of entries in s.
 func (t *Tree) rank(s span, k uint64) uint64 {
-	k += t.below(s.Lo, false).Count
+	k += t.below(s.Lo, exclusive).Count
 	x := t.root
 	for level := t.height; ; level-- {
 		i := 0

@@ -50,10 +50,10 @@ type SessionOption func(*sessionConfig)
 
 type sessionConfig struct {
 	ranges   []Range
-	limited  bool
-	max      int
+	limited  bool // set by WithRanges; without ranges, nothing is compared then
+	max      int  // the largest message, in bytes
 	maxDiffs int
-	bounded  bool // maxDiffs was given
+	bounded  bool // set by WithMaxDiffs
 }
 
 // WithRanges compares only the union of these ranges, and nothing if there are
@@ -75,17 +75,26 @@ func WithMaxMessage(n int) SessionOption { return func(c *sessionConfig) { c.max
 // WithMaxDiffs makes an initiator fail with [ErrLimit] if there are more than n
 // differences. n is at least 1. A responder ignores it. Default: no limit.
 func WithMaxDiffs(n int) SessionOption {
-	return func(c *sessionConfig) { c.maxDiffs, c.bounded = n, true }
+	return func(c *sessionConfig) {
+		c.maxDiffs = n
+		c.bounded = true
+	}
 }
 
 // Initiate returns the session of the side that begins and learns the differences. It
 // returns an error for a zero Tree and for an option outside its range, and [ErrLimit] for
 // more than one range per 32 bytes of [WithMaxMessage].
-func (t *Tree) Initiate(opts ...SessionOption) (*Session, error) { return t.session(true, opts) }
+func (t *Tree) Initiate(opts ...SessionOption) (*Session, error) { return t.session(initiator, opts) }
 
 // Respond returns the session of the side that answers. It returns the same errors as
 // [Tree.Initiate].
-func (t *Tree) Respond(opts ...SessionOption) (*Session, error) { return t.session(false, opts) }
+func (t *Tree) Respond(opts ...SessionOption) (*Session, error) { return t.session(responder, opts) }
+
+// The sides of a session.
+const (
+	initiator = true
+	responder = false
+)
 
 func (t *Tree) session(starts bool, opts []SessionOption) (*Session, error) {
 	c := sessionConfig{max: 64 << 10}

@@ -10,7 +10,7 @@ import (
 
 // SyncAll runs a session over a stream, and returns all differences. After an error, it also
 // returns those found until then. Both ends of the stream call it, one with the Session of
-// [Tree.Initiate] and one with that of [Tree.Respond], which finds no differences.
+// [Tree.Initiate] and one with the Session of [Tree.Respond], which finds no differences.
 //
 // Each message is preceded by its length, a uvarint, and a length of 0 ends the session.
 // SyncAll does not close the stream, and does not read beyond the end of the session. Close
@@ -42,6 +42,7 @@ func Diffs(rw io.ReadWriter, s *Session) iter.Seq2[Diff, error] {
 // nothing.
 func Sync(rw io.ReadWriter, s *Session) iter.Seq2[Diff, error] { return Diffs(rw, s) }
 
+// sync exchanges messages until the session ends or yield returns false.
 func (s *Session) sync(rw io.ReadWriter, yield func(Diff) bool) error {
 	var in, frame []byte
 	var err error

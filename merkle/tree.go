@@ -36,10 +36,10 @@ type Tree struct {
 	checks   invariants.Sampler
 	keying   *keying // nil in a zero Tree
 	patterns *riblt.Patterns
-	sketched bool
-	owner    atomic.Uint64
-	root     *inner // nil if empty
-	height   int    // levels of inner nodes
+	sketched bool          // false with WithoutSketches
+	owner    atomic.Uint64 // the token of the nodes that this tree may change
+	root     *inner        // nil if empty
+	height   int           // levels of inner nodes
 	total    total
 }
 
@@ -47,8 +47,9 @@ type Tree struct {
 type TreeOption func(*treeConfig)
 
 type treeConfig struct {
-	positions, sums *[16]byte
-	plain           bool
+	positions *[16]byte // the secret of WithSecret
+	sums      *[16]byte // the secret of WithSumSecret
+	plain     bool      // set by WithoutSketches
 }
 
 // WithSecret sets the secret under which the tree computes positions, version digests and
@@ -82,9 +83,9 @@ func NewTree(opts ...TreeOption) (*Tree, error) {
 	}
 	k := unkeyed
 	if c.positions != nil {
-		k = newKeying(c.positions, true)
+		k = newKeying(c.positions, positionsAndSums)
 	} else if c.sums != nil {
-		k = newKeying(c.sums, false)
+		k = newKeying(c.sums, sumsOnly)
 	}
 	return newTree(k, !c.plain), nil
 }
@@ -132,7 +133,8 @@ func (t *Tree) Get(h uint64) (version uint64, ok bool) {
 	if t.root == nil {
 		return 0, false
 	}
-	x, i := t.root, 0
+	x := t.root
+	i := 0
 	for level := t.height; ; level-- {
 		i = x.find(h)
 		if level == 1 {
@@ -171,7 +173,8 @@ func (t *Tree) Entries(r Range) iter.Seq2[uint64, uint64] {
 		s := t.Snapshot()
 		a, b, two := r.spans()
 		if r.Start == r.End && r.Start != everything.Last {
-			a, b, two = span{Lo: 0, Last: r.Start}, span{Lo: r.Start + 1, Last: everything.Last}, true
+			a, b = span{Lo: 0, Last: r.Start}, span{Lo: r.Start + 1, Last: everything.Last}
+			two = true
 		}
 		if !two || s.walk(b, yield) {
 			s.walk(a, yield)

@@ -2,6 +2,7 @@ package merkle_test
 
 import (
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -225,4 +226,28 @@ func TestPutOfSameVersion(t *testing.T) {
 	}
 	assert.True(t, tree.Equal(before))
 	assert.NoError(t, tree.Check())
+}
+
+// Whatever positions are chosen, the height of a tree and its time stay logarithmic.
+func TestChosenPositionsKeepTheTreeLow(t *testing.T) {
+	for name, position := range map[string]func(i uint64) uint64{
+		"ascending":  func(i uint64) uint64 { return i },
+		"descending": func(i uint64) uint64 { return math.MaxUint64 - i },
+		"high bits":  func(i uint64) uint64 { return i << 44 },
+		"doubling":   func(i uint64) uint64 { return 1<<(i%64) + i/64 },
+		"two ends":   func(i uint64) uint64 { return i>>1 ^ -(i & 1) },
+	} {
+		tree := newTree(t)
+		const n = 50_000
+		for i := range uint64(n) {
+			tree.PutHash(position(i), 1)
+		}
+		require.NoError(t, tree.Check(), name)
+		require.LessOrEqual(t, tree.Height(), 4, name) // a quarter full, it would be 4
+		for i := range uint64(n) {
+			if _, ok := tree.Get(position(i)); !ok {
+				t.Fatalf("%s: no position %#x", name, position(i))
+			}
+		}
+	}
 }

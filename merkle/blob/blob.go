@@ -25,11 +25,11 @@ type Blob struct {
 	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
 
 	growing
-	chunk int // 0 in a zero Blob
-	size  uint64
+	chunk int         // bytes in a chunk; 0 in a zero Blob
+	size  uint64      // bytes written so far
 	rest  hash.Hash   // hash of the last chunk while it is incomplete
 	open  int         // number of bytes in that chunk
-	sum   merkle.Hash // scratch
+	sum   merkle.Hash // scratch memory for rest.Sum, so that Write does not allocate
 }
 
 // New returns an empty blob. It returns an error if the chunk size is not a power of two
@@ -48,7 +48,7 @@ func New(opts ...Option) (*Blob, error) {
 
 // Write adds p to the blob. The error is always nil.
 func (b *Blob) Write(p []byte) (int, error) {
-	b.wantMade()
+	b.mustBeMade()
 	n := len(p)
 	for len(p) > 0 {
 		if b.open == 0 {
@@ -77,13 +77,13 @@ func (b *Blob) Write(p []byte) (int, error) {
 var leafPrefix = []byte{0}
 
 // ahead is the number of bytes that ReadFrom reads at a time, unless a chunk is larger.
-const ahead = 512 << 10
+const readAhead = 512 << 10
 
 // part is a piece of the source in whole chunks, hashed by one goroutine.
 type part struct {
 	buf    []byte
 	hashes []merkle.Hash
-	done   chan struct{}
+	done   chan struct{} // closed when hashes is complete; nil while no goroutine works on the part
 }
 
 // ReadFrom adds all data of r up to io.EOF, and returns its length. It hashes on all
@@ -92,7 +92,7 @@ type part struct {
 // error. Do not use io.Copy instead: for sources with a WriteTo method, such as
 // bytes.Reader, it calls that method, and then only one processor hashes.
 func (b *Blob) ReadFrom(r io.Reader) (total int64, err error) {
-	b.wantMade()
+	b.mustBeMade()
 	if b.open > 0 { // complete the open chunk first
 		head := make([]byte, b.chunk-b.open)
 		n, err := io.ReadFull(r, head)
@@ -107,7 +107,7 @@ func (b *Blob) ReadFrom(r io.Reader) (total int64, err error) {
 		p := &parts[turn%len(parts)]
 		b.collect(p)
 		if p.buf == nil {
-			p.buf = make([]byte, max(b.chunk, ahead))
+			p.buf = make([]byte, max(b.chunk, readAhead))
 		}
 		n, err := io.ReadFull(r, p.buf)
 		total += int64(n)
@@ -115,7 +115,7 @@ func (b *Blob) ReadFrom(r io.Reader) (total int64, err error) {
 		p.start(b.profile, b.chunk, whole)
 		if err != nil {
 			rest := p.buf[whole:n]
-			for i := range parts { // from the oldest
+			for i := range parts { // begins with the oldest part
 				b.collect(&parts[(turn+1+i)%len(parts)])
 			}
 			_, _ = b.Write(rest)
@@ -124,6 +124,7 @@ func (b *Blob) ReadFrom(r io.Reader) (total int64, err error) {
 	}
 }
 
+// start hashes the chunks in the first n bytes of p.buf on a new goroutine.
 func (p *part) start(profile Profile, chunk, n int) {
 	p.done = make(chan struct{})
 	go func() {
@@ -134,6 +135,7 @@ func (p *part) start(profile Profile, chunk, n int) {
 	}()
 }
 
+// collect waits for the hashes of p, if it was started, and adds them to the tree.
 func (b *Blob) collect(p *part) {
 	if p.done == nil {
 		return
@@ -143,7 +145,8 @@ func (b *Blob) collect(p *part) {
 		b.push(h)
 	}
 	b.size += uint64(len(p.hashes) * b.chunk)
-	p.hashes, p.done = p.hashes[:0], nil
+	p.hashes = p.hashes[:0]
+	p.done = nil
 	if invariants.Enabled {
 		invariants.Check("blob.Blob", b.checkInvariants())
 	}
@@ -157,7 +160,7 @@ func endOf(err error) error {
 	return err
 }
 
-func (b *Blob) wantMade() {
+func (b *Blob) mustBeMade() {
 	if b.chunk == 0 {
 		panic("blob: write to a zero Blob, make one with New")
 	}

@@ -80,17 +80,17 @@ func (d Descriptor) AppendBinary(dst []byte) ([]byte, error) {
 // UnmarshalBinary decodes an encoding into d. If data is not exactly one encoding, it returns
 // merkle.ErrCorrupt and leaves d unchanged.
 func (d *Descriptor) UnmarshalBinary(data []byte) error {
-	return codec.Decode((*descriptorImage)(d), data)
+	return codec.Decode((*descriptorEncoding)(d), data)
 }
 
-// descriptorImage is a Descriptor with the methods that decode it.
-type descriptorImage Descriptor
+// descriptorEncoding is a Descriptor with the methods that decode it.
+type descriptorEncoding Descriptor
 
-func (*descriptorImage) Format() codec.Format {
+func (*descriptorEncoding) Format() codec.Format {
 	return codec.Format{Kind: codec.BlobDescr, Version: descriptorVersion}
 }
 
-func (*descriptorImage) Accept(h codec.Header, payload uint64) error {
+func (*descriptorEncoding) Accept(h codec.Header, payload uint64) error {
 	if err := h.Check(descriptorParams, 0); err != nil {
 		return err
 	}
@@ -103,12 +103,12 @@ func (*descriptorImage) Accept(h codec.Header, payload uint64) error {
 	return nil
 }
 
-func (d *descriptorImage) Restore(h codec.Header, payload []byte) error {
+func (d *descriptorEncoding) Restore(h codec.Header, payload []byte) error {
 	got := Descriptor{Profile(h.Params[0]), uint32(h.Params[1]), h.Params[2], merkle.Hash(payload)}
 	if err := got.check(); err != nil {
 		return codec.Corrupt(h.Kind, "%w", err)
 	}
-	*d = descriptorImage(got)
+	*d = descriptorEncoding(got)
 	return nil
 }
 

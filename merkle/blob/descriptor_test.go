@@ -15,12 +15,12 @@ import (
 func TestDescriptorsComeBack(t *testing.T) {
 	ids := map[merkle.Hash]bool{}
 	for _, f := range files(t) {
-		image := must(f.d.MarshalBinary())
+		encoded := must(f.d.MarshalBinary())
 		var d blob.Descriptor
-		require.NoError(t, d.UnmarshalBinary(image))
+		require.NoError(t, d.UnmarshalBinary(encoded))
 		require.Equal(t, f.d, d)
-		require.Equal(t, "before"+string(image), string(must(d.AppendBinary([]byte("before")))))
-		require.Equal(t, merkle.Hash(sha256.Sum256(append([]byte{2}, image...))), d.ID())
+		require.Equal(t, "before"+string(encoded), string(must(d.AppendBinary([]byte("before")))))
+		require.Equal(t, merkle.Hash(sha256.Sum256(append([]byte{2}, encoded...))), d.ID())
 		ids[d.ID()] = true
 	}
 	assert.Len(t, ids, len(files(t)))
@@ -38,7 +38,7 @@ func TestBounds(t *testing.T) {
 	assert.Equal(t, [2]uint64{1<<63 - 1024, 1<<63 - 1}, [2]uint64{start, end})
 }
 
-// The image of version 0 has each field at its place.
+// The encoding of version 0 has each field at its place.
 func TestGolden(t *testing.T) {
 	_, d := made(t, pattern(100_000))
 	testkit.Golden(t, "testdata/v0/descriptor.bin", must(d.MarshalBinary()))

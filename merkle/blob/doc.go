@@ -25,5 +25,6 @@
 // For a file that comes whole from one source, plain SHA-256 is enough. BLAKE3 trees and bao,
 // which other packages offer, are faster in assembly.
 //
-// docs/formats.md specifies the tree, proofs and descriptors.
+// The tree, proofs and descriptors are specified in
+// https://github.com/distkit/distkit/blob/main/docs/formats.md.
 package blob

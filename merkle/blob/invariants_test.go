@@ -42,8 +42,11 @@ func TestVerifierInvariantsFindDamage(t *testing.T) {
 		"but not its parent":              func(v *Verifier) { v.forget(1, 0) },
 		"but not its sibling":             func(v *Verifier) { v.forget(0, 1) },
 		"chunks are verified, but ":       func(v *Verifier) { v.have++ },
-		"but its hash is not known":       func(v *Verifier) { v.known[pageKey{}].have[0] |= 1 << 4; v.have++ },
-		"but is not in the tree":          func(v *Verifier) { v.set(0, chunks, b.Sum().Root) },
+		"but its hash is not known": func(v *Verifier) {
+			v.known[pageKey{}].have[0] |= 1 << 4
+			v.have++
+		},
+		"but is not in the tree": func(v *Verifier) { v.set(0, chunks, b.Sum().Root) },
 	} {
 		t.Run(want, func(t *testing.T) {
 			v, err := NewVerifier(b.Sum())

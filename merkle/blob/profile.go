@@ -77,7 +77,7 @@ const (
 type config struct {
 	profile Profile
 	chunk   int
-	sized   bool // by WithChunkSize
+	sized   bool // set by WithChunkSize
 }
 
 // Option configures [New].
@@ -89,7 +89,12 @@ func WithProfile(p Profile) Option { return func(c *config) { c.profile = p } }
 // WithChunkSize sets the size of a chunk, which is hashed and verified as one piece: a
 // power of two from 1 KiB to 16 MiB. Smaller chunks expose a bad peer sooner, but each
 // chunk takes 64 bytes of memory. It applies only to [RFC9162]. Default: 16 KiB.
-func WithChunkSize(n int) Option { return func(c *config) { c.chunk, c.sized = n, true } }
+func WithChunkSize(n int) Option {
+	return func(c *config) {
+		c.chunk = n
+		c.sized = true
+	}
+}
 
 func (c *config) check() error {
 	switch {

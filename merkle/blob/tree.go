@@ -89,7 +89,7 @@ func (g *growing) whole() uint64 {
 }
 
 // node returns the hash of node i of a level in a tree of shape s. rest is the hash of the
-// last chunk if that is not whole.
+// last chunk if that chunk is not whole.
 func (g *growing) node(s shape, rest merkle.Hash, level int, i uint64) merkle.Hash {
 	switch {
 	case level < len(g.levels) && i < uint64(len(g.levels[level])):

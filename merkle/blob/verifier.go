@@ -34,7 +34,7 @@ type Verifier struct {
 	mu     sync.RWMutex
 	checks invariants.Sampler
 	known  map[pageKey]*page // nil in a zero Verifier
-	have   uint64            // chunks
+	have   uint64            // number of verified chunks
 }
 
 const (
@@ -44,16 +44,17 @@ const (
 
 // page stores the nodes of eight levels below one node: 256, 128, and so on down to 2.
 type page struct {
-	hashes []merkle.Hash // a separate slice, because it fills a size class of the allocator
-	known  [2 * pageLeaves / 64]uint64
-	have   [pageLeaves / 64]uint64 // chunks verified, in pages of the lowest levels
+	hashes []merkle.Hash               // a separate slice, because it fills a size class of the allocator
+	known  [2 * pageLeaves / 64]uint64 // one bit for each hash, set once it is proved
+	have   [pageLeaves / 64]uint64     // one bit for each chunk, set once it is verified; only in pages of level 0
 }
 
 type pageKey struct {
-	level int // the lowest, a multiple of pageLevels
+	level int // the lowest level of the page, a multiple of pageLevels
 	index uint64
 }
 
+// place returns the page that stores node i of a level, and the node's slot in it.
 func place(level int, i uint64) (key pageKey, slot uint64) {
 	r := level % pageLevels
 	return pageKey{level - r, i >> (pageLevels - r)}, 2*pageLeaves - 2*pageLeaves>>r + i&(pageLeaves>>r-1)
@@ -136,6 +137,7 @@ func (v *Verifier) Verify(chunk uint64, data []byte, proof []merkle.Hash) error 
 	return nil
 }
 
+// cut divides data into chunks, and gives c their hashes and their span.
 func (v *Verifier) cut(c *climb, chunk uint64, data []byte) error {
 	start, end := v.d.Bounds(chunk)
 	size := uint64(len(data))
@@ -180,9 +182,9 @@ type climb struct {
 	shape
 	profile Profile
 	span
-	leaves []merkle.Hash
-	proof  []merkle.Hash
-	found  []found
+	leaves []merkle.Hash // hashes of the chunks in span
+	proof  []merkle.Hash // hashes of the proof that are not used yet
+	found  []found       // every node that was computed or taken from the proof
 }
 
 type found struct {
@@ -196,7 +198,8 @@ type found struct {
 func (c *climb) hash(level int, i uint64) (h merkle.Hash) {
 	switch {
 	case c.beside(level, i):
-		h, c.proof = c.proof[0], c.proof[1:]
+		h = c.proof[0]
+		c.proof = c.proof[1:]
 	case level == 0:
 		h = c.leaves[i-c.first]
 	default:
@@ -214,7 +217,8 @@ func (c *climb) hash(level int, i uint64) (h merkle.Hash) {
 // keep marks a chunk as verified. Its page exists, because its hash is known.
 func (v *Verifier) keep(chunk uint64) {
 	key, slot := place(0, chunk)
-	word, bit := &v.known[key].have[slot/64], uint64(1)<<(slot%64)
+	word := &v.known[key].have[slot/64]
+	bit := uint64(1) << (slot % 64)
 	if *word&bit == 0 {
 		*word |= bit
 		v.have++
@@ -256,7 +260,7 @@ func (v *Verifier) Done() bool {
 // body may verify chunks.
 func (v *Verifier) Missing() iter.Seq2[uint64, uint64] {
 	return func(yield func(uint64, uint64) bool) {
-		start := uint64(0) // of the current run of missing chunks
+		start := uint64(0) // the first chunk of the current run of missing ones
 		for chunk := range v.verified() {
 			if chunk > start && !yield(start, chunk-start) {
 				return

@@ -23,6 +23,6 @@
 // root for it. Roots hide nothing: a guess of a key and its value can be checked against the
 // proof of a neighbor.
 //
-// docs/formats.md specifies the tree, proofs and pages, and their compatibility with
-// celestiaorg/smt and ics23.
+// The tree, proofs and pages, and their compatibility with celestiaorg/smt and ics23, are specified
+// in https://github.com/distkit/distkit/blob/main/docs/formats.md.
 package smt

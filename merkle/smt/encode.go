@@ -100,8 +100,8 @@ func (p *Proof) UnmarshalBinary(data []byte) error {
 	return nil
 }
 
-// cutBitmap reads the number of siblings, and the bitmap of those that are not zero, from
-// the beginning of data.
+// cutBitmap reads the number of siblings from the beginning of data, and the bitmap that marks
+// the siblings that are not zero.
 func cutBitmap(data []byte) (siblings int, bitmap, rest []byte, err error) {
 	n, size := codec.Uvarint(data)
 	if size == 0 || n > depth {

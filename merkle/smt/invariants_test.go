@@ -21,14 +21,24 @@ func TestInvariantsFindDamage(t *testing.T) {
 			}
 			n.child[1] = nil
 		},
-		"has a path of another subtree":    func(m *Map) { c := &m.root.child[0].child; c[0], c[1] = c[1], c[0] },
+		"has a path of another subtree": func(m *Map) {
+			c := &m.root.child[0].child
+			c[0], c[1] = c[1], c[0]
+		},
 		"in a subtree that begins at":      func(m *Map) { m.root.child[0].bit = 0 },
 		"which lacks hashes itself":        func(m *Map) { m.root.child[0].child[0].known[1] = false },
 		"map of 3001 keys has 3000 leaves": func(m *Map) { m.len++ },
 	} {
 		for name, change := range map[string]func(m *Map, i int){
-			"set":    func(m *Map, i int) { m.Set(key(i), key(i+1)); m.Root() },
-			"delete": func(m *Map, i int) { m.Delete(key(i)); m.Set(key(i), nil); m.Root() },
+			"set": func(m *Map, i int) {
+				m.Set(key(i), key(i+1))
+				m.Root()
+			},
+			"delete": func(m *Map, i int) {
+				m.Delete(key(i))
+				m.Set(key(i), nil)
+				m.Root()
+			},
 		} {
 			t.Run(want+"/"+name, func(t *testing.T) {
 				m := New()

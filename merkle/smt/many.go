@@ -178,7 +178,8 @@ func (m *Map) putAll(n *node, pairs []pair, fork int) (root *node, added int, ch
 	n = m.own(n)
 	for side := range child {
 		if differs[side] {
-			n.child[side], n.known[side] = child[side], false
+			n.child[side] = child[side]
+			n.known[side] = false
 		}
 	}
 	return n, added, true

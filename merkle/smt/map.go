@@ -30,11 +30,11 @@ type Map struct {
 	checks  invariants.Sampler
 	root    *node
 	len     int
-	owner   atomic.Pointer[token] // of the nodes that this map may change; nil if there are none
-	family  *family               // nil as long as root is
+	owner   atomic.Pointer[token] // the token of the nodes that this map may change; nil if there are none
+	family  *family               // nil until the first key is set
 	pending atomic.Int64          // number of changes since all hashes were computed
 	hash    merkle.Hash           // the root, if pending is 0
-	partial bool                  // some subtrees may not have been read: see StoredMap
+	partial bool                  // set by StoredMap; some subtrees may not have been read then
 }
 
 // family is a map and the snapshots that share nodes with it. Its lock protects the hashes
@@ -86,6 +86,7 @@ func (m *Map) set(path, value *merkle.Hash) {
 	}
 }
 
+// changed installs the root that a change has produced.
 func (m *Map) changed(root *node) {
 	m.root = root
 	m.pending.Add(1)
@@ -101,7 +102,8 @@ func (m *Map) put(n *node, from int, path, value *merkle.Hash) (*node, bool) {
 		if at := shared(&n.path, path, int(n.bit)); at < int(n.bit) {
 			inner := &node{path: *path, bit: uint16(at), owner: m.token()}
 			side := inner.side(path)
-			inner.child[side], inner.child[1-side] = m.leaf(path, value), n
+			inner.child[side] = m.leaf(path, value)
+			inner.child[1-side] = n
 			return inner, true
 		}
 	}
@@ -129,7 +131,8 @@ func (m *Map) leaf(path, value *merkle.Hash) *node {
 // with replaces a child of n. It returns n, or a changed copy if n is shared.
 func (m *Map) with(n *node, side byte, child *node) *node {
 	n = m.own(n)
-	n.child[side], n.known[side] = child, false
+	n.child[side] = child
+	n.known[side] = false
 	return n
 }
 

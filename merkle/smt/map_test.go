@@ -281,8 +281,15 @@ func TestVerifyingDoesNotAllocate(t *testing.T) {
 	value := []byte("x")
 	m.Set(there, value)
 	testkit.NoAllocs(t, "Set of an equal value", func() { m.Set(there, value) })
-	testkit.NoAllocs(t, "Set of another value", func() { value[0]++; m.Set(there, value); m.Root() })
-	testkit.NoAllocs(t, "Get and Delete", func() { m.Get(there); m.Delete(gone) })
+	testkit.NoAllocs(t, "Set of another value", func() {
+		value[0]++
+		m.Set(there, value)
+		m.Root()
+	})
+	testkit.NoAllocs(t, "Get and Delete", func() {
+		m.Get(there)
+		m.Delete(gone)
+	})
 }
 
 func TestMemory(t *testing.T) {

@@ -75,8 +75,8 @@ func hashNode(h *merklehash.Hasher, left, right *merkle.Hash) merkle.Hash {
 // empty is the hash of a subtree without leaves.
 var empty merkle.Hash
 
-// above returns the hash of the node at depth at. Its children have the hashes below, which
-// is the one on the path, and sibling.
+// above returns the hash of the node at depth at on path. below is the hash of its child on the
+// path, and sibling the hash of its other child.
 func above(h *merklehash.Hasher, below, sibling, path *merkle.Hash, at int) merkle.Hash {
 	if bitOf(path, at) == 0 {
 		return hashNode(h, below, sibling)
@@ -114,6 +114,7 @@ func (n *node) settle(h *merklehash.Hasher, from, fork int) merkle.Hash {
 	return n.hashAt(h, from)
 }
 
+// find computes the hash of one child, unless it is known.
 func (n *node) find(h *merklehash.Hasher, side, fork int) {
 	if !n.known[side] {
 		n.hash[side] = n.child[side].settle(h, int(n.bit)+1, fork)

@@ -115,12 +115,15 @@ func parsePage(data []byte, h *merklehash.Hasher, path *merkle.Hash, at int) (n 
 		n := &node{path: slotPath(path, at, i), bit: uint16(at + pageLevels), known: [2]bool{true, true}}
 		if leaves>>i&1 == 1 {
 			prefix := n.path
-			n.path, n.bit, payload = merkle.Hash(payload), depth, payload[merkle.HashSize:]
+			n.path = merkle.Hash(payload)
+			n.bit = depth
+			payload = payload[merkle.HashSize:]
 			if shared(&prefix, &n.path, at+pageLevels) < at+pageLevels {
 				return nil, 0, corrupt("leaf %v is in slot %d of page %s", n.path, i, pageName(path, at))
 			}
 		}
-		n.hash[0], payload = merkle.Hash(payload), payload[merkle.HashSize:]
+		n.hash[0] = merkle.Hash(payload)
+		payload = payload[merkle.HashSize:]
 		slots[i] = n
 	}
 	if params == 1 {
@@ -177,7 +180,8 @@ func (read pageReader) page(name string) ([]byte, error) {
 // fill replaces n, which has only the hash of a page, with the content of the page. This
 // applies to all versions of the map that contain n.
 func (read pageReader) fill(n *node) error {
-	name, at := pageName(&n.path, int(n.bit)), int(n.bit)
+	name := pageName(&n.path, int(n.bit))
+	at := int(n.bit)
 	data, err := read.page(name)
 	if err != nil {
 		return err

@@ -56,7 +56,9 @@ func (m *Map) prove(path *merkle.Hash) Proof {
 		n = n.child[side]
 	}
 	if n != nil && n.path != *path {
-		p.Other, p.OtherPath, p.OtherValue = true, n.path, *n.value()
+		p.Other = true
+		p.OtherPath = n.path
+		p.OtherValue = *n.value()
 	}
 	slices.Reverse(p.Siblings)
 	return p

@@ -30,17 +30,17 @@ type StoredMap struct {
 	_     nocopy.Lock
 	read  pageReader
 	m     *Map // a subtree that has not been read yet is a node with only its hash
-	saved *Map // as of the last Flush
+	saved *Map // the map as it was at the last Flush
 	pages int  // number of pages read or made since the memory was last released
 
 	// Flush cannot know whether its transaction commits. Until read shows that it did, the
 	// pages stay in memory, and each further Flush writes them again.
 	unconfirmed map[string]bool      // names of these pages
 	roots       map[merkle.Hash]bool // the last confirmed root, and those flushed since
-	flushed     bool                 // no change has looked at the database since the last Flush
-	behind      bool                 // the database was seen without the last Flush
+	flushed     bool                 // set by Flush; the next change reads the root page and clears it
+	behind      bool                 // set by confirm if the database lacks the last Flush, which must then be repeated
 
-	config
+	config `yaml:"-"` // yaml.v3 panics at an embedded struct that is not exported
 }
 
 type config struct {
@@ -79,7 +79,9 @@ func OpenStored(read func(page string) ([]byte, error), opts ...Option) (*Stored
 	if err != nil {
 		return nil, err
 	}
-	s.m, s.saved, s.roots = m, m.Snapshot(), map[merkle.Hash]bool{m.Root(): true}
+	s.m = m
+	s.saved = m.Snapshot()
+	s.roots = map[merkle.Hash]bool{m.Root(): true}
 	return s, nil
 }
 
@@ -130,7 +132,8 @@ func (s *StoredMap) confirm() error {
 	s.behind = root != s.saved.Root()
 	if !s.behind {
 		clear(s.roots)
-		s.roots[root], s.unconfirmed = true, nil
+		s.roots[root] = true
+		s.unconfirmed = nil
 	}
 	return nil
 }
@@ -186,7 +189,9 @@ func (s *StoredMap) load(path *merkle.Hash) error {
 // release removes all pages from memory. They are read again when they are needed.
 func (s *StoredMap) release() {
 	root := &node{bit: 0, hash: [2]merkle.Hash{s.m.Root()}, known: [2]bool{true, true}}
-	s.m.root, s.saved.root, s.pages = root, root, 0
+	s.m.root = root
+	s.saved.root = root
+	s.pages = 0
 }
 
 // tree returns the map for a method that only reads it.
@@ -292,7 +297,10 @@ func (s *StoredMap) Flush(write func(page string, data []byte) error) error {
 	if err := w.subtree(s.saved.root, now.root, merkle.Hash{}, 0); err != nil {
 		return err
 	}
-	s.saved, s.unconfirmed, s.flushed, s.behind = now, w.written, true, false
+	s.saved = now
+	s.unconfirmed = w.written
+	s.flushed = true
+	s.behind = false
 	s.roots[now.Root()] = true
 	s.pages += w.made
 	return nil
@@ -302,9 +310,9 @@ func (s *StoredMap) Flush(write func(page string, data []byte) error) error {
 type pageWriter struct {
 	write   func(page string, data []byte) error
 	again   map[string]bool // pages to write even if they do not differ, with all pages above them
-	written map[string]bool
-	made    int // pages that only the new version has
-	keys    int
+	written map[string]bool // pages that this Flush has written or deleted
+	made    int             // pages that only the new version has
+	keys    int             // the number of keys in the new version
 	hasher  *merklehash.Hasher
 }
 

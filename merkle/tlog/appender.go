@@ -113,6 +113,7 @@ func (a *Appender) Flush(write func(path string, data []byte) error) error {
 			return fmt.Errorf("tlog: writing %s: %w", t.Path(), err)
 		}
 	}
-	a.full, a.flushed = nil, a.edge.size
+	a.full = nil
+	a.flushed = a.edge.size
 	return nil
 }

@@ -26,7 +26,10 @@ func BenchmarkProofs(b *testing.B) {
 	l, d := logs(n)
 	root, buf := l.Root(), make([]merkle.Hash, 0, 64)
 	i := uint64(0)
-	next := func() uint64 { i = (i*5 + 77_777) % (n - 1); return i + 1 }
+	next := func() uint64 {
+		i = (i*5 + 77_777) % (n - 1)
+		return i + 1
+	}
 	b.Run("op=inclusion", func(b *testing.B) {
 		for b.Loop() {
 			_, _ = l.AppendInclusion(buf, next()-1, n-1)

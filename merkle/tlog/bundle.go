@@ -43,7 +43,8 @@ func ParseBundle(bundle []byte) ([][]byte, error) {
 			return nil, codec.CorruptIn("tlog", "bundle ends within the length of entry %d", len(entries))
 		}
 		size := int(binary.BigEndian.Uint16(rest))
-		if rest = rest[2:]; len(rest) < size {
+		rest = rest[2:]
+		if len(rest) < size {
 			return nil, codec.CorruptIn("tlog", "bundle has %d bytes of entry %d, want %d", len(rest), len(entries), size)
 		}
 		entries = append(entries, rest[:size:size])

@@ -25,5 +25,6 @@
 // memory and at most 2*log2(size) hashes, or 64 for each index of a batch. The length of a proof
 // reveals something about the position of the entry and the size of the log.
 //
-// docs/formats.md specifies the tree, its subtrees, the proofs and the files.
+// The tree, its subtrees, the proofs and the files are specified in
+// https://github.com/distkit/distkit/blob/main/docs/formats.md.
 package tlog

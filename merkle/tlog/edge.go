@@ -49,7 +49,7 @@ func (s *store) hash(lo, hi uint64) merkle.Hash {
 func (s *store) fold(lo, hi uint64, parts []merkle.Hash) merkle.Hash {
 	hasher := merklehash.Get()
 	defer hasher.Put()
-	level := bits.TrailingZeros64(hi - lo) // of the last complete subtree
+	level := bits.TrailingZeros64(hi - lo) // the level of the last complete subtree
 	h := *s.node(level, hi>>level-1)
 	for k := len(parts) - 1; ; k-- {
 		if k >= 0 {

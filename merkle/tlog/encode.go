@@ -15,22 +15,24 @@ const version = 0
 // maxSize is the largest size of a log in an encoding.
 const maxSize = 1 << 58
 
-// viewImage is a log at one moment with the methods that encode it, and logImage a log
+// viewEncoding is a log at one moment with the methods that encode it, and logEncoding a log
 // with the methods that decode it.
 type (
-	viewImage View
-	logImage  Log
+	viewEncoding View
+	logEncoding  Log
 )
 
-func (*viewImage) Format() codec.Format { return codec.Format{Kind: codec.TlogLog, Version: version} }
+func (*viewEncoding) Format() codec.Format {
+	return codec.Format{Kind: codec.TlogLog, Version: version}
+}
 
-func (*logImage) Format() codec.Format { return codec.Format{Kind: codec.TlogLog, Version: version} }
+func (*logEncoding) Format() codec.Format { return codec.Format{Kind: codec.TlogLog, Version: version} }
 
-func (v *viewImage) Header() (codec.Header, int, bool) {
+func (v *viewEncoding) Header() (codec.Header, int, bool) {
 	return codec.Header{Kind: codec.TlogLog, Version: version, Params: []uint64{v.size}}, int(v.size) * merkle.HashSize, true
 }
 
-func (v *viewImage) WritePayload(w *codec.Writer) error {
+func (v *viewEncoding) WritePayload(w *codec.Writer) error {
 	buf := make([]byte, 0, tileLeaves*merkle.HashSize)
 	for i := uint64(0); i < v.size; {
 		buf = buf[:0]
@@ -51,8 +53,8 @@ func (l *Log) MarshalBinary() ([]byte, error) { return l.AppendBinary(nil) }
 // AppendBinary appends the encoding of the log to b, with at most one allocation.
 // The error is always nil.
 func (l *Log) AppendBinary(b []byte) ([]byte, error) {
-	// Not codec.Append, which allocates the parameters too.
-	v := viewImage(l.view())
+	// codec.Append would also allocate the parameters.
+	v := viewEncoding(l.view())
 	h, payload, _ := v.Header()
 	start := len(b)
 	b = codec.AppendHeader(b, h, payload)
@@ -66,21 +68,21 @@ func (l *Log) AppendBinary(b []byte) ([]byte, error) {
 // goroutine may append at the same time. The encoding contains the entries that the log had
 // when WriteTo began.
 func (l *Log) WriteTo(w io.Writer) (int64, error) {
-	v := viewImage(l.view())
+	v := viewEncoding(l.view())
 	return codec.Stream(&v, w)
 }
 
 // UnmarshalBinary replaces the content of l with the log in data, which it copies, and
 // computes the nodes on all processors. If data is not exactly one encoding of a log, it
 // returns merkle.ErrCorrupt and leaves l unchanged. Earlier snapshots do not change.
-func (l *Log) UnmarshalBinary(data []byte) error { return codec.Decode((*logImage)(l), data) }
+func (l *Log) UnmarshalBinary(data []byte) error { return codec.Decode((*logEncoding)(l), data) }
 
 // ReadFrom reads exactly one encoding from r and decodes it as UnmarshalBinary does. If r is
 // at its end, the error wraps merkle.ErrCorrupt and io.EOF; if r ends within an encoding, it
 // wraps io.ErrUnexpectedEOF.
-func (l *Log) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*logImage)(l), r) }
+func (l *Log) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*logEncoding)(l), r) }
 
-func (*logImage) Accept(h codec.Header, payload uint64) error {
+func (*logEncoding) Accept(h codec.Header, payload uint64) error {
 	if err := h.Check(1, 0); err != nil {
 		return err
 	}
@@ -90,7 +92,7 @@ func (*logImage) Accept(h codec.Header, payload uint64) error {
 	return nil
 }
 
-func (l *logImage) Restore(_ codec.Header, payload []byte) error {
+func (l *logEncoding) Restore(_ codec.Header, payload []byte) error {
 	s := newStore()
 	s.extend(len(payload)/merkle.HashSize, func(_ *merklehash.Hasher, i int) merkle.Hash {
 		return merkle.Hash(payload[i*merkle.HashSize:])
@@ -99,18 +101,18 @@ func (l *logImage) Restore(_ codec.Header, payload []byte) error {
 	return nil
 }
 
-// frontierImage is a Frontier with the methods that encode and decode it.
-type frontierImage Frontier
+// frontierEncoding is a Frontier with the methods that encode and decode it.
+type frontierEncoding Frontier
 
-func (*frontierImage) Format() codec.Format {
+func (*frontierEncoding) Format() codec.Format {
 	return codec.Format{Kind: codec.TlogFrontier, Version: version}
 }
 
-func (f *frontierImage) Header() (codec.Header, int, bool) {
+func (f *frontierEncoding) Header() (codec.Header, int, bool) {
 	return codec.Header{Kind: codec.TlogFrontier, Version: version, Params: []uint64{f.begin, f.end}}, len(f.hashes) * merkle.HashSize, true
 }
 
-func (f *frontierImage) AppendPayload(b []byte) []byte {
+func (f *frontierEncoding) AppendPayload(b []byte) []byte {
 	for i := range f.hashes {
 		b = append(b, f.hashes[i][:]...)
 	}
@@ -123,27 +125,29 @@ func (f *Frontier) MarshalBinary() ([]byte, error) { return f.AppendBinary(nil) 
 // AppendBinary appends the encoding of f to b, with at most one allocation. The
 // error is always nil.
 func (f *Frontier) AppendBinary(b []byte) ([]byte, error) {
-	// Not codec.Append, which allocates the parameters too.
-	image := (*frontierImage)(f)
-	h, payload, _ := image.Header()
+	// codec.Append would also allocate the parameters.
+	encoded := (*frontierEncoding)(f)
+	h, payload, _ := encoded.Header()
 	start := len(b)
 	b = codec.AppendHeader(b, h, payload)
-	return codec.AppendSum(image.AppendPayload(b), start), nil
+	return codec.AppendSum(encoded.AppendPayload(b), start), nil
 }
 
 // WriteTo writes the encoding of f to w.
-func (f *Frontier) WriteTo(w io.Writer) (int64, error) { return codec.Write((*frontierImage)(f), w) }
+func (f *Frontier) WriteTo(w io.Writer) (int64, error) { return codec.Write((*frontierEncoding)(f), w) }
 
 // UnmarshalBinary replaces f with the frontier in data, which it copies. If data is not
 // exactly one encoding of a frontier, it returns merkle.ErrCorrupt and leaves f unchanged.
-func (f *Frontier) UnmarshalBinary(data []byte) error { return codec.Decode((*frontierImage)(f), data) }
+func (f *Frontier) UnmarshalBinary(data []byte) error {
+	return codec.Decode((*frontierEncoding)(f), data)
+}
 
 // ReadFrom reads exactly one encoding from r and decodes it as UnmarshalBinary does. If r is
 // at its end, the error wraps merkle.ErrCorrupt and io.EOF; if r ends within an encoding, it
 // wraps io.ErrUnexpectedEOF.
-func (f *Frontier) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*frontierImage)(f), r) }
+func (f *Frontier) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*frontierEncoding)(f), r) }
 
-func (*frontierImage) Accept(h codec.Header, payload uint64) error {
+func (*frontierEncoding) Accept(h codec.Header, payload uint64) error {
 	if err := h.Check(2, 0); err != nil {
 		return err
 	}
@@ -157,11 +161,12 @@ func (*frontierImage) Accept(h codec.Header, payload uint64) error {
 	return nil
 }
 
-func (f *frontierImage) Restore(h codec.Header, payload []byte) error {
+func (f *frontierEncoding) Restore(h codec.Header, payload []byte) error {
 	hashes := make([]merkle.Hash, len(payload)/merkle.HashSize)
 	for i := range hashes {
 		hashes[i] = merkle.Hash(payload[i*merkle.HashSize:])
 	}
-	f.begin, f.end, f.hashes = h.Params[0], h.Params[1], hashes
+	f.begin, f.end = h.Params[0], h.Params[1]
+	f.hashes = hashes
 	return nil
 }

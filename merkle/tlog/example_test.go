@@ -95,7 +95,10 @@ func ExampleFrontier() {
 // signs the text of the checkpoint.
 func ExampleAppender() {
 	folder := map[string][]byte{} // a directory, a bucket, or a table
-	write := func(path string, data []byte) error { folder[path] = data; return nil }
+	write := func(path string, data []byte) error {
+		folder[path] = data
+		return nil
+	}
 	read := func(path string) ([]byte, error) { return folder[path], nil }
 
 	log, err := tlog.OpenAppender(0, tlog.EmptyRoot(), read)
@@ -136,7 +139,10 @@ func ExampleTiles() {
 	for i := range 300 {
 		log.Append(fmt.Appendf(nil, "entry %d", i))
 	}
-	log.Flush(func(path string, data []byte) error { folder[path] = data; return nil })
+	log.Flush(func(path string, data []byte) error {
+		folder[path] = data
+		return nil
+	})
 
 	tiles, err := tlog.OpenTiles(log.Size(), log.Root(), read)
 	if err != nil {
@@ -157,7 +163,10 @@ func ExampleTiles() {
 // the old ones are still there.
 func ExampleTiles_RootAt() {
 	folder := map[string][]byte{}
-	write := func(path string, data []byte) error { folder[path] = data; return nil }
+	write := func(path string, data []byte) error {
+		folder[path] = data
+		return nil
+	}
 	read := func(path string) ([]byte, error) { return folder[path], nil }
 	log, _ := tlog.OpenAppender(0, tlog.EmptyRoot(), read)
 	log.Append([]byte("alice pays bob 5"))

@@ -74,7 +74,10 @@ func TestLeafHashOfAnyLength(t *testing.T) {
 	assert.Equal(t, node(twinLeaf(nil), twinLeaf([]byte{1})), tlog.NodeHash(tlog.LeafHash(nil), tlog.LeafHash([]byte{1})))
 	assert.Equal(t, "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855", tlog.EmptyRoot().String())
 	long, short := make([]byte, 1000), make([]byte, 100)
-	testkit.NoAllocs(t, "LeafHash", func() { tlog.LeafHash(long); tlog.LeafHash(short) })
+	testkit.NoAllocs(t, "LeafHash", func() {
+		tlog.LeafHash(long)
+		tlog.LeafHash(short)
+	})
 }
 
 // A snapshot keeps the size, root and proofs that the log had when it was taken.
@@ -86,8 +89,8 @@ func TestSnapshotsDoNotMove(t *testing.T) {
 		l.Append(entry(i))
 		d = append(d, twinLeaf(entry(i)))
 	}
-	image := must(tlog.NewLog().MarshalBinary())
-	require.NoError(t, l.UnmarshalBinary(image), "decoding replaces the log, not its snapshots")
+	encoded := must(tlog.NewLog().MarshalBinary())
+	require.NoError(t, l.UnmarshalBinary(encoded), "decoding replaces the log, not its snapshots")
 	assert.Zero(t, l.Size())
 	for n, v := range views {
 		require.EqualValues(t, n, v.Size())
@@ -209,7 +212,10 @@ func TestHotPathsDoNotAllocate(t *testing.T) {
 	testkit.NoAllocs(t, "VerifyBatch", func() { _ = tlog.VerifyBatch(root, 5000, indexes, leaves, batch) })
 	f := l.Frontier()
 	f.Append(d[0])
-	testkit.NoAllocs(t, "Frontier.Append", func() { f.Append(d[1]); f.Root() })
+	testkit.NoAllocs(t, "Frontier.Append", func() {
+		f.Append(d[1])
+		f.Root()
+	})
 }
 
 // A log takes 64 bytes for each entry, and a little for its tables and its hasher.

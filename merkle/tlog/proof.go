@@ -15,7 +15,8 @@ import (
 // begins with the hash of this part.
 func (s *store) appendPath(dst []merkle.Hash, start, end, lo, hi uint64) []merkle.Hash {
 	var beside [64]struct{ lo, hi uint64 }
-	n, whole := 0, true
+	n := 0
+	whole := true // whether the subtree is a node of the tree
 	for ; start != lo || end != hi; n++ {
 		if complete(hi-lo) && complete(end-start) {
 			break
@@ -30,7 +31,8 @@ func (s *store) appendPath(dst []merkle.Hash, start, end, lo, hi uint64) []merkl
 			lo = mid
 		default:
 			beside[n].lo, beside[n].hi = lo, mid
-			lo, start, whole = mid, mid, false
+			lo, start = mid, mid
+			whole = false
 		}
 	}
 	if !whole {
@@ -127,7 +129,8 @@ func verifyPath(sub merkle.Hash, start, end uint64, root merkle.Hash, size uint6
 		if len(rest) == 0 {
 			return wrongLength(proof)
 		}
-		inner, outer, rest = rest[0], rest[0], rest[1:]
+		inner, outer = rest[0], rest[0]
+		rest = rest[1:]
 	}
 	for i := range rest {
 		switch {

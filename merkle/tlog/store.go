@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	tileLevels = 8
+	tileLevels = 8 // levels of the tree in one tile
 	tileLeaves = 1 << tileLevels
-	tables     = 64 / tileLevels
-	firstTile  = 8
-	blockBits  = 12 // a worker hashes the leaves of 2^12 entries and all nodes above them
+	tables     = 64 / tileLevels // a table has the tiles of eight levels
+	firstTile  = 8               // leaves for which the first tile of a table has room at first
+	blockBits  = 12              // a worker hashes the leaves of 2^12 entries and all nodes above them
 )
 
 // tile has the nodes of eight levels: 256 on the lowest level, 128 on the next one, and so
@@ -113,11 +113,14 @@ func (t tile) widened(leaves int) tile {
 func (s *store) append(leaf merkle.Hash) (index uint64) {
 	index = s.size.Load()
 	h := leaf
-	for g, i, more := 0, index, true; more; g, i = g+1, i>>tileLevels {
+	for g, i := 0, index; ; g, i = g+1, i>>tileLevels {
 		if i%tileLeaves == 0 || i < tileLeaves && i&(i+1) == 0 {
 			s.grow(g, i+1)
 		}
-		more = (*s.tables[g].Load())[i>>tileLevels].add(s.hasher, int(i%tileLeaves), &h)
+		t := (*s.tables[g].Load())[i>>tileLevels]
+		if !t.add(s.hasher, int(i%tileLeaves), &h) {
+			break
+		}
 	}
 	s.size.Store(index + 1)
 	if invariants.Enabled {
@@ -133,7 +136,8 @@ func (t tile) add(hasher *merklehash.Hasher, i int, h *merkle.Hash) bool {
 	for level := t; i&1 == 1; {
 		*h = combine(hasher, &level[i-1], h)
 		i /= 2
-		if level = level[level.leaves():]; len(level) == 0 {
+		level = level[level.leaves():]
+		if len(level) == 0 {
 			return true
 		}
 		level[i] = *h
@@ -169,7 +173,7 @@ func (s *store) extend(n int, leaf func(h *merklehash.Hasher, i int) merkle.Hash
 	}
 	blocks := (end+1<<blockBits-1)>>blockBits - first>>blockBits
 	var workers sync.WaitGroup
-	for range min(uint64(runtime.GOMAXPROCS(0)), blocks) - 1 { // and this goroutine
+	for range min(uint64(runtime.GOMAXPROCS(0)), blocks) - 1 { // this goroutine is a worker too
 		workers.Go(work)
 	}
 	work()

@@ -113,7 +113,7 @@ func (t *Tiles) Inclusion(index, size uint64) ([]merkle.Hash, error) {
 	if err := checkIndex(index, 0, size); err != nil {
 		return nil, err
 	}
-	return t.path(index, index+1, 0, size, true)
+	return t.path(index, index+1, 0, size, subtreeKnown)
 }
 
 // Consistency returns a proof that the log did not change its entries, as [Log.Consistency]
@@ -125,7 +125,7 @@ func (t *Tiles) Consistency(oldSize, newSize uint64) ([]merkle.Hash, error) {
 	if err := checkSizes(oldSize, newSize); err != nil {
 		return nil, err
 	}
-	return t.path(0, oldSize, 0, newSize, true)
+	return t.path(0, oldSize, 0, newSize, subtreeKnown)
 }
 
 // Entry returns the entry at index. It returns the errors of [Tiles.Leaf]. To read many
@@ -164,7 +164,8 @@ func (t *Tiles) Entries(begin uint64) iter.Seq2[[]byte, error] {
 		next := begin / TileWidth
 		for window := 1; begin < t.Size(); window = min(2*window, maxAhead) {
 			for ; len(ahead) < window && next*TileWidth < t.Size(); next++ {
-				index, done := next, make(chan result, 1)
+				index := next
+				done := make(chan result, 1)
 				ahead = append(ahead, done)
 				readers.Go(func() {
 					entries, err := t.bundle(index)
@@ -215,6 +216,9 @@ func (t *Tiles) bundle(index uint64) ([][]byte, error) {
 	return entries[:name.Width], nil
 }
 
+// subtreeKnown tells path that the verifier has the hash of the subtree.
+const subtreeKnown = true
+
 // path returns the proof that the tree over [lo, hi) has the subtree [start, end), with the
 // recursion of RFC 9162, section 2.1.4.1. If known is false, the verifier does not have the
 // hash of the subtree, and the proof begins with it.
@@ -230,11 +234,13 @@ func (t *Tiles) path(start, end, lo, hi uint64, known bool) ([]merkle.Hash, erro
 	besideLo, besideHi := lo, mid
 	switch {
 	case end <= mid:
-		besideLo, besideHi, hi = mid, hi, mid
+		besideLo, besideHi = mid, hi
+		hi = mid
 	case start >= mid:
 		lo = mid
 	default:
-		lo, start, known = mid, mid, false
+		lo, start = mid, mid
+		known = false
 	}
 	proof, err := t.path(start, end, lo, hi, known)
 	if err != nil {

@@ -135,6 +135,7 @@ func (v *View) Frontier() *Frontier {
 	return f
 }
 
+// holds returns an error unless the view has at least size entries.
 func (v *View) holds(size uint64) error {
 	if size > v.size {
 		return outOfRange("size is %d, want at most %d", size, v.size)

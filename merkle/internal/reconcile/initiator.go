@@ -11,11 +11,11 @@ import (
 
 // subrange is a part of the ring that may have unknown differences.
 type subrange struct {
-	query query
+	query query  // the next request for it
 	count uint64 // count and tag are the responder's total there, when it sent cells
 	tag   uint64
 	cells []riblt.Cell // the responder's cells [0, query.from) minus ours and the known items
-	known []riblt.Item // found before the subrange was divided
+	known []riblt.Item // differences that were found before the subrange was divided
 }
 
 func (s *Session) header(kind byte) header {
@@ -24,7 +24,10 @@ func (s *Session) header(kind byte) header {
 
 // appendRequest appends the opening, or the queries that fit into one message and its answer.
 func (s *Session) appendRequest(dst []byte) ([]byte, error) {
-	if limit := 128 + 16*uint64(bits.Len64(s.claimed|s.Set.Sum(Everything).Count)) + 1024*s.stats.Diffs/uint64(s.room); s.stats.Messages > limit {
+	// An honest responder needs far fewer messages, so this ends a session that would never end.
+	entries := s.claimed | s.Set.Sum(Everything).Count
+	limit := 128 + 16*uint64(bits.Len64(entries)) + 1024*s.stats.Diffs/uint64(s.room)
+	if s.stats.Messages > limit {
 		return dst, fmt.Errorf("%w: no end after %d messages", ErrLimit, s.stats.Messages)
 	}
 	if !s.opened {
@@ -77,7 +80,7 @@ func (s *Session) applyReply(in []byte) error {
 	if room == 0 {
 		return corrupt("answer has no valid maximum message size")
 	}
-	r := decodedReply{active: slices.Clone(s.active), guesses: guessesMost}
+	r := decodedReply{active: slices.Clone(s.active), guesses: maxGuesses}
 	if !s.opened {
 		r.active = []subrange{{query: query{span: Everything, to: openCells, parts: 1}}}
 	}
@@ -96,7 +99,9 @@ func (s *Session) applyReply(in []byte) error {
 	if !s.opened {
 		s.claimed = r.claimed
 	}
-	s.opened, s.version, s.room = true, version, min(s.MaxMessage, int(room)<<10)
+	s.opened = true
+	s.version = version
+	s.room = min(s.MaxMessage, int(room)<<10)
 	s.found = append(s.found, diffs...)
 	s.stats.Diffs += uint64(len(diffs))
 	s.queue = slices.Concat(r.open, r.active, s.queue)
@@ -107,20 +112,23 @@ func (s *Session) applyReply(in []byte) error {
 
 // decodedReply has the effects of an answer until all of it has proved valid.
 type decodedReply struct {
-	active  []subrange // not answered yet
-	open    []subrange // need another request
-	items   []riblt.Item
-	claimed uint64
-	guesses uint64 // left for this message
+	active  []subrange   // the requests that the answer has not covered so far
+	open    []subrange   // parts that need another request
+	items   []riblt.Item // differences in the parts that are resolved
+	claimed uint64       // sum of the responder's counts
+	guesses uint64       // entries that guess may still try for this message
 }
 
+// decodePart reads one part of an answer, and records in r what it resolves or leaves open.
 func (s *Session) decodePart(r *decodedReply, src *source) error {
 	if len(r.active) == 0 {
 		return corrupt("answer has more parts than requested")
 	}
 	x := &r.active[0]
 	p := subrange{query: x.query}
-	p.query.span.Last, p.count, p.tag = src.uint64(), src.uvarint(1<<62), src.uint64()
+	p.query.span.Last = src.uint64()
+	p.count = src.uvarint(1 << 62)
+	p.tag = src.uint64()
 	m := int(src.byte())
 	r.claimed += p.count
 	if src.bad || p.query.span.Last > x.query.span.Last || p.query.span.Last < x.query.span.Lo || m > x.query.to-x.query.from ||
@@ -140,7 +148,10 @@ func (s *Session) decodePart(r *decodedReply, src *source) error {
 		r.active = r.active[1:]
 		return nil
 	}
-	x.query.span.Lo, x.query.parts, x.cells = p.query.span.Last+1, x.query.parts-1, nil // the remaining parts
+	// The remaining parts of x begin after this one.
+	x.query.span.Lo = p.query.span.Last + 1
+	x.query.parts--
+	x.cells = nil
 	return nil
 }
 
@@ -172,12 +183,15 @@ func (s *Session) decode(r *decodedReply, p, x *subrange, m int, src *source) (f
 	case s.matchesSum(mine, nil, p):
 		return nil, true, nil
 	case p.query.from > 0 && (x.count != p.count || x.tag != p.tag):
-		p.query.from, p.query.to, p.cells = 0, riblt.MaxCells, nil // their rows have changed, so start again
+		// The responder's rows have changed since the earlier cells, so start again.
+		p.query.from, p.query.to = 0, riblt.MaxCells
+		p.cells = nil
 		return nil, false, nil
 	}
 	rest := s.subtract(p, x, fresh)
 	p.cells = fresh[:whole]
-	if found, ok = s.decoder(in).Peel(rest, whole); !ok && whole == riblt.MaxCells {
+	found, ok = s.decoder(in).Peel(rest, whole)
+	if !ok && whole == riblt.MaxCells {
 		var more []riblt.Item
 		two := s.guess(r, rest, in, mine.Count)
 		more, ok = s.decoder(in).Peel(rest, whole)
@@ -211,7 +225,8 @@ func (s *Session) subtract(p, x *subrange, fresh []riblt.Cell) []riblt.Cell {
 // responder's sum.
 func (s *Session) matchesSum(mine Total, found []riblt.Item, p *subrange) bool {
 	for _, it := range found {
-		if one := s.one(it.Hash, it.Version); it.Local {
+		one := s.one(it.Hash, it.Version)
+		if it.Local {
 			mine.Sub(one)
 		} else {
 			mine.Add(one)
@@ -220,8 +235,8 @@ func (s *Session) matchesSum(mine Total, found []riblt.Item, p *subrange) bool {
 	return mine.Count == p.count && s.Key.shortTag(s.Salt, mine) == p.tag
 }
 
-// guessesMost limits the entries that are tried for each message, which takes up to 3 ms.
-const guessesMost = 1 << 17
+// maxGuesses limits the entries that are tried for each message, which takes up to 3 ms.
+const maxGuesses = 1 << 17
 
 // guess finds two items that are part of the same cells, which happens to one pair in 10^5,
 // and subtracts them from the cells. One of them must be ours, so guess tries all of our n
@@ -277,11 +292,13 @@ func (s *Session) compare(in Span, n uint64, src *source) (found []riblt.Item, e
 	return found, nil
 }
 
+// one returns the total of a single entry.
 func (s *Session) one(h, v uint64) Total {
 	lo, hi := s.Set.Fingerprint(h, v)
 	return Total{1, lo, hi}
 }
 
+// covers reports whether position h is in the ranges of the session.
 func (s *Session) covers(h uint64) bool {
 	for range Overlap(s.Domain, Span{h, h}) {
 		return true
@@ -298,9 +315,11 @@ func pair(items []riblt.Item) (diffs []Diff) {
 		}
 		d := &diffs[len(diffs)-1]
 		if it.Local {
-			d.Local, d.HasLocal = it.Version, true
+			d.Local = it.Version
+			d.HasLocal = true
 		} else {
-			d.Remote, d.HasRemote = it.Version, true
+			d.Remote = it.Version
+			d.HasRemote = true
 		}
 	}
 	return diffs

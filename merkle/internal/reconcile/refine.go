@@ -9,17 +9,17 @@ const (
 	// many, in case the estimate is too low.
 	partItems = 16
 
-	partsMax = 1 << 24 // more than fit into any message
+	maxParts = 1 << 24 // more than fit into any message
 
 	// A subrange with at most this many entries of the responder is listed, which always
 	// resolves it.
-	listMost = 40
+	maxListed = 40
 
 	// If 64 cells do not separate the last few items, more cells do not help. The subrange is
 	// then listed in short parts, if it does not have too many entries. Otherwise 32 parts
 	// of 6 cells separate the items in 19 of 20 cases.
 	stuckItems, stuckParts, stuckCells = 8, 32, 6
-	stuckMost, listedPart              = 1536, 64
+	maxStuckListed, listedPart         = 1536, 64
 
 	// If more than one entry in three is an item, as after the loss of a disk, 16 bytes for
 	// each entry are less than 60 for each item.
@@ -37,25 +37,29 @@ func (p *subrange) refine(found []riblt.Item, left uint64, room int) {
 	have := len(p.cells)
 	all := left + uint64(len(found)-len(p.known))
 	want := all + all/2 + 4
-	if have < riblt.MaxCells && want <= riblt.MaxCells+8 && p.count > listMost {
+	if have < riblt.MaxCells && want <= riblt.MaxCells+8 && p.count > maxListed {
 		p.query.from, p.query.to = have, min(riblt.MaxCells, max(3*have, int(want+want/2)))
 		return
 	}
-	p.query.from, p.cells, p.known = 0, nil, found
+	p.query.from = 0
+	p.cells = nil
+	p.known = found
 	switch {
-	case p.count <= listMost:
+	case p.count <= maxListed:
 		p.query.to = riblt.MaxCells
-	case have == riblt.MaxCells && left < stuckItems && p.count <= stuckMost, p.count <= listedShare*left:
+	case have == riblt.MaxCells && left < stuckItems && p.count <= maxStuckListed, p.count <= listedShare*left:
 		listed := uint64(min(listedPart, room/entrySize/2)) // a list that does not fit becomes cells again
-		p.query.parts, p.query.to = min((p.count+listed-1)/listed, partsMax), riblt.MaxCells
+		p.query.parts = min((p.count+listed-1)/listed, maxParts)
+		p.query.to = riblt.MaxCells
 	case have == riblt.MaxCells && left < stuckItems:
-		p.query.parts, p.query.to = stuckParts, stuckCells
+		p.query.parts = stuckParts
+		p.query.to = stuckCells
 	case have > openCells && left < lateItems:
 		p.query.parts = left/8 + 1
 		p.query.to = riblt.MaxCells / 2
 	default:
 		left += left / 10
-		p.query.parts = min(max(2, (left+partItems-1)/partItems), partsMax)
+		p.query.parts = min(max(2, (left+partItems-1)/partItems), maxParts)
 		per := (left + p.query.parts - 1) / p.query.parts
 		p.query.to = int(min(riblt.MaxCells, per+per*9/10+8))
 	}

@@ -24,7 +24,9 @@ func (s *Session) respond(dst, in []byte) (out []byte, done bool, err error) {
 			return append(append(dst, msgEqual|version<<versionShift), q.salt[:4]...), true, nil
 		}
 	}
-	r := reply{s: s, header: q.header, start: len(dst), max: min(s.MaxMessage, q.max<<10), out: append(append(dst, msgParts|version<<versionShift), q.salt[:4]...)}
+	r := reply{s: s, header: q.header, start: len(dst), max: min(s.MaxMessage, q.max<<10)}
+	r.out = append(dst, msgParts|version<<versionShift)
+	r.out = append(r.out, q.salt[:4]...)
 	r.out = binary.AppendUvarint(r.out, uint64(s.MaxMessage>>10))
 	r.first = len(r.out)
 	for _, a := range q.queries {
@@ -38,7 +40,7 @@ func (s *Session) respond(dst, in []byte) (out []byte, done bool, err error) {
 // request is a message of the initiator.
 type request struct {
 	header
-	tag     []byte  // of the initiator's entries, in an opening
+	tag     []byte  // the tag of the initiator's entries; only in an opening
 	queries []query // an opening requests cells of the whole ring
 }
 
@@ -92,9 +94,9 @@ func (s *Session) serves(h header) error {
 type reply struct {
 	s      *Session
 	header header
-	start  int // of the message in out
-	first  int // of its parts
-	max    int
+	start  int // where the message begins in out
+	first  int // where its first part begins in out
+	max    int // the largest size of the message, in bytes
 	out    []byte
 }
 
@@ -106,7 +108,8 @@ func (r *reply) appendParts(a query) bool {
 	n := r.s.sum(r.header.domain, a.span).Count
 	parts := max(1, min(a.parts, n))
 	rest := a.span
-	i, before := uint64(1), uint64(0) // the next part, and the entries in the ranges before d
+	i := uint64(1)      // the next part
+	before := uint64(0) // entries in the ranges before d
 	for d := range Overlap(r.header.domain, a.span) {
 		if i == parts {
 			break
@@ -136,7 +139,8 @@ func (r *reply) appendPart(p Span, a query) bool {
 		if len(r.out) > r.first {
 			return false
 		}
-		list, m = false, min(m, max(1, room/(cellSize+4)))
+		list = false
+		m = min(m, max(1, room/(cellSize+4)))
 	}
 	r.out = binary.LittleEndian.AppendUint64(r.out, p.Last)
 	r.out = binary.AppendUvarint(r.out, sum.Count)

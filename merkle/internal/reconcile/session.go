@@ -3,7 +3,11 @@
 // The initiator opens with a tag of its whole set. If the responder's differs, it answers with
 // the first cells of a rateless IBLT. Where these do not decode, the initiator queries more
 // cells, or has the subrange divided into parts, until the differences in each part explain
-// its sum. The responder is stateless. docs/formats.md has the layout of the messages.
+// its sum. The responder is stateless. The layout of the messages is in
+// https://github.com/distkit/distkit/blob/main/docs/formats.md.
+//
+// The package is tested through package merkle, by session_test.go, sync_test.go, slices_test.go,
+// loss_test.go, liar_test.go, version_test.go, statistics_test.go and fuzz_test.go.
 package reconcile
 
 import (
@@ -21,7 +25,7 @@ var ErrLimit = errors.New("merkle: limit exceeded")
 type Config struct {
 	Set        Set
 	Key        *Key
-	Domain     []Span // to compare; ascending, and neither overlapping nor touching
+	Domain     []Span // the positions to compare; ascending, and neither overlapping nor touching
 	MaxMessage int    // largest message that this side accepts, a multiple of 1024
 	MaxDiffs   uint64
 	Initiator  bool
@@ -30,15 +34,15 @@ type Config struct {
 // Session is one side of a reconciliation. A responder uses only Config and stats.
 type Session struct {
 	Config
-	Salt    [8]byte
-	room    int  // largest message that both sides accept
-	opened  bool // the opening has been answered
-	done    bool
-	version byte // of the messages, agreed on in the opening
-	queue   []subrange
-	active  []subrange // requested last
-	claimed uint64     // number of entries that the responder claims to have
-	found   []Diff
+	Salt    [8]byte    // differs for each session; its second half announces a version
+	room    int        // the largest message that both sides accept
+	opened  bool       // set by applyReply when the opening has been answered
+	done    bool       // set by applyReply when no subrange is left, or by New for an empty Domain
+	version byte       // the version of the messages, which the opening agrees on
+	queue   []subrange // subranges that wait for a request
+	active  []subrange // subranges of the last request
+	claimed uint64     // the number of entries that the responder claims to have
+	found   []Diff     // differences that PopDiff has not returned yet
 	stats   Stats
 }
 
@@ -104,7 +108,8 @@ func (s *Session) PopDiff() (d Diff, ok bool) {
 	if len(s.found) == 0 {
 		return Diff{}, false
 	}
-	d, s.found = s.found[0], s.found[1:]
+	d = s.found[0]
+	s.found = s.found[1:]
 	return d, true
 }
 

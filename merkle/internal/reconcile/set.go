@@ -79,6 +79,7 @@ func (a Total) Minus(b Total) Total {
 	return a
 }
 
+// sum returns the total of the entries that are in both domain and in.
 func (s *Session) sum(domain []Span, in Span) (sum Total) {
 	for d := range Overlap(domain, in) {
 		sum.Add(s.Set.Sum(d))

@@ -16,7 +16,8 @@ const (
 	msgEqual   = 3 // responder: there are no differences
 	msgParts   = 4 // responder: parts of the requested subranges
 
-	versionShift, kindMask = 4, 1<<4 - 1
+	versionShift = 4
+	kindMask     = 1<<versionShift - 1
 )
 
 // protocol is the newest version of the messages that this release understands. Version 1
@@ -24,7 +25,10 @@ const (
 const protocol = 1
 
 // These are the bounds of Config.MaxMessage.
-const MessageMin, MessageMax = 1 << 10, 1 << 30
+const (
+	MessageMin = 1 << 10
+	MessageMax = 1 << 30
+)
 
 const (
 	openCells = 16 // number of cells in the answer to an opening
@@ -45,10 +49,10 @@ type query struct {
 // responder needs to know about the session.
 type header struct {
 	kind    byte
-	version byte // of this message, and of the answer to a request
+	version byte // the version of this message, and of the answer if this is a request
 	salt    [8]byte
 	check   uint32 // check of the secret under the salt
-	max     int    // size of the answer in KiB
+	max     int    // the largest size of the answer, in KiB
 	domain  []Span
 }
 
@@ -83,7 +87,8 @@ type source struct {
 
 func (s *source) bytes(n int) []byte {
 	if n > len(s.b) {
-		s.bad, s.b = true, nil
+		s.bad = true
+		s.b = nil
 		return make([]byte, n) // n is a constant of the format
 	}
 	b := s.b[:n]
@@ -99,7 +104,8 @@ func (s *source) span() Span     { return Span{s.uint64(), s.uint64()} }
 func (s *source) uvarint(limit uint64) uint64 {
 	v, n := codec.Uvarint(s.b)
 	if n == 0 || v > limit {
-		s.bad, s.b = true, nil
+		s.bad = true
+		s.b = nil
 		return 0
 	}
 	s.b = s.b[n:]
@@ -143,6 +149,8 @@ func appendCell(b []byte, c riblt.Cell, n uint64, i int) []byte {
 	return appendCount(b, c.Count, n, i)
 }
 
+// appendCount appends the difference between the count of cell i and its expected value, in zigzag
+// form, which is shorter than the count itself.
 func appendCount(b []byte, count int32, n uint64, i int) []byte {
 	d := count - expected(n, i)
 	return binary.AppendUvarint(b, uint64(uint32(d<<1^d>>31)))

@@ -3,7 +3,7 @@ package riblt
 // Item is an entry that only one side has.
 type Item struct {
 	Hash, Version uint64
-	Local         bool
+	Local         bool // whether the local side is the one that has it
 }
 
 // Set is the local side of a difference.

@@ -18,9 +18,9 @@ const MaxCells = 64
 
 // Cell is one coded symbol: the group sum of the entries that map to it.
 type Cell struct {
-	Hash, Version uint64 // exclusive ors
+	Hash, Version uint64 // the exclusive or of the entries' hashes, and of their versions
 	Check         uint32 // exclusive or of 32 bits of the fingerprints
-	Count         int32  // modulo 2^32
+	Count         int32  // the number of entries, modulo 2^32
 }
 
 func (c *Cell) add(o Cell) {

@@ -19,16 +19,16 @@ const (
 	flagsKnown = flagPlain | flagSumOnly
 )
 
-const imageVersion = 0
+const treeVersion = 0
 
-// treeImage is a Tree with the methods that encode and decode it.
-type treeImage Tree
+// treeEncoding is a Tree with the methods that encode and decode it.
+type treeEncoding Tree
 
-func (*treeImage) Format() codec.Format {
-	return codec.Format{Kind: codec.MerkleTree, Version: imageVersion, Flags: flagsKnown}
+func (*treeEncoding) Format() codec.Format {
+	return codec.Format{Kind: codec.MerkleTree, Version: treeVersion, Flags: flagsKnown}
 }
 
-func (t *treeImage) Header() (h codec.Header, payload int, ok bool) {
+func (t *treeEncoding) Header() (h codec.Header, payload int, ok bool) {
 	if t.keying == nil {
 		return h, 0, false
 	}
@@ -42,7 +42,7 @@ func (t *treeImage) Header() (h codec.Header, payload int, ok bool) {
 	return h, entrySize * (*Tree)(t).Len(), true
 }
 
-func (t *treeImage) AppendPayload(b []byte) []byte {
+func (t *treeEncoding) AppendPayload(b []byte) []byte {
 	_ = t.payload(func(ws []uint64) error {
 		b = codec.AppendWords(b, ws)
 		return nil
@@ -50,14 +50,15 @@ func (t *treeImage) AppendPayload(b []byte) []byte {
 	return b
 }
 
-func (t *treeImage) WritePayload(w *codec.Writer) error { return t.payload(w.Words) }
+func (t *treeEncoding) WritePayload(w *codec.Writer) error { return t.payload(w.Words) }
 
 // payload calls emit with the words of the payload, in several pieces.
-func (t *treeImage) payload(emit func(ws []uint64) error) (err error) {
+func (t *treeEncoding) payload(emit func(ws []uint64) error) (err error) {
 	var buf [512]uint64
 	ws := buf[:0]
 	(*Tree)(t).walk(everything, func(h, v uint64) bool {
-		if ws = append(ws, h, v); len(ws) == len(buf) {
+		ws = append(ws, h, v)
+		if len(ws) == len(buf) {
 			err = emit(ws)
 			ws = ws[:0]
 		}
@@ -75,31 +76,31 @@ func (t *treeImage) payload(emit func(ws []uint64) error) (err error) {
 func (t *Tree) MarshalBinary() ([]byte, error) { return t.AppendBinary(nil) }
 
 // AppendBinary appends the encoding of the tree to b. See [Tree.MarshalBinary].
-func (t *Tree) AppendBinary(b []byte) ([]byte, error) { return codec.Append((*treeImage)(t), b) }
+func (t *Tree) AppendBinary(b []byte) ([]byte, error) { return codec.Append((*treeEncoding)(t), b) }
 
 // WriteTo writes the encoding that MarshalBinary returns, without a second copy of it in
 // memory.
-func (t *Tree) WriteTo(w io.Writer) (int64, error) { return codec.Stream((*treeImage)(t), w) }
+func (t *Tree) WriteTo(w io.Writer) (int64, error) { return codec.Stream((*treeEncoding)(t), w) }
 
 // UnmarshalBinary replaces the entries of t with those of an encoding, in O(n) time. The encoding
 // also decides whether t has sketches; t keeps its secret. It returns [ErrCorrupt] if data
 // is not exactly one encoding, and [ErrIncompatible] if the encoding and t have different secrets
 // or only one of them has a secret. After an error, t is unchanged.
-func (t *Tree) UnmarshalBinary(data []byte) error { return codec.Decode((*treeImage)(t), data) }
+func (t *Tree) UnmarshalBinary(data []byte) error { return codec.Decode((*treeEncoding)(t), data) }
 
 // ReadFrom reads exactly one encoding from r and decodes it as [Tree.UnmarshalBinary] does. If
 // r is at its end, the error also wraps io.EOF; if r ends within an encoding, it wraps
 // io.ErrUnexpectedEOF.
-func (t *Tree) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*treeImage)(t), r) }
+func (t *Tree) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*treeEncoding)(t), r) }
 
 // MarshalText returns the binary form in standard base64.
-func (t *Tree) MarshalText() ([]byte, error) { return codec.MarshalText((*treeImage)(t)) }
+func (t *Tree) MarshalText() ([]byte, error) { return codec.MarshalText((*treeEncoding)(t)) }
 
 // UnmarshalText decodes the result of MarshalText, as [Tree.UnmarshalBinary] decodes an
 // encoding.
-func (t *Tree) UnmarshalText(text []byte) error { return codec.UnmarshalText((*treeImage)(t), text) }
+func (t *Tree) UnmarshalText(text []byte) error { return codec.UnmarshalText((*treeEncoding)(t), text) }
 
-func (*treeImage) Accept(h codec.Header, payload uint64) error {
+func (*treeEncoding) Accept(h codec.Header, payload uint64) error {
 	if err := h.Check(1, 3); err != nil {
 		return err
 	}
@@ -128,7 +129,7 @@ func (k *keying) acceptSecret(h codec.Header) error {
 	return incompatible("encoding was made under another secret")
 }
 
-func (t *treeImage) Restore(h codec.Header, words []uint64) error {
+func (t *treeEncoding) Restore(h codec.Header, words []uint64) error {
 	k := cmp.Or(t.keying, unkeyed)
 	if err := k.acceptSecret(h); err != nil {
 		return err

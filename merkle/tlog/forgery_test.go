@@ -146,9 +146,9 @@ func TestCorruptionIsNamed(t *testing.T) {
 		UnmarshalBinary([]byte) error
 	}, at int, x uint64,
 	) error {
-		image := must(v.MarshalBinary())
-		binary.LittleEndian.PutUint64(image[at:], x)
-		return v.UnmarshalBinary(testkit.Resum(image))
+		encoded := must(v.MarshalBinary())
+		binary.LittleEndian.PutUint64(encoded[at:], x)
+		return v.UnmarshalBinary(testkit.Resum(encoded))
 	}
 	assert.EqualError(t, change(l, 8, 599), "tlog: corrupt encoding: payload of 19200 bytes, want 32 for each of 599 entries")
 	assert.EqualError(t, change(frontier(d, 3, 600), 8, 601), "tlog: corrupt encoding: begins with entry 601, but ends before entry 600")

@@ -87,12 +87,12 @@ func TestFlippedBits(t *testing.T) {
 	testkit.NotUnderRace(t)
 	root, keys, all := proofs(t)
 	for k, p := range all {
-		image := must(p.MarshalBinary())
+		encoded := must(p.MarshalBinary())
 		got := p
-		for i := range image {
-			require.ErrorIs(t, got.UnmarshalBinary(image[:i]), merkle.ErrCorrupt)
+		for i := range encoded {
+			require.ErrorIs(t, got.UnmarshalBinary(encoded[:i]), merkle.ErrCorrupt)
 			for bit := range 8 {
-				bad := bytes.Clone(image)
+				bad := bytes.Clone(encoded)
 				bad[i] ^= 1 << bit
 				var q smt.Proof
 				if err := q.UnmarshalBinary(bad); err != nil {
@@ -103,7 +103,7 @@ func TestFlippedBits(t *testing.T) {
 				require.Equal(t, "refused", verdict(root, keys[k], q), "bit %d of byte %d", bit, i)
 			}
 		}
-		require.ErrorIs(t, got.UnmarshalBinary(append(bytes.Clone(image), 0)), merkle.ErrCorrupt)
+		require.ErrorIs(t, got.UnmarshalBinary(append(bytes.Clone(encoded), 0)), merkle.ErrCorrupt)
 		require.Equal(t, p, got, "a failed decoding leaves the receiver as it was")
 	}
 }
@@ -150,10 +150,10 @@ func TestMisplacedLeaf(t *testing.T) {
 			}
 			root = sum([]byte{1}, l[:], r[:])
 		}
-		image := append(binary.AppendUvarint([]byte{0, 1}, uint64(n)), make([]byte, (n+7)/8)...)
-		image = slices.Concat(image, foreign[:], value[:])
+		encoded := append(binary.AppendUvarint([]byte{0, 1}, uint64(n)), make([]byte, (n+7)/8)...)
+		encoded = slices.Concat(encoded, foreign[:], value[:])
 		var p smt.Proof
-		require.NoError(t, p.UnmarshalBinary(image))
+		require.NoError(t, p.UnmarshalBinary(encoded))
 		require.ErrorContains(t, p.VerifyAbsent(root, key), fmt.Sprintf("shares %d bits with the path of the key, want at least %d", n-1, n))
 	}
 }
@@ -197,11 +197,11 @@ func TestCorruptionIsNamed(t *testing.T) {
 // The encoding of proofs does not change within version 0.
 func TestGolden(t *testing.T) {
 	_, _, all := proofs(t)
-	var images []byte
+	var encodings []byte
 	for _, p := range all {
-		images = append(images, must(p.MarshalBinary())...)
+		encodings = append(encodings, must(p.MarshalBinary())...)
 	}
-	testkit.Golden(t, "testdata/v0/proofs.bin", images)
+	testkit.Golden(t, "testdata/v0/proofs.bin", encodings)
 }
 
 // Four bytes that claim 256 siblings are refused without a large allocation.

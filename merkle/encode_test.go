@@ -2,11 +2,15 @@ package merkle_test
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"strings"
 	"testing"
 	"testing/iotest"
+
+	"github.com/distkit/distkit/internal/codec"
 
 	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/merkle"
@@ -30,22 +34,22 @@ func few(t testing.TB, n int, opts ...merkle.TreeOption) *merkle.Tree {
 	return tree
 }
 
-// An image stays readable for as long as its version is the same.
-func TestGoldenImages(t *testing.T) {
+// An encoding stays readable for as long as its version is the same.
+func TestGoldenEncodings(t *testing.T) {
 	for name, opts := range optionSets {
 		t.Run(name, func(t *testing.T) {
-			image := must(few(t, 5, opts...).MarshalBinary())
-			testkit.Golden(t, "testdata/v0/tree-"+name+".bin", image)
+			encoded := must(few(t, 5, opts...).MarshalBinary())
+			testkit.Golden(t, "testdata/v0/tree-"+name+".bin", encoded)
 			back := newTree(t, opts...)
-			require.NoError(t, back.UnmarshalBinary(image))
+			require.NoError(t, back.UnmarshalBinary(encoded))
 			require.True(t, back.Equal(few(t, 5, opts...)))
 		})
 	}
 }
 
-// Images of trees of any size and shape decode to an equal and sound tree that can be
+// Encodings of trees of any size and shape decode to an equal and sound tree that can be
 // changed, whatever the receiver contained before.
-func TestImagesRoundTrip(t *testing.T) {
+func TestEncodingsRoundTrip(t *testing.T) {
 	testkit.NotUnderRace(t)
 	sizes := []int{0, 1, 2, 55, 56, 57, 63, 64, 112, 1568, 1569, 2016, 2017, 5000}
 	for _, shape := range []string{"uniform", "clustered"} {
@@ -59,21 +63,21 @@ func TestImagesRoundTrip(t *testing.T) {
 				}
 				what := fmt.Sprint(shape, " ", name, " ", n)
 				tree, back := treeOf(t, w, opts...), few(t, 300, opts...)
-				image := must(tree.MarshalBinary())
-				require.Len(t, image, 32+16*len(w))
-				require.NoError(t, back.UnmarshalBinary(image), what)
+				encoded := must(tree.MarshalBinary())
+				require.Len(t, encoded, 32+16*len(w))
+				require.NoError(t, back.UnmarshalBinary(encoded), what)
 				check(t, w, back)
 				require.True(t, back.Equal(tree) && tree.Equal(back), what)
 				require.Equal(t, tree.Summary(merkle.Range{}), back.Summary(merkle.Range{}), what)
-				require.Equal(t, image, must(back.MarshalBinary()), what)
+				require.Equal(t, encoded, must(back.MarshalBinary()), what)
 
 				var stream bytes.Buffer
 				for range 2 {
-					require.EqualValues(t, len(image), must(tree.WriteTo(&stream)))
+					require.EqualValues(t, len(encoded), must(tree.WriteTo(&stream)))
 				}
-				require.Equal(t, append(bytes.Clone(image), image...), stream.Bytes(), what)
+				require.Equal(t, append(bytes.Clone(encoded), encoded...), stream.Bytes(), what)
 				from := newTree(t, opts...)
-				require.EqualValues(t, len(image), must(from.ReadFrom(iotest.HalfReader(&stream))))
+				require.EqualValues(t, len(encoded), must(from.ReadFrom(iotest.HalfReader(&stream))))
 				check(t, w, from)
 
 				for range 200 {
@@ -93,8 +97,8 @@ func TestImagesRoundTrip(t *testing.T) {
 	}
 }
 
-// The image does not depend on the history of a tree.
-func TestImagesAreCanonical(t *testing.T) {
+// The encoding does not depend on the history of a tree.
+func TestEncodingsAreCanonical(t *testing.T) {
 	a, b := few(t, 3000), newTree(t)
 	require.NoError(t, b.Merge(few(t, 6000)))
 	for i := 3000; i < 6000; i++ {
@@ -163,4 +167,45 @@ func TestSizeBytes(t *testing.T) {
 		assert.Less(t, tree.Clone().SizeBytes(), int(size), "%s: a clone is compact", name)
 	}
 	assert.Positive(t, new(merkle.Tree).SizeBytes())
+}
+
+// Errors in an encoding with a correct checksum are named.
+func TestForgedEncodingsAreRefused(t *testing.T) {
+	encoded := must(few(t, 6).MarshalBinary())
+	const params, length, payload = 8, 16, 24
+	first := binary.LittleEndian.Uint64(encoded[payload:])
+	for want, change := range map[string]func(b []byte) []byte{
+		"merkle: corrupt encoding: encoding has a secret for sums, but no check value": func(b []byte) []byte {
+			b[4] = 2
+			return b
+		},
+		"merkle: corrupt encoding: 0 parameters, want 1": func(b []byte) []byte {
+			b[6] = 0
+			copy(b[8:], b[16:24])
+			return append(b[:16], b[24:]...)
+		},
+		"merkle: corrupt encoding: holds ring.Ring, want merkle.Tree": func(b []byte) []byte {
+			b[2] = byte(codec.Ring)
+			return b
+		},
+		"merkle: corrupt encoding: payload of 88 bytes, want a multiple of 16": func(b []byte) []byte {
+			b[length] = 88
+			return append(b[:payload+88], b[payload+96:]...)
+		},
+		"merkle: incompatible: encoding was made under a secret, receiver has none": func(b []byte) []byte {
+			b[params] = 1
+			return b
+		},
+		"merkle: corrupt encoding: position 0x0 after FIRST, want ascending positions": func(b []byte) []byte {
+			clear(b[payload+16 : payload+24])
+			return b
+		},
+		"merkle: corrupt encoding: position FIRST after FIRST, want ascending positions": func(b []byte) []byte {
+			copy(b[payload+16:payload+24], b[payload:])
+			return b
+		},
+	} {
+		err := refused(t, mend(change(bytes.Clone(encoded))))
+		assert.EqualError(t, err, strings.ReplaceAll(want, "FIRST", fmt.Sprintf("%#x", first)))
+	}
 }

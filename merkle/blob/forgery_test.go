@@ -83,10 +83,10 @@ func TestImpossibleDescriptors(t *testing.T) {
 		assert.EqualError(t, err, want)
 		assert.Zero(t, d.ID())
 
-		image := codec.AppendHeader(nil, codec.Header{Kind: codec.BlobDescr, Params: []uint64{uint64(d.Profile), uint64(d.ChunkSize), d.Size}}, 32)
-		image = codec.AppendSum(append(image, d.Root[:]...), 0)
+		encoded := codec.AppendHeader(nil, codec.Header{Kind: codec.BlobDescr, Params: []uint64{uint64(d.Profile), uint64(d.ChunkSize), d.Size}}, 32)
+		encoded = codec.AppendSum(append(encoded, d.Root[:]...), 0)
 		got := sound
-		err = got.UnmarshalBinary(image)
+		err = got.UnmarshalBinary(encoded)
 		assert.ErrorIs(t, err, merkle.ErrCorrupt)
 		assert.EqualError(t, err, "blob: corrupt encoding: "+want)
 		assert.Equal(t, sound, got)
