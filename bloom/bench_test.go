@@ -110,11 +110,11 @@ func BenchmarkRotating(b *testing.B) {
 
 func BenchmarkView(b *testing.B) {
 	f := must(bloom.New(10_000, 0.01))
-	image := must(f.MarshalBinary())
+	encoded := must(f.MarshalBinary())
 	b.Run("op=OpenView", func(b *testing.B) {
 		i := uint64(0)
 		for b.Loop() {
-			v, err := bloom.OpenView(image)
+			v, err := bloom.OpenView(encoded)
 			if err != nil {
 				b.Fatal(err)
 			}

@@ -21,7 +21,8 @@ func (p *prefetched) load(b *blocks, hs []uint64) {
 	keys := p[:len(hs)]
 	for i, h := range hs {
 		h = b.mixed(h)
-		keys[i].hash, keys[i].block = h, block(b.words, h)
+		keys[i].hash = h
+		keys[i].block = block(b.words, h)
 	}
 	for i := range keys {
 		keys[i].word = keys[i].block[0]

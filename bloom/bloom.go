@@ -34,7 +34,10 @@ type Option func(*config)
 // each key. Encodings never contain the secret, and only a receiver with the same secret
 // can decode them. A distkit.Secret fits.
 func WithSecret(secret [16]byte) Option {
-	return func(c *config) { c.keys = hash64.NewKeyed(&secret); c.Note(optSecret) }
+	return func(c *config) {
+		c.keys = hash64.NewKeyed(&secret)
+		c.Note(optSecret)
+	}
 }
 
 // WithMaxBytes limits the memory of a filter to n > 0 bytes. Creating, growing or
@@ -54,7 +57,10 @@ func WithMaxBytes(n uint64) Option {
 // of Parquet files require that (ClickHouse, Arrow C++, Velox). It costs up to twice
 // the memory. It applies to Filter and Concurrent.
 func WithPowerOfTwo() Option {
-	return func(c *config) { c.powerOfTwo = true; c.Note(optPowerOfTwo) }
+	return func(c *config) {
+		c.powerOfTwo = true
+		c.Note(optPowerOfTwo)
+	}
 }
 
 const (
@@ -86,8 +92,8 @@ func newConfig(constructor string, allowed options.Set, opts []Option) (config, 
 // keyed holds the options that every type gets from its constructor and keeps when it
 // decodes.
 type keyed struct {
-	keys  hash64.Keyed // first: block_amd64.s tests this word for a secret
-	limit uint64       // limit of memory in bytes; 0 for none
+	keys  hash64.Keyed // must come first, because block_amd64.s tests this word for a secret
+	limit uint64       // the most memory that the filter may take, in bytes; 0 for no limit
 }
 
 // Hash returns the hash of key to pass to AddHash and ContainsHash: distkit.Hash(key),
@@ -109,14 +115,14 @@ func (k *keyed) fits(bytes uint64) error {
 	return nil
 }
 
-// checkRate returns an error unless least <= p < 1. instead names the types to use for
+// checkRate returns an error unless minP <= p < 1. instead names the types to use for
 // lower rates.
-func checkRate(p, least float64, instead string) error {
+func checkRate(p, minP float64, instead string) error {
 	if !(p > 0 && p < 1) {
 		return fmt.Errorf("bloom: false-positive rate is %g, want 0 < p < 1", p)
 	}
-	if p < least {
-		return fmt.Errorf("bloom: false-positive rate is %g, want at least %g (%s)", p, least, instead)
+	if p < minP {
+		return fmt.Errorf("bloom: false-positive rate is %g, want at least %g (%s)", p, minP, instead)
 	}
 	return nil
 }

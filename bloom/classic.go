@@ -35,13 +35,13 @@ type Classic struct {
 type classic struct {
 	past  history // first, because it takes no memory there
 	words []uint64
-	m     uint64 // number of bits, 64 in each word
-	k     int
+	m     uint64 // number of bits, a multiple of 64
+	k     int    // number of bits that a key sets
 	keyed
 }
 
 const (
-	minClassicRate = 1e-10   // below, collisions of the two 64-bit hashes would dominate
+	minClassicRate = 1e-10   // at lower rates, collisions of the two 64-bit hashes would dominate
 	maxClassicBits = 1 << 40 // 128 GiB
 	maxClassicK    = 64
 )
@@ -74,7 +74,8 @@ func NewClassic(n uint64, p float64, opts ...Option) (*Classic, error) {
 
 // classicBits returns the number of bits for n keys at rate p, and k.
 func classicBits(n uint64, p float64) (exact float64, k int, err error) {
-	if exact, k = classicFit(float64(n), p); exact > maxClassicBits {
+	exact, k = classicFit(float64(n), p)
+	if exact > maxClassicBits {
 		return 0, 0, fmt.Errorf("bloom: %d keys at a rate of %g need %.3g bits, want at most 2^40", n, p, exact)
 	}
 	return exact, k, nil
@@ -101,8 +102,8 @@ func bitsPerKey(p float64, k int) float64 {
 	return float64(k) / -math.Log1p(-math.Pow(p, 1/float64(k)))
 }
 
-// closeRate returns the part of the false-positive rate that textbooks leave out: a key
-// can have two words of double hashing so close to those of one of the n keys that all
+// closeRate returns the part of the false-positive rate that textbooks leave out: the two
+// words of a key's double hashing can be so close to the words of one of the n keys that all
 // k positions are equal. The measured rate is 2n/(km)^2 while few bits are set, and up
 // to 4n/(km)^2 when half of them are. With k = 1 this part is zero.
 func closeRate(n, m float64, k int) float64 {
@@ -128,7 +129,9 @@ func classicFit(n, p float64) (m float64, k int) {
 	shared = min(shared, p/2)
 	m = math.Inf(1)
 	for j := k; j <= maxClassicK; j++ {
-		textbook, apart, half := n*bitsPerKey(p-shared, j), math.Sqrt(4*n/shared)/float64(j), n*float64(j)/math.Ln2
+		textbook := n * bitsPerKey(p-shared, j)
+		apart := math.Sqrt(4*n/shared) / float64(j)
+		half := n * float64(j) / math.Ln2
 		if need := max(textbook, apart, half); need < m {
 			m, k = need, j
 		}
@@ -181,7 +184,9 @@ func (c *Classic) ContainsHash(h uint64) bool {
 	if c.m == 0 {
 		return false
 	}
-	p, words, m := c.probe(h), c.words, c.m
+	p := c.probe(h)
+	words := c.words
+	m := c.m
 	k := c.k
 	for ; k >= 4; k -= 4 {
 		i0, i1, i2, i3 := p.Next(m), p.Next(m), p.Next(m), p.Next(m)

@@ -14,14 +14,14 @@ const (
 	classicAlign   = 3
 )
 
-// classicImage is Classic with the methods of its encoding.
-type classicImage Classic
+// classicEncoding is Classic with the methods of its encoding.
+type classicEncoding Classic
 
-func (c *classicImage) Format() codec.Format {
+func (c *classicEncoding) Format() codec.Format {
 	return codec.Format{Kind: codec.BloomClassic, Version: classicVersion, Oldest: classicVersion}
 }
 
-func (c *classicImage) Header() (codec.Header, int, bool) {
+func (c *classicEncoding) Header() (codec.Header, int, bool) {
 	if c.m == 0 {
 		return codec.Header{}, 0, false
 	}
@@ -31,11 +31,11 @@ func (c *classicImage) Header() (codec.Header, int, bool) {
 	}, 8 * len(c.words), true
 }
 
-func (c *classicImage) AppendPayload(b []byte) []byte { return codec.AppendWords(b, c.words) }
+func (c *classicEncoding) AppendPayload(b []byte) []byte { return codec.AppendWords(b, c.words) }
 
-func (c *classicImage) WritePayload(e *codec.Writer) error { return e.Words(c.words) }
+func (c *classicEncoding) WritePayload(e *codec.Writer) error { return e.Words(c.words) }
 
-func (c *classicImage) Accept(h codec.Header, payload uint64) error {
+func (c *classicEncoding) Accept(h codec.Header, payload uint64) error {
 	if err := h.Check(classicParams, classicAlign); err != nil {
 		return err
 	}
@@ -50,36 +50,42 @@ func (c *classicImage) Accept(h codec.Header, payload uint64) error {
 	return c.acceptSize(payload)
 }
 
-func (c *classicImage) Restore(h codec.Header, words []uint64) error {
+func (c *classicEncoding) Restore(h codec.Header, words []uint64) error {
 	if err := c.acceptSecret(h); err != nil {
 		return err
 	}
-	c.past, c.words, c.m, c.k = history{}, words, h.Params[0], int(h.Params[1])
+	c.past = history{}
+	c.words = words
+	c.m, c.k = h.Params[0], int(h.Params[1])
 	return nil
 }
 
 // MarshalBinary returns the encoding of c. docs/formats.md describes its layout.
-func (c *Classic) MarshalBinary() ([]byte, error) { return codec.Append((*classicImage)(c), nil) }
+func (c *Classic) MarshalBinary() ([]byte, error) { return codec.Append((*classicEncoding)(c), nil) }
 
 // AppendBinary appends the encoding of c to b, with at most one allocation.
-func (c *Classic) AppendBinary(b []byte) ([]byte, error) { return codec.Append((*classicImage)(c), b) }
+func (c *Classic) AppendBinary(b []byte) ([]byte, error) {
+	return codec.Append((*classicEncoding)(c), b)
+}
 
 // UnmarshalBinary replaces c with the filter encoded in data. See
 // [Filter.UnmarshalBinary] for the errors.
-func (c *Classic) UnmarshalBinary(data []byte) error { return codec.Decode((*classicImage)(c), data) }
+func (c *Classic) UnmarshalBinary(data []byte) error {
+	return codec.Decode((*classicEncoding)(c), data)
+}
 
 // WriteTo writes the encoding of c to w. It does not hold a second copy in memory.
-func (c *Classic) WriteTo(w io.Writer) (int64, error) { return codec.Stream((*classicImage)(c), w) }
+func (c *Classic) WriteTo(w io.Writer) (int64, error) { return codec.Stream((*classicEncoding)(c), w) }
 
 // ReadFrom reads one encoding from r, and no byte after it. See [Filter.ReadFrom] for the
 // errors.
-func (c *Classic) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*classicImage)(c), r) }
+func (c *Classic) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*classicEncoding)(c), r) }
 
 // MarshalText returns the binary form of c in base64. With it, encoding/json can encode a
 // filter.
-func (c *Classic) MarshalText() ([]byte, error) { return codec.MarshalText((*classicImage)(c)) }
+func (c *Classic) MarshalText() ([]byte, error) { return codec.MarshalText((*classicEncoding)(c)) }
 
 // UnmarshalText decodes the text of MarshalText, like UnmarshalBinary.
 func (c *Classic) UnmarshalText(text []byte) error {
-	return codec.UnmarshalText((*classicImage)(c), text)
+	return codec.UnmarshalText((*classicEncoding)(c), text)
 }

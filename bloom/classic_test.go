@@ -254,5 +254,8 @@ func TestClassicMergeAndZero(t *testing.T) {
 	}
 	_, err := zero.MarshalBinary()
 	require.Error(t, err)
-	testkit.NoAllocs(t, "Classic", func() { both.AddString("x"); both.ContainsString("y") })
+	testkit.NoAllocs(t, "Classic", func() {
+		both.AddString("x")
+		both.ContainsString("y")
+	})
 }

@@ -27,7 +27,7 @@ func NewConcurrent(n uint64, p float64, opts ...Option) (*Concurrent, error) {
 	if err != nil {
 		return nil, err
 	}
-	f, err := newFilter(n, p, c, false)
+	f, err := newFilter(n, p, c, mixedHashes)
 	if err != nil {
 		return nil, err
 	}

@@ -155,7 +155,8 @@ func (c *Counting) CountHash(h uint64) int {
 		return 0
 	}
 	h = hash64.Mix(h, saltBloom)
-	w, x := c.line(h), uint32(h)
+	w := c.line(h)
+	x := uint32(h)
 	return int(min(
 		counter(w[0], x, salt0), counter(w[1], x, salt1), counter(w[2], x, salt2), counter(w[3], x, salt3),
 		counter(w[4], x, salt4), counter(w[5], x, salt5), counter(w[6], x, salt6), counter(w[7], x, salt7),
@@ -230,7 +231,8 @@ func (c *Counting) EstimatedCount() float64 {
 	if len(c.words) == 0 {
 		return 0
 	}
-	free, total := 0, wordCounters*len(c.words)
+	free := 0
+	total := wordCounters * len(c.words)
 	for _, w := range c.words {
 		free += wordCounters - bits.OnesCount64(taken(w))
 	}

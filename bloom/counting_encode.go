@@ -14,14 +14,14 @@ const (
 	countingAlign   = 6
 )
 
-// countingImage is Counting with the methods of its encoding.
-type countingImage Counting
+// countingEncoding is Counting with the methods of its encoding.
+type countingEncoding Counting
 
-func (c *countingImage) Format() codec.Format {
+func (c *countingEncoding) Format() codec.Format {
 	return codec.Format{Kind: codec.BloomCounting, Version: countingVersion}
 }
 
-func (c *countingImage) Header() (codec.Header, int, bool) {
+func (c *countingEncoding) Header() (codec.Header, int, bool) {
 	if len(c.words) == 0 {
 		return codec.Header{}, 0, false
 	}
@@ -31,11 +31,11 @@ func (c *countingImage) Header() (codec.Header, int, bool) {
 	}, 8 * len(c.words), true
 }
 
-func (c *countingImage) AppendPayload(b []byte) []byte { return codec.AppendWords(b, c.words) }
+func (c *countingEncoding) AppendPayload(b []byte) []byte { return codec.AppendWords(b, c.words) }
 
-func (c *countingImage) WritePayload(e *codec.Writer) error { return e.Words(c.words) }
+func (c *countingEncoding) WritePayload(e *codec.Writer) error { return e.Words(c.words) }
 
-func (c *countingImage) Accept(h codec.Header, payload uint64) error {
+func (c *countingEncoding) Accept(h codec.Header, payload uint64) error {
 	if err := h.Check(countingParams, countingAlign); err != nil {
 		return err
 	}
@@ -48,7 +48,7 @@ func (c *countingImage) Accept(h codec.Header, payload uint64) error {
 	return c.acceptSize(payload)
 }
 
-func (c *countingImage) Restore(h codec.Header, words []uint64) error {
+func (c *countingEncoding) Restore(h codec.Header, words []uint64) error {
 	if err := c.acceptSecret(h); err != nil {
 		return err
 	}
@@ -57,29 +57,33 @@ func (c *countingImage) Restore(h codec.Header, words []uint64) error {
 }
 
 // MarshalBinary returns the encoding of c. docs/formats.md describes its layout.
-func (c *Counting) MarshalBinary() ([]byte, error) { return codec.Append((*countingImage)(c), nil) }
+func (c *Counting) MarshalBinary() ([]byte, error) { return codec.Append((*countingEncoding)(c), nil) }
 
 // AppendBinary appends the encoding of c to b, with at most one allocation.
 func (c *Counting) AppendBinary(b []byte) ([]byte, error) {
-	return codec.Append((*countingImage)(c), b)
+	return codec.Append((*countingEncoding)(c), b)
 }
 
 // UnmarshalBinary replaces c with the filter encoded in data. See
 // [Filter.UnmarshalBinary] for the errors.
-func (c *Counting) UnmarshalBinary(data []byte) error { return codec.Decode((*countingImage)(c), data) }
+func (c *Counting) UnmarshalBinary(data []byte) error {
+	return codec.Decode((*countingEncoding)(c), data)
+}
 
 // WriteTo writes the encoding of c to w. It does not hold a second copy in memory.
-func (c *Counting) WriteTo(w io.Writer) (int64, error) { return codec.Stream((*countingImage)(c), w) }
+func (c *Counting) WriteTo(w io.Writer) (int64, error) {
+	return codec.Stream((*countingEncoding)(c), w)
+}
 
 // ReadFrom reads one encoding from r, and no byte after it. See [Filter.ReadFrom] for the
 // errors.
-func (c *Counting) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*countingImage)(c), r) }
+func (c *Counting) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*countingEncoding)(c), r) }
 
 // MarshalText returns the binary form of c in base64. With it, encoding/json can encode a
 // filter.
-func (c *Counting) MarshalText() ([]byte, error) { return codec.MarshalText((*countingImage)(c)) }
+func (c *Counting) MarshalText() ([]byte, error) { return codec.MarshalText((*countingEncoding)(c)) }
 
 // UnmarshalText decodes the text of MarshalText, like UnmarshalBinary.
 func (c *Counting) UnmarshalText(text []byte) error {
-	return codec.UnmarshalText((*countingImage)(c), text)
+	return codec.UnmarshalText((*countingEncoding)(c), text)
 }

@@ -221,5 +221,9 @@ func TestCountingMergeAndZero(t *testing.T) {
 	}
 	_, err := zero.MarshalBinary()
 	require.Error(t, err)
-	testkit.NoAllocs(t, "Counting", func() { b.AddString("x"); b.CountString("x"); b.RemoveString("x") })
+	testkit.NoAllocs(t, "Counting", func() {
+		b.AddString("x")
+		b.CountString("x")
+		b.RemoveString("x")
+	})
 }

@@ -26,5 +26,6 @@
 // Any number of goroutines may query a filter while none changes it. Only a [Concurrent] may be
 // changed by several at once.
 //
-// docs/bloom.md has recipes and measured rates. docs/formats.md describes the encodings.
+// Recipes and measured rates are in https://github.com/distkit/distkit/blob/main/docs/bloom.md, and
+// the encodings in https://github.com/distkit/distkit/blob/main/docs/formats.md.
 package bloom

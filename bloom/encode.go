@@ -5,7 +5,7 @@ import "github.com/distkit/distkit/internal/codec"
 // acceptSize returns an error if an encoding needs more memory than the receiver allows.
 func (k *keyed) acceptSize(bytes uint64) error {
 	if k.limit != 0 && bytes > k.limit {
-		return codec.Incompatible("bloom", "image needs %d bytes, limit of WithMaxBytes is %d", bytes, k.limit)
+		return codec.Incompatible("bloom", "encoding needs %d bytes, limit of WithMaxBytes is %d", bytes, k.limit)
 	}
 	return nil
 }

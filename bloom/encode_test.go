@@ -17,7 +17,7 @@ type storable interface {
 	UnmarshalBinary(data []byte) error
 }
 
-// kind is a type with its name in testdata and the version of its image.
+// kind is a type with its name in testdata and the version of its encoding.
 type kind struct {
 	name    string
 	version int
@@ -122,43 +122,43 @@ func TestCollections(t *testing.T) {
 }
 
 // Files of version 1 are frozen.
-func TestGoldenImages(t *testing.T) {
+func TestGoldenEncodings(t *testing.T) {
 	for _, k := range kinds() {
 		t.Run(k.name, func(t *testing.T) {
-			image := must(k.value().MarshalBinary())
+			encoded := must(k.value().MarshalBinary())
 			dir := map[int]string{0: "testdata/v0/", 1: "testdata/v1/"}[k.version]
-			testkit.Golden(t, dir+k.name+".bin", image)
-			require.Equal(t, byte(k.version), image[3])
+			testkit.Golden(t, dir+k.name+".bin", encoded)
+			require.Equal(t, byte(k.version), encoded[3])
 		})
 	}
 }
 
-// A Rotating of the first release has panes of other sizes, but its images can still
+// A Rotating of the first release has panes of other sizes, but its encodings can still
 // be decoded.
 func TestRotatingOfTheFirstRelease(t *testing.T) {
-	image, err := os.ReadFile("testdata/v0/rotating_released.bin")
+	encoded, err := os.ReadFile("testdata/v0/rotating_released.bin")
 	require.NoError(t, err)
 	var r bloom.Rotating
-	require.NoError(t, r.UnmarshalBinary(image))
+	require.NoError(t, r.UnmarshalBinary(encoded))
 	for i := range uint64(25) { // of the 40 keys that were added, the last 25 must be found
 		require.True(t, r.ContainsHashAt(time.Unix(1_700_000_040, 0), 15+i), "key %d", 15+i)
 	}
-	require.Equal(t, image, must(r.MarshalBinary()))
+	require.Equal(t, encoded, must(r.MarshalBinary()))
 }
 
-// The receiver's limit is enough for its own size, but not for the image. It keeps the
+// The receiver's limit is enough for its own size, but not for the encoding. It keeps the
 // limit after the failure.
 func TestReceiverKeepsItsLimit(t *testing.T) {
 	for _, k := range kinds() {
 		t.Run(k.name, func(t *testing.T) {
 			v := k.value()
-			image, size := must(v.MarshalBinary()), v.(interface{ SizeBytes() int }).SizeBytes()
+			encoded, size := must(v.MarshalBinary()), v.(interface{ SizeBytes() int }).SizeBytes()
 			large := k.filled(40, bloom.WithMaxBytes(uint64(size)))
-			require.NoError(t, large.UnmarshalBinary(image))
+			require.NoError(t, large.UnmarshalBinary(encoded))
 			small := k.small(bloom.WithMaxBytes(uint64(size) - 1))
 			before := must(small.MarshalBinary())
 			for range 2 {
-				err := small.UnmarshalBinary(image)
+				err := small.UnmarshalBinary(encoded)
 				require.ErrorIs(t, err, bloom.ErrIncompatible)
 				require.ErrorContains(t, err, "limit of WithMaxBytes is")
 				require.Equal(t, before, must(small.MarshalBinary()))
@@ -170,12 +170,12 @@ func TestReceiverKeepsItsLimit(t *testing.T) {
 // The header has the offsets of docs/formats.md.
 func TestFilterHeader(t *testing.T) {
 	f := must(bloom.NewParquet(40, 0.05))
-	image := must(f.MarshalBinary())
+	encoded := must(f.MarshalBinary())
 	z := f.Bits() / 256
-	require.Equal(t, []byte{0xD1, 0x6B, 1, 1, 1, 0, 2, 6}, image[:8])
-	require.Equal(t, z, binary.LittleEndian.Uint64(image[8:]))
-	require.Zero(t, binary.LittleEndian.Uint64(image[16:]))
-	require.Equal(t, 32*z, binary.LittleEndian.Uint64(image[24:]))
-	require.Equal(t, make([]byte, 32), image[32:64])
-	require.Equal(t, must(f.AppendParquet(nil)), image[64:len(image)-8])
+	require.Equal(t, []byte{0xD1, 0x6B, 1, 1, 1, 0, 2, 6}, encoded[:8])
+	require.Equal(t, z, binary.LittleEndian.Uint64(encoded[8:]))
+	require.Zero(t, binary.LittleEndian.Uint64(encoded[16:]))
+	require.Equal(t, 32*z, binary.LittleEndian.Uint64(encoded[24:]))
+	require.Equal(t, make([]byte, 32), encoded[32:64])
+	require.Equal(t, must(f.AppendParquet(nil)), encoded[64:len(encoded)-8])
 }

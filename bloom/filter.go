@@ -43,8 +43,14 @@ func New(n uint64, p float64, opts ...Option) (*Filter, error) {
 	if err != nil {
 		return nil, err
 	}
-	return newFilter(n, p, c, false)
+	return newFilter(n, p, c, mixedHashes)
 }
+
+// How a filter uses the hashes of its keys; see blocks.raw.
+const (
+	mixedHashes = false
+	rawHashes   = true
+)
 
 func newFilter(n uint64, p float64, c config, raw bool) (*Filter, error) {
 	if err := checkCount(n); err != nil {
@@ -132,6 +138,7 @@ func (f *Filter) Merge(other *Filter) error {
 	if invariants.Enabled {
 		defer f.checkInvariants()
 	}
+	// Folding f to the size of an empty filter would raise its rate and add no key.
 	if len(f.words) > 0 && other.isEmpty() && compatible(&f.blocks, f.keyed, other, "merge") == nil && f.count()%other.count() == 0 {
 		return nil
 	}

@@ -15,14 +15,14 @@ const (
 	filterAlign   = 6
 )
 
-// filterImage is Filter with the methods of its encoding.
-type filterImage Filter
+// filterEncoding is Filter with the methods of its encoding.
+type filterEncoding Filter
 
-func (f *filterImage) Format() codec.Format {
+func (f *filterEncoding) Format() codec.Format {
 	return codec.Format{Kind: codec.BloomFilter, Version: filterVersion, Oldest: filterVersion, Flags: filterRaw}
 }
 
-func (f *filterImage) Header() (codec.Header, int, bool) {
+func (f *filterEncoding) Header() (codec.Header, int, bool) {
 	if len(f.words) == 0 {
 		return codec.Header{}, 0, false
 	}
@@ -36,11 +36,11 @@ func (f *filterImage) Header() (codec.Header, int, bool) {
 	return h, 8 * len(f.words), true
 }
 
-func (f *filterImage) AppendPayload(b []byte) []byte { return codec.AppendWords(b, f.words) }
+func (f *filterEncoding) AppendPayload(b []byte) []byte { return codec.AppendWords(b, f.words) }
 
-func (f *filterImage) WritePayload(e *codec.Writer) error { return e.Words(f.words) }
+func (f *filterEncoding) WritePayload(e *codec.Writer) error { return e.Words(f.words) }
 
-func (f *filterImage) Accept(h codec.Header, payload uint64) error {
+func (f *filterEncoding) Accept(h codec.Header, payload uint64) error {
 	if err := h.Check(filterParams, filterAlign); err != nil {
 		return err
 	}
@@ -60,40 +60,41 @@ func checkFilterBlocks(z, payload uint64) error {
 	return nil
 }
 
-func (f *filterImage) Restore(h codec.Header, words []uint64) error {
+func (f *filterEncoding) Restore(h codec.Header, words []uint64) error {
 	if err := f.acceptSecret(h); err != nil {
 		return err
 	}
-	f.past, f.blocks = history{}, blocks{words: words, raw: h.Must&filterRaw != 0}
+	f.past = history{}
+	f.blocks = blocks{words: words, raw: h.Must&filterRaw != 0}
 	return nil
 }
 
 // MarshalBinary returns the encoding of f. docs/formats.md describes its layout.
-func (f *Filter) MarshalBinary() ([]byte, error) { return codec.Append((*filterImage)(f), nil) }
+func (f *Filter) MarshalBinary() ([]byte, error) { return codec.Append((*filterEncoding)(f), nil) }
 
 // AppendBinary appends the encoding of f to b, with at most one allocation.
-func (f *Filter) AppendBinary(b []byte) ([]byte, error) { return codec.Append((*filterImage)(f), b) }
+func (f *Filter) AppendBinary(b []byte) ([]byte, error) { return codec.Append((*filterEncoding)(f), b) }
 
 // UnmarshalBinary replaces f with the filter encoded in data, which it copies. f
 // keeps its own secret and WithMaxBytes. The error is [ErrIncompatible] if the encoding
 // does not match them, [ErrNewerVersion] if only a newer release can read it, and
 // [ErrCorrupt] for anything else that is wrong. After an error, f is unchanged.
-func (f *Filter) UnmarshalBinary(data []byte) error { return codec.Decode((*filterImage)(f), data) }
+func (f *Filter) UnmarshalBinary(data []byte) error { return codec.Decode((*filterEncoding)(f), data) }
 
 // WriteTo writes the encoding of f to w. It does not hold a second copy in memory.
-func (f *Filter) WriteTo(w io.Writer) (int64, error) { return codec.Stream((*filterImage)(f), w) }
+func (f *Filter) WriteTo(w io.Writer) (int64, error) { return codec.Stream((*filterEncoding)(f), w) }
 
 // ReadFrom reads one encoding from r, and no byte after it, and replaces f with its
 // filter. It has the errors of UnmarshalBinary. If r is at its end, the error also
 // wraps io.EOF; if r ends within an encoding, it wraps io.ErrUnexpectedEOF. Memory grows
 // with the bytes that arrive, whatever size the header claims.
-func (f *Filter) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*filterImage)(f), r) }
+func (f *Filter) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*filterEncoding)(f), r) }
 
 // MarshalText returns the binary form of f in base64. With it, encoding/json can encode a
 // filter.
-func (f *Filter) MarshalText() ([]byte, error) { return codec.MarshalText((*filterImage)(f)) }
+func (f *Filter) MarshalText() ([]byte, error) { return codec.MarshalText((*filterEncoding)(f)) }
 
 // UnmarshalText decodes the text of MarshalText, like UnmarshalBinary.
 func (f *Filter) UnmarshalText(text []byte) error {
-	return codec.UnmarshalText((*filterImage)(f), text)
+	return codec.UnmarshalText((*filterEncoding)(f), text)
 }

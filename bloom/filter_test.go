@@ -306,10 +306,16 @@ func TestFilterDoesNotAllocate(t *testing.T) {
 		"Add":            func() { f.Add(key) },
 		"Contains":       func() { f.Contains(key) },
 		"ContainsString": func() { f.ContainsString("some key") },
-		"secret":         func() { keyed.AddString("key"); keyed.ContainsString("key") },
+		"secret": func() {
+			keyed.AddString("key")
+			keyed.ContainsString("key")
+		},
 		"AddHashes":      func() { f.AddHashes(hs) },
 		"ContainsHashes": func() { f.ContainsHashes(out, hs) },
-		"EstimatedFPR":   func() { f.EstimatedFPR(); f.EstimatedCount() },
+		"EstimatedFPR": func() {
+			f.EstimatedFPR()
+			f.EstimatedCount()
+		},
 	} {
 		testkit.NoAllocs(t, name, op)
 	}

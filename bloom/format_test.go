@@ -26,18 +26,18 @@ func scaled(x, n uint64) uint64 {
 	return product.Rsh(product, 64).Uint64()
 }
 
-// docs/formats.md describes the images so that a program in another language can query
+// docs/formats.md describes the encodings so that a program in another language can query
 // them. These readers follow it and nothing else.
 func TestFormatsAsDescribed(t *testing.T) {
-	param := func(image []byte, i int) uint64 { return binary.LittleEndian.Uint64(image[8+8*i:]) }
-	payload := func(image []byte) []byte { // it ends before the checksum, and its length precedes the padding
-		size := param(image, int(image[6]))
-		return image[uint64(len(image))-8-size : len(image)-8]
+	param := func(encoded []byte, i int) uint64 { return binary.LittleEndian.Uint64(encoded[8+8*i:]) }
+	payload := func(encoded []byte) []byte { // it ends before the checksum, and its length precedes the padding
+		size := param(encoded, int(encoded[6]))
+		return encoded[uint64(len(encoded))-8-size : len(encoded)-8]
 	}
-	readers := map[string]func(image []byte, hash uint64) bool{
-		"Filter": func(image []byte, hash uint64) bool {
-			x, b := formatMix(hash), payload(image)
-			at := (x >> 32) * param(image, 0) >> 32 * 32
+	readers := map[string]func(encoded []byte, hash uint64) bool{
+		"Filter": func(encoded []byte, hash uint64) bool {
+			x, b := formatMix(hash), payload(encoded)
+			at := (x >> 32) * param(encoded, 0) >> 32 * 32
 			for i, salt := range formatSalts {
 				lane := binary.LittleEndian.Uint32(b[at+4*uint64(i):])
 				if lane>>(uint32(x)*salt>>27)&1 == 0 {
@@ -46,9 +46,9 @@ func TestFormatsAsDescribed(t *testing.T) {
 			}
 			return true
 		},
-		"Classic": func(image []byte, hash uint64) bool {
+		"Classic": func(encoded []byte, hash uint64) bool {
 			const prime2, prime3 = 0xC2B2AE3D27D4EB4F, 0x165667B19E3779F9
-			m, k, b := param(image, 0), param(image, 1), payload(image)
+			m, k, b := param(encoded, 0), param(encoded, 1), payload(encoded)
 			h := formatMix(hash)
 			y := h ^ prime3 // Mix(h, prime3): the same function with another salt
 			y = (y ^ y>>30) * 0xbf58476d1ce4e5b9
@@ -65,9 +65,9 @@ func TestFormatsAsDescribed(t *testing.T) {
 			}
 			return true
 		},
-		"Counting": func(image []byte, hash uint64) bool {
-			x, b := formatMix(hash), payload(image)
-			at := (x >> 32) * param(image, 0) >> 32 * 64
+		"Counting": func(encoded []byte, hash uint64) bool {
+			x, b := formatMix(hash), payload(encoded)
+			at := (x >> 32) * param(encoded, 0) >> 32 * 64
 			for i, salt := range formatSalts {
 				word := binary.LittleEndian.Uint64(b[at+8*uint64(i):])
 				if word>>(uint32(x)*salt>>28*4)&15 == 0 {
@@ -76,8 +76,8 @@ func TestFormatsAsDescribed(t *testing.T) {
 			}
 			return true
 		},
-		"Static": func(image []byte, hash uint64) bool {
-			seed, segments, places, width, b := param(image, 0), param(image, 1), param(image, 2), param(image, 3), payload(image)
+		"Static": func(encoded []byte, hash uint64) bool {
+			seed, segments, places, width, b := param(encoded, 0), param(encoded, 1), param(encoded, 2), param(encoded, 3), payload(encoded)
 			x := formatMix(hash + seed*0x9E3779B97F4A7C15)
 			a := scaled(x, segments*places)
 			sum := uint64(0)
@@ -104,13 +104,13 @@ func TestFormatsAsDescribed(t *testing.T) {
 		counting.AddHash(h)
 	}
 	for name, f := range map[string]stored{"Filter": filter, "Classic": classic, "Counting": counting, "Static": must(bloom.NewStatic(hashes, 0.01))} {
-		image := must(f.MarshalBinary())
+		encoded := must(f.MarshalBinary())
 		for _, h := range hashes {
-			require.True(t, readers[name](image, h), name)
+			require.True(t, readers[name](encoded, h), name)
 		}
 		for range 20 * n {
 			h := rng.Uint64()
-			require.Equal(t, f.ContainsHash(h), readers[name](image, h), "%s and %#x", name, h)
+			require.Equal(t, f.ContainsHash(h), readers[name](encoded, h), "%s and %#x", name, h)
 		}
 	}
 }

@@ -155,9 +155,10 @@ func (s *Scalable) check() error {
 	for i, l := range s.layers {
 		// A key is added to a layer only if the layer does not find it, so it sets 1 to
 		// 8 bits there.
-		least, set := s.capacity(i), ones(l.words)
+
+		minSet, set := s.capacity(i), ones(l.words)
 		if i == len(s.layers)-1 {
-			least = s.fresh
+			minSet = s.fresh
 			if set > 8*s.fresh {
 				return fmt.Errorf("%d keys set %d bits of the newest layer", s.fresh, set)
 			}
@@ -165,8 +166,8 @@ func (s *Scalable) check() error {
 		switch {
 		case len(l.words) == 0 || len(l.words)%blockWords != 0:
 			return fmt.Errorf("layer %d has %d words, want whole blocks", i, len(l.words))
-		case set < least:
-			return fmt.Errorf("%d keys set %d bits of layer %d", least, set, i)
+		case set < minSet:
+			return fmt.Errorf("%d keys set %d bits of layer %d", minSet, set, i)
 		}
 	}
 	if err := s.checkSize(int(s.Bits() / 64)); err != nil {

@@ -28,23 +28,23 @@ func Memory(kind Kind, n uint64, p float64) (uint64, error) {
 	if err := checkCount(n); err != nil {
 		return 0, err
 	}
-	least := minRate
+	minP := minRate
 	switch kind {
 	case KindClassic:
-		least = minClassicRate
+		minP = minClassicRate
 	case KindStatic:
-		least = minStaticRate
+		minP = minStaticRate
 	case KindScalable:
-		least = minScalableRate
+		minP = minScalableRate
 	case KindRotating:
-		least = minRate * defaultPanes
+		minP = minRate * defaultPanes
 	case KindWindow:
-		least = minRate * defaultWindowPanes
+		minP = minRate * defaultWindowPanes
 	case KindFilter, KindCounting:
 	default:
 		return 0, fmt.Errorf("bloom: kind of filter is %q, want Filter, Classic, Counting, Static, Scalable, Rotating or Window", kind)
 	}
-	if err := checkRate(p, least, "a "+string(kind)+" allows no less"); err != nil {
+	if err := checkRate(p, minP, "a "+string(kind)+" allows no less"); err != nil {
 		return 0, err
 	}
 	return memory(kind, n, p)
@@ -77,7 +77,7 @@ func memory(kind Kind, n uint64, p float64) (bytes uint64, err error) {
 		z, _, err := windowSize(n, p/defaultWindowPanes, defaultWindowPanes)
 		return z * defaultWindowPanes * blockBytes, err
 	}
-	z, err := blocksFor(n, p, false)
+	z, err := blocksFor(n, p, anyCount)
 	return z * blockBytes, err
 }
 

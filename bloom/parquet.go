@@ -18,7 +18,7 @@ func NewParquet(n uint64, p float64, opts ...Option) (*Filter, error) {
 	if err != nil {
 		return nil, err
 	}
-	return newFilter(n, p, c, true)
+	return newFilter(n, p, c, rawHashes)
 }
 
 // FromParquet returns a filter with a copy of the given blocks. In a Parquet file they

@@ -45,17 +45,17 @@ type Rotating struct {
 
 // rotating holds the fields of a Rotating.
 type rotating struct {
-	past   history  // first, because it takes no memory there
-	words  []uint64 // for every block, those of all panes side by side
-	blocks uint64   // in each pane
-	panes  uint64   // number of panes
-	newest uint64
-	share  uint64 // how many keys a pane is for
-	fill   uint64 // keys that were new to the newest pane
-	swept  uint64 // cleared blocks of the oldest pane
-	window time.Duration
-	begun  bool  // with a window: a key was added, and start is set
-	start  int64 // when the newest pane began, in Unix nanoseconds
+	past   history       // first, because it takes no memory there
+	words  []uint64      // for every block, those of all panes side by side
+	blocks uint64        // number of blocks in each pane
+	panes  uint64        // number of panes
+	newest uint64        // index of the pane that takes new keys
+	share  uint64        // number of keys that a pane is made for
+	fill   uint64        // number of keys that were new to the newest pane
+	swept  uint64        // number of blocks of the oldest pane that are cleared
+	window time.Duration // 0 without WithWindow
+	begun  bool          // set by turnTo at the first key of a window; start is valid then
+	start  int64         // when the newest pane began, in Unix nanoseconds
 	keyed
 }
 
@@ -144,12 +144,12 @@ func NewRotating(n uint64, p float64, opts ...Option) (*Rotating, error) {
 // keys of a window. The last keys that fit into the newest pane clear the oldest
 // one, so there must be room for those in addition to n.
 func windowSize(n uint64, p float64, _ uint64) (z, share uint64, err error) {
-	if _, err = blocksFor(n, p, false); err != nil { // also keeps the sums below from overflowing
+	if _, err = blocksFor(n, p, anyCount); err != nil { // also keeps the sums below from overflowing
 		return 0, 0, err
 	}
 	for share = n; share < n+lead(z)+1; {
 		share = n + lead(z) + 1
-		if z, err = blocksFor(share, p, false); err != nil {
+		if z, err = blocksFor(share, p, anyCount); err != nil {
 			return 0, 0, err
 		}
 	}
@@ -161,12 +161,12 @@ func windowSize(n uint64, p float64, _ uint64) (z, share uint64, err error) {
 // count. So the others must have room for n keys and for these last ones.
 func countedSize(n uint64, p float64, panes uint64) (z, share uint64, err error) {
 	share = (n-1)/(panes-1) + 1
-	if z, err = blocksFor(share, p, false); err != nil {
+	if z, err = blocksFor(share, p, anyCount); err != nil {
 		return 0, 0, err
 	}
 	for (panes-1)*share < n+lead(z) {
 		share = (n-1+lead(z))/(panes-1) + 1
-		if z, err = blocksFor(share, p, false); err != nil {
+		if z, err = blocksFor(share, p, anyCount); err != nil {
 			return 0, 0, err
 		}
 	}
@@ -315,7 +315,9 @@ func (r *Rotating) Equal(other *Rotating) bool {
 // Reset forgets all keys.
 func (r *Rotating) Reset() {
 	clear(r.words)
-	r.newest, r.fill, r.swept, r.begun, r.start = 0, 0, 0, false, 0
+	r.newest, r.fill, r.swept = 0, 0, 0
+	r.begun = false
+	r.start = 0
 }
 
 // Bits returns the number of bits of all panes.

@@ -17,14 +17,14 @@ const (
 	rotatingBegun   = 1 // critical flag: start is set
 )
 
-// rotatingImage is Rotating with the methods of its encoding.
-type rotatingImage Rotating
+// rotatingEncoding is Rotating with the methods of its encoding.
+type rotatingEncoding Rotating
 
-func (r *rotatingImage) Format() codec.Format {
+func (r *rotatingEncoding) Format() codec.Format {
 	return codec.Format{Kind: codec.BloomRotating, Version: rotatingVersion, Flags: rotatingBegun}
 }
 
-func (r *rotatingImage) Header() (codec.Header, int, bool) {
+func (r *rotatingEncoding) Header() (codec.Header, int, bool) {
 	if len(r.words) == 0 {
 		return codec.Header{}, 0, false
 	}
@@ -40,16 +40,18 @@ func (r *rotatingImage) Header() (codec.Header, int, bool) {
 	return h, 8 * len(r.words), true
 }
 
-func (r *rotatingImage) AppendPayload(b []byte) []byte { return codec.AppendWords(b, r.words) }
+func (r *rotatingEncoding) AppendPayload(b []byte) []byte { return codec.AppendWords(b, r.words) }
 
-func (r *rotatingImage) WritePayload(e *codec.Writer) error { return e.Words(r.words) }
+func (r *rotatingEncoding) WritePayload(e *codec.Writer) error { return e.Words(r.words) }
 
-func (r *rotatingImage) Accept(h codec.Header, payload uint64) error {
+func (r *rotatingEncoding) Accept(h codec.Header, payload uint64) error {
 	if err := h.Check(rotatingParams, rotatingAlign); err != nil {
 		return err
 	}
-	z, panes, newest, share, fill, swept := h.Params[0], h.Params[1], h.Params[2], h.Params[3], h.Params[4], h.Params[5]
-	window, start := h.Params[6], h.Params[7]
+	p := h.Params
+	z, panes, newest := p[0], p[1], p[2]
+	share, fill, swept := p[3], p[4], p[5]
+	window, start := p[6], p[7]
 	switch {
 	case z == 0 || z > maxBlocks:
 		return codec.Corrupt(codec.BloomRotating, "%d blocks, want 1 to 2^32-1", z)
@@ -67,42 +69,54 @@ func (r *rotatingImage) Accept(h codec.Header, payload uint64) error {
 	return r.acceptSize(payload)
 }
 
-func (r *rotatingImage) Restore(h codec.Header, words []uint64) error {
+func (r *rotatingEncoding) Restore(h codec.Header, words []uint64) error {
 	if err := r.acceptSecret(h); err != nil {
 		return err
 	}
 	p := h.Params
-	r.words, r.blocks, r.panes, r.newest, r.share, r.fill, r.swept = words, p[0], p[1], p[2], p[3], p[4], p[5]
-	r.window, r.begun, r.start = time.Duration(p[6]), h.Must == rotatingBegun, int64(p[7])
+	r.words = words
+	r.blocks = p[0]
+	r.panes = p[1]
+	r.newest = p[2]
+	r.share = p[3]
+	r.fill = p[4]
+	r.swept = p[5]
+	r.window = time.Duration(p[6])
+	r.begun = h.Must == rotatingBegun
+	r.start = int64(p[7])
 	return nil
 }
 
 // MarshalBinary returns the encoding of r. docs/formats.md describes its layout.
-func (r *Rotating) MarshalBinary() ([]byte, error) { return codec.Append((*rotatingImage)(r), nil) }
+func (r *Rotating) MarshalBinary() ([]byte, error) { return codec.Append((*rotatingEncoding)(r), nil) }
 
 // AppendBinary appends the encoding of r to b, with at most one allocation.
 func (r *Rotating) AppendBinary(b []byte) ([]byte, error) {
-	return codec.Append((*rotatingImage)(r), b)
+	return codec.Append((*rotatingEncoding)(r), b)
 }
 
 // UnmarshalBinary replaces r with the filter encoded in data, including its window and
 // number of panes. See [Filter.UnmarshalBinary] for the errors.
-func (r *Rotating) UnmarshalBinary(data []byte) error { return codec.Decode((*rotatingImage)(r), data) }
+func (r *Rotating) UnmarshalBinary(data []byte) error {
+	return codec.Decode((*rotatingEncoding)(r), data)
+}
 
 // WriteTo writes the encoding of r to w. It does not hold a second copy in memory.
-func (r *Rotating) WriteTo(w io.Writer) (int64, error) { return codec.Stream((*rotatingImage)(r), w) }
+func (r *Rotating) WriteTo(w io.Writer) (int64, error) {
+	return codec.Stream((*rotatingEncoding)(r), w)
+}
 
 // ReadFrom reads one encoding from src, and no byte after it. See [Filter.ReadFrom] for
 // the errors.
 func (r *Rotating) ReadFrom(src io.Reader) (int64, error) {
-	return codec.Read((*rotatingImage)(r), src)
+	return codec.Read((*rotatingEncoding)(r), src)
 }
 
 // MarshalText returns the binary form of r in base64. With it, encoding/json can encode a
 // filter.
-func (r *Rotating) MarshalText() ([]byte, error) { return codec.MarshalText((*rotatingImage)(r)) }
+func (r *Rotating) MarshalText() ([]byte, error) { return codec.MarshalText((*rotatingEncoding)(r)) }
 
 // UnmarshalText decodes the text of MarshalText, like UnmarshalBinary.
 func (r *Rotating) UnmarshalText(text []byte) error {
-	return codec.UnmarshalText((*rotatingImage)(r), text)
+	return codec.UnmarshalText((*rotatingEncoding)(r), text)
 }

@@ -14,6 +14,7 @@ func (r *Rotating) EstimatedCount() float64 { return r.EstimatedCountAt(r.now())
 // by then.
 func (r *Rotating) EstimatedCountAt(now time.Time) float64 {
 	// A part of the oldest pane may be cleared already, so each part has an estimate of its own.
+
 	live, cleared := r.live(now), r.swept*r.panes*blockWords
 	return r.countIn(r.words[:cleared], live) + r.countIn(r.words[cleared:], live)
 }
@@ -21,7 +22,8 @@ func (r *Rotating) EstimatedCountAt(now time.Time) float64 {
 // countIn estimates how many different keys the newest panes have in a part of the words.
 func (r *Rotating) countIn(words []uint64, live uint64) (keys float64) {
 	total := 64 * float64(uint64(len(words))/max(r.panes, 1))
-	zeros, union := make([]uint64, live), uint64(0) // the clear bits of each pane, and of their union
+	zeros := make([]uint64, live) // the number of clear bits in each pane
+	union := uint64(0)            // the number of bits that are clear in all of them
 	for ; len(words) > 0; words = words[r.panes*blockWords:] {
 		var all [blockWords]uint64
 		for age := range live {
@@ -34,8 +36,8 @@ func (r *Rotating) countIn(words []uint64, live uint64) (keys float64) {
 			union += uint64(bits.OnesCount64(^w))
 		}
 	}
-	const fewest = 100 // clear bits for an error of about 3 %
-	if union >= fewest {
+	const minClear = 100 // with that many clear bits, the error is about 3 %
+	if union >= minClear {
 		return keysFor(union, total)
 	}
 	for _, z := range zeros {
@@ -53,7 +55,8 @@ func (r *Rotating) EstimatedFPRAt(now time.Time) float64 {
 	if r.blocks == 0 {
 		return 0
 	}
-	live, sum := r.live(now), 0.0
+	live := r.live(now)
+	sum := 0.0
 	for words := r.words; len(words) > 0; words = words[r.panes*blockWords:] {
 		negative := 1.0 // the probability that no pane has a key by chance
 		for age := range live {

@@ -393,7 +393,10 @@ func TestRotatingParametersAndZero(t *testing.T) {
 	_, err = zero.MarshalBinary()
 	require.Error(t, err)
 	r := must(bloom.NewRotating(100, 0.01, bloom.WithWindow(time.Minute)))
-	testkit.NoAllocs(t, "Rotating", func() { r.AddString("x"); r.ContainsString("y") })
+	testkit.NoAllocs(t, "Rotating", func() {
+		r.AddString("x")
+		r.ContainsString("y")
+	})
 	r.Reset()
 	require.True(t, r.Equal(must(bloom.NewRotating(100, 0.01, bloom.WithWindow(time.Minute)))))
 }

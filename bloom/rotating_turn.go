@@ -40,7 +40,8 @@ func (r *Rotating) turnTo(now time.Time) {
 		r.Reset()
 	}
 	if !r.begun {
-		r.begun, r.start = true, panes.Nano(now)
+		r.begun = true
+		r.start = panes.Nano(now)
 		return
 	}
 	for range due {
@@ -52,7 +53,8 @@ func (r *Rotating) turnTo(now time.Time) {
 // back, it keeps the previous time.
 func (r *Rotating) turn(start int64) {
 	r.sweepSome(r.blocks)
-	r.newest, r.fill, r.swept = r.oldest(), 0, 0
+	r.newest = r.oldest()
+	r.fill, r.swept = 0, 0
 	if r.begun {
 		r.start = max(start, r.start)
 	}

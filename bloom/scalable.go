@@ -29,10 +29,10 @@ type Scalable struct {
 type scalable struct {
 	past   history // first, because it takes no memory there
 	layers []blocks
-	first  uint64  // keys that layer 0 is for
-	rate   float64 // of all layers together
-	fresh  uint64  // keys in the newest layer
-	full   bool    // no further layer is possible
+	first  uint64  // number of keys that layer 0 is made for
+	rate   float64 // false-positive rate of all layers together
+	fresh  uint64  // number of keys in the newest layer
+	full   bool    // set by AddHash when no further layer is possible
 	keyed
 }
 
@@ -83,7 +83,7 @@ func (s *scalable) capacity(i int) uint64 {
 
 // layerBlocks returns how many blocks layer i has.
 func (s *scalable) layerBlocks(i int) (uint64, error) {
-	return blocksFor(s.capacity(i), s.rate*(1-layerShare)*math.Pow(layerShare, float64(i)), false)
+	return blocksFor(s.capacity(i), s.rate*(1-layerShare)*math.Pow(layerShare, float64(i)), anyCount)
 }
 
 // grow adds a layer, or returns an error if it cannot.
@@ -226,7 +226,9 @@ func (s *Scalable) Reset() {
 	}
 	s.past = history{}
 	clear(s.layers[0].words)
-	s.layers, s.fresh, s.full = s.layers[:1], 0, false
+	s.layers = s.layers[:1]
+	s.fresh = 0
+	s.full = false
 }
 
 // Bits returns the number of bits in all layers.

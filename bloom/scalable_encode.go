@@ -17,14 +17,14 @@ const (
 	scalableAlign   = 3
 )
 
-// scalableImage is Scalable with the methods of its encoding.
-type scalableImage Scalable
+// scalableEncoding is Scalable with the methods of its encoding.
+type scalableEncoding Scalable
 
-func (s *scalableImage) Format() codec.Format {
+func (s *scalableEncoding) Format() codec.Format {
 	return codec.Format{Kind: codec.BloomScalable, Version: scalableVersion}
 }
 
-func (s *scalableImage) Header() (codec.Header, int, bool) {
+func (s *scalableEncoding) Header() (codec.Header, int, bool) {
 	if len(s.layers) == 0 {
 		return codec.Header{}, 0, false
 	}
@@ -39,7 +39,7 @@ func (s *scalableImage) Header() (codec.Header, int, bool) {
 }
 
 // sizes returns the number of blocks of each layer.
-func (s *scalableImage) sizes() []uint64 {
+func (s *scalableEncoding) sizes() []uint64 {
 	sizes := make([]uint64, len(s.layers))
 	for i := range s.layers {
 		sizes[i] = s.layers[i].count()
@@ -47,7 +47,7 @@ func (s *scalableImage) sizes() []uint64 {
 	return sizes
 }
 
-func (s *scalableImage) AppendPayload(b []byte) []byte {
+func (s *scalableEncoding) AppendPayload(b []byte) []byte {
 	b = codec.AppendWords(b, s.sizes())
 	for i := range s.layers {
 		b = codec.AppendWords(b, s.layers[i].words)
@@ -55,7 +55,7 @@ func (s *scalableImage) AppendPayload(b []byte) []byte {
 	return b
 }
 
-func (s *scalableImage) WritePayload(e *codec.Writer) error {
+func (s *scalableEncoding) WritePayload(e *codec.Writer) error {
 	err := e.Words(s.sizes())
 	for i := 0; i < len(s.layers) && err == nil; i++ {
 		err = e.Words(s.layers[i].words)
@@ -63,11 +63,13 @@ func (s *scalableImage) WritePayload(e *codec.Writer) error {
 	return err
 }
 
-func (s *scalableImage) Accept(h codec.Header, payload uint64) error {
+func (s *scalableEncoding) Accept(h codec.Header, payload uint64) error {
 	if err := h.Check(scalableParams, scalableAlign); err != nil {
 		return err
 	}
-	first, rate, layers := h.Params[0], math.Float64frombits(h.Params[1]), h.Params[3]
+	first := h.Params[0]
+	rate := math.Float64frombits(h.Params[1])
+	layers := h.Params[3]
 	switch {
 	case first == 0:
 		return codec.Corrupt(codec.BloomScalable, "first layer is for 0 keys, want at least 1")
@@ -81,7 +83,7 @@ func (s *scalableImage) Accept(h codec.Header, payload uint64) error {
 	return s.acceptSize(payload - 8*layers)
 }
 
-func (s *scalableImage) Restore(h codec.Header, words []uint64) error {
+func (s *scalableEncoding) Restore(h codec.Header, words []uint64) error {
 	if err := s.acceptSecret(h); err != nil {
 		return err
 	}
@@ -100,34 +102,42 @@ func (s *scalableImage) Restore(h codec.Header, words []uint64) error {
 		return codec.Corrupt(codec.BloomScalable, "%d blocks after the last layer, want 0", len(words)/blockWords)
 	}
 	s.past = history{}
-	s.layers, s.first, s.rate, s.fresh, s.full = layers, h.Params[0], math.Float64frombits(h.Params[1]), h.Params[2], false
+	s.layers = layers
+	s.first = h.Params[0]
+	s.rate = math.Float64frombits(h.Params[1])
+	s.fresh = h.Params[2]
+	s.full = false
 	return nil
 }
 
 // MarshalBinary returns the encoding of s. docs/formats.md describes its layout.
-func (s *Scalable) MarshalBinary() ([]byte, error) { return codec.Append((*scalableImage)(s), nil) }
+func (s *Scalable) MarshalBinary() ([]byte, error) { return codec.Append((*scalableEncoding)(s), nil) }
 
 // AppendBinary appends the encoding of s to b.
 func (s *Scalable) AppendBinary(b []byte) ([]byte, error) {
-	return codec.Append((*scalableImage)(s), b)
+	return codec.Append((*scalableEncoding)(s), b)
 }
 
 // UnmarshalBinary replaces s with the filter encoded in data. See
 // [Filter.UnmarshalBinary] for the errors.
-func (s *Scalable) UnmarshalBinary(data []byte) error { return codec.Decode((*scalableImage)(s), data) }
+func (s *Scalable) UnmarshalBinary(data []byte) error {
+	return codec.Decode((*scalableEncoding)(s), data)
+}
 
 // WriteTo writes the encoding of s to w. It does not hold a second copy in memory.
-func (s *Scalable) WriteTo(w io.Writer) (int64, error) { return codec.Stream((*scalableImage)(s), w) }
+func (s *Scalable) WriteTo(w io.Writer) (int64, error) {
+	return codec.Stream((*scalableEncoding)(s), w)
+}
 
 // ReadFrom reads one encoding from r, and no byte after it. See [Filter.ReadFrom] for the
 // errors.
-func (s *Scalable) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*scalableImage)(s), r) }
+func (s *Scalable) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*scalableEncoding)(s), r) }
 
 // MarshalText returns the binary form of s in base64. With it, encoding/json can encode a
 // filter.
-func (s *Scalable) MarshalText() ([]byte, error) { return codec.MarshalText((*scalableImage)(s)) }
+func (s *Scalable) MarshalText() ([]byte, error) { return codec.MarshalText((*scalableEncoding)(s)) }
 
 // UnmarshalText decodes the text of MarshalText, like UnmarshalBinary.
 func (s *Scalable) UnmarshalText(text []byte) error {
-	return codec.UnmarshalText((*scalableImage)(s), text)
+	return codec.UnmarshalText((*scalableEncoding)(s), text)
 }

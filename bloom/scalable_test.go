@@ -80,12 +80,12 @@ func TestScalableOutOfRoom(t *testing.T) {
 	require.Less(t, s.SizeBytes(), 1501)
 	require.Greater(t, s.EstimatedFPR(), 0.5)
 	layers := s.Layers()
-	image := must(s.MarshalBinary())
+	encoded := must(s.MarshalBinary())
 	checkScalable(t, s)
 
 	// A receiver without that limit grows again.
 	roomy := must(bloom.NewScalable(1, 0.5))
-	require.NoError(t, roomy.UnmarshalBinary(image))
+	require.NoError(t, roomy.UnmarshalBinary(encoded))
 	for i := range 20_000 {
 		roomy.AddHash(uint64(1_000_000 + i))
 	}
@@ -136,5 +136,8 @@ func TestScalableParametersAndZero(t *testing.T) {
 	require.True(t, s.ContainsString("ann") && s.Contains([]byte("bob")) && s.ContainsHash(s.HashString("ann")))
 	s.AddHashes([]uint64{1, 2})
 	require.Equal(t, 2, s.ContainsHashes(make([]bool, 3), []uint64{1, 3, 2}))
-	testkit.NoAllocs(t, "Scalable", func() { s.AddString("x"); s.ContainsString("y") })
+	testkit.NoAllocs(t, "Scalable", func() {
+		s.AddString("x")
+		s.ContainsString("y")
+	})
 }

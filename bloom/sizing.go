@@ -23,7 +23,9 @@ const minRate = 1e-6
 // The usual closed formula, (1-e^(-load/32))^8, neglects the variance of the loads. A
 // filter sized by it for 1 % has 1.46 %, and one for 1e-4 has 3.2e-4.
 func blockRate(load, places float64) float64 {
-	term, unset, sum := math.Exp(-load), 1.0, 0.0
+	term := math.Exp(-load) // P(i)
+	unset := 1.0            // the probability that i keys leave a given place free
+	sum := 0.0
 	for i := 0.0; ; {
 		set := 1 - unset
 		set *= set
@@ -55,6 +57,9 @@ func blockLoad(p, places float64) float64 {
 	}
 	return low
 }
+
+// anyCount tells blocksFor that the number of blocks need not be a power of two.
+const anyCount = false
 
 // blocksFor returns the number of blocks for n keys at rate p. It is a multiple of a
 // power of two, 64 for large filters, so that Compact can fold the filter. That costs

@@ -44,7 +44,8 @@ type fuse struct {
 
 // prepared returns f with its derived fields set.
 func (f fuse) prepared() fuse {
-	f.offset, f.span = f.seed*0x9e3779b97f4a7c15, f.segments*f.segment
+	f.offset = f.seed * 0x9e3779b97f4a7c15
+	f.span = f.segments * f.segment
 	return f
 }
 
@@ -77,7 +78,8 @@ func NewStatic(hashes []uint64, p float64, opts ...Option) (*Static, error) {
 	if len(hashes) == 0 {
 		return &Static{static: static{fuse: fuse{width: width}, keyed: c.keyed}}, nil
 	}
-	keys, distinct := hashes, false
+	keys := hashes
+	distinct := false
 	for attempt := uint64(0); ; attempt++ {
 		f, err := fuseFor(uint64(len(keys)), width, attempt)
 		if err != nil {
@@ -94,7 +96,8 @@ func NewStatic(hashes []uint64, p float64, opts ...Option) (*Static, error) {
 		if !distinct {
 			keys = slices.Clone(hashes)
 			slices.Sort(keys)
-			keys, distinct = slices.Compact(keys), true
+			keys = slices.Compact(keys)
+			distinct = true
 			attempt = math.MaxUint64 // start again with attempt 0
 		}
 	}
@@ -139,6 +142,7 @@ func (f *fuse) bytes() uint64 {
 // mixed returns the hash that determines places and fingerprint.
 func (f *fuse) mixed(h uint64) uint64 { return hash64.Mix(h+f.offset, saltBloom) }
 
+// at returns the three places of a mixed hash.
 func (f *fuse) at(h uint64) (i0, i1, i2 uint64) {
 	mask := f.segment - 1
 	i0 = hash64.Reduce(h, f.span)
@@ -168,7 +172,8 @@ func (s *Static) ContainsHash(h uint64) bool {
 	// This repeats missing, which is too large to be inlined.
 	h = s.mixed(h)
 	i0, i1, i2 := s.at(h)
-	if t := s.table; s.width == 8 { // fingerprints are whole bytes, which is a fifth faster
+	t := s.table
+	if s.width == 8 { // fingerprints are whole bytes, which is a fifth faster
 		return byte(h^h>>32)^load8(t, i0)^load8(t, i1)^load8(t, i2) == 0
 	}
 	x := s.load(s.table, i0) ^ s.load(s.table, i1) ^ s.load(s.table, i2)
@@ -199,7 +204,8 @@ func (s *Static) ContainsHashes(out []bool, hs []uint64) (present int) {
 	var keys [prefetchLen]struct{ fingerprint, i0, i1, i2 uint64 }
 	for part := range slices.Chunk(hs, prefetchLen) {
 		for i, h := range part {
-			h, k := s.mixed(h), &keys[i]
+			h = s.mixed(h)
+			k := &keys[i]
 			k.fingerprint = h ^ h>>32
 			k.i0, k.i1, k.i2 = s.at(h)
 		}

@@ -14,14 +14,14 @@ const (
 	staticAlign   = 3
 )
 
-// staticImage is Static with the methods of its encoding.
-type staticImage Static
+// staticEncoding is Static with the methods of its encoding.
+type staticEncoding Static
 
-func (s *staticImage) Format() codec.Format {
+func (s *staticEncoding) Format() codec.Format {
 	return codec.Format{Kind: codec.BloomStatic, Version: staticVersion}
 }
 
-func (s *staticImage) Header() (codec.Header, int, bool) {
+func (s *staticEncoding) Header() (codec.Header, int, bool) {
 	if s.width == 0 {
 		return codec.Header{}, 0, false
 	}
@@ -31,15 +31,15 @@ func (s *staticImage) Header() (codec.Header, int, bool) {
 	}, len(s.table), true
 }
 
-func (s *staticImage) AppendPayload(b []byte) []byte { return append(b, s.table...) }
+func (s *staticEncoding) AppendPayload(b []byte) []byte { return append(b, s.table...) }
 
-func (s *staticImage) WritePayload(e *codec.Writer) error { return e.Bytes(s.table) }
+func (s *staticEncoding) WritePayload(e *codec.Writer) error { return e.Bytes(s.table) }
 
 func fuseOf(h codec.Header) fuse {
 	return fuse{seed: h.Params[0], segments: h.Params[1], segment: h.Params[2], width: h.Params[3]}.prepared()
 }
 
-func (s *staticImage) Accept(h codec.Header, payload uint64) error {
+func (s *staticEncoding) Accept(h codec.Header, payload uint64) error {
 	if err := h.Check(staticParams, staticAlign); err != nil {
 		return err
 	}
@@ -59,7 +59,7 @@ func (s *staticImage) Accept(h codec.Header, payload uint64) error {
 	return s.acceptSize(payload)
 }
 
-func (s *staticImage) Restore(h codec.Header, table codec.Kept) error {
+func (s *staticEncoding) Restore(h codec.Header, table codec.Kept) error {
 	if err := s.acceptSecret(h); err != nil {
 		return err
 	}
@@ -69,32 +69,33 @@ func (s *staticImage) Restore(h codec.Header, table codec.Kept) error {
 			return codec.Corrupt(codec.BloomStatic, "bits after the last fingerprint are set, want zeros")
 		}
 	}
-	s.fuse, s.table = f, table
+	s.fuse = f
+	s.table = table
 	return nil
 }
 
 // MarshalBinary returns the encoding of s. docs/formats.md describes its layout.
-func (s *Static) MarshalBinary() ([]byte, error) { return codec.Append((*staticImage)(s), nil) }
+func (s *Static) MarshalBinary() ([]byte, error) { return codec.Append((*staticEncoding)(s), nil) }
 
 // AppendBinary appends the encoding of s to b, with at most one allocation.
-func (s *Static) AppendBinary(b []byte) ([]byte, error) { return codec.Append((*staticImage)(s), b) }
+func (s *Static) AppendBinary(b []byte) ([]byte, error) { return codec.Append((*staticEncoding)(s), b) }
 
 // UnmarshalBinary replaces s with the filter encoded in data. See
 // [Filter.UnmarshalBinary] for the errors.
-func (s *Static) UnmarshalBinary(data []byte) error { return codec.Decode((*staticImage)(s), data) }
+func (s *Static) UnmarshalBinary(data []byte) error { return codec.Decode((*staticEncoding)(s), data) }
 
 // WriteTo writes the encoding of s to w. It does not hold a second copy in memory.
-func (s *Static) WriteTo(w io.Writer) (int64, error) { return codec.Stream((*staticImage)(s), w) }
+func (s *Static) WriteTo(w io.Writer) (int64, error) { return codec.Stream((*staticEncoding)(s), w) }
 
 // ReadFrom reads one encoding from r, and no byte after it. See [Filter.ReadFrom] for the
 // errors.
-func (s *Static) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*staticImage)(s), r) }
+func (s *Static) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*staticEncoding)(s), r) }
 
 // MarshalText returns the binary form of s in base64. With it, encoding/json can encode a
 // filter.
-func (s *Static) MarshalText() ([]byte, error) { return codec.MarshalText((*staticImage)(s)) }
+func (s *Static) MarshalText() ([]byte, error) { return codec.MarshalText((*staticEncoding)(s)) }
 
 // UnmarshalText decodes the text of MarshalText, like UnmarshalBinary.
 func (s *Static) UnmarshalText(text []byte) error {
-	return codec.UnmarshalText((*staticImage)(s), text)
+	return codec.UnmarshalText((*staticEncoding)(s), text)
 }

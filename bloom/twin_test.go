@@ -63,7 +63,7 @@ func (t *twin) words() []uint64 {
 	return out
 }
 
-// check verifies properties of every Filter: consistent sizes, an image that decodes to
+// check verifies properties of every Filter: consistent sizes, an encoding that decodes to
 // an equal filter, an equal clone, and finite estimates.
 func check(t *testing.T, f *bloom.Filter) {
 	t.Helper()
@@ -79,11 +79,11 @@ func check(t *testing.T, f *bloom.Filter) {
 	if len(words) == 0 {
 		return
 	}
-	image, err := f.MarshalBinary()
+	encoded, err := f.MarshalBinary()
 	require.NoError(t, err)
 	g := f.Clone()
 	g.Reset()
-	require.NoError(t, g.UnmarshalBinary(image))
+	require.NoError(t, g.UnmarshalBinary(encoded))
 	require.True(t, f.Equal(g))
 }
 

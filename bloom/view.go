@@ -16,8 +16,8 @@ import (
 // any number of goroutines may query it. Do not change the bytes while it is in use.
 // The zero View is empty.
 type View struct {
-	image []byte // header, blocks and checksum
-	raw   bool
+	encoded []byte // header, blocks and checksum
+	raw     bool   // see blocks.raw
 	keyed
 }
 
@@ -30,7 +30,7 @@ const filterHeader = 64
 // [ErrCorrupt] for anything else that is wrong. It allocates nothing. The option
 // WithSecret applies.
 func OpenView(data []byte, opts ...Option) (View, error) {
-	v := View{image: data}
+	v := View{encoded: data}
 	if len(opts) > 0 {
 		c, err := newConfig("OpenView", optSecret, opts)
 		if err != nil {
@@ -44,12 +44,14 @@ func OpenView(data []byte, opts ...Option) (View, error) {
 		return View{}, codec.Corrupt(codec.BloomFilter, "%d bytes, want at least %d", len(data), filterHeader+8)
 	}
 	if first := binary.LittleEndian.Uint64(data); first&^flags != fixed || data[4]&^filterRaw != 0 {
-		if _, _, err := codec.Parse(data, new(filterImage).Format()); errors.Is(err, ErrNewerVersion) {
+		if _, _, err := codec.Parse(data, new(filterEncoding).Format()); errors.Is(err, ErrNewerVersion) {
 			return View{}, err
 		}
 		return View{}, codec.Corrupt(codec.BloomFilter, "begins with %x, want the header of a bloom.Filter", data[:8])
 	}
-	z, check, payload := binary.LittleEndian.Uint64(data[8:]), binary.LittleEndian.Uint64(data[16:]), binary.LittleEndian.Uint64(data[24:])
+	z := binary.LittleEndian.Uint64(data[8:])
+	check := binary.LittleEndian.Uint64(data[16:])
+	payload := binary.LittleEndian.Uint64(data[24:])
 	if err := checkFilterBlocks(z, payload); err != nil {
 		return View{}, err
 	}
@@ -67,7 +69,7 @@ func OpenView(data []byte, opts ...Option) (View, error) {
 }
 
 // bitset returns the blocks. Do not call it on a zero View.
-func (v View) bitset() []byte { return v.image[filterHeader : len(v.image)-8] }
+func (v View) bitset() []byte { return v.encoded[filterHeader : len(v.encoded)-8] }
 
 // Contains reports whether key was added. False is always correct; true may be a false
 // positive.
@@ -76,9 +78,9 @@ func (v View) Contains(key []byte) bool { return v.ContainsHash(v.Hash(key)) }
 // ContainsString is like Contains for a string key.
 func (v View) ContainsString(key string) bool { return v.ContainsHash(v.HashString(key)) }
 
-// ContainsHash is like Contains for a key with the hash h. See AddHash for h.
+// ContainsHash is like Contains for a key with the hash h. See [Filter.AddHash] for h.
 func (v View) ContainsHash(h uint64) bool {
-	return len(v.image) > 0 && containsBytes(v.bitset(), v.raw, h)
+	return len(v.encoded) > 0 && containsBytes(v.bitset(), v.raw, h)
 }
 
 // ContainsHashes sets out[i] to ContainsHash(hs[i]) for each i, up to the length of the
@@ -86,7 +88,7 @@ func (v View) ContainsHash(h uint64) bool {
 // faster than single calls.
 func (v View) ContainsHashes(out []bool, hs []uint64) int {
 	n := min(len(out), len(hs))
-	if len(v.image) == 0 {
+	if len(v.encoded) == 0 {
 		clear(out[:n])
 		return 0
 	}
@@ -95,7 +97,7 @@ func (v View) ContainsHashes(out []bool, hs []uint64) int {
 
 // Bits returns the number of bits in the filter, a multiple of 256.
 func (v View) Bits() uint64 {
-	if len(v.image) == 0 {
+	if len(v.encoded) == 0 {
 		return 0
 	}
 	return 8 * uint64(len(v.bitset()))
@@ -103,23 +105,23 @@ func (v View) Bits() uint64 {
 
 // MarshalBinary returns the encoding, which a [Filter] or a View can open.
 func (v View) MarshalBinary() ([]byte, error) {
-	if len(v.image) == 0 {
+	if len(v.encoded) == 0 {
 		return nil, errors.New("bloom: cannot encode a zero View, make one with OpenView")
 	}
-	return bytes.Clone(v.image), nil
+	return bytes.Clone(v.encoded), nil
 }
 
 // MarshalText returns the binary form in base64. With it, encoding/json can encode a View.
 func (v View) MarshalText() ([]byte, error) {
-	image, err := v.MarshalBinary()
+	encoded, err := v.MarshalBinary()
 	if err != nil {
 		return nil, err
 	}
-	return codec.EncodeText(image), nil
+	return codec.EncodeText(encoded), nil
 }
 
 // LogValue returns the size of the encoding, for log/slog.
-func (v View) LogValue() slog.Value { return slog.GroupValue(slog.Int("bytes", len(v.image))) }
+func (v View) LogValue() slog.Value { return slog.GroupValue(slog.Int("bytes", len(v.encoded))) }
 
 // String returns the same values as LogValue, in one line.
 func (v View) String() string { return summary.String("bloom.View", v.LogValue()) }
@@ -127,9 +129,9 @@ func (v View) String() string { return summary.String("bloom.View", v.LogValue()
 // Verify reads the whole encoding and compares its checksum. The error is [ErrCorrupt] if
 // the encoding is damaged.
 func (v View) Verify() error {
-	h, payload, err := codec.Parse(v.image, new(filterImage).Format())
+	h, payload, err := codec.Parse(v.encoded, new(filterEncoding).Format())
 	if err != nil {
 		return err
 	}
-	return new(filterImage).Accept(h, uint64(len(payload)))
+	return new(filterEncoding).Accept(h, uint64(len(payload)))
 }

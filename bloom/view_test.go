@@ -26,13 +26,13 @@ func TestViewAnswersAsItsFilter(t *testing.T) {
 			for i := range 500 {
 				f.AddString(fmt.Sprint("key", i))
 			}
-			image := must(f.MarshalBinary())
+			encoded := must(f.MarshalBinary())
 			var opts []bloom.Option
 			if name == "secret" {
 				opts = append(opts, bloom.WithSecret(secret))
 			}
 			for offset := range 9 {
-				room := append(make([]byte, offset), image...)
+				room := append(make([]byte, offset), encoded...)
 				v, err := bloom.OpenView(room[offset:], opts...)
 				require.NoError(t, err)
 				require.NoError(t, v.Verify())
@@ -50,9 +50,9 @@ func TestViewAnswersAsItsFilter(t *testing.T) {
 				require.Equal(t, f.ContainsHashes(make([]bool, 3000), hs), v.ContainsHashes(out, hs))
 				require.Equal(t, want, out)
 			}
-			_, err := bloom.OpenView(image, bloom.WithSecret([16]byte{9}))
+			_, err := bloom.OpenView(encoded, bloom.WithSecret([16]byte{9}))
 			require.ErrorIs(t, err, bloom.ErrIncompatible)
-			_, err = bloom.OpenView(image, bloom.WithMaxBytes(1))
+			_, err = bloom.OpenView(encoded, bloom.WithMaxBytes(1))
 			require.EqualError(t, err, "bloom: WithMaxBytes does not apply to OpenView")
 		})
 	}
@@ -73,19 +73,19 @@ func TestZeroView(t *testing.T) {
 func TestViewDoesNotAllocate(t *testing.T) {
 	f := must(bloom.New(1000, 0.01))
 	f.AddString("ann")
-	image := must(f.MarshalBinary())
+	encoded := must(f.MarshalBinary())
 	hs, out := make([]uint64, 50), make([]bool, 50)
 	testkit.NoAllocs(t, "OpenView and Contains", func() {
-		v, err := bloom.OpenView(image)
+		v, err := bloom.OpenView(encoded)
 		if err != nil || !v.ContainsString("ann") || v.ContainsHashes(out, hs) != 0 {
 			t.Fail()
 		}
 	})
 }
 
-// OpenView and Verify together accept exactly the images that decoding accepts.
+// OpenView and Verify together accept exactly the encodings that decoding accepts.
 func TestViewRefusesDamage(t *testing.T) {
-	image := must(kinds()[0].value().MarshalBinary())
+	encoded := must(kinds()[0].value().MarshalBinary())
 	accepts := func(b []byte) bool {
 		v, err := bloom.OpenView(b)
 		if err == nil {
@@ -97,14 +97,14 @@ func TestViewRefusesDamage(t *testing.T) {
 		}
 		return err == nil
 	}
-	require.True(t, accepts(image))
-	for n := range image {
-		require.False(t, accepts(image[:n:n]), "cut to %d", n)
+	require.True(t, accepts(encoded))
+	for n := range encoded {
+		require.False(t, accepts(encoded[:n:n]), "cut to %d", n)
 	}
-	require.False(t, accepts(append(bytes.Clone(image), 0)))
-	for i := range image {
+	require.False(t, accepts(append(bytes.Clone(encoded), 0)))
+	for i := range encoded {
 		for bit := range 8 {
-			b := bytes.Clone(image)
+			b := bytes.Clone(encoded)
 			b[i] ^= 1 << bit
 			require.False(t, accepts(b), "bit %d of byte %d", bit, i)
 			b = testkit.Resum(b)
@@ -116,11 +116,11 @@ func TestViewRefusesDamage(t *testing.T) {
 	}
 }
 
-func TestViewOfANewerImage(t *testing.T) {
-	image := must(must(bloom.New(10, 0.01)).MarshalBinary())
-	image[3]++ // the version
-	binary.LittleEndian.PutUint64(image[len(image)-8:], distkit.Hash(image[:len(image)-8]))
-	_, err := bloom.OpenView(image)
+func TestViewOfANewerEncoding(t *testing.T) {
+	encoded := must(must(bloom.New(10, 0.01)).MarshalBinary())
+	encoded[3]++ // the version
+	binary.LittleEndian.PutUint64(encoded[len(encoded)-8:], distkit.Hash(encoded[:len(encoded)-8]))
+	_, err := bloom.OpenView(encoded)
 	require.ErrorIs(t, err, bloom.ErrNewerVersion)
 }
 

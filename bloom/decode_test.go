@@ -1,0 +1,78 @@
+package bloom_test
+
+import (
+	"bytes"
+	"fmt"
+	"math"
+	"testing"
+
+	"github.com/distkit/distkit/bloom"
+	"github.com/distkit/distkit/internal/testkit"
+	"github.com/stretchr/testify/require"
+)
+
+func TestFilterParameters(t *testing.T) {
+	filled := must(bloom.New(40, 0.05))
+	filled.AddString("a")
+	whole := must(filled.MarshalBinary())
+	for what, change := range map[string]func(encoded []byte) []byte{
+		"version 0": func(b []byte) []byte {
+			b[3] = 0
+			return b
+		},
+		"another kind": func(b []byte) []byte {
+			b[2] = 2
+			return b
+		},
+		"no blocks": func(b []byte) []byte {
+			b[8] = 0
+			return b
+		},
+		"one block less": func(b []byte) []byte {
+			b[8]--
+			return b
+		},
+		"one block more": func(b []byte) []byte {
+			b[8]++
+			return b
+		},
+		"too many blocks": func(b []byte) []byte {
+			b[12] = 1
+			return b
+		},
+		"padding": func(b []byte) []byte {
+			b[40] = 1
+			return b
+		},
+		"payload not whole": func(b []byte) []byte {
+			b[24]--
+			return b
+		},
+		"no alignment": func(b []byte) []byte {
+			b[7] = 0
+			return b
+		},
+		"another parameters": func(b []byte) []byte {
+			b[6] = 1
+			return b
+		},
+		"empty": func(b []byte) []byte {
+			clear(b[8:16])
+			clear(b[24:32])
+			return append(b[:64], make([]byte, 8)...)
+		},
+	} {
+		encoded := testkit.Resum(change(bytes.Clone(whole)))
+		require.ErrorIs(t, filled.UnmarshalBinary(encoded), bloom.ErrCorrupt, what)
+		require.Equal(t, whole, must(filled.MarshalBinary()), what)
+	}
+}
+
+// On a 32-bit machine, a size that it cannot address gives an error, and make does
+// not panic.
+func TestMoreThanMemoryHolds(t *testing.T) {
+	require.NoError(t, bloom.Fits(math.MaxInt))
+	for _, bytes := range []uint64{math.MaxInt + 1, math.MaxUint64} {
+		require.ErrorContains(t, bloom.Fits(bytes), fmt.Sprintf("bloom: filter needs %d bytes, want at most", bytes))
+	}
+}
