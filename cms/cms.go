@@ -30,14 +30,20 @@ type Option func(*config)
 // underestimates, but it is less accurate than a single sketch of both streams. It
 // applies to Sketch, Concurrent and Sharded.
 func WithConservative() Option {
-	return func(c *config) { c.conservative = true; c.Note(optConservative) }
+	return func(c *config) {
+		c.conservative = true
+		c.Note(optConservative)
+	}
 }
 
 // WithWideCounters uses counters of 64 bits instead of 32, for bytes or money. It
 // doubles the memory. Counters of 32 bits stay at 4,294,967,295 once they reach it. It
 // applies to Sketch, Concurrent, Sharded and Window.
 func WithWideCounters() Option {
-	return func(c *config) { c.wide = true; c.Note(optWide) }
+	return func(c *config) {
+		c.wide = true
+		c.Note(optWide)
+	}
 }
 
 // WithSecret hashes keys with SipHash-2-4 under the secret instead of XXH64. It
@@ -46,7 +52,10 @@ func WithWideCounters() Option {
 // Encodings never contain the secret, and only a receiver with the same secret can decode
 // them. A distkit.Secret fits.
 func WithSecret(secret [16]byte) Option {
-	return func(c *config) { c.keys = hash64.NewKeyed(&secret); c.Note(optSecret) }
+	return func(c *config) {
+		c.keys = hash64.NewKeyed(&secret)
+		c.Note(optSecret)
+	}
 }
 
 const (

@@ -102,27 +102,28 @@ func (c *Concurrent) AddHashN(h, n uint64) uint64 {
 // which takes no longer. Each size of cells has a loop of its own, without calls.
 func (c *Concurrent) addShared(x, g, n uint64) uint64 {
 	if c.wide != nil {
-		least := uint64(math.MaxUint64)
+		estimate := uint64(math.MaxUint64)
 		for i := range c.depth {
 			p := cell(c.wide, c.width, i, x, g)
 			old := atomic.LoadUint64(p)
 			for !atomic.CompareAndSwapUint64(p, old, plus(old, n)) {
 				old = atomic.LoadUint64(p)
 			}
-			least = min(least, plus(old, n))
+			estimate = min(estimate, plus(old, n))
 		}
-		return least
+		return estimate
 	}
-	least, small := uint32(math.MaxUint32), narrowed[uint32](n)
+	estimate := uint32(math.MaxUint32)
+	small := narrowed[uint32](n)
 	for i := range c.depth {
 		p := cell(c.narrow, c.width, i, x, g)
 		old := atomic.LoadUint32(p)
 		for !atomic.CompareAndSwapUint32(p, old, plus(old, small)) {
 			old = atomic.LoadUint32(p)
 		}
-		least = min(least, plus(old, small))
+		estimate = min(estimate, plus(old, small))
 	}
-	return uint64(least)
+	return uint64(estimate)
 }
 
 // addCell adds n to a cell. A full cell stays full.
@@ -145,6 +146,7 @@ func (c *Concurrent) raiseShared(i, v uint64) {
 	}
 }
 
+// load returns cell i, whatever its size.
 func (c *Concurrent) load(i uint64) uint64 {
 	if c.wide != nil {
 		return atomic.LoadUint64(&c.wide[i])
@@ -152,6 +154,7 @@ func (c *Concurrent) load(i uint64) uint64 {
 	return uint64(atomic.LoadUint32(&c.narrow[i]))
 }
 
+// swap is compare-and-swap on cell i.
 func (c *Concurrent) swap(i, old, v uint64) bool {
 	if c.wide != nil {
 		return atomic.CompareAndSwapUint64(&c.wide[i], old, v)

@@ -135,5 +135,8 @@ func TestConcurrentParameters(t *testing.T) {
 	zero.Reset()
 	require.PanicsWithValue(t, "cms: Add to a zero Concurrent, make one with NewConcurrent", func() { zero.AddString("a") })
 	require.PanicsWithValue(t, "cms: Merge into a zero Concurrent, make one with NewConcurrent", func() { _ = zero.Merge(must(cms.New(0.1, 0.1))) })
-	testkit.NoAllocs(t, "Concurrent", func() { c.AddString("a"); c.CountString("a") })
+	testkit.NoAllocs(t, "Concurrent", func() {
+		c.AddString("a")
+		c.CountString("a")
+	})
 }

@@ -11,7 +11,7 @@ import (
 type decay struct {
 	halfLife int64
 	rate     float64 // half-lives in a nanosecond
-	landmark int64   // in half-lives since the Unix epoch
+	landmark int64   // the time at which an addition weighs 1, in half-lives since the Unix epoch
 	newest   int64   // time of the latest addition, in Unix nanoseconds; 0 before the first
 	unit     float64 // the weight of newest; 0 before the first addition
 	period   int64   // the half-life that contains newest, counted like landmark
@@ -40,7 +40,7 @@ func newDecay(halfLife int64) decay {
 const maxExponent = 500
 
 // divide returns the half-life that contains a time, and the position in it. It avoids
-// the division if the half-life is that of the newest addition.
+// the division if the time is in the same half-life as the newest addition.
 func (d *decay) divide(at int64) (period, rest int64) {
 	if d.unit != 0 && at >= d.from && uint64(at-d.from) < uint64(d.halfLife) {
 		return d.period, at - d.from
@@ -122,7 +122,10 @@ func (t *Trending) arrive(at int64) float64 {
 			t.move(period)
 			exponent = 0
 		}
-		t.newest, t.unit, t.period, t.from = at, ldexp(fraction, exponent), period, at-rest
+		t.newest = at
+		t.unit = ldexp(fraction, exponent)
+		t.period = period
+		t.from = at - rest
 		return t.unit
 	}
 	return max(ldexp(fraction, exponent), math.SmallestNonzeroFloat64)
@@ -143,7 +146,9 @@ func (t *Trending) move(landmark int64) {
 		}
 	}
 	t.apply(func(v float64) float64 { return fall(v, n) })
-	t.rest, t.total, t.unit = fall(t.rest, n), fall(t.total, n), fall(t.unit, n)
+	t.rest = fall(t.rest, n)
+	t.total = fall(t.total, n)
+	t.unit = fall(t.unit, n)
 }
 
 // fall returns v/2^n, rounded up.

@@ -35,5 +35,6 @@
 // Any number of goroutines may query a value while none changes it. Only a [Concurrent] or a
 // [Sharded] may be changed by several at once.
 //
-// docs/cms.md has recipes and measured errors. docs/formats.md describes the encodings.
+// Recipes and measured errors are in https://github.com/distkit/distkit/blob/main/docs/cms.md, and
+// the encodings in https://github.com/distkit/distkit/blob/main/docs/formats.md.
 package cms

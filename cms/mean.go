@@ -14,9 +14,9 @@ func (s *Sketch) CountMeanString(key string) float64 { return s.CountMeanHash(s.
 
 // CountMeanHash is like CountMean for a key with the hash h. See AddHash for h.
 func (s *Sketch) CountMeanHash(h uint64) float64 {
-	most := float64(s.CountHash(h))
+	upper := float64(s.CountHash(h))
 	if s.conservative || s.width < 2 {
-		return most
+		return upper
 	}
 	x, g := spread(h)
 	var rows [maxDepth]float64
@@ -26,7 +26,7 @@ func (s *Sketch) CountMeanHash(h uint64) float64 {
 	}
 	slices.Sort(rows[:s.depth])
 	median := (rows[(s.depth-1)/2] + rows[s.depth/2]) / 2
-	return min(max(median, 0), most)
+	return min(max(median, 0), upper)
 }
 
 // at returns counter i, whatever its size.

@@ -13,7 +13,7 @@ func Memory(epsilon, delta float64) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	return width * depth * counterBytes(false), checkSize(width, depth, counterBytes(false))
+	return width * depth * narrowBytes, checkSize(width, depth, narrowBytes)
 }
 
 // Epsilon returns the smallest epsilon for which a sketch from [New] takes at most the
@@ -23,9 +23,9 @@ func Epsilon(bytes uint64, delta float64) (float64, error) {
 	if err != nil {
 		return 0, err
 	}
-	width := min(usable(bytes)/(depth*counterBytes(false)), maxWidth)
+	width := min(usable(bytes)/(depth*narrowBytes), maxWidth)
 	if width < 3 { // epsilon would be 1 or more
-		return 0, fmt.Errorf("cms: memory is %d bytes, want at least %d for %d rows", bytes, 3*depth*counterBytes(false), depth)
+		return 0, fmt.Errorf("cms: memory is %d bytes, want at least %d for %d rows", bytes, 3*depth*narrowBytes, depth)
 	}
 	return epsilonFor(width), nil
 }
@@ -54,5 +54,5 @@ func CountersFor(total, least uint64) (int, error) {
 	if n > maxCounters || n > math.MaxInt {
 		return 0, fmt.Errorf("cms: a count of %d in %d needs %d counters, want at most 2^32", least, total, n)
 	}
-	return int(max(n, leastCounters)), nil
+	return int(max(n, minCounters)), nil
 }

@@ -84,12 +84,18 @@ func TestMemoryIsThatOfTopKAndTrending(t *testing.T) {
 		}
 	}
 	for want, call := range map[string]func() (uint64, int, error){
-		"cms: number of items is 0, want 1 to 2^24":                                func() (uint64, int, error) { return cms.TopKMemory(0, 0.1) },
-		"cms: share is 0, want 0 < share <= 1":                                     func() (uint64, int, error) { return cms.TopKMemory(1, 0) },
-		"cms: share is NaN, want 0 < share <= 1":                                   func() (uint64, int, error) { return cms.TrendingMemory(1, math.NaN()) },
-		"cms: a share of 1e-10 needs 1e+10 counters, want at most 2^32":            func() (uint64, int, error) { return cms.TopKMemory(1, 1e-10) },
-		"cms: number of items is 16777217, want 1 to 2^24":                         func() (uint64, int, error) { _, n, err := cms.TopKShare(1<<24+1, 1<<40); return 0, n, err },
-		"cms: memory is 100 bytes, want at least " + leastTopK(1) + " for 1 items": func() (uint64, int, error) { _, n, err := cms.TopKShare(1, 100); return 0, n, err },
+		"cms: number of items is 0, want 1 to 2^24":                     func() (uint64, int, error) { return cms.TopKMemory(0, 0.1) },
+		"cms: share is 0, want 0 < share <= 1":                          func() (uint64, int, error) { return cms.TopKMemory(1, 0) },
+		"cms: share is NaN, want 0 < share <= 1":                        func() (uint64, int, error) { return cms.TrendingMemory(1, math.NaN()) },
+		"cms: a share of 1e-10 needs 1e+10 counters, want at most 2^32": func() (uint64, int, error) { return cms.TopKMemory(1, 1e-10) },
+		"cms: number of items is 16777217, want 1 to 2^24": func() (uint64, int, error) {
+			_, n, err := cms.TopKShare(1<<24+1, 1<<40)
+			return 0, n, err
+		},
+		"cms: memory is 100 bytes, want at least " + leastTopK(1) + " for 1 items": func() (uint64, int, error) {
+			_, n, err := cms.TopKShare(1, 100)
+			return 0, n, err
+		},
 	} {
 		_, _, err := call()
 		require.EqualError(t, err, want)

@@ -7,10 +7,11 @@ import (
 
 // TopKMemory returns how many bytes a [TopK] of k items needs, not counting its keys, to
 // find the keys with at least the given share of all additions. It also returns the number
-// to pass to WithCounters. See [CountersFor] for the exceptions, and how to notice them. The share is above 0 and at most 1, and at most k keys may reach
-// it. If you know counts instead of shares, use [CountersFor].
+// to pass to WithCounters. See [CountersFor] for the exceptions, and how to notice them. The
+// share is above 0 and at most 1, and at most k keys may reach it. If you know counts instead
+// of shares, use [CountersFor].
 func TopKMemory(k int, share float64) (bytes uint64, counters int, err error) {
-	return topMemory(k, share, 4)
+	return topMemory(k, share, narrowBytes)
 }
 
 // TopKShare returns the smallest share of all additions at which a [TopK] of k items
@@ -18,23 +19,23 @@ func TopKMemory(k int, share float64) (bytes uint64, counters int, err error) {
 // its keys. It also returns the number to pass to WithCounters. It is the reverse of
 // [TopKMemory].
 func TopKShare(k int, bytes uint64) (share float64, counters int, err error) {
-	return topShare(k, bytes, 4)
+	return topShare(k, bytes, narrowBytes)
 }
 
 // TrendingMemory is [TopKMemory] for a [Trending]. The share is that of a key in the sum
 // of all scores.
 func TrendingMemory(k int, share float64) (bytes uint64, counters int, err error) {
-	return topMemory(k, share, 8)
+	return topMemory(k, share, wideBytes)
 }
 
 // TrendingShare is [TopKShare] for a [Trending]. It is the reverse of [TrendingMemory].
 func TrendingShare(k int, bytes uint64) (share float64, counters int, err error) {
-	return topShare(k, bytes, 8)
+	return topShare(k, bytes, wideBytes)
 }
 
-// leastCounters is the smallest number of counters in a row that the functions for TopK
+// minCounters is the smallest number of counters in a row that the functions for TopK
 // and Trending recommend.
-const leastCounters = 1024
+const minCounters = 1024
 
 func topMemory(k int, share float64, counterBytes uint64) (bytes uint64, counters int, err error) {
 	if err := checkK(k); err != nil {
@@ -47,7 +48,7 @@ func topMemory(k int, share float64, counterBytes uint64) (bytes uint64, counter
 	if need > maxCounters {
 		return 0, 0, fmt.Errorf("cms: a share of %g needs %.3g counters, want at most 2^32", share, need)
 	}
-	width := max(uint64(need), leastCounters)
+	width := max(uint64(need), minCounters)
 	if err := checkSize(width, tailDepth, counterBytes); err != nil {
 		return 0, 0, err
 	}
@@ -58,8 +59,8 @@ func topShare(k int, bytes, counterBytes uint64) (share float64, counters int, e
 	if err := checkK(k); err != nil {
 		return 0, 0, err
 	}
-	if least := topBytes(k, leastCounters, counterBytes); bytes < least {
-		return 0, 0, fmt.Errorf("cms: memory is %d bytes, want at least %d for %d items", bytes, least, k)
+	if minBytes := topBytes(k, minCounters, counterBytes); bytes < minBytes {
+		return 0, 0, fmt.Errorf("cms: memory is %d bytes, want at least %d for %d items", bytes, minBytes, k)
 	}
 	row := tailDepth * counterBytes
 	width := min(usable(bytes-topBytes(k, 0, counterBytes))/row, maxCounters)

@@ -12,7 +12,7 @@ func WindowMemory(epsilon, delta float64, panes int) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	return windowBytes(width, depth, uint64(panes)), checkSize(width, depth, uint64(panes)*counterBytes(false))
+	return windowBytes(width, depth, uint64(panes)), checkSize(width, depth, uint64(panes)*narrowBytes)
 }
 
 // WindowEpsilon returns the smallest epsilon for which a [Window] with the given number of
@@ -26,8 +26,8 @@ func WindowEpsilon(bytes uint64, delta float64, panes int) (float64, error) {
 		return 0, err
 	}
 	n := uint64(panes)
-	if least := windowBytes(3, depth, n); bytes < least { // epsilon would be 1 or more
-		return 0, fmt.Errorf("cms: memory is %d bytes, want at least %d for %d panes of %d rows", bytes, least, panes, depth)
+	if minBytes := windowBytes(3, depth, n); bytes < minBytes { // epsilon would be 1 or more
+		return 0, fmt.Errorf("cms: memory is %d bytes, want at least %d for %d panes of %d rows", bytes, minBytes, panes, depth)
 	}
 	// A counter takes half a byte in addition to its panes.
 	width := min(2*(usable(bytes)-8*n)/(depth*(8*n+1)), maxWidth)
@@ -48,5 +48,5 @@ func checkPanes(n int) error {
 // neighborhoods are cleared, and the totals.
 func windowBytes(width, depth, panes uint64) uint64 {
 	n := width * depth
-	return n*panes*counterBytes(false) + (n+neighborhood-1)/neighborhood*8 + 8*panes
+	return n*panes*narrowBytes + (n+neighborhood-1)/neighborhood*8 + 8*panes
 }

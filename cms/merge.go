@@ -128,7 +128,7 @@ func (s *Sketch) linear(other *Sketch, what string) error {
 	return nil
 }
 
-// holds reports whether no cell of part exceeds that of whole.
+// holds reports whether no cell of part exceeds the same cell of whole.
 func holds[C counter](whole, part []C) bool {
 	part = part[:len(whole)]
 	for i, c := range whole {
@@ -139,6 +139,7 @@ func holds[C counter](whole, part []C) bool {
 	return true
 }
 
+// takeCells subtracts part from the cells that are not full.
 func takeCells[C counter](from, part []C) {
 	part = part[:len(from)]
 	for i, c := range from {
@@ -149,7 +150,7 @@ func takeCells[C counter](from, part []C) {
 }
 
 // fullestRow returns the largest sum of the counters in a row, at most 2^64-1.
-func (c *counters) fullestRow() (most uint64) {
+func (c *counters) fullestRow() (fullest uint64) {
 	for i := range c.depth {
 		sum := uint64(0)
 		if c.wide != nil {
@@ -161,9 +162,9 @@ func (c *counters) fullestRow() (most uint64) {
 				sum += uint64(n) // 2^32 of them cannot wrap
 			}
 		}
-		most = max(most, sum)
+		fullest = max(fullest, sum)
 	}
-	return most
+	return fullest
 }
 
 // InnerProduct estimates the sum, over all keys, of the product of their counts in s
@@ -179,11 +180,11 @@ func (s *Sketch) InnerProduct(other *Sketch) (uint64, error) {
 	if err := s.linear(other, "inner product"); err != nil {
 		return 0, err
 	}
-	least := uint64(math.MaxUint64)
+	minProduct := uint64(math.MaxUint64)
 	for i := range s.depth {
-		least = min(least, s.rowProduct(&other.counters, i))
+		minProduct = min(minProduct, s.rowProduct(&other.counters, i))
 	}
-	return least, nil
+	return minProduct, nil
 }
 
 // rowProduct returns the inner product of row i of both sketches, at most 2^64-1.

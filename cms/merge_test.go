@@ -158,7 +158,7 @@ func TestWhatDoesNotGoTogether(t *testing.T) {
 
 // Merging a sketch with itself doubles everything, up to the limit of the counters,
 // also the thousandth time. Nodes that merge each other in circles get useless counts,
-// but no crash, no infinity, and valid images.
+// but no crash, no infinity, and valid encodings.
 func TestMergeWithItself(t *testing.T) {
 	s, k := must(cms.NewSize(5, 3)), must(cms.NewTopK(2, cms.WithCounters(3)))
 	r, w := must(cms.NewTrending(2, time.Second, cms.WithCounters(3))), must(cms.NewWindow(0.5, 0.2, time.Second))

@@ -47,7 +47,8 @@ func NewSharded(epsilon, delta float64, opts ...Option) (*Sharded, error) {
 		if err != nil {
 			return nil, err
 		}
-		s.shards[i].counts.sketch, s.keyed = empty.sketch, empty.keyed
+		s.shards[i].counts.sketch = empty.sketch
+		s.keyed = empty.keyed
 	}
 	return s, nil
 }

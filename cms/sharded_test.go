@@ -113,5 +113,8 @@ func TestShardedParameters(t *testing.T) {
 	zero.Reset()
 	require.PanicsWithValue(t, "cms: Add to a zero Sharded, make one with NewSharded", func() { zero.AddString("a") })
 	require.PanicsWithValue(t, "cms: Merge into a zero Sharded, make one with NewSharded", func() { _ = zero.Merge(s.Snapshot()) })
-	testkit.NoAllocs(t, "Sharded", func() { s.AddString("a"); s.CountString("a") })
+	testkit.NoAllocs(t, "Sharded", func() {
+		s.AddString("a")
+		s.CountString("a")
+	})
 }

@@ -8,7 +8,7 @@ import (
 const (
 	maxDepth = 16
 	maxWidth = 1 << 32
-	maxBytes = 1 << 40 // in counters
+	maxBytes = 1 << 40 // limits the memory of all counters
 )
 
 // sizeFor returns the width and depth of a sketch whose estimates exceed the truth by
@@ -46,11 +46,17 @@ func checkSize(width, depth, counterBytes uint64) error {
 	return nil
 }
 
+// The sizes of a counter in bytes.
+const (
+	narrowBytes = 4
+	wideBytes   = 8
+)
+
 func counterBytes(wide bool) uint64 {
 	if wide {
-		return 8
+		return wideBytes
 	}
-	return 4
+	return narrowBytes
 }
 
 // epsilon returns the error of estimates with rows of that width, as a fraction of the

@@ -128,6 +128,7 @@ func (s *Sketch) AddHashN(h, n uint64) uint64 {
 		return uint64(addLow(s.narrow, s.width, s.depth, x, g, narrowed[uint32](n)))
 	case s.depth == 5 && s.total < math.MaxUint32:
 		// This is the usual sketch. No cell is larger than the total, so none can overflow.
+
 		cells, w, n := s.narrow, s.width, uint32(n)
 		return uint64(min(
 			increase(&cells[place(w, 0, x, g)], n),
@@ -202,7 +203,8 @@ func (s *Sketch) Equal(other *Sketch) bool {
 func (s *Sketch) Reset() {
 	clear(s.narrow)
 	clear(s.wide)
-	s.past, s.total = history{}, 0
+	s.past = history{}
+	s.total = 0
 }
 
 // SizeBytes returns the size of the counters in bytes.

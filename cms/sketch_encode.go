@@ -18,14 +18,14 @@ const (
 	sketchAlign        = 6
 )
 
-// sketchImage is Sketch with the methods of its encoding.
-type sketchImage Sketch
+// sketchEncoding is Sketch with the methods of its encoding.
+type sketchEncoding Sketch
 
-func (s *sketchImage) Format() codec.Format {
+func (s *sketchEncoding) Format() codec.Format {
 	return codec.Format{Kind: codec.CMSSketch, Version: sketchVersion, Oldest: sketchVersion, Flags: sketchConservative | sketchWide}
 }
 
-func (s *sketchImage) Header() (codec.Header, int, bool) {
+func (s *sketchEncoding) Header() (codec.Header, int, bool) {
 	if s.width == 0 {
 		return codec.Header{}, 0, false
 	}
@@ -33,8 +33,11 @@ func (s *sketchImage) Header() (codec.Header, int, bool) {
 }
 
 // header returns the header and stores its parameters in params.
-func (s *sketchImage) header(params []uint64) codec.Header {
-	params[0], params[1], params[2], params[3] = s.width, s.depth, s.total, hash64.Check(s.keys.Secret())
+func (s *sketchEncoding) header(params []uint64) codec.Header {
+	params[0] = s.width
+	params[1] = s.depth
+	params[2] = s.total
+	params[3] = hash64.Check(s.keys.Secret())
 	h := codec.Header{Kind: codec.CMSSketch, Version: sketchVersion, Align: sketchAlign, Params: params}
 	if s.conservative {
 		h.Must |= sketchConservative
@@ -45,9 +48,9 @@ func (s *sketchImage) header(params []uint64) codec.Header {
 	return h
 }
 
-func (s *sketchImage) payload() int { return 4*len(s.narrow) + 8*len(s.wide) }
+func (s *sketchEncoding) payload() int { return 4*len(s.narrow) + 8*len(s.wide) }
 
-func (s *sketchImage) AppendPayload(b []byte) []byte {
+func (s *sketchEncoding) AppendPayload(b []byte) []byte {
 	return codec.AppendWords(appendNarrow(b, s.narrow), s.wide)
 }
 
@@ -72,7 +75,7 @@ func appendNarrow(b []byte, cells []uint32) []byte {
 // chunk is the number of counters written at a time.
 const chunk = 4096
 
-func (s *sketchImage) WritePayload(e *codec.Writer) error { return writeCells(e, s.narrow, s.wide) }
+func (s *sketchEncoding) WritePayload(e *codec.Writer) error { return writeCells(e, s.narrow, s.wide) }
 
 // writeCells writes whichever of the two slices is set.
 func writeCells(e *codec.Writer, narrow []uint32, wide []uint64) error {
@@ -87,11 +90,12 @@ func writeCells(e *codec.Writer, narrow []uint32, wide []uint64) error {
 	return e.Words(wide)
 }
 
-func (s *sketchImage) Accept(h codec.Header, payload uint64) error {
+func (s *sketchEncoding) Accept(h codec.Header, payload uint64) error {
 	if err := h.Check(sketchParams, sketchAlign); err != nil {
 		return err
 	}
-	width, depth, size := h.Params[0], h.Params[1], counterBytes(h.Must&sketchWide != 0)
+	width, depth := h.Params[0], h.Params[1]
+	size := counterBytes(h.Must&sketchWide != 0)
 	switch {
 	case width == 0 || width > maxWidth || depth == 0 || depth > maxDepth:
 		return codec.Corrupt(codec.CMSSketch, "%d rows of %d counters, want 1 to %d of 1 to 2^32", depth, width, maxDepth)
@@ -101,7 +105,7 @@ func (s *sketchImage) Accept(h codec.Header, payload uint64) error {
 	return nil
 }
 
-func (s *sketchImage) Restore(h codec.Header, r *codec.Reader) error {
+func (s *sketchEncoding) Restore(h codec.Header, r *codec.Reader) error {
 	c := counters{width: h.Params[0], depth: h.Params[1], conservative: h.Must&sketchConservative != 0}
 	var err error
 	c.narrow, c.wide, err = readCells(r, c.width*c.depth, h.Must&sketchWide != 0)
@@ -115,7 +119,9 @@ func (s *sketchImage) Restore(h codec.Header, r *codec.Reader) error {
 	if row := c.fullestRow(); row > total {
 		return codec.Corrupt(codec.CMSSketch, "a row holds %d, want at most the total, %d", row, total)
 	}
-	s.past, s.counters, s.total = history{}, c, total
+	s.past = history{}
+	s.counters = c
+	s.total = total
 	return nil
 }
 
@@ -135,15 +141,15 @@ func (s *Sketch) MarshalBinary() ([]byte, error) { return s.AppendBinary(nil) }
 // AppendBinary appends the encoding of s to b. It allocates at most once, and not at all
 // if b has room.
 func (s *Sketch) AppendBinary(b []byte) ([]byte, error) {
-	image := (*sketchImage)(s)
+	encoded := (*sketchEncoding)(s)
 	if s.width == 0 {
-		return codec.Append(image, b)
+		return codec.Append(encoded, b)
 	}
 	// This is codec.Append with the parameters on the stack.
 	var params [sketchParams]uint64
 	start := len(b)
-	b = codec.AppendHeader(b, image.header(params[:]), image.payload())
-	return codec.AppendSum(image.AppendPayload(b), start), nil
+	b = codec.AppendHeader(b, encoded.header(params[:]), encoded.payload())
+	return codec.AppendSum(encoded.AppendPayload(b), start), nil
 }
 
 // UnmarshalBinary replaces s with the sketch encoded in data, which it copies,
@@ -151,22 +157,22 @@ func (s *Sketch) AppendBinary(b []byte) ([]byte, error) {
 // the encoding was made with another secret, [ErrNewerVersion] if only a newer release can
 // read it, and [ErrCorrupt] for anything else that is wrong. After an error, s is
 // unchanged.
-func (s *Sketch) UnmarshalBinary(data []byte) error { return codec.Decode((*sketchImage)(s), data) }
+func (s *Sketch) UnmarshalBinary(data []byte) error { return codec.Decode((*sketchEncoding)(s), data) }
 
 // WriteTo writes the encoding of s to w. It does not hold a second copy in memory.
-func (s *Sketch) WriteTo(w io.Writer) (int64, error) { return codec.Stream((*sketchImage)(s), w) }
+func (s *Sketch) WriteTo(w io.Writer) (int64, error) { return codec.Stream((*sketchEncoding)(s), w) }
 
 // ReadFrom reads one encoding from r, and no byte after it, and replaces s with its
 // sketch. It has the errors of UnmarshalBinary. If r is at its end, the error also
 // wraps io.EOF; if r ends within an encoding, it wraps io.ErrUnexpectedEOF. Memory grows
 // with the bytes that arrive, whatever size the header claims.
-func (s *Sketch) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*sketchImage)(s), r) }
+func (s *Sketch) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*sketchEncoding)(s), r) }
 
 // MarshalText returns the binary form of s in base64. With it, encoding/json can encode a
 // sketch.
-func (s *Sketch) MarshalText() ([]byte, error) { return codec.MarshalText((*sketchImage)(s)) }
+func (s *Sketch) MarshalText() ([]byte, error) { return codec.MarshalText((*sketchEncoding)(s)) }
 
 // UnmarshalText decodes the text of MarshalText, like UnmarshalBinary.
 func (s *Sketch) UnmarshalText(text []byte) error {
-	return codec.UnmarshalText((*sketchImage)(s), text)
+	return codec.UnmarshalText((*sketchEncoding)(s), text)
 }

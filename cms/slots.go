@@ -21,7 +21,7 @@ type slot[V uint64 | float64] struct {
 // therefore smaller, and is updated when it reaches the top. So counting a frequent key
 // does not touch the heap.
 type slots[V uint64 | float64] struct {
-	k     int
+	k     int // the number of slots when all are taken
 	slots []slot[V]
 	heap  []entry[V]
 	index []uint32 // slot number + 1, or 0 for none
@@ -106,8 +106,8 @@ func (s *slots[V]) insert(t slot[V]) {
 	}
 }
 
-// least returns the smallest count. All slots must be taken, and k must be at least 1.
-func (s *slots[V]) least() V {
+// smallest returns the smallest count. All slots must be taken, and k must be at least 1.
+func (s *slots[V]) smallest() V {
 	for {
 		top := &s.heap[0]
 		now := s.slots[top.slot].count
@@ -119,7 +119,7 @@ func (s *slots[V]) least() V {
 	}
 }
 
-// replace stores t in the slot with the smallest count, which least has found, and
+// replace stores t in the slot with the smallest count, which smallest has found, and
 // returns the slot's old content.
 func (s *slots[V]) replace(t slot[V]) (evicted slot[V]) {
 	n := s.heap[0].slot
@@ -151,6 +151,7 @@ func (s *slots[V]) down(i int) {
 	}
 }
 
+// link enters slot n, whose key has the hash h, into the index.
 func (s *slots[V]) link(h uint64, n uint32) {
 	mask := uint64(len(s.index) - 1)
 	i, last := s.home(h), s.home(h)+mask
@@ -181,7 +182,8 @@ func (s *slots[V]) unlink(h uint64) {
 		}
 		from := s.home(s.slots[s.index[j]-1].hash)
 		if (j-from)&mask >= (j-i)&mask { // its home is at or before i
-			s.index[i], i = s.index[j], j
+			s.index[i] = s.index[j]
+			i = j
 		}
 	}
 	s.index[i] = 0
@@ -239,16 +241,18 @@ func (s *slots[V]) reset() {
 func union[V uint64 | float64](a, b *slots[V], boundA, boundB func(h uint64) V, add func(a, b V) V) []slot[V] {
 	out := make([]slot[V], 0, len(a.slots)+len(b.slots))
 	for _, s := range a.slots {
-		most, least := add(s.count, boundB(s.hash)), s.count-s.err
+		upper := add(s.count, boundB(s.hash))
+		certain := s.count - s.err
 		if t := b.find(s.hash); t != nil {
-			s.key, least = min(s.key, t.key), add(least, t.count-t.err)
+			s.key = min(s.key, t.key)
+			certain = add(certain, t.count-t.err)
 		}
-		out = append(out, slot[V]{s.hash, s.key, most, most - least})
+		out = append(out, slot[V]{s.hash, s.key, upper, upper - certain})
 	}
 	for _, t := range b.slots {
 		if a.find(t.hash) == nil {
-			most := add(t.count, boundA(t.hash))
-			out = append(out, slot[V]{t.hash, t.key, most, most - (t.count - t.err)})
+			upper := add(t.count, boundA(t.hash))
+			out = append(out, slot[V]{t.hash, t.key, upper, upper - (t.count - t.err)})
 		}
 	}
 	sortSlots(out)

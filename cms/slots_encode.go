@@ -14,7 +14,8 @@ func readItems(h codec.Header, r *codec.Reader, secret *[16]byte) ([]byte, error
 // parseSlots reads exactly n items, the largest first, into slots for k. parse reads
 // one item from b, or returns what is wrong with it.
 func parseSlots[V uint64 | float64](kind codec.Kind, b []byte, k, n int, parse func(b []byte) (slot[V], []byte, string)) (slots[V], error) {
-	s, last := roomFor[V](n, k), slot[V]{}
+	s := roomFor[V](n, k)
+	last := slot[V]{}
 	for i := range n {
 		item, rest, why := parse(b)
 		switch {
@@ -26,7 +27,8 @@ func parseSlots[V uint64 | float64](kind codec.Kind, b []byte, k, n int, parse f
 			return s, codec.Corrupt(kind, "item %d is out of order", i)
 		}
 		s.insert(item)
-		b, last = rest, item
+		b = rest
+		last = item
 	}
 	if len(b) != 0 {
 		return s, codec.Corrupt(kind, "%d bytes after the items", len(b))

@@ -76,7 +76,7 @@ func NewTopK(k int, opts ...Option) (*TopK, error) {
 	if err != nil {
 		return nil, err
 	}
-	width, err := tailWidth(k, c, 4)
+	width, err := tailWidth(k, c, narrowBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -88,7 +88,7 @@ func tailWidth(k int, c config, counterBytes uint64) (uint64, error) {
 	if err := checkK(k); err != nil {
 		return 0, err
 	}
-	width := uint64(max(leastCounters, 8*k))
+	width := uint64(max(minCounters, 8*k))
 	if c.Has(optCounters) {
 		width = uint64(c.counters)
 	}
@@ -140,7 +140,7 @@ func addTop[K string | []byte](t *TopK, h uint64, key K, n uint64) uint64 {
 	}
 	x, g := spread(h)
 	count := plus(min(t.tail.lowest(x, g), t.rest), n)
-	if count <= t.least() {
+	if count <= t.smallest() {
 		t.decline(x, g, count)
 		return count
 	}
@@ -211,7 +211,8 @@ func (t *TopK) K() int { return t.k }
 // Clone returns an independent copy of t.
 func (t *TopK) Clone() *TopK {
 	c := &TopK{topK: t.topK}
-	c.countSlots, c.tail = t.clone(), t.tail.clone()
+	c.countSlots = t.clone()
+	c.tail = t.tail.clone()
 	return c
 }
 
@@ -225,7 +226,9 @@ func (t *TopK) Equal(other *TopK) bool {
 func (t *TopK) Reset() {
 	t.reset()
 	t.tail.reset()
-	t.past, t.rest, t.total = history{}, 0, 0
+	t.past = history{}
+	t.rest = 0
+	t.total = 0
 }
 
 // SizeBytes returns the size of counters, slots and keys in bytes.

@@ -17,14 +17,14 @@ const (
 	topKAlign   = 0
 )
 
-// topKImage is TopK with the methods of its encoding.
-type topKImage TopK
+// topKEncoding is TopK with the methods of its encoding.
+type topKEncoding TopK
 
-func (t *topKImage) Format() codec.Format {
+func (t *topKEncoding) Format() codec.Format {
 	return codec.Format{Kind: codec.CMSTopK, Version: topKVersion, Flags: topKWide}
 }
 
-func (t *topKImage) Header() (codec.Header, int, bool) {
+func (t *topKEncoding) Header() (codec.Header, int, bool) {
 	if t.k == 0 {
 		return codec.Header{}, 0, false
 	}
@@ -34,7 +34,8 @@ func (t *topKImage) Header() (codec.Header, int, bool) {
 	}
 	size := 4 * t.tail.len()
 	if t.tail.needsWide() {
-		h.Must, size = topKWide, 8*t.tail.len()
+		h.Must = topKWide
+		size = 8 * t.tail.len()
 	}
 	for _, s := range t.slots {
 		size += 8 + codec.UvarintLen(s.count) + codec.UvarintLen(s.err) + codec.UvarintLen(uint64(len(s.key))) + len(s.key)
@@ -42,10 +43,11 @@ func (t *topKImage) Header() (codec.Header, int, bool) {
 	return h, size, true
 }
 
-func (t *topKImage) AppendPayload(b []byte) []byte {
+func (t *topKEncoding) AppendPayload(b []byte) []byte {
 	wide := t.tail.needsWide()
 	for i := range t.tail.len() {
-		if c := t.tail.at(i); wide {
+		c := t.tail.at(i)
+		if wide {
 			b = binary.LittleEndian.AppendUint64(b, c)
 		} else {
 			b = binary.LittleEndian.AppendUint32(b, uint32(c))
@@ -61,7 +63,7 @@ func (t *topKImage) AppendPayload(b []byte) []byte {
 	return b
 }
 
-func (t *topKImage) Accept(h codec.Header, payload uint64) error {
+func (t *topKEncoding) Accept(h codec.Header, payload uint64) error {
 	if err := h.Check(topKParams, topKAlign); err != nil {
 		return err
 	}
@@ -70,7 +72,7 @@ func (t *topKImage) Accept(h codec.Header, payload uint64) error {
 	if h.Must&topKWide != 0 {
 		size = 8
 	}
-	const leastItem = 8 + 3 // hash, count, error and an empty key
+	const minItemSize = 8 + 3 // hash, count, error and an empty key
 	switch {
 	case k == 0 || k > maxK:
 		return codec.Corrupt(codec.CMSTopK, "k is %d, want 1 to 2^24", k)
@@ -78,13 +80,13 @@ func (t *topKImage) Accept(h codec.Header, payload uint64) error {
 		return codec.Corrupt(codec.CMSTopK, "%d counters a row, want 1 to 2^32 in at most 2^40 bytes", width)
 	case items > k || items < k && rest != 0:
 		return codec.Corrupt(codec.CMSTopK, "%d items of at most %d, and other keys with counts up to %d", items, k, rest)
-	case width*tailDepth*size+items*leastItem > payload:
+	case width*tailDepth*size+items*minItemSize > payload:
 		return codec.Corrupt(codec.CMSTopK, "payload of %d bytes is too short for %d counters and %d items", payload, width*tailDepth, items)
 	}
 	return nil
 }
 
-func (t *topKImage) Restore(h codec.Header, r *codec.Reader) error {
+func (t *topKEncoding) Restore(h codec.Header, r *codec.Reader) error {
 	k, width, items := int(h.Params[0]), h.Params[1], int(h.Params[2])
 	rest, total := h.Params[3], h.Params[4]
 	back := tail{width: width}
@@ -107,7 +109,11 @@ func (t *topKImage) Restore(h codec.Header, r *codec.Reader) error {
 	if err != nil {
 		return err
 	}
-	t.past, t.countSlots, t.tail, t.rest, t.total = history{}, s, back, rest, total
+	t.past = history{}
+	t.countSlots = s
+	t.tail = back
+	t.rest = rest
+	t.total = total
 	return nil
 }
 
@@ -119,7 +125,8 @@ func boundedBy(total uint64) func(b []byte) (slot[uint64], []byte, string) {
 		if item, rest, why = parseItem(b); why != "" {
 			return item, nil, why
 		}
-		if certain = plus(certain, item.count-item.err); item.err >= item.count || certain > total {
+		certain = plus(certain, item.count-item.err)
+		if item.err >= item.count || certain > total {
 			why = fmt.Sprintf("counts %d with an error of %d, total is %d", item.count, item.err, total)
 		}
 		return item, rest, why
@@ -131,7 +138,8 @@ func parseItem(b []byte) (item slot[uint64], rest []byte, why string) {
 	if len(b) < 8 {
 		return item, nil, "is cut short"
 	}
-	item.hash, b = binary.LittleEndian.Uint64(b), b[8:]
+	item.hash = binary.LittleEndian.Uint64(b)
+	b = b[8:]
 	for _, v := range []*uint64{&item.count, &item.err} {
 		var n int
 		*v, n = codec.Uvarint(b)
@@ -145,24 +153,24 @@ func parseItem(b []byte) (item slot[uint64], rest []byte, why string) {
 }
 
 // MarshalBinary returns the encoding of t. docs/formats.md describes its layout.
-func (t *TopK) MarshalBinary() ([]byte, error) { return codec.Append((*topKImage)(t), nil) }
+func (t *TopK) MarshalBinary() ([]byte, error) { return codec.Append((*topKEncoding)(t), nil) }
 
 // AppendBinary appends the encoding of t to b.
-func (t *TopK) AppendBinary(b []byte) ([]byte, error) { return codec.Append((*topKImage)(t), b) }
+func (t *TopK) AppendBinary(b []byte) ([]byte, error) { return codec.Append((*topKEncoding)(t), b) }
 
 // UnmarshalBinary replaces t with the value encoded in data. See
 // [Sketch.UnmarshalBinary] for the errors.
-func (t *TopK) UnmarshalBinary(data []byte) error { return codec.Decode((*topKImage)(t), data) }
+func (t *TopK) UnmarshalBinary(data []byte) error { return codec.Decode((*topKEncoding)(t), data) }
 
 // WriteTo writes the encoding of t to w.
-func (t *TopK) WriteTo(w io.Writer) (int64, error) { return codec.Write((*topKImage)(t), w) }
+func (t *TopK) WriteTo(w io.Writer) (int64, error) { return codec.Write((*topKEncoding)(t), w) }
 
 // ReadFrom reads one encoding from r, and no byte after it. See [Sketch.ReadFrom] for the
 // errors.
-func (t *TopK) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*topKImage)(t), r) }
+func (t *TopK) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*topKEncoding)(t), r) }
 
 // MarshalText returns the binary form of t in base64. With it, encoding/json can encode t.
-func (t *TopK) MarshalText() ([]byte, error) { return codec.MarshalText((*topKImage)(t)) }
+func (t *TopK) MarshalText() ([]byte, error) { return codec.MarshalText((*topKEncoding)(t)) }
 
 // UnmarshalText decodes the text of MarshalText, like UnmarshalBinary.
-func (t *TopK) UnmarshalText(text []byte) error { return codec.UnmarshalText((*topKImage)(t), text) }
+func (t *TopK) UnmarshalText(text []byte) error { return codec.UnmarshalText((*topKEncoding)(t), text) }

@@ -26,11 +26,11 @@ func (t *TopK) Merge(other *TopK) error {
 	t.tail.add(&other.tail)
 	t.rest = plus(t.rest, other.rest)
 	t.total = plus(t.total, other.total)
-	led := min(t.k, len(keys))
-	for _, s := range keys[:led] {
+	kept := min(t.k, len(keys))
+	for _, s := range keys[:kept] {
 		t.insert(s)
 	}
-	for _, s := range keys[led:] {
+	for _, s := range keys[kept:] {
 		x, g := spread(s.hash)
 		t.decline(x, g, s.count)
 	}

@@ -200,7 +200,7 @@ func TestTopKCountsBytes(t *testing.T) {
 	checkTop(t, k)
 }
 
-// An image with a few items takes little memory at first, and grows to all k.
+// An encoding with a few items takes little memory at first, and grows to all k.
 func TestTopKGrowsAfterDecoding(t *testing.T) {
 	few, truth := must(cms.NewTopK(100, cms.WithCounters(10))), exact{}
 	few.AddString(user(1))

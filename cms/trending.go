@@ -72,7 +72,7 @@ func NewTrending(k int, halfLife time.Duration, opts ...Option) (*Trending, erro
 	if halfLife <= 0 {
 		return nil, fmt.Errorf("cms: half-life is %v, want more than 0", halfLife)
 	}
-	width, err := tailWidth(k, c, 8)
+	width, err := tailWidth(k, c, wideBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -133,7 +133,7 @@ func count[K string | []byte](t *Trending, h uint64, key K, weight float64) floa
 	x, g := spread(h)
 	before := t.bound(x, g)
 	sum := heavier(before, weight)
-	if sum <= t.least() {
+	if sum <= t.smallest() {
 		t.decline(x, g, sum)
 		return sum
 	}
@@ -210,7 +210,8 @@ func (t *Trending) ItemsAt(now time.Time) iter.Seq[Trend] {
 	slices.SortFunc(ordered, func(a, b slot[float64]) int {
 		return cmp.Or(cmp.Compare(b.count, a.count), cmp.Compare(a.key, b.key))
 	})
-	items, at := make([]Trend, len(ordered)), panes.Nano(now)
+	items := make([]Trend, len(ordered))
+	at := panes.Nano(now)
 	for i, s := range ordered {
 		items[i] = Trend{s.key, t.scoreAt(at, s.count), t.scoreAt(at, s.err)}
 	}
@@ -239,7 +240,8 @@ func (t *Trending) HalfLife() time.Duration { return time.Duration(t.halfLife) }
 // Clone returns an independent copy of t.
 func (t *Trending) Clone() *Trending {
 	c := &Trending{trending: t.trending}
-	c.weightSlots, c.cells = t.clone(), slices.Clone(t.cells)
+	c.weightSlots = t.clone()
+	c.cells = slices.Clone(t.cells)
 	return c
 }
 
@@ -254,7 +256,9 @@ func (t *Trending) Equal(other *Trending) bool {
 func (t *Trending) Reset() {
 	t.reset()
 	clear(t.cells)
-	t.rest, t.total, t.decay = 0, 0, decay{halfLife: t.halfLife, rate: t.rate}
+	t.rest = 0
+	t.total = 0
+	t.decay = decay{halfLife: t.halfLife, rate: t.rate}
 }
 
 // SizeBytes returns the size of counters, slots and keys in bytes.

@@ -17,14 +17,14 @@ const (
 	trendAlign   = 3
 )
 
-// trendImage is Trending with the methods of its encoding.
-type trendImage Trending
+// trendEncoding is Trending with the methods of its encoding.
+type trendEncoding Trending
 
-func (t *trendImage) Format() codec.Format {
+func (t *trendEncoding) Format() codec.Format {
 	return codec.Format{Kind: codec.CMSTrending, Version: trendVersion}
 }
 
-func (t *trendImage) Header() (codec.Header, int, bool) {
+func (t *trendEncoding) Header() (codec.Header, int, bool) {
 	if t.k == 0 {
 		return codec.Header{}, 0, false
 	}
@@ -44,7 +44,7 @@ func (t *trendImage) Header() (codec.Header, int, bool) {
 
 const trendItem = 24 // hash, sum and error of an item
 
-func (t *trendImage) AppendPayload(b []byte) []byte {
+func (t *trendEncoding) AppendPayload(b []byte) []byte {
 	b = codec.AppendWords(b, t.cells)
 	for _, s := range t.sorted() {
 		b = binary.LittleEndian.AppendUint64(b, s.hash)
@@ -60,7 +60,7 @@ func (t *trendImage) AppendPayload(b []byte) []byte {
 // not -0, which would be a second encoding of 0.
 func isSum(bits uint64) bool { return bits <= math.Float64bits(maxSum) }
 
-func (t *trendImage) Accept(h codec.Header, payload uint64) error {
+func (t *trendEncoding) Accept(h codec.Header, payload uint64) error {
 	if err := h.Check(trendParams, trendAlign); err != nil {
 		return err
 	}
@@ -83,7 +83,7 @@ func (t *trendImage) Accept(h codec.Header, payload uint64) error {
 	return nil
 }
 
-func (t *trendImage) Restore(h codec.Header, r *codec.Reader) error {
+func (t *trendEncoding) Restore(h codec.Header, r *codec.Reader) error {
 	k, width, items := int(h.Params[0]), h.Params[1], int(h.Params[2])
 	cells, err := r.Uint64s(tailDepth * width)
 	if err != nil {
@@ -108,7 +108,10 @@ func (t *trendImage) Restore(h codec.Header, r *codec.Reader) error {
 	if err != nil {
 		return err
 	}
-	t.weightSlots, t.cells, t.width, t.decay = s, cells, width, d
+	t.weightSlots = s
+	t.cells = cells
+	t.width = width
+	t.decay = d
 	t.rest, t.total = rest, math.Float64frombits(h.Params[7])
 	return nil
 }
@@ -129,7 +132,9 @@ func (d *decay) settle(empty bool) error {
 		return codec.Corrupt(codec.CMSTrending, "newest addition is %d half-lives after the landmark, want 0 to %d", exponent, maxExponent)
 	}
 	period, rest := panes.Divide(d.newest, d.halfLife)
-	d.unit, d.period, d.from = ldexp(fraction, exponent), period, d.newest-rest
+	d.unit = ldexp(fraction, exponent)
+	d.period = period
+	d.from = d.newest - rest
 	return nil
 }
 
@@ -142,32 +147,36 @@ func parseTrend(b []byte) (item slot[float64], rest []byte, why string) {
 	if count == 0 || !isSum(count) || err > count {
 		return item, nil, "has a sum or an error that cannot be"
 	}
-	item.hash, item.count, item.err = binary.LittleEndian.Uint64(b), math.Float64frombits(count), math.Float64frombits(err)
+	item.hash = binary.LittleEndian.Uint64(b)
+	item.count = math.Float64frombits(count)
+	item.err = math.Float64frombits(err)
 	item.key, rest, why = parseKey(b[trendItem:])
 	return item, rest, why
 }
 
 // MarshalBinary returns the encoding of t. docs/formats.md describes its layout.
-func (t *Trending) MarshalBinary() ([]byte, error) { return codec.Append((*trendImage)(t), nil) }
+func (t *Trending) MarshalBinary() ([]byte, error) { return codec.Append((*trendEncoding)(t), nil) }
 
 // AppendBinary appends the encoding of t to b.
-func (t *Trending) AppendBinary(b []byte) ([]byte, error) { return codec.Append((*trendImage)(t), b) }
+func (t *Trending) AppendBinary(b []byte) ([]byte, error) {
+	return codec.Append((*trendEncoding)(t), b)
+}
 
 // UnmarshalBinary replaces t with the value encoded in data. See
 // [Sketch.UnmarshalBinary] for the errors.
-func (t *Trending) UnmarshalBinary(data []byte) error { return codec.Decode((*trendImage)(t), data) }
+func (t *Trending) UnmarshalBinary(data []byte) error { return codec.Decode((*trendEncoding)(t), data) }
 
 // WriteTo writes the encoding of t to w.
-func (t *Trending) WriteTo(w io.Writer) (int64, error) { return codec.Write((*trendImage)(t), w) }
+func (t *Trending) WriteTo(w io.Writer) (int64, error) { return codec.Write((*trendEncoding)(t), w) }
 
 // ReadFrom reads one encoding from r, and no byte after it. See [Sketch.ReadFrom] for the
 // errors.
-func (t *Trending) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*trendImage)(t), r) }
+func (t *Trending) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*trendEncoding)(t), r) }
 
 // MarshalText returns the binary form of t in base64. With it, encoding/json can encode t.
-func (t *Trending) MarshalText() ([]byte, error) { return codec.MarshalText((*trendImage)(t)) }
+func (t *Trending) MarshalText() ([]byte, error) { return codec.MarshalText((*trendEncoding)(t)) }
 
 // UnmarshalText decodes the text of MarshalText, like UnmarshalBinary.
 func (t *Trending) UnmarshalText(text []byte) error {
-	return codec.UnmarshalText((*trendImage)(t), text)
+	return codec.UnmarshalText((*trendEncoding)(t), text)
 }

@@ -39,11 +39,11 @@ func (t *Trending) Merge(other *Trending) error {
 	if t.unit == 0 || other.newest > t.newest {
 		t.decay = other.decay // the landmarks are equal by now
 	}
-	led := min(t.k, len(keys))
-	for _, s := range keys[:led] {
+	kept := min(t.k, len(keys))
+	for _, s := range keys[:kept] {
 		t.insert(s)
 	}
-	for _, s := range keys[led:] {
+	for _, s := range keys[kept:] {
 		x, g := spread(s.hash)
 		t.decline(x, g, s.count)
 	}

@@ -131,15 +131,15 @@ func check(t *testing.T, s *cms.Sketch) {
 	if s.Width() == 0 {
 		return
 	}
-	image := must(s.MarshalBinary())
+	encoded := must(s.MarshalBinary())
 	g := s.Clone()
 	g.Reset()
-	require.NoError(t, g.UnmarshalBinary(image))
+	require.NoError(t, g.UnmarshalBinary(encoded))
 	require.True(t, s.Equal(g))
 }
 
 // checkTop verifies properties of every TopK: the order of its items, their bounds, the
-// lazy heap, and an image that decodes to an equal TopK.
+// lazy heap, and an encoding that decodes to an equal TopK.
 func checkTop(t *testing.T, k *cms.TopK) {
 	t.Helper()
 	require.NoError(t, k.CheckSlots())

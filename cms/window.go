@@ -249,7 +249,8 @@ func (w *Window) Reset() {
 	clear(w.wide)
 	clear(w.current)
 	clear(w.totals)
-	w.clock, w.slot = panes.Clock{Width: w.clock.Width}, 0
+	w.clock = panes.Clock{Width: w.clock.Width}
+	w.slot = 0
 }
 
 // SizeBytes returns the size of the counters in bytes.

@@ -18,14 +18,14 @@ const (
 	windowAlign   = 3
 )
 
-// windowImage is Window with the methods of its encoding.
-type windowImage Window
+// windowEncoding is Window with the methods of its encoding.
+type windowEncoding Window
 
-func (w *windowImage) Format() codec.Format {
+func (w *windowEncoding) Format() codec.Format {
 	return codec.Format{Kind: codec.CMSWindow, Version: windowVersion, Flags: windowWide}
 }
 
-func (w *windowImage) Header() (codec.Header, int, bool) {
+func (w *windowEncoding) Header() (codec.Header, int, bool) {
 	if w.width == 0 {
 		return codec.Header{}, 0, false
 	}
@@ -39,12 +39,12 @@ func (w *windowImage) Header() (codec.Header, int, bool) {
 	return h, 8*len(w.totals) + 4*len(w.narrow) + 8*len(w.wide), true
 }
 
-func (w *windowImage) AppendPayload(b []byte) []byte {
+func (w *windowEncoding) AppendPayload(b []byte) []byte {
 	s := (*Window)(w).settled()
 	return codec.AppendWords(appendNarrow(codec.AppendWords(b, s.totals), s.narrow), s.wide)
 }
 
-func (w *windowImage) WritePayload(e *codec.Writer) error {
+func (w *windowEncoding) WritePayload(e *codec.Writer) error {
 	s := (*Window)(w).settled()
 	if err := e.Words(s.totals); err != nil {
 		return err
@@ -52,7 +52,7 @@ func (w *windowImage) WritePayload(e *codec.Writer) error {
 	return writeCells(e, s.narrow, s.wide)
 }
 
-func (w *windowImage) Accept(h codec.Header, payload uint64) error {
+func (w *windowEncoding) Accept(h codec.Header, payload uint64) error {
 	if err := h.Check(windowParams, windowAlign); err != nil {
 		return err
 	}
@@ -72,7 +72,7 @@ func (w *windowImage) Accept(h codec.Header, payload uint64) error {
 	return nil
 }
 
-func (w *windowImage) Restore(h codec.Header, r *codec.Reader) error {
+func (w *windowEncoding) Restore(h codec.Header, r *codec.Reader) error {
 	back := &Window{slidingWindow: slidingWindow{
 		width: h.Params[0], depth: h.Params[1], panes: h.Params[2], window: time.Duration(h.Params[3]), keyed: w.keyed,
 	}}
@@ -147,28 +147,30 @@ func (w *Window) resume(pane int64) error {
 }
 
 // MarshalBinary returns the encoding of w. docs/formats.md describes its layout.
-func (w *Window) MarshalBinary() ([]byte, error) { return codec.Append((*windowImage)(w), nil) }
+func (w *Window) MarshalBinary() ([]byte, error) { return codec.Append((*windowEncoding)(w), nil) }
 
 // AppendBinary appends the encoding of w to b.
-func (w *Window) AppendBinary(b []byte) ([]byte, error) { return codec.Append((*windowImage)(w), b) }
+func (w *Window) AppendBinary(b []byte) ([]byte, error) { return codec.Append((*windowEncoding)(w), b) }
 
 // UnmarshalBinary replaces w with the window encoded in data. See
 // [Sketch.UnmarshalBinary] for the errors.
-func (w *Window) UnmarshalBinary(data []byte) error { return codec.Decode((*windowImage)(w), data) }
+func (w *Window) UnmarshalBinary(data []byte) error { return codec.Decode((*windowEncoding)(w), data) }
 
 // WriteTo writes the encoding of w to dst. It holds a second copy in memory only if panes
 // have expired.
-func (w *Window) WriteTo(dst io.Writer) (int64, error) { return codec.Stream((*windowImage)(w), dst) }
+func (w *Window) WriteTo(dst io.Writer) (int64, error) {
+	return codec.Stream((*windowEncoding)(w), dst)
+}
 
 // ReadFrom reads one encoding from r, and no byte after it. See [Sketch.ReadFrom] for the
 // errors.
-func (w *Window) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*windowImage)(w), r) }
+func (w *Window) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*windowEncoding)(w), r) }
 
 // MarshalText returns the binary form of w in base64. With it, encoding/json can encode a
 // window.
-func (w *Window) MarshalText() ([]byte, error) { return codec.MarshalText((*windowImage)(w)) }
+func (w *Window) MarshalText() ([]byte, error) { return codec.MarshalText((*windowEncoding)(w)) }
 
 // UnmarshalText decodes the text of MarshalText, like UnmarshalBinary.
 func (w *Window) UnmarshalText(text []byte) error {
-	return codec.UnmarshalText((*windowImage)(w), text)
+	return codec.UnmarshalText((*windowEncoding)(w), text)
 }

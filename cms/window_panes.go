@@ -85,7 +85,7 @@ func addPanes[C counter](w *Window, cells []C, x, g uint64, n C) uint64 {
 		c := &cells[p*w.panes+w.slot]
 		*c = plus(*c, n)
 	}
-	return sumOfLeast(w, cells, &places, 0, w.panes)
+	return sumOfMins(w, cells, &places, 0, w.panes)
 }
 
 // addFive is addPanes for five rows, which a delta of 0.01 has.
@@ -105,21 +105,22 @@ func addFive[C counter](w *Window, cells []C, p0, p1, p2, p3, p4 uint64, n C) ui
 // places.
 func sumOfFive[C counter](cells []C, panes, p0, p1, p2, p3, p4 uint64) (sum uint64) {
 	r0, r1, r2, r3, r4 := cells[p0*panes:][:panes], cells[p1*panes:][:panes], cells[p2*panes:][:panes], cells[p3*panes:][:panes], cells[p4*panes:][:panes]
-	for p, least := range r0 {
-		sum = plus(sum, uint64(min(least, r1[p], r2[p], r3[p], r4[p])))
+	for p, smallest := range r0 {
+		sum = plus(sum, uint64(min(smallest, r1[p], r2[p], r3[p], r4[p])))
 	}
 	return sum
 }
 
-// sumOfLeast returns the sum of the smallest counters in the panes whose age is at
+// sumOfMins returns the sum of the smallest counters in the panes whose age is at
 // least from and less than to.
-func sumOfLeast[C counter](w *Window, cells []C, places *[maxDepth]uint64, from, to uint64) (sum uint64) {
+func sumOfMins[C counter](w *Window, cells []C, places *[maxDepth]uint64, from, to uint64) (sum uint64) {
 	for age := from; age < to; age++ {
-		slot, least := w.aged(age), ^C(0)
+		slot := w.aged(age)
+		smallest := ^C(0)
 		for i := range w.depth {
-			least = min(least, cells[places[i%maxDepth]+slot])
+			smallest = min(smallest, cells[places[i%maxDepth]+slot])
 		}
-		sum = plus(sum, uint64(least))
+		sum = plus(sum, uint64(smallest))
 	}
 	return sum
 }
@@ -140,5 +141,5 @@ func countPanes[C counter](w *Window, cells []C, x, g, over uint64) uint64 {
 		behind = max(behind, uint64(w.clock.Newest)-uint64(w.current[p/neighborhood]))
 		places[i%maxDepth] = p * w.panes
 	}
-	return sumOfLeast(w, cells, &places, behind, w.panes-over)
+	return sumOfMins(w, cells, &places, behind, w.panes-over)
 }

@@ -11,21 +11,21 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// refuses checks that both ways of decoding return ErrCorrupt for image and leave the
+// refuses checks that both ways of decoding return ErrCorrupt for encoding and leave the
 // receiver unchanged. It returns the error.
-func refuses(t *testing.T, k kind, image []byte, what string) error {
+func refuses(t *testing.T, k kind, encoded []byte, what string) error {
 	t.Helper()
 	got := k.zero()
 	require.NoError(t, got.UnmarshalBinary(must(k.value.MarshalBinary())))
-	err := got.UnmarshalBinary(image)
+	err := got.UnmarshalBinary(encoded)
 	require.ErrorIs(t, err, cms.ErrCorrupt, what)
-	_, err2 := got.ReadFrom(bytes.NewReader(image))
+	_, err2 := got.ReadFrom(bytes.NewReader(encoded))
 	require.ErrorIs(t, err2, cms.ErrCorrupt, what)
 	require.True(t, k.equal(k.value, got), what)
 	return err
 }
 
-// damage is a change of an image with a correct checksum, and the end of the expected
+// damage is a change of an encoding with a correct checksum, and the end of the expected
 // error.
 type damage struct {
 	change func(b []byte) []byte
@@ -34,7 +34,10 @@ type damage struct {
 
 // at returns a change that sets the word at an offset.
 func at(offset int, v uint64) func(b []byte) []byte {
-	return func(b []byte) []byte { binary.LittleEndian.PutUint64(b[offset:], v); return b }
+	return func(b []byte) []byte {
+		binary.LittleEndian.PutUint64(b[offset:], v)
+		return b
+	}
 }
 
 // longer returns a change that appends bytes to the payload, whose length is at an
@@ -57,12 +60,21 @@ func both(changes ...func(b []byte) []byte) func(b []byte) []byte {
 
 var f64 = math.Float64bits
 
-// damages lists the images that each decoder refuses, and its errors.
+// damages lists the encodings that each decoder refuses, and its errors.
 var damages = map[string][]damage{
 	"sketch": {
-		{func(b []byte) []byte { b[3] = 0; return b }, "version is 0, want at least 1"},
-		{func(b []byte) []byte { b[7] = 3; return b }, "payload of 100 bytes, header says 84"},
-		{func(b []byte) []byte { b[48] = 1; return b }, "padding holds 0x01, want zeros"},
+		{func(b []byte) []byte {
+			b[3] = 0
+			return b
+		}, "version is 0, want at least 1"},
+		{func(b []byte) []byte {
+			b[7] = 3
+			return b
+		}, "payload of 100 bytes, header says 84"},
+		{func(b []byte) []byte {
+			b[48] = 1
+			return b
+		}, "padding holds 0x01, want zeros"},
 		{at(8, 0), "3 rows of 0 counters, want 1 to 16 of 1 to 2^32"},
 		{at(8, 1<<32+1), "3 rows of 4294967297 counters, want 1 to 16 of 1 to 2^32"},
 		{at(16, 0), "0 rows of 7 counters, want 1 to 16 of 1 to 2^32"},
@@ -87,7 +99,10 @@ var damages = map[string][]damage{
 		{longer(56, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12), "12 bytes after the items"},
 	},
 	"topk-wide": {
-		{func(b []byte) []byte { clear(b[64 : 64+8*12]); return b }, "counters have 64 bits, want 32"},
+		{func(b []byte) []byte {
+			clear(b[64 : 64+8*12])
+			return b
+		}, "counters have 64 bits, want 32"},
 	},
 	"trending": {
 		{at(8, 0), "k is 0, want 1 to 2^24"},
@@ -134,8 +149,8 @@ var damages = map[string][]damage{
 func TestDecodersSayWhatIsWrong(t *testing.T) {
 	for _, k := range kinds() {
 		for _, d := range damages[k.name] {
-			image := testkit.Resum(d.change(must(k.value.MarshalBinary())))
-			require.ErrorContains(t, refuses(t, k, image, d.why), d.why, k.name)
+			encoded := testkit.Resum(d.change(must(k.value.MarshalBinary())))
+			require.ErrorContains(t, refuses(t, k, encoded, d.why), d.why, k.name)
 		}
 	}
 }
@@ -159,9 +174,9 @@ func TestDecodersCheckItems(t *testing.T) {
 	require.NoError(t, new(cms.TopK).UnmarshalBinary(testkit.Resum(top(item(1, 9, 0, 1, 'a'), item(2, 9, 8, 0)))))
 	require.NoError(t, new(cms.Trending).UnmarshalBinary(testkit.Resum(trend(float(1, 9, 0, 1, 'a'), float(2, 9, 9, 0)))))
 	for _, c := range []struct {
-		k     kind
-		image []byte
-		why   string
+		k       kind
+		encoded []byte
+		why     string
 	}{
 		{topK, top(item(1, 5, 0, 0), item(1, 4, 0, 0)), "item 1 is there twice"},
 		{topK, top(item(1, 5, 0, 0), item(2, 6, 0, 0)), "item 1 is out of order"},
@@ -186,6 +201,6 @@ func TestDecodersCheckItems(t *testing.T) {
 		{trending, trend(float(1, 5, 0, 30, 'a'), nil), "is too short for 4 counters and 2 items"},
 		{trending, trend(float(1, 5, 0, append([]byte{27}, make([]byte, 27)...)...), nil), "item 1 is cut short"},
 	} {
-		require.ErrorContains(t, refuses(t, c.k, testkit.Resum(c.image), c.why), c.why)
+		require.ErrorContains(t, refuses(t, c.k, testkit.Resum(c.encoded), c.why), c.why)
 	}
 }
