@@ -21,12 +21,15 @@ import (
 //
 // The zero Concurrent is empty, and adding to it panics: use [NewConcurrent].
 type Concurrent struct {
-	nocopy.ConcurrentGuard // makes encoders return an error instead of {}
-	p                      uint8
-	always                 bool        // WithDense: it has registers from the start
-	dense                  atomic.Bool // it has registers instead of tokens
-	words                  []uint64    // register i is byte i%8 of word i/8, counted from the low end; set before dense, then never replaced
-	few                    fewTokens   // used unless dense is set
+	nocopy.ConcurrentGuard             // makes encoders return an error instead of {}
+	p                      uint8       // the precision; 0 in a zero Concurrent
+	always                 bool        // set by WithDense: there are registers from the start, also after Reset
+	dense                  atomic.Bool // set by densify: the sketch has registers instead of tokens
+	few                    fewTokens   // the tokens, while dense is not set
+
+	// Register i is byte i%8 of word i/8, counted from the low end. The slice is made before
+	// dense is set, and never replaced.
+	words []uint64
 	keyed
 }
 
@@ -62,7 +65,8 @@ func (c *Concurrent) AddHash(h uint64) bool {
 		return c.addToken(tokenOf(x))
 	}
 	i, rest := split(x, c.p)
-	word, shift := &c.words[i>>3], i&7*8
+	word := &c.words[i>>3]
+	shift := i & 7 * 8
 	if atLeast(uint8(atomic.LoadUint64(word)>>shift), rest) {
 		return false
 	}
@@ -80,7 +84,7 @@ func (c *Concurrent) addToken(token uint32) bool {
 	c.few.Lock()
 	defer c.few.Unlock()
 	switch {
-	case c.dense.Load(): // since the check of AddHash
+	case c.dense.Load(): // another goroutine has converted the tokens since AddHash looked
 		return c.addRegister(token)
 	case c.few.load().has(token):
 		return false
@@ -93,7 +97,7 @@ func (c *Concurrent) addToken(token uint32) bool {
 	return true
 }
 
-// densify converts tokens to registers. It needs the lock.
+// densify converts tokens to registers. The caller holds the lock.
 func (c *Concurrent) densify() {
 	if c.words == nil {
 		c.words = make([]uint64, 1<<c.p/8)

@@ -28,6 +28,7 @@
 // Any number of goroutines may query a value while none changes it. Only a [Concurrent] may be
 // changed by several at once.
 //
-// docs/hll.md has recipes, including how processes share sketches. docs/formats.md describes the
-// encodings.
+// Recipes, including how processes share sketches, are in
+// https://github.com/distkit/distkit/blob/main/docs/hll.md, and the encodings in
+// https://github.com/distkit/distkit/blob/main/docs/formats.md.
 package hll

@@ -27,28 +27,28 @@ type stored interface {
 
 func (k keyed) key() *[16]byte { return k.keys.Secret() }
 
-// image implements [codec.Stored]. It keeps the payload after it has returned the
+// encoder implements [codec.Stored]. It keeps the payload after it has returned the
 // header, which needs its length, so that tokens are sorted only once.
-type image struct {
+type encoder struct {
 	of      stored
 	payload payload
 }
 
-func imageOf(s stored) *image { return &image{of: s} }
+func encodingOf(s stored) *encoder { return &encoder{of: s} }
 
-func (i *image) Format() codec.Format { return i.of.format() }
+func (e *encoder) Format() codec.Format { return e.of.format() }
 
-func (i *image) Header() (h codec.Header, size int, ok bool) {
-	h, i.payload, ok = i.of.encode()
+func (e *encoder) Header() (h codec.Header, size int, ok bool) {
+	h, e.payload, ok = e.of.encode()
 	if !ok {
 		return h, 0, false
 	}
-	h.Params[len(h.Params)-1] = hash64.Check(i.of.key())
-	return h, i.payload.size(), true
+	h.Params[len(h.Params)-1] = hash64.Check(e.of.key())
+	return h, e.payload.size(), true
 }
 
-func (i *image) AppendPayload(b []byte) []byte { return i.payload.appendTo(b) }
+func (e *encoder) AppendPayload(b []byte) []byte { return e.payload.appendTo(b) }
 
-func (i *image) Accept(h codec.Header, payload uint64) error { return i.of.accept(h, int(payload)) }
+func (e *encoder) Accept(h codec.Header, payload uint64) error { return e.of.accept(h, int(payload)) }
 
-func (i *image) Restore(h codec.Header, r *codec.Reader) error { return i.of.restore(h, r) }
+func (e *encoder) Restore(h codec.Header, r *codec.Reader) error { return e.of.restore(h, r) }

@@ -154,44 +154,44 @@ func TestCollections(t *testing.T) {
 }
 
 // Files of version 1 are frozen.
-func TestGoldenImages(t *testing.T) {
+func TestGoldenEncodings(t *testing.T) {
 	for _, k := range kinds() {
 		t.Run(k.name, func(t *testing.T) {
-			image := must(k.value.MarshalBinary())
-			testkit.Golden(t, fmt.Sprintf("testdata/v%d/%s.bin", image[3], k.name), image)
+			encoded := must(k.value.MarshalBinary())
+			testkit.Golden(t, fmt.Sprintf("testdata/v%d/%s.bin", encoded[3], k.name), encoded)
 		})
 	}
 }
 
-// The image has the offsets of docs/formats.md.
+// The encoding has the offsets of docs/formats.md.
 func TestSketchLayout(t *testing.T) {
 	s := must(hll.New(6))
 	for i := range uint64(500) {
 		s.AddHash(i)
 	}
-	image := must(s.MarshalBinary())
-	require.Equal(t, []byte{0xD1, 0x6B, 32, 1, 1, 0, 3, 0}, image[:8])
-	require.Equal(t, uint64(6), binary.LittleEndian.Uint64(image[8:]))
-	require.Zero(t, binary.LittleEndian.Uint64(image[16:]), "no history")
-	require.Zero(t, binary.LittleEndian.Uint64(image[24:]), "no secret")
-	require.Equal(t, uint64(48), binary.LittleEndian.Uint64(image[32:]))
+	encoded := must(s.MarshalBinary())
+	require.Equal(t, []byte{0xD1, 0x6B, 32, 1, 1, 0, 3, 0}, encoded[:8])
+	require.Equal(t, uint64(6), binary.LittleEndian.Uint64(encoded[8:]))
+	require.Zero(t, binary.LittleEndian.Uint64(encoded[16:]), "no history")
+	require.Zero(t, binary.LittleEndian.Uint64(encoded[24:]), "no secret")
+	require.Equal(t, uint64(48), binary.LittleEndian.Uint64(encoded[32:]))
 	for i, r := range s.Registers() {
 		for b := range 6 {
 			at := 6*i + b
-			require.Equal(t, r>>b&1, image[40+at/8]>>(at%8)&1)
+			require.Equal(t, r>>b&1, encoded[40+at/8]>>(at%8)&1)
 		}
 	}
-	require.Len(t, image, 40+48+8)
+	require.Len(t, encoded, 40+48+8)
 
 	s = must(hll.New(14))
 	s.AddHash(1)
 	s.AddHash(2)
-	image = must(s.MarshalBinary())
-	require.Equal(t, byte(0), image[4])
-	require.Equal(t, uint64(2), binary.LittleEndian.Uint64(image[16:]))
+	encoded = must(s.MarshalBinary())
+	require.Equal(t, byte(0), encoded[4])
+	require.Equal(t, uint64(2), binary.LittleEndian.Uint64(encoded[16:]))
 	var stream []byte
-	for i := range 8 * (len(image) - 48) {
-		stream = append(stream, '0'+image[40+i/8]>>(i%8)&1)
+	for i := range 8 * (len(encoded) - 48) {
+		stream = append(stream, '0'+encoded[40+i/8]>>(i%8)&1)
 	}
 	const k = 24 // floor(log2(0.693 * 2^26 / 2))
 	want, last := []byte{}, uint32(0)
@@ -214,7 +214,7 @@ type resettable interface {
 	Reset()
 }
 
-// An option that the image does not contain stays with the receiver.
+// An option that the encoding does not contain stays with the receiver.
 func TestDecodingKeepsWithDense(t *testing.T) {
 	for name, build := range map[string]func(...hll.Option) (resettable, error){
 		"Sketch":    func(o ...hll.Option) (resettable, error) { return hll.New(10, o...) },
@@ -227,14 +227,14 @@ func TestDecodingKeepsWithDense(t *testing.T) {
 			for h := range keys {
 				stored.AddHash(h)
 			}
-			image, err := stored.MarshalBinary()
+			encoded, err := stored.MarshalBinary()
 			require.NoError(t, err)
 			decoded, err := build(hll.WithDense())
 			require.NoError(t, err)
-			require.NoError(t, decoded.UnmarshalBinary(image))
+			require.NoError(t, decoded.UnmarshalBinary(encoded))
 			again, err := decoded.MarshalBinary()
 			require.NoError(t, err)
-			require.Equal(t, image, again, "%s of %d keys", name, keys)
+			require.Equal(t, encoded, again, "%s of %d keys", name, keys)
 
 			fresh, err := build(hll.WithDense())
 			require.NoError(t, err)
@@ -244,10 +244,10 @@ func TestDecodingKeepsWithDense(t *testing.T) {
 	}
 }
 
-// sizeAfterOneKey returns the size of the image, which shows whether s has registers.
+// sizeAfterOneKey returns the size of the encoding, which shows whether s has registers.
 func sizeAfterOneKey(t *testing.T, s resettable) int {
 	s.AddHash(1)
-	image, err := s.MarshalBinary()
+	encoded, err := s.MarshalBinary()
 	require.NoError(t, err)
-	return len(image)
+	return len(encoded)
 }

@@ -69,7 +69,7 @@ func (s *stats) estimate(p uint8) float64 {
 	q := 64 - p
 	m := float64(uint64(1) << p)
 	unit := math.Float64frombits(uint64(1023-int(q)) << 52) // 2^-q
-	inner := s.agg - uint64(s.zeros)<<q                     // of registers 1 to q; the overflow cancels out
+	inner := s.agg - uint64(s.zeros)<<q                     // the sum over the registers with values 1 to q; the overflow cancels out
 	z := m*sigma(float64(s.zeros)/m) + unit*(float64(inner)+m*tau(1-float64(s.full)/m))
 	return m * m / (2 * math.Ln2 * z)
 }
@@ -155,7 +155,9 @@ func solve(a float64, b []uint32, eps float64) float64 {
 // newton returns the relative step from x towards the solution.
 func newton(a, x float64, b []uint32) float64 {
 	last := len(b) - 1
-	lambda, eta, y := 1.0, 0.0, x
+	lambda := 1.0
+	eta := 0.0
+	y := x
 	phi, psi := float64(b[last]), 0.0
 	for u := last - 1; u >= 0; u-- {
 		z := 2 / (2 + y)
@@ -178,8 +180,8 @@ func whole(x float64) uint64 {
 }
 
 // bounds returns the interval within sigmas standard errors of an estimate. Its lower
-// end is at least least, which is certain.
-func bounds(estimate, relative, sigmas float64, least int) (lower, upper uint64) {
+// end is at least the number of keys that is certain.
+func bounds(estimate, relative, sigmas float64, certain int) (lower, upper uint64) {
 	d := max(sigmas, 0) * relative
 	if math.IsNaN(d) {
 		d = math.Inf(1)
@@ -188,5 +190,5 @@ func bounds(estimate, relative, sigmas float64, least int) (lower, upper uint64)
 	if d < 1 {
 		upper = whole(math.Ceil(estimate / (1 - d)))
 	}
-	return max(whole(math.Floor(estimate/(1+d))), uint64(least)), upper
+	return max(whole(math.Floor(estimate/(1+d))), uint64(certain)), upper
 }

@@ -31,15 +31,15 @@ type ExaLogLog struct {
 // exaLogLog holds the fields of an ExaLogLog.
 type exaLogLog struct {
 	past   history  // first, because it takes no memory there
-	regs   []uint32 // dense: the registers
-	tokens tokens   // sparse: the tokens
+	regs   []uint32 // the registers, once the sketch is dense
+	tokens tokens   // the tokens, while it is sparse
 	sums   *exaSums // the sums of the registers if there are any, nil if they are out of date
-	p      uint8
-	dense  bool // WithDense: Reset keeps registers
-	reused bool // Reset was called, and probably will be again
+	p      uint8    // the precision; 0 in a zero ExaLogLog
+	dense  bool     // set by WithDense: Reset keeps the registers
+	reused bool     // set by Reset: the memory of the tokens is kept, because Reset will probably come again
 
-	martingale bool    // WithMartingale
-	history    float64 // dense: the martingale estimate, NaN once it is lost
+	martingale bool    // set by WithMartingale
+	history    float64 // the martingale estimate of a dense sketch; NaN once a Merge has lost it
 	keyed
 }
 
@@ -235,7 +235,9 @@ func (e *ExaLogLog) IsEmpty() bool { return e.tokens.n == 0 && isZero(e.regs) }
 func (e *ExaLogLog) Clone() *ExaLogLog {
 	c := &ExaLogLog{exaLogLog: e.exaLogLog}
 	c.regs = append([]uint32(nil), e.regs...) // without the spare capacity that Reset keeps
-	c.tokens, c.sums, c.reused = e.tokens.clone(), nil, false
+	c.tokens = e.tokens.clone()
+	c.sums = nil
+	c.reused = false
 	if len(e.regs) > 0 && e.sums != nil {
 		sums := *e.sums
 		c.sums = &sums
@@ -260,7 +262,9 @@ func (e *ExaLogLog) Reset() {
 // clear removes all keys.
 func (e *exaLogLog) clear() {
 	e.tokens.reset()
-	e.past, e.history, e.regs = history{}, 0, e.regs[:0]
+	e.past = history{}
+	e.history = 0
+	e.regs = e.regs[:0]
 	if !e.dense {
 		return
 	}

@@ -117,25 +117,25 @@ func (w words) appendTo(b []byte) []byte {
 }
 
 // MarshalBinary returns the encoding of e. docs/formats.md describes its layout.
-func (e *ExaLogLog) MarshalBinary() ([]byte, error) { return codec.Append(imageOf(e), nil) }
+func (e *ExaLogLog) MarshalBinary() ([]byte, error) { return codec.Append(encodingOf(e), nil) }
 
 // AppendBinary appends the encoding of e to b.
-func (e *ExaLogLog) AppendBinary(b []byte) ([]byte, error) { return codec.Append(imageOf(e), b) }
+func (e *ExaLogLog) AppendBinary(b []byte) ([]byte, error) { return codec.Append(encodingOf(e), b) }
 
 // UnmarshalBinary replaces e with the sketch encoded in data. See
 // [Sketch.UnmarshalBinary] for the errors.
-func (e *ExaLogLog) UnmarshalBinary(data []byte) error { return codec.Decode(imageOf(e), data) }
+func (e *ExaLogLog) UnmarshalBinary(data []byte) error { return codec.Decode(encodingOf(e), data) }
 
 // WriteTo writes the encoding of e to w.
-func (e *ExaLogLog) WriteTo(w io.Writer) (int64, error) { return codec.Write(imageOf(e), w) }
+func (e *ExaLogLog) WriteTo(w io.Writer) (int64, error) { return codec.Write(encodingOf(e), w) }
 
 // ReadFrom reads one encoding from r, and no byte after it. See [Sketch.ReadFrom] for the
 // errors.
-func (e *ExaLogLog) ReadFrom(r io.Reader) (int64, error) { return codec.Read(imageOf(e), r) }
+func (e *ExaLogLog) ReadFrom(r io.Reader) (int64, error) { return codec.Read(encodingOf(e), r) }
 
 // MarshalText returns the binary form of e in base64. With it, encoding/json can encode a
 // sketch.
-func (e *ExaLogLog) MarshalText() ([]byte, error) { return codec.MarshalText(imageOf(e)) }
+func (e *ExaLogLog) MarshalText() ([]byte, error) { return codec.MarshalText(encodingOf(e)) }
 
 // UnmarshalText decodes the text of MarshalText, like UnmarshalBinary.
-func (e *ExaLogLog) UnmarshalText(text []byte) error { return codec.UnmarshalText(imageOf(e), text) }
+func (e *ExaLogLog) UnmarshalText(text []byte) error { return codec.UnmarshalText(encodingOf(e), text) }

@@ -169,7 +169,8 @@ func exaMerge(a, b uint32) uint32 {
 // have become bits of the hash that count for the value. If all hash bits before them
 // were zeros, the leading zeros of sub are additional zeros.
 func exaWiden(r uint32, p, d uint8, sub uint32) uint32 {
-	u, longest := int(r>>exaD), (64-exaT-int(p))<<exaT+1
+	u := int(r >> exaD)
+	longest := (64-exaT-int(p))<<exaT + 1
 	shift := (int(d) - bits.Len32(sub)) << exaT
 	if u < longest || shift <= 0 {
 		return r

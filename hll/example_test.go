@@ -123,7 +123,7 @@ func ExampleSketch_hostileKeys() {
 	}
 	fmt.Println(mine.UnmarshalBinary(encoded), mine.Estimate())
 	// Output:
-	// hll: incompatible: image was made under a secret, receiver has none
+	// hll: incompatible: encoding was made under a secret, receiver has none
 	// <nil> 1
 }
 

@@ -89,7 +89,8 @@ func (s *sketch) addTokens(t *tokens) {
 
 // addRegisters is addRegister for many tokens, of which the processor could not predict the new ones.
 func (s *sketch) addRegisters(tokens []uint32) {
-	sums, regs, p := s.stats, s.regs, s.p // sums that are out of date stay so
+	regs, p := s.regs, s.p
+	sums := s.stats // if the sums are out of date, they stay so
 	for _, token := range tokens {
 		i, r := register(token, p)
 		old := regs[i]
@@ -206,7 +207,8 @@ func Union(sketches ...*Sketch) (*Sketch, error) {
 		return nil, errors.New("hll: union of no sketches, want at least 1")
 	}
 	u := new(Sketch)
-	finest, least, tokens := uint8(0), uint8(MaxPrecision), 0
+	finest, coarsest := uint8(0), uint8(MaxPrecision)
+	tokens := 0
 	for i, s := range sketches {
 		if i == 0 && s != nil {
 			u.keyed = s.keyed
@@ -214,13 +216,14 @@ func Union(sketches ...*Sketch) (*Sketch, error) {
 		if err := mergeable(0, u.keyed, s); err != nil {
 			return nil, err
 		}
-		finest, tokens = max(finest, s.p), tokens+int(s.tokens.n)
+		finest = max(finest, s.p)
+		tokens = tokens + int(s.tokens.n)
 		if s.limitsPrecision() {
-			least = min(least, s.p)
+			coarsest = min(coarsest, s.p)
 		}
 	}
-	u.p = min(finest, least)
-	if least == MaxPrecision && tokens > 2*limit(u.p) {
+	u.p = min(finest, coarsest)
+	if coarsest == MaxPrecision && tokens > 2*limit(u.p) {
 		// The union will probably have registers, so skip the growing sets of tokens. It was right to
 		// do so if more registers are set than a sketch may have tokens.
 		u.densify()

@@ -31,6 +31,7 @@ func (o Overlap) standardError(precision int) float64 {
 // two numbers, the expected product of the derivatives of the log-likelihood.
 func (o Overlap) information(precision int) (f [3][3]float64) {
 	// Without any keys there would be no information, and the error would be infinite.
+
 	n, q := [3]float64{max(o.OnlyA, 1), max(o.OnlyB, 1), max(o.Both, 1)}, 64-precision
 	// The pair (i, j) is at most (a, b) if no key has made a register larger. Of the keys in one
 	// set, rate(a) are expected to do that, and of those in both, rate(min(a, b)).
@@ -42,7 +43,8 @@ func (o Overlap) information(precision int) (f [3][3]float64) {
 	}
 	for i := range q + 2 {
 		for j := range q + 2 {
-			probability, slope := 0.0, [3]float64{}
+			probability := 0.0
+			slope := [3]float64{}
 			for _, c := range [4]struct {
 				a, b int
 				sign float64
@@ -57,8 +59,8 @@ func (o Overlap) information(precision int) (f [3][3]float64) {
 					slope[k] -= atMost * r
 				}
 			}
-			const least = 1e-12 // rounding errors exceed smaller probabilities
-			if probability < least {
+			const negligible = 1e-12 // rounding errors exceed smaller probabilities
+			if probability < negligible {
 				continue
 			}
 			for k := range f {

@@ -71,11 +71,13 @@ func (t *jointTerm) at(x [3]float64) (l float64, d [3]float64) {
 	}
 	if t.aLess > 0 {
 		by := add(t.aLess, x[0]+x[2])
-		d[0], d[2] = d[0]+by, d[2]+by
+		d[0] += by
+		d[2] += by
 	}
 	if t.bLess > 0 {
 		by := add(t.bLess, x[1]+x[2])
-		d[1], d[2] = d[1]+by, d[2]+by
+		d[1] += by
+		d[2] += by
 	}
 	if t.aMore > 0 {
 		d[0] += add(t.aMore, x[0])
@@ -128,14 +130,17 @@ func (j *joint) maximize(n [3]float64) [3]float64 {
 			break
 		}
 		t := min(1, jointStep/largest)
-		next, nextG, ok := [3]float64{}, g, false
+		var next, nextG [3]float64
+		ok := false
 		for ; t > 1e-9; t /= 2 {
 			var v float64
 			for i := range next {
 				next[i] = phi[i] + t*step[i]
 			}
-			if v, nextG = j.at(next); v <= value+1e-4*t*slope {
-				value, ok = v, true
+			v, nextG = j.at(next)
+			if v <= value+1e-4*t*slope {
+				value = v
+				ok = true
 				break
 			}
 		}

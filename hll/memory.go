@@ -19,9 +19,9 @@ const (
 
 // sizing describes the sketches of a kind.
 type sizing struct {
-	least, most int     // precision
-	constant    float64 // the relative standard error with one register
-	bytes       uint64  // for each register
+	minP, maxP int     // the range of precisions
+	constant   float64 // the relative standard error with one register
+	bytes      uint64  // memory of one register
 }
 
 func (k Kind) sizing() (sizing, error) {
@@ -49,12 +49,12 @@ func Memory(kind Kind, relativeError float64) (bytes uint64, precision int, err 
 	if err != nil {
 		return 0, 0, err
 	}
-	for p := s.least; p <= s.most; p++ {
+	for p := s.minP; p <= s.maxP; p++ {
 		if s.error(p) <= relativeError {
 			return s.bytes << p, p, nil
 		}
 	}
-	return 0, 0, fmt.Errorf("hll: relative error is %g, want at least %.4g", relativeError, s.error(s.most))
+	return 0, 0, fmt.Errorf("hll: relative error is %g, want at least %.4g", relativeError, s.error(s.maxP))
 }
 
 // RelativeError returns the lowest relative standard error of a sketch that takes at most
@@ -64,12 +64,12 @@ func RelativeError(kind Kind, bytes uint64) (relativeError float64, precision in
 	if err != nil {
 		return 0, 0, err
 	}
-	for p := s.most; p >= s.least; p-- {
+	for p := s.maxP; p >= s.minP; p-- {
 		if s.bytes<<p <= bytes {
 			return s.error(p), p, nil
 		}
 	}
-	return 0, 0, fmt.Errorf("hll: memory is %d bytes, want at least %d", bytes, s.bytes<<s.least)
+	return 0, 0, fmt.Errorf("hll: memory is %d bytes, want at least %d", bytes, s.bytes<<s.minP)
 }
 
 // Precision returns the lowest precision at which the relative standard error of a

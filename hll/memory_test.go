@@ -69,3 +69,26 @@ func TestMemoryIsThatOfTheSketch(t *testing.T) {
 	_, _, err = hll.RelativeError("", 100)
 	require.EqualError(t, err, `hll: kind of sketch is "", want Sketch, ExaLogLog, Window or Redis`)
 }
+
+// In whatever order Add, Estimate, Merge and Snapshot are called, a sketch is never
+// larger than its registers, and queries do not change it.
+func TestMemoryStaysBounded(t *testing.T) {
+	const p = 10
+	s, total := must(hll.New(p)), must(hll.New(p))
+	e := must(hll.NewExaLogLog(p - 2))
+	for i := range uint64(20_000) {
+		s.AddHash(i)
+		e.AddHash(i)
+		before := s.Clone()
+		s.Estimate()
+		s.Bounds(2)
+		require.True(t, s.Equal(before))
+		if i%16 == 0 {
+			require.NoError(t, total.Merge(s))
+		}
+		require.LessOrEqual(t, s.SizeBytes(), 1<<p)
+		require.LessOrEqual(t, total.SizeBytes(), 1<<p)
+		require.LessOrEqual(t, e.SizeBytes(), 4<<(p-2))
+	}
+	check(t, total)
+}

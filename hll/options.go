@@ -18,14 +18,20 @@ type Option func(*config)
 // secret can decode them. Sketches merge only if they have the same secret. A
 // distkit.Secret fits.
 func WithSecret(secret [16]byte) Option {
-	return func(c *config) { c.keys = hash64.NewKeyed(&secret); c.Note(optSecret) }
+	return func(c *config) {
+		c.keys = hash64.NewKeyed(&secret)
+		c.Note(optSecret)
+	}
 }
 
 // WithDense allocates all registers at once, so that Add never allocates. It applies to
 // Sketch, ExaLogLog, Concurrent and Window. The price is the full size from the start, also when
 // stored, and less accurate counts of small sets.
 func WithDense() Option {
-	return func(c *config) { c.dense = true; c.Note(optDense) }
+	return func(c *config) {
+		c.dense = true
+		c.Note(optDense)
+	}
 }
 
 // WithMartingale lowers the error by a fifth, by estimating from the history of changes
@@ -34,7 +40,10 @@ func WithDense() Option {
 // registers, and returns with Reset. The encoding then depends on the order in which keys
 // were added.
 func WithMartingale() Option {
-	return func(c *config) { c.martingale = true; c.Note(optMartingale) }
+	return func(c *config) {
+		c.martingale = true
+		c.Note(optMartingale)
+	}
 }
 
 const (

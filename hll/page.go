@@ -9,8 +9,8 @@ import (
 // increasing order. The high bits of that number select a page and a bucket in it, and the low 16
 // bits are stored as a value of that bucket.
 type pageSet struct {
-	counts []uint32 // of all tokens of the set, up to the last count that is not 0
-	pages  []page   // pageZeros times a power of two
+	counts []uint32 // by number of zeros: all tokens of the set; ends at the last count that is not 0
+	pages  []page   // their number is pageZeros times a power of two
 }
 
 // A page keeps its values in one list, ordered by bucket and then by value. Each bucket has a count
@@ -63,14 +63,17 @@ func (p *pageSet) count(token uint32) {
 
 // fill adds the tokens of a sorted list to empty pages. It returns those that do not fit.
 func (p *pageSet) fill(list []uint32) []uint32 {
-	last, values := &p.pages[0], make([]uint16, 0, pageBuckets)
+	last := &p.pages[0]
+	values := make([]uint16, 0, pageBuckets)
 	others := make([]uint32, 0, maxListed)
 	for _, token := range list {
 		p.count(token)
 		if token&63 < pageZeros {
 			if page, bucket, value := p.place(token); page.size(bucket) < bucketSize {
 				if page != last {
-					last.values, last, values = append([]uint16(nil), values...), page, values[:0]
+					last.values = append([]uint16(nil), values...)
+					last = page
+					values = values[:0]
 				}
 				values = append(values, value)
 				page.count(bucket)
@@ -109,7 +112,8 @@ func (p *page) find(bucket uint32, value uint16) (i int, found, full bool) {
 
 // count counts a new value of a bucket that is not full.
 func (p *page) count(bucket uint32) {
-	g, bit := bucket/128%pageGroups, uint64(1)<<(bucket%64)
+	g := bucket / 128 % pageGroups
+	bit := uint64(1) << (bucket % 64)
 	counts := &p.groups[g][bucket/64%2]
 	counts.high |= counts.low & bit
 	counts.low ^= bit
@@ -130,9 +134,11 @@ var later = func() (t [pageGroups][pageGroups / 4]uint64) {
 // appendPage appends the tokens of page i to list in increasing order. It first writes the bucket of
 // each value, so that no branch depends on a count.
 func (p *pageSet) appendPage(list []uint32, i int) []uint32 {
-	page, shift := &p.pages[i], p.shift()
+	page := &p.pages[i]
+	shift := p.shift()
 	list = slices.Grow(list, len(page.values)+bucketSize)
-	out, n := list[len(list):cap(list)], 0
+	out := list[len(list):cap(list)]
+	n := 0
 	for j := range 2 * pageGroups {
 		counts := page.groups[j/2][j%2]
 		for taken := counts.low | counts.high; taken != 0; taken &= taken - 1 {

@@ -105,9 +105,9 @@ func (r *Redis) UnmarshalBinary(data []byte) error {
 
 // WriteTo writes the string to w.
 func (r *Redis) WriteTo(w io.Writer) (int64, error) {
-	image := r.appendTo(nil)
-	n, err := w.Write(image)
-	if n < len(image) && err == nil {
+	encoded := r.appendTo(nil)
+	n, err := w.Write(encoded)
+	if n < len(encoded) && err == nil {
 		err = io.ErrShortWrite
 	}
 	return int64(n), err
@@ -129,7 +129,8 @@ func (r *Redis) ReadFrom(src io.Reader) (int64, error) {
 func (r *Redis) restore(regs []uint8) {
 	r.Reset()
 	s := redisSketch(regs)
-	s.stats, s.stale = count(regs, s.q()), false
+	s.stats = count(regs, s.q())
+	s.stale = false
 	if int(s.zeros) < len(regs) {
 		r.s = s
 	}
@@ -174,7 +175,9 @@ func (d *redisReader) read() ([]uint8, error) {
 
 // dense reads the registers in small pieces, so that no second copy is in memory.
 func (d *redisReader) dense() ([]uint8, error) {
-	regs, largest, b := make([]uint8, redisRegisters), uint8(0), make([]byte, packedSize(redisRegisters/16))
+	regs := make([]uint8, redisRegisters)
+	largest := uint8(0)
+	b := make([]byte, packedSize(redisRegisters/16))
 	for piece := range slices.Chunk(regs, redisRegisters/16) {
 		if err := d.fill(b); err != nil {
 			return nil, err

@@ -143,12 +143,12 @@ func TestRedisIsItsTwin(t *testing.T) {
 
 func checkRedis(t *testing.T, r *hll.Redis) {
 	t.Helper()
-	image := must(r.MarshalBinary())
+	encoded := must(r.MarshalBinary())
 	var d hll.Redis
-	require.NoError(t, d.UnmarshalBinary(image))
+	require.NoError(t, d.UnmarshalBinary(encoded))
 	require.True(t, d.Equal(r))
 	require.Equal(t, r.Estimate(), d.Estimate())
-	require.Equal(t, image, must(d.MarshalBinary()))
+	require.Equal(t, encoded, must(d.MarshalBinary()))
 	require.Equal(t, r.IsEmpty(), r.Estimate() == 0)
 }
 
@@ -184,12 +184,12 @@ func TestRedisStringsAreCanonical(t *testing.T) {
 	} {
 		var r hll.Redis
 		require.NoError(t, r.UnmarshalBinary(header(1, ops...)))
-		image := must(r.MarshalBinary())
-		require.Len(t, image, 16+5)
+		encoded := must(r.MarshalBinary())
+		require.Len(t, encoded, 16+5)
 		if first == nil {
-			first = image
+			first = encoded
 		}
-		require.Equal(t, first, image)
+		require.Equal(t, first, encoded)
 	}
 	// The sparse form allows no values above 32, and at most 3,000 bytes.
 	dense := header(0, make([]byte, 12288)...)
@@ -265,21 +265,21 @@ func TestRedisStringsThatAreRefused(t *testing.T) {
 
 func TestRedisEncodings(t *testing.T) {
 	r := elements(40)
-	image := must(r.MarshalBinary())
-	testkit.Golden(t, "testdata/v1/redis.bin", image)
-	require.Equal(t, "head"+string(image), string(must(r.AppendBinary([]byte("head")))))
+	encoded := must(r.MarshalBinary())
+	testkit.Golden(t, "testdata/v1/redis.bin", encoded)
+	require.Equal(t, "head"+string(encoded), string(must(r.AppendBinary([]byte("head")))))
 	var stream bytes.Buffer
 	for range 2 {
 		n, err := r.WriteTo(&stream)
 		require.NoError(t, err)
-		require.EqualValues(t, len(image), n)
+		require.EqualValues(t, len(encoded), n)
 	}
 	stream.WriteByte('x')
-	for range 2 { // a reader takes exactly one image
+	for range 2 { // a reader takes exactly one encoding
 		var got hll.Redis
 		n, err := got.ReadFrom(iotest.OneByteReader(&stream))
 		require.NoError(t, err)
-		require.EqualValues(t, len(image), n)
+		require.EqualValues(t, len(encoded), n)
 		require.True(t, r.Equal(&got))
 	}
 	require.Equal(t, 1, stream.Len())

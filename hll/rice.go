@@ -49,8 +49,8 @@ func (c tokenCode) appendTo(b []byte) []byte {
 	return w.finish()
 }
 
-// leastTokenBytes returns the minimum size of the code of n tokens.
-func leastTokenBytes(n int) int { return (n*(int(riceParameter(n))+2) + 7) / 8 }
+// minTokenBytes returns the minimum size of the code of n tokens.
+func minTokenBytes(n int) int { return (n*(int(riceParameter(n))+2) + 7) / 8 }
 
 var (
 	errEnds    = errors.New("tokens end early")
@@ -106,8 +106,8 @@ func decodeTokens(data []byte, n int) (tokens, error) {
 // bitWriter appends bits, the low ones first.
 type bitWriter struct {
 	b    []byte
-	acc  uint64
-	have uint
+	acc  uint64 // bits that are not in b yet
+	have uint   // number of bits in acc
 }
 
 // write appends the low n bits of v, n <= 32.

@@ -40,16 +40,16 @@ type Sketch struct {
 // sketch holds the fields of a Sketch.
 type sketch struct {
 	past   history // first, because it takes no memory there
-	regs   []uint8 // dense: the registers
-	tokens tokens  // sparse: the tokens
-	stats          // dense: the sums of the registers, unless they are out of date
-	p      uint8
-	stale  bool
-	dense  bool // WithDense: Reset keeps registers
-	reused bool // Reset was called, and probably will be again
+	regs   []uint8 // the registers, once the sketch is dense
+	tokens tokens  // the tokens, while it is sparse
+	stats          // the sums of the registers, unless stale is set
+	p      uint8   // the precision; 0 in a zero Sketch
+	stale  bool    // set by mergeRegisters: stats are out of date until the next change
+	dense  bool    // set by WithDense: Reset keeps the registers
+	reused bool    // set by Reset: the memory of the tokens is kept, because Reset will probably come again
 
-	martingale bool    // WithMartingale
-	history    float64 // dense: the martingale estimate, NaN once it is lost
+	martingale bool    // set by WithMartingale
+	history    float64 // the martingale estimate of a dense sketch; NaN once a Merge has lost it
 	keyed
 }
 
@@ -128,7 +128,8 @@ func (s *sketch) raise(i uint64, r uint8) {
 // beforeChange prepares a change of a register. Usually there is nothing to do.
 func (s *sketch) beforeChange() {
 	if s.stale {
-		s.stats, s.stale = count(s.regs, s.q()), false
+		s.stats = count(s.regs, s.q())
+		s.stale = false
 	}
 	if s.martingale {
 		s.history += s.unlikeliness()
@@ -171,7 +172,8 @@ func (s *Sketch) addToken(token uint32) bool {
 // densify converts tokens to registers.
 func (s *Sketch) densify() {
 	s.regs = zeros(s.regs, 1<<s.p)
-	s.stats, s.stale = newStats(s.p), false
+	s.stats = newStats(s.p)
+	s.stale = false
 	s.addTokens(&s.tokens)
 	if s.martingale {
 		s.history = s.tokens.estimate()
@@ -274,7 +276,8 @@ func (s *Sketch) Clone() *Sketch { return &Sketch{sketch: s.clone()} }
 func (s *sketch) clone() sketch {
 	c := *s
 	c.regs = append([]uint8(nil), s.regs...) // without the spare capacity that Reset keeps
-	c.tokens, c.reused = s.tokens.clone(), false
+	c.tokens = s.tokens.clone()
+	c.reused = false
 	return c
 }
 
@@ -299,12 +302,16 @@ func (s *Sketch) Reset() {
 // clear removes all keys.
 func (s *sketch) clear() {
 	s.tokens.reset()
-	s.past, s.history, s.stale = history{}, 0, false
+	s.past = history{}
+	s.history = 0
+	s.stale = false
 	if !s.dense {
-		s.regs, s.stats = s.regs[:0], stats{}
+		s.regs = s.regs[:0]
+		s.stats = stats{}
 		return
 	}
-	s.regs, s.stats = zeros(s.regs, 1<<s.p), newStats(s.p)
+	s.regs = zeros(s.regs, 1<<s.p)
+	s.stats = newStats(s.p)
 }
 
 // SizeBytes returns the memory that s uses now: 2^Precision bytes with registers, and at most

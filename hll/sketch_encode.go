@@ -71,8 +71,8 @@ func acceptTokens(k codec.Kind, n uint64, limit, payload int) error {
 	switch {
 	case n > uint64(limit):
 		return codec.Corrupt(k, "%d tokens, want at most %d", n, limit)
-	case payload < leastTokenBytes(int(n)):
-		return codec.Corrupt(k, "payload of %d bytes, want at least %d for %d tokens", payload, leastTokenBytes(int(n)), n)
+	case payload < minTokenBytes(int(n)):
+		return codec.Corrupt(k, "payload of %d bytes, want at least %d for %d tokens", payload, minTokenBytes(int(n)), n)
 	}
 	return nil
 }
@@ -119,41 +119,42 @@ func acceptHistory(k codec.Kind, history float64, changed int) error {
 
 // readRegisters reads the registers of a sketch directly into place.
 func readRegisters(r *codec.Reader, p uint8) ([]uint8, error) {
-	largest, limit := uint8(0), 64-p+1
+	largest := uint8(0)
+	maxValue := 64 - p + 1
 	regs, err := codec.Elements(r, 1<<p, codec.Packing{Elements: 16, Bytes: 12}, func(regs []uint8, b []byte) {
 		largest = max(largest, unpack(regs, b))
 	})
-	if err == nil && largest > limit {
-		return nil, r.Corrupt("a register is %d, want at most %d", largest, limit)
+	if err == nil && largest > maxValue {
+		return nil, r.Corrupt("a register is %d, want at most %d", largest, maxValue)
 	}
 	return regs, err
 }
 
 // MarshalBinary returns the encoding of s. docs/formats.md describes its layout.
-func (s *Sketch) MarshalBinary() ([]byte, error) { return codec.Append(imageOf(s), nil) }
+func (s *Sketch) MarshalBinary() ([]byte, error) { return codec.Append(encodingOf(s), nil) }
 
 // AppendBinary appends the encoding of s to b.
-func (s *Sketch) AppendBinary(b []byte) ([]byte, error) { return codec.Append(imageOf(s), b) }
+func (s *Sketch) AppendBinary(b []byte) ([]byte, error) { return codec.Append(encodingOf(s), b) }
 
 // UnmarshalBinary replaces s with the sketch encoded in data, which it does not keep.
 // s keeps its own secret, and WithDense, which applies to a small set from the next Reset on.
-// The error is [ErrIncompatible] if the encoding was made with
-// another secret, [ErrNewerVersion] if only a newer release can read it, and
-// [ErrCorrupt] for anything else that is wrong. After an error, s is unchanged.
-func (s *Sketch) UnmarshalBinary(data []byte) error { return codec.Decode(imageOf(s), data) }
+// The error is [ErrIncompatible] if the encoding was made with another secret, [ErrNewerVersion]
+// if only a newer release can read it, and [ErrCorrupt] for anything else that is wrong. After an
+// error, s is unchanged.
+func (s *Sketch) UnmarshalBinary(data []byte) error { return codec.Decode(encodingOf(s), data) }
 
 // WriteTo writes the encoding of s to w.
-func (s *Sketch) WriteTo(w io.Writer) (int64, error) { return codec.Write(imageOf(s), w) }
+func (s *Sketch) WriteTo(w io.Writer) (int64, error) { return codec.Write(encodingOf(s), w) }
 
 // ReadFrom reads one encoding from r, and no byte after it, and replaces s with its
 // sketch. It has the errors of UnmarshalBinary. If r is at its end, the error also
 // wraps io.EOF; if r ends within an encoding, it wraps io.ErrUnexpectedEOF. Memory grows
 // with the bytes that arrive, whatever size the header claims.
-func (s *Sketch) ReadFrom(r io.Reader) (int64, error) { return codec.Read(imageOf(s), r) }
+func (s *Sketch) ReadFrom(r io.Reader) (int64, error) { return codec.Read(encodingOf(s), r) }
 
 // MarshalText returns the binary form of s in base64. With it, encoding/json can encode a
 // sketch.
-func (s *Sketch) MarshalText() ([]byte, error) { return codec.MarshalText(imageOf(s)) }
+func (s *Sketch) MarshalText() ([]byte, error) { return codec.MarshalText(encodingOf(s)) }
 
 // UnmarshalText decodes the text of MarshalText, like UnmarshalBinary.
-func (s *Sketch) UnmarshalText(text []byte) error { return codec.UnmarshalText(imageOf(s), text) }
+func (s *Sketch) UnmarshalText(text []byte) error { return codec.UnmarshalText(encodingOf(s), text) }

@@ -233,7 +233,8 @@ func (t *tokens) estimate() float64 {
 }
 
 func tokenEstimate(n int, counts *counts) float64 {
-	absent, unit := float64(1<<(tokenIndexBits+1)), 1.0
+	absent := float64(1 << (tokenIndexBits + 1))
+	unit := 1.0
 	for _, c := range counts {
 		absent -= float64(c) * unit
 		unit /= 2
@@ -267,7 +268,8 @@ func (t *tokens) all(yield func(token uint32) bool) {
 // reset removes all tokens and keeps the memory. A set with pages keeps using them, also
 // for few tokens.
 func (t *tokens) reset() {
-	t.list, t.n = t.list[:0], 0
+	t.list = t.list[:0]
+	t.n = 0
 	t.paged.reset()
 }
 

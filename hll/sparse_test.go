@@ -59,7 +59,10 @@ func TestTokensAreASet(t *testing.T) {
 
 func increasing(step int32) func() uint32 {
 	token := uint32(0)
-	return func() uint32 { token += uint32(step); return token }
+	return func() uint32 {
+		token += uint32(step)
+		return token
+	}
 }
 
 // Small sets take little memory. The largest sizes are in docs/hll.md.

@@ -84,7 +84,7 @@ func slowEstimate(regs []uint8, p int) float64 {
 	return m * m / (2 * math.Ln2 * sum)
 }
 
-// check verifies properties of every Sketch: correct sums, an image that decodes to an
+// check verifies properties of every Sketch: correct sums, an encoding that decodes to an
 // equal sketch, an equal clone, and bounds around the estimate.
 func check(t *testing.T, s *hll.Sketch) {
 	t.Helper()
@@ -102,11 +102,11 @@ func check(t *testing.T, s *hll.Sketch) {
 	}
 	require.LessOrEqual(t, s.Clone().SizeBytes(), 1<<s.Precision())
 	require.Less(t, s.SizeBytes(), 2<<s.Precision()) // Reset keeps the memory of the tokens too
-	image, err := s.MarshalBinary()
+	encoded, err := s.MarshalBinary()
 	require.NoError(t, err)
 	d := s.Clone()
 	d.Reset()
-	require.NoError(t, d.UnmarshalBinary(image))
+	require.NoError(t, d.UnmarshalBinary(encoded))
 	require.True(t, s.Equal(d))
 	require.Equal(t, n, d.Estimate())
 }

@@ -37,13 +37,13 @@ type Window struct {
 
 // window holds the fields of a Window.
 type window struct {
-	past  history // first, because it takes no memory there
-	p     uint8
-	dense bool // WithDense
-	d     time.Duration
-	panes []*Sketch   // pane k since the Unix epoch has the index k mod len; nil before its first key
-	union *Sketch     // of all panes
-	clock panes.Clock // its newest pane is not empty
+	past  history       // first, because it takes no memory there
+	p     uint8         // the precision
+	dense bool          // set by WithDense
+	d     time.Duration // the duration of the window
+	panes []*Sketch     // pane k since the Unix epoch has the index k mod len; nil before its first key
+	union *Sketch       // the union of all panes
+	clock panes.Clock   // its newest pane is not empty
 	keyed
 }
 

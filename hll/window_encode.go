@@ -92,8 +92,11 @@ func (w *Window) accept(h codec.Header, payload int) error {
 }
 
 func (w *Window) restore(h codec.Header, r *codec.Reader) error {
-	d := newWindow(uint8(h.Params[0]), time.Duration(h.Params[1]), int(h.Params[2]), false, w.keyed)
-	newest, empty := int64(h.Params[3]), true
+	// WithDense applies only after decoding, so that the panes are exactly the encoded ones.
+	const dense = false
+	d := newWindow(uint8(h.Params[0]), time.Duration(h.Params[1]), int(h.Params[2]), dense, w.keyed)
+	newest := int64(h.Params[3])
+	empty := true
 	for i := range d.panes {
 		pane := d.newPane()
 		if err := pane.restorePane(r); err != nil {
@@ -120,7 +123,7 @@ func (w *Window) restore(h codec.Header, r *codec.Reader) error {
 	if !empty {
 		d.clock.Turn(newest)
 	}
-	d.dense, d.union.dense = w.dense, w.dense // only now, so that the panes are those of the image
+	d.dense, d.union.dense = w.dense, w.dense
 	for _, pane := range d.panes {
 		if pane != nil {
 			pane.dense = w.dense
@@ -173,25 +176,25 @@ func readUint32(r *codec.Reader) (uint32, error) {
 }
 
 // MarshalBinary returns the encoding of w. docs/formats.md describes its layout.
-func (w *Window) MarshalBinary() ([]byte, error) { return codec.Append(imageOf(w), nil) }
+func (w *Window) MarshalBinary() ([]byte, error) { return codec.Append(encodingOf(w), nil) }
 
 // AppendBinary appends the encoding of w to b.
-func (w *Window) AppendBinary(b []byte) ([]byte, error) { return codec.Append(imageOf(w), b) }
+func (w *Window) AppendBinary(b []byte) ([]byte, error) { return codec.Append(encodingOf(w), b) }
 
 // UnmarshalBinary replaces w with the window encoded in data, including its duration
 // and panes. See [Sketch.UnmarshalBinary] for the errors.
-func (w *Window) UnmarshalBinary(data []byte) error { return codec.Decode(imageOf(w), data) }
+func (w *Window) UnmarshalBinary(data []byte) error { return codec.Decode(encodingOf(w), data) }
 
 // WriteTo writes the encoding of w to dst.
-func (w *Window) WriteTo(dst io.Writer) (int64, error) { return codec.Write(imageOf(w), dst) }
+func (w *Window) WriteTo(dst io.Writer) (int64, error) { return codec.Write(encodingOf(w), dst) }
 
 // ReadFrom reads one encoding from src, and no byte after it. See [Sketch.ReadFrom] for
 // the errors.
-func (w *Window) ReadFrom(src io.Reader) (int64, error) { return codec.Read(imageOf(w), src) }
+func (w *Window) ReadFrom(src io.Reader) (int64, error) { return codec.Read(encodingOf(w), src) }
 
 // MarshalText returns the binary form of w in base64. With it, encoding/json can encode a
 // window.
-func (w *Window) MarshalText() ([]byte, error) { return codec.MarshalText(imageOf(w)) }
+func (w *Window) MarshalText() ([]byte, error) { return codec.MarshalText(encodingOf(w)) }
 
 // UnmarshalText decodes the text of MarshalText, like UnmarshalBinary.
-func (w *Window) UnmarshalText(text []byte) error { return codec.UnmarshalText(imageOf(w), text) }
+func (w *Window) UnmarshalText(text []byte) error { return codec.UnmarshalText(encodingOf(w), text) }

@@ -67,11 +67,11 @@ func (w *windowTwin) merge(other *windowTwin) {
 
 func checkWindow(t *testing.T, w *hll.Window) {
 	t.Helper()
-	image := must(w.MarshalBinary())
+	encoded := must(w.MarshalBinary())
 	var d hll.Window
-	require.NoError(t, d.UnmarshalBinary(image))
+	require.NoError(t, d.UnmarshalBinary(encoded))
 	require.True(t, w.Equal(&d) && w.Equal(w.Clone()))
-	require.Equal(t, image, must(d.MarshalBinary()))
+	require.Equal(t, encoded, must(d.MarshalBinary()))
 	require.NoError(t, w.Check())
 	require.NoError(t, d.Check())
 }
@@ -318,7 +318,7 @@ func TestWindowMemory(t *testing.T) {
 	require.True(t, w.Equal(must(hll.NewWindow(10, time.Minute))))
 }
 
-// Images that no Window can have written are refused.
+// Encodings that no Window can have written are refused.
 func TestWindowParameters(t *testing.T) {
 	var window, sparse kind
 	for _, k := range windowKinds() {
@@ -330,25 +330,34 @@ func TestWindowParameters(t *testing.T) {
 		}
 	}
 	word := func(at int, v uint64) func(b []byte) []byte {
-		return func(b []byte) []byte { binary.LittleEndian.PutUint64(b[at:], v); return b }
+		return func(b []byte) []byte {
+			binary.LittleEndian.PutUint64(b[at:], v)
+			return b
+		}
 	}
 	word32 := func(at int, v uint32) func(b []byte) []byte {
-		return func(b []byte) []byte { binary.LittleEndian.PutUint32(b[at:], v); return b }
+		return func(b []byte) []byte {
+			binary.LittleEndian.PutUint32(b[at:], v)
+			return b
+		}
 	}
 	for what, change := range map[string]func(b []byte) []byte{
-		"precision 3":        word(8, 3),
-		"precision 19":       word(8, 19),
-		"another precision":  word(8, 5),
-		"window of 1 ns":     word(16, 1),
-		"window of 2^63 ns":  word(16, 1<<63),
-		"1 pane":             word(24, 1),
-		"2 panes":            word(24, 2),
-		"4 panes":            word(24, 4),
-		"64 panes":           word(24, 64),
-		"65 panes":           word(24, 65),
-		"pane after all":     word(32, 1<<62),
-		"pane before all":    word(32, 1<<63),
-		"register 62 of 61":  func(b []byte) []byte { b[60] |= 62; return b },
+		"precision 3":       word(8, 3),
+		"precision 19":      word(8, 19),
+		"another precision": word(8, 5),
+		"window of 1 ns":    word(16, 1),
+		"window of 2^63 ns": word(16, 1<<63),
+		"1 pane":            word(24, 1),
+		"2 panes":           word(24, 2),
+		"4 panes":           word(24, 4),
+		"64 panes":          word(24, 64),
+		"65 panes":          word(24, 65),
+		"pane after all":    word(32, 1<<62),
+		"pane before all":   word(32, 1<<63),
+		"register 62 of 61": func(b []byte) []byte {
+			b[60] |= 62
+			return b
+		},
 		"tokens for a dense": word32(56, 0),
 	} {
 		refuses(t, window, testkit.Resum(change(must(window.value.MarshalBinary()))), what)
@@ -367,10 +376,10 @@ func TestWindowParameters(t *testing.T) {
 	} {
 		refuses(t, sparse, testkit.Resum(change(must(sparse.value.MarshalBinary()))), what)
 	}
-	// The image has a pane of three tokens, an empty one, and a last pane that ends after
+	// The encoding has a pane of three tokens, an empty one, and a last pane that ends after
 	// its number of tokens.
-	image := must(sparse.value.MarshalBinary())
-	cut := bytes.Join([][]byte{image[:56], image[72:90], make([]byte, 8), image[72:76], make([]byte, 8)}, nil)
+	encoded := must(sparse.value.MarshalBinary())
+	cut := bytes.Join([][]byte{encoded[:56], encoded[72:90], make([]byte, 8), encoded[72:76], make([]byte, 8)}, nil)
 	binary.LittleEndian.PutUint64(cut[48:], uint64(len(cut)-56-8))
 	refuses(t, sparse, testkit.Resum(cut), "a pane that ends early")
 	require.EqualError(t, new(hll.Window).UnmarshalBinary(cut), "hll: corrupt encoding: panes end early")

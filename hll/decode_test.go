@@ -12,20 +12,20 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// refuses checks that both ways of decoding return ErrCorrupt for image and leave the
+// refuses checks that both ways of decoding return ErrCorrupt for encoding and leave the
 // receiver unchanged.
-func refuses(t *testing.T, k kind, image []byte, what string, args ...any) {
+func refuses(t *testing.T, k kind, encoded []byte, what string, args ...any) {
 	t.Helper()
 	got := k.zero()
 	require.NoError(t, got.UnmarshalBinary(must(k.value.MarshalBinary())))
-	require.ErrorIs(t, got.UnmarshalBinary(image), hll.ErrCorrupt, append([]any{what}, args...)...)
-	_, err := got.ReadFrom(bytes.NewReader(image))
+	require.ErrorIs(t, got.UnmarshalBinary(encoded), hll.ErrCorrupt, append([]any{what}, args...)...)
+	_, err := got.ReadFrom(bytes.NewReader(encoded))
 	require.ErrorIs(t, err, hll.ErrCorrupt, append([]any{what}, args...)...)
 	require.True(t, k.equal(k.value, got), append([]any{what}, args...)...)
 }
 
-// Sparse images of the largest sketches take only the memory of their tokens.
-func TestSparseImagesAllocateNoRegisters(t *testing.T) {
+// Sparse encodings of the largest sketches take only the memory of their tokens.
+func TestSparseEncodingsAllocateNoRegisters(t *testing.T) {
 	largest, registers := must(hll.New(hll.MaxPrecision)), must(hll.NewExaLogLog(24))
 	window := must(hll.NewWindow(hll.MaxPrecision, time.Hour, hll.WithPanes(64)))
 	largest.AddString("a")
@@ -35,8 +35,8 @@ func TestSparseImagesAllocateNoRegisters(t *testing.T) {
 		value, into storable
 		limit       uint64
 	}{{largest, new(hll.Sketch), 4 << 10}, {registers, new(hll.ExaLogLog), 4 << 10}, {window, new(hll.Window), 64 << 10}} {
-		image := must(c.value.MarshalBinary())
-		used := testkit.AllocatedBytes(func() { require.NoError(t, c.into.UnmarshalBinary(image)) })
+		encoded := must(c.value.MarshalBinary())
+		used := testkit.AllocatedBytes(func() { require.NoError(t, c.into.UnmarshalBinary(encoded)) })
 		require.LessOrEqual(t, used, c.limit, "%T", c.into)
 	}
 }
@@ -44,18 +44,36 @@ func TestSparseImagesAllocateNoRegisters(t *testing.T) {
 func TestSketchParameters(t *testing.T) {
 	dense, sparse := kinds()[2], kinds()[1]
 	word := func(at int, v uint64) func(b []byte) []byte {
-		return func(b []byte) []byte { binary.LittleEndian.PutUint64(b[at:], v); return b }
+		return func(b []byte) []byte {
+			binary.LittleEndian.PutUint64(b[at:], v)
+			return b
+		}
 	}
-	for what, change := range map[string]func(image []byte) []byte{
-		"version 0":           func(b []byte) []byte { b[3] = 0; return b },
-		"precision 3":         word(8, 3),
-		"precision 19":        word(8, 19),
-		"another precision":   word(8, 7),
-		"history without":     word(16, math.Float64bits(500)),
-		"sparse by its flag":  func(b []byte) []byte { b[4] = 0; return b },
-		"register 60 of 59":   func(b []byte) []byte { b[40] = b[40]&^63 | 60; return b },
-		"register 63":         func(b []byte) []byte { b[87] |= 0xfc; return b },
-		"one parameter fewer": func(b []byte) []byte { b[6] = 2; return b },
+	for what, change := range map[string]func(encoded []byte) []byte{
+		"version 0": func(b []byte) []byte {
+			b[3] = 0
+			return b
+		},
+		"precision 3":       word(8, 3),
+		"precision 19":      word(8, 19),
+		"another precision": word(8, 7),
+		"history without":   word(16, math.Float64bits(500)),
+		"sparse by its flag": func(b []byte) []byte {
+			b[4] = 0
+			return b
+		},
+		"register 60 of 59": func(b []byte) []byte {
+			b[40] = b[40]&^63 | 60
+			return b
+		},
+		"register 63": func(b []byte) []byte {
+			b[87] |= 0xfc
+			return b
+		},
+		"one parameter fewer": func(b []byte) []byte {
+			b[6] = 2
+			return b
+		},
 	} {
 		refuses(t, dense, testkit.Resum(change(must(dense.value.MarshalBinary()))), what)
 	}
@@ -70,7 +88,7 @@ func TestSketchParameters(t *testing.T) {
 		return testkit.Resum(append(append(b, payload...), make([]byte, 8)...))
 	}
 	require.NoError(t, new(hll.Sketch).UnmarshalBinary(tokens(2, hll.EncodeTokens([]uint32{5 << 6, 5<<6 | 1}))))
-	for what, image := range map[string][]byte{
+	for what, encoded := range map[string][]byte{
 		"a token twice":        tokens(2, hll.EncodeTokens([]uint32{5 << 6, 5 << 6})),
 		"zeros not in order":   tokens(2, hll.EncodeTokens([]uint32{5<<6 | 1, 5 << 6})),
 		"39 zeros":             tokens(1, hll.EncodeTokens([]uint32{5<<6 | 39})),
@@ -85,7 +103,7 @@ func TestSketchParameters(t *testing.T) {
 		"more than the bytes":  tokens(3000, make([]byte, 100)),
 		"more than any memory": tokens(math.MaxUint64, make([]byte, 100)),
 	} {
-		refuses(t, sparse, image, what)
+		refuses(t, sparse, encoded, what)
 	}
 }
 
@@ -99,17 +117,17 @@ func TestCrowdedTokens(t *testing.T) {
 			list = append(list, (first+i/2)<<6|i%2)
 		}
 		payload := hll.EncodeTokens(list)
-		image := must(must(hll.New(14)).MarshalBinary())[:40]
-		binary.LittleEndian.PutUint64(image[16:], uint64(len(list)))
-		binary.LittleEndian.PutUint64(image[32:], uint64(len(payload)))
-		image = testkit.Resum(append(append(image, payload...), make([]byte, 8)...))
+		encoded := must(must(hll.New(14)).MarshalBinary())[:40]
+		binary.LittleEndian.PutUint64(encoded[16:], uint64(len(list)))
+		binary.LittleEndian.PutUint64(encoded[32:], uint64(len(payload)))
+		encoded = testkit.Resum(append(append(encoded, payload...), make([]byte, 8)...))
 		var s hll.Sketch
-		require.NoError(t, s.UnmarshalBinary(image))
+		require.NoError(t, s.UnmarshalBinary(encoded))
 		require.Equal(t, list, s.Tokens())
 		added := must(hll.New(14))
 		for i := len(list) - 1; i >= 0; i-- {
 			one := must(hll.New(14))
-			require.NoError(t, one.UnmarshalBinary(tokenImage(list[i])))
+			require.NoError(t, one.UnmarshalBinary(tokenEncoding(list[i])))
 			require.NoError(t, added.Merge(one))
 		}
 		require.True(t, s.Equal(added))
@@ -117,10 +135,10 @@ func TestCrowdedTokens(t *testing.T) {
 	}
 }
 
-func tokenImage(token uint32) []byte {
+func tokenEncoding(token uint32) []byte {
 	payload := hll.EncodeTokens([]uint32{token})
-	image := must(must(hll.New(14)).MarshalBinary())[:40]
-	binary.LittleEndian.PutUint64(image[16:], 1)
-	binary.LittleEndian.PutUint64(image[32:], uint64(len(payload)))
-	return testkit.Resum(append(append(image, payload...), make([]byte, 8)...))
+	encoded := must(must(hll.New(14)).MarshalBinary())[:40]
+	binary.LittleEndian.PutUint64(encoded[16:], 1)
+	binary.LittleEndian.PutUint64(encoded[32:], uint64(len(payload)))
+	return testkit.Resum(append(append(encoded, payload...), make([]byte, 8)...))
 }

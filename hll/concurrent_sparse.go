@@ -10,8 +10,8 @@ import (
 type fewTokens struct {
 	sync.Mutex
 	table atomic.Pointer[tokenTable]
-	n     int
-	keep  bool // keep the table when the sketch changes to registers
+	n     int  // number of tokens; guarded by the lock
+	keep  bool // set by reset: the table stays when the sketch changes to registers
 }
 
 // tokenTable is a hash table with open addressing, at most 3/4 full. It holds the
@@ -68,7 +68,7 @@ func (t tokenTable) counts() (n int, c counts) {
 	return n, c
 }
 
-// add adds a token that is not in the set. It needs the lock.
+// add adds a token that is not in the set. The caller holds the lock.
 func (t *fewTokens) add(token uint32) {
 	table := t.load()
 	if t.n == len(table)/4*3 {
@@ -100,7 +100,8 @@ func (t *fewTokens) reset() {
 	for i := range table {
 		atomic.StoreUint32(&table[i], 0)
 	}
-	t.n, t.keep = 0, true
+	t.n = 0
+	t.keep = true
 }
 
 func (t *fewTokens) sizeBytes() int { return 4 * cap(t.load()) }
