@@ -19,8 +19,9 @@ type Target struct{ Node, Owner string }
 //
 // No goroutine collects the answers. Each goroutine that finishes a call locks the mutex, counts
 // its answer, starts the calls that have become necessary, and wakes the caller if there is a
-// result. The caller's part is execute. Only execute, finish, expire and their like lock the
-// mutex, and each unlocks it before it returns; the other methods expect it to be held.
+// result. The caller's part is execute, the end of a call is finish, and the timer runs expire.
+// Each of them locks the mutex and unlocks it again, and the methods that they call leave it as
+// they found it.
 //
 // Calls may outlive the caller, so the operation counts references. Whoever drops the last one
 // calls handler.ended, after which the memory may belong to another operation.

@@ -51,7 +51,7 @@ const (
 	// A call is overdue after these times at the earliest. A fallback weakens consistency, so a
 	// call that a fallback would replace gets more time than one that another owner would.
 	nextOwnerAfter = 100 * time.Millisecond
-	fallbackAfter   = 250 * time.Millisecond
+	fallbackAfter  = 250 * time.Millisecond
 )
 
 // WithReadLevel makes reads wait for l instead of r replicas.

@@ -110,8 +110,8 @@ func TestTheBusyAreNotDead(t *testing.T) {
 	b.run(10*time.Minute, func() {
 		for _, tab := range b.tables {
 			s := tab.Stats()
-			down = down + s.Down
-			suspect = suspect + s.Suspect
+			down += s.Down
+			suspect += s.Suspect
 		}
 	})
 	t.Logf("suspected in %d views", suspect)

@@ -2,7 +2,7 @@
 // says whom to call next. It has no goroutines, locks or clocks, and knows replicas only by
 // their index. A [Tracker] counts for one key, and a [Batch] for many.
 //
-// Batch is tested through package quorum, in batch_test.go.
+// Package quorum tests it further, in model_test.go and batch_test.go.
 package tracker
 
 import (
