@@ -28,7 +28,8 @@ func TestDeletedKeysLeaveAfterAnInterruptedChange(t *testing.T) {
 	repo.Require(t, "CLUSTER_LEASES", "it waits for leases of a minute")
 	for _, end := range []string{"canceled", "abandoned", "a node misses the last step"} {
 		t.Run(end, func(t *testing.T) {
-			d, ctx := startFleet(t, 1, "-grace", "10s"), t.Context()
+			d := startFleet(t, 1, "-grace", "10s")
+			ctx := t.Context()
 			command := func(args ...string) {
 				var out strings.Builder
 				require.Zero(t, run(ctx, append(args, "-at", d.addr("node-1")), nil, &out, &out), out.String())
@@ -47,12 +48,12 @@ func TestDeletedKeysLeaveAfterAnInterruptedChange(t *testing.T) {
 			}
 			after, err := node.NewRing(members)
 			require.NoError(t, err)
-			image, err := after.MarshalBinary()
+			encoded, err := after.MarshalBinary()
 			require.NoError(t, err)
 			for _, step := range []string{"/i/move", "/i/fetch"} {
 				for _, name := range d.names {
 					require.NoError(t, d.await(ctx, step, func(ctx context.Context) (bool, error) {
-						_, err := wire.Post(ctx, d.traffic.peers, name, step, image)
+						_, err := wire.Post(ctx, d.traffic.peers, name, step, encoded)
 						return true, err
 					}))
 				}
@@ -103,7 +104,7 @@ func TestDeletedKeysLeaveAfterAnInterruptedChange(t *testing.T) {
 				for key := range all {
 					t.Errorf("%s is on the disk of %s", key, name)
 				}
-				require.NoError(t, engine.Close(false))
+				require.NoError(t, engine.Close(storage.InOrder))
 			}
 		})
 	}

@@ -10,7 +10,7 @@ import (
 // delegate implements the callbacks of memberlist.
 type delegate struct {
 	*members
-	own []byte // metadata
+	own []byte // the encoded metadata of this node
 }
 
 // NodeMeta returns the metadata of this node.
@@ -47,10 +47,14 @@ func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 }
 
 // NotifyJoin, NotifyUpdate and NotifyLeave keep the state for Up and Addr.
-func (d *delegate) NotifyJoin(n *memberlist.Node)   { d.note(n, true) }
-func (d *delegate) NotifyUpdate(n *memberlist.Node) { d.note(n, true) }
-func (d *delegate) NotifyLeave(n *memberlist.Node)  { d.note(n, false) }
+func (d *delegate) NotifyJoin(n *memberlist.Node)   { d.note(n, nodeUp) }
+func (d *delegate) NotifyUpdate(n *memberlist.Node) { d.note(n, nodeUp) }
+func (d *delegate) NotifyLeave(n *memberlist.Node)  { d.note(n, nodeDown) }
 
+// The values of the parameter up of note.
+const nodeDown, nodeUp = false, true
+
+// note records the state of a node.
 func (d *delegate) note(n *memberlist.Node, up bool) {
 	m, err := decodeMeta(n.Meta)
 	if err != nil {

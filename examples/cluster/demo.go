@@ -22,7 +22,7 @@ const (
 	victim = "node-3" // is killed, and comes back with its data
 	wiped  = "node-5" // is killed, and comes back without its data
 
-	patience = 2 * time.Minute // for anything without a deadline of its own
+	patience = 2 * time.Minute // the longest wait for anything without a deadline of its own
 )
 
 // demo plays the script with five processes. One is killed and comes back, another one also
@@ -32,12 +32,14 @@ type demo struct {
 	traffic *traffic
 	out     io.Writer
 	share   time.Duration // time of traffic in each step
-	steps   int
-	acked   int
+	steps   int           // rows that were printed
+	acked   int           // writes that were acknowledged in all steps
 
-	noticed, drained, refilled time.Duration
-	kept                       int // number of hints for the victim
-	repaired                   wire.RepairStats
+	noticed  time.Duration    // until all nodes knew that the victim was down
+	drained  time.Duration    // until the victim had its hints
+	refilled time.Duration    // until the wiped node had its copies
+	kept     int              // the number of hints for the victim
+	repaired wire.RepairStats // the repairs that refilled the wiped node
 }
 
 // demonstrate plays the script and prints its report. It returns an error if an acknowledged
@@ -55,6 +57,7 @@ func (o options) demonstrate(ctx context.Context, out io.Writer) (err error) {
 	d := &demo{fleet: f, out: out, share: o.duration / 5}
 	fmt.Fprintf(out, "distkit cluster: %d processes in %d zones, N=%d R=%d W=%d, memberlist, bbolt, fsync %s\n",
 		nodeCount, zoneCount, s.N, s.R, s.W, s.Fsync)
+
 	start := time.Now()
 	for _, name := range f.names {
 		if err := f.start(ctx, name); err != nil {
@@ -70,6 +73,7 @@ func (o options) demonstrate(ctx context.Context, out io.Writer) (err error) {
 		return err
 	}
 	formed := time.Since(start)
+
 	fmt.Fprintf(out, "%-28s %9s %13s %7s %7s\n", "step", "writes/s", "p50/p99 ms", "failed", "hints")
 	for _, step := range []struct {
 		name string
@@ -93,7 +97,7 @@ func (o options) demonstrate(ctx context.Context, out io.Writer) (err error) {
 	return d.verdict(ctx, formed)
 }
 
-// during sends writes for one share of the time. After a third of it, it calls f.
+// during sends writes for one share of the time. After a third of it, it calls do.
 func (d *demo) during(ctx context.Context, do func(context.Context) error) (tally, error) {
 	writing, cancel := context.WithTimeout(ctx, d.share)
 	defer cancel()
@@ -279,7 +283,7 @@ func (d *demo) settled(ctx context.Context) (bool, error) {
 	return d.traffic.same(ctx)
 }
 
-// await calls holds repeatedly until it returns true. An error may pass, as that of a node that has
+// await calls holds repeatedly until it returns true. An error may be transient, as when a node has
 // just started, so await returns the last one only when its patience ends.
 func (d *demo) await(ctx context.Context, what string, holds func(context.Context) (bool, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
@@ -289,7 +293,8 @@ func (d *demo) await(ctx context.Context, what string, holds func(context.Contex
 		ok, err := holds(ctx)
 		if ok && err == nil {
 			return nil
-		} else if err != nil && ctx.Err() == nil {
+		}
+		if err != nil && ctx.Err() == nil {
 			last = err
 		}
 		if err := pause(ctx, 25*time.Millisecond); err != nil {

@@ -24,24 +24,24 @@ import (
 type boltEngine struct {
 	path string
 	db   *bbolt.DB
-	wake chan struct{}
+	wake chan struct{} // tells write that next has changes
 	stop chan struct{} // closed by Close
 	done sync.WaitGroup
 
 	mu      sync.RWMutex
-	next    *batch // collects writes
-	current *batch // is being written; may be nil
+	next    *batch // the batch that collects writes
+	current *batch // the batch that is being written, or nil
 	err     error  // set while the engine refuses writes, see retry.go
-	closed  bool
+	closed  bool   // set by Close
 
-	reads, found atomic.Uint64
+	reads, found atomic.Uint64 // calls of Get, and how many of them found the key in the file
 }
 
 // batch has the writes of one transaction.
 type batch struct {
 	changes map[string]change
 	tried   chan struct{} // closed after the first attempt to write it
-	err     error         // of the last attempt
+	err     error         // the result of the last attempt
 }
 
 // change is a new value of a key, or its deletion.
@@ -144,38 +144,50 @@ func guard(path string, use func() error) (err error) {
 	return use()
 }
 
+// stored returns the key under which bbolt has a value; see maxKey.
 func stored(key string) []byte { return append([]byte{'k'}, key...) }
 
 func (e *boltEngine) Get(key string) (value []byte, ok bool, err error) {
 	e.reads.Add(1)
+	c, inMemory, err := e.unwritten(key)
+	if err != nil {
+		return nil, false, err
+	}
+	if inMemory {
+		return c.value, !c.gone, nil
+	}
+
+	err = e.db.View(func(tx *bbolt.Tx) error {
+		if mapped := tx.Bucket(bucketName).Get(stored(key)); mapped != nil {
+			value = bytes.Clone(mapped) // mapped memory is valid only during the transaction
+			ok = true
+			e.found.Add(1)
+		}
+		return nil
+	})
+	return value, ok, translateClosed(err)
+}
+
+// unwritten returns the latest change of key that has not reached the file yet.
+func (e *boltEngine) unwritten(key string) (c change, ok bool, err error) {
 	e.mu.RLock()
+	defer e.mu.RUnlock()
 	if e.closed {
-		e.mu.RUnlock()
-		return nil, false, os.ErrClosed
+		return change{}, false, os.ErrClosed
 	}
 	for _, b := range []*batch{e.next, e.current} {
 		if b == nil {
 			continue
 		}
 		if c, ok := b.changes[key]; ok {
-			e.mu.RUnlock()
-			return c.value, !c.gone, nil
+			return c, true, nil
 		}
 	}
-	// Without a write in one of the batches, the value is in the file.
-	e.mu.RUnlock()
-	err = e.db.View(func(tx *bbolt.Tx) error {
-		if mapped := tx.Bucket(bucketName).Get(stored(key)); mapped != nil {
-			value, ok = bytes.Clone(mapped), true // mapped memory is valid only during the transaction
-			e.found.Add(1)
-		}
-		return nil
-	})
-	return value, ok, gone(err)
+	return change{}, false, nil
 }
 
-// gone converts bbolt's error about a closed file to os.ErrClosed.
-func gone(err error) error {
+// translateClosed converts bbolt's error about a closed file to os.ErrClosed.
+func translateClosed(err error) error {
 	if errors.Is(err, bolterrors.ErrDatabaseNotOpen) {
 		return os.ErrClosed
 	}
@@ -228,21 +240,27 @@ func (e *boltEngine) write() {
 			return
 		case <-e.wake:
 		}
+
 		e.mu.Lock()
 		b := e.next
-		e.next, e.current = newBatch(), b
+		e.current = b
+		e.next = newBatch()
 		e.mu.Unlock()
+
 		if err := e.commit(b); err != nil && !e.retry(b, err) {
 			return
 		}
+
 		e.mu.Lock()
-		e.current, e.err = nil, nil
+		e.current = nil
+		e.err = nil
 		b.end(nil)
-		b.changes = nil // those who wait for the batch may keep it
+		b.changes = nil // frees the values, because callers of durable may keep the batch
 		e.mu.Unlock()
 	}
 }
 
+// commit writes a batch in one transaction.
 func (e *boltEngine) commit(b *batch) error {
 	if len(b.changes) == 0 {
 		return nil
@@ -283,7 +301,7 @@ func (e *boltEngine) All() (iter.Seq2[string, []byte], error) {
 			b.apply(all)
 		}
 	}
-	return maps.All(all), gone(err)
+	return maps.All(all), translateClosed(err)
 }
 
 // Stats counts reads only, because the engine has no segments, and the operating system
@@ -303,6 +321,7 @@ func (e *boltEngine) Close(died bool) error {
 	close(e.stop)
 	e.mu.Unlock()
 	e.done.Wait()
+
 	last := e.next
 	if e.current != nil { // it could not be written yet
 		last = e.current

@@ -42,7 +42,7 @@ func TestWritesShareTransactions(t *testing.T) {
 	}
 	after := bolt.db.Stats()
 	assert.Less(t, after.TxStats.GetWrite()-before.TxStats.GetWrite(), int64(1000), "writes of pages; a transaction has some four at least")
-	require.NoError(t, e.Close(false))
+	require.NoError(t, e.Close(storage.InOrder))
 }
 
 // What the engine cannot do is refused at once, and harms no other write.
@@ -78,7 +78,7 @@ func TestEngineRefuses(t *testing.T) {
 	require.Error(t, err)
 	_, err = e.All()
 	require.Error(t, err)
-	require.Error(t, e.Close(false))
+	require.Error(t, e.Close(storage.InOrder))
 }
 
 // A damaged file is an error that names it, whatever part of it is gone.
@@ -92,11 +92,12 @@ func TestDamagedFile(t *testing.T) {
 		_, err := e.Put(fmt.Sprint("key", i), bytes.Repeat([]byte("v"), 100))
 		require.NoError(t, err)
 	}
-	require.NoError(t, e.Close(false))
+	require.NoError(t, e.Close(storage.InOrder))
 	path := filepath.Join(dir, "keys.db")
 	sound, err := os.ReadFile(path)
 	require.NoError(t, err)
-	page, refused := os.Getpagesize(), 0
+	page := os.Getpagesize()
+	refused := 0
 	for at := 0; at < len(sound); at += page {
 		damaged := slices.Clone(sound)
 		clear(damaged[at : at+page])
@@ -105,7 +106,7 @@ func TestDamagedFile(t *testing.T) {
 		e, err := openEngine(dir, storage.FsyncOff)
 		if err == nil {
 			_, err = e.All()
-			_ = e.Close(true)
+			_ = e.Close(storage.AsInCrash)
 		}
 		if err != nil {
 			assert.ErrorContains(t, err, filepath.Join(dir, "keys.db"))

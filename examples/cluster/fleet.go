@@ -23,12 +23,12 @@ type fleet struct {
 	dir   string
 	names []string
 	zones int
-	args  []string // of all processes
+	args  []string // the flags of all processes
 
 	program string // what start runs instead of this program, to test an upgrade
 
 	mu    sync.Mutex
-	nodes map[string]*process // also those that were killed, which start again on the same addresses
+	nodes map[string]*process // includes the nodes that were killed, which start again on the same addresses
 }
 
 // process is a node that runs or has run before.
@@ -42,7 +42,7 @@ type process struct {
 
 const (
 	startTime = 20 * time.Second // until a process prints its addresses
-	stopTime  = 5 * time.Second  // until a process has exited after SIGTERM
+	stopTime  = 5 * time.Second  // until a process has exited after it was told to stop
 )
 
 // newFleet returns a fleet of nodes in these zones. args are the flags of all processes.
@@ -61,13 +61,15 @@ func (f *fleet) zoneOf(name string) string {
 // start starts a stopped node on its old addresses, or on new ones if those are taken.
 func (f *fleet) start(ctx context.Context, name string) error {
 	f.mu.Lock()
-	old, seeds := f.nodes[name], []string(nil)
+	old := f.nodes[name]
+	var seeds []string
 	for other, p := range f.nodes {
 		if other != name {
 			seeds = append(seeds, p.gossip)
 		}
 	}
 	f.mu.Unlock()
+
 	args := append([]string{"-node", name, "-zone", f.zoneOf(name), "-dir", f.folder(name), "-until-eof"}, f.args...)
 	if seeds != nil {
 		args = append(args, "-join", strings.Join(seeds, ","))
@@ -85,6 +87,7 @@ func (f *fleet) start(ctx context.Context, name string) error {
 			return err
 		}
 	}
+
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.nodes[name] = p
@@ -102,16 +105,19 @@ func (f *fleet) launch(ctx context.Context, name string, args []string) (*proces
 		return nil, err
 	}
 	p := &process{log: log, cmd: exec.Command(cmp.Or(f.program, self), args...)}
-	p.cmd.Env, p.cmd.Stderr = append(os.Environ(), processEnv+"=1"), log
-	stdin, err := p.cmd.StdinPipe()
-	stdout, err2 := p.cmd.StdoutPipe()
-	if err = errors.Join(err, err2); err == nil {
+	p.cmd.Env = append(os.Environ(), processEnv+"=1")
+	p.cmd.Stderr = log
+	stdin, stdinErr := p.cmd.StdinPipe()
+	stdout, stdoutErr := p.cmd.StdoutPipe()
+	err = errors.Join(stdinErr, stdoutErr)
+	if err == nil {
 		err = p.cmd.Start()
 	}
 	if err != nil {
 		return nil, errors.Join(err, log.Close())
 	}
 	p.stdin = stdin
+
 	late := time.AfterFunc(startTime, func() { p.cmd.Process.Kill() })
 	defer late.Stop()
 	defer context.AfterFunc(ctx, func() { p.cmd.Process.Kill() })()
@@ -193,8 +199,8 @@ func (p *process) release() error {
 	return p.log.Close()
 }
 
-// stop stops a node with SIGTERM. The node tells the others and closes its files. An exit
-// status other than 0 is an error.
+// stop stops a node by closing its standard input. The node tells the others and closes its
+// files. An exit status other than 0 is an error.
 func (f *fleet) stop(name string) error {
 	p, err := f.take(name)
 	if err != nil {
@@ -217,7 +223,7 @@ func (f *fleet) wipe(name string) error {
 	return os.RemoveAll(f.folder(name))
 }
 
-// close stops all nodes with SIGTERM at the same time.
+// close stops all nodes in order, at the same time.
 func (f *fleet) close() error {
 	running := f.running()
 	errs := make([]error, len(running))

@@ -34,12 +34,12 @@ type members struct {
 	seeds []string // addresses of other nodes, from the command line
 	list  *memberlist.Memberlist
 	table *gossip.Table
-	empty []byte // digest of an empty table
+	empty []byte // the digest of an empty table, which asks for everything
 	live  *ring.Live
 
 	followMu sync.Mutex
-	nodes    []ring.Node // the members
-	stored   bool        // the file has the members of the table
+	nodes    []ring.Node // the members that live was built from
+	stored   bool        // set only during the first follow, if the members come from the file
 
 	peersMu sync.Mutex                      // locked to replace peers
 	peers   atomic.Pointer[map[string]peer] // a new map for each change, so that Up needs no lock
@@ -54,8 +54,8 @@ type peer struct {
 
 const (
 	followEvery = 50 * time.Millisecond
-	callEvery   = time.Second     // between calls of nodes that are down
-	streamTime  = 2 * time.Second // longest exchange of state
+	callEvery   = time.Second     // the time between calls of nodes that are down
+	streamTime  = 2 * time.Second // the longest exchange of state
 
 	suspectedProbes = 6 // after so many failed probes a node is reported as down; after more if the pause exceeds 6 s
 )
@@ -83,9 +83,11 @@ func openMembers(self, dir, addr string, m meta, seeds []string, pause time.Dura
 	}
 	s.live = ring.NewLive(none)
 	s.peers.Store(&map[string]peer{})
-	switch image, err := os.ReadFile(s.path); {
+
+	data, err := os.ReadFile(s.path)
+	switch {
 	case err == nil:
-		if err := s.table.UnmarshalBinary(image); err != nil {
+		if err := s.table.UnmarshalBinary(data); err != nil {
 			return nil, fmt.Errorf("members in %s: %w", s.path, err)
 		}
 		s.stored = true
@@ -96,6 +98,7 @@ func openMembers(self, dir, addr string, m meta, seeds []string, pause time.Dura
 		return nil, err
 	}
 	s.stored = false
+
 	own, err := m.encode()
 	if err != nil {
 		return nil, err
@@ -111,7 +114,9 @@ func openMembers(self, dir, addr string, m meta, seeds []string, pause time.Dura
 func configure(self string, at netip.AddrPort, pause time.Duration, d *delegate, errs io.Writer) *memberlist.Config {
 	c := memberlist.DefaultLANConfig()
 	c.Name = self
-	c.BindAddr, c.BindPort, c.AdvertisePort = at.Addr().String(), int(at.Port()), int(at.Port())
+	c.BindAddr = at.Addr().String()
+	c.BindPort = int(at.Port())
+	c.AdvertisePort = int(at.Port())
 	c.ProbeInterval = min(pause/suspectedProbes, time.Second)
 	c.ProbeTimeout = c.ProbeInterval / 2
 	c.SuspicionMult = int((pause + c.ProbeInterval - 1) / c.ProbeInterval)
@@ -120,7 +125,9 @@ func configure(self string, at netip.AddrPort, pause time.Duration, d *delegate,
 	c.PushPullInterval = 2 * time.Second // replaces lost packets
 	c.TCPTimeout = streamTime
 	c.DeadNodeReclaimTime = c.ProbeInterval // lets a node come back on another port
-	c.Delegate, c.Events, c.Alive = d, d, d
+	c.Delegate = d
+	c.Events = d
+	c.Alive = d
 	c.Logger = log.New(onlyErrors{errs}, "", 0)
 	return c
 }
@@ -167,9 +174,9 @@ func (s *members) Meet(ctx context.Context, expect int) error {
 	}
 }
 
-// found makes these nodes the first members. The decision comes from another table, because one in
-// which a node has joined on its own overrides its removal until it has ticked, and this one never
-// ticks.
+// found makes these nodes the first members. The decision is made in another table, for this
+// reason: a node that has joined in its own table overrides its removal until that table has
+// ticked, and the table of this program never ticks.
 func (s *members) found(founders map[string]peer) error {
 	decider, err := gossip.New("nobody")
 	if err != nil {
@@ -205,12 +212,13 @@ func (s *members) follow() error {
 	if slices.Equal(nodes, s.nodes) {
 		return nil
 	}
-	image, err := s.table.MarshalBinary()
+	data, err := s.table.MarshalBinary()
 	if err != nil {
 		return err
 	}
-	if !s.stored { // at the start they are, and a full disk would refuse them
-		if err := storage.WriteFile(s.path, image); err != nil {
+	// At the start the members need not be written again, which a full disk would refuse.
+	if !s.stored {
+		if err := storage.WriteFile(s.path, data); err != nil {
 			return err
 		}
 	}
@@ -302,7 +310,8 @@ func (s *members) callThoseAway(ctx context.Context) {
 		case <-tick.C:
 		}
 		if away := s.away(); len(away) > 0 {
-			_, _ = s.list.Join(away[rand.IntN(len(away)):][:1]) // a node that does not answer is called again
+			addr := away[rand.IntN(len(away))]
+			_, _ = s.list.Join([]string{addr}) // a node that does not answer is called again
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/examples/internal/node"
+	"github.com/distkit/distkit/examples/internal/storage"
 	"github.com/distkit/distkit/examples/internal/wire"
 	"github.com/distkit/distkit/ring"
 )
@@ -35,7 +36,8 @@ func (o options) serve(ctx context.Context, stdin io.Reader, out, errs io.Writer
 	if err != nil {
 		return err
 	}
-	members, err := openMembers(o.name, o.dir, o.gossip, meta{o.zone, l.Addr().(*net.TCPAddr).AddrPort()}, o.seeds(), o.pause, errs)
+	own := meta{zone: o.zone, http: l.Addr().(*net.TCPAddr).AddrPort()}
+	members, err := openMembers(o.name, o.dir, o.gossip, own, o.seeds(), o.pause, errs)
 	if err != nil {
 		return errors.Join(err, l.Close())
 	}
@@ -50,7 +52,7 @@ func (o options) serve(ctx context.Context, stdin io.Reader, out, errs io.Writer
 	}
 	<-ctx.Done()
 	members.Leave()
-	return n.Stop(false)
+	return n.Stop(storage.InOrder)
 }
 
 // callTime is the time-out of calls between nodes.

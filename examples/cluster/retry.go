@@ -43,12 +43,14 @@ func (e *boltEngine) retry(b *batch, err error) bool {
 	return false
 }
 
-// refuse lets all writes fail. It adds the next batch to b, and returns it.
+// refuse makes all writes fail. It moves the changes of the next batch into b, and returns that
+// batch, whose writers must learn the result too.
 func (e *boltEngine) refuse(b *batch, err error) (late *batch) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.err = fmt.Errorf("%w: %w", storage.ErrReadOnly, err)
-	late, e.next = e.next, newBatch()
+	late = e.next
+	e.next = newBatch()
 	maps.Copy(b.changes, late.changes)
 	b.end(err)
 	late.end(err)

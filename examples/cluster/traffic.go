@@ -45,7 +45,8 @@ func newTraffic(ctx context.Context, f *fleet, n, writers, keys int) (*traffic, 
 	t.http = &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: 64, IdleConnTimeout: 30 * time.Second}}
 	t.peers = wire.HTTPPeers(t.http, f.addr)
 	for range writers {
-		t.acked, t.tried = append(t.acked, make([]int, keys)), append(t.tried, make([]int, keys))
+		t.acked = append(t.acked, make([]int, keys))
+		t.tried = append(t.tried, make([]int, keys))
 	}
 	var err error
 	t.client, err = client.New(ctx, t.http, f.addr, f.names[0], client.RouteAware)
@@ -115,8 +116,8 @@ func (t *traffic) write(client *client.Client, one *tally, w, k int) {
 	}
 }
 
-// put reads a key, and writes a value that replaces the result. It does so even if ctx is
-// done, because the result must be recorded.
+// put reads a key, and writes a value that replaces the result. It takes no context of its caller,
+// because a write that has begun must finish, so that its result can be recorded.
 func (t *traffic) put(client *client.Client, key string, number int) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
@@ -161,7 +162,9 @@ func (t *traffic) everyKey(f func(w, k int) error) error {
 }
 
 func (t *traffic) checkKey(ctx context.Context, w, k int) (copies int, err error) {
-	key, acked, tried := keyName(w, k), t.acked[w][k], t.tried[w][k]
+	key := keyName(w, k)
+	acked := t.acked[w][k]
+	tried := t.tried[w][k]
 	all, err := t.copies(ctx, key)
 	if err != nil {
 		return 0, err

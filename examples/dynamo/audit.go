@@ -46,10 +46,12 @@ func (h *history) open() map[string][]vclock.Dot {
 // audit looks for each acknowledged write on the running nodes. Unlike check, it may run at any
 // time: it counts a write as lost only if no node that is down and no hint can have it.
 func (h *history) audit(c *Cluster) (s score) {
-	open, running := h.open(), c.Running()
-	complete := len(running) == len(c.Members())
+	open := h.open()
+	running := c.Running()
+	complete := len(running) == len(c.Members()) // no copy is out of reach
 	hinted := map[string]bool{}
-	for _, n := range running { // first, because a hint may become a copy meanwhile
+	// Hints are read before copies, because a hint may become a copy meanwhile.
+	for _, n := range running {
 		for _, key := range n.Awaited() {
 			hinted[key] = true
 		}
@@ -61,7 +63,8 @@ func (h *history) audit(c *Cluster) (s score) {
 			open[key] = slices.DeleteFunc(open[key], v.Context().Contains)
 		}
 	}
-	still := h.open() // clients have gone on
+
+	still := h.open() // clients may have replaced some writes meanwhile
 	for key, missing := range open {
 		missing = slices.DeleteFunc(missing, func(d vclock.Dot) bool { return !slices.Contains(still[key], d) })
 		if complete && !hinted[key] {

@@ -27,7 +27,7 @@ type keyHistory struct {
 	writes []ackedWrite
 	maybe  []vclock.Clock // contexts of writes that may have been stored
 	open   []vclock.Dot   // acknowledged writes that no client has tried to replace
-	seen   vclock.Clock   // all writes that one has
+	seen   vclock.Clock   // all writes that some client has tried to replace
 }
 
 type ackedWrite struct {
@@ -58,7 +58,8 @@ func (h *history) add(key string, seen vclock.Clock, acked bool, dot vclock.Dot,
 	}
 	if acked {
 		h.acked++
-		k.writes, k.open = append(k.writes, ackedWrite{dot, seen}), append(k.open, dot)
+		k.writes = append(k.writes, ackedWrite{dot, seen})
+		k.open = append(k.open, dot)
 	} else {
 		h.failed++
 	}
@@ -107,7 +108,8 @@ func (h *history) check(all map[string]Copies) []Violation {
 		}
 		copies := all[key]
 		if copies == nil {
-			copies = Copies{"": node.Versions{}} // no node has the key: it was deleted and its tombstone removed, or it is lost
+			// No node has the key: it was deleted and its tombstone purged, or it is lost.
+			copies = Copies{"": node.Versions{}}
 		}
 		var first *node.Versions
 		for owner, v := range copies {
@@ -129,6 +131,7 @@ func (h *history) check(all map[string]Copies) []Violation {
 	return found
 }
 
+// check returns the violations of I1 and I3 by the copy v.
 func (k *keyHistory) check(key string, v node.Versions) (found []Violation) {
 	alive := map[vclock.Dot]bool{}
 	for dot := range v.All() {
@@ -142,7 +145,8 @@ func (k *keyHistory) check(key string, v node.Versions) (found []Violation) {
 	for _, seen := range k.maybe {
 		maybeBy = maybeBy.Merge(seen)
 	}
-	unknown := len(alive)
+
+	unknown := len(alive) // values that no acknowledged write explains
 	for _, w := range k.writes {
 		if w.dot.N == 0 {
 			continue
@@ -154,7 +158,8 @@ func (k *keyHistory) check(key string, v node.Versions) (found []Violation) {
 			found = append(found, Violation{"I1", key, fmt.Sprintf("write %s is unknown to the store", wire.VersionName(w.dot))})
 			continue
 		}
-		replaced, maybe := replacedBy.Contains(w.dot), maybeBy.Contains(w.dot)
+		replaced := replacedBy.Contains(w.dot)
+		maybe := maybeBy.Contains(w.dot)
 		switch {
 		case alive[w.dot] && replaced:
 			found = append(found, Violation{"I3", key, fmt.Sprintf("value %s was replaced and is back", wire.VersionName(w.dot))})
@@ -181,9 +186,9 @@ func (k *keyHistory) String() string {
 			fmt.Fprintf(&b, "\n# a delete having seen %s", w.seen)
 			continue
 		}
-		own, err := vclock.Make(w.dot)
-		clock, err2 := json.Marshal(w.seen.Merge(own))
-		if err = errors.Join(err, err2); err != nil {
+		own, makeErr := vclock.Make(w.dot)
+		clock, marshalErr := json.Marshal(w.seen.Merge(own))
+		if err := errors.Join(makeErr, marshalErr); err != nil {
 			fmt.Fprintf(&b, "\n# %v", err)
 			continue
 		}

@@ -36,12 +36,19 @@ type Cluster struct {
 	members []ring.Node           // running or not, in the order in which they joined
 	born    int                   // number of nodes that were ever started
 	nodes   map[string]*node.Node // running nodes; nil while one starts
-	addrs   map[string]string     // of all
+	addrs   map[string]string     // the last address of each node, running or not
 }
 
 // startCluster starts nodes and spreads them over that many zones.
 func startCluster(dir string, nodes, zones int, s node.Settings, p Platform) (*Cluster, error) {
-	c := &Cluster{dir: dir, zones: zones, platform: p, client: &http.Client{Timeout: 5 * time.Second, Transport: p.Transport}, nodes: map[string]*node.Node{}, addrs: map[string]string{}}
+	c := &Cluster{
+		dir:      dir,
+		zones:    zones,
+		platform: p,
+		client:   &http.Client{Timeout: 5 * time.Second, Transport: p.Transport},
+		nodes:    map[string]*node.Node{},
+		addrs:    map[string]string{},
+	}
 	for range nodes {
 		c.members = append(c.members, c.next())
 		c.born++
@@ -114,26 +121,34 @@ var (
 	errNotRunning = errors.New("node is not running")
 )
 
-// Start starts a stopped node with the data in its folder, on its old port if that is free.
-func (c *Cluster) Start(name string) error {
+// reserve marks a stopped node as starting, and returns the settings for it.
+func (c *Cluster) reserve(name string) (node.Settings, error) {
 	c.mu.Lock()
-	err := c.known(name)
-	if _, runs := c.nodes[name]; err == nil && runs {
-		err = fmt.Errorf("%w: %s", errRunning, name)
+	defer c.mu.Unlock()
+	if err := c.known(name); err != nil {
+		return node.Settings{}, err
 	}
-	if err != nil {
-		c.mu.Unlock()
-		return err
+	if _, runs := c.nodes[name]; runs {
+		return node.Settings{}, fmt.Errorf("%w: %s", errRunning, name)
 	}
 	c.nodes[name] = nil
-	settings := c.settings
-	c.mu.Unlock()
+	return c.settings, nil
+}
 
+// Start starts a stopped node with the data in its folder, on its old port if that is free.
+func (c *Cluster) Start(name string) error {
+	settings, err := c.reserve(name)
+	if err != nil {
+		return err
+	}
+
+	// The lock is not held here, because the node calls others while it starts.
 	var n *node.Node
 	l, err := c.listen(name)
-	if err == nil { // without the lock, because the node calls others while it starts
+	if err == nil {
 		n, err = node.Start(name, filepath.Join(c.dir, name), settings, c.platform.Platform, l, c.peersOf(name))
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err != nil {
@@ -171,12 +186,13 @@ func (c *Cluster) peersOf(name string) wire.Peers {
 }
 
 // Kill stops a node as in a crash.
-func (c *Cluster) Kill(name string) error { return c.stop(name, true) }
+func (c *Cluster) Kill(name string) error { return c.stop(name, storage.AsInCrash) }
 
 // stop stops a node; with died, as in a crash.
 func (c *Cluster) stop(name string, died bool) error {
 	c.mu.Lock()
-	n, err := c.nodes[name], c.known(name)
+	n := c.nodes[name]
+	err := c.known(name)
 	if n != nil {
 		delete(c.nodes, name)
 	} else if err == nil {
@@ -203,7 +219,7 @@ func (c *Cluster) Cut(groups ...[]string) error {
 	return nil
 }
 
-// Isolate cuts a node off, in addition to those that are.
+// Isolate cuts a node off, and keeps the existing cuts.
 func (c *Cluster) Isolate(name string) error {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
@@ -217,20 +233,21 @@ func (c *Cluster) Isolate(name string) error {
 // largestSide returns the names of the nodes on the side of a cut with the most running
 // nodes. Without a cut it returns all names.
 func (c *Cluster) largestSide() (largest []string) {
-	members, most := c.Members(), -1
+	members := c.Members()
+	maxRunning := -1
 	for _, m := range members {
 		var side []string
-		run := 0
+		running := 0
 		for _, other := range members {
 			if c.network.reaches(m.ID, other.ID) {
 				side = append(side, other.ID)
 				if c.running(other.ID) {
-					run++
+					running++
 				}
 			}
 		}
-		if run > most {
-			largest, most = side, run
+		if running > maxRunning {
+			largest, maxRunning = side, running
 		}
 	}
 	return largest
@@ -257,7 +274,7 @@ func (c *Cluster) Close() error {
 	var err error
 	for _, n := range c.Running() {
 		c.client.CloseIdleConnections() // a server that stops waits for connections that were never used
-		err = errors.Join(err, n.Stop(false))
+		err = errors.Join(err, n.Stop(storage.InOrder))
 	}
 	c.mu.Lock()
 	clear(c.nodes)
@@ -315,9 +332,10 @@ func (c *Cluster) AwaitAgreement(ctx context.Context) error {
 	return await(ctx, "the nodes do not agree who is alive", c.agree)
 }
 
+// lookEvery is the time between two checks of await.
 const lookEvery = 25 * time.Millisecond
 
-// await calls holds repeatedly until it returns true.
+// await calls holds repeatedly until it returns true. If ctx ends first, the error begins with fault.
 func await(ctx context.Context, fault string, holds func() bool) error {
 	for !holds() {
 		select {

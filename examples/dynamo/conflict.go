@@ -33,7 +33,7 @@ func (d *driver) conflict(ctx context.Context, query string, sides [][]string) (
 	for worker := range d.clients {
 		wg.Go(func() {
 			for i := worker; i < cutKeys; i += d.clients {
-				took, e := d.conflictOn(ctx, fmt.Sprint(cutPrefix, i), query, sides)
+				took, keyErr := d.conflictOn(ctx, fmt.Sprint(cutPrefix, i), query, sides)
 				mu.Lock()
 				switch took {
 				case 0:
@@ -43,7 +43,7 @@ func (d *driver) conflict(ctx context.Context, query string, sides [][]string) (
 				default:
 					report.Both++
 				}
-				err = errors.Join(err, e)
+				err = errors.Join(err, keyErr)
 				mu.Unlock()
 			}
 		})
@@ -52,10 +52,13 @@ func (d *driver) conflict(ctx context.Context, query string, sides [][]string) (
 	return report, err
 }
 
+// conflictOn writes one key on each side, and returns how many sides took the write.
 func (d *driver) conflictOn(ctx context.Context, key, query string, sides [][]string) (took int, err error) {
 	for i, side := range sides {
 		client := *d.client
-		client.Query, client.Once, client.Name = query, true, fmt.Sprintf("side-%d", i+1)
+		client.Query = query
+		client.Once = true
+		client.Name = fmt.Sprintf("side-%d", i+1)
 		client.Sees = func(name string) bool { return slices.Contains(side, name) }
 		// The writer has seen only the versions on its own side.
 		seen, err := client.Get(ctx, key, vclock.Clock{})

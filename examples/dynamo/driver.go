@@ -103,8 +103,8 @@ func (d *driver) run(work func(s *session, share int)) Tally {
 	return all
 }
 
-// load writes every item once. It replaces the versions of an earlier run, whose context seen
-// returns.
+// load writes every item once. It replaces the versions that an earlier run has left, and gets
+// their context from seen.
 func (d *driver) load(ctx context.Context, seen func(key string) (vclock.Clock, error)) Tally {
 	return d.run(func(s *session, share int) {
 		for i := share; i < len(d.work.Items) && ctx.Err() == nil; i += d.clients {
@@ -126,7 +126,8 @@ func (d *driver) openTraffic() (t traffic, stop func()) {
 	var stops []func()
 	for i := range d.clients {
 		next, stop := iter.Pull(d.work.Traffic(i, d.clients))
-		t, stops = append(t, next), append(stops, stop)
+		t = append(t, next)
+		stops = append(stops, stop)
 	}
 	return t, func() {
 		for _, stop := range stops {
@@ -140,8 +141,8 @@ func (d *driver) openTraffic() (t traffic, stop func()) {
 const visitWrites = 0.3 / 0.7
 
 // serve sends requests for the duration.
-func (d *driver) serve(ctx context.Context, t traffic, how time.Duration) Tally {
-	ctx, cancel := context.WithTimeout(ctx, how)
+func (d *driver) serve(ctx context.Context, t traffic, duration time.Duration) Tally {
+	ctx, cancel := context.WithTimeout(ctx, duration)
 	defer cancel()
 	return d.run(func(s *session, share int) {
 		for ctx.Err() == nil {
@@ -182,7 +183,7 @@ func (s *session) get(ctx context.Context, key string) (client.Answer, bool) {
 	a, err := s.client.Get(ctx, key, vclock.Clock{})
 	took := time.Since(start)
 	s.tally.Gets = append(s.tally.Gets, took)
-	s.recent.add(key, false, took)
+	s.recent.add(recentRequest{key: key}, took)
 	return a, s.note(key, a, err)
 }
 
@@ -191,7 +192,7 @@ func (s *session) put(ctx context.Context, key string, seen vclock.Clock, value 
 	a, err := s.client.Put(ctx, key, seen, value)
 	took := time.Since(start)
 	s.tally.Puts = append(s.tally.Puts, took)
-	s.recent.add(key, true, took)
+	s.recent.add(recentRequest{key: key, write: true}, took)
 	s.history.add(key, seen, err == nil, a.Dot, a.Maybe)
 	s.note(key, a, err)
 }
@@ -209,6 +210,7 @@ func (s *session) delete(ctx context.Context, key string, found client.Answer) {
 	s.note(key, a, err)
 }
 
+// note counts the end of a request, and reports whether it has succeeded.
 func (s *session) note(key string, a client.Answer, err error) bool {
 	s.total.Add(1)
 	s.tally.Retries += a.Retries

@@ -130,7 +130,7 @@ func settled(t *testing.T, c *Cluster) {
 }
 
 // With one node of three down nothing fails, its share waits as hints with the
-// stand-ins, the ring stays as it is, and when the node is back it gets all.
+// fallbacks, the ring stays as it is, and when the node is back it gets all.
 func TestANodeDiesAndReturns(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -94,7 +94,9 @@ func (e *exactUsage) check(hot *cms.TopK, clients *hll.Sketch) (found []Violatio
 	listed := map[string]bool{}
 	for item := range hot.Items() {
 		listed[item.Key] = true
-		if truth, users := e.keys[item.Key], e.userKeys[item.Key]; truth+users < item.Count-item.Error || truth > item.Count {
+		truth := e.keys[item.Key]
+		users := e.userKeys[item.Key]
+		if truth+users < item.Count-item.Error || truth > item.Count {
 			found = append(found, Violation{"I4", item.Key, fmt.Sprintf("had %d requests and %d of users, want %d to %d", truth, users, item.Count-item.Error, item.Count)})
 		}
 	}

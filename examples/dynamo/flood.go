@@ -23,8 +23,8 @@ const flooder = "flooder"
 type FloodReport struct {
 	Took            time.Duration
 	Allowed, Denied int
-	Fair            int // the most requests that the limit allows in that time
-	Least           int // the fewest requests that the limit must have allowed, given the times of the answers
+	MaxAllowed      int // the most requests that the limit allows in that time
+	MinAllowed      int // the fewest requests that the limit must have allowed, given the times of the answers
 	Others          int // refused requests of other clients
 }
 
@@ -45,8 +45,8 @@ func (f FloodReport) result() string {
 
 // violations returns the violations of invariant I5.
 func (f FloodReport) violations() (found []Violation) {
-	if f.Allowed > f.Fair || f.Allowed < f.Least {
-		found = append(found, Violation{"I5", flooder, fmt.Sprintf("got %d answers, want %d to %d", f.Allowed, f.Least, f.Fair)})
+	if f.Allowed > f.MaxAllowed || f.Allowed < f.MinAllowed {
+		found = append(found, Violation{"I5", flooder, fmt.Sprintf("got %d answers, want %d to %d", f.Allowed, f.MinAllowed, f.MaxAllowed)})
 	}
 	if f.Others > 0 {
 		found = append(found, Violation{"I5", "others", fmt.Sprintf("were refused %d times", f.Others)})
@@ -57,19 +57,22 @@ func (f FloodReport) violations() (found []Violation) {
 // granted returns the number of requests that a bucket with that limit allows at least, if
 // the answers came at these times. Each request may have reached the bucket earlier than its
 // answer, by up to slowest.
-func granted(limit ratelimit.Limit, answered []time.Duration, slowest time.Duration) (least int) {
+func granted(limit ratelimit.Limit, answered []time.Duration, slowest time.Duration) int {
 	slices.Sort(answered)
-	rate, burst := float64(limit.Events)/limit.Period.Seconds(), float64(limit.Burst)
-	tokens, last := burst, time.Duration(0)
+	rate := float64(limit.Events) / limit.Period.Seconds()
+	burst := float64(limit.Burst)
+	tokens := burst
+	allowed := 0
+	var last time.Duration
 	for _, at := range answered {
 		tokens = min(burst, tokens+rate*(at-last).Seconds())
 		last = at
 		if tokens >= 1 {
 			tokens--
-			least++
+			allowed++
 		}
 	}
-	return max(0, least-int(rate*slowest.Seconds())-1)
+	return max(0, allowed-int(rate*slowest.Seconds())-1)
 }
 
 // flood reads one key as fast as it can until ctx is done. It calls seen after a refusal, and
@@ -79,14 +82,16 @@ func (d *driver) flood(ctx context.Context, seen func()) (report FloodReport, er
 	const key = "flooded"
 	start := time.Now()
 	var mu sync.Mutex
-	var answers []time.Duration // since start
+	var answers []time.Duration // the times of the answers, since start
 	var slowest time.Duration
 	var wg sync.WaitGroup
 	for range d.clients {
 		wg.Go(func() {
 			c := *d.client
-			c.Name, c.Route, c.Once = flooder, client.RouteAware, true
-			allowed, denied := 0, 0
+			c.Name = flooder
+			c.Route = client.RouteAware
+			c.Once = true
+			var allowed, denied int
 			var times []time.Duration
 			longest := time.Duration(0)
 			var failed error
@@ -106,17 +111,21 @@ func (d *driver) flood(ctx context.Context, seen func()) (report FloodReport, er
 					failed = e
 				}
 			}
+
 			mu.Lock()
 			defer mu.Unlock()
 			report.Allowed += allowed
 			report.Denied += denied
-			answers, slowest = append(answers, times...), max(slowest, longest)
+			answers = append(answers, times...)
+			slowest = max(slowest, longest)
 			err = errors.Join(err, failed)
 		})
 	}
 	wg.Wait()
+
+	limit := node.ClientLimit
 	report.Took = time.Since(start)
-	report.Fair = int(report.Took.Seconds()/node.ClientLimit.Period.Seconds()*float64(node.ClientLimit.Events)+float64(node.ClientLimit.Burst)) + 1
-	report.Least = granted(node.ClientLimit, answers, slowest)
+	report.MaxAllowed = int(report.Took.Seconds()/limit.Period.Seconds()*float64(limit.Events)+float64(limit.Burst)) + 1
+	report.MinAllowed = granted(limit, answers, slowest)
 	return report, err
 }

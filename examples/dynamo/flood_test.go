@@ -15,10 +15,10 @@ func TestFloodIsChecked(t *testing.T) {
 		report FloodReport
 		want   []string
 	}{
-		{"as it should be", FloodReport{Allowed: 95, Fair: 100, Least: 90}, nil},
-		{"more than its rate", FloodReport{Allowed: 101, Fair: 100, Least: 90}, []string{flooder}},
-		{"hardly anything", FloodReport{Allowed: 5, Fair: 100, Least: 90}, []string{flooder}},
-		{"others wait", FloodReport{Allowed: 95, Fair: 100, Least: 90, Others: 1}, []string{"others"}},
+		{"as it should be", FloodReport{Allowed: 95, MaxAllowed: 100, MinAllowed: 90}, nil},
+		{"more than its rate", FloodReport{Allowed: 101, MaxAllowed: 100, MinAllowed: 90}, []string{flooder}},
+		{"hardly anything", FloodReport{Allowed: 5, MaxAllowed: 100, MinAllowed: 90}, []string{flooder}},
+		{"others wait", FloodReport{Allowed: 95, MaxAllowed: 100, MinAllowed: 90, Others: 1}, []string{"others"}},
 	} {
 		var got []string
 		for _, v := range c.report.violations() {
@@ -27,9 +27,9 @@ func TestFloodIsChecked(t *testing.T) {
 		}
 		assert.Equal(t, c.want, got, c.what)
 	}
-	assert.Equal(t, notMeasured, FloodReport{Allowed: 95, Fair: 100, Least: 90}.result())
-	assert.Equal(t, "ok", FloodReport{Allowed: 95, Denied: 1, Fair: 100, Least: 90}.result())
-	assert.Equal(t, "VIOLATED", FloodReport{Allowed: 95, Fair: 100, Least: 90, Others: 1}.result())
+	assert.Equal(t, notMeasured, FloodReport{Allowed: 95, MaxAllowed: 100, MinAllowed: 90}.result())
+	assert.Equal(t, "ok", FloodReport{Allowed: 95, Denied: 1, MaxAllowed: 100, MinAllowed: 90}.result())
+	assert.Equal(t, "VIOLATED", FloodReport{Allowed: 95, MaxAllowed: 100, MinAllowed: 90, Others: 1}.result())
 
 	limit := ratelimit.PerSecond(100).WithBurst(10)
 	every := func(d time.Duration) (times []time.Duration) {

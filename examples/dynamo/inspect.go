@@ -32,7 +32,7 @@ func guarantee(n, r, w int) string {
 		b.WriteString("2W <= N: two writes may succeed on different copies, and become siblings. ")
 	}
 	fmt.Fprintf(&b, "%s. %s. ", needs("A read", r, n), needs("A write", w, n))
-	b.WriteString("Without strict, other nodes stand in for owners that are down: until they have sent a write to its owners, a read may miss it. " +
+	b.WriteString("Without strict, fallbacks take the writes for owners that are down: until they have sent a write to its owners, a read may miss it. " +
 		"The store is not linearizable: a read may see a write that is still in progress, and the next read may miss it.")
 	return b.String()
 }
@@ -65,9 +65,10 @@ func (p *page) serveGuarantee(w http.ResponseWriter, r *http.Request) {
 
 // serveLevels sets R and W of the traffic, from a query such as ?r=2&w=2.
 func (p *page) serveLevels(w http.ResponseWriter, r *http.Request) {
-	reads, err := strconv.Atoi(r.FormValue("r"))
-	writes, err2 := strconv.Atoi(r.FormValue("w"))
-	if n := p.cluster.settings.N; err != nil || err2 != nil || reads < 1 || writes < 1 || reads > n || writes > n {
+	reads, readsErr := strconv.Atoi(r.FormValue("r"))
+	writes, writesErr := strconv.Atoi(r.FormValue("w"))
+	n := p.cluster.settings.N
+	if readsErr != nil || writesErr != nil || reads < 1 || writes < 1 || reads > n || writes > n {
 		http.Error(w, fmt.Sprintf("r and w are %q and %q, want 1 to %d", r.FormValue("r"), r.FormValue("w"), n), http.StatusBadRequest)
 		return
 	}
@@ -79,7 +80,7 @@ func (p *page) serveLevels(w http.ResponseWriter, r *http.Request) {
 // replicaView is one node's copy of a key.
 type replicaView struct {
 	Node   string        `json:"node"`
-	Role   string        `json:"role"` // "owner" or "stands in"
+	Role   string        `json:"role"` // "owner", or "stands in" for a fallback
 	State  string        `json:"state"`
 	Values []versionView `json:"values"`
 }
@@ -98,8 +99,8 @@ type writeView struct {
 }
 
 const (
-	shownText   = 60
-	shownWrites = 24
+	shownText   = 60 // characters of a value
+	shownWrites = 24 // writes of a key
 )
 
 // serveKey writes the owners of a key, their copies, and the last writes.
@@ -115,6 +116,7 @@ func (p *page) serveKey(w http.ResponseWriter, key string) {
 		Context  string        `json:"context"`
 		Writes   []writeView   `json:"writes"`
 	}{Key: key, Hash: fmt.Sprintf("%016x", distkit.HashString(key)), Replicas: []replicaView{}, Writes: []writeView{}}
+
 	var all node.Versions
 	circle := p.cluster.Ring()
 	if circle != nil {
@@ -152,7 +154,7 @@ func shorten(value []byte) string {
 }
 
 // last returns the last acknowledged writes of key, the oldest first. Each has the versions
-// that it replaced directly, and not those that had been replaced before.
+// that it replaced directly, and not the versions that had been replaced before.
 func (h *history) last(key string, now node.Versions, n int) []writeView {
 	h.mu.Lock()
 	defer h.mu.Unlock()

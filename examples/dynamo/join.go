@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/examples/internal/node"
+	"github.com/distkit/distkit/examples/internal/storage"
 	"github.com/distkit/distkit/merkle"
 	"github.com/distkit/distkit/ring"
 )
@@ -14,11 +15,11 @@ import (
 // JoinReport has the cost of adding a node.
 type JoinReport struct {
 	Took           time.Duration
-	Copies, Moved  uint64 // copies of keys: all, and those that moved
-	Ideal          float64
-	Fetched        int    // positions fetched by all nodes
-	TreesAnew      uint64 // copies that would be hashed again if each virtual node had a Merkle tree of its own
-	HashBytes, Sum uint64 // bytes sent
+	Copies, Moved  uint64  // copies of keys: all, and those that moved
+	Ideal          float64 // the share of the copies that the new node should get
+	Fetched        int     // positions fetched by all nodes
+	TreesAnew      uint64  // copies that would be hashed again if each virtual node had a Merkle tree of its own
+	HashBytes, Sum uint64  // bytes sent: for hashes and positions, and in total
 }
 
 // Add adds a node while traffic goes on, as an operator does. After an error the old ring
@@ -37,6 +38,7 @@ func (c *Cluster) Add(ctx context.Context, newcomer ring.Node) (report JoinRepor
 	if err := c.Start(newcomer.ID); err != nil {
 		return report, errors.Join(err, c.forget(newcomer.ID))
 	}
+
 	sent := c.Repairs()
 	trees := map[string]*merkle.Tree{}
 	for _, n := range c.Running() {
@@ -49,9 +51,11 @@ func (c *Cluster) Add(ctx context.Context, newcomer ring.Node) (report JoinRepor
 	if err != nil {
 		return report, errors.Join(err, c.forget(newcomer.ID))
 	}
+
 	err = report.measure(trees, c.settings.N, before, after)
-	now := c.Repairs()
-	report.HashBytes, report.Sum = now.HashBytes-sent.HashBytes, now.HashBytes+now.CopyBytes-sent.HashBytes-sent.CopyBytes
+	repairs := c.Repairs().Since(sent)
+	report.HashBytes = repairs.HashBytes
+	report.Sum = repairs.HashBytes + repairs.CopyBytes
 	report.Took = time.Since(start)
 	return report, err
 }
@@ -69,6 +73,7 @@ func (c *Cluster) Remove(ctx context.Context, name string) error {
 	}); err != nil {
 		return err
 	}
+
 	c.mu.RLock()
 	n := c.nodes[name]
 	c.mu.RUnlock()
@@ -76,7 +81,7 @@ func (c *Cluster) Remove(ctx context.Context, name string) error {
 		if err := await(ctx, name+" keeps hints for others", func() bool { return n.Hints() == 0 }); err != nil {
 			return err
 		}
-		err = c.stop(name, false)
+		err = c.stop(name, storage.InOrder)
 	}
 	return errors.Join(err, c.forget(name))
 }
@@ -93,7 +98,10 @@ func (c *Cluster) change(ctx context.Context, after *ring.Ring, command func(*no
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.settings.Founders = slices.DeleteFunc(slices.Clone(c.members), func(m ring.Node) bool { _, ok := after.Lookup(m.ID); return !ok })
+	c.settings.Founders = slices.DeleteFunc(slices.Clone(c.members), func(m ring.Node) bool {
+		_, stays := after.Lookup(m.ID)
+		return !stays
+	})
 	return nil
 }
 

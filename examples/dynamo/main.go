@@ -97,7 +97,7 @@ func parseFlags(args []string, errs io.Writer) (options, error) {
 	f.IntVar(&o.settings.N, "n", 3, "`number` of copies of each key")
 	f.IntVar(&o.settings.R, "r", 2, "`number` of answers that a read waits for")
 	f.IntVar(&o.settings.W, "w", 2, "`number` of acknowledgments that a write waits for")
-	f.BoolVar(&o.settings.Strict, "strict", false, "count only the answers of owners, and not those of stand-ins")
+	f.BoolVar(&o.settings.Strict, "strict", false, "count only the answers of owners, and not those of fallbacks")
 	route := f.String("route", string(client.RouteAware), "node that clients ask: aware (an owner of the key) or any (a random node, as with a load balancer)")
 	fsync := f.String("fsync", string(storage.FsyncGroup), "when a write counts as stored: always (after a sync of its own), group (after a sync that\nit shares with others) or off (without a sync)")
 	f.DurationVar(&o.settings.RepairEvery, "repair-every", 2*time.Second, "`time` between two comparisons of a node's copies with those of another node")
@@ -116,7 +116,8 @@ func parseFlags(args []string, errs io.Writer) (options, error) {
 			o.duration = 18 * time.Second
 		}
 	}
-	o.settings.Fsync, o.route = storage.Fsync(*fsync), client.Route(*route)
+	o.settings.Fsync = storage.Fsync(*fsync)
+	o.route = client.Route(*route)
 	return o, o.check(f.Args())
 }
 
@@ -186,17 +187,27 @@ func (o options) play(ctx context.Context, stdin io.Reader, out io.Writer) (err 
 		return err
 	}
 	d := &driver{
-		client: client,
-		usual:  [2]int{o.settings.R, o.settings.W}, clients: o.clients, seed: o.seed, work: work, history: newHistory(), exact: newExactUsage(),
+		client:  client,
+		usual:   [2]int{o.settings.R, o.settings.W},
+		clients: o.clients,
+		seed:    o.seed,
+		work:    work,
+		history: newHistory(),
+		exact:   newExactUsage(),
 	}
 	s := &scenario{cluster: c, driver: d, duration: o.duration, report: &report{out: out}, notice: func(string) {}}
 	if o.headless {
 		return s.run(ctx)
 	}
+
 	script, end := context.WithCancel(ctx)
 	defer end()
 	ended := make(chan struct{})
-	page, err := servePage(o.addr, c, d, func() { end(); <-ended })
+	takeOver := func() {
+		end()
+		<-ended
+	}
+	page, err := servePage(o.addr, c, d, takeOver)
 	if err != nil {
 		return err
 	}

@@ -43,7 +43,9 @@ func TestPartition(t *testing.T) {
 				done := 0
 				for i, side := range [][]string{left, right} {
 					client := *client
-					client.Query, client.Once, client.Sees = query, true, func(node string) bool { return slices.Contains(side, node) }
+					client.Query = query
+					client.Once = true
+					client.Sees = func(node string) bool { return slices.Contains(side, node) }
 					a, err := client.Put(t.Context(), key, seen, fmt.Appendf(nil, "%s by %d", mark, i))
 					if err == nil {
 						took[i]++

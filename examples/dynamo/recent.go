@@ -11,13 +11,13 @@ type recent struct {
 	mu       sync.Mutex
 	current  window
 	previous window
-	since    time.Time
+	since    time.Time // when current began
 }
 
 // window has the requests of one interval between two events of the page.
 type window struct {
 	gets, puts []time.Duration
-	some       []recentRequest // the first ones
+	some       []recentRequest // the first recentShown requests
 }
 
 type recentRequest struct {
@@ -27,20 +27,22 @@ type recentRequest struct {
 
 const recentShown = 6
 
-func (r *recent) add(key string, write bool, took time.Duration) {
+func (r *recent) add(request recentRequest, took time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := time.Now()
 	if now.Sub(r.since) >= eventInterval {
-		r.previous, r.current, r.since = r.current, window{}, now
+		r.previous = r.current
+		r.current = window{}
+		r.since = now
 	}
-	if write {
+	if request.write {
 		r.current.puts = append(r.current.puts, took)
 	} else {
 		r.current.gets = append(r.current.gets, took)
 	}
 	if len(r.current.some) < recentShown {
-		r.current.some = append(r.current.some, recentRequest{key, write})
+		r.current.some = append(r.current.some, request)
 	}
 }
 

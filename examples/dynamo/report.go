@@ -18,23 +18,23 @@ import (
 // report prints the results of the script, in 80 columns.
 type report struct {
 	out    io.Writer
-	rows   int
-	failed int
+	rows   int // rows that were printed
+	failed int // client operations that have failed
 
 	routes          []routeTally
-	hot             string
+	hot             string // the hottest keys, as text
 	clients         *hll.Sketch
 	exactClients    int
-	noticed         time.Duration // time until every node had noticed a crash
-	zones, zoneless Tally
-	sides           [][]string
-	strict, loose   CutReport
-	refilled        time.Duration
-	repairs         wire.RepairStats
+	noticed         time.Duration    // time until every node had noticed a crash
+	zones, zoneless Tally            // the traffic without one zone, and the same in a cluster that ignores zones
+	sides           [][]string       // the nodes on each side of the cut
+	strict, loose   CutReport        // the writes during the cut: with W=2 of the owners, and with W=1
+	refilled        time.Duration    // the time until the wiped node had its copies again
+	repairs         wire.RepairStats // the repairs in that time
 	flood           FloodReport
 	join            JoinReport
-	settled         bool
-	quiet           time.Duration
+	settled         bool          // all copies became equal at the end
+	quiet           time.Duration // how long that took
 	violations      []Violation
 }
 
@@ -93,6 +93,7 @@ func (r *report) verdict(c *Cluster, d *driver) error {
 	}
 	r.violations = append(r.violations, d.history.check(all)...)
 	r.findings(c.Engine())
+
 	broken := map[string]bool{"I2": !r.settled}
 	for _, v := range r.violations {
 		broken[v.Invariant] = true
@@ -138,7 +139,7 @@ func (r *report) findings(e storage.Stats) {
 	p("", "sent: %s of copies, and %s of hashes and positions (%s)",
 		size(r.repairs.CopyBytes), size(r.repairs.HashBytes), percent(r.repairs.HashBytes, r.repairs.CopyBytes))
 	p("limit", "%v for each client; %s got %d answers", node.ClientLimit, flooder, r.flood.Allowed)
-	p("", "(at most %d); %d of its requests were refused, and %d of others", r.flood.Fair, r.flood.Denied, r.flood.Others)
+	p("", "(at most %d); %d of its requests were refused, and %d of others", r.flood.MaxAllowed, r.flood.Denied, r.flood.Others)
 	p("join", "%d of %d copies moved (%s, ideal: %.1f %%) in %.1f s;", r.join.Moved, r.join.Copies,
 		percent(r.join.Moved, r.join.Copies), 100*r.join.Ideal, r.join.Took.Seconds())
 	p("", "no key was hashed again; a tree for each virtual node needs %d", r.join.TreesAnew)
@@ -153,7 +154,8 @@ func latency(sorted []time.Duration) string {
 		return "-"
 	}
 	ms := func(p float64) string {
-		ms, digits := float64(percentile(sorted, p))/1e6, 1
+		ms := float64(percentile(sorted, p)) / 1e6
+		digits := 1
 		if ms > 99.9 {
 			digits = 0
 		}

@@ -23,7 +23,7 @@ const lostZone = "zone-b"
 type scenario struct {
 	cluster  *Cluster
 	driver   *driver
-	duration time.Duration // of all phases with traffic together
+	duration time.Duration // the time of all phases with traffic together
 	report   *report
 	notice   func(caption string) // sets the caption of the page
 
@@ -41,7 +41,7 @@ func (s *scenario) phases() []phase {
 	return []phase{
 		{"load", "every item is written to three nodes in three zones", s.load},
 		{"steady", "70 % reads and 30 % writes of the words in the input", s.steady},
-		{victim + " down", victim + " crashes; other nodes stand in for it, and keep hints", s.kill},
+		{victim + " down", victim + " crashes; fallbacks take its writes, and keep them as hints", s.kill},
 		{victim + " back", victim + " is back; it replays its log, and receives its hints", s.revive},
 		{lostZone + " down", "all nodes of " + lostZone + " crash; the two other zones have copies of every key", s.killZone},
 		{"net cut", "the network is cut in two; if W=2 owners must answer, only one side can write a key", s.cut},
@@ -94,7 +94,8 @@ func (s *scenario) load(ctx context.Context) (Tally, error) {
 // steady sends a part of the traffic to any node, like a load balancer, and the rest to the
 // owners. Then it compares the sketches of the nodes with exact counts.
 func (s *scenario) steady(ctx context.Context) (Tally, error) {
-	d, network := s.driver, &s.cluster.network
+	d := s.driver
+	network := &s.cluster.network
 	usual := d.client.Route
 	measure := func(route client.Route, share float64) Tally {
 		d.client.Route = route
@@ -127,9 +128,11 @@ func (s *scenario) checkUsage(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	var found []Violation
 	var failed error
-	_ = within(ctx, convergence, func(ctx context.Context) error { // found has the reason of an error
+	// The error says only that the time is over, and found has the reason.
+	_ = within(ctx, convergence, func(ctx context.Context) error {
 		return await(ctx, "the counts are wrong", func() bool {
 			found, failed = s.compareUsage()
 			return failed != nil || len(found) == 0
@@ -149,7 +152,8 @@ func (s *scenario) compareUsage() (found []Violation, err error) {
 		}
 		found = append(found, exact.check(hot, clients)...)
 		s.report.hot = exact.compare(hot, 3)
-		s.report.clients, s.report.exactClients = clients, exact.allClients()
+		s.report.clients = clients
+		s.report.exactClients = exact.allClients()
 	}
 	return found, nil
 }
@@ -184,6 +188,7 @@ func (s *scenario) cut(ctx context.Context) (t Tally, err error) {
 			return t, t.Error
 		}
 	}
+
 	sides := [][]string{nil, nil}
 	for i, m := range s.cluster.Members() {
 		side := min(1, i/3)
@@ -197,6 +202,7 @@ func (s *scenario) cut(ctx context.Context) (t Tally, err error) {
 	if err := within(ctx, patience, s.cluster.AwaitAgreement); err != nil {
 		return t, err
 	}
+
 	for _, c := range []struct {
 		query  string
 		report *CutReport
@@ -243,7 +249,8 @@ func (s *scenario) refill(ctx context.Context) (t Tally, err error) {
 	}
 	t = s.serve(ctx, 0.1)
 	took, err := s.settle(ctx, patience)
-	s.report.refilled, s.report.repairs = t.Took+took, s.cluster.Repairs().Since(before)
+	s.report.refilled = t.Took + took
+	s.report.repairs = s.cluster.Repairs().Since(before)
 	return t, err
 }
 
@@ -254,7 +261,8 @@ const floodLonger = 10 * time.Second
 func (s *scenario) flood(ctx context.Context) (t Tally, err error) {
 	flooding, cancel := context.WithCancel(ctx)
 	defer cancel()
-	done, refused := make(chan error, 1), make(chan struct{})
+	done := make(chan error, 1)
+	refused := make(chan struct{})
 	go func() {
 		var err error
 		s.report.flood, err = s.driver.flood(flooding, sync.OnceFunc(func() { close(refused) }))
@@ -332,7 +340,8 @@ func (s *scenario) quiesce(ctx context.Context) error {
 	if err != nil && (ctx.Err() != nil || took < convergence) {
 		return err
 	}
-	s.report.settled, s.report.quiet = err == nil, took
+	s.report.settled = err == nil
+	s.report.quiet = took
 	return s.report.row("quiet", Tally{}, s.cluster)
 }
 

@@ -209,7 +209,8 @@ func (s *simulation) besideOneThatHangs() {
 		}
 	}
 	see(func(name string) bool { return name != hung })
-	s.latency.on, s.latency.all = true, nil
+	s.latency.on = true
+	s.latency.all = nil
 	s.hang(hung)
 	s.traffic(func() { time.Sleep(s.beats(30)) })
 	s.cont(hung)
@@ -277,10 +278,10 @@ func (s *simulation) checkSize() {
 	s.sizes = append(s.sizes, f)
 	// The first weeks fill what has a bound; from then on the cluster stays as it is.
 	first := s.sizes[min(1, len(s.sizes)-1)]
-	if most := 2*first.disk*f.nodes/first.nodes + 64<<10; f.disk > most {
-		s.violate("growth", "", "the disks hold %d bytes, want at most %d: %v", f.disk, most, s.sizes)
+	if limit := 2*first.disk*f.nodes/first.nodes + 64<<10; f.disk > limit {
+		s.violate("growth", "", "the disks hold %d bytes, want at most %d: %v", f.disk, limit, s.sizes)
 	}
-	if most := 2*first.heap*f.nodes/first.nodes + f.nodes<<19; f.heap > most {
-		s.violate("growth", "", "the heap has %d bytes, want at most %d: %v", f.heap, most, s.sizes)
+	if limit := 2*first.heap*f.nodes/first.nodes + f.nodes<<19; f.heap > limit {
+		s.violate("growth", "", "the heap has %d bytes, want at most %d: %v", f.heap, limit, s.sizes)
 	}
 }

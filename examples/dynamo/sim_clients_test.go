@@ -35,9 +35,11 @@ func newSimClient(s *simulation, i int) *simClient {
 func (c *simClient) run(over context.Context) {
 	for over.Err() == nil {
 		time.Sleep(time.Duration(c.rng.Int64N(int64(4 * c.beat / 5))))
-		key, dice := fmt.Sprint("key-", c.rng.IntN(6)), c.rng.IntN(10)
+		key := fmt.Sprint("key-", c.rng.IntN(6))
+		dice := c.rng.IntN(10)
 		if c.rng.IntN(5) == 0 || c.plan.large() && dice > 0 { // left alone for long enough that what is deleted may be forgotten
-			key, dice = fmt.Sprint("seldom-", c.rng.IntN(6*c.plan.nodes)), 4+c.rng.IntN(3)
+			key = fmt.Sprint("seldom-", c.rng.IntN(6*c.plan.nodes))
+			dice = 4 + c.rng.IntN(3)
 		}
 		c.request(key, dice)
 	}

@@ -24,7 +24,8 @@ func (d *deck) deal(rng *rand.Rand, n int) (card int) {
 	if len(*d) == 0 {
 		*d = rng.Perm(n)
 	}
-	card, *d = (*d)[0], (*d)[1:]
+	card = (*d)[0]
+	*d = (*d)[1:]
 	return card
 }
 

@@ -84,7 +84,8 @@ func erase(n *node.Node, keys []string) {
 func fields(message []byte, count int) (list []string) {
 	for len(message) > 0 && len(list) != count {
 		n, size := binary.Uvarint(message)
-		list, message = append(list, string(message[size:][:n])), message[size+int(n):]
+		list = append(list, string(message[size:][:n]))
+		message = message[size+int(n):]
 	}
 	return list
 }

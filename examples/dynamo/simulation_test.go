@@ -54,13 +54,16 @@ func (s *simulation) beats(n int) time.Duration {
 // checks holds. The year of 200 nodes is in the README.
 func TestSimulation(t *testing.T) {
 	log.SetOutput(io.Discard) // nodes complain about peers that die
-	first, count := uint64(1), *simCount
+	first := uint64(1)
+	count := *simCount
 	if *simSeed > 0 {
-		first, count = *simSeed, 1
+		first = *simSeed
+		count = 1
 	}
 	weeks := *simWeeks
 	if testkit.Slow() { // as under -race, which takes ten times as long
-		count, weeks = min(count, 1), 1
+		count = min(count, 1)
+		weeks = 1
 	}
 	for seed := first; seed < first+uint64(count) && !t.Failed(); seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {

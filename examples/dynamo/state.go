@@ -75,12 +75,17 @@ func (p *page) serveEvents(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cache-Control", "no-store")
 	tick := time.NewTicker(eventInterval)
 	defer tick.Stop()
-	last, when := p.driver.total.Load(), time.Now()
+	lastTotal := p.driver.total.Load()
+	lastTime := time.Now()
 	for {
-		total, now := p.driver.total.Load(), time.Now()
+		total := p.driver.total.Load()
+		now := time.Now()
 		state := p.state()
-		state.Total, state.Ops = total, float64(total-last)/max(now.Sub(when).Seconds(), 1e-3)
-		last, when = total, now
+		state.Total = total
+		state.Ops = float64(total-lastTotal) / max(now.Sub(lastTime).Seconds(), 1e-3)
+		lastTotal = total
+		lastTime = now
+
 		data, err := json.Marshal(state)
 		if err != nil {
 			return
@@ -115,14 +120,17 @@ func writeJSON(w http.ResponseWriter, v any) {
 func (p *page) state() pageState {
 	p.mu.Lock()
 	if time.Since(p.audited) > auditInterval {
-		p.score, p.audited = p.driver.history.audit(p.cluster), time.Now()
+		p.score = p.driver.history.audit(p.cluster)
+		p.audited = time.Now()
 	}
 	s := pageState{Caption: p.caption, Writes: p.score, N: p.cluster.settings.N}
 	p.mu.Unlock()
+
 	s.Writes.Acked, s.Writes.Failed = p.driver.history.counts()
 	s.R, s.W = p.driver.levels()
 	recent := p.driver.recent.get()
 	s.Get, s.Put = recent.quantiles()
+
 	running := map[string]*node.Node{}
 	for _, n := range p.cluster.Running() {
 		running[n.Name()] = n
@@ -136,13 +144,17 @@ func (p *page) state() pageState {
 		h := distkit.HashString(request.key)
 		s.Keys = append(s.Keys, keyDot{float64(h) / math.MaxUint64, circle.AppendOwnersHash(nil, h, s.N), request.write})
 	}
+
 	denied := map[string]uint64{}
 	side := p.cluster.largestSide()
 	for _, m := range p.cluster.Members() {
 		state := nodeState{Name: m.ID, Zone: m.Zone, State: "down", Share: circle.Share(m.ID, 1)}
 		if n := running[m.ID]; n != nil {
 			e := n.Engine().Stats()
-			state.State, state.Hints, state.Segments, state.Keys = "up", n.Hints(), e.Segments, n.Tree().Len()
+			state.State = "up"
+			state.Hints = n.Hints()
+			state.Segments = e.Segments
+			state.Keys = n.Tree().Len()
 			state.Failed = n.Repairs().Failed
 			state.Cached = ratio(e.CacheHits, e.CacheHits+e.DiskReads)
 			state.Skipped = ratio(e.Skipped, e.Skipped+e.FalseReads)
@@ -154,13 +166,13 @@ func (p *page) state() pageState {
 		s.Cut = s.Cut || state.Away
 		s.Nodes = append(s.Nodes, state)
 	}
-	s.Denied = most(denied, 4)
+	s.Denied = topDenied(denied, 4)
 	s.usage(running)
 	s.Ranges = convergence64(circle, s.N, running)
 	return s
 }
 
-// usage sets the hot keys and the number of clients, from the first running node.
+// usage sets the hot keys and the number of clients, from any one running node.
 func (s *pageState) usage(running map[string]*node.Node) {
 	for _, n := range running {
 		hot, clients, err := n.Usage()
@@ -179,8 +191,8 @@ func (s *pageState) usage(running map[string]*node.Node) {
 	}
 }
 
-// most returns the n clients with the most refused requests.
-func most(denied map[string]uint64, n int) []hotKey {
+// topDenied returns the n clients with the most refused requests.
+func topDenied(denied map[string]uint64, n int) []hotKey {
 	var list []hotKey
 	for client, count := range denied {
 		list = append(list, hotKey{Key: client, Count: count})
@@ -204,7 +216,7 @@ func convergence64(r *ring.Ring, n int, running map[string]*node.Node) string {
 	var owners []string
 	for _, at := range arcs(r) {
 		owners = r.AppendOwnersHash(owners[:0], at.End, n)
-		cell := &cells[at.End>>58]
+		cell := &cells[at.End>>58] // the top six bits select one of 64 parts
 		var first *merkle.Summary
 		for _, owner := range owners {
 			tree := trees[owner]

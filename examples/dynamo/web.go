@@ -26,14 +26,14 @@ type page struct {
 	server  *http.Server
 	addr    string
 	done    sync.WaitGroup
-	closing chan struct{}
+	closing chan struct{} // closed by Close
 
 	mu      sync.Mutex
 	caption string
-	score   score
-	audited time.Time
+	score   score     // the result of the last audit
+	audited time.Time // when that audit ran
 
-	commands sync.Mutex // held while one is carried out
+	commands sync.Mutex // held while a command is carried out
 	takeOver func()     // ends the script before a command, and waits for that
 }
 
@@ -58,7 +58,10 @@ func servePage(addr string, c *Cluster, d *driver, takeOver func()) (*page, erro
 	mux.HandleFunc("POST /admin/kill/{node}", p.command(func(name string) error { return ensureStopped(c, name) }))
 	mux.HandleFunc("POST /admin/revive/{node}", p.command(func(name string) error { return ensureRunning(c, name) }))
 	mux.HandleFunc("POST /admin/partition/{node}", p.command(c.Isolate))
-	mux.HandleFunc("POST /admin/heal", p.command(func(string) error { c.Heal(); return nil }))
+	mux.HandleFunc("POST /admin/heal", p.command(func(string) error {
+		c.Heal()
+		return nil
+	}))
 	mux.HandleFunc("POST /admin/levels", p.serveLevels)
 	mux.Handle("/v1/", p.anyNode())
 	p.server = &http.Server{Handler: guard(p.serveKeys(mux)), ReadHeaderTimeout: 5 * time.Second}
@@ -113,7 +116,8 @@ func (p *page) serveKeys(next http.Handler) http.HandlerFunc {
 		if r.Method != http.MethodGet && r.Method != http.MethodHead {
 			p.driver.history.addUser(key)
 		}
-		r.URL.Path, r.URL.RawPath = path, ""
+		r.URL.Path = path
+		r.URL.RawPath = ""
 		nodes.ServeHTTP(w, r)
 	}
 }
@@ -121,7 +125,8 @@ func (p *page) serveKeys(next http.Handler) http.HandlerFunc {
 // anyNode passes a request for the public API to a running node.
 func (p *page) anyNode() http.Handler {
 	return &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
-		r.Out.URL.Scheme, r.Out.URL.Host = "http", "no.node.runs.invalid"
+		r.Out.URL.Scheme = "http"
+		r.Out.URL.Host = "no.node.runs.invalid"
 		if running := p.cluster.Running(); len(running) > 0 {
 			r.Out.URL.Host = p.cluster.Addr(running[rand.IntN(len(running))].Name())
 		}

@@ -53,7 +53,14 @@ type Request struct {
 	Mark string // name of the client, which Update adds to the set
 }
 
+// maxValue is the length at which files and lines are cut off.
 const maxValue = 64 << 10
+
+// The values of the parameter lines of words.
+const (
+	lineItems = true  // each line of one text is an item
+	fileItems = false // each text is an item
+)
 
 //go:embed testdata/sample.txt
 var sample []byte
@@ -89,7 +96,7 @@ func openWorkload(path string, stdin io.Reader, maxItems int) (*Workload, error)
 	if 2*logged >= lines { // a log may have odd lines anywhere, and a text may quote a log
 		w = accessLog(name, log, maxItems)
 	} else {
-		w = words(name, []Item{{Key: name, Value: text}}, true, maxItems)
+		w = words(name, []Item{{Key: name, Value: text}}, lineItems, maxItems)
 	}
 	if w == nil {
 		return nil, fmt.Errorf("-input: %s holds no words and no requests", name)
@@ -103,7 +110,7 @@ func openWorkload(path string, stdin io.Reader, maxItems int) (*Workload, error)
 func sourceTree(maxItems int) (*Workload, error) {
 	root, err := goroot()
 	if err != nil {
-		return words("sample text", []Item{{Key: "sample.txt", Value: sample}}, true, maxItems), nil
+		return words("sample text", []Item{{Key: "sample.txt", Value: sample}}, lineItems, maxItems), nil
 	}
 	var paths []string
 	err = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
@@ -126,11 +133,12 @@ func sourceTree(maxItems int) (*Workload, error) {
 		if err != nil {
 			return nil, err
 		}
-		if data = data[:min(len(data), maxValue)]; word.Match(data) {
+		data = data[:min(len(data), maxValue)]
+		if word.Match(data) {
 			items = append(items, Item{filepath.ToSlash(key), data})
 		}
 	}
-	return words("GOROOT/src", items, false, maxItems), nil
+	return words("GOROOT/src", items, fileItems, maxItems), nil
 }
 
 // goroot returns the source folder of the Go toolchain, or an error if there is none.
@@ -161,8 +169,10 @@ func words(name string, texts []Item, lines bool, maxItems int) *Workload {
 	if lines { // a single text may be too large for a value, so its lines are the items
 		w.Items = nil
 		for line := range bytes.Lines(texts[0].Value) {
-			if line = bytes.TrimSpace(line); len(w.Items) < maxItems && word.Match(line[:min(len(line), maxValue)]) {
-				w.Items = append(w.Items, Item{fmt.Sprintf("line/%06d", len(w.Items)+1), line[:min(len(line), maxValue)]})
+			line = bytes.TrimSpace(line)
+			line = line[:min(len(line), maxValue)]
+			if len(w.Items) < maxItems && word.Match(line) {
+				w.Items = append(w.Items, Item{fmt.Sprintf("line/%06d", len(w.Items)+1), line})
 			}
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/distkit/distkit/examples/internal/storage"
 )
 
-// killZone stops all nodes of a zone, and counts failed requests for which only owners count.
+// killZone stops all nodes of a zone, and counts the requests that fail if only owners may answer.
 // For comparison it stops the same nodes of a cluster without zones.
 func (s *scenario) killZone(ctx context.Context) (t Tally, err error) {
 	if err := within(ctx, patience, s.cluster.AwaitAgreement); err != nil {
@@ -71,7 +71,8 @@ func (s *scenario) zoneless(ctx context.Context, dead []string) (t Tally, err er
 	if err != nil {
 		return t, err
 	}
-	client.Query, client.Once = "strict=1", true
+	client.Query = "strict=1"
+	client.Once = true
 	d := &driver{client: client, clients: s.driver.clients, seed: s.driver.seed, work: s.driver.work, history: newHistory(), exact: newExactUsage()}
 	traffic, stop := d.openTraffic()
 	defer stop()

@@ -179,7 +179,7 @@ $("ask").onsubmit = async (e) => {
     const row = make("tr"), held = make("td");
     for (const v of r.values) held.append(make("div", `${v.version}: ${v.text}`));
     if (!r.values.length) held.textContent = r.state === "up" ? "-" : "down";
-    row.append(make("td", r.node), make("td", r.role), held);
+    row.append(make("td", r.node), make("td", r.role === "owner" ? "owner" : "fallback"), held);
     table.append(row);
   }
   const siblings = Math.max(0, ...k.replicas.map((r) => r.values.length));

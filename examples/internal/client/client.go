@@ -1,4 +1,6 @@
 // Package client implements a client of the public API of package node.
+//
+// It is tested through package node, chiefly in api_test.go.
 package client
 
 import (
@@ -30,10 +32,10 @@ import (
 // concurrent use. Do not change the fields after the first call.
 type Client struct {
 	Route Route
-	Name  string                 // of the client, for limits and counts
-	Query string                 // levels of the requests, such as "w=1"
-	Sees  func(node string) bool // which nodes it can reach; nil for all
-	Once  bool                   // gives up after it has tried each node once
+	Name  string                 // identifies the client, for limits and counts
+	Query string                 // the levels of the requests, such as "w=1"
+	Sees  func(node string) bool // reports whether the client can reach a node; nil for all
+	Once  bool                   // makes the client give up after it has tried each node once
 
 	peers wire.Peers
 	ring  *ring.Live
@@ -62,12 +64,12 @@ func New(ctx context.Context, c *http.Client, addr func(node string) string, fir
 
 // refresh fetches the ring.
 func (c *Client) refresh(ctx context.Context, node string) error {
-	image, _, err := wire.Send(ctx, c.peers, node, http.MethodGet, "/v1/ring", http.Header{"Accept": {wire.RingType}}, nil)
+	data, _, err := wire.Send(ctx, c.peers, node, http.MethodGet, "/v1/ring", http.Header{"Accept": {wire.RingType}}, nil)
 	if err != nil {
 		return err
 	}
 	fresh := new(ring.Ring)
-	if err := fresh.UnmarshalBinary(image); err != nil {
+	if err := fresh.UnmarshalBinary(data); err != nil {
 		return err
 	}
 	c.ring.CompareAndSwap(c.ring.Load(), fresh)
@@ -100,9 +102,9 @@ func (c *Client) nodes(key string) []string {
 type Answer struct {
 	Values  [][]byte // more than one in a conflict; none if the key is absent
 	Context vclock.Clock
-	Dot     vclock.Dot // of a put
+	Dot     vclock.Dot // the version that a put has got
 	Retries int        // nodes that did not answer or refused
-	Maybe   int        // those of Retries that may have stored the write
+	Maybe   int        // how many of the Retries may have stored the write
 }
 
 // Get reads key. If the key is absent, the answer has no values.
@@ -124,6 +126,7 @@ func (c *Client) Delete(ctx context.Context, key string, seen vclock.Clock) (Ans
 	return a, err == nil, err
 }
 
+// do sends a request to one node after the other, until one gives a final answer.
 func (c *Client) do(ctx context.Context, method, key string, seen vclock.Clock, value []byte) (Answer, error) {
 	var retries, maybe int
 	var last error
@@ -134,7 +137,8 @@ func (c *Client) do(ctx context.Context, method, key string, seen vclock.Clock, 
 	}
 	for _, node := range tries {
 		a, done, err := c.try(ctx, method, node, key, seen, value)
-		a.Retries, a.Maybe = retries, maybe
+		a.Retries = retries
+		a.Maybe = maybe
 		if done {
 			return a, err
 		}
@@ -182,6 +186,7 @@ func (c *Client) try(ctx context.Context, method, node, key string, seen vclock.
 		}
 		req.Header.Set(wire.HeaderContext, string(token))
 	}
+
 	resp, err := c.peers.Do(node, req)
 	if err != nil {
 		return a, false, err
@@ -190,8 +195,10 @@ func (c *Client) try(ctx context.Context, method, node, key string, seen vclock.
 	if err != nil {
 		return a, false, err
 	}
-	if seen := resp.Header.Get(wire.HeaderRing); seen != "" && seen != wire.FingerprintName(c.ring.Load()) {
-		_ = c.refresh(ctx, node) // after an error the next answer tries again; meanwhile any node takes the request
+
+	if theirs := resp.Header.Get(wire.HeaderRing); theirs != "" && theirs != wire.FingerprintName(c.ring.Load()) {
+		// After an error the next answer tries again. Meanwhile any node takes the request.
+		_ = c.refresh(ctx, node)
 	}
 	if token := resp.Header.Get(wire.HeaderContext); token != "" {
 		if err := a.Context.UnmarshalText([]byte(token)); err != nil {
@@ -215,6 +222,7 @@ func (c *Client) try(ctx context.Context, method, node, key string, seen vclock.
 	return a, resp.StatusCode < 500, err
 }
 
+// values returns the one value in the body of an answer, or the parts of a multipart body.
 func values(contentType string, body []byte) ([][]byte, error) {
 	kind, params, err := mime.ParseMediaType(contentType)
 	if err != nil {

@@ -34,7 +34,7 @@ func mustOpen(t *testing.T, open Open, dir string) storage.Engine {
 	t.Helper()
 	e, err := open(dir)
 	require.NoError(t, err)
-	t.Cleanup(func() { assert.NoError(t, e.Close(true)) })
+	t.Cleanup(func() { assert.NoError(t, e.Close(storage.AsInCrash)) })
 	return e
 }
 
@@ -68,7 +68,8 @@ func all(t *testing.T, e storage.Engine) map[string]string {
 // and crashes.
 func againstAMap(t *testing.T, open Open) {
 	rng := rand.New(rand.NewPCG(1, 2))
-	dir, model := t.TempDir(), map[string]string{}
+	dir := t.TempDir()
+	model := map[string]string{}
 	e := mustOpen(t, open, dir)
 	for i := range 600 {
 		key := fmt.Sprintf("key-%03d", rng.IntN(150))
@@ -97,7 +98,7 @@ func againstAMap(t *testing.T, open Open) {
 		}
 	}
 	require.Equal(t, model, all(t, e))
-	require.NoError(t, e.Close(false))
+	require.NoError(t, e.Close(storage.InOrder))
 	e = mustOpen(t, open, dir)
 	require.Equal(t, model, all(t, e))
 }
@@ -126,7 +127,7 @@ func allKinds(t *testing.T, open Open) {
 			require.True(t, value == got, "%.20q", key)
 		}
 		require.True(t, maps.Equal(want, all(t, e)))
-		require.NoError(t, e.Close(true))
+		require.NoError(t, e.Close(storage.AsInCrash))
 		e = mustOpen(t, open, dir)
 	}
 }
@@ -149,7 +150,7 @@ func lastOfMany(t *testing.T, open Open) {
 		require.NoError(t, durable())
 	}
 	require.NoError(t, waits[0](), "asked again")
-	require.NoError(t, e.Close(true))
+	require.NoError(t, e.Close(storage.AsInCrash))
 	e = mustOpen(t, open, dir)
 	got, _ := get(t, e, "key")
 	require.Equal(t, "499", got)
@@ -175,7 +176,7 @@ func valuesStay(t *testing.T, open Open) {
 	for range seq {
 		break
 	}
-	require.NoError(t, e.Close(false))
+	require.NoError(t, e.Close(storage.InOrder))
 	assert.Equal(t, bytes.Repeat([]byte{7}, 100), value)
 }
 
@@ -212,7 +213,7 @@ func concurrentUse(t *testing.T, open Open) {
 		}
 	})
 	wg.Wait()
-	require.NoError(t, e.Close(true))
+	require.NoError(t, e.Close(storage.AsInCrash))
 	held := all(t, mustOpen(t, open, dir))
 	require.Len(t, held, writers*keys)
 	for key, value := range held {

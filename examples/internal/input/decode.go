@@ -72,7 +72,9 @@ var signatures = map[string]string{
 // control characters, as in a colored log, or bytes that are not UTF-8, but hardly both.
 func notText(head string) string {
 	control := strings.ContainsFunc(head, func(r rune) bool { return r < '\a' || r > '\r' && r < '\x1a' })
-	foreign := !utf8.ValidString(head[:strings.LastIndexFunc(head, func(r rune) bool { return r < utf8.RuneSelf })+1])
+	// head may end within a character, so only the part up to the last ASCII byte is checked.
+	lastASCII := strings.LastIndexFunc(head, func(r rune) bool { return r < utf8.RuneSelf })
+	foreign := !utf8.ValidString(head[:lastASCII+1])
 	for signature, what := range signatures {
 		if strings.HasPrefix(head, signature) && (control || foreign || !utf8.ValidString(signature)) {
 			return what
@@ -93,7 +95,9 @@ func utf16Order(head string) binary.ByteOrder {
 	ascii := func(u uint16) bool { return u >= '\t' && u < utf8.RuneSelf }
 	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
 		b := []byte(head[:min(4, len(head))] + "\xff\xff\xff\xff")
-		if first, second := order.Uint16(b), order.Uint16(b[2:]); len(head) >= 2 && first == 0xfeff && second != 0 || ascii(first) && ascii(second) {
+		first, second := order.Uint16(b), order.Uint16(b[2:])
+		marked := len(head) >= 2 && first == 0xfeff && second != 0
+		if marked || ascii(first) && ascii(second) {
 			return order
 		}
 	}
@@ -105,7 +109,7 @@ type utf16Reader struct {
 	r     *bufio.Reader
 	order binary.ByteOrder
 	ready []byte // converted, but not read yet
-	err   error  // follows ready
+	err   error  // what Read returns when ready is empty
 }
 
 var errUTF16 = errors.New("UTF-16 text has half a character")
@@ -132,11 +136,13 @@ func (u *utf16Reader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
+// unit reads one code unit.
 func (u *utf16Reader) unit() (rune, error) {
 	b, err := u.r.Peek(2)
 	if len(b) == 1 && err == io.EOF {
 		return 0, errUTF16
-	} else if err != nil {
+	}
+	if err != nil {
 		return 0, err
 	}
 	r := rune(u.order.Uint16(b))

@@ -24,7 +24,8 @@ func (s *store) makeRoom() error {
 		}
 		defer s.merging.Go(s.compact)
 		s.mu.Lock()
-		s.mem, s.memBytes = table{}, 0
+		s.mem = table{}
+		s.memBytes = 0
 		s.mu.Unlock()
 	}
 	s.log.retire()
@@ -37,7 +38,7 @@ func (s *store) makeRoom() error {
 	return s.addLog(s.nextPath(".wal"))
 }
 
-// nextPath returns a path with the number after that of the newest segment. So what a failed
+// nextPath returns a path whose number follows the number of the newest segment. So what a failed
 // attempt has left is overwritten by the next one.
 func (s *store) nextPath(extension string) string {
 	var number uint32

@@ -22,7 +22,7 @@ import (
 //
 //	blocks  entries of about 4 KiB a block: uvarint length, key, uvarint length, then 1 and the value, or 0 if the key is deleted
 //	index   per block: uvarint length, first key, u64 offset, u32 length, u64 XXH64
-//	filter  image of a bloom.Filter over all keys
+//	filter  encoding of a bloom.Filter over all keys
 //	footer  u64 offset of index, u64 offset of filter, u64 XXH64 of index and filter, 8 bytes magic
 //
 // Only the index and the filter are in memory.
@@ -37,11 +37,13 @@ type segment struct {
 // blockID identifies a block of a segment.
 type blockID struct{ segment, block uint32 }
 
+// block is an entry of the index.
 type block struct {
-	first string
+	first string // the first key in the block
 	extent
 }
 
+// extent is a part of the file with its checksum. Its fields are exported for package binary.
 type extent struct {
 	Offset int64
 	Length uint32
@@ -72,17 +74,21 @@ func writeSegment(path string, t table) error {
 		start := len(file)
 		index = storage.AppendBytes(index, keys[0])
 		for ; len(keys) > 0 && len(file)-start < blockSize; keys = keys[1:] {
-			filter.AddHash(distkit.HashString(keys[0]))
-			file = storage.AppendBytes(file, keys[0])
-			file = appendValue(binary.AppendUvarint(file, uint64(1+len(t[keys[0]]))), t[keys[0]])
+			key := keys[0]
+			filter.AddHash(distkit.HashString(key))
+			file = storage.AppendBytes(file, key)
+			file = binary.AppendUvarint(file, uint64(1+len(t[key])))
+			file = appendValue(file, t[key])
 		}
-		index, _ = binary.Append(index, binary.LittleEndian, extent{int64(start), uint32(len(file) - start), distkit.Hash(file[start:])})
+		at := extent{Offset: int64(start), Length: uint32(len(file) - start), Sum: distkit.Hash(file[start:])}
+		index, _ = binary.Append(index, binary.LittleEndian, at)
 	}
+
 	tail, err := filter.AppendBinary(index)
 	if err != nil {
 		return err
 	}
-	end := footer{int64(len(file)), int64(len(file) + len(index)), distkit.Hash(tail), segmentMagic}
+	end := footer{Index: int64(len(file)), Filter: int64(len(file) + len(index)), Sum: distkit.Hash(tail), Magic: segmentMagic}
 	file, _ = binary.Append(append(file, tail...), binary.LittleEndian, end) // it fails only for types without a fixed size
 	return storage.WriteFile(path, file)
 }
@@ -136,6 +142,7 @@ func (s *segment) get(key string, h uint64, cache *lru.Concurrent[blockID, []byt
 	if i < 0 {
 		return nil, false, false, nil
 	}
+
 	id := blockID{s.number, uint32(i)}
 	data, ok := cache.Get(id)
 	if !ok {
@@ -145,7 +152,8 @@ func (s *segment) get(key string, h uint64, cache *lru.Concurrent[blockID, []byt
 		cache.Set(id, data)
 	}
 	err = s.entries(data, func(k, v []byte) bool {
-		value, ok = v, string(k) == key
+		value = v
+		ok = string(k) == key
 		return !ok
 	})
 	return value, ok, true, err

@@ -38,16 +38,16 @@ type store struct {
 
 	writing  sync.Mutex // held by a write, also while it flushes the table; reads do not wait for it
 	log      *wal
-	logs     []string // paths of the logs that have the table, oldest first
-	memBytes int
+	logs     []string       // the paths of the logs that have the entries of mem, oldest first
+	memBytes int            // the size of the keys and values in mem
 	refusing time.Time      // when the store began to refuse writes; zero if it accepts them
-	merging  sync.WaitGroup // of the goroutine that merges segments
+	merging  sync.WaitGroup // counts the goroutine that merges segments
 
 	mu       sync.RWMutex // locked after writing
 	mem      table        // nil when the store is closed
 	segments []*segment   // oldest first
 
-	blocks *lru.Concurrent[blockID, []byte] // blocks never change
+	blocks *lru.Concurrent[blockID, []byte] // a cache that needs no invalidation, because blocks never change
 
 	reads, skipped, falseReads atomic.Uint64
 }
@@ -86,9 +86,11 @@ func openStore(dir string, fsync storage.Fsync, limit int) (_ *store, err error)
 	if err != nil {
 		return nil, err
 	}
+
 	files, err := os.ReadDir(dir) // the oldest first
 	for i := 0; i < len(files) && err == nil; i++ {
-		switch path := filepath.Join(dir, files[i].Name()); filepath.Ext(path) {
+		path := filepath.Join(dir, files[i].Name())
+		switch filepath.Ext(path) {
 		case ".tmp":
 			err = os.Remove(path)
 		case ".seg":
@@ -101,7 +103,7 @@ func openStore(dir string, fsync storage.Fsync, limit int) (_ *store, err error)
 		err = s.addLog(s.nextPath(".wal"))
 	}
 	if err != nil {
-		return nil, errors.Join(err, s.Close(true))
+		return nil, errors.Join(err, s.Close(storage.AsInCrash))
 	}
 	s.merging.Go(s.compact) // after a crash before the segments were merged
 	return s, nil
@@ -110,17 +112,19 @@ func openStore(dir string, fsync storage.Fsync, limit int) (_ *store, err error)
 // addLog replays the log at path, or creates it. Later writes go there.
 func (s *store) addLog(path string) error {
 	if s.log != nil {
-		if err := s.log.close(false); err != nil {
+		if err := s.log.close(storage.InOrder); err != nil {
 			return err
 		}
 	}
 	log, err := openWAL(path, s.fsync, s.keep)
 	if err == nil {
-		s.log, s.logs = log, append(s.logs, path)
+		s.log = log
+		s.logs = append(s.logs, path)
 	}
 	return err
 }
 
+// keep puts an entry into the table in memory.
 func (s *store) keep(key string, value []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -225,8 +229,12 @@ func (s *store) Stats() storage.Stats {
 	defer s.mu.RUnlock()
 	blocks := s.blocks.Stats()
 	return storage.Stats{
-		Segments: len(s.segments), Reads: s.reads.Load(), CacheHits: blocks.Hits, DiskReads: blocks.Misses,
-		Skipped: s.skipped.Load(), FalseReads: s.falseReads.Load(),
+		Segments:   len(s.segments),
+		Reads:      s.reads.Load(),
+		CacheHits:  blocks.Hits,
+		DiskReads:  blocks.Misses,
+		Skipped:    s.skipped.Load(),
+		FalseReads: s.falseReads.Load(),
 	}
 }
 
@@ -242,6 +250,7 @@ func (s *store) Close(died bool) (err error) {
 	for _, seg := range s.segments {
 		err = errors.Join(err, seg.f.Close())
 	}
-	s.mem, s.segments = nil, nil
+	s.mem = nil
+	s.segments = nil
 	return err
 }

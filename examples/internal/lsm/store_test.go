@@ -36,9 +36,13 @@ func TestStoreAgainstAMap(t *testing.T) {
 	for _, fsync := range []storage.Fsync{storage.FsyncAlways, storage.FsyncGroup, storage.FsyncOff} {
 		t.Run(string(fsync), func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(1, 2))
-			dir, model := t.TempDir(), map[string][]byte{}
+			dir := t.TempDir()
+			model := map[string][]byte{}
 			var hits, skipped uint64
-			count := func(e storage.Stats) { hits, skipped = hits+e.CacheHits, skipped+e.Skipped }
+			count := func(e storage.Stats) {
+				hits += e.CacheHits
+				skipped += e.Skipped
+			}
 			s := mustOpen(t, dir, fsync, 4<<10)
 			for i := range 1500 {
 				key := fmt.Sprintf("key-%03d", rng.IntN(400))
@@ -79,7 +83,7 @@ func TestStoreAgainstAMap(t *testing.T) {
 			assert.LessOrEqual(t, s.Stats().Segments, maxSegments+1)
 			assert.NotZero(t, hits, "the cache is of use")
 			assert.NotZero(t, skipped, "the filters are of use")
-			require.NoError(t, s.Close(false))
+			require.NoError(t, s.Close(storage.InOrder))
 		})
 	}
 }
@@ -95,7 +99,7 @@ func TestLogIsCutAnywhere(t *testing.T) {
 		ends = append(ends, int(s.log.written))
 	}
 	path := s.log.f.Name()
-	require.NoError(t, s.Close(true))
+	require.NoError(t, s.Close(storage.AsInCrash))
 	whole, err := os.ReadFile(path)
 	require.NoError(t, err)
 
@@ -104,7 +108,7 @@ func TestLogIsCutAnywhere(t *testing.T) {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, filepath.Base(path)), whole[:cut], 0o600))
 		s := mustOpen(t, dir, storage.FsyncOff, memLimit)
 		put(t, s, "after", []byte("the cut"))
-		require.NoError(t, s.Close(true))
+		require.NoError(t, s.Close(storage.AsInCrash))
 		s = mustOpen(t, dir, storage.FsyncOff, memLimit)
 		for i, end := range ends {
 			got, ok, err := s.Get(fmt.Sprint("key", i))
@@ -115,7 +119,7 @@ func TestLogIsCutAnywhere(t *testing.T) {
 		_, ok, err := s.Get("after")
 		require.NoError(t, err)
 		require.True(t, ok, "cut at %d", cut)
-		require.NoError(t, s.Close(false))
+		require.NoError(t, s.Close(storage.InOrder))
 	}
 }
 
@@ -170,8 +174,8 @@ func TestStoreUnderConcurrentUse(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	require.NoError(t, s.Close(false))
-	require.NoError(t, s.Close(false), "twice is fine")
+	require.NoError(t, s.Close(storage.InOrder))
+	require.NoError(t, s.Close(storage.InOrder), "twice is fine")
 }
 
 // When a write is durable, all earlier ones are, also those in the log of a full table. The node
@@ -186,7 +190,7 @@ func TestEarlierWritesAreDurableToo(t *testing.T) {
 	_, ok, _, err := s.segments[0].get("first", distkit.HashString("first"), s.blocks)
 	require.NoError(t, err)
 	assert.True(t, ok)
-	require.NoError(t, s.Close(false))
+	require.NoError(t, s.Close(storage.InOrder))
 }
 
 // The second release wrote testdata/release-2. It set ten keys in each of
@@ -206,6 +210,6 @@ func TestAFolderOfTheSecondRelease(t *testing.T) {
 		require.Equal(t, want, maps.Collect(all))
 		want["key-0"] = fmt.Append(nil, "later round ", round)
 		put(t, s, "key-0", want["key-0"])
-		require.NoError(t, s.Close(true))
+		require.NoError(t, s.Close(storage.AsInCrash))
 	}
 }

@@ -29,13 +29,13 @@ type wal struct {
 	fsync storage.Fsync
 
 	mu      sync.Mutex
-	synced  *sync.Cond
-	written int64 // end of the last record
-	durable int64 // bytes that have been synced
-	syncing bool
-	closed  bool
-	err     error // of the first sync or cut that failed, or os.ErrClosed
-	buf     []byte
+	synced  *sync.Cond // signals the end of a shared sync
+	written int64      // end of the last record
+	durable int64      // bytes that have been synced
+	syncing bool       // set while one goroutine syncs for all, without the mutex
+	closed  bool       // set by close
+	err     error      // the error of the first sync or cut that failed, or os.ErrClosed
+	buf     []byte     // the memory of the last record, for reuse
 }
 
 const walHeader = 4 + 8
@@ -130,6 +130,8 @@ func (w *wal) sync(pos int64) error {
 			w.durable = w.written
 		}
 	}
+
+	// The first goroutine that waits syncs for all. Others append meanwhile, for the next sync.
 	for w.durable < pos && w.err == nil {
 		if w.syncing {
 			w.synced.Wait()
@@ -166,7 +168,7 @@ func (w *wal) retire() {
 	w.mu.Lock()
 	w.durable = w.written
 	w.mu.Unlock()
-	_ = w.close(true) // nobody needs the file any more
+	_ = w.close(storage.AsInCrash) // nobody needs the file any more
 }
 
 // close closes the log, if it is open. It syncs the log first, except with died, as in a crash.
@@ -183,6 +185,7 @@ func (w *wal) close(died bool) (err error) {
 	for w.syncing {
 		w.synced.Wait()
 	}
-	w.closed, w.err = true, os.ErrClosed
+	w.closed = true
+	w.err = os.ErrClosed
 	return errors.Join(err, w.f.Close())
 }

@@ -22,32 +22,35 @@ import (
 type savedActor struct {
 	actor string
 	floor uint64 // writes of keys that the node does not hold need a higher number
-	boot  string
+	boot  string // the boot id of the process that saved the actor
 }
 
 // takeSavedActor reads and removes the file at path. It returns the zero value if there is no
-// file, or if the node holds other copies than those that it was saved with.
-func takeSavedActor(path string, held merkle.Summary) (l savedActor, err error) {
+// file, or if the node's copies, which held summarizes, have changed since the file was saved.
+func takeSavedActor(path string, held merkle.Summary) (saved savedActor, err error) {
 	b, err := os.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {
-		return l, nil
+		return savedActor{}, nil
 	}
 	if err != nil {
-		return l, err
+		return savedActor{}, err
 	}
-	var left string
-	// Files of earlier releases have no boot id, and those of the first release have no summary
+
+	// Files of earlier releases have no boot id, and files of the first release have no summary
 	// either. Other nodes cannot confirm an actor without a boot id.
-	if n, err := fmt.Sscan(string(b), &l.actor, &l.floor, &left, &l.boot); n < 2 {
+	var summary string
+	if n, err := fmt.Sscan(string(b), &saved.actor, &saved.floor, &summary, &saved.boot); n < 2 {
 		return savedActor{}, fmt.Errorf("%s holds %q, want an id, a number, a summary and a boot id: %w", path, b, err)
 	}
-	if left != summaryName(held) { // the data was lost, or is older than this file
-		l = savedActor{}
+	if summary != summaryName(held) {
+		// The data was lost, or is older than this file.
+		saved = savedActor{}
 	}
+
 	if err := os.Remove(path); err != nil {
 		return savedActor{}, err
 	}
-	return l, storage.SyncDir(filepath.Dir(path))
+	return saved, storage.SyncDir(filepath.Dir(path))
 }
 
 // saveActor stores the actor for the next start.

@@ -11,8 +11,8 @@ import (
 // nodes time out, and requests fail halfway. So a node serves a limited number at once, and
 // refuses the others before it has begun them.
 const (
-	maxRequests = 64                     // served at once
-	maxOpen     = 16 * maxRequests       // served, or still being received or sent
+	maxRequests = 64                     // requests that are served at once
+	maxOpen     = 16 * maxRequests       // requests that are served, or still being received or sent
 	admitWithin = 250 * time.Millisecond // the longest that a request waits for its turn
 )
 
@@ -23,14 +23,18 @@ const (
 // A slot is held only for the work of the node, not while a slow client sends its value or
 // reads the answer. Otherwise a few such clients would stop all others. Values and answers
 // need memory, so the number of open requests has a limit too.
-type slots struct{ direct, forwarded, open places }
+type slots struct{ direct, forwarded, open semaphore }
 
 func newSlots() slots {
-	return slots{make(places, maxRequests), make(places, maxRequests), make(places, maxOpen)}
+	return slots{
+		direct:    make(semaphore, maxRequests),
+		forwarded: make(semaphore, maxRequests),
+		open:      make(semaphore, maxOpen),
+	}
 }
 
 // of returns the slots for the work on r.
-func (s slots) of(r *request) places {
+func (s slots) of(r *request) semaphore {
 	if r.forwarded() {
 		return s.forwarded
 	}
@@ -51,13 +55,13 @@ func (s slots) limitOpen(next http.Handler) http.HandlerFunc {
 
 var errOverloaded = errors.New("this node has too much to do, ask again later")
 
-// places is a semaphore.
-type places chan struct{}
+// semaphore has an element for each slot that is taken.
+type semaphore chan struct{}
 
-// enter takes a place, unless none becomes free within admitWithin.
-func (p places) enter(ctx context.Context) error {
+// enter takes a slot, unless none becomes free within admitWithin.
+func (s semaphore) enter(ctx context.Context) error {
 	select {
-	case p <- struct{}{}:
+	case s <- struct{}{}:
 		return nil
 	case <-ctx.Done():
 	case <-time.After(admitWithin):
@@ -65,4 +69,4 @@ func (p places) enter(ctx context.Context) error {
 	return errOverloaded
 }
 
-func (p places) leave() { <-p }
+func (s semaphore) leave() { <-s }

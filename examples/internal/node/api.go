@@ -30,6 +30,7 @@ func (n *Node) serveKey(r *request) (answer []byte, err error) {
 		return nil, err
 	}
 	defer working.leave()
+
 	key := keyOf(r.Request)
 	c, err := n.coordinator(r.Request)
 	if err != nil {
@@ -39,23 +40,28 @@ func (n *Node) serveKey(r *request) (answer []byte, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	switch {
 	case r.Method == http.MethodGet || r.Method == http.MethodHead:
 		answer, err = n.serveGet(r, c, key, seen)
 	case r.Method == http.MethodPut:
-		r.status, err = http.StatusNoContent, n.servePut(r, c, key, seen)
+		r.status = http.StatusNoContent
+		err = n.servePut(r, c, key, seen)
 	case r.Method != http.MethodDelete:
 		r.answer.Set("Allow", "DELETE, GET, HEAD, PUT")
 		return nil, fmt.Errorf("method is %s, %w", r.Method, errMethod)
 	case foreign: // the client has not seen what it would delete
-		return nil, badRequest{fmt.Errorf("%s belongs to another key, want that of %q, or none to delete what is there", wire.HeaderContext, key)}
+		return nil, badRequest{fmt.Errorf("%s belongs to another key, want the context of %q, or none to delete what is there", wire.HeaderContext, key)}
 	default:
-		r.status, err = http.StatusNoContent, n.remove(r.Context(), c, key, seen)
+		r.status = http.StatusNoContent
+		err = n.remove(r.Context(), c, key, seen)
 	}
 	if errors.Is(err, errNotOwner) {
 		answer, err = n.forward(r, key)
 	}
-	if (err == nil || errors.Is(err, errAbsent)) && !r.forwarded() { // else the node that forwards counts it
+
+	// A forwarded request is counted by the node that has forwarded it.
+	if (err == nil || errors.Is(err, errAbsent)) && !r.forwarded() {
 		n.usage.add(key, clientOf(r.Request))
 	}
 	return answer, err
@@ -88,10 +94,13 @@ func (n *Node) coordinator(r *http.Request) (*quorum.Coordinator, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	opts := []quorum.Option{quorum.WithReadLevel(quorum.Count(reads)), quorum.WithWriteLevel(quorum.Count(writes))}
-	if strict := q.Get("strict"); strict != "" && strict != "0" && strict != "1" {
+	strict := q.Get("strict")
+	if strict != "" && strict != "0" && strict != "1" {
 		return nil, badRequest{fmt.Errorf("strict is %q, want 0 or 1", strict)}
-	} else if strict == "1" || n.Strict {
+	}
+	if strict == "1" || n.Strict {
 		opts = append(opts, quorum.WithPrimaries(reads, writes))
 	}
 	return n.quorum.With(opts...)
@@ -114,7 +123,8 @@ func (n *Node) serveGet(r *request, c *quorum.Coordinator, key string, seen vclo
 		r.answer.Set("X-Content-Type-Options", "nosniff")
 		return slices.Collect(v.Values())[0], nil
 	}
-	var body bytes.Buffer // which accepts every write
+
+	var body bytes.Buffer // a write to a Buffer cannot fail
 	parts := multipart.NewWriter(&body)
 	for dot, value := range v.All() {
 		header := textproto.MIMEHeader{"Content-Type": {"application/octet-stream"}, wire.HeaderVersion: {wire.VersionName(dot)}}
@@ -131,13 +141,14 @@ func (n *Node) servePut(r *request, c *quorum.Coordinator, key string, seen vclo
 		return err
 	}
 	r.answer.Set(wire.HeaderVersion, wire.VersionName(dot))
-	if v.Len() == 1 { // else the context would cover values that the client has not seen
+	// With siblings, the context would cover values that the client has not seen.
+	if v.Len() == 1 {
 		return setContext(r.answer, key, v.Context())
 	}
 	return nil
 }
 
-// serveRing answers with the ring as JSON, or as an image if the client accepts wire.RingType.
+// serveRing answers with the ring as JSON, or with its encoding if the client accepts wire.RingType.
 func (n *Node) serveRing(req *request) ([]byte, error) {
 	r := n.members.Ring()
 	if req.Header.Get("Accept") == wire.RingType {

@@ -21,7 +21,8 @@ import (
 func TestReadWriteDelete(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, client := startGroup(t, usual)
-		ctx, none := t.Context(), vclock.Clock{}
+		ctx := t.Context()
+		none := vclock.Clock{}
 
 		a, err := client.Get(ctx, "a/b c?", none)
 		require.NoError(t, err)
@@ -258,7 +259,7 @@ func TestCallsThatTimedOutAreNotRepeated(t *testing.T) {
 		n := startAlone(t, Platform{})
 		n.peers = peers
 		_, _, got := n.callTwice(t.Context(), "b", "/i/put", 0, nil)
-		require.NoError(t, n.Stop(false))
+		require.NoError(t, n.Stop(storage.InOrder))
 		assert.Equal(t, err, got)
 		assert.Equal(t, calls, peers.calls, err)
 	}

@@ -16,22 +16,23 @@ import (
 // id.
 //
 // This holds only if the members are still the same. A backup has an old list of members, so a
-// node whose list differs from that of the other node gets no boot id in the answer.
+// node whose list differs from the other node's list gets no boot id in the answer.
 
 // bootTime is the longest that a node waits for the others when it starts.
 const bootTime = time.Second
 
 // introduce sends this node's new boot id to all others, and reports whether more than half of
-// them answer that last was the previous one. The answers also tell a stale node that it is.
+// them answer that last was the previous one. The answers also tell this node whether it is stale.
 func (n *Node) introduce(ctx context.Context, last string) bool {
 	others := n.otherNames()
 	message := append(storage.AppendBytes(nil, n.name, n.usage.id), wire.FingerprintName(n.members.Ring())...)
-	named := make(chan string, len(others))
+	named := make(chan string, len(others)) // the previous boot id that each node names, or "" after an error
 	n.done.Go(func() {
 		askAll(ctx, others, bootTime, func(ctx context.Context, name string) {
 			answer, err := n.call(ctx, name, "/i/boot", message)
 			m := storage.NewReader(answer)
-			before, boot := m.Text(), m.Rest()
+			before := m.Text()
+			boot := m.Rest()
 			if err != nil || m.Err != nil {
 				named <- ""
 				return
@@ -40,6 +41,7 @@ func (n *Node) introduce(ctx context.Context, last string) bool {
 			named <- before
 		})
 	})
+
 	agree := 0
 	for range others {
 		if <-named == last && last != "" {
@@ -56,7 +58,9 @@ func (n *Node) introduce(ctx context.Context, last string) bool {
 // with this node's own.
 func (n *Node) serveBoot(r *request) ([]byte, error) {
 	m := r.fields()
-	name, boot, ring := m.Text(), m.Text(), string(m.Rest())
+	name := m.Text()
+	boot := m.Text()
+	ring := string(m.Rest())
 	if m.Err != nil || !n.knows(name) {
 		return nil, storage.ErrMalformed
 	}

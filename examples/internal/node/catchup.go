@@ -13,7 +13,6 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/distkit/distkit/examples/internal/storage"
 	"github.com/distkit/distkit/examples/internal/wire"
@@ -40,25 +39,32 @@ func (n *Node) catchUpLoop(ctx context.Context) {
 		if last == "" {
 			log.Printf("%s: the folder is empty or from a backup: it has epoch %d, and %d is committed", n.name, s.folder, s.committed)
 		}
+
 		c := &catchUp{Node: n, epochState: s}
-		if err := errors.Join(c.run(ctx), c.close()); err == nil {
+		err := errors.Join(c.run(ctx), c.close())
+		if err == nil {
 			log.Printf("%s has caught up; %d outdated copies went to the folder %s", n.name, c.dropped, setAsideDir)
 			last = ""
-		} else if n.rest(ctx, 4*n.Interval) && err.Error() != last {
+			continue
+		}
+		if !n.rest(ctx, 4*n.Interval) {
+			continue
+		}
+		if err.Error() != last {
 			last = err.Error()
 			log.Printf("%s has not caught up yet, and its old values are refused meanwhile: %v", n.name, err)
 		}
 	}
 }
 
-// catchUp is one attempt.
+// catchUp is one attempt to catch up.
 type catchUp struct {
 	*Node
 	epochState
 	ring    *ring.Ring
-	folders map[string]uint64 // epochs of the nodes that have answered
+	folders map[string]uint64 // the epoch of the folder of each node that has answered
 	aside   storage.Engine    // nil before the first copy is set aside
-	dropped int
+	dropped int               // the number of copies that were set aside
 }
 
 func (c *catchUp) run(ctx context.Context) error {
@@ -68,12 +74,15 @@ func (c *catchUp) run(ctx context.Context) error {
 	c.barrier() // so that the trees have all copies that were admitted before the commit
 	c.folders = c.askEpochs(ctx, c.repairPeers(), c.ring)
 	c.folders[c.name] = c.folder
-	sources, undecided := map[string]bool{}, false
+
+	sources := map[string]bool{}
+	undecided := false // some keys have no source yet
 	for _, r := range rings {
 		for token := range r.Tokens() {
 			if c.keepsAt(token) {
 				source := c.source(token)
-				sources[source], undecided = true, undecided || source == ""
+				sources[source] = true
+				undecided = undecided || source == ""
 			}
 		}
 	}
@@ -89,8 +98,9 @@ func (c *catchUp) run(ctx context.Context) error {
 	if undecided {
 		return errUndecided
 	}
+
 	// Of the keys that this node does not own, only new writes are worth handing over.
-	if err := c.replaceAll(c.collector.lostKeys(time.Now().Add(time.Hour)), nil); err != nil {
+	if err := c.replaceAll(c.collector.allLostKeys(), nil); err != nil {
 		return err
 	}
 	if err := c.dropHints(); err != nil {
@@ -116,14 +126,17 @@ func (n *Node) askEpochs(ctx context.Context, peers []string, r *ring.Ring) map[
 	return folders
 }
 
-// source returns the owner of a position that has the newest folder, or "" if one that has not
-// answered may have a newer one.
+// source returns the owner of a position that has the newest folder, or "" if an owner that has
+// not answered may have a newer one. Among equal folders, this node's own wins.
 func (c *catchUp) source(at uint64) (newest string) {
 	silent := false
 	for _, owner := range c.ring.AppendOwnersHash(nil, at, c.N) {
-		if folder, ok := c.folders[owner]; !ok {
+		folder, answered := c.folders[owner]
+		if !answered {
 			silent = true
-		} else if newest == "" || folder > c.folders[newest] || folder == c.folders[newest] && owner == c.name {
+			continue
+		}
+		if newest == "" || folder > c.folders[newest] || folder == c.folders[newest] && owner == c.name {
 			newest = owner
 		}
 	}
@@ -133,12 +146,12 @@ func (c *catchUp) source(at uint64) (newest string) {
 	return newest
 }
 
-// adopt takes the copies of peer at those of the positions for which it is the source.
+// adopt takes the copies of peer at the differing positions for which peer is the source.
 func (c *catchUp) adopt(ctx context.Context, peer string, diffs []merkle.Diff) error {
 	local, remote := split(slices.DeleteFunc(diffs, func(d merkle.Diff) bool { return c.source(d.Hash) != peer }))
 	err := c.fetchRows(ctx, peer, remote, func(asked []uint64, theirs copySet, epoch uint64) error {
 		if epoch < c.folders[peer] {
-			return errStale // it was restored meanwhile
+			return errStale // the peer was restored from a backup meanwhile
 		}
 		return c.replaceAll(append(theirs.keys(), c.rows.at(asked...)...), theirs)
 	})
@@ -148,7 +161,8 @@ func (c *catchUp) adopt(ctx context.Context, peer string, diffs []merkle.Diff) e
 	return c.replaceAll(c.rows.at(local...), nil)
 }
 
-// replaceAll applies the rule to this node's own copies of these keys, and merges theirs.
+// replaceAll applies the rule of epoch.go to this node's own copies of these keys, and merges the
+// source's copies, which theirs has.
 func (c *catchUp) replaceAll(keys []string, theirs copySet) error {
 	var writes batch
 	for _, key := range keys {
@@ -159,7 +173,8 @@ func (c *catchUp) replaceAll(keys []string, theirs copySet) error {
 			if v.Len() == 0 && old.Len() > 0 {
 				v = Versions{}
 			}
-			if v = v.Merge(theirs[key]).Merge(c.alone[key]); !v.Merge(old).Equal(v) {
+			v = v.Merge(theirs[key]).Merge(c.alone[key])
+			if !v.Merge(old).Equal(v) {
 				outdated = old
 			}
 			return v
@@ -214,5 +229,5 @@ func (c *catchUp) close() error {
 	if c.aside == nil {
 		return nil
 	}
-	return c.aside.Close(false)
+	return c.aside.Close(storage.InOrder)
 }

@@ -121,7 +121,8 @@ func TestARestoredNodeStartsAlone(t *testing.T) {
 		n := g.restart(victim)
 
 		alone := *client
-		alone.Sees, alone.Once = func(name string) bool { return name == victim }, true
+		alone.Sees = func(name string) bool { return name == victim }
+		alone.Once = true
 		var own, gone, again string // keys of which the node has an old copy; the last two were deleted
 		for i := range kept {
 			if n.owns(n.prefs(kept[i])) {

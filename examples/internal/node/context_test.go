@@ -5,6 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/distkit/distkit/examples/internal/storage"
 	"github.com/distkit/distkit/examples/internal/wire"
 	"github.com/distkit/distkit/vclock"
 	"github.com/stretchr/testify/assert"
@@ -111,7 +112,7 @@ func TestContextsOfOldCopiesNameTheirKey(t *testing.T) {
 // A context that no copy can hold fails its request, and stores nothing.
 func TestAContextAtTheLimitOfItsCounters(t *testing.T) {
 	n := startAlone(t, Platform{})
-	defer func() { assert.NoError(t, n.Stop(false)) }()
+	defer func() { assert.NoError(t, n.Stop(storage.InOrder)) }()
 	_, _, err := n.write(t.Context(), n.quorum, "key", clockOf(n.actor, 1<<62), []byte("value"))
 	assert.Error(t, err)
 	assert.Zero(t, n.Tree().Len())

@@ -31,8 +31,8 @@ func (n *Node) newCoordinator() (*quorum.Coordinator, error) {
 		quorum.WithHealth(n.members.Up),
 		quorum.WithRepair(quorum.RepairAsync),
 	}
-	if standIns := n.members.Ring().Len() - n.N; standIns > 0 {
-		opts = append(opts, quorum.WithSloppy(standIns))
+	if fallbacks := n.members.Ring().Len() - n.N; fallbacks > 0 {
+		opts = append(opts, quorum.WithSloppy(fallbacks))
 	}
 	if n.Strict {
 		opts = append(opts, quorum.WithPrimaries(n.R, n.W))
@@ -40,8 +40,7 @@ func (n *Node) newCoordinator() (*quorum.Coordinator, error) {
 	return quorum.New(n.N, n.R, n.W, opts...)
 }
 
-// prefs returns the preference list of key: its owners, then the nodes that stand in for
-// them.
+// prefs returns the preference list of key: its owners, and then their fallbacks.
 func (n *Node) prefs(key string) []string {
 	r := n.members.Ring()
 	return r.AppendOwnersString(make([]string, 0, r.Len()), key, r.Len())
@@ -70,7 +69,7 @@ func (n *Node) read(ctx context.Context, c *quorum.Coordinator, key string) (Ver
 		Same:  Versions.Equal,
 		Repair: func(ctx context.Context, t quorum.Target, v Versions) error {
 			if t.Node != t.Owner {
-				return nil // a stand-in has only the writes that the owner missed
+				return nil // a fallback has only the writes that the owner missed
 			}
 			return n.send(ctx, t, key, stamped{v, rule.committed})
 		},
@@ -160,10 +159,11 @@ func (n *Node) remove(ctx context.Context, c *quorum.Coordinator, key string, se
 }
 
 // replicate changes this node's copy of key, and sends the new copy to the other owners or
-// their stand-ins while its own becomes durable. Owners that miss it get it from a hint
+// their fallbacks while its own becomes durable. Owners that miss it get it from a hint
 // later. Nothing is changed if too few nodes are up for the level, or if the new copy does
-// not fit into a message of that size.
+// not fit into a message of the given size.
 func (n *Node) replicate(ctx context.Context, c *quorum.Coordinator, prefs []string, key string, f func(Versions) Versions, size int) (Versions, error) {
+	// The first replica call changes the local copy, and all calls send that one result.
 	var durable func() error
 	epoch := n.epochs.get().folder
 	change := sync.OnceValues(func() (v Versions, err error) {
@@ -173,6 +173,7 @@ func (n *Node) replicate(ctx context.Context, c *quorum.Coordinator, prefs []str
 		}
 		return v, err
 	})
+
 	moving, end := n.changes.beginWrite()
 	defer end()
 	if moving != nil {
@@ -181,6 +182,7 @@ func (n *Node) replicate(ctx context.Context, c *quorum.Coordinator, prefs []str
 			return Versions{}, err
 		}
 	}
+
 	_, err := quorum.Write(ctx, c, prefs, quorum.WriteOp{
 		Call: func(ctx context.Context, t quorum.Target) error {
 			v, err := change()

@@ -74,7 +74,7 @@ func versionsIn(engine storage.Engine, key string) (Versions, error) {
 // shard is locked to change the copy of one of its keys.
 type shard struct {
 	sync.Mutex
-	durable func() error // waits until the last change is durable, and so all earlier ones
+	durable func() error // waits until the last change is durable, and with it all earlier changes
 }
 
 func (n *Node) shardOf(key string) *shard {
@@ -90,9 +90,10 @@ func (n *Node) barrier() {
 	}
 }
 
-// batch has the results of several changes, which share a sync.
+// batch has the functions durable of several changes, which share a sync.
 type batch []func() error
 
+// durable waits for all changes. The last one comes first, because its sync covers the others.
 func (b batch) durable() error {
 	for _, durable := range slices.Backward(b) {
 		if err := durable(); err != nil {
@@ -113,6 +114,7 @@ func (n *Node) change(key string, f func(Versions) Versions, room int) (changed 
 	if err != nil {
 		return Versions{}, nil, err
 	}
+
 	var data []byte
 	changed = f(old)
 	switch {
@@ -127,7 +129,7 @@ func (n *Node) change(key string, f func(Versions) Versions, room int) (changed 
 			return Versions{}, nil, err
 		}
 		if size := len(data) + siblingBytes*max(changed.Len()-1, 0); size > room {
-			return Versions{}, nil, tooLargeError{key, changed.Len(), size, room}
+			return Versions{}, nil, tooLargeError{key: key, siblings: changed.Len(), bytes: size, room: room}
 		}
 		durable, err = n.engine.Put(key, data)
 	}
@@ -154,8 +156,8 @@ func (n *Node) merge(key string, c stamped) (merged Versions, durable func() err
 	return merged, durable, err
 }
 
-// mergeAll merges copies with that epoch into this node's, durably. It returns the keys of which this
-// node has more.
+// mergeAll merges copies with the given epoch into this node's, durably. It returns the keys whose
+// copy on this node has versions that the other copy lacks.
 func (n *Node) mergeAll(copies copySet, epoch uint64) (ahead []string, err error) {
 	var writes batch
 	for _, key := range copies.keys() {
@@ -187,6 +189,7 @@ func (n *Node) putCopy(owner, key string, c stamped) error {
 	return durable()
 }
 
+// putHint stores c as a hint for owner, if the rule of epoch.go admits all of it.
 func (n *Node) putHint(owner, key string, c stamped) error {
 	if !n.epochs.get().admit(c).Equal(c.Versions) {
 		return errStale
@@ -208,7 +211,8 @@ func (n *Node) getCopy(owner, key string) (c stamped, err error) {
 
 func (n *Node) servePutCopy(r *request) ([]byte, error) {
 	m := r.fields()
-	owner, key := m.Text(), m.Text()
+	owner := m.Text()
+	key := m.Text()
 	v, err := DecodeVersions(m.Rest())
 	if err = cmp.Or(m.Err, err); err != nil {
 		return nil, err

@@ -23,7 +23,7 @@ func TestTheSameCopyWaitsForTheFirst(t *testing.T) {
 		return unsyncedEngine{e}, err
 	}}
 	n := startAlone(t, p)
-	defer func() { assert.NoError(t, n.Stop(false)) }()
+	defer func() { assert.NoError(t, n.Stop(storage.InOrder)) }()
 	v, _ := Versions{}.Put(vclock.Clock{}, "a", []byte("value"))
 	for range 2 {
 		assert.ErrorIs(t, n.putCopy("a", "key", stamped{Versions: v}), errUnsynced)
@@ -42,7 +42,7 @@ func TestKilledDuringAWrite(t *testing.T) {
 			_, _, _ = n.write(t.Context(), n.quorum, "key", vclock.Clock{}, []byte("value"))
 		}()
 		<-writing
-		assert.NoError(t, n.Stop(true))
+		assert.NoError(t, n.Stop(storage.AsInCrash))
 		time.Sleep(time.Minute) // the write ends
 	})
 }

@@ -16,9 +16,9 @@ package node
 //   - A node purges a tombstone only after it has durably committed an epoch that no folder with
 //     the deleted value can have (tombstone_gc.go). All members reach an epoch before one of them
 //     commits it, so a member whose disk never failed is never refused.
-//   - A folder behind the committed epoch is stale: it is empty, a backup, or that of a removed
-//     node. It takes the epoch only after it has replaced those values by the ones of the owner
-//     with the newest folder (catchup.go).
+//   - A folder behind the committed epoch is stale: it is empty, a backup, or left by a removed
+//     node. It takes the epoch only after it has replaced its old values by the values of the
+//     owner with the newest folder (catchup.go).
 //
 // A node with an empty or restored folder writes under a new actor (actor.go), which no purged
 // tombstone covers. So it may serve clients before it knows that it is stale, and loses none of
@@ -48,7 +48,7 @@ import (
 
 // Headers of the messages between nodes.
 const (
-	headerEpoch     = "X-Epoch"     // of the sender's folder, before it read the copies in the message
+	headerEpoch     = "X-Epoch"     // the epoch of the sender's folder, before it read the copies in the message
 	headerCommitted = "X-Committed" // in answers: the epoch that the node has committed
 )
 
@@ -63,8 +63,8 @@ type stamped struct {
 // epochState is what a node knows about purges. It is immutable.
 type epochState struct {
 	folder    uint64            // the epoch of this node's copies and hints
-	committed uint64            // all members have reached it
-	purged    map[string]uint64 // by actor: its highest number in a purged context
+	committed uint64            // the last epoch that all members are known to have reached
+	purged    map[string]uint64 // for each actor, its highest number in a purged context
 }
 
 func (s epochState) stale() bool { return s.folder < s.committed }
@@ -78,7 +78,10 @@ func (s epochState) admit(c stamped) Versions {
 	v := c.Versions
 	for dot := range c.All() { // the newest one of an actor comes first
 		if dot.N <= s.purged[dot.ID] || !recorded(dot.ID) {
-			v = v.Discard(clockOf(dot.ID, c.Context().Get(dot.ID))).Without(dot.ID).Discard(clockOf(dot.ID, dot.N-1))
+			// Drop the values of the actor and its entry, and then cover the writes before this one again.
+			all := clockOf(dot.ID, c.Context().Get(dot.ID))
+			earlier := clockOf(dot.ID, dot.N-1)
+			v = v.Discard(all).Without(dot.ID).Discard(earlier)
 		}
 	}
 	return v
@@ -86,10 +89,11 @@ func (s epochState) admit(c stamped) Versions {
 
 // clockOf returns the clock of the first n writes of an actor.
 func clockOf(actor string, n uint64) vclock.Clock {
-	c, _ := vclock.Make(vclock.Dot{ID: actor, N: n}) // both are from a valid clock, and 0 gives the empty one
+	c, _ := vclock.Make(vclock.Dot{ID: actor, N: n}) // the arguments are from a valid clock, and 0 gives the empty one
 	return c
 }
 
+// merge returns the larger of each number in s and o, in a new map.
 func (s epochState) merge(o epochState) epochState {
 	purged := map[string]uint64{}
 	maps.Copy(purged, s.purged)
@@ -104,7 +108,9 @@ func (s epochState) merge(o epochState) epochState {
 const epochFormat = 1
 
 func (s epochState) encode() []byte {
-	b := binary.AppendUvarint(binary.AppendUvarint([]byte{epochFormat}, s.folder), s.committed)
+	b := []byte{epochFormat}
+	b = binary.AppendUvarint(b, s.folder)
+	b = binary.AppendUvarint(b, s.committed)
 	for _, actor := range slices.Sorted(maps.Keys(s.purged)) {
 		b = binary.AppendUvarint(storage.AppendBytes(b, actor), s.purged[actor])
 	}
@@ -113,7 +119,8 @@ func (s epochState) encode() []byte {
 
 func decodeEpochState(b []byte) (epochState, error) {
 	r := storage.NewReader(b)
-	format, s := r.Number(), epochState{r.Number(), r.Number(), map[string]uint64{}}
+	format := r.Number()
+	s := epochState{folder: r.Number(), committed: r.Number(), purged: map[string]uint64{}}
 	for r.More() {
 		actor := r.Text()
 		s.purged[actor] = r.Number()
@@ -130,7 +137,7 @@ type epochs struct {
 	state atomic.Pointer[epochState]
 
 	mu     sync.Mutex // held to change the state
-	stored []byte
+	stored []byte     // the encoded state that the file has
 }
 
 // openEpochs reads the state in dir, before the engine is opened. The epoch of the folder is about
@@ -148,7 +155,9 @@ func openEpochs(dir string) (*epochs, error) {
 		return nil, fmt.Errorf("reading %s: %w", e.path, err)
 	}
 	e.stored = s.encode()
-	if files, _ := os.ReadDir(filepath.Join(dir, dataDir)); len(files) == 0 { // the engine reports an error
+
+	// If the folder cannot be read, the engine reports that when it is opened.
+	if files, _ := os.ReadDir(filepath.Join(dir, dataDir)); len(files) == 0 {
 		s.folder = 0
 	}
 	e.state.Store(&s)
@@ -200,8 +209,10 @@ func (n *Node) askEpoch(ctx context.Context, peer string) (folder uint64, ring s
 	if err != nil {
 		return 0, "", err
 	}
-	folder, theirs.folder = theirs.folder, 0
-	_ = n.epochs.raise(theirs) // it holds in memory, and no tombstone is purged before it is stored
+	folder = theirs.folder
+	theirs.folder = 0 // their folder says nothing about ours
+	// After an error the state still holds in memory, and no tombstone is purged before it is stored.
+	_ = n.epochs.raise(theirs)
 	return folder, ring, nil
 }
 

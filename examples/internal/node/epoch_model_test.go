@@ -12,7 +12,7 @@ import (
 )
 
 // This file checks the rule of epoch.go in every state that a small cluster can reach. The cluster
-// has one key, its owners, a stand-in, and one backup. The backup may also send its copy at any
+// has one key, its owners, a fallback, and one backup. The backup may also send its copy at any
 // time, as a late message or a removed node does.
 
 // scope limits the events of the model.
@@ -69,7 +69,7 @@ const (
 	wholeRule         rulePart = ""
 	durableCommit     rulePart = "a commit is durable"
 	checkOfCopies     rulePart = "owners check the epoch of a copy"
-	checkOfHints      rulePart = "stand-ins check the epoch of a hint"
+	checkOfHints      rulePart = "fallbacks check the epoch of a hint"
 	firstEpoch        rulePart = "a round commits two epochs"
 	tombstoneOnOwners rulePart = "each owner stores the tombstone"
 	noHints           rulePart = "no member has a hint"
@@ -85,8 +85,8 @@ const (
 	healthyIsStale = "a member is stale although no disk has failed"
 )
 
-// standIn is the index of the node that holds only a hint. The owners follow it.
-const standIn = 0
+// fallback is the index of the node that holds only a hint. The owners follow it.
+const fallback = 0
 
 // What a node has of the value. A merge gives the larger one.
 const (
@@ -126,11 +126,12 @@ func (m model) explore() (states int, violation string) {
 	for i := range m.owners + 1 {
 		start.nodes[i] = modelNode{value: live, folder: 1, committed: 1}
 	}
-	start.nodes[standIn].value = absent
+	start.nodes[fallback].value = absent
 	if m.missed {
 		start.nodes[1].value = absent
 	}
-	visits, seen := []visit{{state: start, from: -1}}, map[modelState]struct{}{start: {}}
+	visits := []visit{{state: start, from: -1}}
+	seen := map[modelState]struct{}{start: {}}
 	for i := 0; i < len(visits) && violation == ""; i++ {
 		before := visits[i].state
 		m.successors(before, func(e modelEvent, after modelState) {
@@ -180,7 +181,8 @@ func (m model) violation(before, s modelState) string {
 
 func (s modelState) held() (value, fresh bool) {
 	for _, n := range s.nodes[1:] {
-		value, fresh = value || n.value == live, fresh || n.fresh
+		value = value || n.value == live
+		fresh = fresh || n.fresh
 	}
 	return value, fresh
 }
@@ -194,7 +196,8 @@ func (s modelState) committed() (epoch uint8) {
 
 // successors calls then for each event that can happen next.
 func (m model) successors(before modelState, then func(modelEvent, modelState)) {
-	committed, members := before.committed(), before.nodes[:m.owners+1]
+	committed := before.committed()
+	members := before.nodes[:m.owners+1]
 	for i, was := range members {
 		s := before
 		n := &s.nodes[i]
@@ -207,17 +210,20 @@ func (m model) successors(before modelState, then func(modelEvent, modelState)) 
 			happens("send to")
 		}
 		if s.backupOf < 0 {
-			s.backup, s.backupOf = was, int8(i)
+			s.backup = was
+			s.backupOf = int8(i)
 			happens("back up")
 		} else {
 			m.receive(n, i, s.backup, int(s.backupOf))
 			happens("backup sends to")
 		}
 		if m.mayFail(before, i) {
-			*n, s.faults = modelNode{}, s.faults+1
+			*n = modelNode{}
+			s.faults++
 			happens("wipe")
 			if int(s.backupOf) == i {
-				*n, s.faults = s.backup, s.faults+1
+				*n = s.backup
+				s.faults++
 				happens("restore")
 			}
 		}
@@ -234,14 +240,16 @@ func (m model) successors(before modelState, then func(modelEvent, modelState)) 
 			happens("catch up")
 		}
 		switch {
-		case i == standIn:
+		case i == fallback:
 			n.value = absent
 			happens("hint is gone from")
 		case m.deletes && !s.deleted && was.value == live:
-			n.value, s.deleted = deleted, true
+			n.value = deleted
+			s.deleted = true
 			happens("delete on")
 		case !m.deletes && !s.wrote && was.folder < committed:
-			n.fresh, s.wrote = true, true
+			n.fresh = true
+			s.wrote = true
 			happens("write on")
 		}
 		if s.step > 0 && int(s.next) == i {
@@ -250,10 +258,14 @@ func (m model) successors(before modelState, then func(modelEvent, modelState)) 
 		}
 	}
 	// A new round also stands for the end of one that was interrupted.
-	s, stone := before, slices.ContainsFunc(members, func(n modelNode) bool { return n.value == deleted })
+	s := before
+	stone := slices.ContainsFunc(members, func(n modelNode) bool { return n.value == deleted })
 	if s.rounds < m.rounds && (stone || !m.deletes || s.rounds > 0) {
 		s.rounds++
-		s.step, s.next, s.base, s.stone = 1, 0, committed, stone
+		s.step = 1
+		s.next = 0
+		s.base = committed
+		s.stone = stone
 		then(modelEvent{"begin round", int(s.rounds)}, s)
 	}
 }
@@ -273,30 +285,32 @@ func (m model) mayFail(s modelState, i int) bool {
 // receive is epochState.admit on node i, for a copy of node j.
 func (m model) receive(n *modelNode, i int, from modelNode, j int) {
 	check := checkOfCopies
-	if i == standIn {
+	if i == fallback {
 		check = checkOfHints
 	}
 	if from.folder < n.committed && from.value == live && m.without != check {
 		from.value = absent
 	}
-	if i != standIn {
-		n.value, n.fresh = max(n.value, from.value), n.fresh || from.fresh
-	} else if from.value == live && j != standIn { // a hint goes only to its owner
+	if i != fallback {
+		n.value = max(n.value, from.value)
+		n.fresh = n.fresh || from.fresh
+	} else if from.value == live && j != fallback { // a hint goes only to its owner
 		n.value = live
 	}
 }
 
 // catchUp is catchUp.run on node i while one node does not answer.
 func (m model) catchUp(s *modelState, i, down int) {
-	n, source := &s.nodes[i], modelNode{}
-	if i != standIn {
+	n := &s.nodes[i]
+	source := modelNode{}
+	if i != fallback {
 		source = *n
 		for j := 1; j <= int(m.owners); j++ {
 			if j != down && s.nodes[j].folder > source.folder {
 				source = s.nodes[j]
 			}
 		}
-		if source.folder < n.committed && down != i && down != standIn && m.without != newestOwner {
+		if source.folder < n.committed && down != i && down != fallback && m.without != newestOwner {
 			return
 		}
 	}
@@ -304,7 +318,8 @@ func (m model) catchUp(s *modelState, i, down int) {
 		if n.value == live {
 			n.value = absent
 		}
-		n.value, n.fresh = max(n.value, source.value), source.fresh || n.fresh && m.without != onlyCovered
+		n.value = max(n.value, source.value)
+		n.fresh = source.fresh || n.fresh && m.without != onlyCovered
 	}
 	n.folder = n.committed
 }
@@ -314,18 +329,21 @@ func (m model) advance(s *modelState) {
 	epoch := 2 * s.rounds
 	steps := [][2]uint8{1: {s.base, epoch}, 2: {epoch, epoch + 1}, 3: {epoch + 1, epoch + 1}}
 	if m.without == firstEpoch {
-		steps[2], steps[3] = steps[1], [2]uint8{epoch, epoch}
+		steps[2] = steps[1]
+		steps[3] = [2]uint8{epoch, epoch}
 	}
-	n, agrees := &s.nodes[s.next], true
+	n := &s.nodes[s.next]
+	agrees := true
 	n.committed = max(n.committed, steps[s.step][0])
 	switch {
 	case n.folder < n.committed:
 		agrees = false
 	case !s.stone:
 	case s.step == 3 && n.value == deleted:
-		n.value, s.purgedAt = absent, cmp.Or(s.purgedAt, n.committed)
+		n.value = absent
+		s.purgedAt = cmp.Or(s.purgedAt, n.committed)
 	case s.step == 3:
-	case s.next == standIn:
+	case s.next == fallback:
 		agrees = n.value == absent || m.without == noHints
 	case n.value != absent || m.without != tombstoneOnOwners:
 		n.value = deleted
@@ -334,10 +352,14 @@ func (m model) advance(s *modelState) {
 		n.folder = max(n.folder, steps[s.step][1])
 		s.next++
 		if s.next > m.owners || s.next == m.owners && m.without == allMembers {
-			s.step, s.next = s.step+1, 0
+			s.step++
+			s.next = 0
 		}
 	}
 	if !agrees || s.step > 3 {
-		s.step, s.next, s.base, s.stone = 0, 0, 0, false
+		s.step = 0
+		s.next = 0
+		s.base = 0
+		s.stone = false
 	}
 }

@@ -25,8 +25,9 @@ func (n *Node) forward(r *request, key string) ([]byte, error) {
 		return nil, fmt.Errorf("%w: %w", quorum.ErrUnavailable, errNotOwner)
 	}
 	owners := slices.DeleteFunc(n.owners(key), func(name string) bool { return !n.members.Up(name) })
-	for i, first := 0, len(owners); i < len(owners); i++ {
-		if i < first && !n.answers(r.Context(), owners[i]) {
+	// An owner that does not answer the question is appended, and gets a second turn without it.
+	for i, probed := 0, len(owners); i < len(owners); i++ {
+		if i < probed && !n.answers(r.Context(), owners[i]) {
 			owners = append(owners, owners[i])
 			continue
 		}
@@ -44,14 +45,16 @@ func (n *Node) forward(r *request, key string) ([]byte, error) {
 
 // forwardTo sends a write to owner and passes on its answer.
 func (n *Node) forwardTo(owner string, r *request) ([]byte, error) {
-	on := r.Clone(r.Context())
-	on.RequestURI = "" // a client must not send it
-	on.Body, on.ContentLength = io.NopCloser(bytes.NewReader(r.body)), int64(len(r.body))
-	on.Header.Set(wire.HeaderForwarded, n.name)
-	resp, err := n.peers.Do(owner, on)
+	req := r.Clone(r.Context())
+	req.RequestURI = "" // a client must not send it
+	req.Body = io.NopCloser(bytes.NewReader(r.body))
+	req.ContentLength = int64(len(r.body))
+	req.Header.Set(wire.HeaderForwarded, n.name)
+	resp, err := n.peers.Do(owner, req)
 	if err != nil {
 		return nil, err
 	}
+
 	answer, err := wire.ReadBody(resp)
 	for _, name := range []string{wire.HeaderContext, wire.HeaderVersion, wire.HeaderUntouched, "Content-Type", "Retry-After"} {
 		if v := resp.Header.Get(name); v != "" && err == nil {

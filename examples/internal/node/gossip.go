@@ -33,11 +33,11 @@ type membership struct {
 	platform Platform
 	rng      *rand.Rand
 	table    *gossip.Table
-	nodes    []ring.Node
+	nodes    []ring.Node // the members that live was built from
 	live     *ring.Live
 
-	talks sync.Map       // peers with an exchange in progress
-	done  sync.WaitGroup // of those
+	talks sync.Map       // its keys are the peers with an exchange in progress
+	done  sync.WaitGroup // counts the goroutines of these exchanges
 }
 
 // openMembership reads the members from the file at path. If there is none, they are the
@@ -52,25 +52,33 @@ func openMembership(self, path string, founders []ring.Node, peers wire.Peers, i
 	}
 	m := &membership{self: self, path: path, peers: peers, interval: interval, platform: p, rng: p.Rand(self), table: table}
 	m.live = ring.NewLive(must(NewRing(nil)))
-	image, err := os.ReadFile(path)
+
+	data, err := os.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {
 		for _, n := range founders {
 			if err := m.Join(n); err != nil {
 				return nil, err
 			}
 		}
-		return m, m.follow(true)
+		return m, m.follow(storeMembers)
 	}
 	if err == nil {
-		err = table.UnmarshalBinary(image)
+		err = table.UnmarshalBinary(data)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("members in %s: %w", path, err)
 	}
-	return m, m.follow(false) // they need not be written again, which a full disk would refuse
+	// The members need not be written again, which a full disk would refuse.
+	return m, m.follow(alreadyStored)
 }
 
-// follow builds a new ring if the members have changed, and may store them first.
+// The values of the parameter of follow.
+const (
+	storeMembers  = true
+	alreadyStored = false
+)
+
+// follow builds a new ring if the members have changed. With store, it writes them to disk first.
 func (m *membership) follow(store bool) (err error) {
 	var nodes []ring.Node
 	for id, state := range m.table.Members() {
@@ -105,7 +113,7 @@ func (m *membership) Run(ctx context.Context, round func()) {
 		if others := m.others(); len(others) > 0 {
 			m.talk(ctx, others[m.rng.IntN(len(others))])
 		}
-		if err := m.follow(true); err != nil {
+		if err := m.follow(storeMembers); err != nil {
 			log.Printf("%s: following a change of the members failed: %v", m.self, err)
 		}
 		round()

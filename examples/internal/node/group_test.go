@@ -73,12 +73,13 @@ func startGroupOn(t *testing.T, s Settings, listen func(addr string) (net.Listen
 		g.settings.Founders = append(g.settings.Founders, ring.Node{ID: name, Weight: 1, Zone: fmt.Sprintf("zone-%c", 'a'+i%3)})
 		l, err := listen("127.0.0.1:0")
 		require.NoError(t, err)
-		g.addrs[name], listeners[name] = l.Addr().String(), l
+		g.addrs[name] = l.Addr().String()
+		listeners[name] = l
 	}
 	t.Cleanup(func() {
 		g.client.CloseIdleConnections() // a server that stops waits for connections that were never used
 		for _, n := range g.nodes {
-			assert.NoError(t, n.Stop(false))
+			assert.NoError(t, n.Stop(storage.InOrder))
 		}
 		g.client.CloseIdleConnections()
 	})
@@ -150,7 +151,7 @@ func (g *group) kill(name string) {
 	g.t.Helper()
 	n := g.nodes[name]
 	delete(g.nodes, name)
-	require.NoError(g.t, n.Stop(true))
+	require.NoError(g.t, n.Stop(storage.AsInCrash))
 }
 
 // stop stops a node in order.
@@ -158,7 +159,7 @@ func (g *group) stop(name string) *Node {
 	g.t.Helper()
 	n := g.nodes[name]
 	delete(g.nodes, name)
-	require.NoError(g.t, n.Stop(false))
+	require.NoError(g.t, n.Stop(storage.InOrder))
 	return n
 }
 

@@ -20,14 +20,14 @@ import (
 // and is read again for an owner when the log has deleted some.
 type handoff struct {
 	log  *hints.Log
-	rate float64 // of hints sent to an owner that is back, per second
+	rate float64 // hints per second that are sent to an owner that is back
 	now  func() time.Time
 
-	storing sync.RWMutex // held for reading while a hint is in the log and not yet in the index
-	expired sync.Map     // has the owners of which a full log has deleted hints
-	mu      sync.Mutex
-	held    map[string]copySet // by owner
-	done    sync.WaitGroup
+	storing sync.RWMutex       // held for reading while a hint is in the log and not yet in the index
+	expired sync.Map           // its keys are the owners whose old hints a full log has deleted
+	mu      sync.Mutex         // guards held
+	held    map[string]copySet // the index, by owner
+	done    sync.WaitGroup     // counts the goroutines of drain
 }
 
 // refusals is the number of attempts after which a hint that its owner refuses is dropped.
@@ -35,7 +35,10 @@ const refusals = 100
 
 func openHandoff(dir string, fsync storage.Fsync, rate float64, member func(name string) bool, now func() time.Time) (_ *handoff, err error) {
 	h := &handoff{rate: rate, now: now, held: map[string]copySet{}}
-	opts := []hints.Option{hints.WithKnownOwner(member), hints.WithExpired(func(owner string, _ int) { h.expired.Store(owner, true) })}
+	opts := []hints.Option{
+		hints.WithKnownOwner(member),
+		hints.WithExpired(func(owner string, _ int) { h.expired.Store(owner, true) }),
+	}
 	if fsync == storage.FsyncOff {
 		opts = append(opts, hints.WithSync(-1))
 	}
@@ -68,6 +71,7 @@ func (h *handoff) reindex(owner string) {
 
 // put stores v as a hint for owner.
 func (h *handoff) put(owner, key string, v Versions) error {
+	// The log may delete old hints to make room. Their owners are indexed again after the unlock.
 	defer func() {
 		for owner := range h.expired.Range {
 			h.expired.Delete(owner)
@@ -83,6 +87,7 @@ func (h *handoff) put(owner, key string, v Versions) error {
 	if err != nil {
 		return err
 	}
+
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.held[owner] == nil {
@@ -99,7 +104,7 @@ func (h *handoff) get(owner, key string) Versions {
 	return h.held[owner][key]
 }
 
-// has reports whether there is a hint of key. It waits for those that are being stored.
+// has reports whether there is a hint of key. It waits for hints that are being stored.
 func (h *handoff) has(key string) bool {
 	h.storing.Lock()
 	defer h.storing.Unlock()
@@ -126,17 +131,23 @@ func (h *handoff) keys() []string {
 // After an error the next round of gossip starts it again.
 func (h *handoff) drain(ctx context.Context, owner string, send func(context.Context, hints.Hint) error) {
 	h.done.Go(func() {
-		var deleted atomic.Bool
-		_ = hints.ReplayAt(ctx, h.now(), h.log, owner, func(ctx context.Context, hint hints.Hint) error {
+		var deleted atomic.Bool // the replay has deleted a hint from the log
+		deliver := func(ctx context.Context, hint hints.Hint) error {
 			err := send(ctx, hint)
-			deleted.CompareAndSwap(false, err == nil)
+			if err == nil {
+				deleted.Store(true)
+			}
 			return err
-		}, hints.WithRate(h.rate), hints.WithDeadLetters(refusals, func(hint hints.Hint, err error) error {
+		}
+		giveUp := func(hint hints.Hint, err error) error {
 			log.Printf("hint of %q for %s is dropped, and repair will send the copy: %v", hint.Key, owner, err)
 			deleted.Store(true)
 			return nil
-		}))
-		if deleted.Load() { // the tombstone of a key in the index is never purged
+		}
+		_ = hints.ReplayAt(ctx, h.now(), h.log, owner, deliver, hints.WithRate(h.rate), hints.WithDeadLetters(refusals, giveUp))
+
+		// The index must follow, because the tombstone of a key in it is never purged.
+		if deleted.Load() {
 			h.reindex(owner)
 		}
 	})

@@ -24,7 +24,8 @@ func (l *lease) take(name string, d time.Duration) bool {
 	if l.holder != "" && l.holder != name && now.Before(l.until) {
 		return false
 	}
-	l.holder, l.until = name, now.Add(d)
+	l.holder = name
+	l.until = now.Add(d)
 	return true
 }
 

@@ -17,7 +17,7 @@ import (
 // which covers all writes of the key.
 type Versions = vclock.Siblings[[]byte]
 
-// encodeVersions fails if the context is too large, which that of decoded versions never is.
+// encodeVersions fails if the context is too large. Versions that were decoded always fit.
 func encodeVersions(v Versions) ([]byte, error) {
 	return vclock.AppendSiblings(nil, v, func(b, value []byte) ([]byte, error) { return append(b, value...), nil })
 }
@@ -48,7 +48,8 @@ func (s copySet) encode() (list []byte) {
 
 // readCopies reads the rest of a message. It also reports an error of the fields before.
 func readCopies(r *storage.Reader) (s copySet, err error) {
-	for s = (copySet{}); r.More() && err == nil; {
+	s = copySet{}
+	for r.More() && err == nil {
 		key := r.Text()
 		s[key], err = DecodeVersions(r.Bytes())
 	}

@@ -27,13 +27,13 @@ import (
 
 // Settings are the same for all nodes of a cluster.
 type Settings struct {
-	N, R, W  int  // number of copies of a key, and of those that a read and a write wait for
-	Strict   bool // stand-ins do not count for R and W
+	N, R, W  int  // the number of copies of a key, and how many of them a read and a write wait for
+	Strict   bool // fallbacks do not count for R and W
 	Fsync    storage.Fsync
 	HintRate float64 // hints per second that a node sends to an owner that is back
 
-	Interval    time.Duration // between rounds of gossip; 0 is 50 ms; use 1 s for hundreds of nodes
-	RepairEvery time.Duration // between comparisons with another node
+	Interval    time.Duration // the time between rounds of gossip; 0 is 50 ms; use 1 s for hundreds of nodes
+	RepairEvery time.Duration // the time between comparisons with another node
 	Grace       time.Duration // age at which tombstones may be purged, longer than any message can be delayed; 0 is never
 	Founders    []ring.Node   // the members at the first start; later each node reads them from its disk
 }
@@ -66,7 +66,7 @@ type Node struct {
 	slots     slots
 
 	probes *lru.Concurrent[string, bool] // see forward.go
-	shards [256]shard                    // by hash of the key
+	shards [256]shard                    // the locks of the copies, by the hash of the key
 
 	changes   changes
 	repairing lease
@@ -78,28 +78,41 @@ type Node struct {
 	started  chan struct{}   // closed when Start has succeeded
 	life     context.Context // ends when the node does
 	cancel   context.CancelFunc
-	done     sync.WaitGroup
+	done     sync.WaitGroup // counts the goroutines that Stop waits for
 }
 
 // Start starts a node with the data in dir. It serves requests on l and closes l at the end.
 // If l is nil, requests arrive only by ServeHTTP.
 func Start(name, dir string, s Settings, p Platform, l net.Listener, peers wire.Peers) (_ *Node, err error) {
 	s.Interval = cmp.Or(s.Interval, usualInterval)
-	p = p.orOwn(s.Interval)
+	p = p.withDefaults(s.Interval)
 	ctx, cancel := context.WithCancel(context.Background())
 	n := &Node{
-		Settings: s, name: name, dir: dir, peers: peers, platform: p, started: make(chan struct{}), life: ctx, cancel: cancel,
-		rows: newRows(), usage: newUsage(p.Actor(name)), slots: newSlots(), probes: newProbes(),
+		Settings: s,
+		name:     name,
+		dir:      dir,
+		peers:    peers,
+		platform: p,
+		started:  make(chan struct{}),
+		life:     ctx,
+		cancel:   cancel,
+		rows:     newRows(),
+		usage:    newUsage(p.Actor(name)),
+		slots:    newSlots(),
+		probes:   newProbes(),
 	}
-	n.collector, n.changes.writes, n.limits.denied = newCollector(n), new(sync.WaitGroup), must(cms.NewTopK(16))
+	n.collector = newCollector(n)
+	n.changes.writes = new(sync.WaitGroup)
+	n.limits.denied = must(cms.NewTopK(16))
 	defer func() {
 		if err != nil {
 			if l != nil && n.server == nil {
 				err = errors.Join(err, l.Close())
 			}
-			err = fmt.Errorf("starting %s in %s: %w", name, dir, errors.Join(err, n.Stop(true)))
+			err = fmt.Errorf("starting %s in %s: %w", name, dir, errors.Join(err, n.Stop(storage.AsInCrash)))
 		}
 	}()
+
 	n.epochs, err = openEpochs(dir)
 	if err != nil {
 		return nil, err
@@ -112,6 +125,8 @@ func Start(name, dir string, s Settings, p Platform, l net.Listener, peers wire.
 	if err != nil {
 		return nil, err
 	}
+
+	// The server starts early, because nodes that start together ask each other for boot ids.
 	n.handler = n.routes()
 	if l != nil {
 		n.server = &http.Server{
@@ -123,6 +138,7 @@ func Start(name, dir string, s Settings, p Platform, l net.Listener, peers wire.
 		}
 		n.done.Go(func() { n.server.Serve(l) })
 	}
+
 	n.hints, err = openHandoff(filepath.Join(dir, "hints"), s.Fsync, s.HintRate, n.knows, n.now)
 	if err != nil {
 		return nil, err
@@ -137,12 +153,14 @@ func Start(name, dir string, s Settings, p Platform, l net.Listener, peers wire.
 	if err := n.readAlone(); err != nil {
 		return nil, err
 	}
-	left, err := takeSavedActor(filepath.Join(n.dir, "actor"), n.Tree().Summary(merkle.Range{}))
+
+	saved, err := takeSavedActor(filepath.Join(n.dir, "actor"), n.Tree().Summary(merkle.Range{}))
 	if err != nil {
 		return nil, err
 	}
-	if n.introduce(ctx, left.boot) && recorded(left.actor) {
-		n.actor, n.collector.floor = left.actor, left.floor
+	if n.introduce(ctx, saved.boot) && recorded(saved.actor) {
+		n.actor = saved.actor
+		n.collector.floor = saved.floor
 	} else {
 		n.actor = p.Actor(name) + recordedMark
 	}
@@ -150,6 +168,7 @@ func Start(name, dir string, s Settings, p Platform, l net.Listener, peers wire.
 	if err != nil {
 		return nil, err
 	}
+
 	close(n.started)
 	n.done.Go(func() { n.members.Run(ctx, func() { n.tend(ctx) }) })
 	n.done.Go(func() { n.catchUpLoop(ctx) })
@@ -220,9 +239,11 @@ func (n *Node) Stop(died bool) error {
 	}
 	n.cancel()
 	n.done.Wait()
+
 	if n.quorum != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
-		if unfinished := n.quorum.Close(ctx); !died { // a crash ends them too
+		unfinished := n.quorum.Close(ctx)
+		if !died { // in a crash, unfinished operations are no error
 			err = errors.Join(err, unfinished)
 		}
 		cancel()

@@ -88,24 +88,27 @@ func (n *Node) changeTo(ctx context.Context, after *ring.Ring, decide func() err
 	return fetched, n.Cancel(ctx)
 }
 
-// prepare is steps 1 and 2.
+// prepare takes the nodes through steps 1 and 2, and renews their leases meanwhile.
 func (n *Node) prepare(ctx context.Context, nodes []string, after *ring.Ring) (fetched int, err error) {
-	image := must(after.MarshalBinary())
-	began, renewed := map[string]string{}, time.Time{}
+	encoded := must(after.MarshalBinary())
+	began := map[string]string{} // when the change began on each node
+	var renewed time.Time
 	renew := func() error {
 		renewed = time.Now()
 		for _, name := range nodes {
-			since, err := n.order(ctx, name, "/i/move", image)
+			since, err := n.order(ctx, name, "/i/move", encoded)
 			if err != nil {
 				return err
 			}
-			if first, ok := began[name]; ok && first != since { // then a new owner may have missed writes
+			if first, ok := began[name]; ok && first != since {
+				// The node has begun anew, so a new owner may have missed writes.
 				return fmt.Errorf("the change was interrupted on %s", name)
 			}
 			began[name] = since
 		}
 		return nil
 	}
+
 	for left := nodes; len(left) > 0; {
 		if time.Since(renewed) > n.changeTime()/4 {
 			if err := renew(); err != nil {
@@ -120,7 +123,8 @@ func (n *Node) prepare(ctx context.Context, nodes []string, after *ring.Ring) (f
 			return fetched, err
 		}
 		count, _ := strconv.Atoi(answer) // only for the report
-		fetched, left = fetched+count, left[1:]
+		fetched += count
+		left = left[1:]
 	}
 	return fetched, renew()
 }

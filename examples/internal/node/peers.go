@@ -38,7 +38,8 @@ func (n *Node) call(ctx context.Context, peer, path string, body []byte) ([]byte
 func (n *Node) callTwice(ctx context.Context, peer, path string, epoch uint64, body []byte) ([]byte, uint64, error) {
 	answer, theirs, err := n.exchange(ctx, peer, path, epoch, body)
 	var timeout interface{ Timeout() bool }
-	if err == nil || ctx.Err() != nil || wire.Status(err) != 0 || wire.Unsent(err) || errors.As(err, &timeout) && timeout.Timeout() {
+	timedOut := errors.As(err, &timeout) && timeout.Timeout()
+	if err == nil || ctx.Err() != nil || wire.Status(err) != 0 || wire.Unsent(err) || timedOut {
 		return answer, theirs, err
 	}
 	return n.exchange(ctx, peer, path, epoch, body)

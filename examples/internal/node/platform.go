@@ -32,8 +32,8 @@ type Platform struct {
 	Wait func(ctx context.Context, name string, d time.Duration) bool
 }
 
-// orOwn returns p with the defaults of nil fields.
-func (p Platform) orOwn(interval time.Duration) Platform {
+// withDefaults returns p with the defaults of nil fields.
+func (p Platform) withDefaults(interval time.Duration) Platform {
 	if p.Open == nil {
 		p.Open = lsm.Open
 	}

@@ -63,7 +63,8 @@ func TestOnlyTheNodeItselfAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, direct := startGroup(t, usual)
 		owners := direct.Owners("key", 5)
-		first, other := owners[0], g.nodes[owners[4]]
+		first := owners[0]
+		other := g.nodes[owners[4]]
 		d := &detour{RoundTripper: g.client.Transport, addr: g.addr(first)}
 		through := &http.Client{Transport: d}
 		for name, h := range map[string]http.Handler{

@@ -24,10 +24,11 @@ type past struct {
 	path string
 	gone *lru.Concurrent[uint64, vclock.Clock] // by hash of the key
 
-	storing sync.Mutex
+	storing sync.Mutex // held while the file is written
 }
 
-const pastBytes = 256 << 10 // of memory; some thousands of keys
+// pastBytes is the memory for purged contexts, which is enough for some thousands of keys.
+const pastBytes = 256 << 10
 
 // openPast reads the file at path.
 func openPast(path string) (*past, error) {
@@ -39,7 +40,8 @@ func openPast(path string) (*past, error) {
 		lru.WithWeigher(func(_ uint64, c vclock.Clock) uint32 { return uint32(64 + 32*c.Len()) })))
 	for r := storage.NewReader(data); r.More(); {
 		var c vclock.Clock
-		if record := r.Bytes(); len(record) >= 8 && c.UnmarshalBinary(record[8:]) == nil { // a crash may cut the last one
+		// A crash may have cut off the last record.
+		if record := r.Bytes(); len(record) >= 8 && c.UnmarshalBinary(record[8:]) == nil {
 			gone.Set(binary.LittleEndian.Uint64(record), c)
 		}
 	}
@@ -52,7 +54,8 @@ func (p *past) store() error {
 	defer p.storing.Unlock()
 	var data []byte
 	for h, c := range p.gone.All() {
-		if record, err := c.AppendBinary(binary.LittleEndian.AppendUint64(nil, h)); err == nil { // else it is too large
+		// A context that is too large to encode is left out.
+		if record, err := c.AppendBinary(binary.LittleEndian.AppendUint64(nil, h)); err == nil {
 			data = storage.AppendBytes(data, record)
 		}
 	}
@@ -68,6 +71,7 @@ func (p *past) remember(key string, c vclock.Clock) {
 	p.gone.Update(distkit.HashString(key), func(old vclock.Clock, _ bool) (vclock.Clock, bool) { return c.Merge(old), true })
 }
 
+// of returns the remembered context of key, or the empty one.
 func (p *past) of(key string) vclock.Clock {
 	c, _ := p.gone.Get(distkit.HashString(key))
 	return c

@@ -28,8 +28,8 @@ func TestThePastOnAFullDisk(t *testing.T) {
 			return p.store()
 		}
 		require.NoError(t, remember())
-		for _, most := range []uint64{10, 0} {
-			limit(most)
+		for _, maxBytes := range []uint64{10, 0} {
+			limit(maxBytes)
 			for range 10 {
 				require.Error(t, remember())
 			}

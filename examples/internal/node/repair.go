@@ -38,13 +38,13 @@ func busy(err error) bool {
 // reach the copies at different times.
 const underWay = 100
 
-// repairLoop compares this node's copies with those of another node in each interval. It
+// repairLoop compares this node's copies with another node's in each interval. It
 // takes the nodes in turn, and stays with one as long as more than underWay copies differ.
 func (n *Node) repairLoop(ctx context.Context) {
 	rng := n.platform.Rand(n.name + " repair")
-	var turn []string
+	var turn []string      // the peers that are left in this round
 	failed := ""           // the node with which the last session failed for the first time
-	wait := 4 * n.Interval // until a node that was down has heard from the others
+	wait := 4 * n.Interval // at first, long enough for a node that was down to hear from the others
 	for n.rest(ctx, wait) {
 		if n.epochs.get().stale() {
 			continue
@@ -57,6 +57,7 @@ func (n *Node) repairLoop(ctx context.Context) {
 		if len(turn) == 0 {
 			continue
 		}
+
 		peer := turn[0]
 		turn = turn[1:]
 		found, err := n.repairWith(ctx, peer)
@@ -65,7 +66,9 @@ func (n *Node) repairLoop(ctx context.Context) {
 			turn = append([]string{peer}, turn...)
 			wait = n.Interval
 		case err == nil || busy(err) || refusedAsStale(err) || wire.Unsent(err) || ctx.Err() != nil:
-		case peer != failed: // it may just be stopping or starting
+		// There is nothing to report.
+		case peer != failed:
+			// The peer may just be stopping or starting, so it gets a second try.
 			failed = peer
 			turn = append([]string{peer}, turn...)
 			continue
@@ -83,8 +86,8 @@ func (n *Node) repairPeers() []string {
 	return slices.DeleteFunc(n.upOthers(), func(name string) bool { return len(sharedRanges(n.rings(), n.name, name, n.N)) == 0 })
 }
 
-// sharedRanges returns the ranges of which both nodes are among the n owners, during a change each
-// in either ring.
+// sharedRanges returns the ranges in which both nodes are among the n owners. During a change, each
+// of them may be an owner in either ring.
 func sharedRanges(rings []*ring.Ring, a, b string, n int) []ring.Range {
 	shared := slices.Collect(rings[0].SharedRanges(a, b, n))
 	for m := range moves(rings, n) {
@@ -113,7 +116,8 @@ const sessionRetries = 3
 // persist repeats a session that must succeed. It waits for nodes that are busy or catching up.
 func (n *Node) persist(ctx context.Context, session func() (int, error)) (found int, err error) {
 	for failed := 0; ; {
-		if found, err = session(); !busy(err) && !refusedAsStale(err) {
+		found, err = session()
+		if !busy(err) && !refusedAsStale(err) {
 			failed++
 		}
 		if err == nil || failed > sessionRetries || !n.rest(ctx, usualInterval/2) {
@@ -139,6 +143,7 @@ func (n *Node) compare(ctx context.Context, peer string, heal func([]merkle.Diff
 		defer cancel()
 		_, _ = n.call(ctx, peer, "/i/done", head)
 	}()
+
 	var answer []byte
 	for done := false; !done; {
 		var question []byte
@@ -184,6 +189,7 @@ func (n *Node) heal(ctx context.Context, peer string, diffs []merkle.Diff) error
 	}); err != nil {
 		return err
 	}
+
 	for len(keys) > 0 {
 		epoch := n.epochs.get().folder
 		list, taken, err := n.listCopies(keys)
@@ -223,7 +229,8 @@ func (n *Node) fetchRows(ctx context.Context, peer string, positions []uint64, u
 		if err := use(asked[:answered], theirs, epoch); err != nil {
 			return err
 		}
-		ask, positions = 2*int(answered), positions[answered:]
+		ask = 2 * int(answered)
+		positions = positions[answered:]
 	}
 	return nil
 }
@@ -272,6 +279,7 @@ func (n *Node) serveRows(r *request) ([]byte, error) {
 	return append(binary.AppendUvarint(nil, uint64(answered)), list...), err
 }
 
+// servePush merges the copies that a peer has found this node to lack.
 func (n *Node) servePush(r *request) ([]byte, error) {
 	theirs, err := readCopies(r.fields())
 	if err == nil {

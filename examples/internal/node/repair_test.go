@@ -69,7 +69,8 @@ func TestRepairRefillsAWipedDisk(t *testing.T) {
 			require.NoError(t, err)
 		}
 		g.settled()
-		lost, actor := g.nodes[victim].Tree(), g.nodes[victim].actor
+		lost := g.nodes[victim].Tree()
+		actor := g.nodes[victim].actor
 		g.kill(victim)
 		g.wipe(victim)
 		base := g.repairs()

@@ -46,9 +46,9 @@ type ringChange struct {
 type changes struct {
 	mu     sync.Mutex
 	moving *ringChange     // nil while the ring does not change
-	writes *sync.WaitGroup // begun since moving was set
+	writes *sync.WaitGroup // counts the writes that have begun since moving was last set
 
-	following sync.Mutex
+	following sync.Mutex   // held by followRings
 	followed  []*ring.Ring // the rings at the last call of followRings
 }
 
@@ -72,7 +72,8 @@ func (c *changes) begin(next ringChange) *ringChange {
 	c.mu.Lock()
 	earlier := new(sync.WaitGroup)
 	if c.moving == nil {
-		c.moving, c.writes, earlier = &next, earlier, c.writes
+		c.moving = &next
+		earlier, c.writes = c.writes, earlier
 	}
 	moving := c.moving
 	if moving.after.Fingerprint() == next.after.Fingerprint() {
@@ -87,7 +88,8 @@ func (c *changes) begin(next ringChange) *ringChange {
 func (c *changes) end(over func(*ringChange) bool) (ended bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if ended = c.moving != nil && over(c.moving); ended {
+	ended = c.moving != nil && over(c.moving)
+	if ended {
 		c.moving = nil
 	}
 	return ended
@@ -95,16 +97,19 @@ func (c *changes) end(over func(*ringChange) bool) (ended bool) {
 
 // expireChange ends a change whose operator is gone.
 func (n *Node) expireChange() {
-	if n.changes.end(func(c *ringChange) bool {
+	expired := n.changes.end(func(c *ringChange) bool {
+		// Once the change is decided, it lasts only until all nodes have heard of that.
 		if soon := time.Now().Add(n.gossipTime()); n.decided(c) && soon.Before(c.expires) {
 			c.expires = soon
 		}
 		return time.Now().After(c.expires)
-	}) {
+	})
+	if expired {
 		log.Printf("%s: a change of the ring has expired, and the members are %v", n.name, n.memberNames())
 	}
 }
 
+// decided reports whether this node has the new list of members.
 func (n *Node) decided(c *ringChange) bool {
 	return n.members.Ring().Fingerprint() == c.after.Fingerprint()
 }
@@ -118,9 +123,19 @@ func (n *Node) changeState() *wire.Change {
 		return nil
 	}
 	only := func(in, notIn *ring.Ring) string {
-		return strings.Join(slices.DeleteFunc(namesOf(in), func(name string) bool { _, ok := notIn.Lookup(name); return ok }), ",")
+		names := slices.DeleteFunc(namesOf(in), func(name string) bool {
+			_, ok := notIn.Lookup(name)
+			return ok
+		})
+		return strings.Join(names, ",")
 	}
-	return &wire.Change{Add: only(c.after, c.before), Remove: only(c.before, c.after), Decided: n.decided(c), Since: c.since, Expires: c.expires}
+	return &wire.Change{
+		Add:     only(c.after, c.before),
+		Remove:  only(c.before, c.after),
+		Decided: n.decided(c),
+		Since:   c.since,
+		Expires: c.expires,
+	}
 }
 
 // rings returns the current ring, or during a change both rings.
@@ -161,11 +176,12 @@ func (n *Node) knows(name string) bool {
 // joint returns the nodes to write to during a change, and a coordinator whose writes need a
 // majority of the old owners and a majority of the new ones.
 func (n *Node) joint(c *quorum.Coordinator, m *ringChange, key string) (prefs []string, _ *quorum.Coordinator, err error) {
-	before, after := m.before.AppendOwnersString(nil, key, n.N), m.after.AppendOwnersString(nil, key, m.after.Len())
+	before := m.before.AppendOwnersString(nil, key, n.N)
+	after := m.after.AppendOwnersString(nil, key, m.after.Len())
 	prefs = slices.Clone(before)
 	for _, node := range after {
 		if !slices.Contains(before, node) {
-			prefs = append(prefs, node) // the new owners, then stand-ins
+			prefs = append(prefs, node) // the new owners, then fallbacks
 		}
 	}
 	old := majority(before)
@@ -200,7 +216,13 @@ func (n *Node) serveMove(r *request) ([]byte, error) {
 	if _, err := ring.Moves(n.members.Ring(), after, n.N); err != nil {
 		return nil, badRequest{fmt.Errorf("new ring: %w", err)}
 	}
-	c := n.changes.begin(ringChange{n.members.Ring(), after, time.Now(), time.Now().Add(n.changeTime())})
+
+	c := n.changes.begin(ringChange{
+		before:  n.members.Ring(),
+		after:   after,
+		since:   time.Now(),
+		expires: time.Now().Add(n.changeTime()),
+	})
 	if c.after.Fingerprint() != after.Fingerprint() {
 		return nil, badRequest{fmt.Errorf("the change %q is in progress: resume or cancel it first", n.changeState())}
 	}
@@ -217,8 +239,9 @@ func (n *Node) followRings() {
 	if slices.Equal(rings, c.followed) {
 		return
 	}
+
 	n.barrier()
-	keys := slices.DeleteFunc(n.collector.lostKeys(time.Now().Add(time.Hour)), func(key string) bool { return !n.keeps(key) })
+	keys := slices.DeleteFunc(n.collector.allLostKeys(), func(key string) bool { return !n.keeps(key) })
 	for at := range n.rows.snapshot().Entries(merkle.Range{}) {
 		if !n.keepsAt(at) {
 			keys = append(keys, n.rows.at(at)...)

@@ -12,7 +12,7 @@ import (
 )
 
 // rows is the index of a node's copies by their position on the ring. It has a Merkle tree,
-// which is compared with those of other nodes, and the keys at each position. It is only in
+// which is compared with the trees of other nodes, and the keys at each position. It is only in
 // memory, and is filled when the node starts.
 type rows struct {
 	mu   sync.Mutex

@@ -23,8 +23,8 @@ import (
 type request struct {
 	*http.Request
 	body   []byte
-	status int         // of the answer, unless the handler returns an error
-	answer http.Header // its headers
+	status int         // the status of the answer, unless the handler returns an error
+	answer http.Header // the headers of the answer
 }
 
 type handler func(*request) ([]byte, error)
@@ -50,11 +50,25 @@ func (n *Node) routes() http.Handler {
 	mux.Handle("GET /v1/uniques", n.handle(n.serveUniques))
 	mux.Handle("GET /v1/state", n.handle(func(r *request) ([]byte, error) { return r.json(n.State()) }))
 	for path, serve := range map[string]handler{
-		"put": n.servePutCopy, "get": n.serveGetCopy, "usage": n.serveUsage, "boot": n.serveBoot,
-		"merkle": n.serveMerkle, "done": n.serveDone, "rows": n.serveRows, "push": n.servePush,
-		"move": n.serveMove, "fetch": n.serveFetch, "epoch": n.serveEpoch, "past": n.servePast,
-		"due": n.collector.serveDue, "advance": n.collector.serveAdvance, "purge": n.collector.servePurge, "agree": n.collector.serveAgree,
-		"removal": n.serveRemoval, "forget": refusePurge, "trim": refusePurge,
+		"put":     n.servePutCopy,
+		"get":     n.serveGetCopy,
+		"usage":   n.serveUsage,
+		"boot":    n.serveBoot,
+		"merkle":  n.serveMerkle,
+		"done":    n.serveDone,
+		"rows":    n.serveRows,
+		"push":    n.servePush,
+		"move":    n.serveMove,
+		"fetch":   n.serveFetch,
+		"epoch":   n.serveEpoch,
+		"past":    n.servePast,
+		"due":     n.collector.serveDue,
+		"advance": n.collector.serveAdvance,
+		"purge":   n.collector.servePurge,
+		"agree":   n.collector.serveAgree,
+		"removal": n.serveRemoval,
+		"forget":  refusePurge,
+		"trim":    refusePurge,
 	} {
 		mux.Handle("POST /i/"+path, n.handlePeer(serve))
 	}
@@ -64,6 +78,7 @@ func (n *Node) routes() http.Handler {
 	if n.platform.Admin != nil {
 		mux.Handle("/admin/", n.platform.Admin(n))
 	}
+
 	keys := n.limits.apply(n.slots.limitOpen(n.handle(n.serveKey)))
 	return wire.Proving(n.name, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if path := r.URL.Path; path != "/i/boot" && path != "/i/epoch" && path != "/i/removal" {
@@ -73,7 +88,8 @@ func (n *Node) routes() http.Handler {
 				return
 			}
 		}
-		if strings.HasPrefix(r.URL.Path, keyPath) { // a ServeMux would redirect a key with // or .. in it to another key
+		// A ServeMux would redirect a key with // or .. in it to another key.
+		if strings.HasPrefix(r.URL.Path, keyPath) {
 			keys.ServeHTTP(w, r)
 		} else {
 			mux.ServeHTTP(w, r)
@@ -91,7 +107,7 @@ func respond(w http.ResponseWriter, req *http.Request, limit int64, serve handle
 	if err != nil {
 		return badRequest{fmt.Errorf("only %d bytes of the value arrived: %w", len(body), err)}
 	}
-	r := &request{req, body, http.StatusOK, w.Header()}
+	r := &request{Request: req, body: body, status: http.StatusOK, answer: w.Header()}
 	answer, err := serve(r)
 	if err == nil {
 		w.WriteHeader(r.status)
@@ -111,23 +127,26 @@ func (n *Node) handle(serve handler) http.HandlerFunc {
 		if err == nil {
 			return
 		}
-		status, text := statusOf(w, err), err.Error()
+
+		status := statusOf(w, err)
+		text := err.Error()
 		var (
 			failed   *quorum.Error
 			tooLarge tooLargeError
 			body     *http.MaxBytesError
 		)
-		if errors.As(err, &failed) && status == http.StatusServiceUnavailable && !errors.Is(err, storage.ErrReadOnly) {
+		switch {
+		case errors.As(err, &failed) && status == http.StatusServiceUnavailable && !errors.Is(err, storage.ErrReadOnly):
 			text = fmt.Sprintf("too few copies answered the %s, ask again later", failed.Op)
-		} else if errors.As(err, &tooLarge) {
+		case errors.As(err, &tooLarge):
 			text = tooLarge.Error()
-		} else if errors.As(err, &body) {
+		case errors.As(err, &body):
 			text = fmt.Sprintf("the value is too large, want at most %d bytes", body.Limit)
-		} else if status == http.StatusRequestURITooLong {
+		case status == http.StatusRequestURITooLong:
 			text = fmt.Sprintf("the key has %d bytes, which is too long", len(keyOf(r)))
-		} else if errors.Is(err, storage.ErrReadOnly) {
+		case errors.Is(err, storage.ErrReadOnly):
 			text = "the disk of this node accepts no writes, ask another node or again later"
-		} else if status == http.StatusInternalServerError {
+		case status == http.StatusInternalServerError:
 			log.Printf("%s: %s %q: %v", n.name, r.Method, r.URL.Path, err)
 			text = "this node failed, and its log has the reason"
 		}
@@ -163,7 +182,8 @@ func statusOf(w http.ResponseWriter, err error) int {
 	case errors.Is(err, errBusy), errors.Is(err, errOtherRing), errors.Is(err, errUpgrading):
 		w.Header().Set("Retry-After", "1")
 		return http.StatusConflict
-	case errors.Is(err, quorum.ErrNoQuorum), errors.Is(err, quorum.ErrUnavailable), errors.Is(err, quorum.ErrClosed), errors.Is(err, storage.ErrReadOnly), err == errOverloaded:
+	case errors.Is(err, quorum.ErrNoQuorum), errors.Is(err, quorum.ErrUnavailable), errors.Is(err, quorum.ErrClosed),
+		errors.Is(err, storage.ErrReadOnly), err == errOverloaded:
 		w.Header().Set("Retry-After", "1")
 		if untouched(err) {
 			w.Header().Set(wire.HeaderUntouched, "1")
@@ -177,5 +197,6 @@ func statusOf(w http.ResponseWriter, err error) int {
 
 // untouched reports whether a write failed before it was sent to any node.
 func untouched(err error) bool {
-	return err == errOverloaded || errors.Is(err, errNoOwner) || errors.Is(err, storage.ErrReadOnly) || errors.As(err, new(*quorum.Error)) && errors.Is(err, quorum.ErrUnavailable)
+	unsent := errors.As(err, new(*quorum.Error)) && errors.Is(err, quorum.ErrUnavailable)
+	return unsent || err == errOverloaded || errors.Is(err, errNoOwner) || errors.Is(err, storage.ErrReadOnly)
 }

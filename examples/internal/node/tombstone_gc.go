@@ -3,7 +3,7 @@ package node
 // Shows distkit/vclock: how tombstones are purged from all nodes.
 //
 // A context also has an entry for each actor that ever wrote the key. The entry of a replaced
-// value does the job of a tombstone, so a long context is purged of those in the same way.
+// value does the job of a tombstone, so such entries are purged from a long context in the same way.
 //
 // The first member leads the rounds. It gathers the copies that have not changed for Grace, and
 // takes all members through three steps. Each step begins when all have finished the one before:
@@ -70,6 +70,7 @@ func (c *collector) note(key string, v Versions, owned bool) {
 	delete(c.lost, key)
 	switch {
 	case v.Equal(Versions{}):
+		// The key is gone.
 	case !owned:
 		c.lost[key] = time.Now()
 	case v.Len() == 0 || v.Context().Len() > maxContext && !purgedOf(v).Equal(v):
@@ -77,8 +78,13 @@ func (c *collector) note(key string, v Versions, owned bool) {
 	}
 }
 
+// lostKeys returns the keys that moved away before the given time.
 func (c *collector) lostKeys(before time.Time) []string { return c.keys(c.lost, before) }
 
+// allLostKeys returns all keys that have moved away.
+func (c *collector) allLostKeys() []string { return c.lostKeys(time.Now().Add(time.Hour)) }
+
+// keys returns the keys of c.due or c.lost whose time is before the given one, sorted.
 func (c *collector) keys(since map[string]time.Time, before time.Time) (keys []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -121,7 +127,10 @@ func (c *collector) run(ctx context.Context) {
 		for _, key := range c.lostKeys(time.Now().Add(-n.Grace)) {
 			_ = c.handOver(ctx, key)
 		}
-		for more := slices.Index(n.memberNames(), n.name) == 0; more; {
+
+		// Only the first member leads rounds. It goes on as long as they are nearly full.
+		more := slices.Index(n.memberNames(), n.name) == 0
+		for more {
 			purged, err := c.round(ctx)
 			if wire.Status(err) >= 500 {
 				log.Printf("%s: purging tombstones failed: %v", n.name, err)
@@ -133,7 +142,8 @@ func (c *collector) run(ctx context.Context) {
 
 // handOver sends the copy of a key that moved away to its first owner, and removes it.
 func (c *collector) handOver(ctx context.Context, key string) error {
-	n, owner := c.node, c.node.owners(key)[0]
+	n := c.node
+	owner := n.owners(key)[0]
 	sent, err := n.getCopy(n.name, key)
 	if err == nil {
 		err = n.send(ctx, quorum.Target{Node: owner, Owner: owner}, key, sent)
@@ -144,8 +154,8 @@ func (c *collector) handOver(ctx context.Context, key string) error {
 	return c.replace(key, sent.Versions, Versions{}, func() bool { return !n.keeps(key) })
 }
 
-// replace replaces the copy of key by a smaller one, unless it has changed. It does not wait for
-// the disk, because after a crash a later round does it again.
+// replace replaces the copy of key by a smaller one, unless it has changed or still returns false.
+// It does not wait for the disk, because after a crash a later round does it again.
 func (c *collector) replace(key string, old, smaller Versions, still func() bool) error {
 	c.raiseFloor(old.Context())
 	_, _, err := c.node.change(key, func(held Versions) Versions {
@@ -160,7 +170,9 @@ func (c *collector) replace(key string, old, smaller Versions, still func() bool
 // round purges one message full of copies on all members, and returns them.
 func (c *collector) round(ctx context.Context) (copies []byte, err error) {
 	n := c.node
-	ring, members := wire.FingerprintName(n.members.Ring()), n.memberNames()
+	ring := wire.FingerprintName(n.members.Ring())
+	members := n.memberNames()
+
 	// Epochs follow the clock, so that a cluster that was restored as a whole uses none again.
 	epoch := uint64(max(n.now().Unix(), 0))
 	for _, name := range members {
@@ -173,6 +185,8 @@ func (c *collector) round(ctx context.Context) (copies []byte, err error) {
 			copies = append(copies, due...) // the answer to the first step has each key once
 		}
 	}
+
+	// step passes the copies from member to member, each of which drops those it disagrees with.
 	step := func(path string, next epochState) {
 		for i := 0; i < len(members) && len(copies) > 0 && err == nil; i++ {
 			message := append(storage.AppendBytes(nil, []byte(ring), next.encode()), copies...)
@@ -180,7 +194,7 @@ func (c *collector) round(ctx context.Context) (copies []byte, err error) {
 		}
 	}
 	known := n.epochs.get().merge(epochState{}) // a copy
-	step("/i/advance", epochState{epoch, known.committed, known.purged})
+	step("/i/advance", epochState{folder: epoch, committed: known.committed, purged: known.purged})
 	agreed, _ := readCopies(storage.NewReader(copies)) // the next step finds an error
 	for _, v := range agreed {
 		for actor, number := range v.Context().All() {
@@ -189,8 +203,8 @@ func (c *collector) round(ctx context.Context) (copies []byte, err error) {
 			}
 		}
 	}
-	step("/i/advance", epochState{epoch + 1, epoch, known.purged})
-	step("/i/purge", epochState{epoch + 1, epoch + 1, known.purged})
+	step("/i/advance", epochState{folder: epoch + 1, committed: epoch, purged: known.purged})
+	step("/i/purge", epochState{folder: epoch + 1, committed: epoch + 1, purged: known.purged})
 	if err != nil {
 		return nil, err
 	}
@@ -212,17 +226,19 @@ func (c *collector) serveDue(*request) ([]byte, error) {
 
 // commit begins a step. It returns the copies of the round, and the epoch to reach.
 func (c *collector) commit(r *request) (copies copySet, reach uint64, err error) {
-	n, m := c.node, r.fields()
+	n := c.node
+	m := r.fields()
 	ring := m.Text()
-	next, err := decodeEpochState(m.Bytes())
-	copies, err2 := readCopies(m)
-	if err = cmp.Or(err, err2); err != nil {
+	next, stateErr := decodeEpochState(m.Bytes())
+	copies, copiesErr := readCopies(m)
+	if err := cmp.Or(stateErr, copiesErr); err != nil {
 		return nil, 0, err
 	}
 	if len(n.rings()) > 1 || ring != wire.FingerprintName(n.members.Ring()) {
 		return nil, 0, errOtherRing // a node that joins would miss the epoch
 	}
-	if err = n.epochs.raise(epochState{0, next.committed, next.purged}); err == nil && n.epochs.get().stale() {
+	err = n.epochs.raise(epochState{committed: next.committed, purged: next.purged})
+	if err == nil && n.epochs.get().stale() {
 		err = errStale
 	}
 	return copies, next.folder, err

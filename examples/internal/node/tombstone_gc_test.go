@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/examples/internal/client"
+	"github.com/distkit/distkit/examples/internal/storage"
 	"github.com/distkit/distkit/examples/internal/wire"
 	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/vclock"
@@ -65,7 +66,7 @@ func TestDeletedKeysAreForgotten(t *testing.T) {
 		}, 20*time.Second, 50*time.Millisecond, "then it goes")
 		for _, n := range g.nodes {
 			assert.Zero(t, n.Tree().Len())
-			require.NoError(t, n.Stop(false))
+			require.NoError(t, n.Stop(storage.InOrder))
 			g.restart(n.name) // the floor outlives a clean end
 		}
 		require.Eventually(t, g.agree, 10*time.Second, 20*time.Millisecond)
@@ -229,7 +230,7 @@ func TestActorsLastFromACleanEndToTheNextStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, _ := startGroup(t, usual)
 		actor := g.nodes[victim].actor
-		require.NoError(t, g.nodes[victim].Stop(false))
+		require.NoError(t, g.nodes[victim].Stop(storage.InOrder))
 		assert.Equal(t, actor, g.restart(victim).actor)
 		g.kill(victim)
 		assert.NotEqual(t, actor, g.restart(victim).actor)

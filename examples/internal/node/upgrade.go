@@ -38,7 +38,8 @@ func epochsOfRemovals(dir string) (s epochState, err error) {
 		return s, fmt.Errorf("converting the file %s: %w", removalsFile, err)
 	}
 	for name, n := range prepared.All() {
-		s.folder, s.committed = s.folder+n, s.committed+committed.Get(name)
+		s.folder += n
+		s.committed += committed.Get(name)
 	}
 	return s, nil
 }
@@ -58,7 +59,7 @@ func (n *Node) readAlone() error {
 		return err
 	}
 	all, err := engine.All()
-	if err = errors.Join(err, engine.Close(false)); err != nil {
+	if err = errors.Join(err, engine.Close(storage.InOrder)); err != nil {
 		return err
 	}
 	n.alone = copySet{}
@@ -76,8 +77,16 @@ func (n *Node) readAlone() error {
 // Otherwise its writes would come back after they were deleted and purged.
 func (n *Node) dropAlone(ctx context.Context) {
 	others := n.otherNames()
-	if len(n.upOthers()) == len(others) && len(n.askEpochs(ctx, others, n.members.Ring())) == len(others) && !n.epochs.get().stale() &&
-		errors.Join(os.RemoveAll(filepath.Join(n.dir, aloneDir)), storage.SyncDir(n.dir)) == nil {
+	if len(n.upOthers()) != len(others) {
+		return
+	}
+	answered := n.askEpochs(ctx, others, n.members.Ring())
+	if len(answered) != len(others) || n.epochs.get().stale() {
+		return
+	}
+	// After an error the next call tries again.
+	err := errors.Join(os.RemoveAll(filepath.Join(n.dir, aloneDir)), storage.SyncDir(n.dir))
+	if err == nil {
 		n.alone = nil
 	}
 }

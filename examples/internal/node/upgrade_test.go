@@ -37,7 +37,7 @@ func TestABackupOfTheSecondRelease(t *testing.T) {
 				require.NoError(t, err)
 				value, _ := encodeVersions(old)
 				_, err = engine.Put(key, value)
-				require.NoError(t, errors.Join(err, engine.Close(false)))
+				require.NoError(t, errors.Join(err, engine.Close(storage.InOrder)))
 			}
 			numbers, _ := clockOf("node-2", purges).MarshalBinary()
 			require.NoError(t, os.WriteFile(filepath.Join(g.dir, name, removalsFile), append(storage.AppendBytes(nil, numbers), numbers...), 0o600))
@@ -110,7 +110,7 @@ func TestNothingIsDroppedWithoutACopy(t *testing.T) {
 		earlier, _ := Versions{}.Put(vclock.Clock{}, "earlier", []byte("earlier"))
 		engine := must(lsm.Open(aside, storage.FsyncOff))
 		must(engine.Put("purged-0", must(encodeVersions(earlier))))
-		require.NoError(t, engine.Close(false))
+		require.NoError(t, engine.Close(storage.InOrder))
 		require.NoError(t, g.restart(victim).hints.put("node-1", "hinted", earlier))
 		for _, name := range g.names[3:] {
 			g.restart(name)
@@ -122,7 +122,7 @@ func TestNothingIsDroppedWithoutACopy(t *testing.T) {
 		g.caughtUp()
 		g.settled()
 		engine = must(lsm.Open(aside, storage.FsyncOff))
-		defer engine.Close(true)
+		defer engine.Close(storage.AsInCrash)
 		for key, values := range map[string]int{"purged-0": 2, "hinted": 1} {
 			data, _, err := engine.Get(key)
 			require.NoError(t, err)

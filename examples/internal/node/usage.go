@@ -24,26 +24,26 @@ const (
 	hotKeys          = 64
 	hotCounters      = 512
 	clientsPrecision = 12 // standard error 1.6 %
-	livesOfNode      = 4  // each start of a node begins new counts; those of the last four starts are kept
+	livesOfNode      = 4  // each start of a node begins new counts, and this many starts are kept
 )
 
 // usage counts the keys and clients of this node's requests, and holds the counts of the
 // other nodes.
 type usage struct {
-	id string // of this start of the node, which begins with empty counts
+	id string // identifies this start of the node, which begins with empty counts
 
 	mu      sync.Mutex
 	hot     *cms.TopK
 	clients *hll.Sketch
-	own     count            // as of the last call of counts
-	others  map[string]count // by id
+	own     count            // this node's counts at the last call of counts
+	others  map[string]count // the counts of other nodes, by the id of their start
 }
 
-// count has a node's counts since one of its starts. Only their image is kept, because there may be
-// hundreds of nodes.
+// count has a node's counts since one of its starts. Only their encoding is kept, because there may
+// be hundreds of nodes.
 type count struct {
-	total uint64 // number of requests; the larger one of two images is newer
-	image []byte
+	total   uint64 // the number of requests; of two counts with one id, the larger is newer
+	encoded []byte
 }
 
 func newUsage(id string) *usage {
@@ -67,21 +67,23 @@ func (u *usage) add(key, client string) {
 func (u *usage) counts() map[string]count {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if u.own.image == nil || u.own.total < u.hot.Total() {
-		u.own = count{u.hot.Total(), must(u.clients.AppendBinary(storage.AppendBytes(nil, must(u.hot.MarshalBinary()))))}
+	if u.own.encoded == nil || u.own.total < u.hot.Total() {
+		encoded := storage.AppendBytes(nil, must(u.hot.MarshalBinary()))
+		encoded = must(u.clients.AppendBinary(encoded))
+		u.own = count{u.hot.Total(), encoded}
 	}
 	all := maps.Clone(u.others)
 	all[u.id] = u.own
 	return all
 }
 
-// sum merges counts. It returns an error if an image is damaged or has other parameters.
+// sum merges counts. It returns an error if an encoding is damaged or has other parameters.
 func sum(counts map[string]count) (*cms.TopK, *hll.Sketch, error) {
 	hot, clients := newCounters()
 	for _, id := range slices.Sorted(maps.Keys(counts)) {
 		var theirHot cms.TopK
 		var theirClients hll.Sketch
-		r := storage.NewReader(counts[id].image)
+		r := storage.NewReader(counts[id].encoded)
 		err := errors.Join(theirHot.UnmarshalBinary(r.Bytes()), theirClients.UnmarshalBinary(r.Rest()))
 		if err == nil {
 			err = errors.Join(hot.Merge(&theirHot), clients.Merge(&theirClients))
@@ -102,32 +104,36 @@ func (u *usage) totals() (b []byte) {
 	return b
 }
 
-// images returns the counts that are newer than those of another node. theirs is the result of
+// newerThan returns the encoded counts that are newer than another node's. theirs is the result of
 // totals on that node. Nodes of the first release send no totals, and get all counts.
-func (u *usage) images(theirs []byte) (b []byte, err error) {
-	newer, r := u.counts(), storage.NewReader(theirs)
+func (u *usage) newerThan(theirs []byte) (b []byte, err error) {
+	newer := u.counts()
+	r := storage.NewReader(theirs)
 	for r.More() {
-		if id, total := r.Text(), r.Number(); total >= newer[id].total {
+		id := r.Text()
+		total := r.Number()
+		if total >= newer[id].total {
 			delete(newer, id)
 		}
 	}
 	for id, c := range newer {
-		b = storage.AppendBytes(b, []byte(id), c.image)
+		b = storage.AppendBytes(b, []byte(id), c.encoded)
 	}
 	return b, r.Err
 }
 
-// learn keeps the images that another node sent.
-func (u *usage) learn(images []byte) error {
-	for r := storage.NewReader(images); r.More(); {
-		id, image := r.Text(), slices.Clone(r.Bytes())
-		hot, _, err := sum(map[string]count{id: {image: image}})
+// learn keeps the counts that another node has returned from newerThan.
+func (u *usage) learn(message []byte) error {
+	for r := storage.NewReader(message); r.More(); {
+		id := r.Text()
+		encoded := slices.Clone(r.Bytes())
+		hot, _, err := sum(map[string]count{id: {encoded: encoded}})
 		if err != nil {
 			return err
 		}
 		u.mu.Lock()
 		if old, ok := u.others[id]; id != u.id && (!ok || hot.Total() > old.total) {
-			u.others[id] = count{hot.Total(), image}
+			u.others[id] = count{hot.Total(), encoded}
 		}
 		u.mu.Unlock()
 	}
@@ -139,10 +145,11 @@ func (u *usage) learn(images []byte) error {
 func (u *usage) prune(member func(node string) bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	lives := map[string]int{}
-	for _, id := range slices.SortedFunc(maps.Keys(u.others), func(a, b string) int {
+	busiestFirst := slices.SortedFunc(maps.Keys(u.others), func(a, b string) int {
 		return cmp.Or(cmp.Compare(u.others[b].total, u.others[a].total), strings.Compare(a, b))
-	}) {
+	})
+	lives := map[string]int{}
+	for _, id := range busiestFirst {
 		node := id[:max(strings.LastIndexByte(id, '~'), 0)]
 		lives[node]++
 		if lives[node] > livesOfNode || !member(node) {
@@ -158,16 +165,20 @@ const usageEvery = 5
 func (n *Node) usageLoop(ctx context.Context) {
 	rng := n.platform.Rand(n.name + " usage")
 	for n.rest(ctx, usageEvery*n.Interval) {
-		if others := n.upOthers(); len(others) > 0 {
-			if images, err := n.call(ctx, others[rng.IntN(len(others))], "/i/usage", n.usage.totals()); err == nil {
-				_ = n.usage.learn(images)
-				n.usage.prune(n.knows)
-			}
+		others := n.upOthers()
+		if len(others) == 0 {
+			continue
 		}
+		answer, err := n.call(ctx, others[rng.IntN(len(others))], "/i/usage", n.usage.totals())
+		if err != nil {
+			continue
+		}
+		_ = n.usage.learn(answer)
+		n.usage.prune(n.knows)
 	}
 }
 
-func (n *Node) serveUsage(r *request) ([]byte, error) { return n.usage.images(r.body) }
+func (n *Node) serveUsage(r *request) ([]byte, error) { return n.usage.newerThan(r.body) }
 
 // serveHot answers with the keys that have the most requests. The true number of each is between
 // count-error and count.

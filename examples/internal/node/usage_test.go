@@ -55,7 +55,7 @@ func TestUsageIsTheSameEverywhere(t *testing.T) {
 func TestUsageRefusesWhatCannotBeMerged(t *testing.T) {
 	u, other := newUsage("a"), newUsage("b")
 	other.add("key", "client")
-	good, err := other.images(nil)
+	good, err := other.newerThan(nil)
 	require.NoError(t, err)
 	for n := range good {
 		assert.Error(t, u.learn(good[:len(good)-1-n/2]))
@@ -67,11 +67,11 @@ func TestUsageRefusesWhatCannotBeMerged(t *testing.T) {
 	}
 	small, err := cms.NewTopK(hotKeys/2, cms.WithCounters(hotCounters))
 	require.NoError(t, err)
-	image, err := small.MarshalBinary()
+	encoded, err := small.MarshalBinary()
 	require.NoError(t, err)
-	image, err = other.clients.AppendBinary(storage.AppendBytes(nil, image))
+	encoded, err = other.clients.AppendBinary(storage.AppendBytes(nil, encoded))
 	require.NoError(t, err)
-	assert.ErrorContains(t, u.learn(storage.AppendBytes(storage.AppendBytes(nil, "c"), image)), `counts of "c"`)
+	assert.ErrorContains(t, u.learn(storage.AppendBytes(storage.AppendBytes(nil, "c"), encoded)), `counts of "c"`)
 	require.NoError(t, u.learn(good))
 	hot, _, err := sum(u.counts())
 	require.NoError(t, err)

@@ -49,8 +49,11 @@ func (n *Node) Usage() (*cms.TopK, *hll.Sketch, error) { return sum(n.usage.coun
 func (n *Node) Repairs() wire.RepairStats {
 	r := &n.repairs
 	return wire.RepairStats{
-		Sessions: r.sessions.Load(), Failed: r.failed.Load(), HashBytes: r.hashBytes.Load(),
-		Copies: r.copies.Load(), CopyBytes: r.copyBytes.Load(),
+		Sessions:  r.sessions.Load(),
+		Failed:    r.failed.Load(),
+		HashBytes: r.hashBytes.Load(),
+		Copies:    r.copies.Load(),
+		CopyBytes: r.copyBytes.Load(),
 	}
 }
 
@@ -58,9 +61,15 @@ func (n *Node) Repairs() wire.RepairStats {
 func (n *Node) State() wire.State {
 	epochs := n.epochs.get()
 	s := wire.State{
-		Node: n.name, Ring: wire.FingerprintName(n.members.Ring()), Up: append(n.upOthers(), n.name),
-		Keys: n.rows.snapshot().Len(), Hints: n.Hints(), Repairs: n.Repairs(),
-		Epoch: epochs.committed, Stale: epochs.stale(), Change: n.changeState(),
+		Node:    n.name,
+		Ring:    wire.FingerprintName(n.members.Ring()),
+		Up:      append(n.upOthers(), n.name),
+		Keys:    n.rows.snapshot().Len(),
+		Hints:   n.Hints(),
+		Repairs: n.Repairs(),
+		Epoch:   epochs.committed,
+		Stale:   epochs.stale(),
+		Change:  n.changeState(),
 	}
 	slices.Sort(s.Up)
 	return s

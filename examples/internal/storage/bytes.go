@@ -32,10 +32,11 @@ func (r *Reader) More() bool { return len(r.data) > 0 }
 // Take returns the next n bytes.
 func (r *Reader) Take(n uint64) (b []byte) {
 	if n > uint64(len(r.data)) {
-		r.data, r.Err = nil, ErrMalformed
+		r.fail()
 		return nil
 	}
-	b, r.data = r.data[:n:n], r.data[n:]
+	b = r.data[:n:n]
+	r.data = r.data[n:]
 	return b
 }
 
@@ -43,7 +44,7 @@ func (r *Reader) Take(n uint64) (b []byte) {
 func (r *Reader) Number() uint64 {
 	n, size := binary.Uvarint(r.data)
 	if size <= 0 {
-		r.data, r.Err = nil, ErrMalformed
+		r.fail()
 		return 0
 	}
 	r.data = r.data[size:]
@@ -58,3 +59,9 @@ func (r *Reader) Text() string { return string(r.Bytes()) }
 
 // Rest returns all that is left.
 func (r *Reader) Rest() []byte { return r.Take(uint64(len(r.data))) }
+
+// fail records a malformed field, and drops the rest of the data.
+func (r *Reader) fail() {
+	r.data = nil
+	r.Err = ErrMalformed
+}

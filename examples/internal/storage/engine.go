@@ -1,6 +1,8 @@
 // Package storage defines the engine that stores the keys of a node, writes files durably, and
 // encodes the fields of files and messages. Package lsm implements an engine, and examples/cluster
 // has another one on bbolt.
+//
+// It is tested through its users, chiefly in store_test.go and full_disk_test.go of package lsm.
 package storage
 
 import (
@@ -26,6 +28,12 @@ const (
 	FsyncOff    Fsync = "off"    // the operating system decides; a power cut may lose acknowledged writes
 )
 
+// The values of the parameter died, with which engines and nodes are stopped.
+const (
+	InOrder   = false // everything is flushed
+	AsInCrash = true  // nothing is flushed
+)
+
 // Engine stores the keys of a node. Put replaces the value of a key; the node merges versions
 // before it calls Put.
 type Engine interface {
@@ -40,8 +48,8 @@ type Engine interface {
 	Delete(key string) (durable func() error, err error)
 	// All returns each key and value at the time of the call, in any order.
 	All() (iter.Seq2[string, []byte], error)
-	// Stats returns the engine's counts. An engine without a cache or filters leaves theirs
-	// at 0.
+	// Stats returns the engine's counts. An engine without a cache or filters leaves the counts
+	// for these at 0.
 	Stats() Stats
 	// Close closes the engine. With died it does not flush anything, as in a crash.
 	Close(died bool) error

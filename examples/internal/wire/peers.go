@@ -23,7 +23,7 @@ type Peers interface {
 // ErrUnsent is wrapped by the error of a request that was not sent.
 var ErrUnsent = errors.New("the request was not sent")
 
-// Unsent reports whether err is of a request that was not sent.
+// Unsent reports whether err means that a request was not sent.
 func Unsent(err error) bool {
 	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, ErrUnsent)
 }
@@ -65,14 +65,19 @@ func StateOf(ctx context.Context, p Peers, node string) (s State, err error) {
 // StatusError is an answer with an error status.
 type StatusError struct {
 	Node      string
-	Code      int    // of HTTP
+	Code      int    // the HTTP status
 	Text      string // one line
 	Untouched bool   // the write was not sent to any replica
 }
 
 // ErrorOf returns the error for an answer of node.
 func ErrorOf(node string, resp *http.Response, body []byte) StatusError {
-	return StatusError{node, resp.StatusCode, strings.TrimSpace(string(body)), resp.Header.Get(HeaderUntouched) == "1"}
+	return StatusError{
+		Node:      node,
+		Code:      resp.StatusCode,
+		Text:      strings.TrimSpace(string(body)),
+		Untouched: resp.Header.Get(HeaderUntouched) == "1",
+	}
 }
 
 // Error returns the node, the status and its text.

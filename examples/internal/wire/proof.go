@@ -53,46 +53,52 @@ func Proving(node string, next http.Handler) http.HandlerFunc {
 // host:port. An answer that is not from that node is an error, but a node is taken on trust until
 // its first proof, because earlier releases send none.
 func HTTPPeers(client *http.Client, addr func(node string) string) Peers {
-	return newCaller(client, addr, false)
+	return newCaller(client, addr)
 }
 
 // ProvenHTTPPeers is HTTPPeers for a cluster in which all nodes send proofs. It takes no answer
 // on trust.
 func ProvenHTTPPeers(client *http.Client, addr func(node string) string) Peers {
-	return newCaller(client, addr, true)
+	c := newCaller(client, addr)
+	c.required = true
+	return c
 }
 
 // caller sends requests to nodes, and returns only their own answers.
 type caller struct {
 	client   http.Client
 	addr     func(node string) string
-	required bool
-	proven   sync.Map // has the nodes that have sent a proof
+	required bool     // set by ProvenHTTPPeers: no answer is taken on trust
+	proven   sync.Map // its keys are the nodes that have sent a proof
 }
 
-func newCaller(client *http.Client, addr func(node string) string, required bool) *caller {
-	c := &caller{client: *client, addr: addr, required: required}
+func newCaller(client *http.Client, addr func(node string) string) *caller {
+	c := &caller{client: *client, addr: addr}
 	c.client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	return c
 }
 
 // Do implements Peers. The error also wraps ErrUnsent if another node has refused the request.
 func (c *caller) Do(node string, req *http.Request) (*http.Response, error) {
-	req.URL.Scheme, req.URL.Host = "http", c.addr(node)
+	req.URL.Scheme = "http"
+	req.URL.Host = c.addr(node)
 	call := callOf(strconv.FormatUint(rand.Uint64(), 16), node, req)
 	req.Header.Set(HeaderCall, call)
 	resp, err := c.client.Do(req)
 	if err != nil {
 		return nil, err
 	}
+
 	_, proven := c.proven.Load(node)
 	proof := resp.Header.Get(headerProof)
 	if proof == call && !proven {
 		c.proven.Store(node, struct{}{})
 	}
-	if proof == call || proof == "" && !proven && !c.required && likeEarlierRelease(req, resp) {
+	trusted := proof == "" && !proven && !c.required && likeEarlierRelease(req, resp)
+	if proof == call || trusted {
 		return resp, nil
 	}
+
 	_, _ = ReadBody(resp) // to use the connection again
 	err = fmt.Errorf("%s: %w: %s", node, ErrForeign, resp.Status)
 	if proof == misdirected {

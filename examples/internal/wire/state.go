@@ -5,15 +5,15 @@ import "time"
 // State is the answer to /v1/state.
 type State struct {
 	Node    string      `json:"node"`
-	Ring    string      `json:"ring"` // fingerprint
+	Ring    string      `json:"ring"` // the fingerprint of the node's ring
 	Up      []string    `json:"up"`   // members that seem to be up
 	Keys    int         `json:"keys"`
-	Hints   int         `json:"hints"` // for other nodes
+	Hints   int         `json:"hints"` // hints that the node keeps for others
 	Repairs RepairStats `json:"repairs"`
 
-	Epoch  uint64  `json:"epoch"`            // the last one that the node knows to be committed
-	Stale  bool    `json:"stale"`            // its folder is older than that, and has not caught up yet
-	Change *Change `json:"change,omitempty"` // of the ring, if one is in progress
+	Epoch  uint64  `json:"epoch"`            // the last epoch that the node knows to be committed
+	Stale  bool    `json:"stale"`            // the node's folder is older than Epoch, and has not caught up yet
+	Change *Change `json:"change,omitempty"` // the change of the ring in progress, if any
 }
 
 // Change is a change of the ring, as one node sees it.
@@ -37,17 +37,29 @@ func (c Change) String() string {
 type RepairStats struct {
 	Sessions  uint64 `json:"sessions"`
 	Failed    uint64 `json:"failed"`     // sessions that ended with an error, and copies that were refused
-	HashBytes uint64 `json:"hash_bytes"` // of hashes and positions
-	Copies    uint64 `json:"copies"`     // fetched and sent
+	HashBytes uint64 `json:"hash_bytes"` // bytes of hashes and positions
+	Copies    uint64 `json:"copies"`     // copies that were fetched or sent
 	CopyBytes uint64 `json:"copy_bytes"`
 }
 
 // Plus returns the sum of two nodes' counts.
 func (s RepairStats) Plus(o RepairStats) RepairStats {
-	return RepairStats{s.Sessions + o.Sessions, s.Failed + o.Failed, s.HashBytes + o.HashBytes, s.Copies + o.Copies, s.CopyBytes + o.CopyBytes}
+	return RepairStats{
+		Sessions:  s.Sessions + o.Sessions,
+		Failed:    s.Failed + o.Failed,
+		HashBytes: s.HashBytes + o.HashBytes,
+		Copies:    s.Copies + o.Copies,
+		CopyBytes: s.CopyBytes + o.CopyBytes,
+	}
 }
 
 // Since returns the difference from earlier counts.
 func (s RepairStats) Since(before RepairStats) RepairStats {
-	return RepairStats{s.Sessions - before.Sessions, s.Failed - before.Failed, s.HashBytes - before.HashBytes, s.Copies - before.Copies, s.CopyBytes - before.CopyBytes}
+	return RepairStats{
+		Sessions:  s.Sessions - before.Sessions,
+		Failed:    s.Failed - before.Failed,
+		HashBytes: s.HashBytes - before.HashBytes,
+		Copies:    s.Copies - before.Copies,
+		CopyBytes: s.CopyBytes - before.CopyBytes,
+	}
 }

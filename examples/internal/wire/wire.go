@@ -1,6 +1,8 @@
 // Package wire has what nodes, clients and operators must agree on to talk over HTTP: headers,
 // limits, errors, the state of a node, and the proof that an answer is from the node that was
 // asked.
+//
+// It is tested through package node, chiefly in proof_test.go and api_test.go.
 package wire
 
 import (

@@ -40,12 +40,12 @@ func TestStoreOnAFullDisk(t *testing.T) {
 
 		limit(fulldisk.NoLimit)
 		put(t, s, "after", []byte("value"))
-		require.NoError(t, s.Close(true))
+		require.NoError(t, s.Close(storage.AsInCrash))
 		s = mustOpen(t, dir, storage.FsyncGroup, memLimit)
 		held, err := s.All()
 		require.NoError(t, err)
 		assert.Equal(t, map[string][]byte{"before": []byte("value"), "small": []byte("fits"), "after": []byte("value")}, maps.Collect(held))
-		require.NoError(t, s.Close(false))
+		require.NoError(t, s.Close(storage.InOrder))
 	})
 }
 
@@ -55,7 +55,8 @@ func TestStoreOnAFullDisk(t *testing.T) {
 func TestStoreOnADiskThatIsFullAtTimes(t *testing.T) {
 	fulldisk.Test(t, func(t *testing.T, limit func(bytes uint64)) {
 		rng := rand.New(rand.NewPCG(1, 2))
-		dir, model := t.TempDir(), map[string][]byte{}
+		dir := t.TempDir()
+		model := map[string][]byte{}
 		s := mustOpen(t, dir, storage.FsyncGroup, 4<<10)
 		refused := 0
 		write := func(i int) error {
@@ -85,7 +86,7 @@ func TestStoreOnADiskThatIsFullAtTimes(t *testing.T) {
 			}
 			limit(fulldisk.NoLimit)
 			if round%3 == 0 {
-				require.NoError(t, s.Close(true))
+				require.NoError(t, s.Close(storage.AsInCrash))
 				s = mustOpen(t, dir, storage.FsyncGroup, 4<<10)
 			}
 			for i := range 30 {
@@ -104,7 +105,7 @@ func TestStoreOnADiskThatIsFullAtTimes(t *testing.T) {
 			require.NoError(t, write(i))
 		}
 		require.Eventually(t, func() bool { return s.Stats().Segments <= maxSegments }, 10*time.Second, time.Millisecond)
-		require.NoError(t, s.Close(false))
+		require.NoError(t, s.Close(storage.InOrder))
 	})
 }
 
@@ -120,12 +121,12 @@ func TestStoreAfterAFailedSync(t *testing.T) {
 	require.Error(t, durable())
 	require.Eventually(t, func() bool { return durable() == nil }, 5*time.Second, time.Millisecond)
 	put(t, s, "third", []byte("value"))
-	require.NoError(t, s.Close(true))
+	require.NoError(t, s.Close(storage.AsInCrash))
 	s = mustOpen(t, dir, storage.FsyncGroup, memLimit)
 	for _, key := range []string{"first", "second", "third"} {
 		_, ok, err := s.Get(key)
 		require.NoError(t, err)
 		assert.True(t, ok, key)
 	}
-	require.NoError(t, s.Close(false))
+	require.NoError(t, s.Close(storage.InOrder))
 }

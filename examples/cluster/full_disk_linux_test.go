@@ -43,7 +43,8 @@ func TestFullDisk(t *testing.T) {
 	limit(uint64(file.Size()))
 
 	client := *d.traffic.client
-	client.Sees, client.Once = func(name string) bool { return name == victim }, true
+	client.Sees = func(name string) bool { return name == victim }
+	client.Once = true
 	keys := 0
 	put := func() error {
 		keys++
