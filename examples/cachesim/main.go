@@ -43,10 +43,11 @@ func run(args []string, in io.Reader, out io.Writer) error {
 	var t trace
 	flags.StringVar(&t.column, "column", "", "FILE is a table, and the key is in the column with this `name` or number, from 1")
 	flags.StringVar(&t.format, "format", "", "read every line of FILE as one key (keys) or as a run of keys (arc), whatever it looks like")
-	flags.IntVar(&t.most, "max", 10_000_000, "refuse a FILE with more requests; each takes up to 100 bytes of memory")
+	flags.IntVar(&t.maxRequests, "max", 10_000_000, "refuse a FILE with more requests; each takes up to 100 bytes of memory")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
+
 	var keys []uint64
 	var err error
 	switch {
@@ -67,6 +68,7 @@ func run(args []string, in io.Reader, out io.Writer) error {
 	if err != nil {
 		return err
 	}
+
 	fmt.Fprintf(out, "%d requests, cache of %d\n\n", len(keys), *capacity)
 	for p := lru.LRU; p <= lru.Adaptive; p++ {
 		ratio, err := replay(p, *capacity, keys)

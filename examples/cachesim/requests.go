@@ -21,7 +21,8 @@ func generate(mix string, n int) (keys []uint64, err error) {
 	for i, kind := range kinds {
 		zipf := testkit.Zipf(uint64(i), 0.9, 5000)
 		r := rand.New(rand.NewPCG(uint64(i), 1))
-		scan, scanned := 0, uint64(0)
+		scan := 0          // requests that are left in the current scan
+		var scanned uint64 // requests of all scans, which makes their keys unique
 		next := map[string]func(at int) uint64{
 			"zipf": func(int) uint64 { return zipf() },
 			"loop": func(at int) uint64 { return uint64(at % 800) },

@@ -15,20 +15,21 @@ import (
 // trace reads requests from text. It keeps the hashes of the keys, so that the memory depends
 // only on the number of requests.
 type trace struct {
-	format string // "keys", "arc", or "" for what the lines look like
-	column string // of a table: its name, or its number from 1
-	most   int    // requests
+	format      string // "keys", "arc", or "" for what the lines look like
+	column      string // the column of a table that has the keys: its name, or its number from 1
+	maxRequests int
 
 	keys      []uint64
-	separator rune // of a table, known after its first line
+	separator rune // the separator of a table, known after its first line
 	width, at int  // the number of columns, and the index of the chosen one
 }
 
 // load returns the keys of a file.
 func (t *trace) load(name string, stdin io.Reader) ([]uint64, error) {
-	var lines, rows int
+	var lines, rows int // all lines, and those that look like rows of a table
 	var firstRow input.Line
-	for line, err := range input.AllLines(stdin, name) { // Lines would trim the tab of an empty column
+	// input.Lines would trim the tab of an empty column.
+	for line, err := range input.AllLines(stdin, name) {
 		if err != nil {
 			return nil, err
 		}
@@ -65,8 +66,8 @@ func (t *trace) load(name string, stdin io.Reader) ([]uint64, error) {
 }
 
 func (t *trace) add(key string) error {
-	if len(t.keys) >= t.most {
-		return fmt.Errorf("more than %d requests: raise -max if you have 100 bytes of memory for each", t.most)
+	if len(t.keys) >= t.maxRequests {
+		return fmt.Errorf("more than %d requests: raise -max if you have 100 bytes of memory for each", t.maxRequests)
 	}
 	t.keys = append(t.keys, distkit.HashString(key))
 	return nil
@@ -76,6 +77,7 @@ func (t *trace) add(key string) error {
 // and the number of the request.
 func isRun(fields []string) bool { return len(fields) == 4 && isNumber(fields[0]) && fields[2] == "0" }
 
+// addRun adds the consecutive keys that a line of an ARC trace stands for.
 func (t *trace) addRun(line string, fields []string) error {
 	first, err := strconv.ParseUint(fields[0], 10, 64)
 	if err != nil || len(fields) != 4 {
@@ -94,31 +96,39 @@ func (t *trace) addRun(line string, fields []string) error {
 // separators may stand between columns. A line with none of them is split at blanks.
 const separators = "\t;,|"
 
-// addRow adds the key in a line of a table. The first line is the header if it has the name of the
-// column, or else if it has no digits.
+// readFirstRow finds the separator and the chosen column from the first line of a table. That line
+// is a header if it has the name of the column, or else if it has no digits.
+func (t *trace) readFirstRow(line string) (header bool, err error) {
+	t.separator = ' '
+	for _, r := range separators {
+		if row, _ := split(line, r); len(row) > max(t.width, 1) {
+			t.separator = r
+			t.width = len(row)
+		}
+	}
+	row, err := split(strings.TrimLeft(line, "# "), t.separator)
+	if err != nil {
+		return false, err
+	}
+	t.width = len(row)
+
+	if n, err := strconv.Atoi(t.column); err == nil {
+		t.at = n - 1
+	} else {
+		t.at = slices.IndexFunc(row, func(name string) bool { return strings.EqualFold(name, t.column) })
+	}
+	if t.at < 0 || t.at >= t.width {
+		return false, fmt.Errorf("-column is %q, want a number from 1 to %d or one of %.20q", t.column, t.width, row)
+	}
+	return !isNumber(t.column) || !strings.ContainsAny(line, "0123456789"), nil
+}
+
+// addRow adds the key in a line of a table.
 func (t *trace) addRow(line string) error {
 	if t.separator == 0 {
-		t.separator = ' '
-		for _, r := range separators {
-			if row, _ := split(line, r); len(row) > max(t.width, 1) {
-				t.separator, t.width = r, len(row)
-			}
-		}
-		row, err := split(strings.TrimLeft(line, "# "), t.separator)
-		if err != nil {
+		header, err := t.readFirstRow(line)
+		if err != nil || header {
 			return err
-		}
-		t.width = len(row)
-		if n, err := strconv.Atoi(t.column); err == nil {
-			t.at = n - 1
-		} else {
-			t.at = slices.IndexFunc(row, func(name string) bool { return strings.EqualFold(name, t.column) })
-		}
-		if t.at < 0 || t.at >= t.width {
-			return fmt.Errorf("-column is %q, want a number from 1 to %d or one of %.20q", t.column, t.width, row)
-		}
-		if !isNumber(t.column) || !strings.ContainsAny(line, "0123456789") {
-			return nil
 		}
 	}
 	row, err := split(line, t.separator)
@@ -135,6 +145,7 @@ func (t *trace) addRow(line string) error {
 	return t.add(row[t.at])
 }
 
+// split returns the columns of a line. It reads quotes as in CSV, unless blanks are the separator.
 func split(line string, separator rune) (row []string, err error) {
 	if separator == ' ' {
 		return strings.Fields(line), nil
@@ -143,7 +154,8 @@ func split(line string, separator rune) (row []string, err error) {
 		row = strings.Split(line, string(separator))
 	} else {
 		r := csv.NewReader(strings.NewReader(line))
-		r.Comma, r.TrimLeadingSpace = separator, separator != '\t'
+		r.Comma = separator
+		r.TrimLeadingSpace = separator != '\t'
 		if row, err = r.Read(); err != nil {
 			return nil, fmt.Errorf("line %.60q has a quote out of place, want CSV with one row in each line", line)
 		}

@@ -61,6 +61,7 @@ func run(args []string, in io.Reader, out io.Writer) error {
 		}
 		phones = append(phones, phone{p, map[string]vclock.Siblings[int]{}})
 	}
+
 	fmt.Fprintln(out, row(names...))
 	var events []shiviz.Event
 	for line, err := range input.Lines(in, args...) {
@@ -73,18 +74,23 @@ func run(args []string, in io.Reader, out io.Writer) error {
 		if from < 0 || send && (to < 0 || to == from) {
 			return line.Errorf("line is %q, want one of %v and an edit, or > and another of them", line.Text, names)
 		}
-		p, picture := phones[from], ""
+
+		p := phones[from] // the phone on which the line ends
+		var picture string
 		if send {
 			sent := p.Send()
 			events = append(events, shiviz.Event{Host: who, Text: what, Clock: sent})
 			for item, theirs := range p.cart {
 				phones[to].cart[item] = phones[to].cart[item].Merge(theirs)
 			}
-			p, what, picture = phones[to], "< "+who, arrow(from, to)
+			p = phones[to]
+			what = "< " + who
+			picture = arrow(from, to)
 			p.Receive(sent)
-		} else if err := p.edit(what); err != nil {
-			return line.Errorf("%w", err)
 		} else {
+			if err := p.edit(what); err != nil {
+				return line.Errorf("%w", err)
+			}
 			picture = row(slices.Replace(make([]string, len(names)), from, from+1, what)...)
 			p.Local()
 		}
@@ -100,7 +106,8 @@ func run(args []string, in io.Reader, out io.Writer) error {
 func (p phone) edit(what string) error {
 	item, quantity, _ := strings.Cut(what, "=")
 	s := p.cart[item]
-	switch n, err := strconv.Atoi(quantity); {
+	n, err := strconv.Atoi(quantity)
+	switch {
 	case quantity == "?":
 		s = s.Reconcile(p.ID(), slices.Max[[]int])
 	case err != nil || n < 0:

@@ -44,6 +44,7 @@ func run(args []string, in io.Reader, out io.Writer) error {
 	if *top < 1 || *top > slots {
 		return fmt.Errorf("number of words is %d, want 1 to %d", *top, slots)
 	}
+
 	k, err := cms.NewTopK(slots)
 	if err != nil {
 		return err
@@ -52,7 +53,8 @@ func run(args []string, in io.Reader, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	c := &counts{*lines, map[string]uint64{}, k, sketch}
+	c := &counts{lines: *lines, exact: map[string]uint64{}, top: k, sketch: sketch}
+
 	names := flags.Args()
 	if len(names) == 0 {
 		root, err := exec.Command("go", "env", "GOROOT").Output()
@@ -150,6 +152,7 @@ func (c *counts) print(out io.Writer, n int) error {
 	for _, item := range items {
 		fmt.Fprintf(w, "%-*s %10d %10d %8d %10d\n", width, label(item.Key), c.exact[item.Key], item.Count, item.Error, c.sketch.CountString(item.Key))
 	}
+
 	exact := 24 * len(c.exact) // a map needs at least 24 bytes for each key, plus its text
 	for key := range c.exact {
 		exact += len(key)
@@ -162,9 +165,9 @@ func (c *counts) print(out io.Writer, n int) error {
 
 // label returns a key in quotes. If the key is cut, dots follow the quotes.
 func label(key string) string {
-	const most = 80
-	if utf8.RuneCountInString(key) > most {
-		return fmt.Sprintf("%.*q...", most, key)
+	const maxRunes = 80
+	if utf8.RuneCountInString(key) > maxRunes {
+		return fmt.Sprintf("%.*q...", maxRunes, key)
 	}
 	return fmt.Sprintf("%q", key)
 }

@@ -30,12 +30,12 @@ type cluster struct {
 	nodes   []*node
 	byID    map[string]*node
 	name    string // keeps clusters apart whose nodes get the same ports one after another
-	view    *view  // from the last call of await
+	view    *view  // the view that the last call of await has found
 	origin  *origin
 	top     *cms.TopK
-	hot     map[string]bool
-	asked   uint64
-	detours int // requests that went to a second node because the first was dead
+	hot     map[string]bool // the keys that certify has found to be hot
+	asked   uint64          // the number of requests so far
+	detours int             // requests that went to a second node because the first was dead
 }
 
 func start(p placement) (*cluster, error) {
@@ -62,7 +62,8 @@ func (c *cluster) add(id string) error {
 	}
 	n, err := newNode(id, c.origin, c.placement != colocated, c.name, seeds)
 	if err == nil {
-		c.nodes, c.byID[id] = append(c.nodes, n), n
+		c.nodes = append(c.nodes, n)
+		c.byID[id] = n
 	}
 	return err
 }
@@ -75,10 +76,11 @@ func (c *cluster) await(living []*node) {
 	for _, n := range living {
 		urls[n.id] = n.url + "/docs/"
 	}
-	for slices.ContainsFunc(living, func(n *node) bool {
+	differs := func(n *node) bool {
 		c.view = n.view.Load()
 		return !maps.Equal(c.view.urls, urls)
-	}) {
+	}
+	for slices.ContainsFunc(living, differs) {
 		time.Sleep(5 * time.Millisecond)
 	}
 }
@@ -140,11 +142,12 @@ func (c *cluster) certify() {
 
 // busiest returns the number of requests that the busiest node served, divided by the mean.
 func (c *cluster) busiest() float64 {
-	most, all := 0, 0
+	var maxServed, total int
 	for _, n := range c.nodes {
-		most, all = max(most, n.served), all+n.served
+		maxServed = max(maxServed, n.served)
+		total += n.served
 	}
-	return float64(most*len(c.nodes)) / float64(all)
+	return float64(maxServed*len(c.nodes)) / float64(total)
 }
 
 // kill stops the first n nodes.

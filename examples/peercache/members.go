@@ -45,12 +45,14 @@ func (n *node) join(ctx context.Context, mux *http.ServeMux, cluster string, see
 	return nil
 }
 
+// follow replaces the view of the node by the members that are not down.
 func (n *node) follow(members map[string]gossip.State) error {
 	var nodes []ring.Node
 	urls := map[string]string{}
 	for id, m := range members {
 		if m.Live != gossip.Down {
-			nodes, urls[id] = append(nodes, ring.Node{ID: id, Weight: m.Weight}), m.Meta
+			nodes = append(nodes, ring.Node{ID: id, Weight: m.Weight})
+			urls[id] = m.Meta
 		}
 	}
 	r, err := ring.New(nodes)

@@ -31,7 +31,7 @@ type node struct {
 	url    string
 	view   atomic.Pointer[view]
 	kill   func() // closes the server and all its connections, as happens when a process is killed
-	served int
+	served int    // requests of the client that this node has answered
 }
 
 func newNode(id string, o *origin, shared bool, cluster string, seeds []string) (*node, error) {
@@ -50,7 +50,10 @@ func newNode(id string, o *origin, shared bool, cluster string, seeds []string) 
 	mux.HandleFunc("GET /docs/{key}", n.serve)
 	ctx, cancel := context.WithCancel(context.Background())
 	server := &http.Server{Handler: mux}
-	n.kill = func() { cancel(); _ = server.Close() }
+	n.kill = func() {
+		cancel()
+		_ = server.Close()
+	}
 	go func() { _ = server.Serve(listener) }()
 	if err := n.join(ctx, mux, cluster, seeds); err != nil {
 		n.kill()
@@ -71,7 +74,8 @@ func (n *node) serve(w http.ResponseWriter, r *http.Request) {
 // load returns the text of a key that is not in the cache. It asks the owners of the key that
 // come before this node, and the origin if none of them answers.
 func (n *node) load(ctx context.Context, key string) (string, error) {
-	if v := n.view.Load(); n.shared {
+	if n.shared {
+		v := n.view.Load()
 		for _, id := range v.ring.AppendOwnersString(nil, key, copies) {
 			if id == n.id {
 				break

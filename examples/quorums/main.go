@@ -38,6 +38,7 @@ type layout struct {
 	stale         float64 // probability of a stale read while only W of the N nodes have the last write
 }
 
+// usual has the name of each layout, followed by the arguments of parse.
 var usual = [][]string{
 	{"N 3, R 2, W 2", "3", "2", "2"},
 	{"N 3, R 1, W 3", "3", "1", "3"},
@@ -59,7 +60,8 @@ func run(args []string, _ io.Reader, out io.Writer) error {
 	up := flags.Float64("up", 0.999, "share of the time that a node is up")
 	if err := flags.Parse(args); err != nil {
 		return err
-	} else if !(*up > 0 && *up <= 1) {
+	}
+	if !(*up > 0 && *up <= 1) {
 		return fmt.Errorf("quorums: -up is %g, want more than 0 and at most 1", *up)
 	}
 	rows := usual
@@ -67,8 +69,9 @@ func run(args []string, _ io.Reader, out io.Writer) error {
 		if _, err := parse(flags.Args()); err != nil {
 			return err
 		}
-		rows = append(rows[:len(rows):len(rows)], append([]string{"yours"}, flags.Args()...))
+		rows = append(slices.Clip(rows), append([]string{"yours"}, flags.Args()...))
 	}
+
 	for _, share := range []float64{*up, 1 - (1-*up)/10} {
 		fmt.Fprintf(out, "up %.6g %%: down %v a year, %v a month, %v a week, %v a day\n", 100*share,
 			down(share, year), down(share, year/12), down(share, 7*24*time.Hour), down(share, 24*time.Hour))
@@ -84,7 +87,7 @@ func run(args []string, _ io.Reader, out io.Writer) error {
 			return err
 		}
 	}
-	fmt.Fprintln(out, "\nLinearizable only with blocking repair and without stand-ins. The first node is 1 ms away, the next 2 ms.")
+	fmt.Fprintln(out, "\nLinearizable only with blocking repair and without fallbacks. The first node is 1 ms away, the next 2 ms.")
 	return nil
 }
 
@@ -102,15 +105,16 @@ func (l layout) print(out io.Writer, name string, share float64) error {
 		if err != nil {
 			return err
 		}
-		calm, err := side.Optimize(1)
-		fast, err2 := side.Optimize(1, expr.WithObjective(expr.MinLatency))
-		if err = errors.Join(err, err2); err != nil {
+		calm, calmErr := side.Optimize(1)
+		fast, fastErr := side.Optimize(1, expr.WithObjective(expr.MinLatency))
+		if err := errors.Join(calmErr, fastErr); err != nil {
 			return err
 		}
 		up := e.Availability(func(string) float64 { return 1 - share })
 		worse = min(worse, up)
 		fmt.Fprintf(out, "%.9f %.2f %-8v", up, calm.Load(1), fast.Latency(1))
 	}
+
 	guarantee := "a read sees the last completed write"
 	if _, err := expr.NewSystem(l.reads, l.writes); err != nil {
 		guarantee = "a read may miss it: " + strings.TrimPrefix(err.Error(), expr.ErrDisjoint.Error()+": ")
@@ -122,6 +126,7 @@ func (l layout) print(out io.Writer, name string, share float64) error {
 	return err
 }
 
+// down returns the downtime within a period, for the share up of the time.
 func down(up float64, of time.Duration) time.Duration {
 	return time.Duration((1 - up) * float64(of)).Round(time.Second / 10)
 }

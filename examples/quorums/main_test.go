@@ -32,7 +32,7 @@ func Example() {
 	// semi-synchronous    0.999999999 0.33 1ms     0.998999001 1.00 2ms     8h46m28.5s; a read may miss it: read quorum f2 and write quorum f1*leader
 	// asynchronous        0.999999999 0.33 1ms     0.999000000 1.00 1ms     8h45m57s; a read may miss it: read quorum f1 and write quorum leader
 	//
-	// Linearizable only with blocking repair and without stand-ins. The first node is 1 ms away, the next 2 ms.
+	// Linearizable only with blocking repair and without fallbacks. The first node is 1 ms away, the next 2 ms.
 }
 
 // yours returns the line that the program prints for the layout in args.

@@ -108,7 +108,10 @@ func run(args []string, _ io.Reader, out io.Writer) error {
 		return err
 	}
 	defer c.Close(ctx)
-	s := &store{r, c, map[string]*node{"a": {carts: map[string]cart{}}, "b": {carts: map[string]cart{}}, "c": {carts: map[string]cart{}}}}
+	s := &store{ring: r, quorum: c, nodes: map[string]*node{}}
+	for _, name := range []string{"a", "b", "c"} {
+		s.nodes[name] = &node{carts: map[string]cart{}}
+	}
 	const key = "cart:7"
 	fmt.Fprintf(out, "%s is on %v; reads and writes of two of them meet: %v\n", key, r.AppendOwnersString(nil, key, 3), c.Strict())
 
@@ -119,6 +122,7 @@ func run(args []string, _ io.Reader, out io.Writer) error {
 	if err != nil {
 		return err
 	}
+
 	s.nodes["b"].down.Store(true)
 	fmt.Fprintln(out, "b is down; two clients who have both read", text(read), "write:")
 	for _, w := range []struct{ server, value string }{{"server-1", "milk, eggs"}, {"server-2", "milk, tea"}} {
@@ -135,6 +139,7 @@ func run(args []string, _ io.Reader, out io.Writer) error {
 	if _, err := s.put(ctx, key, read.Context(), "server-1", "milk, eggs, tea"); err != nil {
 		return err
 	}
+
 	s.nodes["b"].down.Store(false)
 	// A read that a and c answer does not repair b. The second read is another chance.
 	for range 2 {

@@ -109,7 +109,12 @@ func read(names []string, in io.Reader) ([]uint64, error) {
 	return hashes, nil
 }
 
-type comparison struct{ moved, astray, busiest float64 }
+// comparison has the results of one router for one change of the nodes.
+type comparison struct {
+	moved   float64 // the share of the keys that move
+	astray  float64 // the share that move between two nodes that exist before and after
+	busiest float64 // the keys of the busiest node afterwards, divided by the mean
+}
 
 func compare(r router, hashes []uint64, before, after []string) (c comparison, err error) {
 	from, err := r.route(before)

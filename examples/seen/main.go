@@ -8,7 +8,7 @@
 //	go run ./examples/seen -file seen.bloom < urls.txt > new.txt
 //	go run ./examples/seen -file seen.bloom more.txt old.txt.gz > new.txt
 //
-// The file is an image of bloom.Filter. It has a checksum and is replaced atomically. Set
+// The file is the encoding of a bloom.Filter. It has a checksum and is replaced atomically. Set
 // -secret to 16 bytes if untrusted clients choose the lines. Otherwise they can choose lines
 // that fill or deceive the filter.
 package main
@@ -45,6 +45,7 @@ func run(args []string, in io.Reader, out io.Writer) error {
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
+
 	var opts []bloom.Option
 	if *secret != "" {
 		if len(*secret) != 16 {
@@ -59,6 +60,7 @@ func run(args []string, in io.Reader, out io.Writer) error {
 	if err := load(f, *file); err != nil {
 		return err
 	}
+
 	w := bufio.NewWriter(out)
 	read, fresh, err := dedupe(f, input.AllLines(in, flags.Args()...), w, !*count)
 	if err != nil {

@@ -59,7 +59,8 @@ func run(args []string, out io.Writer) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "type\tbytes\terror")
 	for _, r := range rows(*keys, *items) {
-		size, e := *bytes, *target
+		size := *bytes
+		e := *target
 		var err error
 		if size > 0 {
 			e, err = r.error(size)

@@ -25,7 +25,7 @@ type modes map[string]fs.FileMode
 type directory struct {
 	*os.Root
 	files rows
-	modes modes // of all entries
+	modes modes // has all entries, also folders and links
 	tree  *merkle.Tree
 }
 
@@ -39,7 +39,7 @@ func open(name string) (*directory, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &directory{root, rows{}, modes{}, tree}
+	d := &directory{Root: root, files: rows{}, modes: modes{}, tree: tree}
 	if err := d.scan("."); err != nil {
 		return nil, errors.Join(err, root.Close())
 	}
@@ -62,6 +62,8 @@ func (d *directory) scan(name string) error {
 			d.files[h] = map[string][]byte{}
 		}
 		d.files[h][name] = data
+
+		// The digest at a position is the XOR over all its files, so their order does not matter.
 		others, _ := d.tree.Get(h)
 		d.tree.PutHash(h, others^distkit.Hash(append([]byte(name+"\x00"), data...)))
 		return err
@@ -119,6 +121,7 @@ func (d *directory) mkdir(name string, source modes) error {
 	return err
 }
 
+// perm returns the permissions of an entry, or unknown if m does not have the entry.
 func (m modes) perm(name string, unknown fs.FileMode) fs.FileMode {
 	if mode, ok := m[name]; ok {
 		return mode.Perm()

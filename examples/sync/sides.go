@@ -28,11 +28,14 @@ func serve(conn io.ReadWriter, folder string) error {
 	if _, err := merkle.SyncAll(conn, s); err != nil {
 		return err
 	}
+
 	var wanted []uint64
 	if err := gob.NewDecoder(conn).Decode(&wanted); err != nil {
 		return err
 	}
-	answer, about := rows{}, modes{}
+
+	answer := rows{}
+	about := modes{}
 	for _, h := range wanted {
 		answer[h] = d.files[h]
 		for name := range d.files[h] {
@@ -66,6 +69,7 @@ func pull(address, folder string, out io.Writer) error {
 		return err
 	}
 	defer conn.Close()
+
 	var wanted []uint64
 	for diff, err := range merkle.Diffs(conn, s) {
 		if err != nil {
@@ -73,15 +77,20 @@ func pull(address, folder string, out io.Writer) error {
 		}
 		wanted = append(wanted, diff.Hash)
 	}
-	n, theirs, about := s.Stats(), rows{}, modes{}
-	fmt.Fprintf(out, "%d files here: %d messages of %d bytes find %d differences\n", d.tree.Len(), n.Messages, n.BytesIn+n.BytesOut, n.Diffs)
+	stats := s.Stats()
+	fmt.Fprintf(out, "%d files here: %d messages of %d bytes find %d differences\n", d.tree.Len(), stats.Messages, stats.BytesIn+stats.BytesOut, stats.Diffs)
+
+	theirs := rows{}
+	about := modes{}
 	answer := gob.NewDecoder(conn)
 	if err := errors.Join(gob.NewEncoder(conn).Encode(wanted), answer.Decode(&theirs)); err != nil {
 		return err
 	}
-	if err := answer.Decode(&about); err != nil && err != io.EOF { // a server of an earlier release sends no modes
+	// A server of an earlier release sends no modes.
+	if err := answer.Decode(&about); err != nil && err != io.EOF {
 		return err
 	}
+
 	var lines []string
 	var failed error
 	for _, h := range wanted {

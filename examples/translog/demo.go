@@ -19,7 +19,8 @@ func demo(ctx context.Context, out io.Writer) error {
 	}
 	defer os.RemoveAll(dir)
 	ctx, stop := context.WithCancel(ctx)
-	started, ended := make(chan *client, 1), make(chan error, 1)
+	started := make(chan *client, 1)
+	ended := make(chan error, 1)
 	go func() {
 		ended <- serve(ctx, dir, "example.com/log", "127.0.0.1:0", func(address, key string) {
 			c, _ := newClient(address, key)
@@ -35,8 +36,9 @@ func demo(ctx context.Context, out io.Writer) error {
 	}
 	err = story(c, dir, out)
 	stop()
-	if ended := <-ended; err == nil {
-		err = ended
+	serveErr := <-ended
+	if err == nil {
+		err = serveErr
 	}
 	return err
 }

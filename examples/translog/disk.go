@@ -96,6 +96,7 @@ func (w *writer) syncDir(name string) error {
 	return w.sync()
 }
 
+// touch notes that the names in a folder have changed.
 func (w *writer) touch(dir string) {
 	if !slices.Contains(w.changed, dir) {
 		w.changed = append(w.changed, dir)

@@ -54,6 +54,7 @@ func openLog(d disk, signer note.Signer, verifier note.Verifier) (*Log, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", batch, err)
 	}
+
 	head := tlog.Checkpoint{Origin: signer.Name(), Root: tlog.EmptyRoot()}
 	signed, err := d.ReadFile(checkpoint)
 	if errors.Is(err, fs.ErrNotExist) && last == nil {
@@ -64,6 +65,7 @@ func openLog(d disk, signer note.Signer, verifier note.Verifier) (*Log, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	l.appender, err = tlog.OpenAppender(head.Size, head.Root, func(name string) ([]byte, error) {
 		return d.ReadFile(path.Join(public, name))
 	})
@@ -155,6 +157,7 @@ func (l *Log) Add(entries ...[]byte) (first uint64, err error) {
 	return first, l.failed
 }
 
+// add takes checked entries through the three steps. bundle is their encoding.
 func (l *Log) add(entries [][]byte, bundle []byte) error {
 	if err := l.append(entries); err != nil {
 		return err

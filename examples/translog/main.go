@@ -43,7 +43,8 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	if len(args) == 0 {
 		return demo(ctx, out)
 	}
-	command, args := args[0], args[1:]
+	command := args[0]
+	args = args[1:]
 	flags := flag.NewFlagSet("translog "+command, flag.ContinueOnError)
 	switch command {
 	case "serve":
@@ -136,6 +137,7 @@ func serve(ctx context.Context, dir, origin, listen string, started func(address
 	if err != nil {
 		return fmt.Errorf("%s: %w", dir, err)
 	}
+
 	listener, err := net.Listen("tcp", listen)
 	if err != nil {
 		return err

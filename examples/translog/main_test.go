@@ -29,7 +29,8 @@ reader  tlog: entry 0 does not have the hash that the log has for it: merkle: pr
 // startLog serves a new log until the test ends, or stop is called.
 func startLog(t *testing.T, dir string) (address, key string, stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
-	started, ended := make(chan [2]string, 1), make(chan error, 1)
+	started := make(chan [2]string, 1)
+	ended := make(chan error, 1)
 	go func() {
 		ended <- serve(ctx, dir, "example.com/log", "127.0.0.1:0", func(address, key string) { started <- [2]string{address, key} })
 	}()
@@ -58,7 +59,8 @@ func request(t *testing.T, method, url, body string) (*http.Response, string) {
 }
 
 func TestCommands(t *testing.T) {
-	dir, known := t.TempDir(), filepath.Join(t.TempDir(), "known")
+	dir := t.TempDir()
+	known := filepath.Join(t.TempDir(), "known")
 	address, key, stop := startLog(t, dir)
 	command := func(args ...string) (string, error) {
 		var out bytes.Buffer

@@ -94,7 +94,8 @@ func (h *history) checkFiles(seen [][]byte, read func(string) ([]byte, error)) e
 			return fmt.Errorf("the log forked: %d entries had the root %v, and have %v: %w", old.Size, old.Root, root, err)
 		}
 	}
-	index, found := uint64(0), 0
+	index := uint64(0)
+	found := 0
 	for entry, err := range tiles.Entries(0) {
 		if err != nil {
 			return err
@@ -184,7 +185,8 @@ func TestDiskErrors(t *testing.T) {
 	for failsAt := 1; ; failsAt++ {
 		h := &history{keys: k, added: map[uint64]string{}}
 		d := newSimDisk(rand.New(rand.NewPCG(1, uint64(failsAt))))
-		d.failsAt, d.once = failsAt, true
+		d.failsAt = failsAt
+		d.once = true
 		err := h.live(d)
 		if d.calls < failsAt {
 			require.NoError(t, err)

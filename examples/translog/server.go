@@ -154,7 +154,7 @@ func (s *server) add(w http.ResponseWriter, r *http.Request) {
 	entry, err := io.ReadAll(http.MaxBytesReader(w, r.Body, tlog.MaxEntrySize))
 	if err != nil {
 		status := http.StatusBadRequest
-		if tooLarge := new(http.MaxBytesError); errors.As(err, &tooLarge) {
+		if errors.As(err, new(*http.MaxBytesError)) {
 			status = http.StatusRequestEntityTooLarge
 		}
 		http.Error(w, err.Error(), status)

@@ -181,7 +181,9 @@ func (f *simFile) Close() error {
 // reboot returns the disk as it is after a power cut.
 func (d *simDisk) reboot() *simDisk {
 	next := newSimDisk(d.rnd)
-	next.forgetsFiles, next.forgetsDirs, next.checkpoints = d.forgetsFiles, d.forgetsDirs, d.checkpoints
+	next.forgetsFiles = d.forgetsFiles
+	next.forgetsDirs = d.forgetsDirs
+	next.checkpoints = d.checkpoints
 	kept := maps.Clone(d.safe)
 	for _, c := range d.changes {
 		if d.rnd.IntN(2) == 0 {

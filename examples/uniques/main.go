@@ -42,7 +42,9 @@ func run(names []string, in io.Reader, out io.Writer) error {
 		names = []string{"alpha", "beta", "gamma"}
 		open = func(name string) iter.Seq2[input.Line, error] { return input.Lines(strings.NewReader(invent(name))) }
 	}
-	total, sent := hours{}, 0
+
+	total := hours{}
+	sent := 0
 	for _, name := range names {
 		server := hours{}
 		if err := server.read(open(name)); err != nil {
@@ -89,9 +91,9 @@ func (h hours) read(log iter.Seq2[input.Line, error]) error {
 // and decodes each sketch, as if the server had sent it over the network.
 func (h hours) receive(server hours) (size int, err error) {
 	for hour, s := range server {
-		image, err := s.MarshalBinary()
+		encoded, err := s.MarshalBinary()
 		arrived := new(hll.Sketch)
-		err = errors.Join(err, arrived.UnmarshalBinary(image))
+		err = errors.Join(err, arrived.UnmarshalBinary(encoded))
 		if err == nil && h[hour] != nil {
 			err = arrived.Merge(h[hour])
 		}
@@ -99,7 +101,7 @@ func (h hours) receive(server hours) (size int, err error) {
 			return size, err
 		}
 		h[hour] = arrived
-		size += len(image)
+		size += len(encoded)
 	}
 	return size, nil
 }
@@ -108,7 +110,8 @@ func (h hours) receive(server hours) (size int, err error) {
 func (h hours) report(out io.Writer, summary string) error {
 	fmt.Fprintf(out, "%-12s%9s%8s  %s\n", "day", "visitors", "error", "by the hour, 0 to 23 UTC")
 	days := map[string][]*hll.Sketch{"all": slices.Collect(maps.Values(h))}
-	bars, largest := map[string][]rune{}, uint64(1)
+	bars := map[string][]rune{}
+	largest := uint64(1)
 	for _, s := range h {
 		largest = max(largest, s.Estimate())
 	}

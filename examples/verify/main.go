@@ -42,6 +42,7 @@ func run(args []string, _ io.Reader, out io.Writer) error {
 	} else if flags.NArg() > 0 {
 		return fmt.Errorf("arguments are %q, want one file, after the flags or with -file", flags.Args())
 	}
+
 	data := make([]byte, 1<<20)
 	rand.NewChaCha8([32]byte{1}).Read(data)
 	if *name != "" {
@@ -100,12 +101,12 @@ func (p *peer) fetch(chunk uint64, known func(level int, i uint64) bool) ([]byte
 // no more requests.
 func download(out io.Writer, id merkle.Hash, peers []*peer) ([]byte, error) {
 	// Any peer may send the descriptor, because it is checked against the ID.
-	image, err := peers[len(peers)-1].describe()
+	encoded, err := peers[len(peers)-1].describe()
 	if err != nil {
 		return nil, err
 	}
 	var d blob.Descriptor
-	if err := d.UnmarshalBinary(image); err != nil {
+	if err := d.UnmarshalBinary(encoded); err != nil {
 		return nil, err
 	}
 	if d.ID() != id {
@@ -118,7 +119,8 @@ func download(out io.Writer, id merkle.Hash, peers []*peer) ([]byte, error) {
 	}
 
 	file := make([]byte, d.Size)
-	chunks, hashes := map[string]int{}, 0
+	chunks := map[string]int{} // good chunks from each peer
+	hashes := 0
 	all := slices.Clone(peers)
 	for turn := 0; !v.Done(); turn++ {
 		var next uint64
