@@ -16,7 +16,8 @@ const (
 // ourBatch writes each key to three of the twelve nodes.
 func ourBatch() bar.Op {
 	c := bar.Must(quorum.New(3, 2, 2))
-	nodes, ctx := names(batchNodes), context.Background()
+	nodes := names(batchNodes)
+	ctx := context.Background()
 	prefs := func(i int, buf []string) []string {
 		return append(buf, nodes[i%batchNodes], nodes[(i+1)%batchNodes], nodes[(i+2)%batchNodes])
 	}
@@ -44,7 +45,8 @@ func (c circle) ReplicationFactor() int { return 3 }
 func (c circle) InstancesCount() int    { return len(c) }
 
 func theirBatch() bar.Op {
-	nodes, ctx := circle(instances(names(batchNodes))), context.Background()
+	nodes := circle(instances(names(batchNodes)))
+	ctx := context.Background()
 	keys := make([]uint32, batchKeys)
 	for i := range keys {
 		keys[i] = uint32(i)

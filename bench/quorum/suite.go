@@ -1,6 +1,7 @@
 // Package quorum compares package quorum and its subpackages with other libraries. Reads
 // and batches are compared with grafana/dskit, whose rings Mimir, Loki and Tempo are
-// built on, with failsafe-go, and with hand-written code. Replicas answer at once, except where latency is measured.
+// built on, with failsafe-go, and with hand-written code. Replicas answer at once, except where
+// latency is measured.
 //
 // The tests compare votes with etcd's raft.
 package quorum

@@ -36,6 +36,7 @@ var tailTable = bar.Table{Name: "Hedged reads of two of three replicas", Rows: f
 	}
 }}
 
+// tail has the 99th percentile of the reads in milliseconds, and the mean calls for each read.
 type tail struct{ p99, calls float64 }
 
 const tailReads = 20_000
@@ -71,7 +72,8 @@ func (r *replicas) answer(ctx context.Context) (int, error) {
 func ourTail(opts ...quorum.Option) func(*replicas) func() {
 	return func(r *replicas) func() {
 		c := bar.Must(quorum.New(3, 2, 2, opts...))
-		prefs, ctx := names(3), context.Background()
+		prefs := names(3)
+		ctx := context.Background()
 		call := func(ctx context.Context, _ quorum.Target) (int, error) { return r.answer(ctx) }
 		return func() { bar.Must(quorum.Read(ctx, c, prefs, quorum.Op[int]{Call: call})) }
 	}

@@ -14,7 +14,8 @@ import (
 // and with dskit, and checks distkit's number of calls in an outage. Fake time makes the
 // results the same in every run.
 func TestTail(t *testing.T) {
-	ours, theirs := measureTail(ourTail(quorum.WithHedge(quorum.Hedge{}))), measureTail(theirTail)
+	ours := measureTail(ourTail(quorum.WithHedge(quorum.Hedge{})))
+	theirs := measureTail(theirTail)
 	t.Logf("distkit p99 %.2f ms, %.3f calls; dskit p99 %.2f ms, %.3f calls", ours.p99, ours.calls, theirs.p99, theirs.calls)
 	require.Less(t, ours.p99, .8*theirs.p99)
 	require.Less(t, ours.calls, 2.12)
@@ -36,7 +37,8 @@ func outage() (calls float64) {
 			}
 		}
 		many(1000)
-		r.outage, r.calls = 500*time.Millisecond, 0
+		r.outage = 500 * time.Millisecond
+		r.calls = 0
 		many(1000)
 		calls = float64(r.calls) / 2000
 	})

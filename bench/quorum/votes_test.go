@@ -40,13 +40,16 @@ type election struct {
 func elect(n, code int) election {
 	e := election{votes: map[uint64]bool{}}
 	for id := range uint64(n) {
-		switch name := fmt.Sprint("v", id+1); code % 3 {
+		name := fmt.Sprint("v", id+1)
+		switch code % 3 {
 		case 1:
 			e.votes[id+1] = true
-			e.yes, e.masks[0] = append(e.yes, name), e.masks[0]|1<<id
+			e.yes = append(e.yes, name)
+			e.masks[0] |= 1 << id
 		case 2:
 			e.votes[id+1] = false
-			e.no, e.masks[1] = append(e.no, name), e.masks[1]|1<<id
+			e.no = append(e.no, name)
+			e.masks[1] |= 1 << id
 		}
 		code /= 3
 	}
