@@ -18,7 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// format is the format of the images in these tests.
+// format is the format of the encodings in these tests.
 var format = codec.Format{Kind: codec.BloomFilter, Version: 1, Flags: 2}
 
 var words = []uint64{1, 2, math.MaxUint64}
@@ -27,7 +27,7 @@ func header(align byte) codec.Header {
 	return codec.Header{Kind: codec.BloomFilter, Version: 1, Must: 2, May: 4, Align: align, Params: []uint64{7, math.MaxUint64}}
 }
 
-func image(align byte) []byte {
+func encoded(align byte) []byte {
 	b := codec.AppendHeader([]byte("before"), header(align), 8*len(words))
 	b = codec.AppendSum(codec.AppendWords(b, words), len("before"))
 	return b[len("before"):]
@@ -35,13 +35,13 @@ func image(align byte) []byte {
 
 func TestRoundTrip(t *testing.T) {
 	for _, align := range []byte{0, 3, 6} {
-		data := image(align)
+		data := encoded(align)
 		h, payload, err := codec.Parse(data, format)
 		require.NoError(t, err)
 		assert.Equal(t, header(align), h)
 		assert.Equal(t, words, codec.Words(payload))
 		assert.Len(t, data, h.Size(len(payload)))
-		assert.Zero(t, (len(data)-8-len(payload))%(1<<align), "the payload is aligned from the image's start")
+		assert.Zero(t, (len(data)-8-len(payload))%(1<<align), "the payload is aligned from the encoding's start")
 
 		var out bytes.Buffer
 		w, err := codec.NewWriter(&out, header(align), 8*len(words))
@@ -54,8 +54,8 @@ func TestRoundTrip(t *testing.T) {
 	}
 }
 
-func TestReaderTakesExactlyOneImage(t *testing.T) {
-	two := append(image(6), image(0)...)
+func TestReaderTakesExactlyOneEncoding(t *testing.T) {
+	two := append(encoded(6), encoded(0)...)
 	src := iotest.OneByteReader(bytes.NewReader(two))
 	for _, align := range []byte{6, 0} {
 		r, h, err := codec.NewReader(src, format)
@@ -66,7 +66,7 @@ func TestReaderTakesExactlyOneImage(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, r.Close())
 		assert.Equal(t, words, got)
-		assert.EqualValues(t, len(image(align)), r.Count())
+		assert.EqualValues(t, len(encoded(align)), r.Count())
 	}
 	_, _, err := codec.NewReader(src, format)
 	assert.ErrorIs(t, err, codec.ErrCorrupt)
@@ -113,7 +113,7 @@ func read(r io.Reader) error {
 
 func TestEveryCutAndFlipIsCorrupt(t *testing.T) {
 	for _, align := range []byte{0, 6} {
-		data := image(align)
+		data := encoded(align)
 		for cut := range data {
 			_, _, err := codec.Parse(data[:cut], format)
 			require.ErrorIs(t, err, codec.ErrCorrupt, "cut at %d", cut)
@@ -139,7 +139,7 @@ func TestEveryCutAndFlipIsCorrupt(t *testing.T) {
 
 func TestErrorsSayWhatIsWrong(t *testing.T) {
 	resum := func(change func(b []byte)) []byte {
-		b := image(0)
+		b := encoded(0)
 		change(b)
 		return codec.AppendSum(b[:len(b)-8], 0)
 	}
@@ -170,9 +170,9 @@ func TestErrorsSayWhatIsWrong(t *testing.T) {
 	assert.NotErrorIs(t, err, codec.ErrCorrupt)
 }
 
-// A sound image from a newer release is distinguished from damage, which can change the
-// same bytes. In both cases the stream is read up to the end of the image.
-func TestNewerImagesAreNotDamage(t *testing.T) {
+// A sound encoding from a newer release is distinguished from damage, which can change the
+// same bytes. In both cases the stream is read up to the end of the encoding.
+func TestNewerEncodingsAreNotDamage(t *testing.T) {
 	for _, c := range []struct {
 		at    int
 		value byte
@@ -181,7 +181,7 @@ func TestNewerImagesAreNotDamage(t *testing.T) {
 		{3, 2, "bloom: written by a newer release: encoding of a bloom.Filter has version 2, this release reads up to version 1"},
 		{4, 6, "bloom: written by a newer release: encoding of a bloom.Filter has critical flags 0x06, this release understands 0x02"},
 	} {
-		data := image(6)
+		data := encoded(6)
 		data[c.at] = c.value
 		_, _, err := codec.Parse(data, format)
 		assert.ErrorIs(t, err, codec.ErrCorrupt, "the checksum is of other bytes")
@@ -199,12 +199,12 @@ func TestNewerImagesAreNotDamage(t *testing.T) {
 	}
 	older := format
 	older.Oldest, older.Version = 2, 3
-	_, _, err := codec.Parse(image(0), older)
+	_, _, err := codec.Parse(encoded(0), older)
 	assert.EqualError(t, err, "bloom: corrupt encoding: version is 1, want at least 2")
 }
 
 // Messages of quorum/gossip and files of quorum/hints begin with the magic and the letter g
-// or h, so no image may begin like that.
+// or h, so no encoding may begin like that.
 func TestLettersOfOtherFormatsAreNoKinds(t *testing.T) {
 	assert.Equal(t, "bloom.Filter", codec.BloomFilter.String())
 	for _, letter := range []codec.Kind{'g', 'h'} {
@@ -213,9 +213,9 @@ func TestLettersOfOtherFormatsAreNoKinds(t *testing.T) {
 }
 
 // If a caller closes a Reader without reading the payload, nothing was checked. So Close
-// returns an error, and the rest of the image stays in the source.
+// returns an error, and the rest of the encoding stays in the source.
 func TestReaderWantsItsPayloadTaken(t *testing.T) {
-	data := image(0)
+	data := encoded(0)
 	src := bytes.NewReader(data)
 	r, _, err := codec.NewReader(src, format)
 	require.NoError(t, err)
@@ -232,7 +232,7 @@ func TestReaderWantsItsPayloadTaken(t *testing.T) {
 func TestSourceErrorsAreNotCorruption(t *testing.T) {
 	broken := errors.New("connection reset")
 	for _, at := range []int{0, 3, 20, 60} {
-		src := io.MultiReader(bytes.NewReader(image(6)[:at]), iotest.ErrReader(broken))
+		src := io.MultiReader(bytes.NewReader(encoded(6)[:at]), iotest.ErrReader(broken))
 		err := read(src)
 		assert.ErrorIs(t, err, broken)
 		assert.NotErrorIs(t, err, codec.ErrCorrupt)
@@ -248,7 +248,7 @@ func (w *shortWriter) Write(b []byte) (int, error) {
 }
 
 func TestWriterReportsItsErrors(t *testing.T) {
-	full := len(image(0))
+	full := len(encoded(0))
 	for room := range full {
 		dst := &shortWriter{room}
 		w, _ := codec.NewWriter(dst, header(0), 8*len(words))
@@ -270,7 +270,7 @@ func TestWriterReportsItsErrors(t *testing.T) {
 // A false length in the header must not make the reader allocate that much. The checksum is
 // corrected, so only the length checks prevent it.
 func TestBombsAllocateNoMoreThanTheInputJustifies(t *testing.T) {
-	base := image(6)
+	base := encoded(6)
 	for at := range len(base) - 8 {
 		for _, extreme := range []uint64{math.MaxUint64, math.MaxInt64, 1 << 40, 1 << 32} {
 			bad := bytes.Clone(base)
@@ -291,7 +291,7 @@ func TestBombsAllocateNoMoreThanTheInputJustifies(t *testing.T) {
 }
 
 func TestTextIsCanonical(t *testing.T) {
-	data := image(0)
+	data := encoded(0)
 	text := codec.EncodeText(data)
 	got, err := codec.DecodeText(codec.BloomFilter, text)
 	require.NoError(t, err)

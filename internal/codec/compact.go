@@ -20,7 +20,7 @@ type Compact struct {
 	Package string // the package and the value that errors name: "vclock" and "clock"
 	Value   string
 	Version byte // the layout that is written and read
-	Most    int  // limit for the bytes of a payload
+	MaxSize int  // limit for the bytes of a payload
 }
 
 // CompactHeader is the number of bytes before the payload.
@@ -32,25 +32,25 @@ func (c *Compact) AppendHeader(b []byte, sum uint64) []byte {
 	return append(b, c.Version, byte(sum), byte(sum>>8), byte(sum>>16), byte(sum>>24))
 }
 
-// SetSum stores the checksum of a complete image.
-func (c *Compact) SetSum(image []byte) {
-	binary.LittleEndian.PutUint32(image[1:], uint32(hash64.Bytes(image[CompactHeader:])))
+// SetSum stores the checksum of a complete encoding.
+func (c *Compact) SetSum(encoded []byte) {
+	binary.LittleEndian.PutUint32(encoded[1:], uint32(hash64.Bytes(encoded[CompactHeader:])))
 }
 
-// Open checks an image and returns its payload, which aliases the image. The version is not part
+// Open checks an encoding and returns its payload, which aliases the encoding. The version is not part
 // of the checksum, so damage to it can look like a newer version.
-func (c *Compact) Open(image []byte) (payload []byte, err error) {
-	if len(image) < CompactHeader {
-		return nil, c.corrupt("size of %s is %d bytes, want at least %d", c.Value, len(image), CompactHeader)
+func (c *Compact) Open(encoded []byte) (payload []byte, err error) {
+	if len(encoded) < CompactHeader {
+		return nil, c.corrupt("size of %s is %d bytes, want at least %d", c.Value, len(encoded), CompactHeader)
 	}
-	payload = image[CompactHeader:]
-	if len(payload) > c.Most {
-		return nil, c.corrupt("size of %s is %d bytes, want at most %d", c.Value, len(image), CompactHeader+c.Most)
+	payload = encoded[CompactHeader:]
+	if len(payload) > c.MaxSize {
+		return nil, c.corrupt("size of %s is %d bytes, want at most %d", c.Value, len(encoded), CompactHeader+c.MaxSize)
 	}
-	if binary.LittleEndian.Uint32(image[1:]) != uint32(hash64.Bytes(payload)) {
+	if binary.LittleEndian.Uint32(encoded[1:]) != uint32(hash64.Bytes(payload)) {
 		return nil, c.corrupt("checksum of %s does not match", c.Value)
 	}
-	switch version := image[0]; {
+	switch version := encoded[0]; {
 	case version > c.Version:
 		return nil, Newer(c.Package, "version of %s is %d, this release reads up to %d", c.Value, version, c.Version)
 	case version < c.Version:
@@ -63,21 +63,21 @@ func (c *Compact) corrupt(format string, args ...any) error {
 	return CorruptIn(c.Package, format, args...)
 }
 
-// AppendText appends the text form of an image, which URLs, headers and cookies can contain:
+// AppendText appends the text form of an encoding, which URLs, headers and cookies can contain:
 // base64url without padding (RFC 4648, section 5).
-func (c *Compact) AppendText(b, image []byte) []byte {
-	return base64.RawURLEncoding.AppendEncode(b, image)
+func (c *Compact) AppendText(b, encoded []byte) []byte {
+	return base64.RawURLEncoding.AppendEncode(b, encoded)
 }
 
-// DecodeText returns the image of a text form. It accepts only the exact text that
+// DecodeText returns the encoding of a text form. It accepts only the exact text that
 // [Compact.AppendText] appends.
 func (c *Compact) DecodeText(text []byte) ([]byte, error) {
-	if size := base64.RawURLEncoding.DecodedLen(len(text)); size-CompactHeader > c.Most {
-		return nil, c.corrupt("size of %s is %d bytes, want at most %d", c.Value, size, CompactHeader+c.Most)
+	if size := base64.RawURLEncoding.DecodedLen(len(text)); size-CompactHeader > c.MaxSize {
+		return nil, c.corrupt("size of %s is %d bytes, want at most %d", c.Value, size, CompactHeader+c.MaxSize)
 	}
-	image, err := decodeBase64(base64.RawURLEncoding, text)
+	encoded, err := decodeBase64(base64.RawURLEncoding, text)
 	if err != nil {
 		return nil, c.corrupt("%s: %w", c.Value, err)
 	}
-	return image, nil
+	return encoded, nil
 }

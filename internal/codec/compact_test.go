@@ -9,9 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var compact = codec.Compact{Package: "vclock", Value: "clock", Version: 1, Most: 8}
+var compact = codec.Compact{Package: "vclock", Value: "clock", Version: 1, MaxSize: 8}
 
-func compactImage(payload string) []byte {
+func compactEncoding(payload string) []byte {
 	b := append(compact.AppendHeader(nil, 0), payload...)
 	compact.SetSum(b)
 	return b
@@ -19,37 +19,37 @@ func compactImage(payload string) []byte {
 
 func TestCompactRoundTrips(t *testing.T) {
 	for _, payload := range []string{"", "a", "12345678"} {
-		image := compactImage(payload)
-		require.Len(t, image, codec.CompactHeader+len(payload))
-		got, err := compact.Open(image)
+		encoded := compactEncoding(payload)
+		require.Len(t, encoded, codec.CompactHeader+len(payload))
+		got, err := compact.Open(encoded)
 		require.NoError(t, err)
 		require.Equal(t, payload, string(got))
 
-		text := compact.AppendText([]byte("head"), image)
+		text := compact.AppendText([]byte("head"), encoded)
 		require.Equal(t, "head", string(text[:4]))
 		again, err := compact.DecodeText(text[4:])
 		require.NoError(t, err)
-		require.Equal(t, image, again)
+		require.Equal(t, encoded, again)
 	}
 }
 
 func TestCompactRefuses(t *testing.T) {
-	sound := compactImage("abc")
+	sound := compactEncoding("abc")
 	with := func(at int, v byte) []byte {
 		b := bytes.Clone(sound)
 		b[at] = v
 		return b
 	}
-	for want, image := range map[string][]byte{
+	for want, encoded := range map[string][]byte{
 		"vclock: corrupt encoding: size of clock is 4 bytes, want at least 5":                   sound[:4],
-		"vclock: corrupt encoding: size of clock is 14 bytes, want at most 13":                  compactImage("123456789"),
+		"vclock: corrupt encoding: size of clock is 14 bytes, want at most 13":                  compactEncoding("123456789"),
 		"vclock: corrupt encoding: checksum of clock does not match":                            with(5, 'x'),
 		"vclock: corrupt encoding: version of clock is 0, want 1":                               with(0, 0),
 		"vclock: written by a newer release: version of clock is 2, this release reads up to 1": with(0, 2),
 	} {
-		_, err := compact.Open(image)
+		_, err := compact.Open(encoded)
 		require.EqualError(t, err, want)
-		if image[0] == 2 {
+		if encoded[0] == 2 {
 			require.ErrorIs(t, err, codec.ErrNewerVersion)
 		} else {
 			require.ErrorIs(t, err, codec.ErrCorrupt)
@@ -59,7 +59,7 @@ func TestCompactRefuses(t *testing.T) {
 	for bad, want := range map[string]string{
 		text + "\n": "vclock: corrupt encoding: clock: text holds line breaks, want none",
 		text + "=":  "vclock: corrupt encoding: clock: text is not base64: illegal base64 data at input byte 11",
-		base64.RawURLEncoding.EncodeToString(compactImage("123456789")): "vclock: corrupt encoding: size of clock is 14 bytes, want at most 13",
+		base64.RawURLEncoding.EncodeToString(compactEncoding("123456789")): "vclock: corrupt encoding: size of clock is 14 bytes, want at most 13",
 	} {
 		_, err := compact.DecodeText([]byte(bad))
 		require.EqualError(t, err, want)

@@ -14,7 +14,7 @@ var ErrCorrupt = errors.New("distkit: corrupt encoding")
 var ErrNewerVersion = errors.New("distkit: written by a newer release")
 
 // ErrIncompatible means that two sound values do not fit together: they have different
-// parameters or secrets, or an image is larger than the receiver's limit. Every package
+// parameters or secrets, or an encoding is larger than the receiver's limit. Every package
 // exports this value as its own ErrIncompatible.
 var ErrIncompatible = errors.New("distkit: incompatible parameters")
 

@@ -1,6 +1,6 @@
 package codec
 
-// Format describes the images that a type reads and writes: the kind, the versions of the
+// Format describes the encodings that a type reads and writes: the kind, the versions of the
 // layout and the critical flags.
 type Format struct {
 	Kind    Kind
@@ -9,7 +9,7 @@ type Format struct {
 	Flags   byte // the critical flags that are understood
 }
 
-// check returns an error if this type cannot read an image with the sound header h.
+// check returns an error if this type cannot read an encoding with the sound header h.
 func (f Format) check(h Header) error {
 	switch {
 	case h.Version > f.Version:

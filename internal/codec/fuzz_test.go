@@ -7,15 +7,15 @@ import (
 	"github.com/distkit/distkit/internal/codec"
 )
 
-// everyVersion accepts images of all newer versions.
+// everyVersion accepts encodings of all newer versions.
 var everyVersion = codec.Format{Kind: codec.BloomFilter, Version: 255, Flags: 255}
 
-// Accepted images are canonical, so writing one again gives the same bytes. The stream
-// reader accepts exactly the same images as the parser.
+// Accepted encodings are canonical, so writing one again gives the same bytes. The stream
+// reader accepts exactly the same encodings as the parser.
 func FuzzParse(f *testing.F) {
 	for _, align := range []byte{0, 3, 6} {
-		f.Add(image(align))
-		f.Add(image(align)[:30])
+		f.Add(encoded(align))
+		f.Add(encoded(align)[:30])
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		h, payload, err := codec.Parse(data, everyVersion)

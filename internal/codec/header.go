@@ -12,12 +12,13 @@ import (
 )
 
 const (
-	magic0, magic1 = 0xD1, 0x6B
-	maxParams      = 15
-	fixedSize      = 8 // magic to A
-	lenSize        = 8
-	sumSize        = 8
-	minSize        = fixedSize + lenSize + sumSize
+	magic0    = 0xD1
+	magic1    = 0x6B
+	maxParams = 15
+	fixedSize = 8 // from the magic to the alignment
+	lenSize   = 8
+	sumSize   = 8
+	minSize   = fixedSize + lenSize + sumSize
 )
 
 // Header contains the fields before the payload.
@@ -37,7 +38,7 @@ func (h Header) size() int {
 	return (n + a - 1) &^ (a - 1)
 }
 
-// Size returns the length of the whole image with a payload of that many bytes.
+// Size returns the length of the whole encoding with a payload of that many bytes.
 func (h Header) Size(payload int) int { return h.size() + payload + sumSize }
 
 // Check returns [ErrCorrupt] if h does not have the number of parameters and the alignment
@@ -90,12 +91,12 @@ func Words(payload []byte) []uint64 {
 	return ws
 }
 
-// AppendSum appends the checksum of b[start:] and completes the image.
+// AppendSum appends the checksum of b[start:] and completes the encoding.
 func AppendSum(b []byte, start int) []byte {
 	return binary.LittleEndian.AppendUint64(b, xxhash.Sum64(b[start:]))
 }
 
-// Parse checks that data is exactly one image in format f, and returns its header and its
+// Parse checks that data is exactly one encoding in format f, and returns its header and its
 // payload, which aliases data. It allocates only the parameters. The type must check the
 // rest with [Header.Check] and its own rules.
 func Parse(data []byte, f Format) (h Header, payload []byte, err error) {
@@ -116,7 +117,8 @@ func Parse(data []byte, f Format) (h Header, payload []byte, err error) {
 	if have := len(data) - h.size() - sumSize; have != length {
 		return Header{}, nil, Corrupt(f.Kind, "payload of %d bytes, header says %d", have, length)
 	}
-	body, sum := data[:len(data)-sumSize], binary.LittleEndian.Uint64(data[len(data)-sumSize:])
+	body := data[:len(data)-sumSize]
+	sum := binary.LittleEndian.Uint64(data[len(body):])
 	if got := xxhash.Sum64(body); got != sum {
 		return Header{}, nil, Corrupt(f.Kind, "checksum is %016x, want %016x", got, sum)
 	}
@@ -158,19 +160,19 @@ func (h Header) parseRest(b []byte) (length int, err error) {
 	return int(n), nil
 }
 
-// EncodeText returns the text form of an image: standard base64.
-func EncodeText(image []byte) []byte {
-	return base64.StdEncoding.AppendEncode(nil, image)
+// EncodeText returns the text form of an encoding: standard base64.
+func EncodeText(encoded []byte) []byte {
+	return base64.StdEncoding.AppendEncode(nil, encoded)
 }
 
-// DecodeText returns the image of a text form. It accepts only the exact text that
+// DecodeText returns the encoding of a text form. It accepts only the exact text that
 // [EncodeText] returns.
 func DecodeText(k Kind, text []byte) ([]byte, error) {
-	image, err := decodeBase64(base64.StdEncoding, text)
+	encoded, err := decodeBase64(base64.StdEncoding, text)
 	if err != nil {
 		return nil, Corrupt(k, "%w", err)
 	}
-	return image, nil
+	return encoded, nil
 }
 
 // decodeBase64 accepts only the text that e would write. The decoder of encoding/base64 skips

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Kind identifies the type that an image contains.
+// Kind identifies the type that an encoding contains.
 type Kind byte
 
 // This is the table of kinds, with sixteen numbers for each package. A number is never

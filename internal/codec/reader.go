@@ -13,14 +13,14 @@ import (
 // firstChunk is the size of a payload's buffer before any of the payload has arrived.
 const firstChunk = 64 << 10
 
-// Reader reads exactly one image from a stream: [NewReader] reads the header, other
+// Reader reads exactly one encoding from a stream: [NewReader] reads the header, other
 // methods read the payload, and [Reader.Close] the checksum. Do not trust any of the data
 // before Close has returned nil.
 //
 // A [Decoder] can also receive a Reader over the payload of a slice. Then all of it is in
 // memory and was checked, so methods allocate exactly what they return.
 type Reader struct {
-	r      io.Reader // nil for a slice
+	src    io.Reader // nil for a slice
 	data   []byte    // the rest of the payload in a slice
 	kind   Kind
 	sum    *xxhash.Digest
@@ -31,93 +31,94 @@ type Reader struct {
 
 // NewReader reads a header in format f. If the source ends within the header, the error
 // matches [ErrCorrupt] and io.ErrUnexpectedEOF. If it ends before the first byte, the error
-// matches ErrCorrupt and io.EOF, which ends a loop over images. The Reader is never nil, so
+// matches ErrCorrupt and io.EOF, which ends a loop over encodings. The Reader is never nil, so
 // that you can always call [Reader.Count].
-func NewReader(r io.Reader, f Format) (*Reader, Header, error) {
-	d := &Reader{r: r, kind: f.Kind, sum: xxhash.New()}
+func NewReader(src io.Reader, f Format) (*Reader, Header, error) {
+	r := &Reader{src: src, kind: f.Kind, sum: xxhash.New()}
 	var fixed [fixedSize]byte
-	if err := d.fill(fixed[:]); err != nil {
-		return d, Header{}, err
+	if err := r.fill(fixed[:]); err != nil {
+		return r, Header{}, err
 	}
 	h, err := parseFixed(fixed, f.Kind)
 	if err != nil {
-		return d, Header{}, err
+		return r, Header{}, err
 	}
 	rest := make([]byte, h.size()-fixedSize)
-	if err := d.fill(rest); err != nil {
-		return d, Header{}, err
+	if err := r.fill(rest); err != nil {
+		return r, Header{}, err
 	}
-	d.left, err = h.parseRest(rest)
+	r.left, err = h.parseRest(rest)
 	if err != nil {
-		return d, Header{}, err
+		return r, Header{}, err
 	}
 	if err := f.check(h); err != nil {
 		// A damaged version looks like a newer one. Only the checksum at the end of the
-		// image distinguishes them.
-		return d, Header{}, cmp.Or(d.skip(), err)
+		// encoding distinguishes them.
+		return r, Header{}, cmp.Or(r.skip(), err)
 	}
-	return d, h, nil
+	return r, h, nil
 }
 
-// skip reads the rest of an image and compares its checksum.
-func (d *Reader) skip() error {
-	buf := make([]byte, min(4<<10, d.left))
-	for d.left > 0 {
-		n := min(len(buf), d.left)
-		if err := d.fill(buf[:n]); err != nil {
+// skip reads the rest of an encoding and compares its checksum.
+func (r *Reader) skip() error {
+	buf := make([]byte, min(4<<10, r.left))
+	for r.left > 0 {
+		n := min(len(buf), r.left)
+		if err := r.fill(buf[:n]); err != nil {
 			return err
 		}
-		d.left -= n
+		r.left -= n
 	}
-	return d.Close()
+	return r.Close()
 }
 
 // Corrupt returns an [ErrCorrupt] about the payload, like the function [Corrupt].
-func (d *Reader) Corrupt(format string, args ...any) error { return Corrupt(d.kind, format, args...) }
+func (r *Reader) Corrupt(format string, args ...any) error { return Corrupt(r.kind, format, args...) }
 
 // Len returns how many bytes of the payload remain.
-func (d *Reader) Len() int { return d.left }
+func (r *Reader) Len() int { return r.left }
 
 // Count returns how many bytes were read from the source.
-func (d *Reader) Count() int64 { return d.n }
+func (r *Reader) Count() int64 { return r.n }
 
 // Bytes appends the payload to dst and returns the result. Memory grows with the received
 // bytes.
-func (d *Reader) Bytes(dst []byte) ([]byte, error) {
-	return collect(d, dst, d.left, Packing{1, 1}, d.fill)
+func (r *Reader) Bytes(dst []byte) ([]byte, error) {
+	return collect(r, dst, r.left, Packing{1, 1}, r.fill)
 }
 
 // Words appends the words of the payload to dst and returns the result. Memory grows with
 // the received bytes.
-func (d *Reader) Words(dst []uint64) ([]uint64, error) {
-	if d.left%8 != 0 {
-		return nil, Corrupt(d.kind, "payload of %d bytes, want a multiple of 8", d.left)
+func (r *Reader) Words(dst []uint64) ([]uint64, error) {
+	if r.left%8 != 0 {
+		return nil, Corrupt(r.kind, "payload of %d bytes, want a multiple of 8", r.left)
 	}
-	return collect(d, dst, d.left, Packing{1, 8}, converted(d, Packing{1, 8}, putWords))
+	return collect(r, dst, r.left, Packing{1, 8}, converted(r, Packing{1, 8}, putWords))
 }
 
 // Next reads the next n bytes of the payload. The decoder must not keep them, because they
-// may be part of the image.
-func (d *Reader) Next(n int) ([]byte, error) {
+// may be part of the encoding.
+func (r *Reader) Next(n int) ([]byte, error) {
 	switch {
-	case n > d.left:
-		return nil, Corrupt(d.kind, "payload has %d more bytes, want %d", d.left, n)
-	case d.r == nil:
-		next := d.data[:n]
-		d.data, d.left = d.data[n:], d.left-n
+	case n > r.left:
+		return nil, Corrupt(r.kind, "payload has %d more bytes, want %d", r.left, n)
+	case r.src == nil:
+		next := r.data[:n]
+		r.data = r.data[n:]
+		r.left -= n
 		return next, nil
 	}
-	return collect(d, nil, n, Packing{1, 1}, d.fill)
+	return collect(r, nil, n, Packing{1, 1}, r.fill)
 }
 
 // Uint64s reads the next n words of the payload.
-func (d *Reader) Uint64s(n uint64) ([]uint64, error) {
-	return Elements(d, n, Packing{1, 8}, putWords)
+func (r *Reader) Uint64s(n uint64) ([]uint64, error) {
+	return Elements(r, n, Packing{1, 8}, putWords)
 }
 
 // Uint32s reads the next n numbers of 32 bits.
-func (d *Reader) Uint32s(n uint64) ([]uint32, error) {
-	return Elements(d, n, Packing{1, 4}, func(dst []uint32, src []byte) {
+func (r *Reader) Uint32s(n uint64) ([]uint32, error) {
+	return Elements(r, n, Packing{1, 4}, func(dst []uint32, src []byte) {
 		for i := range dst {
 			dst[i] = binary.LittleEndian.Uint32(src[4*i:])
 		}
@@ -137,30 +138,31 @@ type Packing struct{ Elements, Bytes int }
 // Elements reads the next n elements of the payload, a multiple of packing.Elements. It
 // reads the payload in pieces, and convert converts each of them. Memory grows with the
 // received bytes.
-func Elements[E any](d *Reader, n uint64, packing Packing, convert func(dst []E, src []byte)) ([]E, error) {
+func Elements[E any](r *Reader, n uint64, packing Packing, convert func(dst []E, src []byte)) ([]E, error) {
 	groups := n / uint64(packing.Elements)
-	if groups > uint64(d.left/packing.Bytes) {
-		return nil, Corrupt(d.kind, "payload has %d more bytes, want %d elements", d.left, n)
+	if groups > uint64(r.left/packing.Bytes) {
+		return nil, Corrupt(r.kind, "payload has %d more bytes, want %d elements", r.left, n)
 	}
 	size := int(groups) * packing.Bytes
-	if d.r == nil {
+	if r.src == nil {
 		all := make([]E, n)
-		convert(all, d.data[:size])
-		d.data, d.left = d.data[size:], d.left-size
+		convert(all, r.data[:size])
+		r.data = r.data[size:]
+		r.left -= size
 		return all, nil
 	}
-	return collect(d, nil, size, packing, converted(d, packing, convert))
+	return collect(r, nil, size, packing, converted(r, packing, convert))
 }
 
 // converted returns a function that reads elements through a small buffer.
-func converted[E any](d *Reader, packing Packing, convert func(dst []E, src []byte)) func([]E) error {
+func converted[E any](r *Reader, packing Packing, convert func(dst []E, src []byte)) func([]E) error {
 	groups := 4 << 10 / packing.Bytes
-	buf := make([]byte, min(groups*packing.Bytes, d.left))
+	buf := make([]byte, min(groups*packing.Bytes, r.left))
 	return func(dst []E) error {
 		for len(dst) > 0 {
 			n := min(groups*packing.Elements, len(dst))
 			b := buf[:n/packing.Elements*packing.Bytes]
-			if err := d.fill(b); err != nil {
+			if err := r.fill(b); err != nil {
 				return err
 			}
 			convert(dst[:n], b)
@@ -174,13 +176,15 @@ func converted[E any](d *Reader, packing Packing, convert func(dst []E, src []by
 // the header may be false, so collect begins with chunks that double in size. When a fifth
 // of the bytes has arrived, it allocates room for all elements, and reads the rest directly
 // into place. So it uses at most five times the memory of the received bytes, and for a
-// sound image a fifth more than the result.
-func collect[E any](d *Reader, dst []E, size int, packing Packing, read func([]E) error) ([]E, error) {
+// sound encoding a fifth more than the result.
+func collect[E any](r *Reader, dst []E, size int, packing Packing, read func([]E) error) ([]E, error) {
 	if size == 0 {
 		return dst, nil
 	}
-	chunks, got, total := [][]E{dst}, 0, len(dst)+size/packing.Bytes*packing.Elements
-	for next := firstChunk; d.r != nil; next *= 2 {
+	total := len(dst) + size/packing.Bytes*packing.Elements
+	chunks := [][]E{dst}
+	got := 0
+	for next := firstChunk; r.src != nil; next *= 2 {
 		missing := (size - 5*got) / 5
 		if size-got <= next || missing <= 0 {
 			break
@@ -195,61 +199,62 @@ func collect[E any](d *Reader, dst []E, size int, packing Packing, read func([]E
 	}
 	all := make([]E, 0, total)
 	for i, chunk := range chunks {
-		all, chunks[i] = append(all, chunk...), nil
+		all = append(all, chunk...)
+		chunks[i] = nil
 	}
 	if err := read(all[len(all):total]); err != nil {
 		return nil, err
 	}
-	d.left -= size
+	r.left -= size
 	return all[:total], nil
 }
 
 // Close reads the checksum and returns an error if it does not match. It does not close the
 // source.
-func (d *Reader) Close() error {
-	if d.left > 0 {
-		return Corrupt(d.kind, "%d bytes of the payload were left unread", d.left)
+func (r *Reader) Close() error {
+	if r.left > 0 {
+		return Corrupt(r.kind, "%d bytes of the payload were left unread", r.left)
 	}
-	d.closed = d.r == nil
-	if d.closed {
+	r.closed = r.src == nil
+	if r.closed {
 		return nil
 	}
-	want := d.sum.Sum64()
+	want := r.sum.Sum64()
 	var b [sumSize]byte
-	if err := d.fill(b[:]); err != nil {
+	if err := r.fill(b[:]); err != nil {
 		return err
 	}
 	if got := binary.LittleEndian.Uint64(b[:]); got != want {
-		return Corrupt(d.kind, "checksum is %016x, want %016x", want, got)
+		return Corrupt(r.kind, "checksum is %016x, want %016x", want, got)
 	}
-	d.closed = true
+	r.closed = true
 	return nil
 }
 
-// Verify closes d and checks that the image was made under the receiver's secret. The last
+// Verify closes r and checks that the encoding was made under the receiver's secret. The last
 // parameter must be the check value of the secret.
-func (d *Reader) Verify(h Header, receiver *[16]byte) error {
-	if err := d.Close(); err != nil {
+func (r *Reader) Verify(h Header, receiver *[16]byte) error {
+	if err := r.Close(); err != nil {
 		return err
 	}
 	return CheckSecret(h.Kind, h.Params[len(h.Params)-1], receiver)
 }
 
-func (d *Reader) fill(b []byte) error {
-	if d.r == nil {
-		d.data = d.data[copy(b, d.data):]
+func (r *Reader) fill(b []byte) error {
+	if r.src == nil {
+		r.data = r.data[copy(b, r.data):]
 		return nil
 	}
-	n, err := io.ReadFull(d.r, b)
-	d.n += int64(n)
-	d.sum.Write(b[:n])
+	n, err := io.ReadFull(r.src, b)
+	r.n += int64(n)
+	r.sum.Write(b[:n])
 	switch {
 	case err == nil:
 		return nil
-	case err == io.EOF && d.n == 0:
-		return Corrupt(d.kind, "no encoding: %w", io.EOF)
+	case err == io.EOF && r.n == 0:
+		return Corrupt(r.kind, "no encoding: %w", io.EOF)
 	case err == io.EOF || errors.Is(err, io.ErrUnexpectedEOF):
-		return Corrupt(d.kind, "ends after %d bytes: %w", d.n, io.ErrUnexpectedEOF)
+		return Corrupt(r.kind, "ends after %d bytes: %w", r.n, io.ErrUnexpectedEOF)
 	}
-	return fmt.Errorf("%s: reading an encoding: %w", d.kind.pkg(), err)
+	return fmt.Errorf("%s: reading an encoding: %w", r.kind.pkg(), err)
 }

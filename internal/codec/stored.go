@@ -9,18 +9,18 @@ import (
 	"github.com/distkit/distkit/internal/hash64"
 )
 
-// Encoder is a value that can be written as an image. A type T does not implement it
+// Encoder is a value that can be written as an encoding. A type T does not implement it
 // itself, because the methods would be part of its public API. A second type does:
 //
-//	type image T
+//	type stored T
 //
-//	func (t *T) MarshalBinary() ([]byte, error) { return codec.Append((*image)(t), nil) }
+//	func (t *T) MarshalBinary() ([]byte, error) { return codec.Append((*stored)(t), nil) }
 //
 // The conversion of the pointer takes no time.
 type Encoder interface {
 	Format() Format
 	// Header returns the header and the length of the payload, and false for a zero
-	// value, which has no image. Kind and version are filled in by the caller.
+	// value, which has no encoding. Kind and version are filled in by the caller.
 	Header() (h Header, payload int, ok bool)
 	// AppendPayload appends the payload to b.
 	AppendPayload(b []byte) []byte
@@ -34,9 +34,9 @@ type StreamEncoder interface {
 	WritePayload(w *Writer) error
 }
 
-// Payload is the form in which a [Decoder] receives the payload of an image.
+// Payload is the form in which a [Decoder] receives the payload of an encoding.
 //
-//   - []byte may alias the image, so the decoder must not keep it.
+//   - []byte may alias the encoding, so the decoder must not keep it.
 //   - Kept is a copy that the decoder may keep.
 //   - []uint64 has the little-endian words of the payload, and the decoder may keep it. A stream is read into it directly.
 //   - *Reader lets the decoder read the payload in pieces of several forms, each of them directly into place. A stream has not
@@ -48,7 +48,7 @@ type Payload interface {
 // Kept is a payload of bytes that belongs to the decoder.
 type Kept []byte
 
-// Decoder is a value whose content can be replaced with that of an image.
+// Decoder is a value that can replace its content by decoding an encoding.
 type Decoder[P Payload] interface {
 	Format() Format
 	// Accept checks parameters and alignment against the length of the payload,
@@ -60,8 +60,8 @@ type Decoder[P Payload] interface {
 	Restore(h Header, payload P) error
 }
 
-// CheckSecret returns [ErrIncompatible] if the image was made under another secret than the
-// receiver's. check is the check value in the image.
+// CheckSecret returns [ErrIncompatible] if the encoding was made under another secret than the
+// receiver's. check is the check value in the encoding.
 func CheckSecret(k Kind, check uint64, receiver *[16]byte) error {
 	switch {
 	case check == hash64.Check(receiver):
@@ -91,7 +91,7 @@ func complete(s headed) (h Header, payload int, err error) {
 	return h, payload, nil
 }
 
-// Append appends the image of s to b.
+// Append appends the encoding of s to b.
 func Append(s Encoder, b []byte) ([]byte, error) {
 	h, payload, err := complete(s)
 	if err != nil {
@@ -102,7 +102,7 @@ func Append(s Encoder, b []byte) ([]byte, error) {
 	return AppendSum(s.AppendPayload(b), start), nil
 }
 
-// Write writes the image of s and returns how many bytes were written.
+// Write writes the encoding of s and returns how many bytes were written.
 func Write(s Encoder, w io.Writer) (int64, error) {
 	return write(s, w, func(e *Writer, size int) error { return e.Bytes(s.AppendPayload(make([]byte, 0, size))) })
 }
@@ -125,16 +125,16 @@ func write(s headed, w io.Writer, payload func(e *Writer, size int) error) (int6
 	return n, cmp.Or(err, err2)
 }
 
-// MarshalText returns the text form of the image of s.
+// MarshalText returns the text form of the encoding of s.
 func MarshalText(s Encoder) ([]byte, error) {
-	image, err := Append(s, nil)
+	encoded, err := Append(s, nil)
 	if err != nil {
 		return nil, err
 	}
-	return EncodeText(image), nil
+	return EncodeText(encoded), nil
 }
 
-// Decode replaces the content of s with that of data, which must be exactly one image.
+// Decode replaces the content of s with that of data, which must be exactly one encoding.
 // After an error s is unchanged.
 func Decode[P Payload](s Decoder[P], data []byte) error {
 	h, payload, err := Parse(data, s.Format())
@@ -171,7 +171,7 @@ func restoreFrom[P Payload](s Decoder[P], h Header, d *Reader) error {
 	return err
 }
 
-// Read replaces the content of s with that of exactly one image from r, and returns the
+// Read replaces the content of s with that of exactly one encoding from r, and returns the
 // number of bytes read. Memory grows with the received bytes.
 func Read[P Payload](s Decoder[P], r io.Reader) (int64, error) {
 	d, h, err := NewReader(r, s.Format())
@@ -204,9 +204,9 @@ func Read[P Payload](s Decoder[P], r io.Reader) (int64, error) {
 
 // UnmarshalText is like [Decode], for the result of [MarshalText].
 func UnmarshalText[P Payload](s Decoder[P], text []byte) error {
-	image, err := DecodeText(s.Format().Kind, text)
+	encoded, err := DecodeText(s.Format().Kind, text)
 	if err != nil {
 		return err
 	}
-	return Decode(s, image)
+	return Decode(s, encoded)
 }

@@ -93,21 +93,21 @@ func (l *label) Restore(_ codec.Header, text codec.Kept) error {
 }
 
 func TestPayloadForms(t *testing.T) {
-	image := codec.AppendHeader(nil, codec.Header{Kind: codec.BloomFilter}, 16)
-	image = codec.AppendSum(codec.AppendWords(image, []uint64{1, 2}), 0)
+	encoded := codec.AppendHeader(nil, codec.Header{Kind: codec.BloomFilter}, 16)
+	encoded = codec.AppendSum(codec.AppendWords(encoded, []uint64{1, 2}), 0)
 	var d, d2 digits
-	require.NoError(t, codec.Decode(&d, image))
-	_, err := codec.Read(&d2, bytes.NewReader(image))
+	require.NoError(t, codec.Decode(&d, encoded))
+	_, err := codec.Read(&d2, bytes.NewReader(encoded))
 	require.NoError(t, err)
 	require.Equal(t, []uint64{1, 2}, d.values)
 	require.Equal(t, d, d2)
 
 	var l, l2 label
-	require.NoError(t, codec.Decode(&l, image))
-	_, err = codec.Read(&l2, bytes.NewReader(image))
+	require.NoError(t, codec.Decode(&l, encoded))
+	_, err = codec.Read(&l2, bytes.NewReader(encoded))
 	require.NoError(t, err)
-	clear(image)
-	require.EqualValues(t, 1, l.text[0], "the image may be reused")
+	clear(encoded)
+	require.EqualValues(t, 1, l.text[0], "the encoding may be reused")
 	require.Equal(t, l, l2)
 
 	odd := codec.AppendSum(append(codec.AppendHeader(nil, codec.Header{Kind: codec.BloomFilter}, 3), "abc"...), 0)
@@ -179,14 +179,14 @@ func TestPiecesOfPayload(t *testing.T) {
 			}
 		}
 		payload = append(payload, want.text...)
-		image := func(params ...uint64) []byte {
+		encoded := func(params ...uint64) []byte {
 			b := codec.AppendHeader(nil, codec.Header{Kind: codec.BloomFilter, Params: params}, len(payload))
 			return codec.AppendSum(append(b, payload...), 0)
 		}
-		sound := image(uint64(n), uint64(n), uint64(n), uint64(4*n))
-		both := func(image []byte) (a, b table, errA, errB error) {
-			errA = codec.Decode(&a, image)
-			_, errB = codec.Read(&b, iotest.HalfReader(bytes.NewReader(image)))
+		sound := encoded(uint64(n), uint64(n), uint64(n), uint64(4*n))
+		both := func(encoded []byte) (a, b table, errA, errB error) {
+			errA = codec.Decode(&a, encoded)
+			_, errB = codec.Read(&b, iotest.HalfReader(bytes.NewReader(encoded)))
 			return a, b, errA, errB
 		}
 		a, b, errA, errB := both(sound)
@@ -196,10 +196,10 @@ func TestPiecesOfPayload(t *testing.T) {
 		require.True(t, slices.Equal(want.words, b.words) && slices.Equal(want.numbers, b.numbers) && slices.Equal(want.halves, b.halves), "%d from a stream", n)
 
 		for _, bad := range [][]byte{
-			image(uint64(n), uint64(n), uint64(n), uint64(4*n+1)), // more than the payload has
-			image(1<<61, 0, 0, 0),
-			image(0, 1<<62, 0, 0),
-			image(0, 0, 1<<63, 0),
+			encoded(uint64(n), uint64(n), uint64(n), uint64(4*n+1)), // more than the payload has
+			encoded(1<<61, 0, 0, 0),
+			encoded(0, 1<<62, 0, 0),
+			encoded(0, 0, 1<<63, 0),
 			append(bytes.Clone(sound[:len(sound)-1]), sound[len(sound)-1]^1),
 		} {
 			a, b, errA, errB := both(bad)
@@ -208,7 +208,7 @@ func TestPiecesOfPayload(t *testing.T) {
 			require.True(t, reflect.DeepEqual(table{}, a) && reflect.DeepEqual(table{}, b), "a failed decoding changes nothing")
 		}
 		if n > 0 {
-			_, _, errA, errB = both(image(uint64(n), uint64(n), uint64(n), 0))
+			_, _, errA, errB = both(encoded(uint64(n), uint64(n), uint64(n), 0))
 			require.EqualError(t, errA, fmt.Sprintf("bloom: corrupt encoding: %d bytes of the payload were left unread", 4*n))
 			require.EqualError(t, errB, errA.Error())
 		}
@@ -220,24 +220,24 @@ func TestPiecesOfPayload(t *testing.T) {
 func TestStoredRoundTrips(t *testing.T) {
 	for _, secret := range []*[16]byte{nil, {1}} {
 		n := &note{"hello", secret}
-		image, err := codec.Append(n, []byte("head"))
+		encoded, err := codec.Append(n, []byte("head"))
 		require.NoError(t, err)
-		require.Equal(t, "head", string(image[:4]))
-		image = image[4:]
+		require.Equal(t, "head", string(encoded[:4]))
+		encoded = encoded[4:]
 		for _, write := range writes(n) {
 			var out bytes.Buffer
 			written, err := write(&out)
 			require.NoError(t, err)
-			require.EqualValues(t, len(image), written)
-			require.Equal(t, image, out.Bytes())
+			require.EqualValues(t, len(encoded), written)
+			require.Equal(t, encoded, out.Bytes())
 		}
 		back := &note{secret: secret}
-		require.NoError(t, codec.Decode(back, image))
+		require.NoError(t, codec.Decode(back, encoded))
 		require.Equal(t, n, back)
 		back = &note{secret: secret}
-		taken, err := codec.Read(back, iotest.OneByteReader(bytes.NewReader(append(bytes.Clone(image), 'x'))))
+		taken, err := codec.Read(back, iotest.OneByteReader(bytes.NewReader(append(bytes.Clone(encoded), 'x'))))
 		require.NoError(t, err)
-		require.EqualValues(t, len(image), taken)
+		require.EqualValues(t, len(encoded), taken)
 		require.Equal(t, n, back)
 		text, err := codec.MarshalText(n)
 		require.NoError(t, err)
@@ -258,44 +258,44 @@ func TestStoredZeroValues(t *testing.T) {
 	require.EqualError(t, err, want)
 }
 
-// Decode and Read refuse the same images, and leave the receiver unchanged.
+// Decode and Read refuse the same encodings, and leave the receiver unchanged.
 func TestStoredRefuses(t *testing.T) {
-	image := func(text string, secret *[16]byte) []byte {
+	encoded := func(text string, secret *[16]byte) []byte {
 		b, err := codec.Append(&note{text, secret}, nil)
 		require.NoError(t, err)
 		return b
 	}
 	change := func(at int, v byte) []byte {
-		b := image("hello", nil)
+		b := encoded("hello", nil)
 		b[at] = v
 		return codec.AppendSum(b[:len(b)-8], 0)
 	}
 	bare := codec.AppendHeader(nil, codec.Header{Kind: codec.BloomFilter, Version: 3}, 0)
 	a, b := &[16]byte{1}, &[16]byte{2}
 	for _, c := range []struct {
-		image []byte
-		mine  *[16]byte
-		want  string
-		is    error
+		encoded []byte
+		mine    *[16]byte
+		want    string
+		is      error
 	}{
 		{change(3, 2), nil, "bloom: corrupt encoding: version is 2, want at least 3", codec.ErrCorrupt},
 		{change(3, 4), nil, "bloom: written by a newer release: encoding of a bloom.Filter has version 4, this release reads up to version 3", codec.ErrNewerVersion},
 		{change(8, 9), nil, "bloom: corrupt encoding: length is 9, payload has 5", codec.ErrCorrupt},
 		{codec.AppendSum(bare, 0), nil, "bloom: corrupt encoding: 0 parameters, want 2", codec.ErrCorrupt},
-		{image("!", nil), nil, "bloom: corrupt encoding: text begins with !", codec.ErrCorrupt},
-		{image("hello", a), nil, "bloom: incompatible: encoding was made under a secret, receiver has none", codec.ErrIncompatible},
-		{image("hello", nil), a, "bloom: incompatible: encoding was made without a secret, receiver has one", codec.ErrIncompatible},
-		{image("hello", a), b, "bloom: incompatible: encoding was made under another secret", codec.ErrIncompatible},
+		{encoded("!", nil), nil, "bloom: corrupt encoding: text begins with !", codec.ErrCorrupt},
+		{encoded("hello", a), nil, "bloom: incompatible: encoding was made under a secret, receiver has none", codec.ErrIncompatible},
+		{encoded("hello", nil), a, "bloom: incompatible: encoding was made without a secret, receiver has one", codec.ErrIncompatible},
+		{encoded("hello", a), b, "bloom: incompatible: encoding was made under another secret", codec.ErrIncompatible},
 	} {
 		n := &note{"mine", c.mine}
-		err := codec.Decode(n, c.image)
+		err := codec.Decode(n, c.encoded)
 		require.EqualError(t, err, c.want)
 		require.ErrorIs(t, err, c.is)
-		_, err = codec.Read(n, bytes.NewReader(c.image))
+		_, err = codec.Read(n, bytes.NewReader(c.encoded))
 		require.EqualError(t, err, c.want)
 		require.Equal(t, &note{"mine", c.mine}, n)
 	}
-	whole := image("hello", nil)
+	whole := encoded("hello", nil)
 	for cut := range whole {
 		require.ErrorIs(t, codec.Decode(new(note), whole[:cut]), codec.ErrCorrupt)
 		taken, err := codec.Read(new(note), bytes.NewReader(whole[:cut]))

@@ -8,10 +8,10 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// Writer writes one image to a stream and calculates the checksum on the way, so that a
+// Writer writes one encoding to a stream and calculates the checksum on the way, so that a
 // large payload needs no second copy. After an error, every call returns that error again.
 type Writer struct {
-	w    io.Writer
+	dst  io.Writer
 	kind Kind
 	sum  xxhash.Digest
 	n    int64
@@ -22,59 +22,59 @@ type Writer struct {
 
 // NewWriter writes the header for a payload of that many bytes. The Writer is never nil, so
 // that you can always call [Writer.Close].
-func NewWriter(w io.Writer, h Header, payload int) (*Writer, error) {
-	e := &Writer{w: w, kind: h.Kind, left: payload, buf: make([]byte, min(firstChunk/2, max(payload, sumSize)))}
-	e.sum.Reset()
-	e.write(h.append(nil, payload))
-	return e, e.err
+func NewWriter(dst io.Writer, h Header, payload int) (*Writer, error) {
+	w := &Writer{dst: dst, kind: h.Kind, left: payload, buf: make([]byte, min(firstChunk/2, max(payload, sumSize)))}
+	w.sum.Reset()
+	w.write(h.append(nil, payload))
+	return w, w.err
 }
 
 // Bytes writes the next bytes of the payload.
-func (e *Writer) Bytes(b []byte) error {
-	e.take(len(b))
-	e.write(b)
-	return e.err
+func (w *Writer) Bytes(b []byte) error {
+	w.take(len(b))
+	w.write(b)
+	return w.err
 }
 
 // Words writes the next words of the payload.
-func (e *Writer) Words(ws []uint64) error {
-	e.take(8 * len(ws))
-	for len(ws) > 0 && e.err == nil {
-		n := min(len(ws), cap(e.buf)/8)
-		e.write(AppendWords(e.buf[:0], ws[:n]))
+func (w *Writer) Words(ws []uint64) error {
+	w.take(8 * len(ws))
+	for len(ws) > 0 && w.err == nil {
+		n := min(len(ws), cap(w.buf)/8)
+		w.write(AppendWords(w.buf[:0], ws[:n]))
 		ws = ws[n:]
 	}
-	return e.err
+	return w.err
 }
 
-func (e *Writer) take(n int) {
-	if e.err == nil && n > e.left {
-		e.err = fmt.Errorf("%s: payload is %d bytes longer than its header says", e.kind.pkg(), n-e.left)
+func (w *Writer) take(n int) {
+	if w.err == nil && n > w.left {
+		w.err = fmt.Errorf("%s: payload is %d bytes longer than its header says", w.kind.pkg(), n-w.left)
 	}
-	e.left -= n
+	w.left -= n
 }
 
-// Close writes the checksum and returns the length of the image or, after an error, how
+// Close writes the checksum and returns the length of the encoding or, after an error, how
 // many bytes were written. It does not close the destination.
-func (e *Writer) Close() (int64, error) {
-	if e.err == nil && e.left != 0 {
-		e.err = fmt.Errorf("%s: payload is %d bytes shorter than its header says", e.kind.pkg(), e.left)
+func (w *Writer) Close() (int64, error) {
+	if w.err == nil && w.left != 0 {
+		w.err = fmt.Errorf("%s: payload is %d bytes shorter than its header says", w.kind.pkg(), w.left)
 	}
-	e.write(binary.LittleEndian.AppendUint64(e.buf[:0], e.sum.Sum64()))
-	return e.n, e.err
+	w.write(binary.LittleEndian.AppendUint64(w.buf[:0], w.sum.Sum64()))
+	return w.n, w.err
 }
 
-func (e *Writer) write(b []byte) {
-	if e.err != nil {
+func (w *Writer) write(b []byte) {
+	if w.err != nil {
 		return
 	}
-	e.sum.Write(b)
-	n, err := e.w.Write(b)
-	e.n += int64(n)
+	w.sum.Write(b)
+	n, err := w.dst.Write(b)
+	w.n += int64(n)
 	if err == nil && n < len(b) {
 		err = io.ErrShortWrite
 	}
 	if err != nil {
-		e.err = fmt.Errorf("%s: writing an encoding: %w", e.kind.pkg(), err)
+		w.err = fmt.Errorf("%s: writing an encoding: %w", w.kind.pkg(), err)
 	}
 }
