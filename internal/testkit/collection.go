@@ -46,18 +46,19 @@ func (c *Collection[T, P]) add(p P, first, n int) P {
 	return p
 }
 
-func imageOf[T any, P Mutable[T]](t *testing.T, p P) []byte {
+func encodingOf[T any, P Mutable[T]](t *testing.T, p P) []byte {
 	t.Helper()
-	image, err := p.MarshalBinary()
+	encoded, err := p.MarshalBinary()
 	if err != nil {
 		t.Fatal(err)
 	}
-	return image
+	return encoded
 }
 
 func (c Collection[T, P]) testCopies(t *testing.T) {
 	p := c.add(c.New(nil), 0, 60)
-	before, clone := imageOf(t, p), P(p.Clone())
+	before := encodingOf(t, p)
+	clone := P(p.Clone())
 	if !clone.Equal(p) || !p.Equal(clone) {
 		t.Fatal("a clone differs")
 	}
@@ -65,15 +66,16 @@ func (c Collection[T, P]) testCopies(t *testing.T) {
 	if clone.Equal(p) {
 		t.Fatal("a changed clone equals its original")
 	}
-	if !bytes.Equal(before, imageOf(t, p)) {
+	if !bytes.Equal(before, encodingOf(t, p)) {
 		t.Fatal("a change of the clone changed the original")
 	}
 }
 
 func (c Collection[T, P]) testReset(t *testing.T) {
-	p, fresh := c.add(c.New(nil), 0, 60), c.New(nil)
+	p := c.add(c.New(nil), 0, 60)
+	fresh := c.New(nil)
 	p.Reset()
-	if !p.Equal(fresh) || !bytes.Equal(imageOf(t, p), imageOf(t, fresh)) {
+	if !p.Equal(fresh) || !bytes.Equal(encodingOf(t, p), encodingOf(t, fresh)) {
 		t.Fatal("Reset gives another value than the constructor")
 	}
 	var zero T
@@ -88,7 +90,8 @@ func (c Collection[T, P]) testMerge(t *testing.T) {
 	if c.Merge == nil {
 		return
 	}
-	left, right := c.add(c.New(nil), 0, 110), c.add(c.add(c.New(nil), 0, 60), 2000, 50)
+	left := c.add(c.New(nil), 0, 110)
+	right := c.add(c.add(c.New(nil), 0, 60), 2000, 50)
 	union, reverse := P(left.Clone()), P(right.Clone())
 	if err := errors.Join(c.Merge(union, right), c.Merge(reverse, left)); err != nil {
 		t.Fatal(err)
@@ -96,19 +99,19 @@ func (c Collection[T, P]) testMerge(t *testing.T) {
 	if !union.Equal(reverse) {
 		t.Fatal("the order of a merge matters")
 	}
-	before := imageOf(t, left)
+	before := encodingOf(t, left)
 	if err := c.Merge(left, c.New(&[16]byte{1})); !errors.Is(err, codec.ErrIncompatible) {
 		t.Fatalf("merge with a value under another secret: %v", err)
 	}
-	if !bytes.Equal(before, imageOf(t, left)) {
+	if !bytes.Equal(before, encodingOf(t, left)) {
 		t.Fatal("a failed merge changed the receiver")
 	}
 }
 
 func (c Collection[T, P]) testSize(t *testing.T) {
 	p := c.add(c.New(nil), 0, 60)
-	if size, image := p.SizeBytes(), len(imageOf(t, p)); size < image/2 {
-		t.Fatalf("SizeBytes is %d, but the image has %d bytes", size, image)
+	if size, encoded := p.SizeBytes(), len(encodingOf(t, p)); size < encoded/2 {
+		t.Fatalf("SizeBytes is %d, but the encoding has %d bytes", size, encoded)
 	}
 	if size := P(new(T)).SizeBytes(); size < 0 {
 		t.Fatalf("SizeBytes of a zero value is %d", size)

@@ -16,19 +16,19 @@ type Openable interface {
 	SizeBytes() int
 }
 
-// TestOpening tests that opening an image allocates at most a limited multiple of the
+// TestOpening tests that opening an encoding allocates at most a limited multiple of the
 // memory of the value, from a slice and from a stream. It also tests a stream that ends
 // early: there the header claims a length that nobody sends, and only the received bytes
 // justify memory. Use values of at least half a megabyte, so that buffers do not matter.
-func TestOpening(t *testing.T, name string, v Openable, fromSlice, fromStream float64) {
+func TestOpening(t *testing.T, name string, v Openable, sliceRatio, streamRatio float64) {
 	t.Helper()
 	NotUnderInvariants(t)
-	image, err := v.MarshalBinary()
+	encoded, err := v.MarshalBinary()
 	if err != nil {
 		t.Fatal(err)
 	}
 	zero := func() Openable { return reflect.New(reflect.TypeOf(v).Elem()).Interface().(Openable) }
-	measure := func(most float64, how string, open func(into Openable) error) {
+	measure := func(maxRatio float64, how string, open func(into Openable) error) {
 		into := zero()
 		var err error
 		used := AllocatedBytes(func() { err = open(into) })
@@ -37,18 +37,18 @@ func TestOpening(t *testing.T, name string, v Openable, fromSlice, fromStream fl
 		}
 		ratio := float64(used) / float64(into.SizeBytes())
 		t.Logf("%s: %s of %d bytes allocates %.2f times that", name, how, into.SizeBytes(), ratio)
-		if ratio > most {
-			t.Errorf("%s: %s allocates %.2f times the memory of the value, want at most %.2f", name, how, ratio, most)
+		if ratio > maxRatio {
+			t.Errorf("%s: %s allocates %.2f times the memory of the value, want at most %.2f", name, how, ratio, maxRatio)
 		}
 	}
-	measure(fromSlice, "UnmarshalBinary", func(into Openable) error { return into.UnmarshalBinary(image) })
-	measure(fromStream, "ReadFrom", func(into Openable) error {
-		_, err := into.ReadFrom(bytes.NewReader(image))
+	measure(sliceRatio, "UnmarshalBinary", func(into Openable) error { return into.UnmarshalBinary(encoded) })
+	measure(streamRatio, "ReadFrom", func(into Openable) error {
+		_, err := into.ReadFrom(bytes.NewReader(encoded))
 		return err
 	})
 	for _, arrived := range []int{200, 10_000, 100_000} {
 		into := zero()
-		used := AllocatedBytes(func() { _, err = into.ReadFrom(bytes.NewReader(image[:arrived])) })
+		used := AllocatedBytes(func() { _, err = into.ReadFrom(bytes.NewReader(encoded[:arrived])) })
 		if err == nil || used > uint64(5*arrived+160<<10) {
 			t.Errorf("%s: ReadFrom allocates %d bytes after %d have arrived, and returns %v", name, used, arrived, err)
 		}

@@ -21,23 +21,23 @@ import (
 
 // Stored describes a value whose type is stored in the envelope of internal/codec.
 // [TestStored] tests that such types keep the rules of the envelope, and [FuzzStored]
-// searches for images that break them. A type with several forms, such as sparse and dense,
+// searches for encodings that break them. A type with several forms, such as sparse and dense,
 // needs a Stored for each. Use small values, because the tests change every bit.
 type Stored struct {
 	Name string
 	// Value is a pointer to a filled value. The tests cover all of the usual methods that
 	// it has.
 	Value any
-	// Receiver returns a value that can take the image. Default: a zero value.
+	// Receiver returns a value that can take the encoding. Default: a zero value.
 	Receiver func() any
 	// Keyed returns a value of n keys, 1 or 2, that was made under a secret, or without one
 	// if secret is nil. It is nil for types that take no secret.
 	Keyed func(secret *[16]byte, n int) any
-	// Converts is true for a type whose receiver converts images to its own parameters, so
-	// that a decoded value may have another image.
+	// Converts is true for a type whose receiver converts encodings to its own parameters, so
+	// that a decoded value may have another encoding.
 	Converts bool
 	// Memory is the number of bytes that a decoder may allocate in addition to eight times
-	// the image, for images no larger than that of Value. Default: 1 MiB.
+	// the encoding, for encodings no larger than that of Value. Default: 1 MiB.
 	Memory uint64
 }
 
@@ -66,7 +66,7 @@ func TestStored(t *testing.T, values ...Stored) {
 	}
 }
 
-// encode returns the image of v. It uses whichever encoding method v has.
+// encode returns the encoding of v. It uses whichever encoding method v has.
 func encode(v any) ([]byte, error) {
 	if m, ok := v.(encoding.BinaryMarshaler); ok {
 		return m.MarshalBinary()
@@ -76,64 +76,73 @@ func encode(v any) ([]byte, error) {
 	return b.Bytes(), err
 }
 
-func (s *Stored) image(t testing.TB, v any) []byte {
+func (s *Stored) encoded(t testing.TB, v any) []byte {
 	t.Helper()
-	image, err := encode(v)
+	encoded, err := encode(v)
 	if err != nil {
 		t.Fatalf("encoding %s: %v", s.Name, err)
 	}
-	return image
+	return encoded
 }
 
-// decode decodes image into v, from a stream or from a slice. ok is false if v does not
-// have the method.
-func decode(v any, image []byte, stream bool) (err error, ok bool) {
-	if !stream {
+// source is where a decoder gets an encoding from.
+type source int
+
+const (
+	fromSlice  source = iota // UnmarshalBinary
+	fromStream               // ReadFrom
+)
+
+var sources = []source{fromSlice, fromStream}
+
+// decode decodes an encoding into v. ok is false if v has no method for that source.
+func decode(v any, encoded []byte, from source) (err error, ok bool) {
+	if from == fromSlice {
 		m, ok := v.(encoding.BinaryUnmarshaler)
 		if !ok {
 			return nil, false
 		}
-		return m.UnmarshalBinary(image), true
+		return m.UnmarshalBinary(encoded), true
 	}
 	m, ok := v.(io.ReaderFrom)
 	if !ok {
 		return nil, false
 	}
-	src := bytes.NewReader(image)
+	src := bytes.NewReader(encoded)
 	n, err := m.ReadFrom(iotest.HalfReader(src))
 	switch {
-	case int(n) != len(image)-src.Len():
-		return fmt.Errorf("ReadFrom returned %d, but took %d bytes", n, len(image)-src.Len()), true
+	case int(n) != len(encoded)-src.Len():
+		return fmt.Errorf("ReadFrom returned %d, but took %d bytes", n, len(encoded)-src.Len()), true
 	case err == nil && src.Len() > 0:
-		return fmt.Errorf("%w: %d bytes follow the image", codec.ErrCorrupt, src.Len()), true
+		return fmt.Errorf("%w: %d bytes follow the encoding", codec.ErrCorrupt, src.Len()), true
 	}
 	return err, true
 }
 
-// mustDecode decodes image in both ways and compares the images of the results.
-func (s *Stored) mustDecode(t *testing.T, image []byte) {
+// mustDecode decodes an encoding in both ways and compares the encodings of the results.
+func (s *Stored) mustDecode(t *testing.T, encoded []byte) {
 	t.Helper()
-	for _, stream := range []bool{false, true} {
+	for _, from := range sources {
 		v := s.receiver()
-		err, ok := decode(v, image, stream)
+		err, ok := decode(v, encoded, from)
 		if !ok {
 			continue
 		}
 		if err != nil {
 			t.Fatalf("decoding: %v", err)
 		}
-		if again := s.image(t, v); !bytes.Equal(again, image) {
-			t.Fatalf("decoded and encoded again, the image is\n%x, want\n%x", again, image)
+		if again := s.encoded(t, v); !bytes.Equal(again, encoded) {
+			t.Fatalf("decoded and encoded again, the encoding is\n%x, want\n%x", again, encoded)
 		}
 	}
 }
 
 func (s *Stored) testRoundTrip(t *testing.T) {
-	image := s.image(t, s.Value)
-	s.mustDecode(t, image)
+	encoded := s.encoded(t, s.Value)
+	s.mustDecode(t, encoded)
 	if v, ok := s.Value.(encoding.BinaryAppender); ok {
 		appended, err := v.AppendBinary([]byte("before"))
-		if err != nil || !bytes.Equal(appended, append([]byte("before"), image...)) {
+		if err != nil || !bytes.Equal(appended, append([]byte("before"), encoded...)) {
 			t.Fatalf("AppendBinary gives %x, %v", appended, err)
 		}
 	}
@@ -143,20 +152,20 @@ func (s *Stored) testRoundTrip(t *testing.T) {
 	}
 	var stream bytes.Buffer
 	for range 2 {
-		if n, err := w.WriteTo(&stream); err != nil || int(n) != len(image) {
-			t.Fatalf("WriteTo returned %d, %v, want %d", n, err, len(image))
+		if n, err := w.WriteTo(&stream); err != nil || int(n) != len(encoded) {
+			t.Fatalf("WriteTo returned %d, %v, want %d", n, err, len(encoded))
 		}
 	}
-	if !bytes.Equal(stream.Bytes(), append(bytes.Clone(image), image...)) {
-		t.Fatal("WriteTo wrote another image than MarshalBinary returned")
+	if !bytes.Equal(stream.Bytes(), append(bytes.Clone(encoded), encoded...)) {
+		t.Fatal("WriteTo wrote another encoding than MarshalBinary returned")
 	}
-	// Images can be concatenated, and a reader takes exactly one.
+	// Encodings can be concatenated, and a reader takes exactly one.
 	stream.WriteByte('x')
 	for range 2 {
 		v := s.receiver()
 		n, err := v.(io.ReaderFrom).ReadFrom(iotest.OneByteReader(&stream))
-		if err != nil || int(n) != len(image) || !bytes.Equal(s.image(t, v), image) {
-			t.Fatalf("ReadFrom returned %d, %v, want %d", n, err, len(image))
+		if err != nil || int(n) != len(encoded) || !bytes.Equal(s.encoded(t, v), encoded) {
+			t.Fatalf("ReadFrom returned %d, %v, want %d", n, err, len(encoded))
 		}
 	}
 	if stream.Len() != 1 {
@@ -170,14 +179,14 @@ func (s *Stored) testRoundTrip(t *testing.T) {
 
 // The text form makes a type work with JSON, and the binary one with gob.
 func (s *Stored) testText(t *testing.T) {
-	image := s.image(t, s.Value)
+	encoded := s.encoded(t, s.Value)
 	if _, ok := s.Value.(encoding.TextMarshaler); ok {
 		text, err := json.Marshal(s.Value)
 		if err != nil {
 			t.Fatal(err)
 		}
 		v := s.receiver()
-		if err := json.Unmarshal(text, v); err != nil || !bytes.Equal(s.image(t, v), image) {
+		if err := json.Unmarshal(text, v); err != nil || !bytes.Equal(s.encoded(t, v), encoded) {
 			t.Fatalf("after JSON the value is another one: %v", err)
 		}
 		u := s.receiver().(encoding.TextUnmarshaler)
@@ -190,7 +199,7 @@ func (s *Stored) testText(t *testing.T) {
 	if _, ok := s.Value.(encoding.BinaryMarshaler); ok {
 		var b bytes.Buffer
 		v := s.receiver()
-		if err := errors.Join(gob.NewEncoder(&b).Encode(s.Value), gob.NewDecoder(&b).Decode(v)); err != nil || !bytes.Equal(s.image(t, v), image) {
+		if err := errors.Join(gob.NewEncoder(&b).Encode(s.Value), gob.NewDecoder(&b).Decode(v)); err != nil || !bytes.Equal(s.encoded(t, v), encoded) {
 			t.Fatalf("after gob the value is another one: %v", err)
 		}
 	}
@@ -200,58 +209,59 @@ func (s *Stored) testText(t *testing.T) {
 // receiver unchanged.
 func (s *Stored) refuse(t *testing.T, filled any, before, bad []byte, want error, what string, args ...any) {
 	t.Helper()
-	for _, stream := range []bool{false, true} {
-		if err, ok := decode(filled, bad, stream); ok && !errors.Is(err, want) {
+	for _, from := range sources {
+		if err, ok := decode(filled, bad, from); ok && !errors.Is(err, want) {
 			t.Fatalf("%s: the error is %v, want %v", fmt.Sprintf(what, args...), err, want)
 		}
 	}
-	if !bytes.Equal(s.image(t, filled), before) {
+	if !bytes.Equal(s.encoded(t, filled), before) {
 		t.Fatalf("%s: a failed decoding changed the receiver", fmt.Sprintf(what, args...))
 	}
 }
 
-// filled returns a receiver that contains Value, and its image.
-func (s *Stored) filled(t *testing.T) (v any, image []byte) {
+// filled returns a receiver that contains Value, and its encoding.
+func (s *Stored) filled(t *testing.T) (v any, encoded []byte) {
 	t.Helper()
-	v, image = s.receiver(), s.image(t, s.Value)
-	err, ok := decode(v, image, false)
+	v = s.receiver()
+	encoded = s.encoded(t, s.Value)
+	err, ok := decode(v, encoded, fromSlice)
 	if !ok {
-		err, _ = decode(v, image, true)
+		err, _ = decode(v, encoded, fromStream)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	return v, image
+	return v, encoded
 }
 
 // Decoders detect damage at any place.
 func (s *Stored) testDamage(t *testing.T) {
-	v, image := s.filled(t)
-	for cut := range image {
-		s.refuse(t, v, image, image[:cut], codec.ErrCorrupt, "cut to %d bytes", cut)
+	v, encoded := s.filled(t)
+	for cut := range encoded {
+		s.refuse(t, v, encoded, encoded[:cut], codec.ErrCorrupt, "cut to %d bytes", cut)
 	}
-	bad := bytes.Clone(image)
-	for bit := range 8 * len(image) {
+	bad := bytes.Clone(encoded)
+	for bit := range 8 * len(encoded) {
 		bad[bit/8] ^= 1 << (bit % 8)
-		s.refuse(t, v, image, bad, codec.ErrCorrupt, "bit %d", bit)
+		s.refuse(t, v, encoded, bad, codec.ErrCorrupt, "bit %d", bit)
 		bad[bit/8] ^= 1 << (bit % 8)
 	}
-	s.refuse(t, v, image, append(bad, 0), codec.ErrCorrupt, "a trailing byte")
+	s.refuse(t, v, encoded, append(bad, 0), codec.ErrCorrupt, "a trailing byte")
 	other := codec.AppendSum(codec.AppendHeader(nil, codec.Header{Kind: 255}, 0), 0)
-	s.refuse(t, v, image, other, codec.ErrCorrupt, "an image of another kind")
+	s.refuse(t, v, encoded, other, codec.ErrCorrupt, "an encoding of another kind")
 }
 
-// Resum corrects the checksum of a changed image.
-func Resum(image []byte) []byte { return codec.AppendSum(image[:len(image)-8], 0) }
+// Resum corrects the checksum of a changed encoding.
+func Resum(encoded []byte) []byte { return codec.AppendSum(encoded[:len(encoded)-8], 0) }
 
-// A sound image that only a newer release reads is not reported as damaged.
+// A sound encoding that only a newer release reads is not reported as damaged.
 func (s *Stored) testNewer(t *testing.T) {
-	v, image := s.filled(t)
+	v, encoded := s.filled(t)
 	const version, critical = 3, 4
 	for _, at := range []int{version, critical} {
-		bad := bytes.Clone(image)
+		bad := bytes.Clone(encoded)
 		bad[at] |= 0x80
-		s.refuse(t, v, image, Resum(bad), codec.ErrNewerVersion, "byte %d is %#02x", at, bad[at])
+		s.refuse(t, v, encoded, Resum(bad), codec.ErrNewerVersion, "byte %d is %#02x", at, bad[at])
 	}
 }
 
@@ -264,50 +274,50 @@ var extremes = []uint64{
 // Extreme values with a correct checksum are refused or accepted, and take no more memory
 // than the size of the input justifies.
 func (s *Stored) testExtremes(t *testing.T) {
-	image := s.image(t, s.Value)
-	for at := 0; at+8 <= min(len(image)-8, 200); at++ {
-		var images [][]byte
+	encoded := s.encoded(t, s.Value)
+	for at := 0; at+8 <= min(len(encoded)-8, 200); at++ {
+		var encodings [][]byte
 		for _, v := range extremes {
-			bad := bytes.Clone(image)
+			bad := bytes.Clone(encoded)
 			binary.LittleEndian.PutUint64(bad[at:], v)
-			images = append(images, Resum(bad))
+			encodings = append(encodings, Resum(bad))
 		}
-		s.try(t, images...)
+		s.try(t, encodings...)
 	}
 }
 
-// try decodes any images of one length, and checks the results and the memory that each
+// try decodes any encodings of one length, and checks the results and the memory that each
 // takes. A measurement stops the world, so it measures them one by one only if all
 // together take more than one may.
-func (s *Stored) try(t testing.TB, images ...[]byte) {
+func (s *Stored) try(t testing.TB, encodings ...[]byte) {
 	t.Helper()
-	most := cmp.Or(s.Memory, 1<<20) + 8*uint64(len(images[0]))
+	maxBytes := cmp.Or(s.Memory, 1<<20) + 8*uint64(len(encodings[0]))
 	together := AllocatedBytes(func() {
-		for _, image := range images {
-			s.checkDecoding(t, image)
+		for _, encoded := range encodings {
+			s.checkDecoding(t, encoded)
 		}
 	})
-	if together <= most {
+	if together <= maxBytes {
 		return
 	}
-	for _, image := range images {
-		for _, stream := range []bool{false, true} {
+	for _, encoded := range encodings {
+		for _, from := range sources {
 			v := s.receiver()
-			if used := AllocatedBytes(func() { _, _ = decode(v, image, stream) }); used > most {
-				t.Fatalf("decoding %d bytes allocates %d: %x", len(image), used, image)
+			if used := AllocatedBytes(func() { _, _ = decode(v, encoded, from) }); used > maxBytes {
+				t.Fatalf("decoding %d bytes allocates %d: %x", len(encoded), used, encoded)
 			}
 		}
 	}
 }
 
 // checkDecoding checks that a slice and a stream give the same result, errors are of the
-// three kinds, and each value has only one accepted image.
-func (s *Stored) checkDecoding(t testing.TB, image []byte) {
+// three kinds, and each value has only one accepted encoding.
+func (s *Stored) checkDecoding(t testing.TB, encoded []byte) {
 	t.Helper()
 	var errs []error
-	for _, stream := range []bool{false, true} {
+	for _, from := range sources {
 		v := s.receiver()
-		err, ok := decode(v, image, stream)
+		err, ok := decode(v, encoded, from)
 		if !ok {
 			continue
 		}
@@ -315,42 +325,42 @@ func (s *Stored) checkDecoding(t testing.TB, image []byte) {
 		switch {
 		case err == nil:
 			// A reader may ignore the flags of byte 5, and does not write them again.
-			if again, err := encode(v); err != nil || !bytes.Equal(again, image) && image[5] == 0 && !s.Converts {
-				t.Fatalf("accepted %x, wrote %x, %v", image, again, err)
+			if again, err := encode(v); err != nil || !bytes.Equal(again, encoded) && encoded[5] == 0 && !s.Converts {
+				t.Fatalf("accepted %x, wrote %x, %v", encoded, again, err)
 			}
 		case !errors.Is(err, codec.ErrCorrupt) && !errors.Is(err, codec.ErrIncompatible) && !errors.Is(err, codec.ErrNewerVersion):
 			t.Fatalf("the error is none of the three kinds: %v", err)
 		}
 	}
 	if len(errs) == 2 && (errs[0] == nil) != (errs[1] == nil) {
-		t.Fatalf("both ways of decoding disagree on %x: %v, %v", image, errs[0], errs[1])
+		t.Fatalf("both ways of decoding disagree on %x: %v, %v", encoded, errs[0], errs[1])
 	}
 }
 
-// An image decodes only into a receiver with the same secret, and does not contain the
+// An encoding decodes only into a receiver with the same secret, and does not contain the
 // secret.
 func (s *Stored) testSecrets(t *testing.T) {
 	if s.Keyed == nil {
 		return
 	}
 	secrets := []*[16]byte{nil, {0x5e, 1, 14: 0xc7, 15: 0x17}, {0x5e, 2, 14: 0xc7, 15: 0x17}}
-	for _, its := range secrets {
-		image := s.image(t, s.Keyed(its, 1))
-		if its != nil && bytes.Contains(image, its[:]) {
-			t.Fatal("the image holds the secret")
+	for _, theirs := range secrets {
+		encoded := s.encoded(t, s.Keyed(theirs, 1))
+		if theirs != nil && bytes.Contains(encoded, theirs[:]) {
+			t.Fatal("the encoding holds the secret")
 		}
 		for _, mine := range secrets {
 			v := s.Keyed(mine, 2)
-			before := s.image(t, v)
-			if mine != its {
-				s.refuse(t, v, before, image, codec.ErrIncompatible, "another secret")
+			before := s.encoded(t, v)
+			if mine != theirs {
+				s.refuse(t, v, before, encoded, codec.ErrIncompatible, "another secret")
 				continue
 			}
-			for _, stream := range []bool{false, true} {
-				if err, ok := decode(v, image, stream); ok && err != nil {
+			for _, from := range sources {
+				if err, ok := decode(v, encoded, from); ok && err != nil {
 					t.Fatalf("the same secret: %v", err)
 				}
-				if !bytes.Equal(s.image(t, v), image) {
+				if !bytes.Equal(s.encoded(t, v), encoded) {
 					t.Fatal("the receiver lost its secret")
 				}
 			}
@@ -361,9 +371,9 @@ func (s *Stored) testSecrets(t *testing.T) {
 // Errors of a reader or a writer reach the caller, and are not reported as damage.
 func (s *Stored) testBrokenStreams(t *testing.T) {
 	failure := errors.New("disk is full")
-	image := s.image(t, s.Value)
+	encoded := s.encoded(t, s.Value)
 	if w, ok := s.Value.(io.WriterTo); ok {
-		for room := range image {
+		for room := range encoded {
 			if n, err := w.WriteTo(&shortWriter{room, failure}); int(n) != room || !errors.Is(err, failure) {
 				t.Fatalf("with room for %d bytes, WriteTo returned %d, %v", room, n, err)
 			}
@@ -373,13 +383,17 @@ func (s *Stored) testBrokenStreams(t *testing.T) {
 	if !ok {
 		return
 	}
-	for cut := range image {
-		n, err := r.ReadFrom(io.MultiReader(bytes.NewReader(image[:cut]), iotest.ErrReader(failure)))
+	for cut := range encoded {
+		n, err := r.ReadFrom(io.MultiReader(bytes.NewReader(encoded[:cut]), iotest.ErrReader(failure)))
 		if int(n) != cut || !errors.Is(err, failure) || errors.Is(err, codec.ErrCorrupt) {
 			t.Fatalf("a source that fails after %d bytes gives %d, %v", cut, n, err)
 		}
-		_, err = r.ReadFrom(bytes.NewReader(image[:cut]))
-		if end := map[bool]error{false: io.ErrUnexpectedEOF, true: io.EOF}[cut == 0]; !errors.Is(err, end) {
+		_, err = r.ReadFrom(bytes.NewReader(encoded[:cut]))
+		end := io.ErrUnexpectedEOF
+		if cut == 0 {
+			end = io.EOF
+		}
+		if !errors.Is(err, end) {
 			t.Fatalf("a source that ends after %d bytes gives %v", cut, err)
 		}
 	}
@@ -400,17 +414,17 @@ func (w *shortWriter) Write(p []byte) (int, error) {
 	return n, nil
 }
 
-// A zero value either has an image that can be decoded, or returns an error that names the
+// A zero value either has an encoding that can be decoded, or returns an error that names the
 // constructor.
 func (s *Stored) testZero(t *testing.T) {
 	v := reflect.New(reflect.TypeOf(s.Value).Elem()).Interface()
-	image, err := encode(v)
+	encoded, err := encode(v)
 	if err == nil {
-		s.mustDecode(t, image)
+		s.mustDecode(t, encoded)
 		return
 	}
-	if len(image) > 0 || !regexp.MustCompile("New|With").MatchString(err.Error()) {
-		t.Fatalf("a zero value gives %d bytes and %v, want an error that names a constructor or an option", len(image), err)
+	if len(encoded) > 0 || !regexp.MustCompile("New|With").MatchString(err.Error()) {
+		t.Fatalf("a zero value gives %d bytes and %v, want an error that names a constructor or an option", len(encoded), err)
 	}
 	if a, ok := v.(encoding.BinaryAppender); ok {
 		if b, err := a.AppendBinary([]byte("before")); err == nil || string(b) != "before" {
@@ -429,12 +443,12 @@ func (s *Stored) testZero(t *testing.T) {
 func FuzzStored(f *testing.F, values ...Stored) {
 	f.Helper()
 	for i := range values {
-		image, err := encode(values[i].Value)
+		encoded, err := encode(values[i].Value)
 		if err != nil {
 			f.Fatal(err)
 		}
-		f.Add(image)
-		f.Add(image[:len(image)/2])
+		f.Add(encoded)
+		f.Add(encoded[:len(encoded)/2])
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		for i := range values {

@@ -25,55 +25,57 @@ type counter struct {
 // planted is the name of the error in the methods of counter.
 var planted = os.Getenv("TESTKIT_PLANTED_ERROR")
 
-type counterImage counter
+type counterEncoding counter
 
-func (c *counterImage) Format() codec.Format { return codec.Format{Kind: codec.CMSSketch, Version: 1} }
+func (c *counterEncoding) Format() codec.Format {
+	return codec.Format{Kind: codec.CMSSketch, Version: 1}
+}
 
-func (c *counterImage) Header() (codec.Header, int, bool) {
+func (c *counterEncoding) Header() (codec.Header, int, bool) {
 	return codec.Header{Params: []uint64{hash64.Check(c.secret)}}, 8, c.made
 }
 
-func (c *counterImage) AppendPayload(b []byte) []byte {
+func (c *counterEncoding) AppendPayload(b []byte) []byte {
 	return binary.LittleEndian.AppendUint64(b, c.n)
 }
 
-func (c *counterImage) Accept(h codec.Header, payload uint64) error {
+func (c *counterEncoding) Accept(h codec.Header, payload uint64) error {
 	if payload != 8 {
 		return codec.Corrupt(h.Kind, "payload of %d bytes, want 8", payload)
 	}
 	return h.Check(1, 0)
 }
 
-func (c *counterImage) Restore(h codec.Header, words []uint64) error {
+func (c *counterEncoding) Restore(h codec.Header, words []uint64) error {
 	if planted == "the receiver changes before the secret is checked" {
 		c.n = words[0]
 	}
 	if err := codec.CheckSecret(h.Kind, h.Params[0], c.secret); err != nil && planted != "the secret does not count" {
 		return err
 	}
-	if planted == "an image is not canonical" {
+	if planted == "an encoding is not canonical" {
 		words[0] = max(words[0], 100)
 	}
-	if planted == "memory as the image asks for" && words[0] < 1<<30 {
+	if planted == "memory as the encoding asks for" && words[0] < 1<<30 {
 		c.history = make([]byte, words[0])
 	}
 	c.n, c.made = words[0], true
 	return nil
 }
 
-func (c *counter) MarshalBinary() ([]byte, error) { return codec.Append((*counterImage)(c), nil) }
+func (c *counter) MarshalBinary() ([]byte, error) { return codec.Append((*counterEncoding)(c), nil) }
 
-func (c *counter) WriteTo(w io.Writer) (int64, error) { return codec.Write((*counterImage)(c), w) }
+func (c *counter) WriteTo(w io.Writer) (int64, error) { return codec.Write((*counterEncoding)(c), w) }
 
 func (c *counter) UnmarshalBinary(data []byte) error {
 	if planted == "a trailing byte is ignored" && len(data) > 40 {
 		data = data[:40]
 	}
-	return codec.Decode((*counterImage)(c), data)
+	return codec.Decode((*counterEncoding)(c), data)
 }
 
 func (c *counter) ReadFrom(r io.Reader) (int64, error) {
-	n, err := codec.Read((*counterImage)(c), r)
+	n, err := codec.Read((*counterEncoding)(c), r)
 	if planted == "the reader takes a byte too much" {
 		_, _ = r.Read(make([]byte, 1))
 	}
@@ -88,8 +90,8 @@ func TestStoredType(t *testing.T) {
 // The suite finds errors that real decoders once had.
 func TestStoredFindsPlantedErrors(t *testing.T) {
 	for _, name := range []string{
-		"the receiver changes before the secret is checked", "the secret does not count", "an image is not canonical",
-		"a trailing byte is ignored", "the reader takes a byte too much", "memory as the image asks for",
+		"the receiver changes before the secret is checked", "the secret does not count", "an encoding is not canonical",
+		"a trailing byte is ignored", "the reader takes a byte too much", "memory as the encoding asks for",
 	} {
 		cmd := exec.Command(os.Args[0], "-test.run=^TestStoredType$")
 		cmd.Env = append(os.Environ(), "TESTKIT_PLANTED_ERROR="+name)

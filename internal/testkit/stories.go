@@ -114,6 +114,7 @@ func retell(path, text string, run func(Case) string) (string, error) {
 			return "", fmt.Errorf("%s: no ---- after the command", c.Pos)
 		}
 		c.Input = strings.Join(input, "\n")
+		// Skip the output that the file has now.
 		for i++; i < len(lines) && lines[i] != ""; i++ {
 		}
 		result := strings.TrimRight(run(c), "\n")

@@ -86,7 +86,10 @@ func TestMeters(t *testing.T) {
 	live := LiveBytes(func() any { return make([]byte, n) })
 	assert.InDelta(t, n, float64(live), n/8)
 	var sink []byte
-	got := AllocatedBytes(func() { sink = make([]byte, n); sink = make([]byte, n) })
+	got := AllocatedBytes(func() {
+		sink = make([]byte, n)
+		sink = make([]byte, n)
+	})
 	assert.InDelta(t, 2*n, float64(got), n/8)
 	assert.Len(t, sink, n)
 }

@@ -14,7 +14,10 @@ func Zipf(seed uint64, s float64, n uint64) func() uint64 {
 	}
 	rng := rand.New(rand.NewPCG(seed, 0x5a697066))
 	// area is the integral of x^-s, and back its inverse.
-	area := func(x float64) float64 { l := math.Log(x); return l * ratio(math.Expm1, (1-s)*l) }
+	area := func(x float64) float64 {
+		l := math.Log(x)
+		return l * ratio(math.Expm1, (1-s)*l)
+	}
 	back := func(a float64) float64 { return math.Exp(a * ratio(math.Log1p, max(a*(1-s), -1))) }
 	height := func(x float64) float64 { return math.Exp(-s * math.Log(x)) }
 
