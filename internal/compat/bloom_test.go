@@ -46,7 +46,7 @@ func zero[T any]() *T { return new(T) }
 func bloomSubjects() []subject {
 	secretly := bloom.WithSecret(secret)
 	return slices.Concat(
-		images(
+		encodings(
 			value("bloom/filter", func() *bloom.Filter {
 				return withKeys(must(bloom.New(100, 0.01)), 40)
 			}, zero, askFilter),
@@ -70,7 +70,7 @@ func bloomSubjects() []subject {
 			}, func() *bloom.Filter { return must(bloom.New(1, 0.5, secretly)) }, askFilter),
 		),
 		[]subject{filterBytes()},
-		images(
+		encodings(
 			value("bloom/classic", func() *bloom.Classic {
 				return withKeys(must(bloom.NewClassic(100, 0.01)), 40)
 			}, zero, askFilter),
@@ -81,7 +81,7 @@ func bloomSubjects() []subject {
 				return withKeys(must(bloom.NewClassic(100, 1e-6, secretly)), 40)
 			}, func() *bloom.Classic { return must(bloom.NewClassic(1, 0.5, secretly)) }, askFilter),
 		),
-		images(
+		encodings(
 			value("bloom/counting", func() *bloom.Counting {
 				return counted(must(bloom.NewCounting(50, 0.01)))
 			}, zero, askCounting),
@@ -92,7 +92,7 @@ func bloomSubjects() []subject {
 				return counted(must(bloom.NewCounting(50, 0.01, secretly)))
 			}, func() *bloom.Counting { return must(bloom.NewCounting(1, 0.5, secretly)) }, askCounting),
 		),
-		images(
+		encodings(
 			value("bloom/scalable", func() *bloom.Scalable {
 				return withKeys(must(bloom.NewScalable(8, 0.01)), 45)
 			}, zero, askScalable),
@@ -103,7 +103,7 @@ func bloomSubjects() []subject {
 				return withKeys(must(bloom.NewScalable(8, 0.01, secretly)), 20)
 			}, func() *bloom.Scalable { return must(bloom.NewScalable(1, 0.5, secretly)) }, askScalable),
 		),
-		images(
+		encodings(
 			value("bloom/rotating", func() *bloom.Rotating {
 				return withKeys(must(bloom.NewRotating(20, 0.01)), 45)
 			}, zero, askRotating),
@@ -117,7 +117,7 @@ func bloomSubjects() []subject {
 				return everyMinute(must(bloom.NewRotating(40, 0.01, bloom.WithWindow(time.Hour), secretly)))
 			}, func() *bloom.Rotating { return must(bloom.NewRotating(1, 0.5, secretly)) }, askRotating),
 		),
-		images(
+		encodings(
 			value("bloom/static", func() *bloom.Static {
 				return must(bloom.NewStatic(hashes(40, distkit.HashString), 0.01))
 			}, zero, askFilter),
@@ -151,7 +151,7 @@ func filterBytes() subject {
 		write: func(t *testing.T) []byte {
 			return must(withKeys(must(bloom.NewParquet(100, 0.01)), 40).AppendParquet(nil))
 		},
-		ask: func(t *testing.T, image []byte, a *answers) { askFilter(a, must(bloom.FromParquet(image))) },
+		ask: func(t *testing.T, encoded []byte, a *answers) { askFilter(a, must(bloom.FromParquet(encoded))) },
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 func cmsSubjects() []subject {
 	secretly := cms.WithSecret(secret)
 	return slices.Concat(
-		images(
+		encodings(
 			value("cms/sketch", func() *cms.Sketch {
 				return tallied(must(cms.NewSize(16, 3)))
 			}, zero, askSketch),
@@ -36,7 +36,7 @@ func cmsSubjects() []subject {
 				return tallied(must(cms.NewSize(16, 3, secretly, cms.WithConservative(), cms.WithWideCounters())))
 			}, func() *cms.Sketch { return must(cms.NewSize(1, 1, secretly)) }, askSketch),
 		),
-		images(
+		encodings(
 			value("cms/topk", func() *cms.TopK {
 				return tallied(must(cms.NewTopK(5, cms.WithCounters(32))))
 			}, zero, askTopK),
@@ -53,7 +53,7 @@ func cmsSubjects() []subject {
 				return tallied(must(cms.NewTopK(5, cms.WithCounters(32), secretly)))
 			}, func() *cms.TopK { return must(cms.NewTopK(1, secretly)) }, askTopK),
 		),
-		images(
+		encodings(
 			value("cms/trending", func() *cms.Trending {
 				return overHours(must(cms.NewTrending(5, time.Hour, cms.WithCounters(32))))
 			}, zero, askTrending),
@@ -64,7 +64,7 @@ func cmsSubjects() []subject {
 				return overHours(must(cms.NewTrending(5, time.Minute, cms.WithCounters(32), secretly)))
 			}, func() *cms.Trending { return must(cms.NewTrending(1, time.Hour, secretly)) }, askTrending),
 		),
-		images(
+		encodings(
 			value("cms/window", func() *cms.Window {
 				return windowed(must(cms.NewWindow(0.2, 0.2, time.Hour)))
 			}, zero, askWindow),

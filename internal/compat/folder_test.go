@@ -33,8 +33,8 @@ func (f files) write(name string, data []byte) error {
 	return nil
 }
 
-// image returns the files as a tar archive.
-func (f files) image(t *testing.T) []byte {
+// encoding returns the files as a tar archive.
+func (f files) encoded(t *testing.T) []byte {
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
 	for _, name := range slices.Sorted(maps.Keys(f)) {
@@ -45,9 +45,9 @@ func (f files) image(t *testing.T) []byte {
 	return b.Bytes()
 }
 
-func filesOf(t *testing.T, image []byte) files {
+func filesOf(t *testing.T, encoded []byte) files {
 	f := files{}
-	r := tar.NewReader(bytes.NewReader(image))
+	r := tar.NewReader(bytes.NewReader(encoded))
 	for {
 		h, err := r.Next()
 		if err == io.EOF {
@@ -58,19 +58,19 @@ func filesOf(t *testing.T, image []byte) files {
 	}
 }
 
-// pack returns the files of a flat folder as one image.
+// pack returns the files of a flat folder as one encoding.
 func pack(t *testing.T, dir string) []byte {
 	f := files{}
 	for _, entry := range must(os.ReadDir(dir)) {
 		f[entry.Name()] = must(os.ReadFile(filepath.Join(dir, entry.Name())))
 	}
-	return f.image(t)
+	return f.encoded(t)
 }
 
-// unpack returns a folder with the files of an image.
-func unpack(t *testing.T, image []byte) string {
+// unpack returns a folder with the files of an encoding.
+func unpack(t *testing.T, encoded []byte) string {
 	dir := t.TempDir()
-	for name, data := range filesOf(t, image) {
+	for name, data := range filesOf(t, encoded) {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, filepath.Base(name)), data, 0o600))
 	}
 	return dir

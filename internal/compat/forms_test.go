@@ -16,9 +16,9 @@ func forms[T any](name string, v T, ask func(a *answers, v T)) []subject {
 		list = append(list, subject{
 			name:  name + "-" + suffix,
 			write: func(*testing.T) []byte { return must(marshal()) },
-			ask: func(t *testing.T, image []byte, a *answers) {
+			ask: func(t *testing.T, encoded []byte, a *answers) {
 				var got T
-				require.NoError(t, unmarshal(&got, image))
+				require.NoError(t, unmarshal(&got, encoded))
 				ask(a, got)
 			},
 		})

@@ -53,10 +53,10 @@ func gossipContacts() subject {
 		name: "quorum/gossip-contacts",
 		write: func(t *testing.T) []byte {
 			a, digest := table("a"), table("b").AppendDigest(nil)
-			return files{"table": must(a.MarshalBinary()), "digest": digest, "delta": must(a.AppendDelta(nil, digest))}.image(t)
+			return files{"table": must(a.MarshalBinary()), "digest": digest, "delta": must(a.AppendDelta(nil, digest))}.encoded(t)
 		},
-		ask: func(t *testing.T, image []byte, a *answers) {
-			sent := filesOf(t, image)
+		ask: func(t *testing.T, encoded []byte, a *answers) {
+			sent := filesOf(t, encoded)
 			opened, told, answered := new(gossip.Table), gossiper("b"), gossiper("b")
 			require.NoError(t, opened.UnmarshalBinary(sent["table"]))
 			require.NoError(t, told.ApplyAt(start, sent["delta"]))

@@ -59,7 +59,7 @@ func (s *station) run(asks bool) error {
 			}
 		}
 	}
-	var image []byte
+	var encoded []byte
 	for _, act := range []struct {
 		name   string
 		rounds int
@@ -67,7 +67,7 @@ func (s *station) run(asks bool) error {
 	}{
 		{"all have joined", 40, nil},
 		{"a node of each station is down", 120, func() error {
-			image = must(s.nodes[2].MarshalBinary())
+			encoded = must(s.nodes[2].MarshalBinary())
 			s.down = 2
 			return nil
 		}},
@@ -75,7 +75,7 @@ func (s *station) run(asks bool) error {
 			s.down = -1
 			s.nodes[2] = must(gossip.New(s.self+"-2", tableOptions...))
 			afterStart(s.nodes[2])
-			return s.nodes[2].UnmarshalBinary(image)
+			return s.nodes[2].UnmarshalBinary(encoded)
 		}},
 		{"a node of each station has left, and the weight of another changed", 40, func() error {
 			if err := s.nodes[0].Leave(s.other + "-2"); err != nil {

@@ -46,7 +46,7 @@ func askTimestamps(a *answers) {
 }
 
 // sketchGroups returns the groups for filters and sketches that servers fill, exchange
-// and merge. The same operations must give the same images on all servers.
+// and merge. The same operations must give the same encodings on all servers.
 func sketchGroups() map[string]func(a *answers) {
 	opts := struct {
 		bloom []bloom.Option
@@ -75,7 +75,7 @@ func sketchGroups() map[string]func(a *answers) {
 			merged(a, func() *bloom.Rotating { return must(bloom.NewRotating(500, 0.01)) }, nil)
 		},
 		"bloom/static": func(a *answers) {
-			a.image(must(bloom.NewStatic(hashes(3000, distkit.HashString), 0.01)))
+			a.encoded(must(bloom.NewStatic(hashes(3000, distkit.HashString), 0.01)))
 		},
 		"cms/sketch": func(a *answers) {
 			merged(a, func() *cms.Sketch { return must(cms.New(0.01, 0.01)) }, (*cms.Sketch).Merge)
@@ -93,7 +93,7 @@ func sketchGroups() map[string]func(a *answers) {
 			windowed(w)
 			other.AddStringAt(start.Add(80*time.Minute), key(1))
 			a.add("merged", w.Merge(other))
-			a.image(w)
+			a.encoded(w)
 		},
 		"hll/sketch": func(a *answers) {
 			merged(a, func() *hll.Sketch { return must(hll.New(10)) }, (*hll.Sketch).Merge)
@@ -107,15 +107,15 @@ func sketchGroups() map[string]func(a *answers) {
 			w, other := hourly(must(hll.NewWindow(8, 4*time.Hour))), must(hll.NewWindow(8, 4*time.Hour))
 			other.AddStringAt(start.Add(7*time.Hour), "another")
 			a.add("merged", w.Merge(other))
-			a.image(w)
+			a.encoded(w)
 		},
 	}
 }
 
-// image records a digest of the image of v.
-func (a *answers) image(v interface{ MarshalBinary() ([]byte, error) }) {
-	image := must(v.MarshalBinary())
-	a.digest(fmt.Sprintf("image of %d bytes", len(image)), func(w io.Writer) { must(w.Write(image)) })
+// encoding records a digest of the encoding of v.
+func (a *answers) encoded(v interface{ MarshalBinary() ([]byte, error) }) {
+	encoded := must(v.MarshalBinary())
+	a.digest(fmt.Sprintf("encoding of %d bytes", len(encoded)), func(w io.Writer) { must(w.Write(encoded)) })
 }
 
 // merged fills two values with keys, some of which they share, and merges them unless
@@ -126,11 +126,11 @@ func merged[T interface{ MarshalBinary() ([]byte, error) }](a *answers, make fun
 		add(x, key(i%900))
 		add(y, key(500+i))
 	}
-	a.image(x)
-	a.image(y)
+	a.encoded(x)
+	a.encoded(y)
 	if merge != nil {
 		a.add("merged", merge(x, y))
-		a.image(x)
+		a.encoded(x)
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 func hllSubjects() []subject {
 	secretly := hll.WithSecret(secret)
 	return slices.Concat(
-		images(
+		encodings(
 			value("hll/sketch-sparse", func() *hll.Sketch {
 				return withKeys(must(hll.New(12)), 50)
 			}, zero, askDistinct),
@@ -47,7 +47,7 @@ func hllSubjects() []subject {
 				return withKeys(must(hll.New(8, secretly)), 300)
 			}, func() *hll.Sketch { return must(hll.New(4, secretly)) }, askDistinct),
 		),
-		images(
+		encodings(
 			value("hll/exaloglog-sparse", func() *hll.ExaLogLog {
 				return withKeys(must(hll.NewExaLogLog(10)), 40)
 			}, zero, askDistinct),
@@ -67,12 +67,12 @@ func hllSubjects() []subject {
 				return withKeys(must(hll.NewExaLogLog(6, secretly)), 300)
 			}, func() *hll.ExaLogLog { return must(hll.NewExaLogLog(4, secretly)) }, askDistinct),
 		),
-		images(
+		encodings(
 			value("hll/redis-sparse", func() *hll.Redis { return withKeys(hll.NewRedis(), 50) }, zero, askDistinct),
 			value("hll/redis-empty", hll.NewRedis, zero, askDistinct),
 			value("hll/redis-dense", func() *hll.Redis { return withKeys(hll.NewRedis(), 4000) }, zero, askDistinct),
 		),
-		images(
+		encodings(
 			value("hll/window", func() *hll.Window {
 				return hourly(must(hll.NewWindow(6, 4*time.Hour, hll.WithPanes(4))))
 			}, zero, askDistinctLately),

@@ -19,12 +19,12 @@ func lruSubjects() []subject {
 		if p == lru.Random || p == lru.Adaptive { // a later version may evict something else
 			n, ask = 10, askCache
 		}
-		list = append(list, images(value("lru/"+p.String(), func() *cache {
+		list = append(list, encodings(value("lru/"+p.String(), func() *cache {
 			return used(must(lru.New[string, int](10, lru.WithPolicy(p))), n)
 		}, zero, ask))...)
 	}
 	return slices.Concat(list,
-		images(
+		encodings(
 			value("lru/empty", func() *cache {
 				return must(lru.New[string, int](3))
 			}, zero, func(a *answers, c *cache) { askEvictions(a, used(c, 5)) }),
@@ -41,16 +41,16 @@ func lruSubjects() []subject {
 				return aging(must(lru.New[string, int](10, lru.WithTTL(time.Hour), lru.WithSliding())))
 			}, zero, askLifetimes),
 		),
-		images(value("lru/concurrent", func() *lru.Concurrent[string, int] {
+		encodings(value("lru/concurrent", func() *lru.Concurrent[string, int] {
 			return used(must(lru.NewConcurrent[string, int](10, lru.WithPolicy(lru.LRU), lru.WithShards(1))), 12)
 		}, func() *lru.Concurrent[string, int] {
 			return must(lru.NewConcurrent[string, int](10, lru.WithPolicy(lru.LRU), lru.WithShards(1)))
 		}, askEvictions)),
-		images(value("lru/bool-float64", func() *lru.Cache[bool, float64] { return holding(true, -0.5) }, zero, askEntry)),
-		images(value("lru/uint8-bytes", func() *lru.Cache[uint8, []byte] { return holding(uint8(200), []byte("a\x00b")) }, zero, askEntry)),
-		images(value("lru/int32-string", func() *lru.Cache[int32, string] { return holding(int32(-70_000), "größe") }, zero, askEntry)),
-		images(value("lru/uint-float32", func() *lru.Cache[uint, float32] { return holding(uint(7), float32(0.1)) }, zero, askEntry)),
-		images(value("lru/encoding-themselves", func() *lru.Cache[netip.Addr, time.Time] {
+		encodings(value("lru/bool-float64", func() *lru.Cache[bool, float64] { return holding(true, -0.5) }, zero, askEntry)),
+		encodings(value("lru/uint8-bytes", func() *lru.Cache[uint8, []byte] { return holding(uint8(200), []byte("a\x00b")) }, zero, askEntry)),
+		encodings(value("lru/int32-string", func() *lru.Cache[int32, string] { return holding(int32(-70_000), "größe") }, zero, askEntry)),
+		encodings(value("lru/uint-float32", func() *lru.Cache[uint, float32] { return holding(uint(7), float32(0.1)) }, zero, askEntry)),
+		encodings(value("lru/encoding-themselves", func() *lru.Cache[netip.Addr, time.Time] {
 			return holding(netip.MustParseAddr("2001:db8::1"), start)
 		}, zero, askEntry)),
 	)

@@ -35,24 +35,24 @@ func merkleSubjects() []subject {
 		}
 	}
 	return slices.Concat(
-		images(
+		encodings(
 			value("merkle/tree", tree(), zero, askTree),
 			value("merkle/tree-empty", empty(), zero, askTree),
 			value("merkle/tree-without-sketches", tree(merkle.WithoutSketches()), zero, askTree),
 			value("merkle/tree-secret", tree(merkle.WithSecret(secret)), empty(merkle.WithSecret(secret)), askTree),
 			value("merkle/tree-sum-secret", tree(merkle.WithSumSecret(secret)), empty(merkle.WithSumSecret(secret)), askTree),
 		),
-		images(
+		encodings(
 			value("merkle/log", log(21), zero, askLog),
 			value("merkle/log-empty", log(0), zero, askLog),
 			value("merkle/log-full", log(16), zero, askLog),
 		),
-		images(
+		encodings(
 			value("merkle/frontier", frontier(0, 21), zero, askFrontier),
 			value("merkle/frontier-empty", frontier(0, 0), zero, askFrontier),
 			value("merkle/frontier-later", frontier(24, 7), zero, askFrontier),
 		),
-		images(
+		encodings(
 			value("merkle/blob", described(70_000), zero, askBlob),
 			value("merkle/blob-empty", described(0), zero, askBlob),
 			value("merkle/blob-small-chunks", described(5000, blob.WithChunkSize(1024)), zero, askBlob),

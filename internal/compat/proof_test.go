@@ -67,22 +67,22 @@ func proofSubjects() []subject {
 	return list
 }
 
-// hashesSubject returns a subject whose image is a root, followed by the hashes of a
+// hashesSubject returns a subject whose encoding is a root, followed by the hashes of a
 // proof.
 func hashesSubject(name string, prove func() (merkle.Hash, []merkle.Hash), verify func(root merkle.Hash, proof []merkle.Hash) error) subject {
 	return subject{
 		name: name,
 		write: func(*testing.T) []byte {
 			root, proof := prove()
-			image := root[:]
+			encoded := root[:]
 			for _, h := range proof {
-				image = append(image, h[:]...)
+				encoded = append(encoded, h[:]...)
 			}
-			return image
+			return encoded
 		},
-		ask: func(t *testing.T, image []byte, a *answers) {
+		ask: func(t *testing.T, encoded []byte, a *answers) {
 			var hashes []merkle.Hash
-			for h := range slices.Chunk(image, merkle.HashSize) {
+			for h := range slices.Chunk(encoded, merkle.HashSize) {
 				hashes = append(hashes, merkle.Hash(h))
 			}
 			a.add("root", hashes[0])
@@ -93,7 +93,7 @@ func hashesSubject(name string, prove func() (merkle.Hash, []merkle.Hash), verif
 	}
 }
 
-// mapProof returns a subject whose image is the root of a map of fifty keys, followed by
+// mapProof returns a subject whose encoding is the root of a map of fifty keys, followed by
 // its proof for key i. If i is negative, the map is empty.
 func mapProof(name string, i int) subject {
 	return subject{
@@ -108,10 +108,10 @@ func mapProof(name string, i int) subject {
 			root := m.Root()
 			return must(m.Prove([]byte(key(i))).AppendBinary(root[:]))
 		},
-		ask: func(t *testing.T, image []byte, a *answers) {
-			root, k := merkle.Hash(image[:merkle.HashSize]), []byte(key(i))
+		ask: func(t *testing.T, encoded []byte, a *answers) {
+			root, k := merkle.Hash(encoded[:merkle.HashSize]), []byte(key(i))
 			var p smt.Proof
-			require.NoError(t, p.UnmarshalBinary(image[merkle.HashSize:]))
+			require.NoError(t, p.UnmarshalBinary(encoded[merkle.HashSize:]))
 			a.add("root", root)
 			a.add("other leaf", p.OtherLeaf())
 			a.add("present", p.VerifyPresent(root, k, []byte("value")) == nil)

@@ -17,7 +17,7 @@ import (
 
 func quorumSubjects() []subject {
 	return slices.Concat(
-		images(
+		encodings(
 			value("quorum/gossip", func() *gossip.Table { return gossiper("a") }, zero, askGossip),
 			value("quorum/gossip-alone", func() *gossip.Table { return must(gossip.New("a")) }, zero, askGossip),
 			value("quorum/gossip-made-table", func() *gossip.Table {
@@ -64,13 +64,13 @@ func gossipDigest() subject {
 	return subject{
 		name:  "quorum/gossip-digest",
 		write: func(*testing.T) []byte { return gossiper("b").AppendDigest(nil) },
-		ask: func(t *testing.T, image []byte, a *answers) {
+		ask: func(t *testing.T, encoded []byte, a *answers) {
 			// Node b, which sent the digest, lacks only the heartbeats and the new zone
 			// of node a.
 			other := gossiper("a")
 			require.NoError(t, other.Join("a", 1, "zone 3"))
 			reader := gossiper("b")
-			require.NoError(t, reader.ApplyAt(start, must(other.AppendDelta(nil, image))))
+			require.NoError(t, reader.ApplyAt(start, must(other.AppendDelta(nil, encoded))))
 			for name, s := range reader.Members() {
 				a.add("member", name, fmt.Sprintf("%q", s.Zone), s.Generation, s.Incarnation, s.Heartbeat)
 			}
@@ -85,9 +85,9 @@ func gossipDelta() subject {
 		write: func(*testing.T) []byte {
 			return must(gossiper("b").AppendDelta(nil, must(gossip.New("a")).AppendDigest(nil)))
 		},
-		ask: func(t *testing.T, image []byte, a *answers) {
+		ask: func(t *testing.T, encoded []byte, a *answers) {
 			reader := must(gossip.New("a"))
-			require.NoError(t, reader.ApplyAt(start, image))
+			require.NoError(t, reader.ApplyAt(start, encoded))
 			askGossip(a, reader)
 		},
 	}
@@ -102,8 +102,8 @@ func expression() subject {
 			e := expr.Any(expr.All(a, b), expr.Choose(2, a, b, c), expr.Weighted(3, map[string]int{"a": 2, "d": 1, "e": 1}), expr.Majority(a, b, c, expr.Node("d")))
 			return []byte(e.String())
 		},
-		ask: func(_ *testing.T, image []byte, a *answers) {
-			e := must(expr.Parse(string(image)))
+		ask: func(_ *testing.T, encoded []byte, a *answers) {
+			e := must(expr.Parse(string(encoded)))
 			a.add("nodes and resilience", e.Nodes(), e.Resilience())
 			for q := range e.Quorums() {
 				a.add("quorum", fmt.Sprintf("%q", q))
@@ -145,8 +145,8 @@ func hintsFolder() subject {
 			require.NoError(t, l.Close())
 			return pack(t, dir)
 		},
-		ask: func(t *testing.T, image []byte, a *answers) {
-			dir := unpack(t, image)
+		ask: func(t *testing.T, encoded []byte, a *answers) {
+			dir := unpack(t, encoded)
 			l := open(t, dir)
 			for _, owner := range l.Owners() {
 				for h := range l.Pending(owner) {

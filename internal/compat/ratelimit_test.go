@@ -23,7 +23,7 @@ func ratelimitSubjects() []subject {
 			limits := []ratelimit.Limit{{Events: 4, Period: 1 << 30}, minute, {Events: 32, Period: 1 << 43}}
 			return must(ratelimit.NewKeyedMulti(limits, secretly, ratelimit.WithAlgorithm(algorithm)))
 		}
-		list = append(list, images(
+		list = append(list, encodings(
 			value("ratelimit/"+name, func() *ratelimit.Keyed { return limited(one()) }, one, askLimited),
 			value("ratelimit/"+name+"-several-limits", func() *ratelimit.Keyed { return limited(several()) }, several, askLimited),
 		)...)
@@ -31,7 +31,7 @@ func ratelimitSubjects() []subject {
 	keyed := func(limit ratelimit.Limit) func() *ratelimit.Keyed {
 		return func() *ratelimit.Keyed { return must(ratelimit.NewKeyed(limit, secretly)) }
 	}
-	return slices.Concat(list, images(
+	return slices.Concat(list, encodings(
 		value("ratelimit/empty", keyed(hours), keyed(hours), askLimited),
 		value("ratelimit/burst", func() *ratelimit.Keyed { return limited(keyed(burst)()) }, keyed(burst), askLimited),
 		value("ratelimit/into-another-limit", func() *ratelimit.Keyed { return limited(keyed(minute)()) }, keyed(hours), askLimited),

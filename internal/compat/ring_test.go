@@ -37,7 +37,7 @@ func ringSubjects() []subject {
 		}
 	}
 	return slices.Concat(
-		images(
+		encodings(
 			value("ring/ring", made(plainNodes), zero, askRing),
 			value("ring/ring-empty", made(nil), zero, askRing),
 			value("ring/ring-weights", made(weightedNodes), zero, askRing),
@@ -57,7 +57,7 @@ func ringSubjects() []subject {
 				return must(ring.New(plainNodes, ring.WithTokens(ring.EnvoyTokens), ring.WithVirtualNodes(12)))
 			}, zero, askPlacement),
 		),
-		images(
+		encodings(
 			value("ring/table", table(plainNodes, 3), zero, askTable),
 			value("ring/table-empty", table(nil, 3), zero, askTable),
 			value("ring/table-weights", table(weightedNodes, 2), zero, askTable),

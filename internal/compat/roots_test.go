@@ -36,7 +36,7 @@ func askTreeValues(a *answers, t *merkle.Tree) {
 			a.add("summary", r, s.Count, hex.EncodeToString(s.Sum[:]))
 		}
 	}
-	a.image(t)
+	a.encoded(t)
 }
 
 func askLogValues(a *answers) {
@@ -51,8 +51,8 @@ func askLogValues(a *answers) {
 			fmt.Fprintln(w, must(l.Inclusion(i, 100)), must(l.Consistency(i, 100)), must(l.Batch(100, i/2, i)))
 		}
 	})
-	a.image(l)
-	a.image(f)
+	a.encoded(l)
+	a.encoded(f)
 }
 
 func askMapValues(a *answers) {

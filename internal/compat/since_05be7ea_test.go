@@ -30,14 +30,14 @@ func init() {
 			namedCluster(), droppedHints(), backedCache(),
 			value("ring/ring-envoy-sizes", func() *ring.Ring {
 				return must(ring.New(weightedNodes, ring.WithEnvoyRing(64, 256)))
-			}, func() *ring.Ring { return must(ring.New(nil, ring.WithEnvoyRing(64, 256))) }, askRing).image(),
+			}, func() *ring.Ring { return must(ring.New(nil, ring.WithEnvoyRing(64, 256))) }, askRing).encoded(),
 			value("cms/sharded", func() *cms.Sketch {
 				s := must(cms.NewSharded(0.1, 0.1))
 				for i := range 30 {
 					s.AddStringN(key(i), uint64(i))
 				}
 				return s.Snapshot()
-			}, zero, askSketch).image(),
+			}, zero, askSketch).encoded(),
 		}
 	})
 	laterGroups["ring/envoy-sizes"] = func(a *answers) {
@@ -76,10 +76,10 @@ func storedMap(name string, keys int) subject {
 				must(m.Delete([]byte(key(i))))
 			}
 			require.NoError(t, m.Flush(pages.write))
-			return pages.image(t)
+			return pages.encoded(t)
 		},
-		ask: func(t *testing.T, image []byte, a *answers) {
-			pages := filesOf(t, image)
+		ask: func(t *testing.T, encoded []byte, a *answers) {
+			pages := filesOf(t, encoded)
 			m := must(smt.OpenStored(pages.read))
 			a.add("length and root", m.Len(), m.Root())
 			present := 0
@@ -114,10 +114,10 @@ func publishedLog() subject {
 			grow(t, log, published, 10)
 			grow(t, log, published, 260)
 			published["checkpoint"] = must(tlog.Checkpoint{Origin: "example.com/log", Size: log.Size(), Root: log.Root()}.MarshalText())
-			return published.image(t)
+			return published.encoded(t)
 		},
-		ask: func(t *testing.T, image []byte, a *answers) {
-			published := filesOf(t, image)
+		ask: func(t *testing.T, encoded []byte, a *answers) {
+			published := filesOf(t, encoded)
 			var head tlog.Checkpoint
 			require.NoError(t, head.UnmarshalText(published["checkpoint"]))
 			a.add("checkpoint", head.Origin, head.Size, head.Root)
@@ -155,10 +155,10 @@ func namedCluster() subject {
 			return files{
 				"table": must(g.MarshalBinary()), "digest": g.AppendDigest(nil),
 				"delta": must(g.AppendDelta(nil, table("b").AppendDigest(nil))),
-			}.image(t)
+			}.encoded(t)
 		},
-		ask: func(t *testing.T, image []byte, a *answers) {
-			sent := filesOf(t, image)
+		ask: func(t *testing.T, encoded []byte, a *answers) {
+			sent := filesOf(t, encoded)
 			opened, told := table("a"), table("b")
 			require.NoError(t, opened.UnmarshalBinary(sent["table"]))
 			require.NoError(t, told.ApplyAt(start, sent["delta"]))
@@ -188,8 +188,8 @@ func droppedHints() subject {
 			require.NoError(t, l.Close())
 			return pack(t, dir)
 		},
-		ask: func(t *testing.T, image []byte, a *answers) {
-			l := must(hints.Open(unpack(t, image), hints.WithSync(-1)))
+		ask: func(t *testing.T, encoded []byte, a *answers) {
+			l := must(hints.Open(unpack(t, encoded), hints.WithSync(-1)))
 			for _, owner := range l.Owners() {
 				for h := range l.Pending(owner) {
 					a.add("hint", h.ID, h.Owner, h.Key, string(h.Value))
@@ -215,14 +215,14 @@ func backedCache() subject {
 				must(c.Get(t.Context(), k))
 				time.Sleep(10 * time.Minute)
 			}
-			var image bytes.Buffer
-			must(c.WriteTo(&image))
+			var encoded bytes.Buffer
+			must(c.WriteTo(&encoded))
 			require.NoError(t, c.Close(t.Context()))
-			return image.Bytes()
+			return encoded.Bytes()
 		},
-		ask: func(t *testing.T, image []byte, a *answers) {
+		ask: func(t *testing.T, encoded []byte, a *answers) {
 			c := cache()
-			must(c.ReadFrom(bytes.NewReader(image)))
+			must(c.ReadFrom(bytes.NewReader(encoded)))
 			for _, k := range []string{"a", "bb", "größe", "none"} {
 				v, ok := c.Peek(k)
 				left, _ := c.TTL(k)

@@ -19,7 +19,7 @@ func init() {
 	} {
 		made := func() *ring.Ring { return must(ring.New(cacheServers(5), preset)) }
 		laterSubjects = append(laterSubjects, func() []subject {
-			return []subject{value("ring/ring-"+name, made, zero, askRing).image()}
+			return []subject{value("ring/ring-"+name, made, zero, askRing).encoded()}
 		})
 		laterGroups["ring/preset-"+name] = func(a *answers) {
 			r := must(ring.New(cacheServers(30), preset))

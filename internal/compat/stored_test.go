@@ -17,7 +17,7 @@ import (
 type stored[T any] struct {
 	name string
 	make func() T
-	into func() T // returns a receiver to decode an image into
+	into func() T // returns a receiver to decode an encoding into
 	ask  func(a *answers, v T)
 }
 
@@ -25,30 +25,30 @@ func value[T any](name string, make, into func() T, ask func(a *answers, v T)) s
 	return stored[T]{name, make, into, ask}
 }
 
-// images returns a subject for each value. If gob can encode the type, there is one more
+// encodings returns a subject for each value. If gob can encode the type, there is one more
 // subject for the first value in a gob stream.
-func images[T any](all ...stored[T]) []subject {
+func encodings[T any](all ...stored[T]) []subject {
 	var list []subject
 	if _, ok := any(all[0].into()).(encoding.BinaryMarshaler); ok {
 		list = append(list, all[0].gob())
 	}
 	for _, s := range all {
-		list = append(list, s.image())
+		list = append(list, s.encoded())
 	}
 	return list
 }
 
-// image returns the subject for the binary form of the value. The text form is the same
+// encoding returns the subject for the binary form of the value. The text form is the same
 // in base64, so one file serves for both.
-func (s stored[T]) image() subject {
+func (s stored[T]) encoded() subject {
 	return subject{
 		name:  s.name,
 		write: func(t *testing.T) []byte { return encode(t, s.make()) },
-		ask: func(t *testing.T, image []byte, a *answers) {
+		ask: func(t *testing.T, encoded []byte, a *answers) {
 			first := ""
 			for _, way := range ways {
 				v := s.into()
-				known, err := way.decode(v, image)
+				known, err := way.decode(v, encoded)
 				if !known {
 					continue
 				}
@@ -77,71 +77,71 @@ func (s stored[T]) gob() subject {
 			require.NoError(t, gob.NewEncoder(&b).Encode(record{s.make()}))
 			return b.Bytes()
 		},
-		ask: func(t *testing.T, image []byte, a *answers) {
+		ask: func(t *testing.T, encoded []byte, a *answers) {
 			r := record{s.into()}
-			require.NoError(t, gob.NewDecoder(bytes.NewReader(image)).Decode(&r))
+			require.NoError(t, gob.NewDecoder(bytes.NewReader(encoded)).Decode(&r))
 			s.ask(a, r.Value)
 		},
 	}
 }
 
-// encode returns the image of v, and checks that all encoding methods of v agree.
+// encode returns the encoding of v, and checks that all encoding methods of v agree.
 func encode(t *testing.T, v any) []byte {
-	var image []byte
+	var encoded []byte
 	if m, ok := v.(encoding.BinaryMarshaler); ok {
-		image = must(m.MarshalBinary())
+		encoded = must(m.MarshalBinary())
 	}
 	if w, ok := v.(io.WriterTo); ok {
 		var b bytes.Buffer
 		must(w.WriteTo(&b))
-		if image == nil {
-			image = b.Bytes()
+		if encoded == nil {
+			encoded = b.Bytes()
 		}
-		require.Equal(t, image, b.Bytes(), "WriteTo")
+		require.Equal(t, encoded, b.Bytes(), "WriteTo")
 	}
-	require.NotEmpty(t, image, "%T has no method that encodes", v)
+	require.NotEmpty(t, encoded, "%T has no method that encodes", v)
 	if m, ok := v.(encoding.BinaryAppender); ok {
-		require.Equal(t, "before"+string(image), string(must(m.AppendBinary([]byte("before")))), "AppendBinary")
+		require.Equal(t, "before"+string(encoded), string(must(m.AppendBinary([]byte("before")))), "AppendBinary")
 	}
 	if m, ok := v.(encoding.TextMarshaler); ok {
-		text := base64.StdEncoding.EncodeToString(image)
+		text := base64.StdEncoding.EncodeToString(encoded)
 		require.Equal(t, text, string(must(m.MarshalText())), "MarshalText")
 		require.Equal(t, `"`+text+`"`, string(must(json.Marshal(v))), "JSON")
 	}
-	return image
+	return encoded
 }
 
-// ways are the methods that decode an image. Not every type has all of them.
+// ways are the methods that decode an encoding. Not every type has all of them.
 var ways = []struct {
 	name   string
-	decode func(v any, image []byte) (known bool, err error)
+	decode func(v any, encoded []byte) (known bool, err error)
 }{
-	{"UnmarshalBinary", func(v any, image []byte) (bool, error) {
+	{"UnmarshalBinary", func(v any, encoded []byte) (bool, error) {
 		u, ok := v.(encoding.BinaryUnmarshaler)
 		if !ok {
 			return false, nil
 		}
-		return true, u.UnmarshalBinary(image)
+		return true, u.UnmarshalBinary(encoded)
 	}},
-	{"ReadFrom", func(v any, image []byte) (bool, error) {
+	{"ReadFrom", func(v any, encoded []byte) (bool, error) {
 		r, ok := v.(io.ReaderFrom)
 		if !ok {
 			return false, nil
 		}
-		_, err := r.ReadFrom(io.MultiReader(iotest.OneByteReader(bytes.NewReader(image)), bytes.NewReader(image)))
+		_, err := r.ReadFrom(io.MultiReader(iotest.OneByteReader(bytes.NewReader(encoded)), bytes.NewReader(encoded)))
 		return true, err
 	}},
-	{"UnmarshalText", func(v any, image []byte) (bool, error) {
+	{"UnmarshalText", func(v any, encoded []byte) (bool, error) {
 		u, ok := v.(encoding.TextUnmarshaler)
 		if !ok {
 			return false, nil
 		}
-		return true, u.UnmarshalText([]byte(base64.StdEncoding.EncodeToString(image)))
+		return true, u.UnmarshalText([]byte(base64.StdEncoding.EncodeToString(encoded)))
 	}},
-	{"JSON", func(v any, image []byte) (bool, error) {
+	{"JSON", func(v any, encoded []byte) (bool, error) {
 		if _, ok := v.(encoding.TextUnmarshaler); !ok {
 			return false, nil
 		}
-		return true, json.Unmarshal([]byte(`"`+base64.StdEncoding.EncodeToString(image)+`"`), v)
+		return true, json.Unmarshal([]byte(`"`+base64.StdEncoding.EncodeToString(encoded)+`"`), v)
 	}},
 }

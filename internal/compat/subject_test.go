@@ -11,13 +11,13 @@ import (
 	"github.com/distkit/distkit"
 )
 
-// subject is one stored value. A release wrote its image and the answers that it gave
-// from it. Every later version must open the image and give the same answers.
+// subject is one stored value. A release wrote its encoding and the answers that it gave
+// from it. Every later version must open the encoding and give the same answers.
 type subject struct {
 	name  string // the path of its files below the folder of a release
 	write func(t *testing.T) []byte
-	ask   func(t *testing.T, image []byte, a *answers)
-	// loose is true if equal values may have different images, or if the images changed
+	ask   func(t *testing.T, encoded []byte, a *answers)
+	// loose is true if equal values may have different encodings, or if the encodings changed
 	// in a way that the releases can still read.
 	loose bool
 }

@@ -90,8 +90,8 @@ func siblingsBinary() subject {
 		write: func(*testing.T) []byte {
 			return must(vclock.AppendSiblings(nil, siblings(), func(b []byte, v string) ([]byte, error) { return append(b, v...), nil }))
 		},
-		ask: func(_ *testing.T, image []byte, a *answers) {
-			askSiblings(a, must(vclock.DecodeSiblings(image, func(b []byte) (string, error) { return string(b), nil })))
+		ask: func(_ *testing.T, encoded []byte, a *answers) {
+			askSiblings(a, must(vclock.DecodeSiblings(encoded, func(b []byte) (string, error) { return string(b), nil })))
 		},
 	}
 }
@@ -100,9 +100,9 @@ func siblingsJSON() subject {
 	return subject{
 		name:  "vclock/siblings-json",
 		write: func(*testing.T) []byte { return must(siblings().MarshalJSON()) },
-		ask: func(t *testing.T, image []byte, a *answers) {
+		ask: func(t *testing.T, encoded []byte, a *answers) {
 			var s vclock.Siblings[string]
-			require.NoError(t, s.UnmarshalJSON(image))
+			require.NoError(t, s.UnmarshalJSON(encoded))
 			askSiblings(a, s)
 		},
 	}
@@ -123,9 +123,9 @@ func eventLog() subject {
 			require.NoError(t, client.Local("waits"))
 			return b.Bytes()
 		},
-		ask: func(t *testing.T, image []byte, a *answers) {
+		ask: func(t *testing.T, encoded []byte, a *answers) {
 			var events []shiviz.Event
-			for e, err := range shiviz.Parse(bytes.NewReader(image)) {
+			for e, err := range shiviz.Parse(bytes.NewReader(encoded)) {
 				require.NoError(t, err)
 				a.add("event", fmt.Sprintf("%q %q", e.Host, e.Text))
 				askClock(a, e.Clock)

@@ -37,9 +37,9 @@ func TestMixedHashesInDocs(t *testing.T) {
 	}
 }
 
-// envelope describes an image in the same form as the reader in docs/formats.md.
-func envelope(t *testing.T, image []byte) string {
-	h, payload, err := codec.Parse(image, codec.Format{Kind: codec.Kind(image[2]), Version: image[3], Flags: 255})
+// envelope describes an encoding in the same form as the reader in docs/formats.md.
+func envelope(t *testing.T, encoded []byte) string {
+	h, payload, err := codec.Parse(encoded, codec.Format{Kind: codec.Kind(encoded[2]), Version: encoded[3], Flags: 255})
 	require.NoError(t, err)
 	params := make([]string, len(h.Params))
 	for i, p := range h.Params {
@@ -48,20 +48,20 @@ func envelope(t *testing.T, image []byte) string {
 	return fmt.Sprintf("kind %d version %d flags %d params [%s] payload %d", h.Kind, h.Version, h.Must, strings.Join(params, ", "), len(payload))
 }
 
-// goldenImages returns the images among the golden files, by path.
-func goldenImages(t *testing.T) map[string]string {
-	images := files(t, func(path string) bool { return strings.Contains(path, "/testdata/v") })
-	maps.DeleteFunc(images, func(_, data string) bool {
+// goldenEncodings returns the encodings among the golden files, by path.
+func goldenEncodings(t *testing.T) map[string]string {
+	encodings := files(t, func(path string) bool { return strings.Contains(path, "/testdata/v") })
+	maps.DeleteFunc(encodings, func(_, data string) bool {
 		// Gossip messages and hint files begin with the same magic and a letter.
 		return !strings.HasPrefix(data, "\xd1\x6b") || data[2] == 'g' || data[2] == 'h'
 	})
-	return images
+	return encodings
 }
 
 func TestEveryKindHasAGoldenFileAndARow(t *testing.T) {
 	kinds := map[byte]bool{}
-	for _, image := range goldenImages(t) {
-		kinds[image[2]] = true
+	for _, encoded := range goldenEncodings(t) {
+		kinds[encoded[2]] = true
 	}
 	page := pages(t)["docs/formats.md"]
 	for kind := range 256 {
@@ -72,7 +72,7 @@ func TestEveryKindHasAGoldenFileAndARow(t *testing.T) {
 	}
 }
 
-// The Python reader in docs/formats.md must be able to read every image among the golden
+// The Python reader in docs/formats.md must be able to read every encoding among the golden
 // files.
 func TestFormatsReader(t *testing.T) {
 	m := regexp.MustCompile("(?s)```python\n(.*?)```").FindStringSubmatch(pages(t)["docs/formats.md"])
@@ -81,8 +81,8 @@ func TestFormatsReader(t *testing.T) {
 		t.Skip("the reader needs python3: ", err)
 	}
 	args, want := []string{"-c", m[1]}, []string(nil)
-	for path, image := range goldenImages(t) {
-		args, want = append(args, root+"/"+path), append(want, envelope(t, []byte(image)))
+	for path, encoded := range goldenEncodings(t) {
+		args, want = append(args, root+"/"+path), append(want, envelope(t, []byte(encoded)))
 	}
 	out := repo.Output(t, exec.Command("python3", args...))
 	assert.Equal(t, want, strings.Split(strings.ReplaceAll(out, "\r", ""), "\n"))

@@ -16,7 +16,7 @@ func TestRequirements(t *testing.T) {
 	data, err := fs.ReadFile(tree, "go.mod")
 	require.NoError(t, err)
 	var direct []string
-	for _, m := range regexp.MustCompile(`(?m)^(?:require)?\s+(\S+\.\S+) v\S+( // indirect)?$`).FindAllStringSubmatch(string(data), -1) {
+	for _, m := range regexp.MustCompile(`(?m)^(?:require)?\s+(\S+\.\S+) v\S+( // indirect)?`).FindAllStringSubmatch(string(data), -1) {
 		if m[2] == "" {
 			direct = append(direct, m[1])
 		}

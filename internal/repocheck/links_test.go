@@ -22,7 +22,8 @@ func TestLinks(t *testing.T) {
 				continue
 			}
 			linked := text
-			if file := filepath.Join(filepath.Dir(page), target); target != "" {
+			if target != "" {
+				file := filepath.Join(filepath.Dir(page), target)
 				_, err := os.Stat(filepath.Join(root, file))
 				assert.NoError(t, err, "%s links to %s", page, target)
 				linked = texts[filepath.ToSlash(file)]

@@ -14,8 +14,8 @@ import (
 )
 
 var (
-	writeTo = flag.String("compat.write", "", "let this version write all images and answers below that `folder`")
-	data    = flag.String("compat.data", "testdata", "open the images of that `folder`")
+	writeTo = flag.String("compat.write", "", "let this version write all encodings and answers below that `folder`")
+	data    = flag.String("compat.data", "testdata", "open the encodings of that `folder`")
 )
 
 // The releases wrote the files in testdata with this test.
@@ -25,33 +25,33 @@ func TestWrite(t *testing.T) {
 	}
 	for _, s := range subjects() {
 		t.Run(s.name, func(t *testing.T) {
-			image, text := made(t, s)
+			encoded, text := made(t, s)
 			path := filepath.Join(*writeTo, filepath.FromSlash(s.name))
 			require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
-			require.NoError(t, os.WriteFile(path+".bin", image, 0o644))
+			require.NoError(t, os.WriteFile(path+".bin", encoded, 0o644))
 			require.NoError(t, os.WriteFile(path+".txt", []byte(text), 0o644))
 		})
 	}
 }
 
-// made returns the image that this version writes, and the answers that it gives from
+// made returns the encoding that this version writes, and the answers that it gives from
 // it.
-func made(t *testing.T, s subject) (image []byte, text string) {
-	synctest.Test(t, func(t *testing.T) { image = s.write(t) })
-	return image, asked(t, s, image)
+func made(t *testing.T, s subject) (encoded []byte, text string) {
+	synctest.Test(t, func(t *testing.T) { encoded = s.write(t) })
+	return encoded, asked(t, s, encoded)
 }
 
-func asked(t *testing.T, s subject, image []byte) string {
+func asked(t *testing.T, s subject, encoded []byte) string {
 	var a answers
-	synctest.Test(t, func(t *testing.T) { s.ask(t, image, &a) })
+	synctest.Test(t, func(t *testing.T) { s.ask(t, encoded, &a) })
 	return a.String()
 }
 
-// version is an image of a subject, and the answers that the present code must give from it.
-type version struct{ image, answers string }
+// version is an encoding of a subject, and the answers that the present code must give from it.
+type version struct{ encoded, answers string }
 
-// versions returns the images that a subject has had, from the first release to the present
-// code. Answers in a later folder replace those from the latest image.
+// versions returns the encodings that a subject has had, from the first release to the present
+// code. Answers in a later folder replace those from the latest encoding.
 func versions(t *testing.T, s subject) (all []version) {
 	for _, folder := range must(os.ReadDir(*data)) { // release, release-2, ..., unreleased
 		if !folder.IsDir() {
@@ -73,7 +73,7 @@ func versions(t *testing.T, s subject) (all []version) {
 			v = all[len(all)-1]
 		}
 		newAnswers := changed(".txt", &v.answers)
-		if changed(".bin", &v.image) {
+		if changed(".bin", &v.encoded) {
 			all = append(all, v)
 		} else if newAnswers {
 			all[len(all)-1] = v
@@ -83,28 +83,28 @@ func versions(t *testing.T, s subject) (all []version) {
 	return all
 }
 
-// The present code opens every image that a release wrote, and gives the same answers.
+// The present code opens every encoding that a release wrote, and gives the same answers.
 func TestOpen(t *testing.T) {
 	for _, s := range subjects() {
 		t.Run(s.name, func(t *testing.T) {
 			for i, v := range versions(t, s) {
-				assert.Equal(t, v.answers, asked(t, s, []byte(v.image)), "image %d", i+1)
+				assert.Equal(t, v.answers, asked(t, s, []byte(v.encoded)), "encoding %d", i+1)
 			}
 		})
 	}
 }
 
-// The present code writes the same images as the last release, so that no byte of a
+// The present code writes the same encodings as the last release, so that no byte of a
 // format changes unnoticed.
-func TestImagesAreTheSame(t *testing.T) {
+func TestEncodingsAreTheSame(t *testing.T) {
 	for _, s := range subjects() {
 		if s.loose {
 			continue
 		}
 		t.Run(s.name, func(t *testing.T) {
-			image, _ := made(t, s)
+			encoded, _ := made(t, s)
 			all := versions(t, s)
-			assert.Equal(t, []byte(all[len(all)-1].image), image)
+			assert.Equal(t, []byte(all[len(all)-1].encoded), encoded)
 		})
 	}
 }

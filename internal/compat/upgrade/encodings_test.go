@@ -18,7 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var add = flag.Bool("add", false, "add the images that are missing, as the releases write them")
+var add = flag.Bool("add", false, "add the encodings that are missing, as the releases write them")
 
 // folder returns the folder with the files that a release added or writes differently.
 func folder(index int) string {
@@ -67,11 +67,11 @@ func written(t *testing.T, program string) map[string]string {
 	return files(t, dir)
 }
 
-// unreleased has the kinds of images that no release has.
+// unreleased has the kinds of encodings that no release has.
 var unreleased = map[codec.Kind]bool{}
 
-// Every kind of image that a release has is in testdata, alone or in an archive.
-func TestEveryKindHasAnImage(t *testing.T) {
+// Every kind of encoding that a release has is in testdata, alone or in an archive.
+func TestEveryKindHasAnEncoding(t *testing.T) {
 	const block = 512 // a file in an archive begins at a multiple of it
 	stored := map[codec.Kind]bool{}
 	for _, data := range filesUpTo(t, len(repo.Releases(t))-1) {
@@ -93,8 +93,8 @@ func TestEveryKindHasAnImage(t *testing.T) {
 	assert.GreaterOrEqual(t, kinds, 22)
 }
 
-// The images and answers in testdata are those of the releases, byte by byte.
-func TestTheReleasesWroteTheImages(t *testing.T) {
+// The encodings and answers in testdata are those of the releases, byte by byte.
+func TestTheReleasesWroteTheEncodings(t *testing.T) {
 	eachRelease(t, func(t *testing.T, r release) {
 		earlier, own := filesUpTo(t, r.index-1), files(t, folder(r.index))
 		for name, data := range written(t, r.compat(t).old) {
@@ -117,15 +117,15 @@ func TestTheReleasesWroteTheImages(t *testing.T) {
 	})
 }
 
-// A release opens the images of the present code and gives the same answers as from its
-// own, because servers send each other images while a cluster is upgraded. For an
-// image that has changed, the expected answers are those of the present code.
-func TestTheReleasesOpenPresentImages(t *testing.T) {
+// A release opens the encodings of the present code and gives the same answers as from its
+// own, because servers send each other encodings while a cluster is upgraded. For an
+// encoding that has changed, the expected answers are those of the present code.
+func TestTheReleasesOpenPresentEncodings(t *testing.T) {
 	eachRelease(t, func(t *testing.T, r release) {
 		p, dir := r.compat(t), t.TempDir()
 		old, present := filesUpTo(t, r.index), written(t, p.new)
 		for name, data := range old {
-			if image := strings.TrimSuffix(name, path.Ext(name)) + ".bin"; present[image] != old[image] {
+			if encoded := strings.TrimSuffix(name, path.Ext(name)) + ".bin"; present[encoded] != old[encoded] {
 				data = present[name]
 			}
 			writeFile(t, filepath.Join(dir, "release"), name, data)
