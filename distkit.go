@@ -42,9 +42,11 @@
 // does not apply to a constructor is an error. The zero value of a type works like a
 // nil map: you can query it and decode into it, but a change that needs parameters
 // panics with a message that names the constructor. Encodings are canonical,
-// versioned, checksummed and safe to decode; docs/formats.md describes the envelope
-// byte by byte. Methods that depend on time have a variant named ...At, which takes
-// the time from the caller.
+// versioned, checksummed and safe to decode, and [the formats] describe them byte by
+// byte. Methods that depend on time have a variant named ...At, which takes the time
+// from the caller.
+//
+// [the formats]: https://github.com/distkit/distkit/blob/main/docs/formats.md
 package distkit
 
 import (
@@ -85,7 +87,8 @@ type Secret [16]byte
 // "openssl rand -hex 16". It ignores white space around them. Its errors do not contain s.
 func ParseSecret(s string) (Secret, error) {
 	var secret Secret
-	if s = strings.TrimSpace(s); len(s) != hex.EncodedLen(len(secret)) {
+	s = strings.TrimSpace(s)
+	if len(s) != hex.EncodedLen(len(secret)) {
 		return Secret{}, fmt.Errorf("distkit: secret has %d bytes of text, want 32 hexadecimal digits", len(s))
 	}
 	if _, err := hex.Decode(secret[:], []byte(s)); err != nil {

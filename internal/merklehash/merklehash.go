@@ -32,8 +32,7 @@ const (
 // Hash is a SHA-256 hash.
 type Hash = [Size]byte
 
-// state has the methods of a hash function that can marshal its state, as that of
-// crypto/sha256 can.
+// state is a hash function that can marshal its state. The one of crypto/sha256 can.
 type state interface {
 	hash.Hash
 	encoding.BinaryAppender
@@ -48,7 +47,12 @@ type Hasher struct {
 	marshal [128]byte
 }
 
-var pool = sync.Pool{New: func() any { return newHasher(sound()) }}
+var pool = sync.Pool{New: func() any {
+	if sound() {
+		return newDirectHasher()
+	}
+	return newPlainHasher()
+}}
 
 // Get returns a Hasher from a pool. Return it with [Hasher.Put].
 func Get() *Hasher { return pool.Get().(*Hasher) }
@@ -56,19 +60,24 @@ func Get() *Hasher { return pool.Get().(*Hasher) }
 // Put returns h to the pool.
 func (h *Hasher) Put() { pool.Put(h) }
 
-func newHasher(direct bool) *Hasher {
+// newPlainHasher returns a Hasher that calls Sum256.
+func newPlainHasher() *Hasher {
 	h := new(Hasher)
-	if direct {
-		h.s, _ = sha256.New().(state)
-	}
 	finish(h.pair[:], pairSize)
+	return h
+}
+
+// newDirectHasher returns a Hasher that reads each hash from the marshaled state.
+func newDirectHasher() *Hasher {
+	h := newPlainHasher()
+	h.s, _ = sha256.New().(state)
 	return h
 }
 
 // sound reports whether the marshaled state gives the same hashes as Sum256. It
 // compares them only once.
 var sound = sync.OnceValue(func() bool {
-	direct, plain := newHasher(true), newHasher(false)
+	direct, plain := newDirectHasher(), newPlainHasher()
 	a, b := sha256.Sum256([]byte("left")), sha256.Sum256([]byte("right"))
 	ok := direct.Pair(1, &a, &b) == plain.Pair(1, &a, &b)
 	for n := range MaxShort + 1 {

@@ -15,7 +15,7 @@ import (
 // Both ways of hashing return the SHA-256, whatever the order of calls is.
 func TestHasherIsSHA256(t *testing.T) {
 	assert.True(t, sound(), "this release of Go marshals the state as earlier ones do")
-	for _, h := range []*Hasher{newHasher(true), newHasher(false), Get()} {
+	for _, h := range []*Hasher{newDirectHasher(), newPlainHasher(), Get()} {
 		a, b := Hash{1, 2, 3}, Hash{4, 5, 6}
 		for n := MaxShort; n >= 0; n-- {
 			data := bytes.Repeat([]byte{byte(n), 0xff}, MaxShort)[:n]
@@ -48,7 +48,7 @@ type strange struct{ hash.Hash }
 func (strange) AppendBinary(b []byte) ([]byte, error) { return append(b, 1, 2, 3), nil }
 
 func TestAnotherStateIsNoHash(t *testing.T) {
-	h := newHasher(true)
+	h := newDirectHasher()
 	h.s = strange{sha256.New()}
 	assert.Equal(t, Hash{}, h.Short(0, nil))
 }
@@ -56,13 +56,13 @@ func TestAnotherStateIsNoHash(t *testing.T) {
 func BenchmarkPair(b *testing.B) {
 	x := Hash{1}
 	b.Run("impl=direct", func(b *testing.B) {
-		h := newHasher(true)
+		h := newDirectHasher()
 		for b.Loop() {
 			x = h.Pair(1, &x, &x)
 		}
 	})
 	b.Run("impl=Sum256", func(b *testing.B) {
-		h := newHasher(false)
+		h := newPlainHasher()
 		for b.Loop() {
 			x = h.Pair(1, &x, &x)
 		}

@@ -34,7 +34,10 @@ func withWindow(d time.Duration) option {
 }
 
 func withSize(n int) option {
-	return func(c *config) { c.size = n; c.Note(optSize) }
+	return func(c *config) {
+		c.size = n
+		c.Note(optSize)
+	}
 }
 
 func apply(allowed options.Set, opts ...option) (config, error) {

@@ -40,10 +40,10 @@ func Width(d time.Duration, n int) int64 { return int64(d-1)/int64(n-1) + 1 }
 // Clock has the number of the newest pane of a window. Panes are numbered since the Unix
 // epoch, so that windows on several machines have the same panes.
 type Clock struct {
-	Width  int64 // of a pane, in nanoseconds
-	Begun  bool  // Newest is set
+	Width  int64 // the duration of a pane, in nanoseconds
+	Begun  bool  // Turn has been called, so Newest and Start are set
 	Newest int64 // the number of the newest pane
-	Start  int64 // when it began, in Unix nanoseconds
+	Start  int64 // when the newest pane began, in Unix nanoseconds
 }
 
 // Pane returns the number of the pane of a time. It needs a division only if the time
@@ -73,4 +73,8 @@ func (c *Clock) passed(at int64) uint64 {
 }
 
 // Turn makes the given pane the newest one.
-func (c *Clock) Turn(pane int64) { c.Begun, c.Newest, c.Start = true, pane, pane*c.Width }
+func (c *Clock) Turn(pane int64) {
+	c.Begun = true
+	c.Newest = pane
+	c.Start = pane * c.Width
+}

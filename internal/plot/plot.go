@@ -20,7 +20,7 @@ type Axis struct {
 	Min, Max float64
 	Log      bool
 	Ticks    []float64
-	Format   string // of a tick
+	Format   string // the fmt format of the label of a tick
 }
 
 func (a Axis) at(v, from, to float64) float64 {
@@ -31,10 +31,16 @@ func (a Axis) at(v, from, to float64) float64 {
 	return from + (to-from)*(v-lo)/(hi-lo)
 }
 
+// The edges of the grid, in pixels.
 const (
-	left, right, top, bottom = 62.0, 560.0, 48.0, 280.0
-	colors                   = 6
+	left   = 62.0
+	right  = 560.0
+	top    = 48.0
+	bottom = 280.0
 )
+
+// colors is the number of line styles in style.
+const colors = 6
 
 // style works in light and dark mode. The lines have different dashes, so they can be
 // distinguished without colors. If there are more lines than colors, the others are thicker.
