@@ -26,11 +26,11 @@ func (t *countingTwin) counters(h uint64) (all [8]*byte) {
 }
 
 func (t *countingTwin) count(h uint64) int {
-	least := byte(15)
+	minCount := byte(15)
 	for _, c := range t.counters(h) {
-		least = min(least, *c)
+		minCount = min(minCount, *c)
 	}
-	return int(least)
+	return int(minCount)
 }
 
 func (t *countingTwin) change(h uint64, by int) {

@@ -29,12 +29,12 @@ func checkStatic(t *testing.T, s *bloom.Static, keys []uint64) {
 // layout fails every third time.
 func TestStaticOfEverySize(t *testing.T) {
 	testkit.NotUnderRace(t)
-	most, seeds := 1000, 10
+	maxKeys, seeds := 1000, 10
 	if testkit.Slow() {
-		most, seeds = 300, 2
+		maxKeys, seeds = 300, 2
 	}
 	keys := make([]uint64, 0, 12_000)
-	for n := range most {
+	for n := range maxKeys {
 		s, err := bloom.NewStatic(keys, 0.01)
 		require.NoError(t, err)
 		checkStatic(t, s, keys)

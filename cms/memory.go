@@ -43,16 +43,16 @@ func epsilonFor(width uint64) float64 {
 }
 
 // CountersFor returns the number to pass to WithCounters so that a [TopK] finds the keys whose
-// count, after total additions, is least or more. To find the 100 most frequent keys, pass the
-// count of the 100th. Nothing is missing if MinCount is below least afterwards. If thousands of
-// other keys have almost that count, more counters are necessary.
-func CountersFor(total, least uint64) (int, error) {
-	if least == 0 || least > total {
-		return 0, fmt.Errorf("cms: least count is %d, want 1 to the total, %d", least, total)
+// count, after total additions, is minCount or more. To find the 100 most frequent keys, pass the
+// count of the 100th. Nothing is missing if [TopK.MinCount] is below minCount afterwards. If
+// thousands of other keys have almost that count, more counters are necessary.
+func CountersFor(total, minCount uint64) (int, error) {
+	if minCount == 0 || minCount > total {
+		return 0, fmt.Errorf("cms: minCount is %d, want 1 to the total, %d", minCount, total)
 	}
-	n := (total-1)/least + 1
+	n := (total-1)/minCount + 1
 	if n > maxCounters || n > math.MaxInt {
-		return 0, fmt.Errorf("cms: a count of %d in %d needs %d counters, want at most 2^32", least, total, n)
+		return 0, fmt.Errorf("cms: a count of %d in %d needs %d counters, want at most 2^32", minCount, total, n)
 	}
 	return int(max(n, minCounters)), nil
 }

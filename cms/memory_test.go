@@ -17,9 +17,9 @@ func TestMemoryIsThatOfTheSketch(t *testing.T) {
 		for _, delta := range []float64{0.3, 0.01} {
 			bytes := must(cms.Memory(epsilon, delta))
 			require.EqualValues(t, must(cms.New(epsilon, delta)).SizeBytes(), bytes)
-			least := must(cms.Epsilon(bytes, delta))
-			require.LessOrEqual(t, least, epsilon)
-			require.Equal(t, bytes, must(cms.Memory(least, delta)))
+			minEpsilon := must(cms.Epsilon(bytes, delta))
+			require.LessOrEqual(t, minEpsilon, epsilon)
+			require.Equal(t, bytes, must(cms.Memory(minEpsilon, delta)))
 		}
 	}
 	require.Positive(t, must(cms.Memory(must(cms.Epsilon(math.MaxUint64, 0.01)), 0.01)))
@@ -28,7 +28,7 @@ func TestMemoryIsThatOfTheSketch(t *testing.T) {
 	_, err = cms.Memory(0, 0.01)
 	require.EqualError(t, err, "cms: epsilon is 0, want 0 < epsilon < 1")
 	_, err = cms.CountersFor(10, 0)
-	require.EqualError(t, err, "cms: least count is 0, want 1 to the total, 10")
+	require.EqualError(t, err, "cms: minCount is 0, want 1 to the total, 10")
 }
 
 func TestMemoryIsThatOfTheWindow(t *testing.T) {
@@ -37,12 +37,12 @@ func TestMemoryIsThatOfTheWindow(t *testing.T) {
 			for _, delta := range []float64{0.3, 0.01} {
 				bytes := must(cms.WindowMemory(epsilon, delta, panes))
 				require.EqualValues(t, must(cms.NewWindow(epsilon, delta, time.Hour, cms.WithPanes(panes))).SizeBytes(), bytes)
-				least := must(cms.WindowEpsilon(bytes, delta, panes))
-				require.LessOrEqual(t, least, epsilon)
-				require.Equal(t, bytes, must(cms.WindowMemory(least, delta, panes)))
+				minEpsilon := must(cms.WindowEpsilon(bytes, delta, panes))
+				require.LessOrEqual(t, minEpsilon, epsilon)
+				require.Equal(t, bytes, must(cms.WindowMemory(minEpsilon, delta, panes)))
 				require.LessOrEqual(t, must(cms.WindowMemory(must(cms.WindowEpsilon(bytes+5, delta, panes)), delta, panes)), bytes+5)
 				if less, err := cms.WindowEpsilon(bytes-1, delta, panes); err == nil {
-					require.Greater(t, less, least)
+					require.Greater(t, less, minEpsilon)
 				}
 			}
 		}
@@ -66,21 +66,21 @@ func TestMemoryIsThatOfTopKAndTrending(t *testing.T) {
 			bytes, counters, err := cms.TopKMemory(k, share)
 			require.NoError(t, err)
 			require.EqualValues(t, must(cms.NewTopK(k, cms.WithCounters(counters))).SizeBytes(), bytes)
-			least, same, err := cms.TopKShare(k, bytes)
+			minShare, same, err := cms.TopKShare(k, bytes)
 			require.NoError(t, err)
 			require.Equal(t, counters, same)
-			require.LessOrEqual(t, least, share)
-			again, _, err := cms.TopKMemory(k, least)
+			require.LessOrEqual(t, minShare, share)
+			again, _, err := cms.TopKMemory(k, minShare)
 			require.NoError(t, err)
 			require.Equal(t, bytes, again)
 
 			bytes, counters, err = cms.TrendingMemory(k, share)
 			require.NoError(t, err)
 			require.EqualValues(t, must(cms.NewTrending(k, time.Hour, cms.WithCounters(counters))).SizeBytes(), bytes)
-			least, same, err = cms.TrendingShare(k, bytes)
+			minShare, same, err = cms.TrendingShare(k, bytes)
 			require.NoError(t, err)
 			require.Equal(t, counters, same)
-			require.LessOrEqual(t, least, share)
+			require.LessOrEqual(t, minShare, share)
 		}
 	}
 	for want, call := range map[string]func() (uint64, int, error){
@@ -149,7 +149,7 @@ func TestCountersForFindsTheTop100(t *testing.T) {
 			counts[stream[i]]++
 		}
 		sorted := slices.Sorted(slices.Values(counts))
-		least := sorted[keys-k]
+		minCount := sorted[keys-k]
 		found := func(counters int) (found, certain int) {
 			top := must(cms.NewTopK(k, cms.WithCounters(counters)))
 			for _, key := range stream {
@@ -159,7 +159,7 @@ func TestCountersForFindsTheTop100(t *testing.T) {
 				var key int
 				_, err := fmt.Sscan(item.Key, &key)
 				require.NoError(t, err)
-				if counts[key] >= least {
+				if counts[key] >= minCount {
 					found++
 				}
 				if item.Count-item.Error > top.MinCount() {
@@ -168,7 +168,7 @@ func TestCountersForFindsTheTop100(t *testing.T) {
 			}
 			return found, certain
 		}
-		counters := must(cms.CountersFor(events, least))
+		counters := must(cms.CountersFor(events, minCount))
 		before, _ := found(1024)
 		after, certain := found(counters)
 		t.Logf("exponent %.1f: %d of %d found with 1,024 counters; with %d %d found, %d certain", exponent, before, k, counters, after, certain)

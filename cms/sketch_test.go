@@ -90,8 +90,8 @@ func TestSketchKeepsItsBound(t *testing.T) {
 				s.AddHash(h)
 			}
 			m, worst, beyond := excess(t, s, truth)
-			_, most := testkit.RateBounds(0.01, len(truth), 5)
-			require.LessOrEqual(t, beyond, most, c.name)
+			_, maxRate := testkit.RateBounds(0.01, len(truth), 5)
+			require.LessOrEqual(t, beyond, maxRate, c.name)
 			require.LessOrEqual(t, worst, 3*float64(s.ErrorBound()), c.name)
 			mean += m / 3
 		}

@@ -71,11 +71,11 @@ func (t *twin) sum(a, b uint64) uint64 {
 }
 
 func (t *twin) count(h uint64) uint64 {
-	least := uint64(math.MaxUint64)
+	minCount := uint64(math.MaxUint64)
 	for i, row := range t.rows {
-		least = min(least, row[t.cell(h, i)])
+		minCount = min(minCount, row[t.cell(h, i)])
 	}
-	return least
+	return minCount
 }
 
 // exact counts keys without error.

@@ -185,8 +185,8 @@ func TestWindowIsCloserThanASketch(t *testing.T) {
 		}
 	}
 	require.Less(t, above, 0.9*aboveSketch)
-	_, most := testkit.RateBounds(0.01, len(truth), 5)
-	require.LessOrEqual(t, float64(beyond)/float64(len(truth)), most)
+	_, maxRate := testkit.RateBounds(0.01, len(truth), 5)
+	require.LessOrEqual(t, float64(beyond)/float64(len(truth)), maxRate)
 }
 
 // Merging the windows of several nodes gives the bytes of a single window.

@@ -26,9 +26,9 @@ func TestMemoryIsThatOfTheSketch(t *testing.T) {
 	redis := hll.NewRedis()
 	redis.AddString("a")
 	for _, c := range []struct {
-		kind        hll.Kind
-		least, most int
-		make        func(p int) (bytes int, relativeError float64)
+		kind               hll.Kind
+		minBytes, maxBytes int
+		make               func(p int) (bytes int, relativeError float64)
 	}{
 		{hll.KindSketch, 4, 18, func(p int) (int, float64) {
 			s := must(hll.New(p, hll.WithDense()))
@@ -44,7 +44,7 @@ func TestMemoryIsThatOfTheSketch(t *testing.T) {
 		}},
 		{hll.KindRedis, 14, 14, func(int) (int, float64) { return redis.SizeBytes(), 0.00812 }},
 	} {
-		for p := c.least; p <= c.most; p++ {
+		for p := c.minBytes; p <= c.maxBytes; p++ {
 			wantBytes, wantError := c.make(p)
 			bytes, precision, err := hll.Memory(c.kind, 1.0001*wantError)
 			require.NoError(t, err)

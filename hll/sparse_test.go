@@ -14,7 +14,7 @@ import (
 // more. The tokens are those of ordinary keys, and of keys that an attacker has chosen:
 // with the same bits in front, with many zeros, or in order.
 func TestTokensAreASet(t *testing.T) {
-	const most = 14_000
+	const maxKeys = 14_000
 	rng := rand.New(rand.NewPCG(71, 72))
 	ordinary := func() uint32 { return hll.TokenOf(rng.Uint64()) }
 	for name, next := range map[string]func() uint32{
@@ -31,7 +31,7 @@ func TestTokensAreASet(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var s hll.TokenSet
 			want, clone, cloned := map[uint32]bool{}, s.Clone(), []uint32{}
-			for i := range most {
+			for i := range maxKeys {
 				token := next()
 				if token&63 > 38 {
 					token &^= 63
@@ -68,12 +68,12 @@ func increasing(step int32) func() uint32 {
 // Small sets take little memory. The largest sizes are in docs/hll.md.
 func TestMemoryOfSmallSets(t *testing.T) {
 	testkit.NotUnderInvariants(t)
-	for n, most := range map[int]int{0: 0, 1: 16, 4: 16, 10: 48, 100: 416, 512: 2200, 600: 2400, 1000: 3400, 2000: 5900, 3072: 8400} {
+	for n, maxBytes := range map[int]int{0: 0, 1: 16, 4: 16, 10: 48, 100: 416, 512: 2200, 600: 2400, 1000: 3400, 2000: 5900, 3072: 8400} {
 		s := must(hll.New(14))
 		for h := range uint64(n) {
 			s.AddHash(h)
 		}
-		require.LessOrEqual(t, s.SizeBytes(), most, "%d keys", n)
+		require.LessOrEqual(t, s.SizeBytes(), maxBytes, "%d keys", n)
 		t.Logf("%d keys take %d bytes", n, s.SizeBytes())
 	}
 }

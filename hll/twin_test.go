@@ -53,7 +53,8 @@ func (w twin) tokens() []uint32 {
 // same checks that s has the content that the keys of w give.
 func (w twin) same(t *testing.T, s *hll.Sketch) {
 	t.Helper()
-	if want := w.tokens(); len(s.Registers()) == 0 {
+	if len(s.Registers()) == 0 {
+		want := w.tokens()
 		require.LessOrEqual(t, len(want), 3<<s.Precision()/16)
 		require.True(t, slices.Equal(want, s.Tokens()))
 	} else {

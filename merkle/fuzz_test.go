@@ -26,11 +26,11 @@ func FuzzNext(f *testing.F) {
 	f.Add(answer)
 	f.Add(answer[:len(answer)/2])
 	f.Fuzz(func(t *testing.T, message []byte) {
-		const most = 1 << 10
+		const maxBytes = 1 << 10
 		for role, s := range map[string]*merkle.Session{
-			"initiator": must(x.Initiate(merkle.WithMaxMessage(most))),
-			"asking":    must(x.Initiate(merkle.WithMaxMessage(most))),
-			"responder": must(y.Respond(merkle.WithMaxMessage(most))),
+			"initiator": must(x.Initiate(merkle.WithMaxMessage(maxBytes))),
+			"asking":    must(x.Initiate(merkle.WithMaxMessage(maxBytes))),
+			"responder": must(y.Respond(merkle.WithMaxMessage(maxBytes))),
 		} {
 			message := bytes.Clone(message)
 			if role != "responder" {

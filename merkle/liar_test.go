@@ -46,10 +46,14 @@ func (a *anatomy) uvarint(name string) uint64 {
 // fieldsOf returns the fields of an honest message of an initiator or a responder.
 func fieldsOf(t *testing.T, b []byte, opening bool) []field {
 	a := &anatomy{t: t, b: b}
-	if kind := a.next("kind", 1)[0] & 15; kind <= 2 {
+	kind := a.next("kind", 1)[0] & 15
+	if kind <= 2 {
 		a.request(kind == 1)
-	} else if a.next("echo", 4); kind == 4 {
-		a.answer(opening)
+	} else {
+		a.next("echo", 4)
+		if kind == 4 {
+			a.answer(opening)
+		}
 	}
 	require.Equal(t, len(b), a.at)
 	return a.all
@@ -162,8 +166,8 @@ func told(rng *rand.Rand, lie string, b []byte, f field, all []field) []byte {
 // hide its own entries, a result without some of them is also right.
 func bounded(t *testing.T, x *merkle.Tree, r *merkle.Session, want map[uint64]merkle.Diff, hide bool, change func(n int, answer []byte) []byte, what string) {
 	t.Helper()
-	const most = 4 << 10
-	s := must(x.Initiate(merkle.WithMaxMessage(most), merkle.WithMaxDiffs(5000)))
+	const maxBytes = 4 << 10
+	s := must(x.Initiate(merkle.WithMaxMessage(maxBytes), merkle.WithMaxDiffs(5000)))
 	got := map[uint64]merkle.Diff{}
 	var in []byte
 	for n := 0; ; n++ {
@@ -401,7 +405,8 @@ func TestEndlessAnswersReachTheLimit(t *testing.T) {
 			i := slices.IndexFunc(all, func(f field) bool { return f.name == "last of a slice" })
 			parts := slices.IndexFunc(all, func(f field) bool { return f.name == "parts" })
 			last = binary.LittleEndian.Uint64(out[all[i].from:])
-			if first := binary.LittleEndian.Uint64(out[all[i-1].from:]); out[all[parts].from] > 1 {
+			if out[all[parts].from] > 1 {
+				first := binary.LittleEndian.Uint64(out[all[i-1].from:])
 				last = first + (last-first)/2
 			}
 		}
@@ -413,13 +418,13 @@ func TestEndlessAnswersReachTheLimit(t *testing.T) {
 // A session with short messages uses little memory, however many differences there are.
 func TestSessionsHoldLittle(t *testing.T) {
 	rng := rand.New(rand.NewPCG(49, 50))
-	for _, most := range []int{1 << 10, 16 << 10} {
+	for _, maxBytes := range []int{1 << 10, 16 << 10} {
 		a, b := replicas(rng, shapes["uniform"], 40_000, 3_000)
-		s := must(treeOf(t, a).Initiate(merkle.WithMaxMessage(most)))
+		s := must(treeOf(t, a).Initiate(merkle.WithMaxMessage(maxBytes)))
 		y, peak, found := treeOf(t, b), 0, 0
 		respond := func() *merkle.Session {
 			peak = max(peak, s.Held())
-			return must(y.Respond(merkle.WithMaxMessage(most)))
+			return must(y.Respond(merkle.WithMaxMessage(maxBytes)))
 		}
 		var in []byte
 		for {
@@ -435,7 +440,7 @@ func TestSessionsHoldLittle(t *testing.T) {
 			require.NoError(t, err)
 		}
 		require.Equal(t, 3_000, found)
-		t.Logf("messages of %d bytes: %d held", most, peak)
-		require.LessOrEqual(t, peak, 4*most+4096)
+		t.Logf("messages of %d bytes: %d held", maxBytes, peak)
+		require.LessOrEqual(t, peak, 4*maxBytes+4096)
 	}
 }

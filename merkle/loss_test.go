@@ -13,7 +13,7 @@ import (
 // carry runs an initiator against responders, one for each message, which respond selects.
 // lost reports whether a message is lost; messages are counted from 0 in both directions.
 // carry returns each difference once, and the number of messages sent.
-func carry(t *testing.T, s *merkle.Session, most int, respond func() *merkle.Session, lost func(n int) bool) (map[uint64]merkle.Diff, int) {
+func carry(t *testing.T, s *merkle.Session, maxBytes int, respond func() *merkle.Session, lost func(n int) bool) (map[uint64]merkle.Diff, int) {
 	t.Helper()
 	found := map[uint64]merkle.Diff{}
 	var in []byte
@@ -30,7 +30,7 @@ func carry(t *testing.T, s *merkle.Session, most int, respond func() *merkle.Ses
 			require.True(t, done)
 			return found, n
 		}
-		require.LessOrEqual(t, len(out), most)
+		require.LessOrEqual(t, len(out), maxBytes)
 		n++
 		in = nil // after a time-out, Next is called with nil
 		if lost(n - 1) {
@@ -38,7 +38,7 @@ func carry(t *testing.T, s *merkle.Session, most int, respond func() *merkle.Ses
 		}
 		answer, _, err := respond().Next(nil, out)
 		require.NoError(t, err)
-		require.LessOrEqual(t, len(answer), most)
+		require.LessOrEqual(t, len(answer), maxBytes)
 		n++
 		if !lost(n - 1) {
 			in = answer
@@ -53,21 +53,21 @@ func TestAnyMessageMayBeLost(t *testing.T) {
 	for _, d := range []int{0, 5, 400} {
 		a, b := replicas(rng, shapes["uniform"], 3000, d)
 		x, peers := treeOf(t, a), []*merkle.Tree{treeOf(t, b), treeOf(t, b, merkle.WithoutSketches())}
-		for _, most := range []int{1 << 10, 64 << 10} {
+		for _, maxBytes := range []int{1 << 10, 64 << 10} {
 			turn := 0
 			respond := func() *merkle.Session {
 				turn++
-				return must(peers[turn%2].Respond(merkle.WithMaxMessage(most)))
+				return must(peers[turn%2].Respond(merkle.WithMaxMessage(maxBytes)))
 			}
-			initiate := func() *merkle.Session { return must(x.Initiate(merkle.WithMaxMessage(most))) }
-			want, total := carry(t, initiate(), most, respond, func(int) bool { return false })
+			initiate := func() *merkle.Session { return must(x.Initiate(merkle.WithMaxMessage(maxBytes))) }
+			want, total := carry(t, initiate(), maxBytes, respond, func(int) bool { return false })
 			require.Equal(t, difference(a, b), want)
 			for k := range min(total, 40) {
-				got, n := carry(t, initiate(), most, respond, func(n int) bool { return n == k })
+				got, n := carry(t, initiate(), maxBytes, respond, func(n int) bool { return n == k })
 				require.Equal(t, want, got, "message %d of %d", k, total)
 				require.Equal(t, total+1+(k&1), n, "one message repeated, or with it the answer")
 			}
-			got, _ := carry(t, initiate(), most, respond, func(int) bool { return rng.IntN(3) == 0 })
+			got, _ := carry(t, initiate(), maxBytes, respond, func(int) bool { return rng.IntN(3) == 0 })
 			require.Equal(t, want, got)
 		}
 	}
@@ -149,13 +149,13 @@ func TestTinyMessages(t *testing.T) {
 	a, b := replicas(rng, shapes["uniform"], 3000, 1500)
 	x, y := treeOf(t, a), treeOf(t, b)
 	for _, n := range []int{1, 15, 31, 32} {
-		most := 1 << 10
+		maxBytes := 1 << 10
 		rs := make([]merkle.Range, n)
 		for i := range rs {
 			rs[i].Start = uint64(i) * (math.MaxUint64 / uint64(n))
 			rs[i].End = rs[i].Start + math.MaxUint64/uint64(2*n)
 		}
-		opts := []merkle.SessionOption{merkle.WithRanges(rs...), merkle.WithMaxMessage(most)}
+		opts := []merkle.SessionOption{merkle.WithRanges(rs...), merkle.WithMaxMessage(maxBytes)}
 		want := difference(a, b)
 		for h := range want {
 			in := false
@@ -166,13 +166,13 @@ func TestTinyMessages(t *testing.T) {
 				delete(want, h)
 			}
 		}
-		got, _ := carry(t, must(x.Initiate(opts...)), most, func() *merkle.Session { return must(y.Respond(opts...)) }, func(int) bool { return false })
+		got, _ := carry(t, must(x.Initiate(opts...)), maxBytes, func() *merkle.Session { return must(y.Respond(opts...)) }, func(int) bool { return false })
 		require.Equal(t, want, got)
 		// The side that accepts less decides for both.
-		got, _ = carry(t, must(x.Initiate(merkle.WithRanges(rs...))), most, func() *merkle.Session { return must(y.Respond(opts...)) },
+		got, _ = carry(t, must(x.Initiate(merkle.WithRanges(rs...))), maxBytes, func() *merkle.Session { return must(y.Respond(opts...)) },
 			func(int) bool { return false })
 		require.Equal(t, want, got)
-		got, _ = carry(t, must(x.Initiate(opts...)), most, func() *merkle.Session { return must(y.Respond()) },
+		got, _ = carry(t, must(x.Initiate(opts...)), maxBytes, func() *merkle.Session { return must(y.Respond()) },
 			func(int) bool { return false })
 		require.Equal(t, want, got)
 	}

@@ -28,7 +28,7 @@ func apart(t *testing.T, rng *rand.Rand, ours, d int) (a, b *merkle.Tree) {
 // differences (Yang, Gilad and Alizadeh), and is somewhat larger for few.
 func TestCellsPerDifference(t *testing.T) {
 	const trials = 200
-	for d, most := range map[int]float64{1: 1, 4: 1.9, 10: 1.85, 20: 1.75, 30: 1.7} {
+	for d, limit := range map[int]float64{1: 1, 4: 1.9, 10: 1.85, 20: 1.75, 30: 1.7} {
 		rng := rand.New(rand.NewPCG(51, uint64(d)))
 		sum := 0
 		for range trials {
@@ -42,7 +42,7 @@ func TestCellsPerDifference(t *testing.T) {
 		mean := float64(sum) / float64(trials*d)
 		t.Logf("%d differences: %.2f cells each", d, mean)
 		assert.GreaterOrEqual(t, mean, 1.0)
-		assert.LessOrEqual(t, mean, most)
+		assert.LessOrEqual(t, mean, limit)
 	}
 }
 
@@ -78,7 +78,7 @@ func TestEstimates(t *testing.T) {
 	testkit.NotUnderRace(t)
 	const trials = 1000
 	for _, d := range []int{40, 300} {
-		for cells, most := range map[int]float64{64: 0.21, 32: 0.30} {
+		for cells, limit := range map[int]float64{64: 0.21, 32: 0.30} {
 			rng := rand.New(rand.NewPCG(uint64(d), uint64(cells)))
 			var ratios []float64
 			good := 0
@@ -93,7 +93,7 @@ func TestEstimates(t *testing.T) {
 			mean, sd := testkit.MeanSD(ratios)
 			t.Logf("%d differences, %d counts: mean %.3f, deviation %.3f, %d of %d within [0.4, 2.5]", d, cells, mean, sd, good, trials)
 			assert.InDelta(t, 1, mean, 0.15)
-			assert.LessOrEqual(t, sd, most)
+			assert.LessOrEqual(t, sd, limit)
 			assert.GreaterOrEqual(t, good, trials*99/100)
 		}
 	}
@@ -106,7 +106,7 @@ func TestSessionsAreShort(t *testing.T) {
 	for i := range uint64(n) {
 		base.PutHash(i*0x9e3779b97f4a7c15, i)
 	}
-	for d, most := range map[int]uint64{0: 2, 1: 2, 5: 4, 8: 6, 30: 8, 100: 8, 1000: 10} {
+	for d, limit := range map[int]uint64{0: 2, 1: 2, 5: 4, 8: 6, 30: 8, 100: 8, 1000: 10} {
 		rng := rand.New(rand.NewPCG(57, uint64(d)))
 		trials := max(4, min(40, 2000/max(d, 1)))
 		items, size, messages := 0, uint64(0), uint64(0)
@@ -123,7 +123,7 @@ func TestSessionsAreShort(t *testing.T) {
 			items += len(a) + len(b)
 			size += stats.BytesIn + stats.BytesOut
 			messages += stats.Messages
-			assert.LessOrEqual(t, stats.Messages, most, "%d differences", d)
+			assert.LessOrEqual(t, stats.Messages, limit, "%d differences", d)
 		}
 		t.Logf("%d differences: %.1f messages, %d bytes, %.1f an item", d, float64(messages)/float64(trials), size/uint64(trials), float64(size)/float64(max(1, items)))
 		assert.LessOrEqual(t, size, uint64(1024*trials+80*items), "%d differences", d)

@@ -22,7 +22,7 @@ type stream struct {
 
 // over runs both sides over a pipe and returns their errors. The initiator reads a limited
 // number of bytes and takes a limited number of differences.
-func over(t *testing.T, x, y *merkle.Tree, bytes int64, most int) (found map[uint64]merkle.Diff, near, far error) {
+func over(t *testing.T, x, y *merkle.Tree, bytes int64, limit int) (found map[uint64]merkle.Diff, near, far error) {
 	t.Helper()
 	a, b := net.Pipe()
 	ended := make(chan error)
@@ -41,7 +41,7 @@ func over(t *testing.T, x, y *merkle.Tree, bytes int64, most int) (found map[uin
 			break
 		}
 		found[d.Hash] = d
-		if len(found) == most {
+		if len(found) == limit {
 			break
 		}
 	}
@@ -68,10 +68,10 @@ func TestSyncsThatEndEarly(t *testing.T) {
 	rng := rand.New(rand.NewPCG(61, 62))
 	a, b := replicas(rng, shapes["uniform"], 2000, 300)
 	x, y := treeOf(t, a), treeOf(t, b)
-	for _, most := range []int{1, 100, 299} {
-		found, near, far := over(t, x, y, 1<<40, most)
+	for _, limit := range []int{1, 100, 299} {
+		found, near, far := over(t, x, y, 1<<40, limit)
 		require.NoError(t, errors.Join(near, far))
-		require.Len(t, found, most)
+		require.Len(t, found, limit)
 	}
 	for _, n := range []int64{0, 1, 2, 3, 100, 500, 2000} {
 		_, near, far := over(t, x, y, n, -1)

@@ -280,8 +280,8 @@ func TestAcquireDoesNotAllocate(t *testing.T) {
 // Eight callers use four servers, and no key is hot. Then one is.
 func TestWithMinLoad(t *testing.T) {
 	r := mustNew(t, ring.Nodes(names(4)...))
-	for least, want := range map[int][2]int{0: {60, 85}, 5: {98, 100}, 8: {100, 100}} {
-		b, err := ring.NewBounded(r, 1.25, ring.WithMinLoad(least))
+	for minLoad, want := range map[int][2]int{0: {60, 85}, 5: {98, 100}, 8: {100, 100}} {
+		b, err := ring.NewBounded(r, 1.25, ring.WithMinLoad(minLoad))
 		require.NoError(t, err)
 		var callers [8]ring.Lease
 		home := 0
@@ -293,8 +293,8 @@ func TestWithMinLoad(t *testing.T) {
 				home++
 			}
 		}
-		t.Logf("minimum load %d: %.1f %% reach their owner", least, float64(home)/100)
-		require.True(t, want[0]*100 <= home && home <= want[1]*100, "%d of 10000 with %d", home, least)
+		t.Logf("minimum load %d: %.1f %% reach their owner", minLoad, float64(home)/100)
+		require.True(t, want[0]*100 <= home && home <= want[1]*100, "%d of 10000 with %d", home, minLoad)
 		for range 92 {
 			b.Acquire(0)
 		}

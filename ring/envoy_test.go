@@ -35,8 +35,8 @@ func TestWithEnvoyRing(t *testing.T) {
 			continue
 		}
 		rings++
-		var least, most int
-		_, err := fmt.Sscan(owner, &least, &most)
+		var minSize, maxSize int
+		_, err := fmt.Sscan(owner, &minSize, &maxSize)
 		require.NoError(t, err)
 		var nodes []ring.Node
 		for _, host := range strings.Fields(owner)[2:] {
@@ -46,8 +46,8 @@ func TestWithEnvoyRing(t *testing.T) {
 			require.NoError(t, err)
 			nodes = append(nodes, n)
 		}
-		built = mustNew(t, nodes, ring.WithEnvoyRing(least, most))
-		grown, err = mustNew(t, nodes[1:], ring.WithEnvoyRing(least, most)).Add(nodes[0])
+		built = mustNew(t, nodes, ring.WithEnvoyRing(minSize, maxSize))
+		grown, err = mustNew(t, nodes[1:], ring.WithEnvoyRing(minSize, maxSize)).Add(nodes[0])
 		require.NoError(t, err)
 		more, err := built.Add(ring.Node{ID: "10.0.0.99:80", Weight: nodes[0].Weight})
 		require.NoError(t, err)
@@ -116,11 +116,11 @@ func TestDecodedEnvoyRing(t *testing.T) {
 
 // envoyOwners computes a ring as gRFC A42 describes it, for hosts in the given order.
 func envoyOwners(nodes []ring.Node, minimum, maximum float64) func(key string) string {
-	sum, least := 0.0, math.Inf(1)
+	sum, minWeight := 0.0, math.Inf(1)
 	for _, n := range nodes {
-		sum, least = sum+n.Weight, min(least, n.Weight)
+		sum, minWeight = sum+n.Weight, min(minWeight, n.Weight)
 	}
-	scale := min(math.Ceil(least/sum*minimum)/(least/sum), maximum)
+	scale := min(math.Ceil(minWeight/sum*minimum)/(minWeight/sum), maximum)
 	owners, current, target := map[uint64]string{}, 0.0, 0.0
 	for _, n := range nodes {
 		target += float64(scale * (n.Weight / sum))

@@ -27,12 +27,12 @@ import (
 type Ring struct {
 	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
 
-	idx   index
-	ids   []string // nodes' IDs, packed closely for Owner
-	nodes []Node   // sorted by ID
-	zones zones.Rule
-	rare  *zonePoints // nil unless some zone has few tokens
-	cfg   config
+	idx               index
+	ids               []string // nodes' IDs, packed closely for Owner
+	nodes             []Node   // sorted by ID
+	zones             zones.Rule
+	rare              *zonePoints // nil unless some zone has few tokens
+	cfg               config
 	cachedFingerprint *atomic.Uint64 // 0 until Fingerprint computes it
 }
 

@@ -95,16 +95,16 @@ func TestTableMovesTheFewest(t *testing.T) {
 		for range 3 {
 			after := rebalance(t, before, smallNodes(rng, n, zones))
 			w, was, is := problemOf(after), sparseOf(before), sparseOf(after)
-			least := w.leastMoves(was)
-			require.Equal(t, least, is.moves(was), "%v to %v", was, is)
-			require.Equal(t, least, w.flowMoves(t, was), "the twins agree")
+			fewest := w.minMoves(was)
+			require.Equal(t, fewest, is.moves(was), "%v to %v", was, is)
+			require.Equal(t, fewest, w.flowMoves(t, was), "the twins agree")
 			changes := 0
 			for p, id := range owners(is) {
 				if owners(was)[p] != id {
 					changes++
 				}
 			}
-			require.Equal(t, leastChanges(was, is), changes, "owners")
+			require.Equal(t, minChanges(was, is), changes, "owners")
 			before = after
 		}
 	}

@@ -71,12 +71,12 @@ func (w problem) zones() map[string]int {
 // fits reports whether the given numbers of replicas in each zone differ by at most
 // one, apart from zones that have no more nodes.
 func fits(counts, sizes map[string]int) bool {
-	most := 0
+	largest := 0
 	for _, n := range counts {
-		most = max(most, n)
+		largest = max(largest, n)
 	}
 	for zone, size := range sizes {
-		if counts[zone] > size || counts[zone] < size && counts[zone] < most-1 {
+		if counts[zone] > size || counts[zone] < size && counts[zone] < largest-1 {
 			return false
 		}
 	}
@@ -201,9 +201,9 @@ func (w problem) rows() (rows [][]int) {
 	return rows
 }
 
-// leastMoves tries all tables that keep the quotas, partition by partition. For each
+// minMoves tries all tables that keep the quotas, partition by partition. For each
 // combination of loads so far, it keeps the fewest moves.
-func (w problem) leastMoves(before sparse) int {
+func (w problem) minMoves(before sparse) int {
 	low, high := w.quotas()
 	rows := w.rows()
 	states := map[string]int{string(make([]byte, len(w.nodes))): 0}
@@ -225,22 +225,22 @@ func (w problem) leastMoves(before sparse) int {
 		}
 		states = next
 	}
-	least := math.MaxInt
+	fewest := math.MaxInt
 	for loads, moves := range states {
 		ok := true
 		for i, n := range w.nodes {
 			ok = ok && low[n.ID] <= int(loads[i]) && int(loads[i]) <= high[n.ID]
 		}
 		if ok {
-			least = min(least, moves)
+			fewest = min(fewest, moves)
 		}
 	}
-	return least
+	return fewest
 }
 
-// leastChanges tries all choices of owners within the bounds, and returns the fewest
+// minChanges tries all choices of owners within the bounds, and returns the fewest
 // partitions with a new owner.
-func leastChanges(before, after sparse) int {
+func minChanges(before, after sparse) int {
 	loads := after.loads()
 	var ids []string
 	for id := range loads {
@@ -264,7 +264,7 @@ func leastChanges(before, after sparse) int {
 		}
 		states = next
 	}
-	least := math.MaxInt
+	fewest := math.MaxInt
 	for owned, changes := range states {
 		ok := true
 		for i, id := range ids {
@@ -272,10 +272,10 @@ func leastChanges(before, after sparse) int {
 			ok = ok && loads[id]/copies <= int(owned[i]) && int(owned[i]) <= (loads[id]+copies-1)/copies
 		}
 		if ok {
-			least = min(least, changes)
+			fewest = min(fewest, changes)
 		}
 	}
-	return least
+	return fewest
 }
 
 // network is a flow network whose arcs come in pairs, forwards and backwards.
@@ -286,9 +286,9 @@ type network struct {
 
 // arc adds an arc with a capacity of room, of which it must carry at least least. That
 // part is so cheap that every optimal flow uses it.
-func (g *network) arc(from, to, least, room, cost int) {
+func (g *network) arc(from, to, lower, room, cost int) {
 	const must = 1_000_000
-	for _, part := range [][2]int{{least, cost - must}, {room - least, cost}} {
+	for _, part := range [][2]int{{lower, cost - must}, {room - lower, cost}} {
 		for _, half := range [][4]int{{from, to, part[0], part[1]}, {to, from, 0, -part[1]}} {
 			for len(g.out) <= max(from, to) {
 				g.out = append(g.out, nil)

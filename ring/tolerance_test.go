@@ -260,13 +260,13 @@ func TestUnreachableToleranceTakesLittleLonger(t *testing.T) {
 	testkit.NotUnderRace(t)
 	measure := func(opts ...ring.Option) time.Duration {
 		encoded := marshal(t, mustNew(t, ring.Nodes(names(300)...), append(opts, ring.WithVirtualNodes(2000))...))
-		least := time.Duration(math.MaxInt64)
+		fastest := time.Duration(math.MaxInt64)
 		for range 5 {
 			start := time.Now()
 			require.NoError(t, new(ring.Ring).UnmarshalBinary(encoded))
-			least = min(least, time.Since(start))
+			fastest = min(fastest, time.Since(start))
 		}
-		return least
+		return fastest
 	}
 	require.Less(t, measure(ring.WithTolerance(1e-12)), 6*measure())
 }

@@ -70,8 +70,8 @@ func largestShare(l ring.Locator, copies int) (share float64, id string) {
 			counts[i]++
 		}
 	}
-	most := slices.Max(counts)
-	return float64(most) / keys, l.Node(slices.Index(counts, most)).ID
+	largest := slices.Max(counts)
+	return float64(largest) / keys, l.Node(slices.Index(counts, largest)).ID
 }
 
 // A cluster that gets its zones node by node moves little more data than one that gets all

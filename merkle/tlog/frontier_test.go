@@ -23,10 +23,10 @@ func frontier(d twin, begin, end int) *tlog.Frontier {
 // This tests every range of 24 entries. The frontier of a subtree has its root, and
 // merging any two adjacent parts of a range gives the frontier of the range.
 func TestEveryFrontier(t *testing.T) {
-	const most = 24
-	l, d := logs(most)
-	for begin := range most + 1 {
-		for end := begin; end <= most; end++ {
+	const maxSize = 24
+	l, d := logs(maxSize)
+	for begin := range maxSize + 1 {
+		for end := begin; end <= maxSize; end++ {
 			f := frontier(d, begin, end)
 			assert.EqualValues(t, begin, f.Begin())
 			assert.EqualValues(t, end-begin, f.Size())
@@ -47,7 +47,7 @@ func TestEveryFrontier(t *testing.T) {
 			}
 		}
 		v := l.Snapshot()
-		require.EqualValues(t, most, v.Size())
+		require.EqualValues(t, maxSize, v.Size())
 		at := tlog.NewLog()
 		for _, leaf := range d[:begin] {
 			at.AppendHash(leaf)

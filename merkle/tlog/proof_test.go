@@ -15,7 +15,7 @@ import (
 
 // most is the largest size of the trees that are tested exhaustively. It is smaller
 // under the race detector and with the build tag invariants, which make hashing slow.
-func most() int {
+func maxSize() int {
 	if testkit.Slow() {
 		return 17
 	}
@@ -26,8 +26,8 @@ func most() int {
 // that of the algorithm in RFC 9162, has the length that the formula gives, and
 // verifies. It is refused if a hash is removed, added or changed.
 func TestEveryInclusion(t *testing.T) {
-	l, d := logs(most())
-	for size := 1; size <= most(); size++ {
+	l, d := logs(maxSize())
+	for size := 1; size <= maxSize(); size++ {
 		root := d[:size].mth()
 		for i := range size {
 			proof := must(l.Inclusion(uint64(i), uint64(size)))
@@ -39,7 +39,7 @@ func TestEveryInclusion(t *testing.T) {
 			}
 			require.NoError(t, verify(proof))
 			refusesMutations(t, proof, verify)
-			for other := range most() + 2 { // refused for another leaf or index, or a size with other turns
+			for other := range maxSize() + 2 { // refused for another leaf or index, or a size with other turns
 				if other != i {
 					require.Error(t, tlog.VerifyInclusion(root, uint64(size), uint64(other), d[i], proof))
 				}
@@ -72,8 +72,8 @@ func pathBits(i, n int) string {
 }
 
 func TestEveryConsistency(t *testing.T) {
-	l, d := logs(most())
-	for size := 1; size <= most(); size++ {
+	l, d := logs(maxSize())
+	for size := 1; size <= maxSize(); size++ {
 		root := d[:size].mth()
 		for old := 1; old <= size; old++ {
 			proof := must(l.Consistency(uint64(old), uint64(size)))
@@ -96,15 +96,15 @@ func TestEveryConsistency(t *testing.T) {
 }
 
 func TestEverySubtree(t *testing.T) {
-	l, d := logs(most())
-	for start := range most() {
-		for end := start; end <= most(); end++ {
+	l, d := logs(maxSize())
+	for start := range maxSize() {
+		for end := start; end <= maxSize(); end++ {
 			if start == end {
 				require.Equal(t, tlog.EmptyRoot(), must(l.SubtreeRoot(uint64(start), uint64(end))))
-				require.Empty(t, must(l.SubtreeConsistency(uint64(start), uint64(end), uint64(most()))))
-				require.NoError(t, tlog.VerifySubtreeConsistency(tlog.EmptyRoot(), uint64(start), uint64(end), d.mth(), uint64(most()), nil))
-				require.ErrorIs(t, tlog.VerifySubtreeConsistency(d.mth(), uint64(start), uint64(end), d.mth(), uint64(most()), nil), merkle.ErrProof)
-				require.ErrorIs(t, tlog.VerifySubtreeConsistency(tlog.EmptyRoot(), uint64(start), uint64(end), d.mth(), uint64(most()), d[:1]), merkle.ErrProof)
+				require.Empty(t, must(l.SubtreeConsistency(uint64(start), uint64(end), uint64(maxSize()))))
+				require.NoError(t, tlog.VerifySubtreeConsistency(tlog.EmptyRoot(), uint64(start), uint64(end), d.mth(), uint64(maxSize()), nil))
+				require.ErrorIs(t, tlog.VerifySubtreeConsistency(d.mth(), uint64(start), uint64(end), d.mth(), uint64(maxSize()), nil), merkle.ErrProof)
+				require.ErrorIs(t, tlog.VerifySubtreeConsistency(tlog.EmptyRoot(), uint64(start), uint64(end), d.mth(), uint64(maxSize()), d[:1]), merkle.ErrProof)
 				_, err := l.SubtreeInclusion(uint64(start), uint64(end), uint64(start))
 				require.ErrorIs(t, err, merkle.ErrRange)
 				continue
@@ -113,7 +113,7 @@ func TestEverySubtree(t *testing.T) {
 				_, err := l.SubtreeRoot(uint64(start), uint64(end))
 				require.ErrorIs(t, err, merkle.ErrRange, "[%d, %d)", start, end)
 				require.ErrorIs(t, tlog.VerifySubtreeInclusion(merkle.Hash{}, uint64(start), uint64(end), uint64(start), merkle.Hash{}, nil), merkle.ErrRange)
-				require.ErrorIs(t, tlog.VerifySubtreeConsistency(merkle.Hash{}, uint64(start), uint64(end), merkle.Hash{}, uint64(most()), nil), merkle.ErrRange)
+				require.ErrorIs(t, tlog.VerifySubtreeConsistency(merkle.Hash{}, uint64(start), uint64(end), merkle.Hash{}, uint64(maxSize()), nil), merkle.ErrRange)
 				continue
 			}
 			sub := d[start:end].mth()
@@ -127,7 +127,7 @@ func TestEverySubtree(t *testing.T) {
 				require.NoError(t, verify(proof))
 				refusesMutations(t, proof, verify)
 			}
-			for size := end; size <= most(); size++ {
+			for size := end; size <= maxSize(); size++ {
 				proof := must(l.SubtreeConsistency(uint64(start), uint64(end), uint64(size)))
 				require.Equal(t, d[:size].subtree(start, end, true), proof, "[%d, %d) of %d", start, end, size)
 				verify := func(p []merkle.Hash) error {
@@ -142,9 +142,9 @@ func TestEverySubtree(t *testing.T) {
 
 // This tests the batch proof of every set of indexes in every tree of up to 8 entries.
 func TestEveryBatch(t *testing.T) {
-	const most = 8
-	l, d := logs(most)
-	for size := 1; size <= most; size++ {
+	const maxSize = 8
+	l, d := logs(maxSize)
+	for size := 1; size <= maxSize; size++ {
 		for set := 1; set < 1<<size; set++ {
 			var indexes []uint64
 			var leaves []merkle.Hash

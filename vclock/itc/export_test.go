@@ -15,8 +15,8 @@ func slowHappen(id, event string) string {
 	var few [8]part
 	for i, p := range deepestFirst(few[:0], id) {
 		v := slowLook(event, p)
-		switch n := max(v.most, v.beside); {
-		case v.cover.depth > p.depth || n > v.most:
+		switch n := max(v.largest, v.beside); {
+		case v.cover.depth > p.depth || n > v.largest:
 			event = v.raise(event, n)
 			raised = true
 		case i == 0 || v.view().cheaper(best.view()):
@@ -46,7 +46,7 @@ type slowView struct {
 	part
 	from, to int    // position of these leaves
 	cover    part   // first of these leaves
-	most     uint64 // largest number
+	largest  uint64 // largest number
 	beside   uint64 // smallest number in the other half of the parent, 0 for the whole interval
 }
 
@@ -69,7 +69,7 @@ func slowLook(event string, p part) slowView {
 				if v.from < 0 {
 					v.from, v.cover = i, l
 				}
-				v.to, v.most = end, max(v.most, n)
+				v.to, v.largest = end, max(v.largest, n)
 			}
 			if p.depth > 0 && (last < p.start || last > p.last() || l.start < p.start) {
 				v.beside = min(v.beside, n)
@@ -99,5 +99,5 @@ func (v slowView) raise(event string, n uint64) string {
 }
 
 func (v slowView) view() view {
-	return view{part: v.part, from: v.from, to: v.to, cover: v.cover, high: v.most}
+	return view{part: v.part, from: v.from, to: v.to, cover: v.cover, high: v.largest}
 }

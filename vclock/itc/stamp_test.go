@@ -55,7 +55,7 @@ func order(a, b map[int]bool) vclock.Ordering {
 
 // simulate lets actors fork, record events, send messages and join at random. It calls each after
 // every step.
-func simulate(t testing.TB, rng *rand.Rand, steps, most int, each func(actors []actor, touched ...int)) []actor {
+func simulate(t testing.TB, rng *rand.Rand, steps, limit int, each func(actors []actor, touched ...int)) []actor {
 	actors := []actor{{itc.Seed(), paperSeed(), map[int]bool{}}}
 	for i := range rng.IntN(2) * 124 { // so that numbers grow beyond a byte
 		a := &actors[0]
@@ -67,7 +67,7 @@ func simulate(t testing.TB, rng *rand.Rand, steps, most int, each func(actors []
 		a := &actors[i]
 		j := rng.IntN(len(actors))
 		switch op := rng.IntN(10); {
-		case op < 2 && len(actors) < most:
+		case op < 2 && len(actors) < limit:
 			s1, s2 := a.stamp.Fork()
 			p1, p2 := a.paper.fork()
 			actors[i] = actor{s1, p1, a.seen}
@@ -168,11 +168,11 @@ func TestJoinIsALattice(t *testing.T) {
 
 // scattered returns a stamp that owns about half of 2^depth parts, and has seen up to most events
 // of each part.
-func scattered(t testing.TB, rng *rand.Rand, depth, most int) itc.Stamp {
+func scattered(t testing.TB, rng *rand.Rand, depth, limit int) itc.Stamp {
 	var fork func(s itc.Stamp, depth int) itc.Stamp
 	fork = func(s itc.Stamp, depth int) itc.Stamp {
 		if depth == 0 {
-			for range rng.IntN(most + 1) {
+			for range rng.IntN(limit + 1) {
 				s = s.Event()
 			}
 			if rng.IntN(2) == 0 {
