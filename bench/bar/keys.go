@@ -38,7 +38,10 @@ func NewKeys(n int, next func() uint64) Keys {
 // Sequence returns the keys 0, 1, 2 and so on, at least n of them.
 func Sequence(n int) Keys {
 	i := uint64(0)
-	return NewKeys(n, func() uint64 { i++; return i - 1 })
+	return NewKeys(n, func() uint64 {
+		i++
+		return i - 1
+	})
 }
 
 // Uniform returns random keys among the first n of a Sequence. There are so many that the processor

@@ -87,10 +87,16 @@ func add(size string, n int) bar.Row {
 		return func(i int) uint64 { return bar.Count(f.AddString(keys.String(i))) }
 	}, Peers: bar.Peers{"parquet-go": func() bar.Op {
 		f, keys := parquetFilter(members(n)), bar.Uniform(n)
-		return func(i int) uint64 { f.Insert(xxhash.Sum64String(keys.String(i))); return 1 }
+		return func(i int) uint64 {
+			f.Insert(xxhash.Sum64String(keys.String(i)))
+			return 1
+		}
 	}, "blobloom": func() bar.Op {
 		f, keys := blobFilter(n), bar.Uniform(n)
-		return func(i int) uint64 { f.Add(xxhash.Sum64String(keys.String(i))); return 1 }
+		return func(i int) uint64 {
+			f.Add(xxhash.Sum64String(keys.String(i)))
+			return 1
+		}
 	}}}
 }
 
@@ -127,11 +133,17 @@ var containsHashes = bar.Row{Name: "`ContainsHashes` of 1,000, 10 million keys",
 var addHashes = bar.Row{Name: "`AddHashes` of 1,000, 10 million keys", Ours: func() bar.Op {
 	hs := members(10 * million)
 	f := filter(hs)
-	return batches(hs, func(batch []uint64) int { f.AddHashes(batch); return 1 })
+	return batches(hs, func(batch []uint64) int {
+		f.AddHashes(batch)
+		return 1
+	})
 }, Peers: bar.Peers{"parquet-go": func() bar.Op {
 	hs := members(10 * million)
 	f := parquetFilter(hs)
-	return batches(hs, func(batch []uint64) int { f.InsertBulk(batch); return 1 })
+	return batches(hs, func(batch []uint64) int {
+		f.InsertBulk(batch)
+		return 1
+	})
 }}}
 
 var concurrent = bar.Row{Name: "`Concurrent.AddString`, mostly known keys, 2 goroutines", Goroutines: 2, Ours: func() bar.Op {
@@ -139,7 +151,10 @@ var concurrent = bar.Row{Name: "`Concurrent.AddString`, mostly known keys, 2 gor
 	return func(i int) uint64 { return bar.Count(f.AddString(keys.String(i))) }
 }, Peers: bar.Peers{"blobloom": func() bar.Op {
 	f, keys := blobloom.NewSyncOptimized(blobloom.Config{Capacity: million, FPRate: rate}), bar.Uniform(million)
-	return func(i int) uint64 { f.Add(xxhash.Sum64String(keys.String(i))); return 1 }
+	return func(i int) uint64 {
+		f.Add(xxhash.Sum64String(keys.String(i)))
+		return 1
+	}
 }}}
 
 const anyRate = "distkit's type has every false-positive rate, and the peer's only this one"

@@ -57,10 +57,16 @@ func add(name string, epsilon float64) bar.Row {
 		return warm(func(i int) uint64 { return c.AddString(keys.String(i)) })
 	}, Peers: bar.Peers{"BoomFilters": func() bar.Op {
 		c, keys := boom.NewCountMinSketch(epsilon, delta), stream()
-		return warm(func(i int) uint64 { c.Add(keys.Bytes(i)); return 1 })
+		return warm(func(i int) uint64 {
+			c.Add(keys.Bytes(i))
+			return 1
+		})
 	}, "datasketches": func() bar.Op {
 		c, keys := datasketch(epsilon), stream()
-		return warm(func(i int) uint64 { bar.Check(c.Update(keys.Bytes(i), 1)); return 1 })
+		return warm(func(i int) uint64 {
+			bar.Check(c.Update(keys.Bytes(i), 1))
+			return 1
+		})
 	}}}
 }
 
@@ -70,7 +76,10 @@ var estimate = bar.Row{Name: "`CountString`, epsilon 0.001", Ours: func() bar.Op
 	return func(i int) uint64 { return c.CountString(keys.String(i)) }
 }, Peers: bar.Peers{"BoomFilters": func() bar.Op {
 	c, keys := boom.NewCountMinSketch(small, delta), stream()
-	warm(func(i int) uint64 { c.Add(keys.Bytes(i)); return 1 })
+	warm(func(i int) uint64 {
+		c.Add(keys.Bytes(i))
+		return 1
+	})
 	return func(i int) uint64 { return c.Count(keys.Bytes(i)) }
 }}}
 
@@ -80,13 +89,22 @@ var merge = bar.Row{Name: "`Merge`, epsilon 0.001", Ours: func() bar.Op {
 	for i := range 1000 {
 		c.AddString(keys.String(i))
 	}
-	return func(int) uint64 { bar.Check(into.Merge(c)); return 1 }
+	return func(int) uint64 {
+		bar.Check(into.Merge(c))
+		return 1
+	}
 }, Peers: bar.Peers{"BoomFilters": func() bar.Op {
 	into, c := boom.NewCountMinSketch(small, delta), boom.NewCountMinSketch(small, delta)
-	return func(int) uint64 { bar.Check(into.Merge(c)); return 1 }
+	return func(int) uint64 {
+		bar.Check(into.Merge(c))
+		return 1
+	}
 }, "datasketches": func() bar.Op {
 	into, c := datasketch(small), datasketch(small)
-	return func(int) uint64 { bar.Check(into.Merge(c)); return 1 }
+	return func(int) uint64 {
+		bar.Check(into.Merge(c))
+		return 1
+	}
 }}}
 
 var top = bar.Row{Name: "`TopK.AddString`, top 100", Ours: func() bar.Op {
@@ -97,7 +115,10 @@ var top = bar.Row{Name: "`TopK.AddString`, top 100", Ours: func() bar.Op {
 	return warm(func(i int) uint64 { return bar.Count(t.Sample(keys.String(i), 1)) })
 }, "datasketches": func() bar.Op {
 	t, keys := items(), stream()
-	return warm(func(i int) uint64 { bar.Check(t.Update(keys.String(i))); return 1 })
+	return warm(func(i int) uint64 {
+		bar.Check(t.Update(keys.String(i)))
+		return 1
+	})
 }}}
 
 var locked = bar.Peers{"baseline, a `Sketch` and a mutex": func() bar.Op {
@@ -113,7 +134,10 @@ var locked = bar.Peers{"baseline, a `Sketch` and a mutex": func() bar.Op {
 
 var sharded = bar.Row{Name: "`Sharded.AddString`, 2 goroutines", Goroutines: 2, Peers: locked, Ours: func() bar.Op {
 	c, keys := bar.Must(cms.NewSharded(small, delta)), stream()
-	return func(i int) uint64 { c.AddString(keys.String(i)); return 1 }
+	return func(i int) uint64 {
+		c.AddString(keys.String(i))
+		return 1
+	}
 }}
 
 var concurrent = bar.Row{Name: "`Concurrent.AddString`, 2 goroutines", Goroutines: 2, Peers: locked, Ours: func() bar.Op {

@@ -56,7 +56,10 @@ func filled(l library, keys bar.Keys, from, n int) counter {
 func adding(l library) bar.Op {
 	keys := bar.Sequence(million)
 	c := filled(l, keys, 0, million)
-	return func(i int) uint64 { c.add(keys, i); return 1 }
+	return func(i int) uint64 {
+		c.add(keys, i)
+		return 1
+	}
 }
 
 func counting(n int) func(library) bar.Op {

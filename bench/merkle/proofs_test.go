@@ -51,10 +51,10 @@ func apart(hs []merkle.Hash) (out [][]byte) {
 // The roots and proofs of logs are identical to those of both reference implementations.
 // distkit and transparency-dev also verify the proofs of each other.
 func TestLogsAgree(t *testing.T) {
-	const most = 70
+	const maxSize = 70
 	l, td, h := tlog.NewLog(), testonly.New(rfc6962.DefaultHasher), rfc6962.DefaultHasher
 	var xmod stored
-	for n := range uint64(most) {
+	for n := range uint64(maxSize) {
 		entry := slices.Repeat([]byte{byte(n)}, int(n)*7)
 		l.Append(entry)
 		td.AppendData(entry)
@@ -93,8 +93,8 @@ func TestFrontiersAgree(t *testing.T) {
 			leaf := tlog.LeafHash([]byte{byte(i)})
 			bar.Check(r.Append(leaf[:], nil))
 			ours.Append(leaf)
-			image := bar.Must(ours.MarshalBinary())
-			payload := image[8+2*8+8 : len(image)-8] // the bytes inside the envelope
+			encoded := bar.Must(ours.MarshalBinary())
+			payload := encoded[8+2*8+8 : len(encoded)-8] // the bytes inside the envelope
 			if !bytes.Equal(payload, bytes.Join(r.Hashes(), nil)) {
 				t.Fatalf("[%d, %d): other hashes", begin, begin+i+1)
 			}
@@ -163,7 +163,10 @@ func TestICS23Verifies(t *testing.T) {
 		keys = append(keys, mapKey(i))
 		m.Set(keys[i], value)
 	}
-	path := func(key []byte) []byte { h := sha256.Sum256(key); return h[:] }
+	path := func(key []byte) []byte {
+		h := sha256.Sum256(key)
+		return h[:]
+	}
 	slices.SortFunc(keys, func(a, b []byte) int { return bytes.Compare(path(a), path(b)) })
 	root := m.Root()
 	for _, key := range keys {

@@ -31,7 +31,10 @@ func theirMap() *celestia.SparseMerkleTree {
 
 var setKey = bar.Row{Name: "`smt.Map.Set` and `Root`, 100,000 keys", Ours: func() bar.Op {
 	m, keys := ourMap(), bar.Uniform(mapKeys)
-	return func(i int) uint64 { m.Set(keys.Bytes(i), mapKey(uint64(i))); return uint64(m.Root()[0]) }
+	return func(i int) uint64 {
+		m.Set(keys.Bytes(i), mapKey(uint64(i)))
+		return uint64(m.Root()[0])
+	}
 }, Peers: bar.Peers{"celestiaorg/smt": func() bar.Op {
 	m, keys := theirMap(), bar.Uniform(mapKeys)
 	return func(i int) uint64 { return uint64(bar.Must(m.Update(keys.Bytes(i), mapKey(uint64(i))))[0]) }

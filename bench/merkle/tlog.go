@@ -29,10 +29,16 @@ func (s *stored) add(n int64, entry []byte) {
 
 var appendEntry = bar.Row{Name: "`tlog.Log.Append`", Ours: func() bar.Op {
 	l, entry := tlog.NewLog(), make([]byte, logEntry)
-	return func(i int) uint64 { l.Append(number(entry, uint64(i))); return 1 }
+	return func(i int) uint64 {
+		l.Append(number(entry, uint64(i)))
+		return 1
+	}
 }, Peers: bar.Peers{"x/mod": func() bar.Op {
 	s, entry := new(stored), make([]byte, logEntry)
-	return func(i int) uint64 { s.add(int64(i), number(entry, uint64(i))); return 1 }
+	return func(i int) uint64 {
+		s.add(int64(i), number(entry, uint64(i)))
+		return 1
+	}
 }}}
 
 func eachEntry(add func(i int64, entry []byte)) {

@@ -18,11 +18,17 @@ func filled() *merkle.Tree {
 
 var put = bar.Row{Name: "`PutString` of a new version, 1 million keys", Ours: func() bar.Op {
 	t, keys, version := filled(), bar.Uniform(million), make([]byte, 8)
-	return func(i int) uint64 { t.PutString(keys.String(i), number(version, uint64(i))); return 1 }
+	return func(i int) uint64 {
+		t.PutString(keys.String(i), number(version, uint64(i)))
+		return 1
+	}
 }, Peers: bar.Peers{"tidwall/btree": func() bar.Op {
 	m, all, keys := new(btree.Map[uint64, uint64]), bar.Sequence(million), bar.Uniform(million)
 	for i := range million {
 		m.Set(xxhash.Sum64String(all.String(i)), 1)
 	}
-	return func(i int) uint64 { m.Set(xxhash.Sum64String(keys.String(i)), uint64(i)); return 1 }
+	return func(i int) uint64 {
+		m.Set(xxhash.Sum64String(keys.String(i)), uint64(i))
+		return 1
+	}
 }}, Note: "the peer is only an ordered map; distkit also keeps the sums of all ranges"}

@@ -30,7 +30,10 @@ func keys() bar.Keys { return bar.Uniform(1 << 16) }
 func owner(n int) bar.Row {
 	return bar.Row{Name: fmt.Sprintf("`OwnerString`, %d nodes", n), Ours: func() bar.Op {
 		live, keys := ring.NewLive(newRing(n)), keys()
-		return func(i int) uint64 { id, _ := live.Load().OwnerString(keys.String(i)); return uint64(len(id)) }
+		return func(i int) uint64 {
+			id, _ := live.Load().OwnerString(keys.String(i))
+			return uint64(len(id))
+		}
 	}, Peers: bar.Peers{"go-jump": func() bar.Op {
 		nodes, keys := names(n), keys()
 		return func(i int) uint64 { return uint64(len(nodes[jump.Hash(xxhash.Sum64String(keys.String(i)), n)])) }
@@ -70,10 +73,18 @@ var change = bar.Row{Name: "`Add` and `Remove`, 100 nodes with 512 tokens each",
 	return func(int) uint64 { return uint64(bar.Must(bar.Must(r.Add(ring.Node{ID: extra})).Remove(extra)).Len()) }
 }, Peers: bar.Peers{"stathat": func() bar.Op {
 	c := newStathat(100, tokens)
-	return func(int) uint64 { c.Add(extra); c.Remove(extra); return 1 }
+	return func(int) uint64 {
+		c.Add(extra)
+		c.Remove(extra)
+		return 1
+	}
 }, "authzed": func() bar.Op {
 	r := newAuthzed(100, tokens)
-	return func(int) uint64 { bar.Check(r.Add(member(extra))); bar.Check(r.Remove(member(extra))); return 1 }
+	return func(int) uint64 {
+		bar.Check(r.Add(member(extra)))
+		bar.Check(r.Remove(member(extra)))
+		return 1
+	}
 }}}
 
 // rebalance has one replica for each partition, because the peer has no more.
@@ -83,5 +94,9 @@ var rebalance = bar.Row{Name: "`Table.Rebalance`, a node joins and leaves, 100 n
 	return func(int) uint64 { return uint64(bar.Must(bar.Must(t.Rebalance(more)).Rebalance(fewer)).Len()) }
 }, Peers: bar.Peers{"buraksezer": func() bar.Op {
 	c := newBuraksezer(100, 4093) // it needs a prime number
-	return func(int) uint64 { c.Add(member(extra)); c.Remove(extra); return 1 }
+	return func(int) uint64 {
+		c.Add(member(extra))
+		c.Remove(extra)
+		return 1
+	}
 }}, Note: "distkit balances the nodes to one partition, and moves as few as possible"}

@@ -33,11 +33,23 @@ func Suite() bar.Suite {
 				func(int) uint64 { return uint64(ours.Compare(ourLater)) },
 				func(int) uint64 { return uint64(a.compare(later)) }),
 			row("Merge",
-				func(int) uint64 { keptClock = ours.Merge(ourConcurrent); return 1 },
-				func(int) uint64 { keptSlice = a.merge(concurrent); return 1 }),
+				func(int) uint64 {
+					keptClock = ours.Merge(ourConcurrent)
+					return 1
+				},
+				func(int) uint64 {
+					keptSlice = a.merge(concurrent)
+					return 1
+				}),
 			row("Tick",
-				func(int) uint64 { keptClock = ours.Tick(last); return 1 },
-				func(int) uint64 { keptSlice = a.tick(last); return 1 }))
+				func(int) uint64 {
+					keptClock = ours.Tick(last)
+					return 1
+				},
+				func(int) uint64 {
+					keptSlice = a.tick(last)
+					return 1
+				}))
 	}
 	s.Rows = append(s.Rows, hybrid)
 	return s

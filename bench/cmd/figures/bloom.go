@@ -72,7 +72,10 @@ func kinds() []kind {
 		}, func(p float64) float64 { return -math.Log2(p) / math.Ln2 }},
 		{"Static", func(p float64) (filter, uint64, error) {
 			var hashes []uint64
-			add(func(h uint64) bool { hashes = append(hashes, h); return true })
+			add(func(h uint64) bool {
+				hashes = append(hashes, h)
+				return true
+			})
 			f, err := bloom.NewStatic(hashes, p)
 			return f, f.Bits(), err
 		}, func(p float64) float64 { return fuse(bloomKeys) * math.Ceil(-math.Log2(p)) }},

@@ -76,7 +76,7 @@ func main() {
 			})
 		})
 	}
-	row("all know of a crash after (least, median, most)", func(c *cluster) string {
+	row("all know of a crash after (min, median, max)", func(c *cluster) string {
 		var took []float64
 		for range *crashes {
 			time.Sleep(3 * time.Second) // the last newcomer becomes an ordinary member

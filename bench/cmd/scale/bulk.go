@@ -31,10 +31,10 @@ var (
 
 var bulkJobs = []bulkJob{
 	{"gossip.Table in one round", "members", [3]int{100, 1000, 10_000}, gossipRound},
-	{"lru.Cache.WriteTo", "entries", manyEntries, writeImage(newCache)},
-	{"lru.Cache.ReadFrom", "entries", manyEntries, readImage(newCache)},
-	{"lru.Concurrent.WriteTo", "entries", manyEntries, writeImage(newConcurrent)},
-	{"lru.Concurrent.ReadFrom", "entries", manyEntries, readImage(newConcurrent)},
+	{"lru.Cache.WriteTo", "entries", manyEntries, writeEncoding(newCache)},
+	{"lru.Cache.ReadFrom", "entries", manyEntries, readEncoding(newCache)},
+	{"lru.Concurrent.WriteTo", "entries", manyEntries, writeEncoding(newConcurrent)},
+	{"lru.Concurrent.ReadFrom", "entries", manyEntries, readEncoding(newConcurrent)},
 	{"ring.Table.Rebalance for a join, no zones", "partitions", manyPartitions, rebalance(0, 101)},
 	{"ring.Table.Rebalance for a join, 5 zones", "partitions", manyPartitions, rebalance(5, 101)},
 	{"ring.Table.Rebalance for a departure, 2 zones", "partitions", manyPartitions, rebalance(2, 99)},
@@ -88,7 +88,7 @@ func fullCache(empty func(int) (cache, error), n int) (cache, error) {
 	return c, nil
 }
 
-func writeImage(empty func(int) (cache, error)) func(int) (func() error, error) {
+func writeEncoding(empty func(int) (cache, error)) func(int) (func() error, error) {
 	return func(n int) (func() error, error) {
 		c, err := fullCache(empty, n)
 		return func() error {
@@ -98,20 +98,20 @@ func writeImage(empty func(int) (cache, error)) func(int) (func() error, error) 
 	}
 }
 
-func readImage(empty func(int) (cache, error)) func(int) (func() error, error) {
+func readEncoding(empty func(int) (cache, error)) func(int) (func() error, error) {
 	return func(n int) (func() error, error) {
 		full, err := fullCache(empty, n)
 		if err != nil {
 			return nil, err
 		}
-		var image bytes.Buffer
-		_, err = full.WriteTo(&image)
+		var encoded bytes.Buffer
+		_, err = full.WriteTo(&encoded)
 		return func() error {
 			c, err := empty(n)
 			if err != nil {
 				return err
 			}
-			_, err = c.ReadFrom(bytes.NewReader(image.Bytes()))
+			_, err = c.ReadFrom(bytes.NewReader(encoded.Bytes()))
 			return errors.Join(err, expect("entries", c.Len(), n))
 		}, err
 	}

@@ -54,7 +54,10 @@ var jobs = []job{
 	{"merkle.Tree.PutHash", "rows", 1_000_000, func(int) (structure, error) {
 		t, err := merkle.NewTree()
 		version := uint64(0)
-		put := func(h uint64) { version++; t.PutHash(h, version) }
+		put := func(h uint64) {
+			version++
+			t.PutHash(h, version)
+		}
 		return structure{add: put, use: put}, err
 	}},
 	{"merkle.Session with 100 differences", "rows", 1_000_000, func(int) (structure, error) {
@@ -75,7 +78,8 @@ var jobs = []job{
 	{"vclock.Clock.Merge", "actors", 10, func(n int) (structure, error) {
 		var a, b vclock.Clock
 		for i := range n {
-			if id := fmt.Sprintf("actor-%04d", i); i%2 == 0 {
+			id := fmt.Sprintf("actor-%04d", i)
+			if i%2 == 0 {
 				a = a.Tick(id)
 			} else {
 				b = b.Tick(id)
