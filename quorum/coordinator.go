@@ -55,7 +55,7 @@ type Coordinator struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
-	config
+	config      `yaml:"-"` // yaml.v3 panics at an embedded struct that is not exported
 	shared      *shared
 	read, write requirement
 	bit         map[string]uint8 // the bit of each node in the rules of the system, if there is one

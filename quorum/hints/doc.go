@@ -17,7 +17,7 @@
 //
 // A hint is kept by a fallback of a sloppy quorum, or by the coordinator, in WriteOp.Missed of
 // package quorum. Replay delivers it at least once, and possibly after a newer write, so values
-// need versions.
+// need versions. A fallback answers reads with [Log.Find], which returns the hints of one key.
 //
 // Hints are for absences of minutes or hours; after longer ones, use anti-entropy (package merkle).
 // They are limited in bytes, for each owner and in total. A full store deletes hints that are too

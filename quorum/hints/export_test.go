@@ -31,7 +31,8 @@ func Scan(data []byte) (ids []uint64, lost uint64) {
 			ids = append(ids, e.id)
 		}
 	}
-	return ids, countLost(runs, data, 1)
+	const whole = true
+	return ids, countLost(runs, data, 1, whole)
 }
 
 // AppendHint appends the record of a hint.

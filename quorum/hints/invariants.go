@@ -25,8 +25,12 @@ func (m *Memory) checkInvariants() error {
 				bytes += sizeOf(h)
 			}
 		}
-		if own != q.waiting {
-			return fmt.Errorf("%d hints of %q wait, but %d are counted", own, owner, q.waiting)
+		indexed := 0
+		for _, ids := range q.byKey {
+			indexed += len(ids)
+		}
+		if own != q.waiting || own != indexed {
+			return fmt.Errorf("%d hints of %q wait, but %d are counted and %d indexed", own, owner, q.waiting, indexed)
 		}
 		waiting += own
 	}

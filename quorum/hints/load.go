@@ -81,6 +81,9 @@ func (l *Log) loadSegment(name string) error {
 	if err != nil {
 		return err
 	}
+	if whole && len(written(data)) == 0 {
+		return os.Remove(s.path) // not even the header was synced before a crash
+	}
 	firstID, _ := parseName(name, segmentSuffix)
 	// A header that differs from ours only in the version belongs to a newer release.
 	header := segmentHeader
@@ -100,7 +103,7 @@ func (l *Log) loadSegment(name string) error {
 		}
 		return firstID + idSpan
 	})
-	lost := countLost(runs, data, firstID)
+	lost := countLost(runs, data, firstID, whole)
 	damaged := header != segmentHeader || !whole
 	if damaged {
 		lost = max(lost, 1)
@@ -114,7 +117,9 @@ func (l *Log) loadSegment(name string) error {
 	}
 
 	for _, r := range runs {
-		s.entries = append(s.entries, r.entries...)
+		for _, e := range r.entries {
+			s.add(e)
+		}
 		s.size = r.end()
 		if r.latest.After(s.latest) {
 			s.latest = r.latest

@@ -21,7 +21,7 @@ import (
 // segment is deleted when all its hints are done. Only one process at a time may use a
 // directory.
 //
-// A Log needs about 40 bytes of memory for each waiting hint, and one open file for each
+// A Log needs about 60 bytes of memory for each waiting hint, and one open file for each
 // owner. The zero Log is empty, and its PutAt panics.
 type Log struct {
 	// NoEncoding has no effect.
@@ -29,9 +29,9 @@ type Log struct {
 
 	checks invariants.Sampler
 
-	dir string
-	config
-	paces paces
+	dir    string
+	config `yaml:"-"` // yaml.v3 panics at an embedded struct that is not exported
+	paces  paces
 
 	mu     sync.Mutex
 	next   uint64                // the id of the next hint
@@ -44,9 +44,9 @@ type Log struct {
 }
 
 // Open opens the store in dir, and creates the directory durably if it does not exist. If a
-// segment ends within a record, as after a crash, Open truncates it there. Other damage and
-// unreadable sectors cost only the records that they touch: Open succeeds, Stats counts the
-// records, and Close returns ErrCorrupt. Open does not change files in a newer layout, so
+// segment ends within a record or with zeros, as after a crash, Open truncates it there. Other
+// damage and unreadable sectors cost only the records that they touch: Open succeeds, Stats counts
+// the records, and Close returns ErrCorrupt. Open does not change files in a newer layout, so
 // that a newer release can deliver them, and Close returns ErrNewerVersion.
 func Open(dir string, opts ...Option) (*Log, error) {
 	l := &Log{dir: dir, next: 1, owners: make(map[string][]*segment)}
@@ -133,7 +133,7 @@ func (l *Log) put(now time.Time, h Hint, known bool) (s *segment, end int64, exp
 		return nil, 0, expired, fmt.Errorf("hints: %w", err)
 	}
 
-	s.entries = append(s.entries, entry{id: h.ID, at: s.size, size: int32(size)})
+	s.add(entry{id: h.ID, at: s.size, size: int32(size), keyHash: hashKey(h.Key)})
 	s.size += size
 	s.waiting++
 	if now.After(s.latest) {

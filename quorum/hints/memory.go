@@ -36,13 +36,15 @@ type Memory struct {
 // removed from the front. Others remain as gaps until there are many.
 type queue struct {
 	hints   []Hint
-	gone    []bool // whether the hint at the same index is done
-	waiting int    // the number of hints that are not done
+	gone    []bool              // whether the hint at the same index is done
+	waiting int                 // the number of hints that are not done
+	byKey   map[string][]uint64 // the ids of the hints that are not done, ascending
 }
 
 // NewMemory returns a store for at most maxBytes of hints. A hint counts as the length of
-// its owner, key and value plus 80 bytes. If maxBytes is 0 or less, the store refuses every
-// hint. If it is full, it deletes hints that are older than 3 hours to make room.
+// its owner, key and value plus 80 bytes; the index of [Memory.Find] takes about as much again
+// for each distinct key. If maxBytes is 0 or less, the store refuses every hint. If it is full,
+// it deletes hints that are older than 3 hours to make room.
 func NewMemory(maxBytes int) *Memory {
 	return &Memory{max: int64(maxBytes), queues: make(map[string]*queue)}
 }
@@ -80,11 +82,12 @@ func (m *Memory) PutAt(now time.Time, h Hint) error {
 	h.Value = slices.Clone(h.Value)
 	q := m.queues[h.Owner]
 	if q == nil {
-		q = new(queue)
+		q = &queue{byKey: make(map[string][]uint64)}
 		m.queues[h.Owner] = q
 	}
 	q.hints = append(q.hints, h)
 	q.gone = append(q.gone, false)
+	q.byKey[h.Key] = append(q.byKey[h.Key], h.ID)
 	q.waiting++
 	m.stats.Stored++
 	m.stats.Hints++
@@ -176,6 +179,7 @@ func (m *Memory) delete(owner string, id uint64, count *uint64) {
 	*count++
 	m.stats.Hints--
 	m.stats.Bytes -= sizeOf(q.hints[i])
+	q.unindex(q.hints[i])
 	q.hints[i] = Hint{ID: id} // releases the memory of the key and the value
 	q.gone[i] = true
 	q.waiting--

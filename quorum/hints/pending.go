@@ -33,30 +33,38 @@ func (l *Log) pending(owner string, unread *error) iter.Seq[Hint] {
 				return
 			}
 			after = e.id
-			h, err := r.read(s.path, e)
-			switch {
-			case err == nil && h.Owner == owner:
-				if !yield(h) {
-					return
-				}
-			case err == nil, errors.Is(err, ErrCorrupt):
-				l.discardDamaged(owner, s, e.id, e.id)
-			case errors.Is(err, io.EOF), errors.Is(err, fs.ErrNotExist):
-				// The rest of the segment is gone too.
-				l.discardDamaged(owner, s, e.id, math.MaxUint64)
-			default:
-				// The hint remains for a later call.
-				l.mu.Lock()
-				l.fail(err)
-				l.mu.Unlock()
-				// A bad sector is skipped, or it would hold up the hints behind it for ever.
-				if !badSector(err) {
-					*unread = fmt.Errorf("hints: %w", err)
-					return
-				}
+			h, ok, err := l.read(&r, owner, s, e)
+			if ok && !yield(h) {
+				return
+			}
+			// A bad sector is skipped, or it would hold up the hints behind it for ever.
+			if err != nil && !badSector(err) {
+				*unread = fmt.Errorf("hints: %w", err)
+				return
 			}
 		}
 	}
+}
+
+// read returns the hint of an entry. If the record is damaged or gone, read gives it up, and ok is
+// false. After an error, the hint remains for a later call.
+func (l *Log) read(r *reader, owner string, s *segment, e entry) (h Hint, ok bool, err error) {
+	h, err = r.read(s.path, e)
+	switch {
+	case err == nil && h.Owner == owner:
+		return h, true, nil
+	case err == nil, errors.Is(err, ErrCorrupt):
+		l.discardDamaged(owner, s, e.id, e.id)
+		return Hint{}, false, nil
+	case errors.Is(err, io.EOF), errors.Is(err, fs.ErrNotExist):
+		// The rest of the segment is gone too.
+		l.discardDamaged(owner, s, e.id, math.MaxUint64)
+		return Hint{}, false, nil
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.fail(err)
+	return Hint{}, false, err
 }
 
 // find returns the first waiting record whose id is in (after, last].

@@ -1,6 +1,7 @@
 package hints
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"math"
@@ -41,7 +42,7 @@ func findRuns(data []byte) (runs []*run) {
 					r = &run{owner: h.Owner, latest: h.At}
 					runs = append(runs, r)
 				}
-				r.entries = append(r.entries, entry{id: h.ID, at: int64(at), size: int32(size)})
+				r.entries = append(r.entries, entry{id: h.ID, at: int64(at), size: int32(size), keyHash: hashKey(h.Key)})
 				if h.At.After(r.latest) {
 					r.latest = h.At
 				}
@@ -105,16 +106,17 @@ func genuine(runs []*run, size int, firstID uint64, limit func(owner string) uin
 
 // countLost returns the number of records in the gaps between the runs. If the ids of the
 // file are consecutive, they tell it. If hints for other owners took ids in between, and at
-// the end of the file, it is estimated from the mean size of the intact records.
-func countLost(runs []*run, data []byte, firstID uint64) (lost uint64) {
-	var records, bytes int64
+// the end of the file, it is estimated from the mean size of the intact records. whole is
+// false if data has zeros in place of sectors that cannot be read.
+func countLost(runs []*run, data []byte, firstID uint64, whole bool) (lost uint64) {
+	var records, size int64
 	consecutive := true
 	for _, r := range runs {
 		records += int64(len(r.entries))
-		bytes += r.end() - r.first().at
+		size += r.end() - r.first().at
 		consecutive = consecutive && r.last().id-r.first().id == uint64(len(r.entries)-1)
 	}
-	bySize := func(gap int64) uint64 { return uint64(max(1, (gap*records+bytes/2)/max(bytes, 1))) }
+	bySize := func(gap int64) uint64 { return uint64(max(1, (gap*records+size/2)/max(size, 1))) }
 
 	end := int64(headerSize)
 	next := firstID
@@ -129,11 +131,18 @@ func countLost(runs []*run, data []byte, firstID uint64) (lost uint64) {
 		end = r.end()
 		next = r.last().id + 1
 	}
-	if tail := data[min(end, int64(len(data))):]; !interrupted(tail, next) {
+
+	tail := data[min(end, int64(len(data))):]
+	crashed := interrupted(tail, next) || whole && interrupted(written(tail), next)
+	if !crashed {
 		lost += bySize(int64(len(tail)))
 	}
 	return lost
 }
+
+// written returns data without the zeros at its end. After a crash, a file may have its new
+// length, but zeros in place of the bytes that were not synced.
+func written(data []byte) []byte { return bytes.TrimRight(data, "\x00") }
 
 // interrupted reports whether the bytes behind the last intact record can be the one record
 // that was being written in a crash. Its id would be next or a later one, or not yet written.

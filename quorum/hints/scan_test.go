@@ -89,6 +89,8 @@ func TestDamageAtEveryOffset(t *testing.T) {
 					case !slices.Equal(want, got):
 					case counted == lost, atEnd && lost == 1 && counted == 0: // like an interrupted write
 						continue
+					case filling == "zeros" && counted == 0 && len(bytes.TrimRight(bad, "\x00")) <= bounds[min(len(got)+1, n)]: // like a crash
+						continue
 					case atEnd && !x.exact && counted > 0:
 						continue
 					}
@@ -162,6 +164,31 @@ func TestDamagedNotes(t *testing.T) {
 		require.NoError(t, os.WriteFile(path, bad, 0o600))
 		l = open(t, dir, hints.WithSync(-1))
 		require.Equal(t, 1+26, l.Stats().Hints, "a sector touches 26 notes")
+		require.NoError(t, l.Close())
+	}
+}
+
+// After a crash, a file may have its new length but zeros in place of the bytes that were not synced.
+func TestZerosAtTheEndAreNoDamage(t *testing.T) {
+	whole, bounds := segmentOf(3, func(i int) hints.Hint {
+		return hints.Hint{ID: uint64(1 + i), Owner: "b", Key: fmt.Sprint(i), Value: []byte("value"), At: noon}
+	})
+	for cut := range len(whole) + 1 {
+		if cut > 0 && cut < len(header) {
+			continue // a sector is written whole
+		}
+		dir := t.TempDir()
+		data := append(whole[:cut:cut], make([]byte, 8<<10)...)
+		require.NoError(t, os.WriteFile(filepath.Join(dir, "0000000000000001.hints"), data, 0o600))
+		intact := 0
+		for intact < 3 && bytes.HasPrefix(data, whole[:bounds[intact+1]]) {
+			intact++
+		}
+
+		l := open(t, dir, hints.WithSync(-1))
+		require.Zero(t, l.Stats().Damaged, "zeros from byte %d", cut)
+		put(t, l, "b", "new", "")
+		require.Len(t, pending(l, "b"), intact+1)
 		require.NoError(t, l.Close())
 	}
 }

@@ -38,10 +38,11 @@ var (
 type segment struct {
 	path    string
 	size    int64
-	entries []entry   // in the order of their ids
-	waiting int       // the number of entries that are not done
-	full    bool      // no more hints are appended
-	latest  time.Time // when the newest hint was stored
+	entries []entry          // in the order of their ids
+	byKey   map[uint32]int32 // by the hash of a key: 1 + the index of its last entry
+	waiting int              // the number of entries that are not done
+	full    bool             // no more hints are appended
+	latest  time.Time        // when the newest hint was stored
 
 	file  *os.File // open while it is appended to
 	notes *os.File // open once something was noted
@@ -54,10 +55,12 @@ type segment struct {
 
 // entry has the position of a record in its file.
 type entry struct {
-	id   uint64
-	at   int64 // the offset of the record
-	size int32
-	done bool // the hint was delivered, given up or found damaged
+	id       uint64
+	at       int64 // the offset of the record
+	size     int32
+	keyHash  uint32
+	previous int32 // 1 + the index of the previous entry with this keyHash, or 0 if there is none
+	done     bool  // the hint was delivered, given up or found damaged
 }
 
 // find returns the index of the first entry with the given id or a larger one.

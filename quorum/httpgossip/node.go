@@ -23,10 +23,10 @@ type Node struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
-	config
-	table *gossip.Table
-	seeds []peer
-	busy  sync.Map // its keys are the peers with which Run has an exchange in progress
+	config `yaml:"-"` // yaml.v3 panics at an embedded struct that is not exported
+	table  *gossip.Table
+	seeds  []peer
+	busy   sync.Map // its keys are the peers with which Run has an exchange in progress
 
 	exchanges, failures atomic.Uint64
 }

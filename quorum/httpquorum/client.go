@@ -43,7 +43,7 @@ type Client struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
-	config
+	config     `yaml:"-"` // yaml.v3 panics at an embedded struct that is not exported
 	url        func(node string) string
 	identified *sync.Map // its keys are the nodes that have sent a proof
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -32,16 +33,19 @@ type Handler struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
-	config
-	self  string
-	store Store
-	hints hints.Store
+	config `yaml:"-"` // yaml.v3 panics at an embedded struct that is not exported
+	self   string
+	store  Store
+	hints  hints.Store
 }
 
 // NewHandler returns the handler of the node self, which must be the name by which coordinators
 // call it. h keeps the hints that this node stores as a fallback for other owners, and may be nil
-// if there are no fallbacks. [HandOff] delivers them. A read from a fallback takes time in
-// proportion to the number of hints for the owner.
+// if there are no fallbacks. [HandOff] delivers them.
+//
+// A fallback cannot compare versions, so it answers a read with the hint of the key that arrived
+// last. A [*hints.Memory] and a [*hints.Log] find that hint in an index. In any other store, each
+// such read goes through all hints for the owner.
 func NewHandler(self string, store Store, h hints.Store, opts ...Option) (*Handler, error) {
 	if self == "" || store == nil {
 		return nil, fmt.Errorf("httpquorum: node is %q and its store %v, want both", self, store)
@@ -123,8 +127,15 @@ func (h *Handler) serve(ctx context.Context, id call, check string, body io.Read
 	return nil, h.hints.PutAt(time.Now(), hints.Hint{Owner: id.owner, Key: id.key, Value: value})
 }
 
-// hinted returns the newest hint for a key of an owner. It reads all hints for the owner.
+// hinted returns the value of the hint that arrived last for a key of an owner.
 func (h *Handler) hinted(ctx context.Context, owner, key string) (value []byte, err error) {
+	// An interface would also match a store that embeds one of these and changes keys or values.
+	switch store := h.hints.(type) {
+	case *hints.Memory:
+		return firstValue(store.Find(owner, key))
+	case *hints.Log:
+		return firstValue(store.Find(owner, key))
+	}
 	for hint := range h.hints.Pending(owner) {
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
@@ -134,6 +145,14 @@ func (h *Handler) hinted(ctx context.Context, owner, key string) (value []byte, 
 		}
 	}
 	return value, nil
+}
+
+// firstValue returns the value of the first hint, or nil if there is no hint.
+func firstValue(found iter.Seq2[hints.Hint, error]) ([]byte, error) {
+	for hint, err := range found {
+		return append([]byte{}, hint.Value...), err
+	}
+	return nil, nil
 }
 
 // statusOf returns the status from which errorOf makes the same error.

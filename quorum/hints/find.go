@@ -1,0 +1,114 @@
+package hints
+
+import (
+	"fmt"
+	"hash/maphash"
+	"iter"
+	"math"
+	"slices"
+)
+
+// Find yields the waiting hints of one key for the owner, the one that was stored last first. It
+// uses an index, so the hints of other keys cost nothing. The error is always nil. Do not change
+// a Value.
+func (m *Memory) Find(owner, key string) iter.Seq2[Hint, error] {
+	return func(yield func(Hint, error) bool) {
+		for before := uint64(math.MaxUint64); ; {
+			h, ok := m.previous(owner, key, before)
+			if !ok || !yield(h, nil) {
+				return
+			}
+			before = h.ID
+		}
+	}
+}
+
+// previous returns the last waiting hint of a key whose id is below before.
+func (m *Memory) previous(owner, key string, before uint64) (Hint, bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	q := m.queues[owner]
+	if q == nil {
+		return Hint{}, false
+	}
+	ids := q.byKey[key]
+	i, _ := slices.BinarySearch(ids, before)
+	if i == 0 {
+		return Hint{}, false
+	}
+	return q.hints[q.find(ids[i-1])], true
+}
+
+// unindex removes a waiting hint from q.byKey.
+func (q *queue) unindex(h Hint) {
+	ids := q.byKey[h.Key]
+	if len(ids) == 1 {
+		delete(q.byKey, h.Key)
+		return
+	}
+	// Hints are mostly delivered oldest first, so moving the older ids moves few.
+	i, _ := slices.BinarySearch(ids, h.ID)
+	copy(ids[1:], ids[:i])
+	q.byKey[h.Key] = ids[1:]
+}
+
+// Find yields the waiting hints of one key for the owner, the one that was stored last first. It
+// uses an index in memory, so it does not read the hints of other keys. It skips damaged records.
+// For a record that cannot be read at the moment it yields an error, and the loop may go on.
+func (l *Log) Find(owner, key string) iter.Seq2[Hint, error] {
+	return func(yield func(Hint, error) bool) {
+		l.mu.Lock()
+		segments := slices.Clone(l.owners[owner])
+		l.mu.Unlock()
+		var r reader
+		defer r.close()
+
+		hash := hashKey(key)
+		for _, s := range slices.Backward(segments) {
+			for e := range l.entriesWith(s, hash) {
+				h, ok, err := l.read(&r, owner, s, e)
+				if err != nil && !yield(Hint{}, fmt.Errorf("hints: %w", err)) {
+					return
+				}
+				if ok && h.Key == key && !yield(h, nil) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// entriesWith yields the waiting entries of a segment whose keys have this hash, the last one
+// first. It does not hold the mutex while it yields.
+func (l *Log) entriesWith(s *segment, hash uint32) iter.Seq[entry] {
+	return func(yield func(entry) bool) {
+		l.mu.Lock()
+		next := s.byKey[hash]
+		l.mu.Unlock()
+		for next != 0 {
+			l.mu.Lock()
+			e := s.entries[next-1]
+			l.mu.Unlock()
+			if !e.done && !yield(e) {
+				return
+			}
+			next = e.previous
+		}
+	}
+}
+
+// add appends an entry, and puts it at the head of the chain of its key.
+func (s *segment) add(e entry) {
+	if s.byKey == nil {
+		s.byKey = make(map[uint32]int32)
+	}
+	e.previous = s.byKey[e.keyHash]
+	s.entries = append(s.entries, e)
+	s.byKey[e.keyHash] = int32(len(s.entries))
+}
+
+// keySeed is random, so that nobody can choose keys with the same hash.
+var keySeed = maphash.MakeSeed()
+
+// hashKey returns what the index of a Log keeps of a key. A collision only costs a read.
+func hashKey(key string) uint32 { return uint32(maphash.String(keySeed, key)) }
