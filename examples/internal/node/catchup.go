@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"log"
 	"maps"
+	"math"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -194,11 +195,13 @@ func (c *catchUp) replaceAll(keys []string, theirs copySet) error {
 // them.
 func (c *catchUp) dropHints() error {
 	for _, owner := range c.hints.log.Owners() {
-		for hint := range c.hints.log.Pending(owner) {
-			if v := c.hints.get(owner, hint.Key); !c.admit(stamped{v, c.folder}).Equal(v) {
-				if err := c.setAside(hint.Key, v); err != nil {
-					return err
-				}
+		for _, key := range c.hints.keys(owner) {
+			v, err := c.hints.get(owner, key, math.MaxInt)
+			if err == nil && !c.admit(stamped{v, c.folder}).Equal(v) {
+				err = c.setAside(key, v)
+			}
+			if err != nil {
+				return err
 			}
 		}
 		if err := c.hints.drop(owner); err != nil {

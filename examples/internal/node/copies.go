@@ -202,7 +202,7 @@ func (n *Node) putHint(owner, key string, c stamped) error {
 func (n *Node) getCopy(owner, key string) (c stamped, err error) {
 	c.epoch = n.epochs.get().folder
 	if owner != n.name {
-		c.Versions = n.hints.get(owner, key)
+		c.Versions, err = n.hints.get(owner, key, maxHintsPerRead)
 	} else {
 		c.Versions, err = n.load(key)
 	}

@@ -32,16 +32,24 @@ func TestExpiredHintsAreForgotten(t *testing.T) {
 	assert.Zero(t, h.log.Stats().Hints)
 }
 
-// Hints that the log has deleted do not wait in the index for ever.
-func TestIndexFollowsTheLog(t *testing.T) {
+// A read gets the siblings of all hints of its key, until the log has deleted them.
+func TestReadsFollowTheLog(t *testing.T) {
 	h, err := openHandoff(t.TempDir(), storage.FsyncOff, 1000, func(string) bool { return true }, time.Now)
 	require.NoError(t, err)
-	v, _ := Versions{}.Put(vclock.Clock{}, "a", []byte("x"))
-	require.NoError(t, h.put("dead", "old", v))
+	x, _ := Versions{}.Put(vclock.Clock{}, "a", []byte("x"))
+	y, _ := Versions{}.Put(vclock.Clock{}, "b", []byte("y"))
+	require.NoError(t, h.put("dead", "old", x))
+	require.NoError(t, h.put("dead", "old", y))
+	got, err := h.get("dead", "old", maxHintsPerRead)
+	require.NoError(t, err)
+	require.True(t, x.Merge(y).Equal(got))
+	got, err = h.get("dead", "old", 1)
+	require.NoError(t, err)
+	require.True(t, y.Equal(got))
+
 	_, err = h.log.Drop("dead") // as a full log does
 	require.NoError(t, err)
-	h.expired.Store("dead", true)
-	require.NoError(t, h.put("dead", "new", v))
+	require.NoError(t, h.put("dead", "new", x))
 	require.False(t, h.has("old"))
 	require.True(t, h.has("new"))
 	require.NoError(t, h.close())
