@@ -58,10 +58,25 @@ func (o options) serve(ctx context.Context, stdin io.Reader, out, errs io.Writer
 // callTime is the time-out of calls between nodes.
 const callTime = 5 * time.Second
 
+// maxConns limits the connections to one node. It is twice the number of requests that a node
+// forwards at once, so those cannot take the connections that the calls to replicas need.
+const maxConns = 128
+
+// newHTTPClient returns a client with at most conns connections to each node. net/http goes on
+// dialing after a request has ended, so without a limit every request to a host that drops packets
+// would leave a socket behind.
+func newHTTPClient(conns int) *http.Client {
+	return &http.Client{Timeout: callTime, Transport: &http.Transport{
+		DialContext:         (&net.Dialer{Timeout: callTime}).DialContext,
+		MaxConnsPerHost:     conns,
+		MaxIdleConnsPerHost: conns,
+		IdleConnTimeout:     30 * time.Second,
+		DisableCompression:  true,
+	}}
+}
+
 // start starts the node with this program's engine and members.
 func (o options) start(l net.Listener, members *members) (*node.Node, error) {
-	transport := &http.Transport{MaxIdleConnsPerHost: 64, IdleConnTimeout: 30 * time.Second, DisableCompression: true}
-	client := &http.Client{Timeout: callTime, Transport: transport}
 	platform := node.Platform{
 		Open:    openEngine,
 		Admin:   func(n *node.Node) http.Handler { return admin(n, members) },
@@ -71,7 +86,7 @@ func (o options) start(l net.Listener, members *members) (*node.Node, error) {
 	if o.requireIdentity {
 		peers = wire.ProvenHTTPPeers
 	}
-	n, err := node.Start(o.name, o.dir, o.settings, platform, l, peers(client, members.Addr))
+	n, err := node.Start(o.name, o.dir, o.settings, platform, l, peers(newHTTPClient(maxConns), members.Addr))
 	if errors.Is(err, node.ErrDamagedCopy) {
 		err = damagedError(filepath.Join(o.dir, "data", fileName), err)
 	}

@@ -42,7 +42,7 @@ type tally struct {
 
 func newTraffic(ctx context.Context, f *fleet, n, writers, keys int) (*traffic, error) {
 	t := &traffic{n: n, writers: writers, keys: keys}
-	t.http = &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: 64, IdleConnTimeout: 30 * time.Second}}
+	t.http = newHTTPClient(max(writers, maxConns))
 	t.peers = wire.HTTPPeers(t.http, f.addr)
 	for range writers {
 		t.acked = append(t.acked, make([]int, keys))

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"net"
 	"net/http"
 	"net/url"
 	"time"
@@ -62,13 +63,22 @@ func (n *node) follow(members map[string]gossip.State) error {
 	return err
 }
 
+// peers calls the nodes. net/http goes on dialing after a request has ended, so without a limit of
+// connections every request to a host that drops packets would leave a socket behind.
+var peers = &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{
+	DialContext:         (&net.Dialer{Timeout: 5 * time.Second}).DialContext,
+	MaxConnsPerHost:     64,
+	MaxIdleConnsPerHost: 64,
+	IdleConnTimeout:     30 * time.Second,
+}}
+
 // ask requests key from a member over HTTP.
 func (v *view) ask(ctx context.Context, id, key string) (string, error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, v.urls[id]+url.PathEscape(key), nil)
 	if err != nil {
 		return "", err
 	}
-	answer, err := http.DefaultClient.Do(r)
+	answer, err := peers.Do(r)
 	if err != nil {
 		return "", err
 	}

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"sync/atomic"
+	"time"
 
 	"github.com/distkit/distkit/lru"
 )
@@ -49,7 +50,7 @@ func newNode(id string, o *origin, shared bool, cluster string, seeds []string) 
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /docs/{key}", n.serve)
 	ctx, cancel := context.WithCancel(context.Background())
-	server := &http.Server{Handler: mux}
+	server := &http.Server{Handler: mux, ReadHeaderTimeout: 5 * time.Second}
 	n.kill = func() {
 		cancel()
 		_ = server.Close()
