@@ -2,6 +2,7 @@ package ratelimit_test
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"runtime"
 	"sync"
 	"testing"
@@ -142,4 +143,52 @@ func TestReturningDebtsRespectMaxKeys(t *testing.T) {
 	check(t, k)
 	assert.EqualValues(t, 100, k.KeyHash(9).Peek().Remaining)
 	assert.EqualValues(t, 80, k.KeyHash(10).Peek().Remaining)
+}
+
+// Usage under a slow limit lasts for days, and must not count against each faster limit that follows.
+func TestLargerLimitLeavesNoLess(t *testing.T) {
+	for _, a := range algorithms {
+		for _, first := range []ratelimit.Limit{ratelimit.PerDay(50), ratelimit.PerHour(200_000)} {
+			if a == ratelimit.TokenBucket {
+				first = first.WithBurst(50)
+			}
+			for name, l := range both(first, a) {
+				require.True(t, l.AllowAt(t0, first.Burst))
+				require.NoError(t, l.set(t0, ratelimit.PerSecond(20)))
+				now := t0.Add(10 * time.Minute)
+				for events := int64(21); events < 25; events++ {
+					require.NoError(t, l.set(now, ratelimit.PerSecond(events)))
+					assert.Equal(t, events, l.PeekAt(now).Remaining, "%s, %v after %v", name, a, first)
+				}
+				require.NoError(t, l.set(now, first))
+				if first.Events == 50 {
+					assert.Zero(t, l.PeekAt(now).Remaining, "%s, %v: changing back gains nothing", name, a)
+				}
+			}
+		}
+	}
+}
+
+// Whatever limits a bucket has had, raising its rate to one that it has not had leaves no fewer events.
+func TestRaisingARateNeverLeavesLess(t *testing.T) {
+	rnd := rand.New(rand.NewPCG(5, 6))
+	for range 300 {
+		limit := ratelimit.PerHour(1).WithBurst(50)
+		l := must(ratelimit.New(limit))
+		now := t0
+		seen := map[int64]bool{1: true}
+		for range 30 {
+			l.TakeUpToAt(now, rnd.Int64N(60))
+			now = now.Add(time.Duration(rnd.Int64N(int64(time.Hour))) >> rnd.IntN(14))
+			before := l.PeekAt(now).Remaining
+			next := ratelimit.PerHour(1 + rnd.Int64N(100_000)>>rnd.IntN(16)).WithBurst(50)
+			require.NoError(t, l.SetLimitAt(now, next))
+			if next.Events > limit.Events && !seen[next.Events] {
+				// Fractions of a token are rounded down when the limit changes.
+				require.GreaterOrEqual(t, l.PeekAt(now).Remaining, before-1, "from %v to %v", limit, next)
+			}
+			seen[next.Events] = true
+			limit = next
+		}
+	}
 }

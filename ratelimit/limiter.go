@@ -321,9 +321,10 @@ func (l *Limiter) Reset() {
 // limit is [Unlimited], events charge nothing.
 //
 // A change does not reset the usage. Events that were charged under an earlier limit recover at the
-// rate of that limit, and until then they count against the next one. So if you change the limit
-// and change it back, no more events are left than without the changes. Usage under the last eight
-// limits is remembered in this way.
+// rate of that limit, and until then they count against each later limit that is not faster. So if
+// you change the limit and change it back, no more events are left than without the changes. Usage
+// under the last eight limits is remembered in this way. A limit is faster if it has a higher rate
+// or shorter windows.
 //
 // Callers that already wait keep their times. If the limit is invalid, SetLimit changes nothing and
 // returns an error that wraps [ErrInvalidLimit].

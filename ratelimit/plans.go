@@ -26,7 +26,8 @@ var ErrNoPlan = errors.New("ratelimit: key has no plan")
 // [Limiter.SetLimit] does, so a change does not reset the usage. If either plan has several
 // limits, a new limit continues the old one with the same period. If there is none, it begins with
 // as many used events as the old limit that has the most. An old limit that no new one continues
-// keeps counting until it has refilled, because the customer may return to it.
+// keeps counting until it has refilled, because the customer may return to it. It does not count
+// against a faster limit.
 //
 // A key takes about 100 bytes while it is active, and decisions free that memory as in a Keyed. If
 // all keys have the same limit, a Keyed is faster and smaller.

@@ -65,3 +65,36 @@ func mismatches(steps int) (wrong int) {
 	}
 	return wrong
 }
+
+// A controller sets a rate around 20/s in every second, after a burst of 50 was used up at 1/h. As many
+// events pass as with x/time/rate, which remembers no earlier limits.
+func TestControllerLikeXTime(t *testing.T) {
+	for _, offered := range []int{15, 20, 30} {
+		ours := bar.Must(ratelimit.New(ratelimit.PerHour(1).WithBurst(50)))
+		theirs := rate.NewLimiter(rate.Every(time.Hour), 50)
+		set := func(now time.Time, perSecond int) {
+			bar.Check(ours.SetLimitAt(now, ratelimit.PerSecond(int64(perSecond)).WithBurst(50)))
+			theirs.SetLimitAt(now, rate.Limit(perSecond))
+		}
+		now := epoch
+		ours.AllowAt(now, 50)
+		theirs.AllowN(now, 50)
+		set(now, 20)
+		now = now.Add(10 * time.Minute)
+
+		rnd := rand.New(rand.NewPCG(7, 8))
+		var got, want uint64
+		for range 60 {
+			set(now, 17+rnd.IntN(7))
+			for range offered {
+				now = now.Add(time.Second / time.Duration(offered))
+				got += bar.Count(ours.AllowAt(now, 1))
+				want += bar.Count(theirs.AllowN(now, 1))
+			}
+		}
+		t.Logf("%d of %d events pass, and %d with x/time/rate", got, 60*offered, want)
+		if math.Abs(float64(got)/float64(want)-1) > 0.02 {
+			t.Errorf("%d events pass, want %d within 2 %%", got, want)
+		}
+	}
+}

@@ -110,7 +110,7 @@ if saved ~= '' and known ~= ARGV[2] then
   end
 
   changed = true
-  local old, all, most = numbers(known), {}, 0
+  local old, all = numbers(known), {}
   for i = 1, math.floor(#old / 3) do
     all[i] = {whole = state[2 * i - 1] or 0, part = state[2 * i] or 0, period = old[3 * i - 2], burst = math.max(1, old[3 * i - 1]), fill = math.max(1, old[3 * i])}
   end
@@ -119,14 +119,18 @@ if saved ~= '' and known ~= ARGV[2] then
   end
   for _, limit in ipairs(all) do
     limit.used = limit.burst * math.min(1, math.max(0, limit.whole - now) / limit.fill)
-    most = limit.replaced and most or math.max(most, limit.used)
   end
   local new = numbers(ARGV[2])
   state, spares = {}, {}
   for i = 1, limits do
     local period, burst, fill = new[3 * i - 2], new[3 * i - 1], new[3 * i]
-    local before, same = nil, false
-    for _, limit in ipairs(all) do
+    local before, same, most = nil, false, 0
+    for j, limit in ipairs(all) do
+      -- A spare does not count against a faster limit. + 1: The times to fill are rounded down.
+      limit.counts = 3 * j <= #old or burst * limit.fill <= limit.burst * (fill + 1)
+      if limit.counts and not limit.replaced then
+        most = math.max(most, limit.used)
+      end
       local equal = limit.period == period and limit.burst == burst and limit.fill == fill
       limit.returns = limit.returns or equal
       if limit.period == period and not (same or limit.taken or limit.replaced) and (equal or not before) then
@@ -145,7 +149,7 @@ if saved ~= '' and known ~= ARGV[2] then
     end
     local continued = used
     for _, limit in ipairs(all) do
-      if limit.replaced then
+      if limit.replaced and limit.counts then
         used = leave(burst, used, math.max(burst, limit.burst) - limit.used)
       end
     end

@@ -55,3 +55,40 @@ func TestRaisedLimit(t *testing.T) {
 	}
 	testkit.Golden(t, "testdata/tables/raised_limit.md", table)
 }
+
+// A controller changes the rate around 20/s in every second, after a slow limit was used up. All of 15
+// events a second pass, whether the limits have the same period or not.
+func TestControllerAfterASlowLimit(t *testing.T) {
+	testkit.NotUnderRace(t)
+	for name, limitOf := range map[string]func(rate int64) ratelimit.Limit{
+		"one period":   ratelimit.PerSecond,
+		"many periods": func(rate int64) ratelimit.Limit { return ratelimit.Every(time.Second / time.Duration(rate)) },
+	} {
+		m, c, now := startMini(t)
+		slow := ratelimit.PerHour(1).WithBurst(50)
+		limiter := newLimiter(t, c, slow, redislimit.WithPrefix("limiter:"), redislimit.WithoutDenyCache())
+		current := plan(t, slow)
+		plans := must[*redislimit.Plans](t)(redislimit.NewPlans(c, func(string) *redislimit.Plan { return current }, redislimit.WithoutDenyCache(), patient))
+		set := func(limit ratelimit.Limit) {
+			require.NoError(t, limiter.SetLimit(limit))
+			current = plan(t, limit)
+		}
+		allowed := func(n int64) [2]bool {
+			return [2]bool{
+				must[ratelimit.Result](t)(limiter.Decide(ctx, "a", n)).Allowed,
+				must[ratelimit.Result](t)(plans.Decide(ctx, "a", n)).Allowed,
+			}
+		}
+		require.Equal(t, [2]bool{true, true}, allowed(50))
+		set(limitOf(20).WithBurst(50))
+		allowed(0)
+		now = now.Add(10 * time.Minute)
+		for i := range int64(20) {
+			m.SetTime(now.Add(time.Duration(i) * time.Second))
+			set(limitOf(18 + i%5).WithBurst(50))
+			require.Equal(t, [2]bool{true, true}, allowed(15), "%s, second %d", name, i)
+		}
+		set(slow)
+		assert.Equal(t, [2]bool{}, allowed(1), "%s: changing back gains nothing", name)
+	}
+}

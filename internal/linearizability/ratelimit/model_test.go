@@ -185,7 +185,7 @@ func (s *bucketState) cancel(at, act, n int64) {
 }
 
 // setLimit keeps the available tokens, up to the new burst, and charges what the debts under earlier
-// limits do not leave.
+// limits do not leave. A debt does not count against a limit that is faster than its own.
 func (s *bucketState) setLimit(at int64, limit ratelimit.Limit) {
 	last := *s
 	if limit == last.limit {
@@ -201,7 +201,8 @@ func (s *bucketState) setLimit(at int64, limit ratelimit.Limit) {
 		if f.limit == (ratelimit.Limit{}) {
 			continue
 		}
-		if i < len(last.former) && f.full > 2*at {
+		faster := limit.Events*int64(f.limit.Period) > f.limit.Events*int64(limit.Period)
+if i < len(last.former) && f.full > 2*at && !faster {
 			old := bucketState{limit: f.limit, full: f.full}
 			leaves := min(limit.Burst, max(old.free(at), limit.Burst-(f.limit.Burst-old.free(at))))
 			if more := s.free(at) - leaves; more > 0 {

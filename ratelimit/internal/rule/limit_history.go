@@ -36,9 +36,9 @@ const maxHistory = 8
 // rules of next, given the list old.
 //
 // A rule continues its predecessor, as Convert describes. A rule without one begins with as many
-// used events as the old rule that has the most. Then the history counts against it, as Recall
-// describes. So a limit that returns still knows its debt, however large or fast the limits in
-// between were.
+// used events as the old rule that has the most, of those in force and the parked ones that it does
+// not outpace. Then the history counts against it, as Recall describes. So a limit that returns still
+// knows its debt, however large or fast the limits in between were.
 //
 // A single unlimited rule must have followed the old one. It leaves the debts as they are.
 func Change(dst, old []Debt, next Set, now int64) []Debt {
@@ -57,14 +57,13 @@ func Change(dst, old []Debt, next Set, now int64) []Debt {
 
 	// Find the debts that a new rule may continue.
 	var open uint64 // a bit for each of them, by its index in old
-	maxUsed := int64(0)
 	for j, d := range old {
 		if j < n && d.Rule.Kind != Unlimited || d.Role == Parked && d.inDebt(now) {
 			open |= 1 << j
-			maxUsed = max(maxUsed, d.used(now))
 		}
 	}
-	only := -1 // index of the old limit, if one limit replaces one
+	candidates := open // open loses the debts that are continued
+	only := -1         // index of the old limit, if one limit replaces one
 	inForce := open & (1<<n - 1)
 	if bits.OnesCount64(inForce) == 1 && next.Limiting() == 1 && !next[0].SamePeriod {
 		only = bits.TrailingZeros64(inForce)
@@ -78,7 +77,7 @@ func Change(dst, old []Debt, next Set, now int64) []Debt {
 			state = r.Convert(old[j].Rule, old[j].State, now)
 			open &^= 1 << j
 		} else {
-			state = r.leave(Fresh, r.MaxBurst-maxUsed, now)
+			state = r.leave(Fresh, r.MaxBurst-r.maxUsed(old, candidates, now), now)
 		}
 		dst = append(dst, Debt{Rule: r, State: r.Recall(state, old[n:], now)})
 	}
@@ -118,11 +117,35 @@ func (r *Rule) predecessor(old []Debt, open uint64, only int) int {
 	return found
 }
 
-// Recall raises a state so that the events of each replaced debt in history count against r too.
-// A debt never leaves fewer events than its own rule would let pass.
+// maxUsed returns the number of used events with which r begins if it has no predecessor. candidates
+// has a bit for each debt of old that is in force or parked.
+func (r *Rule) maxUsed(old []Debt, candidates uint64, now int64) (used int64) {
+	for j, d := range old {
+		if candidates>>j&1 != 0 && (d.Role == InForce || !r.outpaces(d.Rule)) {
+			used = max(used, d.used(now))
+		}
+	}
+	return used
+}
+
+// outpaces reports whether r gives events back sooner than old: at a higher rate, or in shorter windows.
+func (r *Rule) outpaces(old *Rule) bool {
+	if r.Kind != Bucket && r.Limit.Period < old.Limit.Period {
+		return true
+	}
+	hi, lo := bits.Mul64(uint64(r.Limit.Events), uint64(old.Limit.Period))
+	oldHi, oldLo := bits.Mul64(uint64(old.Limit.Events), uint64(r.Limit.Period))
+	return hi > oldHi || hi == oldHi && lo > oldLo
+}
+
+// Recall raises a state so that the events of the replaced debts in history count against r too. A
+// debt never leaves fewer events than its own rule would let pass.
+//
+// A debt does not count against a rule that outpaces its own. The debt of a slow limit may last for
+// days, and would empty a fast bucket again at every change.
 func (r *Rule) Recall(state int64, history []Debt, now int64) int64 {
 	for _, d := range history {
-		if used := d.used(now); used > 0 && d.Role == Replaced {
+		if used := d.used(now); used > 0 && d.Role == Replaced && !r.outpaces(d.Rule) {
 			state = r.leave(state, max(r.MaxBurst, d.Rule.MaxBurst)-used, now)
 		}
 	}
