@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -277,4 +278,27 @@ func TestSetLimitTwice(t *testing.T) {
 		assert.Equal(t, burst, k.KeyString("late").PeekAt(t0).Remaining, "it inherits no debt of a key that was dropped")
 	}
 	check(t, k)
+}
+
+// Calls that race to insert the key that fills a Keyed are not refused for lack of room.
+func TestLastKeyIsNotRefusedWhileItIsInserted(t *testing.T) {
+	for range fewer(200) {
+		const keys = 16
+		k := must(ratelimit.NewKeyed(ratelimit.PerHour(100), ratelimit.WithMaxKeys(keys)))
+		var calls sync.WaitGroup
+		var ready atomic.Int32
+		for i := range uint64(keys - 1) {
+			k.AllowHash(i)
+		}
+		for range 2 {
+			calls.Go(func() {
+				ready.Add(1)
+				for spins := 0; ready.Load() < 2 && spins < 100_000; spins++ {
+				}
+				k.AllowHash(keys)
+			})
+		}
+		calls.Wait()
+		require.Zero(t, k.Stats().FullRefused)
+	}
 }

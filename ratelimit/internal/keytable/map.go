@@ -135,7 +135,8 @@ const (
 // Insert adds an entry for h to the table in which Load has missed it. To make room, it may drop
 // entries that have ended by the horizon.
 func (m *Map[L, V]) Insert(t *Table[L, V], h uint64, states []int64, horizon int64) Outcome {
-	if m.MaxKeys > 0 && m.Len() >= m.MaxKeys {
+	// A flood of keys at the maximum takes no lock, unless the last key is still being inserted here.
+	if m.MaxKeys > 0 && m.Len() >= m.MaxKeys && !t.inserting.Load() {
 		s := t.Find(h)
 		if m.Table(h) != t || s != nil && atomic.LoadInt64(&s[0]) != deleted {
 			return Retry // h itself may be the key that has filled the map
@@ -148,6 +149,10 @@ func (m *Map[L, V]) Insert(t *Table[L, V], h uint64, states []int64, horizon int
 	i, ok := m.vacancy(t, h, horizon)
 	if !ok {
 		return Retry
+	}
+	if m.MaxKeys > 0 {
+		t.inserting.Store(true)
+		defer t.inserting.Store(false)
 	}
 	for n := m.keys.Load(); ; n = m.keys.Load() {
 		if m.MaxKeys > 0 && n >= int64(m.MaxKeys) {

@@ -42,6 +42,7 @@ type Table[L Layout, V any] struct {
 	ends          []int64      // by block of slots: no entry there ends before this instant
 	earliest      atomic.Int64 // the minimum of ends
 	earliestBlock int          // the index of that minimum in ends
+	inserting     atomic.Bool  // set by Insert from before it counts a key until the key can be found
 }
 
 // The marks that may stand in place of a first state.
