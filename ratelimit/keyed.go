@@ -83,7 +83,10 @@ type keyMap = keytable.Map[*rule.Set, struct{}]
 
 const keyedOptions = optAlgorithm | optAlign | optClock | optMaxKeys | optFull | optSecret | optStats
 
-// NewKeyed returns a limiter that enforces limit for every key. It returns the same errors as New.
+// NewKeyed returns a limiter that enforces limit for every key. It returns the errors of New, and
+// has one more bound: both counts of a sliding window must fit into the word of a key. They hold up to
+// 32,767 events a second, 262,143 a minute, 2,097,151 an hour or 8,388,607 a day.
+//
 // Options: WithAlgorithm, WithAlign, WithClock, WithMaxKeys, WithFull, WithSecret, WithStats.
 func NewKeyed(limit Limit, opts ...Option) (*Keyed, error) {
 	return newKeyed("NewKeyed", []Limit{limit}, opts)

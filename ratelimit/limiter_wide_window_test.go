@@ -80,3 +80,17 @@ func TestWideConcurrent(t *testing.T) {
 	group.Wait()
 	assert.EqualValues(t, 1000, passed.Load())
 }
+
+// The comment of NewKeyed names these bounds, which New does not have.
+func TestLargestSlidingWindowsOfAKeyed(t *testing.T) {
+	sliding := ratelimit.WithAlgorithm(ratelimit.SlidingWindow)
+	for period, events := range map[time.Duration]int64{time.Second: 32_767, time.Minute: 262_143, time.Hour: 2_097_151, 24 * time.Hour: 8_388_607} {
+		_, err := ratelimit.NewKeyed(ratelimit.Limit{Events: events, Period: period}, sliding)
+		assert.NoError(t, err)
+		larger := ratelimit.Limit{Events: events + 1, Period: period}
+		_, err = ratelimit.NewKeyed(larger, sliding)
+		assert.ErrorIs(t, err, ratelimit.ErrInvalidLimit)
+		_, err = ratelimit.New(larger, sliding)
+		assert.NoError(t, err)
+	}
+}
