@@ -3,6 +3,7 @@ package httplimit
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"unicode"
 )
@@ -15,11 +16,12 @@ import (
 //	GET|POST /login   GET /login and POST /login; also with commas
 //	ANY /login        /login; also ALL and *
 //	/users/:id        /users/{id}
+//	/users/<id>       /users/{_2}; also /users/<int:id> and /users/[id]
 //	/users/*/posts    /users/{_2}/posts
-//	/files/*          /files/; also /files/** and /files/*name
+//	/files/*          /files/; also /files/**, /files/*name, /files/<path:name> and /files/[...name]
 //
 // Blanks around the pattern are ignored. Anything else that no request would match is an error: a
-// star within a segment, a query, or a host with a scheme or a port.
+// wildcard within a segment, a regular expression, a query, or a host with a scheme or a port.
 func MuxPatterns(pattern string) ([]string, error) {
 	pattern = strings.TrimSpace(pattern)
 	slash := strings.IndexByte(pattern, '/')
@@ -50,6 +52,13 @@ func MuxPatterns(pattern string) ([]string, error) {
 	return patterns, nil
 }
 
+var (
+	// bracketWildcard matches one segment of Flask, Django, Rocket or Next.js, with or without a type.
+	bracketWildcard = regexp.MustCompile(`^(<[^<>]+>|\[[\pL_][\pL\d_-]*\])$`)
+	// restWildcard matches the spellings for all remaining segments.
+	restWildcard = regexp.MustCompile(`^(\*\*|\*[\pL_][\pL\d_]*|<path:\w+>|<\w+(:path|\.\.)>|\[\.\.\.\w+\]|\[\[\.\.\.\w+\]\])$`)
+)
+
 // muxPath translates the wildcards of other routers in path.
 func muxPath(path string) (string, error) {
 	if before, _, found := strings.Cut(path, "?"); found {
@@ -61,11 +70,11 @@ func muxPath(path string) (string, error) {
 		switch {
 		case strings.HasPrefix(segment, ":") && isName(segment[1:]):
 			segments[i] = "{" + segment[1:] + "}"
-		case last && (segment == "*" || segment == "**" || strings.HasPrefix(segment, "*") && isName(segment[1:])):
+		case last && (segment == "*" || restWildcard.MatchString(segment)):
 			segments[i] = ""
-		case segment == "*":
-			segments[i] = fmt.Sprintf("{_%d}", i)
-		case strings.Contains(segment, "*") || strings.HasPrefix(segment, ":"):
+		case segment == "*" || bracketWildcard.MatchString(segment) && !restWildcard.MatchString(segment):
+			segments[i] = fmt.Sprintf("{_%d}", i) // the names of other routers need not be valid or unique here
+		case strings.ContainsAny(segment, `*<>[]\`) || strings.HasPrefix(segment, ":"):
 			return "", fmt.Errorf("the segment %q would match only itself, want a whole segment as a wildcard such as {name}, or %q for all paths below it",
 				segment, strings.Join(segments[:i], "/")+"/")
 		}
