@@ -15,7 +15,7 @@
 //
 //	hard (default)       429 with Retry-After
 //	WithSoft(extra)      passes and is marked while a second bucket has room, then 429
-//	WithShadow()         always passes, and is marked
+//	WithShadow()         passes and is marked; nothing is refused, even without a key or a store
 //	WithDelay(max)       waits up to max; 503 if 1,000 requests wait already
 //	WithConcurrency(n)   503 with Retry-After while n requests are in progress
 //	the store is down    503 with Retry-After; with WithFailOpen it passes
@@ -26,7 +26,10 @@
 // Count accounts behind the code that authenticates, and addresses before it. [KeyByIP] and
 // [KeyByClientIP] believe only trusted proxies, and count an IPv6 client by its /64. A request
 // without a key gets 400 or the status of WithKeyStatus, even with WithFailOpen. No header contains
-// a key, and a refusal leaves nothing in memory.
+// a key, and refusals take a fixed amount of memory.
+//
+// If more clients of a key are refused than can pass a second later, Retry-After spreads them over
+// five seconds. Serve health checks outside the middleware, or a probe fails whenever the store does.
 //
 // A Middleware and a transport are safe for concurrent use.
 // https://github.com/distkit/distkit/blob/main/docs/ratelimit.md has recipes, and

@@ -5,12 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"time"
 
 	"github.com/distkit/distkit/internal/nocopy"
 	"github.com/distkit/distkit/internal/options"
-	"github.com/distkit/distkit/internal/sleep"
 	"github.com/distkit/distkit/ratelimit"
+	"github.com/distkit/distkit/ratelimit/internal/gate"
 )
 
 // Middleware passes requests to a handler if their limits allow it. Make it with New or NewRules.
@@ -101,8 +100,7 @@ func (p *policy) admit(w http.ResponseWriter, r *http.Request) *resultContext {
 	key, err := p.key(r)
 	if err != nil {
 		p.observe(r, ratelimit.Result{}, err)
-		p.withoutKey(w, r, err)
-		return nil
+		return p.uncounted(w, r, p.keyStatus, err)
 	}
 	n := int64(1)
 	if p.cost != nil {
@@ -110,99 +108,67 @@ func (p *policy) admit(w http.ResponseWriter, r *http.Request) *resultContext {
 		if n < 0 {
 			err := fmt.Errorf("httplimit: cost is %d, want at least 0", n)
 			p.observe(r, ratelimit.Result{}, err)
-			p.fail(w, r, http.StatusBadRequest, err)
-			return nil
+			return p.uncounted(w, r, http.StatusBadRequest, err)
 		}
 	}
 
-	result, charged, err := p.decide(r.Context(), key, n)
-	p.observe(r, result, err)
-	if decided(err) {
-		err = nil
+	d := p.gate.Wait(r.Context(), key, n, p.delay)
+	p.observe(r, d.Result, d.Err)
+	if !d.Decided() {
+		return p.withoutDecision(w, r, n, d)
 	}
-	switch {
-	case errors.Is(err, ratelimit.ErrNoPlan):
-		p.withoutKey(w, r, err)
-	case err != nil && p.failOpen && !errors.Is(err, ratelimit.ErrQueueFull) && r.Context().Err() == nil:
-		return undecided(r)
-	case errors.Is(err, ratelimit.ErrQueueFull): // the queue has room long before the key may pass
-		p.unavailable(w, r, 0, err)
-	case err != nil:
-		p.unavailable(w, r, result.RetryAfter, err)
-	case result.Allowed:
-		return p.pass(w, r, &resultContext{result: result, charge: charge{from: p.decider, key: key, n: n, at: charged}})
-	case p.shadow:
-		result.Remaining = 0
-		return p.pass(w, r, &resultContext{result: result, charge: charge{key: key}})
-	case p.soft != nil && p.soft.TakeString(key, n).Allowed:
-		result.Remaining = 0
-		return p.pass(w, r, &resultContext{result: result, charge: charge{from: p.soft, key: key, n: n}})
-	default:
-		p.refuse(w, r, key, result)
+	if d.Result.Allowed {
+		c := p.pass(w, r, key, d.Result)
+		c.charge.Record(p.gate, key, n, d)
+		return c
 	}
+
+	marked := d.Result
+	marked.Remaining = 0
+	if p.shadow {
+		return p.pass(w, r, key, marked)
+	}
+	if p.soft != nil {
+		if extra := p.soft.Decide(r.Context(), key, n); extra.Result.Allowed {
+			c := p.pass(w, r, key, marked)
+			c.charge.Record(p.soft, key, n, extra)
+			return c
+		}
+	}
+	p.refuse(w, r, key, n, d.Result)
 	return nil
 }
 
-// decided reports whether a Decider that has returned err has returned a decision too.
-func decided(err error) bool { return err == nil || errors.Is(err, ratelimit.ErrDegraded) }
+// uncounted is admit for a request without a key, a plan or a valid cost, which gets that status.
+func (p *policy) uncounted(w http.ResponseWriter, r *http.Request, status int, err error) *resultContext {
+	if p.shadow {
+		return undecided(r)
+	}
+	p.fail(w, r, status, err)
+	return nil
+}
+
+// withoutDecision is admit for a request of cost n that has got only the error in d.
+func (p *policy) withoutDecision(w http.ResponseWriter, r *http.Request, n int64, d gate.Decision) *resultContext {
+	switch {
+	case errors.Is(d.Err, ratelimit.ErrNoPlan):
+		return p.uncounted(w, r, p.keyStatus, d.Err)
+	case p.shadow:
+		return undecided(r)
+	case errors.Is(d.Err, ratelimit.ErrQueueFull): // the queue has room long before the key may pass
+		p.unavailable(w, r, 0, d.Err)
+	case (p.failOpen || n == 0) && r.Context().Err() == nil:
+		return undecided(r)
+	default:
+		p.unavailable(w, r, d.Result.RetryAfter, d.Err)
+	}
+	return nil
+}
 
 func (p *policy) observe(r *http.Request, result ratelimit.Result, err error) {
 	if p.observer != nil {
 		p.observer(r, result, err)
 	}
-}
-
-// decide calls the limiter. With WithDelay it also waits, if waiting helps. charged is the time
-// of the last attempt.
-func (p *policy) decide(ctx context.Context, key string, n int64) (result ratelimit.Result, charged time.Time, err error) {
-	charged = p.now()
-	result, err = p.decider.Decide(ctx, key, n)
-	if !decided(err) || result.Allowed || p.delay == 0 {
-		return result, charged, err
-	}
-	if p.waiting.Add(1) > maxWaiting {
-		p.waiting.Add(-1)
-		return result, charged, fmt.Errorf("%w: %d requests wait", ratelimit.ErrQueueFull, maxWaiting)
-	}
-	defer p.waiting.Add(-1)
-	if k, ok := p.decider.(*ratelimit.Keyed); ok {
-		result, err = p.wait(ctx, k.KeyString(key), n, result)
-		return result, p.now(), err
-	}
-	deadline := time.Now().Add(p.delay)
-	for decided(err) && !result.Allowed && result.RetryAfter <= time.Until(deadline) {
-		if !sleep.For(ctx, result.RetryAfter) {
-			return result, charged, context.Cause(ctx)
-		}
-		charged = p.now()
-		result, err = p.decider.Decide(ctx, key, n)
-	}
-	return result, charged, err
-}
-
-// now returns the time of the limiter if a refund would need it, and otherwise the zero time.
-func (p *policy) now() time.Time {
-	if p.windows == nil {
-		return time.Time{}
-	}
-	return p.windows.Now()
-}
-
-// wait waits until the key may pass. A request that would wait too long is refused and charged
-// nothing.
-func (p *policy) wait(ctx context.Context, k ratelimit.Key, n int64, refused ratelimit.Result) (ratelimit.Result, error) {
-	limited, cancel := context.WithTimeout(ctx, p.delay)
-	defer cancel()
-	if err := k.WaitN(limited, n); err != nil {
-		if ctx.Err() != nil {
-			return refused, context.Cause(ctx)
-		}
-		return refused, nil
-	}
-	result := k.Peek()
-	result.Allowed = true
-	result.RetryAfter = 0
-	return result, nil
 }
 
 // resultKey is the key of the Result in a context.
@@ -213,7 +179,7 @@ type resultKey struct{}
 type resultContext struct {
 	context.Context
 	result  ratelimit.Result
-	charge  charge
+	charge  gate.Charge
 	headers [2]string // memory for the values of RateLimit-Policy and RateLimit
 	empty   bool      // set by undecided: the request has no result
 }
@@ -237,10 +203,10 @@ func (c *resultContext) Value(key any) any {
 	return c.Context.Value(key)
 }
 
-// pass completes the context of a request that passes, and writes its Result into the headers.
-func (p *policy) pass(w http.ResponseWriter, r *http.Request, c *resultContext) *resultContext {
-	c.Context = r.Context()
-	p.headers(w.Header(), c.charge.key, c.result, &c.headers)
+// pass returns the context of a request that passes, and writes its result into the headers.
+func (p *policy) pass(w http.ResponseWriter, r *http.Request, key string, result ratelimit.Result) *resultContext {
+	c := &resultContext{Context: r.Context(), result: result}
+	p.headers(w.Header(), key, result, &c.headers)
 	return c
 }
 

@@ -517,3 +517,33 @@ func TestServe(t *testing.T) {
 	assert.False(t, passed)
 	assert.Equal(t, http.StatusTooManyRequests, status)
 }
+
+// Somebody who only tries a limit gets no outage, and the observer learns what enforcing it would do.
+func TestShadowRefusesNothing(t *testing.T) {
+	noPlans, err := ratelimit.NewPlans(func(string) *ratelimit.Plan { return nil })
+	require.NoError(t, err)
+	one := keyed(t, ratelimit.PerHour(1))
+	for want, c := range map[string]struct {
+		decider ratelimit.Decider
+		option  httplimit.Option
+	}{
+		"connection refused": {broken{err: errors.New("connection refused")}, httplimit.WithLegacyHeaders()},
+		"queue is full":      {broken{err: ratelimit.ErrQueueFull}, httplimit.WithFailOpen()},
+		"has no plan":        {noPlans, httplimit.WithKeyStatus(http.StatusUnauthorized)},
+		"has 0 values":       {one, httplimit.WithKey(httplimit.KeyByHeader("API-Key"))},
+		"cost is -1":         {one, httplimit.WithCost(func(*http.Request) int64 { return -1 })},
+	} {
+		var observed error
+		observer := httplimit.WithObserver(func(_ *http.Request, _ ratelimit.Result, err error) { observed = err })
+		w := get(middleware(t, c.decider, httplimit.WithShadow(), c.option, observer).Handler(&served{}), "/")
+		assert.Equal(t, "served", w.Body.String(), want)
+		assert.Empty(t, w.Header().Get("Retry-After"), want)
+		assert.ErrorContains(t, observed, want)
+	}
+}
+
+func TestFreeRequestPassesWhileTheStoreIsDown(t *testing.T) {
+	free := httplimit.WithCost(func(*http.Request) int64 { return 0 })
+	assert.Equal(t, http.StatusOK, get(middleware(t, broken{err: errors.New("down")}, free).Handler(&served{}), "/").Code)
+	assert.Equal(t, http.StatusBadRequest, get(middleware(t, broken{err: ratelimit.ErrNoPlan}, free).Handler(&served{}), "/").Code)
+}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/ratelimit"
+	"github.com/distkit/distkit/ratelimit/internal/gate"
 )
 
 // maxWaiting is the largest number of requests that WithDelay lets wait at the same time.
@@ -43,16 +44,15 @@ type config struct {
 	onDeny    http.Handler
 	observer  func(*http.Request, ratelimit.Result, error)
 	onError   func(w http.ResponseWriter, r *http.Request, status int, err error)
-	keyStatus int // 0 without WithKeyStatus
+	keyStatus int // status for a request without a key or a plan
 }
 
 // policy is a limiter with its options and state.
 type policy struct {
 	config
 	decider ratelimit.Decider
-	windows ratelimit.WindowRefunder     // the decider, if a refund needs the time of the charge
-	soft    *ratelimit.Keyed             // second bucket of WithSoft
-	waiting atomic.Int64                 // requests that wait because of WithDelay
+	gate    *gate.Gate                   // asks the decider
+	soft    *gate.Gate                   // asks the second bucket of WithSoft; nil without that option
 	running atomic.Int64                 // requests in progress, for WithConcurrency
 	header  atomic.Pointer[policyHeader] // the last RateLimit-Policy, if all keys have the same limits
 	answers answers
@@ -69,12 +69,12 @@ func newPolicy(d ratelimit.Decider, c config) (*policy, error) {
 	if v := reflect.ValueOf(d); (v.Kind() == reflect.Pointer || v.Kind() == reflect.Func) && v.IsNil() {
 		return nil, fmt.Errorf("limiter is a nil %T, want a non-nil Decider", d)
 	}
-	p := &policy{decider: d, config: c}
+	p := &policy{decider: d, gate: gate.New(d, maxWaiting), config: c}
 	if p.key == nil {
 		p.key = KeyByIP()
 	}
-	if a, ok := d.(algorithm); !ok || a.Algorithm() != ratelimit.TokenBucket {
-		p.windows, _ = d.(ratelimit.WindowRefunder)
+	if p.keyStatus == 0 {
+		p.keyStatus = http.StatusBadRequest
 	}
 
 	modes := 0
@@ -90,7 +90,7 @@ func newPolicy(d ratelimit.Decider, c config) (*policy, error) {
 		return nil, fmt.Errorf("delay is %v, want more than 0", p.delay)
 	case p.bounded && p.maxRunning < 1:
 		return nil, fmt.Errorf("concurrency is %d, want at least 1", p.maxRunning)
-	case p.keyStatus != 0 && (p.keyStatus < 400 || p.keyStatus > 499):
+	case p.keyStatus < 400 || p.keyStatus > 499:
 		return nil, fmt.Errorf("status of requests without a key is %d, want 400 to 499", p.keyStatus)
 	case p.silent && p.renamed:
 		return nil, errors.New("WithoutHeaders and WithAvailableQuota exclude each other")
@@ -98,11 +98,11 @@ func newPolicy(d ratelimit.Decider, c config) (*policy, error) {
 		return nil, errors.New("WithoutHeaders and WithLegacyHeaders exclude each other")
 	}
 	if p.softened {
-		var err error
-		p.soft, err = ratelimit.NewKeyed(p.extra)
+		extra, err := ratelimit.NewKeyed(p.extra)
 		if err != nil {
 			return nil, fmt.Errorf("extra of WithSoft: %w", err)
 		}
+		p.soft = gate.New(extra, 0)
 	}
 	return p, p.nameLimits()
 }
@@ -117,11 +117,15 @@ func WithKey(key KeyFunc) Option { return func(c *config) { c.key = key } }
 func WithPolicy(names ...string) Option { return func(c *config) { c.names = names } }
 
 // WithCost charges cost events for a request instead of one. A negative cost is answered with
-// 400, such as the ContentLength of a request with an unknown length.
+// 400, such as the ContentLength of a request with an unknown length. A request with a key and the
+// cost 0 always passes, also while the store is down.
 func WithCost(cost func(*http.Request) int64) Option { return func(c *config) { c.cost = cost } }
 
 // WithShadow lets all requests pass and only marks those over the limit, so that WithObserver can
-// log them. Use it to try a limit before you enforce it.
+// log them. Use it to try a limit before you enforce it. A request also passes if it has no key, no
+// plan or a negative cost, or if the store is down. WithObserver then gets the error.
+//
+// WithConcurrency does not depend on the limit, and still refuses requests if you add it.
 func WithShadow() Option { return func(c *config) { c.shadow = true } }
 
 // WithSoft marks requests over the limit and lets them pass while a second bucket of the
@@ -139,8 +143,14 @@ func WithSoft(extra ratelimit.Limit) Option {
 
 // WithDelay lets requests over the limit wait until they may pass, for at most max, which must be
 // positive. Requests that would have to wait longer are refused at once. If 1,000 requests wait
-// already, the answer is 503. A waiting request holds its goroutine. Requests wait in the order
-// in which they came if the Decider is a ratelimit.Keyed with one token bucket.
+// already, the answer is 503. A waiting request holds its goroutine.
+//
+// The requests of a key wait in the order in which they came to this server, and those behind a
+// client that hangs up move up. A ratelimit.Keyed with one token bucket keeps that order strictly. Any
+// other Decider is asked for several requests at once when it has events left for all of them.
+//
+// Choose max below the time that clients wait. Otherwise a lasting overload serves each request just
+// before its client hangs up, and leaves the handler no time.
 func WithDelay(max time.Duration) Option {
 	return func(c *config) {
 		c.delayed = true

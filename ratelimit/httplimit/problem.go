@@ -1,7 +1,6 @@
 package httplimit
 
 import (
-	"cmp"
 	"encoding/json"
 	"math/rand/v2"
 	"net/http"
@@ -62,11 +61,6 @@ func writeProblem(w http.ResponseWriter, status int, body []byte) {
 	w.Write(body)
 }
 
-// withoutKey answers a request without a key or a plan.
-func (p *policy) withoutKey(w http.ResponseWriter, r *http.Request, err error) {
-	p.fail(w, r, cmp.Or(p.keyStatus, http.StatusBadRequest), err)
-}
-
 // fail answers a request that cannot be counted.
 func (p *policy) fail(w http.ResponseWriter, r *http.Request, status int, err error) {
 	if p.onError != nil {
@@ -78,10 +72,10 @@ func (p *policy) fail(w http.ResponseWriter, r *http.Request, status int, err er
 }
 
 // refuse answers 429.
-func (p *policy) refuse(w http.ResponseWriter, r *http.Request, key string, result ratelimit.Result) {
+func (p *policy) refuse(w http.ResponseWriter, r *http.Request, key string, n int64, result ratelimit.Result) {
 	p.headers(w.Header(), key, result, new([2]string))
 	if result.RetryAfter != ratelimit.InfDuration { // otherwise trying again is useless
-		w.Header().Set("Retry-After", strconv.FormatInt(max(1, seconds(result.RetryAfter)), 10))
+		w.Header().Set("Retry-After", strconv.FormatInt(p.retrySeconds(key, n, result), 10))
 	}
 	if p.onDeny != nil {
 		ctx := &resultContext{Context: r.Context(), result: result}
@@ -91,7 +85,22 @@ func (p *policy) refuse(w http.ResponseWriter, r *http.Request, key string, resu
 	writeProblem(w, http.StatusTooManyRequests, p.answers.quota[p.nameOf(result)])
 }
 
-// maxPause is the longest Retry-After that unavailable chooses at random.
+// retrySeconds returns the Retry-After for n events of key that were refused. A fast limit would tell all
+// clients 1, and many of them then use no backoff and no jitter of their own. So the clients that cannot
+// pass in that second are told one of the next.
+func (p *policy) retrySeconds(key string, n int64, result ratelimit.Result) int64 {
+	if result.RetryAfter > time.Second || result.Limit < 1 {
+		return max(1, seconds(result.RetryAfter))
+	}
+	// Those with the same Retry-After come back together, so no more than a burst of them pass.
+	step := max(p.gate.Step(key, n, result), time.Duration(float64(time.Second)*float64(n)/float64(result.Limit)))
+	if step >= time.Second {
+		return 1
+	}
+	return 1 + int64(p.gate.Spread(key, time.Second, step, maxPause)/time.Second)
+}
+
+// maxPause is the longest Retry-After that the middleware chooses itself.
 const maxPause = 5 * time.Second
 
 // unavailable answers 503, because the client did nothing wrong. It uses the limiter's RetryAfter

@@ -3,21 +3,7 @@ package httplimit
 import (
 	"context"
 	"errors"
-	"fmt"
-	"sync/atomic"
-	"time"
-
-	"github.com/distkit/distkit/ratelimit"
 )
-
-// charge records the events that a request took from a limiter.
-type charge struct {
-	from     ratelimit.Decider
-	key      string
-	n        int64
-	at       time.Time   // set only if from is a WindowRefunder that counts in windows
-	refunded atomic.Bool // set by Refund while it gives the events back, and afterwards
-}
 
 // chargeKey is the key of the innermost charge in a context.
 type chargeKey struct{}
@@ -41,14 +27,7 @@ func Refund(ctx context.Context) error {
 	}
 	var errs []error
 	for c := innermost(ctx); c != nil; c = innermost(c.Context) {
-		if c.charge.n <= 0 || c.charge.refunded.Swap(true) {
-			continue
-		}
-		err := c.charge.refund(context.WithoutCancel(ctx))
-		if err != nil && !errors.Is(err, errors.ErrUnsupported) {
-			c.charge.refunded.Store(false)
-		}
-		errs = append(errs, err)
+		errs = append(errs, c.charge.Refund(ctx, "httplimit"))
 	}
 	return errors.Join(errs...)
 }
@@ -57,15 +36,4 @@ func Refund(ctx context.Context) error {
 func innermost(ctx context.Context) *resultContext {
 	c, _ := ctx.Value(chargeKey{}).(*resultContext)
 	return c
-}
-
-// refund gives the events back to their limiter.
-func (c *charge) refund(ctx context.Context) error {
-	if from, ok := c.from.(ratelimit.WindowRefunder); ok && !c.at.IsZero() {
-		return from.RefundCharge(ctx, c.key, c.n, c.at)
-	}
-	if from, ok := c.from.(ratelimit.Refunder); ok {
-		return from.Refund(ctx, c.key, c.n)
-	}
-	return fmt.Errorf("httplimit: %T cannot refund events: %w", c.from, errors.ErrUnsupported)
 }

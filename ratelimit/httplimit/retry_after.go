@@ -97,5 +97,10 @@ func retryWait(resp *http.Response, try int) (minWait, wait time.Duration) {
 	if !known {
 		return 0, rand.N(backoff)
 	}
-	return minWait, max(minWait, backoff/2) + rand.N(max(backoff/2, minWait/10))
+	earliest := max(minWait, backoff/2)
+	jitter := max(backoff/2, minWait/10)
+	if try > 0 { // the named time was not enough, so there is a crowd, which needs the whole jitter
+		jitter = max(jitter, minWait+backoff-earliest)
+	}
+	return minWait, earliest + rand.N(jitter)
 }

@@ -77,8 +77,9 @@ type transport struct {
 // random. So clients that were refused together do not retry together. Without these headers, it
 // waits in the same way for the reset of the [Quotas] that are used up, or for a minute after a 429
 // of GitHub. Otherwise it waits for a random part of a time that doubles from half a second to 30
-// seconds ("full jitter"). If Retry-After is 0, it waits at least half of that time. Dates and Unix
-// times go by the server's clock if the header Date shows that it is more than two seconds off.
+// seconds ("full jitter"). If Retry-After is 0, it waits at least half of that time. From the second
+// retry on, it adds such a random time to a short Retry-After too. Dates and Unix times go by the
+// server's clock if the header Date shows that it is more than two seconds off.
 //
 // The transport returns the response as it is when the retries, the time, the request's deadline or
 // the budget are used up, or when the body of the request cannot be sent again because GetBody is

@@ -1,0 +1,107 @@
+package httplimit_test
+
+import (
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distkit/distkit/ratelimit"
+	"github.com/distkit/distkit/ratelimit/httplimit"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// client sends a request until it passes, and reports whether it did.
+type client func(h http.Handler) bool
+
+// obedient waits exactly as long as Retry-After says. Without that header it backs off like gRPC.
+func obedient(h http.Handler) bool {
+	for try := range 5 {
+		w := get(h, "/")
+		if w.Code == http.StatusOK {
+			return true
+		}
+		if seconds, err := strconv.Atoi(w.Header().Get("Retry-After")); err == nil {
+			time.Sleep(time.Duration(seconds) * time.Second)
+		} else {
+			time.Sleep((400*time.Millisecond + rand.N(200*time.Millisecond)) << try)
+		}
+	}
+	return false
+}
+
+// ourTransport has a transport of its own, like a client in another process.
+func ourTransport(h http.Handler) bool {
+	resp, err := httplimit.NewTransport(handlerTransport{h}).RoundTrip(httptest.NewRequest(http.MethodGet, "/", nil))
+	return err == nil && resp.StatusCode == http.StatusOK
+}
+
+type handlerTransport struct{ http.Handler }
+
+func (h handlerTransport) RoundTrip(*http.Request) (*http.Response, error) {
+	return get(h, "/").Result(), nil
+}
+
+func TestCrowdDoesAsWellAsWithoutRetryAfter(t *testing.T) {
+	bare := []httplimit.Option{httplimit.WithoutHeaders(), httplimit.WithOnDeny(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Del("Retry-After")
+		w.WriteHeader(http.StatusTooManyRequests)
+	}))}
+	for name, c := range map[string]struct {
+		client   client
+		requests int
+		burst    int64
+	}{
+		"obedient":                 {obedient, 300, 100},
+		"obedient, many":           {obedient, 1000, 100},
+		"obedient, a small burst":  {obedient, 300, 30},
+		"transport":                {ourTransport, 300, 100},
+		"transport, many":          {ourTransport, 1000, 100},
+		"transport, a small burst": {ourTransport, 300, 10},
+		"transport, a burst of 1":  {ourTransport, 300, 1},
+	} {
+		succeeded := func(opts ...httplimit.Option) int64 {
+			var passed atomic.Int64
+			synctest.Test(t, func(t *testing.T) {
+				h := middleware(t, keyed(t, ratelimit.PerSecond(100).WithBurst(c.burst)), opts...).Handler(&served{})
+				var clients sync.WaitGroup
+				for range c.requests {
+					clients.Go(func() {
+						if c.client(h) {
+							passed.Add(1)
+						}
+					})
+				}
+				clients.Wait()
+			})
+			return passed.Load()
+		}
+		with, without := succeeded(), succeeded(bare...)
+		t.Logf("%s: %d of %d pass, and %d without Retry-After", name, with, c.requests, without)
+		assert.GreaterOrEqual(t, with, without*9/10, name)
+	}
+}
+
+// Retry-After is spread only over those who cannot pass after a second, and by at most four seconds.
+func TestRetryAfterOfACrowd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := middleware(t, keyed(t, ratelimit.PerSecond(10))).Handler(&served{})
+		for range 10 {
+			require.Equal(t, http.StatusOK, get(h, "/").Code)
+		}
+		for i := range 500 {
+			w := get(h, "/")
+			assertSoon(t, w.Header())
+			assert.Equal(t, `"default";r=0;t=1`, w.Header().Get("RateLimit"))
+			if i < 50 {
+				assert.Equal(t, strconv.Itoa(1+i/10), w.Header().Get("Retry-After"), "refusal %d", i)
+			}
+		}
+	})
+}

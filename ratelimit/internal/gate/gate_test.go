@@ -1,0 +1,358 @@
+package gate
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distkit/distkit/ratelimit"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func keyed(t *testing.T, limit ratelimit.Limit, opts ...ratelimit.Option) *ratelimit.Keyed {
+	k, err := ratelimit.NewKeyed(limit, opts...)
+	require.NoError(t, err)
+	return k
+}
+
+// remote is a limiter in a store, whose calls take time and are counted.
+type remote struct {
+	*ratelimit.Keyed
+	latency time.Duration
+	calls   atomic.Int64
+	meddle  func() error // runs before each decision, unless it is nil
+}
+
+func (r *remote) Decide(ctx context.Context, key string, n int64) (ratelimit.Result, error) {
+	r.calls.Add(1)
+	time.Sleep(r.latency)
+	if r.meddle != nil {
+		if err := r.meddle(); err != nil {
+			return ratelimit.Result{}, err
+		}
+	}
+	return r.Keyed.Decide(ctx, key, n)
+}
+
+// both runs f in a bubble for a limiter that reserves, and for one that has to be asked again.
+func both(t *testing.T, limit ratelimit.Limit, f func(t *testing.T, d ratelimit.Decider)) {
+	t.Run("in memory", func(t *testing.T) { synctest.Test(t, func(t *testing.T) { f(t, keyed(t, limit)) }) })
+	t.Run("remote", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) { f(t, &remote{Keyed: keyed(t, limit)}) })
+	})
+	assertNoLines(t)
+}
+
+func assertNoLines(t *testing.T) {
+	for i := range shards {
+		assert.Nil(t, shards[i].lines)
+	}
+}
+
+// queue starts requests one after the other. When they have ended, took has the seconds until each of
+// them passed, or -1.
+type queue struct {
+	sync.WaitGroup
+	took [10]float64
+	n    int
+}
+
+func (q *queue) add(ctx context.Context, g *Gate, n int64, maxWait time.Duration) {
+	took := &q.took[q.n]
+	q.n++
+	q.Go(func() {
+		start := time.Now()
+		*took = -1
+		if g.Wait(ctx, "key", n, maxWait).Result.Allowed {
+			*took = time.Since(start).Round(time.Millisecond).Seconds()
+		}
+	})
+	synctest.Wait()
+}
+
+func (q *queue) result() []float64 {
+	q.Wait()
+	return q.took[:q.n]
+}
+
+func endsAfter(t *testing.T, d time.Duration) context.Context {
+	ctx, cancel := context.WithCancel(t.Context())
+	time.AfterFunc(d, cancel)
+	return ctx
+}
+
+func TestRequestsMoveUp(t *testing.T) {
+	both(t, ratelimit.PerSecond(1).WithBurst(3), func(t *testing.T, d ratelimit.Decider) {
+		g, other := New(d, 0), New(d, 0)
+		var q queue
+		q.add(t.Context(), g, 3, time.Minute)
+		q.add(endsAfter(t, 1500*time.Millisecond), g, 2, time.Minute) // the first in line gives up
+		q.add(t.Context(), g, 3, time.Minute)
+		q.add(endsAfter(t, time.Second), g, 1, time.Minute) // one in the middle does
+		q.add(t.Context(), other, 1, time.Minute)           // gates with one Decider have one line
+		q.add(t.Context(), g, 0, time.Minute)
+		q.add(t.Context(), g, 4, time.Minute)
+		q.add(t.Context(), g, 1, time.Minute)
+		assert.Equal(t, []float64{0, -1, 3, -1, 4, 0, -1, 5}, q.result())
+	})
+}
+
+func TestHopelessRequestsAreRefusedAtOnce(t *testing.T) {
+	both(t, ratelimit.PerSecond(1), func(t *testing.T, d ratelimit.Decider) {
+		g := New(d, 3)
+		var q queue
+		for range 4 {
+			q.add(t.Context(), g, 1, time.Minute)
+		}
+		start := time.Now()
+		late := g.Wait(t.Context(), "key", 1, 3*time.Second)
+		assert.NoError(t, late.Err)
+		assert.Equal(t, 4*time.Second, late.Result.RetryAfter.Round(time.Millisecond))
+		assert.Equal(t, 4*time.Second, late.Result.ResetAfter.Round(time.Millisecond))
+
+		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+		defer cancel()
+		assert.Equal(t, late, g.Wait(ctx, "key", 1, time.Minute))
+		assert.Equal(t, ratelimit.InfDuration, g.Wait(ctx, "key", 2, time.Minute).Result.RetryAfter)
+		assert.ErrorIs(t, g.Wait(t.Context(), "key", 1, time.Minute).Err, ratelimit.ErrQueueFull)
+		assert.True(t, g.Wait(t.Context(), "another", 1, time.Minute).Result.Allowed)
+		assert.Zero(t, time.Since(start))
+		assert.Equal(t, []float64{0, 1, 2, 3}, q.result())
+	})
+}
+
+// A smaller limit delays the line. Nobody waits too long, and those who are refused are not charged.
+func TestLineAfterASmallerLimit(t *testing.T) {
+	both(t, ratelimit.PerSecond(1), func(t *testing.T, d ratelimit.Decider) {
+		g := New(d, 0)
+		var q queue
+		for _, maxWait := range []time.Duration{1, 30, 5, 30, 5} {
+			q.add(t.Context(), g, 1, maxWait*time.Second)
+		}
+		start := time.Now()
+		require.NoError(t, d.(interface{ SetLimit(ratelimit.Limit) error }).SetLimit(ratelimit.Every(10*time.Second)))
+		took := q.result()
+		assert.Equal(t, []float64{-1, 20, -1}, took[2:])
+		assert.Equal(t, 20*time.Second, time.Since(start).Round(time.Millisecond))
+	})
+}
+
+func TestLineOfAFixedWindow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // begins at midnight
+		g := New(keyed(t, ratelimit.PerMinute(3), ratelimit.WithAlgorithm(ratelimit.FixedWindow)), 0)
+		var q queue
+		for range 10 {
+			q.add(t.Context(), g, 1, 150*time.Second)
+		}
+		assert.EqualValues(t, -1, q.took[9], "refused at once")
+		assert.Equal(t, []float64{0, 0, 0, 60, 60, 60, 120, 120, 120, -1}, q.result())
+	})
+}
+
+// The whole rate passes even if a call takes as long as 30 events, and the store gets few calls more.
+func TestOverloadOfASlowStore(t *testing.T) {
+	for _, latency := range []time.Duration{0, time.Millisecond, 300 * time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			store := &remote{Keyed: keyed(t, ratelimit.PerSecond(100)), latency: latency}
+			g := New(store, 0)
+			start := time.Now()
+			var passed, late atomic.Int64
+			var requests sync.WaitGroup
+			for range 200 * 20 {
+				requests.Go(func() {
+					if g.Wait(t.Context(), "key", 1, 3*time.Second).Result.Allowed {
+						passed.Add(1)
+						if time.Since(start)/(10*time.Second) == 1 {
+							late.Add(1)
+						}
+					}
+				})
+				time.Sleep(5 * time.Millisecond)
+			}
+			requests.Wait()
+			t.Logf("%v: %d pass in the last ten seconds; %d calls for %d", latency, late.Load(), store.calls.Load(), passed.Load())
+			assert.InDelta(t, 1000, late.Load(), 50, latency)
+			assert.Less(t, store.calls.Load(), 2*passed.Load()+100, latency)
+		})
+	}
+}
+
+// Three requests get their turns 3 ms late, and still get the events of that time.
+func TestLateTimersLoseNoEvents(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := keyed(t, ratelimit.Every(time.Millisecond))
+		g := New(k, 0)
+		require.True(t, k.AllowString("key"))
+		l := openLine(lineID{k, "key"}, forecast{pace: pace{batch: 1}})
+		defer l.release()
+		w := newWaiter(t.Context(), 1, time.Second)
+		start := time.Now()
+		time.Sleep(3 * time.Millisecond)
+		for range 3 {
+			d, _ := g.reserve(t.Context(), l, w)
+			assert.True(t, d.Result.Allowed)
+		}
+		assert.InDelta(t, 3*time.Millisecond, time.Since(start), 10)
+		assert.False(t, k.AllowString("key"))
+	})
+}
+
+func TestLineOutlivesErrorsAndPanics(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := &remote{Keyed: keyed(t, ratelimit.PerSecond(1))}
+		down := errors.New("down")
+		store.meddle = func() error {
+			switch store.calls.Load() {
+			case 3:
+				panic("of the Decider")
+			case 4:
+				return down
+			}
+			return nil
+		}
+		g := New(store, 0)
+		var q queue
+		q.add(t.Context(), g, 1, time.Minute)
+		q.Go(func() { assert.Panics(t, func() { g.Wait(t.Context(), "key", 1, time.Minute) }) })
+		synctest.Wait()
+		q.Go(func() { assert.ErrorIs(t, g.Wait(t.Context(), "key", 1, time.Minute).Err, down) })
+		synctest.Wait()
+		q.add(t.Context(), g, 1, time.Minute)
+		assert.Equal(t, []float64{0, 1}, q.result())
+		assert.Zero(t, g.waiting.Load())
+	})
+	assertNoLines(t)
+}
+
+// Whatever requests do, the limit holds, nobody waits too long, and nothing stays behind.
+func TestRandomRequests(t *testing.T) {
+	both(t, ratelimit.PerSecond(50).WithBurst(5), func(t *testing.T, d ratelimit.Decider) {
+		g := New(d, 40)
+		rnd := rand.New(rand.NewPCG(1, 2))
+		start := time.Now()
+		var passed [2]atomic.Int64
+		var requests sync.WaitGroup
+		for range 3000 {
+			ctx := endsAfter(t, time.Duration(rnd.IntN(100))*10*time.Millisecond)
+			key := rnd.IntN(2)
+			n := rnd.Int64N(7)
+			maxWait := time.Duration(rnd.IntN(100)) * 10 * time.Millisecond
+			requests.Go(func() {
+				arrival := time.Now()
+				if d := g.Wait(ctx, strconv.Itoa(key), n, maxWait); d.Result.Allowed {
+					assert.LessOrEqual(t, passed[key].Add(n), 5+int64((time.Since(start)+time.Microsecond)/(20*time.Millisecond)))
+				}
+				assert.LessOrEqual(t, time.Since(arrival), maxWait)
+			})
+			time.Sleep(time.Duration(rnd.IntN(2)) * 10 * time.Millisecond)
+		}
+		busy := time.Since(start)
+		requests.Wait()
+		assert.Greater(t, float64(passed[0].Load()), 0.95*50*busy.Seconds())
+		assert.Zero(t, g.waiting.Load())
+		time.Sleep(time.Second) // for the timers of the contexts
+	})
+}
+
+func TestSpread(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := New(keyed(t, ratelimit.PerSecond(10)), 0)
+		const step = 100 * time.Millisecond
+		for i := range time.Duration(10) {
+			assert.Equal(t, i*step, g.Spread("key", step, step, time.Second))
+		}
+		for range 100 {
+			assert.Less(t, g.Spread("key", step, step, time.Second), time.Second)
+		}
+		assert.Zero(t, g.Spread("key", step, step, 0))
+		time.Sleep(700 * time.Millisecond)
+		assert.Equal(t, 3*step, g.Spread("key", step, step, time.Second), "the random delays have promised nothing")
+		assert.Zero(t, g.Spread("another", step, step, time.Second))
+
+		g.Spread("daily", time.Hour, step, time.Second)
+		assert.Zero(t, g.Spread("daily", step, step, time.Second), "the key has been reset")
+	})
+}
+
+// onlyDecider hides the limits of a Decider.
+type onlyDecider struct{ ratelimit.Decider }
+
+func TestStep(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		limit := ratelimit.PerSecond(10)
+		plan, err := ratelimit.NewPlan(ratelimit.PerDay(1000), limit)
+		require.NoError(t, err)
+		plans, err := ratelimit.NewPlans(func(string) *ratelimit.Plan { return plan })
+		require.NoError(t, err)
+		for name, d := range map[string]ratelimit.Decider{
+			"a bucket":         keyed(t, limit),
+			"a plan":           plans,
+			"a fixed window":   keyed(t, limit, ratelimit.WithAlgorithm(ratelimit.FixedWindow)),
+			"a sliding window": keyed(t, limit, ratelimit.WithAlgorithm(ratelimit.SlidingWindow)),
+			"unknown limits":   onlyDecider{keyed(t, limit)},
+			"one at a time":    onlyDecider{keyed(t, limit.WithBurst(2))},
+		} {
+			g := New(d, 0)
+			refusal := g.Decide(t.Context(), "key", 2)
+			for refusal.Result.Allowed {
+				refusal = g.Decide(t.Context(), "key", 2)
+			}
+			assert.InDelta(t, 200*time.Millisecond, g.Step("key", 2, refusal.Result), 10, name)
+		}
+	})
+}
+
+// flaky is a Refunder that fails once, and records what it learns about the charge.
+type flaky struct {
+	onlyDecider
+	degraded []bool
+}
+
+func (f *flaky) Refund(ctx context.Context, _ string, _ int64) error {
+	degraded, known := WasDegraded(ctx)
+	f.degraded = append(f.degraded, degraded && known && ctx.Err() == nil)
+	if len(f.degraded) == 1 {
+		return errors.New("down")
+	}
+	return nil
+}
+
+// refund_test.go of httplimit, grpclimit and redislimit have the cases with real limiters.
+func TestChargeIsRefundedOnce(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	var c Charge
+	assert.NoError(t, c.Refund(ctx, "pkg"))
+
+	limiter := new(flaky)
+	c.Record(New(limiter, 0), "key", 1, Decision{Err: ratelimit.ErrDegraded})
+	assert.Error(t, c.Refund(ctx, "pkg"))
+	assert.NoError(t, c.Refund(ctx, "pkg"))
+	assert.NoError(t, c.Refund(ctx, "pkg"))
+	assert.Equal(t, []bool{true, true}, limiter.degraded)
+
+	var unsupported Charge
+	unsupported.Record(New(onlyDecider{}, 0), "key", 1, Decision{})
+	assert.ErrorIs(t, unsupported.Refund(ctx, "pkg"), errors.ErrUnsupported)
+}
+
+// The first in line must not sleep through a larger limit, and hold up those behind it for an hour.
+func TestLineAfterALargerLimit(t *testing.T) {
+	both(t, ratelimit.PerHour(1), func(t *testing.T, d ratelimit.Decider) {
+		g := New(d, 0)
+		var q queue
+		for range 4 {
+			q.add(t.Context(), g, 1, ratelimit.InfDuration)
+		}
+		time.Sleep(2500 * time.Millisecond)
+		require.NoError(t, d.(interface{ SetLimit(ratelimit.Limit) error }).SetLimit(ratelimit.PerSecond(10)))
+		assert.Equal(t, []float64{0, 3, 3, 3}, q.result())
+	})
+}
