@@ -12,16 +12,16 @@ import (
 
 // DialOptions returns the options that add UnaryClient and StreamClient to the interceptors of a
 // client. A call then waits until its limit lets it pass. If its deadline would come first, or its
-// cost can never pass, it fails at once with ResourceExhausted and is charged nothing. Calls wait in
-// order if the limiter is a [ratelimit.Keyed] with one token bucket. The attempts of a retry policy
-// count as one call.
-func (l *Interceptor) DialOptions() []grpc.DialOption {
-	return []grpc.DialOption{grpc.WithChainUnaryInterceptor(l.UnaryClient), grpc.WithChainStreamInterceptor(l.StreamClient)}
+// cost can never pass, it fails at once with ResourceExhausted and is charged nothing. The calls of
+// a key wait in order, and those behind a canceled call move up. The order is strict if the limiter is a
+// [ratelimit.Keyed] with one token bucket. The attempts of a retry policy count as one call.
+func (in *Interceptor) DialOptions() []grpc.DialOption {
+	return []grpc.DialOption{grpc.WithChainUnaryInterceptor(in.UnaryClient), grpc.WithChainStreamInterceptor(in.StreamClient)}
 }
 
 // UnaryClient is a [grpc.UnaryClientInterceptor]; see [Interceptor.DialOptions].
-func (l *Interceptor) UnaryClient(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoker grpc.UnaryInvoker, opts ...grpc.CallOption) error {
-	if p := l.policyOf(method); p != nil {
+func (in *Interceptor) UnaryClient(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoker grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+	if p := in.policyOf(method); p != nil {
 		c := call{policy: p, ctx: ctx, method: method}
 		if r := c.begin(conn, req); r != nil {
 			return r.err
@@ -31,8 +31,8 @@ func (l *Interceptor) UnaryClient(ctx context.Context, method string, req, reply
 }
 
 // StreamClient is a [grpc.StreamClientInterceptor]; see [Interceptor.DialOptions].
-func (l *Interceptor) StreamClient(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string, streamer grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
-	p := l.policyOf(method)
+func (in *Interceptor) StreamClient(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string, streamer grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	p := in.policyOf(method)
 	if p == nil {
 		return streamer(ctx, desc, conn, method, opts...)
 	}

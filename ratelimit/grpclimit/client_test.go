@@ -2,6 +2,8 @@ package grpclimit_test
 
 import (
 	"context"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -71,5 +73,29 @@ func TestClientPacesMessages(t *testing.T) {
 		s.GracefulStop() // it would wait forever for a stream that is still open
 		assert.Equal(t, codes.Unavailable, c.upload(t.Context()).code)
 		assert.EqualValues(t, 3, s.handled.Load())
+	})
+}
+
+// Twice as many calls come as may pass, and each is canceled after five seconds.
+func TestTurnsOfCanceledCallsGoToOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		limit := must(grpclimit.New(keyed(ratelimit.PerSecond(10))))
+		c := inMemory(t, new(grpclimit.Interceptor)).dial(t, limit.DialOptions()...)
+		start := time.Now()
+		var late atomic.Int64
+		var calls sync.WaitGroup
+		for range 20 * 60 {
+			calls.Go(func() {
+				ctx, cancel := context.WithCancel(t.Context())
+				defer time.AfterFunc(5*time.Second+time.Millisecond, cancel).Stop()
+				defer cancel()
+				if c.call(ctx, get, 1).code == codes.OK && time.Since(start)/(30*time.Second) == 1 {
+					late.Add(1)
+				}
+			})
+			time.Sleep(50 * time.Millisecond)
+		}
+		calls.Wait()
+		assert.InDelta(t, 300, late.Load(), 1, "calls in the second half minute")
 	})
 }

@@ -9,14 +9,21 @@
 // [Interceptor.DialOptions]. A client waits for its limit. A server ends a call as follows:
 //
 //	cause                         code                pushback
-//	over the limit                ResourceExhausted   the time until the call may pass
+//	over the limit                ResourceExhausted   a time at which the call may pass
 //	the same, past the deadline   ResourceExhausted   do not retry
 //	the cost can never pass       ResourceExhausted   do not retry
-//	the store is down             Unavailable         1 to 5 seconds at random
+//	the store is down             Unavailable         1 to 5 seconds at random; none if the deadline is sooner
 //	no key, or no plan            see WithKeyCode     none
 //	a negative cost               InvalidArgument     none
 //
-// The pushback is the trailer grpc-retry-pushback-ms, which a client with a retry policy obeys. The
-// status has the time as RetryInfo too. A client does not retry once it has received a header, so
-// a refusal has only trailers. Put the limit before interceptors that call grpc.SetHeader.
+// The pushback is the trailer grpc-retry-pushback-ms, which a client with a retry policy obeys in place
+// of its own backoff and jitter. So calls that are refused together are told the times of different
+// tokens, up to five seconds after the first. If a retry is refused too, the times are spread further.
+// The RetryInfo of the status is the earliest time, and a client that uses it should add its own jitter.
+//
+// A client does not retry once it has received a header, so a refusal has only trailers. Put the limit
+// before interceptors that call grpc.SetHeader.
+//
+// Health checks pass unless a rule names them. With [WithRefunds], a handler that fails can call
+// [Refund].
 package grpclimit

@@ -9,14 +9,28 @@ import (
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ratelimit/grpclimit"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/grpc/health"
-	"google.golang.org/grpc/health/grpc_health_v1"
+	testpb "google.golang.org/grpc/interop/grpc_testing"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 )
 
-// checkThrice starts a server with a health service, calls it three times, and stops it.
-func checkThrice(server *grpc.Server, opts ...grpc.DialOption) {
-	grpc_health_v1.RegisterHealthServer(server, health.NewServer())
+// service answers EmptyCall of gRPC's test service with a function.
+type service struct {
+	testpb.UnimplementedTestServiceServer
+	handle func(context.Context) error
+}
+
+func (s service) EmptyCall(ctx context.Context, _ *testpb.Empty) (*testpb.Empty, error) {
+	return new(testpb.Empty), s.handle(ctx)
+}
+
+func succeed(context.Context) error { return nil }
+
+// callThrice starts server with a handler, calls it three times, and stops it.
+func callThrice(server *grpc.Server, handle func(context.Context) error, opts ...grpc.DialOption) {
+	testpb.RegisterTestServiceServer(server, service{handle: handle})
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		panic(err)
@@ -28,8 +42,9 @@ func checkThrice(server *grpc.Server, opts ...grpc.DialOption) {
 		panic(err)
 	}
 	defer conn.Close()
+	ctx := metadata.AppendToOutgoingContext(context.Background(), "api-key", "ann")
 	for range 3 {
-		_, err := grpc_health_v1.NewHealthClient(conn).Check(context.Background(), &grpc_health_v1.HealthCheckRequest{})
+		_, err := testpb.NewTestServiceClient(conn).EmptyCall(ctx, new(testpb.Empty))
 		fmt.Println(err)
 	}
 }
@@ -45,22 +60,22 @@ func Example() {
 		panic(err)
 	}
 	server := grpc.NewServer(limit.ServerOptions()...)
-	checkThrice(server)
+	callThrice(server, succeed)
 	// Output:
 	// <nil>
 	// <nil>
 	// rpc error: code = ResourceExhausted desc = rate limit exceeded
 }
 
-// Each account has a limit, and another one for the messages of its streams. Health checks count by
-// address, because they name no account.
+// Each account has a limit, and another one for the messages of its streams. Reflection counts by
+// address, because its clients name no account.
 func ExampleNewRules() {
 	calls, _ := ratelimit.NewKeyed(ratelimit.PerMinute(600))
 	messages, _ := ratelimit.NewKeyed(ratelimit.PerSecond(1000))
-	probes, _ := ratelimit.NewKeyed(ratelimit.PerSecond(10))
+	tools, _ := ratelimit.NewKeyed(ratelimit.PerSecond(10))
 
 	limit, err := grpclimit.NewRules(
-		grpclimit.Rule{Method: "/grpc.health.v1.Health/*", Limiter: probes},
+		grpclimit.Rule{Method: "/grpc.reflection.v1.ServerReflection/*", Limiter: tools},
 		grpclimit.Rule{Method: "*", Limiter: calls, Options: []grpclimit.Option{
 			grpclimit.WithKey(grpclimit.KeyByMetadata("api-key")),
 			grpclimit.WithMessages(messages, time.Second),
@@ -69,7 +84,7 @@ func ExampleNewRules() {
 	if err != nil {
 		panic(err)
 	}
-	checkThrice(grpc.NewServer(limit.ServerOptions()...))
+	callThrice(grpc.NewServer(limit.ServerOptions()...), succeed)
 	// Output:
 	// <nil>
 	// <nil>
@@ -86,9 +101,31 @@ func ExampleInterceptor_DialOptions() {
 	if err != nil {
 		panic(err)
 	}
-	checkThrice(grpc.NewServer(), limit.DialOptions()...)
+	callThrice(grpc.NewServer(), succeed, limit.DialOptions()...)
 	// Output:
 	// <nil>
 	// <nil>
 	// <nil>
+}
+
+// A customer with one call a day does not pay for the calls that fail in the server.
+func ExampleRefund() {
+	keyed, err := ratelimit.NewKeyed(ratelimit.PerDay(1))
+	if err != nil {
+		panic(err)
+	}
+	limit, err := grpclimit.New(keyed, grpclimit.WithRefunds())
+	if err != nil {
+		panic(err)
+	}
+	callThrice(grpc.NewServer(limit.ServerOptions()...), func(ctx context.Context) error {
+		if err := grpclimit.Refund(ctx); err != nil {
+			fmt.Println("no refund:", err)
+		}
+		return status.Error(codes.Unavailable, "the database is down")
+	})
+	// Output:
+	// rpc error: code = Unavailable desc = the database is down
+	// rpc error: code = Unavailable desc = the database is down
+	// rpc error: code = Unavailable desc = the database is down
 }

@@ -16,6 +16,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/health"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/test/bufconn"
@@ -77,20 +79,25 @@ type store struct {
 
 // overLoopback starts a store on a real socket.
 func overLoopback(t *testing.T, limit *grpclimit.Interceptor) *store {
-	return serve(t, limit, must(net.Listen("tcp", "127.0.0.1:0")))
+	return serve(t, limit, loopback())
+}
+
+func loopback() net.Listener {
+	return must(net.Listen("tcp", "127.0.0.1:0"))
 }
 
 // inMemory starts a store that works in a synctest bubble.
-func inMemory(t *testing.T, limit *grpclimit.Interceptor) *store {
+func inMemory(t *testing.T, limit *grpclimit.Interceptor, opts ...grpc.ServerOption) *store {
 	l := bufconn.Listen(1 << 16)
-	s := serve(t, limit, l)
+	s := serve(t, limit, l, opts...)
 	s.options = append(s.options, grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return l.DialContext(ctx) }))
 	return s
 }
 
-func serve(t *testing.T, limit *grpclimit.Interceptor, l net.Listener) *store {
+func serve(t *testing.T, limit *grpclimit.Interceptor, l net.Listener, opts ...grpc.ServerOption) *store {
 	s := &store{target: "passthrough:///" + l.Addr().String(), options: []grpc.DialOption{grpc.WithTransportCredentials(insecure.NewCredentials())}}
-	s.Server = grpc.NewServer(limit.ServerOptions()...)
+	s.Server = grpc.NewServer(append(opts, limit.ServerOptions()...)...)
+	healthpb.RegisterHealthServer(s.Server, health.NewServer())
 	unary := func(_ any, ctx context.Context, decode func(any) error, intercept grpc.UnaryServerInterceptor) (any, error) {
 		s.attempts.Add(1)
 		method, _ := grpc.Method(ctx)

@@ -14,28 +14,34 @@ import (
 
 // Interceptor limits the calls of a server or a client. Make it with New or NewRules. The zero
 // Interceptor passes all calls. It is safe for concurrent use.
+//
+// Calls of the health service, grpc.health.v1.Health, pass unless a rule names that service or one of
+// its methods. A liveness probe that is refused would restart a healthy server.
 type Interceptor struct {
 	// NoEncoding has no effect.
 	NoEncoding hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	by    map[string]*policy // policies by "/service/method" or "/service/"
 	other *policy            // policy for all other methods, or nil
+
+	refunds bool // some policy has WithRefunds, so the handlers of unlimited methods may call Refund too
 }
 
-// New returns an interceptor that calls d for every unary call and every new stream. It returns an
-// error if d is nil or an option is wrong.
+// New returns an interceptor that calls d for every unary call and every new stream, except for
+// health checks. It returns an error if d is nil or an option is wrong.
 func New(d ratelimit.Decider, opts ...Option) (*Interceptor, error) {
 	p, err := newPolicy("New", d, opts)
 	if err != nil {
 		return nil, err
 	}
-	return &Interceptor{other: p}, nil
+	return &Interceptor{other: p, refunds: p.refunds}, nil
 }
 
 // Rule is the limit for some methods.
 type Rule struct {
 	// Method is "/package.Service/Method", "/package.Service/*" for all methods of a service, or "*"
-	// for all services. The first slash and the star after a slash may be left out.
+	// for all services except the health service. The first slash and the star after a slash may be
+	// left out.
 	Method string
 	// Limiter decides. If rules share a limiter, they also share its keys. To exempt methods from a
 	// wider rule, use a ratelimit.Keyed with ratelimit.Unlimited.
@@ -70,33 +76,43 @@ func NewRules(rules ...Rule) (*Interceptor, error) {
 			return nil, err
 		}
 	}
-	other := by["*"]
+
+	in := &Interceptor{by: by, other: by["*"]}
+	for _, p := range by {
+		in.refunds = in.refunds || p.refunds
+	}
 	delete(by, "*")
-	return &Interceptor{by: by, other: other}, nil
+	return in, nil
 }
 
+// healthService begins the names of the methods that only a rule of their own limits.
+const healthService = "/grpc.health.v1.Health/"
+
 // policyOf returns the policy of the most specific rule for method, or nil if no rule applies.
-func (l *Interceptor) policyOf(method string) *policy {
-	if len(l.by) > 0 {
-		if p := l.by[method]; p != nil {
+func (in *Interceptor) policyOf(method string) *policy {
+	if len(in.by) > 0 {
+		if p := in.by[method]; p != nil {
 			return p
 		}
-		if p := l.by[method[:strings.LastIndexByte(method, '/')+1]]; p != nil {
+		if p := in.by[method[:strings.LastIndexByte(method, '/')+1]]; p != nil {
 			return p
 		}
 	}
-	return l.other
+	if strings.HasPrefix(method, healthService) {
+		return nil
+	}
+	return in.other
 }
 
 // Check returns an error for each rule that applies to no method of server, and for each use of
 // WithMessages that applies to no stream. Call it after you have registered the services.
-func (l *Interceptor) Check(server *grpc.Server) error {
+func (in *Interceptor) Check(server *grpc.Server) error {
 	var methods []string
 	streams := map[*policy]bool{} // for each policy that applies to a method: whether it applies to a stream
 	for service, info := range server.GetServiceInfo() {
 		for _, m := range info.Methods {
 			name := "/" + service + "/" + m.Name
-			p := l.policyOf(name)
+			p := in.policyOf(name)
 			methods = append(methods, name)
 			streams[p] = streams[p] || m.IsClientStream || m.IsServerStream
 		}
@@ -111,11 +127,11 @@ func (l *Interceptor) Check(server *grpc.Server) error {
 			errs = append(errs, fmt.Errorf("grpclimit: the rule for %q has WithMessages, but applies to no stream", name))
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(l.by)) {
-		check(name, l.by[name])
+	for _, name := range slices.Sorted(maps.Keys(in.by)) {
+		check(name, in.by[name])
 	}
-	if l.other != nil {
-		check("*", l.other)
+	if in.other != nil {
+		check("*", in.other)
 	}
 	return errors.Join(errs...)
 }

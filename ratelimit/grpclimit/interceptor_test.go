@@ -1,6 +1,7 @@
 package grpclimit_test
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 
@@ -8,6 +9,8 @@ import (
 	"github.com/distkit/distkit/ratelimit/grpclimit"
 	"github.com/stretchr/testify/assert"
 	"google.golang.org/grpc/codes"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/status"
 )
 
 func rule(method string, perDay int64, opts ...grpclimit.Option) grpclimit.Rule {
@@ -49,7 +52,7 @@ func TestRulesThatNeverApply(t *testing.T) {
 	server := overLoopback(t, new(grpclimit.Interceptor)).Server
 	assert.NoError(t, must(grpclimit.NewRules(rule(get, 1), rule("*", 1, messages))).Check(server))
 	assert.EqualError(t, must(grpclimit.NewRules(rule("/Store/*", 1), rule(get, 1, messages))).Check(server),
-		`grpclimit: the rule for "/Store/" applies to no method, want one of ["/test.Store/Get" "/test.Store/Put" "/test.Store/Upload"]`+"\n"+
+		`grpclimit: the rule for "/Store/" applies to no method, want one of ["/grpc.health.v1.Health/Check" "/grpc.health.v1.Health/List" "/grpc.health.v1.Health/Watch" "/test.Store/Get" "/test.Store/Put" "/test.Store/Upload"]`+"\n"+
 			`grpclimit: the rule for "/test.Store/Get" has WithMessages, but applies to no stream`)
 }
 
@@ -70,4 +73,35 @@ func TestBadOptions(t *testing.T) {
 	}
 	_, err := grpclimit.NewRules(grpclimit.Rule{Method: get})
 	assert.EqualError(t, err, "grpclimit: limiter of rule 0 is nil, want a Decider")
+}
+
+// A liveness probe that is refused would restart a healthy server.
+func TestHealthChecksPassUnlessARuleNamesThem(t *testing.T) {
+	probe := func(limit *grpclimit.Interceptor) (check, watch codes.Code) {
+		c := overLoopback(t, limit).dial(t)
+		c.call(t.Context(), get, 1)
+		health := healthpb.NewHealthClient(c)
+		for range 2 {
+			_, err := health.Check(t.Context(), new(healthpb.HealthCheckRequest))
+			check = status.Code(err)
+			_, err = must(health.Watch(t.Context(), new(healthpb.HealthCheckRequest))).Recv()
+			watch = status.Code(err)
+		}
+		return check, watch
+	}
+	for name, c := range map[string]struct {
+		limit        *grpclimit.Interceptor
+		check, watch codes.Code
+	}{
+		"at the limit":   {limit: must(grpclimit.New(keyed(ratelimit.PerDay(1))))},
+		"store is down":  {limit: must(grpclimit.New(answer{err: errors.New("down")}))},
+		"no key":         {limit: must(grpclimit.New(keyed(ratelimit.PerDay(9)), grpclimit.WithKey(grpclimit.KeyByMetadata("account"))))},
+		"a rule for all": {limit: must(grpclimit.NewRules(rule("*", 1)))},
+		"its service":    {must(grpclimit.NewRules(rule("/grpc.health.v1.Health/*", 1))), exhausted, exhausted},
+		"one method":     {must(grpclimit.NewRules(rule("*", 1), rule("/grpc.health.v1.Health/Watch", 1))), codes.OK, exhausted},
+	} {
+		check, watch := probe(c.limit)
+		assert.Equal(t, c.check, check, name)
+		assert.Equal(t, c.watch, watch, name)
+	}
 }

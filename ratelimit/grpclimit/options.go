@@ -8,6 +8,7 @@ import (
 
 	"github.com/distkit/distkit/internal/options"
 	"github.com/distkit/distkit/ratelimit"
+	"github.com/distkit/distkit/ratelimit/internal/gate"
 	"google.golang.org/grpc/codes"
 )
 
@@ -19,9 +20,9 @@ func newPolicy(constructor string, d ratelimit.Decider, opts []Option) (*policy,
 	if isNil(d) {
 		return nil, fmt.Errorf("grpclimit: limiter of %s is nil, want a Decider", constructor)
 	}
-	p := &policy{calls: d, keyCode: codes.InvalidArgument}
+	p := &policy{calls: gate.New(d, 0), keyCode: codes.InvalidArgument}
 	err := options.Apply("grpclimit", constructor, p, &p.given, nil, 0, opts)
-	if p.cost == nil && p.observer == nil && p.messages == nil {
+	if p.cost == nil && p.observer == nil && p.messages == nil && !p.refunds {
 		p.direct, _ = d.(*ratelimit.Keyed)
 	}
 	return p, err
@@ -61,7 +62,8 @@ func WithKeyCode(code codes.Code) Option {
 }
 
 // WithCost charges cost events instead of one. message is the request of a unary call, nil for a
-// new stream, and each message that WithMessages limits.
+// new stream, and each message that WithMessages limits. A call with a key and the cost 0 always
+// passes, also while the store is down.
 func WithCost(cost func(ctx context.Context, method string, message any) int64) Option {
 	return func(p *policy) {
 		p.cost = cost
@@ -78,9 +80,11 @@ func WithCost(cost func(ctx context.Context, method string, message any) int64) 
 // client waits as long as its deadline allows, whatever maxWait is.
 func WithMessages(d ratelimit.Decider, maxWait time.Duration) Option {
 	return func(p *policy) {
-		p.messages = d
-		p.maxWait = maxWait
 		p.need("WithMessages", d)
+		if !isNil(d) {
+			p.messages = gate.New(d, 0)
+		}
+		p.maxWait = maxWait
 		if maxWait < 0 {
 			p.given.Fail("maximum wait of a message is %v, want at least 0", maxWait)
 		}
@@ -91,6 +95,9 @@ func WithMessages(d ratelimit.Decider, maxWait time.Duration) Option {
 // with a failure policy of its own, such as WithFailOpen or WithFallback of redislimit, needs no
 // option here: its decisions apply.
 func WithFailOpen() Option { return func(p *policy) { p.failOpen = true } }
+
+// WithRefunds lets the handlers of a server call [Refund]. It costs an allocation for each call.
+func WithRefunds() Option { return func(p *policy) { p.refunds = true } }
 
 // WithObserver calls f once for every call and every limited message, on its goroutine. Use it for
 // logs and metrics. The error comes from the key function, from the limiter, or from a context that

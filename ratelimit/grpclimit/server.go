@@ -2,48 +2,42 @@ package grpclimit
 
 import (
 	"context"
-	"strconv"
 	"sync/atomic"
-	"time"
 
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ratelimit/internal/clientip"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 )
 
 // ServerOptions returns the options that add UnaryServer and StreamServer to the interceptors of a
 // server. Interceptors run in the order of their options, so pass those that authenticate first.
-func (l *Interceptor) ServerOptions() []grpc.ServerOption {
-	return []grpc.ServerOption{grpc.ChainUnaryInterceptor(l.UnaryServer), grpc.ChainStreamInterceptor(l.StreamServer)}
+func (in *Interceptor) ServerOptions() []grpc.ServerOption {
+	return []grpc.ServerOption{grpc.ChainUnaryInterceptor(in.UnaryServer), grpc.ChainStreamInterceptor(in.StreamServer)}
 }
 
 // UnaryServer is a [grpc.UnaryServerInterceptor]. With a [ratelimit.Keyed] and no options, a
 // call that passes allocates nothing.
-func (l *Interceptor) UnaryServer(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
-	if p := l.policyOf(info.FullMethod); p != nil {
-		c := call{policy: p, ctx: ctx, method: info.FullMethod}
-		if r := c.accept(req); r != nil {
-			grpc.SetTrailer(ctx, r.trailer(ctx)) // fails only if the call is over
-			return nil, r.err
-		}
+func (in *Interceptor) UnaryServer(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+	c, handlerCtx := in.newCall(ctx, info.FullMethod)
+	if r := c.accept(req); r != nil {
+		grpc.SetTrailer(ctx, r.trailer(ctx)) // fails only if the call is over
+		return nil, r.err
 	}
-	return handler(ctx, req)
+	return handler(handlerCtx, req)
 }
 
 // StreamServer is a [grpc.StreamServerInterceptor].
-func (l *Interceptor) StreamServer(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
-	p := l.policyOf(info.FullMethod)
-	if p == nil {
-		return handler(srv, stream)
-	}
-	c := call{policy: p, ctx: stream.Context(), method: info.FullMethod}
+func (in *Interceptor) StreamServer(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+	c, handlerCtx := in.newCall(stream.Context(), info.FullMethod)
 	if r := c.accept(nil); r != nil {
 		stream.SetTrailer(r.trailer(c.ctx))
 		return r.err
 	}
-	if p.messages == nil {
+	if in.refunds {
+		stream = &streamWithContext{ServerStream: stream, ctx: handlerCtx}
+	}
+	if c.policy == nil || c.messages == nil {
 		return handler(srv, stream)
 	}
 
@@ -57,6 +51,18 @@ func (l *Interceptor) StreamServer(srv any, stream grpc.ServerStream, info *grpc
 	return err
 }
 
+// newCall returns a call to a server, and the context for its handler. The policy of the call is nil if
+// no rule applies.
+func (in *Interceptor) newCall(ctx context.Context, method string) (call, context.Context) {
+	c := call{policy: in.policyOf(method), ctx: ctx, method: method}
+	if !in.refunds {
+		return c, ctx
+	}
+	charged := &chargeContext{Context: ctx, refundable: c.policy == nil || c.refunds}
+	c.charge = &charged.charge
+	return c, charged
+}
+
 // A server without WithKey uses these two, which give the same keys. peers allocates nothing.
 var (
 	keyByPeer = KeyByPeer()
@@ -65,49 +71,43 @@ var (
 
 // accept decides on a new call to a server.
 func (c *call) accept(req any) *refusal {
+	if c.policy == nil {
+		return nil
+	}
 	keyOf := c.keyOf
 	if keyOf == nil {
 		if p, ok := peer.FromContext(c.ctx); c.direct != nil && ok && p.Addr != nil {
 			var key [clientip.MaxKey]byte // a string would be allocated
-			return allow(c.direct.Key(peers.AppendKey(key[:0], ipOf(p.Addr))))
+			address := peers.AppendKey(key[:0], ipOf(p.Addr))
+			if r, ok := allow(c.direct.Key(address)); !ok {
+				return exceeded(c.calls, string(address), 1, r)
+			}
+			return nil
 		}
 		keyOf = keyByPeer
 	}
 	if r := c.identify(keyOf(c.ctx, c.method)); r != nil {
 		return r
 	}
-	if c.direct != nil {
-		return allow(c.direct.KeyString(c.key))
+	if c.direct == nil {
+		return c.admit(c.calls, req, 0)
 	}
-	return c.admit(c.calls, req, 0)
+	if r, ok := allow(c.direct.KeyString(c.key)); !ok {
+		return exceeded(c.calls, c.key, 1, r)
+	}
+	return nil
 }
 
-// allow is admit for a direct policy. It computes the figures only for a refusal.
-func allow(key ratelimit.Key) *refusal {
+// allow decides on one call for a direct policy. It computes the figures only for a refusal.
+func allow(key ratelimit.Key) (r ratelimit.Result, ok bool) {
 	if key.Allow() {
-		return nil
+		return r, true
 	}
-	r := key.Peek()
+	r = key.Peek()
 	if r.Allowed { // a token has just arrived, or WithMaxKeys has no room for the key
 		r = key.Take(1)
-		if r.Allowed {
-			return nil
-		}
 	}
-	return exceeded(r)
-}
-
-// trailer returns the pushback (gRFC A6), in which a negative number means "do not retry". A client
-// would sleep even through its deadline, and then report DeadlineExceeded instead of the refusal.
-func (r *refusal) trailer(ctx context.Context) metadata.MD {
-	if r.retryAfter == 0 {
-		return nil
-	}
-	ms := int64(-1)
-	if inTime(ctx, r.retryAfter) {
-		ms = int64((r.retryAfter-1)/time.Millisecond) + 1
-	}
-	return metadata.MD{"grpc-retry-pushback-ms": {strconv.FormatInt(ms, 10)}}
+	return r, r.Allowed
 }
 
 // serverStream limits the messages that a handler receives.

@@ -148,3 +148,9 @@ func from(t *testing.T, addr string) context.Context {
 }
 
 func nothing(context.Context, any) (any, error) { return nil, nil }
+
+func TestFreeCallPassesWhileTheStoreIsDown(t *testing.T) {
+	c := overLoopback(t, must(grpclimit.New(answer{err: errors.New("down")}, costOfValue))).dial(t)
+	assert.Zero(t, c.call(t.Context(), get, 0))
+	assert.Equal(t, codes.Unavailable, c.call(t.Context(), get, 1).code)
+}

@@ -1,0 +1,140 @@
+package grpclimit_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distkit/distkit/ratelimit"
+	"github.com/distkit/distkit/ratelimit/grpclimit"
+	"github.com/stretchr/testify/assert"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+)
+
+// retrying makes a client try a call that often, with a backoff that doubles.
+func retrying(attempts int, backoff time.Duration) grpc.DialOption {
+	return grpc.WithDefaultServiceConfig(fmt.Sprintf(`{"methodConfig": [{"name": [{}], "retryPolicy": {"maxAttempts": %d,
+		"initialBackoff": "%gs", "maxBackoff": "60s", "backoffMultiplier": 2, "retryableStatusCodes": ["RESOURCE_EXHAUSTED", "UNAVAILABLE"]}}]}`,
+		attempts, backoff.Seconds()))
+}
+
+// crowd is a number of calls that begin at once, on servers that share one limiter.
+type crowd struct {
+	limiter                  func() ratelimit.Decider
+	calls, servers, attempts int
+	backoff, deadline        time.Duration
+}
+
+// succeeded returns the number of calls that pass. The options are for the servers.
+func (c crowd) succeeded(t *testing.T, opts ...grpc.ServerOption) int64 {
+	var passed atomic.Int64
+	synctest.Test(t, func(t *testing.T) {
+		limiter := c.limiter()
+		var clients []client
+		for range c.servers {
+			clients = append(clients, inMemory(t, must(grpclimit.New(limiter)), opts...).dial(t, retrying(c.attempts, c.backoff)))
+		}
+		var calls sync.WaitGroup
+		for i := range c.calls {
+			calls.Go(func() {
+				if clients[i%c.servers].call(within(t, c.deadline), get, 1).code == codes.OK {
+					passed.Add(1)
+				}
+			})
+		}
+		calls.Wait()
+	})
+	return passed.Load()
+}
+
+// withoutTrailers makes a server refuse with a bare status.
+var withoutTrailers = grpc.ChainUnaryInterceptor(func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+	return handler(grpc.NewContextWithServerTransportStream(ctx, nil), req)
+})
+
+func TestCrowdDoesAsWellAsWithoutPushback(t *testing.T) {
+	hundred := ratelimit.PerSecond(100)
+	bucket := func() ratelimit.Decider { return keyed(hundred) }
+	window := func() ratelimit.Decider {
+		return must(ratelimit.NewKeyed(hundred, ratelimit.WithAlgorithm(ratelimit.FixedWindow)))
+	}
+	const half = 500 * time.Millisecond
+	for name, c := range map[string]crowd{
+		"a bucket":         {bucket, 300, 1, 5, half, time.Hour},
+		"a burst of 1":     {func() ratelimit.Decider { return plans(hundred.WithBurst(1)) }, 300, 1, 5, half, time.Hour},
+		"a window":         {window, 300, 1, 5, half, time.Hour},
+		"unknown limits":   {func() ratelimit.Decider { return struct{ ratelimit.Decider }{bucket()} }, 300, 1, 5, half, time.Hour},
+		"two attempts":     {bucket, 300, 1, 2, half, time.Hour},
+		"a short backoff":  {bucket, 300, 1, 5, 10 * time.Millisecond, time.Hour},
+		"a short deadline": {bucket, 300, 1, 5, half, 2 * time.Second},
+		"twenty servers":   {bucket, 300, 20, 5, half, time.Hour},
+	} {
+		bare := c.succeeded(t, withoutTrailers)
+		with := c.succeeded(t)
+		t.Logf("%s: %d of %d pass, and %d without the pushback", name, with, c.calls, bare)
+		assert.GreaterOrEqual(t, with, bare*95/100, name)
+	}
+}
+
+// Each call of a lone client is refused once, and comes back exactly for its token.
+func TestLoneClientLosesNoTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := inMemory(t, must(grpclimit.New(keyed(ratelimit.Every(time.Second)))))
+		c := s.dial(t, retrying(5, 10*time.Millisecond))
+		start := time.Now()
+		for range 21 {
+			assert.Zero(t, c.call(t.Context(), get, 1))
+		}
+		assert.InDelta(t, 20, time.Since(start).Seconds(), 0.05)
+		assert.EqualValues(t, 41, s.attempts.Load())
+	})
+}
+
+// Callers that never come back delay the others of their key by a few seconds at most, never beyond a
+// deadline, and do not affect other keys.
+func TestPushbackAfterAFlood(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		limit := must(grpclimit.New(keyed(ratelimit.Every(100*time.Millisecond)), grpclimit.WithKey(grpclimit.KeyByMetadata("account"))))
+		c := inMemory(t, limit).dial(t)
+		pushback := func(ctx context.Context) int { return must(strconv.Atoi(c.call(ctx, get, 1).pushback)) }
+		ann := as(t.Context(), "ann")
+		assert.Zero(t, c.call(ann, get, 1))
+		for range 200 {
+			assert.InDelta(t, 2600, pushback(ann), 2501)
+			assert.InDelta(t, 200, pushback(as(within(t, 300*time.Millisecond), "ann")), 100)
+		}
+		forged := metadata.AppendToOutgoingContext(ann, "grpc-previous-rpc-attempts", "99999999999")
+		assert.InDelta(t, 30_000, pushback(forged), 29_900)
+
+		bob := as(t.Context(), "bob")
+		assert.Zero(t, c.call(bob, get, 1))
+		assert.InDelta(t, 100, pushback(bob), 1)
+	})
+}
+
+// Nobody knows when the store is back, so a short deadline is no reason for "do not retry".
+func TestOutageLeavesAShortDeadlineToTheBackoff(t *testing.T) {
+	c := overLoopback(t, must(grpclimit.New(answer{err: errors.New("down")}))).dial(t)
+	assert.NotEmpty(t, c.call(within(t, time.Hour), get, 1).pushback)
+	synctest.Test(t, func(t *testing.T) {
+		s := inMemory(t, must(grpclimit.New(answer{err: errors.New("down")})))
+		o := s.dial(t, retrying(5, 10*time.Millisecond)).call(within(t, 900*time.Millisecond), get, 1)
+		assert.Equal(t, codes.Unavailable, o.code)
+		assert.EqualValues(t, 5, s.attempts.Load())
+	})
+}
+
+// The trailer is a signed 32-bit integer, which holds 24 days.
+func TestPushbackFitsItsField(t *testing.T) {
+	c := overLoopback(t, must(grpclimit.New(keyed(ratelimit.Every(30*24*time.Hour))))).dial(t)
+	assert.Zero(t, c.call(t.Context(), get, 1))
+	assert.Equal(t, "-1", c.call(t.Context(), get, 1).pushback)
+}

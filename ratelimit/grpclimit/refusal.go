@@ -1,0 +1,120 @@
+package grpclimit
+
+import (
+	"context"
+	"math"
+	"math/rand/v2"
+	"strconv"
+	"time"
+
+	"github.com/distkit/distkit/ratelimit"
+	"github.com/distkit/distkit/ratelimit/internal/gate"
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/durationpb"
+)
+
+// refusal is the reason why a call or a message does not pass.
+type refusal struct {
+	err        error         // a status
+	retryAfter time.Duration // 0 if waiting is not the remedy, InfDuration if it does not help
+
+	// These are set only if the call is over its limit.
+	gate *gate.Gate
+	key  string
+	step time.Duration // the time in which the limit provides the events of the call
+}
+
+// exceeded returns the refusal for n events of key that are over the limit of g.
+func exceeded(g *gate.Gate, key string, n int64, result ratelimit.Result) *refusal {
+	r := retryLater(codes.ResourceExhausted, "rate limit exceeded", max(result.RetryAfter, 1))
+	r.gate = g
+	r.key = key
+	r.step = g.Step(key, n, result)
+	return r
+}
+
+// unavailable returns the refusal for a store that is down. The store's error may name internal
+// addresses, so it is left out. The random time keeps clients from retrying together.
+func unavailable() *refusal {
+	return retryLater(codes.Unavailable, "rate limiter is unavailable", time.Second+rand.N(4*time.Second))
+}
+
+// retryLater returns a refusal whose status tells when to try again.
+func retryLater(code codes.Code, text string, after time.Duration) *refusal {
+	s := status.New(code, text)
+	if after == ratelimit.InfDuration {
+		s = status.New(code, text+", and waiting does not help")
+	} else if detailed, err := s.WithDetails(&errdetails.RetryInfo{RetryDelay: durationpb.New(after)}); err == nil {
+		s = detailed
+	}
+	return &refusal{err: s.Err(), retryAfter: after}
+}
+
+const (
+	pushbackKey = "grpc-retry-pushback-ms"
+	doNotRetry  = "-1"
+	// maxPushback is what the trailer can hold, which is a signed 32-bit integer.
+	maxPushback = math.MaxInt32 * time.Millisecond
+)
+
+// trailer returns the pushback (gRFC A6) for the call of ctx, or nil if the client's backoff is to apply.
+func (r *refusal) trailer(ctx context.Context) metadata.MD {
+	// A client would sleep even through its deadline, and then report DeadlineExceeded instead of the
+	// refusal.
+	room := maxPushback
+	if deadline, ok := ctx.Deadline(); ok {
+		room = min(room, time.Until(deadline))
+	}
+	overLimit := r.gate != nil
+
+	wait := r.retryAfter
+	switch {
+	case wait == 0:
+		return nil
+	case wait == ratelimit.InfDuration, wait >= room && overLimit:
+		return metadata.MD{pushbackKey: {doNotRetry}}
+	case wait >= room: // the time is only a guess, and the store may be back sooner
+		return nil
+	case overLimit:
+		wait += r.spread(previousAttempts(ctx), room-wait)
+	}
+	ms := int64((wait-1)/time.Millisecond) + 1
+	return metadata.MD{pushbackKey: {strconv.FormatInt(ms, 10)}}
+}
+
+const (
+	// maxSpread bounds the delay of a first retry, because the calls ahead of it may never come back.
+	maxSpread = 5 * time.Second
+	// rivals is the number of calls on other servers for which a second retry leaves room.
+	rivals = 100
+)
+
+// spread returns the time from the next token to the retry of a call that is over its limit. It is well
+// below room, so that the call has time to finish.
+func (r *refusal) spread(attempts int, room time.Duration) time.Duration {
+	if r.step > maxSpread { // the wait for each token is longer than a client's backoff would be
+		return 0
+	}
+	room -= room / 10
+	delay := r.gate.Spread(r.key, r.retryAfter, r.step, min(maxSpread<<attempts, room))
+	if attempts == 0 {
+		return delay
+	}
+	// The call has come back, and its token was gone. Probably other servers have promised the same
+	// tokens, so the retries need the growing jitter that the client would have used.
+	jitter := min(rivals*r.step, time.Second) << attempts
+	return delay + rand.N(max(1, min(jitter, (room-delay)/2)))
+}
+
+// previousAttempts returns how often the client has tried the call before. gRFC A6 allows five attempts.
+func previousAttempts(ctx context.Context) int {
+	values := metadata.ValueFromIncomingContext(ctx, "grpc-previous-rpc-attempts")
+	if len(values) == 0 {
+		return 0
+	}
+	attempts, _ := strconv.Atoi(values[0]) // 0 if it is malformed
+	return max(0, min(attempts, 3))
+}
