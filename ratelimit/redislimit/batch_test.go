@@ -206,7 +206,7 @@ func TestPolicies(t *testing.T) {
 			rs, err := l.DecideBatch(ctx, []Request{{"bob", 1}, {"bob", 9}, {"bob", 0}, {"bob", -1}})
 			assert.Equal(t, test.allowed > 0, rs[0].Allowed, name)
 			assert.False(t, rs[1].Allowed, name)
-			assert.Equal(t, test.allowed > 0, rs[2].Allowed, name)
+			assert.True(t, rs[2].Allowed, name)
 			assert.False(t, rs[3].Allowed, name)
 			assert.Equal(t, l.config.handler == nil, err != nil, name)
 			assert.ErrorIs(t, l.Reset(ctx, "alice"), ErrUnavailable, name)

@@ -184,3 +184,14 @@ func TestFallbackCannotBeGamed(t *testing.T) {
 		assert.Less(t, l.fallback.Len(), 10_000)
 	})
 }
+
+// A cost of 0 always passes, even if the limiter fails closed.
+func TestCostOfZeroPassesWithoutTheStore(t *testing.T) {
+	l, m := onMemory(t, ratelimit.PerHour(1), WithTimeout(time.Minute))
+	outage(m)
+	r, err := l.Decide(ctx, "ann", 0)
+	assert.True(t, r.Allowed)
+	assert.Zero(t, r.RetryAfter)
+	assert.ErrorIs(t, err, ErrUnavailable)
+	assert.ErrorIs(t, err, ratelimit.ErrDegraded)
+}

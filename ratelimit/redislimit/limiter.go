@@ -92,6 +92,7 @@ type Limiter struct {
 	denials  *denyCache                    // nil without the cache
 	leases   *leases                       // nil without leases
 	fallback *fallback.Store               // nil without WithFallback
+	payers   *payers                       // nil if the limiter fails closed
 	calls    sync.Pool                     // calls that have been answered, for reuse
 }
 
@@ -138,6 +139,9 @@ func newLimiter(e engine, client pipeline.Client, limits []ratelimit.Limit, plan
 	}
 	if config.has(optFallback) {
 		l.fallback = fallback.New()
+	}
+	if config.has(optFallback | optFailOpen) {
+		l.payers = new(payers)
 	}
 	if !config.has(optNoCache) {
 		l.denials = new(denyCache)
@@ -187,9 +191,9 @@ func (l *Limiter) check(ctx context.Context) error {
 //
 // The error wraps [ErrUnavailable] if Redis did not answer within WithTimeout, if it answered
 // with an error, or if the circuit breaker is open. The result is then the decision of the
-// failure policy, which refuses by default. With WithFailOpen or WithFallback the error also wraps
-// [ratelimit.ErrDegraded]. If ctx ends first, the error is its cause, and the events may have been
-// charged or not. After Close the error is [ErrClosed].
+// failure policy, which refuses by default. With WithFailOpen or WithFallback, and if n is 0, the
+// error also wraps [ratelimit.ErrDegraded]. If ctx ends first, the error is its cause, and the events
+// may have been charged or not. After Close the error is [ErrClosed].
 func (l *Limiter) Decide(ctx context.Context, key string, n int64) (ratelimit.Result, error) {
 	c, r, err := l.decideLocally(ctx, key, n)
 	if c == nil {
@@ -233,6 +237,7 @@ func (l *Limiter) decideLocally(ctx context.Context, key string, n int64) (*call
 	now := l.clock.micros()
 	if l.leases != nil && rules.charges(n) {
 		if r, ok := l.leases.spend(h, n, now); ok {
+			l.payers.noteStore(h, n)
 			return nil, r, nil
 		}
 	}
@@ -259,7 +264,7 @@ func (l *Limiter) policy(rules *rules, h uint64, n int64, err error) (ratelimit.
 		r = l.fallback.Take(h, limits, n)
 		r.Index = rules.index[r.Index]
 	} else {
-		r.Allowed = l.config.has(optFailOpen) && (n == 0 || rules.charges(n))
+		r.Allowed = n == 0 || l.config.has(optFailOpen) && rules.charges(n)
 		switch {
 		case n != 0 && !rules.charges(n):
 			r.RetryAfter = ratelimit.InfDuration
@@ -268,12 +273,15 @@ func (l *Limiter) policy(rules *rules, h uint64, n int64, err error) (ratelimit.
 			r.RetryAfter = time.Second + rand.N(4*time.Second)
 		}
 	}
+	if r.Allowed {
+		l.payers.notePolicy(h, n, l.clock.micros())
+	}
 
 	if l.config.handler != nil {
 		l.config.handler(err)
 		return r, nil
 	}
-	if l.fallback != nil || l.config.has(optFailOpen) {
+	if r.Allowed || l.fallback != nil || l.config.has(optFailOpen) {
 		err = degraded{err}
 	}
 	return r, err
@@ -357,6 +365,9 @@ func (l *Limiter) Reset(ctx context.Context, key string) error {
 	_, err := l.send(ctx, key, request{hash: h, forget: true})
 	if err == nil && l.fallback != nil {
 		l.fallback.Reset(h)
+	}
+	if err == nil {
+		l.payers.forget(h)
 	}
 	if l.leases != nil {
 		l.leases.forget(h)

@@ -40,7 +40,7 @@ func TestBadInput(t *testing.T) {
 		"timeout is 999µs, want":           with(c, redislimit.WithTimeout(999*time.Microsecond)),
 		"size of a lease is 0, want":       with(c, redislimit.WithLease(0, time.Second)),
 		"size of a lease is 11, want at m": with(c, redislimit.WithLease(11, time.Second)),
-		"TTL of a lease is 0s, want":   with(c, redislimit.WithLease(1, 0)),
+		"TTL of a lease is 0s, want":       with(c, redislimit.WithLease(1, 0)),
 		`prefix is "{", want no {`:         with(c, redislimit.WithPrefix("{")),
 	} {
 		l, err := make()

@@ -56,8 +56,8 @@ func WithFailOpen() Option {
 // The share must be above 0 and at most 1. With N servers, a share of 1/N keeps their sum within
 // the limit. Bursts are shared too, but are at least 1. A key starts with its share of what Redis
 // last reported to this server, rounded up to a whole event. If its limits change meanwhile, it
-// keeps what it had left. The fallback takes about 100 bytes for each active key. By default no
-// events pass.
+// keeps what it had left. The fallback takes about 100 bytes for each active key. Refunds go back to
+// it; see [Limiter.Refund]. By default no events pass.
 func WithFallback(share float64) Option {
 	return func(c *config) {
 		c.share = share

@@ -2,6 +2,7 @@ package redislimit
 
 import (
 	"context"
+	"math"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -129,6 +130,10 @@ func (t *trip) Answer(c *call, start, end time.Duration) {
 	switch {
 	case a.err != nil:
 		c.Err = pipeline.Unavailable(a.err)
+	case q.refund && t.fallback != nil:
+		// The share is rounded up, or single events would never come back. The next call of the batch
+		// reads the key, and takes away what is too much.
+		t.fallback.Refund(q.hash, int64(math.Ceil(float64(q.n)*t.config.share)), q.charged)
 	case !q.forget && !q.refund:
 		t.decide(q, a, start.Microseconds(), end.Microseconds())
 	}
@@ -145,6 +150,9 @@ func (t *trip) decide(q *request, a *ask, start, end int64) {
 		}
 	}
 	q.result = q.rules.decide(a.debts, q.n)
+	if q.result.Allowed {
+		t.payers.noteStore(q.hash, max(q.n, q.granted))
+	}
 	if q.lease > 0 && q.result.Allowed {
 		q.leased = a.replay(a.events[1:])
 		q.result = q.rules.decide(a.debts, 0)
