@@ -53,30 +53,42 @@ func (c *customers) estimate() uint64 {
 	return c.window.Estimate()
 }
 
-// exchange merges the sketches of all instances, and stores the result under the name of this one.
+// exchange merges the sketches of all instances, and stores the result under the name of this one. It
+// deletes the sketches whose customers have all left the window, or those of instances that are gone
+// would stay for ever.
 func (c *customers) exchange(ctx context.Context, client *redis.Client, instance string) error {
-	stored, err := client.HVals(ctx, "customers").Result()
+	stored, err := client.HGetAll(ctx, "customers").Result()
 	if err != nil {
 		return err
 	}
-	merged, err := c.merge(stored)
+	merged, empty, err := c.merge(stored)
 	if err != nil {
 		return err
+	}
+	if len(empty) > 0 {
+		if err := client.HDel(ctx, "customers", empty...).Err(); err != nil {
+			return err
+		}
 	}
 	return client.HSet(ctx, "customers", instance, merged).Err()
 }
 
-func (c *customers) merge(stored []string) ([]byte, error) {
+// merge adds the stored sketches to the own one, and encodes it. It also returns the names of the
+// sketches that are empty by now.
+func (c *customers) merge(stored map[string]string) (merged []byte, empty []string, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, data := range stored {
+	for name, data := range stored {
 		var other hll.Window
 		if err := other.UnmarshalBinary([]byte(data)); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
-		if err := c.window.Merge(&other); err != nil {
-			return nil, err
+		if other.Estimate() == 0 {
+			empty = append(empty, name)
+		} else if err := c.window.Merge(&other); err != nil {
+			return nil, nil, err
 		}
 	}
-	return c.window.MarshalBinary()
+	merged, err = c.window.MarshalBinary()
+	return merged, empty, err
 }

@@ -3,39 +3,64 @@ package main
 import (
 	"context"
 	"errors"
+	"log/slog"
 
 	"github.com/distkit/distkit/lru"
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ratelimit/grpclimit"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/health"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 )
 
-// grpcServer uses the same limiter and keys as httpServer, so a customer has one limit for both.
+// grpcServer uses the same limiters and keys as httpServer, so a customer has one limit for both.
 func (s *service) grpcServer() (*grpc.Server, error) {
-	limit, err := grpclimit.New(s.limiter,
+	strangers, err := grpclimit.New(s.strangers,
+		grpclimit.WithKey(grpclimit.KeyByPeer(s.config.proxies...)),
+		grpclimit.WithCost(func(ctx context.Context, _ string, _ any) int64 { return s.strangerCost(apiKeyOf(ctx)) }))
+	if err != nil {
+		return nil, err
+	}
+	customers, err := grpclimit.New(s.limiter,
 		grpclimit.WithKey(grpclimit.KeyByMetadata("api-key")),
 		grpclimit.WithKeyCode(codes.Unauthenticated),
+		grpclimit.WithRefunds(),
 		grpclimit.WithObserver(func(_ context.Context, _ string, r ratelimit.Result, err error) { s.metrics.decided("grpc", r, err) }))
 	if err != nil {
 		return nil, err
 	}
-	server := grpc.NewServer(limit.ServerOptions()...)
+
+	server := grpc.NewServer(append(strangers.ServerOptions(), customers.ServerOptions()...)...)
 	server.RegisterService(&pricesDesc, s)
-	return server, limit.Check(server)
+	s.health = health.NewServer() // grpclimit lets its calls pass
+	healthpb.RegisterHealthServer(server, s.health)
+	return server, customers.Check(server)
+}
+
+// apiKeyOf returns the API key of a call, or "" unless it has exactly one.
+func apiKeyOf(ctx context.Context) string {
+	if keys := metadata.ValueFromIncomingContext(ctx, "api-key"); len(keys) == 1 {
+		return keys[0]
+	}
+	return ""
 }
 
 // Get returns the price of a product.
 func (s *service) Get(ctx context.Context, product *wrapperspb.StringValue) (*wrapperspb.StringValue, error) {
-	s.customers.add(metadata.ValueFromIncomingContext(ctx, "api-key")[0]) // the limit has checked it
+	s.customers.add(apiKeyOf(ctx))
 	price, err := s.prices.Get(ctx, product.Value)
 	switch {
 	case errors.Is(err, lru.ErrNotFound):
 		return nil, status.Error(codes.NotFound, "no such product")
 	case err != nil:
+		// The call failed through no fault of the customer, who does not pay for it.
+		if err := grpclimit.Refund(ctx); err != nil {
+			slog.Warn("no refund", "error", err)
+		}
 		return nil, status.Error(codes.Unavailable, "the database is unavailable")
 	}
 	return wrapperspb.String(price), nil

@@ -13,19 +13,40 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 
+// httpServer limits strangers by their address, and then customers by their plan.
 func (s *service) httpServer() (*http.Server, error) {
-	limit, err := httplimit.New(s.limiter,
+	strangers, err := httplimit.New(s.strangers,
+		httplimit.WithKey(httplimit.KeyByIP(s.config.proxies...)),
+		httplimit.WithCost(func(r *http.Request) int64 { return s.strangerCost(r.Header.Get("API-Key")) }),
+		httplimit.WithoutHeaders()) // customers should see only their own limit
+	if err != nil {
+		return nil, err
+	}
+	customers, err := httplimit.New(s.limiter,
 		httplimit.WithKey(httplimit.KeyByHeader("API-Key")),
 		httplimit.WithKeyStatus(http.StatusUnauthorized), // a key without a plan is nobody's
+		httplimit.WithErrorHandler(notDecided),
 		httplimit.WithObserver(func(_ *http.Request, r ratelimit.Result, err error) { s.metrics.decided("http", r, err) }))
 	if err != nil {
 		return nil, err
 	}
+	limited := func(h http.HandlerFunc) http.Handler { return strangers.Handler(customers.Handler(h)) }
+
 	mux := http.NewServeMux()
-	mux.Handle("GET /prices/{product}", limit.Handler(http.HandlerFunc(s.getPrice)))
-	mux.Handle("PUT /prices/{product}", limit.Handler(http.HandlerFunc(s.putPrice)))
+	mux.Handle("GET /prices/{product}", limited(s.getPrice))
+	mux.Handle("PUT /prices/{product}", limited(s.putPrice))
+	// The probe depends on neither Redis nor the database, because a restart would not mend them.
+	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "ok\n") })
 	mux.Handle("GET /metrics", promhttp.HandlerFor(s.metrics.registry, promhttp.HandlerOpts{}))
 	return &http.Server{Handler: mux, ReadTimeout: time.Minute, WriteTimeout: time.Minute}, nil
+}
+
+// notDecided answers a request that the limit for customers could not count.
+func notDecided(w http.ResponseWriter, _ *http.Request, status int, _ error) {
+	if status == http.StatusUnauthorized {
+		w.Header().Set("WWW-Authenticate", `API-Key realm="prices"`)
+	}
+	http.Error(w, http.StatusText(status), status)
 }
 
 func (s *service) getPrice(w http.ResponseWriter, r *http.Request) {

@@ -4,8 +4,8 @@
 //	GOWORK=off go -C examples/service run .
 //
 // runs three instances, sends traffic, stops Redis and the database for a while, and prints what
-// happened. Copy service.go, http.go, grpc.go, customers.go and metrics.go. The other files are the
-// demonstration.
+// happened. Copy service.go, http.go, grpc.go, customers.go, metrics.go and alerts.yml. The other
+// files are the demonstration.
 package main
 
 import (
@@ -65,6 +65,14 @@ func (d *demo) say(format string, args ...any) { fmt.Fprintf(d.out, format+"\n",
 // run starts Redis and the instances. They share nothing but Redis and the database, so they behave
 // like separate processes.
 func (d *demo) run(ctx context.Context) (err error) {
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	defer func() {
+		if cause := context.Cause(ctx); errors.Is(cause, errServe) {
+			err = cause
+		}
+	}()
+
 	free, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return err
@@ -79,7 +87,7 @@ func (d *demo) run(ctx context.Context) (err error) {
 	d.say("%s runs at %s.", cmp.Or(d.program, "miniredis"), d.redis)
 
 	d.db.rows.Store("tea", "$4")
-	plans := map[string]string{"ann": "free", "bob": "pro", "eve": "free", "joe": "free"}
+	plans := map[string]string{"ann": "free", "bob": "pro", "eve": "free", "joe": "free", "kim": "free"}
 	names := []string{"a", "b", "c"}
 	for _, name := range names {
 		s, failed := newService(config{name: name, instances: len(names), redis: d.redis, timeout: d.timeout, db: &d.db, plans: plans})
@@ -91,7 +99,7 @@ func (d *demo) run(ctx context.Context) (err error) {
 			defer cancel()
 			err = errors.Join(err, s.close(ctx))
 		}()
-		i, failed := listen(s)
+		i, failed := listen(s, func(err error) { fail(fmt.Errorf("%w: %w", errServe, err)) })
 		if failed != nil {
 			return failed
 		}
@@ -107,8 +115,10 @@ func (d *demo) run(ctx context.Context) (err error) {
 	return nil
 }
 
-// listen lets s serve on two free ports.
-func listen(s *service) (instance, error) {
+var errServe = errors.New("an instance has stopped serving")
+
+// listen lets s serve on two free ports. If s stops serving before it is closed, fail gets the error.
+func listen(s *service, fail func(error)) (instance, error) {
 	web, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return instance{}, err
@@ -117,7 +127,11 @@ func listen(s *service) (instance, error) {
 	if err != nil {
 		return instance{}, errors.Join(err, web.Close())
 	}
-	s.serve(web, rpc)
+	go func() {
+		if err := s.serve(web, rpc); err != nil {
+			fail(err)
+		}
+	}()
 	conn, err := grpc.NewClient(rpc.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	return instance{"http://" + web.Addr().String(), conn}, err
 }

@@ -8,14 +8,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9/logging"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
 // README.md shows what the demonstration prints after the addresses.
 func TestDemo(t *testing.T) {
-	logging.Disable()
 	readme, err := os.ReadFile("README.md")
 	require.NoError(t, err)
 	_, want, _ := strings.Cut(string(readme), "```text\n")

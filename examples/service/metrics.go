@@ -13,7 +13,7 @@ type metrics struct {
 	decisions *prometheus.CounterVec
 }
 
-// newMetrics reads the Stats of s at every scrape. docs/metrics.md has alerts for these metrics.
+// newMetrics reads the Stats of s at every scrape. alerts.yml has alerts for these metrics.
 func newMetrics(s *service) *metrics {
 	registry := prometheus.NewRegistry()
 	with := promauto.With(registry)
@@ -27,6 +27,7 @@ func newMetrics(s *service) *metrics {
 	counter("cache_load_errors_total", "Loads that failed.", func() uint64 { return s.prices.Stats().Local.LoadErrors })
 	counter("cache_stale_total", "Reads that got an expired value.", func() uint64 { return s.prices.Stats().Local.StaleAnswers })
 	counter("ratelimit_redis_failures_total", "Round trips without an answer.", func() uint64 { return s.limiter.Stats().Failures })
+	counter("ratelimit_strangers_refused_total", "Requests with a wrong API key that were over their limit.", func() uint64 { return s.strangers.Stats().Refused })
 
 	with.NewCounterFunc(prometheus.CounterOpts{Name: "cache_unsubscribed_seconds_total", Help: "Time without invalidations from Redis."},
 		func() float64 { return s.prices.Stats().Unsubscribed.Seconds() })
@@ -37,6 +38,13 @@ func newMetrics(s *service) *metrics {
 
 	decisions := with.NewCounterVec(prometheus.CounterOpts{Name: "ratelimit_decisions_total", Help: "Requests by outcome."},
 		[]string{"protocol", "outcome", "by"})
+	// rate() misses the first increase of a series that did not exist before.
+	for _, protocol := range []string{"http", "grpc"} {
+		for _, by := range []string{"redis", "fallback"} {
+			decisions.WithLabelValues(protocol, "allowed", by)
+			decisions.WithLabelValues(protocol, "refused", by)
+		}
+	}
 	return &metrics{registry, decisions}
 }
 

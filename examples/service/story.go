@@ -22,11 +22,14 @@ func (d *demo) play(ctx context.Context) error {
 	d.say("\nThe free plan has 30 requests a day, for all instances and both protocols together. Only bob pays.")
 	read("ann", "tea", 60)
 	read("bob", "tea", 60)
-	read("mallory", "tea", 2)
 	d.say("  the database was read %d times", d.db.reads.Load())
 	if err := write("$5"); err != nil {
 		return err
 	}
+
+	d.say("\nAn address may send 10 wrong keys to each instance. Customers at that address are not affected.")
+	read("mallory", "tea", 60)
+	read("bob", "tea", 6)
 
 	d.say("\nRedis is down. Each instance enforces a third of each limit, and trusts its cache for two seconds.")
 	d.stopRedis()
@@ -53,10 +56,11 @@ func (d *demo) play(ctx context.Context) error {
 	}
 	d.say("  joe     reads tea 60 times on instance a: %s", d.fleet[:1].read(ctx, "joe", "tea", 60))
 
-	d.say("\nThe database is down.")
+	d.say("\nThe database is down. Failed requests are refunded.")
 	d.db.down.Store(true)
-	read("bob", "coffee", 6)
+	read("kim", "coffee", 60)
 	d.db.down.Store(false)
+	read("kim", "tea", 60)
 	d.say("  /metrics shows %.0f failed loads", d.fleet.metric(ctx, "cache_load_errors_total", ""))
 
 	customers := func(i instance) float64 { return i.metric(ctx, "distinct_customers", "") }

@@ -1,0 +1,127 @@
+package main
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/alicebob/miniredis/v2"
+	"github.com/distkit/distkit/hll"
+	"github.com/distkit/distkit/lru"
+	"github.com/redis/go-redis/v9/logging"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+)
+
+// running is an instance that a test has started, with a Redis of its own.
+type running struct {
+	instance
+	service *service
+	redis   *miniredis.Miniredis
+}
+
+func init() { logging.Disable() }
+
+func start(t *testing.T, db lru.Store[string, string]) running {
+	redis := miniredis.RunT(t)
+	s, err := newService(config{name: "a", instances: 3, redis: redis.Addr(), timeout: time.Minute, db: db, plans: map[string]string{"ann": "free"}})
+	require.NoError(t, err)
+	i, err := listen(s, func(err error) { t.Error(err) })
+	require.NoError(t, err)
+	t.Cleanup(func() {
+		i.conn.Close()
+		ctx, cancel := context.WithCancel(context.Background())
+		cancel()
+		_ = s.close(ctx) // the test may have closed it
+	})
+	return running{i, s, redis}
+}
+
+func TestProbesPassWithoutAKeyOrRedis(t *testing.T) {
+	s := start(t, new(database))
+	s.redis.Close()
+	fleet{s.instance}.read(t.Context(), "mallory", "tea", 30) // uses up the limit of this address
+	assert.Equal(t, "ok\n", s.request(t.Context(), "", http.MethodGet, "/healthz", ""))
+	answer, err := healthpb.NewHealthClient(s.conn).Check(t.Context(), new(healthpb.HealthCheckRequest))
+	require.NoError(t, err)
+	assert.Equal(t, healthpb.HealthCheckResponse_SERVING, answer.Status)
+}
+
+func TestUnauthorizedNamesAScheme(t *testing.T) {
+	resp, err := http.Get(start(t, new(database)).url + "/prices/tea")
+	require.NoError(t, err)
+	defer resp.Body.Close()
+	assert.Equal(t, http.StatusUnauthorized, resp.StatusCode)
+	assert.NotEmpty(t, resp.Header.Get("WWW-Authenticate"))
+}
+
+func TestRefundsWhileRedisAndTheDatabaseAreDown(t *testing.T) {
+	db := new(database)
+	db.down.Store(true)
+	s := start(t, db)
+	s.redis.Close()
+	assert.Equal(t, "20 x HTTP 503, 20 x gRPC Unavailable", fleet{s.instance}.read(t.Context(), "ann", "tea", 40))
+}
+
+// Two requests hang in the database. close refuses new ones at once, and ends with its context.
+func TestCloseEndsWithItsContext(t *testing.T) {
+	loading := make(chan bool)
+	s := start(t, lru.ReadOnly(func(context.Context, string) (string, error) {
+		loading <- true
+		<-t.Context().Done()
+		return "", errDown
+	}))
+	answers := make(chan string)
+	go func() { answers <- s.request(t.Context(), "ann", http.MethodGet, "/prices/tea", "") }()
+	go func() { answers <- s.call(t.Context(), "ann", "coffee") }()
+	<-loading
+	<-loading
+
+	ctx, cancel := context.WithCancel(t.Context())
+	closed := make(chan error)
+	go func() { closed <- s.service.close(ctx) }()
+	for _, address := range []string{s.url[len("http://"):], s.conn.Target()} {
+		require.NoError(t, await(t.Context(), "the listener to close", func() bool {
+			conn, err := net.Dial("tcp", address)
+			return err != nil || conn.Close() != nil
+		}))
+	}
+	cancel()
+	assert.ErrorIs(t, <-closed, context.Canceled)
+	<-answers
+	<-answers
+}
+
+func TestServeReportsABrokenListener(t *testing.T) {
+	for broken := range 2 {
+		s := start(t, new(database)).service
+		var listeners [2]net.Listener
+		for i := range listeners {
+			var err error
+			listeners[i], err = net.Listen("tcp", "127.0.0.1:0")
+			require.NoError(t, err)
+		}
+		listeners[broken].Close()
+		assert.ErrorIs(t, s.serve(listeners[0], listeners[1]), net.ErrClosed)
+	}
+}
+
+// Instances of a deployment get new names, and the sketches of the old ones must not pile up.
+func TestSketchesOfDepartedInstancesAreDeleted(t *testing.T) {
+	s := start(t, new(database))
+	for name, age := range map[string]time.Duration{"departed": 3 * time.Hour, "present": 0} {
+		window, err := hll.NewWindow(14, time.Hour)
+		require.NoError(t, err)
+		window.AddStringAt(time.Now().Add(-age), name)
+		data, err := window.MarshalBinary()
+		require.NoError(t, err)
+		s.redis.HSet("customers", name, string(data))
+	}
+	require.NoError(t, s.service.customers.exchange(t.Context(), s.service.redis, "a"))
+	names, err := s.redis.HKeys("customers")
+	require.NoError(t, err)
+	assert.ElementsMatch(t, []string{"a", "present"}, names)
+}
