@@ -66,7 +66,7 @@ func (s *segmentSim[K]) insert(k K, w int) {
 func (s *segmentSim[K]) hit(k K) {
 	inWindow := slices.Contains(s.window, k)
 	inProtected := slices.Contains(s.protected, k)
-	if inWindow || s.weigh(s.window) < s.part() {
+	if inWindow || s.weigh(s.window)+s.weights[k] <= s.part() {
 		s.remove(k)
 		s.window = append(s.window, k)
 		return
@@ -88,9 +88,9 @@ func (s *segmentSim[K]) evict(keep *K) (out K) {
 		switch {
 		case !old:
 			out = candidate
-		case !fresh || s.weigh(s.window) < s.part():
+		case !fresh || s.weigh(s.window)+s.weights[candidate] <= s.part():
 			out = victim
-		case moved < 16 && s.weigh(s.window) > s.part():
+		case moved < 16 && s.weigh(s.window)-s.weights[candidate] >= s.part():
 			s.remove(candidate)
 			s.probation = append(s.probation, candidate)
 			continue

@@ -85,7 +85,7 @@ func (p *wtinylfu) hit(i, _ uint32) {
 	switch {
 	case list == recent:
 		p.touch(recent, i)
-	case p.weight[recent] < p.window:
+	case p.windowFits(i):
 		p.move(i, recent)
 	case list == protected:
 		p.touch(protected, i)
@@ -94,6 +94,11 @@ func (p *wtinylfu) hit(i, _ uint32) {
 		p.shrink(protected, i, (p.capacity-p.window)/5*4)
 	}
 }
+
+// windowFits reports whether the window has room for one more entry as heavy as i. Entries with
+// weights hardly ever fill it exactly, and it must count as full then too, or no candidate would
+// ever have to compete.
+func (p *wtinylfu) windowFits(i uint32) bool { return p.weight[recent]+p.weightOf(i) <= p.window }
 
 func (p *wtinylfu) set(i, hash uint32) { p.hit(i, hash) }
 
@@ -162,7 +167,7 @@ func (p *wtinylfu) loser(keep uint32) (i uint32, inWindow bool) {
 				victim = none
 			}
 		}
-		if victim != none && p.weight[recent] < p.window { // the window keeps its entries
+		if victim != none && p.windowFits(candidate) { // the window keeps its entries
 			candidate = none
 		}
 
@@ -180,7 +185,7 @@ func (p *wtinylfu) loser(keep uint32) (i uint32, inWindow bool) {
 			return candidate, true
 		case candidate == none:
 			return victim, false
-		case moved < maxMovesPerOp && p.weight[recent] > p.window: // the window has become smaller
+		case moved < maxMovesPerOp && p.weight[recent]-p.weightOf(candidate) >= p.window: // the window has become smaller
 			p.move(candidate, main)
 		case p.admits(candidate, victim):
 			p.move(candidate, main)
