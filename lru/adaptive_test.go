@@ -102,3 +102,19 @@ func TestManyShardsShareOneSample(t *testing.T) {
 	assert.Greater(t, s.Hits-before.Hits, uint64(capacity*3/4), "LRU has none")
 	assert.InEpsilon(t, keys, s.Hits+s.GhostHits-before.Hits-before.GhostHits, 0.25, "twice the size holds all")
 }
+
+// The unit of the weights does not matter, although heavy entries never fill the window exactly.
+func TestAdaptiveWithWeights(t *testing.T) {
+	testkit.NotUnderInvariants(t)
+	const entries = 230
+	loop := make([]uint64, 20_000)
+	for i := range loop {
+		loop[i] = uint64(i % 300)
+	}
+	want := hitRatioOf(must(lru.NewConcurrent[uint64, int](entries, lru.WithShards(1))), loop)
+	assert.Greater(t, want, 0.6)
+	for _, weight := range []uint32{1, 7, 1000} {
+		c := must(lru.NewConcurrent[uint64, int](entries*int(weight), lru.WithShards(1), eachWeighs(weight)))
+		assert.InDelta(t, want, hitRatioOf(c, loop), 0.03, "weight %d", weight)
+	}
+}

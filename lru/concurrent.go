@@ -50,14 +50,14 @@ type Concurrent[K comparable, V any] struct {
 
 // shared is the state of a Concurrent that is not zero.
 type shared[K comparable, V any] struct {
-	cache.Sharded[K, V]
+	cache  cache.Sharded[K, V]
 	loader loading.Loader[K, V]
 }
 
 func newShared[K comparable, V any](c cache.Config[K, V], o *config) *shared[K, V] {
 	s := new(shared[K, V])
-	s.Init(c)
-	s.loader.Init(&s.Sharded, loaderConfig[K](o, o.loadTimeout))
+	s.cache.Init(c)
+	s.loader.Init(&s.cache, loaderConfig[K](o, o.loadTimeout))
 	return s
 }
 
@@ -94,7 +94,7 @@ func (c *Concurrent[K, V]) shared() *shared[K, V] {
 // function, or a hash under a secret of c.
 func (c *Concurrent[K, V]) Hash(key K) uint64 {
 	if s := c.made.Load(); s != nil {
-		return s.Hash(key)
+		return s.cache.Hash(key)
 	}
 	return 0
 }
@@ -102,7 +102,7 @@ func (c *Concurrent[K, V]) Hash(key K) uint64 {
 // Get returns the value of key, and true if there is one. It counts as an access.
 func (c *Concurrent[K, V]) Get(key K) (value V, ok bool) {
 	if s := c.made.Load(); s != nil {
-		return s.Get(key)
+		return s.cache.Get(key)
 	}
 	return value, false
 }
@@ -110,7 +110,7 @@ func (c *Concurrent[K, V]) Get(key K) (value V, ok bool) {
 // GetHashed is like Get, for a key with the hash h, which must be c.Hash(key).
 func (c *Concurrent[K, V]) GetHashed(h uint64, key K) (value V, ok bool) {
 	if s := c.made.Load(); s != nil {
-		return s.GetHashed(h, key)
+		return s.cache.GetHashed(h, key)
 	}
 	return value, false
 }
@@ -118,7 +118,7 @@ func (c *Concurrent[K, V]) GetHashed(h uint64, key K) (value V, ok bool) {
 // GetAt is like Get, but takes the current time from the caller.
 func (c *Concurrent[K, V]) GetAt(now time.Time, key K) (value V, ok bool) {
 	if s := c.made.Load(); s != nil {
-		return s.GetAt(s.At(now), key)
+		return s.cache.GetAt(s.cache.At(now), key)
 	}
 	return value, false
 }
@@ -129,7 +129,7 @@ func (c *Concurrent[K, V]) getBytes(key []byte) (V, bool) { return c.Get(cache.V
 // access: it changes neither the order of eviction nor the counts of Stats.
 func (c *Concurrent[K, V]) Peek(key K) (value V, ok bool) {
 	if s := c.made.Load(); s != nil {
-		return s.Peek(key)
+		return s.cache.Peek(key)
 	}
 	return value, false
 }
@@ -150,8 +150,8 @@ func (c *Concurrent[K, V]) Contains(key K) bool {
 // If ctx ends first, GetOrLoad returns the error of ctx. A load may take as long as
 // WithLoadTimeout allows. After that all callers get an error that wraps ErrTimeout,
 // and the next one starts a new load. load runs on a goroutine of its own. Its context
-// has the values of the ctx of the call that started it, and ends when no caller waits
-// any more, or when the time is over; then the result of load is dropped.
+// has the values of the ctx of the call that started it, but its deadline is the load
+// timeout. It also ends when no caller waits any more. A result after its end is dropped.
 //
 // If load panics, the call that started it panics with a [*PanicError], and the others
 // return an error that wraps ErrLoadPanic and the PanicError. load may use the cache, but
@@ -159,8 +159,8 @@ func (c *Concurrent[K, V]) Contains(key K) bool {
 // GetOrLoad returns ErrClosed for keys that it would have to load.
 func (c *Concurrent[K, V]) GetOrLoad(ctx context.Context, key K, load func(context.Context, K) (V, error)) (V, error) {
 	s := c.shared()
-	h := s.Hash(key)
-	if value, ok := s.GetHashed(h, key); ok {
+	h := s.cache.Hash(key)
+	if value, ok := s.cache.GetHashed(h, key); ok {
 		return value, nil
 	}
 	return s.loader.GetOrLoad(ctx, h, key, loading.Func[K, V](load))
@@ -172,8 +172,8 @@ func (c *Concurrent[K, V]) GetOrLoad(ctx context.Context, key K, load func(conte
 // cached.
 func (c *Concurrent[K, V]) GetOrLoadWithTTL(ctx context.Context, key K, load func(context.Context, K) (V, time.Duration, error)) (V, error) {
 	s := c.shared()
-	h := s.Hash(key)
-	if value, ok := s.GetHashed(h, key); ok {
+	h := s.cache.Hash(key)
+	if value, ok := s.cache.GetHashed(h, key); ok {
 		return value, nil
 	}
 	return s.loader.GetOrLoad(ctx, h, key, loading.FuncWithTTL[K, V](load))
@@ -184,12 +184,12 @@ func (c *Concurrent[K, V]) GetOrLoadWithTTL(ctx context.Context, key K, load fun
 // and changes nothing else.
 func (c *Concurrent[K, V]) Set(key K, value V) bool {
 	s := c.shared()
-	return s.Set(cache.Time{}, s.Hash(key), key, value, 0)
+	return s.cache.Set(cache.Time{}, s.cache.Hash(key), key, value, 0)
 }
 
 // SetHashed is like Set, for a key with the hash h, which must be c.Hash(key).
 func (c *Concurrent[K, V]) SetHashed(h uint64, key K, value V) bool {
-	return c.shared().Set(cache.Time{}, h, key, value, 0)
+	return c.shared().cache.Set(cache.Time{}, h, key, value, 0)
 }
 
 // SetWithTTL sets the value of key, as Set does, and lets it expire after ttl: from then on
@@ -197,13 +197,13 @@ func (c *Concurrent[K, V]) SetHashed(h uint64, key K, value V) bool {
 // negative ttl the value expires at once, so key has no value afterwards.
 func (c *Concurrent[K, V]) SetWithTTL(key K, value V, ttl time.Duration) bool {
 	s := c.shared()
-	return s.Set(cache.Time{}, s.Hash(key), key, value, ttl)
+	return s.cache.Set(cache.Time{}, s.cache.Hash(key), key, value, ttl)
 }
 
 // SetAt is like SetWithTTL, but takes the current time from the caller.
 func (c *Concurrent[K, V]) SetAt(now time.Time, key K, value V, ttl time.Duration) bool {
 	s := c.shared()
-	return s.Set(s.At(now), s.Hash(key), key, value, ttl)
+	return s.cache.Set(s.cache.At(now), s.cache.Hash(key), key, value, ttl)
 }
 
 // GetOrSet returns the value of key and true if there is one. Otherwise it sets key to
@@ -211,7 +211,7 @@ func (c *Concurrent[K, V]) SetAt(now time.Time, key K, value V, ttl time.Duratio
 // goroutines call it for a missing key at the same time, all get the same value, and only
 // one gets false.
 func (c *Concurrent[K, V]) GetOrSet(key K, value V) (actual V, loaded bool) {
-	return c.shared().GetOrSet(key, value)
+	return c.shared().cache.GetOrSet(key, value)
 }
 
 // Update sets key to the value that f returns, or deletes it if f returns false. f gets the
@@ -223,13 +223,13 @@ func (c *Concurrent[K, V]) GetOrSet(key K, value V) (actual V, loaded bool) {
 // So f may be called several times. It may use the cache, but must not change key itself,
 // because then it would be called for ever.
 func (c *Concurrent[K, V]) Update(key K, f func(old V, ok bool) (V, bool)) (V, bool) {
-	return c.shared().Update(key, f)
+	return c.shared().cache.Update(key, f)
 }
 
 // Delete removes key and returns its value, and true if there was one.
 func (c *Concurrent[K, V]) Delete(key K) (value V, ok bool) {
 	if s := c.made.Load(); s != nil {
-		return s.Delete(key)
+		return s.cache.Delete(key)
 	}
 	return value, false
 }
@@ -238,7 +238,7 @@ func (c *Concurrent[K, V]) Delete(key K) (value V, ok bool) {
 // entry changes while del looks at it, del is called again with the new value.
 func (c *Concurrent[K, V]) DeleteFunc(del func(key K, value V) bool) int {
 	if s := c.made.Load(); s != nil {
-		return s.DeleteFunc(del)
+		return s.cache.DeleteFunc(del)
 	}
 	return 0
 }
@@ -248,7 +248,7 @@ func (c *Concurrent[K, V]) DeleteFunc(del func(key K, value V) bool) int {
 // thousand at a time whenever it is used.
 func (c *Concurrent[K, V]) DeleteExpired() int {
 	if s := c.made.Load(); s != nil {
-		return s.DeleteExpired(cache.Time{})
+		return s.cache.DeleteExpired(cache.Time{})
 	}
 	return 0
 }
@@ -256,7 +256,7 @@ func (c *Concurrent[K, V]) DeleteExpired() int {
 // DeleteExpiredAt is like DeleteExpired, but takes the current time from the caller.
 func (c *Concurrent[K, V]) DeleteExpiredAt(now time.Time) int {
 	if s := c.made.Load(); s != nil {
-		return s.DeleteExpired(s.At(now))
+		return s.cache.DeleteExpired(s.cache.At(now))
 	}
 	return 0
 }
@@ -266,7 +266,7 @@ func (c *Concurrent[K, V]) DeleteExpiredAt(now time.Time) int {
 // 0 are never evicted.
 func (c *Concurrent[K, V]) Evict() (key K, value V, ok bool) {
 	if s := c.made.Load(); s != nil {
-		return s.Evict()
+		return s.cache.Evict()
 	}
 	return key, value, false
 }
@@ -275,20 +275,20 @@ func (c *Concurrent[K, V]) Evict() (key K, value V, ok bool) {
 // the same value. It returns false if there is no entry. It does not count as an access.
 func (c *Concurrent[K, V]) Renew(key K, ttl time.Duration) bool {
 	s := c.made.Load()
-	return s != nil && s.Renew(cache.Time{}, key, ttl)
+	return s != nil && s.cache.Renew(cache.Time{}, key, ttl)
 }
 
 // RenewAt is like Renew, but takes the current time from the caller.
 func (c *Concurrent[K, V]) RenewAt(now time.Time, key K, ttl time.Duration) bool {
 	s := c.made.Load()
-	return s != nil && s.Renew(s.At(now), key, ttl)
+	return s != nil && s.cache.Renew(s.cache.At(now), key, ttl)
 }
 
 // TTL returns the time until the entry of key expires, and true if there is one. For an entry
 // that never expires it is the longest Duration, 292 years. It does not count as an access.
 func (c *Concurrent[K, V]) TTL(key K) (time.Duration, bool) {
 	if s := c.made.Load(); s != nil {
-		return s.TTL(cache.Time{}, key)
+		return s.cache.TTL(cache.Time{}, key)
 	}
 	return 0, false
 }
@@ -296,7 +296,7 @@ func (c *Concurrent[K, V]) TTL(key K) (time.Duration, bool) {
 // TTLAt is like TTL, but takes the current time from the caller.
 func (c *Concurrent[K, V]) TTLAt(now time.Time, key K) (time.Duration, bool) {
 	if s := c.made.Load(); s != nil {
-		return s.TTL(s.At(now), key)
+		return s.cache.TTL(s.cache.At(now), key)
 	}
 	return 0, false
 }
@@ -304,7 +304,7 @@ func (c *Concurrent[K, V]) TTLAt(now time.Time, key K) (time.Duration, bool) {
 // Len returns the number of entries. It includes entries that are being inserted.
 func (c *Concurrent[K, V]) Len() int {
 	if s := c.made.Load(); s != nil {
-		return s.Len()
+		return s.cache.Len()
 	}
 	return 0
 }
@@ -312,7 +312,7 @@ func (c *Concurrent[K, V]) Len() int {
 // Cap returns the capacity, in entries or with WithWeigher in weight.
 func (c *Concurrent[K, V]) Cap() int {
 	if s := c.made.Load(); s != nil {
-		return s.Cap()
+		return s.cache.Cap()
 	}
 	return 0
 }
@@ -321,20 +321,20 @@ func (c *Concurrent[K, V]) Cap() int {
 // number. It is never more than Cap.
 func (c *Concurrent[K, V]) Weight() uint64 {
 	if s := c.made.Load(); s != nil {
-		return s.Weight()
+		return s.cache.Weight()
 	}
 	return 0
 }
 
 // Resize changes the capacity and evicts entries until the others fit. The memory that they
 // no longer need is kept for later entries until Clear.
-func (c *Concurrent[K, V]) Resize(capacity int) error { return c.shared().Resize(capacity) }
+func (c *Concurrent[K, V]) Resize(capacity int) error { return c.shared().cache.Resize(capacity) }
 
 // Clear removes all entries and frees their memory. The capacity and the counts of
 // Stats do not change.
 func (c *Concurrent[K, V]) Clear() {
 	if s := c.made.Load(); s != nil {
-		s.Clear()
+		s.cache.Clear()
 	}
 }
 
@@ -350,7 +350,7 @@ func (c *Concurrent[K, V]) Backward() iter.Seq2[K, V] { return c.entries(cache.B
 func (c *Concurrent[K, V]) entries(direction cache.Direction) iter.Seq2[K, V] {
 	return func(yield func(K, V) bool) {
 		if s := c.made.Load(); s != nil {
-			s.All(direction)(yield)
+			s.cache.All(direction)(yield)
 		}
 	}
 }

@@ -42,7 +42,7 @@ func (c *Concurrent[K, V]) Check() error {
 	}
 	for range 1_000_000 {
 		if e.loader.Running() == 0 {
-			return e.Sharded.Check()
+			return e.cache.Check()
 		}
 		runtime.Gosched()
 	}
@@ -52,5 +52,5 @@ func (c *Concurrent[K, V]) Check() error {
 // Check returns an error if the cache of b is damaged, or a call is in progress.
 func (b *Backed[K, V]) Check() error { return b.made.Cache().Check() }
 
-func (c *Concurrent[K, V]) Fix(seed uint64)    { c.shared().Seed(seed, known[K]) }
-func (c *Concurrent[K, V]) Place(key K) uint64 { return uint64(c.shared().Place(key)) }
+func (c *Concurrent[K, V]) Fix(seed uint64)    { c.shared().cache.Seed(seed, known[K]) }
+func (c *Concurrent[K, V]) Place(key K) uint64 { return uint64(c.shared().cache.Place(key)) }

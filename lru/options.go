@@ -111,10 +111,13 @@ func WithHasher[K comparable](f func(key K) uint64) Option {
 // each with a lock of its own. n is a power of two, at most 65536. More shards let more
 // goroutines write at once, but the order of eviction is less exact.
 //
-// The default is four shards for each processor that Go uses, or fewer if a shard would have less
-// than 64 entries. If the capacity is a number of entries, a large cache gets more: up to 16 for each
-// processor while every shard keeps 2,048 entries, and up to 4,096 in all to keep every shard below
-// 65,536 entries, because a shard is locked while it grows.
+// The default has about the same hit ratio and memory on every machine. A cache has 8 shards, or
+// fewer if its capacity is below 512. From 16,384 entries on it has more, up to 16 for each processor,
+// and above a million as many as keep the pauses short while it grows.
+//
+// With WithWeigher the number of entries is unknown, so there are more than 8 shards only from a
+// capacity of 2^29 on: 256 for 10 GB. If many processors write small entries to a cache with a
+// lower capacity, pass one shard for every thousand entries.
 func WithShards(n int) Option {
 	return func(c *config) {
 		c.base.Shards = n

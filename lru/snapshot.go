@@ -38,7 +38,7 @@ func (c *Cache[K, V]) ReadFromAged(r io.Reader, age time.Duration) (int64, error
 func (c *Concurrent[K, V]) Snapshot() *Cache[K, V] {
 	to := new(Cache[K, V])
 	if s := c.made.Load(); s != nil {
-		cache.PlainCopier(&s.Sharded).Snapshot(&to.cache, s.loader.Stats())
+		cache.PlainCopier(&s.cache).Snapshot(&to.cache, s.loader.Stats())
 	}
 	return to
 }
@@ -47,7 +47,7 @@ func (c *Concurrent[K, V]) Snapshot() *Cache[K, V] {
 // [Cache.WriteTo].
 func (c *Concurrent[K, V]) WriteTo(w io.Writer) (int64, error) {
 	if s := c.made.Load(); s != nil {
-		return cache.PlainCopier(&s.Sharded).WriteTo(w)
+		return cache.PlainCopier(&s.cache).WriteTo(w)
 	}
 	return 0, errors.New("lru: zero Concurrent has nothing to encode, make one with NewConcurrent")
 }
@@ -67,12 +67,12 @@ func (c *Concurrent[K, V]) ReadFromAged(r io.Reader, age time.Duration) (int64, 
 	}
 	if isZero {
 		s := newShared(encoded.Config(), new(config))
-		if err := cache.PlainCopier(&s.Sharded).Restore(encoded); err != nil || c.made.CompareAndSwap(nil, s) {
+		if err := cache.PlainCopier(&s.cache).Restore(encoded); err != nil || c.made.CompareAndSwap(nil, s) {
 			return n, err
 		}
 		// Another goroutine has made it meanwhile.
 	}
-	return n, cache.PlainCopier(&c.shared().Sharded).Restore(encoded)
+	return n, cache.PlainCopier(&c.shared().cache).Restore(encoded)
 }
 
 // Snapshot copies b into a Cache with the same capacity and options, except WithOnEvict. It

@@ -3,7 +3,6 @@ package cache
 import (
 	"hash/maphash"
 	"math/bits"
-	"math/rand/v2"
 	"reflect"
 
 	"github.com/distkit/distkit/internal/hash64"
@@ -94,13 +93,7 @@ func (c *Cache[K, V]) Seed(seed uint64, hash func(K) uint64) {
 		h.mode = hashCustom
 		h.custom = hash
 	}
-	switch p := c.evictor.(type) {
-	case *random:
-		p.rng = rand.New(rand.NewPCG(seed, 0))
-	case *adaptive:
-		p.rng = rand.New(rand.NewPCG(seed, 0))
-		p.reset()
-	}
+	c.seedPolicy(seed)
 }
 
 // Place is like Cache.Place.

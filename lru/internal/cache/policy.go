@@ -2,6 +2,7 @@ package cache
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"strings"
 )
 
@@ -137,4 +138,48 @@ func evictAndInsert(p evictionPolicy) uint32 {
 	i := p.evict(none)
 	p.insert(i)
 	return i
+}
+
+// Generic code reaches Adaptive only through the following methods, which must not be inlined. Go
+// compiles generic code in each package of the user, together with every generic type that it
+// mentions, and Adaptive contains a whole Cache for its shadows.
+
+// drainHits lets Adaptive count the buffered hits of its sample.
+//
+//go:noinline
+func (c *core) drainHits() {
+	if p, ok := c.evictor.(*adaptive); ok {
+		p.drainReadBuffer()
+	}
+}
+
+// settleHits lets Adaptive count all hits that took no lock.
+//
+//go:noinline
+func (c *core) settleHits() {
+	if p, ok := c.evictor.(*adaptive); ok {
+		p.settle()
+	}
+}
+
+// prefetchUses loads the counters that Adaptive has for a hash into the processor's cache.
+//
+//go:noinline
+func (c *core) prefetchUses(hash uint32) {
+	if p, ok := c.evictor.(*adaptive); ok {
+		p.sketch.Estimate(uint64(hash))
+	}
+}
+
+// seedPolicy makes the random decisions of the policy repeatable.
+//
+//go:noinline
+func (c *core) seedPolicy(seed uint64) {
+	switch p := c.evictor.(type) {
+	case *random:
+		p.rng = rand.New(rand.NewPCG(seed, 0))
+	case *adaptive:
+		p.rng = rand.New(rand.NewPCG(seed, 0))
+		p.reset()
+	}
 }

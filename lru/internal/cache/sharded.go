@@ -2,7 +2,6 @@ package cache
 
 import (
 	"math/bits"
-	"runtime"
 	"sync"
 	"sync/atomic"
 
@@ -50,32 +49,16 @@ type shard[K comparable, V any] struct {
 	_        [64]byte      // padding, so that no pair of cache lines has two shards
 }
 
-// MaxShards is the largest argument of WithShards.
-const MaxShards = 1 << 16
-
-// Limits for the default number of shards.
-const (
-	maxShardsForLocks = 1 << 10 // to avoid waits for locks
-	maxShardsForSize  = 1 << 12 // to keep shards below maxPerShard
-
-	minPerShard = 64 // entries
-	// Shards with this many entries cost no hits, so a cache may have four times as many of them.
-	amplePerShard = 2048
-	// A shard is locked while its memory doubles. With more entries than this, that would take
-	// longer than a few milliseconds.
-	maxPerShard = 1 << 16
-
-	// Programs pass such a large capacity if they want no limit. They have far fewer entries, and need
-	// no additional shards.
-	unlimitedCapacity = 1 << 32
-)
-
 // Init makes sc an empty cache.
 func (sc *Sharded[K, V]) Init(config Config[K, V]) {
 	capacity := uint64(config.Capacity)
 	shards := config.Shards
-	if shards == 0 {
-		shards = defaultShards(capacity, config.Weigher != nil)
+	switch {
+	case shards > 0:
+	case config.Weigher != nil:
+		shards = shardsForWeight(capacity)
+	default:
+		shards = shardsForEntries(capacity)
 	}
 
 	t := new(Cache[K, V])
@@ -105,27 +88,6 @@ func (sc *Sharded[K, V]) Init(config Config[K, V]) {
 func (sc *Sharded[K, V]) Clock() Clock      { return sc.clock }
 func (sc *Sharded[K, V]) Counting() bool    { return sc.template.counting }
 func (sc *Sharded[K, V]) HasCallback() bool { return sc.onEvict != nil }
-
-// defaultShards returns a power of two. weighted means that the capacity is not a number of
-// entries.
-func defaultShards(capacity uint64, weighted bool) int {
-	n := min(4*runtime.GOMAXPROCS(0), maxShardsForLocks)
-	shards := uint64(1) << bits.Len(uint(n-1))
-	for shards > 1 && capacity/shards < minPerShard {
-		shards /= 2
-	}
-	if weighted {
-		return int(shards)
-	}
-
-	for limit := min(4*shards, maxShardsForLocks); shards < limit && capacity/shards >= 2*amplePerShard; {
-		shards *= 2
-	}
-	for capacity < unlimitedCapacity && shards < maxShardsForSize && capacity/shards > maxPerShard {
-		shards *= 2
-	}
-	return int(shards)
-}
 
 // share returns the part of the capacity that each shard has if all are equal.
 func (sc *Sharded[K, V]) share() uint64 {
@@ -280,9 +242,7 @@ func (sc *Sharded[K, V]) Stats() (sum Stats) {
 	for i := range sc.shards {
 		s := &sc.shards[i]
 		s.mu.Lock()
-		if p, ok := s.cache.evictor.(*adaptive); ok {
-			p.drainReadBuffer()
-		}
+		s.cache.drainHits()
 		sum.add(s.cache.stats)
 		s.mu.Unlock()
 		sum.Hits += s.hits.Load()

@@ -11,20 +11,25 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A shard is locked while its memory for entries doubles, so it must not become large. A capacity
-// in bytes, or one that means "no limit", says nothing about the number of entries.
-func TestLargeCachesHaveMoreShards(t *testing.T) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2))
-	const usual = 32
-	for _, capacity := range []int{1 << 16, 1e7, 1e8} {
-		shards := len(newSharded[int, int](capacity, LRU, 0).shards)
-		require.LessOrEqual(t, capacity/shards, 1<<17, capacity)
-		require.True(t, shards == usual || capacity/shards > 1<<15, "%d shards for %d entries", shards, capacity)
+func TestDefaultNumberOfShards(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
+	for capacity, want := range map[uint64][3]int{ // on 2, 4 and 192 processors
+		127:           {1, 1, 1},
+		128:           {2, 2, 2},
+		10_000:        {8, 8, 8},
+		100_000:       {32, 64, 64},
+		1_000_000:     {32, 64, 256},
+		100_000_000:   {2048, 2048, 2048},
+		math.MaxInt32: {32, 32, 32},
+	} {
+		for i, processors := range []int{2, 4, 192} {
+			runtime.GOMAXPROCS(processors)
+			assert.Equal(t, want[i], shardsForEntries(capacity), "%d entries, %d processors", capacity, processors)
+		}
 	}
-	require.Equal(t, usual, defaultShards(math.MaxInt64, false))
-	require.Equal(t, usual/4, defaultShards(1e8, true))
-	require.Equal(t, usual/2, defaultShards(usual*amplePerShard-1, false))
-	require.Equal(t, usual/4, defaultShards(usual/2*amplePerShard-1, false))
+	for capacity, want := range map[uint64]int{100: 1, 64e3: 8, 64e6: 8, 1e9: 16, 10e9: 256, 100e9: 1024, math.MaxInt64: 32} {
+		assert.Equal(t, want, shardsForWeight(capacity), "a weight of %d", capacity)
+	}
 }
 
 // If the capacity shrinks while an encoding is written, the encoding has no more entries than fit.

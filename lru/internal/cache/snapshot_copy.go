@@ -36,9 +36,7 @@ type Expiration struct {
 // one record for all of them.
 func (c *Cache[K, V]) records(now int64) iter.Seq[*record[K, V]] {
 	return func(yield func(*record[K, V]) bool) {
-		if p, ok := c.evictor.(*adaptive); ok {
-			p.settle()
-		}
+		c.settleHits()
 		var r record[K, V]
 		c.walk(Forward, func(i uint32) bool {
 			if c.isExpired(i, now) {
@@ -122,9 +120,7 @@ func addAll[K comparable, V any](records iter.Seq[*record[K, V]], now int64, str
 // are inserted, the processor waits for all of them at once.
 func (c *Cache[K, V]) prefetch(hash uint32, key K) {
 	c.find(hash, key)
-	if p, ok := c.evictor.(*adaptive); ok {
-		p.sketch.Estimate(uint64(hash))
-	}
+	c.prefetchUses(hash)
 }
 
 // add inserts r as the newest entry of a cache that has no readers yet, unless r has expired or is too

@@ -1,0 +1,84 @@
+package lru_test
+
+import (
+	"math"
+	"runtime"
+	"testing"
+
+	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/lru"
+	"github.com/stretchr/testify/assert"
+)
+
+// madeOn returns the cache that a machine with that many processors makes.
+func madeOn(processors, capacity int, opts ...lru.Option) *lru.Concurrent[uint64, int] {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(processors))
+	return must(lru.NewConcurrent[uint64, int](capacity, opts...))
+}
+
+func eachWeighs(weight uint32) lru.Option {
+	return lru.WithWeigher(func(uint64, int) uint32 { return weight })
+}
+
+// hitRatioOf returns the hit ratio of c, if each key is set after a miss.
+func hitRatioOf(c *lru.Concurrent[uint64, int], keys []uint64) float64 {
+	c.Fix(randomSeed)
+	hits := 0
+	for _, key := range keys {
+		if _, had := c.GetOrSet(key, 0); had {
+			hits++
+		}
+	}
+	return float64(hits) / float64(len(keys))
+}
+
+// bench/lru has the same test for recorded traces.
+func TestHitRatioIsTheSameOnEveryMachine(t *testing.T) {
+	testkit.NotUnderInvariants(t)
+	testkit.NotUnderRace(t)
+	zipf := testkit.Zipf(1, 0.9, 100_000)
+	keys := make([]uint64, 100_000)
+	for i := range keys {
+		keys[i] = zipf()
+	}
+
+	for name, c := range map[string]struct {
+		capacity int
+		opts     []lru.Option
+	}{
+		"64 MB, values of 1 MB":   {64_000_000, []lru.Option{eachWeighs(1_000_000)}},
+		"64 MB, values of 100 kB": {64_000_000, []lru.Option{eachWeighs(100_000)}},
+		"the same in kilobytes":   {64_000, []lru.Option{eachWeighs(100)}},
+		"1 GB, values of 10 MB":   {1_000_000_000, []lru.Option{eachWeighs(10_000_000)}},
+		"1,000 entries":           {1000, nil},
+	} {
+		want := hitRatioOf(madeOn(2, c.capacity, c.opts...), keys)
+		for _, processors := range []int{1, 16, 192} {
+			got := hitRatioOf(madeOn(processors, c.capacity, c.opts...), keys)
+			assert.InDelta(t, want, got, 0.02, "%s, %d processors", name, processors)
+		}
+	}
+}
+
+func TestMemoryIsAboutTheSameOnEveryMachine(t *testing.T) {
+	testkit.NotUnderInvariants(t)
+	testkit.NotUnderRace(t)
+	memory := func(processors, capacity, entries int, opts ...lru.Option) uint64 {
+		return testkit.LiveBytes(func() any {
+			c := madeOn(processors, capacity, opts...)
+			for key := range uint64(entries) {
+				c.Set(key, 0)
+			}
+			return c
+		})
+	}
+
+	for _, capacity := range []int{1000, 20_000, 70_000} {
+		assert.InEpsilon(t, memory(2, capacity, capacity), memory(192, capacity, capacity), 0.15, "full with %d entries", capacity)
+	}
+	for _, unlimited := range []int{math.MaxInt32, math.MaxInt} {
+		assert.Less(t, memory(192, unlimited, 1000), uint64(400_000), "a capacity of %d", unlimited)
+		assert.Less(t, memory(192, unlimited, 1000, eachWeighs(1)), uint64(400_000), "a weight of %d", unlimited)
+	}
+	assert.Less(t, memory(192, 10_000_000, 0), uint64(1_500_000), "empty")
+}
