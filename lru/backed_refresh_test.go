@@ -169,3 +169,22 @@ func TestManyHungRefreshes(t *testing.T) {
 		closes(t, c)
 	})
 }
+
+// Keys that one query has loaded are refreshed by one query.
+func TestGetManyRefreshesItsKeysTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShelf(t, map[int]int{1: 10, 2: 20, 3: 30})
+		c := newBacked(t, 100, batchShelf{s}, lru.Backing[int]{RefreshAhead: time.Minute})
+		must(c.GetMany(bg, []int{1, 2, 3}))
+		first := s.calls()
+		require.Len(t, first, 1)
+
+		s.put(2, 21)
+		time.Sleep(time.Minute)
+		assert.Equal(t, map[int]int{1: 10, 2: 20, 3: 30}, must(c.GetMany(bg, []int{1, 2, 3, 1})))
+		synctest.Wait()
+		assert.Equal(t, first, s.calls())
+		wants(t, c, 2, 21)
+		closes(t, c)
+	})
+}

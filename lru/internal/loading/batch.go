@@ -18,14 +18,21 @@ func (b *Backed[K, V]) GetMany(ctx context.Context, keys []K) (got map[K]V, firs
 	}
 
 	var waiters []waiter[K, V]
+	var due []K
 	for i, key := range keys {
-		h := b.cache.Hash(key)
-		if found, ok := b.cache.GetHashed(h, key); !ok || !b.use(ctx, h, key, &found) {
+		found, ok := b.cache.GetHashed(b.cache.Hash(key), key)
+		switch b.stateOf(&found, ok) {
+		case stale:
 			waiters = append(slices.Grow(waiters, len(keys)-i), waiter[K, V]{key: key})
-		} else if !found.absent {
+			continue
+		case refreshDue:
+			due = append(due, key)
+		}
+		if !found.absent {
 			got[key] = found.value
 		}
 	}
+	b.refresh(ctx, due...)
 
 	if b.store.LoadAll != nil && len(waiters) > 1 {
 		b.raise(b.missBatch(ctx, waiters))

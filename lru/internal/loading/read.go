@@ -19,14 +19,16 @@ func (b *Backed[K, V]) Get(ctx context.Context, key K) (value V, err error) {
 	if ok && !found.absent && !b.freshness.checksAge() { // the usual case
 		return found.value, nil
 	}
-	if ok && b.use(ctx, h, key, &found) {
-		r := found.result()
-		return r.Value.value, r.Err
+	switch b.stateOf(&found, ok) {
+	case stale:
+		w := waiter[K, V]{key: key, hash: h, demand: staleIfSlow}
+		b.raise(b.miss(ctx, &w))
+		return b.deliver(&w.result)
+	case refreshDue:
+		b.refresh(ctx, key)
 	}
-
-	w := waiter[K, V]{key: key, hash: h, demand: staleIfSlow}
-	b.raise(b.miss(ctx, &w))
-	return b.deliver(&w.result)
+	r := found.result()
+	return r.Value.value, r.Err
 }
 
 // deliver returns the value and the error of r, and counts stale answers.
@@ -37,18 +39,16 @@ func (b *Backed[K, V]) deliver(r *result[item[V]]) (V, error) {
 	return r.Value.value, r.Err
 }
 
-// use reports whether a cached item answers a Get, and starts its refresh if that is due.
-func (b *Backed[K, V]) use(ctx context.Context, h uint64, key K, found *item[V]) bool {
-	switch b.freshness.state(found) {
-	case stale:
-		if b.counting {
-			b.falseHits.Add(1)
-		}
-		return false
-	case refreshDue:
-		b.refresh(ctx, h, key)
+// stateOf returns the state of what a Get has found. A key that is not cached counts as stale.
+func (b *Backed[K, V]) stateOf(found *item[V], cached bool) state {
+	if !cached {
+		return stale
 	}
-	return true
+	s := b.freshness.state(found)
+	if s == stale && b.counting {
+		b.falseHits.Add(1)
+	}
+	return s
 }
 
 func (b *Backed[K, V]) Peek(key K) (value V, ok bool) {
@@ -105,7 +105,7 @@ func (b *Backed[K, V]) miss(ctx context.Context, w *waiter[K, V]) *task.Panic {
 		if w.load != nil {
 			w.load.start(ctx, "Load", !w.hasStale)
 		} else if w.hasStale && w.demand == staleAtOnce {
-			b.refresh(ctx, w.hash, w.key)
+			b.refresh(ctx, w.key)
 		}
 		if b.await(ctx, w) {
 			return w.panicked(ctx)

@@ -48,23 +48,24 @@ type refreshCall[K comparable] struct {
 	slow  bool // set by release: the call no longer counts as running
 }
 
-// add queues a request. It returns false if the key is in a queue already.
-func (r *refresher[K]) add(q refreshRequest[K]) bool {
+// add queues those requests whose keys are not in a queue yet.
+func (r *refresher[K]) add(requests []refreshRequest[K]) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if _, waits := r.waiting[q.key]; waits {
-		return false
-	}
 	if r.waiting == nil {
 		r.waiting = map[K]struct{}{}
 	}
-	r.waiting[q.key] = struct{}{}
-	if q.failures > 0 {
-		r.retries = append(r.retries, q)
-	} else {
-		r.queue = append(r.queue, q)
+	for _, q := range requests {
+		if _, waits := r.waiting[q.key]; waits {
+			continue
+		}
+		r.waiting[q.key] = struct{}{}
+		if q.failures > 0 {
+			r.retries = append(r.retries, q)
+		} else {
+			r.queue = append(r.queue, q)
+		}
 	}
-	return true
 }
 
 // take returns up to maxKeys keys to load together, or nil if no call may start.
@@ -123,12 +124,21 @@ func (r *refresher[K]) release(c *refreshCall[K], ended bool) {
 	}
 }
 
-// refresh loads key in the background, unless it is being loaded or written already.
-func (b *Backed[K, V]) refresh(ctx context.Context, h uint64, key K) {
-	locked := b.cache.Lock(h, key)
-	failures, needed := b.mayRefresh(locked, key)
-	locked.Unlock()
-	if needed && b.refresher.add(refreshRequest[K]{ctx, h, key, failures}) {
+// refresh loads keys in the background, except those that are being loaded or written already. It
+// queues all keys before it starts a load, so that a BatchStore gets them in one call.
+func (b *Backed[K, V]) refresh(ctx context.Context, keys ...K) {
+	var requests []refreshRequest[K]
+	for _, key := range keys {
+		h := b.cache.Hash(key)
+		locked := b.cache.Lock(h, key)
+		failures, needed := b.mayRefresh(locked, key)
+		locked.Unlock()
+		if needed {
+			requests = append(requests, refreshRequest[K]{ctx, h, key, failures})
+		}
+	}
+	if len(requests) > 0 {
+		b.refresher.add(requests)
 		b.refreshNext()
 	}
 }
