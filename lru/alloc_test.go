@@ -111,10 +111,16 @@ func TestAllocationsOfALoad(t *testing.T) {
 	testkit.NotUnderInvariants(t)
 	testkit.NotUnderRace(t)
 	load := func(_ context.Context, key int) (int, error) { return key, nil }
-	c := must(lru.NewConcurrent[int, int](100))
+	getOrLoad := func(opts ...lru.Option) func(context.Context, int) (int, error) {
+		c := must(lru.NewConcurrent[int, int](100, opts...))
+		return func(ctx context.Context, key int) (int, error) { return c.GetOrLoad(ctx, key, load) }
+	}
+	observer := lru.WithObserver(func(context.Context, lru.Event) {})
 	for name, get := range map[string]func(context.Context, int) (int, error){
-		"GetOrLoad":  func(ctx context.Context, key int) (int, error) { return c.GetOrLoad(ctx, key, load) },
-		"Backed.Get": must(lru.NewBacked(100, lru.ReadOnly(load), lru.Backing[int]{})).Get,
+		"GetOrLoad":                   getOrLoad(),
+		"GetOrLoad with an observer":  getOrLoad(observer),
+		"Backed.Get with an observer": must(lru.NewBacked(100, lru.ReadOnly(load), lru.Backing[int]{}, observer)).Get,
+		"Backed.Get":                  must(lru.NewBacked(100, lru.ReadOnly(load), lru.Backing[int]{})).Get,
 	} {
 		key := 0
 		assert.LessOrEqual(t, testing.AllocsPerRun(1000, func() { key++; must(get(t.Context(), key)) }), 1.0, name)

@@ -196,8 +196,8 @@ func TestWaitersLeave(t *testing.T) {
 		synctest.Wait()
 		require.NoError(t, h.ctx.Err(), "another still waits")
 		assert.Equal(t, "ann", h.ctx.Value(name{}))
-		_, hasDeadline := h.ctx.Deadline()
-		assert.False(t, hasDeadline)
+		deadline, _ := h.ctx.Deadline()
+		assert.Equal(t, time.Minute, time.Until(deadline), "the load timeout, and no caller's")
 
 		ctx := h.ctx
 		time.Sleep(30 * time.Second)

@@ -10,8 +10,8 @@ import (
 
 // Store is the slower system behind a Backed cache, such as a database. Several goroutines
 // call its methods at once, but only one at a time changes the same key. A method should
-// return soon after its context ends. If it does not return within the timeout, the next
-// change of the key does not wait for it.
+// return soon after its context ends, whose deadline is at most LoadTimeout or SaveTimeout away.
+// If it does not return by then, the next change of the key does not wait for it.
 type Store[K comparable, V any] interface {
 	// Load returns the value of key, or an error that wraps ErrNotFound if there is
 	// none.

@@ -140,12 +140,13 @@ func (l *load[K, V]) start(ctx context.Context, name string, patient bool) {
 		name = "LoadAll"
 	}
 
-	l.task.Init(ctx, &ld.tasks, task.Spec{Name: name, Limit: ld.config.LoadTimeout}, l)
+	spec := task.Spec{Name: name, Limit: ld.config.LoadTimeout, Deep: !ld.quick.Load()}
+	l.task.Init(ctx, &ld.tasks, spec, l)
 	l.Abandon() // drops the count that newLoad has added
 	switch {
 	case patient && ld.config.LoadTimeout == task.Unlimited && ctx.Done() == nil:
 		l.task.RunInline()
-	case patient && !ld.callbacks:
+	case patient:
 		l.task.Lead(ctx.Done())
 	default:
 		l.task.Go()
@@ -155,17 +156,22 @@ func (l *load[K, V]) start(ctx context.Context, name string, patient bool) {
 func (l *load[K, V]) Run(ctx context.Context) { l.source.fetch(ctx, l) }
 func (l *load[K, V]) Late()                   {}
 
+// A load that takes less than quickLoad has not left the process. If the next one is alike, a deep
+// stack would double its time.
+const quickLoad = 5 * time.Microsecond
+
 // End answers all callers before the first callback runs, which may hang.
 func (l *load[K, V]) End(failure error) {
 	ld := l.loader
 	if p, ok := failure.(*task.Panic); ok {
 		l.panic.Store(p)
 	}
+	bounded := l.task.Bounded(failure)
 	failure = ld.failed(failure, ErrLoadPanic)
 
-	var took time.Duration
-	if ld.counting || ld.config.Observer != nil {
-		took = l.task.Age()
+	took := l.task.Age()
+	if quick := took < quickLoad; quick != ld.quick.Load() {
+		ld.quick.Store(quick)
 	}
 	if ld.counting {
 		ld.loadTime.Add(int64(took))
@@ -176,9 +182,9 @@ func (l *load[K, V]) End(failure error) {
 	}
 	l.source.commit(l, failure)
 	if ld.config.Observer != nil {
-		ld.observe(l.task.Parent(), l.event(took, failure))
+		ld.observeLast(&l.task, bounded, l.event(took, failure))
 	}
-	if ld.callbacks {
+	if ld.cache.HasCallback() {
 		l.reportEvictions(l.calls)
 	}
 }

@@ -35,11 +35,8 @@ type Loader[K comparable, V any] struct {
 	cache    *cache.Sharded[K, V]
 	spare    sync.Pool   // values of type *load[K, V] for reuse
 	closed   atomic.Bool // set by Close: no load may begin
+	quick    atomic.Bool // set by each load: it took less than quickLoad
 	counting bool        // set by WithStats
-
-	// callbacks is true if the end of a task calls functions of the user. They may hang, so the
-	// goroutine of a caller must not run that end.
-	callbacks bool
 
 	loads, loadErrors atomic.Uint64
 	loadTime          atomic.Int64
@@ -50,7 +47,6 @@ func (ld *Loader[K, V]) Init(c *cache.Sharded[K, V], config Config[K]) {
 	ld.cache = c
 	ld.config = config
 	ld.counting = c.Counting()
-	ld.callbacks = c.HasCallback() || config.Observer != nil
 }
 
 // Stats returns the counts of the cache and of its loads.
@@ -150,6 +146,20 @@ func commitValue[K comparable, V any](l *load[K, V], failure error) {
 	}
 	c.Finish(&result[V]{Value: f.value, Err: f.err})
 	c.evicted = locked.Commit()
+}
+
+// observeLast calls the observer from the End of t, which has answered all callers. If the observer
+// hangs, the limit of t must release the caller that started t, and no eviction callback may be left
+// waiting. Where that is not certain, the observer needs a task of its own.
+func (ld *Loader[K, V]) observeLast(t *task.Task, bounded bool, e Event) {
+	if !bounded || ld.cache.HasCallback() {
+		ld.observe(t.Parent(), e)
+		return
+	}
+	t.Callback(
+		func(ctx context.Context) { ld.config.Observer(ctx, e) },
+		func(p *task.Panic) { ld.printPanic("observer", p) },
+	)
 }
 
 // count counts the load of one key.

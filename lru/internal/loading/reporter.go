@@ -36,13 +36,18 @@ func (r *reporter[K]) observe(ctx context.Context, e Event) {
 	r.run(ctx, "observer", r.config.CallbackTimeout, call).Wait(nil)
 }
 
-// run starts f as a task. No caller can receive a panic of f, so it is printed.
+// run starts f as a task.
 func (r *reporter[K]) run(ctx context.Context, name string, limit time.Duration, f func(context.Context)) *task.Task {
 	return task.Start(ctx, &r.tasks, task.Spec{Name: name, Limit: limit}, f, func(failure error) {
-		if p, ok := failure.(*task.Panic); ok { // not with package log, which would make programs larger
-			fmt.Fprintf(os.Stderr, "lru: %s panicked: %v\n", name, r.config.PanicError(p))
+		if p, ok := failure.(*task.Panic); ok {
+			r.printPanic(name, p)
 		}
 	})
+}
+
+// printPanic prints a panic that no caller can receive. Package log would make programs larger.
+func (r *reporter[K]) printPanic(name string, p *task.Panic) {
+	fmt.Fprintf(os.Stderr, "lru: %s panicked: %v\n", name, r.config.PanicError(p))
 }
 
 // maxReports limits the calls of OnError in progress. Further errors are dropped.

@@ -92,7 +92,7 @@ type save[K comparable, V any] struct {
 // writeNow writes to the Store, and then to the cache.
 func (b *Backed[K, V]) writeNow(ctx context.Context, c *change[K, V]) error {
 	s := &save[K, V]{change: *c, b: b}
-	spec := task.Spec{Name: "Save", Limit: b.writes.SaveTimeout, Attached: true}
+	spec := task.Spec{Name: "Save", Limit: b.writes.SaveTimeout, Attached: true, Deep: true}
 	if c.deletes {
 		spec.Name = "Delete"
 	}
@@ -105,11 +105,7 @@ func (b *Backed[K, V]) writeNow(ctx context.Context, c *change[K, V]) error {
 	}
 
 	s.task.Init(ctx, &b.tasks, spec, s)
-	if b.callbacks {
-		s.task.Go()
-	} else {
-		s.task.Lead(ctx.Done())
-	}
+	s.task.Lead(ctx.Done())
 
 	if !s.task.Wait(ctx.Done()) {
 		// The Store has the same context, and its answer says more than the error of ctx.
@@ -203,7 +199,8 @@ func (s *save[K, V]) End(failure error) {
 	evicted := locked.Commit()
 
 	if b.config.Observer != nil {
-		b.observe(s.task.Parent(), Event{Method: s.task.Name(), Keys: 1, Duration: s.task.Age(), Err: r.err})
+		e := Event{Method: s.task.Name(), Keys: 1, Duration: s.task.Age(), Err: r.err}
+		b.observeLast(&s.task, s.task.Bounded(failure), e)
 	}
 	task.Catch(evicted.Report, s.panic.Store)
 }

@@ -6,27 +6,49 @@ import (
 	"time"
 )
 
-// taskContext is the context of Run. Many functions never ask whether their context has ended, so a
-// cancelable context is allocated only on demand. A taskContext is not a field of the Task, because
-// the function may keep it after the Task is recycled.
+// taskContext is the context of a user's function. It has the values of the caller's context, and a
+// deadline of its own. Many functions never ask whether their context has ended, so a context that
+// can end is allocated only on demand. A taskContext is not a field of the Task, because the
+// function may keep it after the Task is recycled.
 type taskContext struct {
 	parent   context.Context
-	attached bool // see Spec.Attached
+	deadline time.Time // zero if there is none
+	attached bool      // see Spec.Attached
 
 	// mu guards the following fields.
 	canceled bool // set by cancel
 	mu       sync.Mutex
-	own      context.Context // the cancelable context, or nil
+	own      context.Context // the context that can end, or nil
 	endOwn   context.CancelFunc
 }
 
-func (c *taskContext) cancel() {
+// init sets the deadline to limit after now.
+func (c *taskContext) init(parent context.Context, now time.Time, limit time.Duration) {
+	c.parent = parent
+	if limit != Unlimited {
+		c.deadline = now.Add(limit)
+	}
+}
+
+func (c *taskContext) overdue() bool { return !c.deadline.IsZero() && time.Until(c.deadline) <= 0 }
+
+// cancel ends c, and reports whether that was before its deadline.
+func (c *taskContext) cancel() (inTime bool) {
+	inTime = !c.overdue()
+	if !inTime {
+		// The timer of c is due. Let that end c, so that the error names the right cause.
+		if deadline, _ := c.Deadline(); deadline.Equal(c.deadline) {
+			<-c.Done()
+		}
+	}
+
 	c.mu.Lock()
+	defer c.mu.Unlock()
 	c.canceled = true
 	if c.endOwn != nil {
 		c.endOwn()
 	}
-	c.mu.Unlock()
+	return inTime
 }
 
 // Values for the parameter always of cancelable.
@@ -36,19 +58,25 @@ const (
 )
 
 // cancelable returns the context that can end. If there is none yet, it makes one if always is true
-// or the task is canceled, and otherwise returns nil.
+// or c is canceled, and otherwise returns nil.
 func (c *taskContext) cancelable(always bool) context.Context {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.own == nil && (always || c.canceled) {
-		parent := c.parent
-		if !c.attached {
-			parent = context.WithoutCancel(parent)
-		}
+	if c.own != nil || !always && !c.canceled {
+		return c.own
+	}
+
+	parent := c.parent
+	if !c.attached {
+		parent = context.WithoutCancel(parent)
+	}
+	if c.canceled || c.deadline.IsZero() {
 		c.own, c.endOwn = context.WithCancel(parent)
-		if c.canceled {
-			c.endOwn()
-		}
+	} else {
+		c.own, c.endOwn = context.WithDeadline(parent, c.deadline)
+	}
+	if c.canceled {
+		c.endOwn()
 	}
 	return c.own
 }
@@ -56,7 +84,8 @@ func (c *taskContext) cancelable(always bool) context.Context {
 func (c *taskContext) Done() <-chan struct{} { return c.cancelable(makeAlways).Done() }
 
 func (c *taskContext) Err() error {
-	if own := c.cancelable(c.attached); own != nil {
+	mayHaveEnded := c.attached || c.overdue()
+	if own := c.cancelable(mayHaveEnded); own != nil {
 		return own.Err()
 	}
 	return nil
@@ -64,16 +93,24 @@ func (c *taskContext) Err() error {
 
 func (c *taskContext) Deadline() (deadline time.Time, ok bool) {
 	if c.attached {
-		return c.parent.Deadline()
+		callers, ok := c.parent.Deadline()
+		if ok && (c.deadline.IsZero() || callers.Before(c.deadline)) {
+			return callers, true
+		}
 	}
-	return deadline, false
+	return c.deadline, !c.deadline.IsZero()
 }
 
 // Value returns a value of the caller's context. Package context also calls Value to find the
-// cancelable context, and then needs no goroutine to end the contexts derived from this one.
+// context that can end. It asks that one for the cause, and needs no goroutine to end the contexts
+// derived from c.
 func (c *taskContext) Value(key any) any {
 	if own := c.cancelable(makeIfCanceled); own != nil {
 		return own.Value(key)
 	}
-	return c.parent.Value(key)
+	value := c.parent.Value(key)
+	if _, isContext := value.(context.Context); isContext { // package context must not find the caller's
+		return c.cancelable(makeAlways).Value(key)
+	}
+	return value
 }

@@ -30,6 +30,8 @@ type Spec struct {
 	// Attached makes the context of Run end with the caller's context. Otherwise Run gets only the
 	// values of the caller's context.
 	Attached bool
+	// Deep says that Run probably needs a deep stack, as calls of a database do.
+	Deep bool
 }
 
 // Unlimited is the Limit of a task that needs no timer.
@@ -38,18 +40,18 @@ const Unlimited time.Duration = 1<<63 - 1
 // Task is one execution of a Job. It is meant to be a field of the Job, so that both take one
 // allocation. Call Init, and then one of Go, Lead and RunInline.
 //
-// A task passes through these states. Whoever sets ended first, run or abort, decides how it ends.
+// A task passes through these states. Whoever sets ended first, run or abort, calls End.
 //
-//	state      flags              entered when                          who calls End
+//	state      flags              entered when
 //	running    none               Go or RunInline is called
 //	led        led                Lead is called
-//	ending     ended              Run returns, and no leader waits      the goroutine of Run
-//	handed on  ended, leaderEnds  Run returns while the leader waits    the leader
-//	cut short  ended, canceled    the limit is over, or Abort is called the timer, or Abort
-//	settled    ended, settled     End has returned, or was cut short
+//	ending     ended              Run returns in time
+//	finished   ended, finished    End returns after that; the task is settled, and Lead returns
+//	cut short  ended, canceled    the limit is over, or Abort is called; the task is settled after End
 //
-// A leader that stops waiting takes the task from led back to running. Cancel does so too, and ends
-// the context of Run. If Run returns after the task was cut short, its goroutine calls Late.
+// A leader that stops waiting clears led. Cancel does so too, and ends the context of Run. If Run
+// returns after the task was cut short, its goroutine calls Late. If the limit is over while the task
+// is ending, it is settled at once.
 type Task struct {
 	mu      sync.Mutex
 	started sync.Cond // signaled by the new goroutine, for Lead
@@ -59,18 +61,18 @@ type Task struct {
 
 // execution is the part of a Task that Recycle clears.
 type execution struct {
-	spec  Spec
-	job   Job
-	ctx   *taskContext
-	begun time.Duration // the time of Init, since epoch
-	panic *Panic        // set by run if Run did not return
+	spec Spec
+	job  Job
+	*contexts
+	begun time.Time // the time of Init
+	panic *Panic    // set by run if Run did not return
 
 	// Task.mu guards these fields.
-	leader     chan struct{} // closed to wake the goroutine in Lead; nil unless that goroutine blocks
-	led        bool          // set by Lead while it waits, and cleared by release
-	canceled   bool          // set by Cancel, so that a later Lead does not wait
-	ended      bool          // set by run or abort: End is being called, or is about to be
-	leaderEnds bool          // set by run or RunInline: the goroutine that called Init calls End
+	leader   chan struct{} // closed to wake the goroutine in Lead; nil unless that goroutine blocks
+	led      bool          // set by Lead while it waits, and cleared by release
+	canceled bool          // set by Cancel, so that a later Lead does not wait
+	ended    bool          // set by run or abort: End is being called, or is about to be
+	finished bool          // set by end: the goroutine of Run no longer uses the task
 
 	// Tracker.mu guards these fields.
 	aborted    bool        // set by Tracker.Abort, whose goroutine may still use the task
@@ -81,7 +83,13 @@ type execution struct {
 	done       chan struct{} // closed when the task is settled; nil if nobody waits
 }
 
-// epoch is time 0 of all tasks. The time of a testing/synctest bubble is before it.
+// contexts has the contexts of a task, in one allocation.
+type contexts struct {
+	ctx         taskContext // for Run
+	callbackCtx taskContext // for Callback
+}
+
+// epoch is before the begin of all tasks, except those in a testing/synctest bubble.
 var epoch = time.Now()
 
 // Init starts the clock of t. The caller has called tracker.Add, and t calls tracker.Done when it is
@@ -94,16 +102,20 @@ func (t *Task) Init(ctx context.Context, tracker *Tracker, spec Spec, job Job) {
 	t.spec = spec
 	t.job = job
 	t.tracker = tracker
-	t.begun = time.Since(epoch)
-	t.ctx = &taskContext{parent: ctx, attached: spec.Attached}
+	t.begun = time.Now()
+	t.contexts = new(contexts)
+	t.ctx.init(ctx, t.begun, spec.Limit)
+	t.ctx.attached = spec.Attached
 	tracker.track(t)
 }
 
 // Recycle prepares t for another Init, or returns false if a timer or another goroutine may still
 // use it. Only the goroutine that called Init may call Recycle.
 func (t *Task) Recycle() bool {
-	// If leaderEnds is set, this goroutine has settled t, so the other two fields are final.
-	private := t.leaderEnds && t.timer == nil && !t.aborted
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	// A finished task is settled, so the other two fields are final.
+	private := t.finished && t.timer == nil && !t.aborted
 	if private {
 		t.execution = execution{}
 	}
@@ -117,24 +129,19 @@ func (t *Task) Name() string { return t.spec.Name }
 func (t *Task) Parent() context.Context { return t.ctx.parent }
 
 // Age returns the time since Init.
-func (t *Task) Age() time.Duration { return time.Since(epoch) - t.begun }
+func (t *Task) Age() time.Duration { return time.Since(t.begun) }
 
 // Go calls Run and End on a new goroutine.
 func (t *Task) Go() { go t.start() }
 
 // RunInline calls Run and End on this goroutine, so neither the limit nor Cancel can interrupt the
 // caller. Run gets the caller's context.
-func (t *Task) RunInline() {
-	t.leaderEnds = true
-	t.run(t.ctx.parent)
-}
+func (t *Task) RunInline() { t.run(t.ctx.parent) }
 
-// Lead is like Go, but waits until Run has returned, t is canceled, or done is closed. In the first
-// case it calls End itself, which must not hang then. That spares the new goroutine from growing its
-// stack, which takes longer than the rest of a short task.
+// Lead is like Go, but waits until End has returned, t is canceled, or done is closed.
 //
 // At first Lead waits only for the start of the new goroutine. The scheduler usually resumes the
-// leader when Run has returned or blocks, so a Run that does not block needs no channel and no select.
+// leader when the task has finished or blocks, so a task that does not block needs no channel and no select.
 func (t *Task) Lead(done <-chan struct{}) {
 	t.mu.Lock()
 	t.led = !t.canceled
@@ -151,12 +158,7 @@ func (t *Task) Lead(done <-chan struct{}) {
 		t.mu.Lock()
 		t.release()
 	}
-	ends := t.leaderEnds
 	t.mu.Unlock()
-
-	if ends {
-		t.end()
-	}
 }
 
 // release lets Lead return. The caller holds t.mu.
@@ -169,35 +171,39 @@ func (t *Task) release() {
 }
 
 func (t *Task) runAfterSignal() {
+	if t.spec.Deep {
+		growStack()
+	}
 	t.mu.Lock()
 	t.started.Signal()
 	t.mu.Unlock()
-	t.run(t.ctx)
+	t.run(&t.ctx)
 }
 
-// run calls Run, and then End or Late, unless the leader calls End.
+// run calls Run, and then End or Late.
 func (t *Task) run(ctx context.Context) {
 	returned := false
 	defer func() { // also after runtime.Goexit
 		if !returned {
 			t.panic = &Panic{recover(), debug.Stack()}
 		}
-		t.ctx.cancel()
+		inTime := t.ctx.cancel()
 
 		t.mu.Lock()
-		late := t.ended
-		led := t.led && !t.ended
-		t.ended = true
-		if led {
-			t.leaderEnds = true
-			t.release()
-		}
+		cutShort := t.ended
+		t.ended = t.ended || inTime
 		t.mu.Unlock()
 
-		if late {
+		switch {
+		case cutShort:
 			t.job.Late()
-		} else if !led {
+		case inTime:
 			t.end()
+		default:
+			// A function that obeys its deadline may return just before the timer fires. That is a
+			// timeout all the same.
+			t.Wait(nil)
+			t.job.Late()
 		}
 	}()
 	t.job.Run(ctx)
@@ -206,12 +212,37 @@ func (t *Task) run(ctx context.Context) {
 
 // end calls End after Run is over.
 func (t *Task) end() {
-	defer t.tracker.settle(t) // also after runtime.Goexit
+	defer t.finish() // also after runtime.Goexit
 	if t.panic != nil {
 		t.job.End(t.panic)
 	} else {
 		t.job.End(nil)
 	}
+}
+
+// finish settles t, and hands it back to the goroutine that called Init.
+func (t *Task) finish() {
+	t.tracker.settle(t)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.finished = true
+	t.release()
+}
+
+// Bounded reports whether the limit settles t if End hangs. End passes the failure that it got.
+func (t *Task) Bounded(failure error) bool {
+	_, panicked := failure.(*Panic)
+	return t.spec.Limit != Unlimited && (failure == nil || panicked)
+}
+
+// Callback lets End call a further function of the user, once, on the same goroutine and without an
+// allocation. The context of f has the values of the caller's, and the limit as a timeout of its own.
+// If f panics, Callback calls threw.
+func (t *Task) Callback(f func(context.Context), threw func(*Panic)) {
+	ctx := &t.callbackCtx
+	ctx.init(t.ctx.parent, time.Now(), t.spec.Limit)
+	defer ctx.cancel()
+	Catch(func() { f(ctx) }, threw)
 }
 
 // abort calls End with err, unless End was called already, and settles t.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"runtime"
-	"runtime/debug"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -22,7 +21,6 @@ type job struct {
 	task.Task
 	run     func(context.Context)
 	failure error
-	endedOn string // the stack of End
 	ends    atomic.Int32
 	late    atomic.Int32
 }
@@ -31,7 +29,7 @@ func (j *job) Run(ctx context.Context) { j.run(ctx) }
 func (j *job) Late()                   { j.late.Add(1) }
 
 func (j *job) End(failure error) {
-	j.failure, j.endedOn = failure, string(debug.Stack())
+	j.failure = failure
 	j.ends.Add(1)
 }
 
@@ -83,13 +81,14 @@ func TestOutcomes(t *testing.T) {
 	}
 }
 
-// The leader calls End, unless it has left before the function returns.
+// The leader waits for End, unless it leaves before.
 func TestLead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var tracker task.Tracker
 		j := newJob(t.Context(), &tracker, task.Unlimited, hang)
 		j.Lead(t.Context().Done())
-		assert.Contains(t, j.endedOn, ").Lead(")
+		assert.EqualValues(t, 1, j.ends.Load())
+		assert.Zero(t, tracker.Len())
 
 		for _, leave := range []func(*job, chan struct{}){
 			func(_ *job, done chan struct{}) { time.AfterFunc(time.Second, func() { close(done) }) },
@@ -103,12 +102,11 @@ func TestLead(t *testing.T) {
 			assert.LessOrEqual(t, j.Age(), time.Second)
 			assert.Zero(t, tracker.Wait(t.Context()))
 			assert.NoError(t, j.failure)
-			assert.NotContains(t, j.endedOn, ").Lead(")
 		}
 	})
 }
 
-// A task is reused only if its leader has ended it, and neither a timer nor Abort has got hold of it.
+// A task is reused only if it has finished, and neither a timer nor Abort has got hold of it.
 // The context that its function has kept stays as it was.
 func TestRecycle(t *testing.T) {
 	type key struct{}
@@ -131,11 +129,6 @@ func TestRecycle(t *testing.T) {
 	assert.True(t, j.Recycle())
 
 	for name, use := range map[string]func(*task.Tracker) *job{
-		"no leader": func(tr *task.Tracker) *job {
-			j := newJob(t.Context(), tr, task.Unlimited, hang)
-			j.Go()
-			return j
-		},
 		"a timer": func(tr *task.Tracker) *job {
 			j := newJob(context.Background(), tr, 2*time.Hour, hang)
 			j.Lead(nil)
@@ -185,14 +178,14 @@ func TestContext(t *testing.T) {
 				hang(ctx)
 			}, func(error) {})
 			ctx := <-contexts
-			_, hasDeadline := ctx.Deadline()
-			assert.Equal(t, attached, hasDeadline)
+			deadline, _ := ctx.Deadline()
+			assert.Equal(t, map[bool]time.Duration{true: time.Second, false: time.Minute}[attached], time.Until(deadline))
 			assert.Equal(t, 7, ctx.Value(key{}))
 			time.Sleep(2 * time.Second)
 			assert.Equal(t, attached, ctx.Err() != nil)
 			assert.Equal(t, attached, context.Cause(ctx) == errStopped)
 			running.Wait(nil)
-			assert.Equal(t, !attached, context.Cause(ctx) == context.Canceled)
+			assert.Equal(t, !attached, context.Cause(ctx) == context.DeadlineExceeded)
 			assert.Equal(t, 7, ctx.Value(key{}))
 			hang(ctx)
 		})

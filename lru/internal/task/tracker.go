@@ -49,7 +49,7 @@ func (tr *Tracker) track(t *Task) {
 
 	switch {
 	case t.spec.Limit == Unlimited:
-	case t.spec.Limit <= tick, t.begun < 0:
+	case t.spec.Limit <= tick, t.begun.Before(epoch):
 		// A task that began before epoch runs in a testing/synctest bubble. A tick that was scheduled
 		// outside of the bubble would not come in its virtual time.
 		t.timer = time.AfterFunc(t.spec.Limit, t.expire)

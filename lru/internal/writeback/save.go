@@ -155,7 +155,7 @@ func (b *Buffer[K, V]) start(batch *batch[K, V]) {
 		}
 	}
 	b.tasks.Add()
-	batch.task.Init(batch.items[0].write.Context, &b.tasks, task.Spec{Name: name, Limit: b.config.Timeout}, batch)
+	batch.task.Init(batch.items[0].write.Context, &b.tasks, task.Spec{Name: name, Limit: b.config.Timeout, Deep: true}, batch)
 	batch.task.Go()
 }
 
