@@ -27,7 +27,7 @@ func Suite() bar.Suite {
 		Rows: slices.Concat(concurrentRows(), loadingRows(), []bar.Row{
 			single("`Cache.Get`, hit", roomy, hits), single("`Cache.Set` that evicts", entries, evictions),
 		}),
-		Tables: []bar.Table{memoryTable, hitTable},
+		Tables: []bar.Table{memoryTable, overheadTable, requestTable, hitTable},
 	}
 }
 
@@ -47,8 +47,9 @@ func newRecord(i uint64) (r record) {
 
 // cache is a cache of some library.
 type cache[V any] struct {
-	get func(string) (V, bool)
-	set func(string, V)
+	get    func(string) (V, bool)
+	set    func(string, V)
+	settle func() // finishes the work that the cache has postponed; nil if it postpones none
 }
 
 // variants is the number of different values, so that a Set really changes its entry.
@@ -107,12 +108,12 @@ func hash32(key string) uint32 { return uint32(xxhash.Sum64String(key)) }
 func single(name string, capacity int, j job[*user]) bar.Row {
 	return bar.Row{Name: name, Ours: func() bar.Op {
 		c := bar.Must(lru.New[string, *user](capacity))
-		return j.start(cache[*user]{c.Get, func(k string, v *user) { c.Set(k, v) }}, newUser)
+		return j.start(cache[*user]{get: c.Get, set: func(k string, v *user) { c.Set(k, v) }}, newUser)
 	}, Peers: bar.Peers{"freelru": func() bar.Op {
 		c := bar.Must(freelru.New[string, *user](uint32(capacity), hash32))
-		return j.start(cache[*user]{c.Get, func(k string, v *user) { c.Add(k, v) }}, newUser)
+		return j.start(cache[*user]{get: c.Get, set: func(k string, v *user) { c.Add(k, v) }}, newUser)
 	}, "hashicorp": func() bar.Op {
 		c := bar.Must(simplelru.NewLRU[string, *user](capacity, nil))
-		return j.start(cache[*user]{c.Get, func(k string, v *user) { c.Add(k, v) }}, newUser)
+		return j.start(cache[*user]{get: c.Get, set: func(k string, v *user) { c.Add(k, v) }}, newUser)
 	}}}
 }

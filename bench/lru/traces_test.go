@@ -3,10 +3,12 @@ package lru
 import (
 	"flag"
 	"math"
+	"runtime"
 	"testing"
 
 	"github.com/distkit/distkit/bench/bar"
 	"github.com/distkit/distkit/lru"
+	"github.com/stretchr/testify/assert"
 )
 
 func init() {
@@ -128,6 +130,35 @@ func TestConcurrentOnTraces(t *testing.T) {
 					t.Errorf("%s, %v of %d: %.2f %%, a Cache %.2f %%", name, p, trace.distinct/part, got, want)
 				}
 			}
+		}
+	}
+}
+
+// With default options, the hit ratio on any machine is within two points of that on two processors.
+func TestHitRatioIsTheSameOnEveryMachine(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
+	for name, read := range map[string]func() ([]uint64, error){"oltp": oltp, "w106": w106, "corda": corda} {
+		keys := recorded(t, read)
+		for _, size := range []struct {
+			capacity int
+			weight   uint32 // 0 means no weigher
+		}{{64e6, 1e6}, {64e6, 100e3}, {64e6, 2000}, {2e9, 1e6}, {1000, 0}, {20_000, 0}, {70_000, 0}} {
+			var opts []lru.Option
+			if size.weight > 0 {
+				opts = append(opts, lru.WithWeigher(func(uint64, struct{}) uint32 { return size.weight }))
+			}
+			var ratios []float64
+			for _, processors := range []int{2, 1, 16, 64, 192} {
+				runtime.GOMAXPROCS(processors)
+				c := bar.Must(lru.NewConcurrent[uint64, struct{}](size.capacity, append(opts, lru.WithStats())...))
+				runtime.GOMAXPROCS(2)
+				for _, k := range keys {
+					c.GetOrSet(k, struct{}{})
+				}
+				ratios = append(ratios, 100*c.Stats().HitRatio())
+				assert.InDelta(t, ratios[0], ratios[len(ratios)-1], 2, "%s, %+v, %d processors", name, size, processors)
+			}
+			t.Logf("%s, %+v: %.1f", name, size, ratios)
 		}
 	}
 }

@@ -1,0 +1,70 @@
+package lru
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/distkit/distkit/bench/bar"
+	"github.com/distkit/distkit/internal/testkit"
+)
+
+var memoryTable = bar.Table{Name: "Memory of the caches for many goroutines", Rows: func() [][]string {
+	// The speed of a shared machine's memory drifts, so the libraries take turns.
+	collections := map[string][]time.Duration{}
+	for range 3 {
+		for _, library := range libraries {
+			collections[library] = append(collections[library], collection(library))
+		}
+	}
+
+	rows := [][]string{{"library", "bytes for an entry", "with a value of 256 bytes", "one garbage collection, a million entries"}}
+	for _, library := range libraries {
+		gc := fmt.Sprintf("%d ms", median(collections[library]).Milliseconds())
+		rows = append(rows, []string{library, bytesPerEntry(library, new(user)), bytesPerEntry(library, record{}), gc})
+		bar.CleanUp()
+	}
+	return rows
+}}
+
+// bytesPerEntry measures a full cache that has evicted twice its capacity. It includes the string
+// headers and the values, but not the memory that they point to.
+func bytesPerEntry[V any](library string, value V) string {
+	keys := bar.Sequence(3 * entries)
+	defer runtime.KeepAlive(keys)
+	return fmt.Sprintf("%.0f", float64(testkit.LiveBytes(func() any {
+		c := newCache[V](library, entries, 0)
+		for i := range 3 * entries {
+			c.set(keys.String(i), value)
+		}
+		return c
+	}))/entries)
+}
+
+// collection returns the processor time of a garbage collection while a cache of a million entries
+// is alive. As in a service, each key and value is an object of its own, and evictions have scattered
+// them over the heap. With keys in one array and values in order, it would take a quarter of the time.
+func collection(library string) time.Duration {
+	defer bar.CleanUp()
+	c := newCache[*user](library, many, 0)
+	defer runtime.KeepAlive(c)
+	keys := bar.Sequence(4 * many)
+	rng := rand.New(rand.NewPCG(1, 2))
+	for i := range 3 * many {
+		c.set(strings.Clone(keys.String(rng.IntN(4*many))), newUser(uint64(i)))
+	}
+
+	runtime.GC()
+	times := make([]time.Duration, 5)
+	for i := range times {
+		times[i] = processorTime(runtime.GC)
+	}
+	return median(times)
+}
+
+func median(times []time.Duration) time.Duration {
+	return slices.Sorted(slices.Values(times))[len(times)/2]
+}

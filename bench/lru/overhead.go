@@ -1,0 +1,126 @@
+package lru
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"runtime"
+	"time"
+
+	"github.com/distkit/distkit/bench/bar"
+	"github.com/distkit/distkit/lru"
+	"github.com/maypok86/otter/v2"
+)
+
+// remote is a store that costs what a database driver does: 12 kB of stack, and a round trip over
+// loopback. It is for one call at a time.
+type remote struct {
+	conn    net.Conn
+	message [64]byte
+}
+
+func newRemote() *remote {
+	listener := bar.Must(net.Listen("tcp", "127.0.0.1:0"))
+	defer listener.Close()
+	conn := bar.Must(net.Dial("tcp", listener.Addr().String()))
+	server := bar.Must(listener.Accept())
+	go func() {
+		defer server.Close()
+		_, _ = io.Copy(struct{ io.Writer }{server}, struct{ io.Reader }{server}) // hidden, or Copy would splice
+	}()
+	bar.Defer(func() { conn.Close() })
+	return &remote{conn: conn}
+}
+
+func (r *remote) load(context.Context, string) (*user, error) {
+	r.descend(48)
+	return ada, nil
+}
+
+// descend makes the round trip below that many frames of about 256 bytes.
+//
+//go:noinline
+func (r *remote) descend(frames int) byte {
+	var locals [208]byte
+	if frames > 0 {
+		locals[frames] = r.descend(frames - 1)
+	} else {
+		bar.Must(r.conn.Write(r.message[:]))
+		bar.Must(io.ReadFull(r.conn, r.message[:]))
+	}
+	return locals[frames/2]
+}
+
+// overheadTable has the processor time of a request that loads, minus that of the load alone. Every
+// request evicts an entry.
+var overheadTable = bar.Table{Name: "Processor time that a cache adds to a real load", Rows: func() [][]string {
+	defer bar.CleanUp()
+	store := newRemote()
+	getOrLoad := func(opts ...lru.Option) getter {
+		c := bar.Must(lru.NewConcurrent[string, *user](entries/10, opts...))
+		load := store.load
+		return func(ctx context.Context, key string) (*user, error) { return c.GetOrLoad(ctx, key, load) }
+	}
+	backed := func(opts ...lru.Option) getter {
+		return bar.Must(lru.NewBacked(entries/10, lru.ReadOnly(store.load), lru.Backing[string]{}, opts...)).Get
+	}
+	observer := lru.WithObserver(func(context.Context, lru.Event) {})
+	peer := bar.Must(otter.New(&otter.Options[string, *user]{MaximumSize: entries / 10}))
+	loader := otter.LoaderFunc[string, *user](store.load)
+
+	sides := []*overheadSide{
+		{name: "the load alone", get: store.load},
+		{name: "otter", get: func(ctx context.Context, key string) (*user, error) { return peer.Get(ctx, key, loader) }},
+		{name: "`GetOrLoad`", get: getOrLoad()},
+		{name: "`GetOrLoad` with `WithObserver`", get: getOrLoad(observer)},
+		{name: "`Backed.Get`", get: backed()},
+		{name: "`Backed.Get` with `WithObserver`", get: backed(observer)},
+	}
+	keys := bar.Sequence(many)
+	ctx := request()
+	for round := range 31 {
+		for _, s := range sides {
+			s.measure(ctx, keys, round)
+		}
+	}
+
+	alone := median(sides[0].times)
+	otters := median(sides[1].times) - alone
+	rows := [][]string{{"call", "processor time", "added", "ratio to otter", "allocations"}}
+	for _, s := range sides {
+		total := median(s.times)
+		rows = append(rows, []string{
+			s.name,
+			microseconds(total),
+			microseconds(total - alone),
+			fmt.Sprintf("%.1fx", float64(total-alone)/float64(otters)),
+			fmt.Sprintf("%.0f", s.allocs),
+		})
+	}
+	return rows
+}}
+
+// overheadSide is a row of overheadTable.
+type overheadSide struct {
+	name   string
+	get    getter
+	times  []time.Duration // the processor time of a request, in each round
+	allocs float64         // for each request of the last round
+}
+
+func (s *overheadSide) measure(ctx context.Context, keys bar.Keys, round int) {
+	const requests = 5000
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	took := processorTime(func() {
+		for i := range requests {
+			bar.Must(s.get(ctx, keys.String(round*requests+i)))
+		}
+	})
+	runtime.ReadMemStats(&after)
+	s.times = append(s.times, took/requests)
+	s.allocs = float64(after.Mallocs-before.Mallocs) / requests
+}
+
+func microseconds(d time.Duration) string { return fmt.Sprintf("%.1f µs", d.Seconds()*1e6) }

@@ -1,0 +1,22 @@
+//go:build unix
+
+package lru
+
+import (
+	"syscall"
+	"time"
+
+	"github.com/distkit/distkit/bench/bar"
+)
+
+// processorTime returns the time that all threads of the process have run during f.
+func processorTime(f func()) time.Duration {
+	used := func() time.Duration {
+		var usage syscall.Rusage
+		bar.Check(syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
+		return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
+	}
+	before := used()
+	f()
+	return used() - before
+}
