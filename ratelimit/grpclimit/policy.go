@@ -30,7 +30,7 @@ type policy struct {
 
 // call is a unary call or a stream.
 type call struct {
-	*policy
+	*policy     // nil if no rule applies
 	ctx         context.Context
 	method, key string
 	charge      *gate.Charge // where admit records the charge of the call; nil if nobody can refund it

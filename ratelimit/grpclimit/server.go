@@ -19,23 +19,26 @@ func (in *Interceptor) ServerOptions() []grpc.ServerOption {
 // UnaryServer is a [grpc.UnaryServerInterceptor]. With a [ratelimit.Keyed] and no options, a
 // call that passes allocates nothing.
 func (in *Interceptor) UnaryServer(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
-	c, handlerCtx := in.newCall(ctx, info.FullMethod)
+	c := call{policy: in.policyOf(info.FullMethod), ctx: ctx, method: info.FullMethod}
+	if in.refunds {
+		ctx = c.handlerContext()
+	}
 	if r := c.accept(req); r != nil {
 		grpc.SetTrailer(ctx, r.trailer(ctx)) // fails only if the call is over
 		return nil, r.err
 	}
-	return handler(handlerCtx, req)
+	return handler(ctx, req)
 }
 
 // StreamServer is a [grpc.StreamServerInterceptor].
 func (in *Interceptor) StreamServer(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
-	c, handlerCtx := in.newCall(stream.Context(), info.FullMethod)
+	c := call{policy: in.policyOf(info.FullMethod), ctx: stream.Context(), method: info.FullMethod}
+	if in.refunds {
+		stream = &streamWithContext{ServerStream: stream, ctx: c.handlerContext()}
+	}
 	if r := c.accept(nil); r != nil {
 		stream.SetTrailer(r.trailer(c.ctx))
 		return r.err
-	}
-	if in.refunds {
-		stream = &streamWithContext{ServerStream: stream, ctx: handlerCtx}
 	}
 	if c.policy == nil || c.messages == nil {
 		return handler(srv, stream)
@@ -51,16 +54,11 @@ func (in *Interceptor) StreamServer(srv any, stream grpc.ServerStream, info *grp
 	return err
 }
 
-// newCall returns a call to a server, and the context for its handler. The policy of the call is nil if
-// no rule applies.
-func (in *Interceptor) newCall(ctx context.Context, method string) (call, context.Context) {
-	c := call{policy: in.policyOf(method), ctx: ctx, method: method}
-	if !in.refunds {
-		return c, ctx
-	}
-	charged := &chargeContext{Context: ctx, refundable: c.policy == nil || c.refunds}
-	c.charge = &charged.charge
-	return c, charged
+// handlerContext returns a context in which Refund finds the charge of c. Call it before accept.
+func (c *call) handlerContext() context.Context {
+	ctx := &chargeContext{Context: c.ctx, refundable: c.policy == nil || c.refunds}
+	c.charge = &ctx.charge
+	return ctx
 }
 
 // A server without WithKey uses these two, which give the same keys. peers allocates nothing.
@@ -79,10 +77,10 @@ func (c *call) accept(req any) *refusal {
 		if p, ok := peer.FromContext(c.ctx); c.direct != nil && ok && p.Addr != nil {
 			var key [clientip.MaxKey]byte // a string would be allocated
 			address := peers.AppendKey(key[:0], ipOf(p.Addr))
-			if r, ok := allow(c.direct.Key(address)); !ok {
-				return exceeded(c.calls, string(address), 1, r)
+			if c.direct.Key(address).Allow() {
+				return nil
 			}
-			return nil
+			return c.refuseDirect(string(address))
 		}
 		keyOf = keyByPeer
 	}
@@ -92,22 +90,24 @@ func (c *call) accept(req any) *refusal {
 	if c.direct == nil {
 		return c.admit(c.calls, req, 0)
 	}
-	if r, ok := allow(c.direct.KeyString(c.key)); !ok {
-		return exceeded(c.calls, c.key, 1, r)
+	if c.direct.AllowString(c.key) {
+		return nil
 	}
-	return nil
+	return c.refuseDirect(c.key)
 }
 
-// allow decides on one call for a direct policy. It computes the figures only for a refusal.
-func allow(key ratelimit.Key) (r ratelimit.Result, ok bool) {
-	if key.Allow() {
-		return r, true
-	}
-	r = key.Peek()
+// refuseDirect computes the figures for a call that a direct policy has just refused. It returns nil if
+// the call passes after all.
+func (c *call) refuseDirect(key string) *refusal {
+	limiter := c.direct.KeyString(key)
+	r := limiter.Peek()
 	if r.Allowed { // a token has just arrived, or WithMaxKeys has no room for the key
-		r = key.Take(1)
+		r = limiter.Take(1)
 	}
-	return r, r.Allowed
+	if r.Allowed {
+		return nil
+	}
+	return exceeded(c.calls, key, 1, r)
 }
 
 // serverStream limits the messages that a handler receives.
