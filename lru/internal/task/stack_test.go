@@ -1,0 +1,41 @@
+package task_test
+
+import (
+	"context"
+	"runtime/debug"
+	"testing"
+	"unsafe"
+
+	"github.com/distkit/distkit/lru/internal/task"
+	"github.com/stretchr/testify/assert"
+)
+
+// descend uses about that many kilobytes of stack.
+//
+//go:noinline
+func descend(kilobytes int) byte {
+	var locals [1000]byte
+	if kilobytes > 0 {
+		locals[kilobytes] = descend(kilobytes - 1)
+	}
+	return locals[kilobytes/2]
+}
+
+// A stack moves when it grows.
+func TestDeepTaskHasItsStackFromTheStart(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // a collection would shrink the stack
+	for _, deep := range []bool{false, true} {
+		var tracker task.Tracker
+		moved := false
+		j := &job{run: func(context.Context) {
+			var local byte
+			before := uintptr(unsafe.Pointer(&local))
+			descend(20)
+			moved = uintptr(unsafe.Pointer(&local)) != before
+		}}
+		tracker.Add()
+		j.Init(t.Context(), &tracker, task.Spec{Limit: task.Unlimited, Deep: deep}, j)
+		j.Lead(nil)
+		assert.Equal(t, !deep, moved)
+	}
+}
