@@ -21,8 +21,7 @@ type WARS struct {
 
 // Prediction is the result of a simulation.
 type Prediction struct {
-	// NoEncoding has no effect.
-	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
+	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
 
 	// Each slice has one entry for each trial, and is sorted.
 	visible []time.Duration // the time after a write from which a read sees it
