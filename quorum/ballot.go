@@ -113,7 +113,8 @@ func (b *ballot) wait() {
 
 // markOverdue tells the tracker and the monitor about calls that take too long, and returns
 // the time until the next one does. A call may use half of the caller's time at most, and a
-// third of the straggler timeout, so that another replica can still answer.
+// third of the straggler timeout, so that another replica can still answer. If none can, the
+// tracker goes on counting on the call.
 func (b *ballot) markOverdue() (next time.Duration) {
 	next = forever
 	now := health.Now()
@@ -140,9 +141,11 @@ func (b *ballot) markOverdue() (next time.Duration) {
 			continue
 		}
 
-		b.tracker.Overdue(i)
 		b.monitor().Overdue(c.target.Node, c.sent)
-		b.escalated = b.op == opWrite
+		if !hasDeadline || b.monitor().InTime(deadline) {
+			b.tracker.Overdue(i)
+			b.escalated = b.op == opWrite
+		}
 	}
 	return next
 }

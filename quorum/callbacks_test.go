@@ -3,6 +3,7 @@ package quorum_test
 import (
 	"context"
 	"errors"
+	"runtime"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -144,4 +145,52 @@ func mendSick(t *testing.T, c *quorum.Coordinator, s *cluster) {
 		return true
 	}))
 	_, _ = quorum.Read(t.Context(), sick, abc, s.op())
+}
+
+// A function that ends its goroutine, as t.Fatal does, holds up neither its operation nor Close.
+func TestFunctionsThatEndTheirGoroutine(t *testing.T) {
+	closes := func(t *testing.T, c *quorum.Coordinator) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		require.NoError(t, c.Close(ctx))
+	}
+	for name, test := range map[string]func(*testing.T, *cluster){
+		"Discard": func(t *testing.T, s *cluster) {
+			c := build(t, 3, 2, 2)
+			op := s.op()
+			op.Discard = func(int) { runtime.Goexit() }
+			_, err := quorum.Read(t.Context(), c, abc, op)
+			require.NoError(t, err)
+			closes(t, c)
+		},
+		"Missed": func(t *testing.T, s *cluster) {
+			s.fault["c"] = errBoom
+			c := build(t, 5, 2, 2, quorum.WithHealth(s.down("d", "e")))
+			op := s.writeOp()
+			op.Missed = func(owner string, err error) {
+				s.writeOp().Missed(owner, err)
+				runtime.Goexit()
+			}
+			_, err := quorum.Write(t.Context(), c, abcde, op)
+			require.NoError(t, err)
+			closes(t, c)
+			require.Len(t, s.missed, 3)
+			require.Len(t, s.done, 1)
+		},
+		"observer": func(t *testing.T, s *cluster) {
+			c := build(t, 3, 2, 2, quorum.WithObserver(func(quorum.Event) { runtime.Goexit() }))
+			_, err := quorum.Write(t.Context(), c, abc, s.writeOp())
+			require.NoError(t, err)
+			closes(t, c)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newCluster()
+				s.delay = map[string]time.Duration{"a": ms, "b": ms, "c": time.Second}
+				s.deaf["c"] = true
+				test(t, s)
+			})
+		})
+	}
 }

@@ -79,7 +79,16 @@ func (c *callContext) Err() error {
 }
 
 // Value returns the parent's value.
-func (c *callContext) Value(key any) any { return c.parent.Value(key) }
+func (c *callContext) Value(key any) any {
+	v := c.parent.Value(key)
+	// context.Cause finds the nearest cancelable context through Value. A call that runs into the
+	// straggler timeout must not report the cause of its parent, which has ended long before.
+	// WithoutCancel hides just that value, but allocates.
+	if _, isContext := v.(context.Context); isContext && c.deadline != nil && c.Err() != context.Canceled {
+		return context.WithoutCancel(c.parent).Value(key)
+	}
+	return v
+}
 
 // AfterFunc runs f once after the context ended, unless stop is called first. Package
 // context looks for this method in a parent, after it has called Done, and would otherwise

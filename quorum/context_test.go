@@ -73,3 +73,25 @@ func TestDoneAskedForAfterTheEnd(t *testing.T) {
 		check(t, c)
 	})
 }
+
+// net/http reports the cause of a context. For a call of a write, that is not the cause with which
+// the caller's context has ended long before.
+func TestAStragglerTimesOutAfterItsCallerHasEnded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newCluster()
+		s.delay["c"] = time.Hour
+		c := build(t, 3, 2, 2)
+		op := s.writeOp()
+		op.Call = func(ctx context.Context, target quorum.Target) error {
+			ctx, cancel := context.WithCancelCause(ctx)
+			defer cancel(nil)
+			return s.writeOp().Call(ctx, target)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		_, err := quorum.Write(ctx, c, abc, op)
+		require.NoError(t, err)
+		cancel()
+		require.NoError(t, c.Close(t.Context()))
+		require.Equal(t, map[string]error{"c": context.DeadlineExceeded}, s.missed)
+	})
+}

@@ -41,6 +41,9 @@ const (
 // and the first answer counts. The replica is then silent until it answers in time. Writes, repairs
 // and reads of one replica that would wait for it prefer others, except for one in a second.
 //
+// A cluster that is slow throughout gets no further calls. If most of the last eight calls were
+// slow, a call has twice their time, and is replaced only if another can answer before the deadline.
+//
 // A replica that never answers holds at most half of [WithMaxBackground]. A write whose call finds
 // no slot waits for one until the replica is silent. The replica is used again when its calls have
 // ended.

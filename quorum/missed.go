@@ -2,6 +2,7 @@ package quorum
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/distkit/distkit/quorum/internal/health"
 )
@@ -32,8 +33,9 @@ func (w *write) startMissed(missed []int) {
 	w.reportedAt = health.Now()
 	go func() {
 		defer func() { w.finishMissed(missed[0], recover()) }()
-		for _, i := range missed {
-			w.miss(i)
+		// The calls are deferred, so that all happen even if one panics or calls runtime.Goexit.
+		for _, i := range slices.Backward(missed) {
+			defer w.miss(i)
 		}
 	}()
 }

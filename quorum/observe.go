@@ -27,21 +27,25 @@ type Event struct {
 
 // learn tells a monitor how a call has ended. An error after the end of its context says
 // nothing about the replica.
-func learn(m *health.Monitor, ctx *callContext, node string, took time.Duration, err error) {
+func learn(m *health.Monitor, ctx *callContext, node string, sent health.Moment, took time.Duration, err error) {
 	if err == nil {
 		m.Answered(node, took)
+		m.Took(sent, took)
 	} else if ctx.Err() == nil {
 		m.MarkResponsive(node, took)
 	}
 }
 
-// report passes the end of a call to the observer. The mutex is not held.
+// reportAndFinish passes the end of call i to the observer, and then finishes the call, even if the
+// observer calls runtime.Goexit. The mutex is not held.
 //
 // It is not inlined. Otherwise a call needs more than the initial stack of its goroutine,
 // and takes 50 % longer.
 //
 //go:noinline
-func (o *operation) report(c *call, took time.Duration, err error) {
+func (o *operation) reportAndFinish(i int, took time.Duration, err error) {
+	defer o.finish(i, took, err)
+	c := &o.calls[i]
 	o.mu.Lock()
 	background := o.returned
 	o.mu.Unlock()

@@ -37,6 +37,7 @@ type operation struct {
 	mu       sync.Mutex
 	calls    []call        // indexed like the replicas in votes
 	failures []NodeError   // in the order in which they happened
+	hinted   []Target      // the first hints of fallbacks that were then called for another owner
 	reason   error         // why stop ended the count before it had a result
 	cause    error         // context.Cause of the caller's context, if it differs from reason
 	woken    sync.Cond     // wakes a caller that waits for nothing else, without an allocation
@@ -167,6 +168,10 @@ func (o *operation) send(list []int) {
 	for k, i := range list {
 		c := &o.calls[i]
 		if i >= o.c.n {
+			if c.ctx != nil { // the fallback has acknowledged a hint for another owner
+				o.hinted = append(o.hinted, c.target)
+				c.callState = callState{target: c.target}
+			}
 			c.target.Owner = o.calls[o.votes.Owner(i)].target.Node
 		}
 		c.sent = now
@@ -221,21 +226,21 @@ func (o *operation) run(i int) {
 		if p := recover(); p != nil {
 			err = callPanicked(o.op, p)
 		}
-		o.finish(i, err)
+		took := o.calls[i].sent.Since()
+		if o.c.observer != nil {
+			o.reportAndFinish(i, took, err)
+		} else {
+			o.finish(i, took, err)
+		}
 	}()
 	err = o.handler.ask(o.calls[i].ctx, i, o.calls[i].target)
 }
 
 // finish counts the end of call i, and drops the reference of its goroutine.
-func (o *operation) finish(i int, err error) {
+func (o *operation) finish(i int, took time.Duration, err error) {
 	c := &o.calls[i]
-	took := c.sent.Since()
-	if o.c.observer != nil {
-		o.report(c, took, err)
-	}
-
 	o.mu.Lock()
-	learn(o.monitor(), c.ctx, c.target.Node, took, err)
+	learn(o.monitor(), c.ctx, c.target.Node, c.sent, took, err)
 	c.running = false
 	c.took = took
 	c.late = !o.pending()
@@ -245,6 +250,7 @@ func (o *operation) finish(i int, err error) {
 	if err == nil {
 		o.votes.Ack(i, !c.absent)
 	} else {
+		o.stopIfAbandoned()
 		o.fail(i, err)
 	}
 
@@ -253,9 +259,10 @@ func (o *operation) finish(i int, err error) {
 		o.signal()
 	}
 	if after := o.handler.counted(i); after != nil {
+		target := c.target
 		o.mu.Unlock()
-		o.c.guard(o.op, c.target, after)
-		o.mu.Lock()
+		o.runAndUnref(target, after)
+		return
 	}
 	last := o.unref()
 	o.mu.Unlock()
@@ -263,6 +270,22 @@ func (o *operation) finish(i int, err error) {
 	if last {
 		o.endInBackground()
 	}
+}
+
+// runAndUnref runs the user's Missed or Discard, and then drops the reference of this goroutine,
+// even if the function calls runtime.Goexit. The mutex is not held.
+//
+//go:noinline
+func (o *operation) runAndUnref(t Target, f func()) {
+	defer func() {
+		o.mu.Lock()
+		last := o.unref()
+		o.mu.Unlock()
+		if last {
+			o.endInBackground()
+		}
+	}()
+	o.c.guard(o.op, t, f)
 }
 
 // fail records that replica i has failed, or is not called.
@@ -277,6 +300,19 @@ func (o *operation) stop(reason, cause error) {
 	if o.pending() {
 		o.reason, o.cause = reason, cause
 		o.votes.Stop()
+	}
+}
+
+// stopIfAbandoned stops a read whose caller has given up. A call may notice that before the caller
+// does, and its failure must not start another.
+func (o *operation) stopIfAbandoned() {
+	if o.op != opRead || !o.pending() {
+		return
+	}
+	if o.parent.Err() != nil {
+		o.stop(contextReason(o.parent))
+	} else if pastDeadline(o.parent) {
+		o.stop(context.DeadlineExceeded, nil)
 	}
 }
 

@@ -109,6 +109,9 @@ func WithHealth(f func(node string) bool) Option {
 // A fallback is also called for an owner whose answer is needed and overdue, and in a write
 // for one that is silent or reaches the straggler timeout. A fallback without a hint cannot
 // report that a key does not exist ([Op.Absent]).
+//
+// If a write would fail because its last fallback has gone to an owner that is only slow, that
+// fallback is called again for an owner that has failed. It still counts as one copy.
 func WithSloppy(fallbacks int) Option { return func(c *config) { c.fallbacks = fallbacks } }
 
 // WithPrimaries requires that at least pr answers to a read and pw acknowledgments of a

@@ -135,6 +135,7 @@ func readMany[T any](ctx context.Context, c *Coordinator, prefs []string, op *Op
 
 	r.execute(list, func() {
 		r.wait()
+		r.noteTimeout(list)
 		res, err = r.result()
 	})
 
@@ -165,6 +166,21 @@ func newRead[T any](ctx context.Context, c *Coordinator, prefs []string, op *Op[
 	err := r.prepare(ctx, c, opRead, r, &c.read, p, prefs)
 	r.values = slices.Grow(r.values[:0], len(r.calls))[:len(r.calls)]
 	return r, err
+}
+
+// noteTimeout tells the monitor if the read has failed at its deadline. Its calls are canceled, so the
+// monitor would never learn from their answers how slow they are. first has the first calls.
+func (r *read[T]) noteTimeout(first []int) {
+	if r.tracker.Result() != tracker.Won && len(first) > 0 && pastDeadline(r.parent) {
+		sent := r.calls[first[0]].sent
+		r.monitor().Took(sent, sent.Since())
+	}
+}
+
+// pastDeadline reports whether the deadline of ctx has come, even if its timer has yet to fire.
+func pastDeadline(ctx context.Context) bool {
+	deadline, ok := ctx.Deadline()
+	return ok && time.Until(deadline) <= 0
 }
 
 // result cancels the calls in progress, and returns the replies that arrived in time, even if it

@@ -74,7 +74,7 @@ func (r *inlineRead[T]) ask() (err error) {
 			err = callPanicked(opRead, p)
 		}
 		reply.Latency = r.Sent.Since()
-		learn(&s.readHealth, &r.ctx, reply.Target.Node, reply.Latency, err)
+		learn(&s.readHealth, &r.ctx, reply.Target.Node, r.Sent, reply.Latency, err)
 		if r.c.observer != nil {
 			r.c.observeCall(&r.ctx, Event{Op: opRead, Target: reply.Target, Latency: reply.Latency, Err: err})
 		}
@@ -86,14 +86,19 @@ func (r *inlineRead[T]) ask() (err error) {
 	return err
 }
 
-// Overdue starts the backup. The watchdog calls it while the caller is still in the first call.
+// Overdue starts the backup, unless it could not answer in time. The watchdog calls it while the
+// caller is still in the first call.
 func (r *inlineRead[T]) Overdue() {
 	if len(r.prefs) == 1 {
 		return
 	}
 	s := r.c.shared
+	s.readHealth.Overdue(r.prefs[r.owner], r.Sent)
+	if deadline, ok := r.ctx.parent.Deadline(); ok && !s.readHealth.InTime(deadline) {
+		return
+	}
+
 	prefs := slices.Clone(r.prefs) // the backup may outlive the caller, who owns the slice
-	s.readHealth.Overdue(prefs[r.owner], r.Sent)
 	b := &backupRead[T]{ctx: callContext{parent: r.ctx.parent, follows: true}, done: make(chan struct{})}
 	r.backup = b
 
@@ -133,6 +138,9 @@ func (r *inlineRead[T]) dismiss() {
 // recoverFrom returns the result of a read whose first call has failed with err. It waits for the
 // backup, or calls the other replicas itself if there is none.
 func (r *inlineRead[T]) recoverFrom(err error) (Result[T], error) {
+	if pastDeadline(r.ctx.parent) {
+		r.c.shared.readHealth.Took(r.Sent, r.reply[0].Latency)
+	}
 	b := r.backup
 	if b == nil {
 		return readInTurn(r.ctx.parent, r.c, r.prefs, &r.fn, r.owner, err)
@@ -168,9 +176,7 @@ func readInTurn[T any](ctx context.Context, c *Coordinator, prefs []string, op *
 	for _, i := range r.silent() {
 		r.tracker.Avoid(i)
 	}
-	if ctx.Err() != nil {
-		r.stop(contextReason(ctx))
-	}
+	r.stopIfAbandoned()
 	list := r.plan(nil)
 	if tried == noneTried && r.tracker.Result() == tracker.Lost {
 		return Result[T]{}, &Error{Op: opRead, Failed: r.failures, reason: ErrUnavailable}
@@ -179,6 +185,9 @@ func readInTurn[T any](ctx context.Context, c *Coordinator, prefs []string, op *
 	var res Result[T]
 	r.execute(list, func() {
 		r.wait()
+		if tried == noneTried {
+			r.noteTimeout(list)
+		}
 		r.listInTurn(tried)
 		res, err = r.result()
 	})

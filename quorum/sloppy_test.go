@@ -257,3 +257,51 @@ func TestOneFallbackForAnOwnerThatFailsLate(t *testing.T) {
 		check(t, c)
 	})
 }
+
+// The only fallback has gone to a slow owner when another owner fails.
+func TestAFallbackMovesFromASlowOwnerToAFailedOne(t *testing.T) {
+	for name, delay := range map[string]map[string]time.Duration{
+		"the owner fails at once":       {"a": 400 * ms, "c": 2 * ms, "d": ms},
+		"it fails late":                 {"a": 400 * ms, "c": 300 * ms, "d": ms},
+		"it fails after the slow one":   {"a": 300 * ms, "c": 400 * ms, "d": ms},
+		"while the fallback is running": {"a": 400 * ms, "c": 300 * ms, "d": 200 * ms},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newCluster()
+				s.delay = delay
+				c := build(t, 3, 2, 3, quorum.WithSloppy(1))
+				_, err := quorum.Write(t.Context(), c, abcde, quorum.WriteOp{Call: s.writeOp().Call})
+				require.NoError(t, err)
+				rest(time.Second)
+
+				s.fault["c"] = errBoom
+				for range 50 {
+					receipt, err := quorum.Write(t.Context(), c, abcde, s.writeOp())
+					require.NoError(t, err)
+					require.Equal(t, []string{"a", "b"}, receipt.Acked)
+					require.Contains(t, receipt.Hinted, quorum.Target{Node: "d", Owner: "c"})
+				}
+				synctest.Wait()
+				require.Empty(t, s.missed)
+				check(t, c)
+			})
+		})
+	}
+}
+
+// A fallback that has hints for two owners is still one copy.
+func TestAFallbackThatHasMovedCountsOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newCluster()
+		s.delay = map[string]time.Duration{"a": 400 * ms, "c": 300 * ms}
+		s.fault = map[string]error{"a": errBoom, "c": errBoom}
+		c := build(t, 3, 2, 3, quorum.WithSloppy(1))
+		receipt, err := quorum.Write(t.Context(), c, abcde, s.writeOp())
+		require.ErrorIs(t, err, quorum.ErrNoQuorum)
+		require.Equal(t, []quorum.Target{{"d", "a"}, {"d", "c"}}, receipt.Hinted)
+		synctest.Wait()
+		require.Empty(t, s.missed)
+		check(t, c)
+	})
+}

@@ -33,7 +33,7 @@ type WriteOp struct {
 // Receipt lists the replicas that have a write, and those that do not.
 type Receipt struct {
 	Acked   []string    // owners that acknowledged the write
-	Hinted  []Target    // fallbacks that acknowledged it
+	Hinted  []Target    // fallbacks that acknowledged it, once for each owner
 	Failed  []NodeError // replicas that failed, or were down
 	Pending []string    // replicas that had not answered yet
 }
@@ -130,7 +130,7 @@ func (w *write) countUnmet(err error) {
 
 // receipt returns the current state. The mutex is held, or no call is running.
 func (w *write) receipt() Receipt {
-	r := Receipt{Failed: slices.Clip(w.failures), Pending: w.nodes(tracker.Running)}
+	r := Receipt{Hinted: slices.Clone(w.hinted), Failed: slices.Clip(w.failures), Pending: w.nodes(tracker.Running)}
 	for i := range w.tracker.All(tracker.Acked) {
 		t := w.calls[i].target
 		if i < w.c.n {
@@ -151,8 +151,9 @@ func (w *write) counted(int) func() {
 		return nil
 	}
 	return func() {
-		for _, i := range missed {
-			w.c.guard(opWrite, w.calls[i].target, func() { w.miss(i) })
+		// The calls are deferred, so that all happen even if one calls runtime.Goexit.
+		for _, i := range slices.Backward(missed) {
+			defer w.c.guard(opWrite, w.calls[i].target, func() { w.miss(i) })
 		}
 	}
 }

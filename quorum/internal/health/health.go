@@ -35,6 +35,7 @@ type Monitor struct {
 	nodes    atomic.Int32 // the number of entries in replicas
 	awaited  atomic.Int32 // the number of replicas whose since is set; at 0, no name is looked up
 	times    histogram
+	recent   recent
 }
 
 // Replica is the recent behavior of one node.
@@ -67,10 +68,11 @@ func (m *Monitor) Replica(node string) *Replica {
 // Times returns the distribution of the recent response times.
 func (m *Monitor) Times() Counts { return m.times.counts() }
 
-// Patience returns the time after which a call is overdue.
+// Patience returns the time after which a call is overdue. When all replicas become slow at once,
+// the last few calls raise it long before the median does.
 func (m *Monitor) Patience() time.Duration {
 	median, _ := m.median.Of(m, 0.5)
-	return max(m.MinPatience, slowness*median)
+	return max(m.MinPatience, slowness*median, 2*time.Duration(m.recent.usual.Load()))
 }
 
 // Answered records a call that succeeded.

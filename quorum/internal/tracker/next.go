@@ -41,6 +41,7 @@ func (t *Tracker) choose() (i, owner int) {
 		vacant &^= t.replaced
 	}
 	replaceable := vacant != 0 && t.best(t.owners) >= 0
+	t.postponed = false
 
 	switch {
 	case replaceable && t.policy == AllCopies:
@@ -54,9 +55,43 @@ func (t *Tracker) choose() (i, owner int) {
 		return t.best(t.owners), lowest(vacant)
 	case !t.enough(own.acked|own.running, all.acked, all.running):
 		// Not even the answers of overdue calls would be enough.
+		if t.policy == AllCopies {
+			return t.moveFallback(all)
+		}
 		t.result = Lost
 	}
 	return -1, 0
+}
+
+// moveFallback is the last resort of a write. A fallback is spare if its owner was only slow, and
+// has answered or still may. If the spare ones can make a quorum in the place of failed owners,
+// moveFallback returns one of them and its new owner, or -1 while all their calls are running.
+// Otherwise it marks the count as lost.
+func (t *Tracker) moveFallback(all tally) (i, owner int) {
+	alive := t.own.acked | t.own.running
+	failed := t.everyOwner() &^ (all.acked | all.running | t.refused | t.missed | t.hinted)
+	uncovered := failed // the failed owners for which no spare fallback is left
+	i = -1
+	for k := t.owners; k < len(t.replicas); k++ {
+		if t.State(k) == Failed || alive>>t.Owner(k)&1 == 0 {
+			continue
+		}
+		uncovered &= uncovered - 1
+		if t.State(k) == Acked {
+			i = k
+		}
+	}
+	if uncovered == failed || !t.enough(alive, all.acked, all.running|failed&^uncovered) {
+		t.result = Lost
+		return -1, 0
+	}
+
+	t.postponed = i < 0
+	if i >= 0 {
+		t.hinted |= 1 << t.Owner(i)
+		t.replicas[i].overdue = false
+	}
+	return i, lowest(failed)
 }
 
 // best returns the first idle replica from an index on that is not avoided, or else the

@@ -39,12 +39,17 @@ type progress struct {
 	// Every event that can make another call necessary clears it.
 	planned bool
 
+	// postponed is set by choose while the count would be lost, except that a fallback can move to
+	// another owner as soon as its call has ended.
+	postponed bool
+
 	own      tally  // the calls of the owners themselves, without fallbacks
 	first    uint64 // owners that are idle and not avoided
 	replaced uint64 // owners for which a fallback was called
 	noHint   uint64 // owners whose fallback had no hint
 	refused  uint64 // owners that have failed permanently, so that no fallback follows
 	missed   uint64 // owners that TakeMissed has returned
+	hinted   uint64 // owners whose fallback has acknowledged, and then moved to another owner
 }
 
 type replica struct {
@@ -135,7 +140,7 @@ func (t *Tracker) Ack(i int, found bool) {
 	t.set(i, Acked)
 	// A fallback without a hint counts only while an answer with a value may still come. This
 	// answer may have ended that hope, so Next must plan again.
-	t.planned = t.planned && t.noHint == 0
+	t.planned = t.planned && t.noHint == 0 && !t.postponed
 	t.found = t.found || found
 	t.count()
 }
@@ -223,8 +228,11 @@ func (t *Tracker) All(s State) iter.Seq[int] {
 // TakeMissed returns the owners that have failed and for which no fallback has answered or
 // still may. It returns each of them once.
 func (t *Tracker) TakeMissed() (missed []int) {
+	if t.postponed && t.result == Pending {
+		return nil
+	}
 	all := t.all()
-	for set := t.everyOwner() &^ (all.acked | all.running | t.missed); set != 0; set &= set - 1 {
+	for set := t.everyOwner() &^ (all.acked | all.running | t.missed | t.hinted); set != 0; set &= set - 1 {
 		if i := lowest(set); t.State(i) == Failed {
 			t.missed |= 1 << i
 			missed = append(missed, i)

@@ -1,0 +1,113 @@
+package quorum_test
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distkit/distkit/quorum"
+	"github.com/stretchr/testify/require"
+)
+
+// overloadable has the operations that call further replicas for slow ones, and the calls that each
+// makes in a healthy cluster.
+var overloadable = map[string]struct {
+	r     int
+	opts  []quorum.Option
+	write bool
+	calls float64
+}{
+	"read of one":  {r: 1, calls: 1},
+	"hedged read":  {r: 2, opts: []quorum.Option{quorum.WithHedge(quorum.Hedge{})}, calls: 2},
+	"sloppy read":  {r: 2, opts: []quorum.Option{quorum.WithSloppy(2)}, calls: 3},
+	"sloppy write": {r: 2, opts: []quorum.Option{quorum.WithSloppy(2)}, write: true, calls: 3},
+}
+
+// requestWithin makes one request to replicas that answer after their delays.
+func requestWithin(timeout time.Duration, c *quorum.Coordinator, write bool, delay func(node string) time.Duration) error {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	call := func(ctx context.Context, t quorum.Target) error {
+		select {
+		case <-time.After(delay(t.Node)):
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	if write {
+		_, err := quorum.Write(ctx, c, abcde, quorum.WriteOp{Call: call})
+		return err
+	}
+	_, err := quorum.Read(ctx, c, abcde, quorum.Op[int]{Call: func(ctx context.Context, t quorum.Target) (int, error) {
+		return 1, call(ctx, t)
+	}})
+	return err
+}
+
+func always(d time.Duration) func(string) time.Duration {
+	return func(string) time.Duration { return d }
+}
+
+// If all replicas are slow, no further call can help, whether they were fast before or not, and
+// whether they meet the deadline or not.
+func TestASlowClusterGetsNoMoreCalls(t *testing.T) {
+	for name, x := range overloadable {
+		for _, times := range [][2]time.Duration{{60 * ms, 100 * ms}, {95 * ms, 100 * ms}, {150 * ms, 100 * ms}, {600 * ms, time.Second}, {600 * ms, time.Hour}} {
+			for _, warm := range []int{0, 500} {
+				delay, timeout := times[0], times[1]
+				t.Run(fmt.Sprintf("%s/%v of %v/warm=%d", name, delay, timeout, warm), func(t *testing.T) {
+					synctest.Test(t, func(t *testing.T) {
+						c := build(t, 3, x.r, 2, x.opts...)
+						for range warm {
+							require.NoError(t, requestWithin(timeout, c, x.write, always(ms)))
+						}
+						const requests = 100
+						before := c.Stats().Calls
+						for range requests {
+							err := requestWithin(timeout, c, x.write, always(delay))
+							require.Equal(t, delay < timeout, err == nil, "%v", err)
+						}
+						require.NoError(t, c.Close(t.Context()))
+						require.LessOrEqual(t, float64(c.Stats().Calls-before)/requests, x.calls+0.25)
+					})
+				})
+			}
+		}
+	}
+}
+
+// After an overload, one replica hangs. Requests soon do without it, also if the others need most of
+// the time.
+func TestAHungReplicaAfterAnOverload(t *testing.T) {
+	for name, x := range overloadable {
+		for _, delay := range []time.Duration{ms, 40 * ms, 60 * ms} {
+			synctest.Test(t, func(t *testing.T) {
+				c := build(t, 3, x.r, 2, x.opts...)
+				for range 20 {
+					require.Error(t, requestWithin(100*ms, c, x.write, always(150*ms)))
+				}
+				failed := 0
+				for i := range 150 {
+					err := requestWithin(100*ms, c, x.write, func(node string) time.Duration {
+						if node == "a" {
+							return time.Hour
+						}
+						return delay
+					})
+					if err != nil && i >= 50 {
+						failed++
+					}
+				}
+				allowed := 0
+				if delay > 50*ms {
+					allowed = 7 // the probes, one in a second, have no time for a second call
+				}
+				require.LessOrEqual(t, failed, allowed, "%s, %v", name, delay)
+				require.NoError(t, c.Close(t.Context()))
+			})
+		}
+	}
+}
