@@ -84,7 +84,7 @@ func (n *Node) call(ctx context.Context, p peer, m message, hangUp bool) (answer
 	req.Close = hangUp
 	req.Header.Set("Content-Type", contentType)
 
-	resp, err := httpcall.Do(n.client, req)
+	resp, err := n.http.Do(req)
 	if err != nil {
 		return message{}, "", err
 	}

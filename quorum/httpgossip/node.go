@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net/http"
 	"net/netip"
 	"net/url"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"github.com/distkit/distkit/internal/nocopy"
 	"github.com/distkit/distkit/internal/options"
 	"github.com/distkit/distkit/quorum/gossip"
+	"github.com/distkit/distkit/quorum/internal/httpcall"
 )
 
 // Node connects a table to those of the other nodes. It answers them as an http.Handler, and
@@ -26,6 +28,7 @@ type Node struct {
 	config `yaml:"-"` // yaml.v3 panics at an embedded struct that is not exported
 	table  *gossip.Table
 	seeds  []peer
+	http   *httpcall.Client
 	busy   sync.Map // its keys are the peers with which Run has an exchange in progress
 
 	exchanges, failures atomic.Uint64
@@ -53,6 +56,7 @@ func New(table *gossip.Table, address string, seeds []string, opts ...Option) (*
 	if err := errors.Join(n.check(), checkURL("address", address)); err != nil {
 		return nil, err
 	}
+	n.http = httpcall.NewClient(n.client, http.DefaultMaxIdleConnsPerHost)
 	for _, seed := range seeds {
 		if err := checkURL("seed", seed); err != nil {
 			return nil, err

@@ -24,6 +24,9 @@ func defaults() config {
 // WithHTTPClient sets the client that calls the peers, with your TLS configuration and
 // credentials. Its CheckRedirect is asked only about redirects that repeat the request; others
 // fail the exchange. Default: http.DefaultClient.
+//
+// If that client has no Transport, and the program has not replaced http.DefaultTransport, the Node
+// uses a copy of it that gives up a dial after 5 s, and a silent HTTP/2 connection after 10 s.
 func WithHTTPClient(c *http.Client) Option { return func(cfg *config) { cfg.client = c } }
 
 // WithTimeout limits an exchange, and the time that the handler waits for a caller, to d > 0.

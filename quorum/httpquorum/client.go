@@ -23,7 +23,15 @@ import (
 // timeoutHeader carries the milliseconds that are left until the deadline of a call.
 const timeoutHeader = "Quorum-Timeout"
 
-// Client calls the Handlers of replicas over HTTP.
+// Client calls the Handlers of replicas over HTTP. Make one and share it, because it holds the
+// connections.
+//
+// # Connections
+//
+// A call returns as soon as its context ends. If it is a GET, the request goes on for up to a second,
+// because canceling it would close an HTTP/1.1 connection, and a quorum read cancels one call nearly
+// every time. At most 128 requests to one node linger like this. A request is repeated if the server
+// has closed an idle connection just when it was used. [WithHTTPClient] has the limits of connections.
 //
 // # Who answered
 //
@@ -46,6 +54,8 @@ type Client struct {
 	config     `yaml:"-"` // yaml.v3 panics at an embedded struct that is not exported
 	url        func(node string) string
 	identified *sync.Map // its keys are the nodes that have sent a proof
+	http       *httpcall.Client
+	lingering  *lingering
 }
 
 // NewClient returns a client. url returns the address of the [Handler] of a node, such as
@@ -59,6 +69,8 @@ func NewClient(url func(node string) string, opts ...Option) (*Client, error) {
 	if err := options.Apply("httpquorum", "NewClient", &c.config, &c.given, optionNames, allowed, opts); err != nil {
 		return nil, err
 	}
+	c.http = httpcall.NewClient(c.client, httpcall.MaxConns)
+	c.lingering = &lingering{counts: make(map[string]int)}
 	return c, nil
 }
 
@@ -127,49 +139,87 @@ func (c *Client) call(ctx context.Context, method string, t quorum.Target, key s
 	}
 
 	id := call{node: t.Node, method: method, owner: t.Owner, key: key, nonce: strconv.FormatUint(rand.Uint64(), 16)}
-	req, resp, err := c.send(ctx, id, body)
+	a, err := c.send(ctx, id, body)
+	if a.resp != nil {
+		status = a.resp.StatusCode
+	}
 	if err != nil {
 		return nil, err
 	}
-	defer resp.Body.Close()
 
-	status = resp.StatusCode
-	switch status {
-	case http.StatusNoContent:
-		return nil, c.verify(id, req, resp, nil)
-	case http.StatusOK:
-		if value, err = httpcall.ReadAtMost(resp.Body, c.maxValue); err != nil {
-			return nil, fmt.Errorf("httpquorum: value of %q on %s: %w", key, t.Node, err)
-		}
-		if err := c.verify(id, req, resp, value); err != nil {
-			return nil, err
-		}
-		return value, nil
+	foreign := c.verify(ctx, id, a)
+	switch {
+	case status != http.StatusOK && status != http.StatusNoContent:
+		return nil, errorOf(t.Node, status, a.body, foreign)
+	case foreign != nil:
+		return nil, foreign
 	}
-	text := httpcall.ErrorText(resp.Body)
-	return nil, errorOf(t.Node, status, text, c.verify(id, req, resp, text))
+	return a.body, nil
 }
 
-// send sends the request of a call. Its parameters precede those that the address has itself,
+// answer is a response whose body has been read and closed.
+type answer struct {
+	sent *url.URL // the address of the request, before any redirect
+	resp *http.Response
+	body []byte // the value, or the text of an error; nil for the status 204
+}
+
+// send sends the request of a call, and returns the answer. ctx has a deadline.
+func (c *Client) send(ctx context.Context, id call, body []byte) (answer, error) {
+	if ctx.Err() != nil {
+		return answer{}, ended(ctx, id)
+	}
+	req, err := c.newRequest(ctx, id, body)
+	switch {
+	case err != nil:
+		return answer{}, err
+	case id.method == http.MethodGet:
+		return c.fetchDetached(id, req)
+	}
+	return c.fetch(id, req)
+}
+
+// newRequest returns the request of a call. Its parameters precede those that the address has itself,
 // because a Handler reads the first of each name.
-func (c *Client) send(ctx context.Context, id call, body []byte) (*http.Request, *http.Response, error) {
+func (c *Client) newRequest(ctx context.Context, id call, body []byte) (*http.Request, error) {
 	req, err := http.NewRequestWithContext(ctx, id.method, c.url(id.node), bytes.NewReader(body))
 	if err != nil {
-		return nil, nil, fmt.Errorf("httpquorum: address of %s: %w", id.node, err)
+		return nil, fmt.Errorf("httpquorum: address of %s: %w", id.node, err)
 	}
-	query := url.Values{"key": {id.key}, "owner": {id.owner}, "nonce": {id.nonce}, "check": {id.check(body)}}.Encode()
+	query := "check=" + id.check(body) + "&key=" + url.QueryEscape(id.key) + "&nonce=" + id.nonce + "&owner=" + url.QueryEscape(id.owner)
 	if own := req.URL.RawQuery; own != "" {
 		query += "&" + strings.ReplaceAll(own, " ", "%20")
 	}
 	req.URL.RawQuery = query
+
+	// The time is rounded up. Otherwise the replica might give up just before the coordinator, which
+	// would then call the next one.
 	deadline, _ := ctx.Deadline()
-	req.Header.Set(timeoutHeader, strconv.FormatInt(max(1, time.Until(deadline).Milliseconds()), 10))
+	left := (time.Until(deadline) - 1).Milliseconds() + 1
+	req.Header.Set(timeoutHeader, strconv.FormatInt(max(1, left), 10))
 	req.Header.Set("Cache-Control", "no-cache")
-	resp, err := httpcall.Do(c.client, req)
+	return req, nil
+}
+
+// fetch sends a request and reads its answer.
+func (c *Client) fetch(id call, req *http.Request) (answer, error) {
+	resp, err := c.http.Do(req)
 	if err != nil {
-		return nil, nil, fmt.Errorf("httpquorum: %w", err)
+		return answer{}, fmt.Errorf("httpquorum: %w", err)
 	}
-	return req, resp, nil
+	defer resp.Body.Close()
+
+	a := answer{sent: req.URL, resp: resp}
+	switch resp.StatusCode {
+	case http.StatusNoContent:
+	case http.StatusOK:
+		if a.body, err = httpcall.ReadAtMost(resp.Body, c.maxValue); err != nil {
+			return a, fmt.Errorf("httpquorum: value of %q on %s: %w", id.key, id.node, err)
+		}
+	default:
+		a.body = httpcall.ErrorText(resp.Body)
+	}
+	return a, nil
 }
 
 // StatusError is an answer with an error status, from a replica or from something in front

@@ -29,6 +29,9 @@
 //	507     hints.ErrFull                        hints.ErrFull
 //	500     any other error, or a panic          a *StatusError
 //
+// The key is part of the URL, where a byte takes up to three characters. With its defaults, nginx
+// refuses a binary key of 2,800 bytes with the status 414, so hash longer keys.
+//
 // Everybody who can reach a Handler can read and write every key. Keep it on a private network, or
 // add authentication in front of it and in the Transport of [WithHTTPClient]. Proofs detect
 // accidents, not forgery. The protocol is described in

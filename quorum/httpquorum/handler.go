@@ -8,6 +8,7 @@ import (
 	"iter"
 	"net/http"
 	"net/url"
+	"os"
 	"strconv"
 	"time"
 
@@ -57,6 +58,9 @@ func NewHandler(self string, store Store, h hints.Store, opts ...Option) (*Handl
 	return handler, nil
 }
 
+// bufferedAnswer is the size up to which net/http buffers a body, so that writing it cannot block.
+const bufferedAnswer = 2048
+
 // ServeHTTP answers one call.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	timeout := h.timeout
@@ -66,6 +70,13 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), timeout)
 	defer cancel()
+
+	// ctx cannot interrupt a read or a write. Behind a middleware that hides the connection, only the
+	// timeouts of the server apply.
+	conn := http.NewResponseController(w)
+	if r.ContentLength != 0 {
+		_ = conn.SetReadDeadline(time.Now().Add(h.timeout))
+	}
 
 	query := r.URL.Query()
 	id := call{node: h.self, method: r.Method, owner: query.Get("owner"), key: query.Get("key"), nonce: query.Get("nonce")}
@@ -87,6 +98,10 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case value == nil:
 		w.WriteHeader(status)
 	default:
+		if len(value) > bufferedAnswer {
+			_ = conn.SetWriteDeadline(time.Now().Add(h.timeout))
+			w.Header().Set("Content-Length", strconv.Itoa(len(value))) // or it would be sent in chunks
+		}
 		w.Header().Set("Content-Type", valueType)
 		_, _ = w.Write(value) // an error means that the client has disconnected
 	}
@@ -166,7 +181,7 @@ func statusOf(err error) int {
 		return http.StatusBadRequest
 	case errors.Is(err, hints.ErrFull):
 		return http.StatusInsufficientStorage
-	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled), errors.Is(err, os.ErrDeadlineExceeded):
 		return http.StatusGatewayTimeout
 	}
 	return http.StatusInternalServerError

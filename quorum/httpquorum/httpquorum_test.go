@@ -3,6 +3,7 @@ package httpquorum_test
 import (
 	"context"
 	"errors"
+	"iter"
 	"math"
 	"net/http"
 	"net/http/httptest"
@@ -262,4 +263,42 @@ func TestABadAddressIsOneReplica(t *testing.T) {
 	require.NoError(t, err)
 	require.ElementsMatch(t, []string{"a", "b"}, receipt.Acked)
 	require.NoError(t, c.Close(t.Context()))
+}
+
+// shouting is a store of hints that embeds another, and changes the values that it returns.
+type shouting struct{ *hints.Memory }
+
+func (s shouting) Pending(owner string) iter.Seq[hints.Hint] {
+	return func(yield func(hints.Hint) bool) {
+		for h := range s.Memory.Pending(owner) {
+			h.Value = []byte(strings.ToUpper(string(h.Value)))
+			if !yield(h) {
+				return
+			}
+		}
+	}
+}
+
+func TestAFallbackAnswersWithTheLastHint(t *testing.T) {
+	log, err := hints.Open(t.TempDir(), hints.WithSync(-1))
+	require.NoError(t, err)
+	defer log.Close()
+	for store, want := range map[hints.Store]string{hints.NewMemory(1 << 20): "a", log: "a", shouting{hints.NewMemory(1 << 20)}: "A"} {
+		handler, err := httpquorum.NewHandler("d", &memory{}, store)
+		require.NoError(t, err)
+		server := httptest.NewServer(handler)
+		defer server.Close()
+		client, err := httpquorum.NewClient(func(string) string { return server.URL })
+		require.NoError(t, err)
+		for _, put := range [][2]string{{"key", "b"}, {"key", "a"}, {"empty", ""}} {
+			require.NoError(t, client.Put(t.Context(), at("d", "c"), put[0], []byte(put[1])))
+		}
+		for key, want := range map[string]string{"key": want, "empty": ""} {
+			value, err := client.Get(t.Context(), at("d", "c"), key)
+			require.NoError(t, err)
+			require.Equal(t, []byte(want), value)
+		}
+		_, err = client.Get(t.Context(), at("d", "b"), "key")
+		require.ErrorIs(t, err, quorum.ErrNoHint)
+	}
 }

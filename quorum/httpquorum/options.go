@@ -33,11 +33,16 @@ func defaults() config {
 	return config{client: http.DefaultClient, timeout: 5 * time.Second, maxValue: 1 << 20}
 }
 
-// WithHTTPClient (Client) sets the HTTP client that makes the calls. Set
-// MaxIdleConnsPerHost of its Transport, because a coordinator needs more than the two idle
-// connections to each replica that http.DefaultTransport allows. Its
-// CheckRedirect is asked only about redirects that repeat the call. Default:
-// http.DefaultClient.
+// WithHTTPClient (Client) sets the HTTP client that makes the calls. Its CheckRedirect is asked only
+// about redirects that repeat the call. Default: http.DefaultClient.
+//
+// If that client has no Transport, and the program has not replaced http.DefaultTransport, the Client
+// uses a copy of it, made at the first call. The copy has at most 256 connections to each node, keeps
+// them open, and makes at most 16 dials to a node at a time, of up to 5 s each.
+//
+// Any other Transport is used as it is, so set its MaxConnsPerHost and MaxIdleConnsPerHost, for
+// instance both to 256. Without the first, each call to a host that drops packets leaves a socket
+// behind until its dial times out. Without the second, only two connections to a node are reused.
 func WithHTTPClient(c *http.Client) Option {
 	return func(cfg *config) {
 		cfg.client = c
@@ -50,7 +55,7 @@ func WithHTTPClient(c *http.Client) Option {
 
 // WithTimeout (Client, Handler) limits the duration of calls to d > 0. In a Client it
 // applies to calls without a deadline and to those of [HandOff], and in a Handler to all
-// calls. Default: 5 s.
+// calls, and to the time that a coordinator may take to send or to receive a value. Default: 5 s.
 func WithTimeout(d time.Duration) Option {
 	return func(cfg *config) {
 		cfg.timeout = d

@@ -48,12 +48,12 @@ func (c call) digest(status int, value []byte) string {
 	return strconv.FormatUint(xxhash.Sum64(b), 16)
 }
 
-// verify returns an error unless resp may count as the answer to sent, the request of a call.
-// body is the value or the error text in it.
-func (c *Client) verify(id call, sent *http.Request, resp *http.Response, body []byte) error {
+// verify returns an error unless a may count as the answer to a call.
+func (c *Client) verify(ctx context.Context, id call, a answer) error {
+	resp := a.resp
 	proof := resp.Header.Get(proofHeader)
 	node := resp.Header.Get(nodeHeader)
-	value := body
+	value := a.body
 	if resp.StatusCode != http.StatusOK {
 		value = nil
 	}
@@ -74,7 +74,7 @@ func (c *Client) verify(id call, sent *http.Request, resp *http.Response, body [
 		why = "it has no proof"
 	case known:
 		why = "it has no proof, unlike earlier answers of the node"
-	case !c.fromOldHandler(id, sent, resp, body):
+	case !c.fromOldHandler(ctx, id, a):
 		why = "it has no proof, and nothing shows that an older Handler gave it"
 	default:
 		return nil
@@ -85,9 +85,10 @@ func (c *Client) verify(id call, sent *http.Request, resp *http.Response, body [
 // fromOldHandler reports whether an answer without a proof comes from the server that was
 // called, and is a success or a permanent error in the form that a Handler from before the
 // proofs gives it.
-func (c *Client) fromOldHandler(id call, sent *http.Request, resp *http.Response, body []byte) bool {
-	if final := resp.Request; final != nil && final.URL.Host != sent.URL.Host {
-		upgraded := final.URL.Hostname() == sent.URL.Hostname() && final.URL.Scheme != sent.URL.Scheme
+func (c *Client) fromOldHandler(ctx context.Context, id call, a answer) bool {
+	resp := a.resp
+	if final := resp.Request; final != nil && final.URL.Host != a.sent.Host {
+		upgraded := final.URL.Hostname() == a.sent.Hostname() && final.URL.Scheme != a.sent.Scheme
 		if !upgraded {
 			return false
 		}
@@ -98,9 +99,9 @@ func (c *Client) fromOldHandler(id call, sent *http.Request, resp *http.Response
 	case http.StatusOK:
 		return id.method == http.MethodGet && resp.Header.Get("Content-Type") == valueType
 	case http.StatusRequestEntityTooLarge:
-		return bytes.HasPrefix(body, []byte(httpcall.ErrTooLarge.Error()))
+		return bytes.HasPrefix(a.body, []byte(httpcall.ErrTooLarge.Error()))
 	case http.StatusBadRequest:
-		return resp.Header.Get("X-Content-Type-Options") == "nosniff" && c.challenge(sent.Context(), id)
+		return resp.Header.Get("X-Content-Type-Options") == "nosniff" && c.challenge(ctx, id)
 	}
 	return false
 }
@@ -111,13 +112,8 @@ func (c *Client) fromOldHandler(id call, sent *http.Request, resp *http.Response
 func (c *Client) challenge(ctx context.Context, id call) bool {
 	id.method = http.MethodOptions
 	id.owner = id.nonce // the Handler repeats the owner, which no cached answer can
-	_, resp, err := c.send(ctx, id, nil)
-	if err != nil {
-		return false
-	}
-	defer resp.Body.Close()
-	text := httpcall.ErrorText(resp.Body)
-	return string(text) == errMethod(id).Error()+"\n"
+	a, err := c.send(ctx, id, nil)
+	return err == nil && string(a.body) == errMethod(id).Error()+"\n"
 }
 
 // errMethod returns the error for a request that is not a call. Its words must not change,

@@ -1,8 +1,9 @@
 // Package httpcall has the rules by which httpquorum and httpgossip limit what one peer can
-// cost: a redirect must repeat the request, and no body is read beyond a limit.
+// cost: connections are bounded, a redirect must repeat the request, and no body is read beyond a
+// limit.
 //
-// It is tested through those packages, in httpquorum/httpquorum_test.go, httpquorum/proof_test.go
-// and httpgossip/exchange_test.go.
+// It is tested through those packages, in httpquorum/connections_test.go,
+// httpquorum/httpquorum_test.go, httpquorum/proof_test.go and httpgossip/exchange_test.go.
 package httpcall
 
 import (
@@ -10,30 +11,10 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"net/http"
 )
 
-const (
-	maxRedirects = 10
-	maxText      = 4096 // bytes of the body of an error
-)
-
-// Do is like client.Do, but follows a redirect only if it keeps the method and the parameters,
-// and the client agrees. After a 301, 302 or 303, net/http would send a GET without the body.
-func Do(client *http.Client, req *http.Request) (*http.Response, error) {
-	strict := *client
-	strict.CheckRedirect = func(next *http.Request, via []*http.Request) error {
-		same := next.Method == req.Method && next.URL.Query().Encode() == req.URL.Query().Encode()
-		switch {
-		case !same || len(via) >= maxRedirects:
-			return http.ErrUseLastResponse
-		case client.CheckRedirect != nil:
-			return client.CheckRedirect(next, via)
-		}
-		return nil
-	}
-	return strict.Do(req)
-}
+// maxText is the number of bytes that are read from the body of an error.
+const maxText = 4096
 
 // ErrTooLarge means that a body is longer than its limit.
 var ErrTooLarge = errors.New("value is too large")

@@ -1,0 +1,88 @@
+package httpcall
+
+import (
+	"context"
+	"net/http"
+	"net/http/httptrace"
+	"os"
+	"runtime"
+	"sync"
+	"sync/atomic"
+)
+
+const (
+	maxRedirects = 10
+	// singleWrite is a size of a body up to which net/http writes a request in one piece.
+	singleWrite = 1024
+)
+
+// Client sends requests that may arrive twice. It is safe for concurrent use.
+type Client struct {
+	user    *http.Client
+	bounded func() *http.Transport // makes the transport at its first call
+}
+
+// NewClient returns a Client that sends its requests through user. Where that would mean the original
+// http.DefaultTransport, it uses a copy that bounds its connections, and keeps up to maxIdle of them
+// open to each host.
+func NewClient(user *http.Client, maxIdle int) *Client {
+	c := &Client{user: user}
+	c.bounded = sync.OnceValue(func() *http.Transport {
+		t := newTransport(maxIdle)
+		// A Client has no Close, and a program may make many.
+		runtime.AddCleanup(c, (*http.Transport).CloseIdleConnections, t)
+		return t
+	})
+	return c
+}
+
+// Do is like Do of http.Client, with two differences. It repeats a request if the server has closed
+// an idle connection just when it was used. And it follows a redirect only if that keeps the method
+// and the parameters: after a 301, 302 or 303, net/http would send a GET without the body.
+func (c *Client) Do(req *http.Request) (*http.Response, error) {
+	client := *c.user
+	client.CheckRedirect = c.checkRedirect
+	// Other schemes are those of RegisterProtocol, which a copy lacks.
+	plain := req.URL.Scheme == "http" || req.URL.Scheme == "https"
+	if client.Transport == nil && http.DefaultTransport == http.RoundTripper(standard) && plain {
+		client.Transport = c.bounded()
+		req = req.WithContext(context.WithValue(req.Context(), requestKey{}, req.Context()))
+	}
+
+	// With this header, net/http repeats a PUT or a POST as it does a GET. Without a value it is not sent.
+	if req.Method != http.MethodGet {
+		req.Header["Idempotency-Key"] = nil
+	}
+	if req.ContentLength <= singleWrite {
+		return client.Do(req)
+	}
+	return doLarge(&client, req)
+}
+
+// doLarge sends a request once more if it fails on a connection that was used before. net/http does
+// not repeat a request that fails while its body is being written.
+func doLarge(client *http.Client, req *http.Request) (*http.Response, error) {
+	var reused atomic.Bool
+	trace := &httptrace.ClientTrace{GotConn: func(conn httptrace.GotConnInfo) { reused.Store(conn.Reused) }}
+	resp, err := client.Do(req.Clone(httptrace.WithClientTrace(req.Context(), trace)))
+	if err == nil || !reused.Load() || os.IsTimeout(err) || req.Context().Err() != nil {
+		return resp, err
+	}
+
+	again := *req
+	if again.Body, err = req.GetBody(); err != nil {
+		return nil, err
+	}
+	return client.Do(&again)
+}
+
+func (c *Client) checkRedirect(next *http.Request, via []*http.Request) error {
+	same := next.Method == via[0].Method && next.URL.Query().Encode() == via[0].URL.Query().Encode()
+	switch {
+	case !same || len(via) >= maxRedirects:
+		return http.ErrUseLastResponse
+	case c.user.CheckRedirect != nil:
+		return c.user.CheckRedirect(next, via)
+	}
+	return nil
+}
