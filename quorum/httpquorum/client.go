@@ -132,11 +132,6 @@ func (c *Client) call(ctx context.Context, method string, t quorum.Target, key s
 	defer func() {
 		noteAttempt(ctx, Attempt{Method: method, Target: t, Start: start, Took: time.Since(start), Status: status, Err: err})
 	}()
-	if _, ok := ctx.Deadline(); !ok {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, c.timeout)
-		defer cancel()
-	}
 
 	id := call{node: t.Node, method: method, owner: t.Owner, key: key, nonce: strconv.FormatUint(rand.Uint64(), 16)}
 	a, err := c.send(ctx, id, body)
@@ -164,25 +159,31 @@ type answer struct {
 	body []byte // the value, or the text of an error; nil for the status 204
 }
 
-// send sends the request of a call, and returns the answer. ctx has a deadline.
+// send sends the request of a call, and returns the answer.
 func (c *Client) send(ctx context.Context, id call, body []byte) (answer, error) {
 	if ctx.Err() != nil {
-		return answer{}, ended(ctx, id)
+		return answer{}, &endedError{id.node, context.Cause(ctx)}
 	}
-	req, err := c.newRequest(ctx, id, body)
-	switch {
-	case err != nil:
-		return answer{}, err
-	case id.method == http.MethodGet:
-		return c.fetchDetached(id, req)
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		deadline = time.Now().Add(c.timeout)
 	}
-	return c.fetch(id, req)
+	address := c.url(id.node)
+	if id.method == http.MethodGet && ctx.Done() != nil {
+		return c.fetchDetached(ctx, deadline, id, address)
+	}
+	if !ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, deadline)
+		defer cancel()
+	}
+	return c.fetch(ctx, deadline, id, address, body)
 }
 
 // newRequest returns the request of a call. Its parameters precede those that the address has itself,
 // because a Handler reads the first of each name.
-func (c *Client) newRequest(ctx context.Context, id call, body []byte) (*http.Request, error) {
-	req, err := http.NewRequestWithContext(ctx, id.method, c.url(id.node), bytes.NewReader(body))
+func newRequest(ctx context.Context, deadline time.Time, id call, address string, body []byte) (*http.Request, error) {
+	req, err := http.NewRequestWithContext(ctx, id.method, address, bytes.NewReader(body))
 	if err != nil {
 		return nil, fmt.Errorf("httpquorum: address of %s: %w", id.node, err)
 	}
@@ -194,15 +195,18 @@ func (c *Client) newRequest(ctx context.Context, id call, body []byte) (*http.Re
 
 	// The time is rounded up. Otherwise the replica might give up just before the coordinator, which
 	// would then call the next one.
-	deadline, _ := ctx.Deadline()
 	left := (time.Until(deadline) - 1).Milliseconds() + 1
 	req.Header.Set(timeoutHeader, strconv.FormatInt(max(1, left), 10))
 	req.Header.Set("Cache-Control", "no-cache")
 	return req, nil
 }
 
-// fetch sends a request and reads its answer.
-func (c *Client) fetch(id call, req *http.Request) (answer, error) {
+// fetch sends a request and reads its answer. The replica is told the deadline.
+func (c *Client) fetch(ctx context.Context, deadline time.Time, id call, address string, body []byte) (answer, error) {
+	req, err := newRequest(ctx, deadline, id, address, body)
+	if err != nil {
+		return answer{}, err
+	}
 	resp, err := c.http.Do(req)
 	if err != nil {
 		return answer{}, fmt.Errorf("httpquorum: %w", err)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"net/http/httptrace"
 	"runtime/debug"
 	"sync"
@@ -62,62 +61,89 @@ type detached struct {
 	done   chan struct{} // closed when answer and err are set
 	answer answer
 	err    error
+
+	mu       sync.Mutex
+	finished bool        // set by finish
+	timer    *time.Timer // set by abandon if the request lingers, and counts in Client.lingering
+	extended bool        // set by timeUp when the request gets more than connectWithin
 }
 
 var errExit = errors.New("httpquorum: HTTP client ended its goroutine")
 
-// fetchDetached is like fetch, but lets the request linger if its context ends first.
-func (c *Client) fetchDetached(id call, req *http.Request) (answer, error) {
-	ctx := req.Context()
+// fetchDetached is like fetch for a GET, but lets the request linger if ctx ends first.
+func (c *Client) fetchDetached(ctx context.Context, deadline time.Time, id call, address string) (answer, error) {
 	d := &detached{done: make(chan struct{}), err: errExit}
 	d.trace.GotConn = func(httptrace.GotConnInfo) { d.connected.Store(true) }
-	deadline, _ := ctx.Deadline()
-	longer, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline.Add(lingerFor))
+	limit := deadline
+	if _, ok := ctx.Deadline(); ok { // then ctx ends the call
+		limit = deadline.Add(lingerFor)
+	}
+	longer, cancel := context.WithDeadline(httptrace.WithClientTrace(context.WithoutCancel(ctx), &d.trace), limit)
 	d.cancel = cancel
-	req = req.WithContext(httptrace.WithClientTrace(longer, &d.trace))
+
 	go func() {
-		defer close(d.done)
-		defer d.cancel()
 		defer func() {
 			if p := recover(); p != nil {
 				d.err = fmt.Errorf("httpquorum: HTTP client panicked: %v\n%s", p, debug.Stack())
 			}
+			d.finish(c.lingering, id.node)
 		}()
-		d.answer, d.err = c.fetch(id, req)
+		d.answer, d.err = c.fetch(longer, deadline, id, address, nil)
 	}()
 
 	select {
 	case <-d.done:
 		return d.answer, d.err
 	case <-ctx.Done():
+		d.abandon(c.lingering, id.node)
+		return answer{}, &endedError{id.node, context.Cause(ctx)}
 	}
-	if c.lingering.enter(id.node) {
-		go func() {
-			defer c.lingering.leave(id.node)
-			d.linger()
-		}()
+}
+
+// abandon lets the request linger, or cancels it if the node has too many that do.
+func (d *detached) abandon(l *lingering, node string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !d.finished && l.enter(node) {
+		d.timer = time.AfterFunc(connectWithin, d.timeUp)
 	} else {
 		d.cancel()
 	}
-	return answer{}, ended(ctx, id)
 }
 
-// linger returns when the request has finished, or has had its time and is canceled.
-func (d *detached) linger() {
-	defer d.cancel()
-	for _, limit := range [...]time.Duration{connectWithin, lingerFor - connectWithin} {
-		select {
-		case <-d.done:
-			return
-		case <-time.After(limit):
-		}
-		if !d.connected.Load() {
-			return
-		}
+// timeUp cancels a request that lingers. One that has a connection first gets the rest of lingerFor.
+func (d *detached) timeUp() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.finished || d.extended || !d.connected.Load() {
+		d.cancel()
+		return
+	}
+	d.extended = true
+	d.timer.Reset(lingerFor - connectWithin)
+}
+
+// finish passes the answer to the call, if that still waits, and frees the request.
+func (d *detached) finish(l *lingering, node string) {
+	close(d.done)
+	d.cancel()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.finished = true
+	if d.timer != nil {
+		d.timer.Stop()
+		l.leave(node)
 	}
 }
 
-// ended returns the error of a call whose context has ended.
-func ended(ctx context.Context, id call) error {
-	return fmt.Errorf("httpquorum: call of %s: %w", id.node, context.Cause(ctx))
+// endedError is the error of a call whose context has ended. Nearly every read makes one and drops
+// it, so it is formatted only on demand.
+type endedError struct {
+	node  string
+	cause error
 }
+
+func (e *endedError) Error() string {
+	return fmt.Sprintf("httpquorum: call of %s: %v", e.node, e.cause)
+}
+func (e *endedError) Unwrap() error { return e.cause }
