@@ -1,0 +1,166 @@
+package quorum
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"sync"
+	"sync/atomic"
+
+	"github.com/distkit/distkit/bench/bar"
+	"github.com/distkit/distkit/quorum"
+	"github.com/distkit/distkit/quorum/httpquorum"
+)
+
+// httpJob is a read or a write of two of three replicas, on servers with TLS on the loopback
+// interface. Both sides use httpquorum.
+type httpJob struct {
+	write, http2 bool
+	callers      int
+}
+
+func httpJobs() (jobs []httpJob) {
+	for _, write := range []bool{false, true} {
+		for _, http2 := range []bool{false, true} {
+			jobs = append(jobs, httpJob{write, http2, 1}, httpJob{write, http2, 64})
+		}
+	}
+	return jobs
+}
+
+func (j httpJob) name() string {
+	operation := "`Read`"
+	if j.write {
+		operation = "`Write`"
+	}
+	protocol := "HTTP/1.1 with TLS"
+	if j.http2 {
+		protocol = "HTTP/2"
+	}
+	if j.callers == 1 {
+		return fmt.Sprintf("%s over %s, 1 caller", operation, protocol)
+	}
+	return fmt.Sprintf("%s over %s, %d callers", operation, protocol, j.callers)
+}
+
+const baseline = "baseline, goroutines and the same client"
+
+func httpRows() (rows []bar.Row) {
+	for _, j := range httpJobs() {
+		rows = append(rows, bar.Row{
+			Name: j.name(), Goroutines: j.callers,
+			Ours:  func() bar.Op { return j.start().ours() },
+			Peers: bar.Peers{baseline: func() bar.Op { return j.start().byHand() }},
+			Note:  "distkit also bounds the calls to a replica that hangs",
+		})
+	}
+	return rows
+}
+
+const countedOperations = 6400
+
+var connectionsTable = bar.Table{Name: "Connections for 6,400 operations on three replicas", Rows: func() [][]string {
+	rows := [][]string{{"operation", "distkit", baseline}}
+	for _, j := range httpJobs() {
+		rows = append(rows, []string{j.name(), j.connections((*servers).ours), j.connections((*servers).byHand)})
+	}
+	return rows
+}}
+
+// connections returns the number of connections that the servers accept from one side.
+func (j httpJob) connections(side func(*servers) bar.Op) string {
+	defer bar.CleanUp()
+	s := j.start()
+	op := side(s)
+	var callers sync.WaitGroup
+	for range j.callers {
+		callers.Go(func() {
+			for i := range countedOperations / j.callers {
+				op(i)
+			}
+		})
+	}
+	callers.Wait()
+	return fmt.Sprint(s.accepted.Load())
+}
+
+// servers are three replicas, and a client for them.
+type servers struct {
+	httpJob
+	nodes    []string
+	client   *httpquorum.Client
+	accepted atomic.Int64
+}
+
+var value = bytes.Repeat([]byte("v"), 100)
+
+// constant is a store that costs nothing.
+type constant struct{}
+
+func (constant) Get(context.Context, string) ([]byte, error) { return value, nil }
+func (constant) Put(context.Context, string, []byte) error   { return nil }
+
+func (j httpJob) start() *servers {
+	s := &servers{httpJob: j, nodes: names(3)}
+	urls := map[string]string{}
+	var client *http.Client
+	for _, node := range s.nodes {
+		server := httptest.NewUnstartedServer(bar.Must(httpquorum.NewHandler(node, constant{}, nil)))
+		server.EnableHTTP2 = j.http2
+		server.Config.ErrorLog = log.New(io.Discard, "", 0) // it would report each abandoned handshake
+		server.Config.ConnState = func(_ net.Conn, state http.ConnState) {
+			if state == http.StateNew {
+				s.accepted.Add(1)
+			}
+		}
+		server.StartTLS()
+		bar.Defer(server.Close)
+		urls[node] = server.URL
+		client = server.Client() // all servers have the same certificate
+	}
+	transport := client.Transport.(*http.Transport)
+	transport.MaxConnsPerHost = 256 // as httpquorum.WithHTTPClient recommends
+	transport.MaxIdleConnsPerHost = 256
+	s.client = bar.Must(httpquorum.NewClient(func(node string) string { return urls[node] }, httpquorum.WithHTTPClient(client)))
+	return s
+}
+
+func (s *servers) ours() bar.Op {
+	c := bar.Must(quorum.New(3, 2, 2))
+	ctx := context.Background()
+	if s.write {
+		return func(int) uint64 {
+			return uint64(len(bar.Must(quorum.Write(ctx, c, s.nodes, s.client.Write("key", value))).Acked))
+		}
+	}
+	first := func(a, _ []byte) []byte { return a }
+	return func(int) uint64 {
+		return uint64(len(bar.Must(quorum.Read(ctx, c, s.nodes, s.client.Read("key", first))).Value))
+	}
+}
+
+// byHand is the minimal code for a majority: one goroutine for each replica, and a channel. It never
+// cancels the third call, which is the fastest way while all replicas are healthy.
+func (s *servers) byHand() bar.Op {
+	call := func(t quorum.Target) error {
+		if s.write {
+			return s.client.Put(context.Background(), t, "key", value)
+		}
+		_, err := s.client.Get(context.Background(), t, "key")
+		return err
+	}
+	return func(int) uint64 {
+		errs := make(chan error, len(s.nodes))
+		for _, node := range s.nodes {
+			go func() { errs <- call(quorum.Target{Node: node, Owner: node}) }()
+		}
+		bar.Check(<-errs)
+		bar.Check(<-errs)
+		return 2
+	}
+}
