@@ -3,7 +3,7 @@
 // Cassandra's exponential form), and suspicion that several observers confirm (Lifeguard).
 // Package httpgossip is its transport, and [Table] describes how to write your own.
 //
-//	table, err := gossip.New("node-1")
+//	table, err := gossip.New("node-1", gossip.WithCluster("shop"))
 //	err = table.Join("node-1", 1, "zone-a")
 //	node, err := httpgossip.New(table, url, seeds)
 //	http.Handle("/gossip", node)
@@ -12,8 +12,8 @@
 //		// update the ring
 //	}
 //
-// Most callers need [New], [Table.Join], [Table.Watch], [Table.Up] and, unless they are a store,
-// [WithReplaceableMembers].
+// Most callers need [New], [WithCluster], [Table.Join], [Table.Watch], [Table.Up] and, unless they
+// are a store, [WithReplaceableMembers].
 //
 //	Table  what one node knows about all nodes; safe for concurrent use
 //	State  one node: its membership (Admin), its Liveness, its address and its metadata

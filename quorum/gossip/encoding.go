@@ -61,7 +61,7 @@ func (t *Table) encoder() *tableCodec {
 		room-- // the restored table has an entry for itself, too
 	}
 	for _, name := range t.last[max(0, len(t.last)-room):] {
-		decisions[name] = t.gone[name]
+		decisions[name] = t.gone[name].Admin
 	}
 
 	payload := appendText(nil, t.self)

@@ -9,8 +9,14 @@ import (
 // forgotten has the last decisions about nodes that left long ago. They are not part of
 // digests. Another node hears of such a decision only if it still has an earlier one.
 type forgotten struct {
-	gone map[string]Admin
+	gone map[string]departure
 	last []string // the keys of gone, in the order in which the nodes were forgotten
+}
+
+// departure is the last decision about a forgotten node.
+type departure struct {
+	Admin
+	since time.Time // the last tick before the node was forgotten, or zero if there was none
 }
 
 // A table remembers this many departures for each node that it has room for. Names of machines in
@@ -43,6 +49,9 @@ func (t *Table) forget(now time.Time) {
 		case now.Sub(n.left) >= t.config.forget:
 			t.drop(n)
 		}
+	}
+	for t.replaceable() && len(t.last) > 0 && now.Sub(t.gone[t.last[0]].since) >= t.config.forget {
+		t.dropOldestDeparture()
 	}
 }
 
@@ -87,14 +96,18 @@ func (t *Table) drop(n *node) {
 // too many.
 func (t *Table) remember(name string, a Admin) {
 	if t.gone == nil {
-		t.gone = make(map[string]Admin)
+		t.gone = make(map[string]departure)
 	}
-	t.gone[name] = a
+	t.gone[name] = departure{a, t.clock.ticked}
 	t.last = append(t.last, name)
 	if len(t.last) > departuresPerNode*t.maxNodes {
-		delete(t.gone, t.last[0])
-		t.last = t.last[1:]
+		t.dropOldestDeparture()
 	}
+}
+
+func (t *Table) dropOldestDeparture() {
+	delete(t.gone, t.last[0])
+	t.last = t.last[1:]
 }
 
 // recall returns the last decision about a node that was forgotten, and removes it from
@@ -110,7 +123,7 @@ func (t *Table) recall(name string) Admin {
 			}
 		}
 	}
-	return a
+	return a.Admin
 }
 
 // outdated reports whether a decision is older than the one about the forgotten node. If a
@@ -139,7 +152,7 @@ func (t *Table) reminders(theirs map[string]known) (all []*node) {
 	for name, their := range theirs {
 		blank = blank && their.blank()
 		if a, ok := t.gone[name]; ok && their.generation < a.Generation {
-			all = append(all, &node{name: name, admin: a})
+			all = append(all, &node{name: name, admin: a.Admin})
 		}
 	}
 	if !blank {
@@ -147,7 +160,7 @@ func (t *Table) reminders(theirs map[string]known) (all []*node) {
 	}
 	all = nil
 	for _, name := range t.last[max(0, len(t.last)-t.maxNodes):] {
-		all = append(all, &node{name: name, admin: t.gone[name]})
+		all = append(all, &node{name: name, admin: t.gone[name].Admin})
 	}
 	return all
 }

@@ -2,6 +2,7 @@ package gossip_test
 
 import (
 	"fmt"
+	"maps"
 	"testing"
 	"time"
 
@@ -296,4 +297,28 @@ func TestNewNodesHearWhoLeft(t *testing.T) {
 	require.NoError(t, fresh.ApplyAt(later, old))
 	require.Equal(t, gossip.Left, fresh.State("x").Status)
 	require.Equal(t, 2, fresh.Stats().Members)
+}
+
+// One of four pods is replaced every ten minutes, so none lives for the hour after which it would
+// forget a departure. A fifth one runs all the time.
+func TestDeparturesAreForgottenWhilePodsKeepComing(t *testing.T) {
+	c := newCluster(t, 5, gossip.WithReplaceableMembers())
+	for i := range 6 * 24 {
+		c.rounds(10)
+		old := c.tables[1+i%4]
+		require.NoError(t, old.Leave(old.Name()))
+		talk(t, c.now, old, c.tables[1+(i+1)%4])
+		pod := table(t, fmt.Sprint("pod-", i), gossip.WithReplaceableMembers())
+		require.NoError(t, pod.Join(pod.Name(), 1, ""))
+		c.tables[1+i%4] = pod
+		c.rounds(10)
+		c.now = c.now.Add(10*time.Minute - 20*c.step)
+	}
+	for _, tab := range c.tables {
+		require.Equal(t, 5, tab.Stats().Alive)
+		require.LessOrEqual(t, len(maps.Collect(tab.All())), 5+7)
+		encoding, err := tab.MarshalBinary()
+		require.NoError(t, err)
+		require.Less(t, len(encoding), 500, "which has the forgotten nodes too")
+	}
 }

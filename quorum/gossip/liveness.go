@@ -137,7 +137,7 @@ func (t *Table) evaluate(n *node, now time.Time, needed, others int) {
 // That is no decision, and each table finds it out alone. A decision would outlive the silence
 // that caused it: a node that was cut off would come back with the departure of everybody else.
 func (t *Table) expires(n *node) bool {
-	return t.autoLeave > 0 && n.admin.Status == Member && n.live == Down && n.name != t.self
+	return t.replaceable() && n.admin.Status == Member && n.live == Down && n.name != t.self
 }
 
 // publish wakes the callers of Watch, and updates the set of nodes that are down, for Up.

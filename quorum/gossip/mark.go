@@ -15,7 +15,7 @@ import (
 // marked is the version in a mark. No node reaches it, because of counterLimit.
 var marked = version{math.MaxUint64, math.MaxUint64}
 
-// remembersMark is the mark of a node that knows which nodes left long ago.
+// remembersMark is the mark of a node that knows which nodes left long ago, or need not know.
 const remembersMark = "remembers who left"
 
 // contactMark is the mark of a node that reads contacts. The generation in the mark is the hash of
@@ -43,7 +43,7 @@ func (t *Table) marks() (cluster string, marks []string) {
 			marks = append(marks, acceptsMark(name))
 		}
 	}
-	if len(t.gone) > 0 {
+	if len(t.gone) > 0 || t.replaceable() {
 		marks = append(marks, remembersMark)
 	}
 	if t.contacts {

@@ -41,6 +41,7 @@ func (t *Table) Join(node string, weight float64, zone string) error {
 	err = t.administer(n, Admin{Status: Member, Weight: weight, Zone: zone})
 	if err == nil && node == t.self {
 		t.newcomer.joined = n.admin
+		t.leftItself = false
 	}
 	return err
 }
@@ -49,6 +50,9 @@ func (t *Table) Join(node string, weight float64, zone string) error {
 // a new node has ticked: before, it takes the decision for one about an earlier node. A node
 // that has only crashed is still a member. If the process starts again without its stored
 // table and joins, the node is a member again; [Table.Remove] prevents that.
+//
+// With [WithReplaceableMembers] or [WithAutoLeave], a node that is running stays out only after
+// Leave on its own table, or after Remove.
 func (t *Table) Leave(node string) error {
 	t.must("Leave")
 	t.mu.Lock()
@@ -60,6 +64,7 @@ func (t *Table) Leave(node string) error {
 	if n == nil || n.admin.Status == Unknown {
 		return fmt.Errorf("gossip: node %q is not a member", node)
 	}
+	t.leftItself = t.leftItself || node == t.self
 	left := n.admin
 	left.Status = Left
 	return t.administer(n, left)

@@ -36,6 +36,13 @@ func (t *Table) ApplyAt(now time.Time, delta []byte) error {
 		if t.nodes[e.name] == nil && t.outdated(e.name, e.admin) {
 			continue
 		}
+		if t.nodes[e.name] == nil && t.replaceable() && e.admin.mayForget() {
+			// As an entry, the departure would wait to be forgotten all over again, and be passed on to
+			// the next new table. While new tables keep coming, it would never be forgotten.
+			t.recall(e.name)
+			t.remember(e.name, e.admin)
+			continue
+		}
 		if n, err := t.entry(e.name); err == nil {
 			changed[i] = n.name == t.self && t.rejoin(n, e) || n.decide(e)
 		}

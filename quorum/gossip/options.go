@@ -64,7 +64,14 @@ func WithReplaceableMembers() Option {
 // WithAutoLeave makes a member leave when it has been down for d > 0. Its next heartbeat makes
 // it a member again, so a partition heals. Each table does this on its own, so give all nodes
 // the option. With 0, the default, a member stays until [Table.Leave], as a store needs it.
+//
+// With d > 0, a node that is running also joins again after any Leave but its own, which may come
+// from a predecessor with the same name. Use [Table.Remove] to take such a node out.
 func WithAutoLeave(d time.Duration) Option { return func(c *config) { c.autoLeave = d } }
+
+// replaceable reports whether heartbeats decide who is a member. Then a departure only saves the
+// time to find that a node is down, and no harm lasts if it is forgotten.
+func (c *config) replaceable() bool { return c.autoLeave > 0 }
 
 // WithInterval sets the interval at which the caller ticks and exchanges messages, 1 ms to
 // a day. The failure detector assumes that the mean gap between heartbeats is at least as
@@ -108,7 +115,9 @@ func WithMaxNodes(n int) Option { return func(c *config) { c.maxNodes = n } }
 // Of a forgotten node a table keeps only the membership record, so that an old message does
 // not bring the node back. It keeps the records of the nodes that left last, 16 times as many
 // as [WithMaxNodes] allows, and stores those for which an encoding has room.
-// Nodes that were removed permanently ([Table.Remove]) are never forgotten.
+// With [WithAutoLeave], it keeps each record only for d once more, because a dead node that comes
+// back leaves again by itself. Nodes that were removed permanently ([Table.Remove]) are never
+// forgotten.
 func WithForget(d time.Duration) Option { return func(c *config) { c.forget = d } }
 
 // check returns an error for an invalid setting, and completes those that depend on the interval.

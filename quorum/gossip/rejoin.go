@@ -29,6 +29,10 @@ func (t *Table) rejoin(me *node, e entry) bool {
 func (t *Table) isEarlier(me *node, e entry) bool {
 	isNew := t.newcomer.rounds > 0
 	switch {
+	case e.admin.mayForget() && t.replaceable():
+		// A predecessor that drains may leave at any time. It has seen the versions of this process
+		// by then, so nothing tells its Leave from an operator's.
+		return !t.leftItself
 	case e.admin.Status != Member:
 		return isNew && e.admin.mayForget() && !t.heardOfThis(me, e)
 	case e.admin.Weight == me.admin.Weight && e.admin.Zone == me.admin.Zone, e.admin.Generation == removed:

@@ -224,3 +224,39 @@ func TestRemovedNodesDoNotJoinAgain(t *testing.T) {
 	talk(t, noon, w, a)
 	require.Equal(t, gossip.Left, w.State("w").Status)
 }
+
+// Two processes have the same name while the old one drains. It then leaves, long after the new one
+// has joined.
+func TestAPredecessorLeavesAfterAnOverlap(t *testing.T) {
+	for _, overlap := range []int{0, 10, 120, 1000} { // rounds
+		c := newCluster(t, 3, gossip.WithReplaceableMembers())
+		c.rounds(200)
+		successor := table(t, "node-2", gossip.WithReplaceableMembers())
+		require.NoError(t, successor.Join("node-2", 2, "new"))
+		c.tables = append(c.tables, successor)
+		c.rounds(overlap)
+		require.NoError(t, c.tables[2].Leave("node-2"))
+		c.rounds(3)
+		c.dead[2] = true
+		c.rounds(20)
+		for _, i := range []int{0, 1, 3} {
+			s := c.tables[i].State("node-2")
+			require.Equal(t, gossip.Admin{Status: gossip.Member, Weight: 2, Zone: "new", Generation: s.Generation}, s.Admin, "%d rounds", overlap)
+			require.Equal(t, gossip.Alive, s.Live)
+		}
+	}
+}
+
+func TestWhatTakesARunningReplaceableNodeOut(t *testing.T) {
+	c := newCluster(t, 4, gossip.WithReplaceableMembers())
+	c.rounds(200)
+	require.NoError(t, c.tables[0].Leave("node-1"))
+	require.NoError(t, c.tables[0].Remove("node-2"))
+	require.NoError(t, c.tables[3].Leave("node-3"))
+	c.rounds(200)
+	for _, tab := range c.tables {
+		require.Equal(t, gossip.Member, tab.State("node-1").Status)
+		require.Equal(t, gossip.Left, tab.State("node-2").Status)
+		require.Equal(t, gossip.Left, tab.State("node-3").Status)
+	}
+}

@@ -90,7 +90,7 @@ func (t *Table) StateAt(now time.Time, node string) State {
 	defer t.mu.Unlock()
 	n := t.nodes[node]
 	if n == nil {
-		return State{Admin: t.gone[node]}
+		return State{Admin: t.gone[node].Admin}
 	}
 	return t.state(n, t.clock.after(now))
 }

@@ -57,6 +57,8 @@ type Table struct {
 	clock    clock
 	stats    Stats
 
+	// leftItself is set by Leave of this node on this table, and cleared by its Join.
+	leftItself bool
 	// contacts is set once this table has a contact or has seen contactMark. Its digests then
 	// carry that mark.
 	contacts bool
