@@ -1,7 +1,7 @@
 // Package httpgossip runs the gossip protocol of a [gossip.Table] over HTTP: cluster membership
 // and failure detection on the server and the client that a service already has.
 //
-//	table, err := gossip.New(name, gossip.WithReplaceableMembers())
+//	table, err := gossip.New(name, gossip.WithCluster("shop"), gossip.WithReplaceableMembers())
 //	err = table.Join(name, 1, zone)
 //	node, err := httpgossip.New(table, "http://10.0.0.7:8080/gossip", seeds)
 //	http.Handle("/gossip", node)

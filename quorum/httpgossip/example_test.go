@@ -18,7 +18,7 @@ import (
 
 // follow keeps live up to date with the members that are up, and leaves when ctx ends.
 func follow(ctx context.Context, mux *http.ServeMux, live *ring.Live, name, url string, seeds []string) error {
-	table, err := gossip.New(name, gossip.WithReplaceableMembers())
+	table, err := gossip.New(name, gossip.WithCluster("shop"), gossip.WithReplaceableMembers())
 	if err != nil {
 		return err
 	}
@@ -36,6 +36,15 @@ func follow(ctx context.Context, mux *http.ServeMux, live *ring.Live, name, url 
 		}
 	}
 	return nil
+}
+
+// awaitPeers returns when the ring has another node, or after 10 s, because one node must be the first.
+func awaitPeers(ctx context.Context, live *ring.Live) {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	for live.Load().Len() < 2 && ctx.Err() == nil {
+		time.Sleep(50 * time.Millisecond)
+	}
 }
 
 // Three servers know the address of the first one, and end with the same ring.
@@ -59,6 +68,7 @@ func Example() {
 		}()
 	}
 	for i := range rings {
+		awaitPeers(ctx, &rings[i]) // a service would report that it is ready now
 		r := rings[i].Load()
 		for ; r.Len() < 3; r = rings[i].Load() {
 			time.Sleep(10 * time.Millisecond)

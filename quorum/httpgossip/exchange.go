@@ -46,15 +46,28 @@ func (n *Node) exchange(ctx context.Context, p peer) error {
 		return fmt.Errorf("httpgossip: address of %q: %w", p.name, err)
 	}
 	if err := n.pushPull(ctx, p); err != nil {
+		if p.name == "" {
+			n.failing.Store(p, true)
+		}
 		return fmt.Errorf("httpgossip: exchange with %s: %w", u.Redacted(), err)
 	}
+	n.failing.Delete(p)
 	return nil
 }
 
+var (
+	errSelf        = errors.New("the seed leads to this node itself")
+	errMisdirected = errors.New("status 421")
+)
+
 // pushPull sends SYN, merges the ACK, and sends ACK2.
+//
+// A seed may stand for many servers, and an open connection would always lead to the same one. So
+// ACK2 closes the connection to such a seed. A failed exchange may not have come that far, and then
+// the next SYN closes it.
 func (n *Node) pushPull(ctx context.Context, p peer) error {
-	const keepOpen = false
-	ack, from, err := n.call(ctx, p, message{digest: n.table.AppendDigest(nil)}, keepOpen)
+	_, hangUp := n.failing.Load(p)
+	ack, from, err := n.call(ctx, p, message{digest: n.table.AppendDigest(nil)}, hangUp)
 	if err != nil {
 		return err
 	}
@@ -65,9 +78,19 @@ func (n *Node) pushPull(ctx context.Context, p peer) error {
 	if err != nil {
 		return err
 	}
-	// A seed may stand for many nodes, and an open connection would always lead to the same one.
-	hangUp := n.table.State(from).Address != p.address
-	_, _, err = n.call(ctx, p, message{delta: delta}, hangUp)
+
+	// The delta is made for the node that has answered. If a load balancer sends it to another, that
+	// one refuses it, and the first is called at its own address.
+	own := n.table.State(from).Address
+	hangUp = own != p.address
+	_, _, err = n.call(ctx, peer{from, p.address}, message{delta: delta}, hangUp)
+	if errors.Is(err, errMisdirected) && own != p.address && own != "" {
+		const keepOpen = false
+		_, _, err = n.call(ctx, peer{from, own}, message{delta: delta}, keepOpen)
+	}
+	if err == nil && from == n.table.Name() {
+		return errSelf // or to a process with the same name, so the exchange was worth finishing
+	}
 	return err
 }
 
@@ -90,7 +113,7 @@ func (n *Node) call(ctx context.Context, p peer, m message, hangUp bool) (answer
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return message{}, "", fmt.Errorf("status %d: %.200q", resp.StatusCode, bytes.TrimSpace(httpcall.ErrorText(resp.Body)))
+		return message{}, "", statusError(resp)
 	}
 	from, _ = url.PathUnescape(resp.Header.Get(nodeHeader)) // empty after an error
 	if from == "" || p.name != "" && from != p.name {
@@ -101,6 +124,15 @@ func (n *Node) call(ctx context.Context, p peer, m message, hangUp bool) (answer
 		answer, err = decode(body)
 	}
 	return answer, from, err
+}
+
+// statusError returns the error for an answer whose status is not 200.
+func statusError(resp *http.Response) error {
+	text := bytes.TrimSpace(httpcall.ErrorText(resp.Body))
+	if resp.StatusCode == http.StatusMisdirectedRequest {
+		return fmt.Errorf("%w: %.200q", errMisdirected, text)
+	}
+	return fmt.Errorf("status %d: %.200q", resp.StatusCode, text)
 }
 
 // ServeHTTP answers the call of another node, on any path.

@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -100,5 +101,45 @@ func TestSeedThatStandsForManyNodes(t *testing.T) {
 		}()
 		a.Run(ctx)
 		require.Equal(t, servers[1].URL, table.State("b").Address)
+	}
+}
+
+// The first connections to the seed lead to servers that are no use, and would stay open.
+func TestASeedDoesNotStickToABadServer(t *testing.T) {
+	other, err := gossip.New("x", gossip.WithCluster("other"))
+	require.NoError(t, err)
+	stranger, err := httpgossip.New(other, urlOf("x"), nil)
+	require.NoError(t, err)
+	empty := http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
+	for name, bad := range map[string]http.Handler{"404": http.NotFoundHandler(), "an empty page": empty, "another cluster": stranger} {
+		for _, http2 := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, "/http2=", http2), func(t *testing.T) {
+				_, b := member(t, "b", urlOf("b"), nil)
+				var servers []*httptest.Server
+				for _, handler := range []http.Handler{bad, b} {
+					server := httptest.NewUnstartedServer(handler)
+					server.EnableHTTP2 = http2
+					server.StartTLS()
+					defer server.Close()
+					servers = append(servers, server)
+				}
+				client := servers[0].Client()
+				var dials atomic.Int64
+				client.Transport.(*http.Transport).DialContext = func(ctx context.Context, network, _ string) (net.Conn, error) {
+					return new(net.Dialer).DialContext(ctx, network, servers[min(dials.Add(1)/3, 1)].Listener.Addr().String())
+				}
+
+				table, a := member(t, "a", urlOf("a"), []string{"https://example.com"}, httpgossip.WithHTTPClient(client))
+				ctx, cancel := context.WithCancel(t.Context())
+				go func() {
+					defer cancel()
+					for table.Stats().Members < 2 && a.Stats().Failures < 20 {
+						time.Sleep(time.Millisecond)
+					}
+				}()
+				a.Run(ctx)
+				require.Equal(t, 2, table.Stats().Members)
+			})
+		}
 	}
 }

@@ -31,6 +31,9 @@ type Node struct {
 	http   *httpcall.Client
 	busy   sync.Map // its keys are the peers with which Run has an exchange in progress
 
+	// failing has as its keys the seeds whose last exchange has failed.
+	failing sync.Map
+
 	exchanges, failures atomic.Uint64
 }
 
@@ -43,6 +46,7 @@ type peer struct{ name, address string }
 //
 // seeds are such URLs of some other nodes, or of a DNS name or a load balancer in front of them.
 // They need not be running yet, and may include this node, so all nodes can have the same list.
+// A seed that leads to this node itself counts as a failure only while no other member is up.
 //
 // The node is a member only after [gossip.Table.Join].
 func New(table *gossip.Table, address string, seeds []string, opts ...Option) (*Node, error) {
@@ -90,19 +94,29 @@ func (n *Node) Run(ctx context.Context) {
 	defer running.Wait()
 	ticker := time.NewTicker(n.table.Interval())
 	defer ticker.Stop()
+	random := rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))
 	for ctx.Err() == nil {
-		n.table.Tick()
-		up, down := n.members()
-		running.Go(func() { n.callOne(ctx, up, memberAttempts) })
-		for _, peers := range [][]peer{slices.Clone(n.seeds), down} {
-			// The whole cluster calls each of them about once in an interval.
-			if rand.IntN(len(up)+1) < len(peers) {
-				running.Go(func() { n.callOne(ctx, peers, 1) })
-			}
-		}
+		n.round(ctx, random, running.Go)
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():
+		}
+	}
+}
+
+// round ticks the table, and passes the calls of one interval to start.
+func (n *Node) round(ctx context.Context, random *rand.Rand, start func(func())) {
+	n.table.Tick()
+	up, down := n.members()
+	call := func(peers []peer, attempts int) {
+		random.Shuffle(len(peers), func(i, j int) { peers[i], peers[j] = peers[j], peers[i] })
+		start(func() { n.callOne(ctx, peers, attempts) })
+	}
+	call(up, memberAttempts)
+	for _, peers := range [][]peer{slices.Clone(n.seeds), down} {
+		// The whole cluster calls each of them about once in an interval.
+		if random.IntN(len(up)+1) < len(peers) {
+			call(peers, 1)
 		}
 	}
 }
@@ -127,17 +141,16 @@ func (n *Node) members() (up, down []peer) {
 	return up, down
 }
 
-// callOne tries random peers until an exchange succeeds. It skips peers that are busy, so one
-// that hangs costs only one round in each timeout. It reorders peers.
+// callOne tries the peers in turn until an exchange succeeds. It skips peers that are busy, so one
+// that hangs costs only one round in each timeout.
 func (n *Node) callOne(ctx context.Context, peers []peer, attempts int) {
-	rand.Shuffle(len(peers), func(i, j int) { peers[i], peers[j] = peers[j], peers[i] })
 	for _, p := range peers {
 		if _, busy := n.busy.LoadOrStore(p, true); busy {
 			continue
 		}
 		err := n.exchange(ctx, p)
 		retry := err != nil && ctx.Err() == nil
-		if retry {
+		if retry && !n.isUsual(err) {
 			n.failures.Add(1)
 			n.onError(err)
 		} else if err == nil {
@@ -149,6 +162,16 @@ func (n *Node) callOne(ctx context.Context, peers []peer, attempts int) {
 			return
 		}
 	}
+}
+
+// isUsual reports whether err only means that a name for all members has led to this one. For a node
+// that is alone, that is a failure, and may be the reason.
+func (n *Node) isUsual(err error) bool {
+	if !errors.Is(err, errSelf) {
+		return false
+	}
+	up, _ := n.members()
+	return len(up) > 0
 }
 
 // maxToldOfLeave is the number of members that Leave calls.
@@ -177,7 +200,7 @@ func (n *Node) Leave(ctx context.Context) error {
 
 // Stats counts the exchanges that Run has started.
 type Stats struct {
-	Exchanges uint64 // exchanges that succeeded
+	Exchanges uint64 // exchanges with another node that succeeded
 	Failures  uint64 // exchanges that failed; see WithErrorHandler
 }
 

@@ -305,3 +305,38 @@ func TestNewRefuses(t *testing.T) {
 	}
 	require.Empty(t, table.State("a").Address)
 }
+
+func TestASeedThatLeadsToTheNodeItself(t *testing.T) {
+	simulate(t, func(t *testing.T, n *network) {
+		a := n.start("a", "a", []string{"service"})
+		n.serve("service", a)
+		time.Sleep(5 * time.Second)
+		require.Zero(t, a.Stats().Exchanges)
+		n.change(func() { require.Contains(t, n.errors[len(n.errors)-1], "leads to this node itself") })
+
+		// Among other members, a name for all of them must lead there from time to time.
+		n.start("b", "b", []string{"a"})
+		time.Sleep(time.Second)
+		failures := a.Stats().Failures
+		time.Sleep(5 * time.Second)
+		require.Equal(t, failures, a.Stats().Failures)
+	})
+}
+
+// A load balancer sends the two requests of an exchange to different nodes. The second is made for
+// the digest of one node, and could make another take an old departure for its own.
+func TestASeedThatBalancesRequests(t *testing.T) {
+	simulate(t, func(t *testing.T, n *network) {
+		b, c := n.start("b", "b", nil), n.start("c", "c", nil)
+		requests := 0
+		n.serve("balancer", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			n.change(func() { requests++ })
+			[]*process{c, b}[requests%2].ServeHTTP(w, r)
+		}))
+		a := n.start("a", "a", []string{"balancer"})
+		synctest.Wait()
+		requireView(t, "ab", a, b)
+		requireView(t, "c", c)
+		require.Equal(t, httpgossip.Stats{Exchanges: 1}, a.Stats())
+	})
+}
