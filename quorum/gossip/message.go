@@ -102,7 +102,12 @@ func (n *node) hasNews(their known) bool {
 // present one recognizes that the decision is not about itself.
 func (t *Table) versionFor(n *node, their known) version {
 	lacks := 0 < their.generation && their.generation < n.admin.Generation
-	if lacks && their.version.incarnation > n.decided.incarnation && n.name != t.self {
+	switch {
+	case n.name == t.self:
+	case lacks && their.version.incarnation > n.decided.incarnation:
+		return n.decided
+	case n.admin.mayForget() && their.generation < n.admin.Generation && n.version.incarnation > n.decided.incarnation:
+		// That node has not heard the later process, but may pass the departure on to it.
 		return n.decided
 	}
 	return n.version

@@ -260,3 +260,26 @@ func TestWhatTakesARunningReplaceableNodeOut(t *testing.T) {
 		require.Equal(t, gossip.Left, tab.State("node-3").Status)
 	}
 }
+
+// The departure of a process reaches its successor through two members, of which the first has heard
+// the successor and the second has not.
+func TestADepartureKeepsItsProcessOnTheWay(t *testing.T) {
+	for _, secondIsNew := range []bool{false, true} {
+		c := newCluster(t, 3)
+		c.rounds(10)
+		first, second, old := c.tables[0], c.tables[1], c.tables[2]
+		if secondIsNew {
+			second = table(t, "new")
+		}
+		successor := table(t, "node-2")
+		require.NoError(t, successor.Join("node-2", 1, "z"))
+		successor.TickAt(c.now)
+		talk(t, c.now, successor, first)
+		require.NoError(t, old.Leave("node-2"))
+		require.NoError(t, first.ApplyAt(c.now, mustDelta(t, old, first.AppendDigest(nil))))
+
+		talk(t, c.now, first, second)
+		talk(t, c.now, second, successor)
+		require.Equal(t, gossip.Member, successor.State("node-2").Status)
+	}
+}
