@@ -217,7 +217,8 @@ func (c *Client) fetch(ctx context.Context, deadline time.Time, id call, address
 	switch resp.StatusCode {
 	case http.StatusNoContent:
 	case http.StatusOK:
-		if a.body, err = httpcall.ReadAtMost(resp.Body, c.maxValue); err != nil {
+		a.body, err = httpcall.ReadAtMost(resp.Body, c.maxValue)
+		if err != nil {
 			return a, fmt.Errorf("httpquorum: value of %q on %s: %w", id.key, id.node, err)
 		}
 	default:

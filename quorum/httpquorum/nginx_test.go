@@ -120,3 +120,14 @@ func TestBehindNginx(t *testing.T) {
 		require.Equal(t, i == 1, err != nil, fmt.Sprint("the second answer is from the cache: ", err))
 	}
 }
+
+// docs/quorum.md names this limit.
+func TestLongKeysBehindNginx(t *testing.T) {
+	nodes := startCluster("b")
+	defer nodes.close()
+	through := startNginx(t, "location / { proxy_pass "+nodes.url("b")+"; }")
+	client, err := httpquorum.NewClient(func(string) string { return "http://b/" }, httpquorum.WithHTTPClient(through))
+	require.NoError(t, err)
+	require.NoError(t, client.Put(t.Context(), at("b", "b"), strings.Repeat("\xff", 2600), nil))
+	require.ErrorContains(t, client.Put(t.Context(), at("b", "b"), strings.Repeat("\xff", 2800), nil), "answers 414")
+}

@@ -70,7 +70,8 @@ func doLarge(client *http.Client, req *http.Request) (*http.Response, error) {
 	}
 
 	again := *req
-	if again.Body, err = req.GetBody(); err != nil {
+	again.Body, err = req.GetBody()
+	if err != nil {
 		return nil, err
 	}
 	return client.Do(&again)
