@@ -1,23 +1,37 @@
 package redislru
 
 import (
+	"cmp"
 	"context"
-	"errors"
+	"slices"
 
 	"github.com/redis/go-redis/v9"
 )
 
+// maxAnnounced is the largest number of keys in one announcement. Redis serves nobody else while it
+// appends them, which takes a few milliseconds.
+const maxAnnounced = 100
+
 // Invalidate tells all caches with this name that the values of keys were changed in the store. It
 // is for programs that have no [Cache]. Call it after the change is committed. It does not retry,
 // and waits for Redis as long as ctx and the client allow. If its error wraps [ErrUnavailable],
-// call it again.
-func Invalidate[K Key](ctx context.Context, client redis.UniversalClient, name string, keys ...K) error {
+// call it again. K is a type that [New] accepts.
+func Invalidate[K comparable](ctx context.Context, client redis.UniversalClient, name string, keys ...K) error {
+	if err := cmp.Or(checkKeyType[K](), checkKeys(keys...)); err != nil {
+		return err
+	}
 	s, err := newServer(client, name, maxDuration)
 	if err != nil {
 		return err
 	}
 	defer s.stop()
-	return s.announce(ctx, formatKeys(keys))
+
+	for some := range slices.Chunk(formatKeys(keys), maxAnnounced) {
+		if _, err := s.announce(ctx, some, appendAnyway); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // InvalidateAll is like [Invalidate] for all keys.
@@ -31,13 +45,30 @@ func InvalidateAll(ctx context.Context, client redis.UniversalClient, name strin
 	return err
 }
 
+// Values for the parameter anyway of announce.
+const (
+	appendAnyway    = true
+	appendIfDeleted = false // for a caller that should wait for only one timeout
+)
+
 // announce deletes keys from the second level, and then appends them to the log. In the other order
 // a process could drop its value and fetch the same one again. Deleting a key also revokes its lease.
-func (s *server) announce(ctx context.Context, keys []string) error {
-	return s.call(ctx, s.timeout, func(ctx context.Context) error {
-		if !s.sharded {
-			return s.appendLog(ctx, keys, s.valueKeys(keys))
+//
+// On a cluster these are two round trips, because even a proxy may reorder commands for different
+// slots. If a deletion fails there and anyway is true, the keys are appended all the same, so that one
+// node that hangs does not keep the keys of the others out of the log. Then logged may be true in spite
+// of the error.
+func (s *server) announce(ctx context.Context, keys []string, anyway bool) (logged bool, err error) {
+	if !s.hub.sharded.Load() {
+		err = s.call(ctx, func(ctx context.Context) error { return s.appendLog(ctx, keys, s.valueKeys(keys)) })
+		if !s.hub.crossesSlots(err) {
+			return err == nil, err
 		}
-		return errors.Join(s.deleteValues(ctx, keys), s.appendLog(ctx, keys, nil))
-	})
+	}
+	deleteErr := s.call(ctx, func(ctx context.Context) error { return s.deleteValues(ctx, keys) })
+	if deleteErr != nil && !anyway {
+		return false, deleteErr
+	}
+	appendErr := s.call(ctx, func(ctx context.Context) error { return s.appendLog(ctx, keys, nil) })
+	return appendErr == nil, cmp.Or(deleteErr, appendErr)
 }

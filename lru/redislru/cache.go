@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/distkit/distkit/lru"
 	"github.com/redis/go-redis/v9"
@@ -12,7 +13,8 @@ import (
 var (
 	// ErrUnavailable is wrapped by every error of Redis, and by a timeout.
 	ErrUnavailable = errors.New("redislru: Redis is unavailable")
-	// ErrCodec is wrapped by the error for a value that cannot be encoded or decoded.
+	// ErrCodec is wrapped by the error for a value that cannot be encoded without loss, or
+	// cannot be decoded.
 	ErrCodec = errors.New("redislru: the codec failed")
 )
 
@@ -24,7 +26,7 @@ var (
 //
 // A Cache has no Update and no write-behind, because neither can be right across processes. It is
 // safe for concurrent use. The zero Cache answers Peek, Len, Stats and Close, and panics otherwise.
-type Cache[K Key, V any] struct {
+type Cache[K comparable, V any] struct {
 	// NoEncoding has no effect.
 	NoEncoding hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
@@ -36,18 +38,24 @@ type Cache[K Key, V any] struct {
 }
 
 // New returns a cache of at most capacity values in this process. All processes use the same name,
-// which is not empty. client is a Client, a FailoverClient or a ClusterClient, of which the cache
-// keeps one connection busy. If store has the LoadAll of an [lru.BatchStore], GetMany uses it.
+// which is not empty. client is a Client, a FailoverClient or a ClusterClient. All caches of a client
+// together keep one of its connections busy, or two on a cluster.
 //
-// New waits for Redis up to [WithTimeout]. It returns an error if Redis refuses the credentials or
-// the commands, but not if Redis is down. Call Close at the end.
-func New[K Key, V any](client redis.UniversalClient, name string, capacity int, store lru.Store[K, V], opts ...Option) (*Cache[K, V], error) {
+// K is a [Key], or a type with MarshalText and UnmarshalText, such as a UUID or a netip.Addr. A key of
+// such a type must equal the result of unmarshaling its text; calls with another key return an error.
+//
+// store must be as [lru.Store] describes: Save and Delete commit before they return, and Load sees
+// every committed write. If it has the LoadAll of an [lru.BatchStore], GetMany uses it.
+//
+// New waits for Redis up to [WithTimeout]. It returns an error if Redis refuses the credentials, or if
+// a command that the cache needs is unknown or forbidden. It returns none if Redis is down, loading,
+// read-only or full. Call Close at the end.
+func New[K comparable, V any](client redis.UniversalClient, name string, capacity int, store lru.Store[K, V], opts ...Option) (*Cache[K, V], error) {
 	config, err := newConfig(opts)
 	if err != nil {
 		return nil, err
 	}
-	server, err := newServer(client, name, config.timeout)
-	if err != nil {
+	if err := checkKeyType[K](); err != nil {
 		return nil, err
 	}
 	if store == nil {
@@ -56,34 +64,80 @@ func New[K Key, V any](client redis.UniversalClient, name string, capacity int, 
 	if _, ok := store.(lru.ExpiringStore[K, V]); ok {
 		return nil, fmt.Errorf("redislru: store is a %T with LoadWithTTL, want one without: all values have the same TTL", store)
 	}
-	c := &Cache[K, V]{server: server}
-	c.follower = newFollower(server, config, func(text string) {
-		if key, ok := parseKey[K](text); ok {
-			c.local.Expire(key)
-		}
-	}, func() { c.local.ExpireAll() })
-	c.outbox = newOutbox(server, c.follower, config.onError)
-	c.source = &source[K, V]{store: store, server: server, config: config, follower: c.follower, outbox: c.outbox}
-
-	// Each read asks the follower, which notices a pause. So the TTL needs no exact clock.
-	local := append([]lru.Option{lru.WithTTL(config.ttl), lru.WithCoarseClock()}, config.local...)
-	c.local, err = lru.NewBacked(capacity, c.source.asStore(), lru.Backing[K]{
-		// Writes of two processes may reach the store in either order, so only a load knows the value.
-		Writes:      lru.WriteAround,
-		NegativeTTL: config.negativeTTL, StaleIfError: config.staleIfError,
-		LoadTimeout: config.storeTimeout, SaveTimeout: config.storeTimeout,
-		OnError: func(key K, err error) { config.onError(fmt.Errorf("redislru: key %q: %w", formatKey(key), err)) },
-	}, local...)
+	server, err := newServer(client, name, config.timeout)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := c.follower.check(); refused(err) {
-		return nil, errors.Join(err, c.Close(context.Background()))
+
+	c := &Cache[K, V]{server: server}
+	c.follower = newFollower(server, config, c.expire, func() { c.local.ExpireAll() })
+	c.outbox = newOutbox(server, c.follower, config.onError)
+	c.source = &source[K, V]{
+		store:    store,
+		server:   server,
+		config:   config,
+		codec:    newCodec[V](config),
+		follower: c.follower,
+		outbox:   c.outbox,
 	}
-	server.spawn(c.follower.keepChecking)
-	server.spawn(c.follower.listen)
-	server.spawn(c.outbox.retry)
+	c.local, err = newLocal(capacity, c.source.asStore(), config)
+	if err == nil {
+		err = c.start()
+	}
+	if err != nil {
+		c.stop()
+		return nil, err
+	}
 	return c, nil
+}
+
+// newLocal returns the first level.
+func newLocal[K comparable, V any](capacity int, store lru.Store[K, V], config *config) (*lru.Backed[K, V], error) {
+	backing := lru.Backing[K]{
+		// Writes of two processes may reach the store in either order, so only a load knows the value.
+		Writes:       lru.WriteAround,
+		NegativeTTL:  config.negativeTTL,
+		StaleIfError: config.staleIfError,
+		StaleAfter:   config.staleAfter,
+		LoadTimeout:  config.storeTimeout,
+		SaveTimeout:  config.storeTimeout,
+		OnError: func(key K, err error) {
+			config.onError(fmt.Errorf("redislru: key %q: %w", formatKey(key), err))
+		},
+	}
+	// Each read asks the follower, which notices a pause. So the TTL needs no exact clock.
+	opts := append([]lru.Option{lru.WithTTL(config.ttl), lru.WithCoarseClock()}, config.local...)
+	return lru.NewBacked(capacity, store, backing, opts...)
+}
+
+// start makes the first check and starts the goroutines of c, unless Redis shows that it cannot work.
+func (c *Cache[K, V]) start() error {
+	probed := make(chan error, 1)
+	go func() { probed <- c.server.probe(c.server.life) }()
+	caughtUp, checkErr := c.follower.check()
+	for _, err := range []error{<-probed, checkErr} { // only the probe can name a command of a script
+		if refused(err) {
+			return err
+		}
+	}
+
+	c.server.spawn(func() { c.follower.keepChecking(caughtUp) })
+	c.server.spawn(c.follower.listen)
+	c.server.spawn(c.outbox.retry)
+	return nil
+}
+
+// stop tells the goroutines of c to end, and leaves the hub.
+func (c *Cache[K, V]) stop() {
+	c.follower.subscription.close()
+	c.server.stop()
+}
+
+// expire applies the invalidation of a key.
+func (c *Cache[K, V]) expire(text string) {
+	if key, ok := parseKey[K](text); ok {
+		c.local.Expire(key)
+	}
 }
 
 // made panics if c is the zero Cache.
@@ -94,8 +148,8 @@ func (c *Cache[K, V]) made() *Cache[K, V] {
 	return c
 }
 
-// Get returns the value of key: from this process, from the second level, or from the store. Its
-// errors are those of [lru.Backed.Get], and never those of Redis.
+// Get returns the value of key: from this process, from the second level, or from the store. It
+// returns the same errors as [lru.Backed.Get], and never an error of Redis.
 func (c *Cache[K, V]) Get(ctx context.Context, key K) (V, error) {
 	if f := c.made().follower; !f.clock.InUse(f.trusted.Load()) { // enforce, which the compiler does not inline
 		f.checkTrust()
@@ -128,8 +182,11 @@ func (c *Cache[K, V]) Len() int {
 }
 
 // Set saves value in the store, and invalidates key in all processes and in the second level, also
-// if the store failed. Its errors are those of [lru.Backed.Set], and never those of Redis: an
+// if the store failed. It returns the same errors as [lru.Backed.Set], and never an error of Redis: an
 // invalidation that could not be sent is retried in the background. [Cache.Flush] waits for that.
+//
+// Do not call Set inside a transaction. Write to the database yourself, and call [Cache.Invalidate]
+// after the commit.
 func (c *Cache[K, V]) Set(ctx context.Context, key K, value V) error {
 	return c.made().local.Set(ctx, key, value)
 }
@@ -143,6 +200,9 @@ func (c *Cache[K, V]) Delete(ctx context.Context, key K) error {
 // change is committed. If it returns an error that wraps [ErrUnavailable], this process has
 // dropped the values, and the invalidation is retried in the background.
 func (c *Cache[K, V]) Invalidate(ctx context.Context, keys ...K) error {
+	if err := checkKeys(keys...); err != nil {
+		return err
+	}
 	err := c.made().outbox.send(ctx, formatKeys(keys))
 	for _, key := range keys { // only now, or a load could fetch the old value from the second level
 		c.local.Expire(key)
@@ -160,16 +220,37 @@ func (c *Cache[K, V]) InvalidateAll(ctx context.Context) error {
 }
 
 // Flush waits until Redis has the invalidations of all calls that have returned. It returns nil at
-// once unless some are being retried. If ctx ends first, the error wraps that of ctx and
+// once unless some are being retried. If ctx ends first, the error wraps ctx.Err() and
 // [ErrUnavailable].
 func (c *Cache[K, V]) Flush(ctx context.Context) error { return c.made().outbox.flush(ctx) }
 
-// Close waits for the calls of the store, tries once more to send the invalidations that have
-// failed, and waits until its goroutines have ended. If invalidations are lost or ctx ends first,
-// it returns an error. Later calls of c return [lru.ErrClosed]. Close does not close the client.
+// closeGrace is how long Close goes on after its context has ended. A program often closes its caches
+// with the context that a signal has just canceled.
+const closeGrace = 250 * time.Millisecond
+
+// Close waits for the calls of the store, and tries once more to send the invalidations that have
+// failed. If ctx ends, it gives up 250 ms later. It returns an error only if it had to cancel calls of
+// the store, or if invalidations are lost. Later calls of c return [lru.ErrClosed].
+//
+// Close does not close the client. After the last cache of a client is closed, one read of the log
+// runs out within a second, or ends when the client is closed.
 func (c *Cache[K, V]) Close(ctx context.Context) error {
 	if c.local == nil {
 		return nil
 	}
-	return errors.Join(c.local.Close(ctx), c.outbox.close(ctx), c.server.close(ctx))
+	lenient, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	stop := context.AfterFunc(ctx, func() {
+		sleep(lenient, closeGrace, nil)
+		cancel()
+	})
+	defer stop()
+
+	err := errors.Join(c.local.Close(lenient), c.outbox.close(lenient))
+	c.stop()
+	c.server.wait(lenient)
+	if err != nil && ctx.Err() != nil {
+		return errors.Join(err, ctx.Err())
+	}
+	return err
 }

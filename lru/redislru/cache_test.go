@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
-	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -19,7 +17,7 @@ import (
 )
 
 // table is a database in memory.
-type table[K Key, V any] struct {
+type table[K comparable, V any] struct {
 	rows   sync.Map
 	loads  atomic.Int64
 	loaded atomic.Pointer[func() error] // runs after a row was read
@@ -62,9 +60,14 @@ func newTable(rows ...string) *table[string, string] {
 var twoLevels = WithSecondLevel(time.Hour)
 
 // open returns a cache that takes no delay of a busy machine for an outage, unless opts say so.
-func open[K Key, V any](t *testing.T, client redis.UniversalClient, store lru.Store[K, V], opts ...Option) *Cache[K, V] {
+func open[K comparable, V any](t *testing.T, client redis.UniversalClient, store lru.Store[K, V], opts ...Option) *Cache[K, V] {
 	t.Helper()
-	c, err := New(client, cacheName, 100_000, store, append([]Option{WithTimeout(patience), WithMaxStaleness(4 * patience)}, opts...)...)
+	return openNamed(t, client, cacheName, store, opts...)
+}
+
+func openNamed[K comparable, V any](t *testing.T, client redis.UniversalClient, name string, store lru.Store[K, V], opts ...Option) *Cache[K, V] {
+	t.Helper()
+	c, err := New(client, name, 100_000, store, append([]Option{WithTimeout(patience), WithMaxStaleness(4 * patience)}, opts...)...)
 	require.NoError(t, err)
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Millisecond)
@@ -74,7 +77,7 @@ func open[K Key, V any](t *testing.T, client redis.UniversalClient, store lru.St
 	return c
 }
 
-func get[K Key, V any](t *testing.T, c *Cache[K, V], key K) V {
+func get[K comparable, V any](t *testing.T, c *Cache[K, V], key K) V {
 	t.Helper()
 	value, err := c.Get(t.Context(), key)
 	require.NoError(t, err)
@@ -82,7 +85,7 @@ func get[K Key, V any](t *testing.T, c *Cache[K, V], key K) V {
 }
 
 // serves waits until c has this value of key.
-func serves[K Key](t *testing.T, c *Cache[K, string], key K, want string) {
+func serves[K comparable](t *testing.T, c *Cache[K, string], key K, want string) {
 	t.Helper()
 	eventually(t, fmt.Sprintf("%q is %s", formatKey(key), want), func() bool {
 		value, _ := c.Get(t.Context(), key)
@@ -157,6 +160,7 @@ func TestAHitIsLocal(t *testing.T) {
 	counted := clientOf(t, client.Options().Addr)
 	counted.AddHook(n)
 	c := open(t, counted, db, twoLevels, WithLocal(lru.WithStats()))
+	n.Store(0) // New has made its probes
 	for range 100 {
 		get(t, c, "k")
 	}
@@ -178,19 +182,6 @@ func TestNamesKeepCachesApart(t *testing.T) {
 		assert.Equal(t, "of "+fmt.Sprintf("%q", name), get(t, c, key))
 		require.NoError(t, c.Close(t.Context()))
 		assert.Equal(t, before+3, client.DBSize(t.Context()).Val(), "the log, the epoch and the value of %q", name)
-	}
-}
-
-func TestKeys(t *testing.T) {
-	type id int8
-	assert.Equal(t, []string{"-128", "18446744073709551615", "x"}, []string{formatKey(id(-128)), formatKey(uint64(1<<64 - 1)), formatKey("x")})
-	small, ok := parseKey[id]("-128")
-	assert.True(t, ok && small == -128)
-	large, ok := parseKey[uint64]("18446744073709551615")
-	assert.True(t, ok && large == 1<<64-1)
-	for _, text := range []string{"128", "x", ""} {
-		_, ok := parseKey[id](text)
-		assert.False(t, ok, text)
 	}
 }
 
@@ -279,6 +270,8 @@ func TestWrongArguments(t *testing.T) {
 		"redislru: WithStoreTimeout is 0s":                           with(WithStoreTimeout(0)),
 		"redislru: WithNegativeTTL is 0s":                            with(WithNegativeTTL(0)),
 		"redislru: WithStaleIfError is 0s":                           with(WithStaleIfError(0)),
+		"redislru: WithStaleAfter is 0s":                             with(WithStaleIfError(time.Hour), WithStaleAfter(0)),
+		"redislru: WithStaleAfter needs WithStaleIfError":            with(WithStaleAfter(time.Second)),
 		"redislru: WithSecondLevel is 2562047h47m16.854775807s":      with(WithSecondLevel(lru.NoTimeout)),
 		"redislru: WithLease needs WithSecondLevel":                  with(WithLease(time.Second)),
 		"redislru: WithCodec needs WithSecondLevel":                  with(WithCodec(marshalText, unmarshalText)),
@@ -304,25 +297,4 @@ func TestZeroCache(t *testing.T) {
 	assert.Zero(t, c.Stats())
 	assert.NoError(t, c.Close(t.Context()))
 	assert.PanicsWithValue(t, "redislru: use of a zero Cache, make one with New", func() { _, _ = c.Get(t.Context(), "k") })
-}
-
-// It is not parallel, so that the only goroutines of the package are its own.
-func TestCloseLeavesNoGoroutine(t *testing.T) {
-	server := startRedis(t)
-	c := open(t, server.client(), newTable("k"), twoLevels)
-	get(t, c, "k")
-	require.NoError(t, c.Set(t.Context(), "k", "new"))
-	running := func() bool {
-		stacks := make([]byte, 1<<20)
-		// A goroutine that has not been scheduled yet shows only who has created it.
-		return regexp.MustCompile(`redislru\.\(\*|created by sync`).Match(stacks[:runtime.Stack(stacks, true)])
-	}
-	require.True(t, running())
-	require.NoError(t, c.Close(t.Context()))
-	eventually(t, "the goroutines have returned", func() bool { return !running() })
-	_, err := c.Get(t.Context(), "k")
-	for _, err := range []error{err, c.Set(t.Context(), "k", ""), c.Invalidate(t.Context(), "k"), c.InvalidateAll(t.Context())} {
-		assert.ErrorIs(t, err, lru.ErrClosed)
-	}
-	assert.NoError(t, c.Close(t.Context()))
 }

@@ -18,7 +18,8 @@
 // Most callers need [New], [Cache.Get], [Cache.Set], [Cache.Delete] and [Cache.Close]. Programs
 // that change the database without a Cache call [Invalidate].
 //
-// The package works with one server, Sentinel and Cluster, on Redis 6.2 or later and on Valkey.
+// The package works with one server, Sentinel, Cluster and a cluster behind one address, on Redis 6.2
+// or later and on Valkey.
 // https://github.com/distkit/distkit/blob/main/docs/lru.md has the table of failures and the ACL
 // line, and https://github.com/distkit/distkit/blob/main/docs/formats.md the keys and messages.
 package redislru

@@ -18,40 +18,48 @@ import (
 // proves the invariant for t. So does expiring all values at time t, which a read does first if
 // trustedUntil has passed. Hence the bound depends on no connection, timer or goroutine.
 type follower struct {
-	server    *server
-	bound     time.Duration
-	expire    func(key string)
-	expireAll func()
-	onError   func(error)
+	server       *server
+	subscription *subscription
+	bound        time.Duration // the argument of WithMaxStaleness
+	expire       func(key string)
+	expireAll    func()
+	onError      func(error)
 
 	clock        clock.Clock
 	trustedUntil atomic.Int64  // written under mu
 	trusted      atomic.Uint64 // a reading of the clock that is before trustedUntil
-	checkNow     chan struct{}
-	checked      chan struct{} // a check has succeeded
+	checkNow     chan struct{} // wakes keepChecking
 	checking     chan struct{} // locks out other checks, whose answers could overtake each other
 
 	mu          sync.Mutex
-	applied     position
-	history     string // identifies the server that answered the last check
-	resetAt     int64  // when a read last expired all values
-	provenUntil int64  // like trustedUntil, but by checks alone
-	sharesFrom  int64  // see epoch
-	subscribed  bool   // the last check succeeded
-	lostAt      int64  // when subscribed became false
+	applied     position // the last entry that the values reflect
+	history     string   // identifies the server that answered the last check
+	resetAt     int64    // when a read last expired all values
+	provenUntil int64    // like trustedUntil, but advanced by checks alone
+	sharesFrom  int64    // the end of the second level's rest after an outage; see epoch
+	subscribed  bool     // set by a check that has caught up, and cleared by one that fails or is late
+	lostAt      int64    // when subscribed became false
 
 	received, resets uint64
-	unsubscribed     time.Duration // before lostAt
+	unsubscribed     time.Duration // the total time without a subscription, up to lostAt
 }
 
-// retryEvery is the time between two attempts after Redis has failed.
-const retryEvery = 100 * time.Millisecond
+// maxRecheckPause is the longest time between a failure and the next check. It equals the default time
+// between checks, so that a Redis that fails gets no more of them than a healthy one.
+const maxRecheckPause = 500 * time.Millisecond
 
 func newFollower(s *server, c *config, expire func(string), expireAll func()) *follower {
 	f := &follower{
-		server: s, bound: c.maxStaleness, expire: expire, expireAll: expireAll, onError: c.onError, clock: clock.New(false),
-		checkNow: make(chan struct{}, 1), checked: make(chan struct{}, 1), checking: make(chan struct{}, 1),
+		server:    s,
+		bound:     c.maxStaleness,
+		expire:    expire,
+		expireAll: expireAll,
+		onError:   c.onError,
+		clock:     clock.New(false),
+		checkNow:  make(chan struct{}, 1),
+		checking:  make(chan struct{}, 1),
 	}
+	f.subscription = s.hub.subscribe(s.logKey, s.timeout, f.checkNow)
 	f.trustedUntil.Store(int64(f.bound)) // the cache is empty at time 0
 	return f
 }
@@ -63,6 +71,7 @@ func (f *follower) enforce() {
 	}
 }
 
+// checkTrust is the slow path of enforce.
 func (f *follower) checkTrust() {
 	reading := f.clock.Reading()
 	if f.clock.Latest() < f.trustedUntil.Load() {
@@ -80,6 +89,7 @@ func (f *follower) checkTrust() {
 	}
 }
 
+// reset expires all values. The caller holds mu.
 func (f *follower) reset() {
 	f.resets++
 	f.expireAll()
@@ -119,57 +129,105 @@ func (f *follower) position() (applied position, history string) {
 	return f.applied, f.history
 }
 
-// listen applies entries as they arrive. It only makes invalidations fast: it proves nothing, and
-// leaves everything unusual to a check.
+// listen applies entries as they arrive, or polls for them if no blocking read serves this cache. It
+// only makes invalidations fast: it proves nothing, and leaves everything unusual to a check.
 func (f *follower) listen() {
-	const wait = 250 * time.Millisecond // Close waits for a read that blocks
-	for life := f.server.life; life.Err() == nil; {
+	life := f.server.life
+	poll := time.NewTimer(0)
+	defer poll.Stop()
+	var recheck <-chan time.Time
+	for {
+		var d delivery
+		select {
+		case <-life.Done():
+			return
+		case <-recheck:
+			notify(f.checkNow)
+		case d = <-f.subscription.deliveries:
+		case <-poll.C:
+			var wait time.Duration
+			d, wait = f.poll()
+			poll.Reset(wait)
+		}
+
+		if d.err != nil && life.Err() == nil {
+			f.onError(d.err)
+			// Only a check resumes the subscription, and under a long bound the next one may be far away.
+			if f.checkInterval() > maxRecheckPause {
+				recheck = time.After(maxRecheckPause)
+			}
+		}
+		if len(d.entries) > 0 {
+			f.receive(d.entries)
+		}
+	}
+}
+
+// poll reads the log if no blocking read does, and returns the time until the next call.
+func (f *follower) poll() (d delivery, wait time.Duration) {
+	needed, interval := f.subscription.polling()
+	if needed {
 		after, _ := f.position()
-		entries, err := f.server.awaitLog(after, wait)
-		f.mu.Lock()
-		ok := err == nil && f.apply(entries)
-		f.mu.Unlock()
-		if !ok {
-			select {
-			case <-f.checked: // an earlier check
-			default:
-			}
-			if err == nil {
-				notify(f.checkNow)
-			} else if life.Err() == nil {
-				f.onError(err)
-			}
-			sleep(life, maxDuration, f.checked)
+		d.entries, d.err = f.server.pollLog(f.server.life, after)
+	}
+	if d.err != nil {
+		f.subscription.pause()
+	}
+	if len(d.entries) == maxRead {
+		notify(f.checkNow) // checks continue until they have caught up
+	}
+	return d, f.server.hub.untilTick(interval)
+}
+
+// receive applies entries from a read, and asks for a check if they do not continue the log.
+func (f *follower) receive(entries []entry) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !f.apply(entries) {
+		notify(f.checkNow)
+	}
+}
+
+// checkInterval returns the time between two checks. Two in a row may fail before trust ends.
+func (f *follower) checkInterval() time.Duration { return f.bound / 4 }
+
+// keepChecking makes the checks that follow the first one. caughtUp is the result of that first check.
+func (f *follower) keepChecking(caughtUp bool) {
+	life := f.server.life
+	var err error
+	for {
+		var wait time.Duration
+		wake := f.checkNow
+		if err != nil {
+			wait = f.server.hub.untilTick(min(f.checkInterval(), maxRecheckPause))
+			wake = nil
+		} else if caughtUp {
+			wait = f.server.hub.untilTick(f.checkInterval())
+		}
+		if !sleep(life, wait, wake) {
+			return
+		}
+
+		caughtUp, err = f.sync(life, f.server.readLogInBatch)
+		if err != nil && life.Err() == nil {
+			f.onError(err)
 		}
 	}
 }
 
-func (f *follower) keepChecking() {
-	for wait := time.Duration(0); sleep(f.server.life, wait, f.checkNow); {
-		switch caughtUp, err := f.check(); {
-		case err != nil:
-			wait = min(retryEvery, f.bound/4)
-			if f.server.life.Err() == nil {
-				f.onError(err)
-			}
-		case caughtUp:
-			wait = f.bound / 4
-		default:
-			wait = 0
-		}
-	}
-}
-
-// check asks the master for the end of the log, and applies what is missing.
-func (f *follower) check() (caughtUp bool, err error) { return f.sync(f.server.life, false) }
+// check asks the master for the end of the log at once, and applies what is missing.
+func (f *follower) check() (caughtUp bool, err error) { return f.sync(f.server.life, f.server.readLog) }
 
 // restart begins a new epoch.
 func (f *follower) restart(ctx context.Context) error {
-	_, err := f.sync(ctx, true)
+	_, err := f.sync(ctx, func(ctx context.Context, after position, _ string) (tail, error) {
+		return f.server.readLog(ctx, after, noHistory)
+	})
 	return err
 }
 
-func (f *follower) sync(ctx context.Context, newEpoch bool) (caughtUp bool, err error) {
+// sync makes a check with read, which is server.readLog or a variant of it.
+func (f *follower) sync(ctx context.Context, read func(context.Context, position, string) (tail, error)) (caughtUp bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, f.server.timeout)
 	defer cancel()
 	select {
@@ -178,22 +236,23 @@ func (f *follower) sync(ctx context.Context, newEpoch bool) (caughtUp bool, err 
 	case <-ctx.Done():
 		return false, fmt.Errorf("%w: %w", ErrUnavailable, ctx.Err())
 	}
+
 	asked := f.clock.Now()
 	after, history := f.position()
-	if newEpoch {
-		history = noHistory
-	}
-	t, err := f.server.readLog(ctx, after, history)
+	t, err := read(ctx, after, history)
 
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	now := f.clock.Now()
 	if f.subscribed && (err != nil || now >= f.provenUntil) {
-		f.subscribed, f.lostAt = false, min(asked, f.provenUntil)
+		f.subscribed = false
+		f.lostAt = min(asked, f.provenUntil)
 	}
 	if err != nil {
+		f.subscription.pause()
 		return false, err
 	}
+
 	f.history = t.history
 	if t.head.epoch != after.epoch || t.head.number < after.number || !f.apply(t.entries) {
 		first := f.applied == position{}
@@ -205,7 +264,8 @@ func (f *follower) sync(ctx context.Context, newEpoch bool) (caughtUp bool, err 
 			f.reset()
 		}
 	}
-	notify(f.checked)
+	f.subscription.resume(f.applied)
+
 	// After resetAt, values count as newer than what an earlier check lets the second level serve.
 	if f.applied.number < t.head.number || asked < f.resetAt {
 		return false, nil
@@ -214,7 +274,8 @@ func (f *follower) sync(ctx context.Context, newEpoch bool) (caughtUp bool, err 
 		f.sharesFrom = now + int64(f.bound)
 	}
 	if !f.subscribed {
-		f.subscribed, f.unsubscribed = true, f.unsubscribed+time.Duration(now-f.lostAt)
+		f.subscribed = true
+		f.unsubscribed += time.Duration(now - f.lostAt)
 	}
 	f.provenUntil = asked + int64(f.bound)
 	f.trustedUntil.Store(f.provenUntil)

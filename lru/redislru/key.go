@@ -1,18 +1,67 @@
 package redislru
 
 import (
+	"encoding"
+	"fmt"
 	"reflect"
 	"strconv"
 )
 
-// Key is the type of the keys of a cache. In Redis, a string has its own bytes, which may be any,
-// and an integer its decimal digits.
+// Key has the types of keys that need no methods. In Redis, a string has its own bytes, which may be
+// any, and an integer its decimal digits, even if the type has MarshalText. [New] also accepts other
+// types with a text form.
 type Key interface {
 	~string | ~int | ~int8 | ~int16 | ~int32 | ~int64 | ~uint | ~uint8 | ~uint16 | ~uint32 | ~uint64
 }
 
-func formatKey[K Key](key K) string {
-	switch v := reflect.ValueOf(key); {
+// textKey is a pointer to a key that has a text form.
+type textKey interface {
+	encoding.TextMarshaler
+	encoding.TextUnmarshaler
+}
+
+// isBasicKey reports whether K satisfies Key.
+func isBasicKey[K comparable]() bool {
+	kind := reflect.TypeFor[K]().Kind()
+	return kind == reflect.String || reflect.Int <= kind && kind <= reflect.Uint64
+}
+
+// checkKeyType returns an error unless the other functions of this file can handle K.
+func checkKeyType[K comparable]() error {
+	if _, hasText := any(new(K)).(textKey); !hasText && !isBasicKey[K]() {
+		return fmt.Errorf("redislru: type of keys is %v, want a string, an integer, or a type with MarshalText and UnmarshalText that is not a pointer", reflect.TypeFor[K]())
+	}
+	return nil
+}
+
+// checkKeys returns an error for a key that its text does not restore, such as a time.Time with a
+// monotonic reading. A process could cache such a key, but no invalidation would ever find it.
+func checkKeys[K comparable](keys ...K) error {
+	if isBasicKey[K]() {
+		return nil
+	}
+	for _, key := range keys {
+		marshaler, ok := any(&key).(textKey)
+		if !ok {
+			return checkKeyType[K]()
+		}
+		text, err := marshaler.MarshalText()
+		if err != nil {
+			return fmt.Errorf("redislru: key %v has no text: %w", key, err)
+		}
+		if restored, ok := parseKey[K](string(text)); !ok || restored != key {
+			return fmt.Errorf("redislru: key is %v, want one that equals what UnmarshalText makes of its text %q", key, text)
+		}
+	}
+	return nil
+}
+
+// formatKey returns the text of a key that checkKeys accepts.
+func formatKey[K comparable](key K) string {
+	switch v := reflect.ValueOf(&key).Elem(); {
+	case !isBasicKey[K]():
+		text, _ := any(&key).(textKey).MarshalText() // checkKeys reports the error
+		return string(text)
 	case v.CanInt():
 		return strconv.FormatInt(v.Int(), 10)
 	case v.CanUint():
@@ -22,7 +71,7 @@ func formatKey[K Key](key K) string {
 	}
 }
 
-func formatKeys[K Key](keys []K) []string {
+func formatKeys[K comparable](keys []K) []string {
 	texts := make([]string, len(keys))
 	for i, key := range keys {
 		texts[i] = formatKey(key)
@@ -31,8 +80,11 @@ func formatKeys[K Key](keys []K) []string {
 }
 
 // parseKey returns false for a text that is no key of this type.
-func parseKey[K Key](text string) (key K, ok bool) {
+func parseKey[K comparable](text string) (key K, ok bool) {
 	switch v := reflect.ValueOf(&key).Elem(); {
+	case !isBasicKey[K]():
+		err := any(&key).(textKey).UnmarshalText([]byte(text))
+		return key, err == nil
 	case v.CanInt():
 		n, err := strconv.ParseInt(text, 10, v.Type().Bits())
 		v.SetInt(n)

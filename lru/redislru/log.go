@@ -22,7 +22,13 @@ import (
 const (
 	logLength = 10_000 // a reader that falls further behind drops all its values
 	logTTL    = 24 * time.Hour
-	maxRead   = 1000 // entries in one answer
+	maxRead   = 1000 // the largest number of entries in the answer of a read
+
+	// maxChecked is the same for a check. Its script handles entries much more slowly, and the checks of
+	// all caches of a client must fit into one timeout.
+	maxChecked = 100
+
+	noBlock = -1 // the value of XReadArgs.Block for a read that does not wait
 )
 
 var (
@@ -42,6 +48,10 @@ type position struct{ epoch, number uint64 }
 
 func (p position) String() string {
 	return strconv.FormatUint(p.epoch, 10) + "-" + strconv.FormatUint(p.number, 10)
+}
+
+func (p position) before(other position) bool {
+	return p.epoch < other.epoch || p.epoch == other.epoch && p.number < other.number
 }
 
 // parsePosition returns the zero position, which no entry has, for anything but an ID.
@@ -72,25 +82,61 @@ func newEntry(id any, fields map[string]any) entry {
 type tail struct {
 	history string   // see history.lua
 	head    position // the position of the last entry
-	entries []entry  // the first maxRead that the reader lacks; none if it is in another epoch
+	entries []entry  // up to maxChecked that the reader lacks; none if the reader is in another epoch
 }
 
 // noHistory is the history of no server.
 const noHistory = "none"
 
 // readLog returns the log after a position, as the master has it now. It first begins a new epoch if
-// history is neither empty nor that of the master.
+// history is not empty and differs from the master's history.
 func (s *server) readLog(ctx context.Context, after position, history string) (tail, error) {
+	call := s.readCall(after, history)
+	return s.awaitTail(ctx, func(ctx context.Context) (*redis.Cmd, error) {
+		return s.hub.runScripts(ctx, readScript, call)[0], nil
+	})
+}
+
+// readLogInBatch is like readLog, but shares its round trip with the other caches of the client.
+func (s *server) readLogInBatch(ctx context.Context, after position, history string) (tail, error) {
+	call := s.readCall(after, history)
+	return s.awaitTail(ctx, func(ctx context.Context) (*redis.Cmd, error) {
+		cmd, err := batched(ctx, s.hub, s.logKey, func(pipe redis.Pipeliner) *redis.Cmd {
+			return readScript.EvalSha(ctx, pipe, call.keys, call.args...)
+		})
+		if err != nil || !lacksScript(cmd.Err()) {
+			return cmd, err
+		}
+		return batched(ctx, s.hub, s.logKey, func(pipe redis.Pipeliner) *redis.Cmd {
+			return readScript.Eval(ctx, pipe, call.keys, call.args...)
+		})
+	})
+}
+
+func (s *server) readCall(after position, history string) scriptCall {
+	return scriptCall{
+		keys: []string{s.logKey, s.epochKey},
+		args: []any{after.String(), history, maxChecked, logTTL.Milliseconds()},
+	}
+}
+
+// awaitTail calls run, which runs readScript, and decodes the answer.
+func (s *server) awaitTail(ctx context.Context, run func(context.Context) (*redis.Cmd, error)) (tail, error) {
 	var reply []any
-	if err := s.call(ctx, s.timeout, func(ctx context.Context) (err error) {
-		reply, err = readScript.Run(ctx, s.client, []string{s.logKey, s.epochKey}, after.String(), history, maxRead, logTTL.Milliseconds()).Slice()
+	err := s.call(ctx, func(ctx context.Context) error {
+		cmd, err := run(ctx)
+		if err == nil {
+			reply, err = cmd.Slice()
+		}
 		if err == nil && (len(reply) != 3 || parsePosition(reply[1]).epoch == 0) {
 			err = fmt.Errorf("the answer %v is not the end of a log", reply)
 		}
 		return err
-	}); err != nil {
+	})
+	if err != nil {
 		return tail{}, err
 	}
+
 	t := tail{history: fmt.Sprint(reply[0]), head: parsePosition(reply[1])}
 	_, list := pair(reply[1:])
 	for _, item := range list {
@@ -113,24 +159,34 @@ func pair(reply any) (first any, list []any) {
 	return nil, nil
 }
 
-// awaitLog waits up to d for entries after a position. The answer may come from a replica or from a
-// master that was replaced, so the lack of entries proves nothing.
-func (s *server) awaitLog(after position, d time.Duration) ([]entry, error) {
-	const slack = time.Second // Redis ends a wait at its next tick
-	var streams []redis.XStream
-	if err := s.call(s.life, d+slack+s.timeout, func(ctx context.Context) (err error) {
-		streams, err = s.client.XRead(ctx, &redis.XReadArgs{Streams: []string{s.logKey, after.String()}, Count: maxRead, Block: d}).Result()
-		if errors.Is(err, redis.Nil) {
-			return nil
+// pollLog returns the entries after a position without waiting for any. As in awaitLogs, the lack of
+// entries proves nothing.
+func (s *server) pollLog(ctx context.Context, after position) ([]entry, error) {
+	args := &redis.XReadArgs{Streams: []string{s.logKey, after.String()}, Count: maxRead, Block: noBlock}
+	var entries map[string][]entry
+	err := s.call(ctx, func(ctx context.Context) error {
+		cmd, err := batched(ctx, s.hub, s.logKey, func(pipe redis.Pipeliner) *redis.XStreamSliceCmd { return pipe.XRead(ctx, args) })
+		if err == nil {
+			entries, err = entriesOf(cmd)
 		}
 		return err
-	}); err != nil {
+	})
+	if err != nil {
 		return nil, err
 	}
-	var entries []entry
+	return entries[s.logKey], nil
+}
+
+// entriesOf returns the answer of an XREAD by the keys of the logs.
+func entriesOf(cmd *redis.XStreamSliceCmd) (map[string][]entry, error) {
+	streams, err := cmd.Result()
+	if err != nil && !errors.Is(err, redis.Nil) {
+		return nil, err
+	}
+	entries := make(map[string][]entry, len(streams))
 	for _, stream := range streams {
 		for _, m := range stream.Messages {
-			entries = append(entries, newEntry(m.ID, m.Values))
+			entries[stream.Stream] = append(entries[stream.Stream], newEntry(m.ID, m.Values))
 		}
 	}
 	return entries, nil
@@ -142,5 +198,6 @@ func (s *server) appendLog(ctx context.Context, keys, values []string) error {
 	for _, key := range keys {
 		args = append(args, key)
 	}
-	return appendScript.Run(ctx, s.client, append([]string{s.logKey}, values...), args...).Err()
+	call := scriptCall{keys: append([]string{s.logKey}, values...), args: args}
+	return s.hub.runScripts(ctx, appendScript, call)[0].Err()
 }

@@ -1,8 +1,6 @@
 package redislru
 
 import (
-	"bytes"
-	"encoding/json"
 	"errors"
 	"time"
 
@@ -21,19 +19,27 @@ const (
 type config struct {
 	options.Given
 	ttl, maxStaleness, timeout time.Duration
-	secondTTL, lease           time.Duration
-	negativeTTL, staleIfError  time.Duration
+	secondTTL, lease           time.Duration // secondTTL is 0 without a second level
+	negativeTTL                time.Duration
+	staleIfError, staleAfter   time.Duration
 	storeTimeout               time.Duration
-	marshal                    func(any) ([]byte, error)
+	marshal                    func(any) ([]byte, error) // nil for the default codec
 	unmarshal                  func([]byte, any) error
 	onError                    func(error)
 	local                      []lru.Option
 }
 
+// defaultStaleAfter is much longer than the default of lru, because here a stale value is often one
+// that is known to be wrong, and a healthy load may first wait for Redis and for another process.
+const defaultStaleAfter = time.Second
+
 func newConfig(opts []Option) (*config, error) {
 	c := &config{
-		ttl: 5 * time.Minute, maxStaleness: 2 * time.Second, timeout: 250 * time.Millisecond, lease: 3 * time.Second,
-		marshal: json.Marshal, unmarshal: unmarshalStrictly, onError: func(error) {},
+		ttl:          5 * time.Minute,
+		maxStaleness: 2 * time.Second,
+		timeout:      250 * time.Millisecond,
+		lease:        3 * time.Second,
+		onError:      func(error) {},
 	}
 	if err := options.Apply("redislru", "New", c, &c.Given, nil, optLease|optCodec, opts); err != nil {
 		return nil, err
@@ -43,15 +49,12 @@ func newConfig(opts []Option) (*config, error) {
 		return nil, errors.New("redislru: WithLease needs WithSecondLevel")
 	case c.secondTTL == 0 && c.Has(optCodec):
 		return nil, errors.New("redislru: WithCodec needs WithSecondLevel")
+	case c.staleIfError == 0 && c.staleAfter != 0:
+		return nil, errors.New("redislru: WithStaleAfter needs WithStaleIfError")
+	case c.staleIfError != 0 && c.staleAfter == 0:
+		c.staleAfter = defaultStaleAfter
 	}
 	return c, nil
-}
-
-// unmarshalStrictly refuses unknown fields, which show that the type has changed.
-func unmarshalStrictly(data []byte, v any) error {
-	d := json.NewDecoder(bytes.NewReader(data))
-	d.DisallowUnknownFields()
-	return d.Decode(v)
 }
 
 // maxDuration keeps sums of times from overflowing.
@@ -97,14 +100,24 @@ func WithNegativeTTL(d time.Duration) Option {
 }
 
 // WithStaleIfError serves a value for up to d after it has expired, was invalidated, or has lost
-// the trust of its process, if the store fails or is slow; see StaleIfError of [lru.Backing].
-// Such answers are outside the bound of [WithMaxStaleness]. By default callers get the error.
+// the trust of its process, if its load fails, takes longer than [WithStaleAfter], or outlasts the
+// caller's context; see StaleIfError of [lru.Backing]. The value may be a row that another process
+// has deleted. Such answers are outside the bound of [WithMaxStaleness]. By default callers get the
+// error.
 func WithStaleIfError(d time.Duration) Option {
 	return func(c *config) { c.set(&c.staleIfError, "WithStaleIfError", d, time.Millisecond) }
 }
 
+// WithStaleAfter sets how long a load may take before its callers get the stale value of
+// [WithStaleIfError], which it needs. Choose more than your slowest healthy load. It is at least 1 ms,
+// and by default one second.
+func WithStaleAfter(d time.Duration) Option {
+	return func(c *config) { c.set(&c.staleAfter, "WithStaleAfter", d, time.Millisecond) }
+}
+
 // WithSecondLevel also keeps loaded values in Redis, for ttl, which is at least 1 ms. A process
-// looks there before it asks the store, and waits if another one is loading the key.
+// looks there before it asks the store, and waits if another one is loading the key. If that load
+// leaves no value, all waiting processes ask the store at once.
 func WithSecondLevel(ttl time.Duration) Option {
 	return func(c *config) { c.set(&c.secondTTL, "WithSecondLevel", ttl, time.Millisecond) }
 }
@@ -120,21 +133,26 @@ func WithLease(d time.Duration) Option {
 }
 
 // WithCodec sets the encoding of values in the second level. The functions have the signatures of
-// json.Marshal and json.Unmarshal: marshal gets a value, and unmarshal a pointer to one. The
-// default is encoding/json, which leaves out unexported fields. It treats a value with unknown
-// fields as a miss, but cannot notice that a field is missing.
+// json.Marshal and json.Unmarshal: marshal gets a value, and unmarshal a pointer to one. The cache
+// trusts them, so unmarshal should return an error for a value of another version of the type.
+//
+// The default is encoding/json with two safeguards. A value that was written for another shape of the
+// type, with other fields, tags or kinds, is a miss. And a value that JSON would change stays out of
+// Redis, such as one with data in an unexported field or an int in an interface. The error handler
+// gets [ErrCodec] for both.
 func WithCodec(marshal func(v any) ([]byte, error), unmarshal func(data []byte, v any) error) Option {
 	return func(c *config) {
 		c.Note(optCodec)
-		c.marshal, c.unmarshal = marshal, unmarshal
+		c.marshal = marshal
+		c.unmarshal = unmarshal
 		if marshal == nil || unmarshal == nil {
 			c.Fail("WithCodec has a nil function, want two")
 		}
 	}
 }
 
-// WithErrorHandler sets a function for the errors that no caller gets: those of Redis, which wrap
-// [ErrUnavailable], those of the codec, which wrap [ErrCodec], and those of loads for which a
+// WithErrorHandler sets a function for the errors that no caller gets. Errors of Redis wrap
+// [ErrUnavailable], errors of the codec wrap [ErrCodec], and the others come from loads for which a
 // caller got a stale value. It runs on several goroutines at once, and must return quickly.
 func WithErrorHandler(f func(error)) Option {
 	return func(c *config) {
@@ -146,7 +164,7 @@ func WithErrorHandler(f func(error)) Option {
 }
 
 // WithLocal passes options to the cache in the process, such as [lru.WithStats], [lru.WithJitter]
-// and [lru.WithWeigher]. TTLs that they set replace that of [WithTTL]. The function of
+// and [lru.WithWeigher]. TTLs that they set take precedence over [WithTTL]. The function of
 // [lru.WithOnEvict] must not use the Cache.
 func WithLocal(opts ...lru.Option) Option {
 	return func(c *config) { c.local = append(c.local, opts...) }

@@ -3,12 +3,10 @@ package redislru
 import (
 	"context"
 	"errors"
-	"fmt"
-	"strings"
 	"testing"
 	"time"
 
-	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/lru"
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -62,25 +60,6 @@ func TestRedisIsDead(t *testing.T) {
 	assert.ErrorIs(t, Invalidate(t.Context(), server.client(), cacheName, "k"), ErrUnavailable)
 	assert.ErrorContains(t, c.Close(t.Context()), "unsent invalidations: 1")
 	assert.ErrorIs(t, c.Flush(t.Context()), ErrUnavailable)
-}
-
-// More unsent keys than the log would hold become one invalidation of all keys.
-func TestALongOutageOfAWriter(t *testing.T) {
-	t.Parallel()
-	server, db := startRedis(t), new(table[int, string])
-	p := startProxy(t, server.addr)
-	writer, reader := open(t, clientOf(t, p.addr), db), open(t, server.client(), db, twoLevels)
-	db.rows.Store(0, "old")
-	get(t, reader, 0)
-	p.set(cutting)
-	for key := range maxUnsent + 1 {
-		require.NoError(t, writer.Set(t.Context(), key, "new"))
-	}
-	assert.EqualValues(t, 1, writer.Stats().Unsent)
-	assert.Equal(t, "old", get(t, reader, 0), "nothing tells the reader")
-	p.set(forwarding)
-	require.NoError(t, writer.Flush(t.Context()))
-	serves(t, reader, 0, "new")
 }
 
 func TestRedisIsFull(t *testing.T) {
@@ -146,68 +125,26 @@ func TestAWriterStaysWithTheOldMaster(t *testing.T) {
 	serves(t, reader, "k", "new")
 }
 
-// A node of a cluster that hangs delays only the invalidations of its own keys.
-func TestOneNodeHangs(t *testing.T) {
+func TestStaleAfter(t *testing.T) {
 	t.Parallel()
-	nodes, db := startCluster(t, 3, "{rows}"), newTable()
-	for _, node := range nodes {
-		node.do("CONFIG", "SET", "cluster-require-full-coverage", "no")
-		node.do("CONFIG", "SET", "cluster-node-timeout", "60000")
-	}
-	options := redis.ClusterOptions{Addrs: []string{nodes[0].addr}}
-	client := clusterClient(t, options, new(trips))
-	keyOn := func(node *redisServer) string {
-		for i := 0; ; i++ {
-			if must(client.MasterForKey(t.Context(), fmt.Sprint("redislru:1:rows:", i))).Options().Addr == node.addr {
-				return fmt.Sprint(i)
+	client := startRedis(t).client()
+	patient := open(t, client, newTable(), WithStaleIfError(time.Hour))
+	assert.Equal(t, time.Second, patient.source.config.staleAfter)
+
+	for after, want := range map[time.Duration]error{time.Millisecond: nil, patience: lru.ErrNotFound} {
+		db := newTable("k")
+		c := open(t, client, db, WithStaleIfError(time.Hour), WithStaleAfter(after))
+		get(t, c, "k")
+		db.rows.Delete("k")
+		db.afterLoad(func() error {
+			if want == nil {
+				<-t.Context().Done()
 			}
-		}
-	}
-	healthy, hanging := keyOn(nodes[1]), keyOn(nodes[2])
-	writer, reader := open(t, client, db, twoLevels, WithTimeout(200*time.Millisecond)), open(t, clusterClient(t, options, new(trips)), db, twoLevels)
-	db.rows.Store(healthy, "old")
-	get(t, reader, healthy)
-	signal(t, nodes[2].pid, "STOP")
-	require.NoError(t, writer.Set(t.Context(), hanging, "new"))
-	require.NoError(t, writer.Set(t.Context(), healthy, "new"))
-	serves(t, reader, healthy, "new")
-	assert.NotZero(t, writer.Stats().Unsent)
-	signal(t, nodes[2].pid, "CONT")
-	require.NoError(t, writer.Flush(t.Context()))
-}
-
-const acl = "ACL SETUSER cache on >secret ~redislru:* +eval +evalsha +info +time +get +set +del +pexpire +xadd +xread +xrange +xrevrange +ping +asking +cluster|slots +command"
-
-func TestACL(t *testing.T) {
-	t.Parallel()
-	testkit.Golden(t, "testdata/tables/acl.md", []byte("    "+acl+"\n"))
-	server, cluster := startRedis(t), startCluster(t, 3, "{rows}")
-	var command []any
-	for word := range strings.FieldsSeq(acl) {
-		command = append(command, word)
-	}
-	for _, s := range append(cluster, server) {
-		s.do(command...)
-	}
-	single := redis.NewClient(&redis.Options{Addr: server.addr, Username: "cache", Password: "secret"})
-	defer single.Close()
-	sharded := clusterClient(t, redis.ClusterOptions{Addrs: []string{cluster[0].addr}, Username: "cache", Password: "secret"}, new(trips))
-	for _, client := range []redis.UniversalClient{single, sharded} {
-		db, errs := newTable("a", "b"), new(reported)
-		a, b := open(t, client, db, twoLevels, errs.option()), open(t, client, db, twoLevels, errs.option())
-		for _, c := range []*Cache[string, string]{a, b} {
-			assert.Len(t, must(c.GetMany(t.Context(), []string{"a", "b", "absent"})), 2)
-		}
-		assert.EqualValues(t, 2, b.Stats().SecondLevelHits)
-		require.NoError(t, a.Set(t.Context(), "a", "new"))
-		serves(t, b, "a", "new")
-		require.NoError(t, a.InvalidateAll(t.Context()))
-		assert.NoError(t, errs.get())
-	}
-
-	for _, rule := range []string{"-info", "-evalsha", "resetkeys"} {
-		server.do(append(command, rule)...)
-		_, err := New(single, cacheName, 1, newTable(), WithTimeout(patience))
-		assert.ErrorIs(t, err, ErrUnavailable, rule)
+			time.Sleep(150 * time.Millisecond)
+			return nil
+		})
+		require.NoError(t, c.Invalidate(t.Context(), "k"))
+		_, err := c.Get(t.Context(), "k")
+		assert.ErrorIs(t, err, want)
 	}
 }

@@ -5,11 +5,24 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
+	"math/rand/v2"
 	"sync"
+	"time"
 
 	"github.com/distkit/distkit/lru"
+)
+
+const (
+	// maxUnsent is the number of unsent keys from which they are invalidated as all keys. Readers would
+	// not find more in the log anyway.
+	maxUnsent = logLength
+
+	// After an outage all processes retry at once. If an attempt took longer than the timeout, Redis
+	// would run it in vain, again and again. So a retry has firstRetryKeys keys, and only each success
+	// doubles that, up to maxAnnounced. Each failure doubles the pause instead.
+	firstRetryKeys = 10
+	minRetryPause  = 100 * time.Millisecond
+	maxRetryPause  = time.Second
 )
 
 // outbox sends invalidations, and retries those that fail until Redis has them.
@@ -17,87 +30,136 @@ type outbox struct {
 	server   *server
 	onError  func(error)
 	follower *follower
-	queued   chan struct{}
-	retrying sync.Mutex // held during a retry
+	queued   chan struct{} // wakes retry
 
-	mu           sync.Mutex
-	unsent       map[string]uint64 // keys, with the number of their last failure
-	all          uint64            // the same for an invalidation of all keys, or 0
-	failures     uint64
-	cause        error         // the error of the last attempt; while it is set, callers do not wait for Redis
-	progress     chan struct{} // closed and replaced when a retry succeeds
+	retries     context.Context // ends when close takes over from retry
+	stopRetries context.CancelFunc
+
+	mu       sync.Mutex
+	unsent   map[string]backlog
+	all      backlog       // for an invalidation of all keys; zero if there is none
+	failures uint64        // numbers the calls of queue, from 1
+	cause    error         // the error of the last attempt; while it is set, callers do not wait for Redis
+	progress chan struct{} // closed and replaced when a retry succeeds
+
 	sent, failed uint64
 }
 
-// maxUnsent is the number of unsent keys from which they are invalidated as all keys. Readers would
-// not find more in the log anyway.
-const maxUnsent = logLength
-
-func newOutbox(s *server, f *follower, onError func(error)) *outbox {
-	return &outbox{
-		server: s, onError: onError, follower: f,
-		queued: make(chan struct{}, 1), unsent: map[string]uint64{}, progress: make(chan struct{}),
-	}
+// backlog describes the unsent invalidations of one key, by their numbers in outbox.failures.
+type backlog struct {
+	oldest, newest uint64
+	logged         bool // set by resend: the log has the key, but its deletion has failed
 }
 
+// with returns b after the failure with the given number.
+func (b backlog) with(failure uint64) backlog {
+	return backlog{oldest: cmp.Or(b.oldest, failure), newest: failure}
+}
+
+// without returns what is left of b after all failures up to the given number were sent.
+func (b backlog) without(upTo uint64) backlog {
+	if b.newest <= upTo {
+		return backlog{}
+	}
+	return backlog{oldest: max(b.oldest, upTo+1), newest: b.newest}
+}
+
+func (b backlog) empty() bool { return b.newest == 0 }
+
+func newOutbox(s *server, f *follower, onError func(error)) *outbox {
+	o := &outbox{
+		server:   s,
+		onError:  onError,
+		follower: f,
+		queued:   make(chan struct{}, 1),
+		unsent:   map[string]backlog{},
+		progress: make(chan struct{}),
+	}
+	o.retries, o.stopRetries = context.WithCancel(s.life)
+	return o
+}
+
+// send announces keys. After an error, those that Redis has not acknowledged are queued.
 func (o *outbox) send(ctx context.Context, keys []string) error {
 	if len(keys) > maxUnsent {
 		return o.sendAll(ctx)
 	}
-	return o.try(uint64(len(keys)), func() error { return o.announce(ctx, keys) }, func() {
-		for _, key := range keys {
-			o.unsent[key] = o.failures
+	for {
+		if o.server.life.Err() != nil {
+			return lru.ErrClosed
 		}
-		if len(o.unsent) > maxUnsent {
-			o.queueAll()
+		if len(keys) == 0 {
+			return nil
 		}
-	})
+		some := keys[:min(len(keys), maxAnnounced)]
+		err := o.try(len(some), func() error {
+			_, err := o.announce(ctx, some, appendIfDeleted)
+			return err
+		})
+		if err != nil {
+			o.queue(err, keys)
+			return err
+		}
+		keys = keys[len(some):]
+	}
+}
+
+// sendAll is like send for all keys.
+func (o *outbox) sendAll(ctx context.Context) error {
+	if o.server.life.Err() != nil {
+		return lru.ErrClosed
+	}
+	err := o.try(1, func() error { return o.follower.restart(ctx) })
+	if err != nil {
+		o.queue(err, nil)
+	}
+	return err
+}
+
+// try sends n invalidations, unless the last attempt has failed.
+func (o *outbox) try(n int, send func() error) error {
+	o.mu.Lock()
+	cause := o.cause
+	o.mu.Unlock()
+	if cause != nil {
+		return cause
+	}
+	if err := send(); err != nil {
+		return err
+	}
+
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.sent += uint64(n)
+	return nil
 }
 
 // announce sends keys. If a master acknowledges them and loses them, the follower begins a new epoch
 // when it meets the next master. That covers only what was acknowledged before.
-func (o *outbox) announce(ctx context.Context, keys []string) error {
+func (o *outbox) announce(ctx context.Context, keys []string, anyway bool) (logged bool, err error) {
 	_, before := o.follower.position()
-	err := o.server.announce(ctx, keys)
+	logged, err = o.server.announce(ctx, keys, anyway)
 	if _, after := o.follower.position(); err == nil && after != before {
-		return fmt.Errorf("%w: the master has changed", ErrUnavailable)
+		return false, fmt.Errorf("%w: the master has changed", ErrUnavailable)
 	}
-	return err
+	return logged, err
 }
 
-func (o *outbox) sendAll(ctx context.Context) error {
-	return o.try(1, func() error { return o.follower.restart(ctx) }, o.queueAll)
-}
-
-func (o *outbox) queueAll() {
-	o.all = o.failures
-	clear(o.unsent)
-}
-
-// try sends n invalidations, unless the last attempt has failed. If they are not sent, it calls
-// queue with mu held.
-func (o *outbox) try(n uint64, send func() error, queue func()) error {
-	if o.server.life.Err() != nil {
-		return lru.ErrClosed
-	}
-	o.mu.Lock()
-	err := o.cause
-	o.mu.Unlock()
-	if err == nil {
-		err = send()
-	}
+// queue leaves keys to the retries. No keys means all keys.
+func (o *outbox) queue(cause error, keys []string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if err == nil {
-		o.sent += n
-		return nil
-	}
-	o.failed += n
+	o.failed += uint64(max(len(keys), 1))
 	o.failures++
-	o.cause = err
-	queue()
+	o.cause = cause
+	for _, key := range keys {
+		o.unsent[key] = o.unsent[key].with(o.failures)
+	}
+	if len(keys) == 0 || len(o.unsent) > maxUnsent {
+		o.all = backlog{oldest: 1, newest: o.failures} // it stands for all earlier failures too
+		clear(o.unsent)
+	}
 	notify(o.queued)
-	return err
 }
 
 // empty reports whether Redis has every invalidation of this process.
@@ -106,56 +168,127 @@ func (o *outbox) empty() bool {
 	return unsent == 0
 }
 
+// retry sends what is queued, until close.
 func (o *outbox) retry() {
-	life := o.server.life
-	for sleep(life, maxDuration, o.queued) {
-		for err := o.resend(life); err != nil && sleep(life, retryEvery, nil); err = o.resend(life) {
+	// The second level rests for one bound after an outage, and the retries should arrive in that time.
+	maxPause := min(maxRetryPause, o.follower.bound/2)
+	for sleep(o.retries, maxDuration, o.queued) {
+		pause := min(minRetryPause, maxPause)
+		for {
+			err := o.drain(o.retries)
+			if err == nil || o.retries.Err() != nil {
+				break
+			}
 			o.onError(err)
+			if !sleep(o.retries, pause-rand.N(pause/2), nil) {
+				return
+			}
+			pause = min(2*pause, maxPause)
 		}
 	}
 }
 
-// resend makes one attempt to send what is queued.
-func (o *outbox) resend(ctx context.Context) (err error) {
-	o.retrying.Lock()
-	defer o.retrying.Unlock()
-	o.mu.Lock()
-	keys, all, upTo := slices.Collect(maps.Keys(o.unsent)), o.all != 0, o.failures
-	o.mu.Unlock()
-	n := uint64(len(keys))
+// drain sends what is queued in growing attempts, until nothing is left or an attempt achieves nothing.
+func (o *outbox) drain(ctx context.Context) error {
+	for size := firstRetryKeys; ; size = min(2*size, maxAnnounced) {
+		advanced, err := o.resend(ctx, size)
+		if !advanced {
+			return err
+		}
+	}
+}
+
+// resend makes one attempt with up to size keys. It reports whether Redis has learned something new,
+// which is possible in spite of an error.
+func (o *outbox) resend(ctx context.Context, size int) (advanced bool, err error) {
+	keys, all, upTo := o.nextAttempt(size)
+	logged := false
 	switch {
 	case all:
-		n, err = n+1, o.follower.restart(ctx)
-	case n > 0:
-		err = o.announce(ctx, keys)
-		if err != nil && o.server.sharded {
-			// One node that hangs must not keep the keys of the others out of the log.
-			_ = o.server.call(ctx, o.server.timeout, func(ctx context.Context) error { return o.server.appendLog(ctx, keys, nil) })
-		}
+		err = o.follower.restart(ctx)
+	case len(keys) > 0:
+		logged, err = o.announce(ctx, keys, appendAnyway)
+	default:
+		return false, nil
 	}
+
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	if err == nil {
+		o.acknowledge(keys, all, upTo)
+		return true, nil
+	}
+	if o.all.empty() && len(o.unsent) == 0 {
+		return false, nil // a concurrent call of close has sent them
+	}
 	o.cause = err
-	if err != nil {
-		return err
+	for _, key := range keys {
+		if b, ok := o.unsent[key]; ok && logged && !b.logged && b.newest <= upTo {
+			b.logged = true
+			o.unsent[key] = b
+			advanced = true
+		}
 	}
-	o.sent += n
-	maps.DeleteFunc(o.unsent, func(_ string, failure uint64) bool { return failure <= upTo })
-	if o.all <= upTo {
-		o.all = 0
-	}
-	close(o.progress)
-	o.progress = make(chan struct{})
-	return nil
+	return advanced, err
 }
 
+// nextAttempt chooses what to send: all keys, or up to size of them, preferring keys that are not in
+// the log yet. The attempt covers the failures up to the number upTo.
+func (o *outbox) nextAttempt(size int) (keys []string, all bool, upTo uint64) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if !o.all.empty() {
+		return nil, true, o.failures
+	}
+
+	var logged []string
+	for key, b := range o.unsent {
+		if !b.logged {
+			keys = append(keys, key)
+		} else if len(logged) < size {
+			logged = append(logged, key)
+		}
+		if len(keys) == size {
+			break
+		}
+	}
+	if len(keys) == 0 {
+		keys = logged
+	}
+	return keys, false, o.failures
+}
+
+// acknowledge records a successful attempt. The caller holds mu.
+func (o *outbox) acknowledge(keys []string, all bool, upTo uint64) {
+	if all {
+		o.sent++
+		o.all = o.all.without(upTo)
+		for key := range o.unsent {
+			keys = append(keys, key)
+		}
+	}
+	o.sent += uint64(len(keys))
+	for _, key := range keys {
+		if rest := o.unsent[key].without(upTo); rest.empty() {
+			delete(o.unsent, key)
+		} else {
+			o.unsent[key] = rest
+		}
+	}
+
+	o.cause = nil
+	close(o.progress)
+	o.progress = make(chan struct{})
+}
+
+// flush waits until Redis has the invalidations that have failed so far.
 func (o *outbox) flush(ctx context.Context) error {
-	// The first retry that ends may have begun before this call. The second one has not.
-	for range 2 {
-		o.mu.Lock()
-		progress, empty := o.progress, len(o.unsent) == 0 && o.all == 0
-		o.mu.Unlock()
-		if empty {
+	o.mu.Lock()
+	upTo := o.failures
+	o.mu.Unlock()
+	for {
+		progress, waiting := o.hasUnsent(upTo)
+		if !waiting {
 			return nil
 		}
 		select {
@@ -163,14 +296,34 @@ func (o *outbox) flush(ctx context.Context) error {
 		case <-ctx.Done():
 			return o.lost(ctx.Err())
 		case <-o.server.life.Done():
+			if o.empty() {
+				return nil
+			}
 			return o.lost(lru.ErrClosed)
 		}
 	}
-	return nil
 }
 
+// hasUnsent reports whether a failure up to the given number is still unsent, and returns a channel
+// that is closed when the answer may have changed.
+func (o *outbox) hasUnsent(upTo uint64) (progress <-chan struct{}, found bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if !o.all.empty() && o.all.oldest <= upTo {
+		return o.progress, true
+	}
+	for _, b := range o.unsent {
+		if b.oldest <= upTo {
+			return o.progress, true
+		}
+	}
+	return nil, false
+}
+
+// close ends the retries, and sends what is queued as long as Redis accepts it.
 func (o *outbox) close(ctx context.Context) error {
-	if o.empty() || o.resend(ctx) == nil {
+	o.stopRetries()
+	if o.drain(ctx) == nil {
 		return nil
 	}
 	return o.lost(nil)
@@ -187,5 +340,9 @@ func (o *outbox) lost(why error) error {
 func (o *outbox) stats() (sent, failed, unsent uint64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.sent, o.failed, uint64(len(o.unsent)) + min(o.all, 1)
+	unsent = uint64(len(o.unsent))
+	if !o.all.empty() {
+		unsent++
+	}
+	return o.sent, o.failed, unsent
 }

@@ -79,8 +79,15 @@ func startRedis(t *testing.T, args ...string) *redisServer {
 	return s
 }
 
-// start runs the server under a shell that kills it when this process ends, however that ends.
+// start runs the server, and waits until it has loaded its data.
 func (s *redisServer) start() {
+	s.t.Helper()
+	s.launch()
+	eventually(s.t, "the server answers", func() bool { return s.admin.Ping(s.t.Context()).Err() == nil })
+}
+
+// launch runs the server under a shell that kills it when this process ends, however that ends.
+func (s *redisServer) launch() {
 	s.t.Helper()
 	s.shell = exec.Command("sh", append([]string{"-c", `"$0" "$@" & echo $!; read x; kill -9 $!; wait`}, s.args...)...)
 	out := must(s.shell.StdoutPipe())
@@ -91,7 +98,6 @@ func (s *redisServer) start() {
 		conn, err := net.Dial("tcp", s.addr)
 		return err == nil && conn.Close() == nil
 	})
-	eventually(s.t, "the server answers", func() bool { return s.admin.Ping(s.t.Context()).Err() == nil })
 }
 
 func (s *redisServer) kill() {
@@ -178,6 +184,32 @@ func startCluster(t *testing.T, nodes int, key string) []*redisServer {
 		eventually(t, "the replica is in sync", func() bool { return all[3].reports("replication", "master_link_status:up") })
 	}
 	return all
+}
+
+// startOneAddressCluster returns a cluster of one node, which is how managed clusters look to a client.
+func startOneAddressCluster(t *testing.T) *redisServer {
+	s := startRedis(t, "--cluster-enabled", "yes")
+	add := []any{"CLUSTER", "ADDSLOTS"}
+	for slot := range 16384 {
+		add = append(add, slot)
+	}
+	s.do(add...)
+	eventually(t, "the cluster is complete", func() bool { return strings.Contains(s.admin.ClusterInfo(t.Context()).Val(), "cluster_state:ok") })
+	return s
+}
+
+// calls returns how often the server has run a command, also in scripts.
+func (s *redisServer) calls(command string) (n int) {
+	stats := s.admin.Info(s.t.Context(), "commandstats").Val()
+	if _, rest, ok := strings.Cut(stats, "cmdstat_"+command+":"); ok {
+		must(fmt.Sscanf(rest, "calls=%d", &n))
+	}
+	return n
+}
+
+// blocked returns how many connections wait in a blocking command.
+func (s *redisServer) blocked() int {
+	return strings.Count(s.admin.ClientList(s.t.Context()).Val(), "flags=b")
 }
 
 // proxy stands between a process and Redis.

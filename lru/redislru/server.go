@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/url"
 	"reflect"
-	"strings"
 	"sync"
 	"time"
 
@@ -14,11 +13,10 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// server is the Redis of one cache: the names of its keys, calls with a timeout, and the
-// goroutines that make them.
+// server is the Redis of one cache: the names of its keys, calls with its timeout, and the goroutines
+// that work in the background.
 type server struct {
-	client  redis.UniversalClient
-	sharded bool // the keys of one script must share a slot
+	hub     *hub
 	timeout time.Duration
 
 	logKey, epochKey, valuePrefix string
@@ -29,6 +27,7 @@ type server struct {
 	running sync.WaitGroup
 }
 
+// newServer returns the server of a cache. The caller must stop it.
 func newServer(client redis.UniversalClient, name string, timeout time.Duration) (*server, error) {
 	if v := reflect.ValueOf(client); !v.IsValid() || v.Kind() == reflect.Pointer && v.IsNil() {
 		return nil, errors.New("redislru: client is nil")
@@ -39,65 +38,56 @@ func newServer(client redis.UniversalClient, name string, timeout time.Duration)
 	if name == "" {
 		return nil, errors.New(`redislru: name is "", want one that all processes share`)
 	}
-	const prefix = "redislru:1:" // with the version of the keys
-	name = url.QueryEscape(name) // no colons and no braces
-	_, single := client.(*redis.Client)
+
+	const prefix = "redislru:1:" // 1 is the version of the keys
+	name = url.QueryEscape(name) // so that it has no colons and no braces
 	s := &server{
-		client: client, sharded: !single, timeout: timeout,
-		logKey: prefix + "{" + name + "}:log", epochKey: prefix + "{" + name + "}:epoch", valuePrefix: prefix + name + ":",
+		hub:         acquireHub(client),
+		timeout:     timeout,
+		logKey:      prefix + "{" + name + "}:log",
+		epochKey:    prefix + "{" + name + "}:epoch",
+		valuePrefix: prefix + name + ":",
 	}
 	s.life, s.end = context.WithCancel(context.Background())
 	return s, nil
 }
 
-// spawn runs f on a goroutine for which close waits. After close it returns false.
-func (s *server) spawn(f func()) bool {
+// spawn runs f on a goroutine that wait waits for. After stop it does nothing.
+func (s *server) spawn(f func()) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if s.life.Err() != nil {
-		return false
+	if s.life.Err() == nil {
+		s.running.Go(f)
 	}
-	s.running.Go(f)
-	return true
 }
 
-// call runs f, and waits for it up to the timeout. By default go-redis ignores the context while it
-// reads, and its WithTimeout drops the hooks of the client. So f has a goroutine of its own, and may
-// go on after call has returned an error. The caller reads what f writes only if the error is nil.
-func (s *server) call(ctx context.Context, timeout time.Duration, f func(context.Context) error) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	done := make(chan error, 1)
-	if !s.spawn(func() { done <- f(ctx) }) {
+// call is hub.call with the timeout of the cache. After stop it fails.
+func (s *server) call(ctx context.Context, f func(context.Context) error) error {
+	if s.life.Err() != nil {
 		return fmt.Errorf("%w: %w", ErrUnavailable, lru.ErrClosed)
 	}
-	select {
-	case err = <-done:
-	case <-ctx.Done():
-		err = ctx.Err()
-	}
-	if err == nil {
-		return nil
-	}
-	// A ClusterClient learns of a failover from redirections, which a dead master does not send.
-	if cluster, ok := s.client.(*redis.ClusterClient); ok && !errors.Is(err, context.Canceled) {
-		cluster.ReloadState(ctx) // it returns at once
-	}
-	return fmt.Errorf("%w: %w", ErrUnavailable, err)
+	return s.hub.call(ctx, s.timeout, f)
 }
 
-// refused reports whether err shows a wrong configuration, which no retry can mend.
-func refused(err error) bool {
-	answer, ok := errors.AsType[redis.Error](err)
-	if !ok {
-		return false
+// stop ends the life of s. It may be called again.
+func (s *server) stop() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.life.Err() == nil {
+		s.end()
+		s.hub.release()
 	}
-	for _, sign := range []string{"NOAUTH", "WRONGPASS", "NOPERM", "ACL failure", "can't run this command", "WRONGTYPE"} {
-		if strings.Contains(answer.Error(), sign) {
-			return true
-		}
-	}
-	return false
+}
+
+// wait waits for the goroutines of spawn after stop, until the timeout or the end of ctx. Nothing is
+// lost if it gives up: at worst a lease in Redis expires by itself.
+func (s *server) wait(ctx context.Context) {
+	ended := make(chan struct{})
+	go func() {
+		s.running.Wait()
+		close(ended)
+	}()
+	sleep(ctx, s.timeout, ended)
 }
 
 // sleep waits for d or a signal, and returns false if ctx ends first.
@@ -117,26 +107,5 @@ func notify(signal chan<- struct{}) {
 	select {
 	case signal <- struct{}{}:
 	default:
-	}
-}
-
-func (s *server) stop() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.end()
-}
-
-func (s *server) close(ctx context.Context) error {
-	s.stop()
-	ended := make(chan struct{})
-	go func() {
-		s.running.Wait()
-		close(ended)
-	}()
-	select {
-	case <-ended:
-		return nil
-	case <-ctx.Done():
-		return fmt.Errorf("redislru: calls of Redis are still in progress: %w", ctx.Err())
 	}
 }

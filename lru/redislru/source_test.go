@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -102,18 +103,6 @@ func TestAbsentRows(t *testing.T) {
 	serves(t, b, "k", "new")
 }
 
-func marshalText(v any) ([]byte, error) {
-	if v == "unwritable" {
-		return nil, errors.New("no way")
-	}
-	return []byte(v.(string)), nil
-}
-
-func unmarshalText(data []byte, v any) error {
-	*v.(*string) = string(data)
-	return nil
-}
-
 // reported collects what an error handler gets.
 type reported struct {
 	mu  sync.Mutex
@@ -132,37 +121,6 @@ func (r *reported) get() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.all
-}
-
-func TestCodec(t *testing.T) {
-	t.Parallel()
-	client, db, errs := startRedis(t).client(), newTable(), new(reported)
-	db.rows.Store("bytes", "\x00\xff l")
-	db.rows.Store("bad", "unwritable")
-	opts := []Option{twoLevels, WithCodec(marshalText, unmarshalText), errs.option()}
-	a, b := open(t, client, db, opts...), open(t, client, db, opts...)
-	assert.Equal(t, "\x00\xff l", get(t, a, "bytes"))
-	assert.Equal(t, "\x00\xff l", get(t, b, "bytes"))
-	assert.EqualValues(t, 1, db.loads.Load())
-	assert.Equal(t, "unwritable", get(t, a, "bad"))
-	assert.ErrorIs(t, errs.get(), ErrCodec)
-	assert.ErrorContains(t, errs.get(), `encoding the value of key "bad": no way`)
-}
-
-func TestAValueOfAnotherTypeIsAMiss(t *testing.T) {
-	t.Parallel()
-	type before struct{ Name string }
-	type after struct{ First, Last string }
-	client, old, db, errs := startRedis(t).client(), new(table[string, before]), new(table[string, after]), new(reported)
-	old.rows.Store("k", before{"a b"})
-	db.rows.Store("k", after{"a", "b"})
-	get(t, open(t, client, old, twoLevels), "k")
-	shared(t, client, "k")
-	c := open(t, client, db, twoLevels, errs.option())
-	assert.Equal(t, after{"a", "b"}, get(t, c, "k"))
-	assert.ErrorIs(t, errs.get(), ErrCodec)
-	assert.Equal(t, []uint64{1, 0, 1}, []uint64{c.Stats().CodecErrors, c.Stats().SecondLevelHits, c.Stats().SecondLevelMisses})
-	eventually(t, "the old value is gone", func() bool { return client.Exists(t.Context(), "redislru:1:rows:k").Val() == 0 })
 }
 
 // batches is a table with LoadAll.
@@ -212,10 +170,84 @@ func TestGetManyMakesOneTripToEachNode(t *testing.T) {
 			shared(t, first, key)
 		}
 		c := open(t, connect(n), db, twoLevels)
+		n.Store(0) // New has made its probes
 		assert.Len(t, must(c.GetMany(t.Context(), keys)), 99)
 		assert.EqualValues(t, nodes, n.Load())
 		assert.EqualValues(t, 1, db.calls.Load())
 		assert.Len(t, must(open(t, first, db).GetMany(t.Context(), keys)), 99)
 		assert.EqualValues(t, 2, db.calls.Load(), "without a second level")
 	}
+}
+
+// The loads after the first one return only when all have begun, which they cannot in single file.
+func TestALoadWaitsForOneHolderOnly(t *testing.T) {
+	t.Parallel()
+	server := startRedis(t)
+	const waiters = 5
+	for _, key := range []string{"absent", "failing", "written"} {
+		db := newTable("failing", "written")
+		release, together := make(chan struct{}), make(chan struct{})
+		var begun atomic.Int64
+		db.afterLoad(func() error {
+			switch begun.Add(1) {
+			case 1:
+				<-release
+			case 1 + waiters:
+				close(together)
+			default:
+				<-together
+			}
+			if key == "failing" {
+				return errors.New("the database is down")
+			}
+			return nil
+		})
+
+		var readers sync.WaitGroup
+		for i := range 1 + waiters {
+			client, tr := watched(t, server.addr)
+			c := open(t, client, db, twoLevels, WithLease(time.Hour), WithStoreTimeout(time.Hour))
+			if key == "written" {
+				c.follower.subscription.close() // so that only the lease shows the write
+			}
+			readers.Go(func() { _, _ = c.Get(t.Context(), key) })
+			looks := 0
+			eventually(t, "it loads or waits", func() bool {
+				looks += len(tr.take(func(cmd redis.Cmder) bool { return cmd.Name() == "get" }))
+				return i == 0 && begun.Load() == 1 || looks >= 2
+			})
+		}
+		if key == "written" {
+			require.NoError(t, Invalidate(t.Context(), server.admin, cacheName, key))
+		}
+		close(release)
+		eventually(t, "all load "+key+" at once", func() bool { return begun.Load() == 1+waiters })
+		readers.Wait()
+	}
+}
+
+func TestHistoryOfAServer(t *testing.T) {
+	for text, want := range map[string]string{
+		"role:master\r\nmaster_replid:8a3f\r\nmaster_replid2:00\r\n": "8a3f",
+		"role:master\r\n":                      "-",
+		"role:slave\r\nmaster_replid:8a3f\r\n": "",
+	} {
+		history, ok := historyOf(redis.NewStringResult(text, nil))
+		assert.Equal(t, want, history)
+		assert.Equal(t, want != "", ok)
+	}
+	_, ok := historyOf(redis.NewStringResult("", errors.New("NOPERM")))
+	assert.False(t, ok)
+}
+
+// After a failover of a node without the log the epoch stays, so only the history voids a value.
+func TestAValueOfAnotherHistoryIsAMiss(t *testing.T) {
+	t.Parallel()
+	server, db := startRedis(t), newTable("k")
+	get(t, open(t, server.client(), db, twoLevels), "k")
+	shared(t, server.admin, "k")
+	parts := strings.SplitN(server.do("GET", "redislru:1:rows:k").(string), " ", 3)
+	server.do("SET", "redislru:1:rows:k", parts[0]+" 8a3f "+parts[2])
+	db.rows.Store("k", "new")
+	assert.Equal(t, "new", get(t, open(t, server.client(), db, twoLevels), "k"))
 }

@@ -14,13 +14,13 @@ type Stats struct {
 
 	SecondLevelHits   uint64 // keys that were found in Redis, or known there to be absent
 	SecondLevelMisses uint64 // keys that were looked up in Redis, and then loaded from the store
-	CodecErrors       uint64 // values that could not be encoded or decoded
+	CodecErrors       uint64 // values that could not be encoded without loss, or decoded
 
 	// Invalidations, counted for each key. One for all keys counts once.
-	Sent     uint64 // that Redis has acknowledged
-	Received uint64 // those of this process included
-	Failed   uint64 // that could not be sent at once
-	Unsent   uint64 // that wait for a retry now
+	Sent     uint64 // acknowledged by Redis
+	Received uint64 // applied here, including the invalidations of this process
+	Failed   uint64 // not sent at the first attempt
+	Unsent   uint64 // waiting for a retry now
 
 	// Resets counts how often all values of this process expired: after InvalidateAll, after Redis
 	// lost data or failed over, and once in each WithMaxStaleness without a subscription.
@@ -36,8 +36,10 @@ func (c *Cache[K, V]) Stats() Stats {
 		return Stats{}
 	}
 	s := Stats{
-		Local:           c.local.Stats(),
-		SecondLevelHits: c.source.hits.Load(), SecondLevelMisses: c.source.misses.Load(), CodecErrors: c.source.codecErrors.Load(),
+		Local:             c.local.Stats(),
+		SecondLevelHits:   c.source.hits.Load(),
+		SecondLevelMisses: c.source.misses.Load(),
+		CodecErrors:       c.source.codecErrors.Load(),
 	}
 	s.Sent, s.Failed, s.Unsent = c.outbox.stats()
 	s.Received, s.Resets, s.Unsubscribed = c.follower.stats()

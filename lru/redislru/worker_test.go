@@ -98,7 +98,7 @@ type publishing struct {
 func (p publishing) Set(ctx context.Context, key int, value *row) error {
 	err := p.Backed.Set(ctx, key, value)
 	for p.client.Publish(ctx, cacheName, key).Err() != nil {
-		time.Sleep(retryEvery)
+		time.Sleep(minRetryPause)
 	}
 	return err
 }

@@ -1,0 +1,94 @@
+package redislru
+
+import (
+	"context"
+	"errors"
+	"regexp"
+	"runtime"
+	"testing"
+
+	"github.com/distkit/distkit/lru"
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// It is not parallel, so that the only goroutines of the package are its own.
+func TestCloseLeavesNoGoroutine(t *testing.T) {
+	server := startRedis(t)
+	c := open(t, server.client(), newTable("k"), twoLevels)
+	get(t, c, "k")
+	require.NoError(t, c.Set(t.Context(), "k", "new"))
+	running := func() bool {
+		stacks := make([]byte, 1<<20)
+		// A goroutine that has not been scheduled yet shows only who has created it.
+		return regexp.MustCompile(`redislru\.\(\*|created by sync`).Match(stacks[:runtime.Stack(stacks, true)])
+	}
+	require.True(t, running())
+	require.NoError(t, c.Close(t.Context()))
+	eventually(t, "the goroutines have returned", func() bool { return !running() })
+	_, err := c.Get(t.Context(), "k")
+	for _, err := range []error{err, c.Set(t.Context(), "k", ""), c.Invalidate(t.Context(), "k"), c.InvalidateAll(t.Context())} {
+		assert.ErrorIs(t, err, lru.ErrClosed)
+	}
+	assert.NoError(t, c.Close(t.Context()))
+}
+
+func TestCloseWaitsForNoRead(t *testing.T) {
+	t.Parallel()
+	server := startRedis(t)
+	client := redis.NewClient(&redis.Options{Addr: server.addr, ReadTimeout: -1})
+	defer client.Close()
+	caches := openMany(t, 3, client, newTable())
+	eventually(t, "a read blocks", func() bool { return server.blocked() == 1 })
+	signal(t, server.pid, "STOP")
+	defer signal(t, server.pid, "CONT")
+
+	ctx, cancel := context.WithTimeout(t.Context(), patience/2)
+	defer cancel()
+	for _, c := range caches {
+		assert.NoError(t, c.Close(ctx))
+	}
+	assert.NoError(t, ctx.Err(), "the timeout of the caches is longer, and the read never ends")
+}
+
+func TestCloseWithAContextThatHasEnded(t *testing.T) {
+	t.Parallel()
+	client, tr := watched(t, startRedis(t).addr)
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	assert.NoError(t, open(t, client, newTable(), twoLevels).Close(ended))
+
+	c := open(t, client, newTable())
+	c.outbox.stopRetries()
+	tr.failWith(func([]redis.Cmder) error { return errors.New("out of order") })
+	require.NoError(t, c.Set(t.Context(), "k", "new"))
+	err := c.Close(ended)
+	assert.ErrorContains(t, err, "unsent invalidations: 1")
+	assert.ErrorIs(t, err, context.Canceled)
+
+	// A busy machine may take longer than the grace, so this tries until one Close has had time enough.
+	eventually(t, "Close sends what is queued", func() bool {
+		tr.failWith(nil)
+		c := open(t, client, newTable())
+		c.outbox.stopRetries()
+		c.outbox.queue(ErrUnavailable, []string{"k"})
+		return c.Close(ended) == nil && c.Stats().Sent == 1
+	})
+}
+
+// Each cache finds the read that the one before has left running.
+func TestShortLivedCachesShareOneRead(t *testing.T) {
+	t.Parallel()
+	server := startRedis(t)
+	client := server.client()
+	for range 100 {
+		require.NoError(t, open(t, client, newTable()).Close(t.Context()))
+	}
+	assert.LessOrEqual(t, server.blocked(), 1)
+	eventually(t, "nothing refers to the client", func() bool {
+		hubs.mu.Lock()
+		defer hubs.mu.Unlock()
+		return hubs.byClient[client] == nil
+	})
+}

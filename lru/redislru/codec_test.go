@@ -1,0 +1,241 @@
+package redislru
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math"
+	"math/big"
+	"net/netip"
+	"reflect"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func marshalText(v any) ([]byte, error) {
+	if v == "unwritable" {
+		return nil, errors.New("no way")
+	}
+	return []byte(v.(string)), nil
+}
+
+func unmarshalText(data []byte, v any) error {
+	*v.(*string) = string(data)
+	return nil
+}
+
+func TestCodec(t *testing.T) {
+	t.Parallel()
+	client, db, errs := startRedis(t).client(), newTable(), new(reported)
+	db.rows.Store("bytes", "\x00\xff l")
+	db.rows.Store("bad", "unwritable")
+	opts := []Option{twoLevels, WithCodec(marshalText, unmarshalText), errs.option()}
+	a, b := open(t, client, db, opts...), open(t, client, db, opts...)
+	assert.Equal(t, "\x00\xff l", get(t, a, "bytes"))
+	assert.Equal(t, "\x00\xff l", get(t, b, "bytes"))
+	assert.EqualValues(t, 1, db.loads.Load())
+	assert.Equal(t, "unwritable", get(t, a, "bad"))
+	assert.ErrorIs(t, errs.get(), ErrCodec)
+	assert.ErrorContains(t, errs.get(), `encoding the value of key "bad": no way`)
+}
+
+func TestAValueOfAnotherTypeIsAMiss(t *testing.T) {
+	t.Parallel()
+	type before struct{ Name string }
+	type after struct{ First, Last string }
+	client, old, db, errs := startRedis(t).client(), new(table[string, before]), new(table[string, after]), new(reported)
+	old.rows.Store("k", before{"a b"})
+	db.rows.Store("k", after{"a", "b"})
+	get(t, open(t, client, old, twoLevels), "k")
+	shared(t, client, "k")
+	c := open(t, client, db, twoLevels, errs.option())
+	assert.Equal(t, after{"a", "b"}, get(t, c, "k"))
+	assert.ErrorIs(t, errs.get(), ErrCodec)
+	assert.Equal(t, []uint64{1, 0, 1}, []uint64{c.Stats().CodecErrors, c.Stats().SecondLevelHits, c.Stats().SecondLevelMisses})
+	shared(t, client, "k")
+	assert.Equal(t, after{"a", "b"}, get(t, open(t, client, db, twoLevels), "k"))
+	assert.EqualValues(t, 1, db.loads.Load(), "the load has replaced the old value")
+}
+
+func TestAnAddedFieldIsNeverReadAsZero(t *testing.T) {
+	t.Parallel()
+	type before struct{ Name string }
+	type after struct {
+		Name   string
+		Banned bool `json:",omitempty"`
+	}
+	server, old, db := startRedis(t), new(table[string, before]), new(table[string, after])
+	type wrapper struct{ redis.UniversalClient }
+	for key, client := range map[string]redis.UniversalClient{"direct": server.client(), "in a script": wrapper{server.client()}} {
+		old.rows.Store(key, before{"a"})
+		db.rows.Store(key, after{"a", true})
+		get(t, open(t, client, old, twoLevels), key)
+		shared(t, client, key)
+		assert.Equal(t, after{"a", true}, get(t, open(t, client, db, twoLevels), key))
+		shared(t, client, key)
+		assert.Contains(t, server.do("GET", "redislru:1:rows:"+key), `"Banned":true`)
+	}
+}
+
+func TestValuesOfOlderReleases(t *testing.T) {
+	type user struct{ Name string }
+	_, err := jsonCodec[user]().decode([]byte(`{"Name":"a"}`))
+	assert.ErrorIs(t, err, errUnmarked)
+
+	// They decode the first JSON value, and ignore the rest.
+	var n int
+	data := must(jsonCodec[int]().encode(42))
+	require.NoError(t, json.NewDecoder(bytes.NewReader(data)).Decode(&n))
+	assert.Equal(t, 42, n)
+	assert.Equal(t, "42\na7bd0339c5f41b09", string(data), "another mark would empty the second level at each upgrade")
+}
+
+func TestShapes(t *testing.T) {
+	type (
+		tree  struct{ Children []*tree }
+		list  []list
+		inner struct{ A int }
+		wider struct{ A, B int }
+	)
+	seen := map[string]any{}
+	for _, value := range []any{
+		0, int64(0), "",
+		[]int{},
+		[1]int{},
+		[2]int{},
+		map[string]int{},
+		map[int]int{},
+		new(int),
+		tree{},
+		list{},
+		slog.LevelInfo,
+		inner{},
+		wider{},
+		[]inner{},
+		[]wider{},
+		map[string]*inner{},
+		map[string]*wider{},
+		struct{ B int }{},
+		struct{ A string }{},
+		struct{ A any }{},
+		struct{ A, b int }{},
+		struct{ inner }{},
+		struct{ inner inner }{},
+		struct{ A time.Time }{},
+		struct {
+			A int `json:"b"`
+		}{},
+	} {
+		shape := shapeOf(reflect.TypeOf(value))
+		assert.NotContains(t, seen, shape, "%T and %T", value, seen[shape])
+		seen[shape] = value
+	}
+
+	type reordered struct {
+		B int `db:"b"`
+		A int
+	}
+	assert.Equal(t, shapeOf(reflect.TypeFor[wider]()), shapeOf(reflect.TypeFor[reordered]()))
+}
+
+// lossOf returns the error of the default codec for a value.
+func lossOf[V any](value V) error {
+	_, err := jsonCodec[V]().encode(value)
+	return err
+}
+
+// redacted has a marshaler for answers to clients, and no unmarshaler.
+type redacted struct{ Name, Hash string }
+
+func (r redacted) MarshalJSON() ([]byte, error) {
+	return json.Marshal(map[string]string{"Name": r.Name})
+}
+
+func TestOnlyValuesThatLoseDataAreRefused(t *testing.T) {
+	type user struct {
+		Name    string
+		Created time.Time
+		Deleted *time.Time
+		Balance big.Int
+		Address netip.Addr
+		Raw     json.RawMessage
+		Tags    []string `json:",omitempty"`
+		Photo   []byte
+		Extra   any
+		Friends map[string]*user
+		Hash    string `json:"-"`
+		seen    time.Time
+		mu      *sync.Mutex
+		notify  func()
+	}
+	type (
+		hidden   struct{ ID int }
+		embeds   struct{ hidden }
+		shadowed struct {
+			hidden
+			ID int
+		}
+		promoted struct {
+			time.Time
+			Name string
+		}
+	)
+	now, friend := time.Now(), &user{Name: "b"}
+	for name, err := range map[string]error{
+		"zero":                 lossOf(user{}),
+		"nil":                  lossOf[*user](nil),
+		"own marshalers":       lossOf(user{Created: now, Deleted: &now, Balance: *big.NewInt(7), Address: netip.IPv6Loopback(), Raw: []byte(`{ "a": 1 }`)}),
+		"a time alone":         lossOf(now),
+		"times in a map":       lossOf(map[int]time.Time{1: now}),
+		"empty for nil":        lossOf(user{Tags: []string{}, Photo: []byte{1}}),
+		"JSON's own in any":    lossOf(user{Extra: map[string]any{"a": []any{1.5, "b", true, nil}}}),
+		"one pointer twice":    lossOf(user{Friends: map[string]*user{"a": friend, "b": friend}}),
+		"an embedded struct":   lossOf(embeds{hidden{1}}),
+		"nothing to redact":    lossOf(redacted{Name: "a"}),
+		"only a promoted time": lossOf(promoted{Time: now}),
+	} {
+		assert.NoError(t, err, name)
+	}
+	for want, err := range map[string]error{
+		"value.Hash of a redislru.user":     lossOf(user{Hash: "x"}),
+		"value.seen":                        lossOf(&user{seen: now}),
+		"value.mu":                          lossOf(user{mu: new(sync.Mutex)}),
+		"value.notify":                      lossOf(user{notify: func() {}}),
+		"value.Extra of":                    lossOf(user{Extra: int64(1)}),
+		"value.Extra[...] of":               lossOf(user{Extra: map[string]any{"a": now}}),
+		"value[1].Friends[...].Hash":        lossOf([]user{{}, {Friends: map[string]*user{"a": {Hash: "x"}}}}),
+		"value.Name of a redislru.user":     lossOf(user{Name: "\xff"}),
+		"value of a map[string]int":         lossOf(map[string]int{"\xff": 1}),
+		"value.hidden.ID":                   lossOf(shadowed{hidden{1}, 2}),
+		"value.Name of a redislru.promoted": lossOf(promoted{now, "a"}),
+		"value.Hash of a redislru.redacted": lossOf(redacted{"a", "x"}),
+		"cannot be decoded":                 lossOf[fmt.Stringer](time.Second),
+		"unsupported value":                 lossOf(math.NaN()),
+	} {
+		assert.ErrorContains(t, err, want)
+	}
+}
+
+func TestAValueThatWouldLoseDataIsNotShared(t *testing.T) {
+	t.Parallel()
+	type user struct{ Name, hash string }
+	client, db, errs := startRedis(t).client(), new(table[string, user]), new(reported)
+	db.rows.Store("whole", user{Name: "a"})
+	db.rows.Store("lossy", user{"b", "x"})
+	for range 2 {
+		c := open(t, client, db, twoLevels, WithLease(patience), errs.option())
+		assert.Equal(t, user{Name: "a"}, get(t, c, "whole"))
+		assert.Equal(t, user{"b", "x"}, get(t, c, "lossy"))
+		assert.EqualValues(t, 1, c.Stats().CodecErrors)
+	}
+	assert.EqualValues(t, 3, db.loads.Load())
+	assert.ErrorIs(t, errs.get(), ErrCodec)
+	assert.ErrorContains(t, errs.get(), `key "lossy": JSON does not preserve value.hash`)
+}

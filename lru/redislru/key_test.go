@@ -1,0 +1,83 @@
+package redislru
+
+import (
+	"encoding/hex"
+	"errors"
+	"log/slog"
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func TestKeys(t *testing.T) {
+	type id int8
+	assert.Equal(t, []string{"-128", "18446744073709551615", "x"}, []string{formatKey(id(-128)), formatKey(uint64(1<<64 - 1)), formatKey("x")})
+	small, ok := parseKey[id]("-128")
+	assert.True(t, ok && small == -128)
+	large, ok := parseKey[uint64]("18446744073709551615")
+	assert.True(t, ok && large == 1<<64-1)
+	for _, text := range []string{"128", "x", ""} {
+		_, ok := parseKey[id](text)
+		assert.False(t, ok, text)
+	}
+}
+
+// uuid has a text form, as the types of the usual packages have.
+type uuid [2]byte
+
+func (u uuid) MarshalText() ([]byte, error) {
+	if u == (uuid{}) {
+		return nil, errors.New("it is zero")
+	}
+	return hex.AppendEncode(nil, u[:]), nil
+}
+
+func (u *uuid) UnmarshalText(text []byte) error {
+	if len(text) != hex.EncodedLen(len(u)) {
+		return errors.New("wrong length")
+	}
+	_, err := hex.Decode(u[:], text)
+	return err
+}
+
+func TestKeysWithAText(t *testing.T) {
+	t.Parallel()
+	client, db, key := startRedis(t).client(), new(table[uuid, string]), uuid{0xab, 0xcd}
+	db.rows.Store(key, "old")
+	a, b := open(t, client, db, twoLevels), open(t, client, db, twoLevels)
+	assert.Equal(t, "old", get(t, b, key))
+	shared(t, client, "abcd")
+	require.NoError(t, Invalidate(t.Context(), client, cacheName, "no uuid"))
+	require.NoError(t, a.Set(t.Context(), key, "new"))
+	serves(t, b, key, "new")
+	db.rows.Store(key, "newer")
+	require.NoError(t, Invalidate(t.Context(), client, cacheName, key))
+	serves(t, b, key, "newer")
+
+	assert.Equal(t, "::1", formatKey(netip.IPv6Loopback()))
+	assert.Equal(t, "4", formatKey(slog.LevelWarn), "an integer keeps its digits, although it has MarshalText")
+}
+
+func TestKeysThatNoInvalidationWouldFind(t *testing.T) {
+	t.Parallel()
+	client := startRedis(t).client()
+	_, err := New(client, cacheName, 1, new(table[float64, string]))
+	assert.ErrorContains(t, err, "type of keys is float64, want a string, an integer, or a type with MarshalText")
+	_, err = New(client, cacheName, 1, new(table[*uuid, string]))
+	assert.ErrorContains(t, err, "type of keys is *redislru.uuid")
+	assert.ErrorContains(t, Invalidate(t.Context(), client, cacheName, struct{}{}), "type of keys is struct {}")
+	assert.ErrorContains(t, Invalidate(t.Context(), client, cacheName, uuid{}), "has no text: it is zero")
+
+	for _, opts := range [][]Option{nil, {twoLevels}} {
+		db, now := new(table[time.Time, string]), time.Now()
+		c := open(t, client, db, opts...)
+		_, err := c.Get(t.Context(), now)
+		for _, err := range []error{err, c.Set(t.Context(), now, ""), c.Delete(t.Context(), now), c.Invalidate(t.Context(), now)} {
+			assert.ErrorContains(t, err, "want one that equals what UnmarshalText makes of its text")
+		}
+		assert.NoError(t, c.Set(t.Context(), now.UTC().Round(0), ""))
+	}
+}

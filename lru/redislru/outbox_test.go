@@ -1,0 +1,125 @@
+package redislru
+
+import (
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// More unsent keys than the log would hold become one invalidation of all keys.
+func TestALongOutageOfAWriter(t *testing.T) {
+	t.Parallel()
+	server, db := startRedis(t), new(table[int, string])
+	p := startProxy(t, server.addr)
+	writer, reader := open(t, clientOf(t, p.addr), db), open(t, server.client(), db, twoLevels)
+	db.rows.Store(0, "old")
+	get(t, reader, 0)
+	p.set(cutting)
+	for key := range maxUnsent + 1 {
+		require.NoError(t, writer.Set(t.Context(), key, "new"))
+	}
+	assert.EqualValues(t, 1, writer.Stats().Unsent)
+	assert.Equal(t, "old", get(t, reader, 0), "nothing tells the reader")
+	p.set(forwarding)
+	require.NoError(t, writer.Flush(t.Context()))
+	serves(t, reader, 0, "new")
+}
+
+// A node of a cluster that hangs delays only the invalidations of its own keys.
+func TestOneNodeHangs(t *testing.T) {
+	t.Parallel()
+	nodes, db := startCluster(t, 3, "{rows}"), newTable()
+	for _, node := range nodes {
+		node.do("CONFIG", "SET", "cluster-require-full-coverage", "no")
+		node.do("CONFIG", "SET", "cluster-node-timeout", "60000")
+	}
+	options := redis.ClusterOptions{Addrs: []string{nodes[0].addr}}
+	client := clusterClient(t, options, new(trips))
+	keyOn := func(node *redisServer) string {
+		for i := 0; ; i++ {
+			if must(client.MasterForKey(t.Context(), fmt.Sprint("redislru:1:rows:", i))).Options().Addr == node.addr {
+				return fmt.Sprint(i)
+			}
+		}
+	}
+	healthy, hanging := keyOn(nodes[1]), keyOn(nodes[2])
+	writer, reader := open(t, client, db, twoLevels, WithTimeout(200*time.Millisecond)), open(t, clusterClient(t, options, new(trips)), db, twoLevels)
+	db.rows.Store(healthy, "old")
+	get(t, reader, healthy)
+	signal(t, nodes[2].pid, "STOP")
+	require.NoError(t, writer.Set(t.Context(), hanging, "new"))
+	require.NoError(t, writer.Set(t.Context(), healthy, "new"))
+	serves(t, reader, healthy, "new")
+	assert.NotZero(t, writer.Stats().Unsent)
+	signal(t, nodes[2].pid, "CONT")
+	require.NoError(t, writer.Flush(t.Context()))
+}
+
+// announced returns the number of keys in a call of appendScript on one server.
+func announced(cmd redis.Cmder) int { return cmd.Args()[2].(int) - 1 }
+
+func isAnnouncement(cmd redis.Cmder) bool { return runs(cmd, appendScript) }
+
+func TestRetriesAreSmallAndBackOff(t *testing.T) {
+	t.Parallel()
+	server := startRedis(t)
+	client, tr := watched(t, server.addr)
+	writer := open(t, client, new(table[int, string]))
+	require.NoError(t, writer.Set(t.Context(), -1, "so that the server has the script"))
+	before := server.calls("xadd")
+
+	tr.failWith(func([]redis.Cmder) error { return errors.New("out of order") })
+	const backlog = 2000
+	began := time.Now()
+	for key := range backlog {
+		require.NoError(t, writer.Set(t.Context(), key, "new"))
+	}
+	time.Sleep(1500 * time.Millisecond)
+	attempts := tr.take(isAnnouncement)
+	assert.LessOrEqual(t, len(attempts), 7+int(time.Since(began)/(maxRetryPause/2)))
+	for _, cmds := range attempts {
+		assert.LessOrEqual(t, announced(cmds[0]), firstRetryKeys)
+	}
+
+	tr.failWith(nil)
+	require.NoError(t, writer.Flush(t.Context()))
+	assert.Equal(t, backlog, server.calls("xadd")-before, "each key once")
+	assert.Equal(t, []uint64{backlog + 1, 0}, []uint64{writer.Stats().Sent, writer.Stats().Unsent})
+	require.NoError(t, writer.Invalidate(t.Context(), make([]int, backlog)...))
+	for _, cmds := range tr.take(isAnnouncement) {
+		assert.LessOrEqual(t, announced(cmds[0]), maxAnnounced)
+	}
+}
+
+// The attempt may have reached Redis before the second write reached the store.
+func TestAKeyThatFailsAgainDuringItsRetry(t *testing.T) {
+	t.Parallel()
+	server := startRedis(t)
+	client, tr := watched(t, server.addr)
+	writer := open(t, client, newTable())
+	require.NoError(t, writer.Set(t.Context(), "other", "so that the server has the script"))
+	before := server.calls("xadd")
+
+	var attempts atomic.Int64
+	tr.failWith(func(cmds []redis.Cmder) error {
+		if !isAnnouncement(cmds[0]) {
+			return nil
+		}
+		switch attempts.Add(1) {
+		case 1:
+			return errors.New("out of order")
+		case 2:
+			assert.ErrorIs(t, writer.Invalidate(t.Context(), "k"), ErrUnavailable)
+		}
+		return nil
+	})
+	require.NoError(t, writer.Set(t.Context(), "k", "new"))
+	eventually(t, "nothing is unsent", func() bool { return writer.Stats().Unsent == 0 })
+	assert.Equal(t, 2, server.calls("xadd")-before)
+}

@@ -1,0 +1,147 @@
+package redislru
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/distkit/distkit/internal/testkit"
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+const acl = "ACL SETUSER cache on >secret ~redislru:* +eval +evalsha +info +time +get +set +del +pexpire +xadd +xread +xrange +xrevrange +ping +asking +cluster|slots +command"
+
+func TestACL(t *testing.T) {
+	t.Parallel()
+	testkit.Golden(t, "testdata/tables/acl.md", []byte("    "+acl+"\n"))
+	server, cluster := startRedis(t), startCluster(t, 3, "{rows}")
+	var command []any
+	for word := range strings.FieldsSeq(acl) {
+		command = append(command, word)
+	}
+	for _, s := range append(cluster, server) {
+		s.do(command...)
+	}
+	single := redis.NewClient(&redis.Options{Addr: server.addr, Username: "cache", Password: "secret"})
+	defer single.Close()
+	sharded := clusterClient(t, redis.ClusterOptions{Addrs: []string{cluster[0].addr}, Username: "cache", Password: "secret"}, new(trips))
+	for _, client := range []redis.UniversalClient{single, sharded} {
+		db, errs := newTable("a", "b"), new(reported)
+		a, b := open(t, client, db, twoLevels, errs.option()), open(t, client, db, twoLevels, errs.option())
+		for _, c := range []*Cache[string, string]{a, b} {
+			assert.Len(t, must(c.GetMany(t.Context(), []string{"a", "b", "absent"})), 2)
+		}
+		assert.EqualValues(t, 2, b.Stats().SecondLevelHits)
+		require.NoError(t, a.Set(t.Context(), "a", "new"))
+		serves(t, b, "a", "new")
+		require.NoError(t, a.InvalidateAll(t.Context()))
+		assert.NoError(t, errs.get())
+	}
+
+	for _, rule := range []string{"-info", "-evalsha", "resetkeys"} {
+		server.do(append(command, rule)...)
+		_, err := New(single, cacheName, 1, newTable(), WithTimeout(patience))
+		assert.ErrorIs(t, err, ErrUnavailable, rule)
+	}
+}
+
+func TestNewNamesAMissingCommand(t *testing.T) {
+	t.Parallel()
+	forbidding := startRedis(t)
+	for command := range strings.FieldsSeq("EVAL EVALSHA INFO TIME GET SET DEL PEXPIRE XADD XREAD XRANGE XREVRANGE") {
+		user := "without-" + command
+		forbidding.do("ACL", "SETUSER", user, "on", ">secret", "~*", "+@all", "-"+command)
+		forbidden := redis.NewClient(&redis.Options{Addr: forbidding.addr, Username: user, Password: "secret"})
+		defer forbidden.Close()
+		unknown := startRedis(t, "--rename-command", command, "").client()
+		open(t, forbidding.admin, newTable()) // with an epoch, a check needs only some of the commands
+
+		for _, client := range []*redis.Client{forbidden, unknown} {
+			_, err := New(client, cacheName, 1, newTable(), WithTimeout(patience))
+			assert.ErrorIs(t, err, ErrUnavailable)
+			assert.ErrorContains(t, err, "the cache needs "+command+",")
+		}
+	}
+}
+
+func TestNewRefusesAWrongClient(t *testing.T) {
+	t.Parallel()
+	server, nodes := startRedis(t), startCluster(t, 3, "{rows}")
+	server.do("ACL", "SETUSER", "cache", "on", ">secret", "+@all", "~redislru:1:{rows}:*")
+	for want, client := range map[string]redis.UniversalClient{
+		"want a ClusterClient":     redis.NewUniversalClient(&redis.UniversalOptions{Addrs: []string{nodes[0].addr}}),
+		"cluster support disabled": redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{server.addr}}),
+		"WRONGPASS":                redis.NewClient(&redis.Options{Addr: server.addr, Username: "cache", Password: "wrong"}),
+		"NOPERM":                   redis.NewClient(&redis.Options{Addr: server.addr, Username: "cache", Password: "secret"}),
+	} {
+		_, err := New(client, cacheName, 1, newTable(), WithTimeout(patience))
+		assert.ErrorContains(t, err, want)
+		assert.NoError(t, client.Close())
+	}
+}
+
+func TestNewAcceptsARedisInTrouble(t *testing.T) {
+	t.Parallel()
+	loading := startRedis(t, "--key-load-delay", "100000", "--loading-process-events-interval-bytes", "1024", "--rdbcompression", "no")
+	for i := range 1000 {
+		loading.do("SET", i, strings.Repeat("x", 1024))
+	}
+	loading.do("SAVE")
+	loading.kill()
+	loading.launch()
+	require.ErrorContains(t, loading.admin.Get(t.Context(), "k").Err(), "LOADING")
+
+	for name, server := range map[string]*redisServer{
+		"loading":          loading,
+		"read-only":        startRedis(t, "--replicaof", "127.0.0.1", loading.port()),
+		"full":             startRedis(t, "--maxmemory", "1"),
+		"without replicas": startRedis(t, "--min-replicas-to-write", "1"),
+	} {
+		client := redis.NewClient(&redis.Options{Addr: server.addr, MaxRetries: -1})
+		defer client.Close()
+		assert.Equal(t, "old", get(t, open(t, client, newTable("k"), twoLevels), "k"), name)
+	}
+}
+
+func TestProbesChangeNothing(t *testing.T) {
+	t.Parallel()
+	server, db := startRedis(t), newTable("k")
+	c := open(t, server.client(), db, twoLevels)
+	get(t, c, "k")
+	shared(t, server.admin, "k")
+	state := func() []any {
+		return []any{server.do("DBSIZE"), server.do("XRANGE", "redislru:1:{rows}:log", "-", "+"), server.do("GET", "redislru:1:rows:k")}
+	}
+	before := state()
+	open(t, server.client(), db, twoLevels)
+	assert.Equal(t, before, state())
+}
+
+func TestAClusterBehindOneAddress(t *testing.T) {
+	t.Parallel()
+	node, db, errs := startOneAddressCluster(t), newTable("a", "b", "c"), new(reported)
+	connect := func() redis.UniversalClient {
+		client := redis.NewUniversalClient(&redis.UniversalOptions{Addrs: []string{node.addr}})
+		t.Cleanup(func() { client.Close() })
+		return client
+	}
+	for _, probed := range []bool{true, false} {
+		writer, reader := open(t, connect(), db, twoLevels, errs.option()), open(t, connect(), db, twoLevels, errs.option())
+		for _, c := range []*Cache[string, string]{writer, reader} {
+			c.server.hub.sharded.Store(probed) // Redis may have been down during New
+		}
+		require.NoError(t, reader.InvalidateAll(t.Context()))
+		assert.Len(t, must(reader.GetMany(t.Context(), []string{"a", "b", "c"})), 3)
+
+		value := fmt.Sprint(probed)
+		require.NoError(t, writer.Set(t.Context(), "a", value))
+		serves(t, reader, "a", value)
+		db.rows.Store("b", value)
+		require.NoError(t, Invalidate(t.Context(), connect(), cacheName, "b", "c"))
+		serves(t, reader, "b", value)
+		assert.Zero(t, writer.Stats().Failed)
+	}
+	assert.NoError(t, errs.get())
+}

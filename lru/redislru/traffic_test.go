@@ -1,0 +1,329 @@
+package redislru
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/lru"
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// traffic is a hook that records the round trips of a client, and lets a test fail them.
+type traffic struct {
+	mu    sync.Mutex
+	trips [][]redis.Cmder
+	fail  func([]redis.Cmder) error
+}
+
+func (*traffic) DialHook(next redis.DialHook) redis.DialHook { return next }
+
+func (tr *traffic) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		if err := tr.record([]redis.Cmder{cmd}); err != nil {
+			return err
+		}
+		return next(ctx, cmd)
+	}
+}
+
+func (tr *traffic) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		if err := tr.record(cmds); err != nil {
+			return err
+		}
+		return next(ctx, cmds)
+	}
+}
+
+func (tr *traffic) record(cmds []redis.Cmder) error {
+	if slices.Contains([]string{"hello", "client", "cluster", "command"}, cmds[0].Name()) {
+		return nil // the client sends these on its own
+	}
+	tr.mu.Lock()
+	tr.trips = append(tr.trips, slices.Clone(cmds))
+	fail := tr.fail
+	tr.mu.Unlock()
+	if fail == nil {
+		return nil
+	}
+	return fail(cmds)
+}
+
+func (tr *traffic) failWith(f func([]redis.Cmder) error) {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	tr.fail = f
+}
+
+// take returns the trips since the last call whose first command matches.
+func (tr *traffic) take(match func(redis.Cmder) bool) [][]redis.Cmder {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	trips := slices.DeleteFunc(tr.trips, func(cmds []redis.Cmder) bool { return !match(cmds[0]) })
+	tr.trips = nil
+	return trips
+}
+
+func runs(cmd redis.Cmder, script *redis.Script) bool {
+	return cmd.Name() == "evalsha" && cmd.Args()[1] == script.Hash()
+}
+
+func isRead(cmd redis.Cmder) bool      { return cmd.Name() == "xread" }
+func isFollowing(cmd redis.Cmder) bool { return isRead(cmd) || runs(cmd, readScript) }
+func isOperation(cmd redis.Cmder) bool { return !isFollowing(cmd) }
+
+func watched(t *testing.T, addr string) (*redis.Client, *traffic) {
+	client := clientOf(t, addr)
+	tr := new(traffic)
+	client.AddHook(tr)
+	return client, tr
+}
+
+func watchedCluster(t *testing.T, addr string) (*redis.ClusterClient, *traffic) {
+	client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{addr}, PoolSize: 10})
+	tr := new(traffic)
+	client.OnNewNode(func(node *redis.Client) { node.AddHook(tr) })
+	t.Cleanup(func() { client.Close() })
+	return client, tr
+}
+
+// openMany returns caches with the names 0, 1, 2 and so on.
+func openMany(t *testing.T, n int, client redis.UniversalClient, db *table[string, string], opts ...Option) (caches []*Cache[string, string]) {
+	for i := range n {
+		caches = append(caches, openNamed(t, client, fmt.Sprint(i), db, opts...))
+	}
+	return caches
+}
+
+// describeTrips returns the commands of each trip, as in "100 `GET` + `INFO`, then a script".
+func describeTrips(trips [][]redis.Cmder) string {
+	var texts []string
+	for _, cmds := range trips {
+		var parts []string
+		for len(cmds) > 0 {
+			name := cmds[0].Name()
+			n := 1
+			for n < len(cmds) && cmds[n].Name() == name {
+				n++
+			}
+			part := "`" + strings.ToUpper(name) + "`"
+			if n > 1 {
+				part = fmt.Sprint(n, " ", part)
+			}
+			parts = append(parts, part)
+			cmds = cmds[n:]
+		}
+		texts = append(texts, strings.Join(parts, " + "))
+	}
+	if len(texts) == 0 {
+		return "none"
+	}
+	return strings.Join(texts, "; ")
+}
+
+// operations returns the round trips of each row of the table of requests.
+func operations(t *testing.T, client redis.UniversalClient, tr *traffic) (cells []string) {
+	var keys []string
+	for i := range 100 {
+		keys = append(keys, fmt.Sprint(i))
+	}
+	db := newTable(append(keys, "k", "first")...)
+	var c *Cache[string, string]
+	for _, operation := range []func(){
+		func() { get(t, c, "first") },
+		func() { get(t, c, "k") },
+		func() { get(t, c, "k") },
+		func() { must(c.GetMany(t.Context(), keys)) },
+		func() { must(c.GetMany(t.Context(), keys)) },
+		func() { require.NoError(t, c.Set(t.Context(), "k", "new")) },
+	} {
+		c = open(t, client, db, twoLevels)
+		require.NoError(t, c.Invalidate(t.Context(), "other")) // so that the server has the scripts
+		eventually(t, "it has its own invalidation", func() bool { return c.Stats().Received > 0 })
+		get(t, c, "first")
+		shared(t, client, "first")
+		tr.take(isOperation)
+
+		operation()
+		require.NoError(t, c.Close(t.Context())) // it waits for what goes to Redis
+		cells = append(cells, describeTrips(tr.take(isOperation)))
+	}
+	return cells
+}
+
+// atRest checks the connections and requests of 50 idle caches with the default bound. A busy machine
+// only makes them rarer, but may split a pipeline. It returns the two rows of the table.
+func atRest(t *testing.T, server *redisServer, client redis.UniversalClient, tr *traffic, readers int) (connections, requests string) {
+	const caches = 50
+	openMany(t, caches, client, newTable(), WithMaxStaleness(2*time.Second))
+	polled := 0
+	if readers > 1 {
+		polled = caches - readers
+	}
+	eventually(t, "the reads serve their caches", func() bool {
+		h := acquireHub(client)
+		defer h.release()
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		return len(slices.DeleteFunc(slices.Clone(h.subscriptions), func(s *subscription) bool { return s.served })) == polled
+	})
+	time.Sleep(2 * joinPollEvery)
+	tr.take(isFollowing)
+
+	began := time.Now()
+	for time.Since(began) < time.Second {
+		assert.LessOrEqual(t, server.blocked(), readers)
+		time.Sleep(50 * time.Millisecond)
+	}
+	var pipelines, checks, polls, reads int
+	for _, cmds := range tr.take(isFollowing) {
+		if slices.Contains(cmds[0].Args(), "block") {
+			reads++
+			continue
+		}
+		pipelines++
+		for _, cmd := range cmds {
+			if isRead(cmd) {
+				polls++
+			} else {
+				checks++
+			}
+		}
+	}
+	rounds := func(interval time.Duration) int { return int(time.Since(began)/interval) + 2 }
+	assert.LessOrEqual(t, reads, readers*rounds(blockFor))
+	assert.LessOrEqual(t, checks, caches*rounds(maxRecheckPause))
+	assert.LessOrEqual(t, polls, polled*rounds(pollEvery))
+	assert.LessOrEqual(t, pipelines, 5*rounds(pollEvery))
+
+	requests = fmt.Sprintf("%d `XREAD` for each such connection, and %d pipelines with an `EVALSHA` for each cache", time.Second/blockFor, time.Second/maxRecheckPause)
+	if polled > 0 {
+		requests = fmt.Sprintf("the same, and %d pipelines with an `XREAD` for each further cache", time.Second/pollEvery)
+	}
+	return fmt.Sprint(readers), requests
+}
+
+// A cluster of one node shows what each node of a larger one gets.
+func TestTableOfRequests(t *testing.T) {
+	t.Parallel()
+	server, node := startRedis(t), startOneAddressCluster(t)
+	single, singleTraffic := watched(t, server.addr)
+	cluster, clusterTraffic := watchedCluster(t, node.addr)
+
+	one := operations(t, single, singleTraffic)
+	many := operations(t, cluster, clusterTraffic)
+	oneBusy, oneIdle := atRest(t, server, single, singleTraffic, 1)
+	manyBusy, manyIdle := atRest(t, node, cluster, clusterTraffic, maxClusterReaders)
+
+	var text bytes.Buffer
+	text.WriteString("| | one server | Cluster |\n|---|---|---|\n")
+	row := func(name, one, many string) { fmt.Fprintf(&text, "| %s | %s | %s |\n", name, one, many) }
+	row("connections that wait, for all caches of a client", oneBusy, manyBusy)
+	row("at rest, in a second", oneIdle, manyIdle)
+	for i, name := range []string{
+		"`Get`, hit in the process", "`Get`, miss in Redis", "`Get`, hit in Redis",
+		"`GetMany`, 100 misses in Redis", "`GetMany`, 100 hits in Redis", "`Set`, `Delete`",
+	} {
+		row(name, one[i], many[i])
+	}
+	testkit.Golden(t, "testdata/tables/requests.md", text.Bytes())
+}
+
+// The bound is too long for a check, so a read or a poll must bring each invalidation.
+func TestManyCachesOfOneClient(t *testing.T) {
+	t.Parallel()
+	server, node := startRedis(t), startOneAddressCluster(t)
+	cluster, _ := watchedCluster(t, node.addr)
+	tiny := redis.NewClient(&redis.Options{Addr: server.addr, PoolSize: 1})
+	defer tiny.Close()
+	type wrapper struct {
+		redis.UniversalClient
+		_ func() // makes it unusable as a key of a map
+	}
+	for name, client := range map[string]redis.UniversalClient{
+		"one server":                   server.client(),
+		"a pool of one connection":     tiny,
+		"Cluster":                      cluster,
+		"a cluster behind one address": node.client(),
+		"a wrapper":                    &wrapper{UniversalClient: cluster},
+	} {
+		db, errs := newTable(name), new(reported)
+		caches := openMany(t, 30, client, db, twoLevels, errs.option())
+		caches = append(caches, openMany(t, 2, client, db, twoLevels, errs.option())...) // with the same names
+		for _, c := range caches {
+			get(t, c, name)
+		}
+		db.rows.Store(name, "new")
+		for i := range 30 {
+			require.NoError(t, Invalidate(t.Context(), client, fmt.Sprint(i), name))
+		}
+		for _, c := range caches {
+			serves(t, c, name, "new")
+			assert.Zero(t, c.Stats().Resets, name)
+			require.NoError(t, c.Close(t.Context()))
+		}
+		assert.Zero(t, client.PoolStats().Timeouts, name)
+		assert.NoError(t, errs.get(), name)
+	}
+	assert.Equal(t, "old", get(t, open(t, wrapper{UniversalClient: cluster}, newTable("k"), twoLevels), "k"))
+}
+
+func TestFrequentWritesShareReads(t *testing.T) {
+	t.Parallel()
+	client, tr := watched(t, startRedis(t).addr)
+	c := open(t, client, newTable())
+	began := time.Now()
+	const writes = 1000
+	for range writes {
+		require.NoError(t, c.Set(t.Context(), "k", "new"))
+	}
+	eventually(t, "all have arrived", func() bool { return c.Stats().Received == writes })
+	reads := len(tr.take(isRead))
+	assert.LessOrEqual(t, reads, readBurst+2+int(time.Since(began)/readSpacing))
+}
+
+// Neither a log that Redis refuses nor a callback that hangs keeps invalidations from another cache.
+func TestCachesOfOneClientFailAlone(t *testing.T) {
+	t.Parallel()
+	server, db := startRedis(t), newTable("k")
+	client := server.client()
+	release := make(chan struct{})
+	defer close(release)
+	broken := openNamed(t, client, "broken", db, WithErrorHandler(func(error) { <-release }))
+	stuck := openNamed(t, client, "stuck", db, WithLocal(lru.WithOnEvict(func(string, string, lru.Reason) { <-release })))
+	healthy := open(t, client, db)
+	for _, c := range []*Cache[string, string]{broken, stuck, healthy} {
+		get(t, c, "k")
+	}
+
+	server.do("SET", "redislru:1:{broken}:log", "no stream")
+	require.NoError(t, Invalidate(t.Context(), client, "stuck", "k"))
+	for i := range 3 {
+		time.Sleep(blockFor / 2)
+		db.rows.Store("k", fmt.Sprint(i))
+		require.NoError(t, Invalidate(t.Context(), client, cacheName, "k"))
+		serves(t, healthy, "k", fmt.Sprint(i))
+	}
+}
+
+func TestAFailingRedisGetsNoMoreChecks(t *testing.T) {
+	t.Parallel()
+	client, tr := watched(t, startRedis(t).addr)
+	open(t, client, newTable(), WithMaxStaleness(2*time.Second))
+	tr.failWith(func([]redis.Cmder) error { return errors.New("out of order") })
+	tr.take(isFollowing)
+	began := time.Now()
+	time.Sleep(time.Second)
+	checks := len(tr.take(func(cmd redis.Cmder) bool { return runs(cmd, readScript) }))
+	assert.LessOrEqual(t, checks, 2+int(time.Since(began)/maxRecheckPause))
+}
