@@ -538,3 +538,50 @@ func ExampleWindowRefunder() {
 	fmt.Println(k.KeyString("alice").Peek().Remaining)
 	// Output: 3
 }
+
+func ExamplePer() {
+	fmt.Println(ratelimit.Per(2.5, time.Second))
+	fmt.Println(ratelimit.Per(0.1, time.Second))
+	// Output:
+	// 5/2s;burst=3
+	// 1/10s
+}
+
+// Wait works with any Decider. With one of package redislimit, the workers of all servers share the
+// limit.
+func ExampleWait() {
+	plan, err := ratelimit.NewPlan(ratelimit.PerSecond(200).WithBurst(1))
+	if err != nil {
+		panic(err)
+	}
+	hosts, err := ratelimit.NewPlans(func(string) *ratelimit.Plan { return plan })
+	if err != nil {
+		panic(err)
+	}
+	for page := range 3 {
+		if err := ratelimit.Wait(context.Background(), hosts, "example.com", 1); err != nil {
+			panic(err)
+		}
+		fmt.Println("fetch page", page)
+	}
+	// Output:
+	// fetch page 0
+	// fetch page 1
+	// fetch page 2
+}
+
+func ExampleLimiter_SetLimit_pause() {
+	limiter, err := ratelimit.New(ratelimit.PerSecond(10))
+	if err != nil {
+		panic(err)
+	}
+	for _, limit := range []ratelimit.Limit{ratelimit.Paused, ratelimit.PerSecond(10)} {
+		if err := limiter.SetLimit(limit); err != nil {
+			panic(err)
+		}
+		fmt.Println(limit, limiter.Allow())
+	}
+	// Output:
+	// paused false
+	// 10/s true
+}

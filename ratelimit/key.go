@@ -149,21 +149,37 @@ func (k Key) Wait(ctx context.Context) error { return k.WaitN(ctx, 1) }
 // WaitN waits until n events may pass and charges them; see [Limiter.WaitN]. If the key is new
 // and WithFull refuses it, WaitN retries until there is room for the key.
 func (k Key) WaitN(ctx context.Context, n int64) error {
-	rules := k.keyed().rules()
-	maxBurst := rules[0].MaxBurst
-	for i := range rules {
-		maxBurst = min(maxBurst, rules[i].MaxBurst)
-	}
-	if err := checkWait(ctx, n, maxBurst); err != nil {
-		return err
-	}
-	if len(rules) == 1 && k.of.Algorithm() == TokenBucket {
+	for {
+		rules := k.keyed().rules()
+		maxBurst := rules[0].MaxBurst
+		for i := range rules {
+			maxBurst = min(maxBurst, rules[i].MaxBurst)
+		}
+		if maxBurst == 0 && n > 0 {
+			if err := awaitChange(ctx); err != nil {
+				return err
+			}
+			continue
+		}
+		if err := checkWait(ctx, n, maxBurst); err != nil {
+			return err
+		}
+		if len(rules) > 1 || k.of.Algorithm() != TokenBucket {
+			return waitRetrying(ctx, n, k.Take)
+		}
+
 		now := k.of.now()
-		if r, full := k.reserve(now, n, deadline(ctx, now), fromClock); !full {
+		r, full := k.reserve(now, n, deadline(ctx, now), fromClock)
+		switch {
+		case full:
+			return waitRetrying(ctx, n, k.Take)
+		case r.OK() || !k.Peek().paused(): // SetLimit may just have paused the key, or not have resumed it yet
 			return waitFor(ctx, r, now)
 		}
+		if err := awaitChange(ctx); err != nil {
+			return err
+		}
 	}
-	return waitRetrying(ctx, n, k.Take)
 }
 
 // Refund gives back n events that were charged; see [Limiter.Refund].

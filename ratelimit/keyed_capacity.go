@@ -51,7 +51,7 @@ func (k *Keyed) atCapacity(keys *keyMap, r *rule.Rule, now int64, a *rule.Answer
 		return true
 	}
 	k.stats.refused.Add(1)
-	interval := r.Limit.Period / time.Duration(r.Limit.Events)
+	interval := r.Limit.Period / time.Duration(max(1, r.Limit.Events))
 	pause := max(time.Duration(earliest-now), interval, 1)
 	*a = rule.Answer{Result: rule.Result{Limit: r.MaxBurst, RetryAfter: pause, ResetAfter: pause}}
 	return true

@@ -15,7 +15,7 @@ var ErrInvalidLimit = errors.New("ratelimit: invalid limit")
 // integers, because a floating-point number of events per second cannot be exactly one third.
 //
 // Events and Period must be positive. If Burst is 0, it is as large as Events. The zero Limit is
-// invalid. For no limit at all, use [Unlimited].
+// invalid. For no limit at all, use [Unlimited], and to let nothing pass, [Paused].
 type Limit struct {
 	Events int64
 	Period time.Duration
@@ -27,6 +27,60 @@ var Unlimited = unlimited
 
 // unlimited is the value with which limits are compared, because a program can assign to Unlimited.
 var unlimited = Limit{Events: math.MaxInt64, Period: 1, Burst: math.MaxInt64}
+
+// Paused lets nothing pass, except at the cost 0. Use it to stop workers with SetLimit, or as the plan
+// of a suspended customer. A refusal has a Limit of 0 and a RetryAfter of [InfDuration], and Wait waits
+// until another limit is set. Usage under the earlier limit recovers meanwhile, and counts again
+// afterwards. A Queue, a SlidingLog and the partition of a Tiered cannot be paused.
+//
+// PerSecond(0) is an error and not a pause, so that a missing setting causes no outage.
+var Paused = paused
+
+// paused is the value with which limits are compared, because a program can assign to Paused.
+var paused = Limit{Period: math.MaxInt64}
+
+// Per returns the limit for a rate that arrives as a float, such as Per(2.5, time.Second). The burst is
+// events, rounded up. A simple fraction becomes exact, so Per(1.0/3, time.Second) is one event in three
+// seconds. Any other rate is right to nine digits, down to one event in 292 years.
+//
+// Infinity and math.MaxFloat64, which is rate.Inf of x/time/rate, give [Unlimited]. For NaN, for 0 or
+// less, and for 2^63 or more, the result is a limit that New refuses.
+func Per(events float64, period time.Duration) Limit {
+	switch {
+	case events >= math.MaxFloat64 && period > 0:
+		return unlimited
+	case math.IsNaN(events):
+		return Limit{Period: min(period, math.MaxInt64-1)}
+	case events >= 1<<63:
+		return Limit{Events: math.MaxInt64 - 1, Period: period, Burst: -1}
+	case events <= 0 || period <= 0:
+		whole := int64(math.Floor(max(events, math.MinInt64)))
+		return Limit{Events: whole, Period: min(period, math.MaxInt64-1)} // never equal to Paused
+	}
+
+	// A longer period would leave no room for Share, or for the share of a fallback.
+	const (
+		maxDenominator = 1000
+		maxPeriod      = 3 * 365 * day
+	)
+	for d := int64(1); d <= max(1, min(maxDenominator, int64(maxPeriod/period))); d++ {
+		scaled := events * float64(d)
+		if whole := math.Round(scaled); math.Abs(whole-scaled) <= 1e-12*scaled {
+			n := int64(whole)
+			return Limit{Events: n, Period: period * time.Duration(d), Burst: (n-1)/d + 1}
+		}
+	}
+
+	// Round the events up and lengthen the period to match. Nine digits need a period of a second.
+	periods := float64((time.Second-1)/period + 1)
+	periods = max(1, min(periods, math.Floor(1e18/events)))
+	n := math.Ceil(events * periods)
+	l := Limit{Events: int64(n), Period: math.MaxInt64, Burst: int64(math.Ceil(events))}
+	if longer := math.Round(float64(period) * n / events); longer < 1<<63 {
+		l.Period = time.Duration(longer)
+	}
+	return l
+}
 
 // PerSecond returns the limit of n events a second, with a burst of n.
 func PerSecond(n int64) Limit { return Limit{n, time.Second, n} }
@@ -44,9 +98,9 @@ func PerDay(n int64) Limit { return Limit{n, 24 * time.Hour, n} }
 func Every(d time.Duration) Limit { return Limit{1, d, 1} }
 
 // WithBurst returns l with a burst of n, as in PerSecond(100).WithBurst(20). It returns Unlimited
-// unchanged.
+// and Paused unchanged.
 func (l Limit) WithBurst(n int64) Limit {
-	if l == unlimited {
+	if !l.isRate() {
 		return l
 	}
 	l.Burst = n
@@ -55,7 +109,7 @@ func (l Limit) WithBurst(n int64) Limit {
 
 // Share returns the limit for each of several servers that enforce l together. The rate is divided
 // exactly, if necessary over a longer period: a quarter of 10/s is 5/2s. The burst is rounded down,
-// so the servers together never let more pass than l. Unlimited stays as it is.
+// so the servers together never let more pass than l. Unlimited and Paused stay as they are.
 //
 // Every server needs a burst of at least 1. If the burst of l is less than the number of servers,
 // Share returns an error that wraps [ErrInvalidLimit]. In that case choose a larger burst with
@@ -64,7 +118,7 @@ func (l Limit) Share(servers int) (Limit, error) {
 	if servers < 1 {
 		return Limit{}, fmt.Errorf("%w: number of servers is %d, want at least 1", ErrInvalidLimit, servers)
 	}
-	if l == unlimited {
+	if !l.isRate() {
 		return l, nil
 	}
 	if err := l.check(); err != nil {
@@ -90,6 +144,9 @@ func gcd(a, b int64) int64 {
 	return a
 }
 
+// isRate reports whether l is neither Unlimited nor Paused.
+func (l Limit) isRate() bool { return l != unlimited && l != paused }
+
 // withExplicitBurst returns l with its default burst filled in.
 func (l Limit) withExplicitBurst() Limit {
 	if l.Burst == 0 {
@@ -103,6 +160,8 @@ func (l Limit) check() error {
 	switch {
 	case l == Limit{}:
 		return fmt.Errorf("%w: it is zero, want events and a period", ErrInvalidLimit)
+	case l == paused:
+		return fmt.Errorf("%w: it is paused, want a rate for this type", ErrInvalidLimit)
 	case l.Events < 1:
 		return fmt.Errorf("%w: events is %d, want at least 1", ErrInvalidLimit, l.Events)
 	case l.Period < 1:

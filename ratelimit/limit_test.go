@@ -46,7 +46,7 @@ func TestParseLimit(t *testing.T) {
 		assert.Equal(t, want, got.String())
 	}
 	for _, s := range []string{
-		"", "100", "/s", "100/", "0/s", "-1/s", "+1/s", "1.5/s", "1e3/s", "9223372036854775808/s", "1/0s", "1/-1s", "1/0d", "1/d1",
+		"", "100", "/s", "100/", "0/s", "-1/s", "+1/s", "1.5.0/s", "0.0/s", "./s", "1.5e3/s", "2.5/s;burst=2.5", "99999999999999999999.5/s", "paused;burst=1", "1e3/s", "9223372036854775808/s", "1/0s", "1/-1s", "1/0d", "1/d1",
 		"1/99999999999d", "1/9223372036854775808ns", "1/s;", "1/s;burst=", "1/s;burst=0", "1/s;burst=-1", "1/s;burst=x", "1/s;5", "1/s;burst=5;burst=6",
 		"1/s;burst=9223372036854775807", "1/fortnight", "unlimited;burst=5", "0x10/s", "1_000/s", "9223372036854775807/106751d",
 	} {
@@ -70,7 +70,7 @@ func TestParseLimitAsPeopleWriteIt(t *testing.T) {
 		assert.Equal(t, want, got.String(), s)
 	}
 	for s, want := range map[string]string{
-		"1/month": "months and years vary", "100/60": "has no unit", "1,000/h": "plain digits", "10k/s": "plain digits", "0.5/s": "whole number",
+		"1/month": "months and years vary", "100/60": "has no unit", "1,000/h": "plain digits", "10k/s": "plain digits", "0,5/s": "plain digits",
 		"1/0s": "positive period", "1/1h-5m": "positive period", "1/300000d": "too long", "5/s;100/m": "several slashes",
 		"99999999999999999999/s": "too large", "1/s nodelay": "only numbers with units", "1/s;burst=0": "events in the burst",
 	} {
@@ -217,4 +217,35 @@ func FuzzShare(f *testing.F) {
 		require.Positive(t, share.Burst)
 		require.LessOrEqual(t, share.Burst, burst/int64(servers))
 	})
+}
+
+func TestRatesAsFloats(t *testing.T) {
+	tenth := 0.1 // a variable, so that the sums below are rounded as floats
+	for rate, want := range map[float64]string{
+		2.5: "5/2s;burst=3", 0.5: "1/2s", 1.0 / 3: "1/3s", tenth + 0.2: "3/10s;burst=1", 7: "7/s", (tenth + 0.2) * 10: "3/s",
+		99.99: "9999/1m40s;burst=100", 1.0 / 3600: "1/h", math.Inf(1): "unlimited", math.MaxFloat64: "unlimited",
+	} {
+		assert.Equal(t, want, ratelimit.Per(rate, time.Second).String(), rate)
+	}
+	for text, want := range map[string]string{
+		"2.5/s": "5/2s;burst=3", "0.5 req per minute": "1/2m", ".25/s;burst=4": "1/4s;burst=4", "10.0/h": "10/h", "1.5/2s": "3/4s;burst=2",
+	} {
+		assert.Equal(t, want, must(ratelimit.ParseLimit(text)).String(), text)
+	}
+	for _, period := range []time.Duration{time.Second, math.MaxInt64, 0, -1} {
+		for _, rate := range []float64{0, -0.5, math.NaN(), math.Inf(-1), 1e19} {
+			_, err := ratelimit.New(ratelimit.Per(rate, period))
+			assert.ErrorIs(t, err, ratelimit.ErrInvalidLimit, "%v per %v", rate, period)
+		}
+	}
+
+	for _, period := range []time.Duration{time.Microsecond, time.Second, 24 * time.Hour} {
+		for rate := 1e-4; rate < 1e3; rate *= 1.037 {
+			l := ratelimit.Per(rate, period)
+			require.InEpsilon(t, rate/float64(period), float64(l.Events)/float64(l.Period), 1e-9, "%v per %v is %v", rate, period, l)
+			require.Equal(t, int64(math.Ceil(rate)), l.Burst)
+			require.Equal(t, l, must(ratelimit.ParseLimit(l.String())))
+		}
+	}
+	assert.Equal(t, ratelimit.Every(math.MaxInt64), ratelimit.Per(1e-300, time.Second))
 }

@@ -262,6 +262,9 @@ func (l *Limiter) Wait(ctx context.Context) error { return l.WaitN(ctx, 1) }
 // If ctx ends during the wait, it gives back the events and returns the error of ctx. n must not
 // be negative.
 //
+// While the limit is [Paused], WaitN waits until SetLimit sets another one or ctx ends. It notices the
+// change within a fifth of a second. Callers that had their turn before the pause keep it.
+//
 // The limit applies to the moments at which WaitN returns. What the caller does next may be
 // delayed, so if a server checks the same limit, use a lower rate here.
 //
@@ -269,14 +272,26 @@ func (l *Limiter) Wait(ctx context.Context) error { return l.WaitN(ctx, 1) }
 // behind it do not move up; use a [Queue] for that. With windows there is no order: after a wait,
 // the first caller to try again is served.
 func (l *Limiter) WaitN(ctx context.Context, n int64) error {
-	if err := checkWait(ctx, n, l.load().MaxBurst); err != nil {
-		return err
+	for {
+		c := l.load()
+		if c.MaxBurst == 0 && n > 0 {
+			if err := awaitChange(ctx); err != nil {
+				return err
+			}
+			continue
+		}
+		if err := checkWait(ctx, n, c.MaxBurst); err != nil {
+			return err
+		}
+		if l.counting.algorithm != TokenBucket {
+			return waitRetrying(ctx, n, l.Take)
+		}
+		now := l.clock.now()
+		r := l.reserve(now, n, deadline(ctx, now))
+		if r.OK() || l.load() == c { // otherwise the limit has just changed, perhaps to Paused
+			return waitFor(ctx, r, now)
+		}
 	}
-	if l.counting.algorithm != TokenBucket {
-		return waitRetrying(ctx, n, l.Take)
-	}
-	now := l.clock.now()
-	return waitFor(ctx, l.reserve(now, n, deadline(ctx, now)), now)
 }
 
 // Refund gives back n events that were charged. It does nothing if n is 0 or negative, or while the
@@ -318,7 +333,7 @@ func (l *Limiter) Reset() {
 // SetLimit changes the limit while the limiter is in use. A limiter that has its whole limit left
 // gets the whole new one. Otherwise a token bucket keeps its tokens up to the new burst, and also the
 // turns that it has promised, and a window keeps its counts, also those above the new limit. While the
-// limit is [Unlimited], events charge nothing.
+// limit is [Unlimited] or [Paused], nothing is charged or refunded.
 //
 // A change does not reset the usage. Events that were charged under an earlier limit recover at the
 // rate of that limit, and until then they count against each later limit that is not faster. So if

@@ -179,7 +179,7 @@ func keyedHistory(t *testing.T, h *history, a ratelimit.Algorithm, tableSlots in
 		}
 		limit = h.limit(a)
 		if h.IntN(8) == 0 {
-			limit = ratelimit.Unlimited
+			limit = []ratelimit.Limit{ratelimit.Unlimited, ratelimit.Paused}[h.IntN(2)]
 		}
 		require.NoError(t, k.SetLimit(limit))
 		for _, l := range own {
@@ -272,7 +272,7 @@ func TestMaxKeysCountsOnlyDebts(t *testing.T) {
 // The twin of a key in Plans is a Limiter whose limit is set when a call finds another plan.
 func TestPlansAreManyLimiters(t *testing.T) {
 	seeds(t, 6, func(t *testing.T, h *history, tableSlots int) {
-		plans := []*ratelimit.Plan{plan(t, ratelimit.Unlimited)}
+		plans := []*ratelimit.Plan{plan(t, ratelimit.Unlimited), plan(t, ratelimit.Paused)}
 		for range 12 {
 			plans = append(plans, plan(t, h.limit(ratelimit.TokenBucket)))
 		}

@@ -29,7 +29,9 @@ var periods = []struct {
 // ParseLimit returns the limit that s describes: events, a slash, a period and, optionally, a
 // burst. Without a burst, Burst is Events.
 //
-//	100/s   5/15min   7/day   3/1m30s   1000/h;burst=50   20/7d   unlimited
+//	100/s   5/15min   7/day   3/1m30s   1000/h;burst=50   20/7d   2.5/s   unlimited   paused
+//
+// A number of events with a decimal point is read as by [Per], so its burst is that number rounded up.
 //
 // The period is a unit from ns to week, short or spelled out, or numbers with such units. Months
 // and years are refused, because their length varies. Case and blanks between the parts do not
@@ -52,8 +54,11 @@ func ParseLimit(s string) (Limit, error) {
 
 // parseLimit parses text in lower case with single blanks.
 func parseLimit(s string) (l Limit, err error) {
-	if s == "unlimited" {
+	switch s {
+	case "unlimited":
 		return unlimited, nil
+	case "paused":
+		return paused, nil
 	}
 
 	// Turn "100 per minute" and "1000-h" into the form with a slash.
@@ -74,7 +79,10 @@ func parseLimit(s string) (l Limit, err error) {
 	if noun := events[len(number):]; !slices.Contains(eventNouns, noun) {
 		number = events
 	}
-	l.Events, err = parseCount(number, "events")
+	fraction, isFraction := parseFraction(number)
+	if !isFraction {
+		l.Events, err = parseCount(number, "events")
+	}
 	if err != nil {
 		return l, err
 	}
@@ -92,7 +100,28 @@ func parseLimit(s string) (l Limit, err error) {
 		return l, errors.New("want burst= and a positive number after the semicolon")
 	}
 	l.Period, err = parsePeriod(strings.TrimSpace(period))
-	return l, err
+	if err != nil || !isFraction {
+		return l, err
+	}
+
+	if fraction == 0 || fraction >= 1<<63 {
+		return l, errors.New("want a positive number of events, and less than 2^63")
+	}
+	rate := Per(fraction, l.Period)
+	if hasBurst {
+		rate.Burst = l.Burst
+	}
+	return rate, nil
+}
+
+// parseFraction parses digits with one decimal point. ok is false for any other text.
+func parseFraction(s string) (f float64, ok bool) {
+	s = strings.TrimSpace(s)
+	if strings.Trim(s, digits) != "." {
+		return 0, false
+	}
+	f, err := strconv.ParseFloat(s, 64)
+	return f, err == nil
 }
 
 // eventNouns may follow the number of events.
@@ -111,7 +140,7 @@ func parseCount(s, what string) (int64, error) {
 	case errors.Is(err, strconv.ErrRange):
 		return 0, fmt.Errorf("the number of %s is too large, want less than 2^63", what)
 	case err != nil && strings.IndexAny(s, digits) == 0:
-		return 0, fmt.Errorf("the number of %s is %.20q, want a whole number in plain digits", what, s)
+		return 0, fmt.Errorf("the number of %s is %.20q, want plain digits", what, s)
 	case n == 0:
 		return 0, fmt.Errorf("want a positive number of %s", what)
 	}
@@ -174,8 +203,11 @@ func parseUnit(name string) (unit string, factor time.Duration, err error) {
 
 // String returns l in the form that [ParseLimit] reads.
 func (l Limit) String() string {
-	if l == unlimited {
+	switch l {
+	case unlimited:
 		return "unlimited"
+	case paused:
+		return "paused"
 	}
 	s := strconv.FormatInt(l.Events, 10) + "/" + formatPeriod(l.Period)
 	if l.Burst != 0 && l.Burst != l.Events {

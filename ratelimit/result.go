@@ -30,6 +30,9 @@ type Result struct {
 	ResetAfter time.Duration
 }
 
+// paused reports whether r is the refusal of a limit that lets nothing pass.
+func (r Result) paused() bool { return r.Limit == 0 && r.RetryAfter == InfDuration }
+
 // figures drops the number of granted events.
 func figures(_ int64, r Result) Result { return r }
 

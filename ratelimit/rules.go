@@ -21,7 +21,7 @@ var buckets counting
 
 // rule returns the rule for l, or an error that wraps ErrInvalidLimit.
 func (c counting) rule(l Limit) (r rule.Rule, err error) {
-	if l == unlimited {
+	if !l.isRate() {
 		return rule.NewUnlimited(rule.Limit(l)), nil
 	}
 	if err := l.check(); err != nil {

@@ -5,9 +5,13 @@ import "github.com/distkit/distkit/internal/setting"
 // These types have no MarshalText, so that encoders write the numbers that every release reads.
 
 // UnmarshalText sets a to the algorithm that text names, such as "sliding-window".
-// It ignores case, blanks, hyphens and underscores. It also accepts the constant's number, which
-// is what encoders write.
+// "GCRA" names the token bucket too. It ignores case, blanks, hyphens and underscores. It also accepts
+// the constant's number, which is what encoders write.
 func (a *Algorithm) UnmarshalText(text []byte) error {
+	if setting.Fold(string(text)) == "gcra" {
+		*a = TokenBucket
+		return nil
+	}
 	return setting.Enum(a, text, "ratelimit: algorithm", "token bucket", "fixed window", "sliding window")
 }
 

@@ -26,3 +26,11 @@ func TestSettingsByNameAndNumber(t *testing.T) {
 		}
 	}
 }
+
+func TestGCRANamesTheTokenBucket(t *testing.T) {
+	for _, text := range []string{`"GCRA"`, `"gcra"`, `" Gcra "`} {
+		a := ratelimit.SlidingWindow
+		require.NoError(t, json.Unmarshal([]byte(text), &a))
+		require.Equal(t, ratelimit.TokenBucket, a)
+	}
+}

@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
+	"math/rand/v2"
 	"time"
 
 	"github.com/distkit/distkit/internal/sleep"
 	"github.com/distkit/distkit/ratelimit/internal/rule"
+	"github.com/distkit/distkit/ratelimit/internal/waitline"
 )
 
 var (
@@ -17,6 +20,75 @@ var (
 	// may pass. Wait returns it at once.
 	ErrWaitTooLong = errors.New("ratelimit: would wait beyond the deadline")
 )
+
+// Wait waits until d lets n events of key pass, which charges them. Use it for workers that share a
+// limit in Redis, or with any other Decider. The errors are those of [Limiter.WaitN] and those of d. A
+// decision of a failure policy counts like any other, so [ErrDegraded] is not returned. While the limit
+// is [Paused], Wait waits for another one.
+//
+// In one process, the callers for a key are served in the order in which they came, and those behind a
+// caller that gives up move up. Only the first one asks d: when RetryAfter has passed, and at least
+// once a second. So a store gets about two calls for each success, however many callers wait. A caller
+// further back may learn only at its deadline that the wait is too long.
+//
+// Between processes there is no order. Each one asks up to a tenth of the wait later, at random, so
+// they do not poll in step, and each has the same chance however many of its callers wait. A large n can
+// wait for as long as other processes take smaller ones. With a burst of 1 the random delay costs up to
+// 5 % of the rate.
+//
+// For a [Keyed], Wait is [Keyed.WaitString].
+func Wait(ctx context.Context, d Decider, key string, n int64) error {
+	switch d := d.(type) {
+	case nil:
+		return errors.New("ratelimit: limiter of Wait is nil, want a Decider")
+	case *Keyed:
+		return d.WaitString(ctx, key, n)
+	}
+	if err := checkWait(ctx, n, math.MaxInt64); err != nil {
+		return err
+	}
+
+	lines := &waitline.Limiter{Source: waitSource{d}, Jitter: true}
+	lines.Owner = waitline.OwnerOf(d, lines)
+	for {
+		last := lines.Wait(ctx, key, n, InfDuration)
+		switch r := Result(last.Result); {
+		case last.Decided && r.Allowed:
+			return nil
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case !last.Decided:
+			return last.Err
+		case r.paused():
+			if err := awaitChange(ctx); err != nil {
+				return err
+			}
+		case r.RetryAfter == InfDuration:
+			return exceeds(n, r.Limit)
+		default:
+			return tooLong(ctx)
+		}
+	}
+}
+
+// waitSource is a Decider as a waitline.Source.
+type waitSource struct{ decider Decider }
+
+func (s waitSource) Decide(ctx context.Context, key string, n int64) waitline.Decision {
+	r, err := s.decider.Decide(ctx, key, n)
+	return waitline.Decision{Result: rule.Result(r), Err: err, Decided: err == nil || errors.Is(err, ErrDegraded)}
+}
+
+// Pace is unknown. It would only tell callers sooner that their deadline is too near.
+func (waitSource) Pace(string, int64, rule.Result) waitline.Pace { return waitline.Pace{Batch: 1} }
+
+// awaitChange sleeps before a caller looks at a paused limit again. The time is random, so that the
+// callers do not all look at once.
+func awaitChange(ctx context.Context) error {
+	const pause = 100 * time.Millisecond
+	sleep.For(ctx, pause+rand.N(pause))
+	return ctx.Err()
+}
 
 // checkWait returns the errors that do not depend on the time.
 func checkWait(ctx context.Context, n, maxBurst int64) error {
@@ -70,6 +142,11 @@ func waitRetrying(ctx context.Context, n int64, take func(int64) Result) error {
 		switch {
 		case r.Allowed:
 			return nil
+		case r.paused():
+			if err := awaitChange(ctx); err != nil {
+				return err
+			}
+			continue
 		case r.RetryAfter == InfDuration: // SetLimit has made the limit less than n
 			return exceeds(n, r.Limit)
 		}

@@ -112,8 +112,13 @@ func (p *policy) describe(limits []ratelimit.Limit) *policyHeader {
 		if buckets {
 			h.intervals = append(h.intervals, float64(limit.Period)/float64(limit.Events))
 		}
+		name := p.names[min(i, len(p.names)-1)]
+		if limit.Events == 0 { // paused, so there is no window
+			items = append(items, name+";q=0")
+			continue
+		}
 		quota, window := quotaOf(limit)
-		item := fmt.Sprintf("%s;q=%d;w=%d", p.names[min(i, len(p.names)-1)], quota, window)
+		item := fmt.Sprintf("%s;q=%d;w=%d", name, quota, window)
 		if burst := min(limit.Burst, maxField); burst > 0 && burst != quota {
 			item += fmt.Sprintf(";distkit-burst=%d", burst)
 		}

@@ -32,7 +32,8 @@ var ErrUnavailable = pipeline.ErrUnavailable
 // servers together, if there are no leases.
 //
 // A decision takes one round trip to Redis, or shares one with other decisions. No trip is needed
-// for a key that was refused a moment ago, for leased events, and for [ratelimit.Unlimited].
+// for a key that was refused a moment ago, for leased events, and for [ratelimit.Unlimited] and
+// [ratelimit.Paused]. To wait for the limit, use [ratelimit.Wait].
 //
 // A Limiter is safe for concurrent use and must not be copied. When a call returns, its events are
 // charged in the store. Make it with New or NewMulti. A zero Limiter has no limit and panics when it
@@ -230,7 +231,7 @@ func (l *Limiter) decideLocally(ctx context.Context, key string, n int64) (*call
 		return nil, ratelimit.Result{}, err
 	}
 	if len(rules.quotas) == 0 {
-		return nil, rules.unlimited(n), nil
+		return nil, rules.uncounted(n), nil
 	}
 
 	h := hashOf(key)

@@ -3,6 +3,7 @@ package redislimit
 import (
 	"fmt"
 	"math"
+	"slices"
 	"sync/atomic"
 
 	"github.com/distkit/distkit/ratelimit"
@@ -14,7 +15,8 @@ const maxLimits = 16
 // rules are the limits of a limiter.
 type rules struct {
 	limits   []ratelimit.Limit
-	quotas   []quota                // quotas of all limits except Unlimited
+	quotas   []quota                // quotas of all limits except Unlimited; none if a limit is Paused
+	paused   int                    // index in limits of the first one that is Paused, or -1
 	index    []int                  // index of each quota in limits
 	maxBurst int64                  // largest number of events that can pass at once
 	form     form                   // how to call the script
@@ -28,10 +30,11 @@ func newRules(limits []ratelimit.Limit, a ratelimit.Algorithm) (*rules, error) {
 		return nil, fmt.Errorf("redislimit: %w", err)
 	}
 	r := &rules{limits: valid.Limits(), maxBurst: math.MaxInt64}
+	r.paused = slices.IndexFunc(r.limits, func(l ratelimit.Limit) bool { return l.Events == 0 })
 	for i, l := range r.limits {
 		var q quota
 		switch {
-		case l == ratelimit.Unlimited:
+		case l == ratelimit.Unlimited || l.Events == 0:
 			continue
 		case a == ratelimit.TokenBucket:
 			q, err = newQuota(l)
@@ -47,6 +50,9 @@ func newRules(limits []ratelimit.Limit, a ratelimit.Algorithm) (*rules, error) {
 		r.quotas = append(r.quotas, q)
 		r.index = append(r.index, i)
 		r.maxBurst = min(r.maxBurst, l.Burst)
+	}
+	if r.paused >= 0 {
+		r.quotas = nil
 	}
 	if len(r.quotas) > 0 {
 		r.form = newForm(r.quotas)
@@ -100,9 +106,12 @@ func (r *rules) charge(debts []span, n int64) bool {
 	return true
 }
 
-// unlimited returns the answer if all limits are Unlimited.
-func (r *rules) unlimited(n int64) ratelimit.Result {
+// uncounted returns the answer if there are no quotas: all limits are Unlimited, or one is Paused.
+func (r *rules) uncounted(n int64) ratelimit.Result {
 	a := ratelimit.Result{Allowed: n >= 0, Limit: math.MaxInt64, Remaining: math.MaxInt64}
+	if r.paused >= 0 {
+		a = ratelimit.Result{Allowed: n == 0, Index: r.paused}
+	}
 	if !a.Allowed {
 		a.RetryAfter = ratelimit.InfDuration
 	}

@@ -21,7 +21,11 @@ func (l *Limiter) TakeUpTo(ctx context.Context, key string, n int64) (granted in
 		return 0, r, err
 	}
 	if len(rules.quotas) == 0 {
-		return n, rules.unlimited(n), nil
+		r = rules.uncounted(n)
+		if r.Allowed {
+			granted = n
+		}
+		return granted, r, nil
 	}
 	h := hashOf(key)
 	if l.denials != nil {

@@ -2,47 +2,37 @@
 // A [Gate] asks the Decider, lets requests wait in line, and spreads the retries of those that it
 // refuses. A [Charge] gives back what a request took.
 //
-// grpclimit and redislimit are other modules, and a program may combine any release of them with a
-// later release of this one. So the exported names here must stay compatible.
+// The published modules grpclimit and redislimit import this package, and a program may combine any
+// release of them with a later release of the library. So the exported names here must stay compatible.
 package gate
 
 import (
 	"context"
 	"errors"
-	"reflect"
 	"sync/atomic"
 	"time"
 
 	"github.com/distkit/distkit/ratelimit"
+	"github.com/distkit/distkit/ratelimit/internal/waitline"
 )
 
 // Gate asks one Decider. It is safe for concurrent use, and has no goroutines.
 type Gate struct {
 	decider ratelimit.Decider
 	windows ratelimit.WindowRefunder // the decider, if a refund needs the time of the charge
-	bucket  *ratelimit.Keyed         // the decider, if it can reserve events for later
-
-	// owner identifies the lines of the decider, so that all gates with the same one share them. It is
-	// the Gate itself if the decider is no pointer, and so may not be comparable.
-	owner      any
-	maxWaiting int64        // 0 for any number
-	waiting    atomic.Int64 // requests of this gate that are in a line
-
+	lines   waitline.Limiter         // the requests that wait
 	retries atomic.Pointer[schedule] // nil until a retry is spread
 }
 
 // New returns a gate for d. At most maxWaiting requests wait at a time, or any number if that is 0.
 func New(d ratelimit.Decider, maxWaiting int) *Gate {
-	g := &Gate{decider: d, maxWaiting: int64(maxWaiting)}
-	g.owner = g
-	if reflect.TypeOf(d).Kind() == reflect.Pointer {
-		g.owner = d
-	}
+	g := &Gate{decider: d}
+	g.lines = waitline.Limiter{Source: source{g}, Owner: waitline.OwnerOf(d, g), MaxWaiting: int64(maxWaiting)}
 	algorithm, known := algorithmOf(d)
 	if !known || algorithm != ratelimit.TokenBucket {
 		g.windows, _ = d.(ratelimit.WindowRefunder)
 	} else if k, ok := d.(*ratelimit.Keyed); ok && len(k.Limits()) == 1 {
-		g.bucket = k
+		g.lines.Bucket = bucket{k}
 	}
 	return g
 }
@@ -67,9 +57,6 @@ type Decision struct {
 
 // Decided reports whether Result is a decision, which may come from a failure policy.
 func (d *Decision) Decided() bool { return d.Err == nil || errors.Is(d.Err, ratelimit.ErrDegraded) }
-
-// refused reports whether the request is over its limit.
-func (d *Decision) refused() bool { return !d.Result.Allowed && d.Decided() }
 
 // Decide asks the Decider about n events of key, once.
 func (g *Gate) Decide(ctx context.Context, key string, n int64) (d Decision) {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/ratelimit"
+	"github.com/distkit/distkit/ratelimit/internal/waitline"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -51,9 +52,9 @@ func both(t *testing.T, limit ratelimit.Limit, f func(t *testing.T, d ratelimit.
 }
 
 func assertNoLines(t *testing.T) {
-	for i := range shards {
-		assert.Nil(t, shards[i].lines)
-	}
+	lines, maps := waitline.Lines()
+	assert.Zero(t, lines)
+	assert.Zero(t, maps)
 }
 
 // queue starts requests one after the other. When they have ended, took has the seconds until each of
@@ -190,14 +191,10 @@ func TestLateTimersLoseNoEvents(t *testing.T) {
 		k := keyed(t, ratelimit.Every(time.Millisecond))
 		g := New(k, 0)
 		require.True(t, k.AllowString("key"))
-		l := openLine(lineID{k, "key"}, forecast{pace: pace{batch: 1}})
-		defer l.release()
-		w := newWaiter(t.Context(), 1, time.Second)
 		start := time.Now()
 		time.Sleep(3 * time.Millisecond)
 		for range 3 {
-			d, _ := g.reserve(t.Context(), l, w)
-			assert.True(t, d.Result.Allowed)
+			time.Sleep(g.lines.Bucket.Reserve("key", 1, time.Since(start)).Delay())
 		}
 		assert.InDelta(t, 3*time.Millisecond, time.Since(start), 10)
 		assert.False(t, k.AllowString("key"))
@@ -226,7 +223,7 @@ func TestLineOutlivesErrorsAndPanics(t *testing.T) {
 		synctest.Wait()
 		q.add(t.Context(), g, 1, time.Minute)
 		assert.Equal(t, []float64{0, 1}, q.result())
-		assert.Zero(t, g.waiting.Load())
+		assert.Zero(t, g.lines.Waiting())
 	})
 	assertNoLines(t)
 }
@@ -256,7 +253,7 @@ func TestRandomRequests(t *testing.T) {
 		busy := time.Since(start)
 		requests.Wait()
 		assert.Greater(t, float64(passed[0].Load()), 0.95*50*busy.Seconds())
-		assert.Zero(t, g.waiting.Load())
+		assert.Zero(t, g.lines.Waiting())
 		time.Sleep(time.Second) // for the timers of the contexts
 	})
 }

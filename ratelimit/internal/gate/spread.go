@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/ratelimit"
+	"github.com/distkit/distkit/ratelimit/internal/waitline"
 )
 
 // All refused requests of a key have the same RetryAfter, which is the time of the next token. If they
@@ -26,6 +27,9 @@ type schedule struct {
 	}
 }
 
+// seed is random, so that nobody can choose keys that share an entry.
+var seed = maphash.MakeSeed()
+
 // Spread returns how long after its RetryAfter a refused request should come back, which is less than
 // maxDelay. The request needs the tokens of a time as long as step; see Step. If all tokens within
 // maxDelay are promised, the delay is random.
@@ -38,7 +42,7 @@ func (g *Gate) Spread(key string, retryAfter, step, maxDelay time.Duration) time
 	}
 	s := g.retries.Load()
 	hash := maphash.String(seed, key)
-	token := time.Since(s.start) + min(retryAfter, longestWait)
+	token := time.Since(s.start) + min(retryAfter, waitline.LongestWait)
 
 	e := &s.entries[hash%uint64(len(s.entries))]
 	e.mu.Lock()
@@ -63,6 +67,6 @@ const staleAfter = 2 * time.Minute
 // the result r.
 func (g *Gate) Step(key string, n int64, r ratelimit.Result) time.Duration {
 	p := g.paceOf(key, n, r)
-	p.batch = 1
-	return p.timeFor(float64(n))
+	p.Batch = 1
+	return p.TimeFor(float64(n))
 }

@@ -30,7 +30,7 @@ const (
 // Fresh is the state of a limit that was never used.
 const Fresh = math.MinInt64
 
-// Limit has the fields of ratelimit.Limit. All are positive.
+// Limit has the fields of ratelimit.Limit. All are positive, except in a paused limit.
 type Limit struct {
 	Events int64
 	Period time.Duration
@@ -71,6 +71,7 @@ const (
 	// Wide is a sliding window whose two counts do not fit into a state, which begins at 32,768
 	// events a second. The rule holds one of them, so it serves one limiter, under a lock.
 	Wide
+	// Unlimited counts nothing; see NewUnlimited.
 	Unlimited
 )
 
@@ -90,8 +91,9 @@ func New(l Limit, kind Kind, aligned int64) (Rule, *RangeError) {
 	return newWindow(l, kind, aligned)
 }
 
-// NewUnlimited returns a rule that lets everything pass and charges nothing. l only names it.
-func NewUnlimited(l Limit) Rule { return Rule{Limit: l, Kind: Unlimited, MaxBurst: math.MaxInt64} }
+// NewUnlimited returns a rule that counts nothing, and lets any cost up to the burst of l pass. So it
+// stands for ratelimit.Unlimited, and with a burst of 0 for ratelimit.Paused.
+func NewUnlimited(l Limit) Rule { return Rule{Limit: l, Kind: Unlimited, MaxBurst: l.Burst} }
 
 // Owner returns the rule to which the states belong, which is r unless r is unlimited.
 func (r *Rule) Owner() *Rule {

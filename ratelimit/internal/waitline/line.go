@@ -1,4 +1,4 @@
-package gate
+package waitline
 
 import (
 	"container/list"
@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/distkit/distkit/ratelimit"
+	"github.com/distkit/distkit/ratelimit/internal/rule"
 )
 
 // waiter is a request that waits in a line.
@@ -15,8 +15,8 @@ type waiter struct {
 	n         int64
 	arrival   time.Time
 	deadline  time.Time     // the last instant at which the request may pass
-	notBefore time.Time     // the Decider would refuse it before, by its last answer
-	turn      chan struct{} // receives a value when the request may ask the Decider
+	notBefore time.Time     // the limiter would refuse it before, by its last answer
+	turn      chan struct{} // receives a value when the request may ask the limiter
 
 	// The lock of the line guards these.
 	place *list.Element // nil until the request has joined
@@ -25,7 +25,7 @@ type waiter struct {
 
 func newWaiter(ctx context.Context, n int64, maxWait time.Duration) *waiter {
 	w := &waiter{n: n, arrival: time.Now(), turn: make(chan struct{}, 1)}
-	w.deadline = w.arrival.Add(min(maxWait, longestWait))
+	w.deadline = w.arrival.Add(min(maxWait, LongestWait))
 	if deadline, ok := ctx.Deadline(); ok && !deadline.After(w.deadline) {
 		w.deadline = deadline.Add(-1)
 	}
@@ -38,18 +38,18 @@ func (w *waiter) hasTimeFor(wait time.Duration) bool { return wait <= time.Until
 // forecast tells when the events in a line may pass, by the last refusal.
 type forecast struct {
 	refusal Decision
-	pace    pace
+	pace    Pace
 	due     time.Time // when the refused events may pass
 	events  float64   // how many events of the line may pass at that time; negative once more have passed
 }
 
 // newForecast returns the forecast after d has refused n events of key.
-func (g *Gate) newForecast(key string, n int64, d Decision) forecast {
-	p := g.paceOf(key, n, d.Result)
-	return forecast{refusal: d, pace: p, due: time.Now().Add(d.Result.RetryAfter), events: float64(max(n, p.batch))}
+func (lim *Limiter) newForecast(key string, n int64, d Decision) forecast {
+	p := lim.Source.Pace(key, n, d.Result)
+	return forecast{refusal: d, pace: p, due: time.Now().Add(d.Result.RetryAfter), events: float64(max(n, p.Batch))}
 }
 
-// line holds the requests of one key that wait for one Decider.
+// line holds the requests of one key that wait for one limiter.
 type line struct {
 	id    lineID
 	users int // calls of Wait that have found the line; the lock of its shard guards this
@@ -72,13 +72,13 @@ func (l *line) refusal(w *waiter) Decision {
 		events = float64(w.n)
 	}
 	f := &l.forecast
-	wait := max(0, time.Until(f.due)+f.pace.timeFor(events-f.events))
+	wait := max(0, time.Until(f.due)+f.pace.TimeFor(events-f.events))
 
 	d := f.refusal
 	d.Result.Remaining = 0
 	d.Result.RetryAfter = wait
-	if d.Result.ResetAfter != ratelimit.InfDuration {
-		d.Result.ResetAfter = wait + f.pace.timeFor(float64(d.Result.Limit-max(w.n, f.pace.batch)))
+	if d.Result.ResetAfter != rule.Never {
+		d.Result.ResetAfter = wait + f.pace.TimeFor(float64(d.Result.Limit-max(w.n, f.pace.Batch)))
 	}
 	return d
 }
@@ -92,7 +92,7 @@ func (l *line) join(w *waiter) {
 	l.wake(0)
 }
 
-// leave removes w after the decision d. The Decider has spare events left.
+// leave removes w after the decision d. The limiter has spare events left.
 func (l *line) leave(w *waiter, d Decision, spare float64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -127,7 +127,7 @@ func (l *line) expect(f forecast) {
 	l.forecast = f
 }
 
-// refused records that the Decider has refused w. The first in line keeps its turn, and any other
+// refused records that the limiter has refused w. The first in line keeps its turn, and any other
 // request has to wait for the next one.
 func (l *line) refused(w *waiter, f forecast) (isFirst bool) {
 	l.mu.Lock()
@@ -142,7 +142,7 @@ func (l *line) refused(w *waiter, f forecast) (isFirst bool) {
 
 // lineID identifies a line in the process.
 type lineID struct {
-	owner any // see Gate.owner
+	owner any // see Limiter.Owner
 	key   string
 }
 
@@ -201,4 +201,19 @@ func (l *line) release() {
 	if len(s.lines) == 0 {
 		s.lines = nil // a map never shrinks
 	}
+}
+
+// Lines returns the number of lines in the process, and the number of shards that hold memory for
+// lines. Tests use it.
+func Lines() (lines, maps int) {
+	for i := range shards {
+		s := &shards[i]
+		s.mu.Lock()
+		lines += len(s.lines)
+		if s.lines != nil {
+			maps++
+		}
+		s.mu.Unlock()
+	}
+	return lines, maps
 }

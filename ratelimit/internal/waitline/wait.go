@@ -1,0 +1,195 @@
+package waitline
+
+import (
+	"context"
+	"math/rand/v2"
+	"time"
+
+	"github.com/distkit/distkit/internal/sleep"
+	"github.com/distkit/distkit/ratelimit/internal/rule"
+)
+
+// Wait decides on a request that may wait for up to maxWait, and until the deadline of ctx. If its
+// turn would come later, it is refused as soon as that is known, and is charged nothing.
+//
+// The requests of a key wait in a line, in the order in which they came to this process. Only the
+// first one asks the limiter, so a store gets two calls for each request that passes and one for
+// each second, however many wait. If a request gives up, those behind it move up. Several requests ask
+// at once only while the limiter has events left for all of them, so that a slow store does not limit
+// the rate. Processes that share a store have no order among each other.
+func (lim *Limiter) Wait(ctx context.Context, key string, n int64, maxWait time.Duration) Decision {
+	if maxWait <= 0 || n <= 0 {
+		return lim.Source.Decide(ctx, key, n)
+	}
+	id := lineID{owner: lim.Owner, key: key}
+	l := findLine(id)
+	var first Decision
+	if l == nil {
+		first = lim.Source.Decide(ctx, key, n)
+		if !first.refused() {
+			return first
+		}
+	}
+
+	w := newWaiter(ctx, n, maxWait)
+	if l == nil {
+		if !w.hasTimeFor(first.Result.RetryAfter) {
+			return first
+		}
+		w.notBefore = lim.nextAttempt(w, first.Result.RetryAfter)
+		l = openLine(id, lim.newForecast(key, n, first))
+	}
+	defer l.release()
+
+	last := l.refusal(w)
+	switch {
+	case last.Result.Limit > 0 && n > last.Result.Limit: // probably never passes, which the limiter knows
+		return lim.Source.Decide(ctx, key, n)
+	case !w.hasTimeFor(last.Result.RetryAfter):
+		return last
+	}
+	defer lim.waiting.Add(-1)
+	if waiting := lim.waiting.Add(1); lim.MaxWaiting > 0 && waiting > lim.MaxWaiting {
+		last.Full = true
+		return last
+	}
+	return lim.waitInLine(ctx, l, w)
+}
+
+// waitInLine waits until w passes, gives up, or cannot pass in time.
+func (lim *Limiter) waitInLine(ctx context.Context, l *line, w *waiter) (d Decision) {
+	l.join(w)
+	defer func() { l.leave(w, d, lim.spare(d)) }() // also if the limiter panics
+
+	timeout := time.NewTimer(time.Until(w.deadline))
+	defer timeout.Stop()
+	for {
+		select {
+		case <-w.turn:
+		case <-ctx.Done():
+			return gaveUp(ctx, l, w)
+		case <-timeout.C:
+			return l.refusal(w)
+		}
+		if d, done := lim.takeTurn(ctx, l, w); done {
+			return d
+		}
+	}
+}
+
+// recheck is the longest time for which the first in line sleeps. Its limit may be raised or reset
+// meanwhile, and all later requests of the key wait behind it.
+const recheck = time.Second
+
+// takeTurn asks the limiter for w, again and again if w is the first in line. done is false if w
+// has to wait for its next turn.
+func (lim *Limiter) takeTurn(ctx context.Context, l *line, w *waiter) (d Decision, done bool) {
+	if lim.Bucket != nil {
+		if d, done := lim.reserve(ctx, l, w); done {
+			return d, true
+		}
+	}
+	for {
+		if !pause(ctx, min(time.Until(w.notBefore), recheck)) {
+			return gaveUp(ctx, l, w), true
+		}
+		d := lim.Source.Decide(ctx, l.id.key, w.n)
+		if !d.refused() || !w.hasTimeFor(d.Result.RetryAfter) {
+			return d, true
+		}
+		if isFirst := l.refused(w, lim.newForecast(l.id.key, w.n, d)); !isFirst {
+			return d, false
+		}
+		wait := d.Result.RetryAfter
+		if wait <= 0 { // the limiter names no time
+			wait = time.Millisecond
+		}
+		w.notBefore = lim.nextAttempt(w, wait)
+	}
+}
+
+// maxJitter bounds the random part of a wait. A bucket with a burst of 1 loses that time.
+const maxJitter = 100 * time.Millisecond
+
+// nextAttempt returns when w asks again, if its events may pass after wait. All processes that share a
+// store are told the same instant. Without jitter, the one nearest to the store would get every event.
+func (lim *Limiter) nextAttempt(w *waiter, wait time.Duration) time.Time {
+	due := time.Now().Add(wait)
+	if room := min(wait/10, maxJitter, w.deadline.Sub(due)/2); lim.Jitter && room > 0 {
+		return due.Add(rand.N(room))
+	}
+	return due
+}
+
+// catchUp is how far back a reservation may be dated. A request becomes the first in line when the
+// timer of its predecessor fires, which is always a little late. A bucket with a small burst would
+// lose the events of that time, and at a high rate that is most of them.
+const catchUp = 100 * time.Millisecond
+
+// reserve is takeTurn for a token bucket in memory. The first in line holds the only reservation, so
+// that callers who do not wait cannot take its events. done is false if the bucket reserves nothing,
+// as for a new key at the maximum of WithMaxKeys.
+func (lim *Limiter) reserve(ctx context.Context, l *line, w *waiter) (d Decision, done bool) {
+	r := lim.Bucket.Reserve(l.id.key, w.n, min(time.Since(w.arrival), catchUp))
+	if r == nil {
+		return d, false
+	}
+	delay := r.Delay()
+	l.expect(lim.newForecast(l.id.key, w.n, Decision{Decided: true, Result: rule.Result{
+		Limit:      r.Peek().Limit,
+		RetryAfter: delay,
+		ResetAfter: delay,
+	}}))
+
+	tooLate := delay > 0 && !w.hasTimeFor(delay)
+	if !tooLate && awaitReservation(ctx, r) {
+		d.Decided = true
+		d.Result = r.Peek()
+		d.Result.Allowed = true
+		d.Result.RetryAfter = 0
+		return d, true
+	}
+	r.GiveBack()
+	if tooLate {
+		return l.refusal(w), true
+	}
+	return gaveUp(ctx, l, w), true
+}
+
+// awaitReservation sleeps until the events of r may pass, and reports whether ctx is still alive. If the
+// key has events left before that time, its limit has changed, and they may pass at once.
+func awaitReservation(ctx context.Context, r Reservation) bool {
+	due := time.Now().Add(r.Delay())
+	for time.Until(due) > recheck {
+		if !pause(ctx, recheck) {
+			return false
+		}
+		if r.Peek().Allowed {
+			return true
+		}
+	}
+	return pause(ctx, time.Until(due))
+}
+
+// pause sleeps for d, which may be negative. It reports whether ctx is still alive afterwards, so that
+// no events go to a request that has ended at the same instant.
+func pause(ctx context.Context, d time.Duration) bool {
+	if d > 0 {
+		sleep.For(ctx, d)
+	}
+	return ctx.Err() == nil
+}
+
+// gaveUp returns the answer for a request whose context has ended.
+func gaveUp(ctx context.Context, l *line, w *waiter) Decision {
+	return Decision{Result: l.refusal(w).Result, Err: context.Cause(ctx)}
+}
+
+// spare returns the number of events for which further requests may ask at once, after the decision d.
+// A bucket in memory answers at once, so it gets one request after the other, in strict order.
+func (lim *Limiter) spare(d Decision) float64 {
+	if lim.Bucket != nil || !d.Result.Allowed {
+		return 0
+	}
+	return float64(d.Result.Remaining)
+}

@@ -1,0 +1,93 @@
+// Package waitline lets requests wait for a limiter that only answers yes or no, such as one in Redis.
+// It is the one wait loop behind ratelimit.Wait, httplimit and grpclimit.
+//
+// internal/gate/gate_test.go and wait_decider_test.go of package ratelimit test it with real limiters.
+package waitline
+
+import (
+	"context"
+	"math"
+	"reflect"
+	"sync/atomic"
+	"time"
+
+	"github.com/distkit/distkit/ratelimit/internal/rule"
+)
+
+// Limiter is a limiter for which requests wait. It is safe for concurrent use, and has no goroutines.
+type Limiter struct {
+	Source Source
+	Bucket Bucket // nil unless the limiter can reserve events for later
+	// Owner identifies the lines of the limiter, so that all who wait for the same one share them. See
+	// OwnerOf.
+	Owner      any
+	MaxWaiting int64 // 0 for any number
+	Jitter     bool  // ask a little later than the limiter says
+
+	waiting atomic.Int64 // requests that are in a line
+}
+
+// OwnerOf returns the Owner for a limiter. That is other, if the limiter is no pointer and so may not
+// be comparable.
+func OwnerOf(limiter, other any) any {
+	if reflect.TypeOf(limiter).Kind() == reflect.Pointer {
+		return limiter
+	}
+	return other
+}
+
+// Waiting returns the number of requests that wait.
+func (lim *Limiter) Waiting() int64 { return lim.waiting.Load() }
+
+// Source makes the decisions.
+type Source interface {
+	// Decide decides on n events of key, once.
+	Decide(ctx context.Context, key string, n int64) Decision
+	// Pace returns the pace of the limit that has refused n events of key with the result r.
+	Pace(key string, n int64, r rule.Result) Pace
+}
+
+// Decision is the answer for one request.
+type Decision struct {
+	Result  rule.Result
+	Err     error     // comes from the Source, or is the cause of a context that has ended
+	Decided bool      // Result is a decision, also if Err is not nil
+	Full    bool      // set by Wait: the request is refused because MaxWaiting others wait
+	At      time.Time // the Source may set it; Wait only passes it on
+}
+
+// refused reports whether the request is over its limit.
+func (d *Decision) refused() bool { return d.Decided && !d.Result.Allowed }
+
+// Bucket is a token bucket in memory.
+type Bucket interface {
+	// Reserve reserves n events of key, as if it had been called that long ago. It returns nil if the
+	// bucket reserves nothing.
+	Reserve(key string, n int64, ago time.Duration) Reservation
+}
+
+// Reservation is the turn of one request in a Bucket.
+type Reservation interface {
+	// Delay returns the time until the events may pass.
+	Delay() time.Duration
+	// Peek returns the state of the key.
+	Peek() rule.Result
+	// GiveBack returns the events, also if their time has come.
+	GiveBack()
+}
+
+// Pace is the speed at which a limit that is used up lets further events pass. It errs on the fast
+// side, so that no request is refused or held back for a wait that it would not have.
+type Pace struct {
+	Interval float64 // nanoseconds for one event; 0 if that is unknown
+	Batch    int64   // events that become available at once: those of a fixed window, or else 1
+}
+
+// LongestWait is longer than anybody waits, and short enough for sums.
+const LongestWait = time.Duration(math.MaxInt64 / 4)
+
+// TimeFor returns the time in which that many events become available.
+func (p Pace) TimeFor(events float64) time.Duration {
+	batches := math.Ceil(max(0, events) / float64(p.Batch))
+	return time.Duration(min(batches*float64(p.Batch)*p.Interval, float64(LongestWait)))
+}

@@ -1,0 +1,59 @@
+package waitline
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distkit/distkit/ratelimit/internal/rule"
+	"github.com/stretchr/testify/assert"
+)
+
+// fullBucket reserves nothing, and records how far back it was asked to.
+type fullBucket struct{ ago []time.Duration }
+
+func (b *fullBucket) Reserve(_ string, _ int64, ago time.Duration) Reservation {
+	b.ago = append(b.ago, ago)
+	return nil
+}
+
+func TestReservationsAreDatedBackToTheArrival(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := new(fullBucket)
+		lim := &Limiter{Bucket: b}
+		w := newWaiter(t.Context(), 1, time.Minute)
+		for _, late := range []time.Duration{3 * time.Millisecond, time.Second} {
+			time.Sleep(late)
+			lim.reserve(t.Context(), new(line), w)
+		}
+		assert.Equal(t, []time.Duration{3 * time.Millisecond, catchUp}, b.ago)
+	})
+}
+
+// refuser refuses for half a second, and records when it was asked.
+type refuser struct {
+	start time.Time
+	asked []time.Duration
+}
+
+func (r *refuser) Decide(context.Context, string, int64) Decision {
+	r.asked = append(r.asked, time.Since(r.start))
+	return Decision{Decided: true, Result: rule.Result{Allowed: len(r.asked) > 1, RetryAfter: 500 * time.Millisecond}}
+}
+
+func (*refuser) Pace(string, int64, rule.Result) Pace { return Pace{Batch: 1} }
+
+func TestJitterIsATenthOfTheWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		times := map[time.Duration]bool{}
+		for range 50 {
+			r := &refuser{start: time.Now()}
+			lim := &Limiter{Source: r, Owner: r, Jitter: true}
+			assert.True(t, lim.Wait(t.Context(), "key", 1, time.Minute).Result.Allowed)
+			assert.InDelta(t, 525*time.Millisecond, r.asked[1], float64(25*time.Millisecond))
+			times[r.asked[1]] = true
+		}
+		assert.Greater(t, len(times), 40)
+	})
+}
