@@ -102,7 +102,7 @@ func (x *proxy) rewrite(r *httputil.ProxyRequest) {
 }
 
 // unread is a body that records whether any of it was read. Before that, the request can be
-// sent to another backend. ReverseProxy does not close the body; the server does.
+// sent to another backend.
 type unread struct {
 	io.ReadCloser
 	touched atomic.Bool
@@ -112,6 +112,10 @@ func (u *unread) Read(p []byte) (int, error) {
 	u.touched.Store(true)
 	return u.ReadCloser.Read(p)
 }
+
+// Close leaves the body open for the next attempt, because ReverseProxy of Go 1.25 closes it after one
+// that has failed. The server closes the body when the handler returns.
+func (*unread) Close() error { return nil }
 
 func isDial(err error) bool {
 	var op *net.OpError
