@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -72,17 +73,29 @@ func (o options) command(ctx context.Context, out io.Writer) error {
 	if err != nil {
 		return err
 	}
+	var answer []byte
 	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
-	if err != nil {
-		return err
+	if err == nil {
+		answer, err = wire.ReadBody(resp)
 	}
-	answer, err := wire.ReadBody(resp)
 	if err != nil {
-		return err
+		return o.interrupted(ctx, err)
 	}
 	if resp.StatusCode != http.StatusOK {
 		return wire.ErrorOf(o.at, resp, answer)
 	}
 	_, err = out.Write(answer)
 	return err
+}
+
+// interrupted explains the error of a command that has got no answer.
+func (o options) interrupted(ctx context.Context, err error) error {
+	const advice = "the change may be incomplete, and you can run the command again at any member"
+	switch {
+	case ctx.Err() != nil:
+		return errors.New("interrupted; " + advice)
+	case wire.Unsent(err):
+		return err
+	}
+	return fmt.Errorf("the node at %s has stopped, or the connection to it has broken (%w); %s", o.at, err, advice)
 }

@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -41,4 +43,24 @@ func TestAddAndRemove(t *testing.T) {
 	require.NoError(t, d.await(t.Context(), "equal copies", d.settled))
 	_, err := d.traffic.check(t.Context())
 	require.NoError(t, err)
+}
+
+// A command that gets no answer says what happened, and what to do.
+func TestInterruptedCommandSaysSo(t *testing.T) {
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if strings.HasSuffix(r.URL.Path, "/slow") {
+			interrupt()
+			<-r.Context().Done()
+		}
+		panic(http.ErrAbortHandler)
+	}))
+	defer server.Close()
+	for _, c := range []struct{ name, want string }{{"crashes", "has stopped, or the connection"}, {"slow", "interrupted"}} {
+		var out strings.Builder
+		assert.Equal(t, 1, run(ctx, []string{"-add", c.name, "-at", server.Listener.Addr().String()}, nil, &out, &out))
+		assert.Contains(t, out.String(), c.want)
+		assert.Contains(t, out.String(), "run the command again")
+	}
 }

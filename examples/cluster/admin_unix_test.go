@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distkit/distkit/examples/internal/enginetest"
 	"github.com/distkit/distkit/examples/internal/node"
 	"github.com/distkit/distkit/examples/internal/storage"
 	"github.com/distkit/distkit/examples/internal/wire"
@@ -99,9 +100,7 @@ func TestDeletedKeysLeaveAfterAnInterruptedChange(t *testing.T) {
 			for _, name := range d.names {
 				engine, err := openEngine(filepath.Join(d.folder(name), "data"), storage.FsyncOff)
 				require.NoError(t, err)
-				all, err := engine.All()
-				require.NoError(t, err)
-				for key := range all {
+				for key := range enginetest.All(t, engine) {
 					t.Errorf("%s is on the disk of %s", key, name)
 				}
 				require.NoError(t, engine.Close(storage.InOrder))

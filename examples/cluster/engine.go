@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"iter"
 	"maps"
 	"os"
 	"path/filepath"
@@ -51,16 +50,6 @@ type change struct {
 }
 
 func newBatch() *batch { return &batch{changes: map[string]change{}, tried: make(chan struct{})} }
-
-func (b *batch) apply(all map[string][]byte) {
-	for key, c := range b.changes {
-		if c.gone {
-			delete(all, key)
-		} else {
-			all[key] = c.value
-		}
-	}
-}
 
 // end sets the result of an attempt to write the batch, and wakes up all who wait for it. The
 // caller holds the lock of the engine.
@@ -157,15 +146,15 @@ func (e *boltEngine) Get(key string) (value []byte, ok bool, err error) {
 		return c.value, !c.gone, nil
 	}
 
-	err = e.db.View(func(tx *bbolt.Tx) error {
-		if mapped := tx.Bucket(bucketName).Get(stored(key)); mapped != nil {
+	err = e.view(func(bucket *bbolt.Bucket) error {
+		if mapped := bucket.Get(stored(key)); mapped != nil {
 			value = bytes.Clone(mapped) // mapped memory is valid only during the transaction
 			ok = true
 			e.found.Add(1)
 		}
 		return nil
 	})
-	return value, ok, translateClosed(err)
+	return value, ok, err
 }
 
 // unwritten returns the latest change of key that has not reached the file yet.
@@ -281,27 +270,43 @@ func (e *boltEngine) commit(b *batch) error {
 	})
 }
 
-func (e *boltEngine) All() (iter.Seq2[string, []byte], error) {
+func (e *boltEngine) Each(visit func(key string, value []byte) error) error {
 	e.mu.RLock()
 	defer e.mu.RUnlock() // held to the end, so that no batch moves from memory to the file meanwhile
 	if e.closed {
-		return nil, os.ErrClosed
+		return os.ErrClosed
 	}
-	all := map[string][]byte{}
-	err := guard(e.path, func() error {
-		return e.db.View(func(tx *bbolt.Tx) error {
-			return tx.Bucket(bucketName).ForEach(func(key, value []byte) error {
-				all[string(key[1:])] = bytes.Clone(value)
-				return nil
-			})
-		})
-	})
-	for _, b := range []*batch{e.current, e.next} {
-		if b != nil {
-			b.apply(all)
+
+	unwritten := map[string]change{}
+	if e.current != nil {
+		maps.Copy(unwritten, e.current.changes)
+	}
+	maps.Copy(unwritten, e.next.changes)
+	for key, c := range unwritten {
+		if c.gone {
+			continue
+		}
+		if err := visit(key, c.value); err != nil {
+			return err
 		}
 	}
-	return maps.All(all), translateClosed(err)
+
+	return e.view(func(bucket *bbolt.Bucket) error {
+		return bucket.ForEach(func(storedKey, mapped []byte) error {
+			key := string(storedKey[1:])
+			if _, replaced := unwritten[key]; replaced {
+				return nil
+			}
+			return visit(key, bytes.Clone(mapped))
+		})
+	})
+}
+
+// view calls read in a transaction that only reads.
+func (e *boltEngine) view(read func(*bbolt.Bucket) error) error {
+	return translateClosed(guard(e.path, func() error {
+		return e.db.View(func(tx *bbolt.Tx) error { return read(tx.Bucket(bucketName)) })
+	}))
 }
 
 // Stats counts reads only, because the engine has no segments, and the operating system

@@ -76,7 +76,7 @@ func TestEngineRefuses(t *testing.T) {
 	require.Equal(t, "value", string(value))
 	_, _, err = e.Get("absent")
 	require.Error(t, err)
-	_, err = e.All()
+	err = e.Each(func(string, []byte) error { return nil })
 	require.Error(t, err)
 	require.Error(t, e.Close(storage.InOrder))
 }
@@ -105,7 +105,7 @@ func TestDamagedFile(t *testing.T) {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "keys.db"), damaged, 0o600))
 		e, err := openEngine(dir, storage.FsyncOff)
 		if err == nil {
-			_, err = e.All()
+			err = e.Each(func(string, []byte) error { return nil })
 			_ = e.Close(storage.AsInCrash)
 		}
 		if err != nil {

@@ -76,7 +76,7 @@ func run(ctx context.Context, args []string, stdin io.Reader, out, errs io.Write
 		err = o.demonstrate(ctx, out)
 	}
 	if err != nil {
-		if ctx.Err() != nil {
+		if ctx.Err() != nil && o.at == "" { // a command says itself what to do next
 			err = errors.New("interrupted")
 		}
 		fmt.Fprintf(errs, "cluster: %v\n", err)

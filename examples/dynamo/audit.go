@@ -7,23 +7,28 @@ import (
 	"github.com/distkit/distkit/vclock"
 )
 
-// score counts the writes of the traffic, for the page.
+// score has the numbers at the top of the page.
 type score struct {
-	Acked  int `json:"acked"`
-	Failed int `json:"failed"`
-	Lost   int `json:"lost"` // acknowledged, not replaced, and on no node
-	Away   int `json:"away"` // on no running node, but perhaps on one that is down, or in a hint
+	Acked   int `json:"acked"`   // writes
+	Failed  int `json:"failed"`  // reads and writes
+	Lost    int `json:"lost"`    // acknowledged, not replaced, and on no node
+	Away    int `json:"away"`    // on no running node, but perhaps on one that is down, or in a hint
+	Deleted int `json:"deleted"` // keys that the script has deleted
+	Back    int `json:"back"`    // deleted keys that have a value again
 }
 
 func (s score) String() string {
-	text := fmt.Sprintf("%d writes were acknowledged, %d failed, %d are lost", s.Acked, s.Failed, s.Lost)
+	text := fmt.Sprintf("%d requests failed; %d writes were acknowledged, %d are lost", s.Failed, s.Acked, s.Lost)
 	if s.Away > 0 {
 		text += fmt.Sprintf("; %d cannot be checked while nodes are down", s.Away)
+	}
+	if s.Back > 0 {
+		text += fmt.Sprintf("; %d deleted keys are back", s.Back)
 	}
 	return text
 }
 
-// counts returns the numbers of acknowledged and failed writes.
+// counts returns the numbers of acknowledged writes and of failed requests.
 func (h *history) counts() (acked, failed int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -72,6 +77,11 @@ func (h *history) audit(c *Cluster) (s score) {
 		} else {
 			s.Away += len(missing)
 		}
+	}
+	deleted := h.deletedKeys()
+	s.Deleted = len(deleted)
+	if complete {
+		s.Back = auditDeleted(deleted, running)
 	}
 	s.Acked, s.Failed = h.counts()
 	return s

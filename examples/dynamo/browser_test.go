@@ -169,7 +169,8 @@ func (b *browser) fits(width int) {
 	b.t.Helper()
 	assert.Empty(b.t, b.eval(`(() => {
 		const found = [], shown = [];
-		for (const e of document.querySelectorAll("h1, h2, h3, p, dt, dd, td, th, label, button, figcaption, code, #hot .name span, svg text")) {
+		scrollTo(0, 0); // otherwise the numbers lie over the rest
+		for (const e of document.querySelectorAll("h1, h2, h3, p, summary, dt, dd, td, th, label, button, figcaption, footer code, #hot .name span, svg text")) {
 			const r = e.getBoundingClientRect();
 			if (!r.width || !e.textContent.trim()) continue;
 			const text = e.textContent.trim().slice(0, 40);
@@ -198,7 +199,7 @@ func TestPageInABrowser(t *testing.T) {
 	page, err := servePage("127.0.0.1:0", c, d, func() {})
 	require.NoError(t, err)
 	defer func() { assert.NoError(t, page.Close()) }()
-	page.Notice("a test")
+	page.Notice(step{3, 12, "a test", "Watch the test."})
 	ctx, cancel := context.WithCancel(t.Context())
 	traffic, stop := d.openTraffic()
 	defer stop()
@@ -212,6 +213,7 @@ func TestPageInABrowser(t *testing.T) {
 	b.await(`document.querySelectorAll("#strip rect").length === 64`)
 	b.await(`document.querySelectorAll("#hot li").length > 2 && document.querySelectorAll("#dots circle").length > 0`)
 	assert.Equal(t, "a test", b.eval(`document.getElementById("caption").textContent`))
+	assert.Equal(t, "Step 3 of 12", b.eval(`document.getElementById("step").textContent`))
 	b.await(`Number(document.getElementById("ops").textContent.replace(",", "")) > 0`)
 
 	b.click(`[aria-label="kill node-3"]`)
@@ -221,6 +223,10 @@ func TestPageInABrowser(t *testing.T) {
 	assert.NotContains(t, b.eval(`document.querySelector("#nodes article:nth-child(3) dl").textContent`), "keys0")
 	b.shoot("desktop", 1280, 800)
 	b.shoot("phone", 390, 844)
+	b.eval(`document.querySelector('[aria-label="kill node-5"]').scrollIntoView({block: "center"})`)
+	b.shoot("phone-scrolled", 390, 844)
+	assert.Equal(t, "true", b.eval(`scrollY > 200 && document.getElementById("score").getBoundingClientRect().top >= 0`), "the numbers stay in view")
+	assert.NotContains(t, b.eval(`document.getElementById("nodes").innerText`), "segments")
 	b.call("POST", "/goog/cdp/execute", map[string]any{"cmd": "Emulation.setEmulatedMedia", "params": map[string]any{
 		"features": []map[string]string{{"name": "prefers-color-scheme", "value": "dark"}},
 	}}, nil)
@@ -255,11 +261,21 @@ func TestPageInABrowser(t *testing.T) {
 		b.await(`document.querySelectorAll("#time circle").length === 5`)
 		b.shoot(fmt.Sprint("page-", width), width, 2800)
 		b.fits(width)
+		assert.NotContains(t, b.eval(`document.getElementById("answer").innerText`), "~", "the ids of actors are not for visitors")
 	}
 	b.eval(`(document.getElementById("r").value = 1, document.getElementById("w").value = 1, document.getElementById("levels").oninput())`)
 	b.await(`document.getElementById("guarantee").textContent.includes("67 %")`)
 	b.click("#apply")
 	b.await(`document.getElementById("inuse").textContent.includes("R=1 W=1")`)
+
+	for panel := range excerpts {
+		details := fmt.Sprintf(`document.querySelector("[data-source=%s]")`, panel)
+		b.eval(details + ".open = true")
+		b.await(details + `.querySelector("pre")?.textContent.includes("func ")`)
+	}
+	b.eval(`document.querySelector("details").open = true`)
+	b.shoot("source-phone", 390, 844)
+	b.shoot("source", 1280, 800)
 
 	cancel()
 	b.clickDuringTheScript()
@@ -292,7 +308,7 @@ func (b *browser) clickDuringTheScript() {
 		report <- all
 	}()
 	b.call("POST", "/url", map[string]string{"url": url}, nil)
-	b.await(`/down|back|cut|heal|wiped|anew|flood|joins|over/.test(document.getElementById("caption").textContent)`)
+	b.await(`/crash|back|network|flood|joins|over/.test(document.getElementById("caption").textContent)`)
 	rng := rand.New(rand.NewPCG(1, 2))
 	b.click(`[aria-label="kill node-1"]`)
 	for range 12 {
@@ -300,6 +316,7 @@ func (b *browser) clickDuringTheScript() {
 	}
 	for _, verb := range []string{"kill", "revive"} {
 		b.await(fmt.Sprintf(`(all => (all.forEach(e => e.click()), all.length === 0))(document.querySelectorAll('[aria-label^="%s"]'))`, verb))
+		b.await(`document.getElementById("failed").textContent !== "0"`)
 	}
 	b.eval(`document.getElementById("heal").click()`)
 	b.await(`document.querySelector("#nodes .cutoff") === null && document.getElementById("unchecked").hidden`)

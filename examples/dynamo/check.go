@@ -16,11 +16,12 @@ import (
 // history has every acknowledged write, with the context that its writer had seen. The copies
 // of the cluster are checked against it.
 type history struct {
-	mu    sync.Mutex
-	keys  map[string]*keyHistory
-	users map[string]bool // keys that users have changed, whose history is not complete
-
-	acked, failed int
+	mu      sync.Mutex
+	keys    map[string]*keyHistory
+	users   map[string]bool // keys that users have changed, whose history is not complete
+	deleted map[string]bool // see addDeleted
+	acked   int
+	failed  int // requests of all kinds
 }
 
 type keyHistory struct {
@@ -36,7 +37,7 @@ type ackedWrite struct {
 }
 
 func newHistory() *history {
-	return &history{keys: map[string]*keyHistory{}, users: map[string]bool{}}
+	return &history{keys: map[string]*keyHistory{}, users: map[string]bool{}, deleted: map[string]bool{}}
 }
 
 // addUser records that a user may change key.
@@ -44,6 +45,13 @@ func (h *history) addUser(key string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.users[key] = true
+}
+
+// addFailedRead counts a read that has failed.
+func (h *history) addFailedRead() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.failed++
 }
 
 // add records a write. maybe is the number of attempts that may have been stored without an

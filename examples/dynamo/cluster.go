@@ -372,17 +372,10 @@ func (c *Cluster) Inspect() (map[string]Copies, error) {
 	all := map[string]Copies{}
 	for _, n := range c.Running() {
 		r := n.Members().Ring()
-		held, err := n.Engine().All()
-		if errors.Is(err, os.ErrClosed) {
-			continue // it was stopped meanwhile
-		}
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", n.Name(), err)
-		}
-		for key, data := range held {
+		err := n.Engine().Each(func(key string, data []byte) error {
 			v, err := node.DecodeVersions(data)
 			if err != nil {
-				return nil, fmt.Errorf("%s, key %q: %w", n.Name(), key, err)
+				return fmt.Errorf("key %q: %w", key, err)
 			}
 			copies := all[key]
 			if copies == nil {
@@ -397,6 +390,10 @@ func (c *Cluster) Inspect() (map[string]Copies, error) {
 			if _, owner := copies[n.Name()]; owner {
 				copies[n.Name()] = v
 			}
+			return nil
+		})
+		if err != nil && !errors.Is(err, os.ErrClosed) { // it may have been stopped meanwhile
+			return nil, fmt.Errorf("%s: %w", n.Name(), err)
 		}
 	}
 	return all, nil

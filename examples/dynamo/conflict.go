@@ -62,8 +62,11 @@ func (d *driver) conflictOn(ctx context.Context, key, query string, sides [][]st
 		client.Sees = func(name string) bool { return slices.Contains(side, name) }
 		// The writer has seen only the versions on its own side.
 		seen, err := client.Get(ctx, key, vclock.Clock{})
-		if err != nil && !unavailable(err) {
-			return took, err
+		if err != nil {
+			d.history.addFailedRead()
+			if !unavailable(err) {
+				return took, err
+			}
 		}
 		a, err := client.Put(ctx, key, seen.Context, union(seen.Values, fmt.Sprintf("side %d, %s", i+1, query)))
 		d.history.add(key, seen.Context, err == nil, a.Dot, a.Maybe)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -25,7 +26,7 @@ type driver struct {
 	work    *Workload
 	history *history
 	exact   *exactUsage
-	total   atomic.Uint64 // number of operations, for the page
+	total   atomic.Uint64 // number of operations that have succeeded, for the page
 	recent  recent        // the last operations, for the page
 
 	usual  [2]int                 // R and W of the nodes
@@ -34,20 +35,41 @@ type driver struct {
 
 // Tally has the results of all clients in one phase.
 type Tally struct {
-	Took    time.Duration
-	Gets    []time.Duration // sorted
-	Puts    []time.Duration
-	Retries int
-	Failed  int
-	Refused int   // failures that told the client to wait
-	Error   error // the first failure
+	Took     time.Duration
+	Gets     []time.Duration // the latencies of the reads that have succeeded, sorted
+	Puts     []time.Duration // the same for writes and deletes
+	Retries  int
+	Failed   int
+	Expected int   // failures that the phase is meant to show
+	Refused  int   // failures that told the client to wait
+	Error    error // the first failure
 }
 
-// Count returns the number of operations.
-func (t Tally) Count() int { return len(t.Gets) + len(t.Puts) }
+// Count returns the number of operations, including those that failed.
+func (t Tally) Count() int { return len(t.Gets) + len(t.Puts) + t.Failed }
 
-// Ops returns the operations per second.
-func (t Tally) Ops() float64 { return float64(t.Count()) / t.Took.Seconds() }
+// Ops returns the operations per second that have succeeded.
+func (t Tally) Ops() float64 { return float64(len(t.Gets)+len(t.Puts)) / t.Took.Seconds() }
+
+// sum returns the results of parts that together took that long.
+func sum(took time.Duration, parts ...Tally) Tally {
+	all := Tally{Took: took}
+	for _, t := range parts {
+		all.Gets = append(all.Gets, t.Gets...)
+		all.Puts = append(all.Puts, t.Puts...)
+		all.Retries += t.Retries
+		all.Failed += t.Failed
+		all.Expected += t.Expected
+		all.Refused += t.Refused
+		all.Error = cmp.Or(all.Error, t.Error)
+	}
+	slices.Sort(all.Gets)
+	slices.Sort(all.Puts)
+	return all
+}
+
+// then returns the results of t and of a part that came after it.
+func (t Tally) then(next Tally) Tally { return sum(t.Took+next.Took, t, next) }
 
 // setLevels changes the levels of the traffic.
 func (d *driver) setLevels(r, w int) { d.chosen.Store(&[2]int{r, w}) }
@@ -78,29 +100,18 @@ type session struct {
 
 // run runs all clients, and returns the sum of their results.
 func (d *driver) run(work func(s *session, share int)) Tally {
-	sessions := make([]*session, d.clients)
+	tallies := make([]Tally, d.clients)
 	start := time.Now()
 	var wg sync.WaitGroup
-	for i := range sessions {
-		s := &session{driver: d, client: *d.client, rng: rand.New(rand.NewPCG(d.seed, uint64(i)))}
-		sessions[i] = s
-		wg.Go(func() { work(s, i) })
+	for i := range tallies {
+		wg.Go(func() {
+			s := &session{driver: d, client: *d.client, rng: rand.New(rand.NewPCG(d.seed, uint64(i)))}
+			work(s, i)
+			tallies[i] = s.tally
+		})
 	}
 	wg.Wait()
-	all := Tally{Took: time.Since(start)}
-	for _, s := range sessions {
-		all.Gets = append(all.Gets, s.tally.Gets...)
-		all.Puts = append(all.Puts, s.tally.Puts...)
-		all.Retries += s.tally.Retries
-		all.Failed += s.tally.Failed
-		all.Refused += s.tally.Refused
-		if all.Error == nil {
-			all.Error = s.tally.Error
-		}
-	}
-	slices.Sort(all.Gets)
-	slices.Sort(all.Puts)
-	return all
+	return sum(time.Since(start), tallies...)
 }
 
 // load writes every item once. It replaces the versions that an earlier run has left, and gets
@@ -181,38 +192,51 @@ func (s *session) request(ctx context.Context, r Request) {
 func (s *session) get(ctx context.Context, key string) (client.Answer, bool) {
 	start := time.Now()
 	a, err := s.client.Get(ctx, key, vclock.Clock{})
-	took := time.Since(start)
-	s.tally.Gets = append(s.tally.Gets, took)
-	s.recent.add(recentRequest{key: key}, took)
+	if err == nil {
+		s.measure(&s.tally.Gets, recentRequest{key: key}, start)
+	} else {
+		s.history.addFailedRead()
+	}
 	return a, s.note(key, a, err)
 }
 
 func (s *session) put(ctx context.Context, key string, seen vclock.Clock, value []byte) {
 	start := time.Now()
 	a, err := s.client.Put(ctx, key, seen, value)
-	took := time.Since(start)
-	s.tally.Puts = append(s.tally.Puts, took)
-	s.recent.add(recentRequest{key: key, write: true}, took)
+	if err == nil {
+		s.measure(&s.tally.Puts, recentRequest{key: key, write: true}, start)
+	}
 	s.history.add(key, seen, err == nil, a.Dot, a.Maybe)
 	s.note(key, a, err)
 }
 
-func (s *session) delete(ctx context.Context, key string, found client.Answer) {
+// delete deletes the values that a read has found, and reports whether that was acknowledged.
+func (s *session) delete(ctx context.Context, key string, found client.Answer) bool {
 	if len(found.Values) == 0 {
-		return
+		return false
 	}
 	start := time.Now()
 	a, deleted, err := s.client.Delete(ctx, key, found.Context)
-	s.tally.Puts = append(s.tally.Puts, time.Since(start))
+	if err == nil {
+		s.measure(&s.tally.Puts, recentRequest{key: key, write: true}, start)
+	}
 	if deleted || err != nil || a.Maybe > 0 { // otherwise another client was faster
 		s.history.add(key, found.Context, deleted, vclock.Dot{}, a.Maybe)
 	}
 	s.note(key, a, err)
+	return deleted
+}
+
+// measure records a request that has succeeded.
+func (s *session) measure(latencies *[]time.Duration, request recentRequest, start time.Time) {
+	took := time.Since(start)
+	*latencies = append(*latencies, took)
+	s.recent.add(request, took)
+	s.total.Add(1)
 }
 
 // note counts the end of a request, and reports whether it has succeeded.
 func (s *session) note(key string, a client.Answer, err error) bool {
-	s.total.Add(1)
 	s.tally.Retries += a.Retries
 	if err == nil {
 		s.exact.add(key, s.client.Name)

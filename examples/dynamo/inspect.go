@@ -17,35 +17,17 @@ import (
 	"github.com/distkit/distkit/vclock"
 )
 
-// guarantee describes what reads of R copies and writes of W copies promise.
+// guarantee says in three lines what reads of R copies and writes of W copies promise.
 func guarantee(n, r, w int) string {
-	var b strings.Builder
-	if r+w > n {
-		fmt.Fprintf(&b, "R+W > N: a read sees the last completed write, because %d and %d of %d copies always have one in common. ", r, w, n)
-	} else {
-		fmt.Fprintf(&b, "R+W <= N: a read may miss the last completed write. Right after the write the probability of that is %.0f %%. ",
-			100*pbs.StaleProbability(n, r, w, 1))
+	reads := "A read sees the last write, unless only fallbacks have it."
+	if r+w <= n {
+		reads = fmt.Sprintf("A read right after a write misses it in %.0f %% of all cases.", 100*pbs.StaleProbability(n, r, w, 1))
 	}
-	if 2*w > n {
-		b.WriteString("2W > N: two writes always have a copy in common, so the later one finds the earlier one there. ")
-	} else {
-		b.WriteString("2W <= N: two writes may succeed on different copies, and become siblings. ")
+	writes := "Two writes of a key always meet on one copy."
+	if 2*w <= n {
+		writes = "Two writes of a key may succeed on different copies."
 	}
-	fmt.Fprintf(&b, "%s. %s. ", needs("A read", r, n), needs("A write", w, n))
-	b.WriteString("Without strict, fallbacks take the writes for owners that are down: until they have sent a write to its owners, a read may miss it. " +
-		"The store is not linearizable: a read may see a write that is still in progress, and the next read may miss it.")
-	return b.String()
-}
-
-// needs says how many owners of a key may be down for a request that waits for k of n.
-func needs(request string, k, n int) string {
-	switch n - k {
-	case 0:
-		return request + " needs every owner of the key"
-	case 1:
-		return request + " works with one owner of the key down"
-	}
-	return fmt.Sprintf("%s works with %d owners of the key down", request, n-k)
+	return fmt.Sprintf("%s\n%s\nOwners that may be down: %d for a read, %d for a write.", reads, writes, n-r, n-w)
 }
 
 // serveGuarantee writes the guarantee for a query such as ?n=3&r=2&w=2.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -162,6 +163,29 @@ func TestJoinedNodesStartAgain(t *testing.T) {
 			_, err = c.Add(t.Context(), c.next())
 			require.NoError(t, err)
 			require.NoError(t, c.Close())
+		}
+	})
+}
+
+// The founders of a cluster that had no spare node use those that joined later as fallbacks.
+func TestFoundersUseLaterNodesAsFallbacks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, err := startCluster(t.TempDir(), 3, zoneCount, usual, memoryPlatform())
+		require.NoError(t, err)
+		defer func() { assert.NoError(t, c.Close()) }()
+		require.NoError(t, c.AwaitAgreement(t.Context()))
+		for range 2 {
+			_, err := c.Add(t.Context(), c.next())
+			require.NoError(t, err)
+		}
+		require.NoError(t, errors.Join(c.Kill("node-1"), c.Kill("node-2"), c.AwaitAgreement(t.Context())))
+
+		founder, err := client.New(t.Context(), c.client, c.Addr, "node-3", client.RouteAware)
+		require.NoError(t, err)
+		founder.Sees = func(name string) bool { return name == "node-3" }
+		for i := range 20 {
+			_, err := founder.Put(t.Context(), fmt.Sprint("key-", i), vclock.Clock{}, []byte("value"))
+			assert.NoError(t, err)
 		}
 	})
 }

@@ -2,15 +2,16 @@
 // sockets on the loopback interface and files in separate folders. The program plays a
 // script: a node crashes and comes back, a zone fails, the network is cut, a disk is lost, a
 // client sends too many requests, and a node joins. At the end it checks that no acknowledged
-// write was lost.
+// write was lost, and that no deleted key is back.
 //
 //	go run ./examples/dynamo                 # with a page to watch
 //	go run ./examples/dynamo -headless       # a report, and status 1 if an invariant is violated
 //
 // Package examples/internal/node implements the nodes. In this folder, cluster.go,
 // platform.go and network.go run them; workload.go and driver.go send requests; scenario.go,
-// conflict.go, zones.go, flood.go and join.go are the script; report.go, check.go, audit.go
-// and exact.go check the result; web.go, state.go, recent.go and inspect.go serve the page.
+// deletes.go, conflict.go, zones.go, flood.go and join.go are the script; report.go, check.go,
+// audit.go and exact.go check the result; web.go, state.go, recent.go, inspect.go and source.go
+// serve the page.
 package main
 
 import (
@@ -195,7 +196,7 @@ func (o options) play(ctx context.Context, stdin io.Reader, out io.Writer) (err 
 		history: newHistory(),
 		exact:   newExactUsage(),
 	}
-	s := &scenario{cluster: c, driver: d, duration: o.duration, report: &report{out: out}, notice: func(string) {}}
+	s := &scenario{cluster: c, driver: d, duration: o.duration, report: &report{out: out}, notice: func(step) {}}
 	if o.headless {
 		return s.run(ctx)
 	}
@@ -221,15 +222,17 @@ func (o options) play(ctx context.Context, stdin io.Reader, out io.Writer) (err 
 	case ctx.Err() != nil:
 		return nil
 	case err == nil:
-		page.Notice("the script is over, and every invariant held; stop and start nodes as you like")
+		page.Notice(step{Title: "The script is over, and every check has passed", Watch: yourTurn})
 	case clicked:
 		fmt.Fprintln(out, "a click on the page has ended the script; the traffic goes on")
-		page.Notice("your click has ended the script; the traffic goes on, so stop and start nodes as you like")
+		page.Notice(step{Title: "Your click has ended the script", Watch: yourTurn})
 	default:
 		return err
 	}
 	return linger(ctx, c, d, out)
 }
+
+const yourTurn = "The traffic goes on. Kill, revive and cut off nodes as you like, and watch the numbers."
 
 // linger sends traffic until ctx is done, so that the page has something to show. Then it looks for
 // every acknowledged write once more.
@@ -241,7 +244,7 @@ func linger(ctx context.Context, c *Cluster, d *driver, out io.Writer) error {
 	}
 	s := d.history.audit(c)
 	fmt.Fprintln(out, s)
-	if s.Lost > 0 {
+	if s.Lost > 0 || s.Back > 0 {
 		return errViolated
 	}
 	return nil

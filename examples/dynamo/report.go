@@ -19,7 +19,7 @@ import (
 type report struct {
 	out    io.Writer
 	rows   int // rows that were printed
-	failed int // client operations that have failed
+	failed int // client operations that have failed, and should not have
 
 	routes          []routeTally
 	hot             string // the hottest keys, as text
@@ -75,7 +75,7 @@ func (r *report) row(name string, t Tally, c *Cluster) error {
 		return nil
 	}
 	fmt.Fprintf(r.out, row, name, t.Ops(), latency(t.Gets), latency(t.Puts), state.Hints, state.Siblings, state.Diverged, t.Failed)
-	r.failed += t.Failed
+	r.failed += t.Failed - t.Expected
 	if t.Error != nil {
 		fmt.Fprintf(r.out, "   first failure: %v\n", t.Error)
 	}
@@ -92,6 +92,7 @@ func (r *report) verdict(c *Cluster, d *driver) error {
 		return err
 	}
 	r.violations = append(r.violations, d.history.check(all)...)
+	r.violations = append(r.violations, d.history.checkDeleted(all)...)
 	r.findings(c.Engine())
 
 	broken := map[string]bool{"I2": !r.settled}
@@ -104,6 +105,7 @@ func (r *report) verdict(c *Cluster, d *driver) error {
 	fmt.Fprintf(r.out, "I3 siblings are true conflicts, none is false: %s\n", word[broken["I3"]])
 	fmt.Fprintf(r.out, "I4 hot keys and clients are within their bounds: %s\n", word[broken["I4"]])
 	fmt.Fprintf(r.out, "I5 the flooder gets its rate, and nobody else is refused: %s\n", r.flood.result())
+	fmt.Fprintf(r.out, "I6 the %d keys deleted while %s was down stay deleted: %s\n", len(d.history.deletedKeys()), victim, word[broken["I6"]])
 	for i, v := range r.violations {
 		if i == 5 {
 			fmt.Fprintf(r.out, "and %d more\n", len(r.violations)-i)

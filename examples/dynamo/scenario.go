@@ -25,31 +25,73 @@ type scenario struct {
 	driver   *driver
 	duration time.Duration // the time of all phases with traffic together
 	report   *report
-	notice   func(caption string) // sets the caption of the page
+	notice   func(step) // tells the page what happens
 
 	traffic traffic
 }
 
+// step is what the page says about a part of the script.
+type step struct {
+	Number int    `json:"number"` // from 1 on; 0 before and after the script
+	Of     int    `json:"of"`
+	Title  string `json:"title"` // what is being broken
+	Watch  string `json:"watch"`
+}
+
 // phase is one step of the script, with one row in the report.
 type phase struct {
-	name, caption string
-	play          func(context.Context) (Tally, error)
+	name         string // in the report
+	title, watch string // see step
+	play         func(context.Context) (Tally, error)
 }
 
 func (s *scenario) phases() []phase {
-	newcomer := s.cluster.next()
+	newcomer := s.cluster.next().ID
 	return []phase{
-		{"load", "every item is written to three nodes in three zones", s.load},
-		{"steady", "70 % reads and 30 % writes of the words in the input", s.steady},
-		{victim + " down", victim + " crashes; fallbacks take its writes, and keep them as hints", s.kill},
-		{victim + " back", victim + " is back; it replays its log, and receives its hints", s.revive},
-		{lostZone + " down", "all nodes of " + lostZone + " crash; the two other zones have copies of every key", s.killZone},
-		{"net cut", "the network is cut in two; if W=2 owners must answer, only one side can write a key", s.cut},
-		{"net healed", "the cut is over; both sides exchange their values, and clients merge them", s.heal},
-		{victim + " wiped", victim + " crashes and loses its disk", s.wipe},
-		{victim + " anew", victim + " is back with an empty disk; it receives its hints, and Merkle trees find the rest", s.refill},
-		{"a flood", "one client sends requests as fast as it can; only this client is refused", s.flood},
-		{newcomer.ID + " joins", newcomer.ID + " joins; only its share of the copies moves, and no key is hashed again", s.join},
+		{
+			"load", "The store is filled",
+			"Watch the keys on the cards grow. Each key has copies in different zones.", s.load,
+		},
+		{
+			"steady", "Nothing is broken yet",
+			"Watch the dots in the ring: each is a request, with lines to the owners of its key.", s.steady,
+		},
+		{
+			victim + " down", fmt.Sprintf("%s crashes, and misses the deletion of %d keys", victim, doomedKeys),
+			"Watch the hints: other nodes keep the writes for it, and no request fails.", s.kill,
+		},
+		{
+			victim + " back", victim + " comes back with old values",
+			"Watch the hints fall to 0. None of the deleted keys comes back.", s.revive,
+		},
+		{
+			lostZone + " down", "All nodes of " + lostZone + " crash",
+			"Watch the failed requests: the two other zones have copies of every key.", s.killZone,
+		},
+		{
+			"net cut", "The network is cut in two",
+			"Watch some requests fail: if two owners must answer, only one side can write a key.", s.cut,
+		},
+		{
+			"net healed", "The network is whole again",
+			"Watch the copies become equal. Values that both sides wrote are kept, and clients merge them.", s.heal,
+		},
+		{
+			victim + " wiped", victim + " crashes and loses its disk",
+			"Watch the lost writes stay at 0, because other nodes have copies.", s.wipe,
+		},
+		{
+			victim + " anew", victim + " comes back with an empty disk",
+			"Watch its keys return: Merkle trees find the copies that it lacks.", s.refill,
+		},
+		{
+			"a flood", "One client floods the store with requests",
+			"Watch the panel Clients: only this client is told to wait.", s.flood,
+		},
+		{
+			newcomer + " joins", newcomer + " joins",
+			"Watch the ring: only the share of the new node moves.", s.join,
+		},
 	}
 }
 
@@ -62,8 +104,10 @@ func (s *scenario) run(ctx context.Context) error {
 	var stop func()
 	s.traffic, stop = s.driver.openTraffic()
 	defer stop()
-	for _, p := range s.phases() {
-		s.notice(p.name + ": " + p.caption)
+	phases := s.phases()
+	steps := len(phases) + 1
+	for i, p := range phases {
+		s.notice(step{i + 1, steps, p.title, p.watch})
 		tally, err := p.play(ctx)
 		if err == nil {
 			err = ctx.Err()
@@ -75,7 +119,7 @@ func (s *scenario) run(ctx context.Context) error {
 			return err
 		}
 	}
-	s.notice("quiet: all copies must become equal")
+	s.notice(step{steps, steps, "The clients stop, and every copy is checked", "Watch all copies around the ring become equal."})
 	if err := s.quiesce(ctx); err != nil {
 		return err
 	}
@@ -88,7 +132,7 @@ func (s *scenario) serve(ctx context.Context, share float64) Tally {
 }
 
 func (s *scenario) load(ctx context.Context) (Tally, error) {
-	return s.driver.load(ctx, s.cluster.seen), nil
+	return s.driver.load(ctx, s.cluster.seen).then(s.driver.writeDoomed(ctx)), nil
 }
 
 // steady sends a part of the traffic to any node, like a load balancer, and the rest to the
@@ -104,8 +148,7 @@ func (s *scenario) steady(ctx context.Context) (Tally, error) {
 		s.report.routes = append(s.report.routes, routeTally{route, float64(network.messages.Load()-before) / float64(t.Count()), t})
 		return t
 	}
-	measure(client.RouteAny, 0.05)
-	t := measure(client.RouteAware, 0.15)
+	t := measure(client.RouteAny, 0.05).then(measure(client.RouteAware, 0.15))
 	d.client.Route = usual
 	return t, s.checkUsage(ctx)
 }
@@ -169,7 +212,7 @@ func (s *scenario) kill(ctx context.Context) (Tally, error) {
 		s.report.noticed = time.Since(killed)
 		noticed <- err
 	}()
-	t := s.serve(ctx, 0.2)
+	t := s.driver.deleteDoomed(ctx).then(s.serve(ctx, 0.2))
 	return t, <-noticed
 }
 
@@ -203,6 +246,7 @@ func (s *scenario) cut(ctx context.Context) (t Tally, err error) {
 		return t, err
 	}
 
+	_, before := s.driver.history.counts()
 	for _, c := range []struct {
 		query  string
 		report *CutReport
@@ -216,6 +260,9 @@ func (s *scenario) cut(ctx context.Context) (t Tally, err error) {
 			return t, err
 		}
 	}
+	_, after := s.driver.history.counts()
+	t.Expected = after - before
+	t.Failed += t.Expected
 	return t, nil
 }
 

@@ -83,7 +83,6 @@ func (s *simulation) restoreBackup() bool {
 		s.each([]string{b.name}, s.cluster.Start)
 	}
 	time.Sleep(s.beats(20)) // clients write before the node has all later copies
-	s.fetch(b.name)
 	s.dropSetAside(b.name)
 	return true
 }
@@ -127,6 +126,6 @@ func (s *simulation) putBack(b *backup) {
 
 // dropSetAside deletes what a node has set aside, when it has caught up.
 func (s *simulation) dropSetAside(name string) {
-	s.until(200, func() bool { return !s.nodes(name).State().Stale })
+	s.awaitCurrent(name)
 	require.NoError(s.t, s.cluster.platform.Remove(filepath.Join(s.cluster.dir, name, "set-aside")))
 }

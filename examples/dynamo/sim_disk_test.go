@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"iter"
 	"maps"
 	"os"
 	"strings"
@@ -150,13 +149,18 @@ func (e *simEngine) append(r simRecord) (at int, err error) {
 	return e.disk.past + len(e.disk.log), nil
 }
 
-func (e *simEngine) All() (iter.Seq2[string, []byte], error) {
+func (e *simEngine) Each(visit func(key string, value []byte) error) error {
 	e.disk.mu.Lock()
 	defer e.disk.mu.Unlock()
 	if e.closed {
-		return nil, os.ErrClosed
+		return os.ErrClosed
 	}
-	return maps.All(maps.Clone(e.held)), nil
+	for key, value := range e.held {
+		if err := visit(key, value); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (e *simEngine) Stats() storage.Stats { return storage.Stats{} }

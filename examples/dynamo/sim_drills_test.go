@@ -27,6 +27,7 @@ import (
 var drills = map[string]func(*simulation){
 	"restore after a power cut":     (*simulation).restoreAfterPowerCut,
 	"restore beside new disks":      (*simulation).restoreBesideNewDisks,
+	"all disks are replaced":        (*simulation).replaceAllDisks,
 	"restore while zones are down":  (*simulation).restoreWhileZonesAreDown,
 	"a removed node wakes up":       (*simulation).removedNodeWakes,
 	"a change is canceled":          func(s *simulation) { s.interruptChange("/i/fetch") },
@@ -145,7 +146,6 @@ func (s *simulation) restoreBesideNewDisks() {
 	b, others := s.backUpAndDelete()
 	for _, name := range others {
 		s.loseDisk(name)
-		s.whole()
 	}
 	for _, c := range s.clients { // no node remembers the purged contexts, so a read with one needs all owners
 		clear(c.seen)
@@ -153,6 +153,18 @@ func (s *simulation) restoreBesideNewDisks() {
 	s.each([]string{b.name}, s.cluster.Kill)
 	s.putBack(b)
 	s.endRestore(b)
+}
+
+func (s *simulation) replaceAllDisks() {
+	s.writeKeys()
+	up, _ := s.split()
+	for _, name := range up {
+		s.loseDisk(name)
+	}
+	for _, c := range s.clients { // no node remembers the purged contexts
+		clear(c.seen)
+	}
+	s.restore()
 }
 
 func (s *simulation) restoreWhileZonesAreDown() {

@@ -221,14 +221,26 @@ func (s *simulation) work() string {
 	return "join"
 }
 
-// loseDisk takes a node's disk, and fetches its copies from the others.
+// loseDisk replaces a node's disk, and returns as soon as the README allows the next one.
 func (s *simulation) loseDisk(name string) {
 	c := s.cluster
+	s.until(200, func() bool { return s.nodes(name).State().Hints == 0 })
 	s.each([]string{name}, c.Kill)
 	s.each([]string{name}, c.Wipe)
 	s.each([]string{name}, c.Start)
-	s.fetch(name)
-	s.until(200, func() bool { return !s.nodes(name).State().Stale })
+	s.awaitCurrent(name)
+}
+
+// awaitCurrent polls /v1/state of a node, as fast as a script would, until it is no longer stale.
+func (s *simulation) awaitCurrent(name string) {
+	deadline := time.Now().Add(s.beats(2000))
+	for s.nodes(name).State().Stale {
+		if time.Now().After(deadline) {
+			s.violate("stale", "", "%s stays stale", name)
+			return
+		}
+		time.Sleep(s.beat / 10)
+	}
 }
 
 // fetch lets a node compare all its copies with those of the others.

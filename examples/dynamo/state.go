@@ -8,6 +8,7 @@ import (
 	"math"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/distkit/distkit"
@@ -19,11 +20,13 @@ import (
 
 // pageState is the content of one event, which has 3 to 6 kB.
 type pageState struct {
-	Caption string      `json:"caption"`
+	Step    step        `json:"step"`
+	Caption string      `json:"caption"` // the step in one line
 	Writes  score       `json:"writes"`
-	Ops     float64     `json:"ops"`
-	Total   uint64      `json:"total"`
-	Get     [2]float64  `json:"get"` // p50 and p99 of the last quarter of a second, in ms
+	Ops     float64     `json:"ops"`     // operations a second that have succeeded
+	Failing float64     `json:"failing"` // and that have failed
+	Total   uint64      `json:"total"`   // operations that have succeeded
+	Get     [2]float64  `json:"get"`     // p50 and p99 of the last quarter of a second, in ms
 	Put     [2]float64  `json:"put"`
 	N       int         `json:"n"`
 	R       int         `json:"r"`
@@ -75,16 +78,17 @@ func (p *page) serveEvents(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cache-Control", "no-store")
 	tick := time.NewTicker(eventInterval)
 	defer tick.Stop()
-	lastTotal := p.driver.total.Load()
+	last := p.state()
 	lastTime := time.Now()
 	for {
-		total := p.driver.total.Load()
-		now := time.Now()
 		state := p.state()
-		state.Total = total
-		state.Ops = float64(total-lastTotal) / max(now.Sub(lastTime).Seconds(), 1e-3)
-		lastTotal = total
-		lastTime = now
+		now := time.Now()
+		if seconds := now.Sub(lastTime).Seconds(); seconds > eventInterval.Seconds()/10 {
+			state.Ops = float64(state.Total-last.Total) / seconds
+			state.Failing = float64(state.Writes.Failed-last.Writes.Failed) / seconds
+			last = state
+			lastTime = now
+		}
 
 		data, err := json.Marshal(state)
 		if err != nil {
@@ -106,11 +110,7 @@ func (p *page) serveEvents(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (p *page) serveState(w http.ResponseWriter, _ *http.Request) {
-	state := p.state()
-	state.Total = p.driver.total.Load()
-	writeJSON(w, state)
-}
+func (p *page) serveState(w http.ResponseWriter, _ *http.Request) { writeJSON(w, p.state()) }
 
 func writeJSON(w http.ResponseWriter, v any) {
 	w.Header().Set("Content-Type", "application/json")
@@ -123,9 +123,11 @@ func (p *page) state() pageState {
 		p.score = p.driver.history.audit(p.cluster)
 		p.audited = time.Now()
 	}
-	s := pageState{Caption: p.caption, Writes: p.score, N: p.cluster.settings.N}
+	s := pageState{Step: p.step, Writes: p.score, N: p.cluster.settings.N}
 	p.mu.Unlock()
 
+	s.Caption = strings.TrimPrefix(s.Step.Title+". "+s.Step.Watch, ". ")
+	s.Total = p.driver.total.Load()
 	s.Writes.Acked, s.Writes.Failed = p.driver.history.counts()
 	s.R, s.W = p.driver.levels()
 	recent := p.driver.recent.get()

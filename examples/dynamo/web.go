@@ -29,7 +29,7 @@ type page struct {
 	closing chan struct{} // closed by Close
 
 	mu      sync.Mutex
-	caption string
+	step    step
 	score   score     // the result of the last audit
 	audited time.Time // when that audit ran
 
@@ -54,6 +54,7 @@ func servePage(addr string, c *Cluster, d *driver, takeOver func()) (*page, erro
 	mux.HandleFunc("GET /events", p.serveEvents)
 	// A browser changes a path that ends in the key . or .. before it sends it.
 	mux.HandleFunc("GET /key", func(w http.ResponseWriter, r *http.Request) { p.serveKey(w, r.FormValue("key")) })
+	mux.HandleFunc("GET /source/{panel}", serveSource)
 	mux.HandleFunc("GET /guarantee", p.serveGuarantee)
 	mux.HandleFunc("POST /admin/kill/{node}", p.command(func(name string) error { return ensureStopped(c, name) }))
 	mux.HandleFunc("POST /admin/revive/{node}", p.command(func(name string) error { return ensureRunning(c, name) }))
@@ -80,11 +81,11 @@ func guard(h http.Handler) http.Handler {
 
 func (p *page) URL() string { return "http://" + p.addr + "/" }
 
-// Notice sets the caption of the page.
-func (p *page) Notice(caption string) {
+// Notice tells the page what happens.
+func (p *page) Notice(s step) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.caption = caption
+	p.step = s
 }
 
 func (p *page) Close() error {

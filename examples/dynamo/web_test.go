@@ -180,3 +180,46 @@ func TestAudit(t *testing.T) {
 		assert.Equal(t, score{Acked: 1, Failed: 1, Lost: 1}, h.audit(c))
 	})
 }
+
+// While the store is down, every request counts as failed, and none as an operation.
+func TestFailedRequestsAreCounted(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, client := testCluster(t, memoryPlatform(), usual)
+		for _, m := range c.Members()[1:] {
+			require.NoError(t, c.Kill(m.ID))
+		}
+		d := &driver{client: client, clients: 4, history: newHistory(), exact: newExactUsage()}
+		tally := d.writeDoomed(t.Context())
+		assert.Equal(t, doomedKeys, tally.Failed)
+		assert.Equal(t, doomedKeys, tally.Count())
+		assert.Empty(t, tally.Gets)
+
+		state := (&page{cluster: c, driver: d}).state()
+		assert.Equal(t, doomedKeys, state.Writes.Failed)
+		assert.Zero(t, state.Total)
+	})
+}
+
+// The page and the verdict notice a deleted key that has a value again.
+func TestDeletedKeysAreChecked(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, client := testCluster(t, memoryPlatform(), usual)
+		d := &driver{client: client, clients: 4, history: newHistory(), exact: newExactUsage()}
+		require.NoError(t, d.writeDoomed(t.Context()).then(d.deleteDoomed(t.Context())).Error)
+		check := func() []Violation {
+			settled(t, c)
+			all, err := c.Inspect()
+			require.NoError(t, err)
+			return d.history.checkDeleted(all)
+		}
+		assert.Empty(t, check())
+		assert.Equal(t, score{Acked: 2 * doomedKeys, Deleted: doomedKeys}, d.history.audit(c))
+
+		_, err := client.Put(t.Context(), doomedPrefix+"7", vclock.Clock{}, []byte("back"))
+		require.NoError(t, err)
+		assert.Len(t, check(), usual.N)
+		assert.Equal(t, 1, d.history.audit(c).Back)
+	})
+}

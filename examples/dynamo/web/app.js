@@ -76,14 +76,16 @@ function drawStrip(s) {
 
 // The nodes: each has a card, which is created once and updated later.
 const cards = {};
+const engineRows = ["segments", "cache hits", "reads saved"]; // a phone does not show these
 function card(n) {
   const c = make("article");
   const title = make("h3", n.name), state = make("span");
   title.append(state);
   const list = make("dl"), fields = {};
-  for (const name of ["zone", "share", "keys", "hints kept", "failed repairs", "segments", "cache hits", "reads saved"]) {
-    fields[name] = make("dd");
-    list.append(make("dt", name), fields[name]);
+  for (const name of ["zone", "share", "keys", "hints kept", "failed repairs", ...engineRows]) {
+    const cls = engineRows.includes(name) ? "engine" : "";
+    fields[name] = make("dd", undefined, cls);
+    list.append(make("dt", name, cls), fields[name]);
   }
   const life = make("button"), cut = make("button", "cut off"), buttons = make("div", undefined, "buttons");
   life.type = cut.type = "button";
@@ -124,13 +126,13 @@ function drawHot(hot) {
 }
 
 // Plots of the last minute.
-const minute = 240, ops = [], gets = [], puts = [];
+const minute = 240, ops = [], failing = [], gets = [], puts = [];
 const push = (list, v) => { list.push(v); if (list.length > minute) list.shift(); };
 function plot(id, lines) {
   const canvas = $(id), g = canvas.getContext("2d"), style = getComputedStyle(document.documentElement);
   const w = canvas.clientWidth, h = canvas.clientHeight, left = 46, bottom = h - 18;
-  const most = Math.max(1, ...lines.flatMap((l) => l.values)), unit = 10 ** Math.floor(Math.log10(most));
-  const top = Math.ceil(most / unit) * unit, y = (v) => bottom - (bottom - 8) * v / top;
+  const highest = Math.max(1, ...lines.flatMap((l) => l.values)), unit = 10 ** Math.floor(Math.log10(highest));
+  const top = Math.ceil(highest / unit) * unit, y = (v) => bottom - (bottom - 8) * v / top;
   canvas.width = w * devicePixelRatio; canvas.height = h * devicePixelRatio; // which also clears it
   g.scale(devicePixelRatio, devicePixelRatio);
   g.font = "11px system-ui, sans-serif";
@@ -155,15 +157,25 @@ function plot(id, lines) {
   }
 }
 function drawPlots(s) {
-  push(ops, s.ops); push(gets, s.get); push(puts, s.put);
-  plot("rate", [{ values: ops, ink: "--ink" }]);
+  push(ops, s.ops);
+  push(failing, s.failing);
+  push(gets, s.get);
+  push(puts, s.put);
+  plot("rate", [{ values: ops, ink: "--ink" }, { values: failing, ink: "--down" }]);
+  $("failing-label").textContent = s.failing ? `${count(s.failing)} fail` : "failed";
   plot("latency", [
     { values: gets.map((v) => v[0]), ink: "--blue" }, { values: gets.map((v) => v[1]), ink: "--blue", dash: [4, 3] },
     { values: puts.map((v) => v[0]), ink: "--amber" }, { values: puts.map((v) => v[1]), ink: "--amber", dash: [4, 3] },
   ]);
-  $("get-label").textContent = `get ${s.get[0]} / ${s.get[1]}`;
-  $("put-label").textContent = `put ${s.put[0]} / ${s.put[1]}`;
+  $("get-label").textContent = typical("read", s.get[0]);
+  $("put-label").textContent = typical("write", s.put[0]);
 }
+function typical(request, ms) {
+  return ms ? `a typical ${request} takes ${ms.toFixed(ms < 10 ? 1 : 0)} ms` : `no ${request}s`;
+}
+
+// The id of a write begins with the name of the node that has coordinated it.
+const writer = (version) => version.split("~")[0];
 
 // A key: its owners, their copies, and which writes had seen which others.
 $("ask").onsubmit = async (e) => {
@@ -173,17 +185,17 @@ $("ask").onsubmit = async (e) => {
   if (!answer.ok) { $("answer").replaceChildren(make("p", await answer.text())); return; }
   const k = await answer.json();
   const table = make("table"), head = make("tr");
-  for (const h of ["node", "role", "versions"]) head.append(make("th", h));
+  for (const h of ["node", "role", "values"]) head.append(make("th", h));
   table.append(head);
   for (const r of k.replicas) {
     const row = make("tr"), held = make("td");
-    for (const v of r.values) held.append(make("div", `${v.version}: ${v.text}`));
+    for (const v of r.values) held.append(make("div", `${v.text} (written through ${writer(v.version)})`));
     if (!r.values.length) held.textContent = r.state === "up" ? "-" : "down";
     row.append(make("td", r.node), make("td", r.role === "owner" ? "owner" : "fallback"), held);
     table.append(row);
   }
   const siblings = Math.max(0, ...k.replicas.map((r) => r.values.length));
-  $("answer").replaceChildren(make("p", `Position ${k.hash}; ${siblings > 1 ? siblings + " values side by side: a conflict" : siblings ? "one value" : "absent"}.`), table, ...spaceTime(k.writes));
+  $("answer").replaceChildren(make("p", `This key has ${siblings > 1 ? siblings + " values side by side: a conflict" : siblings ? "one value" : "no value"}.`), table, ...spaceTime(k.writes));
 };
 function spaceTime(writes) {
   if (!writes.length) return [];
@@ -194,7 +206,7 @@ function spaceTime(writes) {
   const s = svg("svg", { id: "time", viewBox: `0 0 ${wide} ${high}`, width: wide, height: high, role: "img", "aria-label": "Space-time diagram of the last writes" });
   actors.forEach((a, i) => {
     const x = (i + 0.5) * wide / actors.length;
-    s.append(svg("text", { x, y: 11 + 13 * (i % lines), "text-anchor": "middle" }, a.split("~")[0]), svg("line", { x1: x, x2: x, y1: top + 2, y2: high, class: "life" }));
+    s.append(svg("text", { x, y: 11 + 13 * (i % lines), "text-anchor": "middle" }, writer(a)), svg("line", { x1: x, x2: x, y1: top + 2, y2: high, class: "life" }));
   });
   writes.forEach((w, i) => { at[w.version] = [(actors.indexOf(w.actor) + 0.5) * wide / actors.length, top + 12 + 14 * i]; });
   for (const w of writes) for (const seen of w.seen) {
@@ -203,7 +215,7 @@ function spaceTime(writes) {
   }
   for (const w of writes) {
     const dot = svg("circle", { cx: at[w.version][0], cy: at[w.version][1], r: 4.5, class: w.alive ? "alive" : "" });
-    dot.append(svg("title", {}, w.version + (w.alive ? ", a value now" : ", replaced")));
+    dot.append(svg("title", {}, w.alive ? "a value now" : "replaced"));
     s.append(dot);
   }
   return [make("h3", "Writes, downwards in time; a line leads to what a write had seen"), s];
@@ -223,16 +235,41 @@ $("levels").oninput = explain;
 $("levels").onsubmit = (e) => { e.preventDefault(); post(`admin/levels?r=${level("r")}&w=${level("w")}`); };
 $("heal").onclick = () => post("admin/heal");
 
+// Each panel can show the functions that call its package.
+for (const details of document.querySelectorAll("details")) {
+  details.addEventListener("toggle", async () => {
+    const functions = await (await fetch("source/" + details.dataset.source)).json();
+    const box = make("div", undefined, "source");
+    for (const f of functions) box.append(make("div", f.file, "file"), make("pre", f.text));
+    details.append(box);
+  }, { once: true });
+}
+
+// A screen reader speaks each change of the story, so it is written only when the step changes.
+let told = "";
+function drawStory(s) {
+  if (s.caption === told) return;
+  told = s.caption;
+  $("step").textContent = s.step.number ? `Step ${s.step.number} of ${s.step.of}` : "";
+  $("caption").textContent = s.step.title;
+  $("watch").textContent = s.step.watch;
+}
+
 const events = new EventSource("events");
 events.onerror = () => { $("lost").hidden = false; };
 events.onmessage = (e) => {
   const s = JSON.parse(e.data);
   $("lost").hidden = true;
-  $("caption").textContent = s.caption;
+  drawStory(s);
   $("acked").textContent = count(s.writes.acked);
   $("failed").textContent = count(s.writes.failed);
   $("gone").textContent = count(s.writes.lost);
   $("gone").className = s.writes.lost ? "some" : "";
+  $("failed").className = s.failing ? "some" : "";
+  $("deletes").hidden = !s.writes.deleted;
+  $("deleted").textContent = count(s.writes.deleted);
+  $("back").textContent = count(s.writes.back);
+  $("back").className = s.writes.back ? "some" : "";
   $("unchecked").hidden = !s.writes.away;
   $("unchecked").textContent = `${count(s.writes.away)} cannot be checked until the nodes that have them are back`;
   $("ops").textContent = count(s.ops);

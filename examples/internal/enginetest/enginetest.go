@@ -3,6 +3,7 @@ package enginetest
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -52,15 +53,17 @@ func get(t *testing.T, e storage.Engine, key string) (string, bool) {
 	return string(value), ok
 }
 
-func all(t *testing.T, e storage.Engine) map[string]string {
+// All returns the keys and values of e.
+func All(t *testing.T, e storage.Engine) map[string]string {
 	t.Helper()
-	seq, err := e.All()
-	require.NoError(t, err)
 	held := map[string]string{}
-	for key, value := range seq {
-		require.NotContains(t, held, key, "every key comes once")
+	assert.NoError(t, e.Each(func(key string, value []byte) error {
+		if _, twice := held[key]; twice {
+			return fmt.Errorf("key %q comes twice", key)
+		}
 		held[key] = string(value)
-	}
+		return nil
+	}))
 	return held
 }
 
@@ -89,7 +92,7 @@ func againstAMap(t *testing.T, open Open) {
 			_, ok := get(t, e, key)
 			require.False(t, ok)
 		case dice < 52:
-			require.Equal(t, model, all(t, e), "step %d", i)
+			require.Equal(t, model, All(t, e), "step %d", i)
 		default:
 			got, ok := get(t, e, key)
 			want, there := model[key]
@@ -97,10 +100,10 @@ func againstAMap(t *testing.T, open Open) {
 			require.Equal(t, want, got, "step %d, %s", i, key)
 		}
 	}
-	require.Equal(t, model, all(t, e))
+	require.Equal(t, model, All(t, e))
 	require.NoError(t, e.Close(storage.InOrder))
 	e = mustOpen(t, open, dir)
-	require.Equal(t, model, all(t, e))
+	require.Equal(t, model, All(t, e))
 }
 
 // allKinds writes unusual keys and values.
@@ -126,7 +129,7 @@ func allKinds(t *testing.T, open Open) {
 			require.True(t, ok, "%.20q", key)
 			require.True(t, value == got, "%.20q", key)
 		}
-		require.True(t, maps.Equal(want, all(t, e)))
+		require.True(t, maps.Equal(want, All(t, e)))
 		require.NoError(t, e.Close(storage.AsInCrash))
 		e = mustOpen(t, open, dir)
 	}
@@ -156,7 +159,7 @@ func lastOfMany(t *testing.T, open Open) {
 	require.Equal(t, "499", got)
 }
 
-// valuesStay checks values and iterators that were returned before the engine changed and was
+// valuesStay checks values that were returned before the engine changed and was
 // closed.
 func valuesStay(t *testing.T, open Open) {
 	e := mustOpen(t, open, t.TempDir())
@@ -165,18 +168,22 @@ func valuesStay(t *testing.T, open Open) {
 	}
 	value, _, err := e.Get("key7")
 	require.NoError(t, err)
-	seq, err := e.All()
-	require.NoError(t, err)
-	_, err = e.All() // not iterated
-	require.NoError(t, err)
+	var visited []byte
+	stop := errors.New("enough")
+	require.Equal(t, stop, e.Each(func(key string, value []byte) error {
+		require.Nil(t, visited, "an error ends the calls")
+		if key != "key7" {
+			return nil
+		}
+		visited = value
+		return stop
+	}))
 	for i := range 100 {
 		put(t, e, fmt.Sprint("key", i), bytes.Repeat([]byte("x"), 3000))
 	}
 	assert.Equal(t, bytes.Repeat([]byte{7}, 100), value)
-	for range seq {
-		break
-	}
 	require.NoError(t, e.Close(storage.InOrder))
+	assert.Equal(t, value, visited)
 	assert.Equal(t, bytes.Repeat([]byte{7}, 100), value)
 }
 
@@ -203,18 +210,13 @@ func concurrentUse(t *testing.T, open Open) {
 	}
 	wg.Go(func() {
 		for range 10 {
-			seq, err := e.All()
-			if assert.NoError(t, err) {
-				for key := range seq {
-					assert.NotEmpty(t, key)
-				}
-			}
+			assert.NotContains(t, All(t, e), "")
 			e.Stats()
 		}
 	})
 	wg.Wait()
 	require.NoError(t, e.Close(storage.AsInCrash))
-	held := all(t, mustOpen(t, open, dir))
+	held := All(t, mustOpen(t, open, dir))
 	require.Len(t, held, writers*keys)
 	for key, value := range held {
 		var w, k int
@@ -246,7 +248,6 @@ func closed(t *testing.T, open Open) {
 		require.ErrorIs(t, err, os.ErrClosed)
 		_, err = e.Delete("key")
 		require.ErrorIs(t, err, os.ErrClosed)
-		_, err = e.All()
-		require.ErrorIs(t, err, os.ErrClosed)
+		require.ErrorIs(t, e.Each(nil), os.ErrClosed)
 	}
 }

@@ -5,27 +5,26 @@ import (
 	"fmt"
 	"io/fs"
 	"log"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 )
 
-// makeRoom writes the table to a segment and begins a new log, if the table is full or its log has
+// makeRoom writes the table to a segment and begins a new log, if the log is full or has
 // failed. After an error the next call does the rest. writing is held.
 func (s *store) makeRoom() error {
-	if s.mem == nil || s.memBytes <= s.limit && !s.log.failed() {
+	if s.mem == nil || s.logBytes <= s.limit && !s.log.failed() {
 		return nil
 	}
 	s.merging.Wait() // so that segments are numbered by age, and do not pile up
 	if len(s.mem) > 0 {
-		if err := s.writeOut(s.mem); err != nil {
+		if err := s.writeOut(s.mem.run()); err != nil {
 			return err
 		}
 		defer s.merging.Go(s.compact)
 		s.mu.Lock()
 		s.mem = table{}
-		s.memBytes = 0
+		s.logBytes = 0
 		s.mu.Unlock()
 	}
 	s.log.retire()
@@ -48,10 +47,10 @@ func (s *store) nextPath(extension string) string {
 	return filepath.Join(s.dir, fmt.Sprintf("%08d%s", number, extension))
 }
 
-// writeOut writes t to a new segment.
-func (s *store) writeOut(t table) error {
+// writeOut writes entries to a new segment.
+func (s *store) writeOut(entries run) error {
 	path := s.nextPath(".seg")
-	if err := writeSegment(path, t); err != nil {
+	if err := writeSegment(path, entries); err != nil {
 		return err
 	}
 	return s.addSegment(path)
@@ -67,42 +66,52 @@ func (s *store) addSegment(path string) error {
 	return err
 }
 
-// merge returns the newest value of each key that is not deleted.
-func merge(segments []*segment, newest table) (table, error) {
-	all := table{}
-	for _, seg := range segments {
-		if err := seg.readInto(all); err != nil {
-			return nil, err
+// firstToMerge returns the oldest segment that is no larger than all later ones together, or the
+// newest one. A merge from there on at least doubles that segment. So the number of segments, and of
+// times that an entry is written, grows only with the logarithm of the data (size-tiered compaction).
+func firstToMerge(segments []*segment) int {
+	first := max(len(segments)-1, 0)
+	var later int64
+	for i, seg := range slices.Backward(segments) {
+		if seg.size <= later {
+			first = i
 		}
+		later += seg.size
 	}
-	maps.Copy(all, newest)
-	maps.DeleteFunc(all, func(_ string, value []byte) bool { return value == nil })
-	return all, nil
+	return first
 }
 
-// compact merges all segments into one if there are too many. It holds their entries in memory, as
-// All does.
+// compact merges the newest segments into one if there are too many of similar size.
 func (s *store) compact() {
-	if len(s.segments) <= maxSegments {
+	first := firstToMerge(s.segments)
+	if len(s.segments)-first <= maxSegments {
 		return
 	}
-	all, err := merge(s.segments, nil)
-	if err == nil {
-		err = s.writeOut(all)
+	entries := merged(runsOf(s.segments[first:]))
+	if first == 0 { // no older segment has a value for a deleted key
+		entries = alive(entries)
 	}
-	// The merged segment does not say which keys are deleted. So the oldest segment goes first, and
+	err := s.writeOut(entries)
+
+	// The merged segment may not say which keys are deleted. So the oldest segment goes first, and
 	// a crash leaves no value without the entry that deletes it.
-	for err == nil && len(s.segments) > 1 {
-		old := s.segments[0]
-		s.mu.Lock()
-		if err = os.Remove(old.path); err == nil {
-			s.segments = slices.Delete(s.segments, 0, 1)
-			err = old.f.Close()
-		}
-		s.mu.Unlock()
-		s.blocks.DeleteFunc(func(id blockID, _ []byte) bool { return id.segment == old.number })
+	for err == nil && len(s.segments) > first+1 {
+		err = s.removeSegment(first)
 	}
 	if err != nil {
 		log.Printf("%s: merging segments failed, and is tried again after the next one: %v", s.dir, err)
 	}
+}
+
+// removeSegment deletes segment i, and its blocks in the cache.
+func (s *store) removeSegment(i int) error {
+	old := s.segments[i]
+	defer s.blocks.DeleteFunc(func(id blockID, _ []byte) bool { return id.segment == old.number })
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err := os.Remove(old.path); err != nil {
+		return err
+	}
+	s.segments = slices.Delete(s.segments, i, i+1)
+	return old.f.Close()
 }

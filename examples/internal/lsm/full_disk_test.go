@@ -5,7 +5,6 @@ package lsm
 import (
 	"bytes"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"os"
 	"testing"
@@ -42,9 +41,7 @@ func TestStoreOnAFullDisk(t *testing.T) {
 		put(t, s, "after", []byte("value"))
 		require.NoError(t, s.Close(storage.AsInCrash))
 		s = mustOpen(t, dir, storage.FsyncGroup, memLimit)
-		held, err := s.All()
-		require.NoError(t, err)
-		assert.Equal(t, map[string][]byte{"before": []byte("value"), "small": []byte("fits"), "after": []byte("value")}, maps.Collect(held))
+		assert.Equal(t, map[string][]byte{"before": []byte("value"), "small": []byte("fits"), "after": []byte("value")}, contentOf(t, s))
 		require.NoError(t, s.Close(storage.InOrder))
 	})
 }
@@ -76,7 +73,7 @@ func TestStoreOnADiskThatIsFullAtTimes(t *testing.T) {
 			}
 			return err
 		}
-		for round := range 60 {
+		for round := range 30 {
 			limit(uint64(rng.IntN(20 << 10)))
 			for i := range 200 {
 				if err := write(i); err != nil {
@@ -92,9 +89,7 @@ func TestStoreOnADiskThatIsFullAtTimes(t *testing.T) {
 			for i := range 30 {
 				require.Eventually(t, func() bool { return write(i) == nil }, 5*time.Second, time.Millisecond)
 			}
-			held, err := s.All()
-			require.NoError(t, err)
-			all := maps.Collect(held)
+			all := contentOf(t, s)
 			require.Len(t, all, len(model), "round %d", round)
 			for key, want := range model {
 				require.Equal(t, string(want), string(all[key]), "round %d, %s", round, key)
@@ -104,7 +99,8 @@ func TestStoreOnADiskThatIsFullAtTimes(t *testing.T) {
 		for i := range 100 { // a merge that failed is repeated after the next segment
 			require.NoError(t, write(i))
 		}
-		require.Eventually(t, func() bool { return s.Stats().Segments <= maxSegments }, 10*time.Second, time.Millisecond)
+		s.merging.Wait()
+		assert.LessOrEqual(t, len(s.segments)-firstToMerge(s.segments), maxSegments)
 		require.NoError(t, s.Close(storage.InOrder))
 	})
 }

@@ -5,10 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"sort"
 
 	"github.com/distkit/distkit"
@@ -29,6 +27,7 @@ import (
 type segment struct {
 	path   string
 	number uint32
+	size   int64 // of the blocks
 	f      *os.File
 	index  []block
 	filter bloom.Filter
@@ -63,34 +62,77 @@ var segmentMagic = [8]byte([]byte("dksegm\x00\x02"))
 // filterRate is the false positive rate of the filters.
 const filterRate = 0.01
 
-// writeSegment writes t to the file at path, atomically.
-func writeSegment(path string, t table) error {
-	filter, err := bloom.New(uint64(max(len(t), 1)), filterRate)
-	if err != nil {
-		return err
-	}
-	var file, index []byte
-	for keys := slices.Sorted(maps.Keys(t)); len(keys) > 0; {
-		start := len(file)
-		index = storage.AppendBytes(index, keys[0])
-		for ; len(keys) > 0 && len(file)-start < blockSize; keys = keys[1:] {
-			key := keys[0]
-			filter.AddHash(distkit.HashString(key))
-			file = storage.AppendBytes(file, key)
-			file = binary.AppendUvarint(file, uint64(1+len(t[key])))
-			file = appendValue(file, t[key])
+// writeSegment writes entries to the file at path, atomically.
+func writeSegment(path string, entries run) error {
+	return storage.StreamFile(path, func(file io.Writer) error {
+		w := segmentWriter{file: file}
+		for e, err := range entries {
+			if err == nil {
+				err = w.add(e)
+			}
+			if err != nil {
+				return err
+			}
 		}
-		at := extent{Offset: int64(start), Length: uint32(len(file) - start), Sum: distkit.Hash(file[start:])}
-		index, _ = binary.Append(index, binary.LittleEndian, at)
-	}
+		return w.finish()
+	})
+}
 
-	tail, err := filter.AppendBinary(index)
+// segmentWriter writes a segment one block at a time.
+type segmentWriter struct {
+	file    io.Writer
+	written int64    // the size of the complete blocks
+	block   []byte   // the block that is being filled
+	index   []byte   // its last entry lacks the extent until the block is complete
+	hashes  []uint64 // of all keys, because the size of the filter depends on their number
+}
+
+func (w *segmentWriter) add(e entry) error {
+	if len(w.block) == 0 {
+		w.index = storage.AppendBytes(w.index, e.key)
+	}
+	w.hashes = append(w.hashes, distkit.HashString(e.key))
+	w.block = storage.AppendBytes(w.block, e.key)
+	w.block = binary.AppendUvarint(w.block, uint64(1+len(e.value)))
+	w.block = appendValue(w.block, e.value)
+	if len(w.block) < blockSize {
+		return nil
+	}
+	return w.endBlock()
+}
+
+func (w *segmentWriter) endBlock() error {
+	if len(w.block) == 0 {
+		return nil
+	}
+	at := extent{Offset: w.written, Length: uint32(len(w.block)), Sum: distkit.Hash(w.block)}
+	w.index, _ = binary.Append(w.index, binary.LittleEndian, at) // it fails only for types without a fixed size
+	w.written += int64(len(w.block))
+	_, err := w.file.Write(w.block)
+	w.block = w.block[:0]
+	return err
+}
+
+// finish writes the last block, the index, the filter and the footer.
+func (w *segmentWriter) finish() error {
+	if err := w.endBlock(); err != nil {
+		return err
+	}
+	filter, err := bloom.New(uint64(max(len(w.hashes), 1)), filterRate)
 	if err != nil {
 		return err
 	}
-	end := footer{Index: int64(len(file)), Filter: int64(len(file) + len(index)), Sum: distkit.Hash(tail), Magic: segmentMagic}
-	file, _ = binary.Append(append(file, tail...), binary.LittleEndian, end) // it fails only for types without a fixed size
-	return storage.WriteFile(path, file)
+	for _, h := range w.hashes {
+		filter.AddHash(h)
+	}
+	tail, err := filter.AppendBinary(w.index)
+	if err != nil {
+		return err
+	}
+	end := footer{Index: w.written, Filter: w.written + int64(len(w.index)), Sum: distkit.Hash(tail), Magic: segmentMagic}
+	tail, _ = binary.Append(tail, binary.LittleEndian, end)
+	_, err = w.file.Write(tail)
+	return err
 }
 
 // openSegment reads and verifies index and filter.
@@ -118,6 +160,7 @@ func (s *segment) load() error {
 	if err != nil || foot.Magic != segmentMagic || foot.Index < 0 || foot.Filter < foot.Index || end < foot.Filter {
 		return errors.Join(errors.New("footer is damaged"), err)
 	}
+	s.size = foot.Index
 	tail, err := s.read(extent{foot.Index, uint32(end - foot.Index), foot.Sum})
 	if err != nil {
 		return err
@@ -159,21 +202,24 @@ func (s *segment) get(key string, h uint64, cache *lru.Concurrent[blockID, []byt
 	return value, ok, true, err
 }
 
-// readInto adds all entries to t.
-func (s *segment) readInto(t table) error {
-	for _, b := range s.index {
-		data, err := s.read(b.extent)
-		if err == nil {
-			err = s.entries(data, func(key, value []byte) bool {
-				t[string(key)] = value
-				return true
-			})
-		}
-		if err != nil {
-			return err
+// run returns the entries of s.
+func (s *segment) run() run {
+	return func(yield func(entry, error) bool) {
+		more := true
+		for i := 0; i < len(s.index) && more; i++ {
+			data, err := s.read(s.index[i].extent)
+			if err == nil {
+				err = s.entries(data, func(key, value []byte) bool {
+					more = yield(entry{string(key), value}, nil)
+					return more
+				})
+			}
+			if err != nil {
+				yield(entry{}, err)
+				return
+			}
 		}
 	}
-	return nil
 }
 
 // read returns a part of the file, and verifies it.

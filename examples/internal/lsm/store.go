@@ -7,9 +7,7 @@ package lsm
 import (
 	"errors"
 	"fmt"
-	"iter"
 	"log"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -25,7 +23,7 @@ import (
 // store is a log-structured engine. A write goes to the write-ahead log and to a table in
 // memory. A full table is written to a segment. A read looks in memory first, then in the
 // segments, the newest one first; their filters and the block cache save most reads of the
-// disk. When there are too many segments, they are merged. Only the newest value of a key
+// disk. Segments of similar size are merged. Only the newest value of a key
 // counts. A deleted key is an entry without a value, until it is merged into the oldest
 // segment.
 //
@@ -34,12 +32,12 @@ import (
 type store struct {
 	dir   string
 	fsync storage.Fsync
-	limit int // bytes in memory before they are written to a segment
+	limit int // the value of logBytes from which mem is written to a segment
 
 	writing  sync.Mutex // held by a write, also while it flushes the table; reads do not wait for it
 	log      *wal
 	logs     []string       // the paths of the logs that have the entries of mem, oldest first
-	memBytes int            // the size of the keys and values in mem
+	logBytes int            // the size of the keys and values in the logs, including those that were replaced
 	refusing time.Time      // when the store began to refuse writes; zero if it accepts them
 	merging  sync.WaitGroup // counts the goroutine that merges segments
 
@@ -57,7 +55,7 @@ type table map[string][]byte
 
 const (
 	memLimit    = 2 << 20 // bytes of keys and values
-	maxSegments = 4
+	maxSegments = 4       // of similar size
 	cacheBytes  = 4 << 20
 )
 
@@ -128,11 +126,8 @@ func (s *store) addLog(path string) error {
 func (s *store) keep(key string, value []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if old, ok := s.mem[key]; ok {
-		s.memBytes -= len(key) + len(old)
-	}
 	s.mem[key] = value
-	s.memBytes += len(key) + len(value)
+	s.logBytes += len(key) + len(value)
 }
 
 func (s *store) Get(key string) ([]byte, bool, error) {
@@ -214,14 +209,21 @@ func (s *store) accepts(err error) error {
 	return nil
 }
 
-func (s *store) All() (iter.Seq2[string, []byte], error) {
+func (s *store) Each(visit func(key string, value []byte) error) error {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if s.mem == nil {
-		return nil, os.ErrClosed
+		return os.ErrClosed
 	}
-	all, err := merge(s.segments, s.mem)
-	return maps.All(all), err
+	for e, err := range alive(merged(append(runsOf(s.segments), s.mem.run()))) {
+		if err == nil {
+			err = visit(e.key, e.value)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (s *store) Stats() storage.Stats {

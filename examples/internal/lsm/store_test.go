@@ -3,7 +3,6 @@ package lsm
 import (
 	"bytes"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -21,6 +20,16 @@ func mustOpen(t *testing.T, dir string, fsync storage.Fsync, limit int) *store {
 	s, err := openStore(dir, fsync, limit)
 	require.NoError(t, err)
 	return s
+}
+
+func contentOf(t *testing.T, s *store) map[string][]byte {
+	t.Helper()
+	content := map[string][]byte{}
+	require.NoError(t, s.Each(func(key string, value []byte) error {
+		content[key] = value
+		return nil
+	}))
+	return content
 }
 
 func put(t *testing.T, s *store, key string, value []byte) {
@@ -71,16 +80,14 @@ func TestStoreAgainstAMap(t *testing.T) {
 					model[key] = value
 				}
 			}
-			held, err := s.All()
-			require.NoError(t, err)
-			all := maps.Collect(held)
+			all := contentOf(t, s)
 			require.Len(t, all, len(model))
 			for key, want := range model {
 				require.Equal(t, string(want), string(all[key]), key)
 			}
 			count(s.Stats())
 			assert.NotZero(t, s.Stats().Segments)
-			assert.LessOrEqual(t, s.Stats().Segments, maxSegments+1)
+			assert.LessOrEqual(t, s.Stats().Segments, 2*maxSegments)
 			assert.NotZero(t, hits, "the cache is of use")
 			assert.NotZero(t, skipped, "the filters are of use")
 			require.NoError(t, s.Close(storage.InOrder))
@@ -131,7 +138,7 @@ func TestSegmentDamageIsSeen(t *testing.T) {
 	for i := range 300 {
 		model[fmt.Sprintf("key-%03d", i)] = bytes.Repeat([]byte{byte(i)}, 40)
 	}
-	require.NoError(t, writeSegment(path, model))
+	require.NoError(t, writeSegment(path, model.run()))
 	whole, err := os.ReadFile(path)
 	require.NoError(t, err)
 	for at := 0; at < len(whole); at += 97 {
@@ -143,10 +150,10 @@ func TestSegmentDamageIsSeen(t *testing.T) {
 			require.ErrorContains(t, err, path)
 			continue
 		}
-		read := table{}
-		damaged := seg.readInto(read)
-		for key, value := range read {
-			require.Equal(t, string(model[key]), string(value))
+		var damaged error
+		for e, err := range seg.run() {
+			damaged = err
+			require.Equal(t, string(model[e.key]), string(e.value))
 		}
 		require.ErrorContains(t, damaged, path, "byte %d", at)
 		require.NoError(t, seg.f.Close())
@@ -205,9 +212,7 @@ func TestAFolderOfTheSecondRelease(t *testing.T) {
 	delete(want, "key-3")
 	for round := range 8 { // enough for a merge
 		s := mustOpen(t, dir, storage.FsyncGroup, 10)
-		all, err := s.All()
-		require.NoError(t, err)
-		require.Equal(t, want, maps.Collect(all))
+		require.Equal(t, want, contentOf(t, s))
 		want["key-0"] = fmt.Append(nil, "later round ", round)
 		put(t, s, "key-0", want["key-0"])
 		require.NoError(t, s.Close(storage.AsInCrash))

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"math"
 	"slices"
 	"sync"
 
@@ -30,9 +31,7 @@ func (n *Node) newCoordinator() (*quorum.Coordinator, error) {
 	opts := []quorum.Option{
 		quorum.WithHealth(n.members.Up),
 		quorum.WithRepair(quorum.RepairAsync),
-	}
-	if fallbacks := n.members.Ring().Len() - n.N; fallbacks > 0 {
-		opts = append(opts, quorum.WithSloppy(fallbacks))
+		quorum.WithSloppy(math.MaxInt), // all other members, however many join later
 	}
 	if n.Strict {
 		opts = append(opts, quorum.WithPrimaries(n.R, n.W))

@@ -19,18 +19,14 @@ var ErrDamagedCopy = errors.New("a stored copy is damaged")
 
 // index fills the indexes from the engine.
 func (n *Node) index() error {
-	all, err := n.engine.All()
-	if err != nil {
-		return err
-	}
-	for key, data := range all {
+	return n.engine.Each(func(key string, data []byte) error {
 		v, err := DecodeVersions(data)
 		if err != nil {
 			return fmt.Errorf("%w: decoding the versions of %q: %w", ErrDamagedCopy, key, err)
 		}
 		n.note(key, v, data)
-	}
-	return nil
+		return nil
+	})
 }
 
 // note updates the indexes for the new copy of key. data is nil if there is none.
@@ -44,7 +40,19 @@ func (n *Node) note(key string, v Versions, data []byte) {
 	n.collector.note(key, v, owned)
 }
 
-// reindex updates the indexes for a key whose owners have changed.
+// disown updates the indexes for a key that has moved to other nodes. It does not read the copy,
+// because a change of the ring waits for it.
+func (n *Node) disown(key string) {
+	shard := n.shardOf(key)
+	shard.Lock()
+	defer shard.Unlock()
+	if !n.keeps(key) && slices.Contains(n.rows.at(distkit.HashString(key)), key) {
+		n.rows.remove(key)
+		n.collector.lose(key)
+	}
+}
+
+// reindex updates the indexes for a key that has moved back to this node.
 func (n *Node) reindex(key string) error {
 	shard := n.shardOf(key)
 	shard.Lock()

@@ -12,12 +12,13 @@
 //	copies.go                        the node's own copies
 //	hints.go, members.go, gossip.go  nodes that are down
 //	repair.go, rows.go, lease.go     anti-entropy
+//	refill.go                        when a node that has started is current
 //	actor.go, boot.go, context.go    the numbers of writes
 //	epoch.go                         the rule that keeps deleted values deleted
 //	tombstone_gc.go, catchup.go      its two promises, with purged_contexts.go
 //	ring_change.go, operator.go      adding and removing members
 //	usage.go, limits.go              counting and refusing requests, with admission.go
 //	server.go, api.go, peers.go      HTTP, with forward.go, message.go and size.go
-//	platform.go, view.go             for the program that runs the node
+//	platform.go, view.go             for the program that runs the node, with source.go
 //	upgrade.go                       the folders and nodes of earlier releases
 package node

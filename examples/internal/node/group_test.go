@@ -15,6 +15,7 @@ import (
 
 	"github.com/distkit/distkit"
 	"github.com/distkit/distkit/examples/internal/client"
+	"github.com/distkit/distkit/examples/internal/enginetest"
 	"github.com/distkit/distkit/examples/internal/memnet"
 	"github.com/distkit/distkit/examples/internal/storage"
 	"github.com/distkit/distkit/examples/internal/wire"
@@ -191,9 +192,7 @@ func (g *group) differ() (count int) {
 	copies := map[string][]byte{}
 	bad := map[string]bool{}
 	for _, n := range g.nodes {
-		all, err := n.engine.All()
-		require.NoError(g.t, err)
-		for key, value := range all {
+		for key, value := range enginetest.All(g.t, n.engine) {
 			for _, owner := range n.members.Ring().AppendOwnersHash(nil, distkit.HashString(key), n.N) {
 				other := g.nodes[owner]
 				if other == nil {
@@ -202,7 +201,7 @@ func (g *group) differ() (count int) {
 				got, _, err := other.engine.Get(key)
 				require.NoError(g.t, err)
 				if copies[key] == nil {
-					copies[key] = value
+					copies[key] = []byte(value)
 				}
 				if !bytes.Equal(got, copies[key]) {
 					bad[key] = true

@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/distkit/distkit/cms"
@@ -71,6 +72,7 @@ type Node struct {
 	changes   changes
 	repairing lease
 	repairs   repairCounts
+	refilled  atomic.Bool // set by refill: the node has got what it may have lacked at its start
 
 	platform Platform
 	handler  http.Handler
@@ -172,6 +174,7 @@ func Start(name, dir string, s Settings, p Platform, l net.Listener, peers wire.
 	close(n.started)
 	n.done.Go(func() { n.members.Run(ctx, func() { n.tend(ctx) }) })
 	n.done.Go(func() { n.catchUpLoop(ctx) })
+	n.done.Go(func() { n.refill(ctx) })
 	n.done.Go(func() { n.repairLoop(ctx) })
 	if s.Grace > 0 {
 		n.done.Go(func() { n.collector.run(ctx) })

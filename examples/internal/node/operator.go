@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
 	"slices"
 	"strconv"
 	"time"
@@ -69,6 +70,12 @@ func (n *Node) upIn(rings ...*ring.Ring) (names []string) {
 // changeTo changes the ring. Members that are down hear of it by gossip, and get their copies by
 // repair. After an error the change stays in progress until it expires.
 func (n *Node) changeTo(ctx context.Context, after *ring.Ring, decide func() error) (fetched int, err error) {
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("the change is not complete, and you can run the command again: %w", err)
+		}
+	}()
+
 	before := n.members.Ring()
 	nodes := n.upIn(before, after)
 	if before.Fingerprint() != after.Fingerprint() {
@@ -85,7 +92,12 @@ func (n *Node) changeTo(ctx context.Context, after *ring.Ring, decide func() err
 	if err := n.awaitRing(ctx, nodes, after); err != nil {
 		return fetched, err
 	}
-	return fetched, n.Cancel(ctx)
+
+	// The change has succeeded. A node that misses the last step takes it on its own.
+	if err := n.Cancel(ctx); err != nil {
+		log.Printf("%s: the members have changed, but not all nodes have confirmed the last step: %v", n.name, err)
+	}
+	return fetched, nil
 }
 
 // prepare takes the nodes through steps 1 and 2, and renews their leases meanwhile.
@@ -102,7 +114,7 @@ func (n *Node) prepare(ctx context.Context, nodes []string, after *ring.Ring) (f
 			}
 			if first, ok := began[name]; ok && first != since {
 				// The node has begun anew, so a new owner may have missed writes.
-				return fmt.Errorf("the change was interrupted on %s", name)
+				return fmt.Errorf("%s has restarted, or has ended the change", name)
 			}
 			began[name] = since
 		}
@@ -133,6 +145,9 @@ func (n *Node) prepare(ctx context.Context, nodes []string, after *ring.Ring) (f
 func (n *Node) order(ctx context.Context, name, path string, body []byte) (string, error) {
 	answer, _, err := n.callTwice(ctx, name, path, 0, body)
 	if err != nil {
+		if wire.Status(err) == 0 {
+			return "", fmt.Errorf("%s did not answer %s: %w", name, path, err)
+		}
 		return "", fmt.Errorf("%s on %s: %w", path, name, err)
 	}
 	return string(answer), nil

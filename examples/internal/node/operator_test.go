@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/distkit/distkit/examples/internal/storage"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -43,5 +44,42 @@ func TestAnInterruptedChange(t *testing.T) {
 		}
 		_, err = two.Remove(t.Context(), "node-5")
 		assert.ErrorContains(t, err, `node is "node-5", want one of the members`)
+	})
+}
+
+// A node that has restarted knows nothing of the change, and the operator is told so.
+func TestAChangeThatANodeHasForgotten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, _ := startGroup(t, usual)
+		one := g.nodes["node-1"]
+		_, err := one.call(t.Context(), "node-2", "/i/merkle", storage.AppendBytes(nil, "node-6"))
+		assert.ErrorContains(t, err, "node-2 knows of no change that adds it: it has restarted")
+
+		g.kill("node-4")
+		_, err = one.Remove(t.Context(), "node-5")
+		assert.ErrorContains(t, err, "you can run the command again")
+		assert.ErrorContains(t, err, "node-4")
+	})
+}
+
+// The last step of a change takes no longer for large values, because it reads none.
+func TestTheEndOfAChangeReadsNoCopies(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, client := startGroup(t, usual)
+		g.write(client, 100)
+		g.caughtUp()
+		one, leaving := g.nodes["node-1"], g.nodes["node-5"]
+		_, err := one.prepare(t.Context(), g.names, must(one.members.Ring().Remove("node-5")))
+		require.NoError(t, err)
+		require.NoError(t, one.members.Remove("node-5"))
+		time.Sleep(2 * time.Second)
+
+		held := leaving.Tree().Len()
+		require.NotZero(t, held)
+		reads := leaving.engine.Stats().Reads
+		_, err = leaving.serveMove(&request{})
+		require.NoError(t, err)
+		assert.Len(t, leaving.collector.allLostKeys(), held)
+		assert.Equal(t, reads, leaving.engine.Stats().Reads)
 	})
 }

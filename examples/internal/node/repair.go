@@ -8,6 +8,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"log"
 	"net/http"
 	"slices"
@@ -239,8 +240,11 @@ func (n *Node) fetchRows(ctx context.Context, peer string, positions []uint64, u
 func (n *Node) serveMerkle(r *request) ([]byte, error) {
 	m := r.fields()
 	peer := m.Text()
+	if m.Err != nil {
+		return nil, m.Err
+	}
 	if !n.knows(peer) {
-		return nil, storage.ErrMalformed
+		return nil, badRequest{fmt.Errorf("%q is no member, and %s knows of no change that adds it: it has restarted, or the change has ended", peer, n.name)}
 	}
 	if !n.repairing.take(peer, leaseTime) {
 		return nil, errBusy

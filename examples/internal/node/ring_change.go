@@ -241,13 +241,15 @@ func (n *Node) followRings() {
 	}
 
 	n.barrier()
-	keys := slices.DeleteFunc(n.collector.allLostKeys(), func(key string) bool { return !n.keeps(key) })
+	regained := slices.DeleteFunc(n.collector.allLostKeys(), func(key string) bool { return !n.keeps(key) })
 	for at := range n.rows.snapshot().Entries(merkle.Range{}) {
 		if !n.keepsAt(at) {
-			keys = append(keys, n.rows.at(at)...)
+			for _, key := range n.rows.at(at) {
+				n.disown(key)
+			}
 		}
 	}
-	for _, key := range keys {
+	for _, key := range regained {
 		if err := n.reindex(key); err != nil {
 			log.Printf("%s: following a change of the ring failed: %v", n.name, err)
 			return

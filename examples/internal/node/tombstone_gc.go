@@ -78,6 +78,14 @@ func (c *collector) note(key string, v Versions, owned bool) {
 	}
 }
 
+// lose records that the node no longer owns key.
+func (c *collector) lose(key string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.due, key)
+	c.lost[key] = time.Now()
+}
+
 // lostKeys returns the keys that moved away before the given time.
 func (c *collector) lostKeys(before time.Time) []string { return c.keys(c.lost, before) }
 

@@ -58,16 +58,16 @@ func (n *Node) readAlone() error {
 	if err != nil {
 		return err
 	}
-	all, err := engine.All()
-	if err = errors.Join(err, engine.Close(storage.InOrder)); err != nil {
-		return err
-	}
 	n.alone = copySet{}
-	for key, data := range all {
+	err = engine.Each(func(key string, data []byte) (err error) {
 		n.alone[key], err = DecodeVersions(data)
 		if err != nil {
 			return fmt.Errorf("decoding the versions of %q in %s: %w", key, dir, err)
 		}
+		return nil
+	})
+	if err := errors.Join(err, engine.Close(storage.InOrder)); err != nil {
+		return err
 	}
 	_, err = n.mergeAll(n.alone, math.MaxUint64)
 	return err

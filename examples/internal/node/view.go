@@ -68,7 +68,7 @@ func (n *Node) State() wire.State {
 		Hints:   n.Hints(),
 		Repairs: n.Repairs(),
 		Epoch:   epochs.committed,
-		Stale:   epochs.stale(),
+		Stale:   epochs.stale() || !n.refilled.Load(),
 		Change:  n.changeState(),
 	}
 	slices.Sort(s.Up)

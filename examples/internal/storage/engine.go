@@ -5,10 +5,7 @@
 // It is tested through its users, chiefly in store_test.go and full_disk_test.go of package lsm.
 package storage
 
-import (
-	"errors"
-	"iter"
-)
+import "errors"
 
 var (
 	// ErrKeyTooLong is wrapped by the error of a Put whose key is too long for the engine.
@@ -46,8 +43,10 @@ type Engine interface {
 	// Delete removes key. durable is as for Put, and until it returns nil, a crash may bring
 	// the key back.
 	Delete(key string) (durable func() error, err error)
-	// All returns each key and value at the time of the call, in any order.
-	All() (iter.Seq2[string, []byte], error)
+	// Each calls visit for each key and value at the time of the call, in any order, until that
+	// returns an error. It does not hold all values in memory. Writes wait meanwhile, so visit must
+	// not use the engine. It may keep the value, but must not change it.
+	Each(visit func(key string, value []byte) error) error
 	// Stats returns the engine's counts. An engine without a cache or filters leaves the counts
 	// for these at 0.
 	Stats() Stats

@@ -12,7 +12,7 @@ type State struct {
 	Repairs RepairStats `json:"repairs"`
 
 	Epoch  uint64  `json:"epoch"`            // the last epoch that the node knows to be committed
-	Stale  bool    `json:"stale"`            // the node's folder is older than Epoch, and has not caught up yet
+	Stale  bool    `json:"stale"`            // the node may lack data: it has just started, or its folder is older than Epoch
 	Change *Change `json:"change,omitempty"` // the change of the ring in progress, if any
 }
 

@@ -1,0 +1,93 @@
+package lsm
+
+import (
+	"fmt"
+	"os"
+	"runtime"
+	"testing"
+
+	"github.com/distkit/distkit/examples/internal/storage"
+	"github.com/distkit/distkit/internal/testkit"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// sizesIn returns the size of each file in dir.
+func sizesIn(t *testing.T, dir string) map[string]int64 {
+	t.Helper()
+	files, err := os.ReadDir(dir)
+	require.NoError(t, err)
+	sizes := map[string]int64{}
+	for _, file := range files {
+		info, err := file.Info()
+		require.NoError(t, err)
+		sizes[file.Name()] = info.Size()
+	}
+	return sizes
+}
+
+func TestOverwritingKeepsTheFilesSmall(t *testing.T) {
+	const limit = 16 << 10
+	dir := t.TempDir()
+	s := mustOpen(t, dir, storage.FsyncOff, limit)
+	for i := range 5000 {
+		put(t, s, fmt.Sprint("key-", i%50), make([]byte, 100))
+	}
+	require.NoError(t, s.Close(storage.InOrder))
+	var total int64
+	for _, size := range sizesIn(t, dir) {
+		total += size
+	}
+	assert.Less(t, total, int64(4*limit))
+}
+
+// An entry is written again only when its segment at least doubles.
+func TestEntriesAreRewrittenOnlyAFewTimes(t *testing.T) {
+	testkit.NotUnderRace(t)
+	const entries, size = 80, 1000
+	s := mustOpen(t, t.TempDir(), storage.FsyncOff, 1) // each entry becomes a segment
+	written := map[uint32]int64{}
+	for i := range entries {
+		put(t, s, fmt.Sprint("key-", i), make([]byte, size))
+		s.merging.Wait()
+		for _, seg := range s.segments {
+			written[seg.number] = seg.size
+		}
+		require.LessOrEqual(t, len(s.segments), 10)
+	}
+	require.NoError(t, s.Close(storage.InOrder))
+	var total int64
+	for _, size := range written {
+		total += size
+	}
+	assert.Less(t, total, int64(6*entries*size))
+}
+
+// Merges and Each both read the segments through merged.
+func TestEachHoldsOnlyAFewBlocks(t *testing.T) {
+	testkit.NotUnderRace(t)
+	const entries, size = 2000, 8 << 10
+	s := mustOpen(t, t.TempDir(), storage.FsyncOff, 1<<20)
+	defer s.Close(storage.InOrder)
+	for i := range entries {
+		put(t, s, fmt.Sprint("key-", i), make([]byte, size))
+	}
+	s.merging.Wait()
+
+	live := func() int64 {
+		runtime.GC()
+		var stats runtime.MemStats
+		runtime.ReadMemStats(&stats)
+		return int64(stats.HeapAlloc)
+	}
+	before := live()
+	visited := 0
+	require.NoError(t, s.Each(func(string, []byte) error {
+		visited++
+		if visited%500 == 1 {
+			assert.Less(t, live()-before, int64(entries*size/16))
+		}
+		return nil
+	}))
+	assert.Equal(t, entries, visited)
+}

@@ -1,0 +1,85 @@
+package node
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// An operator replaces one disk after another, each as soon as the last node is no longer stale. No
+// tombstone was ever purged, so all epochs are 0.
+func TestDisksAreReplacedInTurn(t *testing.T) {
+	for _, withBackups := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			s := usual
+			s.RepairEvery = time.Hour
+			g, client := startGroup(t, s)
+			backups := map[string]string{}
+			for _, name := range g.names {
+				backups[name] = t.TempDir()
+				if withBackups {
+					backups[name] = g.backUp(name)
+				}
+			}
+			keys := g.write(client, 100)
+
+			for _, name := range g.names {
+				g.kill(name)
+				g.restore(name, backups[name])
+				n := g.restart(name)
+				require.Eventually(t, func() bool { return !n.State().Stale }, time.Minute, time.Millisecond)
+			}
+			for _, key := range keys {
+				require.Equal(t, 3, g.copies(key), key)
+			}
+		})
+	}
+}
+
+// A node is not current because it has heard of nobody, or only of others that are empty too.
+func TestEmptyNodesWaitForOneWithData(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, client := startGroup(t, usual)
+		keys := g.write(client, 100)
+		for _, name := range g.names {
+			g.kill(name)
+		}
+		empty := g.names[1:]
+		for _, name := range empty {
+			g.wipe(name)
+			g.restart(name)
+			time.Sleep(3 * time.Second)
+		}
+		// node-4 is in the zone of node-1, so the two have no keys in common.
+		for _, name := range []string{"node-2", "node-3", "node-5"} {
+			assert.True(t, g.nodes[name].State().Stale, name)
+		}
+
+		one := g.restart("node-1")
+		g.caughtUp()
+		for _, key := range keys {
+			if one.keeps(key) {
+				assert.Equal(t, 3, g.copies(key), key)
+			}
+		}
+	})
+}
+
+// One current owner is enough while the third is down.
+func TestRefillBesideANodeThatIsDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, client := startGroup(t, usual)
+		g.write(client, 100)
+		g.caughtUp()
+		held := g.nodes[victim].Tree().Len()
+		g.kill("node-1")
+		g.kill(victim)
+		g.wipe(victim)
+		n := g.restart(victim)
+		require.Eventually(t, func() bool { return !n.State().Stale }, time.Minute, time.Millisecond)
+		assert.Equal(t, held, n.Tree().Len())
+	})
+}
