@@ -23,8 +23,8 @@ import (
 // timeoutHeader carries the milliseconds that are left until the deadline of a call.
 const timeoutHeader = "Quorum-Timeout"
 
-// Client calls the Handlers of replicas over HTTP. Make one and share it, because it holds the
-// connections.
+// Client calls the Handlers of replicas over HTTP. Make one and share it, because it remembers which
+// nodes send proofs.
 //
 // # Connections
 //

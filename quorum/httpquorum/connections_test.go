@@ -313,3 +313,16 @@ func TestHandlerDropsACoordinatorThatStalls(t *testing.T) {
 		})
 	}
 }
+
+// A program may make a Client for each request, as it could with http.DefaultTransport.
+func TestClientsShareTheirConnections(t *testing.T) {
+	inPipes(t, [3]time.Duration{}, func(t *testing.T, p *pipes, _ *httpquorum.Client) {
+		for range 50 {
+			client, err := httpquorum.NewClient(func(node string) string { return "http://" + node })
+			require.NoError(t, err)
+			require.NoError(t, client.Put(t.Context(), at("a", "a"), "key", nil))
+			synctest.Wait()
+		}
+		require.EqualValues(t, 1, p.dials.Load())
+	})
+}

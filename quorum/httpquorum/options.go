@@ -37,8 +37,8 @@ func defaults() config {
 // about redirects that repeat the call. Default: http.DefaultClient.
 //
 // If that client has no Transport, and the program has not replaced http.DefaultTransport, the Client
-// uses a copy of it, made at the first call. The copy has at most 256 connections to each node, keeps
-// them open, and makes at most 16 dials to a node at a time, of up to 5 s each.
+// uses a copy of it, which all such Clients share. The copy has at most 256 connections to each node,
+// keeps them open, and makes at most 16 dials to a node at a time, of up to 5 s each.
 //
 // Any other Transport is used as it is, so set its MaxConnsPerHost and MaxIdleConnsPerHost, for
 // instance both to 256. Without the first, each call to a host that drops packets leaves a socket

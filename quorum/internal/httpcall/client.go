@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"os"
-	"runtime"
 	"sync"
 	"sync/atomic"
 )
@@ -19,21 +18,14 @@ const (
 // Client sends requests that may arrive twice. It is safe for concurrent use.
 type Client struct {
 	user    *http.Client
-	bounded func() *http.Transport // makes the transport at its first call
+	bounded func() *http.Transport // waits until the first request, because a program may change the default after NewClient
 }
 
 // NewClient returns a Client that sends its requests through user. Where that would mean the original
 // http.DefaultTransport, it uses a copy that bounds its connections, and keeps up to maxIdle of them
 // open to each host.
 func NewClient(user *http.Client, maxIdle int) *Client {
-	c := &Client{user: user}
-	c.bounded = sync.OnceValue(func() *http.Transport {
-		t := newTransport(maxIdle)
-		// A Client has no Close, and a program may make many.
-		runtime.AddCleanup(c, (*http.Transport).CloseIdleConnections, t)
-		return t
-	})
-	return c
+	return &Client{user: user, bounded: sync.OnceValue(func() *http.Transport { return sharedTransport(maxIdle) })}
 }
 
 // Do is like Do of http.Client, with two differences. It repeats a request if the server has closed
