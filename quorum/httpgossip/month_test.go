@@ -209,7 +209,8 @@ func (d *deployment) event(n int) {
 		act  func()
 	}{
 		{"rollout", d.rollOut},
-		{"overlap", d.overlap},
+		{"drain", func() { d.overlap(d.drain) }},
+		{"takeover", func() { d.overlap(d.kill) }},
 		{"crash", d.crash},
 		{"partition", d.partition},
 		{"scaling", d.scale},
@@ -254,16 +255,20 @@ func (d *deployment) awaitNewPod() {
 	d.run(d.upTo(4 * d.interval))
 }
 
-// overlap starts a pod while its predecessor of the same name drains. A predecessor that holds data
-// does not leave.
-func (d *deployment) overlap() {
+// overlap starts a pod while its predecessor of the same name still runs, and then ends that one.
+func (d *deployment) overlap(end func(*pod)) {
 	old := d.anyPod()
 	d.start(old.table.Name())
-	d.run(20*time.Second + d.upTo(20*time.Second))
-	if d.replaceable && d.random.IntN(4) > 0 {
-		d.leave(old)
+	d.run(30*time.Second + d.upTo(10*time.Second))
+	end(old)
+}
+
+// drain ends a pod as the first program does. A node of a store does not leave when it is restarted.
+func (d *deployment) drain(p *pod) {
+	if d.replaceable {
+		d.leave(p)
 	} else {
-		d.kill(old)
+		d.kill(p)
 	}
 }
 
