@@ -239,12 +239,13 @@ func (s *simulation) hintsAlone() {
 	s.lose(func(r *http.Request, _ []byte) bool { return r.URL.Path == "/i/merkle" })
 	s.each(up[:1], s.cluster.Kill)
 	s.agree()
-	s.writeKeys()
+	keys := s.writeKeys()
 	time.Sleep(s.beats(10))
 	s.each(up[:1], s.cluster.Start)
+	// Older keys may need a repair, because the crash can undo a part of a purge.
 	if !s.until(200, func() bool {
 		state, err := s.cluster.State()
-		return err == nil && state.Hints == 0 && state.Diverged == 0
+		return err == nil && state.Hints == 0 && !slices.ContainsFunc(keys, func(key string) bool { return state.behind[key] })
 	}) {
 		s.violate("hints", "", "%s is back, and has not got its writes from hints", up[0])
 	}
