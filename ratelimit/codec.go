@@ -35,8 +35,9 @@ const (
 //
 // The snapshot contains the time until each key has its whole limit again, because two processes
 // do not share a clock. Nothing refills between WriteTo and ReadFrom. Usage that SetLimit
-// remembers for an earlier limit is not written. Keys are written as their hashes under the
-// secret of WithSecret. Without a secret, WriteTo returns an error.
+// remembers for an earlier limit is not written, and an overdrawn bucket is written as an empty one.
+// Keys are written as their hashes under the secret of WithSecret. Without a secret, WriteTo returns
+// an error.
 // https://github.com/distkit/distkit/blob/main/docs/formats.md describes the format.
 //
 // Decisions continue during the iteration. WriteTo takes about 50 bytes of memory for each

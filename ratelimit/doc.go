@@ -13,6 +13,8 @@
 //	Keyed        the same for each client, without cleanup
 //	Multi        several limits, charged all or none; NewKeyedMulti for each client
 //	Plans        a different limit for each customer
+//	Quotas       an amount for each calendar day or month
+//	Slots        a limit on the work that each client has in progress
 //	SlidingLog   at most n events in any period, exactly
 //	Queue        callers proceed in order, evenly spaced
 //	Tiered       a guaranteed share, and more if others use less
@@ -21,9 +23,10 @@
 // 100/s;burst=20; see [ParseLimit]. The usage of a key is what it has consumed of its limit and
 // not regained yet. A key with any usage is active.
 //
-// Keyed and Plans are a [Decider], as are the limiters of package redislimit, which enforce one
+// Keyed, Plans and Quotas are a [Decider], as are the limiters of package redislimit, which enforce one
 // limit across many servers. Packages httplimit and grpclimit put any Decider in front of a
-// service. A [Refunder] gives back what a failed request took.
+// service, and workers [Wait] for it. A [Refunder] gives back what a failed request took, and a
+// [Charger] charges a cost that is known only afterwards.
 //
 // All types are safe for concurrent use. Costs may come from untrusted clients: a negative cost or
 // one above the burst is refused, and no cost or time makes a sum overflow. Methods whose names end

@@ -585,3 +585,67 @@ func ExampleLimiter_SetLimit_pause() {
 	// paused false
 	// 10/s true
 }
+
+// The cost of an answer is known only when it is complete.
+func ExampleKeyed_Charge() {
+	ctx := context.Background()
+	tokens, err := ratelimit.NewKeyed(ratelimit.PerHour(6000))
+	if err != nil {
+		panic(err)
+	}
+	const estimate = 100
+	if r, _ := tokens.Decide(ctx, "alice", estimate); r.Allowed {
+		cost := int64(8900) // the work happens here
+		if err := tokens.Charge(ctx, "alice", cost-estimate); err != nil {
+			panic(err)
+		}
+	}
+	r, _ := tokens.Decide(ctx, "alice", estimate)
+	fmt.Println(r.Allowed, r.RetryAfter.Round(time.Minute))
+	// Output: false 30m0s
+}
+
+func ExampleSlots() {
+	ctx := context.Background()
+	exports, err := ratelimit.NewSlots(func(account string) int { return 1 })
+	if err != nil {
+		panic(err)
+	}
+	release, first, _ := exports.Acquire(ctx, "alice")
+	_, second, _ := exports.Acquire(ctx, "alice")
+	release()
+	release, third, _ := exports.Acquire(ctx, "alice")
+	defer release()
+	fmt.Println(first.Allowed, second.Allowed, third.Allowed)
+	// Output: true false true
+}
+
+func ExampleQuotas() {
+	billingDays := map[string]int{"alice": 15, "bob": 31}
+	month, err := ratelimit.NewQuotas(func(account string) ratelimit.Quota {
+		day, ok := billingDays[account]
+		if !ok {
+			return ratelimit.Quota{}
+		}
+		return ratelimit.Monthly(10_000, day, time.UTC)
+	})
+	if err != nil {
+		panic(err)
+	}
+	for _, account := range []string{"alice", "alice", "mallory"} {
+		r, err := month.Decide(context.Background(), account, 6000)
+		fmt.Println(account, r.Allowed, r.Remaining, err)
+	}
+	// Output:
+	// alice true 4000 <nil>
+	// alice false 4000 <nil>
+	// mallory false 0 ratelimit: key has no plan
+}
+
+func ExampleQuota() {
+	fmt.Println(ratelimit.Daily(500, time.UTC))
+	fmt.Println(ratelimit.Monthly(5_000_000, 31, time.UTC))
+	// Output:
+	// 500 a day in UTC
+	// 5000000 a month from day 31 in UTC
+}

@@ -46,3 +46,9 @@ func (k *Keyed) Moved() uint64 { return k.stats.Moved.Load() }
 // Remembered returns the number of debts under earlier limits, and of keys that wait for the
 // cancellation of a reservation.
 func (k *Keyed) Remembered() int { return len(k.history.debts) + k.pending.Len() }
+
+// Size returns the number of keys that take memory, and of the entries that hold them.
+func (s *Slots) Size() (keys, entries int) { return s.counts.Size() }
+
+// Len returns the number of keys that take memory.
+func (q *Quotas) Len() int { return q.usage.Len() }

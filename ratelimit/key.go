@@ -183,16 +183,10 @@ func (k Key) WaitN(ctx context.Context, n int64) error {
 }
 
 // Refund gives back n events that were charged; see [Limiter.Refund].
-func (k Key) Refund(n int64) { k.refund(k.keyed().clock.now(), n) }
+func (k Key) Refund(n int64) { k.of.refund(k.h, k.keyed().clock.now(), n) }
 
 // RefundAt is Refund at the given time; see [Limiter.RefundAt].
-func (k Key) RefundAt(now time.Time, n int64) { k.refund(instant(now), n) }
-
-func (k Key) refund(now, n int64) {
-	k.keyed().load().Lower(k.h, func(rules *rule.Set, i int, state int64) int64 {
-		return (*rules)[i].Refund(state, now, n)
-	})
-}
+func (k Key) RefundAt(now time.Time, n int64) { k.keyed().refund(k.h, instant(now), n) }
 
 // Reset restores the whole limit of the key; see [Keyed.Reset].
 func (k Key) Reset() { k.keyed().reset(k.h) }

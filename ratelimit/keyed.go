@@ -69,13 +69,15 @@ type Keyed struct {
 	watermark watermark // tells which inactive keys may be forgotten
 
 	history history                                 // usage under the limits that SetLimit has replaced
-	pending *keytable.Map[keytable.Expiry, pending] // what keys remember for Reservation.Cancel
+	pending *keytable.Map[keytable.Expiry, pending] // what keys remember for Reservation.Cancel and overdrafts
 	eras    eras
 	stats   counters
 
 	// whole is held by calls that read or change all tables, one by one. The order of the locks is
 	// whole, a slot of pending, history, and then the tables of keys.
 	whole sync.Mutex
+
+	overdrawn atomic.Int64 // the latest pending.overdrawn of any key; after it, refunds need not look there
 }
 
 // keyMap holds one state for each key and rule.

@@ -7,12 +7,14 @@ import (
 	"github.com/distkit/distkit/ratelimit/internal/rule"
 )
 
-// pending is what a key must remember for the sake of reservations that can still be canceled. Few
-// keys have one, so it is kept apart from the states.
+// pending is what a key must remember for the sake of reservations that can still be canceled, and of
+// an overdraft. Few keys have either, so it is kept apart from the states.
 type pending struct {
 	gaps   rule.Gaps
 	era    uint64 // the era that the last Reset of the key began
 	eraEnd int64  // from this instant on, no reservation of an earlier era can be canceled
+
+	overdrawn int64 // until this instant, a bucket below zero is overdrawn and not reserved
 }
 
 // eras tell whether a reservation was made before a Reset or a ReadFrom. Each of these begins a new
@@ -41,7 +43,7 @@ func (k *Keyed) updatePending(h uint64, now int64, f func(pending) pending) {
 			p = pending{era: restored}
 		}
 		p = f(p)
-		if end := max(p.eraEnd, p.gaps.End()); end > horizon {
+		if end := max(p.eraEnd, p.gaps.End(), p.overdrawn); end > horizon {
 			return p, end
 		}
 		return pending{}, 0

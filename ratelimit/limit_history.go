@@ -48,7 +48,16 @@ func (k *Keyed) setLimit(now func() int64, limit Limit) error {
 
 	// Convert one table at a time, by ascending hashes. Reset may run between two tables.
 	h := &k.history
-	convert := func(last uint64, e entries) entries { return h.convert(e, last, old.Owner(), rules, now()) }
+	convert := func(last uint64, e entries) entries {
+		now := now()
+		e = h.convert(e, last, old.Owner(), rules, now)
+		if k.overdrawn.Load() > now {
+			for i := range e.Len() {
+				e.States(i)[0] = rules[0].CapOverdraft(e.States(i)[0], now)
+			}
+		}
+		return e
+	}
 	h.beginChange()
 	for first := uint64(0); ; {
 		h.Lock()

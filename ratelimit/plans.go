@@ -11,7 +11,7 @@ import (
 	"github.com/distkit/distkit/ratelimit/internal/rule"
 )
 
-// ErrNoPlan is returned for a key that has no plan.
+// ErrNoPlan is returned for a key that has no plan, or no quota.
 var ErrNoPlan = errors.New("ratelimit: key has no plan")
 
 // Plans enforces the limits of a plan for each key, and keys may have different plans. The

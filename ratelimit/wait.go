@@ -94,7 +94,7 @@ func awaitChange(ctx context.Context) error {
 func checkWait(ctx context.Context, n, maxBurst int64) error {
 	switch {
 	case n < 0:
-		return fmt.Errorf("ratelimit: number of events is %d, want at least 0", n)
+		return checkCharge(n)
 	case n > maxBurst:
 		return exceeds(n, maxBurst)
 	}

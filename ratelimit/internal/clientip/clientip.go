@@ -1,8 +1,8 @@
 // Package clientip turns the address of a client into a key, so that httplimit and grpclimit give
 // a client the same one.
 //
-// grpclimit is another module, and a program may combine any release of it with a later release of
-// this one. So the exported names here must stay compatible.
+// The published module grpclimit imports this package, and a program may combine any release of it
+// with a later release of the library. So the exported names here must stay compatible.
 package clientip
 
 import (

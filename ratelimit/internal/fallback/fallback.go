@@ -1,9 +1,9 @@
 // Package fallback decides in memory for package redislimit, while its store is down. A key keeps its
 // usage when its limits change, as in ratelimit.Plans. fallback_test.go of redislimit tests it too.
 //
-// redislimit is another module, and a program may combine any release of it with a later release of
-// this one. So the exported names here must stay compatible, and must not expose the types of rule
-// and keytable.
+// The published module redislimit imports this package, and a program may combine any release of it
+// with a later release of the library. So the exported names here must stay compatible, and must not
+// expose the types of rule and keytable.
 package fallback
 
 import (
@@ -81,6 +81,23 @@ func (s *Store) Take(h uint64, l *Limits, n int64) ratelimit.Result {
 // used, because that may be from an outage that the other store does not know about.
 func (s *Store) Follow(h uint64, l *Limits, left []int64) {
 	s.update(h, func(a rule.Account, now int64) rule.Account { return a.Leave(l.rules, left, now) })
+}
+
+// FollowOverdraft makes sure that bucket i is overdrawn for at least the time over[i]. Call it after
+// Follow.
+func (s *Store) FollowOverdraft(h uint64, l *Limits, over []time.Duration) {
+	s.update(h, func(a rule.Account, now int64) rule.Account {
+		a = a.Under(l.rules, now)
+		for i := range min(len(a), len(l.rules)) {
+			a.Overdraw(i, now, over[i])
+		}
+		return a
+	})
+}
+
+// Charge charges n events of the key of h that have already happened.
+func (s *Store) Charge(h uint64, l *Limits, n int64) {
+	s.update(h, func(a rule.Account, now int64) rule.Account { return a.Under(l.rules, now).Charge(l.rules, now, n) })
 }
 
 // Refund gives back n events. If charged is not zero, windows give back only events of their own.

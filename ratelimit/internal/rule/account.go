@@ -12,7 +12,19 @@ func (a Account) Under(rules Set, now int64) Account {
 	if a == nil || a[0].Rule == &rules[0] {
 		return a
 	}
-	return Change(nil, a, rules, now)
+	return a.change(rules, now)
+}
+
+// change returns the account under other rules than it has.
+func (a Account) change(rules Set, now int64) Account {
+	next := Account(Change(nil, a, rules, now))
+	if a[0].Overdrawn {
+		next[0].Overdrawn = true
+		for i := range rules {
+			next[i].State = rules[i].CapOverdraft(next[i].State, now)
+		}
+	}
+	return next
 }
 
 // Serve answers q for an account that is under rules.
@@ -63,7 +75,11 @@ func (a Account) Leave(rules Set, left []int64, now int64) Account {
 // Refund gives back n events; see [Rule.Refund].
 func (a Account) Refund(act, n int64) Account {
 	for i, d := range a {
-		if d.Role != Replaced {
+		switch {
+		case d.Role == Replaced:
+		case a[0].Overdrawn:
+			a[i].State = d.Rule.Repay(d.State, act, n)
+		default:
 			a[i].State = d.Rule.Refund(d.State, act, n)
 		}
 	}

@@ -13,6 +13,8 @@ type Debt struct {
 	Rule  *Rule
 	State int64
 	Role  Role
+	// Overdrawn is set on the first debt of an Account once Charge has overdrawn any of its buckets.
+	Overdrawn bool
 }
 
 // Role is the part that a debt plays in its list.

@@ -1,6 +1,6 @@
 // Package rule is the arithmetic of rate limits: the generic cell rate algorithm (GCRA), fixed and
-// sliding windows, refunds, and changes of limit. It has no locks and reads no clock. Its functions
-// take a state and an instant, and return the next state.
+// sliding windows, refunds, overdrafts, and changes of limit. It has no locks and reads no clock. Its
+// functions take a state and an instant, and return the next state.
 //
 // The state of a limit is one int64, so a decision needs only one compare-and-swap. Every admission
 // raises it, so a larger state always means that less is left, whatever the times of the callers
@@ -12,7 +12,7 @@
 //
 // Besides gcra_test.go, these files of package ratelimit test this package: limiter_test.go and
 // model_test.go against the exact arithmetic of twin_test.go, and limit_history_test.go,
-// refund_test.go, reservation_test.go and limiter_wide_window_test.go.
+// charge_test.go, refund_test.go, reservation_test.go and limiter_wide_window_test.go.
 package rule
 
 import (

@@ -1,0 +1,89 @@
+package calendar
+
+import (
+	"testing"
+	"time"
+	_ "time/tzdata"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func zone(t *testing.T, name string) *time.Location {
+	z, err := time.LoadLocation(name)
+	require.NoError(t, err)
+	return z
+}
+
+func TestPeriod(t *testing.T) {
+	for _, c := range []struct {
+		name, zone     string
+		day            int // 0 for a daily quota
+		at, start, end string
+	}{
+		{"a day of 23 hours", "Europe/Berlin", 0, "2026-03-29T12:00:00Z", "2026-03-29T00:00:00+01:00", "2026-03-30T00:00:00+02:00"},
+		{"a day of 25 hours", "America/New_York", 0, "2026-11-01T12:00:00Z", "2026-11-01T00:00:00-04:00", "2026-11-02T00:00:00-05:00"},
+		{"no midnight", "America/Sao_Paulo", 0, "2018-11-04T12:00:00Z", "2018-11-04T01:00:00-02:00", "2018-11-05T00:00:00-02:00"},
+		{"two midnights", "America/Havana", 0, "2023-11-05T12:00:00Z", "2023-11-05T00:00:00-04:00", "2023-11-06T00:00:00-05:00"},
+		{"a date is skipped", "Pacific/Apia", 0, "2011-12-29T12:00:00-10:00", "2011-12-29T00:00:00-10:00", "2011-12-31T00:00:00+14:00"},
+		{"a leap year", "UTC", 31, "2028-02-28T23:59:59Z", "2028-01-31T00:00:00Z", "2028-02-29T00:00:00Z"},
+		{"no leap year", "UTC", 29, "2100-02-28T00:00:00Z", "2100-02-28T00:00:00Z", "2100-03-29T00:00:00Z"},
+		{"the 31st returns", "UTC", 31, "2026-04-30T00:00:00Z", "2026-04-30T00:00:00Z", "2026-05-31T00:00:00Z"},
+		{"a new year", "Asia/Kathmandu", 15, "2027-01-01T00:00:00Z", "2026-12-15T00:00:00+05:45", "2027-01-15T00:00:00+05:45"},
+	} {
+		q := Monthly(1, c.day, zone(t, c.zone))
+		if c.day == 0 {
+			q = Daily(1, zone(t, c.zone))
+		}
+		at, err := time.Parse(time.RFC3339, c.at)
+		require.NoError(t, err)
+		start, end := q.Period(at)
+		assert.Equal(t, c.start+" "+c.end, start.Format(time.RFC3339)+" "+end.Format(time.RFC3339), c.name)
+	}
+}
+
+// Periods follow each other without a gap, and each begins where the date first reaches a new day.
+func TestPeriodsTileTheYears(t *testing.T) {
+	date := func(t time.Time) string { return t.Format(time.DateOnly) }
+	for _, name := range []string{"America/Havana", "America/Sao_Paulo", "America/St_Johns", "Asia/Beirut", "Asia/Amman", "Atlantic/Azores", "Australia/Lord_Howe", "Pacific/Apia"} {
+		z := zone(t, name)
+		for _, q := range []Quota{Daily(1, z), Monthly(1, 1, z), Monthly(1, 30, z)} {
+			_, at := q.Period(time.Date(2006, 1, 1, 0, 0, 0, 0, z))
+			for at.Year() < 2042 {
+				start, end := q.Period(at)
+				ok := start.Equal(at) && date(at.Add(-1)) < date(at) && date(at.Add(-time.Hour)) < date(at)
+				for _, inside := range []time.Time{at.Add(30 * time.Minute), end.Add(-1)} {
+					s, e := q.Period(inside)
+					ok = ok && s.Equal(start) && e.Equal(end)
+				}
+				if !ok {
+					t.Fatalf("%v at %v: the period is from %v to %v", q, at, start, end)
+				}
+				at = end
+			}
+		}
+	}
+}
+
+// A call that read the clock just before midnight must not move the usage of the new day back.
+func TestLateCallKeepsTheNewPeriod(t *testing.T) {
+	s := NewStore()
+	q := Daily(10, time.UTC)
+	midnight := time.Date(2026, 5, 1, 0, 0, 0, 0, time.UTC)
+	add := func(at time.Time, n int64) (after int64) {
+		start, end := q.Period(at)
+		s.Update(1, at, start, end, func(used int64) int64 {
+			after = Add(used, n)
+			return after
+		})
+		return after
+	}
+	add(midnight, 5)
+	add(midnight.Add(-time.Millisecond), 1)
+	assert.Equal(t, int64(6), add(midnight.Add(time.Second), 0))
+
+	// After a clock that was a year ahead, the usage lasts only for the present day.
+	add(midnight.AddDate(1, 0, 0), 7)
+	assert.Equal(t, int64(7), add(midnight, 0))
+	assert.Zero(t, add(midnight.AddDate(0, 0, 1), 0))
+}

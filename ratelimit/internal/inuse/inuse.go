@@ -1,0 +1,145 @@
+// Package inuse counts the slots that each key has in use, for ratelimit.Slots. Only keys with a slot in
+// use have an entry, so the tables stay in the processor's cache however many keys there are.
+package inuse
+
+import "sync"
+
+// Counts holds a count for each hash. Hashes must be uniform. The zero value is empty and ready for
+// concurrent use.
+type Counts struct {
+	shards [64]shard
+}
+
+// shard is a hash table with linear probing. A Go map would never shrink, and takes twice as long to add
+// and delete a key.
+type shard struct {
+	mu      sync.Mutex
+	entries []entry // nil, or a power of two of them, at most half in use
+	keys    int
+	idle    *Hold // released holds, for reuse
+	numIdle int
+	_       [8]byte // fills the cache line
+}
+
+// entry is empty if its count is 0.
+type entry struct {
+	hash  uint64
+	count int
+}
+
+const (
+	minEntries = 8
+	maxIdle    = 8
+)
+
+// Hold is one slot in use. Holds are reused, so a ticket tells one use from the next.
+type Hold struct {
+	shard  *shard
+	hash   uint64
+	ticket uint64 // incremented by Release
+	next   *Hold  // in shard.idle
+}
+
+// Acquire takes a slot of h if fewer than size are in use. It returns the number that were in use
+// before, and a nil Hold if it took none.
+func (c *Counts) Acquire(h uint64, size int) (hold *Hold, ticket uint64, used int) {
+	s := &c.shards[h>>58]
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if 2*s.keys >= len(s.entries) {
+		s.resize(max(minEntries, 2*len(s.entries)))
+	}
+	e := &s.entries[s.find(h)]
+	used = e.count
+	if used >= size {
+		return nil, 0, used
+	}
+	if used == 0 {
+		e.hash = h
+		s.keys++
+	}
+	e.count++
+
+	hold = s.idle
+	if hold == nil {
+		hold = &Hold{shard: s}
+	} else {
+		s.idle = hold.next
+		s.numIdle--
+	}
+	hold.hash = h
+	return hold, hold.ticket, used
+}
+
+// Release frees the slot, unless it was called with this ticket before.
+func (hold *Hold) Release(ticket uint64) {
+	s := hold.shard
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if hold.ticket != ticket {
+		return
+	}
+	hold.ticket++
+	hold.next = nil
+	if s.numIdle < maxIdle {
+		hold.next = s.idle
+		s.idle = hold
+		s.numIdle++
+	}
+
+	i := s.find(hold.hash)
+	s.entries[i].count--
+	if s.entries[i].count > 0 {
+		return
+	}
+	s.closeGap(i)
+	s.keys--
+	if len(s.entries) > minEntries && 8*s.keys < len(s.entries) {
+		s.resize(len(s.entries) / 2)
+	}
+}
+
+// find returns the index of the entry of h, or of the empty one where it belongs.
+func (s *shard) find(h uint64) uint64 {
+	mask := uint64(len(s.entries) - 1)
+	i := h & mask
+	for s.entries[i].count > 0 && s.entries[i].hash != h {
+		i = (i + 1) & mask
+	}
+	return i
+}
+
+// closeGap moves entries back into the empty one at gap, so that find does not stop before them.
+func (s *shard) closeGap(gap uint64) {
+	mask := uint64(len(s.entries) - 1)
+	for i := (gap + 1) & mask; s.entries[i].count > 0; i = (i + 1) & mask {
+		fromHome := (i - s.entries[i].hash) & mask
+		if fromHome >= (i-gap)&mask {
+			s.entries[gap] = s.entries[i]
+			s.entries[i].count = 0
+			gap = i
+		}
+	}
+}
+
+func (s *shard) resize(n int) {
+	old := s.entries
+	s.entries = make([]entry, n)
+	for _, e := range old {
+		if e.count > 0 {
+			s.entries[s.find(e.hash)] = e
+		}
+	}
+}
+
+// Size returns the number of keys with a slot in use, and the number of entries that hold them.
+func (c *Counts) Size() (keys, entries int) {
+	for i := range c.shards {
+		s := &c.shards[i]
+		s.mu.Lock()
+		keys += s.keys
+		entries += len(s.entries)
+		s.mu.Unlock()
+	}
+	return keys, entries
+}

@@ -1,0 +1,49 @@
+package inuse
+
+import (
+	"math/rand/v2"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// The tables count as a map does while they grow and shrink, also if many hashes share an entry and
+// holds are released again after their reuse.
+func TestCountsLikeAMap(t *testing.T) {
+	type use struct {
+		hold         *Hold
+		ticket, hash uint64
+	}
+	rnd := rand.New(rand.NewPCG(1, 2))
+	var c Counts
+	want := map[uint64]int{}
+	var held, released []use
+	for step := 0; step < 40_000 || len(held) > 0; step++ {
+		growing := step < 40_000 && step/5000%2 == 0
+		if len(held) == 0 || growing == (rnd.IntN(4) > 0) && step < 40_000 {
+			h := rnd.Uint64N(2)<<63 | rnd.Uint64N(30)<<20 | -rnd.Uint64N(40)&0xfffff
+			hold, ticket, used := c.Acquire(h, 3)
+			require.Equal(t, want[h], used)
+			require.Equal(t, used < 3, hold != nil)
+			if hold != nil {
+				want[h]++
+				held = append(held, use{hold, ticket, h})
+			}
+			continue
+		}
+
+		i := rnd.IntN(len(held))
+		u := held[i]
+		held[i] = held[len(held)-1]
+		held = held[:len(held)-1]
+		u.hold.Release(u.ticket)
+		want[u.hash]--
+		released = append(released, u)
+		again := released[max(0, len(released)-1-rnd.IntN(5))]
+		again.hold.Release(again.ticket)
+	}
+	keys, entries := c.Size()
+	assert.Zero(t, keys)
+	assert.Equal(t, 2*minEntries, entries)
+}

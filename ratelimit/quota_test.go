@@ -1,0 +1,146 @@
+package ratelimit_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"testing"
+	"testing/synctest"
+	"time"
+	_ "time/tzdata"
+
+	"github.com/distkit/distkit/ratelimit"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// The model names each period by a date, and has a counter for each name. It runs through the leap
+// year 2000, with its changes of daylight saving time.
+func TestQuotasCountLikeACalendar(t *testing.T) {
+	zone := must(time.LoadLocation("Europe/Berlin"))
+	for _, day := range []int{0, 1, 29, 31} { // 0 for a daily quota
+		periodOf := func(at time.Time) string {
+			date := at.In(zone)
+			for day > 0 && date.Day() != day && (date.Day() > day || date.AddDate(0, 0, 1).Day() != 1) {
+				date = date.AddDate(0, 0, -1)
+			}
+			return date.Format(time.DateOnly)
+		}
+		synctest.Test(t, func(t *testing.T) {
+			rnd := rand.New(rand.NewPCG(uint64(day), 3))
+			const billion = 1_000_000_000
+			amount := int64(20 * billion)
+			q := must(ratelimit.NewQuotas(func(string) ratelimit.Quota {
+				if day == 0 {
+					return ratelimit.Daily(amount, zone)
+				}
+				return ratelimit.Monthly(amount, day, zone)
+			}))
+			used := map[string]int64{}
+			refusals := 0
+			for time.Now().Year() < 2001 {
+				key := fmt.Sprint(rnd.IntN(2))
+				counter := key + periodOf(time.Now())
+				n := rnd.Int64N(8 * billion)
+				switch rnd.IntN(8) {
+				case 0:
+					require.NoError(t, q.Charge(t.Context(), key, n))
+					used[counter] += n
+				case 1:
+					charged := q.Now().Add(-time.Duration(rnd.Int64N(int64(48 * time.Hour))))
+					require.NoError(t, q.RefundCharge(t.Context(), key, n, charged))
+					if periodOf(charged) == periodOf(time.Now()) {
+						used[counter] = max(0, used[counter]-n)
+					}
+				case 2:
+					amount = (10 + rnd.Int64N(20)) * billion
+				case 3:
+					time.Sleep(time.Duration(rnd.IntN(24)) * time.Hour)
+				default:
+					r := must(q.Decide(t.Context(), key, n))
+					require.Equal(t, used[counter]+n <= amount, r.Allowed)
+					if r.Allowed {
+						used[counter] += n
+					} else {
+						refusals++
+						require.Equal(t, r.ResetAfter, r.RetryAfter)
+					}
+					require.Equal(t, max(0, amount-used[counter]), r.Remaining)
+					reset := time.Now().Add(r.ResetAfter)
+					require.Equal(t, periodOf(time.Now()), periodOf(reset.Add(-1)))
+					require.NotEqual(t, periodOf(time.Now()), periodOf(reset))
+				}
+			}
+			assert.Greater(t, refusals, 100)
+		})
+	}
+}
+
+func TestChangeOfBillingDayKeepsTheUsage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // begins on January 1
+		const day = 24 * time.Hour
+		quota := ratelimit.Monthly(10, 1, time.UTC)
+		q := must(ratelimit.NewQuotas(func(string) ratelimit.Quota { return quota }))
+		for _, key := range []string{"key", "quiet"} {
+			require.NoError(t, q.Charge(t.Context(), key, math.MaxInt64))
+		}
+		quota = ratelimit.Monthly(10, 15, time.UTC)
+		assert.Equal(t, 14*day, retryAfter(t, q))
+		time.Sleep(14 * day)
+		for _, key := range []string{"key", "quiet"} {
+			assert.True(t, must(q.Decide(t.Context(), key, 10)).Allowed)
+		}
+		require.NoError(t, q.Refund(t.Context(), "key", 4))
+		assert.Equal(t, int64(4), must(q.Decide(t.Context(), "key", 0)).Remaining)
+	})
+}
+
+func TestQuotasForgetEndedPeriods(t *testing.T) {
+	var now time.Duration
+	q := must(ratelimit.NewQuotas(func(string) ratelimit.Quota { return ratelimit.Daily(1, time.UTC) },
+		ratelimit.WithClock(func() time.Duration { return now })))
+	for i := range 10_000 {
+		must(q.Decide(t.Context(), fmt.Sprint(i), 1))
+	}
+	assert.Equal(t, 10_000, q.Len())
+	now += 24 * time.Hour
+	for range 20 {
+		now += time.Second
+		must(q.Decide(t.Context(), "key", 0))
+	}
+	assert.Zero(t, q.Len())
+}
+
+func TestQuotasWithBadInput(t *testing.T) {
+	var quota ratelimit.Quota
+	q := must(ratelimit.NewQuotas(func(string) ratelimit.Quota { return quota }))
+	for want, bad := range map[string]ratelimit.Quota{
+		"key has no plan": {},
+		"amount of the quota is -1, want at least 0":   ratelimit.Daily(-1, time.UTC),
+		"billing day of the quota is 0, want 1 to 31":  ratelimit.Monthly(1, 0, time.UTC),
+		"billing day of the quota is 32, want 1 to 31": ratelimit.Monthly(1, 32, time.UTC),
+		"time zone of the quota is nil":                ratelimit.Daily(1, nil),
+	} {
+		quota = bad
+		r, err := q.Decide(t.Context(), "key", 1)
+		assert.ErrorContains(t, err, want)
+		assert.False(t, r.Allowed)
+	}
+
+	quota = ratelimit.Daily(0, time.UTC)
+	assert.Equal(t, ratelimit.Result{RetryAfter: ratelimit.InfDuration}, must(q.Decide(t.Context(), "key", 1)))
+	quota = ratelimit.Daily(math.MaxInt64, time.UTC)
+	assert.Equal(t, ratelimit.InfDuration, must(q.Decide(t.Context(), "key", -1)).RetryAfter)
+	assert.ErrorContains(t, q.Charge(t.Context(), "key", -1), "number of events is -1")
+	_, err := json.Marshal(quota)
+	assert.ErrorContains(t, err, "has no encoding")
+	assert.Equal(t, "no quota", ratelimit.Quota{}.String())
+
+	_, err = ratelimit.NewQuotas(nil)
+	assert.ErrorContains(t, err, "function of NewQuotas is nil")
+	_, err = ratelimit.NewQuotas(q.QuotaOf, ratelimit.WithMaxKeys(1))
+	assert.ErrorContains(t, err, "WithMaxKeys does not apply to NewQuotas")
+	var zero ratelimit.Quotas
+	assert.ErrorIs(t, zero.RefundCharge(t.Context(), "key", 1, zero.Now()), ratelimit.ErrNoPlan)
+}
