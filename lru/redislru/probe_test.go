@@ -82,27 +82,38 @@ func TestNewRefusesAWrongClient(t *testing.T) {
 	}
 }
 
-func TestNewAcceptsARedisInTrouble(t *testing.T) {
-	t.Parallel()
-	loading := startRedis(t, "--key-load-delay", "100000", "--loading-process-events-interval-bytes", "1024", "--rdbcompression", "no")
-	for i := range 1000 {
-		loading.do("SET", i, strings.Repeat("x", 1024))
-	}
-	loading.do("SAVE")
-	loading.kill()
-	loading.launch()
-	require.ErrorContains(t, loading.admin.Get(t.Context(), "k").Err(), "LOADING")
+// startsAndReads checks that a cache can be made and used while the server refuses its commands.
+func startsAndReads(t *testing.T, server *redisServer) {
+	client := redis.NewClient(&redis.Options{Addr: server.addr, MaxRetries: -1})
+	defer client.Close()
+	assert.Equal(t, "old", get(t, open(t, client, newTable("k"), twoLevels), "k"))
+}
 
-	for name, server := range map[string]*redisServer{
-		"loading":          loading,
-		"read-only":        startRedis(t, "--replicaof", "127.0.0.1", loading.port()),
-		"full":             startRedis(t, "--maxmemory", "1"),
-		"without replicas": startRedis(t, "--min-replicas-to-write", "1"),
-	} {
-		client := redis.NewClient(&redis.Options{Addr: server.addr, MaxRetries: -1})
-		defer client.Close()
-		assert.Equal(t, "old", get(t, open(t, client, newTable("k"), twoLevels), "k"), name)
+func TestNewAcceptsARedisThatRefusesWrites(t *testing.T) {
+	t.Parallel()
+	master := startRedis(t, "--min-replicas-to-write", "2")
+	startsAndReads(t, master)
+	startsAndReads(t, startRedis(t, "--replicaof", "127.0.0.1", master.port()))
+	startsAndReads(t, startRedis(t, "--maxmemory", "1"))
+}
+
+func TestNewAcceptsARedisThatIsLoading(t *testing.T) {
+	t.Parallel()
+	const answerEvery = "loading-process-events-interval-bytes"
+	server := startRedis(t, "--rdbcompression", "no")
+	if len(server.admin.ConfigGet(t.Context(), answerEvery).Val()) == 0 {
+		t.Skip("before version 7, Redis cannot be made to answer while it loads a small file")
 	}
+	for i := range 1000 {
+		server.do("SET", i, strings.Repeat("x", 1024))
+	}
+	server.do("SAVE")
+	server.kill()
+
+	server.args = append(server.args, "--key-load-delay", "100000", "--"+answerEvery, "1024")
+	server.launch()
+	require.ErrorContains(t, server.admin.Get(t.Context(), "k").Err(), "LOADING")
+	startsAndReads(t, server)
 }
 
 func TestProbesChangeNothing(t *testing.T) {
