@@ -1,6 +1,7 @@
 // Package redislru compares distkit's coherent cache with go-redis/cache and with the client-side
 // cache of rueidis. All use one local redis-server, default options, keys of 24 bytes, and a small
-// struct as the value. One caller makes one call after the other, and the database takes no time.
+// struct as the value. One caller makes one call after the other, and the database takes no time. The
+// name of a row says where it differs from that.
 // If redis-server is not installed, Suite prints a message and measures nothing.
 package redislru
 
@@ -18,6 +19,19 @@ const (
 	roomy    = 10 * keyCount
 	small    = 100 // a capacity with which reads of all keys in turn miss
 )
+
+// The notes for the rows that distkit loses.
+const (
+	checks    = "distkit asks with INFO whether a failover has brought the value back, and gives up on a Redis that hangs"
+	announces = "distkit appends to a stream, from which a process that was cut off catches up; go-redis/cache tells no other process"
+)
+
+// crowded returns r for 64 callers at once.
+func crowded(r bar.Row) bar.Row {
+	r.Name += ", 64 callers"
+	r.Goroutines = 64
+	return r
+}
 
 // Suite returns the comparisons for package redislru.
 func Suite() bar.Suite {
@@ -38,8 +52,12 @@ func Suite() bar.Suite {
 			Peers: bar.Peers{"baseline, `lru.Backed`": calling(backed, roomy, get)},
 			Note:  "redislru also reads a clock, to notice that its process was paused",
 		},
-		row("`Get`, hit in Redis", small, get, "distkit checks in a script that no failover has brought the value back, and gives up on a Redis that hangs"),
-		row("`Set`", roomy, set, "distkit appends to a stream, from which a process that was cut off catches up; go-redis/cache tells no other process"),
+		row("`Get`, hit in Redis", small, get, checks),
+		crowded(row("`Get`, hit in Redis", small, get, checks)),
+		largeRow("`Get`, hit in Redis, 100 kB of bytes", rawBytes, checks),
+		largeRow("`Get`, hit in Redis, 100 kB of JSON", inJSON, checks),
+		row("`Set`", roomy, set, announces),
+		crowded(row("`Set`", roomy, set, announces)),
 	}
 	return s
 }
@@ -55,13 +73,21 @@ func set(c cache, key string) uint64 {
 
 var caches uint64
 
-// calling makes a call for all keys in turn, after it has written and read each. Every cache has keys
-// of its own.
+// newKeys returns n keys that no other cache has.
+func newKeys(n int) bar.Keys {
+	caches++
+	number := caches << 32
+	return bar.NewKeys(n, func() uint64 {
+		number++
+		return number
+	})
+}
+
+// calling makes a call for all keys in turn, after it has written and read each.
 func calling(newCache func(capacity int) cache, capacity int, call func(cache, string) uint64) bar.Setup {
 	return func() bar.Op {
-		caches++
-		number := caches << 32
-		c, keys := newCache(capacity), bar.NewKeys(keyCount, func() uint64 { number++; return number })
+		c := newCache(capacity)
+		keys := newKeys(keyCount)
 		bar.Defer(c.close)
 		for _, prepare := range []func(cache, string) uint64{set, get, get} {
 			for i := range keyCount {
