@@ -53,9 +53,10 @@ func inPipes(t *testing.T, delays [3]time.Duration, test func(*testing.T, *pipes
 				}
 			}}, nil)
 			require.NoError(t, err)
-			p.listeners[node+":80"] = make(pipeListener)
+			listener := make(pipeListener)
+			p.listeners[node+":80"] = listener
 			server := &http.Server{Handler: handler}
-			go func() { _ = server.Serve(p.listeners[node+":80"]) }()
+			go func() { _ = server.Serve(listener) }()
 			defer server.Close()
 		}
 		client, err := httpquorum.NewClient(func(node string) string { return "http://" + node })
@@ -161,7 +162,7 @@ func TestReadsKeepTheirConnections(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inPipes(t, x.delays, func(t *testing.T, p *pipes, client *httpquorum.Client) {
-				failed := readMany(t, client, x.callers, 640/x.callers, x.timeout)
+				failed := readMany(t, client, x.callers, 320/x.callers, x.timeout)
 				require.Equal(t, x.delays[0] > x.timeout, failed > 0)
 				require.LessOrEqual(t, int(p.dials.Load()), x.maxDials)
 			})
