@@ -17,6 +17,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -137,7 +138,7 @@ func compare(before, after string, modules []string) (apidiff.Report, error) {
 	}
 	report := apidiff.ModuleChanges(old, current)
 	report.Changes = slices.DeleteFunc(report.Changes, func(c apidiff.Change) bool {
-		return !c.Compatible && (comparesHidden(c.Message) || slices.ContainsFunc(current.Packages, func(p *types.Package) bool {
+		return !c.Compatible && (comparesHidden(c.Message) || loosens(old, current, c.Message) || slices.ContainsFunc(current.Packages, func(p *types.Package) bool {
 			return renames(p, current.Path, c.Message)
 		}))
 	})
@@ -152,15 +153,58 @@ func comparesHidden(message string) bool {
 	return ok && !token.IsExported(path[strings.LastIndexByte(path, '.')+1:])
 }
 
+// typeParameters matches the first list of type parameters in a declaration.
+var typeParameters = regexp.MustCompile(`^(\w*)\[[^\]]*\]`)
+
+// loosens reports whether the message is about a generic function or type that has changed only in
+// that it accepts more type arguments.
+func loosens(old, current *apidiff.Module, message string) bool {
+	name, change, _ := strings.Cut(message, ": changed from ")
+	from, to, _ := strings.Cut(change, " to ")
+	if typeParameters.ReplaceAllString(from, "$1") != typeParameters.ReplaceAllString(to, "$1") {
+		return false
+	}
+	before, after := typeParametersOf(old, name), typeParametersOf(current, name)
+	if before.Len() == 0 || before.Len() != after.Len() {
+		return false
+	}
+	for i := range before.Len() {
+		constraint := after.At(i).Constraint().Underlying().(*types.Interface)
+		if before.At(i).Obj().Name() != after.At(i).Obj().Name() || !types.Satisfies(before.At(i), constraint) {
+			return false
+		}
+	}
+	return true
+}
+
+// typeParametersOf returns the type parameters of a name as apidiff writes it, or nil.
+func typeParametersOf(m *apidiff.Module, name string) *types.TypeParamList {
+	for _, p := range m.Packages {
+		object := p.Scope().Lookup(strings.TrimPrefix(name, prefixOf(p, m.Path)))
+		if object == nil || !strings.HasPrefix(name, prefixOf(p, m.Path)) {
+			continue
+		}
+		if generic, ok := object.Type().(interface{ TypeParams() *types.TypeParamList }); ok {
+			return generic.TypeParams()
+		}
+	}
+	return nil
+}
+
+// prefixOf returns what apidiff writes before the names of p.
+func prefixOf(p *types.Package, module string) string {
+	if p.Path() == module {
+		return ""
+	}
+	return "." + strings.TrimPrefix(p.Path(), module) + "."
+}
+
 // renames reports whether the message is about a generic type of p that got another
 // name and kept the old one as an alias, as in type Old[K any] = New[K]. apidiff
 // reports that as a change of the type. It still compares the methods and fields,
 // because functions of the package mention the type.
 func renames(p *types.Package, module, message string) bool {
-	prefix := ""
-	if p.Path() != module {
-		prefix = "." + strings.TrimPrefix(p.Path(), module) + "."
-	}
+	prefix := prefixOf(p, module)
 	name, rest, _ := strings.Cut(strings.TrimPrefix(message, prefix), ": ")
 	if !strings.HasPrefix(message, prefix) || !strings.HasPrefix(rest, "changed from "+name+"[") {
 		return false

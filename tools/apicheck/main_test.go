@@ -30,6 +30,8 @@ func Old(n int) {}
 type Box[K comparable, V any] struct{ key K; value V }
 func (b *Box[K, V]) Get(K) V { return b.value }
 func New[K comparable, V any]() *Box[K, V] { return nil }
+type Key interface{ ~int | ~string }
+func Find[K Key, V any](K, V) {}
 type Pair struct { n int }
 type config struct { n int }
 type Option func(*config)
@@ -47,6 +49,9 @@ type Option func(*config)
 		"struct without ==":       {strings.Replace(base, "Pair struct { n int }", "Pair struct { n []int }", 1), "Pair: old is comparable"},
 		"config of an option":     {strings.Replace(base, "config struct { n int }", "config struct { n []int }", 1), ""},
 		"removed method":          {strings.Replace(base, "Get(K)", "get(K)", 1), "Get: removed"},
+		"looser constraint":       {strings.Replace(base, "K Key", "K comparable", 1), ""},
+		"tighter constraint":      {strings.Replace(base, "K Key, V any", "K Key, V comparable", 1), "Find: changed"},
+		"looser, and a result":    {strings.Replace(base, "Key, V any](K, V) {}", "comparable, V any](K, V) error { return nil }", 1), "Find: changed"},
 		"renamed type":            {renamed, "Box: removed"},
 		"renamed type with alias": {renamed + "type Box[K comparable, V any] = Case[K, V]", ""},
 		"alias of another type":   {renamed + "type Box[K comparable, V any] = map[K]V", "Box: changed"},
