@@ -5,9 +5,13 @@ import "github.com/distkit/distkit/internal/setting"
 // These types have no MarshalText, so that encoders write the numbers that every release reads.
 
 // UnmarshalText sets p to the policy that text names, such as "lru" or "s3-fifo".
-// It ignores case, blanks, hyphens and underscores. It also accepts the constant's number, which
-// is what encoders write.
+// "W-TinyLFU" names Adaptive too. It ignores case, blanks, hyphens and underscores. It also accepts
+// the constant's number, which is what encoders write.
 func (p *Policy) UnmarshalText(text []byte) error {
+	if setting.Fold(string(text)) == setting.Fold("W-TinyLFU") {
+		*p = Adaptive
+		return nil
+	}
 	return setting.Enum(p, text, "lru: policy", "LRU", "FIFO", "LIFO", "MRU", "LFU", "Random", "SIEVE", "S3FIFO", "Adaptive")
 }
 

@@ -34,5 +34,8 @@ func TestSettingsByNameAndNumber(t *testing.T) {
 			require.Equal(t, want, got)
 		}
 	}
+	var p lru.Policy
+	require.NoError(t, p.UnmarshalText([]byte("w-tinylfu")))
+	require.Equal(t, lru.Adaptive, p)
 	require.ErrorContains(t, new(lru.Policy).UnmarshalText([]byte("arc")), `lru: policy is "arc", want one of LRU, FIFO`)
 }

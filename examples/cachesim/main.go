@@ -69,6 +69,9 @@ func run(args []string, in io.Reader, out io.Writer) error {
 		return err
 	}
 
+	if assumed := t.assumption(); flags.NArg() == 1 && assumed != "" {
+		fmt.Fprintln(out, assumed)
+	}
 	fmt.Fprintf(out, "%d requests, cache of %d\n\n", len(keys), *capacity)
 	for p := lru.LRU; p <= lru.Adaptive; p++ {
 		ratio, err := replay(p, *capacity, keys)

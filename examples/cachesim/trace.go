@@ -20,6 +20,8 @@ type trace struct {
 	maxRequests int
 
 	keys      []uint64
+	runs      int  // the number of lines that were read as runs of keys
+	header    bool // the first line of a table was taken for its header
 	separator rune // the separator of a table, known after its first line
 	width, at int  // the number of columns, and the index of the chosen one
 }
@@ -40,6 +42,7 @@ func (t *trace) load(name string, stdin io.Reader) ([]uint64, error) {
 		if t.column != "" {
 			err = t.addRow(line.Text)
 		} else if fields := strings.Fields(text); t.format == "arc" || t.format == "" && isRun(fields) {
+			t.runs++
 			err = t.addRun(text, fields)
 		} else {
 			if t.format == "" && (strings.ContainsAny(text, separators) || len(fields) > 1 && slices.ContainsFunc(fields, hasValue)) {
@@ -63,6 +66,21 @@ func (t *trace) load(name string, stdin io.Reader) ([]uint64, error) {
 		return nil, firstRow.Errorf("line %.60q has several columns: choose the key with -column, or take whole lines with -format keys", firstRow.Text)
 	}
 	return t.keys, nil
+}
+
+// assumption says what load has guessed about the format, or returns "" if it was told.
+func (t *trace) assumption() string {
+	switch {
+	case t.format != "":
+		return ""
+	case t.column != "" && t.header:
+		return fmt.Sprintf("assumed a table with the separator %q, and a header", t.separator)
+	case t.column != "":
+		return fmt.Sprintf("assumed a table with the separator %q, and no header", t.separator)
+	case t.runs > 0:
+		return fmt.Sprintf("assumed runs of keys, as in the traces of ARC, for %d of the lines; see -format", t.runs)
+	}
+	return "assumed one key on each line; -column or -format chooses another format"
 }
 
 func (t *trace) add(key string) error {
@@ -127,6 +145,7 @@ func (t *trace) readFirstRow(line string) (header bool, err error) {
 func (t *trace) addRow(line string) error {
 	if t.separator == 0 {
 		header, err := t.readFirstRow(line)
+		t.header = header
 		if err != nil || header {
 			return err
 		}

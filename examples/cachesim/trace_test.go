@@ -45,3 +45,21 @@ func TestTracesThatAreRefused(t *testing.T) {
 		require.ErrorContains(t, run(strings.Fields(c.flags+" -"), strings.NewReader(c.text), io.Discard), c.want)
 	}
 }
+
+func TestGuessesAreStated(t *testing.T) {
+	for _, c := range []struct {
+		text string
+		args []string
+		want string
+	}{
+		{"a\nb\n", nil, "assumed one key on each line"},
+		{"7 2 0 1\n", nil, "assumed runs of keys, as in the traces of ARC, for 1 of the lines"},
+		{"time;key\n1;a\n", []string{"-column", "key"}, "assumed a table with the separator ';', and a header"},
+		{"1,a\n", []string{"-column", "2"}, "assumed a table with the separator ',', and no header"},
+		{"a\nb\n", []string{"-format", "keys"}, "2 requests"},
+	} {
+		var out strings.Builder
+		require.NoError(t, run(append(c.args, "-"), strings.NewReader(c.text), &out))
+		require.True(t, strings.HasPrefix(out.String(), c.want), out.String())
+	}
+}

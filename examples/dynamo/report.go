@@ -59,6 +59,9 @@ func (r *report) head(c *Cluster, d *driver) {
 	fmt.Fprintf(r.out, "distkit dynamo: %d nodes, %d zones, N=%d R=%d W=%d, fsync %s, seed %d\n",
 		len(c.Members()), len(zones), c.settings.N, c.settings.R, c.settings.W, c.settings.Fsync, d.seed)
 	fmt.Fprintf(r.out, "input: %s, %d items; latencies: p50/p99 in ms\n", d.work.Name, len(d.work.Items))
+	if d.work.Format != "" {
+		fmt.Fprintf(r.out, "assumed that the input is %s\n", d.work.Format)
+	}
 	fmt.Fprintf(r.out, header, "phase", "ops/s", "get", "put", "hints", "siblings", "diverged", "failed")
 }
 

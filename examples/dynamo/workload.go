@@ -19,8 +19,9 @@ import (
 
 // Workload is input data, converted to requests.
 type Workload struct {
-	Name  string
-	Items []Item // written first, once
+	Name   string
+	Format string // what the input was taken for, if that was a guess
+	Items  []Item // written first, once
 	// Traffic returns the endless requests of one client. share is its number, and of is the
 	// number of clients.
 	Traffic func(share, of int) iter.Seq[Request]
@@ -93,7 +94,9 @@ func openWorkload(path string, stdin io.Reader, maxItems int) (*Workload, error)
 		}
 	}
 	var w *Workload
+	format := "a text, whose words are the requests"
 	if 2*logged >= lines { // a log may have odd lines anywhere, and a text may quote a log
+		format = "an access log"
 		w = accessLog(name, log, maxItems)
 	} else {
 		w = words(name, []Item{{Key: name, Value: text}}, lineItems, maxItems)
@@ -101,6 +104,7 @@ func openWorkload(path string, stdin io.Reader, maxItems int) (*Workload, error)
 	if w == nil {
 		return nil, fmt.Errorf("-input: %s holds no words and no requests", name)
 	}
+	w.Format = format
 	return w, nil
 }
 

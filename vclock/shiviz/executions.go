@@ -114,7 +114,7 @@ type parser struct {
 // detect returns the format that the log itself contains, and skips those lines.
 func (p *parser) detect(f Format) Format {
 	first, rest, _ := strings.Cut(p.text, "\n")
-	if !strings.Contains(first, "(?<host>") || !strings.Contains(first, "(?<clock>") {
+	if !isExpression(first) {
 		p.escaped = true
 		f.Event = standard.Event
 		if f.Delimiter == "" {

@@ -345,3 +345,20 @@ func TestHandlerConcurrent(t *testing.T) {
 }
 
 func values(events []shiviz.Event) iter.Seq[shiviz.Event] { return slices.Values(events) }
+
+// GoVector writes another expression into the first line if its events have timestamps.
+func TestParseSkipsAnyExpression(t *testing.T) {
+	const log = `(?<timestamp>\d+) (?<host>\S*) (?<clock>{.*})\n(?<event>.*)
+
+1700000000000000001 a {"a":1}
+start
+1700000000000000002 b {"a":1, "b":1}
+got it
+`
+	executions, err := shiviz.ParseExecutions(strings.NewReader(log), shiviz.Format{})
+	require.NoError(t, err)
+	events, err := collect(shiviz.Parse(strings.NewReader(log)))
+	require.NoError(t, err)
+	require.Len(t, events, 2)
+	require.Equal(t, executions[0].Events(), events)
+}

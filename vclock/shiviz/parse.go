@@ -18,7 +18,7 @@ type Event struct {
 
 // Parse reads a log in the format of this package, with or without [Header], and yields its
 // events in their order. It also reads the logs of GoVector, with or without timestamps. It skips
-// blank lines between events. It reads one event at a time, so it can follow a log that is still
+// a regular expression in the first line, and blank lines between events. It reads one event at a time, so it can follow a log that is still
 // growing. Lines end in LF or CRLF, and a byte order mark is ignored.
 //
 // At the first line that it cannot read, Parse yields an error that names the line, and
@@ -72,7 +72,7 @@ func (l *lines) head() (host, clock string, err error) {
 		switch {
 		case err != nil:
 			return "", "", err
-		case strings.TrimSpace(head) == "", l.n == 1 && isHeader(head):
+		case strings.TrimSpace(head) == "", l.n == 1 && isExpression(head):
 			continue
 		case strings.HasSuffix(head, " ") && strings.Trim(head, "0123456789 ") == "":
 			continue // GoVector writes its delimiters as the text of an event without host and clock
@@ -94,6 +94,11 @@ func (l *lines) head() (host, clock string, err error) {
 		}
 		return host, clock, nil
 	}
+}
+
+// isExpression reports whether a line is the regular expression with which a log for ShiViz may begin.
+func isExpression(line string) bool {
+	return strings.Contains(line, "(?<host>") && strings.Contains(line, "(?<clock>")
 }
 
 func isHeader(line string) bool { return strings.TrimSpace(line)+"\n\n" == Header }
