@@ -56,7 +56,8 @@ func (c *countingEncoding) Restore(h codec.Header, words []uint64) error {
 	return nil
 }
 
-// MarshalBinary returns the encoding of c. docs/formats.md describes its layout.
+// MarshalBinary returns the encoding of c. Its layout is described in
+// https://github.com/distkit/distkit/blob/main/docs/formats.md.
 func (c *Counting) MarshalBinary() ([]byte, error) { return codec.Append((*countingEncoding)(c), nil) }
 
 // AppendBinary appends the encoding of c to b, with at most one allocation.

@@ -69,7 +69,8 @@ func (f *filterEncoding) Restore(h codec.Header, words []uint64) error {
 	return nil
 }
 
-// MarshalBinary returns the encoding of f. docs/formats.md describes its layout.
+// MarshalBinary returns the encoding of f. Its layout is described in
+// https://github.com/distkit/distkit/blob/main/docs/formats.md.
 func (f *Filter) MarshalBinary() ([]byte, error) { return codec.Append((*filterEncoding)(f), nil) }
 
 // AppendBinary appends the encoding of f to b, with at most one allocation.

@@ -7,8 +7,8 @@ import (
 // NewParquet is like [New], but makes a filter for Parquet files, which Arrow, DuckDB,
 // ClickHouse, Impala and Velox can read. The format selects blocks and bits by the
 // XXH64 of the key. So pass only that hash to AddHash, and do not use the filter for a
-// shard whose keys were selected by bits of it. docs/bloom.md lists which bytes of a
-// column's value are its key.
+// shard whose keys were selected by bits of it. Which bytes of a column's value are its
+// key is listed in https://github.com/distkit/distkit/blob/main/docs/bloom.md.
 //
 // The format allows filters below 2 GiB. Some readers accept at most 128 MiB, and some
 // only sizes that are a power of two: use WithPowerOfTwo for them. The options

@@ -87,7 +87,8 @@ func (r *rotatingEncoding) Restore(h codec.Header, words []uint64) error {
 	return nil
 }
 
-// MarshalBinary returns the encoding of r. docs/formats.md describes its layout.
+// MarshalBinary returns the encoding of r. Its layout is described in
+// https://github.com/distkit/distkit/blob/main/docs/formats.md.
 func (r *Rotating) MarshalBinary() ([]byte, error) { return codec.Append((*rotatingEncoding)(r), nil) }
 
 // AppendBinary appends the encoding of r to b, with at most one allocation.

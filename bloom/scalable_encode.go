@@ -110,7 +110,8 @@ func (s *scalableEncoding) Restore(h codec.Header, words []uint64) error {
 	return nil
 }
 
-// MarshalBinary returns the encoding of s. docs/formats.md describes its layout.
+// MarshalBinary returns the encoding of s. Its layout is described in
+// https://github.com/distkit/distkit/blob/main/docs/formats.md.
 func (s *Scalable) MarshalBinary() ([]byte, error) { return codec.Append((*scalableEncoding)(s), nil) }
 
 // AppendBinary appends the encoding of s to b.

@@ -74,7 +74,8 @@ func (s *staticEncoding) Restore(h codec.Header, table codec.Kept) error {
 	return nil
 }
 
-// MarshalBinary returns the encoding of s. docs/formats.md describes its layout.
+// MarshalBinary returns the encoding of s. Its layout is described in
+// https://github.com/distkit/distkit/blob/main/docs/formats.md.
 func (s *Static) MarshalBinary() ([]byte, error) { return codec.Append((*staticEncoding)(s), nil) }
 
 // AppendBinary appends the encoding of s to b, with at most one allocation.

@@ -135,7 +135,8 @@ func readCells(r *codec.Reader, n uint64, large bool) (narrow []uint32, wide []u
 	return narrow, wide, err
 }
 
-// MarshalBinary returns the encoding of s. docs/formats.md describes its layout.
+// MarshalBinary returns the encoding of s. Its layout is described in
+// https://github.com/distkit/distkit/blob/main/docs/formats.md.
 func (s *Sketch) MarshalBinary() ([]byte, error) { return s.AppendBinary(nil) }
 
 // AppendBinary appends the encoding of s to b. It allocates at most once, and not at all

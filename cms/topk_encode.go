@@ -152,7 +152,8 @@ func parseItem(b []byte) (item slot[uint64], rest []byte, why string) {
 	return item, rest, why
 }
 
-// MarshalBinary returns the encoding of t. docs/formats.md describes its layout.
+// MarshalBinary returns the encoding of t. Its layout is described in
+// https://github.com/distkit/distkit/blob/main/docs/formats.md.
 func (t *TopK) MarshalBinary() ([]byte, error) { return codec.Append((*topKEncoding)(t), nil) }
 
 // AppendBinary appends the encoding of t to b.

@@ -154,7 +154,8 @@ func parseTrend(b []byte) (item slot[float64], rest []byte, why string) {
 	return item, rest, why
 }
 
-// MarshalBinary returns the encoding of t. docs/formats.md describes its layout.
+// MarshalBinary returns the encoding of t. Its layout is described in
+// https://github.com/distkit/distkit/blob/main/docs/formats.md.
 func (t *Trending) MarshalBinary() ([]byte, error) { return codec.Append((*trendEncoding)(t), nil) }
 
 // AppendBinary appends the encoding of t to b.

@@ -146,7 +146,8 @@ func (w *Window) resume(pane int64) error {
 	return nil
 }
 
-// MarshalBinary returns the encoding of w. docs/formats.md describes its layout.
+// MarshalBinary returns the encoding of w. Its layout is described in
+// https://github.com/distkit/distkit/blob/main/docs/formats.md.
 func (w *Window) MarshalBinary() ([]byte, error) { return codec.Append((*windowEncoding)(w), nil) }
 
 // AppendBinary appends the encoding of w to b.

@@ -116,7 +116,8 @@ func (w words) appendTo(b []byte) []byte {
 	return b
 }
 
-// MarshalBinary returns the encoding of e. docs/formats.md describes its layout.
+// MarshalBinary returns the encoding of e. Its layout is described in
+// https://github.com/distkit/distkit/blob/main/docs/formats.md.
 func (e *ExaLogLog) MarshalBinary() ([]byte, error) { return codec.Append(encodingOf(e), nil) }
 
 // AppendBinary appends the encoding of e to b.

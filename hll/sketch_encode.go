@@ -130,7 +130,8 @@ func readRegisters(r *codec.Reader, p uint8) ([]uint8, error) {
 	return regs, err
 }
 
-// MarshalBinary returns the encoding of s. docs/formats.md describes its layout.
+// MarshalBinary returns the encoding of s. Its layout is described in
+// https://github.com/distkit/distkit/blob/main/docs/formats.md.
 func (s *Sketch) MarshalBinary() ([]byte, error) { return codec.Append(encodingOf(s), nil) }
 
 // AppendBinary appends the encoding of s to b.

@@ -175,7 +175,8 @@ func readUint32(r *codec.Reader) (uint32, error) {
 	return binary.LittleEndian.Uint32(b), nil
 }
 
-// MarshalBinary returns the encoding of w. docs/formats.md describes its layout.
+// MarshalBinary returns the encoding of w. Its layout is described in
+// https://github.com/distkit/distkit/blob/main/docs/formats.md.
 func (w *Window) MarshalBinary() ([]byte, error) { return codec.Append(encodingOf(w), nil) }
 
 // AppendBinary appends the encoding of w to b.

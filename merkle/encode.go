@@ -71,8 +71,9 @@ func (t *treeEncoding) payload(emit func(ws []uint64) error) (err error) {
 }
 
 // MarshalBinary returns the encoding of the tree. The encoding has 32 bytes plus 16 for each
-// entry, is the same for equal trees, and does not contain the secret. docs/formats.md
-// describes its format. For the zero Tree, MarshalBinary returns an error.
+// entry, is the same for equal trees, and does not contain the secret. For the zero Tree,
+// MarshalBinary returns an error. The layout is described in
+// https://github.com/distkit/distkit/blob/main/docs/formats.md.
 func (t *Tree) MarshalBinary() ([]byte, error) { return t.AppendBinary(nil) }
 
 // AppendBinary appends the encoding of the tree to b. See [Tree.MarshalBinary].

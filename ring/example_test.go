@@ -2,9 +2,11 @@ package ring_test
 
 import (
 	"fmt"
+	"hash/crc32"
 	"log"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/distkit/distkit"
@@ -567,4 +569,23 @@ func ExampleWithLibmemcached() {
 	}
 	fmt.Println(r.OwnerString("key-0"))
 	// Output: 192.0.2.3:11211 true
+}
+
+// Every key keeps the owner that it has with groupcache's consistenthash.New(50, nil).
+func ExampleWithTokens_groupcache() {
+	servers := []string{"server-1", "server-2", "server-3"}
+	position := func(s string) uint64 { return uint64(crc32.ChecksumIEEE([]byte(s))) << 32 }
+	tokens := func(dst []uint64, n ring.Node, count int) []uint64 {
+		for i := range count {
+			dst = append(dst, position(strconv.Itoa(i)+n.ID))
+		}
+		return dst
+	}
+	r, err := ring.New(ring.Nodes(servers...), ring.WithVirtualNodes(50), ring.WithTokens(tokens))
+	if err != nil {
+		log.Fatal(err)
+	}
+	owner, _ := r.OwnerHash(position("user:42"))
+	fmt.Println(owner)
+	// Output: server-3
 }

@@ -11,7 +11,8 @@ import (
 var clockFormat = codec.Compact{Package: "vclock", Value: "clock", Version: 1, MaxSize: maxClock}
 
 // AppendBinary appends the binary form of the clock to dst: five bytes and the entries, as
-// docs/formats.md describes. Equal clocks have equal bytes. If a decoder would refuse the clock,
+// https://github.com/distkit/distkit/blob/main/docs/formats.md describes.
+// Equal clocks have equal bytes. If a decoder would refuse the clock,
 // because an id is longer than 1024 bytes, a counter is above 2^62 or the clock is larger than 64
 // KiB, AppendBinary returns dst unchanged and an error.
 func (c Clock) AppendBinary(dst []byte) ([]byte, error) {

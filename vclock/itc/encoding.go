@@ -15,7 +15,8 @@ const (
 var stampFormat = codec.Compact{Package: "itc", Value: "stamp", Version: 0, MaxSize: maxBits}
 
 // AppendBinary appends the encoding of the stamp to dst: five bytes and the bit code of the
-// paper, as docs/formats.md describes. Equal stamps have equal bytes. If a decoder would
+// paper, as https://github.com/distkit/distkit/blob/main/docs/formats.md describes.
+// Equal stamps have equal bytes. If a decoder would
 // refuse the stamp, because it has more than 2^62 events in one place or more than 64 KiB,
 // AppendBinary returns dst unchanged and an error.
 func (s Stamp) AppendBinary(dst []byte) ([]byte, error) {
