@@ -14,19 +14,10 @@ import (
 	"github.com/distkit/distkit/merkle"
 	"github.com/distkit/distkit/quorum"
 	"github.com/distkit/distkit/ratelimit"
-	"github.com/distkit/distkit/ring"
 	"github.com/distkit/distkit/vclock"
 )
 
 var jobs = []job{
-	{"ring.Ring.Locate", "nodes", 100, func(n int) (structure, error) {
-		nodes := make([]ring.Node, n)
-		for i := range nodes {
-			nodes[i].ID = fmt.Sprint("node-", i)
-		}
-		r, err := ring.New(nodes)
-		return structure{use: func(h uint64) { r.Locate(h) }}, err
-	}},
 	{"bloom.Filter.ContainsHash", "keys", 1_000_000, func(n int) (structure, error) {
 		f, err := bloom.New(uint64(n), 0.01)
 		return structure{add: func(h uint64) { f.AddHash(h) }, use: func(h uint64) { f.ContainsHash(h) }}, err
