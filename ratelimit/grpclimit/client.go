@@ -7,7 +7,9 @@ import (
 
 	"github.com/distkit/distkit/ratelimit"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 )
 
 // DialOptions returns the options that add UnaryClient and StreamClient to the interceptors of a
@@ -55,6 +57,9 @@ func (in *Interceptor) StreamClient(ctx context.Context, desc *grpc.StreamDesc, 
 
 // begin waits until a client may begin a call.
 func (c *call) begin(conn *grpc.ClientConn, req any) *refusal {
+	if c.stack != nil {
+		return &refusal{err: status.Error(codes.Internal, "grpclimit: WithSlots and WithMeter do not apply to a client")}
+	}
 	if c.keyOf == nil {
 		c.key = conn.Target()
 	} else {

@@ -12,6 +12,8 @@
 //	over the limit                ResourceExhausted   a time at which the call may pass
 //	the same, past the deadline   ResourceExhausted   do not retry
 //	the cost can never pass       ResourceExhausted   do not retry
+//	all slots are in use          ResourceExhausted   1 to 6 seconds
+//	a calendar quota is used up   ResourceExhausted   do not retry; the details have a QuotaFailure
 //	the store is down             Unavailable         1 to 5 seconds at random; none if the deadline is sooner
 //	no key, or no plan            see WithKeyCode     none
 //	a negative cost               InvalidArgument     none
@@ -25,5 +27,6 @@
 // before interceptors that call grpc.SetHeader.
 //
 // Health checks pass unless a rule names them. With [WithRefunds], a handler that fails can call
-// [Refund].
+// [Refund]. [WithSlots] bounds the open streams of each key, and [WithMeter] charges a cost that is known
+// only afterwards.
 package grpclimit

@@ -2,6 +2,7 @@ package grpclimit_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"time"
@@ -128,4 +129,30 @@ func ExampleRefund() {
 	// rpc error: code = Unavailable desc = the database is down
 	// rpc error: code = Unavailable desc = the database is down
 	// rpc error: code = Unavailable desc = the database is down
+}
+
+func ExampleWithMeter() {
+	calls, err1 := ratelimit.NewKeyed(ratelimit.PerMinute(60))
+	streams, err2 := ratelimit.NewSlots(func(string) int { return 4 })
+	month, err3 := ratelimit.NewQuotas(func(string) ratelimit.Quota { return ratelimit.Monthly(5000, 1, time.UTC) })
+	if err := errors.Join(err1, err2, err3); err != nil {
+		panic(err)
+	}
+	estimate := func(ctx context.Context, method string, message any) int64 { return 100 }
+	limit, err := grpclimit.New(calls, grpclimit.WithKey(grpclimit.KeyByMetadata("api-key")),
+		grpclimit.WithSlots(streams), grpclimit.WithMeter(estimate, month))
+	if err != nil {
+		panic(err)
+	}
+
+	// grpc.NewServer(limit.ServerOptions()...) would make these calls.
+	handler := func(ctx context.Context, _ any) (any, error) { return nil, grpclimit.SetCost(ctx, 5000) }
+	ctx := metadata.NewIncomingContext(context.Background(), metadata.Pairs("api-key", "alice"))
+	for range 2 {
+		_, err := limit.UnaryServer(ctx, nil, &grpc.UnaryServerInfo{FullMethod: "/chat.Chat/Complete"}, handler)
+		fmt.Println(err)
+	}
+	// Output:
+	// <nil>
+	// rpc error: code = ResourceExhausted desc = quota for this period is used up
 }

@@ -25,6 +25,7 @@ type Interceptor struct {
 	other *policy            // policy for all other methods, or nil
 
 	refunds bool // some policy has WithRefunds, so the handlers of unlimited methods may call Refund too
+	wraps   bool // some policy gives handlers a context of its own: it has WithRefunds, WithSlots or WithMeter
 }
 
 // New returns an interceptor that calls d for every unary call and every new stream, except for
@@ -34,7 +35,7 @@ func New(d ratelimit.Decider, opts ...Option) (*Interceptor, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Interceptor{other: p, refunds: p.refunds}, nil
+	return &Interceptor{other: p, refunds: p.refunds, wraps: p.refunds || p.stack != nil}, nil
 }
 
 // Rule is the limit for some methods.
@@ -80,6 +81,7 @@ func NewRules(rules ...Rule) (*Interceptor, error) {
 	in := &Interceptor{by: by, other: by["*"]}
 	for _, p := range by {
 		in.refunds = in.refunds || p.refunds
+		in.wraps = in.wraps || p.refunds || p.stack != nil
 	}
 	delete(by, "*")
 	return in, nil

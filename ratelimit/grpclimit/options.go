@@ -3,7 +3,6 @@ package grpclimit
 import (
 	"context"
 	"fmt"
-	"reflect"
 	"time"
 
 	"github.com/distkit/distkit/internal/options"
@@ -17,26 +16,29 @@ type Option func(*policy)
 
 // newPolicy applies opts to a policy for d. Errors name the constructor.
 func newPolicy(constructor string, d ratelimit.Decider, opts []Option) (*policy, error) {
-	if isNil(d) {
+	if gate.IsNil(d) {
 		return nil, fmt.Errorf("grpclimit: limiter of %s is nil, want a Decider", constructor)
 	}
 	p := &policy{calls: gate.New(d, 0), keyCode: codes.InvalidArgument}
 	err := options.Apply("grpclimit", constructor, p, &p.given, nil, 0, opts)
-	if p.cost == nil && p.observer == nil && p.messages == nil && !p.refunds {
+	if err != nil {
+		return nil, err
+	}
+	if p.slots != nil || p.meters != nil {
+		p.stack, err = gate.NewStack(gate.StackConfig{Rate: p.calls, Slots: p.slots, Meters: p.meters, FailOpen: p.failOpen})
+		if err != nil {
+			return nil, fmt.Errorf("grpclimit: %s: %w", constructor, err)
+		}
+	}
+	if p.cost == nil && p.observer == nil && p.messages == nil && !p.refunds && p.stack == nil {
 		p.direct, _ = d.(*ratelimit.Keyed)
 	}
-	return p, err
-}
-
-// isNil reports whether x is nil, or holds a nil pointer or function.
-func isNil(x any) bool {
-	v := reflect.ValueOf(x)
-	return x == nil || (v.Kind() == reflect.Pointer || v.Kind() == reflect.Func) && v.IsNil()
+	return p, nil
 }
 
 // need records an error if the argument of an option is nil.
 func (p *policy) need(option string, argument any) {
-	if isNil(argument) {
+	if gate.IsNil(argument) {
 		p.given.Fail("argument of %s is nil, want one that is not", option)
 	}
 }
@@ -63,7 +65,7 @@ func WithKeyCode(code codes.Code) Option {
 
 // WithCost charges cost events instead of one. message is the request of a unary call, nil for a
 // new stream, and each message that WithMessages limits. A call with a key and the cost 0 always
-// passes, also while the store is down.
+// passes, also while the store is down, unless WithSlots or WithMeter refuses it.
 func WithCost(cost func(ctx context.Context, method string, message any) int64) Option {
 	return func(p *policy) {
 		p.cost = cost
@@ -81,7 +83,7 @@ func WithCost(cost func(ctx context.Context, method string, message any) int64) 
 func WithMessages(d ratelimit.Decider, maxWait time.Duration) Option {
 	return func(p *policy) {
 		p.need("WithMessages", d)
-		if !isNil(d) {
+		if !gate.IsNil(d) {
 			p.messages = gate.New(d, 0)
 		}
 		p.maxWait = maxWait
@@ -102,6 +104,10 @@ func WithRefunds() Option { return func(p *policy) { p.refunds = true } }
 // WithObserver calls f once for every call and every limited message, on its goroutine. Use it for
 // logs and metrics. The error comes from the key function, from the limiter, or from a context that
 // ended. If it wraps [ratelimit.ErrDegraded], the Result was applied.
+//
+// With WithSlots or WithMeter, the Result is that of the limiter that refused, or else of the Decider.
+// If the cost cannot be settled, f is called again after the handler, with an error that wraps
+// [ratelimit.ErrUnsettled].
 func WithObserver(f func(ctx context.Context, method string, r ratelimit.Result, err error)) Option {
 	return func(p *policy) {
 		p.observer = f

@@ -25,7 +25,13 @@ type policy struct {
 	failOpen bool
 	refunds  bool // set by WithRefunds
 	observer func(ctx context.Context, method string, r ratelimit.Result, err error)
-	direct   *ratelimit.Keyed // the limiter of the calls, if it is a Keyed and no option needs the figures or the key of a call that passes
+
+	slots    ratelimit.Acquirer
+	meters   []ratelimit.Charger
+	estimate func(ctx context.Context, method string, message any) int64
+	stack    *gate.Stack // nil without WithSlots and WithMeter
+
+	direct *ratelimit.Keyed // the limiter of the calls, if it is a Keyed and no option needs the figures or the key of a call that passes
 }
 
 // call is a unary call or a stream.
@@ -61,20 +67,32 @@ func (c *call) admit(g *gate.Gate, message any, maxWait time.Duration) *refusal 
 	if c.cost != nil {
 		n = c.cost(c.ctx, c.method, message)
 		if n < 0 {
-			err := fmt.Errorf("grpclimit: cost is %d, want at least 0", n)
-			c.observe(ratelimit.Result{}, err)
-			return &refusal{err: status.Error(codes.InvalidArgument, err.Error())}
+			return c.negativeCost(n)
 		}
 	}
 
 	d := g.Wait(c.ctx, c.key, n, maxWait)
 	c.observe(d.Result, d.Err)
+	if !d.Decided() || !d.Result.Allowed {
+		return c.refuse(g, n, d)
+	}
+	if c.charge != nil && g == c.calls {
+		c.charge.Record(g, c.key, n, d)
+	}
+	return nil
+}
+
+// negativeCost returns the refusal for a cost n below 0.
+func (c *call) negativeCost(n int64) *refusal {
+	err := fmt.Errorf("grpclimit: cost is %d, want at least 0", n)
+	c.observe(ratelimit.Result{}, err)
+	return &refusal{err: status.Error(codes.InvalidArgument, err.Error())}
+}
+
+// refuse returns the refusal for n events that g has not allowed, or nil if they pass although the
+// store is down.
+func (c *call) refuse(g *gate.Gate, n int64, d gate.Decision) *refusal {
 	switch {
-	case d.Decided() && d.Result.Allowed:
-		if c.charge != nil && g == c.calls {
-			c.charge.Record(g, c.key, n, d)
-		}
-		return nil
 	case d.Decided():
 		return exceeded(g, c.key, n, d.Result)
 	case errors.Is(d.Err, ratelimit.ErrNoPlan):

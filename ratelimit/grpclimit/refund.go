@@ -13,7 +13,7 @@ var errNoRefunds = errors.New("grpclimit: the call has passed no limit with With
 // Refund gives back the events that a call took from the limiters of all interceptors and rules with
 // [WithRefunds]. ctx is the context of a handler, or of its stream. Call Refund if the call failed and
 // the client did nothing wrong, also if ctx is done. After a success, further calls have no effect. The
-// messages that WithMessages has counted stay charged.
+// messages that WithMessages has counted stay charged. For WithMeter, Refund sets the cost to 0.
 //
 // The error comes from a limiter, and wraps [errors.ErrUnsupported] if that is not a
 // ratelimit.Refunder. A call that passed without a charge has nothing to give back, which is no error.
@@ -26,6 +26,9 @@ func Refund(ctx context.Context) error {
 		if c.refundable {
 			found = true
 			errs = append(errs, c.charge.Refund(ctx, "grpclimit"))
+			if ticket, ok := c.Context.(*gate.Ticket); ok {
+				errs = append(errs, ticket.Refund(ctx))
+			}
 		}
 	}
 	if !found {

@@ -29,10 +29,34 @@ type refusal struct {
 
 // exceeded returns the refusal for n events of key that are over the limit of g.
 func exceeded(g *gate.Gate, key string, n int64, result ratelimit.Result) *refusal {
+	if g.UsedUp(result) {
+		return quotaUsedUp(result.ResetAfter)
+	}
 	r := retryLater(codes.ResourceExhausted, "rate limit exceeded", max(result.RetryAfter, 1))
 	r.gate = g
 	r.key = key
 	r.step = g.Step(key, n, result)
+	return r
+}
+
+// quotaUsedUp returns the refusal of a calendar quota. A client would sleep for as long as a pushback
+// says, so only the details have the time of the reset.
+func quotaUsedUp(reset time.Duration) *refusal {
+	const text = "quota for this period is used up"
+	s := status.New(codes.ResourceExhausted, text)
+	failure := &errdetails.QuotaFailure{Violations: []*errdetails.QuotaFailure_Violation{{Description: text}}}
+	if detailed, err := s.WithDetails(failure, &errdetails.RetryInfo{RetryDelay: durationpb.New(reset)}); err == nil {
+		s = detailed
+	}
+	return &refusal{err: s.Err(), retryAfter: ratelimit.InfDuration}
+}
+
+// noSlot returns the refusal for a key that has all its slots in use. g spreads the retries.
+func noSlot(g *gate.Gate, key string, result ratelimit.Result) *refusal {
+	r := retryLater(codes.ResourceExhausted, "too many calls are in progress", max(result.RetryAfter, 1))
+	r.gate = g
+	r.key = key
+	r.step = time.Second / time.Duration(max(1, result.Limit))
 	return r
 }
 

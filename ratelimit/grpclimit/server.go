@@ -20,8 +20,13 @@ func (in *Interceptor) ServerOptions() []grpc.ServerOption {
 // call that passes allocates nothing.
 func (in *Interceptor) UnaryServer(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 	c := call{policy: in.policyOf(info.FullMethod), ctx: ctx, method: info.FullMethod}
-	if in.refunds {
-		ctx = c.handlerContext()
+	if in.wraps {
+		if c.policy != nil && c.stack != nil {
+			return c.serveUnary(req, handler)
+		}
+		if in.refunds {
+			ctx = c.handlerContext()
+		}
 	}
 	if r := c.accept(req); r != nil {
 		grpc.SetTrailer(ctx, r.trailer(ctx)) // fails only if the call is over
@@ -33,6 +38,9 @@ func (in *Interceptor) UnaryServer(ctx context.Context, req any, info *grpc.Unar
 // StreamServer is a [grpc.StreamServerInterceptor].
 func (in *Interceptor) StreamServer(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 	c := call{policy: in.policyOf(info.FullMethod), ctx: stream.Context(), method: info.FullMethod}
+	if c.policy != nil && c.stack != nil {
+		return c.serveStream(srv, stream, handler)
+	}
 	if in.refunds {
 		stream = &streamWithContext{ServerStream: stream, ctx: c.handlerContext()}
 	}
@@ -40,11 +48,16 @@ func (in *Interceptor) StreamServer(srv any, stream grpc.ServerStream, info *grp
 		stream.SetTrailer(r.trailer(c.ctx))
 		return r.err
 	}
+	return c.handleStream(srv, stream, handler)
+}
+
+// handleStream runs the handler of a stream that has been accepted.
+func (c *call) handleStream(srv any, stream grpc.ServerStream, handler grpc.StreamHandler) error {
 	if c.policy == nil || c.messages == nil {
 		return handler(srv, stream)
 	}
 
-	limited := &serverStream{ServerStream: stream, call: c}
+	limited := &serverStream{ServerStream: stream, call: *c}
 	err := handler(srv, limited)
 	// The client must learn that a message was dropped, whatever the handler has made of that.
 	if r := limited.refused.Load(); r != nil {

@@ -18,10 +18,13 @@
 //	WithShadow()         passes and is marked; nothing is refused, even without a key or a store
 //	WithDelay(max)       waits up to max; 503 if 1,000 requests wait already
 //	WithConcurrency(n)   503 with Retry-After while n requests are in progress
+//	WithSlots(slots)     429 with Retry-After while the key has all its slots in use
+//	a calendar quota     429 with X-Should-Retry: false, and no Retry-After
 //	the store is down    503 with Retry-After; with WithFailOpen it passes
 //
 // For a marked request, [FromContext] and [WithObserver] return a Result with Allowed false, and
-// the header RateLimit contains r=0. A handler that fails can call [Refund].
+// the header RateLimit contains r=0. A handler that fails can call [Refund]. With [WithMeter], it
+// reports a cost that is known only afterwards by [SetCost].
 //
 // Count accounts behind the code that authenticates, and addresses before it. [KeyByIP] and
 // [KeyByClientIP] believe only trusted proxies, and count an IPv6 client by its /64. A request

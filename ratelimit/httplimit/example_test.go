@@ -1,6 +1,7 @@
 package httplimit_test
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -217,4 +218,34 @@ func ExampleQuotas() {
 	}
 	// Output:
 	// hour 12 left, 30s until there is more; 1000 in 1h0m0s
+}
+
+// An answer costs what the handler reports, and the next request finds the tokens overdrawn.
+func ExampleWithMeter() {
+	requests, err1 := ratelimit.NewKeyed(ratelimit.PerMinute(60))
+	tokens, err2 := ratelimit.NewKeyed(ratelimit.PerHour(1000))
+	streams, err3 := ratelimit.NewSlots(func(string) int { return 4 })
+	if err := errors.Join(err1, err2, err3); err != nil {
+		panic(err)
+	}
+	estimate := func(*http.Request) int64 { return 100 }
+	limit, err := httplimit.New(requests, httplimit.WithSlots(streams), httplimit.WithMeter(estimate, tokens))
+	if err != nil {
+		panic(err)
+	}
+	handler := limit.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		for sent := int64(500); sent <= 1500; sent += 500 {
+			fmt.Fprintln(w, "500 more tokens")
+			httplimit.SetCost(r.Context(), sent)
+		}
+	}))
+
+	for range 2 {
+		w := httptest.NewRecorder()
+		handler.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/", nil))
+		fmt.Println(w.Code)
+	}
+	// Output:
+	// 200
+	// 429
 }

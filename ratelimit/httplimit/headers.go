@@ -94,6 +94,9 @@ func (p *policy) policies(key string) *policyHeader {
 		if d, ok := p.decider.(ratelimit.KeyPolicies); ok {
 			return p.describe(d.LimitsOf(key))
 		}
+		if p.gate.IsQuota() {
+			return p.describe(p.gate.QuotaLimits(key))
+		}
 		return nil
 	}
 	h := p.describe(d.Limits())
@@ -106,7 +109,7 @@ func (p *policy) policies(key string) *policyHeader {
 func (p *policy) describe(limits []ratelimit.Limit) *policyHeader {
 	h := &policyHeader{}
 	d, ok := p.decider.(algorithm)
-	buckets := !ok || d.Algorithm() == ratelimit.TokenBucket
+	buckets := !p.gate.IsQuota() && (!ok || d.Algorithm() == ratelimit.TokenBucket)
 	var items []string
 	for i, limit := range limits {
 		if buckets {

@@ -54,8 +54,8 @@ func (m *Middleware) Handler(next http.Handler) http.Handler {
 //		c.Abort()
 //	}
 //
-// next must run the rest of the chain, because WithConcurrency counts a request until next returns.
-// Its argument has the context for [FromContext] and [Refund].
+// next must run the rest of the chain, because a request holds its place in WithConcurrency and WithSlots
+// until next returns. Its argument has the context for [FromContext], [Refund] and [SetCost].
 //
 // The adapters of the frameworks are no substitute. Behind gin.WrapH, the handler of a refused
 // request still runs. Behind adaptor.HTTPMiddleware of fiber, WithConcurrency has no effect.
@@ -74,6 +74,9 @@ func (m *Middleware) Serve(w http.ResponseWriter, r *http.Request, next func(*ht
 			p.unavailable(w, r, 0, ErrBusy)
 			return false
 		}
+	}
+	if p.stack != nil {
+		return p.serveStacked(w, r, next)
 	}
 	ctx := p.admit(w, r)
 	if ctx == nil {
@@ -106,9 +109,7 @@ func (p *policy) admit(w http.ResponseWriter, r *http.Request) *resultContext {
 	if p.cost != nil {
 		n = p.cost(r)
 		if n < 0 {
-			err := fmt.Errorf("httplimit: cost is %d, want at least 0", n)
-			p.observe(r, ratelimit.Result{}, err)
-			return p.uncounted(w, r, http.StatusBadRequest, err)
+			return p.negativeCost(w, r, n)
 		}
 	}
 
@@ -137,6 +138,13 @@ func (p *policy) admit(w http.ResponseWriter, r *http.Request) *resultContext {
 	}
 	p.refuse(w, r, key, n, d.Result)
 	return nil
+}
+
+// negativeCost is admit for a request whose cost n is below 0.
+func (p *policy) negativeCost(w http.ResponseWriter, r *http.Request, n int64) *resultContext {
+	err := fmt.Errorf("httplimit: cost is %d, want at least 0", n)
+	p.observe(r, ratelimit.Result{}, err)
+	return p.uncounted(w, r, http.StatusBadRequest, err)
 }
 
 // uncounted is admit for a request without a key, a plan or a valid cost, which gets that status.

@@ -34,6 +34,12 @@ type config struct {
 	bounded    bool // WithConcurrency was given, with the number maxRunning
 	maxRunning int64
 
+	slots     ratelimit.Acquirer
+	numSlots  int // how often WithSlots was given
+	meters    []ratelimit.Charger
+	estimate  func(*http.Request) int64
+	numMeters int // how often WithMeter was given
+
 	// The headers.
 	names     []string // a name for each limit
 	legacy    bool     // write X-RateLimit-* too
@@ -56,6 +62,9 @@ type policy struct {
 	running atomic.Int64                 // requests in progress, for WithConcurrency
 	header  atomic.Pointer[policyHeader] // the last RateLimit-Policy, if all keys have the same limits
 	answers answers
+
+	stack  *gate.Stack // nil without WithSlots and WithMeter
+	stages []*policy   // for each gate.Stage of the stack: the policy that writes its headers and refusals
 }
 
 // algorithm is the optional method of a Decider that may count in windows.
@@ -104,7 +113,10 @@ func newPolicy(d ratelimit.Decider, c config) (*policy, error) {
 		}
 		p.soft = gate.New(extra, 0)
 	}
-	return p, p.nameLimits()
+	if err := p.nameLimits(); err != nil {
+		return nil, err
+	}
+	return p, p.stackLimiters()
 }
 
 // WithKey counts requests by key instead of by the client's address. The default is KeyByIP(),
@@ -118,7 +130,7 @@ func WithPolicy(names ...string) Option { return func(c *config) { c.names = nam
 
 // WithCost charges cost events for a request instead of one. A negative cost is answered with
 // 400, such as the ContentLength of a request with an unknown length. A request with a key and the
-// cost 0 always passes, also while the store is down.
+// cost 0 always passes, also while the store is down, unless WithSlots or WithMeter refuses it.
 func WithCost(cost func(*http.Request) int64) Option { return func(c *config) { c.cost = cost } }
 
 // WithShadow lets all requests pass and only marks those over the limit, so that WithObserver can
@@ -164,6 +176,7 @@ var ErrBusy = errors.New("httplimit: too many requests are in progress")
 // WithConcurrency lets at most n requests run at the same time, for all keys together. n must be
 // at least 1. Requests that wait because of WithDelay count too. Further requests are answered
 // with 503 and charged nothing. Use it because a rate does not limit how long requests take.
+// One client can take all n places; WithSlots limits each key.
 func WithConcurrency(n int) Option {
 	return func(c *config) {
 		c.bounded = true
@@ -219,6 +232,10 @@ func WithErrorHandler(f func(w http.ResponseWriter, r *http.Request, status int,
 // WithObserver calls f for every decision, before the answer is written. Use it for logs and
 // metrics. The error comes from the key function, from the limiter, or from a context that ended.
 // f runs on the goroutine of the request.
+//
+// With WithSlots or WithMeter, the Result is that of the limiter that refused, or else of the Decider.
+// If the cost cannot be settled, f is called again after the handler, with an error that wraps
+// [ratelimit.ErrUnsettled].
 func WithObserver(f func(*http.Request, ratelimit.Result, error)) Option {
 	return func(c *config) { c.observer = f }
 }

@@ -32,8 +32,9 @@ func (p problem) body() []byte {
 
 // answers holds the bodies of refusals. They are made only once, because refusing must be cheap.
 type answers struct {
-	quota [][]byte // bodies of 429, by the index of the limit that decided
-	busy  []byte   // body of 503
+	quota  [][]byte // bodies of 429, by the index of the limit that decided
+	usedUp []byte   // body of 429 for a calendar quota
+	busy   []byte   // body of 503
 }
 
 func newAnswers(names []string) answers {
@@ -42,11 +43,16 @@ func newAnswers(names []string) answers {
 		Title: "Request cannot be satisfied due to temporary server capacity constraints",
 	}.body()}
 	for _, name := range names {
-		a.quota = append(a.quota, problem{
+		exceeded := problem{
 			Type: problemTypes + "quota-exceeded", Status: http.StatusTooManyRequests,
 			Title:    "Request cannot be satisfied as assigned quota has been exceeded",
 			Violated: []string{name},
-		}.body())
+		}
+		a.quota = append(a.quota, exceeded.body())
+		if a.usedUp == nil {
+			exceeded.Detail = "The quota for this period is used up. Do not retry before it is reset."
+			a.usedUp = exceeded.body()
+		}
 	}
 	return a
 }
@@ -74,7 +80,12 @@ func (p *policy) fail(w http.ResponseWriter, r *http.Request, status int, err er
 // refuse answers 429.
 func (p *policy) refuse(w http.ResponseWriter, r *http.Request, key string, n int64, result ratelimit.Result) {
 	p.headers(w.Header(), key, result, new([2]string))
-	if result.RetryAfter != ratelimit.InfDuration { // otherwise trying again is useless
+	body := p.answers.quota[p.nameOf(result)]
+	switch {
+	case p.gate.UsedUp(result): // client libraries would sleep for weeks if Retry-After said so
+		w.Header().Set("X-Should-Retry", "false")
+		body = p.answers.usedUp
+	case result.RetryAfter != ratelimit.InfDuration: // otherwise trying again is useless
 		w.Header().Set("Retry-After", strconv.FormatInt(p.retrySeconds(key, n, result), 10))
 	}
 	if p.onDeny != nil {
@@ -82,7 +93,7 @@ func (p *policy) refuse(w http.ResponseWriter, r *http.Request, key string, n in
 		serveWith(ctx, r, func(r *http.Request) { p.onDeny.ServeHTTP(w, r) })
 		return
 	}
-	writeProblem(w, http.StatusTooManyRequests, p.answers.quota[p.nameOf(result)])
+	writeProblem(w, http.StatusTooManyRequests, body)
 }
 
 // retrySeconds returns the Retry-After for n events of key that were refused. A fast limit would tell all

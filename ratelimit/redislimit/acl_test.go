@@ -17,11 +17,18 @@ import (
 // acl is the line that docs/ratelimit.md shows.
 const acl = "ACL SETUSER limiter on >PASSWORD ~ratelimit:* +evalsha +eval +time +get +set +pttl +del +ping +cluster|slots +asking"
 
-// The user of that line can do everything, on one server, on a Ring and on a cluster, also while a
-// slot moves.
+// slotsCommands is the line that docs/ratelimit.md adds for Slots, and slotsACL is both lines in one.
+const (
+	slotsCommands = "+zadd +zrem +zcount +zscore +zremrangebyscore +pexpire"
+	slotsACL      = acl + " " + slotsCommands
+)
+
+// The user of the first line can do everything with rates and quotas, on one server, on a Ring and on a
+// cluster, also while a hash slot moves. With the second line, it can use Slots there too.
 func TestACL(t *testing.T) {
 	waits(t)
 	testkit.Golden(t, "testdata/tables/acl.md", []byte("```redis\n"+acl+"\n```\n"))
+	testkit.Golden(t, "testdata/tables/acl_slots.md", []byte("```redis\nACL SETUSER limiter "+slotsCommands+"\n```\n"))
 	admin, nodes := startCluster(t)
 	one := start(t)
 	for _, s := range append(nodes, one) {
@@ -39,11 +46,16 @@ func TestACL(t *testing.T) {
 		for _, a := range []ratelimit.Algorithm{ratelimit.TokenBucket, ratelimit.SlidingWindow} {
 			l := newLimiter(t, c, ratelimit.PerDay(5), redislimit.WithAlgorithm(a))
 			assert.True(t, must[ratelimit.Result](t)(l.Decide(ctx, key, 2)).Allowed)
+			require.NoError(t, l.Charge(ctx, key, 9))
 			require.NoError(t, l.Refund(ctx, key, 1))
 			require.NoError(t, l.SetLimit(ratelimit.PerDay(6)))
 			must[[]ratelimit.Result](t)(l.DecideBatch(ctx, []redislimit.Request{{Key: key, N: 1}, {Key: "another " + key, N: 0}}))
 			require.NoError(t, l.Reset(ctx, key))
 		}
+		q := newQuotas(t, c, longQuota(5))
+		assert.True(t, must[ratelimit.Result](t)(q.Decide(ctx, key, 2)).Allowed)
+		require.NoError(t, q.Charge(ctx, key, 9))
+		require.NoError(t, q.Refund(ctx, key, 11))
 	}
 	key := keysOf(t, admin, "ratelimit:", nodes)[0]
 	for _, c := range []redis.Scripter{client, ring, cluster} {
@@ -54,6 +66,22 @@ func TestACL(t *testing.T) {
 	nodes[0].do(t, fmt.Sprintf("cluster setslot %d migrating %v", slot, nodes[1].do(t, "cluster myid")))
 	use(cluster, key)
 	assert.Contains(t, nodes[1].do(t, "info commandstats"), "cmdstat_asking")
+
+	for _, s := range append(nodes, one) {
+		s.do(t, "ACL SETUSER limiter "+slotsCommands)
+	}
+	for _, c := range []redis.Scripter{client, ring, cluster} {
+		slots := newSlots(t, c, 100, redislimit.WithSlotTTL(300*time.Millisecond))
+		acquire(t, slots)()
+		for i := range 30 { // on all nodes
+			_, _, err := slots.Acquire(ctx, fmt.Sprint(i))
+			require.NoError(t, err)
+		}
+		acquired := slots.Stats().Commands
+		eventually(t, func() bool { return slots.Stats().Commands >= acquired+30 }) // renewals
+		require.NoError(t, slots.Close())
+		assert.Zero(t, slots.Stats().Failures)
+	}
 
 	for _, s := range append(nodes, one) {
 		for _, entry := range must[[]*redis.ACLLogEntry](t)(s.client.ACLLog(ctx, 100).Result()) {

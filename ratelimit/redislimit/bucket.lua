@@ -14,9 +14,13 @@
 -- what was used, so a larger limit is increased by the difference, only a limit with the same period
 -- is continued, and all spares are parked.
 --
+-- While a bucket is overdrawn, the spares end in an o and the time at which the value was written. That
+-- tells an overdraft from a clock that went back. Earlier releases ignore the mark, and cut the debt.
+--
 --   KEYS[1]  the key, whose value is "whole part ...;limits;spares"
 --   ARGV[1]  the number of limits, a plus sign or nothing, and an exclamation mark if no further
---            charge is to be tried after the first one has failed
+--            charge is to be tried after the first one has failed, or an equals sign if the charges
+--            cannot be refused
 --   ARGV[2]  for each limit: period, burst, and the time in which it fills, as text
 --   ARGV[3]  the same for the limits to assume if the value contains none
 --   then     for each limit: unit, and whole and part of the time in which it fills
@@ -38,9 +42,9 @@ local time = call('TIME')
 local now = time[1] * 1000000 + time[2]
 local saved = call('GET', key) or ''
 
--- 1000000: Charges alone cannot make a debt larger than a full bucket. If it is larger by more than
--- a second, the clock went back. Then the debt is cut to a full bucket and stored at once. Otherwise
--- it would be cut again and again until the clock has caught up.
+-- 1000000: Without the mark of an overdraft, a debt cannot be larger than a full bucket. If it is larger
+-- by more than a second, the clock went back. Then the debt is cut to a full bucket and stored at once.
+-- Otherwise it would be cut again and again until the clock has caught up.
 --
 -- %.0f: Some versions of Redis 7.2 pass the number 100000000 to a command as 1e+08, which the
 -- command refuses. So all arguments are text.
@@ -86,16 +90,26 @@ local function numbers(text)
   return list
 end
 
-local limits, plus, stop = string.match(ARGV[1], '(%d+)(%+?)(!?)')
+local limits, plus, stop = string.match(ARGV[1], '(%d+)(%+?)([!=]?)')
 limits = tonumber(limits)
 local head, known, rest = string.match(saved, '^([^;]*);([^;]*);(.*)$')
 if not head then
   head, known, rest = saved, ARGV[3], ''
 end
-local state, spares, changed = numbers(head), {}, false
+local state, spares, changed, overdrawn = numbers(head), {}, false, false
+local day = 86400000000 -- an overdraft is repaid within this time, or within the time to fill
 if rest ~= '' then
+  local written, back = tonumber(string.match(rest, 'o(%d+)$') or ''), 0
+  overdrawn = written ~= nil
+  if overdrawn and written > now + 1000000 then -- the clock went back, so the debts are as they were then
+    back, changed = written - now, true
+    for at = 1, #state, 2 do
+      state[at] = state[at] - back
+    end
+  end
   for mark, text in string.gmatch(rest, '(r?)(%d+ %d+ %d+ %d+)') do
     local list = numbers(text)
+    list[1] = list[1] - back
     if list[1] > now then
       spares[#spares + 1] = {whole = list[1], part = 0, period = list[2], burst = math.max(1, list[3]), fill = math.max(1, list[4]), replaced = mark == 'r' and plus == ''}
     end
@@ -119,6 +133,7 @@ if saved ~= '' and known ~= ARGV[2] then
   end
   for _, limit in ipairs(all) do
     limit.used = limit.burst * math.min(1, math.max(0, limit.whole - now) / limit.fill)
+    limit.overdraft = overdrawn and limit.burst * (math.max(0, limit.whole - now - limit.fill) / limit.fill) or 0
   end
   local new = numbers(ARGV[2])
   state, spares = {}, {}
@@ -141,10 +156,15 @@ if saved ~= '' and known ~= ARGV[2] then
       before = all[1]
     end
     local used = plus == '+' and most or leave(burst, 0, burst - most)
+    local maxShare = 1 -- of the burst that may be used
     if before then
-      before.taken, used = true, before.used > 0 and math.max(0, burst - before.burst + before.used) or 0
+      local owed = before.used + before.overdraft
+      before.taken, used = true, owed > 0 and math.max(0, burst - before.burst + owed) or 0
       if plus == '+' then
-        used = math.min(used, before.used)
+        used = math.min(used, owed)
+      end
+      if before.overdraft > 0 then
+        maxShare = 1 + math.max(1, day / math.max(1, fill))
       end
     end
     local continued = used
@@ -157,12 +177,12 @@ if saved ~= '' and known ~= ARGV[2] then
       state[2 * i - 1], state[2 * i] = before.whole, before.part
     else
       -- The products are not exact, and a debt that is too large by a moment costs a whole event.
-      state[2 * i - 1], state[2 * i] = now + math.ceil(fill * math.min(1, used / burst) * (1 - 1e-9)), 0
+      state[2 * i - 1], state[2 * i] = now + math.ceil(fill * math.min(maxShare, used / burst) * (1 - 1e-9)), 0
     end
   end
   for _, limit in ipairs(all) do
     if not limit.returns and limit.whole > now and #spares < 8 then
-      limit.whole = math.min(limit.whole + math.min(1, limit.part), now + limit.fill)
+      limit.whole = math.min(limit.whole + math.min(1, limit.part), now + limit.fill + (overdrawn and math.max(day, limit.fill) or 0))
       limit.replaced = limit.replaced or limit.taken and plus == ''
       spares[#spares + 1] = limit
     end
@@ -173,8 +193,9 @@ local unit, last, lastPart, whole, part, debts = {}, {}, {}, {}, {}, {}
 for i = 1, limits do
   unit[i], last[i], lastPart[i] = tonumber(ARGV[3 * i + 1]), now + ARGV[3 * i + 2], tonumber(ARGV[3 * i + 3])
   local w, p = state[2 * i - 1] or 0, state[2 * i] or 0
-  if w > last[i] + 1000000 then
-    w, p, changed = last[i], lastPart[i], true
+  local latest = overdrawn and last[i] + math.max(day, last[i] - now) or last[i]
+  if w > latest + 1000000 then
+    w, p, changed = latest, lastPart[i], true
   elseif w >= now then
     p = math.min(p, unit[i] - 1)
   else
@@ -193,7 +214,13 @@ for at = 3 * limits + 4, #ARGV, 2 * limits + 1 do
     if p >= unit[i] then
       w, p = w + 1, p - unit[i]
     end
-    if w > last[i] or (w == last[i] and p > lastPart[i]) then
+    if stop == '=' then
+      local latest = last[i] + math.max(day, last[i] - now)
+      if w >= latest then
+        w, p = latest, lastPart[i]
+      end
+      overdrawn = true
+    elseif w > last[i] or (w == last[i] and p > lastPart[i]) then
       passes = false
       break
     end
@@ -204,7 +231,7 @@ for at = 3 * limits + 4, #ARGV, 2 * limits + 1 do
       whole[i], part[i] = nextWhole[i], nextPart[i]
     end
     for _, spare in ipairs(spares) do
-      if not spare.replaced then
+      if not spare.replaced and not (overdrawn and spare.whole > now + spare.fill) then
         spare.whole = math.min(spare.whole + math.ceil(spare.fill * math.min(1, ARGV[at] / spare.burst)), now + spare.fill)
       end
     end
@@ -215,16 +242,21 @@ for at = 3 * limits + 4, #ARGV, 2 * limits + 1 do
 end
 
 if passed or changed then
-  local latest, words, others = now, {}, {}
+  local latest, words, others, marked = now, {}, {}, false
   for i = 1, limits do
+    marked = marked or overdrawn and whole[i] > last[i]
     latest = math.max(latest, whole[i])
     words[i] = string.format('%.0f %.0f', whole[i], part[i])
   end
   for _, spare in ipairs(spares) do
     if spare.whole > now then
+      marked = marked or overdrawn and spare.whole > now + spare.fill
       latest = math.max(latest, spare.whole)
       others[#others + 1] = string.format('%s%.0f %.0f %.0f %.0f', spare.replaced and 'r' or '', spare.whole, spare.period, spare.burst, spare.fill)
     end
+  end
+  if marked then
+    others[#others + 1] = string.format('o%.0f', now)
   end
   if limits == 1 and unit[1] == 1 then
     words[1] = string.format('%.0f', whole[1]) -- the short form

@@ -10,8 +10,10 @@
 //
 //	Limiter   the same limits for every key
 //	Plans     a different limit for each customer
+//	Quotas    an amount for each calendar day or month
+//	Slots     a limit on the work that each key has in progress
 //
-// Both are a [ratelimit.Decider], for packages httplimit and grpclimit. A decision takes at most
+// All of them work with packages httplimit and grpclimit. A decision takes at most
 // one round trip, and concurrent decisions are pipelined. With [WithLease], a busy key is mostly
 // decided in memory.
 //

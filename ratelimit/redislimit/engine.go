@@ -16,8 +16,10 @@ type ask struct {
 	must    bool      // try the other charges only if the first one passes
 	forget  bool      // only delete the key
 	refund  bool      // give back the first charge
+	force   bool      // the first charge cannot be refused
 	charged time.Time // when the refunded events were charged; zero for the present window
 	rules   *rules
+	command *command     // set by Slots and Quotas, in place of the fields above except key
 	over    *atomic.Bool // set when the callers have been answered, so that it is too late to charge anything
 
 	debts []span // the reply: the debts before the charges

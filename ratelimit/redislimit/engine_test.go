@@ -45,7 +45,7 @@ func TestRepliesOfStrangers(t *testing.T) {
 		{one, []any{int64(-1), int64(0)}, nil, "want usage"},
 		{one, []any{int64(0), int64(-1)}, nil, "want usage"},
 		{one, []any{int64(0), int64(7)}, nil, "want usage"},
-		{[]ratelimit.Limit{ratelimit.PerHour(6)}, int64(maxSpan) + grace + 1, nil, "want usage"},
+		{[]ratelimit.Limit{ratelimit.PerHour(6)}, 2*maxSpan + grace + 1, nil, "want usage"},
 		{one, nil, errors.New("refused"), "refused"},
 	} {
 		l, err := NewMulti(parrot{reply: test.reply, err: test.err}, test.limits)
@@ -103,8 +103,11 @@ func TestKeepsDeadlines(t *testing.T) {
 
 // The scripts use only commands that Redis 5 and Valkey have.
 func TestCommandsOfTheScripts(t *testing.T) {
-	allowed := map[string]bool{"TIME": true, "GET": true, "SET": true, "PTTL": true}
-	for _, text := range []string{bucketSource, refundSource, windowSource} {
+	allowed := map[string]bool{
+		"TIME": true, "GET": true, "SET": true, "PTTL": true, "DEL": true, "PEXPIRE": true,
+		"ZADD": true, "ZREM": true, "ZCOUNT": true, "ZSCORE": true, "ZREMRANGEBYSCORE": true,
+	}
+	for _, text := range []string{bucketSource, refundSource, windowSource, quotasSource, slotsSource} {
 		calls := regexp.MustCompile(`\bcall\('(\w+)'`).FindAllStringSubmatch(text, -1)
 		assert.GreaterOrEqual(t, len(calls), 3)
 		for _, call := range calls {

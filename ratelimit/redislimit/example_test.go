@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"time"
 
 	"github.com/alicebob/miniredis/v2"
@@ -175,7 +177,7 @@ func ExampleStats() {
 		_, _ = limiter.Decide(context.Background(), "flood", 1)
 	}
 	fmt.Printf("%+v\n", limiter.Stats())
-	// Output: {Trips:2 Commands:2 Leased:0 DenialsHere:998 Failures:0 Down:false}
+	// Output: {Trips:2 Commands:2 Leased:0 DenialsHere:998 Failures:0 Down:false FailedCharges:0}
 }
 
 // While Redis is down, each of four servers holds a quarter of the limit.
@@ -244,4 +246,93 @@ func ExamplePlan() {
 	fmt.Println(plan.Limits())
 	// Output:
 	// [10/s 1000/day]
+}
+
+// Each customer has 60 requests and 100,000 tokens a minute, 4 streams at once and 5 million tokens a
+// month, across all servers.
+func Example_metered() {
+	client, stop := startStore()
+	defer stop()
+	billingDay := func(customer string) int { return 15 }
+	estimate := func(r *http.Request) int64 { return 500 }
+
+	requests, err1 := redislimit.New(client, ratelimit.PerMinute(60), redislimit.WithPrefix("api:requests:"))
+	tokens, err2 := redislimit.New(client, ratelimit.PerMinute(100_000), redislimit.WithPrefix("api:tokens:"))
+	streams, err3 := redislimit.NewSlots(client, func(customer string) int { return 4 }, redislimit.WithPrefix("api:"))
+	month, err4 := redislimit.NewQuotas(client, func(customer string) ratelimit.Quota {
+		return ratelimit.Monthly(5_000_000, billingDay(customer), time.UTC)
+	}, redislimit.WithPrefix("api:"))
+	if err := errors.Join(err1, err2, err3, err4); err != nil {
+		panic(err)
+	}
+	defer streams.Close()
+	limit, err := httplimit.New(requests, httplimit.WithKey(httplimit.KeyByHeader("API-Key")),
+		httplimit.WithSlots(streams), httplimit.WithMeter(estimate, tokens, month))
+	if err != nil {
+		panic(err)
+	}
+	handler := limit.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var cost int64
+		for chunk := range generate(r) {
+			fmt.Fprint(w, chunk.text)
+			cost += chunk.tokens
+			httplimit.SetCost(r.Context(), cost) // local; the middleware settles when the handler returns
+		}
+	}))
+
+	for range 3 {
+		r := httptest.NewRequest(http.MethodPost, "/complete", nil)
+		r.Header.Set("API-Key", "alice")
+		w := httptest.NewRecorder()
+		handler.ServeHTTP(w, r)
+		fmt.Println(w.Code)
+	}
+	// Output:
+	// 200
+	// 200
+	// 429
+}
+
+type chunk struct {
+	text   string
+	tokens int64
+}
+
+// generate stands in for a language model.
+func generate(*http.Request) iter.Seq[chunk] {
+	return slices.Values([]chunk{{"a long ", 45_000}, {"answer", 45_000}})
+}
+
+// A job holds a slot while it runs. If its process is killed, the slot is free after 30 seconds.
+func ExampleSlots() {
+	client, stop := startStore()
+	defer stop()
+	exports, err := redislimit.NewSlots(client, func(account string) int { return 1 }, redislimit.WithPrefix("exports:"))
+	if err != nil {
+		panic(err)
+	}
+	defer exports.Close()
+
+	for range 2 {
+		release, r, err := exports.Acquire(context.Background(), "alice")
+		defer release()
+		fmt.Println(r.Allowed, err)
+	}
+	// Output:
+	// true <nil>
+	// false <nil>
+}
+
+func ExampleQuotas() {
+	client, stop := startStore()
+	defer stop()
+	day, err := redislimit.NewQuotas(client, func(account string) ratelimit.Quota { return ratelimit.Daily(1000, time.UTC) })
+	if err != nil {
+		panic(err)
+	}
+	defer day.Close()
+
+	r, err := day.Decide(context.Background(), "alice", 600)
+	fmt.Println(r.Allowed, r.Remaining, err)
+	// Output: true 400 <nil>
 }

@@ -74,8 +74,21 @@ func (l *Limiter) follow(r *rules, h uint64, debts []span) {
 		return
 	}
 	var left [maxLimits]int64
+	overdrawn := false
 	for i := range r.quotas {
-		left[i] = int64(math.Ceil(float64(r.quotas[i].free(debts[i])) * l.config.share))
+		q := &r.quotas[i]
+		left[i] = int64(math.Ceil(float64(q.free(debts[i])) * l.config.share))
+		overdrawn = overdrawn || q.window == nil && debts[i].whole > q.fill.whole
 	}
 	l.fallback.Follow(h, limits, left[:])
+	if !overdrawn {
+		return
+	}
+
+	// A share of the overdraft at a share of the rate takes the same time to repay.
+	var over [maxLimits]time.Duration
+	for i := range r.quotas {
+		over[i] = time.Duration(debts[i].whole-r.quotas[i].fill.whole) * time.Microsecond
+	}
+	l.fallback.FollowOverdraft(h, limits, over[:])
 }

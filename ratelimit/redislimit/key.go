@@ -16,7 +16,8 @@ const longestKey = 256
 // pair of braces, if there is one.
 type naming struct {
 	prefix string
-	tagged bool // the prefix contains the braces that choose the slot
+	suffix string // keeps the keys of Slots and Quotas apart from those of a Limiter with the same prefix
+	tagged bool   // the prefix contains the braces that choose the slot
 }
 
 // newNaming returns an error if prefix opens a hash tag that a key could complete.
@@ -31,14 +32,16 @@ func newNaming(prefix string) (naming, error) {
 
 // name returns the prefix and the key. If the key is empty, long or contains an opening brace,
 // name writes it in hexadecimal or as a hash, in braces. No other name has braces after the
-// prefix.
+// prefix, except for the empty pair with which a suffix begins.
 func (n naming) name(key string) string {
 	switch {
 	case len(key) > longestKey:
 		sum := sha256.Sum256([]byte(key))
-		return n.prefix + "{sha256:" + hex.EncodeToString(sum[:]) + "}"
+		return n.prefix + "{sha256:" + hex.EncodeToString(sum[:]) + "}" + n.suffix
 	case key == "", strings.Contains(key, "{"):
-		return n.prefix + "{" + hex.EncodeToString([]byte(key)) + "}"
+		return n.prefix + "{" + hex.EncodeToString([]byte(key)) + "}" + n.suffix
+	case n.suffix == "":
+		return n.prefix + key
 	}
-	return n.prefix + key
+	return n.prefix + key + n.suffix
 }

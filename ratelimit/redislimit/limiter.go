@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -70,9 +69,10 @@ var ErrUnavailable = pipeline.ErrUnavailable
 //
 // The store's clock decides, in microseconds and exact fractions, so no rate drifts. RetryAfter and
 // ResetAfter are rounded up. If that clock goes back, a key is locked for at most the time of one
-// event. If it goes forward, a key may pass one burst too much. If the store loses keys, by
+// event, or of its overdraft. If it goes forward, a key may pass one burst too much. If the store loses keys, by
 // FLUSHALL, failover or eviction, they have their whole limit again. Stored usage above the limit
-// is reduced to the largest that the limit allows. A negative cost or one above the burst is
+// is reduced to the largest that the limit allows, unless it is an overdraft of [Limiter.Charge].
+// A negative cost or one above the burst is
 // refused and charges nothing.
 //
 // A decision is charged at most once, whatever the MaxRetries of go-redis is. After an error, it
@@ -95,6 +95,8 @@ type Limiter struct {
 	fallback *fallback.Store               // nil without WithFallback
 	payers   *payers                       // nil if the limiter fails closed
 	calls    sync.Pool                     // calls that have been answered, for reuse
+
+	failedCharges atomic.Uint64
 }
 
 // New returns a limiter that enforces limit for every key and keeps its state in the Redis of c. c
@@ -126,7 +128,11 @@ func connect(c redis.Scripter, limits []ratelimit.Limit, plan func(string) *Plan
 
 // newLimiter returns a limiter that sends its commands to e. If plan is nil, all keys have the limits.
 func newLimiter(e engine, client pipeline.Client, limits []ratelimit.Limit, plan func(string) *Plan, opts []Option) (*Limiter, error) {
-	config, err := newConfig(plan != nil, opts)
+	constructor := "New"
+	if plan != nil {
+		constructor = "NewPlans"
+	}
+	config, err := newConfig(constructor, opts)
 	if err != nil {
 		return nil, err
 	}
@@ -270,28 +276,14 @@ func (l *Limiter) policy(rules *rules, h uint64, n int64, err error) (ratelimit.
 		case n != 0 && !rules.charges(n):
 			r.RetryAfter = ratelimit.InfDuration
 		case !r.Allowed:
-			// Later than the next probe, and random, so that clients do not retry together.
-			r.RetryAfter = time.Second + rand.N(4*time.Second)
+			r.RetryAfter = afterOutage()
 		}
 	}
 	if r.Allowed {
 		l.payers.notePolicy(h, n, l.clock.micros())
 	}
-
-	if l.config.handler != nil {
-		l.config.handler(err)
-		return r, nil
-	}
-	if r.Allowed || l.fallback != nil || l.config.has(optFailOpen) {
-		err = degraded{err}
-	}
-	return r, err
+	return r, l.config.report(err, r.Allowed)
 }
-
-// degraded adds ratelimit.ErrDegraded to an error, and keeps its text.
-type degraded struct{ error }
-
-func (d degraded) Unwrap() []error { return []error{d.error, ratelimit.ErrDegraded} }
 
 // Limits returns the limits with explicit bursts, in the order of [ratelimit.Result.Index]. A
 // zero Limiter has none.
@@ -379,7 +371,7 @@ func (l *Limiter) Reset(ctx context.Context, key string) error {
 	return err
 }
 
-// Stats counts what a Limiter has done.
+// Stats counts what a Limiter, Plans, Quotas or Slots has done.
 type Stats struct {
 	Trips       uint64 // trips to Redis
 	Commands    uint64 // commands sent, usually one for each key of a trip
@@ -387,6 +379,8 @@ type Stats struct {
 	DenialsHere uint64 // refusals that needed no trip
 	Failures    uint64 // trips without an answer
 	Down        bool   // whether the circuit breaker of any node is open
+
+	FailedCharges uint64 // calls of Charge that Redis has not confirmed
 }
 
 // Stats returns what the limiter has done since New. It is safe for concurrent use and takes a
@@ -395,7 +389,7 @@ func (l *Limiter) Stats() Stats {
 	if l.store == nil {
 		return Stats{}
 	}
-	s := Stats{Down: l.store.Down()}
+	s := Stats{Down: l.store.Down(), FailedCharges: l.failedCharges.Load()}
 	s.Trips, s.Commands, s.Failures = l.store.Counts()
 	if l.leases != nil {
 		s.Leased = l.leases.keys.hits()

@@ -10,8 +10,8 @@ import (
 	"github.com/distkit/distkit/internal/options"
 )
 
-// Option configures a Limiter or a Plans. The constructors return an error for options that
-// contradict each other.
+// Option configures a Limiter, Plans, Quotas or Slots. The constructors return an error for options
+// that do not apply to them, or that contradict each other.
 type Option func(*config)
 
 // WithPrefix sets the beginning of all key names in Redis. Limiters with the same prefix share
@@ -84,6 +84,16 @@ func WithTimeout(d time.Duration) Option {
 	return func(c *config) { c.timeout = d }
 }
 
+// WithSlotTTL sets the time after which the slots of a killed process are free, from 100 ms to 24 hours.
+// It applies only to NewSlots, and does not limit how long a slot is held. A process that is paused or
+// cut off for two thirds of this time may lose its slots until it renews them. The default is 30 seconds.
+func WithSlotTTL(d time.Duration) Option {
+	return func(c *config) {
+		c.slotTTL = d
+		c.given.Note(optSlotTTL)
+	}
+}
+
 // WithoutDenyCache makes Redis decide every request. By default a refusal is remembered for
 // as long as the key certainly stays refused, at most for a second, and further refusals
 // need no trip in that time. So a reset by another server takes effect after up to a
@@ -105,6 +115,7 @@ const (
 	optHandler
 	optNoCache
 	optNoBatching
+	optSlotTTL
 )
 
 // config holds the values of all options.
@@ -116,23 +127,25 @@ type config struct {
 	share     float64     // the argument of WithFallback
 	handler   func(error) // the argument of WithErrorHandler
 	timeout   time.Duration
+	slotTTL   time.Duration
 	given     options.Given
 }
 
 func (c *config) has(o options.Set) bool { return c.given.Has(o) }
 
-// newConfig applies opts for NewPlans if plans is true, and otherwise for New.
-func newConfig(plans bool, opts []Option) (config, error) {
-	constructor := "New"
-	if plans {
-		constructor = "NewPlans"
-	}
-	c := config{prefix: "ratelimit:", timeout: 500 * time.Millisecond}
+// newConfig applies opts for the named constructor.
+func newConfig(constructor string, opts []Option) (config, error) {
+	c := config{prefix: "ratelimit:", timeout: 500 * time.Millisecond, slotTTL: 30 * time.Second}
 	if err := options.Each("redislimit", constructor, &c, opts); err != nil {
 		return c, err
 	}
-	if plans && c.algorithm != ratelimit.TokenBucket {
-		return c, errors.New("redislimit: WithAlgorithm does not apply to NewPlans")
+	switch {
+	case c.algorithm != ratelimit.TokenBucket && constructor != "New":
+		return c, fmt.Errorf("redislimit: WithAlgorithm does not apply to %s", constructor)
+	case c.has(optLease) && constructor != "New" && constructor != "NewPlans":
+		return c, fmt.Errorf("redislimit: WithLease does not apply to %s", constructor)
+	case c.has(optSlotTTL) && constructor != "NewSlots":
+		return c, fmt.Errorf("redislimit: WithSlotTTL does not apply to %s", constructor)
 	}
 	return c, c.check()
 }
@@ -150,6 +163,8 @@ func (c *config) check() error {
 		return errors.New("redislimit: WithErrorHandler does not apply without WithFailOpen or WithFallback")
 	case c.timeout < time.Millisecond:
 		return fmt.Errorf("redislimit: timeout is %v, want at least 1ms", c.timeout)
+	case c.slotTTL < 100*time.Millisecond || c.slotTTL > 24*time.Hour:
+		return fmt.Errorf("redislimit: TTL of a slot is %v, want 100ms to 24h", c.slotTTL)
 	case c.has(optLease) && c.leaseSize < 1:
 		return fmt.Errorf("redislimit: size of a lease is %d, want at least 1", c.leaseSize)
 	case c.has(optLease) && c.leaseTTL < time.Millisecond:

@@ -55,8 +55,12 @@ type Plans struct {
 var (
 	_ ratelimit.WindowRefunder = (*Limiter)(nil)
 	_ ratelimit.Policies       = (*Limiter)(nil)
-	_ ratelimit.Refunder       = (*Plans)(nil)
+	_ ratelimit.Charger        = (*Limiter)(nil)
+	_ ratelimit.Charger        = (*Plans)(nil)
 	_ ratelimit.KeyPolicies    = (*Plans)(nil)
+	_ ratelimit.Charger        = (*Quotas)(nil)
+	_ ratelimit.WindowRefunder = (*Quotas)(nil)
+	_ ratelimit.Acquirer       = (*Slots)(nil)
 )
 
 // NewPlans returns a limiter that gets the plan of a key from the given function at every

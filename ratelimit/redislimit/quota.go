@@ -30,7 +30,8 @@ type quota struct {
 }
 
 // maxSpan bounds the whole part of every span, and the unit. An instant plus two spans then stays
-// below 2^53, and the numbers of the script are exact integers.
+// below 2^53, and the numbers of the script are exact integers. Only an overdrawn debt is up to twice as
+// long.
 const maxSpan = int64(1) << 51
 
 // grace is the number of microseconds by which a debt may exceed fill; see the script.

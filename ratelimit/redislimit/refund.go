@@ -30,10 +30,12 @@ func (l *Limiter) RefundCharge(ctx context.Context, key string, n int64, charged
 	if err != nil || n <= 0 || len(r.quotas) == 0 {
 		return err
 	}
-	n = min(n, r.maxBurst)
+	if r.form.window { // only a bucket can be overdrawn
+		n = min(n, r.maxBurst)
+	}
 	h := hashOf(key)
 
-	byPolicy := l.payers.refund(h, n, l.payerOf(ctx))
+	byPolicy := l.payers.refund(h, n, l.config.payerOf(ctx))
 	if byPolicy > 0 && l.fallback != nil {
 		l.fallback.Refund(h, byPolicy, charged)
 	}
@@ -57,9 +59,9 @@ func (l *Limiter) RefundCharge(ctx context.Context, key string, n int64, charged
 }
 
 // payerOf returns who has charged the events of a refund, if a middleware has put that into ctx.
-func (l *Limiter) payerOf(ctx context.Context) payer {
+func (c *config) payerOf(ctx context.Context) payer {
 	switch degraded, known := gate.WasDegraded(ctx); {
-	case !known || l.config.handler != nil: // the error handler hides the failure policy from middlewares
+	case !known || c.handler != nil: // the error handler hides the failure policy from middlewares
 		return unknownPayer
 	case degraded:
 		return policyPaid

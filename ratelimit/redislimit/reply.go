@@ -11,6 +11,10 @@ import (
 func (a *ask) receive(cmd *redis.Cmd) {
 	var reply any
 	reply, a.err = cmd.Result()
+	if a.command != nil {
+		a.command.reply = reply
+		return
+	}
 	if a.err != nil || a.forget || a.refund {
 		return
 	}
@@ -57,7 +61,7 @@ func (a *ask) receiveBuckets(reply any) error {
 		if !ok1 || !ok2 {
 			return badReply(reply, "integers")
 		}
-		if whole < 0 || whole > maxSpan+grace || part < 0 || part >= quotas[i].unit {
+		if whole < 0 || whole > 2*maxSpan+grace || part < 0 || part >= quotas[i].unit {
 			return badReply(reply, "usage of %v", quotas[i].limit)
 		}
 		a.debts = append(a.debts, span{whole: whole, part: part})

@@ -26,10 +26,16 @@ var (
 	refundSource string
 	//go:embed window.lua
 	windowSource string
+	//go:embed quotas.lua
+	quotasSource string
+	//go:embed slots.lua
+	slotsSource string
 
 	charging       = newScript(bucketSource)
 	refunding      = newScript(refundSource)
 	countingWindow = newScript(windowSource)
+	countingQuota  = newScript(quotasSource)
+	keepingSlots   = newScript(slotsSource)
 	// forgetting is a script because a Scripter may have no method Del.
 	forgetting = newScript(`return redis.call('DEL', KEYS[1])`)
 )
@@ -41,6 +47,8 @@ type form struct {
 	window bool  // each charge contains only the number of events
 	head   []any // arguments before the charges
 	single []any // all arguments for a charge of one event
+
+	longHead []any // if one is set: head of the long form, which alone can overdraw a bucket
 }
 
 // newForm returns the form for the limits with which a limiter begins.
@@ -58,7 +66,8 @@ func newForm(quotas []quota) form {
 		return f.complete(quotas)
 	case len(quotas) == 1 && quotas[0].unit == 1:
 		head := []any{"one", quotas[0].fill.whole, ";" + describe(quotas) + ";"}
-		return form{script: charging, one: true, head: head}.complete(quotas)
+		longHead := newBucketForm(quotas, quotas, ofLimiter).head
+		return form{script: charging, one: true, head: head, longHead: longHead}.complete(quotas)
 	}
 	return newBucketForm(quotas, quotas, ofLimiter)
 }
@@ -124,6 +133,10 @@ func (f *form) charge(quotas []quota, args []any, n int64) []any {
 func (a *ask) call() (script, []any) {
 	r := a.rules
 	switch {
+	case a.command != nil:
+		return a.command.script, a.command.args
+	case a.force:
+		return r.form.script, r.forceArgs(a.events[0])
 	case a.forget:
 		return forgetting, nil
 	case a.refund && r.form.window:
@@ -136,7 +149,7 @@ func (a *ask) call() (script, []any) {
 	case a.refund:
 		var args []any
 		for i := range r.quotas {
-			cost := r.quotas[i].times(a.events[0])
+			cost := r.quotas[i].cappedTimes(a.events[0])
 			args = append(args, r.quotas[i].unit, cost.whole, cost.part)
 		}
 		return refunding, args

@@ -30,6 +30,9 @@ var (
 
 func TestMain(m *testing.M) { os.Exit(run(m)) }
 
+// childMain does the work of a process that a test has started, and returns false in any other process.
+var childMain = func() bool { return false }
+
 // quiet drops the log messages of clients about servers that are down on purpose.
 type quiet struct{}
 
@@ -37,6 +40,9 @@ func (quiet) Printf(context.Context, string, ...any) {}
 
 func run(m *testing.M) int {
 	redis.SetLogger(quiet{})
+	if childMain() {
+		return 0
+	}
 	_ = flag.Set("test.parallel", "32") // the parallel tests mostly wait; the command line overrides this
 	var err error
 	realRedis, err = exec.LookPath("redis-server")

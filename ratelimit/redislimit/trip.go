@@ -23,6 +23,7 @@ type request struct {
 	forget  bool      // set by Reset: delete the key
 	refund  bool      // set by RefundCharge: give back n events
 	charged time.Time // when the refunded events were charged; zero for the present window
+	force   bool      // set by Charge: the events cannot be refused
 	upTo    bool      // set by TakeUpTo: charge as many of n events as may pass
 
 	// Prepare sets these.
@@ -51,12 +52,12 @@ func (t *trip) Prepare(calls []*call, late *atomic.Bool) (commands int) {
 		q := &c.Request
 		charges := q.rules != nil && q.rules.charges(q.n)
 		q.events[0] = q.n
-		if len(calls) == 1 || q.lease > 0 || q.forget || q.refund || q.upTo { // a command of its own
-			a := ask{key: c.Key, forget: q.forget, refund: q.refund, charged: q.charged, rules: q.rules, over: late}
+		if len(calls) == 1 || q.lease > 0 || q.forget || q.refund || q.upTo || q.force { // a command of its own
+			a := ask{key: c.Key, forget: q.forget, refund: q.refund, force: q.force, charged: q.charged, rules: q.rules, over: late}
 			switch {
 			case q.upTo:
 				a.events = leaseChunks(nil, q.n)
-			case charges:
+			case charges || q.force || q.refund:
 				a.events = q.events[:1:1]
 			}
 			if q.lease > 0 {
@@ -108,10 +109,13 @@ func leaseChunks(events []int64, n int64) []int64 {
 
 // Send returns the reason why the node did not answer, or nil if it did. An error that concerns only
 // one key is an answer.
-func (t *trip) Send(ctx context.Context) (cause error) {
-	t.engine.serve(ctx, t.asks)
-	for i := range t.asks {
-		cause = t.asks[i].err
+func (t *trip) Send(ctx context.Context) error { return sendAsks(ctx, t.engine, t.asks) }
+
+// sendAsks is Send for any asks.
+func sendAsks(ctx context.Context, e engine, asks []ask) (cause error) {
+	e.serve(ctx, asks)
+	for i := range asks {
+		cause = asks[i].err
 		if cause == nil || ofKey(cause) {
 			return nil
 		}
@@ -130,10 +134,12 @@ func (t *trip) Answer(c *call, start, end time.Duration) {
 	switch {
 	case a.err != nil:
 		c.Err = pipeline.Unavailable(a.err)
+	case q.force:
+		t.charged(q, a)
 	case q.refund && t.fallback != nil:
 		// The share is rounded up, or single events would never come back. The next call of the batch
 		// reads the key, and takes away what is too much.
-		t.fallback.Refund(q.hash, int64(math.Ceil(float64(q.n)*t.config.share)), q.charged)
+		t.fallback.Refund(q.hash, int64(math.Ceil(min(float64(q.n)*t.config.share, 1<<62))), q.charged)
 	case !q.forget && !q.refund:
 		t.decide(q, a, start.Microseconds(), end.Microseconds())
 	}

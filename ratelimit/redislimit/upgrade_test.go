@@ -5,6 +5,7 @@ import (
 	_ "embed"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/alicebob/miniredis/v2"
 	"github.com/distkit/distkit/internal/testkit"
@@ -78,6 +79,38 @@ func TestUpgradeOneByOne(t *testing.T) {
 			r, err := old.Decide(ctx, key, 0)
 			require.NoError(t, err)
 			assert.Equal(t, int64(10), r.Remaining)
+		}
+	}
+}
+
+// scriptWithoutOverdrafts is what servers of release 4eb3192c run.
+//
+//go:embed testdata/4eb3192c/bucket.lua
+var scriptWithoutOverdrafts string
+
+// A server of an earlier release cuts an overdraft to an empty bucket, and never grants a fresh limit.
+func TestEarlierReleasesCutAnOverdraft(t *testing.T) {
+	m := miniredis.RunT(t)
+	m.SetTime(time.Now())
+	c := redis.NewClient(&redis.Options{Addr: m.Addr()})
+	defer c.Close()
+	for name, limits := range map[string][]ratelimit.Limit{
+		"whole": {ratelimit.PerHour(10)}, "parts": {ratelimit.PerHour(7)}, "two": {ratelimit.PerHour(10), ratelimit.PerDay(1000)},
+	} {
+		current, err := NewMulti(c, limits, WithPrefix(name), WithoutDenyCache())
+		require.NoError(t, err)
+		third, err := NewMulti(c, limits, WithPrefix(name), WithoutDenyCache())
+		require.NoError(t, err)
+		third.first.form.script = newScript(scriptWithoutOverdrafts)
+
+		for i, old := range []ratelimit.Decider{released{current.first, c, name}, third} {
+			key := fmt.Sprint(i)
+			require.NoError(t, current.Charge(ctx, key, 100))
+			for _, d := range []ratelimit.Decider{old, current} {
+				r, err := d.Decide(ctx, key, 1)
+				require.NoError(t, err)
+				assert.InDelta(t, time.Hour/time.Duration(limits[0].Events), r.RetryAfter, 1000, "%s, release %d", name, i)
+			}
 		}
 	}
 }

@@ -11,7 +11,8 @@
 --
 --   KEYS[1]  the key, whose value is "period index before events" for each limit, separated by spaces
 --   ARGV[1]  the number of limits; if an exclamation mark follows and the first charge does not
---            pass, the others are not tried; for a refund, a minus sign and its age may follow
+--            pass, the others are not tried; after an equals sign all pass, and a window counts up
+--            to its limit; for a refund, a minus sign and its age may follow
 --   then     for each limit: the period, the events that may pass, and 1 for a sliding window or 0
 --   then     each charge; a negative one is a refund
 --   returns  for each limit, before the charges: the events of this window, those of the previous
@@ -19,7 +20,7 @@
 local call, key = redis.call, KEYS[1]
 local time = call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
-local limits, stop = string.match(ARGV[1], '(%d+)(!?)')
+local limits, stop = string.match(ARGV[1], '(%d+)([!=]?)')
 limits = tonumber(limits)
 local charged = now - (string.match(ARGV[1], '%-(%d+)') or 0)
 local windows, numbers = {}, {}
@@ -80,12 +81,13 @@ local changed = false
 for at = 3 * limits + 2, #ARGV do
   local n, passes = tonumber(ARGV[at]), true
   for _, w in ipairs(own) do
-    passes = passes and (n < 0 or w.weight + w.events + n <= w.most)
+    passes = passes and (n < 0 or stop == '=' or w.weight + w.events + n <= w.most)
   end
   if passes then
     for _, w in ipairs(all) do
       if charged >= now - now % w.period then -- a window does not give back the events of an earlier one
-        w.events = math.max(0, w.events + n)
+        local room = stop == '=' and math.max(0, (w.most or 2251799813685248 / w.period) - w.events) or n
+        w.events = math.max(0, w.events + math.min(n, math.floor(room)))
       end
     end
     changed = true

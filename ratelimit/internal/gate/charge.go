@@ -36,22 +36,23 @@ func (c *Charge) Refund(ctx context.Context, pkg string) error {
 	if c.n <= 0 || c.refunded.Swap(true) {
 		return nil
 	}
-	from, ok := c.from.(ratelimit.Refunder)
-	if !ok {
+	if _, ok := c.from.(ratelimit.Refunder); !ok {
 		return fmt.Errorf("%s: %T cannot refund events: %w", pkg, c.from, errors.ErrUnsupported)
 	}
-
-	ctx = context.WithValue(context.WithoutCancel(ctx), degradedKey{}, c.degraded)
-	var err error
-	if windows, ok := from.(ratelimit.WindowRefunder); ok && !c.at.IsZero() {
-		err = windows.RefundCharge(ctx, c.key, c.n, c.at)
-	} else {
-		err = from.Refund(ctx, c.key, c.n)
-	}
+	err := c.giveBack(ctx, c.n)
 	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
 		c.refunded.Store(false)
 	}
 	return err
+}
+
+// giveBack refunds n of the events, even if ctx is done. The limiter must be a Refunder.
+func (c *Charge) giveBack(ctx context.Context, n int64) error {
+	ctx = context.WithValue(context.WithoutCancel(ctx), degradedKey{}, c.degraded)
+	if windows, ok := c.from.(ratelimit.WindowRefunder); ok && !c.at.IsZero() {
+		return windows.RefundCharge(ctx, c.key, n, c.at)
+	}
+	return c.from.(ratelimit.Refunder).Refund(ctx, c.key, n)
 }
 
 type degradedKey struct{}

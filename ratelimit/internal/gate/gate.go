@@ -1,6 +1,7 @@
 // Package gate is what httplimit and grpclimit do around any ratelimit.Decider, whatever the protocol.
 // A [Gate] asks the Decider, lets requests wait in line, and spreads the retries of those that it
-// refuses. A [Charge] gives back what a request took.
+// refuses. A [Charge] gives back what a request took. A [Stack] admits a request by several limiters,
+// and its [Ticket] settles the cost afterwards.
 //
 // The published modules grpclimit and redislimit import this package, and a program may combine any
 // release of them with a later release of the library. So the exported names here must stay compatible.
@@ -16,10 +17,12 @@ import (
 	"github.com/distkit/distkit/ratelimit/internal/waitline"
 )
 
-// Gate asks one Decider. It is safe for concurrent use, and has no goroutines.
+// Gate asks one Decider. It is safe for concurrent use, and has no goroutines. A zero Gate has no
+// Decider, and only spreads retries.
 type Gate struct {
 	decider ratelimit.Decider
 	windows ratelimit.WindowRefunder // the decider, if a refund needs the time of the charge
+	quotas  quotas                   // the decider, if it counts by the calendar
 	lines   waitline.Limiter         // the requests that wait
 	retries atomic.Pointer[schedule] // nil until a retry is spread
 }
@@ -28,6 +31,7 @@ type Gate struct {
 func New(d ratelimit.Decider, maxWaiting int) *Gate {
 	g := &Gate{decider: d}
 	g.lines = waitline.Limiter{Source: source{g}, Owner: waitline.OwnerOf(d, g), MaxWaiting: int64(maxWaiting)}
+	g.quotas, _ = d.(quotas)
 	algorithm, known := algorithmOf(d)
 	if !known || algorithm != ratelimit.TokenBucket {
 		g.windows, _ = d.(ratelimit.WindowRefunder)

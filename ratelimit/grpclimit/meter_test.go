@@ -1,0 +1,152 @@
+package grpclimit_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distkit/distkit/ratelimit"
+	"github.com/distkit/distkit/ratelimit/grpclimit"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+)
+
+var byAccount = grpclimit.WithKey(grpclimit.KeyByMetadata("account"))
+
+func slots(n int) *ratelimit.Slots { return must(ratelimit.NewSlots(func(string) int { return n })) }
+
+func monthly(amount int64) *ratelimit.Quotas {
+	return must(ratelimit.NewQuotas(func(string) ratelimit.Quota { return ratelimit.Monthly(amount, 1, time.UTC) }))
+}
+
+func remaining(d ratelimit.Decider, key string) int64 {
+	return must(d.Decide(context.Background(), key, 0)).Remaining
+}
+
+func TestSlotsBoundOpenStreams(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		calls := keyed(ratelimit.PerHour(100))
+		c := inMemory(t, must(grpclimit.New(calls, byAccount, grpclimit.WithSlots(slots(2))))).dial(t)
+		ctx, hangUp := context.WithCancel(as(t.Context(), "alice"))
+		for range 2 {
+			must(c.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, upload))
+		}
+		synctest.Wait()
+
+		alice := as(t.Context(), "alice")
+		assert.Equal(t, outcome{codes.ResourceExhausted, "1000", time.Second}, c.upload(alice))
+		assert.Equal(t, outcome{codes.ResourceExhausted, "1500", time.Second}, c.call(alice, get, 1))
+		assert.Equal(t, int64(98), remaining(calls, "alice"))
+		assert.Equal(t, outcome{}, c.upload(as(t.Context(), "bob"), 1))
+		assert.Equal(t, codes.InvalidArgument, c.call(t.Context(), get, 1).code)
+
+		hangUp()
+		synctest.Wait()
+		assert.Equal(t, outcome{}, c.call(alice, get, 1))
+	})
+}
+
+func TestUsedUpQuotaIsNotRetried(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(30 * 24 * time.Hour) // a day before the reset, which a pushback could hold
+		estimate := func(_ context.Context, _ string, m any) int64 { return m.(*wrapperspb.Int64Value).Value }
+		s := inMemory(t, must(grpclimit.New(keyed(ratelimit.PerHour(100)), byAccount, grpclimit.WithMeter(estimate, monthly(10)))))
+		c := s.dial(t, grpc.WithDefaultServiceConfig(retryPolicy))
+		ctx := as(t.Context(), "alice")
+		assert.Equal(t, outcome{}, c.call(ctx, get, 10))
+
+		var trailer metadata.MD
+		err := c.Invoke(ctx, get, wrapperspb.Int64(1), new(wrapperspb.Int64Value), grpc.Trailer(&trailer))
+		assert.Equal(t, codes.ResourceExhausted, status.Code(err))
+		assert.Equal(t, []string{"-1"}, trailer["grpc-retry-pushback-ms"])
+		assert.Equal(t, int64(2), s.attempts.Load())
+		details := status.Convert(err).Details()
+		require.Len(t, details, 2)
+		assert.IsType(t, new(errdetails.QuotaFailure), details[0])
+		assert.Equal(t, 24*time.Hour, details[1].(*errdetails.RetryInfo).RetryDelay.AsDuration())
+	})
+}
+
+// fixedStream is a stream of which only the context is used.
+type fixedStream struct {
+	grpc.ServerStream
+	ctx context.Context
+}
+
+func (s fixedStream) Context() context.Context { return s.ctx }
+
+// brokenMeter decides, but cannot charge.
+type brokenMeter struct{ *ratelimit.Keyed }
+
+func (brokenMeter) Charge(context.Context, string, int64) error { return errors.New("down") }
+
+func TestMeterSettlesCallsAndStreams(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		calls := keyed(ratelimit.PerHour(100))
+		month := monthly(1000)
+		var unsettled int
+		limit := must(grpclimit.New(calls, byAccount, grpclimit.WithRefunds(), grpclimit.WithSlots(slots(1)),
+			grpclimit.WithMeter(func(context.Context, string, any) int64 { return 50 }, month, brokenMeter{keyed(ratelimit.Unlimited)}),
+			grpclimit.WithObserver(func(_ context.Context, _ string, _ ratelimit.Result, err error) {
+				if errors.Is(err, ratelimit.ErrUnsettled) {
+					unsettled++
+				}
+			})))
+		incoming := metadata.NewIncomingContext(t.Context(), metadata.Pairs("account", "alice"))
+		unary := func(h func(ctx context.Context) error) {
+			must(limit.UnaryServer(incoming, nil, &grpc.UnaryServerInfo{FullMethod: get}, func(ctx context.Context, _ any) (any, error) { return nil, h(ctx) }))
+		}
+
+		unary(func(ctx context.Context) error { return grpclimit.SetCost(ctx, 20) })
+		assert.Equal(t, int64(980), remaining(month, "alice"))
+		unary(grpclimit.Refund)
+		assert.Equal(t, int64(980), remaining(month, "alice"))
+		assert.Equal(t, int64(99), remaining(calls, "alice"))
+
+		ctx, hangUp := context.WithCancel(incoming)
+		assert.Panics(t, func() {
+			limit.StreamServer(nil, fixedStream{ctx: ctx}, &grpc.StreamServerInfo{FullMethod: upload}, func(_ any, stream grpc.ServerStream) error {
+				hangUp()
+				assert.NoError(t, grpclimit.SetCost(stream.Context(), 300))
+				assert.ErrorContains(t, grpclimit.SetCost(stream.Context(), -1), "cost is -1")
+				panic("of the handler")
+			})
+		})
+		assert.Equal(t, 1, unsettled)
+		unary(func(context.Context) error { return nil }) // the slot is free again
+		assert.Equal(t, int64(630), remaining(month, "alice"))
+	})
+}
+
+func TestBadMeters(t *testing.T) {
+	k := keyed(ratelimit.PerHour(100))
+	one := grpclimit.WithSlots(slots(1))
+	for want, opts := range map[string][]grpclimit.Option{
+		"WithSlots is repeated":        {one, one},
+		"WithMeter is repeated":        {grpclimit.WithMeter(nil, k), grpclimit.WithMeter(nil, k)},
+		"argument of WithSlots is nil": {grpclimit.WithSlots(nil)},
+		"WithMeter has no meters":      {grpclimit.WithMeter(nil)},
+		"meter 0 is nil":               {grpclimit.WithMeter(nil, nil)},
+	} {
+		_, err := grpclimit.New(k, opts...)
+		assert.ErrorContains(t, err, want)
+	}
+	assert.ErrorContains(t, grpclimit.SetCost(t.Context(), 1), "no limit with WithMeter")
+	assert.NoError(t, grpclimit.SetCost(context.Background(), 1))
+
+	synctest.Test(t, func(t *testing.T) {
+		limit := must(grpclimit.New(keyed(ratelimit.PerHour(100)), grpclimit.WithSlots(slots(-1)), costOfValue))
+		s := inMemory(t, limit)
+		assert.Equal(t, codes.Unavailable, s.dial(t).call(t.Context(), get, 1).code)
+		assert.Equal(t, codes.InvalidArgument, s.dial(t).call(t.Context(), get, -1).code)
+		assert.Equal(t, codes.Internal, s.dial(t, limit.DialOptions()...).call(t.Context(), get, 1).code)
+	})
+}

@@ -1,0 +1,361 @@
+package httplimit_test
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distkit/distkit/ratelimit"
+	"github.com/distkit/distkit/ratelimit/httplimit"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// metered is a service with all four kinds of limits. The header Estimate sets the estimate.
+type metered struct {
+	requests, tokens *countedKeyed
+	month            *ratelimit.Quotas
+	streams          *ratelimit.Slots
+	amount           atomic.Int64
+	slots, acquires  atomic.Int64
+	errs             []error // that the observer has got
+}
+
+// countedKeyed counts its refunds, and fails while err is set.
+type countedKeyed struct {
+	*ratelimit.Keyed
+	refunds atomic.Int64
+	err     error
+}
+
+func (k *countedKeyed) Decide(ctx context.Context, key string, n int64) (ratelimit.Result, error) {
+	if k.err != nil {
+		return ratelimit.Result{}, k.err
+	}
+	return k.Keyed.Decide(ctx, key, n)
+}
+
+func (k *countedKeyed) Refund(ctx context.Context, key string, n int64) error {
+	k.refunds.Add(1)
+	return errors.Join(ctx.Err(), k.Keyed.Refund(ctx, key, n))
+}
+
+func (k *countedKeyed) Charge(ctx context.Context, key string, n int64) error {
+	if err := errors.Join(k.err, ctx.Err()); err != nil {
+		return err
+	}
+	return k.Keyed.Charge(ctx, key, n)
+}
+
+func newMetered(t *testing.T) *metered {
+	m := &metered{requests: &countedKeyed{Keyed: keyed(t, ratelimit.PerMinute(60))}, tokens: &countedKeyed{Keyed: keyed(t, ratelimit.PerMinute(6000))}}
+	m.amount.Store(50_000)
+	m.slots.Store(2)
+	var err error
+	m.month, err = ratelimit.NewQuotas(func(key string) ratelimit.Quota {
+		if key == "stranger" {
+			return ratelimit.Quota{}
+		}
+		return ratelimit.Monthly(m.amount.Load(), 1, time.UTC)
+	})
+	require.NoError(t, err)
+	m.streams, err = ratelimit.NewSlots(func(string) int {
+		m.acquires.Add(1)
+		return int(m.slots.Load())
+	})
+	require.NoError(t, err)
+	return m
+}
+
+func (m *metered) handler(t *testing.T, h http.HandlerFunc, opts ...httplimit.Option) http.Handler {
+	estimate := func(r *http.Request) int64 {
+		n, _ := strconv.ParseInt(r.Header.Get("Estimate"), 10, 64)
+		return n
+	}
+	return middleware(t, m.requests, append(opts,
+		httplimit.WithKey(func(r *http.Request) (string, error) { return r.URL.Path[1:], nil }),
+		httplimit.WithSlots(m.streams), httplimit.WithMeter(estimate, m.tokens, m.month),
+		httplimit.WithObserver(func(_ *http.Request, _ ratelimit.Result, err error) {
+			if err != nil {
+				m.errs = append(m.errs, err)
+			}
+		}))...).Handler(h)
+}
+
+// used returns the requests, slots, tokens and tokens of the month that a key has used.
+func (m *metered) used(key string) [4]int64 {
+	release, slots, _ := m.streams.Acquire(context.Background(), key)
+	release()
+	if slots.Allowed {
+		slots.Remaining++
+	}
+	month, _ := m.month.Decide(context.Background(), key, 0)
+	var used [4]int64
+	for i, r := range []ratelimit.Result{m.requests.KeyString(key).Peek(), slots, m.tokens.KeyString(key).Peek(), month} {
+		used[i] = r.Limit - r.Remaining
+	}
+	return used
+}
+
+func costs(t *testing.T, n int64) http.HandlerFunc {
+	return func(_ http.ResponseWriter, r *http.Request) { assert.NoError(t, httplimit.SetCost(r.Context(), n)) }
+}
+
+func TestMeterSettles(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMetered(t)
+		for key, c := range map[string]struct {
+			handler  http.HandlerFunc
+			estimate string
+			want     [4]int64
+		}{
+			"more":       {costs(t, 700), "100", [4]int64{1, 0, 700, 700}},
+			"less":       {costs(t, 30), "100", [4]int64{1, 0, 30, 30}},
+			"unreported": {func(http.ResponseWriter, *http.Request) {}, "100", [4]int64{1, 0, 100, 100}},
+			"at-least-1": {func(http.ResponseWriter, *http.Request) {}, "-1", [4]int64{1, 0, 1, 1}},
+			"refunded": {func(_ http.ResponseWriter, r *http.Request) {
+				assert.Equal(t, [4]int64{1, 1, 100, 100}, m.used("refunded"))
+				assert.NoError(t, httplimit.Refund(r.Context()))
+			}, "100", [4]int64{}},
+		} {
+			assert.Equal(t, http.StatusOK, get(m.handler(t, c.handler), "/"+key, "Estimate", c.estimate).Code)
+			assert.Equal(t, c.want, m.used(key), key)
+		}
+
+		panics := m.handler(t, func(w http.ResponseWriter, r *http.Request) {
+			costs(t, 500)(w, r)
+			panic(http.ErrAbortHandler)
+		})
+		assert.Panics(t, func() { get(panics, "/panics") })
+		assert.Equal(t, [4]int64{1, 0, 500, 500}, m.used("panics"))
+		assert.Empty(t, m.errs)
+	})
+}
+
+func TestStreamIsSettledAfterTheClientHangsUp(t *testing.T) {
+	m := newMetered(t)
+	server := httptest.NewServer(m.handler(t, func(w http.ResponseWriter, r *http.Request) {
+		costs(t, 4000)(w, r)
+		io.WriteString(w, "first chunk")
+		assert.NoError(t, http.NewResponseController(w).Flush())
+		<-r.Context().Done()
+	}))
+	resp, err := server.Client().Get(server.URL + "/alice")
+	require.NoError(t, err)
+	assert.Equal(t, int64(1), m.used("alice")[1], "the stream holds its slot")
+	resp.Body.Close()
+	server.Close() // waits for the handler
+	assert.Zero(t, m.used("alice")[1])
+	assert.Equal(t, int64(4000), m.used("alice")[3])
+	assert.Empty(t, m.errs)
+}
+
+func TestSettlingDoesNotCreditTheNextMonth(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // begins on January 1
+		m := newMetered(t)
+		time.Sleep(31*24*time.Hour - time.Second)
+		get(m.handler(t, func(w http.ResponseWriter, r *http.Request) {
+			time.Sleep(2 * time.Second)
+			get(m.handler(t, costs(t, 800)), "/alice")
+			costs(t, 1)(w, r)
+		}), "/alice", "Estimate", "500")
+		assert.Equal(t, int64(800), m.used("alice")[3])
+	})
+}
+
+func TestHeadersOfMeters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMetered(t)
+		h := m.handler(t, costs(t, 50_000), httplimit.WithLegacyHeaders())
+		w := get(h, "/alice", "Estimate", "100")
+		assert.Equal(t, []string{`"default";q=60;w=60`, `"cost";q=6000;w=60`, `"quota";q=50000;w=2678400`}, w.Header().Values("RateLimit-Policy"))
+		assert.Equal(t, []string{`"default";r=59;t=1`, `"cost";r=5900;t=1`, `"quota";r=49900;t=2678400`}, w.Header().Values("RateLimit"))
+		assert.Equal(t, "59", w.Header().Get("X-RateLimit-Remaining"))
+
+		w = get(h, "/alice", "Estimate", "100")
+		assert.Equal(t, http.StatusTooManyRequests, w.Code)
+		assert.Equal(t, "441", w.Header().Get("Retry-After"))
+		assert.Contains(t, w.Body.String(), `"violated-policies":["cost"]`)
+
+		time.Sleep(time.Hour)
+		w = get(h, "/alice", "Estimate", "100")
+		assert.Equal(t, http.StatusTooManyRequests, w.Code)
+		assert.Empty(t, w.Header().Get("Retry-After"))
+		assert.Equal(t, "false", w.Header().Get("X-Should-Retry"))
+		assert.Equal(t, `"quota";r=0;t=2674800`, w.Header().Get("RateLimit"))
+		assert.Equal(t, "2674800", w.Header().Get("X-RateLimit-Reset"))
+		assert.Contains(t, w.Body.String(), `"detail":"The quota for this period is used up.`)
+		assert.Equal(t, [4]int64{0, 0, 0, 50_000}, m.used("alice"))
+
+		alone := middleware(t, m.month, httplimit.WithKey(func(*http.Request) (string, error) { return "alice", nil }))
+		assert.Equal(t, "false", get(alone.Handler(&served{}), "/").Header().Get("X-Should-Retry"))
+		paused := get(middleware(t, keyed(t, ratelimit.Paused)).Handler(&served{}), "/")
+		assert.Equal(t, http.StatusTooManyRequests, paused.Code)
+		assert.Equal(t, `"default";q=0`, paused.Header().Get("RateLimit-Policy"))
+		assert.Empty(t, paused.Header().Get("Retry-After"))
+	})
+}
+
+func TestOneClientCannotTakeAllSlots(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMetered(t)
+		h := m.handler(t, func(http.ResponseWriter, *http.Request) { time.Sleep(time.Millisecond) }, httplimit.WithConcurrency(4))
+		var streams sync.WaitGroup
+		for range 2 {
+			streams.Go(func() { get(h, "/alice") })
+		}
+		synctest.Wait()
+		retries := map[string]bool{}
+		for range 100 {
+			w := get(h, "/alice")
+			assert.Equal(t, http.StatusTooManyRequests, w.Code)
+			assert.Contains(t, w.Body.String(), `"violated-policies":["concurrency"]`)
+			retries[w.Header().Get("Retry-After")] = true
+		}
+		assert.Len(t, retries, 5, "a crowd is spread")
+		assert.Equal(t, [4]int64{2, 2, 2, 2}, m.used("alice"))
+		assert.Equal(t, int64(1), m.requests.refunds.Load())
+		assert.Equal(t, http.StatusOK, get(h, "/bob").Code)
+		streams.Wait()
+		assert.Equal(t, http.StatusOK, get(h, "/alice").Code)
+	})
+}
+
+func TestFloodCostsOneRefund(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMetered(t)
+		require.NoError(t, m.month.Charge(t.Context(), "alice", 50_000))
+		h := m.handler(t, costs(t, 5))
+		for range 1000 {
+			assert.Equal(t, http.StatusTooManyRequests, get(h, "/alice").Code)
+			assert.Equal(t, http.StatusBadRequest, get(h, "/stranger").Code)
+		}
+		assert.Equal(t, [3]int64{2, 2, 2}, [3]int64{m.requests.refunds.Load(), m.acquires.Load(), m.tokens.refunds.Load()})
+
+		m.amount.Store(60_000)
+		assert.Equal(t, http.StatusOK, get(h, "/alice").Code)
+		assert.Equal(t, [4]int64{1, 0, 5, 50_005}, m.used("alice"))
+	})
+}
+
+// Fifty clients of one customer ask all the time. Each answer costs 3,000 of 6,000 tokens a minute.
+func TestExcessIsAtMostTheSlotsTimesTheCost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMetered(t)
+		m.amount.Store(1 << 40)
+		start := time.Now()
+		var total atomic.Int64
+		h := m.handler(t, func(w http.ResponseWriter, r *http.Request) {
+			assert.LessOrEqual(t, float64(total.Add(3000)), 6000+100*time.Since(start).Seconds()+2*3000)
+			time.Sleep(5 * time.Second)
+			costs(t, 3000)(w, r)
+		})
+		var clients sync.WaitGroup
+		for range 50 {
+			clients.Go(func() {
+				for time.Since(start) < 10*time.Minute {
+					get(h, "/alice")
+					time.Sleep(7 * time.Second)
+				}
+			})
+			time.Sleep(130 * time.Millisecond)
+		}
+		clients.Wait()
+		assert.GreaterOrEqual(t, total.Load(), int64(60_000))
+	})
+}
+
+func TestMeterWhoseStoreIsDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMetered(t)
+		down := errors.New("down")
+		m.tokens.err = down
+		assert.Equal(t, http.StatusServiceUnavailable, get(m.handler(t, costs(t, 50)), "/alice").Code)
+		assert.Equal(t, [4]int64{}, m.used("alice"))
+
+		m.errs = nil
+		assert.Equal(t, http.StatusOK, get(m.handler(t, costs(t, 50), httplimit.WithFailOpen()), "/alice").Code)
+		assert.Equal(t, [4]int64{1, 0, 0, 50}, m.used("alice"))
+		require.Len(t, m.errs, 2)
+		assert.Equal(t, down, m.errs[0])
+		assert.ErrorIs(t, m.errs[1], ratelimit.ErrUnsettled)
+		assert.ErrorIs(t, m.errs[1], down)
+
+		refunds := m.tokens.refunds.Load()
+		get(m.handler(t, costs(t, 0), httplimit.WithFailOpen()), "/alice", "Estimate", "10")
+		assert.Equal(t, refunds, m.tokens.refunds.Load(), "an estimate that was not charged is not refunded")
+	})
+}
+
+func TestMetersWithOtherOptions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMetered(t)
+		require.NoError(t, m.month.Charge(t.Context(), "shadow", 50_000))
+		s := &served{}
+		for _, key := range []string{"/shadow", "/stranger"} {
+			assert.Equal(t, http.StatusOK, get(m.handler(t, s.ServeHTTP, httplimit.WithShadow()), key).Code)
+		}
+		assert.Equal(t, 1, s.marked)
+
+		require.NoError(t, m.requests.Charge(t.Context(), "alice", 60))
+		soft := m.handler(t, costs(t, 7), httplimit.WithSoft(ratelimit.PerHour(1)))
+		assert.Equal(t, http.StatusOK, get(soft, "/alice").Code)
+		assert.Equal(t, http.StatusTooManyRequests, get(soft, "/alice").Code)
+		assert.Equal(t, http.StatusOK, get(m.handler(t, costs(t, 7), httplimit.WithDelay(time.Minute)), "/alice").Code)
+		assert.Equal(t, int64(14), m.used("alice")[3])
+
+		negative := httplimit.WithCost(func(*http.Request) int64 { return -1 })
+		assert.Equal(t, http.StatusBadRequest, get(m.handler(t, s.ServeHTTP, negative), "/bob").Code)
+		keyless := middleware(t, m.requests, httplimit.WithSlots(m.streams), httplimit.WithKey(httplimit.KeyByHeader("API-Key")))
+		assert.Equal(t, http.StatusBadRequest, get(keyless.Handler(s), "/").Code)
+	})
+}
+
+func TestSetCost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		outer, inner := newMetered(t), newMetered(t)
+		var late context.Context
+		plain := middleware(t, keyed(t, ratelimit.Unlimited))
+		get(outer.handler(t, plain.Handler(inner.handler(t, func(w http.ResponseWriter, r *http.Request) {
+			late = r.Context()
+			costs(t, 9)(w, r)
+			assert.EqualError(t, httplimit.SetCost(late, -1), "httplimit: cost is -1, want at least 0")
+		})).ServeHTTP), "/alice")
+		assert.Equal(t, [4]int64{1, 0, 9, 9}, outer.used("alice"))
+		assert.Equal(t, [4]int64{1, 0, 9, 9}, inner.used("alice"))
+
+		assert.ErrorContains(t, httplimit.SetCost(late, 1), "settled already")
+		assert.ErrorIs(t, httplimit.SetCost(t.Context(), 1), httplimit.ErrNoMiddleware)
+		assert.NoError(t, httplimit.SetCost(context.Background(), 1))
+		get(plain.Handler(costs(t, 1)), "/")
+	})
+}
+
+func TestBadMeters(t *testing.T) {
+	m := newMetered(t)
+	slots := httplimit.WithSlots(m.streams)
+	for want, opts := range map[string][]httplimit.Option{
+		"is repeated":                  {slots, slots},
+		"argument of WithSlots is nil": {httplimit.WithSlots((*ratelimit.Slots)(nil))},
+		"WithMeter has no meters":      {httplimit.WithMeter(nil)},
+		"meter 1 is nil":               {httplimit.WithMeter(nil, m.tokens, nil)},
+		"number of meters is 17":       {httplimit.WithMeter(nil, make([]ratelimit.Charger, 17)...)},
+	} {
+		_, err := httplimit.New(m.requests, opts...)
+		assert.ErrorContains(t, err, want)
+	}
+	_, err := httplimit.New(decider{m.requests}, slots)
+	assert.ErrorContains(t, err, "want a Refunder")
+
+	two := keyed(t, ratelimit.PerSecond(5), ratelimit.PerMinute(9))
+	w := get(middleware(t, m.requests, httplimit.WithMeter(nil, m.tokens, two)).Handler(&served{}), "/")
+	assert.Equal(t, `"cost2";q=5;w=1,"cost2-2";q=9;w=60`, w.Header().Values("RateLimit-Policy")[2])
+}

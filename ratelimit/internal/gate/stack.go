@@ -1,0 +1,177 @@
+package gate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"reflect"
+	"sync/atomic"
+	"time"
+
+	"github.com/distkit/distkit/ratelimit"
+)
+
+// StackConfig holds the limiters of one middleware.
+type StackConfig struct {
+	Rate     *Gate
+	Soft     *Gate              // decides if Rate refuses; may be nil
+	Slots    ratelimit.Acquirer // may be nil
+	Meters   []ratelimit.Charger
+	FailOpen bool // a limiter that cannot decide is skipped
+}
+
+// Stage is one limiter of a Stack. Requests pass the stages in this order: a meter is asked only by a
+// request that holds a slot, so that the slots bound the costs that are not settled yet.
+type Stage int
+
+const (
+	RateStage Stage = iota
+	SlotStage
+	FirstMeter // meter i is the stage FirstMeter + i
+)
+
+// maxMeters keeps a Stage within stageMask.
+const maxMeters = 16
+
+// Stack admits a request by all its limiters or by none. It is safe for concurrent use.
+type Stack struct {
+	config StackConfig
+	gates  []*Gate // by Stage; that of the slots has no Decider
+
+	// refusers has the stage that last refused a key in its low bits, and the hash of the key in the
+	// others. That stage is asked first, so that a flood of refused requests takes nothing from the
+	// stages before it. A key that has lost its entry to another one costs one refund again.
+	refusers [4096]atomic.Uint64
+}
+
+const stageMask = 1<<8 - 1
+
+// NewStack returns a stack, or an error whose text begins without the name of a package.
+func NewStack(c StackConfig) (*Stack, error) {
+	if _, ok := c.Rate.decider.(ratelimit.Refunder); !ok {
+		return nil, fmt.Errorf("limiter is a %T, want a Refunder with WithSlots or WithMeter, to give back what they refuse", c.Rate.decider)
+	}
+	if len(c.Meters) > maxMeters {
+		return nil, fmt.Errorf("number of meters is %d, want 1 to %d", len(c.Meters), maxMeters)
+	}
+	s := &Stack{config: c, gates: []*Gate{c.Rate, new(Gate)}}
+	for i, m := range c.Meters {
+		if IsNil(m) {
+			return nil, fmt.Errorf("meter %d is nil, want a Charger", i)
+		}
+		s.gates = append(s.gates, New(m, 0))
+	}
+	return s, nil
+}
+
+// IsNil reports whether x is nil, or holds a nil pointer or function.
+func IsNil(x any) bool {
+	v := reflect.ValueOf(x)
+	return x == nil || (v.Kind() == reflect.Pointer || v.Kind() == reflect.Func) && v.IsNil()
+}
+
+// Gate returns the gate of a stage, for the figures of a refusal.
+func (s *Stack) Gate(stage Stage) *Gate { return s.gates[stage] }
+
+// Request is what a Stack decides on.
+type Request struct {
+	Key      string
+	N        int64         // events for the rate, at least 0
+	Estimate int64         // events for each meter; Admit raises it to 1, because 0 would always pass
+	MaxWait  time.Duration // for the rate; see Gate.Wait
+}
+
+// Verdict is the decision of the stage that has stopped a request. If none has, it is that of the rate,
+// with the first error of any stage.
+type Verdict struct {
+	Decision
+	Stage Stage
+	N     int64 // the events that the stage was asked for
+}
+
+// Admit decides on a request. If it passes, the caller must call Settle on the ticket. Otherwise the
+// ticket is nil, and all that the request took has been given back.
+func (s *Stack) Admit(ctx context.Context, q Request) (admitted *Ticket, v Verdict) {
+	t := newTicket(ctx, s, q.Key, max(1, q.Estimate))
+	defer func() {
+		if admitted == nil { // also if a limiter panics
+			t.cancel()
+		}
+	}()
+
+	hash := maphash.String(seed, q.Key)
+	refuser := &s.refusers[hash%uint64(len(s.refusers))]
+	hash &^= stageMask
+	first := RateStage
+	if last := refuser.Load(); last&^stageMask == hash {
+		first = Stage(last & stageMask)
+	}
+
+	var firstErr error
+	for i := range Stage(len(s.gates)) {
+		stage := i // in the order first, 0, 1 and so on, without first
+		if i == 0 {
+			stage = first
+		} else if i <= first {
+			stage = i - 1
+		}
+
+		v, passes := s.ask(t, stage, q)
+		if !passes {
+			if stage != first && ctx.Err() == nil {
+				refuser.Store(hash | uint64(stage))
+			}
+			return nil, v
+		}
+		if i == 0 && first != RateStage {
+			refuser.CompareAndSwap(hash|uint64(first), 0)
+		}
+		if firstErr == nil {
+			firstErr = v.Err
+		}
+	}
+	return t, Verdict{Decision: Decision{Result: t.stages[RateStage].result, Err: firstErr}, N: q.N}
+}
+
+// ask asks one stage, and records in t what the request takes from it.
+func (s *Stack) ask(t *Ticket, stage Stage, q Request) (v Verdict, passes bool) {
+	ctx := t.Context
+	g := s.gates[stage]
+	v.Stage = stage
+	switch stage {
+	case RateStage:
+		v.N = q.N
+		v.Decision = g.Wait(ctx, q.Key, q.N, q.MaxWait)
+	case SlotStage:
+		if s.config.Slots == nil {
+			return v, true
+		}
+		v.N = 1
+		t.release, v.Result, v.Err = s.config.Slots.Acquire(ctx, q.Key)
+	default:
+		v.N = t.estimate
+		v.Decision = g.Decide(ctx, q.Key, v.N)
+	}
+
+	taken := &t.stages[stage]
+	taken.decided = v.Decided()
+	taken.result = v.Result
+	switch {
+	case !taken.decided:
+		storeIsDown := ctx.Err() == nil && !errors.Is(v.Err, ratelimit.ErrNoPlan) && !errors.Is(v.Err, ratelimit.ErrQueueFull)
+		return v, storeIsDown && (s.config.FailOpen || v.N == 0)
+	case v.Result.Allowed:
+		if stage != SlotStage {
+			taken.charge.Record(g, q.Key, v.N, v.Decision)
+		}
+		return v, true
+	case stage == RateStage && s.config.Soft != nil:
+		extra := s.config.Soft.Decide(ctx, q.Key, q.N)
+		if extra.Result.Allowed {
+			taken.charge.Record(s.config.Soft, q.Key, q.N, extra)
+		}
+		return v, extra.Result.Allowed
+	}
+	return v, false
+}

@@ -1,0 +1,118 @@
+package redislimit
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/bits"
+	"time"
+)
+
+// Charge charges n events of key that have already happened, even if fewer are left; see
+// [ratelimit.Charger]. It takes one round trip, also if ctx is done. A server that has leased events of
+// the key still spends them.
+//
+// A charge is sent at most once. If Redis does not answer, the error wraps [ErrUnavailable], the charge
+// counts in [Stats.FailedCharges], and WithFallback charges it in memory. Redis may have counted it or
+// not, and is not told later. As with Decide, WithErrorHandler gets the error in place of the caller.
+//
+// SetLimit keeps the events of an overdraft, unless the period changes. A server of a release without
+// Charge takes an overdraft for a step of the clock, and cuts it to an empty bucket.
+func (l *Limiter) Charge(ctx context.Context, key string, n int64) error {
+	ctx = context.WithoutCancel(ctx)
+	r, err := l.rulesOf(ctx, key)
+	switch {
+	case err != nil:
+		return err
+	case n < 0:
+		return negativeCharge(n)
+	case n == 0 || len(r.quotas) == 0:
+		return nil
+	}
+
+	h := hashOf(key)
+	err = l.store.Do(ctx, &call{Key: l.naming.name(key), Request: request{hash: h, rules: r, n: n, force: true}})
+	if !errors.Is(err, ErrUnavailable) {
+		return err
+	}
+	l.failedCharges.Add(1)
+	if limits := l.fallbackOf(r); limits != nil {
+		l.fallback.Charge(h, limits, n)
+		l.payers.notePolicy(h, n, l.clock.micros())
+	}
+	return l.config.report(err, l.fallback != nil)
+}
+
+// Charge charges n events of key that have already happened; see [Limiter.Charge]. A change of plan has
+// the same result as in [ratelimit.Plans.Charge].
+func (p *Plans) Charge(ctx context.Context, key string, n int64) error {
+	return p.get().Charge(ctx, key, n)
+}
+
+func negativeCharge(n int64) error {
+	return fmt.Errorf("redislimit: number of events is %d, want at least 0", n)
+}
+
+// charged repeats a forced charge as the script did, and updates the deny cache and the fallback.
+func (t *trip) charged(q *request, a *ask) {
+	for i := range q.rules.quotas {
+		a.debts[i] = q.rules.quotas[i].force(a.debts[i], q.n)
+	}
+	t.payers.noteStore(q.hash, q.n)
+	if t.denials != nil {
+		t.denials.forget(q.hash) // its RetryAfter is too short now
+	}
+	t.follow(q.rules, q.hash, a.debts)
+}
+
+// maxOverdraft is the time in which a bucket repays its largest overdraft, in microseconds, unless it
+// takes longer to fill. bucket.lua and package ratelimit have the same.
+const maxOverdraft = int64(24 * time.Hour / time.Microsecond)
+
+// maxDebt returns the debt of a bucket with the largest overdraft.
+func (q *quota) maxDebt() span {
+	return span{whole: q.fill.whole + max(q.fill.whole, maxOverdraft), part: q.fill.part}
+}
+
+// cappedTimes is times for any n >= 0. It returns at most maxDebt.
+func (q *quota) cappedTimes(n int64) span {
+	maxDebt := q.maxDebt()
+	hi, lo := bits.Mul64(uint64(n), uint64(q.token))
+	if hi >= uint64(q.unit) {
+		return maxDebt
+	}
+	whole, part := bits.Div64(hi, lo, uint64(q.unit))
+	if whole >= uint64(maxDebt.whole) {
+		return maxDebt
+	}
+	return span{whole: int64(whole), part: int64(part)}
+}
+
+// force returns the debt after n events that cannot be refused.
+func (q *quota) force(debt span, n int64) span {
+	if q.window != nil {
+		debt.whole += max(0, min(n, q.limit.Events-debt.whole))
+		return debt
+	}
+	after := q.add(debt, q.cappedTimes(n))
+	if maxDebt := q.maxDebt(); after.whole >= maxDebt.whole {
+		return maxDebt
+	}
+	return after
+}
+
+// forceArgs returns the arguments of the script for a charge of n events that cannot be refused.
+func (r *rules) forceArgs(n int64) []any {
+	head := r.form.head
+	if r.form.one {
+		head = r.form.longHead
+	}
+	args := append(make([]any, 0, len(head)+1+2*len(r.quotas)), head...)
+	args[0] = args[0].(string) + "="
+	args = append(args, min(n, maxSpan))
+	for i := 0; i < len(r.quotas) && !r.form.window; i++ {
+		cost := r.quotas[i].cappedTimes(n)
+		args = append(args, cost.whole, cost.part)
+	}
+	return args
+}

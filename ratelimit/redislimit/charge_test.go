@@ -1,0 +1,256 @@
+package redislimit_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/alicebob/miniredis/v2"
+	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/ratelimit"
+	"github.com/distkit/distkit/ratelimit/redislimit"
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// twinClock is the time of a miniredis and of limiters in memory.
+type twinClock struct {
+	store   *miniredis.Miniredis
+	start   time.Time
+	elapsed time.Duration
+}
+
+func (c *twinClock) option() ratelimit.Option {
+	return ratelimit.WithClock(func() time.Duration { return c.elapsed })
+}
+
+func (c *twinClock) sleep(d time.Duration) {
+	c.elapsed += d
+	c.store.SetTime(c.start.Add(c.elapsed))
+	c.store.FastForward(d)
+}
+
+// requireSame compares two results, whose times may differ by tolerance.
+func requireSame(t *testing.T, want, got ratelimit.Result, tolerance time.Duration, where ...any) {
+	t.Helper()
+	if (want.RetryAfter - got.RetryAfter).Abs() <= tolerance {
+		got.RetryAfter = want.RetryAfter
+	}
+	if (want.ResetAfter - got.ResetAfter).Abs() <= tolerance {
+		got.ResetAfter = want.ResetAfter
+	}
+	require.Equal(t, want, got, where...)
+}
+
+// flaky is a store that can be down, or lose its replies. It counts the scripts that it has run.
+type flaky struct {
+	redis.Scripter
+	down, mute atomic.Bool
+	scripts    atomic.Int64
+	before     func(args []any) // runs before each script, unless it is nil
+}
+
+var errDown = errors.New("down")
+
+func (f *flaky) EvalSha(ctx context.Context, hash string, keys []string, args ...any) *redis.Cmd {
+	return f.run(args, func() *redis.Cmd { return f.Scripter.EvalSha(context.WithoutCancel(ctx), hash, keys, args...) })
+}
+
+func (f *flaky) Eval(ctx context.Context, text string, keys []string, args ...any) *redis.Cmd {
+	return f.run(args, func() *redis.Cmd { return f.Scripter.Eval(context.WithoutCancel(ctx), text, keys, args...) })
+}
+
+func (f *flaky) run(args []any, script func() *redis.Cmd) *redis.Cmd {
+	if f.before != nil {
+		f.before(args)
+	}
+	if f.down.Load() {
+		return redis.NewCmdResult(nil, errDown)
+	}
+	cmd := script()
+	if cmd.Err() != nil {
+		return cmd
+	}
+	f.scripts.Add(1)
+	if f.mute.Load() {
+		return redis.NewCmdResult(nil, errDown)
+	}
+	return cmd
+}
+
+func retryOf(t *testing.T, d ratelimit.Decider) time.Duration {
+	t.Helper()
+	return must[ratelimit.Result](t)(d.Decide(ctx, "alice", 1)).RetryAfter
+}
+
+// Charges, refunds and decisions have the same results in memory and in the store, with every algorithm,
+// up to the largest overdraft, and in Lua 5.4.
+func TestChargesSameAsKeyed(t *testing.T) {
+	testkit.NotUnderRace(t)
+	m, c, _ := startMini(t)
+	rnd := rand.New(rand.NewPCG(5, 7))
+	for round, limits := range [][]ratelimit.Limit{
+		{ratelimit.PerSecond(10)}, {ratelimit.PerMinute(7)}, {ratelimit.PerSecond(7), ratelimit.PerHour(31)}, {{Events: 11, Period: 72 * time.Hour}},
+	} {
+		for a := range ratelimit.Algorithm(3) {
+			t.Run(fmt.Sprint(limits, a), func(t *testing.T) {
+				clock := &twinClock{store: m}
+				twin := must[*ratelimit.Keyed](t)(ratelimit.NewKeyedMulti(limits, ratelimit.WithAlgorithm(a), clock.option()))
+				// Both clocks begin at the same whole millisecond, so that their windows agree.
+				origin := twin.Now()
+				clock.start = origin.Round(0)
+				clock.sleep(origin.Truncate(time.Millisecond).Add(time.Millisecond).Sub(clock.start))
+				var store redis.Scripter = c
+				lua := new(luaStore)
+				if (round+int(a))%2 == 1 {
+					lua = startLua(t, clock.start)
+					store = lua
+				}
+				ours := must[*redislimit.Limiter](t)(redislimit.NewMulti(store, limits,
+					redislimit.WithAlgorithm(a), redislimit.WithPrefix(t.Name()), redislimit.WithoutDenyCache(), patient))
+
+				for step := range 60 {
+					lua.now = clock.start.Add(clock.elapsed)
+					x := rnd.IntN(4)
+					n := rnd.Int64N(30) << (rnd.IntN(12) / 11 * 50)
+					for _, l := range []ratelimit.Charger{twin, ours} {
+						if x == 0 {
+							require.NoError(t, l.Charge(ctx, "key", n))
+						} else if x == 1 && a == ratelimit.TokenBucket {
+							require.NoError(t, l.Refund(ctx, "key", n))
+						}
+					}
+					want := must[ratelimit.Result](t)(twin.Decide(ctx, "key", n%5))
+					tolerance := 2 * time.Microsecond
+					if a != ratelimit.TokenBucket {
+						tolerance = time.Millisecond
+					}
+					requireSame(t, want, must[ratelimit.Result](t)(ours.Decide(ctx, "key", n%5)), tolerance, "step %d", step)
+					clock.sleep(time.Duration(1+rnd.Int64N(200_000_000)>>rnd.IntN(24)) * time.Millisecond)
+				}
+			})
+		}
+	}
+}
+
+func TestOverdraftsSameAsPlans(t *testing.T) {
+	testkit.NotUnderRace(t)
+	m, c, now := startMini(t)
+	clock := &twinClock{store: m, start: now}
+	plans := [][]ratelimit.Limit{
+		{ratelimit.PerMinute(60)},
+		{ratelimit.PerMinute(120)},
+		{ratelimit.PerHour(10)},
+		{ratelimit.PerMinute(60), ratelimit.PerDay(1000)},
+		{ratelimit.Unlimited},
+		{ratelimit.Paused},
+	}
+	for from := range 4 {
+		for to := range plans {
+			var local *ratelimit.Plan
+			var remote *redislimit.Plan
+			twin := must[*ratelimit.Plans](t)(ratelimit.NewPlans(func(string) *ratelimit.Plan { return local }, clock.option()))
+			ours := must[*redislimit.Plans](t)(redislimit.NewPlans(c, func(string) *redislimit.Plan { return remote },
+				redislimit.WithPrefix(fmt.Sprint(from, to)), redislimit.WithoutDenyCache(), patient))
+			for step, i := range []int{from, to, from} {
+				local = must[*ratelimit.Plan](t)(ratelimit.NewPlan(plans[i]...))
+				remote = must[*redislimit.Plan](t)(redislimit.NewPlan(plans[i]...))
+				if step == 0 {
+					require.NoError(t, errors.Join(twin.Charge(ctx, "key", 700), ours.Charge(ctx, "key", 700)))
+				}
+				want := must[ratelimit.Result](t)(twin.Decide(ctx, "key", 1))
+				got := must[ratelimit.Result](t)(ours.Decide(ctx, "key", 1))
+				requireSame(t, want, got, time.Millisecond, "from %v to %v, step %d", plans[from], plans[to], step)
+				clock.sleep(1300 * time.Millisecond)
+			}
+		}
+	}
+}
+
+func TestOverdraftOutlastsSetLimitAndStepsOfTheClock(t *testing.T) {
+	m, c, now := startMini(t)
+	l := newLimiter(t, c, ratelimit.PerMinute(60), redislimit.WithoutDenyCache())
+	canceled, cancel := context.WithCancel(ctx)
+	cancel()
+	require.NoError(t, l.Charge(canceled, "alice", 659))
+	assert.Equal(t, 10*time.Minute, retryOf(t, l))
+	assert.GreaterOrEqual(t, m.TTL("ratelimit:alice"), 659*time.Second)
+
+	now = now.Add(-time.Hour)
+	m.SetTime(now)
+	assert.Equal(t, 10*time.Minute, retryOf(t, l), "and not 70")
+	require.NoError(t, l.SetLimit(ratelimit.PerMinute(120)))
+	assert.InDelta(t, 270, retryOf(t, l).Seconds(), 0.001, "659 events are used")
+
+	// Once the overdraft is repaid under both limits, the guard of the clock is as strict as before.
+	m.SetTime(now.Add(601 * time.Second))
+	assert.Zero(t, retryOf(t, l))
+	assert.NotContains(t, must[string](t)(m.Get("ratelimit:alice")), "o")
+	m.SetTime(now)
+	assert.Equal(t, 500*time.Millisecond, retryOf(t, l))
+
+	require.NoError(t, l.Charge(ctx, "alice", math.MaxInt64))
+	assert.Equal(t, 24*time.Hour+500*time.Millisecond, retryOf(t, l))
+	assert.ErrorContains(t, l.Charge(ctx, "alice", -1), "number of events is -1")
+	require.NoError(t, l.Close())
+	assert.ErrorIs(t, l.Charge(ctx, "alice", 1), redislimit.ErrClosed)
+}
+
+func TestChargeCorrectsTheDenyCache(t *testing.T) {
+	_, c, _ := startMini(t)
+	l := newLimiter(t, c, ratelimit.PerHour(1))
+	assert.Zero(t, retryOf(t, l))
+	assert.Equal(t, time.Hour, retryOf(t, l))
+	require.NoError(t, l.Charge(ctx, "alice", 2))
+	assert.Equal(t, 3*time.Hour, retryOf(t, l))
+}
+
+func TestFailedCharge(t *testing.T) {
+	_, c, _ := startMini(t)
+	store := &flaky{Scripter: c}
+	l := newLimiter(t, store, ratelimit.PerHour(100), redislimit.WithFallback(0.5))
+	require.NoError(t, l.Charge(ctx, "bob", 299))
+
+	store.mute.Store(true)
+	err := l.Charge(ctx, "alice", 99)
+	assert.ErrorIs(t, err, redislimit.ErrUnavailable)
+	assert.ErrorIs(t, err, ratelimit.ErrDegraded)
+	assert.Equal(t, int64(2), store.scripts.Load(), "it is sent once")
+	assert.Equal(t, uint64(1), l.Stats().FailedCharges)
+
+	store.down.Store(true)
+	r, _ := l.Decide(ctx, "alice", 1)
+	assert.InDelta(t, 60, r.RetryAfter.Minutes(), 1, "the fallback has 50 an hour, and was charged 99")
+	r, _ = l.Decide(ctx, "bob", 1)
+	assert.InDelta(t, 120, r.RetryAfter.Minutes(), 1, "the fallback knows the overdraft in the store")
+
+	closed := newLimiter(t, store, ratelimit.PerHour(100))
+	assert.NotErrorIs(t, closed.Charge(ctx, "alice", 1), ratelimit.ErrDegraded)
+	var handled error
+	quiet := newLimiter(t, store, ratelimit.PerHour(100), redislimit.WithFailOpen(), redislimit.WithErrorHandler(func(err error) { handled = err }))
+	assert.NoError(t, quiet.Charge(ctx, "alice", 1))
+	assert.ErrorIs(t, handled, errDown)
+}
+
+func TestPausedNeedsNoTrip(t *testing.T) {
+	c, prefix := connect(t)
+	l := newLimiter(t, c, ratelimit.PerHour(5), redislimit.WithPrefix(prefix), redislimit.WithFallback(0.5))
+	require.NoError(t, l.Charge(ctx, "alice", 4))
+	require.NoError(t, l.SetLimit(ratelimit.PerHour(5), ratelimit.Paused))
+	granted, r, err := l.TakeUpTo(ctx, "alice", 3)
+	require.NoError(t, err)
+	assert.Zero(t, granted)
+	assert.Equal(t, ratelimit.Result{Index: 1, RetryAfter: ratelimit.InfDuration}, r)
+	assert.True(t, must[ratelimit.Result](t)(l.Decide(ctx, "alice", 0)).Allowed)
+	assert.Equal(t, uint64(1), l.Stats().Trips)
+
+	time.AfterFunc(50*time.Millisecond, func() { assert.NoError(t, l.SetLimit(ratelimit.PerHour(5))) })
+	require.NoError(t, ratelimit.Wait(ctx, l, "alice", 1))
+	assert.Positive(t, retryOf(t, l))
+}

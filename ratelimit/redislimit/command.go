@@ -1,0 +1,130 @@
+package redislimit
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/distkit/distkit/ratelimit/redislimit/internal/pipeline"
+	"github.com/redis/go-redis/v9"
+)
+
+// command is one call of a script by a Slots or a Quotas. Unlike the requests of a Limiter, commands for
+// the same key are not merged.
+type command struct {
+	script script
+	args   []any
+
+	state atomic.Int32 // unsent, sent or withdrawn
+	index int          // set by Prepare: the place in commandTrip.asks, or -1 if it was withdrawn
+	reply any          // may be read only if the call has succeeded, because a late reply still arrives here
+}
+
+const (
+	unsent int32 = iota
+	sent
+	withdrawn
+)
+
+// withdraw makes sure that c is not sent any more. It returns false if it is too late for that.
+func (c *command) withdraw() bool {
+	return c.state.CompareAndSwap(unsent, withdrawn) || c.state.Load() == withdrawn
+}
+
+// commandCall is a command on its way to the store.
+type commandCall = pipeline.Call[*command]
+
+// commander sends commands, with the batches, the timeout and the circuit breakers of a Limiter.
+type commander struct {
+	*pipeline.Dispatcher[*command]
+	config config
+	naming naming
+	clock  *clock
+}
+
+// newCommander applies opts for the named constructor. The names of its keys end in suffix.
+func newCommander(c redis.Scripter, constructor, suffix string, opts []Option) (*commander, error) {
+	if err := checkClient(c); err != nil {
+		return nil, err
+	}
+	config, err := newConfig(constructor, opts)
+	if err != nil {
+		return nil, err
+	}
+	s := &commander{config: config, clock: newClock()}
+	s.naming, err = newNaming(config.prefix)
+	if err != nil {
+		return nil, err
+	}
+	s.naming.suffix = suffix
+
+	e := newScripted(c)
+	s.Dispatcher = pipeline.New(pipeline.Config[*command]{
+		Client:   describeClient(c, e.shards),
+		Timeout:  config.timeout,
+		Batching: !config.has(optNoBatching),
+		Now:      s.clock.now,
+		NewTrip:  func() pipeline.Trip[*command] { return &commandTrip{engine: e} },
+		Finished: func(*commandCall, time.Duration) {},
+	})
+	return s, nil
+}
+
+// check returns the error with which a call ends before it has begun.
+func (s *commander) check(ctx context.Context) error {
+	switch {
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	case s.Closed():
+		return ErrClosed
+	}
+	return nil
+}
+
+// send sends c for the key with that name, and waits for its reply. The errors are those of
+// Limiter.Decide.
+func (s *commander) send(ctx context.Context, name string, c *command) error {
+	return s.Do(ctx, &commandCall{Key: name, Request: c})
+}
+
+// stats returns the counts of the trips.
+func (s *commander) stats() Stats {
+	stats := Stats{Down: s.Down()}
+	stats.Trips, stats.Commands, stats.Failures = s.Counts()
+	return stats
+}
+
+// commandTrip is the pipeline.Trip for commands.
+type commandTrip struct {
+	engine engine
+	asks   []ask
+}
+
+// Prepare makes an ask of each command that has not been withdrawn.
+func (t *commandTrip) Prepare(calls []*commandCall, late *atomic.Bool) (commands int) {
+	clear(t.asks)
+	t.asks = t.asks[:0]
+	for _, c := range calls {
+		c.Request.index = -1
+		if c.Request.state.CompareAndSwap(unsent, sent) {
+			c.Request.index = len(t.asks)
+			t.asks = append(t.asks, ask{key: c.Key, command: c.Request, over: late})
+		}
+	}
+	return len(t.asks)
+}
+
+// Send returns the reason why the node did not answer, or nil if it did.
+func (t *commandTrip) Send(ctx context.Context) error {
+	if len(t.asks) == 0 {
+		return nil
+	}
+	return sendAsks(ctx, t.engine, t.asks)
+}
+
+// Answer passes on the error of a command. Its reply is in place already.
+func (t *commandTrip) Answer(c *commandCall, _, _ time.Duration) {
+	if i := c.Request.index; i >= 0 && t.asks[i].err != nil {
+		c.Err = pipeline.Unavailable(t.asks[i].err)
+	}
+}

@@ -1,0 +1,347 @@
+package redislimit
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"sync/atomic"
+	"time"
+
+	"github.com/distkit/distkit/ratelimit"
+	"github.com/distkit/distkit/ratelimit/internal/calendar"
+	"github.com/distkit/distkit/ratelimit/redislimit/internal/pipeline"
+	"github.com/redis/go-redis/v9"
+)
+
+// Quotas enforces a calendar quota for each key, across all servers that share a Redis and a prefix. It
+// gives the same answers as [ratelimit.Quotas], and has the timeout, the batches, the deny cache and the
+// failure policies of a [Limiter]. A call takes one round trip.
+//
+// The clock of Redis decides when a period ends, so servers whose clocks differ agree. If the clock of
+// this server is wrong by more than a period, its first call takes a second trip.
+//
+// Redis is no ledger. A failover loses the last charges, a Redis without persistence loses all of them
+// in a restart, and it never learns what passed while it was down. Bill from your own records.
+//
+// With WithFallback, a key has its share of what Redis last reported as left, or of its amount if this
+// server has not seen it in this period. That takes about 70 bytes for each key. A refusal of the
+// fallback has a RetryAfter of a few seconds, because the quota itself may not be used up.
+//
+// A Quotas is safe for concurrent use and must not be copied. Make it with NewQuotas. A zero Quotas
+// returns [ratelimit.ErrNoPlan] for every key.
+type Quotas struct {
+	of       func(key string) ratelimit.Quota // nil in a zero Quotas
+	store    *commander
+	denials  *twoGenCache[quotaDenial] // nil without the cache
+	fallback *calendar.Store           // nil without WithFallback
+	payers   *payers                   // nil if the limiter fails closed
+
+	skew          atomic.Int64 // nanoseconds by which Redis was ahead when it last refused all boundaries
+	failedCharges atomic.Uint64
+}
+
+// quotaDenial is the usage with which a key was refused. Times are microseconds of the local clock.
+type quotaDenial struct {
+	used       int64
+	asked, end int64 // when the trip began, and the earliest time at which the period ends
+}
+
+// NewQuotas returns a limiter that gets the quota of a key from the given function at every call; see
+// [ratelimit.NewQuotas]. It does not connect to Redis. WithAlgorithm and WithLease do not apply. A Quotas
+// may have the same prefix as a Limiter or a Slots, but not as another quota.
+func NewQuotas(c redis.Scripter, of func(key string) ratelimit.Quota, opts ...Option) (*Quotas, error) {
+	if of == nil {
+		return nil, errors.New("redislimit: function of NewQuotas is nil, want one that returns the quota of a key")
+	}
+	store, err := newCommander(c, "NewQuotas", "{}quota", opts)
+	if err != nil {
+		return nil, err
+	}
+	q := &Quotas{of: of, store: store}
+	if !store.config.has(optNoCache) {
+		q.denials = new(twoGenCache[quotaDenial])
+	}
+	if store.config.has(optFallback) {
+		q.fallback = calendar.NewStore()
+	}
+	if store.config.has(optFallback | optFailOpen) {
+		q.payers = new(payers)
+	}
+	return q, nil
+}
+
+// QuotaOf returns the quota of key; see [ratelimit.Quotas.QuotaOf].
+func (q *Quotas) QuotaOf(key string) ratelimit.Quota {
+	if q.of == nil {
+		return ratelimit.Quota{}
+	}
+	return q.of(key)
+}
+
+// account is a key with its quota.
+type account struct {
+	key   string
+	hash  uint64
+	quota calendar.Quota
+}
+
+// accountOf returns the account for a call, or the error with which it ends.
+func (q *Quotas) accountOf(ctx context.Context, key string) (account, error) {
+	a := account{key: key, hash: hashOf(key), quota: calendar.Quota(q.QuotaOf(key))}
+	if a.quota == (calendar.Quota{}) {
+		return a, ratelimit.ErrNoPlan
+	}
+	if err := a.quota.Check(); err != nil {
+		return a, fmt.Errorf("redislimit: %w: %v", ratelimit.ErrInvalidLimit, err)
+	}
+	return a, q.store.check(ctx)
+}
+
+// Decide reports whether n events of key may pass now, and charges them if so; see
+// [ratelimit.Quotas.Decide]. It also returns the errors of [Limiter.Decide].
+func (q *Quotas) Decide(ctx context.Context, key string, n int64) (ratelimit.Result, error) {
+	a, err := q.accountOf(ctx, key)
+	if err != nil {
+		return ratelimit.Result{}, err
+	}
+	asked := q.store.clock.micros()
+	if r, ok := q.refuseLocally(a, n, asked); ok {
+		return r, nil
+	}
+
+	amount := a.quota.Amount()
+	charge := n
+	if n < 0 || n > amount { // never passes, so the key is only read
+		charge = 0
+	}
+	reply, err := q.send(ctx, a, quotaChange{events: charge, amount: amount})
+	if err != nil {
+		return q.policy(a, n, err)
+	}
+	used, figures := calendar.Decide(amount, reply.used, n, reply.rest)
+	q.follow(a, used)
+	if figures.Allowed {
+		q.payers.noteStore(a.hash, n)
+	} else if q.denials != nil {
+		g := q.denials.shard(a.hash)
+		g.Lock()
+		defer g.Unlock()
+		g.put(a.hash, quotaDenial{used: used, asked: asked, end: asked + reply.rest.Microseconds()}, asked, denialSpan)
+	}
+	return ratelimit.Result(figures), nil
+}
+
+// refuseLocally refuses n events if they do not fit into what the key had left a moment ago.
+func (q *Quotas) refuseLocally(a account, n, now int64) (r ratelimit.Result, ok bool) {
+	if q.denials == nil {
+		return r, false
+	}
+	g := q.denials.shard(a.hash)
+	g.Lock()
+	defer g.Unlock()
+	d, ok := g.get(a.hash)
+	if !ok || now-d.asked >= denialSpan || now >= d.end {
+		return r, false
+	}
+	_, figures := calendar.Decide(a.quota.Amount(), d.used, n, time.Duration(d.end-now)*time.Microsecond)
+	if figures.Allowed {
+		return r, false
+	}
+	g.hits++
+	return ratelimit.Result(figures), true
+}
+
+// Charge charges n events of key that have already happened; see [Limiter.Charge].
+func (q *Quotas) Charge(ctx context.Context, key string, n int64) error {
+	ctx = context.WithoutCancel(ctx)
+	a, err := q.accountOf(ctx, key)
+	switch {
+	case err != nil || n == 0:
+		return err
+	case n < 0:
+		return negativeCharge(n)
+	}
+
+	n = min(n, calendar.MaxAmount)
+	reply, err := q.send(ctx, a, quotaChange{events: n, amount: anyAmount})
+	if err == nil {
+		q.follow(a, calendar.Add(reply.used, n))
+		q.payers.noteStore(a.hash, n)
+	}
+	if !errors.Is(err, ErrUnavailable) {
+		return err
+	}
+	q.failedCharges.Add(1)
+	if q.fallback != nil {
+		q.updateFallback(a, func(used int64, _, _ time.Time) int64 { return calendar.Add(used, n) })
+		q.payers.notePolicy(a.hash, n, q.store.clock.micros())
+	}
+	return q.store.config.report(err, q.fallback != nil)
+}
+
+// Refund gives back n events of the present period; see [Limiter.Refund].
+func (q *Quotas) Refund(ctx context.Context, key string, n int64) error {
+	return q.RefundCharge(ctx, key, n, time.Time{})
+}
+
+// RefundCharge is Refund for events that were charged at the given time. If their period has ended, it
+// gives back nothing. The store is told the age of the charge, so its clock need not agree with this one.
+func (q *Quotas) RefundCharge(ctx context.Context, key string, n int64, charged time.Time) error {
+	a, err := q.accountOf(ctx, key)
+	if err != nil || n <= 0 {
+		return err
+	}
+	n = min(n, calendar.MaxAmount)
+	byPolicy := q.payers.refund(a.hash, n, q.store.config.payerOf(ctx))
+	if byPolicy > 0 && q.fallback != nil {
+		q.updateFallback(a, func(used int64, start, _ time.Time) int64 {
+			if !charged.IsZero() && charged.Before(start) {
+				return used
+			}
+			return calendar.Add(used, -byPolicy)
+		})
+	}
+	if byPolicy == n {
+		return nil
+	}
+
+	change := quotaChange{events: byPolicy - n, amount: anyAmount}
+	if !charged.IsZero() {
+		change.age = max(0, time.Since(charged))
+	}
+	reply, err := q.send(ctx, a, change)
+	if q.denials != nil {
+		g := q.denials.shard(a.hash)
+		g.Lock()
+		g.drop(a.hash)
+		g.Unlock()
+	}
+	if err == nil && change.age <= reply.into {
+		q.follow(a, calendar.Add(reply.used, change.events))
+	}
+	return err
+}
+
+// Now returns the time to pass to RefundCharge; see [ratelimit.WindowRefunder].
+func (q *Quotas) Now() time.Time { return time.Now() }
+
+// quotaChange holds the arguments of quotas.lua.
+type quotaChange struct {
+	events int64         // negative for a refund
+	amount int64         // the events are refused above this usage, unless it is anyAmount
+	age    time.Duration // of the charge that is refunded
+}
+
+const anyAmount = -1
+
+// quotaReply is the state of a key before a change.
+type quotaReply struct {
+	used       int64
+	into, rest time.Duration // since the period began, and until it ends
+}
+
+// send runs quotas.lua. If no period contains the time of the store, the script changes nothing, and
+// send calls it again with the periods around that time.
+func (q *Quotas) send(ctx context.Context, a account, change quotaChange) (quotaReply, error) {
+	name := q.store.naming.name(a.key)
+	var c *command
+	for range 2 {
+		start, end := a.quota.Period(time.Now().Add(time.Duration(q.skew.Load())))
+		earlier, _ := a.quota.Period(start.Add(-1))
+		_, later := a.quota.Period(end)
+		c = &command{script: countingQuota, args: []any{
+			change.events, change.amount, change.age.Microseconds(),
+			earlier.UnixMicro(), start.UnixMicro(), end.UnixMicro(), later.UnixMicro(),
+		}}
+		if err := q.store.send(ctx, name, c); err != nil {
+			return quotaReply{}, err
+		}
+
+		numbers, _ := c.reply.([]any)
+		if len(numbers) != 2 {
+			break
+		}
+		used, ok1 := integer(numbers[0])
+		micros, ok2 := integer(numbers[1])
+		if !ok1 || !ok2 || used < -1 || used > calendar.MaxAmount || micros < 0 || micros > 1<<53 {
+			break
+		}
+		now := time.UnixMicro(micros)
+		if used < 0 {
+			q.skew.Store(int64(time.Until(now)))
+			continue
+		}
+		if now.Before(start) || !now.Before(end) {
+			start, end = a.quota.Period(now)
+		}
+		return quotaReply{used: used, into: now.Sub(start), rest: end.Sub(now)}, nil
+	}
+	return quotaReply{}, pipeline.Unavailable(badReply(c.reply, "the usage of a quota and the time"))
+}
+
+// policy returns the decision for n events while the store is down; see Limiter.policy.
+func (q *Quotas) policy(a account, n int64, err error) (ratelimit.Result, error) {
+	if !errors.Is(err, ErrUnavailable) {
+		return ratelimit.Result{}, err
+	}
+	config := &q.store.config
+	amount := a.quota.Amount()
+	possible := n >= 0 && n <= amount
+	r := ratelimit.Result{Allowed: n == 0 || possible && config.has(optFailOpen), Limit: amount}
+	if q.fallback != nil {
+		q.updateFallback(a, func(used int64, _, end time.Time) int64 {
+			used, figures := calendar.Decide(config.shareOf(amount), used, n, time.Until(end))
+			r = ratelimit.Result(figures)
+			return used
+		})
+	}
+	switch {
+	case r.Allowed:
+		q.payers.notePolicy(a.hash, n, q.store.clock.micros())
+	case possible:
+		r.RetryAfter = afterOutage()
+	default:
+		r.RetryAfter = ratelimit.InfDuration
+	}
+	return r, config.report(err, r.Allowed)
+}
+
+// follow gives the fallback its share of what a key has left in the store.
+func (q *Quotas) follow(a account, used int64) {
+	if q.fallback == nil {
+		return
+	}
+	config := &q.store.config
+	left := int64(math.Ceil(float64(max(0, a.quota.Amount()-used)) * config.share))
+	q.updateFallback(a, func(int64, time.Time, time.Time) int64 { return max(0, config.shareOf(a.quota.Amount())-left) })
+}
+
+// updateFallback replaces what a key has used of its share, in the period from start to end, by the
+// result of f.
+func (q *Quotas) updateFallback(a account, f func(used int64, start, end time.Time) int64) {
+	now := time.Now()
+	start, end := a.quota.Period(now)
+	q.fallback.Update(a.hash, now, start, end, func(used int64) int64 { return f(used, start, end) })
+}
+
+// Stats returns what the limiter has done since NewQuotas. A zero Quotas has done nothing.
+func (q *Quotas) Stats() Stats {
+	if q.store == nil {
+		return Stats{}
+	}
+	s := q.store.stats()
+	s.FailedCharges = q.failedCharges.Load()
+	if q.denials != nil {
+		s.DenialsHere = q.denials.hits()
+	}
+	return s
+}
+
+// Close waits for trips in progress and prevents new ones; see [Limiter.Close].
+func (q *Quotas) Close() error {
+	if q.store != nil {
+		q.store.Close()
+	}
+	return nil
+}

@@ -1,0 +1,206 @@
+package redislimit_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"testing"
+	"time"
+	_ "time/tzdata"
+
+	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/ratelimit"
+	"github.com/distkit/distkit/ratelimit/redislimit"
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func newQuotas(t testing.TB, c redis.Scripter, quota *ratelimit.Quota, opts ...redislimit.Option) *redislimit.Quotas {
+	t.Helper()
+	q := must[*redislimit.Quotas](t)(redislimit.NewQuotas(c, func(string) ratelimit.Quota { return *quota }, append([]redislimit.Option{patient}, opts...)...))
+	t.Cleanup(func() { assert.NoError(t, q.Close()) })
+	return q
+}
+
+// longQuota returns a monthly quota whose period does not end during a test.
+func longQuota(amount int64) *ratelimit.Quota {
+	return new(ratelimit.Monthly(amount, time.Now().UTC().AddDate(0, 0, -5).Day(), time.UTC))
+}
+
+// The store's clock runs through years while that of this process stands almost still. Amounts, billing
+// days and zones change on the way.
+func TestQuotasSameAsInMemory(t *testing.T) {
+	testkit.NotUnderRace(t)
+	zones := []*time.Location{time.UTC, must[*time.Location](t)(time.LoadLocation("America/Havana"))}
+	for _, name := range []string{"miniredis", "lua5.4"} {
+		t.Run(name, func(t *testing.T) {
+			m, c, _ := startMini(t)
+			var store redis.Scripter = c
+			lua := new(luaStore)
+			if name == "lua5.4" {
+				lua = startLua(t, time.Now())
+				store = lua
+			}
+			rnd := rand.New(rand.NewPCG(8, 9))
+			const billion = 1_000_000_000
+			quota := ratelimit.Monthly(9*billion, 31, zones[1])
+			clock := &twinClock{store: m}
+			twin := must[*ratelimit.Quotas](t)(ratelimit.NewQuotas(func(string) ratelimit.Quota { return quota }, clock.option()))
+			clock.start = twin.Now()
+			ours := newQuotas(t, store, &quota, redislimit.WithoutDenyCache())
+
+			refusals := 0
+			for step := range 500 {
+				clock.sleep(time.Duration(rnd.Int64N(int64(40*24*time.Hour))) >> rnd.IntN(16))
+				lua.now = twin.Now()
+				n := rnd.Int64N(5*billion) << (rnd.IntN(30) / 29 * 30)
+				switch rnd.IntN(12) {
+				case 0, 1:
+					require.NoError(t, errors.Join(twin.Charge(ctx, "key", n), ours.Charge(ctx, "key", n)))
+				case 2:
+					require.NoError(t, errors.Join(twin.Refund(ctx, "key", n), ours.Refund(ctx, "key", n)))
+				case 3:
+					age := time.Duration(rnd.IntN(200)) * time.Hour
+					require.NoError(t, twin.RefundCharge(ctx, "key", n, twin.Now().Add(-age)))
+					require.NoError(t, ours.RefundCharge(ctx, "key", n, ours.Now().Add(-age)))
+				case 4:
+					quota = ratelimit.Monthly(rnd.Int64N(12)*billion, 1+rnd.IntN(31), zones[rnd.IntN(2)])
+					if rnd.IntN(2) == 0 {
+						quota = ratelimit.Daily(rnd.Int64N(12)*billion, zones[rnd.IntN(2)])
+					}
+				case 5:
+					n = rnd.Int64N(2) - 1
+				}
+				want := must[ratelimit.Result](t)(twin.Decide(ctx, "key", n))
+				requireSame(t, want, must[ratelimit.Result](t)(ours.Decide(ctx, "key", n)), time.Microsecond, "step %d, %v", step, quota)
+				if !want.Allowed {
+					refusals++
+				}
+			}
+			assert.InDelta(t, 250, refusals, 200)
+		})
+	}
+}
+
+func TestStoreChoosesThePeriod(t *testing.T) {
+	m, c, _ := startMini(t)
+	q := newQuotas(t, c, new(ratelimit.Monthly(10, 31, time.UTC)), redislimit.WithoutDenyCache())
+	now := time.Date(2096, 2, 28, 23, 59, 59, 0, time.UTC)
+	m.SetTime(now)
+	require.NoError(t, q.Charge(ctx, "alice", 12))
+	assert.Equal(t, uint64(2), q.Stats().Trips, "the first trip tells the time")
+	assert.Equal(t, time.Second, retryOf(t, q))
+	assert.Equal(t, fmt.Sprint("12 ", now.UnixMicro(), now.Add(time.Second).UnixMicro()), must[string](t)(m.Get("ratelimit:alice{}quota")))
+	assert.InDelta(t, 1, m.TTL("ratelimit:alice{}quota").Seconds(), 0.01)
+
+	m.SetTime(now.Add(time.Second)) // the leap day
+	assert.Equal(t, ratelimit.Result{Allowed: true, Limit: 10, ResetAfter: 31 * 24 * time.Hour}, must[ratelimit.Result](t)(q.Decide(ctx, "alice", 10)))
+	assert.Equal(t, uint64(4), q.Stats().Trips)
+}
+
+func TestFloodOnAQuotaNeedsFewTrips(t *testing.T) {
+	c, prefix := connect(t)
+	quota := longQuota(10)
+	q := newQuotas(t, c, quota, redislimit.WithPrefix(prefix))
+	require.NoError(t, q.Charge(ctx, "alice", 10))
+	start := time.Now()
+	for range 1000 {
+		r := must[ratelimit.Result](t)(q.Decide(ctx, "alice", 1))
+		require.True(t, !r.Allowed && r.RetryAfter == r.ResetAfter)
+	}
+	assert.LessOrEqual(t, q.Stats().Trips, 2+uint64(time.Since(start)/time.Second))
+	assert.Greater(t, q.Stats().DenialsHere, uint64(900))
+
+	require.NoError(t, q.Refund(ctx, "alice", 1))
+	assert.Zero(t, retryOf(t, q))
+	assert.Positive(t, retryOf(t, q))
+	*quota = *longQuota(11)
+	assert.Zero(t, retryOf(t, q), "a new amount applies at once")
+}
+
+func TestQuotasWhileTheStoreIsDown(t *testing.T) {
+	c, prefix := connect(t)
+	store := &flaky{Scripter: c}
+	quota := longQuota(1000)
+	q := newQuotas(t, store, quota, redislimit.WithPrefix(prefix), redislimit.WithFallback(0.25))
+	require.NoError(t, q.Charge(ctx, "alice", 700))
+	require.NoError(t, q.Refund(ctx, "alice", 100))
+
+	store.down.Store(true)
+	assert.ErrorIs(t, q.Charge(ctx, "alice", 60), ratelimit.ErrDegraded)
+	assert.Equal(t, uint64(1), q.Stats().FailedCharges)
+	require.NoError(t, q.RefundCharge(ctx, "alice", 10, q.Now()))
+	r, err := q.Decide(ctx, "alice", 50)
+	assert.ErrorIs(t, err, ratelimit.ErrDegraded)
+	assert.True(t, r.Allowed && r.Remaining == 0, "a quarter of 400, less 60, and 10 back: %+v", r)
+	r, _ = q.Decide(ctx, "alice", 1)
+	assert.InDelta(t, 3, r.RetryAfter.Seconds(), 2, "the quota is not used up")
+	r, _ = q.Decide(ctx, "alice", 1001)
+	assert.Equal(t, ratelimit.InfDuration, r.RetryAfter)
+
+	r, err = newQuotas(t, store, quota).Decide(ctx, "alice", 1)
+	assert.True(t, !r.Allowed && errors.Is(err, redislimit.ErrUnavailable) && !errors.Is(err, ratelimit.ErrDegraded))
+	r, _ = newQuotas(t, store, quota, redislimit.WithFailOpen()).Decide(ctx, "alice", 1)
+	assert.True(t, r.Allowed)
+
+	store.down.Store(false)
+	eventually(t, func() bool {
+		r, err := q.Decide(ctx, "alice", 0)
+		return err == nil && r.Remaining == 400
+	})
+}
+
+// strangeStore gives one reply to every script.
+type strangeStore struct {
+	redis.Scripter
+	reply any
+}
+
+func (s strangeStore) EvalSha(context.Context, string, []string, ...any) *redis.Cmd {
+	return redis.NewCmdResult(s.reply, nil)
+}
+
+func TestQuotasWithBadInput(t *testing.T) {
+	c, prefix := connect(t)
+	var quota ratelimit.Quota
+	q := newQuotas(t, c, &quota, redislimit.WithPrefix(prefix))
+	assert.ErrorIs(t, q.Charge(ctx, "alice", 1), ratelimit.ErrNoPlan)
+	quota = ratelimit.Monthly(1, 0, time.UTC)
+	assert.ErrorIs(t, q.Refund(ctx, "alice", 1), ratelimit.ErrInvalidLimit)
+	quota = *longQuota(math.MaxInt64)
+	assert.ErrorContains(t, q.Charge(ctx, "alice", -1), "number of events is -1")
+	for _, foreign := range []string{"?", "1 2", "99999999999999999999999 99999999999999999999 99999999999999999999"} {
+		require.NoError(t, c.Set(ctx, prefix+"alice{}quota", foreign, 0).Err())
+		require.NoError(t, q.Charge(ctx, "alice", math.MaxInt64))
+		assert.InDelta(t, 25, retryOf(t, q).Hours()/24, 7, foreign)
+	}
+
+	for _, reply := range []any{"OK", []any{"1", 2}, []any{-1, 5}} {
+		_, err := newQuotas(t, strangeStore{reply: reply}, &quota).Decide(ctx, "alice", 1)
+		assert.ErrorIs(t, err, redislimit.ErrUnavailable)
+		assert.ErrorContains(t, err, "want the usage of a quota")
+	}
+	for want, opt := range map[string]redislimit.Option{
+		"WithLease does not apply to NewQuotas":     redislimit.WithLease(1, time.Second),
+		"WithSlotTTL does not apply to NewQuotas":   redislimit.WithSlotTTL(time.Second),
+		"WithAlgorithm does not apply to NewQuotas": redislimit.WithAlgorithm(ratelimit.FixedWindow),
+		"want no {": redislimit.WithPrefix("{"),
+	} {
+		_, err := redislimit.NewQuotas(c, q.QuotaOf, opt)
+		assert.ErrorContains(t, err, want)
+	}
+	_, err := redislimit.NewQuotas(c, nil)
+	assert.ErrorContains(t, err, "function of NewQuotas is nil")
+	_, err = redislimit.NewQuotas(nil, q.QuotaOf)
+	assert.ErrorContains(t, err, "client is nil")
+
+	var zero redislimit.Quotas
+	_, err = zero.Decide(ctx, "alice", 1)
+	assert.ErrorIs(t, err, ratelimit.ErrNoPlan)
+	assert.Zero(t, zero.Stats())
+	assert.NoError(t, errors.Join(zero.Close(), q.Close()))
+	assert.ErrorIs(t, q.Charge(ctx, "alice", 1), redislimit.ErrClosed)
+}

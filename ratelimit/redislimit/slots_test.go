@@ -1,0 +1,356 @@
+package redislimit_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distkit/distkit/ratelimit"
+	"github.com/distkit/distkit/ratelimit/redislimit"
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func newSlots(t testing.TB, c redis.Scripter, size int, opts ...redislimit.Option) *redislimit.Slots {
+	t.Helper()
+	s := must[*redislimit.Slots](t)(redislimit.NewSlots(c, func(string) int { return size }, append([]redislimit.Option{patient}, opts...)...))
+	t.Cleanup(func() { s.Close() })
+	return s
+}
+
+// acquire takes a slot of alice that must be free.
+func acquire(t *testing.T, s ratelimit.Acquirer) (release func()) {
+	t.Helper()
+	release, r, err := s.Acquire(ctx, "alice")
+	require.True(t, r.Allowed, "%+v, %v", r, err)
+	return release
+}
+
+// free reports whether alice has a free slot.
+func free(s ratelimit.Acquirer) bool {
+	release, r, _ := s.Acquire(ctx, "alice")
+	release()
+	return r.Allowed
+}
+
+// inUse returns the number of slots that the store has for alice.
+func inUse(c redis.Cmdable, prefix string) int64 {
+	return c.ZCount(ctx, prefix+"alice{}slots", "0", "+inf").Val()
+}
+
+// longTTL keeps slots from expiring or being renewed during a test.
+var longTTL = redislimit.WithSlotTTL(time.Hour)
+
+// Three servers give the answers of one Slots in memory, while sizes change and slots are released twice.
+func TestSlotsSameAsInMemory(t *testing.T) {
+	c, prefix := connect(t)
+	rnd := rand.New(rand.NewPCG(3, 4))
+	sizes := map[string]int{"a": 3, "{b": 1, "": 5}
+	size := func(key string) int { return sizes[key] }
+	twin := must[*ratelimit.Slots](t)(ratelimit.NewSlots(size))
+	var servers [3]*redislimit.Slots
+	for i := range servers {
+		servers[i] = must[*redislimit.Slots](t)(redislimit.NewSlots(c, size, redislimit.WithPrefix(prefix), longTTL, patient))
+		defer servers[i].Close()
+	}
+
+	var releases [][2]func()
+	for step := range fewer(2000) {
+		key := []string{"a", "{b", ""}[rnd.IntN(3)]
+		switch x := rnd.IntN(20); {
+		case x == 0:
+			sizes[key] = rnd.IntN(8)
+		case x < 13 && len(releases) > 0:
+			i := rnd.IntN(len(releases))
+			releases[i][0]()
+			releases[i][1]()
+			if rnd.IntN(3) > 0 {
+				releases = append(releases[:i], releases[i+1:]...)
+			}
+		default:
+			local, want, _ := twin.Acquire(ctx, key)
+			remote, got, err := servers[rnd.IntN(3)].Acquire(ctx, key)
+			require.NoError(t, err)
+			require.Equal(t, want, got, "step %d", step)
+			releases = append(releases, [2]func(){local, remote})
+		}
+	}
+	for _, release := range releases {
+		release[1]()
+	}
+	assert.Empty(t, c.Keys(ctx, prefix+"*").Val(), "a key without slots in use takes no memory")
+}
+
+func TestSlotsOfADeadProcessExpireOnABusyKey(t *testing.T) {
+	m, c, now := startMini(t)
+	dead := &flaky{Scripter: c}
+	acquire(t, newSlots(t, dead, 2, longTTL))
+	dead.down.Store(true)
+
+	alive := newSlots(t, c, 2, longTTL)
+	for minute := range 62 {
+		m.SetTime(now.Add(time.Duration(minute) * time.Minute))
+		release := acquire(t, alive)
+		assert.Equal(t, minute >= 60, free(alive), "minute %d", minute)
+		release()
+		m.FastForward(time.Minute)
+	}
+}
+
+func TestRenewalKeepsAndRestoresSlots(t *testing.T) {
+	waits(t)
+	c, prefix := connect(t)
+	opts := []redislimit.Option{redislimit.WithPrefix(prefix), redislimit.WithSlotTTL(300 * time.Millisecond)}
+	release := acquire(t, newSlots(t, c, 1, opts...))
+	expiry := func() (ms float64) {
+		for _, slot := range c.ZRangeWithScores(ctx, prefix+"alice{}slots", 0, -1).Val() {
+			ms = slot.Score
+		}
+		return ms
+	}
+	start := float64(c.Time(ctx).Val().UnixMilli())
+	eventually(t, func() bool { return expiry() > start+900 })
+
+	// The store loses the slot, and another server takes its place before the renewal.
+	other := newSlots(t, c, 1, opts...)
+	var second func()
+	eventually(t, func() bool {
+		c.Del(ctx, prefix+"alice{}slots")
+		var r ratelimit.Result
+		second, r, _ = other.Acquire(ctx, "alice")
+		return r.Allowed
+	})
+	eventually(t, func() bool { return inUse(c, prefix) == 2 })
+	second()
+	release()
+	eventually(t, func() bool { return c.Exists(ctx, prefix+"alice{}slots").Val() == 0 })
+}
+
+func TestRenewalsTakeFewTrips(t *testing.T) {
+	waits(t)
+	c, prefix := connect(t)
+	s := newSlots(t, c, 10, redislimit.WithPrefix(prefix), redislimit.WithSlotTTL(6*time.Second))
+	for i := range 1500 {
+		_, r, err := s.Acquire(ctx, fmt.Sprint(i%300))
+		require.True(t, r.Allowed, err)
+	}
+	before := s.Stats()
+	var after redislimit.Stats
+	eventually(t, func() bool {
+		after = s.Stats()
+		return after.Commands >= before.Commands+300
+	})
+	trips := after.Trips - before.Trips
+	assert.LessOrEqual(t, trips, (after.Commands-before.Commands)/300+1, "one trip, with a command for each key")
+
+	require.NoError(t, s.Close())
+	assert.Zero(t, c.ZCount(ctx, prefix+"0{}slots", "0", "+inf").Val())
+	_, _, err := s.Acquire(ctx, "alice")
+	assert.ErrorIs(t, err, redislimit.ErrClosed)
+}
+
+// holdBack returns a store that stops the first script with the given action. It sends to arrived when
+// that script is there, and lets it go on when resume is called, which returns after it has run.
+func holdBack(c redis.Scripter, action string) (store *flaky, arrived chan struct{}, resume func()) {
+	store = &flaky{Scripter: c}
+	arrived = make(chan struct{}, 1)
+	proceed := make(chan struct{})
+	var held atomic.Bool
+	store.before = func(args []any) {
+		if args[0] == action && !held.Swap(true) {
+			arrived <- struct{}{}
+			<-proceed
+		}
+	}
+	return store, arrived, func() {
+		before := store.scripts.Load()
+		close(proceed)
+		for store.scripts.Load() == before {
+			time.Sleep(time.Millisecond)
+		}
+	}
+}
+
+func TestAcquireThatFailedLeaksNothing(t *testing.T) {
+	waits(t)
+	c, prefix := connect(t)
+	opts := []redislimit.Option{redislimit.WithPrefix(prefix), longTTL}
+	revoked := func(n int64) func() bool {
+		return func() bool { return c.ZCount(ctx, prefix+"alice{}slots", "-inf", "0").Val() == n }
+	}
+
+	// The reply is lost.
+	store := &flaky{Scripter: c}
+	store.mute.Store(true)
+	assert.False(t, free(newSlots(t, store, 1, opts...)))
+	store.mute.Store(false)
+	eventually(t, revoked(1))
+	assert.Zero(t, inUse(c, prefix))
+
+	// The command arrives only after the caller has given up, and after the clean-up.
+	store, arrived, resume := holdBack(c, "acquire")
+	impatient, cancel := context.WithCancel(ctx)
+	go func() {
+		<-arrived
+		cancel()
+	}()
+	_, _, err := newSlots(t, store, 1, opts...).Acquire(impatient, "alice")
+	assert.ErrorIs(t, err, context.Canceled)
+	eventually(t, revoked(2))
+	resume()
+	assert.Zero(t, inUse(c, prefix))
+
+	// The release fails.
+	store = &flaky{Scripter: c}
+	release := acquire(t, newSlots(t, store, 1, opts...))
+	store.down.Store(true)
+	release()
+	store.down.Store(false)
+	eventually(t, revoked(3))
+	assert.Zero(t, inUse(c, prefix))
+}
+
+func TestLateRenewalDoesNotRestoreAReleasedSlot(t *testing.T) {
+	m, c, _ := startMini(t) // its clock stands still, so nothing expires
+	store, arrived, resume := holdBack(c, "renew")
+	release := acquire(t, newSlots(t, store, 1, redislimit.WithSlotTTL(100*time.Millisecond)))
+	<-arrived
+	release()
+	resume()
+	assert.Zero(t, inUse(c, "ratelimit:"))
+	m.FastForward(100 * time.Millisecond)
+	assert.Empty(t, m.Keys())
+}
+
+// Hundreds of callers give up at any moment of their calls, on fifty limiters that share one client.
+func TestCallersThatGiveUpLeaveNoSlots(t *testing.T) {
+	c, prefix := connect(t)
+	var running atomic.Int64
+	var callers sync.WaitGroup
+	for range 50 {
+		s := newSlots(t, c, 5, redislimit.WithPrefix(prefix), longTTL)
+		for range 4 {
+			callers.Go(func() {
+				for range fewer(8) {
+					ctx, cancel := context.WithTimeout(ctx, rand.N(10*time.Millisecond))
+					release, r, _ := s.Acquire(ctx, "alice")
+					cancel()
+					if r.Allowed {
+						assert.LessOrEqual(t, running.Add(1), int64(5))
+						time.Sleep(time.Millisecond)
+						running.Add(-1)
+					}
+					release()
+				}
+			})
+		}
+	}
+	callers.Wait()
+	eventually(t, func() bool { return inUse(c, prefix) == 0 })
+}
+
+func TestSlotsWhileTheStoreIsDown(t *testing.T) {
+	waits(t)
+	c, prefix := connect(t)
+	store := &flaky{Scripter: c}
+	s := newSlots(t, store, 6, redislimit.WithPrefix(prefix), redislimit.WithFallback(0.5), longTTL)
+	acquire(t, s)
+	store.down.Store(true)
+	acquire(t, s)()
+	acquire(t, s)
+	last := acquire(t, s)
+	_, r, err := s.Acquire(ctx, "alice")
+	assert.Equal(t, ratelimit.Result{Limit: 3, RetryAfter: time.Second}, r)
+	assert.ErrorIs(t, err, ratelimit.ErrDegraded)
+
+	assert.True(t, free(newSlots(t, store, 1, redislimit.WithPrefix(prefix+"open"), redislimit.WithFailOpen())))
+	_, r, err = newSlots(t, store, 1, redislimit.WithPrefix(prefix+"closed")).Acquire(ctx, "alice")
+	assert.True(t, !r.Allowed && errors.Is(err, redislimit.ErrUnavailable) && !errors.Is(err, ratelimit.ErrDegraded))
+
+	store.down.Store(false)
+	eventually(t, func() bool { return inUse(c, prefix) == 3 })
+	last()
+	assert.Equal(t, int64(2), inUse(c, prefix))
+}
+
+// deadStore fails every script, at once or after hanging until the deadline.
+type deadStore struct {
+	redis.Scripter
+	hangs      bool
+	unanswered atomic.Int64
+}
+
+func (d *deadStore) EvalSha(ctx context.Context, _ string, _ []string, _ ...any) *redis.Cmd {
+	if d.hangs && ctx.Err() == nil {
+		d.unanswered.Add(1)
+		<-ctx.Done()
+		d.unanswered.Add(-1)
+	}
+	return redis.NewCmdResult(nil, errDown)
+}
+
+// Streams come and go during an outage of ten minutes. The store is tried less than once a second, and
+// afterwards no goroutine is left, or the bubble would not end.
+func TestOutageDoesNotIncreaseTheLoad(t *testing.T) {
+	for _, hangs := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			store := &deadStore{hangs: hangs}
+			var reported atomic.Int64
+			s := must[*redislimit.Slots](t)(redislimit.NewSlots(store, func(string) int { return 100 },
+				redislimit.WithFallback(0.5), redislimit.WithErrorHandler(func(error) { reported.Add(1) })))
+			var streams sync.WaitGroup
+			for i := range 1200 {
+				streams.Go(func() {
+					release, r, err := s.Acquire(context.Background(), fmt.Sprint(i%10))
+					assert.True(t, r.Allowed && err == nil)
+					time.Sleep(10 * time.Second)
+					release()
+				})
+				time.Sleep(500 * time.Millisecond)
+				assert.LessOrEqual(t, store.unanswered.Load(), int64(3))
+			}
+			streams.Wait()
+			assert.Less(t, s.Stats().Trips, uint64(600))
+			assert.Greater(t, reported.Load(), int64(1200), "also the failed renewals")
+
+			time.Sleep(6 * time.Minute)
+			trips := s.Stats().Trips
+			time.Sleep(time.Hour)
+			assert.Equal(t, trips, s.Stats().Trips, "the clean-up has ended")
+		})
+	}
+}
+
+func TestSlotsWithBadInput(t *testing.T) {
+	c, prefix := connect(t)
+	_, _, err := newSlots(t, c, -1).Acquire(ctx, "alice")
+	assert.ErrorContains(t, err, "number of slots is -1, want at least 0")
+	_, _, err = newSlots(t, strangeStore{reply: "OK"}, 1).Acquire(ctx, "alice")
+	assert.ErrorContains(t, err, "want the number of slots in use")
+
+	require.NoError(t, c.Set(ctx, prefix+"alice{}slots", "foreign", 0).Err())
+	s := newSlots(t, c, 1, redislimit.WithPrefix(prefix))
+	_, _, err = s.Acquire(ctx, "alice")
+	assert.ErrorContains(t, err, "WRONGTYPE")
+	require.NoError(t, s.Close())
+	assert.Equal(t, uint64(1), s.Stats().Trips, "a refused command needs no clean-up")
+
+	_, err = redislimit.NewSlots(c, nil)
+	assert.ErrorContains(t, err, "function of NewSlots is nil")
+	_, err = redislimit.NewSlots(c, func(string) int { return 1 }, redislimit.WithSlotTTL(0))
+	assert.ErrorContains(t, err, "TTL of a slot is 0s, want 100ms to 24h")
+	_, err = redislimit.New(c, ratelimit.PerHour(1), longTTL)
+	assert.ErrorContains(t, err, "WithSlotTTL does not apply to New")
+
+	var zero redislimit.Slots
+	assert.Zero(t, zero.Stats())
+	assert.NoError(t, zero.Close())
+	assert.PanicsWithValue(t, "redislimit: a zero Slots has no limit; make one with NewSlots", func() { free(&zero) })
+}
