@@ -21,10 +21,19 @@ type Platform struct {
 	Remove    func(dir string) error // removes the data of a node
 }
 
+// maxConns limits the connections to one node. The clients and the nodes share them, so it is far
+// above the largest -clients: the clients must not take those that the calls to replicas need.
+const maxConns = 4096
+
 func realPlatform() Platform {
 	return Platform{
-		Listen:    func(addr string) (net.Listener, error) { return net.Listen("tcp", addr) },
-		Transport: &http.Transport{MaxIdleConnsPerHost: 64, IdleConnTimeout: 30 * time.Second, DisableCompression: true},
-		Remove:    os.RemoveAll,
+		Listen: func(addr string) (net.Listener, error) { return net.Listen("tcp", addr) },
+		Transport: &http.Transport{
+			MaxConnsPerHost:     maxConns,
+			MaxIdleConnsPerHost: 64,
+			IdleConnTimeout:     30 * time.Second,
+			DisableCompression:  true,
+		},
+		Remove: os.RemoveAll,
 	}
 }
