@@ -123,7 +123,10 @@ func TestAllocationsOfALoad(t *testing.T) {
 		"Backed.Get":                  must(lru.NewBacked(100, lru.ReadOnly(load), lru.Backing[int]{})).Get,
 	} {
 		key := 0
-		assert.LessOrEqual(t, testing.AllocsPerRun(1000, func() { key++; must(get(t.Context(), key)) }), 1.0, name)
+		assert.LessOrEqual(t, testing.AllocsPerRun(1000, func() {
+			key++
+			must(get(t.Context(), key))
+		}), 1.0, name)
 		assert.Zero(t, testing.AllocsPerRun(100, func() { must(get(t.Context(), key)) }), "a hit of %s", name)
 	}
 }

@@ -29,8 +29,14 @@ const saveBehind = "`Save` with `WriteBehind`"
 func set(c *lru.Backed[int, int]) error { return c.Set(bg, 1, 11) }
 
 var suspects = []suspect{
-	{"`Load`", true, func(c *lru.Backed[int, int]) error { _, err := c.Get(bg, 1); return err }},
-	{"`LoadAll`", true, func(c *lru.Backed[int, int]) error { _, err := c.GetMany(bg, []int{1, 5}); return err }},
+	{"`Load`", true, func(c *lru.Backed[int, int]) error {
+		_, err := c.Get(bg, 1)
+		return err
+	}},
+	{"`LoadAll`", true, func(c *lru.Backed[int, int]) error {
+		_, err := c.GetMany(bg, []int{1, 5})
+		return err
+	}},
 	{"`Save`", true, set},
 	{saveBehind, true, set},
 	{"`Delete`", true, func(c *lru.Backed[int, int]) error { return c.Delete(bg, 1) }},
@@ -39,7 +45,10 @@ var suspects = []suspect{
 	{"`WithExpiry`", false, set},
 	{"`OnError`", false, set},
 	{"`WithObserver`", false, set},
-	{"`WithHasher`", false, func(c *lru.Backed[int, int]) error { c.Peek(1); return nil }},
+	{"`WithHasher`", false, func(c *lru.Backed[int, int]) error {
+		c.Peek(1)
+		return nil
+	}},
 }
 
 // start makes a cache in which s misbehaves, and returns its Store too. The test fails if s is
@@ -79,14 +88,23 @@ func (s suspect) start(t *testing.T, misbehave func() error) (*lru.Backed[int, i
 	}
 	c := newBacked(t, 100, batchShelf{shelf}, b,
 		lru.WithOnEvict(func(key, _ int, _ lru.Reason) { _ = strike("`WithOnEvict`", key) }),
-		lru.WithWeigher(func(key, _ int) uint32 { _ = strike("`WithWeigher`", key); return 1 }),
-		lru.WithExpiry(func(key, _ int) time.Duration { _ = strike("`WithExpiry`", key); return time.Hour }),
+		lru.WithWeigher(func(key, _ int) uint32 {
+			_ = strike("`WithWeigher`", key)
+			return 1
+		}),
+		lru.WithExpiry(func(key, _ int) time.Duration {
+			_ = strike("`WithExpiry`", key)
+			return time.Hour
+		}),
 		lru.WithObserver(func(_ context.Context, e lru.Event) {
 			if e.Method == "Save" && !observed.Swap(true) {
 				_ = strike("`WithObserver`", 1)
 			}
 		}),
-		lru.WithHasher(func(key int) uint64 { _ = strike("`WithHasher`", key); return uint64(key) }))
+		lru.WithHasher(func(key int) uint64 {
+			_ = strike("`WithHasher`", key)
+			return uint64(key)
+		}))
 	wants(t, c, 2, 20)
 	if !s.fallible {
 		wants(t, c, 1, 10)
@@ -175,7 +193,10 @@ func TestMisbehavior(t *testing.T) {
 	stderr := os.Stderr
 	null := must(os.OpenFile(os.DevNull, os.O_WRONLY, 0))
 	os.Stderr = null // a panic of OnError is printed there
-	defer func() { os.Stderr = stderr; null.Close() }()
+	defer func() {
+		os.Stderr = stderr
+		null.Close()
+	}()
 	var header strings.Builder
 	header.WriteString("| function")
 	for _, how := range testkit.Misbehaviors {
@@ -213,7 +234,10 @@ func TestFunctionsThatWaitForThemselves(t *testing.T) {
 	for _, s := range suspects[:3] {
 		synctest.Test(t, func(t *testing.T) {
 			var c *lru.Backed[int, int]
-			c, _ = s.start(t, func() error { _, err := c.Get(bg, 1); return err })
+			c, _ = s.start(t, func() error {
+				_, err := c.Get(bg, 1)
+				return err
+			})
 			assert.Equal(t, "`ErrTimeout` after 1 min", <-outcome(func() error { return s.calls(c) }), s.name)
 			closes(t, c)
 		})

@@ -356,8 +356,14 @@ func TestCrashingLoads(t *testing.T) {
 		c := newBacked(t, 100, s, lru.Backing[int]{})
 		for key := 1; key <= 2; key++ {
 			for _, get := range []func() error{
-				func() error { _, err := c.Get(bg, key); return err },
-				func() error { _, err := c.GetMany(bg, []int{key}); return err },
+				func() error {
+					_, err := c.Get(bg, key)
+					return err
+				},
+				func() error {
+					_, err := c.GetMany(bg, []int{key})
+					return err
+				},
 			} {
 				var group sync.WaitGroup
 				group.Go(func() {
@@ -435,8 +441,14 @@ func TestFunctionsUseTheCache(t *testing.T) {
 				b.DirtyLimit = 2
 			}
 			c = newBacked(t, 2, s, b,
-				lru.WithWeigher(func(key, _ int) uint32 { use(key); return 1 }),
-				lru.WithExpiry(func(key, _ int) time.Duration { use(key); return time.Hour }),
+				lru.WithWeigher(func(key, _ int) uint32 {
+					use(key)
+					return 1
+				}),
+				lru.WithExpiry(func(key, _ int) time.Duration {
+					use(key)
+					return time.Hour
+				}),
 				lru.WithHasher(func(key int) uint64 { return uint64(key) }),
 				lru.WithOnEvict(func(key, value int, why lru.Reason) {
 					evicted[why.String()]++
@@ -506,9 +518,12 @@ func TestCloseEndsLoads(t *testing.T) {
 // one is a Store that returns 1 for every key.
 type one struct{ loads atomic.Int64 }
 
-func (o *one) Load(context.Context, float64) (int, error) { o.loads.Add(1); return 1, nil }
-func (o *one) Save(context.Context, float64, int) error   { return nil }
-func (o *one) Delete(context.Context, float64) error      { return nil }
+func (o *one) Load(context.Context, float64) (int, error) {
+	o.loads.Add(1)
+	return 1, nil
+}
+func (o *one) Save(context.Context, float64, int) error { return nil }
+func (o *one) Delete(context.Context, float64) error    { return nil }
 
 // A NaN key is not equal to itself, so every Get loads it, and a write-behind cache
 // refuses to write it.

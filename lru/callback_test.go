@@ -77,8 +77,14 @@ func TestFunctionsThatPanicChangeNothing(t *testing.T) {
 		}
 	}
 	c := must(lru.New[int, int](3,
-		lru.WithHasher(func(k int) uint64 { boom(); return uint64(k) }),
-		lru.WithWeigher(func(_, v int) uint32 { boom(); return uint32(v) })))
+		lru.WithHasher(func(k int) uint64 {
+			boom()
+			return uint64(k)
+		}),
+		lru.WithWeigher(func(_, v int) uint32 {
+			boom()
+			return uint32(v)
+		})))
 	c.Set(1, 1)
 	c.Set(2, 2)
 	panics = true
@@ -117,10 +123,16 @@ func TestFunctionsMayUseTheConcurrent(t *testing.T) {
 			k := rand.IntN(300)
 			c.Set(k, k)
 			c.Get(k)
-			c.Update(k+1, func(old int, _ bool) (int, bool) { c.Contains(k); return old, true })
+			c.Update(k+1, func(old int, _ bool) (int, bool) {
+				c.Contains(k)
+				return old, true
+			})
 			// The load function starts no load of its own. Callbacks wait for loads here,
 			// so that load could wait for itself.
-			if _, err := c.GetOrLoad(context.Background(), k+2, func(context.Context, int) (int, error) { c.Peek(k + 3); return k, nil }); err != nil {
+			if _, err := c.GetOrLoad(context.Background(), k+2, func(context.Context, int) (int, error) {
+				c.Peek(k + 3)
+				return k, nil
+			}); err != nil {
 				t.Error(err)
 			}
 			c.Delete(k + 3)
@@ -133,8 +145,14 @@ func TestFunctionsMayUseTheConcurrent(t *testing.T) {
 	for _, p := range []lru.Policy{lru.LRU, lru.S3FIFO, lru.Adaptive} {
 		c = must(lru.NewConcurrent[int, int](128, lru.WithPolicy(p), lru.WithShards(2),
 			lru.WithOnEvict(func(int, int, lru.Reason) { use() }),
-			lru.WithWeigher(func(int, int) uint32 { c.Len(); return 1 }),
-			lru.WithHasher(func(k int) uint64 { c.Len(); return uint64(k) })))
+			lru.WithWeigher(func(int, int) uint32 {
+				c.Len()
+				return 1
+			}),
+			lru.WithHasher(func(k int) uint64 {
+				c.Len()
+				return uint64(k)
+			})))
 		crowd(3, func(int, *rand.Rand) {
 			for range draws(100) {
 				use()

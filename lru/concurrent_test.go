@@ -46,7 +46,10 @@ func watchSize(t *testing.T, c *lru.Concurrent[int, int]) (stop func()) {
 			}
 		}
 	}()
-	return func() { close(done); <-ended }
+	return func() {
+		close(done)
+		<-ended
+	}
 }
 
 // All methods run at once. Every value must belong to its key, the capacity must never be
@@ -402,7 +405,10 @@ func TestNewConcurrentRefusesBadParameters(t *testing.T) {
 		"lru: number of WithShards is 12, want a power of two, at most 65536":     newErr(5, lru.WithShards(12)),
 		"lru: number of WithShards is 131072, want a power of two, at most 65536": newErr(5, lru.WithShards(1<<17)),
 		"lru: WithHasher has a func(string) uint64, want a func(int) uint64":      newErr(5, lru.WithHasher(func(string) uint64 { return 0 })),
-		"lru: WithShards is for NewConcurrent, not for New":                       func() error { _, err := lru.New[int, int](5, lru.WithShards(2)); return err }(),
+		"lru: WithShards is for NewConcurrent, not for New": func() error {
+			_, err := lru.New[int, int](5, lru.WithShards(2))
+			return err
+		}(),
 	} {
 		assert.EqualError(t, err, want)
 	}

@@ -75,9 +75,18 @@ func readAfterAStop() {
 			fmt.Println("filled")
 		}
 		for i, get := range []func() bool{
-			func() bool { _, ok := cache.Get(1); return ok },
-			func() bool { _, ok := concurrent.Get(1); return ok },
-			func() bool { _, ok := backed.Peek(1); return ok },
+			func() bool {
+				_, ok := cache.Get(1)
+				return ok
+			},
+			func() bool {
+				_, ok := concurrent.Get(1)
+				return ok
+			},
+			func() bool {
+				_, ok := backed.Peek(1)
+				return ok
+			},
 		} {
 			expired := time.Since(filled) > stoppedTTL
 			if get() && expired {

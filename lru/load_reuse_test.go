@@ -52,7 +52,10 @@ func TestReusedLoadsStaySeparate(t *testing.T) {
 				c.Delete(key)
 				b.Invalidate(key)
 			case 1:
-				c.Update(key, func(old int, ok bool) (int, bool) { runtime.Gosched(); return same(key)(old, ok) })
+				c.Update(key, func(old int, ok bool) (int, bool) {
+					runtime.Gosched()
+					return same(key)(old, ok)
+				})
 			case 2:
 				go cancel()
 			}

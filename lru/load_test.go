@@ -127,7 +127,10 @@ func TestChangesInvalidateLoads(t *testing.T) {
 		"Update": func(c *lru.Concurrent[string, int]) {
 			c.Update("a", func(int, bool) (int, bool) { return 1, true })
 		},
-		"Set and Delete": func(c *lru.Concurrent[string, int]) { c.Set("a", 1); c.Delete("a") },
+		"Set and Delete": func(c *lru.Concurrent[string, int]) {
+			c.Set("a", 1)
+			c.Delete("a")
+		},
 		"Set and DeleteFunc": func(c *lru.Concurrent[string, int]) {
 			c.Set("a", 1)
 			c.DeleteFunc(func(string, int) bool { return true })
@@ -259,7 +262,10 @@ func TestLoadsThatDoNotReturn(t *testing.T) {
 				synctest.Wait()
 				waiter := ask(t.Context(), c, "a", h.load)
 				synctest.Wait()
-				h.end <- func() (int, error) { test.throw(); return 1, nil }
+				h.end <- func() (int, error) {
+					test.throw()
+					return 1, nil
+				}
 				assert.Equal(t, test.starter, <-starter)
 				w := <-waiter
 				assert.ErrorIs(t, w.err, lru.ErrLoadPanic)

@@ -58,7 +58,10 @@ func timedCaches(t *testing.T, opts ...lru.Option) map[string]timedCache {
 				require.NoError(t, err)
 			},
 			c.Renew, c.TTL,
-			func(key int) bool { _, ok := c.Peek(key); return ok },
+			func(key int) bool {
+				_, ok := c.Peek(key)
+				return ok
+			},
 		}
 	}
 	return all

@@ -142,30 +142,90 @@ func TestEncodingsThatAreNotSound(t *testing.T) {
 		of, what, says string
 		change         func(b []byte) []byte
 	}{
-		{"LRU", "policy", "policy is 200, want less than ", func(b []byte) []byte { put(b, 0, 200); return b }},
-		{"LRU", "capacity", "capacity is 0", func(b []byte) []byte { put(b, 1, 0); return b }},
-		{"LRU", "capacity below entries", "5 entries in a cache of 4", func(b []byte) []byte { put(b, 1, 4); return b }},
-		{"LRU", "entries", "18446744073709551615 entries in", func(b []byte) []byte { put(b, 2, math.MaxUint64); return b }},
-		{"LRU", "one entry less", "bytes after the last entry", func(b []byte) []byte { put(b, 2, 4); return b }},
-		{"LRU", "one entry more", "6 entries in a cache of 5", func(b []byte) []byte { put(b, 2, 6); return b }},
-		{"LRU", "pinned entries without weights", "1 pinned entries of 5", func(b []byte) []byte { put(b, 3, 1); return b }},
-		{"weighted", "more pinned entries than entries", "5 pinned entries of 4", func(b []byte) []byte { put(b, 3, 5); return b }},
-		{"LRU", "types", "types are 0x1", func(b []byte) []byte { put(b, 4, 1<<40); return b }},
-		{"LRU", "unknown flag", "critical flags 0x08", func(b []byte) []byte { b[4] |= 8; return b }},
-		{"LRU", "TTLs without deadlines", "TTLs without deadlines", func(b []byte) []byte { b[4] |= 4; return b }},
-		{"LRU", "version", "version 1", func(b []byte) []byte { b[3] = 1; return b }},
-		{"LRU", "long key", "length is 127", func(b []byte) []byte { b[payload] = 127; return b }},
+		{"LRU", "policy", "policy is 200, want less than ", func(b []byte) []byte {
+			put(b, 0, 200)
+			return b
+		}},
+		{"LRU", "capacity", "capacity is 0", func(b []byte) []byte {
+			put(b, 1, 0)
+			return b
+		}},
+		{"LRU", "capacity below entries", "5 entries in a cache of 4", func(b []byte) []byte {
+			put(b, 1, 4)
+			return b
+		}},
+		{"LRU", "entries", "18446744073709551615 entries in", func(b []byte) []byte {
+			put(b, 2, math.MaxUint64)
+			return b
+		}},
+		{"LRU", "one entry less", "bytes after the last entry", func(b []byte) []byte {
+			put(b, 2, 4)
+			return b
+		}},
+		{"LRU", "one entry more", "6 entries in a cache of 5", func(b []byte) []byte {
+			put(b, 2, 6)
+			return b
+		}},
+		{"LRU", "pinned entries without weights", "1 pinned entries of 5", func(b []byte) []byte {
+			put(b, 3, 1)
+			return b
+		}},
+		{"weighted", "more pinned entries than entries", "5 pinned entries of 4", func(b []byte) []byte {
+			put(b, 3, 5)
+			return b
+		}},
+		{"LRU", "types", "types are 0x1", func(b []byte) []byte {
+			put(b, 4, 1<<40)
+			return b
+		}},
+		{"LRU", "unknown flag", "critical flags 0x08", func(b []byte) []byte {
+			b[4] |= 8
+			return b
+		}},
+		{"LRU", "TTLs without deadlines", "TTLs without deadlines", func(b []byte) []byte {
+			b[4] |= 4
+			return b
+		}},
+		{"LRU", "version", "version 1", func(b []byte) []byte {
+			b[3] = 1
+			return b
+		}},
+		{"LRU", "long key", "length is 127", func(b []byte) []byte {
+			b[payload] = 127
+			return b
+		}},
 		{"LRU", "key twice", "key of entry 1 occurs twice", func(b []byte) []byte {
 			copy(b[payload+6:], b[payload:payload+6])
 			return b
 		}},
-		{"LFU", "count 0", "LFU does not allow note 0 in entry 0", func(b []byte) []byte { *note(b, 0) = 0; return b }},
-		{"LFU", "counts that fall", "LFU does not allow", func(b []byte) []byte { *note(b, 0) = 100; return b }},
-		{"SIEVE", "mark", "SIEVE does not allow note 4 in entry 0", func(b []byte) []byte { *note(b, 0) = 4; return b }},
-		{"SIEVE", "two hands", "SIEVE does not allow note 2 in entry", func(b []byte) []byte { *note(b, 0), *note(b, 1) = 2, 2; return b }},
-		{"S3FIFO", "state", "S3FIFO does not allow note 8 in entry 0", func(b []byte) []byte { *note(b, 0) = 8; return b }},
-		{"S3FIFO", "main before small", "S3FIFO does not allow", func(b []byte) []byte { *note(b, 0), *note(b, 1) = 4, 0; return b }},
-		{"Random", "note", "Random does not allow note 1 in entry 0", func(b []byte) []byte { *note(b, 0) = 1; return b }},
+		{"LFU", "count 0", "LFU does not allow note 0 in entry 0", func(b []byte) []byte {
+			*note(b, 0) = 0
+			return b
+		}},
+		{"LFU", "counts that fall", "LFU does not allow", func(b []byte) []byte {
+			*note(b, 0) = 100
+			return b
+		}},
+		{"SIEVE", "mark", "SIEVE does not allow note 4 in entry 0", func(b []byte) []byte {
+			*note(b, 0) = 4
+			return b
+		}},
+		{"SIEVE", "two hands", "SIEVE does not allow note 2 in entry", func(b []byte) []byte {
+			*note(b, 0), *note(b, 1) = 2, 2
+			return b
+		}},
+		{"S3FIFO", "state", "S3FIFO does not allow note 8 in entry 0", func(b []byte) []byte {
+			*note(b, 0) = 8
+			return b
+		}},
+		{"S3FIFO", "main before small", "S3FIFO does not allow", func(b []byte) []byte {
+			*note(b, 0), *note(b, 1) = 4, 0
+			return b
+		}},
+		{"Random", "note", "Random does not allow note 1 in entry 0", func(b []byte) []byte {
+			*note(b, 0) = 1
+			return b
+		}},
 	} {
 		encoded := mend(test.change(bytes.Clone(encodingOf(t, goldens(t)[test.of]))))
 		d := must(lru.New[string, uint32](5, lru.WithPolicy(goldenPolicy(test.of)), lru.WithWeigher(func(string, uint32) uint32 { return 1 })))
@@ -202,9 +262,18 @@ func TestReadFromIsAllOrNothing(t *testing.T) {
 		}
 	}
 	for name, opts := range map[string][]lru.Option{
-		"weigher": {lru.WithWeigher(func(int, int) uint32 { boom(); return 1 })},
-		"hasher":  {lru.WithHasher(func(k int) uint64 { boom(); return uint64(k) })},
-		"expiry":  {lru.WithExpiry(func(int, int) time.Duration { boom(); return 1 << 40 })},
+		"weigher": {lru.WithWeigher(func(int, int) uint32 {
+			boom()
+			return 1
+		})},
+		"hasher": {lru.WithHasher(func(k int) uint64 {
+			boom()
+			return uint64(k)
+		})},
+		"expiry": {lru.WithExpiry(func(int, int) time.Duration {
+			boom()
+			return 1 << 40
+		})},
 	} {
 		calls = 100
 		c := must(lru.New[int, int](10, opts...))

@@ -113,7 +113,10 @@ func TestObserverOfAConcurrent(t *testing.T) {
 		c := must(lru.NewConcurrent[string, int](100, lru.WithObserver(seen.observe)))
 		ctx, done := traced("a")
 		defer done()
-		<-ask(ctx, c, "slow", func(context.Context, string) (int, error) { time.Sleep(time.Second); return 1, nil })
+		<-ask(ctx, c, "slow", func(context.Context, string) (int, error) {
+			time.Sleep(time.Second)
+			return 1, nil
+		})
 		<-ask(ctx, c, "slow", nil)
 		<-ask(ctx, c, "broken", func(context.Context, string) (int, error) { panic("oh") })
 		<-ask(ctx, c, "hangs", newHeld().load)

@@ -61,10 +61,16 @@ func TestTimeouts(t *testing.T) {
 		b := newBacked(t, 100, batchShelf{s}, lru.Backing[int]{LoadTimeout: 2 * time.Second, SaveTimeout: 3 * time.Second})
 		c := must(lru.NewConcurrent[int, int](100, lru.WithLoadTimeout(4*time.Second)))
 		for want, call := range map[string]func() error{
-			"lru: Load timed out after 2s":    func() error { _, err := b.Get(bg, 1); return err },
-			"lru: LoadAll timed out after 2s": func() error { _, err := b.GetMany(bg, []int{1, 2}); return err },
-			"lru: Save timed out after 3s":    func() error { return b.Set(bg, 3, 1) },
-			"lru: Delete timed out after 3s":  func() error { return b.Delete(bg, 4) },
+			"lru: Load timed out after 2s": func() error {
+				_, err := b.Get(bg, 1)
+				return err
+			},
+			"lru: LoadAll timed out after 2s": func() error {
+				_, err := b.GetMany(bg, []int{1, 2})
+				return err
+			},
+			"lru: Save timed out after 3s":   func() error { return b.Set(bg, 3, 1) },
+			"lru: Delete timed out after 3s": func() error { return b.Delete(bg, 4) },
 			"lru: load timed out after 4s": func() error {
 				_, err := c.GetOrLoad(bg, 1, func(context.Context, int) (int, error) { return 0, hang() })
 				return err
@@ -84,8 +90,14 @@ func TestTimeouts(t *testing.T) {
 		closes(t, b)
 	})
 	for _, f := range []func() error{
-		func() error { _, err := lru.NewConcurrent[int, int](1, lru.WithLoadTimeout(0)); return err },
-		func() error { _, err := lru.New[int, int](1, lru.WithLoadTimeout(1)); return err },
+		func() error {
+			_, err := lru.NewConcurrent[int, int](1, lru.WithLoadTimeout(0))
+			return err
+		},
+		func() error {
+			_, err := lru.New[int, int](1, lru.WithLoadTimeout(1))
+			return err
+		},
 		func() error {
 			_, err := lru.NewBacked(1, newShelf(t, nil), lru.Backing[int]{}, lru.WithLoadTimeout(1))
 			return err
@@ -106,7 +118,10 @@ func TestHungLoadDoesNotKeepAHotKeyDown(t *testing.T) {
 		},
 		"Backed": func(t *testing.T, load func() (int, error)) func(context.Context) (int, error) {
 			s := newShelf(t, map[int]int{1: 10})
-			s.meddle = func(context.Context, string, int) error { _, err := load(); return err }
+			s.meddle = func(context.Context, string, int) error {
+				_, err := load()
+				return err
+			}
 			c := newBacked(t, 100, s, lru.Backing[int]{})
 			return func(ctx context.Context) (int, error) { return c.Get(ctx, 1) }
 		},

@@ -40,7 +40,10 @@ func TestFunctionsThatPanicForASlowRead(t *testing.T) {
 					}
 				}
 				c := build(t, 2, 1, 1,
-					quorum.WithHealth(func(string) bool { run(f.health); return true }),
+					quorum.WithHealth(func(string) bool {
+						run(f.health)
+						return true
+					}),
 					quorum.WithObserver(func(quorum.Event) { run(f.observe) }))
 				res, err := quorum.Read(t.Context(), c, []string{"a", "b"}, quorum.Op[int]{
 					Call: func(_ context.Context, target quorum.Target) (int, error) {
@@ -104,12 +107,21 @@ func TestPanicsOfTheCaller(t *testing.T) {
 		s.delay = map[string]time.Duration{"c": 5 * ms}
 		bad := func() { panic("ouch") }
 		c := build(t, 3, 2, 2)
-		sick := view(t, c, quorum.WithHealth(func(string) bool { bad(); return true }))
+		sick := view(t, c, quorum.WithHealth(func(string) bool {
+			bad()
+			return true
+		}))
 		one := view(t, sick, quorum.WithReadLevel(quorum.One()))
 		repair := view(t, c, quorum.WithRepair(quorum.RepairBlocking))
 		merge, same := s.op(), s.op()
-		merge.Merge = func(int, int) int { bad(); return 0 }
-		same.Same = func(int, int) bool { bad(); return true }
+		merge.Merge = func(int, int) int {
+			bad()
+			return 0
+		}
+		same.Same = func(int, int) bool {
+			bad()
+			return true
+		}
 		missed := s.writeOp()
 		missed.Missed = func(string, error) { bad() }
 		for name, f := range map[string]func(){
@@ -120,7 +132,10 @@ func TestPanicsOfTheCaller(t *testing.T) {
 			"health, write": func() { _, _ = quorum.Write(t.Context(), sick, abc, s.writeOp()) },
 			"missed":        func() { _, _ = quorum.Write(t.Context(), view(t, c, quorum.WithHealth(s.down("a"))), abc, missed) },
 			"batch, prefs": func() {
-				quorum.WriteBatch(t.Context(), c, 1, func(int, []string) []string { bad(); return nil }, newFleet().call)
+				quorum.WriteBatch(t.Context(), c, 1, func(int, []string) []string {
+					bad()
+					return nil
+				}, newFleet().call)
 			},
 			"batch, health":   func() { quorum.WriteBatch(t.Context(), sick, 1, spread(3, 3), newFleet().call) },
 			"health of mends": func() { mendSick(t, c, s) },

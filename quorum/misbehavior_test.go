@@ -24,7 +24,10 @@ var faults = []struct {
 	act  func(ctx context.Context) error
 	how  testkit.Misbehavior // instead of act
 }{
-	{name: "hangs", act: func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }},
+	{name: "hangs", act: func(ctx context.Context) error {
+		<-ctx.Done()
+		return ctx.Err()
+	}},
 	{name: "takes 1 s", act: func(ctx context.Context) error {
 		select {
 		case <-time.After(time.Second):

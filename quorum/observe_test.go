@@ -62,7 +62,10 @@ func TestPanicsInTheBackgroundAreObserved(t *testing.T) {
 		s.delay["c"] = 2 * time.Second
 		s.fault["c"] = errBoom
 		op := s.writeOp()
-		op.Missed = func(owner string, _ error) { time.Sleep(time.Second); panic("missed " + owner) }
+		op.Missed = func(owner string, _ error) {
+			time.Sleep(time.Second)
+			panic("missed " + owner)
+		}
 		op.Done = func(quorum.Receipt) { panic("done") }
 		_, err := quorum.Write(t.Context(), c, abc, op)
 		require.NoError(t, err)

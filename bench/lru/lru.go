@@ -76,12 +76,18 @@ func requests() bar.Keys { return bar.Zipf(0.99, entries) }
 
 func hits(c cache[*user], _ *[variants]*user) bar.Op {
 	keys := requests()
-	return func(i int) uint64 { _, ok := c.get(keys.String(i)); return bar.Count(ok) }
+	return func(i int) uint64 {
+		_, ok := c.get(keys.String(i))
+		return bar.Count(ok)
+	}
 }
 
 func hotKey(c cache[*user], _ *[variants]*user) bar.Op {
 	key := bar.Sequence(1).String(0)
-	return func(int) uint64 { _, ok := c.get(key); return bar.Count(ok) }
+	return func(int) uint64 {
+		_, ok := c.get(key)
+		return bar.Count(ok)
+	}
 }
 
 func mixed[V any](c cache[V], values *[variants]V) bar.Op {
@@ -99,7 +105,10 @@ func mixed[V any](c cache[V], values *[variants]V) bar.Op {
 // evictions cycles through ten times as many keys as the cache holds.
 func evictions(c cache[*user], values *[variants]*user) bar.Op {
 	keys := bar.Sequence(many)
-	return func(i int) uint64 { c.set(keys.String(entries+i), values[i%variants]); return 1 }
+	return func(i int) uint64 {
+		c.set(keys.String(entries+i), values[i%variants])
+		return 1
+	}
 }
 
 func hash32(key string) uint32 { return uint32(xxhash.Sum64String(key)) }

@@ -205,7 +205,10 @@ func TestPageInABrowser(t *testing.T) {
 	defer stop()
 	done := make(chan Tally)
 	go func() { done <- d.serve(ctx, traffic, time.Minute) }()
-	defer func() { cancel(); <-done }()
+	defer func() {
+		cancel()
+		<-done
+	}()
 
 	b.call("POST", "/url", map[string]string{"url": page.URL()}, nil)
 	b.await(`document.querySelectorAll("#nodes article").length === 5`)

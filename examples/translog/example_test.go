@@ -12,8 +12,11 @@ import (
 // files stores the published log. A real log uses a directory or a bucket.
 type files map[string][]byte
 
-func (f files) read(path string) ([]byte, error)     { return f[path], nil }
-func (f files) write(path string, data []byte) error { f[path] = data; return nil }
+func (f files) read(path string) ([]byte, error) { return f[path], nil }
+func (f files) write(path string, data []byte) error {
+	f[path] = data
+	return nil
+}
 
 // publish adds entries to the log that ends at the checkpoint last.
 func publish(f files, signer note.Signer, last tlog.Checkpoint, entries ...string) error {

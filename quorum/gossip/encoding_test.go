@@ -76,8 +76,11 @@ func resum(data []byte) []byte {
 func TestDamagedMessages(t *testing.T) {
 	_, digest, delta := messages(t)
 	decoders := map[string]func(tab *gossip.Table, data []byte) error{
-		"digest": func(tab *gossip.Table, data []byte) error { _, err := tab.AppendDelta(nil, data); return err },
-		"delta":  func(tab *gossip.Table, data []byte) error { return tab.ApplyAt(noon, data) },
+		"digest": func(tab *gossip.Table, data []byte) error {
+			_, err := tab.AppendDelta(nil, data)
+			return err
+		},
+		"delta": func(tab *gossip.Table, data []byte) error { return tab.ApplyAt(noon, data) },
 	}
 	_, _, contacts := withContacts(t)
 	decoders["contacts"] = decoders["delta"]

@@ -15,7 +15,10 @@ import (
 func TestOpenSyncsTheParentsOfNewDirectories(t *testing.T) {
 	var synced []string
 	var failure error
-	defer hints.SetSyncDir(func(dir string) error { synced = append(synced, dir); return failure })()
+	defer hints.SetSyncDir(func(dir string) error {
+		synced = append(synced, dir)
+		return failure
+	})()
 	root := t.TempDir()
 	dir := filepath.Join(root, "node", "hints")
 	for range 2 {

@@ -80,7 +80,10 @@ func TestErrors(t *testing.T) {
 		"permanent": {func(context.Context) ([]byte, error) { return nil, quorum.Permanent(boom) }, 400, nil, true},
 		"a panic":   {func(context.Context) ([]byte, error) { panic(boom) }, 500, nil, false},
 		"full":      {func(context.Context) ([]byte, error) { return nil, hints.ErrFull }, 507, hints.ErrFull, false},
-		"too late":  {func(ctx context.Context) ([]byte, error) { <-ctx.Done(); return nil, ctx.Err() }, 504, context.DeadlineExceeded, false},
+		"too late": {func(ctx context.Context) ([]byte, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}, 504, context.DeadlineExceeded, false},
 	} {
 		client, stop := serve(c.get, httpquorum.WithTimeout(20*time.Millisecond))
 		_, err := client.Get(t.Context(), at("a", "a"), "k")

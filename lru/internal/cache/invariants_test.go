@@ -54,7 +54,10 @@ func TestInvariantsFindDamageInAShard(t *testing.T) {
 	for want, damage := range map[string]func(s *shard[int, int]){
 		"the view is not of the cache": func(s *shard[int, int]) { s.cache.extend(s.cache.size() + 1) },
 		"has version":                  func(s *shard[int, int]) { s.cache.table.At(0).version++ },
-		"weight is":                    func(s *shard[int, int]) { s.cache.weight++; s.cache.capacity++ },
+		"weight is": func(s *shard[int, int]) {
+			s.cache.weight++
+			s.cache.capacity++
+		},
 	} {
 		t.Run(want, func(t *testing.T) {
 			c := newSharded[int, int](100, Adaptive, 1)

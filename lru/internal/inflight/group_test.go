@@ -167,13 +167,19 @@ func TestPrivate(t *testing.T) {
 		meanwhile func(*group, *call)
 		private   bool
 	}{
-		"alone":        {func(*group, *call) {}, true},
-		"invalidated":  {func(g *group, _ *call) { g.Invalidate("a") }, true},
-		"was held":     {func(g *group, _ *call) { g.Hold("a").Release() }, true},
-		"is held":      {func(g *group, _ *call) { g.Hold("a") }, false},
-		"overtaken":    {func(g *group, _ *call) { g.Write("a", result{}) }, false},
-		"newer call":   {func(g *group, _ *call) { g.Invalidate("a"); start(g, "a", false) }, false},
-		"joined, left": {func(_ *group, c *call) { c.Join(); c.Leave(false) }, false},
+		"alone":       {func(*group, *call) {}, true},
+		"invalidated": {func(g *group, _ *call) { g.Invalidate("a") }, true},
+		"was held":    {func(g *group, _ *call) { g.Hold("a").Release() }, true},
+		"is held":     {func(g *group, _ *call) { g.Hold("a") }, false},
+		"overtaken":   {func(g *group, _ *call) { g.Write("a", result{}) }, false},
+		"newer call": {func(g *group, _ *call) {
+			g.Invalidate("a")
+			start(g, "a", false)
+		}, false},
+		"joined, left": {func(_ *group, c *call) {
+			c.Join()
+			c.Leave(false)
+		}, false},
 	} {
 		var g group
 		first := start(&g, "a", false)

@@ -185,7 +185,10 @@ func TestRoom(t *testing.T) {
 		c := (&database{t: t}).config()
 		c.Limit = 1
 		c.SaveAll = nil
-		c.Save = func(context.Context, int, int) error { time.Sleep(time.Minute - 1); return nil }
+		c.Save = func(context.Context, int, int) error {
+			time.Sleep(time.Minute - 1)
+			return nil
+		}
 		b := writeback.New(c)
 		require.True(t, b.Put(1, writeback.Write[int]{Context: t.Context()}, false))
 		require.False(t, b.Put(2, writeback.Write[int]{Context: t.Context()}, false))
@@ -221,7 +224,10 @@ func TestFlushGivesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		errAborted := errors.New("aborted")
 		c := (&database{t: t}).config()
-		c.Save = func(ctx context.Context, _, _ int) error { <-ctx.Done(); return ctx.Err() }
+		c.Save = func(ctx context.Context, _, _ int) error {
+			<-ctx.Done()
+			return ctx.Err()
+		}
 		b := writeback.New(c)
 		require.True(t, b.Put(1, writeback.Write[int]{Context: t.Context()}, false))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
