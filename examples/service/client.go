@@ -45,6 +45,15 @@ func (i instance) request(ctx context.Context, apiKey, method, path, body string
 	return string(answer)
 }
 
+// readTicker returns how many lines a ticker has sent, or else what went wrong.
+func (i instance) readTicker(ctx context.Context, apiKey string, lines int) string {
+	answer := i.request(ctx, apiKey, http.MethodGet, fmt.Sprint("/ticker/tea?lines=", lines), "")
+	if n := strings.Count(answer, "\n"); n > 0 {
+		return fmt.Sprint(n, " lines")
+	}
+	return answer
+}
+
 // call returns the price of a product over gRPC, or else what went wrong.
 func (i instance) call(ctx context.Context, apiKey, product string) string {
 	price := new(wrapperspb.StringValue)
@@ -86,6 +95,25 @@ func (f fleet) read(ctx context.Context, apiKey, product string, n int) string {
 		counts = append(counts, fmt.Sprint(answers[answer], " x ", answer))
 	}
 	return strings.Join(counts, ", ")
+}
+
+// openTickers opens a ticker on each instance, and then hangs up on all. It returns their statuses.
+func (f fleet) openTickers(ctx context.Context, apiKey string) string {
+	var statuses []string
+	for _, i := range f {
+		r, err := http.NewRequestWithContext(ctx, http.MethodGet, i.url+"/ticker/tea?lines=1000000", nil)
+		if err != nil {
+			return err.Error()
+		}
+		r.Header.Set("API-Key", apiKey)
+		resp, err := http.DefaultClient.Do(r)
+		if err != nil {
+			return err.Error()
+		}
+		defer resp.Body.Close()
+		statuses = append(statuses, fmt.Sprint("HTTP ", resp.StatusCode))
+	}
+	return strings.Join(statuses, ", ")
 }
 
 func (f fleet) metric(ctx context.Context, name, labels string) (sum float64) {

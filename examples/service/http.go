@@ -30,11 +30,16 @@ func (s *service) httpServer() (*http.Server, error) {
 	if err != nil {
 		return nil, err
 	}
+	tickers, err := s.limitTickers()
+	if err != nil {
+		return nil, err
+	}
 	limited := func(h http.HandlerFunc) http.Handler { return strangers.Handler(customers.Handler(h)) }
 
 	mux := http.NewServeMux()
 	mux.Handle("GET /prices/{product}", limited(s.getPrice))
 	mux.Handle("PUT /prices/{product}", limited(s.putPrice))
+	mux.Handle("GET /ticker/{product}", strangers.Handler(tickers.Handler(http.HandlerFunc(s.getTicker))))
 	// The probe depends on neither Redis nor the database, because a restart would not mend them.
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "ok\n") })
 	mux.Handle("GET /metrics", promhttp.HandlerFor(s.metrics.registry, promhttp.HandlerOpts{}))
@@ -52,14 +57,20 @@ func notDecided(w http.ResponseWriter, _ *http.Request, status int, _ error) {
 func (s *service) getPrice(w http.ResponseWriter, r *http.Request) {
 	s.customers.add(r.Header.Get("API-Key"))
 	price, err := s.prices.Get(r.Context(), r.PathValue("product"))
-	switch {
-	case errors.Is(err, lru.ErrNotFound):
+	if err != nil {
+		noPrice(w, r, err)
+		return
+	}
+	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	io.WriteString(w, price)
+}
+
+// noPrice answers a request for a price that the cache could not get.
+func noPrice(w http.ResponseWriter, r *http.Request, err error) {
+	if errors.Is(err, lru.ErrNotFound) {
 		http.NotFound(w, r)
-	case err != nil:
+	} else {
 		unavailable(w, r)
-	default:
-		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-		io.WriteString(w, price)
 	}
 }
 

@@ -4,8 +4,8 @@
 //	GOWORK=off go -C examples/service run .
 //
 // runs three instances, sends traffic, stops Redis and the database for a while, and prints what
-// happened. Copy service.go, http.go, grpc.go, customers.go, metrics.go and alerts.yml. The other
-// files are the demonstration.
+// happened. Copy service.go, http.go, grpc.go, ticker.go, customers.go, metrics.go and alerts.yml. The
+// other files are the demonstration.
 package main
 
 import (
@@ -87,7 +87,7 @@ func (d *demo) run(ctx context.Context) (err error) {
 	d.say("%s runs at %s.", cmp.Or(d.program, "miniredis"), d.redis)
 
 	d.db.rows.Store("tea", "$4")
-	plans := map[string]string{"ann": "free", "bob": "pro", "eve": "free", "joe": "free", "kim": "free"}
+	plans := map[string]string{"ann": "free", "bob": "pro", "eve": "free", "joe": "free", "kim": "free", "sue": "free"}
 	names := []string{"a", "b", "c"}
 	for _, name := range names {
 		s, failed := newService(config{name: name, instances: len(names), redis: d.redis, timeout: d.timeout, db: &d.db, plans: plans})

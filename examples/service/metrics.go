@@ -27,6 +27,9 @@ func newMetrics(s *service) *metrics {
 	counter("cache_load_errors_total", "Loads that failed.", func() uint64 { return s.prices.Stats().Local.LoadErrors })
 	counter("cache_stale_total", "Reads that got an expired value.", func() uint64 { return s.prices.Stats().Local.StaleAnswers })
 	counter("ratelimit_redis_failures_total", "Round trips without an answer.", func() uint64 { return s.limiter.Stats().Failures })
+	counter("ratelimit_failed_charges_total", "Costs of tickers that Redis has not confirmed.", func() uint64 {
+		return s.tickers.minute.Stats().FailedCharges + s.tickers.month.Stats().FailedCharges
+	})
 	counter("ratelimit_strangers_refused_total", "Requests with a wrong API key that were over their limit.", func() uint64 { return s.strangers.Stats().Refused })
 
 	with.NewCounterFunc(prometheus.CounterOpts{Name: "cache_unsubscribed_seconds_total", Help: "Time without invalidations from Redis."},

@@ -34,7 +34,8 @@ type service struct {
 	config    config
 	redis     *redis.Client
 	limiter   *redislimit.Plans // for customers, by API key
-	strangers *ratelimit.Keyed  // for requests with a wrong API key, by address
+	tickers   tickerLimits
+	strangers *ratelimit.Keyed // for requests with a wrong API key, by address
 	prices    *redislru.Cache[string, string]
 	customers *customers
 	metrics   *metrics
@@ -61,6 +62,11 @@ func newService(c config) (s *service, err error) {
 	// While Redis is down, each instance enforces its share of each limit in memory.
 	s.limiter, err = redislimit.NewPlans(s.redis, planOf, redislimit.WithPrefix("limit:"),
 		redislimit.WithFallback(1/float64(c.instances)), redislimit.WithTimeout(c.timeout))
+	if err != nil {
+		return nil, err
+	}
+
+	s.tickers, err = s.newTickerLimits()
 	if err != nil {
 		return nil, err
 	}
@@ -123,8 +129,9 @@ func (s *service) close(ctx context.Context) error {
 	grpcErr := make(chan error, 1)
 	go func() { grpcErr <- s.closeGRPC(ctx) }()
 	serversErr := errors.Join(s.closeHTTP(ctx), <-grpcErr)
-	// Closing the client ends the limiter's round trips, for which its Close would wait.
-	return errors.Join(serversErr, s.prices.Close(ctx), s.redis.Close(), s.limiter.Close())
+	// Closing the client ends the limiters' round trips, for which their Close would wait.
+	return errors.Join(serversErr, s.tickers.freeSlots(ctx), s.prices.Close(ctx), s.redis.Close(),
+		s.limiter.Close(), s.tickers.minute.Close(), s.tickers.month.Close())
 }
 
 func (s *service) closeHTTP(ctx context.Context) error {

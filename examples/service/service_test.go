@@ -66,6 +66,18 @@ func TestRefundsWhileRedisAndTheDatabaseAreDown(t *testing.T) {
 	assert.Equal(t, "20 x HTTP 503, 20 x gRPC Unavailable", fleet{s.instance}.read(t.Context(), "ann", "tea", 40))
 }
 
+// The fallback has a third of 50 lines, and a ticker is admitted with an estimate of 10.
+func TestTickersWhileRedisIsDown(t *testing.T) {
+	db := new(database)
+	db.rows.Store("tea", "$4")
+	s := start(t, db)
+	assert.Equal(t, "HTTP 401", s.readTicker(t.Context(), "mallory", 1))
+	s.redis.Close()
+	assert.Equal(t, "20 lines", s.readTicker(t.Context(), "ann", 20))
+	assert.Equal(t, "HTTP 429", s.readTicker(t.Context(), "ann", 20))
+	assert.Equal(t, 2.0, s.metric(t.Context(), "ratelimit_failed_charges_total", ""))
+}
+
 // Two requests hang in the database. close refuses new ones at once, and ends with its context.
 func TestCloseEndsWithItsContext(t *testing.T) {
 	loading := make(chan bool)

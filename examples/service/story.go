@@ -27,6 +27,12 @@ func (d *demo) play(ctx context.Context) error {
 		return err
 	}
 
+	d.say("\nA customer may have two tickers open, and the free plan has 50 lines a month, counted afterwards.")
+	d.say("  bob     opens a ticker on each instance: %s", d.fleet.openTickers(ctx, "bob"))
+	for _, i := range d.fleet {
+		d.say("  sue     asks for 30 lines: %s", i.readTicker(ctx, "sue", 30))
+	}
+
 	d.say("\nAn address may send 10 wrong keys to each instance. Customers at that address are not affected.")
 	read("mallory", "tea", 60)
 	read("bob", "tea", 6)

@@ -1,0 +1,113 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/distkit/distkit/ratelimit"
+	"github.com/distkit/distkit/ratelimit/httplimit"
+	"github.com/distkit/distkit/ratelimit/redislimit"
+)
+
+// tickerLimits are the limits of the streaming endpoint, whose customers pay for each line.
+type tickerLimits struct {
+	streams *redislimit.Slots   // tickers that are open
+	minute  *redislimit.Limiter // lines in a minute
+	month   *redislimit.Quotas  // lines in a calendar month
+}
+
+func (s *service) newTickerLimits() (l tickerLimits, err error) {
+	opts := []redislimit.Option{
+		redislimit.WithPrefix("ticker:"), // limiters of different types may share a prefix
+		redislimit.WithFallback(1 / float64(s.config.instances)),
+		redislimit.WithTimeout(s.config.timeout),
+	}
+	l.streams, err = redislimit.NewSlots(s.redis, func(string) int { return 2 }, opts...)
+	if err != nil {
+		return l, err
+	}
+	l.minute, err = redislimit.New(s.redis, ratelimit.PerMinute(100_000), opts...)
+	if err != nil {
+		return l, err
+	}
+	amounts := map[string]int64{"free": 50, "pro": 5_000_000}
+	l.month, err = redislimit.NewQuotas(s.redis, func(apiKey string) ratelimit.Quota {
+		return ratelimit.Monthly(amounts[s.config.plans[apiKey]], 1, time.UTC) // or the customer's billing day and zone
+	}, opts...)
+	return l, err
+}
+
+// limitTickers returns the middleware of the streaming endpoint. A ticker also counts as one request of
+// the customer's plan.
+func (s *service) limitTickers() (*httplimit.Middleware, error) {
+	estimate := func(*http.Request) int64 { return 10 }
+	return httplimit.New(s.limiter,
+		httplimit.WithKey(httplimit.KeyByHeader("API-Key")),
+		httplimit.WithKeyStatus(http.StatusUnauthorized),
+		httplimit.WithErrorHandler(notDecided),
+		httplimit.WithSlots(s.tickers.streams),
+		httplimit.WithMeter(estimate, s.tickers.minute, s.tickers.month),
+		httplimit.WithObserver(func(_ *http.Request, r ratelimit.Result, err error) {
+			if errors.Is(err, ratelimit.ErrUnsettled) { // comes after the handler, and is no decision
+				slog.Warn("a ticker was not settled in Redis", "error", err)
+				return
+			}
+			s.metrics.decided("http", r, err)
+		}))
+}
+
+// getTicker streams the price of a product, as many times as the parameter lines says or until the client
+// hangs up.
+func (s *service) getTicker(w http.ResponseWriter, r *http.Request) {
+	s.customers.add(r.Header.Get("API-Key"))
+	httplimit.SetCost(r.Context(), 0) // or a request that gets no line would pay the estimate
+	lines, err := strconv.ParseInt(r.FormValue("lines"), 10, 64)
+	if err != nil || lines < 1 {
+		http.Error(w, "want a positive number of lines", http.StatusBadRequest)
+		return
+	}
+	// The request holds its slot until this function returns, so it must not hang. WriteTimeout covers
+	// a client that does not read.
+	ctx, cancel := context.WithTimeout(r.Context(), time.Minute)
+	defer cancel()
+
+	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	tick := time.Tick(10 * time.Millisecond)
+	for sent := int64(1); sent <= lines; sent++ {
+		price, err := s.prices.Get(ctx, r.PathValue("product"))
+		if err != nil {
+			if sent == 1 {
+				noPrice(w, r, err)
+			}
+			return
+		}
+		fmt.Fprintln(w, price)
+		httplimit.SetCost(ctx, sent) // before the flush, so that a client gains nothing by hanging up
+		if http.NewResponseController(w).Flush() != nil {
+			return
+		}
+		select {
+		case <-tick:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// freeSlots frees the slots of tickers that were cut off, which would otherwise stay in use for 30 seconds.
+// It needs the client of Redis.
+func (l tickerLimits) freeSlots(ctx context.Context) error {
+	closed := make(chan error, 1)
+	go func() { closed <- l.streams.Close() }()
+	select {
+	case err := <-closed:
+		return err
+	case <-ctx.Done():
+		return fmt.Errorf("slots may not have been freed: %w", ctx.Err())
+	}
+}
