@@ -21,6 +21,7 @@ func Suite() bar.Suite {
 		keyed("`Keyed.AllowString`, 1 million keys, skewed", 1, known),
 		keyed("the same, 2 goroutines", 2, known),
 		keyed("`Keyed.AllowString`, a new key each time", 1, strangers),
+		slots("`Slots.Acquire` and release, 1 million keys, skewed"),
 		request("`httplimit`, an allowed request", plenty),
 		request("`httplimit`, a refused request", 1),
 		interceptor("`grpclimit`, an allowed call, a limit for each peer", forEachPeer),

@@ -202,7 +202,7 @@ func (s *bucketState) setLimit(at int64, limit ratelimit.Limit) {
 			continue
 		}
 		faster := limit.Events*int64(f.limit.Period) > f.limit.Events*int64(limit.Period)
-if i < len(last.former) && f.full > 2*at && !faster {
+		if i < len(last.former) && f.full > 2*at && !faster {
 			old := bucketState{limit: f.limit, full: f.full}
 			leaves := min(limit.Burst, max(old.free(at), limit.Burst-(f.limit.Burst-old.free(at))))
 			if more := s.free(at) - leaves; more > 0 {

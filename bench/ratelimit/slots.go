@@ -1,0 +1,49 @@
+package ratelimit
+
+import (
+	"context"
+	"sync"
+
+	"github.com/distkit/distkit/bench/bar"
+	"github.com/distkit/distkit/ratelimit"
+	"golang.org/x/sync/semaphore"
+)
+
+// slotsOfAKey is more than the goroutines of a row, so that every call gets a slot.
+const slotsOfAKey = 4
+
+// newSlots returns a limiter that takes a slot of a key and frees it again.
+func newSlots() limiter {
+	slots := bar.Must(ratelimit.NewSlots(func(string) int { return slotsOfAKey }))
+	return func(key string) bool {
+		release, r, err := slots.Acquire(context.Background(), key)
+		release()
+		return bar.Must(r.Allowed, err)
+	}
+}
+
+// newSemaphores is the usual hand-written solution. It never forgets a key.
+func newSemaphores() limiter {
+	var mu sync.Mutex
+	all := map[string]*semaphore.Weighted{}
+	return func(key string) bool {
+		mu.Lock()
+		s := all[key]
+		if s == nil {
+			s = semaphore.NewWeighted(slotsOfAKey)
+			all[key] = s
+		}
+		mu.Unlock()
+		if !s.TryAcquire(1) {
+			return false
+		}
+		s.Release(1)
+		return true
+	}
+}
+
+func slots(name string) bar.Row {
+	return bar.Row{Name: name, Goroutines: 1, Ours: func() bar.Op { return known(newSlots()) }, Peers: bar.Peers{
+		"baseline, a map of semaphore.Weighted": func() bar.Op { return known(newSemaphores()) },
+	}}
+}
