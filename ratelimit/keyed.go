@@ -22,8 +22,8 @@ import (
 // You never have to remove old keys. A key is active while less than its whole limit is left, and
 // only active keys need memory. So a flood of keys fills the memory only until their limits have
 // refilled, and resets no other key's limit, unlike a cache that evicts the least recently used
-// keys. A key takes 16 bytes, plus 8 bytes for every further limit, in tables that are 30 to 80 %
-// full.
+// keys. The slot of a key has 16 bytes, plus 8 bytes for every further limit. The tables are 30 to 80 %
+// full, so a key takes two to three times that.
 //
 // After the keys of a flood have become inactive, decisions free its memory. Every 32 ms, a
 // decision looks at four tables of up to 16,384 slots, and shrinks or merges sparse ones. So the
