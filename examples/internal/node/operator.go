@@ -20,7 +20,7 @@ import (
 // Add makes a running node a member, and returns the number of copies that were fetched.
 func (n *Node) Add(ctx context.Context, newcomer ring.Node) (fetched int, err error) {
 	after := n.members.Ring()
-	if c := n.changeState(); c == nil || !c.Decided || c.Add != newcomer.ID {
+	if !n.awaitsLastStep(ctx, "add "+newcomer.ID) {
 		if _, member := after.Lookup(newcomer.ID); member {
 			return 0, fmt.Errorf("%q is a member already", newcomer.ID)
 		}
@@ -35,7 +35,7 @@ func (n *Node) Add(ctx context.Context, newcomer ring.Node) (fetched int, err er
 // fetched. Stop a running node afterwards, when it has no hints left.
 func (n *Node) Remove(ctx context.Context, name string) (fetched int, err error) {
 	after := n.members.Ring()
-	if c := n.changeState(); c == nil || !c.Decided || c.Remove != name {
+	if !n.awaitsLastStep(ctx, "remove "+name) {
 		if _, member := after.Lookup(name); !member {
 			return 0, fmt.Errorf("node is %q, want one of the members %v", name, n.memberNames())
 		}
@@ -47,6 +47,19 @@ func (n *Node) Remove(ctx context.Context, name string) (fetched int, err error)
 		return 0, fmt.Errorf("%d nodes would be left, want at least %d, the number of copies of a key", after.Len(), n.N)
 	}
 	return n.changeTo(ctx, after, func() error { return n.members.Remove(name) })
+}
+
+// awaitsLastStep reports whether the change that command makes is decided, and some node has not
+// ended it. Other nodes are asked too, because this one forgets the change when it restarts.
+func (n *Node) awaitsLastStep(ctx context.Context, command string) bool {
+	if c := n.changeState(); c != nil {
+		return c.Decided && c.String() == command
+	}
+	current := wire.FingerprintName(n.members.Ring())
+	return slices.ContainsFunc(n.upOthers(), func(name string) bool {
+		s, err := wire.StateOf(ctx, n.peers, name)
+		return err == nil && s.Ring == current && s.Change != nil && s.Change.Decided && s.Change.String() == command
+	})
 }
 
 // Cancel ends the change in progress on all nodes that are up. A change that is decided stays.

@@ -47,6 +47,29 @@ func TestAnInterruptedChange(t *testing.T) {
 	})
 }
 
+// The node that led a change has forgotten it just after the decision, as after a restart. The
+// others still wait for the last step.
+func TestResumeAtANodeThatHasForgottenADecidedChange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, _ := startGroup(t, usual)
+		g.caughtUp()
+		time.Sleep(time.Second) // a node objects to its removal during its first rounds
+		one, two := g.nodes["node-1"], g.nodes["node-2"]
+		after := must(one.members.Ring().Remove("node-5"))
+		_, err := one.prepare(t.Context(), g.names, after)
+		require.NoError(t, err)
+		require.NoError(t, one.members.Remove("node-5"))
+		require.NoError(t, one.awaitRing(t.Context(), namesOf(after), after))
+		_, err = one.serveMove(&request{})
+		require.NoError(t, err)
+		require.NotNil(t, two.State().Change)
+
+		_, err = one.Remove(t.Context(), "node-5")
+		require.NoError(t, err)
+		assert.Nil(t, two.State().Change)
+	})
+}
+
 // A node that has restarted knows nothing of the change, and the operator is told so.
 func TestAChangeThatANodeHasForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
