@@ -171,6 +171,8 @@ func (k Key) WaitN(ctx context.Context, n int64) error {
 		now := k.of.now()
 		r, full := k.reserve(now, n, deadline(ctx, now), fromClock)
 		switch {
+		case r.of != nil && r.act <= now:
+			return nil
 		case full:
 			return waitRetrying(ctx, n, k.Take)
 		case r.OK() || !k.Peek().paused(): // SetLimit may just have paused the key, or not have resumed it yet

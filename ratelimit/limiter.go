@@ -272,26 +272,35 @@ func (l *Limiter) Wait(ctx context.Context) error { return l.WaitN(ctx, 1) }
 // behind it do not move up; use a [Queue] for that. With windows there is no order: after a wait,
 // the first caller to try again is served.
 func (l *Limiter) WaitN(ctx context.Context, n int64) error {
-	for {
-		c := l.load()
-		if c.MaxBurst == 0 && n > 0 {
-			if err := awaitChange(ctx); err != nil {
-				return err
-			}
-			continue
-		}
-		if err := checkWait(ctx, n, c.MaxBurst); err != nil {
+	c := l.load()
+	if c.MaxBurst == 0 && n > 0 {
+		return l.waitPaused(ctx, n)
+	}
+	if err := checkWait(ctx, n, c.MaxBurst); err != nil {
+		return err
+	}
+	if l.counting.algorithm != TokenBucket {
+		return waitRetrying(ctx, n, l.Take)
+	}
+	now := l.clock.now()
+	r := l.reserve(now, n, deadline(ctx, now))
+	switch {
+	case r.of != nil && r.act <= now:
+		return nil
+	case r.of == nil && l.load() != c: // the limit has just changed, perhaps to Paused
+		return l.WaitN(ctx, n)
+	}
+	return waitFor(ctx, r, now)
+}
+
+// waitPaused is WaitN while the limit is Paused.
+func (l *Limiter) waitPaused(ctx context.Context, n int64) error {
+	for l.load().MaxBurst == 0 {
+		if err := awaitChange(ctx); err != nil {
 			return err
 		}
-		if l.counting.algorithm != TokenBucket {
-			return waitRetrying(ctx, n, l.Take)
-		}
-		now := l.clock.now()
-		r := l.reserve(now, n, deadline(ctx, now))
-		if r.OK() || l.load() == c { // otherwise the limit has just changed, perhaps to Paused
-			return waitFor(ctx, r, now)
-		}
 	}
+	return l.WaitN(ctx, n)
 }
 
 // Refund gives back n events that were charged. It does nothing if n is 0 or negative, or while the

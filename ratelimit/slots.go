@@ -56,21 +56,35 @@ func NewSlots(size func(key string) int, opts ...Option) (*Slots, error) {
 }
 
 // Acquire takes one slot of key if one is free; see [Acquirer]. The error wraps [ErrInvalidLimit] if the
-// number of slots is negative, and is otherwise nil. ctx is ignored. A slot costs one small allocation.
+// number of slots is negative, and is otherwise nil. ctx is ignored. It allocates only release, and not
+// even that if release stays in the calling function.
 func (s *Slots) Acquire(ctx context.Context, key string) (release func(), r Result, err error) {
+	release = s.acquire(key, &r, &err).Release
+	return
+}
+
+// acquire does the work, so that Acquire is small enough to be inlined. It sets *r or *err.
+func (s *Slots) acquire(key string, r *Result, err *error) inuse.Slot {
 	if s.size == nil {
 		panic("ratelimit: a zero Slots has no limit; make one with NewSlots")
 	}
 	size := s.size(key)
 	switch {
 	case size < 0:
-		return func() {}, Result{}, fmt.Errorf("%w: number of slots is %d, want at least 0", ErrInvalidLimit, size)
+		*err = fmt.Errorf("%w: number of slots is %d, want at least 0", ErrInvalidLimit, size)
+		return inuse.Slot{}
 	case size == 0:
-		return func() {}, Result{RetryAfter: InfDuration}, nil
+		r.RetryAfter = InfDuration
+		return inuse.Slot{}
 	}
-	hold, ticket, used := s.counts.Acquire(maphash.String(s.seed, key), size)
-	if hold == nil {
-		return func() {}, Result{Limit: int64(size), RetryAfter: time.Second}, nil
+
+	slot, used := s.counts.Acquire(maphash.String(s.seed, key), size)
+	r.Limit = int64(size)
+	r.Allowed = used < size
+	if r.Allowed {
+		r.Remaining = int64(size - used - 1)
+	} else {
+		r.RetryAfter = time.Second
 	}
-	return func() { hold.Release(ticket) }, Result{Allowed: true, Limit: int64(size), Remaining: int64(size - used - 1)}, nil
+	return slot
 }

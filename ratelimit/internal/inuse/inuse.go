@@ -16,7 +16,7 @@ type shard struct {
 	mu      sync.Mutex
 	entries []entry // nil, or a power of two of them, at most half in use
 	keys    int
-	idle    *Hold // released holds, for reuse
+	idle    *hold // released holds, for reuse
 	numIdle int
 	_       [8]byte // fills the cache line
 }
@@ -32,27 +32,33 @@ const (
 	maxIdle    = 8
 )
 
-// Hold is one slot in use. Holds are reused, so a ticket tells one use from the next.
-type Hold struct {
+// Slot is one use of a slot. The zero Slot stands for none.
+type Slot struct {
+	hold   *hold
+	ticket uint64
+}
+
+// hold is the state of a slot. Holds are reused, so a ticket tells one use from the next.
+type hold struct {
 	shard  *shard
 	hash   uint64
 	ticket uint64 // incremented by Release
-	next   *Hold  // in shard.idle
+	next   *hold  // in shard.idle
 }
 
 // Acquire takes a slot of h if fewer than size are in use. It returns the number that were in use
-// before, and a nil Hold if it took none.
-func (c *Counts) Acquire(h uint64, size int) (hold *Hold, ticket uint64, used int) {
+// before, and the zero Slot if it took none.
+func (c *Counts) Acquire(h uint64, size int) (_ Slot, used int) {
 	s := &c.shards[h>>58]
 	s.mu.Lock()
-	defer s.mu.Unlock()
 	if 2*s.keys >= len(s.entries) {
 		s.resize(max(minEntries, 2*len(s.entries)))
 	}
 	e := &s.entries[s.find(h)]
 	used = e.count
 	if used >= size {
-		return nil, 0, used
+		s.mu.Unlock()
+		return Slot{}, used
 	}
 	if used == 0 {
 		e.hash = h
@@ -60,25 +66,34 @@ func (c *Counts) Acquire(h uint64, size int) (hold *Hold, ticket uint64, used in
 	}
 	e.count++
 
-	hold = s.idle
-	if hold == nil {
-		hold = &Hold{shard: s}
+	next := s.idle
+	if next == nil {
+		next = &hold{shard: s}
 	} else {
-		s.idle = hold.next
+		s.idle = next.next
 		s.numIdle--
 	}
-	hold.hash = h
-	return hold, hold.ticket, used
+	next.hash = h
+	slot := Slot{hold: next, ticket: next.ticket}
+	s.mu.Unlock()
+	return slot, used
 }
 
-// Release frees the slot, unless it was called with this ticket before.
-func (hold *Hold) Release(ticket uint64) {
-	s := hold.shard
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if hold.ticket != ticket {
+// Release frees the slot. Further calls, also on copies of it, have no effect.
+func (slot Slot) Release() {
+	if slot.hold == nil {
 		return
 	}
+	s := slot.hold.shard
+	s.mu.Lock()
+	if slot.hold.ticket == slot.ticket {
+		s.free(slot.hold)
+	}
+	s.mu.Unlock()
+}
+
+// free ends the present use of a hold. The caller holds the lock.
+func (s *shard) free(hold *hold) {
 	hold.ticket++
 	hold.next = nil
 	if s.numIdle < maxIdle {

@@ -12,8 +12,8 @@ import (
 // holds are released again after their reuse.
 func TestCountsLikeAMap(t *testing.T) {
 	type use struct {
-		hold         *Hold
-		ticket, hash uint64
+		slot Slot
+		hash uint64
 	}
 	rnd := rand.New(rand.NewPCG(1, 2))
 	var c Counts
@@ -23,12 +23,12 @@ func TestCountsLikeAMap(t *testing.T) {
 		growing := step < 40_000 && step/5000%2 == 0
 		if len(held) == 0 || growing == (rnd.IntN(4) > 0) && step < 40_000 {
 			h := rnd.Uint64N(2)<<63 | rnd.Uint64N(30)<<20 | -rnd.Uint64N(40)&0xfffff
-			hold, ticket, used := c.Acquire(h, 3)
+			slot, used := c.Acquire(h, 3)
 			require.Equal(t, want[h], used)
-			require.Equal(t, used < 3, hold != nil)
-			if hold != nil {
+			require.Equal(t, used < 3, slot != Slot{})
+			if used < 3 {
 				want[h]++
-				held = append(held, use{hold, ticket, h})
+				held = append(held, use{slot, h})
 			}
 			continue
 		}
@@ -37,11 +37,11 @@ func TestCountsLikeAMap(t *testing.T) {
 		u := held[i]
 		held[i] = held[len(held)-1]
 		held = held[:len(held)-1]
-		u.hold.Release(u.ticket)
+		u.slot.Release()
 		want[u.hash]--
 		released = append(released, u)
 		again := released[max(0, len(released)-1-rnd.IntN(5))]
-		again.hold.Release(again.ticket)
+		again.slot.Release()
 	}
 	keys, entries := c.Size()
 	assert.Zero(t, keys)
