@@ -48,10 +48,10 @@ func TestCausalInvariantsFindDamage(t *testing.T) {
 		},
 		"which was delivered or need not": func(c *Causal[int]) { c.clock = c.clock.Tick("b").Tick("b") },
 		"which its stamp does not name": func(c *Causal[int]) {
-			c.waiting[Dot{"x", 1}], c.waiting = c.waiting[Dot{"b", 2}], map[Dot][]message[int]{{"x", 1}: c.waiting[Dot{"b", 2}]}
+			c.waiting = map[Dot][]message[int]{{"x", 1}: c.waiting[Dot{"b", 2}]}
 		},
 		"3 messages wait, want at most 1": func(c *Causal[int]) {
-			c.limit = 1
+			c.maxPending = 1
 			c.held[Dot{"x", 9}] = true
 		},
 	} {
