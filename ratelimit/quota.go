@@ -44,7 +44,7 @@ func (q Quota) MarshalText() ([]byte, error) {
 // amount. After a change of period, billing day or zone, the usage counts until the new period ends,
 // unless the key was last charged before that period began.
 //
-// Periods follow the wall clock. A key takes about 70 bytes until its period ends, and a restart forgets
+// Periods follow the wall clock. A key takes 50 to 85 bytes until its period ends, and a restart forgets
 // all usage. Package redislimit has Quotas that outlast a process.
 //
 // A Quotas is safe for concurrent use and must not be copied. Make it with NewQuotas. A zero Quotas has

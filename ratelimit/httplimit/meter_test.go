@@ -359,3 +359,37 @@ func TestBadMeters(t *testing.T) {
 	w := get(middleware(t, m.requests, httplimit.WithMeter(nil, m.tokens, two)).Handler(&served{}), "/")
 	assert.Equal(t, `"cost2";q=5;w=1,"cost2-2";q=9;w=60`, w.Header().Values("RateLimit-Policy")[2])
 }
+
+// slowMeter takes a millisecond for a decision, as a store does.
+type slowMeter struct{ *ratelimit.Quotas }
+
+func (m slowMeter) Decide(ctx context.Context, key string, n int64) (ratelimit.Result, error) {
+	time.Sleep(time.Millisecond)
+	return m.Quotas.Decide(ctx, key, n)
+}
+
+// A crowd arrives when a meter has just stopped refusing, so all ask that meter first. Its answer is
+// worthless by the time that they have waited for their turns.
+func TestRequestsThatWaitAskTheMeterAfterwards(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMetered(t)
+		var served atomic.Int64
+		h := middleware(t, keyed(t, ratelimit.Every(time.Second)), httplimit.WithDelay(time.Minute),
+			httplimit.WithSlots(m.streams), httplimit.WithMeter(nil, slowMeter{m.month}),
+		).Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			served.Add(1)
+			time.Sleep(100 * time.Millisecond)
+			costs(t, 1000)(w, r)
+		}))
+		m.amount.Store(0)
+		assert.Equal(t, http.StatusTooManyRequests, get(h, "/").Code)
+
+		m.amount.Store(100)
+		var crowd sync.WaitGroup
+		for range 20 {
+			crowd.Go(func() { get(h, "/") })
+		}
+		crowd.Wait()
+		assert.Equal(t, int64(1), served.Load())
+	})
+}

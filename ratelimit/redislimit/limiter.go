@@ -72,8 +72,7 @@ var ErrUnavailable = pipeline.ErrUnavailable
 // event, or of its overdraft. If it goes forward, a key may pass one burst too much. If the store loses keys, by
 // FLUSHALL, failover or eviction, they have their whole limit again. Stored usage above the limit
 // is reduced to the largest that the limit allows, unless it is an overdraft of [Limiter.Charge].
-// A negative cost or one above the burst is
-// refused and charges nothing.
+// A negative cost or one above the burst is refused and charges nothing.
 //
 // A decision is charged at most once, whatever the MaxRetries of go-redis is. After an error, it
 // may or may not have been charged. Turn off the retries of any other [redis.Scripter], because a

@@ -25,7 +25,7 @@ import (
 // in a restart, and it never learns what passed while it was down. Bill from your own records.
 //
 // With WithFallback, a key has its share of what Redis last reported as left, or of its amount if this
-// server has not seen it in this period. That takes about 70 bytes for each key. A refusal of the
+// server has not seen it in this period. That takes 50 to 85 bytes for each key. A refusal of the
 // fallback has a RetryAfter of a few seconds, because the quota itself may not be used up.
 //
 // A Quotas is safe for concurrent use and must not be copied. Make it with NewQuotas. A zero Quotas

@@ -33,3 +33,23 @@ func TestStore(t *testing.T) {
 	_, err := NewLimits([]ratelimit.Limit{ratelimit.PerSecond(1).WithBurst(math.MaxInt64)}, ratelimit.TokenBucket, true)
 	assert.ErrorIs(t, err, ratelimit.ErrInvalidLimit)
 }
+
+func TestOverdrafts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := New()
+		limits, err := NewLimits([]ratelimit.Limit{ratelimit.PerMinute(60)}, ratelimit.TokenBucket, false)
+		require.NoError(t, err)
+		retry := func(h uint64) float64 { return s.Take(h, limits, 1).RetryAfter.Seconds() }
+
+		s.Charge(1, limits, 159)
+		assert.InDelta(t, 100, retry(1), 1e-6)
+
+		s.Follow(2, limits, []int64{0})
+		for _, over := range []time.Duration{time.Minute, time.Second} { // a shorter one changes nothing
+			s.FollowOverdraft(2, limits, []time.Duration{over})
+			assert.InDelta(t, 61, retry(2), 1e-6)
+		}
+		s.Refund(2, 10, time.Time{})
+		assert.InDelta(t, 51, retry(2), 1e-6)
+	})
+}

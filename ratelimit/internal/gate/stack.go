@@ -92,14 +92,7 @@ type Verdict struct {
 
 // Admit decides on a request. If it passes, the caller must call Settle on the ticket. Otherwise the
 // ticket is nil, and all that the request took has been given back.
-func (s *Stack) Admit(ctx context.Context, q Request) (admitted *Ticket, v Verdict) {
-	t := newTicket(ctx, s, q.Key, max(1, q.Estimate))
-	defer func() {
-		if admitted == nil { // also if a limiter panics
-			t.cancel()
-		}
-	}()
-
+func (s *Stack) Admit(ctx context.Context, q Request) (*Ticket, Verdict) {
 	hash := maphash.String(seed, q.Key)
 	refuser := &s.refusers[hash%uint64(len(s.refusers))]
 	hash &^= stageMask
@@ -107,6 +100,25 @@ func (s *Stack) Admit(ctx context.Context, q Request) (admitted *Ticket, v Verdi
 	if last := refuser.Load(); last&^stageMask == hash {
 		first = Stage(last & stageMask)
 	}
+
+	t, v := s.admit(ctx, q, first)
+	switch {
+	case t == nil && v.Stage != first && ctx.Err() == nil:
+		refuser.Store(hash | uint64(v.Stage))
+	case t != nil && first != RateStage:
+		refuser.CompareAndSwap(hash|uint64(first), 0)
+	}
+	return t, v
+}
+
+// admit is Admit for a request that asks the given stage before the others.
+func (s *Stack) admit(ctx context.Context, q Request, first Stage) (admitted *Ticket, v Verdict) {
+	t := newTicket(ctx, s, q.Key, max(1, q.Estimate))
+	defer func() {
+		if admitted == nil { // also if a limiter panics
+			t.cancel()
+		}
+	}()
 
 	var firstErr error
 	for i := range Stage(len(s.gates)) {
@@ -116,16 +128,16 @@ func (s *Stack) Admit(ctx context.Context, q Request) (admitted *Ticket, v Verdi
 		} else if i <= first {
 			stage = i - 1
 		}
+		if stage == RateStage && first != RateStage && q.MaxWait > 0 {
+			// The request may wait now. It must not hold a slot meanwhile, and the answer of a meter
+			// would be outdated afterwards. So it begins again, in the usual order.
+			t.cancel()
+			return s.admit(ctx, q, RateStage)
+		}
 
 		v, passes := s.ask(t, stage, q)
 		if !passes {
-			if stage != first && ctx.Err() == nil {
-				refuser.Store(hash | uint64(stage))
-			}
 			return nil, v
-		}
-		if i == 0 && first != RateStage {
-			refuser.CompareAndSwap(hash|uint64(first), 0)
 		}
 		if firstErr == nil {
 			firstErr = v.Err

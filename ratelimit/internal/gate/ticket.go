@@ -113,7 +113,8 @@ func (t *Ticket) Settle() error {
 	return nil
 }
 
-// cancel gives back all that a refused request has taken. What a store fails to take back stays charged.
+// cancel gives back all that a refused request has taken. What a store fails to take back stays charged,
+// and a second call sends nothing again.
 func (t *Ticket) cancel() {
 	if t.release != nil {
 		defer t.release()
@@ -121,4 +122,5 @@ func (t *Ticket) cancel() {
 	for i := range t.stages {
 		_ = t.stages[i].charge.Refund(t.Context, "ratelimit")
 	}
+	t.stages = nil
 }
