@@ -94,7 +94,11 @@ func TestMultiMethods(t *testing.T) {
 	assert.True(t, m.AllowN(0))
 	m.Reset()
 	assert.True(t, m.AllowN(2))
-	testkit.NoAllocs(t, "Multi", func() { m.Take(1); m.Allow(); m.Peek() })
+	testkit.NoAllocs(t, "Multi", func() {
+		m.Take(1)
+		m.Allow()
+		m.Peek()
+	})
 
 	_, err := ratelimit.NewMulti(nil)
 	assert.EqualError(t, err, "ratelimit: number of limits is 0, want 1 to 16")

@@ -144,7 +144,11 @@ func TestSlidingLogMethods(t *testing.T) {
 	l.AllowN(3)
 	l.Reset()
 	assert.Equal(t, ratelimit.Result{Allowed: true, Limit: 3, Remaining: 3}, l.Peek())
-	testkit.NoAllocs(t, "SlidingLog", func() { l.Take(1); l.Peek(); l.AllowAt(t0, 1) })
+	testkit.NoAllocs(t, "SlidingLog", func() {
+		l.Take(1)
+		l.Peek()
+		l.AllowAt(t0, 1)
+	})
 
 	assert.Equal(t, ratelimit.Result{Limit: math.MaxInt16 + 1, Remaining: 0}.Limit, must(ratelimit.NewSlidingLog(ratelimit.PerDay(math.MaxInt16+1))).Peek().Limit)
 	var passed atomic.Int64

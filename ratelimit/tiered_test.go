@@ -245,5 +245,9 @@ func TestTieredConcurrent(t *testing.T) {
 	assert.GreaterOrEqual(t, passed.Load(), int64(100))
 	assert.LessOrEqual(t, passed.Load(), int64(140), "the pool's, and what is allocated")
 	p := must(ratelimit.NewTiered(ratelimit.PerSecond(10), 20, pool))
-	testkit.NoAllocs(t, "Tiered", func() { p.Allow(); p.Take(3); p.Peek() })
+	testkit.NoAllocs(t, "Tiered", func() {
+		p.Allow()
+		p.Take(3)
+		p.Peek()
+	})
 }

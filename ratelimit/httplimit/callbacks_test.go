@@ -41,7 +41,10 @@ func misbehaving(t *testing.T, f strike) http.Handler {
 			}
 			return "customer", f("`WithKey`", r)
 		}),
-		httplimit.WithCost(func(r *http.Request) int64 { _ = f("`WithCost`", r); return 1 }),
+		httplimit.WithCost(func(r *http.Request) int64 {
+			_ = f("`WithCost`", r)
+			return 1
+		}),
 		httplimit.WithObserver(func(r *http.Request, _ ratelimit.Result, _ error) { _ = f("`WithObserver`", r) }),
 		httplimit.WithOnDeny(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == "/`WithOnDeny`" {

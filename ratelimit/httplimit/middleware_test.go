@@ -403,7 +403,10 @@ func TestAllocations(t *testing.T) {
 		t.Skip("with invariants on, as under -race, more is allocated")
 	}
 	// The request, its context and one header.
-	assert.LessOrEqual(t, testing.AllocsPerRun(1000, func() { clear(w.Header()); h.ServeHTTP(w, r) }), 3.0)
+	assert.LessOrEqual(t, testing.AllocsPerRun(1000, func() {
+		clear(w.Header())
+		h.ServeHTTP(w, r)
+	}), 3.0)
 }
 
 // The number of requests in progress is bounded at any rate. Requests over that bound are not

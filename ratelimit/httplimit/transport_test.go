@@ -60,7 +60,10 @@ type counted struct {
 	s *script
 }
 
-func (c *counted) Close() error { c.s.closed++; return nil }
+func (c *counted) Close() error {
+	c.s.closed++
+	return nil
+}
 
 func send(t *testing.T, s *script, method, body string, opts ...httplimit.TransportOption) (*http.Response, error) {
 	t.Helper()

@@ -25,7 +25,10 @@ func startStore() (client *redis.Client, stop func()) {
 		panic(err)
 	}
 	c := redis.NewClient(&redis.Options{Addr: m.Addr(), ContextTimeoutEnabled: true})
-	return c, func() { c.Close(); m.Close() }
+	return c, func() {
+		c.Close()
+		m.Close()
+	}
 }
 
 func ExampleNew() {

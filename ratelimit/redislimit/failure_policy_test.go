@@ -25,8 +25,14 @@ var misbehaviors = []struct {
 	one  bool // it concerns one key
 	do   func(end <-chan struct{}) error
 }{
-	{"hangs or is paused", false, func(end <-chan struct{}) error { <-end; return nil }},
-	{"takes 300 ms", false, func(<-chan struct{}) error { time.Sleep(300 * time.Millisecond); return nil }},
+	{"hangs or is paused", false, func(end <-chan struct{}) error {
+		<-end
+		return nil
+	}},
+	{"takes 300 ms", false, func(<-chan struct{}) error {
+		time.Sleep(300 * time.Millisecond)
+		return nil
+	}},
 	{"is dead", false, func(<-chan struct{}) error { return errors.New("dial tcp: connection refused") }},
 	{"fails over", false, func(<-chan struct{}) error {
 		return errors.New("READONLY You can't write against a read only replica.")

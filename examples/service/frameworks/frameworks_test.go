@@ -89,7 +89,10 @@ func TestRefusedRequestsDoNotReachTheHandler(t *testing.T) {
 			var handled atomic.Int64
 			// In echo, a last parameter matches slashes too, so "GET /users/:id" would be too narrow.
 			limit := must(httplimit.NewRules(httplimit.Rule{Pattern: "GET /users/*", Limiter: perDay(1)}))
-			url := start(t, limit, func(_, _ context.Context, id string) string { handled.Add(1); return id })
+			url := start(t, limit, func(_, _ context.Context, id string) string {
+				handled.Add(1)
+				return id
+			})
 
 			resp, body := get(url + "/users/ann")
 			assert.Equal(t, "ann", body)

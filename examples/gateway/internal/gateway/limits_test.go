@@ -236,7 +236,10 @@ func TestReload(t *testing.T) {
 	}
 	g, _ := limited(t, string(rules("3/h", "ip", "1/h")))
 	code := func(path string) string { return ask(g.limits, httptest.NewRequest("GET", path, nil))[:3] }
-	load := func(text []byte) { t.Helper(); require.NoError(t, g.limits.load(text)) }
+	load := func(text []byte) {
+		t.Helper()
+		require.NoError(t, g.limits.load(text))
+	}
 	assert.Equal(t, "200 200 200 200 429", strings.Join([]string{code("/a"), code("/b"), code("/c"), code("/c"), code("/c")}, " "))
 
 	load(rules("2/h", "ip", "1/h")) // b had 2 left, and keeps them

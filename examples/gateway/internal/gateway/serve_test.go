@@ -193,4 +193,7 @@ func TestRun(t *testing.T) {
 
 type closer func()
 
-func (c closer) Close() error { c(); return nil }
+func (c closer) Close() error {
+	c()
+	return nil
+}
