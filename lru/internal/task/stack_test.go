@@ -3,6 +3,7 @@ package task_test
 import (
 	"context"
 	"runtime/debug"
+	"strings"
 	"testing"
 	"unsafe"
 
@@ -19,6 +20,19 @@ func descend(kilobytes int) byte {
 		locals[kilobytes] = descend(kilobytes - 1)
 	}
 	return locals[kilobytes/2]
+}
+
+// End would make the stack of a new goroutine grow, so the leader calls it unless that stack is deep.
+func TestLeaderEndsATaskThatIsNotDeep(t *testing.T) {
+	for _, deep := range []bool{false, true} {
+		var tracker task.Tracker
+		j := &job{run: func(context.Context) {}}
+		tracker.Add()
+		j.Init(t.Context(), &tracker, task.Spec{Limit: task.Unlimited, Deep: deep}, j)
+		j.Lead(nil)
+		assert.Equal(t, !deep, strings.Contains(j.endedOn, ").Lead("))
+		assert.True(t, j.Recycle())
+	}
 }
 
 // A stack moves when it grows.

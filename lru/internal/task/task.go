@@ -30,7 +30,8 @@ type Spec struct {
 	// Attached makes the context of Run end with the caller's context. Otherwise Run gets only the
 	// values of the caller's context.
 	Attached bool
-	// Deep says that Run probably needs a deep stack, as calls of a database do.
+	// Deep says that the task probably needs a deep stack, as calls of a database do. A task that is
+	// started with Lead must be Deep if its End can hang.
 	Deep bool
 }
 
@@ -40,12 +41,13 @@ const Unlimited time.Duration = 1<<63 - 1
 // Task is one execution of a Job. It is meant to be a field of the Job, so that both take one
 // allocation. Call Init, and then one of Go, Lead and RunInline.
 //
-// A task passes through these states. Whoever sets ended first, run or abort, calls End.
+// A task passes through these states. Whoever sets ended first, run or abort, decides how it ends.
 //
 //	state      flags              entered when
 //	running    none               Go or RunInline is called
 //	led        led                Lead is called
-//	ending     ended              Run returns in time
+//	ending     ended              Run returns in time, and its goroutine calls End
+//	handed on  ended, leaderEnds  the same for a led task that is not Deep; the leader calls End
 //	finished   ended, finished    End returns after that; the task is settled, and Lead returns
 //	cut short  ended, canceled    the limit is over, or Abort is called; the task is settled after End
 //
@@ -68,11 +70,12 @@ type execution struct {
 	panic *Panic    // set by run if Run did not return
 
 	// Task.mu guards these fields.
-	leader   chan struct{} // closed to wake the goroutine in Lead; nil unless that goroutine blocks
-	led      bool          // set by Lead while it waits, and cleared by release
-	canceled bool          // set by Cancel, so that a later Lead does not wait
-	ended    bool          // set by run or abort: End is being called, or is about to be
-	finished bool          // set by end: the goroutine of Run no longer uses the task
+	leaderEnds bool          // set by run: the goroutine in Lead must call End
+	leader     chan struct{} // closed to wake the goroutine in Lead; nil unless that goroutine blocks
+	led        bool          // set by Lead while it waits, and cleared by release
+	canceled   bool          // set by Cancel, so that a later Lead does not wait
+	ended      bool          // set by run or abort: End is being called, or is about to be
+	finished   bool          // set by end: the goroutine of Run no longer uses the task
 
 	// Tracker.mu guards these fields.
 	aborted    bool        // set by Tracker.Abort, whose goroutine may still use the task
@@ -138,7 +141,9 @@ func (t *Task) Go() { go t.start() }
 // caller. Run gets the caller's context.
 func (t *Task) RunInline() { t.run(t.ctx.parent) }
 
-// Lead is like Go, but waits until End has returned, t is canceled, or done is closed.
+// Lead is like Go, but waits until End has returned, t is canceled, or done is closed. Unless t is Deep,
+// Lead calls End itself. That spares the new goroutine from growing its stack, which takes longer than
+// the rest of a short task.
 //
 // At first Lead waits only for the start of the new goroutine. The scheduler usually resumes the
 // leader when the task has finished or blocks, so a task that does not block needs no channel and no select.
@@ -158,7 +163,12 @@ func (t *Task) Lead(done <-chan struct{}) {
 		t.mu.Lock()
 		t.release()
 	}
+	ends := t.leaderEnds
 	t.mu.Unlock()
+
+	if ends {
+		t.end()
+	}
 }
 
 // release lets Lead return. The caller holds t.mu.
@@ -180,7 +190,7 @@ func (t *Task) runAfterSignal() {
 	t.run(&t.ctx)
 }
 
-// run calls Run, and then End or Late.
+// run calls Run, and then End or Late, unless it hands End on to the leader.
 func (t *Task) run(ctx context.Context) {
 	returned := false
 	defer func() { // also after runtime.Goexit
@@ -192,9 +202,15 @@ func (t *Task) run(ctx context.Context) {
 		t.mu.Lock()
 		cutShort := t.ended
 		t.ended = t.ended || inTime
+		handedOn := !cutShort && inTime && t.led && !t.spec.Deep
+		if handedOn {
+			t.leaderEnds = true
+			t.release()
+		}
 		t.mu.Unlock()
 
 		switch {
+		case handedOn: // t may be in use for the next task already
 		case cutShort:
 			t.job.Late()
 		case inTime:

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"runtime"
+	"runtime/debug"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -21,6 +22,7 @@ type job struct {
 	task.Task
 	run     func(context.Context)
 	failure error
+	endedOn string // the stack of End
 	ends    atomic.Int32
 	late    atomic.Int32
 }
@@ -30,6 +32,7 @@ func (j *job) Late()                   { j.late.Add(1) }
 
 func (j *job) End(failure error) {
 	j.failure = failure
+	j.endedOn = string(debug.Stack())
 	j.ends.Add(1)
 }
 
