@@ -28,10 +28,11 @@ func Echo(e *echo.Echo, limit *httplimit.Middleware) {
 // Gin limits the routes that are added to router afterwards.
 func Gin(router gin.IRoutes, limit *httplimit.Middleware) {
 	router.Use(func(c *gin.Context) {
-		if !limit.Serve(c.Writer, c.Request, func(r *http.Request) {
+		next := func(r *http.Request) {
 			c.Request = r
 			c.Next()
-		}) {
+		}
+		if !limit.Serve(c.Writer, c.Request, next) {
 			c.Abort()
 		}
 	})
