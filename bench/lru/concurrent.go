@@ -80,11 +80,10 @@ func (w workload[V]) row(name string, goroutines int, peers ...string) bar.Row {
 
 func concurrentRows() []bar.Row {
 	const counts = "the default policy counts the uses of keys, which raises the hit ratio; the peer does not"
-	hit := workload[*user]{hits, newUser, roomy, 0, ""}
 	evicting := workload[*user]{evictions, newUser, entries, 0, counts}
 	rows := []bar.Row{
-		hit.row("`Concurrent.Get`, hit", 1),
-		hit.row("`Concurrent.Get`, hit", 256),
+		workload[*user]{hits, newUser, roomy, 0, "distkit takes no lock, which pays with many goroutines"}.row("`Concurrent.Get`, hit", 1),
+		workload[*user]{hits, newUser, roomy, 0, ""}.row("`Concurrent.Get`, hit", 256),
 		workload[*user]{hotKey, newUser, roomy, 0, ""}.row("`Concurrent.Get`, one hot key", 256),
 	}
 	for _, goroutines := range []int{1, 256} {

@@ -86,7 +86,7 @@ func loadingRows() []bar.Row {
 		missing.row("`GetOrLoad` that loads", newGetOrLoad),
 		loading{entries, cycle, lru.NoTimeout, request, leaves}.row("the same with `NoTimeout`", newGetOrLoad),
 		loading{entries, cycle, lru.NoTimeout, context.Background, ""}.row("the same with `NoTimeout` and `context.Background`", newGetOrLoad),
-		loading{roomy, requests, time.Minute, request, ""}.row("`Backed.Get`, hit", newBacked),
+		loading{roomy, requests, time.Minute, request, ""}.row("`Backed.Get`, hit, 100,000 keys", newBacked),
 		{Name: "`Backed.GetMany` of 100 keys, half of them load", Ours: func() bar.Op {
 			return halfLoaded(bar.Must(lru.NewBacked(entries, instant{}, lru.Backing[string]{})).GetMany)
 		}, Peers: bar.Peers{"otter": func() bar.Op {
