@@ -12,10 +12,9 @@ func detectAVX2() bool {
 	maxLeaf, _, _, _ := cpuid(0, 0)
 	_, _, ecx, _ := cpuid(1, 0)
 	_, ebx, _, _ := cpuid(7, 0)
-	if maxLeaf < 7 || ecx&osxsave == 0 || ecx&avx == 0 {
-		return false
-	}
-	return xgetbv()&xmmAndYmm == xmmAndYmm && ebx&avx2 != 0
+	supported := maxLeaf >= 7 && ecx&avx != 0 && ebx&avx2 != 0
+	enabled := ecx&osxsave != 0 && xgetbv()&xmmAndYmm == xmmAndYmm // xgetbv faults without osxsave
+	return supported && enabled
 }
 
 func cpuid(leaf, sub uint32) (a, b, c, d uint32)
