@@ -119,18 +119,41 @@ func plan(rnd *rand.Rand, who, n int, kinds []opKind, at, spread int64, keys uin
 	return ops
 }
 
+var limiterOps = []opKind{opTake, opTake, opTake, opTakeUpTo, opPeek, opReserve, opReserve, opCancel, opCancel, opReset, opSetLimit}
+
+// A model that is wrong for a rare order of operations would make the concurrent tests fail now and
+// then. This test finds such orders without a scheduler.
+func TestLimiterAgreesWithTheModel(t *testing.T) {
+	for seed := range uint64(10_000) {
+		rnd := rand.New(rand.NewPCG(seed, 9))
+		l := must(ratelimit.New(modelLimits[0]))
+		var clients [modelClients]client
+		for i := range clients {
+			clients[i] = client{func(uint64) limiterLike { return l }, l.SetLimitAt, map[uint64]*ratelimit.Reservation{}}
+		}
+		model := newBucketState(modelLimits[0])
+		for step := range 64 {
+			o := plan(rnd, rnd.IntN(modelClients), 1, limiterOps, 1<<20, 4096, 1)[0]
+			var want outcome
+			model, want = model.step(o)
+			if got := clients[o.client].do(o); got != want {
+				t.Fatalf("seed %d, step %d: %+v returns %+v, want %+v", seed, step, o, got, want)
+			}
+		}
+	}
+}
+
 // TestLimiterIsLinearizable runs concurrent operations on a Limiter, with times in any
 // order. For each history there must be a sequential order in which the model returns the
 // same results, including all numbers.
 func TestLimiterIsLinearizable(t *testing.T) {
-	all := []opKind{opTake, opTake, opTake, opTakeUpTo, opPeek, opReserve, opReserve, opCancel, opCancel, opReset, opSetLimit}
 	met := 0
 	for seed := range uint64(300) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
 		l := must(ratelimit.New(modelLimits[0]))
 		var plans [][]op
 		for i := range modelClients {
-			plans = append(plans, plan(rnd, i, 16, all, 1<<20, 4096, 1))
+			plans = append(plans, plan(rnd, i, 16, limiterOps, 1<<20, 4096, 1))
 		}
 		history := record(plans, func(int) func(op) outcome {
 			c := &client{func(uint64) limiterLike { return l }, l.SetLimitAt, map[uint64]*ratelimit.Reservation{}}

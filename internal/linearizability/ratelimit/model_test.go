@@ -173,6 +173,12 @@ func (s *bucketState) cancel(at, act, n int64) {
 			for _, g := range gaps[i:] {
 				units += g.units
 			}
+			// With times out of order, gaps may overlap. Even so an open gap keeps those before it
+			// open, unless one of them was given back in part.
+			anyGiven := slices.ContainsFunc(gaps, func(g gap) bool { return g.given > 0 })
+			if s.full-units > gaps[i].start && !anyGiven {
+				break
+			}
 			if s.full+given-units <= gaps[i].start {
 				s.full = s.full - units
 				gaps = gaps[:i]
