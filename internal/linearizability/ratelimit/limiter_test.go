@@ -1,6 +1,7 @@
 package ratelimit
 
 import (
+	"iter"
 	"math/rand/v2"
 	"runtime"
 	"sync"
@@ -100,6 +101,19 @@ func overlaps(history []porcupine.Operation) (n int) {
 	return n
 }
 
+// seedsUntilOverlap yields n seeds, and then more for up to a minute until *met exceeds 10. While
+// other programs occupy the processors, each client may finish before the next one begins.
+func seedsUntilOverlap(n uint64, met *int) iter.Seq[uint64] {
+	return func(yield func(uint64) bool) {
+		start := time.Now()
+		for seed := uint64(0); seed < n || *met <= 10 && time.Since(start) < time.Minute; seed++ {
+			if !yield(seed) {
+				return
+			}
+		}
+	}
+}
+
 var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 var modelLimits = []ratelimit.Limit{
@@ -148,7 +162,7 @@ func TestLimiterAgreesWithTheModel(t *testing.T) {
 // same results, including all numbers.
 func TestLimiterIsLinearizable(t *testing.T) {
 	met := 0
-	for seed := range uint64(300) {
+	for seed := range seedsUntilOverlap(300, &met) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
 		l := must(ratelimit.New(modelLimits[0]))
 		var plans [][]op
@@ -173,7 +187,7 @@ func TestKeyedIsLinearizable(t *testing.T) {
 	kinds := []opKind{opTake, opTake, opTakeUpTo, opPeek, opReserve, opCancel, opSetLimit}
 	met := 0
 	reclaimed := uint64(0)
-	for seed := range uint64(40) {
+	for seed := range seedsUntilOverlap(40, &met) {
 		rnd := rand.New(rand.NewPCG(seed, 2))
 		k := must(ratelimit.NewKeyed(modelLimits[0]))
 		clients := make([]*client, modelClients)
