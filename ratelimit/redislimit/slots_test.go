@@ -276,8 +276,10 @@ func TestSlotsWhileTheStoreIsDown(t *testing.T) {
 
 	store.down.Store(false)
 	eventually(t, func() bool { return inUse(c, prefix) == 3 })
+	// The store has the slots before the limiter has read its answer and closed the breaker. A release
+	// in between is repeated in the background.
 	last()
-	assert.Equal(t, int64(2), inUse(c, prefix))
+	eventually(t, func() bool { return inUse(c, prefix) == 2 })
 }
 
 // deadStore fails every script, at once or after hanging until the deadline.
