@@ -181,7 +181,7 @@ func (b *ballot) reset() {
 	for i := range calls {
 		calls[i].callState = callState{}
 	}
-	b.operation = operation{}
+	b.operationState = operationState{}
 	b.calls = calls
 	b.patience = 0
 	b.hedge = 0

@@ -26,6 +26,14 @@ type Target struct{ Node, Owner string }
 // Calls may outlive the caller, so the operation counts references. Whoever drops the last one
 // calls handler.ended, after which the memory may belong to another operation.
 type operation struct {
+	// mu is never cleared. When the last reference is dropped, the goroutine that dropped the one
+	// before may still be inside Unlock.
+	mu sync.Mutex
+	operationState
+}
+
+// operationState is the part of an operation that is cleared when it is reused.
+type operationState struct {
 	// These fields are set before the first call, and do not change afterwards.
 	c       *Coordinator
 	op      string // opRead, opWrite, opRepair or opBatch
@@ -34,7 +42,7 @@ type operation struct {
 	parent  context.Context // the caller's context
 	common  *callContext    // the context that all calls share, or nil if each has its own
 
-	mu       sync.Mutex
+	// operation.mu guards the remaining fields.
 	calls    []call        // indexed like the replicas in votes
 	failures []NodeError   // in the order in which they happened
 	hinted   []Target      // the first hints of fallbacks that were then called for another owner

@@ -2,6 +2,7 @@ package quorum_test
 
 import (
 	"context"
+	"runtime"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -67,6 +68,23 @@ func TestReadsKeepWhatUsersHave(t *testing.T) {
 		})
 	}
 	wg.Wait()
+	check(t, c)
+}
+
+// The last call of an operation clears it for reuse, while the call before may still be inside
+// Unlock. The race detector must find nothing when many calls end at once.
+func TestReuseAfterCallsThatEndTogether(t *testing.T) {
+	const replicas = 16
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(replicas))
+	c := build(t, replicas, 2, 2)
+	prefs := names(replicas)
+	write := func(context.Context, quorum.Target) error { return nil }
+	for range 3000 {
+		_, err := quorum.Read(t.Context(), c, prefs, quorum.Op[int]{Call: instant})
+		require.NoError(t, err)
+		_, err = quorum.Write(t.Context(), c, prefs, quorum.WriteOp{Call: write})
+		require.NoError(t, err)
+	}
 	check(t, c)
 }
 
