@@ -140,14 +140,16 @@ func Permanent(err error) error {
 
 // IsPermanent reports whether err is or wraps an error that [Permanent] marked. A transport
 // needs it to carry the mark to the coordinator.
-func IsPermanent(err error) bool {
-	return err != nil && errors.As(err, new(*permanent))
-}
+func IsPermanent(err error) bool { return errors.Is(err, errPermanent) }
+
+// errPermanent matches every permanent error. errors.Is needs no allocation, unlike errors.As.
+var errPermanent = errors.New("permanent")
 
 type permanent struct{ err error }
 
-func (p *permanent) Error() string { return p.err.Error() }
-func (p *permanent) Unwrap() error { return p.err }
+func (p *permanent) Error() string        { return p.err.Error() }
+func (p *permanent) Unwrap() error        { return p.err }
+func (p *permanent) Is(target error) bool { return target == errPermanent }
 
 // failureOf classifies the error of a replica for the tracker.
 func failureOf(err error) tracker.Failure {

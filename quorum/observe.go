@@ -55,7 +55,8 @@ func (o *operation) reportAndFinish(i int, took time.Duration, err error) {
 // observeCall passes the event of a call to the observer. Transports report a canceled call
 // with errors of their own, so the context tells whether it was one, and not the error.
 func (c *Coordinator) observeCall(ctx *callContext, e Event) {
-	if e.Err != nil && e.Op == opRead && ctx.Err() == context.Canceled && !errors.As(e.Err, new(panicError)) {
+	_, isPanic := e.Err.(panicError)
+	if e.Err != nil && !isPanic && e.Op == opRead && ctx.Err() == context.Canceled {
 		e.Err = nil
 		e.Canceled = true
 	}
