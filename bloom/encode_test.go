@@ -140,7 +140,7 @@ func TestRotatingOfTheFirstRelease(t *testing.T) {
 	require.NoError(t, err)
 	var r bloom.Rotating
 	require.NoError(t, r.UnmarshalBinary(encoded))
-	for i := range uint64(25) { // of the 40 keys that were added, the last 25 must be found
+	for i := range uint64(25) { // the last 25 of the 40 added keys must be found
 		require.True(t, r.ContainsHashAt(time.Unix(1_700_000_040, 0), 15+i), "key %d", 15+i)
 	}
 	require.Equal(t, encoded, must(r.MarshalBinary()))

@@ -56,7 +56,7 @@ func TestInvariantsFindDamage(t *testing.T) {
 				for h := uint64(100); *swept.Swept() == 0; h++ {
 					swept.AddHash(h)
 				}
-				swept.Words()[4]++ // of the second pane, which is the oldest
+				swept.Words()[4]++ // this word belongs to the second pane, which is the oldest
 			}, func() { swept.AddHash(99) }, "block 0 of",
 		},
 	} {

@@ -58,9 +58,9 @@ func TestRotatingRemembersTheLastN(t *testing.T) {
 	}
 }
 
-// lifetimes returns the least and the greatest number of further keys after which r has
+// ages returns the least and the greatest number of further keys after which r has
 // forgotten one of its first count keys. A twin with other keys rules out false positives.
-func lifetimes(r *bloom.Rotating, count int) (minAge, maxAge int) {
+func ages(r *bloom.Rotating, count int) (minAge, maxAge int) {
 	minAge = math.MaxInt
 	twin := r.Clone()
 	live := make([]int, 0, count)
@@ -83,14 +83,14 @@ func lifetimes(r *bloom.Rotating, count int) (minAge, maxAge int) {
 
 func TestRotatingForgetsWithinItsBound(t *testing.T) {
 	testkit.NotUnderRace(t)
-	_, maxAge := lifetimes(must(bloom.NewRotating(100, 0.001, bloom.WithPanes(64))), 200)
+	_, maxAge := ages(must(bloom.NewRotating(100, 0.001, bloom.WithPanes(64))), 200)
 	require.Equal(t, 126, maxAge)
 	for panes := 2; panes <= 64; panes++ {
 		for _, n := range []int{1, 2, 3, 7, 20, panes - 1, panes, 2*panes - 3, 100, 333, 1000} {
 			// The lowest rate has the most blocks to clear, and so the largest panes.
 			for _, p := range []float64{1.001e-6 * float64(panes), 0.001} {
 				share := int(math.Ceil(1.1 * float64(n+1) / float64(panes-1)))
-				minAge, maxAge := lifetimes(must(bloom.NewRotating(uint64(n), p, bloom.WithPanes(panes))), share+1)
+				minAge, maxAge := ages(must(bloom.NewRotating(uint64(n), p, bloom.WithPanes(panes))), share+1)
 				require.GreaterOrEqual(t, minAge, n, "n=%d, p=%g, %d panes", n, p, panes)
 				require.LessOrEqual(t, maxAge, panes*share, "n=%d, p=%g, %d panes", n, p, panes)
 			}

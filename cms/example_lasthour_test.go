@@ -12,7 +12,7 @@ import (
 
 const (
 	periods = 6   // the hour consists of six periods
-	seconds = 600 // of ten minutes each
+	seconds = 600 // a period lasts ten minutes
 
 	// tracked is the size of each TopK. It is more than the 20 keys to show, because a
 	// key can be among the first 20 of all servers together without being among the

@@ -92,7 +92,7 @@ func TestMemoryIsThatOfTopKAndTrending(t *testing.T) {
 			_, n, err := cms.TopKShare(1<<24+1, 1<<40)
 			return 0, n, err
 		},
-		"cms: memory is 100 bytes, want at least " + leastTopK(1) + " for 1 items": func() (uint64, int, error) {
+		"cms: memory is 100 bytes, want at least " + minTopKMemory(1) + " for 1 items": func() (uint64, int, error) {
 			_, n, err := cms.TopKShare(1, 100)
 			return 0, n, err
 		},
@@ -102,7 +102,7 @@ func TestMemoryIsThatOfTopKAndTrending(t *testing.T) {
 	}
 }
 
-func leastTopK(k int) string {
+func minTopKMemory(k int) string {
 	return fmt.Sprint(must(cms.NewTopK(k, cms.WithCounters(1024))).SizeBytes())
 }
 

@@ -30,7 +30,7 @@ func newPanes(w *cms.Window, full uint64) *panes {
 }
 
 func (p *panes) pane(at time.Time) int64 {
-	return max(at.UnixNano()/p.span, p.newest) // of times after 1970
+	return max(at.UnixNano()/p.span, p.newest) // the division is right only for times after 1970
 }
 
 func (p *panes) add(at time.Time, h, n uint64) uint64 {

@@ -40,7 +40,7 @@ func (s *stats) change(q, old, new uint8) {
 func count(registers []uint8, q uint8) stats {
 	n, agg := sumVectors(registers, q)
 	if n < len(registers) {
-		var terms [256]uint64 // of agg, for each value of a byte
+		var terms [256]uint64 // what a register of each value adds to agg
 		for k := range q + 1 {
 			terms[k] = 1 << q >> k
 		}

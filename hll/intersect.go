@@ -87,8 +87,8 @@ func (t *tokens) without(n int, subset *counts) float64 {
 // pairs counts the pairs of registers of two sketches by value, separately for equal,
 // smaller and larger registers. The likelihood depends only on these counts.
 type pairs struct {
-	aLess, bMore [64]uint32 // from pairs a < b
-	aMore, bLess [64]uint32 // from pairs a > b
+	aLess, bMore [64]uint32 // counts from the pairs of registers with a < b
+	aMore, bLess [64]uint32 // counts from the pairs of registers with a > b
 	same         [64]uint32
 }
 

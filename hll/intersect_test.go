@@ -30,7 +30,7 @@ func pairProbability(p int, n [3]float64, i, j int) float64 {
 		if i < 0 || j < 0 {
 			return 0
 		}
-		rate := func(k int) float64 { // of keys that make a register larger than k
+		rate := func(k int) float64 { // the share of keys that make a register larger than k
 			if k > q {
 				return 0
 			}
@@ -68,9 +68,9 @@ func information(p int, n [3]float64) (f [3][3]float64) {
 	return f
 }
 
-// leastErrors returns the smallest relative standard errors of unbiased estimates, the
+// minErrors returns the smallest relative standard errors of unbiased estimates, the
 // Cramér-Rao bound: the square roots of the inverse's diagonal.
-func leastErrors(p int, n [3]float64) (e [3]float64) {
+func minErrors(p int, n [3]float64) (e [3]float64) {
 	f := information(p, n)
 	minor := func(i, j int) float64 {
 		a, b, c, d := (i+1)%3, (i+2)%3, (j+1)%3, (j+2)%3
@@ -98,7 +98,7 @@ func TestIntersectErrorsAreThoseOfTheory(t *testing.T) {
 		{8, [3]int{10_000, 5_000, 20_000}},
 	} {
 		truth := [3]float64{float64(c.n[0]), float64(c.n[1]), float64(c.n[2])}
-		want := leastErrors(c.p, truth)
+		want := minErrors(c.p, truth)
 		var errs [3][]float64
 		for trial := range trials {
 			a, b := overlapping(rand.New(rand.NewPCG(uint64(trial), 51)), c.p, c.n[0], c.n[1], c.n[2])

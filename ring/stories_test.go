@@ -120,7 +120,7 @@ func (s *story) each(input string, list func(key uint64) []string) string {
 	return strings.Join(lines, "\n")
 }
 
-// up lists the n nodes that hold a key's copies while some nodes are down. A stand-in
+// up lists the n nodes that hold a key's copies while some nodes are down. A fallback
 // is listed with a hint that names the owner.
 func (s *story) up(key uint64, n int, down []string) []string {
 	var holders, missing []string

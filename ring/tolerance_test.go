@@ -136,7 +136,7 @@ func ownTokens(dst []uint64, n ring.Node, count int) []uint64 {
 // one before. It inverts XXH64 for inputs of eight bytes.
 func colliding(n int) []string {
 	const p1, p2, p3, p4, p5 = 0x9E3779B185EBCA87, 0xC2B2AE3D27D4EB4F, 0x165667B19E3779F9, 0x85EBCA77C2B2AE63, 0x27D4EB2F165667C5
-	inverse := func(a uint64) uint64 { // of an odd number modulo 2^64
+	inverse := func(a uint64) uint64 { // a must be odd; the result is its inverse modulo 2^64
 		x := a
 		for range 5 {
 			x *= 2 - a*x

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	round           = 20 * time.Millisecond // of one side
+	round           = 20 * time.Millisecond // how long one side runs before the other has its turn
 	allocatingRound = 4 * round             // long enough for the rounds of a row to span many collections
 	littleGarbage   = 8                     // bytes per operation
 )
@@ -68,7 +68,7 @@ func (s *side) garbage(n int) (allocs, bytes float64) {
 // result is one run of a row. Times are nanoseconds per operation.
 type result struct {
 	ours, theirs float64
-	allocs       float64 // of distkit
+	allocs       float64 // distkit's allocations for each operation
 	peer         string  // the fastest
 }
 

@@ -152,7 +152,7 @@ func (b *browser) shoot(name string, width, height int) {
 	b.call("POST", "/goog/cdp/execute", map[string]any{"cmd": "Emulation.setDeviceMetricsOverride", "params": map[string]any{
 		"width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 500,
 	}}, nil)
-	time.Sleep(2 * eventInterval) // of the page's own time
+	time.Sleep(2 * eventInterval) // lets the page get another event
 	assert.Equal(b.t, "true", b.eval("document.documentElement.scrollWidth <= innerWidth"), "%s: the page is wider than the window", name)
 	var image string
 	b.call("GET", "/screenshot", nil, &image)

@@ -56,7 +56,7 @@ func TestANodeJoins(t *testing.T) {
 		})
 	}
 	report, err := c.Add(t.Context(), ring.Node{ID: "node-6", Weight: 1, Zone: "zone-c"})
-	time.Sleep(100 * time.Millisecond) // of traffic on the new ring
+	time.Sleep(100 * time.Millisecond) // lets some traffic use the new ring
 	stop.Store(true)
 	wg.Wait()
 	require.NoError(t, err)

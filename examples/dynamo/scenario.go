@@ -40,7 +40,7 @@ type step struct {
 
 // phase is one step of the script, with one row in the report.
 type phase struct {
-	name         string // in the report
+	name         string // the name in the report
 	title, watch string // see step
 	play         func(context.Context) (Tally, error)
 }

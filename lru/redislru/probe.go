@@ -102,7 +102,7 @@ func (s *server) probeCommands(ctx context.Context) error {
 
 // probeSlots fails if a plain client is connected to a node that has only a part of the slots.
 func (s *server) probeSlots(ctx context.Context) error {
-	const samples = 32 // of two equal nodes, one has all these keys with a probability of 2^-32
+	const samples = 32 // a node with half the slots has all these keys with a probability of 2^-32
 	pipe := s.hub.client.Pipeline()
 	cmds := make([]*redis.StringCmd, samples)
 	for i := range cmds {

@@ -86,7 +86,7 @@ type cluster struct {
 	tables []*gossip.Table
 	dead   map[int]bool
 	loss   float64
-	step   time.Duration         // of a round
+	step   time.Duration         // the time that a round takes
 	skew   map[int]time.Duration // the error of a node's clock
 	cut    func(i, j int) bool   // whether the link between two nodes is cut; may be nil
 }

@@ -15,9 +15,9 @@ import (
 func TestNameOfANodeThatLeft(t *testing.T) {
 	for _, c := range []struct {
 		name    string
-		absence time.Duration // between both nodes
-		behind  time.Duration // of the clock of the new machine
-		restart bool          // of the other member
+		absence time.Duration // the time between the old machine and the new one
+		behind  time.Duration // how far the clock of the new machine is behind
+		restart bool          // whether the other member restarts
 		asks    bool          // whether the new node begins the exchange
 		twice   bool          // whether it changes its weight before that
 	}{
@@ -122,7 +122,7 @@ func TestNewMachineInAnyOrder(t *testing.T) {
 		zone   string
 	}
 	for _, next := range []record{{2, "zone-1"}, {0.5, "zone-1"}, {1, "zone-0"}, {1, "zone-2"}} {
-		for changes := range 3 { // of the old machine's record
+		for changes := range 3 { // how often the old machine has changed its record
 			// The letters are the exchanges of the new machine n, the seed s and another newcomer o.
 			for _, calls := range []string{"ns ns", "sn sn", "no no no os on", "no no os no ns", "on on so on"} {
 				now := noon

@@ -28,7 +28,7 @@ type pipes struct {
 	dropped   string // the address at which no dial is ever answered
 
 	mu               sync.Mutex
-	sockets, maxOpen int // of the client, including dials in progress
+	sockets, maxOpen int // the client's sockets now and at most, including dials in progress
 }
 
 func inPipes(t *testing.T, delays [3]time.Duration, test func(*testing.T, *pipes, *httpquorum.Client)) {

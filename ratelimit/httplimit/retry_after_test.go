@@ -42,7 +42,7 @@ func secondRequestAt(t *testing.T, status int, header []string, opts ...httplimi
 }
 
 func TestWhatARefusalAsksFor(t *testing.T) {
-	inTenMinutes := fmt.Sprint(time.Date(2000, 1, 1, 0, 10, 0, 0, time.UTC).Unix()) // of a bubble
+	inTenMinutes := fmt.Sprint(time.Date(2000, 1, 1, 0, 10, 0, 0, time.UTC).Unix()) // the clock of a bubble starts in 2000
 	for _, c := range []struct {
 		header []string
 		want   time.Duration

@@ -178,7 +178,7 @@ func TestPolicies(t *testing.T) {
 	var handled error
 	for name, test := range map[string]struct {
 		opts    []Option
-		allowed int // of ten
+		allowed int // how many of ten requests pass
 	}{
 		"closed":            {nil, 0},
 		"open":              {[]Option{WithFailOpen()}, 10},

@@ -21,8 +21,8 @@ type memory struct {
 	mu      sync.Mutex
 	ends    map[string][]span // when a key's buckets are full, from base
 	trips   int
-	asks    [][]ask         // of every trip
-	latency time.Duration   // of a trip, before and after the store decides
+	asks    [][]ask         // what each trip has asked for
+	latency time.Duration   // the delay of a trip, before and again after the store decides
 	hang    <-chan struct{} // trips end when it is closed
 	err     error
 	meddle  func(key string) error // returns the error of the store for one key

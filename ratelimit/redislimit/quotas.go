@@ -230,7 +230,7 @@ func (q *Quotas) Now() time.Time { return time.Now() }
 type quotaChange struct {
 	events int64         // negative for a refund
 	amount int64         // the events are refused above this usage, unless it is anyAmount
-	age    time.Duration // of the charge that is refunded
+	age    time.Duration // the time since the charge that is refunded
 }
 
 const anyAmount = -1

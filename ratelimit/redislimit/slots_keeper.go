@@ -16,7 +16,7 @@ import (
 
 // slot is one slot of this process. Once the keeper has it, the keeper's lock guards the flags.
 type slot struct {
-	name string // of its key in the store
+	name string // the name of the slot's key in the store
 	id   string
 
 	stored   bool // the store has confirmed a command that added the slot

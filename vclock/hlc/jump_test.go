@@ -13,7 +13,7 @@ type host struct {
 	*hlc.Clock
 	began  time.Time
 	passed time.Duration
-	error  time.Duration // of the wall clock
+	error  time.Duration // how far the wall clock is off
 }
 
 func newHost(t *testing.T, opts ...hlc.Option) *host {

@@ -23,7 +23,7 @@ type Format struct {
 
 // Execution is one run of a distributed program.
 type Execution struct {
-	Name    string // from the preceding delimiter
+	Name    string // the name in the preceding delimiter
 	Entries []Entry
 }
 

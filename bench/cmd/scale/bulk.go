@@ -18,7 +18,7 @@ import (
 // bulkJob is an operation that reads or builds a whole structure.
 type bulkJob struct {
 	name  string
-	unit  string // of the sizes
+	unit  string // what the sizes count
 	sizes [3]int
 	// prepare builds the input, which is not timed, and returns the operation.
 	prepare func(n int) (run func() error, err error)

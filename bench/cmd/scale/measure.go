@@ -9,7 +9,7 @@ import (
 // job is one structure at several sizes.
 type job struct {
 	name  string
-	unit  string // of the sizes
+	unit  string // what the sizes count
 	small int    // the usual size
 	make  func(n int) (structure, error)
 }
@@ -23,9 +23,9 @@ type structure struct {
 
 // cost contains the measurements at one size.
 type cost struct {
-	use, longest time.Duration // of an operation, and of the slowest addition
+	use, longest time.Duration // the time of one operation, and the time of the slowest addition
 	slow         int           // additions that took longer than slowAddition
-	bytes        float64       // of memory for each entry
+	bytes        float64       // memory for each entry
 }
 
 // Each run has this number of operations, or less if that takes longer than a second.
@@ -36,8 +36,8 @@ const (
 
 const slowAddition = 5 * time.Millisecond
 
-// mostMemory is the memory above which the garbage collector runs while a structure is filled.
-const mostMemory = 14 << 30
+// maxMemory is the memory above which the garbage collector runs while a structure is filled.
+const maxMemory = 14 << 30
 
 // measure fills a structure with n entries and uses it.
 func (j job) measure(n int) (c cost, err error) {
@@ -71,7 +71,7 @@ func (j job) measure(n int) (c cost, err error) {
 // is short.
 func fill(add func(h uint64), n int) (longest time.Duration, slow int) {
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
-	defer debug.SetMemoryLimit(debug.SetMemoryLimit(mostMemory))
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(maxMemory))
 	last := time.Now()
 	for i := range n {
 		add(hash(i))

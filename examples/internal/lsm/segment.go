@@ -27,7 +27,7 @@ import (
 type segment struct {
 	path   string
 	number uint32
-	size   int64 // of the blocks
+	size   int64 // the total size of the blocks
 	f      *os.File
 	index  []block
 	filter bloom.Filter
@@ -84,7 +84,7 @@ type segmentWriter struct {
 	written int64    // the size of the complete blocks
 	block   []byte   // the block that is being filled
 	index   []byte   // its last entry lacks the extent until the block is complete
-	hashes  []uint64 // of all keys, because the size of the filter depends on their number
+	hashes  []uint64 // one for each key, kept because the size of the filter depends on their number
 }
 
 func (w *segmentWriter) add(e entry) error {

@@ -55,7 +55,7 @@ type table map[string][]byte
 
 const (
 	memLimit    = 2 << 20 // bytes of keys and values
-	maxSegments = 4       // of similar size
+	maxSegments = 4       // more segments of similar size are merged
 	cacheBytes  = 4 << 20
 )
 

@@ -117,7 +117,7 @@ func TestEveryNodeAnswers(t *testing.T) {
 				{400, "POST", "/i/move", "", "no ring"},
 				{400, "POST", "/i/usage", "", "\x01a"},
 				{400, "POST", "/i/agree", "", "\x01k"},
-				{409, "POST", "/i/forget", "", ""}, // of an earlier release
+				{409, "POST", "/i/forget", "", ""}, // a route of an earlier release
 				{409, "POST", "/i/removal", "", "numbers"},
 				{400, "POST", "/i/gossip", "", "\xff"},
 				{400, "POST", "/i/gossip", "", string(gossipMessage([]byte("garbage"), nil))},

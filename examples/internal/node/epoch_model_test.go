@@ -106,7 +106,7 @@ type modelState struct {
 	backup   modelNode
 	backupOf int8 // -1 before the backup is taken
 
-	step, next uint8 // of the round: 1 to 3, or 0 between rounds, and the node that gets it next
+	step, next uint8 // the step of the round (1 to 3, or 0 between rounds), and the node that gets it next
 	base       uint8 // the epoch that was committed when the round began
 	stone      bool  // whether the round is about this key
 

@@ -115,7 +115,7 @@ func TestDeletedKeysWithANodeDown(t *testing.T) {
 			g.kill(down)
 			require.Eventually(t, g.agree, 10*time.Second, 20*time.Millisecond)
 			for key, clock := range seen {
-				for _, n := range g.nodes { // of which some have come back, and remember nothing
+				for _, n := range g.nodes { // some nodes have come back, and remember nothing
 					client.Sees = func(node string) bool { return node == n.name }
 					a, err := client.Get(t.Context(), key, clock)
 					require.NoError(t, err, "%s is down, %s is asked", down, n.name)

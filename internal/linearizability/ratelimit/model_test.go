@@ -39,8 +39,8 @@ const (
 type outcome struct {
 	result  ratelimit.Result
 	granted int64
-	ok      bool          // of opReserve
-	delay   time.Duration // of opReserve
+	ok      bool          // set only by opReserve
+	delay   time.Duration // set only by opReserve
 }
 
 const (

@@ -84,7 +84,7 @@ type waiter[K comparable, V any] struct {
 	write    *inflight.Write[K, item[V]]
 	load     *load[K, item[V]] // set if this caller started the call and has not left it
 	hasStale bool              // set by join: there is a stale value, which the caller gets at staleAt
-	staleAt  int64             // by the clock of the cache
+	staleAt  int64             // an instant on the clock of the cache
 	gaveUp   bool              // set by giveUp: the caller got the stale value because the Store was too slow
 }
 

@@ -88,8 +88,8 @@ type execution struct {
 
 // contexts has the contexts of a task, in one allocation.
 type contexts struct {
-	ctx         taskContext // for Run
-	callbackCtx taskContext // for Callback
+	ctx         taskContext // the context of Run
+	callbackCtx taskContext // the context of Callback
 }
 
 // epoch is before the begin of all tasks, except those in a testing/synctest bubble.

@@ -20,7 +20,7 @@ const MaxAmount = int64(1) << 52
 type Quota struct {
 	amount int64
 	unit   unit
-	day    int // of the month on which a monthly period begins
+	day    int // the day of the month on which a monthly period begins
 	zone   *time.Location
 }
 

@@ -37,7 +37,7 @@ const maxMeters = 16
 // Stack admits a request by all its limiters or by none. It is safe for concurrent use.
 type Stack struct {
 	config StackConfig
-	gates  []*Gate // by Stage; that of the slots has no Decider
+	gates  []*Gate // indexed by Stage; the gate of the slots has no Decider
 
 	// refusers has the stage that last refused a key in its low bits, and the hash of the key in the
 	// others. That stage is asked first, so that a flood of refused requests takes nothing from the
@@ -79,7 +79,7 @@ type Request struct {
 	Key      string
 	N        int64         // events for the rate, at least 0
 	Estimate int64         // events for each meter; Admit raises it to 1, because 0 would always pass
-	MaxWait  time.Duration // for the rate; see Gate.Wait
+	MaxWait  time.Duration // how long the request may wait for the rate; see Gate.Wait
 }
 
 // Verdict is the decision of the stage that has stopped a request. If none has, it is that of the rate,

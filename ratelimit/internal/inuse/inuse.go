@@ -43,7 +43,7 @@ type hold struct {
 	shard  *shard
 	hash   uint64
 	ticket uint64 // incremented by Release
-	next   *hold  // in shard.idle
+	next   *hold  // the next hold in the list shard.idle
 }
 
 // Acquire takes a slot of h if fewer than size are in use. It returns the number that were in use

@@ -91,8 +91,8 @@ func (r *Rule) Cancel(g *Gaps, state, act, n, now int64) int64 {
 
 // close gives back the gaps behind which nothing is reserved, and returns the next state.
 func (g *Gaps) close(state int64) int64 {
-	units := int64(0)      // in this gap and the open ones behind it
-	givenBefore := g.given // by the gaps before this one
+	units := int64(0)      // the units in this gap and the open ones behind it
+	givenBefore := g.given // what the gaps before this one have given back
 	for i, gap := range slices.Backward(g.list) {
 		units += gap.units
 		givenBefore -= gap.given

@@ -17,7 +17,7 @@ type Call[R any] struct {
 	ctx       context.Context // used for its values if the call is alone
 	abandoned atomic.Bool     // set by wait when the caller gives up, so that a pending call is not sent
 	done      chan struct{}   // has capacity 1; nil if the caller waits for another call of the batch
-	timer     *time.Timer     // for the limit of wait; kept by Reset
+	timer     *time.Timer     // limits the time of wait; Reset keeps it
 }
 
 // Reset prepares a call that Do has answered for another request.

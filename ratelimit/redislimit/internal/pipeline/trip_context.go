@@ -9,7 +9,7 @@ import (
 // library would need a second timer for the same instant, and timers take a good part of the time that
 // a trip needs besides the store.
 type tripContext struct {
-	context.Context // for its values
+	context.Context // provides only the values
 	deadline        time.Time
 	late            <-chan struct{}
 }
