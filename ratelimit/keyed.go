@@ -46,10 +46,10 @@ import (
 //
 // # Times that you pass
 //
-// Calls that read the clock are always exact. Once you pass times, a Keyed or a [Plans] keeps a key
-// until it has been inactive for two seconds, so a time that is up to two seconds behind the others
-// is exact too. A later one may find its key forgotten, and is then decided as for a new key. At
-// the maximum of WithMaxKeys, an inactive key makes room at once.
+// A call that reads the clock never finds its key forgotten too early. Once you pass times, a Keyed
+// or a [Plans] keeps a key until it has been inactive for two seconds, so the same holds for a time
+// that is up to two seconds behind the others. A later one may find its key forgotten, and is then
+// decided as for a new key. At the maximum of WithMaxKeys, an inactive key makes room at once.
 //
 // A wrong time affects only the key for which it was passed. Keys are forgotten by the earliest
 // time in a run of recent decisions, which spans four different keys unless the clock confirms

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/stretchr/testify/assert"
@@ -12,6 +13,8 @@ import (
 func TestKeyedCountsEachDecisionOnce(t *testing.T) {
 	hour := ratelimit.PerHour(2)
 	day := ratelimit.PerDay(9)
+	// On a clock that runs, a call that another has overtaken could miss the last token.
+	at := time.Hour
 	for name, decide := range map[string]func(*ratelimit.Keyed, string){
 		"AllowString": func(k *ratelimit.Keyed, key string) { k.AllowString(key) },
 		"AllowAt":     func(k *ratelimit.Keyed, key string) { k.KeyString(key).AllowAt(k.Now(), 1) },
@@ -19,7 +22,7 @@ func TestKeyedCountsEachDecisionOnce(t *testing.T) {
 		"Decide":      func(k *ratelimit.Keyed, key string) { k.Decide(t.Context(), key, 1) },
 	} {
 		for _, limits := range [][]ratelimit.Limit{{hour}, {hour, day}} {
-			counted := must(ratelimit.NewKeyedMulti(limits, ratelimit.WithStats()))
+			counted := must(ratelimit.NewKeyedMulti(limits, ratelimit.WithStats(), standing(&at)))
 			plain := must(ratelimit.NewKeyedMulti(limits))
 			var group sync.WaitGroup
 			for i := range 100 {
