@@ -3,6 +3,8 @@ package quorum_test
 import (
 	"context"
 	"errors"
+	"log"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -104,8 +106,12 @@ func TestObserver(t *testing.T) {
 	})
 }
 
-// An observer that panics does not end the process, and the operation continues.
+// An observer that panics does not end the process. The panic is logged, and the operation continues.
 func TestObserverThatPanics(t *testing.T) {
+	var logged strings.Builder
+	defer log.SetOutput(log.Writer())
+	log.SetOutput(&logged) // the default handler of slog writes there
+
 	synctest.Test(t, func(t *testing.T) {
 		c := build(t, 3, 2, 2, quorum.WithObserver(func(quorum.Event) { panic("oops") }))
 		op := quorum.Op[int]{Call: func(context.Context, quorum.Target) (int, error) { return 1, nil }}
@@ -119,4 +125,5 @@ func TestObserverThatPanics(t *testing.T) {
 		synctest.Wait()
 		check(t, c)
 	})
+	require.Equal(t, 9, strings.Count(logged.String(), "observer panicked: oops"), "three calls of three operations")
 }
