@@ -192,15 +192,14 @@ func TestAllNodesDie(t *testing.T) {
 			require.NoError(t, c.Start(m.ID))
 		}
 		require.NoError(t, within(t.Context(), 10*time.Second, c.AwaitAgreement))
+
+		// The quorum is sloppy. The last write may be on one owner and in a hint, where a read can miss it.
+		settled(t, c)
 		for i := range 50 {
 			a, err := client.Get(t.Context(), fmt.Sprint("key", i), vclock.Clock{})
 			require.NoError(t, err)
 			require.Equal(t, [][]byte{[]byte("value")}, a.Values)
 		}
-		require.Eventually(t, func() bool {
-			state, err := c.State()
-			return err == nil && state.Hints == 0 && state.Diverged == 0
-		}, 10*time.Second, 50*time.Millisecond)
 	})
 }
 
