@@ -11,6 +11,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/distkit/distkit/examples/internal/storage"
 	"github.com/distkit/distkit/examples/internal/wire"
@@ -84,12 +85,29 @@ func (n *Node) fetch(ctx context.Context, t quorum.Target, key string) (stamped,
 	if t.Node == n.name {
 		return n.getCopy(t.Owner, key)
 	}
+	ctx, stop := linger(ctx)
+	defer stop()
 	answer, epoch, err := n.callTwice(ctx, t.Node, "/i/get", 0, replicaMessage(t.Owner, key, nil))
 	if err != nil {
 		return stamped{}, err
 	}
 	v, err := DecodeVersions(answer)
 	return stamped{v, epoch}, err
+}
+
+// lingerFor is how long a request for a copy may go on after its read has ended.
+const lingerFor = 100 * time.Millisecond
+
+// linger returns a context that ends lingerFor after ctx. A read cancels the call that it no longer
+// needs, and canceling a request closes its connection. net/http may then even lose the answer to the
+// previous request on that connection.
+func linger(ctx context.Context) (late context.Context, stop func()) {
+	late, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	unwatch := context.AfterFunc(ctx, func() { time.AfterFunc(lingerFor, cancel) })
+	return late, func() {
+		unwatch()
+		cancel()
+	}
 }
 
 // readAfter is read for a client that sent a context: the answer includes all writes that the
