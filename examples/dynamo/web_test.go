@@ -42,9 +42,12 @@ func askAfter(t *testing.T, p *page, seen vclock.Clock, method, path, body strin
 		require.NoError(t, err)
 		req.Header.Set("X-Context", string(token))
 	}
-	resp, err := http.DefaultTransport.RoundTrip(req)
+
+	// Closing the idle connections of a shared transport can fail the request of a parallel test.
+	transport := new(http.Transport)
+	defer transport.CloseIdleConnections()
+	resp, err := transport.RoundTrip(req)
 	require.NoError(t, err)
-	defer http.DefaultClient.CloseIdleConnections()
 	data, err := wire.ReadBody(resp)
 	require.NoError(t, err)
 	return resp.StatusCode, string(data)
