@@ -57,7 +57,7 @@ func TestClassicMatchesTwin(t *testing.T) {
 		c := must(bloom.NewClassic(300, p))
 		slow := &classicTwin{make([]bool, c.Bits()), c.K()}
 		known := []uint64{0, math.MaxUint64}
-		for range 600 {
+		for range testkit.Cases(t, 600) {
 			h := r.Uint64()
 			if r.IntN(3) == 0 {
 				h = known[r.IntN(len(known))]

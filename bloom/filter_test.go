@@ -36,7 +36,7 @@ func TestFilterMatchesTwin(t *testing.T) {
 			r := rand.New(rand.NewPCG(1, uint64(z)))
 			f, slow := bloom.NewBlocks(z, raw), newTwin(z, raw)
 			known := []uint64{0, math.MaxUint64}
-			for range 40 * z {
+			for range testkit.Cases(t, 40*z) {
 				h := r.Uint64()
 				if r.IntN(3) == 0 {
 					h = known[r.IntN(len(known))]
@@ -326,7 +326,7 @@ func TestFilterDoesNotAllocate(t *testing.T) {
 func TestFilterWithoutAVX2(t *testing.T) {
 	r := rand.New(rand.NewPCG(6, 6))
 	for _, raw := range []bool{false, true} {
-		for n := range 100 {
+		for n := range testkit.Cases(t, 100) {
 			fast, slow := bloom.NewBlocks(1+r.IntN(50), raw), (*bloom.Filter)(nil)
 			slow = fast.Clone()
 			hs := make([]uint64, 2*n)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/distkit/distkit/bloom"
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/stretchr/testify/require"
 )
 
@@ -108,7 +109,7 @@ func TestFormatsAsDescribed(t *testing.T) {
 		for _, h := range hashes {
 			require.True(t, readers[name](encoded, h), name)
 		}
-		for range 20 * n {
+		for range testkit.Cases(t, 20*n) {
 			h := rng.Uint64()
 			require.Equal(t, f.ContainsHash(h), readers[name](encoded, h), "%s and %#x", name, h)
 		}

@@ -41,7 +41,7 @@ func TestStaticOfEverySize(t *testing.T) {
 		keys = append(keys, uint64(n))
 	}
 	for n := 11_480; n <= 11_521; n++ {
-		for seed := range seeds {
+		for seed := range testkit.Seeds(t, seeds) {
 			r := rand.New(rand.NewPCG(uint64(n), uint64(seed)))
 			keys = keys[:0]
 			for range n {

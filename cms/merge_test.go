@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/cms"
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/stretchr/testify/require"
 )
 
@@ -83,7 +84,7 @@ func TestConservativeMergeNeverUnderestimates(t *testing.T) {
 func TestInnerProduct(t *testing.T) {
 	const trials = 200
 	beyond := 0
-	for seed := range uint64(trials) {
+	for seed := range testkit.Seeds(t, uint64(trials)) {
 		a, b := must(cms.NewSize(50, 3)), must(cms.NewSize(50, 3))
 		left, right := exact{}, exact{}
 		for i := range uint64(400) {

@@ -80,7 +80,7 @@ func TestSketchKeepsItsBound(t *testing.T) {
 		{"a shard by modulo", func(i uint64) uint64 { return hash64.Integer(i)&^127 | 17 }},
 	} {
 		var mean float64
-		for seed := range uint64(3) {
+		for seed := range testkit.Seeds(t, uint64(3)) {
 			s := must(cms.New(0.001, 0.01))
 			truth := exact{}
 			next := testkit.Zipf(2+seed, 1, 20_000)

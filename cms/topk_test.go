@@ -80,7 +80,7 @@ func TestTopKFindsTheLargest(t *testing.T) {
 // TopKs.
 func TestTopKIsCertifiedAtEveryStep(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 4))
-	for round := range 24 {
+	for round := range testkit.Cases(t, 24) {
 		k := must(cms.NewTopK(1+r.IntN(8), cms.WithCounters(1+r.IntN(6))))
 		truth := exact{}
 		keys := 1 + r.Uint64N(40)
@@ -100,7 +100,7 @@ func TestTopKIsCertifiedAtEveryStep(t *testing.T) {
 // stream.
 func TestTopKMergesWithItsCertificate(t *testing.T) {
 	r := rand.New(rand.NewPCG(5, 6))
-	for range 100 {
+	for range testkit.Cases(t, 100) {
 		k, width := 1+r.IntN(12), 1+r.IntN(20)
 		truth := exact{}
 		var parts []*cms.TopK

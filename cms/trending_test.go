@@ -95,7 +95,7 @@ func checkTrend(t *testing.T, k *cms.Trending) {
 // jump and step back.
 func TestTrendingIsCertifiedAtEveryStep(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
-	for round := range 20 {
+	for round := range testkit.Cases(t, 20) {
 		halfLife := []time.Duration{time.Nanosecond, time.Millisecond, time.Minute, 10 * time.Hour}[round%4]
 		k := must(cms.NewTrending(1+r.IntN(6), halfLife, cms.WithCounters(1+r.IntN(6))))
 		truth, now := newPast(halfLife), noon
@@ -174,7 +174,7 @@ func TestTrendingLastsLong(t *testing.T) {
 	k, truth := must(cms.NewTrending(4, time.Second, cms.WithCounters(16))), newPast(time.Second)
 	r := rand.New(rand.NewPCG(3, 4))
 	now := noon
-	for range 400 {
+	for range testkit.Cases(t, 400) {
 		for range 5 {
 			h := min(r.Uint64N(30), r.Uint64N(30))
 			k.AddStringAt(now, user(h))
@@ -189,7 +189,7 @@ func TestTrendingLastsLong(t *testing.T) {
 // bounds then hold for the whole stream.
 func TestTrendingMerges(t *testing.T) {
 	r := rand.New(rand.NewPCG(5, 6))
-	for round := range 60 {
+	for round := range testkit.Cases(t, 60) {
 		truth, newest := newPast(time.Second), noon
 		var parts []*cms.Trending
 		for i := range 4 {

@@ -88,7 +88,7 @@ func TestWindowAgainstTwin(t *testing.T) {
 		}
 		slow := newPanes(w, full)
 		now := noon
-		for i := range 1500 {
+		for i := range testkit.Cases(t, 1500) {
 			now = now.Add(time.Duration(r.IntN(4000)) * time.Millisecond)
 			switch i % 500 {
 			case 100:
@@ -192,7 +192,7 @@ func TestWindowIsCloserThanASketch(t *testing.T) {
 // Merging the windows of several nodes gives the bytes of a single window.
 func TestWindowMerges(t *testing.T) {
 	r := rand.New(rand.NewPCG(7, 8))
-	for round := range 40 {
+	for round := range testkit.Cases(t, 40) {
 		opts := [][]cms.Option{nil, {cms.WithWideCounters(), cms.WithPanes(3)}}[round%2]
 		whole := must(cms.NewWindow(0.05, 0.05, time.Minute, opts...))
 		parts := []*cms.Window{whole.Clone(), whole.Clone(), whole.Clone()}

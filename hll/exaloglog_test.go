@@ -7,6 +7,7 @@ import (
 
 	"github.com/distkit/distkit/hll"
 	"github.com/distkit/distkit/internal/hash64"
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/stretchr/testify/require"
 )
 
@@ -156,7 +157,7 @@ func TestExaLogLogMergeIsUnion(t *testing.T) {
 // uses.
 func TestExaLogLogReducesFullRegisters(t *testing.T) {
 	rng := rand.New(rand.NewPCG(35, 36))
-	for range 50 {
+	for range testkit.Cases(t, 50) {
 		var hs []uint64
 		for range 300 {
 			x := rng.Uint64() >> (30 + rng.IntN(34))

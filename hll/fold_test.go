@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/distkit/distkit/hll"
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/stretchr/testify/require"
 )
 
@@ -87,7 +88,7 @@ func TestMergeOfManyOrders(t *testing.T) {
 		}
 	}
 	first := must(hll.Union(parts...))
-	for range 20 {
+	for range testkit.Cases(t, 20) {
 		rng.Shuffle(len(parts), func(i, j int) { parts[i], parts[j] = parts[j], parts[i] })
 		require.True(t, first.Equal(must(hll.Union(parts...))))
 	}
@@ -96,7 +97,7 @@ func TestMergeOfManyOrders(t *testing.T) {
 
 func TestRaiseAll(t *testing.T) {
 	rng := rand.New(rand.NewPCG(15, 16))
-	for round := range 100 {
+	for round := range testkit.Cases(t, 100) {
 		n := 16 << (round % 4)
 		a, b, want := make([]uint8, n), make([]uint8, n), make([]uint8, n)
 		for i := range a {

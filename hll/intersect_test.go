@@ -148,7 +148,7 @@ func TestIntersectBeatsInclusionAndExclusion(t *testing.T) {
 // No numbers near the result are more likely.
 func TestIntersectMaximizesTheLikelihood(t *testing.T) {
 	rng := rand.New(rand.NewPCG(53, 54))
-	for range 40 {
+	for range testkit.Cases(t, 40) {
 		const p = 6
 		a, b := overlapping(rng, p, 50+rng.IntN(2000), 50+rng.IntN(2000), 50+rng.IntN(2000))
 		o := must(hll.Intersect(a, b))

@@ -116,7 +116,7 @@ func (w *redisTwin) add(key string) {
 func TestRedisIsItsTwin(t *testing.T) {
 	rng := rand.New(rand.NewPCG(41, 42))
 	r, bytewise, w := hll.NewRedis(), hll.NewRedis(), new(redisTwin)
-	for i := range 60_000 {
+	for i := range testkit.Cases(t, 60_000) {
 		key := fmt.Sprint(rng.IntN(50_000))
 		var before *hll.Redis
 		if i%1000 == 0 {

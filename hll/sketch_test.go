@@ -21,7 +21,7 @@ func TestSketchIsItsTwin(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for p := hll.MinPrecision; p <= hll.MaxPrecision; p++ {
 		s, dense, w := must(hll.New(p)), must(hll.New(p, hll.WithDense())), twin{}
-		for i := range 3000 {
+		for i := range testkit.Cases(t, 3000) {
 			h := rng.Uint64() >> rng.IntN(60) // many small ones, some twice
 			before := s.Clone()
 			changed := s.AddHash(h)
@@ -142,7 +142,7 @@ func TestEstimateIsTheFormula(t *testing.T) {
 // solve finds the maximum of the likelihood: no x near its result has a higher one.
 func TestSolveMaximizesTheLikelihood(t *testing.T) {
 	rng := rand.New(rand.NewPCG(5, 6))
-	for range 200 {
+	for range testkit.Cases(t, 200) {
 		b := make([]uint32, 1+rng.IntN(40))
 		for range 1 + rng.IntN(5) {
 			b[rng.IntN(len(b))] = uint32(rng.IntN(1000))
@@ -166,7 +166,7 @@ func TestSolveMaximizesTheLikelihood(t *testing.T) {
 
 func TestTokensKeepWhatRegistersNeed(t *testing.T) {
 	rng := rand.New(rand.NewPCG(7, 8))
-	for range 10_000 {
+	for range testkit.Cases(t, 10_000) {
 		x := rng.Uint64() >> rng.IntN(64)
 		require.Equal(t, hll.TokenOf(x), hll.TokenOf(hll.TokenHash(hll.TokenOf(x))))
 	}

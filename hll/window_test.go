@@ -79,7 +79,7 @@ func checkWindow(t *testing.T, w *hll.Window) {
 // In whatever order the times come, each query counts the keys in the panes of its
 // time.
 func TestWindowIsItsTwin(t *testing.T) {
-	for seed := range uint64(12) {
+	for seed := range testkit.Seeds(t, uint64(12)) {
 		rng := rand.New(rand.NewPCG(seed, 71))
 		n := 2 + rng.IntN(8)
 		d := time.Duration(1_000 + rng.IntN(1_000))
@@ -185,7 +185,7 @@ func TestWindowByTheClock(t *testing.T) {
 // that saw everything.
 func TestWindowMergeIsUnion(t *testing.T) {
 	rng := rand.New(rand.NewPCG(73, 74))
-	for range 30 {
+	for range testkit.Cases(t, 30) {
 		var parts [3]*hll.Window
 		for i := range parts {
 			parts[i] = must(hll.NewWindow(8, time.Hour))

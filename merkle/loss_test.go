@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/merkle"
 	"github.com/stretchr/testify/require"
 )
@@ -76,7 +77,7 @@ func TestAnyMessageMayBeLost(t *testing.T) {
 // A late duplicate of an answer is refused or does no harm.
 func TestAnswersMayComeTwice(t *testing.T) {
 	rng := rand.New(rand.NewPCG(33, 34))
-	for range 30 {
+	for range testkit.Cases(t, 30) {
 		a, b := replicas(rng, shapes["uniform"], 3000, rng.IntN(500))
 		x, y := treeOf(t, a), treeOf(t, b)
 		s, r := must(x.Initiate(merkle.WithMaxMessage(4<<10))), must(y.Respond())
@@ -118,7 +119,7 @@ func TestAnswersMayComeTwice(t *testing.T) {
 // these changes. It finds all other differences.
 func TestResponderMayMoveOn(t *testing.T) {
 	rng := rand.New(rand.NewPCG(35, 36))
-	for range 8 {
+	for range testkit.Cases(t, 8) {
 		a, b := replicas(rng, shapes["uniform"], 5000, 600)
 		want := difference(a, b)
 		x, y := treeOf(t, a), treeOf(t, b)

@@ -170,7 +170,7 @@ func TestSessionOfRanges(t *testing.T) {
 	rng := rand.New(rand.NewPCG(13, 14))
 	a, b := replicas(rng, shapes["uniform"], 5000, 900)
 	x, y := treeOf(t, a), treeOf(t, b)
-	for k := range 12 {
+	for k := range testkit.Cases(t, 12) {
 		rs := make([]merkle.Range, k)
 		for i := range rs {
 			rs[i] = merkle.Range{Start: rng.Uint64(), End: rng.Uint64()}
@@ -207,7 +207,7 @@ func TestLyingPeers(t *testing.T) {
 	rng := rand.New(rand.NewPCG(17, 18))
 	a, b := replicas(rng, shapes["uniform"], 3000, 600)
 	x, y := treeOf(t, a), treeOf(t, b)
-	for range 300 {
+	for range testkit.Cases(t, 300) {
 		s, err := x.Initiate(merkle.WithMaxMessage(4<<10), merkle.WithMaxDiffs(5000))
 		require.NoError(t, err)
 		r, err := y.Respond(merkle.WithMaxMessage(4 << 10))

@@ -36,7 +36,7 @@ func TestSessionReadsChangedNodesOnly(t *testing.T) {
 // Stored sketches stay correct, whatever happens to the tree between two sessions.
 func TestStoredSketchesFollowChanges(t *testing.T) {
 	testkit.NotUnderRace(t)
-	for seed := range uint64(3) {
+	for seed := range testkit.Seeds(t, uint64(3)) {
 		rng := rand.New(rand.NewPCG(3, seed))
 		a, b := newTree(t), newTree(t)
 		for i := range uint64(30_000) {

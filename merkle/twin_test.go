@@ -96,7 +96,7 @@ func TestTreeAgainstTwin(t *testing.T) {
 				w, tree := twin{}, newTree(t, opts...)
 				var snapshot *merkle.Tree
 				var then twin
-				for step := range 12000 {
+				for step := range testkit.Cases(t, 12000) {
 					h := position(rng)
 					grow := step/3000%2 == 0
 					switch x := rng.IntN(20); {
@@ -181,7 +181,7 @@ func TestCutAndJoinAgainstTwin(t *testing.T) {
 					w[h] = v
 				}
 				whole := tree.Summary(merkle.Range{})
-				for range 6 {
+				for range testkit.Cases(t, 6) {
 					snapshot, then := tree.Snapshot(), maps.Clone(w)
 					r := merkle.Range{Start: position(rng), End: position(rng)}
 					in := w.in(r)
@@ -260,7 +260,7 @@ func TestHistoryDoesNotMatter(t *testing.T) {
 		w[rng.Uint64()] = rng.Uint64()
 	}
 	want := treeOf(t, w).Summary(merkle.Range{})
-	for range 5 {
+	for range testkit.Cases(t, 5) {
 		tree := newTree(t)
 		var extra []uint64
 		for h, v := range w { // in another order each time
@@ -315,7 +315,7 @@ func TestSummariesAddUp(t *testing.T) {
 		for range 3000 {
 			tree.PutHash(rng.Uint64(), rng.Uint64())
 		}
-		for range 50 {
+		for range testkit.Cases(t, 50) {
 			r := merkle.Range{Start: rng.Uint64(), End: rng.Uint64()}
 			rest := merkle.Range{Start: r.End, End: r.Start}
 			whole := tree.Summary(merkle.Range{})

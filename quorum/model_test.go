@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/quorum"
 	"github.com/distkit/distkit/quorum/expr"
 	"github.com/stretchr/testify/require"
@@ -333,7 +334,7 @@ func (s *scenario) simulateOne() (x expected) {
 // should, and only once.
 func TestAgainstAModel(t *testing.T) {
 	tally := map[string]int{}
-	for seed := range uint64(1500) {
+	for seed := range testkit.Seeds(t, uint64(1500)) {
 		synctest.Test(t, func(t *testing.T) {
 			s := drawScenario(rand.New(rand.NewPCG(seed, 11)))
 			c := build(t, s.n, 1, 1, s.opts...)

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/quorum"
 	"github.com/distkit/distkit/quorum/expr"
 	"github.com/stretchr/testify/require"
@@ -228,7 +229,7 @@ func (a *accounts) operate(ctx context.Context, c *quorum.Coordinator, rng *rand
 // hang, fail or are slow. An operation succeeds if the sound owners are a quorum, each owner of
 // a write gets it or is reported as missed, and each value of a read is returned or discarded.
 func TestStressOfSilence(t *testing.T) {
-	for seed := range uint64(70) {
+	for seed := range testkit.Seeds(t, uint64(70)) {
 		synctest.Test(t, func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 9))
 			n := 2 + rng.IntN(4)

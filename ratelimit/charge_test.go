@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -74,7 +75,7 @@ func TestBucketsChargeLikeABalance(t *testing.T) {
 				}
 			}
 
-			for step := range 2000 {
+			for step := range testkit.Cases(t, 2000) {
 				n := rnd.Int64N(4*limit.Burst) << (rnd.IntN(40) / 39 * 50)
 				switch rnd.IntN(6) {
 				case 0:

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -172,7 +173,7 @@ func TestLargerLimitLeavesNoLess(t *testing.T) {
 // Whatever limits a bucket has had, raising its rate to one that it has not had leaves no fewer events.
 func TestRaisingARateNeverLeavesLess(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(5, 6))
-	for range 300 {
+	for range testkit.Cases(t, 300) {
 		limit := ratelimit.PerHour(1).WithBurst(50)
 		l := must(ratelimit.New(limit))
 		now := t0

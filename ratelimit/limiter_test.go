@@ -111,7 +111,7 @@ func twinHistory(t *testing.T, rnd *rand.Rand, l ratelimit.Limit, a ratelimit.Al
 // times is.
 func TestOverAdmissionBound(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(7, 8))
-	for range 100 {
+	for range testkit.Cases(t, 100) {
 		l := smallLimit(rnd)
 		limiter := must(ratelimit.New(l))
 		type event struct{ at, n int64 }
@@ -450,7 +450,7 @@ func randomLimit(rnd *rand.Rand) ratelimit.Limit {
 // events a second, the next one is 100 ms away, and not a nanosecond less.
 func TestWholeNanosecondsAreExact(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(17, 18))
-	for range 3000 {
+	for range testkit.Cases(t, 3000) {
 		gap := time.Duration(1 + rnd.Int64N(1<<rnd.IntN(44)))
 		events := 1 + rnd.Int64N(min(1000, 1+int64(time.Hour/gap)))
 		l := ratelimit.Limit{Events: events, Period: time.Duration(events) * gap, Burst: 1 + rnd.Int64N(100)}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -15,7 +16,7 @@ import (
 // A sliding window that does not fit into one word makes the same decisions as one that does.
 func TestWideSlidingWindow(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(81, 82))
-	for range 10 {
+	for range testkit.Cases(t, 10) {
 		l := ratelimit.Limit{Events: 1000 + rnd.Int64N(1000), Period: time.Duration(1e5 + rnd.Int64N(1e5))}
 		twinHistory(t, rnd, l, ratelimit.SlidingWindow, 100)
 	}

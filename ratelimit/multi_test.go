@@ -44,7 +44,7 @@ func (m limitersTwin) take(now time.Time, n int64) (want ratelimit.Result) {
 // charged without any interruption.
 func TestMultiAgainstTwin(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(41, 42))
-	for range 20 {
+	for range testkit.Cases(t, 20) {
 		var limits []ratelimit.Limit
 		var twin limitersTwin
 		for range 1 + rnd.IntN(4) {

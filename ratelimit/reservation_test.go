@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -97,7 +98,7 @@ func TestReserveInWindows(t *testing.T) {
 // they were made.
 func TestReservationsRespectTheBound(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(11, 12))
-	for range 200 {
+	for range testkit.Cases(t, 200) {
 		l := smallLimit(rnd)
 		limiter := must(ratelimit.New(l))
 		type event struct{ at, n int64 }
@@ -224,7 +225,7 @@ func TestSnapshotOfLowerWindow(t *testing.T) {
 // Converting between any two units never creates a token.
 func TestSetLimitNeverForgives(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(13, 14))
-	for range 3000 {
+	for range testkit.Cases(t, 3000) {
 		a := randomLimit(rnd)
 		b := randomLimit(rnd)
 		limiter := must(ratelimit.New(a))
@@ -283,7 +284,7 @@ func TestSetLimitRace(t *testing.T) {
 // then, those that are kept respect the bound together with new ones.
 func TestCancelInAnyOrder(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(19, 20))
-	for round := range 600 {
+	for round := range testkit.Cases(t, 600) {
 		limit := ratelimit.PerSecond([]int64{1, 3, 7}[round%3]).WithBurst(1 + rnd.Int64N(6))
 		for name, l := range both(limit, ratelimit.TokenBucket) {
 			require.True(t, l.AllowAt(t0, limit.Burst))

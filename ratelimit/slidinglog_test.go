@@ -53,7 +53,7 @@ func (l *logTwin) reset(now int64) int64 {
 func TestSlidingLogAgainstList(t *testing.T) {
 	testkit.NotUnderRace(t)
 	rnd := rand.New(rand.NewPCG(31, 32))
-	for range 40 {
+	for range testkit.Cases(t, 40) {
 		l := ratelimit.Limit{Events: 1 + rnd.Int64N(20), Period: time.Duration(1 + rnd.Int64N(1000))}
 		limiter := must(ratelimit.NewSlidingLog(l))
 		slow := &logTwin{limit: l}
@@ -91,7 +91,7 @@ func TestSlidingLogAgainstList(t *testing.T) {
 // times arrive.
 func TestSlidingLogIsExact(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(33, 34))
-	for range 50 {
+	for range testkit.Cases(t, 50) {
 		l := ratelimit.Limit{Events: 1 + rnd.Int64N(10), Period: time.Duration(1 + rnd.Int64N(500))}
 		limiter := must(ratelimit.NewSlidingLog(l))
 		var passed []int64

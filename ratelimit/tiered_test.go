@@ -177,7 +177,7 @@ func TestTieredBound(t *testing.T) {
 	var total int64
 	var passed [3]int64
 	now := t0
-	for range 20_000 {
+	for range testkit.Cases(t, 20_000) {
 		i := rnd.IntN(3)
 		n := 1 + rnd.Int64N(10)
 		r := parts[i].TakeAt(now, n)

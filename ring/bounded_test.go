@@ -37,7 +37,7 @@ func TestBoundedAgainstTwin(t *testing.T) {
 		b := mustBounded(t, r, factor)
 		loads, total := map[string]int{}, 0
 		var leases []ring.Lease
-		for range 4000 {
+		for range testkit.Cases(t, 4000) {
 			if len(leases) > 0 && rng.IntN(5) < 2 {
 				i := rng.IntN(len(leases))
 				l := leases[i]

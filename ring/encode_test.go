@@ -95,7 +95,7 @@ func TestEncodingRoundTrip(t *testing.T) {
 // Equal nodes give equal bytes, whatever changes led to them.
 func TestEncodingIsCanonical(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 11))
-	for range 20 {
+	for range testkit.Cases(t, 20) {
 		w := newTwin(3, randomNodes(rng, 9, 4)...)
 		r := mustNew(t, w.members(), ring.WithVirtualNodes(3))
 		for range 5 {

@@ -67,7 +67,7 @@ func TestLocators(t *testing.T) {
 	testkit.NotUnderRace(t)
 	rng := rand.New(rand.NewPCG(1, 15))
 	for name, maker := range makers(t) {
-		for i := range 20 {
+		for i := range testkit.Cases(t, 20) {
 			nodes := randomNodes(rng, []int{3, 20, 200}[i%3], 5)
 			var opts []ring.Option
 			if i%2 == 1 {
@@ -227,7 +227,7 @@ func TestRendezvousAgainstTwin(t *testing.T) {
 			draw := hash64.Mix(h^hash64.String(n.ID), 0)
 			return -math.Log2(float64(draw)/(1<<64)) / n.Weight
 		}
-		for range 3000 {
+		for range testkit.Cases(t, 3000) {
 			h := rng.Uint64()
 			want := slices.Clone(nodes)
 			slices.SortFunc(want, func(a, b ring.Node) int { return cmp.Compare(cost(a, h), cost(b, h)) })
@@ -272,7 +272,7 @@ func TestRendezvousMovesNoOtherKeys(t *testing.T) {
 	nodes[2].Weight = 2
 	lighter := mustRendezvous(t, nodes)
 	rng := rand.New(rand.NewPCG(4, 15))
-	for range 20_000 {
+	for range testkit.Cases(t, 20_000) {
 		h := rng.Uint64()
 		was, _ := before.OwnerHash(h)
 		now, _ := joined.OwnerHash(h)

@@ -93,7 +93,7 @@ func TestMaglevWithSmallZones(t *testing.T) {
 			nodes = append(nodes, ring.Nodes("alone", "and alone")...)
 		}
 		m := mustMaglev(t, nodes, ring.WithTableSize(1009))
-		for range 30 {
+		for range testkit.Cases(t, 30) {
 			h := rng.Uint64()
 			want := []string{}
 			for _, n := range spread(ring.Visited(m, h)) {

@@ -32,7 +32,7 @@ func names(n int) []string {
 func TestRingAgainstTwin(t *testing.T) {
 	testkit.NotUnderRace(t)
 	rng := rand.New(rand.NewPCG(2, 2))
-	for range 40 {
+	for range testkit.Cases(t, 40) {
 		virtual := []int{1, 2, 7, 40}[rng.IntN(4)]
 		nodes := randomNodes(rng, 20, rng.IntN(6))
 		checkRing(t, newTwin(virtual, nodes...), mustNew(t, nodes, ring.WithVirtualNodes(virtual)))
@@ -102,7 +102,7 @@ func TestTiesAgainstTwin(t *testing.T) {
 		return dst
 	}
 	for _, f := range []func([]uint64, ring.Node, int) []uint64{coarse, crowded} {
-		for range 10 {
+		for range testkit.Cases(t, 10) {
 			w := newTwin(60, randomNodes(rng, 12, rng.IntN(4))...)
 			w.tokens = f
 			checkRing(t, w, mustNew(t, w.members(), ring.WithVirtualNodes(60), ring.WithTokens(f)))
@@ -113,7 +113,7 @@ func TestTiesAgainstTwin(t *testing.T) {
 // Equal nodes give equal rings, whatever the order of changes was.
 func TestHistoryIndependence(t *testing.T) {
 	testkit.NotUnderRace(t)
-	for seed := range uint64(30) {
+	for seed := range testkit.Seeds(t, uint64(30)) {
 		rng := rand.New(rand.NewPCG(seed, 4))
 		virtual := 1 + rng.IntN(30)
 		w := newTwin(virtual, randomNodes(rng, 12, 4)...)
@@ -217,7 +217,7 @@ func TestMinimalMovement(t *testing.T) {
 	require.NoError(t, err)
 	moved := map[string]int{}
 	rng := rand.New(rand.NewPCG(5, 5))
-	for range 20_000 {
+	for range testkit.Cases(t, 20_000) {
 		h := rng.Uint64()
 		was, _ := before.OwnerHash(h)
 		if now, _ := joined.OwnerHash(h); now != was {

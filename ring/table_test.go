@@ -88,7 +88,7 @@ func smallNodes(rng *rand.Rand, n, zones int) []ring.Node {
 func TestTableMovesTheFewest(t *testing.T) {
 	testkit.NotUnderRace(t)
 	rng := rand.New(rand.NewPCG(1, 20))
-	for i := range 200 {
+	for i := range testkit.Cases(t, 200) {
 		n, zones, replicas := 5, i%4, 1+rng.IntN(4)
 		partitions := ring.WithPartitions(1 << rng.IntN(4))
 		before := mustTable(t, smallNodes(rng, n, zones), replicas, partitions)
@@ -113,7 +113,7 @@ func TestTableMovesTheFewest(t *testing.T) {
 // Larger tables are compared with a textbook flow instead.
 func TestTableAgainstFlow(t *testing.T) {
 	rng := rand.New(rand.NewPCG(2, 20))
-	for i := range 30 {
+	for i := range testkit.Cases(t, 30) {
 		n, zones, replicas := 12, i%6, 1+rng.IntN(5)
 		before := mustTable(t, smallNodes(rng, n, zones), replicas, ring.WithPartitions(32))
 		for range 2 {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/distkit/distkit/internal/hash64"
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/ring"
 	"github.com/stretchr/testify/assert"
 )
@@ -72,7 +73,7 @@ func TestKetamaTokens(t *testing.T) {
 	slices.Sort(points)
 	r := mustNew(t, ring.Nodes(hosts...), ring.WithVirtualNodes(count), ring.WithTokens(ring.KetamaTokens))
 	rng := rand.New(rand.NewPCG(1, 19))
-	for i := range 5000 {
+	for i := range testkit.Cases(t, 5000) {
 		p := rng.Uint32()
 		if i%3 == 0 {
 			p = points[rng.IntN(len(points))]

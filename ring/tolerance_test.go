@@ -82,7 +82,7 @@ func TestToleranceHasNoHistory(t *testing.T) {
 	opts := []ring.Option{ring.WithTolerance(0.05), ring.WithVirtualNodes(100)}
 	w := newTwin(100, randomNodes(rng, 12, 3)...)
 	r := mustNew(t, w.members(), opts...)
-	for range 6 {
+	for range testkit.Cases(t, 6) {
 		r = randomChange(t, rng, w, r)
 		nodes := w.members()
 		rng.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
@@ -164,7 +164,7 @@ func TestPlacementChanges(t *testing.T) {
 	testkit.NotUnderRace(t)
 	require.Equal(t, ownTokens(nil, ring.Node{ID: colliding(3)[2]}, 9), ownTokens(nil, ring.Node{ID: colliding(1)[0]}, 11)[2:])
 	rng := rand.New(rand.NewPCG(4, 18))
-	for range 60 {
+	for range testkit.Cases(t, 60) {
 		n := 2 + rng.IntN(400)
 		nodes := ring.Nodes(names(n)...)
 		if rng.IntN(2) == 0 {

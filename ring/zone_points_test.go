@@ -44,7 +44,7 @@ func preference(r *ring.Ring, h uint64) []int {
 func TestSmallZones(t *testing.T) {
 	testkit.NotUnderRace(t)
 	rng := rand.New(rand.NewPCG(1, 2))
-	for trial := range 40 {
+	for trial := range testkit.Cases(t, 40) {
 		var nodes []ring.Node
 		for zone, size := range [][]int{{60, 40, 1}, {90, 1, 1, 2}, {50, 1}, {30, 30, 30}, {100, 3, 1, 1, 1, 1}}[trial%5] {
 			for i := range size {

@@ -116,7 +116,7 @@ func TestZonesNodeByNode(t *testing.T) {
 // ranges.
 func TestSomeNodesWithoutZone(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
-	for trial := range 60 {
+	for trial := range testkit.Cases(t, 60) {
 		var nodes []ring.Node
 		for zone, size := range [][]int{{4, 3}, {70, 1, 1, 2}, {5, 4, 3, 2, 1}, {9}, {1, 1, 1}, {40, 40, 1}}[trial%6] {
 			for i := range size {

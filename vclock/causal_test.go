@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/vclock"
 	"github.com/stretchr/testify/require"
 )
@@ -63,7 +64,7 @@ func (s *slowCausal) receive(p parcel) []string {
 // Members broadcast over a network that delays, reorders and repeats. Each member delivers every
 // message once, as soon as it can, and never before a message that its sender had seen.
 func TestCausalDelivery(t *testing.T) {
-	for run := range 40 {
+	for run := range testkit.Seeds(t, 40) {
 		rng := rand.New(rand.NewPCG(12, uint64(run)))
 		n := 2 + rng.IntN(4)
 		members := make([]*vclock.Causal[string], n)

@@ -37,7 +37,7 @@ func encoded(entries string) []byte {
 
 func TestRoundTrip(t *testing.T) {
 	rng := rand.New(rand.NewPCG(7, 8))
-	for range 5000 {
+	for range testkit.Cases(t, 5000) {
 		c := randomTwin(rng).clock(t)
 		bin, err := c.MarshalBinary()
 		require.NoError(t, err)
@@ -243,7 +243,7 @@ func decodeString(b []byte) (string, error)           { return string(b), nil }
 
 func TestSiblingsRoundTrip(t *testing.T) {
 	rng := rand.New(rand.NewPCG(9, 10))
-	for range 2000 {
+	for range testkit.Cases(t, 2000) {
 		s := randomSiblings(rng)
 		checkSiblings(t, s)
 		b, err := vclock.AppendSiblings([]byte("x"), s, appendString)

@@ -46,7 +46,7 @@ func TestLamportJumps(t *testing.T) {
 
 // If one event had seen another, its time is larger, even if messages are lost, late or repeated.
 func TestLamportClockCondition(t *testing.T) {
-	for run := range 20 {
+	for run := range testkit.Seeds(t, 20) {
 		rng := rand.New(rand.NewPCG(11, uint64(run)))
 		type event struct {
 			past map[int]bool

@@ -25,7 +25,7 @@ func flip(o vclock.Ordering) vclock.Ordering {
 func TestLattice(t *testing.T) {
 	testkit.NotUnderRace(t)
 	rng := rand.New(rand.NewPCG(3, 4))
-	for range 10_000 {
+	for range testkit.Cases(t, 10_000) {
 		ta := randomTwin(rng)
 		tb := ta.near(rng)
 		tc := tb.near(rng)
@@ -63,7 +63,7 @@ func TestCausality(t *testing.T) {
 		clock vclock.Clock
 	}
 	hosts := []string{"a", "b", "c", "dd", "e"}
-	for run := range 30 {
+	for run := range testkit.Seeds(t, 30) {
 		rng := rand.New(rand.NewPCG(5, uint64(run)))
 		var events []event
 		var wires []event
@@ -109,7 +109,7 @@ func TestCausality(t *testing.T) {
 // Clocks may be merged and incremented in any way, as long as each actor continues from its own
 // last clock. Then they equal sets of events, as in Riak's model.
 func TestRegisters(t *testing.T) {
-	for run := range 40 {
+	for run := range testkit.Seeds(t, 40) {
 		rng := rand.New(rand.NewPCG(15, uint64(run)))
 		type register struct {
 			clock vclock.Clock

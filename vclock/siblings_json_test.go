@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/vclock"
 	"github.com/stretchr/testify/require"
 )
@@ -25,7 +26,7 @@ func TestSiblingsJSON(t *testing.T) {
 	require.Equal(t, `{"context":{}}`, string(empty))
 
 	rng := rand.New(rand.NewPCG(13, 14))
-	for range 500 {
+	for range testkit.Cases(t, 500) {
 		s := randomSiblings(rng)
 		js, err := json.Marshal(s)
 		if s.Context().Get("z\xff") > 0 {

@@ -120,7 +120,7 @@ func TestTwin(t *testing.T) {
 	testkit.NotUnderRace(t)
 	rng := rand.New(rand.NewPCG(1, 2))
 	met := map[vclock.Ordering]int{}
-	for range 20_000 {
+	for range testkit.Cases(t, 20_000) {
 		ta := randomTwin(rng)
 		tb := ta.near(rng)
 		if rng.IntN(2) == 0 {
@@ -175,7 +175,7 @@ func quoted(id string) string {
 // length differ here in one byte at any position, and counters of every length in any of their bytes.
 func TestTwinWithSimilarClocks(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
-	for round := range 4000 {
+	for round := range testkit.Cases(t, 4000) {
 		size, ta, tb := 1+round%135, twin{}, twin{}
 		for range 1 + rng.IntN(6) {
 			id := []byte(strings.Repeat("a", size))

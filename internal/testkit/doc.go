@@ -3,6 +3,6 @@
 // [Stories] and [Golden] compare output with files. [Zipf] generates skewed streams, and
 // [Belady] returns the highest possible number of cache hits for them. [RateBounds] and
 // [ChiSquare] check measured rates against theory. [NoAllocs], [AllocatedBytes] and
-// [LiveBytes] measure memory. Tests, benchmarks and the simulators of cache policies import
-// it.
+// [LiveBytes] measure memory. [Seeds], [Cases] and [Amount] serve tests with random input.
+// Tests, benchmarks and the simulators of cache policies import it.
 package testkit

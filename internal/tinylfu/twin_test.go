@@ -97,7 +97,7 @@ func (t *twin) resize(n int) {
 // Every estimate equals that of the twin, even after halvings and changes of size.
 func TestAgainstTwin(t *testing.T) {
 	testkit.NotUnderRace(t)
-	for seed := range uint64(4) {
+	for seed := range testkit.Seeds(t, uint64(4)) {
 		s, slow := tinylfu.New(100, seed), newTwin(100, seed)
 		next := testkit.Zipf(seed, 0.9, 1000)
 		for i := range 30_000 {

@@ -36,7 +36,7 @@ func TestEveryRange(t *testing.T) {
 // hashes: no hash comes twice, and there are at most two for each chunk.
 func TestOutOfOrder(t *testing.T) {
 	for name, f := range files(t) {
-		for seed := range uint64(5) {
+		for seed := range testkit.Seeds(t, uint64(5)) {
 			rnd := rand.New(rand.NewPCG(seed, 1))
 			v, hashes := must(blob.NewVerifier(f.d)), 0
 			have := map[uint64]bool{}
@@ -176,7 +176,7 @@ func TestLargeBlob(t *testing.T) {
 	v := must(blob.NewVerifier(d))
 	have := map[uint64]bool{}
 	rnd := rand.New(rand.NewPCG(3, 4))
-	for range 200 {
+	for range testkit.Cases(t, 200) {
 		i := rnd.Uint64N(n)
 		require.NoError(t, v.Verify(i, f.chunks(i, 1), must(b.ProofFor(i, v.Known))))
 		have[i] = true

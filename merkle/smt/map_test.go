@@ -50,7 +50,7 @@ func TestMapFollowsItsTwin(t *testing.T) {
 		var m smt.Map
 		w := twin{}
 		check(t, w, &m)
-		for range 150 {
+		for range testkit.Cases(t, 150) {
 			for range 1 + rnd.IntN(3) {
 				step(rnd, keys, w, &m)
 			}
@@ -75,7 +75,7 @@ func TestHistoryIndependence(t *testing.T) {
 		w[fmt.Sprint(i)] = fmt.Sprint(i * i)
 	}
 	want, keys := w.root(), slices.Sorted(maps.Keys(w))
-	for range 10 {
+	for range testkit.Cases(t, 10) {
 		m := smt.New()
 		rnd.Shuffle(len(keys), func(i, j int) { keys[i], keys[j] = keys[j], keys[i] })
 		for i, key := range keys {
@@ -113,7 +113,7 @@ func TestSnapshotsDoNotMove(t *testing.T) {
 		w twin
 	}
 	versions := []version{{smt.New(), twin{}}}
-	for range 400 {
+	for range testkit.Cases(t, 400) {
 		i := rnd.IntN(len(versions))
 		if len(versions) < 12 && rnd.IntN(10) == 0 {
 			versions = append(versions, version{versions[i].m.Snapshot(), maps.Clone(versions[i].w)})
@@ -173,7 +173,7 @@ func TestParallelHashing(t *testing.T) {
 }
 
 func TestDiffFollowsItsTwin(t *testing.T) {
-	for seed := range uint64(60) {
+	for seed := range testkit.Seeds(t, uint64(60)) {
 		rnd := rand.New(rand.NewPCG(seed, 10))
 		a, w := smt.New(), twin{}
 		for range rnd.IntN(80) {

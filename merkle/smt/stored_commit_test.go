@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/merkle"
 	"github.com/distkit/distkit/merkle/smt"
 	"github.com/stretchr/testify/require"
@@ -56,7 +57,7 @@ func TestFailedCommits(t *testing.T) {
 		for _, cache := range []int{1, 1000} {
 			p, tx, m := pages{}, transaction{}, smt.New()
 			s := must(smt.OpenStored(p.read, smt.WithCache(cache)))
-			for range 150 {
+			for range testkit.Cases(t, 150) {
 				// With few keys, many of these calls change nothing, like those of a retry.
 				for range 1 + rnd.IntN(8) {
 					key := fmt.Append(nil, "key ", rnd.IntN(keys))

@@ -52,7 +52,7 @@ func TestStoredMapIsAMap(t *testing.T) {
 	for _, keys := range []int{1, 2, 5, 300} {
 		p, m := pages{}, smt.New()
 		s := must(smt.OpenStored(p.read))
-		for range 3000 {
+		for range testkit.Cases(t, 3000) {
 			key := fmt.Append(nil, "key ", rnd.IntN(keys))
 			switch rnd.IntN(6) {
 			case 0, 1:

@@ -18,7 +18,7 @@ func always(p float64) func(string) float64 { return func(string) float64 { retu
 // TestAnalysisAgainstAllSets compares the analyses with sums over every set.
 func TestAnalysisAgainstAllSets(t *testing.T) {
 	rng := rand.New(rand.NewPCG(5, 6))
-	for range 500 {
+	for range testkit.Cases(t, 500) {
 		n := 1 + rng.IntN(len(names))
 		e := draw(rng, n, 3)
 		p := make([]float64, n)

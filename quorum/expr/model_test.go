@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/quorum/expr"
 	"github.com/stretchr/testify/require"
 )
@@ -108,7 +109,7 @@ func (e twin) minimal(n int) []int {
 
 func TestAgainstAllSets(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
-	for range 400 {
+	for range testkit.Cases(t, 400) {
 		n := 1 + rng.IntN(len(names))
 		e := draw(rng, n, 3)
 		require.NoError(t, e.Err())
@@ -145,7 +146,7 @@ func TestAgainstAllSets(t *testing.T) {
 func TestSystemAgainstAllPairs(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
 	var met, missed int
-	for range 600 {
+	for range testkit.Cases(t, 600) {
 		n := 1 + rng.IntN(len(names))
 		reads, writes := draw(rng, n, 2), draw(rng, n, 2)
 		if rng.IntN(3) == 0 {

@@ -108,7 +108,7 @@ func TestKnownLoads(t *testing.T) {
 // exists and has this load, and the prices of the nodes prove that no strategy has less.
 func TestCertificateOfRandomSystems(t *testing.T) {
 	rng := rand.New(rand.NewPCG(7, 8))
-	for range 150 {
+	for range testkit.Cases(t, 150) {
 		e := draw(rng, len(names), 3)
 		capacity := map[string][2]float64{}
 		for _, name := range names {
@@ -153,7 +153,7 @@ func TestResilientStrategies(t *testing.T) {
 	st := optimize(t, s, .5, expr.WithResilience(2))
 	require.InDelta(t, 6./7, st.Load(.5), 1e-9)
 	rng := rand.New(rand.NewPCG(1, 1))
-	for range 50 {
+	for range testkit.Cases(t, 50) {
 		q := st.Read(rng)
 		require.True(t, s.Reads().Satisfied(q[2:]...))
 		require.True(t, s.Reads().Satisfied(append(slices.Clone(q[:1]), q[3:]...)...))
@@ -214,7 +214,7 @@ func TestOptimizeRefuses(t *testing.T) {
 // result must equal the lower bound that the prices of the nodes prove.
 func TestOptionsTogether(t *testing.T) {
 	solved := 0
-	for seed := range uint64(500) {
+	for seed := range testkit.Seeds(t, uint64(500)) {
 		rng := rand.New(rand.NewPCG(seed, 77))
 		s := uneven(t, rand.New(rand.NewPCG(seed, 1)), float64(rng.IntN(7)), 1000)
 		weights := map[float64]float64{}

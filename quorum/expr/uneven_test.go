@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/quorum/expr"
 	"github.com/stretchr/testify/require"
 )
@@ -31,7 +32,7 @@ func uneven(t *testing.T, rng *rand.Rand, powers, unit float64) *expr.System {
 // return an error. The result must not depend on the unit.
 func TestUnevenNodes(t *testing.T) {
 	refused := 0
-	for seed := range uint64(600) {
+	for seed := range testkit.Seeds(t, uint64(600)) {
 		rng := rand.New(rand.NewPCG(seed, 9))
 		powers := []float64{0, 3, 6, 10, 200}[seed%5]
 		fr := []float64{0, 1, .5, 1e-9, rng.Float64()}[rng.IntN(5)]

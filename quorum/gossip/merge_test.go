@@ -29,7 +29,7 @@ func knowledge(tab *gossip.Table, now time.Time) string {
 func TestMergeInAnyGrouping(t *testing.T) {
 	testkit.NotUnderRace(t)
 	suspicions := 0
-	for seed := range uint64(60) {
+	for seed := range testkit.Seeds(t, uint64(60)) {
 		c := newCluster(t, 6)
 		c.rng = rand.New(rand.NewPCG(seed, 3))
 		for _, tab := range c.tables {
@@ -104,7 +104,7 @@ func TestTooManyNodes(t *testing.T) {
 // All tables end with the same decisions, in whatever order the decisions arrive.
 func TestAdministrationMerges(t *testing.T) {
 	rng := rand.New(rand.NewPCG(5, 6))
-	for range 200 {
+	for range testkit.Cases(t, 200) {
 		tabs := make([]*gossip.Table, 4)
 		for i := range tabs {
 			tabs[i] = table(t, fmt.Sprint(i))

@@ -75,7 +75,7 @@ func TestOptionsThatNeverFindACrash(t *testing.T) {
 // The documentation has these times.
 func TestReplaceableMembers(t *testing.T) {
 	testkit.NotUnderRace(t)
-	for seed := range uint64(12) {
+	for seed := range testkit.Seeds(t, uint64(12)) {
 		n := []int{2, 3, 10}[seed%3]
 		c := newCluster(t, n, gossip.WithReplaceableMembers())
 		c.rng = rand.New(rand.NewPCG(seed, 1))

@@ -16,7 +16,7 @@ import (
 // Decisions are the same with and without the cache, for one limit or several and any number of
 // events.
 func TestDenyCacheChangesNoDecision(t *testing.T) {
-	for seed := range uint64(20) {
+	for seed := range testkit.Seeds(t, uint64(20)) {
 		synctest.Test(t, func(t *testing.T) {
 			rnd := rand.New(rand.NewPCG(seed, 1))
 			limits := []ratelimit.Limit{ratelimit.PerSecond(1 + rnd.Int64N(20)).WithBurst(5)}

@@ -35,7 +35,7 @@ func bound(t *testing.T, admissions []admission, limit ratelimit.Limit, slack ti
 // Three servers with leases keep the bounds of WithLease over every span of time.
 func TestLeaseBound(t *testing.T) {
 	const servers, size, ttl, latency = 3, 8, 300 * time.Millisecond, time.Millisecond
-	for seed := range uint64(6) {
+	for seed := range testkit.Seeds(t, uint64(6)) {
 		synctest.Test(t, func(t *testing.T) {
 			limit := ratelimit.Limit{Events: 40, Period: time.Second, Burst: 20}
 			_, m := onMemory(t, limit)

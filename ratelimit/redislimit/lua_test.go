@@ -86,7 +86,7 @@ func TestLua54(t *testing.T) {
 	lua := startLua(t, now)
 	rnd := rand.New(rand.NewPCG(5, 4))
 	limits := [][]ratelimit.Limit{{ratelimit.PerSecond(10)}, {ratelimit.PerSecond(7)}, {ratelimit.PerSecond(7), ratelimit.PerMinute(30)}}
-	for round := range 9 {
+	for round := range testkit.Cases(t, 9) {
 		var both []*redislimit.Limiter
 		for _, store := range []redis.Scripter{c, lua} {
 			both = append(both, must[*redislimit.Limiter](t)(redislimit.NewMulti(store, limits[round/3], redislimit.WithPrefix(fmt.Sprint(round)),

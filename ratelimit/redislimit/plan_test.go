@@ -82,7 +82,7 @@ func TestPlans(t *testing.T) {
 func TestPlansCannotBeGamed(t *testing.T) {
 	testkit.NotUnderRace(t)
 	m, c, now := startMini(t)
-	for seed := range uint64(1) {
+	for seed := range testkit.Seeds(t, uint64(1)) {
 		rnd := rand.New(rand.NewPCG(seed, 7))
 		plans := []*redislimit.Plan{
 			plan(t, ratelimit.PerMinute(60)), plan(t, ratelimit.PerMinute(100).WithBurst(20), ratelimit.PerDay(500)),
@@ -111,7 +111,7 @@ func TestOnePlanIsLikeKeyed(t *testing.T) {
 	testkit.NotUnderRace(t)
 	m, c, now := startMini(t)
 	rnd := rand.New(rand.NewPCG(1, 3))
-	for round := range 10 {
+	for round := range testkit.Cases(t, 10) {
 		limits := []ratelimit.Limit{{Events: 1 + rnd.Int64N(12), Period: time.Duration(1+rnd.Int64N(100_000)) * 100 * time.Microsecond, Burst: 1 + rnd.Int64N(15)}}
 		if round%2 == 0 {
 			limits = append(limits, ratelimit.PerSecond(7).WithBurst(9))
@@ -284,7 +284,7 @@ func TestPlanChangesAreLikeLocalOnes(t *testing.T) {
 	var limits []ratelimit.Limit
 	shared := must[*redislimit.Plans](t)(redislimit.NewPlans(c, func(string) *redislimit.Plan { return plan(t, limits...) }, redislimit.WithoutDenyCache(), patient))
 	local := must[*ratelimit.Plans](t)(ratelimit.NewPlans(func(string) *ratelimit.Plan { return must[*ratelimit.Plan](t)(ratelimit.NewPlan(limits...)) }))
-	for round := range 50 {
+	for round := range testkit.Seeds(t, 50) {
 		rnd := rand.New(rand.NewPCG(uint64(round), 8))
 		key := fmt.Sprint(round)
 		for step := range 10 {

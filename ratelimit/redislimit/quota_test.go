@@ -38,7 +38,7 @@ func TestQuotaAgainstFractions(t *testing.T) {
 	testkit.NotUnderRace(t)
 	rnd := rand.New(rand.NewPCG(3, 5))
 	tried := 0
-	for range 8000 {
+	for range testkit.Cases(t, 8000) {
 		l := ratelimit.Limit{
 			Events: 1 + rnd.Int64N(1<<(1+rnd.IntN(40))),
 			Period: time.Duration(1 + rnd.Int64N(1<<(1+rnd.IntN(55)))),

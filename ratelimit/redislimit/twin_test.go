@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ratelimit/redislimit"
 	"github.com/stretchr/testify/require"
@@ -27,7 +28,7 @@ func TestSameAsKeyed(t *testing.T) {
 	ctx := context.Background()
 	rnd := rand.New(rand.NewPCG(1, 2))
 	decisions := 0
-	for round := range fewer(25) {
+	for round := range testkit.Cases(t, fewer(25)) {
 		var limits []ratelimit.Limit
 		for range 1 + rnd.IntN(3) {
 			limits = append(limits, ratelimit.Limit{

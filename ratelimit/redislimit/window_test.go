@@ -26,7 +26,7 @@ func milli(d time.Duration) time.Duration {
 func TestWindowsAreLikeKeyed(t *testing.T) {
 	testkit.NotUnderRace(t)
 	m, c, now := startMini(t)
-	for round := range 16 {
+	for round := range testkit.Seeds(t, 16) {
 		alg := []ratelimit.Algorithm{ratelimit.FixedWindow, ratelimit.SlidingWindow}[round%2]
 		rnd := rand.New(rand.NewPCG(1, uint64(round)))
 		var limits []ratelimit.Limit

@@ -41,7 +41,7 @@ func (p *paper) observe(wall, theirs, count int64) {
 }
 
 func TestPaper(t *testing.T) {
-	for run := range 50 {
+	for run := range testkit.Seeds(t, 50) {
 		rng := rand.New(rand.NewPCG(1, uint64(run)))
 		c, err := hlc.New(hlc.WithMaxDrift(time.Second))
 		require.NoError(t, err)

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/vclock"
 	"github.com/distkit/distkit/vclock/hlc"
 	"github.com/stretchr/testify/require"
@@ -50,7 +51,7 @@ func TestTimestampOf(t *testing.T) {
 // Both encodings sort as timestamps do.
 func TestTimestampEncodings(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
-	for range 2000 {
+	for range testkit.Cases(t, 2000) {
 		a := hlc.Timestamp(rng.Uint64() >> rng.IntN(64))
 		b := a + hlc.Timestamp(rng.IntN(3)) - 1
 		binA, _ := a.MarshalBinary()

@@ -103,7 +103,7 @@ func simulate(t testing.TB, rng *rand.Rand, steps, limit int, each func(actors [
 // events that the actors have seen.
 func TestAgainstPaperAndHistories(t *testing.T) {
 	met := map[vclock.Ordering]int{}
-	for run := range 40 {
+	for run := range testkit.Seeds(t, 40) {
 		rng := rand.New(rand.NewPCG(1, uint64(run)))
 		actors := simulate(t, rng, 200, 1+rng.IntN(12), func(actors []actor, touched ...int) {
 			for _, i := range touched {
@@ -135,7 +135,7 @@ func TestAgainstPaperAndHistories(t *testing.T) {
 
 // The events that actors have seen form a lattice under Join.
 func TestJoinIsALattice(t *testing.T) {
-	for run := range 10 {
+	for run := range testkit.Seeds(t, 10) {
 		rng := rand.New(rand.NewPCG(2, uint64(run)))
 		var peeks []itc.Stamp
 		simulate(t, rng, 120, 8, func(actors []actor, touched ...int) {
@@ -192,7 +192,7 @@ func scattered(t testing.TB, rng *rand.Rand, depth, limit int) itc.Stamp {
 func TestEventAgainstSlow(t *testing.T) {
 	rng := rand.New(rand.NewPCG(8, 8))
 	raised := 0
-	for range 1000 {
+	for range testkit.Cases(t, 1000) {
 		s := scattered(t, rng, rng.IntN(8), 1+rng.IntN(3))
 		if s.Anonymous() {
 			continue

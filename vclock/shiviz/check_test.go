@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/vclock"
 	"github.com/distkit/distkit/vclock/shiviz"
 	"github.com/stretchr/testify/require"
@@ -72,7 +73,7 @@ func remix(rng *rand.Rand, log []shiviz.Event) []shiviz.Event {
 
 func TestCheckAcceptsExecutions(t *testing.T) {
 	require.NoError(t, shiviz.Check(values(nil)))
-	for run := range 30 {
+	for run := range testkit.Seeds(t, 30) {
 		rng := rand.New(rand.NewPCG(1, uint64(run)))
 		log, _ := execution(t, rng, 2+rng.IntN(4), 80)
 		require.NoError(t, shiviz.Check(values(log)))
@@ -81,7 +82,7 @@ func TestCheckAcceptsExecutions(t *testing.T) {
 }
 
 func TestConcurrentAgainstHistories(t *testing.T) {
-	for run := range 20 {
+	for run := range testkit.Seeds(t, 20) {
 		rng := rand.New(rand.NewPCG(2, uint64(run)))
 		log, pasts := execution(t, rng, 4, 60)
 		var want, got []string
@@ -175,7 +176,7 @@ func TestCheckFindsForgeries(t *testing.T) {
 	for name, f := range forgeries {
 		t.Run(name, func(t *testing.T) {
 			tried := 0
-			for run := range 40 {
+			for run := range testkit.Seeds(t, 40) {
 				rng := rand.New(rand.NewPCG(3, uint64(run)))
 				log, _ := execution(t, rng, 3, 40)
 				i := rng.IntN(len(log))

@@ -12,6 +12,7 @@ import (
 
 	"github.com/distkit/distkit/examples/internal/fulldisk"
 	"github.com/distkit/distkit/examples/internal/storage"
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -73,7 +74,7 @@ func TestStoreOnADiskThatIsFullAtTimes(t *testing.T) {
 			}
 			return err
 		}
-		for round := range 30 {
+		for round := range testkit.Cases(t, 30) {
 			limit(uint64(rng.IntN(20 << 10)))
 			for i := range 200 {
 				if err := write(i); err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/distkit/distkit"
 	"github.com/distkit/distkit/examples/internal/storage"
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -53,7 +54,7 @@ func TestStoreAgainstAMap(t *testing.T) {
 				skipped += e.Skipped
 			}
 			s := mustOpen(t, dir, fsync, 4<<10)
-			for i := range 1500 {
+			for i := range testkit.Cases(t, 1500) {
 				key := fmt.Sprintf("key-%03d", rng.IntN(400))
 				switch rng.IntN(100) {
 				default:

@@ -93,7 +93,7 @@ func TestKilledProcessesLoseNothing(t *testing.T) {
 	if testkit.Slow() { // as under -race, where a process starts slowly
 		rounds = min(rounds, 5)
 	}
-	for round := range rounds {
+	for round := range testkit.Cases(t, rounds) {
 		addr, kill := startProcess(t, dir)
 		client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: writers}}
 		url := func(w, k int) string { return fmt.Sprintf("http://%s/v1/kv/%d/%d", addr, w, k) }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/anishathalye/porcupine"
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/lru"
 	"github.com/stretchr/testify/require"
 )
@@ -177,7 +178,7 @@ func TestBackedIsLinearizable(t *testing.T) {
 		for _, fails := range []float64{0, 0.1} {
 			t.Run(fmt.Sprintf("%v/fails=%v", mode, fails), func(t *testing.T) {
 				t.Parallel() // most of the time is spent waiting for the store, or to retry
-				for round := range uint64(8) {
+				for round := range testkit.Seeds(t, uint64(8)) {
 					b := lru.Backing[int]{Writes: mode, NegativeTTL: time.Millisecond, RefreshAhead: 200 * time.Microsecond}
 					if mode == lru.WriteBehind {
 						b.FlushInterval, b.DirtyLimit = 300*time.Microsecond, 2

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/anishathalye/porcupine"
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/quorum"
 	"github.com/distkit/distkit/quorum/expr"
 	"github.com/stretchr/testify/require"
@@ -33,7 +34,7 @@ func TestTheJudge(t *testing.T) {
 func TestRegister(t *testing.T) {
 	abd := counts(2, 2, quorum.WithRepair(quorum.RepairBlocking))
 	operations, open := 0, 0
-	for seed := range uint64(seeds) {
+	for seed := range testkit.Seeds(t, uint64(seeds)) {
 		history := register(t, seed, abd, nil)
 		require.True(t, linearizable(history), "seed %d", seed)
 		operations += len(history)
@@ -130,7 +131,7 @@ func (l *lab) copyTo(node string, s stage) bool {
 // detected.
 func TestSwap(t *testing.T) {
 	caught := 0
-	for seed := range uint64(seeds) {
+	for seed := range testkit.Seeds(t, uint64(seeds)) {
 		first, change := swap(true)
 		history := register(t, seed, first, change)
 		require.True(t, linearizable(history), "seed %d", seed)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/anishathalye/porcupine"
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/stretchr/testify/require"
 )
@@ -255,7 +256,7 @@ func TestWindowsAreLinearizable(t *testing.T) {
 // without compare-and-swap, and a result that is wrong by one.
 func TestTheJudge(t *testing.T) {
 	wrong := 0
-	for seed := range uint64(50) {
+	for seed := range testkit.Seeds(t, uint64(50)) {
 		rnd := rand.New(rand.NewPCG(seed, 4))
 		var mu sync.Mutex
 		state := newBucketState(modelLimits[0])

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -54,7 +55,7 @@ func TestEvictsTheEarliest(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	m := New[widest, struct{}](2, 2, Config{MaxKeys: 500, MaxSlots: 256})
 	want := map[uint64]int64{}
-	for range 3000 {
+	for range testkit.Cases(t, 3000) {
 		h := spread(rnd.IntN(1000))
 		n := 1 + rnd.Int64N(1<<40)
 		if end, ok := want[h]; ok && rnd.IntN(3) == 0 {

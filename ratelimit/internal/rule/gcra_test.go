@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -51,7 +52,7 @@ func randomLimit(rnd *rand.Rand) Limit {
 // tokens, and at most one unit more.
 func TestRefillIsExact(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
-	for i := range 10_000 {
+	for i := range testkit.Cases(t, 10_000) {
 		l := randomLimit(rnd)
 		if i < len(awkward) {
 			l = awkward[i]
@@ -72,7 +73,7 @@ func TestRefillIsExact(t *testing.T) {
 // The virtual clock equals the exact one up to a unit, and when is its inverse.
 func TestClockAgainstFractions(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(3, 4))
-	for i := range 10_000 {
+	for i := range testkit.Cases(t, 10_000) {
 		l := randomLimit(rnd)
 		if i < len(awkward) {
 			l = awkward[i]
@@ -127,7 +128,7 @@ func TestEnd(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(15, 16))
 	limit := Limit{10, time.Minute, 10}
 	for _, r := range []Rule{must(newBucket(limit)), must(newWindow(limit, Fixed, 7)), must(newWindow(limit, Sliding, 7))} {
-		for range 3000 {
+		for range testkit.Cases(t, 3000) {
 			at := int64(time.Hour) + rnd.Int64N(int64(10*time.Minute))
 			state, ok := r.Step(Fresh, at, 1+rnd.Int64N(10))
 			require.True(t, ok)

@@ -68,7 +68,7 @@ func TestInverseTimes(t *testing.T) {
 	quotient := func(x uint64, w float64) *big.Float {
 		return new(big.Float).SetPrec(300).Quo(new(big.Float).SetUint64(x), big.NewFloat(w))
 	}
-	for range 20_000 {
+	for range testkit.Cases(t, 20_000) {
 		x, y := 1+rng.Uint64()>>rng.IntN(63), 1+rng.Uint64()>>rng.IntN(63)
 		v, w := weights[rng.IntN(len(weights))], weights[rng.IntN(len(weights))]
 		a, b := quotient(x, v), quotient(y, w)

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -47,7 +48,7 @@ func (c *cluster) Send(ctx context.Context) error {
 // it has taken over. Then the reloading ends.
 func TestReplicaTakesOver(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
-	for range 30 {
+	for range testkit.Cases(t, 30) {
 		synctest.Test(t, func(t *testing.T) {
 			c := new(cluster)
 			start := time.Now()
