@@ -10,6 +10,7 @@ import (
 	"time"
 	_ "time/tzdata"
 
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -42,8 +43,8 @@ func TestQuotasCountLikeACalendar(t *testing.T) {
 			for time.Now().Year() < 2001 {
 				key := fmt.Sprint(rnd.IntN(2))
 				counter := key + periodOf(time.Now())
-				n := rnd.Int64N(8 * billion)
-				switch rnd.IntN(8) {
+				n := testkit.Amount(rnd, int64(8*billion))
+				switch rnd.IntN(9) {
 				case 0:
 					require.NoError(t, q.Charge(t.Context(), key, n))
 					used[counter] += n
@@ -54,19 +55,30 @@ func TestQuotasCountLikeACalendar(t *testing.T) {
 						used[counter] = max(0, used[counter]-n)
 					}
 				case 2:
-					amount = (10 + rnd.Int64N(20)) * billion
+					require.NoError(t, q.Refund(t.Context(), key, n))
+					used[counter] = max(0, used[counter]-n)
 				case 3:
+					amount = 1 + testkit.Amount(rnd, int64(30*billion))
+				case 4:
 					time.Sleep(time.Duration(rnd.IntN(24)) * time.Hour)
 				default:
 					r := must(q.Decide(t.Context(), key, n))
-					require.Equal(t, used[counter]+n <= amount, r.Allowed)
-					if r.Allowed {
+					require.Equal(t, n == 0 || used[counter]+n <= amount, r.Allowed, "day %d, %v", day, time.Now())
+					switch {
+					case r.Allowed:
 						used[counter] += n
-					} else {
+					case n > amount:
+						require.Equal(t, ratelimit.InfDuration, r.RetryAfter)
+						continue
+					default:
 						refusals++
 						require.Equal(t, r.ResetAfter, r.RetryAfter)
 					}
-					require.Equal(t, max(0, amount-used[counter]), r.Remaining)
+					require.Equal(t, max(0, amount-used[counter]), r.Remaining, "day %d, %v", day, time.Now())
+					if used[counter] == 0 {
+						require.Zero(t, r.ResetAfter)
+						continue
+					}
 					reset := time.Now().Add(r.ResetAfter)
 					require.Equal(t, periodOf(time.Now()), periodOf(reset.Add(-1)))
 					require.NotEqual(t, periodOf(time.Now()), periodOf(reset))

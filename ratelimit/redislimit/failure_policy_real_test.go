@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// While a real server returns errors or hangs, no customer passes, and none is charged later.
-// When the server recovers, it decides again.
+// While a real server returns errors or hangs, no customer passes. When it recovers, it decides again,
+// and has charged none of them, except for the few commands that had reached it while it hung.
 func TestRealServerMisbehaves(t *testing.T) {
 	waits(t)
 	host, port, err := net.SplitHostPort(silent(t))
@@ -45,21 +45,32 @@ func TestRealServerMisbehaves(t *testing.T) {
 			if err := s.client.Do(ctx, test.break_...).Err(); err != nil {
 				t.Skip(err) // older servers have no ACL
 			}
+			reached := map[int]bool{}
 			for i := range 10 {
+				sent := l.Stats().Commands
 				r, err := l.Decide(ctx, fmt.Sprint(i), 1)
 				require.ErrorIs(t, err, redislimit.ErrUnavailable)
 				require.ErrorContains(t, err, test.want)
 				require.False(t, r.Allowed)
+				if name == "paused" && l.Stats().Commands > sent {
+					reached[i] = true
+				}
 			}
+			assert.Less(t, len(reached), 10, "the breaker keeps the others back")
 			assert.True(t, l.Stats().Down)
 			require.NoError(t, s.client.Do(ctx, test.mend...).Err())
 			require.Eventually(t, func() bool {
 				_, err := l.Decide(ctx, "probe", 1)
 				return err == nil
 			}, 30*time.Second, 50*time.Millisecond)
-			r, err := newLimiter(t, c, ratelimit.PerDay(1000)).Decide(ctx, "alice", 1)
-			require.NoError(t, err)
-			assert.Equal(t, int64(999), r.Remaining)
+			other := newLimiter(t, c, ratelimit.PerDay(1000))
+			for i := range 10 {
+				r, err := other.Decide(ctx, fmt.Sprint(i), 0)
+				require.NoError(t, err)
+				if !reached[i] {
+					assert.Equal(t, int64(1000), r.Remaining, "customer %d", i)
+				}
+			}
 		})
 	}
 }

@@ -45,7 +45,7 @@ func TestQuotasSameAsInMemory(t *testing.T) {
 				store = lua
 			}
 			rnd := rand.New(rand.NewPCG(8, 9))
-			const billion = 1_000_000_000
+			const billion int64 = 1_000_000_000
 			quota := ratelimit.Monthly(9*billion, 31, zones[1])
 			clock := &twinClock{store: m}
 			twin := must[*ratelimit.Quotas](t)(ratelimit.NewQuotas(func(string) ratelimit.Quota { return quota }, clock.option()))
@@ -53,10 +53,10 @@ func TestQuotasSameAsInMemory(t *testing.T) {
 			ours := newQuotas(t, store, &quota, redislimit.WithoutDenyCache())
 
 			refusals := 0
-			for step := range 500 {
+			for step := range testkit.Cases(t, 500) {
 				clock.sleep(time.Duration(rnd.Int64N(int64(40*24*time.Hour))) >> rnd.IntN(16))
 				lua.now = twin.Now()
-				n := rnd.Int64N(5*billion) << (rnd.IntN(30) / 29 * 30)
+				n := testkit.Amount(rnd, 5*billion) << (rnd.IntN(30) / 29 * 30)
 				switch rnd.IntN(12) {
 				case 0, 1:
 					require.NoError(t, errors.Join(twin.Charge(ctx, "key", n), ours.Charge(ctx, "key", n)))
@@ -67,10 +67,13 @@ func TestQuotasSameAsInMemory(t *testing.T) {
 					require.NoError(t, twin.RefundCharge(ctx, "key", n, twin.Now().Add(-age)))
 					require.NoError(t, ours.RefundCharge(ctx, "key", n, ours.Now().Add(-age)))
 				case 4:
-					quota = ratelimit.Monthly(rnd.Int64N(12)*billion, 1+rnd.IntN(31), zones[rnd.IntN(2)])
+					quota = ratelimit.Monthly(testkit.Amount(rnd, 12*billion), 1+rnd.IntN(31), zones[rnd.IntN(2)])
 					if rnd.IntN(2) == 0 {
-						quota = ratelimit.Daily(rnd.Int64N(12)*billion, zones[rnd.IntN(2)])
+						quota = ratelimit.Daily(testkit.Amount(rnd, 12*billion), zones[rnd.IntN(2)])
 					}
+					// A mere read forgets usage that the new period does not count in memory, but not in
+					// Redis, where it would count again after another change.
+					require.NoError(t, errors.Join(twin.Charge(ctx, "key", 1), ours.Charge(ctx, "key", 1)))
 				case 5:
 					n = rnd.Int64N(2) - 1
 				}

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ratelimit/redislimit"
 	"github.com/redis/go-redis/v9"
@@ -62,7 +63,7 @@ func TestSlotsSameAsInMemory(t *testing.T) {
 	}
 
 	var releases [][2]func()
-	for step := range fewer(2000) {
+	for step := range testkit.Cases(t, fewer(2000)) {
 		key := []string{"a", "{b", ""}[rnd.IntN(3)]
 		switch x := rnd.IntN(20); {
 		case x == 0:
@@ -102,6 +103,26 @@ func TestSlotsOfADeadProcessExpireOnABusyKey(t *testing.T) {
 		release()
 		m.FastForward(time.Minute)
 	}
+}
+
+// Other slots keep the key alive, so its expiry cannot remove a revoked id.
+func TestRevokedIDsExpireOnABusyKey(t *testing.T) {
+	m, c, now := startMini(t)
+	revoked := func() int64 { return c.ZCount(ctx, "ratelimit:alice{}slots", "-inf", "0").Val() }
+	store := &flaky{Scripter: c}
+	release := acquire(t, newSlots(t, store, 2, longTTL))
+	store.down.Store(true)
+	release()
+	store.down.Store(false)
+	eventually(t, func() bool { return revoked() == 1 })
+
+	other := newSlots(t, c, 2, longTTL)
+	m.SetTime(now.Add(time.Hour - time.Millisecond))
+	acquire(t, other)
+	assert.Equal(t, int64(1), revoked())
+	m.SetTime(now.Add(time.Hour))
+	acquire(t, other)
+	assert.Zero(t, revoked())
 }
 
 func TestRenewalKeepsAndRestoresSlots(t *testing.T) {
