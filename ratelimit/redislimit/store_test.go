@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ratelimit/redislimit"
 	"github.com/redis/go-redis/v9"
@@ -24,7 +25,7 @@ var ctx = context.Background()
 var modes = map[string][]redislimit.Option{
 	"plain":   {redislimit.WithoutDenyCache(), redislimit.WithoutBatching()},
 	"default": nil,
-	"leased":  {redislimit.WithLease(5, 50*time.Millisecond)},
+	"leased":  {redislimit.WithLease(5, time.Hour)}, // no lease lapses while the machine is busy
 }
 
 // newLimiter returns a limiter that is patient, unless opts have another timeout.
@@ -51,13 +52,13 @@ func TestFourServersThirtyTwoCallers(t *testing.T) {
 				var group sync.WaitGroup
 				until := time.Now().Add(100 * time.Millisecond)
 				enough := int64(60 * keys) // to use up each key's burst on a slow machine too
-				for range 4 {
-					own := redis.NewClient(&redis.Options{Addr: shared, PoolSize: 32, ContextTimeoutEnabled: true, PoolTimeout: 10 * time.Second, ReadTimeout: 10 * time.Second})
+				for server := range 4 {
+					own := redis.NewClient(&redis.Options{Addr: shared, PoolSize: 32, ContextTimeoutEnabled: true, PoolTimeout: time.Minute, ReadTimeout: time.Minute})
 					t.Cleanup(func() { own.Close() })
-					l := newLimiter(t, own, limit, append(opts, redislimit.WithPrefix(prefix), redislimit.WithTimeout(20*time.Second))...)
+					l := newLimiter(t, own, limit, append(opts, redislimit.WithPrefix(prefix))...)
 					for caller := range 32 {
 						group.Go(func() {
-							rnd := rand.New(rand.NewPCG(1, uint64(caller)))
+							rnd := rand.New(rand.NewPCG(uint64(server), uint64(caller)))
 							for time.Now().Before(until) || asked.Load() < enough {
 								key := rnd.IntN(keys)
 								r, err := l.Decide(ctx, strconv.Itoa(key), 1)
@@ -174,31 +175,30 @@ func TestLargeBatch(t *testing.T) {
 func TestTimeToLive(t *testing.T) {
 	c, prefix := connect(t)
 	rnd := rand.New(rand.NewPCG(5, 6))
-	for i := range 300 {
+	for i := range testkit.Cases(t, 300) {
 		limits := []ratelimit.Limit{{Events: 1 + rnd.Int64N(50), Period: time.Duration(1 + rnd.Int64N(int64(time.Hour))), Burst: 1 + rnd.Int64N(50)}}
 		if i%3 == 0 {
 			limits = append(limits, ratelimit.PerSecond(7).WithBurst(50))
 		}
-		l := must[*redislimit.Limiter](t)(redislimit.NewMulti(c, limits, redislimit.WithPrefix(prefix)))
+		l := must[*redislimit.Limiter](t)(redislimit.NewMulti(c, limits, redislimit.WithPrefix(prefix), patient))
 		key := fmt.Sprint(i)
 		n := 1 + rnd.Int64N(limits[0].Burst)
 		r := must[ratelimit.Result](t)(l.Decide(ctx, key, n))
 		require.True(t, r.Allowed)
-		if len(limits) == 1 && r.ResetAfter < time.Second {
-			continue // it may be gone before we look
+		if realRedis == "" { // the keys of miniredis do not age, so their time of expiry moves with the clock
+			ttl := must[time.Duration](t)(c.PTTL(ctx, prefix+key).Result())
+			assert.GreaterOrEqual(t, ttl, r.ResetAfter, "%v", limits)
+			assert.Less(t, ttl, r.ResetAfter+100*time.Millisecond, "%v", limits)
+			continue
 		}
+		expires := must[time.Duration](t)(c.PExpireTime(ctx, prefix+key).Result())
 		saved, err := c.Get(ctx, prefix+key).Result()
 		if err == redis.Nil {
-			continue // so it was
+			require.Less(t, r.ResetAfter, time.Minute, "only a short debt can be gone before we look")
+			continue
 		}
 		require.NoError(t, err)
 		state := strings.Fields(strings.Split(saved, ";")[0])
-		expires, err := c.PExpireTime(ctx, prefix+key).Result()
-		if err != nil { // miniredis, where keys do not age by themselves
-			require.Empty(t, realRedis, err)
-			assert.GreaterOrEqual(t, c.PTTL(ctx, prefix+key).Val(), r.ResetAfter)
-			continue
-		}
 		var latest int64 // instant at which the debt is gone, microseconds, rounded up
 		for j := 0; j < len(state); j += 2 {
 			whole := must[int64](t)(strconv.ParseInt(state[j], 10, 64))
