@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/examples/internal/client"
-	"github.com/distkit/distkit/examples/internal/memnet"
+	"github.com/distkit/distkit/internal/memnet"
 	"github.com/distkit/distkit/examples/internal/node"
 	"github.com/distkit/distkit/examples/internal/programtest"
 	"github.com/distkit/distkit/examples/internal/storage"

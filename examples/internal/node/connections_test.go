@@ -9,7 +9,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/distkit/distkit/examples/internal/memnet"
+	"github.com/distkit/distkit/internal/memnet"
 	"github.com/distkit/distkit/vclock"
 	"github.com/stretchr/testify/require"
 )

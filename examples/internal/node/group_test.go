@@ -16,7 +16,7 @@ import (
 	"github.com/distkit/distkit"
 	"github.com/distkit/distkit/examples/internal/client"
 	"github.com/distkit/distkit/examples/internal/enginetest"
-	"github.com/distkit/distkit/examples/internal/memnet"
+	"github.com/distkit/distkit/internal/memnet"
 	"github.com/distkit/distkit/examples/internal/storage"
 	"github.com/distkit/distkit/examples/internal/wire"
 	"github.com/distkit/distkit/ring"

@@ -1,0 +1,149 @@
+package memnet
+
+import (
+	"bytes"
+	"io"
+	"net"
+	"os"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+)
+
+// conn is one end of a connection. Its buffers have no limit, so a write never waits.
+type conn struct {
+	peer          *conn
+	local, remote net.Addr
+	delay         time.Duration // of data on its way to the peer
+	silent        *atomic.Bool  // set when the server's host has vanished
+	onClose       func()        // nil on the server's end
+
+	mu       sync.Mutex
+	changed  sync.Cond // wakes Read
+	incoming []segment // in the order of arrival
+	closed   bool
+	reset    bool // the peer's Close has arrived
+	deadline time.Time
+	timer    *time.Timer // broadcasts at the deadline
+}
+
+// segment is the data of one Write, or the end of the stream if that is nil.
+type segment struct {
+	data    []byte
+	arrives time.Time
+}
+
+func newPair(from, to net.Addr, delay time.Duration, silent *atomic.Bool) (client, server *conn) {
+	client = &conn{local: from, remote: to, delay: delay, silent: silent}
+	server = &conn{local: to, remote: from, delay: delay, silent: silent, peer: client}
+	client.peer = server
+	client.changed.L = &client.mu
+	server.changed.L = &server.mu
+	return client, server
+}
+
+func (c *conn) Read(b []byte) (int, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for {
+		now := time.Now()
+		switch {
+		case c.closed:
+			return 0, failure("read", net.ErrClosed)
+		case !c.deadline.IsZero() && !now.Before(c.deadline):
+			return 0, failure("read", os.ErrDeadlineExceeded)
+		case len(c.incoming) == 0 || now.Before(c.incoming[0].arrives):
+			c.changed.Wait()
+		default:
+			return c.take(b)
+		}
+	}
+}
+
+// take reads from the first segment, which has arrived.
+func (c *conn) take(b []byte) (int, error) {
+	first := &c.incoming[0]
+	if first.data == nil {
+		c.reset = true
+		return 0, io.EOF
+	}
+	n := copy(b, first.data)
+	first.data = first.data[n:]
+	if len(first.data) == 0 {
+		c.incoming = c.incoming[1:]
+	}
+	return n, nil
+}
+
+func (c *conn) Write(b []byte) (int, error) {
+	c.mu.Lock()
+	closed, reset := c.closed, c.reset
+	c.mu.Unlock()
+	switch {
+	case closed:
+		return 0, failure("write", net.ErrClosed)
+	case reset:
+		return 0, failure("write", syscall.EPIPE)
+	case len(b) > 0:
+		c.send(bytes.Clone(b))
+	}
+	return len(b), nil
+}
+
+func (c *conn) send(data []byte) {
+	if c.silent.Load() {
+		return
+	}
+	c.peer.mu.Lock()
+	defer c.peer.mu.Unlock()
+	c.peer.incoming = append(c.peer.incoming, segment{data, time.Now().Add(c.delay)})
+	if c.delay == 0 {
+		c.peer.changed.Broadcast()
+	} else {
+		time.AfterFunc(c.delay, c.peer.wake)
+	}
+}
+
+// wake holds the lock, so that it cannot come between the check of Read and its wait.
+func (c *conn) wake() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.changed.Broadcast()
+}
+
+func (c *conn) Close() error {
+	c.mu.Lock()
+	again := c.closed
+	c.closed = true
+	c.changed.Broadcast()
+	c.mu.Unlock()
+	if again {
+		return failure("close", net.ErrClosed)
+	}
+	c.send(nil)
+	if c.onClose != nil {
+		c.onClose()
+	}
+	return nil
+}
+
+func (c *conn) SetReadDeadline(t time.Time) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.deadline = t
+	if c.timer != nil {
+		c.timer.Stop()
+	}
+	if wait := time.Until(t); wait > 0 {
+		c.timer = time.AfterFunc(wait, c.wake)
+	} else if !t.IsZero() {
+		c.changed.Broadcast()
+	}
+	return nil
+}
+
+func (c *conn) SetDeadline(t time.Time) error    { return c.SetReadDeadline(t) }
+func (c *conn) SetWriteDeadline(time.Time) error { return nil }
+func (c *conn) LocalAddr() net.Addr              { return c.local }
+func (c *conn) RemoteAddr() net.Addr             { return c.remote }
