@@ -1,0 +1,137 @@
+package curves
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distkit/distkit/internal/memnet"
+)
+
+const (
+	// neighborRequests is the number of requests of the neighbor during the load.
+	neighborRequests = 20
+	// patience ends the requests of a curve without a deadline, so that each point ends.
+	patience = 24 * time.Hour
+)
+
+// sample is the record of one request.
+type sample struct {
+	arrived, ended time.Duration // since the point began
+	err            error
+	work           work // when it arrived
+}
+
+// work is what is in progress at one moment, or on average.
+type work struct {
+	Requests float64 // whose callers wait
+	Calls    float64 // in the dependencies
+	Sockets  float64
+}
+
+func (c Curve) measureAll(t *testing.T, start func(*testing.T, *World) Program, loads []float64) []result {
+	results := make([]result, len(loads))
+	for i, load := range loads {
+		point := func(t *testing.T) {
+			w := &World{Network: &memnet.Network{RoundTrip: c.Distance}, Load: load}
+			results[i] = c.measure(t.Context(), w, start(t, w))
+		}
+		if c.RealTime {
+			t.Run("point", point)
+			continue
+		}
+		synctest.Test(t, func(t *testing.T) {
+			t.Cleanup(func() { time.Sleep(5 * time.Minute) }) // dials and timers outlive their programs
+			point(t)
+		})
+	}
+	return results
+}
+
+// measure offers the load of w. After an overload it goes on with half the capacity.
+func (c Curve) measure(ctx context.Context, w *World, p Program) result {
+	began := time.Now()
+	own := &schedule{ctx: ctx, world: w, began: began, deadline: c.Deadline}
+	other := &schedule{ctx: ctx, world: w, began: began, deadline: c.Deadline}
+
+	var neighbor, after []sample
+	var neighboring sync.WaitGroup
+	if p.Neighbor != nil {
+		neighboring.Go(func() { neighbor = other.offer(p.Neighbor, neighborRequests/c.Duration.Seconds(), c.Duration) })
+	}
+	during := own.offer(p.Request, w.Load*c.Capacity, c.Duration)
+	if w.Load > 1 {
+		after = own.offer(p.Request, c.Capacity/2, c.Recovery+c.Duration/4)
+	}
+	neighboring.Wait()
+	own.running.Wait()
+	other.running.Wait()
+
+	r := c.summarize(during, after, neighbor)
+	r.Load = w.Load
+	r.Calls = float64(w.calls.Load()) / float64(own.sent+other.sent)
+	if p.Promise != nil {
+		if err := p.Promise(); err != nil {
+			r.Broken = err.Error()
+		}
+	}
+	return r
+}
+
+// schedule sends requests at even intervals, each on a goroutine of its own.
+type schedule struct {
+	ctx      context.Context
+	world    *World
+	began    time.Time
+	deadline time.Duration
+
+	elapsed time.Duration // the end of the last offer
+	sent    int
+	open    atomic.Int64
+	running sync.WaitGroup
+}
+
+// offer returns after the time d. Its samples are complete when no request is running.
+func (s *schedule) offer(request func(context.Context, int) error, perSecond float64, d time.Duration) []sample {
+	samples := make([]sample, max(1, int(perSecond*d.Seconds())))
+	for i := range samples {
+		s.sleepUntil(s.elapsed + time.Duration(float64(i)/perSecond*float64(time.Second)))
+		samples[i].arrived = time.Since(s.began)
+		samples[i].work = work{float64(s.open.Load()), float64(s.world.busy.Load()), float64(s.world.Network.Sockets())}
+		number := s.sent
+		s.sent++
+		s.open.Add(1)
+		s.running.Go(func() {
+			defer s.open.Add(-1)
+			samples[i].err = s.send(request, number)
+			samples[i].ended = time.Since(s.began)
+		})
+	}
+	s.elapsed += d
+	s.sleepUntil(s.elapsed)
+	return samples
+}
+
+func (s *schedule) sleepUntil(at time.Duration) { time.Sleep(at - time.Since(s.began)) }
+
+// send makes one request. Its context ends right after it, as that of a handler does.
+func (s *schedule) send(request func(context.Context, int) error, number int) error {
+	ctx, cancel := context.WithCancel(s.ctx)
+	defer cancel()
+	if s.deadline == 0 {
+		defer time.AfterFunc(patience, cancel).Stop()
+		return request(ctx, number)
+	}
+
+	ctx, cancel = context.WithTimeout(ctx, s.deadline)
+	defer cancel()
+	start := time.Now()
+	err := request(ctx, number)
+	if err == nil && time.Since(start) > s.deadline {
+		return context.DeadlineExceeded
+	}
+	return err
+}

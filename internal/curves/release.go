@@ -1,0 +1,67 @@
+package curves
+
+import (
+	"encoding/json"
+	"flag"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/distkit/distkit/internal/testkit/repo"
+	"github.com/stretchr/testify/require"
+)
+
+var (
+	release = flag.String("release", "", "the `commit` that -whole runs beside this tree (default: the last release)")
+	results = flag.String("results", "", "write the results of distkit to this `file`, and check nothing")
+)
+
+// measureRelease runs the test t in a copy of the release that has the scenarios of this tree.
+func measureRelease(t *testing.T) line {
+	commit := *release
+	if commit == "" {
+		releases := repo.Releases(t)
+		commit = releases[len(releases)-1][:8]
+	}
+	root, tree := repo.Root(t), t.TempDir()
+	repo.CheckOut(t, commit, tree)
+	for _, dir := range []string{"internal/curves", "internal/memnet"} {
+		require.NoError(t, os.RemoveAll(filepath.Join(tree, dir)))
+		require.NoError(t, os.CopyFS(filepath.Join(tree, dir), os.DirFS(filepath.Join(root, dir))))
+	}
+	repo.Go(t, tree, "work", "use", "internal/curves")
+
+	here, err := os.Getwd()
+	require.NoError(t, err)
+	pkg, err := filepath.Rel(root, here)
+	require.NoError(t, err)
+	file := filepath.Join(tree, "results.json")
+	only := "^" + strings.ReplaceAll(regexp.QuoteMeta(t.Name()), "/", "$/^") + "$"
+	test := exec.Command("go", "test", "-trimpath", "-vet=off", "-tags=release", "-timeout=0", "-run", only, "-whole", "-results", file)
+	test.Dir = filepath.Join(tree, pkg)
+	test.Env = append(test.Environ(), "GOWORK=")
+	out, testErr := test.CombinedOutput()
+
+	l := line{name: commit}
+	data, err := os.ReadFile(file)
+	if err != nil {
+		t.Logf("%s cannot run this scenario (%v):\n%s", commit, testErr, out)
+		return l
+	}
+	require.NoError(t, json.Unmarshal(data, &l.results))
+	return l
+}
+
+// reportToParent reports whether measureRelease has started this process, and then passes the results to it.
+func reportToParent(t *testing.T, r []result) bool {
+	if *results == "" {
+		return false
+	}
+	data, err := json.Marshal(r)
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(*results, data, 0o644))
+	return true
+}

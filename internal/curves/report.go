@@ -1,0 +1,79 @@
+package curves
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"text/tabwriter"
+	"time"
+
+	"github.com/distkit/distkit/internal/plot"
+	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/internal/testkit/repo"
+)
+
+// line has the results of one program at each point. It has none if the program lacks the scenario.
+type line struct {
+	name    string
+	results []result
+}
+
+// table has a row for each point and program, with the rules that it breaks.
+func (c Curve) table(lines []line, plain []result) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "capacity %.4g/s, distance %v, deadline %v, for %v\n", c.Capacity, c.Distance, c.Deadline, c.Duration)
+	rows := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(rows, "load\tprogram\tgoodput\tfailed\twait\topen\tbusy\tsockets\tcalls\trecovery\tbreaks")
+	for i := range plain {
+		for _, l := range lines {
+			if l.results == nil {
+				continue
+			}
+			r := l.results[i]
+			var broken []string
+			for _, f := range c.faults(r, plain[i]) {
+				broken = append(broken, string(f.rule))
+			}
+			fmt.Fprintf(rows, "%gx\t%s\t%.4g/s\t%d of %d\t%v\t%.0f\t%.0f\t%.0f\t%.2f\t%v\t%s\n",
+				r.Load, l.name, r.Goodput, r.Failed, r.Requests, r.Late.Wait.Round(time.Millisecond),
+				r.Late.Work.Requests, r.Late.Work.Calls, r.Late.Work.Sockets, r.Calls,
+				r.Recovered.Round(time.Millisecond), strings.Join(slices.Compact(broken), ", "))
+		}
+	}
+	rows.Flush()
+	for _, rule := range slices.Sorted(maps.Keys(c.Except)) {
+		fmt.Fprintf(&b, "Rule %s does not apply: %s\n", rule, c.Except[rule])
+	}
+	return b.String()
+}
+
+// draw writes the figure if -update is set. It does not compare it otherwise, because goroutines that
+// wake at the same moment run in any order.
+func (c Curve) draw(t *testing.T, lines []line) {
+	if c.Figure == "" || flag.Lookup("update").Value.String() != "true" {
+		return
+	}
+	x := plot.Axis{Label: "offered load, as a multiple of the capacity", Min: 0.5, Max: 4, Log: true, Ticks: []float64{0.5, 1, 2, 4}, Format: "%g"}
+	y := plot.Axis{Label: "goodput, % of the capacity", Max: 100, Format: "%g"}
+	var series []plot.Series
+	for _, l := range lines {
+		s := plot.Series{Name: l.name}
+		for _, r := range l.results {
+			percent := 100 * r.Goodput / c.Capacity
+			s.X = append(s.X, r.Load)
+			s.Y = append(s.Y, percent)
+			for percent > 1.04*y.Max {
+				y.Max += 100
+			}
+		}
+		series = append(series, s)
+	}
+	for quarter := range 5 {
+		y.Ticks = append(y.Ticks, y.Max*float64(quarter)/4)
+	}
+	testkit.Golden(t, filepath.Join(repo.Root(t), "docs", "overload", c.Figure+".svg"), []byte(plot.SVG(c.Title, x, y, series)))
+}

@@ -1,0 +1,95 @@
+package curves
+
+import (
+	"fmt"
+	"time"
+)
+
+// Rule is a rule of the package comment, or a part of the third.
+type Rule string
+
+// The rules, in the order of the package comment.
+const (
+	Serves    Rule = "1 (serves)"
+	Goodput   Rule = "2 (goodput)"
+	Steady    Rule = "3 (steady)"
+	Waits     Rule = "3 (waits)"
+	Work      Rule = "3 (work)"
+	Calls     Rule = "3 (calls)"
+	Recovers  Rule = "4 (recovers)"
+	Neighbors Rule = "5 (neighbors)"
+	promise   Rule = "of the scenario"
+)
+
+const (
+	// growth is the factor between two quarters that counts as growing. A queue that grows at an even
+	// pace has 7/3.
+	growth = 1.5
+	// dearer is the factor by which distkit may exceed plain code.
+	dearer = 3
+	// A ratio says nothing about figures near 0, so differences up to these are ignored.
+	slackTime = 5 * time.Millisecond
+	slackWork = 4
+)
+
+// fault is a rule that is broken, with the figures that show it.
+type fault struct {
+	rule    Rule
+	figures string
+}
+
+func (f fault) String() string { return fmt.Sprintf("rule %s: %s", f.rule, f.figures) }
+
+// verdict collects the faults of one point.
+type verdict struct {
+	Curve
+	faults []fault
+}
+
+// faults returns the rules that r breaks, other than those of c.Except.
+func (c Curve) faults(r, plain result) []fault {
+	v := verdict{Curve: c}
+	if r.Load <= 1 {
+		v.want(Serves, r.Failed <= plain.Failed, "%d of %d requests fail, and %d with plain code: %s", r.Failed, r.Requests, plain.Failed, r.Reason)
+	} else {
+		goodput := plain.Goodput
+		if c.Limited {
+			goodput = c.Capacity
+		}
+		v.want(Goodput, r.Goodput >= 0.9*goodput, "%.4g requests a second succeed, want nine tenths of %.4g: %s", r.Goodput, goodput, r.Reason)
+		v.want(Recovers, r.Recovered <= c.Recovery, "a request fails %v after the overload, want at most %v", r.Recovered, c.Recovery)
+		v.compareWaits(Recovers, r.After, dearer, plain.After, "with plain code")
+	}
+
+	v.compareWaits(Steady, r.Late, growth, r.Early, "earlier")
+	v.compareWork(Steady, r.Late, growth, r.Early, "earlier")
+	v.compareWaits(Waits, r.Late, dearer, plain.Late, "with plain code")
+	v.compareWork(Work, r.Late, dearer, plain.Late, "with plain code")
+	v.want(Calls, r.Calls <= dearer*plain.Calls, "a request makes %.3g calls, and %.3g with plain code", r.Calls, plain.Calls)
+
+	v.want(Neighbors, r.NeighborFailed <= plain.NeighborFailed, "%d of its requests fail, and %d with plain code", r.NeighborFailed, plain.NeighborFailed)
+	v.compareWaits(Neighbors, r.Neighbor, dearer, plain.Neighbor, "with plain code")
+	v.want(promise, r.Broken == "", "%s", r.Broken)
+	return v.faults
+}
+
+func (v *verdict) want(rule Rule, holds bool, format string, args ...any) {
+	if !holds && v.Except[rule] == "" {
+		v.faults = append(v.faults, fault{rule, fmt.Sprintf(format, args...)})
+	}
+}
+
+func (v *verdict) compareWaits(rule Rule, p period, factor float64, other period, when string) {
+	limit := time.Duration(factor*float64(other.Wait)) + slackTime
+	v.want(rule, v.RealTime || p.Wait <= limit, "the median wait is %v, and %v %s", p.Wait, other.Wait, when)
+}
+
+func (v *verdict) compareWork(rule Rule, p period, factor float64, other period, when string) {
+	compare := func(what string, n, others float64) {
+		// In real time, a pause of the process lets requests pile up.
+		v.want(rule, v.RealTime || n <= factor*others+slackWork, "%.0f %s, and %.0f %s", n, what, others, when)
+	}
+	compare("requests are open", p.Work.Requests, other.Work.Requests)
+	compare("calls are in progress", p.Work.Calls, other.Work.Calls)
+	compare("sockets are open", p.Work.Sockets, other.Work.Sockets)
+}

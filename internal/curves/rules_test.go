@@ -1,0 +1,92 @@
+package curves
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+const service = 100 * time.Millisecond
+
+// shedding serves 100 requests a second and refuses the excess.
+func shedding(_ *testing.T, w *World) Program {
+	pool := w.NewPool(10, 5)
+	return Program{
+		Request:  func(ctx context.Context, _ int) error { return pool.Do(ctx, service) },
+		Neighbor: func(context.Context, int) error { return nil },
+	}
+}
+
+// Each program differs from shedding by one well-known mistake.
+func TestEachRuleFindsItsFault(t *testing.T) {
+	for name, x := range map[string]struct {
+		load    float64
+		mistake func(w *World, p *Program)
+		want    Rule
+	}{
+		"a bound that is too low": {0.9, func(w *World, p *Program) { p.Request = through(w.NewPool(5, 0)) }, Serves},
+		"a queue of lost causes":  {4, func(w *World, p *Program) { p.Request = through(w.NewPool(10, 10_000)) }, Goodput},
+		"a queue that grows":      {1.1, func(w *World, p *Program) { p.Request = through(w.NewPool(10, 10_000)) }, Steady},
+		"a long queue":            {2, func(w *World, p *Program) { p.Request = through(w.NewPool(10, 100)) }, Waits},
+		"work that is abandoned": {0.5, func(w *World, p *Program) {
+			p.Request = before(p.Request, func() { time.AfterFunc(2*time.Second, w.Begin()) })
+		}, Work},
+		"a storm of calls": {0.5, func(w *World, p *Program) {
+			p.Request = before(p.Request, func() {
+				for range 5 {
+					w.Begin()()
+				}
+			})
+		}, Calls},
+		"a breaker that stays open": {2, func(_ *World, p *Program) { p.Request = breaking(p.Request) }, Recovers},
+		"a shared pool":             {4, func(_ *World, p *Program) { p.Neighbor = p.Request }, Neighbors},
+		"a broken promise":          {0.5, func(_ *World, p *Program) { p.Promise = func() error { return ErrBusy } }, promise},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := Curve{Capacity: 100, Deadline: 3 * time.Second, Duration: 12 * time.Second, Recovery: time.Second}
+			plain := c.measureAll(t, shedding, []float64{x.load})[0]
+			require.Empty(t, c.faults(plain, plain))
+			require.InEpsilon(t, 100*min(x.load, 1), plain.Goodput, 0.02)
+
+			mistaken := c.measureAll(t, func(t *testing.T, w *World) Program {
+				p := shedding(t, w)
+				x.mistake(w, &p)
+				return p
+			}, []float64{x.load})[0]
+			isWanted := func(f fault) bool { return f.rule == x.want }
+			require.True(t, slices.ContainsFunc(c.faults(mistaken, plain), isWanted), "%v", c.faults(mistaken, plain))
+
+			c.Except = map[Rule]string{x.want: "it cannot hold"}
+			require.False(t, slices.ContainsFunc(c.faults(mistaken, plain), isWanted))
+		})
+	}
+}
+
+type request = func(context.Context, int) error
+
+func through(pool *Pool) request {
+	return func(ctx context.Context, _ int) error { return pool.Do(ctx, service) }
+}
+
+func before(next request, f func()) request {
+	return func(ctx context.Context, i int) error {
+		f()
+		return next(ctx, i)
+	}
+}
+
+func breaking(next request) request {
+	var open atomic.Bool
+	return func(ctx context.Context, i int) error {
+		if open.Load() || next(ctx, i) != nil {
+			open.Store(true)
+			return errors.New("the breaker is open")
+		}
+		return nil
+	}
+}
