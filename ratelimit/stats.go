@@ -13,7 +13,7 @@ type Stats struct {
 	Allowed, Refused uint64
 
 	Keys  int // keys in the tables, including inactive ones
-	Slots int // slots of the tables
+	Slots int // places for keys in the tables; these are not the slots of [Slots]
 
 	Inserted  uint64 // keys that were inserted
 	Reclaimed uint64 // inactive keys that were dropped

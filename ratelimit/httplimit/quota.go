@@ -9,7 +9,8 @@ import (
 	"github.com/distkit/distkit/ratelimit"
 )
 
-// Quota describes one limit, as a server reports it; see [Quotas].
+// Quota describes one limit, as a server reports it; see [Quotas]. It comes from the headers of a
+// response, and has nothing to do with the calendar quota [ratelimit.Quota].
 type Quota struct {
 	Policy string // name of the limit
 	// Remaining is the number of events that may pass before Reset is over.

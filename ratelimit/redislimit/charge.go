@@ -26,12 +26,12 @@ func (l *Limiter) Charge(ctx context.Context, key string, n int64) error {
 		return err
 	case n < 0:
 		return negativeCharge(n)
-	case n == 0 || len(r.quotas) == 0:
+	case n == 0 || len(r.rates) == 0:
 		return nil
 	}
 
 	h := hashOf(key)
-	err = l.store.Do(ctx, &call{Key: l.naming.name(key), Request: request{hash: h, rules: r, n: n, force: true}})
+	err = l.store.Do(ctx, &call{Key: l.naming.name(key), Request: request{kind: force, hash: h, rules: r, n: n}})
 	if !errors.Is(err, ErrUnavailable) {
 		return err
 	}
@@ -55,8 +55,8 @@ func negativeCharge(n int64) error {
 
 // charged repeats a forced charge as the script did, and updates the deny cache and the fallback.
 func (t *trip) charged(q *request, a *ask) {
-	for i := range q.rules.quotas {
-		a.debts[i] = q.rules.quotas[i].force(a.debts[i], q.n)
+	for i := range q.rules.rates {
+		a.debts[i] = q.rules.rates[i].force(a.debts[i], q.n)
 	}
 	t.payers.noteStore(q.hash, q.n)
 	if t.denials != nil {
@@ -70,18 +70,18 @@ func (t *trip) charged(q *request, a *ask) {
 const maxOverdraft = int64(24 * time.Hour / time.Microsecond)
 
 // maxDebt returns the debt of a bucket with the largest overdraft.
-func (q *quota) maxDebt() span {
-	return span{whole: q.fill.whole + max(q.fill.whole, maxOverdraft), part: q.fill.part}
+func (r *rate) maxDebt() span {
+	return span{whole: r.fill.whole + max(r.fill.whole, maxOverdraft), part: r.fill.part}
 }
 
 // cappedTimes is times for any n >= 0. It returns at most maxDebt.
-func (q *quota) cappedTimes(n int64) span {
-	maxDebt := q.maxDebt()
-	hi, lo := bits.Mul64(uint64(n), uint64(q.token))
-	if hi >= uint64(q.unit) {
+func (r *rate) cappedTimes(n int64) span {
+	maxDebt := r.maxDebt()
+	hi, lo := bits.Mul64(uint64(n), uint64(r.token))
+	if hi >= uint64(r.unit) {
 		return maxDebt
 	}
-	whole, part := bits.Div64(hi, lo, uint64(q.unit))
+	whole, part := bits.Div64(hi, lo, uint64(r.unit))
 	if whole >= uint64(maxDebt.whole) {
 		return maxDebt
 	}
@@ -89,13 +89,13 @@ func (q *quota) cappedTimes(n int64) span {
 }
 
 // force returns the debt after n events that cannot be refused.
-func (q *quota) force(debt span, n int64) span {
-	if q.window != nil {
-		debt.whole += max(0, min(n, q.limit.Events-debt.whole))
+func (r *rate) force(debt span, n int64) span {
+	if r.window != nil {
+		debt.whole += max(0, min(n, r.limit.Events-debt.whole))
 		return debt
 	}
-	after := q.add(debt, q.cappedTimes(n))
-	if maxDebt := q.maxDebt(); after.whole >= maxDebt.whole {
+	after := r.add(debt, r.cappedTimes(n))
+	if maxDebt := r.maxDebt(); after.whole >= maxDebt.whole {
 		return maxDebt
 	}
 	return after
@@ -107,11 +107,11 @@ func (r *rules) forceArgs(n int64) []any {
 	if r.form.one {
 		head = r.form.longHead
 	}
-	args := append(make([]any, 0, len(head)+1+2*len(r.quotas)), head...)
+	args := append(make([]any, 0, len(head)+1+2*len(r.rates)), head...)
 	args[0] = args[0].(string) + "="
 	args = append(args, min(n, maxSpan))
-	for i := 0; i < len(r.quotas) && !r.form.window; i++ {
-		cost := r.quotas[i].cappedTimes(n)
+	for i := 0; i < len(r.rates) && !r.form.window; i++ {
+		cost := r.rates[i].cappedTimes(n)
 		args = append(args, cost.whole, cost.part)
 	}
 	return args

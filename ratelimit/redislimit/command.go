@@ -34,64 +34,34 @@ func (c *command) withdraw() bool {
 // commandCall is a command on its way to the store.
 type commandCall = pipeline.Call[*command]
 
-// commander sends commands, with the batches, the timeout and the circuit breakers of a Limiter.
-type commander struct {
-	*pipeline.Dispatcher[*command]
-	config config
-	naming naming
-	clock  *clock
-}
+// commander sends the commands of a Slots or a Quotas.
+type commander struct{ link[*command] }
 
 // newCommander applies opts for the named constructor. The names of its keys end in suffix.
 func newCommander(c redis.Scripter, constructor, suffix string, opts []Option) (*commander, error) {
 	if err := checkClient(c); err != nil {
 		return nil, err
 	}
-	config, err := newConfig(constructor, opts)
-	if err != nil {
-		return nil, err
-	}
-	s := &commander{config: config, clock: newClock()}
-	s.naming, err = newNaming(config.prefix)
-	if err != nil {
+	s := new(commander)
+	if err := s.configure(constructor, opts); err != nil {
 		return nil, err
 	}
 	s.naming.suffix = suffix
-
 	e := newScripted(c)
-	s.Dispatcher = pipeline.New(pipeline.Config[*command]{
-		Client:   describeClient(c, e.shards),
-		Timeout:  config.timeout,
-		Batching: !config.has(optNoBatching),
-		Now:      s.clock.now,
-		NewTrip:  func() pipeline.Trip[*command] { return &commandTrip{engine: e} },
-		Finished: func(*commandCall, time.Duration) {},
-	})
+	newTrip := func() pipeline.Trip[*command] { return &commandTrip{engine: e} }
+	s.start(describeClient(c, e.shards), newTrip, func(*commandCall, time.Duration) {})
 	return s, nil
-}
-
-// check returns the error with which a call ends before it has begun.
-func (s *commander) check(ctx context.Context) error {
-	switch {
-	case ctx.Err() != nil:
-		return context.Cause(ctx)
-	case s.Closed():
-		return ErrClosed
-	}
-	return nil
 }
 
 // send sends c for the key with that name, and waits for its reply. The errors are those of
 // Limiter.Decide.
 func (s *commander) send(ctx context.Context, name string, c *command) error {
-	return s.Do(ctx, &commandCall{Key: name, Request: c})
+	return s.store.Do(ctx, &commandCall{Key: name, Request: c})
 }
 
-// stats returns the counts of the trips.
-func (s *commander) stats() Stats {
-	stats := Stats{Down: s.Down()}
-	stats.Trips, stats.Commands, stats.Failures = s.Counts()
-	return stats
+// sendBatch sends calls, which then have their errors; see pipeline.Dispatcher.DoBatch.
+func (s *commander) sendBatch(calls []*commandCall, silent pipeline.Silences) {
+	_ = s.store.DoBatch(context.Background(), calls, silent) // fails only if the context ends
 }
 
 // commandTrip is the pipeline.Trip for commands.

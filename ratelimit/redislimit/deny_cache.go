@@ -54,7 +54,7 @@ func (d *denyCache) refuse(h uint64, r *rules, n, now int64) (ratelimit.Result, 
 	certain := false
 	var late [maxLimits]span // the largest possible debts, for the figures
 	for i := range v.debts {
-		q := &r.quotas[i]
+		q := &r.rates[i]
 		certain = certain || q.retry(q.minLater(v.debts[i], passed), n) > 0
 		late[i] = q.maxLater(v.debts[i], now-v.end)
 	}

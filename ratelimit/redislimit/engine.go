@@ -12,11 +12,9 @@ import (
 // ask is one command for the store. It concerns one key.
 type ask struct {
 	key     string    // name of the key in the store
+	kind    kind      // a force or a refund has one charge, and a forget none
 	events  []int64   // charges to try one after the other; without any, only the debts are read
 	must    bool      // try the other charges only if the first one passes
-	forget  bool      // only delete the key
-	refund  bool      // give back the first charge
-	force   bool      // the first charge cannot be refused
 	charged time.Time // when the refunded events were charged; zero for the present window
 	rules   *rules
 	command *command     // set by Slots and Quotas, in place of the fields above except key

@@ -21,13 +21,26 @@ func (c *config) report(err error, applied bool) error {
 }
 
 // degraded adds ratelimit.ErrDegraded to an error, and keeps its text.
-type degraded struct{ error }
+type degraded struct{ cause error }
 
-func (d degraded) Unwrap() []error { return []error{d.error, ratelimit.ErrDegraded} }
+func (d degraded) Error() string   { return d.cause.Error() }
+func (d degraded) Unwrap() []error { return []error{d.cause, ratelimit.ErrDegraded} }
 
-// afterOutage returns the RetryAfter of a refusal while the store is down. It is later than the next
-// probe, and random, so that clients do not retry together.
-func afterOutage() time.Duration { return time.Second + rand.N(4*time.Second) }
+// withoutStore returns the decision for n events while the store is down, unless a fallback counts
+// them. limit is the largest number of events that can pass at once.
+func (c *config) withoutStore(n, limit int64) ratelimit.Result {
+	r := ratelimit.Result{Limit: limit}
+	switch {
+	case n < 0 || n > limit:
+		r.RetryAfter = ratelimit.InfDuration
+	case n == 0 || c.has(optFailOpen):
+		r.Allowed = true
+	default:
+		// This is later than the next probe, and random, so that clients do not retry together.
+		r.RetryAfter = time.Second + rand.N(4*time.Second)
+	}
+	return r
+}
 
 // shareOf returns the share of WithFallback of an amount or a number of slots. It is at least 1, unless
 // n is 0.

@@ -26,9 +26,9 @@ func (l *Limiter) shares(r *rules) (*fallback.Limits, error) {
 	}
 
 	s = &shares{share: share}
-	limits := make([]ratelimit.Limit, len(r.quotas))
+	limits := make([]ratelimit.Limit, len(r.rates))
 	for i := 0; i < len(limits) && s.err == nil; i++ {
-		limits[i], s.err = shareOf(&r.quotas[i], share)
+		limits[i], s.err = shareOf(&r.rates[i], share)
 	}
 	if s.err == nil {
 		isPlan := l.plan != nil
@@ -40,7 +40,7 @@ func (l *Limiter) shares(r *rules) (*fallback.Limits, error) {
 
 // shareOf returns the share of a limit. For a bucket it lengthens the period, because a share of
 // the events might have to be rounded. A window keeps its period.
-func shareOf(q *quota, share float64) (ratelimit.Limit, error) {
+func shareOf(q *rate, share float64) (ratelimit.Limit, error) {
 	l := q.limit
 	if q.window != nil {
 		l.Events = max(1, int64(float64(l.Events)*share))
@@ -75,10 +75,10 @@ func (l *Limiter) follow(r *rules, h uint64, debts []span) {
 	}
 	var left [maxLimits]int64
 	overdrawn := false
-	for i := range r.quotas {
-		q := &r.quotas[i]
+	for i := range r.rates {
+		q := &r.rates[i]
 		left[i] = int64(math.Ceil(float64(q.free(debts[i])) * l.config.share))
-		overdrawn = overdrawn || q.window == nil && debts[i].whole > q.fill.whole
+		overdrawn = overdrawn || (q.window == nil && debts[i].whole > q.fill.whole)
 	}
 	l.fallback.Follow(h, limits, left[:])
 	if !overdrawn {
@@ -87,8 +87,8 @@ func (l *Limiter) follow(r *rules, h uint64, debts []span) {
 
 	// A share of the overdraft at a share of the rate takes the same time to repay.
 	var over [maxLimits]time.Duration
-	for i := range r.quotas {
-		over[i] = time.Duration(debts[i].whole-r.quotas[i].fill.whole) * time.Microsecond
+	for i := range r.rates {
+		over[i] = time.Duration(debts[i].whole-r.rates[i].fill.whole) * time.Microsecond
 	}
 	l.fallback.FollowOverdraft(h, limits, over[:])
 }

@@ -81,19 +81,17 @@ type Limiter struct {
 	// NoEncoding has no effect.
 	NoEncoding hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
+	link[request] // its store is nil in a zero Limiter
+
 	rules    atomic.Pointer[rules]  // the rules of all keys, which SetLimit replaces; nil with plans
 	first    *rules                 // the rules that New made, for stored keys that do not name their limits
 	plan     func(key string) *Plan // nil without plans
-	naming   naming
-	config   config
-	clock    *clock
 	engine   engine
-	store    *pipeline.Dispatcher[request] // nil in a zero Limiter
-	denials  *denyCache                    // nil without the cache
-	leases   *leases                       // nil without leases
-	fallback *fallback.Store               // nil without WithFallback
-	payers   *payers                       // nil if the limiter fails closed
-	calls    sync.Pool                     // calls that have been answered, for reuse
+	denials  *denyCache      // nil without the cache
+	leases   *leases         // nil without leases
+	fallback *fallback.Store // nil without WithFallback
+	payers   *payers         // nil if the limiter fails closed
+	calls    sync.Pool       // calls that have been answered, for reuse
 
 	failedCharges atomic.Uint64
 }
@@ -131,15 +129,12 @@ func newLimiter(e engine, client pipeline.Client, limits []ratelimit.Limit, plan
 	if plan != nil {
 		constructor = "NewPlans"
 	}
-	config, err := newConfig(constructor, opts)
+	l := &Limiter{plan: plan, engine: e}
+	err := l.configure(constructor, opts)
 	if err != nil {
 		return nil, err
 	}
-	l := &Limiter{plan: plan, config: config, clock: newClock(), engine: e}
-	l.naming, err = newNaming(config.prefix)
-	if err != nil {
-		return nil, err
-	}
+	config := &l.config
 	if config.has(optLease) {
 		l.leases = newLeases(config.leaseSize, config.leaseTTL)
 	}
@@ -161,34 +156,24 @@ func newLimiter(e engine, client pipeline.Client, limits []ratelimit.Limit, plan
 	}
 
 	l.calls.New = func() any { return new(call) }
-	l.store = pipeline.New(pipeline.Config[request]{
-		Client:   client,
-		Timeout:  config.timeout,
-		Batching: !config.has(optNoBatching),
-		Now:      l.clock.now,
-		NewTrip:  func() pipeline.Trip[request] { return &trip{Limiter: l, byKey: map[string]int{}} },
-		Finished: func(c *call, start time.Duration) {
-			if q := &c.Request; q.lease > 0 {
-				l.leases.settle(q.hash, q.leased, q.result, start.Microseconds())
-			}
-		},
+	newTrip := func() pipeline.Trip[request] { return &trip{Limiter: l, byKey: map[string]int{}} }
+	l.start(client, newTrip, func(c *call, start time.Duration) {
+		if q := &c.Request; q.lease > 0 {
+			l.leases.settle(q.hash, q.leased, q.result, start.Microseconds())
+		}
 	})
 	return l, nil
 }
 
-// check returns the error with which a call ends before it has begun.
+// check is link.check for a Limiter that may be zero.
 func (l *Limiter) check(ctx context.Context) error {
 	switch {
 	case l == noPlans:
 		return errZeroPlans
 	case l.store == nil:
 		panic("redislimit: a zero Limiter has no limit; make one with New")
-	case ctx.Err() != nil:
-		return context.Cause(ctx)
-	case l.store.Closed():
-		return ErrClosed
 	}
-	return nil
+	return l.link.check(ctx)
 }
 
 // Decide reports whether n events of key may pass now, and charges them if so. Either all of them
@@ -235,7 +220,7 @@ func (l *Limiter) decideLocally(ctx context.Context, key string, n int64) (*call
 	if err != nil {
 		return nil, ratelimit.Result{}, err
 	}
-	if len(rules.quotas) == 0 {
+	if len(rules.rates) == 0 {
 		return nil, rules.uncounted(n), nil
 	}
 
@@ -265,18 +250,10 @@ func (l *Limiter) policy(rules *rules, h uint64, n int64, err error) (ratelimit.
 	if !errors.Is(err, ErrUnavailable) {
 		return ratelimit.Result{}, err
 	}
-	r := ratelimit.Result{Limit: rules.maxBurst}
+	r := l.config.withoutStore(n, rules.maxBurst)
 	if limits := l.fallbackOf(rules); limits != nil {
 		r = l.fallback.Take(h, limits, n)
 		r.Index = rules.index[r.Index]
-	} else {
-		r.Allowed = n == 0 || l.config.has(optFailOpen) && rules.charges(n)
-		switch {
-		case n != 0 && !rules.charges(n):
-			r.RetryAfter = ratelimit.InfDuration
-		case !r.Allowed:
-			r.RetryAfter = afterOutage()
-		}
 	}
 	if r.Allowed {
 		l.payers.notePolicy(h, n, l.clock.micros())
@@ -312,7 +289,7 @@ func (l *Limiter) SetLimit(limits ...ratelimit.Limit) error {
 		return err
 	}
 	if l.config.algorithm == ratelimit.TokenBucket {
-		r.form = newBucketForm(r.quotas, l.first.quotas, ofLimiter)
+		r.form = newBucketForm(r.rates, l.first.rates, ofLimiter)
 	}
 	l.rules.Store(r)
 	return nil
@@ -354,7 +331,7 @@ func (l *Limiter) Reset(ctx context.Context, key string) error {
 		return err
 	}
 	h := hashOf(key)
-	_, err := l.send(ctx, key, request{hash: h, forget: true})
+	_, err := l.send(ctx, key, request{kind: forget, hash: h})
 	if err == nil && l.fallback != nil {
 		l.fallback.Reset(h)
 	}
@@ -388,8 +365,8 @@ func (l *Limiter) Stats() Stats {
 	if l.store == nil {
 		return Stats{}
 	}
-	s := Stats{Down: l.store.Down(), FailedCharges: l.failedCharges.Load()}
-	s.Trips, s.Commands, s.Failures = l.store.Counts()
+	s := l.stats()
+	s.FailedCharges = l.failedCharges.Load()
 	if l.leases != nil {
 		s.Leased = l.leases.keys.hits()
 	}
@@ -404,7 +381,7 @@ func (l *Limiter) Stats() Stats {
 // always returns nil. You may call it again, and also for a zero Limiter.
 func (l *Limiter) Close() error {
 	if l.store != nil {
-		l.store.Close()
+		l.close()
 	}
 	return nil
 }

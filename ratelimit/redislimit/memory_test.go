@@ -68,20 +68,20 @@ func (m *memory) serve(ctx context.Context, asks []ask) {
 }
 
 func (m *memory) serveOne(a *ask) {
-	if a.forget {
+	if a.kind == forget {
 		delete(m.ends, a.key)
 		return
 	}
 	now := span{whole: time.Since(m.base).Microseconds()}
-	if a.refund {
+	if a.kind == refund {
 		for i, end := range m.ends[a.key] {
-			m.ends[a.key][i] = m.rules.quotas[i].sub(end, m.rules.quotas[i].times(a.events[0]))
+			m.ends[a.key][i] = m.rules.rates[i].sub(end, m.rules.rates[i].times(a.events[0]))
 		}
 		return
 	}
-	debts := make([]span, len(m.rules.quotas))
+	debts := make([]span, len(m.rules.rates))
 	for i, end := range m.ends[a.key] {
-		debts[i] = m.rules.quotas[i].sub(end, now)
+		debts[i] = m.rules.rates[i].sub(end, now)
 		if debts[i].whole < 0 {
 			debts[i] = span{}
 		}
@@ -94,7 +94,7 @@ func (m *memory) serveOne(a *ask) {
 	}
 	ends := make([]span, len(debts))
 	for i := range debts {
-		ends[i] = m.rules.quotas[i].add(debts[i], now)
+		ends[i] = m.rules.rates[i].add(debts[i], now)
 	}
 	m.ends[a.key] = ends
 }

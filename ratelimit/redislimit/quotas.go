@@ -287,22 +287,20 @@ func (q *Quotas) policy(a account, n int64, err error) (ratelimit.Result, error)
 	}
 	config := &q.store.config
 	amount := a.quota.Amount()
-	possible := n >= 0 && n <= amount
-	r := ratelimit.Result{Allowed: n == 0 || possible && config.has(optFailOpen), Limit: amount}
+	r := config.withoutStore(n, amount)
 	if q.fallback != nil {
+		retryAfter := r.RetryAfter
 		q.updateFallback(a, func(used int64, _, end time.Time) int64 {
 			used, figures := calendar.Decide(config.shareOf(amount), used, n, time.Until(end))
 			r = ratelimit.Result(figures)
 			return used
 		})
+		if !r.Allowed { // only the share is used up, so the key need not wait for the next period
+			r.RetryAfter = retryAfter
+		}
 	}
-	switch {
-	case r.Allowed:
+	if r.Allowed {
 		q.payers.notePolicy(a.hash, n, q.store.clock.micros())
-	case possible:
-		r.RetryAfter = afterOutage()
-	default:
-		r.RetryAfter = ratelimit.InfDuration
 	}
 	return r, config.report(err, r.Allowed)
 }
@@ -341,7 +339,7 @@ func (q *Quotas) Stats() Stats {
 // Close waits for trips in progress and prevents new ones; see [Limiter.Close].
 func (q *Quotas) Close() error {
 	if q.store != nil {
-		q.store.Close()
+		q.store.close()
 	}
 	return nil
 }

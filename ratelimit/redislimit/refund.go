@@ -27,7 +27,7 @@ func (l *Limiter) Refund(ctx context.Context, key string, n int64) error {
 // back nothing. The store is told the age of the charge, so its clock need not agree with this one.
 func (l *Limiter) RefundCharge(ctx context.Context, key string, n int64, charged time.Time) error {
 	r, err := l.rulesOf(ctx, key)
-	if err != nil || n <= 0 || len(r.quotas) == 0 {
+	if err != nil || n <= 0 || len(r.rates) == 0 {
 		return err
 	}
 	if r.form.window { // only a bucket can be overdrawn
@@ -44,7 +44,7 @@ func (l *Limiter) RefundCharge(ctx context.Context, key string, n int64, charged
 	}
 
 	name := l.naming.name(key)
-	calls := []*call{{Key: name, Request: request{hash: h, rules: r, n: n - byPolicy, refund: true, charged: charged}}}
+	calls := []*call{{Key: name, Request: request{kind: refund, hash: h, rules: r, n: n - byPolicy, charged: charged}}}
 	if l.fallback != nil { // so that the fallback follows what the key has left afterwards
 		calls = append(calls, &call{Key: name, Request: request{hash: h, rules: r}})
 	}

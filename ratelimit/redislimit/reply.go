@@ -15,7 +15,7 @@ func (a *ask) receive(cmd *redis.Cmd) {
 		a.command.reply = reply
 		return
 	}
-	if a.err != nil || a.forget || a.refund {
+	if a.err != nil || a.kind == forget || a.kind == refund {
 		return
 	}
 	a.debts = a.debts[:0]
@@ -47,22 +47,22 @@ func badReply(reply any, want string, args ...any) error {
 
 // receiveBuckets reads the reply of bucket.lua into a.debts.
 func (a *ask) receiveBuckets(reply any) error {
-	quotas := a.rules.quotas
+	rates := a.rules.rates
 	numbers, _ := reply.([]any)
 	if _, ok := integer(reply); ok && a.rules.form.one {
 		numbers = []any{reply, 0}
 	}
-	if len(numbers) != 2*len(quotas) {
-		return badReply(reply, "two numbers for each of %d limits", len(quotas))
+	if len(numbers) != 2*len(rates) {
+		return badReply(reply, "two numbers for each of %d limits", len(rates))
 	}
-	for i := range quotas {
+	for i := range rates {
 		whole, ok1 := integer(numbers[2*i])
 		part, ok2 := integer(numbers[2*i+1])
 		if !ok1 || !ok2 {
 			return badReply(reply, "integers")
 		}
-		if whole < 0 || whole > 2*maxSpan+grace || part < 0 || part >= quotas[i].unit {
-			return badReply(reply, "usage of %v", quotas[i].limit)
+		if whole < 0 || whole > 2*maxSpan+grace || part < 0 || part >= rates[i].unit {
+			return badReply(reply, "usage of %v", rates[i].limit)
 		}
 		a.debts = append(a.debts, span{whole: whole, part: part})
 	}
@@ -71,19 +71,19 @@ func (a *ask) receiveBuckets(reply any) error {
 
 // receiveWindows reads the reply of window.lua into a.debts.
 func (a *ask) receiveWindows(reply any) error {
-	quotas := a.rules.quotas
+	rates := a.rules.rates
 	numbers, _ := reply.([]any)
-	if len(numbers) != 3*len(quotas) {
-		return badReply(reply, "three numbers for each of %d limits", len(quotas))
+	if len(numbers) != 3*len(rates) {
+		return badReply(reply, "three numbers for each of %d limits", len(rates))
 	}
-	for i := range quotas {
+	for i := range rates {
 		whole, ok1 := integer(numbers[3*i])
 		part, ok2 := integer(numbers[3*i+1])
 		rest, ok3 := integer(numbers[3*i+2])
-		period := quotas[i].window.period
+		period := rates[i].window.period
 		maxCount := maxSpan / period // another limit may have counted more than this one allows
 		if !ok1 || !ok2 || !ok3 || whole < 0 || whole > maxCount || part < 0 || part > maxCount || rest < 1 || rest > period {
-			return badReply(reply, "windows of %v", quotas[i].limit)
+			return badReply(reply, "windows of %v", rates[i].limit)
 		}
 		a.debts = append(a.debts, span{whole: whole, part: part, rest: rest})
 	}

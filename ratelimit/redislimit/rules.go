@@ -15,9 +15,9 @@ const maxLimits = 16
 // rules are the limits of a limiter.
 type rules struct {
 	limits   []ratelimit.Limit
-	quotas   []quota                // quotas of all limits except Unlimited; none if a limit is Paused
+	rates    []rate                 // rates of all limits except Unlimited; none if a limit is Paused
 	paused   int                    // index in limits of the first one that is Paused, or -1
-	index    []int                  // index of each quota in limits
+	index    []int                  // index of each rate in limits
 	maxBurst int64                  // largest number of events that can pass at once
 	form     form                   // how to call the script
 	shared   atomic.Pointer[shares] // see Limiter.shares
@@ -32,14 +32,14 @@ func newRules(limits []ratelimit.Limit, a ratelimit.Algorithm) (*rules, error) {
 	r := &rules{limits: valid.Limits(), maxBurst: math.MaxInt64}
 	r.paused = slices.IndexFunc(r.limits, func(l ratelimit.Limit) bool { return l.Events == 0 })
 	for i, l := range r.limits {
-		var q quota
+		var q rate
 		switch {
 		case l == ratelimit.Unlimited || l.Events == 0:
 			continue
 		case a == ratelimit.TokenBucket:
-			q, err = newQuota(l)
+			q, err = newRate(l)
 		default:
-			q, err = newWindowQuota(l, a)
+			q, err = newWindowRate(l, a)
 		}
 		if err != nil && len(limits) > 1 {
 			err = fmt.Errorf("%w (limit %d of %d)", err, i+1, len(limits))
@@ -47,15 +47,15 @@ func newRules(limits []ratelimit.Limit, a ratelimit.Algorithm) (*rules, error) {
 		if err != nil {
 			return nil, err
 		}
-		r.quotas = append(r.quotas, q)
+		r.rates = append(r.rates, q)
 		r.index = append(r.index, i)
 		r.maxBurst = min(r.maxBurst, l.Burst)
 	}
 	if r.paused >= 0 {
-		r.quotas = nil
+		r.rates = nil
 	}
-	if len(r.quotas) > 0 {
-		r.form = newForm(r.quotas)
+	if len(r.rates) > 0 {
+		r.form = newForm(r.rates)
 	}
 	return r, nil
 }
@@ -74,13 +74,13 @@ func (r *rules) decide(debts []span, n int64) ratelimit.Result {
 	// Of the limits that refuse, the one with the longest wait decides. If all admit, the one with the
 	// fewest remaining events does.
 	var binding ratelimit.Result
-	for i := range r.quotas {
-		q := &r.quotas[i]
+	for i := range r.rates {
+		q := &r.rates[i]
 		if !allowed && r.passes(q, debts[i], n) {
 			continue
 		}
 		a := q.result(debts[i], n, allowed)
-		if binding.Limit == 0 || allowed && a.Remaining < binding.Remaining || !allowed && a.RetryAfter > binding.RetryAfter {
+		if binding.Limit == 0 || (allowed && a.Remaining < binding.Remaining) || (!allowed && a.RetryAfter > binding.RetryAfter) {
 			binding = a
 			binding.Index = r.index[i]
 		}
@@ -89,24 +89,24 @@ func (r *rules) decide(debts []span, n int64) ratelimit.Result {
 }
 
 // passes reports whether the limit q alone would let n events pass.
-func (r *rules) passes(q *quota, debt span, n int64) bool {
+func (r *rules) passes(q *rate, debt span, n int64) bool {
 	return n >= 0 && n <= q.limit.Burst && q.retry(debt, n) == 0
 }
 
 // charge adds n events to debts if they pass all limits, and reports whether they do.
 func (r *rules) charge(debts []span, n int64) bool {
-	for i := range r.quotas {
-		if _, ok := r.quotas[i].charge(debts[i], n); !ok {
+	for i := range r.rates {
+		if _, ok := r.rates[i].charge(debts[i], n); !ok {
 			return false
 		}
 	}
-	for i := range r.quotas {
-		debts[i], _ = r.quotas[i].charge(debts[i], n)
+	for i := range r.rates {
+		debts[i], _ = r.rates[i].charge(debts[i], n)
 	}
 	return true
 }
 
-// uncounted returns the answer if there are no quotas: all limits are Unlimited, or one is Paused.
+// uncounted returns the answer if there are no rates: all limits are Unlimited, or one is Paused.
 func (r *rules) uncounted(n int64) ratelimit.Result {
 	a := ratelimit.Result{Allowed: n >= 0, Limit: math.MaxInt64, Remaining: math.MaxInt64}
 	if r.paused >= 0 {

@@ -52,24 +52,24 @@ type form struct {
 }
 
 // newForm returns the form for the limits with which a limiter begins.
-func newForm(quotas []quota) form {
+func newForm(rates []rate) form {
 	switch {
-	case quotas[0].window != nil:
-		f := form{script: countingWindow, window: true, head: []any{strconv.Itoa(len(quotas))}}
-		for i := range quotas {
+	case rates[0].window != nil:
+		f := form{script: countingWindow, window: true, head: []any{strconv.Itoa(len(rates))}}
+		for i := range rates {
 			sliding := 0
-			if quotas[i].window.sliding {
+			if rates[i].window.sliding {
 				sliding = 1
 			}
-			f.head = append(f.head, quotas[i].window.period, quotas[i].limit.Events, sliding)
+			f.head = append(f.head, rates[i].window.period, rates[i].limit.Events, sliding)
 		}
-		return f.complete(quotas)
-	case len(quotas) == 1 && quotas[0].unit == 1:
-		head := []any{"one", quotas[0].fill.whole, ";" + describe(quotas) + ";"}
-		longHead := newBucketForm(quotas, quotas, ofLimiter).head
-		return form{script: charging, one: true, head: head, longHead: longHead}.complete(quotas)
+		return f.complete(rates)
+	case len(rates) == 1 && rates[0].unit == 1:
+		head := []any{"one", rates[0].fill.whole, ";" + describe(rates) + ";"}
+		longHead := newBucketForm(rates, rates, ofLimiter).head
+		return form{script: charging, one: true, head: head, longHead: longHead}.complete(rates)
 	}
-	return newBucketForm(quotas, quotas, ofLimiter)
+	return newBucketForm(rates, rates, ofLimiter)
 }
 
 // owner tells the script whose limits it gets, which decides how a change of limits converts a debt.
@@ -82,45 +82,45 @@ const (
 
 // newBucketForm returns the long form for token buckets. The limits before apply to keys in the store
 // that do not contain their limits.
-func newBucketForm(quotas, before []quota, limits owner) form {
-	number := strconv.Itoa(len(quotas))
+func newBucketForm(rates, before []rate, limits owner) form {
+	number := strconv.Itoa(len(rates))
 	if limits == ofLimiter {
 		number += "+"
 	}
-	f := form{script: charging, head: []any{number, describe(quotas), describe(before)}}
-	for i := range quotas {
-		f.head = append(f.head, quotas[i].unit, quotas[i].fill.whole, quotas[i].fill.part)
+	f := form{script: charging, head: []any{number, describe(rates), describe(before)}}
+	for i := range rates {
+		f.head = append(f.head, rates[i].unit, rates[i].fill.whole, rates[i].fill.part)
 	}
-	return f.complete(quotas)
+	return f.complete(rates)
 }
 
 // complete returns f with the arguments for a charge of one event, which most calls use.
-func (f form) complete(quotas []quota) form {
+func (f form) complete(rates []rate) form {
 	f.head = slices.Clip(f.head)
-	f.single = f.charge(quotas, f.head, 1)
+	f.single = f.charge(rates, f.head, 1)
 	return f
 }
 
 // describe returns the period, the burst and the time to fill of each limit, as text.
-func describe(quotas []quota) string {
+func describe(rates []rate) string {
 	var words []string
-	for i := range quotas {
-		q := &quotas[i]
+	for i := range rates {
+		q := &rates[i]
 		words = append(words, fmt.Sprint(q.limit.Period.Microseconds(), " ", q.limit.Burst, " ", q.fill.whole))
 	}
 	return strings.Join(words, " ")
 }
 
 // charge appends the arguments that charge n events.
-func (f *form) charge(quotas []quota, args []any, n int64) []any {
+func (f *form) charge(rates []rate, args []any, n int64) []any {
 	if !f.one {
 		args = append(args, n)
 	}
 	if f.window {
 		return args
 	}
-	for i := range quotas {
-		cost := quotas[i].times(n)
+	for i := range rates {
+		cost := rates[i].times(n)
 		args = append(args, cost.whole)
 		if !f.one {
 			args = append(args, cost.part)
@@ -135,22 +135,22 @@ func (a *ask) call() (script, []any) {
 	switch {
 	case a.command != nil:
 		return a.command.script, a.command.args
-	case a.force:
+	case a.kind == force:
 		return r.form.script, r.forceArgs(a.events[0])
-	case a.forget:
+	case a.kind == forget:
 		return forgetting, nil
-	case a.refund && r.form.window:
+	case a.kind == refund && r.form.window:
 		args := append(slices.Clip(r.form.head), -a.events[0])
 		if !a.charged.IsZero() {
 			age := max(0, time.Since(a.charged)+time.Millisecond-1).Milliseconds() // rounded up
 			args[0] = fmt.Sprint(args[0], "-", age)
 		}
 		return r.form.script, args
-	case a.refund:
+	case a.kind == refund:
 		var args []any
-		for i := range r.quotas {
-			cost := r.quotas[i].cappedTimes(a.events[0])
-			args = append(args, r.quotas[i].unit, cost.whole, cost.part)
+		for i := range r.rates {
+			cost := r.rates[i].cappedTimes(a.events[0])
+			args = append(args, r.rates[i].unit, cost.whole, cost.part)
 		}
 		return refunding, args
 	case len(a.events) == 0:
@@ -159,13 +159,13 @@ func (a *ask) call() (script, []any) {
 		return r.form.script, r.form.single
 	}
 
-	args := make([]any, len(r.form.head), len(r.form.head)+(2*len(r.quotas)+1)*len(a.events))
+	args := make([]any, len(r.form.head), len(r.form.head)+(2*len(r.rates)+1)*len(a.events))
 	copy(args, r.form.head)
 	if a.must {
 		args[0] = args[0].(string) + "!"
 	}
 	for _, n := range a.events {
-		args = r.form.charge(r.quotas, args, n)
+		args = r.form.charge(r.rates, args, n)
 	}
 	return r.form.script, args
 }

@@ -132,12 +132,10 @@ func (s *Slots) policy(slot *slot, size int64, err error) (release func(), r rat
 	}
 
 	config := &s.store.config
-	r = ratelimit.Result{Limit: size, RetryAfter: afterOutage()}
+	r = config.withoutStore(1, size)
 	switch {
-	case config.has(optFailOpen):
-		if _, ok := s.keeper.hold(slot, math.MaxInt64); ok {
-			r = ratelimit.Result{Allowed: true, Limit: size}
-		}
+	case r.Allowed:
+		_, r.Allowed = s.keeper.hold(slot, math.MaxInt64) // fails only after Close
 	case config.has(optFallback):
 		share := config.shareOf(size)
 		if used, ok := s.keeper.hold(slot, share); ok || used >= share {
@@ -171,6 +169,6 @@ func (s *Slots) Close() error {
 		return nil
 	}
 	err := s.keeper.close()
-	s.store.Close()
+	s.store.close()
 	return err
 }

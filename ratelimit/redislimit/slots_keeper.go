@@ -275,7 +275,7 @@ func (k *keeper) sendAll(action string, slots []*slot, done func(*slot, *command
 		for i, group := range chunk {
 			calls[i] = &commandCall{Key: group[0].name, Request: k.command(action, 0, group...)}
 		}
-		_ = k.store.DoBatch(context.Background(), calls, silent) // fails only if the context ends
+		k.store.sendBatch(calls, silent)
 
 		k.mu.Lock()
 		for i, c := range calls {

@@ -22,7 +22,7 @@ type lagging struct{ time.Duration }
 func (l lagging) serve(_ context.Context, asks []ask) {
 	time.Sleep(l.Duration)
 	for i := range asks {
-		asks[i].debts = make([]span, len(asks[i].rules.quotas))
+		asks[i].debts = make([]span, len(asks[i].rules.rates))
 	}
 }
 

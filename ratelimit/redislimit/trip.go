@@ -14,17 +14,25 @@ import (
 // call is a request on its way to the store.
 type call = pipeline.Call[request]
 
+// kind is what a request does with its n events.
+type kind uint8
+
+const (
+	takeAll  kind = iota // Decide: charge all of them or none
+	takeUpTo             // TakeUpTo: charge as many as may pass
+	force                // Charge: they cannot be refused
+	refund               // RefundCharge: give them back
+	forget               // Reset: delete the key
+)
+
 // request is what a call asks for, and its answer.
 type request struct {
+	kind    kind
 	hash    uint64 // hash of the key, for the caches and the fallback
 	rules   *rules
 	n       int64
 	lease   int64     // number of events to lease in addition to n
-	forget  bool      // set by Reset: delete the key
-	refund  bool      // set by RefundCharge: give back n events
 	charged time.Time // when the refunded events were charged; zero for the present window
-	force   bool      // set by Charge: the events cannot be refused
-	upTo    bool      // set by TakeUpTo: charge as many of n events as may pass
 
 	// Prepare sets these.
 	events  [1]int64 // memory for ask.events
@@ -33,7 +41,7 @@ type request struct {
 	// Answer sets these.
 	result  ratelimit.Result
 	leased  int64 // events that were leased
-	granted int64 // events that passed, for upTo
+	granted int64 // events that passed, for takeUpTo
 }
 
 // trip turns the calls of a batch into commands, and the replies into answers.
@@ -52,12 +60,12 @@ func (t *trip) Prepare(calls []*call, late *atomic.Bool) (commands int) {
 		q := &c.Request
 		charges := q.rules != nil && q.rules.charges(q.n)
 		q.events[0] = q.n
-		if len(calls) == 1 || q.lease > 0 || q.forget || q.refund || q.upTo || q.force { // a command of its own
-			a := ask{key: c.Key, forget: q.forget, refund: q.refund, force: q.force, charged: q.charged, rules: q.rules, over: late}
+		if len(calls) == 1 || q.lease > 0 || q.kind != takeAll { // a command of its own
+			a := ask{key: c.Key, kind: q.kind, charged: q.charged, rules: q.rules, over: late}
 			switch {
-			case q.upTo:
+			case q.kind == takeUpTo:
 				a.events = leaseChunks(nil, q.n)
-			case charges || q.force || q.refund:
+			case charges || q.kind == force || q.kind == refund:
 				a.events = q.events[:1:1]
 			}
 			if q.lease > 0 {
@@ -134,13 +142,13 @@ func (t *trip) Answer(c *call, start, end time.Duration) {
 	switch {
 	case a.err != nil:
 		c.Err = pipeline.Unavailable(a.err)
-	case q.force:
+	case q.kind == force:
 		t.charged(q, a)
-	case q.refund && t.fallback != nil:
+	case q.kind == refund && t.fallback != nil:
 		// The share is rounded up, or single events would never come back. The next call of the batch
 		// reads the key, and takes away what is too much.
 		t.fallback.Refund(q.hash, int64(math.Ceil(min(float64(q.n)*t.config.share, 1<<62))), q.charged)
-	case !q.forget && !q.refund:
+	case q.kind == takeAll || q.kind == takeUpTo:
 		t.decide(q, a, start.Microseconds(), end.Microseconds())
 	}
 }
@@ -148,7 +156,7 @@ func (t *trip) Answer(c *call, start, end time.Duration) {
 // decide computes the answer for q from the reply, as the script did. It also updates the deny
 // cache and the fallback.
 func (t *trip) decide(q *request, a *ask, start, end int64) {
-	if q.upTo {
+	if q.kind == takeUpTo {
 		q.granted = a.replay(a.events)
 		q.n = 0
 		if q.granted == 0 {

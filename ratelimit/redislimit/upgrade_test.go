@@ -28,10 +28,10 @@ type released struct {
 }
 
 func (l released) Decide(ctx context.Context, key string, n int64) (ratelimit.Result, error) {
-	args := []any{"one", l.quotas[0].fill.whole, l.quotas[0].times(n).whole}
+	args := []any{"one", l.rates[0].fill.whole, l.rates[0].times(n).whole}
 	if !l.form.one {
-		args = append([]any{len(l.quotas)}, l.form.head[3:]...)
-		args = append(args, l.form.charge(l.quotas, nil, n)[1:]...)
+		args = append([]any{len(l.rates)}, l.form.head[3:]...)
+		args = append(args, l.form.charge(l.rates, nil, n)[1:]...)
 	}
 	a := ask{rules: l.rules}
 	a.receive(l.client.Eval(ctx, releasedScript, []string{l.prefix + key}, args...))

@@ -20,7 +20,7 @@ func (l *Limiter) TakeUpTo(ctx context.Context, key string, n int64) (granted in
 	if err != nil {
 		return 0, r, err
 	}
-	if len(rules.quotas) == 0 {
+	if len(rules.rates) == 0 {
 		r = rules.uncounted(n)
 		if r.Allowed {
 			granted = n
@@ -35,7 +35,7 @@ func (l *Limiter) TakeUpTo(ctx context.Context, key string, n int64) (granted in
 	}
 
 	n = min(n, rules.maxBurst)
-	q, err := l.send(ctx, key, request{hash: h, rules: rules, n: n, upTo: true})
+	q, err := l.send(ctx, key, request{kind: takeUpTo, hash: h, rules: rules, n: n})
 	if err == nil {
 		return q.granted, q.result, nil
 	}

@@ -15,16 +15,16 @@ type window struct {
 	sliding bool
 }
 
-// newWindowQuota returns the quota for a limit that counts in windows.
-func newWindowQuota(l ratelimit.Limit, a ratelimit.Algorithm) (quota, error) {
+// newWindowRate returns the rate for a limit that counts in windows.
+func newWindowRate(l ratelimit.Limit, a ratelimit.Algorithm) (rate, error) {
 	period := l.Period.Milliseconds()
 	if l.Period%time.Millisecond != 0 {
-		return quota{}, fmt.Errorf("redislimit: %w: period is %v, want whole milliseconds in a %v", ratelimit.ErrInvalidLimit, l.Period, a)
+		return rate{}, fmt.Errorf("redislimit: %w: period is %v, want whole milliseconds in a %v", ratelimit.ErrInvalidLimit, l.Period, a)
 	}
 	if l.Events > maxSpan/period {
-		return quota{}, fmt.Errorf("redislimit: %w: events of %v is %d, want at most %d in a %v of that length", ratelimit.ErrInvalidLimit, l, l.Events, maxSpan/period, a)
+		return rate{}, fmt.Errorf("redislimit: %w: events of %v is %d, want at most %d in a %v of that length", ratelimit.ErrInvalidLimit, l, l.Events, maxSpan/period, a)
 	}
-	return quota{limit: l, token: 1, unit: 1, window: &window{period: period, sliding: a == ratelimit.SlidingWindow}}, nil
+	return rate{limit: l, token: 1, unit: 1, window: &window{period: period, sliding: a == ratelimit.SlidingWindow}}, nil
 }
 
 // weight returns how many events of the previous window still count.

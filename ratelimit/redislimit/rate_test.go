@@ -16,9 +16,9 @@ import (
 )
 
 // rational returns a span in microseconds as an exact fraction.
-func (q *quota) rational(s span) *big.Rat {
-	r := big.NewRat(s.part, q.unit)
-	return r.Add(r, new(big.Rat).SetInt64(s.whole))
+func (r *rate) rational(s span) *big.Rat {
+	part := big.NewRat(s.part, r.unit)
+	return part.Add(part, new(big.Rat).SetInt64(s.whole))
 }
 
 // floor returns r rounded down. r must not be negative.
@@ -34,7 +34,7 @@ func ceil(r *big.Rat) int64 {
 
 // Sums of spans equal those of exact fractions, for awkward rates and for rates at the limits of
 // the range.
-func TestQuotaAgainstFractions(t *testing.T) {
+func TestRateAgainstFractions(t *testing.T) {
 	testkit.NotUnderRace(t)
 	rnd := rand.New(rand.NewPCG(3, 5))
 	tried := 0
@@ -44,7 +44,7 @@ func TestQuotaAgainstFractions(t *testing.T) {
 			Period: time.Duration(1 + rnd.Int64N(1<<(1+rnd.IntN(55)))),
 			Burst:  1 + rnd.Int64N(1<<(1+rnd.IntN(40))),
 		}
-		q, err := newQuota(l)
+		q, err := newRate(l)
 		if err != nil {
 			assert.ErrorIs(t, err, ratelimit.ErrInvalidLimit)
 			continue
