@@ -15,6 +15,7 @@
 //	all slots are in use          ResourceExhausted   1 to 6 seconds
 //	a calendar quota is used up   ResourceExhausted   do not retry; the details have a QuotaFailure
 //	the store is down             Unavailable         1 to 5 seconds at random; none if the deadline is sooner
+//	the limit is invalid          Unavailable         the same, also with WithFailOpen
 //	no key, or no plan            see WithKeyCode     none
 //	a negative cost               InvalidArgument     none
 //

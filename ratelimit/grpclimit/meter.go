@@ -104,13 +104,11 @@ func (c *call) serveStacked(req any, handle func(context.Context)) *refusal {
 	if r := c.identify(keyOf(c.ctx, c.method)); r != nil {
 		return r
 	}
-	q := gate.Request{Key: c.key, N: 1}
-	if c.cost != nil {
-		q.N = c.cost(c.ctx, c.method, req)
+	n, r := c.costOf(req)
+	if r != nil {
+		return r
 	}
-	if q.N < 0 {
-		return c.negativeCost(q.N)
-	}
+	q := gate.Request{Key: c.key, N: n}
 	if c.estimate != nil {
 		q.Estimate = c.estimate(c.ctx, c.method, req)
 	}
@@ -122,10 +120,7 @@ func (c *call) serveStacked(req any, handle func(context.Context)) *refusal {
 		if v.Stage == gate.SlotStage && v.Decided() {
 			return noSlot(g, c.key, v.Result)
 		}
-		if r := c.refuse(g, v.N, v.Decision); r != nil {
-			return r
-		}
-		return unavailable() // the queue of a Decider is full, which WithFailOpen does not cover here
+		return c.refuse(g, v.N, v.Decision)
 	}
 	defer func() {
 		if err := ticket.Settle(); err != nil {

@@ -96,6 +96,9 @@ func WithMessages(d ratelimit.Decider, maxWait time.Duration) Option {
 // WithFailOpen lets calls pass if the limiter cannot decide because its store is down. A limiter
 // with a failure policy of its own, such as WithFailOpen or WithFallback of redislimit, needs no
 // option here: its decisions apply.
+//
+// An error that wraps [ratelimit.ErrInvalidLimit] or [ratelimit.ErrQueueFull] is no outage, and the
+// call still ends with Unavailable.
 func WithFailOpen() Option { return func(p *policy) { p.failOpen = true } }
 
 // WithRefunds lets the handlers of a server call [Refund]. It costs an allocation for each call.

@@ -2,7 +2,6 @@ package grpclimit
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -63,14 +62,10 @@ func (c *call) identify(key string, err error) *refusal {
 
 // admit charges message at g, and waits for up to maxWait. It returns nil if the message may pass.
 func (c *call) admit(g *gate.Gate, message any, maxWait time.Duration) *refusal {
-	n := int64(1)
-	if c.cost != nil {
-		n = c.cost(c.ctx, c.method, message)
-		if n < 0 {
-			return c.negativeCost(n)
-		}
+	n, r := c.costOf(message)
+	if r != nil {
+		return r
 	}
-
 	d := g.Wait(c.ctx, c.key, n, maxWait)
 	c.observe(d.Result, d.Err)
 	if !d.Decided() || !d.Result.Allowed {
@@ -82,25 +77,32 @@ func (c *call) admit(g *gate.Gate, message any, maxWait time.Duration) *refusal 
 	return nil
 }
 
-// negativeCost returns the refusal for a cost n below 0.
-func (c *call) negativeCost(n int64) *refusal {
-	err := fmt.Errorf("grpclimit: cost is %d, want at least 0", n)
-	c.observe(ratelimit.Result{}, err)
-	return &refusal{err: status.Error(codes.InvalidArgument, err.Error())}
+// costOf returns the number of events of message, or the refusal for a number below 0.
+func (c *call) costOf(message any) (int64, *refusal) {
+	if c.cost == nil {
+		return 1, nil
+	}
+	n := c.cost(c.ctx, c.method, message)
+	if n < 0 {
+		err := fmt.Errorf("grpclimit: cost is %d, want at least 0", n)
+		c.observe(ratelimit.Result{}, err)
+		return 0, &refusal{err: status.Error(codes.InvalidArgument, err.Error())}
+	}
+	return n, nil
 }
 
 // refuse returns the refusal for n events that g has not allowed, or nil if they pass although the
 // store is down.
 func (c *call) refuse(g *gate.Gate, n int64, d gate.Decision) *refusal {
-	switch {
-	case d.Decided():
-		return exceeded(g, c.key, n, d.Result)
-	case errors.Is(d.Err, ratelimit.ErrNoPlan):
-		return &refusal{err: status.Error(c.keyCode, d.Err.Error())}
-	case c.ctx.Err() != nil:
-		return &refusal{err: status.FromContextError(c.ctx.Err()).Err()}
-	case c.failOpen || n == 0:
+	switch d.Outcome(c.ctx, n, c.failOpen) {
+	case gate.FailedOpen:
 		return nil
+	case gate.OverLimit:
+		return exceeded(g, c.key, n, d.Result)
+	case gate.NoPlan:
+		return &refusal{err: status.Error(c.keyCode, d.Err.Error())}
+	case gate.Canceled:
+		return &refusal{err: status.FromContextError(c.ctx.Err()).Err()}
 	}
 	return unavailable()
 }

@@ -21,6 +21,7 @@
 //	WithSlots(slots)     429 with Retry-After while the key has all its slots in use
 //	a calendar quota     429 with X-Should-Retry: false, and no Retry-After
 //	the store is down    503 with Retry-After; with WithFailOpen it passes
+//	an invalid limit     503 with Retry-After, also with WithFailOpen
 //
 // For a marked request, [FromContext] and [WithObserver] return a Result with Allowed false, and
 // the header RateLimit contains r=0. A handler that fails can call [Refund]. With [WithMeter], it

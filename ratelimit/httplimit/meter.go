@@ -114,18 +114,12 @@ func (p *policy) serveStacked(w http.ResponseWriter, r *http.Request, next func(
 		return ctx != nil
 	}
 
-	key, err := p.key(r)
+	key, n, status, err := p.keyAndCost(r)
 	if err != nil {
 		p.observe(r, ratelimit.Result{}, err)
-		return serve(p.uncounted(w, r, p.keyStatus, err))
+		return serve(p.uncounted(w, r, status, err))
 	}
-	q := gate.Request{Key: key, N: 1, MaxWait: p.delay}
-	if p.cost != nil {
-		q.N = p.cost(r)
-	}
-	if q.N < 0 {
-		return serve(p.negativeCost(w, r, q.N))
-	}
+	q := gate.Request{Key: key, N: n, MaxWait: p.delay}
 	if p.estimate != nil {
 		q.Estimate = p.estimate(r)
 	}

@@ -2,7 +2,6 @@ package httplimit
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 
@@ -100,17 +99,10 @@ func (m *Middleware) policyOf(r *http.Request) *policy {
 // admit decides on a request. It returns the context for the handler, or answers the request and
 // returns nil.
 func (p *policy) admit(w http.ResponseWriter, r *http.Request) *resultContext {
-	key, err := p.key(r)
+	key, n, status, err := p.keyAndCost(r)
 	if err != nil {
 		p.observe(r, ratelimit.Result{}, err)
-		return p.uncounted(w, r, p.keyStatus, err)
-	}
-	n := int64(1)
-	if p.cost != nil {
-		n = p.cost(r)
-		if n < 0 {
-			return p.negativeCost(w, r, n)
-		}
+		return p.uncounted(w, r, status, err)
 	}
 
 	d := p.gate.Wait(r.Context(), key, n, p.delay)
@@ -140,14 +132,23 @@ func (p *policy) admit(w http.ResponseWriter, r *http.Request) *resultContext {
 	return nil
 }
 
-// negativeCost is admit for a request whose cost n is below 0.
-func (p *policy) negativeCost(w http.ResponseWriter, r *http.Request, n int64) *resultContext {
-	err := fmt.Errorf("httplimit: cost is %d, want at least 0", n)
-	p.observe(r, ratelimit.Result{}, err)
-	return p.uncounted(w, r, http.StatusBadRequest, err)
+// keyAndCost returns the key of r and its number of events, or an error and the status for it.
+func (p *policy) keyAndCost(r *http.Request) (key string, n int64, status int, err error) {
+	key, err = p.key(r)
+	if err != nil {
+		return "", 0, p.keyStatus, err
+	}
+	if p.cost == nil {
+		return key, 1, 0, nil
+	}
+	n = p.cost(r)
+	if n < 0 {
+		return "", 0, http.StatusBadRequest, fmt.Errorf("httplimit: cost is %d, want at least 0", n)
+	}
+	return key, n, 0, nil
 }
 
-// uncounted is admit for a request without a key, a plan or a valid cost, which gets that status.
+// uncounted is admit for a request without a key or a valid cost, which gets that status.
 func (p *policy) uncounted(w http.ResponseWriter, r *http.Request, status int, err error) *resultContext {
 	if p.shadow {
 		return undecided(r)
@@ -158,15 +159,13 @@ func (p *policy) uncounted(w http.ResponseWriter, r *http.Request, status int, e
 
 // withoutDecision is admit for a request of cost n that has got only the error in d.
 func (p *policy) withoutDecision(w http.ResponseWriter, r *http.Request, n int64, d gate.Decision) *resultContext {
-	switch {
-	case errors.Is(d.Err, ratelimit.ErrNoPlan):
-		return p.uncounted(w, r, p.keyStatus, d.Err)
-	case p.shadow:
+	switch outcome := d.Outcome(r.Context(), n, p.failOpen); {
+	case outcome == gate.FailedOpen || p.shadow:
 		return undecided(r)
-	case errors.Is(d.Err, ratelimit.ErrQueueFull): // the queue has room long before the key may pass
+	case outcome == gate.NoPlan:
+		p.fail(w, r, p.keyStatus, d.Err)
+	case outcome == gate.QueueFull: // the queue has room long before the key may pass
 		p.unavailable(w, r, 0, d.Err)
-	case (p.failOpen || n == 0) && r.Context().Err() == nil:
-		return undecided(r)
 	default:
 		p.unavailable(w, r, d.Result.RetryAfter, d.Err)
 	}

@@ -188,6 +188,8 @@ func WithConcurrency(n int) Option {
 // default they are answered with 503. A limiter with a failure policy of its own, such as
 // WithFailOpen or WithFallback of redislimit, needs no option here: its decisions apply, and
 // WithObserver gets an error that wraps [ratelimit.ErrDegraded].
+//
+// A full queue and an error that wraps [ratelimit.ErrInvalidLimit] are no outage, and still get 503.
 func WithFailOpen() Option { return func(c *config) { c.failOpen = true } }
 
 // WithLegacyHeaders adds the headers X-RateLimit-Limit, X-RateLimit-Remaining and

@@ -2,7 +2,6 @@ package gate
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"hash/maphash"
 	"reflect"
@@ -68,7 +67,7 @@ func NewStack(c StackConfig) (*Stack, error) {
 // IsNil reports whether x is nil, or holds a nil pointer or function.
 func IsNil(x any) bool {
 	v := reflect.ValueOf(x)
-	return x == nil || (v.Kind() == reflect.Pointer || v.Kind() == reflect.Func) && v.IsNil()
+	return x == nil || ((v.Kind() == reflect.Pointer || v.Kind() == reflect.Func) && v.IsNil())
 }
 
 // Gate returns the gate of a stage, for the figures of a refusal.
@@ -104,8 +103,10 @@ func (s *Stack) Admit(ctx context.Context, q Request) (*Ticket, Verdict) {
 	t, v := s.admit(ctx, q, first)
 	switch {
 	case t == nil && v.Stage != first && ctx.Err() == nil:
+		// Another stage has refused. The next request of the key asks it first.
 		refuser.Store(hash | uint64(v.Stage))
 	case t != nil && first != RateStage:
+		// The key passes again, so return to the usual order.
 		refuser.CompareAndSwap(hash|uint64(first), 0)
 	}
 	return t, v
@@ -169,16 +170,15 @@ func (s *Stack) ask(t *Ticket, stage Stage, q Request) (v Verdict, passes bool) 
 	taken := &t.stages[stage]
 	taken.decided = v.Decided()
 	taken.result = v.Result
-	switch {
-	case !taken.decided:
-		storeIsDown := ctx.Err() == nil && !errors.Is(v.Err, ratelimit.ErrNoPlan) && !errors.Is(v.Err, ratelimit.ErrQueueFull)
-		return v, storeIsDown && (s.config.FailOpen || v.N == 0)
-	case v.Result.Allowed:
+	switch outcome := v.Outcome(ctx, v.N, s.config.FailOpen); {
+	case outcome == FailedOpen:
+		return v, true
+	case outcome == Allowed:
 		if stage != SlotStage {
 			taken.charge.Record(g, q.Key, v.N, v.Decision)
 		}
 		return v, true
-	case stage == RateStage && s.config.Soft != nil:
+	case outcome == OverLimit && stage == RateStage && s.config.Soft != nil:
 		extra := s.config.Soft.Decide(ctx, q.Key, q.N)
 		if extra.Result.Allowed {
 			taken.charge.Record(s.config.Soft, q.Key, q.N, extra)

@@ -1,0 +1,47 @@
+package grpclimit_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"testing/synctest"
+
+	"github.com/distkit/distkit/ratelimit"
+	"github.com/distkit/distkit/ratelimit/grpclimit"
+	"github.com/stretchr/testify/assert"
+	"google.golang.org/grpc/codes"
+)
+
+// erring is a Charger whose decisions all end with err.
+type erring struct {
+	ratelimit.Charger
+	err error
+}
+
+func (f erring) Decide(context.Context, string, int64) (ratelimit.Result, error) {
+	return ratelimit.Result{}, fmt.Errorf("wrapped: %w", f.err)
+}
+
+// httplimit has the same test.
+func TestOnlyAnOutageFailsOpen(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		healthy := keyed(ratelimit.Unlimited)
+		for err, want := range map[error]codes.Code{
+			errors.New("down"):        codes.OK,
+			ratelimit.ErrNoPlan:       codes.InvalidArgument,
+			ratelimit.ErrInvalidLimit: codes.Unavailable,
+			ratelimit.ErrQueueFull:    codes.Unavailable,
+		} {
+			broken := erring{healthy, err}
+			for name, limit := range map[string]*grpclimit.Interceptor{
+				"alone":          must(grpclimit.New(broken, grpclimit.WithFailOpen())),
+				"before a meter": must(grpclimit.New(broken, grpclimit.WithFailOpen(), grpclimit.WithMeter(nil, healthy))),
+				"as a meter":     must(grpclimit.New(healthy, grpclimit.WithFailOpen(), grpclimit.WithMeter(nil, broken))),
+				"for messages":   must(grpclimit.New(healthy, grpclimit.WithFailOpen(), grpclimit.WithMessages(broken, 0))),
+			} {
+				assert.Equal(t, want, inMemory(t, limit).dial(t).upload(t.Context(), 1).code, "%v, %s", err, name)
+			}
+		}
+	})
+}
