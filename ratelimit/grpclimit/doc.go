@@ -9,7 +9,7 @@
 // [Interceptor.DialOptions]. A client waits for its limit. A server ends a call as follows:
 //
 //	cause                         code                pushback
-//	over the limit                ResourceExhausted   a time at which the call may pass
+//	over the limit                ResourceExhausted   a time at which the call may pass; none in a lasting overload
 //	the same, past the deadline   ResourceExhausted   do not retry
 //	the cost can never pass       ResourceExhausted   do not retry
 //	all slots are in use          ResourceExhausted   1 to 6 seconds
@@ -21,7 +21,10 @@
 //
 // The pushback is the trailer grpc-retry-pushback-ms, which a client with a retry policy obeys in place
 // of its own backoff and jitter. So calls that are refused together are told the times of different
-// tokens, up to five seconds after the first. If a retry is refused too, the times are spread further.
+// tokens, up to five seconds after the first. If a retry is refused too, it gets up to eight seconds of
+// jitter besides. While all those tokens are promised, a refusal has no pushback, so that a lasting
+// overload does not hold calls open. The exception is a key that waits long for its next token, as under a
+// limit below 12 a minute.
 // The RetryInfo of the status is the earliest time, and a client that uses it should add its own jitter.
 //
 // A client does not retry once it has received a header, so a refusal has only trailers. Put the limit

@@ -107,17 +107,31 @@ func TestPushbackAfterAFlood(t *testing.T) {
 		pushback := func(ctx context.Context) int { return must(strconv.Atoi(c.call(ctx, get, 1).pushback)) }
 		ann := as(t.Context(), "ann")
 		assert.Zero(t, c.call(ann, get, 1))
-		for range 200 {
-			assert.InDelta(t, 2600, pushback(ann), 2501)
+		for range 2 {
 			assert.InDelta(t, 200, pushback(as(within(t, 300*time.Millisecond), "ann")), 100)
 		}
+		assert.Empty(t, c.call(as(within(t, 300*time.Millisecond), "ann"), get, 1).pushback, "the third token is too late")
 		forged := metadata.AppendToOutgoingContext(ann, "grpc-previous-rpc-attempts", "99999999999")
-		assert.InDelta(t, 30_000, pushback(forged), 29_900)
+		assert.InDelta(t, 4300, pushback(forged), 4001, "the third token, and at most 8 s of jitter")
+		for token := 4; token <= 50; token++ {
+			assert.InDelta(t, 100*token, pushback(ann), 1)
+		}
+		for _, ctx := range []context.Context{ann, forged} {
+			assert.Equal(t, outcome{code: codes.ResourceExhausted, retryInfo: 100 * time.Millisecond}, c.call(ctx, get, 1), "all tokens are promised")
+		}
 
 		bob := as(t.Context(), "bob")
 		assert.Zero(t, c.call(bob, get, 1))
 		assert.InDelta(t, 100, pushback(bob), 1)
 	})
+}
+
+// A backoff would be spent long before the window ends, so all calls get a pushback, however many they are.
+func TestCrowdWaitsForTheNextWindow(t *testing.T) {
+	window := func() ratelimit.Decider {
+		return must(ratelimit.NewKeyed(ratelimit.PerMinute(200), ratelimit.WithAlgorithm(ratelimit.FixedWindow), ratelimit.WithAlign(time.Now())))
+	}
+	assert.EqualValues(t, 350, crowd{window, 350, 1, 5, 100 * time.Millisecond, time.Hour}.succeeded(t))
 }
 
 // Nobody knows when the store is back, so a short deadline is no reason for "do not retry".

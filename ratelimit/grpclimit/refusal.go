@@ -103,34 +103,47 @@ func (r *refusal) trailer(ctx context.Context) metadata.MD {
 	case wait >= room: // the time is only a guess, and the store may be back sooner
 		return nil
 	case overLimit:
-		wait += r.spread(previousAttempts(ctx), room-wait)
+		delay, ok := r.spread(previousAttempts(ctx), room-wait)
+		if !ok {
+			return nil
+		}
+		wait += delay
 	}
 	ms := int64((wait-1)/time.Millisecond) + 1
 	return metadata.MD{pushbackKey: {strconv.FormatInt(ms, 10)}}
 }
 
 const (
-	// maxSpread bounds the delay of a first retry, because the calls ahead of it may never come back.
-	maxSpread = 5 * time.Second
+	// horizon is how far beyond the next token the tokens of a key are promised. Calls that wait for a
+	// promise stay open, and those ahead of them may never come back.
+	horizon = 5 * time.Second
 	// rivals is the number of calls on other servers for which a second retry leaves room.
 	rivals = 100
 )
 
 // spread returns the time from the next token to the retry of a call that is over its limit. It is well
-// below room, so that the call has time to finish.
-func (r *refusal) spread(attempts int, room time.Duration) time.Duration {
-	if r.step > maxSpread { // the wait for each token is longer than a client's backoff would be
-		return 0
+// below room, so that the call has time to finish. ok is false if the call is left to its own backoff.
+func (r *refusal) spread(attempts int, room time.Duration) (delay time.Duration, ok bool) {
+	if r.step > horizon { // the wait for each token is longer than a client's backoff would be
+		return 0, true
 	}
 	room -= room / 10
-	delay := r.gate.Spread(r.key, r.retryAfter, r.step, min(maxSpread<<attempts, room))
+	if r.retryAfter > r.step+time.Second {
+		// The key waits for a window or an overdraft to end, and a backoff would be spent before that.
+		delay = r.gate.Spread(r.key, r.retryAfter, r.step, min(horizon, room))
+	} else {
+		delay, ok = r.gate.Promise(r.key, r.retryAfter, r.step, min(horizon, room))
+		if !ok { // more calls come than the limit serves, so any time would only hold this one open
+			return 0, false
+		}
+	}
 	if attempts == 0 {
-		return delay
+		return delay, true
 	}
 	// The call has come back, and its token was gone. Probably other servers have promised the same
 	// tokens, so the retries need the growing jitter that the client would have used.
 	jitter := min(rivals*r.step, time.Second) << attempts
-	return delay + rand.N(max(1, min(jitter, (room-delay)/2)))
+	return delay + rand.N(max(1, min(jitter, (room-delay)/2))), true
 }
 
 // previousAttempts returns how often the client has tried the call before. gRFC A6 allows five attempts.

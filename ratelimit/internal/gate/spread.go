@@ -30,13 +30,19 @@ type schedule struct {
 // seed is random, so that nobody can choose keys that share an entry.
 var seed = maphash.MakeSeed()
 
-// Spread returns how long after its RetryAfter a refused request should come back, which is less than
-// maxDelay. The request needs the tokens of a time as long as step; see Step. If all tokens within
-// maxDelay are promised, the delay is random.
-func (g *Gate) Spread(key string, retryAfter, step, maxDelay time.Duration) time.Duration {
-	if maxDelay <= 0 {
-		return 0
+// Spread is Promise with a random delay below horizon if all tokens are promised.
+func (g *Gate) Spread(key string, retryAfter, step, horizon time.Duration) time.Duration {
+	delay, ok := g.Promise(key, retryAfter, step, horizon)
+	if !ok && horizon > 0 {
+		return rand.N(horizon)
 	}
+	return delay
+}
+
+// Promise returns how long after its RetryAfter a refused request should come back, which is less than
+// horizon. The request needs the tokens of a time as long as step; see Step. ok is false if all tokens
+// within the horizon are promised.
+func (g *Gate) Promise(key string, retryAfter, step, horizon time.Duration) (delay time.Duration, ok bool) {
 	if g.retries.Load() == nil {
 		g.retries.CompareAndSwap(nil, &schedule{start: time.Now()})
 	}
@@ -47,16 +53,16 @@ func (g *Gate) Spread(key string, retryAfter, step, maxDelay time.Duration) time
 	e := &s.entries[hash%uint64(len(s.entries))]
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	delay := e.end - token
+	delay = e.end - token
 	if e.hash != hash || delay < 0 || delay > staleAfter {
 		e.hash = hash
 		delay = 0
 	}
-	if delay >= maxDelay {
-		return rand.N(maxDelay)
+	if delay >= horizon {
+		return 0, false
 	}
 	e.end = token + delay + step
-	return delay
+	return delay, true
 }
 
 // staleAfter is more than the promises of a key reach beyond its next token, unless they are from a
