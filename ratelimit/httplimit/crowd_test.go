@@ -1,6 +1,7 @@
 package httplimit_test
 
 import (
+	"context"
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
@@ -85,6 +86,59 @@ func TestCrowdDoesAsWellAsWithoutRetryAfter(t *testing.T) {
 		with, without := succeeded(), succeeded(bare...)
 		t.Logf("%s: %d of %d pass, and %d without Retry-After", name, with, c.requests, without)
 		assert.GreaterOrEqual(t, with, without*9/10, name)
+	}
+}
+
+// Each client of a slow limit is told another token, and the last time is five seconds.
+func TestRetryAfterOfACrowdAtSlowLimits(t *testing.T) {
+	for perMinute, want := range map[int64][]string{
+		60: {"1", "2", "3", "4", "5", "5"},
+		40: {"2", "3", "5", "5"},
+		30: {"2", "4", "5"},
+		20: {"3", "5"},
+		12: {"5", "5"},
+		1:  {"60", "60"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			k := keyed(t, ratelimit.PerMinute(perMinute))
+			h := middleware(t, k).Handler(&served{})
+			for range perMinute {
+				require.Equal(t, http.StatusOK, get(h, "/").Code)
+			}
+			time.Sleep(time.Millisecond)
+			var got []string
+			for range want {
+				got = append(got, get(h, "/").Header().Get("Retry-After"))
+			}
+			assert.Equal(t, want, got, "%d a minute", perMinute)
+		})
+	}
+}
+
+// lagging is a store whose answers take up to 50 ms.
+type lagging struct{ *ratelimit.Keyed }
+
+func (l lagging) Decide(ctx context.Context, key string, n int64) (ratelimit.Result, error) {
+	defer time.Sleep(rand.N(50 * time.Millisecond))
+	return l.Keyed.Decide(ctx, key, n)
+}
+
+func TestLoneClientIsToldTheExactTime(t *testing.T) {
+	for _, perMinute := range []int64{1, 12, 13, 17, 30, 45, 59, 60, 61, 120} {
+		for _, burst := range []int64{1, perMinute} {
+			synctest.Test(t, func(t *testing.T) {
+				var exact time.Duration
+				observer := httplimit.WithObserver(func(_ *http.Request, r ratelimit.Result, _ error) { exact = r.RetryAfter })
+				h := middleware(t, lagging{keyed(t, ratelimit.PerMinute(perMinute).WithBurst(burst))}, observer).Handler(&served{})
+				for range 300 {
+					if w := get(h, "/"); w.Code != http.StatusOK {
+						want := (exact + time.Second - 1) / time.Second
+						require.Equal(t, strconv.Itoa(int(want)), w.Header().Get("Retry-After"), "%d a minute, burst %d", perMinute, burst)
+						time.Sleep(want * time.Second)
+					}
+				}
+			})
+		}
 	}
 }
 

@@ -32,8 +32,9 @@
 // without a key gets 400 or the status of WithKeyStatus, even with WithFailOpen. No header contains
 // a key, and refusals take a fixed amount of memory.
 //
-// If more clients of a key are refused than can pass a second later, Retry-After spreads them over
-// five seconds. Serve health checks outside the middleware, or a probe fails whenever the store does.
+// If more clients of a key are refused than can pass at the next token, Retry-After spreads them over
+// the next five seconds. Serve health checks outside the middleware, or a probe fails whenever the store
+// does.
 //
 // A Middleware and a transport are safe for concurrent use.
 // https://github.com/distkit/distkit/blob/main/docs/ratelimit.md has recipes, and

@@ -96,19 +96,39 @@ func (p *policy) refuse(w http.ResponseWriter, r *http.Request, key string, n in
 	writeProblem(w, http.StatusTooManyRequests, body)
 }
 
-// retrySeconds returns the Retry-After for n events of key that were refused. A fast limit would tell all
-// clients 1, and many of them then use no backoff and no jitter of their own. So the clients that cannot
-// pass in that second are told one of the next.
+// retrySeconds returns the Retry-After for n events of key that were refused. All refused clients have the
+// same RetryAfter, and many of them then use no backoff and no jitter of their own. So those that cannot
+// pass at that time are told a later one, up to maxPause.
 func (p *policy) retrySeconds(key string, n int64, result ratelimit.Result) int64 {
-	if result.RetryAfter > time.Second || result.Limit < 1 {
-		return max(1, seconds(result.RetryAfter))
+	exact := max(1, seconds(result.RetryAfter))
+	if result.RetryAfter >= maxPause || result.Limit < 1 {
+		return exact
 	}
-	// Those with the same Retry-After come back together, so no more than a burst of them pass.
-	step := max(p.gate.Step(key, n, result), time.Duration(float64(time.Second)*float64(n)/float64(result.Limit)))
+	step := p.gate.Step(key, n, result)
 	if step >= time.Second {
-		return 1
+		return p.slowRetrySeconds(key, step, result.RetryAfter)
+	}
+
+	// Those with the same Retry-After come back together, so no more than a burst of them pass.
+	step = max(step, time.Duration(float64(time.Second)*float64(n)/float64(result.Limit)))
+	if exact > 1 || step >= time.Second {
+		return exact
 	}
 	return 1 + int64(p.gate.Spread(key, time.Second, step, maxPause)/time.Second)
+}
+
+// slowRetrySeconds is retrySeconds for a limit that serves one request in each step of a second or more.
+func (p *policy) slowRetrySeconds(key string, step, retryAfter time.Duration) int64 {
+	if step < maxPause { // otherwise the token after the next one is too far
+		delay, ok := p.gate.Promise(key, retryAfter, step, maxPause-retryAfter)
+		switch {
+		case !ok: // an earlier retry could only take the token of another client
+			retryAfter = maxPause
+		case delay > step/2: // a lone client gets a small delay too, if the answers of a store vary in speed
+			retryAfter += delay
+		}
+	}
+	return max(1, seconds(retryAfter))
 }
 
 // maxPause is the longest Retry-After that the middleware chooses itself.
