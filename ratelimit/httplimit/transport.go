@@ -26,11 +26,17 @@ func WithRetries(n int) TransportOption { return func(t *transport) { t.retries 
 // 1 minute.
 func WithMaxWait(d time.Duration) TransportOption { return func(t *transport) { t.maxWait = d } }
 
-// WithRetryBudget limits retries to a share of all requests, 0 to 1, after the first ten retries.
+// WithRetryBudget limits all retries to a share of the requests, 0 to 1, after the first ten retries.
 // So a server that is down does not get a multiple of its usual load. With 1, each request may be
-// sent again once on average. The default is 0.2.
+// sent again once on average.
+//
+// Without this option the share is 0.2, and the retry after a 429 that names a time does not count,
+// because that server is healthy and expects it.
 func WithRetryBudget(share float64) TransportOption {
-	return func(t *transport) { t.budget.share = share }
+	return func(t *transport) {
+		t.budget.share = share
+		t.budget.strict = true
+	}
 }
 
 // WithIdempotent selects further requests that may be sent again after 503. These may always:
@@ -148,7 +154,7 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		if maxWait := max(left, minWait+minWait/10); wait > maxWait {
 			wait = minWait + rand.N(maxWait-minWait+1)
 		}
-		if minWait > left || wait > room(r, wait) || !t.budget.spend() {
+		if minWait > left || wait > room(r, wait) || !t.budget.spend(resp) {
 			return resp, nil
 		}
 		r, err = rewind(r)
@@ -225,7 +231,8 @@ func (t *transport) repeatable(r *http.Request, resp *http.Response) bool {
 
 // retryBudget limits retries to a share of all requests.
 type retryBudget struct {
-	share float64
+	share  float64
+	strict bool // set by WithRetryBudget: every retry counts
 
 	mu     sync.Mutex
 	left   float64    // retries that may be made now
@@ -249,8 +256,11 @@ func (b *retryBudget) earn() {
 	b.left = min(b.left+b.share, retryBurst+b.earned[0]+b.earned[1])
 }
 
-// spend takes one retry from the budget, if it has one.
-func (b *retryBudget) spend() bool {
+// spend reports whether the budget allows a retry after resp, and takes it.
+func (b *retryBudget) spend(resp *http.Response) bool {
+	if _, named := askedWait(resp); named && overLimit(resp) && !b.strict {
+		return true
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.left < 1 {
