@@ -32,6 +32,16 @@ var (
 	afterAct   = func(*station) error { return nil }
 )
 
+// act is an event, and the number of rounds after which all nodes must know of it.
+type act struct {
+	name   string
+	rounds int
+	do     func() error
+}
+
+// laterActs returns the acts that follow those that every release can play.
+var laterActs = func(*station) []act { return nil }
+
 // tell runs the first station, which starts each exchange. listen runs the second one,
 // whose nodes join the cluster of the first.
 func tell() error   { return newStation("first", "second").run(true) }
@@ -60,11 +70,7 @@ func (s *station) run(asks bool) error {
 		}
 	}
 	var encoded []byte
-	for _, act := range []struct {
-		name   string
-		rounds int
-		do     func() error
-	}{
+	acts := []act{
 		{"all have joined", 40, nil},
 		{"a node of each station is down", 120, func() error {
 			encoded = must(s.nodes[2].MarshalBinary())
@@ -83,7 +89,8 @@ func (s *station) run(asks bool) error {
 			}
 			return s.nodes[1].Join(s.other+"-1", 7, "zone new")
 		}},
-	} {
+	}
+	for _, act := range append(acts, laterActs(s)...) {
 		if act.do != nil {
 			if err := act.do(); err != nil {
 				return err

@@ -4,6 +4,7 @@ import (
 	"log"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -42,6 +43,13 @@ func eachRelease(t *testing.T, test func(t *testing.T, r release)) {
 			test(t, r)
 		})
 	}
+}
+
+// before reports whether r is older than the release with this short commit hash.
+func (r release) before(t *testing.T, name string) bool {
+	index := slices.IndexFunc(repo.Releases(t), func(commit string) bool { return strings.HasPrefix(commit, name) })
+	require.GreaterOrEqual(t, index, 0, "%s is no release", name)
+	return r.index < index
 }
 
 func exists(path string) bool {

@@ -114,6 +114,30 @@ func TestGossip(t *testing.T) {
 	})
 }
 
+// Replaceable members leave when they stay down, survive a Leave by another node, and can take the
+// name of a node that is forgotten, whichever version they run.
+func TestGossipDepartures(t *testing.T) {
+	eachRelease(t, func(t *testing.T, r release) {
+		p, roles := r.compat(t), [2]string{"gossip-first-replaceable", "gossip-second-replaceable"}
+		if !slices.Contains(parts(t, p.old), roles[0]) {
+			t.Skip("this release keeps the departures of replaceable members")
+		}
+		want := connect(t, [2]string{p.old, p.old}, roles)
+		for _, event := range []string{
+			`is down: first-0 alive 1 "zone first", first-1 alive 2 "zone first", second-0 alive`,
+			`changed: first-0 alive 1 "zone first", first-1 alive 7 "zone new", first-2 alive 3`,
+			`forgotten: first-0 alive 1 "zone first", first-1 alive 7 "zone new", second-0 alive`,
+			`names: first-0 alive 1 "zone first", first-1 alive 7 "zone new", first-2 alive 9`,
+		} {
+			assert.Contains(t, want[0], event)
+			assert.Contains(t, want[1], event)
+		}
+		for who, pair := range p.pairs() {
+			assert.Equal(t, want, connect(t, pair, roles), who)
+		}
+	})
+}
+
 // A coordinator takes each answer of a replica of the other version for what it means
 // between two servers of the release.
 func TestHTTPQuorum(t *testing.T) {

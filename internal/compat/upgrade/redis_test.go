@@ -29,8 +29,8 @@ func startRedis(t *testing.T) string {
 	return addr
 }
 
-// Servers of both versions take turns with one limit of 100 in Redis. Each counts what the
-// other has used.
+// Servers of both versions take turns with a limit, a quota or slots of 100 in Redis. Each counts
+// what the other has used.
 func TestLimitsInRedis(t *testing.T) {
 	eachRelease(t, func(t *testing.T, r release) {
 		p, addr := r.build(t, "ratelimit/redislimit/testdata/peer", "build"), startRedis(t)
@@ -40,9 +40,31 @@ func TestLimitsInRedis(t *testing.T) {
 			for who, pair := range p.pairs() {
 				var passed []string
 				for turn := range 5 {
-					passed = append(passed, repo.Output(t, exec.Command(pair[turn%2], addr, kind, kind+" "+who, "30")))
+					passed = append(passed, repo.Output(t, exec.Command(pair[turn%2], addr, kind, kind+" "+who, "request", "30")))
 				}
 				assert.Equal(t, []string{"30", "30", "30", "10", "0"}, passed, "%s, %s", kind, who)
+			}
+		}
+	})
+}
+
+// One server overdraws a limit of 100 by 50. The other one refuses requests without cutting the
+// overdraft, so that a refund of 60 leaves 10.
+func TestOverdraftsInRedis(t *testing.T) {
+	eachRelease(t, func(t *testing.T, r release) {
+		if r.before(t, "d915879") {
+			t.Skip("this release has no overdrafts")
+		}
+		p, addr := r.build(t, "ratelimit/redislimit/testdata/peer", "build"), startRedis(t)
+		for _, kind := range []string{"bucket", "fraction", "several", "plans", "quota"} {
+			for who, pair := range p.pairs() {
+				do := func(program, action, n string) string {
+					return repo.Output(t, exec.Command(program, addr, kind, kind+" "+who, action, n))
+				}
+				do(pair[0], "charge", "150")
+				assert.Equal(t, "0", do(pair[1], "request", "30"), "%s, %s", kind, who)
+				do(pair[1], "refund", "60")
+				assert.Equal(t, "10", do(pair[0], "request", "30"), "%s, %s", kind, who)
 			}
 		}
 	})

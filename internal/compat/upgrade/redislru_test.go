@@ -57,10 +57,11 @@ func TestCachesInRedis(t *testing.T) {
 					writer("set 3 shared")
 					require.Equal(t, "shared loaded", writer("get 3"))
 					require.Equal(t, "absent loaded", writer("get 4"))
-					if kind == "codec" {
+					switch {
+					case kind == "codec", kind == "second-level" && !r.before(t, "d915879"):
 						assert.Equal(t, "shared cached", reader("get 3"))
 						assert.Equal(t, "absent cached", reader("get 4"))
-					} else { // the default codec may take a value of another version for a miss
+					default: // nothing is shared, or the release does not mark a value with the shape of its type
 						assert.Contains(t, reader("get 3"), "shared ")
 					}
 				})

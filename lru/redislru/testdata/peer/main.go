@@ -27,7 +27,21 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-type row struct{ Text string }
+// row has fields of many kinds, because each of them is part of the mark of its shape.
+type row struct {
+	Text     string
+	Price    float64 `json:"price,omitempty"`
+	Changed  time.Time
+	Checksum [4]byte
+	Tags     map[string][]int32
+	Parent   *row
+	Audit
+}
+
+type Audit struct {
+	Approved bool
+	Note     json.RawMessage `json:",omitempty"`
+}
 
 // database keeps each row in a file.
 type database[K comparable] struct {
@@ -43,7 +57,7 @@ func (d *database[K]) Load(_ context.Context, key K) (row, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		err = lru.ErrNotFound
 	}
-	return row{string(text)}, err
+	return row{Text: string(text)}, err
 }
 
 func (d *database[K]) Save(_ context.Context, key K, r row) error {
@@ -93,7 +107,7 @@ func serve[K redislru.Key](parse func(string) (K, error), opts ...redislru.Optio
 		case "get":
 			answer, err = get(ctx, cache, db, key)
 		case "set":
-			err = cache.Set(ctx, key, row{words[2]})
+			err = cache.Set(ctx, key, row{Text: words[2]})
 		case "delete":
 			err = cache.Delete(ctx, key)
 		case "invalidate":

@@ -1,9 +1,9 @@
 // Command peer is one of several servers that share a limit. Package internal/compat/upgrade
 // builds it with the present code and with each release.
 //
-//	peer ADDRESS KIND KEY REQUESTS
+//	peer ADDRESS KIND KEY ACTION N
 //
-// It prints how many of the requests pass. The argument list prints the kinds.
+// The action is request, charge or refund. The argument list prints the kinds.
 package main
 
 import (
@@ -26,10 +26,15 @@ var patient = redislimit.WithTimeout(time.Minute)
 
 var kinds = map[string]func(c redis.Scripter) (ratelimit.Decider, error){
 	"bucket": func(c redis.Scripter) (ratelimit.Decider, error) { return redislimit.New(c, limit, patient) },
+	"fraction": func(c redis.Scripter) (ratelimit.Decider, error) { // an event takes no whole number of microseconds
+		return redislimit.New(c, ratelimit.Limit{Events: 97, Period: limit.Period, Burst: limit.Events}, patient)
+	},
 	"several": func(c redis.Scripter) (ratelimit.Decider, error) {
 		return redislimit.NewMulti(c, []ratelimit.Limit{ratelimit.PerSecond(1000), limit}, patient)
 	},
 }
+
+var actions = map[string]func(d ratelimit.Decider, key string, n int64) error{"request": request}
 
 func main() {
 	if os.Args[1] == "list" {
@@ -42,19 +47,27 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	requests, err := strconv.Atoi(os.Args[4])
+	n, err := strconv.ParseInt(os.Args[5], 10, 64)
 	if err != nil {
 		log.Fatal(err)
 	}
+	if err := actions[os.Args[4]](limiter, os.Args[3], n); err != nil {
+		log.Fatal(err)
+	}
+}
+
+// request asks for n events one by one, and prints how many pass.
+func request(d ratelimit.Decider, key string, n int64) error {
 	passed := 0
-	for range requests {
-		r, err := limiter.Decide(context.Background(), os.Args[3], 1)
+	for range n {
+		r, err := d.Decide(context.Background(), key, 1)
 		if err != nil {
-			log.Fatal(err)
+			return err
 		}
 		if r.Allowed {
 			passed++
 		}
 	}
 	fmt.Println(passed)
+	return nil
 }

@@ -1,0 +1,113 @@
+//go:build !d6f9337 && !05be7ea && !4eb3192
+
+package compat
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/distkit/distkit/quorum/gossip"
+	"github.com/distkit/distkit/ratelimit"
+	"github.com/stretchr/testify/require"
+)
+
+// This file has the overdrafts, the further limits and the departures of replaceable members, which
+// came with release d915879. Package upgrade tests what that release keeps in Redis.
+func init() {
+	laterSubjects = append(laterSubjects, func() []subject {
+		askLimit := func(a *answers, l ratelimit.Limit) { a.add("limit", l, l.Events, l.Period, l.Burst) }
+		return slices.Concat(
+			[]subject{overdrawn(), departures()},
+			forms("ratelimit/limit-paused", ratelimit.Paused, askLimit),
+			forms("ratelimit/limit-fraction", ratelimit.Per(2.5, time.Second), askLimit),
+		)
+	})
+	laterParts["gossip-first-replaceable"] = withReplacement(tell)
+	laterParts["gossip-second-replaceable"] = withReplacement(listen)
+}
+
+// overdrawn returns the subject for a limiter with keys that were charged beyond their limit.
+func overdrawn() subject {
+	empty := func() *ratelimit.Keyed {
+		return must(ratelimit.NewKeyed(ratelimit.Limit{Events: 16, Period: 1 << 36}, ratelimit.WithSecret(secret)))
+	}
+	charged := func() *ratelimit.Keyed {
+		k := empty()
+		for i := range 8 {
+			must(0, k.Charge(context.Background(), key(i), int64(6*i)))
+		}
+		return k
+	}
+	return value("ratelimit/overdrawn", charged, empty, askLimited).encoded()
+}
+
+// departures returns the subject for the table and the messages of a node with replaceable members.
+// One of them has left so long ago that nothing is kept of it, one is forgotten, and one has just left.
+func departures() subject {
+	table := func(self string) *gossip.Table {
+		return must(gossip.New(self, gossip.WithAutoLeave(time.Hour), gossip.WithForget(time.Minute)))
+	}
+	leavers := []string{"first", "second", "gone"}
+	return subject{
+		name: "quorum/gossip-departures",
+		write: func(t *testing.T) []byte {
+			g := table("a")
+			for _, name := range append([]string{"a", "b"}, leavers...) {
+				require.NoError(t, g.Join(name, 1, "zone"))
+			}
+			old := must(g.AppendDelta(nil, table("b").AppendDigest(nil)))
+			for i, rounds := range []int{70, 70, 5} {
+				require.NoError(t, g.Leave(leavers[i]))
+				for range rounds {
+					g.Tick()
+					time.Sleep(time.Second)
+				}
+			}
+			return files{
+				"table": must(g.MarshalBinary()), "digest": g.AppendDigest(nil), "old delta": old,
+				"delta": must(g.AppendDelta(nil, table("b").AppendDigest(nil))),
+			}.encoded(t)
+		},
+		ask: func(t *testing.T, encoded []byte, a *answers) {
+			sent := filesOf(t, encoded)
+			opened, told := table("a"), table("b")
+			require.NoError(t, opened.UnmarshalBinary(sent["table"]))
+			require.NoError(t, told.ApplyAt(start, sent["delta"]))
+			for _, g := range []*gossip.Table{opened, told} {
+				require.NoError(t, g.ApplyAt(start, sent["old delta"]))
+				for _, name := range leavers {
+					a.add("after an old message", name, g.State(name).Status, g.State(name).Generation)
+				}
+				askGossip(a, g)
+				a.add("delta", fmt.Sprintf("%x", must(g.AppendDelta(nil, sent["digest"]))))
+			}
+		},
+	}
+}
+
+// withReplacement makes the members of a station replaceable. In the end, one of them leaves and is
+// forgotten, and a process without its table takes its name.
+func withReplacement(part func() error) func() error {
+	return func() error {
+		tableOptions = []gossip.Option{gossip.WithAutoLeave(30 * time.Second), gossip.WithForget(time.Minute)}
+		laterActs = func(s *station) []act {
+			name := s.self + "-2"
+			return []act{
+				{"a node of each station has left by itself", 10, func() error { return s.nodes[2].Leave(name) }},
+				{"they are forgotten", 80, func() error {
+					s.down = 2
+					return nil
+				}},
+				{"new nodes have taken their names", 40, func() error {
+					s.down = -1
+					s.nodes[2] = must(gossip.New(name, tableOptions...))
+					return s.nodes[2].Join(name, 9, "zone new")
+				}},
+			}
+		}
+		return part()
+	}
+}
