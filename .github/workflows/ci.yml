@@ -8,8 +8,15 @@ on:
 permissions:
   contents: read
 concurrency:
-  group: ci-${{ github.ref }}
+  group: ci-${{ github.event_name }}-${{ github.ref }} # so that a push does not cancel the weekly run
   cancel-in-progress: true
+env:
+  GO: 1.26.x # go.work would select 1.26.0, which lacks the later security fixes
+defaults:
+  run:
+    # Bash stops at a command that fails, also in a pipe, but not at one in an argument. So lists of
+    # packages are assigned first.
+    shell: bash
 jobs:
   gate:
     if: github.event_name != 'schedule'
@@ -23,7 +30,7 @@ jobs:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
         with: {persist-credentials: false, fetch-depth: 0} # users install from the history, and the releases are in it
       - uses: actions/setup-go@0aaccfd150d50ccaeb58ebd88d36e91967a5f35b # v5.4.0
-        with: {go-version-file: go.work}
+        with: {go-version: "${{ env.GO }}", check-latest: true}
       - run: .ci/run ${{ matrix.stages }}
   platforms:
     if: github.event_name != 'schedule'
@@ -39,8 +46,9 @@ jobs:
         with: {persist-credentials: false}
       - uses: actions/setup-go@0aaccfd150d50ccaeb58ebd88d36e91967a5f35b # v5.4.0
         with: {go-version: "${{ matrix.go }}"}
-      - run: go test $(bash .ci/library) # the gate tests the examples
-        shell: bash
+      - run: | # the gate tests the examples
+          packages=$(bash .ci/library)
+          go test $packages
   oldest: # the root module needs no newer Go than its go.mod says
     if: github.event_name != 'schedule'
     runs-on: ubuntu-latest
@@ -51,7 +59,9 @@ jobs:
         with: {persist-credentials: false}
       - uses: actions/setup-go@0aaccfd150d50ccaeb58ebd88d36e91967a5f35b # v5.4.0
         with: {go-version-file: go.mod}
-      - run: go test $(go list ./... | grep -v /internal/repocheck) # repocheck reads the workspace
+      - run: | # repocheck reads the workspace
+          packages=$(go list ./... | grep -v /internal/repocheck)
+          go test $packages
   byteorder:
     if: github.event_name != 'schedule'
     runs-on: ubuntu-latest
@@ -60,9 +70,11 @@ jobs:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
         with: {persist-credentials: false}
       - uses: actions/setup-go@0aaccfd150d50ccaeb58ebd88d36e91967a5f35b # v5.4.0
-        with: {go-version-file: go.work}
+        with: {go-version: "${{ env.GO }}", check-latest: true}
       - run: sudo apt-get update && sudo apt-get install -y qemu-user-static
-      - run: GOWORK=off GOARCH=s390x go test -short $(GOWORK=off go list ./... | grep -v /examples)
+      - run: |
+          packages=$(GOWORK=off go list ./... | grep -v /examples)
+          GOWORK=off GOARCH=s390x go test -short $packages
   small: # 32 bits, without unsafe and assembly
     if: github.event_name != 'schedule'
     runs-on: ubuntu-latest
@@ -71,8 +83,10 @@ jobs:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
         with: {persist-credentials: false}
       - uses: actions/setup-go@0aaccfd150d50ccaeb58ebd88d36e91967a5f35b # v5.4.0
-        with: {go-version-file: go.work}
-      - run: GOWORK=off GOARCH=386 go test -tags purego $(GOWORK=off go list ./... | grep -v /examples)
+        with: {go-version: "${{ env.GO }}", check-latest: true}
+      - run: |
+          packages=$(GOWORK=off go list ./... | grep -v /examples)
+          GOWORK=off GOARCH=386 go test -tags purego $packages
   weekly:
     if: github.event_name == 'schedule'
     runs-on: ubuntu-latest
@@ -81,6 +95,15 @@ jobs:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
         with: {persist-credentials: false, fetch-depth: 0} # users install from the history, and the releases are in it
       - uses: actions/setup-go@0aaccfd150d50ccaeb58ebd88d36e91967a5f35b # v5.4.0
-        with: {go-version-file: go.work}
-      - run: go run golang.org/x/vuln/cmd/govulncheck@v1.1.4 ./...
+        with: {go-version: "${{ env.GO }}", check-latest: true}
       - run: FUZZTIME=90s .ci/run
+  vulnerabilities: # apart from the weekly job, which must fuzz whatever this one finds
+    if: github.event_name == 'schedule'
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+        with: {persist-credentials: false}
+      - uses: actions/setup-go@0aaccfd150d50ccaeb58ebd88d36e91967a5f35b # v5.4.0
+        with: {go-version: "${{ env.GO }}", check-latest: true}
+      - run: go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...
