@@ -14,7 +14,9 @@ import (
 // structure, and a function call would take longer than they do.
 func TestInlining(t *testing.T) {
 	said := func(pkg string) string {
-		out, err := exec.Command("go", "build", "-gcflags=-m", pkg).CombinedOutput()
+		cmd := exec.Command("go", "build", "-gcflags=-m", pkg)
+		cmd.Env = append(cmd.Environ(), "GOWORK=off") // in the module cache, go.work lacks its modules
+		out, err := cmd.CombinedOutput()
 		require.NoError(t, err, "%s", out)
 		return string(out)
 	}

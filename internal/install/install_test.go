@@ -71,6 +71,19 @@ func TestProgramsRunWithoutAClone(t *testing.T) {
 	assert.NotEmpty(t, newUser(t).run("run", library+"/examples/replica@"+branch))
 }
 
+// A user's "go test all" runs our tests in the module cache, where go.work names modules that are not
+// there. These are the tests that call the go command or read the repository.
+func TestOurTestsPassInTheModuleCache(t *testing.T) {
+	u := newUser(t)
+	u.run("get", "-t", library+"/...@"+branch)
+	u.env = append(u.env, "GOWORK=", "INSTALL=", "COMPAT_RELEASE=") // as on a user's machine
+	args := []string{"test", "-vet=off"}
+	for _, dir := range []string{"hash64", "repocheck", "install", "compat/upgrade"} {
+		args = append(args, path.Join(library, "internal", dir))
+	}
+	u.run(args...)
+}
+
 // user is a user with an empty module and an empty module cache.
 type user struct {
 	t              *testing.T
@@ -108,6 +121,7 @@ func publish(t *testing.T) string {
 	dir := filepath.Join(t.TempDir(), "repository")
 	command(t, "git", "clone", "-q", "--bare", command(t, "git", "rev-parse", "--show-toplevel"), dir)
 	command(t, "git", "-C", dir, "update-ref", "refs/heads/"+branch, command(t, "git", "rev-parse", "HEAD"))
+	command(t, "git", "-C", dir, "symbolic-ref", "HEAD", "refs/heads/"+branch) // for @latest
 	return dir
 }
 

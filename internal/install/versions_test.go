@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"path"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/distkit/distkit/internal/testkit/repo"
@@ -65,6 +66,27 @@ func TestNestedModulesMoveOnlyWhatTheirClientsDo(t *testing.T) {
 		require.Equal(t, required, byClient[client])
 		assert.Equal(t, byClient, u.movedBy(path.Join(library, dir)+"@"+branch), dir)
 	}
+}
+
+// The command of docs/upgrading.md moves every module that a program has, and adds none of the others.
+func TestOneCommandUpgradesAllModules(t *testing.T) {
+	const release = "4eb3192c5ef3" // the first one with all these modules
+	u := newUser(t)
+	used := []string{library, library + "/lru/redislru", library + "/ratelimit/redislimit"}
+	for _, module := range used {
+		u.run("get", module+"@"+release)
+	}
+	u.run("get", library+"/...@latest")
+
+	var ours []string
+	for module, version := range versions(t, u.dir) {
+		if strings.HasPrefix(module, library) {
+			ours = append(ours, module)
+			assert.Equal(t, u.run("list", "-m", "-f", "{{.Version}}", module+"@latest"), version, module)
+			assert.NotContains(t, version, release, module)
+		}
+	}
+	assert.ElementsMatch(t, used, ours)
 }
 
 // movedBy runs go get in olderProgram, and returns the new versions of the requirements that have

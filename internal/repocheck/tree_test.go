@@ -1,6 +1,8 @@
 package repocheck
 
 import (
+	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"strings"
@@ -15,6 +17,16 @@ const root = "../.."
 // tree is the repository. The tests do not change into its folder, because the go command
 // would not notice which files they read, and would answer from its cache.
 var tree = os.DirFS(root)
+
+// The tests are about the repository. The module cache has the root module only, without the folders
+// of the others, and there they have nothing to check.
+func TestMain(m *testing.M) {
+	if _, err := fs.Stat(tree, "tools"); errors.Is(err, fs.ErrNotExist) {
+		fmt.Println("skipped: this is a copy of the root module, and no clone of the repository")
+		return
+	}
+	m.Run()
+}
 
 // files returns the contents of the files whose paths match, outside hidden folders.
 func files(t *testing.T, match func(path string) bool) map[string]string {
