@@ -111,10 +111,10 @@ func TestAdaptiveWithWeights(t *testing.T) {
 	for i := range loop {
 		loop[i] = uint64(i % 300)
 	}
-	want := hitRatioOf(must(lru.NewConcurrent[uint64, int](entries, lru.WithShards(1))), loop)
+	want := hitRatioOf(must(lru.NewConcurrent[uint64, uint64](entries, lru.WithShards(1))), loop)
 	assert.Greater(t, want, 0.6)
 	for _, weight := range []uint32{1, 7, 1000} {
-		c := must(lru.NewConcurrent[uint64, int](entries*int(weight), lru.WithShards(1), eachWeighs(weight)))
+		c := must(lru.NewConcurrent[uint64, uint64](entries*int(weight), lru.WithShards(1), eachWeighs(weight)))
 		assert.InDelta(t, want, hitRatioOf(c, loop), 0.03, "weight %d", weight)
 	}
 }

@@ -90,15 +90,15 @@ func TestConcurrentAllocatesNothingOnceGrown(t *testing.T) {
 // An entry with pointers is stored once, in its node.
 func TestSetOfPointersAllocatesNothing(t *testing.T) {
 	testkit.NotUnderInvariants(t)
-	c := must(lru.NewConcurrent[string, *string](100))
+	c := must(lru.NewConcurrent[string, string](100))
 	names, next := make([]string, 300), 0
 	for i := range names {
 		names[i] = fmt.Sprint("name ", i)
 	}
 	set := func() {
 		next++
-		c.Set(names[next%300], &names[next%7])
-		c.Set(names[next%300], &names[next%5])
+		c.Set(names[next%300], names[next%7])
+		c.Set(names[next%300], names[next%5])
 	}
 	for range 1000 {
 		set()

@@ -417,8 +417,8 @@ func TestStaleValueIsServedAtOnce(t *testing.T) {
 // The absent keys that a cache remembers count toward its capacity, like entries.
 func TestAbsentKeysAreBounded(t *testing.T) {
 	testkit.NotUnderRace(t)
-	s := newStringStore()
-	c, err := lru.NewBacked(1<<20, s, lru.Backing[string]{NegativeTTL: time.Hour}, lru.WithWeigher(func(_, value string) uint32 { return uint32(len(value)) }))
+	s := lru.ReadOnly(func(context.Context, string) (int, error) { return 0, lru.ErrNotFound })
+	c, err := lru.NewBacked(1<<20, s, lru.Backing[string]{NegativeTTL: time.Hour}, lru.WithWeigher(func(_ string, value int) uint32 { return uint32(value) }))
 	require.NoError(t, err)
 	for range 20_000 {
 		_, err := c.Get(bg, fmt.Sprint(rand.Uint64()))
@@ -427,12 +427,3 @@ func TestAbsentKeysAreBounded(t *testing.T) {
 	assert.LessOrEqual(t, c.Len(), 1<<20/256)
 	assert.Positive(t, c.Len())
 }
-
-// stringStore is a Store without any values.
-type stringStore struct{}
-
-func newStringStore() stringStore { return stringStore{} }
-
-func (stringStore) Load(context.Context, string) (string, error) { return "", lru.ErrNotFound }
-func (stringStore) Save(context.Context, string, string) error   { return nil }
-func (stringStore) Delete(context.Context, string) error         { return nil }

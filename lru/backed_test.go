@@ -515,15 +515,15 @@ func TestCloseEndsLoads(t *testing.T) {
 	})
 }
 
-// one is a Store that returns 1 for every key.
+// one is a Store that returns the same value for every key.
 type one struct{ loads atomic.Int64 }
 
-func (o *one) Load(context.Context, float64) (int, error) {
+func (o *one) Load(context.Context, float64) (whole, error) {
 	o.loads.Add(1)
-	return 1, nil
+	return whole{a: 1}, nil
 }
-func (o *one) Save(context.Context, float64, int) error { return nil }
-func (o *one) Delete(context.Context, float64) error    { return nil }
+func (o *one) Save(context.Context, float64, whole) error { return nil }
+func (o *one) Delete(context.Context, float64) error      { return nil }
 
 // A NaN key is not equal to itself, so every Get loads it, and a write-behind cache
 // refuses to write it.
@@ -538,17 +538,17 @@ func TestBackedNaN(t *testing.T) {
 			for range 3 {
 				v, err := c.Get(bg, nan)
 				assert.NoError(t, err)
-				assert.Equal(t, 1, v)
+				assert.Equal(t, whole{a: 1}, v)
 				got, err := c.GetMany(bg, []float64{nan, 2, nan})
 				assert.NoError(t, err)
 				assert.Len(t, got, 3)
 			}
 			assert.EqualValues(t, 10, s.loads.Load())
 			if mode == lru.WriteThrough {
-				assert.NoError(t, c.Set(bg, nan, 1))
+				assert.NoError(t, c.Set(bg, nan, whole{}))
 				assert.NoError(t, c.Delete(bg, nan))
 			} else {
-				assert.EqualError(t, c.Set(bg, nan, 1), "lru: key is not equal to itself, want one that is")
+				assert.EqualError(t, c.Set(bg, nan, whole{}), "lru: key is not equal to itself, want one that is")
 			}
 			assert.False(t, c.Invalidate(nan))
 			assert.NoError(t, c.Close(bg))

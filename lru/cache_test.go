@@ -235,10 +235,6 @@ func deleteSome[K comparable](t *testing.T, c cache[K, int], slow *twin[K, int],
 	require.Equal(t, want, c.DeleteFunc(func(_ K, v int) bool { return v%7 == rest }))
 }
 
-type userID uint32
-
-type point struct{ x, y int16 }
-
 func TestCacheMatchesTwin(t *testing.T) {
 	testkit.NotUnderRace(t)
 	steps := map[int]int{1: 2000, 2: 3000, 3: 3000, 10: 5000, 100: 6000, 1000: 8000}
@@ -257,39 +253,6 @@ func TestCacheMatchesTwin(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) { play(t, lru.LRU, 60, 10_000, number, nil, lru.WithHasher(hash)) })
 	}
-}
-
-// The hash is the only part of a cache that depends on the type of the keys.
-func TestHashesOfAllTypes(t *testing.T) {
-	hashes(t, 256, func(i int) int8 { return int8(i) })
-	hashes(t, 1000, func(i int) uint16 { return uint16(i) })
-	hashes(t, 1000, func(i int) userID { return userID(i) })
-	hashes(t, 1000, func(i int) int64 { return -int64(i) })
-	hashes(t, 1000, func(i int) point { return point{int16(i), -1} })
-	hashes(t, 1000, func(i int) any { return i })
-	hashes(t, 1000, func(i int) float64 { return float64(i) / 3 })
-	hashes(t, 1000, func(i int) string { return fmt.Sprint(i) })
-	hashes(t, 1000, func(i int) [3]byte { return [3]byte{byte(i), byte(i >> 8)} })
-}
-
-// hashes fails the test if equal keys have different hashes, if different keys have the
-// same hash, or if two caches give the same hashes to the keys.
-func hashes[K comparable](t *testing.T, n int, key func(i int) K) {
-	t.Helper()
-	hash := must(lru.New[K, int](1)).Hash
-	other := must(lru.New[K, int](1)).Hash
-	seen := map[uint64]bool{}
-	same := 0
-	for i := range n {
-		h := hash(key(i))
-		assert.Equal(t, h, hash(key(i)))
-		seen[h] = true
-		if h == other(key(i)) {
-			same++
-		}
-	}
-	assert.Len(t, seen, n)
-	assert.LessOrEqual(t, same, 1)
 }
 
 func TestWeightedCacheMatchesTwin(t *testing.T) {

@@ -73,13 +73,13 @@ func ExampleWithWeigher_memory() {
 // The same, but while rendering fails, readers get the old page for up to a day.
 func ExampleBacked_Weight() {
 	down := false
-	render := func(_ context.Context, path string) ([]byte, error) {
+	render := func(_ context.Context, path string) (string, error) {
 		if down {
-			return nil, errors.New("no database")
+			return "", errors.New("no database")
 		}
-		return []byte("<h1>" + path + "</h1>"), nil
+		return "<h1>" + path + "</h1>", nil
 	}
-	weigh := func(path string, page []byte) uint32 { return uint32(len(path) + cap(page) + 220) }
+	weigh := func(path, page string) uint32 { return uint32(len(path) + len(page) + 220) }
 	ttl := time.Millisecond // in a real program, ten minutes
 	pages, err := lru.NewBacked(64_000_000, lru.ReadOnly(render), lru.Backing[string]{
 		StaleIfError: 24 * time.Hour,
@@ -90,14 +90,14 @@ func ExampleBacked_Weight() {
 		return
 	}
 	page, err := pages.Get(context.Background(), "/start")
-	fmt.Println(string(page), err, pages.Weight())
+	fmt.Println(page, err, pages.Weight())
 
 	down = true
 	time.Sleep(2 * time.Millisecond) // the page expires
 	page, err = pages.Get(context.Background(), "/start")
-	fmt.Println(string(page), err)
+	fmt.Println(page, err)
 	// Output:
-	// <h1>/start</h1> <nil> 242
+	// <h1>/start</h1> <nil> 241
 	// /start is old: no database
 	// <h1>/start</h1> <nil>
 }

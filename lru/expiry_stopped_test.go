@@ -66,7 +66,7 @@ func readAfterAStop() {
 	must(err)
 	cache.SetWithTTL(1, 1, stoppedTTL)
 	concurrent.SetWithTTL(1, 1, stoppedTTL)
-	must(backed.SetWithTTL(bg, 1, 1, stoppedTTL))
+	must(backed.SetWithTTL(bg, 1, whole{}, stoppedTTL))
 	filled := time.Now()
 
 	var late [3]int

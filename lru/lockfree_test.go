@@ -29,6 +29,9 @@ func draws(n uint64) uint64 {
 // whole is a value whose words must all come from the same Set.
 type whole struct{ a, b, c, d uint64 }
 
+// large is a value of 640 bytes, which is too much to be copied word by word.
+type large [20]whole
+
 func wholeOf(k, n uint64) whole { return whole{k, n, k ^ n, k + n} }
 
 func (w whole) of(k uint64) bool { return w == wholeOf(k, w.b) }
@@ -55,8 +58,8 @@ func readersMeetWriters(t *testing.T, p lru.Policy, keys uint64) {
 	})
 	if keys < 1000 {
 		t.Run(fmt.Sprintf("%v/too large for words", p), func(t *testing.T) {
-			meet(t, p, keys, func(k uint64) uint64 { return k }, func(k, n uint64) [20]whole { return [20]whole{19: wholeOf(k, n)} },
-				func(w [20]whole, k uint64) bool { return w[19].of(k) }, func(w [20]whole) uint64 { return w[19].b })
+			meet(t, p, keys, func(k uint64) uint64 { return k }, func(k, n uint64) large { return large{19: wholeOf(k, n)} },
+				func(w large, k uint64) bool { return w[19].of(k) }, func(w large) uint64 { return w[19].b })
 		})
 	}
 	t.Run(fmt.Sprintf("%v/pointers", p), func(t *testing.T) {

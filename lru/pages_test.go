@@ -87,17 +87,16 @@ func TestFirstTTLInPages(t *testing.T) {
 // While a large cache grows, no insertion has to wait for the memory of many entries.
 func TestGrowthAllocatesInSteps(t *testing.T) {
 	testkit.NotUnderInvariants(t)
-	type value [30]uint64
-	for _, c := range []cache[uint64, value]{must(lru.New[uint64, value](1 << 19)), must(lru.NewConcurrent[uint64, value](1<<19, lru.WithShards(1)))} {
+	for _, c := range []cache[uint64, large]{must(lru.New[uint64, large](1 << 18)), must(lru.NewConcurrent[uint64, large](1<<18, lru.WithShards(1)))} {
 		maxBytes, before := uint64(0), allocated()
-		for i := range uint64(1 << 18) {
-			c.Set(i, value{})
+		for i := range uint64(1 << 17) {
+			c.Set(i, large{})
 			if i%256 == 0 {
 				now := allocated()
 				maxBytes, before = max(maxBytes, now-before), now
 			}
 		}
-		assert.Less(t, maxBytes, uint64(16<<20), "bytes for 256 insertions; all nodes together have 64 MiB")
+		assert.Less(t, maxBytes, uint64(16<<20), "bytes for 256 insertions; all nodes together have 80 MiB")
 		check(t, c)
 	}
 }

@@ -11,17 +11,17 @@ import (
 )
 
 // madeOn returns the cache that a machine with that many processors makes.
-func madeOn(processors, capacity int, opts ...lru.Option) *lru.Concurrent[uint64, int] {
+func madeOn(processors, capacity int, opts ...lru.Option) *lru.Concurrent[uint64, uint64] {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(processors))
-	return must(lru.NewConcurrent[uint64, int](capacity, opts...))
+	return must(lru.NewConcurrent[uint64, uint64](capacity, opts...))
 }
 
 func eachWeighs(weight uint32) lru.Option {
-	return lru.WithWeigher(func(uint64, int) uint32 { return weight })
+	return lru.WithWeigher(func(uint64, uint64) uint32 { return weight })
 }
 
 // hitRatioOf returns the hit ratio of c, if each key is set after a miss.
-func hitRatioOf(c *lru.Concurrent[uint64, int], keys []uint64) float64 {
+func hitRatioOf(c *lru.Concurrent[uint64, uint64], keys []uint64) float64 {
 	c.Fix(randomSeed)
 	hits := 0
 	for _, key := range keys {

@@ -395,23 +395,25 @@ func TestReadFromKeepsTheMode(t *testing.T) {
 
 // A count of LFU stays at the highest number that an encoding can hold.
 func TestHighestCountOfLFU(t *testing.T) {
-	c := must(lru.New[uint8, uint8](4, lru.WithPolicy(lru.LFU)))
-	for key := range uint8(4) {
+	c := must(lru.New[uint64, uint64](4, lru.WithPolicy(lru.LFU)))
+	for key := range uint64(4) {
 		c.Set(key, key)
 	}
 	encoded := encodingOf(t, c)
 	const start = 8 + 5*8
-	payload := slices.Clone(encoded[start+8 : start+8+2*3]) // the last two of four entries follow
-	for key := range uint8(2) {
-		payload = append(payload, 2+key, 2+key)
+	const entry = 8 + 8 + 1
+	payload := slices.Clone(encoded[start+8 : start+8+2*entry]) // the last two of four entries follow
+	for key := range uint64(2) {
+		payload = binary.LittleEndian.AppendUint64(payload, 2+key)
+		payload = binary.LittleEndian.AppendUint64(payload, 2+key)
 		payload = binary.AppendUvarint(payload, math.MaxUint64)
 	}
 	encoded = binary.LittleEndian.AppendUint64(encoded[:start], uint64(len(payload)))
 	encoded = mend(append(append(encoded, payload...), make([]byte, 8)...))
 	must(c.ReadFrom(bytes.NewReader(encoded)))
-	assert.Equal(t, []uint8{0, 1, 2, 3}, keysOf(c.All()))
+	assert.Equal(t, []uint64{0, 1, 2, 3}, keysOf(c.All()))
 	c.Get(2)
 	check(t, c)
-	assert.Equal(t, []uint8{0, 1, 2, 3}, keysOf(c.All()))
+	assert.Equal(t, []uint64{0, 1, 2, 3}, keysOf(c.All()))
 	must(c.ReadFrom(bytes.NewReader(encodingOf(t, c))))
 }

@@ -14,14 +14,14 @@ import (
 // after a tenth of a second. If there is none, they wait for a second at most.
 func ExampleReadOnly() {
 	hangs := false
-	user := func(ctx context.Context, id int) (string, error) {
+	user := func(ctx context.Context, name string) (string, error) {
 		if hangs {
 			<-ctx.Done()
 			return "", ctx.Err()
 		}
-		return fmt.Sprint("user ", id), nil
+		return "profile of " + name, nil
 	}
-	users, err := lru.NewBacked(1000, lru.ReadOnly(user), lru.Backing[int]{
+	users, err := lru.NewBacked(1000, lru.ReadOnly(user), lru.Backing[string]{
 		LoadTimeout:  time.Second,
 		StaleIfError: time.Hour,
 		StaleAfter:   100 * time.Millisecond,
@@ -31,15 +31,15 @@ func ExampleReadOnly() {
 		return
 	}
 	ctx := context.Background()
-	fmt.Println(users.Get(ctx, 7))
+	fmt.Println(users.Get(ctx, "ann"))
 	time.Sleep(2 * time.Millisecond) // the value expires
 	hangs = true
-	fmt.Println(users.Get(ctx, 7))
-	fmt.Println(users.Get(ctx, 8))
-	fmt.Println(users.Set(ctx, 7, "somebody else"))
+	fmt.Println(users.Get(ctx, "ann"))
+	fmt.Println(users.Get(ctx, "bob"))
+	fmt.Println(users.Set(ctx, "ann", "somebody else"))
 	// Output:
-	// user 7 <nil>
-	// user 7 <nil>
+	// profile of ann <nil>
+	// profile of ann <nil>
 	//  lru: Load timed out after 1s
 	// lru: store is read-only
 }

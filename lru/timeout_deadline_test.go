@@ -56,15 +56,15 @@ func TestDeadlineOfLoadsAndSaves(t *testing.T) {
 // Other callers may wait for the same load, so it does not get the deadline of the first.
 func TestDeadlineOfALoadIsNotThatOfItsCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		left := func(ctx context.Context, _ int) (time.Duration, error) {
+		left := func(ctx context.Context, _ int) (int, error) {
 			if deadline, ok := ctx.Deadline(); ok {
-				return time.Until(deadline), nil
+				return int(time.Until(deadline).Seconds()), nil
 			}
-			return lru.NoTimeout, nil
+			return -1, nil
 		}
-		for _, timeout := range []time.Duration{time.Minute, lru.NoTimeout} {
-			c := must(lru.NewConcurrent[int, time.Duration](10, lru.WithLoadTimeout(timeout)))
-			assert.Equal(t, timeout, must(c.GetOrLoad(within(t, time.Second), 1, left)))
+		for timeout, seconds := range map[time.Duration]int{time.Minute: 60, lru.NoTimeout: -1} {
+			c := must(lru.NewConcurrent[int, int](10, lru.WithLoadTimeout(timeout)))
+			assert.Equal(t, seconds, must(c.GetOrLoad(within(t, time.Second), 1, left)))
 		}
 	})
 }

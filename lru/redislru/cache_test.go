@@ -188,12 +188,12 @@ func TestNamesKeepCachesApart(t *testing.T) {
 func TestChangesMadeElsewhere(t *testing.T) {
 	t.Parallel()
 	server := startRedis(t)
-	client, db := server.client(), new(table[int, string])
+	client, db := server.client(), newTable()
 	a, b := open(t, client, db, twoLevels), open(t, client, db, twoLevels)
 	const log = "redislru:1:{rows}:log"
-	many := make([]int, maxUnsent+1)
+	many := make([]string, maxUnsent+1)
 	for name, announce := range map[string]func() error{
-		"Cache.Invalidate":    func() error { return a.Invalidate(t.Context(), 6, 7) },
+		"Cache.Invalidate":    func() error { return a.Invalidate(t.Context(), "6", "7") },
 		"Cache.InvalidateAll": func() error { return a.InvalidateAll(t.Context()) },
 		"very many keys":      func() error { return a.Invalidate(t.Context(), many...) },
 		"Invalidate":          func() error { return Invalidate(t.Context(), client, cacheName, 7) },
@@ -211,13 +211,13 @@ func TestChangesMadeElsewhere(t *testing.T) {
 			return client.Do(t.Context(), "XADD", log, "*", "v", 2, "key", "something else").Err()
 		},
 	} {
-		db.rows.Store(7, name)
+		db.rows.Store("7", name)
 		require.NoError(t, announce(), name)
 		if strings.HasPrefix(name, "Cache.") {
-			assert.Equal(t, name, get(t, a, 7), "at once")
+			assert.Equal(t, name, get(t, a, "7"), "at once")
 		}
-		serves(t, a, 7, name)
-		serves(t, b, 7, name)
+		serves(t, a, "7", name)
+		serves(t, b, "7", name)
 	}
 }
 
@@ -290,7 +290,7 @@ func (expiring) LoadWithTTL(context.Context, string) (string, time.Duration, err
 }
 
 func TestZeroCache(t *testing.T) {
-	var c Cache[string, int]
+	var c Cache[string, string]
 	_, ok := c.Peek("k")
 	assert.False(t, ok)
 	assert.Zero(t, c.Len())

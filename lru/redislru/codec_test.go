@@ -46,41 +46,43 @@ func TestCodec(t *testing.T) {
 	assert.ErrorContains(t, errs.get(), `encoding the value of key "bad": no way`)
 }
 
+// shareAs puts a value into the second level, as a process whose values have the type V does.
+func shareAs[V any](t *testing.T, client redis.UniversalClient, key string, value V) {
+	t.Helper()
+	encode := func(any) ([]byte, error) { return jsonCodec[V]().encode(value) }
+	get(t, open(t, client, newTable(key), twoLevels, WithCodec(encode, unmarshalText)), key)
+	shared(t, client, key)
+}
+
 func TestAValueOfAnotherTypeIsAMiss(t *testing.T) {
 	t.Parallel()
-	type before struct{ Name string }
-	type after struct{ First, Last string }
-	client, old, db, errs := startRedis(t).client(), new(table[string, before]), new(table[string, after]), new(reported)
-	old.rows.Store("k", before{"a b"})
-	db.rows.Store("k", after{"a", "b"})
-	get(t, open(t, client, old, twoLevels), "k")
-	shared(t, client, "k")
+	client, db, errs := startRedis(t).client(), new(table[int, *row]), new(reported)
+	shareAs(t, client, "1", &struct{ Revision int }{7})
+	db.rows.Store(1, &row{Version: 7})
 	c := open(t, client, db, twoLevels, errs.option())
-	assert.Equal(t, after{"a", "b"}, get(t, c, "k"))
+	assert.Equal(t, &row{Version: 7}, get(t, c, 1))
 	assert.ErrorIs(t, errs.get(), ErrCodec)
 	assert.Equal(t, []uint64{1, 0, 1}, []uint64{c.Stats().CodecErrors, c.Stats().SecondLevelHits, c.Stats().SecondLevelMisses})
-	shared(t, client, "k")
-	assert.Equal(t, after{"a", "b"}, get(t, open(t, client, db, twoLevels), "k"))
+	shared(t, client, "1")
+	assert.Equal(t, &row{Version: 7}, get(t, open(t, client, db, twoLevels), 1))
 	assert.EqualValues(t, 1, db.loads.Load(), "the load has replaced the old value")
 }
 
 func TestAnAddedFieldIsNeverReadAsZero(t *testing.T) {
 	t.Parallel()
-	type before struct{ Name string }
-	type after struct {
-		Name   string
-		Banned bool `json:",omitempty"`
+	type before struct {
+		Version int
+		hash    string
 	}
-	server, old, db := startRedis(t), new(table[string, before]), new(table[string, after])
-	type wrapper struct{ redis.UniversalClient }
-	for key, client := range map[string]redis.UniversalClient{"direct": server.client(), "in a script": wrapper{server.client()}} {
-		old.rows.Store(key, before{"a"})
-		db.rows.Store(key, after{"a", true})
-		get(t, open(t, client, old, twoLevels), key)
-		shared(t, client, key)
-		assert.Equal(t, after{"a", true}, get(t, open(t, client, db, twoLevels), key))
-		shared(t, client, key)
-		assert.Contains(t, server.do("GET", "redislru:1:rows:"+key), `"Banned":true`)
+	type wrapper struct{ redis.UniversalClient } // its hits run a script
+	server, db := startRedis(t), new(table[int, *row])
+	for key, client := range []redis.UniversalClient{server.client(), wrapper{server.client()}} {
+		text := formatKey(key)
+		shareAs(t, client, text, &before{7, ""})
+		db.rows.Store(key, &row{Version: 7, Banned: true})
+		assert.True(t, get(t, open(t, client, db, twoLevels), key).Banned)
+		shared(t, client, text)
+		assert.Contains(t, server.do("GET", "redislru:1:rows:"+text), `"Banned":true`)
 	}
 }
 
@@ -225,17 +227,16 @@ func TestOnlyValuesThatLoseDataAreRefused(t *testing.T) {
 
 func TestAValueThatWouldLoseDataIsNotShared(t *testing.T) {
 	t.Parallel()
-	type user struct{ Name, hash string }
-	client, db, errs := startRedis(t).client(), new(table[string, user]), new(reported)
-	db.rows.Store("whole", user{Name: "a"})
-	db.rows.Store("lossy", user{"b", "x"})
+	client, db, errs := startRedis(t).client(), new(table[int, *row]), new(reported)
+	db.rows.Store(1, &row{Version: 7})
+	db.rows.Store(2, &row{hash: "x"})
 	for range 2 {
 		c := open(t, client, db, twoLevels, WithLease(patience), errs.option())
-		assert.Equal(t, user{Name: "a"}, get(t, c, "whole"))
-		assert.Equal(t, user{"b", "x"}, get(t, c, "lossy"))
+		assert.Equal(t, &row{Version: 7}, get(t, c, 1))
+		assert.Equal(t, &row{hash: "x"}, get(t, c, 2))
 		assert.EqualValues(t, 1, c.Stats().CodecErrors)
 	}
 	assert.EqualValues(t, 3, db.loads.Load())
 	assert.ErrorIs(t, errs.get(), ErrCodec)
-	assert.ErrorContains(t, errs.get(), `key "lossy": JSON does not preserve value.hash`)
+	assert.ErrorContains(t, errs.get(), `key "2": JSON does not preserve value.hash`)
 }

@@ -64,20 +64,24 @@ func TestKeysWithAText(t *testing.T) {
 func TestKeysThatNoInvalidationWouldFind(t *testing.T) {
 	t.Parallel()
 	client := startRedis(t).client()
-	_, err := New(client, cacheName, 1, new(table[float64, string]))
-	assert.ErrorContains(t, err, "type of keys is float64, want a string, an integer, or a type with MarshalText")
-	_, err = New(client, cacheName, 1, new(table[*uuid, string]))
-	assert.ErrorContains(t, err, "type of keys is *redislru.uuid")
+	type textless uuid
+	_, err := New(client, cacheName, 1, new(table[textless, string]))
+	assert.ErrorContains(t, err, "type of keys is redislru.textless, want a string, an integer, or a type with MarshalText")
+	assert.ErrorContains(t, Invalidate(t.Context(), client, cacheName, 1.5), "type of keys is float64")
+	assert.ErrorContains(t, Invalidate(t.Context(), client, cacheName, new(uuid)), "type of keys is *redislru.uuid")
 	assert.ErrorContains(t, Invalidate(t.Context(), client, cacheName, struct{}{}), "type of keys is struct {}")
-	assert.ErrorContains(t, Invalidate(t.Context(), client, cacheName, uuid{}), "has no text: it is zero")
+
+	now := time.Now()
+	assert.ErrorContains(t, Invalidate(t.Context(), client, cacheName, now), "want one that equals what UnmarshalText makes of its text")
+	assert.NoError(t, Invalidate(t.Context(), client, cacheName, now.UTC().Round(0)))
 
 	for _, opts := range [][]Option{nil, {twoLevels}} {
-		db, now := new(table[time.Time, string]), time.Now()
-		c := open(t, client, db, opts...)
-		_, err := c.Get(t.Context(), now)
-		for _, err := range []error{err, c.Set(t.Context(), now, ""), c.Delete(t.Context(), now), c.Invalidate(t.Context(), now)} {
-			assert.ErrorContains(t, err, "want one that equals what UnmarshalText makes of its text")
+		ctx := t.Context()
+		c := open(t, client, new(table[uuid, string]), opts...)
+		var zero uuid
+		_, err := c.Get(ctx, zero)
+		for _, err := range []error{err, c.Set(ctx, zero, ""), c.Delete(ctx, zero), c.Invalidate(ctx, zero), Invalidate(ctx, client, cacheName, zero)} {
+			assert.ErrorContains(t, err, "has no text: it is zero")
 		}
-		assert.NoError(t, c.Set(t.Context(), now.UTC().Round(0), ""))
 	}
 }

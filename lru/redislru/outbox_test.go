@@ -15,20 +15,20 @@ import (
 // More unsent keys than the log would hold become one invalidation of all keys.
 func TestALongOutageOfAWriter(t *testing.T) {
 	t.Parallel()
-	server, db := startRedis(t), new(table[int, string])
+	server, db := startRedis(t), newTable()
 	p := startProxy(t, server.addr)
 	writer, reader := open(t, clientOf(t, p.addr), db), open(t, server.client(), db, twoLevels)
-	db.rows.Store(0, "old")
-	get(t, reader, 0)
+	db.rows.Store("0", "old")
+	get(t, reader, "0")
 	p.set(cutting)
 	for key := range maxUnsent + 1 {
-		require.NoError(t, writer.Set(t.Context(), key, "new"))
+		require.NoError(t, writer.Set(t.Context(), fmt.Sprint(key), "new"))
 	}
 	assert.EqualValues(t, 1, writer.Stats().Unsent)
-	assert.Equal(t, "old", get(t, reader, 0), "nothing tells the reader")
+	assert.Equal(t, "old", get(t, reader, "0"), "nothing tells the reader")
 	p.set(forwarding)
 	require.NoError(t, writer.Flush(t.Context()))
-	serves(t, reader, 0, "new")
+	serves(t, reader, "0", "new")
 }
 
 // A node of a cluster that hangs delays only the invalidations of its own keys.
@@ -70,15 +70,15 @@ func TestRetriesAreSmallAndBackOff(t *testing.T) {
 	t.Parallel()
 	server := startRedis(t)
 	client, tr := watched(t, server.addr)
-	writer := open(t, client, new(table[int, string]))
-	require.NoError(t, writer.Set(t.Context(), -1, "so that the server has the script"))
+	writer := open(t, client, newTable())
+	require.NoError(t, writer.Set(t.Context(), "other", "so that the server has the script"))
 	before := server.calls("xadd")
 
 	tr.failWith(func([]redis.Cmder) error { return errors.New("out of order") })
 	const backlog = 2000
 	began := time.Now()
 	for key := range backlog {
-		require.NoError(t, writer.Set(t.Context(), key, "new"))
+		require.NoError(t, writer.Set(t.Context(), fmt.Sprint(key), "new"))
 	}
 	time.Sleep(1500 * time.Millisecond)
 	attempts := tr.take(isAnnouncement)
@@ -91,7 +91,7 @@ func TestRetriesAreSmallAndBackOff(t *testing.T) {
 	require.NoError(t, writer.Flush(t.Context()))
 	assert.Equal(t, backlog, server.calls("xadd")-before, "each key once")
 	assert.Equal(t, []uint64{backlog + 1, 0}, []uint64{writer.Stats().Sent, writer.Stats().Unsent})
-	require.NoError(t, writer.Invalidate(t.Context(), make([]int, backlog)...))
+	require.NoError(t, writer.Invalidate(t.Context(), make([]string, backlog)...))
 	for _, cmds := range tr.take(isAnnouncement) {
 		assert.LessOrEqual(t, announced(cmds[0]), maxAnnounced)
 	}

@@ -65,7 +65,14 @@ const (
 )
 
 // row is a value. The database gives each write of a key the next version.
-type row struct{ Version int }
+//
+// Each further pair of key and value types compiles the whole cache again, which takes seconds. So the
+// tests of the codec use this type too, with its other fields.
+type row struct {
+	Version int
+	Banned  bool `json:",omitempty"`
+	hash    string
+}
 
 // remote is the Store of a worker. Like many drivers, it ignores the context.
 type remote string
@@ -76,8 +83,10 @@ func (r remote) ask(method string, key int) int {
 	return must(strconv.Atoi(string(must(io.ReadAll(response.Body)))))
 }
 
-func (r remote) Load(_ context.Context, key int) (*row, error) { return &row{r.ask("GET", key)}, nil }
-func (r remote) Delete(context.Context, int) error             { return lru.ErrReadOnly }
+func (r remote) Load(_ context.Context, key int) (*row, error) {
+	return &row{Version: r.ask("GET", key)}, nil
+}
+func (r remote) Delete(context.Context, int) error { return lru.ErrReadOnly }
 func (r remote) Save(_ context.Context, key int, value *row) error {
 	value.Version = r.ask("PUT", key)
 	return nil
