@@ -188,3 +188,41 @@ func TestGetManyRefreshesItsKeysTogether(t *testing.T) {
 		closes(t, c)
 	})
 }
+
+func TestARefusedRowDelaysTheRefreshOfItsBatchBriefly(t *testing.T) {
+	for _, refused := range []int{0, 7, 19} {
+		synctest.Test(t, func(t *testing.T) {
+			var r reported
+			var keys []int
+			s := newShelf(t, nil)
+			for key := range 20 {
+				s.put(key, 1)
+				keys = append(keys, key)
+			}
+			c := newBacked(t, 100, batchShelf{s}, lru.Backing[int]{RefreshAhead: time.Minute, OnError: r.onError})
+			must(c.GetMany(bg, keys))
+
+			want := map[int]int{refused: 1}
+			for _, key := range keys {
+				if key != refused {
+					s.put(key, 2)
+					want[key] = 2
+				}
+			}
+			s.meddle = func(_ context.Context, _ string, key int) error {
+				if key == refused {
+					return errStore
+				}
+				return nil
+			}
+			for range 3 {
+				time.Sleep(time.Minute)
+				must(c.GetMany(bg, keys))
+			}
+			synctest.Wait()
+			assert.Equal(t, want, must(c.GetMany(bg, keys)), "the fourth read, if row %d is refused", refused)
+			closes(t, c)
+			assert.LessOrEqual(t, len(r.all()), 20+5+2)
+		})
+	}
+}

@@ -80,7 +80,8 @@ func (r *refresher[K]) take(maxKeys int) *refreshCall[K] {
 	case len(r.queue) > 0:
 	case len(r.retries) > 0 && r.retrying < maxLoads/2:
 		queue = &r.retries
-		maxKeys = max(1, maxKeys>>(2*min(r.retries[0].failures, 8)))
+		// A quarter for each failure. A short queue is split too, or the batch that has failed comes again.
+		maxKeys = max(1, min(maxKeys, len(r.retries))>>(2*min(r.retries[0].failures, 8)))
 		r.retrying++
 	default:
 		return nil
