@@ -6,13 +6,15 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"strings"
 )
 
 // findLoss compares a value with the result of encoding and decoding it. If they differ, it returns the
 // path to the first difference, such as ".Roles[2].secret".
 //
-// It is reflect.DeepEqual with two exceptions. An empty slice or map equals a nil one. And a type with
-// its own marshalers, such as time.Time, decides itself what belongs to its value.
+// It is reflect.DeepEqual with three exceptions. An empty slice or map equals a nil one. A type with
+// its own marshalers, such as time.Time, decides itself what belongs to its value. And the bookkeeping
+// of a protobuf message is not compared.
 func findLoss[V any](original, decoded *V) (path string, lost bool) {
 	var c comparison
 	return c.differ(reflect.ValueOf(original).Elem(), reflect.ValueOf(decoded).Elem(), encodedPart)
@@ -79,8 +81,14 @@ func (c *comparison) visited(a, b reflect.Value) bool {
 func (c *comparison) differInFields(a, b reflect.Value, skipped bool) (path string, lost bool) {
 	for i := range a.NumField() {
 		field := a.Type().Field(i)
+		if (field.Name == "state" || field.Name == "sizeCache") && isMessage(a.Type()) {
+			continue // the protobuf runtime keeps the type and the encoded size there
+		}
+		if hasPresence(field) && a.Field(i).IsNil() != b.Field(i).IsNil() && isMessage(a.Type()) {
+			return "." + field.Name, true
+		}
 		part := skipped
-		if field.Tag.Get("json") == "-" || !field.IsExported() && !field.Anonymous {
+		if field.Tag.Get("json") == "-" || (!field.IsExported() && !field.Anonymous) {
 			part = skippedPart
 		}
 		if path, lost := c.differ(a.Field(i), b.Field(i), part); lost {
@@ -88,6 +96,22 @@ func (c *comparison) differInFields(a, b reflect.Value, skipped bool) (path stri
 		}
 	}
 	return "", false
+}
+
+// isMessage reports whether t is a generated protobuf message, and not a struct that embeds one.
+func isMessage(t reflect.Type) bool {
+	unknown, ok := t.FieldByName("unknownFields")
+	if !ok || len(unknown.Index) > 1 {
+		return false
+	}
+	return reflect.PointerTo(t).Implements(reflect.TypeFor[interface{ ProtoMessage() }]())
+}
+
+// hasPresence reports whether a field of a message is one of bytes in which empty differs from unset.
+func hasPresence(field reflect.StructField) bool {
+	tag := field.Tag.Get("protobuf")
+	implicit := tag == "" || strings.HasSuffix(tag, ",proto3")
+	return field.Type == reflect.TypeFor[[]byte]() && !implicit
 }
 
 func (c *comparison) differInElements(a, b reflect.Value, skipped bool) (path string, lost bool) {
@@ -139,7 +163,7 @@ func encodesItself(v reflect.Value) bool {
 		return false
 	}
 	pointer := reflect.PointerTo(t)
-	if !unmarshals(pointer) || !marshals(t) && !(v.CanAddr() && marshals(pointer)) {
+	if !unmarshals(pointer) || (!marshals(t) && !(v.CanAddr() && marshals(pointer))) {
 		return false
 	}
 

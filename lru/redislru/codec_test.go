@@ -160,6 +160,36 @@ func (r redacted) MarshalJSON() ([]byte, error) {
 	return json.Marshal(map[string]string{"Name": r.Name})
 }
 
+// message has the fields that protoc generates. bench/redislru tries real messages.
+type message struct {
+	state         *int
+	Photo         []byte   `protobuf:"bytes,1,opt,name=photo,proto3" json:"photo,omitempty"`
+	Optional      []byte   `protobuf:"bytes,2,opt,name=optional,proto3,oneof" json:"optional,omitempty"`
+	Parent        *message `protobuf:"bytes,3,opt,name=parent,proto3" json:"parent,omitempty"`
+	unknownFields []byte
+	sizeCache     int32
+}
+
+func (*message) ProtoMessage() {}
+
+func TestProtobufMessages(t *testing.T) {
+	used := &message{state: new(1), sizeCache: 7, Photo: []byte{}, Optional: []byte{1}}
+	assert.NoError(t, lossOf(&message{state: new(1), Parent: used}))
+
+	type embeds struct {
+		*message
+		state string
+	}
+	for want, err := range map[string]error{
+		"value.Parent.unknownFields":        lossOf(&message{Parent: &message{unknownFields: []byte{1}}}),
+		"value.Optional":                    lossOf(&message{Optional: []byte{}}),
+		"value.state of a *redislru.embeds": lossOf(&embeds{state: "open"}),
+		"value.state of a struct":           lossOf(struct{ state, unknownFields int }{1, 0}),
+	} {
+		assert.ErrorContains(t, err, want)
+	}
+}
+
 func TestOnlyValuesThatLoseDataAreRefused(t *testing.T) {
 	type user struct {
 		Name    string
