@@ -8,10 +8,6 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// maxAnnounced is the largest number of keys in one announcement. Redis serves nobody else while it
-// appends them, which takes a few milliseconds.
-const maxAnnounced = 100
-
 // Invalidate tells all caches with this name that the values of keys were changed in the store. It
 // is for programs that have no [Cache]. Call it after the change is committed. It does not retry,
 // and waits for Redis as long as ctx and the client allow. If its error wraps [ErrUnavailable],

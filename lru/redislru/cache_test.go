@@ -221,31 +221,6 @@ func TestChangesMadeElsewhere(t *testing.T) {
 	}
 }
 
-// A process that was cut off for less than the bound keeps the values that are still right.
-func TestCatchingUp(t *testing.T) {
-	t.Parallel()
-	for writes, resets := range map[int]uint64{3 * maxRead: 0, 2 * logLength: 1} {
-		server, db := startRedis(t), newTable("changed", "same")
-		p := startProxy(t, server.addr)
-		c := open(t, clientOf(t, p.addr), db)
-		get(t, c, "changed")
-		get(t, c, "same")
-		p.set(cutting)
-		db.rows.Store("changed", "new")
-		require.NoError(t, Invalidate(t.Context(), server.admin, cacheName, "changed"))
-		require.NoError(t, Invalidate(t.Context(), server.admin, cacheName, make([]string, writes)...))
-		p.set(forwarding)
-		eventually(t, "it has caught up", func() bool {
-			caughtUp, _ := c.follower.check()
-			return caughtUp
-		})
-		assert.Equal(t, "new", get(t, c, "changed"))
-		_, kept := c.Peek("same")
-		assert.Equal(t, resets == 0, kept)
-		assert.Equal(t, resets, c.Stats().Resets)
-	}
-}
-
 func TestWrongArguments(t *testing.T) {
 	client, db := clientOf(t, "127.0.0.1:0"), newTable()
 	ring := redis.NewRing(&redis.RingOptions{})

@@ -14,9 +14,10 @@ import (
 //
 //	Every value reflects all invalidations that Redis received before trustedUntil - bound.
 //
-// Two things advance trustedUntil. A check that was sent at time t and leaves no entry unapplied
-// proves the invariant for t. So does expiring all values at time t, which a read does first if
-// trustedUntil has passed. Hence the bound depends on no connection, timer or goroutine.
+// Two things advance trustedUntil. A check that was sent at time t proves the invariant for t, as soon
+// as all entries up to the head that it saw are applied. So does expiring all values at time t, which
+// a read does first if trustedUntil has passed. Hence the bound depends on no connection, timer or
+// goroutine.
 type follower struct {
 	server       *server
 	subscription *subscription
@@ -34,14 +35,21 @@ type follower struct {
 	mu          sync.Mutex
 	applied     position // the last entry that the values reflect
 	history     string   // identifies the server that answered the last check
+	awaited     sighting // the oldest check whose head is not applied yet; zero if there is none
 	resetAt     int64    // when a read last expired all values
 	provenUntil int64    // like trustedUntil, but advanced by checks alone
 	sharesFrom  int64    // the end of the second level's rest after an outage; see epoch
-	subscribed  bool     // set by a check that has caught up, and cleared by one that fails or is late
+	subscribed  bool     // set by a check that counts, and cleared by one that fails or is late
 	lostAt      int64    // when subscribed became false
 
 	received, resets uint64
 	unsubscribed     time.Duration // the total time without a subscription, up to lostAt
+}
+
+// sighting is the end of the log, as a check saw it.
+type sighting struct {
+	head  position
+	asked int64 // when the check was sent
 }
 
 // maxRecheckPause is the longest time between a failure and the next check. It equals the default time
@@ -112,7 +120,7 @@ func (f *follower) epoch() (uint64, bool) {
 func (f *follower) apply(entries []entry) bool {
 	for _, e := range entries {
 		switch {
-		case e.epoch != f.applied.epoch || e.number > f.applied.number+1 || e.number > f.applied.number && !e.hasKey:
+		case e.epoch != f.applied.epoch || e.number > f.applied.number+1 || (e.number > f.applied.number && !e.hasKey):
 			return false
 		case e.number > f.applied.number:
 			f.expire(e.key)
@@ -130,7 +138,7 @@ func (f *follower) position() (applied position, history string) {
 }
 
 // listen applies entries as they arrive, or polls for them if no blocking read serves this cache. It
-// only makes invalidations fast: it proves nothing, and leaves everything unusual to a check.
+// proves nothing without a check, and leaves everything unusual to one.
 func (f *follower) listen() {
 	life := f.server.life
 	poll := time.NewTimer(0)
@@ -174,7 +182,7 @@ func (f *follower) poll() (d delivery, wait time.Duration) {
 		f.subscription.pause()
 	}
 	if len(d.entries) == maxRead {
-		notify(f.checkNow) // checks continue until they have caught up
+		return d, 0 // the log has more
 	}
 	return d, f.server.hub.untilTick(interval)
 }
@@ -186,6 +194,7 @@ func (f *follower) receive(entries []entry) {
 	if !f.apply(entries) {
 		notify(f.checkNow)
 	}
+	f.confirm()
 }
 
 // checkInterval returns the time between two checks. Two in a row may fail before trust ends.
@@ -226,7 +235,8 @@ func (f *follower) restart(ctx context.Context) error {
 	return err
 }
 
-// sync makes a check with read, which is server.readLog or a variant of it.
+// sync makes a check with read, which is server.readLog or a variant of it. caughtUp is true if this
+// check has counted, or an earlier one has while it ran.
 func (f *follower) sync(ctx context.Context, read func(context.Context, position, string) (tail, error)) (caughtUp bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, f.server.timeout)
 	defer cancel()
@@ -238,17 +248,20 @@ func (f *follower) sync(ctx context.Context, read func(context.Context, position
 	}
 
 	asked := f.clock.Now()
-	after, history := f.position()
+	f.mu.Lock()
+	after := f.applied
+	history := f.history
+	provenBefore := f.provenUntil
+	f.mu.Unlock()
 	t, err := read(ctx, after, history)
 
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	now := f.clock.Now()
-	if f.subscribed && (err != nil || now >= f.provenUntil) {
-		f.subscribed = false
-		f.lostAt = min(asked, f.provenUntil)
+	if err != nil || f.clock.Now() >= f.provenUntil {
+		f.lose(min(asked, f.provenUntil))
 	}
 	if err != nil {
+		f.awaited = sighting{}
 		f.subscription.pause()
 		return false, err
 	}
@@ -266,20 +279,46 @@ func (f *follower) sync(ctx context.Context, read func(context.Context, position
 	}
 	f.subscription.resume(f.applied)
 
-	// After resetAt, values count as newer than what an earlier check lets the second level serve.
-	if f.applied.number < t.head.number || asked < f.resetAt {
-		return false, nil
+	// Under frequent writes each check sees a later head. If it replaced the awaited one, a follower
+	// that is a little behind would never reach any.
+	if f.awaited == (sighting{}) || !f.applied.before(t.head) {
+		f.awaited = sighting{t.head, asked}
 	}
+	f.confirm()
+	return f.provenUntil > provenBefore, nil
+}
+
+// confirm lets the awaited check count if its head is applied. The caller holds mu.
+func (f *follower) confirm() {
+	check := f.awaited
+	if check == (sighting{}) || f.applied.before(check.head) {
+		return
+	}
+	f.awaited = sighting{}
+
+	// After resetAt, values count as newer than what an earlier check lets the second level serve.
+	if check.asked < f.resetAt {
+		return
+	}
+	now := f.clock.Now()
 	if f.provenUntil > 0 && now >= f.provenUntil {
 		f.sharesFrom = now + int64(f.bound)
+		f.lose(f.provenUntil)
 	}
 	if !f.subscribed {
 		f.subscribed = true
 		f.unsubscribed += time.Duration(now - f.lostAt)
 	}
-	f.provenUntil = asked + int64(f.bound)
+	f.provenUntil = check.asked + int64(f.bound)
 	f.trustedUntil.Store(f.provenUntil)
-	return true, nil
+}
+
+// lose ends the subscription at the given time, if there is one. The caller holds mu.
+func (f *follower) lose(at int64) {
+	if f.subscribed {
+		f.subscribed = false
+		f.lostAt = at
+	}
 }
 
 func (f *follower) stats() (received, resets uint64, unsubscribed time.Duration) {

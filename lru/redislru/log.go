@@ -51,7 +51,7 @@ func (p position) String() string {
 }
 
 func (p position) before(other position) bool {
-	return p.epoch < other.epoch || p.epoch == other.epoch && p.number < other.number
+	return p.epoch < other.epoch || (p.epoch == other.epoch && p.number < other.number)
 }
 
 // parsePosition returns the zero position, which no entry has, for anything but an ID.
@@ -122,19 +122,28 @@ func (s *server) readCall(after position, history string) scriptCall {
 
 // awaitTail calls run, which runs readScript, and decodes the answer.
 func (s *server) awaitTail(ctx context.Context, run func(context.Context) (*redis.Cmd, error)) (tail, error) {
-	var reply []any
+	var t tail
 	err := s.call(ctx, func(ctx context.Context) error {
 		cmd, err := run(ctx)
 		if err == nil {
-			reply, err = cmd.Slice()
-		}
-		if err == nil && (len(reply) != 3 || parsePosition(reply[1]).epoch == 0) {
-			err = fmt.Errorf("the answer %v is not the end of a log", reply)
+			t, err = tailOf(cmd)
 		}
 		return err
 	})
 	if err != nil {
 		return tail{}, err
+	}
+	return t, nil
+}
+
+// tailOf decodes the answer of readScript.
+func tailOf(cmd *redis.Cmd) (tail, error) {
+	reply, err := cmd.Slice()
+	if err != nil {
+		return tail{}, err
+	}
+	if len(reply) != 3 || parsePosition(reply[1]).epoch == 0 {
+		return tail{}, fmt.Errorf("the answer %v is not the end of a log", reply)
 	}
 
 	t := tail{history: fmt.Sprint(reply[0]), head: parsePosition(reply[1])}
@@ -192,12 +201,29 @@ func entriesOf(cmd *redis.XStreamSliceCmd) (map[string][]entry, error) {
 	return entries, nil
 }
 
-// appendLog deletes the values, which must be on the node of the log, and appends the keys.
+// maxAnnounced is the largest number of keys that one script appends. Redis serves nobody else
+// meanwhile, which takes a few milliseconds.
+const maxAnnounced = 100
+
+// appendLog appends keys in one round trip. values is nil, or has for each key the name of its value,
+// which is deleted first and must be on the node of the log.
 func (s *server) appendLog(ctx context.Context, keys, values []string) error {
-	args := append(make([]any, 0, 2+len(keys)), logTTL.Milliseconds(), logLength)
-	for _, key := range keys {
-		args = append(args, key)
+	var calls []scriptCall
+	for from := 0; from < len(keys); from += maxAnnounced {
+		to := min(from+maxAnnounced, len(keys))
+		call := scriptCall{keys: []string{s.logKey}, args: []any{logTTL.Milliseconds(), logLength}}
+		if values != nil {
+			call.keys = append(call.keys, values[from:to]...)
+		}
+		for _, key := range keys[from:to] {
+			call.args = append(call.args, key)
+		}
+		calls = append(calls, call)
 	}
-	call := scriptCall{keys: append([]string{s.logKey}, values...), args: args}
-	return s.hub.runScripts(ctx, appendScript, call)[0].Err()
+	for _, cmd := range s.hub.runScripts(ctx, appendScript, calls...) {
+		if err := cmd.Err(); err != nil {
+			return err
+		}
+	}
+	return nil
 }

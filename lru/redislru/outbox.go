@@ -38,6 +38,7 @@ type outbox struct {
 	mu       sync.Mutex
 	unsent   map[string]backlog
 	all      backlog       // for an invalidation of all keys; zero if there is none
+	size     int           // the most keys in the next attempt
 	failures uint64        // numbers the calls of queue, from 1
 	cause    error         // the error of the last attempt; while it is set, callers do not wait for Redis
 	progress chan struct{} // closed and replaced when a retry succeeds
@@ -73,6 +74,7 @@ func newOutbox(s *server, f *follower, onError func(error)) *outbox {
 		follower: f,
 		queued:   make(chan struct{}, 1),
 		unsent:   map[string]backlog{},
+		size:     firstRetryKeys,
 		progress: make(chan struct{}),
 	}
 	o.retries, o.stopRetries = context.WithCancel(s.life)
@@ -188,20 +190,20 @@ func (o *outbox) retry() {
 	}
 }
 
-// drain sends what is queued in growing attempts, until nothing is left or an attempt achieves nothing.
+// drain sends what is queued, until nothing is left or an attempt achieves nothing.
 func (o *outbox) drain(ctx context.Context) error {
-	for size := firstRetryKeys; ; size = min(2*size, maxAnnounced) {
-		advanced, err := o.resend(ctx, size)
+	for {
+		advanced, err := o.resend(ctx)
 		if !advanced {
 			return err
 		}
 	}
 }
 
-// resend makes one attempt with up to size keys. It reports whether Redis has learned something new,
-// which is possible in spite of an error.
-func (o *outbox) resend(ctx context.Context, size int) (advanced bool, err error) {
-	keys, all, upTo := o.nextAttempt(size)
+// resend makes one attempt. It reports whether Redis has learned something new, which is possible in
+// spite of an error.
+func (o *outbox) resend(ctx context.Context) (advanced bool, err error) {
+	keys, all, upTo := o.nextAttempt()
 	logged := false
 	switch {
 	case all:
@@ -214,6 +216,7 @@ func (o *outbox) resend(ctx context.Context, size int) (advanced bool, err error
 
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	o.size = nextSize(o.size, logged, err)
 	if err == nil {
 		o.acknowledge(keys, all, upTo)
 		return true, nil
@@ -232,9 +235,22 @@ func (o *outbox) resend(ctx context.Context, size int) (advanced bool, err error
 	return advanced, err
 }
 
-// nextAttempt chooses what to send: all keys, or up to size of them, preferring keys that are not in
+// nextSize returns the number of keys for the attempt after one of the given size and outcome.
+func nextSize(size int, logged bool, err error) int {
+	switch {
+	case err == nil:
+		return min(2*size, maxAnnounced)
+	case logged:
+		// The log works, but a node with values does not. Each attempt may wait the whole timeout for
+		// that node, so only large ones keep up with the writers.
+		return min(10*size, maxUnsent)
+	}
+	return firstRetryKeys
+}
+
+// nextAttempt chooses what to send: all keys, or up to o.size of them, preferring keys that are not in
 // the log yet. The attempt covers the failures up to the number upTo.
-func (o *outbox) nextAttempt(size int) (keys []string, all bool, upTo uint64) {
+func (o *outbox) nextAttempt() (keys []string, all bool, upTo uint64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if !o.all.empty() {
@@ -245,15 +261,18 @@ func (o *outbox) nextAttempt(size int) (keys []string, all bool, upTo uint64) {
 	for key, b := range o.unsent {
 		if !b.logged {
 			keys = append(keys, key)
-		} else if len(logged) < size {
+		} else if len(logged) < min(o.size, maxAnnounced) {
 			logged = append(logged, key)
 		}
-		if len(keys) == size {
+		if len(keys) == o.size {
 			break
 		}
 	}
 	if len(keys) == 0 {
 		keys = logged
+	}
+	if len(keys) == 0 {
+		o.size = firstRetryKeys // for the next outage
 	}
 	return keys, false, o.failures
 }

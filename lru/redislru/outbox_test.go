@@ -61,6 +61,48 @@ func TestOneNodeHangs(t *testing.T) {
 	require.NoError(t, writer.Flush(t.Context()))
 }
 
+// Each attempt waits for a node that hangs, so their number decides how long values stay old.
+func TestRetriesGrowWhileOnlyTheLogWorks(t *testing.T) {
+	t.Parallel()
+	server := startOneAddressCluster(t)
+	client, tr := watched(t, server.addr)
+	writer := open(t, client, newTable())
+	require.NoError(t, writer.Invalidate(t.Context(), "so that the server has the script"))
+	writer.outbox.stopRetries()
+
+	isDeletion := func(cmd redis.Cmder) bool { return cmd.Name() == "del" }
+	sizes := func(fails func(redis.Cmder) bool) (sizes []int) {
+		tr.failWith(func(cmds []redis.Cmder) error {
+			if fails(cmds[0]) {
+				return errors.New("out of order")
+			}
+			return nil
+		})
+		tr.take(isDeletion)
+		_ = writer.outbox.drain(t.Context()) // the sizes show how far it came
+		for _, cmds := range tr.take(isDeletion) {
+			sizes = append(sizes, len(cmds))
+		}
+		return sizes
+	}
+	queue := func(from, to int) {
+		for key := from; key < to; key++ {
+			writer.outbox.queue(ErrUnavailable, []string{fmt.Sprint(key)})
+		}
+	}
+
+	queue(0, 3000)
+	before := server.calls("xadd")
+	assert.Equal(t, []int{10, 100, 1000, 1890, 100}, sizes(isDeletion), "the last attempt has only keys that are in the log")
+	assert.Equal(t, 3100, server.calls("xadd")-before)
+	queue(3000, 3500)
+	assert.Equal(t, []int{500, 100}, sizes(isDeletion), "after a pause")
+
+	assert.Equal(t, []int{100}, sizes(isOperation), "the log fails too")
+	assert.Equal(t, []int{10, 20, 40, 80, 100, 100}, sizes(func(redis.Cmder) bool { return false })[:6], "Redis is back")
+	assert.Zero(t, writer.Stats().Unsent)
+}
+
 // announced returns the number of keys in a call of appendScript on one server.
 func announced(cmd redis.Cmder) int { return cmd.Args()[2].(int) - 1 }
 

@@ -140,7 +140,7 @@ func (h *hub) read() {
 		if len(after) > 1 && h.crossesSlots(err) {
 			continue
 		}
-		h.deliver(served, entries, err)
+		h.deliver(served, after, entries, err)
 	}
 }
 
@@ -197,8 +197,9 @@ func (h *hub) awaitLogs(served []*subscription, after map[string]position) (map[
 	return entries, nil
 }
 
-// deliver passes the result of a read to the followers, without waiting for any of them.
-func (h *hub) deliver(served []*subscription, entries map[string][]entry, err error) {
+// deliver passes the result of a read to the followers, without waiting for any of them. after has
+// the positions at which the read began.
+func (h *hub) deliver(served []*subscription, after map[string]position, entries map[string][]entry, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, s := range served {
@@ -206,10 +207,12 @@ func (h *hub) deliver(served []*subscription, entries map[string][]entry, err er
 		switch {
 		case err != nil:
 			s.active = false
-		case len(d.entries) > 0:
-			s.after = d.entries[len(d.entries)-1].position
-		default:
+		case len(d.entries) == 0:
 			continue
+		case s.after.before(after[s.logKey]):
+			// During the read, the follower has asked for earlier entries, which it has missed.
+		default:
+			s.after = d.entries[len(d.entries)-1].position
 		}
 		select {
 		case s.deliveries <- d:
