@@ -72,6 +72,7 @@ func NewBacked[K comparable, V any](capacity int, s Store[K, V], b Backing[K], o
 		DirtyLimit:    cmp.Or(b.DirtyLimit, capacity),
 		FlushInterval: cmp.Or(b.FlushInterval, defaultFlushInterval),
 		SaveTimeout:   cmp.Or(b.SaveTimeout, defaultTimeout),
+		HideTimeout:   b.SaveTimeout == 0,
 	}
 	freshness := loading.Freshness{
 		RefreshAhead: b.RefreshAhead,
@@ -122,8 +123,10 @@ func (b *Backed[K, V]) Peek(key K) (value V, ok bool) {
 // Set sets the value of key. Writes of a key take effect in the order of the calls. With
 // WriteThrough and WriteAround, Set saves the value first. If that fails, it returns the
 // error. Then the Store may hold the old value or the new one, and the cache holds none. If
-// ctx ends before the Store returns, Set returns the error of ctx, and the save continues
-// until SaveTimeout. With WriteBehind, Set returns when the value is cached and marked as
+// ctx ends before the Store returns, Set returns the error of ctx at once. A save that has begun
+// then gets one more second before its context ends, so that a commit is not interrupted.
+//
+// With WriteBehind, Set returns when the value is cached and marked as
 // unsaved. While DirtyLimit other keys are unsaved, it waits. If ctx ends first, it changes
 // nothing, and returns an error that wraps ErrFull and the error of ctx.
 func (b *Backed[K, V]) Set(ctx context.Context, key K, value V) error {

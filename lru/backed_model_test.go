@@ -206,7 +206,7 @@ func TestBackedAgainstHistory(t *testing.T) {
 	}
 	for i, sc := range scenarios() {
 		t.Run(fmt.Sprintf("%v/%d", sc.b.Writes, i), func(t *testing.T) {
-			for seed := range seeds {
+			for seed := range testkit.Seeds(t, seeds) {
 				synctest.Test(t, func(t *testing.T) { sc.play(t, seed) })
 			}
 		})

@@ -87,10 +87,12 @@ type Backing[K comparable] struct {
 
 	// LoadTimeout is the longest time that a load may take. After that all callers
 	// that wait for it get an error that wraps ErrTimeout, or a stale value, and the
-	// next caller starts a new load. 0 means one minute. See also NoTimeout.
+	// next caller starts a new load. It is the deadline of the load's context, so it replaces the timeout of
+	// a client that applies its own only where there is no deadline. 0 means one minute, which ends the
+	// context but is not reported as a deadline. See also NoTimeout.
 	LoadTimeout time.Duration
 	// SaveTimeout is the longest time that a call of Save, SaveAll or Delete may take.
-	// After that the write has failed. 0 means one minute.
+	// After that the write has failed. It is a deadline like LoadTimeout, and 0 means the same.
 	SaveTimeout time.Duration
 
 	// OnError receives the errors that no caller gets: those of write-behind saves, of loads

@@ -88,7 +88,7 @@ func playOn[K comparable](t *testing.T, c cache[K, int], slow *twin[K, int], dep
 	follow(slow, c)
 	r := rand.New(rand.NewPCG(uint64(capacity), 7))
 	var want lru.Stats
-	for step := range n {
+	for step := range testkit.Cases(t, n) {
 		k, v := key(r.IntN(2*capacity+3)), r.IntN(1000)
 		_, held := slow.entries[k]
 		evictions := func(f func()) {

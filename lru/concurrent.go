@@ -150,8 +150,8 @@ func (c *Concurrent[K, V]) Contains(key K) bool {
 // If ctx ends first, GetOrLoad returns the error of ctx. A load may take as long as
 // WithLoadTimeout allows. After that all callers get an error that wraps ErrTimeout,
 // and the next one starts a new load. load runs on a goroutine of its own. Its context
-// has the values of the ctx of the call that started it, but its deadline is the load
-// timeout. It also ends when no caller waits any more. A result after its end is dropped.
+// has the values of the ctx of the call that started it, but not its deadline. It ends at the load
+// timeout, or when no caller waits any more. A result after its end is dropped.
 //
 // If load panics, the call that started it panics with a [*PanicError], and the others
 // return an error that wraps ErrLoadPanic and the PanicError. load may use the cache, but

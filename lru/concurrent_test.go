@@ -364,7 +364,7 @@ func TestResizeUnderLoad(t *testing.T) {
 		go func() {
 			defer close(done)
 			r := rand.New(rand.NewPCG(1, 2))
-			for range 100 {
+			for range testkit.Cases(t, 100) {
 				size := 1 + r.IntN(1000)
 				if err := c.Resize(size); err != nil || c.Len() > size {
 					t.Errorf("%d of %d, %v", c.Len(), size, err)

@@ -146,8 +146,9 @@ func WithCoarseClock() Option {
 
 // WithLoadTimeout (Concurrent) limits the duration of each load of GetOrLoad to d,
 // which is more than 0. After that its callers get an error that wraps ErrTimeout, and
-// the next caller starts a new load. For a Backed see Backing.LoadTimeout. Default: one
-// minute.
+// the next caller starts a new load. d is the deadline of the load's context, so it replaces the
+// timeout of a client that applies its own only where there is no deadline. For a Backed see
+// Backing.LoadTimeout. Default: one minute, which ends the context but is not reported as a deadline.
 func WithLoadTimeout(d time.Duration) Option {
 	return func(c *config) {
 		c.loadTimeout = d
@@ -239,8 +240,9 @@ func typedConfig[K comparable, V any](o *config) (cache.Config[K, V], error) {
 
 // loaderConfig returns the configuration for loads. A timeout of 0 selects the default.
 func loaderConfig[K comparable](o *config, timeout time.Duration) loading.Config[K] {
-	timeout = cmp.Or(timeout, defaultTimeout)
-	c := loading.Config[K]{LoadTimeout: timeout, CallbackTimeout: timeout, Observer: o.observer, PanicError: panicError}
+	c := loading.Config[K]{LoadTimeout: cmp.Or(timeout, defaultTimeout), Observer: o.observer, PanicError: panicError}
+	c.CallbackTimeout = c.LoadTimeout
+	c.HideTimeout = timeout == 0 || timeout == NoTimeout
 	if timeout == NoTimeout { // callbacks keep a limit even if loads have none
 		c.CallbackTimeout = defaultTimeout
 	}

@@ -37,7 +37,7 @@ func TestPages(t *testing.T) {
 			t.Run(name+" "+p.String(), func(t *testing.T) {
 				c := must(lru.New[string, int](9000, append(opts, lru.WithPolicy(p))...))
 				r := rand.New(rand.NewPCG(1, uint64(p)))
-				for i := range 27_000 {
+				for i := range testkit.Cases(t, 27_000) {
 					k := r.IntN(13_000)
 					if v, ok := c.Get(fmt.Sprint(k)); ok && v != k {
 						t.Fatalf("key %d has value %d", k, v)

@@ -10,8 +10,11 @@ import (
 
 // Store is the slower system behind a Backed cache, such as a database. Several goroutines
 // call its methods at once, but only one at a time changes the same key. A method should
-// return soon after its context ends, whose deadline is at most LoadTimeout or SaveTimeout away.
+// return soon after its context ends, which is after LoadTimeout or SaveTimeout at the latest.
 // If it does not return by then, the next change of the key does not wait for it.
+//
+// Without WriteBehind, the context of Save and Delete reports the deadline of their caller, but ends one
+// second after the caller's. So a driver that watches the context can finish its commit.
 //
 // When Save or Delete returns nil, the change must be committed. Load must see every committed change,
 // and no other. So no method may join a transaction that it finds in its context, and Load must not

@@ -68,3 +68,68 @@ func TestDeadlineOfALoadIsNotThatOfItsCaller(t *testing.T) {
 		}
 	})
 }
+
+// Many clients apply their own timeout only to a context without a deadline.
+func TestTheDefaultTimeoutIsNoDeadline(t *testing.T) {
+	for name, call := range map[string]func(*testing.T, *shelf) error{
+		"GetOrLoad": func(t *testing.T, s *shelf) error {
+			_, err := must(lru.NewConcurrent[int, int](10)).GetOrLoad(within(t, time.Hour), 1, s.Load)
+			return err
+		},
+		"Get": func(t *testing.T, s *shelf) error {
+			_, err := newBacked(t, 10, s, lru.Backing[int]{SaveTimeout: time.Second}).Get(within(t, time.Hour), 1)
+			return err
+		},
+		"GetMany": func(t *testing.T, s *shelf) error {
+			_, err := newBacked(t, 10, batchShelf{s}, lru.Backing[int]{}).GetMany(bg, []int{1, 2})
+			return err
+		},
+		"Set": func(t *testing.T, s *shelf) error {
+			return newBacked(t, 10, s, lru.Backing[int]{LoadTimeout: time.Second}).Set(bg, 1, 1)
+		},
+		"Flush": func(t *testing.T, s *shelf) error {
+			c := newBacked(t, 10, s, lru.Backing[int]{Writes: lru.WriteBehind})
+			defer c.Close(within(t, 0))
+			assert.NoError(t, c.Set(within(t, time.Hour), 1, 1))
+			return c.Flush(bg)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				begun := time.Now()
+				ended := make(chan error, 1)
+				s := newShelf(t, nil)
+				s.meddle = func(ctx context.Context, _ string, _ int) error {
+					_, hasDeadline := ctx.Deadline()
+					assert.False(t, hasDeadline)
+					query, cancel := context.WithTimeout(ctx, time.Hour)
+					defer cancel()
+					<-query.Done()
+					if time.Since(begun) == time.Minute && len(ended) == 0 {
+						ended <- query.Err()
+					}
+					return query.Err()
+				}
+				assert.ErrorIs(t, call(t, s), lru.ErrTimeout)
+				assert.Equal(t, context.DeadlineExceeded, <-ended)
+			})
+		})
+	}
+}
+
+func TestASaveReportsTheDeadlineOfItsCaller(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var left time.Duration
+		s := newShelf(t, nil)
+		s.meddle = func(ctx context.Context, _ string, _ int) error {
+			deadline, _ := ctx.Deadline()
+			left = time.Until(deadline)
+			return nil
+		}
+		c := newBacked(t, 10, s, lru.Backing[int]{})
+		for _, timeout := range []time.Duration{time.Second, time.Hour} {
+			assert.NoError(t, c.Set(within(t, timeout), 1, 1))
+			assert.Equal(t, timeout, left)
+		}
+	})
+}

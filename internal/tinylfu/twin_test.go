@@ -134,7 +134,7 @@ func TestPartsAgainstTwin(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 1))
 	next := func() uint64 { return r.Uint64N(1 + r.Uint64N(2*n)) } // low numbers are more popular
 	halvings := 0
-	for i := range 12 * n {
+	for i := range testkit.Cases(t, 12*n) {
 		h := next()
 		switch i {
 		case n / 32, n / 16, n / 4:

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"log"
+	"time"
 
 	"github.com/distkit/distkit/lru"
 	"github.com/distkit/distkit/lru/redislru"
@@ -13,11 +14,20 @@ import (
 
 // rename changes a user in a transaction, which bypasses the cache.
 func rename(ctx context.Context, db *sql.DB, users *redislru.Cache[int64, string], id int64, name string) error {
-	tx, err := db.BeginTx(ctx, nil)
+	conn, err := db.Conn(ctx)
 	if err != nil {
 		return err
 	}
-	defer users.Invalidate(ctx, id) // also after an error, because a commit that fails may have succeeded
+	defer conn.Close()
+
+	// If the caller could interrupt the commit, the invalidation might come before the new row is visible.
+	detached, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
+	defer cancel()
+	tx, err := conn.BeginTx(detached, nil)
+	if err != nil {
+		return err
+	}
+	defer users.Invalidate(detached, id) // also after an error, because a commit that fails may have succeeded
 	defer tx.Rollback()
 	if _, err := tx.ExecContext(ctx, "UPDATE users SET name = $1 WHERE id = $2", name, id); err != nil {
 		return err

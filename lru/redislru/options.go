@@ -88,7 +88,8 @@ func WithTimeout(d time.Duration) Option {
 }
 
 // WithStoreTimeout limits each load and each write, as LoadTimeout and SaveTimeout of
-// [lru.Backing] do. It includes the wait for Redis. The default is one minute.
+// [lru.Backing] do. It includes the wait for Redis, and is the deadline that the store sees. The default
+// is one minute, which ends the context but is not reported as a deadline.
 func WithStoreTimeout(d time.Duration) Option {
 	return func(c *config) { c.set(&c.storeTimeout, "WithStoreTimeout", d, time.Millisecond) }
 }
@@ -134,12 +135,14 @@ func WithLease(d time.Duration) Option {
 
 // WithCodec sets the encoding of values in the second level. The functions have the signatures of
 // json.Marshal and json.Unmarshal: marshal gets a value, and unmarshal a pointer to one. The cache
-// trusts them, so unmarshal should return an error for a value of another version of the type.
+// trusts them, so unmarshal should return an error for a value of another version of the type. If V is a
+// *Message of protobuf, unmarshal gets a **Message, and must allocate the message.
 //
 // The default is encoding/json with two safeguards. A value that was written for another shape of the
 // type, with other fields, tags or kinds, is a miss. And a value that JSON would change stays out of
 // Redis, such as one with data in an unexported field or an int in an interface. The error handler
-// gets [ErrCodec] for both.
+// gets [ErrCodec] for both. Protobuf messages pass, unless they have unknown fields or a oneof that is
+// set, or use the opaque API.
 func WithCodec(marshal func(v any) ([]byte, error), unmarshal func(data []byte, v any) error) Option {
 	return func(c *config) {
 		c.Note(optCodec)

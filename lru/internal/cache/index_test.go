@@ -114,7 +114,7 @@ func TestSecretsAreDrawnRarely(t *testing.T) {
 	c := newCache[uint64, uint64](3000, LRU)
 	r := rand.New(rand.NewPCG(1, 1))
 	drawn, at, first := 0, 0, r.Uint64()
-	for i := range 6000 {
+	for i := range testkit.Cases(t, 6000) {
 		k := colliding(1, first, func(k uint64) uint64 { return uint64(c.table.spread(c.Place(k))) })[0]
 		first = k + 1
 		before := c.table.secret

@@ -17,7 +17,8 @@ func TestGhostMatchesSlice(t *testing.T) {
 		var slow []uint32
 		r := rand.New(rand.NewPCG(uint64(spread), 1))
 		limit := 60
-		for step := range 20_000 {
+		t.Log("spread and seed", spread)
+		for step := range testkit.Cases(t, 20_000) {
 			h := r.Uint32N(spread) * 7919
 			if len(slow) > 0 && r.IntN(3) == 0 {
 				h = slow[r.IntN(len(slow))]

@@ -26,6 +26,7 @@ type Writes struct {
 	Around                     bool // the mode is WriteAround
 	Behind                     bool // the mode is WriteBehind
 	FlushInterval, SaveTimeout time.Duration
+	HideTimeout                bool // SaveTimeout is the default; see task.Spec.HideLimit
 	DirtyLimit                 int
 }
 

@@ -141,7 +141,7 @@ func (l *load[K, V]) start(ctx context.Context, name string, patient bool) {
 	}
 
 	endCallsUser := ld.config.Observer != nil || ld.cache.HasCallback()
-	spec := task.Spec{Name: name, Limit: ld.config.LoadTimeout, Deep: endCallsUser || !ld.quick.Load()}
+	spec := task.Spec{Name: name, Limit: ld.config.LoadTimeout, HideLimit: ld.config.HideTimeout, Deep: endCallsUser || !ld.quick.Load()}
 	l.task.Init(ctx, &ld.tasks, spec, l)
 	l.Abandon() // drops the count that newLoad has added
 	switch {

@@ -23,6 +23,7 @@ import (
 type Config[K comparable] struct {
 	LoadTimeout     time.Duration
 	CallbackTimeout time.Duration // limits OnError, Observer and the eviction callbacks of a Backed
+	HideTimeout     bool          // both timeouts are the default; see task.Spec.HideLimit
 	OnError         func(K, error)
 	Observer        func(context.Context, Event)
 	// PanicError converts a panic to the type that users know.

@@ -38,7 +38,7 @@ func (r *reporter[K]) observe(ctx context.Context, e Event) {
 
 // run starts f as a task.
 func (r *reporter[K]) run(ctx context.Context, name string, limit time.Duration, f func(context.Context)) *task.Task {
-	return task.Start(ctx, &r.tasks, task.Spec{Name: name, Limit: limit}, f, func(failure error) {
+	return task.Start(ctx, &r.tasks, task.Spec{Name: name, Limit: limit, HideLimit: r.config.HideTimeout}, f, func(failure error) {
 		if p, ok := failure.(*task.Panic); ok {
 			r.printPanic(name, p)
 		}

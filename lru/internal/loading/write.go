@@ -92,7 +92,7 @@ type save[K comparable, V any] struct {
 // writeNow writes to the Store, and then to the cache.
 func (b *Backed[K, V]) writeNow(ctx context.Context, c *change[K, V]) error {
 	s := &save[K, V]{change: *c, b: b}
-	spec := task.Spec{Name: "Save", Limit: b.writes.SaveTimeout, Attached: true, Deep: true}
+	spec := task.Spec{Name: "Save", Limit: b.writes.SaveTimeout, HideLimit: b.writes.HideTimeout, Attached: true, Deep: true}
 	if c.deletes {
 		spec.Name = "Delete"
 	}
@@ -107,16 +107,11 @@ func (b *Backed[K, V]) writeNow(ctx context.Context, c *change[K, V]) error {
 	s.task.Init(ctx, &b.tasks, spec, s)
 	s.task.Lead(ctx.Done())
 
-	if !s.task.Wait(ctx.Done()) {
-		// The Store has the same context, and its answer says more than the error of ctx.
-		t := time.NewTimer(task.Unwinding)
-		defer t.Stop()
-		if !waitFor(context.Background(), s.task.Settled(), t.C) {
-			if s.known.Swap(true) && s.err != nil {
-				return s.err
-			}
-			return ctx.Err()
+	if !s.task.Wait(ctx.Done()) && !s.task.Leave() {
+		if s.known.Swap(true) && s.err != nil {
+			return s.err
 		}
+		return ctx.Err()
 	}
 
 	<-s.write.Done() // the limit may have settled the task just when End began
@@ -215,14 +210,15 @@ func (s *save[K, V]) Late() {
 // newBuffer returns the buffer for the unsaved writes of WriteBehind.
 func (b *Backed[K, V]) newBuffer() *writeback.Buffer[K, V] {
 	c := writeback.Config[K, V]{
-		Save:       b.store.Save,
-		SaveAll:    b.store.SaveAll,
-		Delete:     b.delete,
-		Interval:   b.writes.FlushInterval,
-		Limit:      b.writes.DirtyLimit,
-		Timeout:    b.writes.SaveTimeout,
-		Unreturned: func(failure error) error { return b.failed(failure, errSavePanic) },
-		Report:     b.report,
+		Save:        b.store.Save,
+		SaveAll:     b.store.SaveAll,
+		Delete:      b.delete,
+		Interval:    b.writes.FlushInterval,
+		Limit:       b.writes.DirtyLimit,
+		Timeout:     b.writes.SaveTimeout,
+		HideTimeout: b.writes.HideTimeout,
+		Unreturned:  func(failure error) error { return b.failed(failure, errSavePanic) },
+		Report:      b.report,
 	}
 	if b.config.Observer != nil {
 		c.Observe = func(t *task.Task, keys int, err error) {

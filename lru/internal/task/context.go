@@ -12,8 +12,10 @@ import (
 // function may keep it after the Task is recycled.
 type taskContext struct {
 	parent   context.Context
-	deadline time.Time // zero if there is none
+	deadline time.Time // the end of the limit; zero if there is none
+	hidden   bool      // see Spec.HideLimit
 	attached bool      // see Spec.Attached
+	tooLate  bool      // set for an attached task whose caller had left before it began
 
 	// mu guards the following fields.
 	canceled bool // set by cancel
@@ -22,12 +24,32 @@ type taskContext struct {
 	endOwn   context.CancelFunc
 }
 
-// init sets the deadline to limit after now.
-func (c *taskContext) init(parent context.Context, now time.Time, limit time.Duration) {
+// init sets the deadline to the limit of spec after now.
+func (c *taskContext) init(parent context.Context, now time.Time, spec *Spec) {
 	c.parent = parent
-	if limit != Unlimited {
-		c.deadline = now.Add(limit)
+	c.hidden = spec.HideLimit
+	if spec.Limit != Unlimited {
+		c.deadline = now.Add(spec.Limit)
 	}
+}
+
+// attach makes c report the deadline of its parent, and end Grace after that.
+func (c *taskContext) attach() {
+	c.attached = true
+	c.tooLate = c.parent.Err() != nil
+}
+
+// withCallers returns the earlier of own, which may be zero, and the time extra after the deadline of an
+// attached caller. It returns zero if there is neither.
+func (c *taskContext) withCallers(own time.Time, extra time.Duration) time.Time {
+	if !c.attached {
+		return own
+	}
+	callers, ok := c.parent.Deadline()
+	if end := callers.Add(extra); ok && (own.IsZero() || end.Before(own)) {
+		return end
+	}
+	return own
 }
 
 func (c *taskContext) overdue() bool { return !c.deadline.IsZero() && time.Until(c.deadline) <= 0 }
@@ -37,9 +59,7 @@ func (c *taskContext) cancel() (inTime bool) {
 	inTime = !c.overdue()
 	if !inTime {
 		// The timer of c is due. Let that end c, so that the error names the right cause.
-		if deadline, _ := c.Deadline(); deadline.Equal(c.deadline) {
-			<-c.Done()
-		}
+		<-c.Done()
 	}
 
 	c.mu.Lock()
@@ -62,18 +82,18 @@ const (
 func (c *taskContext) cancelable(always bool) context.Context {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.own != nil || !always && !c.canceled {
+	if c.own != nil || (!always && !c.canceled) {
 		return c.own
 	}
 
 	parent := c.parent
-	if !c.attached {
+	if !c.tooLate {
 		parent = context.WithoutCancel(parent)
 	}
-	if c.canceled || c.deadline.IsZero() {
+	if end := c.withCallers(c.deadline, Grace); c.canceled || end.IsZero() {
 		c.own, c.endOwn = context.WithCancel(parent)
 	} else {
-		c.own, c.endOwn = context.WithDeadline(parent, c.deadline)
+		c.own, c.endOwn = context.WithDeadline(parent, end)
 	}
 	if c.canceled {
 		c.endOwn()
@@ -92,13 +112,11 @@ func (c *taskContext) Err() error {
 }
 
 func (c *taskContext) Deadline() (deadline time.Time, ok bool) {
-	if c.attached {
-		callers, ok := c.parent.Deadline()
-		if ok && (c.deadline.IsZero() || callers.Before(c.deadline)) {
-			return callers, true
-		}
+	if !c.hidden {
+		deadline = c.deadline
 	}
-	return c.deadline, !c.deadline.IsZero()
+	deadline = c.withCallers(deadline, 0)
+	return deadline, !deadline.IsZero()
 }
 
 // Value returns a value of the caller's context. Package context also calls Value to find the

@@ -27,8 +27,12 @@ type Spec struct {
 	Name  string        // the name of the user's function, for errors
 	Limit time.Duration // the longest that Run and End may take together, or Unlimited
 
-	// Attached makes the context of Run end with the caller's context. Otherwise Run gets only the
-	// values of the caller's context.
+	// HideLimit keeps the context of Run from reporting the limit as its deadline. It ends then all the
+	// same. Many clients apply their own, shorter timeout only to a context without a deadline.
+	HideLimit bool
+	// Attached makes the context of Run report the caller's deadline, and end Grace after the caller's
+	// context. For that, a caller that leaves must call Leave. Otherwise Run gets only the values of the
+	// caller's context.
 	Attached bool
 	// Deep says that the task probably needs a deep stack, as calls of a database do. A task that is
 	// started with Lead must be Deep if its End can hang.
@@ -107,8 +111,10 @@ func (t *Task) Init(ctx context.Context, tracker *Tracker, spec Spec, job Job) {
 	t.tracker = tracker
 	t.begun = time.Now()
 	t.contexts = new(contexts)
-	t.ctx.init(ctx, t.begun, spec.Limit)
-	t.ctx.attached = spec.Attached
+	t.ctx.init(ctx, t.begun, &spec)
+	if spec.Attached {
+		t.ctx.attach()
+	}
 	tracker.track(t)
 }
 
@@ -256,7 +262,7 @@ func (t *Task) Bounded(failure error) bool {
 // If f panics, Callback calls threw.
 func (t *Task) Callback(f func(context.Context), threw func(*Panic)) {
 	ctx := &t.callbackCtx
-	ctx.init(t.ctx.parent, time.Now(), t.spec.Limit)
+	ctx.init(t.ctx.parent, time.Now(), &t.spec)
 	defer ctx.cancel()
 	Catch(func() { f(ctx) }, threw)
 }
@@ -283,6 +289,27 @@ func (t *Task) Cancel() {
 	defer t.mu.Unlock()
 	t.canceled = true
 	t.release()
+}
+
+// Grace is how long an attached task goes on without its caller. A driver that is interrupted during a
+// commit returns before the commit is visible, so a load that follows would cache the old row. A longer
+// time would let abandoned calls pile up in front of a slow database.
+const Grace = time.Second
+
+// Leave tells an attached task that the context of its caller has ended. It reports whether t is settled.
+func (t *Task) Leave() (settled bool) {
+	if t.ctx.tooLate {
+		// Run has got a context that has ended, and its answer says more than the error of that context.
+		unwinding, cancel := context.WithTimeout(context.Background(), Unwinding)
+		defer cancel()
+		return t.Wait(unwinding.Done())
+	}
+
+	// After the caller's deadline, the context of Run has a timer already, whose error names that cause.
+	if deadline, ok := t.Parent().Deadline(); !ok || time.Now().Before(deadline) {
+		time.AfterFunc(Grace, t.Cancel)
+	}
+	return t.settled.Load()
 }
 
 // Wait waits until t is settled. It returns false if done is closed first.

@@ -167,7 +167,7 @@ func TestTimersComeWithTheTick(t *testing.T) {
 	assert.NoError(t, unlimited.failure)
 }
 
-// The context of a task has the values of the caller's, and ends with that only if it is attached.
+// The context of a task has the values of the caller's, and ends after that only if it is attached.
 func TestContext(t *testing.T) {
 	type key struct{}
 	for _, attached := range []bool{false, true} {
@@ -184,11 +184,12 @@ func TestContext(t *testing.T) {
 			deadline, _ := ctx.Deadline()
 			assert.Equal(t, map[bool]time.Duration{true: time.Second, false: time.Minute}[attached], time.Until(deadline))
 			assert.Equal(t, 7, ctx.Value(key{}))
-			time.Sleep(2 * time.Second)
+			time.Sleep(time.Second + task.Grace - 1)
+			assert.NoError(t, ctx.Err())
+			time.Sleep(2)
 			assert.Equal(t, attached, ctx.Err() != nil)
-			assert.Equal(t, attached, context.Cause(ctx) == errStopped)
 			running.Wait(nil)
-			assert.Equal(t, !attached, context.Cause(ctx) == context.DeadlineExceeded)
+			assert.Equal(t, context.DeadlineExceeded, context.Cause(ctx))
 			assert.Equal(t, 7, ctx.Value(key{}))
 			hang(ctx)
 		})

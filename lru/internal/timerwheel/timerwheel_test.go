@@ -16,7 +16,7 @@ import (
 func TestWheelFindsWhatHasExpired(t *testing.T) {
 	testkit.NotUnderRace(t)
 	const nodes = 50
-	for seed := range uint64(50) {
+	for seed := range testkit.Seeds(t, uint64(50)) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		// distance returns a random time of a random order of magnitude.
 		distance := func() int64 { return r.Int64() >> r.IntN(63) }
@@ -51,10 +51,10 @@ func TestWheelFindsWhatHasExpired(t *testing.T) {
 				}
 				w.UpdateNextDeadline()
 				slices.Sort(got)
-				require.Equal(t, want, got, "seed %d", seed)
+				require.Equal(t, want, got)
 			}
 			used := slices.Repeat([]bool{true}, nodes)
-			require.NoError(t, w.Check(used), "seed %d", seed)
+			require.NoError(t, w.Check(used))
 		}
 	}
 }

@@ -155,7 +155,8 @@ func (b *Buffer[K, V]) start(batch *batch[K, V]) {
 		}
 	}
 	b.tasks.Add()
-	batch.task.Init(batch.items[0].write.Context, &b.tasks, task.Spec{Name: name, Limit: b.config.Timeout, Deep: true}, batch)
+	spec := task.Spec{Name: name, Limit: b.config.Timeout, HideLimit: b.config.HideTimeout, Deep: true}
+	batch.task.Init(batch.items[0].write.Context, &b.tasks, spec, batch)
 	batch.task.Go()
 }
 

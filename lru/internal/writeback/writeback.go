@@ -22,6 +22,8 @@ type Config[K comparable, V any] struct {
 	Limit    int           // the largest number of unsaved keys
 	Timeout  time.Duration // limits each call of Save, Delete and SaveAll
 
+	HideTimeout bool // see task.Spec.HideLimit
+
 	// Unreturned converts the failure of a task, such as a panic or a timeout, to the user's error.
 	Unreturned func(failure error) error
 	// Observe, unless it is nil, is called with the first error of each batch, before the batch counts

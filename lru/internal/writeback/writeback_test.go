@@ -86,7 +86,7 @@ func TestLastWriteIsSaved(t *testing.T) {
 	if testkit.Slow() {
 		seeds = 4
 	}
-	for seed := range seeds {
+	for seed := range testkit.Seeds(t, seeds) {
 		synctest.Test(t, func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 1))
 			d := &database{t: t, random: rand.New(rand.NewPCG(seed, 2)), values: map[int]int{}, busy: map[int]bool{}}
@@ -111,8 +111,8 @@ func TestLastWriteIsSaved(t *testing.T) {
 			d.mu.Lock()
 			d.healthy = true
 			d.mu.Unlock()
-			require.Empty(t, b.Close(t.Context(), nil), "seed %d", seed)
-			assert.Equal(t, want, d.values, "seed %d", seed)
+			require.Empty(t, b.Close(t.Context(), nil))
+			assert.Equal(t, want, d.values)
 			assert.Zero(t, b.Stats().Dirty)
 			assert.False(t, b.Put(1, writeback.Write[int]{Context: t.Context()}, false), "it is closed")
 			_, err := b.Reserve(t.Context(), 1)

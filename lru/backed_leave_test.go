@@ -1,0 +1,99 @@
+package lru_test
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distkit/distkit/lru"
+	"github.com/stretchr/testify/assert"
+)
+
+// departures has the two ways in which a context ends after a time, by the error that it has then.
+var departures = map[error]func(*testing.T, time.Duration) context.Context{
+	context.DeadlineExceeded: func(t *testing.T, d time.Duration) context.Context { return within(t, d) },
+	context.Canceled: func(t *testing.T, d time.Duration) context.Context {
+		ctx, cancel := context.WithCancel(within(t, time.Hour))
+		time.AfterFunc(d, cancel)
+		return ctx
+	},
+}
+
+// committing is a database whose writes take effect after a flush. Like pgx, its driver returns as soon
+// as the context ends, and the commit goes on without it.
+type committing struct {
+	*shelf
+	flush time.Duration
+}
+
+func (c committing) commit(ctx context.Context, write func() error) error {
+	done := make(chan error, 1)
+	time.AfterFunc(c.flush, func() { done <- write() })
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (c committing) Save(ctx context.Context, key, value int) error {
+	return c.commit(ctx, func() error { return c.shelf.Save(bg, key, value) })
+}
+
+func (c committing) Delete(ctx context.Context, key int) error {
+	return c.commit(ctx, func() error { return c.shelf.Delete(bg, key) })
+}
+
+func TestACallerThatLeavesDuringTheCommit(t *testing.T) {
+	const patience = 10 * time.Millisecond
+	writes := map[int]func(context.Context, *lru.Backed[int, int]) error{
+		11: func(ctx context.Context, c *lru.Backed[int, int]) error { return c.Set(ctx, 1, 11) },
+		-1: func(ctx context.Context, c *lru.Backed[int, int]) error { return c.Delete(ctx, 1) },
+		20: func(ctx context.Context, c *lru.Backed[int, int]) error {
+			_, err := c.Update(ctx, 1, func(old int, _ bool) (int, bool) { return 2 * old, true })
+			return err
+		},
+	}
+	for why, leaving := range departures {
+		for _, mode := range []lru.WriteMode{lru.WriteThrough, lru.WriteAround} {
+			for want, write := range writes {
+				t.Run(fmt.Sprint(why, "/", mode, "/", want), func(t *testing.T) {
+					synctest.Test(t, func(t *testing.T) {
+						s := committing{newShelf(t, map[int]int{1: 10}), time.Second}
+						c := newBacked(t, 10, s, lru.Backing[int]{Writes: mode})
+						begun := time.Now()
+						assert.Equal(t, why, write(leaving(t, patience), c))
+						assert.Equal(t, patience, time.Since(begun), "the caller does not wait")
+
+						_, _ = c.Get(bg, 1) // either value is right while the write is in progress
+						time.Sleep(time.Second)
+						wants(t, c, 1, want)
+					})
+				})
+			}
+		}
+	}
+}
+
+// Abandoned saves must not pile up in front of a slow database.
+func TestASaveEndsASecondAfterItsCaller(t *testing.T) {
+	for why, leaving := range departures {
+		// A caller that has left before the save begins gives it no time at all.
+		for patience, want := range map[time.Duration]time.Duration{time.Second: 2 * time.Second, 0: 0} {
+			synctest.Test(t, func(t *testing.T) {
+				var event lru.Event
+				s := newShelf(t, nil)
+				s.takes = time.Hour
+				c := newBacked(t, 10, s, lru.Backing[int]{}, lru.WithObserver(func(_ context.Context, e lru.Event) { event = e }))
+				ctx := leaving(t, patience)
+				synctest.Wait()
+				assert.Equal(t, why, c.Set(ctx, 1, 11))
+				closes(t, c)
+				assert.Equal(t, lru.Event{Method: "Save", Keys: 1, Duration: want, Err: why}, event)
+			})
+		}
+	}
+}
