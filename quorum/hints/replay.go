@@ -9,9 +9,6 @@ import (
 	"github.com/distkit/distkit/internal/options"
 )
 
-// maxConcurrency is the maximum number of sends of one replay at a time.
-const maxConcurrency = 64
-
 // ReplayOption configures one [Replay].
 type ReplayOption func(*replay)
 
@@ -108,10 +105,10 @@ func Replay(ctx context.Context, s Store, owner string, send func(context.Contex
 // error of the first failed hint that is still stored, or nil if there is none.
 //
 // Sends run concurrently. Their number begins at one, and grows by one after that many
-// successes, up to 64. A send that times out (an error that is context.DeadlineExceeded or
-// has a Timeout method that returns true) halves the number, and the next replay of a
-// Memory or a Log begins with this number. So replays do not overload an owner that has
-// just returned.
+// successes, up to 64. It is halved when even the fastest recent send has become slower, which
+// shows a queue at the owner. So replays do not overload an owner that has just returned. A send
+// that times out (an error that is context.DeadlineExceeded or has a Timeout method that returns
+// true) halves the number too, and the next replay of a Memory or a Log begins with this number.
 //
 // A Memory and a Log allow only one replay for an owner at a time. A second one returns
 // [ErrBusy].
@@ -135,14 +132,14 @@ func ReplayAt(ctx context.Context, now time.Time, s Store, owner string,
 	defer p.end(owner, state)
 
 	t := transfer{
-		replay:   r,
-		now:      now,
-		store:    s,
-		owner:    owner,
-		send:     send,
-		state:    state,
-		limit:    max(state.limit, 1),
-		outcomes: make(chan outcome, maxConcurrency),
+		replay:      r,
+		now:         now,
+		store:       s,
+		owner:       owner,
+		send:        send,
+		state:       state,
+		concurrency: concurrency{limit: max(state.limit, 1)},
+		outcomes:    make(chan outcome, maxConcurrency),
 	}
 	return t.run(ctx)
 }

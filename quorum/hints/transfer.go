@@ -24,10 +24,9 @@ type transfer struct {
 	send  func(context.Context, Hint) error
 	state *pace // what the last replay has left; finish replaces it
 
-	limit    int          // the maximum number of concurrent sends
+	concurrency
 	resume   int          // the limit with which the next replay begins; 0 means one
 	inFlight int          // sends whose outcome has not been settled
-	round    int          // successes since the limit last rose
 	outcomes chan outcome // has room for every send in flight
 	due      time.Time    // the time of the next send, with WithRate
 
@@ -44,7 +43,8 @@ type transfer struct {
 // outcome is the result of one send.
 type outcome struct {
 	Hint
-	err error
+	err  error
+	took time.Duration
 }
 
 // Refused marks the error of a send as a refusal of this hint. It means that the owner is
@@ -167,14 +167,16 @@ func (t *transfer) waitForRate(ctx context.Context) {
 // attempt sends a hint. If send panics or ends its goroutine, this counts as a failure of
 // the hint.
 func (t *transfer) attempt(ctx context.Context, h Hint) {
-	e := outcome{h, errExit}
+	e := outcome{Hint: h, err: errExit}
 	defer func() {
 		if p := recover(); p != nil {
 			e.err = fmt.Errorf("hints: send panicked: %v\n%s", p, debug.Stack())
 		}
 		t.outcomes <- e
 	}()
+	start := time.Now()
 	e.err = t.send(ctx, h)
+	e.took = time.Since(start)
 }
 
 var errExit = errors.New("hints: send ended its goroutine")
@@ -186,11 +188,7 @@ func (t *transfer) settle(ctx context.Context, turn turn, e outcome) {
 		t.delivered++
 		t.inARow = 0
 		t.stop(t.store.Done(t.owner, e.ID))
-		t.round++
-		if t.round >= t.limit {
-			t.round = 0
-			t.limit = min(t.limit+1, maxConcurrency)
-		}
+		t.succeeded(e.took)
 		return
 	}
 

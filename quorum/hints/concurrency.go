@@ -1,0 +1,65 @@
+package hints
+
+import "time"
+
+const (
+	// maxConcurrency is the maximum number of sends of one replay at a time.
+	maxConcurrency = 64
+	// minSample is a number of sends among which one is fast, unless all have waited in a queue.
+	minSample = 8
+	// harmlessDelay is a wait in the owner's queue that a replay does not avoid.
+	harmlessDelay = 5 * time.Millisecond
+)
+
+// concurrency finds the number of sends at a time that leaves the owner free for its own callers. A
+// timeout would tell that too late, because those have shorter deadlines. So it looks for a standing
+// queue, as CoDel does: one in which even the fastest send of a sample has waited.
+type concurrency struct {
+	limit  int
+	round  int           // successes since the limit last changed
+	base   time.Duration // the mean time of a send in the best sample, or 0 during the first
+	queued bool          // the last sample has shown a queue
+
+	// These describe the current sample.
+	sends          int
+	total, fastest time.Duration
+}
+
+// succeeded adapts the limit to a send that has taken the time d.
+func (c *concurrency) succeeded(d time.Duration) {
+	if c.sends == 0 || d < c.fastest {
+		c.fastest = d
+	}
+	c.sends++
+	c.total += d
+	if c.sends >= max(c.limit, minSample) {
+		c.endSample()
+	}
+
+	c.round++
+	if c.round >= c.limit && !c.queued {
+		c.round = 0
+		c.limit = min(c.limit+1, maxConcurrency)
+	}
+}
+
+// endSample halves the limit if a standing queue has made the sends a quarter slower.
+func (c *concurrency) endSample() {
+	mean := c.total / time.Duration(c.sends)
+	if c.base == 0 || mean < c.base {
+		c.base = mean
+	}
+	waited := c.fastest - c.base
+	c.queued = waited > max(c.base/4, harmlessDelay)
+	c.sends = 0
+	c.total = 0
+
+	switch {
+	case c.queued && c.limit > 1:
+		c.limit /= 2
+		c.round = 0
+	case c.queued:
+		// One send at a time makes no queue. The owner may have become slower for good.
+		c.base += waited / 16
+	}
+}

@@ -1,0 +1,73 @@
+package hints_test
+
+import (
+	"context"
+	"math"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distkit/distkit/quorum/hints"
+	"github.com/stretchr/testify/require"
+)
+
+// An owner without a queue gets many sends at a time, however much their times vary.
+func TestReplayTakesNoiseForNoQueue(t *testing.T) {
+	const n = 10_000
+	for name, millis := range map[string]func(r *rand.Rand, i int) float64{
+		"constant":        func(*rand.Rand, int) float64 { return 100 },
+		"exponential":     func(r *rand.Rand, _ int) float64 { return 100 * r.ExpFloat64() },
+		"log-normal":      func(r *rand.Rand, _ int) float64 { return 100 * math.Exp(r.NormFloat64()/2) },
+		"two kinds":       func(r *rand.Rand, _ int) float64 { return float64(1 + 99*r.IntN(2)) },
+		"slower for good": func(_ *rand.Rand, i int) float64 { return float64(10 + 90*min(i/100, 1)) },
+		"rarely fast":     func(_ *rand.Rand, i int) float64 { return float64(1 + 99*min(i%100, 1)) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				random := rand.New(rand.NewPCG(1, 2))
+				times := make([]time.Duration, n)
+				var serial time.Duration
+				for i := range times {
+					times[i] = time.Duration(millis(random, i) * float64(time.Millisecond))
+					serial += times[i]
+				}
+				var mu sync.Mutex
+				send := func(context.Context, hints.Hint) error {
+					mu.Lock()
+					d := times[0]
+					times = times[1:]
+					mu.Unlock()
+					time.Sleep(d)
+					return nil
+				}
+				start := time.Now()
+				require.NoError(t, hints.Replay(t.Context(), filled(t, n), "a", send))
+				require.Greater(t, float64(serial)/float64(time.Since(start)), 20.0, "sends at a time, on average")
+			})
+		})
+	}
+}
+
+// Ten workers serve the sends in the order of their arrival.
+func TestReplayKeepsTheOwnersQueueShort(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const n, service = 2000, 50 * time.Millisecond
+		workers := make(chan struct{}, 10)
+		var waited atomic.Int64
+		send := func(context.Context, hints.Hint) error {
+			start := time.Now()
+			workers <- struct{}{}
+			waited.Add(int64(time.Since(start)))
+			time.Sleep(service)
+			<-workers
+			return nil
+		}
+		start := time.Now()
+		require.NoError(t, hints.Replay(t.Context(), filled(t, n), "a", send))
+		require.Less(t, time.Duration(waited.Load()/n), service, "the mean wait")
+		require.Less(t, time.Since(start), 13*time.Second, "the workers need 10 s")
+	})
+}
