@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 	"weak"
+
+	"github.com/distkit/distkit/quorum/internal/caller"
 )
 
 // callContext is the context of replica calls. Package context would need two allocations
@@ -78,8 +80,11 @@ func (c *callContext) Err() error {
 	return c.err
 }
 
-// Value returns the parent's value.
+// Value returns the parent's value, or the parent itself for the key of package caller.
 func (c *callContext) Value(key any) any {
+	if key == (caller.Key{}) {
+		return c.parent
+	}
 	v := c.parent.Value(key)
 	// context.Cause finds the nearest cancelable context through Value. A call that runs into the
 	// straggler timeout must not report the cause of its parent, which has ended long before.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net/http"
 	"net/netip"
 	"net/url"
 	"slices"
@@ -60,7 +59,7 @@ func New(table *gossip.Table, address string, seeds []string, opts ...Option) (*
 	if err := errors.Join(n.check(), checkURL("address", address)); err != nil {
 		return nil, err
 	}
-	n.http = httpcall.NewClient(n.client, http.DefaultMaxIdleConnsPerHost)
+	n.http = httpcall.NewClient(n.client, httpcall.Idle{})
 	for _, seed := range seeds {
 		if err := checkURL("seed", seed); err != nil {
 			return nil, err
@@ -196,6 +195,14 @@ func (n *Node) Leave(ctx context.Context) error {
 		return nil
 	}
 	return errors.Join(errs...)
+}
+
+// CloseIdleConnections closes the connections that the Node's transport keeps for later exchanges.
+// Call it after Run and Leave have returned, if a test checks for leaked goroutines.
+func (n *Node) CloseIdleConnections() {
+	if n.http != nil {
+		n.http.CloseIdleConnections()
+	}
 }
 
 // Stats counts the exchanges that Run has started.

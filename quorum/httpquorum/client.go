@@ -23,6 +23,10 @@ import (
 // timeoutHeader carries the milliseconds that are left until the deadline of a call.
 const timeoutHeader = "Quorum-Timeout"
 
+// idleTimeout is short, because each idle connection to a machine that has vanished costs one call its
+// whole timeout, and a burst leaves hundreds of them.
+const idleTimeout = 15 * time.Second
+
 // Client calls the Handlers of replicas over HTTP. Make one and share it, because it remembers which
 // nodes send proofs.
 //
@@ -69,9 +73,19 @@ func NewClient(url func(node string) string, opts ...Option) (*Client, error) {
 	if err := options.Apply("httpquorum", "NewClient", &c.config, &c.given, optionNames, allowed, opts); err != nil {
 		return nil, err
 	}
-	c.http = httpcall.NewClient(c.client, httpcall.MaxConns)
-	c.lingering = &lingering{counts: make(map[string]int)}
+	c.http = httpcall.NewClient(c.client, httpcall.Idle{Conns: httpcall.MaxConns, Timeout: idleTimeout})
+	c.lingering = &lingering{requests: make(map[*detached]bool), counts: make(map[string]int)}
 	return c, nil
+}
+
+// CloseIdleConnections ends the requests that linger, and closes the connections that the Client's
+// transport keeps for later calls. It interrupts no call, and the Client remains usable. Call it
+// after Close of the coordinator, if a test checks for leaked goroutines.
+func (c *Client) CloseIdleConnections() {
+	if c.http != nil {
+		c.lingering.cancelAll()
+		c.http.CloseIdleConnections()
+	}
 }
 
 // Read returns the operation with which quorum.Read reads a key. merge returns the newer of

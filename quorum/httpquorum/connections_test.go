@@ -81,6 +81,12 @@ func (p *pipes) maxSockets() int {
 	return p.maxOpen
 }
 
+func (p *pipes) openSockets() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.sockets
+}
+
 func (p *pipes) dial(ctx context.Context, _, address string) (net.Conn, error) {
 	p.dials.Add(1)
 	p.count(1)
@@ -326,4 +332,21 @@ func TestClientsShareTheirConnections(t *testing.T) {
 		}
 		require.EqualValues(t, 1, p.dials.Load())
 	})
+}
+
+// A check for leaked goroutines needs this, also while a request lingers at a replica that hangs.
+func TestCloseIdleConnections(t *testing.T) {
+	inPipes(t, [3]time.Duration{ms, ms, time.Hour}, func(t *testing.T, p *pipes, shared *httpquorum.Client) {
+		own, err := httpquorum.NewClient(func(node string) string { return "http://" + node },
+			httpquorum.WithHTTPClient(&http.Client{Transport: &http.Transport{DialContext: p.dial}}))
+		require.NoError(t, err)
+		for _, client := range []*httpquorum.Client{shared, own, shared} {
+			require.Zero(t, readMany(t, client, 4, 5, time.Second))
+			require.NotZero(t, p.openSockets())
+			client.CloseIdleConnections()
+			synctest.Wait()
+			require.Zero(t, p.openSockets())
+		}
+	})
+	new(httpquorum.Client).CloseIdleConnections()
 }

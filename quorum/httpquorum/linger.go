@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/distkit/distkit/quorum/internal/httpcall"
+	"github.com/distkit/distkit/quorum/internal/caller"
 )
 
 // A quorum read cancels the call that it does not need, and net/http cancels an HTTP/1.1 request by
@@ -22,33 +22,44 @@ const (
 	// connectWithin is that time for a request that has no connection to lose. It is not 0, because
 	// the request may just be getting one.
 	connectWithin = 10 * time.Millisecond
-	// maxLingering limits such requests to one node, so that they leave connections for the others.
-	maxLingering = httpcall.MaxConns / 2
+	// maxLingering limits such requests to one node, and so the sockets of one that hangs.
+	maxLingering = 128
 )
 
-// lingering counts the requests that linger, by node.
+// lingering has the requests that linger.
 type lingering struct {
-	mu     sync.Mutex
-	counts map[string]int
+	mu       sync.Mutex
+	requests map[*detached]bool
+	counts   map[string]int // by node
 }
 
-// enter counts a request, unless the node has too many.
-func (l *lingering) enter(node string) bool {
+// enter adds a request, unless the node has too many.
+func (l *lingering) enter(node string, d *detached) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.counts[node] == maxLingering {
 		return false
 	}
+	l.requests[d] = true
 	l.counts[node]++
 	return true
 }
 
-func (l *lingering) leave(node string) {
+func (l *lingering) leave(node string, d *detached) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	delete(l.requests, d)
 	l.counts[node]--
 	if l.counts[node] == 0 {
 		delete(l.counts, node)
+	}
+}
+
+func (l *lingering) cancelAll() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for d := range l.requests {
+		d.cancel()
 	}
 }
 
@@ -64,7 +75,7 @@ type detached struct {
 
 	mu       sync.Mutex
 	finished bool        // set by finish
-	timer    *time.Timer // set by abandon if the request lingers, and counts in Client.lingering
+	timer    *time.Timer // set by abandon if the request lingers, and so is in Client.lingering
 	extended bool        // set by timeUp when the request gets more than connectWithin
 }
 
@@ -78,7 +89,7 @@ func (c *Client) fetchDetached(ctx context.Context, deadline time.Time, id call,
 	if _, ok := ctx.Deadline(); ok { // then ctx ends the call
 		limit = deadline.Add(lingerFor)
 	}
-	longer, cancel := context.WithDeadline(httptrace.WithClientTrace(context.WithoutCancel(ctx), &d.trace), limit)
+	longer, cancel := context.WithDeadline(httptrace.WithClientTrace(caller.Detach(ctx), &d.trace), limit)
 	d.cancel = cancel
 
 	go func() {
@@ -104,7 +115,7 @@ func (c *Client) fetchDetached(ctx context.Context, deadline time.Time, id call,
 func (d *detached) abandon(l *lingering, node string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if !d.finished && l.enter(node) {
+	if !d.finished && l.enter(node, d) {
 		d.timer = time.AfterFunc(connectWithin, d.timeUp)
 	} else {
 		d.cancel()
@@ -132,7 +143,7 @@ func (d *detached) finish(l *lingering, node string) {
 	d.finished = true
 	if d.timer != nil {
 		d.timer.Stop()
-		l.leave(node)
+		l.leave(node, d)
 	}
 }
 

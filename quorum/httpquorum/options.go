@@ -37,12 +37,13 @@ func defaults() config {
 // about redirects that repeat the call. Default: http.DefaultClient.
 //
 // If that client has no Transport, and the program has not replaced http.DefaultTransport, the Client
-// uses a copy of it, which all such Clients share. The copy has at most 256 connections to each node,
-// keeps them open, and makes at most 16 dials to a node at a time, of up to 5 s each.
+// uses a copy of it, which all such Clients share. The copy has up to 4,096 connections to each host,
+// and closes those that were idle for 15 s. A dial takes at most 5 s. While 16 dials to a host are
+// unanswered, further ones wait for the first answer. In the first 250 ms, when the host may just be
+// distant, they wait for at most a tenth of their caller's time.
 //
-// Any other Transport is used as it is, so set its MaxConnsPerHost and MaxIdleConnsPerHost, for
-// instance both to 256. Without the first, each call to a host that drops packets leaves a socket
-// behind until its dial times out. Without the second, only two connections to a node are reused.
+// Any other Transport is used as it is, so copy the one in the example. A MaxConnsPerHost that healthy
+// replicas can reach makes all calls fail, because net/http queues them until their deadlines.
 func WithHTTPClient(c *http.Client) Option {
 	return func(cfg *config) {
 		cfg.client = c

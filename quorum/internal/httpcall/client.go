@@ -7,6 +7,7 @@ import (
 	"os"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 const (
@@ -21,11 +22,31 @@ type Client struct {
 	bounded func() *http.Transport // waits until the first request, because a program may change the default after NewClient
 }
 
+// Idle limits the connections that stay open without a request. The zero value has the defaults of
+// net/http.
+type Idle struct {
+	Conns   int // to each host
+	Timeout time.Duration
+}
+
 // NewClient returns a Client that sends its requests through user. Where that would mean the original
-// http.DefaultTransport, it uses a copy that bounds its connections, and keeps up to maxIdle of them
-// open to each host.
-func NewClient(user *http.Client, maxIdle int) *Client {
-	return &Client{user: user, bounded: sync.OnceValue(func() *http.Transport { return sharedTransport(maxIdle) })}
+// http.DefaultTransport, it uses a copy that bounds its connections.
+func NewClient(user *http.Client, idle Idle) *Client {
+	return &Client{user: user, bounded: sync.OnceValue(func() *http.Transport { return sharedTransport(idle) })}
+}
+
+// usesCopy reports whether the user's client would use the original http.DefaultTransport.
+func (c *Client) usesCopy() bool {
+	return c.user.Transport == nil && http.DefaultTransport == http.RoundTripper(standard)
+}
+
+// CloseIdleConnections closes those of the transport that c uses.
+func (c *Client) CloseIdleConnections() {
+	if c.usesCopy() {
+		c.bounded().CloseIdleConnections()
+	} else {
+		c.user.CloseIdleConnections()
+	}
 }
 
 // Do is like Do of http.Client, with two differences. It repeats a request if the server has closed
@@ -36,7 +57,7 @@ func (c *Client) Do(req *http.Request) (*http.Response, error) {
 	client.CheckRedirect = c.checkRedirect
 	// Other schemes are those of RegisterProtocol, which a copy lacks.
 	plain := req.URL.Scheme == "http" || req.URL.Scheme == "https"
-	if client.Transport == nil && http.DefaultTransport == http.RoundTripper(standard) && plain {
+	if plain && c.usesCopy() {
 		client.Transport = c.bounded()
 		req = req.WithContext(context.WithValue(req.Context(), requestKey{}, req.Context()))
 	}

@@ -1,0 +1,60 @@
+package httpquorum_test
+
+import (
+	"bufio"
+	"bytes"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/distkit/distkit/quorum"
+	"github.com/distkit/distkit/quorum/hints"
+	"github.com/distkit/distkit/quorum/httpquorum"
+	"github.com/stretchr/testify/require"
+)
+
+// Whatever the request is, a Handler gives it a documented status, and stores only what it acknowledges.
+func FuzzHandler(f *testing.F) {
+	f.Add("GET", "key=cart&owner=a", "500", []byte(nil))
+	f.Add("PUT", "key=cart&owner=a", "-1", []byte("1 milk"))
+	f.Add("PUT", "key=cart&owner=b&nonce=1", "", []byte("1 milk"))
+	f.Add("PUT", "check=0&key=%zz&owner=a", "9223372036854775807", make([]byte, 100))
+	f.Fuzz(func(t *testing.T, method, query, timeout string, body []byte) {
+		store, missed := &memory{values: map[string][]byte{}}, hints.NewMemory(1<<20)
+		handler, err := httpquorum.NewHandler("a", store, missed, httpquorum.WithMaxValue(64))
+		require.NoError(t, err)
+		r := httptest.NewRequest(http.MethodGet, "/", bytes.NewReader(body))
+		r.Method = method
+		r.URL.RawQuery = query
+		r.Header.Set("Quorum-Timeout", timeout)
+		w := httptest.NewRecorder()
+		handler.ServeHTTP(w, r)
+
+		require.Contains(t, []int{204, 400, 413, 421, 500, 504}, w.Code)
+		require.NotContains(t, w.Body.String(), "a panicked")
+		stored := len(store.values) + missed.Stats().Hints
+		require.Equal(t, method == http.MethodPut && w.Code == http.StatusNoContent, stored == 1)
+	})
+}
+
+// An answer that was not made for the request has no valid proof, because each has a new nonce.
+func FuzzClient(f *testing.F) {
+	f.Add([]byte("HTTP/1.1 204 No Content\r\n\r\n"))
+	f.Add([]byte("HTTP/1.1 200 OK\r\nQuorum-Node: a\r\nQuorum-Proof: 0\r\nContent-Length: 6\r\n\r\n1 milk"))
+	f.Add([]byte("HTTP/1.1 400 Bad Request\r\nQuorum-Node: %zz\r\n\r\nno"))
+	f.Add([]byte("HTTP/1.1 307 Temporary Redirect\r\nLocation: #\r\n\r\n"))
+	f.Fuzz(func(t *testing.T, answer []byte) {
+		transport := roundTripFunc(func(r *http.Request) (*http.Response, error) {
+			return http.ReadResponse(bufio.NewReader(bytes.NewReader(answer)), r)
+		})
+		client, err := httpquorum.NewClient(func(string) string { return "http://a" },
+			httpquorum.WithHTTPClient(&http.Client{Transport: transport}), httpquorum.WithRequireIdentity())
+		require.NoError(t, err)
+		_, getErr := client.Get(t.Context(), at("a", "a"), "cart")
+		for _, err := range []error{getErr, client.Put(t.Context(), at("a", "a"), "cart", nil)} {
+			require.Error(t, err)
+			require.False(t, quorum.IsPermanent(err), "%v", err)
+			require.NotContains(t, err.Error(), "HTTP client panicked")
+		}
+	})
+}

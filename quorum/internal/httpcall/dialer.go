@@ -1,0 +1,116 @@
+package httpcall
+
+import (
+	"context"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/distkit/distkit/quorum/internal/caller"
+)
+
+const (
+	// maxUnanswered is the number of dials to a host after which further ones wait for an answer.
+	maxUnanswered = 16
+	// farAway is the time for which a host that has not answered may just be distant.
+	farAway = 250 * time.Millisecond
+)
+
+// dialer limits the sockets that a host that drops packets can hold. net/http goes on dialing after
+// a request has ended, so each request would leave one behind. MaxConnsPerHost cannot prevent that,
+// because it also counts the connections that a healthy host needs.
+type dialer struct {
+	mu    sync.Mutex
+	hosts map[string]*silence // by address
+}
+
+// silence has the dials to a host since the last one that succeeded.
+type silence struct {
+	since    time.Time
+	slots    chan struct{} // has an element for each dial that has begun in its turn
+	answered chan struct{} // closed when a dial succeeds, which lets all others begin
+	dials    int           // those in progress and those that wait; the mutex of the dialer guards it
+}
+
+// requestKey is the key of a request's own context in the context of its dial, which has the same
+// values but does not end with it.
+type requestKey struct{}
+
+// dialContext waits for its turn while the request lasts. A dial that has begun goes on, because a
+// later request can use its connection.
+func (d *dialer) dialContext(ctx context.Context, network, address string) (conn net.Conn, err error) {
+	s := d.enter(address)
+	defer func() { d.leave(address, s, err == nil) }()
+	slot, err := s.wait(ctx.Value(requestKey{}).(context.Context))
+	if err != nil {
+		return nil, err
+	}
+	if slot {
+		defer func() { <-s.slots }()
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, answerWithin)
+	defer cancel()
+	// The function is looked up each time, because settings cannot tell two closures of the same code apart.
+	dial := standard.DialContext
+	if dial == nil {
+		dial = new(net.Dialer).DialContext
+	}
+	return dial(ctx, network, address)
+}
+
+// wait returns when a dial may begin, and reports whether it has taken a slot.
+func (s *silence) wait(request context.Context) (slot bool, err error) {
+	select {
+	case s.slots <- struct{}{}: // even if the request has ended
+		return true, nil
+	default:
+	}
+
+	// To wait for the answer of a distant host costs a round trip, which a caller with a short
+	// deadline cannot spare. It spends a tenth of its time, in which other replicas usually answer.
+	var hurry <-chan time.Time
+	waiter := caller.Context(request)
+	if deadline, ok := waiter.Deadline(); ok {
+		if spare := time.Until(deadline) / 10; time.Since(s.since)+spare < farAway {
+			hurry = time.After(spare)
+		}
+	}
+	for {
+		select {
+		case s.slots <- struct{}{}:
+			return true, nil
+		case <-s.answered:
+			return false, nil
+		case <-hurry:
+			if waiter.Err() == nil {
+				return false, nil
+			}
+		case <-request.Done():
+			return false, context.Cause(request)
+		}
+	}
+}
+
+func (d *dialer) enter(address string) *silence {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	s := d.hosts[address]
+	if s == nil {
+		s = &silence{since: time.Now(), slots: make(chan struct{}, maxUnanswered), answered: make(chan struct{})}
+		d.hosts[address] = s
+	}
+	s.dials++
+	return s
+}
+
+// leave ends the silence of a host with its first answer or its last dial.
+func (d *dialer) leave(address string, s *silence, answered bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	s.dials--
+	if d.hosts[address] == s && (answered || s.dials == 0) {
+		delete(d.hosts, address)
+		close(s.answered)
+	}
+}
