@@ -1,0 +1,115 @@
+package quorum
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/distkit/distkit/internal/curves"
+	"github.com/distkit/distkit/internal/sleep"
+	"github.com/distkit/distkit/quorum"
+	"github.com/distkit/distkit/quorum/hints"
+	"github.com/distkit/distkit/quorum/httpquorum"
+	"github.com/stretchr/testify/require"
+)
+
+// Replica c is back after an hour, in which each of three nodes has kept one hint a second for it.
+const (
+	senders   = 3
+	hintsEach = 3600
+)
+
+// The requests are reads of c, as its own callers see it.
+func TestHandoff(t *testing.T) {
+	const faster = "the replays use what the readers leave, and so end sooner than those of plain code"
+	const probing = "a replica that sheds shows its limit only by refusing, so the manual recommends WithRate"
+	for name, x := range map[string]struct {
+		queue int
+		opts  []hints.ReplayOption
+		curves.Curve
+	}{
+		"near": {queue: 100, Curve: curves.Curve{
+			Distance: ms, Gate: []float64{0.5}, Except: map[curves.Rule]string{curves.Work: faster},
+			Figure: "quorum-handoff", Title: "Reads of a replica while it receives the hints of an hour",
+		}},
+		"200 ms away": {queue: 100, Curve: curves.Curve{Distance: 200 * ms, Except: map[curves.Rule]string{curves.Work: faster}}},
+		"to a replica that sheds": {queue: 10, Curve: curves.Curve{
+			Distance: ms, Except: map[curves.Rule]string{curves.Serves: probing, curves.Goodput: probing, curves.Recovers: probing},
+		}},
+		"the same with WithRate": {queue: 10, opts: []hints.ReplayOption{hints.WithRate(5)}, Curve: curves.Curve{Distance: ms}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := cluster{workers: 10, queue: x.queue, service: 50 * ms}
+			curve := x.Curve
+			curve.Capacity = c.capacity()
+			curve.Deadline = time.Second
+			curve.Duration = 12 * time.Second
+			curve.Recovery = 2 * time.Second
+			curve.Plain = c.handOffByHand
+			curve.Distkit = func(t *testing.T, w *curves.World) curves.Program {
+				program, delivered := c.handOff(t, w, x.opts...)
+				if w.Load <= 0.5 && x.opts == nil {
+					program.Promise = func() error {
+						if serial := senders * int(curve.Duration/(c.service+curve.Distance)); delivered() < serial {
+							return fmt.Errorf("%d hints are delivered, and %d one after the other", delivered(), serial)
+						}
+						return nil
+					}
+				}
+				return program
+			}
+			curves.Check(t, curve)
+		})
+	}
+}
+
+func (c cluster) handOff(t *testing.T, w *curves.World, opts ...hints.ReplayOption) (_ curves.Program, delivered func() int) {
+	client := c.coordinate(t, w).client
+	var stores []*hints.Memory
+	for range senders {
+		missed := hints.NewMemory(1 << 30)
+		for i := range hintsEach {
+			require.NoError(t, missed.Put(hints.Hint{Owner: "c", Key: key(i), Value: value}))
+		}
+		stores = append(stores, missed)
+		background(t, func(ctx context.Context) { _ = httpquorum.HandOff(ctx, client, missed, time.Second, opts...) })
+	}
+
+	read := func(ctx context.Context, i int) error {
+		_, err := client.Get(ctx, quorum.Target{Node: "c", Owner: "c"}, key(i))
+		return err
+	}
+	return curves.Program{Request: read}, func() (n int) {
+		for _, s := range stores {
+			n += int(s.Stats().Delivered)
+		}
+		return n
+	}
+}
+
+// handOffByHand lets each node send its hints one after the other, with a pause after a failure.
+func (c cluster) handOffByHand(t *testing.T, w *curves.World) curves.Program {
+	p := c.byHand(t, w)
+	for range senders {
+		background(t, func(ctx context.Context) {
+			for left := hintsEach; left > 0 && ctx.Err() == nil; {
+				if p.call(ctx, http.MethodPut, "c", value) == nil {
+					left--
+				} else {
+					sleep.For(ctx, time.Second)
+				}
+			}
+		})
+	}
+	return curves.Program{Request: func(ctx context.Context, _ int) error { return p.call(ctx, http.MethodGet, "c", nil) }}
+}
+
+// background runs f until the end of the point.
+func background(t *testing.T, f func(context.Context)) {
+	var running sync.WaitGroup
+	running.Go(func() { f(t.Context()) })
+	t.Cleanup(running.Wait)
+}

@@ -1,0 +1,99 @@
+package quorum
+
+import (
+	"context"
+	"net/http"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distkit/distkit/internal/curves"
+	"github.com/distkit/distkit/internal/memnet"
+	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/quorum"
+	"github.com/distkit/distkit/quorum/httpquorum"
+	"github.com/stretchr/testify/require"
+)
+
+// The tests of this file are about hosts that fail, and have no curve.
+
+func inWorld(t *testing.T, test func(*testing.T, *curves.World)) {
+	testkit.NotUnderRace(t)
+	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(5 * time.Minute) }) // dials and timers outlive their programs
+		test(t, &curves.World{Network: &memnet.Network{RoundTrip: ms}})
+	})
+}
+
+// Replica c vanishes while 200 connections to it are idle, and its address leads to a new machine.
+func TestAReplicaThatMovesIsReachedAgain(t *testing.T) {
+	for name, x := range map[string]struct {
+		secure *security
+		within time.Duration
+	}{
+		"default transport": {nil, 16 * time.Second},
+		"TLS":               {newSecurity(false), 16 * time.Second},
+		"HTTP2":             {newSecurity(true), 11 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *curves.World) {
+				c := cluster{workers: 200, service: 50 * ms, secure: x.secure}
+				client := c.coordinate(t, w).client
+				put := func() error { return client.Put(t.Context(), quorum.Target{Node: "c", Owner: "c"}, "cart", value) }
+				var running sync.WaitGroup
+				for range 200 {
+					running.Go(func() { _ = put() })
+				}
+				running.Wait()
+
+				w.Network.Vanish(c.address("c"))
+				w.Serve(t, c.address("c"), c.server(replica(t, "c", c.store(w, "c"))))
+				errs := make([]error, 60) // of one write a second
+				for second := range errs {
+					running.Go(func() { errs[second] = put() })
+					time.Sleep(time.Second)
+				}
+				running.Wait()
+				require.Error(t, errs[0])
+				for second := int(x.within.Seconds()); second < len(errs); second++ {
+					require.NoError(t, errs[second], "second %d", second)
+				}
+			})
+		})
+	}
+}
+
+func TestAHostThatDropsPacketsHoldsFewSockets(t *testing.T) {
+	for name, operation := range map[string]func(coordinator, context.Context, int) error{"reads": coordinator.read, "writes": coordinator.write} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *curves.World) {
+				c := cluster{workers: 10, service: ms, vanished: true}.coordinate(t, w)
+				for i := range 1000 {
+					ctx, cancel := context.WithTimeout(t.Context(), 500*ms)
+					require.NoError(t, operation(c, ctx, i))
+					cancel()
+					require.Less(t, w.Network.Sockets(), 25)
+				}
+			})
+		})
+	}
+}
+
+// The host accepts connections, but its process never answers a handshake.
+func TestHandshakesThatHangAreBounded(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *curves.World) {
+		w.UseAsDefault(t)
+		listener, err := w.Network.Listen("127.0.0.2:443")
+		require.NoError(t, err)
+		defer listener.Close()
+		client, err := httpquorum.NewClient(func(string) string { return "https://127.0.0.2" }, httpquorum.WithHTTPClient(new(http.Client)))
+		require.NoError(t, err)
+		for range 4200 {
+			ctx, cancel := context.WithTimeout(t.Context(), 2*ms)
+			require.Error(t, client.Put(ctx, quorum.Target{Node: "a", Owner: "a"}, "cart", value))
+			cancel()
+		}
+		require.Equal(t, 4096, w.Network.Sockets())
+	})
+}
