@@ -124,8 +124,8 @@ func (j httpJob) start() *servers {
 		client = server.Client() // all servers have the same certificate
 	}
 	transport := client.Transport.(*http.Transport)
-	transport.MaxConnsPerHost = 256 // as httpquorum.WithHTTPClient recommends
-	transport.MaxIdleConnsPerHost = 256
+	transport.MaxConnsPerHost = 4096 // as the example of httpquorum.WithHTTPClient has it
+	transport.MaxIdleConnsPerHost = 4096
 	s.client = bar.Must(httpquorum.NewClient(func(node string) string { return urls[node] }, httpquorum.WithHTTPClient(client)))
 	return s
 }

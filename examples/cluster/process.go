@@ -58,9 +58,10 @@ func (o options) serve(ctx context.Context, stdin io.Reader, out, errs io.Writer
 // callTime is the time-out of calls between nodes.
 const callTime = 5 * time.Second
 
-// maxConns limits the connections to one node. It is twice the number of requests that a node
-// forwards at once, so those cannot take the connections that the calls to replicas need.
-const maxConns = 128
+// maxConns limits the connections to one node. A healthy node must not reach it, because net/http
+// would queue the excess until its deadline. So it is above the requests that a node serves at once,
+// plus the 512 calls that quorum leaves running for a slow replica.
+const maxConns = 1024
 
 // newHTTPClient returns a client with at most conns connections to each node. net/http goes on
 // dialing after a request has ended, so without a limit every request to a host that drops packets

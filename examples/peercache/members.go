@@ -64,11 +64,12 @@ func (n *node) follow(members map[string]gossip.State) error {
 }
 
 // peers calls the nodes. net/http goes on dialing after a request has ended, so without a limit of
-// connections every request to a host that drops packets would leave a socket behind.
+// connections every request to a host that drops packets would leave a socket behind. The limit is
+// far above what a healthy node needs, because net/http queues the excess until its deadline.
 var peers = &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{
-	DialContext:         (&net.Dialer{Timeout: 5 * time.Second}).DialContext,
-	MaxConnsPerHost:     64,
-	MaxIdleConnsPerHost: 64,
+	DialContext:         (&net.Dialer{Timeout: 2 * time.Second}).DialContext,
+	MaxConnsPerHost:     4096,
+	MaxIdleConnsPerHost: 256,
 	IdleConnTimeout:     30 * time.Second,
 }}
 
