@@ -15,14 +15,17 @@ import (
 )
 
 var (
-	release = flag.String("release", "", "the `commit` that -whole runs beside this tree (default: the last release)")
+	release = flag.String("release", "", "the `commit` that -whole runs beside this tree, or none (default: the last release)")
 	results = flag.String("results", "", "write the results of distkit to this `file`, and check nothing")
 )
 
 // measureRelease runs the test t in a copy of the release that has the scenarios of this tree.
 func measureRelease(t *testing.T) line {
 	commit := *release
-	if commit == "" {
+	switch commit {
+	case "none":
+		return line{}
+	case "":
 		releases := repo.Releases(t)
 		commit = releases[len(releases)-1][:8]
 	}

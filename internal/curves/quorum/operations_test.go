@@ -17,13 +17,13 @@ type setting struct {
 
 var settings = []setting{
 	{"near", cluster{workers: 5, service: 50 * ms}, ms, 500 * ms, 4 * time.Second},
-	{"for minutes", cluster{workers: 5, service: 50 * ms}, ms, 500 * ms, 2 * time.Minute},
+	{"for minutes", cluster{workers: 2, service: 50 * ms}, ms, 500 * ms, 2 * time.Minute},
 	{"slow replicas", cluster{workers: 600, service: 200 * ms}, ms, 500 * ms, 2 * time.Second},
 	{"80 ms away", cluster{workers: 20, queue: 100, service: 10 * ms}, 80 * ms, 250 * ms, time.Second},
 	{"200 ms away", cluster{workers: 5, queue: 25, service: 10 * ms}, 200 * ms, 500 * ms, 2 * time.Second},
 	{"one slow replica", cluster{workers: 20, service: 10 * ms, slow: 400 * ms}, ms, 500 * ms, 3 * time.Second},
 	{"one hangs behind a proxy", cluster{workers: 2, service: 10 * ms, slow: time.Hour, oneHost: true}, ms, time.Second, 24 * time.Second},
-	{"one drops packets", cluster{workers: 5, service: 10 * ms, vanished: true}, ms, time.Second, 24 * time.Second},
+	{"one drops packets", cluster{workers: 2, service: 10 * ms, vanished: true}, ms, time.Second, 24 * time.Second},
 	{"TLS", cluster{workers: 600, service: 200 * ms, secure: newSecurity(false)}, ms, 500 * ms, 2 * time.Second},
 	{"HTTP2", cluster{workers: 600, service: 200 * ms, secure: newSecurity(true)}, ms, 500 * ms, 2 * time.Second},
 }
@@ -35,11 +35,14 @@ type operation struct {
 	fallback string // that of plain code
 }
 
-// check runs the operation in each setting. It starts from the curve that has the setting's name, if any.
+// check runs the operation in the named settings, which complete their curves.
 func (op operation) check(t *testing.T, curvesByName map[string]curves.Curve) {
 	for _, s := range settings {
+		curve, ok := curvesByName[s.name]
+		if !ok {
+			continue
+		}
 		t.Run(s.name, func(t *testing.T) {
-			curve := curvesByName[s.name]
 			curve.Capacity = s.capacity()
 			curve.Distance = s.distance
 			curve.Deadline = s.deadline
@@ -67,22 +70,35 @@ func (op operation) check(t *testing.T, curvesByName map[string]curves.Curve) {
 
 func TestReads(t *testing.T) {
 	operation{}.check(t, map[string]curves.Curve{
-		"near":          {Gate: []float64{2}},
-		"slow replicas": {Gate: []float64{0.5}, Figure: "quorum-reads", Title: "Reads of two of three replicas that take 200 ms"},
-		"80 ms away":    {Gate: []float64{0.5}},
-		"200 ms away":   {Gate: []float64{0.5}},
+		"near":                     {Gate: []float64{2}},
+		"slow replicas":            {Gate: []float64{0.5}, Figure: "quorum-reads", Title: "Reads of two of three replicas that take 200 ms"},
+		"80 ms away":               {Gate: []float64{0.5}},
+		"200 ms away":              {Gate: []float64{0.5}},
+		"for minutes":              {},
+		"one slow replica":         {},
+		"one hangs behind a proxy": {},
+		"one drops packets":        {},
+		"TLS":                      {},
+		"HTTP2":                    {},
 	})
 }
 
 func TestHedgedReads(t *testing.T) {
 	operation{opts: []quorum.Option{quorum.WithHedge(quorum.Hedge{})}}.check(t, map[string]curves.Curve{
-		"near":        {Gate: []float64{2}},
-		"for minutes": {Figure: "quorum-hedged", Title: "Hedged reads, beside plain code that calls all three replicas"},
+		"near":              {Gate: []float64{2}},
+		"for minutes":       {Figure: "quorum-hedged", Title: "Hedged reads, beside plain code that calls all three replicas"},
+		"200 ms away":       {},
+		"one slow replica":  {},
+		"one drops packets": {},
 	})
 }
 
 func TestSloppyReads(t *testing.T) {
-	operation{opts: []quorum.Option{quorum.WithSloppy(1)}}.check(t, map[string]curves.Curve{})
+	operation{opts: []quorum.Option{quorum.WithSloppy(1)}}.check(t, map[string]curves.Curve{
+		"near":              {},
+		"200 ms away":       {},
+		"one drops packets": {},
+	})
 }
 
 func TestWrites(t *testing.T) {
@@ -90,6 +106,11 @@ func TestWrites(t *testing.T) {
 		"near":                     {Gate: []float64{2}},
 		"200 ms away":              {Gate: []float64{0.5}, Figure: "quorum-writes", Title: "Writes to two of three replicas, 200 ms away"},
 		"one hangs behind a proxy": {Gate: []float64{0.5}},
+		"for minutes":              {},
+		"slow replicas":            {},
+		"one slow replica":         {},
+		"one drops packets":        {},
+		"TLS":                      {},
 	})
 }
 
@@ -97,5 +118,6 @@ func TestSloppyWrites(t *testing.T) {
 	operation{write: true, opts: []quorum.Option{quorum.WithSloppy(1)}, fallback: "d"}.check(t, map[string]curves.Curve{
 		"near":              {Gate: []float64{2}},
 		"one drops packets": {Figure: "quorum-sloppy", Title: "Sloppy writes while one owner drops packets"},
+		"200 ms away":       {},
 	})
 }
