@@ -1,6 +1,7 @@
 package lru_test
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"slices"
 
@@ -24,10 +25,25 @@ type segmentSim[K comparable] struct {
 	window, probation, protected []K
 	weights                      map[K]int
 	uses                         func(K) int
+	lightest, heaviest           int // of all weights so far
 }
 
 func (s *segmentSim[K]) order() []K { return slices.Concat(s.window, s.probation, s.protected) }
 func (s *segmentSim[K]) part() int  { return max(1, s.capacity*s.settings.window/100) }
+
+// limit is the weight that the window may reach.
+func (s *segmentSim[K]) limit() int {
+	if s.part() < s.capacity {
+		return s.part() + min(2*(s.heaviest-s.lightest), s.capacity/10)
+	}
+	return s.part()
+}
+
+func (s *segmentSim[K]) setWeight(k K, w int) {
+	s.weights[k] = w
+	s.lightest = min(cmp.Or(s.lightest, w), w)
+	s.heaviest = max(s.heaviest, w)
+}
 
 func (s *segmentSim[K]) weigh(lists ...[]K) (sum int) {
 	for _, list := range lists {
@@ -58,15 +74,16 @@ func (s *segmentSim[K]) demote(list *[]K, k K, maxWeight int) {
 }
 
 func (s *segmentSim[K]) insert(k K, w int) {
-	s.weights[k] = w
+	s.setWeight(k, w)
 	s.window = append(s.window, k)
-	s.demote(&s.window, k, s.part())
+	s.demote(&s.window, k, s.limit())
 }
 
 func (s *segmentSim[K]) hit(k K) {
 	inWindow := slices.Contains(s.window, k)
 	inProtected := slices.Contains(s.protected, k)
-	if inWindow || s.weigh(s.window)+s.weights[k] <= s.part() {
+	refills := s.lightest == s.heaviest || s.part() >= s.capacity
+	if inWindow || (refills && s.weigh(s.window)+s.weights[k] <= s.part()) {
 		s.remove(k)
 		s.window = append(s.window, k)
 		return
@@ -78,19 +95,24 @@ func (s *segmentSim[K]) hit(k K) {
 	}
 }
 
-func (s *segmentSim[K]) evict(keep *K) (out K) {
+func (s *segmentSim[K]) evict(keep *K, arriving int) (out K) {
 	for moved := 0; ; moved++ {
 		candidate, fresh := first(s.window, keep)
 		victim, old := first(s.probation, keep)
+		if old && arriving > max(s.part(), 2*s.weights[victim]) {
+			newestFirst := slices.Clone(s.probation)
+			slices.Reverse(newestFirst)
+			victim, old = first(newestFirst, keep)
+		}
 		if !old {
 			victim, old = first(s.protected, keep)
 		}
 		switch {
 		case !old:
 			out = candidate
-		case !fresh || s.weigh(s.window)+s.weights[candidate] <= s.part():
+		case !fresh || s.weigh(s.window)+max(arriving, s.weights[candidate]) <= s.part():
 			out = victim
-		case moved < 16 && s.weigh(s.window)-s.weights[candidate] >= s.part():
+		case moved < 16 && s.weigh(s.window)-s.weights[candidate] >= s.limit():
 			s.remove(candidate)
 			s.probation = append(s.probation, candidate)
 			continue
@@ -113,7 +135,7 @@ func (s *segmentSim[K]) ask(k K) (had bool) {
 		return true
 	}
 	if len(s.window)+len(s.probation)+len(s.protected) == s.capacity {
-		s.evict(nil)
+		s.evict(nil, 0)
 	}
 	s.insert(k, 1)
 	return false
@@ -122,7 +144,7 @@ func (s *segmentSim[K]) ask(k K) (had bool) {
 // resize changes the capacity and evicts the entries that do not fit.
 func (s *segmentSim[K]) resize(capacity int) {
 	for s.capacity = capacity; len(s.order()) > capacity; {
-		s.evict(nil)
+		s.evict(nil, 0)
 	}
 }
 
@@ -165,6 +187,8 @@ func (s *adaptiveSim[K]) clear() {
 	s.probation = nil
 	s.protected = nil
 	s.weights = map[K]int{}
+	s.lightest = 0
+	s.heaviest = 0
 	model := func(m modeSim) *segmentSim[K] {
 		return &segmentSim[K]{settings: m, uses: s.uses, weights: map[K]int{}}
 	}
@@ -284,7 +308,7 @@ func (s *adaptiveSim[K]) hit(k K) {
 }
 
 func (s *adaptiveSim[K]) set(k K)               { s.hit(k) }
-func (s *adaptiveSim[K]) reweigh(k K, w uint64) { s.weights[k] = int(w) }
+func (s *adaptiveSim[K]) reweigh(k K, w uint64) { s.setWeight(k, int(w)) }
 func (s *adaptiveSim[K]) ghostHits() uint64     { return s.returned }
 
 func (s *adaptiveSim[K]) remove(k K) {
@@ -294,9 +318,9 @@ func (s *adaptiveSim[K]) remove(k K) {
 	}
 }
 
-func (s *adaptiveSim[K]) evict(keep *K) K {
+func (s *adaptiveSim[K]) evict(keep *K, arriving uint64) K {
 	if n := len(s.order()); s.weighted && (n > s.room+s.room/4 || n < s.room-s.room/4) {
 		s.expect(n)
 	}
-	return s.segmentSim.evict(keep)
+	return s.segmentSim.evict(keep, int(arriving))
 }

@@ -2,6 +2,7 @@ package lru_test
 
 import (
 	"math"
+	"math/rand/v2"
 	"testing"
 
 	"github.com/distkit/distkit/internal/testkit"
@@ -116,5 +117,42 @@ func TestAdaptiveWithWeights(t *testing.T) {
 	for _, weight := range []uint32{1, 7, 1000} {
 		c := must(lru.NewConcurrent[uint64, uint64](entries*int(weight), lru.WithShards(1), eachWeighs(weight)))
 		assert.InDelta(t, want, hitRatioOf(c, loop), 0.03, "weight %d", weight)
+	}
+}
+
+// The sizes are log-normal with a median of 4 kB. bench/lru has recorded workloads with such sizes.
+func TestAdaptiveWithUnevenWeights(t *testing.T) {
+	testkit.NotUnderRace(t)
+	testkit.NotUnderInvariants(t)
+	const keys = 20_000
+	loop := make([]uint64, 100_000)
+	popular := make([]uint64, len(loop))
+	zipf := testkit.Zipf(1, 0.8, keys)
+	for i := range loop {
+		loop[i] = uint64(i % 2000)
+		popular[i] = zipf()
+	}
+
+	for _, sigma := range []float64{1, 2} {
+		r := rand.New(rand.NewPCG(1, 2))
+		sizes := make([]uint32, keys+1)
+		half := 0 // of the loop
+		for key := range sizes {
+			sizes[key] = 1 + uint32(4000*math.Exp(sigma*r.NormFloat64()))
+			if key < 2000 {
+				half += int(sizes[key] / 2)
+			}
+		}
+		hitRatio := func(requests []uint64, opts ...lru.Option) float64 {
+			weigher := lru.WithWeigher(func(key, _ uint64) uint32 { return sizes[key] })
+			return hitRatioOf(must(lru.NewConcurrent[uint64, uint64](half, append(opts, weigher)...)), requests)
+		}
+
+		plain := hitRatio(popular, lru.WithShards(1), lru.WithPolicy(lru.LRU))
+		for _, shards := range []int{1, 8} {
+			assert.Greater(t, hitRatio(loop, lru.WithShards(shards)), 0.3, "a loop, sigma %v, %d shards", sigma, shards)
+			assert.Greater(t, hitRatio(popular, lru.WithShards(shards)), plain+0.04, "popular keys, sigma %v, %d shards", sigma, shards)
+		}
+		assert.Greater(t, hitRatio(popular, lru.WithPolicy(lru.LRU)), plain-0.02, "the shards drift apart, sigma %v", sigma)
 	}
 }

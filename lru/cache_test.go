@@ -152,7 +152,7 @@ func playOn[K comparable](t *testing.T, c cache[K, int], slow *twin[K, int], dep
 			evictions(func() { update(t, c, slow, k, v, r.IntN(3) > 0, insert) })
 		case 17:
 			evictions(func() {
-				wantK, wantV, wantOK := slow.evict(nil)
+				wantK, wantV, wantOK := slow.evict(nil, 0)
 				gotK, gotV, gotOK := c.Evict()
 				require.Equal(t, wantOK, gotOK)
 				require.Equal(t, wantK, gotK)

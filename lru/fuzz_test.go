@@ -50,7 +50,7 @@ func FuzzCache(f *testing.F) {
 				_, ok := c.Delete(k)
 				require.Equal(t, wantOK, ok)
 			case 4:
-				wantKey, _, wantOK := slow.evict(nil)
+				wantKey, _, wantOK := slow.evict(nil, 0)
 				key, _, ok := c.Evict()
 				require.Equal(t, wantOK, ok)
 				require.Equal(t, wantKey, key)

@@ -17,7 +17,7 @@ type simulator[K comparable] interface {
 	hit(key K)
 	set(key K)
 	reweigh(key K, weight uint64)
-	evict(keep *K) K
+	evict(keep *K, arriving uint64) K
 	remove(key K)
 	order() []K
 	ghostHits() uint64
@@ -84,7 +84,7 @@ func (s *queueSim[K]) hit(k K) {
 }
 func (s *queueSim[K]) set(k K) { s.hit(k) }
 
-func (s *queueSim[K]) evict(keep *K) K {
+func (s *queueSim[K]) evict(keep *K, _ uint64) K {
 	k, _ := first(s.keys, keep)
 	if s.newest {
 		for _, other := range s.keys {
@@ -136,7 +136,7 @@ func (s *lfuSim[K]) order() []K {
 	return keys
 }
 
-func (s *lfuSim[K]) evict(keep *K) K {
+func (s *lfuSim[K]) evict(keep *K, _ uint64) K {
 	best := -1
 	for i, count := range s.counts {
 		if (best < 0 || count < s.counts[best]) && (keep == nil || s.keys[i] != *keep) {
@@ -169,7 +169,7 @@ func (s *randomSim[K]) remove(k K) {
 	s.pool = s.pool[:last]
 }
 
-func (s *randomSim[K]) evict(keep *K) K {
+func (s *randomSim[K]) evict(keep *K, _ uint64) K {
 	n := uint64(len(s.pool))
 	k := s.pool[n-1]
 	if keep == nil {
@@ -205,7 +205,7 @@ func (s *sieveSim[K]) remove(k K) {
 	s.basis.remove(k)
 }
 
-func (s *sieveSim[K]) evict(keep *K) K {
+func (s *sieveSim[K]) evict(keep *K, _ uint64) K {
 	for ; ; s.hand++ {
 		if s.hand >= len(s.keys) {
 			s.hand = 0
@@ -271,7 +271,7 @@ func (s *s3fifoSim[K]) weigh(keys []K) (sum uint64) {
 	return sum
 }
 
-func (s *s3fifoSim[K]) evict(keep *K) K {
+func (s *s3fifoSim[K]) evict(keep *K, _ uint64) K {
 	_, mainHas := first(s.main, keep)
 	if s.weigh(s.small) < s.target() && mainHas {
 		return s.evictMain(keep)

@@ -132,15 +132,15 @@ func (t *twin[K, V]) enter(key K) {
 
 func (t *twin[K, V]) shrink(room uint64, keep *K) {
 	for t.weight+room > t.capacity {
-		t.evict(keep)
+		t.evict(keep, room)
 	}
 }
 
-func (t *twin[K, V]) evict(keep *K) (key K, value V, ok bool) {
+func (t *twin[K, V]) evict(keep *K, arriving uint64) (key K, value V, ok bool) {
 	if t.weight == 0 {
 		return key, value, false
 	}
-	key = t.sim.evict(keep)
+	key = t.sim.evict(keep, arriving)
 	value = t.entries[key].value
 	t.drop(key, lru.Capacity)
 	return key, value, true

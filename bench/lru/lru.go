@@ -27,7 +27,7 @@ func Suite() bar.Suite {
 		Rows: slices.Concat(concurrentRows(), loadingRows(), []bar.Row{
 			single("`Cache.Get`, hit", roomy, hits), single("`Cache.Set` that evicts", entries, evictions),
 		}),
-		Tables: []bar.Table{memoryTable, overheadTable, requestTable, hitTable},
+		Tables: []bar.Table{memoryTable, overheadTable, requestTable, hitTable, sizesTable},
 	}
 }
 

@@ -326,7 +326,7 @@ func (c *Cache[K, V]) Evict() (key K, value V, ok bool) {
 		return key, value, false
 	}
 
-	i := c.evict(none)
+	i := c.evict(none, 0)
 	key, value = c.nodes.At(i).key, c.nodes.At(i).value
 	c.drop(i, Capacity)
 	c.report()

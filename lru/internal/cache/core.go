@@ -188,15 +188,15 @@ func (c *core) makeRoom(now int64, w uint64, keep uint32) {
 		}
 	}
 	for c.weight+w > c.capacity {
-		c.holder.drop(c.evict(keep), Capacity)
+		c.holder.drop(c.evict(keep, w), Capacity)
 	}
 }
 
 // evict chooses an entry other than keep by the policy, and takes it out of its list.
-func (c *core) evict(keep uint32) (i uint32) {
+func (c *core) evict(keep uint32, arriving uint64) (i uint32) {
 	c.stats.Evictions++
 	if c.evictor != nil {
-		return c.evictor.evict(keep)
+		return c.evictor.evict(keep, arriving)
 	}
 	i = c.next(c.queue, keep)
 	c.unlink(i)

@@ -78,8 +78,8 @@ type evictionPolicy interface {
 	// old one, modulo 2^64.
 	reweigh(i uint32, by uint64)
 	// evict chooses an entry other than keep, takes it out of its list and returns it. There
-	// must be one.
-	evict(keep uint32) uint32
+	// must be one. arriving is the weight of the new entry that needs the room, or 0.
+	evict(keep uint32, arriving uint64) uint32
 	// recycle has the effect of evict, and of insert with the node that it returns.
 	recycle() uint32
 	// remove takes out an entry that the cache deletes for another reason.
@@ -135,7 +135,7 @@ func (basePolicy) reweigh(uint32, uint64) {}
 
 // evictAndInsert is recycle for a policy that knows no shorter way.
 func evictAndInsert(p evictionPolicy) uint32 {
-	i := p.evict(none)
+	i := p.evict(none, 1)
 	p.insert(i)
 	return i
 }

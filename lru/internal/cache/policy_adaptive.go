@@ -210,12 +210,12 @@ func (p *adaptive) remove(i uint32) {
 	p.shadows.remove(p.hashOf(i))
 }
 
-func (p *adaptive) evict(keep uint32) uint32 {
+func (p *adaptive) evict(keep uint32, arriving uint64) uint32 {
 	if p.weighted && (p.count > p.room+p.room/4 || p.count < p.room-p.room/4) {
 		p.expect(p.count)
 	}
 	p.count--
-	return p.wtinylfu.evict(keep)
+	return p.wtinylfu.evict(keep, arriving)
 }
 
 // noteLists has the lists by their numbers in a note. A note has the list of an entry in its lowest
@@ -245,6 +245,7 @@ func (p *adaptive) restore(i uint32, note uint64) bool {
 		p.switchTo(mode)
 	}
 	p.enter(noteLists[at], i)
+	p.noteWeight(i)
 	p.add()
 	for hash := uint64(p.hashOf(i)); p.sketch.Estimate(hash) < uint8(uses); {
 		p.sketch.Touch(hash)

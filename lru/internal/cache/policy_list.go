@@ -67,7 +67,7 @@ func (p *random) restore(i uint32, note uint64) bool {
 	return note == 0
 }
 
-func (p *random) evict(keep uint32) uint32 {
+func (p *random) evict(keep uint32, _ uint64) uint32 {
 	n := uint64(p.count)
 	var i uint32
 	if keep == none {
@@ -151,7 +151,7 @@ func (p *sieve) catchUp(i uint32) {
 	}
 }
 
-func (p *sieve) evict(keep uint32) uint32 {
+func (p *sieve) evict(keep uint32, _ uint64) uint32 {
 	for i := p.hand; ; i = p.at(i).newer {
 		p.catchUp(i)
 		switch {
@@ -278,7 +278,7 @@ func (p *lfu) restore(i uint32, note uint64) bool {
 	return true
 }
 
-func (p *lfu) evict(keep uint32) uint32 {
+func (p *lfu) evict(keep uint32, _ uint64) uint32 {
 	i := p.oldest(recent, keep)
 	p.remove(i)
 	return i

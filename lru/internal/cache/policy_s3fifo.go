@@ -124,7 +124,7 @@ func (p *s3fifo) hit(i, _ uint32) {
 
 // evict takes an entry from small while that has at least its share, and else from
 // main.
-func (p *s3fifo) evict(keep uint32) uint32 {
+func (p *s3fifo) evict(keep uint32, _ uint64) uint32 {
 	if p.smallWeight < p.smallTarget && p.oldest(main, keep) != main {
 		return p.evictMain(keep)
 	}

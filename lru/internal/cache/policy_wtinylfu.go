@@ -25,6 +25,10 @@ type policyMode struct {
 //
 // While the window is smaller than it should be, hit entries of the other lists move there
 // too.
+//
+// If the weights differ, that of the window swings with each large entry that comes or goes. A swing
+// must not move entries between the window and the main part, because they would pass without the
+// admission rule. The branches on uneven see to that.
 type wtinylfu struct {
 	*slab
 	settings policyMode
@@ -34,6 +38,9 @@ type wtinylfu struct {
 
 	lists  []uint8               // two bits for each node name its list
 	weight [protected + 1]uint64 // the total weight of each list
+
+	lightest uint64 // the least weight that an entry has had, or 0 before the first
+	spread   uint64 // how much more the heaviest has weighed
 }
 
 // wholeShard is a window without a limit.
@@ -51,6 +58,8 @@ func (p *wtinylfu) grow(n int) { p.lists = append(p.lists, make([]uint8, n/4+1-l
 func (p *wtinylfu) reset() {
 	p.lists = nil
 	p.weight = [protected + 1]uint64{}
+	p.lightest = 0
+	p.spread = 0
 }
 
 func (p *wtinylfu) listOf(i uint32) uint8 { return p.lists[i/4] >> (i % 4 * 2) & 3 }
@@ -75,9 +84,21 @@ func (p *wtinylfu) miss(uint32) bool { return false }
 
 func (p *wtinylfu) insert(i uint32) {
 	p.enter(recent, i)
-	if p.weight[recent] > p.window {
-		p.shrink(recent, i, p.window)
+	if p.weighted {
+		p.noteWeight(i)
 	}
+	if limit := p.windowLimit(); p.weight[recent] > limit {
+		p.shrink(recent, i, limit)
+	}
+}
+
+// windowLimit returns the weight above which the oldest entries of the window leave it without
+// competing.
+func (p *wtinylfu) windowLimit() uint64 {
+	if p.uneven() && p.window < p.capacity {
+		return p.window + min(2*p.spread, p.capacity/10)
+	}
+	return p.window
 }
 
 func (p *wtinylfu) hit(i, _ uint32) {
@@ -85,7 +106,9 @@ func (p *wtinylfu) hit(i, _ uint32) {
 	switch {
 	case list == recent:
 		p.touch(recent, i)
-	case p.windowFits(i):
+	case p.windowFits(p.weightOf(i)) && (!p.uneven() || p.window >= p.capacity):
+		// With uneven weights, the window often has room for a small entry, and a popular one would lose
+		// its protection. So then only a window that is the whole cache takes entries back.
 		p.move(i, recent)
 	case list == protected:
 		p.touch(protected, i)
@@ -95,14 +118,17 @@ func (p *wtinylfu) hit(i, _ uint32) {
 	}
 }
 
-// windowFits reports whether the window has room for one more entry as heavy as i. Entries with
+// windowFits reports whether the window has room for one more entry of weight w. Entries with
 // weights hardly ever fill it exactly, and it must count as full then too, or no candidate would
 // ever have to compete.
-func (p *wtinylfu) windowFits(i uint32) bool { return p.weight[recent]+p.weightOf(i) <= p.window }
+func (p *wtinylfu) windowFits(w uint64) bool { return p.weight[recent]+w <= p.window }
 
 func (p *wtinylfu) set(i, hash uint32) { p.hit(i, hash) }
 
-func (p *wtinylfu) reweigh(i uint32, by uint64) { p.weight[p.listOf(i)] += by }
+func (p *wtinylfu) reweigh(i uint32, by uint64) {
+	p.weight[p.listOf(i)] += by
+	p.noteWeight(i)
+}
 
 // shrink moves the oldest entries of a list to probation, except i, while the list weighs
 // more than maxWeight.
@@ -126,6 +152,19 @@ func (p *wtinylfu) enter(list uint8, i uint32) {
 	p.weight[list] += p.weightOf(i)
 }
 
+// noteWeight is called for each weight that an entry gets.
+func (p *wtinylfu) noteWeight(i uint32) {
+	w := p.weightOf(i)
+	heaviest := max(p.lightest+p.spread, w)
+	if p.lightest == 0 || w < p.lightest {
+		p.lightest = w
+	}
+	p.spread = heaviest - p.lightest
+}
+
+// uneven reports whether the entries have had different weights.
+func (p *wtinylfu) uneven() bool { return p.spread > 0 }
+
 func (p *wtinylfu) move(i uint32, list uint8) {
 	p.remove(i)
 	p.enter(list, i)
@@ -133,18 +172,18 @@ func (p *wtinylfu) move(i uint32, list uint8) {
 
 func (p *wtinylfu) remove(i uint32) {
 	p.unlink(i)
-	p.reweigh(i, -p.weightOf(i))
+	p.weight[p.listOf(i)] -= p.weightOf(i)
 }
 
-func (p *wtinylfu) evict(keep uint32) uint32 {
-	i, _ := p.loser(keep)
+func (p *wtinylfu) evict(keep uint32, arriving uint64) uint32 {
+	i, _ := p.loser(keep, arriving)
 	p.remove(i)
 	return i
 }
 
 // recycle is fast if the candidate loses, as it mostly does: its node then stays in the window.
 func (p *wtinylfu) recycle() uint32 {
-	i, inWindow := p.loser(none)
+	i, inWindow := p.loser(none, 1)
 	if inWindow {
 		p.touch(recent, i)
 	} else {
@@ -158,16 +197,21 @@ func (p *wtinylfu) recycle() uint32 {
 
 // loser lets the oldest entry of the window (candidate) compete with the oldest one outside
 // (victim), and returns the one to evict, which has no marks.
-func (p *wtinylfu) loser(keep uint32) (i uint32, inWindow bool) {
+func (p *wtinylfu) loser(keep uint32, arriving uint64) (i uint32, inWindow bool) {
 	for moved := 0; ; moved++ {
 		candidate, victim := p.oldest(recent, keep), p.oldest(main, keep)
+		if arriving > p.window && victim != main && arriving > 2*p.weightOf(victim) {
+			// Several entries of the main part must go, whatever they are worth. The newest have mostly just
+			// filled the gap that the last large entry left, and the oldest have outlasted many candidates.
+			victim = p.newest(main, keep)
+		}
 		if victim == main {
 			victim = p.oldest(protected, keep)
 			if victim == protected {
 				victim = none
 			}
 		}
-		if victim != none && p.windowFits(candidate) { // the window keeps its entries
+		if victim != none && p.windowFits(max(arriving, p.weightOf(candidate))) { // the window keeps its entries
 			candidate = none
 		}
 
@@ -185,7 +229,7 @@ func (p *wtinylfu) loser(keep uint32) (i uint32, inWindow bool) {
 			return candidate, true
 		case candidate == none:
 			return victim, false
-		case moved < maxMovesPerOp && p.weight[recent]-p.weightOf(candidate) >= p.window: // the window has become smaller
+		case moved < maxMovesPerOp && p.weight[recent]-p.weightOf(candidate) >= p.windowLimit(): // the window has become smaller
 			p.move(candidate, main)
 		case p.admits(candidate, victim):
 			p.move(candidate, main)

@@ -74,22 +74,37 @@ func (sc *Sharded[K, V]) claimFor(s *shard[K, V], t *target[K]) {
 			sc.collectQuota(s, &t.now, needed-c.weight)
 		case rebalanced:
 			return
+		case sc.drifted(c, t.Weight):
+			if !sc.rebalance(s, &t.now, needed-c.weight) {
+				return
+			}
 		case s.turns > 0:
 			s.turns--
 			return
-		case !sc.rebalance(s, &t.now):
+		case !sc.rebalance(s, &t.now, 1):
 			return
 		}
 	}
 }
 
-// rebalance adapts the policy of s to the size of s, and lets another shard evict an entry in
-// favor of s. The probability of each shard is proportional to its weight, as if one of all entries
+// drifted reports whether c, which is to get an entry of weight w, has uneven weights and is much
+// lighter than the other shards. A shard that evicts a large entry for a small one gives the rest away,
+// and the occasional rebalance would not keep up with that.
+func (sc *Sharded[K, V]) drifted(c *Cache[K, V], w uint32) bool {
+	uneven := c.weighted && c.weight != uint64(w)*uint64(c.Len())
+	return uneven && c.weight < sc.meanWeight()/8*7
+}
+
+// meanWeight returns the mean weight of a shard.
+func (sc *Sharded[K, V]) meanWeight() uint64 { return sc.quota.used.Load() >> (64 - sc.shift) }
+
+// rebalance adapts the policy of s to the size of s, and lets another shard evict a weight of at least
+// n in favor of s. The probability of each shard is proportional to its weight, as if one of all entries
 // were drawn. The caller holds the lock of s, and rebalance reports whether it has released that
 // lock meanwhile.
-func (sc *Sharded[K, V]) rebalance(s *shard[K, V], now *Time) bool {
+func (sc *Sharded[K, V]) rebalance(s *shard[K, V], now *Time, n uint64) bool {
 	c := s.cache
-	mean := sc.quota.used.Load() >> (64 - sc.shift) // the mean weight of a shard
+	mean := sc.meanWeight()
 	s.turns = rebalanceEvery - 1
 	switch {
 	case len(sc.shards) == 1:
@@ -115,9 +130,9 @@ func (sc *Sharded[K, V]) rebalance(s *shard[K, V], now *Time) bool {
 		// No goroutine holds the locks of two shards, except in exchange.
 		evicted := sc.pauseChange(s)
 		s.mu.Unlock()
-		n, more := sc.evictFrom(other, now, 1)
+		taken, more := sc.evictFrom(other, now, n)
 		s.mu.Lock()
-		s.resumeChange(n, append(evicted, more...))
+		s.resumeChange(taken, append(evicted, more...))
 		return true
 	}
 	return false
@@ -153,8 +168,10 @@ func (sc *Sharded[K, V]) evictFrom(s *shard[K, V], now *Time, n uint64) (taken u
 	}
 	n = min(n, c.weight)
 	if n > 0 {
-		c.makeRoom(now.at, n, none)
-		taken = c.capacity - c.weight
+		claimed := c.capacity
+		c.capacity -= n
+		c.makeRoom(now.at, 0, none)
+		taken = claimed - c.weight
 		c.capacity = c.weight
 	}
 	return taken, sc.pauseChange(s)

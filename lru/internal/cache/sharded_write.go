@@ -178,7 +178,7 @@ func (sc *Sharded[K, V]) Evict() (key K, value V, ok bool) {
 		}
 		s.mu.Lock()
 		if c := s.cache; c.weight > 0 {
-			i := c.evict(none)
+			i := c.evict(none, 0)
 			key = c.nodes.At(i).key
 			value = c.nodes.At(i).value
 			ok = true
