@@ -124,7 +124,8 @@ func (b *Backed[K, V]) Peek(key K) (value V, ok bool) {
 // WriteThrough and WriteAround, Set saves the value first. If that fails, it returns the
 // error. Then the Store may hold the old value or the new one, and the cache holds none. If
 // ctx ends before the Store returns, Set returns the error of ctx at once. A save that has begun
-// then gets one more second before its context ends, so that a commit is not interrupted.
+// then gets one more second before its context ends, so that a commit is not interrupted, unless such
+// saves have lately piled up. The key of an interrupted save is invalidated again a second later.
 //
 // With WriteBehind, Set returns when the value is cached and marked as
 // unsaved. While DirtyLimit other keys are unsaved, it waits. If ctx ends first, it changes

@@ -3,6 +3,7 @@ package lru_test
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -96,4 +97,55 @@ func TestASaveEndsASecondAfterItsCaller(t *testing.T) {
 			})
 		}
 	}
+}
+
+// The commit outlasts the second, or the client gives up at the deadline that it sees.
+func TestAnInterruptedCommitIsInvalidatedAgain(t *testing.T) {
+	for name, s := range map[string]func(*shelf) lru.Store[int, int]{
+		"a slow commit": func(s *shelf) lru.Store[int, int] { return committing{s, 1900 * time.Millisecond} },
+		"gRPC":          func(s *shelf) lru.Store[int, int] { return punctual{committing{s, 900 * time.Millisecond}} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newBacked(t, 10, s(newShelf(t, map[int]int{1: 10})), lru.Backing[int]{})
+				assert.ErrorIs(t, c.Set(within(t, time.Millisecond), 1, 11), context.DeadlineExceeded)
+				wants(t, c, 1, 10)
+				time.Sleep(time.Second + 1)
+				wants(t, c, 1, 11)
+			})
+		})
+	}
+}
+
+// punctual enforces the deadline of a context itself.
+type punctual struct{ committing }
+
+func (p punctual) Save(ctx context.Context, key, value int) error {
+	deadline, _ := ctx.Deadline()
+	ctx, cancel := context.WithDeadline(bg, deadline)
+	defer cancel()
+	return p.committing.Save(ctx, key, value)
+}
+
+func TestSavesThatPileUpGetNoFurtherSecond(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var took atomic.Int64
+		s := newShelf(t, nil)
+		s.takes = time.Hour
+		c := newBacked(t, 10, s, lru.Backing[int]{}, lru.WithObserver(func(_ context.Context, e lru.Event) { took.Store(int64(e.Duration)) }))
+
+		// abandon returns how long the last of n saves has outlasted its caller.
+		abandon := func(n int) time.Duration {
+			for key := range n {
+				assert.ErrorIs(t, c.Set(within(t, time.Millisecond), key, 1), context.DeadlineExceeded)
+			}
+			time.Sleep(2 * time.Second)
+			return time.Duration(took.Load()) - time.Millisecond
+		}
+		assert.Equal(t, time.Second, abandon(7))
+		assert.Equal(t, time.Second, abandon(8))
+		assert.Zero(t, abandon(1))
+		time.Sleep(30 * time.Second)
+		assert.Equal(t, time.Second, abandon(1))
+	})
 }

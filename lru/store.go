@@ -14,7 +14,7 @@ import (
 // If it does not return by then, the next change of the key does not wait for it.
 //
 // Without WriteBehind, the context of Save and Delete reports the deadline of their caller, but ends one
-// second after the caller's. So a driver that watches the context can finish its commit.
+// second after the caller's, so that a commit can finish; see [Backed.Set].
 //
 // When Save or Delete returns nil, the change must be committed. Load must see every committed change,
 // and no other. So no method may join a transaction that it finds in its context, and Load must not

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	"github.com/distkit/distkit/lru"
 )
@@ -34,7 +35,7 @@ func (s *source[K, V]) Save(ctx context.Context, key K, value V) error {
 		return err
 	}
 	defer s.invalidate(ctx, key)
-	return s.store.Save(ctx, key, value)
+	return s.watch(ctx, key, s.store.Save(ctx, key, value))
 }
 
 func (s *source[K, V]) Delete(ctx context.Context, key K) error {
@@ -42,7 +43,25 @@ func (s *source[K, V]) Delete(ctx context.Context, key K) error {
 		return err
 	}
 	defer s.invalidate(ctx, key)
-	return s.store.Delete(ctx, key)
+	return s.watch(ctx, key, s.store.Delete(ctx, key))
+}
+
+// commitTime is how long a commit may go on after its driver was interrupted, as in lru.
+const commitTime = time.Second
+
+// watch returns the error of a write. If the write was interrupted, it may become visible after its
+// invalidation, so watch sends a second one later.
+func (s *source[K, V]) watch(ctx context.Context, key K, err error) error {
+	deadline, ok := ctx.Deadline()
+	interrupted := ctx.Err() != nil || (ok && !time.Now().Before(deadline))
+	if err != nil && interrupted {
+		s.server.spawn(func() {
+			if sleep(s.server.life, commitTime, nil) {
+				s.invalidate(ctx, key)
+			}
+		})
+	}
+	return err
 }
 
 // invalidate runs however a write has ended, because the store may have changed even so.

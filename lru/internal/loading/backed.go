@@ -40,6 +40,7 @@ type Backed[K comparable, V any] struct {
 	freshness freshness[K, V]
 	unsaved   *writeback.Buffer[K, V] // nil except with WriteBehind
 	refresher refresher[K]
+	abandoned abandoned
 	aborted   atomic.Bool // set when Close gives up; from then on no call of the Store begins
 
 	lastLoad     atomic.Int64 // the duration of the last successful load, if freshness needs it

@@ -1,6 +1,7 @@
 package loading
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -87,6 +88,8 @@ type save[K comparable, V any] struct {
 	err   error            // set by End
 	known atomic.Bool      // set by End or by a caller that leaves; the second of them handles err
 	panic atomic.Pointer[task.Panic]
+
+	interrupted atomic.Bool // set by Run if the Store has failed after its context had ended
 }
 
 // writeNow writes to the Store, and then to the cache.
@@ -104,14 +107,17 @@ func (b *Backed[K, V]) writeNow(ctx context.Context, c *change[K, V]) error {
 		return err
 	}
 
+	spec.Grace = b.abandoned.grace(ctx)
 	s.task.Init(ctx, &b.tasks, spec, s)
 	s.task.Lead(ctx.Done())
 
 	if !s.task.Wait(ctx.Done()) && !s.task.Leave() {
-		if s.known.Swap(true) && s.err != nil {
-			return s.err
+		b.abandoned.count.Add(1)
+		if !s.known.Swap(true) {
+			return ctx.Err()
 		}
-		return ctx.Err()
+		b.abandoned.count.Add(-1) // End has begun meanwhile
+		return cmp.Or(s.err, ctx.Err())
 	}
 
 	<-s.write.Done() // the limit may have settled the task just when End began
@@ -160,6 +166,11 @@ func (s *save[K, V]) Run(ctx context.Context) {
 			r.value, r.meta = b.entry(&s.change)
 		}
 	}
+
+	if r.err != nil && over(ctx) {
+		s.interrupted.Store(ctx.Err() != nil)
+		time.AfterFunc(commitTime, s.Late)
+	}
 }
 
 // delete deletes key from the Store. It is no error if key is not there.
@@ -180,8 +191,11 @@ func (s *save[K, V]) End(failure error) {
 	if r.err != nil {
 		b.saveErrors.Add(1)
 	}
-	if s.known.Swap(true) && errors.Is(r.err, ErrTimeout) {
-		b.report(task.KeyError[K]{Key: s.key, Err: r.err})
+	if callerLeft := s.known.Swap(true); callerLeft {
+		b.abandoned.ended(s.interrupted.Load())
+		if errors.Is(r.err, ErrTimeout) {
+			b.report(task.KeyError[K]{Key: s.key, Err: r.err})
+		}
 	}
 
 	locked := b.cache.LockFor(s.hash, s.key, r.meta)
@@ -200,7 +214,7 @@ func (s *save[K, V]) End(failure error) {
 	task.Catch(evicted.Report, s.panic.Store)
 }
 
-// Late drops the cached value, because the late save may have overwritten a newer one in the Store.
+// Late drops the cached value, because the save may have changed the Store after End.
 func (s *save[K, V]) Late() {
 	task.Catch(func() { s.b.Invalidate(s.key) }, func(p *task.Panic) {
 		s.b.report(task.KeyError[K]{Key: s.key, Err: s.b.failed(p, errCallbackPanic)})

@@ -12,10 +12,10 @@ import (
 // function may keep it after the Task is recycled.
 type taskContext struct {
 	parent   context.Context
-	deadline time.Time // the end of the limit; zero if there is none
-	hidden   bool      // see Spec.HideLimit
-	attached bool      // see Spec.Attached
-	tooLate  bool      // set for an attached task whose caller had left before it began
+	deadline time.Time     // the end of the limit; zero if there is none
+	hidden   bool          // see Spec.HideLimit
+	attached bool          // see Spec.Attached
+	grace    time.Duration // see Spec.Grace
 
 	// mu guards the following fields.
 	canceled bool // set by cancel
@@ -31,12 +31,6 @@ func (c *taskContext) init(parent context.Context, now time.Time, spec *Spec) {
 	if spec.Limit != Unlimited {
 		c.deadline = now.Add(spec.Limit)
 	}
-}
-
-// attach makes c report the deadline of its parent, and end Grace after that.
-func (c *taskContext) attach() {
-	c.attached = true
-	c.tooLate = c.parent.Err() != nil
 }
 
 // withCallers returns the earlier of own, which may be zero, and the time extra after the deadline of an
@@ -87,10 +81,10 @@ func (c *taskContext) cancelable(always bool) context.Context {
 	}
 
 	parent := c.parent
-	if !c.tooLate {
+	if !c.attached || c.grace > 0 {
 		parent = context.WithoutCancel(parent)
 	}
-	if end := c.withCallers(c.deadline, Grace); c.canceled || end.IsZero() {
+	if end := c.withCallers(c.deadline, c.grace); c.canceled || end.IsZero() {
 		c.own, c.endOwn = context.WithCancel(parent)
 	} else {
 		c.own, c.endOwn = context.WithDeadline(parent, end)

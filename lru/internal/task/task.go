@@ -30,10 +30,11 @@ type Spec struct {
 	// HideLimit keeps the context of Run from reporting the limit as its deadline. It ends then all the
 	// same. Many clients apply their own, shorter timeout only to a context without a deadline.
 	HideLimit bool
-	// Attached makes the context of Run report the caller's deadline, and end Grace after the caller's
-	// context. For that, a caller that leaves must call Leave. Otherwise Run gets only the values of the
-	// caller's context.
+	// Attached makes the context of Run report the caller's deadline, and end with the caller's context.
+	// Otherwise Run gets only the values of the caller's context.
 	Attached bool
+	// Grace delays the end of an attached context. It needs a call of Leave when the caller's has ended.
+	Grace time.Duration
 	// Deep says that the task probably needs a deep stack, as calls of a database do. A task that is
 	// started with Lead must be Deep if its End can hang.
 	Deep bool
@@ -112,9 +113,8 @@ func (t *Task) Init(ctx context.Context, tracker *Tracker, spec Spec, job Job) {
 	t.begun = time.Now()
 	t.contexts = new(contexts)
 	t.ctx.init(ctx, t.begun, &spec)
-	if spec.Attached {
-		t.ctx.attach()
-	}
+	t.ctx.attached = spec.Attached
+	t.ctx.grace = spec.Grace
 	tracker.track(t)
 }
 
@@ -291,15 +291,10 @@ func (t *Task) Cancel() {
 	t.release()
 }
 
-// Grace is how long an attached task goes on without its caller. A driver that is interrupted during a
-// commit returns before the commit is visible, so a load that follows would cache the old row. A longer
-// time would let abandoned calls pile up in front of a slow database.
-const Grace = time.Second
-
 // Leave tells an attached task that the context of its caller has ended. It reports whether t is settled.
 func (t *Task) Leave() (settled bool) {
-	if t.ctx.tooLate {
-		// Run has got a context that has ended, and its answer says more than the error of that context.
+	if t.spec.Grace == 0 {
+		// The context of Run has ended too, and the answer of Run says more than the error of a context.
 		unwinding, cancel := context.WithTimeout(context.Background(), Unwinding)
 		defer cancel()
 		return t.Wait(unwinding.Done())
@@ -307,7 +302,7 @@ func (t *Task) Leave() (settled bool) {
 
 	// After the caller's deadline, the context of Run has a timer already, whose error names that cause.
 	if deadline, ok := t.Parent().Deadline(); !ok || time.Now().Before(deadline) {
-		time.AfterFunc(Grace, t.Cancel)
+		time.AfterFunc(t.spec.Grace, t.Cancel)
 	}
 	return t.settled.Load()
 }

@@ -176,7 +176,7 @@ func TestContext(t *testing.T) {
 			caller, cancel := context.WithTimeoutCause(context.WithValue(t.Context(), key{}, 7), time.Second, errStopped)
 			defer cancel()
 			contexts := make(chan context.Context)
-			running := task.Start(caller, &tracker, task.Spec{Limit: time.Minute, Attached: attached}, func(ctx context.Context) {
+			running := task.Start(caller, &tracker, task.Spec{Limit: time.Minute, Attached: attached, Grace: time.Second}, func(ctx context.Context) {
 				contexts <- ctx
 				hang(ctx)
 			}, func(error) {})
@@ -184,7 +184,7 @@ func TestContext(t *testing.T) {
 			deadline, _ := ctx.Deadline()
 			assert.Equal(t, map[bool]time.Duration{true: time.Second, false: time.Minute}[attached], time.Until(deadline))
 			assert.Equal(t, 7, ctx.Value(key{}))
-			time.Sleep(time.Second + task.Grace - 1)
+			time.Sleep(2*time.Second - 1)
 			assert.NoError(t, ctx.Err())
 			time.Sleep(2)
 			assert.Equal(t, attached, ctx.Err() != nil)
