@@ -249,6 +249,26 @@ func TestOldMessagesBeyondTheLimit(t *testing.T) {
 	check(t, a)
 }
 
+// However many nodes leave, a table keeps the departures of only 16 for each that it has room for.
+func TestDeparturesAreBounded(t *testing.T) {
+	const limit, workers = 3, 100
+	a := table(t, "a", gossip.WithMaxNodes(limit), gossip.WithForget(time.Second))
+	for i := range workers {
+		name := fmt.Sprint("worker-", i)
+		require.NoError(t, a.Join(name, 1, ""))
+		require.NoError(t, a.Leave(name))
+		a.TickAt(noon.Add(time.Duration(2*i) * time.Minute))
+		a.TickAt(noon.Add(time.Duration(2*i+1) * time.Minute))
+	}
+	for i := range workers {
+		want := gossip.Left
+		if i < workers-16*limit {
+			want = gossip.Unknown
+		}
+		require.Equal(t, want, a.State(fmt.Sprint("worker-", i)).Status, "worker %d", i)
+	}
+}
+
 // A restarted table has forgotten departures for which its encoding had no room. If an old message
 // brings such a node back there, the next exchange with another member corrects it.
 func TestMembersCorrectARestartedTable(t *testing.T) {

@@ -1,0 +1,77 @@
+package httpgossip_test
+
+import (
+	"bytes"
+	"encoding/binary"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/distkit/distkit/internal/codec"
+	"github.com/distkit/distkit/quorum/gossip"
+	"github.com/distkit/distkit/quorum/httpgossip"
+	"github.com/stretchr/testify/require"
+)
+
+// handled is a transport that passes every request to a handler.
+type handled struct{ http.Handler }
+
+func (h handled) RoundTrip(r *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	h.ServeHTTP(w, r)
+	return w.Result(), nil
+}
+
+// FuzzMessage gives a node arbitrary bytes as a request and as an answer: as they are, and as the delta
+// and the digest of a message with correct checksums. A request that is refused changes nothing, and
+// the node can still be joined afterwards.
+func FuzzMessage(f *testing.F) {
+	other, err := gossip.New("b")
+	require.NoError(f, err)
+	require.NoError(f, other.Join("b", 1, "zone"))
+	require.NoError(f, other.SetAddress(urlOf("b")))
+	digest := other.AppendDigest(nil)
+	asker, err := gossip.New("c")
+	require.NoError(f, err)
+	require.NoError(f, asker.SetAddress(urlOf("c")))
+	delta, err := other.AppendDelta(nil, asker.AppendDigest(nil))
+	require.NoError(f, err)
+	f.Add(delta, digest, "b")
+	f.Add(delta, []byte{}, "a")
+	f.Add([]byte{}, digest, "%zz")
+	f.Add([]byte("\xff\xff\xff\xff"), []byte{}, "")
+
+	f.Fuzz(func(t *testing.T, delta, digest []byte, from string) {
+		length := binary.LittleEndian.AppendUint32(nil, uint32(len(delta)))
+		for _, body := range [][]byte{delta, append(append(length, resum(delta)...), resum(digest)...)} {
+			liar := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+				w.Header().Set("Gossip-Node", from)
+				_, _ = w.Write(body)
+			})
+			table, node := member(t, "a", urlOf("a"), []string{urlOf("b")}, httpgossip.WithHTTPClient(&http.Client{Transport: handled{liar}}))
+			before := table.AppendDigest(nil)
+			w := httptest.NewRecorder()
+			node.ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/", bytes.NewReader(body)))
+			if w.Code != http.StatusOK {
+				require.Equal(t, http.StatusBadRequest, w.Code)
+				require.Equal(t, before, table.AppendDigest(nil))
+			}
+			random := rand.New(rand.NewPCG(1, 2))
+			node.Round(t.Context(), random)
+
+			_, newcomer := member(t, "new", urlOf("new"), []string{urlOf("a")}, httpgossip.WithHTTPClient(&http.Client{Transport: handled{node}}))
+			newcomer.Round(t.Context(), random)
+			require.Equal(t, httpgossip.Stats{Exchanges: 1}, newcomer.Stats())
+		}
+	})
+}
+
+// resum returns a message of gossip with the checksum of its content.
+func resum(message []byte) []byte {
+	const sumBytes = 8
+	if len(message) < sumBytes {
+		return message
+	}
+	return codec.AppendSum(bytes.Clone(message[:len(message)-sumBytes]), 0)
+}
