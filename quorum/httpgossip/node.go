@@ -33,6 +33,10 @@ type Node struct {
 	// failing has as its keys the seeds whose last exchange has failed.
 	failing sync.Map
 
+	// generations has, as of the last round, the generation of each member, and of each node that
+	// has left only because it is down.
+	generations map[string]uint64
+
 	exchanges, failures atomic.Uint64
 }
 
@@ -87,7 +91,9 @@ func checkURL(what, address string) error {
 
 // Run ticks the table at its interval, and after each tick starts an exchange with a random
 // member. It also keeps calling the seeds and the members that are down, so that a partition
-// heals. Run returns when ctx and its exchanges have ended. Do not run it twice at the same time.
+// heals, but not a node that was taken out with Leave or Remove.
+//
+// Run returns when ctx and its exchanges have ended. Do not run it twice at the same time.
 func (n *Node) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -106,7 +112,7 @@ func (n *Node) Run(ctx context.Context) {
 // round ticks the table, and passes the calls of one interval to start.
 func (n *Node) round(ctx context.Context, random *rand.Rand, start func(func())) {
 	n.table.Tick()
-	up, down := n.members()
+	up, down := n.up(), n.down()
 	call := func(peers []peer, attempts int) {
 		random.Shuffle(len(peers), func(i, j int) { peers[i], peers[j] = peers[j], peers[i] })
 		start(func() { n.callOne(ctx, peers, attempts) })
@@ -124,20 +130,34 @@ func (n *Node) round(ctx context.Context, random *rand.Rand, start func(func()))
 // the survivors would otherwise call each other too rarely to stay alive.
 const memberAttempts = 3
 
-// members returns the other members that have an address. Those that are down include the ones
-// that have left for this reason.
-func (n *Node) members() (up, down []peer) {
+// up returns the other members that have an address and are not down.
+func (n *Node) up() (up []peer) {
 	self := n.table.Name()
-	for name, s := range n.table.All() {
-		switch {
-		case name == self || s.Address == "":
-		case s.Live == gossip.Down:
-			down = append(down, peer{name, s.Address})
-		case s.Status == gossip.Member:
+	for name, s := range n.table.Members() {
+		if name != self && s.Address != "" && s.Live != gossip.Down {
 			up = append(up, peer{name, s.Address})
 		}
 	}
-	return up, down
+	return up
+}
+
+// down returns the members that have an address and are down, including those that have left for this
+// reason. Only round may call it.
+func (n *Node) down() (down []peer) {
+	generations := make(map[string]uint64, len(n.generations))
+	for name, s := range n.table.All() {
+		// Leave and Remove begin a generation, and WithAutoLeave does not. A node that was taken out
+		// and still runs hears of it through its own calls.
+		if s.Status != gossip.Member && s.Generation != n.generations[name] {
+			continue
+		}
+		generations[name] = s.Generation
+		if s.Live == gossip.Down && s.Address != "" {
+			down = append(down, peer{name, s.Address})
+		}
+	}
+	n.generations = generations
+	return down
 }
 
 // callOne tries the peers in turn until an exchange succeeds. It skips peers that are busy, so one
@@ -169,8 +189,7 @@ func (n *Node) isUsual(err error) bool {
 	if !errors.Is(err, errSelf) {
 		return false
 	}
-	up, _ := n.members()
-	return len(up) > 0
+	return len(n.up()) > 0
 }
 
 // maxToldOfLeave is the number of members that Leave calls.
@@ -184,7 +203,7 @@ func (n *Node) Leave(ctx context.Context) error {
 	if err := n.table.Leave(n.table.Name()); err != nil {
 		return err
 	}
-	up, _ := n.members()
+	up := n.up()
 	errs := make([]error, min(len(up), maxToldOfLeave))
 	var running sync.WaitGroup
 	for i, at := range rand.Perm(len(up))[:len(errs)] {

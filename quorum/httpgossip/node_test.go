@@ -340,3 +340,43 @@ func TestASeedThatBalancesRequests(t *testing.T) {
 		require.Equal(t, httpgossip.Stats{Exchanges: 1}, a.Stats())
 	})
 }
+
+// A dead member is called, in case it is only cut off. That ends when an operator takes it out.
+func TestANodeThatWasTakenOutIsNotCalled(t *testing.T) {
+	for name, takeOut := range map[string]func(*gossip.Table, string) error{"Leave": (*gossip.Table).Leave, "Remove": (*gossip.Table).Remove} {
+		for _, autoLeave := range []time.Duration{0, 30 * time.Second} {
+			t.Run(fmt.Sprint(name, " ", autoLeave), func(t *testing.T) {
+				simulate(t, func(t *testing.T, n *network) {
+					all := n.cluster("abc", gossip.WithAutoLeave(autoLeave))
+					failuresInAMinute := func() uint64 {
+						before := all[0].Stats().Failures + all[1].Stats().Failures
+						time.Sleep(time.Minute)
+						return all[0].Stats().Failures + all[1].Stats().Failures - before
+					}
+					all[2].kill()
+					time.Sleep(time.Minute)
+					require.Greater(t, failuresInAMinute(), uint64(100))
+					require.NoError(t, takeOut(all[0].table, "c"))
+					time.Sleep(5 * time.Second)
+					require.Zero(t, failuresInAMinute())
+				})
+			})
+		}
+	}
+}
+
+// Nobody calls a node that was taken out while it was cut off, yet it learns of that afterwards.
+func TestANodeThatWasTakenOutFindsOut(t *testing.T) {
+	for autoLeave, want := range map[time.Duration]string{0: "ab", 30 * time.Second: "abc"} { // a replaceable node joins again
+		simulate(t, func(t *testing.T, n *network) {
+			all := n.cluster("abc", gossip.WithAutoLeave(autoLeave))
+			n.change(func() { n.cut = func(from, to string) bool { return from == "c" || to == "c" } })
+			time.Sleep(time.Minute)
+			require.NoError(t, all[0].table.Leave("c"))
+			time.Sleep(time.Minute)
+			n.change(func() { n.cut = nil })
+			time.Sleep(15 * time.Second)
+			requireView(t, want, all...)
+		})
+	}
+}
