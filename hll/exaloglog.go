@@ -193,7 +193,8 @@ func (e *ExaLogLog) estimate() float64 {
 	return e.sums.estimate(e.p)
 }
 
-// Bounds returns an interval around Estimate. See [Sketch.Bounds].
+// Bounds returns an interval around Estimate. See [Sketch.Bounds]. Only at precision 2
+// does it cover less than stated: 99.2 % for 3 sigmas.
 func (e *ExaLogLog) Bounds(sigmas float64) (lower, upper uint64) {
 	if len(e.regs) == 0 {
 		return bounds(e.tokens.estimate(), tokenError, sigmas, int(e.tokens.n))

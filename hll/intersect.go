@@ -131,9 +131,11 @@ func (c *pairs) overlap(p uint8) Overlap {
 	if c.aLess[0]+c.same[0]+c.bLess[0] == 1<<p { // every pair has a zero
 		return Overlap{OnlyA: na, OnlyB: nb}
 	}
-	// Begin with inclusion and exclusion, within reasonable limits.
+	// Begin with inclusion and exclusion, but with no number below the error of that. The search
+	// is in logarithms, where the likelihood is flat near 0, so it would end there at once.
 	both := na + nb - nu
-	n := newJoint(c, p).maximize([3]float64{max(na-both, 1), max(nb-both, 1), max(both, 1)})
+	least := max(1, min(nu*precisionError(int(p)), na/2, nb/2))
+	n := newJoint(c, p).maximize([3]float64{max(na-both, least), max(nb-both, least), max(both, least)})
 	unbiased := 1 + likelihoodBias/float64(uint64(1)<<p)
 	return Overlap{OnlyA: n[0] / unbiased, OnlyB: n[1] / unbiased, Both: n[2] / unbiased}
 }

@@ -3,18 +3,39 @@ package hll
 import "math"
 
 // Bounds returns an interval around Both. It contains the true number with a probability of
-// about 68 % for 1 sigma, 95 % for 2 and 99.7 % for 3. Negative sigmas count as 0.
+// about 68 % for 1 sigma, 95 % for 2 and 99.7 % for 3, and more often if the overlap is close to
+// nothing or to all of a set. If one set has a thousand times the keys of the other, 2 sigmas
+// may cover only 93 %. Negative sigmas count as 0.
 //
 // Pass the precision of the two sketches, or the lower one if they differ. For a precision that no
 // sketch has, the interval is 0 to math.MaxUint64. For small sets it is wider than necessary,
 // because a small sketch has more information than its registers would have.
 func (o Overlap) Bounds(precision int, sigmas float64) (lower, upper uint64) {
 	sigmas = max(sigmas, 0)
-	d := sigmas * o.standardError(precision)
-	if math.IsNaN(d) { // all registers are full, or no sketch has that precision
+	below, above := o.margin(precision, sigmas, -1), o.margin(precision, sigmas, +1)
+	if math.IsNaN(below + above) { // all registers are full, or no sketch has that precision
 		return 0, math.MaxUint64
 	}
-	return whole(math.Floor(max(o.Both-d, 0))), whole(math.Ceil(o.Both + d))
+	return whole(math.Floor(max(o.Both-below, 0))), whole(math.Ceil(o.Both + above))
+}
+
+// margin returns the distance from Both to the end of the interval in a direction, -1 or +1.
+//
+// The error depends on the true overlap, and is far smaller if that is nothing or all of a set, which
+// are frequent estimates. So the margin grows until it is also sigmas errors of the number at its end,
+// as in Wilson's interval for a proportion.
+func (o Overlap) margin(precision int, sigmas, direction float64) float64 {
+	d := sigmas * o.standardError(precision)
+	for d < math.MaxUint64 {
+		moved := max(direction*d, -o.Both) // the sizes of the two sets stay
+		end := Overlap{OnlyA: o.OnlyA - moved, OnlyB: o.OnlyB - moved, Both: o.Both + moved}
+		next := sigmas * end.standardError(precision)
+		if !(next > 1.01*d) { // also for NaN, if the registers would be full at the end
+			break
+		}
+		d = next
+	}
+	return d
 }
 
 // standardError returns the standard error of Both, in keys. No estimate can have a smaller one: it
@@ -31,16 +52,25 @@ func (o Overlap) standardError(precision int) float64 {
 // two numbers, the expected product of the derivatives of the log-likelihood.
 func (o Overlap) information(precision int) (f [3][3]float64) {
 	// Without any keys there would be no information, and the error would be infinite.
-
-	n, q := [3]float64{max(o.OnlyA, 1), max(o.OnlyB, 1), max(o.Both, 1)}, 64-precision
-	// The pair (i, j) is at most (a, b) if no key has made a register larger. Of the keys in one
-	// set, rate(a) are expected to do that, and of those in both, rate(min(a, b)).
-	rate := func(k int) float64 {
-		if k > q {
-			return 0
-		}
-		return math.Ldexp(1, -precision-k)
+	n := [3]float64{max(o.OnlyA, 1), max(o.OnlyB, 1), max(o.Both, 1)}
+	q := 64 - precision
+	if q < 0 || q > 64 {
+		return f
 	}
+
+	// The pair (i, j) is at most (a, b) if no key has made a register larger. Of the keys in one
+	// set, rate[a] are expected to do that, and of those in both, rate[min(a, b)].
+	var rate [66]float64
+	var none [3][66]float64 // the probability that no key of each part has done so
+	for k := range q + 2 {
+		if k <= q {
+			rate[k] = math.Ldexp(1, -precision-k)
+		}
+		for part := range none {
+			none[part][k] = math.Exp(-n[part] * rate[k])
+		}
+	}
+	registers := math.Ldexp(1, precision)
 	for i := range q + 2 {
 		for j := range q + 2 {
 			probability := 0.0
@@ -52,8 +82,9 @@ func (o Overlap) information(precision int) (f [3][3]float64) {
 				if c.a < 0 || c.b < 0 {
 					continue
 				}
-				rates := [3]float64{rate(c.a), rate(c.b), rate(min(c.a, c.b))}
-				atMost := c.sign * math.Exp(-dot(n, rates))
+				both := min(c.a, c.b)
+				rates := [3]float64{rate[c.a], rate[c.b], rate[both]}
+				atMost := c.sign * none[0][c.a] * none[1][c.b] * none[2][both]
 				probability += atMost
 				for k, r := range rates {
 					slope[k] -= atMost * r
@@ -65,7 +96,7 @@ func (o Overlap) information(precision int) (f [3][3]float64) {
 			}
 			for k := range f {
 				for l := range f {
-					f[k][l] += math.Ldexp(slope[k]*slope[l]/probability, precision)
+					f[k][l] += registers * slope[k] * slope[l] / probability
 				}
 			}
 		}

@@ -230,6 +230,10 @@ func (s *sketch) sums() stats {
 // Bounds returns an interval around Estimate. It contains the true number with a
 // probability of 68 % for 1 sigma, 95 % for 2 and 99.7 % for 3. The lower end is never
 // below the number that is certain. Negative sigmas count as 0.
+//
+// At low precisions, the lower end is too high more often than that. 3 sigmas cover 99.5 % at
+// precision 8, 99.4 % at 7, 99.1 % at 6, 98.6 % at 5, and 97.5 % at 4, where 2 sigmas cover 92 %.
+// Close to 2^64 keys, each figure is up to 1.5 points lower.
 func (s *sketch) Bounds(sigmas float64) (lower, upper uint64) {
 	if len(s.regs) == 0 {
 		return bounds(s.tokens.estimate(), tokenError, sigmas, int(s.tokens.n))
