@@ -130,10 +130,12 @@ func (f *Filter) ContainsHashes(out []bool, hs []uint64) int {
 }
 
 // Merge adds all keys of other to f. The sizes must be equal, or one a multiple of the
-// other; then f gets the smaller size. So never merge a much smaller filter, such as the
-// Compact one of a quiet day, into a large one that is nearly full: afterwards it would report
-// almost any key as present. Only an empty filter changes nothing. If size, layout or secret
-// do not match, the error is [ErrIncompatible] and f is unchanged.
+// other; then f gets the smaller size, which raises its false-positive rate. Only an empty
+// filter leaves the size as it is.
+//
+// The error is [ErrIncompatible], and f is unchanged, if size, layout or secret do not match,
+// or if f would have a rate above one half from shrinking alone. That happens when a much
+// smaller filter, such as the Compact one of a quiet day, is merged into a large, full one.
 func (f *Filter) Merge(other *Filter) error {
 	if invariants.Enabled {
 		defer f.checkInvariants()
@@ -183,6 +185,9 @@ func (f *Filter) isEmpty() bool {
 	return f != nil && len(f.words) > 0 && !slices.ContainsFunc(f.words, func(w uint64) bool { return w != 0 })
 }
 
+// ruinedRate is the false-positive rate above which Merge and Intersect do not shrink a filter.
+const ruinedRate = 0.5
+
 // align folds f to the size of other if that is smaller. It returns the words of other
 // in the size of f.
 func (f *Filter) align(other *Filter, verb string) ([]uint64, error) {
@@ -196,6 +201,8 @@ func (f *Filter) align(other *Filter, verb string) ([]uint64, error) {
 	switch {
 	case a%b != 0 && b%a != 0:
 		return nil, codec.Incompatible("bloom", "cannot %s filters of %d bits and %d bits, want one a multiple of the other", verb, 8*blockBytes*a, 8*blockBytes*b)
+	case a > b && foldedRate(f.words, a/b, ruinedRate) > ruinedRate:
+		return nil, codec.Incompatible("bloom", "cannot %s a filter of %d bits with one of %d bits, at which size it would contain most keys that were never added", verb, 8*blockBytes*a, 8*blockBytes*b)
 	case a > b:
 		f.words = fold(f.words, a/b)
 		return other.words, nil

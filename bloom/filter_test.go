@@ -162,9 +162,34 @@ func TestFoldEqualsDirectBuild(t *testing.T) {
 			require.True(t, direct.Equal(small))
 			into, one := big.Clone(), bloom.NewBlocks(720/d, raw)
 			one.AddHash(hs[0])
+			if direct.EstimatedFPR() > 0.5 {
+				require.ErrorIs(t, into.Merge(one), bloom.ErrIncompatible, "into the larger, folded by %d", d)
+				require.True(t, big.Equal(into))
+				continue
+			}
 			require.NoError(t, into.Merge(one), "into the larger")
 			require.True(t, direct.Equal(into))
 		}
+	}
+}
+
+func TestATinyFilterCannotRuinALargeOne(t *testing.T) {
+	for verb, combine := range map[string]func(f, other *bloom.Filter) error{"merge": (*bloom.Filter).Merge, "intersect": (*bloom.Filter).Intersect} {
+		large, tiny := must(bloom.New(10_000, 0.01)), must(bloom.New(10, 0.01))
+		tiny.AddString("key")
+		for i := range uint64(10) {
+			large.AddHash(i)
+		}
+		require.NoError(t, combine(large.Clone(), tiny), "ten keys fit")
+		for i := range uint64(10_000) {
+			large.AddHash(i)
+		}
+		before := large.Clone()
+		err := combine(large, tiny)
+		require.ErrorIs(t, err, bloom.ErrIncompatible)
+		require.ErrorContains(t, err, "cannot "+verb)
+		require.ErrorContains(t, err, "with one of 256 bits")
+		require.True(t, large.Equal(before), verb)
 	}
 }
 
