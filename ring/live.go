@@ -25,7 +25,7 @@ type Live struct {
 // NewLive returns a Live that holds r, or an empty ring if r is nil.
 func NewLive(r *Ring) *Live {
 	l := new(Live)
-	l.ring.Store(r)
+	l.CompareAndSwap(nil, r)
 	return l
 }
 
@@ -43,8 +43,12 @@ func (l *Live) Load() *Ring {
 // CompareAndSwap replaces the current ring with next if the current ring is old, and
 // reports whether it did. It compares pointers. A nil next stands for an empty ring.
 func (l *Live) CompareAndSwap(old, next *Ring) bool {
+	// The empty ring is always stored as nil, so that what Load returns matches it.
 	if old == noRing {
 		old = nil
+	}
+	if next == noRing {
+		next = nil
 	}
 	if invariants.Enabled && next != nil {
 		invariants.Check("ring.Live", next.checkInvariants()) // detects changes since the ring was made

@@ -68,6 +68,23 @@ func TestZeroLive(t *testing.T) {
 	assert.Equal(t, 1, live.Load().Len())
 }
 
+// The ring of a zero Live can be stored like any other, and changed afterwards.
+func TestTheRingOfAZeroLiveCanBeStored(t *testing.T) {
+	swapped := new(ring.Live)
+	empty := swapped.Load()
+	require.True(t, swapped.CompareAndSwap(empty, empty))
+	emptied := new(ring.Live)
+	require.NoError(t, emptied.Add(ring.Nodes("a")...))
+	require.True(t, emptied.CompareAndSwap(emptied.Load(), empty))
+
+	for _, live := range []*ring.Live{swapped, emptied, ring.NewLive(empty)} {
+		require.True(t, live.CompareAndSwap(live.Load(), live.Load()), "otherwise every change would be repeated for ever")
+		require.NoError(t, live.Remove())
+		require.NoError(t, live.Add(ring.Nodes("b")...))
+		require.Equal(t, 1, live.Load().Len())
+	}
+}
+
 // An empty Live is created in one expression and gets all nodes in one call.
 func TestZeroLiveTakesNodes(t *testing.T) {
 	var live ring.Live
