@@ -42,9 +42,12 @@ const (
 )
 
 // Node is a server, a shard or a backend to which keys are assigned.
+//
+// On a [Ring], Weight multiplies the number of tokens ([WithVirtualNodes]), so keep it near 1: small
+// weights make shares uneven, and large ones take memory.
 type Node struct {
 	ID     string  // unique among the nodes, not empty
-	Weight float64 // relative capacity, finite; 0 means 1, so remove a node to drain it
+	Weight float64 // capacity, finite; 0 means 1, so remove a node to drain it
 	Zone   string  // the rack or data center that fails as a whole; "" means that it is not known
 }
 

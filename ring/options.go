@@ -75,6 +75,9 @@ func WithVirtualNodes(n int) Option {
 // eps < 1, by giving nodes more or fewer tokens. It applies to Ring. The ring still
 // depends only on its nodes and options, not on the changes that led to it.
 //
+// Only first owners are balanced: with 30 nodes, 3 zones and 3 copies of each key, the fullest
+// node holds 9 % too much. A store with nearly full servers needs a [Table].
+//
 // The price is that a change may move some keys between nodes that stay: about 0.2 % of
 // all keys with eps = 0.05 and 100 nodes. New takes little longer, but Add, Remove and
 // Update take as long as New, because they place all nodes again. With [WithTokens], all

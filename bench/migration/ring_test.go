@@ -109,6 +109,22 @@ func TestRings(t *testing.T) {
 				func(key string) string { return first(grown.OwnerString(key)) },
 				func(key string) string { return first(fresh.OwnerString(key)) }), 10_000)
 		},
+		"Config.PartitionCount": func(t *testing.T) {
+			const partitions = buraksezer.DefaultPartitionCount
+			assert.Equal(t, 271, partitions)
+			assert.Error(t, second(ring.NewTable(nil, 1, ring.WithPartitions(partitions))))
+
+			nodes := ring.Nodes("a", "b")
+			rounded := must(must(ring.NewTable(nodes[:1], 2, ring.WithPartitions(512))).Rebalance(nodes))
+			rendezvous := must(ring.NewRendezvous(nodes))
+			byTable, byRendezvous := map[string]int{}, map[string]int{}
+			for p := range partitions {
+				byTable[rounded.Node(rounded.AppendReplicas(nil, p)[0]).ID]++
+				byRendezvous[first(rendezvous.OwnerInteger(uint64(p)))]++
+			}
+			assert.ElementsMatch(t, []int{15, 256}, []int{byTable["a"], byTable["b"]})
+			assert.InDelta(t, byRendezvous["a"], byRendezvous["b"], 50)
+		},
 		"LocateKey, GetClosestN": func(t *testing.T) {
 			theirs, ours := newBuraksezer(), newTable()
 			assert.Len(t, must(theirs.GetClosestN([]byte("key"), 2)), len(ours.AppendOwners(nil, []byte("key"), 2)))
