@@ -9,7 +9,8 @@
 //	go run ./examples/uniques server1/access.log server2/access.log
 //
 // Each file is the access log of one server, in the common, combined or vhost_combined format,
-// and - is the standard input. Without a file, the program generates three servers and three days.
+// or what grep prints of such logs. - is the standard input. Without a file, the program generates
+// three servers and three days.
 package main
 
 import (
@@ -47,7 +48,7 @@ func run(names []string, in io.Reader, out io.Writer) error {
 	sent := 0
 	for _, name := range names {
 		server := hours{}
-		if err := server.read(open(name)); err != nil {
+		if err := server.read(open(name), out); err != nil {
 			return err
 		}
 		size, err := total.receive(server)
@@ -65,13 +66,17 @@ func run(names []string, in io.Reader, out io.Writer) error {
 // hours has a sketch of the visitors for each hour, in UTC.
 type hours map[time.Time]*hll.Sketch
 
-// read adds the visitors of an access log.
-func (h hours) read(log iter.Seq2[input.Line, error]) error {
+// read adds the visitors of an access log. It tells out of a line that it skips.
+func (h hours) read(log iter.Seq2[input.Line, error], out io.Writer) error {
 	for line, err := range log {
 		if err != nil {
 			return err
 		}
 		access, err := input.ParseAccess(line.Text)
+		if err != nil && line.Unfinished {
+			fmt.Fprintln(out, line.Errorf("skipped, because the line is still being written"))
+			continue
+		}
 		if err != nil {
 			return line.Errorf("%w", err)
 		}

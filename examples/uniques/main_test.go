@@ -86,3 +86,24 @@ func TestUniquesOfLogsAsServersWriteThem(t *testing.T) {
 		require.Regexp(t, `\nall +`+want+` `, uniques(t, log, "-"))
 	}
 }
+
+func TestUniquesOfWhatGrepPrints(t *testing.T) {
+	var log strings.Builder
+	for _, file := range []string{"a.log", "b.log"} {
+		for _, client := range []string{"192.0.2.1", "192.0.2.2", "2001:db8::7"} {
+			fmt.Fprintf(&log, "%s:%s - - [01/May/2026:10:00:01 +0000] \"GET / HTTP/1.1\" 200 512\n", file, client)
+		}
+	}
+	require.Regexp(t, `\nall +3 `, uniques(t, log.String(), "-"))
+}
+
+// Wherever the last line ends, its visitor is counted correctly, or the report says that it is not.
+func TestUniquesOfALogThatIsBeingWritten(t *testing.T) {
+	const line = `192.0.2.11 - - [01/May/2026:10:00:01 +0000] "GET / HTTP/1.1" 200 512` + "\n"
+	for length := 1; length < len(line); length++ {
+		got := uniques(t, line+line[:length], "-")
+		require.Regexp(t, `\nall +1 `, got, line[:length])
+		hasTime := strings.Contains(line[:length], "+0000")
+		require.Equal(t, !hasTime, strings.HasPrefix(got, "-:2: skipped, because the line is still being written\n"), line[:length])
+	}
+}

@@ -3,6 +3,7 @@ package input
 import (
 	"fmt"
 	"net/netip"
+	"regexp"
 	"strings"
 	"time"
 )
@@ -14,8 +15,8 @@ type Access struct {
 	Method, Path string // empty if the client sent no valid request
 }
 
-// ParseAccess parses a line in the Common or Combined Log Format. A virtual host or the prefix of
-// a log collector may stand before the client.
+// ParseAccess parses a line in the Common or Combined Log Format. A virtual host, the prefix of a
+// log collector, or the file name and line number that grep prints may stand before the client.
 func ParseAccess(line string) (a Access, err error) {
 	who, rest, _ := strings.Cut(line, " [")
 	stamp, rest, _ := strings.Cut(rest, "]")
@@ -38,11 +39,19 @@ func ParseAccess(line string) (a Access, err error) {
 
 // client picks the client from the fields before the time, or returns "" if that is ambiguous.
 func client(fields []string) string {
+	for i := range fields {
+		fields[i] = withoutGrepPrefix(fields[i])
+	}
 	if len(fields) == 3 && (fields[1] == "-" || !isAddress(fields[1])) {
 		if withPort, err := netip.ParseAddrPort(fields[0]); err == nil {
 			return withPort.Addr().String()
 		}
-		return fields[0]
+		if isAddress(fields[0]) {
+			return fields[0]
+		}
+		// A name has no colon, so it is the last part that is no port.
+		name := strings.TrimSuffix(fields[0], port.FindString(fields[0]))
+		return name[strings.LastIndex(name, ":")+1:]
 	}
 	var addresses []string
 	for _, field := range fields {
@@ -60,6 +69,44 @@ func client(fields []string) string {
 		return fields[1]
 	}
 	return ""
+}
+
+var port = regexp.MustCompile(`:\d+$`)
+
+// withoutGrepPrefix returns the address at the end of a field such as "a.log:12:2001:db8::7", or the
+// field if it has none. grep ends each part of its prefix with a colon, or in a line of context with
+// a hyphen.
+func withoutGrepPrefix(field string) string {
+	if !strings.ContainsAny(field, ":-") || len(field) == 1 {
+		return field
+	}
+	for rest := field; ; {
+		text := strings.TrimSuffix(rest, ",")
+		address, err := netip.ParseAddr(text)
+		if withPort, portErr := netip.ParseAddrPort(text); portErr == nil {
+			address, err = withPort.Addr(), nil
+		}
+		if err == nil && inUse(address) {
+			return rest
+		}
+		separator := strings.IndexAny(rest, ":-")
+		if separator < 0 {
+			return field
+		}
+		rest = rest[separator+1:]
+	}
+}
+
+var (
+	globalIPv6 = netip.MustParsePrefix("2000::/3")
+	translated = netip.MustParsePrefix("64:ff9b::/32")
+)
+
+// inUse reports whether a client can have this address. That tells the line number in
+// "12:2001:db8::7" from the beginning of an address.
+func inUse(a netip.Addr) bool {
+	return a.Unmap().Is4() || globalIPv6.Contains(a) || translated.Contains(a) ||
+		a.IsPrivate() || a.IsLoopback() || a.IsLinkLocalUnicast()
 }
 
 func isAddress(s string) bool {

@@ -41,9 +41,10 @@ func Open(name string, stdin io.Reader) (io.ReadCloser, error) {
 
 // Line is a line without its end.
 type Line struct {
-	Text   string
-	File   string
-	Number int // from 1, counting blank lines
+	Text       string
+	File       string
+	Number     int  // from 1, counting blank lines
+	Unfinished bool // the file ends within this line
 }
 
 // Errorf returns an error that begins with the file and the number of the line.
@@ -88,8 +89,12 @@ func scan(name string, stdin io.Reader, yield func(Line, error) bool) bool {
 	defer text.Close()
 	s := bufio.NewScanner(text)
 	s.Buffer(nil, MaxLine+len("\r\n"))
-	s.Split(splitLines)
 	line := Line{File: name, Number: 1}
+	s.Split(func(data []byte, atEOF bool) (int, []byte, error) {
+		advance, token, err := splitLines(data, atEOF)
+		line.Unfinished = advance == len(token)
+		return advance, token, err
+	})
 	// After a failed read, a Scanner still returns the incomplete line.
 	for ; s.Scan() && s.Err() == nil; line.Number++ {
 		// Files that were joined with cat have marks in the middle.
