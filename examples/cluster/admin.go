@@ -12,10 +12,12 @@ import (
 
 	"github.com/distkit/distkit/examples/internal/node"
 	"github.com/distkit/distkit/examples/internal/wire"
+	"github.com/distkit/distkit/quorum/gossip"
 	"github.com/distkit/distkit/ring"
 )
 
 // admin serves the commands of an operator. Each answers with one line when the change is over.
+// A command whose change is complete succeeds, so that one that was interrupted can be run again.
 func admin(n *node.Node, m *members) http.Handler {
 	mux := http.NewServeMux()
 	handle := func(pattern string, do func(ctx context.Context, name string) (string, error)) {
@@ -34,14 +36,21 @@ func admin(n *node.Node, m *members) http.Handler {
 	}
 	handle("PUT /admin/members/{name}", func(ctx context.Context, name string) (string, error) {
 		p, up := m.up()[name]
-		if !up {
+		if _, member := m.Ring().Lookup(name); !up && !member {
 			return "", fmt.Errorf("node is %q, want one that is running: start it with -join first", name)
 		}
 		fetched, err := n.Add(ctx, ring.Node{ID: name, Weight: 1, Zone: p.zone})
+		if errors.Is(err, node.ErrMember) {
+			return err.Error(), nil
+		}
 		return fmt.Sprintf("%s is a member; %d copies were fetched", name, fetched), err
 	})
 	handle("DELETE /admin/members/{name}", func(ctx context.Context, name string) (string, error) {
 		fetched, err := n.Remove(ctx, name)
+		// A name that has never been a member is probably misspelled.
+		if errors.Is(err, node.ErrNoMember) && m.table.State(name).Status == gossip.Left {
+			return fmt.Sprintf("%q is removed already", name), nil
+		}
 		return fmt.Sprintf("%s is removed; %d copies were fetched", name, fetched), err
 	})
 	handle("DELETE /admin/change", func(ctx context.Context, _ string) (string, error) {

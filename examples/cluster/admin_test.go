@@ -2,7 +2,7 @@ package main
 
 import (
 	"context"
-	"io"
+	"errors"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -19,24 +19,34 @@ func TestAddAndRemove(t *testing.T) {
 	testkit.NotUnderRace(t)
 	d := startFleet(t, 10)
 	require.NoError(t, d.traffic.load(t.Context()).err)
+	// On a busy machine a node may seem to be down for a moment, and the operator is told to try again.
 	command := func(status int, want string, args ...string) {
 		t.Helper()
-		var out strings.Builder
-		assert.Equal(t, status, run(t.Context(), append(args, "-at", d.addr("node-1")), nil, &out, &out))
-		require.Contains(t, out.String(), want)
+		require.NoError(t, d.await(t.Context(), strings.Join(args, " "), func(ctx context.Context) (bool, error) {
+			var out strings.Builder
+			got := run(ctx, append(args, "-at", d.addr("node-1")), nil, &out, &out)
+			if strings.Contains(out.String(), "run the command again") || (status == 0 && strings.Contains(out.String(), "want one that is running")) {
+				t.Logf("%v: %s", args, &out)
+				return false, errors.New(out.String())
+			}
+			require.Equal(t, status, got, "%v: %s", args, &out)
+			require.Regexp(t, want, out.String())
+			return true, nil
+		}))
 	}
 	command(1, `node is "node-6", want one that is running`, "-add", "node-6")
+	command(1, `node is "node-6", want one of the members`, "-remove", "node-6")
 	d.names = append(d.names, "node-6")
 	require.NoError(t, d.start(t.Context(), "node-6"))
-	require.NoError(t, d.await(t.Context(), "a join", func(ctx context.Context) (bool, error) {
-		return run(ctx, []string{"-add", "node-6", "-at", d.addr("node-1")}, nil, io.Discard, io.Discard) == 0, nil
-	}))
-	command(1, `"node-6" is a member already`, "-add", "node-6")
+	command(0, `node-6"? is a member`, "-add", "node-6")
+	command(0, `"node-6" is a member already`, "-add", "node-6")
 	require.NoError(t, d.kill(victim))
 	require.NoError(t, d.await(t.Context(), "one view", d.agree))
-	command(0, victim+" is removed", "-remove", victim)
-	command(0, "node-2 is removed", "-remove", "node-2")
-	command(0, "node-2 is a member", "-add", "node-2")
+	command(0, "is a member already", "-add", victim)
+	command(0, victim+`"? is removed`, "-remove", victim)
+	command(0, "is removed already", "-remove", victim)
+	command(0, `node-2"? is removed`, "-remove", "node-2")
+	command(0, `node-2"? is a member`, "-add", "node-2")
 	command(0, "no change is in progress", "-cancel")
 	command(2, "-at needs exactly one of", "-cancel", "-add", "a")
 	require.NoError(t, d.traffic.load(t.Context()).err) // the client gets the new ring

@@ -73,6 +73,7 @@ func startAll(t *testing.T, f *fleet, keys int) *demo {
 // lost, and no write fails while at most one node is down.
 func TestKilledProcessesLoseNothing(t *testing.T) {
 	d := startFleet(t, 20)
+	t.Log("seed", os.Getpid())
 	rng := rand.New(rand.NewPCG(1, uint64(os.Getpid())))
 	acked := 0
 	rounds := []int{1, 1, 2, 1, 5, 1, 2, 5}

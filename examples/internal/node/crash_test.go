@@ -86,6 +86,7 @@ func startProcess(t *testing.T, dir string) (addr string, kill func()) {
 func TestKilledProcessesLoseNothing(t *testing.T) {
 	const writers, keys = 8, 5
 	dir := t.TempDir()
+	t.Log("seed", os.Getpid())
 	rng := rand.New(rand.NewPCG(1, uint64(os.Getpid())))
 	var acked, tried [writers][keys]int
 	writes := 0

@@ -17,12 +17,18 @@ import (
 	"github.com/distkit/distkit/ring"
 )
 
+// Add and Remove return these errors if there is nothing to change.
+var (
+	ErrMember   = errors.New("is a member already")
+	ErrNoMember = errors.New("want one of the members")
+)
+
 // Add makes a running node a member, and returns the number of copies that were fetched.
 func (n *Node) Add(ctx context.Context, newcomer ring.Node) (fetched int, err error) {
 	after := n.members.Ring()
 	if !n.awaitsLastStep(ctx, "add "+newcomer.ID) {
 		if _, member := after.Lookup(newcomer.ID); member {
-			return 0, fmt.Errorf("%q is a member already", newcomer.ID)
+			return 0, fmt.Errorf("%q %w", newcomer.ID, ErrMember)
 		}
 		if after, err = after.Add(newcomer); err != nil {
 			return 0, err
@@ -37,7 +43,7 @@ func (n *Node) Remove(ctx context.Context, name string) (fetched int, err error)
 	after := n.members.Ring()
 	if !n.awaitsLastStep(ctx, "remove "+name) {
 		if _, member := after.Lookup(name); !member {
-			return 0, fmt.Errorf("node is %q, want one of the members %v", name, n.memberNames())
+			return 0, fmt.Errorf("node is %q, %w %v", name, ErrNoMember, n.memberNames())
 		}
 		if after, err = after.Remove(name); err != nil {
 			return 0, err
