@@ -5,6 +5,7 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"os"
 	"time"
 
 	"github.com/distkit/distkit/lru"
@@ -43,7 +44,9 @@ func (s *service) httpServer() (*http.Server, error) {
 	// The probe depends on neither Redis nor the database, because a restart would not mend them.
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "ok\n") })
 	mux.Handle("GET /metrics", promhttp.HandlerFor(s.metrics.registry, promhttp.HandlerOpts{}))
-	return &http.Server{Handler: mux, ReadTimeout: time.Minute, WriteTimeout: time.Minute}, nil
+	// ReadTimeout also ends idle connections. It must be longer than clients and load balancers keep
+	// them (90 s in net/http), or they now and then send a request into one that is just closing.
+	return &http.Server{Handler: mux, ReadTimeout: 2 * time.Minute, WriteTimeout: time.Minute}, nil
 }
 
 // notDecided answers a request that the limit for customers could not count.
@@ -77,6 +80,10 @@ func noPrice(w http.ResponseWriter, r *http.Request, err error) {
 func (s *service) putPrice(w http.ResponseWriter, r *http.Request) {
 	s.customers.add(r.Header.Get("API-Key"))
 	price, err := io.ReadAll(http.MaxBytesReader(w, r.Body, 64))
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		http.Error(w, "the price did not arrive in time", http.StatusRequestTimeout)
+		return
+	}
 	if err != nil {
 		http.Error(w, "want a price of at most 64 bytes", http.StatusBadRequest)
 		return

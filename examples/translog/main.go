@@ -143,7 +143,9 @@ func serve(ctx context.Context, dir, origin, listen string, started func(address
 		return err
 	}
 	s := newServer(os.DirFS(filepath.Join(dir, public)))
-	web := &http.Server{Handler: s, ReadTimeout: time.Minute}
+	// ReadTimeout also ends idle connections. It must be longer than clients keep them (90 s in
+	// net/http), or they now and then send an entry into one that is just closing.
+	web := &http.Server{Handler: s, ReadTimeout: 2 * time.Minute}
 	go web.Serve(listener)
 	started("http://"+listener.Addr().String()+"/", k.public)
 	err = s.run(ctx, l)

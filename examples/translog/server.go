@@ -9,6 +9,7 @@ import (
 	"io"
 	"io/fs"
 	"net/http"
+	"os"
 	"time"
 
 	"github.com/distkit/distkit/merkle"
@@ -152,12 +153,15 @@ func publishBatch(l *Log, additions []addition) error {
 
 func (s *server) add(w http.ResponseWriter, r *http.Request) {
 	entry, err := io.ReadAll(http.MaxBytesReader(w, r.Body, tlog.MaxEntrySize))
-	if err != nil {
-		status := http.StatusBadRequest
-		if errors.As(err, new(*http.MaxBytesError)) {
-			status = http.StatusRequestEntityTooLarge
-		}
-		http.Error(w, err.Error(), status)
+	switch {
+	case errors.As(err, new(*http.MaxBytesError)):
+		http.Error(w, err.Error(), http.StatusRequestEntityTooLarge)
+		return
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		http.Error(w, "the entry did not arrive in time", http.StatusRequestTimeout)
+		return
+	case err != nil: // the error of a socket has addresses, which are not for clients
+		http.Error(w, "the entry is incomplete", http.StatusBadRequest)
 		return
 	}
 	done := make(chan result, 1) // has a buffer, because the client may disconnect before the result is sent

@@ -219,7 +219,7 @@ func (c *Client) try(ctx context.Context, method, node, key string, seen vclock.
 		return a, true, errAbsent
 	}
 	err = wire.ErrorOf(node, resp, body)
-	return a, resp.StatusCode < 500, err
+	return a, resp.StatusCode < 500 && resp.StatusCode != http.StatusRequestTimeout, err
 }
 
 // values returns the one value in the body of an answer, or the parts of a multipart body.

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"bufio"
 	"context"
 	"fmt"
 	"net"
@@ -8,9 +9,12 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
+	"github.com/distkit/distkit/examples/internal/wire"
 	"github.com/distkit/distkit/internal/memnet"
 	"github.com/distkit/distkit/vclock"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -32,5 +36,41 @@ func TestReadsReuseConnections(t *testing.T) {
 			synctest.Wait() // for the third answer
 		}
 		require.Less(t, dials.Load()-before, int64(20))
+	})
+}
+
+// putOn sends a write of five bytes, of which it has only value, and returns the status and the text
+// of the answer.
+func putOn(t *testing.T, conn net.Conn, value string) string {
+	_, err := fmt.Fprint(conn, "PUT /v1/kv/key HTTP/1.1\r\nHost: node\r\nContent-Length: 5\r\n\r\n")
+	require.NoError(t, err)
+	_, err = fmt.Fprint(conn, value)
+	require.NoError(t, err)
+	resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
+	require.NoError(t, err)
+	return fmt.Sprint(resp.StatusCode, " ", string(must(wire.ReadBody(resp))))
+}
+
+// A client keeps an idle connection for up to 90 s, also one that it has never used.
+func TestConnectionsOutlastThoseOfClients(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, _ := startGroup(t, usual)
+		dial := g.client.Transport.(*http.Transport).DialContext
+		used, spare := must(dial(t.Context(), "tcp", g.addr(victim))), must(dial(t.Context(), "tcp", g.addr(victim)))
+		defer used.Close()
+		defer spare.Close()
+		require.Equal(t, "204 ", putOn(t, used, "value"))
+		time.Sleep(91 * time.Second)
+		assert.Equal(t, "204 ", putOn(t, used, "value"))
+		assert.Equal(t, "204 ", putOn(t, spare, "value"))
+	})
+}
+
+func TestAValueThatArrivesTooSlowly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, _ := startGroup(t, usual)
+		conn := must(g.client.Transport.(*http.Transport).DialContext(t.Context(), "tcp", g.addr(victim)))
+		defer conn.Close()
+		assert.Equal(t, "408 the value did not arrive within 10s, send it again\n", putOn(t, conn, "va"))
 	})
 }

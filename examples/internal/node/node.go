@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log"
 	"net"
 	"net/http"
@@ -131,13 +130,7 @@ func Start(name, dir string, s Settings, p Platform, l net.Listener, peers wire.
 	// The server starts early, because nodes that start together ask each other for boot ids.
 	n.handler = n.routes()
 	if l != nil {
-		n.server = &http.Server{
-			Handler:           n.handler,
-			ReadHeaderTimeout: 5 * time.Second,
-			ReadTimeout:       10 * time.Second,
-			WriteTimeout:      30 * time.Second,           // a request may wait for other nodes twice, for 5 s each
-			ErrorLog:          log.New(io.Discard, "", 0), // it would have a line for each connection that a stopped node cuts
-		}
+		n.server = newServer(n.handler)
 		n.done.Go(func() { n.server.Serve(l) })
 	}
 

@@ -9,8 +9,10 @@ import (
 	"io"
 	"log"
 	"net/http"
+	"os"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/distkit/distkit/examples/internal/storage"
 	"github.com/distkit/distkit/examples/internal/wire"
@@ -39,6 +41,30 @@ func (r *request) json(v any) ([]byte, error) {
 	r.answer.Set("Content-Type", "application/json")
 	b, err := json.Marshal(v)
 	return append(b, '\n'), err
+}
+
+const (
+	// idleTime must be longer than clients keep an idle connection, which is 90 s in net/http.
+	// Otherwise they now and then send a write into a connection that the node is just closing.
+	idleTime = 2 * time.Minute
+	bodyTime = 10 * time.Second // for the body of a request to arrive
+)
+
+// newServer returns a server for h. It has no ReadTimeout, because on a new connection that runs from
+// the accept, and a client may keep a spare connection for a long time before it sends anything.
+func newServer(h http.Handler) *http.Server {
+	return &http.Server{
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.ContentLength != 0 { // without a body, the deadline would cancel the handler
+				_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(bodyTime))
+			}
+			h.ServeHTTP(w, r)
+		}),
+		ReadHeaderTimeout: idleTime,
+		IdleTimeout:       idleTime,
+		WriteTimeout:      30 * time.Second,           // a request may wait for other nodes twice, for 5 s each
+		ErrorLog:          log.New(io.Discard, "", 0), // it would have a line for each connection that a stopped node cuts
+	}
 }
 
 // routes returns the handler of all requests. Until the node has started, it answers only the
@@ -101,11 +127,13 @@ func (n *Node) routes() http.Handler {
 // an error.
 func respond(w http.ResponseWriter, req *http.Request, limit int64, serve handler) error {
 	body, err := io.ReadAll(http.MaxBytesReader(w, req.Body, limit))
-	if errors.As(err, new(*http.MaxBytesError)) {
+	switch {
+	case errors.As(err, new(*http.MaxBytesError)):
 		return err
-	}
-	if err != nil {
-		return badRequest{fmt.Errorf("only %d bytes of the value arrived: %w", len(body), err)}
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return errSlowBody
+	case err != nil: // the error of a socket has addresses, which are not for clients
+		return badRequest{fmt.Errorf("only %d bytes of the value arrived", len(body))}
 	}
 	r := &request{Request: req, body: body, status: http.StatusOK, answer: w.Header()}
 	answer, err := serve(r)
@@ -115,6 +143,8 @@ func respond(w http.ResponseWriter, req *http.Request, limit int64, serve handle
 	}
 	return err
 }
+
+var errSlowBody = fmt.Errorf("the value did not arrive within %v, send it again", bodyTime)
 
 // badRequest marks errors of the client.
 type badRequest struct{ error }
@@ -175,6 +205,9 @@ func statusOf(w http.ResponseWriter, err error) int {
 		return http.StatusRequestEntityTooLarge
 	case errors.Is(err, storage.ErrKeyTooLong):
 		return http.StatusRequestURITooLong
+	case err == errSlowBody:
+		w.Header().Set(wire.HeaderUntouched, "1")
+		return http.StatusRequestTimeout
 	case errors.Is(err, errMethod):
 		return http.StatusMethodNotAllowed
 	case errors.Is(err, errAbsent):

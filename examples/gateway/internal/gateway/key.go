@@ -81,8 +81,8 @@ func keyByField(name, mediaType string, field func(body []byte, name string) (st
 			return "", fmt.Errorf("content type is %q, want %s", got, mediaType)
 		}
 		body, err := io.ReadAll(io.LimitReader(r.Body, maxForm+1))
-		if err != nil {
-			return "", fmt.Errorf("body cannot be read: %w", err)
+		if err != nil { // the error of a socket has addresses, which are not for clients
+			return "", fmt.Errorf("body cannot be read after %d bytes", len(body))
 		}
 		if len(body) > maxForm {
 			return "", fmt.Errorf("body is more than %d bytes", maxForm)
