@@ -151,10 +151,10 @@ func (d *driver) openTraffic() (t traffic, stop func()) {
 // u/(1+u) = 30 % of all operations.
 const visitWrites = 0.3 / 0.7
 
-// serve sends requests for the duration.
+// serve sends requests for the duration. Each client sends at least one, so that a short phase
+// has figures on a busy machine too.
 func (d *driver) serve(ctx context.Context, t traffic, duration time.Duration) Tally {
-	ctx, cancel := context.WithTimeout(ctx, duration)
-	defer cancel()
+	end := time.Now().Add(duration)
 	return d.run(func(s *session, share int) {
 		for ctx.Err() == nil {
 			r, ok := t[share]()
@@ -162,6 +162,9 @@ func (d *driver) serve(ctx context.Context, t traffic, duration time.Duration) T
 				return
 			}
 			s.request(ctx, r)
+			if !time.Now().Before(end) {
+				return
+			}
 		}
 	})
 }

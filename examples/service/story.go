@@ -40,12 +40,17 @@ func (d *demo) play(ctx context.Context) error {
 	d.say("\nRedis is down. Each instance enforces a third of each limit, and trusts its cache for two seconds.")
 	d.stopRedis()
 	read("ann", "tea", 60)
+	// Whether the fallback has refused ann depends on how long the instances remember her last refusal.
+	refusals := func() float64 {
+		return d.fleet.metric(ctx, "ratelimit_decisions_total", `by="fallback",outcome="refused"`)
+	}
+	beforeEve := refusals()
 	read("eve", "tea", 60)
 	if err := write("$6"); err != nil {
 		return err
 	}
-	d.say("  /metrics shows %.0f refusals by the fallback and %.0f unsent invalidation",
-		d.fleet.metric(ctx, "ratelimit_decisions_total", `by="fallback",outcome="refused"`), d.fleet.metric(ctx, "cache_unsent_invalidations", ""))
+	d.say("  /metrics shows %.0f refusals of eve by the fallback and %.0f unsent invalidation",
+		refusals()-beforeEve, d.fleet.metric(ctx, "cache_unsent_invalidations", ""))
 
 	d.say("\nRedis is back, without its data.")
 	stop, err := startRedis(ctx, d.program, d.redis)

@@ -36,19 +36,22 @@ func main() {
 func run(args []string, _ io.Reader, out io.Writer) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	return gateway.Program{Redis: connect}.Run(ctx, args, out)
+	return gateway.Program{Redis: connector{}.connect}.Run(ctx, args, out)
 }
+
+// connector has further options for all limiters.
+type connector []redislimit.Option
 
 // connect returns a store that counts in Redis. The name of a rule is part of its keys, so
 // gateways with the same rules share their counts.
-func connect(address string, share float64, logger *log.Logger) (gateway.Store, io.Closer, error) {
+func (c connector) connect(address string, share float64, logger *log.Logger) (gateway.Store, io.Closer, error) {
 	o, err := parse(address)
 	if err != nil {
 		return nil, nil, err
 	}
 	client := redis.NewUniversalClient(o)
 	store := func(rule string, limits []ratelimit.Limit) (ratelimit.Decider, error) {
-		opts := []redislimit.Option{redislimit.WithPrefix("gateway:" + rule + ":")}
+		opts := append([]redislimit.Option{redislimit.WithPrefix("gateway:" + rule + ":")}, c...)
 		if share > 0 {
 			opts = append(opts, redislimit.WithFallback(share), redislimit.WithErrorHandler(report(rule, logger)))
 		}

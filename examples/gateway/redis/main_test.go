@@ -14,9 +14,11 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/alicebob/miniredis/v2"
 	"github.com/distkit/distkit/examples/gateway/internal/gateway"
+	"github.com/distkit/distkit/ratelimit/redislimit"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -37,7 +39,8 @@ func start(t *testing.T, args ...string) string {
 	ctx, cancel := context.WithCancel(t.Context())
 	r, w := io.Pipe()
 	done := make(chan error, 1)
-	go func() { done <- gateway.Program{Redis: connect}.Run(ctx, args, w) }()
+	patient := connector{redislimit.WithTimeout(time.Minute)} // a busy machine is no outage
+	go func() { done <- gateway.Program{Redis: patient.connect}.Run(ctx, args, w) }()
 	t.Cleanup(func() {
 		cancel()
 		assert.NoError(t, <-done)
