@@ -47,7 +47,7 @@ func FuzzState(f *testing.F) {
 	f.Cleanup(func() { c.Close() })
 	var limiters []*Limiter
 	for _, limits := range [][]ratelimit.Limit{{ratelimit.PerHour(6)}, {ratelimit.PerHour(7)}, {ratelimit.PerHour(6), ratelimit.PerDay(7)}} {
-		l, err := NewMulti(c, limits, WithoutDenyCache())
+		l, err := NewMulti(c, limits, WithoutDenyCache(), WithTimeout(time.Minute))
 		require.NoError(f, err)
 		limiters = append(limiters, l)
 	}

@@ -82,7 +82,7 @@ func TestUnlimited(t *testing.T) {
 	assert.NoError(t, l.Reset(ctx, "alice"))
 	assert.Zero(t, c.Exists(ctx, prefix+"alice").Val())
 
-	both := must[*redislimit.Limiter](t)(redislimit.NewMulti(c, []ratelimit.Limit{ratelimit.Unlimited, ratelimit.PerHour(2)}, redislimit.WithPrefix(prefix)))
+	both := must[*redislimit.Limiter](t)(redislimit.NewMulti(c, []ratelimit.Limit{ratelimit.Unlimited, ratelimit.PerHour(2)}, redislimit.WithPrefix(prefix), patient))
 	assert.Equal(t, []ratelimit.Limit{ratelimit.Unlimited, ratelimit.PerHour(2)}, both.Limits())
 	r := must[ratelimit.Result](t)(both.Decide(ctx, "bob", 2))
 	assert.True(t, r.Allowed)

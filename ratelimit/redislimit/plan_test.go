@@ -89,7 +89,7 @@ func TestPlansCannotBeGamed(t *testing.T) {
 			plan(t, ratelimit.PerDay(400), ratelimit.PerSecond(2)), plan(t, ratelimit.PerHour(120).WithBurst(50)),
 		}
 		current := plans[0]
-		p := must[*redislimit.Plans](t)(redislimit.NewPlans(c, func(string) *redislimit.Plan { return current }, redislimit.WithPrefix(fmt.Sprint(seed))))
+		p := must[*redislimit.Plans](t)(redislimit.NewPlans(c, func(string) *redislimit.Plan { return current }, redislimit.WithPrefix(fmt.Sprint(seed)), patient))
 		passed := 0.0
 		start := now
 		for range 1000 {
@@ -188,7 +188,7 @@ func TestRefund(t *testing.T) {
 	for name, limits := range map[string][]ratelimit.Limit{
 		"whole": {ratelimit.PerDay(100)}, "parts": {ratelimit.PerDay(7).WithBurst(100)}, "two": {ratelimit.PerDay(100), {Events: 7, Period: 7 * 24 * time.Hour, Burst: 200}},
 	} {
-		l := must[*redislimit.Limiter](t)(redislimit.NewMulti(c, limits, redislimit.WithPrefix(prefix+name)))
+		l := must[*redislimit.Limiter](t)(redislimit.NewMulti(c, limits, redislimit.WithPrefix(prefix+name), patient))
 		assert.True(t, must[ratelimit.Result](t)(l.Decide(ctx, "alice", 30)).Allowed)
 		before := c.Get(ctx, prefix+name+"alice").Val()
 		assert.True(t, must[ratelimit.Result](t)(l.Decide(ctx, "alice", 50)).Allowed)
@@ -244,7 +244,7 @@ func TestPlanFunctionMisbehaves(t *testing.T) {
 			panic(errors.New("no database"))
 		}
 		return ok
-	}, redislimit.WithPrefix(prefix)))
+	}, redislimit.WithPrefix(prefix), patient))
 	for range 10 {
 		go func() { _, _ = p.Decide(ctx, "hangs", 1) }()
 		assert.PanicsWithError(t, "no database", func() { _, _ = p.Decide(ctx, "panics", 1) })

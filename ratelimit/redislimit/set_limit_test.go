@@ -29,7 +29,7 @@ func TestRaisedLimit(t *testing.T) {
 			name = "`Limiter`, `Keyed` with token buckets"
 		}
 		rows[name] = append(rows[name], left(local, func() { require.NoError(t, local.SetLimit(after)) }))
-		shared := must[*redislimit.Limiter](t)(redislimit.New(c, before, redislimit.WithAlgorithm(a), redislimit.WithPrefix(fmt.Sprint(a, ":"))))
+		shared := must[*redislimit.Limiter](t)(redislimit.New(c, before, redislimit.WithAlgorithm(a), redislimit.WithPrefix(fmt.Sprint(a, ":")), patient))
 		rows["`redislimit.Limiter`"] = append(rows["`redislimit.Limiter`"], left(shared, func() { require.NoError(t, shared.SetLimit(after)) }))
 	}
 	small, large := must[*ratelimit.Plan](t)(ratelimit.NewPlan(before)), must[*ratelimit.Plan](t)(ratelimit.NewPlan(after))
@@ -38,7 +38,7 @@ func TestRaisedLimit(t *testing.T) {
 	rows["`Plans`, `redislimit.Plans`"] = append(rows["`Plans`, `redislimit.Plans`"], left(plans, func() { now = large }))
 	little, much := plan(t, before), plan(t, after)
 	of := little
-	sharedPlans := must[*redislimit.Plans](t)(redislimit.NewPlans(c, func(string) *redislimit.Plan { return of }, redislimit.WithPrefix("plans:")))
+	sharedPlans := must[*redislimit.Plans](t)(redislimit.NewPlans(c, func(string) *redislimit.Plan { return of }, redislimit.WithPrefix("plans:"), patient))
 	rows["`Plans`, `redislimit.Plans`"] = append(rows["`Plans`, `redislimit.Plans`"], left(sharedPlans, func() { of = much }))
 	table := []byte("| type | left | because |\n|---|---|---|\n")
 	for _, row := range [][2]string{

@@ -54,14 +54,14 @@ func TestUpgradeOneByOne(t *testing.T) {
 		r, err := newRules(limits, ratelimit.TokenBucket)
 		require.NoError(t, err)
 		old := released{r, c, name}
-		static, err := NewMulti(c, limits, WithPrefix(name), WithoutDenyCache())
+		static, err := NewMulti(c, limits, WithPrefix(name), WithoutDenyCache(), WithTimeout(time.Minute))
 		require.NoError(t, err)
-		changed, err := NewMulti(c, limits, WithPrefix(name), WithoutDenyCache())
+		changed, err := NewMulti(c, limits, WithPrefix(name), WithoutDenyCache(), WithTimeout(time.Minute))
 		require.NoError(t, err)
 		require.NoError(t, changed.SetLimit(limits...))
 		plan, err := NewPlan(limits...)
 		require.NoError(t, err)
-		plans, err := NewPlans(c, func(string) *Plan { return plan }, WithPrefix(name), WithoutDenyCache())
+		plans, err := NewPlans(c, func(string) *Plan { return plan }, WithPrefix(name), WithoutDenyCache(), WithTimeout(time.Minute))
 		require.NoError(t, err)
 		for first, deciders := range [][]ratelimit.Decider{{old, static}, {old, changed}, {plans, old}, {old, static, changed, plans}} {
 			key := fmt.Sprint(first)
@@ -97,9 +97,9 @@ func TestEarlierReleasesCutAnOverdraft(t *testing.T) {
 	for name, limits := range map[string][]ratelimit.Limit{
 		"whole": {ratelimit.PerHour(10)}, "parts": {ratelimit.PerHour(7)}, "two": {ratelimit.PerHour(10), ratelimit.PerDay(1000)},
 	} {
-		current, err := NewMulti(c, limits, WithPrefix(name), WithoutDenyCache())
+		current, err := NewMulti(c, limits, WithPrefix(name), WithoutDenyCache(), WithTimeout(time.Minute))
 		require.NoError(t, err)
-		third, err := NewMulti(c, limits, WithPrefix(name), WithoutDenyCache())
+		third, err := NewMulti(c, limits, WithPrefix(name), WithoutDenyCache(), WithTimeout(time.Minute))
 		require.NoError(t, err)
 		third.first.form.script = newScript(scriptWithoutOverdrafts)
 

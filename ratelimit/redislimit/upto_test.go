@@ -48,7 +48,7 @@ func TestTakeUpToWhileTheStoreIsDown(t *testing.T) {
 		want int64
 	}{"closed": {nil, 0}, "open": {[]redislimit.Option{redislimit.WithFailOpen()}, 10}, "fallback": {[]redislimit.Option{redislimit.WithFallback(0.5)}, 5}} {
 		m, c, _ := startMini(t)
-		l := must[*redislimit.Limiter](t)(redislimit.New(c, ratelimit.PerDay(10), test.opts...))
+		l := must[*redislimit.Limiter](t)(redislimit.New(c, ratelimit.PerDay(10), append(test.opts, patient)...))
 		m.SetError("LOADING")
 		granted, r, err := l.TakeUpTo(ctx, "alice", math.MaxInt64)
 		assert.ErrorIs(t, err, redislimit.ErrUnavailable)
