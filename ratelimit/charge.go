@@ -4,10 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
-	"github.com/distkit/distkit/internal/invariants"
-	"github.com/distkit/distkit/ratelimit/internal/keytable"
 	"github.com/distkit/distkit/ratelimit/internal/rule"
 )
 
@@ -50,50 +47,11 @@ func (k *Keyed) Charge(ctx context.Context, key string, n int64) error {
 	if err := checkCharge(n); err != nil {
 		return err
 	}
-	h := k.hash.string(key)
-	now := k.now()
-	var buf [2][maxLimits]int64
-	for {
-		keys := k.load()
-		t, slot := keys.Load(h, buf[0][:])
-		if slot == nil && now < keys.Forgotten() {
-			now = k.clock.now() // since the last reading, the debt of this key may have been dropped
-		}
-		rules := *t.Layout
-		old := buf[0][:len(rules)]
-		next := buf[1][:len(rules)]
-		for i := range rules {
-			if slot == nil {
-				old[i] = rule.Fresh
-			}
-			next[i] = rules[i].Charge(old[i], now, n)
-			if rules[i].Overdrawn(next[i], now) {
-				k.noteOverdraft(h, now, rules[i].End(next[i]))
-			}
-		}
-		if invariants.Enabled {
-			invariants.Check("ratelimit.Keyed", rules.Check(next))
-		}
-
-		switch {
-		case slices.Equal(old, next):
-			return nil
-		case slot != nil:
-			if slot.CompareAndSwap(old, next) {
-				return nil
-			}
-			continue // another call has changed the states
-		}
-
-		switch keys.Insert(t, h, next, k.watermark.horizon(now)) {
-		case keytable.Inserted:
-			return nil
-		case keytable.Full:
-			if k.atCapacity(keys, &rules[0], now, new(rule.Answer)) {
-				return fmt.Errorf("ratelimit: %d events were not charged, because all %d keys of WithMaxKeys are active", n, keys.MaxKeys)
-			}
-		}
+	q := rule.Request{Want: rule.WantCharge, Now: present, N: n}
+	if _, full := k.serveAny(k.hash.string(key), q, new(rule.Answer)); full {
+		return fmt.Errorf("ratelimit: %d events were not charged, because all %d keys of WithMaxKeys are active", n, k.load().MaxKeys)
 	}
+	return nil
 }
 
 // noteOverdraft records that the key of h is overdrawn, and in debt until the instant end. Its state
@@ -143,7 +101,7 @@ func (p *Plans) Charge(ctx context.Context, key string, n int64) error {
 	if err := checkCharge(n); err != nil {
 		return err
 	}
-	return p.update(key, p.clock.now(), fromClock, func(a rule.Account, rules rule.Set, now int64) rule.Account {
+	return p.update(key, present, func(a rule.Account, rules rule.Set, now int64) rule.Account {
 		return a.Charge(rules, now, n)
 	})
 }

@@ -23,13 +23,10 @@ func timeOf(instant int64) time.Time { return processStart.Add(time.Duration(ins
 // range of instants.
 func within(d int64) int64 { return max(-past, min(d, rule.LastInstant-past)) + past }
 
-// source tells where the instant of a decision comes from.
-type source bool
-
-const (
-	fromClock  source = true  // the limiter has read its clock, so the instant is trusted
-	fromCaller source = false // the caller has passed a time, which may be wrong
-)
+// present stands in place of an instant, for a decision that reads the clock itself. It must not refuse
+// by a reading that is older than the state: a later call may have overtaken it, and by the earlier time
+// the last token of a burst is missing.
+const present = -1
 
 // clock reads the time from the monotonic clock, or from the function of WithClock.
 type clock struct {
@@ -51,4 +48,12 @@ func (c *clock) now() int64 {
 		return within(int64(c.read()) + c.offset)
 	}
 	return int64(time.Since(processStart)) + past
+}
+
+// resolve returns the instant at, or reads the clock if that is present.
+func (c *clock) resolve(at int64) int64 {
+	if at == present {
+		return c.now()
+	}
+	return at
 }

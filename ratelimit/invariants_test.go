@@ -21,7 +21,7 @@ func TestInvariantsFindDamage(t *testing.T) {
 	require.NoError(t, err)
 	k.AllowHash(0)
 	k.load().Lower(k.hash.hash(0), func(*rule.Set, int, int64) int64 { return -3 })
-	testkit.BreaksInvariant(t, "is full again at -3", func() { k.serveAny(k.hash.hash(0), rule.Request{}, fromCaller, new(rule.Answer)) })
+	testkit.BreaksInvariant(t, "is full again at -3", func() { k.serveAny(k.hash.hash(0), rule.Request{}, new(rule.Answer)) })
 
 	log, err := NewSlidingLog(PerSecond(10))
 	require.NoError(t, err)

@@ -63,25 +63,25 @@ func (k Key) Allow() bool { return k.AllowN(1) }
 
 // AllowN reports whether n events may pass now, and charges them if so. Either all of them pass
 // or none.
-func (k Key) AllowN(n int64) bool { return k.keyed().allow(k.h, k.of.now(), n, fromClock) }
+func (k Key) AllowN(n int64) bool { return k.keyed().allow(k.h, present, n) }
 
 // AllowAt is AllowN at the given time.
-func (k Key) AllowAt(now time.Time, n int64) bool { return k.of.allow(k.h, k.at(now), n, fromCaller) }
+func (k Key) AllowAt(now time.Time, n int64) bool { return k.of.allow(k.h, k.at(now), n) }
 
 // Take does the same as AllowN and also returns the figures to report to the client.
 func (k Key) Take(n int64) Result {
-	return figures(k.serve(rule.Request{Now: k.keyed().now(), N: n}, fromClock))
+	return figures(k.serve(rule.Request{Now: present, N: n}))
 }
 
 // TakeAt is Take at the given time.
 func (k Key) TakeAt(now time.Time, n int64) Result {
-	return figures(k.serve(rule.Request{Now: k.at(now), N: n}, fromCaller))
+	return figures(k.serve(rule.Request{Now: k.at(now), N: n}))
 }
 
 // serve answers q and counts the decision. granted is set only for WantUpTo.
-func (k Key) serve(q rule.Request, from source) (granted int64, r Result) {
+func (k Key) serve(q rule.Request) (granted int64, r Result) {
 	var a rule.Answer
-	k.of.serve(k.h, q, from, &a)
+	k.keyed().serve(k.h, q, &a)
 	if k.of.decisions != nil && q.Want != rule.WantNothing {
 		k.of.decisions.count(k.h, a.Allowed)
 	}
@@ -91,12 +91,12 @@ func (k Key) serve(q rule.Request, from source) (granted int64, r Result) {
 // TakeUpTo charges as many of n events as may pass now and returns their number; see
 // [Limiter.TakeUpTo].
 func (k Key) TakeUpTo(n int64) (granted int64, r Result) {
-	return k.serve(rule.Request{Want: rule.WantUpTo, Now: k.keyed().now(), N: n}, fromClock)
+	return k.serve(rule.Request{Want: rule.WantUpTo, Now: present, N: n})
 }
 
 // TakeUpToAt is TakeUpTo at the given time.
 func (k Key) TakeUpToAt(now time.Time, n int64) (granted int64, r Result) {
-	return k.serve(rule.Request{Want: rule.WantUpTo, Now: k.at(now), N: n}, fromCaller)
+	return k.serve(rule.Request{Want: rule.WantUpTo, Now: k.at(now), N: n})
 }
 
 // Peek returns the current state and charges nothing; see [Limiter.Peek]. A key of a zero Keyed
@@ -105,7 +105,7 @@ func (k Key) Peek() Result {
 	if k.of == nil || k.of.keys.Load() == nil {
 		return Result{}
 	}
-	return figures(k.serve(rule.Request{Want: rule.WantNothing, Now: k.of.now()}, fromClock))
+	return figures(k.serve(rule.Request{Want: rule.WantNothing, Now: present}))
 }
 
 // PeekAt is Peek at the given time.
@@ -114,33 +114,33 @@ func (k Key) PeekAt(now time.Time) Result {
 		return Result{}
 	}
 	// A question about another time says nothing about the present, so it is not observed.
-	return figures(k.serve(rule.Request{Want: rule.WantNothing, Now: k.of.watermark.pass(instant(now))}, fromCaller))
+	return figures(k.serve(rule.Request{Want: rule.WantNothing, Now: k.of.watermark.pass(instant(now))}))
 }
 
 // Reserve charges n events now and returns when they may pass; see [Limiter.Reserve]. The
 // reservation is not OK if the key is new and WithFull refuses it.
 func (k Key) Reserve(n int64) Reservation {
-	r, _ := k.reserve(k.keyed().now(), n, rule.Never, fromClock)
+	r, _, _ := k.reserve(present, n, rule.Never)
 	return r
 }
 
 // ReserveAt is Reserve at the given time.
 func (k Key) ReserveAt(now time.Time, n int64) Reservation {
-	r, _ := k.reserve(k.at(now), n, rule.Never, fromCaller)
+	r, _, _ := k.reserve(k.at(now), n, rule.Never)
 	return r
 }
 
 // reserve charges n events that pass now or later, but not after the instant last. full is true if
 // there is no room for the key.
-func (k Key) reserve(now, n, last int64, from source) (r Reservation, full bool) {
-	era := k.of.eras.current.Load()
+func (k Key) reserve(at, n, last int64) (r Reservation, now int64, full bool) {
+	era := k.keyed().eras.current.Load()
 	var a rule.Answer
-	k.of.serve(k.h, rule.Request{Want: rule.WantTurn, Now: now, N: n, Last: last}, from, &a)
+	now = k.of.serve(k.h, rule.Request{Want: rule.WantTurn, Now: at, N: n, Last: last}, &a)
 	if !k.of.decisions.count(k.h, a.Allowed) {
-		return r, a.RetryAfter > 0
+		return r, now, a.RetryAfter > 0
 	}
 	k.of.eras.reserved(a.Act)
-	return Reservation{of: k.of, key: k.h, act: a.Act, n: a.Granted, era: era}, false
+	return Reservation{of: k.of, key: k.h, act: a.Act, n: a.Granted, era: era}, now, false
 }
 
 // Wait is WaitN for one event.
@@ -168,8 +168,7 @@ func (k Key) WaitN(ctx context.Context, n int64) error {
 			return waitRetrying(ctx, n, k.Take)
 		}
 
-		now := k.of.now()
-		r, full := k.reserve(now, n, deadline(ctx, now), fromClock)
+		r, now, full := k.reserve(present, n, k.of.clock.deadline(ctx, present))
 		switch {
 		case r.of != nil && r.act <= now:
 			return nil

@@ -140,8 +140,13 @@ func (k *Keyed) load() *keyMap {
 // rules.
 func (k *Keyed) rules() rule.Set { return *k.load().Table(0).Layout }
 
-// now reads the clock for a decision.
-func (k *Keyed) now() int64 {
+func (k *Keyed) now() int64 { return k.clock.now() }
+
+// resolve returns the instant at, or reads the clock for a decision if that is present.
+func (k *Keyed) resolve(at int64) int64 {
+	if at != present {
+		return at
+	}
 	now := k.clock.now()
 	if k.watermark.due(now) {
 		k.observe(0, now)
@@ -152,19 +157,19 @@ func (k *Keyed) now() int64 {
 // Allow reports whether one event of key may pass now, and charges it if so.
 func (k *Keyed) Allow(key []byte) bool {
 	k.load()
-	return k.allow(k.hash.bytes(key), k.now(), 1, fromClock)
+	return k.allow(k.hash.bytes(key), present, 1)
 }
 
 // AllowString is Allow for a string.
 func (k *Keyed) AllowString(key string) bool {
 	k.load()
-	return k.allow(k.hash.string(key), k.now(), 1, fromClock)
+	return k.allow(k.hash.string(key), present, 1)
 }
 
 // AllowHash is Allow for the key that h identifies. h may be the hash of a trusted key, or any
 // other number that is different for different keys. Such keys are separate from keys that are
 // bytes or strings.
-func (k *Keyed) AllowHash(h uint64) bool { return k.allow(k.hash.hash(h), k.now(), 1, fromClock) }
+func (k *Keyed) AllowHash(h uint64) bool { return k.allow(k.hash.hash(h), present, 1) }
 
 // Take reports whether n events of key may pass now, charges them if so, and returns the figures
 // to report to the client. Either all of them pass or none.
@@ -231,39 +236,59 @@ func (k *Keyed) Algorithm() Algorithm { return k.counting.algorithm }
 func (k *Keyed) Reset(key []byte) { k.Key(key).Reset() }
 
 // allow is the fast path of most decisions: find the key, decide, and swap its state.
-func (k *Keyed) allow(h uint64, now, n int64, from source) bool {
+func (k *Keyed) allow(h uint64, at, n int64) bool {
 	t := k.load().Table(h)
 	if slot := t.Find(h); len(slot) == 1 {
-		r := &(*t.Layout)[0]
-		for state, ok := slot.First(); ok; state, ok = slot.First() {
-			next, allowed := r.Step(state, now, n)
+		state, ok := slot.First()
+		now := at
+		if at == present { // this is resolve, which is too large to be inlined
+			now = k.clock.now()
+			if k.watermark.due(now) {
+				k.observe(0, now)
+			}
+		}
+		for first := state; ok; state, ok = slot.First() {
+			next, allowed := (*t.Layout)[0].Step(state, now, n)
+			if !allowed && state != first {
+				// After a failed swap the old time may still admit, which keeps the attempt short. Only
+				// a new time may refuse.
+				break
+			}
 			if !allowed || next == state || slot.SwapFirst(state, next) {
 				return k.decisions.count(h, allowed)
 			}
 		}
 	}
 	var a rule.Answer
-	k.serveAny(h, rule.Request{Want: rule.WantPass, Now: now, N: n}, from, &a)
+	k.serveAny(h, rule.Request{Want: rule.WantPass, Now: at, N: n}, &a)
 	return k.decisions.count(h, a.Allowed)
 }
 
-// serve answers q for the key of h in a. It has the same fast path as allow.
-func (k *Keyed) serve(h uint64, q rule.Request, from source, a *rule.Answer) {
+// serve answers q for the key of h in a, and returns the instant of the decision. It has the same fast
+// path as allow.
+func (k *Keyed) serve(h uint64, q rule.Request, a *rule.Answer) (now int64) {
 	t := k.load().Table(h)
 	if slot := t.Find(h); len(slot) == 1 {
 		for state, ok := slot.First(); ok; state, ok = slot.First() {
-			next := (*t.Layout)[0].Serve(state, q, a)
+			resolved := q
+			resolved.Now = k.resolve(q.Now)
+			next := (*t.Layout)[0].Serve(state, resolved, a)
+			if current, _ := slot.First(); current != state { // it has changed while the clock was read
+				continue
+			}
 			if next == state || slot.SwapFirst(state, next) {
-				return
+				return resolved.Now
 			}
 		}
 	}
-	k.serveAny(h, q, from, a)
+	now, _ = k.serveAny(h, q, a)
+	return now
 }
 
 // serveAny is serve for a key that may be missing, have several limits, or be on its way to another
-// table.
-func (k *Keyed) serveAny(h uint64, q rule.Request, from source, a *rule.Answer) {
+// table. full is true if the key is new and WithMaxKeys leaves no room for it.
+func (k *Keyed) serveAny(h uint64, q rule.Request, a *rule.Answer) (now int64, full bool) {
+	at := q.Now
 	var buf [2][maxLimits]int64
 	for {
 		keys := k.load()
@@ -277,21 +302,22 @@ func (k *Keyed) serveAny(h uint64, q rule.Request, from source, a *rule.Answer) 
 			}
 			next[i] = old[i]
 		}
-		if slot == nil && from == fromClock && q.Now < keys.Forgotten() {
-			q.Now = k.clock.now() // since the last reading, the debt of this key may have been dropped
-		}
 
+		q.Now = k.resolve(at)
 		rules.Serve(next, q, a)
 		if invariants.Enabled {
 			invariants.Check("ratelimit.Keyed", rules.Check(next))
 		}
+		if q.Want == rule.WantCharge && a.Act > 0 { // before the swap, so that no refund finds it unmarked
+			k.noteOverdraft(h, q.Now, a.Act)
+		}
 
 		switch {
 		case slices.Equal(old, next): // nothing was charged
-			return
+			return q.Now, false
 		case slot != nil:
 			if slot.CompareAndSwap(old, next) {
-				return
+				return q.Now, false
 			}
 			continue // another call has changed the states
 		}
@@ -299,10 +325,10 @@ func (k *Keyed) serveAny(h uint64, q rule.Request, from source, a *rule.Answer) 
 		// The key is new.
 		switch keys.Insert(t, h, next, k.watermark.horizon(q.Now)) {
 		case keytable.Inserted:
-			return
+			return q.Now, false
 		case keytable.Full:
 			if k.atCapacity(keys, &rules[0], q.Now, a) {
-				return
+				return q.Now, true
 			}
 		}
 	}

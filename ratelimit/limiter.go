@@ -125,41 +125,50 @@ func (l *Limiter) locked(f func(c *core, state int64) int64) {
 }
 
 // Allow reports whether one event may pass now, and charges it if so.
-func (l *Limiter) Allow() bool { return l.allow(l.clock.now(), 1) }
+func (l *Limiter) Allow() bool { return l.allow(present, 1) }
 
 // AllowN reports whether n events may pass now, and charges them if so. Either all of them pass
 // or none.
-func (l *Limiter) AllowN(n int64) bool { return l.allow(l.clock.now(), n) }
+func (l *Limiter) AllowN(n int64) bool { return l.allow(present, n) }
 
 // AllowAt is AllowN at the given time.
 func (l *Limiter) AllowAt(now time.Time, n int64) bool { return l.allow(instant(now), n) }
 
 // allow is the fast path of a token bucket.
-func (l *Limiter) allow(now, n int64) bool {
+func (l *Limiter) allow(at, n int64) bool {
 	c := l.core.Load()
 	// The last comparison holds if n is below 1 or above the burst.
 	if c == nil || c.Kind != rule.Bucket || uint64(n-1) >= uint64(c.MaxBurst) {
-		return l.allowOther(now, n)
+		return l.allowOther(at, n)
 	}
+	state := c.state.Load()
+	now := at
+	if at == present {
+		now = l.clock.now()
+	}
+
 	// This is Rule.Step, with the constant parts moved out of the loop.
 	from := c.Clock(now)
 	cost := c.Cost(n)
 	last := from + c.Burst() - cost // the largest state that leaves room for n
-	for {
-		state := c.state.Load()
-		if state > last {
-			return state == frozen && l.allowOther(now, n)
-		}
+	if state > last && state != frozen {
+		return false
+	}
+	// After a failed swap the old time may still admit, which keeps the next attempt short. Only a new
+	// time may refuse.
+	for ; state <= last; state = c.state.Load() {
 		if c.swap(state, max(state, from)+cost) {
 			return true
 		}
 	}
+	return l.allowOther(at, n)
 }
 
-// allowOther is allow for windows, for a frozen state, and for an n that always or never passes.
-func (l *Limiter) allowOther(now, n int64) (ok bool) {
+// allowOther is allow for windows, for a state that is frozen or has just changed, and for an n that
+// always or never passes.
+func (l *Limiter) allowOther(at, n int64) (ok bool) {
 	l.update(func(c *core, state int64) (next int64) {
-		next, ok = c.Step(state, now, n)
+		next, ok = c.Step(state, l.clock.resolve(at), n)
 		if !ok {
 			return state
 		}
@@ -170,7 +179,7 @@ func (l *Limiter) allowOther(now, n int64) (ok bool) {
 
 // Take does the same as AllowN and also returns the figures to report to the client.
 func (l *Limiter) Take(n int64) Result {
-	return figures(l.serve(rule.Request{Now: l.clock.now(), N: n}))
+	return figures(l.serve(rule.Request{Now: present, N: n}))
 }
 
 // TakeAt is Take at the given time.
@@ -181,7 +190,11 @@ func (l *Limiter) TakeAt(now time.Time, n int64) Result {
 // serve answers q. granted is set only for WantUpTo.
 func (l *Limiter) serve(q rule.Request) (granted int64, r Result) {
 	var a rule.Answer
-	l.update(func(c *core, state int64) int64 { return c.Serve(state, q, &a) })
+	at := q.Now
+	l.update(func(c *core, state int64) int64 {
+		q.Now = l.clock.resolve(at)
+		return c.Serve(state, q, &a)
+	})
 	return a.Granted, Result(a.Result)
 }
 
@@ -190,7 +203,7 @@ func (l *Limiter) serve(q rule.Request) (granted int64, r Result) {
 // result is allowed if at least one event passed or n is 0. Otherwise RetryAfter is the time
 // until one event would pass.
 func (l *Limiter) TakeUpTo(n int64) (granted int64, r Result) {
-	return l.serve(rule.Request{Want: rule.WantUpTo, Now: l.clock.now(), N: n})
+	return l.serve(rule.Request{Want: rule.WantUpTo, Now: present, N: n})
 }
 
 // TakeUpToAt is TakeUpTo at the given time.
@@ -200,16 +213,16 @@ func (l *Limiter) TakeUpToAt(now time.Time, n int64) (granted int64, r Result) {
 
 // Peek returns the current state and charges nothing. Allowed and RetryAfter are the answer for
 // one event. A zero Limiter allows nothing.
-func (l *Limiter) Peek() Result { return l.peek(l.clock.now()) }
+func (l *Limiter) Peek() Result { return l.peek(present) }
 
 // PeekAt is Peek at the given time.
 func (l *Limiter) PeekAt(now time.Time) Result { return l.peek(instant(now)) }
 
-func (l *Limiter) peek(now int64) Result {
+func (l *Limiter) peek(at int64) Result {
 	if l.core.Load() == nil {
 		return Result{}
 	}
-	return figures(l.serve(rule.Request{Want: rule.WantNothing, Now: now}))
+	return figures(l.serve(rule.Request{Want: rule.WantNothing, Now: at}))
 }
 
 // Reserve charges n events now and returns a reservation, which contains the time at which they
@@ -218,7 +231,7 @@ func (l *Limiter) peek(now int64) Result {
 // The reservation is not OK, and nothing is charged, if n is negative or above the burst, or if
 // the events would have to wait for more than about 30 years. With windows it is OK only for
 // events that may pass now.
-func (l *Limiter) Reserve(n int64) Reservation { return l.reserve(l.clock.now(), n, rule.Never) }
+func (l *Limiter) Reserve(n int64) Reservation { return l.reserve(present, n, rule.Never) }
 
 // ReserveAt is Reserve at the given time.
 func (l *Limiter) ReserveAt(now time.Time, n int64) Reservation {
@@ -226,9 +239,9 @@ func (l *Limiter) ReserveAt(now time.Time, n int64) Reservation {
 }
 
 // reserve charges n events that pass now or later, but not after the instant last.
-func (l *Limiter) reserve(now, n, last int64) (r Reservation) {
+func (l *Limiter) reserve(at, n, last int64) (r Reservation) {
 	l.update(func(c *core, state int64) int64 {
-		next, act, ok := c.Reserve(state, now, n, last)
+		next, act, ok := c.Reserve(state, l.clock.resolve(at), n, last)
 		r = Reservation{} // an earlier attempt may have filled it
 		if !ok {
 			return state
@@ -283,7 +296,7 @@ func (l *Limiter) WaitN(ctx context.Context, n int64) error {
 		return waitRetrying(ctx, n, l.Take)
 	}
 	now := l.clock.now()
-	r := l.reserve(now, n, deadline(ctx, now))
+	r := l.reserve(now, n, l.clock.deadline(ctx, now))
 	switch {
 	case r.of != nil && r.act <= now:
 		return nil

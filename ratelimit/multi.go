@@ -28,6 +28,7 @@ type Multi struct {
 	states []atomic.Int64 // one for each rule; read without a lock, and changed under mu
 	clock  clock
 	mu     sync.Mutex
+	latest int64 // the latest reading of the clock under mu
 }
 
 // NewMulti returns a limiter with 1 to 16 limits. It returns the same errors as New. Options:
@@ -51,7 +52,7 @@ func (m *Multi) Allow() bool { return m.AllowN(1) }
 
 // AllowN reports whether n events may pass now, and charges them if so. Either all of them pass
 // or none.
-func (m *Multi) AllowN(n int64) bool { return m.serve(rule.WantPass, m.clock.now(), n).Allowed }
+func (m *Multi) AllowN(n int64) bool { return m.serve(rule.WantPass, present, n).Allowed }
 
 // AllowAt is AllowN at the given time.
 func (m *Multi) AllowAt(now time.Time, n int64) bool {
@@ -59,14 +60,14 @@ func (m *Multi) AllowAt(now time.Time, n int64) bool {
 }
 
 // Take does the same as AllowN and also returns the figures to report to the client.
-func (m *Multi) Take(n int64) Result { return m.serve(rule.WantAll, m.clock.now(), n) }
+func (m *Multi) Take(n int64) Result { return m.serve(rule.WantAll, present, n) }
 
 // TakeAt is Take at the given time.
 func (m *Multi) TakeAt(now time.Time, n int64) Result { return m.serve(rule.WantAll, instant(now), n) }
 
 // Peek returns the state of the limit with the least remaining and charges nothing; see
 // [Limiter.Peek].
-func (m *Multi) Peek() Result { return m.serve(rule.WantNothing, m.clock.now(), 0) }
+func (m *Multi) Peek() Result { return m.serve(rule.WantNothing, present, 0) }
 
 // PeekAt is Peek at the given time.
 func (m *Multi) PeekAt(now time.Time) Result { return m.serve(rule.WantNothing, instant(now), 0) }
@@ -74,21 +75,26 @@ func (m *Multi) PeekAt(now time.Time) Result { return m.serve(rule.WantNothing, 
 // serve refuses without a lock, because the refusal of any one limit is valid on its own. An
 // admission takes the lock, because it must change all states together. To charge one limit first
 // and refund it if another refuses would give back too much if time has passed.
-func (m *Multi) serve(want rule.Want, now, n int64) Result {
+func (m *Multi) serve(want rule.Want, at, n int64) Result {
 	if len(m.rules) == 0 && want == rule.WantNothing {
 		return Result{}
 	}
 	var buf [maxLimits]int64
 	var a rule.Answer
-	q := rule.Request{Want: want, Now: now, N: n}
-	m.rules.Serve(m.read(buf[:0]), q, &a)
+	states := m.read(buf[:0])
+	q := rule.Request{Want: want, Now: m.clock.resolve(at), N: n}
+	m.rules.Serve(states, q, &a)
 	if !a.Allowed || n == 0 {
 		return Result(a.Result)
 	}
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	states := m.read(buf[:0])
+	states = m.read(buf[:0])
+	if at == present { // another call may have overtaken this one
+		m.latest = max(m.latest, q.Now)
+		q.Now = m.latest
+	}
 	m.rules.Serve(states, q, &a)
 	for i, state := range states {
 		m.states[i].Store(state)

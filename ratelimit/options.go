@@ -55,10 +55,10 @@ func WithAlign(t time.Time) Option {
 	}
 }
 
-// WithClock makes a limiter of any type call the function now to read the time. The
-// function returns the time since a starting point of its choice, and must never go back.
-// Many goroutines call it at once. A decision spends most of its time on reading the clock,
-// so a coarse clock that a ticker updates is much faster.
+// WithClock (Limiter, Keyed, Multi, Plans, Queue, Quotas, SlidingLog) makes a limiter call the function
+// now to read the time. The function returns the time since a starting point of its choice, and must never
+// go back. Many goroutines call it at once. A decision spends most of its time on reading the clock, so a
+// coarse clock that a ticker updates is much faster.
 //
 // The constructor calls the function once, to compare its result with the real time. After
 // that, the times that you pass to methods whose names end in At match the results of the

@@ -78,26 +78,33 @@ func (p *Plans) planOf(key string) (*Plan, error) {
 // Decide reports whether n events of key may pass now, and charges them if so. Either all of them
 // pass or none. The error is [ErrNoPlan] or nil. ctx is ignored.
 func (p *Plans) Decide(ctx context.Context, key string, n int64) (Result, error) {
-	return p.serve(key, rule.Request{Now: p.clock.now(), N: n}, fromClock)
+	return p.serve(key, rule.Request{Now: present, N: n})
 }
 
 // DecideAt is Decide at the given time.
 func (p *Plans) DecideAt(now time.Time, key string, n int64) (Result, error) {
-	return p.serve(key, rule.Request{Now: p.watermark.pass(instant(now)), N: n}, fromCaller)
+	return p.serve(key, rule.Request{Now: p.watermark.pass(instant(now)), N: n})
 }
 
 // Peek returns the current state of key and charges nothing; see [Limiter.Peek].
 func (p *Plans) Peek(key string) (Result, error) {
-	return p.serve(key, rule.Request{Want: rule.WantNothing, Now: p.clock.now()}, fromClock)
+	return p.serve(key, rule.Request{Want: rule.WantNothing, Now: present})
 }
 
 // serve answers q and counts the decision.
-func (p *Plans) serve(key string, q rule.Request, from source) (Result, error) {
+func (p *Plans) serve(key string, q rule.Request) (Result, error) {
 	var answer rule.Answer
-	err := p.update(key, q.Now, from, func(a rule.Account, rules rule.Set, now int64) rule.Account {
+	at := q.Now
+	decide := func(a rule.Account, rules rule.Set, now int64) rule.Account {
 		q.Now = now
 		return a.Serve(rules, q, &answer)
-	})
+	}
+	err := p.update(key, at, decide)
+	// The clock is read before the account is locked, because it may be the user's. If the refusal has
+	// ended since, a later call may have overtaken this one.
+	if at == present && err == nil && !answer.Allowed && int64(answer.RetryAfter) <= p.clock.now()-q.Now {
+		err = p.update(key, at, decide)
+	}
 	if p.decisions != nil && err == nil && q.Want != rule.WantNothing {
 		p.decisions.count(p.hash.string(key), answer.Allowed)
 	}
@@ -106,19 +113,20 @@ func (p *Plans) serve(key string, q rule.Request, from source) (Result, error) {
 
 // Refund gives back n events that Decide charged to key; see [Refunder].
 func (p *Plans) Refund(ctx context.Context, key string, n int64) error {
-	return p.update(key, p.clock.now(), fromClock, func(a rule.Account, _ rule.Set, now int64) rule.Account {
+	return p.update(key, present, func(a rule.Account, _ rule.Set, now int64) rule.Account {
 		return a.Refund(now, n)
 	})
 }
 
 // update replaces the account of key, under the rules of its present plan, by the result of f. Other
 // calls for that key wait meanwhile.
-func (p *Plans) update(key string, now int64, from source, f func(a rule.Account, rules rule.Set, now int64) rule.Account) error {
+func (p *Plans) update(key string, at int64, f func(a rule.Account, rules rule.Set, now int64) rule.Account) error {
 	plan, err := p.planOf(key)
 	if err != nil {
 		return err
 	}
 	h := p.hash.string(key)
+	now := p.clock.resolve(at)
 	if p.watermark.due(now) && p.watermark.observe(h, now, &p.clock) {
 		p.accounts.CompactStep(p.watermark.horizon(now))
 	}
@@ -127,7 +135,7 @@ func (p *Plans) update(key string, now int64, from source, f func(a rule.Account
 		return nil
 	}
 	keytable.Update(p.accounts, h, p.watermark.horizon(now), func(a rule.Account) (rule.Account, int64) {
-		if a == nil && from == fromClock && now < p.accounts.Forgotten() {
+		if a == nil && at == present && now < p.accounts.Forgotten() {
 			now = p.clock.now() // since the last reading, the debt of this key may have been dropped
 		}
 		a = f(a.Under(plan.rules, now), plan.rules, now)

@@ -13,7 +13,7 @@ import (
 func TestKeyedCountsEachDecisionOnce(t *testing.T) {
 	hour := ratelimit.PerHour(2)
 	day := ratelimit.PerDay(9)
-	// On a clock that runs, a call that another has overtaken could miss the last token.
+	// AllowAt passes a time, and on a clock that runs another call could overtake it.
 	at := time.Hour
 	for name, decide := range map[string]func(*ratelimit.Keyed, string){
 		"AllowString": func(k *ratelimit.Keyed, key string) { k.AllowString(key) },

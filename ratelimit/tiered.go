@@ -41,6 +41,7 @@ type Tiered struct {
 	own     rule.Debt       // the allocated bucket
 	all     rule.Debt       // both buckets together, with the same rate
 	history *[2][]rule.Debt // the histories of own and all; a pointer keeps a Tiered comparable
+	latest  int64           // the latest reading of the clock
 }
 
 // NewTiered returns a limiter for a partition whose buckets are full. burst is the size of
@@ -89,7 +90,7 @@ func (t *Tiered) Allow() bool { return t.AllowN(1) }
 
 // AllowN reports whether n events may pass now, and charges them if so. Either all of them pass
 // or none.
-func (t *Tiered) AllowN(n int64) bool { return t.serve(rule.WantPass, t.now(), n).Allowed }
+func (t *Tiered) AllowN(n int64) bool { return t.serve(rule.WantPass, present, n).Allowed }
 
 // AllowAt is AllowN at the given time.
 func (t *Tiered) AllowAt(now time.Time, n int64) bool {
@@ -97,13 +98,13 @@ func (t *Tiered) AllowAt(now time.Time, n int64) bool {
 }
 
 // Take does the same as AllowN and also returns the figures to report to the client.
-func (t *Tiered) Take(n int64) Result { return t.serve(rule.WantAll, t.now(), n) }
+func (t *Tiered) Take(n int64) Result { return t.serve(rule.WantAll, present, n) }
 
 // TakeAt is Take at the given time.
 func (t *Tiered) TakeAt(now time.Time, n int64) Result { return t.serve(rule.WantAll, instant(now), n) }
 
 // Peek returns the current state and charges nothing; see [Limiter.Peek].
-func (t *Tiered) Peek() Result { return t.serve(rule.WantNothing, t.now(), 1) }
+func (t *Tiered) Peek() Result { return t.serve(rule.WantNothing, present, 1) }
 
 // PeekAt is Peek at the given time.
 func (t *Tiered) PeekAt(now time.Time) Result { return t.serve(rule.WantNothing, instant(now), 1) }
@@ -122,7 +123,7 @@ func (t *Tiered) Reset() {
 // Each of the two buckets changes as with [Limiter.SetLimit]. If NewTiered would refuse the limits,
 // SetLimit changes nothing and returns the same error.
 func (t *Tiered) SetLimit(allocated Limit, burst int64) error {
-	return t.setLimit(t.now(), allocated, burst)
+	return t.setLimit(present, allocated, burst)
 }
 
 // SetLimitAt is SetLimit at the given time.
@@ -130,8 +131,9 @@ func (t *Tiered) SetLimitAt(now time.Time, allocated Limit, burst int64) error {
 	return t.setLimit(instant(now), allocated, burst)
 }
 
-func (t *Tiered) setLimit(now int64, allocated Limit, burst int64) error {
+func (t *Tiered) setLimit(at int64, allocated Limit, burst int64) error {
 	t.checkMade()
+	now := t.pool.clock.resolve(at)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	own, all, err := newTiers(allocated, burst)
@@ -156,14 +158,6 @@ func (t *Tiered) setLimit(now int64, allocated Limit, burst int64) error {
 	return nil
 }
 
-// now reads the clock of the pool.
-func (t *Tiered) now() int64 {
-	if t.pool == nil {
-		return 0
-	}
-	return t.pool.clock.now()
-}
-
 // checkMade panics for a zero Tiered.
 func (t *Tiered) checkMade() {
 	if t.pool == nil {
@@ -172,14 +166,19 @@ func (t *Tiered) checkMade() {
 }
 
 // serve decides on n events, or only tells the state for WantNothing.
-func (t *Tiered) serve(want rule.Want, now, n int64) (r Result) {
+func (t *Tiered) serve(want rule.Want, at, n int64) (r Result) {
 	if t.pool == nil && want == rule.WantNothing {
 		return r
 	}
 	t.checkMade()
+	now := t.pool.clock.resolve(at)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	r.Allowed = want != rule.WantNothing && t.charge(now, n)
+	if at == present { // another call may have overtaken this one
+		t.latest = max(t.latest, now)
+		now = t.latest
+	}
+	r.Allowed = want != rule.WantNothing && t.charge(at, now, n)
 	if want == rule.WantPass {
 		return r
 	}
@@ -196,14 +195,14 @@ func (t *Tiered) serve(want rule.Want, now, n int64) (r Result) {
 }
 
 // charge lets n events pass if it can. It takes them from the allocated bucket, and the rest from
-// the burst bucket and the pool.
-func (t *Tiered) charge(now, n int64) bool {
+// the burst bucket and the pool. Other partitions change the pool meanwhile, so it resolves at itself.
+func (t *Tiered) charge(at, now, n int64) bool {
 	if n <= 0 || n > t.all.Rule.MaxBurst {
 		return n == 0
 	}
 	mine := min(n, t.own.Rule.Free(t.own.State, now))
 	if rest := n - mine; rest > 0 {
-		if n > t.all.Rule.Free(t.all.State, now) || !t.pool.allow(now, rest) {
+		if n > t.all.Rule.Free(t.all.State, now) || !t.pool.allow(at, rest) {
 			return false
 		}
 	}

@@ -105,12 +105,14 @@ func exceeds(n, maxBurst int64) error {
 	return fmt.Errorf("%w: %d events, want at most %d", ErrExceedsBurst, n, maxBurst)
 }
 
-// deadline returns the instant at which ctx ends, or rule.Never.
-func deadline(ctx context.Context, now int64) int64 {
-	if t, ok := ctx.Deadline(); ok {
-		return now + min(int64(time.Until(t)), rule.Never-now)
+// deadline returns the instant at which ctx ends, or rule.Never. The call happens at the instant at.
+func (c *clock) deadline(ctx context.Context, at int64) int64 {
+	t, ok := ctx.Deadline()
+	if !ok {
+		return rule.Never
 	}
-	return rule.Never
+	now := c.resolve(at)
+	return now + min(int64(time.Until(t)), rule.Never-now)
 }
 
 // tooLong returns the error for events that are due after the deadline of ctx.

@@ -57,15 +57,16 @@ func (s *Store) instant(t time.Time) int64 {
 
 // update replaces the account of the key of h by the result of f. Now and then it frees some memory.
 func (s *Store) update(h uint64, f func(a rule.Account, now int64) rule.Account) {
-	now := s.instant(time.Now())
+	var now int64
 	last := s.compacted.Load()
-	if now-last >= keytable.StepInterval && s.compacted.CompareAndSwap(last, now) {
-		s.accounts.CompactStep(now)
-	}
-	keytable.Update(s.accounts, max(1, h), now, func(a rule.Account) (rule.Account, int64) {
+	keytable.Update(s.accounts, max(1, h), last, func(a rule.Account) (rule.Account, int64) {
+		now = s.instant(time.Now()) // only here, so that no later call can overtake this one
 		a = f(a, now)
 		return a, a.End()
 	})
+	if now-last >= keytable.StepInterval && s.compacted.CompareAndSwap(last, now) {
+		s.accounts.CompactStep(now)
+	}
 }
 
 // Take decides on n events of the key of h.

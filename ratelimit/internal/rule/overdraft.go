@@ -35,6 +35,17 @@ func (r *Rule) Charge(state, now, n int64) int64 {
 	return r.pack(w)
 }
 
+// charge is Serve for WantCharge.
+func (s Set) charge(states []int64, q Request, a *Answer) {
+	*a = Answer{}
+	for i := range s {
+		states[i] = s[i].Charge(states[i], q.Now, q.N)
+		if s[i].Overdrawn(states[i], q.Now) {
+			a.Act = max(a.Act, s[i].End(states[i]))
+		}
+	}
+}
+
 // Overdrawn reports whether r is a bucket that holds less than nothing.
 func (r *Rule) Overdrawn(state, now int64) bool { return r.Kind == Bucket && r.left(state, now) < 0 }
 

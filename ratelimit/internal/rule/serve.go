@@ -22,6 +22,7 @@ const (
 	WantUpTo                // as many of N events as may pass
 	WantTurn                // all N events, now or later; the figures are not set
 	WantNothing             // only the figures, and the answer for one event
+	WantCharge              // N events that have already happened; only for a Set, and only Act is set
 )
 
 // Result has the fields of ratelimit.Result.
@@ -38,7 +39,7 @@ type Result struct {
 type Answer struct {
 	Result
 	Granted int64 // WantUpTo: events that passed; WantTurn: events that were charged
-	Act     int64 // WantTurn: when the events may pass
+	Act     int64 // WantTurn: when the events may pass; WantCharge: when the debt ends if it is an overdraft, or 0
 }
 
 // Serve answers q in a, and returns the next state. Returning an Answer through several calls would
@@ -103,6 +104,10 @@ type Set []Rule
 // changes. Several rules cannot reserve for later, so they allow WantTurn only for events that pass
 // now.
 func (s Set) Serve(states []int64, q Request, a *Answer) {
+	if q.Want == WantCharge {
+		s.charge(states, q, a)
+		return
+	}
 	if len(s) == 1 {
 		states[0] = s[0].Serve(states[0], q, a)
 		return
