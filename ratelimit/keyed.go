@@ -249,13 +249,16 @@ func (k *Keyed) allow(h uint64, at, n int64) bool {
 		}
 		for first := state; ok; state, ok = slot.First() {
 			next, allowed := (*t.Layout)[0].Step(state, now, n)
-			if !allowed && state != first {
+			if !allowed {
 				// After a failed swap the old time may still admit, which keeps the attempt short. Only
 				// a new time may refuse.
-				break
+				if state != first {
+					break
+				}
+				return k.decisions.count(h, false)
 			}
-			if !allowed || next == state || slot.SwapFirst(state, next) {
-				return k.decisions.count(h, allowed)
+			if next == state || slot.SwapFirst(state, next) {
+				return k.decisions.count(h, true)
 			}
 		}
 	}

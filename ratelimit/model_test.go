@@ -269,7 +269,13 @@ func TestMaxKeysCountsOnlyDebts(t *testing.T) {
 	})
 }
 
-// The twin of a key in Plans is a Limiter whose limit is set when a call finds another plan.
+// covers reports whether a is at least as large and as fast as b. Both have explicit bursts.
+func covers(a, b ratelimit.Limit) bool {
+	return a.Burst >= b.Burst && a.Events*int64(b.Period) >= b.Events*int64(a.Period)
+}
+
+// While the plans of a key only grow, its twin is a Limiter whose limit is set when a call finds another
+// plan. TestPlansReturnAsIfTheyHadNeverLeft has the other changes.
 func TestPlansAreManyLimiters(t *testing.T) {
 	seeds(t, 6, func(t *testing.T, h *history, tableSlots int) {
 		plans := []*ratelimit.Plan{plan(t, ratelimit.Unlimited), plan(t, ratelimit.Paused)}
@@ -285,6 +291,7 @@ func TestPlansAreManyLimiters(t *testing.T) {
 		}
 		var own []*ratelimit.Limiter
 		var of []*ratelimit.Plan
+		largest := map[int]ratelimit.Limit{} // the last limit of each key that has counted events
 		h.run(h.steps(), func(key int) {
 			for len(own) <= key {
 				of = append(of, plans[h.IntN(len(plans))])
@@ -300,8 +307,11 @@ func TestPlansAreManyLimiters(t *testing.T) {
 				p.Reset(name)
 				return
 			}
-			if h.IntN(8) == 0 {
-				of[key] = plans[h.IntN(len(plans))]
+			if of[key] != plans[0] && of[key] != plans[1] {
+				largest[key] = of[key].Limits()[0]
+			}
+			if i := h.IntN(len(plans)); h.IntN(3) == 0 && (i < 2 || covers(plans[i].Limits()[0], largest[key])) {
+				of[key] = plans[i]
 				require.NoError(t, want.SetLimitAt(now, of[key].Limits()[0]))
 			}
 			current = of[key]
@@ -318,4 +328,44 @@ func TestPlansAreManyLimiters(t *testing.T) {
 			}
 		}, func() {})
 	})
+}
+
+// A customer is decided under smaller plans now and then. The twin is a Limiter with the customer's own
+// limit, which counts every event that passes.
+func TestPlansReturnAsIfTheyHadNeverLeft(t *testing.T) {
+	for seed := range testkit.Seeds(t, uint64(200)) {
+		h := newHistory(t, seed, 0)
+		var at time.Duration
+		home := plan(t, h.limit(ratelimit.TokenBucket))
+		plans := []*ratelimit.Plan{home}
+		for range 5 {
+			if other := plan(t, h.limit(ratelimit.TokenBucket)); !covers(other.Limits()[0], home.Limits()[0]) {
+				plans = append(plans, other)
+			}
+		}
+		current := home
+		clock := standing(&at)
+		p := must(ratelimit.NewPlans(func(string) *ratelimit.Plan { return current }, clock))
+		twin := must(ratelimit.New(home.Limits()[0], clock))
+		var activeUntil time.Duration // by the plan of the last call
+		for step := range 200 {
+			current = plans[h.IntN(len(plans))]
+			if activeUntil <= at+time.Microsecond && twin.Peek().ResetAfter <= time.Microsecond {
+				p.Reset("alice") // the key may be inactive, and then has no plan to return to
+				twin.Reset()
+				current = home
+			}
+			n := h.Int64N(4)
+			r := must(p.Decide(t.Context(), "alice", n))
+			if current == home {
+				want := twin.Take(n)
+				require.Equal(t, want.Allowed, r.Allowed, "step %d", step)
+				require.InDelta(t, want.ResetAfter, r.ResetAfter, 100, "step %d", step)
+			} else if r.Allowed {
+				twin.TakeUpTo(n)
+			}
+			activeUntil = at + r.ResetAfter
+			at += time.Duration(h.Int64N(int64(time.Hour))) >> h.IntN(20)
+		}
+	}
 }

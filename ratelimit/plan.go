@@ -20,6 +20,9 @@ func NewPlan(limits ...Limit) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
+	for i := range rules {
+		rules[i].OfPlan = true
+	}
 	return &Plan{rules: rules}, nil
 }
 

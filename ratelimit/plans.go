@@ -22,12 +22,21 @@ var ErrNoPlan = errors.New("ratelimit: key has no plan")
 //	r, err := customers.Decide(ctx, account, 1)
 //
 // For each key, a Plans decides as a [Limiter] or a [Multi] of that key's own would, with the same
-// exceptions as a [Keyed]. The first call that finds another plan changes the limit as
-// [Limiter.SetLimit] does, so a change does not reset the usage. If either plan has several
-// limits, a new limit continues the old one with the same period. If there is none, it begins with
-// as many used events as the old limit that has the most. An old limit that no new one continues
-// keeps counting until it has refilled, because the customer may return to it. It does not count
-// against a faster limit.
+// exceptions as a [Keyed].
+//
+// # A change of plan
+//
+// The first call that finds another plan changes the limit as [Limiter.SetLimit] does: the key keeps
+// the events that it has left, up to the new burst. So call Reset for a customer who has just paid for a
+// larger plan. If either plan has several limits, a new limit continues the old one with the same period.
+// If there is none, it begins with as many used events as the old limit that has the most.
+//
+// Unlike SetLimit, a change to a smaller plan and back neither gains nor loses. An old limit keeps
+// counting unless its successor is at least as large and as fast, and it returns with what it has left
+// then. That lasts for as long as the key is active. An inactive key has no plan to return to, so a
+// larger plan then begins with what the smaller one has left.
+//
+// # Memory and concurrency
 //
 // A key takes about 100 bytes while it is active, and decisions free that memory as in a Keyed. If
 // all keys have the same limit, a Keyed is faster and smaller.

@@ -1,26 +1,26 @@
--- Charges a key that has one token bucket or several.
+-- Charges or refunds a key that has one token bucket or several.
 --
 -- A bucket is stored as the time at which it is full again, by the clock of this server: whole
 -- microseconds, and a part in units of 1/unit microsecond. The caller has done all divisions, so a
 -- charge only adds integers below 2^53, which are exact in floating point. The caller repeats these
 -- additions to find out which charges have passed.
 --
--- The value may contain other limits than the call. Servers of the first release write none. A change
--- of limits is that of rule.Change in package ratelimit, and a test compares the two. The history is
--- stored as spares, newest first. An r marks a spare that was replaced, which earlier releases ignore;
--- the others are parked.
+-- The value may contain other limits than the call, or none. A change of limits is that of rule.Change in
+-- package ratelimit, and a test compares the two. The history is stored as spares, newest first. An r
+-- marks a spare that was replaced; the others are parked, so events go on counting against them.
 --
--- A plus sign is for servers with different limits that decide on a key in turns. They must agree on
--- what was used, so a larger limit is increased by the difference, only a limit with the same period
--- is continued, and all spares are parked.
+-- The limits are those of a plan, or they are shared: servers with different limits decide on a key in
+-- turns. Those must agree on what was used, so a larger limit is increased by the difference, only a limit
+-- with the same period is continued, and all spares are parked until they end.
 --
 -- While a bucket is overdrawn, the spares end in an o and the time at which the value was written. That
 -- tells an overdraft from a clock that went back. Earlier releases ignore the mark, and cut the debt.
 --
 --   KEYS[1]  the key, whose value is "whole part ...;limits;spares"
---   ARGV[1]  the number of limits, a plus sign or nothing, and an exclamation mark if no further
---            charge is to be tried after the first one has failed, or an equals sign if the charges
---            cannot be refused
+--   ARGV[1]  the number of limits, + if they are shared, and one of these modes or none:
+--              !  try no further charge if the first one fails
+--              =  the charges cannot be refused, and may overdraw the buckets
+--              -  the charges are given back
 --   ARGV[2]  for each limit: period, burst, and the time in which it fills, as text
 --   ARGV[3]  the same for the limits to assume if the value contains none
 --   then     for each limit: unit, and whole and part of the time in which it fills
@@ -52,6 +52,7 @@ local saved = call('GET', key) or ''
 -- + 2: A key that expires early forgives its debt. One millisecond is for the part and the
 -- rounding, and one because the server counts from the beginning of its current millisecond.
 
+-- The short form. If the value has another one, the arguments are rewritten in the long form.
 if ARGV[1] == 'one' or ARGV[1] == 'one!' then
   if saved == '' or string.sub(saved, 17) == ARGV[3] then -- microseconds have 16 digits until the year 2286
     local last, whole, changed = now + ARGV[2], tonumber(string.sub(saved, 1, 16)) or 0, false
@@ -90,14 +91,21 @@ local function numbers(text)
   return list
 end
 
-local limits, plus, stop = string.match(ARGV[1], '(%d+)(%+?)([!=]?)')
+local limits, plus, mode = string.match(ARGV[1], '(%d+)(%+?)([!=-]?)')
 limits = tonumber(limits)
+local shared, firstMustPass, forced, refund = plus == '+', mode == '!', mode == '=', mode == '-'
+
+-- 1. Read the value.
 local head, known, rest = string.match(saved, '^([^;]*);([^;]*);(.*)$')
 if not head then
   head, known, rest = saved, ARGV[3], ''
 end
 local state, spares, changed, overdrawn = numbers(head), {}, false, false
 local day = 86400000000 -- an overdraft is repaid within this time, or within the time to fill
+local active = false -- some debt has not ended, and so the parked spares of a plan go on
+for at = 1, #state, 2 do
+  active = active or state[at] > now
+end
 if rest ~= '' then
   local written, back = tonumber(string.match(rest, 'o(%d+)$') or ''), 0
   overdrawn = written ~= nil
@@ -107,15 +115,22 @@ if rest ~= '' then
       state[at] = state[at] - back
     end
   end
+  local stored = {}
   for mark, text in string.gmatch(rest, '(r?)(%d+ %d+ %d+ %d+)') do
     local list = numbers(text)
-    list[1] = list[1] - back
-    if list[1] > now then
-      spares[#spares + 1] = {whole = list[1], part = 0, period = list[2], burst = math.max(1, list[3]), fill = math.max(1, list[4]), replaced = mark == 'r' and plus == ''}
+    local spare = {whole = list[1] - back, part = 0, period = list[2], burst = math.max(1, list[3]), fill = math.max(1, list[4])}
+    spare.replaced = mark == 'r' and not shared
+    active = active or spare.whole > now
+    stored[#stored + 1] = spare
+  end
+  for _, spare in ipairs(stored) do
+    if spare.whole > now or (active and not shared and not spare.replaced) then
+      spares[#spares + 1] = spare
     end
   end
 end
 
+-- 2. If the limits have changed, convert the debts, and keep the old ones as spares.
 if saved ~= '' and known ~= ARGV[2] then
   -- leave returns what is used of a burst if at most left whole events may pass.
   -- 1e-4: The times of a debt are rounded to microseconds.
@@ -127,6 +142,7 @@ if saved ~= '' and known ~= ARGV[2] then
   local old, all = numbers(known), {}
   for i = 1, math.floor(#old / 3) do
     all[i] = {whole = state[2 * i - 1] or 0, part = state[2 * i] or 0, period = old[3 * i - 2], burst = math.max(1, old[3 * i - 1]), fill = math.max(1, old[3 * i])}
+    all[i].inForce = true
   end
   for _, spare in ipairs(spares) do
     all[#all + 1] = spare
@@ -136,59 +152,74 @@ if saved ~= '' and known ~= ARGV[2] then
     limit.overdraft = overdrawn and limit.burst * (math.max(0, limit.whole - now - limit.fill) / limit.fill) or 0
   end
   local new = numbers(ARGV[2])
+  local oneForOne = not shared and limits == 1 and #old == 3
   state, spares = {}, {}
   for i = 1, limits do
     local period, burst, fill = new[3 * i - 2], new[3 * i - 1], new[3 * i]
     local before, same, most = nil, false, 0
-    for j, limit in ipairs(all) do
+    for _, limit in ipairs(all) do
       -- A spare does not count against a faster limit. + 1: The times to fill are rounded down.
-      limit.counts = 3 * j <= #old or burst * limit.fill <= limit.burst * (fill + 1)
+      limit.counts = limit.inForce or burst * limit.fill <= limit.burst * (fill + 1)
       if limit.counts and not limit.replaced then
         most = math.max(most, limit.used)
       end
       local equal = limit.period == period and limit.burst == burst and limit.fill == fill
       limit.returns = limit.returns or equal
-      if limit.period == period and not (same or limit.taken or limit.replaced) and (equal or not before) then
+      -- The predecessor is the equal limit, or else the first with the same period that has not ended.
+      local open = not (limit.taken or limit.replaced) and (equal or limit.inForce or limit.whole > now)
+      if open and limit.period == period and not same and (equal or not before) then
         before, same = limit, equal
       end
+      local asLarge = burst >= limit.burst and limit.burst * fill <= burst * (limit.fill + 1)
+      limit.covered = limit.covered or (limit.inForce and asLarge and (oneForOne or limit.period == period))
     end
-    if not before and plus == '' and limits == 1 and #old == 3 then
+    if not before and oneForOne then
       before = all[1]
     end
-    local used = plus == '+' and most or leave(burst, 0, burst - most)
+    local used = shared and most or leave(burst, 0, burst - most)
     local maxShare = 1 -- of the burst that may be used
     if before then
       local owed = before.used + before.overdraft
       before.taken, used = true, owed > 0 and math.max(0, burst - before.burst + owed) or 0
-      if plus == '+' then
+      if shared then
         used = math.min(used, owed)
       end
       if before.overdraft > 0 then
         maxShare = 1 + math.max(1, day / math.max(1, fill))
       end
     end
-    local continued = used
-    for _, limit in ipairs(all) do
-      if limit.replaced and limit.counts then
-        used = leave(burst, used, math.max(burst, limit.burst) - limit.used)
-      end
-    end
-    if same and used == continued then
+    if same then -- it has counted every event itself
       state[2 * i - 1], state[2 * i] = before.whole, before.part
     else
+      for _, limit in ipairs(all) do
+        if not shared and not limit.inForce and limit.counts then
+          used = leave(burst, used, math.max(burst, limit.burst) - limit.used)
+        end
+      end
       -- The products are not exact, and a debt that is too large by a moment costs a whole event.
       state[2 * i - 1], state[2 * i] = now + math.ceil(fill * math.min(maxShare, used / burst) * (1 - 1e-9)), 0
     end
   end
   for _, limit in ipairs(all) do
-    if not limit.returns and limit.whole > now and #spares < 8 then
-      limit.whole = math.min(limit.whole + math.min(1, limit.part), now + limit.fill + (overdrawn and math.max(day, limit.fill) or 0))
-      limit.replaced = limit.replaced or limit.taken and plus == ''
+    limit.replaced = limit.replaced or (limit.covered and not shared)
+    if not limit.returns and (limit.whole > now or (active and not shared and not limit.replaced)) then
+      local latest = now + limit.fill + (overdrawn and math.max(day, limit.fill) or 0)
+      limit.whole = math.min(limit.whole + (shared and math.min(1, limit.part) or 0), latest)
       spares[#spares + 1] = limit
     end
   end
+  while #spares > 8 do -- forgive the oldest, or for a plan the one that ends first
+    local forgiven = #spares
+    for at = #spares, 1, -1 do
+      if not shared and spares[at].whole < spares[forgiven].whole then
+        forgiven = at
+      end
+    end
+    table.remove(spares, forgiven)
+  end
 end
 
+-- 3. Find the debts at this time.
 local unit, last, lastPart, whole, part, debts = {}, {}, {}, {}, {}, {}
 for i = 1, limits do
   unit[i], last[i], lastPart[i] = tonumber(ARGV[3 * i + 1]), now + ARGV[3 * i + 2], tonumber(ARGV[3 * i + 3])
@@ -205,16 +236,24 @@ for i = 1, limits do
   debts[2 * i - 1], debts[2 * i] = w - now, p
 end
 
+-- 4. Try the charges. Each passes all limits or none.
 local passed, nextWhole, nextPart = false, {}, {}
+local sign = refund and -1 or 1
 for at = 3 * limits + 4, #ARGV, 2 * limits + 1 do
   local passes = true
   for i = 1, limits do
-    local w = whole[i] + ARGV[at + 2 * i - 1]
-    local p = part[i] + ARGV[at + 2 * i]
+    local w = whole[i] + sign * ARGV[at + 2 * i - 1]
+    local p = part[i] + sign * ARGV[at + 2 * i]
     if p >= unit[i] then
       w, p = w + 1, p - unit[i]
+    elseif p < 0 then
+      w, p = w - 1, p + unit[i]
     end
-    if stop == '=' then
+    if refund then
+      if w < now then
+        w, p = now, 0
+      end
+    elseif forced then
       local latest = last[i] + math.max(day, last[i] - now)
       if w >= latest then
         w, p = latest, lastPart[i]
@@ -231,28 +270,35 @@ for at = 3 * limits + 4, #ARGV, 2 * limits + 1 do
       whole[i], part[i] = nextWhole[i], nextPart[i]
     end
     for _, spare in ipairs(spares) do
-      if not spare.replaced and not (overdrawn and spare.whole > now + spare.fill) then
-        spare.whole = math.min(spare.whole + math.ceil(spare.fill * math.min(1, ARGV[at] / spare.burst)), now + spare.fill)
+      if not spare.replaced then
+        local cost = spare.fill * (ARGV[at] / spare.burst)
+        if refund then
+          spare.whole = math.max(now, spare.whole - math.ceil(cost))
+        elseif not (overdrawn and spare.whole > now + spare.fill) then -- an overdraft stays as it is
+          -- Rounded up, the cost would take a whole event from a limit that returns.
+          spare.whole = math.min(math.max(now, spare.whole) + math.floor(cost), now + spare.fill)
+        end
       end
     end
     passed = true
-  elseif not passed and stop == '!' then
+  elseif not passed and firstMustPass then
     break
   end
 end
 
-if passed or changed then
+-- 5. Write the value, which expires with its last debt.
+if (passed or changed) and not (refund and saved == '') then
   local latest, words, others, marked = now, {}, {}, false
   for i = 1, limits do
-    marked = marked or overdrawn and whole[i] > last[i]
+    marked = marked or (overdrawn and whole[i] > last[i])
     latest = math.max(latest, whole[i])
     words[i] = string.format('%.0f %.0f', whole[i], part[i])
   end
   for _, spare in ipairs(spares) do
-    if spare.whole > now then
-      marked = marked or overdrawn and spare.whole > now + spare.fill
+    if spare.whole > now or not (shared or spare.replaced) then
+      marked = marked or (overdrawn and spare.whole > now + spare.fill)
       latest = math.max(latest, spare.whole)
-      others[#others + 1] = string.format('%s%.0f %.0f %.0f %.0f', spare.replaced and 'r' or '', spare.whole, spare.period, spare.burst, spare.fill)
+      others[#others + 1] = string.format('%s%.0f %.0f %.0f %.0f', spare.replaced and 'r' or '', math.max(0, spare.whole), spare.period, spare.burst, spare.fill)
     end
   end
   if marked then

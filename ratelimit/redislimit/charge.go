@@ -101,14 +101,15 @@ func (r *rate) force(debt span, n int64) span {
 	return after
 }
 
-// forceArgs returns the arguments of the script for a charge of n events that cannot be refused.
-func (r *rules) forceArgs(n int64) []any {
+// unconditionalArgs returns the arguments of the script for n events that cannot be refused. mode is "="
+// for a charge, and "-" for a refund to buckets.
+func (r *rules) unconditionalArgs(mode string, n int64) []any {
 	head := r.form.head
 	if r.form.one {
 		head = r.form.longHead
 	}
 	args := append(make([]any, 0, len(head)+1+2*len(r.rates)), head...)
-	args[0] = args[0].(string) + "="
+	args[0] = args[0].(string) + mode
 	args = append(args, min(n, maxSpan))
 	for i := 0; i < len(r.rates) && !r.form.window; i++ {
 		cost := r.rates[i].cappedTimes(n)

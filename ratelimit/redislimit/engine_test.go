@@ -107,7 +107,7 @@ func TestCommandsOfTheScripts(t *testing.T) {
 		"TIME": true, "GET": true, "SET": true, "PTTL": true, "DEL": true, "PEXPIRE": true,
 		"ZADD": true, "ZREM": true, "ZCOUNT": true, "ZSCORE": true, "ZREMRANGEBYSCORE": true,
 	}
-	for _, text := range []string{bucketSource, refundSource, windowSource, quotasSource, slotsSource} {
+	for _, text := range []string{bucketSource, windowSource, quotasSource, slotsSource} {
 		calls := regexp.MustCompile(`\bcall\('(\w+)'`).FindAllStringSubmatch(text, -1)
 		assert.GreaterOrEqual(t, len(calls), 3)
 		for _, call := range calls {
@@ -139,7 +139,7 @@ end}
 		key := args[0].(string)
 		require.NoError(t, c.Eval(ctx, strict+bucketSource, []string{key}, args...).Err())
 		assert.Equal(t, 100_000_000*time.Millisecond, c.PTTL(ctx, key).Val())
-		require.NoError(t, c.Eval(ctx, strict+refundSource, []string{key}, 1, 1000, 0).Err())
+		require.NoError(t, c.Eval(ctx, strict+bucketSource, []string{key}, "1-", "1 2 3", "1 2 3", 1, 200_000_000_000, 0, 1, 1000, 0).Err())
 	}
 	require.NoError(t, c.Eval(ctx, strict+bucketSource, []string{"plan"}, "1", "1 2 3", "1 2 3", 1, 200_000_000_000, 0, 1, 99_999_998_000, 0).Err())
 	assert.Equal(t, 100_000_000*time.Millisecond, c.PTTL(ctx, "plan").Val())

@@ -42,8 +42,8 @@ func (p *Plan) Limits() []ratelimit.Limit {
 // [Limiter]. It also understands the keys that a Limiter with the same prefix has written,
 // and the other way round. A zero Plans returns [ratelimit.ErrNoPlan] for every key.
 //
-// The plan of a key may change at any time, with the same result as in [ratelimit.Plans], so a
-// change does not reset the usage.
+// The plan of a key may change at any time, with the same result as in [ratelimit.Plans]. So a change
+// does not reset the usage, and a change to a smaller plan and back loses nothing.
 type Plans struct {
 	// NoEncoding has no effect.
 	NoEncoding hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`

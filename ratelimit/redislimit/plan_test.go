@@ -280,6 +280,8 @@ func TestPlanChangesAreLikeLocalOnes(t *testing.T) {
 		{ratelimit.PerMinute(60), ratelimit.PerDay(500)},
 		{ratelimit.PerHour(200), ratelimit.PerMinute(20)},
 		{ratelimit.Unlimited},
+		{ratelimit.PerDay(7000)},
+		{ratelimit.PerMinute(600), ratelimit.PerDay(10_000)},
 	}
 	var limits []ratelimit.Limit
 	shared := must[*redislimit.Plans](t)(redislimit.NewPlans(c, func(string) *redislimit.Plan { return plan(t, limits...) }, redislimit.WithoutDenyCache(), patient))

@@ -22,8 +22,6 @@ func newScript(text string) script { return script{redis.NewScript(text), text} 
 var (
 	//go:embed bucket.lua
 	bucketSource string
-	//go:embed refund.lua
-	refundSource string
 	//go:embed window.lua
 	windowSource string
 	//go:embed quotas.lua
@@ -32,7 +30,6 @@ var (
 	slotsSource string
 
 	charging       = newScript(bucketSource)
-	refunding      = newScript(refundSource)
 	countingWindow = newScript(windowSource)
 	countingQuota  = newScript(quotasSource)
 	keepingSlots   = newScript(slotsSource)
@@ -48,7 +45,7 @@ type form struct {
 	head   []any // arguments before the charges
 	single []any // all arguments for a charge of one event
 
-	longHead []any // if one is set: head of the long form, which alone can overdraw a bucket
+	longHead []any // if one is set: head of the long form, which alone can overdraw a bucket or refund
 }
 
 // newForm returns the form for the limits with which a limiter begins.
@@ -136,7 +133,7 @@ func (a *ask) call() (script, []any) {
 	case a.command != nil:
 		return a.command.script, a.command.args
 	case a.kind == force:
-		return r.form.script, r.forceArgs(a.events[0])
+		return r.form.script, r.unconditionalArgs("=", a.events[0])
 	case a.kind == forget:
 		return forgetting, nil
 	case a.kind == refund && r.form.window:
@@ -147,12 +144,7 @@ func (a *ask) call() (script, []any) {
 		}
 		return r.form.script, args
 	case a.kind == refund:
-		var args []any
-		for i := range r.rates {
-			cost := r.rates[i].cappedTimes(a.events[0])
-			args = append(args, r.rates[i].unit, cost.whole, cost.part)
-		}
-		return refunding, args
+		return r.form.script, r.unconditionalArgs("-", a.events[0])
 	case len(a.events) == 0:
 		return r.form.script, r.form.head
 	case len(a.events) == 1 && a.events[0] == 1:

@@ -31,6 +31,7 @@ func NewLimits(limits []ratelimit.Limit, a ratelimit.Algorithm, plan bool) (*Lim
 			return nil, fmt.Errorf("%w: %s of %v is %d, want %s", ratelimit.ErrInvalidLimit, bad.Field, limit, bad.Value, bad.Want)
 		}
 		l.rules[i].SamePeriod = !plan
+		l.rules[i].OfPlan = plan
 	}
 	return l, nil
 }

@@ -1,5 +1,7 @@
 package rule
 
+import "slices"
+
 // MaxRules is the largest number of rules in a Set.
 const MaxRules = 16
 
@@ -9,6 +11,10 @@ type Account []Debt
 
 // Under returns the account under rules, which are not all unlimited.
 func (a Account) Under(rules Set, now int64) Account {
+	if len(a) > 1 && a[len(a)-1].Role != InForce && a.End() <= now {
+		// The key could have been forgotten by now, and it must make no difference whether it was.
+		a = slices.DeleteFunc(a, func(d Debt) bool { return d.Role == Parked })
+	}
 	if a == nil || a[0].Rule == &rules[0] {
 		return a
 	}
@@ -49,7 +55,7 @@ func (a Account) Serve(rules Set, q Request, answer *Answer) Account {
 		case i < len(rules):
 			a[i].Rule = &rules[i]
 			a[i].State = states[i]
-		case d.Role == Parked && d.inDebt(q.Now):
+		case d.counts(q.Now):
 			left := d.Rule.Free(d.State, q.Now) - q.N
 			a[i].State = d.Rule.leave(d.State, left, q.Now)
 		}

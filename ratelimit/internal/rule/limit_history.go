@@ -25,13 +25,14 @@ const (
 	InForce Role = iota
 	// Replaced is a debt in the history that another limit has continued. It only recovers.
 	Replaced
-	// Parked is a debt in the history that no limit has continued, which happens only where several
-	// limits apply at once. Events go on counting against it, until it ends or is continued.
+	// Parked is a debt in the history against which events go on counting, so that its limit can return
+	// as if it had never left. No limit has continued it, or it is of a plan and a smaller limit has.
+	// That of a plan lasts as long as any debt of its list, and any other until it ends.
 	Parked
 )
 
 // maxHistory is the length of the history if one limit applies at a time. If there are more debts,
-// the oldest is forgiven.
+// the oldest is forgiven, or for a plan the one that ends first.
 const maxHistory = 8
 
 // Change is the one definition of a change of limits. It appends to dst the list of debts under the
@@ -41,6 +42,9 @@ const maxHistory = 8
 // used events as the old rule that has the most, of those in force and the parked ones that it does
 // not outpace. Then the history counts against it, as Recall describes. So a limit that returns still
 // knows its debt, however large or fast the limits in between were.
+//
+// Plans differ in one respect. A limit is parked unless its successor is at least as large and as fast,
+// and it returns with the state that it has reached meanwhile.
 //
 // A single unlimited rule must have followed the old one. It leaves the debts as they are.
 func Change(dst, old []Debt, next Set, now int64) []Debt {
@@ -60,7 +64,7 @@ func Change(dst, old []Debt, next Set, now int64) []Debt {
 	// Find the debts that a new rule may continue.
 	var open uint64 // a bit for each of them, by its index in old
 	for j, d := range old {
-		if j < n && d.Rule.Kind != Unlimited || d.Role == Parked && d.inDebt(now) {
+		if (j < n && d.Rule.Kind != Unlimited) || (d.Role == Parked && (d.inDebt(now) || d.returns(next))) {
 			open |= 1 << j
 		}
 	}
@@ -75,46 +79,88 @@ func Change(dst, old []Debt, next Set, now int64) []Debt {
 	for i := range next {
 		r := &next[i]
 		var state int64
-		if j := r.predecessor(old, open, only); j >= 0 {
+		j := r.predecessor(old, open, only)
+		if j >= 0 {
 			state = r.Convert(old[j].Rule, old[j].State, now)
 			open &^= 1 << j
 		} else {
 			state = r.leave(Fresh, r.MaxBurst-r.maxUsed(old, candidates, now), now)
 		}
-		dst = append(dst, Debt{Rule: r, State: r.Recall(state, old[n:], now)})
+		if j < 0 || !r.OfPlan || old[j].Rule.Limit != r.Limit { // otherwise r has counted every event itself
+			state = r.Recall(state, old[n:], now)
+		}
+		dst = append(dst, Debt{Rule: r, State: state})
 	}
 
-	// The old debts that have not ended become the history.
+	// The old debts become the history, unless they have ended.
+	plan := next[0].OfPlan
+	active := plan && Account(old).End() > now
 	for k := range old {
 		j := (n + k) % len(old) // the old history comes first
-		if d := old[j]; d.inDebt(now) && !next.has(d.Rule.Limit) {
+		d := old[j]
+		switch {
+		case d.Rule.Kind == Unlimited || next.has(d.Rule.Limit):
+			continue
+		case plan && j < n && !next.covers(d.Rule, j == only), !plan && open>>j&1 != 0:
+			d.Role = Parked
+		case !plan || j < n:
 			d.Role = Replaced
-			if open>>j&1 != 0 {
-				d.Role = Parked
-			}
+		}
+		if d.inDebt(now) || (active && d.Role == Parked) {
 			dst = append(dst, d)
 		}
 	}
-	maxLen := maxHistory - 1 + max(1, n)
-	excess := max(0, len(dst)-historyStart-maxLen)
-	return slices.Delete(dst, historyStart, historyStart+excess)
+	for maxLen := maxHistory - 1 + max(1, n); len(dst)-historyStart > maxLen; {
+		i := historyStart
+		if plan { // its parked debts stay although they have ended, and must not displace the others
+			i += endsFirst(dst[historyStart:])
+		}
+		dst = slices.Delete(dst, i, i+1)
+	}
+	return dst
+}
+
+// covers reports whether a rule of s succeeds old, and is at least as large and as fast. only is true
+// if one limit replaces one.
+func (s Set) covers(old *Rule, only bool) bool {
+	for i := range s {
+		r := &s[i]
+		succeeds := r.Kind != Unlimited && (only || r.Limit.Period == old.Limit.Period)
+		if succeeds && r.MaxBurst >= old.MaxBurst && !old.outpaces(r) {
+			return true
+		}
+	}
+	return false
+}
+
+// endsFirst returns the index of the debt that ends first.
+func endsFirst(debts []Debt) (first int) {
+	for i, d := range debts {
+		if d.Rule.End(d.State) < debts[first].Rule.End(debts[first].State) {
+			first = i
+		}
+	}
+	return first
 }
 
 // predecessor returns the index of the open debt that r continues, or -1. It is the one with the same
-// limit, or else the first with the same period, or else only.
+// limit, or else the first in force with the same period, or else the newest such parked one, or else only.
 func (r *Rule) predecessor(old []Debt, open uint64, only int) int {
 	if r.Kind == Unlimited {
 		return -1
 	}
-	found := only
+	found := -1
 	for j, d := range slices.Backward(old) {
 		switch {
 		case open>>j&1 == 0: // not open
 		case d.Rule.Limit == r.Limit:
 			return j
-		case d.Rule.Limit.Period == r.Limit.Period:
+		case d.Rule.Limit.Period == r.Limit.Period && (found < 0 || d.Role == InForce):
 			found = j
 		}
+	}
+	if found < 0 {
+		return only
 	}
 	return found
 }
@@ -137,17 +183,17 @@ func (r *Rule) outpaces(old *Rule) bool {
 	}
 	hi, lo := bits.Mul64(uint64(r.Limit.Events), uint64(old.Limit.Period))
 	oldHi, oldLo := bits.Mul64(uint64(old.Limit.Events), uint64(r.Limit.Period))
-	return hi > oldHi || hi == oldHi && lo > oldLo
+	return hi > oldHi || (hi == oldHi && lo > oldLo)
 }
 
-// Recall raises a state so that the events of the replaced debts in history count against r too. A
-// debt never leaves fewer events than its own rule would let pass.
+// Recall raises a state so that the events of the replaced debts in history count against r too, and for
+// a plan those of the parked ones. A debt never leaves fewer events than its own rule would let pass.
 //
 // A debt does not count against a rule that outpaces its own. The debt of a slow limit may last for
 // days, and would empty a fast bucket again at every change.
 func (r *Rule) Recall(state int64, history []Debt, now int64) int64 {
 	for _, d := range history {
-		if used := d.used(now); used > 0 && d.Role == Replaced && !r.outpaces(d.Rule) {
+		if used := d.used(now); used > 0 && (d.Role == Replaced || r.OfPlan) && !r.outpaces(d.Rule) {
 			state = r.leave(state, max(r.MaxBurst, d.Rule.MaxBurst)-used, now)
 		}
 	}
@@ -163,6 +209,12 @@ func (r *Rule) leave(state, left, now int64) int64 {
 }
 
 func (d *Debt) inDebt(now int64) bool { return d.Rule.InDebt(d.State, now) }
+
+// counts reports whether events count against d, which is in the history.
+func (d *Debt) counts(now int64) bool { return d.Role == Parked && (d.Rule.OfPlan || d.inDebt(now)) }
+
+// returns reports whether d is of a plan, and next has its limit.
+func (d *Debt) returns(next Set) bool { return d.Rule.OfPlan && next.has(d.Rule.Limit) }
 
 // used returns the number of events that are missing from the whole limit.
 func (d *Debt) used(now int64) int64 { return d.Rule.MaxBurst - d.Rule.Free(d.State, now) }

@@ -83,7 +83,7 @@ func (a Account) Charge(rules Set, now, n int64) Account {
 		case i < len(rules):
 			a[i].State = d.Rule.Charge(d.State, now, n)
 			a[0].Overdrawn = a[0].Overdrawn || d.Rule.Overdrawn(a[i].State, now)
-		case d.Role == Parked && d.inDebt(now):
+		case d.counts(now):
 			a[i].State = d.Rule.leave(d.State, d.Rule.Free(d.State, now)-n, now)
 		}
 	}

@@ -44,6 +44,8 @@ type Rule struct {
 	MaxBurst int64 // largest number of events that can pass at once
 	// SamePeriod makes Change find a predecessor only among the limits with the same period.
 	SamePeriod bool
+	// OfPlan makes Change park more debts, and for longer, because a customer may return to a plan.
+	OfPlan bool
 
 	// Only for the kind Bucket.
 	mult   uint64 // units per half nanosecond, times 2^64, rounded up
