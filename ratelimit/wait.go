@@ -28,28 +28,25 @@ var (
 //
 // In one process, the callers for a key are served in the order in which they came, and those behind a
 // caller that gives up move up. Only the first one asks d: when RetryAfter has passed, and at least
-// once a second. So a store gets about two calls for each success, however many callers wait. A caller
-// further back may learn only at its deadline that the wait is too long.
+// once a second. So a store gets about two calls for each success, however many callers wait, and a new
+// limit applies to all of them. If the callers ahead would use up its time, a caller gets
+// [ErrWaitTooLong] at once.
 //
-// Between processes there is no order. Each one asks up to a tenth of the wait later, at random, so
-// they do not poll in step, and each has the same chance however many of its callers wait. A large n can
-// wait for as long as other processes take smaller ones. With a burst of 1 the random delay costs up to
-// 5 % of the rate.
+// Nothing is reserved, so calls that do not wait can take the events first, and a large n can wait for
+// as long as they take smaller ones. [Keyed.WaitString] reserves a fixed turn instead.
 //
-// For a [Keyed], Wait is [Keyed.WaitString].
+// Between processes there is no order. Each one asks a store up to a tenth of the wait later, at random,
+// so they do not poll in step, and each has the same chance however many of its callers wait. With a
+// burst of 1, that delay and the round trip are lost for each event. [Keyed] and [Plans] lose nothing.
 func Wait(ctx context.Context, d Decider, key string, n int64) error {
-	switch d := d.(type) {
-	case nil:
+	if d == nil {
 		return errors.New("ratelimit: limiter of Wait is nil, want a Decider")
-	case *Keyed:
-		return d.WaitString(ctx, key, n)
 	}
 	if err := checkWait(ctx, n, math.MaxInt64); err != nil {
 		return err
 	}
 
-	lines := &waitline.Limiter{Source: waitSource{d}, Jitter: true}
-	lines.Owner = waitline.OwnerOf(d, lines)
+	lines := linesOf(d)
 	for {
 		last := lines.Wait(ctx, key, n, InfDuration)
 		switch r := Result(last.Result); {
@@ -71,6 +68,43 @@ func Wait(ctx context.Context, d Decider, key string, n int64) error {
 	}
 }
 
+// linesOf returns the lines in which callers wait for d.
+func linesOf(d Decider) *waitline.Limiter {
+	lines := &waitline.Limiter{Source: waitSource{d}}
+	lines.Owner = waitline.OwnerOf(d, lines)
+	switch d := d.(type) {
+	case *Keyed:
+		if d.Algorithm() == TokenBucket { // an earlier time would charge an earlier window
+			lines.Late = func(key string, n int64, ago time.Duration) waitline.Decision {
+				return decideLate(&d.clock, ago, func(at time.Time) (Result, error) { return d.KeyString(key).TakeAt(at, n), nil })
+			}
+		}
+	case *Plans:
+		lines.Late = func(key string, n int64, ago time.Duration) waitline.Decision {
+			return decideLate(&d.clock, ago, func(at time.Time) (Result, error) { return d.DecideAt(at, key, n) })
+		}
+	default: // other processes may share its store
+		lines.Jitter = true
+	}
+	return lines
+}
+
+// decideLate lets events pass at the earliest time from ago until now. Timers fire late, and a small
+// burst cannot hold the tokens of that delay.
+func decideLate(c *clock, ago time.Duration, decideAt func(time.Time) (Result, error)) waitline.Decision {
+	at := timeOf(c.now()).Add(-ago)
+	r, err := decideAt(at)
+	if err == nil && !r.Allowed && r.RetryAfter <= ago {
+		ago -= r.RetryAfter
+		r, err = decideAt(at.Add(r.RetryAfter))
+	}
+	if !r.Allowed && r.RetryAfter != InfDuration {
+		r.RetryAfter = max(1, r.RetryAfter-ago)
+		r.ResetAfter = max(r.RetryAfter, r.ResetAfter-ago)
+	}
+	return waitline.Decision{Result: rule.Result(r), Err: err, Decided: err == nil}
+}
+
 // waitSource is a Decider as a waitline.Source.
 type waitSource struct{ decider Decider }
 
@@ -79,8 +113,9 @@ func (s waitSource) Decide(ctx context.Context, key string, n int64) waitline.De
 	return waitline.Decision{Result: rule.Result(r), Err: err, Decided: err == nil || errors.Is(err, ErrDegraded)}
 }
 
-// Pace is unknown. It would only tell callers sooner that their deadline is too near.
-func (waitSource) Pace(string, int64, rule.Result) waitline.Pace { return waitline.Pace{Batch: 1} }
+func (s waitSource) Pace(key string, n int64, r rule.Result) waitline.Pace {
+	return waitline.PaceOf[Limit, Algorithm](s.decider, key, n, r)
+}
 
 // awaitChange sleeps before a caller looks at a paused limit again. The time is random, so that the
 // callers do not all look at once.

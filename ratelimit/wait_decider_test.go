@@ -100,3 +100,112 @@ func TestWaitErrorsOfADecider(t *testing.T) {
 		assert.InDelta(t, 30, time.Since(start).Seconds(), 0.2)
 	})
 }
+
+// adjustable is a Decider with a function that changes its limit.
+type adjustable struct {
+	ratelimit.Decider
+	set func(ratelimit.Limit)
+}
+
+// forKeyedAndPlans runs a test in virtual time with each constructor.
+func forKeyedAndPlans(t *testing.T, limit ratelimit.Limit, test func(*testing.T, adjustable), opts ...ratelimit.Option) {
+	t.Run("Keyed", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			k := must(ratelimit.NewKeyed(limit, opts...))
+			test(t, adjustable{k, func(l ratelimit.Limit) { require.NoError(t, k.SetLimit(l)) }})
+		})
+	})
+	t.Run("Plans", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			var current atomic.Pointer[ratelimit.Plan]
+			set := func(l ratelimit.Limit) { current.Store(plan(t, l)) }
+			set(limit)
+			test(t, adjustable{must(ratelimit.NewPlans(func(string) *ratelimit.Plan { return current.Load() }, opts...)), set})
+		})
+	})
+}
+
+// startWorkers lets 50 workers wait for d until the test ends. The result tells how many events pass in
+// the next span of time.
+func startWorkers(t *testing.T, d ratelimit.Decider) (passedIn func(time.Duration) int64) {
+	var passed atomic.Int64
+	var workers sync.WaitGroup
+	t.Cleanup(workers.Wait)
+	for range 50 {
+		workers.Go(func() {
+			for ratelimit.Wait(t.Context(), d, "key", 1) == nil {
+				passed.Add(1)
+			}
+		})
+	}
+	return func(span time.Duration) int64 {
+		time.Sleep(span)
+		synctest.Wait()
+		return passed.Swap(0)
+	}
+}
+
+func TestWaitObeysAPause(t *testing.T) {
+	forKeyedAndPlans(t, ratelimit.PerSecond(1), func(t *testing.T, d adjustable) {
+		passedIn := startWorkers(t, d.Decider)
+		assert.EqualValues(t, 11, passedIn(10500*time.Millisecond))
+		d.set(ratelimit.Paused)
+		assert.Zero(t, passedIn(time.Minute))
+		d.set(ratelimit.PerSecond(1))
+		assert.EqualValues(t, 11, passedIn(10500*time.Millisecond))
+	})
+}
+
+func TestWaitFollowsANewLimit(t *testing.T) {
+	forKeyedAndPlans(t, ratelimit.PerMinute(1), func(t *testing.T, d adjustable) {
+		passedIn := startWorkers(t, d.Decider)
+		assert.EqualValues(t, 1, passedIn(10500*time.Millisecond))
+		d.set(ratelimit.PerSecond(10))
+		assert.InDelta(t, 598, passedIn(time.Minute), 4)
+		d.set(ratelimit.PerMinute(1))
+		assert.InDelta(t, 1, passedIn(time.Minute), 1)
+	})
+}
+
+func TestWaitHasTheFullRateWithABurstOfOne(t *testing.T) {
+	forKeyedAndPlans(t, ratelimit.PerSecond(1000).WithBurst(1), func(t *testing.T, d adjustable) {
+		assert.InDelta(t, 2001, startWorkers(t, d.Decider)(2*time.Second), 1)
+	})
+}
+
+// The clock takes 3 ms at every tenth reading, as if the timers of a busy machine were late.
+func TestWaitMakesUpForLateTurns(t *testing.T) {
+	var readings atomic.Int64
+	slow := ratelimit.WithClock(func() time.Duration {
+		reading := time.Duration(time.Now().UnixNano())
+		if readings.Add(1)%10 == 0 {
+			time.Sleep(3 * time.Millisecond)
+		}
+		return reading
+	})
+	forKeyedAndPlans(t, ratelimit.PerSecond(500).WithBurst(1), func(t *testing.T, d adjustable) {
+		assert.InDelta(t, 990, startWorkers(t, d.Decider)(2*time.Second), 11)
+	}, slow)
+}
+
+// Ten callers wait for one event a second.
+func TestWaitBehindOthersFailsAtOnce(t *testing.T) {
+	forKeyedAndPlans(t, ratelimit.PerSecond(1), func(t *testing.T, d adjustable) {
+		for _, decider := range []ratelimit.Decider{d.Decider, &storeClient{store: d}} {
+			var callers sync.WaitGroup
+			for range 11 {
+				callers.Go(func() { assert.NoError(t, ratelimit.Wait(t.Context(), decider, "key", 1)) })
+				synctest.Wait()
+			}
+			waitWithin := func(timeout time.Duration) error {
+				ctx, cancel := context.WithTimeout(t.Context(), timeout)
+				defer cancel()
+				return ratelimit.Wait(ctx, decider, "key", 1)
+			}
+			assert.Zero(t, elapsed(func() { assert.ErrorIs(t, waitWithin(10*time.Second), ratelimit.ErrWaitTooLong) }))
+			assert.NoError(t, waitWithin(13*time.Second))
+			callers.Wait()
+			time.Sleep(time.Second)
+		}
+	})
+}

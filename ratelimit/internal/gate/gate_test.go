@@ -51,6 +51,17 @@ func both(t *testing.T, limit ratelimit.Limit, f func(t *testing.T, d ratelimit.
 	assertNoLines(t)
 }
 
+// The first in line does not pass with a turn that it got before the pause.
+func TestNothingPassesAfterAPause(t *testing.T) {
+	both(t, ratelimit.PerSecond(1), func(t *testing.T, d ratelimit.Decider) {
+		g := New(d, 0)
+		require.True(t, g.Decide(t.Context(), "key", 1).Result.Allowed)
+		limiter := d.(interface{ SetLimit(ratelimit.Limit) error })
+		time.AfterFunc(time.Millisecond, func() { assert.NoError(t, limiter.SetLimit(ratelimit.Paused)) })
+		assert.Equal(t, Decision{Result: ratelimit.Result{RetryAfter: ratelimit.InfDuration}}, g.Wait(t.Context(), "key", 1, time.Minute))
+	})
+}
+
 func assertNoLines(t *testing.T) {
 	lines, maps := waitline.Lines()
 	assert.Zero(t, lines)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/ratelimit"
+	"github.com/distkit/distkit/ratelimit/internal/rule"
 	"github.com/distkit/distkit/ratelimit/internal/waitline"
 )
 
@@ -72,7 +73,7 @@ const staleAfter = 2 * time.Minute
 // Step returns the time in which the limit of key provides n events, after it has refused them with
 // the result r.
 func (g *Gate) Step(key string, n int64, r ratelimit.Result) time.Duration {
-	p := g.paceOf(key, n, r)
+	p := source{g}.Pace(key, n, rule.Result(r))
 	p.Batch = 1
 	return p.TimeFor(float64(n))
 }

@@ -33,7 +33,7 @@ func (s source) Decide(ctx context.Context, key string, n int64) waitline.Decisi
 }
 
 func (s source) Pace(key string, n int64, r rule.Result) waitline.Pace {
-	return s.gate.paceOf(key, n, ratelimit.Result(r))
+	return waitline.PaceOf[ratelimit.Limit, ratelimit.Algorithm](s.gate.decider, key, n, r)
 }
 
 // bucket is a Keyed with one token bucket as a waitline.Bucket.

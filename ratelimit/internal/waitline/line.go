@@ -120,6 +120,13 @@ func (l *line) wake(spare float64) {
 	}
 }
 
+// overdue returns how long ago the events of the last refusal became available. It is negative before.
+func (l *line) overdue() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return time.Since(l.forecast.due)
+}
+
 // expect replaces the forecast.
 func (l *line) expect(f forecast) {
 	l.mu.Lock()

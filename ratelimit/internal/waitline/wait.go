@@ -93,11 +93,16 @@ func (lim *Limiter) takeTurn(ctx context.Context, l *line, w *waiter) (d Decisio
 		if !pause(ctx, min(time.Until(w.notBefore), recheck)) {
 			return gaveUp(ctx, l, w), true
 		}
-		d := lim.Source.Decide(ctx, l.id.key, w.n)
+		asked := time.Now()
+		d := lim.ask(ctx, l, w)
 		if !d.refused() || !w.hasTimeFor(d.Result.RetryAfter) {
 			return d, true
 		}
-		if isFirst := l.refused(w, lim.newForecast(l.id.key, w.n, d)); !isFirst {
+		f := lim.newForecast(l.id.key, w.n, d)
+		if lim.Late != nil { // the answer is for the time of the question, however long this goroutine has stalled since
+			f.due = asked.Add(d.Result.RetryAfter)
+		}
+		if isFirst := l.refused(w, f); !isFirst {
 			return d, false
 		}
 		wait := d.Result.RetryAfter
@@ -106,6 +111,16 @@ func (lim *Limiter) takeTurn(ctx context.Context, l *line, w *waiter) (d Decisio
 		}
 		w.notBefore = lim.nextAttempt(w, wait)
 	}
+}
+
+// ask asks the limiter for w, whose turn it is.
+func (lim *Limiter) ask(ctx context.Context, l *line, w *waiter) Decision {
+	if lim.Late != nil {
+		if ago := min(l.overdue(), time.Since(w.arrival), catchUp); ago >= 0 {
+			return lim.Late(l.id.key, w.n, ago)
+		}
+	}
+	return lim.Source.Decide(ctx, l.id.key, w.n)
 }
 
 // maxJitter bounds the random part of a wait. A bucket with a burst of 1 loses that time.
@@ -121,7 +136,7 @@ func (lim *Limiter) nextAttempt(w *waiter, wait time.Duration) time.Time {
 	return due
 }
 
-// catchUp is how far back a reservation may be dated. A request becomes the first in line when the
+// catchUp is how far back a turn may be dated. A request becomes the first in line when the
 // timer of its predecessor fires, which is always a little late. A bucket with a small burst would
 // lose the events of that time, and at a high rate that is most of them.
 const catchUp = 100 * time.Millisecond
@@ -145,6 +160,9 @@ func (lim *Limiter) reserve(ctx context.Context, l *line, w *waiter) (d Decision
 	if !tooLate && awaitReservation(ctx, r) {
 		d.Decided = true
 		d.Result = r.Peek()
+		if d.Result.Limit == 0 { // the limit has been paused meanwhile
+			return d, true
+		}
 		d.Result.Allowed = true
 		d.Result.RetryAfter = 0
 		return d, true

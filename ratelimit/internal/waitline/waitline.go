@@ -6,7 +6,6 @@ package waitline
 
 import (
 	"context"
-	"math"
 	"reflect"
 	"sync/atomic"
 	"time"
@@ -18,6 +17,9 @@ import (
 type Limiter struct {
 	Source Source
 	Bucket Bucket // nil unless the limiter can reserve events for later
+	// Late, if not nil, decides in place of Source for a request whose turn came that long ago. It is for
+	// token buckets in memory; see catchUp.
+	Late func(key string, n int64, ago time.Duration) Decision
 	// Owner identifies the lines of the limiter, so that all who wait for the same one share them. See
 	// OwnerOf.
 	Owner      any
@@ -74,20 +76,4 @@ type Reservation interface {
 	Peek() rule.Result
 	// GiveBack returns the events, also if their time has come.
 	GiveBack()
-}
-
-// Pace is the speed at which a limit that is used up lets further events pass. It errs on the fast
-// side, so that no request is refused or held back for a wait that it would not have.
-type Pace struct {
-	Interval float64 // nanoseconds for one event; 0 if that is unknown
-	Batch    int64   // events that become available at once: those of a fixed window, or else 1
-}
-
-// LongestWait is longer than anybody waits, and short enough for sums.
-const LongestWait = time.Duration(math.MaxInt64 / 4)
-
-// TimeFor returns the time in which that many events become available.
-func (p Pace) TimeFor(events float64) time.Duration {
-	batches := math.Ceil(max(0, events) / float64(p.Batch))
-	return time.Duration(min(batches*float64(p.Batch)*p.Interval, float64(LongestWait)))
 }
