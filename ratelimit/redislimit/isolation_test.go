@@ -149,7 +149,9 @@ func TestFailover(t *testing.T) {
 			for _, l := range limiters {
 				group.Go(func() {
 					for !l.Stats().Down {
-						assert.False(t, decides(l))
+						if !assert.False(t, decides(l)) {
+							return
+						}
 					}
 				})
 			}
