@@ -167,6 +167,16 @@ func TestWaitFollowsANewLimit(t *testing.T) {
 	})
 }
 
+// All workers are refused at the same time, before any of them waits.
+func TestWaitFollowsANewLimitInAStore(t *testing.T) {
+	forKeyedAndPlans(t, ratelimit.PerMinute(1), func(t *testing.T, d adjustable) {
+		passedIn := startWorkers(t, &storeClient{store: d, latency: time.Millisecond})
+		assert.EqualValues(t, 1, passedIn(10500*time.Millisecond))
+		d.set(ratelimit.PerSecond(10))
+		assert.InDelta(t, 595, passedIn(time.Minute), 6)
+	})
+}
+
 func TestWaitHasTheFullRateWithABurstOfOne(t *testing.T) {
 	forKeyedAndPlans(t, ratelimit.PerSecond(1000).WithBurst(1), func(t *testing.T, d adjustable) {
 		assert.InDelta(t, 2001, startWorkers(t, d.Decider)(2*time.Second), 1)

@@ -89,6 +89,9 @@ func (l *line) join(w *waiter) {
 	defer l.mu.Unlock()
 	w.place = l.waiters.PushBack(w)
 	l.events += float64(w.n)
+	if w.place != l.waiters.Front() { // by its turn, the limit may be another than the one that refused it
+		w.notBefore = time.Time{}
+	}
 	l.wake(0)
 }
 
