@@ -10,7 +10,7 @@ import (
 )
 
 // Quota is an amount of events for each calendar day or month. Make it with [Daily] or [Monthly], which
-// allocate nothing. The zero Quota is that of a key without one.
+// allocate nothing, or read it with [Quota.UnmarshalText]. The zero Quota is that of a key without one.
 //
 // An amount of 0 lets nothing pass, as [Paused] does. An amount above 2^52 counts as 2^52. For a
 // negative amount, a nil zone or a day outside 1 to 31, every call for the key returns an error that
@@ -27,13 +27,13 @@ func Monthly(amount int64, day int, zone *time.Location) Quota {
 	return Quota(calendar.Monthly(amount, day, zone))
 }
 
-// String describes q, as in "1000 a month from day 15 in Europe/Berlin".
-func (q Quota) String() string { return calendar.Quota(q).String() }
-
-// MarshalText returns an error, so that encoders do not write {} for a Quota and lose it. Store the
-// arguments of Daily or Monthly instead.
-func (q Quota) MarshalText() ([]byte, error) {
-	return nil, fmt.Errorf("ratelimit: quota %q has no encoding: store its amount, day and zone", q.String())
+// Period returns the day or month of q that contains t, in the zone of q. The quota is reset at end, which
+// is not part of it. Both times are zero if q is zero or invalid.
+func (q Quota) Period(t time.Time) (start, end time.Time) {
+	if calendar.Quota(q).Check() != nil {
+		return start, end
+	}
+	return calendar.Quota(q).Period(t)
 }
 
 // Quotas enforces a calendar quota for each key, such as five million tokens a month. Unlike a token
@@ -129,7 +129,8 @@ func (q *Quotas) Charge(ctx context.Context, key string, n int64) error {
 	return q.update(key, func(_ period, used int64) int64 { return calendar.Add(used, n) })
 }
 
-// Refund gives back n events of the present period; see [Refunder].
+// Refund gives back n events of the present period, but no more than the key has used; see [Refunder].
+// For a top-up, raise the amount of its quota.
 func (q *Quotas) Refund(ctx context.Context, key string, n int64) error {
 	return q.RefundCharge(ctx, key, n, time.Time{})
 }
@@ -143,6 +144,14 @@ func (q *Quotas) RefundCharge(ctx context.Context, key string, n int64, charged 
 		}
 		return calendar.Add(used, -n)
 	})
+}
+
+// Reset restores the whole amount of key. A request that is open meanwhile still settles the difference
+// between its cost and its estimate.
+func (q *Quotas) Reset(key string) {
+	if q.usage != nil {
+		q.usage.Reset(q.hash.string(key), q.now())
+	}
 }
 
 // Now returns the time to pass to RefundCharge.

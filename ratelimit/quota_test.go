@@ -2,6 +2,7 @@ package ratelimit_test
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -145,8 +146,8 @@ func TestQuotasWithBadInput(t *testing.T) {
 	quota = ratelimit.Daily(math.MaxInt64, time.UTC)
 	assert.Equal(t, ratelimit.InfDuration, must(q.Decide(t.Context(), "key", -1)).RetryAfter)
 	assert.ErrorContains(t, q.Charge(t.Context(), "key", -1), "number of events is -1")
-	_, err := json.Marshal(quota)
-	assert.ErrorContains(t, err, "has no encoding")
+	_, err := json.Marshal(ratelimit.Monthly(1, 0, time.UTC))
+	assert.ErrorContains(t, err, "billing day of the quota is 0")
 	assert.Equal(t, "no quota", ratelimit.Quota{}.String())
 
 	_, err = ratelimit.NewQuotas(nil)
@@ -155,4 +156,27 @@ func TestQuotasWithBadInput(t *testing.T) {
 	assert.ErrorContains(t, err, "WithMaxKeys does not apply to NewQuotas")
 	var zero ratelimit.Quotas
 	assert.ErrorIs(t, zero.RefundCharge(t.Context(), "key", 1, zero.Now()), ratelimit.ErrNoPlan)
+}
+
+func TestUsagePageAndSupportDesk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // begins on January 1
+		quota := ratelimit.Monthly(100, 15, time.UTC)
+		q := must(ratelimit.NewQuotas(func(string) ratelimit.Quota { return quota }))
+		left := func(key string) int64 { return must(q.Decide(t.Context(), key, 0)).Remaining }
+		start, end := q.QuotaOf("ann").Period(time.Now())
+		assert.Equal(t, "1999-12-15 2000-01-15", start.Format(time.DateOnly)+" "+end.Format(time.DateOnly))
+		_, end = ratelimit.Quota{}.Period(time.Now())
+		assert.Zero(t, end)
+
+		require.NoError(t, errors.Join(q.Charge(t.Context(), "ann", 30), q.Charge(t.Context(), "bob", 40)))
+		time.Sleep(48 * time.Hour)
+		quota = ratelimit.Daily(10, time.UTC)
+		assert.Equal(t, int64(10), left("ann"))
+		quota = ratelimit.Monthly(150, 15, time.UTC)
+		assert.Equal(t, int64(120), left("ann"), "a read under another quota erases nothing, and a top-up keeps the usage")
+
+		q.Reset("ann")
+		assert.Equal(t, [2]int64{150, 110}, [2]int64{left("ann"), left("bob")})
+		new(ratelimit.Quotas).Reset("ann")
+	})
 }

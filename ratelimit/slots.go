@@ -88,3 +88,12 @@ func (s *Slots) acquire(key string, r *Result, err *error) inuse.Slot {
 	}
 	return slot
 }
+
+// InUse returns the number of slots that key has in use. The error is always nil, and ctx is ignored.
+func (s *Slots) InUse(ctx context.Context, key string) (int, error) {
+	if s.counts == nil {
+		return 0, nil
+	}
+	_, used := s.counts.Acquire(maphash.String(s.seed, key), 0)
+	return used, nil
+}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/distkit/distkit/ratelimit"
+	"github.com/distkit/distkit/ratelimit/internal/gate"
 	"google.golang.org/grpc"
 )
 
@@ -56,9 +57,11 @@ var methodPattern = regexp.MustCompile(`^/?([\w.-]+)/(?:([\w-]*)|\*)$`)
 
 // NewRules returns an interceptor with a limit for each rule. Only the most specific rule applies
 // to a call, and calls without a rule pass. NewRules returns an error for a Method that is malformed
-// or repeated. [Interceptor.Check] finds one that is misspelled.
+// or repeated, and if two rules with the default key and different limits would share their keys in
+// Redis. [Interceptor.Check] finds a Method that is misspelled.
 func NewRules(rules ...Rule) (*Interceptor, error) {
 	by := map[string]*policy{}
+	var byAddress []ratelimit.Decider // other key functions cannot be compared
 	for i, rule := range rules {
 		name := strings.TrimSpace(rule.Method)
 		if m := methodPattern.FindStringSubmatch(name); m != nil {
@@ -76,6 +79,12 @@ func NewRules(rules ...Rule) (*Interceptor, error) {
 		if err != nil {
 			return nil, err
 		}
+		if by[name].keyOf == nil {
+			byAddress = append(byAddress, rule.Limiter)
+		}
+	}
+	if err := gate.CheckRules(byAddress...); err != nil {
+		return nil, fmt.Errorf("grpclimit: among the rules, %w", err)
 	}
 
 	in := &Interceptor{by: by, other: by["*"]}

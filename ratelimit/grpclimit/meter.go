@@ -12,8 +12,12 @@ import (
 )
 
 // WithSlots limits the calls and streams that each key has in progress on a server. A call holds its slot
-// until the handler returns or panics, so a handler that may hang needs a deadline. A call that finds no
-// slot ends with ResourceExhausted and is charged nothing.
+// until the handler returns or panics and its costs are settled, so a handler that may hang needs a deadline.
+//
+// A call that finds no slot waits up to 50 ms for one, because its client may have read the last answer
+// before that slot was freed. It does not wait if the last call of the key was refused for the same reason,
+// or if as many wait as the key has slots. Without a slot it ends with ResourceExhausted and is charged
+// nothing.
 //
 // The Decider must be a [ratelimit.Refunder]. WithFailOpen applies to the slots too. The option does not
 // apply to a client, whose calls would all fail with Internal.
@@ -27,30 +31,41 @@ func WithSlots(slots ratelimit.Acquirer) Option {
 	}
 }
 
-// WithMeter limits a cost that is known only afterwards, such as tokens or bytes, by 1 to 16 meters. Each
-// meter is charged the estimate when a server admits a call. message is the request of a unary call, and
-// nil for a stream. The handler reports the real cost by [SetCost], and the difference is charged or
-// refunded when it returns or panics, also if the client has hung up. Without a report the estimate
-// stands. A refund does not credit a later window or period.
+// WithMeter limits a cost that is known only afterwards, such as tokens or bytes. Each meter is charged the
+// estimate when a server admits a call. message is the request of a unary call, and nil for a stream. The
+// handler reports the real cost by [SetCost], and the difference is charged or refunded when it returns or
+// panics, also if the client has hung up. Without a report the estimate stands. A refund does not credit a
+// later window or period.
+//
+// Repeat the option for meters with another estimate, and report their costs by [SetMeterCost]. There may be
+// 16 meters in all. New returns an error if two of its limiters would share their keys in Redis.
 //
 // An estimate below 1 counts as 1, and so does a nil function. One above the burst of a meter never
 // passes. If any limiter refuses a call, the others get back what it took. The next call of that key asks
-// that limiter first, so a flood costs no refunds.
+// that limiter first, so a flood costs no refunds. A call that an interceptor further in refuses costs the
+// meters nothing either. The end of a call does not interrupt a meter, which needs its own timeout.
 //
-// Calls in progress can overdraw a meter by their costs, so bound their number with WithSlots. The last
-// paragraph of WithSlots holds for meters too.
+// Calls in progress can overdraw a meter by their costs, so bound their number with WithSlots. The Decider
+// must be a [ratelimit.Refunder]. WithFailOpen applies to the meters too. The option does not apply to a
+// client, whose calls would all fail with Internal.
 func WithMeter(estimate func(ctx context.Context, method string, message any) int64, meters ...ratelimit.Charger) Option {
 	meters = slices.Clone(meters)
-	return func(p *policy) {
-		switch {
-		case p.meters != nil:
-			p.given.Fail("WithMeter is repeated, want it at most once")
-		case len(meters) == 0:
-			p.given.Fail("WithMeter has no meters, want at least one")
-		}
-		p.estimate = estimate
-		p.meters = meters
+	var of func(estimated) int64
+	if estimate != nil {
+		of = func(e estimated) int64 { return estimate(e.ctx, e.method, e.message) }
 	}
+	return func(p *policy) {
+		if err := p.meters.Add(of, meters); err != nil {
+			p.given.Fail("%v", err)
+		}
+	}
+}
+
+// estimated has the arguments of an estimate.
+type estimated struct {
+	ctx     context.Context
+	method  string
+	message any
 }
 
 var errNoMeter = errors.New("grpclimit: the call has passed no limit with WithMeter, want that option and the context of the handler")
@@ -63,6 +78,19 @@ var errNoMeter = errors.New("grpclimit: the call has passed no limit with WithMe
 // The exception is context.Background(), for a handler that is tested alone.
 func SetCost(ctx context.Context, n int64) error {
 	found, err := gate.SetCost(ctx, n)
+	return costError(ctx, found, err)
+}
+
+// SetMeterCost is [SetCost] for one meter, which SetCost leaves alone from then on. Use it for meters that
+// count different things, such as input tokens, output tokens and money. It also returns an error if the
+// call has not passed this meter.
+func SetMeterCost(ctx context.Context, meter ratelimit.Charger, n int64) error {
+	found, err := gate.SetMeterCost(ctx, meter, n)
+	return costError(ctx, found, err)
+}
+
+// costError returns the error for the results of gate.SetCost.
+func costError(ctx context.Context, found bool, err error) error {
 	switch {
 	case err != nil:
 		return fmt.Errorf("grpclimit: %w", err)
@@ -76,8 +104,7 @@ func SetCost(ctx context.Context, n int64) error {
 func (c *call) serveUnary(req any, handler grpc.UnaryHandler) (reply any, err error) {
 	r := c.serveStacked(req, func(ctx context.Context) { reply, err = handler(ctx, req) })
 	if r != nil {
-		grpc.SetTrailer(c.ctx, r.trailer(c.ctx)) // fails only if the call is over
-		return nil, r.err
+		return nil, c.rejectUnary(r)
 	}
 	return reply, err
 }
@@ -88,8 +115,7 @@ func (c *call) serveStream(srv any, stream grpc.ServerStream, handler grpc.Strea
 		err = c.handleStream(srv, &streamWithContext{ServerStream: stream, ctx: ctx}, handler)
 	})
 	if r != nil {
-		stream.SetTrailer(r.trailer(c.ctx))
-		return r.err
+		return c.rejectStream(stream, r)
 	}
 	return err
 }
@@ -109,9 +135,7 @@ func (c *call) serveStacked(req any, handle func(context.Context)) *refusal {
 		return r
 	}
 	q := gate.Request{Key: c.key, N: n}
-	if c.estimate != nil {
-		q.Estimate = c.estimate(c.ctx, c.method, req)
-	}
+	c.meters.Estimate(&q, estimated{c.ctx, c.method, req})
 
 	ticket, v := c.stack.Admit(c.ctx, q)
 	if ticket == nil {

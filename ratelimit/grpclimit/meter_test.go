@@ -150,3 +150,73 @@ func TestBadMeters(t *testing.T) {
 		assert.Equal(t, codes.Internal, s.dial(t, limit.DialOptions()...).call(t.Context(), get, 1).code)
 	})
 }
+
+// An organization has a month, and each of its accounts a rate and a limit on messages.
+func TestOnlyCallsThatAreServedCostAnything(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		month := monthly(1000)
+		org := must(grpclimit.New(keyed(ratelimit.Unlimited), byAccount,
+			grpclimit.WithMeter(func(context.Context, string, any) int64 { return 50 }, month)))
+		for name, opts := range map[string][]grpclimit.Option{
+			"direct":  {},
+			"refunds": {grpclimit.WithRefunds()},
+			"slots":   {grpclimit.WithSlots(slots(1))},
+		} {
+			account := must(grpclimit.New(keyed(ratelimit.PerHour(2)), append(opts, byAccount)...))
+			c := inMemory(t, account, org.ServerOptions()...).dial(t)
+			for range 5 {
+				c.call(as(t.Context(), name), get, 1)
+				c.upload(as(t.Context(), name), 1)
+			}
+			synctest.Wait()
+			assert.Equal(t, int64(900), remaining(month, name), name)
+		}
+
+		messages := must(grpclimit.New(keyed(ratelimit.Unlimited), byAccount, grpclimit.WithMessages(keyed(ratelimit.PerHour(1)), 0)))
+		c := inMemory(t, messages, org.ServerOptions()...).dial(t)
+		assert.Equal(t, codes.ResourceExhausted, c.upload(as(t.Context(), "messages"), 1, 1).code)
+		synctest.Wait()
+		assert.Equal(t, int64(950), remaining(month, "messages"), "the handler has begun")
+
+		outgoing := must(grpclimit.New(keyed(ratelimit.Paused)))
+		upstream := inMemory(t, new(grpclimit.Interceptor)).dial(t, outgoing.DialOptions()...)
+		incoming := metadata.NewIncomingContext(within(t, time.Second), metadata.Pairs("account", "outgoing"))
+		must(org.UnaryServer(incoming, nil, &grpc.UnaryServerInfo{FullMethod: get}, func(ctx context.Context, _ any) (any, error) {
+			assert.NotEqual(t, codes.OK, upstream.call(ctx, get, 1).code)
+			return nil, nil
+		}))
+		assert.Equal(t, int64(950), remaining(month, "outgoing"))
+	})
+}
+
+func TestEachMeterHasItsEstimateAndCost(t *testing.T) {
+	input, output := monthly(10_000), monthly(10_000)
+	fixed := func(n int64) func(context.Context, string, any) int64 {
+		return func(context.Context, string, any) int64 { return n }
+	}
+	limit := must(grpclimit.New(keyed(ratelimit.Unlimited), byAccount, grpclimit.WithMeter(fixed(8000), input), grpclimit.WithMeter(fixed(500), output)))
+	incoming := metadata.NewIncomingContext(t.Context(), metadata.Pairs("account", "alice"))
+	left := func() [2]int64 { return [2]int64{remaining(input, "alice"), remaining(output, "alice")} }
+	must(limit.UnaryServer(incoming, nil, &grpc.UnaryServerInfo{FullMethod: get}, func(ctx context.Context, _ any) (any, error) {
+		assert.Equal(t, [2]int64{2000, 9500}, left())
+		assert.ErrorContains(t, grpclimit.SetMeterCost(ctx, monthly(1), 1), "has not passed")
+		return nil, errors.Join(grpclimit.SetMeterCost(ctx, input, 9000), grpclimit.SetCost(ctx, 200))
+	}))
+	assert.Equal(t, [2]int64{1000, 9800}, left())
+}
+
+func TestAQuotaFullOfEstimatesIsRetried(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		estimate := func(context.Context, string, any) int64 { return 60 }
+		c := inMemory(t, must(grpclimit.New(keyed(ratelimit.Unlimited), byAccount,
+			grpclimit.WithSlots(slots(4)), grpclimit.WithMeter(estimate, monthly(100))))).dial(t)
+		alice := as(t.Context(), "alice")
+		must(c.NewStream(alice, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, upload))
+		synctest.Wait()
+
+		o := c.call(alice, get, 1)
+		assert.Equal(t, codes.ResourceExhausted, o.code)
+		assert.NotContains(t, []string{"", "-1"}, o.pushback)
+		assert.Less(t, o.retryInfo, 5*time.Second)
+	})
+}

@@ -24,9 +24,18 @@ func newPolicy(constructor string, d ratelimit.Decider, opts []Option) (*policy,
 	if err != nil {
 		return nil, err
 	}
-	if p.slots != nil || p.meters != nil {
-		p.stack, err = gate.NewStack(gate.StackConfig{Rate: p.calls, Slots: p.slots, Meters: p.meters, FailOpen: p.failOpen})
+	if p.slots != nil || p.meters.List != nil {
+		p.stack, err = gate.NewStack(gate.StackConfig{Rate: p.calls, Slots: p.slots, Meters: p.meters.List, FailOpen: p.failOpen})
 		if err != nil {
+			return nil, fmt.Errorf("grpclimit: %s: %w", constructor, err)
+		}
+	}
+	if p.messages != nil {
+		limiters := []ratelimit.Decider{d, p.messages.Decider()}
+		for _, meter := range p.meters.List {
+			limiters = append(limiters, meter)
+		}
+		if err := gate.CheckKeys(limiters...); err != nil {
 			return nil, fmt.Errorf("grpclimit: %s: %w", constructor, err)
 		}
 	}

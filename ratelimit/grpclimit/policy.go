@@ -25,10 +25,9 @@ type policy struct {
 	refunds  bool // set by WithRefunds
 	observer func(ctx context.Context, method string, r ratelimit.Result, err error)
 
-	slots    ratelimit.Acquirer
-	meters   []ratelimit.Charger
-	estimate func(ctx context.Context, method string, message any) int64
-	stack    *gate.Stack // nil without WithSlots and WithMeter
+	slots  ratelimit.Acquirer
+	meters gate.Meters[estimated]
+	stack  *gate.Stack // nil without WithSlots and WithMeter
 
 	direct *ratelimit.Keyed // the limiter of the calls, if it is a Keyed and no option needs the figures or the key of a call that passes
 }

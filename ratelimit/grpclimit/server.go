@@ -6,6 +6,7 @@ import (
 
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ratelimit/internal/clientip"
+	"github.com/distkit/distkit/ratelimit/internal/gate"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/peer"
 )
@@ -29,8 +30,7 @@ func (in *Interceptor) UnaryServer(ctx context.Context, req any, info *grpc.Unar
 		}
 	}
 	if r := c.accept(req); r != nil {
-		grpc.SetTrailer(ctx, r.trailer(ctx)) // fails only if the call is over
-		return nil, r.err
+		return nil, c.rejectUnary(r)
 	}
 	return handler(ctx, req)
 }
@@ -45,10 +45,23 @@ func (in *Interceptor) StreamServer(srv any, stream grpc.ServerStream, info *grp
 		stream = &streamWithContext{ServerStream: stream, ctx: c.handlerContext()}
 	}
 	if r := c.accept(nil); r != nil {
-		stream.SetTrailer(r.trailer(c.ctx))
-		return r.err
+		return c.rejectStream(stream, r)
 	}
 	return c.handleStream(srv, stream, handler)
+}
+
+// rejectUnary ends a call whose handler has not begun.
+func (c *call) rejectUnary(r *refusal) error {
+	gate.Waive(c.ctx)
+	grpc.SetTrailer(c.ctx, r.trailer(c.ctx)) // fails only if the call is over
+	return r.err
+}
+
+// rejectStream ends a stream whose handler has not begun.
+func (c *call) rejectStream(stream grpc.ServerStream, r *refusal) error {
+	gate.Waive(c.ctx)
+	stream.SetTrailer(r.trailer(c.ctx))
+	return r.err
 }
 
 // handleStream runs the handler of a stream that has been accepted.

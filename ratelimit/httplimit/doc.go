@@ -19,7 +19,8 @@
 //	WithDelay(max)       waits up to max; 503 if 1,000 requests wait already
 //	WithConcurrency(n)   503 with Retry-After while n requests are in progress
 //	WithSlots(slots)     429 with Retry-After while the key has all its slots in use
-//	a calendar quota     429 with X-Should-Retry: false, and no Retry-After
+//	a calendar quota     429 with X-Should-Retry: false; with Retry-After while the key has slots in use
+//	no wait would help   429 with X-Should-Retry: false
 //	the store is down    503 with Retry-After; with WithFailOpen it passes
 //	an invalid limit     503 with Retry-After, also with WithFailOpen
 //

@@ -1,6 +1,7 @@
 package httplimit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,8 +13,13 @@ import (
 )
 
 // WithSlots limits the requests that each key has in progress. A request holds its slot until the handler
-// returns or panics, so a stream holds it until it ends. A handler that may hang needs a deadline. A
-// request that finds no slot gets 429, with the policy name "concurrency", and is charged nothing.
+// returns or panics and its costs are settled, so a stream holds it until it ends. A handler that may hang
+// needs a deadline.
+//
+// A request that finds no slot waits up to 50 ms for one, because its client may have read the last answer
+// before that slot was freed. It does not wait if the last request of the key was refused for the same
+// reason, or if as many wait as the key has slots. Without a slot it gets 429, with the policy name
+// "concurrency", and is charged nothing.
 //
 // The Decider must be a [ratelimit.Refunder]. WithShadow and WithFailOpen apply to the slots too, and
 // WithSoft and WithDelay do not.
@@ -24,25 +30,26 @@ func WithSlots(slots ratelimit.Acquirer) Option {
 	}
 }
 
-// WithMeter limits a cost that is known only afterwards, such as tokens or bytes, by 1 to 16 meters. Each
-// meter is charged the estimate when a request is admitted. The handler reports the real cost by
-// [SetCost], and the difference is charged or refunded when it returns or panics, also if the client has
-// hung up. Without a report the estimate stands. A refund does not credit a later window or period.
+// WithMeter limits a cost that is known only afterwards, such as tokens or bytes. Each meter is charged the
+// estimate when a request is admitted. The handler reports the real cost by [SetCost], and the difference is
+// charged or refunded when it returns or panics, also if the client has hung up. Without a report the
+// estimate stands. A refund does not credit a later window or period.
+//
+// Repeat the option for meters with another estimate, and report their costs by [SetMeterCost]. A middleware
+// has at most 16 meters. The headers name them "cost", "cost2" and so on, and calendar quotas "quota",
+// "quota2" and so on. New returns an error if two of its limiters would share their keys in Redis.
 //
 // An estimate below 1 counts as 1, and so does a nil function. One above the burst of a meter never
 // passes. If any limiter refuses a request, the others get back what it took. The next request of that key
-// asks that limiter first, so a flood costs no refunds.
+// asks that limiter first, so a flood costs no refunds. A request that a middleware further in refuses costs
+// the meters nothing either. The end of a request does not interrupt a meter, which needs its own timeout.
 //
 // Requests in progress can overdraw a meter by their costs, so bound their number with WithSlots. The
-// headers name the meters "cost", "cost2" and so on, and calendar quotas "quota", "quota2" and so on. The
-// last paragraph of WithSlots holds for meters too.
+// Decider must be a [ratelimit.Refunder]. WithShadow and WithFailOpen apply to the meters too, and WithSoft
+// and WithDelay do not.
 func WithMeter(estimate func(*http.Request) int64, meters ...ratelimit.Charger) Option {
 	meters = slices.Clone(meters)
-	return func(c *config) {
-		c.estimate = estimate
-		c.meters = meters
-		c.numMeters++
-	}
+	return func(c *config) { c.metersErr = cmp.Or(c.metersErr, c.meters.Add(estimate, meters)) }
 }
 
 // SetCost reports the cost of a request to the meters of all middlewares that it passed; see [WithMeter].
@@ -53,6 +60,19 @@ func WithMeter(estimate func(*http.Request) int64, meters ...ratelimit.Charger) 
 // no error, but a context that has passed no Middleware gets [ErrNoMiddleware], as with [Refund].
 func SetCost(ctx context.Context, n int64) error {
 	found, err := gate.SetCost(ctx, n)
+	return costError(ctx, found, err)
+}
+
+// SetMeterCost is [SetCost] for one meter, which SetCost leaves alone from then on. Use it for meters that
+// count different things, such as input tokens, output tokens and money. It also returns an error if the
+// request has passed meters, but not this one.
+func SetMeterCost(ctx context.Context, meter ratelimit.Charger, n int64) error {
+	found, err := gate.SetMeterCost(ctx, meter, n)
+	return costError(ctx, found, err)
+}
+
+// costError returns the error for the results of gate.SetCost.
+func costError(ctx context.Context, found bool, err error) error {
 	switch {
 	case err != nil:
 		return fmt.Errorf("httplimit: %w", err)
@@ -65,23 +85,25 @@ func SetCost(ctx context.Context, n int64) error {
 // stackLimiters checks WithSlots and WithMeter, and makes the stack if either was given.
 func (p *policy) stackLimiters() (err error) {
 	switch {
-	case p.numSlots+p.numMeters == 0:
+	case p.metersErr != nil:
+		return p.metersErr
+	case p.numSlots == 0 && len(p.meters.List) == 0:
 		return nil
-	case p.numSlots > 1 || p.numMeters > 1:
-		return errors.New("WithSlots or WithMeter is repeated, want each at most once")
+	case p.numSlots > 1:
+		return errors.New("WithSlots is repeated, want it at most once")
 	case p.numSlots == 1 && gate.IsNil(p.slots):
 		return errors.New("argument of WithSlots is nil, want an Acquirer")
-	case p.numMeters == 1 && len(p.meters) == 0:
-		return errors.New("WithMeter has no meters, want at least one")
 	}
-	p.stack, err = gate.NewStack(gate.StackConfig{Rate: p.gate, Soft: p.soft, Slots: p.slots, Meters: p.meters, FailOpen: p.failOpen})
+	p.stack, err = gate.NewStack(gate.StackConfig{
+		Rate: p.gate, Soft: p.soft, Slots: p.slots, Meters: p.meters.List, FailOpen: p.failOpen, Shadow: p.shadow,
+	})
 	if err != nil {
 		return err
 	}
 
 	p.stages = []*policy{p, p.stagePolicy(gate.SlotStage, nil, "concurrency")}
 	uses := map[string]int{}
-	for i, meter := range p.meters {
+	for i, meter := range p.meters.List {
 		stage := gate.FirstMeter + gate.Stage(i)
 		name := "cost"
 		if p.stack.Gate(stage).IsQuota() {
@@ -120,9 +142,7 @@ func (p *policy) serveStacked(w http.ResponseWriter, r *http.Request, next func(
 		return serve(p.uncounted(w, r, status, err))
 	}
 	q := gate.Request{Key: key, N: n, MaxWait: p.delay}
-	if p.estimate != nil {
-		q.Estimate = p.estimate(r)
-	}
+	p.meters.Estimate(&q, r)
 
 	ticket, v := p.stack.Admit(r.Context(), q)
 	if ticket == nil {

@@ -207,7 +207,7 @@ func TestHeadersOfMeters(t *testing.T) {
 func TestOneClientCannotTakeAllSlots(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMetered(t)
-		h := m.handler(t, func(http.ResponseWriter, *http.Request) { time.Sleep(time.Millisecond) }, httplimit.WithConcurrency(4))
+		h := m.handler(t, func(http.ResponseWriter, *http.Request) { time.Sleep(time.Second) }, httplimit.WithConcurrency(4))
 		var streams sync.WaitGroup
 		for range 2 {
 			streams.Go(func() { get(h, "/alice") })
@@ -221,7 +221,7 @@ func TestOneClientCannotTakeAllSlots(t *testing.T) {
 			retries[w.Header().Get("Retry-After")] = true
 		}
 		assert.Len(t, retries, 5, "a crowd is spread")
-		assert.Equal(t, [4]int64{2, 2, 2, 2}, m.used("alice"))
+		assert.Equal(t, [4]int64{2, 2, 0, 2}, m.used("alice"), "the tokens have refilled while the first request waited")
 		assert.Equal(t, int64(1), m.requests.refunds.Load())
 		assert.Equal(t, http.StatusOK, get(h, "/bob").Code)
 		streams.Wait()

@@ -66,6 +66,15 @@ func (m *Middleware) Serve(w http.ResponseWriter, r *http.Request, next func(*ht
 		serveWith(undecided(r), r, next)
 		return true
 	}
+	if !p.serve(w, r, next) {
+		gate.Waive(r.Context())
+		return false
+	}
+	return true
+}
+
+// serve is Serve for a request that has this policy.
+func (p *policy) serve(w http.ResponseWriter, r *http.Request, next func(*http.Request)) (passed bool) {
 	if p.bounded {
 		defer p.running.Add(-1)
 		if p.running.Add(1) > p.maxRunning {

@@ -36,9 +36,8 @@ type config struct {
 
 	slots     ratelimit.Acquirer
 	numSlots  int // how often WithSlots was given
-	meters    []ratelimit.Charger
-	estimate  func(*http.Request) int64
-	numMeters int // how often WithMeter was given
+	meters    gate.Meters[*http.Request]
+	metersErr error // the first fault in the arguments of WithMeter
 
 	// The headers.
 	names     []string // a name for each limit

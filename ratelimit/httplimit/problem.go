@@ -85,7 +85,9 @@ func (p *policy) refuse(w http.ResponseWriter, r *http.Request, key string, n in
 	case p.gate.UsedUp(result): // client libraries would sleep for weeks if Retry-After said so
 		w.Header().Set("X-Should-Retry", "false")
 		body = p.answers.usedUp
-	case result.RetryAfter != ratelimit.InfDuration: // otherwise trying again is useless
+	case result.RetryAfter == ratelimit.InfDuration:
+		w.Header().Set("X-Should-Retry", "false")
+	default:
 		w.Header().Set("Retry-After", strconv.FormatInt(p.retrySeconds(key, n, result), 10))
 	}
 	if p.onDeny != nil {

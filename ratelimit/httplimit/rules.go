@@ -7,6 +7,7 @@ import (
 
 	"github.com/distkit/distkit/internal/options"
 	"github.com/distkit/distkit/ratelimit"
+	"github.com/distkit/distkit/ratelimit/internal/gate"
 )
 
 // Rule is the limit for the requests that match a pattern.
@@ -29,9 +30,11 @@ type Rule struct {
 // NewRules returns a middleware with a limit for each pattern. If several patterns match a
 // request, only the rule with the most specific one applies, as in http.ServeMux. Requests that
 // match no pattern pass. NewRules returns an error for a pattern that is invalid or repeated, or
-// that no request would match.
+// that no request would match, and if two rules with the default key and different limits would share
+// their keys in Redis.
 func NewRules(rules ...Rule) (*Middleware, error) {
 	m := &Middleware{rules: http.NewServeMux(), by: map[string]*policy{}}
+	var byAddress []ratelimit.Decider // other key functions cannot be compared
 	for i, rule := range rules {
 		opts := slices.Clone(rule.Options)
 		if rule.Name != "" {
@@ -54,6 +57,12 @@ func NewRules(rules ...Rule) (*Middleware, error) {
 		if err != nil {
 			return nil, fmt.Errorf("httplimit: rule %d, pattern %q: %w", i, rule.Pattern, err)
 		}
+		if c.key == nil {
+			byAddress = append(byAddress, rule.Limiter)
+		}
+	}
+	if err := gate.CheckRules(byAddress...); err != nil {
+		return nil, fmt.Errorf("httplimit: among the rules, %w", err)
 	}
 	return m, nil
 }

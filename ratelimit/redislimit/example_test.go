@@ -275,6 +275,7 @@ func Example_metered() {
 		panic(err)
 	}
 	handler := limit.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		httplimit.SetCost(r.Context(), 0)
 		var cost int64
 		for chunk := range generate(r) {
 			fmt.Fprint(w, chunk.text)

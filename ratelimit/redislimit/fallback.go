@@ -66,6 +66,21 @@ func (l *Limiter) fallbackOf(r *rules) *fallback.Limits {
 	return limits
 }
 
+// takeShare decides on n events in memory. Events that the whole limit allows at once, but not this
+// server's share, would be refused for the whole outage. So they pass if the share is full, and overdraw it.
+func (l *Limiter) takeShare(r *rules, h uint64, limits *fallback.Limits, n int64) ratelimit.Result {
+	fits := n
+	if n <= r.maxBurst {
+		fits = min(n, limits.MaxBurst())
+	}
+	result := l.fallback.Take(h, limits, fits)
+	if result.Allowed && fits < n {
+		l.fallback.Charge(h, limits, n-fits)
+		result = l.fallback.Take(h, limits, 0)
+	}
+	return result
+}
+
 // follow copies the debts of a key from a reply of the store, so that a key that has spent its limit
 // does not get a new one when the store goes down.
 func (l *Limiter) follow(r *rules, h uint64, debts []span) {

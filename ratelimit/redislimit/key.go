@@ -5,6 +5,8 @@ import (
 	"encoding/hex"
 	"fmt"
 	"strings"
+
+	"github.com/distkit/distkit/ratelimit/internal/gate"
 )
 
 // longestKey is the length in bytes up to which a key is stored as it is. A longer key is
@@ -19,6 +21,11 @@ type naming struct {
 	suffix string // keeps the keys of Slots and Quotas apart from those of a Limiter with the same prefix
 	tagged bool   // the prefix contains the braces that choose the slot
 }
+
+// keyspace is embedded in the limiters, so that a middleware finds two that would share their keys.
+type keyspace = gate.Keyspace
+
+func (n naming) keyspace(client any) keyspace { return gate.NewKeyspace(client, n.prefix, n.suffix) }
 
 // newNaming returns an error if prefix opens a hash tag that a key could complete.
 func newNaming(prefix string) (naming, error) {

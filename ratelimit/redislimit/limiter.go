@@ -82,6 +82,7 @@ type Limiter struct {
 	NoEncoding hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	link[request] // its store is nil in a zero Limiter
+	keyspace      `yaml:"-"`
 
 	rules    atomic.Pointer[rules]  // the rules of all keys, which SetLimit replaces; nil with plans
 	first    *rules                 // the rules that New made, for stored keys that do not name their limits
@@ -120,7 +121,11 @@ func connect(c redis.Scripter, limits []ratelimit.Limit, plan func(string) *Plan
 		return nil, err
 	}
 	e := newScripted(c)
-	return newLimiter(e, describeClient(c, e.shards), limits, plan, opts)
+	l, err := newLimiter(e, describeClient(c, e.shards), limits, plan, opts)
+	if err == nil {
+		l.keyspace = l.naming.keyspace(c)
+	}
+	return l, err
 }
 
 // newLimiter returns a limiter that sends its commands to e. If plan is nil, all keys have the limits.
@@ -252,7 +257,7 @@ func (l *Limiter) policy(rules *rules, h uint64, n int64, err error) (ratelimit.
 	}
 	r := l.config.withoutStore(n, rules.maxBurst)
 	if limits := l.fallbackOf(rules); limits != nil {
-		r = l.fallback.Take(h, limits, n)
+		r = l.takeShare(rules, h, limits, n)
 		r.Index = rules.index[r.Index]
 	}
 	if r.Allowed {

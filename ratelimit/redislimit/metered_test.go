@@ -1,6 +1,7 @@
 package redislimit_test
 
 import (
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"testing"
@@ -64,6 +65,126 @@ func TestRoundTripsOfAMeteredRequest(t *testing.T) {
 		require.Equal(t, http.StatusTooManyRequests, serve(nil))
 	}
 	flood := trips()
-	assert.Equal(t, []uint64{2, 2, 2}, flood[:3], "a flood on a quota that is used up costs one charge and one refund")
-	assert.LessOrEqual(t, flood[3], 1+uint64(time.Since(start)/time.Second))
+	seconds := uint64(time.Since(start) / time.Second)
+	assert.Equal(t, []uint64{2, 2}, []uint64{flood[0], flood[2]}, "a flood on a quota that is used up costs one charge and one refund")
+	assert.LessOrEqual(t, flood[1], 2+seconds, "and asks for open requests once a second")
+	assert.LessOrEqual(t, flood[3], 1+seconds)
+}
+
+func TestLimitersThatWouldShareKeysAreAnError(t *testing.T) {
+	c, prefix := connect(t)
+	other, _ := connect(t)
+	same := redislimit.WithPrefix(prefix)
+	rate := newLimiter(t, c, ratelimit.PerMinute(60), same)
+	twin := newLimiter(t, c, ratelimit.PerMinute(60), same)
+	tokens := newLimiter(t, c, ratelimit.PerMinute(6000), same)
+	plans := must[*redislimit.Plans](t)(redislimit.NewPlans(c, func(string) *redislimit.Plan { return nil }, same))
+	day := newQuotas(t, c, longQuota(1000), same)
+	month := newQuotas(t, c, longQuota(5000), same)
+
+	for name, x := range map[string]struct {
+		rate   ratelimit.Decider
+		meters []ratelimit.Charger
+		shared bool
+	}{
+		"two quotas":           {rate, []ratelimit.Charger{day, month}, true},
+		"two buckets":          {rate, []ratelimit.Charger{twin}, true},
+		"plans and a bucket":   {plans, []ratelimit.Charger{tokens}, true},
+		"a bucket and a quota": {rate, []ratelimit.Charger{month}, false},
+		"one limiter twice":    {tokens, []ratelimit.Charger{tokens}, false},
+		"no rate":              {newLimiter(t, c, ratelimit.Unlimited, same), []ratelimit.Charger{tokens}, false},
+		"another prefix":       {rate, []ratelimit.Charger{day, newQuotas(t, c, longQuota(1), redislimit.WithPrefix("x:"))}, false},
+		"another client":       {rate, []ratelimit.Charger{day, newQuotas(t, other, longQuota(1), same)}, false},
+	} {
+		_, err := httplimit.New(x.rate, httplimit.WithMeter(nil, x.meters...))
+		if x.shared {
+			assert.ErrorContains(t, err, fmt.Sprintf("share their keys under the prefix %q", prefix), name)
+		} else {
+			assert.NoError(t, err, name)
+		}
+	}
+
+	rules := func(second httplimit.Rule) error {
+		second.Pattern = "/b"
+		_, err := httplimit.NewRules(httplimit.Rule{Pattern: "/a", Limiter: rate}, second)
+		return err
+	}
+	assert.ErrorContains(t, rules(httplimit.Rule{Limiter: tokens}), "share their keys")
+	assert.NoError(t, rules(httplimit.Rule{Limiter: twin}), "equal limits count together")
+	assert.NoError(t, rules(httplimit.Rule{Limiter: tokens, Key: httplimit.KeyByHeader("API-Key")}))
+}
+
+// Three streams are open on one server, and the fourth request comes to another.
+func TestAQuotaFullOfEstimatesOnAnotherServer(t *testing.T) {
+	c, prefix := connect(t)
+	opts := []redislimit.Option{redislimit.WithPrefix(prefix), redislimit.WithTimeout(time.Minute), redislimit.WithoutDenyCache()}
+	server := func() *httplimit.Middleware {
+		return must[*httplimit.Middleware](t)(httplimit.New(newLimiter(t, c, ratelimit.PerHour(60), opts...),
+			httplimit.WithSlots(newSlots(t, c, 4, append(opts, longTTL)...)),
+			httplimit.WithMeter(func(*http.Request) int64 { return 32_000 }, newQuotas(t, c, longQuota(100_000), opts...))))
+	}
+	serve := func(m *httplimit.Middleware, handler func(*http.Request)) http.Header {
+		w := httptest.NewRecorder()
+		m.Serve(w, httptest.NewRequest(http.MethodGet, "/", nil), handler)
+		return w.Header()
+	}
+	here, there := server(), server()
+
+	var open func(streams int)
+	open = func(streams int) {
+		if streams > 0 {
+			serve(there, func(r *http.Request) {
+				open(streams - 1)
+				require.NoError(t, httplimit.SetCost(r.Context(), 25_000))
+			})
+			return
+		}
+		for range 3 {
+			assert.NotEmpty(t, serve(here, nil).Get("Retry-After"))
+		}
+	}
+	open(3)
+	assert.Equal(t, "false", serve(here, nil).Get("X-Should-Retry"), "25,000 are left, and no request is open")
+}
+
+func TestInUse(t *testing.T) {
+	c, prefix := connect(t)
+	opts := []redislimit.Option{redislimit.WithPrefix(prefix), redislimit.WithTimeout(time.Minute), longTTL}
+	here, there := newSlots(t, c, 2, opts...), newSlots(t, c, 2, opts...)
+	for want := range 3 {
+		assert.Equal(t, want, must[int](t)(here.InUse(t.Context(), "key")))
+		release, _, err := there.Acquire(t.Context(), "key")
+		require.NoError(t, err)
+		defer release()
+	}
+	require.NoError(t, here.Close())
+	_, err := here.InUse(t.Context(), "key")
+	assert.ErrorIs(t, err, redislimit.ErrClosed)
+}
+
+// Ten servers share each limit, and an estimate is above the share of one.
+func TestACostAboveTheShareOfTheFallback(t *testing.T) {
+	mini, c, _ := startMini(t)
+	mini.SetError("LOADING")
+	share := redislimit.WithFallback(0.1)
+	for name, meter := range map[string]ratelimit.Charger{
+		"bucket": newLimiter(t, c, ratelimit.PerDay(100_000), share),
+		"window": newLimiter(t, c, ratelimit.Limit{Events: 100_000, Period: 200 * 24 * time.Hour}, share, redislimit.WithAlgorithm(ratelimit.FixedWindow)),
+		"quota":  newQuotas(t, c, longQuota(100_000), share),
+	} {
+		decide := func(n int64) ratelimit.Result {
+			r, err := meter.Decide(t.Context(), "key", n)
+			require.ErrorIs(t, err, ratelimit.ErrDegraded, name)
+			return r
+		}
+		assert.Equal(t, ratelimit.InfDuration, decide(100_001).RetryAfter, name)
+		assert.True(t, decide(16_000).Allowed, name)
+		second := decide(16_000)
+		assert.False(t, second.Allowed, name)
+		assert.Less(t, second.RetryAfter, ratelimit.InfDuration, name)
+		assert.False(t, decide(1).Allowed, name)
+
+		require.NoError(t, meter.Refund(t.Context(), "key", 16_000), name)
+		assert.True(t, decide(16_000).Allowed, name)
+	}
 }

@@ -58,6 +58,9 @@ func WithFailOpen() Option {
 // last reported to this server, rounded up to a whole event. If its limits change meanwhile, it
 // keeps what it had left. The fallback takes about 100 bytes for each active key. Refunds go back to
 // it; see [Limiter.Refund]. By default no events pass.
+//
+// A cost above the share of the burst passes when that share is full, and overdraws it. So each server
+// may exceed its share by one such cost.
 func WithFallback(share float64) Option {
 	return func(c *config) {
 		c.share = share

@@ -48,7 +48,8 @@ type Plans struct {
 	// NoEncoding has no effect.
 	NoEncoding hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
-	limiter *Limiter
+	keyspace `yaml:"-"`
+	limiter  *Limiter
 }
 
 // Package httplimit uses these interfaces.
@@ -75,7 +76,7 @@ func NewPlans(c redis.Scripter, of func(key string) *Plan, opts ...Option) (*Pla
 	if err != nil {
 		return nil, err
 	}
-	return &Plans{limiter: l}, nil
+	return &Plans{keyspace: l.keyspace, limiter: l}, nil
 }
 
 // errZeroPlans is returned by a zero Plans.

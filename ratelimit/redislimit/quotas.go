@@ -31,6 +31,8 @@ import (
 // A Quotas is safe for concurrent use and must not be copied. Make it with NewQuotas. A zero Quotas
 // returns [ratelimit.ErrNoPlan] for every key.
 type Quotas struct {
+	keyspace `yaml:"-"`
+
 	of       func(key string) ratelimit.Quota // nil in a zero Quotas
 	store    *commander
 	denials  *twoGenCache[quotaDenial] // nil without the cache
@@ -58,7 +60,7 @@ func NewQuotas(c redis.Scripter, of func(key string) ratelimit.Quota, opts ...Op
 	if err != nil {
 		return nil, err
 	}
-	q := &Quotas{of: of, store: store}
+	q := &Quotas{keyspace: store.naming.keyspace(c), of: of, store: store}
 	if !store.config.has(optNoCache) {
 		q.denials = new(twoGenCache[quotaDenial])
 	}
@@ -211,16 +213,42 @@ func (q *Quotas) RefundCharge(ctx context.Context, key string, n int64, charged 
 		change.age = max(0, time.Since(charged))
 	}
 	reply, err := q.send(ctx, a, change)
-	if q.denials != nil {
-		g := q.denials.shard(a.hash)
-		g.Lock()
-		g.drop(a.hash)
-		g.Unlock()
-	}
+	q.forgetDenial(a.hash)
 	if err == nil && change.age <= reply.into {
 		q.follow(a, calendar.Add(reply.used, change.events))
 	}
 	return err
+}
+
+// Reset restores the whole amount of key; see [ratelimit.Quotas.Reset]. Other servers notice that within a
+// second. Reset returns the errors of [Limiter.Reset].
+func (q *Quotas) Reset(ctx context.Context, key string) error {
+	if q.store == nil {
+		return ratelimit.ErrNoPlan
+	}
+	if err := q.store.check(ctx); err != nil {
+		return err
+	}
+	h := hashOf(key)
+	err := q.store.send(ctx, q.store.naming.name(key), &command{script: forgetting})
+	q.forgetDenial(h)
+	if err != nil {
+		return err
+	}
+	q.payers.forget(h)
+	if q.fallback != nil {
+		q.fallback.Reset(h, time.Now())
+	}
+	return nil
+}
+
+func (q *Quotas) forgetDenial(h uint64) {
+	if q.denials != nil {
+		g := q.denials.shard(h)
+		g.Lock()
+		defer g.Unlock()
+		g.drop(h)
+	}
 }
 
 // Now returns the time to pass to RefundCharge; see [ratelimit.WindowRefunder].
@@ -291,8 +319,18 @@ func (q *Quotas) policy(a account, n int64, err error) (ratelimit.Result, error)
 	if q.fallback != nil {
 		retryAfter := r.RetryAfter
 		q.updateFallback(a, func(used int64, _, end time.Time) int64 {
-			used, figures := calendar.Decide(config.shareOf(amount), used, n, time.Until(end))
+			// Events above the whole share would be refused for the whole outage. They pass if the share of
+			// them is left, which means that the quota had room for all.
+			fits := n
+			if n > config.shareOf(amount) && n <= amount {
+				fits = config.shareOf(n)
+			}
+			used, figures := calendar.Decide(config.shareOf(amount), used, fits, time.Until(end))
 			r = ratelimit.Result(figures)
+			if r.Allowed && fits < n {
+				r.Remaining = 0
+				return calendar.Add(used, n-fits)
+			}
 			return used
 		})
 		if !r.Allowed { // only the share is used up, so the key need not wait for the next period

@@ -71,9 +71,6 @@ func TestQuotasSameAsInMemory(t *testing.T) {
 					if rnd.IntN(2) == 0 {
 						quota = ratelimit.Daily(testkit.Amount(rnd, 12*billion), zones[rnd.IntN(2)])
 					}
-					// A mere read forgets usage that the new period does not count in memory, but not in
-					// Redis, where it would count again after another change.
-					require.NoError(t, errors.Join(twin.Charge(ctx, "key", 1), ours.Charge(ctx, "key", 1)))
 				case 5:
 					n = rnd.Int64N(2) - 1
 				}

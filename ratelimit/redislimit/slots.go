@@ -53,8 +53,8 @@ type Slots struct {
 // Acquire; see [ratelimit.NewSlots]. It does not connect to Redis. WithAlgorithm and WithLease do not
 // apply. A Slots may have the same prefix as a Limiter or a Quotas.
 //
-// It needs more commands than the other types; https://github.com/distkit/distkit/blob/main/docs/ratelimit.md
-// has the ACL.
+// It needs more commands than the other types. The ACL is in
+// https://github.com/distkit/distkit/blob/main/docs/ratelimit/redis.md.
 func NewSlots(c redis.Scripter, size func(key string) int, opts ...Option) (*Slots, error) {
 	if size == nil {
 		return nil, errors.New("redislimit: function of NewSlots is nil, want one that returns the number of slots of a key")
@@ -147,6 +147,26 @@ func (s *Slots) policy(slot *slot, size int64, err error) (release func(), r rat
 		return releaseNothing, r, config.report(err, r.Allowed)
 	}
 	return func() { s.keeper.release(slot) }, r, config.report(err, r.Allowed)
+}
+
+// InUse returns the number of slots that key has in use on all servers. It takes one round trip, and
+// returns the errors of [Limiter.Reset].
+func (s *Slots) InUse(ctx context.Context, key string) (int, error) {
+	if s.store == nil {
+		return 0, nil
+	}
+	if err := s.store.check(ctx); err != nil {
+		return 0, err
+	}
+	c := s.keeper.command("acquire", 0) // a key without slots is only counted
+	if err := s.store.send(ctx, s.store.naming.name(key), c); err != nil {
+		return 0, err
+	}
+	used, ok := integer(c.reply)
+	if !ok || used < 0 {
+		return 0, pipeline.Unavailable(badReply(c.reply, "the number of slots in use"))
+	}
+	return int(used), nil
 }
 
 // Stats returns what the limiter has done since NewSlots, including renewals. A zero Slots has done

@@ -57,17 +57,6 @@ func (q Quota) Check() error {
 	return nil
 }
 
-// String describes q for a log.
-func (q Quota) String() string {
-	switch q.unit {
-	case daily:
-		return fmt.Sprintf("%d a day in %v", q.amount, q.zone)
-	case monthly:
-		return fmt.Sprintf("%d a month from day %d in %v", q.amount, q.day, q.zone)
-	}
-	return "no quota"
-}
-
 // Period returns the period that contains t, with start <= t < end. q must pass Check.
 func (q Quota) Period(t time.Time) (start, end time.Time) {
 	year, month, day := t.In(q.zone).Date()

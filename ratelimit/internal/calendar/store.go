@@ -71,25 +71,36 @@ func (s *Store) Update(h uint64, now, start, end time.Time, f func(used int64) i
 		s.keys.CompactStep(at)
 	}
 
-	keytable.Update(s.keys, max(1, h), at, func(u usage) (usage, int64) {
+	keytable.Update(s.keys, max(1, h), at, func(stored usage) (usage, int64) {
+		u := stored
 		if u.last < start.UnixNano() || u.end <= at {
 			u = usage{}
 		}
 		events := f(u.events)
-		switch {
-		case events == 0:
+		if events == 0 && u.events == 0 {
+			// A mere read under other periods must not erase what the former ones have counted.
+			return stored, stored.end
+		}
+		if events == 0 {
 			return usage{}, 0
-		case u.last >= end.UnixNano() && u.last-at < int64(lateness):
-			// Another call has begun the next period since this one read the clock.
-		case events != u.events || u.last > at:
-			u.last = at
-			fallthrough
-		default:
+		}
+
+		// Another call may have begun the next period since this one read the clock. Its times stand.
+		overtaken := u.last >= end.UnixNano() && u.last-at < int64(lateness)
+		if !overtaken {
 			u.end = end.UnixNano()
+			if events != u.events || u.last > at {
+				u.last = at
+			}
 		}
 		u.events = events
 		return u, u.end
 	})
+}
+
+// Reset forgets what the key of h has used.
+func (s *Store) Reset(h uint64, now time.Time) {
+	keytable.Update(s.keys, max(1, h), now.UnixNano(), func(usage) (usage, int64) { return usage{}, 0 })
 }
 
 // lateness is the longest time that a call takes from reading the clock to finding its key. If the usage

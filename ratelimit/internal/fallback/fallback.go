@@ -8,6 +8,7 @@ package fallback
 
 import (
 	"fmt"
+	"math"
 	"sync/atomic"
 	"time"
 
@@ -17,13 +18,16 @@ import (
 )
 
 // Limits are limits that apply at once.
-type Limits struct{ rules rule.Set }
+type Limits struct {
+	rules    rule.Set
+	maxBurst int64
+}
 
 // NewLimits returns limits that ratelimit.NewKeyedMulti accepts for the algorithm. None may be
 // Unlimited, and all have explicit bursts. Unless they are a plan, they continue only limits with the
 // same period, as the store does.
 func NewLimits(limits []ratelimit.Limit, a ratelimit.Algorithm, plan bool) (*Limits, error) {
-	l := &Limits{make(rule.Set, len(limits))}
+	l := &Limits{make(rule.Set, len(limits)), math.MaxInt64}
 	for i, limit := range limits {
 		var bad *rule.RangeError
 		l.rules[i], bad = rule.New(rule.Limit(limit), rule.Kind(a), 0)
@@ -32,9 +36,13 @@ func NewLimits(limits []ratelimit.Limit, a ratelimit.Algorithm, plan bool) (*Lim
 		}
 		l.rules[i].SamePeriod = !plan
 		l.rules[i].OfPlan = plan
+		l.maxBurst = min(l.maxBurst, limit.Burst)
 	}
 	return l, nil
 }
+
+// MaxBurst returns the largest number of events that can pass at once.
+func (l *Limits) MaxBurst() int64 { return l.maxBurst }
 
 // Store holds the usage of keys, under uniform hashes. It is safe for concurrent use.
 type Store struct {

@@ -41,6 +41,9 @@ func New(d ratelimit.Decider, maxWaiting int) *Gate {
 	return g
 }
 
+// Decider returns the limiter that g asks.
+func (g *Gate) Decider() ratelimit.Decider { return g.decider }
+
 // algorithmOf returns the algorithm of d, if d tells it.
 func algorithmOf(d ratelimit.Decider) (a ratelimit.Algorithm, known bool) {
 	if d, ok := d.(interface{ Algorithm() ratelimit.Algorithm }); ok {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/ratelimit"
+	"github.com/distkit/distkit/ratelimit/internal/inuse"
 )
 
 // StackConfig holds the limiters of one middleware.
@@ -18,6 +19,7 @@ type StackConfig struct {
 	Slots    ratelimit.Acquirer // may be nil
 	Meters   []ratelimit.Charger
 	FailOpen bool // a limiter that cannot decide is skipped
+	Shadow   bool // a request that is refused is served anyway, so it must not wait for a slot
 }
 
 // Stage is one limiter of a Stack. Requests pass the stages in this order: a meter is asked only by a
@@ -42,6 +44,9 @@ type Stack struct {
 	// others. That stage is asked first, so that a flood of refused requests takes nothing from the
 	// stages before it. A key that has lost its entry to another one costs one refund again.
 	refusers [4096]atomic.Uint64
+
+	waiting inuse.Counts // the requests of each key that wait for a slot
+	peeks   [256]peek    // by the hash of the key
 }
 
 const stageMask = 1<<8 - 1
@@ -55,11 +60,16 @@ func NewStack(c StackConfig) (*Stack, error) {
 		return nil, fmt.Errorf("number of meters is %d, want 1 to %d", len(c.Meters), maxMeters)
 	}
 	s := &Stack{config: c, gates: []*Gate{c.Rate, new(Gate)}}
+	limiters := []ratelimit.Decider{c.Rate.decider}
 	for i, m := range c.Meters {
 		if IsNil(m) {
 			return nil, fmt.Errorf("meter %d is nil, want a Charger", i)
 		}
 		s.gates = append(s.gates, New(m, 0))
+		limiters = append(limiters, m)
+	}
+	if err := CheckKeys(limiters...); err != nil {
+		return nil, err
 	}
 	return s, nil
 }
@@ -75,10 +85,18 @@ func (s *Stack) Gate(stage Stage) *Gate { return s.gates[stage] }
 
 // Request is what a Stack decides on.
 type Request struct {
-	Key      string
-	N        int64         // events for the rate, at least 0
-	Estimate int64         // events for each meter; Admit raises it to 1, because 0 would always pass
-	MaxWait  time.Duration // how long the request may wait for the rate; see Gate.Wait
+	Key       string
+	N         int64         // events for the rate, at least 0
+	Estimate  int64         // events for each meter; Admit raises it to 1, because 0 would always pass
+	MaxWait   time.Duration // how long the request may wait for the rate; see Gate.Wait
+	Estimates []int64       // in place of Estimate, by meter; nil if all have the same
+}
+
+func (q *Request) estimateFor(meter int) int64 {
+	if q.Estimates != nil {
+		return max(1, q.Estimates[meter])
+	}
+	return max(1, q.Estimate)
 }
 
 // Verdict is the decision of the stage that has stopped a request. If none has, it is that of the rate,
@@ -114,7 +132,7 @@ func (s *Stack) Admit(ctx context.Context, q Request) (*Ticket, Verdict) {
 
 // admit is Admit for a request that asks the given stage before the others.
 func (s *Stack) admit(ctx context.Context, q Request, first Stage) (admitted *Ticket, v Verdict) {
-	t := newTicket(ctx, s, q.Key, max(1, q.Estimate))
+	t := newTicket(ctx, s, q)
 	defer func() {
 		if admitted == nil { // also if a limiter panics
 			t.cancel()
@@ -137,7 +155,20 @@ func (s *Stack) admit(ctx context.Context, q Request, first Stage) (admitted *Ti
 		}
 
 		v, passes := s.ask(t, stage, q)
+		// If the slots have refused the last request too, the key really wants more than it has.
+		if v.isFull() && first != SlotStage && !s.config.Shadow {
+			if first >= FirstMeter { // the answer of that meter would be outdated after the wait
+				t.cancel()
+				return s.admit(ctx, q, RateStage)
+			}
+			v, passes = s.awaitSlot(t, q, v)
+		}
 		if !passes {
+			slots := t.stages[SlotStage].result
+			t.cancel()
+			if s.config.Slots != nil && v.Decided() && s.gates[stage].UsedUp(v.Result) {
+				s.shorten(ctx, q.Key, &v, slots)
+			}
 			return nil, v
 		}
 		if firstErr == nil {
@@ -163,8 +194,8 @@ func (s *Stack) ask(t *Ticket, stage Stage, q Request) (v Verdict, passes bool) 
 		v.N = 1
 		t.release, v.Result, v.Err = s.config.Slots.Acquire(ctx, q.Key)
 	default:
-		v.N = t.estimate
-		v.Decision = g.Decide(ctx, q.Key, v.N)
+		v.N = t.stages[stage].estimate
+		v.Decision = g.Decide(uninterrupted(ctx), q.Key, v.N)
 	}
 
 	taken := &t.stages[stage]
@@ -186,4 +217,13 @@ func (s *Stack) ask(t *Ticket, stage Stage, q Request) (v Verdict, passes bool) 
 		return v, extra.Result.Allowed
 	}
 	return v, false
+}
+
+// uninterrupted returns the context for the decision of a meter. If a client could interrupt that by
+// hanging up, nobody would know whether the estimate was charged.
+func uninterrupted(ctx context.Context) context.Context {
+	if ctx.Done() == nil || ctx.Err() != nil {
+		return ctx
+	}
+	return context.WithoutCancel(ctx)
 }

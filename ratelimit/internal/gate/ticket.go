@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync/atomic"
+	"sync"
 
 	"github.com/distkit/distkit/ratelimit"
 )
@@ -12,29 +12,38 @@ import (
 // Ticket is what a request has taken from a Stack. It is also the context in which SetCost finds it.
 type Ticket struct {
 	context.Context
-	stack    *Stack
-	key      string
-	estimate int64
-	stages   []taken      // by Stage
-	release  func()       // frees the slot; nil until the slots were asked
-	cost     atomic.Int64 // the estimate until SetCost or Refund is called, and settled from Settle on
-}
+	stack   *Stack
+	key     string
+	stages  []taken // by Stage
+	release func()  // frees the slot; nil until the slots were asked
 
-// settled stands in place of the cost once it has been charged.
-const settled = -1
+	mu       sync.Mutex // guards these fields, and the costs of the meters until they are settled
+	reported bool       // a handler has set a cost
+	settled  bool
+}
 
 // taken is the answer of one stage.
 type taken struct {
 	decided bool // false if the stage was skipped, or not asked
 	result  ratelimit.Result
 	charge  Charge
+
+	// These are set only for a meter.
+	estimate, cost int64
+	ownCost        bool // SetMeterCost has set the cost, so SetCost leaves it alone
 }
 
-func newTicket(ctx context.Context, s *Stack, key string, estimate int64) *Ticket {
-	t := &Ticket{Context: ctx, stack: s, key: key, estimate: estimate, stages: make([]taken, len(s.gates))}
-	t.cost.Store(estimate)
+func newTicket(ctx context.Context, s *Stack, q Request) *Ticket {
+	t := &Ticket{Context: ctx, stack: s, key: q.Key, stages: make([]taken, len(s.gates))}
+	for i := range s.config.Meters {
+		m := t.meter(i)
+		m.estimate = q.estimateFor(i)
+		m.cost = m.estimate
+	}
 	return t
 }
+
+func (t *Ticket) meter(i int) *taken { return &t.stages[FirstMeter+Stage(i)] }
 
 // ticketKey is the key of the innermost Ticket in a context.
 type ticketKey struct{}
@@ -52,56 +61,35 @@ func (t *Ticket) Result(stage Stage) (ratelimit.Result, bool) {
 	return t.stages[stage].result, t.stages[stage].decided
 }
 
-// SetCost sets the cost of the request of ctx in all stacks with meters that it has passed. found is false
-// if there is none. The text of the error begins without the name of a package.
-func SetCost(ctx context.Context, n int64) (found bool, err error) {
-	if n < 0 {
-		return true, fmt.Errorf("cost is %d, want at least 0", n)
-	}
-	for t, _ := ctx.Value(ticketKey{}).(*Ticket); t != nil; t, _ = t.Context.Value(ticketKey{}).(*Ticket) {
-		if len(t.stack.config.Meters) == 0 {
-			continue
-		}
-		found = true
-		if !t.setCost(n) {
-			err = errors.New("cost is settled already, want SetCost before the handler returns")
-		}
-	}
-	return found, err
-}
-
-// setCost returns false if it is too late.
-func (t *Ticket) setCost(n int64) bool {
-	for {
-		old := t.cost.Load()
-		if old == settled || t.cost.CompareAndSwap(old, n) {
-			return old != settled
-		}
-	}
-}
-
-// Refund gives back the events of the rate, and sets the cost to 0 unless it is settled.
+// Refund gives back the events of the rate, and sets all costs to 0 unless they are settled.
 func (t *Ticket) Refund(ctx context.Context) error {
-	t.setCost(0)
+	t.report(func(_ ratelimit.Charger, m *taken) {
+		m.cost = 0
+		m.ownCost = false
+	})
 	return t.stages[RateStage].charge.Refund(ctx, "ratelimit")
 }
 
-// Settle charges or refunds the difference between the cost and the estimate, also if the request has
-// ended. Only then does it free the slot, so that the next request finds the cost charged. Call it once.
+// Settle charges or refunds the differences between the costs and the estimates, also if the request has
+// ended. Only then does it free the slot, so that the next request finds the costs charged. Call it once.
 // The error wraps ratelimit.ErrUnsettled.
 func (t *Ticket) Settle() error {
 	if t.release != nil {
 		defer t.release() // also if a meter panics
 	}
-	more := t.cost.Swap(settled) - t.estimate
+	t.mu.Lock()
+	t.settled = true
+	t.mu.Unlock()
+
 	var errs []error
 	for i, meter := range t.stack.config.Meters {
 		var err error
-		switch taken := &t.stages[FirstMeter+Stage(i)]; {
+		m := t.meter(i)
+		switch more := m.cost - m.estimate; {
 		case more > 0:
 			err = meter.Charge(context.WithoutCancel(t.Context), t.key, more)
-		case more < 0 && taken.decided: // otherwise the estimate may never have been charged
-			err = taken.charge.giveBack(t.Context, -more)
+		case more < 0 && m.decided: // otherwise the estimate may never have been charged
+			err = m.charge.giveBack(t.Context, -more)
 		}
 		if err != nil {
 			errs = append(errs, err)
@@ -123,4 +111,5 @@ func (t *Ticket) cancel() {
 		_ = t.stages[i].charge.Refund(t.Context, "ratelimit")
 	}
 	t.stages = nil
+	t.release = nil
 }

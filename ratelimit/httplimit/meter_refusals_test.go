@@ -1,0 +1,195 @@
+package httplimit_test
+
+import (
+	"context"
+	"net/http"
+	"net/http/httptest"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distkit/distkit/ratelimit"
+	"github.com/distkit/distkit/ratelimit/httplimit"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func TestARefusalFurtherInCostsTheMetersNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMetered(t)
+		plain := middleware(t, keyed(t, ratelimit.Unlimited))
+		paused := middleware(t, keyed(t, ratelimit.Paused)).Handler(&served{})
+		keyless := middleware(t, keyed(t, ratelimit.Unlimited), httplimit.WithKey(httplimit.KeyByHeader("API-Key")))
+		for key, x := range map[string]struct {
+			inner http.HandlerFunc
+			want  int64
+		}{
+			"refused":      {paused.ServeHTTP, 0},
+			"two-deep":     {plain.Handler(paused).ServeHTTP, 0},
+			"without-key":  {keyless.Handler(&served{}).ServeHTTP, 0},
+			"other-meters": {func(w http.ResponseWriter, r *http.Request) { newMetered(t).refusing(t).ServeHTTP(w, r) }, 0},
+			"passed":       {plain.Handler(&served{}).ServeHTTP, 100},
+			"own-request": {func(w http.ResponseWriter, r *http.Request) {
+				costs(t, 30)(w, r)
+				paused.ServeHTTP(httptest.NewRecorder(), r)
+			}, 30},
+		} {
+			get(m.handler(t, x.inner), "/"+key, "Estimate", "100")
+			assert.Equal(t, [4]int64{1, 0, x.want, x.want}, m.used(key), key)
+		}
+	})
+}
+
+// refusing returns a handler whose quota is 0.
+func (m *metered) refusing(t *testing.T) http.Handler {
+	m.amount.Store(0)
+	return m.handler(t, costs(t, 1))
+}
+
+func TestFinalRefusalsSaySo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		noSlots, small := newMetered(t), newMetered(t)
+		noSlots.slots.Store(0)
+		small.amount.Store(5)
+		for name, w := range map[string]*httptest.ResponseRecorder{
+			"paused":          get(middleware(t, keyed(t, ratelimit.Paused)).Handler(&served{}), "/"),
+			"a quota of 0":    get(newMetered(t).refusing(t), "/"),
+			"no slots":        get(noSlots.handler(t, costs(t, 1)), "/"),
+			"above the burst": get(newMetered(t).handler(t, costs(t, 1)), "/", "Estimate", "6001"),
+			"above the quota": get(small.handler(t, costs(t, 1)), "/", "Estimate", "6"),
+		} {
+			assert.Equal(t, http.StatusTooManyRequests, w.Code, name)
+			assert.Equal(t, "false", w.Header().Get("X-Should-Retry"), name)
+			assert.Empty(t, w.Header().Get("Retry-After"), name)
+		}
+	})
+}
+
+// wrappedSlots lacks the method InUse.
+type wrappedSlots struct{ ratelimit.Acquirer }
+
+func TestAQuotaIsUsedUpOnlyWithoutOpenRequests(t *testing.T) {
+	for name, x := range map[string]struct {
+		slots   func(*ratelimit.Slots) ratelimit.Acquirer
+		retries bool
+	}{
+		"slots":         {func(s *ratelimit.Slots) ratelimit.Acquirer { return s }, true},
+		"another type":  {func(s *ratelimit.Slots) ratelimit.Acquirer { return wrappedSlots{s} }, true},
+		"without slots": {nil, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				m := newMetered(t)
+				m.amount.Store(100_000)
+				m.slots.Store(4)
+				opts := []httplimit.Option{httplimit.WithMeter(func(*http.Request) int64 { return 32_000 }, m.month)}
+				if x.slots != nil {
+					opts = append(opts, httplimit.WithSlots(x.slots(m.streams)))
+				}
+				cost := int64(200)
+				h := middleware(t, m.requests, opts...).Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+					time.Sleep(10 * time.Second)
+					costs(t, cost)(w, r)
+				}))
+				// ask checks the refusals of five seconds.
+				ask := func(retries bool) {
+					for range 50 {
+						w := get(h, "/")
+						require.Equal(t, http.StatusTooManyRequests, w.Code)
+						require.Equal(t, retries, w.Header().Get("X-Should-Retry") != "false")
+						if retries {
+							require.Contains(t, []string{"2", "3", "4", "5"}, w.Header().Get("Retry-After"))
+						}
+						time.Sleep(100 * time.Millisecond)
+					}
+				}
+
+				for _, cost = range []int64{200, 30_000} {
+					var streams sync.WaitGroup
+					for range 3 {
+						streams.Go(func() { assert.Equal(t, http.StatusOK, get(h, "/").Code) })
+					}
+					synctest.Wait()
+					ask(x.retries)
+					streams.Wait()
+				}
+				ask(false) // 9,400 are left
+				assert.Equal(t, int64(2), m.requests.refunds.Load(), "the refusals were cheap")
+			})
+		})
+	}
+}
+
+// slowSettlement takes 30 ms for a refund, as some round trips to a store do.
+type slowSettlement struct{ ratelimit.Charger }
+
+func (m slowSettlement) Refund(ctx context.Context, key string, n int64) error {
+	time.Sleep(30 * time.Millisecond)
+	return m.Charger.Refund(ctx, key, n)
+}
+
+// The client sends its next request as soon as the handler has written its answer.
+func TestAClientWithinItsSlotsIsServed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMetered(t)
+		m.slots.Store(1)
+		answered := make(chan bool)
+		h := middleware(t, m.requests, httplimit.WithSlots(m.streams),
+			httplimit.WithMeter(func(*http.Request) int64 { return 100 }, slowSettlement{m.month}),
+		).Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			costs(t, 1)(w, r)
+			answered <- true
+		}))
+		var requests sync.WaitGroup
+		for i := range 45 {
+			requests.Go(func() {
+				if get(h, "/").Code != http.StatusOK {
+					answered <- false
+				}
+			})
+			assert.True(t, <-answered, "request %d", i)
+		}
+		requests.Wait()
+	})
+}
+
+func TestFewRequestsWaitForASlot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMetered(t)
+		streaming := func(http.ResponseWriter, *http.Request) { time.Sleep(time.Minute) }
+		h := m.handler(t, streaming)
+		var streams sync.WaitGroup
+		defer streams.Wait()
+		for range 2 {
+			streams.Go(func() { get(h, "/alice") })
+		}
+		synctest.Wait()
+
+		// waiters returns how many of 20 requests were not answered at once.
+		waiters := func(ctx context.Context, h http.Handler) int64 {
+			var n atomic.Int64
+			var crowd sync.WaitGroup
+			start := time.Now()
+			for range 20 {
+				crowd.Go(func() {
+					h.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodGet, "/alice", nil))
+					if time.Since(start) > 0 {
+						n.Add(1)
+					}
+				})
+				synctest.Wait()
+			}
+			crowd.Wait()
+			assert.LessOrEqual(t, time.Since(start), 50*time.Millisecond)
+			return n.Load()
+		}
+		assert.Equal(t, int64(2), waiters(t.Context(), h))
+		assert.Zero(t, waiters(t.Context(), h), "a flood")
+		assert.Zero(t, waiters(t.Context(), m.handler(t, costs(t, 1), httplimit.WithShadow())))
+		hurried, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+		defer cancel()
+		assert.Zero(t, waiters(hurried, m.handler(t, streaming)))
+	})
+}

@@ -1,0 +1,74 @@
+package gate
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/distkit/distkit/ratelimit"
+)
+
+// Keyspace says under which names a limiter stores its keys. A limiter of another module embeds it, and so
+// answers this package without an exported method. The zero Keyspace is shared with no other.
+type Keyspace struct {
+	store          any
+	prefix, suffix string
+}
+
+// NewKeyspace returns the keyspace of the names from prefix to suffix, behind the client store.
+func NewKeyspace(store any, prefix, suffix string) Keyspace { return Keyspace{store, prefix, suffix} }
+
+func (k Keyspace) names() Keyspace { return k }
+
+// CheckKeys returns an error if two of the limiters would overwrite each other's usage of a key. Its text
+// begins without the name of a package.
+func CheckKeys(limiters ...ratelimit.Decider) error {
+	for i, a := range limiters {
+		for _, b := range limiters[:i] {
+			if err := checkPair(a, b); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// CheckRules is CheckKeys for the limiters of rules that have the same keys. These may share their usage if
+// they have the same limits.
+func CheckRules(limiters ...ratelimit.Decider) error {
+	for i, a := range limiters {
+		for _, b := range limiters[:i] {
+			if limitsOf(a) == nil || limitsOf(b) == nil || slices.Equal(limitsOf(a), limitsOf(b)) {
+				continue
+			}
+			if err := checkPair(a, b); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func checkPair(a, b ratelimit.Decider) error {
+	x, y := keyspaceOf(a), keyspaceOf(b)
+	if x.store == nil || Same(a, b) || !Same(x.store, y.store) || x != y {
+		return nil
+	}
+	return fmt.Errorf("a %T and a %T share their keys under the prefix %q, want WithPrefix with another one for each", b, a, x.prefix)
+}
+
+// keyspaceOf returns the zero Keyspace for a limiter that stores nothing, or only in memory.
+func keyspaceOf(d ratelimit.Decider) Keyspace {
+	k, ok := d.(interface{ names() Keyspace })
+	if limits := limitsOf(d); !ok || (len(limits) == 1 && limits[0] == ratelimit.Unlimited) {
+		return Keyspace{}
+	}
+	return k.names()
+}
+
+// limitsOf returns the limits of d, or nil unless all keys have the same ones.
+func limitsOf(d ratelimit.Decider) []ratelimit.Limit {
+	if p, ok := d.(ratelimit.Policies); ok {
+		return p.Limits()
+	}
+	return nil
+}

@@ -1,0 +1,89 @@
+package ratelimit_test
+
+import (
+	"encoding/json"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/distkit/distkit/ratelimit"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func TestQuotaReadsBackWhatItWrites(t *testing.T) {
+	for text, quota := range map[string]ratelimit.Quota{
+		"no quota":       {},
+		"0 a day in UTC": ratelimit.Daily(0, time.UTC),
+		"1000 a month from day 15 in Europe/Berlin": ratelimit.Monthly(1000, 15, must(time.LoadLocation("Europe/Berlin"))),
+		"7 a day in Local":                          ratelimit.Daily(7, time.Local),
+		"7 a day in UTC+05:30":                      ratelimit.Daily(7, time.FixedZone("", 19_800)),
+		"7 a day in UTC+01:00":                      ratelimit.Daily(7, time.FixedZone("CET", 3600)),
+		"7 a day in UTC-08:00":                      ratelimit.Daily(7, time.FixedZone("UTC-8", -8*3600)),
+	} {
+		type plan struct{ Quota ratelimit.Quota }
+		data := must(json.Marshal(plan{quota}))
+		assert.JSONEq(t, `{"Quota": "`+text+`"}`, string(data))
+		read := plan{ratelimit.Daily(1, time.UTC)}
+		require.NoError(t, json.Unmarshal(data, &read))
+		assert.Equal(t, text, read.Quota.String())
+
+		summer := time.Date(2026, 7, 1, 0, 0, 0, 0, time.UTC)
+		_, want := quota.Period(summer)
+		_, got := read.Quota.Period(summer)
+		assert.True(t, want.Equal(got), "%s ends at %v, want %v", text, got, want)
+
+		var log strings.Builder
+		slog.New(slog.NewJSONHandler(&log, nil)).Info("plan", "quota", quota)
+		assert.Contains(t, log.String(), text)
+	}
+	_, err := ratelimit.Daily(1, time.FixedZone("", 61)).MarshalText()
+	assert.ErrorContains(t, err, "offset of the time zone is 61 s")
+}
+
+func TestQuotasAsPeopleWriteThem(t *testing.T) {
+	for text, want := range map[string]ratelimit.Quota{
+		"5000000/month":                    ratelimit.Monthly(5_000_000, 1, time.UTC),
+		"\ufeff 100 Per  Day\r\n":          ratelimit.Daily(100, time.UTC),
+		"100 / day in utc":                 ratelimit.Daily(100, time.UTC),
+		"9 a month from day 31":            ratelimit.Monthly(9, 31, time.UTC),
+		"99999999999999999999999999 a day": ratelimit.Daily(1<<52, time.UTC),
+	} {
+		var got ratelimit.Quota
+		require.NoError(t, got.UnmarshalText([]byte(text)), text)
+		assert.Equal(t, want, got, text)
+	}
+
+	for text, want := range map[string]string{
+		"":                        `want a text such as "1000 a day"`,
+		"1,000 a day":             "want a text such as",
+		"-1 a day":                "want a text such as",
+		"10 a week":               "want a text such as",
+		"10 a month from day 0":   "billing day of the quota is 0",
+		"10 a day from day 2":     "a daily quota has a billing day",
+		"10 a day in Europe/Bonn": "unknown time zone Europe/Bonn",
+	} {
+		got := ratelimit.Daily(1, time.UTC)
+		err := got.UnmarshalText([]byte(text))
+		assert.ErrorIs(t, err, ratelimit.ErrInvalidLimit, text)
+		assert.ErrorContains(t, err, want, text)
+		assert.Equal(t, ratelimit.Daily(1, time.UTC), got, text)
+	}
+}
+
+func FuzzQuotaText(f *testing.F) {
+	for _, seed := range []string{"no quota", "10/day", "1000 a month from day 15 in Europe/Berlin", "7 a day in UTC-08:00"} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		var first, second ratelimit.Quota
+		if first.UnmarshalText([]byte(text)) != nil {
+			return
+		}
+		written, err := first.MarshalText()
+		require.NoError(t, err)
+		require.NoError(t, second.UnmarshalText(written))
+		require.Equal(t, string(written), string(must(second.MarshalText())))
+	})
+}

@@ -1,0 +1,241 @@
+package redislimit_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/distkit/distkit/ratelimit"
+	"github.com/distkit/distkit/ratelimit/httplimit"
+	"github.com/distkit/distkit/ratelimit/redislimit"
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// product is a gateway to a language model. An organization has quotas for a day and a month, and each
+// of its keys has a rate, slots, and limits on input and output tokens.
+type product struct {
+	orgRequests, keyRequests ratelimit.Decider
+	streams                  ratelimit.Acquirer
+	day, month               ratelimit.Charger
+	input, output            ratelimit.Charger
+	reset                    func(org string) error // of the month
+}
+
+// The buckets are so slow that they refill no token during a test.
+var (
+	century = 100 * 365 * 24 * time.Hour
+	keyRate = ratelimit.Limit{Events: 25, Period: century / 2}
+	inRate  = ratelimit.Limit{Events: 20_000, Period: century / 2}
+	outRate = ratelimit.Limit{Events: 9_000, Period: century / 2}
+)
+
+func streamsOf(string) int { return 3 }
+
+// noon returns a zone in which no period ends during a test.
+func noon() *time.Location { return time.FixedZone("", (12-time.Now().UTC().Hour())*3600) }
+
+func quotasOfProduct() (daily, monthly func(string) ratelimit.Quota) {
+	zone := noon()
+	daily = func(org string) ratelimit.Quota {
+		if org == "small" {
+			return ratelimit.Daily(20_000, zone)
+		}
+		return ratelimit.Daily(1_000_000, zone)
+	}
+	monthly = func(org string) ratelimit.Quota {
+		if org == "unset" {
+			return ratelimit.Monthly(5_000_000, 0, zone)
+		}
+		return ratelimit.Monthly(5_000_000, 1, zone)
+	}
+	return daily, monthly
+}
+
+func productInMemory(t *testing.T) product {
+	keyed, quotas := must[*ratelimit.Keyed](t), must[*ratelimit.Quotas](t)
+	daily, monthly := quotasOfProduct()
+	month := quotas(ratelimit.NewQuotas(monthly))
+	return product{
+		orgRequests: keyed(ratelimit.NewKeyed(ratelimit.Unlimited)),
+		keyRequests: keyed(ratelimit.NewKeyed(keyRate)),
+		streams:     must[*ratelimit.Slots](t)(ratelimit.NewSlots(streamsOf)),
+		day:         quotas(ratelimit.NewQuotas(daily)),
+		month:       month,
+		input:       keyed(ratelimit.NewKeyed(inRate)),
+		output:      keyed(ratelimit.NewKeyed(outRate)),
+		reset: func(org string) error {
+			month.Reset(org)
+			return nil
+		},
+	}
+}
+
+func productInRedis(t *testing.T) product {
+	c, prefix := connect(t)
+	c.AddHook(hangingUp{})
+	named := func(name string) []redislimit.Option {
+		return []redislimit.Option{redislimit.WithPrefix(prefix + name), redislimit.WithTimeout(time.Minute)}
+	}
+	quotas := must[*redislimit.Quotas](t)
+	daily, monthly := quotasOfProduct()
+	month := quotas(redislimit.NewQuotas(c, monthly, named("month:")...))
+	streams := must[*redislimit.Slots](t)(redislimit.NewSlots(c, streamsOf, named("streams:")...))
+	t.Cleanup(func() { streams.Close() })
+	return product{
+		orgRequests: newLimiter(t, c, ratelimit.Unlimited, named("org:")...),
+		keyRequests: newLimiter(t, c, keyRate, named("key:")...),
+		streams:     streams,
+		day:         quotas(redislimit.NewQuotas(c, daily, named("day:")...)),
+		month:       month,
+		input:       newLimiter(t, c, inRate, named("input:")...),
+		output:      newLimiter(t, c, outRate, named("output:")...),
+		reset:       func(org string) error { return month.Reset(context.Background(), org) },
+	}
+}
+
+// clients has the function that hangs up for each request in progress.
+var clients sync.Map
+
+// hangingUp lets some client hang up while a command is on its way.
+type hangingUp struct{}
+
+func (hangingUp) DialHook(next redis.DialHook) redis.DialHook { return next }
+
+func (hangingUp) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		defer hangUpSometimes()
+		return next(ctx, cmd)
+	}
+}
+
+func (hangingUp) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		defer hangUpSometimes()
+		return next(ctx, cmds)
+	}
+}
+
+func hangUpSometimes() {
+	if rand.IntN(20) == 0 {
+		for _, hangUp := range clients.Range {
+			hangUp.(context.CancelFunc)()
+			break
+		}
+	}
+}
+
+const inEstimate, outEstimate = 300, 700
+
+func orgOf(key string) string {
+	org, _, _ := strings.Cut(key, "/")
+	return org
+}
+
+func (p product) handler(t *testing.T, next http.HandlerFunc) http.Handler {
+	middleware := must[*httplimit.Middleware](t)
+	fixed := func(n int64) func(*http.Request) int64 { return func(*http.Request) int64 { return n } }
+	org := middleware(httplimit.New(p.orgRequests, httplimit.WithFailOpen(),
+		httplimit.WithKey(func(r *http.Request) (string, error) { return orgOf(r.Header.Get("API-Key")), nil }),
+		httplimit.WithMeter(fixed(inEstimate+outEstimate), p.day, p.month)))
+	key := middleware(httplimit.New(p.keyRequests, httplimit.WithKey(httplimit.KeyByHeader("API-Key")),
+		httplimit.WithConcurrency(7), httplimit.WithSlots(p.streams),
+		httplimit.WithMeter(fixed(inEstimate), p.input), httplimit.WithMeter(fixed(outEstimate), p.output)))
+	return org.Handler(key.Handler(next))
+}
+
+// ledger has what the handlers have reported, or their estimates, by meter and key.
+type ledger struct {
+	mu     sync.Mutex
+	totals map[ratelimit.Charger]map[string]int64
+}
+
+func (l *ledger) book(p product, key string, in, out int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.totals[p.input][key] += in
+	l.totals[p.output][key] += out
+	l.totals[p.day][orgOf(key)] += in + out
+	l.totals[p.month][orgOf(key)] += in + out
+}
+
+// generate is a handler that ends in one of four ways. Its costs are at most the estimates, so that no
+// meter is overdrawn and each shows its whole usage.
+func (l *ledger) generate(t *testing.T, p product) http.HandlerFunc {
+	return func(_ http.ResponseWriter, r *http.Request) {
+		ctx, key := r.Context(), r.Header.Get("API-Key")
+		time.Sleep(rand.N(2 * time.Millisecond))
+		in, out := rand.Int64N(inEstimate), rand.Int64N(outEstimate)
+		switch rand.IntN(6) {
+		case 0: // it reports nothing
+			l.book(p, key, inEstimate, outEstimate)
+		case 1: // the upstream fails
+			assert.NoError(t, httplimit.SetCost(ctx, 0))
+		case 2:
+			assert.NoError(t, errors.Join(httplimit.SetMeterCost(ctx, p.input, in), httplimit.Refund(ctx)))
+		default:
+			assert.NoError(t, errors.Join(httplimit.SetMeterCost(ctx, p.input, in), httplimit.SetMeterCost(ctx, p.output, out)))
+			assert.NoError(t, httplimit.SetCost(ctx, in+out))
+			l.book(p, key, in, out)
+		}
+	}
+}
+
+// Whatever the order of the requests, refusals and hang-ups is, each meter has charged what the ledger says.
+func TestLedger(t *testing.T) {
+	for name, newProduct := range map[string]func(*testing.T) product{"memory": productInMemory, "Redis": productInRedis} {
+		t.Run(name, func(t *testing.T) {
+			p := newProduct(t)
+			l := &ledger{totals: map[ratelimit.Charger]map[string]int64{p.input: {}, p.output: {}, p.day: {}, p.month: {}}}
+			handler := p.handler(t, l.generate(t, p))
+			keys := []string{"big/1", "big/2", "big/3", "small/1", "small/2", "unset/1"}
+			var statuses sync.Map
+			var running sync.WaitGroup
+			for worker := range 16 {
+				running.Go(func() {
+					for range 50 {
+						ctx, hangUp := context.WithCancel(t.Context())
+						clients.Store(worker, hangUp)
+						r := httptest.NewRequestWithContext(ctx, http.MethodPost, "/", nil)
+						r.Header.Set("API-Key", keys[rand.IntN(len(keys))])
+						w := httptest.NewRecorder()
+						handler.ServeHTTP(w, r)
+						statuses.Store(fmt.Sprint(orgOf(r.Header.Get("API-Key")), w.Code), true)
+						hangUp()
+						time.Sleep(time.Millisecond)
+					}
+				})
+			}
+			running.Wait()
+
+			used := func(meter ratelimit.Charger, key string) int64 {
+				r := must[ratelimit.Result](t)(meter.Decide(t.Context(), key, 0))
+				return r.Limit - r.Remaining
+			}
+			for _, key := range keys[:5] {
+				assert.Equal(t, l.totals[p.input][key], used(p.input, key), "input of %s", key)
+				assert.Equal(t, l.totals[p.output][key], used(p.output, key), "output of %s", key)
+				assert.Equal(t, l.totals[p.day][orgOf(key)], used(p.day, orgOf(key)), "day of %s", key)
+				assert.Equal(t, l.totals[p.month][orgOf(key)], used(p.month, orgOf(key)), "month of %s", key)
+			}
+			assert.Zero(t, used(p.day, "unset"))
+			for status, want := range map[string]bool{"big200": true, "big429": true, "small429": true, "unset503": true, "unset200": false} {
+				_, seen := statuses.Load(status)
+				assert.Equal(t, want, seen, status)
+			}
+
+			require.NoError(t, p.reset("big"))
+			assert.Zero(t, used(p.month, "big"))
+			assert.Equal(t, l.totals[p.day]["big"], used(p.day, "big"))
+			assert.Equal(t, l.totals[p.month]["small"], used(p.month, "small"))
+		})
+	}
+}
