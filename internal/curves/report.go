@@ -46,7 +46,7 @@ func (c Curve) table(lines []line, plain []result) string {
 	}
 	rows.Flush()
 	for _, rule := range slices.Sorted(maps.Keys(c.Except)) {
-		fmt.Fprintf(&b, "Rule %s does not apply: %s\n", rule, c.Except[rule])
+		fmt.Fprintf(&b, "Rule %s does not apply from %gx: %s\n", rule, max(c.ExceptFrom, loads[0]), c.Except[rule])
 	}
 	return b.String()
 }

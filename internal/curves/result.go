@@ -29,6 +29,7 @@ type result struct {
 // period describes the requests that arrived in a span of time.
 type period struct {
 	Wait time.Duration // the median time until an answer or a refusal
+	Mean time.Duration // of the same times
 	Work work
 }
 
@@ -65,10 +66,12 @@ func (c Curve) summarize(during, after, neighbor []sample) result {
 
 func periodOf(samples []sample, from, to time.Duration) period {
 	var waits []time.Duration
+	var waited time.Duration
 	var sum work
 	for _, s := range samples {
 		if s.arrived >= from && s.arrived < to {
 			waits = append(waits, s.ended-s.arrived)
+			waited += s.ended - s.arrived
 			sum.Requests += s.work.Requests
 			sum.Calls += s.work.Calls
 			sum.Sockets += s.work.Sockets
@@ -79,5 +82,5 @@ func periodOf(samples []sample, from, to time.Duration) period {
 	}
 	slices.Sort(waits)
 	n := float64(len(waits))
-	return period{waits[len(waits)/2], work{sum.Requests / n, sum.Calls / n, sum.Sockets / n}}
+	return period{waits[len(waits)/2], waited / time.Duration(len(waits)), work{sum.Requests / n, sum.Calls / n, sum.Sockets / n}}
 }

@@ -49,6 +49,9 @@ type verdict struct {
 // faults returns the rules that r breaks, other than those of c.Except.
 func (c Curve) faults(r, plain result) []fault {
 	v := verdict{Curve: c}
+	if r.Load < c.ExceptFrom {
+		v.Except = nil
+	}
 	if r.Load <= 1 {
 		v.want(Serves, r.Failed <= plain.Failed, "%d of %d requests fail, and %d with plain code: %s", r.Failed, r.Requests, plain.Failed, r.Reason)
 	} else {
@@ -79,9 +82,12 @@ func (v *verdict) want(rule Rule, holds bool, format string, args ...any) {
 	}
 }
 
+// compareWaits also accepts a mean that is low enough. Where about half of the requests are refused at
+// once, a few of them move the median from the time of a refusal to that of an answer.
 func (v *verdict) compareWaits(rule Rule, p period, factor float64, other period, when string) {
-	limit := time.Duration(factor*float64(other.Wait)) + slackTime
-	v.want(rule, v.RealTime || p.Wait <= limit, "the median wait is %v, and %v %s", p.Wait, other.Wait, when)
+	within := func(d, others time.Duration) bool { return d <= time.Duration(factor*float64(others))+slackTime }
+	holds := v.RealTime || within(p.Wait, other.Wait) || within(p.Mean, other.Mean)
+	v.want(rule, holds, "the median wait is %v, and %v %s", p.Wait, other.Wait, when)
 }
 
 func (v *verdict) compareWork(rule Rule, p period, factor float64, other period, when string) {

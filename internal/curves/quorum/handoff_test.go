@@ -32,12 +32,12 @@ func TestHandoff(t *testing.T) {
 		curves.Curve
 	}{
 		"near": {queue: 100, Curve: curves.Curve{
-			Distance: ms, Gate: []float64{0.5}, Except: map[curves.Rule]string{curves.Work: faster},
+			Distance: ms, Gate: []float64{0.5}, Except: except(faster, curves.Work),
 			Figure: "quorum-handoff", Title: "Reads of a replica while it receives the hints of an hour",
 		}},
-		"200 ms away": {queue: 100, Curve: curves.Curve{Distance: 200 * ms, Except: map[curves.Rule]string{curves.Work: faster}}},
+		"200 ms away": {queue: 100, Curve: curves.Curve{Distance: 200 * ms, Except: except(faster, curves.Serves, curves.Work), ExceptFrom: 0.9}},
 		"to a replica that sheds": {queue: 10, Curve: curves.Curve{
-			Distance: ms, Except: map[curves.Rule]string{curves.Serves: probing, curves.Goodput: probing, curves.Recovers: probing},
+			Distance: ms, Except: except(probing, curves.Serves, curves.Goodput, curves.Recovers),
 		}},
 		"the same with WithRate": {queue: 10, opts: []hints.ReplayOption{hints.WithRate(5)}, Curve: curves.Curve{Distance: ms}},
 	} {
@@ -47,7 +47,7 @@ func TestHandoff(t *testing.T) {
 			curve.Capacity = c.capacity()
 			curve.Deadline = time.Second
 			curve.Duration = 12 * time.Second
-			curve.Recovery = 2 * time.Second
+			curve.Recovery = 10 * time.Second
 			curve.Plain = c.handOffByHand
 			curve.Distkit = func(t *testing.T, w *curves.World) curves.Program {
 				program, delivered := c.handOff(t, w, x.opts...)

@@ -68,15 +68,33 @@ func (op operation) check(t *testing.T, curvesByName map[string]curves.Curve) {
 	}
 }
 
+// The reasons why a rule cannot hold. docs/overload.md states them too.
+const (
+	coldStart = "the first calls wait for a host's first answer and then arrive together, which a queue of 50 ms does not hold"
+	lingers   = "up to 128 reads linger at the slow replica, where plain code pays a new connection for each"
+	inTurn    = "a hedged read calls the third replica only after another has refused, and then waits for it"
+	mayCount  = "the answer of the silent owner could still complete the quorum, together with that of a fallback"
+	slowsDown = "a write waits when the slow replica has its share of WithMaxBackground"
+)
+
+// except returns the exceptions of some rules for one reason.
+func except(reason string, rules ...curves.Rule) map[curves.Rule]string {
+	exceptions := map[curves.Rule]string{}
+	for _, rule := range rules {
+		exceptions[rule] = reason
+	}
+	return exceptions
+}
+
 func TestReads(t *testing.T) {
 	operation{}.check(t, map[string]curves.Curve{
 		"near":                     {Gate: []float64{2}},
-		"slow replicas":            {Gate: []float64{0.5}, Figure: "quorum-reads", Title: "Reads of two of three replicas that take 200 ms"},
-		"80 ms away":               {Gate: []float64{0.5}},
-		"200 ms away":              {Gate: []float64{0.5}},
 		"for minutes":              {},
-		"one slow replica":         {},
-		"one hangs behind a proxy": {},
+		"slow replicas":            {Gate: []float64{0.5}, Figure: "quorum-reads", Title: "Reads of two of three replicas that take 200 ms"},
+		"80 ms away":               {Gate: []float64{0.5}, Except: except(coldStart, curves.Serves), ExceptFrom: 0.9},
+		"200 ms away":              {Gate: []float64{0.5}, Except: except(coldStart, curves.Serves), ExceptFrom: 0.9},
+		"one slow replica":         {Except: except(lingers, curves.Work)},
+		"one hangs behind a proxy": {Except: except(lingers, curves.Work)},
 		"one drops packets":        {},
 		"TLS":                      {},
 		"HTTP2":                    {},
@@ -85,30 +103,30 @@ func TestReads(t *testing.T) {
 
 func TestHedgedReads(t *testing.T) {
 	operation{opts: []quorum.Option{quorum.WithHedge(quorum.Hedge{})}}.check(t, map[string]curves.Curve{
-		"near":              {Gate: []float64{2}},
-		"for minutes":       {Figure: "quorum-hedged", Title: "Hedged reads, beside plain code that calls all three replicas"},
-		"200 ms away":       {},
-		"one slow replica":  {},
-		"one drops packets": {},
+		"near":              {Gate: []float64{2}, Figure: "quorum-hedged", Title: "Hedged reads, beside plain code that calls all three replicas"},
+		"for minutes":       {},
+		"200 ms away":       {Except: except(inTurn, curves.Serves, curves.Goodput), ExceptFrom: 0.9},
+		"one slow replica":  {Except: except(inTurn, curves.Work)},
+		"one drops packets": {Except: except(inTurn, curves.Serves, curves.Waits, curves.Work), ExceptFrom: 0.9},
 	})
 }
 
 func TestSloppyReads(t *testing.T) {
 	operation{opts: []quorum.Option{quorum.WithSloppy(1)}}.check(t, map[string]curves.Curve{
 		"near":              {},
-		"200 ms away":       {},
-		"one drops packets": {},
+		"200 ms away":       {Except: except(coldStart, curves.Serves), ExceptFrom: 0.9},
+		"one drops packets": {Except: except(mayCount, curves.Waits, curves.Work), ExceptFrom: 1.1},
 	})
 }
 
 func TestWrites(t *testing.T) {
 	operation{write: true}.check(t, map[string]curves.Curve{
-		"near":                     {Gate: []float64{2}},
-		"200 ms away":              {Gate: []float64{0.5}, Figure: "quorum-writes", Title: "Writes to two of three replicas, 200 ms away"},
-		"one hangs behind a proxy": {Gate: []float64{0.5}},
+		"near":                     {Gate: []float64{2}, Figure: "quorum-writes", Title: "Writes to two of three replicas"},
 		"for minutes":              {},
 		"slow replicas":            {},
-		"one slow replica":         {},
+		"200 ms away":              {Gate: []float64{0.5}, Except: except(coldStart, curves.Serves), ExceptFrom: 0.9},
+		"one slow replica":         {Except: except(slowsDown, curves.Work), ExceptFrom: 1.1},
+		"one hangs behind a proxy": {Gate: []float64{0.5}},
 		"one drops packets":        {},
 		"TLS":                      {},
 	})
@@ -117,7 +135,7 @@ func TestWrites(t *testing.T) {
 func TestSloppyWrites(t *testing.T) {
 	operation{write: true, opts: []quorum.Option{quorum.WithSloppy(1)}, fallback: "d"}.check(t, map[string]curves.Curve{
 		"near":              {Gate: []float64{2}},
+		"200 ms away":       {Except: except(coldStart, curves.Serves), ExceptFrom: 0.9},
 		"one drops packets": {Figure: "quorum-sloppy", Title: "Sloppy writes while one owner drops packets"},
-		"200 ms away":       {},
 	})
 }

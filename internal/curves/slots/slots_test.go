@@ -1,0 +1,167 @@
+// Package slots has the curves of WithSlots.
+package slots
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distkit/distkit/internal/curves"
+	"github.com/distkit/distkit/ratelimit"
+	"github.com/distkit/distkit/ratelimit/httplimit"
+	"github.com/stretchr/testify/require"
+)
+
+const ms = time.Millisecond
+
+// store makes limiters in memory as slow as those in Redis, and counts their round trips.
+type store struct {
+	world     *curves.World
+	roundTrip time.Duration
+}
+
+// trip runs f in the middle of a round trip.
+func (s store) trip(f func()) {
+	defer s.world.Begin()()
+	time.Sleep(s.roundTrip / 2)
+	f()
+	time.Sleep(s.roundTrip / 2)
+}
+
+type remoteSlots struct {
+	store
+	slots *ratelimit.Slots
+}
+
+func (s remoteSlots) Acquire(ctx context.Context, key string) (_ func(), r ratelimit.Result, err error) {
+	var release func()
+	s.trip(func() { release, r, err = s.slots.Acquire(ctx, key) })
+	if !r.Allowed {
+		return release, r, err
+	}
+	return func() { s.trip(release) }, r, err
+}
+
+type remoteMeter struct {
+	store
+	ratelimit.Charger
+}
+
+func (m remoteMeter) Decide(ctx context.Context, key string, n int64) (r ratelimit.Result, err error) {
+	m.trip(func() { r, err = m.Charger.Decide(ctx, key, n) })
+	return r, err
+}
+
+func (m remoteMeter) Refund(ctx context.Context, key string, n int64) (err error) {
+	m.trip(func() { err = m.Charger.Refund(ctx, key, n) })
+	return err
+}
+
+func (s store) newSlots(t *testing.T, size int) remoteSlots {
+	slots, err := ratelimit.NewSlots(func(string) int { return size })
+	require.NoError(t, err)
+	return remoteSlots{s, slots}
+}
+
+func unlimited(t *testing.T) *ratelimit.Keyed {
+	k, err := ratelimit.NewKeyed(ratelimit.Unlimited)
+	require.NoError(t, err)
+	return k
+}
+
+func byPath(r *http.Request) (string, error) { return r.URL.Path, nil }
+
+func get(ctx context.Context, h http.Handler, path string) error {
+	w := httptest.NewRecorder()
+	h.ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodGet, path, nil))
+	if w.Code != http.StatusOK {
+		return errors.New(http.StatusText(w.Code))
+	}
+	return nil
+}
+
+func program(h http.Handler) curves.Program {
+	return curves.Program{
+		Request:  func(ctx context.Context, _ int) error { return get(ctx, h, "/busy") },
+		Neighbor: func(ctx context.Context, i int) error { return get(ctx, h, fmt.Sprint("/", i)) },
+	}
+}
+
+// One customer opens streams on a schedule. Plain code refuses at once if it gets no slot.
+func TestSlots(t *testing.T) {
+	for name, x := range map[string]struct {
+		size              int
+		stream, roundTrip time.Duration
+		curves.Curve
+	}{
+		"one slot":     {1, 10 * time.Second, ms, curves.Curve{Duration: time.Hour}},
+		"four slots":   {4, time.Second, ms, curves.Curve{Duration: 2 * time.Minute, Gate: []float64{0.9, 4}, Figure: "slots", Title: "Streams of one second in four slots"}},
+		"many slots":   {100, 100 * ms, ms, curves.Curve{Duration: 4 * time.Second}},
+		"short calls":  {4, 10 * ms, ms, curves.Curve{Duration: 4 * time.Second, Gate: []float64{4}}},
+		"Redis is far": {4, time.Second, 200 * ms, curves.Curve{Duration: 2 * time.Minute}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			stream := http.HandlerFunc(func(http.ResponseWriter, *http.Request) { time.Sleep(x.stream) })
+			curve := x.Curve
+			curve.Capacity = float64(x.size) / (x.stream + x.roundTrip).Seconds()
+			curve.Recovery = 2 * x.stream
+			curve.Distkit = func(t *testing.T, w *curves.World) curves.Program {
+				slots := store{w, x.roundTrip}.newSlots(t, x.size)
+				limit, err := httplimit.New(unlimited(t), httplimit.WithKey(byPath), httplimit.WithSlots(slots))
+				require.NoError(t, err)
+				return program(limit.Handler(stream))
+			}
+			curve.Plain = func(t *testing.T, w *curves.World) curves.Program {
+				slots := store{w, x.roundTrip}.newSlots(t, x.size)
+				return program(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+					release, result, _ := slots.Acquire(r.Context(), r.URL.Path)
+					defer release()
+					if !result.Allowed {
+						w.WriteHeader(http.StatusTooManyRequests)
+						return
+					}
+					stream(w, r)
+				}))
+			}
+			curves.Check(t, curve)
+		})
+	}
+}
+
+// A client with one slot sends its next request as soon as it has an answer. With two meters, as in the
+// manual, the slot is freed by the third round trip after that. Asking again takes round trips too, so the
+// wait suffices at any distance.
+func TestAClientWithinItsSlots(t *testing.T) {
+	for _, roundTrip := range []time.Duration{ms, 20 * ms, 200 * ms} {
+		synctest.Test(t, func(t *testing.T) {
+			s := store{new(curves.World), roundTrip}
+			estimate := func(*http.Request) int64 { return 100 }
+			limit, err := httplimit.New(remoteMeter{s, unlimited(t)}, httplimit.WithSlots(s.newSlots(t, 1)),
+				httplimit.WithMeter(estimate, remoteMeter{s, unlimited(t)}, remoteMeter{s, unlimited(t)}))
+			require.NoError(t, err)
+			answers := make(chan bool)
+			h := limit.Handler(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+				answers <- httplimit.SetCost(r.Context(), 1) == nil
+			}))
+
+			refused := 0
+			for range 45 {
+				go func() {
+					if get(t.Context(), h, "/") != nil {
+						answers <- false
+					}
+				}()
+				if !<-answers {
+					refused++
+				}
+			}
+			time.Sleep(time.Minute)
+			require.Zero(t, refused, "with a round trip of %v", roundTrip)
+		})
+	}
+}
