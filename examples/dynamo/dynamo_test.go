@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/examples/internal/client"
-	"github.com/distkit/distkit/internal/memnet"
 	"github.com/distkit/distkit/examples/internal/node"
 	"github.com/distkit/distkit/examples/internal/programtest"
 	"github.com/distkit/distkit/examples/internal/storage"
+	"github.com/distkit/distkit/internal/memnet"
 	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/vclock"
 	"github.com/stretchr/testify/assert"
