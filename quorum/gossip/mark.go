@@ -9,8 +9,8 @@ import (
 )
 
 // A digest can have marks, which tell something about its sender. A mark has the form of
-// an entry. The first release ignores entries of nodes that it does not know, so it can
-// read such a digest.
+// an entry. A node that knows no marks ignores entries of unknown nodes, so it can read such
+// a digest.
 
 // marked is the version in a mark. No node reaches it, because of counterLimit.
 var marked = version{math.MaxUint64, math.MaxUint64}

@@ -1,0 +1,109 @@
+// Tutorial runs a step of docs/tutorial.md: it starts instances of a small service in one process, with
+// an embedded Redis, sends them requests, and prints what has happened.
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"io"
+	"net/http/httptest"
+	"os"
+	"os/signal"
+
+	"github.com/alicebob/miniredis/v2"
+	"github.com/redis/go-redis/v9"
+)
+
+func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	status := run(ctx, os.Args[1:], os.Stdout, os.Stderr)
+	stop()
+	os.Exit(status)
+}
+
+type options struct {
+	step, instances int
+	outage, stay    bool
+}
+
+// run returns the exit status.
+func run(ctx context.Context, args []string, out, errs io.Writer) int {
+	var o options
+	flags := flag.NewFlagSet("tutorial", flag.ContinueOnError)
+	flags.SetOutput(errs)
+	flags.IntVar(&o.step, "step", 0, "the step of docs/tutorial.md, 0 to 5")
+	flags.IntVar(&o.instances, "instances", 1, "the number of instances of the service, 1 to 10")
+	flags.BoolVar(&o.outage, "outage", false, "stop Redis before the requests")
+	flags.BoolVar(&o.stay, "stay", false, "print the addresses, and serve until Ctrl-C")
+	switch err := flags.Parse(args); {
+	case err == flag.ErrHelp:
+		return 0
+	case err != nil:
+		return 2
+	}
+
+	if err := o.check(flags.Args()); err != nil {
+		fmt.Fprintln(errs, "tutorial:", err)
+		return 2
+	}
+	if err := o.demonstrate(ctx, out); err != nil {
+		fmt.Fprintln(errs, "tutorial:", err)
+		return 1
+	}
+	return 0
+}
+
+func (o options) check(rest []string) error {
+	switch {
+	case len(rest) > 0:
+		return fmt.Errorf("argument is %q, want only flags, such as -step 1", rest[0])
+	case o.step < 0 || o.step >= len(steps):
+		return fmt.Errorf("-step is %d, want 0 to %d", o.step, len(steps)-1)
+	case o.instances < 1 || o.instances > 10:
+		return fmt.Errorf("-instances is %d, want 1 to 10", o.instances)
+	}
+	return nil
+}
+
+// quiet drops the log of go-redis, which reports each failed dial.
+type quiet struct{}
+
+func (quiet) Printf(context.Context, string, ...any) {}
+
+func init() { redis.SetLogger(quiet{}) }
+
+func (o options) demonstrate(ctx context.Context, out io.Writer) error {
+	store, err := miniredis.Run()
+	if err != nil {
+		return err
+	}
+	defer store.Close()
+	db := new(database)
+	db.rows.Store("tea", "$4")
+
+	var urls balancer
+	for range o.instances {
+		client := redis.NewClient(&redis.Options{Addr: store.Addr(), ContextTimeoutEnabled: true, DialerRetries: 1})
+		defer client.Close()
+		handler, err := steps[o.step](db, client)
+		if err != nil {
+			return err
+		}
+		server := httptest.NewServer(handler)
+		defer server.Close()
+		urls = append(urls, server.URL)
+	}
+	if o.outage {
+		store.Close()
+	}
+
+	if err := o.report(ctx, out, urls, db); err != nil || !o.stay {
+		return err
+	}
+	for _, url := range urls {
+		fmt.Fprintf(out, "curl -i -H 'API-Key: eve' %s/prices/tea\n", url)
+	}
+	<-ctx.Done()
+	return nil
+}

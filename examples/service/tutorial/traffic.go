@@ -1,0 +1,100 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+)
+
+// balancer has the addresses of the instances, which get requests in turn.
+type balancer []string
+
+// send makes the request with the number i, and returns its body or the text of its status.
+func (b balancer) send(ctx context.Context, i int, customer, method, path string) (string, error) {
+	req, err := http.NewRequestWithContext(ctx, method, b[i%len(b)]+path, nil)
+	if err != nil {
+		return "", err
+	}
+	req.Header.Set("API-Key", customer)
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return "", err
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	if resp.StatusCode != http.StatusOK {
+		return resp.Status, err
+	}
+	return strings.TrimSpace(string(body)), err
+}
+
+// read lets a customer ask for the price of tea, and counts the answers.
+func (b balancer) read(ctx context.Context, customer string, times int) (string, error) {
+	answers := map[string]int{}
+	for i := range times {
+		answer, err := b.send(ctx, i, customer, http.MethodGet, "/prices/tea")
+		if err != nil {
+			return "", err
+		}
+		answers[answer]++
+	}
+	var counts []string
+	for _, answer := range slices.Sorted(maps.Keys(answers)) {
+		counts = append(counts, fmt.Sprintf("%d x %s", answers[answer], answer))
+	}
+	return strings.Join(counts, ", "), nil
+}
+
+// report sends the traffic of the tutorial, and prints its results.
+func (o options) report(ctx context.Context, out io.Writer, b balancer, db *database) error {
+	for _, c := range []struct {
+		name  string
+		times int
+	}{{"ann", 100}, {"bob", 10}} {
+		answers, err := b.read(ctx, c.name, c.times)
+		if err != nil {
+			return err
+		}
+		fmt.Fprintf(out, "%s asks %d times: %s\n", c.name, c.times, answers)
+	}
+	fmt.Fprintln(out, "reads of the database:", db.reads.Load())
+
+	switch {
+	case o.step == len(steps)-1:
+		return b.printMetrics(ctx, out)
+	case o.instances > 1 && !o.outage:
+		return b.changePrice(ctx, out)
+	}
+	return nil
+}
+
+// staleness is a little more than the default of redislru.WithMaxStaleness.
+const staleness = 2100 * time.Millisecond
+
+func (b balancer) changePrice(ctx context.Context, out io.Writer) error {
+	if _, err := b.send(ctx, 0, "sue", http.MethodPut, "/prices/tea?price=$5"); err != nil {
+		return err
+	}
+	time.Sleep(staleness)
+	answers, err := b.read(ctx, "sue", 10)
+	if err == nil {
+		fmt.Fprintln(out, "sue sets the price to $5, and two seconds later asks 10 times:", answers)
+	}
+	return err
+}
+
+// printMetrics prints the samples of the first instance.
+func (b balancer) printMetrics(ctx context.Context, out io.Writer) error {
+	text, err := b.send(ctx, 0, "", http.MethodGet, "/metrics")
+	for line := range strings.SplitSeq(text, "\n") {
+		if !strings.HasPrefix(line, "#") {
+			fmt.Fprintln(out, line)
+		}
+	}
+	return err
+}
