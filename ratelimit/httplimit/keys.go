@@ -29,6 +29,8 @@ func KeyByIP(trusted ...netip.Prefix) KeyFunc { return ClientIP{Trusted: trusted
 // KeyByHeader counts requests by the value of a header, such as an API key. A request without the
 // header, or with several, is answered with 400 or the status of WithKeyStatus. Check the value
 // before: a client that may choose any value gets a new bucket with each one.
+//
+// The preflight requests of browsers lack the header, so put the handler for CORS before the middleware.
 func KeyByHeader(name string) KeyFunc {
 	name = http.CanonicalHeaderKey(strings.TrimSpace(name)) // configuration files often have blanks
 	return func(r *http.Request) (string, error) {

@@ -136,7 +136,8 @@ func WithCost(cost func(*http.Request) int64) Option { return func(c *config) { 
 // log them. Use it to try a limit before you enforce it. A request also passes if it has no key, no
 // plan or a negative cost, or if the store is down. WithObserver then gets the error.
 //
-// WithConcurrency does not depend on the limit, and still refuses requests if you add it.
+// The headers still report the limit, and slow a client that paces itself; add WithoutHeaders against
+// that. WithConcurrency does not depend on the limit, and still refuses requests if you add it.
 func WithShadow() Option { return func(c *config) { c.shadow = true } }
 
 // WithSoft marks requests over the limit and lets them pass while a second bucket of the

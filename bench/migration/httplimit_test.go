@@ -1,0 +1,144 @@
+package migration
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/didip/tollbooth/v7"
+	"github.com/distkit/distkit/ratelimit"
+	"github.com/distkit/distkit/ratelimit/httplimit"
+	"github.com/go-chi/httprate"
+	"github.com/stretchr/testify/assert"
+	"github.com/ulule/limiter/v3"
+	"github.com/ulule/limiter/v3/drivers/middleware/stdlib"
+	"github.com/ulule/limiter/v3/drivers/store/memory"
+)
+
+var (
+	empty = http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
+	// The requests of httptest come from this address.
+	behindBalancer = httplimit.WithKey(httplimit.KeyByIP(netip.MustParsePrefix("192.0.2.1/32")))
+)
+
+func limited(limit ratelimit.Limit, a ratelimit.Algorithm, opts ...httplimit.Option) http.Handler {
+	keyed := must(ratelimit.NewKeyed(limit, ratelimit.WithAlgorithm(a)))
+	return must(httplimit.New(keyed, opts...)).Handler(empty)
+}
+
+func request(h http.Handler, path, forwardedFor string) *httptest.ResponseRecorder {
+	r := httptest.NewRequest(http.MethodGet, path, nil)
+	if forwardedFor != "" {
+		r.Header.Set("X-Forwarded-For", forwardedFor)
+	}
+	w := httptest.NewRecorder()
+	h.ServeHTTP(w, r)
+	return w
+}
+
+// served returns how many of 100 requests of one client h serves.
+func served(h http.Handler, path string) int {
+	return passing(func() bool { return request(h, path, "").Code == http.StatusOK })
+}
+
+// servedClients returns how many of 100 requests h serves if each has another X-Forwarded-For.
+func servedClients(h http.Handler) int {
+	i := 0
+	return passing(func() bool {
+		i++
+		return request(h, "/", fmt.Sprint("198.51.100.", i)).Code == http.StatusOK
+	})
+}
+
+// believesEverybody tests a limiter of 10 requests that believes X-Forwarded-For of any sender.
+func believesEverybody(theirs func() http.Handler) func(*testing.T) {
+	return inVirtualTime(func(t *testing.T) {
+		ten := ratelimit.PerMinute(10)
+		otherProxy := httplimit.WithKey(httplimit.KeyByIP(netip.MustParsePrefix("10.0.0.0/8")))
+		assert.Equal(t, 100, servedClients(theirs()))
+		assert.Equal(t, 100, servedClients(limited(ten, ratelimit.TokenBucket, behindBalancer)))
+		assert.Equal(t, 10, servedClients(limited(ten, ratelimit.TokenBucket)))
+		assert.Equal(t, 10, servedClients(limited(ten, ratelimit.TokenBucket, otherProxy)))
+	})
+}
+
+// hasLegacyHeaders tests a limiter of 10 requests a minute, at the beginning of a minute.
+func hasLegacyHeaders(theirs func() http.Handler) func(*testing.T) {
+	return inVirtualTime(func(t *testing.T) {
+		want := request(theirs(), "/", "").Header()
+		with := request(limited(ratelimit.PerMinute(10), ratelimit.FixedWindow, httplimit.WithUnixReset()), "/", "").Header()
+		without := request(limited(ratelimit.PerMinute(10), ratelimit.FixedWindow), "/", "").Header()
+		for _, name := range []string{"X-RateLimit-Limit", "X-RateLimit-Remaining", "X-RateLimit-Reset"} {
+			assert.NotEmpty(t, want.Get(name), name)
+			assert.Equal(t, want.Get(name), with.Get(name), name)
+			assert.Empty(t, without.Get(name), name)
+		}
+	})
+}
+
+func TestTollbooth(t *testing.T) {
+	theirs := func() http.Handler { return tollbooth.LimitHandler(tollbooth.NewLimiter(10, nil), empty) }
+	ours := func(opts ...httplimit.Option) http.Handler {
+		return limited(ratelimit.PerSecond(10), ratelimit.TokenBucket, opts...)
+	}
+	rows{
+		"LimitHandler(NewLimiter(10, nil), mux)": inVirtualTime(func(t *testing.T) {
+			path := func(r *http.Request) (string, error) { return r.URL.Path, nil }
+			twoPaths := func(h http.Handler) [2]int { return [2]int{served(h, "/a"), served(h, "/b")} }
+			assert.Equal(t, [2]int{10, 10}, twoPaths(theirs()))
+			assert.Equal(t, [2]int{10, 0}, twoPaths(ours()))
+			assert.Equal(t, [2]int{10, 10}, twoPaths(ours(httplimit.WithKey(httplimit.Join(httplimit.KeyByIP(), path)))))
+		}),
+		"X-Forwarded-For is believed by default": believesEverybody(theirs),
+		"RateLimit-Remaining, X-Rate-Limit-Limit": inVirtualTime(func(t *testing.T) {
+			old := request(theirs(), "/", "").Header()
+			legacy := request(ours(httplimit.WithLegacyHeaders()), "/", "").Header()
+			assert.Equal(t, "9", old.Get("RateLimit-Remaining"))
+			assert.Equal(t, "9", legacy.Get("X-RateLimit-Remaining"))
+			for _, name := range []string{"RateLimit-Remaining", "X-Rate-Limit-Limit"} {
+				assert.NotEmpty(t, old.Get(name), name)
+				assert.Empty(t, legacy.Get(name), name)
+			}
+		}),
+	}.run(t, "ratelimit.md", "didip/tollbooth")
+}
+
+//lint:file-ignore SA1019 Applications still call the deprecated functions of httprate.
+
+func TestHTTPRate(t *testing.T) {
+	rows{
+		"LimitByIP(100, time.Minute)": inVirtualTime(func(t *testing.T) {
+			theirs := httprate.LimitByIP(100, time.Minute)(empty)
+			ours := limited(ratelimit.PerMinute(100), ratelimit.SlidingWindow)
+			for _, pause := range []time.Duration{0, 90 * time.Second, 15 * time.Second} {
+				time.Sleep(pause)
+				assert.Equal(t, served(theirs, "/"), served(ours, "/"), "after %v", pause)
+			}
+			assert.Equal(t, "60", request(theirs, "/", "").Header().Get("Retry-After"))
+			assert.Contains(t, []string{"1", "2", "3", "4", "5"}, request(ours, "/", "").Header().Get("Retry-After"))
+		}),
+		"LimitByRealIP": believesEverybody(func() http.Handler { return httprate.LimitByRealIP(10, time.Minute)(empty) }),
+		"X-RateLimit-*": hasLegacyHeaders(func() http.Handler { return httprate.LimitByIP(10, time.Minute)(empty) }),
+	}.run(t, "ratelimit.md", "go-chi/httprate")
+}
+
+func TestUlule(t *testing.T) {
+	theirs := func(rate string, opts ...limiter.Option) http.Handler {
+		store := memory.NewStoreWithOptions(limiter.StoreOptions{}) // without the goroutine that cleans up
+		return stdlib.NewMiddleware(limiter.New(store, must(limiter.NewRateFromFormatted(rate)), opts...)).Handler(empty)
+	}
+	rows{
+		`NewRateFromFormatted("100-M")`: inVirtualTime(func(t *testing.T) {
+			old, ours := theirs("100-M"), limited(must(ratelimit.ParseLimit("100/min")), ratelimit.FixedWindow)
+			for _, want := range [][2]int{{100, 100}, {0, 100}, {100, 0}} { // at 0:31, 1:02 and 1:33
+				time.Sleep(31 * time.Second)
+				assert.Equal(t, want, [2]int{served(old, "/"), served(ours, "/")})
+			}
+		}),
+		"WithTrustForwardHeader(true)": believesEverybody(func() http.Handler { return theirs("10-M", limiter.WithTrustForwardHeader(true)) }),
+		"X-RateLimit-*":                hasLegacyHeaders(func() http.Handler { return theirs("10-M") }),
+	}.run(t, "ratelimit.md", "ulule/limiter")
+}
