@@ -6,11 +6,15 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/distkit/distkit/internal/testkit/repo"
 	"github.com/stretchr/testify/require"
 )
 
 // Every program in the folder is in the list, and the other way round.
 func TestList(t *testing.T) {
+	if !repo.IsClone("..") {
+		t.Skip("a copy of the root module lacks the examples that are modules of their own")
+	}
 	var out strings.Builder
 	list(&out)
 	folders, err := os.ReadDir(".")

@@ -78,8 +78,8 @@ func TestOurTestsPassInTheModuleCache(t *testing.T) {
 	u.run("get", "-t", library+"/...@"+branch)
 	u.env = append(u.env, "GOWORK=", "INSTALL=", "COMPAT_RELEASE=") // as on a user's machine
 	args := []string{"test", "-vet=off"}
-	for _, dir := range []string{"hash64", "repocheck", "install", "compat/upgrade"} {
-		args = append(args, path.Join(library, "internal", dir))
+	for _, dir := range []string{"examples", "internal/hash64", "internal/repocheck", "internal/install", "internal/compat/upgrade"} {
+		args = append(args, path.Join(library, dir))
 	}
 	u.run(args...)
 }

@@ -1,7 +1,6 @@
 package repocheck
 
 import (
-	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -18,11 +17,9 @@ const root = "../.."
 // would not notice which files they read, and would answer from its cache.
 var tree = os.DirFS(root)
 
-// The tests are about the repository. The module cache has the root module only, without the folders
-// of the others, and there they have nothing to check.
 func TestMain(m *testing.M) {
-	if _, err := fs.Stat(tree, "tools"); errors.Is(err, fs.ErrNotExist) {
-		fmt.Println("skipped: this is a copy of the root module, and no clone of the repository")
+	if !repo.IsClone(root) {
+		fmt.Println("skipped: these tests are about the repository, and this is a copy of its root module")
 		return
 	}
 	m.Run()

@@ -33,6 +33,13 @@ func Root(t testing.TB) string {
 	}
 }
 
+// IsClone reports whether the folder root has the whole repository. A user's module cache has the root
+// module only, without the folders of the other modules.
+func IsClone(root string) bool {
+	_, err := os.Stat(filepath.Join(root, "tools", "go.mod"))
+	return err == nil
+}
+
 // Modules returns the folders of the published modules, relative to Root. The first is ".".
 func Modules(t testing.TB) []string { return list(t, "modules") }
 
