@@ -4,122 +4,113 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/distkit/distkit"
 	"github.com/distkit/distkit/bloom"
-	"github.com/distkit/distkit/internal/hash64"
+	"github.com/distkit/distkit/internal/testkit"
 )
 
-func BenchmarkFilter(b *testing.B) {
-	for _, n := range []int{10_000, 1_000_000, 10_000_000} {
-		f := must(bloom.New(uint64(n), 0.01))
-		for i := range n {
-			f.AddHash(hash64.Integer(i))
-		}
-		hit, miss := make([]uint64, 1<<18), make([]uint64, 1<<18)
-		for i := range hit {
-			hit[i], miss[i] = hash64.Integer(i%n), hash64.Integer(n+i)
-		}
-		out := make([]bool, 1024)
-		for name, hs := range map[string][]uint64{"hit": hit, "miss": miss} {
-			b.Run(fmt.Sprintf("op=Contains/n=%d/key=%s", n, name), func(b *testing.B) {
-				i := 0
-				for b.Loop() {
-					out[i&1023] = f.ContainsHash(hs[i&(1<<18-1)])
-					i++
-				}
-			})
-			b.Run(fmt.Sprintf("op=ContainsHashes/n=%d/key=%s", n, name), func(b *testing.B) {
-				for i := 0; i < b.N; i += len(out) {
-					at := i & (1<<18 - 1)
-					f.ContainsHashes(out, hs[at:at+len(out)])
-				}
-			})
-		}
-		b.Run(fmt.Sprintf("op=Add/n=%d", n), func(b *testing.B) {
-			i := 0
-			for b.Loop() {
-				f.AddHash(hit[i&(1<<18-1)])
-				i++
-			}
-		})
-		b.Run(fmt.Sprintf("op=AddHashes/n=%d", n), func(b *testing.B) {
-			for i := 0; i < b.N; i += len(out) {
-				at := i & (1<<18 - 1)
-				f.AddHashes(hit[at : at+len(out)])
-			}
-		})
+// All filters of these benchmarks are made for 1 % false positives.
+const benchRate = 0.01
+
+type benchSet interface {
+	ContainsString(key string) bool
+	Bits() uint64
+}
+
+type benchFilter interface {
+	benchSet
+	AddString(key string) bool
+}
+
+// eachFilter runs f for empty filters for n keys: the default type in three sizes, and the others in one.
+func eachFilter(b *testing.B, f func(b *testing.B, filter benchFilter, n int)) {
+	for _, x := range []struct {
+		name  string
+		n     int
+		build func(n uint64) benchFilter
+	}{
+		{"Filter", 100_000, func(n uint64) benchFilter { return must(bloom.New(n, benchRate)) }},
+		{"Filter", 1_000_000, func(n uint64) benchFilter { return must(bloom.New(n, benchRate)) }},
+		{"Filter", 10_000_000, func(n uint64) benchFilter { return must(bloom.New(n, benchRate)) }},
+		{"Concurrent", 1_000_000, func(n uint64) benchFilter { return must(bloom.NewConcurrent(n, benchRate)) }},
+		{"Classic", 1_000_000, func(n uint64) benchFilter { return must(bloom.NewClassic(n, benchRate)) }},
+		{"Counting", 1_000_000, func(n uint64) benchFilter { return must(bloom.NewCounting(n, benchRate)) }},
+		{"Scalable", 1_000_000, func(n uint64) benchFilter { return must(bloom.NewScalable(n/100, benchRate)) }},
+		{"Rotating", 1_000_000, func(n uint64) benchFilter { return must(bloom.NewRotating(n, benchRate)) }},
+	} {
+		b.Run(fmt.Sprintf("type=%s/keys=%d", x.name, x.n), func(b *testing.B) { f(b, x.build(uint64(x.n)), x.n) })
 	}
 }
 
-func BenchmarkNew(b *testing.B) {
-	for b.Loop() {
-		must(bloom.New(1, 0.01))
+func perKey(b *testing.B, filter any, keys []string, f func(string) bool) {
+	if _, ok := filter.(*bloom.Concurrent); ok {
+		testkit.PerKeyParallel(b, keys, f)
+	} else {
+		testkit.PerKey(b, keys, f)
 	}
 }
 
-func BenchmarkStatic(b *testing.B) {
-	for _, n := range []int{1_000_000, 10_000_000} {
-		all := make([]uint64, n)
-		for i := range all {
-			all[i] = hash64.Integer(i)
-		}
-		s := must(bloom.NewStatic(all, 1.0/256))
-		b.Run(fmt.Sprintf("op=Contains/n=%d", n), func(b *testing.B) {
-			i := 0
-			for b.Loop() {
-				s.ContainsHash(all[i%(1<<19)])
-				i++
-			}
-		})
-	}
-	all := make([]uint64, 1_000_000)
-	for i := range all {
-		all[i] = hash64.Integer(i)
-	}
-	b.Run("op=New/n=1000000", func(b *testing.B) {
-		for b.Loop() {
-			must(bloom.NewStatic(all, 1.0/256))
-		}
+func BenchmarkAddString(b *testing.B) {
+	eachFilter(b, func(b *testing.B, filter benchFilter, n int) {
+		perKey(b, filter, testkit.Keys(0, min(n, 1_000_000)), filter.AddString)
 	})
 }
 
-func BenchmarkRotating(b *testing.B) {
-	const n = 1_000_000
-	r := must(bloom.NewRotating(n, 0.01))
-	hs := make([]uint64, 1<<19)
-	for i := range 2 * n {
-		r.AddHash(hash64.Integer(i))
-	}
-	for i := range hs {
-		hs[i] = hash64.Integer(i)
-	}
-	b.Run("op=Contains/key=miss", func(b *testing.B) {
-		i := 0
-		for b.Loop() {
-			r.ContainsHash(hs[i%(1<<19)])
-			i++
+// The filter is full, and the keys that are asked for are absent.
+func BenchmarkContainsString(b *testing.B) {
+	eachFilter(b, func(b *testing.B, filter benchFilter, n int) {
+		for first := 0; first < n; first += 100_000 {
+			for _, key := range testkit.Keys(first, 100_000) {
+				filter.AddString(key)
+			}
 		}
+		measureLookups(b, filter, n)
 	})
-	b.Run("op=Add", func(b *testing.B) {
-		i := 0
-		for b.Loop() {
-			r.AddHash(hash64.Integer(i))
-			i++
-		}
+	b.Run("type=Static/keys=1000000", func(b *testing.B) {
+		measureLookups(b, must(bloom.NewStatic(hashesOfKeys(1_000_000), benchRate)), 1_000_000)
 	})
 }
 
-func BenchmarkView(b *testing.B) {
-	f := must(bloom.New(10_000, 0.01))
-	encoded := must(f.MarshalBinary())
-	b.Run("op=OpenView", func(b *testing.B) {
-		i := uint64(0)
+func measureLookups(b *testing.B, filter benchSet, n int) {
+	absent := testkit.Keys(n, 1<<18)
+	perKey(b, filter, absent, filter.ContainsString)
+	positives := 0
+	for _, key := range absent {
+		if filter.ContainsString(key) {
+			positives++
+		}
+	}
+	b.ReportMetric(100*float64(positives)/float64(len(absent)), "%false-positives")
+	b.ReportMetric(float64(filter.Bits())/float64(n), "bits/key")
+}
+
+func hashesOfKeys(n int) []uint64 {
+	hashes := make([]uint64, n)
+	for i, key := range testkit.Keys(0, n) {
+		hashes[i] = distkit.HashString(key)
+	}
+	return hashes
+}
+
+// A batch overlaps the cache misses of its keys, which are hashed already.
+func BenchmarkContainsHashes(b *testing.B) {
+	b.Run("keys=10000000/batch=1024", func(b *testing.B) {
+		filter := must(bloom.New(10_000_000, benchRate))
+		hashes := hashesOfKeys(1 << 20)
+		filter.AddHashes(hashes)
+		found := make([]bool, 1024)
+		for at := 0; b.Loop(); at = (at + len(found)) % len(hashes) {
+			filter.ContainsHashes(found, hashes[at:at+len(found)])
+		}
+		b.ReportMetric(float64(b.Elapsed())/float64(b.N*len(found)), "ns/key")
+	})
+}
+
+func BenchmarkNewStatic(b *testing.B) {
+	b.Run("keys=1000000", func(b *testing.B) {
+		hashes := hashesOfKeys(1_000_000)
 		for b.Loop() {
-			v, err := bloom.OpenView(encoded)
-			if err != nil {
-				b.Fatal(err)
-			}
-			v.ContainsHash(i)
-			i++
+			must(bloom.NewStatic(hashes, benchRate))
 		}
 	})
 }

@@ -2,6 +2,9 @@ package cms_test
 
 import (
 	"fmt"
+	"maps"
+	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -9,104 +12,118 @@ import (
 	"github.com/distkit/distkit/internal/testkit"
 )
 
-func BenchmarkAddHash(b *testing.B) {
-	for name, opts := range modes {
-		b.Run("kind="+name, func(b *testing.B) {
-			s := must(cms.New(0.001, 0.01, opts...))
-			perHash(b, s.AddHash)
-		})
+// benchStream has a million additions of 100,000 keys, of which a few are very frequent.
+var benchStream = sync.OnceValue(func() []string { return testkit.SkewedKeys(1_000_000, 100_000) })
+
+func exactCounts() map[string]uint64 {
+	counts := map[string]uint64{}
+	for _, key := range benchStream() {
+		counts[key]++
 	}
+	return counts
 }
 
-func BenchmarkAdd(b *testing.B) {
-	keys := make([]string, 1<<10)
-	for i := range keys {
-		keys[i] = fmt.Sprintf("key-%012d", i)
+func filledTopK(k int) *cms.TopK {
+	top := must(cms.NewTopK(k))
+	for _, key := range benchStream() {
+		top.AddString(key)
 	}
-	for name, opts := range map[string][]cms.Option{"plain": nil, "secret": {cms.WithSecret(secret)}} {
-		b.Run("kind="+name, func(b *testing.B) {
-			s := must(cms.New(0.01, 0.01, opts...))
-			perHash(b, func(h uint64) uint64 { return s.AddString(keys[h&(1<<10-1)]) })
-		})
-	}
+	return top
 }
 
-func BenchmarkCountHash(b *testing.B) {
-	for name, opts := range modes {
-		b.Run("kind="+name, func(b *testing.B) {
-			s := must(cms.New(0.001, 0.01, opts...))
-			for next := testkit.Zipf(1, 1, 1<<20); s.Total() < 1<<20; {
-				s.AddHash(next())
+// %found is the share of the true top k that the items include after one pass of the stream.
+func BenchmarkTopKAddString(b *testing.B) {
+	for _, k := range []int{10, 100, 1000} {
+		b.Run(fmt.Sprint("k=", k), func(b *testing.B) {
+			testkit.PerKey(b, benchStream(), must(cms.NewTopK(k)).AddString)
+
+			counts := exactCounts()
+			kth := slices.Sorted(maps.Values(counts))[len(counts)-k]
+			top := filledTopK(k)
+			found := 0
+			for item := range top.Items() {
+				if counts[item.Key] >= kth {
+					found++
+				}
 			}
-			perHash(b, s.CountHash)
+			b.ReportMetric(100*float64(found)/float64(k), "%found")
+			b.ReportMetric(float64(top.SizeBytes()), "B/sketch")
 		})
 	}
 }
 
-func BenchmarkConcurrentAddHash(b *testing.B) {
-	for name, opts := range modes {
-		b.Run("kind="+name, func(b *testing.B) {
-			s := must(cms.NewConcurrent(0.001, 0.01, opts...))
-			perHash(b, s.AddHash)
+func BenchmarkTopKAddStringN(b *testing.B) {
+	b.Run("k=100", func(b *testing.B) {
+		top := must(cms.NewTopK(100))
+		testkit.PerKey(b, benchStream(), func(key string) uint64 { return top.AddStringN(key, 500) })
+	})
+}
+
+func BenchmarkTopKItems(b *testing.B) {
+	b.Run("k=100", func(b *testing.B) {
+		top := filledTopK(100)
+		for b.Loop() {
+			for range top.Items() {
+			}
+		}
+	})
+}
+
+func BenchmarkTrendingAddString(b *testing.B) {
+	b.Run("k=100", func(b *testing.B) {
+		testkit.PerKey(b, benchStream(), must(cms.NewTrending(100, time.Minute)).AddString)
+	})
+}
+
+// These sketches are too high by at most 0.1 % of all additions, with a probability of 99 %.
+func BenchmarkAddString(b *testing.B) {
+	b.Run("type=Sketch", func(b *testing.B) {
+		testkit.PerKey(b, benchStream(), must(cms.New(0.001, 0.01)).AddString)
+	})
+	b.Run("type=Window", func(b *testing.B) {
+		testkit.PerKey(b, benchStream(), must(cms.NewWindow(0.001, 0.01, time.Hour)).AddString)
+	})
+	b.Run("type=Concurrent", func(b *testing.B) {
+		testkit.PerKeyParallel(b, benchStream(), must(cms.NewConcurrent(0.001, 0.01)).AddString)
+	})
+	b.Run("type=Sharded", func(b *testing.B) {
+		sharded := must(cms.NewSharded(0.001, 0.01))
+		testkit.PerKeyParallel(b, benchStream(), func(key string) any {
+			sharded.AddString(key)
+			return nil
+		})
+	})
+}
+
+// overcount/key is the mean error after a million additions, for which the bound is 1,000.
+func BenchmarkCountString(b *testing.B) {
+	for _, conservative := range []bool{false, true} {
+		b.Run(fmt.Sprint("conservative=", conservative), func(b *testing.B) {
+			sketch := must(cms.New(0.001, 0.01))
+			if conservative {
+				sketch = must(cms.New(0.001, 0.01, cms.WithConservative()))
+			}
+			for _, key := range benchStream() {
+				sketch.AddString(key)
+			}
+			testkit.PerKey(b, benchStream(), sketch.CountString)
+
+			counts := exactCounts()
+			var excess uint64
+			for key, count := range counts {
+				excess += sketch.CountString(key) - count
+			}
+			b.ReportMetric(float64(excess)/float64(len(counts)), "overcount/key")
+			b.ReportMetric(float64(sketch.SizeBytes()), "B/sketch")
 		})
 	}
-}
-
-func BenchmarkTopKAddHash(b *testing.B) {
-	t, key := must(cms.NewTopK(100)), []byte("key")
-	perHash(b, func(h uint64) uint64 { return t.AddHash(h, key) })
-}
-
-func BenchmarkTrendingAddHashAt(b *testing.B) {
-	t, key, now := must(cms.NewTrending(100, time.Second)), []byte("key"), noon
-	perHash(b, func(h uint64) uint64 {
-		now = now.Add(time.Microsecond)
-		return uint64(t.AddHashAt(now, h, key))
-	})
-}
-
-func BenchmarkWindowAddHashAt(b *testing.B) {
-	w, now := must(cms.NewWindow(0.001, 0.01, time.Second, cms.WithPanes(6))), noon
-	perHash(b, func(h uint64) uint64 {
-		now = now.Add(time.Microsecond)
-		return w.AddHashAt(now, h)
-	})
-}
-
-func BenchmarkWindowCountHashAt(b *testing.B) {
-	w := must(cms.NewWindow(0.001, 0.01, time.Second, cms.WithPanes(6)))
-	w.AddHashAt(noon, 1)
-	perHash(b, func(h uint64) uint64 { return w.CountHashAt(noon, h) })
 }
 
 func BenchmarkMerge(b *testing.B) {
-	s, other := must(cms.New(0.001, 0.01)), must(cms.New(0.001, 0.01))
+	sketch, other := must(cms.New(0.001, 0.01)), must(cms.New(0.001, 0.01))
 	for b.Loop() {
-		if err := s.Merge(other); err != nil {
+		if err := sketch.Merge(other); err != nil {
 			b.Fatal(err)
 		}
-	}
-}
-
-func BenchmarkAppendBinary(b *testing.B) {
-	s, buf := must(cms.New(0.001, 0.01)), []byte(nil)
-	for b.Loop() {
-		buf = must(s.AppendBinary(buf[:0]))
-	}
-}
-
-// perHash runs f for 65,536 skewed hashes, which it draws before the clock starts.
-func perHash(b *testing.B, f func(h uint64) uint64) {
-	ids, next := make([]uint64, 1<<16), testkit.Zipf(1, 1, 1<<20)
-	for i := range ids {
-		ids[i] = next()
-	}
-	sum, i := uint64(0), 0
-	for b.Loop() {
-		sum += f(ids[i&(1<<16-1)])
-		i++
-	}
-	if sum == 0 && b.N > 1<<16 {
-		b.Fatal("nothing was counted")
 	}
 }

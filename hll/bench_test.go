@@ -1,46 +1,108 @@
 package hll_test
 
 import (
+	"fmt"
+	"math"
 	"testing"
+	"time"
 
 	"github.com/distkit/distkit/hll"
+	"github.com/distkit/distkit/internal/testkit"
 )
 
-func BenchmarkAddHash(b *testing.B) {
-	s, e, c := must(hll.New(14, hll.WithDense())), must(hll.NewExaLogLog(11, hll.WithDense())), must(hll.NewConcurrent(14))
-	for name, add := range map[string]func(uint64) bool{"Sketch": s.AddHash, "ExaLogLog": e.AddHash, "Concurrent": c.AddHash} {
-		b.Run("type="+name, func(b *testing.B) {
-			for i := uint64(0); b.Loop(); i++ {
-				add(i)
+type benchSketch interface {
+	AddString(key string) bool
+	Estimate() uint64
+	SizeBytes() int
+}
+
+// benchTypes have about the same error, 0.8 %.
+var benchTypes = []struct {
+	name  string
+	build func() benchSketch
+}{
+	{"Sketch", func() benchSketch { return must(hll.New(14)) }},
+	{"ExaLogLog", func() benchSketch { return must(hll.NewExaLogLog(11)) }},
+	{"Concurrent", func() benchSketch { return must(hll.NewConcurrent(14)) }},
+	{"Window", func() benchSketch { return must(hll.NewWindow(14, time.Hour)) }},
+}
+
+func withKeys[S benchSketch](s S, keys []string) S {
+	for _, key := range keys {
+		s.AddString(key)
+	}
+	return s
+}
+
+func BenchmarkAddString(b *testing.B) {
+	keys := testkit.Keys(0, 250_000)
+	for _, x := range benchTypes {
+		b.Run("type="+x.name, func(b *testing.B) {
+			if s := x.build(); x.name == "Concurrent" {
+				testkit.PerKeyParallel(b, keys, s.AddString)
+			} else {
+				testkit.PerKey(b, keys, s.AddString)
 			}
 		})
 	}
 }
 
+// %error is the root mean square for 30 sets.
 func BenchmarkEstimate(b *testing.B) {
-	s, e := must(hll.New(14, hll.WithDense())), must(hll.NewExaLogLog(11, hll.WithDense()))
-	for i := range uint64(1_000_000) {
-		s.AddHash(i)
-		e.AddHash(i)
+	const sets = 30
+	for _, x := range benchTypes {
+		for _, n := range []int{1000, 100_000} {
+			b.Run(fmt.Sprintf("type=%s/keys=%d", x.name, n), func(b *testing.B) {
+				var s benchSketch
+				var squares float64
+				for set := range sets {
+					s = withKeys(x.build(), testkit.Keys(set*n, n))
+					miss := float64(s.Estimate())/float64(n) - 1
+					squares += miss * miss
+				}
+				for b.Loop() {
+					s.Estimate()
+				}
+				b.ReportMetric(100*math.Sqrt(squares/sets), "%error")
+				b.ReportMetric(float64(s.SizeBytes()), "B/sketch")
+			})
+		}
 	}
-	for name, estimate := range map[string]func() uint64{"Sketch": s.Estimate, "ExaLogLog": e.Estimate} {
-		b.Run("type="+name, func(b *testing.B) {
-			var sum uint64
+}
+
+func BenchmarkBounds(b *testing.B) {
+	s := withKeys(must(hll.New(14)), testkit.Keys(0, 250_000))
+	for b.Loop() {
+		s.Bounds(3)
+	}
+}
+
+func BenchmarkNewAddEstimate(b *testing.B) {
+	for _, n := range []int{10, 3000} {
+		b.Run(fmt.Sprint("keys=", n), func(b *testing.B) {
+			keys := testkit.Keys(0, n)
+			b.ReportAllocs()
 			for b.Loop() {
-				sum += estimate()
+				withKeys(must(hll.New(14)), keys).Estimate()
 			}
 		})
+	}
+}
+
+func BenchmarkMerge(b *testing.B) {
+	x := withKeys(must(hll.New(14)), testkit.Keys(0, 100_000))
+	y := withKeys(must(hll.New(14)), testkit.Keys(100_000, 100_000))
+	for b.Loop() {
+		if err := x.Merge(y); err != nil {
+			b.Fatal(err)
+		}
 	}
 }
 
 func BenchmarkIntersect(b *testing.B) {
-	x, y := must(hll.New(12)), must(hll.New(12))
-	for i := range uint64(40_000) {
-		x.AddHash(i)
-		y.AddHash(i + 38_000)
-	}
-	var sum float64
+	x := withKeys(must(hll.New(14)), testkit.Keys(0, 100_000))
+	y := withKeys(must(hll.New(14)), testkit.Keys(90_000, 100_000))
 	for b.Loop() {
-		sum += must(hll.Intersect(x, y)).Both
+		must(hll.Intersect(x, y))
 	}
 }

@@ -1,29 +1,70 @@
 package merkle_test
 
 import (
-	"math/rand/v2"
+	"fmt"
+	"net"
 	"testing"
+
+	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/merkle"
+	"github.com/stretchr/testify/require"
 )
 
-func BenchmarkPut(b *testing.B) {
-	rng := rand.New(rand.NewPCG(1, 2))
-	t := newTree(b)
-	for b.Loop() {
-		t.PutHash(rng.Uint64(), 1)
+func putAll(tree *merkle.Tree, keys []string, version string) *merkle.Tree {
+	for _, key := range keys {
+		tree.PutString(key, []byte(version))
+	}
+	return tree
+}
+
+// Each call gives an existing row a new version.
+func BenchmarkPutString(b *testing.B) {
+	for _, n := range []int{10_000, 1_000_000} {
+		b.Run(fmt.Sprint("rows=", n), func(b *testing.B) {
+			keys := testkit.Keys(0, n)
+			tree := putAll(newTree(b), keys, "old")
+			version := []byte{0}
+			testkit.PerKey(b, keys, func(key string) any {
+				if key == keys[0] {
+					version[0]++
+				}
+				tree.PutString(key, version)
+				return nil
+			})
+			b.ReportMetric(float64(tree.SizeBytes())/float64(n), "B/row")
+		})
 	}
 }
 
-// This compares two replicas from beginning to end, by the number of entries that differ.
-func BenchmarkSession(b *testing.B) {
-	for name, d := range map[string]int{"d=0": 0, "d=10": 10, "d=1000": 1000} {
-		b.Run("n=10000/"+name, func(b *testing.B) {
-			rng := rand.New(rand.NewPCG(3, 4))
-			left, right := replicas(rng, shapes["uniform"], 10_000, d)
-			x, y := treeOf(b, left), treeOf(b, right)
+// Two replicas of a million rows find their differences over a pipe, both sides together.
+func BenchmarkSyncAll(b *testing.B) {
+	keys := testkit.Keys(0, 1_000_000)
+	here := putAll(newTree(b), keys, "old")
+	there := putAll(newTree(b), keys, "old")
+	for _, differences := range []int{0, 1, 100, 10_000} {
+		putAll(there, keys[:differences], "new")
+		b.Run(fmt.Sprintf("rows=%d/differences=%d", len(keys), differences), func(b *testing.B) {
+			var stats merkle.Stats
 			b.ReportAllocs()
 			for b.Loop() {
-				exchange(b, x, y)
+				stats = syncOverPipe(b, here, there)
 			}
+			require.EqualValues(b, differences, stats.Diffs)
+			b.ReportMetric(float64(stats.BytesIn+stats.BytesOut), "B/session")
+			b.ReportMetric(float64(stats.Messages), "messages/session")
 		})
 	}
+}
+
+func syncOverPipe(b *testing.B, here, there *merkle.Tree) merkle.Stats {
+	initiator, err := here.Initiate()
+	require.NoError(b, err)
+	responder, err := there.Respond()
+	require.NoError(b, err)
+	near, far := net.Pipe()
+	defer near.Close()
+	go func() { _, _ = merkle.SyncAll(far, responder) }()
+	_, err = merkle.SyncAll(near, initiator)
+	require.NoError(b, err)
+	return initiator.Stats()
 }

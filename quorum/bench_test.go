@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/distkit/distkit/quorum"
+	"github.com/stretchr/testify/require"
 )
 
 func instant(context.Context, quorum.Target) (int, error) { return 1, nil }
@@ -17,40 +18,54 @@ func names(n int) (out []string) {
 	return out
 }
 
+// The replicas of these benchmarks answer at once, so they show the cost of the coordinator alone.
+
+func inParallel(b *testing.B, operation func() error) {
+	b.ReportAllocs()
+	b.RunParallel(func(pb *testing.PB) {
+		for pb.Next() {
+			if err := operation(); err != nil {
+				b.Error(err)
+				return
+			}
+		}
+	})
+}
+
 func BenchmarkRead(b *testing.B) {
-	for _, x := range []struct{ n, r int }{{3, 1}, {3, 2}, {5, 3}, {7, 4}} {
-		b.Run(fmt.Sprintf("n=%d/r=%d", x.n, x.r), func(b *testing.B) {
-			c, err := quorum.New(x.n, x.r, 1)
-			if err != nil {
-				b.Fatal(err)
+	for _, x := range []struct {
+		n, r   int
+		hedged bool
+	}{{3, 1, false}, {3, 2, false}, {3, 2, true}, {5, 3, false}} {
+		b.Run(fmt.Sprintf("replicas=%d/answers=%d/hedged=%t", x.n, x.r, x.hedged), func(b *testing.B) {
+			var opts []quorum.Option
+			if x.hedged {
+				opts = append(opts, quorum.WithHedge(quorum.Hedge{}))
 			}
+			c, err := quorum.New(x.n, x.r, 1, opts...)
+			require.NoError(b, err)
 			prefs := names(x.n)
-			ctx := context.Background()
-			b.ReportAllocs()
-			for b.Loop() {
-				if _, err := quorum.Read(ctx, c, prefs, quorum.Op[int]{Call: instant}); err != nil {
-					b.Fatal(err)
-				}
-			}
+			inParallel(b, func() error {
+				_, err := quorum.Read(context.Background(), c, prefs, quorum.Op[int]{Call: instant})
+				return err
+			})
+			require.NoError(b, c.Close(context.Background()))
+			b.ReportMetric(float64(c.Stats().Calls)/float64(b.N), "calls/op")
 		})
 	}
 }
 
 func BenchmarkWrite(b *testing.B) {
-	for _, n := range []int{3, 7} {
-		b.Run(fmt.Sprintf("n=%d", n), func(b *testing.B) {
+	for _, n := range []int{3, 5} {
+		b.Run(fmt.Sprintf("replicas=%d/acks=%d", n, n/2+1), func(b *testing.B) {
 			c, err := quorum.New(n, 1, n/2+1)
-			if err != nil {
-				b.Fatal(err)
-			}
+			require.NoError(b, err)
 			prefs := names(n)
-			ctx := context.Background()
-			b.ReportAllocs()
-			for b.Loop() {
-				if _, err := quorum.Write(ctx, c, prefs, quorum.WriteOp{Call: func(context.Context, quorum.Target) error { return nil }}); err != nil {
-					b.Fatal(err)
-				}
-			}
+			write := quorum.WriteOp{Call: func(context.Context, quorum.Target) error { return nil }}
+			inParallel(b, func() error {
+				_, err := quorum.Write(context.Background(), c, prefs, write)
+				return err
+			})
 		})
 	}
 }
@@ -80,14 +95,13 @@ func BenchmarkWriteBatch(b *testing.B) {
 	}
 }
 
-// BenchmarkFloor measures a majority read that is written by hand with a channel. It is
-// the least that such a read costs.
-func BenchmarkFloor(b *testing.B) {
-	for _, n := range []int{3, 7} {
-		b.Run(fmt.Sprintf("n=%d", n), func(b *testing.B) {
-			b.ReportAllocs()
-			for b.Loop() {
+// This is a read with goroutines and a channel, without distkit.
+func BenchmarkReadByHand(b *testing.B) {
+	for _, n := range []int{3, 5} {
+		b.Run(fmt.Sprintf("replicas=%d/answers=%d", n, n/2+1), func(b *testing.B) {
+			inParallel(b, func() error {
 				ctx, cancel := context.WithCancel(context.Background())
+				defer cancel()
 				results := make(chan int, n)
 				for range n {
 					go func() {
@@ -98,8 +112,8 @@ func BenchmarkFloor(b *testing.B) {
 				for range n/2 + 1 {
 					<-results
 				}
-				cancel()
-			}
+				return nil
+			})
 		})
 	}
 }

@@ -2,133 +2,144 @@ package ring_test
 
 import (
 	"fmt"
-	"math/rand/v2"
-	"runtime"
-	"strconv"
-	"strings"
+	"maps"
+	"slices"
 	"testing"
 
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/ring"
+	"github.com/stretchr/testify/require"
 )
 
-func BenchmarkLocate(b *testing.B) {
-	for _, n := range []int{10, 100, 1000} {
-		b.Run(fmt.Sprintf("n=%d", n), func(b *testing.B) {
-			r := benchRing(b, n)
-			hashes := randomHashes()
-			i, sum := 0, 0
-			for b.Loop() {
-				sum += r.Locate(hashes[i&(1<<16-1)])
-				i++
-			}
-		})
+// inZones returns n nodes in three zones.
+func inZones(n int) []ring.Node {
+	nodes := make([]ring.Node, n)
+	for i := range nodes {
+		nodes[i] = ring.Node{ID: fmt.Sprint("node-", i), Zone: fmt.Sprint("zone-", i%3)}
 	}
+	return nodes
 }
 
-func BenchmarkAppendLocate(b *testing.B) {
-	r, hashes, dst := benchRing(b, 100), randomHashes(), make([]int, 0, 3)
-	i := 0
-	for b.Loop() {
-		dst = r.AppendLocate(dst[:0], hashes[i&(1<<16-1)], 3)
-		i++
-	}
-}
-
-func BenchmarkAddRemove(b *testing.B) {
-	r := benchRing(b, 100)
-	for b.Loop() {
-		added, err := r.Add(ring.Node{ID: "new"})
-		if err == nil {
-			_, err = added.Remove("new")
-		}
-		if err != nil {
-			b.Fatal(err)
-		}
-	}
-}
-
-func benchRing(b *testing.B, n int) *ring.Ring {
-	ids := make([]string, n)
-	for i := range ids {
-		ids[i] = fmt.Sprint("node-", i)
-	}
-	r, err := ring.New(ring.Nodes(ids...))
-	if err != nil {
-		b.Fatal(err)
-	}
-	return r
-}
-
-func randomHashes() []uint64 {
-	rng := rand.New(rand.NewPCG(1, 2))
-	hashes := make([]uint64, 1<<16)
-	for i := range hashes {
-		hashes[i] = rng.Uint64()
-	}
-	return hashes
-}
-
-// BenchmarkNodes gives the figures of "Growth with the number of nodes" in docs/ring.md.
-func BenchmarkNodes(b *testing.B) {
-	hashes := randomHashes()
+// eachSize runs f for the sizes of the table in docs/ring.md.
+func eachSize(b *testing.B, f func(b *testing.B, r *ring.Ring, nodes []ring.Node)) {
 	for _, n := range []int{10, 100, 1000, 10_000} {
-		nodes := make([]ring.Node, n)
-		for i := range nodes {
-			nodes[i] = ring.Node{ID: fmt.Sprint("node-", i), Zone: fmt.Sprint("zone-", i%3)}
-		}
-		b.Run(fmt.Sprintf("n=%d/new", n), func(b *testing.B) {
-			var before, after runtime.MemStats
-			runtime.GC()
-			runtime.ReadMemStats(&before)
+		b.Run(fmt.Sprint("nodes=", n), func(b *testing.B) {
+			nodes := inZones(n)
 			r, err := ring.New(nodes)
-			for range 3 { // temporary buffers in a sync.Pool survive the first two collections
-				runtime.GC()
-			}
-			runtime.ReadMemStats(&after)
-			if err != nil {
-				b.Fatal(err)
-			}
-			for b.Loop() {
-				_, _ = ring.New(nodes)
-			}
-			b.ReportMetric(float64(after.HeapAlloc-before.HeapAlloc), "B/ring")
-			encoded, _ := r.MarshalBinary()
-			b.ReportMetric(float64(len(encoded)), "B/encoding")
-		})
-		r, err := ring.New(nodes)
-		if err != nil {
-			b.Fatal(err)
-		}
-		b.Run(fmt.Sprintf("n=%d/owner", n), func(b *testing.B) {
-			for i := 0; b.Loop(); i++ {
-				r.Locate(hashes[i&(1<<16-1)])
-			}
-		})
-		b.Run(fmt.Sprintf("n=%d/owners", n), func(b *testing.B) {
-			var dst []int
-			for i := 0; b.Loop(); i++ {
-				dst = r.AppendLocate(dst[:0], hashes[i&(1<<16-1)], 3)
-			}
-		})
-		b.Run(fmt.Sprintf("n=%d/owners, a third down", n), func(b *testing.B) {
-			for i := 0; b.Loop(); i++ {
-				up := 0
-				for node := range r.Walk(hashes[i&(1<<16-1)]) {
-					if number, _ := strconv.Atoi(strings.TrimPrefix(node.ID, "node-")); number%3 != 1 {
-						up++
-						if up == 3 {
-							break
-						}
-					}
-				}
-			}
-		})
-		b.Run(fmt.Sprintf("n=%d/add", n), func(b *testing.B) {
-			for b.Loop() {
-				if _, err := r.Add(ring.Node{ID: "new", Zone: "zone-0"}); err != nil {
-					b.Fatal(err)
-				}
-			}
+			require.NoError(b, err)
+			f(b, r, nodes)
 		})
 	}
+}
+
+type benchPlacement interface {
+	OwnerString(key string) (string, bool)
+}
+
+// fullest/fair is the number of keys of the fullest node, over the mean. Chance alone gives about 1.03 for
+// a million keys on 100 nodes.
+func BenchmarkOwnerString(b *testing.B) {
+	keys := testkit.Keys(0, 1_000_000)
+	for _, x := range []struct {
+		name  string
+		build func([]ring.Node) (benchPlacement, error)
+	}{
+		{"Ring", func(nodes []ring.Node) (benchPlacement, error) { return ring.New(nodes) }},
+		{"Rendezvous", func(nodes []ring.Node) (benchPlacement, error) { return ring.NewRendezvous(nodes) }},
+		{"Maglev", func(nodes []ring.Node) (benchPlacement, error) { return ring.NewMaglev(nodes) }},
+		{"Table", func(nodes []ring.Node) (benchPlacement, error) { return ring.NewTable(nodes, 1) }},
+	} {
+		for _, n := range []int{10, 100} {
+			b.Run(fmt.Sprintf("type=%s/nodes=%d", x.name, n), func(b *testing.B) {
+				p, err := x.build(inZones(n))
+				require.NoError(b, err)
+				owner := func(key string) string {
+					id, _ := p.OwnerString(key)
+					return id
+				}
+				testkit.PerKey(b, keys[:1<<16], owner)
+
+				counts := map[string]int{}
+				for _, key := range keys {
+					counts[owner(key)]++
+				}
+				b.ReportMetric(float64(slices.Max(slices.Collect(maps.Values(counts)))*n)/float64(len(keys)), "fullest/fair")
+			})
+		}
+	}
+}
+
+func BenchmarkLiveOwnerString(b *testing.B) {
+	var live ring.Live
+	require.NoError(b, live.Set(inZones(100)...))
+	testkit.PerKeyParallel(b, testkit.Keys(0, 1<<16), func(key string) string {
+		id, _ := live.Load().OwnerString(key)
+		return id
+	})
+}
+
+func BenchmarkAppendOwnersString(b *testing.B) {
+	eachSize(b, func(b *testing.B, r *ring.Ring, _ []ring.Node) {
+		three := make([]string, 0, 3)
+		testkit.PerKey(b, testkit.Keys(0, 1<<16), func(key string) []string { return r.AppendOwnersString(three, key, 3) })
+	})
+}
+
+// Locate takes a hash, and returns the index of the owner.
+func BenchmarkLocate(b *testing.B) {
+	eachSize(b, func(b *testing.B, r *ring.Ring, _ []ring.Node) {
+		var hashes [1 << 16]uint64
+		for i, key := range testkit.Keys(0, len(hashes)) {
+			hashes[i] = r.HashString(key)
+		}
+		for i := uint16(0); b.Loop(); i++ {
+			r.Locate(hashes[i])
+		}
+	})
+}
+
+// Walk finds three owners while one of three zones is down.
+func BenchmarkWalk(b *testing.B) {
+	eachSize(b, func(b *testing.B, r *ring.Ring, _ []ring.Node) {
+		testkit.PerKey(b, testkit.Keys(0, 1<<16), func(key string) (up int) {
+			for node := range r.Walk(r.HashString(key)) {
+				if node.Zone != "zone-1" {
+					up++
+				}
+				if up == 3 {
+					break
+				}
+			}
+			return up
+		})
+	})
+}
+
+func BenchmarkNew(b *testing.B) {
+	eachSize(b, func(b *testing.B, r *ring.Ring, nodes []ring.Node) {
+		build := func() any {
+			r, err := ring.New(nodes)
+			require.NoError(b, err)
+			return r
+		}
+		for b.Loop() {
+			build()
+		}
+		encoded, err := r.MarshalBinary()
+		require.NoError(b, err)
+		b.ReportMetric(float64(testkit.LiveBytes(build)), "B/ring")
+		b.ReportMetric(float64(len(encoded)), "B/encoding")
+	})
+}
+
+func BenchmarkAdd(b *testing.B) {
+	eachSize(b, func(b *testing.B, r *ring.Ring, _ []ring.Node) {
+		var grown *ring.Ring
+		for b.Loop() {
+			var err error
+			grown, err = r.Add(ring.Node{ID: "new", Zone: "zone-0"})
+			require.NoError(b, err)
+		}
+		b.ReportMetric(100*grown.Share("new", 1), "%keys-moved")
+	})
 }

@@ -20,7 +20,7 @@ var sink vclock.Clock
 
 func benchmarkSizes(b *testing.B, op func(b *testing.B, x, later, other vclock.Clock)) {
 	for _, n := range []int{3, 10, 100} {
-		b.Run(fmt.Sprintf("n=%d", n), func(b *testing.B) {
+		b.Run(fmt.Sprintf("actors=%d", n), func(b *testing.B) {
 			x := nodes(b, n, func(i int) uint64 { return uint64(1000 + i) })
 			later := nodes(b, n, func(i int) uint64 { return uint64(1007 + i) })
 			other := nodes(b, n, func(i int) uint64 { return uint64(997 + i + i%2*7) })
@@ -55,15 +55,7 @@ func BenchmarkMerge(b *testing.B) {
 	})
 }
 
-func BenchmarkMergeDominated(b *testing.B) {
-	benchmarkSizes(b, func(b *testing.B, x, later, _ vclock.Clock) {
-		for b.Loop() {
-			sink = later.Merge(x)
-		}
-	})
-}
-
-func BenchmarkPut(b *testing.B) {
+func BenchmarkSiblingsPut(b *testing.B) {
 	benchmarkSizes(b, func(b *testing.B, x, _, _ vclock.Clock) {
 		var s vclock.Siblings[string]
 		s, _ = s.Put(x, "node-000", "v")
@@ -80,11 +72,12 @@ func BenchmarkAppendBinary(b *testing.B) {
 		for b.Loop() {
 			buf, _ = x.AppendBinary(buf[:0])
 		}
+		b.ReportMetric(float64(len(buf)), "B/clock")
 	})
 }
 
-// BenchmarkCausalGap delivers the message that all others of a group wait for.
-func BenchmarkCausalGap(b *testing.B) {
+// Each member sends one message, and the one that all others wait for arrives last.
+func BenchmarkCausalReceive(b *testing.B) {
 	for _, members := range []int{10, 100, 1000} {
 		b.Run(fmt.Sprintf("members=%d", members), func(b *testing.B) {
 			// Each member has seen the message of the one before it.

@@ -66,20 +66,20 @@ func BenchmarkBuild(b *testing.B) {
 			}
 		}
 	}
-	for name, build := range map[string]func(*smt.Map){
-		"Set": func(m *smt.Map) {
+	b.Run("by=Set", func(b *testing.B) {
+		for b.Loop() {
+			m := smt.New()
 			for k, v := range all {
 				m.Set(k, v)
 			}
-		},
-		"SetAll": func(m *smt.Map) { m.SetAll(all) },
-	} {
-		b.Run("by="+name, func(b *testing.B) {
-			for b.Loop() {
-				m := smt.New()
-				build(m)
-				m.Root()
-			}
-		})
-	}
+			m.Root()
+		}
+	})
+	b.Run("by=SetAll", func(b *testing.B) {
+		for b.Loop() {
+			m := smt.New()
+			m.SetAll(all)
+			m.Root()
+		}
+	})
 }
