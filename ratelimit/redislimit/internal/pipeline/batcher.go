@@ -30,6 +30,7 @@ const (
 	MaxInFlight = 2                    // batches in flight to one node
 	maxSlow     = 64                   // batches in flight to a slow node
 	slowTrip    = 5 * time.Millisecond // a node is slow if it has not answered for so long
+	fewTrips    = 8                    // batches in flight for which every pool of go-redis has connections
 	maxBatch    = 256                  // calls in a batch
 )
 
@@ -60,7 +61,7 @@ func (b *batcher[R]) enqueue(c *Call[R]) (_ *batch[R], closed bool) {
 	if b.closed.Load() {
 		return nil, true
 	}
-	if b.Batching && b.inFlight >= MaxInFlight && (b.inFlight >= maxSlow || b.Now()-b.started < slowTrip) {
+	if b.Batching && b.inFlight >= MaxInFlight && (b.inFlight >= maxSlow || b.Now()-b.started < b.gap()) {
 		b.pending = append(b.pending, c)
 		return nil, false
 	}
@@ -72,6 +73,16 @@ func (b *batcher[R]) enqueue(c *Call[R]) (_ *batch[R], closed bool) {
 	b.take(batch, maxBatch-1)
 	batch.calls = append(batch.calls, c)
 	return batch, false
+}
+
+// gap returns the time between two batches to a slow node. Each batch takes a connection, and one that
+// waits for the pool of the client would time out. So beyond a few, the batches grow instead of their
+// number, until they are full. The caller holds the lock.
+func (b *batcher[R]) gap() time.Duration {
+	if len(b.pending) >= maxBatch {
+		return slowTrip
+	}
+	return slowTrip * time.Duration(1+max(0, b.inFlight-fewTrips))
 }
 
 // submitBatch sends calls together, ahead of pending ones. The done channel of the last call
