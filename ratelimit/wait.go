@@ -29,8 +29,8 @@ var (
 // In one process, the callers for a key are served in the order in which they came, and those behind a
 // caller that gives up move up. Only the first one asks d: when RetryAfter has passed, and at least
 // once a second. So a store gets about two calls for each success, however many callers wait, and a new
-// limit applies to all of them. If the callers ahead would use up its time, a caller gets
-// [ErrWaitTooLong] at once.
+// limit applies to all of them. If the callers ahead would use up its time, or leave less than two
+// round trips to a store, a caller gets [ErrWaitTooLong] at once.
 //
 // Nothing is reserved, so calls that do not wait can take the events first, and a large n can wait for
 // as long as they take smaller ones. [Keyed.WaitString] reserves a fixed turn instead.

@@ -177,6 +177,28 @@ func TestWaitFollowsANewLimitInAStore(t *testing.T) {
 	})
 }
 
+// In an overload each turn comes shortly before its deadline. The store must not charge the events to
+// callers who have no time left for its answer.
+func TestWaitLeavesTimeForTheStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := &storeClient{store: must(ratelimit.NewKeyed(ratelimit.PerSecond(10))), latency: 50 * time.Millisecond}
+		var inTime atomic.Int64
+		var callers sync.WaitGroup
+		for range 800 {
+			callers.Go(func() {
+				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+				defer cancel()
+				if ratelimit.Wait(ctx, store, "key", 1) == nil && ctx.Err() == nil {
+					inTime.Add(1)
+				}
+			})
+			time.Sleep(25 * time.Millisecond)
+		}
+		callers.Wait()
+		assert.GreaterOrEqual(t, inTime.Load(), int64(200), "in 20 s")
+	})
+}
+
 func TestWaitHasTheFullRateWithABurstOfOne(t *testing.T) {
 	forKeyedAndPlans(t, ratelimit.PerSecond(1000).WithBurst(1), func(t *testing.T, d adjustable) {
 		assert.InDelta(t, 2001, startWorkers(t, d.Decider)(2*time.Second), 1)

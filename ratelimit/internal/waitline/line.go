@@ -5,6 +5,7 @@ import (
 	"context"
 	"hash/maphash"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/distkit/distkit/ratelimit/internal/rule"
@@ -14,7 +15,7 @@ import (
 type waiter struct {
 	n         int64
 	arrival   time.Time
-	deadline  time.Time     // the last instant at which the request may pass
+	deadline  time.Time     // the last instant at which the request may ask the limiter
 	notBefore time.Time     // the limiter would refuse it before, by its last answer
 	turn      chan struct{} // receives a value when the request may ask the limiter
 
@@ -23,11 +24,16 @@ type waiter struct {
 	asks  bool          // set with each value for turn, and cleared if the request must wait for another
 }
 
-func newWaiter(ctx context.Context, n int64, maxWait time.Duration) *waiter {
+// newWaiter returns the waiter for a limiter whose last answer took the time roundTrip.
+func newWaiter(ctx context.Context, n int64, maxWait, roundTrip time.Duration) *waiter {
 	w := &waiter{n: n, arrival: time.Now(), turn: make(chan struct{}, 1)}
 	w.deadline = w.arrival.Add(min(maxWait, LongestWait))
-	if deadline, ok := ctx.Deadline(); ok && !deadline.After(w.deadline) {
-		w.deadline = deadline.Add(-1)
+	if end, ok := ctx.Deadline(); ok {
+		// In an overload each turn comes at the last moment. Without time for the answer, the store would
+		// charge all events to requests that have ended.
+		if last := end.Add(-2*roundTrip - 1); last.Before(w.deadline) {
+			w.deadline = last
+		}
 	}
 	return w
 }
@@ -53,6 +59,8 @@ func (lim *Limiter) newForecast(key string, n int64, d Decision) forecast {
 type line struct {
 	id    lineID
 	users int // calls of Wait that have found the line; the lock of its shard guards this
+
+	roundTrip atomic.Int64 // nanoseconds that the last answer of the limiter took
 
 	mu       sync.Mutex
 	waiters  list.List // in the order of arrival

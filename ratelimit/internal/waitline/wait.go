@@ -23,21 +23,21 @@ func (lim *Limiter) Wait(ctx context.Context, key string, n int64, maxWait time.
 	}
 	id := lineID{owner: lim.Owner, key: key}
 	l := findLine(id)
-	var first Decision
-	if l == nil {
-		first = lim.Source.Decide(ctx, key, n)
+	var w *waiter
+	if l != nil {
+		w = newWaiter(ctx, n, maxWait, time.Duration(l.roundTrip.Load()))
+	} else {
+		first, roundTrip := lim.timed(func() Decision { return lim.Source.Decide(ctx, key, n) })
 		if !first.refused() {
 			return first
 		}
-	}
-
-	w := newWaiter(ctx, n, maxWait)
-	if l == nil {
+		w = newWaiter(ctx, n, maxWait, roundTrip)
 		if !w.hasTimeFor(first.Result.RetryAfter) {
 			return first
 		}
 		w.notBefore = lim.nextAttempt(w, first.Result.RetryAfter)
 		l = openLine(id, lim.newForecast(key, n, first))
+		l.roundTrip.Store(int64(roundTrip))
 	}
 	defer l.release()
 
@@ -94,7 +94,8 @@ func (lim *Limiter) takeTurn(ctx context.Context, l *line, w *waiter) (d Decisio
 			return gaveUp(ctx, l, w), true
 		}
 		asked := time.Now()
-		d := lim.ask(ctx, l, w)
+		d, roundTrip := lim.timed(func() Decision { return lim.ask(ctx, l, w) })
+		l.roundTrip.Store(int64(roundTrip))
 		if !d.refused() || !w.hasTimeFor(d.Result.RetryAfter) {
 			return d, true
 		}
@@ -111,6 +112,16 @@ func (lim *Limiter) takeTurn(ctx context.Context, l *line, w *waiter) (d Decisio
 		}
 		w.notBefore = lim.nextAttempt(w, wait)
 	}
+}
+
+// timed returns a decision and the time that it took, which is 0 for buckets in memory.
+func (lim *Limiter) timed(decide func() Decision) (Decision, time.Duration) {
+	if lim.Bucket != nil || lim.Late != nil {
+		return decide(), 0
+	}
+	start := time.Now()
+	d := decide()
+	return d, time.Since(start)
 }
 
 // ask asks the limiter for w, whose turn it is.
