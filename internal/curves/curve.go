@@ -28,11 +28,12 @@ type Curve struct {
 	Recovery time.Duration // the time after an overload within which all is as before, as the manual states it
 	RealTime bool          // for real sockets, which ignore virtual time; the rules then compare no times
 
-	Gate       []float64       // the loads that run without -whole
-	Except     map[Rule]string // the rules that cannot hold, each with the reason
-	ExceptFrom float64         // the load below which they hold nevertheless
-	Figure     string          // with -update, the goodput is drawn in docs/overload/FIGURE.svg
-	Title      string          // of the figure
+	Gate        []float64       // the loads that run without -whole
+	Except      map[Rule]string // the rules that cannot hold, each with the reason
+	ExceptFrom  float64         // the load below which they hold nevertheless
+	ExceptUntil float64         // the load above which they hold nevertheless, or 0
+	Figure      string          // with -update, the goodput is drawn in docs/overload/FIGURE.svg
+	Title       string          // of the figure
 }
 
 // Program is a system under load.

@@ -1,6 +1,7 @@
 package curves
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"maps"
@@ -46,7 +47,7 @@ func (c Curve) table(lines []line, plain []result) string {
 	}
 	rows.Flush()
 	for _, rule := range slices.Sorted(maps.Keys(c.Except)) {
-		fmt.Fprintf(&b, "Rule %s does not apply from %gx: %s\n", rule, max(c.ExceptFrom, loads[0]), c.Except[rule])
+		fmt.Fprintf(&b, "Rule %s does not apply from %gx to %gx: %s\n", rule, max(c.ExceptFrom, loads[0]), cmp.Or(c.ExceptUntil, loads[len(loads)-1]), c.Except[rule])
 	}
 	return b.String()
 }

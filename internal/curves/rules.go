@@ -49,7 +49,7 @@ type verdict struct {
 // faults returns the rules that r breaks, other than those of c.Except.
 func (c Curve) faults(r, plain result) []fault {
 	v := verdict{Curve: c}
-	if r.Load < c.ExceptFrom {
+	if r.Load < c.ExceptFrom || (c.ExceptUntil > 0 && r.Load > c.ExceptUntil) {
 		v.Except = nil
 	}
 	if r.Load <= 1 {

@@ -1,0 +1,43 @@
+package ratelimit
+
+import (
+	"context"
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/distkit/distkit/internal/curves"
+	"github.com/distkit/distkit/ratelimit"
+	"github.com/distkit/distkit/ratelimit/httplimit"
+)
+
+// maxDelay is the time of ten events, and at least a second.
+func maxDelay(limit ratelimit.Limit) time.Duration {
+	return max(time.Second, 10*limit.Period/time.Duration(limit.Events))
+}
+
+// Requests over the limit wait in the server. Plain code sleeps for a reservation.
+func TestWithDelay(t *testing.T) {
+	distkit := func(t *testing.T, w *curves.World, limit ratelimit.Limit) curves.Program {
+		return callHTTP(t, w, limited(t, limit, httplimit.WithDelay(maxDelay(limit))), w.Transport(t))
+	}
+	plain := func(t *testing.T, w *curves.World, limit ratelimit.Limit) curves.Program {
+		keyed := newKeyed(t, limit)
+		return callHTTP(t, w, http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
+			ctx, cancel := context.WithTimeout(r.Context(), maxDelay(limit))
+			defer cancel()
+			if keyed.WaitString(ctx, r.Header.Get("API-Key"), 1) != nil {
+				rw.WriteHeader(http.StatusTooManyRequests)
+			}
+		}), w.Transport(t))
+	}
+	check(t, distkit, plain, map[string]curves.Curve{
+		"1 a minute":  {Limited: true, Deadline: 20 * time.Minute, Recovery: 20 * time.Minute},
+		"60 a minute": {Limited: true, Deadline: 20 * time.Second, Recovery: 20 * time.Second, Gate: []float64{4}},
+		"10 a second": {
+			Limited: true, Deadline: 2 * time.Second, Recovery: 2 * time.Second,
+			Figure: "ratelimit-delay", Title: "WithDelay of a second, 10 a second",
+		},
+		"2000 a second": {Limited: true, Deadline: 2 * time.Second, Recovery: 2 * time.Second, Except: stillFilling, ExceptUntil: 1.1},
+	})
+}

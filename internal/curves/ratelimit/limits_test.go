@@ -1,0 +1,76 @@
+// Package ratelimit has the curves of ratelimit, httplimit, grpclimit and redislimit.
+package ratelimit
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/distkit/distkit/internal/curves"
+	"github.com/distkit/distkit/ratelimit"
+	"github.com/stretchr/testify/require"
+)
+
+const ms = time.Millisecond
+
+// One key is overloaded, and its neighbor stays within the same limit.
+const busyKey, quietKey = "busy", "quiet"
+
+// size is a limit, and for how long it is loaded. The bursts are small enough to be spent in the first
+// quarter.
+type size struct {
+	name     string
+	limit    ratelimit.Limit
+	duration time.Duration
+}
+
+var sizes = []size{
+	{"1 a minute", ratelimit.PerMinute(1), 8 * time.Hour},
+	{"20 a minute", ratelimit.PerMinute(20).WithBurst(3), 20 * time.Minute},
+	{"60 a minute", ratelimit.PerMinute(60).WithBurst(5), 8 * time.Minute},
+	{"10 a second", ratelimit.PerSecond(10), 2 * time.Minute},
+	{"2000 a second", ratelimit.PerSecond(2000).WithBurst(200), 4 * time.Second},
+}
+
+// stillFilling is the exception for a fast limit just above its capacity.
+var stillFilling = map[curves.Rule]string{curves.Steady: "the load is too short to fill the queue"}
+
+// waiting returns the exception for clients that wait although plain code fails at once.
+func waiting(reason string) map[curves.Rule]string {
+	return map[curves.Rule]string{curves.Waits: reason, curves.Work: reason}
+}
+
+// program starts one side of a scenario for a limit.
+type program func(*testing.T, *curves.World, ratelimit.Limit) curves.Program
+
+// check runs two programs at the named sizes, which complete their curves.
+func check(t *testing.T, distkit, plain program, curvesByName map[string]curves.Curve) {
+	for _, s := range sizes {
+		curve, ok := curvesByName[s.name]
+		if !ok {
+			continue
+		}
+		t.Run(s.name, func(t *testing.T) {
+			curve.Capacity = float64(s.limit.Events) / s.limit.Period.Seconds()
+			curve.Duration = s.duration
+			curve.Distance = max(curve.Distance, ms)
+			curve.Distkit = func(t *testing.T, w *curves.World) curves.Program { return distkit(t, w, s.limit) }
+			curve.Plain = func(t *testing.T, w *curves.World) curves.Program { return plain(t, w, s.limit) }
+			curves.Check(t, curve)
+		})
+	}
+}
+
+func newKeyed(t *testing.T, limit ratelimit.Limit) *ratelimit.Keyed {
+	keyed, err := ratelimit.NewKeyed(limit)
+	require.NoError(t, err)
+	return keyed
+}
+
+// forBothKeys returns the program that makes a request for the busy key, and for its neighbor.
+func forBothKeys(request func(ctx context.Context, key string) error) curves.Program {
+	return curves.Program{
+		Request:  func(ctx context.Context, _ int) error { return request(ctx, busyKey) },
+		Neighbor: func(ctx context.Context, _ int) error { return request(ctx, quietKey) },
+	}
+}

@@ -1,0 +1,144 @@
+package ratelimit
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/distkit/distkit/internal/curves"
+	"github.com/distkit/distkit/internal/sleep"
+	"github.com/distkit/distkit/ratelimit"
+	"github.com/distkit/distkit/ratelimit/redislimit"
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
+)
+
+// healthy is the time of a command in a Redis that is not the bottleneck.
+const healthy = 10 * time.Microsecond
+
+var errRefused = errors.New("over the limit")
+
+// gcra is the limiter of plain code, with one script call for each decision. It returns the microseconds
+// until the event may pass.
+var gcra = redis.NewScript(`local time = redis.call('TIME')
+local now = time[1] * 1000000 + time[2]
+local full = math.max(now, tonumber(redis.call('GET', KEYS[1])) or 0) + ARGV[1]
+if full - now > ARGV[1] * ARGV[2] then return full - now - ARGV[1] * ARGV[2] end
+redis.call('SET', KEYS[1], string.format('%.0f', full))
+return 0`)
+
+// decider decides on one event of a key, and returns the time until it may pass.
+type decider func(ctx context.Context, key string) (time.Duration, error)
+
+func byScript(s *store, limit ratelimit.Limit) decider {
+	return func(ctx context.Context, key string) (time.Duration, error) {
+		args := []any{limit.Period.Microseconds() / limit.Events, limit.Burst}
+		cmd := gcra.EvalSha(ctx, s, []string{key}, args...)
+		if errors.Is(cmd.Err(), errNoScript) {
+			cmd = gcra.Eval(ctx, s, []string{key}, args...)
+		}
+		wait, err := cmd.Int64()
+		return time.Duration(wait) * time.Microsecond, err
+	}
+}
+
+func newShared(t *testing.T, s *store, limit ratelimit.Limit) *redislimit.Limiter {
+	limiter, err := redislimit.New(s, limit)
+	require.NoError(t, err)
+	t.Cleanup(func() { limiter.Close() })
+	return limiter
+}
+
+func byRedislimit(t *testing.T, s *store, limit ratelimit.Limit) decider {
+	limiter := newShared(t, s, limit)
+	return func(ctx context.Context, key string) (time.Duration, error) {
+		r, err := limiter.Decide(ctx, key, 1)
+		return r.RetryAfter, err
+	}
+}
+
+func (d decider) once(ctx context.Context, key string) error {
+	wait, err := d(ctx, key)
+	if err == nil && wait > 0 {
+		return errRefused
+	}
+	return err
+}
+
+// The limit of a key is the bottleneck, and Redis is 200 ms away.
+func TestDistantRedis(t *testing.T) {
+	server := startRedis(t)
+	distkit := func(t *testing.T, w *curves.World, limit ratelimit.Limit) curves.Program {
+		return forBothKeys(byRedislimit(t, server.newStore(t, w, healthy), limit).once)
+	}
+	plain := func(t *testing.T, w *curves.World, limit ratelimit.Limit) curves.Program {
+		return forBothKeys(byScript(server.newStore(t, w, healthy), limit).once)
+	}
+	check(t, distkit, plain, map[string]curves.Curve{
+		"1 a minute":  {Distance: 200 * ms, Deadline: time.Second, Recovery: time.Minute},
+		"10 a second": {Limited: true, Distance: 200 * ms, Deadline: time.Second, Recovery: time.Second},
+		"2000 a second": {
+			Limited: true, Distance: 200 * ms, Deadline: time.Second, Recovery: time.Second, Gate: []float64{1.1},
+			Figure: "ratelimit-distant", Title: "redislimit, 2,000 a second, Redis 200 ms away",
+		},
+	})
+}
+
+// Redis is the bottleneck: it runs 200 commands a second, and each request has another key.
+func TestSlowRedis(t *testing.T) {
+	server := startRedis(t)
+	limit := ratelimit.PerMinute(60)
+	manyKeys := func(d decider) curves.Program {
+		return curves.Program{Request: func(ctx context.Context, i int) error { return d.once(ctx, strconv.Itoa(i)) }}
+	}
+	curves.Check(t, curves.Curve{
+		Distkit: func(t *testing.T, w *curves.World) curves.Program {
+			return manyKeys(byRedislimit(t, server.newStore(t, w, 5*ms), limit))
+		},
+		Plain: func(t *testing.T, w *curves.World) curves.Program {
+			return manyKeys(byScript(server.newStore(t, w, 5*ms), limit))
+		},
+		Capacity: 200,
+		Distance: ms,
+		Deadline: time.Second,
+		Duration: 12 * time.Second,
+		Recovery: 3 * time.Second,
+		Gate:     []float64{1.1},
+		Figure:   "ratelimit-slow",
+		Title:    "redislimit, a Redis that runs 200 commands a second",
+	})
+}
+
+// Jobs wait for a limit in a Redis that is 20 ms away. In plain code, each of them polls.
+func TestWaitForRedis(t *testing.T) {
+	server := startRedis(t)
+	distkit := func(t *testing.T, w *curves.World, limit ratelimit.Limit) curves.Program {
+		limiter := newShared(t, server.newStore(t, w, healthy), limit)
+		return forBothKeys(func(ctx context.Context, key string) error { return ratelimit.Wait(ctx, limiter, key, 1) })
+	}
+	plain := func(t *testing.T, w *curves.World, limit ratelimit.Limit) curves.Program {
+		decide := byScript(server.newStore(t, w, healthy), limit)
+		return forBothKeys(func(ctx context.Context, key string) error {
+			for {
+				wait, err := decide(ctx, key)
+				if err != nil || wait == 0 {
+					return err
+				}
+				if !sleep.For(ctx, wait) {
+					return ctx.Err()
+				}
+			}
+		})
+	}
+	polls := map[curves.Rule]string{curves.Calls: "the first in line asks once a second, to notice a new limit"}
+	check(t, distkit, plain, map[string]curves.Curve{
+		"1 a minute": {Limited: true, Distance: 20 * ms, Deadline: 5 * time.Minute, Recovery: 10 * time.Minute, Except: polls},
+		"10 a second": {
+			Limited: true, Distance: 20 * ms, Deadline: time.Second, Recovery: 2 * time.Second, Gate: []float64{1.1},
+			Figure: "ratelimit-wait-redis", Title: "Wait for redislimit, 10 a second, Redis 20 ms away",
+		},
+		"2000 a second": {Limited: true, Distance: 20 * ms, Deadline: 500 * ms, Recovery: time.Second, Except: stillFilling, ExceptUntil: 1.1},
+	})
+}

@@ -1,0 +1,36 @@
+package ratelimit
+
+import (
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/distkit/distkit/internal/curves"
+	"github.com/distkit/distkit/ratelimit"
+)
+
+// Clients retry against httplimit, and in plain code against a refusal that names no time.
+func TestRetryAfter(t *testing.T) {
+	distkit := func(t *testing.T, w *curves.World, limit ratelimit.Limit) curves.Program {
+		return callHTTP(t, w, limited(t, limit), retrying{w.Transport(t)})
+	}
+	plain := func(t *testing.T, w *curves.World, limit ratelimit.Limit) curves.Program {
+		keyed := newKeyed(t, limit)
+		return callHTTP(t, w, http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
+			if !keyed.AllowString(r.Header.Get("API-Key")) {
+				rw.WriteHeader(http.StatusTooManyRequests)
+			}
+		}), retrying{w.Transport(t)})
+	}
+	nextToken := waiting("the clients wait for the next token, and their own backoff ends long before it")
+	check(t, distkit, plain, map[string]curves.Curve{
+		"1 a minute":  {Limited: true, Recovery: 5 * time.Minute, Except: nextToken},
+		"20 a minute": {Limited: true, Recovery: 30 * time.Second},
+		"60 a minute": {
+			Limited: true, Recovery: 30 * time.Second, Gate: []float64{2},
+			Figure: "ratelimit-http", Title: "httplimit, 60 a minute, clients with four retries",
+		},
+		"10 a second":   {Limited: true, Recovery: 30 * time.Second},
+		"2000 a second": {Limited: true, Recovery: 3 * time.Second, Deadline: 1500 * ms},
+	})
+}

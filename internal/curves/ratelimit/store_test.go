@@ -1,0 +1,225 @@
+package ratelimit
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/distkit/distkit/internal/curves"
+	"github.com/distkit/distkit/internal/sleep"
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
+)
+
+// virtualTime comes before each script. It replaces the clock of Redis by two further keys, and lets no
+// key expire by that clock.
+const virtualTime = `local redis = {call = function(command, ...)
+  if command == 'TIME' then return {KEYS[2], KEYS[3]} end
+  if command == 'SET' then return redis.call(command, select(1, ...), (select(2, ...))) end
+  return redis.call(command, ...)
+end}
+`
+
+// realRedis runs scripts in a redis-server. Virtual time stands still while a goroutine waits for its socket.
+type realRedis struct {
+	mu      sync.Mutex
+	conn    *bufio.ReadWriter
+	scripts map[string]any // from the hash of a script to that of its version in virtual time
+}
+
+// startRedis must be called outside of virtual time.
+func startRedis(t *testing.T) *realRedis {
+	if _, err := exec.LookPath("redis-server"); err != nil {
+		t.Skip("needs redis-server")
+	}
+	dir := t.TempDir()
+	// The shell ends the server when its input closes, however this process ends.
+	server := exec.Command("sh", "-c", `redis-server --port 0 --unixsocket socket --save "" & read x; kill $!; wait`)
+	server.Dir = dir
+	leash, err := server.StdinPipe()
+	require.NoError(t, err)
+	require.NoError(t, server.Start())
+	t.Cleanup(func() {
+		leash.Close()
+		server.Wait()
+	})
+
+	var conn net.Conn
+	require.Eventually(t, func() bool {
+		conn, err = net.Dial("unix", filepath.Join(dir, "socket"))
+		return err == nil
+	}, time.Minute, 10*ms)
+	t.Cleanup(func() { conn.Close() })
+	return &realRedis{conn: bufio.NewReadWriter(bufio.NewReader(conn), bufio.NewWriter(conn)), scripts: map[string]any{}}
+}
+
+// run runs the words of an EVAL or EVALSHA with one key.
+func (r *realRedis) run(words []any) (any, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	hash := words[1].(string)
+	if words[0] == "eval" {
+		loaded, err := r.do("script", "load", virtualTime+hash)
+		if err != nil {
+			return nil, err
+		}
+		hash = redis.NewScript(hash).Hash()
+		r.scripts[hash] = loaded
+	}
+	if r.scripts[hash] == nil {
+		return nil, errNoScript
+	}
+	now := time.Now()
+	// Virtual time begins in the year 2000, when a time in microseconds still had 15 digits.
+	seconds := now.AddDate(26, 0, 0).Unix()
+	return r.do(append([]any{"evalsha", r.scripts[hash], 3, words[3], seconds, now.Nanosecond() / 1000}, words[4:]...)...)
+}
+
+var errNoScript = errors.New("NOSCRIPT No matching script")
+
+func (r *realRedis) do(words ...any) (any, error) {
+	fmt.Fprintf(r.conn, "*%d\r\n", len(words))
+	for _, word := range words {
+		text := fmt.Sprint(word)
+		fmt.Fprintf(r.conn, "$%d\r\n%s\r\n", len(text), text)
+	}
+	if err := r.conn.Flush(); err != nil {
+		return nil, err
+	}
+	return r.reply()
+}
+
+func (r *realRedis) reply() (any, error) {
+	line, err := r.conn.ReadString('\n')
+	if err != nil {
+		return nil, err
+	}
+	text := strings.TrimSpace(line[1:])
+	n, _ := strconv.ParseInt(text, 10, 64)
+	switch line[0] {
+	case '+':
+		return text, nil
+	case ':':
+		return n, nil
+	case '$':
+		data := make([]byte, n+2)
+		_, err := io.ReadFull(r.conn, data)
+		return string(data[:n]), err
+	case '*':
+		list := make([]any, n)
+		for i := 0; i < len(list) && err == nil; i++ {
+			list[i], err = r.reply()
+		}
+		return list, err
+	}
+	return nil, errors.New(text)
+}
+
+// store is a client of a Redis that is as distant as the network of a world, and serves one command at a
+// time. Like go-redis on two cores, it has 20 connections. Redis runs what it has received, also if the
+// caller has given up.
+type store struct {
+	redis.Scripter
+	redis       *realRedis
+	world       *curves.World
+	thread      *curves.Pool
+	service     time.Duration // the time of a command
+	connections chan struct{} // has an element for each one in use
+}
+
+func (r *realRedis) newStore(t *testing.T, w *curves.World, service time.Duration) *store {
+	_, err := r.do("flushall")
+	require.NoError(t, err)
+	return &store{redis: r, world: w, thread: w.NewPool(1, 1<<20), service: service, connections: make(chan struct{}, 20)}
+}
+
+// trip sends commands on one connection, and waits for their replies.
+func (s *store) trip(ctx context.Context, cmds ...redis.Cmder) {
+	fail := func() {
+		for _, cmd := range cmds {
+			cmd.SetErr(ctx.Err())
+		}
+	}
+	select {
+	case s.connections <- struct{}{}:
+		defer func() { <-s.connections }()
+	case <-ctx.Done():
+		fail()
+		return
+	}
+
+	replies := make([]*redis.Cmd, len(cmds))
+	for i, cmd := range cmds {
+		replies[i] = redis.NewCmd(ctx, cmd.Args()...)
+	}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		s.serve(replies)
+	}()
+	select {
+	case <-done:
+		for i, cmd := range cmds {
+			cmd.(interface{ SetVal(any) }).SetVal(replies[i].Val())
+			cmd.SetErr(replies[i].Err())
+		}
+	case <-ctx.Done():
+		fail()
+	}
+}
+
+func (s *store) serve(cmds []*redis.Cmd) {
+	ctx := context.Background()
+	sleep.For(ctx, s.world.Network.RoundTrip/2)
+	s.thread.Do(ctx, time.Duration(len(cmds))*s.service)
+	for _, cmd := range cmds {
+		if len(cmd.Args()) > 1 { // otherwise it is the PING that replaces a late command
+			reply, err := s.redis.run(cmd.Args())
+			cmd.SetVal(reply)
+			cmd.SetErr(err)
+		}
+	}
+	sleep.For(ctx, s.world.Network.RoundTrip/2)
+}
+
+func (s *store) Eval(ctx context.Context, text string, keys []string, args ...any) *redis.Cmd {
+	cmd := redis.NewCmd(ctx, append([]any{"eval", text, 1, keys[0]}, args...)...)
+	s.trip(ctx, cmd)
+	return cmd
+}
+
+func (s *store) EvalSha(ctx context.Context, hash string, keys []string, args ...any) *redis.Cmd {
+	cmd := redis.NewCmd(ctx, append([]any{"evalsha", hash, 1, keys[0]}, args...)...)
+	s.trip(ctx, cmd)
+	return cmd
+}
+
+func (s *store) Pipelined(ctx context.Context, fill func(redis.Pipeliner) error) ([]redis.Cmder, error) {
+	p := new(pipeline)
+	if err := fill(p); err != nil {
+		return nil, err
+	}
+	s.trip(ctx, p.cmds...)
+	return p.cmds, nil
+}
+
+// pipeline collects the commands of one trip.
+type pipeline struct {
+	redis.Pipeliner
+	cmds []redis.Cmder
+}
+
+func (p *pipeline) Process(_ context.Context, cmd redis.Cmder) error {
+	p.cmds = append(p.cmds, cmd)
+	return nil
+}

@@ -1,0 +1,59 @@
+package ratelimit
+
+import (
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/distkit/distkit/internal/curves"
+	"github.com/distkit/distkit/ratelimit"
+	"github.com/distkit/distkit/ratelimit/httplimit"
+)
+
+func transportOfTheManual(t *testing.T, w *curves.World) http.RoundTripper {
+	return httplimit.NewTransport(w.Transport(t), httplimit.WithMaxWait(5*time.Second))
+}
+
+// The client of the manual calls a server with a limit, beside a common client with retries.
+func TestTransport(t *testing.T) {
+	distkit := func(t *testing.T, w *curves.World, limit ratelimit.Limit) curves.Program {
+		return callHTTP(t, w, limited(t, limit), transportOfTheManual(t, w))
+	}
+	plain := func(t *testing.T, w *curves.World, limit ratelimit.Limit) curves.Program {
+		return callHTTP(t, w, limited(t, limit), retrying{w.Transport(t)})
+	}
+	tooSlow := map[curves.Rule]string{curves.Goodput: "the next token is beyond WithMaxWait"}
+	check(t, distkit, plain, map[string]curves.Curve{
+		"1 a minute":  {Limited: true, Recovery: 5 * time.Minute, Except: tooSlow, ExceptUntil: 1.1},
+		"20 a minute": {Limited: true, Recovery: 30 * time.Second},
+		"60 a minute": {
+			Limited: true, Recovery: 30 * time.Second, Gate: []float64{2},
+			Figure: "ratelimit-transport", Title: "NewTransport against 60 a minute",
+		},
+		"10 a second":   {Limited: true, Recovery: 30 * time.Second},
+		"2000 a second": {Limited: true, Recovery: 3 * time.Second, Deadline: 1500 * ms},
+	})
+}
+
+// The server has no limit, and answers 503 when its queue is full. Plain code does not retry.
+func TestTransportAndABusyServer(t *testing.T) {
+	start := func(t *testing.T, w *curves.World, transport http.RoundTripper) curves.Program {
+		pool := new(curves.World).NewPool(2, 2) // callHTTP counts the calls
+		p := callHTTP(t, w, http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
+			if pool.Do(r.Context(), 100*ms) != nil {
+				rw.WriteHeader(http.StatusServiceUnavailable)
+			}
+		}), transport)
+		return curves.Program{Request: p.Request}
+	}
+	curves.Check(t, curves.Curve{
+		Distkit:  func(t *testing.T, w *curves.World) curves.Program { return start(t, w, transportOfTheManual(t, w)) },
+		Plain:    func(t *testing.T, w *curves.World) curves.Program { return start(t, w, w.Transport(t)) },
+		Capacity: 20,
+		Distance: ms,
+		Deadline: 5 * time.Second,
+		Duration: 20 * time.Second,
+		Recovery: 5 * time.Second,
+		Gate:     []float64{4},
+	})
+}

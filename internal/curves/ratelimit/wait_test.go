@@ -1,0 +1,35 @@
+package ratelimit
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/distkit/distkit/internal/curves"
+	"github.com/distkit/distkit/ratelimit"
+	"github.com/stretchr/testify/require"
+)
+
+// Jobs wait for a limit with a burst of 1, for as long as their deadlines allow. Plain code sleeps for a
+// reservation.
+func TestWait(t *testing.T) {
+	distkit := func(t *testing.T, _ *curves.World, limit ratelimit.Limit) curves.Program {
+		plan, err := ratelimit.NewPlan(limit.WithBurst(1))
+		require.NoError(t, err)
+		plans, err := ratelimit.NewPlans(func(string) *ratelimit.Plan { return plan })
+		require.NoError(t, err)
+		return forBothKeys(func(ctx context.Context, key string) error { return ratelimit.Wait(ctx, plans, key, 1) })
+	}
+	plain := func(t *testing.T, _ *curves.World, limit ratelimit.Limit) curves.Program {
+		keyed := newKeyed(t, limit.WithBurst(1))
+		return forBothKeys(func(ctx context.Context, key string) error { return keyed.WaitString(ctx, key, 1) })
+	}
+	check(t, distkit, plain, map[string]curves.Curve{
+		"1 a minute": {Limited: true, Deadline: 10 * time.Minute, Recovery: 20 * time.Minute, Gate: []float64{4}},
+		"10 a second": {
+			Limited: true, Deadline: 2 * time.Second, Recovery: 4 * time.Second, Gate: []float64{0.9, 4},
+			Figure: "ratelimit-wait", Title: "Wait for Plans, 10 a second with a burst of 1",
+		},
+		"2000 a second": {Limited: true, Deadline: 100 * ms, Recovery: 200 * ms},
+	})
+}
