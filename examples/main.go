@@ -8,22 +8,33 @@ import (
 	"os"
 	"regexp"
 	"strings"
-	"text/tabwriter"
+
+	"github.com/distkit/distkit/examples/internal/cli"
 )
 
 //go:embed README.md
 var readme string
 
-func main() { list(os.Stdout) }
-
-// list prints the table of the README.
-func list(out io.Writer) {
-	link := regexp.MustCompile(`: \[.*\]\(.*\)`)
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	for line := range strings.Lines(readme) {
-		if program, what, ok := strings.Cut(strings.TrimPrefix(line, "| `"), "` | "); ok {
-			fmt.Fprintf(w, "%s\t%s\n", program, link.ReplaceAllString(strings.TrimSuffix(what, " |\n"), ""))
-		}
+func main() {
+	err := cli.NoArguments("examples", "Lists the example programs.", os.Args[1:])
+	if err == nil {
+		list(os.Stdout)
 	}
-	w.Flush()
+	cli.Exit("examples", err)
+}
+
+// list prints the table of the README: the idea and the packages of each program, its command, and what to
+// look for.
+func list(out io.Writer) {
+	more := regexp.MustCompile(`: \[more\]\(.*\)`)
+	link := regexp.MustCompile(`\[(\w+)\]\([^)]*\)`)
+	for line := range strings.Lines(readme) {
+		if !strings.HasPrefix(line, "| `") {
+			continue
+		}
+		line = link.ReplaceAllString(more.ReplaceAllString(line, ""), "$1")
+		cells := strings.Split(strings.Trim(line, "| \n"), " | ")
+		command := strings.ReplaceAll(strings.Trim(cells[0], "`"), `\|`, "|")
+		fmt.Fprintf(out, "%s (%s): %s\n    %s\n", cells[1], cells[2], cells[3], command)
+	}
 }

@@ -2,6 +2,8 @@ package main
 
 import (
 	"os"
+	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -22,9 +24,27 @@ func TestList(t *testing.T) {
 	programs := 1 // gateway/redis
 	for _, f := range folders {
 		if f.IsDir() && f.Name() != "internal" {
-			require.Regexp(t, `(?m)^(go run \./|GOWORK=off go -C )examples/`+regexp.QuoteMeta(f.Name())+` +\S`, out.String())
+			require.Regexp(t, `(?m)^    .*(go run \./|GOWORK=off go -C )examples/`+regexp.QuoteMeta(f.Name())+`( |$)`, out.String())
 			programs++
 		}
 	}
-	require.Equal(t, programs, strings.Count(out.String(), "\n"))
+	require.Equal(t, 2*programs, strings.Count(out.String(), "\n"))
+}
+
+func TestHelpAndUnknownArguments(t *testing.T) {
+	repo.Require(t, "INSTALL", "it builds the programs")
+	dir := t.TempDir()
+	repo.Go(t, ".", "build", "-o", dir+string(filepath.Separator), "./...", "./gateway/redis", "./translog", "./cluster")
+	programs, err := filepath.Glob(filepath.Join(dir, "*"))
+	require.NoError(t, err)
+	require.Greater(t, len(programs), 10)
+
+	for _, program := range programs {
+		out, err := exec.Command(program, "-h").CombinedOutput()
+		require.NoError(t, err, "%s -h: %s", program, out)
+		require.Regexp(t, `^(?i)usage`, string(out), program)
+		out, err = exec.Command(program, "-unknown").CombinedOutput()
+		require.Error(t, err, program)
+		require.Contains(t, string(out), "-unknown", program)
+	}
 }

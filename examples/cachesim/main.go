@@ -17,25 +17,24 @@ package main
 
 import (
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"os"
 	"strings"
 
+	"github.com/distkit/distkit/examples/internal/cli"
 	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/lru"
 )
 
+const usage = "[flags] [FILE]\nReplays requests through every eviction policy. Without a FILE it generates them."
+
 func main() {
-	if err := run(os.Args[1:], os.Stdin, os.Stdout); err != nil {
-		fmt.Fprintln(os.Stderr, "cachesim:", err)
-		os.Exit(1)
-	}
+	cli.Exit("cachesim", run(os.Args[1:], os.Stdin, os.Stdout))
 }
 
 func run(args []string, in io.Reader, out io.Writer) error {
-	flags := flag.NewFlagSet("cachesim", flag.ContinueOnError)
+	flags := cli.Flags("cachesim", usage)
 	capacity := flags.Int("capacity", 500, "entries of the cache")
 	mix := flags.String("mix", "zipf,loop,scan", "kinds of requests to generate without a FILE, one after another")
 	n := flags.Int("n", 60_000, "number of requests to generate")

@@ -19,13 +19,13 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"log"
 	"maps"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/distkit/distkit/examples/internal/cli"
 	"github.com/distkit/distkit/examples/internal/input"
 	"github.com/distkit/distkit/vclock"
 	"github.com/distkit/distkit/vclock/shiviz"
@@ -37,10 +37,19 @@ const story = "ann milk=1\nann > bob\nbob > eve\n" + // all phones have the milk
 
 var names = []string{"ann", "bob", "eve"}
 
+const usage = `[FILE...]
+Draws the edits of a cart on three phones. Without a FILE it plays a story; - is the standard input.
+A line is "ann milk=2", "ann milk=?" or "ann > bob".`
+
+const legend = `
+Time runs down. An arrow gives the cart to another phone, item=0 removes an item, and item=? chooses
+among its quantities. On the right is the vector clock of the phone afterwards. Two edits are concurrent
+if neither clock includes the other, and then the cart keeps both.
+
+`
+
 func main() {
-	if err := run(os.Args[1:], os.Stdin, os.Stdout); err != nil {
-		log.Fatalln("carts:", err)
-	}
+	cli.Exit("carts", run(os.Args[1:], os.Stdin, os.Stdout))
 }
 
 // phone is one replica of the cart. The siblings of an item are its concurrent quantities.
@@ -50,6 +59,11 @@ type phone struct {
 }
 
 func run(args []string, in io.Reader, out io.Writer) error {
+	flags := cli.Flags("carts", usage)
+	if err := flags.Parse(args); err != nil {
+		return err
+	}
+	args = flags.Args()
 	if len(args) == 0 {
 		in = strings.NewReader(story)
 	}
@@ -97,6 +111,7 @@ func run(args []string, in io.Reader, out io.Writer) error {
 		events = append(events, shiviz.Event{Host: p.ID(), Text: what, Clock: p.Clock()})
 		fmt.Fprintln(out, picture, p.Clock())
 	}
+	fmt.Fprint(out, legend)
 	report(out, events, phones)
 	return shiviz.Check(slices.Values(events))
 }

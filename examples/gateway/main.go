@@ -15,18 +15,16 @@ package main
 import (
 	"context"
 	"io"
-	"log"
 	"os"
 	"os/signal"
 	"syscall"
 
 	"github.com/distkit/distkit/examples/gateway/internal/gateway"
+	"github.com/distkit/distkit/examples/internal/cli"
 )
 
 func main() {
-	if err := run(os.Args[1:], os.Stdin, os.Stdout); err != nil {
-		log.Fatalln("gateway:", err)
-	}
+	cli.Exit("gateway", run(os.Args[1:], os.Stdin, os.Stdout))
 }
 
 func run(args []string, _ io.Reader, out io.Writer) error {

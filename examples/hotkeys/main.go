@@ -11,11 +11,9 @@ package main
 
 import (
 	"bufio"
-	"flag"
 	"fmt"
 	"io"
 	"io/fs"
-	"log"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -25,17 +23,18 @@ import (
 	"unicode/utf8"
 
 	"github.com/distkit/distkit/cms"
+	"github.com/distkit/distkit/examples/internal/cli"
 	"github.com/distkit/distkit/examples/internal/input"
 )
 
+const usage = "[flags] [FOLDER | FILE...]\nFinds the most frequent words, by default in Go's source. - is the standard input."
+
 func main() {
-	if err := run(os.Args[1:], os.Stdin, os.Stdout); err != nil {
-		log.Fatalln("hotkeys:", err)
-	}
+	cli.Exit("hotkeys", run(os.Args[1:], os.Stdin, os.Stdout))
 }
 
 func run(args []string, in io.Reader, out io.Writer) error {
-	flags := flag.NewFlagSet("hotkeys", flag.ContinueOnError)
+	flags := cli.Flags("hotkeys", usage)
 	top := flags.Int("n", 15, "words to print, at most 100")
 	lines := flags.Bool("lines", false, "count lines instead of words")
 	if err := flags.Parse(args); err != nil {

@@ -14,17 +14,16 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"log"
 	"maps"
 	"math/rand/v2"
 	"os"
 	"slices"
+
+	"github.com/distkit/distkit/examples/internal/cli"
 )
 
 func main() {
-	if err := run(os.Args[1:], os.Stdin, os.Stdout); err != nil {
-		log.Fatalln("peercache:", err)
-	}
+	cli.Exit("peercache", run(os.Args[1:], os.Stdin, os.Stdout))
 }
 
 const (
@@ -35,8 +34,8 @@ const (
 )
 
 func run(args []string, _ io.Reader, out io.Writer) error {
-	if len(args) > 0 {
-		return fmt.Errorf("arguments are %q, want none", args)
+	if err := cli.NoArguments("peercache", "Runs a cache on four servers, and counts the requests that reach the origin.", args); err != nil {
+		return err
 	}
 	fmt.Fprintf(out, "%d requests for %d documents, by Zipf's law, to 4 nodes with room for %d each.\n\n", requests, documents, room)
 	fmt.Fprintf(out, "%-26s from caches   loads of the origin   busiest node\n", "")

@@ -12,24 +12,23 @@ package main
 
 import (
 	"errors"
-	"flag"
 	"fmt"
 	"io"
-	"log"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/distkit/distkit/examples/internal/cli"
 	"github.com/distkit/distkit/quorum/expr"
 	"github.com/distkit/distkit/quorum/pbs"
 )
 
+const usage = "[flags] [N R W | READS [WRITES]]\nCompares layouts of replicas. READS and WRITES are expressions such as \"a*b + c\"."
+
 func main() {
-	if err := run(os.Args[1:], os.Stdin, os.Stdout); err != nil {
-		log.Fatal(err)
-	}
+	cli.Exit("quorums", run(os.Args[1:], os.Stdin, os.Stdout))
 }
 
 // layout defines which sets of nodes are enough for a read and for a write.
@@ -53,16 +52,23 @@ var usual = [][]string{
 	{"asynchronous", "leader + f1 + f2", "leader"},
 }
 
+const legend = `
+available  the share of the time in which enough nodes are up
+load       the share of the operations that the busiest node takes part in
+time       until the nearest quorum has answered, if the first node is 1 ms away, the next 2 ms, and so on
+A read that sees the last completed write is linearizable only with blocking repair and without fallbacks.
+`
+
 const year = time.Duration(365.2425 * 24 * float64(time.Hour))
 
 func run(args []string, _ io.Reader, out io.Writer) error {
-	flags := flag.NewFlagSet("quorums", flag.ContinueOnError)
+	flags := cli.Flags("quorums", usage)
 	up := flags.Float64("up", 0.999, "share of the time that a node is up")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
 	if !(*up > 0 && *up <= 1) {
-		return fmt.Errorf("quorums: -up is %g, want more than 0 and at most 1", *up)
+		return fmt.Errorf("-up is %g, want more than 0 and at most 1", *up)
 	}
 	rows := usual
 	if flags.NArg() > 0 {
@@ -76,8 +82,10 @@ func run(args []string, _ io.Reader, out io.Writer) error {
 		fmt.Fprintf(out, "up %.6g %%: down %v a year, %v a month, %v a week, %v a day\n", 100*share,
 			down(share, year), down(share, year/12), down(share, 7*24*time.Hour), down(share, 24*time.Hour))
 	}
-	fmt.Fprintf(out, "two parts in series %.6f, in parallel %.6f\n\n%-20s%-25s%-25s%s\n",
-		*up**up, 1-(1-*up)*(1-*up), "up, load, latency", "reads", "writes", "down a year; guarantee")
+	fmt.Fprintf(out, "two parts in series %.6f, in parallel %.6f\n\n", *up**up, 1-(1-*up)*(1-*up))
+	const columns = "available   load time"
+	fmt.Fprintf(out, "%-20s%-25s%s\n", "", "reads", "writes")
+	fmt.Fprintf(out, "%-20s%-25s%-25s%s\n", "layout", columns, columns, "down a year; guarantee")
 	for _, row := range rows {
 		l, err := parse(row[1:])
 		if err != nil {
@@ -87,7 +95,7 @@ func run(args []string, _ io.Reader, out io.Writer) error {
 			return err
 		}
 	}
-	fmt.Fprintln(out, "\nLinearizable only with blocking repair and without fallbacks. The first node is 1 ms away, the next 2 ms.")
+	fmt.Fprint(out, legend)
 	return nil
 }
 
@@ -147,7 +155,7 @@ func parse(args []string) (l layout, err error) {
 		for i, p := range []*int{&n, &r, &w} {
 			*p, err = strconv.Atoi(args[i])
 			if err != nil || n < 1 || n > 26 {
-				return l, fmt.Errorf("quorums: N R W is %q, want numbers, N from 1 to 26", args)
+				return l, fmt.Errorf("N R W is %q, want numbers, N from 1 to 26", args)
 			}
 		}
 		var nodes []expr.Expr
@@ -157,5 +165,5 @@ func parse(args []string) (l layout, err error) {
 		l = layout{expr.Choose(r, nodes...), expr.Choose(w, nodes...), pbs.StaleProbability(n, r, w, 1)}
 		return l, errors.Join(l.reads.Err(), l.writes.Err())
 	}
-	return l, fmt.Errorf("quorums: %d arguments, want N R W, or one or two expressions", len(args))
+	return l, fmt.Errorf("%d arguments, want N R W, or one or two expressions", len(args))
 }

@@ -19,7 +19,8 @@ func Example() {
 	// up 99.99 %: down 52m35.7s a year, 4m23s a month, 1m0.5s a week, 8.6s a day
 	// two parts in series 0.998001, in parallel 0.999999
 	//
-	// up, load, latency   reads                    writes                   down a year; guarantee
+	//                     reads                    writes
+	// layout              available   load time    available   load time    down a year; guarantee
 	// N 3, R 2, W 2       0.999997002 0.67 2ms     0.999997002 0.67 2ms     1m34.6s; a read sees the last completed write
 	// N 3, R 1, W 3       0.999999999 0.33 1ms     0.997002999 1.00 3ms     26h16m16.2s; a read sees the last completed write
 	// N 3, R 3, W 1       0.997002999 1.00 3ms     0.999999999 0.33 1ms     26h16m16.2s; a read sees the last completed write
@@ -32,7 +33,10 @@ func Example() {
 	// semi-synchronous    0.999999999 0.33 1ms     0.998999001 1.00 2ms     8h46m28.5s; a read may miss it: read quorum f2 and write quorum f1*leader
 	// asynchronous        0.999999999 0.33 1ms     0.999000000 1.00 1ms     8h45m57s; a read may miss it: read quorum f1 and write quorum leader
 	//
-	// Linearizable only with blocking repair and without fallbacks. The first node is 1 ms away, the next 2 ms.
+	// available  the share of the time in which enough nodes are up
+	// load       the share of the operations that the busiest node takes part in
+	// time       until the nearest quorum has answered, if the first node is 1 ms away, the next 2 ms, and so on
+	// A read that sees the last completed write is linearizable only with blocking repair and without fallbacks.
 }
 
 // yours returns the line that the program prints for the layout in args.

@@ -11,22 +11,20 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log"
 	"os"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 
+	"github.com/distkit/distkit/examples/internal/cli"
 	"github.com/distkit/distkit/quorum"
 	"github.com/distkit/distkit/ring"
 	"github.com/distkit/distkit/vclock"
 )
 
 func main() {
-	if err := run(os.Args[1:], os.Stdin, os.Stdout); err != nil {
-		log.Fatal(err)
-	}
+	cli.Exit("replica", run(os.Args[1:], os.Stdin, os.Stdout))
 }
 
 // cart is the content of a key: all values that no later write has replaced.
@@ -95,8 +93,8 @@ func (s *store) put(ctx context.Context, key string, seen vclock.Clock, server, 
 }
 
 func run(args []string, _ io.Reader, out io.Writer) error {
-	if len(args) > 0 {
-		return fmt.Errorf("arguments are %q, want none", args)
+	if err := cli.NoArguments("replica", "Keeps a cart on three nodes while one is down and two clients write at once.", args); err != nil {
+		return err
 	}
 	ctx := context.Background()
 	r, err := ring.New(ring.Nodes("a", "b", "c"))

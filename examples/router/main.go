@@ -1,7 +1,7 @@
 // Command router shows how many keys move when a node joins or leaves a sharded system. It
 // compares hash modulo n with the placements of package ring.
 //
-// Look at the column "astray". It shows the share of keys that move between two nodes that
+// Look at the column "needless". It shows the share of keys that move between two nodes that
 // exist both before and after the change. These moves are unnecessary.
 //
 //	go run ./examples/router                 # 400,000 generated keys
@@ -11,19 +11,19 @@ package main
 import (
 	"fmt"
 	"io"
-	"log"
 	"os"
 	"slices"
 
 	"github.com/distkit/distkit"
+	"github.com/distkit/distkit/examples/internal/cli"
 	"github.com/distkit/distkit/examples/internal/input"
 	"github.com/distkit/distkit/ring"
 )
 
+const usage = "[FILE...]\nCounts the keys that move when a node joins or leaves. Each line is a key; - is the standard input."
+
 func main() {
-	if err := run(os.Args[1:], os.Stdin, os.Stdout); err != nil {
-		log.Fatalln("router:", err)
-	}
+	cli.Exit("router", run(os.Args[1:], os.Stdin, os.Stdout))
 }
 
 // router is a way to assign keys to nodes. route returns a function that maps the hash of a
@@ -60,6 +60,11 @@ func owner(l ring.Locator) func(h uint64) string {
 }
 
 func run(args []string, in io.Reader, out io.Writer) error {
+	flags := cli.Flags("router", usage)
+	if err := flags.Parse(args); err != nil {
+		return err
+	}
+	args = flags.Args()
 	hashes, err := read(args, in)
 	if err != nil {
 		return err
@@ -74,16 +79,17 @@ func run(args []string, in io.Reader, out io.Writer) error {
 		{"A node joins 10", names(10), names(11), 1. / 11},
 		{"A node joins 100", names(100), names(101), 1. / 101},
 	} {
-		fmt.Fprintf(out, "\n%-24s moved    astray    busiest node\n", change.what)
-		fmt.Fprintf(out, "  %-18s %8.2f %%  %6.2f %%\n", "the least", 100*change.ideal, 0.)
+		fmt.Fprintf(out, "\n%-24s moved  needless    busiest node\n", change.what)
+		fmt.Fprintf(out, "  %-18s %8.2f %%  %6.2f %%\n", "at best", 100*change.ideal, 0.)
 		for _, r := range routers {
 			c, err := compare(r, hashes, change.before, change.after)
 			if err != nil {
 				return err
 			}
-			fmt.Fprintf(out, "  %-18s %8.2f %%  %6.2f %%    %.2f x mean\n", r.name, 100*c.moved, 100*c.astray, c.busiest)
+			fmt.Fprintf(out, "  %-18s %8.2f %%  %6.2f %%    %.2f x mean\n", r.name, 100*c.moved, 100*c.needless, c.busiest)
 		}
 	}
+	fmt.Fprintln(out, "\nA move is needless if both nodes exist before and after the change. Busiest is by the number of keys.")
 	return nil
 }
 
@@ -111,9 +117,9 @@ func read(names []string, in io.Reader) ([]uint64, error) {
 
 // comparison has the results of one router for one change of the nodes.
 type comparison struct {
-	moved   float64 // the share of the keys that move
-	astray  float64 // the share that move between two nodes that exist before and after
-	busiest float64 // the keys of the busiest node afterwards, divided by the mean
+	moved    float64 // the share of the keys that move
+	needless float64 // the share that move between two nodes that exist before and after
+	busiest  float64 // the keys of the busiest node afterwards, divided by the mean
 }
 
 func compare(r router, hashes []uint64, before, after []string) (c comparison, err error) {
@@ -132,7 +138,7 @@ func compare(r router, hashes []uint64, before, after []string) (c comparison, e
 		if was != now {
 			c.moved++
 			if slices.Contains(before, now) && slices.Contains(after, was) {
-				c.astray++
+				c.needless++
 			}
 		}
 	}
@@ -140,7 +146,7 @@ func compare(r router, hashes []uint64, before, after []string) (c comparison, e
 	for _, n := range counts {
 		c.busiest = max(c.busiest, float64(n*len(after))/keys)
 	}
-	return comparison{c.moved / keys, c.astray / keys, c.busiest}, nil
+	return comparison{c.moved / keys, c.needless / keys, c.busiest}, nil
 }
 
 func names(n int) []string {

@@ -15,11 +15,11 @@ func TestStory(t *testing.T) {
 	var out strings.Builder
 	require.NoError(t, run(nil, nil, &out))
 	lines := strings.Split(strings.TrimSuffix(out.String(), "\n"), "\n")
-	require.Len(t, lines, 25)
+	require.Len(t, lines, 27)
 	assert.Equal(t, "400000 keys. With hash mod n, a key with hash 10 is on node 2 of 4. When one node leaves, it moves to node 1 of 3.", lines[0])
 	assert.Contains(t, out.String(), `
-A node joins 100         moved    astray    busiest node
-  the least              0.99 %    0.00 %
+A node joins 100         moved  needless    busiest node
+  at best                0.99 %    0.00 %
   hash mod n            98.99 %   97.99 %    1.03 x mean
   ring                   1.01 %    0.00 %    1.09 x mean
   ring within 5 %        1.17 %    0.16 %    1.08 x mean
@@ -45,8 +45,8 @@ func TestMovement(t *testing.T) {
 			assert.InDelta(t, 3./4, leaves.moved, 0.02)
 			assert.InDelta(t, 100./101, joins.moved, 0.02)
 		case "ring", "rendezvous":
-			assert.Zero(t, leaves.astray, r.name)
-			assert.Zero(t, joins.astray, r.name)
+			assert.Zero(t, leaves.needless, r.name)
+			assert.Zero(t, joins.needless, r.name)
 			fallthrough
 		default:
 			assert.InDelta(t, 1./4, leaves.moved, 0.04, r.name)

@@ -5,6 +5,7 @@
 // about one new line in a thousand (-p) is mistaken for a known one and is not printed.
 // Beyond that the share grows quickly, and the program warns on standard error.
 //
+//	printf 'tea\nmilk\ntea\n' | go run ./examples/seen -file=
 //	go run ./examples/seen -file seen.bloom < urls.txt > new.txt
 //	go run ./examples/seen -file seen.bloom more.txt old.txt.gz > new.txt
 //
@@ -16,7 +17,6 @@ package main
 import (
 	"bufio"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"io/fs"
@@ -26,18 +26,19 @@ import (
 	"path/filepath"
 
 	"github.com/distkit/distkit/bloom"
+	"github.com/distkit/distkit/examples/internal/cli"
 	"github.com/distkit/distkit/examples/internal/input"
 )
 
+const usage = "[flags] [FILE...]\nPrints the lines that it has not seen before, from the files or the standard input."
+
 func main() {
-	if err := run(os.Args[1:], os.Stdin, os.Stdout); err != nil {
-		log.Fatalln("seen:", err)
-	}
+	cli.Exit("seen", run(os.Args[1:], os.Stdin, os.Stdout))
 }
 
 func run(args []string, in io.Reader, out io.Writer) error {
-	flags := flag.NewFlagSet("seen", flag.ContinueOnError)
-	file := flags.String("file", "seen.bloom", "the filter, kept between runs")
+	flags := cli.Flags("seen", usage)
+	file := flags.String("file", "seen.bloom", "the filter, kept between runs; if empty, nothing is kept")
 	lines := flags.Uint64("n", 1_000_000, "number of lines for which a new filter is made")
 	rate := flags.Float64("p", 0.001, "share of new lines that are mistaken for known ones when the filter has n lines")
 	secret := flags.String("secret", "", "16 bytes that the filter's hashes depend on")
@@ -61,6 +62,9 @@ func run(args []string, in io.Reader, out io.Writer) error {
 		return err
 	}
 
+	if flags.NArg() == 0 && cli.IsTerminal(in) {
+		log.Print("seen: reading lines from the terminal; the new ones are printed after Ctrl-D")
+	}
 	w := bufio.NewWriter(out)
 	read, fresh, err := dedupe(f, input.AllLines(in, flags.Args()...), w, !*count)
 	if err != nil {
@@ -76,7 +80,7 @@ func run(args []string, in io.Reader, out io.Writer) error {
 	}
 	// Write the lines before the filter. If the program crashes in between, the next run
 	// prints some lines again, but no line is lost.
-	if err := w.Flush(); err != nil {
+	if err := w.Flush(); err != nil || *file == "" {
 		return err
 	}
 	return save(f, *file)

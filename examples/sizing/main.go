@@ -17,23 +17,22 @@
 package main
 
 import (
-	"flag"
 	"fmt"
 	"io"
-	"log"
 	"os"
 	"slices"
 	"text/tabwriter"
 
 	"github.com/distkit/distkit/bloom"
 	"github.com/distkit/distkit/cms"
+	"github.com/distkit/distkit/examples/internal/cli"
 	"github.com/distkit/distkit/hll"
 )
 
+const usage = "[flags]\nPrints the memory of each sketch for an error, or the error for an amount of memory."
+
 func main() {
-	if err := run(os.Args[1:], os.Stdout); err != nil {
-		log.Fatalln("sizing:", err)
-	}
+	cli.Exit("sizing", run(os.Args[1:], os.Stdout))
 }
 
 // row is a line of the table. Its functions calculate the memory of a type from the error, and
@@ -45,7 +44,7 @@ type row struct {
 }
 
 func run(args []string, out io.Writer) error {
-	flags := flag.NewFlagSet("sizing", flag.ContinueOnError)
+	flags := cli.Flags("sizing", usage)
 	keys := flags.Uint64("keys", 1_000_000, "number of keys in a filter")
 	items := flags.Int("items", 100, "number of items in a cms.TopK or cms.Trending")
 	target := flags.Float64("error", 0.01, "error, from 0 to 1")

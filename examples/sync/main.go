@@ -14,22 +14,23 @@
 package main
 
 import (
-	"flag"
 	"fmt"
 	"io"
 	"log"
 	"net"
 	"os"
+
+	"github.com/distkit/distkit/examples/internal/cli"
 )
 
+const usage = "[FROM TO | -serve ADDRESS FROM | -from ADDRESS TO]\nCopies only the files that differ. Without folders it generates two."
+
 func main() {
-	if err := run(os.Args[1:], os.Stdin, os.Stdout); err != nil {
-		log.Fatalln("sync:", err)
-	}
+	cli.Exit("sync", run(os.Args[1:], os.Stdin, os.Stdout))
 }
 
 func run(args []string, _ io.Reader, out io.Writer) error {
-	flags := flag.NewFlagSet("sync", flag.ContinueOnError)
+	flags := cli.Flags("sync", usage)
 	address := flags.String("serve", "", "serve the folder at this `address`")
 	from := flags.String("from", "", "copy from the folder that is served at this `address`")
 	if err := flags.Parse(args); err != nil {

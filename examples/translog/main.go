@@ -17,7 +17,6 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"log"
 	"net"
 	"net/http"
 	"os"
@@ -29,19 +28,27 @@ import (
 	"time"
 
 	"golang.org/x/mod/sumdb/note"
+
+	"github.com/distkit/distkit/examples/internal/cli"
 )
+
+const usage = `[serve | read | monitor] [flags]
+Runs, reads or monitors a transparency log; each command has its own -h. Without one it gives a demonstration.`
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if err := run(ctx, os.Args[1:], os.Stdout); err != nil {
-		log.Fatalln("translog:", err)
-	}
+	cli.Exit("translog", run(ctx, os.Args[1:], os.Stdout))
 }
 
 func run(ctx context.Context, args []string, out io.Writer) error {
 	if len(args) == 0 {
 		return demo(ctx, out)
+	}
+	if strings.HasPrefix(args[0], "-") { // only the commands have flags
+		if err := cli.Flags("translog", usage).Parse(args); err != nil {
+			return err
+		}
 	}
 	command := args[0]
 	args = args[1:]

@@ -18,7 +18,6 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"log"
 	"maps"
 	"math"
 	"math/rand/v2"
@@ -27,17 +26,23 @@ import (
 	"strings"
 	"time"
 
+	"github.com/distkit/distkit/examples/internal/cli"
 	"github.com/distkit/distkit/examples/internal/input"
 	"github.com/distkit/distkit/hll"
 )
 
+const usage = "[FILE...]\nCounts distinct visitors. Each FILE is the access log of one server; - is the standard input."
+
 func main() {
-	if err := run(os.Args[1:], os.Stdin, os.Stdout); err != nil {
-		log.Fatalln("uniques:", err)
-	}
+	cli.Exit("uniques", run(os.Args[1:], os.Stdin, os.Stdout))
 }
 
-func run(names []string, in io.Reader, out io.Writer) error {
+func run(args []string, in io.Reader, out io.Writer) error {
+	flags := cli.Flags("uniques", usage)
+	if err := flags.Parse(args); err != nil {
+		return err
+	}
+	names := flags.Args()
 	open := func(name string) iter.Seq2[input.Line, error] { return input.Lines(in, name) }
 	if len(names) == 0 {
 		names = []string{"alpha", "beta", "gamma"}

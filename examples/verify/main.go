@@ -11,26 +11,25 @@ package main
 import (
 	"bytes"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
-	"log"
 	"math/rand/v2"
 	"os"
 	"slices"
 
+	"github.com/distkit/distkit/examples/internal/cli"
 	"github.com/distkit/distkit/merkle"
 	"github.com/distkit/distkit/merkle/blob"
 )
 
+const usage = "[flags] [FILE]\nDownloads a file from two peers, one of which sends false data."
+
 func main() {
-	if err := run(os.Args[1:], os.Stdin, os.Stdout); err != nil {
-		log.Fatalln("verify:", err)
-	}
+	cli.Exit("verify", run(os.Args[1:], os.Stdin, os.Stdout))
 }
 
 func run(args []string, _ io.Reader, out io.Writer) error {
-	flags := flag.NewFlagSet("verify", flag.ContinueOnError)
+	flags := cli.Flags("verify", usage)
 	name := flags.String("file", "", "file to publish (default: a generated megabyte)")
 	chunk := flags.Int("chunk", 16<<10, "chunk size, a power of two")
 	lie := flags.Uint64("lie", 17, "first chunk in which mallory changes a bit")

@@ -22,15 +22,14 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/examples/gateway/internal/gateway"
+	"github.com/distkit/distkit/examples/internal/cli"
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ratelimit/redislimit"
 	"github.com/redis/go-redis/v9"
 )
 
 func main() {
-	if err := run(os.Args[1:], os.Stdin, os.Stdout); err != nil {
-		log.Fatalln("gateway:", err)
-	}
+	cli.Exit("gateway", run(os.Args[1:], os.Stdin, os.Stdout))
 }
 
 func run(args []string, _ io.Reader, out io.Writer) error {

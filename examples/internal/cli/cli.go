@@ -1,0 +1,55 @@
+// Package cli has what the command lines of the small example programs share.
+package cli
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+)
+
+// Flags returns an empty set of flags. -h prints usage, which is the synopsis after the program's name and
+// further lines, and then the flags.
+func Flags(program, usage string) *flag.FlagSet {
+	flags := flag.NewFlagSet(program, flag.ContinueOnError)
+	flags.Usage = func() {
+		fmt.Fprintln(flags.Output(), "usage:", program, usage)
+		flags.PrintDefaults()
+	}
+	return flags
+}
+
+// NoArguments is for a program without flags or arguments. about says what it does.
+func NoArguments(program, about string, args []string) error {
+	if len(args) == 0 {
+		return nil
+	}
+	flags := Flags(program, "\n"+about)
+	if args[0] == "-h" || args[0] == "-help" || args[0] == "--help" {
+		return flags.Parse(args)
+	}
+	return fmt.Errorf("arguments are %q, want none", args)
+}
+
+// Exit ends a program whose work has returned err. A request for help is no failure.
+func Exit(program string, err error) {
+	if err != nil && !errors.Is(err, flag.ErrHelp) {
+		fmt.Fprintf(os.Stderr, "%s: %v\n", program, err)
+		os.Exit(1)
+	}
+}
+
+// IsTerminal reports whether a person would have to type what is read from r.
+func IsTerminal(r io.Reader) bool {
+	file, ok := r.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := file.Stat()
+	if err != nil || info.Mode()&os.ModeCharDevice == 0 {
+		return false
+	}
+	null, err := os.Stat(os.DevNull) // a character device too
+	return err != nil || !os.SameFile(info, null)
+}
