@@ -46,6 +46,10 @@ func Wait(ctx context.Context, d Decider, key string, n int64) error {
 		return err
 	}
 
+	// This is the first step of a line, without its allocations.
+	if k, ok := d.(*Keyed); ok && !waitline.Exists(k, key) && k.KeyString(key).AllowN(n) {
+		return nil
+	}
 	lines := linesOf(d)
 	for {
 		last := lines.Wait(ctx, key, n, InfDuration)

@@ -190,6 +190,15 @@ func findLine(id lineID) *line {
 	return l
 }
 
+// Exists reports whether requests of key wait for the limiter with that Owner.
+func Exists(owner any, key string) bool {
+	l := findLine(lineID{owner: owner, key: key})
+	if l != nil {
+		l.release()
+	}
+	return l != nil
+}
+
 // openLine is findLine, but makes a line with the forecast f if there is none.
 func openLine(id lineID, f forecast) *line {
 	s := shardOf(id)
