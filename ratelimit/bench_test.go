@@ -1,93 +1,146 @@
 package ratelimit_test
 
 import (
+	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/ratelimit"
 )
 
-func BenchmarkLimiter(b *testing.B) {
-	for _, a := range algorithms {
-		for name, l := range map[string]ratelimit.Limit{"allowed": ratelimit.PerSecond(16_000), "denied": ratelimit.PerHour(1)} {
-			limiter := must(ratelimit.New(l, ratelimit.WithAlgorithm(a)))
-			at := t0
-			b.Run(fmt.Sprintf("op=AllowAt/%s/algorithm=%s", name, a), func(b *testing.B) {
-				for b.Loop() {
-					at = at.Add(time.Millisecond / 10)
-					limiter.AllowAt(at, 1)
-				}
-			})
-			b.Run(fmt.Sprintf("op=Take/%s/algorithm=%s", name, a), func(b *testing.B) {
-				for b.Loop() {
-					limiter.Take(1)
-				}
-			})
-		}
-	}
+// answers has a limit that lets every event of a benchmark pass, and one that refuses all but the first
+// of each key. Neither refills meanwhile, so the keys stay active. A refusal writes nothing, so with -cpu
+// only the refusals of one key scale.
+var answers = []struct {
+	name  string
+	limit ratelimit.Limit
+}{
+	{"allowed", ratelimit.PerMinute(1).WithBurst(1 << 30)},
+	{"refused", ratelimit.PerHour(1)},
 }
 
-func BenchmarkKeyed(b *testing.B) {
-	for _, n := range []int{1000, 1 << 20} {
-		k := must(ratelimit.NewKeyed(ratelimit.PerHour(1).WithBurst(1 << 30)))
-		for i := range n {
-			k.AllowHash(uint64(i))
-		}
-		b.Run(fmt.Sprintf("op=AllowHash/known/n=%d", n), func(b *testing.B) {
-			i := uint64(0)
-			for b.Loop() {
-				i = i*6364136223846793005 + 1442695040888963407
-				k.AllowHash(i >> 20 % uint64(n))
-			}
+// perCall measures f on as many goroutines as -cpu says.
+func perCall[T any](b *testing.B, f func() T) {
+	testkit.PerKeyParallel(b, []string{""}, func(string) T { return f() })
+}
+
+func BenchmarkAllow(b *testing.B) {
+	for _, a := range answers {
+		b.Run("type=Limiter/answer="+a.name, func(b *testing.B) { perCall(b, must(ratelimit.New(a.limit)).Allow) })
+		b.Run("type=Multi/answer="+a.name, func(b *testing.B) {
+			perCall(b, must(ratelimit.NewMulti([]ratelimit.Limit{a.limit, a.limit})).Allow)
 		})
 	}
-	b.Run("op=AllowHash/new", func(b *testing.B) {
-		k := must(ratelimit.NewKeyed(ratelimit.PerHour(1)))
-		i := uint64(0)
-		for b.Loop() {
-			i++
-			k.AllowHash(i)
-		}
-	})
-	b.Run("op=AllowHash/new/lapsing", func(b *testing.B) {
-		k := must(ratelimit.NewKeyed(ratelimit.PerSecond(10_000)))
-		i := uint64(0)
-		for b.Loop() {
-			i++
-			k.AllowHash(i)
-		}
-	})
 }
 
-// BenchmarkDecide makes decisions for string keys, which are in debt or new.
-func BenchmarkDecide(b *testing.B) {
-	plenty := ratelimit.PerHour(1).WithBurst(1 << 30)
-	only := must(ratelimit.NewPlan(plenty))
-	keys := make([]string, 1<<20)
-	for i := range keys {
-		keys[i] = fmt.Sprintf("client-%09d", i)
-	}
-	for name, decider := range map[string]func() ratelimit.Decider{
-		"Keyed": func() ratelimit.Decider { return must(ratelimit.NewKeyed(plenty)) },
-		"multi": func() ratelimit.Decider { return must(ratelimit.NewKeyedMulti([]ratelimit.Limit{plenty, plenty})) },
-		"full":  func() ratelimit.Decider { return must(ratelimit.NewKeyed(plenty, ratelimit.WithMaxKeys(10_000))) },
-		"evicts": func() ratelimit.Decider {
-			return must(ratelimit.NewKeyed(plenty, ratelimit.WithMaxKeys(10_000), ratelimit.WithFull(ratelimit.EvictLeastDebt)))
-		},
-		"Plans": func() ratelimit.Decider {
-			return must(ratelimit.NewPlans(func(string) *ratelimit.Plan { return only }))
-		},
-	} {
-		for _, n := range []int{1 << 10, 1 << 20} {
-			b.Run(fmt.Sprintf("type=%s/n=%d", name, n), func(b *testing.B) {
-				d := decider()
-				i := 0
-				for b.Loop() {
-					i++
-					_, _ = d.Decide(b.Context(), keys[i&(n-1)], 1)
-				}
+func BenchmarkTake(b *testing.B) {
+	for _, algorithm := range algorithms {
+		for _, a := range answers {
+			limit := a.limit
+			if algorithm != ratelimit.TokenBucket && a.name == "allowed" { // a window has no burst
+				limit = ratelimit.PerDay(1 << 30)
+			}
+			b.Run(fmt.Sprintf("algorithm=%s/answer=%s", strings.ReplaceAll(algorithm.String(), " ", "-"), a.name), func(b *testing.B) {
+				l := must(ratelimit.New(limit, ratelimit.WithAlgorithm(algorithm)))
+				perCall(b, func() ratelimit.Result { return l.Take(1) })
 			})
 		}
 	}
+}
+
+// perActiveKey measures the function that build returns, for n keys that it has seen. It also reports their
+// memory.
+func perActiveKey[T any](b *testing.B, n int, build func() func(key string) T) {
+	keys := testkit.Keys(0, n)
+	var decide func(string) T
+	size := testkit.LiveBytes(func() any {
+		decide = build()
+		for _, key := range keys {
+			decide(key)
+		}
+		return decide
+	})
+	testkit.PerKeyParallel(b, keys, decide)
+	if n >= 1000 { // below that, the size is that of an empty limiter
+		b.ReportMetric(float64(size)/float64(n), "bytes/key")
+	}
+}
+
+func BenchmarkAllowString(b *testing.B) {
+	for _, n := range []int{1, 1000, 1_000_000} {
+		for _, a := range answers {
+			b.Run(fmt.Sprintf("keys=%d/answer=%s", n, a.name), func(b *testing.B) {
+				perActiveKey(b, n, func() func(string) bool { return must(ratelimit.NewKeyed(a.limit)).AllowString })
+			})
+		}
+	}
+}
+
+// A million keys come in turn, and there is room for a hundredth of them.
+func BenchmarkAllowStringInAFlood(b *testing.B) {
+	keys := testkit.Keys(0, 1_000_000)
+	for _, full := range []ratelimit.FullPolicy{ratelimit.RefuseNew, ratelimit.EvictLeastDebt} {
+		b.Run("full="+strings.ReplaceAll(full.String(), " ", "-"), func(b *testing.B) {
+			k := must(ratelimit.NewKeyed(ratelimit.PerHour(5), ratelimit.WithMaxKeys(10_000), ratelimit.WithFull(full)))
+			testkit.PerKeyParallel(b, keys, k.AllowString)
+		})
+	}
+}
+
+// Decide is what a middleware calls. All events pass.
+func BenchmarkDecide(b *testing.B) {
+	plenty := answers[0].limit
+	only := must(ratelimit.NewPlan(plenty))
+	month := ratelimit.Monthly(1<<40, 1, time.UTC)
+	for _, x := range []struct {
+		name  string
+		build func() ratelimit.Decider
+	}{
+		{"Keyed", func() ratelimit.Decider { return must(ratelimit.NewKeyed(plenty)) }},
+		{"KeyedMulti", func() ratelimit.Decider { return must(ratelimit.NewKeyedMulti([]ratelimit.Limit{plenty, plenty})) }},
+		{"Plans", func() ratelimit.Decider {
+			return must(ratelimit.NewPlans(func(string) *ratelimit.Plan { return only }))
+		}},
+		{"Quotas", func() ratelimit.Decider {
+			return must(ratelimit.NewQuotas(func(string) ratelimit.Quota { return month }))
+		}},
+	} {
+		b.Run("type="+x.name+"/keys=100000", func(b *testing.B) {
+			perActiveKey(b, 100_000, func() func(string) error {
+				d := x.build()
+				return func(key string) error {
+					_, err := d.Decide(context.Background(), key, 1)
+					return err
+				}
+			})
+		})
+	}
+}
+
+// The limit has room, so nobody sleeps.
+func BenchmarkWait(b *testing.B) {
+	ctx := context.Background()
+	b.Run("type=Limiter", func(b *testing.B) {
+		l := must(ratelimit.New(answers[0].limit))
+		perCall(b, func() error { return l.Wait(ctx) })
+	})
+	b.Run("type=Keyed/keys=1000", func(b *testing.B) {
+		k := must(ratelimit.NewKeyed(answers[0].limit))
+		testkit.PerKeyParallel(b, testkit.Keys(0, 1000), func(key string) error { return ratelimit.Wait(ctx, k, key, 1) })
+	})
+}
+
+// Each slot is released at once.
+func BenchmarkAcquire(b *testing.B) {
+	b.Run("keys=1000", func(b *testing.B) {
+		slots := must(ratelimit.NewSlots(func(string) int { return 1000 }))
+		testkit.PerKeyParallel(b, testkit.Keys(0, 1000), func(key string) error {
+			release, _, err := slots.Acquire(context.Background(), key)
+			release()
+			return err
+		})
+	})
 }

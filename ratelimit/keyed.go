@@ -14,47 +14,45 @@ import (
 )
 
 // Keyed enforces one limit, or several, for every key, such as a client, an account or an address.
+//
+//	logins, err := ratelimit.NewKeyed(ratelimit.PerMinute(1).WithBurst(5))
+//	...
+//	if !logins.AllowString(account) {
+//		// refuse
+//	}
+//
 // For each key it decides exactly as a [Limiter] of that key's own would, whatever other keys do.
 // There are three exceptions: two keys with the same 64-bit hash share their limit; WithFull
 // applies while as many keys are active as WithMaxKeys allows; and a time that you pass may be too
 // late, as described below.
 //
+// A Keyed is safe for concurrent use and must not be copied. It decides without a lock on keys that it
+// has, and allocates nothing. A new key may make a table grow, which delays the keys of that table by less
+// than a millisecond. Make a Keyed with NewKeyed. A zero Keyed has no limit and panics when it has to
+// decide.
+//
+// # Memory
+//
 // You never have to remove old keys. A key is active while less than its whole limit is left, and
-// only active keys need memory. So a flood of keys fills the memory only until their limits have
-// refilled, and resets no other key's limit, unlike a cache that evicts the least recently used
-// keys. The slot of a key has 16 bytes, plus 8 bytes for every further limit. The tables are 30 to 80 %
-// full, so a key takes two to three times that.
+// only active keys need memory. So a flood of keys resets no other key's limit, unlike a cache that
+// evicts the least recently used keys. A key takes two to three times its slot, which has 16 bytes, plus 8
+// for every further limit. Later decisions free the memory of inactive keys, that of ten million in about
+// 10 seconds of traffic. [Keyed.Compact] does it at once.
 //
-// After the keys of a flood have become inactive, decisions free its memory. Every 32 ms, a
-// decision looks at four tables of up to 16,384 slots, and shrinks or merges sparse ones. So the
-// memory of ten million keys is freed after about 10 seconds of traffic, or after about 300
-// decisions if they are rare. Compact does all of that at once.
+// # Untrusted keys
 //
-// A Keyed decides without a lock on keys that it has. A new key takes the lock of one table, and now
-// and then replaces that table. Decisions on its keys then wait for less than a millisecond, however
-// many keys there are.
-//
-// Keys that are bytes or strings are hashed under a random seed of the Keyed, or under the
-// secret of WithSecret, so nobody can construct a key that collides with another one and spend
-// its limit. AllowHash, TakeHash and KeyHash take a hash that you provide, such as
-// distkit.Hash. Use them only for keys that untrusted clients cannot choose. Such keys are
-// separate from keys that are bytes or strings.
-//
-// A Keyed is safe for concurrent use and must not be copied. Decisions allocate nothing, except
-// when a table is replaced. Make a Keyed with NewKeyed. A zero Keyed has no limit and panics when it
-// has to decide.
+// Keys that are bytes or strings are hashed under a random seed, or under the secret of WithSecret, so
+// nobody can construct a key that collides with another one and spend its limit. AllowHash, TakeHash and
+// KeyHash take a hash that you provide, such as distkit.Hash. Use them only for keys that untrusted
+// clients cannot choose. Such keys are separate from keys that are bytes or strings.
 //
 // # Times that you pass
 //
 // A call that reads the clock never finds its key forgotten too early. Once you pass times, a Keyed
 // or a [Plans] keeps a key until it has been inactive for two seconds, so the same holds for a time
 // that is up to two seconds behind the others. A later one may find its key forgotten, and is then
-// decided as for a new key. At the maximum of WithMaxKeys, an inactive key makes room at once.
-//
-// A wrong time affects only the key for which it was passed. Keys are forgotten by the earliest
-// time in a run of recent decisions, which spans four different keys unless the clock confirms
-// their times. That time is not ahead of the clock, except in a simulation: after 64 decisions in a
-// row that are ahead and far apart, or after a quarter of a second of dense ones.
+// decided as for a new key. At the maximum of WithMaxKeys, an inactive key makes room at once. A wrong
+// time affects only the key for which it was passed.
 type Keyed struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`

@@ -74,7 +74,9 @@ func (k *Keyed) Compact() int {
 }
 
 // observe shows the watermark a decision for the key of h. h is 0 if now is a reading of the clock.
-// Whenever the horizon has moved far enough, observe frees some memory.
+// Whenever the horizon has moved far enough, observe frees some memory: every 32 ms it looks at four tables
+// of up to 16,384 slots, and shrinks or merges sparse ones. If decisions are rare, ten million keys take
+// about 300 of them.
 func (k *Keyed) observe(h uint64, now int64) {
 	if !k.watermark.observe(h, now, &k.clock) {
 		return

@@ -21,7 +21,8 @@ const (
 	FixedWindow
 	// SlidingWindow estimates the events of the last Period. It adds the events of this window to
 	// those of the previous one, weighted by the share of the previous window that lies in the
-	// last Period, as if they had been spread evenly.
+	// last Period, as if they had been spread evenly. So a steady client just below its limit loses up
+	// to one event in each window, which matters for small limits.
 	SlidingWindow
 )
 
@@ -38,7 +39,7 @@ func (a Algorithm) String() string {
 // apply to it.
 type Option func(*config)
 
-// WithAlgorithm makes a Limiter or Keyed use the algorithm a. The default is TokenBucket.
+// WithAlgorithm (Limiter, Keyed) counts with the algorithm a. The default is TokenBucket.
 func WithAlgorithm(a Algorithm) Option {
 	return func(c *config) {
 		c.algorithm = a
@@ -46,7 +47,7 @@ func WithAlgorithm(a Algorithm) Option {
 	}
 }
 
-// WithAlign makes the windows of a Limiter or Keyed begin at t, and at whole periods before and
+// WithAlign (Limiter, Keyed) makes the windows begin at t, and at whole periods before and
 // after t. It requires an algorithm with windows. The default is the Unix epoch.
 func WithAlign(t time.Time) Option {
 	return func(c *config) {
@@ -74,7 +75,7 @@ func WithClock(now func() time.Duration) Option {
 	}
 }
 
-// WithMaxKeys makes a Keyed hold at most n keys. An inactive key makes room for a new one, and
+// WithMaxKeys (Keyed) allows at most n keys. An inactive key makes room for a new one, and
 // WithFull chooses what happens if all n are active. The default is 0, which means no limit.
 func WithMaxKeys(n int) Option {
 	return func(c *config) {
@@ -86,7 +87,7 @@ func WithMaxKeys(n int) Option {
 	}
 }
 
-// WithFull chooses what a Keyed does with a new key when it has as many keys as WithMaxKeys
+// WithFull (Keyed) chooses what happens to a new key when there are as many keys as WithMaxKeys
 // allows. It requires WithMaxKeys. The default is RefuseNew.
 func WithFull(p FullPolicy) Option {
 	return func(c *config) {
@@ -98,7 +99,7 @@ func WithFull(p FullPolicy) Option {
 	}
 }
 
-// WithSecret makes a Keyed hash its keys by SipHash-2-4 under secret, such as a distkit.Secret.
+// WithSecret (Keyed) hashes the keys by SipHash-2-4 under secret, such as a distkit.Secret.
 // Keys then have the same hashes in every process with that secret, which WriteTo and ReadFrom
 // require. It costs about 10 ns more for each key. By default a Keyed uses hash/maphash with a
 // random seed.
@@ -109,7 +110,7 @@ func WithSecret(secret [16]byte) Option {
 	}
 }
 
-// WithStats makes a Keyed or a Plans count Allowed and Refused of its [Stats]. That costs an atomic
+// WithStats (Keyed, Plans) counts Allowed and Refused of the [Stats]. That costs an atomic
 // addition for each decision. By default both stay 0, and a refusal writes nothing.
 func WithStats() Option { return func(c *config) { c.Note(optStats) } }
 

@@ -12,7 +12,9 @@ import (
 //
 // Readings of the clock are trusted. A time that a caller passes may be wrong, and if it were
 // believed, one call for the future would forgive the debts of all keys. So once callers pass times,
-// the watermark is the earliest time in a run of recent decisions that spans several keys.
+// the watermark is the earliest time in a run of recent decisions that spans four different keys, unless
+// the clock confirms their times. It is not ahead of the clock, except in a simulation: after 64 decisions
+// in a row that are ahead and far apart, or after a quarter of a second of dense ones.
 type watermark struct {
 	passed  atomic.Bool  // set by the first call that passes a time, and never cleared
 	settled atomic.Int64 // decisions within a tick of this instant need not be observed

@@ -15,21 +15,28 @@ func (d *discarded) Header() http.Header         { return d.header }
 func (d *discarded) WriteHeader(int)             {}
 func (d *discarded) Write(b []byte) (int, error) { return len(b), nil }
 
-func BenchmarkMiddleware(b *testing.B) {
-	for name, limit := range map[string]ratelimit.Limit{
-		"allowed": ratelimit.PerHour(1).WithBurst(1 << 30),
-		"denied":  ratelimit.PerHour(1),
+// The handler behind the middleware does nothing, and all requests come from one address.
+func BenchmarkHandler(b *testing.B) {
+	for _, x := range []struct {
+		answer string
+		limit  ratelimit.Limit
+	}{
+		{"allowed", ratelimit.PerMinute(1).WithBurst(1 << 30)},
+		{"refused", ratelimit.PerHour(1)},
 	} {
-		h := middleware(b, keyed(b, limit)).Handler(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
-		fresh := httptest.NewRequest(http.MethodGet, "/", nil)
-		w := &discarded{http.Header{}}
-		b.Run("answer="+name, func(b *testing.B) {
+		b.Run("answer="+x.answer, func(b *testing.B) {
+			h := middleware(b, keyed(b, x.limit)).Handler(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 			b.ReportAllocs()
-			for b.Loop() {
-				clear(w.header)
-				r := *fresh // whose path values are its own
-				h.ServeHTTP(w, &r)
-			}
+			b.ResetTimer()
+			b.RunParallel(func(pb *testing.PB) {
+				fresh := httptest.NewRequest(http.MethodGet, "/", nil)
+				w := &discarded{http.Header{}}
+				for pb.Next() {
+					clear(w.header)
+					r := *fresh // whose path values are its own
+					h.ServeHTTP(w, &r)
+				}
+			})
 		})
 	}
 }

@@ -22,8 +22,9 @@ type Middleware struct {
 	by    map[string]*policy // set by NewRules: the policy for each pattern
 }
 
-// New returns a middleware that calls d for every request. It accepts all options of this
-// package, and returns an error if some of them exclude each other or do not fit d.
+// New returns a middleware that calls d for every request. It returns an error if an option is out of
+// range or does not fit d, for more than one of WithShadow, WithSoft and WithDelay, and for WithoutHeaders
+// beside an option that adds headers.
 func New(d ratelimit.Decider, opts ...Option) (*Middleware, error) {
 	var c config
 	if err := options.Each("httplimit", "New", &c, opts); err != nil {

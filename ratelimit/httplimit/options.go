@@ -15,7 +15,7 @@ import (
 // maxWaiting is the largest number of requests that WithDelay lets wait at the same time.
 const maxWaiting = 1000
 
-// Option configures New, and the rules of NewRules.
+// Option configures New, and the rules of NewRules. NewTransport takes a [TransportOption] instead.
 type Option func(*config)
 
 // config holds the values of all options. newPolicy checks them together.
@@ -138,6 +138,7 @@ func WithCost(cost func(*http.Request) int64) Option { return func(c *config) { 
 //
 // The headers still report the limit, and slow a client that paces itself; add WithoutHeaders against
 // that. WithConcurrency does not depend on the limit, and still refuses requests if you add it.
+// WithShadow excludes WithSoft and WithDelay.
 func WithShadow() Option { return func(c *config) { c.shadow = true } }
 
 // WithSoft marks requests over the limit and lets them pass while a second bucket of the
@@ -145,7 +146,8 @@ func WithShadow() Option { return func(c *config) { c.shadow = true } }
 // limits together bound the requests that pass.
 //
 // The second bucket is in the memory of this server. If there are several servers, give each one
-// a share of extra. The buckets take as much memory as a Keyed.
+// a share of extra. The buckets take as much memory as a Keyed. WithSoft excludes WithShadow and
+// WithDelay.
 func WithSoft(extra ratelimit.Limit) Option {
 	return func(c *config) {
 		c.softened = true
@@ -155,7 +157,8 @@ func WithSoft(extra ratelimit.Limit) Option {
 
 // WithDelay lets requests over the limit wait until they may pass, for at most max, which must be
 // positive. Requests that would have to wait longer are refused at once. If 1,000 requests wait
-// already, the answer is 503. A waiting request holds its goroutine.
+// already, the answer is 503. A waiting request holds its goroutine. WithDelay excludes WithShadow and
+// WithSoft.
 //
 // The requests of a key wait in the order in which they came to this server, and those behind a
 // client that hangs up move up. A ratelimit.Keyed with one token bucket keeps that order strictly. Any
@@ -210,7 +213,8 @@ func WithUnixReset() Option {
 // the header.
 func WithAvailableQuota() Option { return func(c *config) { c.renamed = true } }
 
-// WithoutHeaders omits RateLimit and RateLimit-Policy, but not Retry-After.
+// WithoutHeaders omits RateLimit and RateLimit-Policy, but not Retry-After. It excludes
+// WithLegacyHeaders, WithUnixReset and WithAvailableQuota.
 func WithoutHeaders() Option { return func(c *config) { c.silent = true } }
 
 // WithOnDeny lets h write the answers 429 and 503 instead of problem+json. The headers are

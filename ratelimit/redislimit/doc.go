@@ -1,5 +1,5 @@
-// Package redislimit is a distributed rate limiter. It enforces token buckets (GCRA) or fixed or
-// sliding windows across servers that share Redis 5 or later, Valkey, or a cluster of them.
+// Package redislimit limits rates, concurrency and calendar quotas across servers that share Redis 5 or
+// later, Valkey, or a cluster of them. Rates are token buckets (GCRA), or fixed or sliding windows.
 //
 //	client := redis.NewClient(&redis.Options{Addr: addr, ContextTimeoutEnabled: true, DialerRetries: 1, DisableIdentity: true})
 //	limiter, err := redislimit.New(client, ratelimit.PerMinute(600).WithBurst(60), redislimit.WithPrefix("api:"))
@@ -8,10 +8,10 @@
 //
 // Most callers need [New], [NewPlans], [WithPrefix], [WithFallback] and [Limiter.Decide].
 //
-//	Limiter   the same limits for every key
-//	Plans     a different limit for each customer
-//	Quotas    an amount for each calendar day or month
-//	Slots     a limit on the work that each key has in progress
+//   - [Limiter]: the same limits for every key
+//   - [Plans]: a different limit for each customer
+//   - [Quotas]: an amount for each calendar day or month
+//   - [Slots]: a limit on the work that each key has in progress
 //
 // All of them work with packages httplimit and grpclimit. A decision takes at most
 // one round trip, and concurrent decisions are pipelined. With [WithLease], a busy key is mostly

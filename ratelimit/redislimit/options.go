@@ -10,8 +10,9 @@ import (
 	"github.com/distkit/distkit/internal/options"
 )
 
-// Option configures a Limiter, Plans, Quotas or Slots. The constructors return an error for options
-// that do not apply to them, or that contradict each other.
+// Option configures a Limiter, Plans, Quotas or Slots. An option applies to all four, unless its comment
+// names some of them. The constructors return an error for options that do not apply to them, or that
+// contradict each other.
 type Option func(*config)
 
 // WithPrefix sets the beginning of all key names in Redis. Limiters with the same prefix share
@@ -21,7 +22,7 @@ func WithPrefix(p string) Option {
 	return func(c *config) { c.prefix = p }
 }
 
-// WithAlgorithm makes a limiter of New or NewMulti count in windows: ratelimit.FixedWindow
+// WithAlgorithm (Limiter) counts in windows: ratelimit.FixedWindow
 // or ratelimit.SlidingWindow. By the clock of Redis, windows begin at whole periods since
 // the Unix epoch. Do not use the same prefix as a limiter with token buckets. The default
 // is ratelimit.TokenBucket.
@@ -29,8 +30,8 @@ func WithAlgorithm(a ratelimit.Algorithm) Option {
 	return func(c *config) { c.algorithm = a }
 }
 
-// WithLease takes up to n events of a busy key in advance, and spends them in memory without a
-// trip to Redis. n must be at least 1 and at most the smallest burst. Events that are not spent
+// WithLease (Limiter, Plans) takes up to n events of a busy key in advance, and spends them in memory
+// without a trip to Redis. n must be at least 1 and at most the smallest burst. Events that are not spent
 // after ttl, which is at least 1 ms, expire. A lease takes as many events as were requested
 // within the last ttl, so few of them expire. By default Redis decides each request.
 //
@@ -47,7 +48,8 @@ func WithLease(n int64, ttl time.Duration) Option {
 	}
 }
 
-// WithFailOpen lets all events pass while Redis does not answer. By default none pass.
+// WithFailOpen lets all events pass while Redis does not answer. It excludes WithFallback. By default none
+// pass.
 func WithFailOpen() Option {
 	return func(c *config) { c.given.Note(optFailOpen) }
 }
@@ -57,7 +59,7 @@ func WithFailOpen() Option {
 // the limit. Bursts are shared too, but are at least 1. A key starts with its share of what Redis
 // last reported to this server, rounded up to a whole event. If its limits change meanwhile, it
 // keeps what it had left. The fallback takes about 100 bytes for each active key. Refunds go back to
-// it; see [Limiter.Refund]. By default no events pass.
+// it; see [Limiter.Refund]. It excludes WithFailOpen. By default no events pass.
 //
 // A cost above the share of the burst passes when that share is full, and overdraws it. So each server
 // may exceed its share by one such cost.
@@ -87,8 +89,8 @@ func WithTimeout(d time.Duration) Option {
 	return func(c *config) { c.timeout = d }
 }
 
-// WithSlotTTL sets the time after which the slots of a killed process are free, from 100 ms to 24 hours.
-// It applies only to NewSlots, and does not limit how long a slot is held. A process that is paused or
+// WithSlotTTL (Slots) sets the time after which the slots of a killed process are free, from 100 ms to 24
+// hours. It does not limit how long a slot is held. A process that is paused or
 // cut off for two thirds of this time may lose its slots until it renews them. The default is 30 seconds.
 func WithSlotTTL(d time.Duration) Option {
 	return func(c *config) {
