@@ -37,6 +37,7 @@ func TestPageIsSmallAndAsksNobodyElse(t *testing.T) {
 		data, err := fs.ReadFile(webFiles, path)
 		total += len(data)
 		text := strings.ReplaceAll(string(data), "http://www.w3.org/2000/svg", "") // a name, which nobody fetches
+		text = strings.ReplaceAll(text, `<a href="https://github.com/distkit/distkit">`, "")
 		assert.Empty(t, foreign.FindAllString(text, -1), path)
 		assert.NotContains(t, text, "innerHTML", path)
 		return err
@@ -226,6 +227,7 @@ func TestPageInABrowser(t *testing.T) {
 	assert.NotContains(t, b.eval(`document.querySelector("#nodes article:nth-child(3) dl").textContent`), "keys0")
 	b.shoot("desktop", 1280, 800)
 	b.shoot("phone", 390, 844)
+	assert.Equal(t, "true", b.eval(`document.getElementById("nodes").offsetTop < document.getElementById("circle").offsetTop`), "the cards come first")
 	b.eval(`document.querySelector('[aria-label="kill node-5"]').scrollIntoView({block: "center"})`)
 	b.shoot("phone-scrolled", 390, 844)
 	assert.Equal(t, "true", b.eval(`scrollY > 200 && document.getElementById("score").getBoundingClientRect().top >= 0`), "the numbers stay in view")
@@ -279,6 +281,12 @@ func TestPageInABrowser(t *testing.T) {
 	b.eval(`document.querySelector("details").open = true`)
 	b.shoot("source-phone", 390, 844)
 	b.shoot("source", 1280, 800)
+	b.eval(`document.dispatchEvent(new KeyboardEvent("keydown", {key: "Escape"}))`)
+	assert.Equal(t, "null", b.eval(`document.querySelector("details[open]")`))
+	b.click("summary")
+	b.await(`document.querySelector("details[open]") !== null`)
+	b.eval(`document.querySelector("#nodes button").focus()`)
+	assert.Equal(t, "null", b.eval(`document.querySelector("details[open]")`), "the code hides no button that has the focus")
 
 	cancel()
 	b.clickDuringTheScript()

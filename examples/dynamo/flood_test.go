@@ -43,3 +43,10 @@ func TestFloodIsChecked(t *testing.T) {
 	assert.InDelta(t, 499, granted(limit, every(20*time.Millisecond), 0), 2, "it asked no more")
 	assert.Zero(t, granted(limit, nil, 0))
 }
+
+func TestThePageClaimsNoCheckThatWasNotMeasured(t *testing.T) {
+	s := &scenario{report: &report{flood: FloodReport{Allowed: 10, MaxAllowed: 100}}}
+	assert.NotContains(t, s.ending(), "every check")
+	s.report.flood.Denied = 1
+	assert.Contains(t, s.ending(), "every check has passed")
+}

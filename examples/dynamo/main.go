@@ -215,6 +215,7 @@ func (o options) play(ctx context.Context, stdin io.Reader, out io.Writer) (err 
 	defer func() { err = errors.Join(err, page.Close()) }()
 	fmt.Fprintf(out, "watch it at %s (interrupt to end)\n", page.URL())
 	s.notice = page.Notice
+	s.toRead = min(o.duration/10, 6*time.Second)
 	err = s.run(script)
 	clicked := script.Err() != nil && !errors.Is(err, errViolated)
 	close(ended)
@@ -222,7 +223,7 @@ func (o options) play(ctx context.Context, stdin io.Reader, out io.Writer) (err 
 	case ctx.Err() != nil:
 		return nil
 	case err == nil:
-		page.Notice(step{Title: "The script is over, and every check has passed", Watch: yourTurn})
+		page.Notice(step{Title: s.ending(), Watch: yourTurn})
 	case clicked:
 		fmt.Fprintln(out, "a click on the page has ended the script; the traffic goes on")
 		page.Notice(step{Title: "Your click has ended the script", Watch: yourTurn})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/distkit/distkit/examples/internal/client"
 	"github.com/distkit/distkit/examples/internal/node"
+	"github.com/distkit/distkit/internal/sleep"
 )
 
 // victim is the node that the script stops.
@@ -25,7 +26,8 @@ type scenario struct {
 	driver   *driver
 	duration time.Duration // the time of all phases with traffic together
 	report   *report
-	notice   func(step) // tells the page what happens
+	notice   func(step)    // tells the page what happens
+	toRead   time.Duration // the shortest time for which the page shows a step
 
 	traffic traffic
 }
@@ -107,9 +109,10 @@ func (s *scenario) run(ctx context.Context) error {
 	phases := s.phases()
 	steps := len(phases) + 1
 	for i, p := range phases {
-		s.notice(step{i + 1, steps, p.title, p.watch})
+		read := s.show(step{i + 1, steps, p.title, p.watch})
 		tally, err := p.play(ctx)
 		if err == nil {
+			sleep.For(ctx, time.Until(read))
 			err = ctx.Err()
 		}
 		if err != nil {
@@ -119,11 +122,29 @@ func (s *scenario) run(ctx context.Context) error {
 			return err
 		}
 	}
-	s.notice(step{steps, steps, "The clients stop, and every copy is checked", "Watch all copies around the ring become equal."})
+	read := s.show(step{steps, steps, "The clients stop, and every copy is checked", "Watch all copies around the ring become equal."})
 	if err := s.quiesce(ctx); err != nil {
 		return err
 	}
-	return s.report.verdict(s.cluster, s.driver)
+	if err := s.report.verdict(s.cluster, s.driver); err != nil {
+		return err
+	}
+	sleep.For(ctx, time.Until(read))
+	return nil
+}
+
+// show tells the page of a step, and returns the time by which a visitor has read it.
+func (s *scenario) show(current step) time.Time {
+	s.notice(current)
+	return time.Now().Add(s.toRead)
+}
+
+// ending returns what the page says when no check has failed.
+func (s *scenario) ending() string {
+	if s.report.flood.result() == notMeasured {
+		return "The script is over. No check has failed, but the flood was too weak to test the limit"
+	}
+	return "The script is over, and every check has passed"
 }
 
 // serve sends traffic for this share of the duration.

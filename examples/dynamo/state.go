@@ -45,7 +45,7 @@ type nodeState struct {
 	Name     string  `json:"name"`
 	Zone     string  `json:"zone"`
 	State    string  `json:"state"`
-	Share    float64 `json:"share"`
+	Share    float64 `json:"share"` // of the keys, of which the node has a copy
 	Keys     int     `json:"keys"`
 	Hints    int     `json:"hints"`
 	Failed   uint64  `json:"failed"` // number of failed repairs
@@ -150,7 +150,7 @@ func (p *page) state() pageState {
 	denied := map[string]uint64{}
 	side := p.cluster.largestSide()
 	for _, m := range p.cluster.Members() {
-		state := nodeState{Name: m.ID, Zone: m.Zone, State: "down", Share: circle.Share(m.ID, 1)}
+		state := nodeState{Name: m.ID, Zone: m.Zone, State: "down", Share: circle.Share(m.ID, s.N)}
 		if n := running[m.ID]; n != nil {
 			e := n.Engine().Stats()
 			state.State = "up"

@@ -244,6 +244,18 @@ for (const details of document.querySelectorAll("details")) {
     details.append(box);
   }, { once: true });
 }
+// The code lies over the page, so it closes before something below it gets the focus.
+const openCode = () => document.querySelector("details[open]");
+document.addEventListener("focusin", (e) => {
+  const details = openCode();
+  if (details && !details.contains(e.target)) details.open = false;
+});
+document.addEventListener("keydown", (e) => {
+  const details = openCode();
+  if (e.key !== "Escape" || !details) return;
+  details.open = false;
+  details.querySelector("summary").focus();
+});
 
 // A screen reader speaks each change of the story, so it is written only when the step changes.
 let told = "";
