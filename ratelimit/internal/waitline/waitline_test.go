@@ -22,7 +22,7 @@ func TestReservationsAreDatedBackToTheArrival(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := new(fullBucket)
 		lim := &Limiter{Bucket: b}
-		w := newWaiter(t.Context(), 1, time.Minute)
+		w := newWaiter(t.Context(), 1, time.Minute, 0)
 		for _, late := range []time.Duration{3 * time.Millisecond, time.Second} {
 			time.Sleep(late)
 			lim.reserve(t.Context(), new(line), w)
