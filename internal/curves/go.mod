@@ -23,6 +23,7 @@ require (
 
 require (
 	github.com/cespare/xxhash/v2 v2.3.0 // indirect
+	github.com/distkit/distkit/lru/redislru v0.0.0
 	github.com/distkit/distkit/ratelimit/grpclimit v0.0.0
 	github.com/distkit/distkit/ratelimit/redislimit v0.0.0
 	golang.org/x/exp v0.0.0-20221012211006-4de253d81b95 // indirect
@@ -31,3 +32,5 @@ require (
 replace github.com/distkit/distkit/ratelimit/grpclimit => ../../ratelimit/grpclimit
 
 replace github.com/distkit/distkit/ratelimit/redislimit => ../../ratelimit/redislimit
+
+replace github.com/distkit/distkit/lru/redislru => ../../lru/redislru

@@ -1,0 +1,120 @@
+package lru
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/distkit/distkit/internal/curves"
+	"github.com/distkit/distkit/lru"
+	"github.com/stretchr/testify/require"
+)
+
+// cache has the methods that the scenarios call.
+type cache interface {
+	Get(ctx context.Context, key int) (int, error)
+	Set(ctx context.Context, key, value int) error
+}
+
+// cacheAside is the plain code: a map in front of the database.
+type cacheAside struct {
+	db     database
+	values sync.Map
+}
+
+func (c *cacheAside) Get(ctx context.Context, key int) (int, error) {
+	if value, ok := c.values.Load(key); ok {
+		return value.(int), nil
+	}
+	value, err := c.db.Load(ctx, key)
+	if err == nil {
+		c.values.Store(key, value)
+	}
+	return value, err
+}
+
+func (c *cacheAside) Set(ctx context.Context, key, value int) error {
+	defer c.values.Delete(key)
+	return c.db.Save(ctx, key, value)
+}
+
+// backed has what differs between the scenarios of a Backed.
+type backed struct {
+	backing lru.Backing[int]
+	request func(ctx context.Context, c cache, i int) error
+}
+
+// Each request has a key of its own, so the cache saves the database nothing.
+func read(ctx context.Context, c cache, i int) error {
+	_, err := c.Get(ctx, i)
+	return err
+}
+
+func write(ctx context.Context, c cache, i int) error { return c.Set(ctx, i, i) }
+
+// program makes the requests of b. The neighbor reads a key that is cached.
+func (b backed) program(t *testing.T, c cache) curves.Program {
+	const hot = -1
+	for range 3 {
+		require.NoError(t, read(t.Context(), c, hot))
+	}
+	return curves.Program{
+		Request:  func(ctx context.Context, i int) error { return b.request(ctx, c, i) },
+		Neighbor: func(ctx context.Context, _ int) error { return read(ctx, c, hot) },
+	}
+}
+
+// check completes the curve and runs it. A database that takes four times as long as usual is the same
+// as four times the load.
+func (b backed) check(t *testing.T, curve curves.Curve) {
+	curve.Capacity = capacity
+	curve.Deadline = 500 * ms
+	curve.Duration = cmp.Or(curve.Duration, 12*time.Second)
+	curve.Distkit = func(t *testing.T, w *curves.World) curves.Program {
+		c, err := lru.NewBacked(200_000, newDatabase(t, w), b.backing)
+		require.NoError(t, err)
+		t.Cleanup(func() { require.NoError(t, c.Close(context.Background())) })
+		return b.program(t, c)
+	}
+	curve.Plain = func(t *testing.T, w *curves.World) curves.Program {
+		return b.program(t, &cacheAside{db: newDatabase(t, w)})
+	}
+	curves.Check(t, curve)
+}
+
+func TestReads(t *testing.T) {
+	backed{request: read}.check(t, curves.Curve{
+		Recovery: time.Second,
+		Gate:     []float64{2},
+		Figure:   "cache-reads",
+		Title:    "Backed: reads that miss",
+	})
+}
+
+func TestWrites(t *testing.T) {
+	backed{request: write}.check(t, curves.Curve{
+		Recovery: 2 * time.Second,
+		Gate:     []float64{0.9, 2},
+		Figure:   "cache-writes",
+		Title:    "Backed: writes whose callers leave",
+	})
+}
+
+// The cache tries again and again whether abandoned saves can have their second.
+func TestWritesForMinutes(t *testing.T) {
+	backed{request: write}.check(t, curves.Curve{Duration: 2 * time.Minute, Recovery: 2 * time.Second})
+}
+
+func TestWriteBehind(t *testing.T) {
+	const buffer = "writes wait not at all until the buffer is full, and then in order, up to their deadline"
+	backing := lru.Backing[int]{Writes: lru.WriteBehind, DirtyLimit: 1000}
+	backed{request: write, backing: backing}.check(t, curves.Curve{
+		Recovery: time.Second,
+		Gate:     []float64{2},
+		Except:   map[curves.Rule]string{curves.Steady: buffer, curves.Waits: buffer},
+		Figure:   "cache-write-behind",
+		Title:    "Backed: write-behind",
+	})
+}

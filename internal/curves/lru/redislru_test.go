@@ -1,0 +1,195 @@
+package lru
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"runtime"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/distkit/distkit/internal/curves"
+	"github.com/distkit/distkit/lru"
+	"github.com/distkit/distkit/lru/redislru"
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
+)
+
+// bound is the default of redislru.WithMaxStaleness.
+const bound = 2 * time.Second
+
+// instant is a database that has every row, and takes no time.
+type instant struct{}
+
+func (instant) Load(_ context.Context, key int) (int, error) { return key, nil }
+func (instant) Save(context.Context, int, int) error         { return nil }
+func (instant) Delete(context.Context, int) error            { return nil }
+
+// drops tells each write when the other process has dropped its key.
+type drops struct{ byKey sync.Map }
+
+func (d *drops) dropped(key int) {
+	if done, ok := d.byKey.LoadAndDelete(key); ok {
+		close(done.(chan struct{}))
+	}
+}
+
+func (d *drops) after(ctx context.Context, key int, write func() error) error {
+	done := make(chan struct{})
+	d.byKey.Store(key, done)
+	if err := write(); err != nil {
+		return err
+	}
+	select {
+	case <-done:
+		return nil
+	case <-ctx.Done():
+		return fmt.Errorf("the reader still has the old value: %w", ctx.Err())
+	}
+}
+
+// servers is one Redis, or a Cluster of three nodes, which all have the relay's data.
+type servers struct {
+	*relay
+	cluster bool
+	hung    atomic.Bool // the last node hangs; it has a third of the values, but not the log
+}
+
+const logName = "rows" // "{rows}" has a slot of the first two nodes
+
+func nodeAddress(i int) string { return fmt.Sprint("127.0.0.1:", 7000+i) }
+
+func (s *servers) start(t *testing.T, w *curves.World) {
+	// go-redis keeps timers in a sync.Pool, and those of an earlier bubble must not be used again.
+	runtime.GC()
+	runtime.GC()
+	s.do("flushall")
+	s.hung.Store(false)
+	for i := range 3 {
+		s.listen(t, w, nodeAddress(i), func() bool { return i == 2 && s.hung.Load() })
+	}
+}
+
+// connect returns the client of one process, with enough connections for the distance.
+func (s *servers) connect(t *testing.T, w *curves.World) (client redis.UniversalClient) {
+	const poolSize = 1000
+	t.Cleanup(func() { client.Close() })
+	if !s.cluster {
+		return redis.NewClient(&redis.Options{Addr: nodeAddress(0), Dialer: w.Dial, PoolSize: poolSize, Protocol: 2, DisableIdentity: true})
+	}
+	slots := func(context.Context) (slots []redis.ClusterSlot, _ error) {
+		const all = 16384
+		for i := range 3 {
+			slots = append(slots, redis.ClusterSlot{Start: i * all / 3, End: (i+1)*all/3 - 1, Nodes: []redis.ClusterNode{{Addr: nodeAddress(i)}}})
+		}
+		return slots, nil
+	}
+	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+		_, port, _ := net.SplitHostPort(address) // go-redis drops the host of a node on loopback
+		return w.Dial(ctx, network, "127.0.0.1:"+port)
+	}
+	client = redis.NewClusterClient(&redis.ClusterOptions{ClusterSlots: slots, Dialer: dial, PoolSize: poolSize, Protocol: 2, DisableIdentity: true})
+	// The first command holds a mutex during a round trip, and virtual time stops if another waits for it.
+	require.NoError(t, client.Ping(t.Context()).Err())
+	return client
+}
+
+// coherent is a process that writes and one that reads. A request succeeds when the reader has dropped
+// the key that it has written.
+func (s *servers) coherent(t *testing.T, w *curves.World) curves.Program {
+	s.start(t, w)
+	open := func(opts ...redislru.Option) *redislru.Cache[int, int] {
+		c, err := redislru.New(s.connect(t, w), logName, 100_000, instant{}, opts...)
+		require.NoError(t, err)
+		t.Cleanup(func() { _ = c.Close(t.Context()) }) // a node that hangs lacks its deletions
+		return c
+	}
+	var d drops
+	writer := open()
+	reader := open(redislru.WithLocal(lru.WithOnEvict(func(key, _ int, _ lru.Reason) { d.dropped(key) })))
+	time.Sleep(bound) // both have connected
+	s.hung.Store(s.cluster)
+
+	resets := reader.Stats().Resets
+	return curves.Program{
+		Request: func(ctx context.Context, key int) error {
+			if _, err := reader.Get(ctx, key); err != nil {
+				return err
+			}
+			return d.after(ctx, key, func() error { return writer.Set(ctx, key, 0) })
+		},
+		Promise: func() error {
+			// With a node that hangs, the manual allows a reset for every 10,000 keys.
+			if n := reader.Stats().Resets - resets; n > writer.Stats().Failed/10_000 {
+				return fmt.Errorf("the reader has dropped all its values %d times", n)
+			}
+			return nil
+		},
+	}
+}
+
+// byHand is the plain code: XADD and XREAD on a stream, which no check and no second level slow down.
+func (s *servers) byHand(t *testing.T, w *curves.World) curves.Program {
+	s.start(t, w)
+	const stream = "{" + logName + "}"
+	var d drops
+	writer := s.connect(t, w)
+	reader := s.connect(t, w)
+	go func() {
+		for last := "0"; t.Context().Err() == nil; {
+			args := &redis.XReadArgs{Streams: []string{stream, last}, Block: 500 * ms}
+			for _, read := range reader.XRead(t.Context(), args).Val() {
+				for _, m := range read.Messages {
+					key, _ := strconv.Atoi(m.Values["key"].(string))
+					d.dropped(key)
+					last = m.ID
+				}
+			}
+		}
+	}()
+	return curves.Program{Request: func(ctx context.Context, key int) error {
+		return d.after(ctx, key, func() error {
+			return writer.XAdd(ctx, &redis.XAddArgs{Stream: stream, Values: []any{"key", key}}).Err()
+		})
+	}}
+}
+
+// check completes the curve and runs it. Redis has no limit here, so a load of 1 stands for 1,000
+// writes a second.
+func (s *servers) check(t *testing.T, curve curves.Curve) {
+	curve.Distkit = s.coherent
+	curve.Plain = s.byHand
+	curve.Capacity = 1000
+	curve.Deadline = bound
+	curves.Check(t, curve)
+}
+
+func TestInvalidations(t *testing.T) {
+	const cold = "calls on new connections outlast the default timeout, and their retries send 100 keys in a round trip"
+	s := &servers{relay: startRelay(t)}
+	for _, curve := range []curves.Curve{
+		{Distance: ms},
+		{Distance: 70 * ms, Gate: []float64{2}, Figure: "cache-invalidations", Title: "redislru: 70 ms from Redis; a load of 1 is 1,000 writes a second"},
+		{Distance: 200 * ms, Except: map[curves.Rule]string{curves.Serves: cold, curves.Goodput: cold}},
+	} {
+		curve.Duration = 3 * time.Second
+		t.Run(curve.Distance.String(), func(t *testing.T) { s.check(t, curve) })
+	}
+}
+
+func TestInvalidationsWhileANodeHangs(t *testing.T) {
+	const timeout = "each attempt waits for the node that hangs, before it announces its keys"
+	s := &servers{relay: startRelay(t), cluster: true}
+	for _, curve := range []curves.Curve{
+		{Distance: ms, Gate: []float64{0.9}, Figure: "cache-hung-node", Title: "redislru: a node hangs; a load of 1 is 1,000 writes a second"},
+		{Distance: 70 * ms},
+	} {
+		curve.Duration = 4 * time.Second
+		curve.Except = map[curves.Rule]string{curves.Waits: timeout, curves.Work: timeout, curves.Recovers: "the node still hangs"}
+		curve.Except[curves.Steady] = "after every 10,000 keys the writers try that node again, each on a new connection"
+		t.Run(curve.Distance.String(), func(t *testing.T) { s.check(t, curve) })
+	}
+}

@@ -1,0 +1,154 @@
+package lru
+
+import (
+	"bufio"
+	"bytes"
+	"fmt"
+	"io"
+	"net"
+	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/distkit/distkit/internal/curves"
+	"github.com/stretchr/testify/require"
+)
+
+// relay lets clients in virtual time use a real Redis. The clock of a synctest bubble stands still while
+// a goroutine waits for a socket, so Redis answers in no time, however busy the machine is.
+type relay struct {
+	mu      sync.Mutex
+	redis   net.Conn
+	answers *bufio.Reader
+}
+
+// startRelay starts a redis-server on loopback, or skips the test if there is none.
+func startRelay(t *testing.T) *relay {
+	program, err := exec.LookPath("redis-server")
+	if err != nil {
+		t.Skip("it needs a real server: ", err)
+	}
+	free, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	require.NoError(t, free.Close())
+	_, port, _ := net.SplitHostPort(free.Addr().String())
+
+	// The shell kills the server when this process ends, however that ends.
+	shell := exec.Command("sh", "-c", `"$0" --bind 127.0.0.1 --port "$1" --save "" & read x; kill -9 $!; wait`, program, port)
+	shell.Dir = t.TempDir()
+	leash, err := shell.StdinPipe()
+	require.NoError(t, err)
+	require.NoError(t, shell.Start())
+	t.Cleanup(func() {
+		leash.Close()
+		_ = shell.Wait() // it reports the signal
+	})
+
+	var conn net.Conn
+	require.Eventually(t, func() bool {
+		conn, err = net.Dial("tcp", free.Addr().String())
+		return err == nil
+	}, time.Minute, 10*ms)
+	t.Cleanup(func() { conn.Close() })
+	return &relay{redis: conn, answers: bufio.NewReader(conn)}
+}
+
+// listen serves an address of the network. While hangs returns true, commands get no answer.
+func (r *relay) listen(t *testing.T, w *curves.World, address string, hangs func() bool) {
+	listener, err := w.Network.Listen(address)
+	require.NoError(t, err)
+	t.Cleanup(func() { listener.Close() })
+	go func() {
+		for {
+			conn, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			go r.serve(w, conn, hangs)
+		}
+	}()
+}
+
+func (r *relay) serve(w *curves.World, conn net.Conn, hangs func() bool) {
+	defer conn.Close()
+	commands := bufio.NewReader(conn)
+	for {
+		command, err := readValue(commands, io.Discard)
+		if err != nil {
+			return
+		}
+		if hangs() {
+			_, _ = io.Copy(io.Discard, commands) // until the client gives up
+			return
+		}
+		end := w.Begin()
+		answer := r.answer(command)
+		end()
+		_, _ = conn.Write(answer) // the next read notices a failure
+	}
+}
+
+// answer runs a command. Redis would block in real time, so a blocking read polls instead.
+func (r *relay) answer(command []string) []byte {
+	at := slices.Index(command, "block")
+	if command[0] != "xread" || at < 0 {
+		return r.do(command...)
+	}
+	millis, _ := strconv.Atoi(command[at+1])
+	end := time.Now().Add(time.Duration(millis) * ms)
+	command = slices.Delete(command, at, at+2)
+	for {
+		answer := r.do(command...)
+		if string(answer) != "*-1\r\n" || time.Now().After(end) {
+			return answer
+		}
+		time.Sleep(5 * ms)
+	}
+}
+
+func (r *relay) do(command ...string) []byte {
+	request := fmt.Appendf(nil, "*%d\r\n", len(command))
+	for _, word := range command {
+		request = fmt.Appendf(request, "$%d\r\n%s\r\n", len(word), word)
+	}
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var answer bytes.Buffer
+	_, err := r.redis.Write(request)
+	if err == nil {
+		_, err = readValue(r.answers, &answer)
+	}
+	if err != nil {
+		return fmt.Appendf(nil, "-ERR %v\r\n", err)
+	}
+	return answer.Bytes()
+}
+
+// readValue copies one value of RESP2 to raw, and returns the bulk strings in it.
+func readValue(from *bufio.Reader, raw io.Writer) (words []string, err error) {
+	for missing := 1; missing > 0; missing-- {
+		line, err := from.ReadString('\n')
+		if err != nil {
+			return nil, err
+		}
+		_, _ = io.WriteString(raw, line) // writes to memory do not fail
+
+		n, _ := strconv.Atoi(strings.TrimSpace(line[1:]))
+		switch {
+		case line[0] == '*':
+			missing += max(n, 0)
+		case line[0] == '$' && n >= 0:
+			data := make([]byte, n+len("\r\n"))
+			if _, err := io.ReadFull(io.TeeReader(from, raw), data); err != nil {
+				return nil, err
+			}
+			words = append(words, string(data[:n]))
+		}
+	}
+	return words, nil
+}
