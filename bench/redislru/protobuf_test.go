@@ -1,0 +1,69 @@
+package redislru
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/alicebob/miniredis/v2"
+	"github.com/distkit/distkit/lru"
+	"github.com/distkit/distkit/lru/redislru"
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/apipb"
+	"google.golang.org/protobuf/types/known/structpb"
+)
+
+// These tests are here because redislru does not depend on protobuf.
+
+// isShared reports whether a second process finds message in the second level. It passes through
+// proto.Unmarshal first, as an answer of gRPC does.
+func isShared[M proto.Message](t *testing.T, message M, opts ...redislru.Option) bool {
+	client := redis.NewClient(&redis.Options{Addr: miniredis.RunT(t).Addr()})
+	defer client.Close()
+	store := lru.ReadOnly(func(context.Context, int) (M, error) {
+		answer := message.ProtoReflect().New().Interface().(M)
+		data, err := proto.Marshal(message)
+		require.NoError(t, err)
+		return answer, proto.Unmarshal(data, answer)
+	})
+	opts = append(opts, redislru.WithSecondLevel(time.Hour), redislru.WithTimeout(time.Minute), redislru.WithMaxStaleness(time.Hour))
+
+	var hits uint64
+	for range 2 {
+		c, err := redislru.New(client, "messages", 10, store, opts...)
+		require.NoError(t, err)
+		got, err := c.Get(t.Context(), 1)
+		require.NoError(t, err)
+		assert.True(t, proto.Equal(message, got), "got %v, want %v", got, message)
+		require.NoError(t, c.Close(t.Context()))
+		hits += c.Stats().SecondLevelHits
+	}
+	return hits == 1
+}
+
+func TestMessagesWithTheDefaultCodec(t *testing.T) {
+	api := &apipb.Api{Name: "users", Methods: []*apipb.Method{{Name: "Get", ResponseStreaming: true}}}
+	assert.True(t, isShared(t, api))
+
+	api.Methods[0].ProtoReflect().SetUnknown([]byte{0xf8, 0x01, 7})
+	assert.False(t, isShared(t, api), "an unknown field")
+}
+
+func TestMessagesWithTheCodecOfTheManual(t *testing.T) {
+	type User = structpb.Value // it has a oneof
+
+	marshal := func(v any) ([]byte, error) { return proto.Marshal(v.(*User)) }
+	unmarshal := func(data []byte, v any) error {
+		user := new(User)
+		*v.(**User) = user
+		return proto.Unmarshal(data, user)
+	}
+	codec := redislru.WithCodec(marshal, unmarshal)
+
+	user := structpb.NewStringValue("Ada")
+	user.ProtoReflect().SetUnknown([]byte{0xf8, 0x01, 7})
+	assert.True(t, isShared(t, user, codec))
+}
