@@ -1,7 +1,9 @@
 package lru_test
 
 import (
+	"context"
 	"fmt"
+	"runtime"
 	"testing"
 	"time"
 
@@ -9,64 +11,133 @@ import (
 	"github.com/distkit/distkit/lru"
 )
 
-func BenchmarkCache(b *testing.B) {
-	for _, n := range []int{1000, 100_000, 1 << 20} {
-		c := must(lru.New[uint64, uint64](n))
-		s := must(lru.New[string, int](n))
-		zipf := testkit.Zipf(1, 0.99, uint64(n))
-		ranks, names := make([]uint64, 1<<16), make([]string, 1<<16)
-		for i := range uint64(n) {
-			c.Set(i*0x9e3779b97f4a7c15, i)
-			s.Set(name(i), int(i))
+const benchEntries = 100_000
+
+// benchCache is what Cache and Concurrent have in common.
+type benchCache interface {
+	Get(key string) (int, bool)
+	Set(key string, value int) bool
+}
+
+// eachCache runs f for a full cache of both types, with and without a TTL.
+func eachCache(b *testing.B, f func(b *testing.B, c benchCache)) {
+	for _, x := range []struct {
+		name  string
+		build func(capacity int, opts ...lru.Option) benchCache
+	}{
+		{"Concurrent", func(n int, opts ...lru.Option) benchCache { return must(lru.NewConcurrent[string, int](n, opts...)) }},
+		{"Cache", func(n int, opts ...lru.Option) benchCache { return must(lru.New[string, int](n, opts...)) }},
+	} {
+		for _, ttl := range []time.Duration{0, time.Hour} {
+			name := "none"
+			if ttl > 0 {
+				name = "1h"
+			}
+			b.Run(fmt.Sprintf("type=%s/ttl=%s", x.name, name), func(b *testing.B) {
+				keys := testkit.Keys(0, benchEntries)
+				var c benchCache
+				bytes := testkit.LiveBytes(func() any {
+					c = x.build(benchEntries, lru.WithTTL(ttl))
+					for _, key := range keys {
+						c.Set(key, 1)
+					}
+					return c
+				})
+				f(b, c)
+				b.ReportMetric(float64(bytes)/benchEntries, "B/entry") // without the text of the key
+				runtime.KeepAlive(keys)
+			})
 		}
-		for i := range ranks {
-			k := zipf()
-			ranks[i], names[i] = k*0x9e3779b97f4a7c15, name(k)
-		}
-		b.Run(fmt.Sprintf("op=Get/n=%d/key=uint64", n), func(b *testing.B) {
-			i := 0
-			for b.Loop() {
-				c.Get(ranks[i&(1<<16-1)])
-				i++
-			}
+	}
+}
+
+func perKey(b *testing.B, c benchCache, keys []string, f func(key string) bool) {
+	if _, ok := c.(*lru.Concurrent[string, int]); ok {
+		testkit.PerKeyParallel(b, keys, f)
+	} else {
+		testkit.PerKey(b, keys, f)
+	}
+}
+
+// Each Get is a hit, and some keys are much more popular than others.
+func BenchmarkGet(b *testing.B) {
+	keys := testkit.SkewedKeys(1<<20, benchEntries)
+	eachCache(b, func(b *testing.B, c benchCache) {
+		perKey(b, c, keys, func(key string) bool {
+			_, ok := c.Get(key)
+			return ok
 		})
-		b.Run(fmt.Sprintf("op=Get/n=%d/key=string", n), func(b *testing.B) {
-			i := 0
-			for b.Loop() {
-				s.Get(names[i&(1<<16-1)])
-				i++
-			}
-		})
-		b.Run(fmt.Sprintf("op=Set/n=%d/key=uint64/evicting", n), func(b *testing.B) {
-			i := uint64(n)
-			for b.Loop() {
-				i++
-				c.Set(i*0x9e3779b97f4a7c15, i)
-			}
+	})
+}
+
+// There are ten times as many keys as entries, so nearly each Set evicts.
+func BenchmarkSet(b *testing.B) {
+	keys := testkit.Keys(benchEntries, 10*benchEntries)
+	eachCache(b, func(b *testing.B, c benchCache) {
+		perKey(b, c, keys, func(key string) bool { return c.Set(key, 1) })
+	})
+}
+
+func loadAtOnce(context.Context, string) (int, error) { return 1, nil }
+
+// measureReads measures get with keys of which some are popular, and reports the share that needed no
+// load. That comes from one pass on one goroutine, so that it does not depend on the number of iterations.
+func measureReads(b *testing.B, keys []string, stats func() lru.Stats, get func(key string) (int, error)) {
+	warmUp, counted := keys[:len(keys)/2], keys[len(keys)/2:]
+	for _, key := range warmUp {
+		must(get(key))
+	}
+	before := stats().Loads
+	for _, key := range counted {
+		must(get(key))
+	}
+	missRatio := float64(stats().Loads-before) / float64(len(counted))
+
+	testkit.PerKeyParallel(b, keys, func(key string) int { return must(get(key)) })
+	b.ReportMetric(100*(1-missRatio), "%hits")
+}
+
+// The cache has room for a hundredth of the keys. A load takes no time, so only the cache's own is measured.
+func BenchmarkGetOrLoad(b *testing.B) {
+	keys := testkit.SkewedKeys(1<<18, benchEntries)
+	for _, policy := range []lru.Policy{lru.Adaptive, lru.S3FIFO, lru.SIEVE, lru.LRU} {
+		b.Run(fmt.Sprint("policy=", policy), func(b *testing.B) {
+			c := must(lru.NewConcurrent[string, int](benchEntries/100, lru.WithPolicy(policy)))
+			ctx := b.Context()
+			measureReads(b, keys, c.Stats, func(key string) (int, error) { return c.GetOrLoad(ctx, key, loadAtOnce) })
 		})
 	}
 }
 
-func BenchmarkTimedGet(b *testing.B) {
-	const n = 100_000
-	zipf := testkit.Zipf(1, 0.99, n)
-	ranks := make([]uint64, 1<<16)
-	for i := range ranks {
-		ranks[i] = zipf() * 0x9e3779b97f4a7c15
-	}
-	for _, ttl := range []time.Duration{0, time.Hour} {
-		c := must(lru.New[uint64, uint64](n, lru.WithTTL(ttl)))
-		for i := range uint64(n) {
-			c.Set(i*0x9e3779b97f4a7c15, i)
-		}
-		b.Run(fmt.Sprintf("ttl=%v", ttl), func(b *testing.B) {
-			i := 0
-			for b.Loop() {
-				c.Get(ranks[i&(1<<16-1)])
-				i++
-			}
+// instantStore has every key, and takes no time.
+type instantStore struct{}
+
+func (instantStore) Load(context.Context, string) (int, error) { return 1, nil }
+func (instantStore) Save(context.Context, string, int) error   { return nil }
+func (instantStore) Delete(context.Context, string) error      { return nil }
+
+func BenchmarkBackedGet(b *testing.B) {
+	keys := testkit.SkewedKeys(1<<18, benchEntries)
+	for _, percent := range []int{100, 1} {
+		b.Run(fmt.Sprintf("room=%d%%", percent), func(b *testing.B) {
+			c := must(lru.NewBacked(benchEntries*percent/100, instantStore{}, lru.Backing[string]{}))
+			must(c.GetMany(b.Context(), testkit.Keys(0, benchEntries)))
+			ctx := b.Context()
+			measureReads(b, keys, c.Stats, func(key string) (int, error) { return c.Get(ctx, key) })
 		})
 	}
 }
 
-func name(i uint64) string { return fmt.Sprintf("user:profile:%010d", 1_000_000_000+i) }
+func BenchmarkBackedSet(b *testing.B) {
+	keys := testkit.SkewedKeys(1<<18, benchEntries)
+	for _, mode := range []lru.WriteMode{lru.WriteThrough, lru.WriteBehind} {
+		b.Run(fmt.Sprint("writes=", mode), func(b *testing.B) {
+			c := must(lru.NewBacked(benchEntries, instantStore{}, lru.Backing[string]{Writes: mode}))
+			ctx := b.Context()
+			testkit.PerKeyParallel(b, keys, func(key string) error { return c.Set(ctx, key, 1) })
+			if err := c.Close(b.Context()); err != nil {
+				b.Fatal(err)
+			}
+		})
+	}
+}

@@ -60,12 +60,12 @@ func newTable(rows ...string) *table[string, string] {
 var twoLevels = WithSecondLevel(time.Hour)
 
 // open returns a cache that takes no delay of a busy machine for an outage, unless opts say so.
-func open[K comparable, V any](t *testing.T, client redis.UniversalClient, store lru.Store[K, V], opts ...Option) *Cache[K, V] {
+func open[K comparable, V any](t testing.TB, client redis.UniversalClient, store lru.Store[K, V], opts ...Option) *Cache[K, V] {
 	t.Helper()
 	return openNamed(t, client, cacheName, store, opts...)
 }
 
-func openNamed[K comparable, V any](t *testing.T, client redis.UniversalClient, name string, store lru.Store[K, V], opts ...Option) *Cache[K, V] {
+func openNamed[K comparable, V any](t testing.TB, client redis.UniversalClient, name string, store lru.Store[K, V], opts ...Option) *Cache[K, V] {
 	t.Helper()
 	c, err := New(client, name, 100_000, store, append([]Option{WithTimeout(patience), WithMaxStaleness(4 * patience)}, opts...)...)
 	require.NoError(t, err)

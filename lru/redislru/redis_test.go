@@ -22,7 +22,7 @@ import (
 // patience limits the wait for what must happen, however busy the machine is.
 const patience = time.Minute
 
-func eventually(t *testing.T, what string, holds func() bool) {
+func eventually(t testing.TB, what string, holds func() bool) {
 	t.Helper()
 	for end := time.Now().Add(patience); !holds(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
@@ -38,7 +38,7 @@ func (quiet) Printf(context.Context, string, ...any) {}
 
 // redisServer is a real server that a test has started on the loopback interface.
 type redisServer struct {
-	t         *testing.T
+	t         testing.TB
 	addr, dir string
 	args      []string
 	admin     *redis.Client
@@ -63,7 +63,7 @@ func freePort() int {
 
 // startRedis starts the program that REDISLRU_SERVER names, such as valkey-server. Without that
 // variable it starts redis-server, or skips the test if there is none.
-func startRedis(t *testing.T, args ...string) *redisServer {
+func startRedis(t testing.TB, args ...string) *redisServer {
 	t.Helper()
 	program, err := exec.LookPath(cmp.Or(os.Getenv("REDISLRU_SERVER"), "redis-server"))
 	if err != nil && os.Getenv("REDISLRU_SERVER") == "" {
@@ -121,7 +121,7 @@ func (s *redisServer) do(args ...any) any {
 // client returns a client with default options.
 func (s *redisServer) client() *redis.Client { return clientOf(s.t, s.addr) }
 
-func clientOf(t *testing.T, addr string) *redis.Client {
+func clientOf(t testing.TB, addr string) *redis.Client {
 	c := redis.NewClient(&redis.Options{Addr: addr})
 	t.Cleanup(func() { c.Close() })
 	return c
