@@ -188,7 +188,7 @@ func (s suspect) try(t *testing.T, how testkit.Misbehavior, closes bool) (caller
 }
 
 // Other keys are not affected, and Close returns. The results for the same key form two tables,
-// which the documentation shows: one for the caller of the function, and one for another caller.
+// one for the caller of the function and one for another caller. docs/lru/failures.md states their rule.
 func TestMisbehavior(t *testing.T) {
 	stderr := os.Stderr
 	null := must(os.OpenFile(os.DevNull, os.O_WRONLY, 0))
@@ -225,8 +225,8 @@ func TestMisbehavior(t *testing.T) {
 		callers += " |\n"
 		others += " |\n"
 	}
-	testkit.Golden(t, "testdata/tables/caller.md", []byte(callers))
-	testkit.Golden(t, "testdata/tables/other-caller.md", []byte(others))
+	testkit.Golden(t, "testdata/failures/caller.md", []byte(callers))
+	testkit.Golden(t, "testdata/failures/other-caller.md", []byte(others))
 }
 
 // A function that reads its own key waits for itself until it times out.

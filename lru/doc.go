@@ -6,11 +6,12 @@
 //	...
 //	u, err := users.GetOrLoad(ctx, id, loadUser)
 //
-// Most callers need [NewConcurrent], [WithTTL], and the methods Get, Set and GetOrLoad.
+// Most callers need [NewConcurrent], [WithTTL], [Concurrent.Get], [Concurrent.Set] and
+// [Concurrent.GetOrLoad]. There are three types of caches:
 //
-//	Cache        one goroutine, or an exact order of eviction; LRU by default
-//	Concurrent   many goroutines; Adaptive by default, under which a hit takes no lock
-//	Backed       a Concurrent in front of a Store, which it loads from and writes to
+//   - [Concurrent]: for many goroutines. Its default policy is [Adaptive], under which a hit takes no lock.
+//   - [Backed]: a Concurrent in front of a [Store], which it loads from and writes to.
+//   - [Cache]: for one goroutine, or an exact order of eviction. Its default policy is [LRU].
 //
 // The capacity is a number of entries, or with [WithWeigher] their total weight, for example in
 // bytes. [Policy] describes the policies, and [Backing] has stale-while-revalidate (refresh-ahead),
@@ -35,7 +36,7 @@
 // Backed, has a timeout, by default one minute. After that its callers get an error that wraps
 // [ErrTimeout], and the next caller starts a new call.
 //
-// https://github.com/distkit/distkit/blob/main/docs/lru.md has recipes, hit ratios, limits, and what
+// https://github.com/distkit/distkit/blob/main/docs/lru.md leads to recipes, hit ratios, limits, and what
 // happens when a function hangs or panics. https://github.com/distkit/distkit/blob/main/docs/formats.md
 // describes the encoding that WriteTo writes.
 package lru

@@ -52,6 +52,31 @@ func ExampleWithPolicy() {
 	// S3FIFO 0.60
 }
 
+// A cache for many goroutines, whose values are loaded when they are missing and expire after a minute.
+func Example() {
+	users, err := lru.NewConcurrent[string, string](100_000, lru.WithTTL(time.Minute))
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	load := func(_ context.Context, id string) (string, error) {
+		fmt.Println("the database reads", id)
+		return "Ada", nil
+	}
+
+	ctx := context.Background()
+	fmt.Println(users.GetOrLoad(ctx, "user:42", load))
+	fmt.Println(users.GetOrLoad(ctx, "user:42", load))
+	users.Delete("user:42") // after a change of the database
+	fmt.Println(users.GetOrLoad(ctx, "user:42", load))
+	// Output:
+	// the database reads user:42
+	// Ada <nil>
+	// Ada <nil>
+	// the database reads user:42
+	// Ada <nil>
+}
+
 // The cache keeps web pages for five minutes, and takes at most 64 MB of memory.
 func ExampleWithWeigher_memory() {
 	weigh := func(path string, page []byte) uint32 {

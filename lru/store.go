@@ -19,7 +19,7 @@ import (
 // When Save or Delete returns nil, the change must be committed. Load must see every committed change,
 // and no other. So no method may join a transaction that it finds in its context, and Load must not
 // read a replica that lags. Otherwise the cache keeps an old value, or one that was rolled back, for
-// its whole TTL. https://github.com/distkit/distkit/blob/main/docs/lru.md#transactions-and-replicas
+// its whole TTL. https://github.com/distkit/distkit/blob/main/docs/lru/database.md#transactions-and-replicas
 // has recipes for both.
 type Store[K comparable, V any] interface {
 	// Load returns the value of key, or an error that wraps ErrNotFound if there is

@@ -123,7 +123,7 @@ func TestGolangLRU(t *testing.T) {
 			assert.Equal(t, theirs.Keys(), keysOf(ours.All()))
 			assert.Equal(t, theirs.Values(), slices.Collect(maps.Values(maps.Collect(ours.All()))))
 		},
-	}.run(t, "lru.md", "hashicorp/golang-lru")
+	}.run(t, "lru/migration.md", "hashicorp/golang-lru")
 }
 
 // newOtter returns a cache that does its maintenance at once.
@@ -280,7 +280,7 @@ func TestOtter(t *testing.T) {
 			must(ours.ReadFromAged(&ourFile, time.Hour))
 			assert.False(t, ours.Contains(1))
 		}),
-	}.run(t, "lru.md", "maypok86/otter")
+	}.run(t, "lru/migration.md", "maypok86/otter")
 }
 
 func TestGoCache(t *testing.T) {
@@ -349,7 +349,7 @@ func TestGoCache(t *testing.T) {
 			assert.Zero(t, calls)
 			assert.Len(t, why, 2)
 		},
-	}.run(t, "lru.md", "patrickmn/go-cache")
+	}.run(t, "lru/migration.md", "patrickmn/go-cache")
 }
 
 func TestTTLCache(t *testing.T) {
@@ -403,7 +403,7 @@ func TestTTLCache(t *testing.T) {
 			assert.Equal(t, theirs.Get(1).Value(), must(ours.GetOrLoad(t.Context(), 1, func(context.Context, int) (int, error) { return 7, nil })))
 			assert.Equal(t, theirs.Has(1), ours.Contains(1))
 		},
-	}.run(t, "lru.md", "jellydator/ttlcache")
+	}.run(t, "lru/migration.md", "jellydator/ttlcache")
 }
 
 func TestSingleflight(t *testing.T) {
@@ -461,5 +461,5 @@ func TestSingleflight(t *testing.T) {
 			assert.Equal(t, []int32{2, 2}, []int32{theirCalls.Load(), ourCalls.Load()})
 			assert.False(t, ours.Contains(1))
 		}),
-	}.run(t, "lru.md", "golang.org/x/sync/singleflight")
+	}.run(t, "lru/migration.md", "golang.org/x/sync/singleflight")
 }

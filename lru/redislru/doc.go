@@ -20,6 +20,7 @@
 //
 // The package works with one server, Sentinel, Cluster and a cluster behind one address, on Redis 6.2
 // or later and on Valkey.
-// https://github.com/distkit/distkit/blob/main/docs/lru.md has the table of failures and the ACL
-// line, and https://github.com/distkit/distkit/blob/main/docs/formats.md the keys and messages.
+// https://github.com/distkit/distkit/blob/main/docs/lru/redis.md has a checklist for production,
+// https://github.com/distkit/distkit/blob/main/docs/lru/failures.md the table of failures,
+// and https://github.com/distkit/distkit/blob/main/docs/formats.md the keys and messages.
 package redislru
