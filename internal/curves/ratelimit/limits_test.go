@@ -32,8 +32,12 @@ var sizes = []size{
 	{"2000 a second", ratelimit.PerSecond(2000).WithBurst(200), 4 * time.Second},
 }
 
-// stillFilling is the exception for a fast limit just above its capacity.
-var stillFilling = map[curves.Rule]string{curves.Steady: "the load is too short to fill the queue"}
+// These exceptions concern several scenarios.
+var (
+	stillFilling = map[curves.Rule]string{curves.Steady: "the load is too short to fill the queue"}
+	nextToken    = waiting("the clients wait for the next token, and their own backoff ends long before it")
+	promised     = waiting("the tokens of five seconds are promised to clients that wait for them")
+)
 
 // waiting returns the exception for clients that wait although plain code fails at once.
 func waiting(reason string) map[curves.Rule]string {

@@ -89,8 +89,6 @@ func TestPushback(t *testing.T) {
 			return handler(ctx, req)
 		})
 	}
-	nextToken := waiting("the clients wait for the next token, and their own backoff ends long before it")
-	promised := waiting("the tokens of five seconds are promised to calls that wait for them")
 	check(t, distkit, plain, map[string]curves.Curve{
 		"1 a minute":  {Limited: true, Recovery: 5 * time.Minute, Except: nextToken},
 		"20 a minute": {Limited: true, Recovery: 30 * time.Second, Except: promised, ExceptUntil: 1.1},
@@ -99,6 +97,6 @@ func TestPushback(t *testing.T) {
 			Limited: true, Recovery: 30 * time.Second, Except: promised, ExceptUntil: 2, Gate: []float64{2},
 			Figure: "ratelimit-grpc", Title: "grpclimit, 10 a second, clients with five attempts",
 		},
-		"2000 a second": {Limited: true, Recovery: 3 * time.Second, Deadline: 1500 * ms},
+		"2000 a second": {Limited: true, Recovery: 3 * time.Second, Deadline: 1500 * ms, Except: stillFilling, ExceptUntil: 1.1},
 	})
 }

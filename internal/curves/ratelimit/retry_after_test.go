@@ -22,15 +22,14 @@ func TestRetryAfter(t *testing.T) {
 			}
 		}), retrying{w.Transport(t)})
 	}
-	nextToken := waiting("the clients wait for the next token, and their own backoff ends long before it")
 	check(t, distkit, plain, map[string]curves.Curve{
 		"1 a minute":  {Limited: true, Recovery: 5 * time.Minute, Except: nextToken},
-		"20 a minute": {Limited: true, Recovery: 30 * time.Second},
+		"20 a minute": {Limited: true, Recovery: 30 * time.Second, Except: promised, ExceptUntil: 1.1},
 		"60 a minute": {
 			Limited: true, Recovery: 30 * time.Second, Gate: []float64{2},
 			Figure: "ratelimit-http", Title: "httplimit, 60 a minute, clients with four retries",
 		},
 		"10 a second":   {Limited: true, Recovery: 30 * time.Second},
-		"2000 a second": {Limited: true, Recovery: 3 * time.Second, Deadline: 1500 * ms},
+		"2000 a second": {Limited: true, Recovery: 3 * time.Second, Deadline: 1500 * ms, Except: stillFilling, ExceptUntil: 1.1},
 	})
 }

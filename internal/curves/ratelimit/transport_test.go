@@ -31,7 +31,7 @@ func TestTransport(t *testing.T) {
 			Figure: "ratelimit-transport", Title: "NewTransport against 60 a minute",
 		},
 		"10 a second":   {Limited: true, Recovery: 30 * time.Second},
-		"2000 a second": {Limited: true, Recovery: 3 * time.Second, Deadline: 1500 * ms},
+		"2000 a second": {Limited: true, Recovery: 3 * time.Second, Deadline: 1500 * ms, Except: stillFilling, ExceptUntil: 1.1},
 	})
 }
 
