@@ -185,7 +185,7 @@ func (p *patient) experience(ctx context.Context, request func(*patient, context
 }
 
 // TestMisbehavior makes each party of each operation misbehave in every way, and measures
-// what the requests experience. docs/quorum.md shows the resulting tables. The second has
+// what the requests experience. docs/quorum.md sums up the resulting tables. The second has
 // only the rows that differ from the first.
 func TestMisbehavior(t *testing.T) {
 	shown := map[string]bool{}

@@ -103,7 +103,7 @@ func TestTollbooth(t *testing.T) {
 				assert.Empty(t, legacy.Get(name), name)
 			}
 		}),
-	}.run(t, "ratelimit.md", "didip/tollbooth")
+	}.run(t, "ratelimit/migration.md", "didip/tollbooth")
 }
 
 //lint:file-ignore SA1019 Applications still call the deprecated functions of httprate.
@@ -122,7 +122,7 @@ func TestHTTPRate(t *testing.T) {
 		}),
 		"LimitByRealIP": believesEverybody(func() http.Handler { return httprate.LimitByRealIP(10, time.Minute)(empty) }),
 		"X-RateLimit-*": hasLegacyHeaders(func() http.Handler { return httprate.LimitByIP(10, time.Minute)(empty) }),
-	}.run(t, "ratelimit.md", "go-chi/httprate")
+	}.run(t, "ratelimit/migration.md", "go-chi/httprate")
 }
 
 func TestUlule(t *testing.T) {
@@ -140,5 +140,5 @@ func TestUlule(t *testing.T) {
 		}),
 		"WithTrustForwardHeader(true)": believesEverybody(func() http.Handler { return theirs("10-M", limiter.WithTrustForwardHeader(true)) }),
 		"X-RateLimit-*":                hasLegacyHeaders(func() http.Handler { return theirs("10-M") }),
-	}.run(t, "ratelimit.md", "ulule/limiter")
+	}.run(t, "ratelimit/migration.md", "ulule/limiter")
 }

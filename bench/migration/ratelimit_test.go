@@ -94,7 +94,7 @@ func TestXTimeRate(t *testing.T) {
 			assert.Equal(t, -0.5, theirs.Tokens())
 			assert.Zero(t, ours.Peek().Remaining)
 		}),
-	}.run(t, "ratelimit.md", "golang.org/x/time/rate")
+	}.run(t, "ratelimit/migration.md", "golang.org/x/time/rate")
 }
 
 // redisPair has both limiters, on one miniredis whose clock stands still.
@@ -163,5 +163,5 @@ func TestRedisRate(t *testing.T) {
 				assert.Equal(t, [2]int{10, want}, p.passing(t, "key"))
 			}
 		},
-	}.run(t, "ratelimit.md", "go-redis/redis_rate")
+	}.run(t, "ratelimit/migration.md", "go-redis/redis_rate")
 }

@@ -11,11 +11,13 @@ import (
 )
 
 // The tests of a package compare its tables of behavior with the golden files in its
-// testdata/tables. A page must show each of them, with no further rows.
+// testdata/tables. A page must show each of them, with no further rows. For the tables of
+// failures, which mostly repeat one answer, a page states the rule instead.
 func TestPagesShowTheTables(t *testing.T) {
+	ofFailures := regexp.MustCompile(`(misbehavior|caller)[^/]*$`)
 	manual := strings.Join(slices.Collect(maps.Values(pages(t))), "\n")
 	for path, table := range files(t, func(path string) bool { return strings.Contains(path, "/testdata/tables/") }) {
-		if !strings.Contains(manual+"\n", "\n"+strings.Trim(table, "\n")+"\n\n") {
+		if !ofFailures.MatchString(path) && !strings.Contains(manual+"\n", "\n"+strings.Trim(table, "\n")+"\n\n") {
 			t.Errorf("no page shows %s:\n%s", path, table)
 		}
 	}

@@ -33,4 +33,6 @@
 // Health checks pass unless a rule names them. With [WithRefunds], a handler that fails can call
 // [Refund]. [WithSlots] bounds the open streams of each key, and [WithMeter] charges a cost that is known
 // only afterwards.
+//
+// https://github.com/distkit/distkit/blob/main/docs/ratelimit/grpc.md has recipes.
 package grpclimit

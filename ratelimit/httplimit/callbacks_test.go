@@ -87,7 +87,7 @@ func (s slowReader) Write(b []byte) (int, error) {
 }
 
 // If a function or a client misbehaves, only its own request is affected, and all others are
-// served at once. A table in docs/ratelimit.md shows the answer to that request.
+// served at once. The golden table shows the answer to that request.
 func TestMisbehavior(t *testing.T) {
 	var table strings.Builder
 	table.WriteString("| function | hangs | is slow (5 s) | returns an error | panics | sends a request itself |\n|---|---|---|---|---|---|\n")

@@ -38,6 +38,6 @@
 // does.
 //
 // A Middleware and a transport are safe for concurrent use.
-// https://github.com/distkit/distkit/blob/main/docs/ratelimit.md has recipes, and
+// https://github.com/distkit/distkit/blob/main/docs/ratelimit/http.md has recipes, and
 // https://github.com/distkit/distkit/blob/main/docs/formats.md describes the headers.
 package httplimit

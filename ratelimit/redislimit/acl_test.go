@@ -14,10 +14,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// acl is the line that docs/ratelimit.md shows.
+// acl is the line that docs/ratelimit/redis.md shows.
 const acl = "ACL SETUSER limiter on >PASSWORD ~ratelimit:* +evalsha +eval +time +get +set +pttl +del +ping +cluster|slots +asking"
 
-// slotsCommands is the line that docs/ratelimit.md adds for Slots, and slotsACL is both lines in one.
+// slotsCommands is the line that docs/ratelimit/redis.md adds for Slots, and slotsACL is both lines in one.
 const (
 	slotsCommands = "+zadd +zrem +zcount +zscore +zremrangebyscore +pexpire"
 	slotsACL      = acl + " " + slotsCommands

@@ -29,7 +29,7 @@
 // limiter fails closed.
 //
 // Set maxmemory-policy noeviction, because an evicted key has its whole limit again.
-// https://github.com/distkit/distkit/blob/main/docs/ratelimit.md has the client's settings, the ACL
-// and the table of failures. https://github.com/distkit/distkit/blob/main/docs/formats.md describes
+// https://github.com/distkit/distkit/blob/main/docs/ratelimit/redis.md has a checklist, the client's
+// settings and the ACL. https://github.com/distkit/distkit/blob/main/docs/formats.md describes
 // the state in Redis.
 package redislimit

@@ -13,7 +13,7 @@ import (
 )
 
 // A client with five requests an hour sends 200, beside a cache that writes twice the memory of Redis
-// between any ten of them, in entries that live for a day. docs/ratelimit.md shows what the test logs.
+// between any ten of them, in entries that live for a day. docs/ratelimit/failures.md shows what the test logs.
 func TestEvictionPolicies(t *testing.T) {
 	testkit.NotUnderRace(t)
 	waits(t)

@@ -18,7 +18,7 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// misbehaviors are the faults of a store that docs/ratelimit.md lists. They affect the node, or
+// misbehaviors are the faults of a store that docs/ratelimit/failures.md lists. They affect the node, or
 // the key, of all keys that begin with bad.
 var misbehaviors = []struct {
 	name string
@@ -69,7 +69,7 @@ func outcome(l *Limiter, key string) string {
 	return text
 }
 
-// A table in docs/ratelimit.md shows what each customer gets while a node of the store
+// The golden table shows what each customer gets while a node of the store
 // misbehaves, at first and when the circuit breaker is open.
 func TestMisbehavior(t *testing.T) {
 	var table strings.Builder

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A table in docs/ratelimit.md shows what a client has left when a larger limit follows.
+// A table in docs/ratelimit/changes.md shows what a client has left when a larger limit follows.
 func TestRaisedLimit(t *testing.T) {
 	_, c, _ := startMini(t)
 	before, after := ratelimit.PerDay(100), ratelimit.PerDay(200)

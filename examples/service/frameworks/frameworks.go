@@ -1,5 +1,5 @@
 // Package frameworks puts httplimit in front of gin, echo, chi and fiber. The manual shows this code
-// (https://github.com/distkit/distkit/blob/main/docs/ratelimit.md), and the tests run it on real
+// (https://github.com/distkit/distkit/blob/main/docs/ratelimit/http.md), and the tests run it on real
 // servers.
 package frameworks
 
