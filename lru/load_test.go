@@ -199,8 +199,8 @@ func TestWaitersLeave(t *testing.T) {
 		synctest.Wait()
 		require.NoError(t, h.ctx.Err(), "another still waits")
 		assert.Equal(t, "ann", h.ctx.Value(name{}))
-		deadline, _ := h.ctx.Deadline()
-		assert.Equal(t, time.Minute, time.Until(deadline), "the load timeout, and no caller's")
+		_, hasDeadline := h.ctx.Deadline()
+		assert.False(t, hasDeadline, "neither the default timeout nor a caller's")
 
 		ctx := h.ctx
 		time.Sleep(30 * time.Second)
