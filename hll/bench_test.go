@@ -38,7 +38,8 @@ func BenchmarkAddString(b *testing.B) {
 	keys := testkit.Keys(0, 250_000)
 	for _, x := range benchTypes {
 		b.Run("type="+x.name, func(b *testing.B) {
-			if s := x.build(); x.name == "Concurrent" {
+			s := x.build()
+			if x.name == "Concurrent" {
 				testkit.PerKeyParallel(b, keys, s.AddString)
 			} else {
 				testkit.PerKey(b, keys, s.AddString)

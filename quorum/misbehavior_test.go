@@ -220,6 +220,6 @@ func TestMisbehavior(t *testing.T) {
 				table.WriteString(line)
 			}
 		}
-		testkit.Golden(t, "testdata/tables/"+load.file, []byte(table.String()))
+		testkit.Golden(t, "testdata/failures/"+load.file, []byte(table.String()))
 	}
 }

@@ -11,13 +11,12 @@ import (
 )
 
 // The tests of a package compare its tables of behavior with the golden files in its
-// testdata/tables. A page must show each of them, with no further rows. For the tables of
-// failures, which mostly repeat one answer, a page states the rule instead.
+// testdata/tables. A page must show each of them, with no further rows. The tables in
+// testdata/failures are exempt: they mostly repeat one answer, so a page states the rule instead.
 func TestPagesShowTheTables(t *testing.T) {
-	ofFailures := regexp.MustCompile(`(misbehavior|caller)[^/]*$`)
 	manual := strings.Join(slices.Collect(maps.Values(pages(t))), "\n")
 	for path, table := range files(t, func(path string) bool { return strings.Contains(path, "/testdata/tables/") }) {
-		if !ofFailures.MatchString(path) && !strings.Contains(manual+"\n", "\n"+strings.Trim(table, "\n")+"\n\n") {
+		if !strings.Contains(manual+"\n", "\n"+strings.Trim(table, "\n")+"\n\n") {
 			t.Errorf("no page shows %s:\n%s", path, table)
 		}
 	}

@@ -124,5 +124,5 @@ func TestMisbehavior(t *testing.T) {
 		}
 		table.WriteString(" |\n")
 	}
-	testkit.Golden(t, "testdata/tables/misbehavior.md", []byte(table.String()))
+	testkit.Golden(t, "testdata/failures/misbehavior.md", []byte(table.String()))
 }
