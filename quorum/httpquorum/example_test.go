@@ -1,15 +1,19 @@
 package httpquorum_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
+	"sync"
 	"time"
 
 	"github.com/distkit/distkit/quorum"
+	"github.com/distkit/distkit/quorum/hints"
 	"github.com/distkit/distkit/quorum/httpquorum"
 )
 
@@ -122,4 +126,164 @@ func ExampleTrace() {
 	// Output:
 	// <nil>
 	// GET a 204
+}
+
+// Write to three servers while one of them is down. The coordinator keeps the write and
+// delivers it when the server is back.
+func ExampleHandOff() {
+	stores, servers := map[string]*memory{}, map[string]*httptest.Server{}
+	start := func(node string) {
+		handler, err := httpquorum.NewHandler(node, stores[node], nil)
+		if err != nil {
+			panic(err)
+		}
+		servers[node] = httptest.NewServer(handler) // a real server uses http.ListenAndServe
+	}
+	nodes := []string{"a", "b", "c"}
+	for _, node := range nodes {
+		stores[node] = &memory{values: map[string][]byte{}}
+		start(node)
+	}
+
+	client, err := httpquorum.NewClient(func(node string) string { return servers[node].URL })
+	if err != nil {
+		panic(err)
+	}
+	c, err := quorum.New(3, 2, 2)
+	if err != nil {
+		panic(err)
+	}
+	missed := hints.NewMemory(1 << 20) // hints.Open("folder") keeps them on disk
+	write := client.Write("cart", []byte("1 milk"))
+	write.Missed = func(owner string, _ error) {
+		_ = missed.Put(hints.Hint{Owner: owner, Key: "cart", Value: []byte("1 milk")})
+	}
+
+	servers["b"].Close()
+	ctx := context.Background()
+	_, err = quorum.Write(ctx, c, nodes, write)
+	fmt.Println("write:", err)
+	res, err := quorum.Read(ctx, c, nodes, client.Read("cart", newer))
+	fmt.Printf("read: %s %v\n", res.Value, err)
+	_ = c.Close(ctx) // this short program waits until Missed was called for b
+
+	start("b")
+	ctx, stop := context.WithTimeout(ctx, 100*time.Millisecond)
+	defer stop()
+	httpquorum.HandOff(ctx, client, missed, 10*time.Millisecond) // a real program runs it on a goroutine
+	fmt.Printf("b has: %s\n", stores["b"].values["cart"])
+	for _, s := range servers {
+		s.Close()
+	}
+
+	// Output:
+	// write: <nil>
+	// read: 1 milk <nil>
+	// b has: 1 milk
+}
+
+// A transport of your own, as mutual TLS needs it.
+func ExampleWithHTTPClient() {
+	handler, err := httpquorum.NewHandler("a", &memory{values: map[string][]byte{"cart": []byte("1 milk")}}, nil)
+	if err != nil {
+		panic(err)
+	}
+	server := httptest.NewTLSServer(handler)
+	defer server.Close()
+	tlsConfig := server.Client().Transport.(*http.Transport).TLSClientConfig
+
+	transport := &http.Transport{
+		TLSClientConfig:     tlsConfig,
+		DialContext:         (&net.Dialer{Timeout: 2 * time.Second}).DialContext,
+		TLSHandshakeTimeout: 5 * time.Second,
+		MaxConnsPerHost:     4096, // far above the calls in progress
+		MaxIdleConnsPerHost: 4096,
+		IdleConnTimeout:     15 * time.Second,
+		ForceAttemptHTTP2:   true,
+		HTTP2:               &http.HTTP2Config{SendPingTimeout: 5 * time.Second, PingTimeout: 5 * time.Second},
+	}
+	client, err := httpquorum.NewClient(func(string) string { return server.URL },
+		httpquorum.WithHTTPClient(&http.Client{Transport: transport}))
+	if err != nil {
+		panic(err)
+	}
+	defer client.CloseIdleConnections()
+
+	value, err := client.Get(context.Background(), quorum.Target{Node: "a", Owner: "a"}, "cart")
+	fmt.Println(string(value), err)
+	// Output: 1 milk <nil>
+}
+
+// The helpers are in this file, because pkg.go.dev can run an Example only with those of its own.
+
+// memory is a store whose values begin with their version. The larger value is newer.
+type memory struct {
+	mu     sync.Mutex
+	values map[string][]byte
+}
+
+func (m *memory) Get(_ context.Context, key string) ([]byte, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.values[key], nil
+}
+
+func (m *memory) Put(_ context.Context, key string, value []byte) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.values[key] = newer(m.values[key], value)
+	return nil
+}
+
+func newer(a, b []byte) []byte {
+	if bytes.Compare(a, b) > 0 {
+		return a
+	}
+	return b
+}
+
+// cluster is a server for each node, on the loopback interface.
+type cluster struct {
+	servers map[string]*httptest.Server
+	stores  map[string]*memory
+	hints   map[string]*hints.Memory
+	mu      sync.Mutex
+	down    map[string]bool
+}
+
+func startCluster(nodes ...string) *cluster {
+	c := &cluster{servers: map[string]*httptest.Server{}, stores: map[string]*memory{}, hints: map[string]*hints.Memory{}, down: map[string]bool{}}
+	for _, node := range nodes {
+		c.stores[node] = &memory{values: map[string][]byte{}}
+		c.hints[node] = hints.NewMemory(1 << 20)
+		handler, err := httpquorum.NewHandler(node, c.stores[node], c.hints[node])
+		if err != nil {
+			panic(err)
+		}
+		c.servers[node] = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			c.mu.Lock()
+			down := c.down[node]
+			c.mu.Unlock()
+			if down {
+				panic(http.ErrAbortHandler) // the connection breaks
+			}
+			handler.ServeHTTP(w, r)
+		}))
+	}
+	return c
+}
+
+func (c *cluster) url(node string) string { return c.servers[node].URL }
+
+// set takes a node down or brings it back.
+func (c *cluster) set(node string, down bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.down[node] = down
+}
+
+func (c *cluster) close() {
+	for _, s := range c.servers {
+		s.Close()
+	}
 }

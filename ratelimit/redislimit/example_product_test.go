@@ -8,21 +8,27 @@ import (
 	"net/http/httptest"
 	"time"
 
+	"github.com/alicebob/miniredis/v2"
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ratelimit/httplimit"
 	"github.com/distkit/distkit/ratelimit/redislimit"
+	"github.com/redis/go-redis/v9"
 )
 
 // An organization has tokens for a day and a month. Each of its keys has a rate, and limits on input and
 // output tokens.
 func Example_organizations() {
-	client, stop := startStore()
-	defer stop()
 	check := func(errs ...error) {
 		if err := errors.Join(errs...); err != nil {
 			panic(err)
 		}
 	}
+	store, err := miniredis.Run() // in place of your Redis
+	check(err)
+	defer store.Close()
+	client := redis.NewClient(&redis.Options{Addr: store.Addr()})
+	defer client.Close()
+
 	quota := func(q ratelimit.Quota) func(string) ratelimit.Quota { return func(string) ratelimit.Quota { return q } }
 	day, err1 := redislimit.NewQuotas(client, quota(ratelimit.Daily(200_000, time.UTC)), redislimit.WithPrefix("org:day:"))
 	month, err2 := redislimit.NewQuotas(client, quota(ratelimit.Monthly(5_000_000, 1, time.UTC)), redislimit.WithPrefix("org:month:"))
