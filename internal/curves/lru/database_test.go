@@ -50,8 +50,9 @@ type connection struct{}
 func (c connection) Connect(context.Context) (driver.Conn, error) { return c, nil }
 func (connection) Driver() driver.Driver                          { return nil }
 func (connection) Prepare(string) (driver.Stmt, error)            { return nil, errors.ErrUnsupported }
-func (connection) Begin() (driver.Tx, error)                      { return nil, errors.ErrUnsupported }
-func (connection) Close() error                                   { return nil }
+
+func (connection) Begin() (driver.Tx, error) { return nil, errors.ErrUnsupported }
+func (connection) Close() error              { return nil }
 
 func (connection) ExecContext(ctx context.Context, _ string, _ []driver.NamedValue) (driver.Result, error) {
 	if !sleep.For(ctx, queryTime) {
