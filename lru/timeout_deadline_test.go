@@ -99,6 +99,7 @@ func TestTheDefaultTimeoutIsNoDeadline(t *testing.T) {
 				begun := time.Now()
 				ended := make(chan error, 1)
 				s := newShelf(t, nil)
+				s.overlap = true // Close repeats the save that has timed out
 				s.meddle = func(ctx context.Context, _ string, _ int) error {
 					_, hasDeadline := ctx.Deadline()
 					assert.False(t, hasDeadline)

@@ -186,7 +186,7 @@ func TestContext(t *testing.T) {
 			assert.Equal(t, 7, ctx.Value(key{}))
 			time.Sleep(2*time.Second - 1)
 			assert.NoError(t, ctx.Err())
-			time.Sleep(2)
+			time.Sleep(time.Millisecond)
 			assert.Equal(t, attached, ctx.Err() != nil)
 			running.Wait(nil)
 			assert.Equal(t, context.DeadlineExceeded, context.Cause(ctx))
