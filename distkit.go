@@ -5,15 +5,16 @@
 //
 // # Packages
 //
-//	ratelimit   token buckets (GCRA) and windows, for HTTP, gRPC and Redis
-//	lru         caches with TTLs, singleflight and stale-while-revalidate; coherence through Redis
-//	ring        consistent, rendezvous, Maglev and jump hashing
-//	bloom       Bloom filters
-//	cms         count-min sketches and heavy hitters
-//	hll         cardinality estimation with HyperLogLog
-//	quorum      strict and sloppy quorums, hinted handoff, and gossip membership
-//	vclock      vector clocks, dotted version vectors and hybrid logical clocks
-//	merkle      anti-entropy, transparency logs and sparse Merkle trees
+//   - [github.com/distkit/distkit/ratelimit]: token buckets (GCRA) and windows, for HTTP, gRPC and Redis
+//   - [github.com/distkit/distkit/lru]: caches with TTLs, singleflight and stale-while-revalidate; coherence
+//     through Redis
+//   - [github.com/distkit/distkit/ring]: consistent, rendezvous, Maglev and jump hashing
+//   - [github.com/distkit/distkit/bloom]: Bloom filters
+//   - [github.com/distkit/distkit/cms]: count-min sketches and heavy hitters
+//   - [github.com/distkit/distkit/hll]: cardinality estimation with HyperLogLog
+//   - [github.com/distkit/distkit/quorum]: strict and sloppy quorums, hinted handoff, and gossip membership
+//   - [github.com/distkit/distkit/vclock]: vector clocks, dotted version vectors and hybrid logical clocks
+//   - [github.com/distkit/distkit/merkle]: anti-entropy, transparency logs and sparse Merkle trees
 //
 // The command examples/dynamo combines them. It runs a replicated store, kills one of its
 // nodes, and checks that no acknowledged write was lost.

@@ -9,11 +9,11 @@
 //
 // Most callers need [NewTree], [Tree.PutString], [Tree.Initiate], [Tree.Respond] and [SyncAll].
 //
-//	Tree     positions and versions of a replica's rows, with O(1) snapshots
-//	Session  one side of a reconciliation, without I/O; only the initiator learns the differences
-//	Diff     a position at which the replicas differ
-//	Summary  24 bytes that depend only on the entries of a Range, not on the shape of the tree
-//	Hash     a SHA-256 hash, for the subpackages
+//   - [Tree]: positions and versions of a replica's rows, with O(1) snapshots
+//   - [Session]: one side of a reconciliation, without I/O; only the initiator learns the differences
+//   - [Diff]: a position at which the replicas differ
+//   - [Summary]: 24 bytes that depend only on the entries of a Range, not on the shape of the tree
+//   - [Hash]: a SHA-256 hash, for the subpackages
 //
 // A Tree stores positions, not keys: distkit.Hash of the key or, with [WithSecret],
 // distkit.Secret.Hash. Index your rows by (position, key), as Cassandra does by token, and fetch

@@ -13,10 +13,10 @@
 // such a list. Call sends one request to one node, over a transport of your choice. Most callers
 // need [New], [Read], [Write], [WithRepair] and [Coordinator.Close].
 //
-//	Coordinator       the settings and the health of replicas; shared by all requests
-//	Op, WriteOp       your functions for one read or write
-//	Result, Receipt   the value, and which nodes answered, failed or are pending
-//	Level             One, Majority, All, or a level for each zone
+//   - [Coordinator]: the settings and the health of replicas; shared by all requests
+//   - [Op], [WriteOp]: your functions for one read or write
+//   - [Result], [Receipt]: the value, and which nodes answered, failed or are pending
+//   - [Level]: One, Majority, All, or a level for each zone
 //
 // If R + W > N, a read sees the last completed write ([Coordinator.Strict]). That is weaker than
 // linearizability, for which you need [RepairBlocking] and versions that order all writes. The
@@ -26,11 +26,11 @@
 // It is not consensus, so do not use it for a log, a lock or an exact counter. It does not retry
 // operations, and believes a replica that lies. The subpackages are:
 //
-//	httpquorum   a transport over HTTP
-//	hints        hinted handoff
-//	gossip       membership and failure detection; httpgossip is its transport
-//	expr         quorum systems: zones, grids and leaders
-//	pbs          how stale the reads of partial quorums are
+//   - [github.com/distkit/distkit/quorum/httpquorum]: a transport over HTTP
+//   - [github.com/distkit/distkit/quorum/hints]: hinted handoff
+//   - [github.com/distkit/distkit/quorum/gossip]: membership and failure detection; httpgossip is its transport
+//   - [github.com/distkit/distkit/quorum/expr]: quorum systems for zones, grids and leaders
+//   - [github.com/distkit/distkit/quorum/pbs]: how stale the reads of partial quorums are
 //
 // The manual explains how to choose r and w, and how to change the owners of a key:
 // https://github.com/distkit/distkit/blob/main/docs/quorum.md

@@ -11,13 +11,13 @@
 //
 // Most callers need [New], [Nodes], [Ring.OwnerString], [Ring.AppendOwnersString] and [Live].
 //
-//	Ring            the default: constant-time lookups, minimal movement, and plans for moves
-//	Live            the current Ring, which can be replaced while others read it
-//	Rendezvous      up to a few dozen nodes: perfect balance, 1 ns for each node
-//	Maglev          load balancers: shares within 1 %, but some keys move between nodes that stay
-//	Table           fixed partitions: exact shares and the fewest moves, kept by one process
-//	Jump, JumpBack  numbered shards: no memory, but only the last one can be removed
-//	Bounded         limits the work in progress on each node, over any Locator
+//   - [Ring]: the default: constant-time lookups, minimal movement, and plans for moves
+//   - [Live]: the current Ring, which can be replaced while others read it
+//   - [Rendezvous]: up to a few dozen nodes: perfect balance, 1 ns for each node
+//   - [Maglev]: load balancers: shares within 1 %, but some keys move between nodes that stay
+//   - [Table]: fixed partitions: exact shares and the fewest moves, kept by one process
+//   - [Jump], [JumpBack]: numbered shards: no memory, but only the last one can be removed
+//   - [Bounded]: limits the work in progress on each node, over any Locator
 //
 // All types are safe for concurrent use, except while you decode into them. Equal nodes and
 // options give equal owners in every release and on every architecture; only a Table depends on

@@ -10,11 +10,11 @@
 // Most callers need [Clock.Tick], [Clock.Merge] and [Clock.Compare], or in a replicated store
 // [Siblings.Put] and [Siblings.Merge].
 //
-//	Clock      a vector clock: immutable, and comparable with ==
-//	Siblings   the values of one key, with all their conflicts and no false ones
-//	Dot        one event: an id and its counter
-//	Lamport    a total order in 8 bytes, which does not show concurrency
-//	Causal     delivers broadcast messages in causal order
+//   - [Clock]: a vector clock: immutable, and comparable with ==
+//   - [Siblings]: the values of one key, with all their conflicts and no false ones
+//   - [Dot]: one event: an id and its counter
+//   - [Lamport]: a total order in 8 bytes, which does not show concurrency
+//   - [Causal]: delivers broadcast messages in causal order
 //
 // Package hlc has hybrid logical clocks, itc has interval tree clocks for actors that come and go,
 // and shiviz records and checks executions.

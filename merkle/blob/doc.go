@@ -11,9 +11,9 @@
 //
 // Most callers need [New], [Blob.Sum], [Blob.ProofFor], [NewVerifier] and [Verifier.Verify].
 //
-//	Blob        hashes a file and makes proofs; one writer, or any number of readers
-//	Descriptor  all that a receiver must trust: 80 bytes, or the 32 of its ID
-//	Verifier    checks chunks and lists the missing ones; safe for concurrent use
+//   - [Blob]: hashes a file and makes proofs; one writer, or any number of readers
+//   - [Descriptor]: all that a receiver must trust: 80 bytes, or the 32 of its ID
+//   - [Verifier]: checks chunks and lists the missing ones; safe for concurrent use
 //
 // Trust descriptors, not roots, and never take the size from a peer: a root does not commit to
 // the size. The size fixes the depth of every chunk, which is all that tells leaves from nodes in

@@ -10,9 +10,9 @@
 // Most callers need [Map.Set], [Map.Root], [Map.Prove], [Proof.VerifyPresent] and
 // [Proof.VerifyAbsent].
 //
-//	Map        the tree in memory, with O(1) snapshots that Diff compares
-//	StoredMap  the tree in your database, read and written by pages
-//	Proof      shows that a key has a value, or is absent
+//   - [Map]: the tree in memory, with O(1) snapshots that Diff compares
+//   - [StoredMap]: the tree in your database, read and written by pages
+//   - [Proof]: shows that a key has a value, or is absent
 //
 // Only one goroutine at a time may use a StoredMap, or a Map that changes. Any number may use
 // the snapshots of a Map meanwhile.

@@ -10,12 +10,12 @@
 //
 // Most callers need [Log], [VerifyInclusion], [VerifyConsistency], [OpenAppender] and [OpenTiles].
 //
-//	Log         all hashes in memory; one writer, and any number of readers without a lock
-//	View        an immutable snapshot of a Log
-//	Frontier    a compact range: the root from 32*log2(n) bytes, and no proofs; one goroutine
-//	Appender    extends a published log; one goroutine
-//	Tiles       reads and verifies a published log; safe for concurrent use
-//	Checkpoint  the text that a log signs, and the only published file that changes
+//   - [Log]: all hashes in memory; one writer, and any number of readers without a lock
+//   - [View]: an immutable snapshot of a Log
+//   - [Frontier]: a compact range: the root from 32*log2(n) bytes, and no proofs; one goroutine
+//   - [Appender]: extends a published log; one goroutine
+//   - [Tiles]: reads and verifies a published log; safe for concurrent use
+//   - [Checkpoint]: the text that a log signs, and the only published file that changes
 //
 // A verifier needs a trusted root and the size that belongs to it. To detect a split view,
 // readers compare the roots that they have received. The checksum of a stored Log does not

@@ -19,10 +19,10 @@
 //
 // Most callers need [Parse], [Majority], [NewSystem], [Expr.Availability] and [System.Optimize].
 //
-//	Expr       which sets of nodes are enough
-//	System     reads and writes that are proved to intersect
-//	Rule       a compiled Expr that counts votes
-//	Strategy   how often to use each quorum
+//   - [Expr]: which sets of nodes are enough
+//   - [System]: reads and writes that are proved to intersect
+//   - [Rule]: a compiled Expr that counts votes
+//   - [Strategy]: how often to use each quorum
 //
 // Synchronous, semi-synchronous and asynchronous replication have the writes leader*f1*f2,
 // leader*(f1 + f2) and leader. Reads from any one node are safe only with the first.

@@ -15,9 +15,9 @@
 // Most callers need [New], [WithCluster], [Table.Join], [Table.Watch], [Table.Up] and, unless they
 // are a store, [WithReplaceableMembers].
 //
-//	Table  what one node knows about all nodes; safe for concurrent use
-//	State  one node: its membership (Admin), its Liveness, its address and its metadata
-//	Stats  counts for metrics
+//   - [Table]: what one node knows about all nodes; safe for concurrent use
+//   - [State]: one node: its membership (Admin), its Liveness, its address and its metadata
+//   - [Stats]: counts for metrics
 //
 // Membership and liveness are independent. Join, Leave and Remove change the membership, and
 // heartbeats the liveness. By default a node that crashes is down after 21 to 31 seconds, and

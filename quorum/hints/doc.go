@@ -12,8 +12,8 @@
 //
 // Most callers need [Open], [Log.Put], [Log.Owners], [Replay] and [Log.Close].
 //
-//	Log      hints on disk; only one process at a time may use its directory
-//	Memory   hints until the process ends
+//   - [Log]: hints on disk; only one process at a time may use its directory
+//   - [Memory]: hints until the process ends
 //
 // A hint is kept by a fallback of a sloppy quorum, or by the coordinator, in WriteOp.Missed of
 // package quorum. Replay delivers it at least once, and possibly after a newer write, so values
