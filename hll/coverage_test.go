@@ -112,3 +112,8 @@ func TestBoundsAtLowPrecisions(t *testing.T) {
 		})
 	}
 }
+
+func TestBoundsStayNearTheSetsWithFewRegisters(t *testing.T) {
+	_, upper := hll.Overlap{OnlyA: 1000, OnlyB: 1000}.Bounds(4, 6)
+	require.LessOrEqual(t, upper, uint64(2000))
+}

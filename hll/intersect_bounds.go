@@ -26,14 +26,15 @@ func (o Overlap) Bounds(precision int, sigmas float64) (lower, upper uint64) {
 // as in Wilson's interval for a proportion.
 func (o Overlap) margin(precision int, sigmas, direction float64) float64 {
 	d := sigmas * o.standardError(precision)
-	for d < math.MaxUint64 {
+	union := o.OnlyA + o.OnlyB + o.Both
+	for d < union { // with few registers and many sigmas, it would grow for ever
 		moved := max(direction*d, -o.Both) // the sizes of the two sets stay
 		end := Overlap{OnlyA: o.OnlyA - moved, OnlyB: o.OnlyB - moved, Both: o.Both + moved}
 		next := sigmas * end.standardError(precision)
 		if !(next > 1.01*d) { // also for NaN, if the registers would be full at the end
 			break
 		}
-		d = next
+		d = min(next, union)
 	}
 	return d
 }
