@@ -17,7 +17,7 @@ const (
 type concurrency struct {
 	limit  int
 	round  int           // successes since the limit last changed
-	base   time.Duration // the mean time of a send in the best sample, or 0 during the first
+	base   time.Duration // the time of a send that does not wait, or 0 during the first sample
 	queued bool          // the last sample has shown a queue
 
 	// These describe the current sample.
@@ -46,7 +46,8 @@ func (c *concurrency) succeeded(d time.Duration) {
 // endSample halves the limit if a standing queue has made the sends a quarter slower.
 func (c *concurrency) endSample() {
 	mean := c.total / time.Duration(c.sends)
-	if c.base == 0 || mean < c.base {
+	// A sample may also be fast because its hints are small. It shows a shorter queue only after a halving.
+	if c.base == 0 || (c.queued && mean < c.base) {
 		c.base = mean
 	}
 	waited := c.fastest - c.base
@@ -59,7 +60,7 @@ func (c *concurrency) endSample() {
 		c.limit /= 2
 		c.round = 0
 	case c.queued:
-		// One send at a time makes no queue. The owner may have become slower for good.
-		c.base += waited / 16
+		// One send at a time makes no queue. The owner may have become slower, or the hints larger.
+		c.base += waited / 4
 	}
 }

@@ -18,12 +18,16 @@ import (
 func TestReplayTakesNoiseForNoQueue(t *testing.T) {
 	const n = 10_000
 	for name, millis := range map[string]func(r *rand.Rand, i int) float64{
-		"constant":        func(*rand.Rand, int) float64 { return 100 },
-		"exponential":     func(r *rand.Rand, _ int) float64 { return 100 * r.ExpFloat64() },
-		"log-normal":      func(r *rand.Rand, _ int) float64 { return 100 * math.Exp(r.NormFloat64()/2) },
-		"two kinds":       func(r *rand.Rand, _ int) float64 { return float64(1 + 99*r.IntN(2)) },
-		"slower for good": func(_ *rand.Rand, i int) float64 { return float64(10 + 90*min(i/100, 1)) },
-		"rarely fast":     func(_ *rand.Rand, i int) float64 { return float64(1 + 99*min(i%100, 1)) },
+		"constant":           func(*rand.Rand, int) float64 { return 100 },
+		"exponential":        func(r *rand.Rand, _ int) float64 { return 100 * r.ExpFloat64() },
+		"log-normal":         func(r *rand.Rand, _ int) float64 { return 100 * math.Exp(r.NormFloat64()/2) },
+		"two kinds":          func(r *rand.Rand, _ int) float64 { return float64(1 + 99*r.IntN(2)) },
+		"slower for good":    func(_ *rand.Rand, i int) float64 { return float64(10 + 90*min(i/100, 1)) },
+		"runs of small ones": func(_ *rand.Rand, i int) float64 { return float64(1 + 19*min(i%220/20, 1)) },
+		"runs of two kinds":  func(_ *rand.Rand, i int) float64 { return float64(80 + 80*(i/100%2)) },
+		"long runs":          func(_ *rand.Rand, i int) float64 { return float64(2 + 18*(i/500%2)) },
+		"a path that varies": func(_ *rand.Rand, i int) float64 { return 50 + 20*math.Sin(float64(i)/300) },
+		"rarely fast":        func(_ *rand.Rand, i int) float64 { return float64(1 + 99*min(i%100, 1)) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
