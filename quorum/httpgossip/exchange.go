@@ -47,7 +47,7 @@ func (n *Node) exchange(ctx context.Context, p peer) error {
 	}
 	if err := n.pushPull(ctx, p); err != nil {
 		if p.name == "" {
-			n.failing.Store(p, true)
+			n.failing.Store(p, err)
 		}
 		return fmt.Errorf("httpgossip: exchange with %s: %w", u.Redacted(), err)
 	}

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
+	"net/http"
 	"net/netip"
 	"net/url"
 	"slices"
@@ -30,7 +32,7 @@ type Node struct {
 	http   *httpcall.Client
 	busy   sync.Map // its keys are the peers with which Run has an exchange in progress
 
-	// failing has as its keys the seeds whose last exchange has failed.
+	// failing has the error of each seed whose last exchange has failed.
 	failing sync.Map
 
 	// generations has, as of the last round, the generation of each member, and of each node that
@@ -63,7 +65,7 @@ func New(table *gossip.Table, address string, seeds []string, opts ...Option) (*
 	if err := errors.Join(n.check(), checkURL("address", address)); err != nil {
 		return nil, err
 	}
-	n.http = httpcall.NewClient(n.client, httpcall.Idle{})
+	n.http = httpcall.NewClient(n.client, http.DefaultMaxIdleConnsPerHost)
 	for _, seed := range seeds {
 		if err := checkURL("seed", seed); err != nil {
 			return nil, err
@@ -91,7 +93,7 @@ func checkURL(what, address string) error {
 
 // Run ticks the table at its interval, and after each tick starts an exchange with a random
 // member. It also keeps calling the seeds and the members that are down, so that a partition
-// heals, but not a node that was taken out with Leave or Remove.
+// heals. It stops calling a node after Remove, and after Leave unless all seeds fail.
 //
 // Run returns when ctx and its exchanges have ended. Do not run it twice at the same time.
 func (n *Node) Run(ctx context.Context) {
@@ -145,19 +147,34 @@ func (n *Node) up() (up []peer) {
 // reason. Only round may call it.
 func (n *Node) down() (down []peer) {
 	generations := make(map[string]uint64, len(n.generations))
+	stranded := n.allSeedsFail()
 	for name, s := range n.table.All() {
 		// Leave and Remove begin a generation, and WithAutoLeave does not. A node that was taken out
-		// and still runs hears of it through its own calls.
-		if s.Status != gossip.Member && s.Generation != n.generations[name] {
+		// and still runs hears of it through its own calls. But two sides of a partition may have
+		// taken each other out, and without a seed they would never meet again.
+		takenOut := s.Status != gossip.Member && s.Generation != n.generations[name]
+		if !takenOut {
+			generations[name] = s.Generation
+		} else if !stranded || s.Generation == removed {
 			continue
 		}
-		generations[name] = s.Generation
 		if s.Live == gossip.Down && s.Address != "" {
 			down = append(down, peer{name, s.Address})
 		}
 	}
 	n.generations = generations
 	return down
+}
+
+// removed is the generation of a node after Table.Remove.
+const removed = math.MaxUint64
+
+// allSeedsFail reports whether the node has seeds, and none of them has answered its last call.
+func (n *Node) allSeedsFail() bool {
+	return len(n.seeds) > 0 && !slices.ContainsFunc(n.seeds, func(seed peer) bool {
+		err, failed := n.failing.Load(seed)
+		return !failed || errors.Is(err.(error), errSelf)
+	})
 }
 
 // callOne tries the peers in turn until an exchange succeeds. It skips peers that are busy, so one

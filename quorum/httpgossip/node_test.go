@@ -365,6 +365,21 @@ func TestANodeThatWasTakenOutIsNotCalled(t *testing.T) {
 	}
 }
 
+func TestSidesThatTookEachOtherOutMeetWithoutASeed(t *testing.T) {
+	simulate(t, func(t *testing.T, n *network) {
+		all := n.cluster("abc")
+		all[0].kill()
+		n.change(func() { n.cut = func(from, to string) bool { return true } })
+		time.Sleep(15 * time.Second)
+		require.NoError(t, all[1].table.Leave("c"))
+		require.NoError(t, all[2].table.Leave("b"))
+		time.Sleep(2 * time.Minute)
+		n.change(func() { n.cut = nil })
+		time.Sleep(time.Minute)
+		requireView(t, "bc", all[1:]...)
+	})
+}
+
 // Nobody calls a node that was taken out while it was cut off, yet it learns of that afterwards.
 func TestANodeThatWasTakenOutFindsOut(t *testing.T) {
 	for autoLeave, want := range map[time.Duration]string{0: "ab", 30 * time.Second: "abc"} { // a replaceable node joins again
