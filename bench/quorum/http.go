@@ -125,7 +125,7 @@ func (j httpJob) start() *servers {
 	}
 	transport := client.Transport.(*http.Transport)
 	transport.MaxConnsPerHost = 4096 // as the example of httpquorum.WithHTTPClient has it
-	transport.MaxIdleConnsPerHost = 4096
+	transport.MaxIdleConnsPerHost = 256
 	s.client = bar.Must(httpquorum.NewClient(func(node string) string { return urls[node] }, httpquorum.WithHTTPClient(client)))
 	return s
 }

@@ -23,9 +23,9 @@ import (
 // timeoutHeader carries the milliseconds that are left until the deadline of a call.
 const timeoutHeader = "Quorum-Timeout"
 
-// idleTimeout is short, because each idle connection to a machine that has vanished costs one call its
-// whole timeout, and a burst leaves hundreds of them.
-const idleTimeout = 15 * time.Second
+// maxIdle limits the idle connections to a host. After a burst, more would take all places of a server that
+// limits its connections.
+const maxIdle = 256
 
 // Client calls the Handlers of replicas over HTTP. Make one and share it, because it remembers which
 // nodes send proofs.
@@ -73,7 +73,7 @@ func NewClient(url func(node string) string, opts ...Option) (*Client, error) {
 	if err := options.Apply("httpquorum", "NewClient", &c.config, &c.given, optionNames, allowed, opts); err != nil {
 		return nil, err
 	}
-	c.http = httpcall.NewClient(c.client, httpcall.Idle{Conns: httpcall.MaxConns, Timeout: idleTimeout})
+	c.http = httpcall.NewClient(c.client, maxIdle)
 	c.lingering = &lingering{requests: make(map[*detached]bool), counts: make(map[string]int)}
 	return c, nil
 }

@@ -197,8 +197,8 @@ func ExampleWithHTTPClient() {
 		DialContext:         (&net.Dialer{Timeout: 2 * time.Second}).DialContext,
 		TLSHandshakeTimeout: 5 * time.Second,
 		MaxConnsPerHost:     4096, // far above the calls in progress
-		MaxIdleConnsPerHost: 4096,
-		IdleConnTimeout:     15 * time.Second,
+		MaxIdleConnsPerHost: 256,
+		IdleConnTimeout:     90 * time.Second,
 		ForceAttemptHTTP2:   true,
 		HTTP2:               &http.HTTP2Config{SendPingTimeout: 5 * time.Second, PingTimeout: 5 * time.Second},
 	}

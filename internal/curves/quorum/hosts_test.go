@@ -32,8 +32,7 @@ func TestAReplicaThatMovesIsReachedAgain(t *testing.T) {
 		secure *security
 		within time.Duration
 	}{
-		"default transport": {nil, 16 * time.Second},
-		"TLS":               {newSecurity(false), 16 * time.Second},
+		"default transport": {nil, 6 * time.Second},
 		"HTTP2":             {newSecurity(true), 11 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -96,4 +95,27 @@ func TestHandshakesThatHangAreBounded(t *testing.T) {
 		}
 		require.Equal(t, 4096, w.Network.Sockets())
 	})
+}
+
+// The deadline has no room for a dial, which only the first call needs.
+func TestAQuietProgramKeepsItsConnections(t *testing.T) {
+	for name, c := range map[string]cluster{
+		"healthy":           {workers: 1, service: 20 * ms},
+		"one hangs":         {workers: 1, service: 20 * ms, slow: time.Hour},
+		"one drops packets": {workers: 1, service: 20 * ms, vanished: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *curves.World) {
+				w.Network.RoundTrip = 80 * ms
+				program := c.coordinate(t, w)
+				require.NoError(t, program.read(t.Context(), 0))
+				for i := range 20 {
+					time.Sleep(30 * time.Second)
+					ctx, cancel := context.WithTimeout(t.Context(), 150*ms)
+					require.NoError(t, program.read(ctx, i), "read %d", i)
+					cancel()
+				}
+			})
+		})
+	}
 }

@@ -63,8 +63,8 @@ func transportOfTheManual(t *testing.T, w *curves.World, tlsConfig *tls.Config) 
 		DialContext:         dial,
 		TLSHandshakeTimeout: 5 * time.Second,
 		MaxConnsPerHost:     4096,
-		MaxIdleConnsPerHost: 4096,
-		IdleConnTimeout:     15 * time.Second,
+		MaxIdleConnsPerHost: 256,
+		IdleConnTimeout:     90 * time.Second,
 		ForceAttemptHTTP2:   true,
 		HTTP2:               &http.HTTP2Config{SendPingTimeout: 5 * time.Second, PingTimeout: 5 * time.Second},
 	}

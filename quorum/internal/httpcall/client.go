@@ -1,13 +1,11 @@
 package httpcall
 
 import (
-	"context"
 	"net/http"
 	"net/http/httptrace"
 	"os"
 	"sync"
 	"sync/atomic"
-	"time"
 )
 
 const (
@@ -19,20 +17,14 @@ const (
 // Client sends requests that may arrive twice. It is safe for concurrent use.
 type Client struct {
 	user    *http.Client
-	bounded func() *http.Transport // waits until the first request, because a program may change the default after NewClient
-}
-
-// Idle limits the connections that stay open without a request. The zero value has the defaults of
-// net/http.
-type Idle struct {
-	Conns   int // to each host
-	Timeout time.Duration
+	bounded func() *transport // waits until the first request, because a program may change the default after NewClient
 }
 
 // NewClient returns a Client that sends its requests through user. Where that would mean the original
-// http.DefaultTransport, it uses a copy that bounds its connections.
-func NewClient(user *http.Client, idle Idle) *Client {
-	return &Client{user: user, bounded: sync.OnceValue(func() *http.Transport { return sharedTransport(idle) })}
+// http.DefaultTransport, it uses a copy that bounds its connections, and keeps up to maxIdle of them
+// open to each host.
+func NewClient(user *http.Client, maxIdle int) *Client {
+	return &Client{user: user, bounded: sync.OnceValue(func() *transport { return sharedTransport(maxIdle) })}
 }
 
 // usesCopy reports whether the user's client would use the original http.DefaultTransport.
@@ -59,7 +51,6 @@ func (c *Client) Do(req *http.Request) (*http.Response, error) {
 	plain := req.URL.Scheme == "http" || req.URL.Scheme == "https"
 	if plain && c.usesCopy() {
 		client.Transport = c.bounded()
-		req = req.WithContext(context.WithValue(req.Context(), requestKey{}, req.Context()))
 	}
 
 	// With this header, net/http repeats a PUT or a POST as it does a GET. Without a value it is not sent.

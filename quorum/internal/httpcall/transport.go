@@ -11,12 +11,10 @@ import (
 )
 
 const (
-	// MaxConns limits the connections to one host, for the sake of those that hang in a TLS handshake.
+	// maxConns limits the connections to one host, for the sake of those that hang in a TLS handshake.
 	// A healthy host must not reach it: net/http queues the excess without a limit and serves the
 	// oldest first, so each request would get its connection just before its deadline.
-	MaxConns = 4096
-	// standardIdleTimeout is the IdleConnTimeout of standard, unless the program has set another.
-	standardIdleTimeout = 90 * time.Second
+	maxConns = 4096
 	// answerWithin limits a dial, and the silence before and after the ping of an HTTP/2 connection.
 	answerWithin = 5 * time.Second
 )
@@ -29,36 +27,34 @@ var standard, _ = http.DefaultTransport.(*http.Transport)
 var copies sync.Map
 
 // sharedTransport returns a copy of standard for calls among the nodes of a cluster. It has what the
-// program has set there, such as its TLS configuration.
-func sharedTransport(idle Idle) *http.Transport {
+// program has set there, such as its TLS configuration. maxIdle is the number of idle connections to
+// each host.
+func sharedTransport(maxIdle int) *transport {
 	t := standard.Clone() // first, because that also completes the TLS configuration of standard
-	key := settings{idle: idle, tls: standard.TLSClientConfig}
+	key := settings{maxIdle: maxIdle, tls: standard.TLSClientConfig}
 	key.functions = fmt.Sprintf("%p %p %p", t.Proxy, t.DialContext, t.DialTLSContext)
 	if key.tls != nil {
 		key.roots = key.tls.RootCAs
 	}
-	bound(t, idle)
-	shared, _ := copies.LoadOrStore(key, t)
-	return shared.(*http.Transport)
+	bound(t, maxIdle)
+	shared, _ := copies.LoadOrStore(key, &transport{Transport: t})
+	return shared.(*transport)
 }
 
 // settings has the fields of standard that programs change, mostly in their tests, after it was used.
 type settings struct {
-	idle      Idle
+	maxIdle   int
 	tls       *tls.Config
 	roots     *x509.CertPool
 	functions string
 }
 
 // bound sets the limits that the program has not set itself.
-func bound(t *http.Transport, idle Idle) {
-	t.MaxConnsPerHost = cmp.Or(t.MaxConnsPerHost, MaxConns)
-	t.MaxIdleConnsPerHost = cmp.Or(t.MaxIdleConnsPerHost, idle.Conns)
+func bound(t *http.Transport, maxIdle int) {
+	t.MaxConnsPerHost = cmp.Or(t.MaxConnsPerHost, maxConns)
+	t.MaxIdleConnsPerHost = cmp.Or(t.MaxIdleConnsPerHost, maxIdle)
 	if t.MaxIdleConns > 0 {
-		t.MaxIdleConns = max(t.MaxIdleConns, 3*idle.Conns) // enough for the three owners of a key
-	}
-	if t.IdleConnTimeout == standardIdleTimeout {
-		t.IdleConnTimeout = cmp.Or(idle.Timeout, standardIdleTimeout)
+		t.MaxIdleConns = max(t.MaxIdleConns, 3*maxIdle) // enough for the three owners of a key
 	}
 	if t.DialContext != nil {
 		t.DialContext = (&dialer{hosts: make(map[string]*silence)}).dialContext
