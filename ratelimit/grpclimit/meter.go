@@ -43,7 +43,7 @@ func WithSlots(slots ratelimit.Acquirer) Option {
 // An estimate below 1 counts as 1, and so does a nil function. One above the burst of a meter never
 // passes. If any limiter refuses a call, the others get back what it took. The next call of that key asks
 // that limiter first, so a flood costs no refunds. A call that an interceptor further in refuses costs the
-// meters nothing either. The end of a call does not interrupt a meter, which needs its own timeout.
+// meters nothing either. A meter gets one more second to decide if the call ends meanwhile.
 //
 // Calls in progress can overdraw a meter by their costs, so bound their number with WithSlots. The Decider
 // must be a [ratelimit.Refunder]. WithFailOpen applies to the meters too. The option does not apply to a
@@ -101,21 +101,25 @@ func costError(ctx context.Context, found bool, err error) error {
 }
 
 // serveUnary is UnaryServer for a policy with WithSlots or WithMeter.
-func (c *call) serveUnary(req any, handler grpc.UnaryHandler) (reply any, err error) {
-	r := c.serveStacked(req, func(ctx context.Context) { reply, err = handler(ctx, req) })
+func (in *Interceptor) serveUnary(c *call, req any, handler grpc.UnaryHandler) (reply any, err error) {
+	r := c.serveStacked(req, func(ctx context.Context) {
+		gate.Passed(ctx, in)
+		reply, err = handler(ctx, req)
+	})
 	if r != nil {
-		return nil, c.rejectUnary(r)
+		return nil, in.rejectUnary(c.ctx, r)
 	}
 	return reply, err
 }
 
 // serveStream is StreamServer for a policy with WithSlots or WithMeter.
-func (c *call) serveStream(srv any, stream grpc.ServerStream, handler grpc.StreamHandler) (err error) {
+func (in *Interceptor) serveStream(c *call, srv any, stream grpc.ServerStream, handler grpc.StreamHandler) (err error) {
 	r := c.serveStacked(nil, func(ctx context.Context) {
+		gate.Passed(ctx, in)
 		err = c.handleStream(srv, &streamWithContext{ServerStream: stream, ctx: ctx}, handler)
 	})
 	if r != nil {
-		return c.rejectStream(stream, r)
+		return in.rejectStream(stream, r)
 	}
 	return err
 }

@@ -23,15 +23,16 @@ func (in *Interceptor) UnaryServer(ctx context.Context, req any, info *grpc.Unar
 	c := call{policy: in.policyOf(info.FullMethod), ctx: ctx, method: info.FullMethod}
 	if in.wraps {
 		if c.policy != nil && c.stack != nil {
-			return c.serveUnary(req, handler)
+			return in.serveUnary(&c, req, handler)
 		}
 		if in.refunds {
 			ctx = c.handlerContext()
 		}
 	}
 	if r := c.accept(req); r != nil {
-		return nil, c.rejectUnary(r)
+		return nil, in.rejectUnary(c.ctx, r)
 	}
+	gate.Passed(ctx, in)
 	return handler(ctx, req)
 }
 
@@ -39,28 +40,30 @@ func (in *Interceptor) UnaryServer(ctx context.Context, req any, info *grpc.Unar
 func (in *Interceptor) StreamServer(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 	c := call{policy: in.policyOf(info.FullMethod), ctx: stream.Context(), method: info.FullMethod}
 	if c.policy != nil && c.stack != nil {
-		return c.serveStream(srv, stream, handler)
+		return in.serveStream(&c, srv, stream, handler)
 	}
 	if in.refunds {
 		stream = &streamWithContext{ServerStream: stream, ctx: c.handlerContext()}
 	}
 	if r := c.accept(nil); r != nil {
-		return c.rejectStream(stream, r)
+		return in.rejectStream(stream, r)
 	}
+	gate.Passed(c.ctx, in)
 	return c.handleStream(srv, stream, handler)
 }
 
 // rejectUnary ends a call whose handler has not begun.
-func (c *call) rejectUnary(r *refusal) error {
-	gate.Waive(c.ctx)
-	grpc.SetTrailer(c.ctx, r.trailer(c.ctx)) // fails only if the call is over
+func (in *Interceptor) rejectUnary(ctx context.Context, r *refusal) error {
+	gate.Refused(ctx, in)
+	grpc.SetTrailer(ctx, r.trailer(ctx)) // fails only if the call is over
 	return r.err
 }
 
 // rejectStream ends a stream whose handler has not begun.
-func (c *call) rejectStream(stream grpc.ServerStream, r *refusal) error {
-	gate.Waive(c.ctx)
-	stream.SetTrailer(r.trailer(c.ctx))
+func (in *Interceptor) rejectStream(stream grpc.ServerStream, r *refusal) error {
+	ctx := stream.Context()
+	gate.Refused(ctx, in)
+	stream.SetTrailer(r.trailer(ctx))
 	return r.err
 }
 

@@ -42,7 +42,8 @@ func WithSlots(slots ratelimit.Acquirer) Option {
 // An estimate below 1 counts as 1, and so does a nil function. One above the burst of a meter never
 // passes. If any limiter refuses a request, the others get back what it took. The next request of that key
 // asks that limiter first, so a flood costs no refunds. A request that a middleware further in refuses costs
-// the meters nothing either. The end of a request does not interrupt a meter, which needs its own timeout.
+// the meters nothing either. So a handler that passes requests of its own to a middleware reports its cost.
+// A meter gets one more second to decide if the request ends meanwhile.
 //
 // Requests in progress can overdraw a meter by their costs, so bound their number with WithSlots. The
 // Decider must be a [ratelimit.Refunder]. WithShadow and WithFailOpen apply to the meters too, and WithSoft

@@ -35,6 +35,12 @@ func TestARefusalFurtherInCostsTheMetersNothing(t *testing.T) {
 				costs(t, 30)(w, r)
 				paused.ServeHTTP(httptest.NewRecorder(), r)
 			}, 30},
+			"batch": {func(w http.ResponseWriter, r *http.Request) {
+				one := middleware(t, keyed(t, ratelimit.PerHour(1))).Handler(&served{})
+				for range 3 {
+					one.ServeHTTP(httptest.NewRecorder(), r)
+				}
+			}, 100},
 		} {
 			get(m.handler(t, x.inner), "/"+key, "Estimate", "100")
 			assert.Equal(t, [4]int64{1, 0, x.want, x.want}, m.used(key), key)

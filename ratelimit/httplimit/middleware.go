@@ -62,13 +62,17 @@ func (m *Middleware) Handler(next http.Handler) http.Handler {
 // examples/service/frameworks has the code for fiber. fiber reuses the memory of its strings, so
 // clone one before you keep it, for example as the key of a cache.
 func (m *Middleware) Serve(w http.ResponseWriter, r *http.Request, next func(*http.Request)) (passed bool) {
+	pass := func(r *http.Request) {
+		gate.Passed(r.Context(), m)
+		next(r)
+	}
 	p := m.policyOf(r)
 	if p == nil {
-		serveWith(undecided(r), r, next)
+		serveWith(undecided(r), r, pass)
 		return true
 	}
-	if !p.serve(w, r, next) {
-		gate.Waive(r.Context())
+	if !p.serve(w, r, pass) {
+		gate.Refused(r.Context(), m)
 		return false
 	}
 	return true

@@ -73,6 +73,10 @@ func (l *Limiter) takeShare(r *rules, h uint64, limits *fallback.Limits, n int64
 	if n <= r.maxBurst {
 		fits = min(n, limits.MaxBurst())
 	}
+	if fits < n && l.config.algorithm != ratelimit.TokenBucket {
+		// A window carries no overdraft over, so all servers would exceed the limit in every window.
+		return l.config.withoutStore(n, r.maxBurst)
+	}
 	result := l.fallback.Take(h, limits, fits)
 	if result.Allowed && fits < n {
 		l.fallback.Charge(h, limits, n-fits)

@@ -25,7 +25,9 @@ type naming struct {
 // keyspace is embedded in the limiters, so that a middleware finds two that would share their keys.
 type keyspace = gate.Keyspace
 
-func (n naming) keyspace(client any) keyspace { return gate.NewKeyspace(client, n.prefix, n.suffix) }
+func (n naming) keyspace(owner, client any) keyspace {
+	return gate.NewKeyspace(owner, client, n.prefix, n.suffix)
+}
 
 // newNaming returns an error if prefix opens a hash tag that a key could complete.
 func newNaming(prefix string) (naming, error) {

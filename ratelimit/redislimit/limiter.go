@@ -123,7 +123,7 @@ func connect(c redis.Scripter, limits []ratelimit.Limit, plan func(string) *Plan
 	e := newScripted(c)
 	l, err := newLimiter(e, describeClient(c, e.shards), limits, plan, opts)
 	if err == nil {
-		l.keyspace = l.naming.keyspace(c)
+		l.keyspace = l.naming.keyspace(l, c)
 	}
 	return l, err
 }

@@ -93,6 +93,7 @@ func TestLimitersThatWouldShareKeysAreAnError(t *testing.T) {
 		"a bucket and a quota": {rate, []ratelimit.Charger{month}, false},
 		"one limiter twice":    {tokens, []ratelimit.Charger{tokens}, false},
 		"no rate":              {newLimiter(t, c, ratelimit.Unlimited, same), []ratelimit.Charger{tokens}, false},
+		"a wrapper":            {rate, []ratelimit.Charger{day, struct{ *redislimit.Quotas }{month}}, false},
 		"another prefix":       {rate, []ratelimit.Charger{day, newQuotas(t, c, longQuota(1), redislimit.WithPrefix("x:"))}, false},
 		"another client":       {rate, []ratelimit.Charger{day, newQuotas(t, other, longQuota(1), same)}, false},
 	} {
@@ -169,7 +170,6 @@ func TestACostAboveTheShareOfTheFallback(t *testing.T) {
 	share := redislimit.WithFallback(0.1)
 	for name, meter := range map[string]ratelimit.Charger{
 		"bucket": newLimiter(t, c, ratelimit.PerDay(100_000), share),
-		"window": newLimiter(t, c, ratelimit.Limit{Events: 100_000, Period: 200 * 24 * time.Hour}, share, redislimit.WithAlgorithm(ratelimit.FixedWindow)),
 		"quota":  newQuotas(t, c, longQuota(100_000), share),
 	} {
 		decide := func(n int64) ratelimit.Result {
@@ -187,4 +187,9 @@ func TestACostAboveTheShareOfTheFallback(t *testing.T) {
 		require.NoError(t, meter.Refund(t.Context(), "key", 16_000), name)
 		assert.True(t, decide(16_000).Allowed, name)
 	}
+
+	window := newLimiter(t, c, ratelimit.PerMinute(100_000), share, redislimit.WithAlgorithm(ratelimit.FixedWindow))
+	r, _ := window.Decide(t.Context(), "key", 16_000)
+	assert.False(t, r.Allowed)
+	assert.LessOrEqual(t, r.RetryAfter, 5*time.Second, "Redis may be back soon")
 }

@@ -62,7 +62,7 @@ func WithFailOpen() Option {
 // it; see [Limiter.Refund]. It excludes WithFailOpen. By default no events pass.
 //
 // A cost above the share of the burst passes when that share is full, and overdraws it. So each server
-// may exceed its share by one such cost.
+// may exceed its share by one such cost. A window cannot be overdrawn, and refuses it until Redis is back.
 func WithFallback(share float64) Option {
 	return func(c *config) {
 		c.share = share

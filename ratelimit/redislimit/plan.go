@@ -76,7 +76,9 @@ func NewPlans(c redis.Scripter, of func(key string) *Plan, opts ...Option) (*Pla
 	if err != nil {
 		return nil, err
 	}
-	return &Plans{keyspace: l.keyspace, limiter: l}, nil
+	p := &Plans{limiter: l}
+	p.keyspace = l.naming.keyspace(p, c)
+	return p, nil
 }
 
 // errZeroPlans is returned by a zero Plans.

@@ -60,7 +60,8 @@ func NewQuotas(c redis.Scripter, of func(key string) ratelimit.Quota, opts ...Op
 	if err != nil {
 		return nil, err
 	}
-	q := &Quotas{keyspace: store.naming.keyspace(c), of: of, store: store}
+	q := &Quotas{of: of, store: store}
+	q.keyspace = store.naming.keyspace(q, c)
 	if !store.config.has(optNoCache) {
 		q.denials = new(twoGenCache[quotaDenial])
 	}
@@ -319,16 +320,13 @@ func (q *Quotas) policy(a account, n int64, err error) (ratelimit.Result, error)
 	if q.fallback != nil {
 		retryAfter := r.RetryAfter
 		q.updateFallback(a, func(used int64, _, end time.Time) int64 {
-			// Events above the whole share would be refused for the whole outage. They pass if the share of
-			// them is left, which means that the quota had room for all.
 			fits := n
-			if n > config.shareOf(amount) && n <= amount {
-				fits = config.shareOf(n)
+			if n <= amount { // as in Limiter.takeShare
+				fits = min(n, config.shareOf(amount))
 			}
 			used, figures := calendar.Decide(config.shareOf(amount), used, fits, time.Until(end))
 			r = ratelimit.Result(figures)
-			if r.Allowed && fits < n {
-				r.Remaining = 0
+			if r.Allowed {
 				return calendar.Add(used, n-fits)
 			}
 			return used

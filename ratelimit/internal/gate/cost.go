@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
+	"sync/atomic"
 
 	"github.com/distkit/distkit/ratelimit"
 )
@@ -70,19 +72,46 @@ func (t *Ticket) report(set func(ratelimit.Charger, *taken)) bool {
 	return true
 }
 
-// Waive is for a middleware that refuses the request of ctx. The meters of the middlewares around it
-// then charge nothing in place of their estimates. A cost that was reported stands, because then a
-// handler has begun, and has only made a request of its own with that context.
-func Waive(ctx context.Context) {
+// metered is set when the process has a Stack with meters. Until then Passed need not search a context.
+var metered atomic.Bool
+
+// Passed tells the tickets in ctx that a middleware further in has let their request pass.
+func Passed(ctx context.Context, middleware any) {
+	if metered.Load() {
+		noteInner(ctx, middleware, true)
+	}
+}
+
+// Refused tells the tickets in ctx that a middleware further in has refused their request.
+func Refused(ctx context.Context, middleware any) {
+	if metered.Load() {
+		noteInner(ctx, middleware, false)
+	}
+}
+
+// inner is a middleware that a request has reached after it got its ticket.
+type inner struct {
+	middleware any
+	passed     bool // at least once
+}
+
+func noteInner(ctx context.Context, middleware any, passed bool) {
 	for t := innermost(ctx); t != nil; t = innermost(t.Context) {
 		t.mu.Lock()
-		if !t.reported && !t.settled {
-			for i := range t.stack.config.Meters {
-				t.meter(i).cost = 0
-			}
+		if i := slices.IndexFunc(t.inner, func(in inner) bool { return in.middleware == middleware }); i >= 0 {
+			t.inner[i].passed = t.inner[i].passed || passed
+		} else {
+			t.inner = append(t.inner, inner{middleware, passed})
 		}
 		t.mu.Unlock()
 	}
+}
+
+// unserved reports whether the request has ended at a middleware further in. A handler may also make
+// requests of its own with its context. It has begun if it has reported a cost, or if the middleware that
+// refused one of them has let another pass. The caller holds the lock.
+func (t *Ticket) unserved() bool {
+	return !t.reported && len(t.inner) > 0 && !t.inner[len(t.inner)-1].passed
 }
 
 // innermost returns the ticket of the last stack that ctx has passed, or nil.

@@ -10,14 +10,22 @@ import (
 // Keyspace says under which names a limiter stores its keys. A limiter of another module embeds it, and so
 // answers this package without an exported method. The zero Keyspace is shared with no other.
 type Keyspace struct {
+	owner any
+	names
+}
+
+// names are those from prefix to suffix, behind the client store.
+type names struct {
 	store          any
 	prefix, suffix string
 }
 
-// NewKeyspace returns the keyspace of the names from prefix to suffix, behind the client store.
-func NewKeyspace(store any, prefix, suffix string) Keyspace { return Keyspace{store, prefix, suffix} }
+// NewKeyspace returns the keyspace of the limiter owner.
+func NewKeyspace(owner, store any, prefix, suffix string) Keyspace {
+	return Keyspace{owner, names{store, prefix, suffix}}
+}
 
-func (k Keyspace) names() Keyspace { return k }
+func (k Keyspace) stored() Keyspace { return k }
 
 // CheckKeys returns an error if two of the limiters would overwrite each other's usage of a key. Its text
 // begins without the name of a package.
@@ -49,20 +57,21 @@ func CheckRules(limiters ...ratelimit.Decider) error {
 }
 
 func checkPair(a, b ratelimit.Decider) error {
-	x, y := keyspaceOf(a), keyspaceOf(b)
+	x, y := namesOf(a), namesOf(b)
 	if x.store == nil || Same(a, b) || !Same(x.store, y.store) || x != y {
 		return nil
 	}
 	return fmt.Errorf("a %T and a %T share their keys under the prefix %q, want WithPrefix with another one for each", b, a, x.prefix)
 }
 
-// keyspaceOf returns the zero Keyspace for a limiter that stores nothing, or only in memory.
-func keyspaceOf(d ratelimit.Decider) Keyspace {
-	k, ok := d.(interface{ names() Keyspace })
-	if limits := limitsOf(d); !ok || (len(limits) == 1 && limits[0] == ratelimit.Unlimited) {
-		return Keyspace{}
+// namesOf returns no names for a limiter that stores nothing in a store. Nor does it for a type that
+// embeds a limiter, because that may change the keys.
+func namesOf(d ratelimit.Decider) names {
+	k, ok := d.(interface{ stored() Keyspace })
+	if !ok || !Same(d, k.stored().owner) || slices.Equal(limitsOf(d), []ratelimit.Limit{ratelimit.Unlimited}) {
+		return names{}
 	}
-	return k.names()
+	return k.stored().names
 }
 
 // limitsOf returns the limits of d, or nil unless all keys have the same ones.

@@ -56,11 +56,33 @@ const (
 
 // peek is what the slots have said about a key that a quota refuses.
 type peek struct {
-	mu        sync.Mutex
-	hash      uint64
 	remaining int64     // of the quota; if that changes, requests have been settled or admitted
 	asked     time.Time // when the slots were last asked
 	open      time.Time // when they last had other requests
+}
+
+// peeks has the recent peeks by the hash of the key. It forgets each after one to two times openFor.
+type peeks struct {
+	mu             sync.Mutex
+	recent, former map[uint64]peek
+	began          time.Time // of recent
+}
+
+// update calls f with the peek of a key, which is zero if there is none, and stores what f makes of it.
+func (ps *peeks) update(hash uint64, now time.Time, f func(*peek)) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	if ps.recent == nil || now.Sub(ps.began).Abs() >= openFor {
+		ps.former = ps.recent
+		ps.recent = map[uint64]peek{}
+		ps.began = now
+	}
+	p, ok := ps.recent[hash]
+	if !ok {
+		p = ps.former[hash]
+	}
+	f(&p)
+	ps.recent[hash] = p
 }
 
 // counter is the optional method of an Acquirer that tells the slots in use.
@@ -72,30 +94,21 @@ type counter interface {
 // slots is the answer that the request had from the slots, or zero if it was refused before them.
 func (s *Stack) shorten(ctx context.Context, key string, v *Verdict, slots ratelimit.Result) {
 	hash := maphash.String(seed, key)
-	p := &s.peeks[hash%uint64(len(s.peeks))]
 	now := time.Now()
-
-	p.mu.Lock()
-	if slots.Allowed || p.hash != hash || p.remaining != v.Result.Remaining {
-		p.hash = hash
-		p.remaining = v.Result.Remaining
-		p.asked = time.Time{}
-		p.open = time.Time{}
-	}
-	due := now.Sub(p.asked) >= peekEvery
-	if due {
-		p.asked = now
-	}
-	open := now.Sub(p.open) < openFor
-	p.mu.Unlock()
-
+	var due, open bool
+	s.peeks.update(hash, now, func(p *peek) {
+		if slots.Allowed || p.remaining != v.Result.Remaining {
+			*p = peek{remaining: v.Result.Remaining}
+		}
+		due = now.Sub(p.asked) >= peekEvery
+		if due {
+			p.asked = now
+		}
+		open = now.Sub(p.open) < openFor
+	})
 	if due && s.othersAreOpen(ctx, key, slots) {
 		open = true
-		p.mu.Lock()
-		if p.hash == hash {
-			p.open = now
-		}
-		p.mu.Unlock()
+		s.peeks.update(hash, now, func(p *peek) { p.open = now })
 	}
 	if open {
 		v.Result.RetryAfter = min(v.Result.RetryAfter, openFor+rand.N(3*time.Second))

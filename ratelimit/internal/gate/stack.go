@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/distkit/distkit/internal/sleep"
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ratelimit/internal/inuse"
 )
@@ -46,7 +47,7 @@ type Stack struct {
 	refusers [4096]atomic.Uint64
 
 	waiting inuse.Counts // the requests of each key that wait for a slot
-	peeks   [256]peek    // by the hash of the key
+	peeks   peeks
 }
 
 const stageMask = 1<<8 - 1
@@ -70,6 +71,9 @@ func NewStack(c StackConfig) (*Stack, error) {
 	}
 	if err := CheckKeys(limiters...); err != nil {
 		return nil, err
+	}
+	if len(c.Meters) > 0 {
+		metered.Store(true)
 	}
 	return s, nil
 }
@@ -195,7 +199,15 @@ func (s *Stack) ask(t *Ticket, stage Stage, q Request) (v Verdict, passes bool) 
 		t.release, v.Result, v.Err = s.config.Slots.Acquire(ctx, q.Key)
 	default:
 		v.N = t.stages[stage].estimate
-		v.Decision = g.Decide(uninterrupted(ctx), q.Key, v.N)
+		var ended error
+		v.Decision, ended = decideInFull(ctx, g, q.Key, v.N)
+		if ended != nil {
+			if v.Decided() && v.Result.Allowed {
+				t.stages[stage].charge.Record(g, q.Key, v.N, v.Decision)
+			}
+			v.Decision = Decision{Err: ended}
+			return v, false
+		}
 	}
 
 	taken := &t.stages[stage]
@@ -219,11 +231,26 @@ func (s *Stack) ask(t *Ticket, stage Stage, q Request) (v Verdict, passes bool) 
 	return v, false
 }
 
-// uninterrupted returns the context for the decision of a meter. If a client could interrupt that by
-// hanging up, nobody would know whether the estimate was charged.
-func uninterrupted(ctx context.Context) context.Context {
-	if ctx.Done() == nil || ctx.Err() != nil {
-		return ctx
+// grace is the time for which the decision of a meter may outlast its request.
+const grace = time.Second
+
+// decideInFull asks a meter, and returns the cause if ctx has ended meanwhile. If a client could interrupt
+// the decision by hanging up, nobody would know whether the estimate was charged.
+func decideInFull(ctx context.Context, g *Gate, key string, n int64) (_ Decision, ended error) {
+	switch g.decider.(type) {
+	case *ratelimit.Keyed, *ratelimit.Plans, *ratelimit.Quotas: // these ignore the context
+		return g.Decide(ctx, key, n), nil
 	}
-	return context.WithoutCancel(ctx)
+	if ctx.Done() == nil || ctx.Err() != nil {
+		return g.Decide(ctx, key, n), nil
+	}
+	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	stop := context.AfterFunc(ctx, func() {
+		sleep.For(longer, grace)
+		cancel()
+	})
+	defer stop()
+	d := g.Decide(longer, key, n)
+	return d, context.Cause(ctx)
 }

@@ -20,6 +20,7 @@ type Ticket struct {
 	mu       sync.Mutex // guards these fields, and the costs of the meters until they are settled
 	reported bool       // a handler has set a cost
 	settled  bool
+	inner    []inner // in the order in which they were first reached
 }
 
 // taken is the answer of one stage.
@@ -79,12 +80,16 @@ func (t *Ticket) Settle() error {
 	}
 	t.mu.Lock()
 	t.settled = true
+	unserved := t.unserved()
 	t.mu.Unlock()
 
 	var errs []error
 	for i, meter := range t.stack.config.Meters {
 		var err error
 		m := t.meter(i)
+		if unserved {
+			m.cost = 0
+		}
 		switch more := m.cost - m.estimate; {
 		case more > 0:
 			err = meter.Charge(context.WithoutCancel(t.Context), t.key, more)
