@@ -266,14 +266,18 @@ for at = 3 * limits + 4, #ARGV, 2 * limits + 1 do
     nextWhole[i], nextPart[i] = w, p
   end
   if passes then
+    local overdraws = false
     for i = 1, limits do
       whole[i], part[i] = nextWhole[i], nextPart[i]
+      overdraws = overdraws or whole[i] > last[i]
     end
     for _, spare in ipairs(spares) do
       if not spare.replaced then
         local cost = spare.fill * (ARGV[at] / spare.burst)
         if refund then
           spare.whole = math.max(now, spare.whole - math.ceil(cost))
+        elseif overdraws and not shared then -- or else the return of a plan would forgive the overdraft
+          spare.whole = math.min(math.max(now, spare.whole) + math.floor(cost), now + spare.fill + math.max(day, spare.fill))
         elseif not (overdrawn and spare.whole > now + spare.fill) then -- an overdraft stays as it is
           -- Rounded up, the cost would take a whole event from a limit that returns.
           spare.whole = math.min(math.max(now, spare.whole) + math.floor(cost), now + spare.fill)

@@ -81,6 +81,19 @@ func TestSmallerPlanInBetweenTakesNothing(t *testing.T) {
 	}
 }
 
+func TestSmallerPlanInBetweenForgivesNoOverdraft(t *testing.T) {
+	c := newCustomer(t)
+	large := limits(ratelimit.PerHour(10_000))
+	c.take(large, 1)
+	c.limits = limits(ratelimit.PerHour(1000))
+	for _, store := range c.stores {
+		require.NoError(t, store.Charge(ctx, c.key, 49_999))
+	}
+	c.take(large, 0)
+	c.wait(4*time.Hour + 30*time.Minute)
+	assert.Equal(t, inBoth(5000), c.take(large, 0))
+}
+
 // What a customer uses under the larger plan does not use up the smaller one for the next failed lookup.
 func TestSmallerPlanDoesNotKeepCounting(t *testing.T) {
 	c := newCustomer(t)

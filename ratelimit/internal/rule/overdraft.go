@@ -78,15 +78,19 @@ func (a Account) Charge(rules Set, now, n int64) Account {
 			a[i] = Debt{Rule: &rules[i], State: Fresh}
 		}
 	}
+	overdraws := false
 	for i, d := range a {
 		switch {
 		case i < len(rules):
 			a[i].State = d.Rule.Charge(d.State, now, n)
-			a[0].Overdrawn = a[0].Overdrawn || d.Rule.Overdrawn(a[i].State, now)
+			overdraws = overdraws || d.Rule.Overdrawn(a[i].State, now)
+		case d.counts(now) && d.Rule.OfPlan && overdraws: // or else its return would forgive the overdraft
+			a[i].State = d.Rule.Charge(d.State, now, n)
 		case d.counts(now):
 			a[i].State = d.Rule.leave(d.State, d.Rule.Free(d.State, now)-n, now)
 		}
 	}
+	a[0].Overdrawn = a[0].Overdrawn || overdraws
 	return a
 }
 
