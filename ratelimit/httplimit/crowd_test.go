@@ -92,7 +92,7 @@ func TestCrowdDoesAsWellAsWithoutRetryAfter(t *testing.T) {
 // Each client of a slow limit is told another token, and the last time is five seconds.
 func TestRetryAfterOfACrowdAtSlowLimits(t *testing.T) {
 	for perMinute, want := range map[int64][]string{
-		60: {"1", "2", "3", "4", "5", "5"},
+		60: {"1", "2", "3", "4", "5", "5", "5", "5", "1", "5"}, // some for clients that cannot wait for 5
 		40: {"2", "3", "5", "5"},
 		30: {"2", "4", "5"},
 		20: {"3", "5"},

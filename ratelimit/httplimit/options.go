@@ -62,6 +62,8 @@ type policy struct {
 	header  atomic.Pointer[policyHeader] // the last RateLimit-Policy, if all keys have the same limits
 	answers answers
 
+	unpromised atomic.Uint64 // refusals at a slow limit for which no token was left to promise
+
 	stack  *gate.Stack // nil without WithSlots and WithMeter
 	stages []*policy   // for each gate.Stage of the stack: the policy that writes its headers and refusals
 }

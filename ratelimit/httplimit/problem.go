@@ -124,8 +124,12 @@ func (p *policy) slowRetrySeconds(key string, step, retryAfter time.Duration) in
 	if step < maxPause { // otherwise the token after the next one is too far
 		delay, ok := p.gate.Promise(key, retryAfter, step, maxPause-retryAfter)
 		switch {
-		case !ok: // an earlier retry could only take the token of another client
-			retryAfter = maxPause
+		case !ok:
+			// An earlier retry takes the token of another client. But that one may have given up, and if all
+			// were told maxPause, clients that cannot wait so long would leave every token unused.
+			if p.unpromised.Add(1)%4 != 0 {
+				retryAfter = maxPause
+			}
 		case delay > step/2: // a lone client gets a small delay too, if the answers of a store vary in speed
 			retryAfter += delay
 		}
