@@ -30,10 +30,10 @@ var (
 // caller that gives up move up. Only the first one asks d: when RetryAfter has passed, and at least
 // once a second. So a store gets about two calls for each success, however many callers wait, and a new
 // limit applies to all of them. If the callers ahead would use up its time, or leave less than two
-// round trips to a store, a caller gets [ErrWaitTooLong] at once.
+// round trips to a store, a caller gets [ErrWaitTooLong] at once. That forecast expects no refunds.
 //
-// Nothing is reserved, so calls that do not wait can take the events first, and a large n can wait for
-// as long as they take smaller ones. [Keyed.WaitString] reserves a fixed turn instead.
+// Only a [Keyed] with a single token bucket can hold events for the first in line. With any other Decider,
+// calls that do not wait can take them first, and a large n can wait for as long as they take smaller ones.
 //
 // Between processes there is no order. Each one asks a store up to a tenth of the wait later, at random,
 // so they do not poll in step, and each has the same chance however many of its callers wait. With a
@@ -74,7 +74,7 @@ func Wait(ctx context.Context, d Decider, key string, n int64) error {
 
 // linesOf returns the lines in which callers wait for d.
 func linesOf(d Decider) *waitline.Limiter {
-	lines := &waitline.Limiter{Source: waitSource{d}}
+	lines := &waitline.Limiter{Source: waitSource{d}, Bucket: bucketOf(d)}
 	lines.Owner = waitline.OwnerOf(d, lines)
 	switch d := d.(type) {
 	case *Keyed:

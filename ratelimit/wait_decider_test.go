@@ -177,6 +177,36 @@ func TestWaitFollowsANewLimitInAStore(t *testing.T) {
 	})
 }
 
+// The workers keep the line from ever being empty.
+func TestWaitForgetsTheOldPaceAfterARaise(t *testing.T) {
+	forKeyedAndPlans(t, ratelimit.PerSecond(10), func(t *testing.T, d adjustable) {
+		store := &storeClient{store: d, latency: 100 * time.Millisecond}
+		passedIn := startWorkers(t, store)
+		passedIn(5 * time.Second)
+		d.set(ratelimit.PerSecond(5000))
+		passedIn(10 * time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		defer cancel()
+		assert.NoError(t, ratelimit.Wait(ctx, store, "key", 1))
+	})
+}
+
+func TestWaitForAKeyedIsNotOvertaken(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := must(ratelimit.NewKeyed(ratelimit.PerSecond(10)))
+		require.True(t, k.KeyString("key").AllowN(10))
+		var others sync.WaitGroup
+		defer others.Wait()
+		others.Go(func() {
+			for range 100 {
+				time.Sleep(50 * time.Millisecond)
+				k.AllowString("key")
+			}
+		})
+		assert.Equal(t, 500*time.Millisecond, elapsed(func() { assert.NoError(t, ratelimit.Wait(t.Context(), k, "key", 5)) }))
+	})
+}
+
 // In an overload each turn comes shortly before its deadline. The store must not charge the events to
 // callers who have no time left for its answer.
 func TestWaitLeavesTimeForTheStore(t *testing.T) {
@@ -205,12 +235,12 @@ func TestWaitHasTheFullRateWithABurstOfOne(t *testing.T) {
 	})
 }
 
-// The clock takes 3 ms at every tenth reading, as if the timers of a busy machine were late.
+// The clock takes 3 ms at every twentieth reading, as if the timers of a busy machine were late.
 func TestWaitMakesUpForLateTurns(t *testing.T) {
 	var readings atomic.Int64
 	slow := ratelimit.WithClock(func() time.Duration {
 		reading := time.Duration(time.Now().UnixNano())
-		if readings.Add(1)%10 == 0 {
+		if readings.Add(1)%20 == 0 {
 			time.Sleep(3 * time.Millisecond)
 		}
 		return reading

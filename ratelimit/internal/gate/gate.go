@@ -30,13 +30,11 @@ type Gate struct {
 // New returns a gate for d. At most maxWaiting requests wait at a time, or any number if that is 0.
 func New(d ratelimit.Decider, maxWaiting int) *Gate {
 	g := &Gate{decider: d}
-	g.lines = waitline.Limiter{Source: source{g}, Owner: waitline.OwnerOf(d, g), MaxWaiting: int64(maxWaiting)}
+	g.lines = waitline.Limiter{Source: source{g}, Bucket: waitline.BucketOf(d), Owner: waitline.OwnerOf(d, g), MaxWaiting: int64(maxWaiting)}
 	g.quotas, _ = d.(quotas)
 	algorithm, known := algorithmOf(d)
 	if !known || algorithm != ratelimit.TokenBucket {
 		g.windows, _ = d.(ratelimit.WindowRefunder)
-	} else if k, ok := d.(*ratelimit.Keyed); ok && len(k.Limits()) == 1 {
-		g.lines.Bucket = bucket{k}
 	}
 	return g
 }

@@ -35,32 +35,3 @@ func (s source) Decide(ctx context.Context, key string, n int64) waitline.Decisi
 func (s source) Pace(key string, n int64, r rule.Result) waitline.Pace {
 	return waitline.PaceOf[ratelimit.Limit, ratelimit.Algorithm](s.gate.decider, key, n, r)
 }
-
-// bucket is a Keyed with one token bucket as a waitline.Bucket.
-type bucket struct{ keyed *ratelimit.Keyed }
-
-func (b bucket) Reserve(key string, n int64, ago time.Duration) waitline.Reservation {
-	k := b.keyed.KeyString(key)
-	r := k.ReserveAt(b.keyed.Now().Add(-ago), n)
-	if !r.OK() {
-		return nil
-	}
-	return &reservation{Reservation: r, key: k, n: n}
-}
-
-// reservation is the turn of n events of a key.
-type reservation struct {
-	ratelimit.Reservation
-	key ratelimit.Key
-	n   int64
-}
-
-func (r *reservation) Peek() rule.Result { return rule.Result(r.key.Peek()) }
-
-func (r *reservation) GiveBack() {
-	if r.Delay() > 0 {
-		r.Cancel()
-	} else {
-		r.key.Refund(r.n) // Cancel gives back nothing once the time has come
-	}
-}

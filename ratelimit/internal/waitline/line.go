@@ -112,6 +112,11 @@ func (l *line) leave(w *waiter, d Decision, spare float64) {
 	if d.Result.Allowed {
 		l.forecast.events -= float64(w.n)
 	}
+	// After a raise of the limit nobody is refused, and the old pace would predict ever longer waits.
+	if spare > 0 && l.forecast.pace.Batch == 1 {
+		l.forecast.due = time.Now()
+		l.forecast.events = spare
+	}
 	l.wake(spare)
 }
 

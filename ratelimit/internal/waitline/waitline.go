@@ -68,6 +68,10 @@ type Bucket interface {
 	Reserve(key string, n int64, ago time.Duration) Reservation
 }
 
+// BucketOf returns the Bucket of a limiter, or nil if it has none. Package ratelimit sets it, because this
+// package cannot import that one.
+var BucketOf func(limiter any) Bucket
+
 // Reservation is the turn of one request in a Bucket.
 type Reservation interface {
 	// Delay returns the time until the events may pass.

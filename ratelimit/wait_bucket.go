@@ -1,0 +1,46 @@
+package ratelimit
+
+import (
+	"time"
+
+	"github.com/distkit/distkit/ratelimit/internal/rule"
+	"github.com/distkit/distkit/ratelimit/internal/waitline"
+)
+
+func init() { waitline.BucketOf = bucketOf }
+
+// bucketOf returns the Bucket of a Keyed that has a single token bucket, and nil for any other limiter.
+func bucketOf(limiter any) waitline.Bucket {
+	if k, ok := limiter.(*Keyed); ok && k.Algorithm() == TokenBucket && len(k.Limits()) == 1 {
+		return waitBucket{k}
+	}
+	return nil
+}
+
+type waitBucket struct{ keyed *Keyed }
+
+func (b waitBucket) Reserve(key string, n int64, ago time.Duration) waitline.Reservation {
+	k := b.keyed.KeyString(key)
+	r := k.ReserveAt(b.keyed.Now().Add(-ago), n)
+	if !r.OK() {
+		return nil
+	}
+	return &turn{Reservation: r, key: k, n: n}
+}
+
+// turn is the reservation of n events of a key for the first in line.
+type turn struct {
+	Reservation
+	key Key
+	n   int64
+}
+
+func (t *turn) Peek() rule.Result { return rule.Result(t.key.Peek()) }
+
+func (t *turn) GiveBack() {
+	if t.Delay() > 0 {
+		t.Cancel()
+	} else {
+		t.key.Refund(t.n) // Cancel gives back nothing once the time has come
+	}
+}
