@@ -279,6 +279,7 @@ func Example_metered() {
 		var cost int64
 		for chunk := range generate(r) {
 			fmt.Fprint(w, chunk.text)
+			http.NewResponseController(w).Flush()
 			cost += chunk.tokens
 			httplimit.SetCost(r.Context(), cost) // local; the middleware settles when the handler returns
 		}
