@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/distkit/distkit/internal/sleep"
 	"github.com/distkit/distkit/lru"
 	"github.com/stretchr/testify/assert"
 )
@@ -148,4 +149,88 @@ func TestSavesThatPileUpGetNoFurtherSecond(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		assert.Equal(t, time.Second, abandon(1))
 	})
+}
+
+// The pool serves its queue in order, and has a tenth of its capacity to spare. Saves that go on without
+// their callers must not keep that queue longer than the deadline.
+func TestWritesRecoverFromAStall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const rate = 180
+		pool := make(chan struct{}, 4)
+		resumes := time.Now().Add(time.Second)
+		s := newShelf(t, nil)
+		s.meddle = func(ctx context.Context, _ string, _ int) error {
+			select {
+			case pool <- struct{}{}:
+				defer func() { <-pool }()
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+			if !sleep.For(ctx, time.Until(resumes)) {
+				return ctx.Err()
+			}
+			time.Sleep(20 * time.Millisecond)
+			return nil
+		}
+		c := newBacked(t, 10, s, lru.Backing[int]{})
+
+		var lastFailure atomic.Int64
+		for key := range 10 * rate {
+			go func() {
+				if c.Set(within(t, 250*time.Millisecond), key, 1) != nil {
+					lastFailure.Store(int64(time.Since(resumes)))
+				}
+			}()
+			time.Sleep(time.Second / rate)
+		}
+		closes(t, c)
+		assert.Less(t, time.Duration(lastFailure.Load()), time.Second)
+	})
+}
+
+// Under a slight overload, few saves of a pile wait for the whole second.
+func TestOnlyAPileOfSlowSavesEndsTheFurtherSecond(t *testing.T) {
+	for takes, interrupted := range map[time.Duration]int{200 * time.Millisecond: 0, 300 * time.Millisecond: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newShelf(t, nil)
+			s.takes = takes
+			c := newBacked(t, 10, s, lru.Backing[int]{})
+			for key := range 8 {
+				assert.Error(t, c.Set(within(t, time.Millisecond), key, 1))
+			}
+			time.Sleep(time.Second)
+			assert.Error(t, c.Set(within(t, time.Millisecond), 8, 1))
+			closes(t, c)
+			assert.EqualValues(t, interrupted, c.Stats().SaveErrors, "saves of %v", takes)
+		})
+	}
+}
+
+// The second half of the saves begins while the first is abandoned, so it is interrupted.
+func TestManyCallersLeaveDuringTheirCommits(t *testing.T) {
+	const callers, flush = 60, 20 * time.Millisecond
+	for _, leaving := range departures {
+		synctest.Test(t, func(t *testing.T) {
+			s := committing{newShelf(t, nil), flush}
+			c := newBacked(t, 1000, s, lru.Backing[int]{})
+			for key := range 2 * callers {
+				if key == callers {
+					time.Sleep(flush * 3 / 4)
+				}
+				s.put(key, 10)
+				go func() {
+					assert.Error(t, c.Set(leaving(t, flush/2), key, 11))
+					_, _ = c.Get(bg, key) // either value is right while the write is in progress
+				}()
+			}
+			time.Sleep(flush/4 + 1)
+			for key := range callers {
+				wants(t, c, key, 11)
+			}
+			time.Sleep(time.Second + flush)
+			for key := range 2 * callers {
+				wants(t, c, key, 11)
+			}
+		})
+	}
 }

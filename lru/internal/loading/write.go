@@ -87,9 +87,8 @@ type save[K comparable, V any] struct {
 	saved fetched[item[V]] // set by Run
 	err   error            // set by End
 	known atomic.Bool      // set by End or by a caller that leaves; the second of them handles err
+	left  time.Time        // set by a caller that leaves, before it sets known
 	panic atomic.Pointer[task.Panic]
-
-	interrupted atomic.Bool // set by Run if the Store has failed after its context had ended
 }
 
 // writeNow writes to the Store, and then to the cache.
@@ -112,6 +111,7 @@ func (b *Backed[K, V]) writeNow(ctx context.Context, c *change[K, V]) error {
 	s.task.Lead(ctx.Done())
 
 	if !s.task.Wait(ctx.Done()) && !s.task.Leave() {
+		s.left = time.Now()
 		b.abandoned.count.Add(1)
 		if !s.known.Swap(true) {
 			return ctx.Err()
@@ -168,7 +168,6 @@ func (s *save[K, V]) Run(ctx context.Context) {
 	}
 
 	if r.err != nil && over(ctx) {
-		s.interrupted.Store(ctx.Err() != nil)
 		time.AfterFunc(commitTime, s.Late)
 	}
 }
@@ -192,7 +191,7 @@ func (s *save[K, V]) End(failure error) {
 		b.saveErrors.Add(1)
 	}
 	if callerLeft := s.known.Swap(true); callerLeft {
-		b.abandoned.ended(s.interrupted.Load())
+		b.abandoned.ended(s.left)
 		if errors.Is(r.err, ErrTimeout) {
 			b.report(task.KeyError[K]{Key: s.key, Err: r.err})
 		}
