@@ -3,6 +3,7 @@ package lru_test
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -223,6 +224,32 @@ func TestARefusedRowDelaysTheRefreshOfItsBatchBriefly(t *testing.T) {
 			assert.Equal(t, want, must(c.GetMany(bg, keys)), "the fourth read, if row %d is refused", refused)
 			closes(t, c)
 			assert.LessOrEqual(t, len(r.all()), 20+5+2)
+		})
+	}
+}
+
+func TestAFailedBatchIsRefreshedInQuarters(t *testing.T) {
+	for _, n := range []int{20, 100} {
+		synctest.Test(t, func(t *testing.T) {
+			var keys []int
+			s := newShelf(t, nil)
+			for key := range n {
+				s.put(key, 1)
+				keys = append(keys, key)
+			}
+			var calls atomic.Int64
+			c := newBacked(t, 1000, batchShelf{s}, lru.Backing[int]{RefreshAhead: time.Minute, OnError: func(int, error) {}},
+				lru.WithObserver(func(context.Context, lru.Event) { calls.Add(1) }))
+			must(c.GetMany(bg, keys))
+
+			for _, err := range []error{errStore, nil} {
+				time.Sleep(time.Minute)
+				s.meddle = func(context.Context, string, int) error { return err }
+				calls.Store(0)
+				must(c.GetMany(bg, keys))
+				synctest.Wait()
+			}
+			assert.EqualValues(t, 4, calls.Load(), "%d keys", n)
 		})
 	}
 }

@@ -22,6 +22,7 @@ type refresher[K comparable] struct {
 	waiting  map[K]struct{} // the keys in both queues
 	queue    []refreshRequest[K]
 	retries  []refreshRequest[K] // keys whose last load failed
+	longest  int                 // the greatest length of retries since it was empty
 	calls    int                 // the number of calls in progress
 	running  int                 // how many of these calls are not slow yet
 	retrying int                 // how many of the running calls are retries
@@ -61,7 +62,11 @@ func (r *refresher[K]) add(requests []refreshRequest[K]) {
 		}
 		r.waiting[q.key] = struct{}{}
 		if q.failures > 0 {
+			if len(r.retries) == 0 {
+				r.longest = 0
+			}
 			r.retries = append(r.retries, q)
+			r.longest = max(r.longest, len(r.retries))
 		} else {
 			r.queue = append(r.queue, q)
 		}
@@ -81,7 +86,7 @@ func (r *refresher[K]) take(maxKeys int) *refreshCall[K] {
 	case len(r.retries) > 0 && r.retrying < maxLoads/2:
 		queue = &r.retries
 		// A quarter for each failure. A short queue is split too, or the batch that has failed comes again.
-		maxKeys = max(1, min(maxKeys, len(r.retries))>>(2*min(r.retries[0].failures, 8)))
+		maxKeys = max(1, min(maxKeys, r.longest)>>(2*min(r.retries[0].failures, 8)))
 		r.retrying++
 	default:
 		return nil
