@@ -126,6 +126,7 @@ func (b *Backed[K, V]) Peek(key K) (value V, ok bool) {
 // ctx ends before the Store returns, Set returns the error of ctx at once. A save that has begun
 // then gets one more second before its context ends, so that a commit is not interrupted, unless such
 // saves have lately piled up. The key of an interrupted save is invalidated again a second later.
+// Other writes of the key wait for such a save, but reads do not.
 //
 // With WriteBehind, Set returns when the value is cached and marked as
 // unsaved. While DirtyLimit other keys are unsaved, it waits. If ctx ends first, it changes

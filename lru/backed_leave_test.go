@@ -110,6 +110,9 @@ func TestAnInterruptedCommitIsInvalidatedAgain(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newBacked(t, 10, s(newShelf(t, map[int]int{1: 10})), lru.Backing[int]{})
 				assert.ErrorIs(t, c.Set(within(t, time.Millisecond), 1, 11), context.DeadlineExceeded)
+				for c.Stats().SaveErrors == 0 { // until the save has ended
+					time.Sleep(100 * time.Millisecond)
+				}
 				wants(t, c, 1, 10)
 				time.Sleep(time.Second + 1)
 				wants(t, c, 1, 11)
@@ -231,6 +234,76 @@ func TestManyCallersLeaveDuringTheirCommits(t *testing.T) {
 			for key := range 2 * callers {
 				wants(t, c, key, 11)
 			}
+		})
+	}
+}
+
+// The database answers a save only after its caller has left.
+func TestReadsDoNotWaitForAnAbandonedSave(t *testing.T) {
+	const patience, flush = 200 * time.Millisecond, 900 * time.Millisecond
+	for _, mode := range []lru.WriteMode{lru.WriteThrough, lru.WriteAround} {
+		t.Run(fmt.Sprint(mode), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newBacked(t, 10, committing{newShelf(t, map[int]int{1: 10}), flush}, lru.Backing[int]{Writes: mode})
+				begun := time.Now()
+				go func() { assert.Error(t, c.Set(within(t, patience), 1, 11)) }()
+				synctest.Wait()
+				wants(t, c, 1, 10)
+				c.Invalidate(1)
+				wants(t, c, 1, 10)
+				assert.Equal(t, patience, time.Since(begun), "reads wait only as long as the caller of Set")
+
+				sum, err := c.Update(bg, 1, func(old int, _ bool) (int, bool) { return old + 100, true })
+				assert.NoError(t, err)
+				assert.Equal(t, 111, sum, "a write waits for the commit")
+				wants(t, c, 1, 111)
+			})
+		})
+	}
+}
+
+// slowAnswers reads a row at once, but takes a second to deliver it.
+type slowAnswers struct{ committing }
+
+func (s slowAnswers) Load(ctx context.Context, key int) (int, error) {
+	defer time.Sleep(time.Second)
+	return s.committing.Load(ctx, key)
+}
+
+func TestALoadThatOutlastsAnAbandonedSaveIsNotCached(t *testing.T) {
+	for _, mode := range []lru.WriteMode{lru.WriteThrough, lru.WriteAround} {
+		synctest.Test(t, func(t *testing.T) {
+			s := slowAnswers{committing{newShelf(t, map[int]int{1: 10}), 20 * time.Millisecond}}
+			c := newBacked(t, 10, s, lru.Backing[int]{Writes: mode})
+			assert.Error(t, c.Set(within(t, time.Millisecond), 1, 11))
+			go wants(t, c, 1, 10)
+			time.Sleep(20 * time.Millisecond)
+			wants(t, c, 1, 11) // does not join that load
+			time.Sleep(time.Second)
+			wants(t, c, 1, 11)
+		})
+	}
+}
+
+// The manual describes this limit, and the way around it.
+func TestATimeoutInsideASave(t *testing.T) {
+	for detached, want := range map[bool]time.Duration{false: 1200 * time.Millisecond, true: 300 * time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newShelf(t, nil)
+			s.meddle = func(ctx context.Context, _ string, _ int) error {
+				if detached {
+					ctx = context.WithoutCancel(ctx)
+				}
+				ctx, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
+				defer cancel()
+				<-ctx.Done()
+				return ctx.Err()
+			}
+			c := newBacked(t, 10, s, lru.Backing[int]{})
+			begun := time.Now()
+			assert.Error(t, c.Set(within(t, 200*time.Millisecond), 1, 11))
+			closes(t, c)
+			assert.Equal(t, want, time.Since(begun), "detached: %v", detached)
 		})
 	}
 }

@@ -281,12 +281,13 @@ func (c *Call[K, V]) end() {
 // Write is a write of a key that others wait for.
 type Write[K comparable, V any] struct {
 	Result Result[V] // what a reader of the key gets if the write succeeds
-	Failed bool      // final when Done is closed; a failed write may or may not have had an effect
+	Failed bool      // final when Answered is closed; a failed write may or may not have had an effect
 	Begun  int64     // the start of the write by the owner's clock; the owner sets it
 
 	key         *Key[K, V]
 	turn, done  chan struct{}
-	invalidated bool // set by an invalidation: the written value is not cached
+	answered    chan struct{} // made by Answered, and replaced with closed by answer
+	invalidated bool          // set by an invalidation: the written value is not cached
 }
 
 // Write adds a write to the queue of key. It may begin when its Turn is closed.
@@ -305,7 +306,7 @@ func (g *Group[K, V]) Write(key K, r Result[V]) *Write[K, V] {
 // r answers them.
 func (g *Group[K, V]) Wrote(key K, r Result[V]) {
 	if k := g.find(key); k != nil {
-		k.overtake(&Write[K, V]{Result: r, done: closed})
+		k.overtake(&Write[K, V]{Result: r, done: closed, answered: closed})
 	}
 }
 
@@ -339,6 +340,33 @@ func (w *Write[K, V]) Turn() <-chan struct{} { return w.turn }
 // Done returns a channel that is closed when w is finished.
 func (w *Write[K, V]) Done() <-chan struct{} { return w.done }
 
+// Answered returns a channel that is closed when w is finished or abandoned. Readers wait for that.
+func (w *Write[K, V]) Answered() <-chan struct{} {
+	if w.answered == nil {
+		w.answered = make(chan struct{})
+	}
+	return w.answered
+}
+
+// answer wakes the readers that wait for w, unless that has happened already.
+func (w *Write[K, V]) answer(failed bool) {
+	if w.answered == closed {
+		return
+	}
+	w.Failed = failed
+	if w.answered != nil {
+		close(w.answered)
+	}
+	w.answered = closed
+}
+
+// Abandon tells readers that w has failed, so that they load the key themselves. Other writes still
+// wait for Finish, because they must not commit before w.
+func (w *Write[K, V]) Abandon() { w.answer(true) }
+
+// Abandoned reports whether Abandon was called for w, which is in progress.
+func (w *Write[K, V]) Abandoned() bool { return w.answered == closed }
+
 // Cacheable reports whether the key was not invalidated since w began.
 func (w *Write[K, V]) Cacheable() bool { return !w.invalidated }
 
@@ -358,7 +386,10 @@ func (w *Write[K, V]) Leave() bool {
 func (w *Write[K, V]) Finish(failed bool) {
 	k := w.key
 	k.Writes++ // a reader of the key during w may have the old value
-	w.Failed = failed
+	if k.calls != nil {
+		k.calls.invalidated = true // it began after Abandon, and may have read the old value too
+	}
+	w.answer(failed)
 	close(w.done)
 	k.write = nil
 	if len(k.queue) > 0 {

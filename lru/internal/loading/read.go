@@ -128,6 +128,9 @@ func (b *Backed[K, V]) join(ctx context.Context, w *waiter[K, V], batch *load[K,
 	now := b.now()
 	begun := now
 	call, write := locked.Inflight().Pending(w.key)
+	if write != nil && write.Abandoned() {
+		write = nil
+	}
 	if write != nil {
 		begun = write.Begun
 	} else if call != nil {
@@ -207,8 +210,8 @@ func (b *Backed[K, V]) countLateHit(w *waiter[K, V]) {
 	}
 }
 
-// await waits for the result of w. If it has waited for a write that failed, it resets w and
-// returns false, and the caller must try again.
+// await waits for the result of w. If it has waited for a write that failed or was abandoned, it
+// resets w and returns false, and the caller must try again.
 func (b *Backed[K, V]) await(ctx context.Context, w *waiter[K, V]) bool {
 	var staleDue <-chan time.Time
 	if w.hasStale && (w.call != nil || w.write != nil) {
@@ -231,7 +234,10 @@ func (b *Backed[K, V]) await(ctx context.Context, w *waiter[K, V]) bool {
 	}
 
 	w.load = nil
-	for !waitFor(ctx, w.write.Done(), staleDue) {
+	locked := b.cache.Lock(w.hash, w.key)
+	answered := w.write.Answered()
+	locked.Unlock()
+	for !waitFor(ctx, answered, staleDue) {
 		if b.giveUp(ctx, w) {
 			return true
 		}

@@ -114,6 +114,9 @@ func (b *Backed[K, V]) writeNow(ctx context.Context, c *change[K, V]) error {
 		s.left = time.Now()
 		b.abandoned.count.Add(1)
 		if !s.known.Swap(true) {
+			locked := b.cache.Lock(s.hash, s.key)
+			s.write.Abandon()
+			locked.Unlock()
 			return ctx.Err()
 		}
 		b.abandoned.count.Add(-1) // End has begun meanwhile
