@@ -46,8 +46,9 @@ func (c *concurrency) succeeded(d time.Duration) {
 // endSample halves the limit if a standing queue has made the sends a quarter slower.
 func (c *concurrency) endSample() {
 	mean := c.total / time.Duration(c.sends)
-	// A sample may also be fast because its hints are small. It shows a shorter queue only after a halving.
-	if c.base == 0 || (c.queued && mean < c.base) {
+	// A sample may also be fast because its hints are small, and as the base it would make all others seem
+	// queued. So the base falls only after a halving, or while the limit is low anyway.
+	if c.base == 0 || (mean < c.base && (c.queued || c.limit <= minSample)) {
 		c.base = mean
 	}
 	waited := c.fastest - c.base
@@ -57,10 +58,14 @@ func (c *concurrency) endSample() {
 
 	switch {
 	case c.queued && c.limit > 1:
-		c.limit /= 2
-		c.round = 0
+		c.halve()
 	case c.queued:
 		// One send at a time makes no queue. The owner may have become slower, or the hints larger.
 		c.base += waited / 4
 	}
+}
+
+func (c *concurrency) halve() {
+	c.limit = max(1, c.limit/2)
+	c.round = 0
 }

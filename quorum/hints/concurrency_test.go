@@ -2,6 +2,7 @@ package hints_test
 
 import (
 	"context"
+	"errors"
 	"math"
 	"math/rand/v2"
 	"sync"
@@ -73,5 +74,25 @@ func TestReplayKeepsTheOwnersQueueShort(t *testing.T) {
 		require.NoError(t, hints.Replay(t.Context(), filled(t, n), "a", send))
 		require.Less(t, time.Duration(waited.Load()/n), service, "the mean wait")
 		require.Less(t, time.Since(start), 13*time.Second, "the workers need 10 s")
+	})
+}
+
+// The owner's queue is full from the start, so all sends take equally long, and two of every twenty are shed.
+func TestReplayHoldsBackForAnOwnerThatSheds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var sends, inFlight, sum atomic.Int64
+		send := func(context.Context, hints.Hint) error {
+			sum.Add(inFlight.Add(1))
+			defer inFlight.Add(-1)
+			i := sends.Add(1)
+			time.Sleep(500*time.Millisecond + time.Duration(i)) // so that they end in this order
+			if i%20 >= 18 {
+				return errors.New("status 503")
+			}
+			return nil
+		}
+		require.Error(t, hints.Replay(t.Context(), filled(t, 3000), "a", send))
+		require.EqualValues(t, 3000, sends.Load())
+		require.Less(t, sum.Load()/3000, int64(10), "sends at a time, on average")
 	})
 }

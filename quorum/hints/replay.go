@@ -106,9 +106,10 @@ func Replay(ctx context.Context, s Store, owner string, send func(context.Contex
 //
 // Sends run concurrently. Their number begins at one, and grows by one after that many
 // successes, up to 64. It is halved when even the fastest recent send has become slower, which
-// shows a queue at the owner. So replays do not overload an owner that has just returned. A send
-// that times out (an error that is context.DeadlineExceeded or has a Timeout method that returns
-// true) halves the number too, and the next replay of a Memory or a Log begins with this number.
+// shows a queue at the owner, and above eight also by two failures in a row. So replays do not
+// overload an owner that has just returned. A send that times out (an error that is
+// context.DeadlineExceeded or has a Timeout method that returns true) halves the number too, and
+// the next replay of a Memory or a Log begins with this number.
 //
 // A Memory and a Log allow only one replay for an owner at a time. A second one returns
 // [ErrBusy].

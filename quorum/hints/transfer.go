@@ -205,6 +205,10 @@ func (t *transfer) settle(ctx context.Context, turn turn, e outcome) {
 		// The owner is up.
 	default:
 		t.inARow++
+		// The owner may shed load from a queue that was full from the start, which the times cannot show.
+		if t.inARow > 1 && t.limit > minSample {
+			t.halve()
+		}
 		t.stopped = t.stopped || t.inARow >= failuresInARow
 	}
 	t.partial = t.partial || t.stopped

@@ -35,7 +35,7 @@ func TestHandoff(t *testing.T) {
 			Distance: ms, Gate: []float64{0.5}, Except: except(faster, curves.Work),
 			Figure: "quorum-handoff", Title: "Reads of a replica while it receives the hints of an hour",
 		}},
-		"200 ms away": {queue: 100, Curve: curves.Curve{Distance: 200 * ms, Except: except(faster, curves.Serves, curves.Work), ExceptFrom: 0.9}},
+		"200 ms away": {queue: 100, Curve: curves.Curve{Distance: 200 * ms, Except: except(faster, curves.Serves, curves.Work)}},
 		"to a replica that sheds": {queue: 10, Curve: curves.Curve{
 			Distance: ms, Except: except(probing, curves.Serves, curves.Goodput, curves.Recovers),
 		}},
