@@ -64,10 +64,10 @@ func TestRefuses(t *testing.T) {
 	for want, args := range map[string]string{
 		`the levels N R W are ["5" "x" "2"], want numbers, N from 1 to 26`:  "5 x 2",
 		`the levels N R W are ["27" "1" "1"], want numbers, N from 1 to 26`: "27 1 1",
-		"choose 9 of 5 members, want 1 to 5":                    "5 2 9",
-		"expression ends at byte 2, want a node":                "a* b",
-		"4 arguments, want N R W, or one or two expressions":    "1 2 3 4",
-		"-up is 0, want more than 0 and at most 1":              "-up 0",
+		"choose 9 of 5 members, want 1 to 5":                                "5 2 9",
+		"expression ends at byte 2, want a node":                            "a* b",
+		"4 arguments, want N R W, or one or two expressions":                "1 2 3 4",
+		"-up is 0, want more than 0 and at most 1":                          "-up 0",
 	} {
 		var out bytes.Buffer
 		require.ErrorContains(t, run(strings.Fields(args), nil, &out), want)
