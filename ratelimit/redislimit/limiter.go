@@ -81,7 +81,7 @@ type Limiter struct {
 	// NoEncoding has no effect.
 	NoEncoding hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
-	link[request] // its store is nil in a zero Limiter
+	link[request] `yaml:"-"` // its store is nil in a zero Limiter
 	keyspace      `yaml:"-"`
 
 	rules    atomic.Pointer[rules]  // the rules of all keys, which SetLimit replaces; nil with plans

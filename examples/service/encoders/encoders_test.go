@@ -59,7 +59,7 @@ func samples() []any {
 	filter := must(bloom.New(10, 0.1))
 	all := []any{
 		&clock, &siblings, new(itc.Seed()), new(quorum.InZone("eu", quorum.Majority())), new(must(expr.Parse("a*b + c"))),
-		new(must(ratelimit.ParseLimit("5/m;burst=2"))), must(merkle.NewTree()),
+		new(must(ratelimit.ParseLimit("5/m;burst=2"))), new(ratelimit.Monthly(1000, 15, time.UTC)), must(merkle.NewTree()),
 		must(ring.New(ring.Nodes("a", "b"))), must(ring.NewTable(ring.Nodes("a", "b"), 1)),
 		filter, must(bloom.NewClassic(10, 0.1)), must(bloom.NewCounting(10, 0.1)), must(bloom.NewScalable(10, 0.1)),
 		must(bloom.NewRotating(10, 0.1)), must(bloom.NewStatic([]uint64{1}, 0.1)),
