@@ -4,10 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 )
 
@@ -49,32 +47,27 @@ func (q Quota) Text() (string, error) {
 	return q.describe(now.Format(offsetLayout)), nil
 }
 
-// form captures the amount, the unit, the billing day and the zone.
-var form = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`(?i)^(\d+) ?(?:/|a |per ) ?(day|month)(?: from day (\d+))?(?: in (\S{1,64}))?$`)
-})
-
 // Parse returns the quota that s describes. It passes Check, unless it is the zero Quota.
 func Parse(s string) (Quota, error) {
 	s = strings.Join(strings.Fields(s), " ")
 	if strings.EqualFold(s, noQuota) {
 		return Quota{}, nil
 	}
-	m := form().FindStringSubmatch(s)
-	if m == nil {
+	p, ok := split(s)
+	if !ok {
 		return Quota{}, errors.New(`want a text such as "1000 a day" or "1000 a month from day 15 in Europe/Berlin"`)
 	}
 	// On digits, these fail only with the largest value, which is then cut or refused.
-	amount, _ := strconv.ParseInt(m[1], 10, 64)
-	day, _ := strconv.Atoi(cmp.Or(m[3], "1"))
-	zone, err := parseZone(cmp.Or(m[4], "UTC"))
+	amount, _ := strconv.ParseInt(p.amount, 10, 64)
+	day, _ := strconv.Atoi(cmp.Or(p.day, "1"))
+	zone, err := parseZone(cmp.Or(p.zone, "UTC"))
 	switch {
 	case err != nil:
 		return Quota{}, err
-	case strings.EqualFold(m[2], "month"):
+	case strings.EqualFold(p.unit, "month"):
 		q := Monthly(amount, day, zone)
 		return q, q.Check()
-	case m[3] != "":
+	case p.day != "":
 		return Quota{}, errors.New("a daily quota has a billing day, want none")
 	}
 	return Daily(amount, zone), nil

@@ -1,0 +1,64 @@
+package calendar
+
+import (
+	"math/rand/v2"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+)
+
+// form is the grammar of split. It captures the amount, the unit, the billing day and the zone.
+var form = regexp.MustCompile(`(?i)^(\d+) ?(?:/|a |per ) ?(day|month)(?: from day (\d+))?(?: in (\S{1,64}))?$`)
+
+// checkSplit compares split with the expression, and reports whether they accept the text.
+func checkSplit(t *testing.T, text string) bool {
+	text = strings.Join(strings.Fields(text), " ")
+	m := form.FindStringSubmatch(text)
+	got, ok := split(text)
+	if ok != (m != nil) || ok && got != (parts{m[1], m[2], m[3], m[4]}) {
+		t.Fatalf("split(%q) = %q, %t, but the expression finds %q", text, got, ok, m)
+	}
+	return ok
+}
+
+// Each text has the right form, except where a piece is left out, or one from another place is put in.
+func TestSplitAgreesWithTheExpression(t *testing.T) {
+	places := [][]string{
+		{"0", "1000", "99999999999999999999999", "1,000", "-1", "٣"},
+		{" ", "", "\t "},
+		{"/", "a ", "per ", "PER ", "a", "per"},
+		{" ", ""},
+		{"day", "month", "Day", "MONTH", "days"},
+		{" from day 15", " From Day 0", "", "", " from day ", " from day 1x"},
+		{" in ", " IN ", " in ", " İn ", " in"},
+		{"UTC", "Europe/Berlin", "UTC-08:00", "in", "\xff", "a\u00a0b", strings.Repeat("é", 64), strings.Repeat("x", 65)},
+	}
+	const texts = 50_000
+	rnd := rand.New(rand.NewPCG(1, 2))
+	accepted := 0
+	for range texts {
+		var text strings.Builder
+		for _, pieces := range places[:len(places)-rnd.IntN(4)] {
+			switch rnd.IntN(20) {
+			case 0:
+				continue
+			case 1:
+				pieces = places[rnd.IntN(len(places))]
+			}
+			text.WriteString(pieces[rnd.IntN(len(pieces))])
+		}
+		if checkSplit(t, text.String()) {
+			accepted++
+		}
+	}
+	assert.Greater(t, accepted, texts/20)
+}
+
+func FuzzSplit(f *testing.F) {
+	for _, seed := range []string{"10/day", "5a month", "1000 per month from day 15 in Europe/Berlin", "7 a day in UTC-08:00"} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, text string) { checkSplit(t, text) })
+}
