@@ -128,6 +128,35 @@ func TestAQuotaIsUsedUpOnlyWithoutOpenRequests(t *testing.T) {
 	}
 }
 
+// A client is refused by a quota, and its other stream then ends and uses that quota up. Its next request
+// must be told so, although the slots had that stream a moment ago. And if a top-up is then filled by the
+// estimate of a new stream, the client must not be told to give up.
+func TestARefusalFollowsAChangeOfTheQuotaAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMetered(t)
+		m.amount.Store(5000)
+		finish := make(chan int64)
+		h := m.handler(t, func(w http.ResponseWriter, r *http.Request) { costs(t, <-finish)(w, r) })
+		otherServer := m.handler(t, func(w http.ResponseWriter, r *http.Request) { costs(t, <-finish)(w, r) })
+		isFinal := func() bool {
+			synctest.Wait()
+			w := get(h, "/alice", "Estimate", "3000")
+			require.Equal(t, http.StatusTooManyRequests, w.Code)
+			return w.Header().Get("X-Should-Retry") == "false"
+		}
+
+		go get(h, "/alice", "Estimate", "3000")
+		assert.False(t, isFinal(), "the open stream may cost less than its estimate")
+		finish <- 5000
+		assert.True(t, isFinal(), "the stream has used up the quota")
+
+		m.amount.Store(7000)
+		go get(otherServer, "/alice", "Estimate", "500")
+		assert.False(t, isFinal(), "another stream is open")
+		finish <- 0
+	})
+}
+
 // slowSettlement takes 30 ms for a refund, as some round trips to a store do.
 type slowSettlement struct{ ratelimit.Charger }
 
