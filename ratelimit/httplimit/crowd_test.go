@@ -89,15 +89,16 @@ func TestCrowdDoesAsWellAsWithoutRetryAfter(t *testing.T) {
 	}
 }
 
-// Each client of a slow limit is told another token, and the last time is five seconds.
+// Each client of a slow limit is told another token, until those of five seconds are promised. Most further
+// clients are told five seconds, but some the next token, because not all can wait that long.
 func TestRetryAfterOfACrowdAtSlowLimits(t *testing.T) {
-	for perMinute, want := range map[int64][]string{
-		60: {"1", "2", "3", "4", "5", "5", "5", "5", "1", "5"}, // some for clients that cannot wait for 5
-		40: {"2", "3", "5", "5"},
-		30: {"2", "4", "5"},
-		20: {"3", "5"},
-		12: {"5", "5"},
-		1:  {"60", "60"},
+	for perMinute, tokens := range map[int64][]string{
+		60: {"1", "2", "3", "4", "5"},
+		40: {"2", "3", "5"},
+		30: {"2", "4"},
+		20: {"3"},
+		12: {"5"},
+		1:  {"60"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			k := keyed(t, ratelimit.PerMinute(perMinute))
@@ -106,11 +107,21 @@ func TestRetryAfterOfACrowdAtSlowLimits(t *testing.T) {
 				require.Equal(t, http.StatusOK, get(h, "/").Code)
 			}
 			time.Sleep(time.Millisecond)
-			var got []string
-			for range want {
-				got = append(got, get(h, "/").Header().Get("Retry-After"))
+			for _, want := range tokens {
+				assert.Equal(t, want, get(h, "/").Header().Get("Retry-After"), "%d a minute", perMinute)
 			}
-			assert.Equal(t, want, got, "%d a minute", perMinute)
+
+			told := map[string]int{}
+			for range 1000 {
+				told[get(h, "/").Header().Get("Retry-After")]++
+			}
+			next := told[tokens[0]]
+			if perMinute <= 12 { // the next token is five seconds away or more
+				assert.Equal(t, 1000, next, "%d a minute: %v", perMinute, told)
+				return
+			}
+			assert.InDelta(t, 250, next, 100, "%d a minute: %v", perMinute, told)
+			assert.Equal(t, 1000-next, told["5"], "%d a minute: %v", perMinute, told)
 		})
 	}
 }

@@ -3,6 +3,7 @@ package redislimit_test
 import (
 	"fmt"
 	"net"
+	"strings"
 	"testing"
 	"time"
 
@@ -42,9 +43,10 @@ func TestRealServerMisbehaves(t *testing.T) {
 				_, err := l.Decide(ctx, "first", 1)
 				return err == nil
 			}, 30*time.Second, 10*time.Millisecond)
-			if err := s.client.Do(ctx, test.break_...).Err(); err != nil {
-				t.Skip(err) // older servers have no ACL
+			if major := majorVersion(t, s.client); major < 7 && (name == "refuses scripts" || name == "paused") {
+				t.Skipf("Redis %d may lack ACL or CLIENT PAUSE WRITE", major)
 			}
+			require.NoError(t, s.client.Do(ctx, test.break_...).Err())
 			reached := map[int]bool{}
 			for i := range 10 {
 				sent := l.Stats().Commands
@@ -73,4 +75,14 @@ func TestRealServerMisbehaves(t *testing.T) {
 			}
 		})
 	}
+}
+
+// majorVersion returns the first number of the version of a server.
+func majorVersion(t *testing.T, c redis.Cmdable) (major int) {
+	info, err := c.Info(ctx, "server").Result()
+	require.NoError(t, err)
+	_, version, _ := strings.Cut(info, "redis_version:")
+	_, err = fmt.Sscanf(version, "%d.", &major)
+	require.NoError(t, err, info)
+	return major
 }
