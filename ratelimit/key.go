@@ -88,6 +88,13 @@ func (k Key) serve(q rule.Request) (granted int64, r Result) {
 	return a.Granted, Result(a.Result)
 }
 
+// attempt is Take at the instant at, without counting a decision.
+func (k Key) attempt(at, n int64) Result {
+	var a rule.Answer
+	k.keyed().serve(k.h, rule.Request{Now: at, N: n}, &a)
+	return Result(a.Result)
+}
+
 // TakeUpTo charges as many of n events as may pass now and returns their number; see
 // [Limiter.TakeUpTo].
 func (k Key) TakeUpTo(n int64) (granted int64, r Result) {
@@ -133,10 +140,17 @@ func (k Key) ReserveAt(now time.Time, n int64) Reservation {
 // reserve charges n events that pass now or later, but not after the instant last. full is true if
 // there is no room for the key.
 func (k Key) reserve(at, n, last int64) (r Reservation, now int64, full bool) {
+	r, now, full = k.attemptReserve(at, n, last)
+	k.of.decisions.count(k.h, r.OK())
+	return r, now, full
+}
+
+// attemptReserve is reserve without counting a decision.
+func (k Key) attemptReserve(at, n, last int64) (r Reservation, now int64, full bool) {
 	era := k.keyed().eras.current.Load()
 	var a rule.Answer
 	now = k.of.serve(k.h, rule.Request{Want: rule.WantTurn, Now: at, N: n, Last: last}, &a)
-	if !k.of.decisions.count(k.h, a.Allowed) {
+	if !a.Allowed {
 		return r, now, a.RetryAfter > 0
 	}
 	k.of.eras.reserved(a.Act)
@@ -183,7 +197,7 @@ func (k Key) WaitN(ctx context.Context, n int64) error {
 	}
 }
 
-// Refund gives back n events that were charged; see [Limiter.Refund].
+// Refund gives back n events that were charged, or fewer while somebody waits; see [Limiter.Refund].
 func (k Key) Refund(n int64) { k.of.refund(k.h, k.keyed().clock.now(), n) }
 
 // RefundAt is Refund at the given time; see [Limiter.RefundAt].

@@ -200,6 +200,9 @@ func (k *Keyed) Decide(ctx context.Context, key string, n int64) (Result, error)
 
 // Refund gives back n events that Decide charged to key; see [Refunder]. It ignores ctx and
 // always returns a nil error.
+//
+// While a caller waits for a key with a single token bucket, also in a middleware, Refund gives back less, as
+// [Limiter.Refund] does. To wait for estimates and refund the rest, use [Plans].
 func (k *Keyed) Refund(ctx context.Context, key string, n int64) error {
 	k.KeyString(key).Refund(n)
 	return nil

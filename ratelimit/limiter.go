@@ -318,7 +318,10 @@ func (l *Limiter) waitPaused(ctx context.Context, n int64) error {
 
 // Refund gives back n events that were charged. It does nothing if n is 0 or negative, or while the
 // limit is [Unlimited], which charges nothing. A bucket never gets more than its burst.
-// Reservations made after the charge keep their times.
+//
+// While callers wait or hold reservations, Refund gives back less: n minus the events that they still
+// wait for, and so often nothing. Those callers keep their times, and a full refund would let a later
+// caller pass at the same instant. To wait for estimates and refund the rest, use [Wait] with [Plans].
 //
 // A window takes the events to be its own. If they may have been charged in an earlier window, pass
 // the time of the charge to RefundAt.

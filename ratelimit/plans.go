@@ -102,6 +102,15 @@ func (p *Plans) Peek(key string) (Result, error) {
 
 // serve answers q and counts the decision.
 func (p *Plans) serve(key string, q rule.Request) (Result, error) {
+	r, err := p.attempt(key, q)
+	if p.decisions != nil && err == nil && q.Want != rule.WantNothing {
+		p.decisions.count(p.hash.string(key), r.Allowed)
+	}
+	return r, err
+}
+
+// attempt is serve without counting a decision.
+func (p *Plans) attempt(key string, q rule.Request) (Result, error) {
 	var answer rule.Answer
 	at := q.Now
 	decide := func(a rule.Account, rules rule.Set, now int64) rule.Account {
@@ -114,13 +123,11 @@ func (p *Plans) serve(key string, q rule.Request) (Result, error) {
 	if at == present && err == nil && !answer.Allowed && int64(answer.RetryAfter) <= p.clock.now()-q.Now {
 		err = p.update(key, at, decide)
 	}
-	if p.decisions != nil && err == nil && q.Want != rule.WantNothing {
-		p.decisions.count(p.hash.string(key), answer.Allowed)
-	}
 	return Result(answer.Result), err
 }
 
-// Refund gives back n events that Decide charged to key; see [Refunder].
+// Refund gives back n events that Decide charged to key; see [Refunder]. Unlike a Keyed, it gives back
+// all of them also while callers are in [Wait].
 func (p *Plans) Refund(ctx context.Context, key string, n int64) error {
 	return p.update(key, present, func(a rule.Account, _ rule.Set, now int64) rule.Account {
 		return a.Refund(now, n)

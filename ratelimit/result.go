@@ -65,7 +65,7 @@ type KeyPolicies interface {
 type Refunder interface {
 	// Refund gives back n events that Decide charged to key. It does not check them, so give back
 	// only what was charged, and only once. With windows it takes them to be of the current
-	// window; see [WindowRefunder].
+	// window; see [WindowRefunder]. A Keyed gives back less while somebody waits; see [Keyed.Refund].
 	Refund(ctx context.Context, key string, n int64) error
 }
 

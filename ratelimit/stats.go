@@ -9,7 +9,8 @@ import (
 // Stats describes the decisions and the tables of a [Keyed] or a [Plans].
 type Stats struct {
 	// Allowed and Refused stay 0 without [WithStats]. They count decisions, whatever their number of
-	// events. A reservation counts as one, and so does each attempt of Wait. Peek does not count.
+	// events. A reservation counts as one, and Peek does not count. A call of the function [Wait] counts
+	// once, as refused if it fails. The methods Wait count each attempt where they cannot reserve; see [Key].
 	Allowed, Refused uint64
 
 	Keys  int // keys in the tables, including inactive ones

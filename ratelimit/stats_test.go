@@ -1,9 +1,11 @@
 package ratelimit_test
 
 import (
+	"context"
 	"fmt"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distkit/distkit/ratelimit"
@@ -58,4 +60,45 @@ func TestPlansCountDecisions(t *testing.T) {
 	s := p.Stats()
 	assert.Equal(t, ratelimit.Stats{Allowed: 3, Refused: 1, Keys: 1, Slots: s.Slots, Inserted: 1, Resized: s.Resized}, s)
 	assert.Zero(t, new(ratelimit.Plans).Stats())
+}
+
+// However often a caller of Wait has to ask, its call is one decision.
+func TestWaitCountsOnce(t *testing.T) {
+	limit := ratelimit.PerSecond(10).WithBurst(1)
+	check := func(t *testing.T, d ratelimit.Decider) {
+		counts := func() [2]uint64 {
+			s := d.(interface{ Stats() ratelimit.Stats }).Stats()
+			return [2]uint64{s.Allowed, s.Refused}
+		}
+		for range 100 {
+			assert.NoError(t, ratelimit.Wait(t.Context(), d, "key", 1))
+		}
+		assert.Equal(t, [2]uint64{100, 0}, counts())
+
+		var callers sync.WaitGroup
+		for range 20 {
+			callers.Go(func() { assert.NoError(t, ratelimit.Wait(t.Context(), d, "key", 1)) })
+		}
+		callers.Wait()
+		assert.Equal(t, [2]uint64{120, 0}, counts())
+
+		hurried, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		assert.ErrorIs(t, ratelimit.Wait(hurried, d, "key", 1), ratelimit.ErrWaitTooLong)
+		assert.ErrorIs(t, ratelimit.Wait(t.Context(), d, "key", 11), ratelimit.ErrExceedsBurst)
+		canceled, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(time.Millisecond, cancel)
+		assert.ErrorIs(t, ratelimit.Wait(canceled, d, "key", 1), context.Canceled)
+		assert.Equal(t, [2]uint64{120, 3}, counts())
+	}
+
+	forKeyedAndPlans(t, limit, func(t *testing.T, d adjustable) { check(t, d.Decider) }, ratelimit.WithStats())
+	synctest.Test(t, func(t *testing.T) {
+		check(t, must(ratelimit.NewKeyedMulti([]ratelimit.Limit{limit, ratelimit.PerDay(1000)}, ratelimit.WithStats())))
+		check(t, must(ratelimit.NewKeyed(ratelimit.PerSecond(10), ratelimit.WithAlgorithm(ratelimit.FixedWindow), ratelimit.WithStats())))
+
+		none := must(ratelimit.NewPlans(func(string) *ratelimit.Plan { return nil }, ratelimit.WithStats()))
+		assert.ErrorIs(t, ratelimit.Wait(t.Context(), none, "key", 1), ratelimit.ErrNoPlan)
+		assert.Zero(t, none.Stats().Refused)
+	})
 }

@@ -27,10 +27,15 @@ var (
 // is [Paused], Wait waits for another one.
 //
 // In one process, the callers for a key are served in the order in which they came, and those behind a
-// caller that gives up move up. Only the first one asks d: when RetryAfter has passed, and at least
-// once a second. So a store gets about two calls for each success, however many callers wait, and a new
-// limit applies to all of them. If the callers ahead would use up its time, or leave less than two
-// round trips to a store, a caller gets [ErrWaitTooLong] at once. That forecast expects no refunds.
+// caller that gives up move up. Only the first one asks d: when RetryAfter has passed, and about once a
+// second until then. So a store gets about two calls for each success, however many callers wait, and a new
+// limit applies to all of them.
+//
+// If the callers ahead would use up its time, or leave less than two round trips to a store, a caller gets
+// [ErrWaitTooLong] at once. That forecast counts each caller as about one event, because a large n is often an
+// estimate that is mostly refunded. So callers with a large n and no refunds may learn only at their deadline
+// that they are too late. For estimates, use [Plans] or a limiter in Redis: while somebody waits,
+// [Keyed.Refund] gives back less.
 //
 // Only a [Keyed] with a single token bucket can hold events for the first in line. With any other Decider,
 // calls that do not wait can take them first, and a large n can wait for as long as they take smaller ones.
@@ -46,8 +51,15 @@ func Wait(ctx context.Context, d Decider, key string, n int64) error {
 		return err
 	}
 
+	err := waitInLine(ctx, d, key, n)
+	countWait(d, key, err)
+	return err
+}
+
+// waitInLine is Wait for valid arguments. It counts nothing in the Stats of a Keyed or Plans.
+func waitInLine(ctx context.Context, d Decider, key string, n int64) error {
 	// This is the first step of a line, without its allocations.
-	if k, ok := d.(*Keyed); ok && !waitline.Exists(k, key) && k.KeyString(key).AllowN(n) {
+	if k, ok := d.(*Keyed); ok && !waitline.Exists(k, key) && k.KeyString(key).attempt(present, n).Allowed {
 		return nil
 	}
 	lines := linesOf(d)
@@ -72,20 +84,38 @@ func Wait(ctx context.Context, d Decider, key string, n int64) error {
 	}
 }
 
+// countWait counts a call of Wait that has ended with err as one decision. Its attempts are not counted,
+// or a client that only paces itself would show more refusals than successes.
+func countWait(d Decider, key string, err error) {
+	switch d := d.(type) {
+	case *Keyed:
+		if d.decisions != nil {
+			d.decisions.count(d.hash.string(key), err == nil)
+		}
+	case *Plans:
+		if d.decisions != nil && !errors.Is(err, ErrNoPlan) {
+			d.decisions.count(d.hash.string(key), err == nil)
+		}
+	}
+}
+
 // linesOf returns the lines in which callers wait for d.
 func linesOf(d Decider) *waitline.Limiter {
-	lines := &waitline.Limiter{Source: waitSource{d}, Bucket: bucketOf(d)}
+	lines := &waitline.Limiter{Source: waitSource{d}, Bucket: bucketOf(d, false)}
 	lines.Owner = waitline.OwnerOf(d, lines)
 	switch d := d.(type) {
 	case *Keyed:
 		if d.Algorithm() == TokenBucket { // an earlier time would charge an earlier window
 			lines.Late = func(key string, n int64, ago time.Duration) waitline.Decision {
-				return decideLate(&d.clock, ago, func(at time.Time) (Result, error) { return d.KeyString(key).TakeAt(at, n), nil })
+				k := d.KeyString(key)
+				return decideLate(&d.clock, ago, func(at time.Time) (Result, error) { return k.attempt(k.at(at), n), nil })
 			}
 		}
 	case *Plans:
 		lines.Late = func(key string, n int64, ago time.Duration) waitline.Decision {
-			return decideLate(&d.clock, ago, func(at time.Time) (Result, error) { return d.DecideAt(at, key, n) })
+			return decideLate(&d.clock, ago, func(at time.Time) (Result, error) {
+				return d.attempt(key, rule.Request{Now: d.watermark.pass(instant(at)), N: n})
+			})
 		}
 	default: // other processes may share its store
 		lines.Jitter = true
@@ -113,12 +143,23 @@ func decideLate(c *clock, ago time.Duration, decideAt func(time.Time) (Result, e
 type waitSource struct{ decider Decider }
 
 func (s waitSource) Decide(ctx context.Context, key string, n int64) waitline.Decision {
-	r, err := s.decider.Decide(ctx, key, n)
+	var r Result
+	var err error
+	switch d := s.decider.(type) {
+	case *Keyed:
+		r = d.KeyString(key).attempt(present, n)
+	case *Plans:
+		r, err = d.attempt(key, rule.Request{Now: present, N: n})
+	default:
+		r, err = d.Decide(ctx, key, n)
+	}
 	return waitline.Decision{Result: rule.Result(r), Err: err, Decided: err == nil || errors.Is(err, ErrDegraded)}
 }
 
 func (s waitSource) Pace(key string, n int64, r rule.Result) waitline.Pace {
-	return waitline.PaceOf[Limit, Algorithm](s.decider, key, n, r)
+	p := waitline.PaceOf[Limit, Algorithm](s.decider, key, n, r)
+	p.Interval /= float64(n) // a caller may refund all but one of its n events
+	return p
 }
 
 // awaitChange sleeps before a caller looks at a paused limit again. The time is random, so that the

@@ -7,21 +7,30 @@ import (
 	"github.com/distkit/distkit/ratelimit/internal/waitline"
 )
 
-func init() { waitline.BucketOf = bucketOf }
+func init() {
+	waitline.BucketOf = func(limiter any) waitline.Bucket { return bucketOf(limiter, true) }
+}
 
 // bucketOf returns the Bucket of a Keyed that has a single token bucket, and nil for any other limiter.
-func bucketOf(limiter any) waitline.Bucket {
+// counted tells whether its reservations count in the Stats.
+func bucketOf(limiter any, counted bool) waitline.Bucket {
 	if k, ok := limiter.(*Keyed); ok && k.Algorithm() == TokenBucket && len(k.Limits()) == 1 {
-		return waitBucket{k}
+		return waitBucket{k, counted}
 	}
 	return nil
 }
 
-type waitBucket struct{ keyed *Keyed }
+type waitBucket struct {
+	keyed   *Keyed
+	counted bool
+}
 
 func (b waitBucket) Reserve(key string, n int64, ago time.Duration) waitline.Reservation {
 	k := b.keyed.KeyString(key)
-	r := k.ReserveAt(b.keyed.Now().Add(-ago), n)
+	r, _, _ := k.attemptReserve(k.at(b.keyed.Now().Add(-ago)), n, rule.Never)
+	if b.counted {
+		b.keyed.decisions.count(k.h, r.OK())
+	}
 	if !r.OK() {
 		return nil
 	}

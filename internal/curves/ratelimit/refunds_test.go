@@ -1,0 +1,87 @@
+package ratelimit
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/distkit/distkit/internal/curves"
+	"github.com/distkit/distkit/internal/sleep"
+	"github.com/distkit/distkit/ratelimit"
+	"github.com/stretchr/testify/require"
+)
+
+// Jobs call a language model with 100,000 tokens a minute. They begin 64 at a time, wait up to a minute for
+// an estimate of 4,096 tokens, and refund all but 400. In plain code, each of them polls.
+func TestWaitWithRefunds(t *testing.T) {
+	const batch, estimate, cost = 64, 4096, 400
+	limit := ratelimit.PerMinute(100_000)
+	capacity := float64(limit.Events) / cost / limit.Period.Seconds()
+
+	type limiter interface {
+		ratelimit.Decider
+		ratelimit.Refunder
+	}
+	type waiter func(ctx context.Context, d ratelimit.Decider, key string, n int64) error
+	jobs := func(w *curves.World, tokens limiter, wait waiter) curves.Program {
+		job := func(ctx context.Context, key string) error {
+			waiting, cancel := context.WithTimeout(ctx, time.Minute)
+			defer cancel()
+			if err := wait(waiting, tokens, key, estimate); err != nil {
+				return err
+			}
+			time.Sleep(2 * time.Second)
+			return tokens.Refund(ctx, key, estimate-cost)
+		}
+		began := time.Now()
+		between := time.Duration(batch / (w.Load * capacity) * float64(time.Second))
+		return curves.Program{
+			Request: func(ctx context.Context, _ int) error {
+				time.Sleep(between - time.Since(began)%between)
+				return job(ctx, busyKey)
+			},
+			Neighbor: func(ctx context.Context, _ int) error { return job(ctx, quietKey) },
+		}
+	}
+	poll := func(ctx context.Context, d ratelimit.Decider, key string, n int64) error {
+		for {
+			r, err := d.Decide(ctx, key, n)
+			if err != nil || r.Allowed {
+				return err
+			}
+			if !sleep.For(ctx, r.RetryAfter) {
+				return ctx.Err()
+			}
+		}
+	}
+	compare := func(t *testing.T, gate []float64, start func(*testing.T, *curves.World) limiter) {
+		curves.Check(t, curves.Curve{
+			Distkit:     func(t *testing.T, w *curves.World) curves.Program { return jobs(w, start(t, w), ratelimit.Wait) },
+			Plain:       func(t *testing.T, w *curves.World) curves.Program { return jobs(w, start(t, w), poll) },
+			Capacity:    capacity,
+			Limited:     true,
+			Distance:    ms,
+			Duration:    8 * time.Minute,
+			Recovery:    2 * time.Minute,
+			Gate:        gate,
+			Except:      stillFilling,
+			ExceptUntil: 1.1,
+		})
+	}
+
+	t.Run("Plans", func(t *testing.T) {
+		compare(t, []float64{0.9, 2}, func(t *testing.T, _ *curves.World) limiter {
+			plan, err := ratelimit.NewPlan(limit)
+			require.NoError(t, err)
+			plans, err := ratelimit.NewPlans(func(string) *ratelimit.Plan { return plan })
+			require.NoError(t, err)
+			return plans
+		})
+	})
+	t.Run("Redis", func(t *testing.T) {
+		server := startRedis(t)
+		compare(t, []float64{0.9}, func(t *testing.T, w *curves.World) limiter {
+			return newShared(t, server.newStore(t, w, healthy), limit)
+		})
+	})
+}
