@@ -30,13 +30,29 @@ type Gate struct {
 // New returns a gate for d. At most maxWaiting requests wait at a time, or any number if that is 0.
 func New(d ratelimit.Decider, maxWaiting int) *Gate {
 	g := &Gate{decider: d}
-	g.lines = waitline.Limiter{Source: source{g}, Bucket: waitline.BucketOf(d), Owner: waitline.OwnerOf(d, g), MaxWaiting: int64(maxWaiting)}
+	g.lines = waitline.Limiter{
+		Source:     source{g},
+		Bucket:     waitline.BucketOf(d),
+		Owner:      waitline.OwnerOf(d, g),
+		MaxWaiting: int64(maxWaiting),
+		Jitter:     !inMemory(d),
+	}
 	g.quotas, _ = d.(quotas)
 	algorithm, known := algorithmOf(d)
 	if !known || algorithm != ratelimit.TokenBucket {
 		g.windows, _ = d.(ratelimit.WindowRefunder)
 	}
 	return g
+}
+
+// inMemory reports whether d is a limiter of package ratelimit, which answers at once and shares its
+// counts with no other process.
+func inMemory(d ratelimit.Decider) bool {
+	switch d.(type) {
+	case *ratelimit.Keyed, *ratelimit.Plans, *ratelimit.Quotas:
+		return true
+	}
+	return false
 }
 
 // Decider returns the limiter that g asks.

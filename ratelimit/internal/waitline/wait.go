@@ -77,8 +77,8 @@ func (lim *Limiter) waitInLine(ctx context.Context, l *line, w *waiter) (d Decis
 	}
 }
 
-// recheck is the longest time for which the first in line sleeps. Its limit may be raised or reset
-// meanwhile, and all later requests of the key wait behind it.
+// recheck is the longest time for which the first in line sleeps, apart from jitter. Its limit may be
+// raised or reset meanwhile, and all later requests of the key wait behind it.
 const recheck = time.Second
 
 // takeTurn asks the limiter for w, again and again if w is the first in line. done is false if w
@@ -90,7 +90,7 @@ func (lim *Limiter) takeTurn(ctx context.Context, l *line, w *waiter) (d Decisio
 		}
 	}
 	for {
-		if !pause(ctx, min(time.Until(w.notBefore), recheck)) {
+		if !pause(ctx, time.Until(w.notBefore)) {
 			return gaveUp(ctx, l, w), true
 		}
 		asked := time.Now()
@@ -140,6 +140,11 @@ const maxJitter = 100 * time.Millisecond
 // nextAttempt returns when w asks again, if its events may pass after wait. All processes that share a
 // store are told the same instant. Without jitter, the one nearest to the store would get every event.
 func (lim *Limiter) nextAttempt(w *waiter, wait time.Duration) time.Time {
+	// Compare the wait without its jitter. At 60 events a minute each wait is just below recheck, so a
+	// bound on the sum would cut off all jitter.
+	if wait >= recheck {
+		return time.Now().Add(recheck)
+	}
 	due := time.Now().Add(wait)
 	if room := min(wait/10, maxJitter, w.deadline.Sub(due)/2); lim.Jitter && room > 0 {
 		return due.Add(rand.N(room))

@@ -1,0 +1,76 @@
+package gate
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distkit/distkit/ratelimit"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// Two servers are 0.4 and 1.2 ms from their store, and each has requests of one key waiting.
+func TestServersAtAnyDistanceShareALimit(t *testing.T) {
+	waiters := map[string]func(ratelimit.Decider) func(context.Context) bool{
+		"a gate": func(d ratelimit.Decider) func(context.Context) bool {
+			g := New(d, 0)
+			return func(ctx context.Context) bool { return g.Wait(ctx, "key", 1, time.Hour).Result.Allowed }
+		},
+		"Wait": func(d ratelimit.Decider) func(context.Context) bool {
+			return func(ctx context.Context) bool { return ratelimit.Wait(ctx, d, "key", 1) == nil }
+		},
+	}
+	for name, waiterOf := range waiters {
+		for _, interval := range []time.Duration{100 * time.Millisecond, time.Second, 2 * time.Second, 10 * time.Second} {
+			synctest.Test(t, func(t *testing.T) {
+				shared := keyed(t, ratelimit.Every(interval))
+				ctx, cancel := context.WithCancel(t.Context())
+				time.AfterFunc(600*interval, cancel)
+				var passed [2]atomic.Int64
+				var clients sync.WaitGroup
+				for i, latency := range []time.Duration{400 * time.Microsecond, 1200 * time.Microsecond} {
+					wait := waiterOf(&remote{Keyed: shared, latency: latency})
+					for range 4 {
+						clients.Go(func() {
+							for wait(ctx) {
+								passed[i].Add(1)
+							}
+						})
+					}
+				}
+				clients.Wait()
+				near, far := passed[0].Load(), passed[1].Load()
+				t.Logf("%s, every %v: %d and %d", name, interval, near, far)
+				assert.Greater(t, min(near, far), int64(150), "%s, every %v", name, interval)
+				assert.Greater(t, near+far, int64(560), "%s, every %v", name, interval)
+			})
+		}
+	}
+}
+
+func TestLimitersInMemoryAreAskedOnTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // begins at midnight
+		plan, err := ratelimit.NewPlan(ratelimit.Every(300 * time.Millisecond))
+		require.NoError(t, err)
+		plans, err := ratelimit.NewPlans(func(string) *ratelimit.Plan { return plan })
+		require.NoError(t, err)
+		quotas, err := ratelimit.NewQuotas(func(string) ratelimit.Quota { return ratelimit.Daily(1, time.UTC) })
+		require.NoError(t, err)
+		window := keyed(t, ratelimit.PerSecond(1), ratelimit.WithAlgorithm(ratelimit.FixedWindow))
+
+		time.Sleep(24*time.Hour - 300*time.Millisecond)
+		var queues [3]queue
+		for i, d := range []ratelimit.Decider{plans, quotas, window} {
+			for range 2 {
+				queues[i].add(t.Context(), New(d, 0), 1, time.Minute)
+			}
+		}
+		for i := range queues {
+			assert.Equal(t, []float64{0, 0.3}, queues[i].result(), "limiter %d", i)
+		}
+	})
+}
