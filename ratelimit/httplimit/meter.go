@@ -191,8 +191,5 @@ func (p *policy) passStacked(w http.ResponseWriter, key string, ticket *gate.Tic
 			p.stages[stage].headers(w.Header(), key, result, new([2]string))
 		}
 	}
-	if decided && p.legacy { // these headers hold one limit, and the meters have replaced them
-		p.legacyHeaders(w.Header(), result)
-	}
 	return c
 }

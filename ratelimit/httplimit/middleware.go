@@ -224,6 +224,18 @@ func (c *resultContext) Value(key any) any {
 	return c.Context.Value(key)
 }
 
+// withoutResult hides the Result of outer middlewares. The handler of WithOnDeny would take it for a
+// refusal, and answer an outage with 429.
+type withoutResult struct{ context.Context }
+
+// Value returns nil for resultKey.
+func (c *withoutResult) Value(key any) any {
+	if key == (resultKey{}) {
+		return nil
+	}
+	return c.Context.Value(key)
+}
+
 // pass returns the context of a request that passes, and writes its result into the headers.
 func (p *policy) pass(w http.ResponseWriter, r *http.Request, key string, result ratelimit.Result) *resultContext {
 	c := &resultContext{Context: r.Context(), result: result}

@@ -166,6 +166,9 @@ func WithSoft(extra ratelimit.Limit) Option {
 // client that hangs up move up. A ratelimit.Keyed with one token bucket keeps that order strictly. Any
 // other Decider is asked for several requests at once when it has events left for all of them.
 //
+// With a limiter in a store, each wait is up to a tenth longer, at random. Otherwise the server nearest to
+// the store would get all events of a busy key. A limit with a burst of 1 loses about 5 % by that.
+//
 // Choose max below the time that clients wait. Otherwise a lasting overload serves each request just
 // before its client hangs up, and leaves the handler no time.
 func WithDelay(max time.Duration) Option {
@@ -179,9 +182,12 @@ func WithDelay(max time.Duration) Option {
 var ErrBusy = errors.New("httplimit: too many requests are in progress")
 
 // WithConcurrency lets at most n requests run at the same time, for all keys together. n must be
-// at least 1. Requests that wait because of WithDelay count too. Further requests are answered
-// with 503 and charged nothing. Use it because a rate does not limit how long requests take.
-// One client can take all n places; WithSlots limits each key.
+// at least 1. Further requests are answered with 503 and charged nothing. Use it because a rate does not
+// limit how long requests take.
+//
+// One client can take all n places, unless WithSlots limits each key. Requests that wait count too, for
+// WithDelay or for a slot. So a key can take twice its slots: for three busy keys with 8 slots each,
+// choose 48 plus the places that all other keys need.
 func WithConcurrency(n int) Option {
 	return func(c *config) {
 		c.bounded = true
@@ -199,6 +205,9 @@ func WithFailOpen() Option { return func(c *config) { c.failOpen = true } }
 
 // WithLegacyHeaders adds the headers X-RateLimit-Limit, X-RateLimit-Remaining and
 // X-RateLimit-Reset. The last one is the number of seconds until the whole limit is available.
+//
+// These headers hold one limit. With meters or nested middlewares, they show the limit that has refused, or
+// else the limit with the fewest events left.
 func WithLegacyHeaders() Option { return func(c *config) { c.legacy = true } }
 
 // WithUnixReset does the same as WithLegacyHeaders, but writes X-RateLimit-Reset as a Unix time
@@ -220,7 +229,8 @@ func WithAvailableQuota() Option { return func(c *config) { c.renamed = true } }
 func WithoutHeaders() Option { return func(c *config) { c.silent = true } }
 
 // WithOnDeny lets h write the answers 429 and 503 instead of problem+json. The headers are
-// already set. For a 429, FromContext returns the Result. For a 503, it returns false.
+// already set. For a 429, FromContext returns the Result. For a 503, it returns false, also if an
+// outer middleware has let the request pass.
 func WithOnDeny(h http.Handler) Option { return func(c *config) { c.onDeny = h } }
 
 // WithKeyStatus sets the status of the answer to requests without a key or a plan, 400 to 499.

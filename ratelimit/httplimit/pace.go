@@ -17,6 +17,9 @@ import (
 // response from a cache. If a host has separate limits for routes or accounts, use a transport for each.
 // No request waits longer than WithMaxWait or its own deadline allows. A request that would have to
 // is sent at once.
+//
+// Use it for limits of seconds or minutes. It spreads a monthly quota over the month too, so once half of
+// that is used, each request may pause for half a minute.
 func WithPacing() TransportOption { return func(t *transport) { t.pacer = &pacer{} } }
 
 // pacer delays requests, by host.

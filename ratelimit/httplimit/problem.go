@@ -153,7 +153,7 @@ func (p *policy) unavailable(w http.ResponseWriter, r *http.Request, retryAfter 
 		return
 	}
 	if p.onDeny != nil {
-		p.onDeny.ServeHTTP(w, r)
+		serveWith(&withoutResult{r.Context()}, r, func(r *http.Request) { p.onDeny.ServeHTTP(w, r) })
 		return
 	}
 	writeProblem(w, http.StatusServiceUnavailable, p.answers.busy)

@@ -1,0 +1,78 @@
+package httplimit_test
+
+import (
+	"errors"
+	"net/http"
+	"testing"
+	"testing/synctest"
+
+	"github.com/distkit/distkit/ratelimit"
+	"github.com/distkit/distkit/ratelimit/httplimit"
+	"github.com/stretchr/testify/assert"
+)
+
+func TestOnlyOnDenyOfAnOutageLosesTheOuterResult(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		down := &countedKeyed{Keyed: keyed(t, ratelimit.PerHour(9)), err: errors.New("down")}
+		var seen int64 // the limit in the result, or 0 without a result
+		look := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			result, decided := httplimit.FromContext(r.Context())
+			assert.Equal(t, result.Limit != 0, decided)
+			assert.NoError(t, httplimit.Refund(r.Context()))
+			seen = result.Limit
+		})
+		onDeny := httplimit.WithOnDeny(look)
+		onError := httplimit.WithErrorHandler(func(w http.ResponseWriter, r *http.Request, _ int, _ error) { look(w, r) })
+		usedUp := keyed(t, ratelimit.PerHour(1))
+		get(middleware(t, usedUp).Handler(&served{}), "/")
+		busy := middleware(t, keyed(t, ratelimit.Unlimited), onDeny, httplimit.WithConcurrency(1))
+
+		for name, x := range map[string]struct {
+			inner http.Handler
+			want  int64
+		}{
+			"the rate is down": {middleware(t, down, onDeny).Handler(&served{}), 0},
+			"a meter is down":  {middleware(t, keyed(t, ratelimit.Unlimited), onDeny, httplimit.WithMeter(nil, down)).Handler(&served{}), 0},
+			"busy":             {busy.Handler(busy.Handler(&served{})), 0},
+			"over the limit":   {middleware(t, usedUp, onDeny).Handler(&served{}), 1},
+			"failed open":      {middleware(t, down, httplimit.WithFailOpen()).Handler(look), 5},
+			"error handler":    {middleware(t, down, onError).Handler(&served{}), 5},
+		} {
+			seen = -1
+			outer := middleware(t, keyed(t, ratelimit.PerHour(5))).Handler(x.inner)
+			get(outer, "/")
+			assert.Equal(t, x.want, seen, name)
+			assert.Contains(t, get(outer, "/").Header().Get("RateLimit"), ";r=4;", "%s: Refund reaches the outer limit", name)
+		}
+	})
+}
+
+func TestLegacyHeadersShowTheLimitThatBinds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		limit := func(l ratelimit.Limit, opts ...httplimit.Option) func(http.Handler) http.Handler {
+			return middleware(t, keyed(t, l), append(opts, httplimit.WithLegacyHeaders())...).Handler
+		}
+		meter := func(l ratelimit.Limit) httplimit.Option { return httplimit.WithMeter(nil, keyed(t, l)) }
+		costs := func(n int64) httplimit.Option { return httplimit.WithCost(func(*http.Request) int64 { return n }) }
+		small, large := ratelimit.PerMinute(3), ratelimit.PerMinute(60)
+
+		for name, x := range map[string]struct {
+			outer, inner func(http.Handler) http.Handler
+			want         [3]string
+		}{
+			"the outer limit":   {limit(small), limit(large), [3]string{"3", "2", "20"}},
+			"the inner limit":   {limit(large), limit(small), [3]string{"3", "2", "20"}},
+			"no inner rate":     {limit(small), limit(ratelimit.Unlimited, meter(large)), [3]string{"3", "2", "20"}},
+			"an outer meter":    {limit(ratelimit.Unlimited, meter(small)), limit(large), [3]string{"3", "2", "20"}},
+			"a later reset":     {limit(ratelimit.PerHour(3)), limit(small), [3]string{"3", "2", "1200"}},
+			"a later inner one": {limit(small), limit(ratelimit.PerHour(3)), [3]string{"3", "2", "1200"}},
+			"the one to refuse": {limit(small), limit(large, costs(61)), [3]string{"60", "60", "0"}},
+			"a meter to refuse": {limit(ratelimit.PerHour(1)), limit(large, meter(ratelimit.Paused)), [3]string{"0", "0", "0"}},
+		} {
+			h := get(x.outer(x.inner(&served{})), "/").Header()
+			got := [3]string{h.Get("X-RateLimit-Limit"), h.Get("X-RateLimit-Remaining"), h.Get("X-RateLimit-Reset")}
+			assert.Equal(t, x.want, got, name)
+			assert.GreaterOrEqual(t, len(h.Values("RateLimit")), 2, name)
+		}
+	})
+}
