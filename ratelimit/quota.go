@@ -10,7 +10,8 @@ import (
 )
 
 // Quota is an amount of events for each calendar day or month. Make it with [Daily] or [Monthly], which
-// allocate nothing, or read it with [Quota.UnmarshalText]. The zero Quota is that of a key without one.
+// allocate nothing, or read it with [Quota.UnmarshalText]. The zero Quota is that of an unknown key,
+// which gets [ErrNoPlan]. For a key without a cap, use the amount math.MaxInt64.
 //
 // An amount of 0 lets nothing pass, as [Paused] does. An amount above 2^52 counts as 2^52. For a
 // negative amount, a nil zone or a day outside 1 to 31, every call for the key returns an error that

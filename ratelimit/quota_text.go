@@ -25,6 +25,10 @@ func (q Quota) MarshalText() ([]byte, error) {
 //
 //	1000 a month from day 15 in Europe/Berlin   5000000/month   100 per day in UTC-08:00   no quota
 //
+// The amount "unlimited" stands for the largest one, 2^52, and is written as that number. The word alone counts
+// days in UTC, and "unlimited a month from day 15" names another period. "no quota" is the zero Quota, with
+// which a key is refused.
+//
 // Zones are those of [time.LoadLocation]. The error wraps [ErrInvalidLimit].
 func (q *Quota) UnmarshalText(text []byte) error {
 	parsed, err := calendar.Parse(strings.TrimPrefix(string(text), "\ufeff"))

@@ -72,8 +72,29 @@ func TestQuotasAsPeopleWriteThem(t *testing.T) {
 	}
 }
 
+func TestUnlimitedQuota(t *testing.T) {
+	for text, want := range map[string]string{
+		"unlimited":                     "4503599627370496 a day in UTC",
+		" Unlimited\n":                  "4503599627370496 a day in UTC",
+		"unlimited/day in UTC-08:00":    "4503599627370496 a day in UTC-08:00",
+		"UNLIMITED a month from day 15": "4503599627370496 a month from day 15 in UTC",
+	} {
+		var quota ratelimit.Quota
+		require.NoError(t, quota.UnmarshalText([]byte(text)), text)
+		assert.Equal(t, want, string(must(quota.MarshalText())), "earlier releases can read it")
+
+		quotas := must(ratelimit.NewQuotas(func(string) ratelimit.Quota { return quota }))
+		r := must(quotas.Decide(t.Context(), "key", 1e12))
+		assert.True(t, r.Allowed)
+		assert.Equal(t, int64(1e12), r.Limit-r.Remaining, "the usage is counted")
+	}
+	for _, text := range []string{"unlimited in UTC", "unlimited 5 a day", "unlimitedly"} {
+		assert.ErrorContains(t, new(ratelimit.Quota).UnmarshalText([]byte(text)), `or "unlimited"`, text)
+	}
+}
+
 func FuzzQuotaText(f *testing.F) {
-	for _, seed := range []string{"no quota", "10/day", "1000 a month from day 15 in Europe/Berlin", "7 a day in UTC-08:00"} {
+	for _, seed := range []string{"no quota", "unlimited", "10/day", "1000 a month from day 15 in Europe/Berlin", "7 a day in UTC-08:00"} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {

@@ -14,12 +14,15 @@ const maxZone = 64
 // split returns the parts of a text whose words are separated by single spaces, and whether the text has
 // this form, in any case of letters:
 //
-//	AMOUNT (/|a|per) (day|month) [from day DAY] [in ZONE]
+//	(DIGITS|unlimited) (/|a|per) (day|month) [from day DAY] [in ZONE]
 //
 // Package regexp would add 250 KB to every program that imports ratelimit.
 func split(text string) (p parts, ok bool) {
 	s := scanner{rest: text}
-	p.amount = s.digits()
+	p.amount = s.oneOf(unlimited)
+	if p.amount == "" {
+		p.amount = s.digits()
+	}
 	s.oneOf(" ")
 	separator := s.oneOf("/", "a ", "per ")
 	s.oneOf(" ")

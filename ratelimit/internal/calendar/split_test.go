@@ -10,7 +10,7 @@ import (
 )
 
 // form is the grammar of split. It captures the amount, the unit, the billing day and the zone.
-var form = regexp.MustCompile(`(?i)^(\d+) ?(?:/|a |per ) ?(day|month)(?: from day (\d+))?(?: in (\S{1,64}))?$`)
+var form = regexp.MustCompile(`(?i)^(\d+|unlimited) ?(?:/|a |per ) ?(day|month)(?: from day (\d+))?(?: in (\S{1,64}))?$`)
 
 // checkSplit compares split with the expression, and reports whether they accept the text.
 func checkSplit(t *testing.T, text string) bool {
@@ -26,7 +26,7 @@ func checkSplit(t *testing.T, text string) bool {
 // Each text has the right form, except where a piece is left out, or one from another place is put in.
 func TestSplitAgreesWithTheExpression(t *testing.T) {
 	places := [][]string{
-		{"0", "1000", "99999999999999999999999", "1,000", "-1", "٣"},
+		{"0", "1000", "99999999999999999999999", "1,000", "-1", "Unlimited", "٣"},
 		{" ", "", "\t "},
 		{"/", "a ", "per ", "PER ", "a", "per"},
 		{" ", ""},

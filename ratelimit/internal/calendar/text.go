@@ -9,7 +9,10 @@ import (
 	"time"
 )
 
-const noQuota = "no quota"
+const (
+	noQuota   = "no quota"
+	unlimited = "unlimited" // is only read, so that earlier releases can read all that Text writes
+)
 
 // String describes q for a log.
 func (q Quota) String() string { return q.describe(q.zone.String()) }
@@ -53,12 +56,19 @@ func Parse(s string) (Quota, error) {
 	if strings.EqualFold(s, noQuota) {
 		return Quota{}, nil
 	}
+	if strings.EqualFold(s, unlimited) {
+		// Not a month, whose usage would all count against a daily quota that the key gets later.
+		return Daily(MaxAmount, time.UTC), nil
+	}
 	p, ok := split(s)
 	if !ok {
-		return Quota{}, errors.New(`want a text such as "1000 a day" or "1000 a month from day 15 in Europe/Berlin"`)
+		return Quota{}, errors.New(`want a text such as "1000 a day", "1000 a month from day 15 in Europe/Berlin" or "unlimited"`)
 	}
 	// On digits, these fail only with the largest value, which is then cut or refused.
 	amount, _ := strconv.ParseInt(p.amount, 10, 64)
+	if strings.EqualFold(p.amount, unlimited) {
+		amount = MaxAmount
+	}
 	day, _ := strconv.Atoi(cmp.Or(p.day, "1"))
 	zone, err := parseZone(cmp.Or(p.zone, "UTC"))
 	switch {
