@@ -325,6 +325,28 @@ func TestBackgroundIsBounded(t *testing.T) {
 	})
 }
 
+// A program that sets no limit has one too. Otherwise a replica that hangs would hold a goroutine, a
+// socket and the value of each write for ten seconds.
+func TestBackgroundIsBoundedByDefault(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := build(t, 3, 2, 2)
+		var hanging atomic.Int64
+		write := quorum.WriteOp{Call: func(ctx context.Context, target quorum.Target) error {
+			hanging.Add(1)
+			defer hanging.Add(-1)
+			return hangOn("c")(ctx, target)
+		}}
+		for range 2000 {
+			_, err := quorum.Write(t.Context(), c, abc, write)
+			require.NoError(t, err)
+		}
+		synctest.Wait()
+		left := hanging.Load()
+		require.NoError(t, c.Close(t.Context()))
+		require.EqualValues(t, 512, left, "half of the default of WithMaxBackground")
+	})
+}
+
 func TestNoBackgroundAtAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newCluster()

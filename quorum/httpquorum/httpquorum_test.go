@@ -3,11 +3,13 @@ package httpquorum_test
 import (
 	"context"
 	"errors"
+	"io"
 	"iter"
 	"math"
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -110,6 +112,30 @@ func TestErrors(t *testing.T) {
 	require.ErrorIs(t, client.Put(t.Context(), at("a", "b"), "k", nil), hints.ErrFull, "a hint that does not fit")
 	stop()
 	require.Error(t, client.Put(t.Context(), at("a", "a"), "k", nil))
+}
+
+// A replica that fails is often overloaded, and a repetition would add to its load just then.
+func TestAnErrorStatusIsNotRepeated(t *testing.T) {
+	for _, status := range []int{429, 500, 502, 503, 504, 507} {
+		var requests atomic.Int64
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			requests.Add(1)
+			_, _ = io.Copy(io.Discard, r.Body)
+			w.WriteHeader(status)
+		}))
+		defer server.Close()
+		client, err := httpquorum.NewClient(func(string) string { return server.URL })
+		require.NoError(t, err)
+
+		_, err = client.Get(t.Context(), at("a", "a"), "key")
+		require.ErrorAs(t, err, new(*httpquorum.StatusError))
+		require.EqualValues(t, 1, requests.Swap(0), "requests for a read that gets %d", status)
+		for _, size := range []int{10, 64 << 10} {
+			err = client.Put(t.Context(), at("a", "a"), "key", make([]byte, size))
+			require.ErrorAs(t, err, new(*httpquorum.StatusError))
+			require.EqualValues(t, 1, requests.Swap(0), "requests for a write of %d bytes that gets %d", size, status)
+		}
+	}
 }
 
 // The context of the replica ends with the context of the caller.
