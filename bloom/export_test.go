@@ -61,15 +61,6 @@ var (
 	CloseRate   = closeRate
 )
 
-// Attempt reports whether keys are peeled at the first attempt with a seed.
-func Attempt(keys []uint64, seed uint64) bool {
-	f, _ := fuseFor(uint64(len(keys)), 8, 0)
-	f.seed = seed
-	f = f.prepared()
-	_, ok := f.build(keys)
-	return ok
-}
-
 func (c *Concurrent) Words() []uint64 { return c.words }
 
 // Words returns the words of the newest layer.
