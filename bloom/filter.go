@@ -140,15 +140,18 @@ func (f *Filter) Merge(other *Filter) error {
 	if invariants.Enabled {
 		defer f.checkInvariants()
 	}
-	// Folding f to the size of an empty filter would raise its rate and add no key.
-	if len(f.words) > 0 && other.isEmpty() && compatible(&f.blocks, f.keyed, other, "merge") == nil && f.count()%other.count() == 0 {
-		return nil
-	}
-	words, err := f.align(other, "merge")
-	if err != nil {
+	if err := f.checkFit(other, "merge"); err != nil {
 		return err
 	}
-	for i, w := range words {
+	if a, b := f.count(), other.count(); a > b {
+		if other.isEmpty() {
+			return nil // folding f would raise its rate and add no key
+		}
+		if foldedRate(f.words, a/b, ruinedRate) > ruinedRate {
+			return codec.Incompatible("bloom", "cannot merge a filter of %d bits with one of %d bits, at which size it would contain most keys that were never added", 8*blockBytes*a, 8*blockBytes*b)
+		}
+	}
+	for i, w := range f.align(other) {
 		f.words[i] |= w
 	}
 	return nil
@@ -156,17 +159,18 @@ func (f *Filter) Merge(other *Filter) error {
 
 // Intersect keeps only the bits of f that other has too. The result contains every key
 // that is in both filters. Its false-positive rate is at most the smaller one of the
-// two, but higher than that of a new filter with only the common keys. Sizes and errors
-// are as for Merge.
+// two at their common size, but higher than that of a new filter with only the common keys.
+// The sizes must be equal, or one a multiple of the other; then f gets the smaller size.
+//
+// The error is [ErrIncompatible], and f is unchanged, if size, layout or secret do not match.
 func (f *Filter) Intersect(other *Filter) error {
 	if invariants.Enabled {
 		defer f.checkInvariants()
 	}
-	words, err := f.align(other, "intersect")
-	if err != nil {
+	if err := f.checkFit(other, "intersect"); err != nil {
 		return err
 	}
-	for i, w := range words {
+	for i, w := range f.align(other) {
 		f.words[i] &= w
 	}
 	if invariants.Enabled {
@@ -180,36 +184,39 @@ func (f *Filter) Intersect(other *Filter) error {
 	return nil
 }
 
-// isEmpty reports whether f was made with New and has no keys.
+// isEmpty reports whether f has no keys.
 func (f *Filter) isEmpty() bool {
-	return f != nil && len(f.words) > 0 && !slices.ContainsFunc(f.words, func(w uint64) bool { return w != 0 })
+	return !slices.ContainsFunc(f.words, func(w uint64) bool { return w != 0 })
 }
 
-// ruinedRate is the false-positive rate above which Merge and Intersect do not shrink a filter.
+// ruinedRate is the false-positive rate above which Merge does not shrink a filter. Intersect needs no
+// such bound, because its result has at most the rate of the smaller filter.
 const ruinedRate = 0.5
 
-// align folds f to the size of other if that is smaller. It returns the words of other
-// in the size of f.
-func (f *Filter) align(other *Filter, verb string) ([]uint64, error) {
+// checkFit returns an error unless align can give f and other the same size and layout.
+func (f *Filter) checkFit(other *Filter, verb string) error {
 	if len(f.words) == 0 {
 		panic("bloom: " + verb + " into a zero Filter, make one with New")
 	}
 	if err := compatible(&f.blocks, f.keyed, other, verb); err != nil {
-		return nil, err
+		return err
 	}
-	a, b := f.count(), other.count()
-	switch {
-	case a%b != 0 && b%a != 0:
-		return nil, codec.Incompatible("bloom", "cannot %s filters of %d bits and %d bits, want one a multiple of the other", verb, 8*blockBytes*a, 8*blockBytes*b)
-	case a > b && foldedRate(f.words, a/b, ruinedRate) > ruinedRate:
-		return nil, codec.Incompatible("bloom", "cannot %s a filter of %d bits with one of %d bits, at which size it would contain most keys that were never added", verb, 8*blockBytes*a, 8*blockBytes*b)
+	if a, b := f.count(), other.count(); a%b != 0 && b%a != 0 {
+		return codec.Incompatible("bloom", "cannot %s filters of %d bits and %d bits, want one a multiple of the other", verb, 8*blockBytes*a, 8*blockBytes*b)
+	}
+	return nil
+}
+
+// align folds f to the size of other if that is smaller. It returns the words of other
+// in the size of f.
+func (f *Filter) align(other *Filter) []uint64 {
+	switch a, b := f.count(), other.count(); {
 	case a > b:
 		f.words = fold(f.words, a/b)
-		return other.words, nil
 	case a < b:
-		return fold(other.words, b/a), nil
+		return fold(other.words, b/a)
 	}
-	return other.words, nil
+	return other.words
 }
 
 // compatible returns an error unless a key sets the same bits in other as in the filter

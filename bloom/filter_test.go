@@ -174,23 +174,38 @@ func TestFoldEqualsDirectBuild(t *testing.T) {
 }
 
 func TestATinyFilterCannotRuinALargeOne(t *testing.T) {
-	for verb, combine := range map[string]func(f, other *bloom.Filter) error{"merge": (*bloom.Filter).Merge, "intersect": (*bloom.Filter).Intersect} {
-		large, tiny := must(bloom.New(10_000, 0.01)), must(bloom.New(10, 0.01))
-		tiny.AddString("key")
-		for i := range uint64(10) {
-			large.AddHash(i)
-		}
-		require.NoError(t, combine(large.Clone(), tiny), "ten keys fit")
-		for i := range uint64(10_000) {
-			large.AddHash(i)
-		}
-		before := large.Clone()
-		err := combine(large, tiny)
-		require.ErrorIs(t, err, bloom.ErrIncompatible)
-		require.ErrorContains(t, err, "cannot "+verb)
-		require.ErrorContains(t, err, "with one of 256 bits")
-		require.True(t, large.Equal(before), verb)
+	large, tiny := must(bloom.New(10_000, 0.01)), must(bloom.New(10, 0.01))
+	tiny.AddString("key")
+	for i := range uint64(10) {
+		large.AddHash(i)
 	}
+	require.NoError(t, large.Clone().Merge(tiny), "ten keys fit")
+	for i := range uint64(10_000) {
+		large.AddHash(i)
+	}
+	before := large.Clone()
+	err := large.Merge(tiny)
+	require.ErrorIs(t, err, bloom.ErrIncompatible)
+	require.ErrorContains(t, err, "cannot merge")
+	require.ErrorContains(t, err, "with one of 256 bits")
+	require.True(t, large.Equal(before))
+}
+
+// At the size of the small filter, the large one has nearly all bits set. But the result has only the bits of both.
+func TestIntersectWithAMuchSmallerFilter(t *testing.T) {
+	large, small := bloom.NewBlocks(50_000, false), bloom.NewBlocks(500, false)
+	for i := range uint64(1_000_000) {
+		large.AddHash(i)
+	}
+	for i := range uint64(10_000) {
+		small.AddHash(995_000 + i)
+	}
+	require.NoError(t, large.Intersect(small))
+	for i := range uint64(5000) {
+		require.True(t, large.ContainsHash(995_000+i))
+	}
+	require.LessOrEqual(t, large.EstimatedFPR(), small.EstimatedFPR())
+	require.Less(t, large.EstimatedFPR(), 0.005)
 }
 
 // A quiet day may have a tiny filter. Without keys, it must not fold the filter of the week.
