@@ -38,10 +38,13 @@ func defaults() config {
 //
 // If that client has no Transport, and the program has not replaced http.DefaultTransport, the Client
 // uses a copy of it, which all such Clients share. The copy has up to 4,096 connections to each host,
-// and keeps 256 of them idle. It closes the idle ones when one of them gives no answer, at most every
-// 10 s. A dial takes at most 5 s. While 16 dials to a host are unanswered, further ones wait for the
-// first answer. In the first 250 ms, when the host may just be distant, they wait for at most a tenth
-// of their caller's time.
+// and keeps 256 of them idle. When a call on an idle connection gets no answer, the copy stops using the
+// other idle connections to that host, at most every 10 s. A dial takes at most 5 s. While 16 dials to a
+// host are unanswered, further dials wait for the first answer. In the first 250 ms, when the host may
+// just be distant, they wait for at most a tenth of their caller's time.
+//
+// Without HTTP/2, each call in progress has a socket: 1,000 reads at once of three replicas need 3,000
+// open files. Bound the callers if the process may not have that many.
 //
 // Any other Transport is used as it is, so copy the one in the example. A MaxConnsPerHost that healthy
 // replicas can reach makes all calls fail, because net/http queues them until their deadlines.

@@ -43,7 +43,8 @@ func (c *Client) CloseIdleConnections() {
 
 // Do is like Do of http.Client, with two differences. It repeats a request if the server has closed
 // an idle connection just when it was used. And it follows a redirect only if that keeps the method
-// and the parameters: after a 301, 302 or 303, net/http would send a GET without the body.
+// and the parameters: after a 301, 302 or 303, net/http would send a GET without the body. A request
+// with a body needs a GetBody.
 func (c *Client) Do(req *http.Request) (*http.Response, error) {
 	client := *c.user
 	client.CheckRedirect = c.checkRedirect
@@ -73,12 +74,11 @@ func doLarge(client *http.Client, req *http.Request) (*http.Response, error) {
 		return resp, err
 	}
 
-	again := *req
-	again.Body, err = req.GetBody()
+	again, err := rewound(req)
 	if err != nil {
 		return nil, err
 	}
-	return client.Do(&again)
+	return client.Do(again)
 }
 
 func (c *Client) checkRedirect(next *http.Request, via []*http.Request) error {

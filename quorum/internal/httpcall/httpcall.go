@@ -2,7 +2,7 @@
 // cost: connections are bounded, a redirect must repeat the request, and no body is read beyond a
 // limit.
 //
-// It is tested through those packages, in httpquorum/connections_test.go,
+// It is tested through those packages, in httpquorum/connections_test.go, httpquorum/idle_test.go,
 // httpquorum/httpquorum_test.go, httpquorum/proof_test.go and httpgossip/exchange_test.go.
 package httpcall
 

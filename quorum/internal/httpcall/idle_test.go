@@ -1,0 +1,29 @@
+package httpcall
+
+import (
+	"fmt"
+	"net/http"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// Each minute another host vanishes, as in a cluster whose addresses keep changing.
+func TestNotesOfPurgesExpire(t *testing.T) {
+	for idleTimeout, want := range map[time.Duration]int{90 * time.Second: 2, 0: 61} {
+		synctest.Test(t, func(t *testing.T) {
+			shared := &transport{Transport: &http.Transport{IdleConnTimeout: idleTimeout}}
+			for host := range 200 {
+				time.Sleep(time.Minute)
+				shared.purge(fmt.Sprint(host))
+			}
+			notes := 0
+			for range shared.purges.Range {
+				notes++
+			}
+			require.Equal(t, want, notes)
+		})
+	}
+}
