@@ -43,7 +43,8 @@ func (c *concurrency) succeeded(d time.Duration) {
 	}
 }
 
-// endSample halves the limit if a standing queue has made the sends a quarter slower.
+// endSample halves the limit if a standing queue has made the sends half as slow again. A lower threshold
+// would take group commit for a queue: there a lone write takes one fsync, and concurrent writes up to two.
 func (c *concurrency) endSample() {
 	mean := c.total / time.Duration(c.sends)
 	// A sample may also be fast because its hints are small, and as the base it would make all others seem
@@ -52,7 +53,7 @@ func (c *concurrency) endSample() {
 		c.base = mean
 	}
 	waited := c.fastest - c.base
-	c.queued = waited > max(c.base/4, harmlessDelay)
+	c.queued = waited > max(c.base/2, harmlessDelay)
 	c.sends = 0
 	c.total = 0
 

@@ -96,3 +96,54 @@ func TestReplayHoldsBackForAnOwnerThatSheds(t *testing.T) {
 		require.Less(t, sum.Load()/3000, int64(10), "sends at a time, on average")
 	})
 }
+
+// replayWithGroupCommit returns the time in which an idle store takes 3,000 hints. Each of its commits
+// has all writes that were waiting when it began. So a lone write takes one commit, and concurrent writes up to two.
+func replayWithGroupCommit(t *testing.T, commit func(writes int) time.Duration) time.Duration {
+	writes := make(chan chan struct{}, 1000)
+	defer close(writes)
+	go func() {
+		for first := range writes {
+			batch := []chan struct{}{first}
+			for len(writes) > 0 {
+				batch = append(batch, <-writes)
+			}
+			time.Sleep(commit(len(batch)))
+			for _, done := range batch {
+				close(done)
+			}
+		}
+	}()
+	send := func(context.Context, hints.Hint) error {
+		done := make(chan struct{})
+		writes <- done
+		<-done
+		time.Sleep(50 * time.Microsecond) // the answer is on its way while the next commit begins
+		return nil
+	}
+	start := time.Now()
+	require.NoError(t, hints.Replay(t.Context(), filled(t, 3000), "a", send))
+	return time.Since(start)
+}
+
+// An fsync takes 20 ms and varies by 30 %. One hint after the other would take a minute.
+func TestReplayTakesGroupCommitForNoQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		random := rand.New(rand.NewPCG(1, 2))
+		took := replayWithGroupCommit(t, func(int) time.Duration {
+			return time.Duration(float64(20*time.Millisecond) * (0.7 + 0.6*random.Float64()))
+		})
+		require.Less(t, took, 6*time.Second)
+	})
+}
+
+// A commit on a fast disk takes 0.3 ms, and 20 µs more for each write. With many sends at a time, each takes
+// several times as long as a lone send. But no caller of the owner would notice a wait of 2 ms.
+func TestReplayIgnoresAHarmlessDelay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		took := replayWithGroupCommit(t, func(writes int) time.Duration {
+			return time.Duration(300+20*writes) * time.Microsecond
+		})
+		require.Less(t, took, 150*time.Millisecond)
+	})
+}

@@ -1,0 +1,116 @@
+package quorum
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/distkit/distkit/internal/curves"
+	"github.com/distkit/distkit/internal/sleep"
+	"github.com/distkit/distkit/quorum"
+	"github.com/distkit/distkit/quorum/hints"
+	"github.com/distkit/distkit/quorum/httpquorum"
+	"github.com/stretchr/testify/require"
+)
+
+// Replica c has group commit, and no writes besides 3,000 hints. The requests are its reads, which need no disk.
+func TestHandoffWithGroupCommit(t *testing.T) {
+	const waiting = 3000
+	c := cluster{workers: 60, service: 50 * ms}
+	curves.Check(t, curves.Curve{
+		Capacity: c.capacity(),
+		Distance: ms,
+		Deadline: time.Second,
+		Duration: 6 * time.Second,
+		Recovery: time.Second,
+		Gate:     []float64{0.5},
+		Distkit: func(t *testing.T, w *curves.World) curves.Program {
+			w.UseAsDefault(t)
+			handler, err := httpquorum.NewHandler("c", newGroupCommit(t, w, c.store(w, "c")), nil)
+			require.NoError(t, err)
+			w.Serve(t, c.address("c"), c.server(handler))
+
+			client := c.newClient(t)
+			missed := hints.NewMemory(1 << 30)
+			for i := range waiting {
+				require.NoError(t, missed.Put(hints.Hint{Owner: "c", Key: key(i), Value: value}))
+			}
+			background(t, func(ctx context.Context) { _ = httpquorum.HandOff(ctx, client, missed, time.Second) })
+			return curves.Program{
+				Request: func(ctx context.Context, i int) error {
+					_, err := client.Get(ctx, quorum.Target{Node: "c", Owner: "c"}, key(i))
+					return err
+				},
+				Promise: func() error {
+					if left := missed.Stats().Hints; left > 0 {
+						return fmt.Errorf("%d of %d hints still wait", left, waiting)
+					}
+					return nil
+				},
+			}
+		},
+		Plain: func(t *testing.T, w *curves.World) curves.Program {
+			disk := newGroupCommit(t, w, c.store(w, "c"))
+			mux := http.NewServeMux()
+			mux.Handle("GET /", plainReplica(t, "c", disk.store))
+			mux.HandleFunc("PUT /", func(_ http.ResponseWriter, r *http.Request) { _ = disk.Put(r.Context(), "", nil) })
+			w.Serve(t, c.address("c"), c.server(mux))
+
+			p := plain{client: &http.Client{Transport: w.Transport(t)}, url: c.url}
+			background(t, func(ctx context.Context) {
+				for range waiting {
+					_ = p.call(ctx, http.MethodPut, "c", value)
+				}
+			})
+			return curves.Program{Request: func(ctx context.Context, _ int) error { return p.call(ctx, http.MethodGet, "c", nil) }}
+		},
+	})
+}
+
+// groupCommit is a store whose fsync takes 20 ms, varies by 30 %, and has all writes that were waiting
+// when it began. So a lone write takes one fsync, and concurrent writes take up to two.
+type groupCommit struct {
+	store
+	world  *curves.World
+	writes chan chan struct{} // each is closed after its fsync
+}
+
+func newGroupCommit(t *testing.T, w *curves.World, reads store) groupCommit {
+	g := groupCommit{reads, w, make(chan chan struct{}, 1000)}
+	random := rand.New(rand.NewPCG(1, 2))
+	background(t, func(ctx context.Context) {
+		for {
+			var batch []chan struct{}
+			select {
+			case first := <-g.writes:
+				batch = append(batch, first)
+			case <-ctx.Done():
+				return
+			}
+			time.Sleep(time.Microsecond) // so that the scheduler does not decide about writes that arrive together
+			for len(g.writes) > 0 {
+				batch = append(batch, <-g.writes)
+			}
+			sleep.For(ctx, time.Duration(float64(20*ms)*(0.7+0.6*random.Float64())))
+			for _, done := range batch {
+				close(done)
+			}
+		}
+	})
+	return g
+}
+
+func (g groupCommit) Put(ctx context.Context, _ string, _ []byte) error {
+	defer g.world.Begin()()
+	done := make(chan struct{})
+	g.writes <- done
+	select {
+	case <-done:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
