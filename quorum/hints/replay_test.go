@@ -131,6 +131,35 @@ func TestReplayExpires(t *testing.T) {
 	})
 }
 
+// Each replay fails at the first hints that it sends, so it must expire the old hints before it sends any.
+func TestHintsForADeadOwnerExpire(t *testing.T) {
+	for _, failure := range []error{errors.New("connection refused"), context.DeadlineExceeded} {
+		for _, s := range []hints.Store{filled(t, 0), open(t, t.TempDir(), hints.WithSync(-1))} {
+			var letters []string
+			dead := hints.WithDeadLetters(3, func(h hints.Hint, err error) error {
+				require.ErrorIs(t, err, hints.ErrExpired)
+				letters = append(letters, h.Key)
+				return nil
+			})
+			send := func(context.Context, hints.Hint) error { return failure }
+
+			var stored []string
+			for second := range 100 {
+				now := noon.Add(time.Duration(second) * time.Second)
+				for range 10 {
+					stored = append(stored, fmt.Sprint(len(stored)))
+					require.NoError(t, s.PutAt(now, hints.Hint{Owner: "a", Key: stored[len(stored)-1]}))
+				}
+				err := hints.ReplayAt(t.Context(), now.Add(time.Second), s, "a", send, hints.WithWindow(time.Minute), dead)
+				require.ErrorIs(t, err, failure)
+			}
+			require.Equal(t, 600, len(pending(s, "a")), "the hints of a minute")
+			require.Equal(t, stored[:400], letters)
+			require.EqualValues(t, 400, s.(interface{ Stats() hints.Stats }).Stats().Expired)
+		}
+	}
+}
+
 // foreign is a Store of a type that is not from the package.
 type foreign struct{ hints.Store }
 

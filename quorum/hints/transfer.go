@@ -121,14 +121,18 @@ func (t *transfer) pass(ctx context.Context, turn turn) {
 	}
 
 	for h := range waiting {
-		if t.turnOf(h.ID) != turn {
-			continue
-		}
 		if t.now.Sub(h.At) > t.window {
-			t.expire(h)
+			// The first pass expires the hints of all turns, because a dead owner never gets a second pass.
+			// The oldest hints come first, so this happens before a send can fail.
+			if turn == freshHints {
+				t.expire(h)
+			}
 			if t.stopped {
 				break
 			}
+			continue
+		}
+		if t.turnOf(h.ID) != turn {
 			continue
 		}
 		for t.inFlight >= t.limit && !t.stopped {
