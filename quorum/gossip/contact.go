@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/cespare/xxhash/v2"
+	"github.com/distkit/distkit/quorum/internal/namesake"
 )
 
 // contact is what a node says about itself. Only that node writes it, and the highest revision
@@ -75,6 +76,9 @@ func (t *Table) mergeContacts(contacts map[string]contact, limit uint64) {
 		case c.revision > limit:
 			t.stats.Refused++
 		case name == t.self:
+			if c.after(n.contact) && c.address != n.contact.address {
+				t.claim = namesake.Claim{Heard: true, Address: c.address}
+			}
 			n.contact.refute(c)
 		case c.after(n.contact):
 			n.contact = c

@@ -135,6 +135,7 @@ func (t *Table) refute(me *node, e entry) bool {
 	case e.version.after(me.version):
 		me.version.incarnation = e.version.incarnation + 1
 		t.newcomer.began = me.version.incarnation // the numbers before it were another process's
+		t.claim.Heard = true
 	case e.version == me.version && len(e.suspects) > 0:
 		me.version.incarnation++
 	default:

@@ -12,6 +12,7 @@ import (
 	"github.com/distkit/distkit/internal/invariants"
 	"github.com/distkit/distkit/internal/nocopy"
 	"github.com/distkit/distkit/internal/options"
+	"github.com/distkit/distkit/quorum/internal/namesake"
 )
 
 var (
@@ -62,6 +63,8 @@ type Table struct {
 	// contacts is set once this table has a contact or has seen contactMark. Its digests then
 	// carry that mark.
 	contacts bool
+	// claim is set when this node overrules another process with its name, and cleared by takeClaim.
+	claim namesake.Claim
 	// wake is made by Watch, and closed by publish after anything that may have changed a member.
 	wake chan struct{}
 	// down has the nodes that are down, for Up. publish replaces the map and never changes it.
@@ -102,7 +105,8 @@ func (n *node) member() bool { return n.admin.Status == Member && !n.expired }
 func (n *node) able() bool { return n.member() && n.live != Down }
 
 // New returns the table of the node self, whose name has 1 to 255 bytes. The table contains
-// no other nodes, and self becomes a member when it joins.
+// no other nodes, and self becomes a member when it joins. Processes that run at the same time need
+// different names, or the others take them for one member whose address keeps changing.
 func New(self string, opts ...Option) (*Table, error) {
 	if err := checkName(self); err != nil {
 		return nil, err

@@ -18,6 +18,7 @@ import (
 	"github.com/distkit/distkit/internal/options"
 	"github.com/distkit/distkit/quorum/gossip"
 	"github.com/distkit/distkit/quorum/internal/httpcall"
+	"github.com/distkit/distkit/quorum/internal/namesake"
 )
 
 // Node connects a table to those of the other nodes. It answers them as an http.Handler, and
@@ -38,6 +39,8 @@ type Node struct {
 	// generations has, as of the last round, the generation of each member, and of each node that
 	// has left only because it is down.
 	generations map[string]uint64
+
+	contest contest // only round uses it
 
 	exchanges, failures atomic.Uint64
 }
@@ -114,6 +117,11 @@ func (n *Node) Run(ctx context.Context) {
 // round ticks the table, and passes the calls of one interval to start.
 func (n *Node) round(ctx context.Context, random *rand.Rand, start func(func())) {
 	n.table.Tick()
+	if n.contest.note(namesake.TakeClaim(n.table), time.Now(), n.table.Interval()) {
+		err := n.contest.err(n.table.Name())
+		start(func() { n.onError(err) }) // no tick waits for the user's function
+	}
+
 	up, down := n.up(), n.down()
 	call := func(peers []peer, attempts int) {
 		random.Shuffle(len(peers), func(i, j int) { peers[i], peers[j] = peers[j], peers[i] })

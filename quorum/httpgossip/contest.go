@@ -1,0 +1,58 @@
+package httpgossip
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/distkit/distkit/quorum/internal/namesake"
+)
+
+const (
+	// contestedFor is the time for which two processes may share a name, as they do in a restart that overlaps.
+	contestedFor = 30 * time.Second
+	// reportEvery is the least time between two reports of a contest.
+	reportEvery = time.Minute
+
+	// A contest has ended after quietRounds intervals without a claim, and at least quietTime. A claim
+	// and its answer take some rounds to travel, and more in a larger cluster.
+	quietRounds = 20
+	quietTime   = 10 * time.Second
+)
+
+// contest finds out that two processes use one name. Each of them takes the records of the other for
+// those of a predecessor and overrules them, so the claims of a namesake never end.
+type contest struct {
+	first, last time.Time // the claims with which the contest began, and so far ends
+	address     string    // that of the other process, or "" if it has claimed none
+	reported    time.Time
+}
+
+// note takes the claim of one round, and reports whether the user should be told now.
+func (c *contest) note(claim namesake.Claim, now time.Time, interval time.Duration) bool {
+	if !claim.Heard {
+		return false
+	}
+	if now.Sub(c.last) > max(quietRounds*interval, quietTime) {
+		c.first = now
+		c.address = ""
+	}
+	c.last = now
+	c.address = cmp.Or(claim.Address, c.address)
+
+	if now.Sub(c.first) < contestedFor || now.Sub(c.reported) < reportEvery {
+		return false
+	}
+	c.reported = now
+	return true
+}
+
+// err describes the contest for a name.
+func (c *contest) err(name string) error {
+	where := ""
+	if c.address != "" {
+		where = fmt.Sprintf(" at %q", c.address)
+	}
+	lasted := c.last.Sub(c.first).Round(time.Second)
+	return fmt.Errorf("httpgossip: another process%s has used this node's name %q for %v, want a name of its own for each process", where, name, lasted)
+}

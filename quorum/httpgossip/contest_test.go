@@ -1,0 +1,93 @@
+package httpgossip_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/distkit/distkit/quorum/gossip"
+	"github.com/stretchr/testify/require"
+)
+
+// contests returns the errors so far that report a namesake.
+func (n *network) contests() (reports []string) {
+	n.change(func() { reports = slices.Clone(n.errors) })
+	return slices.DeleteFunc(reports, func(err string) bool { return !strings.Contains(err, "has used this node's name") })
+}
+
+func TestTwoProcessesWithOneNameAreReported(t *testing.T) {
+	for _, interval := range []time.Duration{250 * time.Millisecond, time.Second} {
+		simulate(t, func(t *testing.T, n *network) {
+			all := n.cluster("abc", gossip.WithInterval(interval))
+			all = append(all, n.start("c", "c2", []string{"a"}, gossip.WithInterval(interval)))
+			time.Sleep(29 * time.Second)
+			require.Empty(t, n.contests())
+
+			time.Sleep(26 * time.Second)
+			reports := n.contests()
+			slices.Sort(reports)
+			require.Len(t, reports, 2, "one from each of the two")
+			require.Contains(t, reports[0], `httpgossip: another process at "http://c/gossip" has used this node's name "c" for `)
+			require.Contains(t, reports[1], `another process at "http://c2/gossip"`)
+
+			time.Sleep(25 * time.Second)
+			require.Len(t, n.contests(), 2, "at most one in a minute")
+			time.Sleep(time.Minute)
+			require.Len(t, n.contests(), 4)
+			for _, p := range all {
+				require.Zero(t, p.Stats().Failures)
+			}
+
+			all[2].kill()
+			time.Sleep(10 * time.Second)
+			before := n.contests()
+			time.Sleep(3 * time.Minute)
+			require.Equal(t, before, n.contests(), "the reports end with the mistake")
+		})
+	}
+}
+
+// The second process has a copy of the first one's settings, so only their heartbeats differ.
+func TestANamesakeWithTheSameAddressIsReported(t *testing.T) {
+	simulate(t, func(t *testing.T, n *network) {
+		n.cluster("abc")
+		n.start("c", "c", []string{"a"})
+		time.Sleep(50 * time.Second)
+		require.Len(t, n.contests(), 2)
+		require.Contains(t, n.contests()[0], `another process has used this node's name "c"`)
+	})
+}
+
+func TestARestartIsNoNamesake(t *testing.T) {
+	for _, overlap := range []time.Duration{0, 5 * time.Second, 20 * time.Second} {
+		simulate(t, func(t *testing.T, n *network) {
+			old := n.cluster("abc")[2]
+			for i := range 4 {
+				next := n.start("c", fmt.Sprint("c", i), []string{"a"})
+				time.Sleep(overlap)
+				old.kill()
+				old = next
+				time.Sleep(20 * time.Second)
+			}
+			time.Sleep(time.Minute)
+			require.Empty(t, n.contests(), "an overlap of %v", overlap)
+		})
+	}
+}
+
+// A node also raises its incarnation when it is suspected, which here happens every ten seconds.
+func TestANodeThatIsOftenSuspectedHasNoNamesake(t *testing.T) {
+	simulate(t, func(t *testing.T, n *network) {
+		all := n.cluster("abc")
+		for range 12 {
+			n.change(func() { n.cut = func(from, to string) bool { return from == "c" || to == "c" } })
+			time.Sleep(4 * time.Second)
+			n.change(func() { n.cut = nil })
+			time.Sleep(6 * time.Second)
+		}
+		require.Empty(t, n.contests())
+		require.Equal(t, gossip.Member, all[0].table.State("c").Status)
+	})
+}
