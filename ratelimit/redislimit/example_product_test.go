@@ -16,7 +16,7 @@ import (
 )
 
 // An organization has tokens for a day and a month. Each of its keys has a rate, and limits on input and
-// output tokens.
+// output tokens. docs/ratelimit/metered.md has a whole gateway, with authentication and slots.
 func Example_organizations() {
 	check := func(errs ...error) {
 		if err := errors.Join(errs...); err != nil {
@@ -60,7 +60,8 @@ func Example_organizations() {
 	key, err2 := httplimit.New(requests, httplimit.WithKey(httplimit.KeyByHeader("API-Key")), httplimit.WithOnDeny(refusal),
 		httplimit.WithMeter(promptTokens, input), httplimit.WithMeter(maxOutput, output))
 	check(err1, err2)
-	handler := org.Handler(key.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	// The key is outside, so a request that it refuses takes nothing from the organization.
+	handler := key.Handler(org.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		in, out := int64(9000), int64(200) // as the model reports them
 		httplimit.SetMeterCost(r.Context(), input, in)
 		httplimit.SetMeterCost(r.Context(), output, out)

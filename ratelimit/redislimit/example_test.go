@@ -275,13 +275,13 @@ func Example_metered() {
 		panic(err)
 	}
 	handler := limit.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		httplimit.SetCost(r.Context(), 0)
-		var cost int64
+		httplimit.SetCost(r.Context(), 0) // a model that fails costs nothing
+		cost := estimate(r)               // the prompt counts from the first chunk on
 		for chunk := range generate(r) {
-			fmt.Fprint(w, chunk.text)
-			http.NewResponseController(w).Flush()
 			cost += chunk.tokens
 			httplimit.SetCost(r.Context(), cost) // local; the middleware settles when the handler returns
+			fmt.Fprint(w, chunk.text)
+			http.NewResponseController(w).Flush()
 		}
 	}))
 

@@ -1,0 +1,209 @@
+package redislimit_test
+
+// This file is the gateway that docs/ratelimit/metered.md prints. manual_test.go runs it.
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/distkit/distkit/ratelimit"
+	"github.com/distkit/distkit/ratelimit/httplimit"
+	"github.com/distkit/distkit/ratelimit/redislimit"
+	"github.com/redis/go-redis/v9"
+)
+
+func runGateway(listener net.Listener, client *redis.Client, accounts map[string]account, model upstream) error {
+	monthly := func(key string) ratelimit.Quota { return ratelimit.Monthly(5_000_000, 1, time.UTC) }
+	requests, err1 := redislimit.New(client, ratelimit.PerMinute(60), redislimit.WithPrefix("api:requests:"))
+	tokens, err2 := redislimit.New(client, ratelimit.PerMinute(100_000), redislimit.WithPrefix("api:tokens:"))
+	streams, err3 := redislimit.NewSlots(client, func(key string) int { return 4 }, redislimit.WithPrefix("api:"))
+	month, err4 := redislimit.NewQuotas(client, monthly, redislimit.WithPrefix("api:"))
+	if err := errors.Join(err1, err2, err3, err4); err != nil {
+		return err
+	}
+	defer streams.Close()
+
+	limit, err := httplimit.New(requests, httplimit.WithKey(byKey), httplimit.WithOnDeny(refusal),
+		httplimit.WithSlots(streams), httplimit.WithMeter(bothTokens, tokens, month))
+	if err != nil {
+		return err
+	}
+	handler := model.relay(func(ctx context.Context, used usage) { httplimit.SetCost(ctx, used.In+used.Out) })
+	return serve(listener, accounts, limit.Handler(handler))
+}
+
+type account struct{ Key, Org string } // ids, not secrets, because Redis stores them
+
+type accountKey struct{}
+
+func byKey(r *http.Request) (string, error) {
+	return r.Context().Value(accountKey{}).(account).Key, nil
+}
+
+func byOrg(r *http.Request) (string, error) {
+	return r.Context().Value(accountKey{}).(account).Org, nil
+}
+
+func serve(listener net.Listener, accounts map[string]account, next http.Handler) error {
+	authenticate := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		a, ok := accounts[strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")]
+		if !ok {
+			http.Error(w, "unknown API key", http.StatusUnauthorized)
+			return
+		}
+		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), accountKey{}, a)))
+	})
+	server := &http.Server{Handler: http.MaxBytesHandler(authenticate, 256<<10), ReadTimeout: time.Minute, WriteTimeout: 10 * time.Minute}
+	return server.Serve(listener)
+}
+
+func peekBody(r *http.Request) []byte {
+	body, _ := io.ReadAll(r.Body)
+	r.Body = io.NopCloser(io.MultiReader(bytes.NewReader(body), r.Body)) // repeats an error too
+	return body
+}
+
+func promptTokens(r *http.Request) int64 { return int64(len(peekBody(r)) / 4) }
+
+func outputTokens(r *http.Request) int64 {
+	var request struct {
+		MaxTokens int64 `json:"max_tokens"`
+	}
+	if json.Unmarshal(peekBody(r), &request) != nil || request.MaxTokens < 1 {
+		return 4096
+	}
+	return min(request.MaxTokens, 4096)
+}
+
+func bothTokens(r *http.Request) int64 { return promptTokens(r) + outputTokens(r) }
+
+type upstream struct {
+	URL, Secret string
+	Client      *http.Client // with a Timeout, because a handler that hangs keeps its slot
+}
+
+func (u upstream) relay(report func(context.Context, usage)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		report(r.Context(), usage{}) // an upstream that fails costs nothing
+		body, err := io.ReadAll(r.Body)
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+			return
+		}
+		resp, err := u.post(r.Context(), body)
+		if err != nil {
+			http.Error(w, "the model is unavailable", http.StatusBadGateway)
+			return
+		}
+		defer resp.Body.Close()
+		w.Header().Set("Content-Type", resp.Header.Get("Content-Type"))
+		w.WriteHeader(resp.StatusCode)
+		if resp.StatusCode != http.StatusOK {
+			io.Copy(w, resp.Body)
+			return
+		}
+
+		used := usage{In: int64(len(body) / 4)}
+		http.NewResponseController(w).Flush()
+		answer := bufio.NewReader(resp.Body)
+		streams := strings.HasPrefix(resp.Header.Get("Content-Type"), "text/event-stream")
+		for err == nil {
+			var chunk []byte
+			if streams {
+				chunk, err = answer.ReadBytes('\n')
+			} else {
+				chunk, err = answer.ReadBytes(0) // all of it, because JSON has no byte 0
+			}
+			used.add(chunk)
+			report(r.Context(), used) // local; the middleware settles when the handler returns
+			w.Write(chunk)
+			http.NewResponseController(w).Flush()
+		}
+		if err != io.EOF {
+			panic(http.ErrAbortHandler) // or the client would take a part for the whole answer
+		}
+	}
+}
+
+func (u upstream) post(ctx context.Context, body []byte) (*http.Response, error) {
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, u.URL, bytes.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	r.Header.Set("Authorization", "Bearer "+u.Secret)
+	r.Header.Set("Content-Type", "application/json")
+	return u.Client.Do(r)
+}
+
+type usage struct {
+	In  int64 `json:"prompt_tokens"`
+	Out int64 `json:"completion_tokens"`
+}
+
+// add estimates the tokens of a chunk, or replaces all estimates if it has the model's figures.
+func (u *usage) add(chunk []byte) {
+	var c struct {
+		Choices []struct{ Delta struct{ Content string } }
+		Usage   *usage
+	}
+	json.Unmarshal(bytes.TrimPrefix(chunk, []byte("data:")), &c) // other lines leave c empty
+	for _, choice := range c.Choices {
+		u.Out += max(1, int64(len(choice.Delta.Content)/4))
+	}
+	if c.Usage != nil {
+		*u = *c.Usage
+	}
+}
+
+var refusal = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	status, code := http.StatusTooManyRequests, "rate_limit_exceeded"
+	if _, decided := httplimit.FromContext(r.Context()); !decided {
+		status, code = http.StatusServiceUnavailable, "server_error"
+	} else if w.Header().Get("X-Should-Retry") == "false" {
+		code = "insufficient_quota"
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	fmt.Fprintf(w, `{"error": {"message": %q, "type": %q, "code": %[2]q}}`, http.StatusText(status), code)
+})
+
+func runForOrganizations(listener net.Listener, client *redis.Client, accounts map[string]account, model upstream) error {
+	daily := func(org string) ratelimit.Quota { return ratelimit.Daily(1_000_000, time.UTC) }
+	monthly := func(org string) ratelimit.Quota { return ratelimit.Monthly(5_000_000, 1, time.UTC) }
+	keyRate, err1 := redislimit.New(client, ratelimit.PerMinute(100), redislimit.WithPrefix("key:requests:"))
+	keySlots, err2 := redislimit.NewSlots(client, func(key string) int { return 4 }, redislimit.WithPrefix("key:"))
+	input, err3 := redislimit.New(client, ratelimit.PerMinute(100_000), redislimit.WithPrefix("key:input:"))
+	output, err4 := redislimit.New(client, ratelimit.PerMinute(20_000), redislimit.WithPrefix("key:output:"))
+	orgRate, err5 := redislimit.New(client, ratelimit.PerMinute(600), redislimit.WithPrefix("org:requests:"))
+	orgSlots, err6 := redislimit.NewSlots(client, func(org string) int { return 16 }, redislimit.WithPrefix("org:"))
+	day, err7 := redislimit.NewQuotas(client, daily, redislimit.WithPrefix("org:day:"))
+	month, err8 := redislimit.NewQuotas(client, monthly, redislimit.WithPrefix("org:month:"))
+	if err := errors.Join(err1, err2, err3, err4, err5, err6, err7, err8); err != nil {
+		return err
+	}
+	defer keySlots.Close()
+	defer orgSlots.Close()
+
+	key, err1 := httplimit.New(keyRate, httplimit.WithKey(byKey), httplimit.WithOnDeny(refusal), httplimit.WithPolicy("key"),
+		httplimit.WithSlots(keySlots), httplimit.WithMeter(promptTokens, input), httplimit.WithMeter(outputTokens, output))
+	org, err2 := httplimit.New(orgRate, httplimit.WithKey(byOrg), httplimit.WithOnDeny(refusal), httplimit.WithPolicy("org"),
+		httplimit.WithSlots(orgSlots), httplimit.WithMeter(bothTokens, day, month))
+	if err := errors.Join(err1, err2); err != nil {
+		return err
+	}
+	handler := model.relay(func(ctx context.Context, used usage) {
+		httplimit.SetMeterCost(ctx, input, used.In)
+		httplimit.SetMeterCost(ctx, output, used.Out)
+		httplimit.SetCost(ctx, used.In+used.Out) // for all other meters
+	})
+	return serve(listener, accounts, key.Handler(org.Handler(handler)))
+}

@@ -1,0 +1,251 @@
+package redislimit_test
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distkit/distkit/internal/memnet"
+	"github.com/distkit/distkit/ratelimit"
+	"github.com/distkit/distkit/ratelimit/redislimit"
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// The model bills these tokens for each answer. It sends 100 chunks, from which the gateway estimates 200.
+const billedIn, billedOut, answerChunks = 1200, 256, 100
+
+// languageModel sends a chunk every 10 ms, and its figures in the last one. The field "model" of a request
+// selects a fault.
+func languageModel(w http.ResponseWriter, r *http.Request) {
+	var request struct {
+		Model  string
+		Stream bool
+	}
+	body, _ := io.ReadAll(r.Body)
+	figures := fmt.Sprintf(`"usage": {"prompt_tokens": %d, "completion_tokens": %d}`, billedIn, billedOut)
+	switch {
+	case json.Unmarshal(body, &request) != nil || r.Header.Get("Authorization") != "Bearer ours":
+		w.WriteHeader(http.StatusTeapot)
+		return
+	case request.Model == "overloaded":
+		w.WriteHeader(http.StatusInternalServerError)
+		return
+	case request.Model == "dead":
+		panic(http.ErrAbortHandler)
+	case !request.Stream:
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprintf(w, "{\n  \"choices\": [{\"message\": {\"content\": \"all\"}}],\n  %s\n}\n", figures)
+		return
+	}
+
+	w.Header().Set("Content-Type", "text/event-stream")
+	for range answerChunks {
+		http.NewResponseController(w).Flush()
+		time.Sleep(10 * time.Millisecond)
+		fmt.Fprint(w, `data: {"choices": [{"delta": {"content": "8 bytes "}}], "usage": null}`+"\n\n")
+	}
+	http.NewResponseController(w).Flush()
+	time.Sleep(10 * time.Millisecond)
+	if request.Model == "breaks" {
+		panic(http.ErrAbortHandler)
+	}
+	fmt.Fprintf(w, "data: {\"choices\": [], %s}\n\ndata: [DONE]\n\n", figures)
+}
+
+// printedGateway is a program of the manual with its model and a client. The keys alice and bob belong to
+// the organization acme.
+type printedGateway struct {
+	t        *testing.T
+	client   *http.Client
+	store    *redis.Client
+	id       string // begins the ids of all accounts
+	commands atomic.Int64
+}
+
+type gatewayProgram func(net.Listener, *redis.Client, map[string]account, upstream) error
+
+// withGateway runs test in virtual time, which stands still while Redis is asked. So the default timeout
+// of the program suffices on a busy machine too.
+func withGateway(t *testing.T, program gatewayProgram, test func(*testing.T, *printedGateway)) {
+	synctest.Test(t, func(t *testing.T) {
+		network := new(memnet.Network)
+		transport := &http.Transport{DialContext: network.Dial}
+		g := &printedGateway{t: t, client: &http.Client{Transport: transport}}
+		g.store, g.id = connect(t)
+		g.store.AddHook(g)
+
+		back := must[net.Listener](t)(network.Listen("127.0.0.2:80"))
+		front := must[net.Listener](t)(network.Listen("127.0.0.3:80"))
+		go http.Serve(back, http.HandlerFunc(languageModel))
+		accounts := map[string]account{"alice": {g.id + "alice", g.id + "acme"}, "bob": {g.id + "bob", g.id + "acme"}}
+		ended := make(chan error)
+		go func() { ended <- program(front, g.store, accounts, upstream{"http://127.0.0.2", "ours", g.client}) }()
+		defer func() {
+			time.Sleep(time.Minute)
+			transport.CloseIdleConnections()
+			back.Close()
+			front.Close()
+			assert.ErrorIs(t, <-ended, net.ErrClosed)
+		}()
+		test(t, g)
+	})
+}
+
+func (g *printedGateway) DialHook(next redis.DialHook) redis.DialHook { return next }
+
+func (g *printedGateway) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		g.commands.Add(1)
+		return next(ctx, cmd)
+	}
+}
+
+func (g *printedGateway) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		g.commands.Add(int64(len(cmds)))
+		return next(ctx, cmds)
+	}
+}
+
+// open sends a request of the given size in bytes.
+func (g *printedGateway) open(secret, model string, streams bool, size int) *http.Response {
+	body := fmt.Sprintf(`{"model": %q, "stream": %t, "max_tokens": 500}`, model, streams)
+	body += strings.Repeat(" ", size-len(body))
+	r := must[*http.Request](g.t)(http.NewRequest(http.MethodPost, "http://127.0.0.3", strings.NewReader(body)))
+	r.Header.Set("Authorization", "Bearer "+secret)
+	return must[*http.Response](g.t)(g.client.Do(r))
+}
+
+// ask returns the status and the body of a whole answer, after the gateway has settled.
+func (g *printedGateway) ask(secret, model string, streams bool) (status int, body string) {
+	resp := g.open(secret, model, streams, 4000)
+	defer resp.Body.Close()
+	data, err := io.ReadAll(resp.Body)
+	assert.Equal(g.t, model == "breaks", err != nil, "%s: %v", model, err)
+	synctest.Wait()
+	return resp.StatusCode, string(data)
+}
+
+// meter returns a function that tells how many tokens of its month an account has used since the last call.
+func (g *printedGateway) meter(prefix, name string) func() int64 {
+	quota := ratelimit.Monthly(5_000_000, 1, time.UTC)
+	month := must[*redislimit.Quotas](g.t)(redislimit.NewQuotas(g.store, func(string) ratelimit.Quota { return quota }, redislimit.WithPrefix(prefix)))
+	left := int64(5_000_000)
+	return func() int64 {
+		synctest.Wait()
+		before := left
+		left = must[ratelimit.Result](g.t)(month.Decide(ctx, g.id+name, 0)).Remaining
+		return before - left
+	}
+}
+
+func TestTheGatewaysOfTheManualBill(t *testing.T) {
+	for name, x := range map[string]struct {
+		program       gatewayProgram
+		prefix, payer string
+	}{
+		"keys":          {runGateway, "api:", "alice"},
+		"organizations": {runForOrganizations, "org:month:", "acme"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withGateway(t, x.program, func(t *testing.T, g *printedGateway) {
+				used := g.meter(x.prefix, x.payer)
+				for _, c := range []struct {
+					secret, model string
+					streams       bool
+					status        int
+					cost          int64
+				}{
+					{"alice", "good", true, http.StatusOK, billedIn + billedOut},
+					{"alice", "good", false, http.StatusOK, billedIn + billedOut},
+					{"alice", "breaks", true, http.StatusOK, 1000 + 2*answerChunks},
+					{"alice", "overloaded", true, http.StatusInternalServerError, 0},
+					{"alice", "dead", true, http.StatusBadGateway, 0},
+					{"invented", "good", true, http.StatusUnauthorized, 0},
+				} {
+					status, _ := g.ask(c.secret, c.model, c.streams)
+					assert.Equal(t, c.status, status, "%+v", c)
+					assert.Equal(t, c.cost, used(), "%+v", c)
+				}
+
+				for _, chunks := range []int64{0, 10, answerChunks} {
+					resp := g.open("alice", "good", true, 4000)
+					assert.Equal(t, int64(1500), used(), "the estimate of an open stream")
+					lines := bufio.NewScanner(resp.Body)
+					for range 2 * chunks {
+						require.True(t, lines.Scan())
+					}
+					resp.Body.Close()
+					assert.Equal(t, 1000+2*chunks, 1500+used(), "the client hangs up after %d chunks", chunks)
+				}
+
+				resp := g.open("alice", "good", true, 300_000)
+				resp.Body.Close()
+				assert.Equal(t, http.StatusBadRequest, resp.StatusCode)
+				assert.Zero(t, used(), "a body that is too large")
+			})
+		})
+	}
+}
+
+func TestAKeyOfTheManualCannotHarmItsOrganization(t *testing.T) {
+	withGateway(t, runForOrganizations, func(t *testing.T, g *printedGateway) {
+		served := 0
+		for i := range 4000 {
+			if status, _ := g.ask("alice", "overloaded", false); status != http.StatusTooManyRequests {
+				served++
+			}
+			if i%40 == 0 {
+				status, body := g.ask("bob", "overloaded", false)
+				require.Equal(t, http.StatusInternalServerError, status, body)
+				served++
+			}
+		}
+		// A request that passes asks eight limiters, settles four meters and frees two slots.
+		t.Logf("%d commands for %d requests that passed", g.commands.Load(), served)
+		assert.Less(t, g.commands.Load(), int64(14*served+100))
+	})
+}
+
+func TestTheRefusalsOfTheManual(t *testing.T) {
+	withGateway(t, runForOrganizations, func(t *testing.T, g *printedGateway) {
+		refuses := func(wantStatus int, wantCode string) {
+			status, body := g.ask("alice", "good", false)
+			assert.Equal(t, wantStatus, status)
+			assert.Contains(t, body, `"code": "`+wantCode+`"`)
+		}
+
+		var open []io.Closer
+		for range 4 {
+			open = append(open, g.open("alice", "good", true, 4000).Body)
+		}
+		refuses(http.StatusTooManyRequests, "rate_limit_exceeded")
+		for _, body := range open {
+			body.Close()
+		}
+		synctest.Wait()
+
+		// Foreign data under its key makes the rate of the organization fail, and only that limiter.
+		rate := "org:requests:" + g.id + "acme"
+		require.NoError(t, g.store.Del(ctx, rate).Err())
+		require.NoError(t, g.store.LPush(ctx, rate, "foreign").Err())
+		refuses(http.StatusServiceUnavailable, "server_error")
+		require.NoError(t, g.store.Del(ctx, rate).Err())
+
+		quota := func(string) ratelimit.Quota { return ratelimit.Monthly(5_000_000, 1, time.UTC) }
+		month := must[*redislimit.Quotas](t)(redislimit.NewQuotas(g.store, quota, redislimit.WithPrefix("org:month:")))
+		require.NoError(t, month.Charge(ctx, g.id+"acme", 5_000_000))
+		refuses(http.StatusTooManyRequests, "insufficient_quota")
+	})
+}
