@@ -94,7 +94,8 @@ func (b *Backed[K, V]) backed() *loading.Backed[K, V] {
 
 // Get returns the value of key, and loads it from the Store if necessary. If there is no
 // value, the error wraps ErrNotFound. If key is being loaded or written, Get waits for the
-// result. If ctx ends first, it returns the error of ctx. With StaleIfError, Get returns the
+// result, except for a write that follows a failed write of key. If ctx ends first, it
+// returns the error of ctx. With StaleIfError, Get returns the
 // expired value if the load fails, is slow, or ctx ends. A load is canceled when no caller
 // needs it. Its result is not cached if the key was written or invalidated meanwhile.
 //
@@ -122,11 +123,12 @@ func (b *Backed[K, V]) Peek(key K) (value V, ok bool) {
 
 // Set sets the value of key. Writes of a key take effect in the order of the calls. With
 // WriteThrough and WriteAround, Set saves the value first. If that fails, it returns the
-// error. Then the Store may hold the old value or the new one, and the cache holds none. If
-// ctx ends before the Store returns, Set returns the error of ctx at once. A save that has begun
-// then gets one more second before its context ends, so that a commit is not interrupted, unless such
-// saves have lately piled up. The key of an interrupted save is invalidated again a second later.
-// Other writes of the key wait for such a save, but reads do not.
+// error. Then the Store may hold the old value or the new one, and the cache holds none.
+//
+// The context of Save ends with ctx. Set then waits up to 100 ms for the error of the Store, and otherwise
+// returns the error of ctx. A save that has failed may still commit, after a reader has cached the old
+// value. So b calls Expire for the key about 0.1, 1 and 10 seconds after the failure, for up to 5,000 keys
+// at a time.
 //
 // With WriteBehind, Set returns when the value is cached and marked as
 // unsaved. While DirtyLimit other keys are unsaved, it waits. If ctx ends first, it changes
@@ -268,7 +270,7 @@ func (b *Backed[K, V]) Flush(ctx context.Context) error { return b.backed().Flus
 // Store have returned or timed out. If ctx ends first, Close cancels these calls, reports
 // each unsaved key to OnError, and returns an error with their number; callers that wait for
 // the Store get ErrClosed. You may call Close again to continue. Peek still returns cached
-// and unsaved values.
+// and unsaved values, except those of keys whose write has failed in the last 10 seconds.
 func (b *Backed[K, V]) Close(ctx context.Context) error {
 	if b.made == nil {
 		return nil

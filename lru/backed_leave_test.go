@@ -3,6 +3,7 @@ package lru_test
 import (
 	"context"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -64,14 +65,14 @@ func TestACallerThatLeavesDuringTheCommit(t *testing.T) {
 			for want, write := range writes {
 				t.Run(fmt.Sprint(why, "/", mode, "/", want), func(t *testing.T) {
 					synctest.Test(t, func(t *testing.T) {
-						s := committing{newShelf(t, map[int]int{1: 10}), time.Second}
+						s := committing{newShelf(t, map[int]int{1: 10}), 50 * time.Millisecond}
 						c := newBacked(t, 10, s, lru.Backing[int]{Writes: mode})
 						begun := time.Now()
 						assert.Equal(t, why, write(leaving(t, patience), c))
 						assert.Equal(t, patience, time.Since(begun), "the caller does not wait")
 
-						_, _ = c.Get(bg, 1) // either value is right while the write is in progress
-						time.Sleep(time.Second)
+						wants(t, c, 1, 10)
+						time.Sleep(101 * time.Millisecond)
 						wants(t, c, 1, want)
 					})
 				})
@@ -80,11 +81,9 @@ func TestACallerThatLeavesDuringTheCommit(t *testing.T) {
 	}
 }
 
-// Abandoned saves must not pile up in front of a slow database.
-func TestASaveEndsASecondAfterItsCaller(t *testing.T) {
+func TestASaveEndsWithItsCaller(t *testing.T) {
 	for why, leaving := range departures {
-		// A caller that has left before the save begins gives it no time at all.
-		for patience, want := range map[time.Duration]time.Duration{time.Second: 2 * time.Second, 0: 0} {
+		for _, patience := range []time.Duration{time.Second, 0} {
 			synctest.Test(t, func(t *testing.T) {
 				var event lru.Event
 				s := newShelf(t, nil)
@@ -94,63 +93,67 @@ func TestASaveEndsASecondAfterItsCaller(t *testing.T) {
 				synctest.Wait()
 				assert.Equal(t, why, c.Set(ctx, 1, 11))
 				closes(t, c)
-				assert.Equal(t, lru.Event{Method: "Save", Keys: 1, Duration: want, Err: why}, event)
+				assert.Equal(t, lru.Event{Method: "Save", Keys: 1, Duration: patience, Err: why}, event)
 			})
 		}
 	}
 }
 
-// The commit outlasts the second, or the client gives up at the deadline that it sees.
-func TestAnInterruptedCommitIsInvalidatedAgain(t *testing.T) {
-	for name, s := range map[string]func(*shelf) lru.Store[int, int]{
-		"a slow commit": func(s *shelf) lru.Store[int, int] { return committing{s, 1900 * time.Millisecond} },
-		"gRPC":          func(s *shelf) lru.Store[int, int] { return punctual{committing{s, 900 * time.Millisecond}} },
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				c := newBacked(t, 10, s(newShelf(t, map[int]int{1: 10})), lru.Backing[int]{})
-				assert.ErrorIs(t, c.Set(within(t, time.Millisecond), 1, 11), context.DeadlineExceeded)
-				for c.Stats().SaveErrors == 0 { // until the save has ended
-					time.Sleep(100 * time.Millisecond)
-				}
-				wants(t, c, 1, 10)
-				time.Sleep(time.Second + 1)
-				wants(t, c, 1, 11)
-			})
+// The first request is aborted while it waits for a connection. The user's next one goes to another server.
+func TestAnAbortedWriteDoesNotOverwriteTheNext(t *testing.T) {
+	for _, leaving := range departures {
+		synctest.Test(t, func(t *testing.T) {
+			s := newShelf(t, nil)
+			s.takes = 300 * time.Millisecond
+			busy := newBacked(t, 10, s, lru.Backing[int]{})
+			assert.Error(t, busy.Set(leaving(t, 50*time.Millisecond), 1, 11))
+			s.put(1, 12)
+			time.Sleep(time.Minute)
+			wants(t, busy, 1, 12)
 		})
 	}
 }
 
-// punctual enforces the deadline of a context itself.
-type punctual struct{ committing }
-
-func (p punctual) Save(ctx context.Context, key, value int) error {
-	deadline, _ := ctx.Deadline()
-	ctx, cancel := context.WithDeadline(bg, deadline)
-	defer cancel()
-	return p.committing.Save(ctx, key, value)
+func TestACanceledJobStops(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShelf(t, nil)
+		pool := make(chan struct{}, 4)
+		var begun atomic.Int64
+		s.meddle = func(ctx context.Context, _ string, _ int) error {
+			select {
+			case pool <- struct{}{}:
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+			begun.Add(1)
+			time.Sleep(2 * time.Millisecond)
+			<-pool
+			return nil
+		}
+		c := newBacked(t, 10, s, lru.Backing[int]{})
+		ctx := departures[context.Canceled](t, 41*time.Millisecond)
+		var job sync.WaitGroup
+		for key := range 1000 {
+			job.Go(func() { _ = c.Set(ctx, key, 1) })
+		}
+		job.Wait()
+		closes(t, c)
+		assert.EqualValues(t, 21*cap(pool), begun.Load())
+	})
 }
 
-func TestSavesThatPileUpGetNoFurtherSecond(t *testing.T) {
+func TestTheRetryOfALostQuerySucceeds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var took atomic.Int64
 		s := newShelf(t, nil)
-		s.takes = time.Hour
-		c := newBacked(t, 10, s, lru.Backing[int]{}, lru.WithObserver(func(_ context.Context, e lru.Event) { took.Store(int64(e.Duration)) }))
-
-		// abandon returns how long the last of n saves has outlasted its caller.
-		abandon := func(n int) time.Duration {
-			for key := range n {
-				assert.ErrorIs(t, c.Set(within(t, time.Millisecond), key, 1), context.DeadlineExceeded)
+		s.meddle = func(ctx context.Context, _ string, _ int) error {
+			if s.count("save") == 1 {
+				<-ctx.Done()
 			}
-			time.Sleep(2 * time.Second)
-			return time.Duration(took.Load()) - time.Millisecond
+			return ctx.Err()
 		}
-		assert.Equal(t, time.Second, abandon(7))
-		assert.Equal(t, time.Second, abandon(8))
-		assert.Zero(t, abandon(1))
-		time.Sleep(30 * time.Second)
-		assert.Equal(t, time.Second, abandon(1))
+		c := newBacked(t, 10, s, lru.Backing[int]{})
+		assert.Error(t, c.Set(within(t, 200*time.Millisecond), 1, 11))
+		assert.NoError(t, c.Set(within(t, 200*time.Millisecond), 1, 11))
 	})
 }
 
@@ -191,25 +194,6 @@ func TestWritesRecoverFromAStall(t *testing.T) {
 	})
 }
 
-// Under a slight overload, few saves of a pile wait for the whole second.
-func TestOnlyAPileOfSlowSavesEndsTheFurtherSecond(t *testing.T) {
-	for takes, interrupted := range map[time.Duration]int{200 * time.Millisecond: 0, 300 * time.Millisecond: 1} {
-		synctest.Test(t, func(t *testing.T) {
-			s := newShelf(t, nil)
-			s.takes = takes
-			c := newBacked(t, 10, s, lru.Backing[int]{})
-			for key := range 8 {
-				assert.Error(t, c.Set(within(t, time.Millisecond), key, 1))
-			}
-			time.Sleep(time.Second)
-			assert.Error(t, c.Set(within(t, time.Millisecond), 8, 1))
-			closes(t, c)
-			assert.EqualValues(t, interrupted, c.Stats().SaveErrors, "saves of %v", takes)
-		})
-	}
-}
-
-// The second half of the saves begins while the first is abandoned, so it is interrupted.
 func TestManyCallersLeaveDuringTheirCommits(t *testing.T) {
 	const callers, flush = 60, 20 * time.Millisecond
 	for _, leaving := range departures {
@@ -217,20 +201,14 @@ func TestManyCallersLeaveDuringTheirCommits(t *testing.T) {
 			s := committing{newShelf(t, nil), flush}
 			c := newBacked(t, 1000, s, lru.Backing[int]{})
 			for key := range 2 * callers {
-				if key == callers {
-					time.Sleep(flush * 3 / 4)
-				}
+				time.Sleep(time.Millisecond)
 				s.put(key, 10)
 				go func() {
 					assert.Error(t, c.Set(leaving(t, flush/2), key, 11))
 					_, _ = c.Get(bg, key) // either value is right while the write is in progress
 				}()
 			}
-			time.Sleep(flush/4 + 1)
-			for key := range callers {
-				wants(t, c, key, 11)
-			}
-			time.Sleep(time.Second + flush)
+			time.Sleep(200 * time.Millisecond)
 			for key := range 2 * callers {
 				wants(t, c, key, 11)
 			}
@@ -238,28 +216,52 @@ func TestManyCallersLeaveDuringTheirCommits(t *testing.T) {
 	}
 }
 
-// The database answers a save only after its caller has left.
-func TestReadsDoNotWaitForAnAbandonedSave(t *testing.T) {
-	const patience, flush = 200 * time.Millisecond, 900 * time.Millisecond
-	for _, mode := range []lru.WriteMode{lru.WriteThrough, lru.WriteAround} {
-		t.Run(fmt.Sprint(mode), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				c := newBacked(t, 10, committing{newShelf(t, map[int]int{1: 10}), flush}, lru.Backing[int]{Writes: mode})
-				begun := time.Now()
-				go func() { assert.Error(t, c.Set(within(t, patience), 1, 11)) }()
-				synctest.Wait()
-				wants(t, c, 1, 10)
-				c.Invalidate(1)
-				wants(t, c, 1, 10)
-				assert.Equal(t, patience, time.Since(begun), "reads wait only as long as the caller of Set")
-
-				sum, err := c.Update(bg, 1, func(old int, _ bool) (int, bool) { return old + 100, true })
+// Each write misses its deadline, and the next one has been waiting in the queue, or begins before a load can end.
+func TestReadsPassWritesThatFollowAFailure(t *testing.T) {
+	const patience, loadTime = 200 * time.Millisecond, 300 * time.Millisecond
+	for _, load := range []struct {
+		writers int
+		pause   time.Duration
+	}{{20, 0}, {1, 0}, {1, loadTime / 2}} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newShelf(t, map[int]int{1: 10})
+			s.meddle = func(ctx context.Context, op string, _ int) error {
+				sleep.For(ctx, map[string]time.Duration{"load": loadTime, "save": time.Hour}[op])
+				return ctx.Err()
+			}
+			c := newBacked(t, 10, s, lru.Backing[int]{})
+			var group sync.WaitGroup
+			for range load.writers {
+				group.Go(func() {
+					for range 50 {
+						assert.Error(t, c.Set(within(t, patience), 1, 11))
+						time.Sleep(load.pause)
+					}
+				})
+				time.Sleep(patience / 20)
+			}
+			for range 20 {
+				value, err := c.Get(within(t, 2*(patience+loadTime)), 1)
 				assert.NoError(t, err)
-				assert.Equal(t, 111, sum, "a write waits for the commit")
-				wants(t, c, 1, 111)
-			})
+				assert.Equal(t, 10, value)
+			}
+			group.Wait()
 		})
 	}
+}
+
+func TestReadsWaitForWritesAgainAfterASuccess(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShelf(t, map[int]int{1: 10})
+		s.takes = 10 * time.Millisecond
+		c := newBacked(t, 10, s, lru.Backing[int]{Writes: lru.WriteAround})
+		assert.Error(t, c.Set(within(t, time.Millisecond), 1, 11))
+		assert.NoError(t, c.Set(bg, 1, 12))
+		go func() { assert.NoError(t, c.Set(bg, 1, 13)) }()
+		synctest.Wait()
+		wants(t, c, 1, 13)
+		assert.Zero(t, s.count("load"))
+	})
 }
 
 // slowAnswers reads a row at once, but takes a second to deliver it.
@@ -270,40 +272,70 @@ func (s slowAnswers) Load(ctx context.Context, key int) (int, error) {
 	return s.committing.Load(ctx, key)
 }
 
-func TestALoadThatOutlastsAnAbandonedSaveIsNotCached(t *testing.T) {
+func TestALoadThatOutlastsAWriteIsNotCached(t *testing.T) {
 	for _, mode := range []lru.WriteMode{lru.WriteThrough, lru.WriteAround} {
 		synctest.Test(t, func(t *testing.T) {
-			s := slowAnswers{committing{newShelf(t, map[int]int{1: 10}), 20 * time.Millisecond}}
-			c := newBacked(t, 10, s, lru.Backing[int]{Writes: mode})
-			assert.Error(t, c.Set(within(t, time.Millisecond), 1, 11))
+			s := newShelf(t, map[int]int{1: 10})
+			s.takes = 20 * time.Millisecond
+			c := newBacked(t, 10, slowAnswers{committing{s, 30 * time.Millisecond}}, lru.Backing[int]{Writes: mode})
+			assert.Error(t, c.Set(within(t, time.Millisecond), 1, 10))
+			time.Sleep(2 * time.Second) // so that no repetition hides the fault
+
 			go wants(t, c, 1, 10)
-			time.Sleep(20 * time.Millisecond)
-			wants(t, c, 1, 11) // does not join that load
-			time.Sleep(time.Second)
+			synctest.Wait()
+			assert.NoError(t, c.Set(bg, 1, 11))
+			go wants(t, c, 1, 11) // does not join that load
+			time.Sleep(2 * time.Second)
 			wants(t, c, 1, 11)
 		})
 	}
 }
 
-// The manual describes this limit, and the way around it.
-func TestATimeoutInsideASave(t *testing.T) {
-	for detached, want := range map[bool]time.Duration{false: 1200 * time.Millisecond, true: 300 * time.Millisecond} {
-		synctest.Test(t, func(t *testing.T) {
-			s := newShelf(t, nil)
-			s.meddle = func(ctx context.Context, _ string, _ int) error {
-				if detached {
-					ctx = context.WithoutCancel(ctx)
-				}
-				ctx, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
-				defer cancel()
-				<-ctx.Done()
-				return ctx.Err()
+// The older of two loads reads the row last, while the write is committed but has not returned.
+func TestReadsBesideAWriteNeverGoBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShelf(t, map[int]int{1: 10})
+		s.meddle = func(_ context.Context, op string, _ int) error {
+			switch {
+			case op == "save" && s.count(op) == 1:
+				return errDown
+			case op == "save":
+				time.Sleep(200 * time.Millisecond)
+				s.put(1, 11)
+				time.Sleep(500 * time.Millisecond)
+			case s.count(op) == 1:
+				time.Sleep(300 * time.Millisecond)
 			}
-			c := newBacked(t, 10, s, lru.Backing[int]{})
-			begun := time.Now()
-			assert.Error(t, c.Set(within(t, 200*time.Millisecond), 1, 11))
-			closes(t, c)
-			assert.Equal(t, want, time.Since(begun), "detached: %v", detached)
+			return nil
+		}
+		c := newBacked(t, 10, s, lru.Backing[int]{})
+		assert.Error(t, c.Set(bg, 1, 11))
+		var group sync.WaitGroup
+		group.Go(func() { assert.NoError(t, c.Set(bg, 1, 11)) })
+		group.Go(func() {
+			time.Sleep(150 * time.Millisecond) // the first repetition has invalidated the older load
+			wants(t, c, 1, 10)
 		})
-	}
+		wants(t, c, 1, 11)
+		wants(t, c, 1, 11)
+		group.Wait()
+	})
+}
+
+// A Save that detaches completes although its caller has left, and the next write of the key waits for it.
+func TestASaveThatDetaches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShelf(t, map[int]int{1: 10})
+		s.meddle = func(context.Context, string, int) error {
+			time.Sleep(time.Second)
+			return nil
+		}
+		c := newBacked(t, 10, s, lru.Backing[int]{})
+		begun := time.Now()
+		assert.ErrorIs(t, c.Set(within(t, 200*time.Millisecond), 1, 11), context.DeadlineExceeded)
+		assert.Equal(t, 300*time.Millisecond, time.Since(begun))
+		sum, err := c.Update(bg, 1, func(old int, _ bool) (int, bool) { return old + 100, true })
+		assert.NoError(t, err)
+		assert.Equal(t, 111, sum)
+	})
 }

@@ -1,7 +1,6 @@
 package lru
 
 import (
-	"errors"
 	"fmt"
 
 	"github.com/distkit/distkit/internal/codec"
@@ -17,7 +16,7 @@ var ErrNotFound = loading.ErrNotFound
 var ErrFull = loading.ErrFull
 
 // ErrReadOnly is the error of a write to a [Backed] whose Store comes from [ReadOnly].
-var ErrReadOnly = errors.New("lru: store is read-only")
+var ErrReadOnly = loading.ErrReadOnly
 
 // ErrClosed means that a cache was closed and does not load values any more.
 var ErrClosed = loading.ErrClosed

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/lru/internal/loading"
+	"github.com/distkit/distkit/lru/internal/repeat"
 )
 
 // Store is the slower system behind a Backed cache, such as a database. Several goroutines
@@ -13,8 +14,8 @@ import (
 // return soon after its context ends, which is after LoadTimeout or SaveTimeout at the latest.
 // If it does not return by then, the next change of the key does not wait for it.
 //
-// Without WriteBehind, the context of Save and Delete reports the deadline of their caller, but ends one
-// second after the caller's, so that a commit can finish; see [Backed.Set].
+// Without WriteBehind, the context of Save and Delete also ends with the context of their caller; see
+// [Backed.Set].
 //
 // When Save or Delete returns nil, the change must be committed. Load must see every committed change,
 // and no other. So no method may join a transaction that it finds in its context, and Load must not
@@ -70,6 +71,9 @@ func methodsOf[K comparable, V any](s Store[K, V]) loading.Store[K, V] {
 	if expiring, ok := s.(ExpiringStore[K, V]); ok {
 		m.LoadWithTTL = expiring.LoadWithTTL
 		m.LoadAll = nil // LoadAll returns no TTLs
+	}
+	if shared, ok := s.(repeat.Store[K]); ok {
+		m.Repetitions = shared.Repetitions()
 	}
 	return m
 }

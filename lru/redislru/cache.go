@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/distkit/distkit/lru"
+	"github.com/distkit/distkit/lru/internal/repeat"
 	"github.com/redis/go-redis/v9"
 )
 
@@ -35,6 +37,7 @@ type Cache[K comparable, V any] struct {
 	outbox   *outbox
 	source   *source[K, V]
 	server   *server
+	closing  *sync.Mutex // keeps a second Close from stopping the server while the first waits with repetitions
 }
 
 // New returns a cache of at most capacity values in this process. All processes use the same name,
@@ -69,16 +72,17 @@ func New[K comparable, V any](client redis.UniversalClient, name string, capacit
 		return nil, err
 	}
 
-	c := &Cache[K, V]{server: server}
+	c := &Cache[K, V]{server: server, closing: new(sync.Mutex)}
 	c.follower = newFollower(server, config, c.expire, func() { c.local.ExpireAll() })
 	c.outbox = newOutbox(server, c.follower, config.onError)
 	c.source = &source[K, V]{
-		store:    store,
-		server:   server,
-		config:   config,
-		codec:    newCodec[V](config),
-		follower: c.follower,
-		outbox:   c.outbox,
+		store:       store,
+		server:      server,
+		config:      config,
+		codec:       newCodec[V](config),
+		follower:    c.follower,
+		outbox:      c.outbox,
+		repetitions: repeat.New(c.repeat),
 	}
 	c.local, err = newLocal(capacity, c.source.asStore(), config)
 	if err == nil {
@@ -129,6 +133,7 @@ func (c *Cache[K, V]) start() error {
 
 // stop tells the goroutines of c to end, and leaves the hub.
 func (c *Cache[K, V]) stop() {
+	c.source.repetitions.Close()
 	c.follower.subscription.close()
 	c.server.stop()
 }
@@ -185,6 +190,9 @@ func (c *Cache[K, V]) Len() int {
 // if the store failed. It returns the same errors as [lru.Backed.Set], and never an error of Redis: an
 // invalidation that could not be sent is retried in the background. [Cache.Flush] waits for that.
 //
+// The context of Save ends with ctx. A save that has failed may still commit, so its key is invalidated
+// again after about 0.1, 1 and 10 seconds, for up to 5,000 keys at a time.
+//
 // Do not call Set inside a transaction. Write to the database yourself, and call [Cache.Invalidate]
 // after the commit.
 func (c *Cache[K, V]) Set(ctx context.Context, key K, value V) error {
@@ -198,7 +206,7 @@ func (c *Cache[K, V]) Delete(ctx context.Context, key K) error {
 
 // Invalidate announces that the values of keys were changed in the store. Call it after the
 // change is committed. If it returns an error that wraps [ErrUnavailable], this process has
-// dropped the values, and the invalidation is retried in the background.
+// dropped the values, and the invalidation is retried in the background. That also holds if ctx has ended.
 func (c *Cache[K, V]) Invalidate(ctx context.Context, keys ...K) error {
 	if err := checkKeys(keys...); err != nil {
 		return err
@@ -221,16 +229,23 @@ func (c *Cache[K, V]) InvalidateAll(ctx context.Context) error {
 
 // Flush waits until Redis has the invalidations of all calls that have returned. It returns nil at
 // once unless some are being retried. If ctx ends first, the error wraps ctx.Err() and
-// [ErrUnavailable].
+// [ErrUnavailable]. Flush does not wait for the repetitions that are planned after a failed write.
 func (c *Cache[K, V]) Flush(ctx context.Context) error { return c.made().outbox.flush(ctx) }
 
-// closeGrace is how long Close goes on after its context has ended. A program often closes its caches
-// with the context that a signal has just canceled.
-const closeGrace = 250 * time.Millisecond
+const (
+	// closeGrace is how long Close goes on after its context has ended. A program often closes its caches
+	// with the context that a signal has just canceled.
+	closeGrace = 250 * time.Millisecond
+	// commitGrace is the part of closeGrace in which Close may wait for commits. The rest is for Redis.
+	commitGrace = 150 * time.Millisecond
+)
 
 // Close waits for the calls of the store, and tries once more to send the invalidations that have
 // failed. If ctx ends, it gives up 250 ms later. It returns an error only if it had to cancel calls of
 // the store, or if invalidations are lost. Later calls of c return [lru.ErrClosed].
+//
+// If a write has failed in the last 10 seconds, Close waits 200 ms for its commit, and then invalidates the
+// key a last time.
 //
 // Close does not close the client. After the last cache of a client is closed, one read of the log
 // runs out within a second, or ends when the client is closed.
@@ -238,15 +253,18 @@ func (c *Cache[K, V]) Close(ctx context.Context) error {
 	if c.local == nil {
 		return nil
 	}
-	lenient, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	lenient, cancel := outlast(ctx, closeGrace)
 	defer cancel()
-	stop := context.AfterFunc(ctx, func() {
-		sleep(lenient, closeGrace, nil)
-		cancel()
-	})
-	defer stop()
+	patience, cancel := outlast(ctx, commitGrace)
+	defer cancel()
 
-	err := errors.Join(c.local.Close(lenient), c.outbox.close(lenient))
+	busy := c.local.Close(lenient)
+	unsent := c.outbox.close(lenient)
+	if unsent == nil {
+		c.queueRepetitions(patience)
+		unsent = c.outbox.close(lenient)
+	}
+	err := errors.Join(busy, unsent)
 	c.stop()
 	c.server.wait(lenient)
 	if err != nil && ctx.Err() != nil {

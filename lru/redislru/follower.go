@@ -237,8 +237,8 @@ func (f *follower) restart(ctx context.Context) error {
 
 // sync makes a check with read, which is server.readLog or a variant of it. caughtUp is true if this
 // check has counted, or an earlier one has while it ran.
-func (f *follower) sync(ctx context.Context, read func(context.Context, position, string) (tail, error)) (caughtUp bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, f.server.timeout)
+func (f *follower) sync(caller context.Context, read func(context.Context, position, string) (tail, error)) (caughtUp bool, err error) {
+	ctx, cancel := context.WithTimeout(caller, f.server.timeout)
 	defer cancel()
 	select {
 	case f.checking <- struct{}{}:
@@ -254,6 +254,9 @@ func (f *follower) sync(ctx context.Context, read func(context.Context, position
 	provenBefore := f.provenUntil
 	f.mu.Unlock()
 	t, err := read(ctx, after, history)
+	if err != nil && gaveUp(caller) {
+		return false, err // Redis has not failed, so the subscription stays
+	}
 
 	f.mu.Lock()
 	defer f.mu.Unlock()

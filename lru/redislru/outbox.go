@@ -99,7 +99,7 @@ func (o *outbox) send(ctx context.Context, keys []string) error {
 			return err
 		})
 		if err != nil {
-			o.queue(err, keys)
+			o.queue(faultOfRedis(ctx, err), keys)
 			return err
 		}
 		keys = keys[len(some):]
@@ -113,7 +113,16 @@ func (o *outbox) sendAll(ctx context.Context) error {
 	}
 	err := o.try(1, func() error { return o.follower.restart(ctx) })
 	if err != nil {
-		o.queue(err, nil)
+		o.queue(faultOfRedis(ctx, err), nil)
+	}
+	return err
+}
+
+// faultOfRedis returns err, or nil if the call has failed because its caller gave up. One impatient caller
+// must not make the next ones fail. If Redis really hangs, the retry finds that out.
+func faultOfRedis(ctx context.Context, err error) error {
+	if gaveUp(ctx) {
+		return nil
 	}
 	return err
 }
@@ -147,13 +156,13 @@ func (o *outbox) announce(ctx context.Context, keys []string, anyway bool) (logg
 	return logged, err
 }
 
-// queue leaves keys to the retries. No keys means all keys.
+// queue leaves keys to the retries. No keys means all keys. cause is nil unless Redis has failed.
 func (o *outbox) queue(cause error, keys []string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.failed += uint64(max(len(keys), 1))
 	o.failures++
-	o.cause = cause
+	o.cause = cmp.Or(cause, o.cause)
 	for _, key := range keys {
 		o.unsent[key] = o.unsent[key].with(o.failures)
 	}

@@ -102,6 +102,26 @@ func sleep(ctx context.Context, d time.Duration, signal <-chan struct{}) bool {
 	return ctx.Err() == nil
 }
 
+// outlast returns a context with the values of ctx that ends d after ctx.
+func outlast(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, func() {
+		sleep(longer, d, nil)
+		cancel()
+	})
+	return longer, func() {
+		stop()
+		cancel()
+	}
+}
+
+// gaveUp reports whether ctx has ended. Then the error of a call says nothing about Redis. A client that
+// copies the deadline to its socket may fail just before the timer of ctx fires, so the deadline counts too.
+func gaveUp(ctx context.Context) bool {
+	deadline, ok := ctx.Deadline()
+	return ctx.Err() != nil || (ok && !time.Now().Before(deadline))
+}
+
 // notify signals a channel with room for one, unless it is signaled already.
 func notify(signal chan<- struct{}) {
 	select {

@@ -4,20 +4,21 @@ import (
 	"context"
 	"fmt"
 	"sync/atomic"
-	"time"
 
 	"github.com/distkit/distkit/lru"
+	"github.com/distkit/distkit/lru/internal/repeat"
 )
 
 // source is the Store of the cache in this process. Each write goes to the user's store, and is
 // followed by an invalidation. Loads go through the second level, if there is one.
 type source[K comparable, V any] struct {
-	store    lru.Store[K, V]
-	server   *server
-	config   *config
-	codec    codec[V]
-	follower *follower
-	outbox   *outbox
+	store       lru.Store[K, V]
+	server      *server
+	config      *config
+	codec       codec[V]
+	follower    *follower
+	outbox      *outbox
+	repetitions *repeat.Schedule[K]
 
 	hits, misses, codecErrors atomic.Uint64
 }
@@ -27,7 +28,13 @@ func (s *source[K, V]) asStore() lru.Store[K, V] {
 	if _, batches := s.store.(batchLoader[K, V]); batches || s.config.secondTTL > 0 {
 		return s
 	}
-	return struct{ lru.Store[K, V] }{s}
+	return struct{ singleLoads[K, V] }{s}
+}
+
+// singleLoads has the methods of a source other than LoadAll.
+type singleLoads[K comparable, V any] interface {
+	lru.Store[K, V]
+	repeat.Store[K]
 }
 
 func (s *source[K, V]) Save(ctx context.Context, key K, value V) error {
@@ -35,7 +42,7 @@ func (s *source[K, V]) Save(ctx context.Context, key K, value V) error {
 		return err
 	}
 	defer s.invalidate(ctx, key)
-	return s.watch(ctx, key, s.store.Save(ctx, key, value))
+	return s.store.Save(ctx, key, value)
 }
 
 func (s *source[K, V]) Delete(ctx context.Context, key K) error {
@@ -43,25 +50,7 @@ func (s *source[K, V]) Delete(ctx context.Context, key K) error {
 		return err
 	}
 	defer s.invalidate(ctx, key)
-	return s.watch(ctx, key, s.store.Delete(ctx, key))
-}
-
-// commitTime is how long a commit may go on after its driver was interrupted, as in lru.
-const commitTime = time.Second
-
-// watch returns the error of a write. If the write was interrupted, it may become visible after its
-// invalidation, so watch sends a second one later.
-func (s *source[K, V]) watch(ctx context.Context, key K, err error) error {
-	deadline, ok := ctx.Deadline()
-	interrupted := ctx.Err() != nil || (ok && !time.Now().Before(deadline))
-	if err != nil && interrupted {
-		s.server.spawn(func() {
-			if sleep(s.server.life, commitTime, nil) {
-				s.invalidate(ctx, key)
-			}
-		})
-	}
-	return err
+	return s.store.Delete(ctx, key)
 }
 
 // invalidate runs however a write has ended, because the store may have changed even so.

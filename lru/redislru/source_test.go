@@ -251,22 +251,3 @@ func TestAValueOfAnotherHistoryIsAMiss(t *testing.T) {
 	db.rows.Store("k", "new")
 	assert.Equal(t, "new", get(t, open(t, server.client(), db, twoLevels), "k"))
 }
-
-// lateCommits is a table whose Save returns when it is interrupted, and leaves the commit to the test.
-type lateCommits struct{ *table[string, string] }
-
-func (lateCommits) Save(ctx context.Context, _, _ string) error {
-	<-ctx.Done()
-	return ctx.Err()
-}
-
-func TestAnInterruptedWriteIsAnnouncedTwice(t *testing.T) {
-	t.Parallel()
-	client, db := startRedis(t).client(), newTable("k")
-	writer := open(t, client, lateCommits{db}, twoLevels)
-	reader := open(t, client, db, twoLevels)
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
-	defer cancel()
-	assert.ErrorIs(t, writer.Set(ctx, "k", "new"), context.DeadlineExceeded)
-	eventually(t, "both invalidations have arrived", func() bool { return reader.Stats().Received == 2 })
-}

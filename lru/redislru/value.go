@@ -137,8 +137,8 @@ func (s *server) readFromNode(ctx context.Context, node *redis.Client, records [
 	return nil
 }
 
-// historyOf is history.lua for an answer to INFO. It returns false for a replica, which has the history
-// of its master but may lack the latest invalidations.
+// historyOf returns the replication ID in an answer to INFO, as history.lua does. It returns false for a
+// replica, which has the ID of its master but may lack the latest invalidations.
 func historyOf(info *redis.StringCmd) (history string, ok bool) {
 	const withoutID = "-"
 	text, err := info.Result()

@@ -105,7 +105,9 @@ func (c *Clock) Latest() int64 {
 	}
 	passed := int64(time.Since(start))
 	now := c.at(passed)
-	if passed >= 0 { // The virtual time of a bubble, which is in the past, passes without ticks.
+	// passed is negative under testing/synctest. Do not cache that time, because the CPU's counter does
+	// not follow it.
+	if passed >= 0 {
 		c.last.set(ticks, now)
 	}
 	return now

@@ -281,20 +281,27 @@ func (c *Call[K, V]) end() {
 // Write is a write of a key that others wait for.
 type Write[K comparable, V any] struct {
 	Result Result[V] // what a reader of the key gets if the write succeeds
-	Failed bool      // final when Answered is closed; a failed write may or may not have had an effect
+	Failed bool      // final when Done is closed; a failed write may or may not have had an effect
 	Begun  int64     // the start of the write by the owner's clock; the owner sets it
+
+	// AfterFailure is set if the previous write of the key has failed. Then this write will probably fail
+	// too, so readers do not wait for it, and it overtakes no call. Otherwise readers would starve behind
+	// a key whose writes all miss their deadlines.
+	AfterFailure bool
 
 	key         *Key[K, V]
 	turn, done  chan struct{}
-	answered    chan struct{} // made by Answered, and replaced with closed by answer
-	invalidated bool          // set by an invalidation: the written value is not cached
+	invalidated bool // set by an invalidation: the written value is not cached
 }
 
 // Write adds a write to the queue of key. It may begin when its Turn is closed.
-func (g *Group[K, V]) Write(key K, r Result[V]) *Write[K, V] {
+func (g *Group[K, V]) Write(key K, r Result[V]) *Write[K, V] { return g.WriteAfter(key, r, false) }
+
+// WriteAfter is Write for an owner that knows whether the last finished write of key has failed.
+func (g *Group[K, V]) WriteAfter(key K, r Result[V], failed bool) *Write[K, V] {
 	w := &Write[K, V]{Result: r, key: g.Hold(key), turn: closed, done: make(chan struct{})}
 	if w.key.write == nil {
-		w.begin()
+		w.begin(failed)
 	} else {
 		w.turn = make(chan struct{})
 		w.key.queue = append(w.key.queue, w)
@@ -306,7 +313,7 @@ func (g *Group[K, V]) Write(key K, r Result[V]) *Write[K, V] {
 // r answers them.
 func (g *Group[K, V]) Wrote(key K, r Result[V]) {
 	if k := g.find(key); k != nil {
-		k.overtake(&Write[K, V]{Result: r, done: closed, answered: closed})
+		k.overtake(&Write[K, V]{Result: r, done: closed})
 	}
 }
 
@@ -317,9 +324,14 @@ var closed = func() chan struct{} {
 	return c
 }()
 
-func (w *Write[K, V]) begin() {
+func (w *Write[K, V]) begin(afterFailure bool) {
 	w.key.write = w
-	w.key.overtake(w)
+	w.AfterFailure = afterFailure
+	if afterFailure {
+		w.key.Writes++
+	} else {
+		w.key.overtake(w)
+	}
 }
 
 // overtake lets w answer the callers that wait for older calls: they may return the
@@ -339,33 +351,6 @@ func (w *Write[K, V]) Turn() <-chan struct{} { return w.turn }
 
 // Done returns a channel that is closed when w is finished.
 func (w *Write[K, V]) Done() <-chan struct{} { return w.done }
-
-// Answered returns a channel that is closed when w is finished or abandoned. Readers wait for that.
-func (w *Write[K, V]) Answered() <-chan struct{} {
-	if w.answered == nil {
-		w.answered = make(chan struct{})
-	}
-	return w.answered
-}
-
-// answer wakes the readers that wait for w, unless that has happened already.
-func (w *Write[K, V]) answer(failed bool) {
-	if w.answered == closed {
-		return
-	}
-	w.Failed = failed
-	if w.answered != nil {
-		close(w.answered)
-	}
-	w.answered = closed
-}
-
-// Abandon tells readers that w has failed, so that they load the key themselves. Other writes still
-// wait for Finish, because they must not commit before w.
-func (w *Write[K, V]) Abandon() { w.answer(true) }
-
-// Abandoned reports whether Abandon was called for w, which is in progress.
-func (w *Write[K, V]) Abandoned() bool { return w.answered == closed }
 
 // Cacheable reports whether the key was not invalidated since w began.
 func (w *Write[K, V]) Cacheable() bool { return !w.invalidated }
@@ -387,15 +372,15 @@ func (w *Write[K, V]) Finish(failed bool) {
 	k := w.key
 	k.Writes++ // a reader of the key during w may have the old value
 	if k.calls != nil {
-		k.calls.invalidated = true // it began after Abandon, and may have read the old value too
+		k.calls.invalidated = true // it has run beside w, and may have read the old value too
 	}
-	w.answer(failed)
+	w.Failed = failed
 	close(w.done)
 	k.write = nil
 	if len(k.queue) > 0 {
 		next := k.queue[0]
 		k.queue = slices.Delete(k.queue, 0, 1)
-		next.begin()
+		next.begin(failed)
 		close(next.turn)
 	}
 	k.Release()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/lru/internal/cache"
+	"github.com/distkit/distkit/lru/internal/repeat"
 	"github.com/distkit/distkit/lru/internal/writeback"
 )
 
@@ -19,6 +20,8 @@ type Store[K comparable, V any] struct {
 	Save        func(context.Context, K, V) error
 	SaveAll     func(context.Context, map[K]V) error
 	Delete      func(context.Context, K) error
+
+	Repetitions *repeat.Schedule[K] // of a repeat.Store
 }
 
 // Writes holds the fields of lru.Backing that concern writes.
@@ -35,13 +38,13 @@ type Backed[K comparable, V any] struct {
 	Loader[K, item[V]]
 	Copier cache.Copier[K, V, item[V]]
 
-	store     Store[K, V]
-	writes    Writes
-	freshness freshness[K, V]
-	unsaved   *writeback.Buffer[K, V] // nil except with WriteBehind
-	refresher refresher[K]
-	abandoned abandoned
-	aborted   atomic.Bool // set when Close gives up; from then on no call of the Store begins
+	store       Store[K, V]
+	writes      Writes
+	freshness   freshness[K, V]
+	unsaved     *writeback.Buffer[K, V] // nil except with WriteBehind
+	refresher   refresher[K]
+	repetitions *repeat.Schedule[K] // the further invalidations after failed writes
+	aborted     atomic.Bool         // set when Close gives up; from then on no call of the Store begins
 
 	lastLoad     atomic.Int64 // the duration of the last successful load, if freshness needs it
 	saveErrors   atomic.Uint64
@@ -55,7 +58,10 @@ type Backed[K comparable, V any] struct {
 
 // NewBacked returns an empty cache. Package lru has validated all arguments.
 func NewBacked[K comparable, V any](plain cache.Config[K, V], config Config[K], s Store[K, V], w Writes, f Freshness) *Backed[K, V] {
-	b := &Backed[K, V]{store: s, writes: w}
+	b := &Backed[K, V]{store: s, writes: w, repetitions: s.Repetitions}
+	if b.repetitions == nil {
+		b.repetitions = repeat.New(b.repeat)
+	}
 
 	// The inner cache stores items, so the user's functions need adapters.
 	items := cache.Config[K, item[V]]{Options: plain.Options, Hasher: plain.Hasher, RunCallbacks: b.limitCallbacks}
@@ -217,6 +223,7 @@ const finalReport = time.Second
 
 func (b *Backed[K, V]) Close(ctx context.Context) error {
 	b.closed.Store(true)
+	b.closeRepetitions()
 
 	var unsaved, busy error
 	if b.unsaved != nil {

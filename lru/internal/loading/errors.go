@@ -14,6 +14,7 @@ var (
 	ErrTimeout   = errors.New("lru: timed out")
 	ErrLoadPanic = errors.New("lru: load did not return")
 	ErrNotFound  = errors.New("lru: not found")
+	ErrReadOnly  = errors.New("lru: store is read-only")
 	ErrFull      = errors.New("lru: too many unsaved keys")
 )
 

@@ -107,10 +107,14 @@ func (b *Backed[K, V]) commitCall(c *call[K, item[V]], f *fetched[item[V]]) (lat
 	locked := b.cache.LockFor(c.hash, c.key, f.meta)
 	r := result[item[V]]{Value: f.value, Err: f.err}
 	c.unheard = (c.InBackground() && !c.Finished()) || (c.Abandoned() && timedOut)
+	if !failed && !c.Finished() {
+		b.repetitions.Succeeded(c.key) // no reader is starving, so readers can wait for the next write again
+	}
 	switch {
 	case failed:
 		r = b.fallBack(locked, c, r)
 	case !c.Cacheable():
+		b.keepOrder(locked, c)
 	case f.err == nil || f.value.absent:
 		locked.Put(&f.value)
 	default:
@@ -124,6 +128,15 @@ func (b *Backed[K, V]) commitCall(c *call[K, item[V]], f *fetched[item[V]]) (lat
 	}
 	c.evicted = locked.Commit()
 	return later
+}
+
+// keepOrder is called before c answers its callers with a value that is not cached. If a write runs beside
+// c, then c may have read the new value, and a younger load the old one. Later readers must not get that.
+func (b *Backed[K, V]) keepOrder(locked *cache.Locked[K, item[V]], c *call[K, item[V]]) {
+	if _, write := locked.Inflight().Pending(c.key); write != nil && !c.Finished() {
+		locked.Inflight().Invalidate(c.key)
+		b.expire(locked)
+	}
 }
 
 // finisher returns a function that gives r to the waiters of c.

@@ -128,7 +128,7 @@ func (b *Backed[K, V]) join(ctx context.Context, w *waiter[K, V], batch *load[K,
 	now := b.now()
 	begun := now
 	call, write := locked.Inflight().Pending(w.key)
-	if write != nil && write.Abandoned() {
+	if write != nil && write.AfterFailure && w.demand != newest { // Update must wait for the write anyway
 		write = nil
 	}
 	if write != nil {
@@ -210,8 +210,8 @@ func (b *Backed[K, V]) countLateHit(w *waiter[K, V]) {
 	}
 }
 
-// await waits for the result of w. If it has waited for a write that failed or was abandoned, it
-// resets w and returns false, and the caller must try again.
+// await waits for the result of w. If it has waited for a write that failed, it resets w and
+// returns false, and the caller must try again.
 func (b *Backed[K, V]) await(ctx context.Context, w *waiter[K, V]) bool {
 	var staleDue <-chan time.Time
 	if w.hasStale && (w.call != nil || w.write != nil) {
@@ -234,10 +234,7 @@ func (b *Backed[K, V]) await(ctx context.Context, w *waiter[K, V]) bool {
 	}
 
 	w.load = nil
-	locked := b.cache.Lock(w.hash, w.key)
-	answered := w.write.Answered()
-	locked.Unlock()
-	for !waitFor(ctx, answered, staleDue) {
+	for !waitFor(ctx, w.write.Done(), staleDue) {
 		if b.giveUp(ctx, w) {
 			return true
 		}

@@ -1,7 +1,6 @@
 package loading
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -87,11 +86,13 @@ type save[K comparable, V any] struct {
 	saved fetched[item[V]] // set by Run
 	err   error            // set by End
 	known atomic.Bool      // set by End or by a caller that leaves; the second of them handles err
-	left  time.Time        // set by a caller that leaves, before it sets known
 	panic atomic.Pointer[task.Panic]
 }
 
 // writeNow writes to the Store, and then to the cache.
+//
+// The save ends with its caller. If it went on, it might still be waiting for a connection when the user's
+// next write is acknowledged by another server, and would then overwrite that write.
 func (b *Backed[K, V]) writeNow(ctx context.Context, c *change[K, V]) error {
 	s := &save[K, V]{change: *c, b: b}
 	spec := task.Spec{Name: "Save", Limit: b.writes.SaveTimeout, HideLimit: b.writes.HideTimeout, Attached: true, Deep: true}
@@ -106,21 +107,19 @@ func (b *Backed[K, V]) writeNow(ctx context.Context, c *change[K, V]) error {
 		return err
 	}
 
-	spec.Grace = b.abandoned.grace(ctx)
 	s.task.Init(ctx, &b.tasks, spec, s)
 	s.task.Lead(ctx.Done())
 
-	if !s.task.Wait(ctx.Done()) && !s.task.Leave() {
-		s.left = time.Now()
-		b.abandoned.count.Add(1)
-		if !s.known.Swap(true) {
-			locked := b.cache.Lock(s.hash, s.key)
-			s.write.Abandon()
-			locked.Unlock()
+	if !s.task.Wait(ctx.Done()) {
+		// The Store has the same context, and its answer says more than the error of ctx.
+		t := time.NewTimer(task.Unwinding)
+		defer t.Stop()
+		if !waitFor(context.Background(), s.task.Settled(), t.C) {
+			if s.known.Swap(true) && s.err != nil {
+				return s.err
+			}
 			return ctx.Err()
 		}
-		b.abandoned.count.Add(-1) // End has begun meanwhile
-		return cmp.Or(s.err, ctx.Err())
 	}
 
 	<-s.write.Done() // the limit may have settled the task just when End began
@@ -140,7 +139,7 @@ func (s *save[K, V]) waitForTurn(ctx context.Context) error {
 		}
 		return errOutdated
 	}
-	s.write = locked.Inflight().Write(s.key, s.result())
+	s.write = locked.Inflight().WriteAfter(s.key, s.result(), s.b.repetitions.Failing(s.key))
 	s.write.Begun = s.b.now()
 	locked.Unlock()
 
@@ -169,10 +168,6 @@ func (s *save[K, V]) Run(ctx context.Context) {
 			r.value, r.meta = b.entry(&s.change)
 		}
 	}
-
-	if r.err != nil && over(ctx) {
-		time.AfterFunc(commitTime, s.Late)
-	}
 }
 
 // delete deletes key from the Store. It is no error if key is not there.
@@ -193,12 +188,10 @@ func (s *save[K, V]) End(failure error) {
 	if r.err != nil {
 		b.saveErrors.Add(1)
 	}
-	if callerLeft := s.known.Swap(true); callerLeft {
-		b.abandoned.ended(s.left)
-		if errors.Is(r.err, ErrTimeout) {
-			b.report(task.KeyError[K]{Key: s.key, Err: r.err})
-		}
+	if s.known.Swap(true) && errors.Is(r.err, ErrTimeout) {
+		b.report(task.KeyError[K]{Key: s.key, Err: r.err})
 	}
+	b.planRepetitions(s.key, r.err)
 
 	locked := b.cache.LockFor(s.hash, s.key, r.meta)
 	if r.err == nil && !s.deletes && !b.writes.Around && s.write.Cacheable() {
@@ -216,8 +209,11 @@ func (s *save[K, V]) End(failure error) {
 	task.Catch(evicted.Report, s.panic.Store)
 }
 
-// Late drops the cached value, because the save may have changed the Store after End.
+// Late drops the cached value, because the late save may have overwritten a newer one in the Store.
 func (s *save[K, V]) Late() {
+	if mayCommit(s.saved.err) {
+		s.b.repetitions.Failed(s.key)
+	}
 	task.Catch(func() { s.b.Invalidate(s.key) }, func(p *task.Panic) {
 		s.b.report(task.KeyError[K]{Key: s.key, Err: s.b.failed(p, errCallbackPanic)})
 	})

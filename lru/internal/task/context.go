@@ -12,10 +12,9 @@ import (
 // function may keep it after the Task is recycled.
 type taskContext struct {
 	parent   context.Context
-	deadline time.Time     // the end of the limit; zero if there is none
-	hidden   bool          // see Spec.HideLimit
-	attached bool          // see Spec.Attached
-	grace    time.Duration // see Spec.Grace
+	deadline time.Time // the end of the limit; zero if there is none
+	hidden   bool      // see Spec.HideLimit
+	attached bool      // see Spec.Attached
 
 	// mu guards the following fields.
 	canceled bool // set by cancel
@@ -33,15 +32,13 @@ func (c *taskContext) init(parent context.Context, now time.Time, spec *Spec) {
 	}
 }
 
-// withCallers returns the earlier of own, which may be zero, and the time extra after the deadline of an
-// attached caller. It returns zero if there is neither.
-func (c *taskContext) withCallers(own time.Time, extra time.Duration) time.Time {
+// orCallers returns the earlier of own and the deadline of an attached caller. A zero time means none.
+func (c *taskContext) orCallers(own time.Time) time.Time {
 	if !c.attached {
 		return own
 	}
-	callers, ok := c.parent.Deadline()
-	if end := callers.Add(extra); ok && (own.IsZero() || end.Before(own)) {
-		return end
+	if callers, ok := c.parent.Deadline(); ok && (own.IsZero() || callers.Before(own)) {
+		return callers
 	}
 	return own
 }
@@ -53,7 +50,9 @@ func (c *taskContext) cancel() (inTime bool) {
 	inTime = !c.overdue()
 	if !inTime {
 		// The timer of c is due. Let that end c, so that the error names the right cause.
-		<-c.Done()
+		if c.orCallers(c.deadline).Equal(c.deadline) {
+			<-c.Done()
+		}
 	}
 
 	c.mu.Lock()
@@ -81,13 +80,13 @@ func (c *taskContext) cancelable(always bool) context.Context {
 	}
 
 	parent := c.parent
-	if !c.attached || c.grace > 0 {
+	if !c.attached {
 		parent = context.WithoutCancel(parent)
 	}
-	if end := c.withCallers(c.deadline, c.grace); c.canceled || end.IsZero() {
+	if c.canceled || c.deadline.IsZero() {
 		c.own, c.endOwn = context.WithCancel(parent)
 	} else {
-		c.own, c.endOwn = context.WithDeadline(parent, end)
+		c.own, c.endOwn = context.WithDeadline(parent, c.deadline)
 	}
 	if c.canceled {
 		c.endOwn()
@@ -109,7 +108,7 @@ func (c *taskContext) Deadline() (deadline time.Time, ok bool) {
 	if !c.hidden {
 		deadline = c.deadline
 	}
-	deadline = c.withCallers(deadline, 0)
+	deadline = c.orCallers(deadline)
 	return deadline, !deadline.IsZero()
 }
 

@@ -33,8 +33,6 @@ type Spec struct {
 	// Attached makes the context of Run report the caller's deadline, and end with the caller's context.
 	// Otherwise Run gets only the values of the caller's context.
 	Attached bool
-	// Grace delays the end of an attached context. It needs a call of Leave when the caller's has ended.
-	Grace time.Duration
 	// Deep says that the task probably needs a deep stack, as calls of a database do. A task that is
 	// started with Lead must be Deep if its End can hang.
 	Deep bool
@@ -114,7 +112,6 @@ func (t *Task) Init(ctx context.Context, tracker *Tracker, spec Spec, job Job) {
 	t.contexts = new(contexts)
 	t.ctx.init(ctx, t.begun, &spec)
 	t.ctx.attached = spec.Attached
-	t.ctx.grace = spec.Grace
 	tracker.track(t)
 }
 
@@ -289,22 +286,6 @@ func (t *Task) Cancel() {
 	defer t.mu.Unlock()
 	t.canceled = true
 	t.release()
-}
-
-// Leave tells an attached task that the context of its caller has ended. It reports whether t is settled.
-func (t *Task) Leave() (settled bool) {
-	if t.spec.Grace == 0 {
-		// The context of Run has ended too, and the answer of Run says more than the error of a context.
-		unwinding, cancel := context.WithTimeout(context.Background(), Unwinding)
-		defer cancel()
-		return t.Wait(unwinding.Done())
-	}
-
-	// After the caller's deadline, the context of Run has a timer already, whose error names that cause.
-	if deadline, ok := t.Parent().Deadline(); !ok || time.Now().Before(deadline) {
-		time.AfterFunc(t.spec.Grace, t.Cancel)
-	}
-	return t.settled.Load()
 }
 
 // Wait waits until t is settled. It returns false if done is closed first.

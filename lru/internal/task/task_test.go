@@ -167,7 +167,7 @@ func TestTimersComeWithTheTick(t *testing.T) {
 	assert.NoError(t, unlimited.failure)
 }
 
-// The context of a task has the values of the caller's, and ends after that only if it is attached.
+// The context of a task has the values of the caller's, and ends with that only if it is attached.
 func TestContext(t *testing.T) {
 	type key struct{}
 	for _, attached := range []bool{false, true} {
@@ -176,7 +176,7 @@ func TestContext(t *testing.T) {
 			caller, cancel := context.WithTimeoutCause(context.WithValue(t.Context(), key{}, 7), time.Second, errStopped)
 			defer cancel()
 			contexts := make(chan context.Context)
-			running := task.Start(caller, &tracker, task.Spec{Limit: time.Minute, Attached: attached, Grace: time.Second}, func(ctx context.Context) {
+			running := task.Start(caller, &tracker, task.Spec{Limit: time.Minute, Attached: attached}, func(ctx context.Context) {
 				contexts <- ctx
 				hang(ctx)
 			}, func(error) {})
@@ -184,12 +184,11 @@ func TestContext(t *testing.T) {
 			deadline, _ := ctx.Deadline()
 			assert.Equal(t, map[bool]time.Duration{true: time.Second, false: time.Minute}[attached], time.Until(deadline))
 			assert.Equal(t, 7, ctx.Value(key{}))
-			time.Sleep(2*time.Second - 1)
-			assert.NoError(t, ctx.Err())
-			time.Sleep(time.Millisecond)
+			time.Sleep(2 * time.Second)
 			assert.Equal(t, attached, ctx.Err() != nil)
+			assert.Equal(t, attached, context.Cause(ctx) == errStopped)
 			running.Wait(nil)
-			assert.Equal(t, context.DeadlineExceeded, context.Cause(ctx))
+			assert.Equal(t, !attached, context.Cause(ctx) == context.DeadlineExceeded)
 			assert.Equal(t, 7, ctx.Value(key{}))
 			hang(ctx)
 		})

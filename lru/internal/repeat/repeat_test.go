@@ -1,0 +1,158 @@
+package repeat
+
+import (
+	"math"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distkit/distkit/internal/testkit"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+const ms = time.Millisecond
+
+// recorder is a Schedule that records its repetitions.
+type recorder struct {
+	*Schedule[float64]
+	begun time.Time
+
+	mu     sync.Mutex
+	times  map[float64][]time.Duration
+	rounds int
+}
+
+func newRecorder() *recorder {
+	r := &recorder{begun: time.Now(), times: map[float64][]time.Duration{}}
+	r.Schedule = New(func(keys []float64) {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.rounds++
+		for _, key := range keys {
+			r.times[key] = append(r.times[key], time.Since(r.begun))
+		}
+	})
+	return r
+}
+
+func (r *recorder) failAt(at time.Duration, key float64) {
+	time.Sleep(at - time.Since(r.begun))
+	synctest.Wait()
+	r.Failed(key)
+}
+
+func (r *recorder) runOut() {
+	time.Sleep(time.Minute)
+	synctest.Wait()
+}
+
+func TestANewFailurePostponesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRecorder()
+		for _, at := range []time.Duration{0, 500 * ms, 700 * ms} {
+			r.failAt(at, 1)
+		}
+		r.runOut()
+		assert.Equal(t, []time.Duration{100 * ms, 600 * ms, 800 * ms, 1000 * ms, 1700 * ms, 10_000 * ms, 10_700 * ms}, r.times[1])
+		assert.Nil(t, r.plans)
+	})
+}
+
+// Each failure has a repetition between one and two delays later, and causes at most three.
+func TestRandomFailures(t *testing.T) {
+	for seed := range testkit.Seeds(t, 50) {
+		synctest.Test(t, func(t *testing.T) {
+			random := rand.New(rand.NewPCG(uint64(seed), 0))
+			r := newRecorder()
+			failures := map[float64][]time.Duration{}
+			var at time.Duration
+			for range 60 {
+				at += time.Duration(random.Int64N(int64(ms) << random.IntN(15)))
+				key := float64(random.IntN(3))
+				r.failAt(at, key)
+				failures[key] = append(failures[key], at)
+			}
+			r.runOut()
+
+			for key, times := range failures {
+				assert.LessOrEqual(t, len(r.times[key]), len(delays)*len(times))
+				for _, failed := range times {
+					for _, delay := range delays {
+						next, _ := slices.BinarySearch(r.times[key], failed+delay)
+						require.Less(t, next, len(r.times[key]))
+						assert.LessOrEqual(t, r.times[key][next], failed+2*(delay+step))
+					}
+				}
+			}
+		})
+	}
+}
+
+func TestAKeyThatKeepsFailingHasOneSchedule(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRecorder()
+		for i := range 2000 {
+			r.failAt(time.Duration(i)*ms, 1)
+		}
+		r.runOut()
+		assert.LessOrEqual(t, r.rounds, 21+3+2, "one for each 0.1, 1 and 10 s")
+	})
+}
+
+func TestManyKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRecorder()
+		for key := range 2 * MaxKeys {
+			r.failAt(time.Duration(key)*time.Microsecond, float64(key))
+		}
+		r.failAt(5*time.Second, 0)
+		r.runOut()
+		assert.Len(t, r.times, MaxKeys)
+		assert.Len(t, r.times[0], 6, "a key that has a schedule can extend it")
+		assert.Equal(t, 9, r.rounds)
+
+		r.Failed(-1)
+		r.runOut()
+		assert.Len(t, r.times[-1], 3, "there is room again")
+	})
+}
+
+func TestFailing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRecorder()
+		r.Succeeded(1)
+		assert.False(t, r.Failing(1))
+		r.Failed(1)
+		assert.True(t, r.Failing(1))
+		assert.False(t, r.Failing(2))
+		r.Succeeded(1)
+		assert.False(t, r.Failing(1))
+		r.runOut()
+		assert.Len(t, r.times[1], 3, "the failed write may still commit")
+	})
+}
+
+func TestClose(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRecorder()
+		r.Failed(1)
+		r.Failed(math.NaN())
+		timer := r.Schedule.rounds[time.Second].timer
+		assert.Equal(t, []float64{1}, r.Close())
+		assert.False(t, timer.Stop())
+		r.Failed(2)
+		assert.Empty(t, r.Close())
+		r.runOut()
+		assert.Empty(t, r.times)
+	})
+}
+
+func TestCloseAfterTheBubble(t *testing.T) {
+	r := newRecorder()
+	synctest.Test(t, func(*testing.T) { r.Failed(1) })
+	assert.Equal(t, []float64{1}, r.Close())
+}

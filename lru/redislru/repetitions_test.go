@@ -1,0 +1,160 @@
+package redislru
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/distkit/distkit/lru/internal/repeat"
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+var errBroken = errors.New("the connection broke")
+
+// lateCommits is a table whose writes fail, and leave the commit to the test.
+type lateCommits struct{ *table[string, string] }
+
+func (lateCommits) Save(context.Context, string, string) error { return errBroken }
+func (lateCommits) Delete(context.Context, string) error       { return errBroken }
+
+func TestAFailedWriteIsAnnouncedThreeTimesMore(t *testing.T) {
+	t.Parallel()
+	client, db := startRedis(t).client(), newTable("set", "deleted")
+	writer := open(t, client, lateCommits{db})
+	reader := open(t, client, db, twoLevels)
+	assert.ErrorIs(t, writer.Set(t.Context(), "set", "new"), errBroken)
+	assert.ErrorIs(t, writer.Delete(t.Context(), "deleted"), errBroken)
+	require.NoError(t, writer.Flush(t.Context()))
+	assert.Less(t, writer.Stats().Sent, uint64(8), "Flush does not wait for the repetitions")
+
+	eventually(t, "two repetitions have arrived", func() bool { return reader.Stats().Received >= 6 })
+	for _, c := range []*Cache[string, string]{writer, reader} {
+		assert.Equal(t, "old", get(t, c, "set"))
+	}
+	db.rows.Store("set", "new")
+	serves(t, reader, "set", "new")
+	serves(t, writer, "set", "new")
+	eventually(t, "the third has arrived", func() bool { return reader.Stats().Received == 8 })
+	assert.Empty(t, writer.source.repetitions.Close())
+}
+
+func TestRepetitionsKeepTheStaleValue(t *testing.T) {
+	t.Parallel()
+	db := newTable("k")
+	c := open(t, startRedis(t).client(), lateCommits{db}, WithStaleIfError(time.Hour))
+	assert.Error(t, c.Set(t.Context(), "k", "new"))
+	eventually(t, "the invalidation has returned", func() bool { return c.Stats().Received >= 1 })
+	eventually(t, "the value is cached", func() bool { return get(t, c, "k") == "old" && c.Len() == 1 })
+	db.afterLoad(func() error { return errBroken })
+	eventually(t, "two repetitions have arrived", func() bool { return c.Stats().Received >= 3 })
+	assert.Equal(t, "old", get(t, c, "k"))
+}
+
+func TestManyFailedWritesNeverInvalidateEverything(t *testing.T) {
+	t.Parallel()
+	client, tr := watched(t, startRedis(t).addr)
+	c := open(t, client, lateCommits{newTable()})
+	const failures = 2 * maxUnsent
+	for key := range failures {
+		c.source.repetitions.Failed(fmt.Sprint(key))
+	}
+	before, _ := c.follower.position()
+	eventually(t, "the first repetitions are sent", func() bool { return c.Stats().Sent >= repeat.MaxKeys })
+	assert.Less(t, len(tr.take(isAnnouncement)), repeat.MaxKeys/10, "keys that are due together share a trip")
+	require.NoError(t, c.Close(t.Context()))
+	assert.Contains(t, client.XRevRangeN(t.Context(), c.server.logKey, "+", "-", 1).Val()[0].ID, fmt.Sprint(before.epoch, "-"))
+}
+
+func TestCloseSendsTheRepetitions(t *testing.T) {
+	t.Parallel()
+	server, db := startRedis(t), newTable("k")
+	writer, reader := open(t, server.client(), lateCommits{db}), open(t, server.client(), db, twoLevels)
+	assert.Error(t, writer.Set(t.Context(), "k", "new"))
+	eventually(t, "two repetitions have arrived", func() bool { return reader.Stats().Received >= 3 })
+	assert.Equal(t, "old", get(t, reader, "k"))
+	db.rows.Store("k", "new")
+
+	begun := time.Now()
+	var closers sync.WaitGroup
+	for range 2 {
+		closers.Go(func() { assert.NoError(t, writer.Close(t.Context())) })
+	}
+	closers.Wait()
+	assert.GreaterOrEqual(t, time.Since(begun), lastCommit)
+	serves(t, reader, "k", "new")
+}
+
+// A busy machine may take longer than the grace, so this tries until one Close has had time enough.
+func TestCloseSendsTheRepetitionsAfterItsContext(t *testing.T) {
+	t.Parallel()
+	client := startRedis(t).client()
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	eventually(t, "Close sends the repetition", func() bool {
+		c := open(t, client, lateCommits{newTable()})
+		assert.Error(t, c.Set(t.Context(), "k", "new"))
+		return c.Close(ended) == nil && c.Stats().Sent >= 2
+	})
+}
+
+func TestARepetitionThatFailsIsRetried(t *testing.T) {
+	t.Parallel()
+	server, db := startRedis(t), newTable("k")
+	client, tr := watched(t, server.addr)
+	writer, reader := open(t, client, db), open(t, server.client(), db)
+	get(t, writer, "k")
+	get(t, reader, "k")
+	db.rows.Store("k", "new")
+
+	tr.failWith(func([]redis.Cmder) error { return errors.New("out of order") })
+	writer.repeat([]string{"k"})
+	serves(t, writer, "k", "new")
+	tr.failWith(nil)
+	serves(t, reader, "k", "new")
+}
+
+func TestACallerThatGivesUpDoesNotFailTheNext(t *testing.T) {
+	t.Parallel()
+	server := startRedis(t)
+	for name, call := range map[string]func(context.Context, *Cache[string, string]) error{
+		"Invalidate":    func(ctx context.Context, c *Cache[string, string]) error { return c.Invalidate(ctx, "k") },
+		"InvalidateAll": func(ctx context.Context, c *Cache[string, string]) error { return c.InvalidateAll(ctx) },
+	} {
+		for _, during := range []bool{false, true} {
+			db := newTable("k")
+			client, tr := watched(t, server.addr)
+			writer := openNamed(t, client, fmt.Sprint(name, during), db)
+			reader := openNamed(t, server.client(), fmt.Sprint(name, during), db, twoLevels)
+			get(t, reader, "k")
+			db.rows.Store("k", "new")
+			writer.outbox.stopRetries() // a quick retry would hide the fault
+
+			for range 20 {
+				ctx, cancel := context.WithCancel(t.Context())
+				tr.failWith(func(cmds []redis.Cmder) error {
+					if isRead(cmds[0]) {
+						return nil
+					}
+					cancel()
+					return context.Canceled
+				})
+				if !during {
+					cancel()
+				}
+				assert.ErrorIs(t, call(ctx, writer), context.Canceled, name)
+				tr.failWith(nil)
+				cancel()
+				_, subscribed := writer.follower.epoch()
+				require.True(t, subscribed, name)
+				require.NoError(t, writer.Invalidate(t.Context(), "other"), name)
+			}
+			require.NoError(t, writer.Close(t.Context()))
+			serves(t, reader, "k", "new")
+		}
+	}
+}
