@@ -59,6 +59,7 @@ type Backed[K comparable, V any] struct {
 // NewBacked returns an empty cache. Package lru has validated all arguments.
 func NewBacked[K comparable, V any](plain cache.Config[K, V], config Config[K], s Store[K, V], w Writes, f Freshness) *Backed[K, V] {
 	b := &Backed[K, V]{store: s, writes: w, repetitions: s.Repetitions}
+	b.refresher.pool.Workers = maxLoads
 	if b.repetitions == nil {
 		b.repetitions = repeat.New(b.repeat)
 	}

@@ -18,22 +18,13 @@ import (
 // calls, in batches that get smaller with each failure. So keys on which the Store hangs
 // are soon loaded alone, and do not delay the others.
 type refresher[K comparable] struct {
-	mu       sync.Mutex
-	waiting  map[K]struct{} // the keys in both queues
-	queue    []refreshRequest[K]
-	retries  []refreshRequest[K] // keys whose last load failed
-	longest  int                 // the greatest length of retries since it was empty
-	calls    int                 // the number of calls in progress
-	running  int                 // how many of these calls are not slow yet
-	retrying int                 // how many of the running calls are retries
+	mu      sync.Mutex
+	waiting map[K]struct{} // the keys in both queues
+	queue   []refreshRequest[K]
+	retries []refreshRequest[K] // keys whose last load failed
+	longest int                 // the greatest length of retries since it was empty
+	pool    task.Pool
 }
-
-// A call that takes longer than slowLoad probably hangs. It goes on, but no longer counts towards
-// maxLoads, so that the keys on which the Store hangs do not hold up the others.
-const (
-	slowLoad     = time.Second
-	maxRefreshes = 256 // the limit for all calls in progress, including the slow ones
-)
 
 type refreshRequest[K comparable] struct {
 	ctx      context.Context // the context of the Get that found the old value
@@ -45,8 +36,7 @@ type refreshRequest[K comparable] struct {
 // refreshCall is a call that the refresher has allowed.
 type refreshCall[K comparable] struct {
 	keys  []refreshRequest[K]
-	retry bool // the keys come from the queue of retries
-	slow  bool // set by release: the call no longer counts as running
+	place task.Place
 }
 
 // add queues those requests whose keys are not in a queue yet.
@@ -80,22 +70,19 @@ func (r *refresher[K]) take(maxKeys int) *refreshCall[K] {
 
 	queue := &r.queue
 	switch {
-	case r.running == maxLoads, r.calls == maxRefreshes:
+	case !r.pool.HasRoom():
 		return nil
 	case len(r.queue) > 0:
-	case len(r.retries) > 0 && r.retrying < maxLoads/2:
+	case len(r.retries) > 0 && r.pool.HasRoomForRetry():
 		queue = &r.retries
 		// A quarter for each failure. A short queue is split too, or the batch that has failed comes again.
 		maxKeys = max(1, min(maxKeys, r.longest)>>(2*min(r.retries[0].failures, 8)))
-		r.retrying++
 	default:
 		return nil
 	}
 
-	r.calls++
-	r.running++
 	n := min(maxKeys, len(*queue))
-	c := &refreshCall[K]{keys: slices.Clone((*queue)[:n]), retry: queue == &r.retries}
+	c := &refreshCall[K]{keys: slices.Clone((*queue)[:n]), place: r.pool.Begin(queue == &r.retries)}
 	for _, q := range c.keys {
 		delete(r.waiting, q.key)
 	}
@@ -107,27 +94,18 @@ func (r *refresher[K]) take(maxKeys int) *refreshCall[K] {
 	return c
 }
 
-// Values for the parameter ended of release.
-const (
-	callEnded  = true
-	callIsSlow = false
-)
-
-// release lets another call begin, because c is slow or has ended.
-func (r *refresher[K]) release(c *refreshCall[K], ended bool) {
+// slow lets another call begin beside c.
+func (r *refresher[K]) slow(c *refreshCall[K]) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if ended {
-		r.calls--
-	}
-	if c.slow {
-		return
-	}
-	c.slow = true
-	r.running--
-	if c.retry {
-		r.retrying--
-	}
+	r.pool.Slow(&c.place)
+}
+
+// end lets another call begin in place of c.
+func (r *refresher[K]) end(c *refreshCall[K]) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.pool.End(&c.place)
 }
 
 // refresh loads keys in the background, except those that are being loaded or written already. It
@@ -169,7 +147,7 @@ func (b *Backed[K, V]) refreshNext() {
 	for c := b.refresher.take(maxKeys); c != nil; c = b.refresher.take(maxKeys) {
 		l := b.newLoad(b, len(c.keys))
 		if l == nil {
-			b.refresher.release(c, callEnded)
+			b.refresher.end(c)
 			continue
 		}
 
@@ -183,7 +161,7 @@ func (b *Backed[K, V]) refreshNext() {
 		}
 
 		if len(l.calls) == 0 {
-			b.refresher.release(c, callEnded)
+			b.refresher.end(c)
 		} else {
 			b.refreshes.Add(uint64(len(l.calls)))
 			l.ended = b.watch(c)
@@ -194,13 +172,13 @@ func (b *Backed[K, V]) refreshNext() {
 
 // watch starts further loads as soon as c is slow. It returns the function to call when c has ended.
 func (b *Backed[K, V]) watch(c *refreshCall[K]) (ended func()) {
-	timer := time.AfterFunc(slowLoad, func() {
-		b.refresher.release(c, callIsSlow)
+	timer := time.AfterFunc(task.SlowCall, func() {
+		b.refresher.slow(c)
 		b.refreshNext()
 	})
 	return func() {
 		timer.Stop()
-		b.refresher.release(c, callEnded)
+		b.refresher.end(c)
 		b.refreshNext()
 	}
 }

@@ -152,7 +152,7 @@ func (b *Buffer[K, V]) forgetFailures() {
 
 // signalIdle wakes Close when nothing is left to do.
 func (b *Buffer[K, V]) signalIdle() {
-	if b.idle != nil && len(b.dirty) == 0 && b.saves == 0 {
+	if b.idle != nil && len(b.dirty) == 0 && b.pool.Len() == 0 {
 		close(b.idle)
 		b.idle = nil
 	}

@@ -10,13 +10,7 @@ import (
 )
 
 const (
-	saveWorkers  = 8
-	retryWorkers = saveWorkers / 2
-
-	// A save that takes longer than slowSave probably hangs. It goes on, but its worker begins
-	// another one, so that the keys on which the Store hangs do not hold up the others.
-	slowSave = time.Second
-	maxSaves = 256 // the limit for all saves in progress, including the slow ones
+	saveWorkers = 8
 
 	outagePause = 500 * time.Millisecond // see Buffer.pausedUntil
 
@@ -34,11 +28,10 @@ type item[K comparable, V any] struct {
 type batch[K comparable, V any] struct {
 	buffer *Buffer[K, V]
 	task   task.Task
-	timer  *time.Timer // fires after slowSave
+	timer  *time.Timer // fires after task.SlowCall
 	items  []item[K, V]
 	errs   []error // the result for each item; Run sets it
-	retry  bool    // the items have failed before
-	slow   bool    // set by free: the batch no longer occupies a worker
+	place  task.Place
 }
 
 // schedule starts workers for the keys that are due, and the timer for the others. It is
@@ -60,7 +53,7 @@ func (b *Buffer[K, V]) schedule() {
 		}
 	}
 
-	for b.workers < saveWorkers && b.saves < maxSaves {
+	for b.pool.HasRoom() {
 		batch := b.take()
 		if batch == nil {
 			break
@@ -99,7 +92,8 @@ func (b *Buffer[K, V]) onTimer() {
 	b.schedule()
 }
 
-// take returns a batch of keys that are ready, or nil.
+// take returns a batch of keys that are ready, or nil. The batch has a place in the pool, so the caller must
+// start it.
 func (b *Buffer[K, V]) take() *batch[K, V] {
 	if b.aborted {
 		return nil
@@ -116,14 +110,14 @@ func (b *Buffer[K, V]) take() *batch[K, V] {
 		maxKeys = 1
 	}
 	for i := range b.queues {
-		if i > 0 && b.retrying == retryWorkers {
+		if i > 0 && !b.pool.HasRoomForRetry() {
 			break
 		}
 		keys := b.queues[i].pop(max(1, maxKeys>>i))
 		if len(keys) == 0 {
 			continue
 		}
-		next := &batch[K, V]{buffer: b, items: make([]item[K, V], len(keys)), retry: i > 0}
+		next := &batch[K, V]{buffer: b, items: make([]item[K, V], len(keys)), place: b.pool.Begin(i > 0)}
 		for i, e := range keys {
 			e.saving = e.writes
 			next.items[i] = item[K, V]{e, e.last}
@@ -135,15 +129,10 @@ func (b *Buffer[K, V]) take() *batch[K, V] {
 
 // start saves a batch. The worker is free again when the Store has returned, or is slow.
 func (b *Buffer[K, V]) start(batch *batch[K, V]) {
-	b.saves++
-	b.workers++
-	if batch.retry {
-		b.retrying++
-	}
-	batch.timer = time.AfterFunc(slowSave, func() {
+	batch.timer = time.AfterFunc(task.SlowCall, func() {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		b.free(batch)
+		b.pool.Slow(&batch.place)
 		b.schedule()
 	})
 
@@ -158,18 +147,6 @@ func (b *Buffer[K, V]) start(batch *batch[K, V]) {
 	spec := task.Spec{Name: name, Limit: b.config.Timeout, HideLimit: b.config.HideTimeout, Deep: true}
 	batch.task.Init(batch.items[0].write.Context, &b.tasks, spec, batch)
 	batch.task.Go()
-}
-
-// free frees the worker of a batch, unless it is free already.
-func (b *Buffer[K, V]) free(batch *batch[K, V]) {
-	if batch.slow {
-		return
-	}
-	batch.slow = true
-	b.workers--
-	if batch.retry {
-		b.retrying--
-	}
 }
 
 // Run saves the items. ctx has the values of the first write.
@@ -231,8 +208,7 @@ func (batch *batch[K, V]) End(failure error) {
 	stillRunning := failure != nil && !panicked
 	b.mu.Lock()
 	failures := b.settle(batch.items, errs, stillRunning)
-	b.saves--
-	b.free(batch)
+	b.pool.End(&batch.place)
 	b.schedule()
 	b.signalIdle()
 	b.mu.Unlock()

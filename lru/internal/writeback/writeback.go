@@ -48,16 +48,14 @@ type Config[K comparable, V any] struct {
 type Buffer[K comparable, V any] struct {
 	config Config[K, V]
 
-	mu       sync.Mutex
-	dirty    map[K]*entry[K, V]
-	overdue  map[K]*entry[K, V] // see entry.overdue
-	unused   []entry[K, V]      // the rest of the chunk from which newEntry allocates
-	queues   [task.BackOffs]queue[K, V]
-	saves    int // the number of batches in progress
-	workers  int // how many of these batches are not slow yet
-	retrying int // how many of the workers save keys that have failed before
-	timer    *time.Timer
-	next     time.Time // when the timer fires; zero if it is stopped
+	mu      sync.Mutex
+	dirty   map[K]*entry[K, V]
+	overdue map[K]*entry[K, V] // see entry.overdue
+	unused  []entry[K, V]      // the rest of the chunk from which newEntry allocates
+	queues  [task.BackOffs]queue[K, V]
+	pool    task.Pool // the batches in progress
+	timer   *time.Timer
+	next    time.Time // when the timer fires; zero if it is stopped
 
 	failed uint64 // failed saves, counted for each key
 
@@ -78,7 +76,7 @@ type Buffer[K comparable, V any] struct {
 
 // New returns an empty Buffer.
 func New[K comparable, V any](c Config[K, V]) *Buffer[K, V] {
-	return &Buffer[K, V]{config: c, dirty: map[K]*entry[K, V]{}, overdue: map[K]*entry[K, V]{}}
+	return &Buffer[K, V]{config: c, pool: task.Pool{Workers: saveWorkers}, dirty: map[K]*entry[K, V]{}, overdue: map[K]*entry[K, V]{}}
 }
 
 // Write is a value that was written, or a deletion.
