@@ -106,6 +106,9 @@ func (s Siblings[T]) All() iter.Seq2[Dot, T] {
 // that write. seen is the client's context. Put drops the values whose writes are in seen, and
 // keeps the others as siblings of v. A client that has read nothing passes the zero Clock.
 //
+// s must be the copy that the server id has stored. Call Put and store its result under one lock, before
+// you send the result anywhere. Otherwise two writes can get the same dot, and Merge silently drops one.
+//
 // The context may contain writes that s does not include; see [Siblings.Knows].
 func (s Siblings[T]) Put(seen Clock, id string, v T) (Siblings[T], Dot) {
 	ctx := s.seen.Merge(seen).Tick(id)

@@ -33,6 +33,7 @@ type cart = vclock.Siblings[string]
 // node keeps carts in memory. In production it would keep them on disk and run on another
 // machine, but reads and writes would work in the same way.
 type node struct {
+	id    string // a node that loses its carts needs a new id, from vclock.NewActor
 	mu    sync.Mutex
 	carts map[string]cart
 	down  atomic.Bool
@@ -59,11 +60,43 @@ func (n *node) get(key string) (cart, error) {
 	return n.carts[key], nil
 }
 
+// put adds a client's value to this node's cart, and returns the new cart. known is what a quorum has.
+//
+// The write is numbered with the node's id and a counter in the cart. Two writes with the same number
+// count as one, and the other is lost without an error. So the counter must advance in the node's stored
+// copy and under its lock, before any other node sees the write.
+func (n *node) put(key string, known cart, seen vclock.Clock, value string) (cart, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.down.Load() {
+		return cart{}, errDown
+	}
+	next, _ := n.carts[key].Merge(known).Put(seen, n.id, value)
+	n.carts[key] = next
+	return next, nil
+}
+
 // store coordinates reads and writes. It could run in any client or on any node.
 type store struct {
 	ring   *ring.Ring
 	quorum *quorum.Coordinator
 	nodes  map[string]*node
+}
+
+func newStore(names ...string) (*store, error) {
+	r, err := ring.New(ring.Nodes(names...))
+	if err != nil {
+		return nil, err
+	}
+	c, err := quorum.New(3, 2, 2, quorum.WithRepair(quorum.RepairBlocking))
+	if err != nil {
+		return nil, err
+	}
+	s := &store{ring: r, quorum: c, nodes: map[string]*node{}}
+	for _, name := range names {
+		s.nodes[name] = &node{id: name, carts: map[string]cart{}}
+	}
+	return s, nil
 }
 
 // get merges the answers of two of the three nodes. If one of these two is out of date, it
@@ -79,15 +112,24 @@ func (s *store) get(ctx context.Context, key string) (cart, error) {
 }
 
 // put writes a new value for a client. seen is the clock of the cart that the client has
-// read, so that the new value replaces only what the client has seen. server is the name
-// under which the clock counts this write.
-func (s *store) put(ctx context.Context, key string, seen vclock.Clock, server, value string) (quorum.Receipt, error) {
+// read, so that the new value replaces only what the client has seen. The first owner of key
+// that is up numbers the write. After an error, the value may still appear in later reads.
+func (s *store) put(ctx context.Context, key string, seen vclock.Clock, value string) (quorum.Receipt, error) {
 	known, err := s.get(ctx, key)
 	if err != nil {
 		return quorum.Receipt{}, err
 	}
-	next, _ := known.Put(seen, server, value)
-	return quorum.Write(ctx, s.quorum, s.ring.AppendOwnersString(nil, key, 3), quorum.WriteOp{
+	owners := s.ring.AppendOwnersString(nil, key, 3)
+	var next cart
+	for _, owner := range owners {
+		if next, err = s.nodes[owner].put(key, known, seen, value); err == nil {
+			break
+		}
+	}
+	if err != nil {
+		return quorum.Receipt{}, err
+	}
+	return quorum.Write(ctx, s.quorum, owners, quorum.WriteOp{
 		Call: func(_ context.Context, t quorum.Target) error { return s.nodes[t.Node].merge(key, next) },
 	})
 }
@@ -97,23 +139,15 @@ func run(args []string, _ io.Reader, out io.Writer) error {
 		return err
 	}
 	ctx := context.Background()
-	r, err := ring.New(ring.Nodes("a", "b", "c"))
+	s, err := newStore("a", "b", "c")
 	if err != nil {
 		return err
 	}
-	c, err := quorum.New(3, 2, 2, quorum.WithRepair(quorum.RepairBlocking))
-	if err != nil {
-		return err
-	}
-	defer c.Close(ctx)
-	s := &store{ring: r, quorum: c, nodes: map[string]*node{}}
-	for _, name := range []string{"a", "b", "c"} {
-		s.nodes[name] = &node{carts: map[string]cart{}}
-	}
+	defer s.quorum.Close(ctx)
 	const key = "cart:7"
-	fmt.Fprintf(out, "%s is on %v; reads and writes of two of them meet: %v\n", key, r.AppendOwnersString(nil, key, 3), c.Strict())
+	fmt.Fprintf(out, "%s is on %v; reads and writes of two of them meet: %v\n", key, s.ring.AppendOwnersString(nil, key, 3), s.quorum.Strict())
 
-	if _, err := s.put(ctx, key, vclock.Clock{}, "server-1", "milk"); err != nil {
+	if _, err := s.put(ctx, key, vclock.Clock{}, "milk"); err != nil {
 		return err
 	}
 	read, err := s.get(ctx, key)
@@ -123,18 +157,18 @@ func run(args []string, _ io.Reader, out io.Writer) error {
 
 	s.nodes["b"].down.Store(true)
 	fmt.Fprintln(out, "b is down; two clients who have both read", text(read), "write:")
-	for _, w := range []struct{ server, value string }{{"server-1", "milk, eggs"}, {"server-2", "milk, tea"}} {
-		receipt, err := s.put(ctx, key, read.Context(), w.server, w.value)
+	for _, value := range []string{"milk, eggs", "milk, tea"} {
+		receipt, err := s.put(ctx, key, read.Context(), value)
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(out, "  %q through %s: ok, %d of 3 have it\n", w.value, w.server, len(receipt.Acked))
+		fmt.Fprintf(out, "  %q: ok, %d of 3 have it\n", value, len(receipt.Acked))
 	}
 	if read, err = s.get(ctx, key); err != nil {
 		return err
 	}
 	fmt.Fprintln(out, "neither is lost:", text(read), "seen:", read.Context())
-	if _, err := s.put(ctx, key, read.Context(), "server-1", "milk, eggs, tea"); err != nil {
+	if _, err := s.put(ctx, key, read.Context(), "milk, eggs, tea"); err != nil {
 		return err
 	}
 
