@@ -48,6 +48,25 @@ func TestLimitsInRedis(t *testing.T) {
 	})
 }
 
+// A key has used 30 of a plan of 100. Then the lookup of the other server fails, and it decides 5 requests
+// under a plan of 10. The large plan has kept counting, so 65 are left when it returns.
+func TestALargerPlanKeepsCountingInRedis(t *testing.T) {
+	eachRelease(t, func(t *testing.T, r release) {
+		if r.before(t, "36c4187") {
+			t.Skip("in this release, a smaller plan takes events from a larger one")
+		}
+		p, addr := r.build(t, "ratelimit/redislimit/testdata/peer", "build"), startRedis(t)
+		for who, pair := range p.pairs() {
+			request := func(program, plan, n string) string {
+				return repo.Output(t, exec.Command(program, addr, "plan-of-"+plan, who, "request", n))
+			}
+			assert.Equal(t, "30", request(pair[0], "100", "30"), who)
+			assert.Equal(t, "5", request(pair[1], "10", "5"), who)
+			assert.Equal(t, "65", request(pair[0], "100", "100"), who)
+		}
+	})
+}
+
 // One server overdraws a limit of 100 by 50. The other one refuses requests without cutting the
 // overdraft, so that a refund of 60 leaves 10.
 func TestOverdraftsInRedis(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"maps"
 	"os"
 	"strconv"
 	"time"
@@ -34,6 +35,9 @@ var kinds = map[string]func(c redis.Scripter) (ratelimit.Decider, error){
 	},
 }
 
+// changes has further kinds, which are not listed, for a key that changes from one to the other.
+var changes = map[string]func(c redis.Scripter) (ratelimit.Decider, error){}
+
 var actions = map[string]func(d ratelimit.Decider, key string, n int64) error{"request": request}
 
 func main() {
@@ -43,6 +47,7 @@ func main() {
 		}
 		return
 	}
+	maps.Copy(kinds, changes)
 	limiter, err := kinds[os.Args[2]](redis.NewClient(&redis.Options{Addr: os.Args[1]}))
 	if err != nil {
 		log.Fatal(err)
