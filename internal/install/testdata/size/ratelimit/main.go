@@ -1,0 +1,20 @@
+package main
+
+import (
+	"fmt"
+
+	"github.com/distkit/distkit/ratelimit"
+)
+
+func main() {
+	// Logins: five at once, then one a minute, for every account.
+	logins, err := ratelimit.NewKeyed(ratelimit.PerMinute(1).WithBurst(5))
+	if err != nil {
+		panic(err)
+	}
+	for range 5 {
+		logins.AllowString("alice")
+	}
+	fmt.Println("alice", logins.AllowString("alice"))
+	fmt.Println("bob", logins.AllowString("bob"))
+}
