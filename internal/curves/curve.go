@@ -28,12 +28,10 @@ type Curve struct {
 	Recovery time.Duration // the time after an overload within which all is as before, as the manual states it
 	RealTime bool          // for real sockets, which ignore virtual time; the rules then compare no times
 
-	Gate        []float64       // the loads that run without -whole
-	Except      map[Rule]string // the rules that cannot hold, each with the reason
-	ExceptFrom  float64         // the load below which they hold nevertheless
-	ExceptUntil float64         // the load above which they hold nevertheless, or 0
-	Figure      string          // with -update, the goodput is drawn in docs/overload/FIGURE.svg
-	Title       string          // of the figure
+	Gate   []float64 // the loads that run without -whole, and whose figures are stored
+	Except Exception // for rules that cannot hold
+	Figure string    // with -whole and -update, the goodput is drawn in docs/overload/FIGURE.svg
+	Title  string    // of the figure
 }
 
 // Program is a system under load.
@@ -47,8 +45,8 @@ type Program struct {
 	Promise func() error
 }
 
-// Check runs the points of a curve, and fails the test for each rule that distkit breaks. A test or
-// subtest calls it only once.
+// Check runs the points of a curve. It fails the test for each rule that distkit breaks, and for each
+// stored figure that has changed. A test or subtest calls Check only once.
 func Check(t *testing.T, c Curve) {
 	t.Helper()
 	testkit.NotUnderRace(t)
@@ -76,5 +74,8 @@ func Check(t *testing.T, c Curve) {
 		for _, f := range c.faults(ours[i], plain[i]) {
 			t.Errorf("at %g times the capacity: %v", points[i], f)
 		}
+	}
+	if !c.RealTime && len(c.Gate) > 0 {
+		c.checkStored(t, slices.DeleteFunc(ours, func(r result) bool { return !slices.Contains(c.Gate, r.Load) }))
 	}
 }

@@ -1,10 +1,7 @@
 package curves
 
 import (
-	"cmp"
-	"flag"
 	"fmt"
-	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -46,8 +43,8 @@ func (c Curve) table(lines []line, plain []result) string {
 		}
 	}
 	rows.Flush()
-	for _, rule := range slices.Sorted(maps.Keys(c.Except)) {
-		fmt.Fprintf(&b, "Rule %s does not apply from %gx to %gx: %s\n", rule, max(c.ExceptFrom, loads[0]), cmp.Or(c.ExceptUntil, loads[len(loads)-1]), c.Except[rule])
+	if c.Except != (Exception{}) {
+		fmt.Fprintln(&b, c.Except)
 	}
 	return b.String()
 }
@@ -55,7 +52,7 @@ func (c Curve) table(lines []line, plain []result) string {
 // draw writes the figure if -update is set. It does not compare it otherwise, because goroutines that
 // wake at the same moment run in any order.
 func (c Curve) draw(t *testing.T, lines []line) {
-	if c.Figure == "" || flag.Lookup("update").Value.String() != "true" {
+	if c.Figure == "" || !updating() {
 		return
 	}
 	x := plot.Axis{Label: "offered load, as a multiple of the capacity", Min: 0.5, Max: 4, Log: true, Ticks: []float64{0.5, 1, 2, 4}, Format: "%g"}

@@ -28,9 +28,10 @@ type result struct {
 
 // period describes the requests that arrived in a span of time.
 type period struct {
-	Wait time.Duration // the median time until an answer or a refusal
-	Mean time.Duration // of the same times
-	Work work
+	Wait   time.Duration // the median time until an answer or a refusal
+	Mean   time.Duration // of the same times
+	Failed float64       // the share of the requests that failed
+	Work   work
 }
 
 func (c Curve) summarize(during, after, neighbor []sample) result {
@@ -67,6 +68,7 @@ func (c Curve) summarize(during, after, neighbor []sample) result {
 func periodOf(samples []sample, from, to time.Duration) period {
 	var waits []time.Duration
 	var waited time.Duration
+	var failed float64
 	var sum work
 	for _, s := range samples {
 		if s.arrived >= from && s.arrived < to {
@@ -75,6 +77,9 @@ func periodOf(samples []sample, from, to time.Duration) period {
 			sum.Requests += s.work.Requests
 			sum.Calls += s.work.Calls
 			sum.Sockets += s.work.Sockets
+			if s.err != nil {
+				failed++
+			}
 		}
 	}
 	if len(waits) == 0 {
@@ -82,5 +87,5 @@ func periodOf(samples []sample, from, to time.Duration) period {
 	}
 	slices.Sort(waits)
 	n := float64(len(waits))
-	return period{waits[len(waits)/2], waited / time.Duration(len(waits)), work{sum.Requests / n, sum.Calls / n, sum.Sockets / n}}
+	return period{waits[len(waits)/2], waited / time.Duration(len(waits)), failed / n, work{sum.Requests / n, sum.Calls / n, sum.Sockets / n}}
 }

@@ -1,6 +1,7 @@
 package curves
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 )
@@ -46,21 +47,22 @@ type verdict struct {
 	faults []fault
 }
 
-// faults returns the rules that r breaks, other than those of c.Except.
+// faults returns the rules that r breaks. Within the bounds of c.Except, a figure breaks no rule.
 func (c Curve) faults(r, plain result) []fault {
 	v := verdict{Curve: c}
-	if r.Load < c.ExceptFrom || (c.ExceptUntil > 0 && r.Load > c.ExceptUntil) {
-		v.Except = nil
-	}
+	v.Except = c.Except.at(r.Load)
 	if r.Load <= 1 {
-		v.want(Serves, r.Failed <= plain.Failed, "%d of %d requests fail, and %d with plain code: %s", r.Failed, r.Requests, plain.Failed, r.Reason)
+		serves := float64(r.Failed-plain.Failed) <= v.Except.Failed*float64(r.Requests)
+		v.want(Serves, serves, "%d of %d requests fail, and %d with plain code: %s", r.Failed, r.Requests, plain.Failed, r.Reason)
 	} else {
 		goodput := plain.Goodput
 		if c.Limited {
 			goodput = c.Capacity
 		}
-		v.want(Goodput, r.Goodput >= 0.9*goodput, "%.4g requests a second succeed, want nine tenths of %.4g: %s", r.Goodput, goodput, r.Reason)
-		v.want(Recovers, r.Recovered <= c.Recovery, "a request fails %v after the overload, want at most %v", r.Recovered, c.Recovery)
+		share := cmp.Or(v.Except.Goodput, 0.9)
+		v.want(Goodput, r.Goodput >= share*goodput, "%.4g requests a second succeed, want %g of %.4g: %s", r.Goodput, share, goodput, r.Reason)
+		recovers := r.Recovered <= c.Recovery || (v.Except.Failed > 0 && r.After.Failed <= v.Except.Failed)
+		v.want(Recovers, recovers, "a request fails %v after the overload, want at most %v; from then on %.1f %% fail", r.Recovered, c.Recovery, 100*r.After.Failed)
 		v.compareWaits(Recovers, r.After, dearer, plain.After, "with plain code")
 	}
 
@@ -68,8 +70,9 @@ func (c Curve) faults(r, plain result) []fault {
 	v.compareWork(Steady, r.Late, growth, r.Early, "earlier")
 	v.compareWaits(Waits, r.Late, dearer, plain.Late, "with plain code")
 	v.compareWork(Work, r.Late, dearer, plain.Late, "with plain code")
-	v.want(Calls, r.Calls <= dearer*plain.Calls, "a request makes %.3g calls, and %.3g with plain code", r.Calls, plain.Calls)
+	v.want(Calls, r.Calls <= max(dearer*plain.Calls, v.Except.Calls), "a request makes %.3g calls, and %.3g with plain code", r.Calls, plain.Calls)
 
+	v.Except = Exception{} // nothing excuses harm to a neighbor
 	v.want(Neighbors, r.NeighborFailed <= plain.NeighborFailed, "%d of its requests fail, and %d with plain code", r.NeighborFailed, plain.NeighborFailed)
 	v.compareWaits(Neighbors, r.Neighbor, dearer, plain.Neighbor, "with plain code")
 	v.want(promise, r.Broken == "", "%s", r.Broken)
@@ -77,7 +80,7 @@ func (c Curve) faults(r, plain result) []fault {
 }
 
 func (v *verdict) want(rule Rule, holds bool, format string, args ...any) {
-	if !holds && v.Except[rule] == "" {
+	if !holds {
 		v.faults = append(v.faults, fault{rule, fmt.Sprintf(format, args...)})
 	}
 }
@@ -86,14 +89,14 @@ func (v *verdict) want(rule Rule, holds bool, format string, args ...any) {
 // once, a few of them move the median from the time of a refusal to that of an answer.
 func (v *verdict) compareWaits(rule Rule, p period, factor float64, other period, when string) {
 	within := func(d, others time.Duration) bool { return d <= time.Duration(factor*float64(others))+slackTime }
-	holds := v.RealTime || within(p.Wait, other.Wait) || within(p.Mean, other.Mean)
+	holds := v.RealTime || within(p.Wait, other.Wait) || within(p.Mean, other.Mean) || (v.Except.Wait > 0 && p.Wait <= v.Except.Wait)
 	v.want(rule, holds, "the median wait is %v, and %v %s", p.Wait, other.Wait, when)
 }
 
 func (v *verdict) compareWork(rule Rule, p period, factor float64, other period, when string) {
 	compare := func(what string, n, others float64) {
 		// In real time, a pause of the process lets requests pile up.
-		v.want(rule, v.RealTime || n <= factor*others+slackWork, "%.0f %s, and %.0f %s", n, what, others, when)
+		v.want(rule, v.RealTime || n <= max(factor*others+slackWork, v.Except.Work), "%.0f %s, and %.0f %s", n, what, others, when)
 	}
 	compare("requests are open", p.Work.Requests, other.Work.Requests)
 	compare("calls are in progress", p.Work.Calls, other.Work.Calls)

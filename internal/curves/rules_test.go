@@ -61,8 +61,15 @@ func TestEachRuleFindsItsFault(t *testing.T) {
 			isWanted := func(f fault) bool { return f.rule == x.want }
 			require.True(t, slices.ContainsFunc(c.faults(mistaken, plain), isWanted), "%v", c.faults(mistaken, plain))
 
-			c.Except = map[Rule]string{x.want: "it cannot hold"}
-			require.False(t, slices.ContainsFunc(c.faults(mistaken, plain), isWanted))
+			c.Except = Exception{Failed: 0.01, Goodput: 0.8, Wait: 200 * time.Millisecond, Work: 20, Calls: 4}
+			require.True(t, slices.ContainsFunc(c.faults(mistaken, plain), isWanted), "a bound that is exceeded excuses nothing")
+
+			c.Except = Exception{Failed: 1, Goodput: 0.01, Wait: time.Minute, Work: 10_000, Calls: 10}
+			isExcused := x.want != Neighbors && x.want != promise && x.want != Goodput // that queue serves nothing at all
+			require.Equal(t, isExcused, !slices.ContainsFunc(c.faults(mistaken, plain), isWanted))
+
+			c.Except.From = x.load + 0.1
+			require.True(t, slices.ContainsFunc(c.faults(mistaken, plain), isWanted), "the exception is for higher loads")
 		})
 	}
 }

@@ -2,6 +2,7 @@ package curves
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"net"
 	"net/http"
@@ -61,15 +62,21 @@ func (w *World) Transport(t *testing.T) *http.Transport {
 }
 
 // UseAsDefault lets http.DefaultTransport dial in the network, until the end of the point.
+//
+// The Clients of httpquorum share one copy of http.DefaultTransport for each TLS configuration, and that
+// copy remembers which hosts were silent. Each point gets a configuration of its own, so that it begins as
+// a new process would.
 func (w *World) UseAsDefault(t *testing.T) {
 	standard := http.DefaultTransport.(*http.Transport)
-	dial, proxy := standard.DialContext, standard.Proxy
+	dial, proxy, tlsConfig := standard.DialContext, standard.Proxy, standard.TLSClientConfig
+	standard.TLSClientConfig = new(tls.Config)
 	standard.DialContext = w.Dial
 	standard.Proxy = nil
 	t.Cleanup(func() {
 		standard.CloseIdleConnections()
 		standard.DialContext = dial
 		standard.Proxy = proxy
+		standard.TLSClientConfig = tlsConfig
 	})
 }
 

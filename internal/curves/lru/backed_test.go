@@ -113,7 +113,7 @@ func TestWriteBehind(t *testing.T) {
 	backed{request: write, backing: backing}.check(t, curves.Curve{
 		Recovery: time.Second,
 		Gate:     []float64{2},
-		Except:   map[curves.Rule]string{curves.Steady: buffer, curves.Waits: buffer},
+		Except:   curves.Exception{Reason: buffer, From: 1.1, Wait: 500 * ms, Work: 240},
 		Figure:   "cache-write-behind",
 		Title:    "Backed: write-behind",
 	})

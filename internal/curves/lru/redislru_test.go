@@ -173,7 +173,7 @@ func TestInvalidations(t *testing.T) {
 	for _, curve := range []curves.Curve{
 		{Distance: ms},
 		{Distance: 70 * ms, Gate: []float64{2}, Figure: "cache-invalidations", Title: "redislru: 70 ms from Redis; a load of 1 is 1,000 writes a second"},
-		{Distance: 200 * ms, Except: map[curves.Rule]string{curves.Serves: cold, curves.Goodput: cold}},
+		{Distance: 200 * ms, Except: curves.Exception{Reason: cold, From: 0.9, Failed: 0.04}},
 	} {
 		curve.Duration = 3 * time.Second
 		t.Run(curve.Distance.String(), func(t *testing.T) { s.check(t, curve) })
@@ -188,8 +188,7 @@ func TestInvalidationsWhileANodeHangs(t *testing.T) {
 		{Distance: 70 * ms},
 	} {
 		curve.Duration = 4 * time.Second
-		curve.Except = map[curves.Rule]string{curves.Waits: timeout, curves.Work: timeout, curves.Recovers: "the node still hangs"}
-		curve.Except[curves.Steady] = "after every 10,000 keys the writers try that node again, each on a new connection"
+		curve.Except = curves.Exception{Reason: timeout, Wait: 580 * ms, Work: 1750}
 		t.Run(curve.Distance.String(), func(t *testing.T) { s.check(t, curve) })
 	}
 }

@@ -32,12 +32,12 @@ func TestHandoff(t *testing.T) {
 		curves.Curve
 	}{
 		"near": {queue: 100, Curve: curves.Curve{
-			Distance: ms, Gate: []float64{0.5}, Except: except(faster, curves.Work),
+			Distance: ms, Gate: []float64{0.5}, Except: curves.Exception{Reason: faster, Goodput: 0.8, Work: 45},
 			Figure: "quorum-handoff", Title: "Reads of a replica while it receives the hints of an hour",
 		}},
-		"200 ms away": {queue: 100, Curve: curves.Curve{Distance: 200 * ms, Except: except(faster, curves.Serves, curves.Work)}},
+		"200 ms away": {queue: 100, Curve: curves.Curve{Distance: 200 * ms, Except: curves.Exception{Reason: faster, Failed: 0.005, Work: 105}}},
 		"to a replica that sheds": {queue: 10, Curve: curves.Curve{
-			Distance: ms, Except: except(probing, curves.Serves, curves.Goodput, curves.Recovers),
+			Distance: ms, Except: curves.Exception{Reason: probing, Failed: 0.11, Goodput: 0.75},
 		}},
 		"the same with WithRate": {queue: 10, opts: []hints.ReplayOption{hints.WithRate(5)}, Curve: curves.Curve{Distance: ms}},
 	} {

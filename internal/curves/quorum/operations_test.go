@@ -77,24 +77,15 @@ const (
 	slowsDown = "a write waits when the slow replica has its share of WithMaxBackground"
 )
 
-// except returns the exceptions of some rules for one reason.
-func except(reason string, rules ...curves.Rule) map[curves.Rule]string {
-	exceptions := map[curves.Rule]string{}
-	for _, rule := range rules {
-		exceptions[rule] = reason
-	}
-	return exceptions
-}
-
 func TestReads(t *testing.T) {
 	operation{}.check(t, map[string]curves.Curve{
 		"near":                     {Gate: []float64{2}},
 		"for minutes":              {},
 		"slow replicas":            {Gate: []float64{0.5}, Figure: "quorum-reads", Title: "Reads of two of three replicas that take 200 ms"},
-		"80 ms away":               {Gate: []float64{0.5}, Except: except(coldStart, curves.Serves), ExceptFrom: 0.9},
-		"200 ms away":              {Gate: []float64{0.5}, Except: except(coldStart, curves.Serves), ExceptFrom: 0.9},
-		"one slow replica":         {Except: except(lingers, curves.Work)},
-		"one hangs behind a proxy": {Except: except(lingers, curves.Work)},
+		"80 ms away":               {Gate: []float64{0.5}, Except: curves.Exception{Reason: coldStart, From: 0.9, Failed: 0.04}},
+		"200 ms away":              {Gate: []float64{0.5}, Except: curves.Exception{Reason: coldStart, From: 0.9, Failed: 0.08}},
+		"one slow replica":         {Except: curves.Exception{Reason: lingers, Work: 230}},
+		"one hangs behind a proxy": {Except: curves.Exception{Reason: lingers, Work: 200}},
 		"one drops packets":        {},
 		"TLS":                      {},
 		"HTTP2":                    {},
@@ -105,17 +96,17 @@ func TestHedgedReads(t *testing.T) {
 	operation{opts: []quorum.Option{quorum.WithHedge(quorum.Hedge{})}}.check(t, map[string]curves.Curve{
 		"near":              {Gate: []float64{2}, Figure: "quorum-hedged", Title: "Hedged reads, beside plain code that calls all three replicas"},
 		"for minutes":       {},
-		"200 ms away":       {Except: except(inTurn, curves.Serves, curves.Goodput), ExceptFrom: 0.9},
-		"one slow replica":  {Except: except(inTurn, curves.Work)},
-		"one drops packets": {Except: except(inTurn, curves.Serves, curves.Waits, curves.Work), ExceptFrom: 0.9},
+		"200 ms away":       {Except: curves.Exception{Reason: inTurn, From: 0.9, Failed: 0.1, Goodput: 0.6}},
+		"one slow replica":  {Except: curves.Exception{Reason: inTurn, Work: 1050}},
+		"one drops packets": {Except: curves.Exception{Reason: inTurn, From: 0.9, Work: 1}},
 	})
 }
 
 func TestSloppyReads(t *testing.T) {
 	operation{opts: []quorum.Option{quorum.WithSloppy(1)}}.check(t, map[string]curves.Curve{
 		"near":              {},
-		"200 ms away":       {Except: except(coldStart, curves.Serves), ExceptFrom: 0.9},
-		"one drops packets": {Except: except(mayCount, curves.Waits, curves.Work), ExceptFrom: 1.1},
+		"200 ms away":       {Except: curves.Exception{Reason: coldStart, From: 0.9, Failed: 0.08}},
+		"one drops packets": {Except: curves.Exception{Reason: mayCount, From: 1.1, Work: 1}},
 	})
 }
 
@@ -124,8 +115,8 @@ func TestWrites(t *testing.T) {
 		"near":                     {Gate: []float64{2}, Figure: "quorum-writes", Title: "Writes to two of three replicas"},
 		"for minutes":              {},
 		"slow replicas":            {},
-		"200 ms away":              {Gate: []float64{0.5}, Except: except(coldStart, curves.Serves), ExceptFrom: 0.9},
-		"one slow replica":         {Except: except(slowsDown, curves.Work), ExceptFrom: 1.1},
+		"200 ms away":              {Gate: []float64{0.5}, Except: curves.Exception{Reason: coldStart, From: 0.9, Failed: 0.08}},
+		"one slow replica":         {Except: curves.Exception{Reason: slowsDown, From: 1.1, Work: 1}},
 		"one hangs behind a proxy": {Gate: []float64{0.5}},
 		"one drops packets":        {},
 		"TLS":                      {},
@@ -135,7 +126,7 @@ func TestWrites(t *testing.T) {
 func TestSloppyWrites(t *testing.T) {
 	operation{write: true, opts: []quorum.Option{quorum.WithSloppy(1)}, fallback: "d"}.check(t, map[string]curves.Curve{
 		"near":              {Gate: []float64{2}},
-		"200 ms away":       {Except: except(coldStart, curves.Serves), ExceptFrom: 0.9},
+		"200 ms away":       {Except: curves.Exception{Reason: coldStart, From: 0.9, Failed: 0.08}},
 		"one drops packets": {Figure: "quorum-sloppy", Title: "Sloppy writes while one owner drops packets"},
 	})
 }

@@ -32,17 +32,12 @@ var sizes = []size{
 	{"2000 a second", ratelimit.PerSecond(2000).WithBurst(200), 4 * time.Second},
 }
 
-// These exceptions concern several scenarios.
-var (
-	stillFilling = map[curves.Rule]string{curves.Steady: "the load is too short to fill the queue"}
-	nextToken    = waiting("the clients wait for the next token, and their own backoff ends long before it")
-	promised     = waiting("the tokens of five seconds are promised to clients that wait for them")
+// These reasons for exceptions concern several scenarios.
+const (
+	stillFilling = "the load is too short to fill the queue"
+	nextToken    = "the clients wait for the next token, and their own backoff ends long before it"
+	promised     = "the tokens of five seconds are promised to clients that wait for them"
 )
-
-// waiting returns the exception for clients that wait although plain code fails at once.
-func waiting(reason string) map[curves.Rule]string {
-	return map[curves.Rule]string{curves.Waits: reason, curves.Work: reason}
-}
 
 // program starts one side of a scenario for a limit.
 type program func(*testing.T, *curves.World, ratelimit.Limit) curves.Program

@@ -90,13 +90,13 @@ func TestPushback(t *testing.T) {
 		})
 	}
 	check(t, distkit, plain, map[string]curves.Curve{
-		"1 a minute":  {Limited: true, Recovery: 5 * time.Minute, Except: nextToken},
-		"20 a minute": {Limited: true, Recovery: 30 * time.Second, Except: promised, ExceptUntil: 1.1},
-		"60 a minute": {Limited: true, Recovery: 30 * time.Second, Except: promised, ExceptUntil: 2, Gate: []float64{4}},
+		"1 a minute":  {Limited: true, Recovery: 5 * time.Minute, Except: curves.Exception{Reason: nextToken, Wait: 4 * time.Minute, Work: 15}},
+		"20 a minute": {Limited: true, Recovery: 30 * time.Second, Except: curves.Exception{Reason: promised, Until: 1.1, Wait: 5 * time.Second}},
+		"60 a minute": {Limited: true, Recovery: 30 * time.Second, Except: curves.Exception{Reason: promised, Until: 2, Wait: 5 * time.Second, Work: 8}, Gate: []float64{4}},
 		"10 a second": {
-			Limited: true, Recovery: 30 * time.Second, Except: promised, ExceptUntil: 2, Gate: []float64{2},
+			Limited: true, Recovery: 30 * time.Second, Except: curves.Exception{Reason: promised, Until: 2, Wait: 5500 * ms, Work: 85}, Gate: []float64{2},
 			Figure: "ratelimit-grpc", Title: "grpclimit, 10 a second, clients with five attempts",
 		},
-		"2000 a second": {Limited: true, Recovery: 3 * time.Second, Deadline: 1500 * ms, Except: stillFilling, ExceptUntil: 1.1},
+		"2000 a second": {Limited: true, Recovery: 3 * time.Second, Deadline: 1500 * ms, Except: curves.Exception{Reason: stillFilling, Until: 1.1, Work: 360}},
 	})
 }

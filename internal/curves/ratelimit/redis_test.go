@@ -132,13 +132,13 @@ func TestWaitForRedis(t *testing.T) {
 			}
 		})
 	}
-	polls := map[curves.Rule]string{curves.Calls: "the first in line asks once a second, to notice a new limit"}
+	const polls = "the first in line asks once a second, to notice a new limit"
 	check(t, distkit, plain, map[string]curves.Curve{
-		"1 a minute": {Limited: true, Distance: 20 * ms, Deadline: 5 * time.Minute, Recovery: 10 * time.Minute, Except: polls},
+		"1 a minute": {Limited: true, Distance: 20 * ms, Deadline: 5 * time.Minute, Recovery: 10 * time.Minute, Except: curves.Exception{Reason: polls, Calls: 57}},
 		"10 a second": {
 			Limited: true, Distance: 20 * ms, Deadline: time.Second, Recovery: 2 * time.Second, Gate: []float64{1.1},
 			Figure: "ratelimit-wait-redis", Title: "Wait for redislimit, 10 a second, Redis 20 ms away",
 		},
-		"2000 a second": {Limited: true, Distance: 20 * ms, Deadline: 500 * ms, Recovery: time.Second, Except: stillFilling, ExceptUntil: 1.1},
+		"2000 a second": {Limited: true, Distance: 20 * ms, Deadline: 500 * ms, Recovery: time.Second, Except: curves.Exception{Reason: stillFilling, Until: 1.1, Wait: 370 * ms, Work: 730}},
 	})
 }

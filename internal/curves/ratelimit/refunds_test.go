@@ -56,16 +56,15 @@ func TestWaitWithRefunds(t *testing.T) {
 	}
 	compare := func(t *testing.T, gate []float64, start func(*testing.T, *curves.World) limiter) {
 		curves.Check(t, curves.Curve{
-			Distkit:     func(t *testing.T, w *curves.World) curves.Program { return jobs(w, start(t, w), ratelimit.Wait) },
-			Plain:       func(t *testing.T, w *curves.World) curves.Program { return jobs(w, start(t, w), poll) },
-			Capacity:    capacity,
-			Limited:     true,
-			Distance:    ms,
-			Duration:    8 * time.Minute,
-			Recovery:    2 * time.Minute,
-			Gate:        gate,
-			Except:      stillFilling,
-			ExceptUntil: 1.1,
+			Distkit:  func(t *testing.T, w *curves.World) curves.Program { return jobs(w, start(t, w), ratelimit.Wait) },
+			Plain:    func(t *testing.T, w *curves.World) curves.Program { return jobs(w, start(t, w), poll) },
+			Capacity: capacity,
+			Limited:  true,
+			Distance: ms,
+			Duration: 8 * time.Minute,
+			Recovery: 2 * time.Minute,
+			Gate:     gate,
+			Except:   curves.Exception{Reason: stillFilling, Until: 1.1, Wait: 30 * time.Second, Work: 125},
 		})
 	}
 

@@ -23,13 +23,13 @@ func TestRetryAfter(t *testing.T) {
 		}), retrying{w.Transport(t)})
 	}
 	check(t, distkit, plain, map[string]curves.Curve{
-		"1 a minute":  {Limited: true, Recovery: 5 * time.Minute, Except: nextToken},
-		"20 a minute": {Limited: true, Recovery: 30 * time.Second, Except: promised, ExceptUntil: 1.1},
+		"1 a minute":  {Limited: true, Recovery: 5 * time.Minute, Except: curves.Exception{Reason: nextToken, Wait: 4 * time.Minute, Work: 15}},
+		"20 a minute": {Limited: true, Recovery: 30 * time.Second, Except: curves.Exception{Reason: promised, Until: 1.1, Wait: 5500 * ms}},
 		"60 a minute": {
 			Limited: true, Recovery: 30 * time.Second, Gate: []float64{2},
 			Figure: "ratelimit-http", Title: "httplimit, 60 a minute, clients with four retries",
 		},
 		"10 a second":   {Limited: true, Recovery: 30 * time.Second},
-		"2000 a second": {Limited: true, Recovery: 3 * time.Second, Deadline: 1500 * ms, Except: stillFilling, ExceptUntil: 1.1},
+		"2000 a second": {Limited: true, Recovery: 3 * time.Second, Deadline: 1500 * ms, Except: curves.Exception{Reason: stillFilling, Until: 1.1, Work: 360}},
 	})
 }

@@ -22,16 +22,16 @@ func TestTransport(t *testing.T) {
 	plain := func(t *testing.T, w *curves.World, limit ratelimit.Limit) curves.Program {
 		return callHTTP(t, w, limited(t, limit), retrying{w.Transport(t)})
 	}
-	tooSlow := map[curves.Rule]string{curves.Goodput: "the next token is beyond WithMaxWait"}
+	const tooSlow = "the next token is beyond WithMaxWait"
 	check(t, distkit, plain, map[string]curves.Curve{
-		"1 a minute":  {Limited: true, Recovery: 5 * time.Minute, Except: tooSlow, ExceptUntil: 1.1},
+		"1 a minute":  {Limited: true, Recovery: 5 * time.Minute, Except: curves.Exception{Reason: tooSlow, Until: 1.1, Goodput: 0.5}},
 		"20 a minute": {Limited: true, Recovery: 30 * time.Second},
 		"60 a minute": {
 			Limited: true, Recovery: 30 * time.Second, Gate: []float64{2},
 			Figure: "ratelimit-transport", Title: "NewTransport against 60 a minute",
 		},
 		"10 a second":   {Limited: true, Recovery: 30 * time.Second},
-		"2000 a second": {Limited: true, Recovery: 3 * time.Second, Deadline: 1500 * ms, Except: stillFilling, ExceptUntil: 1.1},
+		"2000 a second": {Limited: true, Recovery: 3 * time.Second, Deadline: 1500 * ms, Except: curves.Exception{Reason: stillFilling, Until: 1.1, Work: 250}},
 	})
 }
 
