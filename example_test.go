@@ -49,29 +49,22 @@ func Example_sessions() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	var servers sync.Map // the sessions by server and id
-	save := func(ctx context.Context, id string, s session) error {
-		_, err := quorum.Write(ctx, c, nodes.AppendOwnersString(nil, id, 3), quorum.WriteOp{
-			Call: func(_ context.Context, t quorum.Target) error {
-				servers.Store(t.Node+"/"+id, s)
-				return nil
-			},
-		})
-		return err
+	newer := func(a, b session) session {
+		if a.Version > b.Version {
+			return a
+		}
+		return b
 	}
+	var mu sync.Mutex
+	servers := map[string]session{} // by server and id
 	load := func(ctx context.Context, id string) (session, error) {
 		res, err := quorum.Read(ctx, c, nodes.AppendOwnersString(nil, id, 3), quorum.Op[session]{
 			Call: func(_ context.Context, t quorum.Target) (session, error) {
-				found, _ := servers.Load(t.Node + "/" + id)
-				s, _ := found.(session)
-				return s, nil
+				mu.Lock()
+				defer mu.Unlock()
+				return servers[t.Node+"/"+id], nil
 			},
-			Merge: func(a, b session) session { // the newer one
-				if a.Version > b.Version {
-					return a
-				}
-				return b
-			},
+			Merge: newer,
 		})
 		if err == nil && res.Value.Version == 0 {
 			err = lru.ErrNotFound
@@ -81,6 +74,20 @@ func Example_sessions() {
 	sessions, err := lru.NewBacked(10_000, lru.ReadOnly(load), lru.Backing[string]{LoadTimeout: time.Second}, lru.WithTTL(time.Minute))
 	if err != nil {
 		log.Fatal(err)
+	}
+	// Each write of a session needs a higher Version than all writes before it, even those that have failed.
+	save := func(ctx context.Context, id string, s session) error {
+		defer sessions.Invalidate(id) // also after an error, because some servers may have the write
+		_, err := quorum.Write(ctx, c, nodes.AppendOwnersString(nil, id, 3), quorum.WriteOp{
+			Call: func(_ context.Context, t quorum.Target) error {
+				mu.Lock()
+				defer mu.Unlock()
+				key := t.Node + "/" + id
+				servers[key] = newer(servers[key], s) // a slow call may arrive after that of a later write
+				return nil
+			},
+		})
+		return err
 	}
 
 	ctx := context.Background()

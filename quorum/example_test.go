@@ -18,8 +18,10 @@ type version struct {
 	value string
 }
 
+// newer also decides between two writes of the same time. Otherwise each replica would keep the write
+// that it got first, and reads would alternate between the two for ever.
 func newer(a, b version) version {
-	if b.at > a.at {
+	if b.at > a.at || (b.at == a.at && b.value > a.value) {
 		return b
 	}
 	return a

@@ -150,9 +150,10 @@ func ExampleSiblings() {
 	sx, _ = sx.Put(vclock.Clock{}, "Sx", "D1")
 	sx, _ = sx.Put(sx.Context(), "Sx", "D2")
 
+	sy, sz := sx, sx     // Sy and Sz have stored copies of their own
 	read := sx.Context() // two clients read D2
-	sy, _ := sx.Put(read, "Sy", "D3")
-	sz, _ := sx.Put(read, "Sz", "D4")
+	sy, _ = sy.Put(read, "Sy", "D3")
+	sz, _ = sz.Put(read, "Sz", "D4")
 	fmt.Println("D3", sy.Context(), "D4", sz.Context(), sy.Compare(sz))
 
 	sx = sy.Merge(sz)

@@ -2,6 +2,7 @@ package httpquorum_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -235,8 +236,11 @@ func (m *memory) Put(_ context.Context, key string, value []byte) error {
 	return nil
 }
 
+// newer compares values that begin with a decimal version and a space, such as "1 milk". The longer
+// version is the higher one, because a comparison of bytes alone would put "10 tea" before "9 milk".
 func newer(a, b []byte) []byte {
-	if bytes.Compare(a, b) > 0 {
+	digits := func(value []byte) int { return bytes.IndexByte(value, ' ') }
+	if cmp.Or(cmp.Compare(digits(a), digits(b)), bytes.Compare(a, b)) > 0 {
 		return a
 	}
 	return b

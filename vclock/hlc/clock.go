@@ -93,8 +93,8 @@ func WithSource(now func() time.Time) Option {
 	}
 }
 
-// WithFloor makes all timestamps larger than t. After a restart, pass the last value of Last that
-// is on disk, plus the longest time between two such writes. By default there is no floor.
+// WithFloor makes all timestamps larger than t. To survive a restart, keep a floor on disk that is above
+// every timestamp in use, as the Example does. By default there is no floor.
 func WithFloor(t Timestamp) Option { return func(c *config) { c.floor = t } }
 
 // New returns a clock. It returns an error if the value of an option is out of range.

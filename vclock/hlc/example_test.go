@@ -32,9 +32,17 @@ func ExampleClock() {
 func ExampleWithFloor() {
 	noon := time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
 	c, _ := hlc.New()
-	durable := c.NowAt(noon) // written to disk once a second
 
-	floor := hlc.TimestampOf(durable.Time().Add(time.Second), 0)
+	// The floor on disk stays above every timestamp in use. A floor that a ticker writes would not, because
+	// the disk may be slow, and Observe may advance the clock.
+	var floor hlc.Timestamp
+	beforeUse := func(ts hlc.Timestamp) { // call it under a lock
+		if ts >= floor {
+			floor = hlc.TimestampOf(ts.Time().Add(time.Second), 0) // sync it to disk; if that fails, do not use ts
+		}
+	}
+	beforeUse(c.NowAt(noon))
+
 	c, _ = hlc.New(hlc.WithFloor(floor))
 	fmt.Println(c.NowAt(noon.Add(-time.Hour)).Time().Format(time.TimeOnly))
 	// Output:
