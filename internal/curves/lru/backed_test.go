@@ -102,7 +102,7 @@ func TestWrites(t *testing.T) {
 	})
 }
 
-// The cache tries again and again whether abandoned saves can have their second.
+// More keys fail than the cache plans repetitions for.
 func TestWritesForMinutes(t *testing.T) {
 	backed{request: write}.check(t, curves.Curve{Duration: 2 * time.Minute, Recovery: 2 * time.Second})
 }

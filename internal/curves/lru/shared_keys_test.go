@@ -1,0 +1,79 @@
+package lru
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/distkit/distkit/internal/curves"
+	"github.com/distkit/distkit/lru"
+	"github.com/stretchr/testify/require"
+)
+
+// sharedKeys makes writes of a thousand keys, and beside each write a read of another of these keys. Only
+// the writes count as requests. At 1.1 times the capacity, at most maxFailed of them may fail.
+func sharedKeys(t *testing.T, w *curves.World, c cache, maxFailed int64) curves.Program {
+	const keys = 1000
+	var failed atomic.Int64
+	var reads sync.WaitGroup
+	t.Cleanup(reads.Wait)
+	return curves.Program{
+		Request: func(ctx context.Context, i int) error {
+			random := rand.New(rand.NewPCG(uint64(i), 0))
+			written, wanted := random.IntN(keys), random.IntN(keys)
+			reads.Go(func() {
+				ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 500*ms)
+				defer cancel()
+				_ = read(ctx, c, wanted)
+			})
+			err := write(ctx, c, written)
+			if err != nil {
+				failed.Add(1)
+			}
+			return err
+		},
+		Promise: func() error {
+			if w.Load == 1.1 && failed.Load() > maxFailed {
+				return fmt.Errorf("%d writes fail, want at most %d", failed.Load(), maxFailed)
+			}
+			return nil
+		},
+	}
+}
+
+// Each failed write causes further loads, which take connections from the other writes. That is the price
+// of the repeated invalidations, and it has no cure. So this curve is an exception: above the capacity it may be
+// worse than a cache without repetitions, up to these numbers of its 5,500 writes.
+func TestSharedKeys(t *testing.T) {
+	const maxFailedOfPlain = 2900
+	for mode, maxFailed := range map[lru.WriteMode]int64{lru.WriteThrough: 2200, lru.WriteAround: maxFailedOfPlain} {
+		t.Run(fmt.Sprint(mode), func(t *testing.T) {
+			curves.Check(t, curves.Curve{
+				Distkit: func(t *testing.T, w *curves.World) curves.Program {
+					c, err := lru.NewBacked(200_000, newDatabase(t, w), lru.Backing[int]{Writes: mode})
+					require.NoError(t, err)
+					t.Cleanup(func() { require.NoError(t, c.Close(context.Background())) })
+					return sharedKeys(t, w, c, maxFailed)
+				},
+				Plain: func(t *testing.T, w *curves.World) curves.Program {
+					return sharedKeys(t, w, &cacheAside{db: newDatabase(t, w)}, maxFailedOfPlain)
+				},
+				Capacity: capacity,
+				Deadline: 500 * ms,
+				Duration: 25 * time.Second,
+				Recovery: 2 * time.Second,
+				Gate:     []float64{1.1},
+				Except: curves.Exception{
+					Reason:  "the loads after failed writes take connections from the other writes",
+					From:    0.9,
+					Failed:  0.06,
+					Goodput: 0.85,
+				},
+			})
+		})
+	}
+}
