@@ -2,6 +2,10 @@
 // gateways share. It is in a module of its own, because the root module does not require a
 // client for Redis.
 //
+// Without flags it starts three processes of itself and an imitation of Redis. Look at how many
+// requests of one client pass without Redis, and with it.
+//
+//	go run ./examples/gateway/redis
 //	go run ./examples/gateway/redis -redis localhost:6379 -backend http://localhost:9001
 //
 // The address is host:port, a list of them separated by commas for a cluster, or a URL such
@@ -35,6 +39,9 @@ func main() {
 func run(args []string, _ io.Reader, out io.Writer) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
+	if len(args) == 0 {
+		return demo(ctx, out)
+	}
 	return gateway.Program{Redis: connector{}.connect}.Run(ctx, args, out)
 }
 

@@ -1,0 +1,121 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+
+	"github.com/alicebob/miniredis/v2"
+)
+
+// The limit refills so slowly that the demonstration prints the same on any machine.
+const demoRules = `[{"name": "client", "pattern": "/", "per": "ip", "limit": "4/day"}]`
+
+// demo runs this program three times as a gateway, first without Redis and then with it.
+func demo(ctx context.Context, out io.Writer) error {
+	store, err := miniredis.Run() // an imitation, so that nobody has to install Redis
+	if err != nil {
+		return err
+	}
+	defer store.Close()
+	backend := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer backend.Close()
+	dir, err := os.MkdirTemp("", "gateway")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	file := filepath.Join(dir, "rules.json")
+	if err := os.WriteFile(file, []byte(demoRules), 0o600); err != nil {
+		return err
+	}
+	alone := []string{"-backend", backend.URL, "-listen", "127.0.0.1:0", "-rules", file}
+	shared := append([]string{"-redis", store.Addr()}, alone...)
+
+	for _, scene := range []struct {
+		title    string
+		args     []string
+		requests int
+	}{
+		{"A client has 4 requests a day, and sends them to three gateway processes in turn.\nWithout Redis, each process counts for itself:", alone, 15},
+		{"With Redis, the processes share one count:", shared, 6},
+		{"All three are killed and started again. The count is still in Redis:", shared, 3},
+	} {
+		fmt.Fprintln(out, scene.title)
+		if err := play(ctx, out, scene.args, scene.requests); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// play starts three gateways with args, sends them requests in turn, and kills them.
+func play(ctx context.Context, out io.Writer, args []string, requests int) error {
+	var urls [3]string
+	for i := range urls {
+		url, kill, err := startProcess(ctx, args)
+		if err != nil {
+			return err
+		}
+		defer kill()
+		urls[i] = url
+	}
+
+	passed := 0
+	for range requests / len(urls) {
+		var answers []string
+		for i, url := range urls {
+			answer, err := http.Get(url)
+			if err != nil {
+				return err
+			}
+			answer.Body.Close()
+			if answer.StatusCode == http.StatusOK {
+				passed++
+			}
+			_, left, _ := strings.Cut(answer.Header.Get("RateLimit"), ";r=")
+			left, _, _ = strings.Cut(left, ";")
+			answers = append(answers, fmt.Sprintf("process %d: %d, %s left", i+1, answer.StatusCode, left))
+		}
+		fmt.Fprintln(out, " ", strings.Join(answers, "   "))
+	}
+	fmt.Fprintf(out, "  %d of %d pass.\n", passed, requests)
+	return nil
+}
+
+// startProcess runs this program with args, and returns its URL when it listens.
+func startProcess(ctx context.Context, args []string) (url string, kill func(), err error) {
+	self, err := os.Executable()
+	if err != nil {
+		return "", nil, err
+	}
+	cmd := exec.CommandContext(ctx, self, args...)
+	cmd.Stderr = os.Stderr
+	log, err := cmd.StdoutPipe()
+	if err != nil {
+		return "", nil, err
+	}
+	if err := cmd.Start(); err != nil {
+		return "", nil, err
+	}
+	kill = func() {
+		_ = cmd.Process.Kill()
+		_ = cmd.Wait() // reports only that the process was killed
+	}
+
+	line, _ := bufio.NewReader(log).ReadString('\n')
+	rest, ok := strings.CutPrefix(line, "gateway: at ")
+	if !ok {
+		kill()
+		return "", nil, fmt.Errorf("a gateway has printed %q, want its address", line)
+	}
+	url, _, _ = strings.Cut(rest, ",")
+	return url, kill, nil
+}

@@ -1,0 +1,44 @@
+package main
+
+import (
+	"context"
+	"log"
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/distkit/distkit/examples/gateway/internal/gateway"
+	"github.com/distkit/distkit/ratelimit/redislimit"
+)
+
+// TestMain lets the test binary be the gateway that the demonstration starts.
+func TestMain(m *testing.M) {
+	if slices.Contains(os.Args, "-backend") {
+		patient := connector{redislimit.WithTimeout(time.Minute)} // a busy machine is no outage
+		log.Fatal(gateway.Program{Redis: patient.connect}.Run(context.Background(), os.Args[1:], os.Stdout))
+	}
+	m.Run()
+}
+
+func Example() {
+	if err := run(nil, os.Stdin, os.Stdout); err != nil {
+		log.Fatal(err)
+	}
+	// Output:
+	// A client has 4 requests a day, and sends them to three gateway processes in turn.
+	// Without Redis, each process counts for itself:
+	//   process 1: 200, 3 left   process 2: 200, 3 left   process 3: 200, 3 left
+	//   process 1: 200, 2 left   process 2: 200, 2 left   process 3: 200, 2 left
+	//   process 1: 200, 1 left   process 2: 200, 1 left   process 3: 200, 1 left
+	//   process 1: 200, 0 left   process 2: 200, 0 left   process 3: 200, 0 left
+	//   process 1: 429, 0 left   process 2: 429, 0 left   process 3: 429, 0 left
+	//   12 of 15 pass.
+	// With Redis, the processes share one count:
+	//   process 1: 200, 3 left   process 2: 200, 2 left   process 3: 200, 1 left
+	//   process 1: 200, 0 left   process 2: 429, 0 left   process 3: 429, 0 left
+	//   4 of 6 pass.
+	// All three are killed and started again. The count is still in Redis:
+	//   process 1: 429, 0 left   process 2: 429, 0 left   process 3: 429, 0 left
+	//   0 of 3 pass.
+}
