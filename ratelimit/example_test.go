@@ -263,7 +263,7 @@ func ExampleSlidingLog() {
 	// Output: true true true false true false true
 }
 
-// Jobs leave the queue one by one, a hundred a second, and at most two wait.
+// E-mails leave the queue one by one, 20 a second.
 func ExampleQueue() {
 	queue, err := ratelimit.NewQueue(ratelimit.PerSecond(20), 100) // at most 100 callers wait
 	if err != nil {

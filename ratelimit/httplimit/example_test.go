@@ -137,6 +137,7 @@ func ExampleOption() {
 	// 200
 }
 
+// With WithSoft, a request over the limit is marked and passes, until the second limit is used up too.
 func ExampleMiddleware() {
 	keyed, err := ratelimit.NewKeyed(ratelimit.PerHour(1))
 	if err != nil {
@@ -180,6 +181,36 @@ func ExampleNewTransport() {
 	fmt.Println(resp.StatusCode, "after", tries, "tries")
 	// Output:
 	// 200 after 2 tries
+}
+
+// Goroutines share one transport, which spaces their requests once half of the limit is used.
+func ExampleWithPacing() {
+	keyed, err := ratelimit.NewKeyed(ratelimit.PerSecond(10))
+	if err != nil {
+		panic(err)
+	}
+	limit, err := httplimit.New(keyed)
+	if err != nil {
+		panic(err)
+	}
+	server := httptest.NewServer(limit.Handler(http.HandlerFunc(hello)))
+	defer server.Close()
+
+	client := &http.Client{Transport: httplimit.NewTransport(nil, httplimit.WithPacing(), httplimit.WithMaxWait(time.Minute))}
+	statuses := make(chan int)
+	for range 3 {
+		go func() {
+			resp, err := client.Get(server.URL)
+			if err != nil {
+				panic(err)
+			}
+			resp.Body.Close()
+			statuses <- resp.StatusCode
+		}()
+	}
+	fmt.Println(<-statuses, <-statuses, <-statuses)
+	// Output:
+	// 200 200 200
 }
 
 func ExampleTransportOption() {

@@ -22,7 +22,6 @@ var figures = map[string]func() (string, error){
 	"merkle.svg":         merkleFigure,
 	"quorum/layouts.svg": layoutsFigure,
 	"quorum/stale.svg":   staleFigure,
-	"ratelimit.svg":      reorderFigure,
 	"ring.svg":           ringFigure,
 	"ring/movement.svg":  movementFigure,
 	"ring/shares.svg":    sharesFigure,
