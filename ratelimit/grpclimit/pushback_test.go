@@ -98,6 +98,17 @@ func TestLoneClientLosesNoTime(t *testing.T) {
 	})
 }
 
+// No backoff lasts for a minute, so each refused call needs the time of the next token.
+func TestCrowdWaitsForTheTokenOfASlowLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := inMemory(t, must(grpclimit.New(keyed(ratelimit.PerMinute(1))))).dial(t)
+		assert.Zero(t, c.call(t.Context(), get, 1))
+		for range 10 {
+			assert.Equal(t, "60000", c.call(t.Context(), get, 1).pushback)
+		}
+	})
+}
+
 // Callers that never come back delay the others of their key by a few seconds at most, never beyond a
 // deadline, and do not affect other keys.
 func TestPushbackAfterAFlood(t *testing.T) {

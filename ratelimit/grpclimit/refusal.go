@@ -123,6 +123,7 @@ const (
 
 // spread returns the time from the next token to the retry of a call that is over its limit. It is well
 // below room, so that the call has time to finish. ok is false if the call is left to its own backoff.
+// gate/spread.go explains the rules.
 func (r *refusal) spread(attempts int, room time.Duration) (delay time.Duration, ok bool) {
 	if r.step > horizon { // the wait for each token is longer than a client's backoff would be
 		return 0, true

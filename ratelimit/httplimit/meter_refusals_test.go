@@ -157,6 +157,40 @@ func TestARefusalFollowsAChangeOfTheQuotaAtOnce(t *testing.T) {
 	})
 }
 
+// The request asks the meter first, because that has refused last. While it then waits for a slot, the
+// stream in that slot uses the meter up.
+func TestARequestThatWaitsForASlotAsksTheMeterAfterwards(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMetered(t)
+		m.slots.Store(1)
+		h := m.handler(t, costs(t, 1))
+		require.Equal(t, http.StatusTooManyRequests, get(h, "/alice", "Estimate", "6001").Code)
+
+		otherServer := m.handler(t, func(w http.ResponseWriter, r *http.Request) {
+			time.Sleep(5 * time.Millisecond)
+			costs(t, 6000)(w, r)
+		})
+		go get(otherServer, "/alice")
+		synctest.Wait()
+		assert.Equal(t, http.StatusTooManyRequests, get(h, "/alice", "Estimate", "100").Code)
+	})
+}
+
+func TestAFloodOnAQuotaSeldomAsksTheSlots(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMetered(t)
+		m.amount.Store(100)
+		slots := middleware(t, m.requests, httplimit.WithSlots(wrappedSlots{m.streams}), httplimit.WithMeter(nil, m.month))
+		h := slots.Handler(costs(t, 100))
+		require.Equal(t, http.StatusOK, get(h, "/").Code)
+		for range 1000 {
+			require.Equal(t, "false", get(h, "/").Header().Get("X-Should-Retry"))
+			time.Sleep(10 * time.Millisecond)
+		}
+		assert.Less(t, m.acquires.Load(), int64(20), "in ten seconds")
+	})
+}
+
 // slowSettlement takes 30 ms for a refund, as some round trips to a store do.
 type slowSettlement struct{ ratelimit.Charger }
 

@@ -100,7 +100,7 @@ func (p *policy) refuse(w http.ResponseWriter, r *http.Request, key string, n in
 
 // retrySeconds returns the Retry-After for n events of key that were refused. All refused clients have the
 // same RetryAfter, and many of them then use no backoff and no jitter of their own. So those that cannot
-// pass at that time are told a later one, up to maxPause.
+// pass at that time are told a later one, up to maxPause. gate/spread.go explains the rules.
 func (p *policy) retrySeconds(key string, n int64, result ratelimit.Result) int64 {
 	exact := max(1, seconds(result.RetryAfter))
 	if result.RetryAfter >= maxPause || result.Limit < 1 {

@@ -24,8 +24,8 @@ func parseSeconds(value string) (time.Duration, bool) {
 	return time.Duration(math.Ceil(min(s*1e9, float64(longestWait)))), err == nil || math.IsInf(s, 1)
 }
 
-// until returns the time until an instant that a response names. It goes by the server's clock if
-// Date shows that ours differs by more than the rounding of Date and the trip explain.
+// until returns the time until an instant that a response names. If our clock is more than 2 s from the
+// Date header, until measures from Date. Rounding and latency explain smaller differences.
 func until(at time.Time, h http.Header) time.Duration {
 	now := time.Now()
 	if date, err := http.ParseTime(h.Get("Date")); err == nil {

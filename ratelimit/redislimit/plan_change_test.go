@@ -81,6 +81,29 @@ func TestSmallerPlanInBetweenTakesNothing(t *testing.T) {
 	}
 }
 
+// The example at the head of rule/limit_history.go.
+func TestRoundTripThroughASmallerLimit(t *testing.T) {
+	large, small := ratelimit.PerDay(1000), ratelimit.PerDay(100)
+	c := newCustomer(t)
+	c.take(limits(large), 100)
+	c.take(limits(small), 30)
+	assert.Equal(t, inBoth(870), c.take(limits(large), 0))
+
+	l := must[*ratelimit.Limiter](t)(ratelimit.New(large, ratelimit.WithClock(func() time.Duration { return 0 })))
+	l.Take(100)
+	require.NoError(t, l.SetLimit(small))
+	l.Take(30)
+	require.NoError(t, l.SetLimit(large))
+	assert.Equal(t, int64(70), l.Peek().Remaining)
+}
+
+// No limit of the new plan has the period of the old one.
+func TestNewLimitsBeginWithTheUsage(t *testing.T) {
+	c := newCustomer(t)
+	c.take(limits(ratelimit.PerDay(100)), 90)
+	assert.Equal(t, inBoth(10), c.take(limits(ratelimit.PerMinute(100), ratelimit.PerHour(500)), 0))
+}
+
 func TestSmallerPlanInBetweenForgivesNoOverdraft(t *testing.T) {
 	c := newCustomer(t)
 	large := limits(ratelimit.PerHour(10_000))

@@ -20,6 +20,8 @@ type script struct {
 func newScript(text string) script { return script{redis.NewScript(text), text} }
 
 var (
+	// ratelimit/internal/rule/limit_history.go explains how bucket.lua changes the limits of a key.
+	//
 	//go:embed bucket.lua
 	bucketSource string
 	//go:embed window.lua

@@ -13,6 +13,8 @@ import (
 
 // slotPauses has the times for which a request waits before it asks again for a slot. A client is done
 // with the last byte of an answer, and may be back before the costs are settled and the slot is freed.
+// Settling takes a round trip for each meter. Asking again takes round trips too, so two pauses suffice for
+// up to three meters, however far away the store is.
 var slotPauses = [...]time.Duration{15 * time.Millisecond, 35 * time.Millisecond}
 
 // isFull reports whether v says that the key has slots, and that all of them are in use.

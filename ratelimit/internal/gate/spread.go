@@ -11,10 +11,39 @@ import (
 	"github.com/distkit/distkit/ratelimit/internal/waitline"
 )
 
-// All refused requests of a key have the same RetryAfter, which is the time of the next token. If they
-// all came back then, one would pass. So a Gate remembers up to when it has promised the tokens of a
-// key, and gives each refused request the next ones. That is only advice: nothing is reserved, and
-// many clients never come back. Therefore the promises reach only a few seconds ahead.
+// The times of retries.
+//
+// All refused requests of a key have the same RetryAfter, which is the time of the next token. Example: 300
+// clients are refused at 10 events a second. If all came back after 100 ms, one would pass, and after five
+// attempts 295 would have given up.
+//
+// Each remedy below mends what the earlier ones leave. In parentheses is the test that fails without it.
+// These two are in this file:
+//
+//  1. A Gate remembers up to when it has promised the tokens of a key, and gives each refused request the
+//     next token: after 100 ms, 200 ms and so on (httplimit: TestRetryAfterOfACrowd).
+//  2. A promise reserves nothing, and many clients never come back. In a lasting overload the promises
+//     would run ever further ahead, so they end at a horizon of 5 s (grpclimit: TestPushbackAfterAFlood).
+//
+// retrySeconds of httplimit has only whole seconds. Beyond the horizon it names a random second, or 5 s if
+// the limit is 60 a minute or less. It adds:
+//
+//  3. Clients that are told the same second come back together. So a second is promised to at most one
+//     burst of them (TestCrowdDoesAsWellAsWithoutRetryAfter).
+//  4. If all further clients of a slow limit were told 5 s, those that cannot wait so long would leave every
+//     token unused. So every fourth is told the next token (TestRetryAfterOfACrowdAtSlowLimits).
+//  5. When the answers of a store vary in speed, a lone client seems to stand behind its own last promise.
+//     So a delay below half the time of a token is dropped (TestLoneClientIsToldTheExactTime).
+//
+// refusal.spread of grpclimit adds:
+//
+//  6. Beyond the horizon it names no time, because any time would only keep the call open. The client's own
+//     backoff applies (TestPushbackAfterAFlood).
+//  7. That backoff ends long before a slow limit has its next token. So below 12 a minute, every call is
+//     told the next token (TestCrowdWaitsForTheTokenOfASlowLimit). If a window or an overdraft has to end
+//     first, calls beyond the horizon get a random time within it (TestCrowdWaitsForTheNextWindow).
+//  8. Other servers promise the same tokens. So a call that is refused again gets a random delay, of up to 2,
+//     4 and then 8 s (TestCrowdDoesAsWellAsWithoutPushback).
 
 // schedule holds the end of the promises for recently refused keys. Its size is fixed, so that a flood
 // of keys takes no memory. A key that has lost its entry to another one gets the next token, as if it

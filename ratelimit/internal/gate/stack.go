@@ -37,6 +37,30 @@ const (
 const maxMeters = 16
 
 // Stack admits a request by all its limiters or by none. It is safe for concurrent use.
+//
+// The limiters have no common transaction, and each question may be a round trip to Redis. Example: a key
+// has a rate, 4 slots and a monthly quota. The quota is used up, and the client sends 1,000 requests a
+// second. Each request would take an event and a slot, be refused, and give both back: five round trips.
+//
+// Each remedy below mends what the earlier ones leave. In parentheses is the test of httplimit that fails
+// without it.
+//
+//  1. A refused request gives back what it took from the earlier stages
+//     (TestAQuotaIsUsedUpOnlyWithoutOpenRequests).
+//  2. A flood would cost those refunds each time. So refusers remembers the stage that refused the key last,
+//     and the next request asks that stage first (TestFloodCostsOneRefund).
+//  3. A client may be back before the slot of its last request is freed. So awaitSlot waits up to 50 ms
+//     (TestAClientWithinItsSlotsIsServed), but not during a flood (TestFewRequestsWaitForASlot).
+//  4. Because of 2, a request may have passed a meter before it waits, and that answer gets old. So the request
+//     begins again in the usual order before it waits for the rate (TestRequestsThatWaitAskTheMeterAfterwards)
+//     or for a slot (TestARequestThatWaitsForASlotAsksTheMeterAfterwards). A request that need not wait keeps
+//     the early answer, so right after a refusal the meter can be overdrawn by one further stream.
+//  5. A quota may be full of estimates that will soon be refunded. So if the key has open requests, shorten
+//     lowers RetryAfter to a few seconds. UsedUp sees that it differs from ResetAfter, and the client is told
+//     to retry (TestAQuotaIsUsedUpOnlyWithoutOpenRequests).
+//  6. Because of 2, the slots have usually not been asked when 5 needs their answer. So shorten asks them, and
+//     peeks keeps the answer for a second (TestAFloodOnAQuotaSeldomAsksTheSlots), or until the quota
+//     changes (TestARefusalFollowsAChangeOfTheQuotaAtOnce).
 type Stack struct {
 	config StackConfig
 	gates  []*Gate // indexed by Stage; the gate of the slots has no Decider
@@ -159,7 +183,8 @@ func (s *Stack) admit(ctx context.Context, q Request, first Stage) (admitted *Ti
 		}
 
 		v, passes := s.ask(t, stage, q)
-		// If the slots have refused the last request too, the key really wants more than it has.
+		// Wait briefly, because the client's previous request may be about to free its slot. Do not wait if
+		// that request got no slot either.
 		if v.isFull() && first != SlotStage && !s.config.Shadow {
 			if first >= FirstMeter { // the answer of that meter would be outdated after the wait
 				t.cancel()

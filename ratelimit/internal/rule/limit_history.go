@@ -5,6 +5,35 @@ import (
 	"slices"
 )
 
+// A change of limits.
+//
+// A client must not gain events by switching limits, and a customer must not lose events to a wrong plan
+// that applied for a moment. Example: a key has 900 left of 1,000 a day. It gets 100 a day, uses 30, and
+// gets 1,000 a day again. With Plans it then has 870 left, and after SetLimit 70.
+//
+// Each remedy below mends what the earlier ones leave. In parentheses is the test that fails without it, in
+// package ratelimit or redislimit.
+//
+//  1. A new limit continues the old limit with the same period, or the only one. It keeps the tokens, up to
+//     its burst (Convert; TestPlansCannotBeGamed).
+//  2. A new limit with nothing to continue would start full. So it begins with as many used events as the
+//     old limit that has the most (maxUsed; TestNewLimitsBeginWithTheUsage).
+//  3. A small or fast limit is soon full again, and would then return a large limit full too. So the old debt
+//     stays in a history as Replaced, and counts against later limits (Recall; TestReturningLimitKnowsTheDebt).
+//  4. The debt of a slow limit lasts for days, and would empty a fast bucket at every change. So it does not
+//     count against a faster limit (outpaces; TestLargerLimitLeavesNoLess).
+//  5. A limit that nothing continues would miss the events until it returns. So it is Parked, and goes on
+//     counting (TestPlansParkALimit).
+//  6. By 1, a failed lookup of the plan would leave the customer of the example 70. So a plan's limit is parked
+//     also if a smaller limit continues it, and returns with its own count (TestSmallerPlanInBetweenTakesNothing).
+//  7. A small limit that was parked would be used up by the traffic of the large plan, and refuse everything at
+//     the next failed lookup. So it is only Replaced (covers; TestSmallerPlanDoesNotKeepCounting).
+//
+// bucket.lua of redislimit does the same for plans, and TestPlanChangesAreLikeLocalOnes compares the two. For a
+// redislimit.Limiter it has another rule, because servers with the old and the new limit take turns on a key
+// during a rollout. By 1, the larger limit would never get its further events. So a limit keeps the number of
+// used events instead of the tokens, and all old limits are parked (TestRolloutOfALargerLimit).
+
 // Debt is a rule with its state.
 //
 // A limiter has a list of debts: one for each of its limits, followed by its history, oldest first.
@@ -26,8 +55,12 @@ const (
 	// Replaced is a debt in the history that another limit has continued. It only recovers.
 	Replaced
 	// Parked is a debt in the history against which events go on counting, so that its limit can return
-	// as if it had never left. No limit has continued it, or it is of a plan and a smaller limit has.
-	// That of a plan lasts as long as any debt of its list, and any other until it ends.
+	// as if it had never left. Example: a customer's plan moves from 1,000 an hour to 100 and back. The larger
+	// limit is parked meanwhile and counts every event, so the round trip neither gains nor costs anything.
+	// A limit is parked too if the new limits have no successor for it.
+	//
+	// The parked debt of a plan is kept as long as the key has any debt. Other parked debts are kept until
+	// they are repaid.
 	Parked
 )
 
