@@ -78,9 +78,9 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		_ = conn.SetReadDeadline(time.Now().Add(h.timeout))
 	}
 
-	query := r.URL.Query()
-	id := call{node: h.self, method: r.Method, owner: query.Get("owner"), key: query.Get("key"), nonce: query.Get("nonce")}
-	value, err := h.serve(ctx, id, query.Get("check"), r.Body)
+	check, key, nonce, owner := parameters(r.URL.RawQuery)
+	id := call{node: h.self, method: r.Method, owner: owner, key: key, nonce: nonce}
+	value, err := h.serve(ctx, id, check, r.Body)
 	status := http.StatusOK
 	if err != nil {
 		status = statusOf(err)
