@@ -99,6 +99,7 @@ func (c *Client) fetchDetached(ctx context.Context, deadline time.Time, id call,
 			}
 			d.finish(c.lingering, id.node)
 		}()
+		growStack()
 		d.answer, d.err = c.fetch(longer, deadline, id, address, nil)
 	}()
 
@@ -110,6 +111,20 @@ func (c *Client) fetchDetached(ctx context.Context, deadline time.Time, id call,
 		return answer{}, &endedError{id.node, context.Cause(ctx)}
 	}
 }
+
+// growStack gives a new goroutine the stack of 8 kB that net/http needs. Otherwise the runtime doubles the
+// stack deep within the request, and adjusts each frame that it copies, which takes 5 % of the time of a read.
+//
+//go:noinline
+func growStack() {
+	var frame [5 << 10]byte
+	keepOnStack(frame[:])
+}
+
+// keepOnStack prevents the compiler from removing a variable that nothing reads.
+//
+//go:noinline
+func keepOnStack([]byte) {}
 
 // abandon lets the request linger, or cancels it if the node has too many that do.
 func (d *detached) abandon(l *lingering, node string) {
