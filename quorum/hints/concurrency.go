@@ -11,9 +11,34 @@ const (
 	harmlessDelay = 5 * time.Millisecond
 )
 
-// concurrency finds the number of sends at a time that leaves the owner free for its own callers. A
-// timeout would tell that too late, because those have shorter deadlines. So it looks for a standing
-// queue, as CoDel does: one in which even the fastest send of a sample has waited.
+// concurrency sets the pace of a handoff: the number of sends at a time.
+//
+// Too few sends are slow: 3,000 hints of 20 ms take a minute one after the other. Too many fill the queue of
+// an owner that has just returned, so that its own callers miss their deadlines. For example, an owner has ten
+// workers, and a send takes 50 ms. That is the base. With 20 sends at a time, each takes 100 ms, and so does
+// each call of the owner's users, while the hints arrive no sooner.
+//
+// So the limit begins at 1, and grows by 1 after that many successes. Three signs make overloaded halve it.
+// They are in the order in which they appear, each with the test that fails without it:
+//
+//  1. A standing queue, as in CoDel: even the fastest send of a sample took more than 1.5 times the base,
+//     so 75 ms in the example (TestReplayKeepsTheOwnersQueueShort). A lower threshold would take group
+//     commit for a queue, because there a lone write takes one fsync, and concurrent writes up to two
+//     (TestReplayTakesGroupCommitForNoQueue). A wait of up to 5 ms never counts (TestReplayIgnoresAHarmlessDelay).
+//  2. Two failures in a row, while the limit is above 8. If the owner's queue was full from the start, all
+//     sends take equally long, and only its refusals show that (TestReplayHoldsBackForAnOwnerThatSheds).
+//  3. A timeout, which also ends the replay. It comes last, because the owner's users have shorter deadlines
+//     and have failed by then (TestReplayHalvesItsPaceAfterATimeout).
+//
+// The first sign needs the right base, which begins as the mean of the first sample. Two rules correct it:
+//
+//   - It falls to the mean of a faster sample. If the replay began while the owner was busy, the base may be
+//     500 ms, which hides any queue (TestReplayCorrectsABaseFromABusyOwner). But a sample may also be fast
+//     because its hints are small, and as the base it would make all others seem queued. So the base falls
+//     only after a queue, or while the limit is at most 8 (TestReplayTakesNoiseForNoQueue).
+//   - It rises if a single send at a time still seems to wait. The owner has then become slower, or the hints
+//     larger. If sends go from 50 to 90 ms, the base goes to 60 ms, a quarter of the way, and so on until the
+//     limit grows again (TestReplayTakesNoiseForNoQueue).
 type concurrency struct {
 	limit  int
 	round  int           // successes since the limit last changed
@@ -43,12 +68,9 @@ func (c *concurrency) succeeded(d time.Duration) {
 	}
 }
 
-// endSample halves the limit if a standing queue has made the sends half as slow again. A lower threshold
-// would take group commit for a queue: there a lone write takes one fsync, and concurrent writes up to two.
+// endSample corrects the base, and looks for a standing queue.
 func (c *concurrency) endSample() {
 	mean := c.total / time.Duration(c.sends)
-	// A sample may also be fast because its hints are small, and as the base it would make all others seem
-	// queued. So the base falls only after a halving, or while the limit is low anyway.
 	if c.base == 0 || (mean < c.base && (c.queued || c.limit <= minSample)) {
 		c.base = mean
 	}
@@ -59,14 +81,14 @@ func (c *concurrency) endSample() {
 
 	switch {
 	case c.queued && c.limit > 1:
-		c.halve()
+		c.overloaded()
 	case c.queued:
-		// One send at a time makes no queue. The owner may have become slower, or the hints larger.
-		c.base += waited / 4
+		c.base += waited / 4 // one send at a time makes no queue
 	}
 }
 
-func (c *concurrency) halve() {
+// overloaded halves the limit, because the owner has shown one of the three signs.
+func (c *concurrency) overloaded() {
 	c.limit = max(1, c.limit/2)
 	c.round = 0
 }

@@ -147,3 +147,44 @@ func TestReplayIgnoresAHarmlessDelay(t *testing.T) {
 		require.Less(t, took, 150*time.Millisecond)
 	})
 }
+
+// The owner's users keep it busy at first, so the first sends take 500 ms. Then ten workers take 50 ms for a send.
+func TestReplayCorrectsABaseFromABusyOwner(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const n, service = 2000, 50 * time.Millisecond
+		workers := make(chan struct{}, 10)
+		var sends, waited atomic.Int64
+		send := func(context.Context, hints.Hint) error {
+			if sends.Add(1) <= 10 {
+				time.Sleep(10 * service)
+				return nil
+			}
+			start := time.Now()
+			workers <- struct{}{}
+			waited.Add(int64(time.Since(start)))
+			time.Sleep(service)
+			<-workers
+			return nil
+		}
+		require.NoError(t, hints.Replay(t.Context(), filled(t, n), "a", send))
+		require.Less(t, time.Duration(waited.Load()/n), service, "the mean wait")
+	})
+}
+
+func TestReplayHalvesItsPaceAfterATimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := filled(t, 3000)
+		r := &receiver{delay: time.Millisecond}
+		r.fail = func(string, int) error {
+			if r.peak == 64 {
+				return context.DeadlineExceeded
+			}
+			return nil
+		}
+		require.ErrorIs(t, hints.Replay(t.Context(), m, "a", r.send), context.DeadlineExceeded)
+
+		next := &receiver{delay: time.Millisecond, fail: func(string, int) error { return context.DeadlineExceeded }}
+		require.Error(t, hints.Replay(t.Context(), m, "a", next.send))
+		require.Equal(t, 32, next.peak)
+	})
+}

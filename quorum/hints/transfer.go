@@ -202,7 +202,8 @@ func (t *transfer) settle(ctx context.Context, turn turn, e outcome) {
 		t.stop(ctx.Err())
 	case timedOut(e.err):
 		if !t.stopped {
-			t.resume = t.limit / 2
+			t.overloaded()
+			t.resume = t.limit
 		}
 		t.stopped = true
 	case isRefusal(e.err), turn >= refusedWaiting && t.delivered > 0:
@@ -211,7 +212,7 @@ func (t *transfer) settle(ctx context.Context, turn turn, e outcome) {
 		t.inARow++
 		// The owner may shed load from a queue that was full from the start, which the times cannot show.
 		if t.inARow > 1 && t.limit > minSample {
-			t.halve()
+			t.overloaded()
 		}
 		t.stopped = t.stopped || t.inARow >= failuresInARow
 	}
