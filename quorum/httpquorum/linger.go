@@ -15,7 +15,8 @@ import (
 
 // A quorum read cancels the call that it does not need, and net/http cancels an HTTP/1.1 request by
 // closing its connection. So that not every read costs a new one, a GET lingers: its call returns at
-// once, and the request gets some time to finish.
+// once, and the request gets some time to finish. The comment of package httpcall shows how this fits
+// with the other rules for connections.
 const (
 	// lingerFor is the time for which a request goes on after its call was canceled.
 	lingerFor = time.Second

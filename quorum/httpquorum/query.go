@@ -9,7 +9,7 @@ import (
 var parameterNames = [...]string{"check", "key", "nonce", "owner"}
 
 // parameters returns the first value of each parameter of a call, as url.ParseQuery would find it: that
-// skips a pair with a semicolon or a bad escape. Its map would cost each call several allocations.
+// skips a pair with a semicolon or a bad escape. Its map would cost each call six allocations.
 func parameters(query string) (check, key, nonce, owner string) {
 	var values [len(parameterNames)]string
 	var found [len(parameterNames)]bool

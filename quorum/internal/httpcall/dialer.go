@@ -67,8 +67,9 @@ func (s *silence) wait(request context.Context) (slot bool, err error) {
 	default:
 	}
 
-	// To wait for the answer of a distant host costs a round trip, which a caller with a short
-	// deadline cannot spare. It spends a tenth of its time, in which other replicas usually answer.
+	// For 250 ms, a silent host may only be far away, and a caller with a short deadline cannot wait a round
+	// trip for its answer. So a caller waits a tenth of its remaining time for a slot, and then dials without
+	// one. If other replicas have answered that caller meanwhile, the dial keeps waiting.
 	var hurry <-chan time.Time
 	waiter := caller.Context(request)
 	if deadline, ok := waiter.Deadline(); ok {
