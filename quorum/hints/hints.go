@@ -58,7 +58,8 @@ type Store interface {
 	Close() error
 }
 
-// Stats has the size of a store and the counts since it was made.
+// Stats has the size of a store and the counts since it was made. Damaged leaves out one damaged
+// record or zeros at the end of a file, because a crash leaves the same.
 type Stats struct {
 	Hints     int    // hints that are stored now
 	Owners    int    // nodes that have hints now

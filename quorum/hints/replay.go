@@ -48,7 +48,9 @@ func WithWindow(d time.Duration) ReplayOption {
 }
 
 // WithRate limits the number of hints that a replay sends per second. The limit must be
-// above 0. By default there is no limit.
+// above 0. By default there is no limit. Set one if a busy owner refuses calls instead of
+// queueing them: its answers then do not get slower, so a replay finds the owner's capacity
+// only by exceeding it, and the owner's own callers are refused too.
 func WithRate(perSecond float64) ReplayOption {
 	return func(r *replay) {
 		if !(perSecond > 0) {
@@ -101,8 +103,9 @@ func Replay(ctx context.Context, s Store, owner string, send func(context.Contex
 //
 // A hint whose send fails waits for a later replay and does not hold up the others. After
 // three failures in a row, or a send that times out, the replay assumes that the owner is
-// down, and ends. The next replay begins after the hints that failed. ReplayAt returns the
-// error of the first failed hint that is still stored, or nil if there is none.
+// down, and ends. The next replay begins after the hints that failed. Hints that are older than
+// the window expire first, also while the owner is down. ReplayAt returns the error of the first
+// failed hint that is still stored, or nil if there is none.
 //
 // Sends run concurrently. Their number begins at one, and grows by one after that many
 // successes, up to 64. It is halved when even the fastest recent send has become slower, which

@@ -92,6 +92,45 @@ func ExampleClient() {
 	// 1 milk <nil>
 }
 
+// Read 1,000 keys with at most 100 reads at a time, because each read has a socket for each replica.
+func ExampleClient_Read_manyKeys() {
+	servers := startCluster("a", "b", "c")
+	defer servers.close()
+	client, err := httpquorum.NewClient(servers.url)
+	if err != nil {
+		panic(err)
+	}
+	c, err := quorum.New(3, 2, 2, quorum.WithMaxBackground(256))
+	if err != nil {
+		panic(err)
+	}
+	defer c.Close(context.Background())
+	nodes := []string{"a", "b", "c"}
+
+	callers := make(chan struct{}, 100)
+	read := func(ctx context.Context, key string) ([]byte, error) {
+		select {
+		case callers <- struct{}{}:
+			defer func() { <-callers }()
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+		ctx, cancel := context.WithTimeout(ctx, 5*time.Second) // the wait above does not count
+		defer cancel()
+		res, err := quorum.Read(ctx, c, nodes, client.Read(key, newer))
+		return res.Value, err
+	}
+
+	errs := make([]error, 1000)
+	var running sync.WaitGroup
+	for i := range errs {
+		running.Go(func() { _, errs[i] = read(context.Background(), fmt.Sprint("cart-", i)) })
+	}
+	running.Wait()
+	fmt.Println(errors.Join(errs...))
+	// Output: <nil>
+}
+
 func ExampleStatusError() {
 	nodes := startCluster("a")
 	defer nodes.close()
@@ -171,7 +210,7 @@ func ExampleHandOff() {
 	start("b")
 	ctx, stop := context.WithTimeout(ctx, 100*time.Millisecond)
 	defer stop()
-	httpquorum.HandOff(ctx, client, missed, 10*time.Millisecond) // a real program runs it on a goroutine
+	httpquorum.HandOff(ctx, client, missed, 10*time.Millisecond, hints.WithRate(50)) // a real program runs it on a goroutine
 	fmt.Printf("b has: %s\n", stores["b"].values["cart"])
 	for _, s := range servers {
 		s.Close()
