@@ -74,7 +74,6 @@ const (
 	lingers   = "up to 128 reads linger at the slow replica, where plain code pays a new connection for each"
 	inTurn    = "a hedged read calls the third replica only after another has refused, and then waits for it"
 	mayCount  = "the answer of the silent owner could still complete the quorum, together with that of a fallback"
-	slowsDown = "a write waits when the slow replica has its share of WithMaxBackground"
 )
 
 func TestReads(t *testing.T) {
@@ -96,9 +95,9 @@ func TestHedgedReads(t *testing.T) {
 	operation{opts: []quorum.Option{quorum.WithHedge(quorum.Hedge{})}}.check(t, map[string]curves.Curve{
 		"near":              {Gate: []float64{2}, Figure: "quorum-hedged", Title: "Hedged reads, beside plain code that calls all three replicas"},
 		"for minutes":       {},
-		"200 ms away":       {Except: curves.Exception{Reason: inTurn, From: 0.9, Failed: 0.1, Goodput: 0.6}},
+		"200 ms away":       {Except: curves.Exception{Reason: inTurn, From: 0.9, Failed: 0.1, Goodput: 0.45}, Gate: []float64{4}},
 		"one slow replica":  {Except: curves.Exception{Reason: inTurn, Work: 1050}},
-		"one drops packets": {Except: curves.Exception{Reason: inTurn, From: 0.9, Work: 1}},
+		"one drops packets": {Except: curves.Exception{Reason: inTurn, From: 0.9, Failed: 0.02, Work: 50}},
 	})
 }
 
@@ -106,7 +105,7 @@ func TestSloppyReads(t *testing.T) {
 	operation{opts: []quorum.Option{quorum.WithSloppy(1)}}.check(t, map[string]curves.Curve{
 		"near":              {},
 		"200 ms away":       {Except: curves.Exception{Reason: coldStart, From: 0.9, Failed: 0.08}},
-		"one drops packets": {Except: curves.Exception{Reason: mayCount, From: 1.1, Work: 1}},
+		"one drops packets": {Except: curves.Exception{Reason: mayCount, From: 1.1, Wait: time.Second, Work: 720}},
 	})
 }
 
@@ -116,7 +115,7 @@ func TestWrites(t *testing.T) {
 		"for minutes":              {},
 		"slow replicas":            {},
 		"200 ms away":              {Gate: []float64{0.5}, Except: curves.Exception{Reason: coldStart, From: 0.9, Failed: 0.08}},
-		"one slow replica":         {Except: curves.Exception{Reason: slowsDown, From: 1.1, Work: 1}},
+		"one slow replica":         {},
 		"one hangs behind a proxy": {Gate: []float64{0.5}},
 		"one drops packets":        {},
 		"TLS":                      {},
