@@ -179,7 +179,12 @@ func (e *ExaLogLog) densify() {
 }
 
 // Estimate returns the estimated number of different keys. It does not modify e.
-func (e *ExaLogLog) Estimate() uint64 { return whole(e.estimate()) }
+func (e *ExaLogLog) Estimate() uint64 {
+	if len(e.regs) == 0 {
+		return e.tokens.rounded()
+	}
+	return whole(e.estimate())
+}
 
 func (e *ExaLogLog) estimate() float64 {
 	switch {

@@ -70,5 +70,4 @@ func (s *TokenSet) Add(token uint32) bool { return s.add(token, math.MaxInt) }
 func (s *TokenSet) Has(token uint32) bool { return s.has(token) }
 func (s *TokenSet) Clone() *TokenSet      { return &TokenSet{s.clone()} }
 func (s *TokenSet) Check() error          { return s.check() }
-func (s *TokenSet) SizeBytes() int        { return s.sizeBytes() }
 func (s *TokenSet) Sorted() []uint32      { return s.sorted() }

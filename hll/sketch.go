@@ -206,7 +206,12 @@ func value(rest uint64) uint8 { return uint8(bits.LeadingZeros64(rest)) + 1 }
 func atLeast(r uint8, rest uint64) bool { return rest>>1>>(^r&63) != 0 }
 
 // Estimate returns the estimated number of different keys. It does not modify s.
-func (s *sketch) Estimate() uint64 { return whole(s.estimate()) }
+func (s *sketch) Estimate() uint64 {
+	if len(s.regs) == 0 {
+		return s.tokens.rounded()
+	}
+	return whole(s.estimate())
+}
 
 func (s *sketch) estimate() float64 {
 	switch {

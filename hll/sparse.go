@@ -232,6 +232,19 @@ func (t *tokens) estimate() float64 {
 	return tokenEstimate(int(t.n), &counts)
 }
 
+// Up to maxExactTokens tokens, the estimate rounds to their number n, so Estimate needs no solver. A token has
+// a probability p of at most 2^-27, and the estimate x solves sum(p/(exp(x*p)-1)) = 1 - sum(p). Each term on
+// the left is below 1/x, so x < n/(1-n/2^27). For 8,000 tokens that is n + 0.48.
+const maxExactTokens = 8000
+
+// rounded returns whole(t.estimate()).
+func (t *tokens) rounded() uint64 {
+	if t.n <= maxExactTokens {
+		return uint64(t.n)
+	}
+	return whole(t.estimate())
+}
+
 func tokenEstimate(n int, counts *counts) float64 {
 	absent := float64(1 << (tokenIndexBits + 1))
 	unit := 1.0
