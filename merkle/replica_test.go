@@ -1,0 +1,48 @@
+package merkle
+
+import (
+	"math/rand/v2"
+	"testing"
+
+	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/merkle/internal/riblt"
+	"github.com/stretchr/testify/require"
+)
+
+// A replica remembers where its last span ended. Its answers must be those of marking each entry, whether
+// the next span is adjacent or not, and whatever number of cells it asks for.
+func TestAReplicaAnswersTheSameAfterAnySpan(t *testing.T) {
+	testkit.NotUnderRace(t)
+	rng := rand.New(rand.NewPCG(1, 2))
+	for _, universe := range []uint64{30_000, 1 << 40} { // in the small one, spans often end at entries and at nodes
+		tree, err := NewTree()
+		require.NoError(t, err)
+		for range 20_000 {
+			tree.PutHash(rng.Uint64N(universe), rng.Uint64())
+		}
+		plain := tree.Snapshot()
+		plain.sketched = false
+
+		r := &replica{Tree: tree}
+		var s span
+		for step := range 5000 {
+			s.Lo = s.Last + 1
+			if rng.IntN(10) == 0 || s.Lo > universe {
+				s.Lo = rng.Uint64N(universe)
+			}
+			s.Last = s.Lo + rng.Uint64N(1+universe>>(2+rng.IntN(14)))
+			if rng.IntN(200) == 0 {
+				s.Last = everything.Last
+			}
+			cells := []int{6, riblt.MaxCells, riblt.MaxCells}[rng.IntN(3)]
+			domain := []span{everything}
+			require.Equal(t, (&replica{Tree: plain}).Sketch(cells, domain, s), r.Sketch(cells, domain, s), "step %d", step)
+
+			sum := tree.sum(s)
+			require.Equal(t, sum, r.Sum(s), "step %d", step)
+			if sum.Count > 0 && rng.IntN(4) == 0 {
+				require.Equal(t, r.Run(s)[0].Hash, r.Rank(s, 0), "step %d", step)
+			}
+		}
+	}
+}
