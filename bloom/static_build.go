@@ -65,18 +65,22 @@ func (p *peeling) count(keys []uint64) bool {
 func below(degree uint8) uint8 { return (degree>>2 - 1) >> 7 }
 
 // peel fills order and which. Places with a single edge wait on a stack.
+//
+// The processor cannot predict whether a place has a single edge. So each place is written to the top of the
+// stack, and the stack grows over it only if it has.
 func (p *peeling) peel() bool {
 	degree, edges := p.degree, p.edges
-	alone := make([]uint64, 0, len(p.order))
+	stack := make([]uint64, len(degree)+1) // a place enters at most once
+	top := 0
 	for i, d := range degree {
-		if d>>2 == 1 {
-			alone = append(alone, uint64(i))
-		}
+		stack[top] = uint64(i)
+		top += single(d)
 	}
+
 	done := 0
-	for len(alone) > 0 {
-		i := alone[len(alone)-1]
-		alone = alone[:len(alone)-1]
+	for top > 0 {
+		top--
+		i := stack[top]
 		if degree[i]>>2 != 1 {
 			continue // its edge was peeled at another place
 		}
@@ -84,20 +88,31 @@ func (p *peeling) peel() bool {
 		p.order[done], p.which[done] = h, which
 		done++
 		degree[i] = 0
+
+		// Remove the edge from its two other places.
 		i0, i1, i2 := p.at(h)
 		places := [5]uint64{i0, i1, i2, i0, i1}
-		for k := which + 1; k < which+3; k++ {
-			j := places[k%5] // k < 5; the remainder lets the compiler omit the bounds check
-			d := degree[j] - 4 ^ k%3
-			degree[j] = d
-			edges[j] ^= h
-			if d>>2 == 1 {
-				alone = append(alone, j)
-			}
-		}
+		second, third := places[which+1], places[which+2]
+		d := (degree[second] - 4) ^ positions[which+1]
+		degree[second] = d
+		edges[second] ^= h
+		stack[top] = second
+		top += single(d)
+
+		d = (degree[third] - 4) ^ positions[which+2]
+		degree[third] = d
+		edges[third] ^= h
+		stack[top] = third
+		top += single(d)
 	}
 	return done == len(p.order)
 }
+
+// positions has the remainders of a division by 3.
+var positions = [5]uint8{0, 1, 2, 0, 1}
+
+// single returns 1 for the degree of a place with a single edge, and otherwise 0.
+func single(degree uint8) int { return int((uint32(degree>>2^1) - 1) >> 31) }
 
 // assign sets the place that each key has for itself.
 func (p *peeling) assign() []byte {
