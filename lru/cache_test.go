@@ -59,8 +59,14 @@ type cache[K comparable, V any] interface {
 // the eviction callback.
 func play[K comparable](t *testing.T, p lru.Policy, capacity, n int, key func(i int) K, weigh func(K, int) uint32, opts ...lru.Option) {
 	t.Helper()
+	opts = append(opts, lru.WithPolicy(p), lru.WithStats())
+	if weigh == nil { // without a callback and a weigher, Set takes a shorter path
+		silent := must(lru.NewConcurrent[K, int](capacity, slices.Concat(opts, asCache(p))...))
+		playOn(t, silent, newTwin(p, capacity, weigh), nil, n, key)
+	}
+
 	var log []left[K, int]
-	opts = append(opts, lru.WithPolicy(p), lru.WithStats(), lru.WithOnEvict(func(k K, v int, why lru.Reason) {
+	opts = append(opts, lru.WithOnEvict(func(k K, v int, why lru.Reason) {
 		log = append(log, left[K, int]{k, v, why})
 	}))
 	if weigh != nil {
@@ -171,10 +177,13 @@ func playOn[K comparable](t *testing.T, c cache[K, int], slow *twin[K, int], dep
 		case 19:
 			deleteSome(t, c, slow, r.IntN(7), r.IntN(40) == 0)
 		}
-		if !slices.Equal(slow.log, *departed) {
-			require.Equal(t, slow.log, *departed, "step %d", step)
+		if departed != nil {
+			if !slices.Equal(slow.log, *departed) {
+				require.Equal(t, slow.log, *departed, "step %d", step)
+			}
+			*departed = (*departed)[:0]
 		}
-		*departed, slow.log = (*departed)[:0], slow.log[:0]
+		slow.log = slow.log[:0]
 		if step%17 == 0 || n < 2000 {
 			same(t, slow, c)
 			check(t, c)

@@ -95,6 +95,26 @@ func TestConcurrentStress(t *testing.T) {
 	}
 }
 
+// Without a callback and a weigher, Set takes a shorter path than in TestConcurrentStress.
+func TestConcurrentStressWithoutCallbacks(t *testing.T) {
+	for _, p := range policies {
+		for _, ttl := range []time.Duration{0, time.Millisecond} {
+			t.Run(fmt.Sprintf("%v/TTL=%v", p, ttl), func(t *testing.T) {
+				t.Parallel()
+				c := must(lru.NewConcurrent[int, int](200, lru.WithPolicy(p), lru.WithShards(8), lru.WithTTL(ttl)))
+				stop := watchSize(t, c)
+				crowd(4, func(_ int, r *rand.Rand) {
+					for range 2000 {
+						stressOne(t, c, r)
+					}
+				})
+				stop()
+				check(t, c)
+			})
+		}
+	}
+}
+
 // deleted returns how many entries left without being evicted or replaced.
 func deleted(s lru.Stats, out, in int64) int64 {
 	replaced := in - int64(s.Inserts)

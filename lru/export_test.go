@@ -7,6 +7,7 @@ import (
 	"runtime"
 
 	"github.com/distkit/distkit/internal/hash64"
+	"github.com/distkit/distkit/lru/internal/cache"
 )
 
 // Fix makes the random numbers of c the same in every run. The cache must be empty.
@@ -26,7 +27,7 @@ func known[K comparable](key K) uint64 {
 }
 
 // Check returns an error if c is damaged. No method of c may run meanwhile.
-func Check[K comparable, V any](c *Cache[K, V]) error { return c.cache.Check() }
+func Check[K comparable, V any](c *Cache[K, V]) error { return cache.CheckCache(&c.cache) }
 
 func (c *Cache[K, V]) Fix(seed uint64) { Fix(c, seed) }
 func (c *Cache[K, V]) Check() error    { return Check(c) }
@@ -42,7 +43,7 @@ func (c *Concurrent[K, V]) Check() error {
 	}
 	for range 1_000_000 {
 		if e.loader.Running() == 0 {
-			return e.cache.Check()
+			return cache.CheckSharded(&e.cache)
 		}
 		runtime.Gosched()
 	}
@@ -50,7 +51,7 @@ func (c *Concurrent[K, V]) Check() error {
 }
 
 // Check returns an error if the cache of b is damaged, or a call is in progress.
-func (b *Backed[K, V]) Check() error { return b.made.Cache().Check() }
+func (b *Backed[K, V]) Check() error { return cache.CheckSharded(b.made.Cache()) }
 
 func (c *Concurrent[K, V]) Fix(seed uint64)    { c.shared().cache.Seed(seed, known[K]) }
 func (c *Concurrent[K, V]) Place(key K) uint64 { return uint64(c.shared().cache.Place(key)) }

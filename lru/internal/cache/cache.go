@@ -185,7 +185,7 @@ func (c *Cache[K, V]) GetHashed(h uint64, key K) (V, bool) { return c.get(h, has
 // get looks up key. It computes the hash h unless hashed is true, which saves Get a call.
 func (c *Cache[K, V]) get(h uint64, hashed bool, key K) (value V, ok bool) {
 	if invariants.Enabled {
-		defer c.checkInvariants()
+		defer checkInvariants(c)
 	}
 	if x, isWord := c.hash.word(key); isWord && !hashed {
 		h = c.hash.integer(x)
@@ -254,7 +254,7 @@ func (c *Cache[K, V]) finishGet(i, hash uint32) (value V, ok bool) {
 
 func (c *Cache[K, V]) GetAt(now Time, h uint64, key K) (V, bool) {
 	if invariants.Enabled {
-		defer c.checkInvariants()
+		defer checkInvariants(c)
 	}
 	hash := c.hash.short(h)
 	i := c.find(hash, key)
@@ -281,7 +281,7 @@ func (c *Cache[K, V]) Weight() uint64 { return c.weight }
 
 func (c *Cache[K, V]) Resize(capacity int) error {
 	if invariants.Enabled {
-		defer c.checkInvariants()
+		defer checkInvariants(c)
 	}
 	c.mustBeMade()
 	if err := CheckCapacity(capacity); err != nil {

@@ -10,7 +10,7 @@ func (c *Cache[K, V]) Set(key K, value V) bool { return c.SetHashed(c.hash.sum(k
 
 func (c *Cache[K, V]) SetHashed(h uint64, key K, value V) bool {
 	if invariants.Enabled {
-		defer c.checkInvariants()
+		defer checkInvariants(c)
 	}
 	if c.capacity == 0 || c.weighted || c.onEvict != nil || c.ttls.timed() {
 		return c.set(Time{}, h, key, value, 0, restartTTL)
@@ -45,7 +45,7 @@ const (
 // set is the general form of Set. For keepsTTL, see EntryMeta.
 func (c *Cache[K, V]) set(at Time, h uint64, key K, value V, ttl time.Duration, keepsTTL bool) bool {
 	if invariants.Enabled {
-		defer c.checkInvariants()
+		defer checkInvariants(c)
 	}
 	c.mustBeMade()
 	if ttl != 0 || c.ttls.timed() {
@@ -270,7 +270,7 @@ func (c *Cache[K, V]) Delete(key K) (V, bool) { return c.deleteHashed(c.hash.sum
 
 func (c *Cache[K, V]) deleteHashed(h uint64, key K) (value V, ok bool) {
 	if invariants.Enabled {
-		defer c.checkInvariants()
+		defer checkInvariants(c)
 	}
 	value, ok = c.takeOut(c.find(c.hash.short(h), key))
 	c.report()
@@ -292,7 +292,7 @@ func (c *Cache[K, V]) takeOut(i uint32) (value V, ok bool) {
 
 func (c *Cache[K, V]) DeleteFunc(del func(key K, value V) bool) int {
 	if invariants.Enabled {
-		defer c.checkInvariants()
+		defer checkInvariants(c)
 	}
 	deleted := 0
 	c.walk(Forward, c.unexpired(func(i uint32) bool {
@@ -319,7 +319,7 @@ func (c *Cache[K, V]) DeleteFunc(del func(key K, value V) bool) int {
 
 func (c *Cache[K, V]) Evict() (key K, value V, ok bool) {
 	if invariants.Enabled {
-		defer c.checkInvariants()
+		defer checkInvariants(c)
 	}
 	c.DeleteExpired(Time{})
 	if c.weight == 0 {
@@ -335,7 +335,7 @@ func (c *Cache[K, V]) Evict() (key K, value V, ok bool) {
 
 func (c *Cache[K, V]) Clear() {
 	if invariants.Enabled {
-		defer c.checkInvariants()
+		defer checkInvariants(c)
 	}
 	if c.capacity == 0 {
 		return

@@ -212,11 +212,13 @@ func (c *core) recycle() (i uint32) {
 		i = c.next(c.queue, none)
 		c.touch(recent, i)
 	}
-	// Under most policies the oldest entry is evicted next, and its index group is seldom in the
-	// processor's cache.
+	// Under most policies the oldest entry is evicted next. That eviction writes the entry's index group
+	// and the link of the second oldest entry, and both are seldom in the processor's cache.
 	if t := &c.table; c.inShard && t.live >= amplePerShard {
-		hash := t.spread(c.hashOf(c.head[recent].newer))
+		oldest := c.head[recent].newer
+		hash := t.spread(c.hashOf(oldest))
 		cpu.Prefetch(&t.At(t.start(hash)).control[0])
+		prefetchLink(c.at(c.at(oldest).newer))
 	}
 	return i
 }

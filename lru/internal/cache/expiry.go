@@ -258,7 +258,7 @@ const noLimit = math.MaxInt
 
 func (c *Cache[K, V]) Renew(at Time, key K, ttl time.Duration) bool {
 	if invariants.Enabled {
-		defer c.checkInvariants()
+		defer checkInvariants(c)
 	}
 	hash := c.Place(key)
 	i := c.find(hash, key)
@@ -335,7 +335,7 @@ func until(deadline, now int64) time.Duration {
 
 func (c *Cache[K, V]) DeleteExpired(now Time) int {
 	if invariants.Enabled {
-		defer c.checkInvariants()
+		defer checkInvariants(c)
 	}
 	if c.ttls.wheel == nil {
 		return 0

@@ -26,6 +26,9 @@ func newSharded[K comparable, V any](capacity int, p Policy, shards int) *Sharde
 	return e
 }
 
+func (c *Cache[K, V]) Check() error    { return CheckCache(c) }
+func (sc *Sharded[K, V]) Check() error { return CheckSharded(sc) }
+
 func check(t *testing.T, c interface{ Check() error }) {
 	t.Helper()
 	require.NoError(t, c.Check())

@@ -88,8 +88,10 @@ func tag(hash uint32) uint64 { return uint64(max(uint8(hash), 2)) }
 // full slot, because x is 01 only for a tag that differs in the lowest bit, and the caller
 // compares the keys anyway. The first match is always right.
 func matches(first, second, tag uint64) uint64 {
-	x, y := first^tag*lowBits, second^tag*lowBits
-	return (x-lowBits)&^x&highBits>>7 | (y-lowBits)&^y&(highBits&lastTags)>>6
+	x, y := first^(tag*lowBits), second^(tag*lowBits)
+	inFirst := ((x - lowBits) &^ x) & highBits
+	inSecond := ((y - lowBits) &^ y) & (highBits & lastTags)
+	return (inFirst >> 7) | (inSecond >> 6)
 }
 
 func (g *group) match(tag uint64) uint64 { return matches(g.control[0], g.control[1], tag) }
@@ -98,7 +100,7 @@ func (g *group) match(tag uint64) uint64 { return matches(g.control[0], g.contro
 // and bit 8k+1 for slot 8+k.
 func slot(matches uint64) uint {
 	bit := uint(bits.TrailingZeros64(matches))
-	return bit>>3 | bit&1<<3
+	return (bit >> 3) | ((bit & 1) << 3)
 }
 
 // tagOf returns the tag of slot s.

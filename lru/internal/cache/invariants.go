@@ -11,23 +11,26 @@ import (
 // With the build tag invariants, every method that may change a Cache ends with checkInvariants, and
 // every change of a shard ends with checkChange. Checks become rarer as a cache grows, so that they
 // take constant time for each change on average.
+//
+// The checks are functions and not methods. The linker would keep the methods, once for each type of
+// cache, in programs that never check anything.
 
-func (c *Cache[K, V]) checkInvariants() {
+func checkInvariants[K comparable, V any](c *Cache[K, V]) {
 	if !c.inShard && c.checks.Due(c.Len()) {
-		invariants.Check("lru.Cache", c.check())
+		invariants.Check("lru.Cache", checkEntries(c))
 	}
 }
 
-// Check returns an error if c is damaged. It is for tests, and no method of c may run meanwhile.
-func (c *Cache[K, V]) Check() error {
+// CheckCache returns an error if c is damaged. It is for tests, and no method of c may run meanwhile.
+func CheckCache[K comparable, V any](c *Cache[K, V]) error {
 	if c.cursors != nil || c.reported != len(c.evicted) {
 		return fmt.Errorf("an iteration is left, or only %d of %d evictions are reported", c.reported, len(c.evicted))
 	}
-	return c.check()
+	return checkEntries(c)
 }
 
-// Check is like Cache.Check.
-func (sc *Sharded[K, V]) Check() error {
+// CheckSharded is like CheckCache.
+func CheckSharded[K comparable, V any](sc *Sharded[K, V]) error {
 	weight := uint64(0)
 	entries := 0
 	for k := range sc.shards {
@@ -35,7 +38,7 @@ func (sc *Sharded[K, V]) Check() error {
 		if n := s.inflight.Len(); n != 0 {
 			return fmt.Errorf("shard %d: %d keys in flight", k, n)
 		}
-		if err := cmp.Or(sc.checkShard(s), sc.checkKeys(s)); err != nil {
+		if err := cmp.Or(checkShard(sc, s), checkKeys(sc, s)); err != nil {
 			return fmt.Errorf("shard %d: %w", k, err)
 		}
 		weight += s.cache.weight
@@ -50,32 +53,32 @@ func (sc *Sharded[K, V]) Check() error {
 }
 
 // checkChange checks s, which is locked. Because of the lock it must call no function of the user.
-func (sc *Sharded[K, V]) checkChange(s *shard[K, V]) {
+func checkChange[K comparable, V any](sc *Sharded[K, V], s *shard[K, V]) {
 	if !s.cache.checks.Due(s.cache.Len()) {
 		return
 	}
-	err := sc.checkShard(s)
+	err := checkShard(sc, s)
 	if err == nil && sc.hash.custom == nil {
-		err = sc.checkKeys(s)
+		err = checkKeys(sc, s)
 	}
 	invariants.Check("lru.Concurrent", err)
 }
 
 // checkShard returns what is wrong with s after a change.
-func (sc *Sharded[K, V]) checkShard(s *shard[K, V]) error {
+func checkShard[K comparable, V any](sc *Sharded[K, V], s *shard[K, V]) error {
 	c := *s.cache
 	if c.capacity != c.weight || s.weight.Load() != c.weight {
 		return fmt.Errorf("weight %d, capacity %d, published %d", c.weight, c.capacity, s.weight.Load())
 	}
-	if err := sc.checkView(s); err != nil {
+	if err := checkView(sc, s); err != nil {
 		return err
 	}
 	c.capacity++ // a shard without entries is not a zero Cache
-	return c.check()
+	return checkEntries(&c)
 }
 
 // checkKeys returns an error for a key that is in the wrong shard.
-func (sc *Sharded[K, V]) checkKeys(s *shard[K, V]) error {
+func checkKeys[K comparable, V any](sc *Sharded[K, V], s *shard[K, V]) error {
 	c := s.cache
 	for list := range c.heads {
 		for _, i := range c.order(list) {
@@ -89,7 +92,7 @@ func (sc *Sharded[K, V]) checkKeys(s *shard[K, V]) error {
 }
 
 // checkView returns what is wrong with the view of s, which readers use.
-func (sc *Sharded[K, V]) checkView(s *shard[K, V]) error {
+func checkView[K comparable, V any](sc *Sharded[K, V], s *shard[K, V]) error {
 	c := s.cache
 	if !c.table.shared {
 		return nil
@@ -111,8 +114,8 @@ func (sc *Sharded[K, V]) checkView(s *shard[K, V]) error {
 	return nil
 }
 
-// check returns what is wrong with c.
-func (c *Cache[K, V]) check() error {
+// checkEntries returns what is wrong with c.
+func checkEntries[K comparable, V any](c *Cache[K, V]) error {
 	if c.capacity == 0 {
 		if c.table.live != 0 || c.nodes.Len() != 0 {
 			return fmt.Errorf("a zero cache holds something")
@@ -281,7 +284,7 @@ func (c *core) checkPolicy() error {
 
 func (s *shadowCaches) check() (err error) {
 	s.each(func(c *shadowCache, _ float64) {
-		err = cmp.Or(err, c.check())
+		err = cmp.Or(err, checkEntries(&c.Cache))
 		for hash := range c.All(Forward) {
 			if !s.sampled(hash) {
 				err = fmt.Errorf("a shadow cache has %#x, which is not in the sample", hash)

@@ -1,6 +1,7 @@
 package cache
 
 import (
+	"hash/maphash"
 	"sync/atomic"
 
 	"github.com/distkit/distkit/lru/internal/paged"
@@ -88,10 +89,14 @@ func (s *shard[K, V]) attach(c *Cache[K, V]) {
 // takes the lock if something changed during the look-up, if the entry may have expired, or if it is
 // time to look for expired entries.
 func (sc *Sharded[K, V]) get(h uint64, hashed bool, key K, access bool) (value V, ok bool) {
-	if x, isWord := sc.hash.word(key); isWord && !hashed {
-		h = sc.hash.integer(x)
-	} else if !hashed {
-		h = sc.hash.sum(key)
+	if !hashed {
+		if x, isWord := sc.hash.word(key); isWord {
+			h = sc.hash.integer(x)
+		} else if x, isText := sc.hash.text(key); isText {
+			h = maphash.Comparable(sc.hash.seed, x)
+		} else {
+			h = sc.hash.sum(key)
+		}
 	}
 	mixed := sc.hash.mixed(h)
 	s := sc.shardOf(mixed)
@@ -115,7 +120,10 @@ func (sc *Sharded[K, V]) get(h uint64, hashed bool, key K, access bool) (value V
 			// Copy the entry, and validate the copy before any use.
 			var found entry[K, V]
 			loadWords(v.layout, &found, &v.nodes.At(i).entry)
-			if sc.expires.Load() && !sc.isAlive(v, i) || atomic.LoadUint32(&g.version) != version || s.view.Load() != v {
+			if sc.expires.Load() && !sc.isAlive(v, i) {
+				return sc.getLocked(h, key, access)
+			}
+			if atomic.LoadUint32(&g.version) != version || s.view.Load() != v {
 				return sc.getLocked(h, key, access)
 			}
 			if found.key != key {
@@ -137,7 +145,7 @@ func (sc *Sharded[K, V]) get(h uint64, hashed bool, key K, access bool) (value V
 	}
 
 	// A miss is certain unless the table is being rebuilt or was replaced.
-	if v.old != nil || s.view.Load() != v || sc.expires.Load() && sc.clock.Latest() >= sc.sweepAt.Load() {
+	if v.old != nil || s.view.Load() != v || (sc.expires.Load() && sc.clock.Latest() >= sc.sweepAt.Load()) {
 		return sc.getLocked(h, key, access)
 	}
 	if access && v.counting {

@@ -44,4 +44,12 @@ func (c *Cache[K, V]) store(i uint32, key K, value *V) {
 }
 
 // storeValue replaces the value of node i.
-func (c *Cache[K, V]) storeValue(i uint32, value *V) { c.store(i, c.nodes.At(i).key, value) }
+func (c *Cache[K, V]) storeValue(i uint32, value *V) { c.storeValueIn(c.nodes.At(i), value) }
+
+func (c *Cache[K, V]) storeValueIn(n *node[K, V], value *V) {
+	if c.table.shared {
+		storeValueWords(c.layout, &n.entry, value)
+	} else {
+		n.value = *value
+	}
+}

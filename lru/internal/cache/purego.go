@@ -18,6 +18,7 @@ func (h *hasher[K]) sum(key K) uint64 {
 }
 
 func (h *hasher[K]) word(K) (uint64, bool) { return 0, false }
+func (h *hasher[K]) text(K) (string, bool) { return "", false }
 
 // Viewed returns key as a K, which is string.
 func Viewed[K comparable](key []byte) K { return any(string(key)).(K) }
@@ -29,3 +30,7 @@ func layoutOf[K comparable, V any]() (l layout, ok bool) { return l, false }
 
 func storeWords[K comparable, V any](_ layout, to, from *entry[K, V]) { *to = *from }
 func loadWords[K comparable, V any](_ layout, to, from *entry[K, V])  { *to = *from }
+
+func storeValueWords[K comparable, V any](_ layout, to *entry[K, V], value *V) { to.value = *value }
+
+func prefetchLink(*link) {}

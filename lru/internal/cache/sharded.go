@@ -20,6 +20,7 @@ type Sharded[K comparable, V any] struct {
 	onEvict       func(K, V, Reason)
 	runCallbacks  func(report func(current *atomic.Pointer[K])) // see Config.RunCallbacks
 	lockFreeReads bool                                          // set by Init if the policy and the types allow look-ups without a lock
+	simple        bool                                          // there is no weigher, OnEvict or function for TTLs, so Set may take its short path
 	sweepAt       atomic.Int64                                  // when a Get must look for expired entries
 	expires       atomic.Bool                                   // set before the first entry gets a TTL, and never cleared
 	swept         atomic.Uint32                                 // counts the swept shards, and so selects the next one
@@ -72,6 +73,7 @@ func (sc *Sharded[K, V]) Init(config Config[K, V]) {
 	sc.hash = t.hash
 	sc.clock = t.ttls.clock
 	sc.onEvict = t.onEvict
+	sc.simple = t.weigher == nil && t.onEvict == nil && t.ttlFunc == nil
 	sc.runCallbacks = config.RunCallbacks
 	sc.batches.New = func() any { return new(evictionBatch[K, V]) }
 	sc.capacity.Store(capacity)
@@ -196,7 +198,7 @@ func (sc *Sharded[K, V]) releaseQuota(s *shard[K, V]) {
 		s.counted = c.Len()
 	}
 	if invariants.Enabled {
-		sc.checkChange(s)
+		checkChange(sc, s)
 	}
 }
 

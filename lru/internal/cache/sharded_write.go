@@ -5,25 +5,6 @@ import (
 	"time"
 )
 
-func (sc *Sharded[K, V]) Set(now Time, h uint64, key K, value V, ttl time.Duration) bool {
-	t := target[K]{key: key, now: now}
-	sc.template.meta(&t.EntryMeta, key, &value, ttl)
-
-	s, hash := sc.locate(h)
-	t.hash = hash
-	if t.TTL != 0 {
-		sc.expectExpiry()
-		t.now.read(&sc.clock)
-	}
-
-	s.mu.Lock()
-	sc.claimFor(s, &t)
-	s.inflight.Invalidate(key)
-	s.cache.assign(&t, &value)
-	sc.unlockAndReport(s)
-	return t.fits
-}
-
 func (sc *Sharded[K, V]) GetOrSet(key K, value V) (actual V, loaded bool) {
 	h := sc.hash.sum(key)
 	if actual, loaded = sc.GetHashed(h, key); loaded {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"iter"
+	"reflect"
 
 	"github.com/distkit/distkit/internal/codec"
 	"github.com/distkit/distkit/lru/internal/coder"
@@ -63,16 +64,16 @@ func (s *summary) add(weight uint64, timed bool) {
 // encoder writes entries to an encoding.
 type encoder[K comparable, V any] struct {
 	header codec.Header
-	keys   coder.Coder[K]
-	values coder.Coder[V]
+	keys   coder.Coder
+	values coder.Coder
 	now    int64
 }
 
 // encode writes the records as the encoding of a cache with the options of c. The header needs the
 // length first, so it measures unordered, which yields the same records in any order.
 func (c *Cache[K, V]) encode(w io.Writer, s summary, unordered, records iter.Seq[*record[K, V]], now int64) (int64, error) {
-	keys, keysErr := coder.New[K]("type of keys")
-	values, valuesErr := coder.New[V]("type of values")
+	keys, keysErr := coder.New(reflect.TypeFor[K](), "type of keys")
+	values, valuesErr := coder.New(reflect.TypeFor[V](), "type of values")
 	if err := cmp.Or(keysErr, valuesErr); err != nil {
 		return 0, err
 	}

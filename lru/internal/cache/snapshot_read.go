@@ -7,6 +7,7 @@ import (
 	"io"
 	"iter"
 	"math"
+	"reflect"
 	"time"
 
 	"github.com/distkit/distkit/internal/codec"
@@ -16,7 +17,7 @@ import (
 
 func (c *Cache[K, V]) ReadFromAged(r io.Reader, age time.Duration) (int64, error) {
 	if invariants.Enabled {
-		defer c.checkInvariants()
+		defer checkInvariants(c)
 	}
 	enc, n, err := ReadEncoding[K, V](r, age, c.capacity == 0)
 	if err == nil {
@@ -60,8 +61,8 @@ type Encoding[K comparable, V any] struct {
 	capacity, entries, pins uint64
 	flags                   byte
 	age                     time.Duration // the time since it was written
-	keys                    coder.Coder[K]
-	values                  coder.Coder[V]
+	keys                    coder.Coder
+	values                  coder.Coder
 }
 
 // Config describes a cache with the capacity and the policy of the encoding.
@@ -107,11 +108,11 @@ func newEncoding[K comparable, V any](h codec.Header, payload []byte, forZero bo
 	}
 
 	var err error
-	enc.keys, err = coder.New[K]("type of keys")
+	enc.keys, err = coder.New(reflect.TypeFor[K](), "type of keys")
 	if err != nil {
 		return nil, err
 	}
-	enc.values, err = coder.New[V]("type of values")
+	enc.values, err = coder.New(reflect.TypeFor[V](), "type of values")
 	if err != nil {
 		return nil, err
 	}

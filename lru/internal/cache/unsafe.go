@@ -7,6 +7,8 @@ import (
 	"reflect"
 	"sync/atomic"
 	"unsafe"
+
+	"github.com/distkit/distkit/internal/cpu"
 )
 
 // This file has the functions that are faster with package unsafe. purego.go replaces
@@ -42,6 +44,14 @@ func (h *hasher[K]) word(key K) (uint64, bool) {
 		return *(*uint64)(unsafe.Pointer(&key)), true
 	}
 	return 0, false
+}
+
+// text returns key and true if it is a string. Unlike sum, the compiler inlines it.
+func (h *hasher[K]) text(key K) (string, bool) {
+	if unsafe.Sizeof(key) == unsafe.Sizeof("") && h.mode == hashString {
+		return *(*string)(unsafe.Pointer(&key)), true
+	}
+	return "", false
 }
 
 // Viewed returns key as a K, which is string, without a copy. Use it for look-ups only.
@@ -90,8 +100,24 @@ func pointers(t reflect.Type) (l layout) {
 // storeWords sets an entry that others may be reading with loadWords. An atomic store takes much
 // longer than a comparison, so it leaves out words that stay the same.
 func storeWords[K comparable, V any](l layout, to, from *entry[K, V]) {
-	for at := uintptr(0); at < unsafe.Sizeof(*to); at, l = at+wordSize, l>>1 {
-		dst, src := unsafe.Add(unsafe.Pointer(to), at), unsafe.Add(unsafe.Pointer(from), at)
+	l.store(unsafe.Pointer(to), unsafe.Pointer(from), unsafe.Sizeof(*to))
+}
+
+// storeValueWords is like storeWords, and keeps the key.
+func storeValueWords[K comparable, V any](l layout, to *entry[K, V], value *V) {
+	at, size := unsafe.Offsetof(to.value), unsafe.Sizeof(to.value)
+	if size == 0 || unsafe.Alignof(to.value) < wordSize {
+		// The value may share a word with the key or with padding, so it is copied as part of a whole entry.
+		storeWords(l, to, &entry[K, V]{key: to.key, value: *value})
+		return
+	}
+	(l >> (at / wordSize)).store(unsafe.Pointer(&to.value), unsafe.Pointer(value), size)
+}
+
+// store copies size bytes from src to dst, word by word.
+func (l layout) store(to, from unsafe.Pointer, size uintptr) {
+	for at := uintptr(0); at < size; at, l = at+wordSize, l>>1 {
+		dst, src := unsafe.Add(to, at), unsafe.Add(from, at)
 		if l&1 != 0 {
 			if p := *(*unsafe.Pointer)(src); p != *(*unsafe.Pointer)(dst) {
 				atomic.StorePointer((*unsafe.Pointer)(dst), p)
@@ -140,3 +166,6 @@ func (l layout) load(dst, src unsafe.Pointer, k uintptr) {
 		*(*uintptr)(dst) = atomic.LoadUintptr((*uintptr)(src))
 	}
 }
+
+// prefetchLink asks the processor for the cache line of a node.
+func prefetchLink(l *link) { cpu.Prefetch((*uint64)(unsafe.Pointer(l))) }

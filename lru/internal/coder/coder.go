@@ -13,11 +13,12 @@ import (
 	"github.com/distkit/distkit/internal/codec"
 )
 
-// Coder encodes the keys or values of a cache.
-type Coder[T any] struct {
+// Coder encodes the keys or values of a cache. Its functions take a pointer to a key or a value. It has no
+// type parameter, so a program contains this package once, however many types of caches it has.
+type Coder struct {
 	Code   TypeCode
-	Append func(b []byte, v *T) ([]byte, error)
-	Take   func(b []byte, v *T) (rest []byte, err error)
+	Append func(b []byte, v any) ([]byte, error)
+	Take   func(b []byte, v any) (rest []byte, err error)
 }
 
 // TypeCode describes how values are encoded: the kind in the high four bits, and in the low
@@ -58,13 +59,12 @@ func (c TypeCode) Name() string {
 	return fmt.Sprintf("type %#02x", byte(c))
 }
 
-// New returns the Coder of T. what names the role of T in errors, such as "type of keys".
-func New[T any](what string) (Coder[T], error) {
-	if c, ok := binaryCoder[T](); ok {
+// New returns the Coder of t. what names the role of t in errors, such as "type of keys".
+func New(t reflect.Type, what string) (Coder, error) {
+	if c, ok := binaryCoder(t); ok {
 		return c, nil
 	}
 
-	t := reflect.TypeFor[T]()
 	k := t.Kind()
 	size := TypeCode(8) // an int is encoded in 8 bytes on every machine
 	if k != reflect.Int && k != reflect.Uint && k != reflect.Uintptr {
@@ -72,7 +72,7 @@ func New[T any](what string) (Coder[T], error) {
 	}
 	switch {
 	case k == reflect.Bool:
-		return Coder[T]{codeBool, appendBool[T], takeBool[T]}, nil
+		return Coder{codeBool, appendBool, takeBool}, nil
 	case reflect.Int <= k && k <= reflect.Int64, reflect.Uint <= k && k <= reflect.Uintptr, k == reflect.Float32, k == reflect.Float64:
 		code := codeUnsigned
 		if k <= reflect.Int64 {
@@ -80,33 +80,33 @@ func New[T any](what string) (Coder[T], error) {
 		} else if k >= reflect.Float32 {
 			code = codeFloat
 		}
-		return numberCoder[T](code|size, int(size)), nil
+		return numberCoder(code|size, int(size)), nil
 	case k == reflect.String:
 		return lengthCoder(codeString,
-			func(b []byte, v *T) ([]byte, error) { return append(b, reflect.ValueOf(v).Elem().String()...), nil },
-			func(b []byte, v *T) error {
+			func(b []byte, v any) ([]byte, error) { return append(b, reflect.ValueOf(v).Elem().String()...), nil },
+			func(b []byte, v any) error {
 				reflect.ValueOf(v).Elem().SetString(string(b))
 				return nil
 			}), nil
 	case k == reflect.Slice && t.Elem().Kind() == reflect.Uint8:
 		return lengthCoder(codeBytes,
-			func(b []byte, v *T) ([]byte, error) { return append(b, reflect.ValueOf(v).Elem().Bytes()...), nil },
-			func(b []byte, v *T) error {
+			func(b []byte, v any) ([]byte, error) { return append(b, reflect.ValueOf(v).Elem().Bytes()...), nil },
+			func(b []byte, v any) error {
 				reflect.ValueOf(v).Elem().SetBytes(bytes.Clone(b))
 				return nil
 			}), nil
 	}
-	return Coder[T]{}, fmt.Errorf("lru: %s is %v, want a number, bool, string, []byte or a type with MarshalBinary and UnmarshalBinary", what, t)
+	return Coder{}, fmt.Errorf("lru: %s is %v, want a number, bool, string, []byte or a type with MarshalBinary and UnmarshalBinary", what, t)
 }
 
-func appendBool[T any](b []byte, v *T) ([]byte, error) {
+func appendBool(b []byte, v any) ([]byte, error) {
 	if reflect.ValueOf(v).Elem().Bool() {
 		return append(b, 1), nil
 	}
 	return append(b, 0), nil
 }
 
-func takeBool[T any](b []byte, v *T) ([]byte, error) {
+func takeBool(b []byte, v any) ([]byte, error) {
 	if len(b) == 0 || b[0] > 1 {
 		return nil, Corrupt("bool is not 0 or 1")
 	}
@@ -115,15 +115,15 @@ func takeBool[T any](b []byte, v *T) ([]byte, error) {
 }
 
 // numberCoder encodes a number in size bytes, with the lowest byte first.
-func numberCoder[T any](code TypeCode, size int) Coder[T] {
-	return Coder[T]{
+func numberCoder(code TypeCode, size int) Coder {
+	return Coder{
 		code,
-		func(b []byte, v *T) ([]byte, error) {
+		func(b []byte, v any) ([]byte, error) {
 			var word [8]byte
 			binary.LittleEndian.PutUint64(word[:], numberBits(reflect.ValueOf(v).Elem()))
 			return append(b, word[:size]...), nil
 		},
-		func(b []byte, v *T) ([]byte, error) {
+		func(b []byte, v any) ([]byte, error) {
 			if len(b) < size {
 				return nil, Corrupt("number is truncated")
 			}
@@ -170,10 +170,10 @@ func setNumber(v reflect.Value, word uint64, size int) error {
 }
 
 // lengthCoder encodes a value as a length and the bytes that app appends. set decodes those bytes.
-func lengthCoder[T any](code TypeCode, app func([]byte, *T) ([]byte, error), set func([]byte, *T) error) Coder[T] {
-	return Coder[T]{
+func lengthCoder(code TypeCode, app func([]byte, any) ([]byte, error), set func([]byte, any) error) Coder {
+	return Coder{
 		code,
-		func(b []byte, v *T) ([]byte, error) {
+		func(b []byte, v any) ([]byte, error) {
 			start := len(b)
 			b, err := app(b, v)
 			if err != nil {
@@ -181,7 +181,7 @@ func lengthCoder[T any](code TypeCode, app func([]byte, *T) ([]byte, error), set
 			}
 			return codec.InsertLen(b, start), nil
 		},
-		func(b []byte, v *T) ([]byte, error) {
+		func(b []byte, v any) ([]byte, error) {
 			length, b, err := TakeUvarint(b)
 			if err != nil {
 				return nil, err
@@ -196,27 +196,23 @@ func lengthCoder[T any](code TypeCode, app func([]byte, *T) ([]byte, error), set
 
 // binaryCoder returns the coder of a type that has methods to encode and decode itself, or whose
 // pointer has them. A pointer type decodes into a newly allocated value.
-func binaryCoder[T any]() (Coder[T], bool) {
-	t := reflect.TypeFor[T]()
+func binaryCoder(t reflect.Type) (Coder, bool) {
 	isPointer := t.Kind() == reflect.Pointer
-	_, byValue := any(*new(T)).(encoding.BinaryMarshaler)
-	_, byAppend := any(*new(T)).(encoding.BinaryAppender)
-	_, byPointer := any(new(T)).(encoding.BinaryMarshaler)
-	_, byPointerAppend := any(new(T)).(encoding.BinaryAppender)
-	_, decodes := any(new(T)).(encoding.BinaryUnmarshaler)
+	value, pointer := reflect.Zero(t).Interface(), reflect.New(t).Interface()
+	_, decodes := pointer.(encoding.BinaryUnmarshaler)
 	if isPointer {
-		_, decodes = any(*new(T)).(encoding.BinaryUnmarshaler)
+		_, decodes = value.(encoding.BinaryUnmarshaler)
 	}
-	encodes := byValue || byAppend || byPointer || byPointerAppend
-	if t.Kind() == reflect.Interface || !encodes || !decodes {
-		return Coder[T]{}, false
+	byValue := encodes(value)
+	if t.Kind() == reflect.Interface || !(byValue || encodes(pointer)) || !decodes {
+		return Coder{}, false
 	}
 
 	return lengthCoder(codeBinary,
-		func(b []byte, v *T) ([]byte, error) {
-			var self any = v
-			if byValue || byAppend {
-				self = *v
+		func(b []byte, v any) ([]byte, error) {
+			self := v
+			if byValue {
+				self = reflect.ValueOf(v).Elem().Interface()
 			}
 			if isPointer && reflect.ValueOf(v).Elem().IsNil() {
 				return nil, fmt.Errorf("lru: cannot encode a nil %v", t)
@@ -227,17 +223,24 @@ func binaryCoder[T any]() (Coder[T], bool) {
 			data, err := self.(encoding.BinaryMarshaler).MarshalBinary()
 			return append(b, data...), err
 		},
-		func(b []byte, v *T) error {
-			self := any(v)
+		func(b []byte, v any) error {
+			self := v
 			if isPointer {
 				reflect.ValueOf(v).Elem().Set(reflect.New(t.Elem()))
-				self = *v
+				self = reflect.ValueOf(v).Elem().Interface()
 			}
 			if err := self.(encoding.BinaryUnmarshaler).UnmarshalBinary(bytes.Clone(b)); err != nil {
 				return Corrupt("%v: %w", t, err)
 			}
 			return nil
 		}), true
+}
+
+// encodes reports whether v has a method that encodes it.
+func encodes(v any) bool {
+	_, marshals := v.(encoding.BinaryMarshaler)
+	_, appends := v.(encoding.BinaryAppender)
+	return marshals || appends
 }
 
 // Corrupt returns an error for an encoding that cannot be decoded.

@@ -5,6 +5,7 @@ import (
 	"math"
 	"math/big"
 	"net/netip"
+	"reflect"
 	"slices"
 	"testing"
 	"time"
@@ -29,9 +30,9 @@ func (p *point3) UnmarshalBinary(b []byte) error {
 	return nil
 }
 
-func newCoder[T any](t *testing.T) coder.Coder[T] {
+func newCoder[T any](t *testing.T) coder.Coder {
 	t.Helper()
-	c, err := coder.New[T]("type of values")
+	c, err := coder.New(reflect.TypeFor[T](), "type of values")
 	require.NoError(t, err)
 	return c
 }
@@ -88,9 +89,9 @@ func TestTypes(t *testing.T) {
 }
 
 func TestTypesWithoutCoder(t *testing.T) {
-	_, err := coder.New[any]("type of values")
+	_, err := coder.New(reflect.TypeFor[any](), "type of values")
 	assert.ErrorContains(t, err, "lru: type of values is interface {}, want")
-	_, err = coder.New[*big.Int]("type of keys")
+	_, err = coder.New(reflect.TypeFor[*big.Int](), "type of keys")
 	assert.ErrorContains(t, err, "lru: type of keys is *big.Int, want")
 	_, err = newCoder[*point3](t).Append(nil, new(*point3))
 	assert.EqualError(t, err, "lru: cannot encode a nil *coder_test.point3")

@@ -112,6 +112,9 @@ func (k *Key[K, V]) Release() {
 	}
 }
 
+// Idle reports whether no key has a call or a write in progress. Unlike Invalidate, the compiler inlines it.
+func (g *Group[K, V]) Idle() bool { return g.first == nil && len(g.keys) == 0 }
+
 // Invalidate keeps the results of calls and writes of key in progress out of the
 // cache. Their callers still get the results, and the next caller starts a new call.
 func (g *Group[K, V]) Invalidate(key K) {
