@@ -41,6 +41,9 @@ func TestCodeInDocs(t *testing.T) {
 	blocks := 0
 	shown := regexp.MustCompile("(?s)```go\n(.*?)```(?:\n\n```text\n(.*?)```)?")
 	for page, text := range pages(t) {
+		if page == "docs/tutorial.md" { // a test of examples/service/tutorial assembles and runs its code
+			continue
+		}
 		for _, m := range shown.FindAllStringSubmatch(text, -1) {
 			blocks++
 			block := code(m[1])

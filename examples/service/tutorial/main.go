@@ -1,5 +1,6 @@
-// Tutorial runs a step of docs/tutorial.md: it starts instances of a small service in one process, with
-// an embedded Redis, sends them requests, and prints what has happened.
+// Tutorial demonstrates a step of docs/tutorial.md, for readers who would rather watch than type. It starts
+// instances of a small service in one process, with an embedded Redis, sends them requests, and prints what
+// has happened.
 package main
 
 import (
