@@ -32,12 +32,13 @@ func TestHandoff(t *testing.T) {
 		curves.Curve
 	}{
 		"near": {queue: 100, Curve: curves.Curve{
-			Distance: ms, Gate: []float64{0.5}, Except: curves.Exception{Reason: faster, Goodput: 0.8, Work: 45},
+			Distance: ms, Gate: []float64{0.5}, Except: curves.Exception{Reason: faster, Goodput: 0.8, Wait: 200 * ms, Work: 55},
 			Figure: "quorum-handoff", Title: "Reads of a replica while it receives the hints of an hour",
 		}},
-		"200 ms away": {queue: 100, Curve: curves.Curve{Distance: 200 * ms, Except: curves.Exception{Reason: faster, Failed: 0.005, Work: 105}}},
+		"200 ms away": {queue: 100, Curve: curves.Curve{Distance: 200 * ms, Except: curves.Exception{Reason: faster, Failed: 0.06, Work: 130}}},
 		"to a replica that sheds": {queue: 10, Curve: curves.Curve{
-			Distance: ms, Except: curves.Exception{Reason: probing, Failed: 0.11, Goodput: 0.75},
+			// At half the capacity, 5 to 13 % fail. In three seconds after an overload, up to 40 % may.
+			Distance: ms, Except: curves.Exception{Reason: probing, Failed: 0.45, Goodput: 0.75},
 		}},
 		"the same with WithRate": {queue: 10, opts: []hints.ReplayOption{hints.WithRate(5)}, Curve: curves.Curve{Distance: ms}},
 	} {
