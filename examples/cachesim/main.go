@@ -29,6 +29,16 @@ import (
 
 const usage = "[flags] [FILE]\nReplays requests through every eviction policy. Without a FILE it generates them."
 
+// A loop is not in the default mix, because there Random beats most policies without showing why they differ.
+const defaultMix = "zipf,scan"
+
+const aboutDefaultMix = `
+Some keys are much more popular than others, and in the second half, scans of keys that never return interrupt them.
+A scan flushes the popular keys out of LRU and FIFO. SIEVE, S3FIFO and Adaptive keep keys that were used twice.
+LFU keeps the favorites of the first half for too long. "possible" is a cache that knows the future.
+For a loop over more keys than fit, where LRU never hits, pass -mix loop.
+`
+
 func main() {
 	cli.Exit("cachesim", run(os.Args[1:], os.Stdin, os.Stdout))
 }
@@ -36,7 +46,7 @@ func main() {
 func run(args []string, in io.Reader, out io.Writer) error {
 	flags := cli.Flags("cachesim", usage)
 	capacity := flags.Int("capacity", 500, "entries of the cache")
-	mix := flags.String("mix", "zipf,loop,scan", "kinds of requests to generate without a FILE, one after another")
+	mix := flags.String("mix", defaultMix, "kinds of requests to generate without a FILE, one after another: zipf, loop and scan")
 	n := flags.Int("n", 60_000, "number of requests to generate")
 	svg := flags.String("svg", "", "write a chart of several capacities to this file")
 	var t trace
@@ -80,6 +90,9 @@ func run(args []string, in io.Reader, out io.Writer) error {
 		bar(out, p.String(), ratio)
 	}
 	bar(out, "possible", possible(keys, *capacity))
+	if flags.NArg() == 0 && *mix == defaultMix {
+		fmt.Fprint(out, aboutDefaultMix)
+	}
 	if *svg == "" {
 		return nil
 	}

@@ -33,9 +33,23 @@ func ratios(t *testing.T, out string) map[string]float64 {
 	return m
 }
 
+// The table shows what the sentences below it say.
 func TestDefault(t *testing.T) {
 	testkit.NotUnderRace(t)
 	out := cachesim(t)
+	require.Contains(t, out, aboutDefaultMix)
+	m := ratios(t, out)
+	for _, resistant := range []string{"SIEVE", "S3FIFO", "Adaptive"} {
+		for _, other := range []string{"LRU", "FIFO", "LFU", "Random"} {
+			require.Greater(t, m[resistant], m[other], "%s and %s", resistant, other)
+		}
+	}
+	require.Zero(t, ratios(t, cachesim(t, "-mix", "loop"))["LRU"])
+}
+
+func TestAllKindsOfRequests(t *testing.T) {
+	testkit.NotUnderRace(t)
+	out := cachesim(t, "-mix", "zipf,loop,scan")
 	require.Regexp(t, `^60000 requests, cache of 500
 
 LRU        25.1 %  █████████████
@@ -99,7 +113,7 @@ func TestWrongCalls(t *testing.T) {
 	for want, args := range map[string][]string{
 		"lru: capacity is 0, want at least 1":                    {"-capacity", "0"},
 		`-mix has "fun", want zipf, loop and scan`:               {"-mix", "fun"},
-		"-n is 1, want at least one request for each of 3 kinds": {"-n", "1"},
+		"-n is 1, want at least one request for each of 3 kinds": {"-mix", "zipf,loop,scan", "-n", "1"},
 		"2 files, want at most one":                              {"a", "b"},
 		"no such file":                                           {filepath.Join(bad, "..", "absent")},
 		`line "1 x 0 0": count of keys`:                          {bad},

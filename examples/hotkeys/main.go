@@ -157,7 +157,8 @@ func (c *counts) print(out io.Writer, n int) error {
 		exact += len(key)
 	}
 	fmt.Fprintf(w, "\n%-*s %10d %10d %19d\n", width, "memory in KiB", exact>>10, c.top.SizeBytes()>>10, c.sketch.SizeBytes()>>10)
-	fmt.Fprintf(w, "\nTopK is sure that every key with more than %d is among its %d.\nSketch counts any key, 99 of 100 by at most %d too much, and none too little.\n",
+	fmt.Fprintln(w, "\nThe column error says by how much the count of TopK may be too high.")
+	fmt.Fprintf(w, "TopK is sure that every key with more than %d is among its %d.\nSketch counts any key, 99 of 100 by at most %d too much, and none too little.\n",
 		c.top.MinCount(), slots, c.sketch.ErrorBound())
 	return w.Flush()
 }

@@ -29,6 +29,7 @@ func TestWordsOfTheInput(t *testing.T) {
 
 memory in KiB                 0         23                 530
 
+The column error says by how much the count of TopK may be too high.
 TopK is sure that every key with more than 0 is among its 100.
 Sketch counts any key, 99 of 100 by at most 1 too much, and none too little.
 `, hotkeys(t, "to be, or not to be\nnot_ été? not", "-n", "3", "-"))

@@ -35,6 +35,14 @@ func main() {
 	cli.Exit("sizing", run(os.Args[1:], os.Stdout))
 }
 
+const legend = `
+The filters of bloom hold %d keys (-keys), and their error is the rate of false positives.
+The sizes of cms and hll do not depend on the number of keys.
+A count of a cms.Sketch or cms.Window is too high by at most the error, as a share of all additions.
+A key that has that share is sure to be among the %d items of a cms.TopK or cms.Trending (-items).
+For hll, the error is the standard error of the number of distinct keys.
+`
+
 // row is a line of the table. Its functions calculate the memory of a type from the error, and
 // the error from the memory.
 type row struct {
@@ -72,6 +80,7 @@ func run(args []string, out io.Writer) error {
 		}
 		fmt.Fprintf(w, "%s\t%d\t%.3g %%\n", r.name, size, 100*e)
 	}
+	fmt.Fprintf(w, legend, *keys, *items)
 	return w.Flush()
 }
 

@@ -12,6 +12,7 @@ func TestSizing(t *testing.T) {
 	require.NoError(t, run([]string{"-keys", "1000000", "-error", "0.01"}, &out))
 	require.Contains(t, out.String(), "bloom.Filter                  1316864  1 %\n")
 	require.Contains(t, out.String(), "hll.ExaLogLog                 8192     1 %\n")
+	require.Contains(t, out.String(), "The filters of bloom hold 1000000 keys")
 	out.Reset()
 	require.NoError(t, run([]string{"-keys", "1000000", "-bytes", "65536"}, &out))
 	require.Contains(t, out.String(), "memory is 65536 bytes, want at least 406528 for 1000000 keys in a Filter")

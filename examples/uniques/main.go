@@ -9,11 +9,12 @@
 //	go run ./examples/uniques server1/access.log server2/access.log
 //
 // Each file is the access log of one server, in the common, combined or vhost_combined format,
-// or what grep prints of such logs. - is the standard input. Without a file, the program generates
-// three servers and three days.
+// what grep prints of such logs, or the log of Flask. - is the standard input. Without a file, the
+// program generates three servers and three days.
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -31,13 +32,16 @@ import (
 	"github.com/distkit/distkit/hll"
 )
 
-const usage = "[FILE...]\nCounts distinct visitors. Each FILE is the access log of one server; - is the standard input."
+const usage = `[FILE...]
+Counts distinct visitors. Each FILE is the access log of one server; - is the standard input.
+It reads the Common and the Combined Log Format of Apache and nginx, also with a virtual host or the prefix
+of grep before the client, and the log of Flask, whose times have no zone and are taken as UTC.`
 
 func main() {
-	cli.Exit("uniques", run(os.Args[1:], os.Stdin, os.Stdout))
+	cli.Exit("uniques", run(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 }
 
-func run(args []string, in io.Reader, out io.Writer) error {
+func run(args []string, in io.Reader, out, errs io.Writer) error {
 	flags := cli.Flags("uniques", usage)
 	if err := flags.Parse(args); err != nil {
 		return err
@@ -53,8 +57,12 @@ func run(args []string, in io.Reader, out io.Writer) error {
 	sent := 0
 	for _, name := range names {
 		server := hours{}
-		if err := server.read(open(name), out); err != nil {
+		skipped, err := server.read(open(name), out)
+		if err != nil {
 			return err
+		}
+		if skipped > 0 {
+			fmt.Fprintf(errs, "uniques: %s: lines that are no requests were skipped: %d\n", name, skipped)
 		}
 		size, err := total.receive(server)
 		if err != nil {
@@ -71,11 +79,19 @@ func run(args []string, in io.Reader, out io.Writer) error {
 // hours has a sketch of the visitors for each hour, in UTC.
 type hours map[time.Time]*hll.Sketch
 
-// read adds the visitors of an access log. It tells out of a line that it skips.
-func (h hours) read(log iter.Seq2[input.Line, error], out io.Writer) error {
+// maxBanner is the number of lines that may come before the first request in a log of Flask.
+const maxBanner = 1000
+
+// read adds the visitors of an access log. It tells out of a last line that is still being written.
+//
+// Flask writes its banner and tracebacks between the requests, so read skips such lines in a log of Flask, and
+// returns their number. In any other log, a line that is no request is an error.
+func (h hours) read(log iter.Seq2[input.Line, error], out io.Writer) (skipped int, err error) {
+	var isFlask bool
+	var noRequest error // of the first line that is skipped
 	for line, err := range log {
 		if err != nil {
-			return err
+			return 0, err
 		}
 		access, err := input.ParseAccess(line.Text)
 		if err != nil && line.Unfinished {
@@ -83,18 +99,31 @@ func (h hours) read(log iter.Seq2[input.Line, error], out io.Writer) error {
 			continue
 		}
 		if err != nil {
-			return line.Errorf("%w", err)
+			skipped++
+			noRequest = cmp.Or(noRequest, line.Errorf("%w", err))
 		}
+		isFlask = isFlask || access.Flask
+		mayBeBanner := err != nil && len(h) == 0 && skipped <= maxBanner
+		if noRequest != nil && !isFlask && !mayBeBanner {
+			return 0, noRequest
+		}
+		if err != nil {
+			continue
+		}
+
 		hour := access.Time.UTC().Truncate(time.Hour)
 		if h[hour] == nil {
 			h[hour], err = hll.New(14)
 			if err != nil {
-				return err
+				return 0, err
 			}
 		}
 		h[hour].AddString(access.Client)
 	}
-	return nil
+	if !isFlask {
+		return 0, noRequest
+	}
+	return skipped, nil
 }
 
 // receive merges the sketches of a server into h and returns their encoded size. It encodes

@@ -15,7 +15,7 @@ import (
 func uniques(t *testing.T, in string, args ...string) string {
 	t.Helper()
 	var out strings.Builder
-	require.NoError(t, run(args, strings.NewReader(in), &out))
+	require.NoError(t, run(args, strings.NewReader(in), &out, io.Discard))
 	return out.String()
 }
 
@@ -70,10 +70,10 @@ all                 3   0.8 %
 sent by 2 servers: 0 KB of sketches
 `, uniques(t, second, file, "-"))
 
-	require.ErrorContains(t, run([]string{"-"}, strings.NewReader(first+"rubbish\n"), io.Discard),
+	require.ErrorContains(t, run([]string{"-"}, strings.NewReader(first+"rubbish\n"), io.Discard, io.Discard),
 		`-:4: line is "rubbish", want the Common or Combined Log Format`)
-	require.EqualError(t, run([]string{"-"}, strings.NewReader(""), io.Discard), "the logs have no requests")
-	require.ErrorIs(t, run([]string{file + ".1"}, nil, io.Discard), os.ErrNotExist)
+	require.EqualError(t, run([]string{"-"}, strings.NewReader(""), io.Discard, io.Discard), "the logs have no requests")
+	require.ErrorIs(t, run([]string{file + ".1"}, nil, io.Discard, io.Discard), os.ErrNotExist)
 }
 
 func TestUniquesOfLogsAsServersWriteThem(t *testing.T) {
@@ -105,5 +105,25 @@ func TestUniquesOfALogThatIsBeingWritten(t *testing.T) {
 		require.Regexp(t, `\nall +1 `, got, line[:length])
 		hasTime := strings.Contains(line[:length], "+0000")
 		require.Equal(t, !hasTime, strings.HasPrefix(got, "-:2: skipped, because the line is still being written\n"), line[:length])
+	}
+}
+
+func TestUniquesOfFlask(t *testing.T) {
+	const banner = " * Serving Flask app 'shop'\n\x1b[31mWARNING: This is a development server.\x1b[0m\n * Running on http://127.0.0.1:5000\n"
+	const log = banner + `192.0.2.1 - - [01/May/2026 10:00:00] "GET / HTTP/1.1" 200 -
+[2026-05-01 10:00:05,120] ERROR in app: Exception on /a [GET]
+192.0.2.2 - - [01/May/2026 10:00:05] "GET /a HTTP/1.1" 500 -
+ * Restarting with stat
+INFO:werkzeug:192.0.2.1 - - [01/May/2026 11:00:09] "GET /b HTTP/1.1" 404 -
+`
+	var out, errs strings.Builder
+	require.NoError(t, run([]string{"-"}, strings.NewReader(log), &out, &errs))
+	require.Contains(t, out.String(), "2026-05-01          2   0.8 %  ··········█▅············\n")
+	require.Equal(t, "uniques: -: lines that are no requests were skipped: 5\n", errs.String())
+
+	// Only a log of Flask may have such lines.
+	const common = `192.0.2.1 - - [01/May/2026:10:00:00 +0000] "GET / HTTP/1.1" 200 1` + "\n"
+	for _, other := range []string{banner, banner + common, strings.Repeat(banner, maxBanner) + log} {
+		require.ErrorContains(t, run([]string{"-"}, strings.NewReader(other), io.Discard, io.Discard), `-:1: line is "* Serving Flask`)
 	}
 }

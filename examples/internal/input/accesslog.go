@@ -13,14 +13,20 @@ type Access struct {
 	Client       string
 	Time         time.Time
 	Method, Path string // empty if the client sent no valid request
+	Flask        bool   // the time is written as Flask writes it, without a zone, and is taken as UTC
 }
 
 // ParseAccess parses a line in the Common or Combined Log Format. A virtual host, the prefix of a
-// log collector, or the file name and line number that grep prints may stand before the client.
+// log collector, or the file name and line number that grep prints may stand before the client. The time
+// may also have Flask's form, such as [01/May/2026 10:00:00].
 func ParseAccess(line string) (a Access, err error) {
 	who, rest, _ := strings.Cut(line, " [")
 	stamp, rest, _ := strings.Cut(rest, "]")
 	a.Time, err = time.Parse("02/Jan/2006:15:04:05 -0700", stamp)
+	if err != nil {
+		a.Time, err = time.Parse("02/Jan/2006 15:04:05", stamp)
+		a.Flask = err == nil
+	}
 	if err != nil {
 		return a, fmt.Errorf("line is %.60q, want the Common or Combined Log Format, with a time such as [01/May/2026:10:00:00 +0000]", line)
 	}

@@ -38,7 +38,7 @@ func (n *Node) catchUpLoop(ctx context.Context) {
 			continue
 		}
 		if last == "" {
-			log.Printf("%s: the folder is empty or from a backup: it has epoch %d, and %d is committed", n.name, s.folder, s.committed)
+			log.Printf("%s: the folder is empty or from a backup, so the node copies its keys from the other nodes", n.name)
 		}
 
 		c := &catchUp{Node: n, epochState: s}
