@@ -62,7 +62,7 @@ func SVG(title string, x, y Axis, lines []Series) string {
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d 330" role="img" aria-label="%s">`+"\n%s", width, title, style)
-	fmt.Fprintf(&b, `<text class="title" x="%g" y="24">%s</text>`+"\n", left, title)
+	fmt.Fprintf(&b, `<text class="title" x="%g" y="15">%s</text>`+"\n", left, title)
 	for _, t := range y.Ticks {
 		at := y.at(t, bottom, top)
 		fmt.Fprintf(&b, `<path class="grid" d="M%g %.1fH%g"/><text class="dim" text-anchor="end" x="%g" y="%.1f">%s</text>`+"\n",
@@ -73,7 +73,7 @@ func SVG(title string, x, y Axis, lines []Series) string {
 		fmt.Fprintf(&b, `<text class="dim" text-anchor="middle" x="%.1f" y="%g">%s</text>`+"\n", at, bottom+20, fmt.Sprintf(x.Format, t))
 	}
 	fmt.Fprintf(&b, `<text class="dim" text-anchor="middle" x="%g" y="%g">%s</text>`+"\n", (left+right)/2, bottom+40, x.Label)
-	fmt.Fprintf(&b, `<text class="dim" x="%g" y="%g">%s</text>`+"\n", left-50, top-8, y.Label)
+	fmt.Fprintf(&b, `<text class="dim" x="%g" y="%g">%s</text>`+"\n", left-50, top-15, y.Label)
 	for i, s := range lines {
 		thick := ""
 		if i >= colors {

@@ -16,8 +16,9 @@ type counter interface {
 }
 
 const (
-	hllTrials = 400
-	hllKeys   = 16384
+	hllTrials = 200
+	hllFewest = 1 << 8
+	hllKeys   = 1 << 18
 )
 
 // hllFigure measures the error of each counter as it fills up. Dots show the theoretical
@@ -28,10 +29,10 @@ func hllFigure() (string, error) {
 		name string
 		make func() (counter, error)
 	}{
-		{"Sketch, 256 bytes", func() (counter, error) { return hll.New(8) }},
-		{"… martingale", func() (counter, error) { return hll.New(8, hll.WithMartingale()) }},
-		{"ExaLogLog, 128 bytes", func() (counter, error) { return hll.NewExaLogLog(5) }},
-		{"… martingale", func() (counter, error) { return hll.NewExaLogLog(5, hll.WithMartingale()) }},
+		{"Sketch, 16 KiB", func() (counter, error) { return hll.New(14) }},
+		{"… martingale", func() (counter, error) { return hll.New(14, hll.WithMartingale()) }},
+		{"ExaLogLog, 8 KiB", func() (counter, error) { return hll.NewExaLogLog(11) }},
+		{"… martingale", func() (counter, error) { return hll.NewExaLogLog(11, hll.WithMartingale()) }},
 	} {
 		s, err := errorCurve(c.make)
 		if err != nil {
@@ -40,16 +41,16 @@ func hllFigure() (string, error) {
 		s.Name = c.name
 		lines = append(lines, s)
 	}
-	x := plot.Axis{Label: "distinct keys (lines: measured; dots: theory for large sets)", Min: 1, Max: hllKeys, Log: true, Ticks: []float64{1, 10, 100, 1000, 10_000}, Format: "%.0f"}
-	y := plot.Axis{Label: "error, %", Min: 0, Max: 8, Ticks: []float64{0, 2, 4, 6, 8}, Format: "%.0f"}
-	return plot.SVG("Root mean square error of 400 counts", x, y, lines), nil
+	x := plot.Axis{Label: "distinct keys (lines: measured; dots: theory for large sets)", Min: hllFewest, Max: hllKeys, Log: true, Ticks: []float64{1000, 10_000, 100_000}, Format: "%.0f"}
+	y := plot.Axis{Label: "error, %", Min: 0, Max: 1, Ticks: []float64{0, 0.2, 0.4, 0.6, 0.8, 1}, Format: "%g"}
+	return plot.SVG("Root mean square error of 200 counts", x, y, lines), nil
 }
 
 // errorCurve measures the relative error in percent at counts that grow by factors of √2.
 func errorCurve(make func() (counter, error)) (s plot.Series, err error) {
 	var points []int
 	var sums []float64
-	for n := 1.0; n <= hllKeys; n *= math.Sqrt2 {
+	for n := float64(hllFewest); n < hllKeys+1; n *= math.Sqrt2 {
 		points, sums = append(points, int(n+0.5)), append(sums, 0)
 	}
 	for trial := range hllTrials {
@@ -66,7 +67,7 @@ func errorCurve(make func() (counter, error)) (s plot.Series, err error) {
 			sums[i] += e * e
 		}
 		if trial == 0 {
-			for _, n := range points[len(points)-8:] {
+			for _, n := range points[len(points)-4:] {
 				s.DotsX, s.DotsY = append(s.DotsX, float64(n)), append(s.DotsY, 100*c.RelativeError())
 			}
 		}

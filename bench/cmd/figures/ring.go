@@ -112,7 +112,7 @@ func lookupFigure() (string, error) {
 	sizes := []int{3, 10, 30, 100, 300, 1000, 3000, 10_000}
 	lines := []plot.Series{{Name: "sort.Search"}, {Name: "Rendezvous"}, {Name: "Jump"}, {Name: "JumpBack"}, {Name: "Ring"}}
 	for _, n := range sizes {
-		r, err := ring.New(nodes(0, n), ring.WithVirtualNodes(160))
+		r, err := ring.New(nodes(0, n))
 		if err != nil {
 			return "", err
 		}
@@ -131,24 +131,26 @@ func lookupFigure() (string, error) {
 			func(h uint64) int { return ring.JumpBack(h, n) },
 			r.Locate,
 		} {
-			lines[i].X, lines[i].Y = append(lines[i].X, float64(n)), append(lines[i].Y, cost(f))
+			if lines[i].Name != "Rendezvous" || n <= 300 { // with more nodes it is off the scale
+				lines[i].X, lines[i].Y = append(lines[i].X, float64(n)), append(lines[i].Y, cost(f))
+			}
 		}
 	}
-	lines[1].X, lines[1].Y = lines[1].X[:5], lines[1].Y[:5] // off the scale
-	return plot.SVG("A lookup by hash, 160 tokens a node",
+	return plot.SVG("A lookup by hash, 512 tokens a node",
 		plot.Axis{Label: "nodes", Min: 3, Max: 10_000, Log: true, Ticks: []float64{3, 10, 30, 100, 300, 1000, 3000, 10_000}, Format: "%.0f"},
-		plot.Axis{Label: "ns", Min: 2, Max: 500, Log: true, Ticks: []float64{2, 5, 10, 20, 50, 100, 200, 500}, Format: "%g"}, lines), nil
+		plot.Axis{Label: "ns", Min: 2, Max: 1000, Log: true, Ticks: []float64{2, 5, 10, 20, 50, 100, 200, 500, 1000}, Format: "%g"}, lines), nil
 }
 
-// cost returns the nanoseconds of a call, from the fastest of many rounds.
+// cost returns the nanoseconds of a call, from the fastest of several rounds. There are so many hashes that
+// the tokens of a large ring do not stay in the processor's caches.
 func cost(f func(uint64) int) float64 {
 	rng := rand.New(rand.NewPCG(2, 2))
-	hashes := make([]uint64, 1<<14)
+	hashes := make([]uint64, 1<<20)
 	for i := range hashes {
 		hashes[i] = rng.Uint64()
 	}
 	best, sum := math.Inf(1), 0
-	for range 40 {
+	for range 3 {
 		start := time.Now()
 		for _, h := range hashes {
 			sum += f(h)

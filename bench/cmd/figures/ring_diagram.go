@@ -67,8 +67,15 @@ func ringFigure() (string, error) {
 		fmt.Fprintf(&b, `<path class="arc n%d" d="M%.1f %.1fA%g %g 0 %d 1 %.1f %.1f"/>`+"\n", index(p.node), x0, y0, radius, radius, large, x1, y1)
 		start = p.end
 	}
+	// Each arc ends at the token that owns it.
+	for _, p := range points {
+		x0, y0 := at(p.end, radius-11)
+		x1, y1 := at(p.end, radius+13)
+		fmt.Fprintf(&b, `<path class="walk" d="M%.1f %.1fL%.1f %.1f"/><circle class="dot n%d" cx="%.1f" cy="%.1f" r="3.5"/>`+"\n",
+			x0, y0, x1, y1, index(p.node), x1, y1)
+	}
 	// The walk from the key's position to the tokens of its owners.
-	x, y := at(turn(h), radius+24)
+	x, y := at(turn(h), radius+27)
 	fmt.Fprintf(&b, `<circle class="key" cx="%.1f" cy="%.1f" r="4"/><text x="%.1f" y="%.1f">%s</text>`+"\n", x, y, x+10, y+4, key)
 	begin := turn(h)
 	for rank, owner := range owners {
@@ -83,18 +90,22 @@ func ringFigure() (string, error) {
 		fmt.Fprintf(&b, `<path class="walk" d="M%.1f %.1fA%g %g 0 %d 1 %.1f %.1f"/><circle class="dot n%d" cx="%.1f" cy="%.1f" r="6"/>`+"\n",
 			x0, y0, rr, rr, large, x1, y1, index(r.Node(owner).ID), x1, y1)
 	}
-	fmt.Fprintf(&b, `<text x="410" y="62">distkit.HashString(%q) is a place on the ring.</text>`+"\n", key)
+	fmt.Fprintf(&b, `<text x="390" y="42">The hash of %q is a place on the ring.</text>`+"\n", key)
+	roles := map[string]string{}
 	for rank, owner := range owners {
-		n := r.Node(owner)
-		y := 96 + 28*rank
-		what := "owner"
-		if rank > 0 {
-			what = fmt.Sprintf("copy %d", rank+1)
-		}
-		fmt.Fprintf(&b, `<circle class="dot n%d" cx="418" cy="%d" r="6"/><text x="434" y="%d">%s, zone %s: %s</text>`+"\n", index(n.ID), y-4, y, n.ID, n.Zone, what)
+		roles[r.Node(owner).ID] = []string{": owner", ": copy 2", ": copy 3"}[rank]
 	}
-	for i, line := range []string{"Clockwise, the first token decides; the next copies", "go to nodes of other zones as long as there are any.", "A node that joins takes keys; nothing else moves."} {
-		fmt.Fprintf(&b, `<text class="dim" x="410" y="%d">%s</text>`+"\n", 196+20*i, line)
+	for i, n := range nodes {
+		y := 74 + 24*i
+		fmt.Fprintf(&b, `<circle class="dot n%d" cx="398" cy="%d" r="6"/><text x="414" y="%d">%s, zone %s%s</text>`+"\n", i, y-4, y, n.ID, n.Zone, roles[n.ID])
+	}
+	for i, line := range []string{
+		"Each pin is a token, and each node has five here.",
+		"A token owns the arc that leads up to it clockwise.",
+		"Further copies go to the nodes of the next tokens,",
+		"in other zones as long as there are any.",
+	} {
+		fmt.Fprintf(&b, `<text class="dim" x="390" y="%d">%s</text>`+"\n", 208+20*i, line)
 	}
 	b.WriteString("</svg>\n")
 	return b.String(), nil

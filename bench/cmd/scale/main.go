@@ -53,7 +53,7 @@ func selected(name string) bool {
 
 // printJobs returns the times of each job, in multiples of its time at the usual size.
 func printJobs(factors []int) (lines []plot.Series) {
-	printHeading("operation", "size", "time", "slowest addition", "additions above "+round(slowAddition), `memory for each item in "size"`)
+	printHeading("operation", "size", "time", `memory for each item in "size"`)
 	for _, j := range jobs {
 		if !selected(j.name) {
 			continue
@@ -64,11 +64,7 @@ func printJobs(factors []int) (lines []plot.Series) {
 			if err != nil {
 				log.Fatalf("%s with %d %s: %v", j.name, j.small*f, j.unit, err)
 			}
-			longest, slow := "", ""
-			if c.longest > 0 {
-				longest, slow = round(c.longest), group(c.slow)
-			}
-			printRow(title(j.name), group(j.small*f)+" "+j.unit, round(c.use), longest, slow, size(c.bytes))
+			printRow(title(j.name), group(j.small*f)+" "+j.unit, round(c.use), size(c.bytes))
 			line.X, line.Y = append(line.X, float64(f)), append(line.Y, float64(c.use))
 		}
 		for i := len(line.Y) - 1; i >= 0; i-- {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"runtime"
-	"runtime/debug"
 	"time"
 )
 
@@ -23,9 +22,8 @@ type structure struct {
 
 // cost contains the measurements at one size.
 type cost struct {
-	use, longest time.Duration // the time of one operation, and the time of the slowest addition
-	slow         int           // additions that took longer than slowAddition
-	bytes        float64       // memory for each entry
+	use   time.Duration // the time of one operation
+	bytes float64       // memory for each entry
 }
 
 // Each run has this number of operations, or less if that takes longer than a second.
@@ -33,11 +31,6 @@ const (
 	operations = 1 << 18
 	longestRun = time.Second
 )
-
-const slowAddition = 5 * time.Millisecond
-
-// maxMemory is the memory above which the garbage collector runs while a structure is filled.
-const maxMemory = 14 << 30
 
 // measure fills a structure with n entries and uses it.
 func (j job) measure(n int) (c cost, err error) {
@@ -47,7 +40,9 @@ func (j job) measure(n int) (c cost, err error) {
 		return c, err
 	}
 	if s.add != nil {
-		c.longest, c.slow = fill(s.add, n)
+		for i := range n {
+			s.add(hash(i))
+		}
 	}
 	c.bytes = max(0, float64(heap())-float64(before)) / float64(n)
 	c.use = time.Hour
@@ -64,24 +59,6 @@ func (j job) measure(n int) (c cost, err error) {
 		s.stop()
 	}
 	return c, nil
-}
-
-// fill adds n keys and returns the time of the slowest addition and the number of slow ones. The
-// garbage collector would pause some of them, whatever the structure does, so it runs only if memory
-// is short.
-func fill(add func(h uint64), n int) (longest time.Duration, slow int) {
-	defer debug.SetGCPercent(debug.SetGCPercent(-1))
-	defer debug.SetMemoryLimit(debug.SetMemoryLimit(maxMemory))
-	last := time.Now()
-	for i := range n {
-		add(hash(i))
-		now := time.Now()
-		if now.Sub(last) > slowAddition {
-			slow++
-		}
-		longest, last = max(longest, now.Sub(last)), now
-	}
-	return longest, slow
 }
 
 func heap() uint64 {
