@@ -229,7 +229,7 @@ func (c *Cache[K, V]) InvalidateAll(ctx context.Context) error {
 
 // Flush waits until Redis has the invalidations of all calls that have returned. It returns nil at
 // once unless some are being retried. If ctx ends first, the error wraps ctx.Err() and
-// [ErrUnavailable]. Flush does not wait for the repetitions that are planned after a failed write.
+// [ErrUnavailable]. Flush does not wait for the repeated invalidations after a failed write.
 func (c *Cache[K, V]) Flush(ctx context.Context) error { return c.made().outbox.flush(ctx) }
 
 const (

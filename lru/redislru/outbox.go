@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -50,6 +51,7 @@ type outbox struct {
 type backlog struct {
 	oldest, newest uint64
 	logged         bool // set by resend: the log has the key, but its deletion has failed
+	repeated       bool // all are repetitions, which neither delay flush nor count towards maxUnsent
 }
 
 // with returns b after the failure with the given number.
@@ -62,7 +64,7 @@ func (b backlog) without(upTo uint64) backlog {
 	if b.newest <= upTo {
 		return backlog{}
 	}
-	return backlog{oldest: max(b.oldest, upTo+1), newest: b.newest}
+	return backlog{oldest: max(b.oldest, upTo+1), newest: b.newest, repeated: b.repeated}
 }
 
 func (b backlog) empty() bool { return b.newest == 0 }
@@ -83,6 +85,16 @@ func newOutbox(s *server, f *follower, onError func(error)) *outbox {
 
 // send announces keys. After an error, those that Redis has not acknowledged are queued.
 func (o *outbox) send(ctx context.Context, keys []string) error {
+	return o.sendAs(ctx, keys, firstTime)
+}
+
+// Values for the parameter repeated of sendAs and queueAs.
+const (
+	firstTime  = false
+	repetition = true
+)
+
+func (o *outbox) sendAs(ctx context.Context, keys []string, repeated bool) error {
 	if len(keys) > maxUnsent {
 		return o.sendAll(ctx)
 	}
@@ -99,7 +111,7 @@ func (o *outbox) send(ctx context.Context, keys []string) error {
 			return err
 		})
 		if err != nil {
-			o.queue(faultOfRedis(ctx, err), keys)
+			o.queueAs(faultOfRedis(ctx, err), keys, repeated)
 			return err
 		}
 		keys = keys[len(some):]
@@ -157,14 +169,22 @@ func (o *outbox) announce(ctx context.Context, keys []string, anyway bool) (logg
 }
 
 // queue leaves keys to the retries. No keys means all keys. cause is nil unless Redis has failed.
-func (o *outbox) queue(cause error, keys []string) {
+func (o *outbox) queue(cause error, keys []string) { o.queueAs(cause, keys, firstTime) }
+
+func (o *outbox) queueAs(cause error, keys []string, repeated bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.failed += uint64(max(len(keys), 1))
 	o.failures++
 	o.cause = cmp.Or(cause, o.cause)
 	for _, key := range keys {
-		o.unsent[key] = o.unsent[key].with(o.failures)
+		before := o.unsent[key]
+		b := before.with(o.failures)
+		b.repeated = repeated && (before.empty() || before.repeated)
+		o.unsent[key] = b
+	}
+	if len(o.unsent) > maxUnsent { // a repetition is only a precaution, and not worth the values of all caches
+		maps.DeleteFunc(o.unsent, func(_ string, b backlog) bool { return b.repeated })
 	}
 	if len(keys) == 0 || len(o.unsent) > maxUnsent {
 		o.all = backlog{oldest: 1, newest: o.failures} // it stands for all earlier failures too
@@ -341,7 +361,7 @@ func (o *outbox) hasUnsent(upTo uint64) (progress <-chan struct{}, found bool) {
 		return o.progress, true
 	}
 	for _, b := range o.unsent {
-		if b.oldest <= upTo {
+		if b.oldest <= upTo && !b.repeated {
 			return o.progress, true
 		}
 	}

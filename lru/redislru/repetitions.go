@@ -16,7 +16,7 @@ func (s *source[K, V]) Repetitions() *repeat.Schedule[K] { return s.repetitions 
 // repeat invalidates keys again, some time after their writes have failed.
 func (c *Cache[K, V]) repeat(keys []K) {
 	c.server.spawn(func() {
-		err := c.outbox.send(context.Background(), announceable(keys))
+		err := c.outbox.sendAs(context.Background(), announceable(keys), repetition)
 		if err == nil || c.server.life.Err() != nil {
 			return
 		}

@@ -118,6 +118,31 @@ func TestARepetitionThatFailsIsRetried(t *testing.T) {
 	serves(t, reader, "k", "new")
 }
 
+func TestUnsentRepetitionsCostNeitherAFlushNorAllValues(t *testing.T) {
+	t.Parallel()
+	client, tr := watched(t, startRedis(t).addr)
+	c := open(t, client, newTable())
+	keys := func(prefix string, n int) (keys []string) {
+		for i := range n {
+			keys = append(keys, fmt.Sprint(prefix, i))
+		}
+		return keys
+	}
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+
+	tr.failWith(func([]redis.Cmder) error { return errors.New("out of order") })
+	c.repeat(keys("failed", repeat.MaxKeys))
+	eventually(t, "the repetitions are queued", func() bool { return c.Stats().Unsent == repeat.MaxKeys })
+	assert.NoError(t, c.Flush(ended))
+
+	assert.Error(t, c.Invalidate(t.Context(), "failed0"))
+	assert.ErrorIs(t, c.Flush(ended), context.Canceled, "this invalidation is no repetition")
+	assert.Error(t, c.Invalidate(t.Context(), keys("written", maxUnsent-1)...))
+	assert.EqualValues(t, maxUnsent, c.Stats().Unsent)
+	tr.failWith(nil)
+}
+
 func TestACallerThatGivesUpDoesNotFailTheNext(t *testing.T) {
 	t.Parallel()
 	server := startRedis(t)
