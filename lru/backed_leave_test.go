@@ -300,21 +300,26 @@ func TestReadsBesideAWriteNeverGoBack(t *testing.T) {
 			case op == "save" && s.count(op) == 1:
 				return errDown
 			case op == "save":
-				time.Sleep(200 * time.Millisecond)
+				time.Sleep(100 * time.Millisecond)
 				s.put(1, 11)
 				time.Sleep(500 * time.Millisecond)
 			case s.count(op) == 1:
 				time.Sleep(300 * time.Millisecond)
+			default:
+				time.Sleep(20 * time.Millisecond)
 			}
 			return nil
 		}
 		c := newBacked(t, 10, s, lru.Backing[int]{})
 		assert.Error(t, c.Set(bg, 1, 11))
 		var group sync.WaitGroup
-		group.Go(func() { assert.NoError(t, c.Set(bg, 1, 11)) })
 		group.Go(func() {
 			time.Sleep(150 * time.Millisecond) // the first repetition has invalidated the older load
 			wants(t, c, 1, 10)
+		})
+		group.Go(func() {
+			time.Sleep(160 * time.Millisecond) // both loads are in progress
+			assert.NoError(t, c.Set(bg, 1, 11))
 		})
 		wants(t, c, 1, 11)
 		wants(t, c, 1, 11)

@@ -205,6 +205,14 @@ func (g *Group[K, V]) Pending(key K) (*Call[K, V], *Write[K, V]) {
 	return nil, k.write
 }
 
+// Newest returns the call of key that has begun last, even if it was invalidated, or nil if there is none.
+func (g *Group[K, V]) Newest(key K) *Call[K, V] {
+	if k := g.find(key); k != nil {
+		return k.calls
+	}
+	return nil
+}
+
 // Join adds a waiter.
 func (c *Call[K, V]) Join() {
 	c.waiters++

@@ -83,10 +83,14 @@ type waiter[K comparable, V any] struct {
 	call     *inflight.Call[K, item[V]]
 	write    *inflight.Write[K, item[V]]
 	load     *load[K, item[V]] // set if this caller started the call and has not left it
+	queued   bool              // set by join: call was invalidated, so the caller waits for its end and tries again
 	hasStale bool              // set by join: there is a stale value, which the caller gets at staleAt
 	staleAt  int64             // an instant on the clock of the cache
 	gaveUp   bool              // set by giveUp: the caller got the stale value because the Store was too slow
 }
+
+// reset prepares w for another attempt.
+func (w *waiter[K, V]) reset() { *w = waiter[K, V]{key: w.key, hash: w.hash, demand: w.demand} }
 
 // demand is what a caller accepts from a cache that has only a stale value.
 type demand uint8
@@ -130,6 +134,9 @@ func (b *Backed[K, V]) join(ctx context.Context, w *waiter[K, V], batch *load[K,
 	call, write := locked.Inflight().Pending(w.key)
 	if write != nil && write.AfterFailure && w.demand != newest { // Update must wait for the write anyway
 		write = nil
+		// Loads beside a write take turns. If they overlapped, each would invalidate the next in keepOrder,
+		// and no value would be cached while the writes go on.
+		call = locked.Inflight().Newest(w.key)
 	}
 	if write != nil {
 		begun = write.Begun
@@ -160,6 +167,7 @@ func (b *Backed[K, V]) join(ctx context.Context, w *waiter[K, V], batch *load[K,
 	w.call = call
 	if call != nil {
 		call.Join()
+		w.queued = !call.Cacheable()
 		return
 	}
 
@@ -210,8 +218,8 @@ func (b *Backed[K, V]) countLateHit(w *waiter[K, V]) {
 	}
 }
 
-// await waits for the result of w. If it has waited for a write that failed, it resets w and
-// returns false, and the caller must try again.
+// await waits for the result of w. If it has waited for a write that failed or for an invalidated call,
+// it resets w and returns false, and the caller must try again.
 func (b *Backed[K, V]) await(ctx context.Context, w *waiter[K, V]) bool {
 	var staleDue <-chan time.Time
 	if w.hasStale && (w.call != nil || w.write != nil) {
@@ -229,6 +237,10 @@ func (b *Backed[K, V]) await(ctx context.Context, w *waiter[K, V]) bool {
 			return true
 		}
 	}
+	if w.queued {
+		w.reset()
+		return false
+	}
 	if w.write == nil {
 		return true
 	}
@@ -240,7 +252,7 @@ func (b *Backed[K, V]) await(ctx context.Context, w *waiter[K, V]) bool {
 		}
 	}
 	if w.write.Failed {
-		*w = waiter[K, V]{key: w.key, hash: w.hash, demand: w.demand}
+		w.reset()
 		return false
 	}
 	w.result = w.write.Result

@@ -1,0 +1,71 @@
+package lru_test
+
+import (
+	"context"
+	"math/rand/v2"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distkit/distkit/internal/sleep"
+	"github.com/distkit/distkit/lru"
+	"github.com/stretchr/testify/assert"
+)
+
+// lockedRow returns a shelf whose key 1 can be read in 20 to 30 ms, while each write waits until its context ends.
+func lockedRow(t *testing.T) *shelf {
+	s := newShelf(t, map[int]int{1: 10})
+	s.meddle = func(ctx context.Context, op string, _ int) error {
+		if op == "load" {
+			sleep.For(ctx, 20*time.Millisecond+rand.N(10*time.Millisecond))
+		} else {
+			<-ctx.Done()
+		}
+		return ctx.Err()
+	}
+	return s
+}
+
+func TestReadersOfALockedRowShareTheirLoads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const writes, readsPerWrite = 30, 110
+		s := lockedRow(t)
+		c := newBacked(t, 10, s, lru.Backing[int]{})
+		var group sync.WaitGroup
+		for range writes {
+			group.Go(func() { assert.Error(t, c.Set(within(t, 500*time.Millisecond), 1, 11)) })
+			for range readsPerWrite {
+				time.Sleep(time.Millisecond)
+				group.Go(func() { wants(t, c, 1, 10) })
+			}
+		}
+		group.Wait()
+		assert.LessOrEqual(t, s.count("load"), 4*writes, "one load for the failure, and three for its repetitions")
+	})
+}
+
+// slowLoads is a shelf that takes a second to deliver a row that it has read.
+type slowLoads struct{ *shelf }
+
+func (s slowLoads) Load(ctx context.Context, key int) (int, error) {
+	defer time.Sleep(time.Second)
+	return s.shelf.Load(ctx, key)
+}
+
+func TestAReaderDoesNotTakeTheValueOfTheLoadThatItWaitsBehind(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := lockedRow(t)
+		c := newBacked(t, 10, slowLoads{s}, lru.Backing[int]{})
+		assert.Error(t, c.Set(within(t, time.Second), 1, 11))
+		var group sync.WaitGroup
+		group.Go(func() { assert.Error(t, c.Set(within(t, time.Minute), 1, 11)) })
+		group.Go(func() { wants(t, c, 1, 10) })
+		time.Sleep(time.Second / 2)
+
+		s.put(1, 12)
+		c.Invalidate(1)
+		wants(t, c, 1, 12)
+		group.Wait()
+	})
+}
