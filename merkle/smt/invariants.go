@@ -3,8 +3,8 @@ package smt
 import (
 	"fmt"
 
-	"github.com/distkit/distkit/internal/merklehash"
 	"github.com/distkit/distkit/merkle"
+	"github.com/distkit/distkit/merkle/internal/merklehash"
 )
 
 // checkAround checks m after a change at path. It checks the nodes on the path, or the

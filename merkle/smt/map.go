@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 
 	"github.com/distkit/distkit/internal/invariants"
-	"github.com/distkit/distkit/internal/merklehash"
 	"github.com/distkit/distkit/internal/nocopy"
 	"github.com/distkit/distkit/merkle"
+	"github.com/distkit/distkit/merkle/internal/merklehash"
 )
 
 // Map is a set of keys with values that can prove its content. Its [Map.Root] commits to

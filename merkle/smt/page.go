@@ -9,8 +9,8 @@ import (
 	"math/bits"
 
 	"github.com/distkit/distkit/internal/codec"
-	"github.com/distkit/distkit/internal/merklehash"
 	"github.com/distkit/distkit/merkle"
+	"github.com/distkit/distkit/merkle/internal/merklehash"
 )
 
 // A stored map consists of pages. Each page covers four levels of the tree. It has 16

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/distkit/distkit/internal/merklehash"
 	"github.com/distkit/distkit/internal/nocopy"
 	"github.com/distkit/distkit/internal/options"
 	"github.com/distkit/distkit/merkle"
+	"github.com/distkit/distkit/merkle/internal/merklehash"
 )
 
 // StoredMap is a [Map] that is stored in your database: any store of bytes under short

@@ -3,9 +3,9 @@ package tlog
 import (
 	"fmt"
 
-	"github.com/distkit/distkit/internal/merklehash"
 	"github.com/distkit/distkit/internal/nocopy"
 	"github.com/distkit/distkit/merkle"
+	"github.com/distkit/distkit/merkle/internal/merklehash"
 )
 
 // Appender adds entries to a published log. It keeps only the right edge of the tree, up to

@@ -5,8 +5,8 @@ import (
 	"math/bits"
 	"slices"
 
-	"github.com/distkit/distkit/internal/merklehash"
 	"github.com/distkit/distkit/merkle"
+	"github.com/distkit/distkit/merkle/internal/merklehash"
 )
 
 // appendBatch walks the tree over [lo, hi) from left to right, and appends the hashes of

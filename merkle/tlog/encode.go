@@ -4,8 +4,8 @@ import (
 	"io"
 
 	"github.com/distkit/distkit/internal/codec"
-	"github.com/distkit/distkit/internal/merklehash"
 	"github.com/distkit/distkit/merkle"
+	"github.com/distkit/distkit/merkle/internal/merklehash"
 )
 
 // version is the version of the encodings of a Log and a Frontier. docs/formats.md

@@ -7,9 +7,9 @@ import (
 
 	"github.com/distkit/distkit/internal/codec"
 	"github.com/distkit/distkit/internal/invariants"
-	"github.com/distkit/distkit/internal/merklehash"
 	"github.com/distkit/distkit/internal/nocopy"
 	"github.com/distkit/distkit/merkle"
+	"github.com/distkit/distkit/merkle/internal/merklehash"
 )
 
 // Frontier computes the root of a log, or of a range of it, in little memory. It stores

@@ -5,8 +5,8 @@ import (
 	"hash"
 	"sync"
 
-	"github.com/distkit/distkit/internal/merklehash"
 	"github.com/distkit/distkit/merkle"
+	"github.com/distkit/distkit/merkle/internal/merklehash"
 )
 
 // Leaves and nodes are hashed with different prefixes, so that neither can pass for the

@@ -3,9 +3,9 @@ package tlog
 import (
 	"sync/atomic"
 
-	"github.com/distkit/distkit/internal/merklehash"
 	"github.com/distkit/distkit/internal/nocopy"
 	"github.com/distkit/distkit/merkle"
+	"github.com/distkit/distkit/merkle/internal/merklehash"
 )
 
 // Log is an append-only log whose [Log.Root] commits to all its entries and their order. It

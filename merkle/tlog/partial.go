@@ -3,8 +3,8 @@ package tlog
 import (
 	"math/bits"
 
-	"github.com/distkit/distkit/internal/merklehash"
 	"github.com/distkit/distkit/merkle"
+	"github.com/distkit/distkit/merkle/internal/merklehash"
 )
 
 // partialTiles has the tiles at the right edge of a tree that are not full, at most one on

@@ -3,8 +3,8 @@ package tlog
 import (
 	"fmt"
 
-	"github.com/distkit/distkit/internal/merklehash"
 	"github.com/distkit/distkit/merkle"
+	"github.com/distkit/distkit/merkle/internal/merklehash"
 )
 
 // appendPath appends the proof that the tree over [lo, hi) contains the subtree [start,

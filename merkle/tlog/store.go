@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 
 	"github.com/distkit/distkit/internal/invariants"
-	"github.com/distkit/distkit/internal/merklehash"
 	"github.com/distkit/distkit/merkle"
+	"github.com/distkit/distkit/merkle/internal/merklehash"
 )
 
 const (

@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 
 	"github.com/distkit/distkit/internal/codec"
-	"github.com/distkit/distkit/internal/merklehash"
 	"github.com/distkit/distkit/internal/nocopy"
 	"github.com/distkit/distkit/merkle"
+	"github.com/distkit/distkit/merkle/internal/merklehash"
 )
 
 // Tiles reads entries, hashes and proofs from a log that is published as files. It checks
