@@ -264,8 +264,8 @@ func (m *Maglev) AppendLocate(dst []int, h uint64, n int) []int {
 	list, dst := extend(dst, n)
 	p := m.zones.Places(len(m.nodes))
 	v := m.visit(h)
-	// After a few entries, skip to the rare zones if only those can still fill a place.
 
+	// After a few entries, skip to the rare zones if only those can still fill a place.
 	wanted, patience := uint64(0), walkLimit(n)
 	for left := n; ; {
 		node := int(m.table[v.entry])

@@ -185,14 +185,17 @@ func (c *Clock) observe(at time.Time, passed time.Duration, r Timestamp) (Timest
 	wall := micros(followed)
 	theirs := uint64(r >> logicalBits)
 	drift := time.Duration(c.drift) * time.Microsecond
+	// While the clock ignores a jump of its source, the time of a peer shows which of the two times is right.
 	switch {
-	case !jumped:
+	case !jumped: // there is nothing to decide
 	case theirs > wall+c.drift && r.Time().Sub(at).Abs() <= drift:
-		// The clock of the peer agrees with the source, so the source was corrected.
+		// The peer agrees with the source, so the jump was a correction. Follow it at once.
 		c.jumps.accept(int64(at.Sub(c.jumps.start.Round(0)) - passed))
 		wall = micros(at)
 		jumped = false
 	case r&holding != holding && r.Time().Sub(followed).Abs() <= drift:
+		// The peer agrees with the time before the jump, so the source is wrong, and jumpHold begins again. A
+		// peer that ignores a jump itself proves nothing: see holding.
 		c.jumps.contradict(passed)
 	}
 	if theirs > wall && theirs-wall > c.drift {
