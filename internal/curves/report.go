@@ -65,13 +65,13 @@ func (c Curve) draw(t *testing.T, lines []line) {
 			s.X = append(s.X, r.Load)
 			s.Y = append(s.Y, percent)
 			for percent > 1.04*y.Max {
-				y.Max += 100
+				y.Max += 25
 			}
 		}
 		series = append(series, s)
 	}
-	for quarter := range 5 {
-		y.Ticks = append(y.Ticks, y.Max*float64(quarter)/4)
+	for percent := 0.0; percent <= y.Max; percent += 25 {
+		y.Ticks = append(y.Ticks, percent)
 	}
 	testkit.Golden(t, filepath.Join(repo.Root(t), "docs", "overload", c.Figure+".svg"), []byte(plot.SVG(c.Title, x, y, series)))
 }

@@ -88,8 +88,6 @@ func TestReads(t *testing.T) {
 	backed{request: read}.check(t, curves.Curve{
 		Recovery: time.Second,
 		Gate:     []float64{2},
-		Figure:   "cache-reads",
-		Title:    "Backed: reads that miss",
 	})
 }
 
@@ -97,8 +95,6 @@ func TestWrites(t *testing.T) {
 	backed{request: write}.check(t, curves.Curve{
 		Recovery: 2 * time.Second,
 		Gate:     []float64{0.9, 2},
-		Figure:   "cache-writes",
-		Title:    "Backed: writes whose callers leave",
 	})
 }
 
@@ -114,7 +110,5 @@ func TestWriteBehind(t *testing.T) {
 		Recovery: time.Second,
 		Gate:     []float64{2},
 		Except:   curves.Exception{Reason: buffer, From: 1.1, Wait: 500 * ms, Work: 240},
-		Figure:   "cache-write-behind",
-		Title:    "Backed: write-behind",
 	})
 }

@@ -172,7 +172,7 @@ func TestInvalidations(t *testing.T) {
 	s := &servers{relay: startRelay(t)}
 	for _, curve := range []curves.Curve{
 		{Distance: ms},
-		{Distance: 70 * ms, Gate: []float64{2}, Figure: "cache-invalidations", Title: "redislru: 70 ms from Redis; a load of 1 is 1,000 writes a second"},
+		{Distance: 70 * ms, Gate: []float64{2}},
 		{Distance: 200 * ms, Except: curves.Exception{Reason: cold, From: 0.9, Failed: 0.04}},
 	} {
 		curve.Duration = 3 * time.Second
@@ -184,7 +184,7 @@ func TestInvalidationsWhileANodeHangs(t *testing.T) {
 	const timeout = "each attempt waits for the node that hangs, before it announces its keys"
 	s := &servers{relay: startRelay(t), cluster: true}
 	for _, curve := range []curves.Curve{
-		{Distance: ms, Gate: []float64{0.9}, Figure: "cache-hung-node", Title: "redislru: a node hangs; a load of 1 is 1,000 writes a second"},
+		{Distance: ms, Gate: []float64{0.9}},
 		{Distance: 70 * ms},
 	} {
 		curve.Duration = 4 * time.Second

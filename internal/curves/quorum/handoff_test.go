@@ -34,7 +34,6 @@ func TestHandoff(t *testing.T) {
 		"near": {queue: 100, Curve: curves.Curve{
 			// In one run of five, the reads still take about 420 ms ten seconds after an overload, instead of 120.
 			Distance: ms, Gate: []float64{0.5}, Except: curves.Exception{Reason: faster, Goodput: 0.8, Wait: 500 * ms, Work: 55},
-			Figure: "quorum-handoff", Title: "Reads of a replica while it receives the hints of an hour",
 		}},
 		"200 ms away": {queue: 100, Curve: curves.Curve{Distance: 200 * ms, Except: curves.Exception{Reason: faster, Failed: 0.06, Work: 130}}},
 		"to a replica that sheds": {queue: 10, Curve: curves.Curve{

@@ -80,7 +80,7 @@ func TestReads(t *testing.T) {
 	operation{}.check(t, map[string]curves.Curve{
 		"near":                     {Gate: []float64{2}},
 		"for minutes":              {},
-		"slow replicas":            {Gate: []float64{0.5}, Figure: "quorum-reads", Title: "Reads of two of three replicas that take 200 ms"},
+		"slow replicas":            {Gate: []float64{0.5}},
 		"80 ms away":               {Gate: []float64{0.5}, Except: curves.Exception{Reason: coldStart, From: 0.9, Failed: 0.04}},
 		"200 ms away":              {Gate: []float64{0.5}, Except: curves.Exception{Reason: coldStart, From: 0.9, Failed: 0.08}},
 		"one slow replica":         {Except: curves.Exception{Reason: lingers, Work: 230}},
@@ -93,9 +93,12 @@ func TestReads(t *testing.T) {
 
 func TestHedgedReads(t *testing.T) {
 	operation{opts: []quorum.Option{quorum.WithHedge(quorum.Hedge{})}}.check(t, map[string]curves.Curve{
-		"near":              {Gate: []float64{2}, Figure: "quorum-hedged", Title: "Hedged reads, beside plain code that calls all three replicas"},
-		"for minutes":       {},
-		"200 ms away":       {Except: curves.Exception{Reason: inTurn, From: 0.9, Failed: 0.1, Goodput: 0.45}, Gate: []float64{4}},
+		"near":        {Gate: []float64{2}, Figure: "quorum-hedged", Title: "Hedged reads, 1 ms from the replicas"},
+		"for minutes": {},
+		"200 ms away": {
+			Except: curves.Exception{Reason: inTurn, From: 0.9, Failed: 0.1, Goodput: 0.45}, Gate: []float64{4},
+			Figure: "quorum-hedged-far", Title: "Hedged reads, 200 ms from the replicas, with a deadline of 500 ms",
+		},
 		"one slow replica":  {Except: curves.Exception{Reason: inTurn, Work: 1050}},
 		"one drops packets": {Except: curves.Exception{Reason: inTurn, From: 0.9, Failed: 0.02, Work: 50}},
 	})
@@ -111,7 +114,7 @@ func TestSloppyReads(t *testing.T) {
 
 func TestWrites(t *testing.T) {
 	operation{write: true}.check(t, map[string]curves.Curve{
-		"near":                     {Gate: []float64{2}, Figure: "quorum-writes", Title: "Writes to two of three replicas"},
+		"near":                     {Gate: []float64{2}},
 		"for minutes":              {},
 		"slow replicas":            {},
 		"200 ms away":              {Gate: []float64{0.5}, Except: curves.Exception{Reason: coldStart, From: 0.9, Failed: 0.08}},
@@ -126,6 +129,6 @@ func TestSloppyWrites(t *testing.T) {
 	operation{write: true, opts: []quorum.Option{quorum.WithSloppy(1)}, fallback: "d"}.check(t, map[string]curves.Curve{
 		"near":              {Gate: []float64{2}},
 		"200 ms away":       {Except: curves.Exception{Reason: coldStart, From: 0.9, Failed: 0.08}},
-		"one drops packets": {Figure: "quorum-sloppy", Title: "Sloppy writes while one owner drops packets"},
+		"one drops packets": {},
 	})
 }

@@ -36,7 +36,6 @@ func TestWithDelay(t *testing.T) {
 		"60 a minute": {Limited: true, Deadline: 20 * time.Second, Recovery: 20 * time.Second, Gate: []float64{4}},
 		"10 a second": {
 			Limited: true, Deadline: 2 * time.Second, Recovery: 2 * time.Second,
-			Figure: "ratelimit-delay", Title: "WithDelay of a second, 10 a second",
 		},
 		"2000 a second": {Limited: true, Deadline: 2 * time.Second, Recovery: 2 * time.Second, Except: curves.Exception{Reason: stillFilling, Until: 1.1, Wait: 300 * ms, Work: 600}},
 	})

@@ -137,7 +137,6 @@ func TestWaitForRedis(t *testing.T) {
 		"1 a minute": {Limited: true, Distance: 20 * ms, Deadline: 5 * time.Minute, Recovery: 10 * time.Minute, Except: curves.Exception{Reason: polls, Calls: 57}},
 		"10 a second": {
 			Limited: true, Distance: 20 * ms, Deadline: time.Second, Recovery: 2 * time.Second, Gate: []float64{1.1},
-			Figure: "ratelimit-wait-redis", Title: "Wait for redislimit, 10 a second, Redis 20 ms away",
 		},
 		"2000 a second": {Limited: true, Distance: 20 * ms, Deadline: 500 * ms, Recovery: time.Second, Except: curves.Exception{Reason: stillFilling, Until: 1.1, Wait: 370 * ms, Work: 730}},
 	})

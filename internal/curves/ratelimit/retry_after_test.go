@@ -27,7 +27,6 @@ func TestRetryAfter(t *testing.T) {
 		"20 a minute": {Limited: true, Recovery: 30 * time.Second, Except: curves.Exception{Reason: promised, Until: 1.1, Wait: 5500 * ms}},
 		"60 a minute": {
 			Limited: true, Recovery: 30 * time.Second, Gate: []float64{2},
-			Figure: "ratelimit-http", Title: "httplimit, 60 a minute, clients with four retries",
 		},
 		"10 a second":   {Limited: true, Recovery: 30 * time.Second},
 		"2000 a second": {Limited: true, Recovery: 3 * time.Second, Deadline: 1500 * ms, Except: curves.Exception{Reason: stillFilling, Until: 1.1, Work: 360}},

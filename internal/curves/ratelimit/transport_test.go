@@ -28,7 +28,6 @@ func TestTransport(t *testing.T) {
 		"20 a minute": {Limited: true, Recovery: 30 * time.Second},
 		"60 a minute": {
 			Limited: true, Recovery: 30 * time.Second, Gate: []float64{2},
-			Figure: "ratelimit-transport", Title: "NewTransport against 60 a minute",
 		},
 		"10 a second":   {Limited: true, Recovery: 30 * time.Second},
 		"2000 a second": {Limited: true, Recovery: 3 * time.Second, Deadline: 1500 * ms, Except: curves.Exception{Reason: stillFilling, Until: 1.1, Work: 250}},

@@ -28,7 +28,6 @@ func TestWait(t *testing.T) {
 		"1 a minute": {Limited: true, Deadline: 10 * time.Minute, Recovery: 20 * time.Minute, Gate: []float64{4}},
 		"10 a second": {
 			Limited: true, Deadline: 2 * time.Second, Recovery: 4 * time.Second, Gate: []float64{0.9, 4},
-			Figure: "ratelimit-wait", Title: "Wait for Plans, 10 a second with a burst of 1",
 		},
 		"2000 a second": {Limited: true, Deadline: 100 * ms, Recovery: 200 * ms},
 	})

@@ -100,7 +100,7 @@ func TestSlots(t *testing.T) {
 		curves.Curve
 	}{
 		"one slot":     {1, 10 * time.Second, ms, curves.Curve{Duration: time.Hour}},
-		"four slots":   {4, time.Second, ms, curves.Curve{Duration: 2 * time.Minute, Gate: []float64{0.9, 4}, Figure: "slots", Title: "Streams of one second in four slots"}},
+		"four slots":   {4, time.Second, ms, curves.Curve{Duration: 2 * time.Minute, Gate: []float64{0.9, 4}}},
 		"many slots":   {100, 100 * ms, ms, curves.Curve{Duration: 4 * time.Second}},
 		"short calls":  {4, 10 * ms, ms, curves.Curve{Duration: 4 * time.Second, Gate: []float64{4}}},
 		"Redis is far": {4, time.Second, 200 * ms, curves.Curve{Duration: 2 * time.Minute}},
