@@ -56,15 +56,15 @@ const (
 // of the error.
 func (s *server) announce(ctx context.Context, keys []string, anyway bool) (logged bool, err error) {
 	if !s.hub.sharded.Load() {
-		err = s.call(ctx, func(ctx context.Context) error { return s.appendLog(ctx, keys, s.valueKeys(keys)) })
+		err = s.appendLog(ctx, keys, withValues)
 		if !s.hub.crossesSlots(err) {
 			return err == nil, err
 		}
 	}
-	deleteErr := s.call(ctx, func(ctx context.Context) error { return s.deleteValues(ctx, keys) })
+	deleteErr := s.deleteValues(ctx, keys)
 	if deleteErr != nil && !anyway {
 		return false, deleteErr
 	}
-	appendErr := s.call(ctx, func(ctx context.Context) error { return s.appendLog(ctx, keys, nil) })
+	appendErr := s.appendLog(ctx, keys, withoutValues)
 	return appendErr == nil, cmp.Or(deleteErr, appendErr)
 }

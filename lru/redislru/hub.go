@@ -15,9 +15,9 @@ import (
 )
 
 // hub is what all caches of one client share, so that their connections and round trips do not grow
-// with their number: the blocking reads of subscription.go and the pipelines of batch.go. It only
-// carries commands and answers. Each cache applies them on its own goroutines, so a slow callback of
-// one cache delays no other.
+// with their number: the blocking reads of subscription.go, the pipelines of batch.go and the trips of
+// shuttle.go. It only carries commands and answers. Each cache applies them on its own goroutines, so a
+// slow callback of one cache delays no other.
 type hub struct {
 	client   redis.UniversalClient
 	plain    *redis.Client        // the client if it is a Client or a FailoverClient, and otherwise nil
@@ -28,6 +28,12 @@ type hub struct {
 	// sharded is true if the keys of one command must share a slot. A plain client may be connected to
 	// a cluster behind one address, so the first CROSSSLOT error sets it too. It is never cleared.
 	sharded atomic.Bool
+	// oneServer is set once a probe has run a script on keys of several slots. If Redis was down during New,
+	// neither this nor sharded may be set.
+	oneServer atomic.Bool
+	hasSlots  atomic.Bool // set once the ClusterClient has loaded its map of slots
+
+	reads, leases, lookups, fills, deletions, appends *shuttle
 
 	users int // the number of caches and readers; hubs.mu guards it
 
@@ -57,6 +63,14 @@ func newHub(client redis.UniversalClient) *hub {
 	default: // the user's wrapper, which may hide any client
 		h.sharded.Store(true)
 	}
+
+	h.reads = h.newShuttle(sendReads)
+	h.leases = h.newShuttle(h.sendLeases)
+	h.lookups = h.newShuttle(h.sendLookups)
+	h.fills = h.newShuttle(h.sendFills)
+	h.deletions = h.newShuttle(h.sendDeletions)
+	h.appends = h.newShuttle(h.sendAppends)
+	h.appends.oneKey = true
 	return h
 }
 
@@ -113,31 +127,66 @@ func (h *hub) crossesSlots(err error) bool {
 	return true
 }
 
-// call runs f, and waits for it up to the timeout. By default go-redis ignores the context while it
-// reads, and its WithTimeout drops the hooks of the client. So f has a goroutine of its own, and may
-// go on after call has returned an error. The caller reads what f writes only if the error is nil.
+// knowsNodes reports whether a pipeline for a key is sure to reach the node of that key alone.
+func (h *hub) knowsNodes() bool { return h.cluster != nil || (h.oneServer.Load() && !h.sharded.Load()) }
+
+// splitByNode groups requests by the masters of a cluster that have their keys.
+func (h *hub) splitByNode(ctx context.Context, requests []*request) (map[*redis.Client][]*request, error) {
+	if !h.hasSlots.Load() { // MasterForKey may then wait for Redis, beyond the end of ctx
+		key := requests[0].key
+		err := await(ctx, func(ctx context.Context) error {
+			_, err := h.cluster.MasterForKey(ctx, key)
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+		h.hasSlots.Store(true)
+	}
+
+	byNode := map[*redis.Client][]*request{}
+	for _, r := range requests {
+		node, err := h.cluster.MasterForKey(ctx, r.key)
+		if err != nil {
+			return nil, err
+		}
+		byNode[node] = append(byNode[node], r)
+	}
+	return byNode, nil
+}
+
+// call is await with a timeout. Its error wraps ErrUnavailable.
 func (h *hub) call(ctx context.Context, timeout time.Duration, f func(context.Context) error) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	if err := await(ctx, f); err != nil {
+		return h.unavailable(ctx, err)
+	}
+	return nil
+}
+
+// await runs f, and waits for it until ctx ends. By default go-redis ignores the context while it
+// reads, and its WithTimeout drops the hooks of the client. So f has a goroutine of its own, and may
+// go on after await has returned an error. The caller reads what f writes only if the error is nil.
+func await(ctx context.Context, f func(context.Context) error) error {
 	done := make(chan error, 1)
 	go func() { done <- f(ctx) }()
-
-	var err error
 	select {
-	case err = <-done:
+	case err := <-done:
+		return err
 	case <-ctx.Done():
-		err = ctx.Err()
+		return ctx.Err()
 	}
-	if err == nil {
-		return nil
-	}
+}
 
+// unavailable returns the error for a call that has failed.
+func (h *hub) unavailable(ctx context.Context, cause error) error {
 	// A ClusterClient learns of a failover from redirections, which a dead master does not send.
-	if h.cluster != nil && !errors.Is(err, context.Canceled) {
+	if h.cluster != nil && !errors.Is(cause, context.Canceled) {
 		h.cluster.ReloadState(ctx) // it returns at once
 	}
-	return fmt.Errorf("%w: %w", ErrUnavailable, err)
+	return fmt.Errorf("%w: %w", ErrUnavailable, cause)
 }

@@ -5,6 +5,8 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -205,25 +207,59 @@ func entriesOf(cmd *redis.XStreamSliceCmd) (map[string][]entry, error) {
 // meanwhile, which takes a few milliseconds.
 const maxAnnounced = 100
 
-// appendLog appends keys in one round trip. values is nil, or has for each key the name of its value,
-// which is deleted first and must be on the node of the log.
-func (s *server) appendLog(ctx context.Context, keys, values []string) error {
-	var calls []scriptCall
-	for from := 0; from < len(keys); from += maxAnnounced {
-		to := min(from+maxAnnounced, len(keys))
-		call := scriptCall{keys: []string{s.logKey}, args: []any{logTTL.Milliseconds(), logLength}}
-		if values != nil {
-			call.keys = append(call.keys, values[from:to]...)
-		}
-		for _, key := range keys[from:to] {
-			call.args = append(call.args, key)
-		}
-		calls = append(calls, call)
-	}
-	for _, cmd := range s.hub.runScripts(ctx, appendScript, calls...) {
-		if err := cmd.Err(); err != nil {
-			return err
+// Values for the parameter deleting of appendLog.
+const (
+	withValues    = true
+	withoutValues = false
+)
+
+// appendLog appends keys in one round trip. If deleting is true, it first deletes their values, which
+// must be on the node of the log.
+func (s *server) appendLog(ctx context.Context, keys []string, deleting bool) error {
+	requests := make([]*request, len(keys))
+	for i, key := range keys {
+		requests[i] = &request{key: s.logKey, size: 2 * len(key), args: []any{key}}
+		if deleting {
+			requests[i].deletes = s.valuePrefix + key
 		}
 	}
-	return nil
+	return s.ask(ctx, s.hub.appends, requests)
+}
+
+// sendAppends makes a trip for appendLog, with one script for each log. If Redis rejects a script that calls
+// share, a single key may be the cause, so each call gets a script of its own. At worst a key is then
+// in the log twice.
+func (h *hub) sendAppends(ctx context.Context, _ *redis.Client, calls [][]*request) {
+	if len(calls) > 1 {
+		byLog := map[string][]*request{}
+		for _, requests := range calls {
+			byLog[requests[0].key] = append(byLog[requests[0].key], requests...)
+		}
+		h.runAppends(ctx, slices.Collect(maps.Values(byLog)))
+		calls = slices.DeleteFunc(calls, func(requests []*request) bool { return !rejected(requests[0].err) })
+	}
+	h.runAppends(ctx, calls)
+}
+
+// runAppends runs the script for each group of requests, which have the same log.
+func (h *hub) runAppends(ctx context.Context, groups [][]*request) {
+	var chunks [][]*request
+	for _, requests := range groups {
+		chunks = slices.AppendSeq(chunks, slices.Chunk(requests, maxAnnounced))
+	}
+	runs := make([]scriptCall, len(chunks))
+	for i, requests := range chunks {
+		run := &runs[i]
+		run.keys = append(make([]string, 0, 1+len(requests)), requests[0].key)
+		run.args = append(make([]any, 0, 2+len(requests)), logTTL.Milliseconds(), logLength)
+		for _, r := range requests {
+			run.args = append(run.args, r.args...)
+			if r.deletes != "" {
+				run.keys = append(run.keys, r.deletes)
+			}
+		}
+	}
+	for i, cmd := range h.runScripts(ctx, appendScript, runs...) {
+		setErrors(chunks[i], cmd.Err())
+	}
 }

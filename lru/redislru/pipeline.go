@@ -52,6 +52,12 @@ func lacksScript(err error) bool {
 	return err != nil && (errors.Is(err, redis.ErrNoScript) || redis.HasErrorPrefix(err, "NOSCRIPT"))
 }
 
+// rejected reports whether err is an answer of Redis, and not a failure to get one.
+func rejected(err error) bool {
+	_, ok := errors.AsType[redis.Error](err)
+	return ok
+}
+
 // redirected reports whether a node of a cluster has answered that another node has the key.
 func redirected(err error) bool {
 	return err != nil && (redis.HasErrorPrefix(err, "MOVED ") || redis.HasErrorPrefix(err, "ASK "))

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"reflect"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/distkit/distkit/lru"
@@ -20,6 +21,10 @@ type server struct {
 	timeout time.Duration
 
 	logKey, epochKey, valuePrefix string
+
+	// valueSize is a moving average of the bytes that a read has brought for a key. It tells how many reads
+	// fit into a trip before their answers are known.
+	valueSize atomic.Int64
 
 	life    context.Context // ends at Close
 	end     context.CancelFunc
@@ -61,12 +66,25 @@ func (s *server) spawn(f func()) {
 	}
 }
 
+var errStopped = fmt.Errorf("%w: %w", ErrUnavailable, lru.ErrClosed)
+
 // call is hub.call with the timeout of the cache. After stop it fails.
 func (s *server) call(ctx context.Context, f func(context.Context) error) error {
 	if s.life.Err() != nil {
-		return fmt.Errorf("%w: %w", ErrUnavailable, lru.ErrClosed)
+		return errStopped
 	}
 	return s.hub.call(ctx, s.timeout, f)
+}
+
+// ask is shuttle.do with the timeout of the cache. After stop it fails, unless there is nothing to ask.
+func (s *server) ask(ctx context.Context, kind *shuttle, requests []*request) error {
+	if len(requests) == 0 {
+		return nil
+	}
+	if s.life.Err() != nil {
+		return errStopped
+	}
+	return kind.do(ctx, s.timeout, requests)
 }
 
 // stop ends the life of s. It may be called again.

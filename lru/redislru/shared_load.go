@@ -190,20 +190,16 @@ func (l *sharedLoad[K, V]) endLeases(ctx context.Context, keys []K, complete boo
 	if len(keys) == 0 {
 		return
 	}
-	results := make([]any, 0, 2*len(keys))
-	for _, key := range keys {
+	requests := make([]*request, len(keys))
+	for i, key := range keys {
 		state, ttl := l.stateOf(key, complete)
-		results = append(results, state, ttl.Milliseconds())
+		requests[i] = l.server.fillRequest(formatKey(key), l.token, state, ttl)
 	}
 
 	s := l.source
-	texts := formatKeys(keys)
-	token := l.token
 	s.server.spawn(func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.config.lease)
-		defer cancel()
-		if err := s.server.fill(ctx, texts, token, results); err != nil && s.server.life.Err() == nil {
-			s.config.onError(fmt.Errorf("%w: %w", ErrUnavailable, err))
+		if err := s.server.fill(ctx, requests, s.config.lease); err != nil && s.server.life.Err() == nil {
+			s.config.onError(err)
 		}
 	})
 }

@@ -1,0 +1,76 @@
+package lru
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/distkit/distkit/internal/curves"
+	"github.com/distkit/distkit/lru"
+	"github.com/distkit/distkit/lru/redislru"
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
+)
+
+// warmKeys is the number of keys that Redis has. They are read in turn, so the process has none of them.
+const warmKeys = 2000
+
+var errDatabase = errors.New("the read went to the database, although Redis has the value")
+
+// warm reads from the second level with 30 connections, as a client has by default on two cores.
+func (s *servers) warm(t *testing.T, w *curves.World) curves.Program {
+	s.start(t, w)
+	secondLevel := redislru.WithSecondLevel(time.Hour)
+	keys := make([]int, warmKeys)
+	for i := range keys {
+		keys[i] = i
+	}
+	loader, err := redislru.New(s.connect(t, w), logName, warmKeys, instant{}, secondLevel, redislru.WithTimeout(time.Second))
+	require.NoError(t, err)
+	_, err = loader.GetMany(t.Context(), keys)
+	require.NoError(t, err)
+	require.NoError(t, loader.Close(t.Context()))
+
+	client := redis.NewClient(&redis.Options{Addr: nodeAddress(0), Dialer: w.Dial, PoolSize: 20, PipelinePoolSize: 10, Protocol: 2, DisableIdentity: true})
+	t.Cleanup(func() { client.Close() })
+	database := lru.ReadOnly(func(context.Context, int) (int, error) { return 0, errDatabase })
+	reader, err := redislru.New(client, logName, 10, database, secondLevel)
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, reader.Close(t.Context())) })
+	return curves.Program{Request: func(ctx context.Context, i int) error {
+		_, err := reader.Get(ctx, i%warmKeys)
+		return err
+	}}
+}
+
+// warmByHand is the plain code: a GET for each read, with as many connections as that takes.
+func (s *servers) warmByHand(t *testing.T, w *curves.World) curves.Program {
+	s.start(t, w)
+	for key := range warmKeys {
+		s.do("set", strconv.Itoa(key), "value")
+	}
+	client := s.connect(t, w)
+	return curves.Program{Request: func(ctx context.Context, i int) error {
+		return client.Get(ctx, strconv.Itoa(i%warmKeys)).Err()
+	}}
+}
+
+// With a round trip for each read, 30 connections would carry 1,500 reads a second over 20 ms. Redis has
+// no limit here, so a load of 1 stands for 5,000 reads a second.
+func TestSecondLevel(t *testing.T) {
+	s := &servers{relay: startRelay(t)}
+	for _, curve := range []curves.Curve{
+		{Distance: ms},
+		{Distance: 20 * ms, Gate: []float64{1}},
+		{Distance: 70 * ms},
+	} {
+		curve.Distkit = s.warm
+		curve.Plain = s.warmByHand
+		curve.Capacity = 5000
+		curve.Deadline = time.Second
+		curve.Duration = 2 * time.Second
+		t.Run(curve.Distance.String(), func(t *testing.T) { curves.Check(t, curve) })
+	}
+}

@@ -1,0 +1,404 @@
+package redislru
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// heldLane is a lane with so many trips under way that its open trip waits for seconds.
+type heldLane struct {
+	*shuttle
+	*lane
+}
+
+const manyTrips = 1 << 20
+
+func hold(s *shuttle, to route) heldLane {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.lanes[to] == nil {
+		s.lanes[to] = new(lane)
+	}
+	s.lanes[to].underWay += manyTrips
+	return heldLane{s, s.lanes[to]}
+}
+
+// await waits until n calls have joined the open trip.
+func (h heldLane) await(t *testing.T, n int) {
+	t.Helper()
+	eventually(t, fmt.Sprint(n, " calls have joined"), func() bool {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		return h.open != nil && len(h.open.calls) == n
+	})
+}
+
+// release sends the open trip once n calls have joined it.
+func (h heldLane) release(t *testing.T, n int) {
+	t.Helper()
+	h.await(t, n)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.underWay -= manyTrips
+	go h.run(h.lane, h.depart())
+}
+
+// each calls f for all keys at once, and returns a function that waits for these calls.
+func each(keys []string, f func(key string)) (wait func()) {
+	var callers sync.WaitGroup
+	for _, key := range keys {
+		callers.Go(func() { f(key) })
+	}
+	return callers.Wait
+}
+
+func getEach(t *testing.T, c *Cache[string, string], keys []string, want string) (wait func()) {
+	return each(keys, func(key string) {
+		value, err := c.Get(t.Context(), key)
+		assert.NoError(t, err, key)
+		assert.Equal(t, want, value, key)
+	})
+}
+
+func setEach(t *testing.T, c *Cache[string, string], keys []string) (wait func()) {
+	return each(keys, func(key string) { assert.NoError(t, c.Set(t.Context(), key, "new")) })
+}
+
+var fiveKeys = []string{"a", "b", "c", "d", "e"}
+
+// The server is new, so each shared script meets NOSCRIPT first.
+func TestConcurrentCallsShareTheirTrips(t *testing.T) {
+	t.Parallel()
+	server, db, errs := startRedis(t), newTable(fiveKeys...), new(reported)
+	client, tr := watched(t, server.addr)
+	c := open(t, client, db, twoLevels, WithLease(patience), errs.option())
+	h, to := c.server.hub, route{node: client}
+	load := func(c *Cache[string, string], leasing *shuttle) string {
+		tr.take(isOperation)
+		lanes := []heldLane{hold(h.reads, to), hold(leasing, to), hold(h.fills, to)}
+		wait := getEach(t, c, fiveKeys, "old")
+		for _, l := range lanes {
+			l.release(t, 5)
+		}
+		wait()
+		for _, key := range fiveKeys {
+			shared(t, server.admin, key)
+		}
+		return describeTrips(tr.take(isOperation))
+	}
+	assert.Equal(t, "5 `GET` + `INFO`; 5 `SET`; `EVALSHA`; `EVAL`", load(c, h.leases))
+	require.NoError(t, c.InvalidateAll(t.Context()))
+	assert.Equal(t, "5 `GET` + `INFO`; `EVALSHA`; `EVAL`; `EVALSHA`", load(c, h.lookups), "values of an old epoch need the script")
+
+	reader := open(t, server.client(), db, twoLevels)
+	getEach(t, reader, fiveKeys, "old")()
+	assert.EqualValues(t, 5, reader.Stats().SecondLevelHits)
+
+	appends := hold(h.appends, to)
+	wait := setEach(t, c, fiveKeys)
+	appends.release(t, 5)
+	wait()
+	assert.Equal(t, "`EVALSHA`; `EVAL`", describeTrips(tr.take(isOperation)))
+	for _, key := range fiveKeys {
+		serves(t, reader, key, "new")
+	}
+	assert.NoError(t, errs.get())
+}
+
+func TestCachesOfOneClientShareTrips(t *testing.T) {
+	t.Parallel()
+	server, db := startRedis(t), newTable()
+	client, tr := watched(t, server.addr)
+	caches := openMany(t, 2, client, db)
+	require.NoError(t, caches[0].Invalidate(t.Context(), "so that the server has the script"))
+	tr.take(isOperation)
+
+	appends := hold(caches[0].server.hub.appends, route{node: client})
+	waits := []func(){setEach(t, caches[0], fiveKeys), setEach(t, caches[1], fiveKeys[:2])}
+	appends.release(t, 7)
+	for _, wait := range waits {
+		wait()
+	}
+	assert.Equal(t, "2 `EVALSHA`", describeTrips(tr.take(isOperation)))
+	assert.EqualValues(t, 1+1+5, server.do("XLEN", caches[0].server.logKey))
+	assert.EqualValues(t, 1+2, server.do("XLEN", caches[1].server.logKey))
+}
+
+// cutOnce is a connection that loses the answer to the first write with a certain text.
+type cutOnce struct {
+	net.Conn
+	text   *atomic.Pointer[string]
+	before func() // runs after Redis has answered, and before the client notices the loss
+}
+
+func (c cutOnce) Write(data []byte) (int, error) {
+	n, err := c.Conn.Write(data)
+	if text := c.text.Load(); text != nil && strings.Contains(string(data), *text) && c.text.CompareAndSwap(text, nil) {
+		_, _ = c.Read(make([]byte, 1)) // whatever it returns, the trip is repeated
+		c.before()
+		return n, io.EOF
+	}
+	return n, err
+}
+
+// go-redis repeats a pipeline on another connection if it has lost the answer.
+func TestTheClientRepeatsASharedTrip(t *testing.T) {
+	t.Parallel()
+	server, db, errs := startRedis(t), newTable(fiveKeys...), new(reported)
+	var text atomic.Pointer[string]
+	before := func() {}
+	client := redis.NewClient(&redis.Options{Addr: server.addr, Dialer: func(_ context.Context, network, addr string) (net.Conn, error) {
+		conn, err := net.Dial(network, addr)
+		return cutOnce{conn, &text, func() { before() }}, err
+	}})
+	defer client.Close()
+	c := open(t, client, db, twoLevels, keepNothing, WithLease(patience), errs.option())
+
+	text.Store(new("\r\nnx\r\n"))
+	leases := hold(c.server.hub.leases, route{node: client})
+	wait := getEach(t, c, fiveKeys, "old")
+	leases.release(t, 5)
+	wait() // no load waits for its own lease
+	for _, key := range fiveKeys {
+		shared(t, server.admin, key)
+	}
+	assert.Nil(t, text.Load())
+
+	before = func() { server.admin.Do(t.Context(), "REPLICAOF", "127.0.0.1", "1") }
+	text.Store(new("\r\ninfo\r\n"))
+	reads := hold(c.server.hub.reads, route{node: client})
+	epoch, _ := c.follower.epoch()
+	assert.NoError(t, errs.get())
+	wait = each(fiveKeys, func(key string) {
+		records, err := c.server.read(t.Context(), []string{key}, epoch)
+		if assert.NoError(t, err) {
+			assert.Empty(t, records[0].state, "the INFO of the second attempt shows a replica")
+		}
+	})
+	reads.release(t, 5)
+	wait()
+	assert.Nil(t, text.Load())
+}
+
+func TestTheErrorOfAKeyFailsOnlyItsCaller(t *testing.T) {
+	t.Parallel()
+	server := startRedis(t)
+	server.do("ACL", "SETUSER", "some", "on", ">secret", "+@all", "~redislru:1:{*", "~redislru:1:rows:[^e]*")
+	client := redis.NewClient(&redis.Options{Addr: server.addr, Username: "some", Password: "secret"})
+	defer client.Close()
+	s := must(newServer(client, cacheName, patience))
+	defer s.stop()
+	must(s.readLog(t.Context(), position{}, ""))
+	server.do("LPUSH", s.valuePrefix+"d", "no string")
+
+	ctx := t.Context()
+	for _, x := range []struct {
+		kind  *shuttle
+		fails string // "d" has the wrong type, and "e" is forbidden
+		call  func(key string) error
+	}{
+		{s.hub.reads, "de", func(key string) error {
+			_, err := s.read(ctx, []string{key}, 1)
+			return err
+		}},
+		{s.hub.lookups, "de", func(key string) error { return s.lease(ctx, []*record{{key: key}}, 1, key, patience) }},
+		{s.hub.fills, "de", func(key string) error {
+			return s.fill(ctx, []*request{s.fillRequest(key, key, stateValue+key, patience)}, patience)
+		}},
+		{s.hub.appends, "e", func(key string) error {
+			if key < "d" {
+				assert.True(t, strings.HasSuffix(server.admin.Get(ctx, s.valuePrefix+key).Val(), " v"+key))
+			}
+			return s.appendLog(ctx, []string{key}, withValues)
+		}},
+		{s.hub.deletions, "e", func(key string) error { return s.deleteValues(ctx, []string{key}) }},
+	} {
+		held := hold(x.kind, route{node: client})
+		wait := each(fiveKeys, func(key string) {
+			err := x.call(key)
+			assert.Equal(t, strings.Contains(x.fails, key), err != nil, "%s: %v", key, err)
+		})
+		held.release(t, 5)
+		wait()
+	}
+	assert.EqualValues(t, 1+4, server.do("XLEN", s.logKey))
+}
+
+func TestSharedDeletionsPrecedeTheirAppends(t *testing.T) {
+	t.Parallel()
+	node := startOneAddressCluster(t)
+	client, tr := watchedCluster(t, node.addr)
+	c := open(t, client, newTable(), twoLevels)
+	require.NoError(t, c.Invalidate(t.Context(), "so that the server has the script"))
+	tr.take(isOperation)
+
+	to := route{node: must(client.MasterForKey(t.Context(), "any"))}
+	deletions, appends := hold(c.server.hub.deletions, to), hold(c.server.hub.appends, to)
+	wait := setEach(t, c, fiveKeys)
+	deletions.release(t, 5)
+	appends.release(t, 5)
+	wait()
+	assert.Equal(t, "5 `DEL`; `EVALSHA`", describeTrips(tr.take(isOperation)))
+}
+
+func TestOnlyAppendsShareTripsIfNodesAreHidden(t *testing.T) {
+	t.Parallel()
+	type wrapper struct{ redis.UniversalClient }
+	for _, wrapped := range []bool{false, true} {
+		plain, tr := watched(t, startOneAddressCluster(t).addr)
+		client := redis.UniversalClient(plain)
+		if wrapped {
+			client = wrapper{plain}
+		}
+		c := open(t, client, newTable(fiveKeys...), twoLevels, WithLease(patience))
+		h := c.server.hub
+		for _, kind := range []*shuttle{h.reads, h.leases, h.lookups, h.fills, h.deletions} {
+			hold(kind, route{node: h.plain})
+		}
+		tr.take(isOperation)
+		getEach(t, c, fiveKeys, "old")()
+		for _, key := range fiveKeys {
+			shared(t, plain, key)
+		}
+		assert.NotRegexp(t, "[0-9]|SET", describeTrips(tr.take(isOperation)))
+
+		appends := hold(h.appends, route{h.plain, c.server.logKey})
+		wait := setEach(t, c, fiveKeys)
+		appends.release(t, 5)
+		wait()
+		assert.Equal(t, strings.Repeat("`DEL`; ", 5)+"`EVALSHA`; `EVAL`", describeTrips(tr.take(isOperation)))
+	}
+}
+
+// If Redis was down during New, a shared script is the first command with keys of several slots.
+func TestASharedTripDiscoversACluster(t *testing.T) {
+	t.Parallel()
+	client, errs := startOneAddressCluster(t).client(), new(reported)
+	c := open(t, client, newTable(fiveKeys...), twoLevels, WithLease(patience), errs.option())
+	h := c.server.hub
+	for kind, start := range map[*shuttle]func() func(){
+		h.lookups: func() func() { return getEach(t, c, fiveKeys[:3], "old") },
+		h.appends: func() func() { return setEach(t, c, []string{"x", "y", "z"}) },
+	} {
+		h.sharded.Store(false)
+		held := hold(kind, route{node: client})
+		wait := start()
+		held.release(t, 3)
+		wait()
+		assert.True(t, h.sharded.Load())
+	}
+	assert.NoError(t, errs.get())
+}
+
+func TestTripsOfACluster(t *testing.T) {
+	t.Parallel()
+	nodes := startCluster(t, 3, "{rows}")
+	client, _ := watchedCluster(t, nodes[0].addr)
+	byNode := map[string][]string{}
+	db, errs := newTable(), new(reported)
+	for i := range 200 {
+		key := fmt.Sprint(i)
+		addr := must(client.MasterForKey(t.Context(), "redislru:1:rows:"+key)).Options().Addr
+		byNode[addr] = append(byNode[addr], key)
+		db.rows.Store(key, "old")
+	}
+	c := open(t, client, db, twoLevels, keepNothing, WithLease(patience), errs.option())
+
+	t.Run("a key whose slot is moving", func(t *testing.T) {
+		keys := byNode[nodes[0].addr][:5]
+		slot := nodes[0].do("CLUSTER", "KEYSLOT", c.server.valuePrefix+keys[0])
+		nodes[1].do("CLUSTER", "SETSLOT", slot, "IMPORTING", nodes[0].do("CLUSTER", "MYID"))
+		nodes[0].do("CLUSTER", "SETSLOT", slot, "MIGRATING", nodes[1].do("CLUSTER", "MYID"))
+		to := route{node: must(client.MasterForKey(t.Context(), c.server.logKey))}
+		reads, fills := hold(c.server.hub.reads, to), hold(c.server.hub.fills, to)
+		wait := getEach(t, c, keys, "old")
+		reads.release(t, 5)
+		fills.release(t, 5)
+		wait()
+		for _, key := range keys {
+			shared(t, client, key)
+		}
+		assert.NoError(t, errs.get())
+	})
+
+	t.Run("a node that hangs", func(t *testing.T) {
+		// The hook stands for the node, because the others would soon declare a stopped server dead.
+		hung := must(client.MasterForKey(t.Context(), c.server.valuePrefix+byNode[nodes[2].addr][0]))
+		resume, tr := make(chan struct{}), new(traffic)
+		var stuck atomic.Int64
+		tr.failWith(func(cmds []redis.Cmder) error {
+			stuck.Add(int64(len(slices.DeleteFunc(slices.Clone(cmds), func(cmd redis.Cmder) bool { return cmd.Name() != "get" }))))
+			<-resume
+			return nil
+		})
+		hung.AddHook(tr)
+		wait := getEach(t, c, byNode[nodes[2].addr][:20], "old")
+		eventually(t, "all reads hang", func() bool { return stuck.Load() == 20 })
+
+		healthy := slices.Concat(byNode[nodes[0].addr][5:], byNode[nodes[1].addr])
+		getEach(t, c, healthy, "old")()
+		setEach(t, c, healthy)()
+		close(resume)
+		wait()
+		assert.NoError(t, errs.get())
+	})
+}
+
+func TestCloseWaitsForOpenTrips(t *testing.T) {
+	t.Parallel()
+	server := startRedis(t)
+	client := server.client()
+	c := open(t, client, newTable("k"), twoLevels, WithLease(patience))
+	fills, appends := hold(c.server.hub.fills, route{node: client}), hold(c.server.hub.appends, route{node: client})
+	get(t, c, "k")
+	wait := setEach(t, c, fiveKeys)
+	appends.await(t, 5)
+
+	closed := make(chan error, 1)
+	go func() { closed <- c.Close(t.Context()) }()
+	for _, step := range []func(){
+		func() { appends.release(t, 5) },
+		func() { fills.release(t, 1) },
+	} {
+		time.Sleep(50 * time.Millisecond)
+		require.Empty(t, closed)
+		step()
+	}
+	require.NoError(t, <-closed)
+	assert.Contains(t, server.do("GET", c.server.valuePrefix+"k"), "old")
+	assert.EqualValues(t, 1+5, server.do("XLEN", c.server.logKey))
+	wait()
+}
+
+func TestReadsOfLargeValuesShareNoTrip(t *testing.T) {
+	t.Parallel()
+	client, tr := watched(t, startRedis(t).addr)
+	db, large := newTable(), strings.Repeat("x", 1<<20)
+	for _, key := range fiveKeys {
+		db.rows.Store(key, large)
+	}
+	c := open(t, client, db, twoLevels, keepNothing, WithLease(patience))
+	hold(c.server.hub.fills, route{node: client})
+	for _, key := range fiveKeys {
+		get(t, c, key)
+		shared(t, client, key)
+	}
+	get(t, c, "a") // shows the size of the values
+	tr.take(isOperation)
+
+	hold(c.server.hub.reads, route{node: client})
+	getEach(t, c, fiveKeys, large)()
+	assert.Equal(t, slices.Repeat([]string{"`GET` + `INFO`"}, 5), strings.Split(describeTrips(tr.take(isOperation)), "; "))
+}

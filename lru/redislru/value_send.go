@@ -1,0 +1,138 @@
+package redislru
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// The functions of this file make the trips for value.go. Each is the field send of a shuttle.
+
+// sendReads sends a GET for each request, and one INFO. It asks the node directly, because a ClusterClient
+// would send INFO to any node.
+func sendReads(ctx context.Context, node *redis.Client, calls [][]*request) {
+	requests := slices.Concat(calls...)
+	pipe := node.Pipeline()
+	gets := make([]*redis.StringCmd, len(requests))
+	for i, r := range requests {
+		gets[i] = pipe.Get(ctx, r.key)
+	}
+	info := pipe.Info(ctx, "replication") // last, so that it shows a failover during the pipeline
+	execute(ctx, pipe)
+
+	history, known := historyOf(info)
+	for i, r := range requests {
+		stored, err := gets[i].Bytes()
+		switch {
+		case redirected(err):
+		case err != nil && !errors.Is(err, redis.Nil):
+			r.err = err
+		case known:
+			r.reply = stored
+			r.missing = err != nil
+			r.history = history
+		}
+	}
+}
+
+// historyOf returns the replication ID in an answer to INFO, as history.lua does. It returns false for a
+// replica, which has the ID of its master but may lack the latest invalidations.
+func historyOf(info *redis.StringCmd) (history string, ok bool) {
+	const withoutID = "-"
+	text, err := info.Result()
+	if err != nil {
+		return withoutID, lacksSection(err.Error())
+	}
+	if strings.Contains(text, "role:slave") || strings.Contains(text, "role:replica") {
+		return "", false
+	}
+	_, rest, _ := strings.Cut(text, "master_replid:")
+	afterID := strings.TrimLeft(rest, "0123456789abcdefABCDEF")
+	return cmp.Or(rest[:len(rest)-len(afterID)], withoutID), true
+}
+
+// lacksSection reports whether an error of INFO comes from an imitation of Redis, which has the command
+// but no section on replication.
+func lacksSection(answer string) bool { return strings.Contains(answer, "not supported") }
+
+// sendLeases sends a SET NX for each request, whose args are the string and its TTL in milliseconds. It
+// sets missing if the key was missing and has the string now. It reports no error, because the lookup
+// script decides about all other keys, also if the client has repeated a SET that had succeeded.
+func (h *hub) sendLeases(ctx context.Context, _ *redis.Client, calls [][]*request) {
+	requests := slices.Concat(calls...)
+	pipe := h.client.Pipeline()
+	sets := make([]*redis.Cmd, len(requests))
+	for i, r := range requests {
+		sets[i] = pipe.Do(ctx, "set", r.key, r.args[0], "px", r.args[1], "nx")
+	}
+	execute(ctx, pipe)
+
+	for i, r := range requests {
+		r.missing = sets[i].Err() == nil
+	}
+}
+
+func (h *hub) sendDeletions(ctx context.Context, _ *redis.Client, calls [][]*request) {
+	requests := slices.Concat(calls...)
+	pipe := h.client.Pipeline()
+	dels := make([]*redis.IntCmd, len(requests))
+	for i, r := range requests {
+		dels[i] = pipe.Del(ctx, r.key)
+	}
+	execute(ctx, pipe)
+
+	for i, r := range requests {
+		r.err = dels[i].Err()
+	}
+}
+
+func (h *hub) sendLookups(ctx context.Context, _ *redis.Client, calls [][]*request) {
+	h.runOnValues(ctx, lookupScript, slices.Concat(calls...), func(requests []*request, cmd *redis.Cmd) error {
+		states, err := cmd.StringSlice()
+		if err != nil {
+			return err
+		}
+		if len(states) != len(requests) {
+			return fmt.Errorf("%d states for %d keys", len(states), len(requests))
+		}
+		for i, r := range requests {
+			r.reply = []byte(states[i])
+		}
+		return nil
+	})
+}
+
+func (h *hub) sendFills(ctx context.Context, _ *redis.Client, calls [][]*request) {
+	h.runOnValues(ctx, fillScript, slices.Concat(calls...), func(_ []*request, cmd *redis.Cmd) error { return cmd.Err() })
+}
+
+// runOnValues runs a script on the keys and args of requests, and lets decode read each answer. One run
+// serves all keys if they may be in one command. If Redis rejects that run, a single key may be the cause,
+// so each key gets a run of its own. Both scripts on values can be repeated without harm.
+func (h *hub) runOnValues(ctx context.Context, script *redis.Script, requests []*request, decode func([]*request, *redis.Cmd) error) {
+	if len(requests) > 1 && !h.sharded.Load() {
+		all := scriptCall{make([]string, 0, len(requests)), make([]any, 0, len(requests)*len(requests[0].args))}
+		for _, r := range requests {
+			all.keys = append(all.keys, r.key)
+			all.args = append(all.args, r.args...)
+		}
+		err := decode(requests, h.runScripts(ctx, script, all)[0])
+		if !h.crossesSlots(err) && !rejected(err) {
+			setErrors(requests, err)
+			return
+		}
+	}
+
+	runs := make([]scriptCall, len(requests))
+	for i, r := range requests {
+		runs[i] = scriptCall{[]string{r.key}, r.args}
+	}
+	for i, cmd := range h.runScripts(ctx, script, runs...) {
+		requests[i].err = decode(requests[i:i+1], cmd)
+	}
+}
