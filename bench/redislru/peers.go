@@ -3,6 +3,7 @@ package redislru
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"time"
 
 	"github.com/distkit/distkit/bench/bar"
@@ -24,6 +25,7 @@ var ada = &user{"Ada Lovelace", "ada@example.com", 36}
 // cache has a level in the process and one in Redis.
 type cache struct {
 	get   func(key string) *user
+	load  func(key string) *user // like get, for a key that Redis lacks
 	set   func(key string, u *user)
 	close func()
 }
@@ -42,9 +44,11 @@ func (database) Delete(context.Context, string) error        { return nil }
 func ours(capacity int) cache {
 	client := redis.NewClient(&redis.Options{Addr: redisserver.Address()})
 	c := bar.Must(redislru.New(client, "bench", capacity, database{}, redislru.WithTTL(ttl), redislru.WithSecondLevel(ttl)))
+	get := func(key string) *user { return bar.Must(c.Get(ctx, key)) }
 	return cache{
-		get: func(key string) *user { return bar.Must(c.Get(ctx, key)) },
-		set: func(key string, u *user) { bar.Check(c.Set(ctx, key, u)) },
+		get:  get,
+		load: get,
+		set:  func(key string, u *user) { bar.Check(c.Set(ctx, key, u)) },
 		close: func() {
 			bar.Check(c.Close(ctx))
 			bar.Check(client.Close())
@@ -70,6 +74,11 @@ func goRedisCache(capacity int) cache {
 			u := new(user)
 			return bar.Must(u, c.Get(ctx, key, u))
 		},
+		load: func(key string) *user {
+			u := new(user)
+			fromDatabase := func(*rediscache.Item) (any, error) { return ada, nil }
+			return bar.Must(u, c.Once(&rediscache.Item{Ctx: ctx, Key: key, Value: u, TTL: ttl, Do: fromDatabase}))
+		},
 		set:   func(key string, u *user) { bar.Check(c.Set(&rediscache.Item{Ctx: ctx, Key: key, Value: u, TTL: ttl})) },
 		close: func() { bar.Check(client.Close()) },
 	}
@@ -78,14 +87,23 @@ func goRedisCache(capacity int) cache {
 func rueidisCache(capacity int) cache {
 	const entrySize = 500 // its capacity is in bytes
 	c := bar.Must(rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{redisserver.Address()}, CacheSizeEachConn: capacity * entrySize}))
+	read := func(key string) rueidis.RedisResult { return c.DoCache(ctx, c.B().Get().Key(key).Cache(), ttl) }
+	set := func(key string, u *user) {
+		bar.Check(c.Do(ctx, c.B().Set().Key(key).Value(rueidis.BinaryString(bar.Must(json.Marshal(u)))).Ex(ttl).Build()).Error())
+	}
 	return cache{
 		get: func(key string) *user {
 			u := new(user)
-			return bar.Must(u, c.DoCache(ctx, c.B().Get().Key(key).Cache(), ttl).DecodeJSON(u))
+			return bar.Must(u, read(key).DecodeJSON(u))
 		},
-		set: func(key string, u *user) {
-			bar.Check(c.Do(ctx, c.B().Set().Key(key).Value(rueidis.BinaryString(bar.Must(json.Marshal(u)))).Ex(ttl).Build()).Error())
+		load: func(key string) *user {
+			if err := read(key).Error(); !rueidis.IsRedisNil(err) {
+				panic(fmt.Sprintf("the read of %s is no miss: %v", key, err))
+			}
+			set(key, ada)
+			return ada
 		},
+		set:   set,
 		close: c.Close,
 	}
 }

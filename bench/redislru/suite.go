@@ -8,6 +8,7 @@ package redislru
 import (
 	"fmt"
 	"os"
+	"strconv"
 	"sync"
 
 	"github.com/distkit/distkit/bench/bar"
@@ -23,6 +24,7 @@ const (
 // The notes for the rows that distkit loses.
 const (
 	checks    = "distkit asks with INFO whether a failover has brought the value back, and gives up on a Redis that hangs"
+	leases    = "distkit takes a lease before it loads, so that one process loads the key and a slow load cannot store a replaced value"
 	announces = "distkit appends to a stream, from which a process that was cut off catches up; go-redis/cache tells no other process"
 )
 
@@ -45,6 +47,11 @@ func Suite() bar.Suite {
 			"go-redis/cache": calling(goRedisCache, capacity, call), "rueidis": calling(rueidisCache, capacity, call),
 		}}
 	}
+	hit := row("`Get`, hit in Redis", small, get, checks)
+	miss := bar.Row{Name: "`Get`, miss in Redis", Ours: loading(ours), Note: leases, Peers: bar.Peers{
+		"go-redis/cache": loading(goRedisCache), "rueidis": loading(rueidisCache),
+	}}
+	write := row("`Set`", roomy, set, announces)
 	s.Rows = []bar.Row{
 		row("`Get`, hit in the process", roomy, get, ""),
 		{
@@ -52,12 +59,20 @@ func Suite() bar.Suite {
 			Peers: bar.Peers{"baseline, `lru.Backed`": calling(backed, roomy, get)},
 			Note:  "redislru also reads a clock, to notice that its process was paused",
 		},
-		row("`Get`, hit in Redis", small, get, checks),
-		crowded(row("`Get`, hit in Redis", small, get, checks)),
+		hit,
+		crowded(hit),
 		largeRow("`Get`, hit in Redis, 100 kB of bytes", rawBytes, checks),
 		largeRow("`Get`, hit in Redis, 100 kB of JSON", inJSON, checks),
-		row("`Set`", roomy, set, announces),
-		crowded(row("`Set`", roomy, set, announces)),
+		miss,
+		crowded(miss),
+		write,
+		crowded(write),
+	}
+	s.Tables = []bar.Table{
+		{Name: "Redis's processor time for a call", Rows: func() [][]string {
+			return processorTimes(hit, crowded(hit), miss, crowded(miss), write, crowded(write))
+		}},
+		{Name: "Redis's processor time for a fleet of 40 processes", Rows: fleetTimes},
 	}
 	return s
 }
@@ -81,6 +96,16 @@ func newKeys(n int) bar.Keys {
 		number++
 		return number
 	})
+}
+
+// loading reads keys that no cache has read before, so that each is loaded and then stored in Redis.
+func loading(newCache func(capacity int) cache) bar.Setup {
+	return func() bar.Op {
+		c := newCache(small)
+		prefix := newKeys(1).String(0)
+		bar.Defer(c.close)
+		return func(i int) uint64 { return uint64(c.load(prefix + ":" + strconv.Itoa(i)).Age) }
+	}
 }
 
 // calling makes a call for all keys in turn, after it has written and read each.
