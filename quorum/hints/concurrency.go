@@ -18,7 +18,7 @@ const (
 // workers, and a send takes 50 ms. That is the base. With 20 sends at a time, each takes 100 ms, and so does
 // each call of the owner's users, while the hints arrive no sooner.
 //
-// So the limit begins at 1, and grows by 1 after that many successes. Three signs make overloaded halve it.
+// So the limit begins at 1, and grows by 1 after that many successes. Three signs of an overload halve it.
 // They are in the order in which they appear, each with the test that fails without it:
 //
 //  1. A standing queue, as in CoDel: even the fastest send of a sample took more than 1.5 times the base,
@@ -27,8 +27,8 @@ const (
 //     (TestReplayTakesGroupCommitForNoQueue). A wait of up to 5 ms never counts (TestReplayIgnoresAHarmlessDelay).
 //  2. Two failures in a row, while the limit is above 8. If the owner's queue was full from the start, all
 //     sends take equally long, and only its refusals show that (TestReplayHoldsBackForAnOwnerThatSheds).
-//  3. A timeout, which also ends the replay. It comes last, because the owner's users have shorter deadlines
-//     and have failed by then (TestReplayHalvesItsPaceAfterATimeout).
+//  3. A timeout, which ends the replay, so that the next replay begins with half the limit. It comes last,
+//     because the owner's users have shorter deadlines and have failed by then (TestReplayHalvesItsPaceAfterATimeout).
 //
 // The first sign needs the right base, which begins as the mean of the first sample. Two rules correct it:
 //
@@ -87,7 +87,7 @@ func (c *concurrency) endSample() {
 	}
 }
 
-// overloaded halves the limit, because the owner has shown one of the three signs.
+// overloaded halves the limit, because the owner has shown the first or the second sign.
 func (c *concurrency) overloaded() {
 	c.limit = max(1, c.limit/2)
 	c.round = 0

@@ -188,3 +188,33 @@ func TestReplayHalvesItsPaceAfterATimeout(t *testing.T) {
 		require.Equal(t, 32, next.peak)
 	})
 }
+
+// A timeout sets the pace of the next replay. This replay still gives the refused hints their turn, at its own pace.
+func TestATimeoutKeepsThePaceForRefusedHints(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := filled(t, 20)
+		refusing := &receiver{delay: time.Millisecond, fail: func(string, int) error { return hints.Refused(errors.New("status 400")) }}
+		require.Error(t, hints.Replay(t.Context(), m, "a", refusing.send))
+		for i := range 100 {
+			require.NoError(t, m.Put(hints.Hint{Owner: "a", Key: "fresh", Value: []byte{byte(i)}}))
+		}
+
+		const healthy = 1 + 2 + 3 + 4 + 5 // successes that raise the limit to 6
+		send := func(ctx context.Context, h hints.Hint) error {
+			switch {
+			case h.Key != "fresh":
+				return refusing.send(ctx, h)
+			case h.Value[0] < healthy:
+				time.Sleep(time.Millisecond)
+				return nil
+			case h.Value[0] == healthy:
+				time.Sleep(time.Second)
+				return context.DeadlineExceeded
+			}
+			time.Sleep(2 * time.Second)
+			return errors.New("status 503")
+		}
+		require.Error(t, hints.Replay(t.Context(), m, "a", send))
+		require.Equal(t, 6, refusing.peak)
+	})
+}

@@ -196,7 +196,7 @@ func (p *paces) end(owner string, state *pace) {
 	defer p.mu.Unlock()
 	delete(p.busy, owner)
 	delete(p.states, owner)
-	if state.limit > 1 || state.start > 0 || len(state.attempts) > 0 {
+	if state.limit > 0 || state.start > 0 || len(state.attempts) > 0 {
 		p.states[owner] = state
 	}
 }

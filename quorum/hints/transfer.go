@@ -202,8 +202,7 @@ func (t *transfer) settle(ctx context.Context, turn turn, e outcome) {
 		t.stop(ctx.Err())
 	case timedOut(e.err):
 		if !t.stopped {
-			t.overloaded()
-			t.resume = t.limit
+			t.resume = t.limit / 2
 		}
 		t.stopped = true
 	case isRefusal(e.err), turn >= refusedWaiting && t.delivered > 0:
