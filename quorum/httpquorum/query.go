@@ -8,9 +8,15 @@ import (
 
 var parameterNames = [...]string{"check", "key", "nonce", "owner"}
 
+// maxPairs is the default bound of url.ParseQuery, which finds no parameters in a query with more pairs.
+const maxPairs = 10_000
+
 // parameters returns the first value of each parameter of a call, as url.ParseQuery would find it: that
 // skips a pair with a semicolon or a bad escape. Its map would cost each call six allocations.
 func parameters(query string) (check, key, nonce, owner string) {
+	if strings.Count(query, "&") >= maxPairs {
+		return "", "", "", ""
+	}
 	var values [len(parameterNames)]string
 	var found [len(parameterNames)]bool
 	for pair := range strings.SplitSeq(query, "&") {

@@ -2,10 +2,18 @@ package httpquorum
 
 import (
 	"net/url"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
+
+func TestAQueryWithTooManyPairsHasNoParameters(t *testing.T) {
+	for pairs, want := range map[int]string{10_000: "cart", 10_001: ""} {
+		_, key, _, _ := parameters(strings.Repeat("a=1&", pairs-1) + "key=cart")
+		require.Equal(t, want, key, "%d pairs", pairs)
+	}
+}
 
 func FuzzParameters(f *testing.F) {
 	for _, query := range []string{
