@@ -167,7 +167,8 @@ func WithSoft(extra ratelimit.Limit) Option {
 // other Decider is asked for several requests at once when it has events left for all of them.
 //
 // With a limiter in a store, each wait is up to a tenth longer, at random. Otherwise the server nearest to
-// the store would get all events of a busy key. A limit with a burst of 1 loses about 5 % by that.
+// the store would get all events of a busy key. A limit with a burst of 1 loses about 5 % by that. Any Decider
+// other than a ratelimit.Keyed, Plans or Quotas counts as a store, even a type of yours that wraps a Keyed.
 //
 // Choose max below the time that clients wait. Otherwise a lasting overload serves each request just
 // before its client hangs up, and leaves the handler no time.
