@@ -109,7 +109,7 @@ func TestSlots(t *testing.T) {
 			stream := http.HandlerFunc(func(http.ResponseWriter, *http.Request) { time.Sleep(x.stream) })
 			curve := x.Curve
 			curve.Capacity = float64(x.size) / (x.stream + x.roundTrip).Seconds()
-			curve.Recovery = 2 * x.stream
+			curve.Recovery = 2*x.stream + 50*ms // requests of the overload may wait that long for a slot
 			curve.Distkit = func(t *testing.T, w *curves.World) curves.Program {
 				slots := store{w, x.roundTrip}.newSlots(t, x.size)
 				limit, err := httplimit.New(unlimited(t), httplimit.WithKey(byPath), httplimit.WithSlots(slots))
