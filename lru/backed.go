@@ -94,7 +94,8 @@ func (b *Backed[K, V]) backed() *loading.Backed[K, V] {
 
 // Get returns the value of key, and loads it from the Store if necessary. If there is no
 // value, the error wraps ErrNotFound. If key is being loaded or written, Get waits for the
-// result, except for a write that follows a failed write of key without a successful load in between.
+// result. It does not wait for a write that follows a write of key which ended with its context, so
+// that a locked row stays readable. After any other failed write, that holds until a load has succeeded.
 // If ctx ends first, it returns the error of ctx. With StaleIfError, Get returns the
 // expired value if the load fails, is slow, or ctx ends. A load is canceled when no caller
 // needs it. Its result is not cached if the key was written or invalidated meanwhile.

@@ -250,6 +250,33 @@ func TestReadsPassWritesThatFollowAFailure(t *testing.T) {
 	}
 }
 
+// The row is locked, so each write waits until its deadline, but loads succeed between the writes.
+func TestReadsPassTheWritesOfALockedRow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const patience = 500 * time.Millisecond
+		s := newShelf(t, map[int]int{1: 10})
+		s.meddle = func(ctx context.Context, op string, _ int) error {
+			sleep.For(ctx, map[string]time.Duration{"load": 25 * time.Millisecond, "save": time.Hour}[op])
+			return ctx.Err()
+		}
+		c := newBacked(t, 10, s, lru.Backing[int]{})
+		assert.Error(t, c.Set(within(t, patience), 1, 11))
+		var group sync.WaitGroup
+		group.Go(func() {
+			for range 10 {
+				time.Sleep(patience / 2)
+				assert.Error(t, c.Set(within(t, patience), 1, 11))
+			}
+		})
+		for range 700 {
+			_, err := c.Get(within(t, patience/2), 1)
+			assert.NoError(t, err)
+			time.Sleep(10 * time.Millisecond)
+		}
+		group.Wait()
+	})
+}
+
 func TestReadsWaitForWritesAgainAfterASuccess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newShelf(t, map[int]int{1: 10})

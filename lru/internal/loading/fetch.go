@@ -108,7 +108,7 @@ func (b *Backed[K, V]) commitCall(c *call[K, item[V]], f *fetched[item[V]]) (lat
 	r := result[item[V]]{Value: f.value, Err: f.err}
 	c.unheard = (c.InBackground() && !c.Finished()) || (c.Abandoned() && timedOut)
 	if !failed && !c.Finished() {
-		b.repetitions.Succeeded(c.key) // no reader is starving, so readers can wait for the next write again
+		b.repetitions.Loaded(c.key)
 	}
 	switch {
 	case failed:

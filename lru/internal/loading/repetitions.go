@@ -1,6 +1,7 @@
 package loading
 
 import (
+	"context"
 	"errors"
 
 	"github.com/distkit/distkit/lru/internal/cache"
@@ -14,9 +15,12 @@ func mayCommit(err error) bool {
 
 // planRepetitions tells the schedule how a write of key has ended.
 func (b *Backed[K, V]) planRepetitions(key K, err error) {
-	if err == nil {
+	switch {
+	case err == nil:
 		b.repetitions.Succeeded(key)
-	} else if mayCommit(err) {
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
+		b.repetitions.TimedOut(key)
+	case mayCommit(err):
 		b.repetitions.Failed(key)
 	}
 }

@@ -212,7 +212,7 @@ func (s *save[K, V]) End(failure error) {
 // Late drops the cached value, because the late save may have overwritten a newer one in the Store.
 func (s *save[K, V]) Late() {
 	if mayCommit(s.saved.err) {
-		s.b.repetitions.Failed(s.key)
+		s.b.repetitions.TimedOut(s.key)
 	}
 	task.Catch(func() { s.b.Invalidate(s.key) }, func(p *task.Panic) {
 		s.b.report(task.KeyError[K]{Key: s.key, Err: s.b.failed(p, errCallbackPanic)})

@@ -51,9 +51,10 @@ type Schedule[K comparable] struct {
 
 // plan has the repetitions of one key.
 type plan struct {
-	failed    time.Duration              // the time of the last failure
-	due       [len(delays)]time.Duration // the round for each delay, or 0 if none is planned
-	succeeded bool                       // a write or load has succeeded since the last failure
+	failed   time.Duration              // the time of the last failure
+	due      [len(delays)]time.Duration // the round for each delay, or 0 if none is planned
+	failing  bool                       // see Failing
+	timedOut bool                       // the last failure was a write that did not end in time
 }
 
 // round has the keys that are due at the same time.
@@ -69,7 +70,12 @@ func New[K comparable](invalidate func(keys []K)) *Schedule[K] {
 }
 
 // Failed plans the repetitions for a write of key that has just failed.
-func (s *Schedule[K]) Failed(key K) {
+func (s *Schedule[K]) Failed(key K) { s.fail(key, false) }
+
+// TimedOut is like Failed, for a write that did not end in time, such as one that waited for a locked row.
+func (s *Schedule[K]) TimedOut(key K) { s.fail(key, true) }
+
+func (s *Schedule[K]) fail(key K, timedOut bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed || key != key { // a NaN is never cached
@@ -91,24 +97,31 @@ func (s *Schedule[K]) Failed(key K) {
 		s.plans[key] = p
 	}
 	p.failed = time.Since(s.origin)
-	p.succeeded = false
+	p.failing = true
+	p.timedOut = timedOut
 	s.extend(key, p, p.failed)
 }
 
-// Succeeded records that a write or load of key has succeeded. The repetitions stay, because the failed
-// write may still commit.
-func (s *Schedule[K]) Succeeded(key K) {
+// Succeeded records that a write of key has succeeded. The repetitions stay, because the failed write may
+// still commit.
+func (s *Schedule[K]) Succeeded(key K) { s.succeed(key, true) }
+
+// Loaded records that a load of key has succeeded. After a write that timed out, that says nothing about the
+// next write: a locked row can be read, and still lets each write wait until its deadline.
+func (s *Schedule[K]) Loaded(key K) { s.succeed(key, false) }
+
+func (s *Schedule[K]) succeed(key K, isWrite bool) {
 	if !s.inUse.Load() {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if p := s.plans[key]; p != nil {
-		p.succeeded = true
+	if p := s.plans[key]; p != nil && (isWrite || !p.timedOut) {
+		p.failing = false
 	}
 }
 
-// Failing reports whether key has repetitions, and nothing has succeeded since its last failure.
+// Failing reports whether key has repetitions, and neither Succeeded nor Loaded has ended its last failure.
 func (s *Schedule[K]) Failing(key K) bool {
 	if !s.inUse.Load() {
 		return false
@@ -116,7 +129,7 @@ func (s *Schedule[K]) Failing(key K) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p := s.plans[key]
-	return p != nil && !p.succeeded
+	return p != nil && p.failing
 }
 
 // extend plans the repetitions that the last failure of key needs after now, unless an earlier one is
