@@ -56,8 +56,8 @@ func (col column) within(share, x, base float64) bool {
 func updating() bool { return flag.Lookup("update").Value.String() == "true" }
 
 // checkStored compares the results of the gate's points with the file of the test t. With -update it
-// measures the points again if they differ. A file that still holds is left alone, so that a diff shows
-// no noise.
+// measures the points again if a figure differs by half the tolerance. A figure that was left near the edge
+// of the tolerance would fail now and then, and storing smaller differences would fill diffs with noise.
 func (c Curve) checkStored(t *testing.T, gate []result) {
 	t.Helper()
 	path := filepath.Join("testdata", filepath.FromSlash(t.Name())+".txt")
@@ -65,7 +65,11 @@ func (c Curve) checkStored(t *testing.T, gate []result) {
 	if !errors.Is(err, fs.ErrNotExist) {
 		require.NoError(t, err)
 	}
-	changes := c.changes(string(stored), gate)
+	share := tolerance
+	if updating() {
+		share /= 2
+	}
+	changes := c.changes(string(stored), gate, share)
 	if len(changes) == 0 {
 		return
 	}
@@ -82,8 +86,8 @@ func (c Curve) checkStored(t *testing.T, gate []result) {
 	testkit.Golden(t, path, []byte(c.storedText(points)))
 }
 
-// changes describes how the results differ from a stored table.
-func (c Curve) changes(table string, results []result) []string {
+// changes describes the figures that differ from a stored table by more than a share.
+func (c Curve) changes(table string, results []result, share float64) []string {
 	rows := map[string][]string{}
 	for line := range strings.Lines(table) {
 		if cells := strings.Fields(line); len(cells) == 1+len(columns) {
@@ -103,7 +107,7 @@ func (c Curve) changes(table string, results []result) []string {
 			}
 			col := columns[i]
 			now := col.of(c, r)
-			if before, err := strconv.ParseFloat(cell, 64); err != nil || !col.within(tolerance, now, before) {
+			if before, err := strconv.ParseFloat(cell, 64); err != nil || !col.within(share, now, before) {
 				changes = append(changes, fmt.Sprintf("at %s, %s has changed from %s to %s", load, col.name, cell, rounded(now)))
 			}
 		}

@@ -34,7 +34,7 @@ func TestAStoredPointNoticesAChangeOfAFifth(t *testing.T) {
 	} {
 		r := overloaded()
 		x.change(&r)
-		require.Equal(t, x.want, strings.Join(c.changes(table, []result{r}), "\n"), name)
+		require.Equal(t, x.want, strings.Join(c.changes(table, []result{r}, tolerance), "\n"), name)
 	}
 }
 
@@ -49,5 +49,5 @@ func TestAFigureThatVariesIsNotStored(t *testing.T) {
 `, table)
 
 	varied.Calls = 30
-	require.Empty(t, c.changes(table, []result{varied}))
+	require.Empty(t, c.changes(table, []result{varied}, tolerance))
 }

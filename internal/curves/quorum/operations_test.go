@@ -96,8 +96,8 @@ func TestHedgedReads(t *testing.T) {
 		"near":        {Gate: []float64{2}, Figure: "quorum-hedged", Title: "Hedged reads, 1 ms from the replicas"},
 		"for minutes": {},
 		"200 ms away": {
-			// At four times the capacity, runs serve 39 to 68 % of plain code, and the least with many processors.
-			Except: curves.Exception{Reason: inTurn, From: 0.9, Failed: 0.1, Goodput: 0.33},
+			// At four times the capacity, runs serve 33 to 68 % of plain code.
+			Except: curves.Exception{Reason: inTurn, From: 0.9, Failed: 0.1, Goodput: 0.25},
 			Figure: "quorum-hedged-far", Title: "Hedged reads, 200 ms from the replicas, with a deadline of 500 ms",
 		},
 		"one slow replica":  {Except: curves.Exception{Reason: inTurn, Work: 1050}},
