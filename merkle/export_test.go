@@ -11,8 +11,8 @@ func (t *Tree) Check() error { return t.checkInvariants() }
 // differing returns the cells of b minus those of a.
 func differing(a, b *Tree) (c riblt.Cells) {
 	var own riblt.Cells
-	(&replica{Tree: a}).gather(own[:], everything)
-	(&replica{Tree: b}).gather(c[:], everything)
+	newReplica(a).gather(own[:], everything)
+	newReplica(b).gather(c[:], everything)
 	riblt.Sub(c[:], own[:])
 	return c
 }
@@ -21,7 +21,7 @@ func differing(a, b *Tree) (c riblt.Cells) {
 // differences.
 func Decodes(a, b *Tree, n int) bool {
 	c := differing(a, b)
-	_, ok := riblt.Decoder{Local: &replica{Tree: a}, Last: everything.Last}.Peel(c[:n], n)
+	_, ok := riblt.Decoder{Local: newReplica(a), Last: everything.Last}.Peel(c[:n], n)
 	return ok
 }
 

@@ -4,15 +4,15 @@ import "github.com/distkit/distkit/merkle/internal/riblt"
 
 // gather adds the entries in s to dst, the first len(dst) cells of a sketch.
 func (r *replica) gather(dst []riblt.Cell, s span) {
-	if r.root != nil {
-		r.gatherIn(dst, r.root, r.height, s, everything)
+	if r.tree().root != nil {
+		r.gatherIn(dst, r.tree().root, r.tree().height, s, everything)
 	}
 }
 
 // gatherIn does the same for the entries below x, whose positions are all in bounds.
 func (r *replica) gatherIn(dst []riblt.Cell, x *inner, level int, s, bounds span) {
 	switch {
-	case !r.sketched:
+	case !r.tree().sketched:
 	case bounds.Within(s):
 		riblt.Add(dst, x.sketch(level)[:])
 		return
@@ -41,7 +41,7 @@ func (r *replica) gatherIn(dst []riblt.Cell, x *inner, level int, s, bounds span
 		}
 		l := x.leaves[i]
 		from, to := l.part(s)
-		r.markLeaf(dst, l, from, to, 1)
+		r.tree().markLeaf(dst, l, from, to, 1)
 	}
 }
 
@@ -90,7 +90,7 @@ func (r *replica) gatherFromCut(dst []riblt.Cell, x *inner, s, bounds span) {
 func (r *replica) markLeaves(dst []riblt.Cell, leaves []*leaf, s span, n int32) {
 	for _, l := range leaves {
 		from, to := l.part(s)
-		r.markLeaf(dst, l, from, to, n)
+		r.tree().markLeaf(dst, l, from, to, n)
 	}
 }
 
@@ -120,7 +120,7 @@ func (r *replica) markOutside(dst []riblt.Cell, x *inner, s span) {
 	for i := range x.n {
 		l := x.leaves[i]
 		from, to := l.part(s)
-		r.markLeaf(dst, l, 0, from, -1)
-		r.markLeaf(dst, l, max(from, to), l.n, -1)
+		r.tree().markLeaf(dst, l, 0, from, -1)
+		r.tree().markLeaf(dst, l, max(from, to), l.n, -1)
 	}
 }

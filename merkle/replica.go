@@ -7,7 +7,7 @@ import (
 
 // replica is a snapshot of a Tree with the methods of a [reconcile.Set]. It belongs to one session.
 type replica struct {
-	*Tree
+	snapshot *methodless
 
 	// A session mostly asks for adjacent spans in ascending order, and the total below a position costs the
 	// hashes of up to half a leaf. So the replica remembers where the last span ended.
@@ -16,15 +16,23 @@ type replica struct {
 	cut       *cut   // the same for sketches, or nil
 }
 
-func (r *replica) Fingerprint(h, v uint64) (lo, hi uint64) { return r.keying.fingerprint(h, v) }
-func (r *replica) Rank(s span, k uint64) uint64            { return r.rank(r.before(s.Lo).Count + k) }
+// methodless is a Tree without its methods. A replica is stored in an interface, and if it had a *Tree, every
+// program with a session would link the encoders of Tree, which take 80 KB.
+type methodless Tree
+
+func newReplica(t *Tree) *replica { return &replica{snapshot: (*methodless)(t)} }
+func (r *replica) tree() *Tree    { return (*Tree)(r.snapshot) }
+
+func (r *replica) Get(h uint64) (uint64, bool)             { return r.tree().Get(h) }
+func (r *replica) Fingerprint(h, v uint64) (lo, hi uint64) { return r.tree().keying.fingerprint(h, v) }
+func (r *replica) Rank(s span, k uint64) uint64            { return r.tree().rank(r.before(s.Lo).Count + k) }
 
 func (r *replica) Sum(s span) total {
-	if r.root == nil || s == everything {
-		return r.total
+	if r.tree().root == nil || s == everything {
+		return r.tree().total
 	}
 	before := r.before(s.Lo)
-	through := r.below(s.Last, inclusive)
+	through := r.tree().below(s.Last, inclusive)
 	if s.Last != everything.Last {
 		r.edge = s.Last + 1
 		r.belowEdge = through
@@ -36,7 +44,7 @@ func (r *replica) Sum(s span) total {
 func (r *replica) before(h uint64) total {
 	if h != r.edge {
 		r.edge = h
-		r.belowEdge = r.below(h, exclusive)
+		r.belowEdge = r.tree().below(h, exclusive)
 	}
 	return r.belowEdge
 }
@@ -49,10 +57,10 @@ func (r *replica) Sketch(n int, domain []span, s span) (c riblt.Cells) {
 }
 
 func (r *replica) Run(s span) []entry {
-	if r.root == nil {
+	if r.tree().root == nil {
 		return nil
 	}
-	return r.root.run(r.height, s)
+	return r.tree().root.run(r.tree().height, s)
 }
 
 // run returns the entries in s of the first leaf below x that has any.

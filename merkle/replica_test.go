@@ -23,7 +23,7 @@ func TestAReplicaAnswersTheSameAfterAnySpan(t *testing.T) {
 		plain := tree.Snapshot()
 		plain.sketched = false
 
-		r := &replica{Tree: tree}
+		r := newReplica(tree)
 		var s span
 		for step := range 5000 {
 			s.Lo = s.Last + 1
@@ -36,7 +36,7 @@ func TestAReplicaAnswersTheSameAfterAnySpan(t *testing.T) {
 			}
 			cells := []int{6, riblt.MaxCells, riblt.MaxCells}[rng.IntN(3)]
 			domain := []span{everything}
-			require.Equal(t, (&replica{Tree: plain}).Sketch(cells, domain, s), r.Sketch(cells, domain, s), "step %d", step)
+			require.Equal(t, newReplica(plain).Sketch(cells, domain, s), r.Sketch(cells, domain, s), "step %d", step)
 
 			sum := tree.sum(s)
 			require.Equal(t, sum, r.Sum(s), "step %d", step)

@@ -124,7 +124,7 @@ func (t *Tree) session(starts bool, opts []SessionOption) (*Session, error) {
 		return nil, fmt.Errorf("merkle: %d ranges in messages of %d bytes, want at most %d: %w", len(domain), c.max, c.max/32, ErrLimit)
 	}
 	return &Session{protocol: reconcile.New(reconcile.Config{
-		Set: &replica{Tree: t.Snapshot()}, Key: &t.keying.session, Domain: domain,
+		Set: newReplica(t.Snapshot()), Key: &t.keying.session, Domain: domain,
 		MaxMessage: c.max &^ 1023, MaxDiffs: uint64(c.maxDiffs), Initiator: starts,
 	})}, nil
 }
