@@ -38,22 +38,24 @@ func processorTimes(rows ...bar.Row) [][]string {
 }
 
 func microsPerCall(setup bar.Setup, goroutines int) float64 {
-	const calls = 2 * keyCount
+	const passes = 3 // within a pass, no two callers have the same key
 	defer bar.CleanUp()
 	op := setup()
 	goroutines = max(1, goroutines)
 	seconds := processorTime(func() {
-		var callers sync.WaitGroup
-		for g := range goroutines {
-			callers.Go(func() {
-				for i := g * calls / goroutines; i < (g+1)*calls/goroutines; i++ {
-					op(i)
-				}
-			})
+		for pass := range passes {
+			var callers sync.WaitGroup
+			for g := range goroutines {
+				callers.Go(func() {
+					for i := g * keyCount / goroutines; i < (g+1)*keyCount/goroutines; i++ {
+						op(pass*keyCount + i)
+					}
+				})
+			}
+			callers.Wait()
 		}
-		callers.Wait()
 	})
-	return seconds * 1e6 / calls
+	return seconds * 1e6 / (passes * keyCount)
 }
 
 // fleetTimes returns the share of one Redis that each process takes by following the stream. A process is

@@ -70,7 +70,7 @@ func Suite() bar.Suite {
 	}
 	s.Tables = []bar.Table{
 		{Name: "Redis's processor time for a call", Rows: func() [][]string {
-			return processorTimes(hit, crowded(hit), miss, crowded(miss), write, crowded(write))
+			return processorTimes(crowded(hit), crowded(miss), crowded(write))
 		}},
 		{Name: "Redis's processor time for a fleet of 40 processes", Rows: fleetTimes},
 	}
