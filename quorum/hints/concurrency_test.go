@@ -114,7 +114,9 @@ func replayWithGroupCommit(t *testing.T, commit func(writes int) time.Duration) 
 			}
 		}
 	}()
+	var sends atomic.Int64
 	send := func(context.Context, hints.Hint) error {
+		time.Sleep(time.Duration(sends.Add(1))) // no two writes arrive together, so the scheduler decides nothing
 		done := make(chan struct{})
 		writes <- done
 		<-done
