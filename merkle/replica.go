@@ -23,7 +23,7 @@ type methodless Tree
 func newReplica(t *Tree) *replica { return &replica{snapshot: (*methodless)(t)} }
 func (r *replica) tree() *Tree    { return (*Tree)(r.snapshot) }
 
-func (r *replica) Get(h uint64) (uint64, bool) { return r.tree().Get(h) }
+func (r *replica) Get(h uint64) (uint64, bool)             { return r.tree().Get(h) }
 func (r *replica) Fingerprint(h, v uint64) (lo, hi uint64) { return r.tree().keying.fingerprint(h, v) }
 
 func (r *replica) Rank(s span, k uint64) uint64 { return r.tree().rank(r.before(s.Lo).Count + k) }
