@@ -137,7 +137,7 @@ func TestTopKFindsTheShare(t *testing.T) {
 }
 
 // With the counters from CountersFor, a TopK finds the 100 most frequent keys, however
-// similar the frequencies are. The log has the table of docs/cms.md.
+// similar the frequencies are. The log has the figures of docs/cms.md.
 func TestCountersForFindsTheTop100(t *testing.T) {
 	testkit.NotUnderInvariants(t)
 	testkit.NotUnderRace(t)

@@ -26,6 +26,6 @@
 // secret, every writer. For proofs that need no trust, use merkle/tlog (logs), merkle/smt (maps)
 // or merkle/blob (files).
 //
-// The stored tree and the messages are specified in
+// The stored tree is specified in
 // https://github.com/distkit/distkit/blob/main/docs/formats.md.
 package merkle

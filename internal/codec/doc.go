@@ -3,7 +3,8 @@
 // users rely on. Clocks have a smaller envelope, [Compact].
 //
 // A stored type implements [Encoder] and [Decoder]. This package implements the seven
-// encoding methods and the order of all checks.
+// encoding methods and the order of all checks: length, magic, kind, number of parameters,
+// alignment, length of the payload, padding, checksum, version, critical flags, parameters, payload.
 //
 // The fields of the header have a fixed size, so that ten lines in any language can read
 // them. The payload of the large kinds begins at a multiple of 64, so that a file can be

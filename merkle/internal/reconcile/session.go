@@ -3,8 +3,7 @@
 // The initiator opens with a tag of its whole set. If the responder's differs, it answers with
 // the first cells of a rateless IBLT. Where these do not decode, the initiator queries more
 // cells, or has the subrange divided into parts, until the differences in each part explain
-// its sum. The responder is stateless. The layout of the messages is in
-// https://github.com/distkit/distkit/blob/main/docs/formats.md.
+// its sum. The responder is stateless. The layout of the messages is in wire.go.
 //
 // The package is tested through package merkle, by session_test.go, sync_test.go, slices_test.go,
 // loss_test.go, liar_test.go, version_test.go, statistics_test.go and fuzz_test.go.

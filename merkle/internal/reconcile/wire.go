@@ -8,6 +8,43 @@ import (
 	"github.com/distkit/distkit/merkle/internal/riblt"
 )
 
+// The layout of the messages. It never changes within a version, because replicas of different releases
+// reconcile with each other. Integers are little-endian, and varints are in their shortest form.
+//
+// The initiator sends:
+//
+//	size    field
+//	1       1 for an opening; 2 plus 16 times the version for a request
+//	4       salt, random
+//	4       salt: the newest version that the initiator understands, XOR the first half of the
+//	        SipHash-2-4 of the 4 bytes before; random in version 0
+//	4       check of the secret under the salt
+//	varint  maximum size of the answer in KiB
+//	varint  number of spans, 0 for the whole ring; then the first and last position of each, 8 bytes each
+//	16      in an opening: the tag, SipHash-2-4-128 of the salt and of the count and sum of all spans
+//	..      in a request, for each subrange: first and last position (8 bytes each), first cell and last
+//	        cell plus one (1 byte each), number of parts (varint)
+//
+// The responder leaves out parts that do not fit, and the initiator requests them again. The answer is:
+//
+//	size    field
+//	1       3 if both sides are equal, 4 if parts follow; plus 16 times the version
+//	4       first bytes of the salt; kind 3 ends here
+//	varint  maximum size of a request in KiB
+//	..      each part of the requested subranges, in order: last position (8 bytes), number n of entries
+//	        (varint), first half of its tag (8), number of cells (1), and the cells or, if there are none,
+//	        position and version of each entry (8 each)
+//	..      in the answer to an opening: the counts of the further cells up to the 64th, from which the
+//	        initiator estimates the number of differences
+//
+// Cell i of the IBLT has the XOR of its entries' positions (8 bytes), versions (8) and checks (4), and
+// their count minus ⌊2n/(i+2)⌋ as a zig-zag varint.
+//
+// Versions 0 and 1 have the same layout. The responder chooses the newest version that both sides understand,
+// and the initiator asks in that version. A repeated message has version 0, because another responder may answer
+// it. One in 280 million initiators of version 0 draws a salt that looks like an announcement. That initiator
+// refuses the answer, and succeeds with its next session.
+
 // The lower half of a message's first byte is one of these kinds. The upper half is the
 // version of the protocol.
 const (
