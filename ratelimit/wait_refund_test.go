@@ -34,7 +34,7 @@ func ExampleWait_refund() {
 		if used > estimate {
 			return tokens.Charge(ctx, "model", used-estimate)
 		}
-		return tokens.Refund(ctx, "model", estimate-used)
+		return tokens.Refund(context.WithoutCancel(ctx), "model", estimate-used) // also after a timeout
 	}
 
 	for range 100 {

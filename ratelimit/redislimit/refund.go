@@ -18,7 +18,8 @@ import (
 // the key on this server first.
 //
 // For events that Redis has charged, Refund returns the same errors as Decide, whatever the failure
-// policy is. After an error they may have been given back or not.
+// policy is. After an error they may have been given back or not. Unlike Charge, Refund fails if ctx has
+// ended, so pass [context.WithoutCancel] to refund a request that was canceled or has timed out.
 func (l *Limiter) Refund(ctx context.Context, key string, n int64) error {
 	return l.RefundCharge(ctx, key, n, time.Time{})
 }
