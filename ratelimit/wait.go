@@ -41,8 +41,9 @@ var (
 // calls that do not wait can take them first, and a large n can wait for as long as they take smaller ones.
 //
 // Between processes there is no order. Each one asks a store up to a tenth of the wait later, at random,
-// so they do not poll in step, and each has the same chance however many of its callers wait. With a
-// burst of 1, that delay and the round trip are lost for each event. [Keyed] and [Plans] lose nothing.
+// so they do not poll in step. A process gains nothing by having more callers, but it gains by being nearer
+// to the store: at 10 events a second, a lead of 3 ms gets three quarters of them. With a burst of 1, the
+// random delay and the round trip are lost for each event. [Keyed] and [Plans] lose nothing.
 func Wait(ctx context.Context, d Decider, key string, n int64) error {
 	if d == nil {
 		return errors.New("ratelimit: limiter of Wait is nil, want a Decider")

@@ -208,7 +208,7 @@ func WithFailOpen() Option { return func(c *config) { c.failOpen = true } }
 // X-RateLimit-Reset. The last one is the number of seconds until the whole limit is available.
 //
 // These headers hold one limit. With meters or nested middlewares, they show the limit that has refused, or
-// else the limit with the fewest events left.
+// else the limit with the fewest events left. If that is a meter, they count in its unit, such as tokens.
 func WithLegacyHeaders() Option { return func(c *config) { c.legacy = true } }
 
 // WithUnixReset does the same as WithLegacyHeaders, but writes X-RateLimit-Reset as a Unix time
