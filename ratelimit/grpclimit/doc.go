@@ -26,6 +26,7 @@
 // overload does not hold calls open. The exception is a key that waits long for its next token, as under a
 // limit below 12 a minute.
 // The RetryInfo of the status is the earliest time, and a client that uses it should add its own jitter.
+// For a quota that is used up, that is the end of its period.
 //
 // A client does not retry once it has received a header, so a refusal has only trailers. Put the limit
 // before interceptors that call grpc.SetHeader.

@@ -45,9 +45,9 @@ func WithSlots(slots ratelimit.Acquirer) Option {
 // the meters nothing either. So a handler that passes requests of its own to a middleware reports its cost.
 // A meter gets one more second to decide if the request ends meanwhile.
 //
-// Requests in progress can overdraw a meter by their costs, so bound their number with WithSlots. The
-// Decider must be a [ratelimit.Refunder]. WithShadow and WithFailOpen apply to the meters too, and WithSoft
-// and WithDelay do not.
+// Requests in progress can overdraw a meter by their costs, so bound their number with WithSlots. The leases
+// of redislimit.WithLease add to that excess. The Decider must be a [ratelimit.Refunder]. WithShadow and
+// WithFailOpen apply to the meters too, and WithSoft and WithDelay do not.
 func WithMeter(estimate func(*http.Request) int64, meters ...ratelimit.Charger) Option {
 	meters = slices.Clone(meters)
 	return func(c *config) { c.metersErr = cmp.Or(c.metersErr, c.meters.Add(estimate, meters)) }

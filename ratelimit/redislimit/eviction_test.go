@@ -13,7 +13,8 @@ import (
 )
 
 // A client with five requests an hour sends 200, beside a cache that writes twice the memory of Redis
-// between any ten of them, in entries that live for a day. docs/ratelimit/failures.md shows what the test logs.
+// between any ten of them, in entries that live for a day. Under the LRU, TTL and random policies 100 to 200
+// requests pass, as docs/ratelimit/failures.md says. LFU keeps only the keys of busy clients.
 func TestEvictionPolicies(t *testing.T) {
 	testkit.NotUnderRace(t)
 	waits(t)

@@ -15,7 +15,8 @@ import (
 //
 // All refused requests of a key have the same RetryAfter, which is the time of the next token. Example: 300
 // clients are refused at 10 events a second. If all came back after 100 ms, one would pass, and after five
-// attempts 295 would have given up.
+// attempts 295 would have given up. With the rules below, a crowd of 1,000 calls of httplimit's transport
+// at 100 a second all pass, instead of about 410. Of 300 calls of grpc-go, all pass instead of 120.
 //
 // Each remedy below mends what the earlier ones leave. In parentheses is the test that fails without it.
 // These two are in this file:
