@@ -209,3 +209,21 @@ func TestTheWaitForATripCountsTowardTheTimeout(t *testing.T) {
 		assert.Equal(t, timeout, time.Since(n.began))
 	})
 }
+
+// A lease may need three trips. While Redis is slow, the load must still reach the store after one timeout.
+func TestTheTripsOfALeaseShareOneTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const timeout = time.Second
+		h := new(hub)
+		h.oneServer.Store(true)
+		slow := h.newShuttle(func(context.Context, *redis.Client, [][]*request) { time.Sleep(timeout * 4 / 10) })
+		h.deletions, h.leases, h.lookups = slow, slow, slow
+		s := &server{hub: h, timeout: timeout, life: t.Context()}
+
+		began := time.Now()
+		err := s.lease(t.Context(), []*record{{key: "a", unusable: true}, {key: "b", vacant: "1 - "}}, 1, "token", time.Minute)
+		assert.ErrorIs(t, err, context.DeadlineExceeded)
+		assert.Equal(t, timeout, time.Since(began))
+		time.Sleep(timeout) // for the last trip
+	})
+}

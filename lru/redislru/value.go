@@ -91,8 +91,10 @@ func (s *server) read(ctx context.Context, keys []string, epoch uint64) ([]*reco
 }
 
 // lease takes a lease for token on each record, unless it has got a valid state meanwhile, and updates
-// the states. A state stays empty if Redis is full. After an error the records must not be used.
+// the states. A state stays empty if Redis is full. After an error the records must not be used. Its up to
+// three trips share one timeout.
 func (s *server) lease(ctx context.Context, records []*record, epoch uint64, token string, d time.Duration) error {
+	deadline := time.Now().Add(s.timeout)
 	var unusable []string
 	for _, r := range records {
 		if r.unusable {
@@ -102,7 +104,7 @@ func (s *server) lease(ctx context.Context, records []*record, epoch uint64, tok
 	if err := s.deleteValues(ctx, unusable); err != nil {
 		return err
 	}
-	rest, err := s.leaseVacant(ctx, records, token, d)
+	rest, err := s.leaseVacant(ctx, time.Until(deadline), records, token, d)
 	if err != nil {
 		return err
 	}
@@ -111,7 +113,7 @@ func (s *server) lease(ctx context.Context, records []*record, epoch uint64, tok
 	for i, r := range rest {
 		requests[i] = &request{key: s.valuePrefix + r.key, args: []any{epoch, token, d.Milliseconds()}}
 	}
-	if err := s.ask(ctx, s.hub.lookups, requests); err != nil {
+	if err := s.askWithin(ctx, time.Until(deadline), s.hub.lookups, requests); err != nil {
 		return err
 	}
 	for i, r := range rest {
@@ -123,7 +125,7 @@ func (s *server) lease(ctx context.Context, records []*record, epoch uint64, tok
 // leaseVacant leases the vacant records with SET NX, which saves a script and its INFO. It returns all
 // records that have no lease then. If the history has changed since read, the stamp is void, and so is the
 // value that replaces the lease.
-func (s *server) leaseVacant(ctx context.Context, records []*record, token string, d time.Duration) (rest []*record, err error) {
+func (s *server) leaseVacant(ctx context.Context, timeout time.Duration, records []*record, token string, d time.Duration) (rest []*record, err error) {
 	if !s.hub.knowsNodes() {
 		return records, nil // the INFO of read may have come from another node than the one with the key
 	}
@@ -137,7 +139,7 @@ func (s *server) leaseVacant(ctx context.Context, records []*record, token strin
 		vacant = append(vacant, r)
 		requests = append(requests, &request{key: s.valuePrefix + r.key, args: []any{r.vacant + stateLease + token, d.Milliseconds()}})
 	}
-	if err := s.ask(ctx, s.hub.leases, requests); err != nil {
+	if err := s.askWithin(ctx, timeout, s.hub.leases, requests); err != nil {
 		return nil, err
 	}
 
