@@ -130,10 +130,12 @@ func (h *hub) crossesSlots(err error) bool {
 // knowsNodes reports whether a pipeline for a key is sure to reach the node of that key alone.
 func (h *hub) knowsNodes() bool { return h.cluster != nil || (h.oneServer.Load() && !h.sharded.Load()) }
 
-// splitByNode groups requests by the masters of a cluster that have their keys.
-func (h *hub) splitByNode(ctx context.Context, requests []*request) (map[*redis.Client][]*request, error) {
+// splitByNode groups the requests of a call by the masters of a cluster that have their keys.
+func (h *hub) splitByNode(c call) (map[*redis.Client][]*request, error) {
 	if !h.hasSlots.Load() { // MasterForKey may then wait for Redis, beyond the end of ctx
-		key := requests[0].key
+		ctx, cancel := context.WithDeadline(c.ctx, c.timesOut)
+		defer cancel()
+		key := c.requests[0].key
 		err := await(ctx, func(ctx context.Context) error {
 			_, err := h.cluster.MasterForKey(ctx, key)
 			return err
@@ -145,8 +147,8 @@ func (h *hub) splitByNode(ctx context.Context, requests []*request) (map[*redis.
 	}
 
 	byNode := map[*redis.Client][]*request{}
-	for _, r := range requests {
-		node, err := h.cluster.MasterForKey(ctx, r.key)
+	for _, r := range c.requests {
+		node, err := h.cluster.MasterForKey(c.ctx, r.key)
 		if err != nil {
 			return nil, err
 		}

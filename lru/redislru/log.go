@@ -196,9 +196,11 @@ func entriesOf(cmd *redis.XStreamSliceCmd) (map[string][]entry, error) {
 	}
 	entries := make(map[string][]entry, len(streams))
 	for _, stream := range streams {
-		for _, m := range stream.Messages {
-			entries[stream.Stream] = append(entries[stream.Stream], newEntry(m.ID, m.Values))
+		list := make([]entry, len(stream.Messages))
+		for i, m := range stream.Messages {
+			list[i] = newEntry(m.ID, m.Values)
 		}
+		entries[stream.Stream] = list
 	}
 	return entries, nil
 }

@@ -2,10 +2,10 @@ package redislru
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
 
+	"github.com/distkit/distkit/lru/internal/stack"
 	"github.com/redis/go-redis/v9"
 )
 
@@ -71,22 +71,6 @@ type lane struct {
 	open     *trip // the trip that calls may join, or nil
 }
 
-// trip is one round trip. shuttle.mu guards it while it is open.
-type trip struct {
-	route       route
-	calls       []call
-	keys, bytes int
-	leaves      time.Time     // when timer sends it
-	timer       *time.Timer   // nil if it has never waited
-	done        chan struct{} // closed when each request has its reply or its error
-}
-
-// call has the requests of one caller for one node. Its context has a deadline.
-type call struct {
-	ctx      context.Context
-	requests []*request
-}
-
 func (h *hub) newShuttle(send func(context.Context, *redis.Client, [][]*request)) *shuttle {
 	return &shuttle{hub: h, send: send, lanes: map[route]*lane{}}
 }
@@ -94,18 +78,15 @@ func (h *hub) newShuttle(send func(context.Context, *redis.Client, [][]*request)
 // do sends one or more requests, and waits for them up to the timeout, which includes the wait for a trip.
 // It returns their first error, wrapped in ErrUnavailable. The caller reads the requests only if that is nil.
 func (s *shuttle) do(ctx context.Context, timeout time.Duration, requests []*request) error {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	joined, err := s.joinAll(ctx, requests, make([]*trip, 0, 1))
+	c := call{ctx, time.Now().Add(timeout), requests}
+	joined, err := s.joinAll(c, make([]*trip, 0, 1))
 	if err != nil {
 		return s.hub.unavailable(ctx, err)
 	}
 
 	for _, t := range joined {
-		select {
-		case <-t.done:
-		case <-ctx.Done():
-			return s.hub.unavailable(ctx, ctx.Err())
+		if err := c.await(t); err != nil {
+			return s.hub.unavailable(ctx, err)
 		}
 	}
 	for _, r := range requests {
@@ -117,22 +98,21 @@ func (s *shuttle) do(ctx context.Context, timeout time.Duration, requests []*req
 }
 
 // joinAll finds a trip for the requests of each node, and appends these trips to joined.
-func (s *shuttle) joinAll(ctx context.Context, requests []*request, joined []*trip) ([]*trip, error) {
+func (s *shuttle) joinAll(whole call, joined []*trip) ([]*trip, error) {
 	h := s.hub
-	whole := call{ctx, requests}
 	switch {
-	case ctx.Err() != nil:
-		return nil, ctx.Err()
+	case whole.ctx.Err() != nil:
+		return nil, whole.ctx.Err()
 	case h.cluster != nil:
-		byNode, err := h.splitByNode(ctx, requests)
+		byNode, err := h.splitByNode(whole)
 		for node, some := range byNode {
-			joined = append(joined, s.join(route{node: node}, call{ctx, some}))
+			joined = append(joined, s.join(route{node: node}, call{whole.ctx, whole.timesOut, some}))
 		}
 		return joined, err
 	case !h.sharded.Load():
 		return append(joined, s.join(route{node: h.plain}, whole)), nil
 	case s.oneKey:
-		return append(joined, s.join(route{h.plain, requests[0].key}, whole)), nil
+		return append(joined, s.join(route{h.plain, whole.requests[0].key}, whole)), nil
 	}
 	// A wrapper or a proxy hides which node has a key. In a shared trip, one that hangs would delay all keys.
 	return append(joined, s.sendAlone(route{node: h.plain}, whole)), nil
@@ -140,8 +120,12 @@ func (s *shuttle) joinAll(ctx context.Context, requests []*request, joined []*tr
 
 // sendAlone sends a call in a trip that no other call joins or waits for.
 func (s *shuttle) sendAlone(to route, c call) *trip {
-	t := &trip{route: to, calls: []call{c}, done: make(chan struct{})}
-	go s.travel(t)
+	t := newTrip(to)
+	t.calls = []call{c}
+	go func() {
+		stack.Grow()
+		s.travel(t)
+	}()
 	return t
 }
 
@@ -166,7 +150,7 @@ func (s *shuttle) join(to route, c call) *trip {
 		go s.run(l, l.depart())
 	}
 	if l.open == nil {
-		l.open = &trip{route: to, done: make(chan struct{})}
+		l.open = newTrip(to)
 	}
 
 	t := l.open
@@ -185,8 +169,7 @@ func (s *shuttle) join(to route, c call) *trip {
 func (s *shuttle) limitWait(l *lane, c call) {
 	t := l.open
 	now := time.Now()
-	deadline, _ := c.ctx.Deadline()
-	wait := min(time.Duration(l.underWay)*gatherPerTrip, deadline.Sub(now)/8) // most of a short timeout is left for Redis
+	wait := min(time.Duration(l.underWay)*gatherPerTrip, c.deadline().Sub(now)/8) // most of a short timeout is left for Redis
 	switch {
 	case t.timer == nil:
 		t.timer = time.AfterFunc(wait, func() { s.run(l, s.departIfOpen(l, t)) })
@@ -221,6 +204,7 @@ func (l *lane) depart() *trip {
 
 // run makes a trip that has departed, and then each trip that is open when the previous one returns.
 func (s *shuttle) run(l *lane, t *trip) {
+	stack.Grow()
 	for t != nil {
 		s.travel(t)
 		t = s.arrive(l, t.route)
@@ -239,38 +223,4 @@ func (s *shuttle) arrive(l *lane, from route) *trip {
 		delete(s.lanes, from)
 	}
 	return nil
-}
-
-// travel sends the calls of a trip, and wakes their callers. It leaves out calls whose callers have given
-// up: a lease that was taken for such a caller would block its key until it expires.
-func (s *shuttle) travel(t *trip) {
-	calls := slices.DeleteFunc(t.calls, func(c call) bool {
-		c.requests[0].err = c.ctx.Err()
-		return c.requests[0].err != nil
-	})
-	if len(calls) > 0 {
-		requests := make([][]*request, len(calls))
-		for i, c := range calls {
-			requests[i] = c.requests
-		}
-		ctx, cancel := contextOf(calls)
-		s.send(ctx, t.route.node, requests)
-		cancel()
-	}
-	close(t.done)
-}
-
-// contextOf returns the context for a trip. If calls share it, no caller can end it. It then lasts until
-// their latest deadline, and the hooks of the client see the values of the first call.
-func contextOf(calls []call) (context.Context, context.CancelFunc) {
-	if len(calls) == 1 {
-		return calls[0].ctx, func() {}
-	}
-	var latest time.Time
-	for _, c := range calls {
-		if deadline, _ := c.ctx.Deadline(); deadline.After(latest) {
-			latest = deadline
-		}
-	}
-	return context.WithDeadline(context.WithoutCancel(calls[0].ctx), latest)
 }

@@ -3,6 +3,7 @@ package redislru
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"testing"
@@ -207,6 +208,21 @@ func TestTheWaitForATripCountsTowardTheTimeout(t *testing.T) {
 		assert.ErrorIs(t, err, ErrUnavailable)
 		assert.ErrorIs(t, err, context.DeadlineExceeded)
 		assert.Equal(t, timeout, time.Since(n.began))
+	})
+}
+
+func TestEachCallOfATripHasItsOwnTimeout(t *testing.T) {
+	withFarNode(t, time.Minute, func(t *testing.T, n *farNode) {
+		n.occupy()
+		ends := map[time.Duration]<-chan error{}
+		for _, timeout := range []time.Duration{2 * time.Second, time.Second, 3 * time.Second} {
+			ends[timeout] = n.start(t.Context(), timeout, "k", 0)
+		}
+		for _, timeout := range slices.Sorted(maps.Keys(ends)) {
+			assert.ErrorIs(t, <-ends[timeout], context.DeadlineExceeded)
+			assert.Equal(t, timeout, time.Since(n.began))
+		}
+		assert.Len(t, n.after(), 1)
 	})
 }
 

@@ -30,6 +30,20 @@ func (s *source[K, V]) loadFromStore(ctx context.Context, keys []K, found map[K]
 		}
 		return err
 	}
+	if len(keys) != 1 {
+		return s.loadEach(ctx, keys, found)
+	}
+	value, err := s.store.Load(ctx, keys[0])
+	if err == nil {
+		found[keys[0]] = value
+	} else if !errors.Is(err, lru.ErrNotFound) {
+		return err
+	}
+	return nil
+}
+
+// loadEach is loadFromStore with concurrent calls of Load.
+func (s *source[K, V]) loadEach(ctx context.Context, keys []K, found map[K]V) error {
 	var (
 		mu       sync.Mutex
 		first    error
@@ -48,10 +62,6 @@ func (s *source[K, V]) loadFromStore(ctx context.Context, keys []K, found map[K]
 			}
 			mu.Unlock()
 		}
-	}
-	if len(keys) == 1 {
-		work()
-		return first
 	}
 	for range min(len(keys), maxLoads) {
 		workers.Go(func() {

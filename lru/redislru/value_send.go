@@ -28,14 +28,16 @@ func sendReads(ctx context.Context, node *redis.Client, calls [][]*request) {
 	history, known := historyOf(info)
 	for i, r := range requests {
 		stored, err := gets[i].Bytes()
+		missing := errors.Is(err, redis.Nil)
 		switch {
-		case redirected(err):
-		case err != nil && !errors.Is(err, redis.Nil):
+		case err == nil || missing:
+			if known {
+				r.reply = stored
+				r.missing = missing
+				r.history = history
+			}
+		case !redirected(err):
 			r.err = err
-		case known:
-			r.reply = stored
-			r.missing = err != nil
-			r.history = history
 		}
 	}
 }

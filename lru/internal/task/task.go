@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/distkit/distkit/lru/internal/stack"
 )
 
 // Job is what a Task does.
@@ -185,7 +187,7 @@ func (t *Task) release() {
 
 func (t *Task) runAfterSignal() {
 	if t.spec.Deep {
-		growStack()
+		stack.Grow()
 	}
 	t.mu.Lock()
 	t.started.Signal()
