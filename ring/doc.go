@@ -13,7 +13,7 @@
 //
 //   - [Ring]: the default: constant-time lookups, minimal movement, and plans for moves
 //   - [Live]: the current Ring, which can be replaced while others read it
-//   - [Rendezvous]: up to a few dozen nodes: perfect balance, 1 ns for each node
+//   - [Rendezvous]: up to a few dozen nodes: perfect balance, a few ns for each node
 //   - [Maglev]: load balancers: shares within 1 %, but some keys move between nodes that stay
 //   - [Table]: fixed partitions: exact shares and the fewest moves, kept by one process
 //   - [Jump], [JumpBack]: numbered shards: no memory, but only the last one can be removed

@@ -14,8 +14,8 @@ import (
 // node draws a number from the key's hash and its own, and the highest number wins. The
 // balance is perfect apart from chance, and no key moves unless it must. It needs 8
 // bytes for each node (24 with weights). But a lookup looks at every node, which takes
-// 1 ns each, or 8 ns with weights. So it suits up to a few dozen nodes; with more, a
-// [Ring] is faster.
+// a few nanoseconds each, and several times as long with weights. So it suits up to a few
+// dozen nodes; with more, a [Ring] is faster.
 //
 // A node of weight w gets exactly its share, and a changed weight moves keys only to or
 // from that node. The weights use the logarithmic method (Schindelhauer and Schomaker
