@@ -11,7 +11,20 @@ import (
 	"github.com/distkit/distkit/internal/codec"
 )
 
-// docs/formats.md describes the string of a Redis.
+// A Redis is stored as the string that Redis itself stores:
+//
+//	offset  size    field
+//	0       4       "HYLL"
+//	4       1       0 dense, 1 sparse
+//	5       3       0
+//	8       8       cached count; its top bit marks it as stale. It is ignored, and
+//	                written as 0 and stale
+//	16      12,288  dense: 2^14 registers of 6 bits, low bits first
+//	                sparse: runs, 2^14 registers in all: 00xxxxxx of x+1 zeros,
+//	                01xxxxxx yyyyyyyy of 256x+y+1 zeros, 1vvvvvxx of x+1 times v+1
+//
+// Its hash is MurmurHash64A with seed 0xadc83b19. The low 14 bits select the register, whose value is
+// the largest number of zeros from bit 14 upwards, plus 1.
 const (
 	redisMagic      = "HYLL"
 	redisDense      = 0

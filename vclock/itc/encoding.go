@@ -14,6 +14,24 @@ const (
 
 var stampFormat = codec.Compact{Package: "itc", Value: "stamp", Version: 0, MaxSize: maxBits}
 
+// The bit code of the paper. L and R stand for the codes of the left and the right half, and N(n) for the
+// code of a number:
+//
+//	id     00 0                 owns nothing
+//	       00 1                 owns all
+//	       01 R                 owns only in the right half
+//	       10 L                 owns only in the left half
+//	       11 L R               owns in both halves
+//	event  1 N(n)               n events everywhere
+//	       0 00 R               events only in the right half
+//	       0 01 L               events only in the left half
+//	       0 10 L R             events in both halves
+//	       0 11 0 0 1 N(n) R    the same three, on top of n events everywhere
+//	       0 11 0 1 1 N(n) L
+//	       0 11 1 1 N(n) L R
+//	N      0 and two bits for 0 to 3, 10 and three bits for 4 to 11, 110 and four
+//	       bits for 12 to 27, and so on
+
 // AppendBinary appends the encoding of the stamp to dst: five bytes and the bit code of the
 // paper, as https://github.com/distkit/distkit/blob/main/docs/formats.md describes.
 // Equal stamps have equal bytes. If a decoder would
