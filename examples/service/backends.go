@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"os"
 	"os/exec"
@@ -48,6 +49,19 @@ func (d *database) Delete(_ context.Context, product string) error {
 	}
 	d.rows.Delete(product)
 	return nil
+}
+
+// freeAddress returns an address for Redis. The demo stops Redis and starts it again, so the port is below
+// those that the system hands out. Otherwise a client's socket could take the port in between.
+func freeAddress() (addr string, err error) {
+	for range 100 {
+		var free net.Listener
+		free, err = net.Listen("tcp", fmt.Sprint("127.0.0.1:", 10_000+rand.N(1000)))
+		if err == nil {
+			return free.Addr().String(), free.Close()
+		}
+	}
+	return "", err
 }
 
 // startRedis starts an empty Redis at addr: program, or miniredis if that is empty. Canceling ctx

@@ -73,12 +73,10 @@ func (d *demo) run(ctx context.Context) (err error) {
 		}
 	}()
 
-	free, err := net.Listen("tcp", "127.0.0.1:0")
+	d.redis, err = freeAddress()
 	if err != nil {
 		return err
 	}
-	d.redis = free.Addr().String()
-	free.Close()
 	d.stopRedis, err = startRedis(ctx, d.program, d.redis)
 	if err != nil {
 		return err
