@@ -109,7 +109,7 @@ func (b *Backed[K, V]) export(key K, it item[V], exp cache.Expiration, now int64
 
 // restore returns the item for a value from an encoding. Its age is unknown, so a refresh is due.
 func (b *Backed[K, V]) restore(value V, exp cache.Expiration, now int64) (item[V], cache.Expiration) {
-	it := item[V]{value: value, nextLoad: now, expires: never, own: exp.Own}
+	it := item[V]{value, Validity{nextLoad: now, expires: never, own: exp.Own}}
 	if exp.Deadline != never && !b.freshness.Sliding {
 		it.expires = exp.Deadline
 		exp.Deadline = cache.Later(exp.Deadline, b.freshness.StaleIfError)

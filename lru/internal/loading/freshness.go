@@ -11,10 +11,17 @@ import (
 
 const never = cache.Never
 
-// item is an entry of the cache of a Backed. Its times are in nanoseconds of the
-// cache's clock.
+// item is an entry of the cache of a Backed.
+//
+// The compiler spells out each field of an item, with the path of its package, in the names of hundreds of
+// generic functions. Keeping all but the value in Validity saves 75 kB of such names for each type V.
 type item[V any] struct {
-	value    V
+	value V
+	Validity
+}
+
+// Validity says how long an item may be served. Its times are in nanoseconds of the cache's clock.
+type Validity struct {
 	nextLoad int64  // when a refresh is due, or after a failure, when the next load may start
 	expires  int64  // the end of the TTL; for StaleIfError the cache keeps the item longer
 	took     uint32 // how many microseconds the load took
@@ -154,7 +161,7 @@ func (f *freshness[K, V]) kept(it *item[V], now int64) time.Duration {
 // absence returns the item for a key that has no value in the Store, and its TTL.
 func (f *freshness[K, V]) absence() (item[V], time.Duration) {
 	now := f.clock.Now()
-	it := item[V]{expires: f.Deadline(now, f.NegativeTTL), absent: true}
+	it := item[V]{Validity: Validity{expires: f.Deadline(now, f.NegativeTTL), absent: true}}
 	return it, time.Duration(it.expires - now)
 }
 
