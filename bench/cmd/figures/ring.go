@@ -131,7 +131,7 @@ func lookupFigure() (string, error) {
 			func(h uint64) int { return ring.JumpBack(h, n) },
 			r.Locate,
 		} {
-			if lines[i].Name != "Rendezvous" || n <= 300 { // with more nodes it is off the scale
+			if lines[i].Name != "Rendezvous" || n <= 100 { // with more nodes it is off the scale
 				lines[i].X, lines[i].Y = append(lines[i].X, float64(n)), append(lines[i].Y, cost(f))
 			}
 		}
