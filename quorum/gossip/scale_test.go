@@ -15,8 +15,15 @@ import (
 var long = flag.Bool("long", false, "also test 1,000 members, and 10,000 with a model, which takes some minutes")
 
 // A third of the members fails at once. Messages and tables must grow in proportion to
-// the number of members, and not to its square. The table in docs/gossip.md has the
-// logged figures.
+// the number of members, and not to its square. docs/gossip.md sums up the logged figures:
+//
+//	members  digest  largest message  one node knows all failures after
+//	10       0.2 kB  0.4 kB           29 s
+//	100      2 kB    4 kB             34 s
+//	1,000    21 kB   41 kB            35 s
+//	10,000   219 kB  410 kB           38 s
+//
+// The last row is from a model. With 10,000 members, an exchange takes less than 0.1 s of processor time.
 func TestAThirdFails(t *testing.T) {
 	testkit.NotUnderRace(t)
 	sizes := []int{10, 100}

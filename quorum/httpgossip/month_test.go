@@ -25,8 +25,9 @@ var (
 )
 
 // TestAMonthOfDeployments runs real nodes through rollouts, autoscaling, overlaps, crashes and
-// partitions, with names and addresses that are used again. It runs on one goroutine, so a seed
-// gives the same run each time. For the whole month:
+// partitions, with names and addresses that are used again. A tenth of the requests is lost, and all
+// rings must be right 15 s after each event. It runs on one goroutine, so a seed gives the same run each
+// time. For the whole month:
 //
 //	go test ./quorum/httpgossip -run AMonth -v -timeout 1h -args -days 30 -seed 1
 //
