@@ -39,6 +39,10 @@ const (
 //   - It rises if a single send at a time still seems to wait. The owner has then become slower, or the hints
 //     larger. If sends go from 50 to 90 ms, the base goes to 60 ms, a quarter of the way, and so on until the
 //     limit grows again (TestReplayTakesNoiseForNoQueue).
+//
+// Group commit can still look like a queue, if a few fast fsyncs have set the base. With a standard deviation of
+// 30 %, that slows about one replay in five, by up to ten times. A threshold of 1.75 would nearly end that, but
+// would let more calls of a busy owner miss their deadlines.
 type concurrency struct {
 	limit  int
 	round  int           // successes since the limit last changed
