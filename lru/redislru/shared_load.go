@@ -2,6 +2,7 @@ package redislru
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -80,7 +81,10 @@ func (l *sharedLoad[K, V]) lookUp(ctx context.Context, keys []K, epoch uint64) (
 		if l.token == "" {
 			l.token = rand.Text()
 		}
-		err = l.server.lease(ctx, records, epoch, l.token, l.config.lease)
+		// A canceled load waits for the answer too. Otherwise the trip that ends its leases could overtake the
+		// trip that takes them, and they would block their keys until they expire.
+		err = l.server.lease(context.WithoutCancel(ctx), records, epoch, l.token, l.config.lease)
+		err = cmp.Or(err, ctx.Err())
 		if err != nil {
 			l.endLeases(ctx, missing, loadFailed) // Redis may have granted them all the same
 			break

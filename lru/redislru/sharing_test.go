@@ -192,6 +192,52 @@ func TestTheClientRepeatsASharedTrip(t *testing.T) {
 	assert.Nil(t, text.Load())
 }
 
+// aroundLeases is a hook that decides when a trip for leases is sent.
+type aroundLeases func(send func())
+
+func (aroundLeases) DialHook(next redis.DialHook) redis.DialHook          { return next }
+func (aroundLeases) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
+
+func (around aroundLeases) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) (err error) {
+		if cmds[0].Name() != "set" {
+			return next(ctx, cmds)
+		}
+		around(func() { err = next(ctx, cmds) })
+		return err
+	}
+}
+
+// The trip has left when its callers give up, but is slow to reach Redis, as it is on a new connection.
+func TestCanceledCallersLeaveNoLease(t *testing.T) {
+	t.Parallel()
+	server, db := startRedis(t), newTable(fiveKeys...)
+	ctx, cancel := context.WithCancel(t.Context())
+	returned, granted := make(chan struct{}), make(chan struct{})
+	client := server.client()
+	client.AddHook(aroundLeases(func(send func()) {
+		cancel()
+		<-returned
+		time.Sleep(50 * time.Millisecond) // time for another trip to overtake
+		send()
+		close(granted)
+	}))
+	c := open(t, client, db, twoLevels, WithLease(time.Hour))
+
+	leases := hold(c.server.hub.leases, route{node: client})
+	wait := each(fiveKeys, func(key string) {
+		_, err := c.Get(ctx, key)
+		assert.ErrorIs(t, err, context.Canceled)
+	})
+	leases.release(t, 5)
+	wait()
+	close(returned)
+	<-granted
+	require.NoError(t, c.Close(t.Context()))
+	assert.Empty(t, server.do("KEYS", c.server.valuePrefix+"*"))
+	assert.Zero(t, c.Stats().SecondLevelMisses, "no load has gone to the store")
+}
+
 func TestTheErrorOfAKeyFailsOnlyItsCaller(t *testing.T) {
 	t.Parallel()
 	server := startRedis(t)
