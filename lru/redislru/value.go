@@ -91,8 +91,8 @@ func (s *server) read(ctx context.Context, keys []string, epoch uint64) ([]*reco
 }
 
 // lease takes a lease for token on each record, unless it has got a valid state meanwhile, and updates
-// the states. A state stays empty if Redis is full. After an error the records must not be used. Its up to
-// three trips share one timeout.
+// the states. A state stays empty if Redis is full. After an error the records must not be used.
+// lease makes up to three trips, which share one timeout.
 func (s *server) lease(ctx context.Context, records []*record, epoch uint64, token string, d time.Duration) error {
 	deadline := time.Now().Add(s.timeout)
 	var unusable []string
