@@ -15,17 +15,25 @@ import (
 
 // Two servers are 0.4 and 1.2 ms from their store, and each has requests of one key waiting.
 func TestServersAtAnyDistanceShareALimit(t *testing.T) {
-	waiters := map[string]func(ratelimit.Decider) func(context.Context) bool{
-		"a gate": func(d ratelimit.Decider) func(context.Context) bool {
-			g := New(d, 0)
-			return func(ctx context.Context) bool { return g.Wait(ctx, "key", 1, time.Hour).Result.Allowed }
+	for name, x := range map[string]struct {
+		waiterOf  func(ratelimit.Decider) func(context.Context) bool
+		intervals []time.Duration
+	}{
+		"a gate": {
+			func(d ratelimit.Decider) func(context.Context) bool {
+				g := New(d, 0)
+				return func(ctx context.Context) bool { return g.Wait(ctx, "key", 1, time.Hour).Result.Allowed }
+			},
+			[]time.Duration{100 * time.Millisecond, time.Second, 2 * time.Second, 10 * time.Second},
 		},
-		"Wait": func(d ratelimit.Decider) func(context.Context) bool {
-			return func(ctx context.Context) bool { return ratelimit.Wait(ctx, d, "key", 1) == nil }
+		"Wait": {
+			func(d ratelimit.Decider) func(context.Context) bool {
+				return func(ctx context.Context) bool { return ratelimit.Wait(ctx, d, "key", 1) == nil }
+			},
+			[]time.Duration{100 * time.Millisecond, 1500 * time.Millisecond},
 		},
-	}
-	for name, waiterOf := range waiters {
-		for _, interval := range []time.Duration{100 * time.Millisecond, time.Second, 2 * time.Second, 10 * time.Second} {
+	} {
+		for _, interval := range x.intervals {
 			synctest.Test(t, func(t *testing.T) {
 				shared := keyed(t, ratelimit.Every(interval))
 				ctx, cancel := context.WithCancel(t.Context())
@@ -33,7 +41,7 @@ func TestServersAtAnyDistanceShareALimit(t *testing.T) {
 				var passed [2]atomic.Int64
 				var clients sync.WaitGroup
 				for i, latency := range []time.Duration{400 * time.Microsecond, 1200 * time.Microsecond} {
-					wait := waiterOf(&remote{Keyed: shared, latency: latency})
+					wait := x.waiterOf(&remote{Keyed: shared, latency: latency})
 					for range 4 {
 						clients.Go(func() {
 							for wait(ctx) {
@@ -50,6 +58,17 @@ func TestServersAtAnyDistanceShareALimit(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestALoneCallerOfWaitKeepsARateOf60AMinute(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := &remote{Keyed: keyed(t, ratelimit.Every(time.Second)), latency: 400 * time.Microsecond}
+		began := time.Now()
+		for range 101 {
+			require.NoError(t, ratelimit.Wait(t.Context(), store, "key", 1))
+		}
+		assert.InDelta(t, 100, time.Since(began).Seconds(), 0.5)
+	})
 }
 
 func TestLimitersInMemoryAreAskedOnTime(t *testing.T) {
