@@ -197,46 +197,6 @@ func (p *policy) headers(h http.Header, key string, result ratelimit.Result, val
 	}
 	values[1] = string(b)
 	list(h, "Ratelimit", values[1:2:2], alone)
-	if p.legacy {
-		p.legacyHeaders(h, result)
-	}
-}
-
-// legacyHeaders writes the headers of WithLegacyHeaders. They hold one limit, so a request that passes
-// keeps those of an earlier limiter if that binds sooner.
-func (p *policy) legacyHeaders(h http.Header, result ratelimit.Result) {
-	remaining := max(result.Remaining, 0)
-	reset := seconds(result.ResetAfter)
-	if p.unixReset {
-		const century = 100 * 365 * 24 * time.Hour // a longer time would overflow
-		reset = seconds(time.Duration(time.Now().UnixNano()) + min(result.ResetAfter, century))
-	}
-	if result.Allowed && bindsSooner(h, remaining, reset) {
-		return
-	}
-
-	h["X-Ratelimit-Limit"] = []string{strconv.FormatInt(result.Limit, 10)}
-	h["X-Ratelimit-Remaining"] = []string{strconv.FormatInt(remaining, 10)}
-	if result.ResetAfter == ratelimit.InfDuration { // nothing is ever refilled
-		delete(h, "X-Ratelimit-Reset") // an outer middleware may have set it
-		return
-	}
-	h["X-Ratelimit-Reset"] = []string{strconv.FormatInt(reset, 10)}
-}
-
-// bindsSooner reports whether the legacy headers in h show fewer events than remaining, or as many for a
-// longer time than until reset.
-func bindsSooner(h http.Header, remaining, reset int64) bool {
-	values := h["X-Ratelimit-Remaining"]
-	if len(values) == 0 {
-		return false
-	}
-	shown, err := strconv.ParseInt(values[0], 10, 64)
-	if err != nil || shown != remaining {
-		return err == nil && shown < remaining
-	}
-	shownReset, err := strconv.ParseInt(h.Get("X-Ratelimit-Reset"), 10, 64)
-	return err != nil || shownReset >= reset // without a time, that limit is never refilled
 }
 
 // list adds a value to a header that is a list. Nested middlewares may have added values before;

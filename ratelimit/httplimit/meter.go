@@ -185,6 +185,7 @@ func (p *policy) passStacked(w http.ResponseWriter, key string, ticket *gate.Tic
 	c := &resultContext{Context: ticket, result: result, empty: !decided}
 	if decided {
 		p.headers(w.Header(), key, result, &c.headers)
+		p.passLegacy(w.Header(), c)
 	}
 	for stage := gate.FirstMeter; int(stage) < len(p.stages); stage++ {
 		if result, ok := ticket.Result(stage); ok {

@@ -203,6 +203,7 @@ type resultContext struct {
 	charge  gate.Charge
 	headers [2]string // memory for the values of RateLimit-Policy and RateLimit
 	empty   bool      // set by undecided: the request has no result
+	shown   bool      // set by passLegacy: result is enforced, and the legacy headers show it
 }
 
 // undecided returns the context of a request that passes without a decision. It shows Refund that
@@ -211,11 +212,15 @@ func undecided(r *http.Request) *resultContext {
 	return &resultContext{Context: r.Context(), empty: true}
 }
 
-// Value returns the Result for resultKey, and c itself for chargeKey.
+// Value returns the Result for resultKey and shownKey, and c itself for chargeKey.
 func (c *resultContext) Value(key any) any {
 	switch key {
 	case resultKey{}:
 		if !c.empty {
+			return &c.result
+		}
+	case shownKey{}:
+		if c.shown {
 			return &c.result
 		}
 	case chargeKey{}:
@@ -240,6 +245,7 @@ func (c *withoutResult) Value(key any) any {
 func (p *policy) pass(w http.ResponseWriter, r *http.Request, key string, result ratelimit.Result) *resultContext {
 	c := &resultContext{Context: r.Context(), result: result}
 	p.headers(w.Header(), key, result, &c.headers)
+	p.passLegacy(w.Header(), c)
 	return c
 }
 

@@ -3,6 +3,7 @@ package httplimit_test
 import (
 	"errors"
 	"net/http"
+	"net/http/httptest"
 	"testing"
 	"testing/synctest"
 
@@ -63,7 +64,10 @@ func TestLegacyHeadersShowTheLimitThatBinds(t *testing.T) {
 			"the outer limit":   {limit(small), limit(large), [3]string{"3", "2", "20"}},
 			"the inner limit":   {limit(large), limit(small), [3]string{"3", "2", "20"}},
 			"no inner rate":     {limit(small), limit(ratelimit.Unlimited, meter(large)), [3]string{"3", "2", "20"}},
-			"an outer meter":    {limit(ratelimit.Unlimited, meter(small)), limit(large), [3]string{"3", "2", "20"}},
+			"an outer meter":    {limit(ratelimit.Unlimited, meter(small)), limit(large), [3]string{"60", "59", "1"}},
+			"an inner meter":    {limit(ratelimit.Unlimited), limit(large, meter(small)), [3]string{"60", "59", "1"}},
+			"an outer shadow":   {limit(small, httplimit.WithShadow()), limit(large), [3]string{"60", "59", "1"}},
+			"an inner shadow":   {limit(large), limit(small, httplimit.WithShadow(), costs(4)), [3]string{"60", "59", "1"}},
 			"a later reset":     {limit(ratelimit.PerHour(3)), limit(small), [3]string{"3", "2", "1200"}},
 			"a later inner one": {limit(small), limit(ratelimit.PerHour(3)), [3]string{"3", "2", "1200"}},
 			"the one to refuse": {limit(small), limit(large, costs(61)), [3]string{"60", "60", "0"}},
@@ -74,5 +78,12 @@ func TestLegacyHeadersShowTheLimitThatBinds(t *testing.T) {
 			assert.Equal(t, x.want, got, name)
 			assert.GreaterOrEqual(t, len(h.Values("RateLimit")), 2, name)
 		}
+
+		inner := limit(large)(&served{})
+		get(limit(small)(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			own := httptest.NewRecorder()
+			inner.ServeHTTP(own, r)
+			assert.Equal(t, "59", own.Header().Get("X-RateLimit-Remaining"), "a request of the handler")
+		})), "/")
 	})
 }

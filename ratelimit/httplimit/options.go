@@ -207,8 +207,9 @@ func WithFailOpen() Option { return func(c *config) { c.failOpen = true } }
 // WithLegacyHeaders adds the headers X-RateLimit-Limit, X-RateLimit-Remaining and
 // X-RateLimit-Reset. The last one is the number of seconds until the whole limit is available.
 //
-// These headers hold one limit. With meters or nested middlewares, they show the limit that has refused, or
-// else the limit with the fewest events left. If that is a meter, they count in its unit, such as tokens.
+// These headers hold one limit. A refusal shows the limit that has refused, which may be a meter. A request
+// that passes shows the rate, because a meter counts in another unit and includes estimates. Of nested
+// middlewares it shows the rate with the fewest events left, and prefers an enforced rate to WithShadow.
 func WithLegacyHeaders() Option { return func(c *config) { c.legacy = true } }
 
 // WithUnixReset does the same as WithLegacyHeaders, but writes X-RateLimit-Reset as a Unix time

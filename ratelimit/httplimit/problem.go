@@ -80,6 +80,9 @@ func (p *policy) fail(w http.ResponseWriter, r *http.Request, status int, err er
 // refuse answers 429.
 func (p *policy) refuse(w http.ResponseWriter, r *http.Request, key string, n int64, result ratelimit.Result) {
 	p.headers(w.Header(), key, result, new([2]string))
+	if p.legacy {
+		p.legacyHeaders(w.Header(), result)
+	}
 	body := p.answers.quota[p.nameOf(result)]
 	switch {
 	case p.gate.UsedUp(result): // client libraries would sleep for weeks if Retry-After said so

@@ -1,0 +1,52 @@
+package httplimit
+
+import (
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/distkit/distkit/ratelimit"
+)
+
+// shownKey finds in a context the Result of the enforced rate that the legacy headers show.
+type shownKey struct{}
+
+// passLegacy writes the headers of WithLegacyHeaders for a request that passes with c. They hold one limit,
+// so those of an outer middleware stay if its rate binds sooner. A shadow limit never binds.
+func (p *policy) passLegacy(h http.Header, c *resultContext) {
+	if !p.legacy {
+		return
+	}
+	outer, nested := c.Context.Value(shownKey{}).(*ratelimit.Result)
+	// A handler may send a request of its own through a middleware, with its context and another answer.
+	nested = nested && len(h["X-Ratelimit-Remaining"]) > 0
+	if nested && (p.shadow || bindsSooner(*outer, c.result)) {
+		return
+	}
+	p.legacyHeaders(h, c.result)
+	c.shown = !p.shadow
+}
+
+// bindsSooner reports whether a has fewer events left than b, or as many for a longer time.
+func bindsSooner(a, b ratelimit.Result) bool {
+	if a.Remaining != b.Remaining {
+		return a.Remaining < b.Remaining
+	}
+	return a.ResetAfter > b.ResetAfter
+}
+
+// legacyHeaders writes result into the headers of WithLegacyHeaders.
+func (p *policy) legacyHeaders(h http.Header, result ratelimit.Result) {
+	h["X-Ratelimit-Limit"] = []string{strconv.FormatInt(result.Limit, 10)}
+	h["X-Ratelimit-Remaining"] = []string{strconv.FormatInt(max(result.Remaining, 0), 10)}
+	if result.ResetAfter == ratelimit.InfDuration { // nothing is ever refilled
+		delete(h, "X-Ratelimit-Reset") // an outer middleware may have set it
+		return
+	}
+	reset := seconds(result.ResetAfter)
+	if p.unixReset {
+		const century = 100 * 365 * 24 * time.Hour // a longer time would overflow
+		reset = seconds(time.Duration(time.Now().UnixNano()) + min(result.ResetAfter, century))
+	}
+	h["X-Ratelimit-Reset"] = []string{strconv.FormatInt(reset, 10)}
+}
