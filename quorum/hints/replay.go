@@ -167,6 +167,7 @@ type paces struct {
 type pace struct {
 	limit    int            // the number of concurrent sends to begin with; 0 means one
 	start    uint64         // begin after this id, because the hints up to it failed last time
+	overdue  uint64         // the hints up to this id have had their first chance to expire
 	refused  uint64         // try refused hints after this id first, so that each gets its turn
 	attempts map[uint64]int // the number of failed attempts of each hint that the owner refused
 }

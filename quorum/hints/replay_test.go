@@ -160,6 +160,41 @@ func TestHintsForADeadOwnerExpire(t *testing.T) {
 	}
 }
 
+// The function is down for 50 s, and always rejects the first hint. A hint arrives each second.
+func TestAFailingDeadLetterFunctionGetsNoBacklogOfADeadOwner(t *testing.T) {
+	s := filled(t, 0)
+	var second, calls int
+	var down bool
+	dead := hints.WithDeadLetters(3, func(h hints.Hint, _ error) error {
+		calls++
+		if down || h.Key == "0" {
+			return errors.New("rejected")
+		}
+		return nil
+	})
+	replay := func(seconds int, sendErr error) {
+		for range seconds {
+			now := noon.Add(time.Duration(second) * time.Second)
+			require.NoError(t, s.PutAt(now, hints.Hint{Owner: "a", Key: fmt.Sprint(second)}))
+			send := func(context.Context, hints.Hint) error { return sendErr }
+			require.Error(t, hints.ReplayAt(t.Context(), now.Add(time.Second), s, "a", send, hints.WithWindow(10*time.Second), dead))
+			second++
+		}
+	}
+	refused := errors.New("connection refused")
+
+	down = true
+	replay(60, refused)
+	require.Equal(t, 50+49, calls, "each of 50 overdue hints once, and the oldest again in each later replay")
+
+	down = false
+	replay(100, refused)
+	require.Len(t, pending(s, "a"), 50+10, "a rejected hint does not keep further hints from expiring")
+
+	replay(2, nil)
+	require.Len(t, pending(s, "a"), 1, "once the owner is back, the function gets all rejected hints again")
+}
+
 // foreign is a Store of a type that is not from the package.
 type foreign struct{ hints.Store }
 
