@@ -11,6 +11,8 @@ import (
 const (
 	// contestedFor is the time for which two processes may share a name, as they do in a restart that overlaps.
 	contestedFor = 30 * time.Second
+	// contestedRounds takes its place if the interval is long, because a restart causes claims for a few rounds.
+	contestedRounds = 5
 	// reportEvery is the least time between two reports of a contest.
 	reportEvery = time.Minute
 
@@ -23,8 +25,9 @@ const (
 // contest finds out that two processes use one name. Each of them takes the records of the other for
 // those of a predecessor and overrules them, so the claims of a namesake never end.
 type contest struct {
-	first, last time.Time // the claims with which the contest began, and so far ends
-	address     string    // that of the other process, or "" if it has claimed none
+	first, last time.Time     // the claims with which the contest began, and so far ends
+	longestGap  time.Duration // between two of its claims
+	address     string        // that of the other process, or "" if it has claimed none
 	reported    time.Time
 }
 
@@ -33,14 +36,18 @@ func (c *contest) note(claim namesake.Claim, now time.Time, interval time.Durati
 	if !claim.Heard {
 		return false
 	}
-	if now.Sub(c.last) > max(quietRounds*interval, quietTime) {
-		c.first = now
-		c.address = ""
+	if gap := now.Sub(c.last); gap > max(quietRounds*interval, quietTime) {
+		*c = contest{first: now, reported: c.reported}
+	} else {
+		c.longestGap = max(c.longestGap, gap)
 	}
 	c.last = now
 	c.address = cmp.Or(claim.Address, c.address)
 
-	if now.Sub(c.first) < contestedFor || now.Sub(c.reported) < reportEvery {
+	// A process may overlap first with its predecessor, and later with its successor. The time between
+	// the two is no contest, so the longest gap does not count.
+	contested := now.Sub(c.first) - c.longestGap
+	if contested < max(contestedFor, contestedRounds*interval) || now.Sub(c.reported) < reportEvery {
 		return false
 	}
 	c.reported = now

@@ -61,18 +61,31 @@ func TestANamesakeWithTheSameAddressIsReported(t *testing.T) {
 }
 
 func TestARestartIsNoNamesake(t *testing.T) {
-	for _, overlap := range []time.Duration{0, 5 * time.Second, 20 * time.Second} {
+	const s = time.Second
+	for _, x := range []struct{ interval, overlap, alone time.Duration }{
+		{s, 0, 20 * s},
+		{s, 5 * s, 20 * s},
+		{s, 20 * s, 30 * s},
+		{s, 10 * s, 15 * s},
+		{5 * s, 10 * s, 60 * s},
+		{30 * s, 20 * s, 300 * s},
+	} {
 		simulate(t, func(t *testing.T, n *network) {
-			old := n.cluster("abc")[2]
+			interval := gossip.WithInterval(x.interval)
+			var old *process
+			for _, name := range []string{"a", "b", "c"} {
+				old = n.start(name, name, []string{"a"}, interval)
+			}
+			time.Sleep(5 * x.interval)
 			for i := range 4 {
-				next := n.start("c", fmt.Sprint("c", i), []string{"a"})
-				time.Sleep(overlap)
+				next := n.start("c", fmt.Sprint("c", i), []string{"a"}, interval)
+				time.Sleep(x.overlap)
 				old.kill()
 				old = next
-				time.Sleep(20 * time.Second)
+				time.Sleep(x.alone)
 			}
 			time.Sleep(time.Minute)
-			require.Empty(t, n.contests(), "an overlap of %v", overlap)
+			require.Empty(t, n.contests(), "%+v", x)
 		})
 	}
 }

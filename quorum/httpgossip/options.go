@@ -42,8 +42,8 @@ func WithMaxMessage(n int64) Option { return func(cfg *config) { cfg.maxMessage 
 // fails. Errors are normal while a member is down, but they also tell why a node stays alone.
 // f runs on several goroutines at once, and the peer is not called again before it returns.
 //
-// f is also told when another process has used the name of this node for 30 s, and then once a minute.
-// [Stats] does not count that as a failure. A restart that overlaps for a shorter time is not reported.
+// f is also told when another process has used the name of this node for 30 s and at least five intervals,
+// and then once a minute. [Stats] does not count that as a failure. A restart that overlaps briefly is not reported.
 func WithErrorHandler(f func(error)) Option { return func(cfg *config) { cfg.onError = f } }
 
 func (c *config) check() error {
