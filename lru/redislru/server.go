@@ -78,18 +78,13 @@ func (s *server) call(ctx context.Context, f func(context.Context) error) error 
 
 // ask is shuttle.do with the timeout of the cache. After stop it fails, unless there is nothing to ask.
 func (s *server) ask(ctx context.Context, kind *shuttle, requests []*request) error {
-	return s.askWithin(ctx, s.timeout, kind, requests)
-}
-
-// askWithin is ask for a caller that has spent a part of the timeout on earlier trips.
-func (s *server) askWithin(ctx context.Context, timeout time.Duration, kind *shuttle, requests []*request) error {
 	if len(requests) == 0 {
 		return nil
 	}
 	if s.life.Err() != nil {
 		return errStopped
 	}
-	return kind.do(ctx, timeout, requests)
+	return kind.do(ctx, s.timeout, requests)
 }
 
 // stop ends the life of s. It may be called again.

@@ -2,7 +2,6 @@ package redislru
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -81,12 +80,9 @@ func (l *sharedLoad[K, V]) lookUp(ctx context.Context, keys []K, epoch uint64) (
 		if l.token == "" {
 			l.token = rand.Text()
 		}
-		// A canceled load waits for the answer too. Otherwise the trip that ends its leases could overtake the
-		// trip that takes them, and they would block their keys until they expire.
-		err = l.server.lease(context.WithoutCancel(ctx), records, epoch, l.token, l.config.lease)
-		err = cmp.Or(err, ctx.Err())
+		err = l.server.lease(ctx, records, epoch, l.token, l.config.lease)
 		if err != nil {
-			l.endLeases(ctx, missing, loadFailed) // Redis may have granted them all the same
+			l.dropLeases(ctx, missing, records)
 			break
 		}
 		missing, records = l.placeAll(&p, missing, records)
@@ -96,6 +92,21 @@ func (l *sharedLoad[K, V]) lookUp(ctx context.Context, keys []K, epoch uint64) (
 	}
 	p.unleased = append(p.unleased, missing...)
 	return p, err
+}
+
+// dropLeases frees keys after their request for leases has failed, because Redis may grant them all the same.
+func (l *sharedLoad[K, V]) dropLeases(ctx context.Context, keys []K, records []*record) {
+	s := l.source
+	requests := l.fillRequests(keys, loadFailed)
+	canceled := ctx.Err() != nil
+	s.server.spawn(func() {
+		// The trip that ends the leases must not overtake the trip that takes them, or they would block their
+		// keys until they expire.
+		if canceled {
+			s.server.awaitLeasing(records)
+		}
+		s.fill(ctx, requests)
+	})
 }
 
 // placeAll calls place for each key, and returns the keys and records for which it has failed.
@@ -194,18 +205,26 @@ func (l *sharedLoad[K, V]) endLeases(ctx context.Context, keys []K, complete boo
 	if len(keys) == 0 {
 		return
 	}
+	s := l.source
+	requests := l.fillRequests(keys, complete)
+	s.server.spawn(func() { s.fill(ctx, requests) })
+}
+
+func (l *sharedLoad[K, V]) fillRequests(keys []K, complete bool) []*request {
 	requests := make([]*request, len(keys))
 	for i, key := range keys {
 		state, ttl := l.stateOf(key, complete)
 		requests[i] = l.server.fillRequest(formatKey(key), l.token, state, ttl)
 	}
 
-	s := l.source
-	s.server.spawn(func() {
-		if err := s.server.fill(ctx, requests, s.config.lease); err != nil && s.server.life.Err() == nil {
-			s.config.onError(err)
-		}
-	})
+	return requests
+}
+
+// fill sends the requests that end leases, and reports a failure to the error handler.
+func (s *source[K, V]) fill(ctx context.Context, requests []*request) {
+	if err := s.server.fill(ctx, requests, s.config.lease); err != nil && s.server.life.Err() == nil {
+		s.config.onError(err)
+	}
 }
 
 // stateOf returns what replaces the lease of key. An empty state stores nothing.

@@ -238,6 +238,23 @@ func TestCanceledCallersLeaveNoLease(t *testing.T) {
 	assert.Zero(t, c.Stats().SecondLevelMisses, "no load has gone to the store")
 }
 
+// The load must end with its caller, or Close would report it as a load that hangs.
+func TestCloseDoesNotWaitForTheLeaseOfACanceledCaller(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithCancel(t.Context())
+	client := startRedis(t).client()
+	client.AddHook(aroundLeases(func(func()) {
+		cancel()
+		<-t.Context().Done()
+	}))
+	c := open(t, client, newTable("a"), twoLevels, WithTimeout(time.Hour))
+	t.Cleanup(c.server.running.Wait)
+
+	_, err := c.Get(ctx, "a")
+	require.ErrorIs(t, err, context.Canceled)
+	assert.NoError(t, c.Close(ctx))
+}
+
 func TestTheErrorOfAKeyFailsOnlyItsCaller(t *testing.T) {
 	t.Parallel()
 	server := startRedis(t)

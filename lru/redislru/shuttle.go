@@ -47,6 +47,8 @@ type request struct {
 	args    []any  // what the command or script needs besides key
 	deletes string // for an append: the name of the value to delete first, if any
 
+	trip *trip // the trip that the call has joined for this key, if any
+
 	reply   []byte
 	missing bool   // for a read or a lease: Redis had no such key
 	history string // for a read: the history of the node, or "" if the answer proves nothing
@@ -121,7 +123,7 @@ func (s *shuttle) joinAll(whole call, joined []*trip) ([]*trip, error) {
 // sendAlone sends a call in a trip that no other call joins or waits for.
 func (s *shuttle) sendAlone(to route, c call) *trip {
 	t := newTrip(to)
-	t.calls = []call{c}
+	t.add(c)
 	go func() {
 		stack.Grow()
 		s.travel(t)
@@ -154,7 +156,7 @@ func (s *shuttle) join(to route, c call) *trip {
 	}
 
 	t := l.open
-	t.calls = append(t.calls, c)
+	t.add(c)
 	t.keys += keys
 	t.bytes += bytes
 	if l.underWay < freeTrips || t.keys == maxTripKeys {

@@ -226,20 +226,53 @@ func TestEachCallOfATripHasItsOwnTimeout(t *testing.T) {
 	})
 }
 
-// A lease may need three trips. While Redis is slow, the load must still reach the store after one timeout.
-func TestTheTripsOfALeaseShareOneTimeout(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const timeout = time.Second
-		h := new(hub)
-		h.oneServer.Store(true)
-		slow := h.newShuttle(func(context.Context, *redis.Client, [][]*request) { time.Sleep(timeout * 4 / 10) })
-		h.deletions, h.leases, h.lookups = slow, slow, slow
-		s := &server{hub: h, timeout: timeout, life: t.Context()}
+// SET NX fails for a key that another process has just leased. The script must then get its answer even from
+// a slow Redis, or the load would go to the store instead of waiting for that process.
+func TestEachTripOfALeaseHasTheWholeTimeout(t *testing.T) {
+	const timeout = time.Second
+	for distance, want := range map[time.Duration]struct {
+		err  error
+		took time.Duration
+	}{
+		timeout * 6 / 10: {nil, timeout * 12 / 10},
+		2 * timeout:      {context.DeadlineExceeded, timeout},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			h := new(hub)
+			h.oneServer.Store(true)
+			h.leases = h.newShuttle(func(context.Context, *redis.Client, [][]*request) { time.Sleep(distance) })
+			h.lookups = h.leases
+			s := &server{hub: h, timeout: timeout, life: t.Context()}
 
-		began := time.Now()
-		err := s.lease(t.Context(), []*record{{key: "a", unusable: true}, {key: "b", vacant: "1 - "}}, 1, "token", time.Minute)
-		assert.ErrorIs(t, err, context.DeadlineExceeded)
-		assert.Equal(t, timeout, time.Since(began))
-		time.Sleep(timeout) // for the last trip
+			began := time.Now()
+			err := s.lease(t.Context(), []*record{{key: "a", vacant: "1 - "}}, 1, "token", time.Minute)
+			assert.ErrorIs(t, err, want.err)
+			assert.Equal(t, want.took, time.Since(began))
+			time.Sleep(distance) // for the last trip
+		})
+	}
+}
+
+// All reads of a burst begin with the old estimate, and each answer must move it further.
+func TestOneBurstOfReadsShowsTheSizeOfValues(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const size = 100_000
+		h := &hub{plain: new(redis.Client)}
+		h.reads = h.newShuttle(func(_ context.Context, _ *redis.Client, calls [][]*request) {
+			time.Sleep(time.Second)
+			calls[0][0].reply = make([]byte, size)
+		})
+		s := &server{hub: h, timeout: time.Minute, life: t.Context()}
+
+		var callers sync.WaitGroup
+		for range 30 {
+			callers.Go(func() {
+				_, err := s.read(t.Context(), []string{"a"}, 1)
+				assert.NoError(t, err)
+			})
+			time.Sleep(20 * time.Millisecond) // so that each has a trip of its own
+		}
+		callers.Wait()
+		assert.InEpsilon(t, size, s.valueSize.Load(), 0.05)
 	})
 }

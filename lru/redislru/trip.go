@@ -21,6 +21,13 @@ func newTrip(to route) *trip {
 	return &trip{route: to, done: make(chan struct{}), overdue: make(chan struct{})}
 }
 
+func (t *trip) add(c call) {
+	t.calls = append(t.calls, c)
+	for _, r := range c.requests {
+		r.trip = t
+	}
+}
+
 // call has the requests of one caller for one node.
 type call struct {
 	ctx      context.Context

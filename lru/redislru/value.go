@@ -44,6 +44,8 @@ type record struct {
 	vacant string
 	// unusable is set by the load if it cannot decode the value, so that lease replaces it.
 	unusable bool
+	// leasing is set by lease. It is the last request that may take a lease on the key.
+	leasing *request
 }
 
 // valueRequests returns a request for the value of each key.
@@ -75,6 +77,7 @@ func (s *server) read(ctx context.Context, keys []string, epoch uint64) ([]*reco
 		return nil, err
 	}
 
+	size = int(s.valueSize.Load()) // other reads have returned meanwhile
 	for i, r := range requests {
 		size += (len(r.reply) - size) / 8
 		stamp := strconv.FormatUint(epoch, 10) + " " + r.history + " "
@@ -91,10 +94,9 @@ func (s *server) read(ctx context.Context, keys []string, epoch uint64) ([]*reco
 }
 
 // lease takes a lease for token on each record, unless it has got a valid state meanwhile, and updates
-// the states. A state stays empty if Redis is full. After an error the records must not be used.
-// lease makes up to three trips, which share one timeout.
+// the states. A state stays empty if Redis is full. After an error the states must not be used.
+// lease makes up to three trips. Each has the whole timeout, and the first that gets no answer is the last.
 func (s *server) lease(ctx context.Context, records []*record, epoch uint64, token string, d time.Duration) error {
-	deadline := time.Now().Add(s.timeout)
 	var unusable []string
 	for _, r := range records {
 		if r.unusable {
@@ -104,7 +106,7 @@ func (s *server) lease(ctx context.Context, records []*record, epoch uint64, tok
 	if err := s.deleteValues(ctx, unusable); err != nil {
 		return err
 	}
-	rest, err := s.leaseVacant(ctx, time.Until(deadline), records, token, d)
+	rest, err := s.leaseVacant(ctx, records, token, d)
 	if err != nil {
 		return err
 	}
@@ -112,8 +114,9 @@ func (s *server) lease(ctx context.Context, records []*record, epoch uint64, tok
 	requests := make([]*request, len(rest))
 	for i, r := range rest {
 		requests[i] = &request{key: s.valuePrefix + r.key, args: []any{epoch, token, d.Milliseconds()}}
+		r.leasing = requests[i]
 	}
-	if err := s.askWithin(ctx, time.Until(deadline), s.hub.lookups, requests); err != nil {
+	if err := s.ask(ctx, s.hub.lookups, requests); err != nil {
 		return err
 	}
 	for i, r := range rest {
@@ -125,7 +128,7 @@ func (s *server) lease(ctx context.Context, records []*record, epoch uint64, tok
 // leaseVacant leases the vacant records with SET NX, which saves a script and its INFO. It returns all
 // records that have no lease then. If the history has changed since read, the stamp is void, and so is the
 // value that replaces the lease.
-func (s *server) leaseVacant(ctx context.Context, timeout time.Duration, records []*record, token string, d time.Duration) (rest []*record, err error) {
+func (s *server) leaseVacant(ctx context.Context, records []*record, token string, d time.Duration) (rest []*record, err error) {
 	if !s.hub.knowsNodes() {
 		return records, nil // the INFO of read may have come from another node than the one with the key
 	}
@@ -136,10 +139,11 @@ func (s *server) leaseVacant(ctx context.Context, timeout time.Duration, records
 			rest = append(rest, r)
 			continue
 		}
+		r.leasing = &request{key: s.valuePrefix + r.key, args: []any{r.vacant + stateLease + token, d.Milliseconds()}}
 		vacant = append(vacant, r)
-		requests = append(requests, &request{key: s.valuePrefix + r.key, args: []any{r.vacant + stateLease + token, d.Milliseconds()}})
+		requests = append(requests, r.leasing)
 	}
-	if err := s.askWithin(ctx, timeout, s.hub.leases, requests); err != nil {
+	if err := s.ask(ctx, s.hub.leases, requests); err != nil {
 		return nil, err
 	}
 
@@ -151,6 +155,16 @@ func (s *server) leaseVacant(ctx context.Context, timeout time.Duration, records
 		}
 	}
 	return rest, nil
+}
+
+// awaitLeasing waits, up to the timeout, for the trips that a canceled call of lease has left under way.
+func (s *server) awaitLeasing(records []*record) {
+	deadline := time.Now().Add(s.timeout)
+	for _, r := range records {
+		if r.leasing != nil && r.leasing.trip != nil {
+			sleep(context.Background(), time.Until(deadline), r.leasing.trip.done)
+		}
+	}
 }
 
 // fillRequest returns the request that replaces the lease of token by a state. An empty state stores nothing.

@@ -63,8 +63,8 @@ func historyOf(info *redis.StringCmd) (history string, ok bool) {
 func lacksSection(answer string) bool { return strings.Contains(answer, "not supported") }
 
 // sendLeases sends a SET NX for each request, whose args are the string and its TTL in milliseconds. It
-// sets missing if the key was missing and has the string now. It reports no error, because the lookup
-// script decides about all other keys, also if the client has repeated a SET that had succeeded.
+// sets missing if the key was missing and has the string now. It reports only that Redis gave no answer, because the
+// lookup script decides about all other keys, also if the client has repeated a SET that had succeeded.
 func (h *hub) sendLeases(ctx context.Context, _ *redis.Client, calls [][]*request) {
 	requests := slices.Concat(calls...)
 	pipe := h.client.Pipeline()
@@ -75,7 +75,11 @@ func (h *hub) sendLeases(ctx context.Context, _ *redis.Client, calls [][]*reques
 	execute(ctx, pipe)
 
 	for i, r := range requests {
-		r.missing = sets[i].Err() == nil
+		err := sets[i].Err()
+		r.missing = err == nil
+		if !rejected(err) {
+			r.err = err
+		}
 	}
 }
 
