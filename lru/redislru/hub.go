@@ -68,6 +68,7 @@ func newHub(client redis.UniversalClient) *hub {
 	h.leases = h.newShuttle(h.sendLeases)
 	h.lookups = h.newShuttle(h.sendLookups)
 	h.fills = h.newShuttle(h.sendFills)
+	h.fills.free = 1
 	h.deletions = h.newShuttle(h.sendDeletions)
 	h.appends = h.newShuttle(h.sendAppends)
 	h.appends.oneKey = true

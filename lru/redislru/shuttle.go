@@ -25,6 +25,8 @@ type shuttle struct {
 	send func(ctx context.Context, node *redis.Client, calls [][]*request)
 	// oneKey is true if all requests of a call have the same key.
 	oneKey bool
+	// free is freeTrips, unless no caller waits for this kind of call. Then fewer and fuller trips cost less.
+	free int
 
 	mu    sync.Mutex
 	lanes map[route]*lane // only those with a trip
@@ -74,7 +76,7 @@ type lane struct {
 }
 
 func (h *hub) newShuttle(send func(context.Context, *redis.Client, [][]*request)) *shuttle {
-	return &shuttle{hub: h, send: send, lanes: map[route]*lane{}}
+	return &shuttle{hub: h, send: send, free: freeTrips, lanes: map[route]*lane{}}
 }
 
 // do sends one or more requests, and waits for them up to the timeout, which includes the wait for a trip.
@@ -159,7 +161,7 @@ func (s *shuttle) join(to route, c call) *trip {
 	t.add(c)
 	t.keys += keys
 	t.bytes += bytes
-	if l.underWay < freeTrips || t.keys == maxTripKeys {
+	if l.underWay < s.free || t.keys == maxTripKeys {
 		go s.run(l, l.depart())
 	} else {
 		s.limitWait(l, c)

@@ -104,6 +104,17 @@ func TestFewCallsDoNotWait(t *testing.T) {
 	})
 }
 
+func TestFillsShareTheirSecondTrip(t *testing.T) {
+	withFarNode(t, 20*time.Millisecond, func(t *testing.T, n *farNode) {
+		n.free = newHub(nil).fills.free
+		n.occupy()
+		n.callers.Wait()
+		require.Len(t, n.sent, 2)
+		assert.Zero(t, n.sent[0].at)
+		assert.Equal(t, gatherPerTrip, n.sent[1].at)
+	})
+}
+
 func TestWhenASharedTripLeaves(t *testing.T) {
 	const µs = time.Microsecond
 	for name, x := range map[string]struct {
