@@ -18,6 +18,7 @@ const (
 	million = 1_000_000
 	rate    = 0.01
 	mixes   = "distkit mixes the hash again, so integer ids and weak hashes are safe to pass"
+	reports = "distkit mixes the hash again, and reports whether the key was new"
 )
 
 // Suite returns the comparisons for package bloom.
@@ -82,7 +83,7 @@ func contains(size string, n int) bar.Row {
 
 // add needs no new keys, because these filters do the same work for known ones.
 func add(size string, n int) bar.Row {
-	return bar.Row{Name: "`AddString`, " + size + " keys", Note: "distkit mixes the hash again, and reports whether the key was new", Ours: func() bar.Op {
+	return bar.Row{Name: "`AddString`, " + size + " keys", Note: reports, Ours: func() bar.Op {
 		f, keys := filter(members(n)), bar.Uniform(n)
 		return func(i int) uint64 { return bar.Count(f.AddString(keys.String(i))) }
 	}, Peers: bar.Peers{"parquet-go": func() bar.Op {
@@ -146,7 +147,7 @@ var addHashes = bar.Row{Name: "`AddHashes` of 1,000, 10 million keys", Ours: fun
 	})
 }}}
 
-var concurrent = bar.Row{Name: "`Concurrent.AddString`, mostly known keys, 2 goroutines", Goroutines: 2, Ours: func() bar.Op {
+var concurrent = bar.Row{Name: "`Concurrent.AddString`, mostly known keys, 2 goroutines", Goroutines: 2, Note: reports, Ours: func() bar.Op {
 	f, keys := bar.Must(bloom.NewConcurrent(million, rate)), bar.Uniform(million)
 	return func(i int) uint64 { return bar.Count(f.AddString(keys.String(i))) }
 }, Peers: bar.Peers{"blobloom": func() bar.Op {
