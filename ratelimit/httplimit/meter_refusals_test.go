@@ -262,3 +262,13 @@ func TestFewRequestsWaitForASlot(t *testing.T) {
 		assert.Zero(t, waiters(hurried, m.handler(t, streaming)))
 	})
 }
+
+// The request has passed the rate, the slots and the first meter when the monthly quota refuses it.
+func TestARefusedRequestGivesBackWhatItTook(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMetered(t)
+		m.amount.Store(50)
+		require.Equal(t, http.StatusTooManyRequests, get(m.handler(t, costs(t, 1)), "/alice", "Estimate", "100").Code)
+		assert.Equal(t, [4]int64{}, m.used("alice"))
+	})
+}

@@ -142,6 +142,16 @@ func TestRolloutOfALongerWindow(t *testing.T) {
 	}
 }
 
+// The old limit is parked while the larger limit decides, so a server with the old limit finds all events counted.
+func TestRolloutCountsAgainstTheOldLimit(t *testing.T) {
+	_, c, _ := startMini(t)
+	old := newLimiter(t, c, ratelimit.PerHour(100), redislimit.WithoutDenyCache())
+	updated := newLimiter(t, c, ratelimit.PerHour(1000), redislimit.WithoutDenyCache())
+	assert.EqualValues(t, 97, must[ratelimit.Result](t)(old.Decide(ctx, "alice", 3)).Remaining)
+	assert.EqualValues(t, 947, must[ratelimit.Result](t)(updated.Decide(ctx, "alice", 50)).Remaining)
+	assert.EqualValues(t, 47, must[ratelimit.Result](t)(old.Decide(ctx, "alice", 0)).Remaining)
+}
+
 // The fallback knows at once what a larger limit leaves.
 func TestFallbackOfALargerLimit(t *testing.T) {
 	m, c, _ := startMini(t)
@@ -153,6 +163,25 @@ func TestFallbackOfALargerLimit(t *testing.T) {
 	granted, _, err := l.TakeUpTo(ctx, "alice", 1e9)
 	assert.ErrorIs(t, err, redislimit.ErrUnavailable)
 	assert.EqualValues(t, 997, granted)
+}
+
+// While Redis is down, the limit of a day gives way to a limit of a second, and returns. The fallback has parked it.
+func TestFallbackParksALimit(t *testing.T) {
+	m, c, _ := startMini(t)
+	m.SetError("LOADING")
+	daily := ratelimit.PerDay(100)
+	l := newLimiter(t, c, daily, redislimit.WithFallback(1))
+	take := func(n int64) int64 {
+		granted, _, err := l.TakeUpTo(ctx, "alice", n)
+		require.ErrorIs(t, err, redislimit.ErrUnavailable)
+		return granted
+	}
+	require.EqualValues(t, 30, take(30))
+	require.NoError(t, l.SetLimit(ratelimit.PerSecond(100_000)))
+	require.EqualValues(t, 20, take(20))
+	time.Sleep(time.Millisecond) // the fast bucket is full again, so only the parked limit knows these events
+	require.NoError(t, l.SetLimit(daily))
+	assert.EqualValues(t, 50, take(100))
 }
 
 // While servers have different limits, each decision still take one command.

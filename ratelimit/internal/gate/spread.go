@@ -15,36 +15,41 @@ import (
 //
 // All refused requests of a key have the same RetryAfter, which is the time of the next token. Example: 300
 // clients are refused at 10 events a second. If all came back after 100 ms, one would pass, and after five
-// attempts 295 would have given up. With the rules below, a crowd of 1,000 calls of httplimit's transport
-// at 100 a second all pass, instead of about 410. Of 300 calls of grpc-go, all pass instead of 120.
+// retries 295 would have given up.
 //
-// Each remedy below mends what the earlier ones leave. In parentheses is the test that fails without it.
-// These two are in this file:
+// A refusal that names no time, and leaves each client to its own backoff, serves a crowd poorly too. At 100
+// events a second, about 410 of 1,000 calls of httplimit's transport then pass, and about 120 of 300 calls of
+// grpc-go whose backoff begins at 10 ms. With the rules below, all pass.
 //
-//  1. A Gate remembers up to when it has promised the tokens of a key, and gives each refused request the
-//     next token: after 100 ms, 200 ms and so on (httplimit: TestRetryAfterOfACrowd).
+// Each remedy mends what the earlier ones leave. In parentheses is the test that fails without it. These two
+// are in this file:
+//
+//  1. A Gate promises each refused request a token of its own: the first is told 100 ms, the second 200 ms and
+//     so on. For that, it remembers up to when the tokens of a key are promised (httplimit: TestRetryAfterOfACrowd).
 //  2. A promise reserves nothing, and many clients never come back. In a lasting overload the promises
 //     would run ever further ahead, so they end at a horizon of 5 s (grpclimit: TestPushbackAfterAFlood).
 //
-// retrySeconds of httplimit has only whole seconds. Beyond the horizon it names a random second, or 5 s if
-// the limit is 60 a minute or less. It adds:
+// retrySeconds in httplimit/problem.go can name only whole seconds. When all tokens within the horizon are
+// promised, it names a random second from 1 to 5. For a slow limit, of 60 a minute or less, it then names 5 s, or
+// the next token if that is later. It adds:
 //
-//  3. Clients that are told the same second come back together. So a second is promised to at most one
-//     burst of them (TestCrowdDoesAsWellAsWithoutRetryAfter).
-//  4. If all further clients of a slow limit were told 5 s, those that cannot wait so long would leave every
-//     token unused. So every fourth is told the next token (TestRetryAfterOfACrowdAtSlowLimits).
-//  5. When the answers of a store vary in speed, a lone client seems to stand behind its own last promise.
-//     So a delay below half the time of a token is dropped (TestLoneClientIsToldTheExactTime).
+//  3. Clients that are told the same second come back together, and only a burst of them can pass. So with 100
+//     events a second and a burst of 30, a second is promised to 30 clients (TestCrowdDoesAsWellAsWithoutRetryAfter).
+//  4. If a slow limit told all clients without a promise 5 s, and none could wait so long, its tokens would stay
+//     unused. So every fourth of these clients is told the next token (TestRetryAfterOfACrowdAtSlowLimits).
+//  5. When the answers of a store vary in speed, a lone client of a slow limit seems to stand behind its own last
+//     promise, and may be told a second too much. So a promise that is at most half the time of a token after the
+//     next token counts as the next token (TestLoneClientIsToldTheExactTime).
 //
-// refusal.spread of grpclimit adds:
+// refusal.spread in grpclimit/refusal.go adds:
 //
-//  6. Beyond the horizon it names no time, because any time would only keep the call open. The client's own
-//     backoff applies (TestPushbackAfterAFlood).
-//  7. That backoff ends long before a slow limit has its next token. So below 12 a minute, every call is
-//     told the next token (TestCrowdWaitsForTheTokenOfASlowLimit). If a window or an overdraft has to end
-//     first, calls beyond the horizon get a random time within it (TestCrowdWaitsForTheNextWindow).
-//  8. Other servers promise the same tokens. So a call that is refused again gets a random delay, of up to 2,
-//     4 and then 8 s (TestCrowdDoesAsWellAsWithoutPushback).
+//  6. When all tokens within the horizon are promised, it names no time, because any time would only keep the
+//     call open. The client's own backoff applies (TestPushbackAfterAFlood).
+//  7. That backoff may be spent long before the key has a token again. So below 12 events a minute, every call is
+//     told the next token (TestCrowdWaitsForTheTokenOfASlowLimit). And if a window or an overdraft has to end first,
+//     a call without a promise is told a random time within 5 s after that end (TestCrowdWaitsForTheNextWindow).
+//  8. Other servers promise the same tokens. So a call that is refused again gets a further random delay, of up
+//     to 2, 4 and then 8 s (TestCrowdDoesAsWellAsWithoutPushback).
 
 // schedule holds the end of the promises for recently refused keys. Its size is fixed, so that a flood
 // of keys takes no memory. A key that has lost its entry to another one gets the next token, as if it

@@ -39,28 +39,33 @@ const maxMeters = 16
 // Stack admits a request by all its limiters or by none. It is safe for concurrent use.
 //
 // The limiters have no common transaction, and each question may be a round trip to Redis. Example: a key
-// has a rate, 4 slots and a monthly quota. The quota is used up, and the client sends 1,000 requests a
-// second. Each request would take an event and a slot, be refused, and give both back: five round trips.
+// has a rate, 4 slots and a meter, which is a monthly quota. The quota is used up, and the client sends 1,000
+// requests a second. Each request would take an event and a slot, be refused by the quota, and give the event
+// and the slot back: five round trips.
 //
 // Each remedy below mends what the earlier ones leave. In parentheses is the test of httplimit that fails
 // without it.
 //
-//  1. A refused request gives back what it took from the earlier stages
-//     (TestAQuotaIsUsedUpOnlyWithoutOpenRequests).
-//  2. A flood would cost those refunds each time. So refusers remembers the stage that refused the key last,
-//     and the next request asks that stage first (TestFloodCostsOneRefund).
+//  1. A refused request must cost the client nothing. So it gives back what it took from the earlier stages
+//     (TestARefusedRequestGivesBackWhatItTook).
+//  2. A flood would cost those refunds each time. So the field refusers remembers the stage that refused the
+//     key last, and the next request asks that stage first (TestFloodCostsOneRefund).
 //  3. A client may be back before the slot of its last request is freed. So awaitSlot waits up to 50 ms
-//     (TestAClientWithinItsSlotsIsServed), but not during a flood (TestFewRequestsWaitForASlot).
-//  4. Because of 2, a request may have passed a meter before it waits, and that answer gets old. So the request
-//     begins again in the usual order before it waits for the rate (TestRequestsThatWaitAskTheMeterAfterwards)
-//     or for a slot (TestARequestThatWaitsForASlotAsksTheMeterAfterwards). A request that need not wait keeps
-//     the early answer, so right after a refusal the meter can be overdrawn by one further stream.
-//  5. A quota may be full of estimates that will soon be refunded. So if the key has open requests, shorten
-//     lowers RetryAfter to a few seconds. UsedUp sees that it differs from ResetAfter, and the client is told
-//     to retry (TestAQuotaIsUsedUpOnlyWithoutOpenRequests).
-//  6. Because of 2, the slots have usually not been asked when 5 needs their answer. So shorten asks them, and
-//     peeks keeps the answer for a second (TestAFloodOnAQuotaSeldomAsksTheSlots), or until the quota
-//     changes (TestARefusalFollowsAChangeOfTheQuotaAtOnce).
+//     (TestAClientWithinItsSlotsIsServed). A flood must not pile up there, so a request does not wait if the
+//     slots refused the key last, or if as many requests wait as the key has slots (TestFewRequestsWaitForASlot).
+//  4. Because of 2, a request may have passed a meter before it waits, and other requests may use that meter up
+//     meanwhile. So the request begins again in the usual order if it is allowed to wait for the rate
+//     (TestRequestsThatWaitAskTheMeterAfterwards), or finds no free slot
+//     (TestARequestThatWaitsForASlotAsksTheMeterAfterwards). Any other request keeps the early answer. So right
+//     after a refusal, each slot may admit one further request to a meter that has just been used up.
+//  5. A quota may be full of the estimates of open requests, which will soon be refunded. Its refusal lasts until
+//     the period ends, and Gate.UsedUp would tell the client to give up. So if the key has open requests, shorten
+//     lowers RetryAfter to between 2 and 5 s (TestAQuotaIsUsedUpOnlyWithoutOpenRequests). Gate.UsedUp then sees
+//     that RetryAfter differs from ResetAfter, and the client is told to retry.
+//  6. Only the slots know whether a key has open requests, and because of 2 they have usually not been asked. So
+//     shorten asks them (the same test). During a flood, the field peeks keeps their answer for a second
+//     (TestAFloodOnAQuotaSeldomAsksTheSlots), or until the remaining events of the quota change
+//     (TestARefusalFollowsAChangeOfTheQuotaAtOnce).
 type Stack struct {
 	config StackConfig
 	gates  []*Gate // indexed by Stage; the gate of the slots has no Decider

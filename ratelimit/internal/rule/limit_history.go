@@ -11,28 +11,35 @@ import (
 // that applied for a moment. Example: a key has 900 left of 1,000 a day. It gets 100 a day, uses 30, and
 // gets 1,000 a day again. With Plans it then has 870 left, and after SetLimit 70.
 //
-// Each remedy below mends what the earlier ones leave. In parentheses is the test that fails without it, in
-// package ratelimit or redislimit.
+// The debt of a limit is the events that a key has used, and that the limit has not yet given back. Each remedy
+// below mends what the earlier ones leave. In parentheses is the test that fails without it, which is in package
+// ratelimit unless redislimit is named.
 //
-//  1. A new limit continues the old limit with the same period, or the only one. It keeps the tokens, up to
-//     its burst (Convert; TestPlansCannotBeGamed).
+//  1. A new limit continues the old limit with the same period, or with any period if one limit replaces one. A
+//     bucket keeps its tokens, up to the new burst, and a window keeps its counts (Convert; TestSetLimit).
 //  2. A new limit with nothing to continue would start full. So it begins with as many used events as the
-//     old limit that has the most (maxUsed; TestNewLimitsBeginWithTheUsage).
-//  3. A small or fast limit is soon full again, and would then return a large limit full too. So the old debt
-//     stays in a history as Replaced, and counts against later limits (Recall; TestReturningLimitKnowsTheDebt).
+//     old limit that has used the most (maxUsed; redislimit: TestNewLimitsBeginWithTheUsage).
+//  3. A client could use up 100 a day, switch to 100 a second, and switch back a second later with a full bucket.
+//     So the old debt stays in a history as Replaced, and counts against later limits (Recall;
+//     TestReturningLimitKnowsTheDebt).
 //  4. The debt of a slow limit lasts for days, and would empty a fast bucket at every change. So it does not
 //     count against a faster limit (outpaces; TestLargerLimitLeavesNoLess).
-//  5. A limit that nothing continues would miss the events until it returns. So it is Parked, and goes on
-//     counting (TestPlansParkALimit).
-//  6. By 1, a failed lookup of the plan would leave the customer of the example 70. So a plan's limit is parked
-//     also if a smaller limit continues it, and returns with its own count (TestSmallerPlanInBetweenTakesNothing).
-//  7. A small limit that was parked would be used up by the traffic of the large plan, and refuse everything at
-//     the next failed lookup. So it is only Replaced (covers; TestSmallerPlanDoesNotKeepCounting).
+//  5. If the new plan has no daily limit, the old daily limit would miss all events until it returns. So a limit
+//     that nothing continues is Parked: it refuses nothing, but goes on counting (TestPlansParkALimit, and without
+//     plans redislimit: TestFallbackParksALimit).
+//  6. By 1, a failed lookup that returns the small plan would leave the customer of the example 70 events. So a
+//     plan's limit is parked also if a smaller limit continues it, and returns with its own count (redislimit:
+//     TestSmallerPlanInBetweenTakesNothing).
+//  7. If the small limit were parked in turn, the traffic of the large plan would use it up, and it would refuse
+//     everything at the next failed lookup. So a limit whose successor is at least as large and as fast is only
+//     Replaced (covers; redislimit: TestSmallerPlanDoesNotKeepCounting).
 //
-// bucket.lua of redislimit does the same for plans, and TestPlanChangesAreLikeLocalOnes compares the two. For a
-// redislimit.Limiter it has another rule, because servers with the old and the new limit take turns on a key
-// during a rollout. By 1, the larger limit would never get its further events. So a limit keeps the number of
-// used events instead of the tokens, and all old limits are parked (TestRolloutOfALargerLimit).
+// bucket.lua of redislimit does the same for plans, and TestPlanChangesAreLikeLocalOnes there compares the two. For a
+// redislimit.Limiter the script has other rules, because servers with the old and the new limit take turns on a key
+// during a rollout. Example: a key has used 3 of 100 an hour, and some servers get 1,000 an hour. By 1, they would find
+// only 97 events. So a larger limit keeps the number of used events instead of the tokens, and has 997
+// (TestRolloutOfALargerLimit). And every old limit is parked, so that the old servers find the events of the new
+// servers counted (TestRolloutCountsAgainstTheOldLimit).
 
 // Debt is a rule with its state.
 //
