@@ -15,34 +15,39 @@ const (
 //
 // Too few sends are slow: 3,000 hints of 20 ms take a minute one after the other. Too many fill the queue of
 // an owner that has just returned, so that its own callers miss their deadlines. For example, an owner has ten
-// workers, and a send takes 50 ms. That is the base. With 20 sends at a time, each takes 100 ms, and so does
-// each call of the owner's users, while the hints arrive no sooner.
+// workers, and a send that need not wait takes 50 ms. That time is called the base. With 20 sends at a time, each
+// takes 100 ms, and so does each call of the owner's users, while the hints arrive no sooner.
 //
-// So the limit begins at 1, and grows by 1 after that many successes. Three signs of an overload halve it.
-// They are in the order in which they appear, each with the test that fails without it:
+// So the limit begins at 1, and grows slowly up to 64: a limit of 5 becomes 6 after five successes. The times of the
+// sends are judged in samples, each of as many sends as the limit, and at least 8. Three signs of an overload halve
+// the limit. They are in the order in which they appear, each with the test that fails without it:
 //
 //  1. A standing queue, as in CoDel: even the fastest send of a sample took more than 1.5 times the base,
 //     so 75 ms in the example (TestReplayKeepsTheOwnersQueueShort). A lower threshold would take group
 //     commit for a queue, because there a lone write takes one fsync, and concurrent writes up to two
 //     (TestReplayTakesGroupCommitForNoQueue). A wait of up to 5 ms never counts (TestReplayIgnoresAHarmlessDelay).
-//  2. Two failures in a row, while the limit is above 8. If the owner's queue was full from the start, all
-//     sends take equally long, and only its refusals show that (TestReplayHoldsBackForAnOwnerThatSheds).
-//  3. A timeout, which ends the replay, so that the next replay begins with half the limit. It comes last,
-//     because the owner's users have shorter deadlines and have failed by then (TestReplayHalvesItsPaceAfterATimeout).
+//  2. Two failures in a row that are not marked as [Refused], while the limit is above 8. If the owner's queue was
+//     full from the start, all sends take equally long, and only errors such as status 503 show the overload
+//     (transfer.settle; TestReplayHoldsBackForAnOwnerThatSheds).
+//  3. A timeout. It ends the replay, and the next replay begins with half the limit (transfer.settle;
+//     TestReplayHalvesItsPaceAfterATimeout). This sign comes too late to be the only one, because the owner's users
+//     have shorter deadlines and have failed by then.
 //
 // The first sign needs the right base, which begins as the mean of the first sample. Two rules correct it:
 //
-//   - It falls to the mean of a faster sample. If the replay began while the owner was busy, the base may be
-//     500 ms, which hides any queue (TestReplayCorrectsABaseFromABusyOwner). But a sample may also be fast
-//     because its hints are small, and as the base it would make all others seem queued. So the base falls
-//     only after a queue, or while the limit is at most 8 (TestReplayTakesNoiseForNoQueue).
-//   - It rises if a single send at a time still seems to wait. The owner has then become slower, or the hints
-//     larger. If sends go from 50 to 90 ms, the base goes to 60 ms, a quarter of the way, and so on until the
-//     limit grows again (TestReplayTakesNoiseForNoQueue).
+//   - If the replay began while the owner was busy, the base may be 500 ms, which hides any queue. So the base falls
+//     to the mean of a faster sample. But a sample may also be fast because its hints are small, and as the base it
+//     would make all other hints seem queued (TestReplayTakesNoiseForNoQueue). So the base falls only while the
+//     limit is at most 8 (TestReplayCorrectsABaseFromABusyOwner), or right after a sample that showed a queue
+//     (TestBaseFallsAfterAQueue). If the owner of the example stays busy until the limit has passed 8, the base may
+//     therefore stay at 500 ms: the limit reaches 64, and each send waits 270 ms.
+//   - If the limit is down to 1 and the sends still seem to wait, the owner has become slower, or the hints larger.
+//     So the base rises by a quarter of the difference with each such sample: if sends go from 50 to 90 ms, the base
+//     goes to 60 ms, and the limit grows again (TestReplayTakesNoiseForNoQueue).
 //
-// Group commit can still look like a queue, if a few fast fsyncs have set the base. With a standard deviation of
-// 30 %, that slows about one replay in five, by up to ten times. A threshold of 1.75 would nearly end that, but
-// would let more calls of a busy owner miss their deadlines.
+// Group commit can still look like a queue, if a few fast fsyncs have set the base. If the time of an fsync has a
+// standard deviation of 30 %, that slows about one replay in five, by up to ten times. A threshold of 1.75 would nearly
+// end that, but would let more calls of a busy owner miss their deadlines.
 type concurrency struct {
 	limit  int
 	round  int           // successes since the limit last changed
