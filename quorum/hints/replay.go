@@ -75,7 +75,8 @@ func WithJitter(d time.Duration) ReplayOption {
 // WithDeadLetters sets a function that gets each hint that is given up, with the reason.
 // This is the last error after the given number of failed attempts, at least 1, or
 // [ErrExpired] if the hint is older than the window. The hint is deleted when f returns
-// nil. By default a hint is tried until it expires, and is then deleted without a report.
+// nil. Otherwise a later replay passes it to f again. By default a hint is tried until it
+// expires, and is then deleted without a report.
 //
 // An attempt counts if the owner was reachable: another hint was delivered in the same
 // replay, or the error is marked by [Refused]. The count starts again after a restart.
@@ -168,6 +169,7 @@ type pace struct {
 	limit    int            // the number of concurrent sends to begin with; 0 means one
 	start    uint64         // begin after this id, because the hints up to it failed last time
 	overdue  uint64         // the hints up to this id have had their first chance to expire
+	rejected uint64         // give overdue hints after this id their next chance first, so that each gets its turn
 	refused  uint64         // try refused hints after this id first, so that each gets its turn
 	attempts map[uint64]int // the number of failed attempts of each hint that the owner refused
 }

@@ -160,14 +160,14 @@ func TestHintsForADeadOwnerExpire(t *testing.T) {
 	}
 }
 
-// The function is down for 50 s, and always rejects the first hint. A hint arrives each second.
+// The function is down for 50 s, and always rejects the first hint and the 21st. A hint arrives each second.
 func TestAFailingDeadLetterFunctionGetsNoBacklogOfADeadOwner(t *testing.T) {
 	s := filled(t, 0)
 	var second, calls int
 	var down bool
 	dead := hints.WithDeadLetters(3, func(h hints.Hint, _ error) error {
 		calls++
-		if down || h.Key == "0" {
+		if down || h.Key == "0" || h.Key == "20" {
 			return errors.New("rejected")
 		}
 		return nil
@@ -185,14 +185,17 @@ func TestAFailingDeadLetterFunctionGetsNoBacklogOfADeadOwner(t *testing.T) {
 
 	down = true
 	replay(60, refused)
-	require.Equal(t, 50+49, calls, "each of 50 overdue hints once, and the oldest again in each later replay")
+	require.Equal(t, 50+49+48, calls, "each of 50 overdue hints once, and two of them again in each later replay")
 
 	down = false
 	replay(100, refused)
-	require.Len(t, pending(s, "a"), 50+10, "a rejected hint does not keep further hints from expiring")
+	require.Len(t, pending(s, "a"), 2+10, "a rejected hint keeps no other hint from expiring")
 
 	replay(2, nil)
-	require.Len(t, pending(s, "a"), 1, "once the owner is back, the function gets all rejected hints again")
+	require.Len(t, pending(s, "a"), 2)
+	calls = 0
+	replay(1, nil)
+	require.Equal(t, 2, calls, "once the owner is back, the function gets all rejected hints again")
 }
 
 // foreign is a Store of a type that is not from the package.

@@ -37,6 +37,7 @@ type transfer struct {
 	partial   bool      // set by settle: a failed send has left some hints without their turn
 	refused   uint64    // the id of the last hint sent that the owner had refused before
 	overdue   uint64    // the highest id of a hint that is older than the window
+	rejected  uint64    // the id of the hint at which expire has ended the backlog, or 0
 	err       error     // the first error from the store or the context
 	expireErr error     // the first error from the user's function for an expired hint
 }
@@ -234,7 +235,13 @@ func (t *transfer) stop(err error) bool {
 // finish stores the state for the next replay, gives up hints that have failed too often,
 // and returns the first remaining error.
 func (t *transfer) finish() error {
-	next := pace{limit: t.resume, overdue: t.overdue, refused: cmp.Or(t.refused, t.state.refused), attempts: t.state.attempts}
+	next := pace{
+		limit:    t.resume,
+		overdue:  t.overdue,
+		rejected: t.rejected,
+		refused:  cmp.Or(t.refused, t.state.refused),
+		attempts: t.state.attempts,
+	}
 	if next.attempts == nil {
 		next.attempts = make(map[uint64]int)
 	}
@@ -294,15 +301,20 @@ func (t *transfer) remove(id uint64, how func(countingStore, string, uint64) err
 func (t *transfer) expire(h Hint) {
 	t.overdue = max(t.overdue, h.ID)
 	// A function that keeps failing would get the whole backlog of a dead owner again in each replay. So after
-	// its first failure, it gets only the hints that have become overdue since the last replay.
+	// its first failure, the backlog continues where it ended in the last replay, and ends at the next failure.
+	// If it began with the oldest hint each time, one hint that the function never takes would block all others.
 	ownerWasDown := t.state.start > 0
-	if ownerWasDown && t.expireErr != nil && h.ID <= t.state.overdue {
+	inBacklog := ownerWasDown && t.expireErr != nil && h.ID <= t.state.overdue
+	if inBacklog && (h.ID <= t.state.rejected || t.rejected > 0) {
 		return
 	}
 
 	if t.dead != nil {
 		if err := t.dead.take(h, ErrExpired); err != nil {
 			t.expireErr = cmp.Or(t.expireErr, errors.Join(ErrExpired, err))
+			if inBacklog {
+				t.rejected = h.ID
+			}
 			return
 		}
 	}
