@@ -167,7 +167,8 @@ func WithSoft(extra ratelimit.Limit) Option {
 // other Decider is asked for several requests at once when it has events left for all of them.
 //
 // With a limiter in a store, each wait is up to a tenth longer, at random. Otherwise the server nearest to
-// the store would get all events of a busy key. A limit with a burst of 1 loses about 5 % by that. Any Decider
+// the store would get all events of a busy key. It still gets most of them if the waits are short: at 100 events
+// a second, a lead of 1 ms is enough. A limit with a burst of 1 loses about 5 % by the longer waits. Any Decider
 // other than a ratelimit.Keyed, Plans or Quotas counts as a store, even a type of yours that wraps a Keyed.
 //
 // Choose max below the time that clients wait. Otherwise a lasting overload serves each request just
@@ -207,9 +208,12 @@ func WithFailOpen() Option { return func(c *config) { c.failOpen = true } }
 // WithLegacyHeaders adds the headers X-RateLimit-Limit, X-RateLimit-Remaining and
 // X-RateLimit-Reset. The last one is the number of seconds until the whole limit is available.
 //
-// These headers hold one limit. A refusal shows the limit that has refused, which may be a meter. A request
-// that passes shows the rate, because a meter counts in another unit and includes estimates. Of nested
-// middlewares it shows the rate with the fewest events left, and prefers an enforced rate to WithShadow.
+// These headers hold one limit. A refusal shows the limit that has refused, which may be a meter, and so does a
+// request that passes only because of WithShadow. Any other request shows the rate, because a meter counts in
+// another unit and includes estimates.
+//
+// Of nested middlewares with this option, a request that passes shows the rate with the fewest events left, and
+// prefers an enforced rate to WithShadow. So give WithUnixReset to all of them or to none.
 func WithLegacyHeaders() Option { return func(c *config) { c.legacy = true } }
 
 // WithUnixReset does the same as WithLegacyHeaders, but writes X-RateLimit-Reset as a Unix time
