@@ -12,7 +12,8 @@ import (
 type shownKey struct{}
 
 // passLegacy writes the headers of WithLegacyHeaders for a request that passes with c. They hold one limit,
-// so those of an outer middleware stay if its rate binds sooner. A shadow limit never binds.
+// so they show the rate of an outer middleware if that binds sooner. A shadow limit never binds, nor does a
+// rate that WithSoft has let the request exceed.
 func (p *policy) passLegacy(h http.Header, c *resultContext) {
 	if !p.legacy {
 		return
@@ -21,10 +22,11 @@ func (p *policy) passLegacy(h http.Header, c *resultContext) {
 	// A handler may send a request of its own through a middleware, with its context and another answer.
 	nested = nested && len(h["X-Ratelimit-Remaining"]) > 0
 	if nested && (p.shadow || bindsSooner(*outer, c.result)) {
+		p.legacyHeaders(h, *outer) // again, because only one of the two may have WithUnixReset
 		return
 	}
 	p.legacyHeaders(h, c.result)
-	c.shown = !p.shadow
+	c.shown = !p.shadow && c.result.Allowed
 }
 
 // bindsSooner reports whether a has fewer events left than b, or as many for a longer time.

@@ -68,6 +68,8 @@ func TestLegacyHeadersShowTheLimitThatBinds(t *testing.T) {
 			"an inner meter":    {limit(ratelimit.Unlimited), limit(large, meter(small)), [3]string{"60", "59", "1"}},
 			"an outer shadow":   {limit(small, httplimit.WithShadow()), limit(large), [3]string{"60", "59", "1"}},
 			"an inner shadow":   {limit(large), limit(small, httplimit.WithShadow(), costs(4)), [3]string{"60", "59", "1"}},
+			"beyond a soft one": {limit(small, httplimit.WithSoft(large), costs(4)), limit(large), [3]string{"60", "59", "1"}},
+			"an inner format":   {limit(small), limit(large, httplimit.WithUnixReset()), [3]string{"3", "2", "946684820"}},
 			"a later reset":     {limit(ratelimit.PerHour(3)), limit(small), [3]string{"3", "2", "1200"}},
 			"a later inner one": {limit(small), limit(ratelimit.PerHour(3)), [3]string{"3", "2", "1200"}},
 			"the one to refuse": {limit(small), limit(large, costs(61)), [3]string{"60", "60", "0"}},
