@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -253,6 +254,32 @@ func TestCloseDoesNotWaitForTheLeaseOfACanceledCaller(t *testing.T) {
 	_, err := c.Get(ctx, "a")
 	require.ErrorIs(t, err, context.Canceled)
 	assert.NoError(t, c.Close(ctx))
+}
+
+// failingLeases is a hook that fails each trip for leases.
+type failingLeases struct {
+	aroundLeases
+	err error
+}
+
+func (f failingLeases) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		if cmds[0].Name() == "set" {
+			return f.err
+		}
+		return next(ctx, cmds)
+	}
+}
+
+func TestTheScriptFollowsAFailedSetUnlessThatTimedOut(t *testing.T) {
+	t.Parallel()
+	for failure, want := range map[error]error{io.EOF: nil, os.ErrDeadlineExceeded: ErrUnavailable} {
+		client := startRedis(t).client()
+		client.AddHook(failingLeases{err: failure})
+		c := open(t, client, newTable(), twoLevels)
+		err := c.server.lease(t.Context(), []*record{{key: "a", vacant: "1 - "}}, 1, "token", time.Minute)
+		assert.ErrorIs(t, err, want, "after %v", failure)
+	}
 }
 
 func TestTheErrorOfAKeyFailsOnlyItsCaller(t *testing.T) {

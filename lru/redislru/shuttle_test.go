@@ -271,7 +271,9 @@ func TestOneBurstOfReadsShowsTheSizeOfValues(t *testing.T) {
 		h := &hub{plain: new(redis.Client)}
 		h.reads = h.newShuttle(func(_ context.Context, _ *redis.Client, calls [][]*request) {
 			time.Sleep(time.Second)
-			calls[0][0].reply = make([]byte, size)
+			if r := calls[0][0]; r.key == "a" {
+				r.reply = make([]byte, size)
+			}
 		})
 		s := &server{hub: h, timeout: time.Minute, life: t.Context()}
 
@@ -285,5 +287,11 @@ func TestOneBurstOfReadsShowsTheSizeOfValues(t *testing.T) {
 		}
 		callers.Wait()
 		assert.InEpsilon(t, size, s.valueSize.Load(), 0.05)
+
+		for range 30 {
+			_, err := s.read(t.Context(), []string{"missing"}, 1)
+			require.NoError(t, err)
+		}
+		assert.InEpsilon(t, size, s.valueSize.Load(), 0.05, "after misses")
 	})
 }
