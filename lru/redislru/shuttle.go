@@ -15,7 +15,7 @@ import (
 //
 //	A call joins only a trip that is not sent yet, so Redis runs its commands after the call has begun.
 //
-// A call is sent at once while fewer than freeTrips are under way to its node. Further calls gather in an
+// A call is sent at once while fewer than shuttle.free trips are under way to its node. Further calls gather in an
 // open trip, which leaves when another trip returns, when it is full, or after gatherPerTrip for each trip
 // under way. So a call never waits for a whole round trip to a distant Redis, and under load the trips grow
 // faster than their number. Nodes have separate trips, so a node that hangs delays only its own keys.

@@ -12,8 +12,8 @@ import (
 type shownKey struct{}
 
 // passLegacy writes the headers of WithLegacyHeaders for a request that passes with c. They hold one limit,
-// so they show the rate of an outer middleware if that binds sooner. A shadow limit never binds, nor does a
-// rate that WithSoft has let the request exceed.
+// so they show the rate of an outer middleware if that binds sooner. A shadow limit never binds, nor does an
+// outer rate that WithSoft has let the request exceed.
 func (p *policy) passLegacy(h http.Header, c *resultContext) {
 	if !p.legacy {
 		return

@@ -213,7 +213,7 @@ func WithFailOpen() Option { return func(c *config) { c.failOpen = true } }
 // another unit and includes estimates.
 //
 // Of nested middlewares with this option, a request that passes shows the rate with the fewest events left, and
-// prefers an enforced rate to WithShadow.
+// prefers an enforced rate to WithShadow. An outer rate that WithSoft has let the request exceed does not count.
 func WithLegacyHeaders() Option { return func(c *config) { c.legacy = true } }
 
 // WithUnixReset does the same as WithLegacyHeaders, but writes X-RateLimit-Reset as a Unix time
