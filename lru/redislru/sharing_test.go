@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -271,9 +272,13 @@ func (f failingLeases) ProcessPipelineHook(next redis.ProcessPipelineHook) redis
 	}
 }
 
-func TestTheScriptFollowsAFailedSetUnlessThatTimedOut(t *testing.T) {
+func TestTheScriptFollowsAFailedSetUnlessRedisIsOutOfReach(t *testing.T) {
 	t.Parallel()
-	for failure, want := range map[error]error{io.EOF: nil, os.ErrDeadlineExceeded: ErrUnavailable} {
+	for failure, want := range map[error]error{
+		io.EOF:                 nil,
+		os.ErrDeadlineExceeded: ErrUnavailable,
+		&net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}: ErrUnavailable,
+	} {
 		client := startRedis(t).client()
 		client.AddHook(failingLeases{err: failure})
 		c := open(t, client, newTable(), twoLevels)

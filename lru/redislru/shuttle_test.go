@@ -288,10 +288,10 @@ func TestOneBurstOfReadsShowsTheSizeOfValues(t *testing.T) {
 		callers.Wait()
 		assert.InEpsilon(t, size, s.valueSize.Load(), 0.05)
 
-		for range 30 {
+		for range 40 {
 			_, err := s.read(t.Context(), []string{"missing"}, 1)
 			require.NoError(t, err)
 		}
-		assert.InEpsilon(t, size, s.valueSize.Load(), 0.05, "after misses")
+		assert.Less(t, s.valueSize.Load(), int64(maxTripBytes/maxTripKeys), "misses fill their trips again")
 	})
 }

@@ -79,9 +79,7 @@ func (s *server) read(ctx context.Context, keys []string, epoch uint64) ([]*reco
 
 	size = int(s.valueSize.Load()) // other reads have returned meanwhile
 	for i, r := range requests {
-		if len(r.reply) > 0 { // a miss says nothing about the size of the next hit
-			size += (len(r.reply) - size) / 8
-		}
+		size += (len(r.reply) - size) / 8 // a miss counts too, or one large hit would keep all later misses apart
 		stamp := strconv.FormatUint(epoch, 10) + " " + r.history + " "
 		switch {
 		case r.history == "":
@@ -97,7 +95,7 @@ func (s *server) read(ctx context.Context, keys []string, epoch uint64) ([]*reco
 
 // lease takes a lease for token on each record, unless it has got a valid state meanwhile, and updates
 // the states. A state stays empty if Redis is full. After an error the states must not be used.
-// lease makes up to three trips. Each has the whole timeout, and the first that times out is the last.
+// lease makes up to three trips. Each has the whole timeout, and the first that cannot reach Redis is the last.
 func (s *server) lease(ctx context.Context, records []*record, epoch uint64, token string, d time.Duration) error {
 	var unusable []string
 	for _, r := range records {
