@@ -3,8 +3,6 @@ package redislru
 import (
 	"context"
 	"errors"
-	"net"
-	"os"
 	"slices"
 
 	"github.com/redis/go-redis/v9"
@@ -58,12 +56,6 @@ func lacksScript(err error) bool {
 func rejected(err error) bool {
 	_, ok := errors.AsType[redis.Error](err)
 	return ok
-}
-
-// outOfReach reports whether err is a timeout or a failed dial, and not just the loss of one connection.
-func outOfReach(err error) bool {
-	op, ok := errors.AsType[*net.OpError](err)
-	return os.IsTimeout(err) || ok && op.Op == "dial"
 }
 
 // redirected reports whether a node of a cluster has answered that another node has the key.

@@ -5,12 +5,10 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -272,13 +270,9 @@ func (f failingLeases) ProcessPipelineHook(next redis.ProcessPipelineHook) redis
 	}
 }
 
-func TestTheScriptFollowsAFailedSetUnlessRedisIsOutOfReach(t *testing.T) {
+func TestTheScriptFollowsASetOnlyIfRedisHasAnswered(t *testing.T) {
 	t.Parallel()
-	for failure, want := range map[error]error{
-		io.EOF:                 nil,
-		os.ErrDeadlineExceeded: ErrUnavailable,
-		&net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}: ErrUnavailable,
-	} {
+	for failure, want := range map[error]error{redis.Nil: nil, io.EOF: ErrUnavailable} {
 		client := startRedis(t).client()
 		client.AddHook(failingLeases{err: failure})
 		c := open(t, client, newTable(), twoLevels)

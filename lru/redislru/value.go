@@ -95,7 +95,7 @@ func (s *server) read(ctx context.Context, keys []string, epoch uint64) ([]*reco
 
 // lease takes a lease for token on each record, unless it has got a valid state meanwhile, and updates
 // the states. A state stays empty if Redis is full. After an error the states must not be used.
-// lease makes up to three trips. Each has the whole timeout, and the first that cannot reach Redis is the last.
+// lease makes up to three trips. Each has the whole timeout, and the first that gets no answer is the last.
 func (s *server) lease(ctx context.Context, records []*record, epoch uint64, token string, d time.Duration) error {
 	var unusable []string
 	for _, r := range records {
