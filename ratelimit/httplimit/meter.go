@@ -190,6 +190,9 @@ func (p *policy) passStacked(w http.ResponseWriter, key string, ticket *gate.Tic
 	for stage := gate.FirstMeter; int(stage) < len(p.stages); stage++ {
 		if result, ok := ticket.Result(stage); ok {
 			p.stages[stage].headers(w.Header(), key, result, new([2]string))
+			if !decided && p.legacy { // the rate has failed open, so only a meter has figures
+				p.legacyHeaders(w.Header(), result)
+			}
 		}
 	}
 	return c

@@ -81,6 +81,10 @@ func TestLegacyHeadersShowTheLimitThatBinds(t *testing.T) {
 			assert.GreaterOrEqual(t, len(h.Values("RateLimit")), 2, name)
 		}
 
+		down := &countedKeyed{Keyed: keyed(t, large), err: errors.New("down")}
+		open := middleware(t, down, httplimit.WithLegacyHeaders(), httplimit.WithFailOpen(), meter(small))
+		assert.Equal(t, "3", get(open.Handler(&served{}), "/").Header().Get("X-RateLimit-Limit"), "the rate has failed open")
+
 		inner := limit(large)(&served{})
 		get(limit(small)(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 			own := httptest.NewRecorder()

@@ -209,8 +209,8 @@ func WithFailOpen() Option { return func(c *config) { c.failOpen = true } }
 // X-RateLimit-Reset. The last one is the number of seconds until the whole limit is available.
 //
 // These headers hold one limit. A refusal shows the limit that has refused, which may be a meter, and so does a
-// request that passes only because of WithShadow. Any other request shows the rate, because a meter counts in
-// another unit and includes estimates.
+// request that passes only because of WithShadow. Any other request shows the rate, unless that has failed open,
+// because a meter counts in another unit and includes estimates.
 //
 // Of nested middlewares with this option, a request that passes shows the rate with the fewest events left, and
 // prefers an enforced rate to WithShadow. An outer rate that WithSoft has let the request exceed does not count.
