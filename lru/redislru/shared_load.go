@@ -105,7 +105,7 @@ func (l *sharedLoad[K, V]) dropLeases(ctx context.Context, keys []K, records []*
 		if canceled {
 			s.server.awaitLeasing(records)
 		}
-		s.fill(ctx, requests)
+		s.fillOrReport(ctx, requests)
 	})
 }
 
@@ -207,21 +207,21 @@ func (l *sharedLoad[K, V]) endLeases(ctx context.Context, keys []K, complete boo
 	}
 	s := l.source
 	requests := l.fillRequests(keys, complete)
-	s.server.spawn(func() { s.fill(ctx, requests) })
+	s.server.spawn(func() { s.fillOrReport(ctx, requests) })
 }
 
+// fillRequests returns for each key the request that replaces its lease by stateOf.
 func (l *sharedLoad[K, V]) fillRequests(keys []K, complete bool) []*request {
 	requests := make([]*request, len(keys))
 	for i, key := range keys {
 		state, ttl := l.stateOf(key, complete)
 		requests[i] = l.server.fillRequest(formatKey(key), l.token, state, ttl)
 	}
-
 	return requests
 }
 
-// fill sends the requests that end leases, and reports a failure to the error handler.
-func (s *source[K, V]) fill(ctx context.Context, requests []*request) {
+// fillOrReport sends the requests that end leases, and reports a failure to the error handler.
+func (s *source[K, V]) fillOrReport(ctx context.Context, requests []*request) {
 	if err := s.server.fill(ctx, requests, s.config.lease); err != nil && s.server.life.Err() == nil {
 		s.config.onError(err)
 	}
