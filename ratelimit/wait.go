@@ -32,7 +32,7 @@ var (
 // limit applies to all of them.
 //
 // If the callers ahead would use up its time, or leave less than two round trips to a store, a caller gets
-// [ErrWaitTooLong] at once. That forecast counts each caller as about one event, because a large n is often an
+// [ErrWaitTooLong] at once. That forecast counts each caller as one event, because a large n is often an
 // estimate that is mostly refunded. So callers with a large n and no refunds may learn only at their deadline
 // that they are too late. For estimates, use [Plans] or a limiter in Redis: while somebody waits,
 // [Keyed.Refund] gives back less.
@@ -104,7 +104,7 @@ func countWait(d Decider, key string, err error) {
 
 // linesOf returns the lines in which callers wait for d.
 func linesOf(d Decider) *waitline.Limiter {
-	lines := &waitline.Limiter{Source: waitSource{d}, Bucket: bucketOf(d, false)}
+	lines := &waitline.Limiter{Source: waitSource{d}, Bucket: bucketOf(d, false), Estimates: true}
 	lines.Owner = waitline.OwnerOf(d, lines)
 	switch d := d.(type) {
 	case *Keyed:
@@ -161,9 +161,7 @@ func (s waitSource) Decide(ctx context.Context, key string, n int64) waitline.De
 }
 
 func (s waitSource) Pace(key string, n int64, r rule.Result) waitline.Pace {
-	p := waitline.PaceOf[Limit, Algorithm](s.decider, key, n, r)
-	p.Interval /= float64(n) // a caller may refund all but one of its n events
-	return p
+	return waitline.PaceOf[Limit, Algorithm](s.decider, key, n, r)
 }
 
 // awaitChange sleeps before a caller looks at a paused limit again. The time is random, so that the

@@ -14,6 +14,7 @@ import (
 // waiter is a request that waits in a line.
 type waiter struct {
 	n         int64
+	weight    float64 // the events for which it counts in a forecast; set by Wait
 	arrival   time.Time
 	deadline  time.Time     // the last instant at which the request may ask the limiter
 	notBefore time.Time     // when it asks again, by the last answer of the limiter
@@ -38,6 +39,14 @@ func newWaiter(ctx context.Context, n int64, maxWait, roundTrip time.Duration) *
 	return w
 }
 
+// weight returns the events for which a request of n events counts in a forecast.
+func (lim *Limiter) weight(n int64) float64 {
+	if lim.Estimates {
+		return 1
+	}
+	return float64(n)
+}
+
 // hasTimeFor reports whether w may wait that long from now on.
 func (w *waiter) hasTimeFor(wait time.Duration) bool { return wait <= time.Until(w.deadline) }
 
@@ -52,7 +61,7 @@ type forecast struct {
 // newForecast returns the forecast after d has refused n events of key.
 func (lim *Limiter) newForecast(key string, n int64, d Decision) forecast {
 	p := lim.Source.Pace(key, n, d.Result)
-	return forecast{refusal: d, pace: p, due: time.Now().Add(d.Result.RetryAfter), events: float64(max(n, p.Batch))}
+	return forecast{refusal: d, pace: p, due: time.Now().Add(d.Result.RetryAfter), events: max(lim.weight(n), float64(p.Batch))}
 }
 
 // line holds the requests of one key that wait for one limiter.
@@ -64,7 +73,7 @@ type line struct {
 
 	mu       sync.Mutex
 	waiters  list.List // in the order of arrival
-	events   float64   // the sum of their costs, which could overflow an integer
+	events   float64   // the sum of their weights, which could overflow an integer
 	forecast forecast
 }
 
@@ -75,9 +84,9 @@ func (l *line) refusal(w *waiter) Decision {
 	defer l.mu.Unlock()
 	events := l.events
 	if w.place == nil {
-		events += float64(w.n)
+		events += w.weight
 	} else if w.place == l.waiters.Front() {
-		events = float64(w.n)
+		events = w.weight
 	}
 	f := &l.forecast
 	wait := max(0, time.Until(f.due)+f.pace.TimeFor(events-f.events))
@@ -96,7 +105,7 @@ func (l *line) join(w *waiter) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	w.place = l.waiters.PushBack(w)
-	l.events += float64(w.n)
+	l.events += w.weight
 	if w.place != l.waiters.Front() { // by its turn, the limit may be another than the one that refused it
 		w.notBefore = time.Time{}
 	}
@@ -108,9 +117,9 @@ func (l *line) leave(w *waiter, d Decision, spare float64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.waiters.Remove(w.place)
-	l.events -= float64(w.n)
+	l.events -= w.weight
 	if d.Result.Allowed {
-		l.forecast.events -= float64(w.n)
+		l.forecast.events -= w.weight
 	}
 	// After a raise of the limit nobody is refused, and the old pace would predict ever longer waits.
 	if spare > 0 && l.forecast.pace.Batch == 1 {
