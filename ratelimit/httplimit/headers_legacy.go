@@ -1,6 +1,7 @@
 package httplimit
 
 import (
+	"context"
 	"net/http"
 	"strconv"
 	"time"
@@ -18,15 +19,22 @@ func (p *policy) passLegacy(h http.Header, c *resultContext) {
 	if !p.legacy {
 		return
 	}
-	outer, nested := c.Context.Value(shownKey{}).(*ratelimit.Result)
-	// A handler may send a request of its own through a middleware, with its context and another answer.
-	nested = nested && len(h["X-Ratelimit-Remaining"]) > 0
-	if nested && (p.shadow || bindsSooner(*outer, c.result)) {
+	if outer := outerShown(c.Context, h); outer != nil && (p.shadow || bindsSooner(*outer, c.result)) {
 		p.legacyHeaders(h, *outer) // again, because only one of the two may have WithUnixReset
 		return
 	}
 	p.legacyHeaders(h, c.result)
 	c.shown = !p.shadow && c.result.Allowed
+}
+
+// outerShown returns the rate of an outer middleware that the legacy headers in h show, or nil.
+func outerShown(ctx context.Context, h http.Header) *ratelimit.Result {
+	// A handler may send a request of its own through a middleware, with its context and another answer.
+	if len(h["X-Ratelimit-Remaining"]) == 0 {
+		return nil
+	}
+	outer, _ := ctx.Value(shownKey{}).(*ratelimit.Result)
+	return outer
 }
 
 // bindsSooner reports whether a has fewer events left than b, or as many for a longer time.

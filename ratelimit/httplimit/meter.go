@@ -187,10 +187,12 @@ func (p *policy) passStacked(w http.ResponseWriter, key string, ticket *gate.Tic
 		p.headers(w.Header(), key, result, &c.headers)
 		p.passLegacy(w.Header(), c)
 	}
+	// If the rate has failed open and no outer rate is shown, only a meter has figures for the legacy headers.
+	showMeter := p.legacy && !decided && outerShown(ticket, w.Header()) == nil
 	for stage := gate.FirstMeter; int(stage) < len(p.stages); stage++ {
 		if result, ok := ticket.Result(stage); ok {
 			p.stages[stage].headers(w.Header(), key, result, new([2]string))
-			if !decided && p.legacy { // the rate has failed open, so only a meter has figures
+			if showMeter {
 				p.legacyHeaders(w.Header(), result)
 			}
 		}

@@ -84,6 +84,7 @@ func TestLegacyHeadersShowTheLimitThatBinds(t *testing.T) {
 		down := &countedKeyed{Keyed: keyed(t, large), err: errors.New("down")}
 		open := middleware(t, down, httplimit.WithLegacyHeaders(), httplimit.WithFailOpen(), meter(small))
 		assert.Equal(t, "3", get(open.Handler(&served{}), "/").Header().Get("X-RateLimit-Limit"), "the rate has failed open")
+		assert.Equal(t, "60", get(limit(large)(open.Handler(&served{})), "/").Header().Get("X-RateLimit-Limit"), "within another rate")
 
 		inner := limit(large)(&served{})
 		get(limit(small)(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
