@@ -71,6 +71,26 @@ func TestALoneCallerOfWaitKeepsARateOf60AMinute(t *testing.T) {
 	})
 }
 
+// The callers of Wait are in the same line. If a gate counted each as one event, its request would wait in vain.
+func TestAGateCountsTheCallersOfWaitInFull(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		shared := keyed(t, ratelimit.PerSecond(1000))
+		require.NoError(t, ratelimit.Wait(t.Context(), shared, "key", 1000))
+		var workers sync.WaitGroup
+		defer workers.Wait()
+		for range 8 {
+			workers.Go(func() { assert.NoError(t, ratelimit.Wait(t.Context(), shared, "key", 500)) })
+		}
+		synctest.Wait()
+
+		began := time.Now()
+		d := New(shared, 0).Wait(t.Context(), "key", 10, 2*time.Second)
+		assert.False(t, d.Result.Allowed)
+		assert.Equal(t, 4010*time.Millisecond, d.Result.RetryAfter)
+		assert.Zero(t, time.Since(began))
+	})
+}
+
 func TestLimitersInMemoryAreAskedOnTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // begins at midnight
 		plan, err := ratelimit.NewPlan(ratelimit.Every(300 * time.Millisecond))

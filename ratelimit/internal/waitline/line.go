@@ -14,7 +14,7 @@ import (
 // waiter is a request that waits in a line.
 type waiter struct {
 	n         int64
-	weight    float64 // the events for which it counts in a forecast; set by Wait
+	estimates bool // see Limiter.Estimates; set by Wait
 	arrival   time.Time
 	deadline  time.Time     // the last instant at which the request may ask the limiter
 	notBefore time.Time     // when it asks again, by the last answer of the limiter
@@ -39,14 +39,6 @@ func newWaiter(ctx context.Context, n int64, maxWait, roundTrip time.Duration) *
 	return w
 }
 
-// weight returns the events for which a request of n events counts in a forecast.
-func (lim *Limiter) weight(n int64) float64 {
-	if lim.Estimates {
-		return 1
-	}
-	return float64(n)
-}
-
 // hasTimeFor reports whether w may wait that long from now on.
 func (w *waiter) hasTimeFor(wait time.Duration) bool { return wait <= time.Until(w.deadline) }
 
@@ -56,12 +48,19 @@ type forecast struct {
 	pace    Pace
 	due     time.Time // when the refused events may pass
 	events  float64   // how many events of the line may pass at that time; negative once more have passed
+	callers float64   // the same, if each request counts as one event
 }
 
 // newForecast returns the forecast after d has refused n events of key.
 func (lim *Limiter) newForecast(key string, n int64, d Decision) forecast {
 	p := lim.Source.Pace(key, n, d.Result)
-	return forecast{refusal: d, pace: p, due: time.Now().Add(d.Result.RetryAfter), events: max(lim.weight(n), float64(p.Batch))}
+	return forecast{
+		refusal: d,
+		pace:    p,
+		due:     time.Now().Add(d.Result.RetryAfter),
+		events:  float64(max(n, p.Batch)),
+		callers: float64(p.Batch),
+	}
 }
 
 // line holds the requests of one key that wait for one limiter.
@@ -73,7 +72,7 @@ type line struct {
 
 	mu       sync.Mutex
 	waiters  list.List // in the order of arrival
-	events   float64   // the sum of their weights, which could overflow an integer
+	events   float64   // the sum of their costs, which could overflow an integer
 	forecast forecast
 }
 
@@ -82,14 +81,19 @@ type line struct {
 func (l *line) refusal(w *waiter) Decision {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	events := l.events
+	events, callers := l.events, float64(l.waiters.Len())
 	if w.place == nil {
-		events += w.weight
+		events += float64(w.n)
+		callers++
 	} else if w.place == l.waiters.Front() {
-		events = w.weight
+		events, callers = float64(w.n), 1
 	}
 	f := &l.forecast
-	wait := max(0, time.Until(f.due)+f.pace.TimeFor(events-f.events))
+	missing := events - f.events
+	if w.estimates {
+		missing = callers - f.callers
+	}
+	wait := max(0, time.Until(f.due)+f.pace.TimeFor(missing))
 
 	d := f.refusal
 	d.Result.Remaining = 0
@@ -105,7 +109,7 @@ func (l *line) join(w *waiter) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	w.place = l.waiters.PushBack(w)
-	l.events += w.weight
+	l.events += float64(w.n)
 	if w.place != l.waiters.Front() { // by its turn, the limit may be another than the one that refused it
 		w.notBefore = time.Time{}
 	}
@@ -117,14 +121,16 @@ func (l *line) leave(w *waiter, d Decision, spare float64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.waiters.Remove(w.place)
-	l.events -= w.weight
+	l.events -= float64(w.n)
 	if d.Result.Allowed {
-		l.forecast.events -= w.weight
+		l.forecast.events -= float64(w.n)
+		l.forecast.callers--
 	}
 	// After a raise of the limit nobody is refused, and the old pace would predict ever longer waits.
 	if spare > 0 && l.forecast.pace.Batch == 1 {
 		l.forecast.due = time.Now()
 		l.forecast.events = spare
+		l.forecast.callers = spare
 	}
 	l.wake(spare)
 }

@@ -28,7 +28,8 @@ type Limiter struct {
 	// CutJitter ends a sleep after one second, even if that cuts off the jitter. At 60 events a minute each wait
 	// is just below a second. There a burst of 1 then loses nothing, but the nearest process gets every event.
 	CutJitter bool
-	// Estimates is true if a request may refund all but one of its events. A forecast then counts it as one.
+	// Estimates is true if a request may refund all but one of its events. The forecast for such a request
+	// counts each request in its line as one event. A gate may share that line, and still counts all events.
 	Estimates bool
 
 	waiting atomic.Int64 // requests that are in a line
