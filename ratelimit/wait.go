@@ -34,10 +34,10 @@ var (
 // If the callers ahead would use up its time, or leave less than two round trips to a store, a caller gets
 // [ErrWaitTooLong] at once. That forecast counts each caller as one event, because a large n is often an
 // estimate that is mostly refunded. So callers with a large n and no refunds, and the callers behind them, may
-// learn only at their deadline that they are too late.
+// learn only at their deadline that they are too late. A middleware that waits for the same limiter and key
+// counts all their events until then, and refuses its requests if these would have to wait too long.
 //
-// For estimates, use [Plans] or a limiter in Redis: while somebody waits,
-// [Keyed.Refund] gives back less.
+// For estimates, use [Plans] or a limiter in Redis: while somebody waits, [Keyed.Refund] gives back less.
 //
 // Only a [Keyed] with a single token bucket can hold events for the first in line. With any other Decider,
 // calls that do not wait can take them first, and a large n can wait for as long as they take smaller ones.

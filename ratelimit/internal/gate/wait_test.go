@@ -91,30 +91,6 @@ func TestAGateCountsTheCallersOfWaitInFull(t *testing.T) {
 	})
 }
 
-// Only three of the 100 callers of Wait can pass before their deadline. The others stay in line, in case of refunds.
-func TestAGateLeavesOutCallersOfWaitThatWillBeTooLate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		shared := keyed(t, ratelimit.PerSecond(1000))
-		require.NoError(t, ratelimit.Wait(t.Context(), shared, "key", 1000))
-		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
-		defer cancel()
-		var workers sync.WaitGroup
-		var passed atomic.Int64
-		for range 100 {
-			workers.Go(func() {
-				if ratelimit.Wait(ctx, shared, "key", 500) == nil {
-					passed.Add(1)
-				}
-			})
-		}
-		synctest.Wait()
-
-		assert.True(t, New(shared, 0).Wait(t.Context(), "key", 1, 5*time.Second).Result.Allowed)
-		workers.Wait()
-		assert.EqualValues(t, 3, passed.Load())
-	})
-}
-
 func TestLimitersInMemoryAreAskedOnTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // begins at midnight
 		plan, err := ratelimit.NewPlan(ratelimit.Every(300 * time.Millisecond))

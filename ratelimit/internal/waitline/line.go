@@ -21,9 +21,8 @@ type waiter struct {
 	turn      chan struct{} // receives a value when the request may ask the limiter
 
 	// The lock of the line guards these.
-	place   *list.Element // nil until the request has joined
-	counted float64       // what join has added to the events of the line
-	asks    bool          // set with each value for turn, and cleared if the request must wait for another
+	place *list.Element // nil until the request has joined
+	asks  bool          // set with each value for turn, and cleared if the request must wait for another
 }
 
 // newWaiter returns the waiter for a limiter whose last answer took the time roundTrip.
@@ -73,7 +72,7 @@ type line struct {
 
 	mu       sync.Mutex
 	waiters  list.List // in the order of arrival
-	events   float64   // the sum of waiter.counted, which could overflow an integer
+	events   float64   // the sum of their costs, which could overflow an integer
 	forecast forecast
 }
 
@@ -110,23 +109,11 @@ func (l *line) join(w *waiter) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	w.place = l.waiters.PushBack(w)
-	if !w.estimates || w.place == l.waiters.Front() || l.servesInTime(w) {
-		w.counted = float64(w.n)
-	}
-	l.events += w.counted
+	l.events += float64(w.n)
 	if w.place != l.waiters.Front() { // by its turn, the limit may be another than the one that refused it
 		w.notBefore = time.Time{}
 	}
 	l.wake(0)
-}
-
-// servesInTime reports whether w, as the last in line, would pass before its deadline even without refunds.
-// Otherwise it will probably take no events, and a gate that counted them would refuse requests that can pass.
-// The caller holds the lock.
-func (l *line) servesInTime(w *waiter) bool {
-	f := &l.forecast
-	missing := l.events + float64(w.n) - f.events
-	return w.hasTimeFor(time.Until(f.due) + f.pace.TimeFor(missing))
 }
 
 // leave removes w after the decision d. The limiter has spare events left.
@@ -134,7 +121,7 @@ func (l *line) leave(w *waiter, d Decision, spare float64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.waiters.Remove(w.place)
-	l.events -= w.counted
+	l.events -= float64(w.n)
 	if d.Result.Allowed {
 		l.forecast.events -= float64(w.n)
 		l.forecast.callers--
