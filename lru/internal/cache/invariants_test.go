@@ -15,7 +15,7 @@ func TestInvariantsFindDamage(t *testing.T) {
 		"8 entries and 0 free nodes of": func(c *Cache[int, int]) { c.fresh++ },
 		"weight is 8, Weight returns 9": func(c *Cache[int, int]) { c.weight++ },
 		"8 entries, Len is 7":           func(c *Cache[int, int]) { c.table.live-- },
-		"is found in":                   func(c *Cache[int, int]) { c.nodes.At(c.nodes.At(recent).newer).key = 99 },
+		"is found in":                   misplaceKey,
 		"follows":                       func(c *Cache[int, int]) { c.nodes.At(c.nodes.At(recent).newer).older++ },
 		"has an overflow of":            func(c *Cache[int, int]) { c.table.countOverflow(c.table.At(0), 0, 1) },
 		"but nextDeadline is":           func(c *Cache[int, int]) { c.ttls.wheel.NextDeadline.Store(Never) },
@@ -28,6 +28,15 @@ func TestInvariantsFindDamage(t *testing.T) {
 			damage(c)
 			testkit.BreaksInvariant(t, want, func() { c.Get(-1) })
 		})
+	}
+}
+
+// misplaceKey gives a node a key under which the table does not find it. A fixed key would not do, because
+// about one seed in 300 gives it the bucket and the tag of the old key.
+func misplaceKey(c *Cache[int, int]) {
+	i := c.nodes.At(recent).newer
+	for key := 99; c.find(c.hashOf(i), c.nodes.At(i).key) == i; key++ {
+		c.nodes.At(i).key = key
 	}
 }
 
