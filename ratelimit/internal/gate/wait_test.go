@@ -91,6 +91,37 @@ func TestAGateCountsTheCallersOfWaitInFull(t *testing.T) {
 	})
 }
 
+// The events of 100 callers of Wait would take 50 s, but the callers leave the line after 2 s.
+func TestAGateCountsTheCallersOfWaitUntilTheirDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		shared := keyed(t, ratelimit.PerSecond(1000))
+		require.NoError(t, ratelimit.Wait(t.Context(), shared, "key", 1000))
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		defer cancel()
+		var callers sync.WaitGroup
+		defer callers.Wait()
+		for range 100 {
+			callers.Go(func() { _ = ratelimit.Wait(ctx, shared, "key", 500) })
+		}
+		synctest.Wait()
+
+		began := time.Now()
+		g := New(shared, 0)
+		for range 2 {
+			callers.Go(func() {
+				assert.True(t, g.Wait(t.Context(), "key", 400, 3*time.Second).Result.Allowed)
+				assert.Less(t, time.Since(began), 3*time.Second)
+			})
+		}
+		synctest.Wait()
+
+		third := g.Wait(t.Context(), "key", 400, 3*time.Second)
+		assert.False(t, third.Result.Allowed)
+		assert.Equal(t, 3200*time.Millisecond, third.Result.RetryAfter.Round(time.Millisecond))
+		assert.Zero(t, time.Since(began))
+	})
+}
+
 func TestLimitersInMemoryAreAskedOnTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // begins at midnight
 		plan, err := ratelimit.NewPlan(ratelimit.Every(300 * time.Millisecond))

@@ -7,8 +7,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/distkit/distkit/ratelimit/internal/rule"
 )
 
 // waiter is a request that waits in a line.
@@ -42,27 +40,6 @@ func newWaiter(ctx context.Context, n int64, maxWait, roundTrip time.Duration) *
 // hasTimeFor reports whether w may wait that long from now on.
 func (w *waiter) hasTimeFor(wait time.Duration) bool { return wait <= time.Until(w.deadline) }
 
-// forecast tells when the events in a line may pass, by the last refusal.
-type forecast struct {
-	refusal Decision
-	pace    Pace
-	due     time.Time // when the refused events may pass
-	events  float64   // how many events of the line may pass at that time; negative once more have passed
-	callers float64   // the same, if each request counts as one event
-}
-
-// newForecast returns the forecast after d has refused n events of key.
-func (lim *Limiter) newForecast(key string, n int64, d Decision) forecast {
-	p := lim.Source.Pace(key, n, d.Result)
-	return forecast{
-		refusal: d,
-		pace:    p,
-		due:     time.Now().Add(d.Result.RetryAfter),
-		events:  float64(max(n, p.Batch)),
-		callers: float64(p.Batch),
-	}
-}
-
 // line holds the requests of one key that wait for one limiter.
 type line struct {
 	id    lineID
@@ -74,34 +51,9 @@ type line struct {
 	waiters  list.List // in the order of arrival
 	events   float64   // the sum of their costs, which could overflow an integer
 	forecast forecast
-}
 
-// refusal returns the answer for w if it does not wait. RetryAfter is the time until its turn, if
-// nobody in the line gives up.
-func (l *line) refusal(w *waiter) Decision {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	events, callers := l.events, float64(l.waiters.Len())
-	if w.place == nil {
-		events += float64(w.n)
-		callers++
-	} else if w.place == l.waiters.Front() {
-		events, callers = float64(w.n), 1
-	}
-	f := &l.forecast
-	missing := events - f.events
-	if w.estimates {
-		missing = callers - f.callers
-	}
-	wait := max(0, time.Until(f.due)+f.pace.TimeFor(missing))
-
-	d := f.refusal
-	d.Result.Remaining = 0
-	d.Result.RetryAfter = wait
-	if d.Result.ResetAfter != rule.Never {
-		d.Result.ResetAfter = wait + f.pace.TimeFor(float64(d.Result.Limit-max(w.n, f.pace.Batch)))
-	}
-	return d
+	exactEvents  float64   // the part of events that is no estimate
+	estimatesEnd time.Time // the latest deadline of a waiter with an estimate, which may have left already
 }
 
 // join puts w at the end of the line.
@@ -110,6 +62,11 @@ func (l *line) join(w *waiter) {
 	defer l.mu.Unlock()
 	w.place = l.waiters.PushBack(w)
 	l.events += float64(w.n)
+	if !w.estimates {
+		l.exactEvents += float64(w.n)
+	} else if w.deadline.After(l.estimatesEnd) {
+		l.estimatesEnd = w.deadline
+	}
 	if w.place != l.waiters.Front() { // by its turn, the limit may be another than the one that refused it
 		w.notBefore = time.Time{}
 	}
@@ -122,6 +79,9 @@ func (l *line) leave(w *waiter, d Decision, spare float64) {
 	defer l.mu.Unlock()
 	l.waiters.Remove(w.place)
 	l.events -= float64(w.n)
+	if !w.estimates {
+		l.exactEvents -= float64(w.n)
+	}
 	if d.Result.Allowed {
 		l.forecast.events -= float64(w.n)
 		l.forecast.callers--

@@ -29,7 +29,8 @@ type Limiter struct {
 	// is just below a second. There a burst of 1 then loses nothing, but the nearest process gets every event.
 	CutJitter bool
 	// Estimates is true if a request may refund all but one of its events. The forecast for such a request
-	// counts each request in its line as one event. A gate may share that line, and still counts all events.
+	// counts each request in its line as one event. A gate may share that line, and counts all events of
+	// such requests until their deadlines.
 	Estimates bool
 
 	waiting atomic.Int64 // requests that are in a line
