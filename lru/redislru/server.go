@@ -22,7 +22,7 @@ type server struct {
 
 	logKey, epochKey, valuePrefix string
 
-	// valueSize is a moving average of the bytes that a read has brought for a key. It tells how many reads
+	// valueSize is a moving average of the bytes that were read or stored for a key. It tells how many reads
 	// fit into a trip before their answers are known.
 	valueSize atomic.Int64
 

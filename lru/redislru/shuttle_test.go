@@ -295,3 +295,20 @@ func TestOneBurstOfReadsShowsTheSizeOfValues(t *testing.T) {
 		assert.Less(t, s.valueSize.Load(), int64(maxTripBytes/maxTripKeys), "misses fill their trips again")
 	})
 }
+
+// Another process may store values of the same size at any time, so the next reads can all be large hits.
+func TestMissesShowTheSizeOfTheValuesThatTheyStore(t *testing.T) {
+	const size = 100_000
+	h := &hub{plain: new(redis.Client)}
+	h.reads = h.newShuttle(func(context.Context, *redis.Client, [][]*request) {})
+	h.fills = h.reads
+	s := &server{hub: h, timeout: time.Minute, life: t.Context()}
+
+	state := string(make([]byte, size))
+	for range 40 {
+		_, err := s.read(t.Context(), []string{"missing"}, 1)
+		require.NoError(t, err)
+		require.NoError(t, s.fill(t.Context(), []*request{s.fillRequest("missing", "token", state, time.Hour)}, time.Minute))
+	}
+	assert.Greater(t, s.valueSize.Load(), int64(maxTripBytes/2), "no two reads share a trip")
+}

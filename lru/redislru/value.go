@@ -77,9 +77,8 @@ func (s *server) read(ctx context.Context, keys []string, epoch uint64) ([]*reco
 		return nil, err
 	}
 
-	size = int(s.valueSize.Load()) // other reads have returned meanwhile
 	for i, r := range requests {
-		size += (len(r.reply) - size) / 8 // a miss counts too, or one large hit would keep all later misses apart
+		s.noteSize(len(r.reply)) // a miss counts too, or one large hit would keep all later misses apart
 		stamp := strconv.FormatUint(epoch, 10) + " " + r.history + " "
 		switch {
 		case r.history == "":
@@ -89,8 +88,14 @@ func (s *server) read(ctx context.Context, keys []string, epoch uint64) ([]*reco
 			records[i].state = r.reply[len(stamp):]
 		}
 	}
-	s.valueSize.Store(int64(size))
 	return records, nil
+}
+
+// noteSize moves valueSize towards the size of one value. Concurrent calls may overwrite each other, which
+// an estimate can bear.
+func (s *server) noteSize(size int) {
+	average := s.valueSize.Load()
+	s.valueSize.Store(average + (int64(size)-average)/8)
 }
 
 // lease takes a lease for token on each record, unless it has got a valid state meanwhile, and updates
@@ -175,6 +180,9 @@ func (s *server) fillRequest(key, token, state string, ttl time.Duration) *reque
 // fill sends the results of fillRequest. No caller waits for that, so it may take as long as the leases
 // last. It also works after stop, because Close waits for it.
 func (s *server) fill(ctx context.Context, requests []*request, lease time.Duration) error {
+	for _, r := range requests {
+		s.noteSize(r.size) // or after some misses, a cache of large values would put 100 of them into a trip
+	}
 	return s.hub.fills.do(context.WithoutCancel(ctx), max(lease, s.timeout), requests)
 }
 
