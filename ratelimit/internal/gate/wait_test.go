@@ -91,8 +91,9 @@ func TestAGateCountsTheCallersOfWaitInFull(t *testing.T) {
 	})
 }
 
-// The events of 100 callers of Wait would take 50 s, but the callers leave the line after 2 s.
-func TestAGateCountsTheCallersOfWaitUntilTheirDeadline(t *testing.T) {
+// The events of 100 callers of Wait would take 50 s, but the callers leave the line after 2 s. One further
+// caller has no deadline.
+func TestAGateCountsEachCallerOfWaitUntilItsDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		shared := keyed(t, ratelimit.PerSecond(1000))
 		require.NoError(t, ratelimit.Wait(t.Context(), shared, "key", 1000))
@@ -103,6 +104,8 @@ func TestAGateCountsTheCallersOfWaitUntilTheirDeadline(t *testing.T) {
 		for range 100 {
 			callers.Go(func() { _ = ratelimit.Wait(ctx, shared, "key", 500) })
 		}
+		synctest.Wait()
+		callers.Go(func() { assert.NoError(t, ratelimit.Wait(t.Context(), shared, "key", 100)) })
 		synctest.Wait()
 
 		began := time.Now()
@@ -117,8 +120,33 @@ func TestAGateCountsTheCallersOfWaitUntilTheirDeadline(t *testing.T) {
 
 		third := g.Wait(t.Context(), "key", 400, 3*time.Second)
 		assert.False(t, third.Result.Allowed)
-		assert.Equal(t, 3200*time.Millisecond, third.Result.RetryAfter.Round(time.Millisecond))
+		assert.InDelta(t, 2+0.1+3*0.4, third.Result.RetryAfter.Seconds(), 0.002)
 		assert.Zero(t, time.Since(began))
+	})
+}
+
+// Only the n of Wait is taken for an estimate. The requests of the gate take 8 s.
+func TestWaitCountsTheRequestsOfAGateInFull(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		shared := keyed(t, ratelimit.PerSecond(1000))
+		require.NoError(t, ratelimit.Wait(t.Context(), shared, "key", 1000))
+		g := New(shared, 0)
+		var requests sync.WaitGroup
+		defer requests.Wait()
+		for range 20 {
+			requests.Go(func() { assert.True(t, g.Wait(t.Context(), "key", 400, time.Minute).Result.Allowed) })
+		}
+		synctest.Wait()
+
+		began := time.Now()
+		short, cancel := context.WithTimeout(t.Context(), 7900*time.Millisecond)
+		defer cancel()
+		assert.ErrorIs(t, ratelimit.Wait(short, shared, "key", 1), ratelimit.ErrWaitTooLong)
+		assert.Zero(t, time.Since(began))
+
+		long, cancel := context.WithTimeout(t.Context(), 8100*time.Millisecond)
+		defer cancel()
+		assert.NoError(t, ratelimit.Wait(long, shared, "key", 1))
 	})
 }
 

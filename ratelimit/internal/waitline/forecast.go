@@ -12,18 +12,32 @@ type forecast struct {
 	pace    Pace
 	due     time.Time // when the refused events may pass
 	events  float64   // how many events of the line may pass at that time; negative once more have passed
-	callers float64   // the same, if each request counts as one event
+
+	leastEvents float64 // the same as events, if each request counts as leastOf says
+}
+
+// leastOf returns what is left of n events after the largest refund that a forecast expects.
+func leastOf(n int64, isEstimate bool) float64 {
+	if isEstimate {
+		return 1
+	}
+	return float64(n)
+}
+
+// until returns the time until that many events have become available after due.
+func (f *forecast) until(events float64) time.Duration {
+	return time.Until(f.due) + f.pace.TimeFor(events)
 }
 
 // newForecast returns the forecast after d has refused n events of key.
 func (lim *Limiter) newForecast(key string, n int64, d Decision) forecast {
 	p := lim.Source.Pace(key, n, d.Result)
 	return forecast{
-		refusal: d,
-		pace:    p,
-		due:     time.Now().Add(d.Result.RetryAfter),
-		events:  float64(max(n, p.Batch)),
-		callers: float64(p.Batch),
+		refusal:     d,
+		pace:        p,
+		due:         time.Now().Add(d.Result.RetryAfter),
+		events:      float64(max(n, p.Batch)),
+		leastEvents: max(leastOf(n, lim.Estimates), float64(p.Batch)),
 	}
 }
 
@@ -46,25 +60,40 @@ func (l *line) refusal(w *waiter) Decision {
 
 // untilTurn returns the time until w may pass, which may be negative. The caller holds the lock.
 func (l *line) untilTurn(w *waiter) time.Duration {
-	n := float64(w.n)
-	callers, events, exactEvents := float64(l.waiters.Len()), l.events, l.exactEvents
-	if w.place == nil {
-		callers, events, exactEvents = callers+1, events+n, exactEvents+n
-	} else if w.place == l.waiters.Front() {
-		callers, events, exactEvents = 1, n, n
-	}
-
 	f := &l.forecast
-	untilDue := time.Until(f.due)
-	if w.estimates {
-		return untilDue + f.pace.TimeFor(callers-f.callers)
+	inLine, own, available := l.leastEvents, leastOf(w.n, w.estimates), f.leastEvents
+	if !w.estimates {
+		inLine, available = l.eventsInTime(), f.events
 	}
-	wait := untilDue + f.pace.TimeFor(events-f.events)
+	switch w.place {
+	case nil:
+		return f.until(inLine + own - available)
+	case l.waiters.Front():
+		return f.until(own - available)
+	}
+	return f.until(inLine - available) // w gives up, and would begin again at the end
+}
 
-	// Waiters with estimates may have joined with far more events than can pass before their deadlines. 100
-	// estimates of 500 take 50 s at 1,000 a second, but with a deadline of 2 s they delay w by 2 s at most.
-	if untilGone := time.Until(l.estimatesEnd); untilGone > 0 {
-		wait = min(wait, max(untilDue, untilGone)+f.pace.TimeFor(exactEvents))
+// eventsInTime returns the most events that the line can take. Callers of ratelimit.Wait who hope for refunds
+// leave at their deadlines: 100 callers with n = 500 would take 50 s at 1,000 a second, but with a timeout of 2 s
+// they take at most 2,000 events. Counting all 50,000 would make a gate refuse requests that can pass.
+//
+// A caller that is too late for all its events still counts up to its deadline. Refunds may let it move up, and
+// the gate's requests would then wait in vain.
+func (l *line) eventsInTime() float64 {
+	if l.hoping == 0 {
+		return l.events
 	}
-	return wait
+	f := &l.forecast
+	var events float64
+	for e := l.waiters.Front(); e != nil; e = e.Next() {
+		w := e.Value.(*waiter)
+		takes := float64(w.n)
+		if w.estimates {
+			left := f.events + f.pace.EventsIn(w.deadline.Sub(f.due)) - events
+			takes = max(0, min(takes, left))
+		}
+		events += takes
+	}
+	return events
 }

@@ -21,6 +21,7 @@ type waiter struct {
 	// The lock of the line guards these.
 	place *list.Element // nil until the request has joined
 	asks  bool          // set with each value for turn, and cleared if the request must wait for another
+	hopes bool          // set by join: without refunds, its turn would come too late
 }
 
 // newWaiter returns the waiter for a limiter whose last answer took the time roundTrip.
@@ -52,8 +53,8 @@ type line struct {
 	events   float64   // the sum of their costs, which could overflow an integer
 	forecast forecast
 
-	exactEvents  float64   // the part of events that is no estimate
-	estimatesEnd time.Time // the latest deadline of a waiter with an estimate, which may have left already
+	leastEvents float64 // what is left of events after the largest refunds
+	hoping      int     // the number of waiters with hopes
 }
 
 // join puts w at the end of the line.
@@ -62,10 +63,10 @@ func (l *line) join(w *waiter) {
 	defer l.mu.Unlock()
 	w.place = l.waiters.PushBack(w)
 	l.events += float64(w.n)
-	if !w.estimates {
-		l.exactEvents += float64(w.n)
-	} else if w.deadline.After(l.estimatesEnd) {
-		l.estimatesEnd = w.deadline
+	l.leastEvents += leastOf(w.n, w.estimates)
+	w.hopes = w.estimates && !w.hasTimeFor(l.forecast.until(l.events-l.forecast.events))
+	if w.hopes {
+		l.hoping++
 	}
 	if w.place != l.waiters.Front() { // by its turn, the limit may be another than the one that refused it
 		w.notBefore = time.Time{}
@@ -79,18 +80,19 @@ func (l *line) leave(w *waiter, d Decision, spare float64) {
 	defer l.mu.Unlock()
 	l.waiters.Remove(w.place)
 	l.events -= float64(w.n)
-	if !w.estimates {
-		l.exactEvents -= float64(w.n)
+	l.leastEvents -= leastOf(w.n, w.estimates)
+	if w.hopes {
+		l.hoping--
 	}
 	if d.Result.Allowed {
 		l.forecast.events -= float64(w.n)
-		l.forecast.callers--
+		l.forecast.leastEvents -= leastOf(w.n, w.estimates)
 	}
 	// After a raise of the limit nobody is refused, and the old pace would predict ever longer waits.
 	if spare > 0 && l.forecast.pace.Batch == 1 {
 		l.forecast.due = time.Now()
 		l.forecast.events = spare
-		l.forecast.callers = spare
+		l.forecast.leastEvents = spare
 	}
 	l.wake(spare)
 }

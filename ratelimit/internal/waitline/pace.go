@@ -69,3 +69,12 @@ func (p Pace) TimeFor(events float64) time.Duration {
 	batches := math.Ceil(max(0, events) / float64(p.Batch))
 	return time.Duration(min(batches*float64(p.Batch)*p.Interval, float64(LongestWait)))
 }
+
+// EventsIn returns how many events become available in d. It is negative if d is.
+func (p Pace) EventsIn(d time.Duration) float64 {
+	if p.Interval == 0 {
+		return math.Inf(1)
+	}
+	batch := float64(p.Batch)
+	return batch * math.Floor(float64(d)/(batch*p.Interval))
+}

@@ -28,9 +28,8 @@ type Limiter struct {
 	// CutJitter ends a sleep after one second, even if that cuts off the jitter. At 60 events a minute each wait
 	// is just below a second. There a burst of 1 then loses nothing, but the nearest process gets every event.
 	CutJitter bool
-	// Estimates is true if a request may refund all but one of its events. The forecast for such a request
-	// counts each request in its line as one event. A gate may share that line, and counts all events of
-	// such requests until their deadlines.
+	// Estimates is true for ratelimit.Wait, whose callers may refund all but one of their events. The forecast
+	// for such a caller counts each of them as one event. A gate may share their line, and expects no refunds.
 	Estimates bool
 
 	waiting atomic.Int64 // requests that are in a line
