@@ -34,9 +34,12 @@ var (
 // If the callers ahead would use up its time, or leave less than two round trips to a store, a caller gets
 // [ErrWaitTooLong] at once. That forecast counts each caller as one event, because a large n is often an
 // estimate that is mostly refunded. So callers with a large n and no refunds, and the callers behind them, may
-// learn only at their deadline that they are too late. A middleware or interceptor that waits for the same
-// limiter and key has its requests behind those callers too, and refuses the requests that would wait too long.
-// So give the callers a timeout well below its delay: with a fixed window, a whole window below.
+// learn only at their deadline that they are too late.
+//
+// A middleware or interceptor with a delay shares the line if it has the same limiter and key. Its requests count
+// in full, even if it refunds them. It counts the n of each caller until that caller's deadline, so with a
+// timeout of 60 s and a delay of 30 s it can refuse nearly every request. Make the delay longer than the
+// timeout: with a fixed window, by a whole window.
 //
 // For estimates, use [Plans] or a limiter in Redis: while somebody waits, [Keyed.Refund] gives back less.
 //

@@ -13,7 +13,7 @@ type forecast struct {
 	due     time.Time // when the refused events may pass
 	events  float64   // how many events of the line may pass at that time; negative once more have passed
 
-	leastEvents float64 // the same as events, if each request counts as leastOf says
+	leastEvents float64 // the same as events, if each caller of ratelimit.Wait counts as one event
 }
 
 // leastOf returns what is left of n events after the largest refund that a forecast expects.
@@ -74,14 +74,14 @@ func (l *line) untilTurn(w *waiter) time.Duration {
 	return f.until(inLine - available) // w gives up, and would begin again at the end
 }
 
-// eventsInTime returns the most events that the line can take. Callers of ratelimit.Wait who hope for refunds
-// leave at their deadlines: 100 callers with n = 500 would take 50 s at 1,000 a second, but with a timeout of 2 s
-// they take at most 2,000 events. Counting all 50,000 would make a gate refuse requests that can pass.
+// eventsInTime returns the most events that the line can take. Callers of ratelimit.Wait stay in line in case of
+// refunds, but leave at their deadlines: 100 callers with n = 500 would take 50 s at 1,000 a second, but with a
+// timeout of 2 s they take at most 2,000 events. Counting all 50,000 would make a gate refuse requests that can pass.
 //
 // A caller that is too late for all its events still counts up to its deadline. Refunds may let it move up, and
 // the gate's requests would then wait in vain.
 func (l *line) eventsInTime() float64 {
-	if l.hoping == 0 {
+	if l.hoping == 0 { // all events fit before their deadlines, which saves the walk
 		return l.events
 	}
 	f := &l.forecast

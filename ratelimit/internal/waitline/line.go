@@ -54,7 +54,7 @@ type line struct {
 	forecast forecast
 
 	leastEvents float64 // what is left of events after the largest refunds
-	hoping      int     // the number of waiters with hopes
+	hoping      int     // the number of waiters whose field hopes is set
 }
 
 // join puts w at the end of the line.

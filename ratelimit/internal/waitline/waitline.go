@@ -29,7 +29,7 @@ type Limiter struct {
 	// is just below a second. There a burst of 1 then loses nothing, but the nearest process gets every event.
 	CutJitter bool
 	// Estimates is true for ratelimit.Wait, whose callers may refund all but one of their events. The forecast
-	// for such a caller counts each of them as one event. A gate may share their line, and expects no refunds.
+	// for such a caller counts each caller as one event. A gate may share their line, and expects no refunds.
 	Estimates bool
 
 	waiting atomic.Int64 // requests that are in a line
