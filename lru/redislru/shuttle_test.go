@@ -311,4 +311,9 @@ func TestMissesShowTheSizeOfTheValuesThatTheyStore(t *testing.T) {
 		require.NoError(t, s.fill(t.Context(), []*request{s.fillRequest("missing", "token", state, time.Hour)}, time.Minute))
 	}
 	assert.Greater(t, s.valueSize.Load(), int64(maxTripBytes/2), "no two reads share a trip")
+
+	s.valueSize.Store(0)
+	large := s.fillRequest("missing", "token", string(make([]byte, 1<<20)), time.Hour)
+	require.NoError(t, s.fill(t.Context(), []*request{large}, time.Minute))
+	assert.LessOrEqual(t, s.valueSize.Load(), int64(maxTripBytes/8), "after a single large value, reads still share")
 }

@@ -180,8 +180,10 @@ func (s *server) fillRequest(key, token, state string, ttl time.Duration) *reque
 // fill sends the results of fillRequest. No caller waits for that, so it may take as long as the leases
 // last. It also works after stop, because Close waits for it.
 func (s *server) fill(ctx context.Context, requests []*request, lease time.Duration) error {
+	// The miss has counted as 0 bytes. Without the stored size, a cache of large values would put 100 reads into
+	// a trip after some misses. Without the cap, one stored megabyte would keep all reads of the next burst apart.
 	for _, r := range requests {
-		s.noteSize(r.size) // or after some misses, a cache of large values would put 100 of them into a trip
+		s.noteSize(min(r.size, maxTripBytes))
 	}
 	return s.hub.fills.do(context.WithoutCancel(ctx), max(lease, s.timeout), requests)
 }
