@@ -2,7 +2,6 @@ package redislru
 
 import (
 	"context"
-	"runtime"
 	"sync"
 	"time"
 
@@ -212,11 +211,6 @@ func (s *shuttle) run(l *lane, t *trip) {
 	stack.Grow()
 	for t != nil {
 		s.travel(t)
-		if len(t.calls) > 1 {
-			// The callers that t has woken often call again at once. If they run first, the open trip takes
-			// them along, which saves about a fifth of all trips. The timer of the open trip keeps running.
-			runtime.Gosched()
-		}
 		t = s.arrive(l, t.route)
 	}
 }
