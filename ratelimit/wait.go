@@ -36,10 +36,10 @@ var (
 // estimate that is mostly refunded. So callers with a large n and no refunds, and the callers behind them, may
 // learn only at their deadline that they are too late.
 //
-// A middleware or interceptor with a delay shares the line if it has the same limiter and key. Its requests count
-// in full, even if it refunds them. It counts the n of each caller until that caller's deadline, so with a
-// timeout of 60 s and a delay of 30 s it can refuse nearly every request. Make the delay longer than the
-// timeout: with a fixed window, by a whole window.
+// A middleware or interceptor with a delay shares the line if it has the same limiter and key. The middleware
+// expects no refunds, and its own requests count in full for Wait too. If callers of Wait with a timeout of 60 s
+// use up the limit, a middleware with a delay of 30 s refuses nearly every request. So make the delay longer
+// than the timeout, and with a fixed window, longer by a whole window.
 //
 // For estimates, use [Plans] or a limiter in Redis: while somebody waits, [Keyed.Refund] gives back less.
 //

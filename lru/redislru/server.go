@@ -22,8 +22,8 @@ type server struct {
 
 	logKey, epochKey, valuePrefix string
 
-	// valueSize is a moving average of the bytes that were read or stored for a key. A miss counts as 0
-	// bytes. The average tells how many reads fit into a trip before their answers are known.
+	// valueSize is a moving average of the bytes that a read has brought for a key, or that a load has
+	// stored after a miss. It tells how many reads fit into a trip before their answers are known.
 	valueSize atomic.Int64
 
 	life    context.Context // ends at Close

@@ -316,4 +316,8 @@ func TestMissesShowTheSizeOfTheValuesThatTheyStore(t *testing.T) {
 	large := s.fillRequest("missing", "token", string(make([]byte, 1<<20)), time.Hour)
 	require.NoError(t, s.fill(t.Context(), []*request{large}, time.Minute))
 	assert.LessOrEqual(t, s.valueSize.Load(), int64(maxTripBytes/8), "after a single large value, reads still share")
+
+	before := s.valueSize.Load()
+	require.NoError(t, s.fill(t.Context(), []*request{s.fillRequest("missing", "token", "", 0)}, time.Minute))
+	assert.Equal(t, before, s.valueSize.Load(), "the read has counted a failed load already")
 }

@@ -183,7 +183,9 @@ func (s *server) fill(ctx context.Context, requests []*request, lease time.Durat
 	// The miss has counted as 0 bytes. Without the stored size, a cache of large values would put 100 reads into
 	// a trip after some misses. Without the cap, one stored megabyte would keep all reads of the next burst apart.
 	for _, r := range requests {
-		s.noteSize(min(r.size, maxTripBytes))
+		if size := min(r.size, maxTripBytes); int64(size) > s.valueSize.Load() { // the miss has lowered it already
+			s.noteSize(size)
+		}
 	}
 	return s.hub.fills.do(context.WithoutCancel(ctx), max(lease, s.timeout), requests)
 }
