@@ -91,8 +91,8 @@ func (s *server) read(ctx context.Context, keys []string, epoch uint64) ([]*reco
 	return records, nil
 }
 
-// noteSize moves valueSize towards the size of one value. Concurrent calls may overwrite each other, which
-// an estimate can bear.
+// noteSize moves valueSize an eighth of the way to the size of one value, in bytes. Concurrent calls may
+// overwrite each other, which an estimate can bear.
 func (s *server) noteSize(size int) {
 	average := s.valueSize.Load()
 	s.valueSize.Store(average + (int64(size)-average)/8)

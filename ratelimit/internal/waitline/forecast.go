@@ -79,9 +79,9 @@ func (l *line) untilTurn(w *waiter) time.Duration {
 // timeout of 2 s they take at most 2,000 events. Counting all 50,000 would make a gate refuse requests that can pass.
 //
 // A caller that is too late for all its events still counts up to its deadline. Refunds may let it move up, and
-// the gate's requests would then wait in vain.
+// the gate's requests would then wait in vain. The lock of the line must be held.
 func (l *line) eventsInTime() float64 {
-	if l.hoping == 0 { // all events fit before their deadlines, which saves the walk
+	if l.needingRefunds == 0 { // all events fit before their deadlines, which saves the walk
 		return l.events
 	}
 	f := &l.forecast

@@ -82,13 +82,13 @@ func TestForecastAfterWaitersHaveLeft(t *testing.T) {
 		caller, request, late := callerOfWait(500, time.Hour), requestAtGate(300), callerOfWait(500, time.Second)
 		first, last := requestAtGate(200), requestAtGate(100)
 		l := lineOf(bucketPace, caller, request, late, first, last)
-		assert.Equal(t, 1, l.hoping)
+		assert.Equal(t, 1, l.needingRefunds)
 
 		passed := Decision{Decided: true, Result: rule.Result{Allowed: true}}
 		l.leave(caller, passed, 0)
 		l.leave(request, passed, 0)
 		l.leave(late, Decision{}, 0)
-		assert.Zero(t, l.hoping)
+		assert.Zero(t, l.needingRefunds)
 		assert.Equal(t, 1000*time.Millisecond, l.refusal(first).Result.RetryAfter)
 		assert.Equal(t, 1100*time.Millisecond, l.refusal(last).Result.RetryAfter)
 		assert.Equal(t, 1101*time.Millisecond, l.refusal(callerOfWait(50, time.Hour)).Result.RetryAfter)

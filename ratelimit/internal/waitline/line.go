@@ -19,9 +19,9 @@ type waiter struct {
 	turn      chan struct{} // receives a value when the request may ask the limiter
 
 	// The lock of the line guards these.
-	place *list.Element // nil until the request has joined
-	asks  bool          // set with each value for turn, and cleared if the request must wait for another
-	hopes bool          // set by join: without refunds, its turn would come too late
+	place        *list.Element // nil until the request has joined
+	asks         bool          // set with each value for turn, and cleared if the request must wait for another
+	needsRefunds bool          // set by join: without refunds, its turn would come too late
 }
 
 // newWaiter returns the waiter for a limiter whose last answer took the time roundTrip.
@@ -53,8 +53,8 @@ type line struct {
 	events   float64   // the sum of their costs, which could overflow an integer
 	forecast forecast
 
-	leastEvents float64 // what is left of events after the largest refunds
-	hoping      int     // the number of waiters whose field hopes is set
+	leastEvents    float64 // the same as events, if each caller of ratelimit.Wait counts as one event
+	needingRefunds int     // the number of waiters with needsRefunds
 }
 
 // join puts w at the end of the line.
@@ -64,9 +64,9 @@ func (l *line) join(w *waiter) {
 	w.place = l.waiters.PushBack(w)
 	l.events += float64(w.n)
 	l.leastEvents += leastOf(w.n, w.estimates)
-	w.hopes = w.estimates && !w.hasTimeFor(l.forecast.until(l.events-l.forecast.events))
-	if w.hopes {
-		l.hoping++
+	w.needsRefunds = w.estimates && !w.hasTimeFor(l.forecast.until(l.events-l.forecast.events))
+	if w.needsRefunds {
+		l.needingRefunds++
 	}
 	if w.place != l.waiters.Front() { // by its turn, the limit may be another than the one that refused it
 		w.notBefore = time.Time{}
@@ -81,8 +81,8 @@ func (l *line) leave(w *waiter, d Decision, spare float64) {
 	l.waiters.Remove(w.place)
 	l.events -= float64(w.n)
 	l.leastEvents -= leastOf(w.n, w.estimates)
-	if w.hopes {
-		l.hoping--
+	if w.needsRefunds {
+		l.needingRefunds--
 	}
 	if d.Result.Allowed {
 		l.forecast.events -= float64(w.n)
