@@ -25,7 +25,8 @@ func TestDemo(t *testing.T) {
 			if _, err := exec.LookPath(program); program != "" && err != nil && os.Getenv("REDISLIMIT_REDIS") != "required" {
 				t.Skip("redis-server is not installed")
 			}
-			t.Parallel()
+			// The cases take turns. A redis-server that starts holds copies of all sockets until its exec, so the
+			// port that freeAddress has just closed for the other case would still be in use.
 			var out strings.Builder
 			d := demo{out: &out, program: program, timeout: time.Minute} // a busy machine is no outage
 			require.NoError(t, d.run(t.Context()), &out)
