@@ -32,12 +32,20 @@ func TestSparseEncodingsAllocateNoRegisters(t *testing.T) {
 	registers.AddString("a")
 	window.AddString("a")
 	for _, c := range []struct {
-		value, into storable
-		limit       uint64
-	}{{largest, new(hll.Sketch), 4 << 10}, {registers, new(hll.ExaLogLog), 4 << 10}, {window, new(hll.Window), 64 << 10}} {
+		value storable
+		zero  func() storable
+		limit uint64
+	}{
+		{largest, func() storable { return new(hll.Sketch) }, 4 << 10},
+		{registers, func() storable { return new(hll.ExaLogLog) }, 4 << 10},
+		{window, func() storable { return new(hll.Window) }, 64 << 10},
+	} {
 		encoded := must(c.value.MarshalBinary())
-		used := testkit.AllocatedBytes(func() { require.NoError(t, c.into.UnmarshalBinary(encoded)) })
-		require.LessOrEqual(t, used, c.limit, "%T", c.into)
+		used := testkit.WithoutNewThreads(func() uint64 {
+			into := c.zero()
+			return testkit.AllocatedBytes(func() { require.NoError(t, into.UnmarshalBinary(encoded)) })
+		})
+		require.LessOrEqual(t, used, c.limit, "%T", c.value)
 	}
 }
 

@@ -14,13 +14,14 @@ import (
 // few kilobytes for itself, which matters little if many values are measured together.
 func liveBytesEach(build func() any) uint64 {
 	const many = 64
-	return testkit.LiveBytes(func() any {
+	buildAll := func() any {
 		var all [many]any
 		for i := range all {
 			all[i] = build()
 		}
 		return all
-	}) / many
+	}
+	return testkit.WithoutNewThreads(func() uint64 { return testkit.LiveBytes(buildAll) }) / many
 }
 
 // Memory depends on the number of entries and not on the capacity, and removed entries

@@ -64,13 +64,14 @@ func TestMemoryIsAboutTheSameOnEveryMachine(t *testing.T) {
 	testkit.NotUnderInvariants(t)
 	testkit.NotUnderRace(t)
 	memory := func(processors, capacity, entries int, opts ...lru.Option) uint64 {
-		return testkit.LiveBytes(func() any {
+		build := func() any {
 			c := madeOn(processors, capacity, opts...)
 			for key := range uint64(entries) {
 				c.Set(key, 0)
 			}
 			return c
-		})
+		}
+		return testkit.WithoutNewThreads(func() uint64 { return testkit.LiveBytes(build) })
 	}
 
 	for _, capacity := range []int{1000, 20_000, 70_000} {

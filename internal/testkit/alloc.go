@@ -70,3 +70,16 @@ func LiveBytes(build func() any) uint64 {
 	}
 	return after.HeapAlloc - before.HeapAlloc
 }
+
+// WithoutNewThreads repeats a measurement of memory until the runtime starts no thread during it. The runtime
+// may start a thread at any time, and takes 5 kB of the heap for it. Use WithoutNewThreads if a few threads
+// would exceed the limit of a test. The repetitions end, because the runtime keeps its threads for reuse.
+func WithoutNewThreads(measure func() uint64) uint64 {
+	for {
+		before, _ := runtime.ThreadCreateProfile(nil)
+		bytes := measure()
+		if after, _ := runtime.ThreadCreateProfile(nil); after == before {
+			return bytes
+		}
+	}
+}

@@ -319,7 +319,7 @@ func TestMemoryOfAMember(t *testing.T) {
 	testkit.NotUnderRace(t)
 	testkit.NotUnderInvariants(t)
 	const members = 20
-	size := testkit.LiveBytes(func() any {
+	build := func() any {
 		a := table(t, "a")
 		everything := new(gossip.Table).AppendDigest(nil)
 		others := make([]*gossip.Table, members)
@@ -335,7 +335,8 @@ func TestMemoryOfAMember(t *testing.T) {
 			}
 		}
 		return a
-	})
+	}
+	size := testkit.WithoutNewThreads(func() uint64 { return testkit.LiveBytes(build) })
 	t.Log(size/members, "bytes for each member")
 	require.Less(t, size/members, uint64(4700))
 }
