@@ -32,16 +32,13 @@ var (
 // limit applies to all of them.
 //
 // If the callers ahead would use up its time, or leave less than two round trips to a store, a caller gets
-// [ErrWaitTooLong] at once. That forecast counts each caller as one event, because a large n is often an
-// estimate that is mostly refunded. So callers with a large n and no refunds, and the callers behind them, may
-// learn only at their deadline that they are too late.
+// [ErrWaitTooLong] at once. A middleware or interceptor with a delay shares the line if it has the same limiter
+// and key, so its requests can be ahead too.
 //
-// A middleware or interceptor with a delay shares the line if it has the same limiter and key. The middleware
-// expects no refunds, and its own requests count in full for Wait too. If callers of Wait with a timeout of 60 s
-// use up the limit, a middleware with a delay of 30 s refuses nearly every request. So make the delay longer
-// than the timeout, and with a fixed window, longer by a whole window.
-//
-// For estimates, use [Plans] or a limiter in Redis: while somebody waits, [Keyed.Refund] gives back less.
+// That forecast expects no refunds. At 100,000 events a minute, only 24 callers with n = 4,096 fit into a deadline
+// of a minute. Further callers fail at once, even if refunds would let them pass in time. So if n is an estimate,
+// pass a context that has no deadline, and cancel it when the time is up, as the example with a refund does.
+// Also use [Plans] or a limiter in Redis: while somebody waits, [Keyed.Refund] gives back less.
 //
 // Only a [Keyed] with a single token bucket can hold events for the first in line. With any other Decider,
 // calls that do not wait can take them first, and a large n can wait for as long as they take smaller ones.
@@ -110,7 +107,7 @@ func countWait(d Decider, key string, err error) {
 
 // linesOf returns the lines in which callers wait for d.
 func linesOf(d Decider) *waitline.Limiter {
-	lines := &waitline.Limiter{Source: waitSource{d}, Bucket: bucketOf(d, false), Estimates: true}
+	lines := &waitline.Limiter{Source: waitSource{d}, Bucket: bucketOf(d, false)}
 	lines.Owner = waitline.OwnerOf(d, lines)
 	switch d := d.(type) {
 	case *Keyed:

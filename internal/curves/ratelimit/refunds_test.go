@@ -43,6 +43,12 @@ func TestWaitWithRefunds(t *testing.T) {
 			Neighbor: func(ctx context.Context, _ int) error { return job(ctx, quietKey) },
 		}
 	}
+	recipe := func(ctx context.Context, d ratelimit.Decider, key string, n int64) error { // of docs/ratelimit/clients.md
+		noDeadline, cancel := context.WithCancel(context.WithoutCancel(ctx))
+		defer cancel()
+		defer context.AfterFunc(ctx, cancel)()
+		return ratelimit.Wait(noDeadline, d, key, n)
+	}
 	poll := func(ctx context.Context, d ratelimit.Decider, key string, n int64) error {
 		for {
 			r, err := d.Decide(ctx, key, n)
@@ -56,7 +62,7 @@ func TestWaitWithRefunds(t *testing.T) {
 	}
 	compare := func(t *testing.T, gate []float64, start func(*testing.T, *curves.World) limiter) {
 		curves.Check(t, curves.Curve{
-			Distkit:  func(t *testing.T, w *curves.World) curves.Program { return jobs(w, start(t, w), ratelimit.Wait) },
+			Distkit:  func(t *testing.T, w *curves.World) curves.Program { return jobs(w, start(t, w), recipe) },
 			Plain:    func(t *testing.T, w *curves.World) curves.Program { return jobs(w, start(t, w), poll) },
 			Capacity: capacity,
 			Limited:  true,

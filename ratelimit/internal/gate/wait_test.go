@@ -71,7 +71,7 @@ func TestALoneCallerOfWaitKeepsARateOf60AMinute(t *testing.T) {
 	})
 }
 
-// The callers of Wait are in the same line. If a gate counted each as one event, its request would wait in vain.
+// The callers of Wait are in the same line, and take 4 s.
 func TestAGateCountsTheCallersOfWaitInFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		shared := keyed(t, ratelimit.PerSecond(1000))
@@ -91,41 +91,7 @@ func TestAGateCountsTheCallersOfWaitInFull(t *testing.T) {
 	})
 }
 
-// The events of 100 callers of Wait would take 50 s, but the callers leave the line after 2 s. One further
-// caller has no deadline.
-func TestAGateCountsEachCallerOfWaitUntilItsDeadline(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		shared := keyed(t, ratelimit.PerSecond(1000))
-		require.NoError(t, ratelimit.Wait(t.Context(), shared, "key", 1000))
-		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
-		defer cancel()
-		var callers sync.WaitGroup
-		defer callers.Wait()
-		for range 100 {
-			callers.Go(func() { _ = ratelimit.Wait(ctx, shared, "key", 500) })
-		}
-		synctest.Wait()
-		callers.Go(func() { assert.NoError(t, ratelimit.Wait(t.Context(), shared, "key", 100)) })
-		synctest.Wait()
-
-		began := time.Now()
-		g := New(shared, 0)
-		for range 2 {
-			callers.Go(func() {
-				assert.True(t, g.Wait(t.Context(), "key", 400, 3*time.Second).Result.Allowed)
-				assert.Less(t, time.Since(began), 3*time.Second)
-			})
-		}
-		synctest.Wait()
-
-		third := g.Wait(t.Context(), "key", 400, 3*time.Second)
-		assert.False(t, third.Result.Allowed)
-		assert.InDelta(t, 2+0.1+3*0.4, third.Result.RetryAfter.Seconds(), 0.002)
-		assert.Zero(t, time.Since(began))
-	})
-}
-
-// Only the n of Wait is taken for an estimate. The requests of the gate take 8 s.
+// The requests of the gate take 8 s.
 func TestWaitCountsTheRequestsOfAGateInFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		shared := keyed(t, ratelimit.PerSecond(1000))

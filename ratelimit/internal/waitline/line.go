@@ -7,21 +7,21 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/distkit/distkit/ratelimit/internal/rule"
 )
 
 // waiter is a request that waits in a line.
 type waiter struct {
 	n         int64
-	estimates bool // see Limiter.Estimates; set by Wait
 	arrival   time.Time
 	deadline  time.Time     // the last instant at which the request may ask the limiter
 	notBefore time.Time     // when it asks again, by the last answer of the limiter
 	turn      chan struct{} // receives a value when the request may ask the limiter
 
 	// The lock of the line guards these.
-	place        *list.Element // nil until the request has joined
-	asks         bool          // set with each value for turn, and cleared if the request must wait for another
-	needsRefunds bool          // set by join: without refunds, its turn would come too late
+	place *list.Element // nil until the request has joined
+	asks  bool          // set with each value for turn, and cleared if the request must wait for another
 }
 
 // newWaiter returns the waiter for a limiter whose last answer took the time roundTrip.
@@ -41,6 +41,20 @@ func newWaiter(ctx context.Context, n int64, maxWait, roundTrip time.Duration) *
 // hasTimeFor reports whether w may wait that long from now on.
 func (w *waiter) hasTimeFor(wait time.Duration) bool { return wait <= time.Until(w.deadline) }
 
+// forecast tells when the events in a line may pass, by the last refusal.
+type forecast struct {
+	refusal Decision
+	pace    Pace
+	due     time.Time // when the refused events may pass
+	events  float64   // how many events of the line may pass at that time; negative once more have passed
+}
+
+// newForecast returns the forecast after d has refused n events of key.
+func (lim *Limiter) newForecast(key string, n int64, d Decision) forecast {
+	p := lim.Source.Pace(key, n, d.Result)
+	return forecast{refusal: d, pace: p, due: time.Now().Add(d.Result.RetryAfter), events: float64(max(n, p.Batch))}
+}
+
 // line holds the requests of one key that wait for one limiter.
 type line struct {
 	id    lineID
@@ -52,9 +66,29 @@ type line struct {
 	waiters  list.List // in the order of arrival
 	events   float64   // the sum of their costs, which could overflow an integer
 	forecast forecast
+}
 
-	leastEvents    float64 // the same as events, if each caller of ratelimit.Wait counts as one event
-	needingRefunds int     // the number of waiters with needsRefunds
+// refusal returns the answer for w if it does not wait. RetryAfter is the time until its turn, if
+// nobody in the line gives up.
+func (l *line) refusal(w *waiter) Decision {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	events := l.events
+	if w.place == nil {
+		events += float64(w.n)
+	} else if w.place == l.waiters.Front() {
+		events = float64(w.n)
+	}
+	f := &l.forecast
+	wait := max(0, time.Until(f.due)+f.pace.TimeFor(events-f.events))
+
+	d := f.refusal
+	d.Result.Remaining = 0
+	d.Result.RetryAfter = wait
+	if d.Result.ResetAfter != rule.Never {
+		d.Result.ResetAfter = wait + f.pace.TimeFor(float64(d.Result.Limit-max(w.n, f.pace.Batch)))
+	}
+	return d
 }
 
 // join puts w at the end of the line.
@@ -63,11 +97,6 @@ func (l *line) join(w *waiter) {
 	defer l.mu.Unlock()
 	w.place = l.waiters.PushBack(w)
 	l.events += float64(w.n)
-	l.leastEvents += leastOf(w.n, w.estimates)
-	w.needsRefunds = w.estimates && !w.hasTimeFor(l.forecast.until(l.events-l.forecast.events))
-	if w.needsRefunds {
-		l.needingRefunds++
-	}
 	if w.place != l.waiters.Front() { // by its turn, the limit may be another than the one that refused it
 		w.notBefore = time.Time{}
 	}
@@ -80,19 +109,13 @@ func (l *line) leave(w *waiter, d Decision, spare float64) {
 	defer l.mu.Unlock()
 	l.waiters.Remove(w.place)
 	l.events -= float64(w.n)
-	l.leastEvents -= leastOf(w.n, w.estimates)
-	if w.needsRefunds {
-		l.needingRefunds--
-	}
 	if d.Result.Allowed {
 		l.forecast.events -= float64(w.n)
-		l.forecast.leastEvents -= leastOf(w.n, w.estimates)
 	}
 	// After a raise of the limit nobody is refused, and the old pace would predict ever longer waits.
 	if spare > 0 && l.forecast.pace.Batch == 1 {
 		l.forecast.due = time.Now()
 		l.forecast.events = spare
-		l.forecast.leastEvents = spare
 	}
 	l.wake(spare)
 }

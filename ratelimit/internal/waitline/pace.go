@@ -69,13 +69,3 @@ func (p Pace) TimeFor(events float64) time.Duration {
 	batches := math.Ceil(max(0, events) / float64(p.Batch))
 	return time.Duration(min(batches*float64(p.Batch)*p.Interval, float64(LongestWait)))
 }
-
-// EventsIn returns how many events become available in d. The result is negative if d is, and +Inf if the
-// pace is unknown.
-func (p Pace) EventsIn(d time.Duration) float64 {
-	if p.Interval == 0 {
-		return math.Inf(1)
-	}
-	batch := float64(p.Batch)
-	return batch * math.Floor(float64(d)/(batch*p.Interval))
-}

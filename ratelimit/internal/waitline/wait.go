@@ -40,7 +40,6 @@ func (lim *Limiter) Wait(ctx context.Context, key string, n int64, maxWait time.
 		l.roundTrip.Store(int64(roundTrip))
 	}
 	defer l.release()
-	w.estimates = lim.Estimates
 
 	last := l.refusal(w)
 	switch {

@@ -28,9 +28,6 @@ type Limiter struct {
 	// CutJitter ends a sleep after one second, even if that cuts off the jitter. At 60 events a minute each wait
 	// is just below a second. There a burst of 1 then loses nothing, but the nearest process gets every event.
 	CutJitter bool
-	// Estimates is true for ratelimit.Wait, whose callers may refund all but one of their events. The forecast
-	// for such a caller counts each caller as one event. A gate may share their line, and expects no refunds.
-	Estimates bool
 
 	waiting atomic.Int64 // requests that are in a line
 }
