@@ -16,7 +16,7 @@ import (
 
 // hub is what all caches of one client share, so that their connections and round trips do not grow
 // with their number: the blocking reads of subscription.go, the pipelines of batch.go and the trips of
-// shuttle.go. It only carries commands and answers. Each cache applies them on its own goroutines, so a
+// lane.go. It only carries commands and answers. Each cache applies them on its own goroutines, so a
 // slow callback of one cache delays no other.
 type hub struct {
 	client   redis.UniversalClient
@@ -34,6 +34,8 @@ type hub struct {
 	hasSlots  atomic.Bool // set once the ClusterClient has loaded its map of slots
 
 	reads, leases, lookups, fills, deletions, appends *shuttle
+
+	lanes lanes
 
 	users int // the number of caches and readers; hubs.mu guards it
 
@@ -68,7 +70,6 @@ func newHub(client redis.UniversalClient) *hub {
 	h.leases = h.newShuttle(h.sendLeases)
 	h.lookups = h.newShuttle(h.sendLookups)
 	h.fills = h.newShuttle(h.sendFills)
-	h.fills.free = 1
 	h.deletions = h.newShuttle(h.sendDeletions)
 	h.appends = h.newShuttle(h.sendAppends)
 	h.appends.oneKey = true
@@ -132,7 +133,7 @@ func (h *hub) crossesSlots(err error) bool {
 func (h *hub) knowsNodes() bool { return h.cluster != nil || (h.oneServer.Load() && !h.sharded.Load()) }
 
 // splitByNode groups the requests of a call by the masters of a cluster that have their keys.
-func (h *hub) splitByNode(c call) (map[*redis.Client][]*request, error) {
+func (h *hub) splitByNode(c *call) (map[*redis.Client][]*request, error) {
 	if !h.hasSlots.Load() { // MasterForKey may then wait for Redis, beyond the end of ctx
 		ctx, cancel := context.WithDeadline(c.ctx, c.timesOut)
 		defer cancel()

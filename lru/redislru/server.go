@@ -7,7 +7,6 @@ import (
 	"net/url"
 	"reflect"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/distkit/distkit/lru"
@@ -22,9 +21,7 @@ type server struct {
 
 	logKey, epochKey, valuePrefix string
 
-	// valueSize is a moving average of the bytes that a read has brought for a key, or that a load has
-	// stored after a miss. It tells how many reads fit into a trip before their answers are known.
-	valueSize atomic.Int64
+	valueSize sizeEstimate
 
 	life    context.Context // ends at Close
 	end     context.CancelFunc

@@ -17,42 +17,35 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// heldLane is a lane with so many trips under way that its open trip waits for seconds.
-type heldLane struct {
-	*shuttle
-	*lane
-}
+// heldLane is a lane that seems to have a trip on each connection, so all its calls wait.
+type heldLane struct{ *lane }
 
-const manyTrips = 1 << 20
-
+// hold holds the calls of one shuttle, which gets lanes of its own for that. No call of s may be under way.
 func hold(s *shuttle, to route) heldLane {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.lanes[to] == nil {
-		s.lanes[to] = new(lane)
-	}
-	s.lanes[to].underWay += manyTrips
-	return heldLane{s, s.lanes[to]}
+	s.lanes = new(lanes)
+	l := s.lanes.open(to)
+	l.underWay = l.connections
+	return heldLane{l}
 }
 
-// await waits until n calls have joined the open trip.
+// await waits until n calls wait in the lane.
 func (h heldLane) await(t *testing.T, n int) {
 	t.Helper()
-	eventually(t, fmt.Sprint(n, " calls have joined"), func() bool {
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		return h.open != nil && len(h.open.calls) == n
+	eventually(t, fmt.Sprint(n, " calls wait"), func() bool {
+		h.lanes.mu.Lock()
+		defer h.lanes.mu.Unlock()
+		return h.waiting.Len() == n
 	})
 }
 
-// release sends the open trip once n calls have joined it.
+// release lets n calls leave together, once they all wait.
 func (h heldLane) release(t *testing.T, n int) {
 	t.Helper()
 	h.await(t, n)
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.underWay -= manyTrips
-	go h.run(h.lane, h.depart())
+	h.lanes.mu.Lock()
+	defer h.lanes.mu.Unlock()
+	h.underWay -= h.connections
+	h.dispatch()
 }
 
 // each calls f for all keys at once, and returns a function that waits for these calls.
@@ -344,31 +337,34 @@ func TestSharedDeletionsPrecedeTheirAppends(t *testing.T) {
 
 func TestOnlyAppendsShareTripsIfNodesAreHidden(t *testing.T) {
 	t.Parallel()
-	type wrapper struct{ redis.UniversalClient }
-	for _, wrapped := range []bool{false, true} {
-		plain, tr := watched(t, startOneAddressCluster(t).addr)
-		client := redis.UniversalClient(plain)
-		if wrapped {
-			client = wrapper{plain}
-		}
-		c := open(t, client, newTable(fiveKeys...), twoLevels, WithLease(patience))
-		h := c.server.hub
-		for _, kind := range []*shuttle{h.reads, h.leases, h.lookups, h.fills, h.deletions} {
-			hold(kind, route{node: h.plain})
-		}
-		tr.take(isOperation)
-		getEach(t, c, fiveKeys, "old")()
-		for _, key := range fiveKeys {
-			shared(t, plain, key)
-		}
-		assert.NotRegexp(t, "[0-9]|SET", describeTrips(tr.take(isOperation)))
-
-		appends := hold(h.appends, route{h.plain, c.server.logKey})
-		wait := setEach(t, c, fiveKeys)
-		appends.release(t, 5)
-		wait()
-		assert.Equal(t, strings.Repeat("`DEL`; ", 5)+"`EVALSHA`; `EVAL`", describeTrips(tr.take(isOperation)))
+	client, tr := watched(t, startOneAddressCluster(t).addr)
+	c := open(t, client, newTable(fiveKeys...), twoLevels, WithLease(patience))
+	h := c.server.hub
+	for _, kind := range []*shuttle{h.reads, h.leases, h.lookups, h.fills, h.deletions} {
+		hold(kind, route{node: client})
 	}
+	tr.take(isOperation)
+	getEach(t, c, fiveKeys, "old")()
+	for _, key := range fiveKeys {
+		shared(t, client, key)
+	}
+	assert.NotRegexp(t, "[0-9]|SET", describeTrips(tr.take(isOperation)))
+
+	appends := hold(h.appends, route{client, c.server.logKey})
+	wait := setEach(t, c, fiveKeys)
+	appends.release(t, 5)
+	wait()
+	assert.Equal(t, strings.Repeat("`DEL`; ", 5)+"`EVALSHA`; `EVAL`", describeTrips(tr.take(isOperation)))
+}
+
+func TestNoCallWaitsInALaneBehindAWrapper(t *testing.T) {
+	t.Parallel()
+	type wrapper struct{ redis.UniversalClient }
+	c := open(t, wrapper{startRedis(t).client()}, newTable(fiveKeys...), twoLevels, WithLease(patience))
+	getEach(t, c, fiveKeys, "old")()
+	setEach(t, c, fiveKeys)()
+	require.NoError(t, c.Close(t.Context()))
+	assert.Empty(t, c.server.hub.lanes.byRoute)
 }
 
 // If Redis was down during New, a shared script is the first command with keys of several slots.
@@ -433,8 +429,9 @@ func TestTripsOfACluster(t *testing.T) {
 			return nil
 		})
 		hung.AddHook(tr)
-		wait := getEach(t, c, byNode[nodes[2].addr][:20], "old")
-		eventually(t, "all reads hang", func() bool { return stuck.Load() == 20 })
+		connections := route{node: hung}.connections()
+		wait := getEach(t, c, byNode[nodes[2].addr][:connections+5], "old")
+		eventually(t, "all connections hang", func() bool { return stuck.Load() >= int64(connections) })
 
 		healthy := slices.Concat(byNode[nodes[0].addr][5:], byNode[nodes[1].addr])
 		getEach(t, c, healthy, "old")()
@@ -479,7 +476,6 @@ func TestReadsOfLargeValuesShareNoTrip(t *testing.T) {
 		db.rows.Store(key, large)
 	}
 	c := open(t, client, db, twoLevels, keepNothing, WithLease(patience))
-	hold(c.server.hub.fills, route{node: client})
 	for _, key := range fiveKeys {
 		get(t, c, key)
 		shared(t, client, key)
@@ -487,7 +483,15 @@ func TestReadsOfLargeValuesShareNoTrip(t *testing.T) {
 	get(t, c, "a") // shows the size of the values
 	tr.take(isOperation)
 
-	hold(c.server.hub.reads, route{node: client})
-	getEach(t, c, fiveKeys, large)()
+	reads := hold(c.server.hub.reads, route{node: client})
+	wait := getEach(t, c, fiveKeys, large)
+	reads.release(t, 5)
+	wait()
 	assert.Equal(t, slices.Repeat([]string{"`GET` + `INFO`"}, 5), strings.Split(describeTrips(tr.take(isOperation)), "; "))
+
+	for i := range 60 {
+		_, err := c.server.read(t.Context(), []string{fmt.Sprint("missing", i)}, 1)
+		require.NoError(t, err)
+	}
+	assert.Less(t, c.server.valueSize.bytes.Load(), int64(maxTripBytes/maxTripKeys), "misses fill their trips again")
 }

@@ -34,11 +34,22 @@ type sentTrip struct {
 	keys []string
 }
 
-// withFarNode runs f, and checks that the shuttle keeps nothing after its last trip. synctest checks the goroutines.
+// connections is how many trips the clients of these tests can have under way.
+const connections = 8
+
+// newOfflineHub returns a hub whose client is never used, but has a size of its pools.
+func newOfflineHub(t *testing.T) *hub {
+	client := redis.NewClient(&redis.Options{PoolSize: connections, PipelinePoolSize: 1})
+	t.Cleanup(func() { assert.NoError(t, client.Close()) })
+	return &hub{plain: client}
+}
+
+// withFarNode runs f, and checks that the lane is idle after its last trip. synctest checks the goroutines.
 func withFarNode(t *testing.T, distance time.Duration, f func(*testing.T, *farNode)) {
+	h := newOfflineHub(t)
 	synctest.Test(t, func(t *testing.T) {
 		n := &farNode{t: t, began: time.Now()}
-		n.shuttle = new(hub).newShuttle(func(ctx context.Context, _ *redis.Client, calls [][]*request) {
+		n.shuttle = h.newShuttle(func(ctx context.Context, _ *redis.Client, calls [][]*request) {
 			trip := sentTrip{ctx: ctx, at: time.Since(n.began)}
 			requests := slices.Concat(calls...)
 			for _, r := range requests {
@@ -56,9 +67,12 @@ func withFarNode(t *testing.T, distance time.Duration, f func(*testing.T, *farNo
 		f(t, n)
 		n.callers.Wait()
 		time.Sleep(time.Hour)
-		n.shuttle.mu.Lock()
-		defer n.shuttle.mu.Unlock()
-		assert.Empty(t, n.lanes)
+		n.lanes.mu.Lock()
+		defer n.lanes.mu.Unlock()
+		for _, l := range n.lanes.byRoute {
+			assert.True(t, l.isIdle())
+			assert.Zero(t, l.waiting.Len())
+		}
 	})
 }
 
@@ -77,10 +91,11 @@ func (n *farNode) start(ctx context.Context, timeout time.Duration, key string, 
 	return result
 }
 
-// occupy starts as many trips as leave at once.
+// occupy starts a trip on each connection. These trips return a millisecond apart.
 func (n *farNode) occupy() {
-	for i := range freeTrips {
-		n.start(n.t.Context(), time.Minute, fmt.Sprint("free", i), 0)
+	for i := range connections {
+		n.start(n.t.Context(), time.Hour, fmt.Sprint("first", i), 0)
+		time.Sleep(time.Millisecond)
 	}
 }
 
@@ -89,52 +104,159 @@ func (n *farNode) after() []sentTrip {
 	n.callers.Wait()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.sent[freeTrips:]
+	return n.sent[connections:]
 }
 
-func TestFewCallsDoNotWait(t *testing.T) {
-	withFarNode(t, 20*time.Millisecond, func(t *testing.T, n *farNode) {
-		for range 10 {
-			require.NoError(t, <-n.start(t.Context(), time.Second, "lone", 0))
-		}
-		n.occupy()
-		n.callers.Wait()
-		assert.Equal(t, 11*20*time.Millisecond, time.Since(n.began))
-		assert.Len(t, n.sent, 10+freeTrips)
-	})
-}
-
-func TestFillsShareTheirSecondTrip(t *testing.T) {
-	withFarNode(t, 20*time.Millisecond, func(t *testing.T, n *farNode) {
-		n.free = newHub(nil).fills.free
-		n.occupy()
-		n.callers.Wait()
-		require.Len(t, n.sent, 2)
-		assert.Zero(t, n.sent[0].at)
-		assert.Equal(t, gatherPerTrip, n.sent[1].at)
-	})
-}
-
-func TestWhenASharedTripLeaves(t *testing.T) {
-	const µs = time.Microsecond
-	for name, x := range map[string]struct {
-		distance, timeout, want time.Duration
-	}{
-		"when another returns":                {100 * µs, time.Second, 100 * µs},
-		"after 250 µs for each trip":          {time.Second, time.Minute, 1000 * µs},
-		"after an eighth of a joiner's limit": {time.Second, 4000 * µs, 500 * µs},
-	} {
-		withFarNode(t, x.distance, func(t *testing.T, n *farNode) {
-			n.occupy()
-			n.start(t.Context(), time.Minute, "a", 0)
-			n.start(t.Context(), x.timeout, "b", 0)
-			n.start(t.Context(), time.Minute, "c", 0)
-			sent := n.after()
-			require.Len(t, sent, 1, name)
-			assert.Equal(t, []string{"a", "b", "c"}, sent[0].keys, name)
-			assert.Equal(t, x.want, sent[0].at, name)
+// loop lets callers make calls with requests of a size for a second, one after the other. It returns the
+// number of calls and the time of the slowest call.
+func (n *farNode) loop(callers, size int) (calls int, slowest time.Duration) {
+	for range callers {
+		n.callers.Go(func() {
+			for time.Since(n.began) < time.Second {
+				began := time.Now()
+				assert.NoError(n.t, n.do(n.t.Context(), time.Second, []*request{{key: "k", size: size}}))
+				n.mu.Lock()
+				calls++
+				slowest = max(slowest, time.Since(began))
+				n.mu.Unlock()
+			}
 		})
 	}
+	n.callers.Wait()
+	return calls, slowest
+}
+
+func TestABurstDoesNotWaitWhileConnectionsAreFree(t *testing.T) {
+	const distance = 20 * time.Millisecond
+	withFarNode(t, distance, func(t *testing.T, n *farNode) {
+		_, slowest := n.loop(connections, 0)
+		assert.Equal(t, distance, slowest)
+	})
+}
+
+func TestFewCallersDoNotWaitAtAnyRate(t *testing.T) {
+	const distance = 100 * time.Microsecond
+	withFarNode(t, distance, func(t *testing.T, n *farNode) {
+		_, slowest := n.loop(freeTrips, 0)
+		assert.Equal(t, distance, slowest)
+	})
+}
+
+// Without the pace, 8 connections would make 7,273 trips a second. The four free trips make 3,636.
+func TestTripsKeepTheirPace(t *testing.T) {
+	const distance = 1100 * time.Microsecond
+	withFarNode(t, distance, func(t *testing.T, n *farNode) {
+		calls, slowest := n.loop(connections, 0)
+		assert.InEpsilon(t, 4000, len(n.sent), 0.02)
+		assert.Greater(t, calls, 6000)
+		assert.Less(t, slowest, 2*distance)
+	})
+}
+
+func TestCallsThatCannotShareAreNotPaced(t *testing.T) {
+	const distance = time.Millisecond
+	withFarNode(t, distance, func(t *testing.T, n *farNode) {
+		calls, _ := n.loop(4*connections, maxTripBytes)
+		assert.InEpsilon(t, connections*1000, calls, 0.02)
+	})
+}
+
+func TestWaitingCallsLeaveWhenATripReturns(t *testing.T) {
+	withFarNode(t, time.Second, func(t *testing.T, n *farNode) {
+		n.occupy()
+		for _, key := range []string{"a", "b", "c"} {
+			n.start(t.Context(), time.Minute, key, 0)
+		}
+		sent := n.after()
+		require.Len(t, sent, 1)
+		assert.Equal(t, []string{"a", "b", "c"}, sent[0].keys)
+		assert.Equal(t, time.Second, sent[0].at)
+	})
+}
+
+// 2,500 calls a second are below the pace, but would need 25 connections.
+func TestACrowdedLaneSpreadsItsTrips(t *testing.T) {
+	const distance = 10 * time.Millisecond
+	withFarNode(t, distance, func(t *testing.T, n *farNode) {
+		for i := range 1000 {
+			n.callers.Go(func() {
+				began := time.Now()
+				assert.NoError(t, n.do(t.Context(), time.Second, []*request{{key: "k"}}))
+				if i >= 100 { // the first calls wait for a connection
+					assert.LessOrEqual(t, time.Since(began), distance+connections*tripInterval)
+				}
+			})
+			time.Sleep(400 * time.Microsecond)
+		}
+		n.callers.Wait()
+
+		time.Sleep(distance)
+		n.began = time.Now()
+		_, slowest := n.loop(connections-1, 0)
+		assert.Equal(t, distance, slowest, "after a pause, the lane is not crowded")
+	})
+}
+
+func TestWhenATripOfACrowdedLaneLeaves(t *testing.T) {
+	const µs = time.Microsecond
+	for name, x := range map[string]struct{ timeout, want time.Duration }{
+		"after 250 µs for each trip under way": {time.Minute, 7 * 250 * µs},
+		"after an eighth of the timeout":       {4000 * µs, 500 * µs},
+	} {
+		withFarNode(t, time.Second, func(t *testing.T, n *farNode) {
+			for i := range connections + 1 {
+				n.start(t.Context(), time.Hour, fmt.Sprint(i), 0)
+				if i == 1 {
+					time.Sleep(time.Second / 2)
+				}
+			}
+			time.Sleep(time.Second / 2)
+			synctest.Wait() // two trips have returned, and one has taken the call that waited
+			n.start(t.Context(), x.timeout, "k", 0)
+			assert.Equal(t, time.Second+x.want, n.after()[1].at, name)
+		})
+	}
+}
+
+func TestKindsOfCallsShareConnectionsButNoTrip(t *testing.T) {
+	withFarNode(t, time.Second, func(t *testing.T, n *farNode) {
+		other := n.hub.newShuttle(n.send)
+		n.occupy()
+		n.start(t.Context(), time.Minute, "a", 0)
+		n.callers.Go(func() { assert.NoError(t, other.do(t.Context(), time.Minute, []*request{{key: "other"}})) })
+		synctest.Wait()
+		n.start(t.Context(), time.Minute, "b", 0)
+		sent := n.after()
+		require.Len(t, sent, 2)
+		assert.Equal(t, []string{"a", "b"}, sent[0].keys)
+		assert.Equal(t, []string{"other"}, sent[1].keys)
+		assert.Equal(t, time.Second+time.Millisecond, sent[1].at)
+	})
+}
+
+func TestAbandonedCallsDoNotPileUpBehindTripsThatHang(t *testing.T) {
+	withFarNode(t, time.Minute, func(t *testing.T, n *farNode) {
+		n.occupy()
+		for range 100 {
+			assert.ErrorIs(t, <-n.start(t.Context(), time.Millisecond, "k", 0), context.DeadlineExceeded)
+		}
+		n.lanes.mu.Lock()
+		assert.Zero(t, n.lanes.byRoute[route{node: n.hub.plain}].waiting.Len())
+		n.lanes.mu.Unlock()
+		assert.Empty(t, n.after())
+	})
+}
+
+func TestIdleLanesAreForgotten(t *testing.T) {
+	withFarNode(t, time.Millisecond, func(t *testing.T, n *farNode) {
+		n.hub.sharded.Store(true)
+		n.oneKey = true
+		for i := range 100 {
+			require.NoError(t, <-n.start(t.Context(), time.Second, fmt.Sprint(i), 0))
+			synctest.Wait()
+		}
+		assert.Len(t, n.lanes.byRoute, 1)
+	})
 }
 
 func TestACallJoinsNoTripThatIsSent(t *testing.T) {
@@ -146,7 +268,7 @@ func TestACallJoinsNoTripThatIsSent(t *testing.T) {
 				began := time.Now()
 				assert.NoError(t, n.do(t.Context(), time.Second, []*request{{key: "the same"}}))
 				assert.GreaterOrEqual(t, time.Since(began), distance)
-				assert.Less(t, time.Since(began), distance*5/4)
+				assert.Less(t, time.Since(began), 2*distance)
 			})
 			time.Sleep(200 * time.Microsecond)
 		}
@@ -164,7 +286,7 @@ func TestFullTripsLeaveAtOnce(t *testing.T) {
 			var keys []int
 			for i, trip := range n.after() {
 				keys = append(keys, len(trip.keys))
-				assert.Equal(t, i == len(want)-1, trip.at > 0, "only the last trip waits")
+				assert.Equal(t, time.Second+time.Duration(i)*time.Millisecond, trip.at, "when a connection is free")
 			}
 			assert.Equal(t, want, keys)
 		})
@@ -178,10 +300,8 @@ func TestALargeCallTravelsAlone(t *testing.T) {
 		n.start(t.Context(), time.Minute, "large", 1<<20)
 		n.start(t.Context(), time.Minute, "b", 0)
 		sent := n.after()
-		require.Len(t, sent, 2)
-		assert.Equal(t, []string{"large"}, sent[0].keys)
-		assert.Zero(t, sent[0].at)
-		assert.Equal(t, []string{"a", "b"}, sent[1].keys)
+		require.Len(t, sent, 3)
+		assert.Equal(t, []string{"large"}, sent[1].keys)
 	})
 }
 
@@ -193,12 +313,12 @@ func TestACallerEndsOnlyItsOwnCall(t *testing.T) {
 		late, cancelLate := context.WithCancel(context.WithValue(t.Context(), name{}, "late"))
 		unsent := n.start(early, time.Minute, "early", 0)
 		canceled := n.start(late, time.Minute, "late", 0)
-		hasty := n.start(t.Context(), time.Second/2, "hasty", 0)
+		hasty := n.start(t.Context(), 3*time.Second/2, "hasty", 0)
 		patient := n.start(t.Context(), time.Minute, "patient", 0)
 
 		cancelEarly()
 		assert.ErrorIs(t, <-unsent, context.Canceled)
-		time.Sleep(time.Second / 4)
+		time.Sleep(5 * time.Second / 4)
 		cancelLate()
 		assert.ErrorIs(t, <-canceled, context.Canceled)
 		assert.ErrorIs(t, <-hasty, context.DeadlineExceeded)
@@ -214,24 +334,27 @@ func TestTheWaitForATripCountsTowardTheTimeout(t *testing.T) {
 	const distance = 20 * time.Millisecond
 	withFarNode(t, distance, func(t *testing.T, n *farNode) {
 		n.occupy()
-		timeout := distance + gatherPerTrip
+		began := time.Now()
+		timeout := distance + time.Millisecond
 		err := <-n.start(t.Context(), timeout, "k", 0)
 		assert.ErrorIs(t, err, ErrUnavailable)
 		assert.ErrorIs(t, err, context.DeadlineExceeded)
-		assert.Equal(t, timeout, time.Since(n.began))
+		assert.Equal(t, timeout, time.Since(began))
 	})
 }
 
 func TestEachCallOfATripHasItsOwnTimeout(t *testing.T) {
 	withFarNode(t, time.Minute, func(t *testing.T, n *farNode) {
 		n.occupy()
+		time.Sleep(time.Until(n.began.Add(time.Minute - time.Millisecond)))
+		began := time.Now()
 		ends := map[time.Duration]<-chan error{}
 		for _, timeout := range []time.Duration{2 * time.Second, time.Second, 3 * time.Second} {
 			ends[timeout] = n.start(t.Context(), timeout, "k", 0)
 		}
 		for _, timeout := range slices.Sorted(maps.Keys(ends)) {
 			assert.ErrorIs(t, <-ends[timeout], context.DeadlineExceeded)
-			assert.Equal(t, timeout, time.Since(n.began))
+			assert.Equal(t, timeout, time.Since(began))
 		}
 		assert.Len(t, n.after(), 1)
 	})
@@ -248,8 +371,8 @@ func TestEachTripOfALeaseHasTheWholeTimeout(t *testing.T) {
 		timeout * 6 / 10: {nil, timeout * 12 / 10},
 		2 * timeout:      {context.DeadlineExceeded, timeout},
 	} {
+		h := newOfflineHub(t)
 		synctest.Test(t, func(t *testing.T) {
-			h := new(hub)
 			h.oneServer.Store(true)
 			h.leases = h.newShuttle(func(context.Context, *redis.Client, [][]*request) { time.Sleep(distance) })
 			h.lookups = h.leases
@@ -264,60 +387,29 @@ func TestEachTripOfALeaseHasTheWholeTimeout(t *testing.T) {
 	}
 }
 
-// All reads of a burst begin with the old estimate, and each answer must move it further.
-func TestOneBurstOfReadsShowsTheSizeOfValues(t *testing.T) {
+// A cache knows nothing about the sizes of its values until the first answers come.
+func TestTheFirstAnswersOfABurstDecideItsOtherTrips(t *testing.T) {
+	h := newOfflineHub(t)
 	synctest.Test(t, func(t *testing.T) {
 		const size = 100_000
-		h := &hub{plain: new(redis.Client)}
+		var mu sync.Mutex
+		var largest int
 		h.reads = h.newShuttle(func(_ context.Context, _ *redis.Client, calls [][]*request) {
 			time.Sleep(time.Second)
-			if r := calls[0][0]; r.key == "a" {
-				r.reply = make([]byte, size)
+			mu.Lock()
+			defer mu.Unlock()
+			largest = max(largest, len(calls))
+			for _, r := range slices.Concat(calls...) {
+				r.expected.note(size)
 			}
 		})
-		s := &server{hub: h, timeout: time.Minute, life: t.Context()}
+		s := &server{hub: h, timeout: time.Hour, life: t.Context()}
 
-		var callers sync.WaitGroup
-		for range 30 {
-			callers.Go(func() {
-				_, err := s.read(t.Context(), []string{"a"}, 1)
-				assert.NoError(t, err)
-			})
-			time.Sleep(20 * time.Millisecond) // so that each has a trip of its own
-		}
-		callers.Wait()
-		assert.InEpsilon(t, size, s.valueSize.Load(), 0.05)
-
-		for range 40 {
-			_, err := s.read(t.Context(), []string{"missing"}, 1)
-			require.NoError(t, err)
-		}
-		assert.Less(t, s.valueSize.Load(), int64(maxTripBytes/maxTripKeys), "misses fill their trips again")
+		each(make([]string, 400), func(key string) {
+			_, err := s.read(t.Context(), []string{key}, 1)
+			assert.NoError(t, err)
+		})()
+		assert.LessOrEqual(t, largest, 5, "the first answer moves the estimate to 12.5 kB")
+		assert.InEpsilon(t, size, s.valueSize.bytes.Load(), 0.05)
 	})
-}
-
-// Another process may store values of the same size at any time, so the next reads can all be large hits.
-func TestMissesShowTheSizeOfTheValuesThatTheyStore(t *testing.T) {
-	const size = 100_000
-	h := &hub{plain: new(redis.Client)}
-	h.reads = h.newShuttle(func(context.Context, *redis.Client, [][]*request) {})
-	h.fills = h.reads
-	s := &server{hub: h, timeout: time.Minute, life: t.Context()}
-
-	state := string(make([]byte, size))
-	for range 40 {
-		_, err := s.read(t.Context(), []string{"missing"}, 1)
-		require.NoError(t, err)
-		require.NoError(t, s.fill(t.Context(), []*request{s.fillRequest("missing", "token", state, time.Hour)}, time.Minute))
-	}
-	assert.Greater(t, s.valueSize.Load(), int64(maxTripBytes/2), "no two reads share a trip")
-
-	s.valueSize.Store(0)
-	large := s.fillRequest("missing", "token", string(make([]byte, 1<<20)), time.Hour)
-	require.NoError(t, s.fill(t.Context(), []*request{large}, time.Minute))
-	assert.LessOrEqual(t, s.valueSize.Load(), int64(maxTripBytes/8), "after a single large value, reads still share")
-
-	before := s.valueSize.Load()
-	require.NoError(t, s.fill(t.Context(), []*request{s.fillRequest("missing", "token", "", 0)}, time.Minute))
-	assert.Equal(t, before, s.valueSize.Load(), "the read has counted a failed load already")
 }

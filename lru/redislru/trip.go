@@ -1,42 +1,49 @@
 package redislru
 
 import (
+	"container/list"
 	"context"
-	"slices"
 	"time"
+
+	"github.com/distkit/distkit/lru/internal/stack"
+	"github.com/redis/go-redis/v9"
 )
-
-// trip is one round trip. shuttle.mu guards it while it is open.
-type trip struct {
-	route       route
-	calls       []call
-	keys, bytes int
-	leaves      time.Time     // when timer sends it
-	timer       *time.Timer   // nil if it has never waited
-	done        chan struct{} // closed when each request has its reply or its error
-	overdue     chan struct{} // closed when the timeout of one of the calls is over
-}
-
-func newTrip(to route) *trip {
-	return &trip{route: to, done: make(chan struct{}), overdue: make(chan struct{})}
-}
-
-func (t *trip) add(c call) {
-	t.calls = append(t.calls, c)
-	for _, r := range c.requests {
-		r.trip = t
-	}
-}
 
 // call has the requests of one caller for one node.
 type call struct {
+	kind     *shuttle
 	ctx      context.Context
+	timeout  time.Duration
 	timesOut time.Time
 	requests []*request
+	done     chan struct{} // closed when its trip has returned, or when it is withdrawn
+
+	lane  *lane         // nil if the call has been sent without a lane
+	place *list.Element // nil unless the call waits in its lane, whose lock guards this
+}
+
+// begin prepares c for a trip.
+func (c *call) begin() {
+	c.done = make(chan struct{})
+	for _, r := range c.requests {
+		r.done = c.done
+	}
+}
+
+// bytes returns about how many bytes travel for c in both directions, by the latest estimate.
+func (c *call) bytes() int {
+	var bytes int
+	for _, r := range c.requests {
+		bytes += len(r.key) + r.size
+		if r.expected != nil {
+			bytes += int(r.expected.bytes.Load())
+		}
+	}
+	return bytes
 }
 
 // deadline returns when the caller stops waiting at the latest.
-func (c call) deadline() time.Time {
+func (c *call) deadline() time.Time {
 	if deadline, ok := c.ctx.Deadline(); ok && deadline.Before(c.timesOut) {
 		return deadline
 	}
@@ -44,68 +51,88 @@ func (c call) deadline() time.Time {
 }
 
 // abandoned returns why the caller has stopped waiting, or nil if it still waits.
-func (c call) abandoned(now time.Time) error {
+func (c *call) abandoned(now time.Time) error {
 	if err := c.ctx.Err(); err != nil || now.Before(c.timesOut) {
 		return err
 	}
 	return context.DeadlineExceeded
 }
 
-// await waits until t has returned, or c is abandoned. A timer for each call would take a tenth of the time
-// of a miss, so a call gets its own only once the timer of the trip has fired.
-func (c call) await(t *trip) error {
-	select {
-	case <-t.done:
-		return nil
-	case <-c.ctx.Done():
-		return c.ctx.Err()
-	case <-t.overdue:
-	}
-
-	ctx, cancel := context.WithDeadline(c.ctx, c.timesOut)
-	defer cancel()
-	select {
-	case <-t.done:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-// travel sends the calls of a trip, and wakes their callers. It leaves out calls whose callers have given
-// up: a lease that was taken for such a caller would block its key until it expires.
-func (s *shuttle) travel(t *trip) {
-	now := time.Now()
-	first := slices.MinFunc(t.calls, func(a, b call) int { return a.timesOut.Compare(b.timesOut) })
-	defer time.AfterFunc(first.timesOut.Sub(now), func() { close(t.overdue) }).Stop()
-
-	calls := slices.DeleteFunc(t.calls, func(c call) bool {
-		c.requests[0].err = c.abandoned(now)
-		return c.requests[0].err != nil
-	})
-	if len(calls) > 0 {
-		requests := make([][]*request, len(calls))
-		for i, c := range calls {
-			requests[i] = c.requests
+// await waits until the parts of c are done, or c is abandoned.
+func (c *call) await(parts []*call) error {
+	timeout := time.NewTimer(time.Until(c.timesOut))
+	defer timeout.Stop()
+	for _, part := range parts {
+		select {
+		case <-part.done:
+		case <-c.ctx.Done():
+			return c.ctx.Err()
+		case <-timeout.C:
+			return context.DeadlineExceeded
 		}
-		ctx, cancel := contextOf(calls)
-		s.send(ctx, t.route.node, requests)
-		cancel()
 	}
-	close(t.done)
+	return nil
 }
 
-// contextOf returns the context for a trip. If calls share it, no caller can end it. It then lasts until
+// withdraw takes an abandoned call out of its lane, unless it has left. Otherwise calls would pile up while all
+// trips hang.
+func (c *call) withdraw() {
+	if c.lane == nil {
+		return
+	}
+	c.lane.lanes.mu.Lock()
+	defer c.lane.lanes.mu.Unlock()
+	if c.place != nil {
+		c.lane.remove(c)
+		close(c.done)
+	}
+}
+
+// trip has the calls of one round trip, which are of one kind.
+type trip []*call
+
+// travel sends the calls. It leaves out calls whose callers have given up: a lease that was taken for such a
+// caller would block its key until it expires.
+func (t trip) travel(node *redis.Client) {
+	stack.Grow()
+	now := time.Now()
+	wanted := make(trip, 0, len(t))
+	requests := make([][]*request, 0, len(t))
+	for _, c := range t {
+		if err := c.abandoned(now); err != nil {
+			setErrors(c.requests, err)
+			continue
+		}
+		wanted = append(wanted, c)
+		requests = append(requests, c.requests)
+	}
+	if len(wanted) == 0 {
+		return
+	}
+
+	ctx, cancel := wanted.context()
+	defer cancel()
+	t[0].kind.send(ctx, node, requests)
+}
+
+// end wakes the callers.
+func (t trip) end() {
+	for _, c := range t {
+		close(c.done)
+	}
+}
+
+// context returns the context for a trip. If calls share it, no caller can end it. It then lasts until
 // their latest deadline, and the hooks of the client see the values of the first call.
-func contextOf(calls []call) (context.Context, context.CancelFunc) {
-	if len(calls) == 1 {
-		return context.WithDeadline(calls[0].ctx, calls[0].timesOut)
+func (t trip) context() (context.Context, context.CancelFunc) {
+	if len(t) == 1 {
+		return context.WithDeadline(t[0].ctx, t[0].timesOut)
 	}
 	var latest time.Time
-	for _, c := range calls {
+	for _, c := range t {
 		if deadline := c.deadline(); deadline.After(latest) {
 			latest = deadline
 		}
 	}
-	return context.WithDeadline(context.WithoutCancel(calls[0].ctx), latest)
+	return context.WithDeadline(context.WithoutCancel(t[0].ctx), latest)
 }

@@ -69,16 +69,14 @@ func (s *server) read(ctx context.Context, keys []string, epoch uint64) ([]*reco
 	}
 
 	requests := s.valueRequests(keys)
-	size := int(s.valueSize.Load())
 	for _, r := range requests {
-		r.size = size
+		r.expected = &s.valueSize
 	}
 	if err := s.ask(ctx, s.hub.reads, requests); err != nil {
 		return nil, err
 	}
 
 	for i, r := range requests {
-		s.noteSize(len(r.reply)) // a miss counts too, or one large hit would keep all later misses apart
 		stamp := strconv.FormatUint(epoch, 10) + " " + r.history + " "
 		switch {
 		case r.history == "":
@@ -89,13 +87,6 @@ func (s *server) read(ctx context.Context, keys []string, epoch uint64) ([]*reco
 		}
 	}
 	return records, nil
-}
-
-// noteSize moves valueSize an eighth of the way to the size of one value, in bytes. Concurrent calls may
-// overwrite each other, which an estimate can bear.
-func (s *server) noteSize(size int) {
-	average := s.valueSize.Load()
-	s.valueSize.Store(average + (int64(size)-average)/8)
 }
 
 // lease takes a lease for token on each record, unless it has got a valid state meanwhile, and updates
@@ -166,8 +157,8 @@ func (s *server) leaseVacant(ctx context.Context, records []*record, token strin
 func (s *server) awaitLeasing(records []*record) {
 	deadline := time.Now().Add(s.timeout)
 	for _, r := range records {
-		if r.leasing != nil && r.leasing.trip != nil {
-			sleep(context.Background(), time.Until(deadline), r.leasing.trip.done)
+		if r.leasing != nil && r.leasing.done != nil {
+			sleep(context.Background(), time.Until(deadline), r.leasing.done)
 		}
 	}
 }
@@ -180,13 +171,6 @@ func (s *server) fillRequest(key, token, state string, ttl time.Duration) *reque
 // fill sends the results of fillRequest. No caller waits for that, so it may take as long as the leases
 // last. It also works after stop, because Close waits for it.
 func (s *server) fill(ctx context.Context, requests []*request, lease time.Duration) error {
-	// The miss has counted as 0 bytes. Without the stored size, a cache of large values would put 100 reads into
-	// a trip after some misses. Without the cap, one stored megabyte would keep all reads of the next burst apart.
-	for _, r := range requests {
-		if size := min(r.size, maxTripBytes); int64(size) > s.valueSize.Load() { // the miss has lowered it already
-			s.noteSize(size)
-		}
-	}
 	return s.hub.fills.do(context.WithoutCancel(ctx), max(lease, s.timeout), requests)
 }
 
