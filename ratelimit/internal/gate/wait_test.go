@@ -15,25 +15,17 @@ import (
 
 // Two servers are 0.4 and 1.2 ms from their store, and each has requests of one key waiting.
 func TestServersAtAnyDistanceShareALimit(t *testing.T) {
-	for name, x := range map[string]struct {
-		waiterOf  func(ratelimit.Decider) func(context.Context) bool
-		intervals []time.Duration
-	}{
-		"a gate": {
-			func(d ratelimit.Decider) func(context.Context) bool {
-				g := New(d, 0)
-				return func(ctx context.Context) bool { return g.Wait(ctx, "key", 1, time.Hour).Result.Allowed }
-			},
-			[]time.Duration{100 * time.Millisecond, time.Second, 2 * time.Second, 10 * time.Second},
+	waiters := map[string]func(ratelimit.Decider) func(context.Context) bool{
+		"a gate": func(d ratelimit.Decider) func(context.Context) bool {
+			g := New(d, 0)
+			return func(ctx context.Context) bool { return g.Wait(ctx, "key", 1, time.Hour).Result.Allowed }
 		},
-		"Wait": {
-			func(d ratelimit.Decider) func(context.Context) bool {
-				return func(ctx context.Context) bool { return ratelimit.Wait(ctx, d, "key", 1) == nil }
-			},
-			[]time.Duration{100 * time.Millisecond, 1500 * time.Millisecond},
+		"Wait": func(d ratelimit.Decider) func(context.Context) bool {
+			return func(ctx context.Context) bool { return ratelimit.Wait(ctx, d, "key", 1) == nil }
 		},
-	} {
-		for _, interval := range x.intervals {
+	}
+	for name, waiterOf := range waiters {
+		for _, interval := range []time.Duration{100 * time.Millisecond, time.Second, 2 * time.Second, 10 * time.Second} {
 			synctest.Test(t, func(t *testing.T) {
 				shared := keyed(t, ratelimit.Every(interval))
 				ctx, cancel := context.WithCancel(t.Context())
@@ -41,7 +33,7 @@ func TestServersAtAnyDistanceShareALimit(t *testing.T) {
 				var passed [2]atomic.Int64
 				var clients sync.WaitGroup
 				for i, latency := range []time.Duration{400 * time.Microsecond, 1200 * time.Microsecond} {
-					wait := x.waiterOf(&remote{Keyed: shared, latency: latency})
+					wait := waiterOf(&remote{Keyed: shared, latency: latency})
 					for range 4 {
 						clients.Go(func() {
 							for wait(ctx) {
@@ -60,14 +52,36 @@ func TestServersAtAnyDistanceShareALimit(t *testing.T) {
 	}
 }
 
-func TestALoneCallerOfWaitKeepsARateOf60AMinute(t *testing.T) {
+// Workers in another process want all events of a key, and the gate wants a quarter. If only the gate had
+// jitter, the workers would ask first, and half of the gate's requests would fail.
+func TestWorkersDoNotStarveAGate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store := &remote{Keyed: keyed(t, ratelimit.Every(time.Second)), latency: 400 * time.Microsecond}
-		began := time.Now()
-		for range 101 {
-			require.NoError(t, ratelimit.Wait(t.Context(), store, "key", 1))
+		shared := keyed(t, ratelimit.Every(time.Second))
+		ctx, cancel := context.WithCancel(t.Context())
+		var workers sync.WaitGroup
+		defer workers.Wait()
+		defer cancel()
+		store := &remote{Keyed: shared, latency: time.Millisecond}
+		for range 4 {
+			workers.Go(func() {
+				for ratelimit.Wait(ctx, store, "key", 1) == nil {
+				}
+			})
 		}
-		assert.InDelta(t, 100, time.Since(began).Seconds(), 0.5)
+
+		g := New(&remote{Keyed: shared, latency: time.Millisecond}, 0)
+		var served atomic.Int64
+		var requests sync.WaitGroup
+		for range 400 {
+			time.Sleep(4100 * time.Millisecond)
+			requests.Go(func() {
+				if g.Wait(ctx, "key", 1, 5*time.Second).Result.Allowed {
+					served.Add(1)
+				}
+			})
+		}
+		requests.Wait()
+		assert.Greater(t, served.Load(), int64(320))
 	})
 }
 

@@ -140,17 +140,16 @@ const maxJitter = 100 * time.Millisecond
 // nextAttempt returns when w asks again, if its events may pass after wait. All processes that share a
 // store are told the same instant. Without jitter, the one nearest to the store would get every event.
 func (lim *Limiter) nextAttempt(w *waiter, wait time.Duration) time.Time {
-	now := time.Now()
+	// Compare the wait without its jitter. At 60 events a minute each wait is just below recheck, so a
+	// bound on the sum would cut off all jitter.
 	if wait >= recheck {
-		return now.Add(recheck)
+		return time.Now().Add(recheck)
 	}
-	if room := min(wait/10, maxJitter, (w.deadline.Sub(now)-wait)/2); lim.Jitter && room > 0 {
-		wait += rand.N(room)
+	due := time.Now().Add(wait)
+	if room := min(wait/10, maxJitter, w.deadline.Sub(due)/2); lim.Jitter && room > 0 {
+		return due.Add(rand.N(room))
 	}
-	if lim.CutJitter {
-		wait = min(wait, recheck)
-	}
-	return now.Add(wait)
+	return due
 }
 
 // catchUp is how far back a turn may be dated. A request becomes the first in line when the

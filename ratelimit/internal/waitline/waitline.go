@@ -25,9 +25,6 @@ type Limiter struct {
 	Owner      any
 	MaxWaiting int64 // 0 for any number
 	Jitter     bool  // ask a little later than the limiter says
-	// CutJitter ends a sleep after one second, even if that cuts off the jitter. At 60 events a minute each wait
-	// is just below a second. There a burst of 1 then loses nothing, but the nearest process gets every event.
-	CutJitter bool
 
 	waiting atomic.Int64 // requests that are in a line
 }
