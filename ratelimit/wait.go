@@ -35,9 +35,9 @@ var (
 // [ErrWaitTooLong] at once. A middleware or interceptor with a delay shares the line if it has the same limiter
 // and key, so its requests can be ahead too.
 //
-// That forecast expects no refunds. At 100,000 events a minute, only 24 callers with n = 4,096 fit into a deadline
-// of a minute. Further callers fail at once, even if refunds would let them pass in time. So if n is an estimate,
-// pass a context that has no deadline, and cancel it when the time is up, as the example with a refund does.
+// That forecast expects no refunds. At 100,000 events a minute, only 24 waiting callers with n = 4,096 fit into a
+// deadline of a minute. Further callers fail at once, even if refunds would let them pass in time. So if n is an
+// estimate, wait without a deadline, as the example with a refund does, and bound the number of callers instead.
 // Also use [Plans] or a limiter in Redis: while somebody waits, [Keyed.Refund] gives back less.
 //
 // Only a [Keyed] with a single token bucket can hold events for the first in line. With any other Decider,

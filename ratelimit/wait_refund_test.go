@@ -1,7 +1,6 @@
 package ratelimit_test
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -13,20 +12,6 @@ import (
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/stretchr/testify/assert"
 )
-
-// waitForEstimate waits until ctx ends, but hides its deadline from Wait.
-func waitForEstimate(ctx context.Context, tokens ratelimit.Decider, estimate int64) error {
-	noDeadline, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	defer cancel()
-	defer context.AfterFunc(ctx, cancel)()
-	if err := ctx.Err(); err != nil {
-		return err
-	}
-	if err := ratelimit.Wait(noDeadline, tokens, "model", estimate); err != nil {
-		return cmp.Or(ctx.Err(), err)
-	}
-	return nil
-}
 
 // A client of a language model waits for the most that a call can cost, and gives back the rest.
 func ExampleWait_refund() {
@@ -41,15 +26,17 @@ func ExampleWait_refund() {
 	if err != nil {
 		panic(err)
 	}
-	job := func(ctx context.Context) error { // for any number of workers
-		if err := waitForEstimate(ctx, tokens, estimate); err != nil {
+	job := func(ctx context.Context) error { // ctx has no deadline
+		if err := ratelimit.Wait(ctx, tokens, "model", estimate); err != nil {
 			return err
 		}
-		used := callModel(ctx)
+		call, cancel := context.WithTimeout(ctx, time.Minute)
+		defer cancel()
+		used := callModel(call)
 		if used > estimate {
 			return tokens.Charge(ctx, "model", used-estimate)
 		}
-		return tokens.Refund(context.WithoutCancel(ctx), "model", estimate-used) // also after a timeout
+		return tokens.Refund(context.WithoutCancel(ctx), "model", estimate-used) // also after a cancellation
 	}
 
 	for range 100 {
@@ -73,41 +60,21 @@ func TestTheRecipeForEstimatesLosesNoJob(t *testing.T) {
 			tokens := must(ratelimit.NewPlans(func(string) *ratelimit.Plan { return tokensAMinute }))
 			d := wrap(tokens)
 			start := time.Now()
-			var begun, failed atomic.Int64
+			var begun atomic.Int64
 			var workers sync.WaitGroup
 			for range 64 {
 				workers.Go(func() {
 					for begun.Add(1) <= 1000 {
-						ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-						if waitForEstimate(ctx, d, 4096) == nil {
-							time.Sleep(2 * time.Second)
-							assert.NoError(t, tokens.Refund(ctx, "model", 4096-400))
-						} else {
-							failed.Add(1)
-						}
-						cancel()
+						began := time.Now()
+						assert.NoError(t, ratelimit.Wait(t.Context(), d, "model", 4096), name)
+						assert.Less(t, time.Since(began), time.Minute, name)
+						time.Sleep(2 * time.Second)
+						assert.NoError(t, tokens.Refund(t.Context(), "model", 4096-400), name)
 					}
 				})
 			}
 			workers.Wait()
-			assert.Zero(t, failed.Load(), name)
 			assert.Less(t, time.Since(start), 4*time.Minute, "%s: the limit needs three minutes", name)
 		})
 	}
-}
-
-func TestTheRecipeForEstimatesEndsWithItsContext(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		tokensAMinute := plan(t, ratelimit.PerMinute(100_000))
-		tokens := must(ratelimit.NewPlans(func(string) *ratelimit.Plan { return tokensAMinute }))
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		assert.NoError(t, waitForEstimate(ctx, tokens, 100_000))
-		assert.ErrorIs(t, ratelimit.Wait(ctx, tokens, "model", 4096), ratelimit.ErrWaitTooLong)
-
-		start := time.Now()
-		assert.ErrorIs(t, waitForEstimate(ctx, tokens, 4096), context.DeadlineExceeded)
-		assert.Equal(t, time.Second, time.Since(start))
-		assert.ErrorIs(t, waitForEstimate(ctx, tokens, 1), context.DeadlineExceeded, "although a token is left")
-	})
 }

@@ -11,8 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Jobs call a language model with 100,000 tokens a minute. They begin 64 at a time, wait up to a minute for
-// an estimate of 4,096 tokens, and refund all but 400. In plain code, each of them polls.
+// Jobs call a language model with 100,000 tokens a minute. They begin 64 at a time, and wait up to a minute for
+// one of 64 workers. A worker follows the recipe of docs/ratelimit/clients.md: it waits for an estimate of 4,096 tokens
+// without a deadline, and refunds all but 400. In plain code, each worker polls.
 func TestWaitWithRefunds(t *testing.T) {
 	const batch, estimate, cost = 64, 4096, 400
 	limit := ratelimit.PerMinute(100_000)
@@ -24,10 +25,15 @@ func TestWaitWithRefunds(t *testing.T) {
 	}
 	type waiter func(ctx context.Context, d ratelimit.Decider, key string, n int64) error
 	jobs := func(w *curves.World, tokens limiter, wait waiter) curves.Program {
+		workers := map[string]chan struct{}{busyKey: make(chan struct{}, batch), quietKey: make(chan struct{}, batch)}
 		job := func(ctx context.Context, key string) error {
-			waiting, cancel := context.WithTimeout(ctx, time.Minute)
-			defer cancel()
-			if err := wait(waiting, tokens, key, estimate); err != nil {
+			select {
+			case workers[key] <- struct{}{}:
+				defer func() { <-workers[key] }()
+			case <-time.After(time.Minute):
+				return context.DeadlineExceeded
+			}
+			if err := wait(ctx, tokens, key, estimate); err != nil {
 				return err
 			}
 			time.Sleep(2 * time.Second)
@@ -43,12 +49,6 @@ func TestWaitWithRefunds(t *testing.T) {
 			Neighbor: func(ctx context.Context, _ int) error { return job(ctx, quietKey) },
 		}
 	}
-	recipe := func(ctx context.Context, d ratelimit.Decider, key string, n int64) error { // of docs/ratelimit/clients.md
-		noDeadline, cancel := context.WithCancel(context.WithoutCancel(ctx))
-		defer cancel()
-		defer context.AfterFunc(ctx, cancel)()
-		return ratelimit.Wait(noDeadline, d, key, n)
-	}
 	poll := func(ctx context.Context, d ratelimit.Decider, key string, n int64) error {
 		for {
 			r, err := d.Decide(ctx, key, n)
@@ -62,7 +62,7 @@ func TestWaitWithRefunds(t *testing.T) {
 	}
 	compare := func(t *testing.T, gate []float64, start func(*testing.T, *curves.World) limiter) {
 		curves.Check(t, curves.Curve{
-			Distkit:  func(t *testing.T, w *curves.World) curves.Program { return jobs(w, start(t, w), recipe) },
+			Distkit:  func(t *testing.T, w *curves.World) curves.Program { return jobs(w, start(t, w), ratelimit.Wait) },
 			Plain:    func(t *testing.T, w *curves.World) curves.Program { return jobs(w, start(t, w), poll) },
 			Capacity: capacity,
 			Limited:  true,

@@ -53,7 +53,7 @@ func TestServersAtAnyDistanceShareALimit(t *testing.T) {
 }
 
 // Workers in another process want all events of a key, and the gate wants a quarter. If only the gate had
-// jitter, the workers would ask first, and half of the gate's requests would fail.
+// jitter, the workers would ask first, and most of the gate's requests would fail.
 func TestWorkersDoNotStarveAGate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		shared := keyed(t, ratelimit.Every(time.Second))
