@@ -17,35 +17,39 @@ import (
 // too. Waiting for other calls takes a whole time slice if the processors are busy. And only its answer shows the
 // size of a read, so the first 100 reads of a burst might bring 10 MB, and all time out together.
 //
-// So a call leaves at once and alone, except in the following situations. The calls that have waited then share a
-// trip with the others of their kind, which is packed as late as possible, by the sizes of the latest answers.
+// So a call leaves at once and alone, unless the connections have run out. Then calls wait in one of two ways, and
+// share a trip with the other waiting calls of their kind. That trip is packed when it leaves, by the sizes of the
+// latest answers.
 //
-//   - All connections are busy. The call would wait anyway, so it waits here until a trip returns.
-//   - The lane is crowded, which means that the connections have run out, and calls have kept coming since. Trips
-//     then leave tripInterval apart for each trip under way. Otherwise 30 calls would take all connections again,
-//     and the next calls would wait for most of a round trip.
-//   - The lane makes more than 4,000 trips a second. Trips then leave tripInterval apart.
+//   - If all connections are busy, calls wait until a trip returns.
+//   - If the lane is crowded, which means that it has twice as many calls as connections, calls also wait for a
+//     moment although a connection is free; see due. Otherwise 30 single calls would take all connections again,
+//     and the calls after them would wait for most of a round trip.
 type lane struct {
 	lanes       *lanes // its mutex guards the lane
 	route       route
 	connections int
 
-	underWay int
 	waiting  list.List // of *call, in the order of arrival; empty unless trips are under way
-	crowded  bool
-	emptied  time.Time // when a trip last took all waiting calls
-	paced    time.Time // the theoretical arrival time of a GCRA with tripInterval, and a burst of connections
+	underWay int       // the trips that have not returned
+	aboard   int       // the calls of these trips
+
+	// Trips have consecutive numbers. sent and returned are the highest number that has left, and that is back.
+	sent, returned int
+
+	crowdedAt time.Time // when the lane was last crowded
+	emptiedAt time.Time // when a trip last took all waiting calls
 
 	timer   *time.Timer
 	timerAt time.Time // zero unless the timer is set
 }
 
 const (
-	tripInterval = 250 * time.Microsecond
+	freeTrips     = 4
+	gatherPerTrip = 250 * time.Microsecond
 
-	// While fewer trips are under way, a call waits only for a connection. Otherwise a few callers would wait for
-	// each other for most of a round trip.
-	freeTrips = 4
+	// A lane counts as crowded for this long. When a large trip returns, its callers need a moment to call again.
+	staysCrowded = 10 * time.Millisecond
 
 	// A trip is full with this many keys or bytes, or small values would wait behind large ones. A call
 	// that is larger has a trip of its own.
@@ -60,8 +64,8 @@ type route struct {
 	key  string
 }
 
-// connections returns how many pipelines the client can send at once. If its pool for pipelines is in use,
-// go-redis takes connections from the main pool. One of those waits for invalidations.
+// connections returns how many pipelines the client can send at once. When its pool for pipelines is exhausted,
+// go-redis takes connections from the main pool, in which the blocking read of the invalidations has one.
 func (r route) connections() int {
 	o := r.node.Options()
 	forPipelines := max(0, cmp.Or(o.PipelinePoolSize, redis.DefaultPipelinePoolSize))
@@ -80,13 +84,12 @@ func (ls *lanes) join(to route, c *call) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	l := ls.open(to)
-	first := l.waiting.Len() == 0
 	c.lane = l
 	c.place = l.waiting.PushBack(c)
-	l.dispatch()
-	if first && c.place == nil { // calls have become so rare that this one neither waited nor found others
-		l.crowded = false
+	if l.aboard+l.waiting.Len() >= 2*l.connections {
+		l.crowdedAt = time.Now()
 	}
+	l.dispatch()
 }
 
 // open returns the lane of a route, which it makes if necessary. The caller holds the lock.
@@ -96,56 +99,57 @@ func (ls *lanes) open(to route) *lane {
 		if ls.byRoute == nil {
 			ls.byRoute = map[route]*lane{}
 		}
-		maps.DeleteFunc(ls.byRoute, func(_ route, l *lane) bool { return l.isIdle() }) // nodes and caches come and go
+		maps.DeleteFunc(ls.byRoute, func(_ route, l *lane) bool { return l.underWay == 0 }) // nodes and caches come and go
 		l = &lane{lanes: ls, route: to, connections: to.connections()}
 		ls.byRoute[to] = l
 	}
 	return l
 }
 
-// isIdle reports whether l has no trip, and has saved up its whole burst. The caller holds the lock.
-func (l *lane) isIdle() bool { return l.underWay == 0 && time.Until(l.paced) <= 0 }
-
 // dispatch starts all trips that may leave. The caller holds the lock.
 func (l *lane) dispatch() {
-	for t := l.depart(); t != nil; t = l.depart() {
-		go l.run(t)
+	for l.mayDepart() {
+		go l.run(l.depart())
 	}
 }
 
-// depart returns the next trip, or nil if none may leave. The caller holds the lock, and must run the trip.
-func (l *lane) depart() trip {
-	if l.waiting.Len() == 0 {
-		return nil
-	}
-	if l.underWay >= l.connections {
-		l.crowded = true
-		return nil
+// mayDepart reports whether a trip may leave now. If it is only too early for that, mayDepart sets the timer. The
+// caller holds the lock.
+func (l *lane) mayDepart() bool {
+	if l.waiting.Len() == 0 || l.underWay >= l.connections {
+		return false
 	}
 	now := time.Now()
-	if due := l.due(); due.After(now) && l.underWay >= freeTrips && !l.hasFullTrip() {
-		l.dispatchAt(due)
-		return nil
+	due := l.due()
+	if now.Sub(l.crowdedAt) > staysCrowded || !due.After(now) || l.hasFullTrip() {
+		return true
 	}
-
-	t := l.pack()
-	l.underWay++
-	l.paced = now.Add(min(max(0, l.paced.Sub(now))+tripInterval, l.burst()))
-	if l.waiting.Len() == 0 {
-		l.emptied = now
-	}
-	return t
+	l.dispatchAt(due)
+	return false
 }
 
-func (l *lane) burst() time.Duration { return time.Duration(l.connections) * tripInterval }
-
-// due returns when the first waiting call should leave. The caller holds the lock.
+// due returns when the next trip of a crowded lane leaves. That is at once while fewer than freeTrips are under way.
+// Otherwise the trips are gatherPerTrip apart for each trip under way, but at most an eighth of the timeout. So under
+// load, the trips grow faster than their number. The caller holds the lock.
 func (l *lane) due() time.Time {
-	if l.crowded {
-		first := l.waiting.Front().Value.(*call)
-		return l.emptied.Add(min(time.Duration(l.underWay)*tripInterval, first.timeout/8))
+	if l.underWay < freeTrips {
+		return time.Time{}
 	}
-	return l.paced.Add(tripInterval - l.burst())
+	trips := l.sent - l.returned // a trip that a later trip has overtaken may hang, and must not slow down the others
+	first := l.waiting.Front().Value.(*call)
+	return l.emptiedAt.Add(min(time.Duration(trips)*gatherPerTrip, first.timeout/8))
+}
+
+// depart returns the next trip and its number. The caller holds the lock, and must run the trip.
+func (l *lane) depart() (t trip, number int) {
+	t = l.pack()
+	l.underWay++
+	l.aboard += len(t)
+	l.sent++
+	if l.waiting.Len() == 0 {
+		l.emptiedAt = time.Now()
+	}
+	return t, l.sent
 }
 
 // dispatchAt calls dispatch at a time, unless the timer is set for an earlier one. The caller holds the lock.
@@ -214,21 +218,25 @@ func (l *lane) remove(c *call) {
 }
 
 // run makes a trip, and then each trip that may leave when the previous one returns.
-func (l *lane) run(t trip) {
+func (l *lane) run(t trip, number int) {
 	for t != nil {
 		t.travel(l.route.node)
-		next := l.arrive() // before the callers wake, or their next calls would find this connection busy
-		t.end()
-		t = next
+		back := t
+		t, number = l.arrive(back, number) // before the callers wake, or their next calls would find this connection busy
+		back.end()
 	}
 }
 
 // arrive records that a trip has returned. It returns a further trip for the caller to run, or nil.
-func (l *lane) arrive() trip {
+func (l *lane) arrive(back trip, number int) (next trip, nextNumber int) {
 	l.lanes.mu.Lock()
 	defer l.lanes.mu.Unlock()
 	l.underWay--
-	next := l.depart()
-	l.dispatch()
-	return next
+	l.aboard -= len(back)
+	l.returned = max(l.returned, number)
+	if l.mayDepart() {
+		next, nextNumber = l.depart()
+		l.dispatch()
+	}
+	return next, nextNumber
 }

@@ -50,6 +50,7 @@ func newServer(client redis.UniversalClient, name string, timeout time.Duration)
 		epochKey:    prefix + "{" + name + "}:epoch",
 		valuePrefix: prefix + name + ":",
 	}
+	s.valueSize.bytes.Store(firstEstimate)
 	s.life, s.end = context.WithCancel(context.Background())
 	return s, nil
 }

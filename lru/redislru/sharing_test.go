@@ -480,7 +480,9 @@ func TestReadsOfLargeValuesShareNoTrip(t *testing.T) {
 		get(t, c, key)
 		shared(t, client, key)
 	}
-	get(t, c, "a") // shows the size of the values
+	for _, key := range fiveKeys {
+		get(t, c, key) // shows the size of the values
+	}
 	tr.take(isOperation)
 
 	reads := hold(c.server.hub.reads, route{node: client})
@@ -489,7 +491,7 @@ func TestReadsOfLargeValuesShareNoTrip(t *testing.T) {
 	wait()
 	assert.Equal(t, slices.Repeat([]string{"`GET` + `INFO`"}, 5), strings.Split(describeTrips(tr.take(isOperation)), "; "))
 
-	for i := range 60 {
+	for i := range 300 {
 		_, err := c.server.read(t.Context(), []string{fmt.Sprint("missing", i)}, 1)
 		require.NoError(t, err)
 	}

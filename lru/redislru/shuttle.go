@@ -47,11 +47,15 @@ func setErrors(requests []*request, err error) {
 // reads fit into a trip before their answers are known.
 type sizeEstimate struct{ bytes atomic.Int64 }
 
-// note moves the estimate an eighth of the way to the size of one answer. Concurrent calls may overwrite each
-// other, which an estimate can bear.
+// firstEstimate lets a new cache put about 20 reads into a trip. With 0, a burst with some large values would time out
+// together. With much more, the first reads of small values would time out while they wait for a distant Redis.
+const firstEstimate = 3 << 10
+
+// note moves the estimate a 32nd of the way to the size of one answer. The step is small because in a burst, the
+// small answers return first. Concurrent calls may overwrite each other, which an estimate can bear.
 func (e *sizeEstimate) note(bytes int) {
 	average := e.bytes.Load()
-	e.bytes.Store(average + (int64(bytes)-average)/8)
+	e.bytes.Store(average + (int64(bytes)-average)/32)
 }
 
 func (h *hub) newShuttle(send func(context.Context, *redis.Client, [][]*request)) *shuttle {

@@ -70,7 +70,8 @@ func withFarNode(t *testing.T, distance time.Duration, f func(*testing.T, *farNo
 		n.lanes.mu.Lock()
 		defer n.lanes.mu.Unlock()
 		for _, l := range n.lanes.byRoute {
-			assert.True(t, l.isIdle())
+			assert.Zero(t, l.underWay)
+			assert.Zero(t, l.aboard)
 			assert.Zero(t, l.waiting.Len())
 		}
 	})
@@ -126,38 +127,46 @@ func (n *farNode) loop(callers, size int) (calls int, slowest time.Duration) {
 	return calls, slowest
 }
 
-func TestABurstDoesNotWaitWhileConnectionsAreFree(t *testing.T) {
-	const distance = 20 * time.Millisecond
-	withFarNode(t, distance, func(t *testing.T, n *farNode) {
-		_, slowest := n.loop(connections, 0)
-		assert.Equal(t, distance, slowest)
-	})
+func TestNoCallWaitsWhileConnectionsSuffice(t *testing.T) {
+	for _, distance := range []time.Duration{500 * time.Microsecond, 20 * time.Millisecond} {
+		withFarNode(t, distance, func(t *testing.T, n *farNode) {
+			_, slowest := n.loop(connections, 0)
+			assert.Equal(t, distance, slowest)
+		})
+	}
 }
 
-func TestFewCallersDoNotWaitAtAnyRate(t *testing.T) {
-	const distance = 100 * time.Microsecond
-	withFarNode(t, distance, func(t *testing.T, n *farNode) {
-		_, slowest := n.loop(freeTrips, 0)
-		assert.Equal(t, distance, slowest)
-	})
-}
-
-// Without the pace, 8 connections would make 7,273 trips a second. The four free trips make 3,636.
-func TestTripsKeepTheirPace(t *testing.T) {
-	const distance = 1100 * time.Microsecond
-	withFarNode(t, distance, func(t *testing.T, n *farNode) {
-		calls, slowest := n.loop(connections, 0)
-		assert.InEpsilon(t, 4000, len(n.sent), 0.02)
-		assert.Greater(t, calls, 6000)
-		assert.Less(t, slowest, 2*distance)
-	})
-}
-
-func TestCallsThatCannotShareAreNotPaced(t *testing.T) {
-	const distance = time.Millisecond
-	withFarNode(t, distance, func(t *testing.T, n *farNode) {
+func TestCallsThatCannotShareUseAllConnections(t *testing.T) {
+	withFarNode(t, time.Millisecond, func(t *testing.T, n *farNode) {
 		calls, _ := n.loop(4*connections, maxTripBytes)
 		assert.InEpsilon(t, connections*1000, calls, 0.02)
+	})
+}
+
+// The calls of the trips that hang make the lane crowded, and leave it one connection.
+func TestTripsThatHangDoNotSlowDownOthers(t *testing.T) {
+	const distance = 500 * time.Microsecond
+	withFarNode(t, distance, func(t *testing.T, n *farNode) {
+		hanging := n.hub.newShuttle(func(context.Context, *redis.Client, [][]*request) { time.Sleep(time.Minute) })
+		hang := func(calls int) {
+			for range calls {
+				n.callers.Go(func() { assert.NoError(t, hanging.do(t.Context(), time.Hour, []*request{{key: "k"}})) })
+			}
+			synctest.Wait()
+		}
+		hang(connections - 2)
+		n.start(t.Context(), time.Second, "a", 0)
+		n.start(t.Context(), time.Second, "b", 0)
+		hang(2 * connections)
+		time.Sleep(time.Second)
+
+		for i := range 100 {
+			began := time.Now()
+			require.NoError(t, <-n.start(t.Context(), time.Second, "k", 0))
+			if i > 0 { // the first call has overtaken the other trips
+				assert.Equal(t, distance, time.Since(began))
+			}
+		}
 	})
 }
 
@@ -174,7 +183,7 @@ func TestWaitingCallsLeaveWhenATripReturns(t *testing.T) {
 	})
 }
 
-// 2,500 calls a second are below the pace, but would need 25 connections.
+// With a trip for each call, 2,500 calls a second would need 25 connections.
 func TestACrowdedLaneSpreadsItsTrips(t *testing.T) {
 	const distance = 10 * time.Millisecond
 	withFarNode(t, distance, func(t *testing.T, n *farNode) {
@@ -183,16 +192,16 @@ func TestACrowdedLaneSpreadsItsTrips(t *testing.T) {
 				began := time.Now()
 				assert.NoError(t, n.do(t.Context(), time.Second, []*request{{key: "k"}}))
 				if i >= 100 { // the first calls wait for a connection
-					assert.LessOrEqual(t, time.Since(began), distance+connections*tripInterval)
+					assert.LessOrEqual(t, time.Since(began), distance+connections*gatherPerTrip)
 				}
 			})
 			time.Sleep(400 * time.Microsecond)
 		}
 		n.callers.Wait()
 
-		time.Sleep(distance)
+		time.Sleep(staysCrowded)
 		n.began = time.Now()
-		_, slowest := n.loop(connections-1, 0)
+		_, slowest := n.loop(connections, 0)
 		assert.Equal(t, distance, slowest, "after a pause, the lane is not crowded")
 	})
 }
@@ -204,14 +213,14 @@ func TestWhenATripOfACrowdedLaneLeaves(t *testing.T) {
 		"after an eighth of the timeout":       {4000 * µs, 500 * µs},
 	} {
 		withFarNode(t, time.Second, func(t *testing.T, n *farNode) {
-			for i := range connections + 1 {
+			for i := range 3 * connections {
 				n.start(t.Context(), time.Hour, fmt.Sprint(i), 0)
 				if i == 1 {
 					time.Sleep(time.Second / 2)
 				}
 			}
 			time.Sleep(time.Second / 2)
-			synctest.Wait() // two trips have returned, and one has taken the call that waited
+			synctest.Wait() // two trips have returned, and one has taken the calls that waited
 			n.start(t.Context(), x.timeout, "k", 0)
 			assert.Equal(t, time.Second+x.want, n.after()[1].at, name)
 		})
@@ -404,12 +413,13 @@ func TestTheFirstAnswersOfABurstDecideItsOtherTrips(t *testing.T) {
 			}
 		})
 		s := &server{hub: h, timeout: time.Hour, life: t.Context()}
+		s.valueSize.bytes.Store(firstEstimate)
 
 		each(make([]string, 400), func(key string) {
 			_, err := s.read(t.Context(), []string{key}, 1)
 			assert.NoError(t, err)
 		})()
-		assert.LessOrEqual(t, largest, 5, "the first answer moves the estimate to 12.5 kB")
+		assert.LessOrEqual(t, largest, 12, "the first answer moves the estimate to 5 kB")
 		assert.InEpsilon(t, size, s.valueSize.bytes.Load(), 0.05)
 	})
 }
