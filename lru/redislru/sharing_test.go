@@ -69,6 +69,9 @@ func setEach(t *testing.T, c *Cache[string, string], keys []string) (wait func()
 	return each(keys, func(key string) { assert.NoError(t, c.Set(t.Context(), key, "new")) })
 }
 
+// expectSmallValues lets c fill its trips at once, as a cache does that has read many small values.
+func expectSmallValues(c *Cache[string, string]) { c.server.valueSize.bytes.Store(0) }
+
 var fiveKeys = []string{"a", "b", "c", "d", "e"}
 
 // The server is new, so each shared script meets NOSCRIPT first.
@@ -77,6 +80,7 @@ func TestConcurrentCallsShareTheirTrips(t *testing.T) {
 	server, db, errs := startRedis(t), newTable(fiveKeys...), new(reported)
 	client, tr := watched(t, server.addr)
 	c := open(t, client, db, twoLevels, WithLease(patience), errs.option())
+	expectSmallValues(c)
 	h, to := c.server.hub, route{node: client}
 	load := func(c *Cache[string, string], leasing *shuttle) string {
 		tr.take(isOperation)
@@ -158,6 +162,7 @@ func TestTheClientRepeatsASharedTrip(t *testing.T) {
 	}})
 	defer client.Close()
 	c := open(t, client, db, twoLevels, keepNothing, WithLease(patience), errs.option())
+	expectSmallValues(c)
 
 	text.Store(new("\r\nnx\r\n"))
 	leases := hold(c.server.hub.leases, route{node: client})

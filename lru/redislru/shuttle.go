@@ -47,9 +47,10 @@ func setErrors(requests []*request, err error) {
 // reads fit into a trip before their answers are known.
 type sizeEstimate struct{ bytes atomic.Int64 }
 
-// firstEstimate lets a new cache put about 20 reads into a trip. With 0, a burst with some large values would time out
-// together. With much more, the first reads of small values would time out while they wait for a distant Redis.
-const firstEstimate = 3 << 10
+// firstEstimate lets a new cache put about four reads into a trip, and more as small answers come. If the first trips
+// held 20 reads, a burst with values of 100 kB could time out together. The price is that a sudden start far from
+// Redis needs some round trips to reach full speed.
+const firstEstimate = 16 << 10
 
 // note moves the estimate a 32nd of the way to the size of one answer. The step is small because in a burst, the
 // small answers return first. Concurrent calls may overwrite each other, which an estimate can bear.

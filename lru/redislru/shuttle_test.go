@@ -419,7 +419,7 @@ func TestTheFirstAnswersOfABurstDecideItsOtherTrips(t *testing.T) {
 			_, err := s.read(t.Context(), []string{key}, 1)
 			assert.NoError(t, err)
 		})()
-		assert.LessOrEqual(t, largest, 12, "the first answer moves the estimate to 5 kB")
+		assert.LessOrEqual(t, largest, 3, "the first answer moves the estimate to 19 kB")
 		assert.InEpsilon(t, size, s.valueSize.bytes.Load(), 0.05)
 	})
 }

@@ -173,7 +173,7 @@ func TestInvalidations(t *testing.T) {
 	for _, curve := range []curves.Curve{
 		{Distance: ms},
 		{Distance: 70 * ms, Gate: []float64{2}},
-		{Distance: 200 * ms, Except: curves.Exception{Reason: cold, From: 0.9, Failed: 0.15}},
+		{Distance: 200 * ms, Except: curves.Exception{Reason: cold, From: 0.9, Failed: 0.04, Goodput: 0.85}},
 	} {
 		curve.Duration = 3 * time.Second
 		t.Run(curve.Distance.String(), func(t *testing.T) { s.check(t, curve) })

@@ -60,11 +60,12 @@ func (s *servers) warmByHand(t *testing.T, w *curves.World) curves.Program {
 // With a round trip for each read, 30 connections would carry 1,500 reads a second over 20 ms. Redis has
 // no limit here, so a load of 1 stands for 5,000 reads a second.
 func TestSecondLevel(t *testing.T) {
+	const cautious = "a new cache puts few reads into a trip, until the first answers have shown that the values are small"
 	s := &servers{relay: startRelay(t)}
 	for _, curve := range []curves.Curve{
 		{Distance: ms},
 		{Distance: 20 * ms, Gate: []float64{1}},
-		{Distance: 70 * ms},
+		{Distance: 70 * ms, Except: curves.Exception{Reason: cautious, Failed: 0.03}},
 	} {
 		curve.Distkit = s.warm
 		curve.Plain = s.warmByHand
