@@ -25,6 +25,9 @@ import (
 //   - If the lane is crowded, which means that it has twice as many calls as connections, calls also wait for a
 //     moment although a connection is free; see due. Otherwise 30 single calls would take all connections again,
 //     and the calls after them would wait for most of a round trip.
+//
+// A call that fills more than half of a trip passes the lane by, and waits only for a connection of the client. It
+// would gain little by sharing, and under overload the lane would hold each such call until just before its timeout.
 type lane struct {
 	lanes       *lanes // its mutex guards the lane
 	route       route
@@ -51,8 +54,7 @@ const (
 	// A lane counts as crowded for this long. When a large trip returns, its callers need a moment to call again.
 	staysCrowded = 10 * time.Millisecond
 
-	// A trip is full with this many keys or bytes, or small values would wait behind large ones. A call
-	// that is larger has a trip of its own.
+	// A trip is full with this many keys or bytes, or small values would wait behind large ones.
 	maxTripKeys  = maxAnnounced
 	maxTripBytes = 64 << 10
 )
@@ -80,6 +82,11 @@ type lanes struct {
 
 // join sends a call, or lets it wait in the lane of its route.
 func (ls *lanes) join(to route, c *call) {
+	if len(c.requests) > maxTripKeys/2 || c.bytes() > maxTripBytes/2 {
+		c.sendAlone(to.node)
+		return
+	}
+
 	c.begin()
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -192,7 +199,8 @@ func (l *lane) hasFullTrip() bool {
 	return false
 }
 
-// pack removes the first waiting call, and as many further calls of its kind as fit. The caller holds the lock.
+// pack removes the first waiting call, and as many further calls of its kind as fit. The first call may exceed a
+// trip, because its estimate can grow while it waits. The caller holds the lock.
 func (l *lane) pack() trip {
 	t := make(trip, 0, min(maxTripKeys, l.waiting.Len()))
 	var size cargo

@@ -490,12 +490,11 @@ func TestReadsOfLargeValuesShareNoTrip(t *testing.T) {
 	}
 	tr.take(isOperation)
 
-	reads := hold(c.server.hub.reads, route{node: client})
-	wait := getEach(t, c, fiveKeys, large)
-	reads.release(t, 5)
-	wait()
+	hold(c.server.hub.reads, route{node: client}) // a read that waited in the lane would go to the store
+	getEach(t, c, fiveKeys, large)()
 	assert.Equal(t, slices.Repeat([]string{"`GET` + `INFO`"}, 5), strings.Split(describeTrips(tr.take(isOperation)), "; "))
 
+	c.server.hub.reads.lanes = new(lanes)
 	for i := range 300 {
 		_, err := c.server.read(t.Context(), []string{fmt.Sprint("missing", i)}, 1)
 		require.NoError(t, err)

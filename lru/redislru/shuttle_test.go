@@ -136,11 +136,30 @@ func TestNoCallWaitsWhileConnectionsSuffice(t *testing.T) {
 	}
 }
 
-func TestCallsThatCannotShareUseAllConnections(t *testing.T) {
+func TestFullTripsUseAllConnections(t *testing.T) {
 	withFarNode(t, time.Millisecond, func(t *testing.T, n *farNode) {
-		calls, _ := n.loop(4*connections, maxTripBytes)
-		assert.InEpsilon(t, connections*1000, calls, 0.02)
+		calls, _ := n.loop(8*connections, 30_000) // two calls fill a trip
+		assert.InEpsilon(t, 2*connections*1000, calls, 0.02)
 	})
+}
+
+// In the lane, an overload of such calls would keep each of them waiting until just before its timeout.
+func TestCallsThatCannotShareDoNotWaitInTheLane(t *testing.T) {
+	for name, x := range map[string]struct{ keys, size int }{
+		"a value of 40 kB": {1, 40_000},
+		"60 keys":          {60, 0},
+	} {
+		withFarNode(t, time.Second, func(t *testing.T, n *farNode) {
+			n.occupy()
+			requests := make([]*request, x.keys)
+			for i := range requests {
+				requests[i] = &request{key: "k", size: x.size}
+			}
+			began := time.Now()
+			assert.NoError(t, n.do(t.Context(), time.Minute, requests), name)
+			assert.Equal(t, time.Second, time.Since(began), name)
+		})
+	}
 }
 
 // The calls of the trips that hang make the lane crowded, and leave it one connection.
@@ -309,8 +328,9 @@ func TestALargeCallTravelsAlone(t *testing.T) {
 		n.start(t.Context(), time.Minute, "large", 1<<20)
 		n.start(t.Context(), time.Minute, "b", 0)
 		sent := n.after()
-		require.Len(t, sent, 3)
-		assert.Equal(t, []string{"large"}, sent[1].keys)
+		require.Len(t, sent, 2)
+		assert.Equal(t, []string{"large"}, sent[0].keys)
+		assert.Equal(t, []string{"a", "b"}, sent[1].keys)
 	})
 }
 
