@@ -62,8 +62,7 @@ func Wait(ctx context.Context, d Decider, key string, n int64) error {
 
 // waitInLine is Wait for valid arguments. It counts nothing in the Stats of a Keyed or Plans.
 func waitInLine(ctx context.Context, d Decider, key string, n int64) error {
-	// This is the first step of a line, without its allocations.
-	if k, ok := d.(*Keyed); ok && !waitline.Exists(k, key) && k.KeyString(key).attempt(present, n).Allowed {
+	if k, ok := d.(*Keyed); ok && passesAtOnce(k, key, n) {
 		return nil
 	}
 	lines := linesOf(d)
@@ -86,6 +85,17 @@ func waitInLine(ctx context.Context, d Decider, key string, n int64) error {
 			return tooLong(ctx)
 		}
 	}
+}
+
+// passesAtOnce is the first step of a line, without its allocations.
+func passesAtOnce(k *Keyed, key string, n int64) bool {
+	if waitline.Exists(k, key) {
+		return false
+	}
+	if k.decisions == nil { // AllowN is faster than attempt, but would count in Stats
+		return k.KeyString(key).AllowN(n)
+	}
+	return k.KeyString(key).attempt(present, n).Allowed
 }
 
 // countWait counts a call of Wait that has ended with err as one decision. Its attempts are not counted,
