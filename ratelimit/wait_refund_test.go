@@ -3,6 +3,7 @@ package ratelimit_test
 import (
 	"context"
 	"fmt"
+	"log"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -33,10 +34,14 @@ func ExampleWait_refund() {
 		call, cancel := context.WithTimeout(ctx, time.Minute)
 		defer cancel()
 		used := callModel(call)
+		settle, difference := tokens.Refund, estimate-used
 		if used > estimate {
-			return tokens.Charge(ctx, "model", used-estimate)
+			settle, difference = tokens.Charge, used-estimate
 		}
-		return tokens.Refund(context.WithoutCancel(ctx), "model", estimate-used) // also after a cancellation
+		if err := settle(context.WithoutCancel(ctx), "model", difference); err != nil {
+			log.Print(err) // a retry of the job would pay the model twice
+		}
+		return nil
 	}
 
 	for range 100 {

@@ -168,8 +168,12 @@ func WithSoft(extra ratelimit.Limit) Option {
 //
 // With a limiter in a store, each wait is up to a tenth longer, at random. Otherwise the server nearest to
 // the store would get all events of a busy key. It still gets most of them if the waits are short: at 100 events
-// a second, a lead of 1 ms is enough. A limit with a burst of 1 loses about 5 % by the longer waits. Any Decider
-// other than a ratelimit.Keyed, Plans or Quotas counts as a store, even a type of yours that wraps a Keyed.
+// a second, a lead of 1 ms is enough. Any Decider other than a ratelimit.Keyed, Plans or Quotas counts as a
+// store, even a type of yours that wraps a Keyed.
+//
+// The longer waits have two costs. A limit with a burst of 1 loses about 5 %. And callers of the same key that
+// do not wait can take the event during the random delay: at 60 events a minute, 20 such calls a second take
+// about half of them. So let all callers of a key wait, or none.
 //
 // Choose max below the time that clients wait. Otherwise a lasting overload serves each request just
 // before its client hangs up, and leaves the handler no time.
