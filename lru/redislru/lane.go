@@ -26,8 +26,9 @@ import (
 //     moment although a connection is free; see due. Otherwise 30 single calls would take all connections again,
 //     and the calls after them would wait for most of a round trip.
 //
-// A call that fills more than half of a trip passes the lane by, and waits only for a connection of the client. It
-// would gain little by sharing, and under overload the lane would hold each such call until just before its timeout.
+// A call that fills more than half of a trip gains little by waiting for other calls. So when it is the first in
+// the lane, it leaves although all connections are busy, and waits in the client's pool. Otherwise an overload of
+// such calls would keep each of them in the lane until just before its timeout.
 type lane struct {
 	lanes       *lanes // its mutex guards the lane
 	route       route
@@ -54,7 +55,8 @@ const (
 	// A lane counts as crowded for this long. When a large trip returns, its callers need a moment to call again.
 	staysCrowded = 10 * time.Millisecond
 
-	// A trip is full with this many keys or bytes, or small values would wait behind large ones.
+	// A trip is full with this many keys or bytes, or small values would wait behind large ones. A call
+	// that is larger has a trip of its own.
 	maxTripKeys  = maxAnnounced
 	maxTripBytes = 64 << 10
 )
@@ -82,11 +84,6 @@ type lanes struct {
 
 // join sends a call, or lets it wait in the lane of its route.
 func (ls *lanes) join(to route, c *call) {
-	if len(c.requests) > maxTripKeys/2 || c.bytes() > maxTripBytes/2 {
-		c.sendAlone(to.node)
-		return
-	}
-
 	c.begin()
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -123,8 +120,12 @@ func (l *lane) dispatch() {
 // mayDepart reports whether a trip may leave now. If it is only too early for that, mayDepart sets the timer. The
 // caller holds the lock.
 func (l *lane) mayDepart() bool {
-	if l.waiting.Len() == 0 || l.underWay >= l.connections {
+	if l.waiting.Len() == 0 {
 		return false
+	}
+	if l.underWay >= l.connections {
+		first := l.waiting.Front().Value.(*call)
+		return len(first.requests) > maxTripKeys/2 || first.bytes() > maxTripBytes/2
 	}
 	now := time.Now()
 	due := l.due()
@@ -199,8 +200,7 @@ func (l *lane) hasFullTrip() bool {
 	return false
 }
 
-// pack removes the first waiting call, and as many further calls of its kind as fit. The first call may exceed a
-// trip, because its estimate can grow while it waits. The caller holds the lock.
+// pack removes the first waiting call, and as many further calls of its kind as fit. The caller holds the lock.
 func (l *lane) pack() trip {
 	t := make(trip, 0, min(maxTripKeys, l.waiting.Len()))
 	var size cargo

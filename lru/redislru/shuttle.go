@@ -105,7 +105,12 @@ func (s *shuttle) start(whole *call, started []*call) ([]*call, error) {
 	case s.oneKey && h.plain != nil: // a wrapper also hides how many connections there are
 		s.lanes.join(route{h.plain, whole.requests[0].key}, whole)
 	default: // a wrapper or a proxy hides which node has a key, and in a shared trip a node that hangs would delay all keys
-		whole.sendAlone(h.plain)
+		whole.begin()
+		go func() {
+			t := trip{whole}
+			t.travel(h.plain)
+			t.end()
+		}()
 	}
 	return append(started, whole), nil
 }

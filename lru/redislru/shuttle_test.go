@@ -144,7 +144,7 @@ func TestFullTripsUseAllConnections(t *testing.T) {
 }
 
 // In the lane, an overload of such calls would keep each of them waiting until just before its timeout.
-func TestCallsThatCannotShareDoNotWaitInTheLane(t *testing.T) {
+func TestALargeCallDoesNotWaitForAConnection(t *testing.T) {
 	for name, x := range map[string]struct{ keys, size int }{
 		"a value of 40 kB": {1, 40_000},
 		"60 keys":          {60, 0},
@@ -160,6 +160,22 @@ func TestCallsThatCannotShareDoNotWaitInTheLane(t *testing.T) {
 			assert.Equal(t, time.Second, time.Since(began), name)
 		})
 	}
+}
+
+// Otherwise a stream of large calls would fill the client's pool while the small call waits in the lane.
+func TestALargeCallOvertakesNoWaitingCall(t *testing.T) {
+	withFarNode(t, time.Second, func(t *testing.T, n *farNode) {
+		n.occupy()
+		n.start(t.Context(), time.Minute, "small", 0)
+		for range 3 {
+			n.start(t.Context(), time.Minute, "large", 40_000)
+		}
+		sent := n.after()
+		require.Len(t, sent, 3)
+		for _, trip := range sent {
+			assert.Equal(t, time.Second, trip.at, "all leave when the first connection is free")
+		}
+	})
 }
 
 // The calls of the trips that hang make the lane crowded, and leave it one connection.
@@ -328,9 +344,10 @@ func TestALargeCallTravelsAlone(t *testing.T) {
 		n.start(t.Context(), time.Minute, "large", 1<<20)
 		n.start(t.Context(), time.Minute, "b", 0)
 		sent := n.after()
-		require.Len(t, sent, 2)
-		assert.Equal(t, []string{"large"}, sent[0].keys)
-		assert.Equal(t, []string{"a", "b"}, sent[1].keys)
+		require.Len(t, sent, 3)
+		for _, trip := range sent {
+			assert.Len(t, trip.keys, 1)
+		}
 	})
 }
 

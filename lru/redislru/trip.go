@@ -30,16 +30,6 @@ func (c *call) begin() {
 	}
 }
 
-// sendAlone starts a trip for c, without a lane.
-func (c *call) sendAlone(node *redis.Client) {
-	c.begin()
-	go func() {
-		t := trip{c}
-		t.travel(node)
-		t.end()
-	}()
-}
-
 // bytes returns about how many bytes travel for c in both directions, by the latest estimate.
 func (c *call) bytes() int {
 	var bytes int

@@ -128,6 +128,9 @@ func (s *server) leaseVacant(ctx context.Context, records []*record, token strin
 	if !s.hub.knowsNodes() {
 		return records, nil // the INFO of read may have come from another node than the one with the key
 	}
+	if len(records) > 1 && !s.hub.sharded.Load() {
+		return records, nil // one script leases all keys, and with SET NX any contended key would cost a further trip
+	}
 	var vacant []*record
 	var requests []*request
 	for _, r := range records {
