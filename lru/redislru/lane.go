@@ -21,14 +21,14 @@ import (
 // share a trip with the other waiting calls of their kind. That trip is packed when it leaves, by the sizes of the
 // latest answers.
 //
-//   - If all connections are busy, calls wait until a trip returns.
+//   - If all connections are busy, calls wait until a connection is free.
 //   - If the lane is crowded, which means that it has twice as many calls as connections, calls also wait for a
 //     moment although a connection is free; see due. Otherwise 30 single calls would take all connections again,
 //     and the calls after them would wait for most of a round trip.
 //
-// A call that fills more than half of a trip gains little by waiting for other calls. So when it is the first in
-// the lane, it leaves although all connections are busy, and waits in the client's pool. Otherwise an overload of
-// such calls would keep each of them in the lane until just before its timeout.
+// A large call, which fills more than half of a trip, gains little by waiting for other calls. So it leaves although
+// all connections are busy, and waits in the client's pool. Otherwise an overload of large calls would keep each of
+// them in the lane until just before its timeout. The calls ahead of it leave too, or large calls would starve them.
 type lane struct {
 	lanes       *lanes // its mutex guards the lane
 	route       route
@@ -124,8 +124,8 @@ func (l *lane) mayDepart() bool {
 		return false
 	}
 	if l.underWay >= l.connections {
-		first := l.waiting.Front().Value.(*call)
-		return len(first.requests) > maxTripKeys/2 || first.bytes() > maxTripBytes/2
+		first, last := l.waiting.Front().Value.(*call), l.waiting.Back().Value.(*call)
+		return last.large() || first.large() // answers may have raised the estimate of the first call
 	}
 	now := time.Now()
 	due := l.due()
@@ -176,6 +176,11 @@ func (l *lane) dispatchAt(due time.Time) {
 		l.timerAt = time.Time{}
 		l.dispatch()
 	})
+}
+
+// large reports whether two calls like c would exceed a trip.
+func (c *call) large() bool {
+	return len(c.requests) > maxTripKeys/2 || c.bytes() > maxTripBytes/2
 }
 
 // cargo is the size of some calls.

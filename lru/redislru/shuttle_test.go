@@ -162,8 +162,8 @@ func TestALargeCallDoesNotWaitForAConnection(t *testing.T) {
 	}
 }
 
-// Otherwise a stream of large calls would fill the client's pool while the small call waits in the lane.
-func TestALargeCallOvertakesNoWaitingCall(t *testing.T) {
+// If large calls overtook a small call, they would starve it. If they waited behind it, connections would idle.
+func TestALargeCallTakesTheWaitingCallsAlong(t *testing.T) {
 	withFarNode(t, time.Second, func(t *testing.T, n *farNode) {
 		n.occupy()
 		n.start(t.Context(), time.Minute, "small", 0)
@@ -173,8 +173,9 @@ func TestALargeCallOvertakesNoWaitingCall(t *testing.T) {
 		sent := n.after()
 		require.Len(t, sent, 3)
 		for _, trip := range sent {
-			assert.Equal(t, time.Second, trip.at, "all leave when the first connection is free")
+			assert.Equal(t, connections*time.Millisecond, trip.at, "all leave before a connection is free")
 		}
+		assert.Equal(t, []string{"small", "large"}, sent[0].keys)
 	})
 }
 

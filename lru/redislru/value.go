@@ -123,7 +123,7 @@ func (s *server) lease(ctx context.Context, records []*record, epoch uint64, tok
 
 // leaseVacant leases the vacant records with SET NX, which saves a script and its INFO. It returns all
 // records that have no lease then. If the history has changed since read, the stamp is void, and so is the
-// value that replaces the lease.
+// value that replaces the lease. On one server, only a single record is leased this way.
 func (s *server) leaseVacant(ctx context.Context, records []*record, token string, d time.Duration) (rest []*record, err error) {
 	if !s.hub.knowsNodes() {
 		return records, nil // the INFO of read may have come from another node than the one with the key
