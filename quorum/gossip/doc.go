@@ -28,5 +28,5 @@
 // members, use that instead.
 //
 // Messages are not authenticated, so use a transport that accepts only members. The layouts of
-// messages and stored tables are in https://github.com/distkit/distkit/blob/main/docs/formats.md.
+// messages and stored tables are described in message.go.
 package gossip

@@ -11,6 +11,37 @@ import (
 	"github.com/distkit/distkit/internal/codec"
 )
 
+// The layouts, which every later release must read.
+//
+// Integers are unsigned varints in their shortest form, or little-endian if a size is given. A name or other text is
+// its length followed by its bytes. A message is:
+//
+//	3 bytes  D1 6B 67
+//	1 byte   64 for a digest, 65 for a delta, 66 for a delta with contacts (hexadecimal)
+//	1 byte   layout: 0, or 1 if the name of the cluster follows
+//	         the number of entries, then the entries, by name
+//	         with 66: one or more contacts, by name
+//	8 bytes  XXH64 of everything before
+//
+// Its parts are:
+//
+//   - A membership record: status (1 byte: 0 unknown, 1 member, 2 left), generation, weight (8 bytes, IEEE 754), zone.
+//   - An entry of a delta: name, membership record, incarnation, heartbeat, number of observers, their names in order.
+//   - An entry of a digest: name, generation, incarnation, heartbeat, and 4 bytes: the low half of the XXH64 of the
+//     membership record followed by the observers' names, which are omitted if the node has left.
+//   - A contact: name of a member, revision (from 1), address, metadata.
+//
+// A sender announces what it supports with marks (mark.go): entries of a digest whose incarnation and heartbeat are
+// 2^64-1, and whose name is one of these texts. Readers ignore unknown marks.
+//
+//   - "accepts cluster H": the sender also accepts messages of the cluster whose name has the XXH64 H (16 hexadecimal digits).
+//   - "remembers who left": do not send it nodes that left more than 100 intervals ago, unless they are in its
+//     digest. A table with WithAutoLeave always sends this mark.
+//   - "has contacts": the sender reads 66, and the generation is the XXH64 of its contacts. Send all contacts if yours differ.
+//
+// The payload of a stored Table is the node's own name, then the name and membership record of each node, by name.
+// Version 1 adds the contacts, and is written only if there are any. docs/formats.md has the envelope.
+
 // Messages begin with a magic, their kind and the version of the layout.
 const (
 	magic        = "\xD1\x6Bg"

@@ -24,6 +24,5 @@
 // old ([WithMaxAge]), or else refuses the hint with [ErrFull], and the write has one copy less.
 // [WithKnownOwner] restricts the owners.
 //
-// Stores are safe for concurrent use, also during a replay. The files are described in
-// https://github.com/distkit/distkit/blob/main/docs/formats.md.
+// Stores are safe for concurrent use, also during a replay. The files are described in segment.go.
 package hints

@@ -16,6 +16,18 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
+// The files of a Log, which every later release must read.
+//
+// The name of a file is an id in 16 lowercase hexadecimal digits and a suffix. Each file can be read without the others:
+//
+//	ID.hints   hints of one owner, the first of which has that id or a larger one
+//	ID.done    the ids in ID.hints that are delivered
+//	ID.next    empty file: all ids below ID were used
+//
+// A .hints file begins with D1 6B 68 73, and a .done file with D1 6B 68 64. The version 0 and three zero bytes follow, and
+// then records: the length of the payload (4 bytes), its XXH64 (8), and the payload. In .done the payload is an id (8). In
+// .hints it is an id (8), which ascends over all files; owner, key and value, each after its length as a varint; and the
+// time in Unix milliseconds (8). Integers are little-endian. The comment of Open says what happens to a damaged file.
 const (
 	segmentSuffix = ".hints"
 	notesSuffix   = ".done"

@@ -14,6 +14,9 @@ import (
 	"github.com/distkit/distkit/quorum/internal/httpcall"
 )
 
+// An exchange is two POSTs, whose layout every later release must read. Each body has the length of a delta (4 bytes,
+// little-endian), the delta and a digest. The parameter gossip-node is empty in the first request to a seed. A node
+// refuses a request for another member with 421. The name in the header Gossip-Node is percent-encoded.
 const (
 	nodeParameter = "gossip-node" // in a request, it names the member that is called
 	nodeHeader    = "Gossip-Node" // in an answer, it names the node that answers

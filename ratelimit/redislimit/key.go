@@ -10,7 +10,7 @@ import (
 )
 
 // longestKey is the length in bytes up to which a key is stored as it is. A longer key is
-// replaced by its SHA-256.
+// replaced by its SHA-256, so no name exceeds the prefix by more than 540 bytes.
 const longestKey = 256
 
 // naming makes the names of keys in the store. Different keys have different names, and no key

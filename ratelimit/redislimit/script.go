@@ -19,6 +19,21 @@ type script struct {
 
 func newScript(text string) script { return script{redis.NewScript(text), text} }
 
+// Keys are arguments of the scripts, never part of their text. The scripts also run in Lua 5.4, which Dragonfly uses.
+// Every later release must read the values that they store.
+//
+// The value of bucket.lua has three parts, separated by semicolons:
+//
+//  1. For each limit, the Unix time in microseconds at which the bucket is full, and the remaining
+//     fraction of a microsecond, as a numerator for the limit's denominator.
+//  2. For each limit, the period in microseconds, the burst, and the time in which it fills.
+//  3. The limits that the key had before a change, newest first: the time at which each is full, and its three
+//     numbers. An r marks a limit that only refills. While a bucket is overdrawn, this part ends in an o and the
+//     Unix time in microseconds of the last write. bucket.lua says what both marks are for.
+//
+// The value of window.lua has for each limit the period in milliseconds, the number of the window since the Unix
+// epoch, and the events of the previous and of the present window. If other servers count windows of other lengths,
+// their numbers follow.
 var (
 	// ratelimit/internal/rule/limit_history.go explains how bucket.lua changes the limits of a key.
 	//

@@ -87,6 +87,17 @@ type evictionPolicy interface {
 
 	// note returns the policy's state for entry i, which the encoding stores in addition to the
 	// position of the entry.
+	//
+	// The values are part of the stored format:
+	//   - LFU: the count.
+	//   - Random: 0.
+	//   - SIEVE: 1 if the entry is marked, plus 2 if the hand is at it.
+	//   - S3FIFO: the count up to 3, plus 4 in the main queue.
+	//   - Adaptive: 0 in the window, 1 in probation or 2 if protected; plus 4 while the policy keeps the most
+	//     frequently used entries, or 8 while it keeps the entries used more than once; plus 16 for each of up to 15 uses.
+	//
+	// The ghost keys of S3FIFO and the samples of Adaptive are not stored. The uses under Adaptive are estimates, so they
+	// may differ when a cache writes what it has read.
 	note(i uint32) uint64
 	// restore adds entry i, with the state in note, as the newest. It is called for all entries of
 	// an encoding, in the order of iterations. It returns false if the policy cannot have written
