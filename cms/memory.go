@@ -46,6 +46,9 @@ func epsilonFor(width uint64) float64 {
 // count, after total additions, is minCount or more. To find the 100 most frequent keys, pass the
 // count of the 100th. Nothing is missing if [TopK.MinCount] is below minCount afterwards. If
 // thousands of other keys have almost that count, more counters are necessary.
+//
+// For example, the top 100 of 50,000 keys with a Zipf exponent of 0.5 get 4,425 counters. The default of 1,024
+// finds only 46 of these keys.
 func CountersFor(total, minCount uint64) (int, error) {
 	if minCount == 0 || minCount > total {
 		return 0, fmt.Errorf("cms: minCount is %d, want 1 to the total, %d", minCount, total)

@@ -32,6 +32,7 @@ func (o Overlap) Jaccard() float64 {
 // never has a smaller error, and more than twice the error if the sets share a
 // twentieth or less: 25 % instead of 12 % for 2,000 common keys of 22,000 and 22,000 at
 // precision 12.
+// Sets of unequal size are harder: if 50,500 and 5,500 keys share 500, the error of Intersect is 31 %.
 //
 // For small sets, Intersect compares tokens, which is nearly exact. For registers, it
 // finds the three numbers that make the pairs of registers most likely (Ertl 2017, "New

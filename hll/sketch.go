@@ -324,7 +324,8 @@ func (s *sketch) clear() {
 }
 
 // SizeBytes returns the memory that s uses now: 2^Precision bytes with registers, and at most
-// that for small sets. After a Reset it may use both.
+// that for small sets. After a Reset it may use both, up to 1.75 times as much. The 112 bytes of the
+// struct itself are not included.
 func (s *sketch) SizeBytes() int { return cap(s.regs) + s.tokens.sizeBytes() }
 
 // zeros returns n zeros, in the memory of old if it has room.
