@@ -21,14 +21,15 @@ import (
 // share a trip with the other waiting calls of their kind. That trip is packed when it leaves, by the sizes of the
 // latest answers.
 //
-//   - If all connections are busy, calls wait until a connection is free.
+//   - If all connections are busy, calls wait until a trip returns.
 //   - If the lane is crowded, which means that it has twice as many calls as connections, calls also wait for a
 //     moment although a connection is free; see due. Otherwise 30 single calls would take all connections again,
 //     and the calls after them would wait for most of a round trip.
 //
-// A large call, which fills more than half of a trip, gains little by waiting for other calls. So it leaves although
-// all connections are busy, and waits in the client's pool. Otherwise an overload of large calls would keep each of
-// them in the lane until just before its timeout. The calls ahead of it leave too, or large calls would starve them.
+// The lane gathers calls, but keeps no backlog. When a trip returns, all full trips leave, and wait in the client's
+// pool if they must. If the lane sent one trip for each free connection, an overload would keep every call here until
+// just before its timeout, and nearly all calls would fail. go-redis has no queue for its pipeline connections, so
+// these serve new trips, which still have time. TestSharingCostsNoGoodputOnASaturatedLink shows that.
 type lane struct {
 	lanes       *lanes // its mutex guards the lane
 	route       route
@@ -37,6 +38,10 @@ type lane struct {
 	waiting  list.List // of *call, in the order of arrival; empty unless trips are under way
 	underWay int       // the trips that have not returned
 	aboard   int       // the calls of these trips
+
+	// free estimates the idle connections. It is not connections less underWay, because 100 trips may wait for the
+	// main pool while the pipeline connections are idle. So each trip that returns counts as a free connection.
+	free int
 
 	// Trips have consecutive numbers. sent and returned are the highest number that has left, and that is back.
 	sent, returned int
@@ -55,10 +60,11 @@ const (
 	// A lane counts as crowded for this long. When a large trip returns, its callers need a moment to call again.
 	staysCrowded = 10 * time.Millisecond
 
-	// A trip is full with this many keys or bytes, or small values would wait behind large ones. A call
-	// that is larger has a trip of its own.
+	// A trip is full with this many keys or bytes, and a larger call has a trip of its own. In an overload each
+	// connection carries a full trip, and the network must deliver them all within the timeout. For 30 connections
+	// and 250 ms, that takes 16 Mbit/s. Larger trips would also make small values wait behind large ones.
 	maxTripKeys  = maxAnnounced
-	maxTripBytes = 64 << 10
+	maxTripBytes = 16 << 10
 )
 
 // route is where a trip goes: to a node, or to the unknown node that has a key. Each route has its own lane, so
@@ -93,7 +99,9 @@ func (ls *lanes) join(to route, c *call) {
 	if l.aboard+l.waiting.Len() >= 2*l.connections {
 		l.crowdedAt = time.Now()
 	}
-	l.dispatch()
+	if l.free > 0 {
+		l.dispatch()
+	}
 }
 
 // open returns the lane of a route, which it makes if necessary. The caller holds the lock.
@@ -105,6 +113,7 @@ func (ls *lanes) open(to route) *lane {
 		}
 		maps.DeleteFunc(ls.byRoute, func(_ route, l *lane) bool { return l.underWay == 0 }) // nodes and caches come and go
 		l = &lane{lanes: ls, route: to, connections: to.connections()}
+		l.free = l.connections
 		ls.byRoute[to] = l
 	}
 	return l
@@ -122,10 +131,6 @@ func (l *lane) dispatch() {
 func (l *lane) mayDepart() bool {
 	if l.waiting.Len() == 0 {
 		return false
-	}
-	if l.underWay >= l.connections {
-		first, last := l.waiting.Front().Value.(*call), l.waiting.Back().Value.(*call)
-		return last.large() || first.large() // answers may have raised the estimate of the first call
 	}
 	now := time.Now()
 	due := l.due()
@@ -152,6 +157,7 @@ func (l *lane) due() time.Time {
 func (l *lane) depart() (t trip, number int) {
 	t = l.pack()
 	l.underWay++
+	l.free = max(0, l.free-1)
 	l.aboard += len(t)
 	l.sent++
 	if l.waiting.Len() == 0 {
@@ -176,11 +182,6 @@ func (l *lane) dispatchAt(due time.Time) {
 		l.timerAt = time.Time{}
 		l.dispatch()
 	})
-}
-
-// large reports whether two calls like c would exceed a trip.
-func (c *call) large() bool {
-	return len(c.requests) > maxTripKeys/2 || c.bytes() > maxTripBytes/2
 }
 
 // cargo is the size of some calls.
@@ -245,6 +246,7 @@ func (l *lane) arrive(back trip, number int) (next trip, nextNumber int) {
 	l.lanes.mu.Lock()
 	defer l.lanes.mu.Unlock()
 	l.underWay--
+	l.free = min(l.connections, l.free+1)
 	l.aboard -= len(back)
 	l.returned = max(l.returned, number)
 	if l.mayDepart() {

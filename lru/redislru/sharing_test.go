@@ -25,6 +25,7 @@ func hold(s *shuttle, to route) heldLane {
 	s.lanes = new(lanes)
 	l := s.lanes.open(to)
 	l.underWay = l.connections
+	l.free = 0
 	return heldLane{l}
 }
 
@@ -45,6 +46,7 @@ func (h heldLane) release(t *testing.T, n int) {
 	h.lanes.mu.Lock()
 	defer h.lanes.mu.Unlock()
 	h.underWay -= h.connections
+	h.free = h.connections
 	h.dispatch()
 }
 
@@ -490,8 +492,10 @@ func TestReadsOfLargeValuesShareNoTrip(t *testing.T) {
 	}
 	tr.take(isOperation)
 
-	hold(c.server.hub.reads, route{node: client}) // a read that waited in the lane would go to the store
-	getEach(t, c, fiveKeys, large)()
+	reads := hold(c.server.hub.reads, route{node: client})
+	wait := getEach(t, c, fiveKeys, large)
+	reads.release(t, 5)
+	wait()
 	assert.Equal(t, slices.Repeat([]string{"`GET` + `INFO`"}, 5), strings.Split(describeTrips(tr.take(isOperation)), "; "))
 
 	c.server.hub.reads.lanes = new(lanes)

@@ -50,7 +50,7 @@ type sizeEstimate struct{ bytes atomic.Int64 }
 // firstEstimate lets a new cache put about four reads into a trip, and more as small answers come. If the first trips
 // held 20 reads, a burst with values of 100 kB could time out together. The price is that a sudden start far from
 // Redis needs some round trips to reach full speed.
-const firstEstimate = 16 << 10
+const firstEstimate = maxTripBytes / 4
 
 // note moves the estimate a 32nd of the way to the size of one answer. The step is small because in a burst, the
 // small answers return first. Concurrent calls may overwrite each other, which an estimate can bear.

@@ -72,6 +72,7 @@ func withFarNode(t *testing.T, distance time.Duration, f func(*testing.T, *farNo
 		for _, l := range n.lanes.byRoute {
 			assert.Zero(t, l.underWay)
 			assert.Zero(t, l.aboard)
+			assert.Equal(t, l.connections, l.free)
 			assert.Zero(t, l.waiting.Len())
 		}
 	})
@@ -108,75 +109,30 @@ func (n *farNode) after() []sentTrip {
 	return n.sent[connections:]
 }
 
-// loop lets callers make calls with requests of a size for a second, one after the other. It returns the
-// number of calls and the time of the slowest call.
-func (n *farNode) loop(callers, size int) (calls int, slowest time.Duration) {
+// loop lets callers make calls for a second, one after the other. It returns the time of the slowest call.
+func (n *farNode) loop(callers int) (slowest time.Duration) {
 	for range callers {
 		n.callers.Go(func() {
 			for time.Since(n.began) < time.Second {
 				began := time.Now()
-				assert.NoError(n.t, n.do(n.t.Context(), time.Second, []*request{{key: "k", size: size}}))
+				assert.NoError(n.t, n.do(n.t.Context(), time.Second, []*request{{key: "k"}}))
 				n.mu.Lock()
-				calls++
 				slowest = max(slowest, time.Since(began))
 				n.mu.Unlock()
 			}
 		})
 	}
 	n.callers.Wait()
-	return calls, slowest
+	return slowest
 }
 
 func TestNoCallWaitsWhileConnectionsSuffice(t *testing.T) {
 	for _, distance := range []time.Duration{500 * time.Microsecond, 20 * time.Millisecond} {
 		withFarNode(t, distance, func(t *testing.T, n *farNode) {
-			_, slowest := n.loop(connections, 0)
+			slowest := n.loop(connections)
 			assert.Equal(t, distance, slowest)
 		})
 	}
-}
-
-func TestFullTripsUseAllConnections(t *testing.T) {
-	withFarNode(t, time.Millisecond, func(t *testing.T, n *farNode) {
-		calls, _ := n.loop(8*connections, 30_000) // two calls fill a trip
-		assert.InEpsilon(t, 2*connections*1000, calls, 0.02)
-	})
-}
-
-// In the lane, an overload of such calls would keep each of them waiting until just before its timeout.
-func TestALargeCallDoesNotWaitForAConnection(t *testing.T) {
-	for name, x := range map[string]struct{ keys, size int }{
-		"a value of 40 kB": {1, 40_000},
-		"60 keys":          {60, 0},
-	} {
-		withFarNode(t, time.Second, func(t *testing.T, n *farNode) {
-			n.occupy()
-			requests := make([]*request, x.keys)
-			for i := range requests {
-				requests[i] = &request{key: "k", size: x.size}
-			}
-			began := time.Now()
-			assert.NoError(t, n.do(t.Context(), time.Minute, requests), name)
-			assert.Equal(t, time.Second, time.Since(began), name)
-		})
-	}
-}
-
-// If large calls overtook a small call, they would starve it. If they waited behind it, connections would idle.
-func TestALargeCallTakesTheWaitingCallsAlong(t *testing.T) {
-	withFarNode(t, time.Second, func(t *testing.T, n *farNode) {
-		n.occupy()
-		n.start(t.Context(), time.Minute, "small", 0)
-		for range 3 {
-			n.start(t.Context(), time.Minute, "large", 40_000)
-		}
-		sent := n.after()
-		require.Len(t, sent, 3)
-		for _, trip := range sent {
-			assert.Equal(t, connections*time.Millisecond, trip.at, "all leave before a connection is free")
-		}
-		assert.Equal(t, []string{"small", "large"}, sent[0].keys)
-	})
 }
 
 // The calls of the trips that hang make the lane crowded, and leave it one connection.
@@ -237,7 +193,7 @@ func TestACrowdedLaneSpreadsItsTrips(t *testing.T) {
 
 		time.Sleep(staysCrowded)
 		n.began = time.Now()
-		_, slowest := n.loop(connections, 0)
+		slowest := n.loop(connections)
 		assert.Equal(t, distance, slowest, "after a pause, the lane is not crowded")
 	})
 }
@@ -273,9 +229,8 @@ func TestKindsOfCallsShareConnectionsButNoTrip(t *testing.T) {
 		n.start(t.Context(), time.Minute, "b", 0)
 		sent := n.after()
 		require.Len(t, sent, 2)
-		assert.Equal(t, []string{"a", "b"}, sent[0].keys)
-		assert.Equal(t, []string{"other"}, sent[1].keys)
-		assert.Equal(t, time.Second+time.Millisecond, sent[1].at)
+		assert.ElementsMatch(t, [][]string{{"a", "b"}, {"other"}}, [][]string{sent[0].keys, sent[1].keys})
+		assert.Equal(t, time.Second, sent[1].at)
 	})
 }
 
@@ -321,19 +276,19 @@ func TestACallJoinsNoTripThatIsSent(t *testing.T) {
 	})
 }
 
-func TestFullTripsLeaveAtOnce(t *testing.T) {
-	for size, want := range map[int][]int{0: {100, 100, 50}, 1 << 10: {63, 63, 63, 61}} {
+func TestAllFullTripsLeaveWhenATripReturns(t *testing.T) {
+	for size, want := range map[int][]int{0: {100, 100, 50}, 256: {63, 63, 63, 61}} {
 		withFarNode(t, time.Second, func(t *testing.T, n *farNode) {
 			n.occupy()
 			for range 250 {
 				n.start(t.Context(), time.Minute, "k", size)
 			}
 			var keys []int
-			for i, trip := range n.after() {
+			for _, trip := range n.after() {
 				keys = append(keys, len(trip.keys))
-				assert.Equal(t, time.Second+time.Duration(i)*time.Millisecond, trip.at, "when a connection is free")
+				assert.Equal(t, time.Second, trip.at)
 			}
-			assert.Equal(t, want, keys)
+			assert.ElementsMatch(t, want, keys)
 		})
 	}
 }
@@ -457,7 +412,7 @@ func TestTheFirstAnswersOfABurstDecideItsOtherTrips(t *testing.T) {
 			_, err := s.read(t.Context(), []string{key}, 1)
 			assert.NoError(t, err)
 		})()
-		assert.LessOrEqual(t, largest, 3, "the first answer moves the estimate to 19 kB")
+		assert.LessOrEqual(t, largest, 2, "the first answer moves the estimate to 7 kB")
 		assert.InEpsilon(t, size, s.valueSize.bytes.Load(), 0.05)
 	})
 }
