@@ -156,6 +156,7 @@ func (l *lane) due() time.Time {
 // depart returns the next trip and its number. The caller holds the lock, and must run the trip.
 func (l *lane) depart() (t trip, number int) {
 	t = l.pack()
+	t.seal()
 	l.underWay++
 	l.free = max(0, l.free-1)
 	l.aboard += len(t)

@@ -98,13 +98,10 @@ func (l *sharedLoad[K, V]) lookUp(ctx context.Context, keys []K, epoch uint64) (
 func (l *sharedLoad[K, V]) dropLeases(ctx context.Context, keys []K, records []*record) {
 	s := l.source
 	requests := l.fillRequests(keys, loadFailed)
-	canceled := ctx.Err() != nil
 	s.server.spawn(func() {
 		// The trip that ends the leases must not overtake the trip that takes them, or they would block their
 		// keys until they expire.
-		if canceled {
-			s.server.awaitLeasing(records)
-		}
+		awaitLeasing(records)
 		s.fillOrReport(ctx, requests)
 	})
 }
@@ -207,6 +204,11 @@ func (l *sharedLoad[K, V]) endLeases(ctx context.Context, keys []K, complete boo
 	}
 	s := l.source
 	requests := l.fillRequests(keys, complete)
+	if complete {
+		for _, r := range requests {
+			s.server.valueSize.note(r.size)
+		}
+	}
 	s.server.spawn(func() { s.fillOrReport(ctx, requests) })
 }
 

@@ -10,8 +10,10 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/distkit/distkit/lru"
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -236,6 +238,33 @@ func TestCanceledCallersLeaveNoLease(t *testing.T) {
 	require.NoError(t, c.Close(t.Context()))
 	assert.Empty(t, server.do("KEYS", c.server.valuePrefix+"*"))
 	assert.Zero(t, c.Stats().SecondLevelMisses, "no load has gone to the store")
+}
+
+// Two caches with different timeouts share a trip, which reaches Redis after the shorter timeout.
+func TestACallThatTimesOutLeavesNoLease(t *testing.T) {
+	const short = time.Second
+	h := newOfflineHub(t)
+	synctest.Test(t, func(t *testing.T) {
+		arrived := make(chan string, 2)
+		h.fills = h.newShuttle(func(context.Context, *redis.Client, [][]*request) { arrived <- "its end" })
+		h.lookups = h.newShuttle(func(context.Context, *redis.Client, [][]*request) {
+			time.Sleep(3 * short)
+			arrived <- "the lease"
+		})
+		lookups := hold(h.lookups, route{node: h.plain})
+		for _, timeout := range []time.Duration{short, 10 * short} {
+			s := &server{hub: h, timeout: timeout, life: t.Context()}
+			load := &sharedLoad[string, string]{source: &source[string, string]{server: s, config: new(config)}}
+			go func() {
+				records := []*record{{key: "a"}}
+				if s.lease(t.Context(), records, 1, "token", time.Minute) != nil {
+					load.dropLeases(t.Context(), []string{"a"}, records)
+				}
+			}()
+		}
+		lookups.release(t, 2)
+		assert.Equal(t, []string{"the lease", "its end"}, []string{<-arrived, <-arrived})
+	})
 }
 
 // The load must end with its caller, or Close would report it as a load that hangs.
@@ -475,6 +504,7 @@ func TestCloseWaitsForOpenTrips(t *testing.T) {
 	wait()
 }
 
+// The cache has loaded the values itself, and has never read them from Redis.
 func TestReadsOfLargeValuesShareNoTrip(t *testing.T) {
 	t.Parallel()
 	client, tr := watched(t, startRedis(t).addr)
@@ -487,9 +517,6 @@ func TestReadsOfLargeValuesShareNoTrip(t *testing.T) {
 		get(t, c, key)
 		shared(t, client, key)
 	}
-	for _, key := range fiveKeys {
-		get(t, c, key) // shows the size of the values
-	}
 	tr.take(isOperation)
 
 	reads := hold(c.server.hub.reads, route{node: client})
@@ -499,9 +526,16 @@ func TestReadsOfLargeValuesShareNoTrip(t *testing.T) {
 	assert.Equal(t, slices.Repeat([]string{"`GET` + `INFO`"}, 5), strings.Split(describeTrips(tr.take(isOperation)), "; "))
 
 	c.server.hub.reads.lanes = new(lanes)
-	for i := range 300 {
-		_, err := c.server.read(t.Context(), []string{fmt.Sprint("missing", i)}, 1)
-		require.NoError(t, err)
+	epoch, _ := c.follower.epoch()
+	require.NoError(t, c.server.lease(t.Context(), []*record{{key: "leased"}}, epoch, "token", patience))
+	for range 300 {
+		must(c.server.read(t.Context(), []string{"leased"}, epoch))
 	}
-	assert.Less(t, c.server.valueSize.bytes.Load(), int64(maxTripBytes/maxTripKeys), "misses fill their trips again")
+	assert.Greater(t, c.server.valueSize.bytes.Load(), int64(maxTripBytes), "a lease says nothing about the values")
+
+	for i := range 300 {
+		_, err := c.Get(t.Context(), fmt.Sprint("absent", i))
+		require.ErrorIs(t, err, lru.ErrNotFound)
+	}
+	assert.Less(t, c.server.valueSize.bytes.Load(), int64(maxTripBytes/maxTripKeys), "reads of absent rows fill their trips")
 }

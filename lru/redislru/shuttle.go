@@ -29,7 +29,7 @@ type request struct {
 	args     []any         // what the command or script needs besides key
 	deletes  string        // for an append: the name of the value to delete first, if any
 
-	done <-chan struct{} // that of the call which has this request, if any
+	call *call // nil until the request has been started
 
 	reply   []byte
 	missing bool   // for a read or a lease: Redis had no such key
@@ -45,6 +45,9 @@ func setErrors(requests []*request, err error) {
 
 // sizeEstimate is a moving average of the bytes that a read brings for one key of a cache. It tells how many
 // reads fit into a trip before their answers are known.
+//
+// A miss counts with the value that its load stores, because the next read of the key brings that value. If misses
+// counted as empty, a cache that has just loaded 400 values of 100 kB would read them again in four trips of 10 MB.
 type sizeEstimate struct{ bytes atomic.Int64 }
 
 // firstEstimate lets a new cache put about four reads into a trip, and more as small answers come. If the first trips

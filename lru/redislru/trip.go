@@ -3,6 +3,7 @@ package redislru
 import (
 	"container/list"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/distkit/distkit/lru/internal/stack"
@@ -18,6 +19,10 @@ type call struct {
 	requests []*request
 	done     chan struct{} // closed when its trip has returned, or when it is withdrawn
 
+	// tripTimesOut is the latest timesOut among the calls of its trip. Until then the trip may wait for a connection,
+	// and reach Redis although this caller has left. It is final once shuttle.do has returned.
+	tripTimesOut time.Time
+
 	lane  *lane         // nil if the call has been sent without a lane
 	place *list.Element // nil unless the call waits in its lane, whose lock guards this
 }
@@ -25,8 +30,9 @@ type call struct {
 // begin prepares c for a trip.
 func (c *call) begin() {
 	c.done = make(chan struct{})
+	c.tripTimesOut = c.timesOut
 	for _, r := range c.requests {
-		r.done = c.done
+		r.call = c
 	}
 }
 
@@ -90,6 +96,14 @@ func (c *call) withdraw() {
 
 // trip has the calls of one round trip, which are of one kind.
 type trip []*call
+
+// seal tells the calls of a packed trip how long it may last.
+func (t trip) seal() {
+	latest := slices.MaxFunc(t, func(a, b *call) int { return a.timesOut.Compare(b.timesOut) })
+	for _, c := range t {
+		c.tripTimesOut = latest.timesOut
+	}
+}
 
 // travel sends the calls. It leaves out calls whose callers have given up: a lease that was taken for such a
 // caller would block its key until it expires.

@@ -35,6 +35,13 @@ var (
 	fillScript   = redis.NewScript(fillLua)
 )
 
+// isLease reports whether a string of the second level, such as "17 4f2a lTOKEN", holds a lease.
+func isLease(stored []byte) bool {
+	_, afterEpoch, _ := bytes.Cut(stored, []byte(" "))
+	_, state, _ := bytes.Cut(afterEpoch, []byte(" "))
+	return bytes.HasPrefix(state, []byte(stateLease))
+}
+
 // record is what a load knows about one key in the second level.
 type record struct {
 	key   string // the text of the key, without the prefix
@@ -156,12 +163,12 @@ func (s *server) leaseVacant(ctx context.Context, records []*record, token strin
 	return rest, nil
 }
 
-// awaitLeasing waits, up to the timeout, for the trips that a canceled call of lease has left under way.
-func (s *server) awaitLeasing(records []*record) {
-	deadline := time.Now().Add(s.timeout)
+// awaitLeasing waits until the trips that a failed call of lease has left under way return or time out.
+func awaitLeasing(records []*record) {
 	for _, r := range records {
-		if r.leasing != nil && r.leasing.done != nil {
-			sleep(context.Background(), time.Until(deadline), r.leasing.done)
+		if r.leasing != nil && r.leasing.call != nil {
+			c := r.leasing.call
+			sleep(context.Background(), time.Until(c.tripTimesOut), c.done)
 		}
 	}
 }

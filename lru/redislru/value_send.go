@@ -31,7 +31,9 @@ func sendReads(ctx context.Context, node *redis.Client, calls [][]*request) {
 		missing := errors.Is(err, redis.Nil)
 		switch {
 		case err == nil || missing:
-			r.expected.note(len(stored)) // a miss counts too, or one large hit would keep all later misses apart
+			if !missing && !isLease(stored) {
+				r.expected.note(len(stored))
+			}
 			if known {
 				r.reply = stored
 				r.missing = missing
