@@ -223,6 +223,7 @@ func (g *group) settled() {
 		}
 		return g.differ() == 0
 	}, 20*time.Second, 50*time.Millisecond)
+	synctest.Wait() // differ reads the engines, and a node updates its indexes only after its engine has the copy
 }
 
 // backUp stops a node, copies its folder, and starts it again.
