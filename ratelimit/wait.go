@@ -36,9 +36,9 @@ var (
 // and key, so its requests can be ahead too.
 //
 // That forecast expects no refunds. At 100,000 events a minute, only 24 waiting callers with n = 4,096 fit into a
-// deadline of a minute. Further callers fail at once, even if refunds would let them pass in time. So if n is an
-// estimate, wait without a deadline, as the example with a refund does, and bound the number of callers instead.
-// Also use [Plans] or a limiter in Redis: while somebody waits, [Keyed.Refund] gives back less.
+// deadline of a minute. Further callers fail at once, even if refunds would let them pass in time. That protects a
+// server from overload. But a fixed number of workers should wait without a deadline, as the example with a refund does.
+// For estimates, also use [Plans] or a limiter in Redis: while somebody waits, [Keyed.Refund] gives back less.
 //
 // Only a [Keyed] with a single token bucket can hold events for the first in line. With any other Decider,
 // calls that do not wait can take them first, and a large n can wait for as long as they take smaller ones.

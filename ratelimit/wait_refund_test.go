@@ -83,3 +83,32 @@ func TestTheRecipeForEstimatesLosesNoJob(t *testing.T) {
 		})
 	}
 }
+
+// The forecast of Wait counts the whole estimates of the callers ahead. If it expected their refunds, an overload
+// would fill the line up to the deadline, and a job that gets its tokens would have no time left for the model.
+func TestAnOverloadOfEstimatesLeavesTimeForTheWork(t *testing.T) {
+	const capacity, minutes = 100_000 / 400, 10 // jobs a minute
+	synctest.Test(t, func(t *testing.T) {
+		tokensAMinute := plan(t, ratelimit.PerMinute(100_000))
+		tokens := must(ratelimit.NewPlans(func(string) *ratelimit.Plan { return tokensAMinute }))
+		var inTime atomic.Int64
+		var jobs sync.WaitGroup
+		for range 4 * capacity * minutes {
+			jobs.Go(func() {
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				defer cancel()
+				if ratelimit.Wait(ctx, tokens, "model", 4096) != nil {
+					return
+				}
+				time.Sleep(2 * time.Second)
+				assert.NoError(t, tokens.Refund(t.Context(), "model", 4096-400))
+				if ctx.Err() == nil {
+					inTime.Add(1)
+				}
+			})
+			time.Sleep(time.Minute / (4 * capacity))
+		}
+		jobs.Wait()
+		assert.GreaterOrEqual(t, inTime.Load(), int64(capacity*minutes))
+	})
+}
