@@ -55,7 +55,7 @@ func Suite() bar.Suite {
 	s.Rows = []bar.Row{
 		row("`Get`, hit in the process", roomy, get, ""),
 		{
-			Name: "`Get`, hit in the process, 10,000 keys, against no Redis", Ours: calling(ours, roomy, get),
+			Name: "`Get`, hit in the process, 10,000 keys, against a cache without Redis", Ours: calling(ours, roomy, get),
 			Peers: bar.Peers{"baseline, `lru.Backed`": calling(backed, roomy, get)},
 			Note:  "redislru also reads a clock, to notice that its process was paused",
 		},
