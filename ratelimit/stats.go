@@ -11,6 +11,7 @@ type Stats struct {
 	// Allowed and Refused stay 0 without [WithStats]. They count decisions, whatever their number of
 	// events. A reservation counts as one, and Peek does not count. A call of the function [Wait] counts
 	// once, as refused if it fails. The methods Wait count each attempt where they cannot reserve; see [Key].
+	// A request that a middleware or interceptor delays also counts as refused before it passes.
 	Allowed, Refused uint64
 
 	Keys  int // keys in the tables, including inactive ones

@@ -33,7 +33,7 @@ func ExampleWait_refund() {
 		}
 		call, cancel := context.WithTimeout(ctx, time.Minute)
 		defer cancel()
-		used := callModel(call)
+		used := callModel(call) // 0 if the call has failed without a bill
 		settle, difference := tokens.Refund, estimate-used
 		if used > estimate {
 			settle, difference = tokens.Charge, used-estimate

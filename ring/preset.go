@@ -31,7 +31,7 @@ const pointsPerWeight = 160
 // The points of a server depend on all servers, so a change may move keys between servers that
 // stay, there and here. A server that is too light for a point owns no keys. If two servers have
 // the same 32-bit point, as in one of 500 rings of 25 servers, the lower ID gets its keys; the
-// original leaves that to its sort.
+// original may choose the other server.
 func WithLibmemcached() Option {
 	return func(c *config) {
 		c.Note(setLibmemcached)

@@ -167,9 +167,12 @@ func WithSoft(extra ratelimit.Limit) Option {
 // other Decider is asked for several requests at once when it has events left for all of them.
 //
 // With a limiter in a store, each wait is up to a tenth longer, at random. Otherwise the server nearest to
-// the store would get all events of a busy key. It still gets most of them if the waits are short: at 100 events
-// a second, a lead of 1 ms is enough. Any Decider other than a ratelimit.Keyed, Plans or Quotas counts as a
-// store, even a type of yours that wraps a Keyed.
+// the store would get all events of a busy key. Any Decider other than a ratelimit.Keyed, Plans or Quotas counts as
+// a store, even a type of yours that wraps a Keyed. The nearest server still gets most events where the random part
+// is small:
+//   - at high rates: at 100 events a second, a lead of 1 ms is enough;
+//   - if max is only the time of a few events, because the random part must fit into max;
+//   - if events are just over a whole number of seconds apart, as at 59 a minute, because only the fraction counts.
 //
 // The longer waits have two costs. A limit with a burst of 1 loses about 5 %. And callers of the same key that
 // do not wait can take the event during the random delay: at 60 events a minute, 20 such calls a second take

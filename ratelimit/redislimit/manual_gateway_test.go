@@ -106,6 +106,7 @@ func (u upstream) relay(report func(context.Context, usage)) http.HandlerFunc {
 		}
 		defer resp.Body.Close()
 		w.Header().Set("Content-Type", resp.Header.Get("Content-Type"))
+		w.Header()["Retry-After"] = resp.Header["Retry-After"]
 		w.WriteHeader(resp.StatusCode)
 		if resp.StatusCode != http.StatusOK {
 			io.Copy(w, resp.Body)
@@ -159,7 +160,7 @@ func (u *usage) add(chunk []byte) {
 	for _, choice := range c.Choices {
 		u.Out += max(1, int64(len(choice.Delta.Content)/4))
 	}
-	if c.Usage != nil {
+	if c.Usage != nil && c.Usage.In > 0 { // figures with other names must not make the answer free
 		*u = *c.Usage
 	}
 }

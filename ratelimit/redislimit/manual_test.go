@@ -39,10 +39,13 @@ func languageModel(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusTeapot)
 		return
 	case request.Model == "overloaded":
+		w.Header().Set("Retry-After", "7")
 		w.WriteHeader(http.StatusInternalServerError)
 		return
 	case request.Model == "dead":
 		panic(http.ErrAbortHandler)
+	case request.Model == "other names":
+		figures = `"usage": {"input_tokens": 1, "output_tokens": 1}`
 	case !request.Stream:
 		w.Header().Set("Content-Type", "application/json")
 		fmt.Fprintf(w, "{\n  \"choices\": [{\"message\": {\"content\": \"all\"}}],\n  %s\n}\n", figures)
@@ -170,6 +173,7 @@ func TestTheGatewaysOfTheManualBill(t *testing.T) {
 					{"alice", "good", true, http.StatusOK, billedIn + billedOut},
 					{"alice", "good", false, http.StatusOK, billedIn + billedOut},
 					{"alice", "breaks", true, http.StatusOK, 1000 + 2*answerChunks},
+					{"alice", "other names", true, http.StatusOK, 1000 + 2*answerChunks},
 					{"alice", "overloaded", true, http.StatusInternalServerError, 0},
 					{"alice", "dead", true, http.StatusBadGateway, 0},
 					{"invented", "good", true, http.StatusUnauthorized, 0},
@@ -194,6 +198,10 @@ func TestTheGatewaysOfTheManualBill(t *testing.T) {
 				resp.Body.Close()
 				assert.Equal(t, http.StatusBadRequest, resp.StatusCode)
 				assert.Zero(t, used(), "a body that is too large")
+
+				resp = g.open("alice", "overloaded", true, 4000)
+				resp.Body.Close()
+				assert.Equal(t, "7", resp.Header.Get("Retry-After"))
 			})
 		})
 	}
