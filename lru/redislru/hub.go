@@ -27,11 +27,8 @@ type hub struct {
 
 	// sharded is true if the keys of one command must share a slot. A plain client may be connected to
 	// a cluster behind one address, so the first CROSSSLOT error sets it too. It is never cleared.
-	sharded atomic.Bool
-	// oneServer is set once a probe has run a script on keys of several slots. If Redis was down during New,
-	// neither this nor sharded may be set.
-	oneServer atomic.Bool
-	hasSlots  atomic.Bool // set once the ClusterClient has loaded its map of slots
+	sharded  atomic.Bool
+	hasSlots atomic.Bool // set once the ClusterClient has loaded its map of slots
 
 	reads, leases, lookups, fills, deletions, appends *shuttle
 
@@ -128,9 +125,6 @@ func (h *hub) crossesSlots(err error) bool {
 	h.sharded.Store(true)
 	return true
 }
-
-// knowsNodes reports whether a pipeline for a key is sure to reach the node of that key alone.
-func (h *hub) knowsNodes() bool { return h.cluster != nil || (h.oneServer.Load() && !h.sharded.Load()) }
 
 // splitByNode groups the requests of a call by the masters of a cluster that have their keys.
 func (h *hub) splitByNode(c *call) (map[*redis.Client][]*request, error) {

@@ -28,8 +28,9 @@ import (
 //
 // The lane gathers calls, but keeps no backlog. When a trip returns, all full trips leave, and wait in the client's
 // pool if they must. If the lane sent one trip for each free connection, an overload would keep every call here until
-// just before its timeout, and nearly all calls would fail. go-redis has no queue for its pipeline connections, so
-// these serve new trips, which still have time. TestSharingCostsNoGoodputOnASaturatedLink shows that.
+// just before its timeout, and nearly all calls would fail. The client does better, because it has two pools. A trip
+// takes a connection of the pool for pipelines if one is idle, and otherwise queues for the main pool. So even in an
+// overload, some new trips pass the queue and succeed. TestSharingCostsNoGoodputOnASaturatedLink shows that.
 type lane struct {
 	lanes       *lanes // its mutex guards the lane
 	route       route
@@ -39,8 +40,8 @@ type lane struct {
 	underWay int       // the trips that have not returned
 	aboard   int       // the calls of these trips
 
-	// free estimates the idle connections. It is not connections less underWay, because 100 trips may wait for the
-	// main pool while the pipeline connections are idle. So each trip that returns counts as a free connection.
+	// free estimates the idle connections. The difference connections - underWay would be too low, because 100 trips
+	// may wait for the main pool while the pipeline connections are idle. So each trip that returns adds one.
 	free int
 
 	// Trips have consecutive numbers. sent and returned are the highest number that has left, and that is back.
@@ -54,8 +55,9 @@ type lane struct {
 }
 
 const (
-	freeTrips     = 4
-	gatherPerTrip = 250 * time.Microsecond
+	// These two set the time between the trips of a crowded lane; see due.
+	immediateTrips = 4
+	gatherPerTrip  = 250 * time.Microsecond
 
 	// A lane counts as crowded for this long. When a large trip returns, its callers need a moment to call again.
 	staysCrowded = 10 * time.Millisecond
@@ -67,8 +69,8 @@ const (
 	maxTripBytes = 16 << 10
 )
 
-// route is where a trip goes: to a node, or to the unknown node that has a key. Each route has its own lane, so
-// a node that hangs delays only its own keys.
+// route is where a trip goes. Each route has its own lane, so a node that hangs delays only its own keys. key is
+// set only for a cluster behind one address, where the client cannot tell which node has that key.
 type route struct {
 	node *redis.Client
 	key  string
@@ -141,11 +143,11 @@ func (l *lane) mayDepart() bool {
 	return false
 }
 
-// due returns when the next trip of a crowded lane leaves. That is at once while fewer than freeTrips are under way.
-// Otherwise the trips are gatherPerTrip apart for each trip under way, but at most an eighth of the timeout. So under
-// load, the trips grow faster than their number. The caller holds the lock.
+// due returns when the next trip of a crowded lane leaves. That is at once while fewer than immediateTrips are under
+// way. Otherwise the trips are gatherPerTrip apart for each trip under way, but at most an eighth of the timeout. With 8
+// trips under way, the next trip gathers the calls of 2 ms. The caller holds the lock.
 func (l *lane) due() time.Time {
-	if l.underWay < freeTrips {
+	if l.underWay < immediateTrips {
 		return time.Time{}
 	}
 	trips := l.sent - l.returned // a trip that a later trip has overtaken may hang, and must not slow down the others

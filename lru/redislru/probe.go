@@ -84,9 +84,6 @@ func (s *server) probeCommands(ctx context.Context) error {
 
 	if severalSlots != nil {
 		s.hub.crossesSlots(severalSlots.Err())
-		if severalSlots.Err() == nil {
-			s.hub.oneServer.Store(true)
-		}
 	}
 	for _, cmd := range direct {
 		if refused(cmd.Err()) {

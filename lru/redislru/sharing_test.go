@@ -86,9 +86,9 @@ func TestConcurrentCallsShareTheirTrips(t *testing.T) {
 	c := open(t, client, db, twoLevels, WithLease(patience), errs.option())
 	expectSmallValues(c)
 	h, to := c.server.hub, route{node: client}
-	load := func(c *Cache[string, string], leasing *shuttle) string {
+	load := func() string {
 		tr.take(isOperation)
-		lanes := []heldLane{hold(h.reads, to), hold(leasing, to), hold(h.fills, to)}
+		lanes := []heldLane{hold(h.reads, to), hold(h.lookups, to), hold(h.fills, to)}
 		wait := getEach(t, c, fiveKeys, "old")
 		for _, l := range lanes {
 			l.release(t, 5)
@@ -99,9 +99,9 @@ func TestConcurrentCallsShareTheirTrips(t *testing.T) {
 		}
 		return describeTrips(tr.take(isOperation))
 	}
-	assert.Equal(t, "5 `GET` + `INFO`; 5 `SET`; `EVALSHA`; `EVAL`", load(c, h.leases))
+	assert.Equal(t, "5 `GET` + `INFO`; `EVALSHA`; `EVAL`; `EVALSHA`; `EVAL`", load())
 	require.NoError(t, c.InvalidateAll(t.Context()))
-	assert.Equal(t, "5 `GET` + `INFO`; `EVALSHA`; `EVAL`; `EVALSHA`", load(c, h.lookups), "values of an old epoch need the script")
+	assert.Equal(t, "5 `GET` + `INFO`; `EVALSHA`; `EVALSHA`", load())
 
 	reader := open(t, server.client(), db, twoLevels)
 	getEach(t, reader, fiveKeys, "old")()
@@ -168,8 +168,9 @@ func TestTheClientRepeatsASharedTrip(t *testing.T) {
 	c := open(t, client, db, twoLevels, keepNothing, WithLease(patience), errs.option())
 	expectSmallValues(c)
 
-	text.Store(new("\r\nnx\r\n"))
-	leases := hold(c.server.hub.leases, route{node: client})
+	require.NoError(t, lookupScript.Load(t.Context(), client).Err())
+	text.Store(new(lookupScript.Hash()))
+	leases := hold(c.server.hub.lookups, route{node: client})
 	wait := getEach(t, c, fiveKeys, "old")
 	leases.release(t, 5)
 	wait() // no load waits for its own lease
@@ -202,7 +203,7 @@ func (aroundLeases) ProcessHook(next redis.ProcessHook) redis.ProcessHook { retu
 
 func (around aroundLeases) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return func(ctx context.Context, cmds []redis.Cmder) (err error) {
-		if cmds[0].Name() != "set" {
+		if !slices.Contains(cmds[0].Args(), any(lookupScript.Hash())) {
 			return next(ctx, cmds)
 		}
 		around(func() { err = next(ctx, cmds) })
@@ -217,6 +218,7 @@ func TestCanceledCallersLeaveNoLease(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	returned, granted := make(chan struct{}), make(chan struct{})
 	client := server.client()
+	require.NoError(t, lookupScript.Load(t.Context(), client).Err())
 	client.AddHook(aroundLeases(func(send func()) {
 		cancel()
 		<-returned
@@ -226,7 +228,7 @@ func TestCanceledCallersLeaveNoLease(t *testing.T) {
 	}))
 	c := open(t, client, db, twoLevels, WithLease(time.Hour))
 
-	leases := hold(c.server.hub.leases, route{node: client})
+	leases := hold(c.server.hub.lookups, route{node: client})
 	wait := each(fiveKeys, func(key string) {
 		_, err := c.Get(ctx, key)
 		assert.ErrorIs(t, err, context.Canceled)
@@ -284,30 +286,20 @@ func TestCloseDoesNotWaitForTheLeaseOfACanceledCaller(t *testing.T) {
 	assert.NoError(t, c.Close(ctx))
 }
 
-// failingLeases is a hook that fails each trip for leases.
-type failingLeases struct {
-	aroundLeases
-	err error
-}
-
-func (f failingLeases) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
-	return func(ctx context.Context, cmds []redis.Cmder) error {
-		if cmds[0].Name() == "set" {
-			return f.err
-		}
-		return next(ctx, cmds)
-	}
-}
-
-func TestTheScriptFollowsASetOnlyIfRedisHasAnswered(t *testing.T) {
+func TestTheScriptFollowsASetWithoutAnAnswer(t *testing.T) {
 	t.Parallel()
-	for failure, want := range map[error]error{redis.Nil: nil, io.EOF: ErrUnavailable} {
-		client := startRedis(t).client()
-		client.AddHook(failingLeases{err: failure})
-		c := open(t, client, newTable(), twoLevels)
-		err := c.server.lease(t.Context(), []*record{{key: "a", vacant: "1 - "}}, 1, "token", time.Minute)
-		assert.ErrorIs(t, err, want, "after %v", failure)
-	}
+	client, tr := watchedCluster(t, startOneAddressCluster(t).addr)
+	errs := new(reported)
+	c := open(t, client, newTable("a"), twoLevels, WithLease(patience), errs.option())
+	tr.failWith(func(cmds []redis.Cmder) error {
+		if cmds[0].Name() == "set" {
+			return io.EOF
+		}
+		return nil
+	})
+	assert.Equal(t, "old", get(t, c, "a"))
+	shared(t, client, "a")
+	assert.NoError(t, errs.get())
 }
 
 func TestTheErrorOfAKeyFailsOnlyItsCaller(t *testing.T) {
@@ -444,8 +436,10 @@ func TestTripsOfACluster(t *testing.T) {
 		nodes[0].do("CLUSTER", "SETSLOT", slot, "MIGRATING", nodes[1].do("CLUSTER", "MYID"))
 		to := route{node: must(client.MasterForKey(t.Context(), c.server.logKey))}
 		reads, fills := hold(c.server.hub.reads, to), hold(c.server.hub.fills, to)
+		leases := hold(c.server.hub.leases, to)
 		wait := getEach(t, c, keys, "old")
 		reads.release(t, 5)
+		leases.release(t, 4) // the read of the moving key proves nothing, so the script leases it
 		fills.release(t, 5)
 		wait()
 		for _, key := range keys {

@@ -32,7 +32,8 @@ type request struct {
 	call *call // nil until the request has been started
 
 	reply   []byte
-	missing bool   // for a read or a lease: Redis had no such key
+	missing bool   // for a read: Redis had no such key
+	granted bool   // for a SET NX: it has stored the lease
 	history string // for a read: the history of the node, or "" if the answer proves nothing
 	err     error
 }

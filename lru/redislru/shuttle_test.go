@@ -362,31 +362,21 @@ func TestEachCallOfATripHasItsOwnTimeout(t *testing.T) {
 	})
 }
 
-// SET NX fails for a key that another process has just leased. The script must then get its answer even from
-// a slow Redis, or the load would go to the store instead of waiting for that process.
-func TestEachTripOfALeaseHasTheWholeTimeout(t *testing.T) {
+// The first trip deletes a value that cannot be decoded, and the second asks for the lease.
+func TestTheTripsOfALeaseShareOneTimeout(t *testing.T) {
 	const timeout = time.Second
-	for distance, want := range map[time.Duration]struct {
-		err  error
-		took time.Duration
-	}{
-		timeout * 6 / 10: {nil, timeout * 12 / 10},
-		2 * timeout:      {context.DeadlineExceeded, timeout},
-	} {
-		h := newOfflineHub(t)
-		synctest.Test(t, func(t *testing.T) {
-			h.oneServer.Store(true)
-			h.leases = h.newShuttle(func(context.Context, *redis.Client, [][]*request) { time.Sleep(distance) })
-			h.lookups = h.leases
-			s := &server{hub: h, timeout: timeout, life: t.Context()}
+	h := newOfflineHub(t)
+	synctest.Test(t, func(t *testing.T) {
+		h.deletions = h.newShuttle(func(context.Context, *redis.Client, [][]*request) { time.Sleep(timeout * 6 / 10) })
+		h.lookups = h.deletions
+		s := &server{hub: h, timeout: timeout, life: t.Context()}
 
-			began := time.Now()
-			err := s.lease(t.Context(), []*record{{key: "a", vacant: "1 - "}}, 1, "token", time.Minute)
-			assert.ErrorIs(t, err, want.err)
-			assert.Equal(t, want.took, time.Since(began))
-			time.Sleep(distance) // for the last trip
-		})
-	}
+		began := time.Now()
+		err := s.lease(t.Context(), []*record{{key: "a", unusable: true}}, 1, "token", time.Minute)
+		assert.ErrorIs(t, err, ErrUnavailable)
+		assert.Equal(t, timeout, time.Since(began))
+		time.Sleep(timeout) // for the last trip
+	})
 }
 
 // A cache knows nothing about the sizes of its values until the first answers come.

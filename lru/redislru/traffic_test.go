@@ -138,7 +138,6 @@ func operations(t *testing.T, client redis.UniversalClient, tr *traffic) (cells 
 		keys = append(keys, fmt.Sprint(i))
 	}
 	db := newTable(append(keys, "k", "first")...)
-	require.NoError(t, lookupScript.Load(t.Context(), client).Err()) // no single Get needs it
 	var c *Cache[string, string]
 	for _, operation := range []func(){
 		func() { get(t, c, "first") },

@@ -98,8 +98,10 @@ func (s *server) read(ctx context.Context, keys []string, epoch uint64) ([]*reco
 
 // lease takes a lease for token on each record, unless it has got a valid state meanwhile, and updates
 // the states. A state stays empty if Redis is full. After an error the states must not be used.
-// lease makes up to three trips. Each has the whole timeout, and the first that gets no answer is the last.
+// lease makes up to three trips, which share one timeout.
 func (s *server) lease(ctx context.Context, records []*record, epoch uint64, token string, d time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, s.timeout)
+	defer cancel()
 	var unusable []string
 	for _, r := range records {
 		if r.unusable {
@@ -128,15 +130,15 @@ func (s *server) lease(ctx context.Context, records []*record, epoch uint64, tok
 	return nil
 }
 
-// leaseVacant leases the vacant records with SET NX, which saves a script and its INFO. It returns all
-// records that have no lease then. If the history has changed since read, the stamp is void, and so is the
-// value that replaces the lease. On one server, only a single record is leased this way.
+// leaseVacant leases the vacant records with SET NX, and returns all records that have no lease then. On a cluster
+// this saves a script and an INFO for each key. If the history has changed since read, the stamp is void, and so is
+// the value that replaces the lease.
+//
+// On one server it leases nothing, because one script serves a whole trip there. A SET NX that fails does not name
+// the holder of the lease, so a contended key would cost further trips.
 func (s *server) leaseVacant(ctx context.Context, records []*record, token string, d time.Duration) (rest []*record, err error) {
-	if !s.hub.knowsNodes() {
-		return records, nil // the INFO of read may have come from another node than the one with the key
-	}
-	if len(records) > 1 && !s.hub.sharded.Load() {
-		return records, nil // one script leases all keys, and with SET NX any contended key would cost a further trip
+	if s.hub.cluster == nil {
+		return records, nil
 	}
 	var vacant []*record
 	var requests []*request
@@ -154,7 +156,7 @@ func (s *server) leaseVacant(ctx context.Context, records []*record, token strin
 	}
 
 	for i, r := range vacant {
-		if requests[i].missing {
+		if requests[i].granted {
 			r.state = []byte(stateLease + token)
 		} else {
 			rest = append(rest, r)
@@ -163,7 +165,9 @@ func (s *server) leaseVacant(ctx context.Context, records []*record, token strin
 	return rest, nil
 }
 
-// awaitLeasing waits until the trips that a failed call of lease has left under way return or time out.
+// awaitLeasing waits until the trips that a failed call of lease has left under way return or time out. It waits
+// no longer, because Redis may have granted a lease whose answer is lost. So a trip that is sent at its last moment can
+// still leave a lease, which then expires by itself.
 func awaitLeasing(records []*record) {
 	for _, r := range records {
 		if r.leasing != nil && r.leasing.call != nil {

@@ -66,8 +66,7 @@ func historyOf(info *redis.StringCmd) (history string, ok bool) {
 func lacksSection(answer string) bool { return strings.Contains(answer, "not supported") }
 
 // sendLeases sends a SET NX for each request, whose args are the string and its TTL in milliseconds. It
-// sets missing if the key was missing and has the string now. It reports only that Redis gave no answer, because the
-// lookup script decides about all other keys, also if the client has repeated a SET that had succeeded.
+// reports no error, because the lookup script then decides about each key that was not granted.
 func (h *hub) sendLeases(ctx context.Context, _ *redis.Client, calls [][]*request) {
 	requests := slices.Concat(calls...)
 	pipe := h.client.Pipeline()
@@ -78,11 +77,7 @@ func (h *hub) sendLeases(ctx context.Context, _ *redis.Client, calls [][]*reques
 	execute(ctx, pipe)
 
 	for i, r := range requests {
-		err := sets[i].Err()
-		r.missing = err == nil
-		if !rejected(err) { // the client has spent its retries, and would spend them again on the script
-			r.err = err
-		}
+		r.granted = sets[i].Err() == nil
 	}
 }
 
