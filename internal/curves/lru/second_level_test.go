@@ -60,12 +60,12 @@ func (s *servers) warmByHand(t *testing.T, w *curves.World) curves.Program {
 // With a round trip for each read, 30 connections would carry 1,500 reads a second over 20 ms. Redis has
 // no limit here, so a load of 1 stands for 5,000 reads a second.
 func TestSecondLevel(t *testing.T) {
-	const cautious = "a new cache puts few reads into a trip, until the first answers have shown that the values are small"
+	const cautious = "for its first half second, a new cache opens connections, and puts few reads into a trip because the values may be large"
 	s := &servers{relay: startRelay(t)}
 	for _, curve := range []curves.Curve{
 		{Distance: ms},
 		{Distance: 20 * ms, Gate: []float64{1}},
-		{Distance: 70 * ms, Except: curves.Exception{Reason: cautious, Failed: 0.03}},
+		{Distance: 70 * ms, Except: curves.Exception{Reason: cautious, Until: 0.9, Failed: 0.3, Wait: 80 * ms, Work: 200}},
 	} {
 		curve.Distkit = s.warm
 		curve.Plain = s.warmByHand
