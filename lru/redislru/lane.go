@@ -21,16 +21,17 @@ import (
 // share a trip with the other waiting calls of their kind. That trip is packed when it leaves, by the sizes of the
 // latest answers.
 //
-//   - If all connections are busy, calls wait until a trip returns.
+//   - If all connections are busy, calls wait until a trip returns, or until the timer of the next case fires.
 //   - If the lane is crowded, which means that it has twice as many calls as connections, calls also wait for a
 //     moment although a connection is free; see due. Otherwise 30 single calls would take all connections again,
 //     and the calls after them would wait for most of a round trip.
 //
-// The lane gathers calls, but keeps no backlog. When a trip returns, all full trips leave, and wait in the client's
-// pool if they must. If the lane sent one trip for each free connection, an overload would keep every call here until
-// just before its timeout, and nearly all calls would fail. The client does better, because it has two pools. A trip
-// takes a connection of the pool for pipelines if one is idle, and otherwise queues for the main pool. So even in an
-// overload, some new trips pass the queue and succeed. TestSharingCostsNoGoodputOnASaturatedLink shows that.
+// The lane gathers calls, but keeps no backlog. When a trip returns, all waiting calls leave, except that a crowded
+// lane may hold back its last, partial trip. If the lane sent one trip for each free connection, an overload would keep
+// every call here until just before its timeout, and nearly all calls would fail. A backlog in the client does less
+// harm, because the client has two pools. A trip takes a connection of the pool for pipelines if one is idle, and
+// otherwise queues for the main pool. So even in an overload, some new trips pass the queue and succeed.
+// TestSharingCostsNoGoodputOnASaturatedLink shows that.
 type lane struct {
 	lanes       *lanes // its mutex guards the lane
 	route       route
@@ -113,12 +114,18 @@ func (ls *lanes) open(to route) *lane {
 		if ls.byRoute == nil {
 			ls.byRoute = map[route]*lane{}
 		}
-		maps.DeleteFunc(ls.byRoute, func(_ route, l *lane) bool { return l.underWay == 0 }) // nodes and caches come and go
+		maps.DeleteFunc(ls.byRoute, func(_ route, l *lane) bool { return l.unused() })
 		l = &lane{lanes: ls, route: to, connections: to.connections()}
 		l.free = l.connections
 		ls.byRoute[to] = l
 	}
 	return l
+}
+
+// unused reports whether the lane may be forgotten, because nodes and caches come and go. A lane that is only idle
+// stays, or a lone caller of a Cluster would make a new lane for most calls. The caller holds the lock.
+func (l *lane) unused() bool {
+	return l.underWay == 0 && time.Since(l.emptiedAt) > time.Minute
 }
 
 // dispatch starts all trips that may leave. The caller holds the lock.

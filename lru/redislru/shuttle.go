@@ -49,6 +49,7 @@ func setErrors(requests []*request, err error) {
 //
 // A miss counts with the value that its load stores, because the next read of the key brings that value. If misses
 // counted as empty, a cache that has just loaded 400 values of 100 kB would read them again in four trips of 10 MB.
+// Only a row that the store lacks counts as empty.
 type sizeEstimate struct{ bytes atomic.Int64 }
 
 // firstEstimate lets a new cache put about four reads into a trip, and more as small answers come. If the first trips
@@ -96,6 +97,12 @@ func (s *shuttle) start(whole *call, started []*call) ([]*call, error) {
 	switch {
 	case whole.ctx.Err() != nil:
 		return nil, whole.ctx.Err()
+	case h.cluster != nil && len(whole.requests) == 1 && h.hasSlots.Load(): // the usual call needs no split
+		node, err := h.cluster.MasterForKey(whole.ctx, whole.requests[0].key)
+		if err != nil {
+			return nil, err
+		}
+		s.lanes.join(route{node: node}, whole)
 	case h.cluster != nil:
 		byNode, err := h.splitByNode(whole)
 		for node, some := range byNode {

@@ -255,6 +255,10 @@ func TestIdleLanesAreForgotten(t *testing.T) {
 			require.NoError(t, <-n.start(t.Context(), time.Second, fmt.Sprint(i), 0))
 			synctest.Wait()
 		}
+		assert.Len(t, n.lanes.byRoute, 100)
+
+		time.Sleep(2 * time.Minute)
+		require.NoError(t, <-n.start(t.Context(), time.Second, "new", 0))
 		assert.Len(t, n.lanes.byRoute, 1)
 	})
 }

@@ -19,8 +19,8 @@ type call struct {
 	requests []*request
 	done     chan struct{} // closed when its trip has returned, or when it is withdrawn
 
-	// tripTimesOut is the latest timesOut among the calls of its trip. Until then the trip may still get a connection,
-	// although this caller has left. It is final once shuttle.do has returned.
+	// tripTimesOut is the latest timesOut among the calls of its trip. At most until then, the trip may get a
+	// connection although this caller has left. It is final once shuttle.do has returned.
 	tripTimesOut time.Time
 
 	lane  *lane         // nil if the call has been sent without a lane

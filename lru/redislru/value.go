@@ -134,8 +134,9 @@ func (s *server) lease(ctx context.Context, records []*record, epoch uint64, tok
 // this saves a script and an INFO for each key. If the history has changed since read, the stamp is void, and so is
 // the value that replaces the lease.
 //
-// On one server it leases nothing, because one script serves a whole trip there. A SET NX that fails does not name
-// the holder of the lease, so a contended key would cost further trips.
+// Only a ClusterClient does this. Behind one address, the INFO of read may have come from another node than the key's.
+// On one server, one script serves a whole trip, and a contended key would cost further trips, because a SET NX that
+// fails does not name the holder of the lease.
 func (s *server) leaseVacant(ctx context.Context, records []*record, token string, d time.Duration) (rest []*record, err error) {
 	if s.hub.cluster == nil {
 		return records, nil
@@ -166,8 +167,8 @@ func (s *server) leaseVacant(ctx context.Context, records []*record, token strin
 }
 
 // awaitLeasing waits until the trips that a failed call of lease has left under way return or time out. It waits
-// no longer, because Redis may have granted a lease whose answer is lost. So a trip that is sent at its last moment can
-// still leave a lease, which then expires by itself.
+// no longer, because Redis may have granted a lease whose answer is lost, and that lease should end soon. So a trip
+// that is sent at its last moment can still leave a lease, which then expires by itself.
 func awaitLeasing(records []*record) {
 	for _, r := range records {
 		if r.leasing != nil && r.leasing.call != nil {
