@@ -49,7 +49,7 @@ func setErrors(requests []*request, err error) {
 //
 // A miss counts with the value that its load stores, because the next read of the key brings that value. If misses
 // counted as empty, a cache that has just loaded 400 values of 100 kB would read them again in four trips of 10 MB.
-// Only a row that the store lacks counts as empty.
+// A load that has no value to store, as for an absent row, counts as empty.
 type sizeEstimate struct{ bytes atomic.Int64 }
 
 // firstEstimate lets a new cache put about four reads into a trip, and more as small answers come. If the first trips

@@ -247,7 +247,17 @@ func TestAbandonedCallsDoNotPileUpBehindTripsThatHang(t *testing.T) {
 	})
 }
 
-func TestIdleLanesAreForgotten(t *testing.T) {
+func TestTheIdleLaneOfANodeStaysForAMinute(t *testing.T) {
+	withFarNode(t, time.Millisecond, func(t *testing.T, n *farNode) {
+		require.NoError(t, <-n.start(t.Context(), time.Second, "k", 0))
+		l := n.lanes.byRoute[route{node: n.hub.plain}]
+		assert.False(t, l.unused())
+		time.Sleep(time.Minute)
+		assert.True(t, l.unused())
+	})
+}
+
+func TestIdleLanesOfKeysAreForgotten(t *testing.T) {
 	withFarNode(t, time.Millisecond, func(t *testing.T, n *farNode) {
 		n.hub.sharded.Store(true)
 		n.oneKey = true
@@ -255,10 +265,6 @@ func TestIdleLanesAreForgotten(t *testing.T) {
 			require.NoError(t, <-n.start(t.Context(), time.Second, fmt.Sprint(i), 0))
 			synctest.Wait()
 		}
-		assert.Len(t, n.lanes.byRoute, 100)
-
-		time.Sleep(2 * time.Minute)
-		require.NoError(t, <-n.start(t.Context(), time.Second, "new", 0))
 		assert.Len(t, n.lanes.byRoute, 1)
 	})
 }
