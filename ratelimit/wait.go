@@ -27,7 +27,7 @@ var (
 // is [Paused], Wait waits for another one.
 //
 // In one process, the callers for a key are served in the order in which they came, and those behind a
-// caller that gives up move up. Only the first one asks d: when RetryAfter has passed, and about once a
+// caller that gives up move up. Only the first one asks d: when RetryAfter has passed, and at least once a
 // second until then. So a store gets about two calls for each success, however many callers wait, and a new
 // limit applies to all of them.
 //
@@ -45,8 +45,10 @@ var (
 //
 // Between processes there is no order. Each one asks a store up to a tenth of the wait later, at random,
 // so they do not poll in step. A process gains nothing by having more callers, but it gains by being nearer
-// to the store: at 10 events a second, a lead of 3 ms gets three quarters of them. With a burst of 1, the
-// random delay and the round trip are lost for each event. [Keyed] and [Plans] lose nothing.
+// to the store: at 10 events a second, a lead of 3 ms gets three quarters of them. If the events are a whole
+// number of seconds apart, as at 60 a minute, there is no random delay, and the nearest process can get all of
+// them. With a burst of 1, the random delay and the round trip are lost for each event. [Keyed] and [Plans]
+// lose nothing.
 func Wait(ctx context.Context, d Decider, key string, n int64) error {
 	if d == nil {
 		return errors.New("ratelimit: limiter of Wait is nil, want a Decider")

@@ -166,17 +166,9 @@ func WithSoft(extra ratelimit.Limit) Option {
 // client that hangs up move up. A ratelimit.Keyed with one token bucket keeps that order strictly. Any
 // other Decider is asked for several requests at once when it has events left for all of them.
 //
-// With a limiter in a store, each wait is up to a tenth longer, at random. Otherwise the server nearest to
-// the store would get all events of a busy key. Any Decider other than a ratelimit.Keyed, Plans or Quotas counts as
-// a store, even a type of yours that wraps a Keyed. The nearest server still gets most events where the random part
-// is small:
-//   - at high rates: at 100 events a second, a lead of 1 ms is enough;
-//   - if max is only the time of a few events, because the random part must fit into max;
-//   - if events are just over a whole number of seconds apart, as at 59 a minute, because only the fraction counts.
-//
-// The longer waits have two costs. A limit with a burst of 1 loses about 5 %. And callers of the same key that
-// do not wait can take the event during the random delay: at 60 events a minute, 20 such calls a second take
-// about half of them. So let all callers of a key wait, or none.
+// Servers that share a limiter in Redis have no order among each other, and get similar shares of a busy key.
+// For that, each server shortens a wait by its round trip to Redis, and lengthens it by up to 2 ms at random.
+// A server gets less if its round trip is longer than the time between two events.
 //
 // Choose max below the time that clients wait. Otherwise a lasting overload serves each request just
 // before its client hangs up, and leaves the handler no time.

@@ -35,7 +35,7 @@ func New(d ratelimit.Decider, maxWaiting int) *Gate {
 		Bucket:     waitline.BucketOf(d),
 		Owner:      waitline.OwnerOf(d, g),
 		MaxWaiting: int64(maxWaiting),
-		Jitter:     !inMemory(d),
+		Punctual:   !inMemory(d),
 	}
 	g.quotas, _ = d.(quotas)
 	algorithm, known := algorithmOf(d)

@@ -3,7 +3,6 @@ package gate
 import (
 	"context"
 	"errors"
-	"math"
 	"math/rand/v2"
 	"strconv"
 	"sync"
@@ -113,17 +112,11 @@ func TestRequestsMoveUp(t *testing.T) {
 		q.add(t.Context(), g, 0, time.Minute)
 		q.add(t.Context(), g, 4, time.Minute)
 		q.add(t.Context(), g, 1, time.Minute)
-
-		// Each request passes when the events ahead of it have, so before the next token. A request
-		// that had not moved up would pass at least a whole second later.
-		took := q.result()
-		for i, want := range []float64{0, -1, 3, -1, 4, 0, -1, 5} {
-			if _, isRemote := d.(*remote); isRemote && want > 0 {
-				assert.Equal(t, want, math.Floor(took[i]), "request %d", i)
-			} else {
-				assert.Equal(t, want, took[i], "request %d", i)
-			}
+		var jitter float64
+		if _, isRemote := d.(*remote); isRemote {
+			jitter = 0.0025
 		}
+		assert.InDeltaSlice(t, []float64{0, -1, 3, -1, 4, 0, -1, 5}, q.result(), jitter)
 	})
 }
 

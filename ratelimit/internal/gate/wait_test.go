@@ -1,7 +1,9 @@
 package gate
 
 import (
+	"cmp"
 	"context"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -13,30 +15,22 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Two servers are 0.4 and 1.2 ms from their store, and each has requests of one key waiting.
+// Two servers have requests of one key waiting, and the nearer server is 0.4 ms from their store.
 func TestServersAtAnyDistanceShareALimit(t *testing.T) {
-	waiters := map[string]func(ratelimit.Decider) func(context.Context) bool{
-		"a gate": func(d ratelimit.Decider) func(context.Context) bool {
-			g := New(d, 0)
-			return func(ctx context.Context) bool { return g.Wait(ctx, "key", 1, time.Hour).Result.Allowed }
-		},
-		"Wait": func(d ratelimit.Decider) func(context.Context) bool {
-			return func(ctx context.Context) bool { return ratelimit.Wait(ctx, d, "key", 1) == nil }
-		},
-	}
-	for name, waiterOf := range waiters {
-		for _, interval := range []time.Duration{100 * time.Millisecond, time.Second, 2 * time.Second, 10 * time.Second} {
+	const ms = time.Millisecond
+	for _, farther := range []time.Duration{1200 * time.Microsecond, 5 * ms} {
+		for _, interval := range []time.Duration{20 * ms, 100 * ms, time.Second, time.Minute / 59, 2 * time.Second, 10 * time.Second} {
 			synctest.Test(t, func(t *testing.T) {
 				shared := keyed(t, ratelimit.Every(interval))
 				ctx, cancel := context.WithCancel(t.Context())
-				time.AfterFunc(600*interval, cancel)
+				time.AfterFunc(1000*interval, cancel)
 				var passed [2]atomic.Int64
 				var clients sync.WaitGroup
-				for i, latency := range []time.Duration{400 * time.Microsecond, 1200 * time.Microsecond} {
-					wait := waiterOf(&remote{Keyed: shared, latency: latency})
+				for i, latency := range []time.Duration{400 * time.Microsecond, farther} {
+					g := New(&remote{Keyed: shared, latency: latency}, 0)
 					for range 4 {
 						clients.Go(func() {
-							for wait(ctx) {
+							for g.Wait(ctx, "key", 1, time.Hour).Result.Allowed {
 								passed[i].Add(1)
 							}
 						})
@@ -44,44 +38,76 @@ func TestServersAtAnyDistanceShareALimit(t *testing.T) {
 				}
 				clients.Wait()
 				near, far := passed[0].Load(), passed[1].Load()
-				t.Logf("%s, every %v: %d and %d", name, interval, near, far)
-				assert.Greater(t, min(near, far), int64(150), "%s, every %v", name, interval)
-				assert.Greater(t, near+far, int64(560), "%s, every %v", name, interval)
+				t.Logf("%v, every %v: %d and %d", farther, interval, near, far)
+				assert.Greater(t, min(near, far), int64(150), "%v, every %v", farther, interval)
+				assert.Greater(t, near+far, int64(950), "%v, every %v", farther, interval)
 			})
 		}
 	}
 }
 
-// Workers in another process want all events of a key, and the gate wants a quarter. If only the gate had
-// jitter, the workers would ask first, and most of the gate's requests would fail.
-func TestWorkersDoNotStarveAGate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		shared := keyed(t, ratelimit.Every(time.Second))
-		ctx, cancel := context.WithCancel(t.Context())
-		var workers sync.WaitGroup
-		defer workers.Wait()
-		defer cancel()
-		store := &remote{Keyed: shared, latency: time.Millisecond}
-		for range 4 {
-			workers.Go(func() {
-				for ratelimit.Wait(ctx, store, "key", 1) == nil {
+// Another process wants all events of a key, and the gate wants half of them. With the long jitter of
+// ratelimit.Wait, the gate would often ask second, and its requests would fail.
+func TestOtherCallersDoNotStarveAGate(t *testing.T) {
+	others := map[string]func(context.Context, ratelimit.Decider) error{
+		"a worker that waits": func(ctx context.Context, d ratelimit.Decider) error {
+			return ratelimit.Wait(ctx, d, "key", 1)
+		},
+		"20 calls a second that do not wait": func(ctx context.Context, d ratelimit.Decider) error {
+			time.Sleep(rand.N(100 * time.Millisecond))
+			_, err := d.Decide(ctx, "key", 1)
+			return cmp.Or(err, ctx.Err())
+		},
+	}
+	for name, call := range others {
+		synctest.Test(t, func(t *testing.T) {
+			shared := keyed(t, ratelimit.PerSecond(2))
+			ctx, cancel := context.WithCancel(t.Context())
+			var other sync.WaitGroup
+			defer other.Wait()
+			defer cancel()
+			store := &remote{Keyed: shared, latency: time.Millisecond}
+			other.Go(func() {
+				for call(ctx, store) == nil {
 				}
 			})
-		}
 
-		g := New(&remote{Keyed: shared, latency: time.Millisecond}, 0)
-		var served atomic.Int64
+			g := New(&remote{Keyed: shared, latency: time.Millisecond}, 0)
+			var served atomic.Int64
+			var requests sync.WaitGroup
+			for range 400 {
+				time.Sleep(1030 * time.Millisecond)
+				requests.Go(func() {
+					if g.Wait(ctx, "key", 1, time.Second).Result.Allowed {
+						served.Add(1)
+					}
+				})
+			}
+			requests.Wait()
+			assert.Greater(t, served.Load(), int64(390), name)
+		})
+	}
+}
+
+// Every fifth answer of the store takes 20 ms longer.
+func TestASlowAnswerCostsNoFurtherCall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := &remote{Keyed: keyed(t, ratelimit.Every(100*time.Millisecond)), latency: time.Millisecond}
+		store.meddle = func() error {
+			if store.calls.Load()%5 == 0 {
+				time.Sleep(20 * time.Millisecond)
+			}
+			return nil
+		}
+		g := New(store, 0)
+		require.True(t, g.Decide(t.Context(), "key", 1).Result.Allowed)
 		var requests sync.WaitGroup
-		for range 400 {
-			time.Sleep(4100 * time.Millisecond)
-			requests.Go(func() {
-				if g.Wait(ctx, "key", 1, 5*time.Second).Result.Allowed {
-					served.Add(1)
-				}
-			})
+		for range 100 {
+			requests.Go(func() { assert.True(t, g.Wait(t.Context(), "key", 1, time.Minute).Result.Allowed) })
+			time.Sleep(2 * time.Millisecond)
 		}
 		requests.Wait()
-		assert.Greater(t, served.Load(), int64(320))
+		assert.EqualValues(t, 1+2*100, store.calls.Load())
 	})
 }
 

@@ -24,7 +24,10 @@ type Limiter struct {
 	// OwnerOf.
 	Owner      any
 	MaxWaiting int64 // 0 for any number
-	Jitter     bool  // ask a little later than the limiter says
+
+	// For a limiter in a store, set one of these two. attempt.go explains them.
+	Jitter   bool // ask a little later than the limiter says
+	Punctual bool // let the question reach the store at the time that the limiter says
 
 	waiting atomic.Int64 // requests that are in a line
 }
