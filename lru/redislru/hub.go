@@ -129,10 +129,8 @@ func (h *hub) crossesSlots(err error) bool {
 // splitByNode groups the requests of a call by the masters of a cluster that have their keys.
 func (h *hub) splitByNode(c *call) (map[*redis.Client][]*request, error) {
 	if !h.hasSlots.Load() { // MasterForKey may then wait for Redis, beyond the end of ctx
-		ctx, cancel := context.WithDeadline(c.ctx, c.timesOut)
-		defer cancel()
 		key := c.requests[0].key
-		err := await(ctx, func(ctx context.Context) error {
+		err := await(c.ctx, func(ctx context.Context) error {
 			_, err := h.cluster.MasterForKey(ctx, key)
 			return err
 		})

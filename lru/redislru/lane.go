@@ -97,6 +97,11 @@ func (ls *lanes) join(to route, c *call) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	l := ls.open(to)
+	if l.underWay == 0 { // the short path for a lone caller
+		t := trip{c}
+		go l.run(t, l.record(t))
+		return
+	}
 	c.lane = l
 	c.place = l.waiting.PushBack(c)
 	if l.aboard+l.waiting.Len() >= 2*l.connections {
@@ -167,6 +172,11 @@ func (l *lane) due() time.Time {
 func (l *lane) depart() (t trip, number int) {
 	t = l.pack()
 	t.seal()
+	return t, l.record(t)
+}
+
+// record counts a trip as under way, and returns its number. The caller holds the lock.
+func (l *lane) record(t trip) (number int) {
 	l.underWay++
 	l.free = max(0, l.free-1)
 	l.aboard += len(t)
@@ -174,7 +184,7 @@ func (l *lane) depart() (t trip, number int) {
 	if l.waiting.Len() == 0 {
 		l.emptiedAt = time.Now()
 	}
-	return t, l.sent
+	return l.sent
 }
 
 // dispatchAt calls dispatch at a time, unless the timer is set for an earlier one. The caller holds the lock.

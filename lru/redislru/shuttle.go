@@ -71,7 +71,10 @@ func (h *hub) newShuttle(send func(context.Context, *redis.Client, [][]*request)
 // do sends one or more requests, and waits for them up to the timeout, which includes the wait for a trip.
 // It returns their first error, wrapped in ErrUnavailable. The caller reads the requests only if that is nil.
 func (s *shuttle) do(ctx context.Context, timeout time.Duration, requests []*request) error {
-	whole := &call{kind: s, ctx: ctx, timeout: timeout, timesOut: time.Now().Add(timeout), requests: requests}
+	timesOut := time.Now().Add(timeout)
+	ctx, cancel := context.WithDeadline(ctx, timesOut)
+	defer cancel()
+	whole := &call{kind: s, ctx: ctx, timeout: timeout, timesOut: timesOut, requests: requests}
 	started, err := s.start(whole, make([]*call, 0, 1))
 	if err != nil {
 		return s.hub.unavailable(ctx, err)

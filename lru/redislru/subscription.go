@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/distkit/distkit/lru/internal/stack"
 	"github.com/redis/go-redis/v9"
 )
 
@@ -188,6 +189,7 @@ func (h *hub) awaitLogs(served []*subscription, after map[string]position) (map[
 
 	var entries map[string][]entry
 	err := h.call(context.Background(), blockFor+blockSlack+timeout, func(ctx context.Context) (err error) {
+		stack.Grow()
 		entries, err = entriesOf(h.client.XRead(ctx, args))
 		return err
 	})

@@ -13,7 +13,7 @@ import (
 // call has the requests of one caller for one node.
 type call struct {
 	kind     *shuttle
-	ctx      context.Context
+	ctx      context.Context // the context of the caller, which also ends at timesOut
 	timeout  time.Duration
 	timesOut time.Time
 	requests []*request
@@ -23,7 +23,7 @@ type call struct {
 	// connection although this caller has left. It is final once shuttle.do has returned.
 	tripTimesOut time.Time
 
-	lane  *lane         // nil if the call has been sent without a lane
+	lane  *lane         // nil if the call has been sent without a lane, or by its short path
 	place *list.Element // nil unless the call waits in its lane, whose lock guards this
 }
 
@@ -48,14 +48,6 @@ func (c *call) bytes() int {
 	return bytes
 }
 
-// deadline returns when the caller stops waiting at the latest.
-func (c *call) deadline() time.Time {
-	if deadline, ok := c.ctx.Deadline(); ok && deadline.Before(c.timesOut) {
-		return deadline
-	}
-	return c.timesOut
-}
-
 // abandoned returns why the caller has stopped waiting, or nil if it still waits.
 func (c *call) abandoned(now time.Time) error {
 	if err := c.ctx.Err(); err != nil || now.Before(c.timesOut) {
@@ -66,15 +58,11 @@ func (c *call) abandoned(now time.Time) error {
 
 // await waits until the parts of c are done, or c is abandoned.
 func (c *call) await(parts []*call) error {
-	timeout := time.NewTimer(time.Until(c.timesOut))
-	defer timeout.Stop()
 	for _, part := range parts {
 		select {
 		case <-part.done:
 		case <-c.ctx.Done():
 			return c.ctx.Err()
-		case <-timeout.C:
-			return context.DeadlineExceeded
 		}
 	}
 	return nil
@@ -108,7 +96,10 @@ func (t trip) seal() {
 // travel sends the calls. It leaves out calls whose callers have given up: a lease that was taken for such a
 // caller would block its key until it expires.
 func (t trip) travel(node *redis.Client) {
-	stack.Grow()
+	kind := t[0].kind
+	if kind.hub.cluster == nil || kind == kind.hub.reads { // a ClusterClient sends the other kinds on goroutines of its own
+		stack.Grow()
+	}
 	now := time.Now()
 	wanted := make(trip, 0, len(t))
 	requests := make([][]*request, 0, len(t))
@@ -126,7 +117,7 @@ func (t trip) travel(node *redis.Client) {
 
 	ctx, cancel := wanted.context()
 	defer cancel()
-	t[0].kind.send(ctx, node, requests)
+	kind.send(ctx, node, requests)
 }
 
 // end wakes the callers.
@@ -140,11 +131,11 @@ func (t trip) end() {
 // their latest deadline, and the hooks of the client see the values of the first call.
 func (t trip) context() (context.Context, context.CancelFunc) {
 	if len(t) == 1 {
-		return context.WithDeadline(t[0].ctx, t[0].timesOut)
+		return t[0].ctx, func() {}
 	}
 	var latest time.Time
 	for _, c := range t {
-		if deadline := c.deadline(); deadline.After(latest) {
+		if deadline, _ := c.ctx.Deadline(); deadline.After(latest) {
 			latest = deadline
 		}
 	}
