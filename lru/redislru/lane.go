@@ -21,7 +21,7 @@ import (
 // share a trip with the other waiting calls of their kind. That trip is packed when it leaves, by the sizes of the
 // latest answers.
 //
-//   - If all connections are busy, calls wait until a trip returns, or until a trip that was already gathering leaves.
+//   - If all connections are busy, calls wait until a trip returns, or until the timer of the next case fires.
 //   - If the lane is crowded, which means that it has twice as many calls as connections, calls also wait for a
 //     moment although a connection is free; see due. Otherwise 30 single calls would take all connections again,
 //     and the calls after them would wait for most of a round trip.
@@ -85,7 +85,7 @@ func (r route) connections() int {
 	return max(1, forPipelines+o.PoolSize-1)
 }
 
-// lanes has a lane for each route that was used lately.
+// lanes has a lane for each route that is in use, and some idle lanes; see unused.
 type lanes struct {
 	mu      sync.Mutex
 	byRoute map[route]*lane
@@ -128,8 +128,8 @@ func (ls *lanes) open(to route) *lane {
 }
 
 // unused reports whether the lane may be forgotten, because nodes and caches come and go. The idle lane of a node
-// stays for a minute, or a lone caller of a Cluster would make a new lane for most calls. The lane of a key does not
-// stay, because a program may have thousands of caches, and open looks at all lanes. The caller holds the lock.
+// stays for at least a minute, or a lone caller of a Cluster would make a new lane for most calls. The lane of a key
+// does not stay, because a program may have thousands of caches, and open looks at all lanes. The caller holds the lock.
 func (l *lane) unused() bool {
 	return l.underWay == 0 && (l.route.key != "" || time.Since(l.emptiedAt) > time.Minute)
 }

@@ -96,13 +96,14 @@ func (l *sharedLoad[K, V]) lookUp(ctx context.Context, keys []K, epoch uint64) (
 
 // dropLeases frees keys after their request for leases has failed, because Redis may grant them all the same.
 func (l *sharedLoad[K, V]) dropLeases(ctx context.Context, keys []K, records []*record) {
-	s := l.source
+	s, token := l.source, l.token
 	requests := l.fillRequests(keys, loadFailed)
 	s.server.spawn(func() {
 		// The trip that ends the leases must not overtake the trip that takes them, or they would block their
-		// keys until they expire.
+		// keys until they expire. Ending them both before and after would make a failed miss cost more trips
+		// than a successful miss, and an overload would then outlast its cause.
 		awaitLeasing(records)
-		s.fillOrReport(ctx, requests)
+		s.fillOrReport(ctx, requests, token)
 	})
 }
 
@@ -202,14 +203,14 @@ func (l *sharedLoad[K, V]) endLeases(ctx context.Context, keys []K, complete boo
 	if len(keys) == 0 {
 		return
 	}
-	s := l.source
+	s, token := l.source, l.token
 	requests := l.fillRequests(keys, complete)
 	if complete {
 		for _, r := range requests {
 			s.server.valueSize.note(r.size)
 		}
 	}
-	s.server.spawn(func() { s.fillOrReport(ctx, requests) })
+	s.server.spawn(func() { s.fillOrReport(ctx, requests, token) })
 }
 
 // fillRequests returns for each key the request that replaces its lease by stateOf.
@@ -217,14 +218,14 @@ func (l *sharedLoad[K, V]) fillRequests(keys []K, complete bool) []*request {
 	requests := make([]*request, len(keys))
 	for i, key := range keys {
 		state, ttl := l.stateOf(key, complete)
-		requests[i] = l.server.fillRequest(formatKey(key), l.token, state, ttl)
+		requests[i] = l.server.fillRequest(formatKey(key), state, ttl)
 	}
 	return requests
 }
 
 // fillOrReport sends the requests that end leases, and reports a failure to the error handler.
-func (s *source[K, V]) fillOrReport(ctx context.Context, requests []*request) {
-	if err := s.server.fill(ctx, requests, s.config.lease); err != nil && s.server.life.Err() == nil {
+func (s *source[K, V]) fillOrReport(ctx context.Context, requests []*request, token string) {
+	if err := s.server.fill(ctx, requests, token, s.config.lease); err != nil && s.server.life.Err() == nil {
 		s.config.onError(err)
 	}
 }

@@ -302,6 +302,53 @@ func TestTheScriptFollowsASetWithoutAnAnswer(t *testing.T) {
 	assert.NoError(t, errs.get())
 }
 
+// Three loads of 3, 1 and 2 keys share each script, and differ in all their arguments.
+func TestEachLoadOfAScriptSendsItsArgumentsOnce(t *testing.T) {
+	t.Parallel()
+	ctx, server := t.Context(), startRedis(t)
+	client, tr := watched(t, server.addr)
+	s := must(newServer(client, cacheName, patience))
+	defer s.stop()
+	tokens := []string{"abc", "d", "ef"} // the letters of a token are the keys of its load
+	tr.failWith(func(cmds []redis.Cmder) error {
+		if cmds[0].Name() == "evalsha" {
+			others := slices.DeleteFunc(slices.Clone(cmds[0].Args()), func(arg any) bool { return arg == "abc" })
+			assert.EqualValues(t, 6, cmds[0].Args()[2], "one run has all keys")
+			assert.Len(t, cmds[0].Args(), len(others)+1, "the token is sent once")
+		}
+		return nil
+	})
+	check := func(token, key, state string, ttl time.Duration) {
+		assert.Regexp(t, fmt.Sprintf(`^%d \S+ %s$`, len(token), state), server.admin.Get(ctx, s.valuePrefix+key).Val())
+		assert.InDelta(t, ttl, server.admin.PTTL(ctx, s.valuePrefix+key).Val(), float64(patience), key)
+	}
+
+	lookups, fills := hold(s.hub.lookups, route{node: client}), hold(s.hub.fills, route{node: client})
+	wait := each(tokens, func(token string) {
+		lease := time.Duration(len(token)) * time.Hour
+		ttlOf := func(key string) time.Duration { return time.Duration(key[0]) * time.Hour }
+		var records []*record
+		var requests []*request
+		for key := range strings.SplitSeq(token, "") {
+			records = append(records, &record{key: key})
+			requests = append(requests, s.fillRequest(key, stateValue+key, ttlOf(key)))
+		}
+
+		assert.NoError(t, s.lease(ctx, records, uint64(len(token)), token, lease))
+		for _, r := range records {
+			assert.Equal(t, stateLease+token, string(r.state))
+			check(token, r.key, stateLease+token, lease)
+		}
+		assert.NoError(t, s.fill(ctx, requests, token, lease))
+		for _, r := range records {
+			check(token, r.key, stateValue+r.key, ttlOf(r.key))
+		}
+	})
+	lookups.release(t, 3)
+	fills.release(t, 3)
+	wait()
+}
+
 func TestTheErrorOfAKeyFailsOnlyItsCaller(t *testing.T) {
 	t.Parallel()
 	server := startRedis(t)
@@ -325,7 +372,7 @@ func TestTheErrorOfAKeyFailsOnlyItsCaller(t *testing.T) {
 		}},
 		{s.hub.lookups, "de", func(key string) error { return s.lease(ctx, []*record{{key: key}}, 1, key, patience) }},
 		{s.hub.fills, "de", func(key string) error {
-			return s.fill(ctx, []*request{s.fillRequest(key, key, stateValue+key, patience)}, patience)
+			return s.fill(ctx, []*request{s.fillRequest(key, stateValue+key, patience)}, key, patience)
 		}},
 		{s.hub.appends, "e", func(key string) error {
 			if key < "d" {

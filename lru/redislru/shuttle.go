@@ -27,6 +27,7 @@ type request struct {
 	size     int           // about how many bytes are sent besides key
 	expected *sizeEstimate // for a read: about how many bytes come back
 	args     []any         // what the command or script needs besides key
+	common   []any         // for a script on values: the arguments that are equal for all requests of the call
 	deletes  string        // for an append: the name of the value to delete first, if any
 
 	call *call // nil until the request has been started

@@ -23,7 +23,7 @@ type call struct {
 	// connection although this caller has left. It is final once shuttle.do has returned.
 	tripTimesOut time.Time
 
-	lane  *lane         // nil if the call has been sent without a lane, or by its short path
+	lane  *lane         // nil if the call has never been among the waiting calls of a lane
 	place *list.Element // nil unless the call waits in its lane, whose lock guards this
 }
 
@@ -97,7 +97,9 @@ func (t trip) seal() {
 // caller would block its key until it expires.
 func (t trip) travel(node *redis.Client) {
 	kind := t[0].kind
-	if kind.hub.cluster == nil || kind == kind.hub.reads { // a ClusterClient sends the other kinds on goroutines of its own
+	// A ClusterClient sends a pipeline on goroutines of its own, so this goroutine then needs no large stack. Only
+	// reads go to the node directly.
+	if kind.hub.cluster == nil || kind == kind.hub.reads {
 		stack.Grow()
 	}
 	now := time.Now()

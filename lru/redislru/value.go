@@ -117,8 +117,9 @@ func (s *server) lease(ctx context.Context, records []*record, epoch uint64, tok
 	}
 
 	requests := make([]*request, len(rest))
+	common := []any{epoch, token, d.Milliseconds()}
 	for i, r := range rest {
-		requests[i] = &request{key: s.valuePrefix + r.key, args: []any{epoch, token, d.Milliseconds()}}
+		requests[i] = &request{key: s.valuePrefix + r.key, common: common}
 		r.leasing = requests[i]
 	}
 	if err := s.ask(ctx, s.hub.lookups, requests); err != nil {
@@ -178,14 +179,18 @@ func awaitLeasing(records []*record) {
 	}
 }
 
-// fillRequest returns the request that replaces the lease of token by a state. An empty state stores nothing.
-func (s *server) fillRequest(key, token, state string, ttl time.Duration) *request {
-	return &request{key: s.valuePrefix + key, size: len(state), args: []any{token, state, ttl.Milliseconds()}}
+// fillRequest returns the request that replaces a lease by a state. An empty state stores nothing.
+func (s *server) fillRequest(key, state string, ttl time.Duration) *request {
+	return &request{key: s.valuePrefix + key, size: len(state), args: []any{state, ttl.Milliseconds()}}
 }
 
-// fill sends the results of fillRequest. No caller waits for that, so it may take as long as the leases
-// last. It also works after stop, because Close waits for it.
-func (s *server) fill(ctx context.Context, requests []*request, lease time.Duration) error {
+// fill sends the results of fillRequest for the leases of token. No caller waits for that, so it may take as long as
+// the leases last. It also works after stop, because Close waits for it.
+func (s *server) fill(ctx context.Context, requests []*request, token string, lease time.Duration) error {
+	common := []any{token}
+	for _, r := range requests {
+		r.common = common
+	}
 	return s.hub.fills.do(context.WithoutCancel(ctx), max(lease, s.timeout), requests)
 }
 

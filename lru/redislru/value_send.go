@@ -96,7 +96,7 @@ func (h *hub) sendDeletions(ctx context.Context, _ *redis.Client, calls [][]*req
 }
 
 func (h *hub) sendLookups(ctx context.Context, _ *redis.Client, calls [][]*request) {
-	h.runOnValues(ctx, lookupScript, slices.Concat(calls...), func(requests []*request, cmd *redis.Cmd) error {
+	h.runOnValues(ctx, lookupScript, calls, func(requests []*request, cmd *redis.Cmd) error {
 		states, err := cmd.StringSlice()
 		if err != nil {
 			return err
@@ -112,20 +112,16 @@ func (h *hub) sendLookups(ctx context.Context, _ *redis.Client, calls [][]*reque
 }
 
 func (h *hub) sendFills(ctx context.Context, _ *redis.Client, calls [][]*request) {
-	h.runOnValues(ctx, fillScript, slices.Concat(calls...), func(_ []*request, cmd *redis.Cmd) error { return cmd.Err() })
+	h.runOnValues(ctx, fillScript, calls, func(_ []*request, cmd *redis.Cmd) error { return cmd.Err() })
 }
 
-// runOnValues runs a script on the keys and args of requests, and lets decode read each answer. One run
+// runOnValues runs a script on the requests of calls, and lets decode read each answer. One run
 // serves all keys if they may be in one command. If Redis rejects that run, a single key may be the cause,
 // so each key gets a run of its own. Both scripts on values can be repeated without harm.
-func (h *hub) runOnValues(ctx context.Context, script *redis.Script, requests []*request, decode func([]*request, *redis.Cmd) error) {
+func (h *hub) runOnValues(ctx context.Context, script *redis.Script, calls [][]*request, decode func([]*request, *redis.Cmd) error) {
+	requests := slices.Concat(calls...)
 	if len(requests) > 1 && !h.sharded.Load() {
-		all := scriptCall{make([]string, 0, len(requests)), make([]any, 0, len(requests)*len(requests[0].args))}
-		for _, r := range requests {
-			all.keys = append(all.keys, r.key)
-			all.args = append(all.args, r.args...)
-		}
-		err := decode(requests, h.runScripts(ctx, script, all)[0])
+		err := decode(requests, h.runScripts(ctx, script, valueRun(calls...))[0])
 		if !h.crossesSlots(err) && !rejected(err) {
 			setErrors(requests, err)
 			return
@@ -133,10 +129,32 @@ func (h *hub) runOnValues(ctx context.Context, script *redis.Script, requests []
 	}
 
 	runs := make([]scriptCall, len(requests))
-	for i, r := range requests {
-		runs[i] = scriptCall{[]string{r.key}, r.args}
+	for i := range requests {
+		runs[i] = valueRun(requests[i : i+1])
 	}
 	for i, cmd := range h.runScripts(ctx, script, runs...) {
 		requests[i].err = decode(requests[i:i+1], cmd)
 	}
+}
+
+// valueRun returns the parameters of value_lookup.lua or value_fill.lua. The common arguments of a call are sent
+// once, because repeating them for each key would add half to the bytes that a GetMany sends.
+func valueRun(calls ...[]*request) scriptCall {
+	var keys, args int
+	for _, requests := range calls {
+		keys += len(requests)
+		args += 1 + len(requests[0].common) + len(requests)*len(requests[0].args)
+	}
+	run := scriptCall{make([]string, 0, keys), make([]any, 0, args)}
+	for _, requests := range calls {
+		run.args = append(run.args, requests[0].common...)
+		for _, r := range requests {
+			run.keys = append(run.keys, r.key)
+			run.args = append(run.args, r.args...)
+		}
+	}
+	for _, requests := range slices.Backward(calls) {
+		run.args = append(run.args, len(requests))
+	}
+	return run
 }
