@@ -46,8 +46,8 @@ var (
 // Between processes there is no order. Each one asks a store up to a tenth of the wait later, at random,
 // so they do not poll in step. A process gains nothing by having more callers, but it gains by being nearer
 // to the store: at 10 events a second, a lead of 3 ms gets three quarters of them. If the events are a whole
-// number of seconds apart, as at 60 a minute, there is no random delay, and the nearest process can get all of
-// them. With a burst of 1, the random delay and the round trip are lost for each event. [Keyed] and [Plans]
+// number of seconds apart, as at 60 a minute, the random delay is cut short, and the nearest process can get all
+// of them. With a burst of 1, the random delay and the round trip are lost for each event. [Keyed] and [Plans]
 // lose nothing.
 func Wait(ctx context.Context, d Decider, key string, n int64) error {
 	if d == nil {

@@ -31,11 +31,11 @@ type Gate struct {
 func New(d ratelimit.Decider, maxWaiting int) *Gate {
 	g := &Gate{decider: d}
 	g.lines = waitline.Limiter{
-		Source:     source{g},
-		Bucket:     waitline.BucketOf(d),
-		Owner:      waitline.OwnerOf(d, g),
-		MaxWaiting: int64(maxWaiting),
-		Punctual:   !inMemory(d),
+		Source:      source{g},
+		Bucket:      waitline.BucketOf(d),
+		Owner:       waitline.OwnerOf(d, g),
+		MaxWaiting:  int64(maxWaiting),
+		ShortJitter: !inMemory(d),
 	}
 	g.quotas, _ = d.(quotas)
 	algorithm, known := algorithmOf(d)

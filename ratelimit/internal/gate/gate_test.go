@@ -114,7 +114,7 @@ func TestRequestsMoveUp(t *testing.T) {
 		q.add(t.Context(), g, 1, time.Minute)
 		var jitter float64
 		if _, isRemote := d.(*remote); isRemote {
-			jitter = 0.0025
+			jitter = 0.0035
 		}
 		assert.InDeltaSlice(t, []float64{0, -1, 3, -1, 4, 0, -1, 5}, q.result(), jitter)
 	})

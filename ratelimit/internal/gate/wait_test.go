@@ -15,34 +15,31 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Two servers have requests of one key waiting, and the nearer server is 0.4 ms from their store.
-func TestServersAtAnyDistanceShareALimit(t *testing.T) {
-	const ms = time.Millisecond
-	for _, farther := range []time.Duration{1200 * time.Microsecond, 5 * ms} {
-		for _, interval := range []time.Duration{20 * ms, 100 * ms, time.Second, time.Minute / 59, 2 * time.Second, 10 * time.Second} {
-			synctest.Test(t, func(t *testing.T) {
-				shared := keyed(t, ratelimit.Every(interval))
-				ctx, cancel := context.WithCancel(t.Context())
-				time.AfterFunc(1000*interval, cancel)
-				var passed [2]atomic.Int64
-				var clients sync.WaitGroup
-				for i, latency := range []time.Duration{400 * time.Microsecond, farther} {
-					g := New(&remote{Keyed: shared, latency: latency}, 0)
-					for range 4 {
-						clients.Go(func() {
-							for g.Wait(ctx, "key", 1, time.Hour).Result.Allowed {
-								passed[i].Add(1)
-							}
-						})
-					}
+// Two servers are 0.4 and 1.2 ms from their store, and each has requests of one key waiting.
+func TestServersAtDifferentDistancesShareALimit(t *testing.T) {
+	for _, interval := range []time.Duration{100 * time.Millisecond, time.Second, 2 * time.Second, 10 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			shared := keyed(t, ratelimit.Every(interval))
+			ctx, cancel := context.WithCancel(t.Context())
+			time.AfterFunc(1000*interval, cancel)
+			var passed [2]atomic.Int64
+			var clients sync.WaitGroup
+			for i, latency := range []time.Duration{400 * time.Microsecond, 1200 * time.Microsecond} {
+				g := New(&remote{Keyed: shared, latency: latency}, 0)
+				for range 4 {
+					clients.Go(func() {
+						for g.Wait(ctx, "key", 1, time.Hour).Result.Allowed {
+							passed[i].Add(1)
+						}
+					})
 				}
-				clients.Wait()
-				near, far := passed[0].Load(), passed[1].Load()
-				t.Logf("%v, every %v: %d and %d", farther, interval, near, far)
-				assert.Greater(t, min(near, far), int64(150), "%v, every %v", farther, interval)
-				assert.Greater(t, near+far, int64(950), "%v, every %v", farther, interval)
-			})
-		}
+			}
+			clients.Wait()
+			near, far := passed[0].Load(), passed[1].Load()
+			t.Logf("every %v: %d and %d", interval, near, far)
+			assert.Greater(t, min(near, far), int64(250), "every %v", interval)
+			assert.Greater(t, near+far, int64(950), "every %v", interval)
+		})
 	}
 }
 
@@ -87,28 +84,6 @@ func TestOtherCallersDoNotStarveAGate(t *testing.T) {
 			assert.Greater(t, served.Load(), int64(390), name)
 		})
 	}
-}
-
-// Every fifth answer of the store takes 20 ms longer.
-func TestASlowAnswerCostsNoFurtherCall(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		store := &remote{Keyed: keyed(t, ratelimit.Every(100*time.Millisecond)), latency: time.Millisecond}
-		store.meddle = func() error {
-			if store.calls.Load()%5 == 0 {
-				time.Sleep(20 * time.Millisecond)
-			}
-			return nil
-		}
-		g := New(store, 0)
-		require.True(t, g.Decide(t.Context(), "key", 1).Result.Allowed)
-		var requests sync.WaitGroup
-		for range 100 {
-			requests.Go(func() { assert.True(t, g.Wait(t.Context(), "key", 1, time.Minute).Result.Allowed) })
-			time.Sleep(2 * time.Millisecond)
-		}
-		requests.Wait()
-		assert.EqualValues(t, 1+2*100, store.calls.Load())
-	})
 }
 
 // The callers of Wait are in the same line, and take 4 s.

@@ -5,29 +5,36 @@ import (
 	"time"
 )
 
-// A store tells all processes the same instant for the next event of a key. If each process slept for RetryAfter
-// and then asked, its question would arrive one round trip after that instant. So a process that is 0.4 ms from the
-// store would get every event, and a process at 1.2 ms none.
-//
-// ratelimit.Wait hides the distance in a long random delay, which is Limiter.Jitter. The middlewares cannot afford
-// that delay, because their requests can wait for only a few events, and other callers would take these events
-// meanwhile (gate: TestOtherCallersDoNotStarveAGate). So with Limiter.Punctual, a process subtracts its round trip
-// from the wait, and a short random delay only breaks the tie.
+// recheck is the longest time for which the first in line sleeps, apart from a short jitter. Its limit may be
+// raised or reset meanwhile, and all later requests of the key wait behind it.
+const recheck = time.Second
+
+// These bound the random part of a wait. A bucket with a burst of 1 loses that time.
 const (
-	// These bound the random part of a wait. A bucket with a burst of 1 loses that time.
-	maxJitter         = 100 * time.Millisecond
-	maxPunctualJitter = 2 * time.Millisecond
+	maxJitter      = 100 * time.Millisecond
+	maxShortJitter = 3 * time.Millisecond
 )
 
-// nextAttempt returns when w asks again, if its events may pass after wait. The store answers within roundTrip.
+// nextAttempt returns when w asks again, if its events may pass after wait. That answer took the time roundTrip.
+//
+// All processes that share a store are told the same instant, and the question of each arrives one round trip after
+// it. Without jitter, a process that is 0.4 ms from the store would get every event, and a process at 1.2 ms none.
+//
+// The jitter of the middlewares is shorter than that of ratelimit.Wait. Their requests can wait for only a few events,
+// and fail if other callers take these events first (gate: TestOtherCallersDoNotStarveAGate). The round trip
+// delays a question anyway, so it counts toward the short jitter.
 func (lim *Limiter) nextAttempt(w *waiter, wait, roundTrip time.Duration) time.Time {
-	due := time.Now().Add(wait)
-	room := max(1, min(wait/10, w.deadline.Sub(due)/2))
-	switch {
-	case lim.Jitter:
-		return due.Add(rand.N(min(room, maxJitter)))
-	case lim.Punctual:
-		return due.Add(rand.N(min(room, maxPunctualJitter)) - roundTrip)
+	now := time.Now()
+	upTo := func(bound time.Duration) time.Duration {
+		return rand.N(max(1, min(bound, (w.deadline.Sub(now)-wait)/2)))
 	}
-	return due
+	switch {
+	case wait >= recheck:
+		wait = recheck
+	case lim.Jitter:
+		wait = min(recheck, wait+upTo(min(wait/10, maxJitter)))
+	case lim.ShortJitter: // may exceed recheck, because at 60 events a minute each wait is just below it
+		wait += max(0, upTo(min(wait/30, maxShortJitter))-roundTrip)
+	}
+	return now.Add(wait)
 }

@@ -76,10 +76,6 @@ func (lim *Limiter) waitInLine(ctx context.Context, l *line, w *waiter) (d Decis
 	}
 }
 
-// recheck is the longest time for which the first in line sleeps. Its limit may be raised or reset
-// meanwhile, and all later requests of the key wait behind it.
-const recheck = time.Second
-
 // takeTurn asks the limiter for w, again and again if w is the first in line. done is false if w
 // has to wait for its next turn.
 func (lim *Limiter) takeTurn(ctx context.Context, l *line, w *waiter) (d Decision, done bool) {
@@ -89,12 +85,12 @@ func (lim *Limiter) takeTurn(ctx context.Context, l *line, w *waiter) (d Decisio
 		}
 	}
 	for {
-		if !pause(ctx, min(time.Until(w.notBefore), recheck)) {
+		if !pause(ctx, time.Until(w.notBefore)) {
 			return gaveUp(ctx, l, w), true
 		}
 		asked := time.Now()
 		d, roundTrip := lim.timed(func() Decision { return lim.ask(ctx, l, w) })
-		previousTrip := time.Duration(l.roundTrip.Swap(int64(roundTrip)))
+		l.roundTrip.Store(int64(roundTrip))
 		if !d.refused() || !w.hasTimeFor(d.Result.RetryAfter) {
 			return d, true
 		}
@@ -109,8 +105,7 @@ func (lim *Limiter) takeTurn(ctx context.Context, l *line, w *waiter) (d Decisio
 		if wait <= 0 { // the limiter names no time
 			wait = time.Millisecond
 		}
-		// After a single slow answer, the next question would otherwise come too early.
-		w.notBefore = lim.nextAttempt(w, wait, min(roundTrip, previousTrip))
+		w.notBefore = lim.nextAttempt(w, wait, roundTrip)
 	}
 }
 

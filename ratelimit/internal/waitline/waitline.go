@@ -25,9 +25,9 @@ type Limiter struct {
 	Owner      any
 	MaxWaiting int64 // 0 for any number
 
-	// For a limiter in a store, set one of these two. attempt.go explains them.
-	Jitter   bool // ask a little later than the limiter says
-	Punctual bool // let the question reach the store at the time that the limiter says
+	// For a limiter in a store, set one of these two; see nextAttempt.
+	Jitter      bool // ask up to a tenth of the wait later than the limiter says
+	ShortJitter bool // ask up to a thirtieth of the wait later
 
 	waiting atomic.Int64 // requests that are in a line
 }
