@@ -166,11 +166,10 @@ func WithSoft(extra ratelimit.Limit) Option {
 // client that hangs up move up. A ratelimit.Keyed with one token bucket keeps that order strictly. Any
 // other Decider is asked for several requests at once when it has events left for all of them.
 //
-// Servers that share a limiter in Redis have no order among each other. So that the server nearest to Redis does not
-// get all events of a busy key, each wait is longer at random: by up to a thirtieth, and at most 3 ms. That hides only
-// small differences in distance. At 10 events a second, a server whose round trip is 0.8 ms longer than another's gets
-// about a third of the events. It gets nearly none if the difference is 3 ms, or at 100 events a second. The servers
-// together still pass the whole limit, except that a burst of 1 loses up to 2 %.
+// Servers that share a limiter in Redis have no order among each other. While requests of one key wait on several
+// servers, the server nearest to Redis gets nearly all events, even if it leads by less than a millisecond. The key
+// still gets its whole limit, but its requests to the other servers are refused. If each server must get a share, call
+// ratelimit.Wait in the handler instead, which asks at random times, or refuse without a delay.
 //
 // Choose max below the time that clients wait. Otherwise a lasting overload serves each request just
 // before its client hangs up, and leaves the handler no time.

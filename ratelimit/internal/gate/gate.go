@@ -30,29 +30,16 @@ type Gate struct {
 // New returns a gate for d. At most maxWaiting requests wait at a time, or any number if that is 0.
 func New(d ratelimit.Decider, maxWaiting int) *Gate {
 	g := &Gate{decider: d}
-	g.lines = waitline.Limiter{
-		Source:      source{g},
-		Bucket:      waitline.BucketOf(d),
-		Owner:       waitline.OwnerOf(d, g),
-		MaxWaiting:  int64(maxWaiting),
-		ShortJitter: !inMemory(d),
-	}
+	// These lines have no Jitter, although the server nearest to a store then gets all events of a busy key. A request
+	// can wait for only a few events. With jitter, workers that call ratelimit.Wait would take these events first, and
+	// the request would fail (TestOtherCallersDoNotStarveAGate). Beside four workers, even 3 ms cost a third of the requests.
+	g.lines = waitline.Limiter{Source: source{g}, Bucket: waitline.BucketOf(d), Owner: waitline.OwnerOf(d, g), MaxWaiting: int64(maxWaiting)}
 	g.quotas, _ = d.(quotas)
 	algorithm, known := algorithmOf(d)
 	if !known || algorithm != ratelimit.TokenBucket {
 		g.windows, _ = d.(ratelimit.WindowRefunder)
 	}
 	return g
-}
-
-// inMemory reports whether d is a limiter of package ratelimit, which answers at once and shares its
-// counts with no other process.
-func inMemory(d ratelimit.Decider) bool {
-	switch d.(type) {
-	case *ratelimit.Keyed, *ratelimit.Plans, *ratelimit.Quotas:
-		return true
-	}
-	return false
 }
 
 // Decider returns the limiter that g asks.

@@ -112,11 +112,7 @@ func TestRequestsMoveUp(t *testing.T) {
 		q.add(t.Context(), g, 0, time.Minute)
 		q.add(t.Context(), g, 4, time.Minute)
 		q.add(t.Context(), g, 1, time.Minute)
-		var jitter float64
-		if _, isRemote := d.(*remote); isRemote {
-			jitter = 0.0035
-		}
-		assert.InDeltaSlice(t, []float64{0, -1, 3, -1, 4, 0, -1, 5}, q.result(), jitter)
+		assert.Equal(t, []float64{0, -1, 3, -1, 4, 0, -1, 5}, q.result())
 	})
 }
 

@@ -267,7 +267,11 @@ const grace = time.Second
 // decideInFull asks a meter, and returns the cause if ctx has ended meanwhile. If a client could interrupt
 // the decision by hanging up, nobody would know whether the estimate was charged.
 func decideInFull(ctx context.Context, g *Gate, key string, n int64) (_ Decision, ended error) {
-	if inMemory(g.decider) || ctx.Done() == nil || ctx.Err() != nil {
+	switch g.decider.(type) {
+	case *ratelimit.Keyed, *ratelimit.Plans, *ratelimit.Quotas: // these ignore the context
+		return g.Decide(ctx, key, n), nil
+	}
+	if ctx.Done() == nil || ctx.Err() != nil {
 		return g.Decide(ctx, key, n), nil
 	}
 	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))

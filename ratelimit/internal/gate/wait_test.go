@@ -15,35 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Two servers are 0.4 and 1.2 ms from their store, and each has requests of one key waiting.
-func TestServersAtDifferentDistancesShareALimit(t *testing.T) {
-	for _, interval := range []time.Duration{100 * time.Millisecond, time.Second, 2 * time.Second, 10 * time.Second} {
-		synctest.Test(t, func(t *testing.T) {
-			shared := keyed(t, ratelimit.Every(interval))
-			ctx, cancel := context.WithCancel(t.Context())
-			time.AfterFunc(1000*interval, cancel)
-			var passed [2]atomic.Int64
-			var clients sync.WaitGroup
-			for i, latency := range []time.Duration{400 * time.Microsecond, 1200 * time.Microsecond} {
-				g := New(&remote{Keyed: shared, latency: latency}, 0)
-				for range 4 {
-					clients.Go(func() {
-						for g.Wait(ctx, "key", 1, time.Hour).Result.Allowed {
-							passed[i].Add(1)
-						}
-					})
-				}
-			}
-			clients.Wait()
-			near, far := passed[0].Load(), passed[1].Load()
-			t.Logf("every %v: %d and %d", interval, near, far)
-			assert.Greater(t, min(near, far), int64(250), "every %v", interval)
-			assert.Greater(t, near+far, int64(950), "every %v", interval)
-		})
-	}
-}
-
-// Another process wants all events of a key, and the gate wants half of them. With the long jitter of
+// Another process wants all events of a key, and the gate wants half of them. With the jitter of
 // ratelimit.Wait, the gate would often ask second, and its requests would fail.
 func TestOtherCallersDoNotStarveAGate(t *testing.T) {
 	others := map[string]func(context.Context, ratelimit.Decider) error{

@@ -16,7 +16,7 @@ type waiter struct {
 	n         int64
 	arrival   time.Time
 	deadline  time.Time     // the last instant at which the request may ask the limiter
-	notBefore time.Time     // when it asks again, by the last answer of the limiter
+	notBefore time.Time     // the limiter would refuse it before, by its last answer
 	turn      chan struct{} // receives a value when the request may ask the limiter
 
 	// The lock of the line guards these.

@@ -2,6 +2,7 @@ package waitline
 
 import (
 	"context"
+	"math/rand/v2"
 	"time"
 
 	"github.com/distkit/distkit/internal/sleep"
@@ -34,7 +35,7 @@ func (lim *Limiter) Wait(ctx context.Context, key string, n int64, maxWait time.
 		if !w.hasTimeFor(first.Result.RetryAfter) {
 			return first
 		}
-		w.notBefore = lim.nextAttempt(w, first.Result.RetryAfter, roundTrip)
+		w.notBefore = lim.nextAttempt(w, first.Result.RetryAfter)
 		l = openLine(id, lim.newForecast(key, n, first))
 		l.roundTrip.Store(int64(roundTrip))
 	}
@@ -76,6 +77,10 @@ func (lim *Limiter) waitInLine(ctx context.Context, l *line, w *waiter) (d Decis
 	}
 }
 
+// recheck is the longest time for which the first in line sleeps. Its limit may be raised or reset
+// meanwhile, and all later requests of the key wait behind it.
+const recheck = time.Second
+
 // takeTurn asks the limiter for w, again and again if w is the first in line. done is false if w
 // has to wait for its next turn.
 func (lim *Limiter) takeTurn(ctx context.Context, l *line, w *waiter) (d Decision, done bool) {
@@ -85,7 +90,7 @@ func (lim *Limiter) takeTurn(ctx context.Context, l *line, w *waiter) (d Decisio
 		}
 	}
 	for {
-		if !pause(ctx, time.Until(w.notBefore)) {
+		if !pause(ctx, min(time.Until(w.notBefore), recheck)) {
 			return gaveUp(ctx, l, w), true
 		}
 		asked := time.Now()
@@ -105,7 +110,7 @@ func (lim *Limiter) takeTurn(ctx context.Context, l *line, w *waiter) (d Decisio
 		if wait <= 0 { // the limiter names no time
 			wait = time.Millisecond
 		}
-		w.notBefore = lim.nextAttempt(w, wait, roundTrip)
+		w.notBefore = lim.nextAttempt(w, wait)
 	}
 }
 
@@ -127,6 +132,19 @@ func (lim *Limiter) ask(ctx context.Context, l *line, w *waiter) Decision {
 		}
 	}
 	return lim.Source.Decide(ctx, l.id.key, w.n)
+}
+
+// maxJitter bounds the random part of a wait. A bucket with a burst of 1 loses that time.
+const maxJitter = 100 * time.Millisecond
+
+// nextAttempt returns when w asks again, if its events may pass after wait. All processes that share a
+// store are told the same instant. Without jitter, the one nearest to the store would get every event.
+func (lim *Limiter) nextAttempt(w *waiter, wait time.Duration) time.Time {
+	due := time.Now().Add(wait)
+	if room := min(wait/10, maxJitter, w.deadline.Sub(due)/2); lim.Jitter && room > 0 {
+		return due.Add(rand.N(room))
+	}
+	return due
 }
 
 // catchUp is how far back a turn may be dated. A request becomes the first in line when the

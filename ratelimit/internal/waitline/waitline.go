@@ -24,10 +24,7 @@ type Limiter struct {
 	// OwnerOf.
 	Owner      any
 	MaxWaiting int64 // 0 for any number
-
-	// For a limiter in a store, set one of these two; see nextAttempt.
-	Jitter      bool // ask up to a tenth of the wait later than the limiter says
-	ShortJitter bool // ask up to a thirtieth of the wait later
+	Jitter     bool  // ask a little later than the limiter says
 
 	waiting atomic.Int64 // requests that are in a line
 }
