@@ -14,10 +14,12 @@ import (
 
 // Suite returns the comparisons for packages ratelimit, httplimit and grpclimit.
 func Suite() bar.Suite {
+	contended := single("`Allow`, 2 goroutines", plenty, 2)
+	contended.Note = "distkit takes no lock, so no caller waits for an interrupted goroutine; on shared cores, runs give either about 0.7x or 1.2x"
 	return bar.Suite{Package: "ratelimit", Tables: []bar.Table{memory}, Rows: []bar.Row{
 		single("`Allow`", plenty, 1),
 		single("`Allow` that refuses", 1, 1),
-		single("`Allow`, 2 goroutines", plenty, 2),
+		contended,
 		keyed("`Keyed.AllowString`, 1 million keys, skewed", 1, known),
 		keyed("the same, 2 goroutines", 2, known),
 		keyed("`Keyed.AllowString`, a new key each time", 1, strangers),
