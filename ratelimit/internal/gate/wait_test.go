@@ -18,12 +18,13 @@ import (
 // Another process wants all events of a key, and the gate wants half of them. With the jitter of
 // ratelimit.Wait, the gate would often ask second, and its requests would fail.
 func TestOtherCallersDoNotStarveAGate(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
 	others := map[string]func(context.Context, ratelimit.Decider) error{
 		"a worker that waits": func(ctx context.Context, d ratelimit.Decider) error {
 			return ratelimit.Wait(ctx, d, "key", 1)
 		},
 		"20 calls a second that do not wait": func(ctx context.Context, d ratelimit.Decider) error {
-			time.Sleep(rand.N(100 * time.Millisecond))
+			time.Sleep(time.Duration(random.IntN(100_000)) * time.Microsecond)
 			_, err := d.Decide(ctx, "key", 1)
 			return cmp.Or(err, ctx.Err())
 		},
