@@ -27,9 +27,15 @@ func code(source string) string {
 	return b.String()
 }
 
-// Each Go block in the documentation must occur in a test file or in an example program,
+// goBlock matches a Go code block and, if one follows, the text block with its output.
+var goBlock = regexp.MustCompile("(?s)```go\n(.*?)```(?:\n\n(?:Output:\n\n)?```text\n(.*?)```)?")
+
+// tutorial is exempt from the code checks because examples/service/tutorial assembles and runs its code.
+const tutorial = "docs/tutorial.md"
+
+// Each Go fragment in the documentation must occur in a test file or in an example program,
 // because those are compiled and run. If a text block follows, it must be part of the
-// output of that Example.
+// output of that Example. TestQuickStarts checks complete programs.
 func TestCodeInDocs(t *testing.T) {
 	sources := files(t, func(path string) bool {
 		return strings.HasSuffix(path, "_test.go") || within(path, "examples") && strings.HasSuffix(path, ".go")
@@ -39,12 +45,14 @@ func TestCodeInDocs(t *testing.T) {
 	}
 	paths := slices.Sorted(maps.Keys(sources))
 	blocks := 0
-	shown := regexp.MustCompile("(?s)```go\n(.*?)```(?:\n\n```text\n(.*?)```)?")
 	for page, text := range pages(t) {
-		if page == "docs/tutorial.md" { // a test of examples/service/tutorial assembles and runs its code
+		if page == tutorial {
 			continue
 		}
-		for _, m := range shown.FindAllStringSubmatch(text, -1) {
+		for _, m := range goBlock.FindAllStringSubmatch(text, -1) {
+			if isProgram(m[1]) {
+				continue
+			}
 			blocks++
 			block := code(m[1])
 			at := slices.IndexFunc(paths, func(path string) bool { return strings.Contains(sources[path], block) })
@@ -91,7 +99,7 @@ func TestOutputInDocs(t *testing.T) {
 			if m[2] == "dynamo" || m[2] == "cluster" {
 				continue
 			}
-			binary := filepath.Join(dir, m[2])
+			binary := filepath.Join(dir, m[2]+".exe") // Windows requires the suffix
 			if !built[binary] {
 				repo.Go(t, root, "build", "-o", binary, "./"+m[1])
 				built[binary] = true
@@ -100,7 +108,7 @@ func TestOutputInDocs(t *testing.T) {
 			for line := range strings.Lines(strings.TrimRight(m[4], "\n") + "\n") {
 				want.WriteString(strings.TrimRight(strings.TrimPrefix(line, "    "), " \n") + "\n")
 			}
-			out, err := exec.Command(binary, strings.Fields(m[3])...).CombinedOutput()
+			out, err := exec.Command(binary, strings.Fields(m[3])...).Output()
 			require.NoError(t, err, "%s: %s: %s", page, m[0], out)
 			got := regexp.MustCompile(`(?m)[ ]+$`).ReplaceAllString(string(out), "")
 			assert.Equal(t, want.String(), got, "%s shows another output of %s", page, m[1])
