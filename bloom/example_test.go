@@ -23,12 +23,12 @@ func ExampleFilter() {
 	fmt.Println("new:", f.AddString("https://example.com/"))
 	fmt.Println("new:", f.AddString("https://example.com/"))
 	fmt.Println("known:", f.ContainsString("https://example.org/"))
-	fmt.Printf("%.2f bits a key\n", float64(f.Bits())/1e6)
+	fmt.Printf("%.2f bits per key\n", float64(f.Bits())/1e6)
 	// Output:
 	// new: true
 	// new: false
 	// known: false
-	// 10.53 bits a key
+	// 10.53 bits per key
 }
 
 // AddHash takes any number that identifies the key, such as a row number.
@@ -213,8 +213,8 @@ func ExampleFilter_Compact() {
 		f.AddHash(id)
 	}
 	small := f.Compact(0.01)
-	fmt.Println(f.Bits()/small.Bits(), "times smaller, false positives below 1 %:", small.EstimatedFPR() <= 0.01)
-	// Output: 32 times smaller, false positives below 1 %: true
+	fmt.Println(f.Bits()/small.Bits(), "times smaller, false-positive rate below 1%:", small.EstimatedFPR() <= 0.01)
+	// Output: 32 times smaller, false-positive rate below 1%: true
 }
 
 // A Classic reaches lower rates than a Filter.
@@ -225,10 +225,10 @@ func ExampleClassic() {
 	}
 	c.AddString("ann")
 	fmt.Println(c.ContainsString("ann"), c.ContainsString("bob"))
-	fmt.Printf("%.1f bits a key, K %d\n", float64(c.Bits())/1e6, c.K())
+	fmt.Printf("%.1f bits per key, K %d\n", float64(c.Bits())/1e6, c.K())
 	// Output:
 	// true false
-	// 43.1 bits a key, K 30
+	// 43.1 bits per key, K 30
 }
 
 // The filter has the keys that are in a cache, which also removes keys.
@@ -257,10 +257,10 @@ func ExampleNewStatic() {
 		log.Fatal(err)
 	}
 	fmt.Println(s.ContainsHash(999_999), s.ContainsHash(1_000_000))
-	fmt.Printf("%.2f bits a key at %.2f %%\n", float64(s.Bits())/1e6, 100*s.Rate())
+	fmt.Printf("%.2f bits per key at %.2f%%\n", float64(s.Bits())/1e6, 100*s.Rate())
 	// Output:
 	// true false
-	// 7.91 bits a key at 0.78 %
+	// 7.91 bits per key at 0.78%
 }
 
 // A Scalable grows with the number of keys.

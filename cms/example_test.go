@@ -20,10 +20,10 @@ func ExampleSketch() {
 	}
 	s.AddStringN("GET /", 40)
 	fmt.Println(s.CountString("GET /cart"), s.CountString("GET /"), s.CountString("GET /admin"))
-	fmt.Println("counted:", s.Total(), "error at most:", s.ErrorBound())
+	fmt.Println("total:", s.Total(), "error bound:", s.ErrorBound())
 	// Output:
 	// 3 40 0
-	// counted: 43 error at most: 1
+	// total: 43 error bound: 1
 }
 
 // The sketches of two servers give the counts of both.
@@ -205,7 +205,7 @@ func ExampleTopK_sharded() {
 	// {Key:user-3 Count:1144 Error:0}
 }
 
-// With these counters, a TopK finds the keys that have more than 0.5 % of the events. MinCount shows
+// With these counters, a TopK finds the keys that have more than 0.5% of the events. MinCount shows
 // that none is missing.
 func ExampleTopKMemory_share() {
 	_, counters, err := cms.TopKMemory(200, 0.005)
@@ -218,23 +218,23 @@ func ExampleTopKMemory_share() {
 	}
 	for i := range 1_000_000 {
 		if i%150 == 0 {
-			t.AddString("busy") // 0.67 %
+			t.AddString("busy") // 0.67%
 		} else {
 			t.AddString(fmt.Sprint("user ", i%100_000))
 		}
 	}
 	for item := range t.Items() {
 		if item.Count-item.Error > 5000 {
-			fmt.Println(item.Key, "has more than 0.5 %")
+			fmt.Println(item.Key, "has more than 0.5%")
 		}
 	}
-	fmt.Println("so has no other key:", t.MinCount() < 5000)
+	fmt.Println("no heavy hitter was missed:", t.MinCount() < 5000)
 	// Output:
-	// busy has more than 0.5 %
-	// so has no other key: true
+	// busy has more than 0.5%
+	// no heavy hitter was missed: true
 }
 
-// How much memory does a TopK take that finds every customer with at least 0.05 % of all
+// How much memory does a TopK take that finds every customer with at least 0.05% of all
 // requests?
 func ExampleTopKMemory() {
 	bytes, counters, err := cms.TopKMemory(200, 0.0005)
@@ -245,7 +245,7 @@ func ExampleTopKMemory() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println(counters, "counters in a row; the memory is as computed:", t.SizeBytes() == int(bytes))
+	fmt.Println(counters, "counters per row; size matches:", t.SizeBytes() == int(bytes))
 	// Output:
-	// 2000 counters in a row; the memory is as computed: true
+	// 2000 counters per row; size matches: true
 }

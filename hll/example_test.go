@@ -22,18 +22,18 @@ func Example_coinRuns() {
 		longest = max(longest, bits.TrailingZeros(hash)) // 2, 1, 0, 2
 	}
 	fmt.Println("2, 1, 0, 2 zeros suggest", 1<<(longest+1))
-	fmt.Printf("the error of 10 counters: %.0f %%\n", 100*1.04/math.Sqrt(10))
+	fmt.Printf("error with 10 registers: %.0f%%\n", 100*1.04/math.Sqrt(10))
 
 	sketch, err := hll.New(14, hll.WithDense())
 	if err != nil {
 		log.Fatal(err)
 	}
-	fmt.Printf("the error of %d counters: %.2f %%\n", sketch.SizeBytes(), 100*sketch.RelativeError())
+	fmt.Printf("error with %d registers: %.2f%%\n", sketch.SizeBytes(), 100*sketch.RelativeError())
 	// Output:
 	// HHHT suggests 16
 	// 2, 1, 0, 2 zeros suggest 8
-	// the error of 10 counters: 33 %
-	// the error of 16384 counters: 0.81 %
+	// error with 10 registers: 33%
+	// error with 16384 registers: 0.81%
 }
 
 // The visitors of three servers. Half of them came to two servers, and count once.
@@ -137,10 +137,10 @@ func ExampleSketch() {
 	}
 	fmt.Println("about", visitors.Estimate(), "visitors in", visitors.SizeBytes(), "bytes")
 	lower, upper := visitors.Bounds(3)
-	fmt.Println("with a probability of 99.7 %, between", lower, "and", upper)
+	fmt.Println("confidence interval (99.7%):", lower, "to", upper)
 	// Output:
 	// about 249389 visitors in 16384 bytes
-	// with a probability of 99.7 %, between 243460 and 255614
+	// confidence interval (99.7%): 243460 to 255614
 }
 
 // An ExaLogLog with precision 11 takes half the memory of a Sketch with precision 14, and
@@ -192,10 +192,10 @@ func ExampleOverlap() {
 	}
 	fmt.Printf("%.0f on both days, %.0f only on Monday, %.0f only on Tuesday\n", days.Both, days.OnlyA, days.OnlyB)
 	lower, upper := days.Bounds(monday.Precision(), 2)
-	fmt.Println("with a probability of 95 %, between", lower, "and", upper, "on both days")
+	fmt.Println("overlap:", lower, "to", upper, "(confidence: 95%)")
 	// Output:
 	// 4880 on both days, 15092 only on Monday, 15061 only on Tuesday
-	// with a probability of 95 %, between 4632 and 5128 on both days
+	// overlap: 4632 to 5128 (confidence: 95%)
 }
 
 func ExampleConcurrent() {
@@ -240,7 +240,7 @@ func ExampleWindow() {
 	// 0
 }
 
-// How much memory does a window of the last hour with an error of 2 % take?
+// How much memory does a window of the last hour with an error of 2% take?
 func ExampleMemory() {
 	bytes, precision, err := hll.Memory(hll.KindWindow, 0.02)
 	if err != nil {
