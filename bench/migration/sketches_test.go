@@ -82,7 +82,7 @@ func TestBitsAndBlooms(t *testing.T) {
 			must(theirs.WriteTo(&file))
 			assert.ErrorIs(t, second(ours.ReadFrom(&file)), bloom.ErrCorrupt)
 		},
-	}.run(t, "bloom.md", "Coming from bits-and-blooms/bloom")
+	}.run(t, "bloom.md", "Migrating from bits-and-blooms/bloom")
 }
 
 func TestCounters(t *testing.T) {
@@ -136,7 +136,7 @@ func TestCounters(t *testing.T) {
 			time.Sleep(time.Hour)
 			assert.InDelta(t, first(theirs.Count("hot")), ours.ScoreString("hot"), 0.1)
 		}),
-	}.run(t, "cms.md", "Coming from another library")
+	}.run(t, "cms.md", "Migrating from BoomFilters or segmentio/topk")
 }
 
 func TestAxiom(t *testing.T) {
@@ -174,5 +174,5 @@ func TestAxiom(t *testing.T) {
 		"MarshalBinary, UnmarshalBinary": func(t *testing.T) {
 			assert.ErrorIs(t, new(hll.Sketch).UnmarshalBinary(must(hyperloglog.NewNoSparse().MarshalBinary())), hll.ErrCorrupt)
 		},
-	}.run(t, "hll.md", "Coming from axiomhq/hyperloglog")
+	}.run(t, "hll.md", "Migrating from axiomhq/hyperloglog")
 }

@@ -43,7 +43,7 @@ func hllFigure() (string, error) {
 	}
 	x := plot.Axis{Label: "distinct keys (lines: measured; dots: theory for large sets)", Min: hllFewest, Max: hllKeys, Log: true, Ticks: []float64{1000, 10_000, 100_000}, Format: "%.0f"}
 	y := plot.Axis{Label: "error, %", Min: 0, Max: 1, Ticks: []float64{0, 0.2, 0.4, 0.6, 0.8, 1}, Format: "%g"}
-	return plot.SVG("Root mean square error of 200 counts", x, y, lines), nil
+	return plot.SVG("Root mean square error over 200 trials", x, y, lines), nil
 }
 
 // errorCurve measures the relative error in percent at counts that grow by factors of √2.
