@@ -6,29 +6,31 @@ import (
 	"github.com/distkit/distkit/internal/options"
 )
 
-// ErrCorrupt means that the bytes are not a valid encoding of the type: they are damaged,
-// truncated, too long, or of another type. All packages of distkit share this value.
+// ErrCorrupt is returned when encoded data is corrupt, truncated, too long or of the wrong type.
+// All distkit packages share this value.
 var ErrCorrupt = codec.ErrCorrupt
 
-// ErrNewerVersion means that the encoding is valid, but only a newer release can read its
-// layout. All packages of distkit share this value.
+// ErrNewerVersion is returned when encoded data is valid but its format requires a newer release.
+// All distkit packages share this value.
 var ErrNewerVersion = codec.ErrNewerVersion
 
-// ErrIncompatible means that two valid values do not match: sketches with different
-// sizes, counters or secrets in Merge, a sketch in Subtract that was never merged into
-// the other, or an encoding that was made with another secret. All packages of distkit
-// share this value.
+// ErrIncompatible is returned when two valid values cannot be combined: when merging sketches with
+// different dimensions, counter sizes or secrets, subtracting a sketch that was never merged into
+// the receiver, or decoding data written with a different secret. All distkit packages share this
+// value.
 var ErrIncompatible = codec.ErrIncompatible
 
-// Option configures a constructor. Each option lists the types that it applies to.
-// Passing it to another constructor is an error.
+// An Option configures a constructor. Each option documents the types it applies to; other
+// constructors return an error if given that option.
 type Option func(*config)
 
-// WithConservative makes Add raise only the counters that are below the new estimate.
-// That about halves the error and costs a Sketch next to no time. But Subtract,
-// InnerProduct and CountMean need a plain sketch. A merged sketch still never
-// underestimates, but it is less accurate than a single sketch of both streams. It
-// applies to Sketch, Concurrent and Sharded.
+// WithConservative enables conservative update, in which Add raises only the counters that are
+// below the key's new estimate. This roughly halves the error, with negligible overhead for a
+// Sketch. It applies to Sketch, Concurrent and Sharded.
+//
+// Conservative sketches do not support Subtract or InnerProduct, and their CountMean equals Count.
+// A merged sketch still never undercounts, but is less accurate than a single sketch of both
+// streams.
 func WithConservative() Option {
 	return func(c *config) {
 		c.conservative = true
@@ -36,9 +38,9 @@ func WithConservative() Option {
 	}
 }
 
-// WithWideCounters uses counters of 64 bits instead of 32, for bytes or money. It
-// doubles the memory. Counters of 32 bits stay at 4,294,967,295 once they reach it. It
-// applies to Sketch, Concurrent, Sharded and Window.
+// WithWideCounters selects 64-bit counters, which doubles memory use. Use it for large quantities
+// such as bytes or money, since the default 32-bit counters saturate at 4,294,967,295. It applies
+// to Sketch, Concurrent, Sharded and Window.
 func WithWideCounters() Option {
 	return func(c *config) {
 		c.wide = true
@@ -46,11 +48,12 @@ func WithWideCounters() Option {
 	}
 }
 
-// WithSecret hashes keys with SipHash-2-4 under the secret instead of XXH64. It
-// applies to all types. Use it if untrusted clients choose the keys, because they can
-// invert XXH64 to inflate the count of a key. It costs about 10 ns for each key.
-// Encodings never contain the secret, and only a receiver with the same secret can decode
-// them. A distkit.Secret fits.
+// WithSecret hashes keys with SipHash-2-4, keyed by secret, instead of the faster XXH64. Use it if
+// keys come from untrusted clients, who could otherwise craft collisions that inflate a key's
+// count. It applies to all types.
+//
+// The secret, typically a distkit.Secret, is never serialized. Decoding requires a receiver with
+// the same secret.
 func WithSecret(secret [16]byte) Option {
 	return func(c *config) {
 		c.keys = hash64.NewKeyed(&secret)
@@ -86,9 +89,9 @@ func newConfig(constructor string, allowed options.Set, opts []Option) (config, 
 // keyed hashes the keys of a type. A receiver keeps it when it decodes.
 type keyed struct{ keys hash64.Keyed }
 
-// Hash returns the hash of key to pass to AddHash and CountHash: distkit.Hash(key), or
-// the secret's Hash if there is a secret.
+// Hash returns the hash of key for use with AddHash and CountHash. It is distkit.Hash(key), or the
+// keyed hash if [WithSecret] is set.
 func (k keyed) Hash(key []byte) uint64 { return k.keys.Hash(key) }
 
-// HashString is like Hash for a string key.
+// HashString is like Hash but takes a string key.
 func (k keyed) HashString(key string) uint64 { return k.keys.HashString(key) }

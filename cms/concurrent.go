@@ -8,17 +8,15 @@ import (
 	"github.com/distkit/distkit/internal/nocopy"
 )
 
-// Concurrent is a [Sketch] that any number of goroutines may change and query at the
-// same time. An estimate includes all additions that returned before the query began.
-// To store a Concurrent, encode its Snapshot.
+// Concurrent is a [Sketch] that is safe for concurrent use by multiple goroutines. An estimate
+// reflects every Add that returned before the query began. To serialize a Concurrent, encode its
+// Snapshot.
 //
-// An addition takes no locks, but an atomic operation in each row, which is several
-// times as slow as in a Sketch. If you do not need an estimate after each addition, a
-// [Sharded] adds faster.
+// Add is lock-free, except with [WithConservative], where it takes one of 128 striped locks. It
+// performs an atomic operation per row, which makes it several times slower than [Sketch.Add]. If
+// you do not need an estimate after each Add, [Sharded] has higher write throughput.
 //
-// With WithConservative, additions lock one of 128 groups of keys.
-//
-// The zero Concurrent is empty, and adding to it panics: use [NewConcurrent].
+// The zero value is empty, and adding to it panics; use [NewConcurrent].
 type Concurrent struct {
 	nocopy.ConcurrentGuard // makes encoders return an error instead of {}
 	counters
@@ -41,8 +39,7 @@ type stripe struct {
 	_     [112]byte
 }
 
-// NewConcurrent returns an empty Concurrent. Parameters, size and options are those of
-// [New].
+// NewConcurrent returns an empty Concurrent. See [New] for the parameters, options and memory use.
 func NewConcurrent(epsilon, delta float64, opts ...Option) (*Concurrent, error) {
 	width, depth, err := sizeFor(epsilon, delta)
 	if err != nil {
@@ -59,22 +56,22 @@ func NewConcurrent(epsilon, delta float64, opts ...Option) (*Concurrent, error) 
 	return c, nil
 }
 
-// Add counts key once and returns its new estimate.
+// Add increments the count for key and returns the new estimate.
 func (c *Concurrent) Add(key []byte) uint64 { return c.AddHashN(c.Hash(key), 1) }
 
-// AddString is like Add for a string key.
+// AddString is like Add but takes a string key.
 func (c *Concurrent) AddString(key string) uint64 { return c.AddHashN(c.HashString(key), 1) }
 
-// AddHash is like Add for a key with the hash h. See [Sketch.AddHash] for h.
+// AddHash is like Add but takes the key's hash. See [Sketch.AddHash].
 func (c *Concurrent) AddHash(h uint64) uint64 { return c.AddHashN(h, 1) }
 
-// AddN counts key n times and returns its new estimate. It takes as long as Add.
+// AddN adds n to the count for key and returns the new estimate. Its cost does not depend on n.
 func (c *Concurrent) AddN(key []byte, n uint64) uint64 { return c.AddHashN(c.Hash(key), n) }
 
-// AddStringN is like AddN for a string key.
+// AddStringN is like AddN but takes a string key.
 func (c *Concurrent) AddStringN(key string, n uint64) uint64 { return c.AddHashN(c.HashString(key), n) }
 
-// AddHashN is like AddN for a key with the hash h. See AddHash for h.
+// AddHashN is like AddN but takes the key's hash. See AddHash.
 func (c *Concurrent) AddHashN(h, n uint64) uint64 {
 	if c.width == 0 {
 		panic("cms: Add to a zero Concurrent, make one with NewConcurrent")
@@ -170,14 +167,13 @@ func (c *Concurrent) lowestShared(x, g uint64) uint64 {
 	return m
 }
 
-// Count returns an estimate of how often key was added. See [Sketch.Count] for its
-// error.
+// Count returns the estimated count for key. See [Sketch.Count] for the error bound.
 func (c *Concurrent) Count(key []byte) uint64 { return c.CountHash(c.Hash(key)) }
 
-// CountString is like Count for a string key.
+// CountString is like Count but takes a string key.
 func (c *Concurrent) CountString(key string) uint64 { return c.CountHash(c.HashString(key)) }
 
-// CountHash is like Count for a key with the hash h. See AddHash for h.
+// CountHash is like Count but takes the key's hash. See AddHash.
 func (c *Concurrent) CountHash(h uint64) uint64 {
 	if c.width == 0 {
 		return 0
@@ -186,8 +182,8 @@ func (c *Concurrent) CountHash(h uint64) uint64 {
 	return c.lowestShared(x, g)
 }
 
-// Total returns the number of additions of all keys. Without WithConservative it has to
-// sum up a row, and returns a lower bound if counters are full.
+// Total returns the total count across all keys. Without [WithConservative], it sums a row of
+// counters, so the result is a lower bound if any have saturated.
 func (c *Concurrent) Total() uint64 {
 	total := uint64(0)
 	if c.stripes != nil {
@@ -209,8 +205,8 @@ func (c *Concurrent) Total() uint64 {
 // as much as Total.
 func (c *Concurrent) ErrorBound() uint64 { return errorBound(c.width, c.Total()) }
 
-// Merge adds the counts of other, which must not change during the call. Both must have
-// the same size, counters, kind and secret. Otherwise the error is [ErrIncompatible].
+// Merge adds other's counts to c. The caller must not modify other during the call. Merge returns
+// [ErrIncompatible] if the dimensions, counter sizes, secrets or WithConservative settings differ.
 func (c *Concurrent) Merge(other *Sketch) error {
 	if c.width == 0 {
 		panic("cms: Merge into a zero Concurrent, make one with NewConcurrent")
@@ -251,8 +247,8 @@ func (c *Concurrent) unlock() {
 	}
 }
 
-// Snapshot returns a Sketch with all additions made before the call. It may also have
-// some of the additions made during the call.
+// Snapshot returns a Sketch that reflects every Add completed before the call. Concurrent updates
+// may or may not be included.
 func (c *Concurrent) Snapshot() *Sketch {
 	s := &Sketch{sketch: sketch{counters: c.counters, keyed: c.keyed}}
 	s.narrow, s.wide = nil, nil
@@ -279,8 +275,8 @@ func (c *Concurrent) Snapshot() *Sketch {
 	return s
 }
 
-// Reset sets all counts to 0. Additions made during the call may be counted in some
-// rows only, so they can be lost. Stop adding if that matters.
+// Reset sets all counts to 0. A concurrent Add may survive in only some rows and therefore be lost;
+// stop all writers first if that matters.
 func (c *Concurrent) Reset() {
 	c.lock()
 	defer c.unlock()

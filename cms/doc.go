@@ -1,40 +1,43 @@
-// Package cms estimates the frequencies of keys in fixed memory with count-min sketches, and finds
-// heavy hitters (top-k). A count is never below the true count, and rarely much above it.
+// Package cms estimates key frequencies in fixed memory using count-min sketches, and finds heavy
+// hitters (top-k). Estimates never undercount, and rarely overcount by much.
 //
 //	top, err := cms.NewTopK(100)
 //	top.AddString("GET /")
 //	for item := range top.Items() {
-//		fmt.Println(item.Key, item.Count) // too high by at most item.Error
+//		fmt.Println(item.Key, item.Count) // overcounts by at most item.Error
 //	}
 //
-// Most callers need [NewTopK], [TopK.AddString] and [TopK.Items], or [New] and
-// [Sketch.CountString].
+// To find the most frequent keys, start with [NewTopK], [TopK.AddString] and [TopK.Items]. To
+// estimate the frequency of a given key, use [New] and [Sketch.CountString].
 //
-//	type        question                              memory
-//	Sketch      how often was this key added?         53 KiB for New(0.001, 0.01)
-//	Concurrent  the same, with many goroutines        the same
-//	Sharded     the same, if queries are rare         a Sketch for each processor
-//	TopK        which k keys were added most often?   23 KiB and the keys for NewTopK(100)
-//	Trending    which k keys are most frequent now?   39 KiB and the keys for NewTrending(100, d)
-//	Window      how often was this key added lately?  a Sketch for each pane of time
+//	type        use case                         memory
+//	Sketch      frequency of a given key         53 KiB for New(0.001, 0.01)
+//	Concurrent  concurrent writers               same as Sketch
+//	Sharded     concurrent writers, few queries  one Sketch per CPU
+//	TopK        most frequent keys               23 KiB plus keys for NewTopK(100)
+//	Trending    most frequent recent keys        39 KiB plus keys for NewTrending(100, d)
+//	Window      frequency in a sliding window    one Sketch per pane
 //
-// A [Sketch] has depth rows of width counters. The probability that a count exceeds the truth by
-// more than e/width times the total is at most e^-depth (Cormode and Muthukrishnan 2005).
-// Conservative sketches (Estan and Varghese 2002) have about half the mean error. A full counter
-// stays full and never wraps.
+// All types are safe for concurrent reads. Writes require exclusive access, except on [Concurrent]
+// and [Sharded].
 //
-// The bounds of a [TopK] are certain, also after merges. They are narrower for a stream with a few
-// very frequent keys. The bounds of a [Trending] are certain apart from rounding, by a factor of
-// 1e-10. A [Window] has the bounds of a Sketch with the same additions. It covers its duration and
-// up to one pane more.
+// See https://github.com/distkit/distkit/blob/main/docs/cms.md for recipes and measured accuracy,
+// and https://github.com/distkit/distkit/blob/main/docs/formats.md for the serialization formats.
 //
-// Add hashes its key with XXH64, so use [WithSecret] if untrusted clients choose the keys. AddHash
-// takes a hash that you have already, such as distkit.Hash(key), or an integer id. It mixes the
-// hash again, so it also works for a shard whose keys were selected by bits of the same hash.
+// # Accuracy
 //
-// Any number of goroutines may query a value while none changes it. Only a [Concurrent] or a
-// [Sharded] may be changed by several at once.
+// A [Sketch] has depth rows of width counters. It overcounts by more than e/width times the total
+// count with probability at most e^-depth (Cormode and Muthukrishnan 2005). Conservative update
+// (Estan and Varghese 2002) roughly halves the mean error. Counters saturate instead of
+// overflowing.
 //
-// Recipes and measured errors are in https://github.com/distkit/distkit/blob/main/docs/cms.md, and
-// the encodings in https://github.com/distkit/distkit/blob/main/docs/formats.md.
+// [TopK] bounds always hold, even after merging, and are tighter for skewed streams. [Trending]
+// bounds hold up to a relative rounding error of 1e-10. A [Window] covers its duration plus up to
+// one pane, and has the same bounds as a Sketch of those events.
+//
+// # Hashing
+//
+// Keys are hashed with XXH64 by default. Use [WithSecret] if they come from untrusted clients. The
+// AddHash methods accept a precomputed hash, such as distkit.Hash(key), or an integer ID. They
+// remix the value, so it is safe to use the same hash for sharding.
 package cms

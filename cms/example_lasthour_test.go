@@ -11,16 +11,15 @@ import (
 )
 
 const (
-	periods = 6   // the hour consists of six periods
-	seconds = 600 // a period lasts ten minutes
+	periods = 6   // periods per hour
+	seconds = 600 // seconds per period
 
-	// tracked is the size of each TopK. It is more than the 20 keys to show, because a
-	// key can be among the first 20 of all servers together without being among the
-	// first 20 of any single one.
+	// tracked is the size of each TopK. It exceeds the 20 keys displayed, because a
+	// key can be in the global top 20 without being in any one server's top 20.
 	tracked = 200
 )
 
-// lastHour counts the requests of one server, in a TopK for each period.
+// lastHour counts one server's requests, using one TopK per period.
 type lastHour struct {
 	mu     sync.Mutex
 	counts [periods]*cms.TopK
@@ -51,7 +50,7 @@ func (h *lastHour) add(now time.Time, key string) {
 	h.counts[i].AddString(key)
 }
 
-// top returns the counts of the last hour.
+// top returns the counts for the last hour.
 func (h *lastHour) top(now time.Time) (*cms.TopK, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -69,7 +68,7 @@ func (h *lastHour) top(now time.Time) (*cms.TopK, error) {
 	return sum, nil
 }
 
-// merge adds up the counts of many servers, which each of them has encoded with MarshalBinary.
+// merge combines per-server counts that were serialized with MarshalBinary.
 func merge(encodings [][]byte) (*cms.TopK, error) {
 	sum, err := cms.NewTopK(tracked)
 	if err != nil {
@@ -87,7 +86,7 @@ func merge(encodings [][]byte) (*cms.TopK, error) {
 	return sum, nil
 }
 
-// The 20 most frequent keys of the last hour, merged from many servers.
+// This example finds the top 20 keys in the last hour across several servers.
 func ExampleTopK_Merge_lastHour() {
 	now := time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC)
 	var encodings [][]byte
@@ -126,7 +125,7 @@ func ExampleTopK_Merge_lastHour() {
 		if len(items) > 20 {
 			next = max(next, items[20].Count)
 		}
-		certain := item.Count-item.Error > next // it belongs to the first 20
+		certain := item.Count-item.Error > next // guaranteed to be in the top 20
 		fmt.Println(i+1, item.Key, item.Count, certain)
 	}
 	// Output:

@@ -9,7 +9,7 @@ import (
 	"github.com/distkit/distkit/cms"
 )
 
-// A count is never too low. With probability 0.99 it is at most ErrorBound too high.
+// This sketch never undercounts, and overcounts by at most ErrorBound with 99% probability.
 func ExampleSketch() {
 	s, err := cms.New(0.001, 0.01)
 	if err != nil {
@@ -26,7 +26,7 @@ func ExampleSketch() {
 	// total: 43 error bound: 1
 }
 
-// The sketches of two servers give the counts of both.
+// This example combines the counts from two servers.
 func ExampleSketch_Merge() {
 	left, err := cms.New(0.001, 0.01)
 	right, err2 := cms.New(0.001, 0.01)
@@ -78,7 +78,7 @@ func ExampleConcurrent() {
 	// Output: 400
 }
 
-// Handlers count every request, and a report reads the counts now and then.
+// Handlers count every request, while a reporter reads the counts only occasionally.
 func ExampleSharded() {
 	requests, err := cms.NewSharded(0.001, 0.01)
 	if err != nil {
@@ -93,7 +93,7 @@ func ExampleSharded() {
 	// Output: 3 of 4
 }
 
-// A key that was frequent this morning makes way for one that is requested now.
+// A key with recent traffic outranks one that was popular eight hours earlier.
 func ExampleTrending() {
 	t, err := cms.NewTrending(20, time.Hour)
 	if err != nil {
@@ -113,7 +113,7 @@ func ExampleTrending() {
 	// breakfast 0.125
 }
 
-// The requests of the last hour. Counts cover up to ten minutes more.
+// This example counts requests in the last hour. Counts can include up to 10 extra minutes.
 func ExampleWindow() {
 	w, err := cms.NewWindow(0.001, 0.01, time.Hour, cms.WithPanes(7))
 	if err != nil {
@@ -132,7 +132,7 @@ func ExampleWindow() {
 	// 0
 }
 
-// To count with many goroutines, give each its own TopK, and merge them at the end.
+// To count in parallel, give each goroutine its own TopK and merge them at the end.
 func ExampleTopK_Merge() {
 	parts := make([]*cms.TopK, 4)
 	var wg sync.WaitGroup
@@ -159,8 +159,8 @@ func ExampleTopK_Merge() {
 	// user 2 596
 }
 
-// To ask for results while goroutines count, put each key into one of several TopKs, each with a
-// mutex. The bounds of the merged result are certain too.
+// To support queries during concurrent updates, shard the keys across several mutex-guarded TopKs.
+// The error bounds still hold for the merged result.
 func ExampleTopK_sharded() {
 	type shard struct {
 		sync.Mutex
@@ -175,7 +175,7 @@ func ExampleTopK_sharded() {
 		wg.Go(func() {
 			for i := range 1000 {
 				key := fmt.Appendf(nil, "user-%d", min(i%7, i%50))
-				h := shards[0].Hash(key) // all shards hash alike
+				h := shards[0].Hash(key) // all shards use the same hash function
 				s := &shards[h%uint64(len(shards))]
 				s.Lock()
 				s.AddHash(h, key)
@@ -205,8 +205,8 @@ func ExampleTopK_sharded() {
 	// {Key:user-3 Count:1144 Error:0}
 }
 
-// With these counters, a TopK finds the keys that have more than 0.5% of the events. MinCount shows
-// that none is missing.
+// This example sizes a TopK to find every key above 0.5% of traffic, and uses MinCount to confirm
+// that none was missed.
 func ExampleTopKMemory_share() {
 	_, counters, err := cms.TopKMemory(200, 0.005)
 	if err != nil {
@@ -234,8 +234,8 @@ func ExampleTopKMemory_share() {
 	// no heavy hitter was missed: true
 }
 
-// How much memory does a TopK take that finds every customer with at least 0.05% of all
-// requests?
+// This example computes the memory needed to find every customer that sends at least 0.05% of all
+// requests.
 func ExampleTopKMemory() {
 	bytes, counters, err := cms.TopKMemory(200, 0.0005)
 	if err != nil {

@@ -2,17 +2,18 @@ package cms
 
 import "slices"
 
-// CountMean estimates how often key was added, with errors in both directions. It is
-// closer to the truth than Count for rare keys among many, but has no error bound. Each
-// row subtracts the count that it expects from other keys, and the median of the rows
-// is the result (Deng and Rafiei 2007). The result is between 0 and Count. For a
-// conservative sketch, whose rows do not add up to the total, it equals Count.
+// CountMean returns the count-mean-min estimate for key (Deng and Rafiei 2007): the median of its
+// counters after subtracting the expected collision noise from each. It is more accurate than Count
+// for rare keys among many, but it can undercount as well as overcount and has no error bound.
+//
+// The result is between 0 and Count. For a conservative sketch, whose rows do not sum to the total,
+// it equals Count.
 func (s *Sketch) CountMean(key []byte) float64 { return s.CountMeanHash(s.Hash(key)) }
 
-// CountMeanString is like CountMean for a string key.
+// CountMeanString is like CountMean but takes a string key.
 func (s *Sketch) CountMeanString(key string) float64 { return s.CountMeanHash(s.HashString(key)) }
 
-// CountMeanHash is like CountMean for a key with the hash h. See AddHash for h.
+// CountMeanHash is like CountMean but takes the key's hash. See AddHash.
 func (s *Sketch) CountMeanHash(h uint64) float64 {
 	upper := float64(s.CountHash(h))
 	if s.conservative || s.width < 2 {

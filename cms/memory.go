@@ -5,9 +5,8 @@ import (
 	"math"
 )
 
-// Memory returns how many bytes the counters of a sketch from [New] take.
-// WithWideCounters doubles them. A [Concurrent] takes the same, and 16 KiB more if it is
-// conservative.
+// Memory returns the size in bytes of the counters that [New] allocates. [WithWideCounters] doubles
+// it. A [Concurrent] uses the same amount, plus 16 KiB with [WithConservative].
 func Memory(epsilon, delta float64) (uint64, error) {
 	width, depth, err := sizeFor(epsilon, delta)
 	if err != nil {
@@ -16,8 +15,8 @@ func Memory(epsilon, delta float64) (uint64, error) {
 	return width * depth * narrowBytes, checkSize(width, depth, narrowBytes)
 }
 
-// Epsilon returns the smallest epsilon for which a sketch from [New] takes at most the
-// given number of bytes.
+// Epsilon returns the smallest epsilon for which a sketch created by [New] fits in the given number
+// of bytes.
 func Epsilon(bytes uint64, delta float64) (float64, error) {
 	_, depth, err := sizeFor(0.5, delta)
 	if err != nil {
@@ -42,13 +41,12 @@ func epsilonFor(width uint64) float64 {
 	return e
 }
 
-// CountersFor returns the number to pass to WithCounters so that a [TopK] finds the keys whose
-// count, after total additions, is minCount or more. To find the 100 most frequent keys, pass the
-// count of the 100th. Nothing is missing if [TopK.MinCount] is below minCount afterwards. If
-// thousands of other keys have almost that count, more counters are necessary.
+// CountersFor returns the [WithCounters] value that a [TopK] needs to find the keys that occur at
+// least minCount times in a stream of total events. To find the top 100 keys, for example, set
+// minCount to the count of the 100th.
 //
-// For example, the top 100 of 50,000 keys with a Zipf exponent of 0.5 get 4,425 counters. The default of 1,024
-// finds only 46 of these keys.
+// More counters are needed if thousands of other keys come close to minCount. To confirm that no
+// key was missed, check that [TopK.MinCount] ends up below minCount.
 func CountersFor(total, minCount uint64) (int, error) {
 	if minCount == 0 || minCount > total {
 		return 0, fmt.Errorf("cms: minCount is %d, want 1 to the total, %d", minCount, total)

@@ -5,30 +5,28 @@ import (
 	"math"
 )
 
-// TopKMemory returns how many bytes a [TopK] of k items needs, not counting its keys, to
-// find the keys with at least the given share of all additions. It also returns the number
-// to pass to WithCounters. See [CountersFor] for the exceptions, and how to notice them. The
-// share is above 0 and at most 1, and at most k keys may reach it. If you know counts instead
-// of shares, use [CountersFor].
+// TopKMemory returns the size in bytes, excluding keys, and the [WithCounters] value for a k-item
+// [TopK] that finds the keys with at least the given share of the total count. share must be in (0,
+// 1], and at most k keys may reach it.
+//
+// See [CountersFor] to size by absolute counts, and for how to detect missed keys.
 func TopKMemory(k int, share float64) (bytes uint64, counters int, err error) {
 	return topMemory(k, share, narrowBytes)
 }
 
-// TopKShare returns the smallest share of all additions at which a [TopK] of k items
-// finds a key, if the TopK takes at most the given number of bytes, not counting
-// its keys. It also returns the number to pass to WithCounters. It is the reverse of
-// [TopKMemory].
+// TopKShare is the inverse of [TopKMemory]. Given a memory budget in bytes, excluding keys, it
+// returns the smallest share of the total count at which a k-item [TopK] finds a key, and the
+// corresponding [WithCounters] value.
 func TopKShare(k int, bytes uint64) (share float64, counters int, err error) {
 	return topShare(k, bytes, narrowBytes)
 }
 
-// TrendingMemory is [TopKMemory] for a [Trending]. The share is that of a key in the sum
-// of all scores.
+// TrendingMemory is like [TopKMemory] for a [Trending]. share is a fraction of the total score.
 func TrendingMemory(k int, share float64) (bytes uint64, counters int, err error) {
 	return topMemory(k, share, wideBytes)
 }
 
-// TrendingShare is [TopKShare] for a [Trending]. It is the reverse of [TrendingMemory].
+// TrendingShare is like [TopKShare] for a [Trending]. It is the inverse of [TrendingMemory].
 func TrendingShare(k int, bytes uint64) (share float64, counters int, err error) {
 	return topShare(k, bytes, wideBytes)
 }

@@ -2,8 +2,8 @@ package cms
 
 import "fmt"
 
-// WindowMemory returns how many bytes a [Window] with the given number of panes takes. The
-// default is 8 panes. WithWideCounters about doubles the memory.
+// WindowMemory returns the size in bytes of a [Window] with the given number of panes. A Window has
+// 8 panes by default. [WithWideCounters] roughly doubles the size.
 func WindowMemory(epsilon, delta float64, panes int) (uint64, error) {
 	if err := checkPanes(panes); err != nil {
 		return 0, err
@@ -15,8 +15,8 @@ func WindowMemory(epsilon, delta float64, panes int) (uint64, error) {
 	return windowBytes(width, depth, uint64(panes)), checkSize(width, depth, uint64(panes)*narrowBytes)
 }
 
-// WindowEpsilon returns the smallest epsilon for which a [Window] with the given number of
-// panes takes at most the given number of bytes. It is the reverse of [WindowMemory].
+// WindowEpsilon is the inverse of [WindowMemory]. It returns the smallest epsilon for which a
+// [Window] with that many panes fits in the given number of bytes.
 func WindowEpsilon(bytes uint64, delta float64, panes int) (float64, error) {
 	if err := checkPanes(panes); err != nil {
 		return 0, err

@@ -37,9 +37,11 @@ func (s *Sketch) pair(other *Sketch, what string) error {
 	return nil
 }
 
-// Merge adds the counts of other to s. Both must have the same size, counters, kind and
-// secret. Otherwise the error is [ErrIncompatible], and s is unchanged. The result
-// equals a single sketch of both streams, unless the sketches are conservative.
+// Merge adds other's counts to s. Unless the sketches are conservative, the result is identical to
+// a single sketch of both streams.
+//
+// It returns [ErrIncompatible] and leaves s unchanged if the dimensions, counter sizes, secrets or
+// WithConservative settings differ.
 func (s *Sketch) Merge(other *Sketch) error {
 	if s.width == 0 {
 		panic("cms: Merge into a zero Sketch, make one with New")
@@ -89,11 +91,11 @@ func addCells[C counter](to, from []C) {
 	}
 }
 
-// Subtract removes the counts of other from s. other must be a sketch that was merged
-// into s, or an earlier state of s. The error is [ErrIncompatible] if a counter of s is
-// less than that of other, if sizes or secrets differ, or if the sketches are
-// conservative. Then s is unchanged. Full counters stay full, because their true counts
-// are unknown.
+// Subtract removes other's counts from s. other must be an earlier copy of s or a sketch that was
+// merged into s. Saturated counters stay saturated because their true values are unknown.
+//
+// It returns [ErrIncompatible] and leaves s unchanged if a counter would become negative, the sizes
+// or secrets differ, or the sketches are conservative.
 func (s *Sketch) Subtract(other *Sketch) error {
 	if s.width == 0 {
 		panic("cms: Subtract from a zero Sketch, make one with New")
@@ -167,12 +169,13 @@ func (c *counters) fullestRow() (fullest uint64) {
 	return fullest
 }
 
-// InnerProduct estimates the sum, over all keys, of the product of their counts in s
-// and other. That is the size of the join of two streams or, with s itself, its second
-// moment. The result is never below the truth, unless counters are full or the truth
-// exceeds 2^64-1. The probability that it is more than Epsilon * s.Total() *
-// other.Total() above the truth is at most Delta. Both sketches must be plain and have
-// the same size and secret. Otherwise the error is [ErrIncompatible].
+// InnerProduct estimates the sum, over all keys, of the key's count in s times its count in other.
+// This is the join size of the two streams or, if other is s, the second frequency moment.
+//
+// It never underestimates, unless counters have saturated or the true value exceeds 2^64-1. It
+// overestimates by more than Epsilon * s.Total() * other.Total() with probability at most Delta.
+//
+// It returns [ErrIncompatible] if the sizes or secrets differ, or if either sketch is conservative.
 func (s *Sketch) InnerProduct(other *Sketch) (uint64, error) {
 	if s.width == 0 {
 		return 0, codec.Incompatible("cms", "inner product with a zero Sketch")
@@ -200,9 +203,9 @@ func (c *counters) rowProduct(other *counters, i uint64) uint64 {
 	return sum
 }
 
-// Halve halves all counts, rounding down, so that later additions count twice as much
-// as earlier ones. An estimate stays at least half of the additions, rounded down. A
-// full counter counts as the value that it shows.
+// Halve divides all counts by two, rounding down, so that later events carry twice the weight of
+// earlier ones. Each estimate remains at least half the true count, rounded down. Saturated
+// counters are halved like any other.
 func (s *Sketch) Halve() {
 	for i := range s.narrow {
 		s.narrow[i] >>= 1

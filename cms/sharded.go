@@ -8,16 +8,16 @@ import (
 	"github.com/distkit/distkit/internal/nocopy"
 )
 
-// Sharded is a [Sketch] for goroutines that add much more often than they query. It has one
-// shard of counters for each processor, and a query adds up the estimates of all shards. An
-// estimate includes all additions that returned before the query began, and has the error
-// bound of a Sketch. To store a Sharded, encode its Snapshot.
+// Sharded is a [Sketch] for write-heavy workloads that is safe for concurrent use by multiple
+// goroutines. It keeps one shard per CPU and sums their estimates at query time. An estimate
+// reflects every Add that returned before the query began, and has the same error bound as a
+// Sketch. To serialize a Sharded, encode its Snapshot.
 //
-// A Sharded adds faster than a [Concurrent], because processors do not compete for the same
-// counters. In exchange, it takes GOMAXPROCS times the memory, a query reads every shard, and
-// an addition returns no estimate.
+// Write throughput is higher than with [Concurrent] because CPUs do not contend for counters. In
+// exchange, it uses GOMAXPROCS times the memory, queries read every shard, and Add does not return
+// an estimate.
 //
-// The zero Sharded is empty, and adding to it panics: use [NewSharded].
+// The zero value is empty, and adding to it panics; use [NewSharded].
 type Sharded struct {
 	nocopy.ConcurrentGuard // makes encoders return an error instead of {}
 	shards                 []shard
@@ -34,8 +34,8 @@ type shard struct {
 	_      [128]byte // keeps two shards out of one pair of cache lines
 }
 
-// NewSharded returns an empty Sharded with GOMAXPROCS shards. The parameters, the options and
-// the size of each shard are those of [New].
+// NewSharded returns an empty Sharded with GOMAXPROCS shards. See [New] for the parameters, options
+// and per-shard memory use.
 func NewSharded(epsilon, delta float64, opts ...Option) (*Sharded, error) {
 	width, depth, err := sizeFor(epsilon, delta)
 	if err != nil {
@@ -53,22 +53,22 @@ func NewSharded(epsilon, delta float64, opts ...Option) (*Sharded, error) {
 	return s, nil
 }
 
-// Add counts key once.
+// Add increments the count for key.
 func (s *Sharded) Add(key []byte) { s.AddHashN(s.Hash(key), 1) }
 
-// AddString is like Add for a string key.
+// AddString is like Add but takes a string key.
 func (s *Sharded) AddString(key string) { s.AddHashN(s.HashString(key), 1) }
 
-// AddHash is like Add for a key with the hash h. See [Sketch.AddHash] for h.
+// AddHash is like Add but takes the key's hash. See [Sketch.AddHash].
 func (s *Sharded) AddHash(h uint64) { s.AddHashN(h, 1) }
 
-// AddN counts key n times. It takes as long as Add.
+// AddN adds n to the count for key. Its cost does not depend on n.
 func (s *Sharded) AddN(key []byte, n uint64) { s.AddHashN(s.Hash(key), n) }
 
-// AddStringN is like AddN for a string key.
+// AddStringN is like AddN but takes a string key.
 func (s *Sharded) AddStringN(key string, n uint64) { s.AddHashN(s.HashString(key), n) }
 
-// AddHashN is like AddN for a key with the hash h. See AddHash for h.
+// AddHashN is like AddN but takes the key's hash. See AddHash.
 func (s *Sharded) AddHashN(h, n uint64) {
 	own, ok := s.lastUsed.Get().(*shard)
 	if !ok || !own.TryLock() {
@@ -105,20 +105,20 @@ func (s *Sharded) each(f func(*Sketch)) {
 	}
 }
 
-// Count returns an estimate of how often key was added. See [Sketch.Count] for its error.
-// The estimate of a Snapshot may be higher, because keys of different shards collide in it.
+// Count returns the estimated count for key. See [Sketch.Count] for the error bound. A Snapshot may
+// give a higher estimate, because merging the shards introduces collisions.
 func (s *Sharded) Count(key []byte) uint64 { return s.CountHash(s.Hash(key)) }
 
-// CountString is like Count for a string key.
+// CountString is like Count but takes a string key.
 func (s *Sharded) CountString(key string) uint64 { return s.CountHash(s.HashString(key)) }
 
-// CountHash is like Count for a key with the hash h. See AddHash for h.
+// CountHash is like Count but takes the key's hash. See AddHash.
 func (s *Sharded) CountHash(h uint64) (count uint64) {
 	s.each(func(part *Sketch) { count = min(plus(count, part.CountHash(h)), part.full()) })
 	return count
 }
 
-// Total returns the number of additions of all keys.
+// Total returns the total count across all keys.
 func (s *Sharded) Total() (total uint64) {
 	s.each(func(part *Sketch) { total = plus(total, part.total) })
 	return total
@@ -132,16 +132,16 @@ func (s *Sharded) ErrorBound() uint64 {
 	return errorBound(s.shards[0].counts.width, s.Total())
 }
 
-// Merge adds the counts of other, which must not change during the call. Both must have
-// the same size, counters, kind and secret. Otherwise the error is [ErrIncompatible].
+// Merge adds other's counts to s. The caller must not modify other during the call. Merge returns
+// [ErrIncompatible] if the dimensions, counter sizes, secrets or WithConservative settings differ.
 func (s *Sharded) Merge(other *Sketch) error {
 	own := s.lockAny("Merge into")
 	defer own.Unlock()
 	return own.counts.Merge(other)
 }
 
-// Snapshot returns a Sketch with all additions made before the call. It may also have
-// some of the additions made during the call.
+// Snapshot returns a Sketch that reflects every Add completed before the call. Concurrent updates
+// may or may not be included.
 func (s *Sharded) Snapshot() *Sketch {
 	sum := new(Sketch)
 	s.each(func(part *Sketch) {
@@ -154,10 +154,10 @@ func (s *Sharded) Snapshot() *Sketch {
 	return sum
 }
 
-// Reset sets all counts to 0. An addition made during the call may or may not be kept.
+// Reset sets all counts to 0. Concurrent updates may or may not be kept.
 func (s *Sharded) Reset() { s.each((*Sketch).Reset) }
 
-// SizeBytes returns the size of the counters of all shards in bytes.
+// SizeBytes returns the size of the counters in bytes, summed over all shards.
 func (s *Sharded) SizeBytes() (n int) {
 	s.each(func(part *Sketch) { n += part.SizeBytes() })
 	return n

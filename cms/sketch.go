@@ -9,22 +9,19 @@ import (
 	"github.com/distkit/distkit/internal/nocopy"
 )
 
-// Sketch is a count-min sketch. It has depth rows of width counters, counts each key in
-// one counter of every row, and returns the smallest of them. An estimate is never
-// below the truth. The probability that it is more than [Sketch.ErrorBound] above the
-// truth is at most [Sketch.Delta]. A full counter stays full; the estimate is then at
-// least 4,294,967,295, or 2^64-1 with WithWideCounters.
+// Sketch is a count-min sketch with depth rows of width counters. Each key maps to one counter per
+// row, and its estimate is the minimum of those counters. A Sketch overcounts by more than
+// [Sketch.ErrorBound] with probability at most [Sketch.Delta]. It never undercounts, except that
+// counters saturate at 4,294,967,295, or at 2^64-1 with [WithWideCounters].
 //
-// Sketches merge and subtract exactly. WithConservative gives that up for half the
-// error. Besides the hash, adding takes about 10 ns, whatever the weight, and counting
-// 7 ns, if the counters are in the CPU's cache. Otherwise each row costs a cache miss,
-// and these overlap. Neither allocates.
+// Merging and subtraction are exact; [WithConservative] trades that property for half the error.
+// Add and Count touch one cache line per row and do not allocate.
 //
-// Any number of goroutines may query a Sketch while none changes it. If several
-// goroutines add keys, use [Concurrent]. The zero Sketch is empty, and you can decode
-// into it. Adding to it panics: use [New].
+// Concurrent reads are safe, but writes require exclusive access. For concurrent writers, use
+// [Concurrent]. The zero value is empty and can be decoded into, but adding to it panics; use
+// [New].
 type Sketch struct {
-	nocopy.Guard // makes encoders refuse a copy
+	nocopy.Guard // makes encoders reject a copied value
 	sketch
 }
 
@@ -44,13 +41,12 @@ type counters struct {
 	conservative bool
 }
 
-// New returns an empty Sketch. The probability that an estimate is more than epsilon
-// times the total above the truth is at most delta. Both must be between 0 and 1.
-// New(0.001, 0.01) takes 53 KiB. The options WithConservative, WithWideCounters and
-// WithSecret apply.
+// New returns an empty Sketch that overcounts by more than epsilon times the total count with
+// probability at most delta. Both parameters must be between 0 and 1. New accepts
+// [WithConservative], [WithWideCounters] and [WithSecret].
 //
-// The sketch has ceil(ln(1/delta)) rows, at most 16, of ceil(e/epsilon) counters, at
-// most 2^32. It takes at most 2^40 bytes.
+// The sketch has ceil(ln(1/delta)) rows of ceil(e/epsilon) counters, so New(0.001, 0.01) uses 53
+// KiB. The limits are 16 rows, 2^32 counters per row and 2^40 bytes in total.
 func New(epsilon, delta float64, opts ...Option) (*Sketch, error) {
 	width, depth, err := sizeFor(epsilon, delta)
 	if err != nil {
@@ -59,8 +55,8 @@ func New(epsilon, delta float64, opts ...Option) (*Sketch, error) {
 	return newSketch("New", width, depth, opts)
 }
 
-// NewSize returns an empty Sketch with depth rows, 1 to 16, of width counters, 1 to
-// 2^32. The options WithConservative, WithWideCounters and WithSecret apply.
+// NewSize returns an empty Sketch with depth rows (1 to 16) of width counters (1 to 2^32). It
+// accepts [WithConservative], [WithWideCounters] and [WithSecret].
 func NewSize(width, depth int, opts ...Option) (*Sketch, error) {
 	if width < 0 || depth < 0 {
 		return nil, fmt.Errorf("cms: width is %d and depth %d, want at least 1", width, depth)
@@ -90,26 +86,25 @@ func newCounters(width, depth uint64, c config) (counters, error) {
 	return n, nil
 }
 
-// Add counts key once and returns its new estimate.
+// Add increments the count for key and returns the new estimate.
 func (s *Sketch) Add(key []byte) uint64 { return s.AddHashN(s.Hash(key), 1) }
 
-// AddString is like Add for a string key.
+// AddString is like Add but takes a string key.
 func (s *Sketch) AddString(key string) uint64 { return s.AddHashN(s.HashString(key), 1) }
 
-// AddHash is like Add for a key with the hash h: distkit.Hash(key), or any other 64-bit
-// value that differs for different keys, such as an integer id.
+// AddHash is like Add but takes the key's hash. h can be distkit.Hash(key) or any other 64-bit
+// value that identifies the key, such as an integer ID.
 //
-// Always use the same form for a key: AddHash(42) and AddString("42") count two
-// different keys.
+// Identify each key consistently: AddHash(42) and AddString("42") refer to different keys.
 func (s *Sketch) AddHash(h uint64) uint64 { return s.AddHashN(h, 1) }
 
-// AddN counts key n times and returns its new estimate. It takes as long as Add.
+// AddN adds n to the count for key and returns the new estimate. Its cost does not depend on n.
 func (s *Sketch) AddN(key []byte, n uint64) uint64 { return s.AddHashN(s.Hash(key), n) }
 
-// AddStringN is like AddN for a string key.
+// AddStringN is like AddN but takes a string key.
 func (s *Sketch) AddStringN(key string, n uint64) uint64 { return s.AddHashN(s.HashString(key), n) }
 
-// AddHashN is like AddN for a key with the hash h. See AddHash for h.
+// AddHashN is like AddN but takes the key's hash. See AddHash.
 func (s *Sketch) AddHashN(h, n uint64) uint64 {
 	if invariants.Enabled {
 		defer s.checkChange(h, n)
@@ -141,14 +136,14 @@ func (s *Sketch) AddHashN(h, n uint64) uint64 {
 	return uint64(addAll(s.narrow, s.width, s.depth, x, g, narrowed[uint32](n)))
 }
 
-// Count returns an estimate of how often key was added. It is never too low, and with
-// probability 1-Delta at most ErrorBound too high.
+// Count returns the estimated count for key. It never undercounts, and overcounts by at most
+// ErrorBound with probability 1-Delta.
 func (s *Sketch) Count(key []byte) uint64 { return s.CountHash(s.Hash(key)) }
 
-// CountString is like Count for a string key.
+// CountString is like Count but takes a string key.
 func (s *Sketch) CountString(key string) uint64 { return s.CountHash(s.HashString(key)) }
 
-// CountHash is like Count for a key with the hash h. See AddHash for h.
+// CountHash is like Count but takes the key's hash. See AddHash.
 func (s *Sketch) CountHash(h uint64) uint64 {
 	if s.width == 0 {
 		return 0
@@ -160,21 +155,21 @@ func (s *Sketch) CountHash(h uint64) uint64 {
 	return uint64(lowest(s.narrow, s.width, s.depth, x, g))
 }
 
-// Total returns the number of additions of all keys, at most 2^64-1.
+// Total returns the total count across all keys, saturating at 2^64-1.
 func (s *Sketch) Total() uint64 { return s.total }
 
-// Width returns the number of counters in a row.
+// Width returns the number of counters per row.
 func (s *Sketch) Width() int { return int(s.width) }
 
 // Depth returns the number of rows.
 func (s *Sketch) Depth() int { return int(s.depth) }
 
-// Epsilon returns the error of estimates as a fraction of the total, e/Width. Estimates
-// exceed it with a probability of at most Delta. It is 0 for a zero Sketch.
+// Epsilon returns e/Width, the error bound as a fraction of Total. An estimate's error exceeds the
+// bound with probability at most Delta. Epsilon returns 0 for the zero Sketch.
 func (s *Sketch) Epsilon() float64 { return epsilon(s.width) }
 
-// Delta returns the probability that an estimate is more than ErrorBound above the
-// truth, e^-Depth. It is 0 for a zero Sketch.
+// Delta returns e^-Depth, the maximum probability of overcounting by more than ErrorBound. It
+// returns 0 for the zero Sketch.
 func (s *Sketch) Delta() float64 {
 	if s.depth == 0 {
 		return 0
@@ -182,8 +177,8 @@ func (s *Sketch) Delta() float64 {
 	return math.Exp(-float64(s.depth))
 }
 
-// ErrorBound returns Epsilon times Total, rounded up. With probability 1-Delta, an
-// estimate is at most that much above the truth.
+// ErrorBound returns Epsilon times Total, rounded up. An estimate overcounts by at most this amount
+// with probability 1-Delta.
 func (s *Sketch) ErrorBound() uint64 { return errorBound(s.width, s.total) }
 
 // Clone returns an independent copy of s.
@@ -193,13 +188,13 @@ func (s *Sketch) Clone() *Sketch {
 	return c
 }
 
-// Equal reports whether s and other have the same size, kind, secret and counts.
+// Equal reports whether s and other have the same dimensions, options, secret and counts.
 func (s *Sketch) Equal(other *Sketch) bool {
 	return other != nil && s.compatible(&other.counters) == "" && s.keys.Same(other.keys) && s.total == other.total &&
 		slices.Equal(s.narrow, other.narrow) && slices.Equal(s.wide, other.wide)
 }
 
-// Reset sets all counts to 0. s keeps its size, kind and secret.
+// Reset sets all counts to 0, preserving the dimensions, options and secret.
 func (s *Sketch) Reset() {
 	clear(s.narrow)
 	clear(s.wide)

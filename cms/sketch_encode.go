@@ -135,12 +135,12 @@ func readCells(r *codec.Reader, n uint64, large bool) (narrow []uint32, wide []u
 	return narrow, wide, err
 }
 
-// MarshalBinary returns the encoding of s. Its layout is described in
+// MarshalBinary returns the binary encoding of s. The format is documented at
 // https://github.com/distkit/distkit/blob/main/docs/formats.md.
 func (s *Sketch) MarshalBinary() ([]byte, error) { return s.AppendBinary(nil) }
 
-// AppendBinary appends the encoding of s to b. It allocates at most once, and not at all
-// if b has room.
+// AppendBinary appends the encoding of s to b. It allocates at most once, and only if b lacks
+// capacity.
 func (s *Sketch) AppendBinary(b []byte) ([]byte, error) {
 	encoded := (*sketchEncoding)(s)
 	if s.width == 0 {
@@ -153,27 +153,28 @@ func (s *Sketch) AppendBinary(b []byte) ([]byte, error) {
 	return codec.AppendSum(encoded.AppendPayload(b), start), nil
 }
 
-// UnmarshalBinary replaces s with the sketch encoded in data, which it copies,
-// including size and kind. s keeps its own secret. The error is [ErrIncompatible] if
-// the encoding was made with another secret, [ErrNewerVersion] if only a newer release can
-// read it, and [ErrCorrupt] for anything else that is wrong. After an error, s is
+// UnmarshalBinary replaces s with the sketch encoded in data, including its dimensions and options,
+// but keeps the receiver's secret. It does not retain data.
+//
+// It returns [ErrIncompatible] if data was written with a different secret, [ErrNewerVersion] if
+// the format requires a newer release, and [ErrCorrupt] for any other invalid input. On error, s is
 // unchanged.
 func (s *Sketch) UnmarshalBinary(data []byte) error { return codec.Decode((*sketchEncoding)(s), data) }
 
-// WriteTo writes the encoding of s to w. It does not hold a second copy in memory.
+// WriteTo writes the encoding of s to w without buffering a full copy.
 func (s *Sketch) WriteTo(w io.Writer) (int64, error) { return codec.Stream((*sketchEncoding)(s), w) }
 
-// ReadFrom reads one encoding from r, and no byte after it, and replaces s with its
-// sketch. It has the errors of UnmarshalBinary. If r is at its end, the error also
-// wraps io.EOF; if r ends within an encoding, it wraps io.ErrUnexpectedEOF. Memory grows
-// with the bytes that arrive, whatever size the header claims.
+// ReadFrom decodes one sketch from r into s, without reading past its end. It allocates memory as
+// data arrives rather than trusting the size in the header.
+//
+// It returns the same errors as UnmarshalBinary. The error also wraps [io.EOF] if r has no more
+// data, or [io.ErrUnexpectedEOF] if the sketch is truncated.
 func (s *Sketch) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*sketchEncoding)(s), r) }
 
-// MarshalText returns the binary form of s in base64. With it, encoding/json can encode a
-// sketch.
+// MarshalText returns the binary encoding as base64, for use with encoding/json.
 func (s *Sketch) MarshalText() ([]byte, error) { return codec.MarshalText((*sketchEncoding)(s)) }
 
-// UnmarshalText decodes the text of MarshalText, like UnmarshalBinary.
+// UnmarshalText is like UnmarshalBinary but decodes the output of MarshalText.
 func (s *Sketch) UnmarshalText(text []byte) error {
 	return codec.UnmarshalText((*sketchEncoding)(s), text)
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/distkit/distkit/internal/summary"
 )
 
-// LogValue returns the number of additions, the error bound and the memory, for
-// log/slog.
+// LogValue implements [slog.LogValuer]. It reports the total count, the error bound and the size in
+// bytes.
 func (s *Sketch) LogValue() slog.Value {
 	if s == nil {
 		return summary.Nil
@@ -18,15 +18,18 @@ func (s *Sketch) LogValue() slog.Value {
 	return slog.GroupValue(slog.Uint64("total", s.Total()), slog.Uint64("error", s.ErrorBound()), slog.Int("bytes", s.SizeBytes()))
 }
 
-// String returns the same values as LogValue, in one line such as cms.Sketch(total=1234
-// error=2 bytes=54380). For an unexported field of a struct, fmt calls no methods and
-// prints all the memory, so print a pointer to the field instead.
+// String returns a one-line summary with the same fields as LogValue:
+//
+//	cms.Sketch(total=1234 error=2 bytes=54380)
+//
+// Package fmt does not call String on unexported struct fields and dumps their entire contents
+// instead. To get the summary, print a pointer to the field.
 func (s sketch) String() string {
 	return summary.String("cms.Sketch", (&Sketch{sketch: s}).LogValue())
 }
 
-// LogValue returns the number of additions, the error bound and the memory, for
-// log/slog.
+// LogValue implements [slog.LogValuer]. It reports the total count, the error bound and the size in
+// bytes.
 func (c *Concurrent) LogValue() slog.Value {
 	if c == nil {
 		return summary.Nil
@@ -37,11 +40,11 @@ func (c *Concurrent) LogValue() slog.Value {
 	return slog.GroupValue(slog.Uint64("total", c.Total()), slog.Uint64("error", c.ErrorBound()), slog.Int("bytes", c.SizeBytes()))
 }
 
-// String returns the same values as LogValue, in one line.
+// String returns a one-line summary with the same fields as LogValue.
 func (c *Concurrent) String() string { return summary.String("cms.Concurrent", c.LogValue()) }
 
-// LogValue returns the number of additions, the error bound and the memory, for
-// log/slog.
+// LogValue implements [slog.LogValuer]. It reports the total count, the error bound and the size in
+// bytes.
 func (s *Sharded) LogValue() slog.Value {
 	if s == nil {
 		return summary.Nil
@@ -52,11 +55,11 @@ func (s *Sharded) LogValue() slog.Value {
 	return slog.GroupValue(slog.Uint64("total", s.Total()), slog.Uint64("error", s.ErrorBound()), slog.Int("bytes", s.SizeBytes()))
 }
 
-// String returns the same values as LogValue, in one line.
+// String returns a one-line summary with the same fields as LogValue.
 func (s *Sharded) String() string { return summary.String("cms.Sharded", s.LogValue()) }
 
-// LogValue returns the number of items, the number of all additions, MinCount and the
-// memory, for log/slog.
+// LogValue implements [slog.LogValuer]. It reports the number of items, the total count, MinCount
+// and the size in bytes.
 func (t *TopK) LogValue() slog.Value {
 	if t == nil {
 		return summary.Nil
@@ -67,13 +70,14 @@ func (t *TopK) LogValue() slog.Value {
 	return slog.GroupValue(slog.Int("items", len(t.slots)), slog.Uint64("total", t.total), slog.Uint64("others", t.rest), slog.Int("bytes", t.SizeBytes()))
 }
 
-// String returns the same values as LogValue, in one line. See [Sketch.String] for the
-// fields of structs.
+// String returns a one-line summary with the same fields as LogValue. See [Sketch.String] for a
+// caveat about unexported struct fields.
 func (t topK) String() string {
 	return summary.String("cms.TopK", (&TopK{topK: t}).LogValue())
 }
 
-// LogValue returns the number of items, the half-life and the memory, for log/slog.
+// LogValue implements [slog.LogValuer]. It reports the number of items, the half-life and the size
+// in bytes.
 func (t *Trending) LogValue() slog.Value {
 	if t == nil {
 		return summary.Nil
@@ -84,14 +88,14 @@ func (t *Trending) LogValue() slog.Value {
 	return slog.GroupValue(slog.Int("items", len(t.slots)), slog.Duration("halfLife", t.HalfLife()), slog.Int("bytes", t.SizeBytes()))
 }
 
-// String returns the same values as LogValue, in one line. See [Sketch.String] for the
-// fields of structs.
+// String returns a one-line summary with the same fields as LogValue. See [Sketch.String] for a
+// caveat about unexported struct fields.
 func (t trending) String() string {
 	return summary.String("cms.Trending", (&Trending{trending: t}).LogValue())
 }
 
-// LogValue returns the number of additions in the window, the error bound, the duration
-// and the memory, for log/slog.
+// LogValue implements [slog.LogValuer]. It reports the total count in the window, the error bound,
+// the duration and the size in bytes.
 func (w *Window) LogValue() slog.Value {
 	if w == nil {
 		return summary.Nil
@@ -103,8 +107,8 @@ func (w *Window) LogValue() slog.Value {
 		slog.Duration("window", w.window), slog.Int("bytes", w.SizeBytes()))
 }
 
-// String returns the same values as LogValue, in one line. See [Sketch.String] for the
-// fields of structs.
+// String returns a one-line summary with the same fields as LogValue. See [Sketch.String] for a
+// caveat about unexported struct fields.
 func (w slidingWindow) String() string {
 	return summary.String("cms.Window", (&Window{slidingWindow: w}).LogValue())
 }

@@ -9,27 +9,23 @@ import (
 	"github.com/distkit/distkit/internal/nocopy"
 )
 
-// TopK finds the k keys that were added most often. Items returns them with their
-// counts.
+// TopK tracks the k most frequent keys in a stream. [TopK.Items] returns them with their counts.
 //
-// All bounds are certain. The true count of an item is between Count-Error and Count.
-// Every key that was added more often than [TopK.MinCount] is among the items. Nothing
-// is random. You can merge the TopKs of several streams, and the bounds of the result
-// are certain too. NewTopK(100) takes 16 KiB of counters and about 7 KiB of slots. Of a
-// million keys with a Zipf exponent of 1.1, it finds all of the 100 most frequent ones.
+// TopK is deterministic, and its bounds always hold, even after merging: an item's true count is
+// between Count-Error and Count, and every key whose true count exceeds [TopK.MinCount] is among
+// the items.
 //
-// A TopK is an augmented sketch (Roy, Khan and Alonso, SIGMOD 2016): k slots with keys
-// and counts, and a conservative sketch of four rows for all other keys. Adding a
-// frequent key takes one lookup in a small table. Adding another key costs as much as
-// in a [Sketch], whatever its weight. Counters grow to 64 bits if necessary. Keys are
-// identified by their hashes, and only those that become items are copied.
+// It is implemented as an augmented sketch (Roy, Khan and Alonso, SIGMOD 2016), with k slots for
+// the top keys and a four-row conservative sketch for the rest. Adding a top key takes one lookup
+// in a small table, and adding any other key costs the same as in a [Sketch]. Counters widen to 64
+// bits as needed. Keys are identified by hash, and are copied only when they enter the top k.
 //
-// Any number of goroutines may call Count, Contains, Items and MinCount while none
-// changes the TopK. To count in many goroutines, use a TopK with a mutex for each
-// shard, and merge them for a query. The zero TopK is empty, and you can decode into
-// it. Adding to it panics: use [NewTopK].
+// Concurrent calls to Count, Contains, Items and MinCount are safe, but writes require exclusive
+// access. For concurrent writers, keep one mutex-guarded TopK per shard and merge the shards at
+// query time. The zero value is empty and can be decoded into, but adding to it panics; use
+// [NewTopK].
 type TopK struct {
-	nocopy.Guard // makes encoders refuse a copy
+	nocopy.Guard // makes encoders reject a copied value
 	topK
 }
 
@@ -55,10 +51,10 @@ const (
 	maxCounters = 1 << 32
 )
 
-// WithCounters sets the number of counters in each of the four rows for the keys that are
-// not items, n >= 1. The default is max(1024, 8k). It applies to TopK and Trending. More
-// counters reduce the errors if many keys are similarly frequent: see [CountersFor]. A
-// counter takes 4 bytes in a TopK and 8 in a Trending.
+// WithCounters sets the width of the four-row sketch that counts keys outside the top k. n must be
+// at least 1, and defaults to max(1024, 8*k). More counters reduce the error when many keys have
+// similar frequencies; see [CountersFor]. It applies to TopK (4 bytes per counter) and Trending (8
+// bytes per counter).
 func WithCounters(n int) Option {
 	return func(c *config) {
 		c.counters = n
@@ -69,8 +65,8 @@ func WithCounters(n int) Option {
 	}
 }
 
-// NewTopK returns an empty TopK for k items, 1 to 2^24. The options WithCounters and
-// WithSecret apply.
+// NewTopK returns an empty TopK that tracks k keys, where k is between 1 and 2^24. It accepts
+// [WithCounters] and [WithSecret].
 func NewTopK(k int, opts ...Option) (*TopK, error) {
 	c, err := newConfig("NewTopK", optCounters|optSecret, opts)
 	if err != nil {
@@ -95,28 +91,27 @@ func tailWidth(k int, c config, counterBytes uint64) (uint64, error) {
 	return width, checkSize(width, tailDepth, counterBytes)
 }
 
-// Add counts key once and returns an upper bound of its new count.
+// Add increments the count for key and returns an upper bound on the new count.
 func (t *TopK) Add(key []byte) uint64 { return addTop(t, t.Hash(key), key, 1) }
 
-// AddString is like Add for a string key.
+// AddString is like Add but takes a string key.
 func (t *TopK) AddString(key string) uint64 { return addTop(t, t.HashString(key), key, 1) }
 
-// AddHash is like Add for a key with the hash h: distkit.Hash(key), or any other 64-bit
-// value that differs for different keys. It uses key only if key becomes an item, and
-// then copies it.
+// AddHash is like Add but uses a precomputed hash. h can be distkit.Hash(key) or any other 64-bit
+// value that identifies the key. The key itself is copied if it enters the top k, and ignored
+// otherwise.
 //
-// Always use the same form for a key: AddHash(42, key) and Add(key) count two different
-// keys.
+// Identify each key consistently: AddHash(42, key) and Add(key) refer to different keys.
 func (t *TopK) AddHash(h uint64, key []byte) uint64 { return addTop(t, h, key, 1) }
 
-// AddN counts key n times and returns an upper bound of its new count. It takes as long
-// as Add.
+// AddN adds n to the count for key and returns an upper bound on the new count. Its cost does not
+// depend on n.
 func (t *TopK) AddN(key []byte, n uint64) uint64 { return addTop(t, t.Hash(key), key, n) }
 
-// AddStringN is like AddN for a string key.
+// AddStringN is like AddN but takes a string key.
 func (t *TopK) AddStringN(key string, n uint64) uint64 { return addTop(t, t.HashString(key), key, n) }
 
-// AddHashN is like AddN for a key with the hash h. See AddHash for h.
+// AddHashN is like AddN but uses a precomputed hash. See AddHash.
 func (t *TopK) AddHashN(h uint64, key []byte, n uint64) uint64 { return addTop(t, h, key, n) }
 
 func addTop[K string | []byte](t *TopK, h uint64, key K, n uint64) uint64 {
@@ -156,13 +151,13 @@ func (t *TopK) decline(x, g, count uint64) {
 	t.rest = max(t.rest, count)
 }
 
-// Count returns an upper bound of how often key was added.
+// Count returns an upper bound on the count for key.
 func (t *TopK) Count(key []byte) uint64 { return t.CountHash(t.Hash(key)) }
 
-// CountString is like Count for a string key.
+// CountString is like Count but takes a string key.
 func (t *TopK) CountString(key string) uint64 { return t.CountHash(t.HashString(key)) }
 
-// CountHash is like Count for a key with the hash h. See AddHash for h.
+// CountHash is like Count but takes the key's hash. See AddHash.
 func (t *TopK) CountHash(h uint64) uint64 {
 	if s := t.find(h); s != nil {
 		return s.count
@@ -174,17 +169,17 @@ func (t *TopK) CountHash(h uint64) uint64 {
 	return min(t.tail.lowest(x, g), t.rest)
 }
 
-// Contains reports whether key is among the items.
+// Contains reports whether key is currently in the top k.
 func (t *TopK) Contains(key []byte) bool { return t.find(t.Hash(key)) != nil }
 
-// ContainsString is like Contains for a string key.
+// ContainsString is like Contains but takes a string key.
 func (t *TopK) ContainsString(key string) bool { return t.find(t.HashString(key)) != nil }
 
-// ContainsHash is like Contains for a key with the hash h. See AddHash for h.
+// ContainsHash is like Contains but takes the key's hash. See AddHash.
 func (t *TopK) ContainsHash(h uint64) bool { return t.find(h) != nil }
 
-// Items yields the items, at most k, the largest count first and equal counts by key.
-// It sorts a copy, so you may change t during the loop.
+// Items returns an iterator over up to k items in descending order of count, with ties ordered by
+// key. It iterates over a sorted copy, so the loop body may modify t.
 func (t *TopK) Items() iter.Seq[Item] {
 	items := make([]Item, len(t.slots))
 	for i, s := range t.slots {
@@ -196,13 +191,12 @@ func (t *TopK) Items() iter.Seq[Item] {
 	return slices.Values(items)
 }
 
-// MinCount returns an upper bound of the counts of all keys that are not among the
-// items. So every key that was added more often is an item. It is 0 until t has seen
-// more than k keys. Unless TopKs were merged, it is at most the smallest count of an
-// item.
+// MinCount returns an upper bound on the count of any key that Items omits, so every key with a
+// higher count is listed. It is 0 until t has seen more than k distinct keys. It can exceed the
+// smallest listed count only after a Merge.
 func (t *TopK) MinCount() uint64 { return t.rest }
 
-// Total returns the number of additions of all keys, at most 2^64-1.
+// Total returns the total count across all keys, saturating at 2^64-1.
 func (t *TopK) Total() uint64 { return t.total }
 
 // K returns the maximum number of items.
@@ -222,7 +216,7 @@ func (t *TopK) Equal(other *TopK) bool {
 		t.tail.equal(&other.tail) && slices.Equal(t.sorted(), other.sorted())
 }
 
-// Reset removes all keys. t keeps its size and secret.
+// Reset removes all keys, preserving the size and secret.
 func (t *TopK) Reset() {
 	t.reset()
 	t.tail.reset()

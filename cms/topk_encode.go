@@ -152,26 +152,26 @@ func parseItem(b []byte) (item slot[uint64], rest []byte, why string) {
 	return item, rest, why
 }
 
-// MarshalBinary returns the encoding of t. Its layout is described in
+// MarshalBinary returns the binary encoding of t. The format is documented at
 // https://github.com/distkit/distkit/blob/main/docs/formats.md.
 func (t *TopK) MarshalBinary() ([]byte, error) { return codec.Append((*topKEncoding)(t), nil) }
 
 // AppendBinary appends the encoding of t to b.
 func (t *TopK) AppendBinary(b []byte) ([]byte, error) { return codec.Append((*topKEncoding)(t), b) }
 
-// UnmarshalBinary replaces t with the value encoded in data. See
-// [Sketch.UnmarshalBinary] for the errors.
+// UnmarshalBinary replaces t with the value encoded in data. See [Sketch.UnmarshalBinary] for
+// possible errors.
 func (t *TopK) UnmarshalBinary(data []byte) error { return codec.Decode((*topKEncoding)(t), data) }
 
 // WriteTo writes the encoding of t to w.
 func (t *TopK) WriteTo(w io.Writer) (int64, error) { return codec.Write((*topKEncoding)(t), w) }
 
-// ReadFrom reads one encoding from r, and no byte after it. See [Sketch.ReadFrom] for the
-// errors.
+// ReadFrom decodes one value from r into t, without reading past its end. See [Sketch.ReadFrom] for
+// possible errors.
 func (t *TopK) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*topKEncoding)(t), r) }
 
-// MarshalText returns the binary form of t in base64. With it, encoding/json can encode t.
+// MarshalText returns the binary encoding as base64, for use with encoding/json.
 func (t *TopK) MarshalText() ([]byte, error) { return codec.MarshalText((*topKEncoding)(t)) }
 
-// UnmarshalText decodes the text of MarshalText, like UnmarshalBinary.
+// UnmarshalText is like UnmarshalBinary but decodes the output of MarshalText.
 func (t *TopK) UnmarshalText(text []byte) error { return codec.UnmarshalText((*topKEncoding)(t), text) }

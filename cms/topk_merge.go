@@ -5,10 +5,11 @@ import (
 	"github.com/distkit/distkit/internal/invariants"
 )
 
-// Merge adds the counts of other to t. Both must have the same k, number of counters
-// and secret. Otherwise the error is [ErrIncompatible], and t is unchanged. The bounds
-// of all items, and MinCount, are certain for both streams together. MinCount becomes
-// about the sum of both. The order of two operands does not matter.
+// Merge adds other's counts to t. The item bounds and MinCount then hold for the combined stream,
+// and MinCount is roughly the sum of the two previous values. Merge is commutative.
+//
+// It returns [ErrIncompatible] and leaves t unchanged if k, the number of counters or the secret
+// differs.
 func (t *TopK) Merge(other *TopK) error {
 	if t.k == 0 {
 		panic("cms: Merge into a zero TopK, make one with NewTopK")

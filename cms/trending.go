@@ -13,31 +13,28 @@ import (
 	"github.com/distkit/distkit/internal/panes"
 )
 
-// Trending finds the k keys that are most frequent now. It is a [TopK] that forgets: an
-// addition counts 1 when it is made, 1/2 after a half-life, 1/4 after two. The score of
-// a key is the sum over its additions.
+// Trending tracks the k most frequent recent keys. It is a [TopK] with exponential decay: an event
+// has weight 1 when it occurs, 1/2 after one half-life, 1/4 after two, and so on. A key's score is
+// the total weight of its events.
 //
-// The true score of an item is between Score-Error and Score, and every key with a
-// score above [Trending.MinScore] is among the items. Rounding can violate these
-// bounds, by a factor of 1e-10 after a million additions of one key in a half-life.
+// An item's true score is between Score-Error and Score, and every key that scores above
+// [Trending.MinScore] is among the items. These bounds are subject to rounding, with a relative
+// error of 1e-10 after a million events for one key within a half-life.
 //
-// Additions may be late and in any order; each has the weight of its time. Scores refer
-// to the given time, or to the newest addition if that is later. Setting the clock back
-// does no harm. But if a clock was far ahead, later additions count for little until
-// that time or Reset. Times before 1823 or after 2262 count as the nearest time in
-// between.
+// Events may arrive late or out of order, and are weighted by their timestamps. Scores are
+// evaluated at the query time or the time of the newest event, whichever is later. A backward clock
+// jump is harmless. After a timestamp far in the future, however, new events carry little weight
+// until the clock catches up or Reset is called. Times are clamped to the years 1823 to 2262.
 //
-// Trending uses forward decay (Cormode, Shkapenyuk, Srivastava and Xu, ICDE 2009):
-// later additions weigh more, and a query divides by the weight of its time. So adding
-// costs little more than in a TopK, the order of keys does not change with time alone,
-// and a query does not read the counters. Once in 500 half-lives, all counters are
-// scaled.
+// Trending uses forward decay (Cormode, Shkapenyuk, Srivastava and Xu, ICDE 2009), which gives
+// newer events larger weights and normalizes at query time. As a result, Add costs little more than
+// in a TopK, the ranking does not change with time alone, and queries do not scan the counters. All
+// counters are rescaled once every 500 half-lives.
 //
-// Any number of goroutines may query a Trending while none changes it. The zero
-// Trending is empty, and you can decode into it. Adding to it panics: use
-// [NewTrending].
+// Concurrent reads are safe, but writes require exclusive access. The zero value is empty and can
+// be decoded into, but adding to it panics; use [NewTrending].
 type Trending struct {
-	nocopy.Guard // makes encoders refuse a copy
+	nocopy.Guard // makes encoders reject a copied value
 	trending
 }
 
@@ -61,9 +58,9 @@ type Trend struct {
 	Score, Error float64
 }
 
-// NewTrending returns an empty Trending for k items, 1 to 2^24. An addition counts half
-// after halfLife, which must be more than 0. NewTrending(100, time.Hour) takes 39 KiB
-// and the keys. The options WithCounters and WithSecret apply.
+// NewTrending returns an empty Trending that tracks k keys, where k is between 1 and 2^24. An
+// event's weight halves every halfLife, which must be positive. NewTrending accepts [WithCounters]
+// and [WithSecret].
 func NewTrending(k int, halfLife time.Duration, opts ...Option) (*Trending, error) {
 	c, err := newConfig("NewTrending", optCounters|optSecret, opts)
 	if err != nil {
@@ -82,28 +79,28 @@ func NewTrending(k int, halfLife time.Duration, opts ...Option) (*Trending, erro
 	}}, nil
 }
 
-// Add counts key once and returns an upper bound of its new score.
+// Add records one event for key and returns an upper bound on the key's new score.
 func (t *Trending) Add(key []byte) float64 { return addTrend(t, time.Now(), t.Hash(key), key) }
 
-// AddString is like Add for a string key.
+// AddString is like Add but takes a string key.
 func (t *Trending) AddString(key string) float64 {
 	return addTrend(t, time.Now(), t.HashString(key), key)
 }
 
-// AddHash is like Add for a key with the hash h. See [TopK.AddHash] for h.
+// AddHash is like Add but uses a precomputed hash. See [TopK.AddHash].
 func (t *Trending) AddHash(h uint64, key []byte) float64 { return addTrend(t, time.Now(), h, key) }
 
-// AddAt is like Add at the time now.
+// AddAt is like Add but uses now as the current time.
 func (t *Trending) AddAt(now time.Time, key []byte) float64 {
 	return addTrend(t, now, t.Hash(key), key)
 }
 
-// AddStringAt is like AddString at the time now.
+// AddStringAt is like AddString but uses now as the current time.
 func (t *Trending) AddStringAt(now time.Time, key string) float64 {
 	return addTrend(t, now, t.HashString(key), key)
 }
 
-// AddHashAt is like AddHash at the time now.
+// AddHashAt is like AddHash but uses now as the current time.
 func (t *Trending) AddHashAt(now time.Time, h uint64, key []byte) float64 {
 	return addTrend(t, now, h, key)
 }
@@ -165,46 +162,46 @@ func (t *Trending) weighs(h uint64) float64 {
 	return t.bound(spread(h))
 }
 
-// Score returns an upper bound of the score of key.
+// Score returns an upper bound on the score for key.
 func (t *Trending) Score(key []byte) float64 { return t.ScoreHashAt(time.Now(), t.Hash(key)) }
 
-// ScoreString is like Score for a string key.
+// ScoreString is like Score but takes a string key.
 func (t *Trending) ScoreString(key string) float64 {
 	return t.ScoreHashAt(time.Now(), t.HashString(key))
 }
 
-// ScoreHash is like Score for a key with the hash h. See AddHash for h.
+// ScoreHash is like Score but takes the key's hash. See AddHash.
 func (t *Trending) ScoreHash(h uint64) float64 { return t.ScoreHashAt(time.Now(), h) }
 
-// ScoreAt is like Score at the time now.
+// ScoreAt is like Score but uses now as the current time.
 func (t *Trending) ScoreAt(now time.Time, key []byte) float64 {
 	return t.ScoreHashAt(now, t.Hash(key))
 }
 
-// ScoreStringAt is like ScoreString at the time now.
+// ScoreStringAt is like ScoreString but uses now as the current time.
 func (t *Trending) ScoreStringAt(now time.Time, key string) float64 {
 	return t.ScoreHashAt(now, t.HashString(key))
 }
 
-// ScoreHashAt is like ScoreHash at the time now.
+// ScoreHashAt is like ScoreHash but uses now as the current time.
 func (t *Trending) ScoreHashAt(now time.Time, h uint64) float64 {
 	return t.scoreAt(panes.Nano(now), t.weighs(h))
 }
 
-// Contains reports whether key is among the items.
+// Contains reports whether key is currently in the top k.
 func (t *Trending) Contains(key []byte) bool { return t.find(t.Hash(key)) != nil }
 
-// ContainsString is like Contains for a string key.
+// ContainsString is like Contains but takes a string key.
 func (t *Trending) ContainsString(key string) bool { return t.find(t.HashString(key)) != nil }
 
-// ContainsHash is like Contains for a key with the hash h. See AddHash for h.
+// ContainsHash is like Contains but takes the key's hash. See AddHash.
 func (t *Trending) ContainsHash(h uint64) bool { return t.find(h) != nil }
 
-// Items yields the items, at most k, the largest score first and equal scores by key.
-// It sorts a copy, so you may change t during the loop.
+// Items returns an iterator over up to k items in descending order of score, with ties ordered by
+// key. It iterates over a sorted copy, so the loop body may modify t.
 func (t *Trending) Items() iter.Seq[Trend] { return t.ItemsAt(time.Now()) }
 
-// ItemsAt is like Items at the time now.
+// ItemsAt is like Items but uses now as the current time.
 func (t *Trending) ItemsAt(now time.Time) iter.Seq[Trend] {
 	ordered := slices.Clone(t.slots)
 	slices.SortFunc(ordered, func(a, b slot[float64]) int {
@@ -218,23 +215,23 @@ func (t *Trending) ItemsAt(now time.Time) iter.Seq[Trend] {
 	return slices.Values(items)
 }
 
-// MinScore returns an upper bound of the scores of all keys that are not among the
-// items. It is 0 until t has seen more than k keys.
+// MinScore returns an upper bound on the score of any key that Items omits. It is 0 until t has
+// seen more than k distinct keys.
 func (t *Trending) MinScore() float64 { return t.MinScoreAt(time.Now()) }
 
-// MinScoreAt is like MinScore at the time now.
+// MinScoreAt is like MinScore but uses now as the current time.
 func (t *Trending) MinScoreAt(now time.Time) float64 { return t.scoreAt(panes.Nano(now), t.rest) }
 
-// Total returns the sum of the scores of all keys.
+// Total returns the total score across all keys.
 func (t *Trending) Total() float64 { return t.TotalAt(time.Now()) }
 
-// TotalAt is like Total at the time now.
+// TotalAt is like Total but uses now as the current time.
 func (t *Trending) TotalAt(now time.Time) float64 { return t.scoreAt(panes.Nano(now), t.total) }
 
 // K returns the maximum number of items.
 func (t *Trending) K() int { return t.k }
 
-// HalfLife returns the time after which an addition counts half.
+// HalfLife returns the time it takes for an event's weight to halve.
 func (t *Trending) HalfLife() time.Duration { return time.Duration(t.halfLife) }
 
 // Clone returns an independent copy of t.
@@ -252,7 +249,7 @@ func (t *Trending) Equal(other *Trending) bool {
 		t.rest == other.rest && t.total == other.total && slices.Equal(t.cells, other.cells) && slices.Equal(t.sorted(), other.sorted())
 }
 
-// Reset removes all keys and times. t keeps its size, half-life and secret.
+// Reset clears all keys and timestamps, preserving the size, half-life and secret.
 func (t *Trending) Reset() {
 	t.reset()
 	clear(t.cells)

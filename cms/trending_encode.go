@@ -154,7 +154,7 @@ func parseTrend(b []byte) (item slot[float64], rest []byte, why string) {
 	return item, rest, why
 }
 
-// MarshalBinary returns the encoding of t. Its layout is described in
+// MarshalBinary returns the binary encoding of t. The format is documented at
 // https://github.com/distkit/distkit/blob/main/docs/formats.md.
 func (t *Trending) MarshalBinary() ([]byte, error) { return codec.Append((*trendEncoding)(t), nil) }
 
@@ -163,21 +163,21 @@ func (t *Trending) AppendBinary(b []byte) ([]byte, error) {
 	return codec.Append((*trendEncoding)(t), b)
 }
 
-// UnmarshalBinary replaces t with the value encoded in data. See
-// [Sketch.UnmarshalBinary] for the errors.
+// UnmarshalBinary replaces t with the value encoded in data. See [Sketch.UnmarshalBinary] for
+// possible errors.
 func (t *Trending) UnmarshalBinary(data []byte) error { return codec.Decode((*trendEncoding)(t), data) }
 
 // WriteTo writes the encoding of t to w.
 func (t *Trending) WriteTo(w io.Writer) (int64, error) { return codec.Write((*trendEncoding)(t), w) }
 
-// ReadFrom reads one encoding from r, and no byte after it. See [Sketch.ReadFrom] for the
-// errors.
+// ReadFrom decodes one value from r into t, without reading past its end. See [Sketch.ReadFrom] for
+// possible errors.
 func (t *Trending) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*trendEncoding)(t), r) }
 
-// MarshalText returns the binary form of t in base64. With it, encoding/json can encode t.
+// MarshalText returns the binary encoding as base64, for use with encoding/json.
 func (t *Trending) MarshalText() ([]byte, error) { return codec.MarshalText((*trendEncoding)(t)) }
 
-// UnmarshalText decodes the text of MarshalText, like UnmarshalBinary.
+// UnmarshalText is like UnmarshalBinary but decodes the output of MarshalText.
 func (t *Trending) UnmarshalText(text []byte) error {
 	return codec.UnmarshalText((*trendEncoding)(t), text)
 }

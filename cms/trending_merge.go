@@ -7,10 +7,11 @@ import (
 	"github.com/distkit/distkit/internal/invariants"
 )
 
-// Merge adds the additions of other to t. Both must have the same k, half-life, number
-// of counters and secret. Otherwise the error is [ErrIncompatible], and t is unchanged.
-// The bounds of all items, and MinScore, hold for both streams together. MinScore
-// becomes about the sum of both. The order of two operands does not matter.
+// Merge adds other's events to t. The item bounds and MinScore then hold for the combined stream,
+// and MinScore is roughly the sum of the two previous values. Merge is commutative.
+//
+// It returns [ErrIncompatible] and leaves t unchanged if k, the half-life, the number of counters
+// or the secret differs.
 func (t *Trending) Merge(other *Trending) error {
 	if t.k == 0 {
 		panic("cms: Merge into a zero Trending, make one with NewTrending")

@@ -10,28 +10,23 @@ import (
 	"github.com/distkit/distkit/internal/panes"
 )
 
-// Window counts how often keys were added recently, for example in the last hour. It is
-// a count-min sketch in which each counter is divided into panes of time. Panes have a
-// length of window/(panes-1). So a Window covers at least its duration, and at most one
-// pane more.
+// Window is a count-min sketch over a sliding time window, such as the last hour. Time is divided
+// into panes of length window/(panes-1), so counts cover the window's duration plus up to one pane.
+// Panes are aligned to the Unix epoch, which allows windows from different nodes to be merged.
 //
-// Panes begin at multiples of their length since the Unix epoch, so the windows of
-// several nodes merge pane by pane. A count is the sum, over the panes, of the smallest
-// counter in each, which is closer to the truth than the smallest sum.
+// A key's estimate is the sum of its per-pane minimums, which is tighter than the minimum of its
+// per-row sums. A counter's panes are contiguous in memory, so an operation touches one cache line
+// per row, as in a [Sketch]. Add clears expired panes incrementally, and no single call has to
+// clear every counter.
 //
-// The panes of a counter lie side by side, so a key costs one cache line in each row,
-// as in a [Sketch]. Each addition clears expired panes near its own counters. So no
-// addition has to clear all counters at once.
+// Updates and queries treat a time before the newest pane as falling in that pane, so a backward
+// clock jump loses no data. After a timestamp far in the future, however, the window stops sliding
+// until the clock catches up or Reset is called. Times are clamped to the years 1823 to 2262.
 //
-// A time before the newest pane counts as the newest pane, for additions and queries.
-// So setting the clock back loses nothing. But if a clock was far ahead, the window
-// stops until that time or Reset. Times before 1823 or after 2262 count as the nearest
-// time in between.
-//
-// Any number of goroutines may query a Window while none changes it. The zero Window is
-// empty, and you can decode into it. Adding to it panics: use [NewWindow].
+// Concurrent reads are safe, but writes require exclusive access. The zero value is empty and can
+// be decoded into, but adding to it panics; use [NewWindow].
 type Window struct {
-	nocopy.Guard // makes encoders refuse a copy
+	nocopy.Guard // makes encoders reject a copied value
 	slidingWindow
 }
 
@@ -59,9 +54,9 @@ const (
 	neighborhood = 16
 )
 
-// WithPanes sets the number of panes, 2 to 64. The default is 8. It applies to Window.
-// With more panes, the covered time is closer to the window, within 1/(n-1) of it, but
-// the window takes more memory.
+// WithPanes sets the number of panes in a Window, from 2 to 64. The default is 8. Counts cover up
+// to 1/(n-1) more than the window's duration, so more panes make expiration more precise at the
+// cost of memory.
 func WithPanes(n int) Option {
 	return func(c *config) {
 		c.panes = n
@@ -72,10 +67,10 @@ func WithPanes(n int) Option {
 	}
 }
 
-// NewWindow returns an empty Window over the last d > 0. The probability that an
-// estimate is more than epsilon times the total of the window above the truth is at
-// most delta. It takes the memory of New(epsilon, delta) for each pane. The options
-// WithPanes, WithWideCounters and WithSecret apply.
+// NewWindow returns an empty Window of duration d, which must be positive. It overcounts by more
+// than epsilon times the window's total count with probability at most delta. Each pane uses as
+// much memory as New(epsilon, delta). NewWindow accepts [WithPanes], [WithWideCounters] and
+// [WithSecret].
 func NewWindow(epsilon, delta float64, d time.Duration, opts ...Option) (*Window, error) {
 	c, err := newConfig("NewWindow", optPanes|optWide|optSecret, opts)
 	if err != nil {
@@ -107,50 +102,50 @@ func NewWindow(epsilon, delta float64, d time.Duration, opts ...Option) (*Window
 	return w, nil
 }
 
-// Add counts key once and returns its new estimate for the window.
+// Add increments the count for key and returns the new estimate for the window.
 func (w *Window) Add(key []byte) uint64 { return w.AddHashNAt(time.Now(), w.Hash(key), 1) }
 
-// AddString is like Add for a string key.
+// AddString is like Add but takes a string key.
 func (w *Window) AddString(key string) uint64 {
 	return w.AddHashNAt(time.Now(), w.HashString(key), 1)
 }
 
-// AddHash is like Add for a key with the hash h. See [Sketch.AddHash] for h.
+// AddHash is like Add but takes the key's hash. See [Sketch.AddHash].
 func (w *Window) AddHash(h uint64) uint64 { return w.AddHashNAt(time.Now(), h, 1) }
 
-// AddN counts key n times and returns its new estimate. It takes as long as Add.
+// AddN adds n to the count for key and returns the new estimate. Its cost does not depend on n.
 func (w *Window) AddN(key []byte, n uint64) uint64 { return w.AddHashNAt(time.Now(), w.Hash(key), n) }
 
-// AddStringN is like AddN for a string key.
+// AddStringN is like AddN but takes a string key.
 func (w *Window) AddStringN(key string, n uint64) uint64 {
 	return w.AddHashNAt(time.Now(), w.HashString(key), n)
 }
 
-// AddHashN is like AddN for a key with the hash h. See AddHash for h.
+// AddHashN is like AddN but takes the key's hash. See AddHash.
 func (w *Window) AddHashN(h, n uint64) uint64 { return w.AddHashNAt(time.Now(), h, n) }
 
-// AddAt is like Add at the time now.
+// AddAt is like Add but uses now as the current time.
 func (w *Window) AddAt(now time.Time, key []byte) uint64 { return w.AddHashNAt(now, w.Hash(key), 1) }
 
-// AddStringAt is like AddString at the time now.
+// AddStringAt is like AddString but uses now as the current time.
 func (w *Window) AddStringAt(now time.Time, key string) uint64 {
 	return w.AddHashNAt(now, w.HashString(key), 1)
 }
 
-// AddHashAt is like AddHash at the time now.
+// AddHashAt is like AddHash but uses now as the current time.
 func (w *Window) AddHashAt(now time.Time, h uint64) uint64 { return w.AddHashNAt(now, h, 1) }
 
-// AddNAt is like AddN at the time now.
+// AddNAt is like AddN but uses now as the current time.
 func (w *Window) AddNAt(now time.Time, key []byte, n uint64) uint64 {
 	return w.AddHashNAt(now, w.Hash(key), n)
 }
 
-// AddStringNAt is like AddStringN at the time now.
+// AddStringNAt is like AddStringN but uses now as the current time.
 func (w *Window) AddStringNAt(now time.Time, key string, n uint64) uint64 {
 	return w.AddHashNAt(now, w.HashString(key), n)
 }
 
-// AddHashNAt is like AddHashN at the time now.
+// AddHashNAt is like AddHashN but uses now as the current time.
 func (w *Window) AddHashNAt(now time.Time, h, n uint64) uint64 {
 	if w.width == 0 {
 		panic("cms: Add to a zero Window, make one with NewWindow")
@@ -170,27 +165,27 @@ func (w *Window) AddHashNAt(now time.Time, h, n uint64) uint64 {
 	return addPanes(w, w.narrow, x, g, narrowed[uint32](n))
 }
 
-// Count returns an estimate of how often key was added during the window. It is never
-// too low, and with probability 1-Delta at most ErrorBound too high. Delta is e^-Depth.
+// Count returns the estimated count for key within the window. It never undercounts, and overcounts
+// by at most ErrorBound with probability 1 - e^-Depth.
 func (w *Window) Count(key []byte) uint64 { return w.CountHashAt(time.Now(), w.Hash(key)) }
 
-// CountString is like Count for a string key.
+// CountString is like Count but takes a string key.
 func (w *Window) CountString(key string) uint64 {
 	return w.CountHashAt(time.Now(), w.HashString(key))
 }
 
-// CountHash is like Count for a key with the hash h. See AddHash for h.
+// CountHash is like Count but takes the key's hash. See AddHash.
 func (w *Window) CountHash(h uint64) uint64 { return w.CountHashAt(time.Now(), h) }
 
-// CountAt is like Count at the time now.
+// CountAt is like Count but uses now as the current time.
 func (w *Window) CountAt(now time.Time, key []byte) uint64 { return w.CountHashAt(now, w.Hash(key)) }
 
-// CountStringAt is like CountString at the time now.
+// CountStringAt is like CountString but uses now as the current time.
 func (w *Window) CountStringAt(now time.Time, key string) uint64 {
 	return w.CountHashAt(now, w.HashString(key))
 }
 
-// CountHashAt is like CountHash at the time now.
+// CountHashAt is like CountHash but uses now as the current time.
 func (w *Window) CountHashAt(now time.Time, h uint64) uint64 {
 	if w.width == 0 {
 		return 0
@@ -202,10 +197,10 @@ func (w *Window) CountHashAt(now time.Time, h uint64) uint64 {
 	return countPanes(w, w.narrow, x, g, w.over(panes.Nano(now)))
 }
 
-// Total returns the number of additions of all keys in the window.
+// Total returns the total count across all keys in the window.
 func (w *Window) Total() uint64 { return w.TotalAt(time.Now()) }
 
-// TotalAt is like Total at the time now.
+// TotalAt is like Total but uses now as the current time.
 func (w *Window) TotalAt(now time.Time) (total uint64) {
 	if w.width == 0 {
 		return 0
@@ -216,20 +211,20 @@ func (w *Window) TotalAt(now time.Time) (total uint64) {
 	return total
 }
 
-// ErrorBound returns e/width times Total, rounded up. With probability 1-Delta, an
-// estimate is at most that much above the truth.
+// ErrorBound returns e/Width times Total, rounded up. An estimate overcounts by at most this amount
+// with probability 1 - e^-Depth.
 func (w *Window) ErrorBound() uint64 { return w.ErrorBoundAt(time.Now()) }
 
-// ErrorBoundAt is like ErrorBound at the time now.
+// ErrorBoundAt is like ErrorBound but uses now as the current time.
 func (w *Window) ErrorBoundAt(now time.Time) uint64 { return errorBound(w.width, w.TotalAt(now)) }
 
-// Width returns the number of counters in a row, for each pane.
+// Width returns the number of counters per row in each pane.
 func (w *Window) Width() int { return int(w.width) }
 
 // Depth returns the number of rows.
 func (w *Window) Depth() int { return int(w.depth) }
 
-// Window returns the shortest duration that the counts cover.
+// Window returns the window's duration, which is the minimum period that counts cover.
 func (w *Window) Window() time.Duration { return w.window }
 
 // Panes returns the number of panes.
@@ -243,7 +238,7 @@ func (w *Window) Clone() *Window {
 	return c
 }
 
-// Reset sets all counts to 0 and forgets all times. w keeps its size and secret.
+// Reset clears all counts and timestamps, preserving the size and secret.
 func (w *Window) Reset() {
 	clear(w.narrow)
 	clear(w.wide)

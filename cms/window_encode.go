@@ -146,32 +146,30 @@ func (w *Window) resume(pane int64) error {
 	return nil
 }
 
-// MarshalBinary returns the encoding of w. Its layout is described in
+// MarshalBinary returns the binary encoding of w. The format is documented at
 // https://github.com/distkit/distkit/blob/main/docs/formats.md.
 func (w *Window) MarshalBinary() ([]byte, error) { return codec.Append((*windowEncoding)(w), nil) }
 
 // AppendBinary appends the encoding of w to b.
 func (w *Window) AppendBinary(b []byte) ([]byte, error) { return codec.Append((*windowEncoding)(w), b) }
 
-// UnmarshalBinary replaces w with the window encoded in data. See
-// [Sketch.UnmarshalBinary] for the errors.
+// UnmarshalBinary replaces w with the window encoded in data. See [Sketch.UnmarshalBinary] for
+// possible errors.
 func (w *Window) UnmarshalBinary(data []byte) error { return codec.Decode((*windowEncoding)(w), data) }
 
-// WriteTo writes the encoding of w to dst. It holds a second copy in memory only if panes
-// have expired.
+// WriteTo writes the encoding of w to dst. It buffers a full copy only if panes have expired.
 func (w *Window) WriteTo(dst io.Writer) (int64, error) {
 	return codec.Stream((*windowEncoding)(w), dst)
 }
 
-// ReadFrom reads one encoding from r, and no byte after it. See [Sketch.ReadFrom] for the
-// errors.
+// ReadFrom decodes one value from r into w, without reading past its end. See [Sketch.ReadFrom] for
+// possible errors.
 func (w *Window) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*windowEncoding)(w), r) }
 
-// MarshalText returns the binary form of w in base64. With it, encoding/json can encode a
-// window.
+// MarshalText returns the binary encoding as base64, for use with encoding/json.
 func (w *Window) MarshalText() ([]byte, error) { return codec.MarshalText((*windowEncoding)(w)) }
 
-// UnmarshalText decodes the text of MarshalText, like UnmarshalBinary.
+// UnmarshalText is like UnmarshalBinary but decodes the output of MarshalText.
 func (w *Window) UnmarshalText(text []byte) error {
 	return codec.UnmarshalText((*windowEncoding)(w), text)
 }

@@ -7,10 +7,11 @@ import (
 	"github.com/distkit/distkit/internal/invariants"
 )
 
-// Merge adds the counts of other to w. Both must have the same size, window, number of
-// panes, counters and secret. Otherwise the error is [ErrIncompatible], and w is
-// unchanged. The result equals a single window of both streams. Panes that have expired
-// at the time of the newest pane of either are removed.
+// Merge adds other's counts to w. The result is identical to a single window over both streams: it
+// advances to the newest pane in either window and drops panes that have expired by then.
+//
+// It returns [ErrIncompatible] and leaves w unchanged if the dimensions, durations, pane counts,
+// counter sizes or secrets differ.
 func (w *Window) Merge(other *Window) error {
 	if w.width == 0 {
 		panic("cms: Merge into a zero Window, make one with NewWindow")
@@ -70,8 +71,8 @@ func (w *Window) settled() *Window {
 	return c
 }
 
-// Equal reports whether w and other have the same size, window, panes, counters, secret
-// and counts at the time of their newest additions.
+// Equal reports whether w and other have the same dimensions, duration, panes, counter size and
+// secret, and the same counts as of their newest events.
 func (w *Window) Equal(other *Window) bool {
 	if other == nil || w.width != other.width || w.depth != other.depth || w.panes != other.panes || w.window != other.window ||
 		(w.wide != nil) != (other.wide != nil) || w.clock != other.clock || !w.keys.Same(other.keys) || !slices.Equal(w.totals, other.totals) {
