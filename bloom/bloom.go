@@ -11,28 +11,29 @@ import (
 	"github.com/distkit/distkit/internal/options"
 )
 
-// ErrCorrupt means that the bytes are not a valid encoding of the type: they are damaged,
-// truncated, too long, or of another type. All packages of distkit share this value.
+// ErrCorrupt is returned when encoded data is corrupt, truncated, too long or of the wrong type.
+// All distkit packages share this value.
 var ErrCorrupt = codec.ErrCorrupt
 
-// ErrNewerVersion means that the encoding is valid, but only a newer release can read its
-// layout. All packages of distkit share this value.
+// ErrNewerVersion is returned when encoded data is valid but its format requires a newer release.
+// All distkit packages share this value.
 var ErrNewerVersion = codec.ErrNewerVersion
 
-// ErrIncompatible means that two valid values do not match: filters with different
-// sizes, layouts or secrets in Merge, or an encoding that was made with another secret or
-// exceeds the receiver's WithMaxBytes. All packages of distkit share this value.
+// ErrIncompatible is returned when two valid values cannot be combined: when merging filters with
+// different sizes, layouts or secrets, or decoding a filter that was written with a different
+// secret or exceeds the receiver's [WithMaxBytes] limit. All distkit packages share this value.
 var ErrIncompatible = codec.ErrIncompatible
 
-// Option configures a constructor. Each option lists the types that it applies to.
-// Passing it to another constructor is an error.
+// An Option configures a constructor. Each option documents the types it applies to; other
+// constructors return an error if given that option.
 type Option func(*config)
 
-// WithSecret hashes keys with SipHash-2-4 under the secret instead of XXH64. It applies
-// to all types, but not to NewParquet. Use it if untrusted clients choose the keys,
-// because they can invert XXH64 to fill or deceive a filter. It costs about 10 ns for
-// each key. Encodings never contain the secret, and only a receiver with the same secret
-// can decode them. A distkit.Secret fits.
+// WithSecret hashes keys with SipHash-2-4, keyed by secret, instead of the faster XXH64. Use it if
+// keys come from untrusted clients, who could otherwise craft keys that saturate the filter or
+// cause false positives. It applies to all types, but not to [NewParquet].
+//
+// The secret, typically a distkit.Secret, is never serialized. Decoding requires a receiver with
+// the same secret.
 func WithSecret(secret [16]byte) Option {
 	return func(c *config) {
 		c.keys = hash64.NewKeyed(&secret)
@@ -40,9 +41,9 @@ func WithSecret(secret [16]byte) Option {
 	}
 }
 
-// WithMaxBytes limits the memory of a filter to n > 0 bytes. Creating, growing or
-// decoding a larger filter fails. A receiver keeps its limit when it decodes. It
-// applies to all types except View. By default only the type's own limit applies.
+// WithMaxBytes limits a filter to n bytes, where n must be positive. Creating, growing or decoding
+// a filter beyond the limit fails, and decoding preserves the receiver's limit. By default, only
+// the type's maximum size is enforced. It applies to all types except View.
 func WithMaxBytes(n uint64) Option {
 	return func(c *config) {
 		c.limit = n
@@ -53,9 +54,9 @@ func WithMaxBytes(n uint64) Option {
 	}
 }
 
-// WithPowerOfTwo rounds the number of 32-byte blocks up to a power of two. Some readers
-// of Parquet files require that (ClickHouse, Arrow C++, Velox). It costs up to twice
-// the memory. It applies to Filter and Concurrent.
+// WithPowerOfTwo rounds the number of 32-byte blocks up to a power of two, as some Parquet readers
+// require (ClickHouse, Arrow C++, Velox). This can double memory use. It applies to Filter and
+// Concurrent.
 func WithPowerOfTwo() Option {
 	return func(c *config) {
 		c.powerOfTwo = true
@@ -96,11 +97,11 @@ type keyed struct {
 	limit uint64       // the most memory that the filter may take, in bytes; 0 for no limit
 }
 
-// Hash returns the hash of key to pass to AddHash and ContainsHash: distkit.Hash(key),
-// or the secret's Hash if there is a secret.
+// Hash returns the hash of key for use with AddHash and ContainsHash. It is distkit.Hash(key), or
+// the keyed hash if [WithSecret] is set.
 func (k keyed) Hash(key []byte) uint64 { return k.keys.Hash(key) }
 
-// HashString is like Hash for a string key.
+// HashString is like Hash but takes a string key.
 func (k keyed) HashString(key string) uint64 { return k.keys.HashString(key) }
 
 // fits returns an error if bytes exceeds the limit of WithMaxBytes, or the address

@@ -12,22 +12,18 @@ import (
 	"github.com/distkit/distkit/internal/nocopy"
 )
 
-// Classic is the textbook Bloom filter (Bloom 1970): each key sets k of m bits,
-// anywhere in the filter. It is the smallest filter that keys can be added to, with 9.6
-// bits a key at 1 %, and it reaches rates down to 1e-10. But an operation touches up to
-// k cache lines, where a [Filter] touches one.
+// Classic is the textbook Bloom filter (Bloom 1970), in which each key sets k bits anywhere in an
+// m-bit array. It is the smallest mutable filter in this package and supports false-positive rates
+// down to 1e-10. However, an operation touches up to k cache lines, compared with one for [Filter].
 //
-// NewClassic uses the best k, m/n ln 2, which sets about half of the bits. With a
-// larger k, the filter would fill up faster than the additional bits help to tell keys
-// apart.
-//
-// The k positions come from a single 64-bit hash by enhanced double hashing (Dillinger
+// It uses the optimal k, (m/n) ln 2, at which about half the bits are set when the filter is at
+// capacity. The k positions are derived from one 64-bit hash by enhanced double hashing (Dillinger
 // and Manolios 2004) on two full words.
 //
-// Any number of goroutines may query a Classic while none adds to it. The zero Classic
-// is empty, and adding to it panics: use [NewClassic].
+// Concurrent reads are safe, but writes require exclusive access. The zero value is empty, and
+// adding to it panics; use [NewClassic].
 type Classic struct {
-	nocopy.Guard // makes encoders refuse a copy
+	nocopy.Guard // makes encoders reject a copied value
 	classic
 }
 
@@ -46,10 +42,9 @@ const (
 	maxClassicK    = 64
 )
 
-// NewClassic returns an empty Classic for n >= 1 keys. Its false-positive rate is p,
-// 1e-10 <= p < 1, once all n keys are in. It needs about 1.44 log2(1/p) bits a key, and
-// up to 20 KiB more if n is small and p is below 1e-5. The options WithSecret and
-// WithMaxBytes apply.
+// NewClassic returns an empty Classic sized for n keys at false-positive rate p. n must be at least
+// 1, and p must be in [1e-10, 1). The filter uses about 1.44 log2(1/p) bits per key, plus up to 20
+// KiB if n is small and p is below 1e-5. NewClassic accepts [WithSecret] and [WithMaxBytes].
 func NewClassic(n uint64, p float64, opts ...Option) (*Classic, error) {
 	c, err := newConfig("NewClassic", optSecret|optMaxBytes, opts)
 	if err != nil {
@@ -142,17 +137,17 @@ func classicFit(n, p float64) (m float64, k int) {
 // probe returns the positions of the key with the hash h.
 func (c *Classic) probe(h uint64) hash64.Probe { return hash64.Start(hash64.Mix(h, saltBloom)) }
 
-// Add adds key and reports whether it was new. False is wrong at the false-positive rate.
+// Add adds key and reports whether it was new. It returns false if key was already added or is a
+// false positive.
 func (c *Classic) Add(key []byte) bool { return c.AddHash(c.Hash(key)) }
 
-// AddString is like Add for a string key.
+// AddString is like Add but takes a string key.
 func (c *Classic) AddString(key string) bool { return c.AddHash(c.HashString(key)) }
 
-// AddHash is like Add for a key with the hash h: distkit.Hash(key), or any other 64-bit
-// value that differs for different keys, such as an integer id.
+// AddHash is like Add but takes the key's hash. h can be distkit.Hash(key) or any other 64-bit
+// value that identifies the key, such as an integer ID.
 //
-// Always use the same form for a key: AddHash(42) and AddString("42") add two different
-// keys.
+// Identify each key consistently: AddHash(42) and AddString("42") refer to different keys.
 func (c *Classic) AddHash(h uint64) bool {
 	if invariants.Enabled {
 		defer c.checkChange(h)
@@ -171,15 +166,15 @@ func (c *Classic) AddHash(h uint64) bool {
 	return missing != 0
 }
 
-// Contains reports whether key was added. False is always correct; true may be a false
-// positive.
+// Contains reports whether key may be in the filter. False positives are possible, but false
+// negatives are not.
 func (c *Classic) Contains(key []byte) bool { return c.ContainsHash(c.Hash(key)) }
 
-// ContainsString is like Contains for a string key.
+// ContainsString is like Contains but takes a string key.
 func (c *Classic) ContainsString(key string) bool { return c.ContainsHash(c.HashString(key)) }
 
-// ContainsHash is like Contains for a key with the hash h. See AddHash for h. It loads
-// four words at a time, so that their cache misses overlap.
+// ContainsHash is like Contains but takes the key's hash. See AddHash. It loads four words at a
+// time to overlap cache misses.
 func (c *Classic) ContainsHash(h uint64) bool {
 	if c.m == 0 {
 		return false
@@ -209,8 +204,8 @@ func (c *Classic) AddHashes(hs []uint64) {
 	}
 }
 
-// ContainsHashes sets out[i] to ContainsHash(hs[i]) for each i, up to the length of the
-// shorter slice. It returns how many results are true.
+// ContainsHashes sets out[i] to ContainsHash(hs[i]), stopping at the end of the shorter slice, and
+// returns the number of true results.
 func (c *Classic) ContainsHashes(out []bool, hs []uint64) (present int) {
 	for i := range min(len(out), len(hs)) {
 		out[i] = c.ContainsHash(hs[i])
@@ -221,8 +216,9 @@ func (c *Classic) ContainsHashes(out []bool, hs []uint64) (present int) {
 	return present
 }
 
-// Merge adds all keys of other to c. Both must have the same size, K and secret.
-// Otherwise the error is [ErrIncompatible], and c is unchanged.
+// Merge adds the keys in other to c. It does not grow c, so size both filters for the combined
+// number of keys. It returns [ErrIncompatible] and leaves c unchanged if the size, K or secret
+// differs.
 func (c *Classic) Merge(other *Classic) error {
 	if invariants.Enabled {
 		defer c.checkInvariants()
@@ -255,8 +251,8 @@ func (c *Classic) ones() float64 {
 	return float64(n)
 }
 
-// EstimatedCount estimates the number of different keys in c from its bits (Swamidass
-// and Baldi 2007). It reads all bits.
+// EstimatedCount estimates the number of distinct keys in c (Swamidass and Baldi 2007). It scans
+// the entire filter.
 func (c *Classic) EstimatedCount() float64 {
 	if c.m == 0 {
 		return 0
@@ -265,9 +261,8 @@ func (c *Classic) EstimatedCount() float64 {
 	return m / float64(c.k) * math.Log(m/max(m-c.ones(), 1))
 }
 
-// EstimatedFPR returns the present false-positive rate, computed from the bits that are
-// set. It reads all bits. The computation assumes that the k positions of a key are
-// independent. They are not quite, which adds up to 4/K^4 divided by the number of
+// EstimatedFPR scans the filter and returns its current false-positive rate. It treats a key's k
+// positions as independent, so the true rate can be higher by up to 4/K^4 divided by the number of
 // keys.
 func (c *Classic) EstimatedFPR() float64 {
 	if c.m == 0 {
@@ -288,14 +283,14 @@ func (c *Classic) Equal(other *Classic) bool {
 	return other != nil && c.k == other.k && c.keys.Same(other.keys) && slices.Equal(c.words, other.words)
 }
 
-// Reset removes all keys. c keeps its size.
+// Reset removes all keys without changing the size of the filter.
 func (c *Classic) Reset() {
 	c.past = history{}
 	clear(c.words)
 }
 
-// Bits returns the number of bits of the filter.
+// Bits returns the number of bits in the filter.
 func (c *Classic) Bits() uint64 { return c.m }
 
-// SizeBytes returns the size of the bits in bytes.
+// SizeBytes returns the size of the bit array in bytes.
 func (c *Classic) SizeBytes() int { return 8 * cap(c.words) }

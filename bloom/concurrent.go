@@ -8,20 +8,20 @@ import (
 	"github.com/distkit/distkit/internal/nocopy"
 )
 
-// Concurrent is a [Filter] that any number of goroutines may query and change at the
-// same time. It needs no locks. A key is found as soon as its Add has returned.
-// Queries, and adding a key that is present already, cost as much as in a Filter. A new
-// key costs four atomic operations. To store a Concurrent, encode its Snapshot.
+// Concurrent is a lock-free [Filter] that is safe for concurrent use by multiple goroutines. A key
+// is visible as soon as Add returns. Looking up a key or adding an existing one costs the same as
+// in a Filter; adding a new key takes four atomic operations. To serialize a Concurrent, encode its
+// Snapshot.
 //
-// The zero Concurrent is empty, and adding to it panics: use [NewConcurrent].
+// The zero value is empty, and adding to it panics; use [NewConcurrent].
 type Concurrent struct {
 	nocopy.ConcurrentGuard // makes encoders return an error instead of {}
 	blocks
 	keyed
 }
 
-// NewConcurrent returns an empty filter for n keys at a false-positive rate of p.
-// Limits, size and options are those of [New].
+// NewConcurrent returns an empty Concurrent sized for n keys at false-positive rate p. See [New]
+// for the valid ranges, options and memory use.
 func NewConcurrent(n uint64, p float64, opts ...Option) (*Concurrent, error) {
 	c, err := newConfig("NewConcurrent", optSecret|optMaxBytes|optPowerOfTwo, opts)
 	if err != nil {
@@ -34,14 +34,14 @@ func NewConcurrent(n uint64, p float64, opts ...Option) (*Concurrent, error) {
 	return &Concurrent{blocks: f.blocks, keyed: f.keyed}, nil
 }
 
-// Add adds key and reports whether it was new. If several goroutines add the same key
-// at the same time, at least one of them gets true.
+// Add adds key and reports whether it was new. If several goroutines race to add the same new key,
+// Add returns true to at least one of them.
 func (c *Concurrent) Add(key []byte) bool { return c.AddHash(c.Hash(key)) }
 
-// AddString is like Add for a string key.
+// AddString is like Add but takes a string key.
 func (c *Concurrent) AddString(key string) bool { return c.AddHash(c.HashString(key)) }
 
-// AddHash is like Add for a key with the hash h. See [Filter.AddHash] for h.
+// AddHash is like Add but takes the key's hash. See [Filter.AddHash].
 func (c *Concurrent) AddHash(h uint64) bool {
 	if invariants.Enabled {
 		defer c.checkChange(h)
@@ -77,27 +77,30 @@ func (c *Concurrent) AddHashes(hs []uint64) {
 	}
 }
 
-// Contains reports whether key was added. False means that no Add of key has returned
-// yet; true may be a false positive.
+// Contains reports whether key may be in the filter. It can report a false positive, but never
+// returns false once an Add for key has returned.
 func (c *Concurrent) Contains(key []byte) bool { return c.ContainsHash(c.Hash(key)) }
 
-// ContainsString is like Contains for a string key.
+// ContainsString is like Contains but takes a string key.
 func (c *Concurrent) ContainsString(key string) bool { return c.ContainsHash(c.HashString(key)) }
 
-// ContainsHash is like Contains for a key with the hash h. See AddHash for h.
+// ContainsHash is like Contains but takes the key's hash. See AddHash.
 func (c *Concurrent) ContainsHash(h uint64) bool { return containsShared(&c.blocks, h) }
 
-// ContainsHashes sets out[i] to ContainsHash(hs[i]) for each i, up to the length of the
-// shorter slice. It returns how many results are true. It prefetches memory, so it is
-// faster than single calls.
+// ContainsHashes sets out[i] to ContainsHash(hs[i]), stopping at the end of the shorter slice, and
+// returns the number of true results. It prefetches memory, which makes it faster than individual
+// calls.
 func (c *Concurrent) ContainsHashes(out []bool, hs []uint64) int {
 	n := min(len(out), len(hs))
 	return containsSharedBatch(&c.blocks, out[:n], hs[:n])
 }
 
-// Merge adds all keys of other to c. other must not change during the call. Its size
-// must be that of c or a multiple of it. If size, secret or layout do not match, the
-// error is [ErrIncompatible] and c is unchanged.
+// Merge adds the keys in other to c. The size of other must equal, or be a multiple of, the size of
+// c, and other must not be modified during the call. Merge does not grow c, so size it for the
+// combined number of keys.
+//
+// It returns [ErrIncompatible] and leaves c unchanged if the sizes, secrets or layouts are
+// incompatible.
 func (c *Concurrent) Merge(other *Filter) error {
 	if len(c.words) == 0 {
 		panic("bloom: Merge into a zero Concurrent, make one with NewConcurrent")
@@ -118,8 +121,8 @@ func (c *Concurrent) Merge(other *Filter) error {
 	return nil
 }
 
-// Snapshot returns a Filter with all keys that were added before the call. It may also
-// have some of the keys that are added during the call.
+// Snapshot returns a Filter containing every key added before the call. Keys added concurrently may
+// or may not be included.
 func (c *Concurrent) Snapshot() *Filter {
 	f := &Filter{filter: filter{blocks: blocks{make([]uint64, len(c.words)), c.raw}, keyed: c.keyed}}
 	for i := range f.words {
@@ -134,11 +137,11 @@ func (c *Concurrent) Snapshot() *Filter {
 // Bits returns the number of bits in the filter, a multiple of 256.
 func (c *Concurrent) Bits() uint64 { return 64 * uint64(len(c.words)) }
 
-// SizeBytes returns the size of the bits in bytes.
+// SizeBytes returns the size of the bit array in bytes.
 func (c *Concurrent) SizeBytes() int { return 8 * cap(c.words) }
 
-// EstimatedCount estimates the number of different keys. See [Filter.EstimatedCount].
+// EstimatedCount estimates the number of distinct keys. See [Filter.EstimatedCount].
 func (c *Concurrent) EstimatedCount() float64 { return blocksCount(c.words) }
 
-// EstimatedFPR returns the present false-positive rate. See [Filter.EstimatedFPR].
+// EstimatedFPR returns the current false-positive rate. See [Filter.EstimatedFPR].
 func (c *Concurrent) EstimatedFPR() float64 { return foldedRate(c.words, 1, 1) }

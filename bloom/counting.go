@@ -12,19 +12,17 @@ import (
 	"github.com/distkit/distkit/internal/nocopy"
 )
 
-// Counting is a filter from which you can remove keys (Fan et al. 1998). It has blocks
-// like a [Filter]. A key is counted in eight counters of four bits, one in each word of
-// a cache line. It needs 45.8 bits a key at 1 % and 78 at 0.1 %.
+// Counting is a Bloom filter that supports removal (Fan et al. 1998). Like [Filter], it is divided
+// into blocks: each key maps to eight 4-bit counters, one per word of a cache line.
 //
-// Remove only keys that you added. If a key was never added but is a false positive,
-// removing it lowers the counts of other keys, which may then be missing. A counter
-// that reaches 15 stays there. So a key that was added more than 14 times may remain in
-// the filter forever, but no other key is lost by that.
+// Remove only keys that were added. Removing a false positive decrements other keys' counters and
+// can cause false negatives. Counters saturate permanently at 15, so a key added more than 14 times
+// may become impossible to remove, but saturation never causes false negatives.
 //
-// Any number of goroutines may query a Counting while none changes it. The zero
-// Counting is empty, and adding to it panics: use [NewCounting].
+// Concurrent reads are safe, but writes require exclusive access. The zero value is empty, and
+// adding to it panics; use [NewCounting].
 type Counting struct {
-	nocopy.Guard // makes encoders refuse a copy
+	nocopy.Guard // makes encoders reject a copied value
 	counting
 }
 
@@ -43,8 +41,8 @@ const (
 	counterMax   = 15
 )
 
-// NewCounting returns an empty Counting for n >= 1 keys. Its false-positive rate is p,
-// 1e-6 <= p < 1, while n keys are in it. The options WithSecret and WithMaxBytes apply.
+// NewCounting returns an empty Counting sized to hold n keys at false-positive rate p. n must be at
+// least 1, and p must be in [1e-6, 1). NewCounting accepts [WithSecret] and [WithMaxBytes].
 func NewCounting(n uint64, p float64, opts ...Option) (*Counting, error) {
 	c, err := newConfig("NewCounting", optSecret|optMaxBytes, opts)
 	if err != nil {
@@ -86,18 +84,17 @@ func counter(word uint64, x, salt uint32) uint64 { return word >> (x * salt >> 2
 
 var counterSalts = [lineWords]uint32{salt0, salt1, salt2, salt3, salt4, salt5, salt6, salt7}
 
-// Add counts key once more and reports whether it was new. False may be a false
-// positive.
+// Add increments the count for key and reports whether the key was new. It returns false if key was
+// already present or is a false positive.
 func (c *Counting) Add(key []byte) bool { return c.AddHash(c.Hash(key)) }
 
-// AddString is like Add for a string key.
+// AddString is like Add but takes a string key.
 func (c *Counting) AddString(key string) bool { return c.AddHash(c.HashString(key)) }
 
-// AddHash is like Add for a key with the hash h: distkit.Hash(key), or any other 64-bit
-// value that differs for different keys, such as an integer id.
+// AddHash is like Add but takes the key's hash. h can be distkit.Hash(key) or any other 64-bit
+// value that identifies the key, such as an integer ID.
 //
-// Always use the same form for a key: AddHash(42) and AddString("42") add two different
-// keys.
+// Identify each key consistently: AddHash(42) and AddString("42") refer to different keys.
 func (c *Counting) AddHash(h uint64) bool {
 	if invariants.Enabled {
 		defer c.checkChange(h)
@@ -117,14 +114,14 @@ func (c *Counting) AddHash(h uint64) bool {
 	return fresh
 }
 
-// Remove undoes one Add of key and reports whether it did. It changes nothing if the
-// filter does not contain key. Remove only keys that you added.
+// Remove undoes one Add for key and returns true. If the filter does not contain key, it does
+// nothing and returns false. Remove only keys that were added.
 func (c *Counting) Remove(key []byte) bool { return c.RemoveHash(c.Hash(key)) }
 
-// RemoveString is like Remove for a string key.
+// RemoveString is like Remove but takes a string key.
 func (c *Counting) RemoveString(key string) bool { return c.RemoveHash(c.HashString(key)) }
 
-// RemoveHash is like Remove for a key with the hash h. See AddHash for h.
+// RemoveHash is like Remove but takes the key's hash. See AddHash.
 func (c *Counting) RemoveHash(h uint64) bool {
 	if invariants.Enabled {
 		defer c.checkChange(h)
@@ -142,14 +139,14 @@ func (c *Counting) RemoveHash(h uint64) bool {
 	return true
 }
 
-// Count returns an upper bound for how many times key is in the filter: 0 to 14, or 15
-// for more. 0 is always correct.
+// Count returns an upper bound on the count for key, saturating at 15. A result of 0 means that key
+// is definitely absent.
 func (c *Counting) Count(key []byte) int { return c.CountHash(c.Hash(key)) }
 
-// CountString is like Count for a string key.
+// CountString is like Count but takes a string key.
 func (c *Counting) CountString(key string) int { return c.CountHash(c.HashString(key)) }
 
-// CountHash is like Count for a key with the hash h. See AddHash for h.
+// CountHash is like Count but takes the key's hash. See AddHash.
 func (c *Counting) CountHash(h uint64) int {
 	if len(c.words) == 0 {
 		return 0
@@ -163,14 +160,14 @@ func (c *Counting) CountHash(h uint64) int {
 	))
 }
 
-// Contains reports whether key is in the filter. False is always correct; true may be a
-// false positive.
+// Contains reports whether key may be in the filter. False positives are possible, but false
+// negatives are not.
 func (c *Counting) Contains(key []byte) bool { return c.CountHash(c.Hash(key)) > 0 }
 
-// ContainsString is like Contains for a string key.
+// ContainsString is like Contains but takes a string key.
 func (c *Counting) ContainsString(key string) bool { return c.CountHash(c.HashString(key)) > 0 }
 
-// ContainsHash is like Contains for a key with the hash h. See AddHash for h.
+// ContainsHash is like Contains but takes the key's hash. See AddHash.
 func (c *Counting) ContainsHash(h uint64) bool { return c.CountHash(h) > 0 }
 
 // AddHashes calls AddHash for every hash in hs.
@@ -180,8 +177,8 @@ func (c *Counting) AddHashes(hs []uint64) {
 	}
 }
 
-// ContainsHashes sets out[i] to ContainsHash(hs[i]) for each i, up to the length of the
-// shorter slice. It returns how many results are true.
+// ContainsHashes sets out[i] to ContainsHash(hs[i]), stopping at the end of the shorter slice, and
+// returns the number of true results.
 func (c *Counting) ContainsHashes(out []bool, hs []uint64) (present int) {
 	for i := range min(len(out), len(hs)) {
 		out[i] = c.ContainsHash(hs[i])
@@ -192,8 +189,8 @@ func (c *Counting) ContainsHashes(out []bool, hs []uint64) (present int) {
 	return present
 }
 
-// Merge adds the counts of other to those of c. Both must have the same size and
-// secret. Otherwise the error is [ErrIncompatible], and c is unchanged.
+// Merge adds other's counts to c. It does not grow c, so size both filters for the combined number
+// of keys. It returns [ErrIncompatible] and leaves c unchanged if the sizes or secrets differ.
 func (c *Counting) Merge(other *Counting) error {
 	if invariants.Enabled {
 		defer c.checkInvariants()
@@ -225,8 +222,8 @@ func taken(w uint64) uint64 {
 	return (w | w>>1) & counterOnes
 }
 
-// EstimatedCount estimates the number of different keys in c from its counters. See
-// [Filter.EstimatedCount]. It reads all counters.
+// EstimatedCount estimates the number of distinct keys in c by scanning all counters. See
+// [Filter.EstimatedCount].
 func (c *Counting) EstimatedCount() float64 {
 	if len(c.words) == 0 {
 		return 0
@@ -239,8 +236,7 @@ func (c *Counting) EstimatedCount() float64 {
 	return float64(total) / lineWords * math.Log(float64(total)/float64(max(free, 1)))
 }
 
-// EstimatedFPR returns the present false-positive rate, computed from the counters. It
-// reads all of them.
+// EstimatedFPR scans the filter and returns its current false-positive rate.
 func (c *Counting) EstimatedFPR() float64 {
 	lines := len(c.words) / lineWords
 	if lines == 0 {
@@ -267,7 +263,7 @@ func (c *Counting) Equal(other *Counting) bool {
 	return other != nil && c.keys.Same(other.keys) && slices.Equal(c.words, other.words)
 }
 
-// Reset removes all keys. c keeps its size.
+// Reset removes all keys without changing the size of the filter.
 func (c *Counting) Reset() { clear(c.words) }
 
 // Bits returns the number of bits in all counters, a multiple of 512.

@@ -56,7 +56,7 @@ func (c *countingEncoding) Restore(h codec.Header, words []uint64) error {
 	return nil
 }
 
-// MarshalBinary returns the encoding of c. Its layout is described in
+// MarshalBinary returns the binary encoding of c. The format is documented at
 // https://github.com/distkit/distkit/blob/main/docs/formats.md.
 func (c *Counting) MarshalBinary() ([]byte, error) { return codec.Append((*countingEncoding)(c), nil) }
 
@@ -65,26 +65,25 @@ func (c *Counting) AppendBinary(b []byte) ([]byte, error) {
 	return codec.Append((*countingEncoding)(c), b)
 }
 
-// UnmarshalBinary replaces c with the filter encoded in data. See
-// [Filter.UnmarshalBinary] for the errors.
+// UnmarshalBinary replaces c with the filter encoded in data. See [Filter.UnmarshalBinary] for
+// possible errors.
 func (c *Counting) UnmarshalBinary(data []byte) error {
 	return codec.Decode((*countingEncoding)(c), data)
 }
 
-// WriteTo writes the encoding of c to w. It does not hold a second copy in memory.
+// WriteTo writes the encoding of c to w without buffering a full copy.
 func (c *Counting) WriteTo(w io.Writer) (int64, error) {
 	return codec.Stream((*countingEncoding)(c), w)
 }
 
-// ReadFrom reads one encoding from r, and no byte after it. See [Filter.ReadFrom] for the
-// errors.
+// ReadFrom decodes one value from r into c, without reading past its end. See [Filter.ReadFrom] for
+// possible errors.
 func (c *Counting) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*countingEncoding)(c), r) }
 
-// MarshalText returns the binary form of c in base64. With it, encoding/json can encode a
-// filter.
+// MarshalText returns the binary encoding as base64, for use with encoding/json.
 func (c *Counting) MarshalText() ([]byte, error) { return codec.MarshalText((*countingEncoding)(c)) }
 
-// UnmarshalText decodes the text of MarshalText, like UnmarshalBinary.
+// UnmarshalText is like UnmarshalBinary but decodes the output of MarshalText.
 func (c *Counting) UnmarshalText(text []byte) error {
 	return codec.UnmarshalText((*countingEncoding)(c), text)
 }

@@ -1,31 +1,31 @@
-// Package bloom provides Bloom filters for approximate set membership: split-block (as in Parquet),
-// classic, counting, scalable and rotating ones, and static binary fuse filters. There are no false
-// negatives, and false positives come at a rate that you choose.
+// Package bloom provides filters for approximate set membership: split-block (as in Parquet),
+// classic, counting, scalable and rotating Bloom filters, and static binary fuse filters. They have
+// no false negatives and a configurable false-positive rate.
 //
-//	seen, err := bloom.New(1_000_000, 0.01) // for a million keys, with 1 % false positives
+//	seen, err := bloom.New(1_000_000, 0.01) // one million keys, 1% false-positive rate
 //	isNew := seen.AddString("user:42")
 //	known := seen.ContainsString("user:42")
 //
-// Most callers need [New], [Filter.AddString], [Filter.ContainsString], [Filter.WriteTo] and
+// Most programs need only [New], [Filter.AddString], [Filter.ContainsString], [Filter.WriteTo] and
 // [Filter.ReadFrom].
 //
-//	type        bits a key at 1 %, 0.1 %   cache lines   special feature
-//	Filter      10.5  16.9                 1             batches, merges, folding, Parquet
-//	Concurrent  10.5  16.9                 1             a Filter for many goroutines
-//	View        10.5  16.9                 1             a Filter over bytes, read-only
-//	Classic      9.6  14.4                 up to k       smallest to which you can add keys, rates to 1e-10
-//	Static       7.9  11.3                 3             smallest, built once from all keys
-//	Counting    45.8  78.1                 1             can remove keys
-//	Scalable    28    42                   1 a layer     grows without limit; bits on average
-//	Rotating    18.4  28.8                 3             keeps the last n keys; a window takes 24.7 and 39.4
+//	            bits per key
+//	type        at 1%  at 0.1%  cache lines  notes
+//	Filter      10.5   16.9     1            batching, merging, compaction, Parquet
+//	Concurrent  10.5   16.9     1            lock-free Filter
+//	View        10.5   16.9     1            read-only, zero-copy Filter
+//	Classic      9.6   14.4     up to k      smallest mutable filter; rates down to 1e-10
+//	Static       7.9   11.3     3            smallest filter; immutable
+//	Counting    45.8   78.1     1            supports removal
+//	Scalable    28     42       1 per layer  grows on demand; sizes are averages
+//	Rotating    18.4   28.8     3            last n keys; 24.7 and 39.4 bits with WithWindow
 //
-// Add hashes its key with XXH64, so use [WithSecret] if untrusted clients choose the keys. AddHash
-// takes a hash that you have already, such as distkit.Hash(key), or an integer id. It mixes the
-// hash again, so it also works for a shard whose keys were selected by bits of the same hash.
+// Keys are hashed with XXH64 by default. Use [WithSecret] if they come from untrusted clients. The
+// AddHash methods accept a precomputed hash, such as distkit.Hash(key), or an integer ID. They
+// remix the value, so it is safe to use the same hash for sharding.
 //
-// Any number of goroutines may query a filter while none changes it. Only a [Concurrent] may be
-// changed by several at once.
+// All types are safe for concurrent reads. Writes require exclusive access, except on [Concurrent].
 //
-// Recipes and measured rates are in https://github.com/distkit/distkit/blob/main/docs/bloom.md, and
-// the encodings in https://github.com/distkit/distkit/blob/main/docs/formats.md.
+// See https://github.com/distkit/distkit/blob/main/docs/bloom.md for recipes and measured accuracy,
+// and https://github.com/distkit/distkit/blob/main/docs/formats.md for the serialization formats.
 package bloom

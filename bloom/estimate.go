@@ -6,17 +6,15 @@ import (
 	"sync/atomic"
 )
 
-// EstimatedCount estimates the number of different keys in f from its bits. The error
-// is below 1 % plus 3/sqrt(keys), unless the filter has far more keys than it was made
-// for. It reads all bits.
+// EstimatedCount estimates the number of distinct keys in f by scanning the filter. The relative
+// error is below 1% plus 3/sqrt(keys), unless the filter is far over capacity.
 //
-// To estimate how many keys two filters a and b of equal size have in common, add their
-// counts and subtract the count of their Merge.
+// To estimate how many keys two filters of equal size share, add their counts and subtract the
+// count of the merged filter.
 func (f *Filter) EstimatedCount() float64 { return blocksCount(f.words) }
 
-// EstimatedFPR returns the present false-positive rate, computed from the bits that are
-// set. The result is exact, whatever keys were added. Raise an alarm if it exceeds your
-// limit. It reads all bits.
+// EstimatedFPR scans the filter and returns its current false-positive rate. The result is exact
+// regardless of which keys were added, which makes it suitable for alerting.
 func (f *Filter) EstimatedFPR() float64 { return foldedRate(f.words, 1, 1) }
 
 // The two functions below also serve Concurrent, so they load words atomically. That

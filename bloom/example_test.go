@@ -50,7 +50,7 @@ func ExampleFilter_ContainsHashes() {
 	// Output: 4 [true true false true false true]
 }
 
-// The filters of two days give the filter of both.
+// This example merges two daily filters. Each is sized for the keys from both days.
 func ExampleFilter_Merge() {
 	monday, err := bloom.New(1000, 0.01)
 	tuesday, err2 := bloom.New(1000, 0.01)
@@ -67,8 +67,7 @@ func ExampleFilter_Merge() {
 	// Output: true true false
 }
 
-// If untrusted clients choose the keys, use a secret. Otherwise they can compute keys
-// that the filter wrongly reports as present.
+// Use a secret if keys come from untrusted clients, who could otherwise craft false positives.
 func ExampleFilter_hostileKeys() {
 	secret := distkit.Secret([]byte("from crypto/rand")) // 16 random bytes from your configuration
 	f, err := bloom.New(1000, 0.01, bloom.WithSecret(secret))
@@ -153,7 +152,7 @@ func ExampleFilter_MarshalText() {
 	// Output: <nil> true false
 }
 
-// The filter of a column chunk in a Parquet file. Only its blocks are stored here.
+// This example round-trips the bitset of a Parquet column chunk's filter, without the header.
 func ExampleFromParquet() {
 	f, _ := bloom.NewParquet(1000, 0.01)
 	f.AddString("ann")
@@ -164,7 +163,7 @@ func ExampleFromParquet() {
 	// Output: <nil> true false
 }
 
-// Any number of goroutines may add keys. At least one of them sees each key as new.
+// When several goroutines add the same new key, at least one of them sees it as new.
 func ExampleConcurrent() {
 	seen, err := bloom.NewConcurrent(1_000_000, 0.001)
 	if err != nil {
@@ -189,7 +188,7 @@ func ExampleConcurrent() {
 	// true
 }
 
-// A View queries an encoding in place, for example in a mapped file or a cache.
+// A View queries a serialized filter in place, such as in a memory-mapped file or a cache.
 func ExampleOpenView() {
 	f, _ := bloom.New(1000, 0.01)
 	f.AddString("ann")
@@ -203,7 +202,7 @@ func ExampleOpenView() {
 	// <nil>
 }
 
-// If you do not know the number of keys, make a large filter and compact it afterwards.
+// If the number of keys is unknown, create an oversized filter and compact it afterward.
 func ExampleFilter_Compact() {
 	f, err := bloom.New(10_000_000, 0.01)
 	if err != nil {
@@ -217,7 +216,7 @@ func ExampleFilter_Compact() {
 	// Output: 32 times smaller, false-positive rate below 1%: true
 }
 
-// A Classic reaches lower rates than a Filter.
+// Classic supports lower false-positive rates than Filter.
 func ExampleClassic() {
 	c, err := bloom.NewClassic(1_000_000, 1e-9)
 	if err != nil {
@@ -231,7 +230,7 @@ func ExampleClassic() {
 	// 43.1 bits per key, K 30
 }
 
-// The filter has the keys that are in a cache, which also removes keys.
+// This example tracks the keys in a cache, removing them from the filter as they are evicted.
 func ExampleCounting() {
 	cached, err := bloom.NewCounting(1000, 0.001)
 	if err != nil {
@@ -246,7 +245,7 @@ func ExampleCounting() {
 	// false
 }
 
-// The filter has the keys of a finished file, which never change.
+// This example builds a filter for the keys in an immutable file.
 func ExampleNewStatic() {
 	var hashes []uint64
 	for id := range uint64(1_000_000) {
@@ -273,7 +272,7 @@ func ExampleScalable() {
 	// Output: 7 true true
 }
 
-// A crawler fetches no page twice within a day.
+// This example computes the size of a Static filter for 200 million keys.
 func ExampleMemory() {
 	bytes, err := bloom.Memory(bloom.KindStatic, 200_000_000, 0.0005)
 	if err != nil {
@@ -283,6 +282,7 @@ func ExampleMemory() {
 	// Output: 309 MB
 }
 
+// This crawler fetches each page at most once per day.
 func ExampleRotating_crawler() {
 	fetched, err := bloom.NewRotating(1_000_000, 0.001, bloom.WithWindow(24*time.Hour))
 	if err != nil {
@@ -295,7 +295,7 @@ func ExampleRotating_crawler() {
 		fmt.Println("fetch", url)
 		fetched.AddString(url)
 	}
-	encoded, err := fetched.MarshalBinary() // for a file; new(bloom.Rotating).UnmarshalBinary reads it
+	encoded, err := fetched.MarshalBinary() // save this to survive restarts
 	if err != nil {
 		log.Fatal(err)
 	}

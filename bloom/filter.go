@@ -10,20 +10,18 @@ import (
 	"github.com/distkit/distkit/internal/nocopy"
 )
 
-// Filter is a split-block Bloom filter. It never forgets a key, and reports other keys
-// as present at the rate that you chose. Every operation touches half a cache line, and
-// costs the same whether or not the key is present.
+// Filter is a split-block Bloom filter, with no false negatives and a configurable false-positive
+// rate. Each operation touches half a cache line and costs the same whether or not the key is
+// present.
 //
-// If you have many keys at once, use AddHashes and ContainsHashes. They prefetch memory
-// and take less than half the time for each key. For rates below 1e-4, use [Classic] or
-// [Static], which then need clearly fewer bits.
+// For higher throughput, batch keys with [Filter.AddHashes] and [Filter.ContainsHashes]. At rates
+// below 1e-4, [Classic] and [Static] use significantly less memory.
 //
-// Any number of goroutines may query a Filter while none adds to it. If several
-// goroutines add keys, use [Concurrent].
-//
-// The zero Filter is empty, and you can decode into it. Adding to it panics: use [New].
+// Concurrent reads are safe, but writes require exclusive access. For concurrent writers, use
+// [Concurrent]. The zero value is empty and can be decoded into, but adding to it panics; use
+// [New].
 type Filter struct {
-	nocopy.Guard // makes encoders refuse a copy
+	nocopy.Guard // makes encoders reject a copied value
 	filter
 }
 
@@ -34,10 +32,11 @@ type filter struct {
 	keyed
 }
 
-// New returns an empty Filter for n >= 1 keys. Its false-positive rate is p, 1e-6 <= p
-// < 1, once all n keys are in. It takes 10.5 bits a key at 1 %, 16.9 at 0.1 % and 26.3
-// at 1e-4. With more than n keys the filter still works, but the rate rises. The
-// options WithSecret, WithMaxBytes and WithPowerOfTwo apply.
+// New returns an empty Filter sized for n keys at false-positive rate p. n must be at least 1, and
+// p must be in [1e-6, 1). The filter keeps working beyond n keys, but its false-positive rate
+// rises. Use [Memory] to compute its size in advance.
+//
+// New accepts [WithSecret], [WithMaxBytes] and [WithPowerOfTwo].
 func New(n uint64, p float64, opts ...Option) (*Filter, error) {
 	c, err := newConfig("New", optSecret|optMaxBytes|optPowerOfTwo, opts)
 	if err != nil {
@@ -72,8 +71,8 @@ func newFilter(n uint64, p float64, c config, raw bool) (*Filter, error) {
 	return &Filter{filter: filter{blocks: blocks{words: make([]uint64, z*blockWords), raw: raw}, keyed: c.keyed}}, nil
 }
 
-// Add adds key and reports whether it was new. False means that key was added before,
-// or that it is a false positive.
+// Add adds key and reports whether it was new. It returns false if key was already added or is a
+// false positive.
 func (f *Filter) Add(key []byte) bool {
 	if invariants.Enabled {
 		defer f.checkChange(f.Hash(key))
@@ -81,7 +80,7 @@ func (f *Filter) Add(key []byte) bool {
 	return addKey(&f.filter, key)
 }
 
-// AddString is like Add for a string key.
+// AddString is like Add but takes a string key.
 func (f *Filter) AddString(key string) bool {
 	if invariants.Enabled {
 		defer f.checkChange(f.HashString(key))
@@ -89,12 +88,11 @@ func (f *Filter) AddString(key string) bool {
 	return addString(&f.filter, key)
 }
 
-// AddHash is like Add for a key with the hash h: distkit.Hash(key), or any other 64-bit
-// value that differs for different keys, such as an integer id or a keyed hash. Only a
-// NewParquet filter needs the XXH64 of the key.
+// AddHash is like Add but takes the key's hash. h can be distkit.Hash(key) or any other 64-bit
+// value that identifies the key, such as an integer ID or a keyed hash. For a Parquet filter, h
+// must be the key's XXH64 hash.
 //
-// Always use the same form for a key: AddHash(42) and AddString("42") add two different
-// keys.
+// Identify each key consistently: AddHash(42) and AddString("42") refer to different keys.
 func (f *Filter) AddHash(h uint64) bool {
 	if invariants.Enabled {
 		defer f.checkChange(h)
@@ -102,8 +100,8 @@ func (f *Filter) AddHash(h uint64) bool {
 	return add(&f.blocks, h)
 }
 
-// AddHashes calls AddHash for every hash in hs. It prefetches memory, so it is faster
-// than single calls.
+// AddHashes is equivalent to calling AddHash for every hash in hs, but is faster because it
+// prefetches memory.
 func (f *Filter) AddHashes(hs []uint64) {
 	if invariants.Enabled {
 		defer f.checkChange(hs...)
@@ -111,31 +109,33 @@ func (f *Filter) AddHashes(hs []uint64) {
 	addBatch(&f.blocks, hs)
 }
 
-// Contains reports whether key was added. False is always correct; true may be a false
-// positive.
+// Contains reports whether key may be in the filter. False positives are possible, but false
+// negatives are not.
 func (f *Filter) Contains(key []byte) bool { return containsKey(&f.filter, key) }
 
-// ContainsString is like Contains for a string key.
+// ContainsString is like Contains but takes a string key.
 func (f *Filter) ContainsString(key string) bool { return containsString(&f.filter, key) }
 
-// ContainsHash is like Contains for a key with the hash h. See AddHash for h.
+// ContainsHash is like Contains but takes the key's hash. See AddHash.
 func (f *Filter) ContainsHash(h uint64) bool { return contains(&f.blocks, h) }
 
-// ContainsHashes sets out[i] to ContainsHash(hs[i]) for each i, up to the length of the
-// shorter slice. It returns how many results are true. It prefetches memory, so it is
-// faster than single calls.
+// ContainsHashes sets out[i] to ContainsHash(hs[i]), stopping at the end of the shorter slice, and
+// returns the number of true results. It prefetches memory, which makes it faster than individual
+// calls.
 func (f *Filter) ContainsHashes(out []bool, hs []uint64) int {
 	n := min(len(out), len(hs))
 	return containsBatch(&f.blocks, out[:n], hs[:n])
 }
 
-// Merge adds all keys of other to f. The sizes must be equal, or one a multiple of the
-// other; then f gets the smaller size, which raises its false-positive rate. Only an empty
-// filter leaves the size as it is.
+// Merge adds the keys in other to f. It never grows f, so size every filter for the total number of
+// keys in all the filters to be merged.
 //
-// The error is [ErrIncompatible], and f is unchanged, if size, layout or secret do not match,
-// or if f would have a rate above one half from shrinking alone. That happens when a much
-// smaller filter, such as the Compact one of a quiet day, is merged into a large, full one.
+// The sizes must be equal, or one must be a multiple of the other. If other is smaller and not
+// empty, f shrinks to match it, which raises the false-positive rate.
+//
+// Merge returns [ErrIncompatible] and leaves f unchanged if the sizes, layouts or secrets are
+// incompatible, or if shrinking alone would push the false-positive rate above 50%. That can happen
+// when a much smaller filter, such as one returned by Compact, is merged into a large, full one.
 func (f *Filter) Merge(other *Filter) error {
 	if invariants.Enabled {
 		defer f.checkInvariants()
@@ -157,12 +157,15 @@ func (f *Filter) Merge(other *Filter) error {
 	return nil
 }
 
-// Intersect keeps only the bits of f that other has too. The result contains every key
-// that is in both filters. Its false-positive rate is at most the smaller one of the
-// two at their common size, but higher than that of a new filter with only the common keys.
-// The sizes must be equal, or one a multiple of the other; then f gets the smaller size.
+// Intersect clears the bits in f that are not set in other. The sizes must be equal, or one must be
+// a multiple of the other, in which case f ends up with the smaller size.
 //
-// The error is [ErrIncompatible], and f is unchanged, if size, layout or secret do not match.
+// The result contains every key that is in both filters. Its false-positive rate is no higher than
+// either filter's rate at that size, but is higher than that of a filter built from only the common
+// keys.
+//
+// Intersect returns [ErrIncompatible] and leaves f unchanged if the sizes, layouts or secrets are
+// incompatible.
 func (f *Filter) Intersect(other *Filter) error {
 	if invariants.Enabled {
 		defer f.checkInvariants()
@@ -246,7 +249,7 @@ func (f *Filter) Equal(other *Filter) bool {
 	return other != nil && f.raw == other.raw && f.keys.Same(other.keys) && slices.Equal(f.words, other.words)
 }
 
-// Reset removes all keys. f keeps its size.
+// Reset removes all keys without changing the size of the filter.
 func (f *Filter) Reset() {
 	f.past = history{}
 	clear(f.words)
@@ -255,5 +258,5 @@ func (f *Filter) Reset() {
 // Bits returns the number of bits in the filter, a multiple of 256.
 func (f *Filter) Bits() uint64 { return 64 * uint64(len(f.words)) }
 
-// SizeBytes returns the size of the bits in bytes.
+// SizeBytes returns the size of the bit array in bytes.
 func (f *Filter) SizeBytes() int { return 8 * cap(f.words) }

@@ -69,33 +69,35 @@ func (f *filterEncoding) Restore(h codec.Header, words []uint64) error {
 	return nil
 }
 
-// MarshalBinary returns the encoding of f. Its layout is described in
+// MarshalBinary returns the binary encoding of f. The format is documented at
 // https://github.com/distkit/distkit/blob/main/docs/formats.md.
 func (f *Filter) MarshalBinary() ([]byte, error) { return codec.Append((*filterEncoding)(f), nil) }
 
 // AppendBinary appends the encoding of f to b, with at most one allocation.
 func (f *Filter) AppendBinary(b []byte) ([]byte, error) { return codec.Append((*filterEncoding)(f), b) }
 
-// UnmarshalBinary replaces f with the filter encoded in data, which it copies. f
-// keeps its own secret and WithMaxBytes. The error is [ErrIncompatible] if the encoding
-// does not match them, [ErrNewerVersion] if only a newer release can read it, and
-// [ErrCorrupt] for anything else that is wrong. After an error, f is unchanged.
+// UnmarshalBinary replaces f with the filter encoded in data, keeping the receiver's secret and
+// [WithMaxBytes] limit. It does not retain data.
+//
+// It returns [ErrIncompatible] if the filter was written with a different secret or exceeds the
+// limit, [ErrNewerVersion] if the format requires a newer release, and [ErrCorrupt] for any other
+// invalid input. On error, f is unchanged.
 func (f *Filter) UnmarshalBinary(data []byte) error { return codec.Decode((*filterEncoding)(f), data) }
 
-// WriteTo writes the encoding of f to w. It does not hold a second copy in memory.
+// WriteTo writes the encoding of f to w without buffering a full copy.
 func (f *Filter) WriteTo(w io.Writer) (int64, error) { return codec.Stream((*filterEncoding)(f), w) }
 
-// ReadFrom reads one encoding from r, and no byte after it, and replaces f with its
-// filter. It has the errors of UnmarshalBinary. If r is at its end, the error also
-// wraps io.EOF; if r ends within an encoding, it wraps io.ErrUnexpectedEOF. Memory grows
-// with the bytes that arrive, whatever size the header claims.
+// ReadFrom decodes one filter from r into f, without reading past its end. It allocates memory as
+// data arrives rather than trusting the size in the header.
+//
+// It returns the same errors as UnmarshalBinary. The error also wraps [io.EOF] if r has no more
+// data, or [io.ErrUnexpectedEOF] if the filter is truncated.
 func (f *Filter) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*filterEncoding)(f), r) }
 
-// MarshalText returns the binary form of f in base64. With it, encoding/json can encode a
-// filter.
+// MarshalText returns the binary encoding as base64, for use with encoding/json.
 func (f *Filter) MarshalText() ([]byte, error) { return codec.MarshalText((*filterEncoding)(f)) }
 
-// UnmarshalText decodes the text of MarshalText, like UnmarshalBinary.
+// UnmarshalText is like UnmarshalBinary but decodes the output of MarshalText.
 func (f *Filter) UnmarshalText(text []byte) error {
 	return codec.UnmarshalText((*filterEncoding)(f), text)
 }

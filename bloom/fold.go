@@ -24,11 +24,13 @@ func fold(words []uint64, d uint64) []uint64 {
 	return out
 }
 
-// Compact returns a smaller copy of f whose EstimatedFPR is at most p. Use it if you do
-// not know the number of keys in advance: make a large filter, add the keys, and store
-// the compact one. Compact divides the number of blocks by the largest divisor that
-// keeps the rate, or copies f if there is none. Filters for at least 1.6 million keys
-// can be divided by 2, 4, ... 64, smaller ones by less. It reads the bits a few times.
+// Compact returns a smaller copy of f whose EstimatedFPR is at most p, or a full-size copy if there
+// is none. Use it when the number of keys is not known in advance: fill an oversized filter, then
+// store the compacted copy.
+//
+// Compact divides the block count by its largest divisor that satisfies p, scanning the filter a
+// few times. A filter sized for at least 1.6 million keys can shrink by any power of two up to 64;
+// smaller filters support smaller factors.
 func (f *Filter) Compact(p float64) *Filter {
 	for _, d := range divisors(f.count()) {
 		if foldedRate(f.words, d, p) <= p {

@@ -5,12 +5,11 @@ import (
 	"math"
 )
 
-// Kind is a type of filter for [Memory] and [Rate].
+// Kind identifies a filter type for [Memory] and [Rate].
 type Kind string
 
-// These are the kinds of filters. KindWindow is a [Rotating] with WithWindow.
-// KindScalable is a [Scalable] that has grown to a thousand times the keys of its first
-// layer.
+// Filter kinds. KindWindow is a [Rotating] created with [WithWindow]. KindScalable is a [Scalable]
+// that has grown to 1,000 times its initial capacity.
 const (
 	KindFilter   Kind = "Filter"
 	KindClassic  Kind = "Classic"
@@ -21,9 +20,11 @@ const (
 	KindWindow   Kind = "Window"
 )
 
-// Memory returns how many bytes a filter for n keys takes at a false-positive rate of
-// p. For a Concurrent use KindFilter. A Static for fewer than 20,000 keys sometimes needs more,
-// because its first layouts may fail: rarely by more than a tenth, or a third for 100 keys.
+// Memory returns the size in bytes of a filter for n keys at false-positive rate p. Use KindFilter
+// for a [Concurrent].
+//
+// A [Static] with fewer than 20,000 keys can be larger, because construction may have to retry with
+// a larger layout. The difference is rarely more than 10%, or 33% at 100 keys.
 func Memory(kind Kind, n uint64, p float64) (uint64, error) {
 	if err := checkCount(n); err != nil {
 		return 0, err
@@ -81,9 +82,8 @@ func memory(kind Kind, n uint64, p float64) (bytes uint64, err error) {
 	return z * blockBytes, err
 }
 
-// Rate returns the lowest false-positive rate of a filter for n keys that takes at most the
-// given number of bytes, with a precision of 1 %. It returns an error if the keys need more
-// memory at any rate below 1/2.
+// Rate returns the lowest false-positive rate, to within 1%, at which a filter for n keys fits in
+// the given number of bytes. It returns an error if no rate below 1/2 fits.
 func Rate(kind Kind, n, bytes uint64) (float64, error) {
 	const worst = 0.5
 	if need, err := Memory(kind, n, worst); err != nil {

@@ -4,15 +4,15 @@ import (
 	"github.com/distkit/distkit/internal/codec"
 )
 
-// NewParquet is like [New], but makes a filter for Parquet files, which Arrow, DuckDB,
-// ClickHouse, Impala and Velox can read. The format selects blocks and bits by the
-// XXH64 of the key. So pass only that hash to AddHash, and do not use the filter for a
-// shard whose keys were selected by bits of it. Which bytes of a column's value are its
-// key is listed in https://github.com/distkit/distkit/blob/main/docs/bloom.md.
+// NewParquet is like [New] but creates a Parquet-compatible filter, which Arrow, DuckDB,
+// ClickHouse, Impala and Velox can read. It accepts [WithMaxBytes] and [WithPowerOfTwo].
 //
-// The format allows filters below 2 GiB. Some readers accept at most 128 MiB, and some
-// only sizes that are a power of two: use WithPowerOfTwo for them. The options
-// WithMaxBytes and WithPowerOfTwo apply.
+// Parquet selects blocks and bits directly from the key's XXH64 hash. Pass only that hash to
+// AddHash, and do not use it to shard keys across filters. For how to encode column values as keys,
+// see https://github.com/distkit/distkit/blob/main/docs/bloom.md.
+//
+// The format requires filters to be smaller than 2 GiB. Some readers accept at most 128 MiB, and
+// some require WithPowerOfTwo.
 func NewParquet(n uint64, p float64, opts ...Option) (*Filter, error) {
 	c, err := newConfig("NewParquet", optMaxBytes|optPowerOfTwo, opts)
 	if err != nil {
@@ -21,10 +21,10 @@ func NewParquet(n uint64, p float64, opts ...Option) (*Filter, error) {
 	return newFilter(n, p, c, rawHashes)
 }
 
-// FromParquet returns a filter with a copy of the given blocks. In a Parquet file they
-// follow the filter's header. Their size must be a multiple of 32, from 32 to
-// 32*(2^32-1) bytes; otherwise the error is [ErrCorrupt]. FromParquet cannot detect
-// compressed blocks: use [ReadParquet] to read the header too.
+// FromParquet creates a filter from a copy of bitset, the blocks that follow the filter header in a
+// Parquet file. It returns [ErrCorrupt] unless the length is a multiple of 32 between 32 and
+// 32*(2^32-1). FromParquet cannot detect compression; use [ReadParquet] to validate the header as
+// well.
 func FromParquet(bitset []byte) (*Filter, error) {
 	n := uint64(len(bitset))
 	if n == 0 || n%blockBytes != 0 || n/blockBytes > maxBlocks {
@@ -33,9 +33,9 @@ func FromParquet(bitset []byte) (*Filter, error) {
 	return &Filter{filter: filter{blocks: blocks{words: codec.Words(bitset), raw: true}}}, nil
 }
 
-// AppendParquet appends the blocks of f to b, Bits()/8 bytes. In a Parquet file they
-// follow the filter's header. The error is [ErrIncompatible] unless f is from
-// NewParquet, FromParquet or ReadParquet.
+// AppendParquet appends the filter's bitset to b. These Bits()/8 bytes follow the filter header in
+// a Parquet file. It returns [ErrIncompatible] unless f was created by [NewParquet], [FromParquet]
+// or [ReadParquet].
 func (f *Filter) AppendParquet(b []byte) ([]byte, error) {
 	if !f.raw {
 		return b, codec.Incompatible("bloom", "the filter was made with New, want one made with NewParquet")

@@ -20,9 +20,8 @@ const (
 // field that contains the union.
 const thriftUnion = "\x1c\x1c\x00\x00"
 
-// AppendParquetHeader appends the header that precedes the blocks in a Parquet file.
-// The error is [ErrIncompatible] unless f is from NewParquet, FromParquet or
-// ReadParquet.
+// AppendParquetHeader appends to b the header that precedes the bitset in a Parquet file. It
+// returns [ErrIncompatible] unless f was created by [NewParquet], [FromParquet] or [ReadParquet].
 func (f *Filter) AppendParquetHeader(b []byte) ([]byte, error) {
 	size := f.Bits() / 8
 	if !f.raw || size > math.MaxInt32 {
@@ -33,10 +32,11 @@ func (f *Filter) AppendParquetHeader(b []byte) ([]byte, error) {
 	return append(b, thriftUnion+thriftUnion+thriftUnion+"\x00"...), nil
 }
 
-// ReadParquet returns the filter at the beginning of data, which holds its header and
-// blocks. A Parquet file has them at the bloom_filter_offset of a column chunk. The
-// error is [ErrIncompatible] if the filter is compressed, or uses another algorithm or
-// hash. It is [ErrCorrupt] for anything else that is wrong.
+// ReadParquet decodes the filter header and bitset at the start of data. In a Parquet file, they
+// are located at the column chunk's bloom_filter_offset.
+//
+// It returns [ErrIncompatible] if the filter is compressed or uses an unsupported algorithm or
+// hash, and [ErrCorrupt] for any other invalid input.
 func ReadParquet(data []byte) (*Filter, error) {
 	size, rest, err := cutParquetHeader(data)
 	if err != nil {

@@ -11,35 +11,33 @@ import (
 	"github.com/distkit/distkit/internal/panes"
 )
 
-// Rotating remembers recent keys and forgets older ones. Use it for endless streams. It
-// consists of panes, each a filter for one part of the keys or of the time. New keys go to the
-// newest pane. When that is full, or its part of the window has passed, the oldest pane is
-// cleared and becomes the newest.
+// Rotating is a Bloom filter for unbounded streams that retains only recent keys. It is divided
+// into G panes and adds keys to the newest. When that pane fills up or its time interval ends, the
+// oldest pane is cleared and reused as the newest.
 //
-// Without WithWindow, a key is certain to be found until n more keys have been added.
-// With G panes, it is forgotten after about n*G/(G-1) keys, and at the latest after
-// G*ceil(1.1*(n+1)/(G-1)): a pane takes a whole number of keys, and a few more while
-// the oldest one is cleared. So n = 100 with 64 panes keeps a key for up to 126. Only
-// keys that are new to the newest pane count, not repeats or its false positives.
+// By default, a key is retained until at least n more keys have been added. It expires after about
+// n*G/(G-1) keys, and after at most G*ceil(1.1*(n+1)/(G-1)), because pane capacities are rounded up
+// and a pane accepts a few extra keys while the oldest is being cleared. For example, with n = 100
+// and 64 panes, a key can survive 126 more keys. Duplicates and false positives in the newest pane
+// do not count toward these limits.
 //
-// With WithWindow(d), a key is certain to be found for the duration d, as long as at
-// most n different keys are added within d. It does not matter how often or how
-// unevenly they arrive. The key is forgotten after d*G/(G-1). If more keys arrive, the
-// filter forgets them earlier and keeps its false-positive rate. Each pane has
-// room for all n keys, so a window takes more memory: see [WithPanes].
+// With WithWindow(d), a key is retained for at least d and expires within d*G/(G-1), provided that
+// at most n distinct keys arrive in any period of length d. Duplicates and bursts do not affect
+// this guarantee. If more keys arrive, the filter expires keys early to maintain its false-positive
+// rate. This mode uses more memory because each pane is sized for all n keys; see [WithPanes].
 //
-// The blocks of all panes lie side by side, so a query reads one place in memory.
-// Each Add clears a bit of the oldest pane in advance. So no Add has to clear a
-// whole pane, except when the clock or Rotate starts a new one.
+// The panes' blocks are interleaved, so a lookup reads one contiguous region. Add clears the oldest
+// pane incrementally; a whole pane is cleared in one call only when the clock or Rotate triggers a
+// rotation.
 //
-// Add and Contains read the clock only with WithWindow. AddAt, ContainsAt and the other
-// forms with At take the time instead. Setting the clock back does not forget anything.
-// Times before 1823 or after 2262 count as the nearest time in between.
+// Add and Contains read the clock only if WithWindow is set. Methods ending in At take the time as
+// an argument. A backward clock jump does not expire any keys. Times are clamped to the years 1823
+// to 2262.
 //
-// Any number of goroutines may query a Rotating while none changes it. The zero
-// Rotating is empty, and adding to it panics: use [NewRotating].
+// Concurrent reads are safe, but writes require exclusive access. The zero value is empty, and
+// adding to it panics; use [NewRotating].
 type Rotating struct {
-	nocopy.Guard // makes encoders refuse a copy
+	nocopy.Guard // makes encoders reject a copied value
 	rotating
 }
 
@@ -70,8 +68,8 @@ const (
 	sweep = 4
 )
 
-// WithWindow makes a Rotating remember keys for the duration d > 0 instead of the last
-// n keys. It applies to Rotating.
+// WithWindow makes a [Rotating] retain keys for the duration d, which must be positive, instead of
+// retaining the last n keys.
 func WithWindow(d time.Duration) Option {
 	return func(c *config) {
 		c.window = d
@@ -82,10 +80,9 @@ func WithWindow(d time.Duration) Option {
 	}
 }
 
-// WithPanes sets the number of panes, 2 to 64. A pane is a filter for one part of the keys
-// or of the time. With more panes, keys are forgotten closer to the limit, but a
-// query reads more memory. The default is 6, and 2 with WithWindow. It applies to Rotating.
-// At a rate of 1 %, a key takes this many bits:
+// WithPanes sets the number of panes in a [Rotating], from 2 to 64. The default is 6, or 2 with
+// [WithWindow]. More panes make expiration more precise, but lookups read more memory. At a 1%
+// false-positive rate, the number of bits per key is:
 //
 //	panes          2     3     4     6    10
 //	last n keys   24.7  20.1  18.9  18.4  18.8
@@ -100,9 +97,9 @@ func WithPanes(n int) Option {
 	}
 }
 
-// NewRotating returns an empty Rotating for the last n >= 1 keys. Its false-positive
-// rate is at most p, which must be below 1 and at least 1e-6 times the number of
-// panes. The options WithSecret, WithMaxBytes, WithWindow and WithPanes apply.
+// NewRotating returns an empty Rotating that retains the last n keys with a false-positive rate of
+// at most p. n must be at least 1. p must be less than 1 and at least 1e-6 times the number of
+// panes. NewRotating accepts [WithSecret], [WithMaxBytes], [WithWindow] and [WithPanes].
 func NewRotating(n uint64, p float64, opts ...Option) (*Rotating, error) {
 	c, err := newConfig("NewRotating", optSecret|optMaxBytes|optWindow|optPanes, opts)
 	if err != nil {
@@ -176,18 +173,17 @@ func countedSize(n uint64, p float64, panes uint64) (z, share uint64, err error)
 // lead returns how many Adds it takes to clear z blocks.
 func lead(z uint64) uint64 { return (z + sweep - 1) / sweep }
 
-// Add adds key and reports whether it was new. False is wrong at the false-positive
-// rate. Adding a key again makes it recent again.
+// Add adds key and reports whether it was new. It returns false if key was already present or is a
+// false positive. Adding a key again resets its age.
 func (r *Rotating) Add(key []byte) bool { return r.AddHashAt(r.now(), r.Hash(key)) }
 
-// AddString is like Add for a string key.
+// AddString is like Add but takes a string key.
 func (r *Rotating) AddString(key string) bool { return r.AddHashAt(r.now(), r.HashString(key)) }
 
-// AddHash is like Add for a key with the hash h: distkit.Hash(key), or any other 64-bit
-// value that differs for different keys, such as an integer id.
+// AddHash is like Add but takes the key's hash. h can be distkit.Hash(key) or any other 64-bit
+// value that identifies the key, such as an integer ID.
 //
-// Always use the same form for a key: AddHash(42) and AddString("42") add two different
-// keys.
+// Identify each key consistently: AddHash(42) and AddString("42") refer to different keys.
 func (r *Rotating) AddHash(h uint64) bool { return r.AddHashAt(r.now(), h) }
 
 // AddHashes calls AddHash for every hash in hs.
@@ -198,15 +194,15 @@ func (r *Rotating) AddHashes(hs []uint64) {
 	}
 }
 
-// AddAt is like Add at the time now.
+// AddAt is like Add but uses now as the current time.
 func (r *Rotating) AddAt(now time.Time, key []byte) bool { return r.AddHashAt(now, r.Hash(key)) }
 
-// AddStringAt is like AddString at the time now.
+// AddStringAt is like AddString but uses now as the current time.
 func (r *Rotating) AddStringAt(now time.Time, key string) bool {
 	return r.AddHashAt(now, r.HashString(key))
 }
 
-// AddHashAt is like AddHash at the time now.
+// AddHashAt is like AddHash but uses now as the current time.
 func (r *Rotating) AddHashAt(now time.Time, h uint64) bool {
 	if invariants.Enabled {
 		defer r.checkChange(h)
@@ -230,16 +226,16 @@ func (r *Rotating) AddHashAt(now time.Time, h uint64) bool {
 	return !found
 }
 
-// Contains reports whether key was added recently. False means that it was not, or that
-// the filter has forgotten it. True may be a false positive.
+// Contains reports whether key may have been added recently. It can report a false positive, but
+// returns false only if key was never added or has expired.
 func (r *Rotating) Contains(key []byte) bool { return r.ContainsHashAt(r.now(), r.Hash(key)) }
 
-// ContainsString is like Contains for a string key.
+// ContainsString is like Contains but takes a string key.
 func (r *Rotating) ContainsString(key string) bool {
 	return r.ContainsHashAt(r.now(), r.HashString(key))
 }
 
-// ContainsHash is like Contains for a key with the hash h. See AddHash for h.
+// ContainsHash is like Contains but takes the key's hash. See AddHash.
 func (r *Rotating) ContainsHash(h uint64) bool {
 	if r.window != 0 {
 		return r.ContainsHashAt(time.Now(), h)
@@ -247,8 +243,8 @@ func (r *Rotating) ContainsHash(h uint64) bool {
 	return len(r.words) > 0 && r.find(h)
 }
 
-// ContainsHashes sets out[i] to ContainsHash(hs[i]) for each i, up to the length of the
-// shorter slice. It returns how many results are true.
+// ContainsHashes sets out[i] to ContainsHash(hs[i]), stopping at the end of the shorter slice, and
+// returns the number of true results.
 func (r *Rotating) ContainsHashes(out []bool, hs []uint64) (present int) {
 	now := r.now()
 	for i := range min(len(out), len(hs)) {
@@ -260,19 +256,18 @@ func (r *Rotating) ContainsHashes(out []bool, hs []uint64) (present int) {
 	return present
 }
 
-// ContainsAt is like Contains at the time now. It ignores panes that have expired
-// by then, and changes nothing. If now is before the beginning of the newest
-// pane, it considers all of them.
+// ContainsAt is like Contains but uses now as the current time. It skips expired panes without
+// modifying r. If now precedes the newest pane, it checks all panes.
 func (r *Rotating) ContainsAt(now time.Time, key []byte) bool {
 	return r.ContainsHashAt(now, r.Hash(key))
 }
 
-// ContainsStringAt is like ContainsString at the time now.
+// ContainsStringAt is like ContainsString but uses now as the current time.
 func (r *Rotating) ContainsStringAt(now time.Time, key string) bool {
 	return r.ContainsHashAt(now, r.HashString(key))
 }
 
-// ContainsHashAt is like ContainsHash at the time now.
+// ContainsHashAt is like ContainsHash but uses now as the current time.
 func (r *Rotating) ContainsHashAt(now time.Time, h uint64) bool {
 	if len(r.words) == 0 {
 		return false
@@ -283,10 +278,10 @@ func (r *Rotating) ContainsHashAt(now time.Time, h uint64) bool {
 	return r.find(h)
 }
 
-// Rotate starts a new pane and forgets the keys of the oldest one.
+// Rotate starts a new pane and discards the oldest.
 func (r *Rotating) Rotate() { r.RotateAt(r.now()) }
 
-// RotateAt is like Rotate at the time now.
+// RotateAt is like Rotate but uses now as the current time.
 func (r *Rotating) RotateAt(now time.Time) {
 	if invariants.Enabled {
 		defer r.checkInvariants()
@@ -312,7 +307,7 @@ func (r *Rotating) Equal(other *Rotating) bool {
 		r.keys.Same(other.keys) && slices.Equal(r.words, other.words)
 }
 
-// Reset forgets all keys.
+// Reset removes all keys.
 func (r *Rotating) Reset() {
 	clear(r.words)
 	r.newest, r.fill, r.swept = 0, 0, 0
@@ -320,8 +315,8 @@ func (r *Rotating) Reset() {
 	r.start = 0
 }
 
-// Bits returns the number of bits of all panes.
+// Bits returns the total number of bits in all panes.
 func (r *Rotating) Bits() uint64 { return 64 * uint64(len(r.words)) }
 
-// SizeBytes returns the size of the bits in bytes.
+// SizeBytes returns the size of the bit array in bytes.
 func (r *Rotating) SizeBytes() int { return 8 * len(r.words) }

@@ -87,7 +87,7 @@ func (r *rotatingEncoding) Restore(h codec.Header, words []uint64) error {
 	return nil
 }
 
-// MarshalBinary returns the encoding of r. Its layout is described in
+// MarshalBinary returns the binary encoding of r. The format is documented at
 // https://github.com/distkit/distkit/blob/main/docs/formats.md.
 func (r *Rotating) MarshalBinary() ([]byte, error) { return codec.Append((*rotatingEncoding)(r), nil) }
 
@@ -96,28 +96,27 @@ func (r *Rotating) AppendBinary(b []byte) ([]byte, error) {
 	return codec.Append((*rotatingEncoding)(r), b)
 }
 
-// UnmarshalBinary replaces r with the filter encoded in data, including its window and
-// number of panes. See [Filter.UnmarshalBinary] for the errors.
+// UnmarshalBinary replaces r with the filter encoded in data, including its window and number of
+// panes. See [Filter.UnmarshalBinary] for possible errors.
 func (r *Rotating) UnmarshalBinary(data []byte) error {
 	return codec.Decode((*rotatingEncoding)(r), data)
 }
 
-// WriteTo writes the encoding of r to w. It does not hold a second copy in memory.
+// WriteTo writes the encoding of r to w without buffering a full copy.
 func (r *Rotating) WriteTo(w io.Writer) (int64, error) {
 	return codec.Stream((*rotatingEncoding)(r), w)
 }
 
-// ReadFrom reads one encoding from src, and no byte after it. See [Filter.ReadFrom] for
-// the errors.
+// ReadFrom decodes one value from src into r, without reading past its end. See [Filter.ReadFrom]
+// for possible errors.
 func (r *Rotating) ReadFrom(src io.Reader) (int64, error) {
 	return codec.Read((*rotatingEncoding)(r), src)
 }
 
-// MarshalText returns the binary form of r in base64. With it, encoding/json can encode a
-// filter.
+// MarshalText returns the binary encoding as base64, for use with encoding/json.
 func (r *Rotating) MarshalText() ([]byte, error) { return codec.MarshalText((*rotatingEncoding)(r)) }
 
-// UnmarshalText decodes the text of MarshalText, like UnmarshalBinary.
+// UnmarshalText is like UnmarshalBinary but decodes the output of MarshalText.
 func (r *Rotating) UnmarshalText(text []byte) error {
 	return codec.UnmarshalText((*rotatingEncoding)(r), text)
 }

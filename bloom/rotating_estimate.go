@@ -5,13 +5,12 @@ import (
 	"time"
 )
 
-// EstimatedCount estimates how many different keys r remembers. The error is below 1 % plus
-// 3/sqrt(keys), except with more than about ten panes: there a key that was added again may
-// count once for each pane. It reads all bits.
+// EstimatedCount estimates the number of distinct keys in r by scanning the filter. The relative
+// error is below 1% plus 3/sqrt(keys). With more than about ten panes, however, a repeated key may
+// be counted once per pane.
 func (r *Rotating) EstimatedCount() float64 { return r.EstimatedCountAt(r.now()) }
 
-// EstimatedCountAt is like EstimatedCount at the time now. It ignores panes that have expired
-// by then.
+// EstimatedCountAt is like EstimatedCount but uses now as the current time. It skips expired panes.
 func (r *Rotating) EstimatedCountAt(now time.Time) float64 {
 	// A part of the oldest pane may be cleared already, so each part has an estimate of its own.
 
@@ -46,11 +45,10 @@ func (r *Rotating) countIn(words []uint64, live uint64) (keys float64) {
 	return keys
 }
 
-// EstimatedFPR returns the present false-positive rate, computed from the bits that are set.
-// It reads all bits.
+// EstimatedFPR scans the filter and returns its current false-positive rate.
 func (r *Rotating) EstimatedFPR() float64 { return r.EstimatedFPRAt(r.now()) }
 
-// EstimatedFPRAt is like EstimatedFPR at the time now.
+// EstimatedFPRAt is like EstimatedFPR but uses now as the current time.
 func (r *Rotating) EstimatedFPRAt(now time.Time) float64 {
 	if r.blocks == 0 {
 		return 0

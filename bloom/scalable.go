@@ -8,20 +8,18 @@ import (
 	"github.com/distkit/distkit/internal/nocopy"
 )
 
-// Scalable is a filter for an unknown number of keys. It grows in layers, each twice as
-// large as the one before, and keeps its false-positive rate (Almeida et al. 2007). At
-// 1 % it takes 14 to 49 bits a key, 28 on average while it grows, because a new layer
-// is as large as all earlier ones together. A large [Filter] that you make smaller with
-// Compact takes 10.5.
+// Scalable is a Bloom filter that grows on demand while maintaining its false-positive rate
+// (Almeida et al. 2007). It grows by adding layers, each with twice the capacity of the last.
+// Because a new layer is as large as all earlier layers combined, it uses more memory than an
+// oversized [Filter] that is shrunk with [Filter.Compact].
 //
-// The layers have the rates p/4, 3p/16, ..., so that their sum stays below p. A key is
-// added to the newest layer unless a layer has it already, so repeated keys do not fill
-// the filter.
+// The layers have false-positive rates p/4, 3p/16, ..., which sum to less than p. A key is added to
+// the newest layer only if no layer contains it, so duplicates do not consume capacity.
 //
-// Any number of goroutines may query a Scalable while none adds to it. The zero
-// Scalable is empty, and adding to it panics: use [NewScalable].
+// Concurrent reads are safe, but writes require exclusive access. The zero value is empty, and
+// adding to it panics; use [NewScalable].
 type Scalable struct {
-	nocopy.Guard // makes encoders refuse a copy
+	nocopy.Guard // makes encoders reject a copied value
 	scalable
 }
 
@@ -49,12 +47,13 @@ const (
 	minScalableRate = 1e-5
 )
 
-// NewScalable returns an empty Scalable whose first layer is for first >= 1 keys. Its
-// false-positive rate stays below p, 1e-5 <= p < 1, however many keys you add. The
-// options WithSecret and WithMaxBytes apply.
+// NewScalable returns an empty Scalable whose false-positive rate stays below p as it grows. first
+// is the capacity of the first layer and must be at least 1. p must be in [1e-5, 1). NewScalable
+// accepts [WithSecret] and [WithMaxBytes].
 //
-// If a further layer would exceed WithMaxBytes, or the limit of 128 GiB for a layer,
-// keys continue to fill the last layer. Then the rate rises, which EstimatedFPR shows.
+// The filter stops growing if another layer would exceed WithMaxBytes or the per-layer limit of 128
+// GiB. Additional keys then overfill the last layer and raise the rate, as reported by
+// EstimatedFPR.
 func NewScalable(first uint64, p float64, opts ...Option) (*Scalable, error) {
 	c, err := newConfig("NewScalable", optSecret|optMaxBytes, opts)
 	if err != nil {
@@ -113,17 +112,17 @@ func (s *Scalable) newLayer(z uint64) blocks {
 	return blocks{words: make([]uint64, z*blockWords)}
 }
 
-// Add adds key and reports whether it was new. False is wrong at the false-positive rate.
+// Add adds key and reports whether it was new. It returns false if key was already added or is a
+// false positive.
 func (s *Scalable) Add(key []byte) bool { return s.AddHash(s.Hash(key)) }
 
-// AddString is like Add for a string key.
+// AddString is like Add but takes a string key.
 func (s *Scalable) AddString(key string) bool { return s.AddHash(s.HashString(key)) }
 
-// AddHash is like Add for a key with the hash h: distkit.Hash(key), or any other 64-bit
-// value that differs for different keys, such as an integer id.
+// AddHash is like Add but takes the key's hash. h can be distkit.Hash(key) or any other 64-bit
+// value that identifies the key, such as an integer ID.
 //
-// Always use the same form for a key: AddHash(42) and AddString("42") add two different
-// keys.
+// Identify each key consistently: AddHash(42) and AddString("42") refer to different keys.
 func (s *Scalable) AddHash(h uint64) bool {
 	if invariants.Enabled {
 		defer s.checkChange(h)
@@ -149,15 +148,15 @@ func (s *Scalable) AddHashes(hs []uint64) {
 	}
 }
 
-// Contains reports whether key was added. False is always correct; true may be a false
-// positive.
+// Contains reports whether key may be in the filter. False positives are possible, but false
+// negatives are not.
 func (s *Scalable) Contains(key []byte) bool { return s.ContainsHash(s.Hash(key)) }
 
-// ContainsString is like Contains for a string key.
+// ContainsString is like Contains but takes a string key.
 func (s *Scalable) ContainsString(key string) bool { return s.ContainsHash(s.HashString(key)) }
 
-// ContainsHash is like Contains for a key with the hash h. See AddHash for h. It
-// searches the newest layer first, which holds half of the keys.
+// ContainsHash is like Contains but takes the key's hash. See AddHash. It starts with the newest
+// layer, which is the largest.
 func (s *Scalable) ContainsHash(h uint64) bool {
 	for i := len(s.layers) - 1; i >= 0; i-- {
 		if contains(&s.layers[i], h+uint64(i)*layerStep) {
@@ -167,8 +166,8 @@ func (s *Scalable) ContainsHash(h uint64) bool {
 	return false
 }
 
-// ContainsHashes sets out[i] to ContainsHash(hs[i]) for each i, up to the length of the
-// shorter slice. It returns how many results are true.
+// ContainsHashes sets out[i] to ContainsHash(hs[i]), stopping at the end of the shorter slice, and
+// returns the number of true results.
 func (s *Scalable) ContainsHashes(out []bool, hs []uint64) (present int) {
 	for i := range min(len(out), len(hs)) {
 		out[i] = s.ContainsHash(hs[i])
@@ -182,8 +181,8 @@ func (s *Scalable) ContainsHashes(out []bool, hs []uint64) (present int) {
 // Layers returns the number of layers.
 func (s *Scalable) Layers() int { return len(s.layers) }
 
-// EstimatedCount estimates how many added keys were new, from the bits. See
-// [Filter.EstimatedCount]. It reads all bits.
+// EstimatedCount estimates the number of keys that Add reported as new. It scans the entire filter.
+// See [Filter.EstimatedCount].
 func (s *Scalable) EstimatedCount() (sum float64) {
 	for _, l := range s.layers {
 		sum += blocksCount(l.words)
@@ -191,8 +190,7 @@ func (s *Scalable) EstimatedCount() (sum float64) {
 	return sum
 }
 
-// EstimatedFPR returns the present false-positive rate, computed from the bits that are
-// set. It reads all bits.
+// EstimatedFPR scans the filter and returns its current false-positive rate.
 func (s *Scalable) EstimatedFPR() float64 {
 	miss := 1.0
 	for _, l := range s.layers {
@@ -218,8 +216,7 @@ func (s *Scalable) Equal(other *Scalable) bool {
 		slices.EqualFunc(s.layers, other.layers, func(a, b blocks) bool { return slices.Equal(a.words, b.words) })
 }
 
-// Reset removes all keys and all layers but the first. s keeps its memory for the next
-// keys.
+// Reset removes all keys and all layers but the first. It retains their memory for reuse.
 func (s *Scalable) Reset() {
 	if len(s.layers) == 0 {
 		return
@@ -239,8 +236,7 @@ func (s *Scalable) Bits() (sum uint64) {
 	return sum
 }
 
-// SizeBytes returns the size of all layers in bytes, with the memory that Reset has
-// kept.
+// SizeBytes returns the size of all layers in bytes, including memory retained by Reset.
 func (s *Scalable) SizeBytes() (sum int) {
 	for _, l := range s.layers[:cap(s.layers)] {
 		sum += 8 * len(l.words)

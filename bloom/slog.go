@@ -16,8 +16,8 @@ func logValue(sizeBytes int, count, rate func() float64) slog.Value {
 	return slog.GroupValue(slog.Uint64("keys", uint64(count()+0.5)), summary.Error("fpr", rate()), slog.Int("bytes", sizeBytes))
 }
 
-// LogValue returns the estimated number of keys, the false-positive rate and the memory,
-// for log/slog.
+// LogValue implements [slog.LogValuer]. It reports the estimated number of keys, the false-positive
+// rate and the size in bytes.
 func (f *Filter) LogValue() slog.Value {
 	if f == nil {
 		return summary.Nil
@@ -25,16 +25,18 @@ func (f *Filter) LogValue() slog.Value {
 	return logValue(f.SizeBytes(), f.EstimatedCount, f.EstimatedFPR)
 }
 
-// String returns the same values as LogValue, in one line such as
-// bloom.Filter(keys=1234 fpr=0.992 % bytes=1664). For an unexported field of a struct,
-// fmt calls no methods and prints all the memory, so print a pointer to the field
-// instead.
+// String returns a one-line summary with the same fields as LogValue:
+//
+//	bloom.Filter(keys=1234 fpr=0.992 % bytes=1664)
+//
+// Package fmt does not call String on unexported struct fields and dumps their entire contents
+// instead. To get the summary, print a pointer to the field.
 func (f filter) String() string {
 	return summary.String("bloom.Filter", (&Filter{filter: f}).LogValue())
 }
 
-// LogValue returns the estimated number of keys, the false-positive rate and the memory,
-// for log/slog.
+// LogValue implements [slog.LogValuer]. It reports the estimated number of keys, the false-positive
+// rate and the size in bytes.
 func (c *Concurrent) LogValue() slog.Value {
 	if c == nil {
 		return summary.Nil
@@ -42,11 +44,11 @@ func (c *Concurrent) LogValue() slog.Value {
 	return logValue(c.SizeBytes(), c.EstimatedCount, c.EstimatedFPR)
 }
 
-// String returns the same values as LogValue, in one line.
+// String returns a one-line summary with the same fields as LogValue.
 func (c *Concurrent) String() string { return summary.String("bloom.Concurrent", c.LogValue()) }
 
-// LogValue returns the estimated number of keys, the false-positive rate and the memory,
-// for log/slog.
+// LogValue implements [slog.LogValuer]. It reports the estimated number of keys, the false-positive
+// rate and the size in bytes.
 func (c *Classic) LogValue() slog.Value {
 	if c == nil {
 		return summary.Nil
@@ -54,14 +56,14 @@ func (c *Classic) LogValue() slog.Value {
 	return logValue(c.SizeBytes(), c.EstimatedCount, c.EstimatedFPR)
 }
 
-// String returns the same values as LogValue, in one line. See [Filter.String] for the
-// fields of structs.
+// String returns a one-line summary with the same fields as LogValue. See [Filter.String] for a
+// caveat about unexported struct fields.
 func (c classic) String() string {
 	return summary.String("bloom.Classic", (&Classic{classic: c}).LogValue())
 }
 
-// LogValue returns the estimated number of keys, the false-positive rate and the memory,
-// for log/slog.
+// LogValue implements [slog.LogValuer]. It reports the estimated number of keys, the false-positive
+// rate and the size in bytes.
 func (c *Counting) LogValue() slog.Value {
 	if c == nil {
 		return summary.Nil
@@ -69,13 +71,13 @@ func (c *Counting) LogValue() slog.Value {
 	return logValue(c.SizeBytes(), c.EstimatedCount, c.EstimatedFPR)
 }
 
-// String returns the same values as LogValue, in one line. See [Filter.String] for the
-// fields of structs.
+// String returns a one-line summary with the same fields as LogValue. See [Filter.String] for a
+// caveat about unexported struct fields.
 func (c counting) String() string {
 	return summary.String("bloom.Counting", (&Counting{counting: c}).LogValue())
 }
 
-// LogValue returns the false-positive rate and the memory, for log/slog.
+// LogValue implements [slog.LogValuer]. It reports the false-positive rate and the size in bytes.
 func (s *Static) LogValue() slog.Value {
 	if s == nil {
 		return summary.Nil
@@ -86,14 +88,14 @@ func (s *Static) LogValue() slog.Value {
 	return slog.GroupValue(summary.Error("fpr", math.Ldexp(1, -int(s.width))), slog.Int("bytes", s.SizeBytes()))
 }
 
-// String returns the same values as LogValue, in one line. See [Filter.String] for the
-// fields of structs.
+// String returns a one-line summary with the same fields as LogValue. See [Filter.String] for a
+// caveat about unexported struct fields.
 func (s static) String() string {
 	return summary.String("bloom.Static", (&Static{static: s}).LogValue())
 }
 
-// LogValue returns the estimated number of keys, the false-positive rate and the memory,
-// for log/slog.
+// LogValue implements [slog.LogValuer]. It reports the estimated number of keys, the false-positive
+// rate and the size in bytes.
 func (s *Scalable) LogValue() slog.Value {
 	if s == nil {
 		return summary.Nil
@@ -101,14 +103,14 @@ func (s *Scalable) LogValue() slog.Value {
 	return logValue(s.SizeBytes(), s.EstimatedCount, s.EstimatedFPR)
 }
 
-// String returns the same values as LogValue, in one line. See [Filter.String] for the
-// fields of structs.
+// String returns a one-line summary with the same fields as LogValue. See [Filter.String] for a
+// caveat about unexported struct fields.
 func (s scalable) String() string {
 	return summary.String("bloom.Scalable", (&Scalable{scalable: s}).LogValue())
 }
 
-// LogValue returns the duration of the window, if there is one, the estimated number of keys,
-// the false-positive rate and the memory, for log/slog.
+// LogValue implements [slog.LogValuer]. It reports the window duration (if any), the estimated
+// number of keys, the false-positive rate and the size in bytes.
 func (r *Rotating) LogValue() slog.Value {
 	if r == nil {
 		return summary.Nil
@@ -120,8 +122,8 @@ func (r *Rotating) LogValue() slog.Value {
 	return slog.GroupValue(append([]slog.Attr{slog.Duration("window", r.window)}, all.Group()...)...)
 }
 
-// String returns the same values as LogValue, in one line. See [Filter.String] for the
-// fields of structs.
+// String returns a one-line summary with the same fields as LogValue. See [Filter.String] for a
+// caveat about unexported struct fields.
 func (r rotating) String() string {
 	return summary.String("bloom.Rotating", (&Rotating{rotating: r}).LogValue())
 }

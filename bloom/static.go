@@ -9,16 +9,14 @@ import (
 	"github.com/distkit/distkit/internal/nocopy"
 )
 
-// Static is the smallest filter. You build it once from all its keys, and it never
-// changes. It is a binary fuse filter (Graf and Lemire 2022) with fingerprints of any
-// width. Fingerprints of r bits give a false-positive rate of 2^-r and take 1.125 r
-// bits a key in large filters. That is 7.9 bits at 1 %, where a [Classic] needs 9.6. A
-// query reads three places.
+// Static is an immutable filter built from a complete set of keys, and is the smallest filter in
+// this package. It is a binary fuse filter (Graf and Lemire 2022) with a variable fingerprint
+// width. With r-bit fingerprints, the false-positive rate is 2^-r, and a large filter uses 1.125*r
+// bits per key. A lookup makes three memory accesses.
 //
-// Any number of goroutines may query a Static. The zero Static is empty, and you can
-// decode into it.
+// Concurrent reads are safe. The zero value is empty and can be decoded into.
 type Static struct {
-	nocopy.Guard // makes encoders refuse a copy
+	nocopy.Guard // makes encoders reject a copied value
 	static
 }
 
@@ -59,13 +57,14 @@ const (
 // staticWidth returns the bits of a fingerprint for a rate of at most p.
 func staticWidth(p float64) uint64 { return uint64(math.Ceil(-math.Log2(p))) }
 
-// NewStatic returns a Static with the keys that have these hashes: their distkit.Hash,
-// or any other 64-bit values that differ for different keys. The slice may be empty or
-// contain duplicates, and NewStatic does not change it. The false-positive rate is
-// 2^-r, the largest such rate that is at most p, 2^-32 <= p < 1. Building takes about
-// 100 ns a key, and temporarily 30 bytes a key. The options WithSecret and WithMaxBytes
-// apply. With WithSecret, hash the keys by distkit.Secret.Hash with the same secret, or
-// ContainsString does not find them.
+// NewStatic builds a Static from key hashes. Each can be distkit.Hash(key) or any other 64-bit
+// value that identifies the key. The slice may be empty or contain duplicates, and is not modified.
+// The false-positive rate is p rounded down to a power of two; p must be in [2^-32, 1).
+// Construction temporarily uses 30 bytes per key.
+//
+// NewStatic accepts [WithSecret] and [WithMaxBytes]. If you set a secret, compute the hashes with
+// that secret's Hash method (see distkit.Secret), or Contains and ContainsString will not find the
+// keys.
 func NewStatic(hashes []uint64, p float64, opts ...Option) (*Static, error) {
 	c, err := newConfig("NewStatic", optSecret|optMaxBytes, opts)
 	if err != nil {
@@ -164,7 +163,7 @@ func (f *fuse) load(table []byte, i uint64) uint64 {
 	return load64(table, i*f.width>>3) >> (i * f.width & 7)
 }
 
-// ContainsHash is like Contains for a key with the hash h. See [NewStatic] for h.
+// ContainsHash is like Contains but takes the key's hash. See [NewStatic].
 func (s *Static) ContainsHash(h uint64) bool {
 	if s.segments == 0 {
 		return false
@@ -180,15 +179,15 @@ func (s *Static) ContainsHash(h uint64) bool {
 	return (h^h>>32^x)&(1<<(s.width&63)-1) == 0
 }
 
-// Contains reports whether key is in the filter. False is always correct; true may be a
-// false positive. It hashes key with XXH64, or with SipHash if there is a secret.
+// Contains reports whether key may be in the filter. False positives are possible, but false
+// negatives are not. It hashes key with XXH64, or with SipHash if a secret is set.
 func (s *Static) Contains(key []byte) bool { return s.ContainsHash(s.Hash(key)) }
 
-// ContainsString is like Contains for a string key.
+// ContainsString is like Contains but takes a string key.
 func (s *Static) ContainsString(key string) bool { return s.ContainsHash(s.HashString(key)) }
 
-// ContainsHashes sets out[i] to ContainsHash(hs[i]) for each i, up to the length of the
-// shorter slice. It returns how many results are true.
+// ContainsHashes sets out[i] to ContainsHash(hs[i]), stopping at the end of the shorter slice, and
+// returns the number of true results.
 func (s *Static) ContainsHashes(out []bool, hs []uint64) (present int) {
 	hs = hs[:min(len(out), len(hs))]
 	if s.width != 8 || len(s.table) < 512<<10 { // a small table stays in the CPU's cache

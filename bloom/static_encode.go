@@ -74,29 +74,28 @@ func (s *staticEncoding) Restore(h codec.Header, table codec.Kept) error {
 	return nil
 }
 
-// MarshalBinary returns the encoding of s. Its layout is described in
+// MarshalBinary returns the binary encoding of s. The format is documented at
 // https://github.com/distkit/distkit/blob/main/docs/formats.md.
 func (s *Static) MarshalBinary() ([]byte, error) { return codec.Append((*staticEncoding)(s), nil) }
 
 // AppendBinary appends the encoding of s to b, with at most one allocation.
 func (s *Static) AppendBinary(b []byte) ([]byte, error) { return codec.Append((*staticEncoding)(s), b) }
 
-// UnmarshalBinary replaces s with the filter encoded in data. See
-// [Filter.UnmarshalBinary] for the errors.
+// UnmarshalBinary replaces s with the filter encoded in data. See [Filter.UnmarshalBinary] for
+// possible errors.
 func (s *Static) UnmarshalBinary(data []byte) error { return codec.Decode((*staticEncoding)(s), data) }
 
-// WriteTo writes the encoding of s to w. It does not hold a second copy in memory.
+// WriteTo writes the encoding of s to w without buffering a full copy.
 func (s *Static) WriteTo(w io.Writer) (int64, error) { return codec.Stream((*staticEncoding)(s), w) }
 
-// ReadFrom reads one encoding from r, and no byte after it. See [Filter.ReadFrom] for the
-// errors.
+// ReadFrom decodes one value from r into s, without reading past its end. See [Filter.ReadFrom] for
+// possible errors.
 func (s *Static) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*staticEncoding)(s), r) }
 
-// MarshalText returns the binary form of s in base64. With it, encoding/json can encode a
-// filter.
+// MarshalText returns the binary encoding as base64, for use with encoding/json.
 func (s *Static) MarshalText() ([]byte, error) { return codec.MarshalText((*staticEncoding)(s)) }
 
-// UnmarshalText decodes the text of MarshalText, like UnmarshalBinary.
+// UnmarshalText is like UnmarshalBinary but decodes the output of MarshalText.
 func (s *Static) UnmarshalText(text []byte) error {
 	return codec.UnmarshalText((*staticEncoding)(s), text)
 }

@@ -11,10 +11,10 @@ import (
 	"github.com/distkit/distkit/internal/summary"
 )
 
-// View is a Filter over its encoding, which may be in a mapped file or a block of
-// a cache. Opening it reads 64 bytes and copies nothing. A View is a small value, and
-// any number of goroutines may query it. Do not change the bytes while it is in use.
-// The zero View is empty.
+// View is a read-only, zero-copy view of a serialized [Filter], such as one in a memory-mapped file
+// or a block cache. The underlying bytes must not be modified while the View is in use.
+//
+// A View is cheap to copy and safe for concurrent use. The zero value is empty.
 type View struct {
 	encoded []byte // header, blocks and checksum
 	raw     bool   // see blocks.raw
@@ -24,11 +24,12 @@ type View struct {
 // filterHeader is the length of the header in a Filter's encoding, including padding.
 const filterHeader = 64
 
-// OpenView returns a View of data, which must be the complete encoding of a [Filter]. It
-// verifies the header and the length, but not the checksum: call Verify for that. The
-// error is [ErrIncompatible] if the secrets of the encoding and the View do not match, and
-// [ErrCorrupt] for anything else that is wrong. It allocates nothing. The option
-// WithSecret applies.
+// OpenView returns a View of data, which must be the complete encoding of a [Filter]. It reads only
+// the 64-byte header and does not allocate. It validates the header and length; call [View.Verify]
+// to validate the checksum. OpenView accepts [WithSecret].
+//
+// It returns [ErrIncompatible] if data was written with a different secret, [ErrNewerVersion] if
+// the format requires a newer release, and [ErrCorrupt] for any other invalid input.
 func OpenView(data []byte, opts ...Option) (View, error) {
 	v := View{encoded: data}
 	if len(opts) > 0 {
@@ -71,21 +72,21 @@ func OpenView(data []byte, opts ...Option) (View, error) {
 // bitset returns the blocks. Do not call it on a zero View.
 func (v View) bitset() []byte { return v.encoded[filterHeader : len(v.encoded)-8] }
 
-// Contains reports whether key was added. False is always correct; true may be a false
-// positive.
+// Contains reports whether key may be in the filter. False positives are possible, but false
+// negatives are not.
 func (v View) Contains(key []byte) bool { return v.ContainsHash(v.Hash(key)) }
 
-// ContainsString is like Contains for a string key.
+// ContainsString is like Contains but takes a string key.
 func (v View) ContainsString(key string) bool { return v.ContainsHash(v.HashString(key)) }
 
-// ContainsHash is like Contains for a key with the hash h. See [Filter.AddHash] for h.
+// ContainsHash is like Contains but takes the key's hash. See [Filter.AddHash].
 func (v View) ContainsHash(h uint64) bool {
 	return len(v.encoded) > 0 && containsBytes(v.bitset(), v.raw, h)
 }
 
-// ContainsHashes sets out[i] to ContainsHash(hs[i]) for each i, up to the length of the
-// shorter slice. It returns how many results are true. It prefetches memory, so it is
-// faster than single calls.
+// ContainsHashes sets out[i] to ContainsHash(hs[i]), stopping at the end of the shorter slice, and
+// returns the number of true results. It prefetches memory, which makes it faster than individual
+// calls.
 func (v View) ContainsHashes(out []bool, hs []uint64) int {
 	n := min(len(out), len(hs))
 	if len(v.encoded) == 0 {
@@ -103,7 +104,8 @@ func (v View) Bits() uint64 {
 	return 8 * uint64(len(v.bitset()))
 }
 
-// MarshalBinary returns the encoding, which a [Filter] or a View can open.
+// MarshalBinary returns the filter's binary encoding, for use with [Filter.UnmarshalBinary] or
+// [OpenView].
 func (v View) MarshalBinary() ([]byte, error) {
 	if len(v.encoded) == 0 {
 		return nil, errors.New("bloom: cannot encode a zero View, make one with OpenView")
@@ -111,7 +113,7 @@ func (v View) MarshalBinary() ([]byte, error) {
 	return bytes.Clone(v.encoded), nil
 }
 
-// MarshalText returns the binary form in base64. With it, encoding/json can encode a View.
+// MarshalText returns the binary encoding as base64, for use with encoding/json.
 func (v View) MarshalText() ([]byte, error) {
 	encoded, err := v.MarshalBinary()
 	if err != nil {
@@ -120,14 +122,14 @@ func (v View) MarshalText() ([]byte, error) {
 	return codec.EncodeText(encoded), nil
 }
 
-// LogValue returns the size of the encoding, for log/slog.
+// LogValue implements [slog.LogValuer]. It reports the size of the encoding.
 func (v View) LogValue() slog.Value { return slog.GroupValue(slog.Int("bytes", len(v.encoded))) }
 
-// String returns the same values as LogValue, in one line.
+// String returns a one-line summary with the same fields as LogValue.
 func (v View) String() string { return summary.String("bloom.View", v.LogValue()) }
 
-// Verify reads the whole encoding and compares its checksum. The error is [ErrCorrupt] if
-// the encoding is damaged.
+// Verify reads the entire encoding and validates its checksum. It returns [ErrCorrupt] if the data
+// is corrupt.
 func (v View) Verify() error {
 	h, payload, err := codec.Parse(v.encoded, new(filterEncoding).Format())
 	if err != nil {
