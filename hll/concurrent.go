@@ -8,18 +8,18 @@ import (
 	"github.com/distkit/distkit/internal/nocopy"
 )
 
-// Concurrent is a [Sketch] that any number of goroutines may change and query at the same
-// time. Nearly every Add changes nothing and costs a few atomic loads. The others cost a
-// compare-and-swap, which is repeated only if another goroutine changes the same word.
-// While there are few keys, a new one takes a lock for a moment. To store a Concurrent,
-// encode its Snapshot.
+// Concurrent is a [Sketch] that is safe for concurrent use by multiple goroutines. An estimate
+// includes every key whose Add has returned, and may include keys being added concurrently.
+// Computing it scans the entire sketch. To serialize a Concurrent, encode its Snapshot.
 //
-// An estimate includes all keys whose Add has returned, and may include keys that are
-// being added. It reads all registers, or all tokens. After the same keys, Snapshot
-// returns the same as a Sketch: few keys are counted nearly exactly and take little
-// memory. Use WithDense if Add must never allocate or lock.
+// Most calls to Add leave the sketch unchanged and cost a few atomic loads. The rest perform a
+// compare-and-swap, which is retried only under contention for the same word.
 //
-// The zero Concurrent is empty, and adding to it panics: use [NewConcurrent].
+// Like a Sketch, a Concurrent starts out sparse, so small sets use little memory and are counted
+// almost exactly. While it is sparse, adding a new key briefly takes a lock. Use [WithDense] if Add
+// must never allocate or lock.
+//
+// The zero value is empty, and adding to it panics; use [NewConcurrent].
 type Concurrent struct {
 	nocopy.ConcurrentGuard             // makes encoders return an error instead of {}
 	p                      uint8       // the precision; 0 in a zero Concurrent
@@ -33,9 +33,9 @@ type Concurrent struct {
 	keyed
 }
 
-// NewConcurrent returns an empty Concurrent with 2^precision registers of one byte. The
-// precision is 4 to 18; see [Precision] for the choice. The options WithSecret and
-// WithDense apply.
+// NewConcurrent returns an empty Concurrent with 2^precision one-byte registers. precision must be
+// between 4 and 18; use [Precision] to choose it. NewConcurrent accepts [WithSecret] and
+// [WithDense].
 func NewConcurrent(precision int, opts ...Option) (*Concurrent, error) {
 	c, err := newConfig("NewConcurrent", optSecret|optDense, opts)
 	if err != nil {
@@ -51,14 +51,14 @@ func NewConcurrent(precision int, opts ...Option) (*Concurrent, error) {
 	return s, nil
 }
 
-// Add adds key and reports whether that changed c. If several goroutines add the same
-// key at the same time, at most one of them gets true.
+// Add adds key and reports whether the sketch changed. If several goroutines race to add the same
+// key, Add returns true to at most one of them.
 func (c *Concurrent) Add(key []byte) bool { return c.AddHash(c.Hash(key)) }
 
-// AddString is like Add for a string key.
+// AddString is like Add but takes a string key.
 func (c *Concurrent) AddString(key string) bool { return c.AddHash(c.HashString(key)) }
 
-// AddHash is like Add for a key with the hash h. See [Sketch.AddHash] for h.
+// AddHash is like Add but takes the key's hash. See [Sketch.AddHash].
 func (c *Concurrent) AddHash(h uint64) bool {
 	x := remix(h)
 	if !c.dense.Load() {
@@ -135,9 +135,9 @@ func raiseShared(word *uint64, shift, r uint64) bool {
 	}
 }
 
-// Merge adds all keys of other to c. other must not change during the call. Its
-// precision must be at least that of c unless it has few keys, and both must have the
-// same secret. Otherwise, or if other is a zero Sketch, the error is [ErrIncompatible].
+// Merge adds the keys in other to c. The caller must not modify other during the call. Merge
+// returns [ErrIncompatible] if the secrets differ, if other is the zero Sketch, or if other is
+// dense and has a lower precision than c. See [Sketch.Merge].
 func (c *Concurrent) Merge(other *Sketch) error {
 	if c.p == 0 {
 		panic("hll: Merge into a zero Concurrent, make one with NewConcurrent")
@@ -178,9 +178,8 @@ func raiseWord(word *uint64, other uint64) {
 	}
 }
 
-// Snapshot returns a Sketch with all keys that were added before the call. It may also
-// have some of the keys that are added during the call. It equals a Sketch from [New] with
-// the same keys.
+// Snapshot returns a Sketch containing every key added before the call. Keys added concurrently may
+// or may not be included. The result equals a Sketch created by [New] and given the same keys.
 func (c *Concurrent) Snapshot() *Sketch {
 	s := &Sketch{sketch: sketch{p: c.p, keyed: c.keyed}}
 	if few, ok := c.tokens(); ok {
@@ -211,7 +210,7 @@ func (c *Concurrent) sums() (s stats) {
 	return s
 }
 
-// Estimate returns the estimated number of different keys.
+// Estimate returns the estimated number of distinct keys.
 func (c *Concurrent) Estimate() uint64 {
 	if few, ok := c.tokens(); ok {
 		n, counts := few.counts()
@@ -221,7 +220,7 @@ func (c *Concurrent) Estimate() uint64 {
 	return whole(sums.estimate(c.p))
 }
 
-// Bounds returns an interval around Estimate. See [Sketch.Bounds].
+// Bounds returns a confidence interval for Estimate. See [Sketch.Bounds].
 func (c *Concurrent) Bounds(sigmas float64) (lower, upper uint64) {
 	if few, ok := c.tokens(); ok {
 		n, counts := few.counts()
@@ -243,8 +242,7 @@ func (c *Concurrent) RelativeError() float64 {
 	return precisionError(int(c.p))
 }
 
-// Reset removes all keys. Keys that are added during the call may remain. c keeps its
-// memory for the next keys.
+// Reset removes all keys, retaining the memory for reuse. Keys added concurrently may remain.
 func (c *Concurrent) Reset() {
 	c.few.Lock()
 	defer c.few.Unlock()
@@ -255,8 +253,8 @@ func (c *Concurrent) Reset() {
 	c.dense.Store(c.always)
 }
 
-// SizeBytes returns the memory that c uses now: 2^Precision bytes with registers, and at
-// most that for few keys. After a Reset it may use both.
+// SizeBytes returns the current memory use: 2^Precision bytes when dense, and no more than that
+// when sparse. After Reset, c may hold memory for both representations.
 func (c *Concurrent) SizeBytes() int {
 	c.few.Lock()
 	defer c.few.Unlock()

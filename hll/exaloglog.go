@@ -9,22 +9,19 @@ import (
 	"github.com/distkit/distkit/internal/nocopy"
 )
 
-// ExaLogLog counts different keys in half the memory of a [Sketch]. 2^11 registers take
-// 8 KiB and have an error of 0.76 %; a Sketch with an error of 0.81 % takes 16 KiB.
-// Each register has 32 bits. It stores the largest value that it saw, like a Sketch,
-// and also which of the 24 values below it occurred (Ertl 2025, "ExaLogLog:
-// Space-efficient and practical approximate distinct counting up to the exa-scale",
-// with t = 2 and d = 24).
+// ExaLogLog estimates cardinality in half the memory of a [Sketch] with similar accuracy. Each
+// 32-bit register records the largest value it has seen, as in HyperLogLog, and which of the next
+// 24 smaller values have occurred (Ertl 2025, "ExaLogLog: Space-efficient and practical approximate
+// distinct counting up to the exa-scale", with t = 2 and d = 24).
 //
-// An estimate takes constant time. Only between a Merge with a sketch that has
-// registers and the next change, it reads all registers. As in a Sketch, small sets are
-// stored as tokens, equal sets have equal encodings, and the precision can be reduced.
+// Estimate runs in constant time, except that after merging a dense sketch it scans the registers
+// until the next change. As with Sketch, small sets use a sparse representation, equal sets have
+// equal encodings, and the precision can be reduced.
 //
-// Any number of goroutines may query an ExaLogLog while none changes it. The zero
-// ExaLogLog is empty, and you can decode into it. Adding to it panics: use
-// [NewExaLogLog].
+// Concurrent reads are safe, but writes require exclusive access. The zero value is empty and can
+// be decoded into, but adding to it panics; use [NewExaLogLog].
 type ExaLogLog struct {
-	nocopy.Guard // makes encoders refuse a copy
+	nocopy.Guard // makes encoders reject a copied value
 	exaLogLog
 }
 
@@ -58,10 +55,10 @@ const (
 	exaBias            = .09119360205952269
 )
 
-// NewExaLogLog returns an empty ExaLogLog with 2^precision registers. The precision is
-// 2 to 24. Estimates have a relative standard error of 0.344/sqrt(2^precision). It
-// takes 4*2^precision bytes, and less while there are few keys. The options WithSecret,
-// WithDense and WithMartingale apply.
+// NewExaLogLog returns an empty ExaLogLog with 2^precision registers. precision must be between 2
+// and 24. The relative standard error is 0.344/sqrt(2^precision). The sketch uses 4*2^precision
+// bytes, or less while it is sparse. NewExaLogLog accepts [WithSecret], [WithDense] and
+// [WithMartingale].
 func NewExaLogLog(precision int, opts ...Option) (*ExaLogLog, error) {
 	c, err := newConfig("NewExaLogLog", optSecret|optDense|optMartingale, opts)
 	if err != nil {
@@ -75,13 +72,13 @@ func NewExaLogLog(precision int, opts ...Option) (*ExaLogLog, error) {
 	return e, nil
 }
 
-// Add adds key and reports whether that changed e. See [Sketch.Add].
+// Add adds key and reports whether the sketch changed. See [Sketch.Add].
 func (e *ExaLogLog) Add(key []byte) bool { return e.AddHash(e.Hash(key)) }
 
-// AddString is like Add for a string key.
+// AddString is like Add but takes a string key.
 func (e *ExaLogLog) AddString(key string) bool { return e.AddHash(e.HashString(key)) }
 
-// AddHash is like Add for a key with the hash h. See [Sketch.AddHash] for h.
+// AddHash is like Add but takes the key's hash. See [Sketch.AddHash].
 func (e *ExaLogLog) AddHash(h uint64) bool {
 	if invariants.Enabled {
 		defer e.checkChange(h)
@@ -178,7 +175,7 @@ func (e *ExaLogLog) densify() {
 	e.tokens.release(e.reused)
 }
 
-// Estimate returns the estimated number of different keys. It does not modify e.
+// Estimate returns the estimated number of distinct keys. It does not modify e.
 func (e *ExaLogLog) Estimate() uint64 {
 	if len(e.regs) == 0 {
 		return e.tokens.rounded()
@@ -198,8 +195,8 @@ func (e *ExaLogLog) estimate() float64 {
 	return e.sums.estimate(e.p)
 }
 
-// Bounds returns an interval around Estimate. See [Sketch.Bounds]. Only at precision 2
-// does it cover less than stated: 99.2 % for 3 sigmas.
+// Bounds returns a confidence interval for Estimate. See [Sketch.Bounds]. Coverage falls below the
+// nominal level only at precision 2, where 3 sigmas cover 99.2%.
 func (e *ExaLogLog) Bounds(sigmas float64) (lower, upper uint64) {
 	if len(e.regs) == 0 {
 		return bounds(e.tokens.estimate(), tokenError, sigmas, int(e.tokens.n))
@@ -220,9 +217,9 @@ func (e *exaLogLog) changed() (n int) {
 // Precision returns log2 of the number of registers, or 0 for a zero ExaLogLog.
 func (e *ExaLogLog) Precision() int { return int(e.p) }
 
-// RelativeError returns the relative standard error of estimates:
-// 0.344/sqrt(2^Precision), or 0.306/sqrt(2^Precision) while WithMartingale is in
-// effect. Small sets, which have no registers yet, have an error of only 5e-5.
+// RelativeError returns the relative standard error: 0.344/sqrt(2^Precision), or
+// 0.306/sqrt(2^Precision) while [WithMartingale] is in effect. Sparse sketches have an error of
+// only 5e-5.
 func (e *ExaLogLog) RelativeError() float64 {
 	c := exaError
 	switch {
@@ -234,7 +231,7 @@ func (e *ExaLogLog) RelativeError() float64 {
 	return c / math.Sqrt(float64(uint64(1)<<e.p))
 }
 
-// IsEmpty reports whether no key was added.
+// IsEmpty reports whether the sketch is empty.
 func (e *ExaLogLog) IsEmpty() bool { return e.tokens.n == 0 && isZero(e.regs) }
 
 // Clone returns an independent copy of e.
@@ -259,7 +256,7 @@ func (e *ExaLogLog) Equal(other *ExaLogLog) bool {
 		slices.Equal(e.regs, other.regs) && e.tokens.equal(&other.tokens)
 }
 
-// Reset removes all keys. e keeps its memory for the next keys, as described at [Sketch.Reset].
+// Reset removes all keys, retaining the memory for reuse. See [Sketch.Reset].
 func (e *ExaLogLog) Reset() {
 	e.reused = true
 	e.clear()
@@ -280,6 +277,6 @@ func (e *exaLogLog) clear() {
 	}
 }
 
-// SizeBytes returns the memory that e uses now: 4*2^Precision bytes with registers, and
-// at most that for small sets.
+// SizeBytes returns the current memory use: 4*2^Precision bytes when dense, and no more than that
+// when sparse.
 func (e *ExaLogLog) SizeBytes() int { return 4*cap(e.regs) + e.tokens.sizeBytes() }

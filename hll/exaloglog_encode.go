@@ -116,27 +116,26 @@ func (w words) appendTo(b []byte) []byte {
 	return b
 }
 
-// MarshalBinary returns the encoding of e. Its layout is described in
+// MarshalBinary returns the binary encoding of e. The format is documented at
 // https://github.com/distkit/distkit/blob/main/docs/formats.md.
 func (e *ExaLogLog) MarshalBinary() ([]byte, error) { return codec.Append(encodingOf(e), nil) }
 
 // AppendBinary appends the encoding of e to b.
 func (e *ExaLogLog) AppendBinary(b []byte) ([]byte, error) { return codec.Append(encodingOf(e), b) }
 
-// UnmarshalBinary replaces e with the sketch encoded in data. See
-// [Sketch.UnmarshalBinary] for the errors.
+// UnmarshalBinary replaces e with the sketch encoded in data. See [Sketch.UnmarshalBinary] for
+// possible errors.
 func (e *ExaLogLog) UnmarshalBinary(data []byte) error { return codec.Decode(encodingOf(e), data) }
 
 // WriteTo writes the encoding of e to w.
 func (e *ExaLogLog) WriteTo(w io.Writer) (int64, error) { return codec.Write(encodingOf(e), w) }
 
-// ReadFrom reads one encoding from r, and no byte after it. See [Sketch.ReadFrom] for the
-// errors.
+// ReadFrom decodes one value from r into e, without reading past its end. See [Sketch.ReadFrom] for
+// possible errors.
 func (e *ExaLogLog) ReadFrom(r io.Reader) (int64, error) { return codec.Read(encodingOf(e), r) }
 
-// MarshalText returns the binary form of e in base64. With it, encoding/json can encode a
-// sketch.
+// MarshalText returns the binary encoding as base64, for use with encoding/json.
 func (e *ExaLogLog) MarshalText() ([]byte, error) { return codec.MarshalText(encodingOf(e)) }
 
-// UnmarshalText decodes the text of MarshalText, like UnmarshalBinary.
+// UnmarshalText is like UnmarshalBinary but decodes the output of MarshalText.
 func (e *ExaLogLog) UnmarshalText(text []byte) error { return codec.UnmarshalText(encodingOf(e), text) }

@@ -70,7 +70,7 @@ func (s *exaSums) estimate(p uint8) float64 {
 	return n / (1 + exaBias/m)
 }
 
-// Merge adds all keys of other to e. See [Sketch.Merge] for the precisions and errors.
+// Merge adds the keys in other to e. See [Sketch.Merge] for precision requirements and errors.
 func (e *ExaLogLog) Merge(other *ExaLogLog) error {
 	if e.p == 0 {
 		panic("hll: Merge into a zero ExaLogLog, make one with NewExaLogLog")
@@ -116,7 +116,7 @@ func (e *ExaLogLog) mergeTokens(other *tokens) {
 	}
 }
 
-// Reduce reduces the precision of e, to at least 2. See [Sketch.Reduce].
+// Reduce lowers e to the given precision, which must be at least 2. See [Sketch.Reduce].
 func (e *ExaLogLog) Reduce(precision int) error {
 	if e.p == 0 {
 		panic("hll: Reduce of a zero ExaLogLog, make one with NewExaLogLog")

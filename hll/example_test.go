@@ -13,8 +13,9 @@ import (
 	"github.com/distkit/distkit/hll"
 )
 
-// Three heads and a tail come once in sixteen throws of four coins. So the longest run of
-// heads suggests how many keys there are. A sketch combines many such counters.
+// Four coin flips come up heads, heads, heads, tails one time in 16, so the longest run of heads
+// hints at the number of trials. A sketch applies this idea to hash bits and averages over many
+// registers.
 func Example_coinRuns() {
 	fmt.Println("HHHT suggests", 1<<len("HHHT"))
 	longest := 0
@@ -36,7 +37,8 @@ func Example_coinRuns() {
 	// error with 16384 registers: 0.81%
 }
 
-// The visitors of three servers. Half of them came to two servers, and count once.
+// This example counts unique visitors across three servers. Half of them visit two servers but are
+// counted once.
 func ExampleSketch_Merge() {
 	total, err := hll.New(14)
 	if err != nil {
@@ -59,8 +61,7 @@ func ExampleSketch_Merge() {
 	// Output: 2000
 }
 
-// A sketch with a higher precision can be merged into one with a lower precision. The
-// other way round is an error: call Reduce first.
+// Merging a dense sketch into a higher-precision one fails. Call Reduce on the receiver first.
 func ExampleSketch_Reduce() {
 	fine, err := hll.New(14)
 	coarse, err2 := hll.New(10)
@@ -80,7 +81,7 @@ func ExampleSketch_Reduce() {
 	// <nil>
 }
 
-// encoding/json encodes a sketch as text. Small sets give short texts.
+// encoding/json encodes a sketch as a string, which is short for small sets.
 func ExampleSketch_MarshalText() {
 	visitors, err := hll.New(14)
 	if err != nil {
@@ -101,7 +102,7 @@ func ExampleSketch_MarshalText() {
 	// 2 true
 }
 
-// If untrusted clients choose the keys, use a secret.
+// Use a secret if keys come from untrusted clients.
 func ExampleSketch_hostileKeys() {
 	secret := distkit.Secret([]byte("from a key store")) // 16 random bytes
 	visitors, err := hll.New(14, hll.WithSecret(secret))
@@ -114,7 +115,7 @@ func ExampleSketch_hostileKeys() {
 		log.Fatal(err)
 	}
 
-	// Only a receiver with the same secret can decode the encoding.
+	// Only a receiver with the same secret can decode the sketch.
 	var other hll.Sketch
 	fmt.Println(other.UnmarshalBinary(encoded))
 	mine, err := hll.New(14, hll.WithSecret(secret))
@@ -143,8 +144,8 @@ func ExampleSketch() {
 	// confidence interval (99.7%): 243460 to 255614
 }
 
-// An ExaLogLog with precision 11 takes half the memory of a Sketch with precision 14, and
-// has a smaller error.
+// An ExaLogLog with precision 11 is more accurate than a Sketch with precision 14, in half the
+// memory.
 func ExampleExaLogLog() {
 	visitors, err := hll.NewExaLogLog(11)
 	if err != nil {
@@ -158,7 +159,7 @@ func ExampleExaLogLog() {
 	// Output: true 8192
 }
 
-// Decode the string that GET returns for a key of PFADD, and continue to count.
+// This example imports a Redis HyperLogLog, as returned by GET, and adds more keys to it.
 func ExampleRedis() {
 	got := "HYLL\x01\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00P@\x80o\xbd" // PFADD key element-0
 	var visitors hll.Redis
@@ -221,7 +222,8 @@ func ExampleConcurrent() {
 	// 12336 <nil>
 }
 
-// The visitors of the last hour, with the times in a log.
+// This example counts unique visitors in the last hour using explicit timestamps, as when replaying
+// a log.
 func ExampleWindow() {
 	visitors, err := hll.NewWindow(14, time.Hour)
 	if err != nil {
@@ -231,7 +233,7 @@ func ExampleWindow() {
 	for minute := range 120 {
 		visitors.AddStringAt(noon.Add(time.Duration(minute)*time.Minute), fmt.Sprint("visitor ", minute/2))
 	}
-	fmt.Println(visitors.EstimateAt(noon.Add(119 * time.Minute))) // covers 60 minutes, and up to a pane of 9 minutes more
+	fmt.Println(visitors.EstimateAt(noon.Add(119 * time.Minute))) // covers the last 60 to 69 minutes
 	fmt.Println(visitors.EstimateAt(noon.Add(150 * time.Minute)))
 	fmt.Println(visitors.EstimateAt(noon.Add(200 * time.Minute)))
 	// Output:
@@ -240,7 +242,7 @@ func ExampleWindow() {
 	// 0
 }
 
-// How much memory does a window of the last hour with an error of 2% take?
+// This example computes the size of a sliding window with a 2% standard error.
 func ExampleMemory() {
 	bytes, precision, err := hll.Memory(hll.KindWindow, 0.02)
 	if err != nil {

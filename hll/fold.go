@@ -10,13 +10,14 @@ import (
 	"github.com/distkit/distkit/internal/invariants"
 )
 
-// Merge adds all keys of other to s. The result equals a sketch to which all keys of
-// both were added. If other has a higher precision, it is converted to that of s; other
-// itself does not change. Merge takes one pass over the registers, or one Add for each
-// token.
+// Merge adds the keys in other to s, producing the sketch of their union. other may have a higher
+// precision than s, and is not modified. Merge makes one pass over the registers, or costs one Add
+// per key if other is sparse.
 //
-// The error is [ErrIncompatible] if other has a lower precision and more than a few
-// keys, if the secrets differ, or if other is a zero Sketch. Then s is unchanged.
+// It returns [ErrIncompatible] and leaves s unchanged if the secrets differ, if other is the zero
+// Sketch, or if other is dense and has a lower precision than s. Small tests can hide the last
+// case, because a lower-precision sketch merges successfully while it is sparse (up to 768 keys at
+// precision 12). Use [Union] or [Sketch.Reduce] to combine different precisions.
 func (s *Sketch) Merge(other *Sketch) error {
 	if s.p == 0 {
 		panic("hll: Merge into a zero Sketch, make one with New")
@@ -166,9 +167,9 @@ func fold(dst, src []uint8, d uint8) {
 	}
 }
 
-// Reduce reduces the precision of s, to at least MinPrecision. The result equals a
-// sketch of the same keys with that precision. A higher precision than that of s is an
-// error.
+// Reduce lowers s to the given precision. The result equals a sketch built from the same keys at
+// that precision. It returns an error unless precision is between [MinPrecision] and the current
+// precision.
 func (s *Sketch) Reduce(precision int) error {
 	if s.p == 0 {
 		panic("hll: Reduce of a zero Sketch, make one with New")
@@ -198,10 +199,11 @@ func (s *Sketch) Reduce(precision int) error {
 	return nil
 }
 
-// Union returns a new sketch with the keys of all given ones, without their options.
-// Its precision is the lowest of the sketches that have registers; empty ones and those
-// with few keys do not lower it. Zero sketches and different secrets give
-// [ErrIncompatible].
+// Union returns a new sketch of the union of its arguments. The result has the lowest precision
+// among the dense sketches; empty and sparse sketches do not lower it. It inherits their secret but
+// no other options.
+//
+// Union returns [ErrIncompatible] if the secrets differ or any argument is the zero Sketch.
 func Union(sketches ...*Sketch) (*Sketch, error) {
 	if len(sketches) == 0 {
 		return nil, errors.New("hll: union of no sketches, want at least 1")

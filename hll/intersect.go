@@ -6,18 +6,17 @@ import (
 	"github.com/distkit/distkit/internal/codec"
 )
 
-// Overlap is an estimate of how many keys two sets have in common. [Intersect] returns
-// it.
+// Overlap is the result of [Intersect]: an estimate of how many keys two sets share.
 type Overlap struct {
-	OnlyA, OnlyB float64 // keys that only one of the sets has
-	Both         float64 // keys that both sets have
+	OnlyA, OnlyB float64 // keys in only one of the sets
+	Both         float64 // keys in both sets
 }
 
 // Union returns the number of keys in at least one of the sets.
 func (o Overlap) Union() float64 { return o.OnlyA + o.OnlyB + o.Both }
 
-// Jaccard returns the fraction of all keys that both sets have. It is 1 for equal sets,
-// and 0 for disjoint sets and for two empty ones.
+// Jaccard returns the Jaccard similarity, the size of the intersection divided by the size of the
+// union. It is 1 for equal sets, and 0 if the sets are disjoint or both empty.
 func (o Overlap) Jaccard() float64 {
 	if o.Both == 0 {
 		return 0
@@ -25,21 +24,18 @@ func (o Overlap) Jaccard() float64 {
 	return o.Both / o.Union()
 }
 
-// Intersect estimates how many keys a and b have in common, and how many only one of
-// them has. It does not modify them. A number far below one key means none.
+// Intersect estimates how many keys are in both a and b, and how many are in only one of them.
+// Treat estimates far below 1 as zero. Sketches with different precisions are compared at the lower
+// precision, and neither is modified.
 //
-// The error is the smallest that theory allows. Computing |A| + |B| - |A or B| instead
-// never has a smaller error, and more than twice the error if the sets share a
-// twentieth or less: 25 % instead of 12 % for 2,000 common keys of 22,000 and 22,000 at
-// precision 12.
-// Sets of unequal size are harder: if 50,500 and 5,500 keys share 500, the error of Intersect is 31 %.
+// Sparse sketches are compared directly, which is nearly exact. For dense sketches, Intersect makes
+// one pass over the registers and computes a joint maximum-likelihood estimate (Ertl 2017, "New
+// cardinality estimation algorithms for HyperLogLog sketches", section 4), which achieves the
+// theoretical minimum error. Inclusion-exclusion is never more accurate, and has more than twice
+// the error when the sets overlap by 5% or less. The error is larger for sets of unequal size; see
+// [Overlap.Bounds].
 //
-// For small sets, Intersect compares tokens, which is nearly exact. For registers, it
-// finds the three numbers that make the pairs of registers most likely (Ertl 2017, "New
-// cardinality estimation algorithms for HyperLogLog sketches", section 4). Sketches of
-// different precisions are compared at the lower one. It takes a pass over the
-// registers and about 50 microseconds. Zero sketches and different secrets give
-// [ErrIncompatible].
+// Intersect returns [ErrIncompatible] if the secrets differ or either argument is the zero Sketch.
 func Intersect(a, b *Sketch) (Overlap, error) {
 	switch {
 	case a == nil || a.p == 0 || b == nil || b.p == 0:

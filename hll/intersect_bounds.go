@@ -2,14 +2,14 @@ package hll
 
 import "math"
 
-// Bounds returns an interval around Both. It contains the true number with a probability of
-// about 68 % for 1 sigma, 95 % for 2 and 99.7 % for 3, and more often if the overlap is close to
-// nothing or to all of a set. If one set has a thousand times the keys of the other, 2 sigmas
-// may cover only 93 %. Negative sigmas count as 0.
+// Bounds returns a confidence interval for Both. Coverage is about 68% for 1 sigma, 95% for 2 and
+// 99.7% for 3, and is higher when the overlap is nearly empty or nearly an entire set. If one set
+// is 1,000 times larger than the other, 2 sigmas may cover only 93%. A negative sigmas is treated
+// as 0.
 //
-// Pass the precision of the two sketches, or the lower one if they differ. For a precision that no
-// sketch has, the interval is 0 to math.MaxUint64. For small sets it is wider than necessary,
-// because a small sketch has more information than its registers would have.
+// Pass the lower of the two sketches' precisions. If precision is out of range, the interval is 0
+// to math.MaxUint64. The interval is conservative for sparse sketches, which hold more information
+// than dense ones.
 func (o Overlap) Bounds(precision int, sigmas float64) (lower, upper uint64) {
 	sigmas = max(sigmas, 0)
 	below, above := o.margin(precision, sigmas, -1), o.margin(precision, sigmas, +1)

@@ -5,11 +5,11 @@ import (
 	"math"
 )
 
-// Kind is a type of sketch for [Memory] and [RelativeError].
+// Kind identifies a sketch type for [Memory] and [RelativeError].
 type Kind string
 
-// These are the kinds of sketches. KindWindow is a [Window] with 8 panes, the default.
-// For a [Concurrent] use KindSketch.
+// Sketch kinds. KindWindow is a [Window] with the default 8 panes. Use KindSketch for a
+// [Concurrent].
 const (
 	KindSketch    Kind = "Sketch"
 	KindExaLogLog Kind = "ExaLogLog"
@@ -41,9 +41,9 @@ func (k Kind) sizing() (sizing, error) {
 // error returns the relative standard error at a precision.
 func (s sizing) error(p int) float64 { return s.constant / math.Sqrt(float64(uint64(1)<<p)) }
 
-// Memory returns how many bytes a sketch with a relative standard error of at most
-// relativeError takes, and its precision. With few keys it takes less. WithMartingale,
-// which lowers the error, is not considered.
+// Memory returns the size in bytes and the precision needed for a relative standard error of at
+// most relativeError. A sketch uses less memory while it is sparse. The calculation ignores
+// [WithMartingale], which lowers the error.
 func Memory(kind Kind, relativeError float64) (bytes uint64, precision int, err error) {
 	s, err := kind.sizing()
 	if err != nil {
@@ -57,8 +57,8 @@ func Memory(kind Kind, relativeError float64) (bytes uint64, precision int, err 
 	return 0, 0, fmt.Errorf("hll: relative error is %g, want at least %.4g", relativeError, s.error(s.maxP))
 }
 
-// RelativeError returns the lowest relative standard error of a sketch that takes at most
-// the given number of bytes, and the precision for it. It is the reverse of [Memory].
+// RelativeError is the inverse of [Memory]. It returns the lowest relative standard error
+// achievable in the given number of bytes, and the corresponding precision.
 func RelativeError(kind Kind, bytes uint64) (relativeError float64, precision int, err error) {
 	s, err := kind.sizing()
 	if err != nil {
@@ -72,18 +72,16 @@ func RelativeError(kind Kind, bytes uint64) (relativeError float64, precision in
 	return 0, 0, fmt.Errorf("hll: memory is %d bytes, want at least %d", bytes, s.bytes<<s.minP)
 }
 
-// Precision returns the lowest precision at which the relative standard error of a
-// [Sketch] is at most relativeError. For 0.01, which is 1 %, it returns 14. It returns
-// an error for less than 0.2 %, the error at MaxPrecision. [Memory] does the same for
-// other types.
+// Precision returns the lowest precision at which a [Sketch] has a relative standard error of at
+// most relativeError. For example, Precision(0.01) returns 14. It fails if relativeError is below
+// 0.2%, the standard error at [MaxPrecision]. For other types, use [Memory].
 func Precision(relativeError float64) (int, error) {
 	_, precision, err := Memory(KindSketch, relativeError)
 	return precision, err
 }
 
-// PrecisionIn returns the highest precision of a [Sketch] that takes at most the given
-// number of bytes, and its relative standard error. [RelativeError] does the same for other
-// types.
+// PrecisionIn returns the highest precision at which a [Sketch] fits in the given number of bytes,
+// and the resulting relative standard error. For other types, use [RelativeError].
 func PrecisionIn(bytes uint64) (precision int, relativeError float64, err error) {
 	relativeError, precision, err = RelativeError(KindSketch, bytes)
 	return precision, relativeError, err

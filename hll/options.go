@@ -7,16 +7,16 @@ import (
 	"github.com/distkit/distkit/internal/options"
 )
 
-// Option configures a constructor. Each option lists the types that it applies to.
-// Passing it to another constructor is an error.
+// An Option configures a constructor. Each option documents the types it applies to; other
+// constructors return an error if given that option.
 type Option func(*config)
 
-// WithSecret hashes keys with SipHash-2-4 under the secret instead of XXH64. It applies to
-// all types except Redis. Use it if untrusted clients choose the keys, because they could
-// otherwise choose keys that do not count, or a few that count for millions. It costs about
-// 10 ns for each key. Encodings never contain the secret, and only a receiver with the same
-// secret can decode them. Sketches merge only if they have the same secret. A
-// distkit.Secret fits.
+// WithSecret hashes keys with SipHash-2-4, keyed by secret, instead of the faster XXH64. Use it if
+// keys come from untrusted clients, who could otherwise craft keys that go uncounted or inflate the
+// estimate by millions. It applies to all types except Redis.
+//
+// The secret, typically a distkit.Secret, is never serialized. Decoding and merging require a
+// receiver with the same secret.
 func WithSecret(secret [16]byte) Option {
 	return func(c *config) {
 		c.keys = hash64.NewKeyed(&secret)
@@ -24,9 +24,9 @@ func WithSecret(secret [16]byte) Option {
 	}
 }
 
-// WithDense allocates all registers at once, so that Add never allocates. It applies to
-// Sketch, ExaLogLog, Concurrent and Window. The price is the full size from the start, also when
-// stored, and less accurate counts of small sets.
+// WithDense skips the sparse representation and allocates all registers up front, so Add never
+// allocates. The trade-off is that small sets are counted less accurately and occupy the full size,
+// both in memory and when serialized. It applies to Sketch, ExaLogLog, Concurrent and Window.
 func WithDense() Option {
 	return func(c *config) {
 		c.dense = true
@@ -34,11 +34,10 @@ func WithDense() Option {
 	}
 }
 
-// WithMartingale lowers the error by a fifth, by estimating from the history of changes
-// (Cohen 2014; Ting 2014). It applies to Sketch and ExaLogLog. It costs a float
-// addition for each change. The effect ends with the first Merge of a sketch that has
-// registers, and returns with Reset. The encoding then depends on the order in which keys
-// were added.
+// WithMartingale enables the martingale estimator (Cohen 2014; Ting 2014), which reduces the error
+// by up to 20% at the cost of one floating-point addition per register update. It also makes the
+// encoding depend on insertion order. Merging in a dense sketch disables the estimator until the
+// next Reset. It applies to Sketch and ExaLogLog.
 func WithMartingale() Option {
 	return func(c *config) {
 		c.martingale = true

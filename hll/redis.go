@@ -7,24 +7,22 @@ import (
 	"github.com/distkit/distkit/internal/nocopy"
 )
 
-// Redis counts different keys like Redis itself, with the same string, hash, registers
-// and estimator. Decode the string that GET returns for a key of PFADD, or that a dump
-// contains. An encoding of this type is that string, not an envelope of distkit.
+// Redis is a HyperLogLog sketch that uses the same hash function, registers, estimator and string
+// format as the Redis server. It can decode a value created by PFADD, obtained with GET or from a
+// dump. It encodes to that same format, without the distkit envelope.
 //
-// To write a result back, SET it to a second key, and PFMERGE that key into the first
-// one. A SET of the first key would lose its time to live, and the keys that other
-// clients have added in the meantime.
+// To write a sketch back, SET a temporary key and PFMERGE it into the original. Overwriting the
+// original would discard its TTL and other clients' updates.
 //
-// A Redis takes 16 KiB from its first key on, and has an error of 0.81 %. If Redis does
-// not need to read the counts, use a [Sketch]. It is nearly exact for small sets, and
-// supports other hashes and a secret. The hash of Redis is public, MurmurHash64A with a
-// known seed. So untrusted clients can choose keys that do not count, or that count for
-// millions.
+// The sketch allocates 16 KiB for its first key and has a standard error of 0.81%. It hashes with
+// MurmurHash64A and a public seed, so untrusted clients can craft keys that go uncounted or inflate
+// the estimate by millions. Unless you need Redis compatibility, prefer [Sketch], which is nearly
+// exact for small sets and supports custom hashes and secrets.
 //
-// Any number of goroutines may query a Redis while none changes it. The zero Redis is
-// empty and ready for use.
+// Concurrent reads are safe, but writes require exclusive access. The zero value is empty and ready
+// to use.
 type Redis struct {
-	nocopy.Guard // makes encoders refuse a copy
+	nocopy.Guard // makes encoders reject a copied value
 	redis
 }
 
@@ -42,13 +40,13 @@ const (
 	redisSeed      = 0xadc83b19
 )
 
-// NewRedis returns an empty Redis.
+// NewRedis returns an empty Redis-compatible sketch.
 func NewRedis() *Redis { return new(Redis) }
 
-// Add adds key like PFADD, and reports whether that changed r.
+// Add adds key and reports whether the sketch changed, like PFADD.
 func (r *Redis) Add(key []byte) bool { return r.add(murmur64A(key, redisSeed)) }
 
-// AddString is like Add for a string key.
+// AddString is like Add but takes a string key.
 func (r *Redis) AddString(key string) bool { return r.add(murmur64A(key, redisSeed)) }
 
 func (r *Redis) add(h uint64) bool {
@@ -70,17 +68,16 @@ func redisSketch(regs []uint8) sketch {
 	return sketch{p: redisPrecision, regs: regs, stale: true}
 }
 
-// Estimate returns the estimated number of different keys, the result of PFCOUNT. It
-// does not modify r.
+// Estimate returns the estimated number of distinct keys, matching PFCOUNT. It does not modify r.
 func (r *Redis) Estimate() uint64 { return r.s.Estimate() }
 
-// Bounds returns an interval around Estimate. See [Sketch.Bounds].
+// Bounds returns a confidence interval for Estimate. See [Sketch.Bounds].
 func (r *Redis) Bounds(sigmas float64) (lower, upper uint64) { return r.s.Bounds(sigmas) }
 
-// IsEmpty reports whether no key was added.
+// IsEmpty reports whether the sketch is empty.
 func (r *Redis) IsEmpty() bool { return len(r.s.regs) == 0 }
 
-// Merge adds all keys of other to r, like PFMERGE. A nil other gives [ErrIncompatible].
+// Merge adds the keys in other to r, like PFMERGE. It returns [ErrIncompatible] if other is nil.
 func (r *Redis) Merge(other *Redis) error {
 	switch {
 	case other == nil:
@@ -101,10 +98,10 @@ func (r *Redis) Clone() *Redis { return &Redis{redis: redis{r.s.clone()}} }
 // encodings are equal.
 func (r *Redis) Equal(other *Redis) bool { return other != nil && r.s.equal(&other.s) }
 
-// Reset removes all keys. r keeps its memory for the next keys.
+// Reset removes all keys, retaining the memory for reuse.
 func (r *Redis) Reset() { r.s = sketch{regs: r.s.regs[:0]} }
 
-// SizeBytes returns the memory that r uses: 16 KiB, or nothing if it never had a key.
+// SizeBytes returns the current memory use: 16 KiB, or 0 if r has never held a key.
 func (r *Redis) SizeBytes() int { return r.s.SizeBytes() }
 
 // murmur64A is MurmurHash64A, little-endian (Appleby, public domain).

@@ -42,13 +42,12 @@ const (
 	redisMaxRun    = 4
 )
 
-// MarshalBinary returns the string that Redis stores for these registers. Equal
-// registers give equal strings. The string is sparse if that takes at most 3,000 bytes
-// and no register exceeds 32, and dense otherwise. It contains no cached count, so
-// Redis counts again.
+// MarshalBinary encodes r as a Redis HyperLogLog string. Equal sketches have equal encodings. It
+// uses the sparse format if that fits in 3,000 bytes and no register exceeds 32, and the dense
+// format otherwise. The cached cardinality is marked stale, so Redis recomputes it.
 func (r *Redis) MarshalBinary() ([]byte, error) { return r.appendTo(nil), nil }
 
-// AppendBinary appends the string to b.
+// AppendBinary appends the Redis encoding of r to b.
 func (r *Redis) AppendBinary(b []byte) ([]byte, error) { return r.appendTo(b), nil }
 
 func (r *Redis) appendTo(b []byte) []byte {
@@ -99,9 +98,9 @@ func appendZeros(b []byte, n int) []byte {
 	return append(b, redisManyZeros|byte((n-1)>>8), byte(n-1))
 }
 
-// UnmarshalBinary replaces r with the content of data, the string that GET returns. The
-// error is [ErrCorrupt] if data is not valid, and then r is unchanged. It ignores the
-// count that Redis caches in the string, because that can be wrong.
+// UnmarshalBinary replaces r with the Redis HyperLogLog string in data, as returned by GET. It
+// ignores the cached cardinality, which can be wrong. If data is invalid, it returns [ErrCorrupt]
+// and leaves r unchanged.
 func (r *Redis) UnmarshalBinary(data []byte) error {
 	src := bytes.NewReader(data)
 	d := redisReader{r: src}
@@ -116,7 +115,7 @@ func (r *Redis) UnmarshalBinary(data []byte) error {
 	return nil
 }
 
-// WriteTo writes the string to w.
+// WriteTo writes the Redis encoding of r to w.
 func (r *Redis) WriteTo(w io.Writer) (int64, error) {
 	encoded := r.appendTo(nil)
 	n, err := w.Write(encoded)
@@ -126,10 +125,11 @@ func (r *Redis) WriteTo(w io.Writer) (int64, error) {
 	return int64(n), err
 }
 
-// ReadFrom reads one string from src, and no byte after it. It has the errors of
-// UnmarshalBinary. If src is at its end, the error also wraps io.EOF; if src ends
-// within a string, it wraps io.ErrUnexpectedEOF. ReadFrom finds the end of a sparse
-// string by reading byte by byte, so use a buffered source.
+// ReadFrom decodes one Redis HyperLogLog string from src into r, without reading past its end. It
+// reads sparse strings one byte at a time, so src should be buffered.
+//
+// It returns the same errors as UnmarshalBinary. The error also wraps [io.EOF] if src has no more
+// data, or [io.ErrUnexpectedEOF] if the string is truncated.
 func (r *Redis) ReadFrom(src io.Reader) (int64, error) {
 	d := redisReader{r: src}
 	regs, err := d.read()
@@ -149,10 +149,10 @@ func (r *Redis) restore(regs []uint8) {
 	}
 }
 
-// MarshalText returns the string in base64. With it, encoding/json can encode a Redis.
+// MarshalText returns the Redis encoding as base64, for use with encoding/json.
 func (r *Redis) MarshalText() ([]byte, error) { return codec.EncodeText(r.appendTo(nil)), nil }
 
-// UnmarshalText decodes the text of MarshalText, like UnmarshalBinary.
+// UnmarshalText is like UnmarshalBinary but decodes the output of MarshalText.
 func (r *Redis) UnmarshalText(text []byte) error {
 	b, err := codec.DecodeText(codec.HLLSketch, text) // the kind only determines the package name in errors
 	if err != nil {

@@ -10,30 +10,32 @@ import (
 	"github.com/distkit/distkit/internal/nocopy"
 )
 
-// MinPrecision and MaxPrecision are the limits for the precision of a [Sketch]: 16 to
+// MinPrecision and MaxPrecision bound the precision of a [Sketch]. They correspond to 16 and
 // 262,144 registers.
 const (
 	MinPrecision = 4
 	MaxPrecision = 18
 )
 
-// Sketch counts different keys with the HyperLogLog algorithm. While there are few
-// keys, it stores a token of 20 to 32 bits for each and is nearly exact. Above 3/16 of
-// the number of registers, it changes to registers of one byte. After that, nearly every
-// Add changes nothing, and takes a mix of the hash, one load and one comparison.
+// Sketch estimates the number of distinct keys using HyperLogLog.
 //
-// Estimate takes constant time, whatever the size. Only between a Merge with a sketch
-// that has registers and the next change by Add, it counts the registers.
+// A Sketch starts out sparse: it stores a 20- to 32-bit token per key and is nearly exact. When the
+// key count exceeds 3/16 of the register count, it switches to a dense array of one-byte registers.
+// From then on, most calls to Add leave the sketch unchanged and cost only a hash mix, a load and a
+// comparison.
 //
-// A Sketch depends only on the set of its keys, not on their order, nor on whether they
-// came by Add or by Merge. So equal sets have equal encodings, unless you use WithDense or
-// WithMartingale.
+// Estimate runs in constant time, except that after merging a dense sketch it scans the registers
+// until an Add changes one.
 //
-// Any number of goroutines may query a Sketch while none changes it. If several
-// goroutines add keys, use a mutex or a [Concurrent]. The zero Sketch is empty, and you
-// can decode into it. Adding to it panics: use [New].
+// The state depends only on the set of keys, not on their order or on whether they were added or
+// merged. Equal sets therefore have equal encodings, unless [WithDense] or [WithMartingale] is
+// used.
+//
+// Concurrent reads are safe, but writes require exclusive access. For concurrent writers, use a
+// mutex or [Concurrent]. The zero value is empty and can be decoded into, but adding to it panics;
+// use [New].
 type Sketch struct {
-	nocopy.Guard // makes encoders refuse a copy
+	nocopy.Guard // makes encoders reject a copied value
 	sketch
 }
 
@@ -53,11 +55,11 @@ type sketch struct {
 	keyed
 }
 
-// New returns an empty Sketch with 2^precision registers. The precision is 4 to 18; see
-// [Precision] for the choice. Estimates have a relative standard error of
-// 1.04/sqrt(2^precision), which is 0.81 % at precision 14. There a Sketch takes 16 KiB;
-// while there are few keys, it takes about 110 bytes and 3 to 5 for each key. The options
-// WithSecret, WithDense and WithMartingale apply.
+// New returns an empty Sketch with 2^precision registers. precision must be between 4 and 18; use
+// [Precision] to choose it. New accepts [WithSecret], [WithDense] and [WithMartingale].
+//
+// The relative standard error is 1.04/sqrt(2^precision). At precision 14, the error is 0.81% and a
+// dense sketch uses 16 KiB. A sparse sketch uses about 110 bytes plus 3 to 5 bytes per key.
 func New(precision int, opts ...Option) (*Sketch, error) {
 	c, err := newConfig("New", optSecret|optDense|optMartingale, opts)
 	if err != nil {
@@ -71,15 +73,15 @@ func New(precision int, opts ...Option) (*Sketch, error) {
 	return s, nil
 }
 
-// Add adds key and reports whether that changed s. A known key changes nothing, and the
-// more keys there are, the fewer new ones change s. To keep a replica of s up to date,
-// send it only the keys for which Add returns true.
+// Add adds key and reports whether the sketch changed. A duplicate never changes it, and new keys
+// change it less often as the set grows. To keep a replica up to date, forward only the keys for
+// which Add returns true.
 func (s *Sketch) Add(key []byte) bool {
 	h := s.Hash(key)
 	return !s.covers(remix(h)) && s.AddHash(h)
 }
 
-// AddString is like Add for a string key.
+// AddString is like Add but takes a string key.
 func (s *Sketch) AddString(key string) bool {
 	h := s.HashString(key)
 	return !s.covers(remix(h)) && s.AddHash(h)
@@ -95,11 +97,10 @@ func (s *sketch) covers(x uint64) bool {
 	return atLeast(s.regs[i], rest)
 }
 
-// AddHash is like Add for a key with the hash h: distkit.Hash(key), or any other 64-bit
-// value that differs for different keys, such as an integer id or a keyed hash.
+// AddHash is like Add but takes the key's hash. h can be distkit.Hash(key) or any other 64-bit
+// value that identifies the key, such as an integer ID or a keyed hash.
 //
-// Always use the same form for a key: AddHash(42) and AddString("42") add two different
-// keys.
+// Identify each key consistently: AddHash(42) and AddString("42") refer to different keys.
 func (s *Sketch) AddHash(h uint64) bool {
 	if invariants.Enabled {
 		defer s.checkChange(h)
@@ -205,7 +206,7 @@ func value(rest uint64) uint8 { return uint8(bits.LeadingZeros64(rest)) + 1 }
 // is set. This takes fewer steps than to count the zeros.
 func atLeast(r uint8, rest uint64) bool { return rest>>1>>(^r&63) != 0 }
 
-// Estimate returns the estimated number of different keys. It does not modify s.
+// Estimate returns the estimated number of distinct keys. It does not modify s.
 func (s *sketch) Estimate() uint64 {
 	if len(s.regs) == 0 {
 		return s.tokens.rounded()
@@ -232,13 +233,13 @@ func (s *sketch) sums() stats {
 	return s.stats
 }
 
-// Bounds returns an interval around Estimate. It contains the true number with a
-// probability of 68 % for 1 sigma, 95 % for 2 and 99.7 % for 3. The lower end is never
-// below the number that is certain. Negative sigmas count as 0.
+// Bounds returns a confidence interval for Estimate. Coverage is 68% for 1 sigma, 95% for 2 and
+// 99.7% for 3. The lower bound is never less than the number of keys the sketch is known to have
+// seen. A negative sigmas is treated as 0.
 //
-// At low precisions, the lower end is too high more often than that. 3 sigmas cover 99.5 % at
-// precision 8, 99.4 % at 7, 99.1 % at 6, 98.6 % at 5, and 97.5 % at 4, where 2 sigmas cover 92 %.
-// Close to 2^64 keys, each figure is up to 1.5 points lower.
+// Below precision 9, coverage is reduced because the lower bound is too high more often. At
+// precision 4, 2 sigmas cover 92% and 3 sigmas cover 97.5%. Near 2^64 keys, coverage drops by up to
+// another 1.5 percentage points.
 func (s *sketch) Bounds(sigmas float64) (lower, upper uint64) {
 	if len(s.regs) == 0 {
 		return bounds(s.tokens.estimate(), tokenError, sigmas, int(s.tokens.n))
@@ -250,9 +251,9 @@ func (s *sketch) Bounds(sigmas float64) (lower, upper uint64) {
 // Precision returns log2 of the number of registers, or 0 for a zero Sketch.
 func (s *Sketch) Precision() int { return int(s.p) }
 
-// RelativeError returns the relative standard error of estimates:
-// 1.04/sqrt(2^Precision), or 0.83/sqrt(2^Precision) while WithMartingale is in effect.
-// Small sets, which have no registers yet, have an error of only 5e-5.
+// RelativeError returns the relative standard error: 1.04/sqrt(2^Precision), or
+// 0.83/sqrt(2^Precision) while [WithMartingale] is in effect. Sparse sketches have an error of only
+// 5e-5.
 func (s *sketch) RelativeError() float64 {
 	switch {
 	case s.p == 0:
@@ -263,7 +264,7 @@ func (s *sketch) RelativeError() float64 {
 	return precisionError(int(s.p))
 }
 
-// IsEmpty reports whether no key was added.
+// IsEmpty reports whether the sketch is empty.
 func (s *sketch) IsEmpty() bool {
 	switch {
 	case len(s.regs) == 0:
@@ -300,9 +301,9 @@ func (s *sketch) equal(other *sketch) bool {
 		bytes.Equal(s.regs, other.regs) && s.tokens.equal(&other.tokens)
 }
 
-// Reset removes all keys. s keeps its memory for the next keys. A large sketch has given back
-// the memory for its first keys when it changed to registers, so it allocates that once more
-// after the first Reset, and keeps it from then on. WithDense avoids this memory.
+// Reset removes all keys, retaining the memory for reuse. A sketch frees its sparse storage when it
+// first becomes dense, so it reallocates that storage after the first Reset and retains it from
+// then on. [WithDense] avoids this overhead.
 func (s *Sketch) Reset() {
 	s.reused = true
 	s.clear()
@@ -323,9 +324,9 @@ func (s *sketch) clear() {
 	s.stats = newStats(s.p)
 }
 
-// SizeBytes returns the memory that s uses now: 2^Precision bytes with registers, and at most
-// that for small sets. After a Reset it may use both, up to 1.75 times as much. The 112 bytes of the
-// struct itself are not included.
+// SizeBytes returns the current memory use, excluding the 112-byte struct: 2^Precision bytes when
+// dense, and no more than that when sparse. After Reset, s may hold memory for both
+// representations, up to 1.75 times the dense size.
 func (s *sketch) SizeBytes() int { return cap(s.regs) + s.tokens.sizeBytes() }
 
 // zeros returns n zeros, in the memory of old if it has room.

@@ -130,32 +130,34 @@ func readRegisters(r *codec.Reader, p uint8) ([]uint8, error) {
 	return regs, err
 }
 
-// MarshalBinary returns the encoding of s. Its layout is described in
+// MarshalBinary returns the binary encoding of s. The format is documented at
 // https://github.com/distkit/distkit/blob/main/docs/formats.md.
 func (s *Sketch) MarshalBinary() ([]byte, error) { return codec.Append(encodingOf(s), nil) }
 
 // AppendBinary appends the encoding of s to b.
 func (s *Sketch) AppendBinary(b []byte) ([]byte, error) { return codec.Append(encodingOf(s), b) }
 
-// UnmarshalBinary replaces s with the sketch encoded in data, which it does not keep.
-// s keeps its own secret, and WithDense, which applies to a small set from the next Reset on.
-// The error is [ErrIncompatible] if the encoding was made with another secret, [ErrNewerVersion]
-// if only a newer release can read it, and [ErrCorrupt] for anything else that is wrong. After an
-// error, s is unchanged.
+// UnmarshalBinary replaces s with the sketch encoded in data, keeping the receiver's secret and
+// [WithDense] setting. If the decoded sketch is sparse, WithDense takes effect at the next Reset.
+// UnmarshalBinary does not retain data.
+//
+// It returns [ErrIncompatible] if data was written with a different secret, [ErrNewerVersion] if
+// the format requires a newer release, and [ErrCorrupt] for any other invalid input. On error, s is
+// unchanged.
 func (s *Sketch) UnmarshalBinary(data []byte) error { return codec.Decode(encodingOf(s), data) }
 
 // WriteTo writes the encoding of s to w.
 func (s *Sketch) WriteTo(w io.Writer) (int64, error) { return codec.Write(encodingOf(s), w) }
 
-// ReadFrom reads one encoding from r, and no byte after it, and replaces s with its
-// sketch. It has the errors of UnmarshalBinary. If r is at its end, the error also
-// wraps io.EOF; if r ends within an encoding, it wraps io.ErrUnexpectedEOF. Memory grows
-// with the bytes that arrive, whatever size the header claims.
+// ReadFrom decodes one sketch from r into s, without reading past its end. It allocates memory as
+// data arrives rather than trusting the size in the header.
+//
+// It returns the same errors as UnmarshalBinary. The error also wraps [io.EOF] if r has no more
+// data, or [io.ErrUnexpectedEOF] if the sketch is truncated.
 func (s *Sketch) ReadFrom(r io.Reader) (int64, error) { return codec.Read(encodingOf(s), r) }
 
-// MarshalText returns the binary form of s in base64. With it, encoding/json can encode a
-// sketch.
+// MarshalText returns the binary encoding as base64, for use with encoding/json.
 func (s *Sketch) MarshalText() ([]byte, error) { return codec.MarshalText(encodingOf(s)) }
 
-// UnmarshalText decodes the text of MarshalText, like UnmarshalBinary.
+// UnmarshalText is like UnmarshalBinary but decodes the output of MarshalText.
 func (s *Sketch) UnmarshalText(text []byte) error { return codec.UnmarshalText(encodingOf(s), text) }

@@ -6,8 +6,8 @@ import (
 	"github.com/distkit/distkit/internal/summary"
 )
 
-// LogValue returns the estimate, its relative standard error and the memory, for
-// log/slog.
+// LogValue implements [slog.LogValuer]. It reports the estimate, its relative standard error and
+// the size in bytes.
 func (s *Sketch) LogValue() slog.Value {
 	if s == nil {
 		return summary.Nil
@@ -15,16 +15,18 @@ func (s *Sketch) LogValue() slog.Value {
 	return logValue(s.p, s.Estimate, s.RelativeError, s.SizeBytes)
 }
 
-// String returns the same values as LogValue, in one line such as
-// hll.Sketch(estimate=1234 error=0.812 % bytes=16384). For an unexported field of a
-// struct, fmt calls no methods and prints all the memory, so print a pointer to the
-// field instead.
+// String returns a one-line summary with the same fields as LogValue:
+//
+//	hll.Sketch(estimate=1234 error=0.812 % bytes=16384)
+//
+// Package fmt does not call String on unexported struct fields and dumps their entire contents
+// instead. To get the summary, print a pointer to the field.
 func (s sketch) String() string {
 	return summary.String("hll.Sketch", (&Sketch{sketch: s}).LogValue())
 }
 
-// LogValue returns the estimate, its relative standard error and the memory, for
-// log/slog.
+// LogValue implements [slog.LogValuer]. It reports the estimate, its relative standard error and
+// the size in bytes.
 func (e *ExaLogLog) LogValue() slog.Value {
 	if e == nil {
 		return summary.Nil
@@ -32,14 +34,14 @@ func (e *ExaLogLog) LogValue() slog.Value {
 	return logValue(e.p, e.Estimate, e.RelativeError, e.SizeBytes)
 }
 
-// String returns the same values as LogValue, in one line. See [Sketch.String] for the
-// fields of structs.
+// String returns a one-line summary with the same fields as LogValue. See [Sketch.String] for a
+// caveat about unexported struct fields.
 func (e exaLogLog) String() string {
 	return summary.String("hll.ExaLogLog", (&ExaLogLog{exaLogLog: e}).LogValue())
 }
 
-// LogValue returns the estimate, its relative standard error and the memory, for
-// log/slog.
+// LogValue implements [slog.LogValuer]. It reports the estimate, its relative standard error and
+// the size in bytes.
 func (c *Concurrent) LogValue() slog.Value {
 	if c == nil {
 		return summary.Nil
@@ -47,11 +49,11 @@ func (c *Concurrent) LogValue() slog.Value {
 	return logValue(c.p, c.Estimate, c.RelativeError, c.SizeBytes)
 }
 
-// String returns the same values as LogValue, in one line.
+// String returns a one-line summary with the same fields as LogValue.
 func (c *Concurrent) String() string { return summary.String("hll.Concurrent", c.LogValue()) }
 
-// LogValue returns the estimate for the window, its duration and the memory, for
-// log/slog.
+// LogValue implements [slog.LogValuer]. It reports the estimate for the window, its duration and
+// the size in bytes.
 func (w *Window) LogValue() slog.Value {
 	if w == nil {
 		return summary.Nil
@@ -63,14 +65,14 @@ func (w *Window) LogValue() slog.Value {
 		summary.Error("error", precisionError(int(w.p))), slog.Int("bytes", w.SizeBytes()))
 }
 
-// String returns the same values as LogValue, in one line. See [Sketch.String] for the
-// fields of structs.
+// String returns a one-line summary with the same fields as LogValue. See [Sketch.String] for a
+// caveat about unexported struct fields.
 func (w window) String() string {
 	return summary.String("hll.Window", (&Window{window: w}).LogValue())
 }
 
-// LogValue returns the estimate, its relative standard error and the memory, for
-// log/slog.
+// LogValue implements [slog.LogValuer]. It reports the estimate, its relative standard error and
+// the size in bytes.
 func (r *Redis) LogValue() slog.Value {
 	if r == nil {
 		return summary.Nil
@@ -78,8 +80,8 @@ func (r *Redis) LogValue() slog.Value {
 	return logValue(redisPrecision, r.Estimate, func() float64 { return precisionError(redisPrecision) }, r.SizeBytes)
 }
 
-// String returns the same values as LogValue, in one line. See [Sketch.String] for the
-// fields of structs.
+// String returns a one-line summary with the same fields as LogValue. See [Sketch.String] for a
+// caveat about unexported struct fields.
 func (r redis) String() string { return summary.String("hll.Redis", (&Redis{redis: r}).LogValue()) }
 
 func logValue(precision uint8, estimate func() uint64, relativeError func() float64, sizeBytes func() int) slog.Value {

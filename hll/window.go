@@ -11,27 +11,23 @@ import (
 	"github.com/distkit/distkit/internal/panes"
 )
 
-// Window counts the different keys of the last hour, or of another duration d. It
-// divides time into panes and has a [Sketch] of the keys in each. So an estimate covers
-// the last d, and up to one pane more, which is d/7 with the default of 8 panes. With
-// more panes, old keys are forgotten sooner, but the Window takes more memory.
+// Window estimates the number of distinct keys in a sliding time window of duration d. It divides
+// time into panes and keeps one [Sketch] per pane, so an estimate covers d plus up to one pane (d/7
+// by default). Pane boundaries are the same on every node, which allows windows from different
+// nodes to be merged.
 //
-// Panes begin at the same times on every node, so the windows of several nodes can be
-// merged. The Window also keeps the union of all panes up to date. Adding a key that is
-// already in its pane costs as much as in a Sketch. An estimate takes constant time
-// while keys arrive; otherwise it merges the panes that have not expired. When a new
-// pane begins, one Add merges all panes, which takes about 40 microseconds at precision
-// 14.
+// A Window also maintains the union of its panes, which the first Add in each new pane rebuilds.
+// Estimate runs in constant time as long as keys keep arriving; otherwise, it merges the unexpired
+// panes. Adding a key that is already in its pane costs the same as in a Sketch.
 //
-// AddAt, EstimateAt and the other methods with At take the time instead of reading the
-// clock. A late key goes to the pane of its time, and is ignored if that pane has
-// expired. A time in the future moves the window there permanently, so check times from
-// untrusted clients.
+// Methods ending in At take the time as an argument instead of reading the clock. A late key is
+// added to the pane for its timestamp, or dropped if that pane has expired. A future timestamp
+// advances the window irreversibly, so validate timestamps from untrusted clients.
 //
-// Any number of goroutines may query a Window while none changes it. The zero Window is
-// empty, and you can decode into it. Adding to it panics: use [NewWindow].
+// Concurrent reads are safe, but writes require exclusive access. The zero value is empty and can
+// be decoded into, but adding to it panics; use [NewWindow].
 type Window struct {
-	nocopy.Guard // makes encoders refuse a copy
+	nocopy.Guard // makes encoders reject a copied value
 	window
 }
 
@@ -53,8 +49,9 @@ const (
 	maxPanes     = 64
 )
 
-// WithPanes sets the number of panes n, 2 to 64. A pane is d/(n-1) long. The default is
-// 8. It applies to Window.
+// WithPanes sets the number of panes in a [Window], from 2 to 64. The default is 8. Each pane
+// covers 1/(n-1) of the window's duration, so more panes make expiration more precise at the cost
+// of memory.
 func WithPanes(n int) Option {
 	return func(c *config) {
 		c.panes = n
@@ -65,10 +62,9 @@ func WithPanes(n int) Option {
 	}
 }
 
-// NewWindow returns an empty Window over the last d, which must be at least one
-// nanosecond for each pane. Precision, 4 to 18, and errors are as for [New]. It takes
-// the memory of a Sketch for each pane and one more. The options WithSecret, WithDense
-// and WithPanes apply.
+// NewWindow returns an empty Window of duration d, which must be at least one nanosecond per pane.
+// See [New] for the precision (4 to 18) and the resulting accuracy. The Window holds one Sketch per
+// pane plus one for their union. NewWindow accepts [WithSecret], [WithDense] and [WithPanes].
 func NewWindow(precision int, d time.Duration, opts ...Option) (*Window, error) {
 	c, err := newConfig("NewWindow", optSecret|optDense|optPanes, opts)
 	if err != nil {
@@ -111,25 +107,25 @@ func (w *window) newPane() *Sketch {
 	return s
 }
 
-// Add adds key at the present time and reports whether that changed w. A key that is
-// already in its pane changes nothing.
+// Add adds key at the current time and reports whether the window changed. Adding a key again
+// within the same pane has no effect.
 func (w *Window) Add(key []byte) bool { return w.AddHashAt(time.Now(), w.Hash(key)) }
 
-// AddString is like Add for a string key.
+// AddString is like Add but takes a string key.
 func (w *Window) AddString(key string) bool { return w.AddHashAt(time.Now(), w.HashString(key)) }
 
-// AddHash is like Add for a key with the hash h. See [Sketch.AddHash] for h.
+// AddHash is like Add but takes the key's hash. See [Sketch.AddHash].
 func (w *Window) AddHash(h uint64) bool { return w.AddHashAt(time.Now(), h) }
 
-// AddAt is like Add at the time now.
+// AddAt is like Add but uses now as the current time.
 func (w *Window) AddAt(now time.Time, key []byte) bool { return w.AddHashAt(now, w.Hash(key)) }
 
-// AddStringAt is like AddString at the time now.
+// AddStringAt is like AddString but uses now as the current time.
 func (w *Window) AddStringAt(now time.Time, key string) bool {
 	return w.AddHashAt(now, w.HashString(key))
 }
 
-// AddHashAt is like AddHash at the time now.
+// AddHashAt is like AddHash but uses now as the current time.
 func (w *Window) AddHashAt(now time.Time, h uint64) bool {
 	if invariants.Enabled {
 		defer w.checkChange()
@@ -148,19 +144,19 @@ func (w *Window) AddHashAt(now time.Time, h uint64) bool {
 	return true
 }
 
-// Estimate returns the estimated number of different keys in the last d. It does not
-// modify w.
+// Estimate returns the estimated number of distinct keys in the window. It does not modify w.
 func (w *Window) Estimate() uint64 { return w.EstimateAt(time.Now()) }
 
-// EstimateAt is like Estimate at the time now. If now is before the pane of the newest
-// key, the result is the estimate at the time of that pane.
+// EstimateAt is like Estimate but uses now as the current time. If now precedes the pane that holds
+// the newest key, it returns the estimate as of that pane.
 func (w *Window) EstimateAt(now time.Time) uint64 { return w.at(now).Estimate() }
 
-// Snapshot returns a Sketch of the keys in the last d. You can store it, merge it, or
-// call its other methods.
+// Snapshot returns a Sketch of the keys in the window, which can be serialized, merged or queried
+// like any other.
 func (w *Window) Snapshot() *Sketch { return w.SnapshotAt(time.Now()) }
 
-// SnapshotAt is like Snapshot at the time now. See EstimateAt for earlier times.
+// SnapshotAt is like Snapshot but uses now as the current time. It handles past times as
+// [Window.EstimateAt] does.
 func (w *Window) SnapshotAt(now time.Time) *Sketch {
 	s := w.at(now)
 	if s == w.union {
@@ -190,13 +186,13 @@ func (w *Window) at(now time.Time) *Sketch {
 	return s
 }
 
-// Merge adds the keys of other to w, pane by pane. Panes that have expired at the time
-// of the newest pane of either are removed. If other has a higher precision, it is
-// converted to that of w; other itself does not change.
+// Merge adds the keys in other to w, pane by pane. It advances w to the newest pane in either
+// window and drops panes that have expired by then. other may have a higher precision than w, and
+// is not modified.
 //
-// The error is [ErrIncompatible] if duration, number of panes or secret differ, if
-// other has a lower precision and a pane with more than a few keys, or if it is a zero
-// Window. Then w is unchanged.
+// It returns [ErrIncompatible] and leaves w unchanged if the durations, pane counts or secrets
+// differ, if other is the zero Window, or if other has a lower precision and at least one dense
+// pane. See [Sketch.Merge].
 func (w *Window) Merge(other *Window) error {
 	if len(w.panes) == 0 {
 		panic("hll: Merge into a zero Window, make one with NewWindow")
@@ -264,7 +260,7 @@ func samePane(a, b *Sketch) bool {
 	return a.Equal(b)
 }
 
-// Reset removes all keys. w keeps its memory for the next keys: see [Sketch.Reset].
+// Reset removes all keys, retaining the memory for reuse. See [Sketch.Reset].
 func (w *Window) Reset() {
 	w.allocate()
 	for _, pane := range w.panes {
@@ -278,8 +274,8 @@ func (w *Window) Reset() {
 	w.clock = panes.Clock{Width: w.clock.Width}
 }
 
-// SizeBytes returns the memory that w uses now: at most 2^precision bytes for each pane
-// and for their union.
+// SizeBytes returns the current memory use: at most 2^precision bytes per pane, plus the same for
+// their union.
 func (w *Window) SizeBytes() int {
 	if w.union == nil {
 		return 0

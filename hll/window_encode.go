@@ -175,27 +175,26 @@ func readUint32(r *codec.Reader) (uint32, error) {
 	return binary.LittleEndian.Uint32(b), nil
 }
 
-// MarshalBinary returns the encoding of w. Its layout is described in
+// MarshalBinary returns the binary encoding of w. The format is documented at
 // https://github.com/distkit/distkit/blob/main/docs/formats.md.
 func (w *Window) MarshalBinary() ([]byte, error) { return codec.Append(encodingOf(w), nil) }
 
 // AppendBinary appends the encoding of w to b.
 func (w *Window) AppendBinary(b []byte) ([]byte, error) { return codec.Append(encodingOf(w), b) }
 
-// UnmarshalBinary replaces w with the window encoded in data, including its duration
-// and panes. See [Sketch.UnmarshalBinary] for the errors.
+// UnmarshalBinary replaces w with the window encoded in data, including its duration and panes. See
+// [Sketch.UnmarshalBinary] for possible errors.
 func (w *Window) UnmarshalBinary(data []byte) error { return codec.Decode(encodingOf(w), data) }
 
 // WriteTo writes the encoding of w to dst.
 func (w *Window) WriteTo(dst io.Writer) (int64, error) { return codec.Write(encodingOf(w), dst) }
 
-// ReadFrom reads one encoding from src, and no byte after it. See [Sketch.ReadFrom] for
-// the errors.
+// ReadFrom decodes one value from src into w, without reading past its end. See [Sketch.ReadFrom]
+// for possible errors.
 func (w *Window) ReadFrom(src io.Reader) (int64, error) { return codec.Read(encodingOf(w), src) }
 
-// MarshalText returns the binary form of w in base64. With it, encoding/json can encode a
-// window.
+// MarshalText returns the binary encoding as base64, for use with encoding/json.
 func (w *Window) MarshalText() ([]byte, error) { return codec.MarshalText(encodingOf(w)) }
 
-// UnmarshalText decodes the text of MarshalText, like UnmarshalBinary.
+// UnmarshalText is like UnmarshalBinary but decodes the output of MarshalText.
 func (w *Window) UnmarshalText(text []byte) error { return codec.UnmarshalText(encodingOf(w), text) }
