@@ -50,7 +50,7 @@ func TestSizing(t *testing.T) {
 
 // The measured rate equals the requested one, and the filter's own estimates are
 // correct.
-func TestRateIsTheAskedOne(t *testing.T) {
+func TestRateIsAsRequested(t *testing.T) {
 	n, queries := 400_000, 4_000_000
 	if testkit.Slow() {
 		n, queries = 50_000, 400_000

@@ -15,14 +15,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// classicTwin is the textbook's filter, with a bool for each bit and the definition of
+// classicReference is the textbook's filter, with a bool for each bit and the definition of
 // enhanced double hashing.
-type classicTwin struct {
+type classicReference struct {
 	bit []bool
 	k   int
 }
 
-func (t *classicTwin) positions(h uint64) (all []uint64) {
+func (t *classicReference) positions(h uint64) (all []uint64) {
 	h = hash64.Mix(h, hash64.SaltBloom)
 	step := hash64.Mix(h, 0x165667B19E3779F9) | 1
 	for i := range t.k {
@@ -34,7 +34,7 @@ func (t *classicTwin) positions(h uint64) (all []uint64) {
 	return all
 }
 
-func (t *classicTwin) contains(positions []uint64) bool {
+func (t *classicReference) contains(positions []uint64) bool {
 	for _, i := range positions {
 		if !t.bit[i] {
 			return false
@@ -43,7 +43,7 @@ func (t *classicTwin) contains(positions []uint64) bool {
 	return true
 }
 
-func (t *classicTwin) add(positions []uint64) bool {
+func (t *classicReference) add(positions []uint64) bool {
 	fresh := !t.contains(positions)
 	for _, i := range positions {
 		t.bit[i] = true
@@ -51,11 +51,11 @@ func (t *classicTwin) add(positions []uint64) bool {
 	return fresh
 }
 
-func TestClassicMatchesTwin(t *testing.T) {
+func TestClassicMatchesReference(t *testing.T) {
 	r := rand.New(rand.NewPCG(9, 9))
 	for _, p := range []float64{0.9, 0.5, 0.2, 0.01, 1e-4, 1e-9} {
 		c := must(bloom.NewClassic(300, p))
-		slow := &classicTwin{make([]bool, c.Bits()), c.K()}
+		slow := &classicReference{make([]bool, c.Bits()), c.K()}
 		known := []uint64{0, math.MaxUint64}
 		for range testkit.Cases(t, 600) {
 			h := r.Uint64()
@@ -89,8 +89,8 @@ func checkClassic(t *testing.T, c *bloom.Classic) {
 }
 
 // The textbook's example: m = 10, k = 2.
-func TestClassicByTheBook(t *testing.T) {
-	slow := &classicTwin{make([]bool, 10), 2}
+func TestClassicTextbookExample(t *testing.T) {
+	slow := &classicReference{make([]bool, 10), 2}
 	c := bloom.NewClassicBits(10, 2)
 	for _, key := range [][]uint64{{5, 8}, {3, 5}, {2, 9}} { // john, dave, peter
 		slow.add(key)

@@ -13,10 +13,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// countingTwin has one byte for each counter.
-type countingTwin struct{ lines [][8][16]byte }
+// countingReference has one byte for each counter.
+type countingReference struct{ lines [][8][16]byte }
 
-func (t *countingTwin) counters(h uint64) (all [8]*byte) {
+func (t *countingReference) counters(h uint64) (all [8]*byte) {
 	h = hash64.Mix(h, hash64.SaltBloom)
 	line := &t.lines[(h>>32)*uint64(len(t.lines))>>32]
 	for i, salt := range [8]uint32{0x47b6137b, 0x44974d91, 0x8824ad5b, 0xa2b7289d, 0x705495c7, 0x2df1424b, 0x9efc4947, 0x5c6bfb31} {
@@ -25,7 +25,7 @@ func (t *countingTwin) counters(h uint64) (all [8]*byte) {
 	return all
 }
 
-func (t *countingTwin) count(h uint64) int {
+func (t *countingReference) count(h uint64) int {
 	minCount := byte(15)
 	for _, c := range t.counters(h) {
 		minCount = min(minCount, *c)
@@ -33,7 +33,7 @@ func (t *countingTwin) count(h uint64) int {
 	return int(minCount)
 }
 
-func (t *countingTwin) change(h uint64, by int) {
+func (t *countingReference) change(h uint64, by int) {
 	for _, c := range t.counters(h) {
 		if *c < 15 {
 			*c += byte(by)
@@ -41,10 +41,10 @@ func (t *countingTwin) change(h uint64, by int) {
 	}
 }
 
-// playCounting compares operations with the twin and with the multiset of keys. No key
+// playCounting compares operations with the reference and with the multiset of keys. No key
 // in the multiset is ever missed.
 func playCounting(t *testing.T, c *bloom.Counting, next func() (op int, h uint64, ok bool)) {
-	slow := &countingTwin{make([][8][16]byte, c.Bits()/512)}
+	slow := &countingReference{make([][8][16]byte, c.Bits()/512)}
 	in := map[uint64]int{}
 	for {
 		op, h, ok := next()
@@ -88,7 +88,7 @@ func playCounting(t *testing.T, c *bloom.Counting, next func() (op int, h uint64
 	require.True(t, c.Equal(got))
 }
 
-func TestCountingMatchesTwin(t *testing.T) {
+func TestCountingMatchesReference(t *testing.T) {
 	r := rand.New(rand.NewPCG(11, 11))
 	for _, n := range []uint64{1, 10, 300} {
 		steps := 0
@@ -148,7 +148,7 @@ func TestCountingRate(t *testing.T) {
 	}
 }
 
-func TestCountersStick(t *testing.T) {
+func TestCountersSaturate(t *testing.T) {
 	c := must(bloom.NewCounting(100, 0.01))
 	for i := range 40 {
 		require.Equal(t, i == 0, c.AddString("ann"))
@@ -173,7 +173,7 @@ func TestCountingMergeAndZero(t *testing.T) {
 			b.AddHash(uint64(i))
 		}
 	}
-	want := &countingTwin{make([][8][16]byte, a.Bits()/512)}
+	want := &countingReference{make([][8][16]byte, a.Bits()/512)}
 	for i := range 20 {
 		for range 2 * i {
 			want.change(uint64(i), 1)

@@ -29,12 +29,12 @@ func parquetGoldenBytes(t *testing.T) []byte {
 	return b
 }
 
-func TestFilterMatchesTwin(t *testing.T) {
+func TestFilterMatchesReference(t *testing.T) {
 	testkit.NotUnderRace(t)
 	for _, raw := range []bool{false, true} {
 		for _, z := range []int{1, 2, 3, 7, 64, 1000} {
 			r := rand.New(rand.NewPCG(1, uint64(z)))
-			f, slow := bloom.NewBlocks(z, raw), newTwin(z, raw)
+			f, slow := bloom.NewBlocks(z, raw), newReference(z, raw)
 			known := []uint64{0, math.MaxUint64}
 			for range testkit.Cases(t, 40*z) {
 				h := r.Uint64()

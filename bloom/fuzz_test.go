@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// For any hashes and numbers of blocks, the slow twin, the portable code and the
+// For any hashes and numbers of blocks, the slow reference, the portable code and the
 // batches give the same bits and answers.
 func FuzzFilter(f *testing.F) {
 	f.Add(uint16(1), false, []byte("0123456789abcdef"))
@@ -20,7 +20,7 @@ func FuzzFilter(f *testing.F) {
 			hs = append(hs, binary.LittleEndian.Uint64(data))
 		}
 		blocks := int(z)%1000 + 1
-		slow, one, portable, batch := newTwin(blocks, raw), bloom.NewBlocks(blocks, raw), bloom.NewBlocks(blocks, raw), bloom.NewBlocks(blocks, raw)
+		slow, one, portable, batch := newReference(blocks, raw), bloom.NewBlocks(blocks, raw), bloom.NewBlocks(blocks, raw), bloom.NewBlocks(blocks, raw)
 		batch.AddHashes(hs[:len(hs)/2])
 		for i, h := range hs[:len(hs)/2] {
 			want := slow.add(h)

@@ -10,7 +10,7 @@ import (
 )
 
 // The next change detects every kind of damage.
-func TestInvariantsFindDamage(t *testing.T) {
+func TestInvariantsDetectCorruption(t *testing.T) {
 	filter := func() *bloom.Filter { return must(bloom.New(20, 0.01)) }
 	classic := func() *bloom.Classic { return must(bloom.NewClassic(20, 0.01)) }
 	counting := func() *bloom.Counting { return must(bloom.NewCounting(20, 0.01)) }

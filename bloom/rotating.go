@@ -52,7 +52,7 @@ type rotating struct {
 	fill   uint64        // number of keys that were new to the newest pane
 	swept  uint64        // number of blocks of the oldest pane that are cleared
 	window time.Duration // 0 without WithWindow
-	begun  bool          // set by turnTo at the first key of a window; start is valid then
+	begun  bool          // set by advanceTo at the first key of a window; start is valid then
 	start  int64         // when the newest pane began, in Unix nanoseconds
 	keyed
 }
@@ -210,7 +210,7 @@ func (r *Rotating) AddHashAt(now time.Time, h uint64) bool {
 	if len(r.words) == 0 {
 		panic("bloom: Add to a zero Rotating, make one with NewRotating")
 	}
-	r.turnTo(now)
+	r.advanceTo(now)
 	h = hash64.Mix(h, saltBloom)
 	group := r.group(h)
 	found := containsAny(group, h)
@@ -220,7 +220,7 @@ func (r *Rotating) AddHashAt(now time.Time, h uint64) bool {
 			r.sweepSome(sweep)
 		}
 		if r.fill == r.share {
-			r.turn(panes.Nano(now))
+			r.rotate(panes.Nano(now))
 		}
 	}
 	return !found
@@ -289,8 +289,8 @@ func (r *Rotating) RotateAt(now time.Time) {
 	if len(r.words) == 0 {
 		return
 	}
-	r.turnTo(now)
-	r.turn(panes.Nano(now))
+	r.advanceTo(now)
+	r.rotate(panes.Nano(now))
 }
 
 // Clone returns an independent copy of r.

@@ -59,19 +59,19 @@ func TestRotatingRemembersTheLastN(t *testing.T) {
 }
 
 // ages returns the least and the greatest number of further keys after which r has
-// forgotten one of its first count keys. A twin with other keys rules out false positives.
+// forgotten one of its first count keys. A control with other keys rules out false positives.
 func ages(r *bloom.Rotating, count int) (minAge, maxAge int) {
 	minAge = math.MaxInt
-	twin := r.Clone()
+	control := r.Clone()
 	live := make([]int, 0, count)
 	for i := 0; i < count || len(live) > 0; i++ {
 		r.AddHash(uint64(i))
-		twin.AddHash(^uint64(i))
+		control.AddHash(^uint64(i))
 		if i < count {
 			live = append(live, i)
 		}
 		live = slices.DeleteFunc(live, func(key int) bool {
-			if r.ContainsHash(uint64(key)) && twin.ContainsHash(^uint64(key)) {
+			if r.ContainsHash(uint64(key)) && control.ContainsHash(^uint64(key)) {
 				return false
 			}
 			minAge, maxAge = min(minAge, i-key), max(maxAge, i-key)

@@ -84,7 +84,7 @@ func TestViewDoesNotAllocate(t *testing.T) {
 }
 
 // OpenView and Verify together accept exactly the encodings that decoding accepts.
-func TestViewRefusesDamage(t *testing.T) {
+func TestViewRejectsCorruption(t *testing.T) {
 	encoded := must(kinds()[0].value().MarshalBinary())
 	accepts := func(b []byte) bool {
 		v, err := bloom.OpenView(b)

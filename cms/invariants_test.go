@@ -11,7 +11,7 @@ import (
 )
 
 // The next change detects every kind of damage.
-func TestInvariantsFindDamage(t *testing.T) {
+func TestInvariantsDetectCorruption(t *testing.T) {
 	sketch := func(opts ...cms.Option) *cms.Sketch {
 		s := must(cms.NewSize(20, 3, opts...))
 		for h := range uint64(10) {

@@ -48,7 +48,7 @@ func TestMergeAndSubtract(t *testing.T) {
 }
 
 // Full counters stay full, because nobody knows how many additions they have missed.
-func TestSubtractKeepsWhatIsFull(t *testing.T) {
+func TestSubtractKeepsSaturatedCounters(t *testing.T) {
 	s := must(cms.NewSize(10, 2))
 	s.AddHashN(1, math.MaxUint32)
 	part := s.Clone()
@@ -129,7 +129,7 @@ func TestHalve(t *testing.T) {
 	}
 }
 
-func TestWhatDoesNotGoTogether(t *testing.T) {
+func TestIncompatibleSketches(t *testing.T) {
 	s := must(cms.NewSize(64, 4))
 	zero := new(cms.Sketch)
 	for want, other := range map[string]*cms.Sketch{

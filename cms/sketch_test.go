@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Every estimate equals that of the twin, after each addition.
-func TestSketchAgainstTwin(t *testing.T) {
+// Every estimate equals that of the reference, after each addition.
+func TestSketchMatchesReference(t *testing.T) {
 	for _, conservative := range []bool{false, true} {
 		for _, wide := range []bool{false, true} {
 			var opts []cms.Option
@@ -25,7 +25,7 @@ func TestSketchAgainstTwin(t *testing.T) {
 			}
 			s, err := cms.NewSize(50, 4, opts...)
 			require.NoError(t, err)
-			slow := newTwin(s.Width(), s.Depth(), conservative, full)
+			slow := newReference(s.Width(), s.Depth(), conservative, full)
 			next := testkit.Zipf(1, 1, 500)
 			for i := range 20_000 {
 				h, n := next(), uint64(1)
@@ -104,7 +104,7 @@ func TestSketchKeepsItsBound(t *testing.T) {
 
 // Hardly any key collides with another one in all rows at once, which would add the
 // whole count of the other key. With plain double hashing, one pair in about 4w^2 does.
-func TestKeysDoNotMeetInAllRows(t *testing.T) {
+func TestKeysDoNotCollideInAllRows(t *testing.T) {
 	for _, c := range []struct{ width, depth int }{{64, 4}, {64, 8}, {32, 16}, {1000, 3}, {272, 5}} {
 		const strangers = 300_000
 		s := must(cms.NewSize(c.width, c.depth))

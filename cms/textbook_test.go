@@ -9,11 +9,11 @@ import (
 
 // The example of the textbooks has five rows of ten counters, and fixed columns for
 // four keys. Our hash gives other columns. So this test uses the textbook's table with
-// the twin, with which other tests compare the sketch.
+// the reference, with which other tests compare the sketch.
 func TestTextbookExample(t *testing.T) {
 	columns := map[string][5]int{"A": {0, 2, 4, 8, 9}, "B": {1, 3, 4, 7, 2}, "C": {0, 4, 3, 7, 9}, "D": {8, 3, 5, 7, 1}}
-	add := func(stream string, conservative bool) *twin {
-		s := newTwin(10, 5, conservative, 1<<32-1)
+	add := func(stream string, conservative bool) *reference {
+		s := newReference(10, 5, conservative, 1<<32-1)
 		s.cell = func(h uint64, row int) int { return columns[string(rune(h))][row] }
 		for key := range strings.SplitSeq(stream, ",") {
 			s.add(uint64(key[0]), 1)

@@ -16,25 +16,25 @@ import (
 
 var noon = time.Date(2026, 11, 26, 12, 0, 0, 0, time.UTC)
 
-// past is Trending by its definition: it stores all additions with their times.
-type past struct {
+// exactTrending is Trending by its definition: it stores all additions with their times.
+type exactTrending struct {
 	halfLife time.Duration
 	events   map[uint64][]time.Time
 	newest   time.Time
 }
 
-func newPast(halfLife time.Duration) *past {
-	return &past{halfLife: halfLife, events: map[uint64][]time.Time{}}
+func newExactTrending(halfLife time.Duration) *exactTrending {
+	return &exactTrending{halfLife: halfLife, events: map[uint64][]time.Time{}}
 }
 
-func (p *past) add(at time.Time, h uint64) {
+func (p *exactTrending) add(at time.Time, h uint64) {
 	p.events[h] = append(p.events[h], at)
 	if at.After(p.newest) {
 		p.newest = at
 	}
 }
 
-func (p *past) score(at time.Time, h uint64) (sum float64) {
+func (p *exactTrending) score(at time.Time, h uint64) (sum float64) {
 	if at.Before(p.newest) {
 		at = p.newest
 	}
@@ -51,7 +51,7 @@ func within(a, b float64) bool { return a <= b+1e-10*b+1e-300 }
 
 // certifiedTrend checks that the bounds of every item contain the true score, that no
 // key beyond MinScore is missing, and that no score is too low.
-func certifiedTrend(t *testing.T, k *cms.Trending, truth *past, at time.Time) {
+func certifiedTrend(t *testing.T, k *cms.Trending, truth *exactTrending, at time.Time) {
 	t.Helper()
 	total := 0.0
 	for h := range truth.events {
@@ -98,7 +98,7 @@ func TestTrendingIsCertifiedAtEveryStep(t *testing.T) {
 	for round := range testkit.Cases(t, 20) {
 		halfLife := []time.Duration{time.Nanosecond, time.Millisecond, time.Minute, 10 * time.Hour}[round%4]
 		k := must(cms.NewTrending(1+r.IntN(6), halfLife, cms.WithCounters(1+r.IntN(6))))
-		truth, now := newPast(halfLife), noon
+		truth, now := newExactTrending(halfLife), noon
 		for range 80 {
 			steps := []float64{0, 0.01, 0.3, 3, -0.5, -40, 700, 90}
 			now = now.Add(time.Duration(steps[min(r.IntN(20), 7)] * float64(halfLife)))
@@ -171,7 +171,7 @@ func TestTrendingFollowsTheDay(t *testing.T) {
 
 // During thousands of half-lives, the counters are scaled many times.
 func TestTrendingLastsLong(t *testing.T) {
-	k, truth := must(cms.NewTrending(4, time.Second, cms.WithCounters(16))), newPast(time.Second)
+	k, truth := must(cms.NewTrending(4, time.Second, cms.WithCounters(16))), newExactTrending(time.Second)
 	r := rand.New(rand.NewPCG(3, 4))
 	now := noon
 	for range testkit.Cases(t, 400) {
@@ -190,7 +190,7 @@ func TestTrendingLastsLong(t *testing.T) {
 func TestTrendingMerges(t *testing.T) {
 	r := rand.New(rand.NewPCG(5, 6))
 	for round := range testkit.Cases(t, 60) {
-		truth, newest := newPast(time.Second), noon
+		truth, newest := newExactTrending(time.Second), noon
 		var parts []*cms.Trending
 		for i := range 4 {
 			k := must(cms.NewTrending(1+round%5, time.Second, cms.WithCounters(8)))
@@ -221,7 +221,7 @@ func TestTrendingMerges(t *testing.T) {
 }
 
 // No clock, however wrong, makes a Trending panic, hang or overflow.
-func TestTrendingWithstandsClocks(t *testing.T) {
+func TestTrendingToleratesClockJumps(t *testing.T) {
 	times := []time.Time{
 		{},
 		time.Unix(0, 0), time.Unix(math.MinInt64, 0), time.Unix(math.MaxInt64, 0), time.Unix(1<<62, 1e9), time.Unix(-1<<62, 0),

@@ -19,14 +19,14 @@ type panes struct {
 	width, depth, panes int
 	span                int64
 	full                uint64
-	sketches            map[int64]*twin
+	sketches            map[int64]*reference
 	truth               map[int64]exact
 	newest              int64
 }
 
 func newPanes(w *cms.Window, full uint64) *panes {
 	span := int64(math.Ceil(float64(w.Window()) / float64(w.Panes()-1)))
-	return &panes{w.Width(), w.Depth(), w.Panes(), span, full, map[int64]*twin{}, map[int64]exact{}, math.MinInt64}
+	return &panes{w.Width(), w.Depth(), w.Panes(), span, full, map[int64]*reference{}, map[int64]exact{}, math.MinInt64}
 }
 
 func (p *panes) pane(at time.Time) int64 {
@@ -37,7 +37,7 @@ func (p *panes) add(at time.Time, h, n uint64) uint64 {
 	pane := p.pane(at)
 	p.newest = pane
 	if p.sketches[pane] == nil {
-		p.sketches[pane], p.truth[pane] = newTwin(p.width, p.depth, false, p.full), exact{}
+		p.sketches[pane], p.truth[pane] = newReference(p.width, p.depth, false, p.full), exact{}
 	}
 	p.sketches[pane].add(h, n)
 	p.truth[pane][h] += n
@@ -67,9 +67,9 @@ func (p *panes) exact(at time.Time, h uint64) (sum, total uint64) {
 	return sum, total
 }
 
-// Every estimate equals that of the twin, after each addition and as time passes. The
+// Every estimate equals that of the reference, after each addition and as time passes. The
 // clocks jump ahead and step back, and some neighborhoods fall behind.
-func TestWindowAgainstTwin(t *testing.T) {
+func TestWindowMatchesReference(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for round, c := range []struct {
 		epsilon, delta float64
@@ -219,7 +219,7 @@ func TestWindowMerges(t *testing.T) {
 
 // No clock, however wrong, makes a Window panic, hang, or lose counts that it must
 // have.
-func TestWindowWithstandsClocks(t *testing.T) {
+func TestWindowToleratesClockJumps(t *testing.T) {
 	times := []time.Time{
 		{},
 		time.Unix(0, 0), time.Unix(math.MinInt64, 0), time.Unix(math.MaxInt64, 0), time.Unix(1<<62, 1e9), time.Unix(-1<<62, 0),

@@ -146,7 +146,7 @@ func useConcurrently(t *testing.T, p int, opts ...hll.Option) {
 }
 
 // While tokens change to registers, queries miss no key whose Add has returned.
-func TestConcurrentQueriesDuringTheChange(t *testing.T) {
+func TestConcurrentQueriesDuringSwitchToDense(t *testing.T) {
 	for range 3000 {
 		c := must(hll.NewConcurrent(4)) // changes at the fourth key
 		c.AddHash(1)

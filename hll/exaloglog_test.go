@@ -11,9 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// exaTwin is ExaLogLog by its definition: for every register, the set of values that
+// exaReference is ExaLogLog by its definition: for every register, the set of values that
 // occurred.
-func exaTwin(p int, hs []uint64) []uint32 {
+func exaReference(p int, hs []uint64) []uint32 {
 	seen := make([]map[int]bool, 1<<p)
 	for _, h := range hs {
 		x := hash64.Mix(h, hash64.SaltHLL)
@@ -68,13 +68,13 @@ func checkExa(t *testing.T, e *hll.ExaLogLog) {
 	require.True(t, e.Equal(d))
 }
 
-func TestExaLogLogIsItsTwin(t *testing.T) {
+func TestExaLogLogMatchesReference(t *testing.T) {
 	rng := rand.New(rand.NewPCG(31, 32))
 	for p := 2; p <= 12; p++ {
 		for _, n := range []int{0, 1, 3, 10, 3 << p >> 2, 3<<p>>2 + 1, 10_000} {
 			hs := hashes(rng, n)
 			e, dense := exa(p, hs), exa(p, hs, hll.WithDense())
-			require.Equal(t, exaTwin(p, hs), dense.Registers())
+			require.Equal(t, exaReference(p, hs), dense.Registers())
 			require.Equal(t, n <= 3<<p>>2, len(e.Registers()) == 0)
 			if len(e.Registers()) > 0 {
 				require.True(t, e.Equal(dense))
@@ -133,7 +133,7 @@ func TestExaLogLogMergeIsUnion(t *testing.T) {
 				checkExa(t, e)
 				dense := exa(c[0], nil, hll.WithDense())
 				require.NoError(t, dense.Merge(e))
-				require.Equal(t, exaTwin(c[0], all), dense.Registers())
+				require.Equal(t, exaReference(c[0], all), dense.Registers())
 				require.True(t, other.Equal(exa(c[1], gs)))
 				require.NoError(t, e.Merge(e))
 				require.NoError(t, other.Reduce(c[0]))
@@ -164,9 +164,9 @@ func TestExaLogLogReducesFullRegisters(t *testing.T) {
 			hs = append(hs, unmix(x))
 		}
 		e := exa(8, hs, hll.WithDense())
-		require.Equal(t, exaTwin(8, hs), e.Registers())
+		require.Equal(t, exaReference(8, hs), e.Registers())
 		require.NoError(t, e.Reduce(3))
-		require.Equal(t, exaTwin(3, hs), e.Registers())
+		require.Equal(t, exaReference(3, hs), e.Registers())
 		checkExa(t, e)
 	}
 }

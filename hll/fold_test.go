@@ -79,7 +79,7 @@ func TestMergeIsUnion(t *testing.T) {
 func TestMergeOfManyOrders(t *testing.T) {
 	rng := rand.New(rand.NewPCG(13, 14))
 	parts := make([]*hll.Sketch, 12)
-	whole := twin{}
+	whole := reference{}
 	for i := range parts {
 		parts[i] = sketch(10, nil)
 		for _, h := range hashes(rng, 1<<i) {

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// For any keys in two sketches of any precision, each sketch equals its twin, and so
+// For any keys in two sketches of any precision, each sketch equals its reference, and so
 // does the merged one.
 func FuzzSketch(f *testing.F) {
 	f.Add(uint8(0), uint8(3), []byte("0123456789abcdef"))
@@ -18,7 +18,7 @@ func FuzzSketch(f *testing.F) {
 	f.Fuzz(func(t *testing.T, p, finer uint8, data []byte) {
 		coarse := int(p)%8 + hll.MinPrecision
 		a, b := must(hll.New(coarse)), must(hll.New(coarse+int(finer)%4))
-		wa, wb, both := twin{}, twin{}, twin{}
+		wa, wb, both := reference{}, reference{}, reference{}
 		for i := 0; len(data) >= 8; data, i = data[8:], i+1 {
 			h := binary.LittleEndian.Uint64(data)
 			both.add(h)
@@ -74,24 +74,24 @@ func FuzzWindow(f *testing.F) {
 		span := time.Duration(d) + time.Duration(n)
 		width := (int64(span) + int64(n) - 2) / int64(n-1)
 		var ws [2]*hll.Window
-		var twins [2]*windowTwin
+		var references [2]*windowReference
 		for i := range ws {
 			ws[i] = must(hll.NewWindow(4, span, hll.WithPanes(n)))
-			twins[i] = &windowTwin{width: width, panes: int64(n), keys: map[int64]map[uint64]bool{}}
+			references[i] = &windowReference{width: width, panes: int64(n), keys: map[int64]map[uint64]bool{}}
 		}
 		var now time.Time
 		for data = data[:min(len(data), 800)]; len(data) >= 4; data = data[4:] {
 			now = time.Unix(0, int64(int16(binary.LittleEndian.Uint16(data))))
 			h, i := uint64(data[2]), data[3]&1
 			ws[i].AddHashAt(now, h)
-			twins[i].add(now, h)
+			references[i].add(now, h)
 		}
 		require.NoError(t, ws[0].Merge(ws[1]))
-		twins[0].merge(twins[1])
+		references[0].merge(references[1])
 		checkWindow(t, ws[0])
 		for _, at := range []time.Time{now, now.Add(span / 2), now.Add(span), time.Unix(0, 1<<15)} {
 			want := must(hll.New(4))
-			for _, h := range twins[0].at(at) {
+			for _, h := range references[0].at(at) {
 				want.AddHash(h)
 			}
 			if want.Equal(ws[0].SnapshotAt(at)) {

@@ -11,7 +11,7 @@ import (
 )
 
 // The next change detects every kind of damage.
-func TestInvariantsFindDamage(t *testing.T) {
+func TestInvariantsDetectCorruption(t *testing.T) {
 	at := time.Unix(0, 0)
 	sparse, dense, merged := must(hll.New(6)), must(hll.New(6, hll.WithDense())), must(hll.New(6, hll.WithDense()))
 	exaSparse, exa, window := must(hll.NewExaLogLog(6)), must(hll.NewExaLogLog(6, hll.WithDense())), must(hll.NewWindow(4, time.Hour, hll.WithPanes(4)))

@@ -99,12 +99,12 @@ func slowMurmur(key []byte, seed uint64) uint64 {
 	return h ^ h>>47
 }
 
-// redisTwin holds the registers of Redis by their description. The index is the low 14
+// redisReference holds the registers of Redis by their description. The index is the low 14
 // bits of the hash. The value is the position of the lowest set bit above them, counted
 // from 1.
-type redisTwin [1 << 14]uint8
+type redisReference [1 << 14]uint8
 
-func (w *redisTwin) add(key string) {
+func (w *redisReference) add(key string) {
 	h := slowMurmur([]byte(key), 0xadc83b19)
 	place := uint8(1)
 	for place <= 50 && h>>(13+place)&1 == 0 {
@@ -113,9 +113,9 @@ func (w *redisTwin) add(key string) {
 	w[h%(1<<14)] = max(w[h%(1<<14)], place)
 }
 
-func TestRedisIsItsTwin(t *testing.T) {
+func TestRedisMatchesReference(t *testing.T) {
 	rng := rand.New(rand.NewPCG(41, 42))
-	r, bytewise, w := hll.NewRedis(), hll.NewRedis(), new(redisTwin)
+	r, bytewise, w := hll.NewRedis(), hll.NewRedis(), new(redisReference)
 	for i := range testkit.Cases(t, 60_000) {
 		key := fmt.Sprint(rng.IntN(50_000))
 		var before *hll.Redis
@@ -309,7 +309,7 @@ func refusesFree(t *testing.T, k kind, data []byte, what string) {
 }
 
 // The cached count can be wrong, so it is ignored.
-func TestRedisCountIsNotBelieved(t *testing.T) {
+func TestRedisIgnoresCachedCount(t *testing.T) {
 	data := redisString(t, 1000)
 	for i := range 8 {
 		data[8+i] = 0x7f

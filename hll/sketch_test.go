@@ -16,11 +16,11 @@ import (
 
 // The content of a sketch depends only on its keys, and not on their order, and Add
 // correctly reports changes.
-func TestSketchIsItsTwin(t *testing.T) {
+func TestSketchMatchesReference(t *testing.T) {
 	testkit.NotUnderRace(t)
 	rng := rand.New(rand.NewPCG(1, 2))
 	for p := hll.MinPrecision; p <= hll.MaxPrecision; p++ {
-		s, dense, w := must(hll.New(p)), must(hll.New(p, hll.WithDense())), twin{}
+		s, dense, w := must(hll.New(p)), must(hll.New(p, hll.WithDense())), reference{}
 		for i := range testkit.Cases(t, 3000) {
 			h := rng.Uint64() >> rng.IntN(60) // many small ones, some twice
 			before := s.Clone()

@@ -14,21 +14,21 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// windowTwin stores every key with the pane of its time.
-type windowTwin struct {
+// windowReference stores every key with the pane of its time.
+type windowReference struct {
 	width, panes int64
 	newest       int64
 	keys         map[int64]map[uint64]bool
 }
 
 // pane returns the number of a pane near the epoch, counted from a time long before.
-func (w *windowTwin) pane(now time.Time) int64 {
+func (w *windowReference) pane(now time.Time) int64 {
 	const before = 1 << 20
 	return (now.UnixNano()+before*w.width)/w.width - before
 }
 
 // add reports whether the key is new to its pane and not too late.
-func (w *windowTwin) add(now time.Time, h uint64) bool {
+func (w *windowReference) add(now time.Time, h uint64) bool {
 	k := w.pane(now)
 	if len(w.keys) == 0 || k > w.newest {
 		w.newest = k
@@ -44,7 +44,7 @@ func (w *windowTwin) add(now time.Time, h uint64) bool {
 }
 
 // at returns the keys of the panes that have not expired at a time.
-func (w *windowTwin) at(now time.Time) (hs []uint64) {
+func (w *windowReference) at(now time.Time) (hs []uint64) {
 	newest := max(w.pane(now), w.newest)
 	for k, keys := range w.keys {
 		if k > newest-w.panes {
@@ -57,7 +57,7 @@ func (w *windowTwin) at(now time.Time) (hs []uint64) {
 }
 
 // merge adds the keys of other.
-func (w *windowTwin) merge(other *windowTwin) {
+func (w *windowReference) merge(other *windowReference) {
 	for k, keys := range other.keys {
 		for h := range keys {
 			w.add(time.Unix(0, k*w.width), h)
@@ -78,7 +78,7 @@ func checkWindow(t *testing.T, w *hll.Window) {
 
 // In whatever order the times come, each query counts the keys in the panes of its
 // time.
-func TestWindowIsItsTwin(t *testing.T) {
+func TestWindowMatchesReference(t *testing.T) {
 	for seed := range testkit.Seeds(t, uint64(12)) {
 		rng := rand.New(rand.NewPCG(seed, 71))
 		n := 2 + rng.IntN(8)
@@ -88,22 +88,22 @@ func TestWindowIsItsTwin(t *testing.T) {
 		if seed%3 == 0 {
 			opts = append(opts, hll.WithDense())
 		}
-		both := func() (*hll.Window, *windowTwin) {
-			return must(hll.NewWindow(6, d, opts...)), &windowTwin{width: width, panes: int64(n), keys: map[int64]map[uint64]bool{}}
+		both := func() (*hll.Window, *windowReference) {
+			return must(hll.NewWindow(6, d, opts...)), &windowReference{width: width, panes: int64(n), keys: map[int64]map[uint64]bool{}}
 		}
-		w, twin := both()
-		other, otherTwin := both()
+		w, reference := both()
+		other, otherReference := both()
 		now := time.Unix(0, -5_000) // so that times cross the epoch
 		for i := range 3_000 {
 			now = now.Add(time.Duration(rng.IntN(20)))
 			at := now.Add(-time.Duration(rng.ExpFloat64() * float64(d) / 4)) // some are late
 			h := uint64(rng.IntN(100 + i))
 			if rng.IntN(3) == 0 {
-				otherTwin.add(at, h)
+				otherReference.add(at, h)
 				other.AddHashAt(at, h)
 				continue
 			}
-			changed := twin.add(at, h)
+			changed := reference.add(at, h)
 			before := w.Clone()
 			got := w.AddHashAt(at, h)
 			require.True(t, changed || !got, "a key that is already in its pane changes nothing")
@@ -111,7 +111,7 @@ func TestWindowIsItsTwin(t *testing.T) {
 			if i%100 == 0 {
 				for _, later := range []time.Duration{-d, 0, d / 3, d, 2 * d} {
 					want := must(hll.New(6, opts[1:]...))
-					for _, h := range twin.at(now.Add(later)) {
+					for _, h := range reference.at(now.Add(later)) {
 						want.AddHash(h)
 					}
 					require.Equal(t, want.Estimate(), w.EstimateAt(now.Add(later)))
@@ -120,7 +120,7 @@ func TestWindowIsItsTwin(t *testing.T) {
 				checkWindow(t, w)
 			}
 			if i%1000 == 999 {
-				twin.merge(otherTwin)
+				reference.merge(otherReference)
 				require.NoError(t, w.Merge(other))
 				checkWindow(t, w)
 			}

@@ -11,16 +11,16 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// twin is HyperLogLog as the papers describe it. It stores all mixed hashes, and finds
+// reference is HyperLogLog as the papers describe it. It stores all mixed hashes, and finds
 // bits one by one.
-type twin map[uint64]bool
+type reference map[uint64]bool
 
-func (w twin) add(h uint64) { w[hash64.Mix(h, hash64.SaltHLL)] = true }
+func (w reference) add(h uint64) { w[hash64.Mix(h, hash64.SaltHLL)] = true }
 
 // bit returns bit i of x from the top, i from 0.
 func bit(x uint64, i int) uint64 { return x >> (63 - i) & 1 }
 
-func (w twin) registers(p int) []uint8 {
+func (w reference) registers(p int) []uint8 {
 	regs := make([]uint8, 1<<p)
 	for x := range w {
 		index, rho := 0, uint8(1)
@@ -35,7 +35,7 @@ func (w twin) registers(p int) []uint8 {
 	return regs
 }
 
-func (w twin) tokens() []uint32 {
+func (w reference) tokens() []uint32 {
 	set := map[uint32]bool{}
 	for x := range w {
 		token, zeros := uint32(0), uint32(0)
@@ -51,7 +51,7 @@ func (w twin) tokens() []uint32 {
 }
 
 // same checks that s has the content that the keys of w give.
-func (w twin) same(t *testing.T, s *hll.Sketch) {
+func (w reference) same(t *testing.T, s *hll.Sketch) {
 	t.Helper()
 	if len(s.Registers()) == 0 {
 		want := w.tokens()

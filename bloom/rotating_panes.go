@@ -29,9 +29,9 @@ func (r *Rotating) due(now time.Time) uint64 {
 // live returns how many panes have not expired.
 func (r *Rotating) live(now time.Time) uint64 { return r.panes - min(r.due(now), r.panes) }
 
-// turnTo begins the panes that are due. If all keys have expired, it clears
+// advanceTo begins the panes that are due. If all keys have expired, it clears
 // everything at once.
-func (r *Rotating) turnTo(now time.Time) {
+func (r *Rotating) advanceTo(now time.Time) {
 	if r.window == 0 {
 		return
 	}
@@ -45,13 +45,13 @@ func (r *Rotating) turnTo(now time.Time) {
 		return
 	}
 	for range due {
-		r.turn(r.start + r.span())
+		r.rotate(r.start + r.span())
 	}
 }
 
-// turn makes the oldest pane the newest, beginning at start. If the clock was set
+// rotate makes the oldest pane the newest, beginning at start. If the clock was set
 // back, it keeps the previous time.
-func (r *Rotating) turn(start int64) {
+func (r *Rotating) rotate(start int64) {
 	r.sweepSome(r.blocks)
 	r.newest = r.oldest()
 	r.fill, r.swept = 0, 0

@@ -13,10 +13,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// twin is a slow and obvious count-min sketch by its paper. It has a slice for each
+// reference is a slow and obvious count-min sketch by its paper. It has a slice for each
 // row, and a function for the cell of each row, so that textbook examples can use their
 // own hashes.
-type twin struct {
+type reference struct {
 	rows         [][]uint64
 	cell         func(h uint64, row int) int
 	conservative bool
@@ -24,8 +24,8 @@ type twin struct {
 	total        uint64
 }
 
-func newTwin(width, depth int, conservative bool, full uint64) *twin {
-	t := &twin{conservative: conservative, full: full}
+func newReference(width, depth int, conservative bool, full uint64) *reference {
+	t := &reference{conservative: conservative, full: full}
 	for range depth {
 		t.rows = append(t.rows, make([]uint64, width))
 	}
@@ -44,7 +44,7 @@ func newTwin(width, depth int, conservative bool, full uint64) *twin {
 	return t
 }
 
-func (t *twin) add(h, n uint64) uint64 {
+func (t *reference) add(h, n uint64) uint64 {
 	target := t.sum(t.count(h), n)
 	for i, row := range t.rows {
 		c := &row[t.cell(h, i)]
@@ -63,14 +63,14 @@ func (t *twin) add(h, n uint64) uint64 {
 }
 
 // sum returns the sum, at most full.
-func (t *twin) sum(a, b uint64) uint64 {
+func (t *reference) sum(a, b uint64) uint64 {
 	if b > t.full || a > t.full-b {
 		return t.full
 	}
 	return a + b
 }
 
-func (t *twin) count(h uint64) uint64 {
+func (t *reference) count(h uint64) uint64 {
 	minCount := uint64(math.MaxUint64)
 	for i, row := range t.rows {
 		minCount = min(minCount, row[t.cell(h, i)])

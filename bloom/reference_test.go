@@ -8,17 +8,17 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// twin is a slow and obvious split-block filter by the Parquet specification, with a
+// reference is a slow and obvious split-block filter by the Parquet specification, with a
 // bool for each bit.
-type twin struct {
+type reference struct {
 	blocks [][8][32]bool
 	raw    bool
 }
 
-func newTwin(z int, raw bool) *twin { return &twin{make([][8][32]bool, z), raw} }
+func newReference(z int, raw bool) *reference { return &reference{make([][8][32]bool, z), raw} }
 
 // bits returns the block of h and the bit of each lane.
-func (t *twin) bits(h uint64) (block uint64, lane [8]uint32) {
+func (t *reference) bits(h uint64) (block uint64, lane [8]uint32) {
 	if !t.raw {
 		h = hash64.Mix(h, hash64.SaltBloom)
 	}
@@ -29,7 +29,7 @@ func (t *twin) bits(h uint64) (block uint64, lane [8]uint32) {
 	return (h >> 32) * uint64(len(t.blocks)) >> 32, lane
 }
 
-func (t *twin) add(h uint64) bool {
+func (t *reference) add(h uint64) bool {
 	fresh := !t.contains(h)
 	b, lane := t.bits(h)
 	for i, bit := range lane {
@@ -38,7 +38,7 @@ func (t *twin) add(h uint64) bool {
 	return fresh
 }
 
-func (t *twin) contains(h uint64) bool {
+func (t *reference) contains(h uint64) bool {
 	b, lane := t.bits(h)
 	for i, bit := range lane {
 		if !t.blocks[b][i][bit] {
@@ -49,7 +49,7 @@ func (t *twin) contains(h uint64) bool {
 }
 
 // words returns the bits in the layout of Filter.
-func (t *twin) words() []uint64 {
+func (t *reference) words() []uint64 {
 	out := make([]uint64, 4*len(t.blocks))
 	for b, block := range t.blocks {
 		for i, lane := range block {
