@@ -9,24 +9,24 @@ import (
 	"github.com/distkit/distkit/ratelimit/internal/clientip"
 )
 
-// ClientIP configures where [KeyByClientIP] finds the address of a client.
+// ClientIP configures how [KeyByClientIP] determines a client's IP address.
 type ClientIP struct {
-	// Trusted are the addresses of the proxies whose header is read. Anybody else may have
-	// invented its content. A proxy on a unix socket has the address 127.0.0.1.
+	// Trusted lists the proxies whose Header is trusted. The header is ignored on requests from
+	// other addresses, because it can be spoofed. A proxy on a Unix socket has the address
+	// 127.0.0.1.
 	Trusted []netip.Prefix
-	// Header is the header in which the proxies put the address. It is X-Forwarded-For by
-	// default, Forwarded (RFC 7239), or a header with a single address such as X-Real-IP or
-	// CF-Connecting-IP. The outermost proxy must replace the header that the client sent, and not
-	// add to it.
+	// Header names the header that carries the client's address: X-Forwarded-For (the default),
+	// Forwarded (RFC 7239), or a single-address header such as X-Real-IP or CF-Connecting-IP. The
+	// outermost proxy must overwrite any value the client sent, not append to it.
 	Header string
-	// IPv6Prefix is the number of bits of an IPv6 address that identify a client, 1 to 128. The
-	// default is 64.
+	// IPv6Prefix is the length of the prefix that identifies an IPv6 client, from 1 to 128 bits.
+	// The default is 64.
 	IPv6Prefix int
 }
 
-// KeyByClientIP counts requests by the client's address, like [KeyByIP], but you choose the
-// header and the length of IPv6 prefixes. If a trusted proxy sends a request without the header,
-// it counts for the proxy. If the header is malformed, the request has no key.
+// KeyByClientIP is like [KeyByIP], but with a configurable header and IPv6 prefix length. If a
+// trusted proxy omits the header, the key is the proxy's own address. If the header is malformed,
+// the KeyFunc returns an error.
 func KeyByClientIP(c ClientIP) (KeyFunc, error) {
 	if err := clientip.Check("httplimit", c.Trusted, c.Header, c.IPv6Prefix); err != nil {
 		return nil, err

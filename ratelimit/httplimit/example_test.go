@@ -20,7 +20,7 @@ func ask(h http.Handler, method, path string) *httptest.ResponseRecorder {
 	return w
 }
 
-// Each client address has 600 requests a minute, and 60 at once.
+// Allow each client IP address 600 requests per minute, with a burst of 60.
 func ExampleNew() {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/", hello)
@@ -62,7 +62,7 @@ func Example() {
 	// 429 "default";r=0;t=1 "1"
 }
 
-// Logins are limited by address, and everything else more generously.
+// Apply a strict per-address limit to logins and a looser one to everything else.
 func ExampleNewRules() {
 	logins, err := ratelimit.NewKeyed(ratelimit.PerMinute(1))
 	if err != nil {
@@ -116,7 +116,7 @@ func ExampleKeyFunc() {
 	// shop.example <nil>
 }
 
-// Before you enforce a limit, let it only mark the requests that it would refuse.
+// Use shadow mode to see which requests a limit would reject before you enforce it.
 func ExampleOption() {
 	keyed, err := ratelimit.NewKeyed(ratelimit.PerHour(1))
 	if err != nil {
@@ -137,7 +137,7 @@ func ExampleOption() {
 	// 200
 }
 
-// With WithSoft, a request over the limit is marked and passes, until the second limit is used up too.
+// With WithSoft, over-limit requests are marked and served until the second limit is exhausted too.
 func ExampleMiddleware() {
 	keyed, err := ratelimit.NewKeyed(ratelimit.PerHour(1))
 	if err != nil {
@@ -220,7 +220,7 @@ func ExampleTransportOption() {
 	// true
 }
 
-// Behind nginx, which sets X-Real-IP, clients are counted by their own addresses.
+// Behind nginx, read the client's address from X-Real-IP.
 func ExampleKeyByClientIP() {
 	key, err := httplimit.KeyByClientIP(httplimit.ClientIP{
 		Trusted: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, Header: "X-Real-IP", IPv6Prefix: 56,
@@ -232,7 +232,7 @@ func ExampleKeyByClientIP() {
 	r.Header.Set("X-Real-IP", "2001:db8:1:234::5")
 	r.RemoteAddr = "10.0.0.1:4711"
 	fmt.Println(key(r))
-	r.RemoteAddr = "192.0.2.1:4711" // this is no proxy of ours
+	r.RemoteAddr = "192.0.2.1:4711" // not a trusted proxy
 	fmt.Println(key(r))
 	// Output:
 	// 2001:db8:1:200:: <nil>
@@ -251,7 +251,7 @@ func ExampleQuotas() {
 	// hour 12 left, 30s until there is more; 1000 in 1h0m0s
 }
 
-// An answer costs what the handler reports, and the next request finds the tokens overdrawn.
+// The handler reports a cost that overdraws the token limit, so the next request is rejected.
 func ExampleWithMeter() {
 	requests, err1 := ratelimit.NewKeyed(ratelimit.PerMinute(60))
 	tokens, err2 := ratelimit.NewKeyed(ratelimit.PerHour(1000))

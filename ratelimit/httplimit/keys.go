@@ -9,28 +9,28 @@ import (
 	"strings"
 )
 
-// KeyFunc returns the key under which a request is counted. If it returns an error, the
-// answer is 400 or the status of WithKeyStatus, even with WithFailOpen, and contains the
-// text of the error.
+// KeyFunc returns the rate limit key for a request. If it returns an error, the middleware responds
+// with 400 or the status set by [WithKeyStatus], even with [WithFailOpen]. The error text is sent
+// to the client.
 type KeyFunc func(*http.Request) (string, error)
 
-// KeyByIP counts requests by the client's address. An IPv4 address counts alone. An IPv6 address
-// counts with all others of its /64, because one client has all of them.
+// KeyByIP keys requests by client IP address. IPv6 addresses are grouped by /64, because a single
+// client typically controls the whole prefix.
 //
-// If a trusted proxy sent the request, the key is the rightmost address in X-Forwarded-For that
-// does not belong to a trusted proxy. The client may have invented everything to the left of it.
+// For a request from a trusted proxy, the key is the rightmost X-Forwarded-For address that is not
+// itself a trusted proxy. Entries to the left of it can be spoofed and are ignored.
 //
-// A client on a unix socket has no address and counts as 127.0.0.1. If it is a proxy, trust
-// 127.0.0.1/32. That also holds for the element "unix:", which nginx writes for such a client.
+// A client on a Unix socket is treated as 127.0.0.1, as is the "unix:" entry that nginx writes for
+// one. To trust a proxy on a Unix socket, pass 127.0.0.1/32.
 //
-// [KeyByClientIP] also reads other headers.
+// Use [KeyByClientIP] to read a different header.
 func KeyByIP(trusted ...netip.Prefix) KeyFunc { return ClientIP{Trusted: trusted}.key() }
 
-// KeyByHeader counts requests by the value of a header, such as an API key. A request without the
-// header, or with several, is answered with 400 or the status of WithKeyStatus. Check the value
-// before: a client that may choose any value gets a new bucket with each one.
+// KeyByHeader keys requests by a header value, such as an API key. If the header is missing, empty
+// or repeated, the response is 400 or the status set by [WithKeyStatus]. Authenticate the value
+// first, or clients can get a fresh bucket by making up a new one.
 //
-// The preflight requests of browsers lack the header, so put the handler for CORS before the middleware.
+// CORS preflight requests do not carry the header, so handle CORS before the middleware.
 func KeyByHeader(name string) KeyFunc {
 	name = http.CanonicalHeaderKey(strings.TrimSpace(name)) // configuration files often have blanks
 	return func(r *http.Request) (string, error) {
@@ -42,7 +42,7 @@ func KeyByHeader(name string) KeyFunc {
 	}
 }
 
-// KeyByCookie counts requests by the value of a cookie, in the same way as KeyByHeader.
+// KeyByCookie is like [KeyByHeader], but uses the value of a cookie.
 func KeyByCookie(name string) KeyFunc {
 	name = strings.TrimSpace(name)
 	return func(r *http.Request) (string, error) {
@@ -54,8 +54,8 @@ func KeyByCookie(name string) KeyFunc {
 	}
 }
 
-// Join counts requests by several keys together, such as an address and an account. Different
-// lists of keys never give the same joined key, because it contains their lengths.
+// Join combines several keys into one, such as an IP address and an account. Each part is
+// length-prefixed, so different combinations never collide.
 func Join(keys ...KeyFunc) KeyFunc {
 	keys = slices.Clone(keys)
 	return func(r *http.Request) (string, error) {

@@ -12,17 +12,17 @@ import (
 	"github.com/distkit/distkit/ratelimit/internal/gate"
 )
 
-// WithSlots limits the requests that each key has in progress. A request holds its slot until the handler
-// returns or panics and its costs are settled, so a stream holds it until it ends. A handler that may hang
-// needs a deadline.
+// WithSlots limits the number of in-flight requests per key. A request holds its slot until the
+// handler returns or panics and its costs are settled, so a streaming response holds one for its
+// whole duration. Set a deadline on handlers that could hang.
 //
-// A request that finds no slot waits up to 50 ms for one, because its client may have read the last answer
-// before that slot was freed. It does not wait if the last request of the key was refused for the same
-// reason, or if as many wait as the key has slots. Without a slot it gets 429, with the policy name
-// "concurrency", and is charged nothing.
+// If no slot is free, a request waits up to 50 ms, because a client can receive a response just
+// before its slot is released. The wait is skipped if the key's previous request was rejected for
+// lack of a slot, or if the key already has as many waiters as slots. A request that gets no slot
+// is rejected with 429 under the policy name "concurrency" and is not charged.
 //
-// The Decider must be a [ratelimit.Refunder]. WithShadow and WithFailOpen apply to the slots too, and
-// WithSoft and WithDelay do not.
+// The Decider must implement [ratelimit.Refunder]. [WithShadow] and [WithFailOpen] also apply to
+// slots; [WithSoft] and [WithDelay] do not.
 func WithSlots(slots ratelimit.Acquirer) Option {
 	return func(c *config) {
 		c.slots = slots
@@ -30,43 +30,50 @@ func WithSlots(slots ratelimit.Acquirer) Option {
 	}
 }
 
-// WithMeter limits a cost that is known only afterwards, such as tokens or bytes. Each meter is charged the
-// estimate when a request is admitted. The handler reports the real cost by [SetCost], and the difference is
-// charged or refunded when it returns or panics, also if the client has hung up. Without a report the
-// estimate stands. A refund does not credit a later window or period.
+// WithMeter limits a cost that is not known until a request has been served, such as LLM tokens or
+// bytes. Each meter is charged the estimate on admission, and the handler reports the actual cost
+// with [SetCost]. The difference is charged or refunded when the handler returns or panics, even if
+// the client has disconnected. If the handler reports nothing, the estimate stands. A refund is
+// never credited to a later window or period.
 //
-// Repeat the option for meters with another estimate, and report their costs by [SetMeterCost]. A middleware
-// has at most 16 meters. The headers name them "cost", "cost2" and so on, and calendar quotas "quota",
-// "quota2" and so on. New returns an error if two of its limiters would share their keys in Redis.
+// A nil function or an estimate below 1 counts as 1. An estimate above a meter's burst is always
+// rejected. In-flight requests can overdraw a meter by their costs, so bound them with [WithSlots].
+// Leases taken with redislimit.WithLease add to the overshoot.
 //
-// An estimate below 1 counts as 1, and so does a nil function. One above the burst of a meter never
-// passes. If any limiter refuses a request, the others get back what it took. The next request of that key
-// asks that limiter first, so a flood costs no refunds. A request that a middleware further in refuses costs
-// the meters nothing either. So a handler that passes requests of its own to a middleware reports its cost.
-// A meter gets one more second to decide if the request ends meanwhile.
+// Repeat the option for meters that need a different estimate, and report their costs with
+// [SetMeterCost]. A middleware supports up to 16 meters. Headers name them "cost", "cost2" and so
+// on, or "quota", "quota2" and so on for calendar quotas. [New] returns an error if two limiters
+// would use the same Redis keys.
 //
-// Requests in progress can overdraw a meter by their costs, so bound their number with WithSlots. The leases
-// of redislimit.WithLease add to that excess. The Decider must be a [ratelimit.Refunder]. WithShadow and
-// WithFailOpen apply to the meters too, and WithSoft and WithDelay do not.
+// If one limiter rejects a request, the others are refunded. The key's next request checks that
+// limiter first, which avoids refunds during a flood. Meters are also refunded when an inner
+// middleware rejects the request, so a handler that sends its own subrequests through a middleware
+// should report its cost explicitly. If a request is canceled while a meter is deciding, the meter
+// has one more second to finish.
+//
+// The Decider must implement [ratelimit.Refunder]. [WithShadow] and [WithFailOpen] also apply to
+// meters; [WithSoft] and [WithDelay] do not.
 func WithMeter(estimate func(*http.Request) int64, meters ...ratelimit.Charger) Option {
 	meters = slices.Clone(meters)
 	return func(c *config) { c.metersErr = cmp.Or(c.metersErr, c.meters.Add(estimate, meters)) }
 }
 
-// SetCost reports the cost of a request to the meters of all middlewares that it passed; see [WithMeter].
-// ctx is the context of the request. n is the whole cost so far, and the last call counts. The call is
-// local and safe for concurrent use, so a stream can make it for every chunk.
+// SetCost reports a request's cost to the meters of every middleware it passed through; see
+// [WithMeter]. ctx must be the request's context. n is the running total and replaces any earlier
+// value. SetCost does no I/O and is safe for concurrent use, so a streaming handler can call it for
+// every chunk.
 //
-// SetCost returns an error if n is negative, or if the handler has returned. A request without a meter is
-// no error, but a context that has passed no Middleware gets [ErrNoMiddleware], as with [Refund].
+// SetCost returns an error if n is negative or the handler has already returned. It does nothing if
+// the request has no meters. Like [Refund], it returns [ErrNoMiddleware] if ctx did not come from a
+// Middleware.
 func SetCost(ctx context.Context, n int64) error {
 	found, err := gate.SetCost(ctx, n)
 	return costError(ctx, found, err)
 }
 
-// SetMeterCost is [SetCost] for one meter, which SetCost leaves alone from then on. Use it for meters that
-// count different things, such as input tokens, output tokens and money. It also returns an error if the
-// request has passed meters, but not this one.
+// SetMeterCost is like [SetCost] for a single meter, which later SetCost calls no longer affect.
+// Use it when meters count different things, such as input tokens, output tokens and money. It also
+// returns an error if the request has meters but meter is not one of them.
 func SetMeterCost(ctx context.Context, meter ratelimit.Charger, n int64) error {
 	found, err := gate.SetMeterCost(ctx, meter, n)
 	return costError(ctx, found, err)

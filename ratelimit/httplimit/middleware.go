@@ -11,8 +11,8 @@ import (
 	"github.com/distkit/distkit/ratelimit/internal/gate"
 )
 
-// Middleware passes requests to a handler if their limits allow it. Make it with New or NewRules.
-// The zero Middleware passes all requests. It is safe for concurrent use.
+// Middleware applies rate limits to HTTP requests. Create one with [New] or [NewRules]; the zero
+// value allows every request. It is safe for concurrent use.
 type Middleware struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
@@ -22,9 +22,9 @@ type Middleware struct {
 	by    map[string]*policy // set by NewRules: the policy for each pattern
 }
 
-// New returns a middleware that calls d for every request. It returns an error if an option is out of
-// range or does not fit d, for more than one of WithShadow, WithSoft and WithDelay, and for WithoutHeaders
-// beside an option that adds headers.
+// New returns a middleware that checks every request against d. It returns an error if an option is
+// out of range or incompatible with d, if more than one of [WithShadow], [WithSoft] and [WithDelay]
+// is given, or if [WithoutHeaders] is combined with an option that adds headers.
 func New(d ratelimit.Decider, opts ...Option) (*Middleware, error) {
 	var c config
 	if err := options.Each("httplimit", "New", &c, opts); err != nil {
@@ -37,30 +37,31 @@ func New(d ratelimit.Decider, opts ...Option) (*Middleware, error) {
 	return &Middleware{only: p}, nil
 }
 
-// Handler returns a handler that passes requests to next if the limit allows it. Besides the key
-// function and the decision, it costs three allocations. It is a middleware for net/http, chi and
-// echo.WrapMiddleware. With gin and fiber, use [Middleware.Serve].
+// Handler wraps next so that it is called only for allowed requests. It works with net/http, chi
+// and echo.WrapMiddleware; for gin and fiber, use [Middleware.Serve]. It adds three allocations per
+// request, not counting the key function and the limiter.
 func (m *Middleware) Handler(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		m.Serve(w, r, func(r *http.Request) { next.ServeHTTP(w, r) })
 	})
 }
 
-// Serve is the middleware for frameworks that do not wrap handlers. If r may pass, Serve calls next
-// and returns true. Otherwise it writes the answer to w and returns false, and the caller must stop
-// the chain of handlers. In a middleware of gin:
+// Serve applies the middleware in frameworks that do not wrap an [http.Handler]. If r is allowed,
+// Serve calls next and returns true. Otherwise it writes the response to w and returns false, and
+// the caller must abort the handler chain. For example, in gin:
 //
 //	if !limit.Serve(c.Writer, c.Request, func(r *http.Request) { c.Request = r; c.Next() }) {
 //		c.Abort()
 //	}
 //
-// next must run the rest of the chain, because a request holds its place in WithConcurrency and WithSlots
-// until next returns. Its argument has the context for [FromContext], [Refund] and [SetCost].
+// next must run the rest of the chain, because the request counts toward [WithConcurrency] and
+// [WithSlots] only until next returns. The request passed to next carries the context for
+// [FromContext], [Refund] and [SetCost].
 //
-// The adapters of the frameworks are no substitute. Behind gin.WrapH, the handler of a refused
-// request still runs. Behind adaptor.HTTPMiddleware of fiber, WithConcurrency has no effect.
-// examples/service/frameworks has the code for fiber. fiber reuses the memory of its strings, so
-// clone one before you keep it, for example as the key of a cache.
+// Do not use the frameworks' own adapters instead: gin.WrapH still runs the handler after a
+// rejection, and fiber's adaptor.HTTPMiddleware defeats WithConcurrency. See
+// examples/service/frameworks for a fiber middleware. Because fiber reuses string memory, clone any
+// string you retain, such as a cache key.
 func (m *Middleware) Serve(w http.ResponseWriter, r *http.Request, next func(*http.Request)) (passed bool) {
 	pass := func(r *http.Request) {
 		gate.Passed(r.Context(), m)
@@ -249,9 +250,9 @@ func (p *policy) pass(w http.ResponseWriter, r *http.Request, key string, result
 	return c
 }
 
-// FromContext returns the limiter's answer for the request that ctx belongs to, and false if
-// there is none. Allowed is false if the request was over the limit and passed because of
-// WithSoft or WithShadow.
+// FromContext returns the limiter's decision from a request context, and reports whether there is
+// one. Allowed is false for an over-limit request that is being served because of [WithSoft] or
+// [WithShadow].
 func FromContext(ctx context.Context) (ratelimit.Result, bool) {
 	if result, ok := ctx.Value(resultKey{}).(*ratelimit.Result); ok {
 		return *result, true

@@ -15,7 +15,7 @@ import (
 // maxWaiting is the largest number of requests that WithDelay lets wait at the same time.
 const maxWaiting = 1000
 
-// Option configures New, and the rules of NewRules. NewTransport takes a [TransportOption] instead.
+// Option configures [New] or a [Rule]. [NewTransport] takes a [TransportOption] instead.
 type Option func(*config)
 
 // config holds the values of all options. newPolicy checks them together.
@@ -120,36 +120,35 @@ func newPolicy(d ratelimit.Decider, c config) (*policy, error) {
 	return p, p.stackLimiters()
 }
 
-// WithKey counts requests by key instead of by the client's address. The default is KeyByIP(),
-// which trusts no proxy.
+// WithKey sets the function that extracts a request's key. The default is [KeyByIP] with no trusted
+// proxies.
 func WithKey(key KeyFunc) Option { return func(c *config) { c.key = key } }
 
-// WithPolicy sets the names of the limits in RateLimit and RateLimit-Policy, one for each limit
-// of the Decider in its order. They must be printable ASCII. The defaults are "default",
-// "default-2" and so on.
+// WithPolicy names the limits in the RateLimit and RateLimit-Policy headers. Pass one printable
+// ASCII name per limit, in the Decider's order. The defaults are "default", "default-2" and so on.
 func WithPolicy(names ...string) Option { return func(c *config) { c.names = names } }
 
-// WithCost charges cost events for a request instead of one. A negative cost is answered with
-// 400, such as the ContentLength of a request with an unknown length. A request with a key and the
-// cost 0 always passes, also while the store is down, unless WithSlots or WithMeter refuses it.
+// WithCost sets the number of events a request consumes. The default is 1. A negative cost, such as
+// an unknown ContentLength, results in a 400 response. A request that has a key and costs 0 is
+// allowed even during a store outage, unless [WithSlots] or [WithMeter] rejects it.
 func WithCost(cost func(*http.Request) int64) Option { return func(c *config) { c.cost = cost } }
 
-// WithShadow lets all requests pass and only marks those over the limit, so that WithObserver can
-// log them. Use it to try a limit before you enforce it. A request also passes if it has no key, no
-// plan or a negative cost, or if the store is down. WithObserver then gets the error.
+// WithShadow enables a dry run: over-limit requests are marked and reported to [WithObserver], but
+// still served. Use it to evaluate a limit before enforcing it. A missing key or plan, a negative
+// cost or a store outage does not block a request either; the observer receives the error.
 //
-// The headers still report the limit, and slow a client that paces itself; add WithoutHeaders against
-// that. WithConcurrency does not depend on the limit, and still refuses requests if you add it.
-// WithShadow excludes WithSoft and WithDelay.
+// Response headers still report the limit, which slows down clients that pace themselves; add
+// [WithoutHeaders] to prevent that. [WithConcurrency] is still enforced. WithShadow cannot be
+// combined with [WithSoft] or [WithDelay].
 func WithShadow() Option { return func(c *config) { c.shadow = true } }
 
-// WithSoft marks requests over the limit and lets them pass while a second bucket of the
-// key has room. The bucket has the limit extra. After that the answer is 429. So both
-// limits together bound the requests that pass.
+// WithSoft turns the limit into a soft limit. Over-limit requests are marked and served from a
+// second per-key bucket, configured by extra, and get 429 only when that bucket is empty too. Total
+// traffic is bounded by the sum of the two limits.
 //
-// The second bucket is in the memory of this server. If there are several servers, give each one
-// a share of extra. The buckets take as much memory as a Keyed. WithSoft excludes WithShadow and
-// WithDelay.
+// The second bucket is local to the process, so with several servers, give each a share of extra.
+// It uses as much memory as a [ratelimit.Keyed]. WithSoft cannot be combined with [WithShadow] or
+// [WithDelay].
 func WithSoft(extra ratelimit.Limit) Option {
 	return func(c *config) {
 		c.softened = true
@@ -157,22 +156,17 @@ func WithSoft(extra ratelimit.Limit) Option {
 	}
 }
 
-// WithDelay lets requests over the limit wait until they may pass, for at most max, which must be
-// positive. Requests that would have to wait longer are refused at once. If 1,000 requests wait
-// already, the answer is 503. A waiting request holds its goroutine. WithDelay excludes WithShadow and
-// WithSoft.
+// WithDelay queues over-limit requests for up to max, which must be positive and should be shorter
+// than the clients' timeout. A request that would have to wait longer is rejected immediately. Each
+// waiting request blocks its goroutine, and once 1,000 are waiting, new ones get 503. WithDelay
+// cannot be combined with [WithShadow] or [WithSoft].
 //
-// The requests of a key wait in the order in which they came to this server, and those behind a
-// client that hangs up move up. A ratelimit.Keyed with one token bucket keeps that order strictly. Any
-// other Decider is asked for several requests at once when it has events left for all of them.
+// Within a server, requests for the same key wait in FIFO order, and leave the queue if the client
+// disconnects. The order is strict for a [ratelimit.Keyed] with a single token bucket. Other
+// Deciders are called for several requests concurrently when they have capacity for all of them.
 //
-// Servers that share a limiter in Redis have no order among each other. While requests of one key wait on several
-// servers, the server nearest to Redis gets nearly all events, even if it leads by less than a millisecond. The key
-// still gets its whole limit, but its requests to the other servers are refused. If each server must get a share, call
-// ratelimit.Wait in the handler instead, which asks at random times, or refuse without a delay.
-//
-// Choose max below the time that clients wait. Otherwise a lasting overload serves each request just
-// before its client hangs up, and leaves the handler no time.
+// There is no ordering or fairness across servers that share a limiter through Redis; see
+// https://github.com/distkit/distkit/blob/main/docs/ratelimit/http.md#queue-excess-requests.
 func WithDelay(max time.Duration) Option {
 	return func(c *config) {
 		c.delayed = true
@@ -180,16 +174,15 @@ func WithDelay(max time.Duration) Option {
 	}
 }
 
-// ErrBusy is the error that an observer gets for requests over the limit of WithConcurrency.
+// ErrBusy is passed to the observer for requests rejected by [WithConcurrency].
 var ErrBusy = errors.New("httplimit: too many requests are in progress")
 
-// WithConcurrency lets at most n requests run at the same time, for all keys together. n must be
-// at least 1. Further requests are answered with 503 and charged nothing. Use it because a rate does not
-// limit how long requests take.
+// WithConcurrency limits the number of in-flight requests across all keys to n, which must be at
+// least 1. Additional requests get 503 and are not charged. Unlike a rate limit, this stops slow
+// requests from piling up.
 //
-// One client can take all n places, unless WithSlots limits each key. Requests that wait count too, for
-// WithDelay or for a slot. So a key can take twice its slots: for three busy keys with 8 slots each,
-// choose 48 plus the places that all other keys need.
+// A single client can use all n unless [WithSlots] adds a per-key limit. Requests waiting for a
+// slot or in the [WithDelay] queue also count toward n, so a key can use twice its number of slots.
 func WithConcurrency(n int) Option {
 	return func(c *config) {
 		c.bounded = true
@@ -197,27 +190,30 @@ func WithConcurrency(n int) Option {
 	}
 }
 
-// WithFailOpen lets requests pass if the limiter cannot decide because its store is down. By
-// default they are answered with 503. A limiter with a failure policy of its own, such as
-// WithFailOpen or WithFallback of redislimit, needs no option here: its decisions apply, and
-// WithObserver gets an error that wraps [ratelimit.ErrDegraded].
+// WithFailOpen allows requests while the limiter's store is unavailable. By default they get 503. A
+// full queue and errors that wrap [ratelimit.ErrInvalidLimit] are not outages, and still result in
+// 503.
 //
-// A full queue and an error that wraps [ratelimit.ErrInvalidLimit] are no outage, and still get 503.
+// The option is unnecessary if the limiter has its own failure policy, such as
+// redislimit.WithFailOpen or redislimit.WithFallback. The middleware applies that policy's
+// decisions and passes the observer an error that wraps [ratelimit.ErrDegraded].
 func WithFailOpen() Option { return func(c *config) { c.failOpen = true } }
 
-// WithLegacyHeaders adds the headers X-RateLimit-Limit, X-RateLimit-Remaining and
-// X-RateLimit-Reset. The last one is the number of seconds until the whole limit is available.
+// WithLegacyHeaders adds the X-RateLimit-Limit, X-RateLimit-Remaining and X-RateLimit-Reset
+// headers. The reset value is the number of seconds until the limit is fully replenished.
 //
-// These headers hold one limit. A refusal shows the limit that has refused, which may be a meter, and so does a
-// request that passes only because of WithShadow. Any other request shows the rate, unless that has failed open,
-// because a meter counts in another unit and includes estimates.
+// These headers can describe only one limit. For a request that is rejected, or would be without
+// [WithShadow], they describe the limit it exceeded, which may be a meter. Otherwise they describe
+// the request rate limit, unless it failed open, because meters use other units and include
+// estimates.
 //
-// Of nested middlewares with this option, a request that passes shows the rate with the fewest events left, and
-// prefers an enforced rate to WithShadow. An outer rate that WithSoft has let the request exceed does not count.
+// When nested middlewares use this option, an allowed request reports the rate limit with the
+// fewest remaining events, preferring enforced limits over shadow limits. An outer limit that the
+// request exceeded under [WithSoft] is ignored.
 func WithLegacyHeaders() Option { return func(c *config) { c.legacy = true } }
 
-// WithUnixReset does the same as WithLegacyHeaders, but writes X-RateLimit-Reset as a Unix time
-// in seconds, as GitHub and many others do.
+// WithUnixReset is like [WithLegacyHeaders], but writes X-RateLimit-Reset as a Unix timestamp in
+// seconds, as GitHub and many other APIs do.
 func WithUnixReset() Option {
 	return func(c *config) {
 		c.legacy = true
@@ -225,41 +221,42 @@ func WithUnixReset() Option {
 	}
 }
 
-// WithAvailableQuota writes the values of the parameters r and t of RateLimit also under the
-// names a and w, which the draft's editors discuss. Clients that read either form then understand
-// the header.
+// WithAvailableQuota duplicates the RateLimit header's r and t parameters as a and w, the names
+// under discussion for the IETF draft, so that clients can read either form.
 func WithAvailableQuota() Option { return func(c *config) { c.renamed = true } }
 
-// WithoutHeaders omits RateLimit and RateLimit-Policy, but not Retry-After. It excludes
-// WithLegacyHeaders, WithUnixReset and WithAvailableQuota.
+// WithoutHeaders omits the RateLimit and RateLimit-Policy headers. Retry-After is still sent. It
+// cannot be combined with [WithLegacyHeaders], [WithUnixReset] or [WithAvailableQuota].
 func WithoutHeaders() Option { return func(c *config) { c.silent = true } }
 
-// WithOnDeny lets h write the answers 429 and 503 instead of problem+json. The headers are
-// already set. For a 429, FromContext returns the Result. For a 503, it returns false, also if an
-// outer middleware has let the request pass.
+// WithOnDeny sets a handler that writes 429 and 503 responses in place of the default problem+json.
+// The rate limit headers are already set when h runs. Use [FromContext] to tell the cases apart: it
+// returns the Result for a 429, and false for a 503, even if an outer middleware allowed the
+// request.
 func WithOnDeny(h http.Handler) Option { return func(c *config) { c.onDeny = h } }
 
-// WithKeyStatus sets the status of the answer to requests without a key or a plan, 400 to 499.
-// The default is 400. If you choose 401, set WWW-Authenticate in an outer middleware or with
-// WithErrorHandler.
+// WithKeyStatus sets the status code for requests that have no key or no plan, from 400 to 499. The
+// default is 400. If you use 401, set WWW-Authenticate in an outer middleware or with
+// [WithErrorHandler].
 func WithKeyStatus(status int) Option { return func(c *config) { c.keyStatus = status } }
 
-// WithErrorHandler lets f answer the requests that could not be decided. These are requests
-// without a key or with a negative cost, with the status 400 or the one from WithKeyStatus, and
-// requests with the status 503, whose Retry-After is already set. The error may contain internal
-// details, so log it and do not send it. By default the answer is problem+json, or the handler of
-// WithOnDeny writes a 503.
+// WithErrorHandler sets a function that writes the response when no decision could be made. For a
+// missing key or a negative cost, status is 400 or the one set by [WithKeyStatus]. Otherwise it is
+// 503, and Retry-After is already set. err may contain internal details, so log it rather than
+// sending it to the client.
+//
+// By default the response is problem+json, except that a [WithOnDeny] handler writes the 503s.
 func WithErrorHandler(f func(w http.ResponseWriter, r *http.Request, status int, err error)) Option {
 	return func(c *config) { c.onError = f }
 }
 
-// WithObserver calls f for every decision, before the answer is written. Use it for logs and
-// metrics. The error comes from the key function, from the limiter, or from a context that ended.
-// f runs on the goroutine of the request.
+// WithObserver registers f for logging and metrics. It is called for every decision, on the
+// request's goroutine, before the response is written. A non-nil error comes from the key function,
+// the limiter or the request's context.
 //
-// With WithSlots or WithMeter, the Result is that of the limiter that refused, or else of the Decider.
-// If the cost cannot be settled, f is called again after the handler, with an error that wraps
-// [ratelimit.ErrUnsettled].
+// With [WithSlots] or [WithMeter], the Result comes from the limiter that rejected the request, or
+// from the Decider if none did. If the cost cannot be settled, f is called a second time after the
+// handler returns, with an error that wraps [ratelimit.ErrUnsettled].
 func WithObserver(f func(*http.Request, ratelimit.Result, error)) Option {
 	return func(c *config) { c.observer = f }
 }

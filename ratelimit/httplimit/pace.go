@@ -10,16 +10,17 @@ import (
 	"github.com/distkit/distkit/ratelimit"
 )
 
-// WithPacing spreads requests over time before the server refuses any. When a server reports that
-// half of a limit is used up, requests to that host are spaced so that the rest lasts until the
-// limit is refilled. All requests of the transport share one schedule, however many goroutines send
-// them, and after a 429 all of them wait. [Quotas] describes the headers, which are ignored in a
-// response from a cache. If a host has separate limits for routes or accounts, use a transport for each.
-// No request waits longer than WithMaxWait or its own deadline allows. A request that would have to
-// is sent at once.
+// WithPacing slows requests down before the server starts rejecting them. Once a server reports
+// that half of a limit is used, the transport spaces requests to that host so that the remainder
+// lasts until the limit resets. It reads the headers listed under [Quotas], except in cached
+// responses.
 //
-// Use it for limits of seconds or minutes. It spreads a monthly quota over the month too, so once half of
-// that is used, each request may pause for half a minute.
+// All goroutines that use the transport share the schedule, and a 429 pauses them all. If a host
+// has separate limits per route or account, use a separate transport for each. A request whose
+// delay would exceed [WithMaxWait] or its deadline is sent immediately.
+//
+// Pacing suits per-second and per-minute limits. It would also spread a monthly quota over the
+// whole month, which can delay each request by 30 seconds once half is used.
 func WithPacing() TransportOption { return func(t *transport) { t.pacer = &pacer{} } }
 
 // pacer delays requests, by host.

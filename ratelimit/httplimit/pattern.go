@@ -8,20 +8,21 @@ import (
 	"unicode"
 )
 
-// MuxPatterns returns the patterns of [http.ServeMux] that the pattern of a [Rule] stands for. A
-// ServeMux would take the spellings of other routers literally, and never match them:
+// MuxPatterns translates a [Rule] pattern into the equivalent [http.ServeMux] patterns. It accepts
+// syntax from other routers that a ServeMux would treat as literal text:
 //
-//	written           means
+//	pattern           translation
 //	post /login       POST /login
-//	GET|POST /login   GET /login and POST /login; also with commas
-//	ANY /login        /login; also ALL and *
+//	GET|POST /login   GET /login and POST /login; commas work too
+//	ANY /login        /login; likewise for ALL and *
 //	/users/:id        /users/{id}
-//	/users/<id>       /users/{_2}; also /users/<int:id> and /users/[id]
+//	/users/<id>       /users/{_2}; likewise for /users/<int:id> and /users/[id]
 //	/users/*/posts    /users/{_2}/posts
-//	/files/*          /files/; also /files/**, /files/*name, /files/<path:name> and /files/[...name]
+//	/files/*          /files/; likewise for **, *name, <path:name> and [...name]
 //
-// Blanks around the pattern are ignored. Anything else that no request would match is an error: a
-// wildcard within a segment, a regular expression, a query, or a host with a scheme or a port.
+// Surrounding white space is ignored. MuxPatterns returns an error for other syntax that would
+// never match: a wildcard inside a segment, a regular expression, a query string, or a host with a
+// scheme or port.
 func MuxPatterns(pattern string) ([]string, error) {
 	pattern = strings.TrimSpace(pattern)
 	slash := strings.IndexByte(pattern, '/')

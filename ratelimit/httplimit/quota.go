@@ -9,22 +9,22 @@ import (
 	"github.com/distkit/distkit/ratelimit"
 )
 
-// Quota describes one limit, as a server reports it; see [Quotas]. It comes from the headers of a
-// response, and has nothing to do with the calendar quota [ratelimit.Quota].
+// Quota is a limit that a server reports in its response headers; see [Quotas]. It is unrelated to
+// the calendar quota type [ratelimit.Quota].
 type Quota struct {
 	Policy string // name of the limit
-	// Remaining is the number of events that may pass before Reset is over.
+	// Remaining is the number of events available until Reset elapses.
 	Remaining int64
-	// Reset is the time until more events may pass, or InfDuration if it is unknown.
+	// Reset is the time until more events become available, or [ratelimit.InfDuration] if unknown.
 	Reset time.Duration
-	// On average, Limit events pass in each Window. Both are 0 if they are unknown.
+	// Limit and Window give the average rate, Limit events per Window. Both are 0 if unknown.
 	Limit  int64
 	Window time.Duration
 }
 
-// Quotas returns the limits that the headers RateLimit and RateLimit-Policy of a response report.
-// It understands the parameters r and t, and also a and w. It ignores malformed headers, as the
-// draft requires. If RateLimit has no limits, it reads these headers:
+// Quotas parses a response's RateLimit and RateLimit-Policy headers. It accepts the r and t
+// parameters as well as a and w, and ignores malformed headers, as the IETF draft requires. If
+// RateLimit lists no limits, Quotas falls back to these headers:
 //
 //	X-RateLimit-Remaining, X-RateLimit-Reset   GitHub and most others; also X-Rate-Limit-*
 //	X-RateLimit-Reset-After                    Discord
@@ -32,8 +32,8 @@ type Quota struct {
 //	X-Shopify-Shop-Api-Call-Limit              Shopify
 //	RateLimit-Remaining, RateLimit-Reset       older drafts; also RateLimit: remaining=1, reset=5
 //
-// A reset is a number of seconds, a duration such as 6m0s, or a Unix time in seconds or
-// milliseconds.
+// A reset value can be a number of seconds, a duration such as 6m0s, or a Unix timestamp in seconds
+// or milliseconds.
 func Quotas(h http.Header) []Quota {
 	items := parseItems(strings.Join(h.Values("RateLimit"), ","))
 	policies := parseItems(strings.Join(h.Values("RateLimit-Policy"), ","))

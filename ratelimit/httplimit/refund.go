@@ -10,19 +10,21 @@ import (
 // chargeKey is the key of the innermost charge in a context.
 type chargeKey struct{}
 
-// ErrNoMiddleware is returned by [Refund] and [SetCost] for a context that no Middleware has passed on.
+// ErrNoMiddleware is returned by [Refund] and [SetCost] when the context did not come from a
+// [Middleware].
 var ErrNoMiddleware = errors.New("httplimit: context has passed no Middleware, want that of the request, such as c.Request.Context() in gin")
 
-// Refund gives back the events that a request took from the limiters of all middlewares that it
-// passed. ctx is the context of the request. Call Refund in a handler if the request failed and the
-// client did nothing wrong, also if ctx is done. After a success, further calls have no effect. The
-// error comes from a limiter, and wraps [errors.ErrUnsupported] if that is not a
-// [ratelimit.Refunder]. If the window that counted the request has ended, a
-// [ratelimit.WindowRefunder] gives back nothing. For WithMeter, Refund sets the cost to 0.
+// Refund returns the events a request consumed to the limiters of every middleware it passed
+// through, and sets its [WithMeter] cost to 0. Call it from a handler when a request fails through
+// no fault of the client. ctx must be the request's context, and may already be done.
 //
-// A request that passed without a charge has nothing to give back, which is no error. A context
-// that has passed no Middleware, such as a *gin.Context, gets [ErrNoMiddleware]. The exception is
-// context.Background(), which a request of httptest has when a handler is tested alone.
+// Refund does nothing if the request was not charged or has already been refunded. A
+// [ratelimit.WindowRefunder] refunds nothing once the window that was charged has ended.
+//
+// Refund returns any limiter error, which wraps [errors.ErrUnsupported] if the limiter does not
+// implement [ratelimit.Refunder]. It returns [ErrNoMiddleware] for a context that did not come from
+// a Middleware, such as a *gin.Context. As an exception, it accepts context.Background(), so that
+// handlers can be tested in isolation with httptest.
 func Refund(ctx context.Context) error {
 	if ctx.Value(chargeKey{}) == nil && ctx != context.Background() {
 		return ErrNoMiddleware

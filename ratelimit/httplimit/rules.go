@@ -10,28 +10,28 @@ import (
 	"github.com/distkit/distkit/ratelimit/internal/gate"
 )
 
-// Rule is the limit for the requests that match a pattern.
+// Rule applies a limit to the requests that match a pattern.
 type Rule struct {
-	// Pattern is a pattern of http.ServeMux, such as "POST /login", "/api/" or "/". It may
-	// also have the spellings of other routers that [MuxPatterns] lists.
+	// Pattern is an [http.ServeMux] pattern, such as "POST /login", "/api/" or "/". See
+	// [MuxPatterns] for the syntax accepted from other routers.
 	Pattern string
-	// Name is the name of the limit, or of the first one of several. The default is "default".
+	// Name is the policy name of the Limiter's first or only limit. The default is "default".
 	Name string
-	// Limiter decides. If rules share a limiter, they also share its keys.
+	// Limiter enforces the limit. Rules that share a limiter also share its per-key counts.
 	Limiter ratelimit.Decider
-	// Key returns the key that a request counts for. The default is KeyByIP().
+	// Key extracts a request's key. The default is KeyByIP().
 	Key KeyFunc
-	// Cost returns the number of events that a request counts for. The default is 1.
+	// Cost returns the number of events a request consumes. The default is 1.
 	Cost func(*http.Request) int64
-	// Options are further options, as for New.
+	// Options holds any additional options, as for [New].
 	Options []Option
 }
 
-// NewRules returns a middleware with a limit for each pattern. If several patterns match a
-// request, only the rule with the most specific one applies, as in http.ServeMux. Requests that
-// match no pattern pass. NewRules returns an error for a pattern that is invalid or repeated, or
-// that no request would match, and if two rules with the default key and different limits would share
-// their keys in Redis.
+// NewRules returns a middleware with per-route limits. As in [http.ServeMux], only the most
+// specific matching pattern applies. Requests that match no pattern are not limited.
+//
+// NewRules returns an error if a pattern is invalid, is duplicated or can never match, or if two
+// rules with the default key and different limits would use the same Redis keys.
 func NewRules(rules ...Rule) (*Middleware, error) {
 	m := &Middleware{rules: http.NewServeMux(), by: map[string]*policy{}}
 	var byAddress []ratelimit.Decider // other key functions cannot be compared

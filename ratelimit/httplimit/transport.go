@@ -17,21 +17,20 @@ import (
 // TransportOption configures NewTransport.
 type TransportOption func(*transport)
 
-// WithRetries sets how often a request may be sent again, 0 to 100. The default is 3.
+// WithRetries sets the maximum number of retries per request, from 0 to 100. The default is 3.
 func WithRetries(n int) TransportOption { return func(t *transport) { t.retries = n } }
 
-// WithMaxWait limits the total time that a request waits. The random time of up to a tenth
-// of Retry-After, which the transport adds, does not count. It must not be negative. If
-// Retry-After would exceed it, the transport returns the response as it is. The default is
-// 1 minute.
+// WithMaxWait limits the total time a request spends waiting, excluding the jitter of up to 10%
+// that is added to Retry-After. If honoring Retry-After would exceed d, the transport returns the
+// response instead. d must not be negative. The default is 1 minute.
 func WithMaxWait(d time.Duration) TransportOption { return func(t *transport) { t.maxWait = d } }
 
-// WithRetryBudget limits all retries to a share of the requests, 0 to 1, after the first ten retries.
-// So a server that is down does not get a multiple of its usual load. With 1, each request may be
-// sent again once on average.
+// WithRetryBudget limits retries to a fraction of all requests, from 0 to 1, so that they do not
+// multiply the load on a failing server. The first 10 retries are exempt. A share of 1 allows one
+// retry per request on average.
 //
-// Without this option the share is 0.2, and the retry after a 429 that names a time does not count,
-// because that server is healthy and expects it.
+// Without this option the share is 0.2, and retries after a 429 that specifies a retry time do not
+// count, because that server is healthy and expects them.
 func WithRetryBudget(share float64) TransportOption {
 	return func(t *transport) {
 		t.budget.share = share
@@ -39,9 +38,9 @@ func WithRetryBudget(share float64) TransportOption {
 	}
 }
 
-// WithIdempotent selects further requests that may be sent again after 503. These may always:
-// GET, HEAD, OPTIONS, TRACE, PUT and DELETE, and requests with the header Idempotency-Key or
-// X-Idempotency-Key.
+// WithIdempotent marks additional requests as safe to retry after a 503. GET, HEAD, OPTIONS, TRACE,
+// PUT and DELETE requests are always considered safe, as are requests with an Idempotency-Key or
+// X-Idempotency-Key header.
 func WithIdempotent(safe func(*http.Request) bool) TransportOption {
 	return func(t *transport) {
 		t.safe = &safe
@@ -70,29 +69,30 @@ type transport struct {
 	err     error                     // error of an option
 }
 
-// NewTransport returns a RoundTripper that waits after a response with status 429 or 503 and sends
-// the request again. It uses next, or http.DefaultTransport if next is nil. A 403 that names a time
-// to wait, as GitHub's does, counts as 429. The headers Stripe-Should-Retry and X-Should-Retry have
-// precedence over the status of an error. The transport does not interpret bodies.
+// NewTransport returns a RoundTripper that retries requests after a 429 or 503 response. It sends
+// them through next, or [http.DefaultTransport] if next is nil, and is safe for concurrent use. If
+// an option is nil or out of range, every request fails.
 //
-// A POST, and any other request that may not be repeated, is sent again only after 429, because
-// the server refused it before it did anything. After 503 the server may have done the work
-// already; see [WithIdempotent].
+// Non-idempotent requests such as POST are retried only after a 429, because a server that returns
+// 503 may already have done the work; see [WithIdempotent]. A 403 that specifies a retry time, as
+// GitHub's does, is treated as a 429. On error responses, the Stripe-Should-Retry and
+// X-Should-Retry headers override the status code. Response bodies are not inspected.
 //
-// The transport waits for the time in Retry-After or Retry-After-Ms, and up to a tenth longer at
-// random. So clients that were refused together do not retry together. Without these headers, it
-// waits in the same way for the reset of the [Quotas] that are used up, or for a minute after a 429
-// of GitHub. Otherwise it waits for a random part of a time that doubles from half a second to 30
-// seconds ("full jitter"). If Retry-After is 0, it waits at least half of that time. From the second
-// retry on, it adds such a random time to a short Retry-After too. Dates and Unix times go by the
-// server's clock if the header Date shows that it is more than two seconds off.
+// The delay before a retry is the first of these that applies:
 //
-// The transport returns the response as it is when the retries, the time, the request's deadline or
-// the budget are used up, or when the body of the request cannot be sent again because GetBody is
-// nil or fails.
+//   - Retry-After or Retry-After-Ms, plus up to 10% jitter.
+//   - The reset time of any exhausted [Quotas], or one minute for a GitHub 429, with the same
+//     jitter.
+//   - Exponential backoff with full jitter, under a ceiling that doubles from 500 ms to 30 seconds.
 //
-// Options: WithRetries, WithMaxWait, WithRetryBudget, WithIdempotent, WithPacing. If an option is
-// nil or out of range, every request fails. The transport is safe for concurrent use.
+// If Retry-After is 0, the delay is at least half of that ceiling. From the second retry on,
+// backoff is also added to a short Retry-After. Dates and Unix timestamps are corrected for clock
+// skew when the Date header is more than two seconds off.
+//
+// The transport returns the last response unchanged when a retry would exceed [WithRetries],
+// [WithMaxWait], [WithRetryBudget] or the request's deadline, or when the request body cannot be
+// replayed because GetBody is nil or fails. To avoid rejections in the first place, use
+// [WithPacing].
 func NewTransport(next http.RoundTripper, opts ...TransportOption) http.RoundTripper {
 	if next == nil {
 		next = http.DefaultTransport
