@@ -12,11 +12,13 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// DialOptions returns the options that add UnaryClient and StreamClient to the interceptors of a
-// client. A call then waits until its limit lets it pass. If its deadline would come first, or its
-// cost can never pass, it fails at once with ResourceExhausted and is charged nothing. The calls of
-// a key wait in order, and those behind a canceled call move up. The order is strict if the limiter is a
-// [ratelimit.Keyed] with one token bucket. The attempts of a retry policy count as one call.
+// DialOptions returns options that install UnaryClient and StreamClient on a client connection, so
+// that each call blocks until the limit allows it. If the wait would exceed the call's deadline, or
+// its cost can never be allowed, the call fails immediately with ResourceExhausted and is not
+// charged. All attempts made by a retry policy count as one call.
+//
+// Calls with the same key wait in FIFO order, and canceled calls leave the queue. The order is
+// strict for a [ratelimit.Keyed] with a single token bucket.
 func (in *Interceptor) DialOptions() []grpc.DialOption {
 	return []grpc.DialOption{grpc.WithChainUnaryInterceptor(in.UnaryClient), grpc.WithChainStreamInterceptor(in.StreamClient)}
 }

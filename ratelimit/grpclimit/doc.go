@@ -1,39 +1,46 @@
-// Package grpclimit has rate-limiting interceptors for gRPC servers and clients. They call a
-// [ratelimit.Decider]: a [ratelimit.Keyed], a [ratelimit.Plans], or a limiter of package redislimit.
+// Package grpclimit provides rate-limiting interceptors for gRPC servers and clients. They work
+// with any [ratelimit.Decider], such as a [ratelimit.Keyed], a [ratelimit.Plans] or a redislimit
+// limiter.
 //
 //	keyed, err := ratelimit.NewKeyed(ratelimit.PerMinute(600).WithBurst(60))
 //	limit, err := grpclimit.New(keyed)
 //	server := grpc.NewServer(limit.ServerOptions()...)
 //
-// Most callers need [New], [NewRules], [WithKey], [Interceptor.ServerOptions] and
-// [Interceptor.DialOptions]. A client waits for its limit. A server ends a call as follows:
+// Start with [New] or [NewRules], [WithKey], and [Interceptor.ServerOptions] or
+// [Interceptor.DialOptions]. [WithRefunds] lets a failing handler call [Refund], [WithSlots] limits
+// open streams per key, and [WithMeter] charges costs that are not known in advance. Health checks
+// are exempt unless a rule names them.
 //
-//	cause                         code                pushback
-//	over the limit                ResourceExhausted   a time at which the call may pass; none in a lasting overload
-//	the same, past the deadline   ResourceExhausted   do not retry
-//	the cost can never pass       ResourceExhausted   do not retry
-//	all slots are in use          ResourceExhausted   1 to 6 seconds
-//	a calendar quota is used up   ResourceExhausted   do not retry; the details have a QuotaFailure
-//	the store is down             Unavailable         1 to 5 seconds at random; none if the deadline is sooner
-//	the limit is invalid          Unavailable         the same, also with WithFailOpen
-//	no key, or no plan            see WithKeyCode     none
-//	a negative cost               InvalidArgument     none
+// # Status codes
 //
-// The pushback is the trailer grpc-retry-pushback-ms, which a client with a retry policy obeys in place
-// of its own backoff and jitter. So calls that are refused together are told the times of different
-// tokens, up to five seconds after the first. If a retry is refused too, it gets up to eight seconds of
-// jitter besides. While all those tokens are promised, a refusal has no pushback, so that a lasting
-// overload does not hold calls open. The exception is a key that waits long for its next token, as under a
-// limit below 12 a minute.
-// The RetryInfo of the status is the earliest time, and a client that uses it should add its own jitter.
-// For a quota that is used up, that is the end of its period.
+// A client interceptor blocks until the limit allows the call. A server interceptor rejects calls
+// as follows:
 //
-// A client does not retry once it has received a header, so a refusal has only trailers. Put the limit
-// before interceptors that call grpc.SetHeader.
+//	cause                       code                pushback
+//	over the limit              ResourceExhausted   retry delay; none under sustained overload
+//	  until past the deadline   ResourceExhausted   do not retry
+//	cost can never be allowed   ResourceExhausted   do not retry
+//	no free slot                ResourceExhausted   1 to 6 seconds
+//	calendar quota exhausted    ResourceExhausted   do not retry; details include a QuotaFailure
+//	store unavailable           Unavailable         random, 1 to 5 seconds; none if past the deadline
+//	invalid limit               Unavailable         as above, even with WithFailOpen
+//	no key or no plan           see WithKeyCode     none
+//	negative cost               InvalidArgument     none
 //
-// Health checks pass unless a rule names them. With [WithRefunds], a handler that fails can call
-// [Refund]. [WithSlots] bounds the open streams of each key, and [WithMeter] charges a cost that is known
-// only afterwards.
+// # Retries
 //
-// https://github.com/distkit/distkit/blob/main/docs/ratelimit/grpc.md has recipes.
+// Pushback is sent in the grpc-retry-pushback-ms trailer, which a client with a retry policy uses
+// instead of its own backoff and jitter. To keep such clients from retrying in lockstep, the server
+// assigns each rejected call a different upcoming token, up to five seconds after the first. A
+// rejected retry gets up to eight seconds of additional jitter. Once all those tokens are assigned,
+// the server omits the pushback so that sustained overload does not hold calls open. It still sends
+// one if the key's next token is a long way off, as with limits below 12 per minute.
+//
+// The RetryInfo status detail gives the earliest retry time, which for an exhausted quota is the
+// end of the period. Clients that use it should add their own jitter.
+//
+// A gRPC client does not retry after receiving response headers, so rejections are trailers-only.
+// Install the limiter before any interceptor that calls grpc.SetHeader.
+//
+// See https://github.com/distkit/distkit/blob/main/docs/ratelimit/grpc.md for recipes.
 package grpclimit

@@ -17,7 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// service answers EmptyCall of gRPC's test service with a function.
+// service implements the gRPC test service's EmptyCall with a function.
 type service struct {
 	testpb.UnimplementedTestServiceServer
 	handle func(context.Context) error
@@ -50,7 +50,7 @@ func callThrice(server *grpc.Server, handle func(context.Context) error, opts ..
 	}
 }
 
-// Each client address has two calls an hour.
+// Allow each client IP address two calls per hour.
 func Example() {
 	keyed, err := ratelimit.NewKeyed(ratelimit.PerHour(2))
 	if err != nil {
@@ -68,8 +68,8 @@ func Example() {
 	// rpc error: code = ResourceExhausted desc = rate limit exceeded
 }
 
-// Each account has a limit, and another one for the messages of its streams. Reflection counts by
-// address, because its clients name no account.
+// Limit calls and stream messages per account. Reflection is limited by IP address, because its
+// clients send no API key.
 func ExampleNewRules() {
 	calls, _ := ratelimit.NewKeyed(ratelimit.PerMinute(600))
 	messages, _ := ratelimit.NewKeyed(ratelimit.PerSecond(1000))
@@ -109,7 +109,8 @@ func ExampleInterceptor_DialOptions() {
 	// <nil>
 }
 
-// A customer with one call a day does not pay for the calls that fail in the server.
+// Calls that fail on the server are refunded, so they do not count against the limit of one per
+// day.
 func ExampleRefund() {
 	keyed, err := ratelimit.NewKeyed(ratelimit.PerDay(1))
 	if err != nil {

@@ -13,11 +13,11 @@ import (
 	"google.golang.org/grpc"
 )
 
-// Interceptor limits the calls of a server or a client. Make it with New or NewRules. The zero
-// Interceptor passes all calls. It is safe for concurrent use.
+// Interceptor applies rate limits to a gRPC server or client. Create one with [New] or [NewRules];
+// the zero value allows every call. It is safe for concurrent use.
 //
-// Calls of the health service, grpc.health.v1.Health, pass unless a rule names that service or one of
-// its methods. A liveness probe that is refused would restart a healthy server.
+// Calls to grpc.health.v1.Health are exempt unless a rule names that service or one of its methods,
+// because rejecting a liveness probe could get a healthy server restarted.
 type Interceptor struct {
 	// NoEncoding has no effect.
 	NoEncoding hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
@@ -29,8 +29,8 @@ type Interceptor struct {
 	wraps   bool // some policy gives handlers a context of its own: it has WithRefunds, WithSlots or WithMeter
 }
 
-// New returns an interceptor that calls d for every unary call and every new stream, except for
-// health checks. It returns an error if d is nil or an option is wrong.
+// New returns an interceptor that checks every unary call and new stream against d, except health
+// checks. It returns an error if d is nil or an option is invalid.
 func New(d ratelimit.Decider, opts ...Option) (*Interceptor, error) {
 	p, err := newPolicy("New", d, opts)
 	if err != nil {
@@ -39,26 +39,28 @@ func New(d ratelimit.Decider, opts ...Option) (*Interceptor, error) {
 	return &Interceptor{other: p, refunds: p.refunds, wraps: p.refunds || p.stack != nil}, nil
 }
 
-// Rule is the limit for some methods.
+// Rule applies a limit to a set of methods.
 type Rule struct {
-	// Method is "/package.Service/Method", "/package.Service/*" for all methods of a service, or "*"
-	// for all services except the health service. The first slash and the star after a slash may be
-	// left out.
+	// Method is "/package.Service/Method" for one method, "/package.Service/*" for a whole service,
+	// or "*" for every service except the health service. The leading slash and the asterisk after
+	// a slash are optional.
 	Method string
-	// Limiter decides. If rules share a limiter, they also share its keys. To exempt methods from a
-	// wider rule, use a ratelimit.Keyed with ratelimit.Unlimited.
+	// Limiter enforces the limit. Rules that share a limiter also share its per-key counts. To
+	// exempt methods from a broader rule, use a [ratelimit.Keyed] with [ratelimit.Unlimited].
 	Limiter ratelimit.Decider
-	// Options are those of New.
+	// Options configures the rule, as for [New].
 	Options []Option
 }
 
 // methodPattern captures the service and the method, which is empty for a whole service.
 var methodPattern = regexp.MustCompile(`^/?([\w.-]+)/(?:([\w-]*)|\*)$`)
 
-// NewRules returns an interceptor with a limit for each rule. Only the most specific rule applies
-// to a call, and calls without a rule pass. NewRules returns an error for a Method that is malformed
-// or repeated, and if two rules with the default key and different limits would share their keys in
-// Redis. [Interceptor.Check] finds a Method that is misspelled.
+// NewRules returns an interceptor with per-method or per-service limits. Only the most specific
+// matching rule applies, and calls that match no rule are not limited.
+//
+// NewRules returns an error if a Method is malformed or duplicated, or if two rules with the
+// default key and different limits would use the same Redis keys. Use [Interceptor.Check] to catch
+// misspelled names.
 func NewRules(rules ...Rule) (*Interceptor, error) {
 	by := map[string]*policy{}
 	var byAddress []ratelimit.Decider // other key functions cannot be compared
@@ -115,8 +117,8 @@ func (in *Interceptor) policyOf(method string) *policy {
 	return in.other
 }
 
-// Check returns an error for each rule that applies to no method of server, and for each use of
-// WithMessages that applies to no stream. Call it after you have registered the services.
+// Check returns an error listing the rules that match none of server's methods, or that use
+// [WithMessages] but match no stream. Call it after registering your services.
 func (in *Interceptor) Check(server *grpc.Server) error {
 	var methods []string
 	streams := map[*policy]bool{} // for each policy that applies to a method: whether it applies to a stream

@@ -15,25 +15,26 @@ import (
 	"google.golang.org/grpc/peer"
 )
 
-// KeyFunc returns the key under which a call of method is counted. If it returns an error, the call
-// ends with its text and the code of WithKeyCode, even with WithFailOpen. An error that is a status
-// keeps its code. On a client, the incoming metadata of ctx is the outgoing metadata of the call.
+// KeyFunc returns the rate limit key for a call to method. If it returns an error, the call fails
+// with the error's text and the code set by [WithKeyCode], even with [WithFailOpen]. A gRPC status
+// error keeps its own code. On a client, ctx presents the call's outgoing metadata as incoming
+// metadata.
 type KeyFunc func(ctx context.Context, method string) (string, error)
 
-// KeyByPeer counts the calls to a server by the client's address without its port, under the same
-// keys as httplimit.KeyByIP. An IPv6 address counts with all others of its /64. A peer without an IP
-// address, such as one on a unix socket, counts as 127.0.0.1. If a trusted proxy sent the call, the
-// key is the rightmost address in x-forwarded-for that does not belong to a trusted proxy.
+// KeyByPeer keys incoming calls by client IP address, and produces the same keys as
+// httplimit.KeyByIP. IPv6 addresses are grouped by /64. A peer with no IP address, such as one on a
+// Unix socket, is treated as 127.0.0.1. For a call from a trusted proxy, the key is the rightmost
+// x-forwarded-for address that is not itself a trusted proxy.
 func KeyByPeer(trusted ...netip.Prefix) KeyFunc { return ClientIP{Trusted: trusted}.key() }
 
 // ClientIP configures [KeyByClientIP]. It has the same fields as httplimit.ClientIP.
 type ClientIP struct {
-	Trusted    []netip.Prefix // the proxies whose Header is read
-	Header     string         // x-forwarded-for by default, forwarded, or one with a single address
-	IPv6Prefix int            // the bits of an IPv6 address that identify a client; 64 by default
+	Trusted    []netip.Prefix // proxies whose Header is trusted
+	Header     string         // x-forwarded-for (default), forwarded, or a single-address header
+	IPv6Prefix int            // length of the prefix that identifies an IPv6 client; default 64
 }
 
-// KeyByClientIP is [KeyByPeer] with another header or another length of IPv6 prefixes.
+// KeyByClientIP is like [KeyByPeer], but with a configurable header and IPv6 prefix length.
 func KeyByClientIP(c ClientIP) (KeyFunc, error) {
 	if err := clientip.Check("grpclimit", c.Trusted, c.Header, c.IPv6Prefix); err != nil {
 		return nil, err
@@ -72,9 +73,9 @@ func ipOf(addr net.Addr) netip.Addr {
 	return clientip.Local
 }
 
-// KeyByMetadata counts calls by a value of their metadata, such as an API key. A call without one,
-// or with several, has no key. Check the value in an earlier interceptor or with a
-// ratelimit.Plans: a client that may choose any value gets a new limit with each one.
+// KeyByMetadata keys calls by a metadata value, such as an API key. The KeyFunc returns an error if
+// the value is missing, empty or repeated. Validate the value in an earlier interceptor or with a
+// [ratelimit.Plans]; otherwise clients can get a fresh limit by making up a new one.
 func KeyByMetadata(name string) KeyFunc {
 	name = strings.ToLower(strings.TrimSpace(name))
 	return func(ctx context.Context, _ string) (string, error) {
@@ -86,14 +87,14 @@ func KeyByMetadata(name string) KeyFunc {
 	}
 }
 
-// KeyByMethod counts the calls of all clients together, by their full method name.
+// KeyByMethod keys calls by full method name, so all clients share each method's limit.
 func KeyByMethod() KeyFunc {
 	return func(_ context.Context, method string) (string, error) { return method, nil }
 }
 
-// Join counts calls by several keys together, such as an account and the method. Different lists of
-// keys never give the same joined key, because it contains their lengths. If one of the functions
-// is nil, so is the result, which WithKey refuses.
+// Join combines several keys into one, such as an account and the method. Each part is
+// length-prefixed, so different combinations never collide. If any function is nil, Join returns
+// nil, which [WithKey] rejects.
 func Join(keys ...KeyFunc) KeyFunc {
 	if slices.ContainsFunc(keys, func(key KeyFunc) bool { return key == nil }) {
 		return nil

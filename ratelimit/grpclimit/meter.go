@@ -11,16 +11,17 @@ import (
 	"google.golang.org/grpc"
 )
 
-// WithSlots limits the calls and streams that each key has in progress on a server. A call holds its slot
-// until the handler returns or panics and its costs are settled, so a handler that may hang needs a deadline.
+// WithSlots limits the number of in-flight calls and streams per key. A call holds its slot until
+// the handler returns or panics and its costs are settled, so set a deadline on handlers that could
+// hang.
 //
-// A call that finds no slot waits up to 50 ms for one, because its client may have read the last answer
-// before that slot was freed. It does not wait if the last call of the key was refused for the same reason,
-// or if as many wait as the key has slots. Without a slot it ends with ResourceExhausted and is charged
-// nothing.
+// If no slot is free, a call waits up to 50 ms, because a client can receive a response just before
+// its slot is released. The wait is skipped if the key's previous call was rejected for lack of a
+// slot, or if the key already has as many waiters as slots. A call that gets no slot fails with
+// ResourceExhausted and is not charged.
 //
-// The Decider must be a [ratelimit.Refunder]. WithFailOpen applies to the slots too. The option does not
-// apply to a client, whose calls would all fail with Internal.
+// The Decider must implement [ratelimit.Refunder]. [WithFailOpen] also applies to slots. WithSlots
+// is for servers only; on a client, every call fails with Internal.
 func WithSlots(slots ratelimit.Acquirer) Option {
 	return func(p *policy) {
 		if p.slots != nil {
@@ -31,23 +32,27 @@ func WithSlots(slots ratelimit.Acquirer) Option {
 	}
 }
 
-// WithMeter limits a cost that is known only afterwards, such as tokens or bytes. Each meter is charged the
-// estimate when a server admits a call. message is the request of a unary call, and nil for a stream. The
-// handler reports the real cost by [SetCost], and the difference is charged or refunded when it returns or
-// panics, also if the client has hung up. Without a report the estimate stands. A refund does not credit a
-// later window or period.
+// WithMeter limits a cost that is not known until a call has been served, such as LLM tokens or
+// bytes. Each meter is charged the estimate on admission, and the handler reports the actual cost
+// with [SetCost]. The difference is charged or refunded when the handler returns or panics, even if
+// the client has disconnected. If the handler reports nothing, the estimate stands. A refund is
+// never credited to a later window or period.
 //
-// Repeat the option for meters with another estimate, and report their costs by [SetMeterCost]. There may be
-// 16 meters in all. New returns an error if two of its limiters would share their keys in Redis.
+// message is the request for a unary call and nil for a stream. A nil function or an estimate below
+// 1 counts as 1. An estimate above a meter's burst is always rejected. In-flight calls can overdraw
+// a meter by their costs, so bound them with [WithSlots].
 //
-// An estimate below 1 counts as 1, and so does a nil function. One above the burst of a meter never
-// passes. If any limiter refuses a call, the others get back what it took. The next call of that key asks
-// that limiter first, so a flood costs no refunds. A call that an interceptor further in refuses costs the
-// meters nothing either. A meter gets one more second to decide if the call ends meanwhile.
+// Repeat the option for meters that need a different estimate, and report their costs with
+// [SetMeterCost]. Up to 16 meters are supported in total. [New] returns an error if two limiters
+// would use the same Redis keys.
 //
-// Calls in progress can overdraw a meter by their costs, so bound their number with WithSlots. The Decider
-// must be a [ratelimit.Refunder]. WithFailOpen applies to the meters too. The option does not apply to a
-// client, whose calls would all fail with Internal.
+// If one limiter rejects a call, the others are refunded. The key's next call checks that limiter
+// first, which avoids refunds during a flood. Meters are also refunded when an inner interceptor
+// rejects the call. If a call is canceled while a meter is deciding, the meter has one more second
+// to finish.
+//
+// The Decider must implement [ratelimit.Refunder]. [WithFailOpen] also applies to meters. WithMeter
+// is for servers only; on a client, every call fails with Internal.
 func WithMeter(estimate func(ctx context.Context, method string, message any) int64, meters ...ratelimit.Charger) Option {
 	meters = slices.Clone(meters)
 	var of func(estimated) int64
@@ -70,20 +75,22 @@ type estimated struct {
 
 var errNoMeter = errors.New("grpclimit: the call has passed no limit with WithMeter, want that option and the context of the handler")
 
-// SetCost reports the cost of a call to the meters of all interceptors that it passed; see [WithMeter].
-// ctx is the context of a handler, or of its stream. n is the whole cost so far, and the last call counts.
-// SetCost is local and safe for concurrent use, so a stream can call it for every message.
+// SetCost reports a call's cost to the meters of every interceptor it passed through; see
+// [WithMeter]. ctx must be the handler's or stream's context. n is the running total and replaces
+// any earlier value. SetCost does no I/O and is safe for concurrent use, so a streaming handler can
+// call it for every message.
 //
-// It returns an error if n is negative, if the handler has returned, or if the call has passed no meter.
-// The exception is context.Background(), for a handler that is tested alone.
+// SetCost returns an error if n is negative, the handler has already returned, or the call has no
+// meters. As an exception, it accepts context.Background(), so that handlers can be tested in
+// isolation.
 func SetCost(ctx context.Context, n int64) error {
 	found, err := gate.SetCost(ctx, n)
 	return costError(ctx, found, err)
 }
 
-// SetMeterCost is [SetCost] for one meter, which SetCost leaves alone from then on. Use it for meters that
-// count different things, such as input tokens, output tokens and money. It also returns an error if the
-// call has not passed this meter.
+// SetMeterCost is like [SetCost] for a single meter, which later SetCost calls no longer affect.
+// Use it when meters count different things, such as input tokens, output tokens and money. It also
+// returns an error if meter does not apply to the call.
 func SetMeterCost(ctx context.Context, meter ratelimit.Charger, n int64) error {
 	found, err := gate.SetMeterCost(ctx, meter, n)
 	return costError(ctx, found, err)

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 )
 
-// Option configures New, and the rules of NewRules.
+// Option configures [New] or a [Rule].
 type Option func(*policy)
 
 // newPolicy applies opts to a policy for d. Errors name the constructor.
@@ -52,8 +52,8 @@ func (p *policy) need(option string, argument any) {
 	}
 }
 
-// WithKey counts calls by key. The default is KeyByPeer() on a server, and the target of the
-// connection on a client.
+// WithKey sets the function that extracts a call's key. The default is KeyByPeer() on a server and
+// the connection's target on a client.
 func WithKey(key KeyFunc) Option {
 	return func(p *policy) {
 		p.keyOf = key
@@ -61,8 +61,8 @@ func WithKey(key KeyFunc) Option {
 	}
 }
 
-// WithKeyCode sets the code for calls without a key or a plan, such as Unauthenticated. The default
-// is InvalidArgument.
+// WithKeyCode sets the status code, such as Unauthenticated, for calls that have no key or no plan.
+// The default is InvalidArgument.
 func WithKeyCode(code codes.Code) Option {
 	return func(p *policy) {
 		p.keyCode = code
@@ -72,9 +72,10 @@ func WithKeyCode(code codes.Code) Option {
 	}
 }
 
-// WithCost charges cost events instead of one. message is the request of a unary call, nil for a
-// new stream, and each message that WithMessages limits. A call with a key and the cost 0 always
-// passes, also while the store is down, unless WithSlots or WithMeter refuses it.
+// WithCost sets the number of events a call consumes. The default is 1. message is the request for
+// a unary call, nil for a new stream, or the stream message being limited by [WithMessages]. A call
+// that has a key and costs 0 is allowed even during a store outage, unless [WithSlots] or
+// [WithMeter] rejects it.
 func WithCost(cost func(ctx context.Context, method string, message any) int64) Option {
 	return func(p *policy) {
 		p.cost = cost
@@ -82,13 +83,14 @@ func WithCost(cost func(ctx context.Context, method string, message any) int64) 
 	}
 }
 
-// WithMessages also limits the messages that clients send on streams. d counts them under the key
-// of the stream, so more streams gain nothing. It may be the limiter of the calls.
+// WithMessages limits the messages that clients send on streams. d counts them under the stream's
+// key, so opening more streams does not raise the limit. d may be the same limiter that is used for
+// calls.
 //
-// A server delays a message over the limit for up to maxWait, and flow control slows the client
-// down. If that is not enough, the stream ends with ResourceExhausted. After its first message, the
-// pushback is "do not retry", because a retry would repeat messages that the handler has seen. A
-// client waits as long as its deadline allows, whatever maxWait is.
+// A server delays an over-limit message for up to maxWait, which slows the client through flow
+// control. If the wait would be longer, the stream fails with ResourceExhausted. After the first
+// message, the pushback is "do not retry", because a retry would replay messages the handler has
+// already seen. A client ignores maxWait and waits as long as its deadline allows.
 func WithMessages(d ratelimit.Decider, maxWait time.Duration) Option {
 	return func(p *policy) {
 		p.need("WithMessages", d)
@@ -102,24 +104,25 @@ func WithMessages(d ratelimit.Decider, maxWait time.Duration) Option {
 	}
 }
 
-// WithFailOpen lets calls pass if the limiter cannot decide because its store is down. A limiter
-// with a failure policy of its own, such as WithFailOpen or WithFallback of redislimit, needs no
-// option here: its decisions apply.
+// WithFailOpen allows calls while the limiter's store is unavailable. Errors that wrap
+// [ratelimit.ErrInvalidLimit] or [ratelimit.ErrQueueFull] are not outages, and still result in
+// Unavailable.
 //
-// An error that wraps [ratelimit.ErrInvalidLimit] or [ratelimit.ErrQueueFull] is no outage, and the
-// call still ends with Unavailable.
+// The option is unnecessary if the limiter has its own failure policy, such as
+// redislimit.WithFailOpen or redislimit.WithFallback. The interceptor applies that policy's
+// decisions.
 func WithFailOpen() Option { return func(p *policy) { p.failOpen = true } }
 
-// WithRefunds lets the handlers of a server call [Refund]. It costs an allocation for each call.
+// WithRefunds enables [Refund] in server handlers. It adds one allocation per call.
 func WithRefunds() Option { return func(p *policy) { p.refunds = true } }
 
-// WithObserver calls f once for every call and every limited message, on its goroutine. Use it for
-// logs and metrics. The error comes from the key function, from the limiter, or from a context that
-// ended. If it wraps [ratelimit.ErrDegraded], the Result was applied.
+// WithObserver registers f for logging and metrics. It is called synchronously, once per call and
+// once per rate-limited stream message. A non-nil error comes from the key function, the limiter or
+// the call's context. If it wraps [ratelimit.ErrDegraded], the Result was still applied.
 //
-// With WithSlots or WithMeter, the Result is that of the limiter that refused, or else of the Decider.
-// If the cost cannot be settled, f is called again after the handler, with an error that wraps
-// [ratelimit.ErrUnsettled].
+// With [WithSlots] or [WithMeter], the Result comes from the limiter that rejected the call, or
+// from the Decider if none did. If the cost cannot be settled, f is called a second time after the
+// handler returns, with an error that wraps [ratelimit.ErrUnsettled].
 func WithObserver(f func(ctx context.Context, method string, r ratelimit.Result, err error)) Option {
 	return func(p *policy) {
 		p.observer = f

@@ -10,15 +10,16 @@ import (
 
 var errNoRefunds = errors.New("grpclimit: the call has passed no limit with WithRefunds, want that option and the context of the handler")
 
-// Refund gives back the events that a call took from the limiters of all interceptors and rules with
-// [WithRefunds]. ctx is the context of a handler, or of its stream. Call Refund if the call failed and
-// the client did nothing wrong, also if ctx is done. After a success, further calls have no effect. The
-// messages that WithMessages has counted stay charged. For WithMeter, Refund sets the cost to 0.
+// Refund returns the events a call consumed to the limiters of every interceptor and rule that uses
+// [WithRefunds], and sets its [WithMeter] cost to 0. Call it when a call fails through no fault of
+// the client. ctx must be the handler's or stream's context, and may already be done.
 //
-// The error comes from a limiter, and wraps [errors.ErrUnsupported] if that is not a
-// ratelimit.Refunder. A call that passed without a charge has nothing to give back, which is no error.
-// Without WithRefunds, Refund returns an error that names the option. The exception is
-// context.Background(), for a handler that is tested alone.
+// Refund does nothing if the call was not charged or has already been refunded. Messages counted by
+// [WithMessages] are not refunded.
+//
+// Refund returns any limiter error, which wraps [errors.ErrUnsupported] if the limiter does not
+// implement [ratelimit.Refunder]. It also returns an error if WithRefunds is not set. As an
+// exception, it accepts context.Background(), so that handlers can be tested in isolation.
 func Refund(ctx context.Context) error {
 	found := ctx == context.Background()
 	var errs []error

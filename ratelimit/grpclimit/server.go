@@ -11,14 +11,14 @@ import (
 	"google.golang.org/grpc/peer"
 )
 
-// ServerOptions returns the options that add UnaryServer and StreamServer to the interceptors of a
-// server. Interceptors run in the order of their options, so pass those that authenticate first.
+// ServerOptions returns options that install UnaryServer and StreamServer on a server. Interceptors
+// run in the order their options are given, so list authentication first.
 func (in *Interceptor) ServerOptions() []grpc.ServerOption {
 	return []grpc.ServerOption{grpc.ChainUnaryInterceptor(in.UnaryServer), grpc.ChainStreamInterceptor(in.StreamServer)}
 }
 
-// UnaryServer is a [grpc.UnaryServerInterceptor]. With a [ratelimit.Keyed] and no options, a
-// call that passes allocates nothing.
+// UnaryServer is a [grpc.UnaryServerInterceptor]. With a [ratelimit.Keyed] and no options, it does
+// not allocate for allowed calls.
 func (in *Interceptor) UnaryServer(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 	c := call{policy: in.policyOf(info.FullMethod), ctx: ctx, method: info.FullMethod}
 	if in.wraps {
