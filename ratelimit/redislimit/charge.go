@@ -8,16 +8,17 @@ import (
 	"time"
 )
 
-// Charge charges n events of key that have already happened, even if fewer are left; see
-// [ratelimit.Charger]. It takes one round trip, also if ctx is done. A server that has leased events of
-// the key still spends them.
+// Charge records n events that have already happened, even if that overdraws key; see
+// [ratelimit.Charger]. It takes one round trip and proceeds even if ctx is done. Servers can still
+// spend events they have leased for key.
 //
-// A charge is sent at most once. If Redis does not answer, the error wraps [ErrUnavailable], the charge
-// counts in [Stats.FailedCharges], and WithFallback charges it in memory. Redis may have counted it or
-// not, and is not told later. As with Decide, WithErrorHandler gets the error in place of the caller.
+// A charge is sent at most once. If Redis does not respond, it may or may not have recorded the
+// charge. In that case the error wraps [ErrUnavailable], [Stats.FailedCharges] is incremented, and
+// [WithFallback] applies the charge in memory. As with Decide, a [WithErrorHandler] function
+// receives the error instead of the caller.
 //
-// SetLimit keeps the events of an overdraft, unless the period changes. A server of a release without
-// Charge takes an overdraft for a step of the clock, and cuts it to an empty bucket.
+// SetLimit preserves an overdraft unless the period changes. Servers running a release that
+// predates Charge mistake an overdraft for a clock jump and truncate it to an empty bucket.
 func (l *Limiter) Charge(ctx context.Context, key string, n int64) error {
 	ctx = context.WithoutCancel(ctx)
 	r, err := l.rulesOf(ctx, key)
@@ -43,8 +44,8 @@ func (l *Limiter) Charge(ctx context.Context, key string, n int64) error {
 	return l.config.report(err, l.fallback != nil)
 }
 
-// Charge charges n events of key that have already happened; see [Limiter.Charge]. A change of plan has
-// the same result as in [ratelimit.Plans.Charge].
+// Charge records n events that have already happened; see [Limiter.Charge]. Plan changes are
+// handled as in [ratelimit.Plans.Charge].
 func (p *Plans) Charge(ctx context.Context, key string, n int64) error {
 	return p.get().Charge(ctx, key, n)
 }

@@ -8,18 +8,18 @@ import (
 	"github.com/distkit/distkit/ratelimit/redislimit/internal/pipeline"
 )
 
-// Request is one decision for [Limiter.DecideBatch]: N events of Key.
+// Request is one element of a [Limiter.DecideBatch] call: N events for Key.
 type Request struct {
 	Key string
 	N   int64
 }
 
-// DecideBatch decides requests in order, with the same results as calling Decide for each
-// one. It makes one trip for each thousand requests. If the store does not answer one of
-// them in time, it makes no more, and the failure policy decides the rest. In a cluster,
-// this applies only to the keys of the node that hangs. DecideBatch uses leased events, but
-// takes no new leases. The error is the first error of any request. Each result is the one
-// that Decide would return together with its own error.
+// DecideBatch is equivalent to calling Decide for each request in order, but takes only one round
+// trip per 1,000 requests. It spends leased events but does not take new leases. It returns the
+// result Decide would have returned for each request, and the first error.
+//
+// If a round trip times out, DecideBatch stops calling Redis and applies the failure policy to the
+// remaining requests. In a cluster, this affects only the keys on the unresponsive node.
 func (l *Limiter) DecideBatch(ctx context.Context, reqs []Request) ([]ratelimit.Result, error) {
 	if err := l.check(ctx); err != nil {
 		return make([]ratelimit.Result, len(reqs)), err

@@ -1,35 +1,40 @@
-// Package redislimit limits rates, concurrency and calendar quotas across servers that share Redis 5 or
-// later, Valkey, or a cluster of them. Rates are token buckets (GCRA), or fixed or sliding windows.
+// Package redislimit enforces rate limits, concurrency limits and calendar quotas across servers.
+// It stores its state in Redis 5 or later or in Valkey, standalone or clustered. Rate limits use
+// token buckets (GCRA), fixed windows or sliding windows.
 //
 //	client := redis.NewClient(&redis.Options{Addr: addr, ContextTimeoutEnabled: true, DialerRetries: 1, DisableIdentity: true})
 //	limiter, err := redislimit.New(client, ratelimit.PerMinute(600).WithBurst(60), redislimit.WithPrefix("api:"))
 //	...
 //	r, err := limiter.Decide(ctx, account, 1)
 //
-// Most callers need [New], [NewPlans], [WithPrefix], [WithFallback] and [Limiter.Decide].
+// Start with [New] or [NewPlans], [WithPrefix], [WithFallback] and [Limiter.Decide]. There are four
+// limiter types, all of which work with httplimit and grpclimit:
 //
-//   - [Limiter]: the same limits for every key
-//   - [Plans]: a different limit for each customer
-//   - [Quotas]: an amount for each calendar day or month
-//   - [Slots]: a limit on the work that each key has in progress
+//   - [Limiter] applies the same limits to every key.
+//   - [Plans] applies per-customer limits.
+//   - [Quotas] limits usage per calendar day or month.
+//   - [Slots] limits in-flight work per key.
 //
-// All of them work with packages httplimit and grpclimit. A decision takes at most
-// one round trip, and concurrent decisions are pipelined. With [WithLease], a busy key is mostly
-// decided in memory.
+// A decision takes at most one round trip, and concurrent decisions are pipelined. With
+// [WithLease], most decisions for a hot key are made in memory.
 //
-// Every decision returns within [WithTimeout], and each node has a circuit breaker. While the store
-// is down, a request is:
+// # Failure policy
 //
-//	fail closed (default)  refused, with a RetryAfter of 1 to 5 seconds at random
-//	WithFailOpen()         allowed
-//	WithFallback(share)    decided by a limiter in memory, with a share of the limit
+// Every decision is bounded by [WithTimeout], and each Redis node has a circuit breaker. While
+// Redis is unavailable, the failure policy determines the result:
 //
-// Decide then also returns an error that wraps [ErrUnavailable], unless [WithErrorHandler] gets it.
-// Package httplimit applies the decisions of WithFailOpen and WithFallback, and answers 503 if the
-// limiter fails closed.
+//	fail closed (default)  reject, with a random RetryAfter of 1 to 5 seconds
+//	WithFailOpen()         allow
+//	WithFallback(share)    enforce a share of the limit in memory
 //
-// Set maxmemory-policy noeviction, because an evicted key has its whole limit again.
-// https://github.com/distkit/distkit/blob/main/docs/ratelimit/redis.md has a checklist, the client's
-// settings and the ACL. https://github.com/distkit/distkit/blob/main/docs/formats.md describes
-// the state in Redis.
+// Decide returns that result along with an error that wraps [ErrUnavailable], unless
+// [WithErrorHandler] is set. Package httplimit applies fail-open and fallback decisions, and
+// responds with 503 when the limiter fails closed.
+//
+// # Deployment
+//
+// Set maxmemory-policy to noeviction, because evicting a key resets its usage. See
+// https://github.com/distkit/distkit/blob/main/docs/ratelimit/redis.md for a production checklist,
+// client settings and the ACL, and https://github.com/distkit/distkit/blob/main/docs/formats.md for
+// the stored format.
 package redislimit

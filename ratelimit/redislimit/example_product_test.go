@@ -15,15 +15,16 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// An organization has tokens for a day and a month. Each of its keys has a rate, and limits on input and
-// output tokens. docs/ratelimit/metered.md has a whole gateway, with authentication and slots.
+// An organization has daily and monthly token quotas, and each of its API keys has limits on
+// requests, input tokens and output tokens. See docs/ratelimit/metered.md for a complete gateway
+// with authentication and slots.
 func Example_organizations() {
 	check := func(errs ...error) {
 		if err := errors.Join(errs...); err != nil {
 			panic(err)
 		}
 	}
-	store, err := miniredis.Run() // in place of your Redis
+	store, err := miniredis.Run() // stands in for your Redis
 	check(err)
 	defer store.Close()
 	client := redis.NewClient(&redis.Options{Addr: store.Addr()})
@@ -60,7 +61,7 @@ func Example_organizations() {
 	key, err2 := httplimit.New(requests, httplimit.WithKey(httplimit.KeyByHeader("API-Key")), httplimit.WithOnDeny(refusal),
 		httplimit.WithMeter(promptTokens, input), httplimit.WithMeter(maxOutput, output))
 	check(err1, err2)
-	// The key is outside, so a request that it refuses takes nothing from the organization.
+	// The per-key middleware runs first, so requests it rejects cost the organization nothing.
 	handler := key.Handler(org.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		in, out := int64(9000), int64(200) // as the model reports them
 		httplimit.SetMeterCost(r.Context(), input, in)

@@ -78,8 +78,8 @@ func Example() {
 	// false 0 <nil>
 }
 
-// Package httplimit puts a limiter before a handler and names its limits in RateLimit-Policy.
-// While Redis is down, the fallback decides. Without it, the answer would be 503.
+// Package httplimit applies the limiter to a handler and lists its limits in RateLimit-Policy.
+// While Redis is down, the fallback takes over; without it, requests would get 503.
 func Example_http() {
 	client, stop := startStore()
 	defer stop()
@@ -149,7 +149,7 @@ func ExampleRequest() {
 	// <nil> 1 trip
 }
 
-// A busy key is decided in memory most of the time.
+// Most decisions for a hot key are made in memory.
 func ExampleWithLease() {
 	client, stop := startStore()
 	defer stop()
@@ -183,7 +183,7 @@ func ExampleStats() {
 	// Output: {Trips:2 Commands:2 Leased:0 DenialsHere:998 Failures:0 Down:false FailedCharges:0}
 }
 
-// While Redis is down, each of four servers holds a quarter of the limit.
+// While Redis is down, each of four servers enforces 25% of the limit.
 func ExampleWithFallback() {
 	client := redis.NewClient(&redis.Options{MaxRetries: -1, DialerRetries: 1, Dialer: func(context.Context, string, string) (net.Conn, error) {
 		return nil, errors.New("connection refused") // stands in for a Redis that is down
@@ -204,7 +204,7 @@ func ExampleWithFallback() {
 	// false 0 true
 }
 
-// Each customer has the limits of a plan, across all servers.
+// Enforce each customer's plan across all servers.
 func ExamplePlans() {
 	client, stop := startStore()
 	defer stop()
@@ -251,8 +251,8 @@ func ExamplePlan() {
 	// [10/s 1000/day]
 }
 
-// Each customer has 60 requests and 100,000 tokens a minute, 4 streams at once and 5 million tokens a
-// month, across all servers.
+// Allow each customer 60 requests and 100,000 tokens per minute, 4 concurrent streams and 5 million
+// tokens per month, across all servers.
 func Example_metered() {
 	client, stop := startStore()
 	defer stop()
@@ -275,11 +275,11 @@ func Example_metered() {
 		panic(err)
 	}
 	handler := limit.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		httplimit.SetCost(r.Context(), 0) // a model that fails costs nothing
-		cost := estimate(r)               // the prompt counts from the first chunk on
+		httplimit.SetCost(r.Context(), 0) // charge nothing if the model fails
+		cost := estimate(r)               // the prompt is charged with the first chunk
 		for chunk := range generate(r) {
 			cost += chunk.tokens
-			httplimit.SetCost(r.Context(), cost) // local; the middleware settles when the handler returns
+			httplimit.SetCost(r.Context(), cost) // no I/O; settled when the handler returns
 			fmt.Fprint(w, chunk.text)
 			http.NewResponseController(w).Flush()
 		}
@@ -303,12 +303,12 @@ type chunk struct {
 	tokens int64
 }
 
-// generate stands in for a language model.
+// generate stands in for an LLM.
 func generate(*http.Request) iter.Seq[chunk] {
 	return slices.Values([]chunk{{"a long ", 45_000}, {"answer", 45_000}})
 }
 
-// A job holds a slot while it runs. If its process is killed, the slot is free after 30 seconds.
+// A job holds a slot while it runs. If its process crashes, the slot expires within 30 seconds.
 func ExampleSlots() {
 	client, stop := startStore()
 	defer stop()

@@ -18,65 +18,65 @@ import (
 // ErrClosed is returned by a Limiter after Close.
 var ErrClosed = pipeline.ErrClosed
 
-// ErrUnavailable is wrapped by all errors about a store that did not answer, or answered
-// with an error. The result that is returned with it is the decision of the failure policy.
+// ErrUnavailable is wrapped by every error caused by Redis failing to respond or returning an
+// error. The accompanying result is the failure policy's decision.
 var ErrUnavailable = pipeline.ErrUnavailable
 
-// Limiter enforces one limit, or several, for every key, across all servers that share a
-// Redis and a prefix. It is a [ratelimit.Decider] with [ratelimit.Policies], so package
-// httplimit can put it in front of an HTTP handler.
+// Limiter enforces one or more per-key limits across all servers that use the same Redis and
+// prefix. It implements [ratelimit.Decider] and [ratelimit.Policies], so it can be passed to
+// httplimit. To block until events are allowed, use [ratelimit.Wait].
 //
-// By default it uses token buckets, as [ratelimit.Keyed] does, with the clock of the Redis server.
-// They are exact for any rate: in any span of time W at most rate*W + burst events pass on all
-// servers together, if there are no leases.
+// Like [ratelimit.Keyed], it uses token buckets by default. They are exact at any rate: without
+// leases, all servers combined allow at most rate*W + burst events in any interval W. By the time a
+// call returns, its events have been charged in Redis.
 //
-// A decision takes one round trip to Redis, or shares one with other decisions. No trip is needed
-// for a key that was refused a moment ago, for leased events, and for [ratelimit.Unlimited] and
-// [ratelimit.Paused]. To wait for the limit, use [ratelimit.Wait].
-//
-// A Limiter is safe for concurrent use and must not be copied. When a call returns, its events are
-// charged in the store. Make it with New or NewMulti. A zero Limiter has no limit and panics when it
-// has to decide.
+// A Limiter is safe for concurrent use and must not be copied. Create one with [New] or [NewMulti].
+// The zero value has no limits and panics if used to make a decision.
 //
 // # Round trips
 //
-// A call is sent at once unless two batches are in flight to its node. Calls that arrive meanwhile
-// form the next batch, and those for the same key share one script call. A refusal is remembered
-// while it certainly holds, at most for a second, so a flood on one key costs one trip a second.
-// Refusals and leases are kept for at most 65,536 keys each, under hashes that nobody can predict.
+// A decision takes one round trip, which it may share with other decisions. A call is sent
+// immediately unless two batches are already in flight to its node, in which case it joins the next
+// batch. Within a batch, calls for the same key share one script invocation.
 //
-// After three failed trips in a row, a circuit breaker stops all calls to that node. It lets one
-// trip probe the node after a tenth of a second, and waits up to two seconds between later probes.
-// Calls are not queued meanwhile. A store that was only paused still charges the few calls that it
-// had received. While a node of a cluster fails, the map of slots is reloaded twice a second.
+// Leased events, [ratelimit.Unlimited] and [ratelimit.Paused] need no round trip. Rejections are
+// cached for as long as they are certain to hold, up to one second, so a flood on one key costs one
+// round trip per second. The deny cache and the lease table each hold up to 65,536 keys, indexed by
+// a randomly seeded hash.
 //
-// A new connection needs up to three round trips. If they time out, that decision fails, but the
-// connection is completed for the next. So if Redis suddenly takes 300 ms, about a second of
-// decisions fails while the pool grows.
+// After three consecutive failed round trips, a node's circuit breaker opens, and calls fail fast
+// instead of queueing. The breaker sends one probe after 100 ms, then backs off to at most two
+// seconds between probes. A node that was only paused still charges the few calls it had already
+// received. While a cluster node is failing, the slot map is reloaded twice per second.
+//
+// Setting up a connection takes several round trips. If that exceeds the timeout, the decision
+// fails, but setup continues so that the next decision can use the connection.
 //
 // # Cluster and Ring
 //
-// Give a [redis.ClusterClient] several addresses, so that it can start while one node hangs.
-// ReadOnly, RouteByLatency and RouteRandomly delay such a start by up to five seconds, and gain
-// nothing, because every decision writes.
+// Give a [redis.ClusterClient] several seed addresses so that it can start while a node is
+// unresponsive. Leave ReadOnly, RouteByLatency and RouteRandomly off: they delay such a start by up
+// to five seconds, and have no benefit because every decision is a write.
 //
-// A [redis.Ring] would move the keys of a dead shard, and so reset their limits. The limiter
-// applies its failure policy to them instead, until the shard is back or SetAddrs removes it. That
-// works for the shards in RingOptions.Addrs that it has seen up. If you add shards with SetAddrs,
-// set a HeartbeatFn that always returns true.
+// A [redis.Ring] normally remaps a dead shard's keys, which would reset their usage. The limiter
+// instead applies its failure policy to those keys until the shard recovers or is removed with
+// SetAddrs. This covers the shards in RingOptions.Addrs that the limiter has seen healthy. If you
+// add shards with SetAddrs, set a HeartbeatFn that always returns true.
 //
 // # Accuracy
 //
-// The store's clock decides, in microseconds and exact fractions, so no rate drifts. RetryAfter and
-// ResetAfter are rounded up. If that clock goes back, a key is locked for at most the time of one
-// event, or of its overdraft. If it goes forward, a key may pass one burst too much. If the store loses keys, by
-// FLUSHALL, failover or eviction, they have their whole limit again. Stored usage above the limit
-// is reduced to the largest that the limit allows, unless it is an overdraft of [Limiter.Charge].
-// A negative cost or one above the burst is refused and charges nothing.
+// Decisions use the Redis server's clock, in microseconds and exact fractions, so rates do not
+// drift. RetryAfter and ResetAfter are rounded up. If the clock jumps backward, a key is blocked
+// for at most one event interval, or the time to repay its overdraft. If it jumps forward, a key
+// may get one extra burst.
 //
-// A decision is charged at most once, whatever the MaxRetries of go-redis is. After an error, it
-// may or may not have been charged. Turn off the retries of any other [redis.Scripter], because a
-// repeated script charges again.
+// Keys lost to FLUSHALL, failover or eviction start over with their full limit. Stored usage above
+// the limit is clamped to the limit, unless it is an overdraft from [Limiter.Charge]. A cost that
+// is negative or above the burst is rejected and not charged.
+//
+// A decision is charged at most once, regardless of the go-redis MaxRetries setting. After an
+// error, it may or may not have been charged. If you use another [redis.Scripter] implementation,
+// disable its retries, because rerunning a script charges again.
 type Limiter struct {
 	// NoEncoding has no effect.
 	NoEncoding hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
@@ -97,20 +97,19 @@ type Limiter struct {
 	failedCharges atomic.Uint64
 }
 
-// New returns a limiter that enforces limit for every key and keeps its state in the Redis of c. c
-// may be a [redis.Client], a [redis.ClusterClient] or a [redis.Ring]. New does not connect to
-// Redis, and Close does not close c.
+// New returns a limiter that enforces limit per key and stores its state through c, which may be a
+// [redis.Client], a [redis.ClusterClient] or a [redis.Ring]. New does not connect to Redis, and
+// Close does not close c.
 //
 // New returns the same errors as [ratelimit.New]. It also returns an error that wraps
-// [ratelimit.ErrInvalidLimit] if the burst takes more than 71 years to fill, or if the time for
-// one event, as a reduced fraction of microseconds, has a denominator above 2^51.
+// [ratelimit.ErrInvalidLimit] if the burst takes more than 71 years to refill, or if the interval
+// between events, as a reduced fraction of microseconds, has a denominator above 2^51.
 func New(c redis.Scripter, limit ratelimit.Limit, opts ...Option) (*Limiter, error) {
 	return NewMulti(c, []ratelimit.Limit{limit}, opts...)
 }
 
-// NewMulti returns a limiter that enforces all limits, 1 to 16, for every key. Events pass only if
-// they pass all limits; otherwise none of them is charged. One trip decides on all limits. Apart
-// from that, NewMulti is like New.
+// NewMulti is like [New], but enforces 1 to 16 limits per key in a single round trip. Events are
+// allowed only if every limit allows them; otherwise no limit is charged.
 func NewMulti(c redis.Scripter, limits []ratelimit.Limit, opts ...Option) (*Limiter, error) {
 	return connect(c, limits, nil, opts)
 }
@@ -181,15 +180,15 @@ func (l *Limiter) check(ctx context.Context) error {
 	return l.link.check(ctx)
 }
 
-// Decide reports whether n events of key may pass now, and charges them if so. Either all of them
-// pass or none. n may be 0, which always passes and charges nothing. A negative n and an n above
-// the burst are always refused, with a RetryAfter of [ratelimit.InfDuration].
+// Decide reports whether n events are allowed for key now, and consumes them if so. It allows all n
+// or none. An n of 0 is always allowed and consumes nothing. An n that is negative or above the
+// burst is always rejected, with a RetryAfter of [ratelimit.InfDuration].
 //
-// The error wraps [ErrUnavailable] if Redis did not answer within WithTimeout, if it answered
-// with an error, or if the circuit breaker is open. The result is then the decision of the
-// failure policy, which refuses by default. With WithFailOpen or WithFallback, and if n is 0, the
-// error also wraps [ratelimit.ErrDegraded]. If ctx ends first, the error is its cause, and the events
-// may have been charged or not. After Close the error is [ErrClosed].
+// If Redis times out or returns an error, or the circuit breaker is open, the error wraps
+// [ErrUnavailable] and the result comes from the failure policy, which rejects by default. The
+// error also wraps [ratelimit.ErrDegraded] if [WithFailOpen] or [WithFallback] is set, or if n is
+// 0. If ctx is done first, Decide returns its cause, and the events may or may not have been
+// charged. After Close, Decide returns [ErrClosed].
 func (l *Limiter) Decide(ctx context.Context, key string, n int64) (ratelimit.Result, error) {
 	c, r, err := l.decideLocally(ctx, key, n)
 	if c == nil {
@@ -266,7 +265,7 @@ func (l *Limiter) policy(rules *rules, h uint64, n int64, err error) (ratelimit.
 	return r, l.config.report(err, r.Allowed)
 }
 
-// Limits returns the limits with explicit bursts, in the order of [ratelimit.Result.Index]. A
+// Limits returns the limits with their bursts filled in, indexed by [ratelimit.Result.Index]. A
 // zero Limiter has none.
 func (l *Limiter) Limits() []ratelimit.Limit {
 	r := l.rules.Load()
@@ -276,17 +275,17 @@ func (l *Limiter) Limits() []ratelimit.Limit {
 	return slices.Clone(r.limits)
 }
 
-// SetLimit changes the limits of all keys, 1 to 16, while the limiter is in use. It does not reset
-// their usage. If a limit becomes larger, a key has the whole new limit left, minus the events that
-// it has used. If it becomes smaller, the key keeps what it had left, up to the new burst. A limit
-// with a new period begins with as many used events as the old limit that has the most. Unlike
-// [Plans], a Limiter goes by what was used, because servers with the old and the new limits decide
-// on the same key in turns.
+// SetLimit replaces the limits for all keys without resetting their usage. It takes 1 to 16 limits
+// and may be called while the limiter is in use. If they are invalid, it changes nothing and
+// returns the same error as [NewMulti].
 //
-// Call SetLimit on every server that shares the keys, or restart the servers with the new limits one
-// after another. Until all have them, each server applies its own limits to the events of all
-// servers. If the limits are invalid, SetLimit changes nothing and returns the same error as
-// NewMulti.
+// When a limit is raised, a key's remaining events are the new limit minus what it has used. When a
+// limit is lowered, the key keeps its remaining events, up to the new burst. A limit with a new
+// period starts from the highest usage among the old limits. Unlike [Plans], a Limiter carries over
+// usage, because servers with the old and new limits may update the same key alternately.
+//
+// Call SetLimit on every server that shares the keys, or do a rolling restart with the new limits.
+// During the rollout, each server applies its own limits to the combined usage.
 func (l *Limiter) SetLimit(limits ...ratelimit.Limit) error {
 	_ = l.check(context.Background()) // panics for a zero Limiter
 	r, err := l.newRules(limits)
@@ -325,12 +324,13 @@ func (l *Limiter) rulesOf(ctx context.Context, key string) (*rules, error) {
 	return nil, ratelimit.ErrNoPlan
 }
 
-// Algorithm returns the algorithm of WithAlgorithm, which is ratelimit.TokenBucket for a zero Limiter.
+// Algorithm returns the algorithm set by [WithAlgorithm], or [ratelimit.TokenBucket] for a zero
+// Limiter.
 func (l *Limiter) Algorithm() ratelimit.Algorithm { return l.config.algorithm }
 
-// Reset restores the whole limit of key and drops its lease on this server. Other servers still
-// spend what they have leased, and notice the reset within a second. Reset returns the same
-// errors as Decide, whatever the failure policy is.
+// Reset restores key's full limit and drops this server's lease on it. Other servers see the reset
+// within a second, and can still spend their leases. Reset returns the same errors as Decide,
+// regardless of the failure policy.
 func (l *Limiter) Reset(ctx context.Context, key string) error {
 	if err := l.check(ctx); err != nil {
 		return err
@@ -352,20 +352,20 @@ func (l *Limiter) Reset(ctx context.Context, key string) error {
 	return err
 }
 
-// Stats counts what a Limiter, Plans, Quotas or Slots has done.
+// Stats holds statistics for a [Limiter], [Plans], [Quotas] or [Slots].
 type Stats struct {
-	Trips       uint64 // trips to Redis
-	Commands    uint64 // commands sent, usually one for each key of a trip
-	Leased      uint64 // decisions that used leased events
-	DenialsHere uint64 // refusals that needed no trip
-	Failures    uint64 // trips without an answer
-	Down        bool   // whether the circuit breaker of any node is open
+	Trips       uint64 // round trips to Redis
+	Commands    uint64 // commands sent, usually one per key per round trip
+	Leased      uint64 // decisions served from a lease
+	DenialsHere uint64 // rejections made locally, without a round trip
+	Failures    uint64 // failed round trips
+	Down        bool   // whether any node's circuit breaker is open
 
-	FailedCharges uint64 // calls of Charge that Redis has not confirmed
+	FailedCharges uint64 // Charge calls that Redis did not acknowledge
 }
 
-// Stats returns what the limiter has done since New. It is safe for concurrent use and takes a
-// few locks for a moment. A zero Limiter has done nothing.
+// Stats returns cumulative statistics, which are all zero for a zero Limiter. It is safe for
+// concurrent use and briefly takes a few locks.
 func (l *Limiter) Stats() Stats {
 	if l.store == nil {
 		return Stats{}
@@ -381,9 +381,9 @@ func (l *Limiter) Stats() Stats {
 	return s
 }
 
-// Close waits for trips in progress, at most for the time of WithTimeout, and prevents new ones.
-// Decide then returns [ErrClosed], and leases are lost. Close does not close the client and
-// always returns nil. You may call it again, and also for a zero Limiter.
+// Close stops new round trips and waits for those in flight, up to the [WithTimeout] duration.
+// Leases are discarded, and later calls to Decide return [ErrClosed]. Close does not close the
+// Redis client and always returns nil. It is safe to call more than once, or on a zero Limiter.
 func (l *Limiter) Close() error {
 	if l.store != nil {
 		l.close()

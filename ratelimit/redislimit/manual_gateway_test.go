@@ -41,7 +41,7 @@ func runGateway(listener net.Listener, client *redis.Client, accounts map[string
 	return serve(listener, accounts, limit.Handler(handler))
 }
 
-type account struct{ Key, Org string } // ids, not secrets, because Redis stores them
+type account struct{ Key, Org string } // IDs, not secrets, because they are stored in Redis
 
 type accountKey struct{}
 
@@ -68,7 +68,7 @@ func serve(listener net.Listener, accounts map[string]account, next http.Handler
 
 func peekBody(r *http.Request) []byte {
 	body, _ := io.ReadAll(r.Body)
-	r.Body = io.NopCloser(io.MultiReader(bytes.NewReader(body), r.Body)) // repeats an error too
+	r.Body = io.NopCloser(io.MultiReader(bytes.NewReader(body), r.Body)) // a read error is returned again
 	return body
 }
 
@@ -88,12 +88,12 @@ func bothTokens(r *http.Request) int64 { return promptTokens(r) + outputTokens(r
 
 type upstream struct {
 	URL, Secret string
-	Client      *http.Client // with a Timeout, because a handler that hangs keeps its slot
+	Client      *http.Client // set a Timeout, because a hung handler keeps its slot
 }
 
 func (u upstream) relay(report func(context.Context, usage)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		report(r.Context(), usage{}) // an upstream that fails costs nothing
+		report(r.Context(), usage{}) // charge nothing if the upstream fails
 		body, err := io.ReadAll(r.Body)
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusBadRequest)
@@ -122,15 +122,15 @@ func (u upstream) relay(report func(context.Context, usage)) http.HandlerFunc {
 			if streams {
 				chunk, err = answer.ReadBytes('\n')
 			} else {
-				chunk, err = answer.ReadBytes(0) // all of it, because JSON has no byte 0
+				chunk, err = answer.ReadBytes(0) // reads to EOF, because JSON contains no NUL bytes
 			}
 			used.add(chunk)
-			report(r.Context(), used) // local; the middleware settles when the handler returns
+			report(r.Context(), used) // no I/O; settled when the handler returns
 			w.Write(chunk)
 			http.NewResponseController(w).Flush()
 		}
 		if err != io.EOF {
-			panic(http.ErrAbortHandler) // or the client would take a part for the whole answer
+			panic(http.ErrAbortHandler) // so the client can tell that the response is truncated
 		}
 	}
 }
@@ -150,7 +150,7 @@ type usage struct {
 	Out int64 `json:"completion_tokens"`
 }
 
-// add estimates the tokens of a chunk, or replaces all estimates if it has the model's figures.
+// add adds an estimate for chunk, or replaces the totals if chunk carries the model's own counts.
 func (u *usage) add(chunk []byte) {
 	var c struct {
 		Choices []struct{ Delta struct{ Content string } }
@@ -160,7 +160,7 @@ func (u *usage) add(chunk []byte) {
 	for _, choice := range c.Choices {
 		u.Out += max(1, int64(len(choice.Delta.Content)/4))
 	}
-	if c.Usage != nil && c.Usage.In > 0 { // figures with other names must not make the answer free
+	if c.Usage != nil && c.Usage.In > 0 { // unrecognized field names must not zero the cost
 		*u = *c.Usage
 	}
 }

@@ -10,36 +10,35 @@ import (
 	"github.com/distkit/distkit/internal/options"
 )
 
-// Option configures a Limiter, Plans, Quotas or Slots. An option applies to all four, unless its comment
-// names some of them. The constructors return an error for options that do not apply to them, or that
-// contradict each other.
+// Option configures a [Limiter], [Plans], [Quotas] or [Slots]. Options apply to all four types
+// unless noted otherwise. Constructors return an error for inapplicable or conflicting options.
 type Option func(*config)
 
-// WithPrefix sets the beginning of all key names in Redis. Limiters with the same prefix share
-// their keys, so give each limit its own. In a cluster, a prefix with a hash tag, such as {api}:,
-// puts all keys on one node. The default is "ratelimit:".
+// WithPrefix sets the prefix for Redis keys. The default is "ratelimit:". Limiters with the same
+// prefix share state, so use a different prefix for each limit. In a cluster, a prefix with a hash
+// tag, such as "{api}:", puts all keys on one node.
 func WithPrefix(p string) Option {
 	return func(c *config) { c.prefix = p }
 }
 
-// WithAlgorithm (Limiter) counts in windows: ratelimit.FixedWindow
-// or ratelimit.SlidingWindow. By the clock of Redis, windows begin at whole periods since
-// the Unix epoch. Do not use the same prefix as a limiter with token buckets. The default
-// is ratelimit.TokenBucket.
+// WithAlgorithm selects [ratelimit.FixedWindow] or [ratelimit.SlidingWindow] instead of the
+// default, [ratelimit.TokenBucket]. Windows are aligned to the Unix epoch on the Redis server's
+// clock. Do not share a prefix between window and token bucket limiters. The option applies only to
+// [Limiter].
 func WithAlgorithm(a ratelimit.Algorithm) Option {
 	return func(c *config) { c.algorithm = a }
 }
 
-// WithLease (Limiter, Plans) takes up to n events of a busy key in advance, and spends them in memory
-// without a trip to Redis. n must be at least 1 and at most the smallest burst. Events that are not spent
-// after ttl, which is at least 1 ms, expire. A lease takes as many events as were requested
-// within the last ttl, so few of them expire. By default Redis decides each request.
+// WithLease reserves up to n events at a time for a hot key and spends them in memory, saving round
+// trips. n must be between 1 and the smallest burst. Unspent events expire after ttl, which must be
+// at least 1 ms. To limit waste, each lease is sized to the demand during the last ttl. Leasing is
+// off by default and applies only to [Limiter] and [Plans].
 //
-// Events that one server has leased are refused by the others until the lease expires. With s
-// servers, the lower of these bounds holds in any span of time W:
+// Events leased by one server are unavailable to the others until the lease expires. With s
+// servers, the number of events allowed in any interval W is at most the smaller of:
 //
-//	rate*W + burst + s*n     because servers may hold n events each at the beginning
-//	rate*(W + ttl) + burst   because leased events were charged at most ttl earlier
+//	rate*W + burst + s*n     each server may hold n events when the interval starts
+//	rate*(W + ttl) + burst   leased events were charged at most ttl earlier
 func WithLease(n int64, ttl time.Duration) Option {
 	return func(c *config) {
 		c.leaseSize = n
@@ -48,21 +47,24 @@ func WithLease(n int64, ttl time.Duration) Option {
 	}
 }
 
-// WithFailOpen lets all events pass while Redis does not answer. It excludes WithFallback. By default none
-// pass.
+// WithFailOpen allows all events while Redis is unavailable. By default they are rejected. It
+// cannot be combined with [WithFallback].
 func WithFailOpen() Option {
 	return func(c *config) { c.given.Note(optFailOpen) }
 }
 
-// WithFallback limits each key in memory while Redis does not answer, with a share of its limit.
-// The share must be above 0 and at most 1. With N servers, a share of 1/N keeps their sum within
-// the limit. Bursts are shared too, but are at least 1. A key starts with its share of what Redis
-// last reported to this server, rounded up to a whole event. If its limits change meanwhile, it
-// keeps what it had left. The fallback takes about 100 bytes for each active key. Refunds go back to
-// it; see [Limiter.Refund]. It excludes WithFailOpen. By default no events pass.
+// WithFallback enforces a share of each key's limit in memory while Redis is unavailable, instead
+// of rejecting all events. share must be greater than 0 and at most 1. With N servers, a share of
+// 1/N keeps the total within the limit. Bursts are scaled too, to a minimum of 1. WithFallback
+// cannot be combined with [WithFailOpen].
 //
-// A cost above the share of the burst passes when that share is full, and overdraws it. So each server
-// may exceed its share by one such cost. A window cannot be overdrawn, and refuses it until Redis is back.
+// A key starts with its share of the remaining events that Redis last reported to this server,
+// rounded up. If its limits change during the outage, it keeps its remaining events. The fallback
+// uses about 100 bytes per active key and supports refunds; see [Limiter.Refund].
+//
+// A cost above the scaled burst is allowed when the bucket is full, and overdraws it, so each
+// server can exceed its share by one such cost. Windows cannot be overdrawn, and reject such costs
+// until Redis recovers.
 func WithFallback(share float64) Option {
 	return func(c *config) {
 		c.share = share
@@ -70,11 +72,11 @@ func WithFallback(share float64) Option {
 	}
 }
 
-// WithErrorHandler passes the errors of Redis to f. Decide then returns a nil error and the
-// decision of WithFailOpen or WithFallback, one of which is required. Use it for a middleware
-// that refuses requests after every error. f is called for every decision
-// while Redis is down, by many goroutines at once, so it must be fast. By default Decide returns
-// the error together with the decision.
+// WithErrorHandler sends Redis errors to f, so that Decide returns the failure policy's decision
+// with a nil error. By default Decide returns both. Use it with middleware that treats any error as
+// a rejection. It requires [WithFailOpen] or [WithFallback].
+//
+// During an outage f is called concurrently, once per decision, so it must be fast.
 func WithErrorHandler(f func(error)) Option {
 	return func(c *config) {
 		c.handler = f
@@ -82,16 +84,17 @@ func WithErrorHandler(f func(error)) Option {
 	}
 }
 
-// WithTimeout sets the longest time that a decision takes, at least 1 ms. It holds whatever the
-// timeouts of the client are, and includes the time in which a call waits for others. The default
-// is 500 ms.
+// WithTimeout sets the maximum duration of a decision, including time spent queued behind other
+// calls. It applies regardless of the Redis client's own timeouts. d must be at least 1 ms. The
+// default is 500 ms.
 func WithTimeout(d time.Duration) Option {
 	return func(c *config) { c.timeout = d }
 }
 
-// WithSlotTTL (Slots) sets the time after which the slots of a killed process are free, from 100 ms to 24
-// hours. It does not limit how long a slot is held. A process that is paused or
-// cut off for two thirds of this time may lose its slots until it renews them. The default is 30 seconds.
+// WithSlotTTL sets how long the slots of a crashed process stay in use, from 100 ms to 24 hours.
+// The default is 30 seconds. It does not limit how long a live process can hold a slot, but a
+// process that is paused or partitioned for two-thirds of the TTL may lose its slots until it
+// renews them. The option applies only to [Slots].
 func WithSlotTTL(d time.Duration) Option {
 	return func(c *config) {
 		c.slotTTL = d
@@ -99,16 +102,15 @@ func WithSlotTTL(d time.Duration) Option {
 	}
 }
 
-// WithoutDenyCache makes Redis decide every request. By default a refusal is remembered for
-// as long as the key certainly stays refused, at most for a second, and further refusals
-// need no trip in that time. So a reset by another server takes effect after up to a
-// second.
+// WithoutDenyCache disables local caching of rejections. By default a rejection is cached for as
+// long as it is certain to hold, up to one second. That saves round trips, but a Reset on another
+// server can take up to a second to have an effect.
 func WithoutDenyCache() Option {
 	return func(c *config) { c.given.Note(optNoCache) }
 }
 
-// WithoutBatching makes a separate trip for every request. By default, requests that arrive while
-// two trips are in progress are sent together on the next one.
+// WithoutBatching sends each request in its own round trip. By default, requests that arrive while
+// two round trips are in flight are batched into the next one.
 func WithoutBatching() Option {
 	return func(c *config) { c.given.Note(optNoBatching) }
 }

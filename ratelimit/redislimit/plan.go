@@ -11,8 +11,8 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// Plan is the limit of a customer, or several limits that apply at once. Make each plan once, and
-// not for every request.
+// Plan is a set of limits that apply together to a customer. Create each plan once and reuse it
+// across requests.
 type Plan struct {
 	NoEncoding hidden // makes encoders return an error instead of {}
 
@@ -29,7 +29,7 @@ func NewPlan(limits ...ratelimit.Limit) (*Plan, error) {
 	return &Plan{rules: r}, nil
 }
 
-// Limits returns the limits with explicit bursts, in the order of [ratelimit.Result.Index].
+// Limits returns the limits with their bursts filled in, indexed by [ratelimit.Result.Index].
 func (p *Plan) Limits() []ratelimit.Limit {
 	if p == nil || p.rules == nil {
 		return nil
@@ -37,13 +37,13 @@ func (p *Plan) Limits() []ratelimit.Limit {
 	return slices.Clone(p.rules.limits)
 }
 
-// Plans enforces for each key the limits of its own plan, across all servers that share a
-// Redis and a prefix. It is a [ratelimit.Decider] with the options and the behavior of a
-// [Limiter]. It also understands the keys that a Limiter with the same prefix has written,
-// and the other way round. A zero Plans returns [ratelimit.ErrNoPlan] for every key.
+// Plans limits each key according to its [Plan], across all servers that use the same Redis and
+// prefix. It implements [ratelimit.Decider] with the same options and behavior as a [Limiter], and
+// the two types can read each other's Redis keys. A zero Plans returns [ratelimit.ErrNoPlan] for
+// every key.
 //
-// The plan of a key may change at any time, with the same result as in [ratelimit.Plans]. So a change
-// does not reset the usage, and a change to a smaller plan and back loses nothing.
+// A key's plan may change at any time. As with [ratelimit.Plans], a change does not reset usage,
+// and a key does not lose its remaining events by switching to a smaller plan and back.
 type Plans struct {
 	// NoEncoding has no effect.
 	NoEncoding hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
@@ -64,10 +64,9 @@ var (
 	_ ratelimit.Acquirer       = (*Slots)(nil)
 )
 
-// NewPlans returns a limiter that gets the plan of a key from the given function at every
-// decision. The function returns nil for a key without a plan. It runs on the caller's
-// goroutine, many times at once and without a lock. It must be fast, so look the plan up in
-// memory.
+// NewPlans returns a limiter that calls the given function on every decision to look up the key's
+// plan. The function returns nil if the key has none. It is called concurrently, on the callers'
+// goroutines, with no locks held. It must be fast, so keep plans in memory.
 func NewPlans(c redis.Scripter, of func(key string) *Plan, opts ...Option) (*Plans, error) {
 	if of == nil {
 		return nil, errors.New("redislimit: function of NewPlans is nil, want one that returns the plan of a key")
@@ -90,8 +89,8 @@ var noPlans = &Limiter{plan: func(string) *Plan { return nil }}
 // get returns the limiter that does the work of p.
 func (p *Plans) get() *Limiter { return cmp.Or(p.limiter, noPlans) }
 
-// Decide reports whether n events of key may pass now, and charges them if so; see
-// [Limiter.Decide]. For a key without a plan, the error is [ratelimit.ErrNoPlan].
+// Decide reports whether n events are allowed for key now, and consumes them if so; see
+// [Limiter.Decide]. It returns [ratelimit.ErrNoPlan] if key has no plan.
 func (p *Plans) Decide(ctx context.Context, key string, n int64) (ratelimit.Result, error) {
 	return p.get().Decide(ctx, key, n)
 }
@@ -101,33 +100,32 @@ func (p *Plans) DecideBatch(ctx context.Context, reqs []Request) ([]ratelimit.Re
 	return p.get().DecideBatch(ctx, reqs)
 }
 
-// TakeUpTo charges as many of n events as may pass now and returns their number; see
-// [Limiter.TakeUpTo].
+// TakeUpTo consumes up to n events and returns the number granted; see [Limiter.TakeUpTo].
 func (p *Plans) TakeUpTo(ctx context.Context, key string, n int64) (granted int64, r ratelimit.Result, err error) {
 	return p.get().TakeUpTo(ctx, key, n)
 }
 
-// LimitsOf returns the limits of the plan of key. A key without a plan has none.
+// LimitsOf returns the limits in key's plan, or none if key has no plan.
 func (p *Plans) LimitsOf(key string) []ratelimit.Limit {
 	return p.get().plan(key).Limits()
 }
 
-// Refund gives back n events that Decide charged to key; see [Limiter.Refund].
+// Refund returns n events that Decide charged to key; see [Limiter.Refund].
 func (p *Plans) Refund(ctx context.Context, key string, n int64) error {
 	return p.get().Refund(ctx, key, n)
 }
 
-// Reset restores the whole limit of key; see [Limiter.Reset].
+// Reset restores key's full limit; see [Limiter.Reset].
 func (p *Plans) Reset(ctx context.Context, key string) error {
 	return p.get().Reset(ctx, key)
 }
 
-// Stats returns what the limiter has done since NewPlans. A zero Plans has done nothing.
+// Stats returns cumulative statistics, which are all zero for a zero Plans.
 func (p *Plans) Stats() Stats {
 	return p.get().Stats()
 }
 
-// Close waits for trips in progress and prevents new ones; see [Limiter.Close].
+// Close stops new round trips and waits for those in flight; see [Limiter.Close].
 func (p *Plans) Close() error {
 	return p.get().Close()
 }

@@ -14,22 +14,23 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// Quotas enforces a calendar quota for each key, across all servers that share a Redis and a prefix. It
-// gives the same answers as [ratelimit.Quotas], and has the timeout, the batches, the deny cache and the
-// failure policies of a [Limiter]. A call takes one round trip.
+// Quotas enforces per-key calendar quotas across all servers that use the same Redis and prefix. It
+// makes the same decisions as [ratelimit.Quotas], with the timeout, batching, deny cache and
+// failure policies of a [Limiter]. Each call takes one round trip.
 //
-// The clock of Redis decides when a period ends, so servers whose clocks differ agree. If the clock of
-// this server is wrong by more than a period, its first call takes a second trip.
+// Periods follow the Redis server's clock, so servers agree despite clock skew. If the local clock
+// is off by more than a period, the first call takes an extra round trip.
 //
-// Redis is no ledger. A failover loses the last charges, a Redis without persistence loses all of them
-// in a restart, and it never learns what passed while it was down. Bill from your own records.
+// Do not use these counts for billing. A failover loses recent charges, a restart without
+// persistence loses all of them, and usage during an outage is never recorded in Redis.
 //
-// With WithFallback, a key has its share of what Redis last reported as left, or of its amount if this
-// server has not seen it in this period. That takes 50 to 85 bytes for each key. A refusal of the
-// fallback has a RetryAfter of a few seconds, because the quota itself may not be used up.
+// With [WithFallback], a key gets its share of the remaining quota that Redis last reported, or of
+// the full quota if this server has not seen the key in the current period. The fallback uses 50 to
+// 85 bytes per key. Its rejections have a RetryAfter of a few seconds, because the real quota may
+// not be exhausted.
 //
-// A Quotas is safe for concurrent use and must not be copied. Make it with NewQuotas. A zero Quotas
-// returns [ratelimit.ErrNoPlan] for every key.
+// A Quotas is safe for concurrent use and must not be copied. Create one with [NewQuotas]; the zero
+// value returns [ratelimit.ErrNoPlan] for every key.
 type Quotas struct {
 	keyspace `yaml:"-"`
 
@@ -49,9 +50,10 @@ type quotaDenial struct {
 	asked, end int64 // when the trip began, and the earliest time at which the period ends
 }
 
-// NewQuotas returns a limiter that gets the quota of a key from the given function at every call; see
-// [ratelimit.NewQuotas]. It does not connect to Redis. WithAlgorithm and WithLease do not apply. A Quotas
-// may have the same prefix as a Limiter or a Slots, but not as another quota.
+// NewQuotas returns a limiter that calls the given function on every operation to look up the key's
+// quota; see [ratelimit.NewQuotas]. It does not connect to Redis. [WithAlgorithm] and [WithLease]
+// do not apply. A Quotas can share a prefix with a Limiter or a Slots, but not with a different
+// quota.
 func NewQuotas(c redis.Scripter, of func(key string) ratelimit.Quota, opts ...Option) (*Quotas, error) {
 	if of == nil {
 		return nil, errors.New("redislimit: function of NewQuotas is nil, want one that returns the quota of a key")
@@ -101,8 +103,8 @@ func (q *Quotas) accountOf(ctx context.Context, key string) (account, error) {
 	return a, q.store.check(ctx)
 }
 
-// Decide reports whether n events of key may pass now, and charges them if so; see
-// [ratelimit.Quotas.Decide]. It also returns the errors of [Limiter.Decide].
+// Decide reports whether n events are allowed for key now, and consumes them if so; see
+// [ratelimit.Quotas.Decide]. It can also return the same errors as [Limiter.Decide].
 func (q *Quotas) Decide(ctx context.Context, key string, n int64) (ratelimit.Result, error) {
 	a, err := q.accountOf(ctx, key)
 	if err != nil {
@@ -155,7 +157,7 @@ func (q *Quotas) refuseLocally(a account, n, now int64) (r ratelimit.Result, ok 
 	return ratelimit.Result(figures), true
 }
 
-// Charge charges n events of key that have already happened; see [Limiter.Charge].
+// Charge records n events that have already happened; see [Limiter.Charge].
 func (q *Quotas) Charge(ctx context.Context, key string, n int64) error {
 	ctx = context.WithoutCancel(ctx)
 	a, err := q.accountOf(ctx, key)
@@ -183,13 +185,13 @@ func (q *Quotas) Charge(ctx context.Context, key string, n int64) error {
 	return q.store.config.report(err, q.fallback != nil)
 }
 
-// Refund gives back n events of the present period; see [Limiter.Refund].
+// Refund returns n events to the current period; see [Limiter.Refund].
 func (q *Quotas) Refund(ctx context.Context, key string, n int64) error {
 	return q.RefundCharge(ctx, key, n, time.Time{})
 }
 
-// RefundCharge is Refund for events that were charged at the given time. If their period has ended, it
-// gives back nothing. The store is told the age of the charge, so its clock need not agree with this one.
+// RefundCharge is like Refund for events charged at the given time, but does nothing if their
+// period has ended. It sends Redis the age of the charge, so clock skew does not matter.
 func (q *Quotas) RefundCharge(ctx context.Context, key string, n int64, charged time.Time) error {
 	a, err := q.accountOf(ctx, key)
 	if err != nil || n <= 0 {
@@ -221,8 +223,8 @@ func (q *Quotas) RefundCharge(ctx context.Context, key string, n int64, charged 
 	return err
 }
 
-// Reset restores the whole amount of key; see [ratelimit.Quotas.Reset]. Other servers notice that within a
-// second. Reset returns the errors of [Limiter.Reset].
+// Reset restores key's full quota; see [ratelimit.Quotas.Reset]. Other servers see the reset within
+// a second. Reset returns the same errors as [Limiter.Reset].
 func (q *Quotas) Reset(ctx context.Context, key string) error {
 	if q.store == nil {
 		return ratelimit.ErrNoPlan
@@ -359,7 +361,7 @@ func (q *Quotas) updateFallback(a account, f func(used int64, start, end time.Ti
 	q.fallback.Update(a.hash, now, start, end, func(used int64) int64 { return f(used, start, end) })
 }
 
-// Stats returns what the limiter has done since NewQuotas. A zero Quotas has done nothing.
+// Stats returns cumulative statistics, which are all zero for a zero Quotas.
 func (q *Quotas) Stats() Stats {
 	if q.store == nil {
 		return Stats{}
@@ -372,7 +374,7 @@ func (q *Quotas) Stats() Stats {
 	return s
 }
 
-// Close waits for trips in progress and prevents new ones; see [Limiter.Close].
+// Close stops new round trips and waits for those in flight; see [Limiter.Close].
 func (q *Quotas) Close() error {
 	if q.store != nil {
 		q.store.close()

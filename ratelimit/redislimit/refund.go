@@ -7,25 +7,26 @@ import (
 	"github.com/distkit/distkit/ratelimit/internal/gate"
 )
 
-// Refund gives back n events that Decide charged to key, for example because the request failed.
-// It does not check them, so give back only what was charged, and only once. A server that
-// refused the key a moment ago may refuse it for another second. With windows, use RefundCharge if
-// the events may be of an earlier window.
+// Refund returns n events that Decide charged to key, for example after a failed request. Refunds
+// are not verified, so refund only what was charged, and only once. A server that recently rejected
+// key may keep rejecting it for up to a second. With a window algorithm, use [Limiter.RefundCharge]
+// if the charge may belong to an earlier window.
 //
-// Events that WithFallback or WithFailOpen has let pass go back to that policy, without a trip and
-// without an error, also if Redis is back. httplimit.Refund and grpclimit.Refund know who has charged
-// their request. Other callers, and a limiter with WithErrorHandler, give back the latest charges of
-// the key on this server first.
+// Events allowed by [WithFallback] or [WithFailOpen] are refunded locally, with no round trip or
+// error, even after Redis has recovered. httplimit.Refund and grpclimit.Refund track whether Redis
+// or the failure policy charged a request. For other callers, or with [WithErrorHandler], this
+// server's most recent charges for key are refunded first.
 //
-// For events that Redis has charged, Refund returns the same errors as Decide, whatever the failure
-// policy is. After an error they may have been given back or not. Unlike Charge, Refund fails if ctx has
-// ended, so pass [context.WithoutCancel] to refund a request that was canceled or has timed out.
+// For events charged in Redis, Refund returns the same errors as Decide, regardless of the failure
+// policy. After an error, the refund may or may not have been applied. Unlike Charge, Refund fails
+// if ctx is done, so use [context.WithoutCancel] to refund a request that was canceled or timed
+// out.
 func (l *Limiter) Refund(ctx context.Context, key string, n int64) error {
 	return l.RefundCharge(ctx, key, n, time.Time{})
 }
 
-// RefundCharge is Refund for events that were charged at the given time. A window that has ended gives
-// back nothing. The store is told the age of the charge, so its clock need not agree with this one.
+// RefundCharge is like Refund for events charged at the given time, but refunds nothing for a
+// window that has ended. It sends Redis the age of the charge, so clock skew does not matter.
 func (l *Limiter) RefundCharge(ctx context.Context, key string, n int64, charged time.Time) error {
 	r, err := l.rulesOf(ctx, key)
 	if err != nil || n <= 0 || len(r.rates) == 0 {

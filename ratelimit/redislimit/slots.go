@@ -13,35 +13,34 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// Slots limits the requests, streams or jobs that each key has in progress, across all servers that
-// share a Redis and a prefix. It is a [ratelimit.Acquirer] that gives the same answers as
-// [ratelimit.Slots], and has the timeout, the batches and the failure policies of a [Limiter]. Acquire
-// and release take one round trip each. A key whose slots are all held by this process is refused
-// without one.
+// Slots limits the number of in-flight requests, streams or jobs per key, across all servers that
+// use the same Redis and prefix. It implements [ratelimit.Acquirer] and makes the same decisions as
+// [ratelimit.Slots], with the timeout, batching and failure policies of a [Limiter]. Acquiring and
+// releasing take one round trip each. If this process already holds all of a key's slots, Acquire
+// rejects it without a round trip.
 //
-// Each slot expires after the time of [WithSlotTTL], and the process renews it three times in that span
-// for as long as it is held. So the slots of a killed process are free after at most the TTL. A
-// renewal takes one trip to each node for every thousand keys, on a goroutine that runs only while
-// there is something to do.
+// Slots expire after the [WithSlotTTL] duration, so those of a crashed process are freed within one
+// TTL. A background goroutine, which runs only when needed, renews held slots three times per TTL.
+// A renewal takes one round trip per node per 1,000 keys.
 //
-// # A limit, and not a lock
+// A Slots is safe for concurrent use and must not be copied. Create one with [NewSlots]; Acquire
+// panics on the zero value.
 //
-// Nothing ends work that has begun. A renewal restores a slot that Redis has lost, even if others have
-// taken its place. So a key can have more work in progress than slots:
+// # Not a distributed lock
 //
-//   - after Redis has lost slots, in a failover or a restart, until the next renewal;
-//   - while a process is paused or cut off for longer than two thirds of the TTL;
-//   - while Redis is down, with WithFailOpen or WithFallback.
+// Running work is never interrupted, and a renewal restores a lost slot even if another caller has
+// since taken it. A key can therefore exceed its limit:
 //
-// The excess lasts until that work ends, and no further slot is given out meanwhile. With WithFallback, a
-// server lets a key have its share of the slots, at least one, including those that it held before. It
-// tells Redis about them when that is back.
+//   - after Redis loses slots in a failover or restart, until the next renewal;
+//   - while a process is paused or partitioned for more than two-thirds of the TTL;
+//   - while Redis is unavailable, with [WithFailOpen] or [WithFallback].
 //
-// Work that hangs keeps its slot for ever, so give it a deadline. If the clock of Redis is set back, the
-// slots of a killed process last that much longer.
+// No new slots are granted until the excess work finishes. With WithFallback, each server allows a
+// key its share of the slots (at least one), counting those already held, and registers them with
+// Redis when it recovers.
 //
-// A Slots is safe for concurrent use and must not be copied. Make it with NewSlots. Acquire panics for a
-// zero Slots.
+// Work that hangs holds its slot forever, so give it a deadline. If the Redis server's clock is set
+// back, a crashed process's slots take that much longer to expire.
 type Slots struct {
 	size        func(key string) int // nil in a zero Slots
 	store       *commander
@@ -49,12 +48,12 @@ type Slots struct {
 	denialsHere atomic.Uint64
 }
 
-// NewSlots returns a limiter that gets the number of slots of a key from the given function at every
-// Acquire; see [ratelimit.NewSlots]. It does not connect to Redis. WithAlgorithm and WithLease do not
-// apply. A Slots may have the same prefix as a Limiter or a Quotas.
+// NewSlots returns a limiter that calls size on every Acquire to look up the key's number of slots;
+// see [ratelimit.NewSlots]. It does not connect to Redis. [WithAlgorithm] and [WithLease] do not
+// apply. A Slots can share a prefix with a Limiter or a Quotas.
 //
-// It needs more commands than the other types. The ACL is in
-// https://github.com/distkit/distkit/blob/main/docs/ratelimit/redis.md.
+// Slots uses more Redis commands than the other types. See
+// https://github.com/distkit/distkit/blob/main/docs/ratelimit/redis.md for the ACL.
 func NewSlots(c redis.Scripter, size func(key string) int, opts ...Option) (*Slots, error) {
 	if size == nil {
 		return nil, errors.New("redislimit: function of NewSlots is nil, want one that returns the number of slots of a key")
@@ -66,13 +65,15 @@ func NewSlots(c redis.Scripter, size func(key string) int, opts ...Option) (*Slo
 	return &Slots{size: size, store: store, keeper: newKeeper(store)}, nil
 }
 
-// Acquire takes one slot of key if one is free; see [ratelimit.Acquirer]. It returns the errors of
-// [Limiter.Decide], and one that wraps [ratelimit.ErrInvalidLimit] if the number of slots is negative.
-// ctx bounds only the call, and not the slot. If Redis takes a slot although Acquire has timed out or
-// ctx has ended, that slot is freed again.
+// Acquire takes one of key's slots if any is free; see [ratelimit.Acquirer]. ctx bounds the call,
+// not the lifetime of the slot. A slot that Redis grants after Acquire has timed out or been
+// canceled is released automatically.
 //
-// release returns when Redis has freed the slot, or after the time of WithTimeout. If that fails, it is
-// tried again in the background.
+// release blocks until Redis has freed the slot or the [WithTimeout] duration elapses. A failed
+// release is retried in the background.
+//
+// Acquire returns the same errors as [Limiter.Decide], or an error that wraps
+// [ratelimit.ErrInvalidLimit] if the number of slots is negative.
 func (s *Slots) Acquire(ctx context.Context, key string) (release func(), r ratelimit.Result, err error) {
 	if s.size == nil {
 		panic("redislimit: a zero Slots has no limit; make one with NewSlots")
@@ -149,8 +150,8 @@ func (s *Slots) policy(slot *slot, size int64, err error) (release func(), r rat
 	return func() { s.keeper.release(slot) }, r, config.report(err, r.Allowed)
 }
 
-// InUse returns the number of slots that key has in use on all servers. It takes one round trip, and
-// returns the errors of [Limiter.Reset].
+// InUse returns the number of slots that key holds across all servers. It takes one round trip and
+// returns the same errors as [Limiter.Reset].
 func (s *Slots) InUse(ctx context.Context, key string) (int, error) {
 	if s.store == nil {
 		return 0, nil
@@ -169,8 +170,7 @@ func (s *Slots) InUse(ctx context.Context, key string) (int, error) {
 	return int(used), nil
 }
 
-// Stats returns what the limiter has done since NewSlots, including renewals. A zero Slots has done
-// nothing.
+// Stats returns cumulative statistics, including renewals. They are all zero for a zero Slots.
 func (s *Slots) Stats() Stats {
 	if s.store == nil {
 		return Stats{}
@@ -180,10 +180,10 @@ func (s *Slots) Stats() Stats {
 	return stats
 }
 
-// Close frees the slots that this process still holds, so close the client only afterwards. Acquire then
-// returns [ErrClosed], and release has no effect. If Redis does not answer, Close returns that error
-// after up to three times the time of WithTimeout, and the slots expire. You may call it again, and also
-// for a zero Slots.
+// Close releases the slots this process still holds, so call it before closing the Redis client.
+// After Close, Acquire returns [ErrClosed] and release functions do nothing. If Redis does not
+// respond, Close returns an error within three times the [WithTimeout] duration, and the slots are
+// left to expire. It is safe to call Close more than once, or on a zero Slots.
 func (s *Slots) Close() error {
 	if s.store == nil {
 		return nil

@@ -6,11 +6,10 @@ import (
 	"github.com/distkit/distkit/ratelimit"
 )
 
-// TakeUpTo charges as many of n events as may pass now and returns their number, like
-// [ratelimit.Limiter.TakeUpTo]. n may be above the burst. The result is allowed if at least one
-// event passed or n is 0. Otherwise RetryAfter is the time until one event would pass. TakeUpTo
-// returns the same errors as Decide, with the decision of the failure policy. It does not use
-// leased events.
+// TakeUpTo consumes as many events as are available, up to n, and returns the number granted, like
+// [ratelimit.Limiter.TakeUpTo]. n may exceed the burst. The result is allowed if at least one event
+// was granted or n is 0; otherwise RetryAfter is the time until one is available. Errors and the
+// failure policy work as in Decide. TakeUpTo does not use leased events.
 func (l *Limiter) TakeUpTo(ctx context.Context, key string, n int64) (granted int64, r ratelimit.Result, err error) {
 	if n <= 0 {
 		r, err = l.Decide(ctx, key, n)

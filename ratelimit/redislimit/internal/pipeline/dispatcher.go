@@ -1,8 +1,8 @@
-// Package pipeline sends requests to the nodes of a store, within a timeout. Requests that arrive
-// together share a round trip, and each node has its own circuit breaker. The package knows nothing
-// about rate limits or Redis: a [Trip] makes the commands and reads the replies.
+// Package pipeline batches concurrent requests to a store into shared round trips, with a timeout
+// and a per-node circuit breaker. It is independent of Redis and rate limiting: a [Trip] builds the
+// commands and parses the replies.
 //
-// Besides dispatcher_test.go, these files of package redislimit test this package: batch_test.go,
+// In addition to dispatcher_test.go, it is covered by these redislimit tests: batch_test.go,
 // cluster_test.go, connect_test.go, isolation_test.go, outage_test.go and timeout_test.go.
 package pipeline
 
