@@ -1,15 +1,15 @@
-// Command gateway is a reverse proxy that limits the requests of each client, account and
-// endpoint. The limits are in a file of rules, which it reads again after a change. It
-// checks the health of its backends and uses those that are up.
+// Command gateway is a reverse proxy with per-client, per-account and per-endpoint rate limits. It
+// reloads its rules file when the file changes, and routes only to backends that pass health
+// checks.
 //
-// Without flags it starts backends and clients of its own. Look at who gets status 429, and
-// at where requests go when a backend fails.
+// Without flags, it runs a demo with built-in backends and clients that shows which requests get
+// 429 and where traffic goes when a backend fails.
 //
 //	go run ./examples/gateway
 //	go run ./examples/gateway -backend http://localhost:9001 -backend http://localhost:9002,weight=2 -balance weighted -rules rules.json
 //
-// internal/gateway/rule.go describes the file of rules, with an example.
-// examples/gateway/redis has the same gateway with limits that several processes share.
+// See internal/gateway/rule.go for the rules file format, and examples/gateway/redis for a version
+// that shares its limits across processes.
 package main
 
 import (

@@ -10,9 +10,9 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// customers counts the distinct customers of the last hour on all instances, with HyperLogLog. Each
-// instance stores its sketch in Redis and merges those of the others. Merging is idempotent, so
-// nobody counts twice, and the next exchange repairs whatever Redis has lost.
+// customers uses HyperLogLog to count distinct customers in the last hour across all instances.
+// Each instance stores its sketch in Redis and merges the others'. Merging is idempotent, so no
+// customer is counted twice, and the next exchange restores anything Redis has lost.
 type customers struct {
 	mu     sync.Mutex
 	window *hll.Window
@@ -53,9 +53,8 @@ func (c *customers) estimate() uint64 {
 	return c.window.Estimate()
 }
 
-// exchange merges the sketches of all instances, and stores the result under the name of this one. It
-// deletes the sketches whose customers have all left the window, or those of instances that are gone
-// would stay for ever.
+// exchange merges every instance's sketch and stores the result under this instance's name. It
+// deletes fully expired sketches so that those of terminated instances do not accumulate.
 func (c *customers) exchange(ctx context.Context, client *redis.Client, instance string) error {
 	stored, err := client.HGetAll(ctx, "customers").Result()
 	if err != nil {
@@ -73,8 +72,8 @@ func (c *customers) exchange(ctx context.Context, client *redis.Client, instance
 	return client.HSet(ctx, "customers", instance, merged).Err()
 }
 
-// merge adds the stored sketches to the own one, and encodes it. It also returns the names of the
-// sketches that are empty by now.
+// merge merges the stored sketches into the local one and serializes it. It also returns the names
+// of the sketches that are now empty.
 func (c *customers) merge(stored map[string]string) (merged []byte, empty []string, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

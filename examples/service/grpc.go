@@ -36,7 +36,7 @@ func (s *service) grpcServer() (*grpc.Server, error) {
 
 	server := grpc.NewServer(append(strangers.ServerOptions(), customers.ServerOptions()...)...)
 	server.RegisterService(&pricesDesc, s)
-	s.health = health.NewServer() // grpclimit lets its calls pass
+	s.health = health.NewServer() // grpclimit exempts health checks
 	healthpb.RegisterHealthServer(server, s.health)
 	return server, customers.Check(server)
 }
@@ -57,7 +57,7 @@ func (s *service) Get(ctx context.Context, product *wrapperspb.StringValue) (*wr
 	case errors.Is(err, lru.ErrNotFound):
 		return nil, status.Error(codes.NotFound, "no such product")
 	case err != nil:
-		// The call failed through no fault of the customer, who does not pay for it.
+		// Refund the call, because it failed through no fault of the customer.
 		if err := grpclimit.Refund(ctx); err != nil {
 			slog.Warn("no refund", "error", err)
 		}

@@ -14,7 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 
-// httpServer limits strangers by their address, and then customers by their plan.
+// httpServer limits invalid API keys by IP address, and then customers by plan.
 func (s *service) httpServer() (*http.Server, error) {
 	strangers, err := httplimit.New(s.strangers,
 		httplimit.WithKey(httplimit.KeyByIP(s.config.proxies...)),
@@ -25,7 +25,7 @@ func (s *service) httpServer() (*http.Server, error) {
 	}
 	customers, err := httplimit.New(s.limiter,
 		httplimit.WithKey(httplimit.KeyByHeader("API-Key")),
-		httplimit.WithKeyStatus(http.StatusUnauthorized), // a key without a plan is nobody's
+		httplimit.WithKeyStatus(http.StatusUnauthorized), // a key without a plan is invalid
 		httplimit.WithErrorHandler(notDecided),
 		httplimit.WithObserver(func(_ *http.Request, r ratelimit.Result, err error) { s.metrics.decided("http", r, err) }))
 	if err != nil {
@@ -41,15 +41,15 @@ func (s *service) httpServer() (*http.Server, error) {
 	mux.Handle("GET /prices/{product}", limited(s.getPrice))
 	mux.Handle("PUT /prices/{product}", limited(s.putPrice))
 	mux.Handle("GET /ticker/{product}", strangers.Handler(tickers.Handler(http.HandlerFunc(s.getTicker))))
-	// The probe depends on neither Redis nor the database, because a restart would not mend them.
+	// The probe checks neither Redis nor the database, because a restart would not fix them.
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "ok\n") })
 	mux.Handle("GET /metrics", promhttp.HandlerFor(s.metrics.registry, promhttp.HandlerOpts{}))
-	// ReadTimeout also ends idle connections. It must be longer than clients and load balancers keep
-	// them (90 s in net/http), or they now and then send a request into one that is just closing.
+	// ReadTimeout also closes idle connections. It must exceed the idle timeout of clients and load
+	// balancers (90 s in net/http), or they will occasionally send on a closing connection.
 	return &http.Server{Handler: mux, ReadTimeout: 2 * time.Minute, WriteTimeout: time.Minute}, nil
 }
 
-// notDecided answers a request that the limit for customers could not count.
+// notDecided writes the response when the customer limiter could not make a decision.
 func notDecided(w http.ResponseWriter, _ *http.Request, status int, _ error) {
 	if status == http.StatusUnauthorized {
 		w.Header().Set("WWW-Authenticate", `API-Key realm="prices"`)
@@ -68,7 +68,7 @@ func (s *service) getPrice(w http.ResponseWriter, r *http.Request) {
 	io.WriteString(w, price)
 }
 
-// noPrice answers a request for a price that the cache could not get.
+// noPrice writes the response when the cache could not load a price.
 func noPrice(w http.ResponseWriter, r *http.Request, err error) {
 	if errors.Is(err, lru.ErrNotFound) {
 		http.NotFound(w, r)
@@ -88,13 +88,14 @@ func (s *service) putPrice(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "want a price of at most 64 bytes", http.StatusBadRequest)
 		return
 	}
-	// Set writes to the database, and then all instances drop their copy.
+	// Set writes to the database, then invalidates the other instances' copies.
 	if err := s.prices.Set(r.Context(), r.PathValue("product"), string(price)); err != nil {
 		unavailable(w, r)
 	}
 }
 
-// unavailable answers a request that failed through no fault of the customer, who does not pay for it.
+// unavailable refunds a request that failed through no fault of the customer, and responds with
+// 503.
 func unavailable(w http.ResponseWriter, r *http.Request) {
 	if err := httplimit.Refund(r.Context()); err != nil {
 		slog.Warn("no refund", "error", err)

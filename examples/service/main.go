@@ -1,11 +1,11 @@
-// Service is an API over HTTP and gRPC with a limit for each customer in Redis, a coherent cache in
-// front of its database, a count of distinct customers, and metrics for Prometheus.
+// Service is an HTTP and gRPC API with per-customer rate limits in Redis, a coherent cache in front
+// of its database, a distinct-customer count and Prometheus metrics.
 //
 //	GOWORK=off go -C examples/service run .
 //
-// runs three instances, sends traffic, stops Redis and the database for a while, and prints what
-// happened. Copy service.go, http.go, grpc.go, ticker.go, customers.go, metrics.go and alerts.yml. The
-// other files are the demonstration.
+// The demo starts three instances, sends them traffic, takes Redis and then the database offline,
+// and prints the results. The files to copy are service.go, http.go, grpc.go, ticker.go,
+// customers.go, metrics.go and alerts.yml; the rest drive the demo.
 package main
 
 import (

@@ -51,8 +51,8 @@ func newMetrics(s *service) *metrics {
 	return &metrics{registry, decisions}
 }
 
-// decided is the observer of httplimit and grpclimit. The customer is no label, because each label
-// value makes a time series.
+// decided is the httplimit and grpclimit observer. It has no customer label, to keep cardinality
+// low.
 func (m *metrics) decided(protocol string, r ratelimit.Result, err error) {
 	outcome := "refused"
 	if r.Allowed {
@@ -62,7 +62,7 @@ func (m *metrics) decided(protocol string, r ratelimit.Result, err error) {
 	by := "redis"
 	if errors.Is(err, ratelimit.ErrDegraded) {
 		by = "fallback"
-	} else if err != nil { // no key, no plan, or a request that has ended
+	} else if err != nil { // no key, no plan, or a canceled request
 		outcome = "error"
 		by = "nobody"
 	}

@@ -20,22 +20,22 @@ import (
 
 // config is what an instance would read from its flags.
 type config struct {
-	name      string        // differs from the names of the other instances
+	name      string        // unique per instance
 	instances int           // number of instances that share the limits
-	redis     string        // address of Redis
-	timeout   time.Duration // limit for a call to Redis
+	redis     string        // Redis address
+	timeout   time.Duration // Redis call timeout
 	db        lru.Store[string, string]
-	plans     map[string]string // the name of a plan for each API key
-	proxies   []netip.Prefix    // load balancers, whose X-Forwarded-For is believed
+	plans     map[string]string // plan name by API key
+	proxies   []netip.Prefix    // load balancers whose X-Forwarded-For is trusted
 }
 
-// service is one instance of an API that reads and writes the prices of products.
+// service is one instance of an API that reads and writes product prices.
 type service struct {
 	config    config
 	redis     *redis.Client
 	limiter   *redislimit.Plans // for customers, by API key
 	tickers   tickerLimits
-	strangers *ratelimit.Keyed // for requests with a wrong API key, by address
+	strangers *ratelimit.Keyed // for requests with an invalid API key, by IP address
 	prices    *redislru.Cache[string, string]
 	customers *customers
 	metrics   *metrics
@@ -44,7 +44,7 @@ type service struct {
 	health    *health.Server
 }
 
-// newService needs no answer from Redis, so an instance can start during an outage.
+// newService does not wait for Redis, so an instance can start during an outage.
 func newService(c config) (s *service, err error) {
 	s = &service{config: c}
 	s.redis = redis.NewClient(&redis.Options{Addr: c.redis, ContextTimeoutEnabled: true, DialerRetries: 1, DialTimeout: time.Second, DisableIdentity: true})
@@ -71,7 +71,7 @@ func newService(c config) (s *service, err error) {
 		return nil, err
 	}
 
-	// Strangers are counted in memory, so that a flood of them does not reach Redis.
+	// Unauthenticated requests are counted in memory so that a flood does not reach Redis.
 	s.strangers, err = ratelimit.NewKeyed(ratelimit.PerHour(10), ratelimit.WithMaxKeys(100_000), ratelimit.WithStats())
 	if err != nil {
 		return nil, err
@@ -99,9 +99,9 @@ func newService(c config) (s *service, err error) {
 	return s, nil
 }
 
-// strangerCost returns what a request with apiKey costs in the limit for strangers. A customer pays
-// nothing, and so passes even if a stranger has the same address. Therefore the limit does not stop
-// guessing: API keys must be long and random.
+// strangerCost returns a request's cost against the limit for invalid API keys. Valid keys cost
+// nothing, so customers are unaffected by a bad client at the same address. This means the limit
+// does not prevent key guessing: API keys must be long and random.
 func (s *service) strangerCost(apiKey string) int64 {
 	if _, ok := s.config.plans[apiKey]; ok {
 		return 0
@@ -109,8 +109,8 @@ func (s *service) strangerCost(apiKey string) int64 {
 	return 1
 }
 
-// serve answers requests. It returns nil after close has been called, or the error of the first server
-// that fails. The caller must then call close, which stops the other one.
+// serve runs both servers. It returns nil after close is called. If a server fails, serve returns
+// its error, and the caller must call close to stop the other one.
 func (s *service) serve(web, rpc net.Listener) error {
 	ended := make(chan error, 2)
 	go func() { ended <- s.http.Serve(web) }()
@@ -122,14 +122,15 @@ func (s *service) serve(web, rpc net.Listener) error {
 	return err
 }
 
-// close refuses new requests, finishes those in progress, and sends the invalidations that are still
-// waiting. When ctx ends, it cuts off what is left.
+// close stops accepting requests, drains those in flight and flushes pending invalidations. It
+// aborts any remaining work when ctx is done.
 func (s *service) close(ctx context.Context) error {
 	s.customers.stop()
 	grpcErr := make(chan error, 1)
 	go func() { grpcErr <- s.closeGRPC(ctx) }()
 	serversErr := errors.Join(s.closeHTTP(ctx), <-grpcErr)
-	// Closing the client ends the limiters' round trips, for which their Close would wait.
+	// Closing the client aborts the limiters' round trips, which their Close would otherwise wait
+	// for.
 	return errors.Join(serversErr, s.tickers.freeSlots(ctx), s.prices.Close(ctx), s.redis.Close(),
 		s.limiter.Close(), s.tickers.minute.Close(), s.tickers.month.Close())
 }
@@ -142,7 +143,7 @@ func (s *service) closeHTTP(ctx context.Context) error {
 }
 
 func (s *service) closeGRPC(ctx context.Context) error {
-	s.health.Shutdown() // tells the load balancers that watch it
+	s.health.Shutdown() // notifies watching load balancers
 	stopped := make(chan struct{})
 	go func() {
 		s.grpc.GracefulStop()
@@ -152,7 +153,7 @@ func (s *service) closeGRPC(ctx context.Context) error {
 	case <-stopped:
 		return nil
 	case <-ctx.Done():
-		go s.grpc.Stop() // it may wait for GracefulStop, and so for a handler that hangs
+		go s.grpc.Stop() // can block behind GracefulStop if a handler hangs
 		return fmt.Errorf("gRPC calls were cut off: %w", ctx.Err())
 	}
 }

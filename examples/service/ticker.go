@@ -14,11 +14,11 @@ import (
 	"github.com/distkit/distkit/ratelimit/redislimit"
 )
 
-// tickerLimits are the limits of the streaming endpoint, whose customers pay for each line.
+// tickerLimits holds the limits for the streaming endpoint, which is metered per line.
 type tickerLimits struct {
-	streams *redislimit.Slots   // tickers that are open
-	minute  *redislimit.Limiter // lines in a minute
-	month   *redislimit.Quotas  // lines in a calendar month
+	streams *redislimit.Slots   // open tickers
+	minute  *redislimit.Limiter // lines per minute
+	month   *redislimit.Quotas  // lines per calendar month
 }
 
 func (s *service) newTickerLimits() (l tickerLimits, err error) {
@@ -42,8 +42,8 @@ func (s *service) newTickerLimits() (l tickerLimits, err error) {
 	return l, err
 }
 
-// limitTickers returns the middleware of the streaming endpoint. A ticker also counts as one request of
-// the customer's plan.
+// limitTickers returns the streaming endpoint's middleware. A ticker also counts as one request
+// against the customer's plan.
 func (s *service) limitTickers() (*httplimit.Middleware, error) {
 	estimate := func(*http.Request) int64 { return 10 }
 	return httplimit.New(s.limiter,
@@ -53,7 +53,7 @@ func (s *service) limitTickers() (*httplimit.Middleware, error) {
 		httplimit.WithSlots(s.tickers.streams),
 		httplimit.WithMeter(estimate, s.tickers.minute, s.tickers.month),
 		httplimit.WithObserver(func(_ *http.Request, r ratelimit.Result, err error) {
-			if errors.Is(err, ratelimit.ErrUnsettled) { // comes after the handler, and is no decision
+			if errors.Is(err, ratelimit.ErrUnsettled) { // reported after the handler; not a decision
 				slog.Warn("a ticker was not settled in Redis", "error", err)
 				return
 			}
@@ -61,11 +61,11 @@ func (s *service) limitTickers() (*httplimit.Middleware, error) {
 		}))
 }
 
-// getTicker streams the price of a product, as many times as the parameter lines says or until the client
-// hangs up.
+// getTicker streams a product's price until it has sent the requested number of lines or the client
+// disconnects.
 func (s *service) getTicker(w http.ResponseWriter, r *http.Request) {
 	s.customers.add(r.Header.Get("API-Key"))
-	httplimit.SetCost(r.Context(), 0) // or a request that gets no line would pay the estimate
+	httplimit.SetCost(r.Context(), 0) // otherwise an empty response is charged the estimate
 	lines, err := strconv.ParseInt(r.FormValue("lines"), 10, 64)
 	if err != nil || lines < 1 {
 		http.Error(w, "want a positive number of lines", http.StatusBadRequest)
@@ -87,7 +87,7 @@ func (s *service) getTicker(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		fmt.Fprintln(w, price)
-		httplimit.SetCost(ctx, sent) // before the flush, so that a client gains nothing by hanging up
+		httplimit.SetCost(ctx, sent) // before the flush, so disconnecting does not avoid the charge
 		if http.NewResponseController(w).Flush() != nil {
 			return
 		}
@@ -99,8 +99,8 @@ func (s *service) getTicker(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// freeSlots frees the slots of tickers that were cut off, which would otherwise stay in use for 30 seconds.
-// It needs the client of Redis.
+// freeSlots releases the slots of aborted tickers, which would otherwise stay in use for 30
+// seconds. The Redis client must still be open.
 func (l tickerLimits) freeSlots(ctx context.Context) error {
 	closed := make(chan error, 1)
 	go func() { closed <- l.streams.Close() }()

@@ -1,17 +1,17 @@
-// Command redis is the gateway of examples/gateway with limits in Redis, which any number of
-// gateways share. It is in a module of its own, because the root module does not require a
-// client for Redis.
+// Command redis is examples/gateway with its limits stored in Redis, where any number of gateways
+// can share them. It is a separate module so that the root module does not depend on a Redis
+// client.
 //
-// Without flags it starts three processes of itself and an imitation of Redis. Look at how many
-// requests of one client pass without Redis, and with it.
+// Without flags, it starts three gateway processes and an embedded Redis, and shows how many of one
+// client's requests are allowed with and without Redis.
 //
 //	go run ./examples/gateway/redis
 //	go run ./examples/gateway/redis -redis localhost:6379 -backend http://localhost:9001
 //
-// The address is host:port, a list of them separated by commas for a cluster, or a URL such
-// as redis://user:password@host:6379/0. While Redis does not answer, limited requests get
-// status 503. With -fallback 0.25, each of four gateways applies a quarter of the limits
-// instead. A rule with "open": true lets requests pass.
+// The -redis flag takes host:port, a comma-separated list of cluster nodes, or a URL such as
+// redis://user:password@host:6379/0. While Redis is unavailable, requests that match a rule get
+// 503. With -fallback 0.25, each of four gateways enforces 25% of the limits locally instead. A
+// rule with "open": true fails open.
 package main
 
 import (

@@ -1,3 +1,3 @@
-// Package encoders tests the types of the library with real JSON, YAML, TOML and MessagePack packages.
-// It is in this module because the library must not depend on them.
+// Package encoders tests the library's types against real JSON, YAML, TOML and MessagePack
+// encoders. It lives in this module to keep those dependencies out of the library.
 package encoders

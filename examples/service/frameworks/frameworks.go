@@ -1,6 +1,6 @@
-// Package frameworks puts httplimit in front of gin, echo, chi and fiber. The manual shows this code
-// (https://github.com/distkit/distkit/blob/main/docs/ratelimit/http.md), and the tests run it on real
-// servers.
+// Package frameworks integrates httplimit with gin, echo, chi and fiber. The code is tested against
+// real servers and described in
+// https://github.com/distkit/distkit/blob/main/docs/ratelimit/http.md.
 package frameworks
 
 import (
@@ -56,7 +56,7 @@ func Fiber(app fiber.Router, limit *httplimit.Middleware) {
 	})
 }
 
-// fiberWriter is an http.ResponseWriter that writes to the response of fiber.
+// fiberWriter adapts a fiber response to http.ResponseWriter.
 type fiberWriter struct {
 	fiber.Ctx
 	header http.Header

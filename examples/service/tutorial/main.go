@@ -1,6 +1,6 @@
-// Tutorial demonstrates a step of docs/tutorial.md, for readers who would rather watch than type. It starts
-// instances of a small service in one process, with an embedded Redis, sends them requests, and prints what
-// has happened.
+// Tutorial runs one step of docs/tutorial.md, for readers who would rather watch than type. It
+// starts the service instances and an embedded Redis in one process, sends requests and prints the
+// results.
 package main
 
 import (

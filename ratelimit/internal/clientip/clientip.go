@@ -1,8 +1,8 @@
-// Package clientip turns the address of a client into a key, so that httplimit and grpclimit give
-// a client the same one.
+// Package clientip derives a rate limit key from a client's IP address, so that httplimit and
+// grpclimit use the same key for the same client.
 //
-// The published module grpclimit imports this package, and a program may combine any release of it
-// with a later release of the library. So the exported names here must stay compatible.
+// Its exported API must stay backward compatible, because any grpclimit release can be built
+// against a later release of the root module.
 package clientip
 
 import (

@@ -1,9 +1,9 @@
-// Package fallback decides in memory for package redislimit, while its store is down. A key keeps its
-// usage when its limits change, as in ratelimit.Plans. fallback_test.go of redislimit tests it too.
+// Package fallback implements the in-memory limiter that redislimit uses while Redis is
+// unavailable. As in ratelimit.Plans, a key keeps its usage when its limits change. More tests are
+// in redislimit/fallback_test.go.
 //
-// The published module redislimit imports this package, and a program may combine any release of it
-// with a later release of the library. So the exported names here must stay compatible, and must not
-// expose the types of rule and keytable.
+// Its exported API must stay backward compatible and must not expose rule or keytable types,
+// because any redislimit release can be built against a later release of the root module.
 package fallback
 
 import (

@@ -1,10 +1,10 @@
-// Package gate is what httplimit and grpclimit do around any ratelimit.Decider, whatever the protocol.
-// A [Gate] asks the Decider, lets requests wait in line, and spreads the retries of those that it
-// refuses. A [Charge] gives back what a request took. A [Stack] admits a request by several limiters,
-// and its [Ticket] settles the cost afterwards.
+// Package gate implements the protocol-independent admission control shared by httplimit and
+// grpclimit. A [Gate] calls a ratelimit.Decider, queues waiting requests and staggers the retries
+// of rejected ones. A [Charge] refunds what a request consumed. A [Stack] checks a request against
+// several limiters and returns a [Ticket] that settles the final cost.
 //
-// The published modules grpclimit and redislimit import this package, and a program may combine any
-// release of them with a later release of the library. So the exported names here must stay compatible.
+// Its exported API must stay backward compatible, because any grpclimit or redislimit release can
+// be built against a later release of the root module.
 package gate
 
 import (

@@ -1,26 +1,25 @@
-// Package gateway implements the reverse proxy of examples/gateway. Rules limit the requests
-// (packages ratelimit and httplimit). Health checks find out which backends are up, and a
-// balancer chooses one of them (package ring, if a client or a path must stay on one
-// backend).
+// Package gateway implements the reverse proxy in examples/gateway. It rate-limits requests with
+// ratelimit and httplimit, health-checks the backends, and balances load across the healthy ones,
+// using package ring for client or path affinity.
 //
-// Two programs use the package. examples/gateway needs only distkit. examples/gateway/redis
-// adds a client for Redis, which the root module does not require.
+// Two commands share this package: examples/gateway depends only on distkit, and
+// examples/gateway/redis adds a Redis client, which the root module does not depend on.
 //
-//	gateway.go   creates the parts of the program from the flags
-//	flags.go     the flags
-//	rule.go      the file of rules
-//	key.go       the keys by which requests are counted
-//	limits.go    the current rules, and the counts that survive a change of the rules
-//	router.go    finds the rules for a request
-//	watch.go     reads the file of rules again after a change
-//	backend.go   the backends, and which of them are up
-//	health.go    health checks
-//	balance.go   balancers that take turns, or choose the least busy backend
-//	place.go     balancers that choose by a hash of the client or of the path
-//	proxy.go     forwards requests, and tries another backend if one refuses the connection
-//	problem.go   error responses
-//	serve.go     runs the server until it has stopped gracefully
-//	demo.go      the demonstration, with its own backends and clients
+//	gateway.go       wiring
+//	flags.go         command-line flags
+//	rule.go          rules file format
+//	key.go           rate limit keys
+//	limits.go        active rules, and the counts that survive a reload
+//	router.go        matching requests to rules
+//	watch.go         reloading the rules file
+//	backend.go       backend pool
+//	health.go        health checks
+//	balance.go       round-robin and least-loaded balancers
+//	place.go         balancers that hash the client or the path
+//	proxy.go         forwarding, with failover when a connection is refused
+//	problem.go       error responses
+//	serve.go         serving and graceful shutdown
+//	demo.go          demo with built-in backends and clients
 package gateway
 
 import (

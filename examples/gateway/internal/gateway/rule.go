@@ -15,7 +15,7 @@ import (
 	"github.com/distkit/distkit/ratelimit/httplimit"
 )
 
-// rule is one element of the file of rules, which is a JSON array:
+// rule is one element of the rules file, a JSON array:
 //
 //	[
 //	  {"name": "address", "pattern": "POST /login", "per": "ip",        "limit": "20/m"},
@@ -24,18 +24,18 @@ import (
 //	  {"name": "client",  "pattern": "/",           "per": "ip",        "limit": "50/s;burst=100, 100000/day"}
 //	]
 //
-// If several patterns match a request, only the most specific one applies. All rules with
-// that pattern must allow the request. They are applied in the order of the file.
+// Only the most specific matching pattern applies to a request. The rules with that pattern are
+// checked in file order, and all of them must allow it.
 type rule struct {
 	Name    string `json:"name"`    // used in RateLimit headers, errors and Redis keys; printable ASCII, unique
 	Pattern string `json:"pattern"` // as for httplimit.Rule
-	Per     string `json:"per"`     // the key by which requests are counted, see keyFunc
-	Limit   string `json:"limit"`   // for ratelimit.ParseLimit; several are separated by commas
-	Mode    string `json:"mode"`    // "hard", which is also "", "soft", "shadow" or "delay"
-	Extra   string `json:"extra"`   // for mode soft: requests beyond Limit that pass with a mark
-	Delay   string `json:"delay"`   // for mode delay: the longest wait, for time.ParseDuration
-	AtOnce  int    `json:"at_once"` // largest number of requests of all clients at the same time; more get 503; 0 is no limit
-	Open    bool   `json:"open"`    // lets requests pass while Redis does not answer, unless there is -fallback
+	Per     string `json:"per"`     // rate limit key; see keyFunc
+	Limit   string `json:"limit"`   // comma-separated limits in ratelimit.ParseLimit syntax
+	Mode    string `json:"mode"`    // "hard" (default), "soft", "shadow" or "delay"
+	Extra   string `json:"extra"`   // soft mode: allowance beyond Limit, served but marked
+	Delay   string `json:"delay"`   // delay mode: maximum wait, in time.ParseDuration syntax
+	AtOnce  int    `json:"at_once"` // maximum concurrent requests across all clients (503 beyond it); 0 means no limit
+	Open    bool   `json:"open"`    // fail open while Redis is unavailable, unless -fallback is set
 }
 
 // defaultRules are used without a file.
