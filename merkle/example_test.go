@@ -28,7 +28,7 @@ func ExampleTree() {
 	// Output: false true
 }
 
-// Hand over a range to another owner, without recalculating anything.
+// Transfer a range to a new owner without rehashing its entries.
 func ExampleTree_Cut() {
 	old, _ := merkle.NewTree()
 	for i := range 1000 {
@@ -51,7 +51,7 @@ func ExampleHash() {
 	// Output: e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855 false <nil>
 }
 
-// Find the differences of two replicas. The initiator learns them.
+// Exchange messages directly to compare two replicas. Only the initiator learns the differences.
 func ExampleSession() {
 	a, _ := merkle.NewTree()
 	b, _ := merkle.NewTree()
@@ -82,13 +82,13 @@ func ExampleSession() {
 	// 2 messages
 }
 
-// Two replicas index their rows, and find the row that differs over a connection.
+// Two replicas index their rows and compare them over a connection.
 func ExampleSyncAll() {
 	mine := map[string]string{"apple": "red", "banana": "yellow", "cherry": "red"}
 	theirs := map[string]string{"apple": "red", "banana": "green", "cherry": "red"}
 
 	a, _ := merkle.NewTree()
-	keys := map[uint64]string{} // a difference has the hash of a key
+	keys := map[uint64]string{} // a Diff identifies a row by its key hash
 	for key, value := range mine {
 		a.PutString(key, []byte(value))
 		keys[distkit.HashString(key)] = key
@@ -98,24 +98,24 @@ func ExampleSyncAll() {
 		b.PutString(key, []byte(value))
 	}
 
-	here, there := net.Pipe() // two servers use a network connection
+	client, server := net.Pipe() // stands in for a network connection
 	go func() {
 		responder, _ := b.Respond()
-		_, _ = merkle.SyncAll(there, responder)
+		_, _ = merkle.SyncAll(server, responder)
 	}()
 	initiator, _ := a.Initiate()
-	differences, err := merkle.SyncAll(here, initiator)
+	differences, err := merkle.SyncAll(client, initiator)
 	if err != nil {
 		log.Fatal(err)
 	}
 	for _, d := range differences {
-		fmt.Println(keys[d.Hash], "is", mine[keys[d.Hash]], "here and different there")
+		fmt.Println(keys[d.Hash], "is", mine[keys[d.Hash]], "locally but differs on the peer")
 	}
 	// Output:
-	// banana is yellow here and different there
+	// banana is yellow locally but differs on the peer
 }
 
-// If the versions of rows are numbers that grow, they show which side has to send a row.
+// With increasing version numbers, a Diff shows which side has the newer row.
 func ExampleDiff() {
 	a, _ := merkle.NewTree()
 	b, _ := merkle.NewTree()
@@ -138,7 +138,7 @@ func ExampleDiff() {
 		switch {
 		case !d.HasRemote, d.HasLocal && d.Local > d.Remote:
 			fmt.Println("send", keys[d.Hash])
-		default: // the other side has a newer row, or the only one
+		default: // the local row is stale or missing
 			requested++ // by d.Hash
 		}
 	}
@@ -149,7 +149,7 @@ func ExampleDiff() {
 	// request 2
 }
 
-// Compare only the keys that a node has in common with another one.
+// Compare only the ranges that both nodes replicate.
 func ExampleWithRanges() {
 	nodes, _ := ring.New(ring.Nodes("a", "b", "c", "d"))
 	tree, _ := merkle.NewTree()

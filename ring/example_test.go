@@ -22,7 +22,7 @@ func Example() {
 	fmt.Println("owner: ", owner)
 	fmt.Println("copies:", r.AppendOwnersString(nil, "user:42", 3))
 
-	// Add returns a new ring. Only keys of the new node move.
+	// Add returns a new ring. Keys move only to the new node.
 	next, err := r.Add(ring.Node{ID: "node-5"})
 	if err != nil {
 		log.Fatal(err)
@@ -53,14 +53,14 @@ func ExampleNode() {
 	}
 	for i := range r.Len() {
 		n := r.Node(i)
-		fmt.Printf("%s in %s: %.0f %% of the keys\n", n.ID, n.Zone, 100*r.Share(n.ID, 1))
+		fmt.Printf("%s in %s: %.0f%% of the keys\n", n.ID, n.Zone, 100*r.Share(n.ID, 1))
 	}
 	// Output:
-	// large in eu-2: 75 % of the keys
-	// small in eu-1: 25 % of the keys
+	// large in eu-2: 75% of the keys
+	// small in eu-1: 25% of the keys
 }
 
-// Every zone gets a first copy before any zone gets a second one.
+// Every zone gets one replica before any zone gets a second.
 func ExampleRing_AppendOwners() {
 	r, err := ring.New([]ring.Node{
 		{ID: "a1", Zone: "a"},
@@ -84,8 +84,8 @@ func ExampleRing_AppendOwners() {
 	// cherry [b1 c1 a2 b2]
 }
 
-// Two copies of each key, each in another zone, and the keys that move when a server
-// joins.
+// This example places two replicas of each key in different zones, then lists the keys that move
+// when a server joins.
 func ExampleRing_Add_zones() {
 	before, err := ring.New([]ring.Node{
 		{ID: "server-1", Zone: "north"},
@@ -125,7 +125,7 @@ func ExampleRing_Add_zones() {
 	// copy user:4 to [server-5] and then delete it on [server-3]
 }
 
-// Walk yields the nodes in order of preference. Take the first one that is up.
+// Walk yields nodes in preference order, so a caller can fail over to the first healthy one.
 func ExampleRing_Walk() {
 	r, err := ring.New(ring.Nodes("a", "b", "c", "d", "e"))
 	if err != nil {
@@ -137,16 +137,16 @@ func ExampleRing_Walk() {
 			fmt.Println(n.ID, "is down")
 			continue
 		}
-		fmt.Println(n.ID, "answers")
+		fmt.Println(n.ID, "is up")
 		break
 	}
 	// Output:
 	// e is down
-	// d answers
+	// d is up
 }
 
-// A move plan for two copies. Each node has one token here, so that you can check the
-// plan by hand.
+// This example plans a migration with two replicas per key. Each node has a single token to make
+// the plan easy to follow.
 func ExampleMoves() {
 	at := map[string]uint64{"A": 20, "B": 70, "C": 120, "D": 170, "E": 220}
 	tokens := ring.WithTokens(func(dst []uint64, n ring.Node, _ int) []uint64 {
@@ -173,7 +173,8 @@ func ExampleMoves() {
 	// (70, 120]: [C] receives a copy from [D E], then [E] deletes its own
 }
 
-// Server d is replaced by e, which is twice as large. One copy of all data has 100 GB.
+// This example estimates the data transferred when server d is replaced by e, which has twice the
+// capacity. The data set is 100 GB before replication.
 func ExampleRange_Fraction() {
 	before, err := ring.New(ring.Nodes("a", "b", "c", "d"))
 	if err != nil {
@@ -218,15 +219,15 @@ func ExampleRange() {
 	key := distkit.HashString("user:42")
 	for _, id := range []string{"a", "b"} {
 		for arc := range r.Ranges(id, 1) {
-			fmt.Printf("%s holds (%016x, %016x], the key: %v\n", id, arc.Start, arc.End, arc.Contains(key))
+			fmt.Printf("%s holds (%016x, %016x], contains key: %v\n", id, arc.Start, arc.End, arc.Contains(key))
 		}
 	}
 	// Output:
-	// a holds (434d6d9806cdffff, 37e2cad4e004ffff], the key: true
-	// b holds (37e2cad4e004ffff, 434d6d9806cdffff], the key: false
+	// a holds (434d6d9806cdffff, 37e2cad4e004ffff], contains key: true
+	// b holds (37e2cad4e004ffff, 434d6d9806cdffff], contains key: false
 }
 
-// An encoding of a ring holds the nodes and the options: 28 bytes for each node here.
+// A serialized ring contains its nodes and options, in this case 28 bytes per node.
 func ExampleRing_MarshalBinary() {
 	r, err := ring.New(ring.Nodes("node-1.example.com", "node-2.example.com"))
 	if err != nil {
@@ -244,7 +245,7 @@ func ExampleRing_MarshalBinary() {
 	// Output: 112 bytes, 2 nodes, true
 }
 
-// WithTolerance bounds how far a node's share of the keys is from its fair share.
+// WithTolerance limits how far a node can deviate from its fair share of the keys.
 func ExampleWithTolerance() {
 	var ids []string
 	for i := range 100 {
@@ -266,14 +267,13 @@ func ExampleWithTolerance() {
 	// 0.98 to 1.02 times the fair share
 }
 
-// If untrusted clients choose the keys, use a secret. Otherwise they can send all keys to one
-// node.
+// A secret prevents untrusted clients from choosing keys that all map to one node.
 func ExampleWithSecret() {
 	if err := os.Setenv("RING_SECRET", "8f1c4a0e5b7d2f936ac1e08b54d7f2a9"); err != nil { // for this example
 		log.Fatal(err)
 	}
 
-	// 32 digits from openssl rand -hex 16, the same on all servers
+	// 32 hex digits from openssl rand -hex 16, the same on all servers
 	secret, err := distkit.ParseSecret(os.Getenv("RING_SECRET"))
 	if err != nil {
 		log.Fatal(err)
@@ -283,7 +283,7 @@ func ExampleWithSecret() {
 		log.Fatal(err)
 	}
 
-	// Hash a key once for all structures that have this secret.
+	// Hash a key once for all structures that share this secret.
 	h := secret.HashString("from the internet")
 	byHash, _ := r.OwnerHash(h)
 	byKey, _ := r.OwnerString("from the internet")
@@ -291,7 +291,7 @@ func ExampleWithSecret() {
 	// Output: true
 }
 
-// This ring gives the same owners as Envoy's ring_hash with its default sizes.
+// This ring matches Envoy's ring_hash with the default ring sizes.
 func ExampleWithEnvoyRing() {
 	r, err := ring.New(ring.Nodes("10.0.0.1:80", "10.0.0.2:80"), ring.WithEnvoyRing(1024, 8<<20))
 	if err != nil {
@@ -319,7 +319,7 @@ func ExampleLive() {
 	// Output: server-3
 }
 
-// One hot key spreads over as many nodes as its load needs.
+// Requests for a hot key spill over to as many nodes as needed.
 func ExampleBounded() {
 	r, err := ring.New(ring.Nodes("a", "b", "c", "d"))
 	if err != nil {
@@ -366,14 +366,14 @@ func ExampleLease() {
 	}
 	serve("x")
 	serve("y")
-	fmt.Println("in progress:", balancer.Total())
+	fmt.Println("in flight:", balancer.Total())
 	// Output:
 	// x is served by b
 	// y is served by a
-	// in progress: 0
+	// in flight: 0
 }
 
-// A Rendezvous follows weights exactly and needs no virtual nodes.
+// Rendezvous hashing honors weights exactly, without virtual nodes.
 func ExampleRendezvous() {
 	v, err := ring.NewRendezvous([]ring.Node{{ID: "a"}, {ID: "b", Weight: 2}, {ID: "c", Weight: 7}})
 	if err != nil {
@@ -431,7 +431,7 @@ func ExampleLocator() {
 	// Maglev: [a c]
 }
 
-// When a shard is added behind the last one, keys move only to the new shard.
+// When a shard is appended, keys move only to the new shard.
 func ExampleJumpBack() {
 	for _, key := range []string{"apple", "banana", "cherry"} {
 		h := distkit.HashString(key)
@@ -449,7 +449,7 @@ func ExampleJump() {
 	// Output: 520
 }
 
-// Each tenant gets four of the hundred nodes, and always the same four.
+// Each tenant gets a stable subset of four of the 100 nodes.
 func ExampleRing_Subset() {
 	ids := make([]string, 100)
 	for i := range ids {
@@ -469,8 +469,8 @@ func ExampleRing_Subset() {
 	// Output: 4 nodes, and keys stay on them: true
 }
 
-// A table with eight partitions, each with copies in two of the three zones. When a
-// fourth node joins, it receives its fair share of the sixteen copies: four.
+// This table has eight partitions, each replicated in two of three zones. When a fourth node
+// joins, it receives four of the 16 replicas.
 func ExampleTable() {
 	nodes := []ring.Node{{ID: "a", Zone: "x"}, {ID: "b", Zone: "y"}, {ID: "c", Zone: "z"}}
 	before, err := ring.NewTable(nodes, 2, ring.WithPartitions(8))
@@ -504,7 +504,7 @@ func ExampleTable() {
 	// user:42 is in partition 6, whose owner is b (version 2)
 }
 
-// Which data must be copied when a server leaves?
+// This example lists the partitions to copy when a server leaves.
 func ExampleTable_Rebalance() {
 	nodes := ring.Nodes("a", "b", "c", "d")
 	before, err := ring.NewTable(nodes, 2, ring.WithPartitions(8))
@@ -536,8 +536,8 @@ func ExampleTable_Rebalance() {
 	// copy partition 7 to b from one of [a d]
 }
 
-// One process rebalances the table, stores it and sends it to the others. They decode
-// it and keep the one with the higher version.
+// One process rebalances, persists and distributes the table. The others decode it and keep the
+// highest version.
 func ExampleTable_UnmarshalBinary() {
 	leader, err := ring.NewTable(ring.Nodes("a", "b", "c"), 2)
 	if err != nil {
@@ -561,7 +561,7 @@ func ExampleTable_UnmarshalBinary() {
 	// Output: version 2 with 4 nodes in 16492 bytes
 }
 
-// The keys stay on the servers on which libmemcached has stored them.
+// Keys map to the same servers as in libmemcached.
 func ExampleWithLibmemcached() {
 	r, err := ring.New(ring.Nodes("192.0.2.1:11211", "192.0.2.2:11211", "192.0.2.3:11211"), ring.WithLibmemcached())
 	if err != nil {
@@ -571,7 +571,7 @@ func ExampleWithLibmemcached() {
 	// Output: 192.0.2.3:11211 true
 }
 
-// Every key keeps the owner that it has with groupcache's consistenthash.New(50, nil).
+// This ring reproduces the placement of groupcache's consistenthash.New(50, nil).
 func ExampleWithTokens_groupcache() {
 	servers := []string{"server-1", "server-2", "server-3"}
 	position := func(s string) uint64 { return uint64(crc32.ChecksumIEEE([]byte(s))) << 32 }

@@ -7,7 +7,7 @@ import (
 	"github.com/distkit/distkit/merkle/blob"
 )
 
-// Publish a file by its descriptor, and verify it chunk by chunk.
+// Publish a file's descriptor, then verify the file chunk by chunk.
 func Example() {
 	file := bytes.Repeat([]byte("0123456789abcdef"), 4096)
 	b, err := blob.New()
@@ -20,29 +20,29 @@ func Example() {
 	d := b.Sum()
 	fmt.Println(d.Chunks(), "chunks of", d.ChunkSize, "bytes, root", d.Root.String()[:16])
 
-	v, err := blob.NewVerifier(d) // at the receiver, who trusts d
+	v, err := blob.NewVerifier(d) // on the receiver, which trusts d
 	if err != nil {
 		panic(err)
 	}
 	for _, chunk := range []uint64{2, 0, 3, 1} { // in any order
 		start, end := d.Bounds(chunk)
-		proof, err := b.ProofFor(chunk, v.Known) // at the sender
+		proof, err := b.ProofFor(chunk, v.Known) // on the sender
 		if err != nil {
 			panic(err)
 		}
-		fmt.Println("chunk", chunk, "with", len(proof), "hashes:", v.Verify(chunk, file[start:end], proof))
+		fmt.Println("chunk", chunk, "proof length:", len(proof), "error:", v.Verify(chunk, file[start:end], proof))
 	}
 	fmt.Println("done:", v.Done())
 	// Output:
 	// 4 chunks of 16384 bytes, root a3c2c72ab4cd48c9
-	// chunk 2 with 2 hashes: <nil>
-	// chunk 0 with 1 hashes: <nil>
-	// chunk 3 with 0 hashes: <nil>
-	// chunk 1 with 0 hashes: <nil>
+	// chunk 2 proof length: 2 error: <nil>
+	// chunk 0 proof length: 1 error: <nil>
+	// chunk 3 proof length: 0 error: <nil>
+	// chunk 1 proof length: 0 error: <nil>
 	// done: true
 }
 
-// Calculate the root that a v2 torrent has for a file.
+// Compute a file's BitTorrent v2 pieces root.
 func ExampleBlob_bitTorrent() {
 	b, err := blob.New(blob.WithProfile(blob.BitTorrentV2))
 	if err != nil {
@@ -54,7 +54,7 @@ func ExampleBlob_bitTorrent() {
 	// d7a8fbb307d7809469ca9abcb0082e4f8d5651e46d3cdb762d02d0bf37c9e592
 }
 
-// A false chunk is refused and remains missing.
+// A corrupt chunk is rejected and remains missing.
 func ExampleVerifier() {
 	file := make([]byte, 3000)
 	b, err := blob.New(blob.WithChunkSize(1 << 10))
@@ -66,21 +66,22 @@ func ExampleVerifier() {
 	if err != nil {
 		panic(err)
 	}
-	proof, _ := b.Proof(0, 2) // two chunks at once
-	lie := bytes.Clone(file[:2048])
-	lie[1000] = 1
-	fmt.Println(v.Verify(0, lie, proof))
+	proof, _ := b.Proof(0, 2) // one proof for two chunks
+	corrupt := bytes.Clone(file[:2048])
+	corrupt[1000] = 1
+	fmt.Println(v.Verify(0, corrupt, proof))
 	fmt.Println(v.Verify(0, file[:2048], proof))
 	for first, n := range v.Missing() {
-		fmt.Println("missing:", n, "from chunk", first, "on")
+		fmt.Println("missing:", n, "starting at chunk", first)
 	}
 	// Output:
 	// blob: hashes of chunks 0 to 1 do not match the verified ones above them: merkle: proof does not verify
 	// <nil>
-	// missing: 1 from chunk 2 on
+	// missing: 1 starting at chunk 2
 }
 
-// With the ID from a signed page, you can accept the descriptor from anybody.
+// Given a trusted ID, such as one from a signed page, you can accept the descriptor from any
+// source.
 func ExampleDescriptor() {
 	b, err := blob.New()
 	if err != nil {

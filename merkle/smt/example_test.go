@@ -6,8 +6,7 @@ import (
 	"github.com/distkit/distkit/merkle/smt"
 )
 
-// The owner of a map publishes its root. A reader can then check the value of a key, or
-// that a key is absent.
+// Once a map's root is published, a client can verify a key's value or absence.
 func Example() {
 	var m smt.Map
 	m.Set([]byte("alice"), []byte("100"))
@@ -26,8 +25,8 @@ func Example() {
 	// carol is absent: true
 }
 
-// Use a snapshot to try out changes, and drop it afterwards. The root depends only on
-// the keys and values, not on earlier changes.
+// Use a snapshot for tentative changes. The root depends only on the map's contents, not its
+// history.
 func ExampleMap() {
 	var m smt.Map
 	m.Set([]byte("alice"), []byte("100"))
@@ -38,14 +37,14 @@ func ExampleMap() {
 	fmt.Println(branch.Len(), "keys in the branch,", m.Len(), "in the map")
 
 	branch.Delete([]byte("bob"))
-	fmt.Println("as before:", branch.Root() == before)
+	fmt.Println("same root:", branch.Root() == before)
 	// Output:
 	// 2 keys in the branch, 1 in the map
-	// as before: true
+	// same root: true
 }
 
-// A snapshot keeps a version of the map and takes memory only for what changes later.
-// Diff compares any two versions.
+// A snapshot preserves a version of the map and uses memory only for later changes. Diff compares
+// any two versions.
 func ExampleDiff() {
 	var m smt.Map
 	for i := range 1000 {
@@ -55,11 +54,11 @@ func ExampleDiff() {
 	m.Set([]byte("account 7"), []byte("50"))
 	m.Delete([]byte("account 8"))
 	for _, c := range smt.Diff(monday, &m) {
-		fmt.Println("was there:", !c.A.IsZero(), "is there:", !c.B.IsZero())
+		fmt.Println("in old:", !c.A.IsZero(), "in new:", !c.B.IsZero())
 	}
 	// Output:
-	// was there: true is there: false
-	// was there: true is there: true
+	// in old: true in new: false
+	// in old: true in new: true
 }
 
 // A proof is encoded in a few hundred bytes.
@@ -84,7 +83,7 @@ func ExampleProof() {
 // Keep a map in a database. It reads only the pages that it needs, and writes only those
 // that changed.
 func ExampleStoredMap() {
-	table := map[string][]byte{} // a bucket, a table or a folder
+	table := map[string][]byte{} // a bucket, a table or a directory
 	read := func(page string) ([]byte, error) { return table[page], nil }
 	write := func(page string, data []byte) error {
 		if data == nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/distkit/distkit/merkle/tlog"
 )
 
-// A log publishes its roots. A reader checks that the log contains an entry, and that
-// the log did not change the entries that it had yesterday.
+// An auditor uses published roots to verify that a log contains an entry and that yesterday's
+// entries are unchanged.
 func Example() {
 	var log tlog.Log
 	log.Append([]byte("alice pays bob 5"))
@@ -36,8 +36,7 @@ func Example() {
 	// true
 }
 
-// One proof for many entries is smaller than a proof for each, because these repeat
-// hashes.
+// A batch proof is smaller than separate proofs because it does not repeat shared hashes.
 func ExampleLog_Batch() {
 	var log tlog.Log
 	for i := range 1000 {
@@ -50,10 +49,10 @@ func ExampleLog_Batch() {
 	}
 	proof, _ := log.Batch(1000, indexes...)
 	single, _ := log.Inclusion(10, 1000)
-	fmt.Println(len(proof), "hashes, and four times", len(single), "one by one")
+	fmt.Println(len(proof), "hashes in the batch proof,", len(single), "per individual proof")
 	fmt.Println(tlog.VerifyBatch(log.Root(), 1000, indexes, leaves, proof))
 	// Output:
-	// 17 hashes, and four times 10 one by one
+	// 17 hashes in the batch proof, 10 per individual proof
 	// <nil>
 }
 
@@ -71,7 +70,7 @@ func ExampleView() {
 	// tlog: index is 1, want one of [0, 1): merkle: index or size out of range
 }
 
-// Two workers hash one half of a log each. Merge then gives the root of the whole log.
+// Two workers each hash half of a log, and Merge combines the results.
 func ExampleFrontier() {
 	left, right := tlog.NewFrontier(), tlog.NewFrontierAt(3)
 	for i := range 3 {
@@ -90,16 +89,15 @@ func ExampleFrontier() {
 	// 7 true
 }
 
-// Publish a log as files. The server of the files cannot change an entry unnoticed,
-// because readers check it against the checkpoint. Package golang.org/x/mod/sumdb/note
-// signs the text of the checkpoint.
+// Publish a log as static files. Clients verify entries against the checkpoint, so the file server
+// cannot tamper with them undetected. Sign the checkpoint with golang.org/x/mod/sumdb/note.
 func ExampleAppender() {
-	folder := map[string][]byte{} // a directory, a bucket, or a table
+	files := map[string][]byte{} // a directory, a bucket, or a table
 	write := func(path string, data []byte) error {
-		folder[path] = data
+		files[path] = data
 		return nil
 	}
-	read := func(path string) ([]byte, error) { return folder[path], nil }
+	read := func(path string) ([]byte, error) { return files[path], nil }
 
 	log, err := tlog.OpenAppender(0, tlog.EmptyRoot(), read)
 	if err != nil {
@@ -116,7 +114,7 @@ func ExampleAppender() {
 	head := tlog.Checkpoint{Origin: "example.com/log", Size: log.Size(), Root: log.Root()}
 	text, _ := head.MarshalText()
 	fmt.Print(string(text))
-	for _, path := range slices.Sorted(maps.Keys(folder)) {
+	for _, path := range slices.Sorted(maps.Keys(files)) {
 		fmt.Println(path)
 	}
 	// Output:
@@ -130,17 +128,16 @@ func ExampleAppender() {
 	// tile/entries/001.p/44
 }
 
-// A reader checks each file against the checkpoint, so it does not have to trust the
-// server of the files.
+// A client verifies each file against the checkpoint, so it need not trust the file server.
 func ExampleTiles() {
-	folder := map[string][]byte{}
-	read := func(path string) ([]byte, error) { return folder[path], nil }
+	files := map[string][]byte{}
+	read := func(path string) ([]byte, error) { return files[path], nil }
 	log, _ := tlog.OpenAppender(0, tlog.EmptyRoot(), read)
 	for i := range 300 {
 		log.Append(fmt.Appendf(nil, "entry %d", i))
 	}
 	log.Flush(func(path string, data []byte) error {
-		folder[path] = data
+		files[path] = data
 		return nil
 	})
 
@@ -151,7 +148,7 @@ func ExampleTiles() {
 	entry, err := tiles.Entry(290)
 	fmt.Printf("%s %v\n", entry, err)
 
-	folder["tile/entries/001.p/44"][10] ^= 1 // somebody changes a bit
+	files["tile/entries/001.p/44"][10] ^= 1 // flip a bit
 	_, err = tiles.Entry(290)
 	fmt.Println(err)
 	// Output:
@@ -159,15 +156,15 @@ func ExampleTiles() {
 	// tlog: entry 256 does not have the hash that the log has for it: merkle: proof does not verify
 }
 
-// A monitor reads the entries that are new since the last checkpoint, and checks that
-// the old ones are still there.
+// A monitor reads the entries added since its last checkpoint and verifies that the earlier ones
+// are unchanged.
 func ExampleTiles_RootAt() {
-	folder := map[string][]byte{}
+	files := map[string][]byte{}
 	write := func(path string, data []byte) error {
-		folder[path] = data
+		files[path] = data
 		return nil
 	}
-	read := func(path string) ([]byte, error) { return folder[path], nil }
+	read := func(path string) ([]byte, error) { return files[path], nil }
 	log, _ := tlog.OpenAppender(0, tlog.EmptyRoot(), read)
 	log.Append([]byte("alice pays bob 5"))
 	log.Flush(write)
@@ -190,8 +187,7 @@ func ExampleTiles_RootAt() {
 	// new: bob pays carol 3 <nil>
 }
 
-// To continue a log that somebody else published, you need only the roots of a few
-// subtrees.
+// A few subtree roots are enough to resume a log published by someone else.
 func ExampleResumeFrontier() {
 	var log tlog.Log
 	for i := range 1000 {
@@ -200,17 +196,17 @@ func ExampleResumeFrontier() {
 	published := log.Frontier().Hashes()
 
 	f, err := tlog.ResumeFrontier(0, 1000, published)
-	fmt.Println(len(published), "hashes, the root of the log:", err == nil && f.Root() == log.Root())
+	fmt.Println(len(published), "hashes, roots match:", err == nil && f.Root() == log.Root())
 
 	log.Append([]byte("one more"))
 	f.Append(tlog.LeafHash([]byte("one more")))
-	fmt.Println("they go on alike:", f.Root() == log.Root())
+	fmt.Println("roots match after Append:", f.Root() == log.Root())
 	// Output:
-	// 6 hashes, the root of the log: true
-	// they go on alike: true
+	// 6 hashes, roots match: true
+	// roots match after Append: true
 }
 
-// The text of a checkpoint is what a log signs.
+// A log signs the text form of its checkpoint.
 func ExampleCheckpoint() {
 	var log tlog.Log
 	log.Append([]byte("alice pays bob 5"))
