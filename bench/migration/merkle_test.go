@@ -20,7 +20,7 @@ import (
 	sumdb "golang.org/x/mod/sumdb/tlog"
 )
 
-// storedHashes is the storage of a log of sumdb.
+// storedHashes is the storage for a sumdb log.
 type storedHashes []sumdb.Hash
 
 func (s storedHashes) ReadHashes(indexes []int64) (hashes []sumdb.Hash, _ error) {
@@ -131,5 +131,5 @@ func TestMerkle(t *testing.T) {
 			go func() { _, _ = merkle.SyncAll(there, must(b.Respond())) }()
 			assert.Len(t, must(merkle.SyncAll(here, must(a.Initiate()))), 1)
 		},
-	}.run(t, "merkle.md", "Coming from another library")
+	}.run(t, "merkle.md", "Migrating from other libraries")
 }

@@ -18,7 +18,7 @@ import (
 
 var servers = []string{"server-1", "server-2", "server-3", "server-4", "server-5"}
 
-// agreeing returns for how many of 10,000 keys two functions name the same owner.
+// agreeing counts how many of 10,000 keys get the same owner from a and b.
 func agreeing(a, b func(key string) string) (n int) {
 	for i := range 10_000 {
 		key := fmt.Sprint("key-", i)
@@ -29,7 +29,7 @@ func agreeing(a, b func(key string) string) (n int) {
 	return n
 }
 
-// groupcacheRing is the recipe of the manual.
+// groupcacheRing is the recipe from the manual.
 func groupcacheRing(servers []string) (owner func(key string) string) {
 	position := func(s string) uint64 { return uint64(crc32.ChecksumIEEE([]byte(s))) << 32 }
 	tokens := func(dst []uint64, n ring.Node, count int) []uint64 {
@@ -154,5 +154,5 @@ func TestRings(t *testing.T) {
 			}
 			assert.Greater(t, largest, float64(slices.Max(counts)))
 		},
-	}.run(t, "ring.md", "Coming from another library")
+	}.run(t, "ring.md", "Migrating from other libraries")
 }

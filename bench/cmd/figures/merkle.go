@@ -13,10 +13,10 @@ const (
 )
 
 // merkleFigure draws how many bytes a session sends in both directions, against the
-// number of different entries. For comparison it draws the cost of sending all entries,
+// number of differing entries. For comparison it draws the cost of sending all entries,
 // and of sending only the different ones.
 func merkleFigure() (string, error) {
-	lines := []plot.Series{{Name: "all entries"}, {Name: "Session"}, {Name: "the different entries"}}
+	lines := []plot.Series{{Name: "all entries"}, {Name: "Session"}, {Name: "differences only"}}
 	for _, d := range []int{1, 3, 10, 30, 100, 300, 1000, 3000, 10_000, 30_000, 100_000} {
 		sent, err := sessionBytes(d)
 		if err != nil {
@@ -26,9 +26,9 @@ func merkleFigure() (string, error) {
 			lines[i].X, lines[i].Y = append(lines[i].X, float64(d)), append(lines[i].Y, float64(bytes)/1000)
 		}
 	}
-	x := plot.Axis{Label: "different entries", Min: 1, Max: 100_000, Log: true, Ticks: []float64{1, 10, 100, 1000, 10_000, 100_000}, Format: "%.0f"}
+	x := plot.Axis{Label: "differing entries", Min: 1, Max: 100_000, Log: true, Ticks: []float64{1, 10, 100, 1000, 10_000, 100_000}, Format: "%.0f"}
 	y := plot.Axis{Label: "kB sent", Min: 0.01, Max: 10_000, Log: true, Ticks: []float64{0.01, 0.1, 1, 10, 100, 1000, 10_000}, Format: "%g"}
-	return plot.SVG("What a session sends for 100,000 keys", x, y, lines), nil
+	return plot.SVG("Session traffic for 100,000 keys", x, y, lines), nil
 }
 
 // sessionBytes returns how many bytes two replicas send to find d entries whose versions

@@ -31,7 +31,7 @@ func sharesFigure() (string, error) {
 	}{
 		{"40 tokens", []ring.Option{ring.WithVirtualNodes(40)}},
 		{"160 tokens", []ring.Option{ring.WithVirtualNodes(160)}},
-		{"512 tokens, the default", nil},
+		{"512 tokens (default)", nil},
 		{"WithTolerance(0.05)", []ring.Option{ring.WithTolerance(0.05)}},
 	} {
 		counts := make([]float64, 100)
@@ -53,8 +53,8 @@ func sharesFigure() (string, error) {
 		}
 		lines = append(lines, s)
 	}
-	return plot.SVG("How even 100 nodes are: the distribution of their shares",
-		plot.Axis{Label: "share, as a multiple of the fair one", Min: 0.4, Max: 1.6, Ticks: []float64{0.4, 0.6, 0.8, 1, 1.2, 1.4, 1.6}, Format: "%.1f"},
+	return plot.SVG("Distribution of key shares across 100 nodes",
+		plot.Axis{Label: "multiple of fair share", Min: 0.4, Max: 1.6, Ticks: []float64{0.4, 0.6, 0.8, 1, 1.2, 1.4, 1.6}, Format: "%.1f"},
 		plot.Axis{Label: "% of nodes per 0.02", Min: 0, Max: 20, Ticks: []float64{0, 5, 10, 15, 20}, Format: "%.0f"}, lines), nil
 }
 
@@ -63,7 +63,7 @@ func sharesFigure() (string, error) {
 func movementFigure() (string, error) {
 	const keys = 40_000
 	sizes := []int{3, 5, 10, 20, 50, 100, 200}
-	names := []string{"hash modulo n", "Maglev", "WithTolerance(0.05)", "Ring", "the least: 1/(n+1)"}
+	names := []string{"hash modulo n", "Maglev", "WithTolerance(0.05)", "Ring", "minimum: 1/(n+1)"}
 	lines := make([]plot.Series, len(names))
 	rng := rand.New(rand.NewPCG(1, 1))
 	hashes := make([]uint64, keys)
@@ -92,8 +92,8 @@ func movementFigure() (string, error) {
 			lines[i].X, lines[i].Y = append(lines[i].X, float64(n)), append(lines[i].Y, 100*moved[i])
 		}
 	}
-	return plot.SVG("What moves when a node joins n others",
-		plot.Axis{Label: "nodes before", Min: 3, Max: 200, Log: true, Ticks: []float64{3, 5, 10, 20, 50, 100, 200}, Format: "%.0f"},
+	return plot.SVG("Keys moved when a node joins n others",
+		plot.Axis{Label: "nodes before the join", Min: 3, Max: 200, Log: true, Ticks: []float64{3, 5, 10, 20, 50, 100, 200}, Format: "%.0f"},
 		plot.Axis{Label: "% of keys", Min: 0.4, Max: 100, Log: true, Ticks: []float64{0.5, 1, 2, 5, 10, 20, 50, 100}, Format: "%g"}, lines), nil
 }
 
@@ -136,7 +136,7 @@ func lookupFigure() (string, error) {
 			}
 		}
 	}
-	return plot.SVG("A lookup by hash, 512 tokens a node",
+	return plot.SVG("Lookup latency for a precomputed hash, 512 tokens per node",
 		plot.Axis{Label: "nodes", Min: 3, Max: 10_000, Log: true, Ticks: []float64{3, 10, 30, 100, 300, 1000, 3000, 10_000}, Format: "%.0f"},
 		plot.Axis{Label: "ns", Min: 2, Max: 1000, Log: true, Ticks: []float64{2, 5, 10, 20, 50, 100, 200, 500, 1000}, Format: "%g"}, lines), nil
 }

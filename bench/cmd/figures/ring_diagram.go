@@ -41,7 +41,7 @@ func ringFigure() (string, error) {
 	owners := r.AppendLocate(nil, h, 3)
 
 	var b strings.Builder
-	b.WriteString(`<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 780 320" role="img" aria-label="A hash ring: five nodes in three zones own arcs; a key goes clockwise to its owner, and on to two more in other zones">` + "\n" + style)
+	b.WriteString(`<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 780 320" role="img" aria-label="A hash ring: five nodes in three zones own arcs; a key maps clockwise to its owner, then to two replicas in other zones">` + "\n" + style)
 	const cx, cy, radius = 160.0, 160.0, 118.0
 	at := func(turn, r float64) (float64, float64) {
 		return cx + r*math.Sin(2*math.Pi*turn), cy - r*math.Cos(2*math.Pi*turn)
@@ -90,20 +90,20 @@ func ringFigure() (string, error) {
 		fmt.Fprintf(&b, `<path class="walk" d="M%.1f %.1fA%g %g 0 %d 1 %.1f %.1f"/><circle class="dot n%d" cx="%.1f" cy="%.1f" r="6"/>`+"\n",
 			x0, y0, rr, rr, large, x1, y1, index(r.Node(owner).ID), x1, y1)
 	}
-	fmt.Fprintf(&b, `<text x="390" y="42">The hash of %q is a place on the ring.</text>`+"\n", key)
+	fmt.Fprintf(&b, `<text x="390" y="42">The hash of %q is a ring position.</text>`+"\n", key)
 	roles := map[string]string{}
 	for rank, owner := range owners {
-		roles[r.Node(owner).ID] = []string{": owner", ": copy 2", ": copy 3"}[rank]
+		roles[r.Node(owner).ID] = []string{": owner", ": replica 2", ": replica 3"}[rank]
 	}
 	for i, n := range nodes {
 		y := 74 + 24*i
 		fmt.Fprintf(&b, `<circle class="dot n%d" cx="398" cy="%d" r="6"/><text x="414" y="%d">%s, zone %s%s</text>`+"\n", i, y-4, y, n.ID, n.Zone, roles[n.ID])
 	}
 	for i, line := range []string{
-		"Each pin is a token, and each node has five here.",
+		"Each pin is a token; there are five per node.",
 		"A token owns the arc that leads up to it clockwise.",
-		"Further copies go to the nodes of the next tokens,",
-		"in other zones as long as there are any.",
+		"Replicas go to the next nodes clockwise,",
+		"preferring other zones.",
 	} {
 		fmt.Fprintf(&b, `<text class="dim" x="390" y="%d">%s</text>`+"\n", 208+20*i, line)
 	}
