@@ -56,8 +56,8 @@ func (t *Tree) take(from *Tree) {
 	t.owner.Store(from.owner.Load())
 }
 
-// SizeBytes returns the memory of the tree in bytes, including what it shares with
-// snapshots. It takes O(n/1000) time.
+// SizeBytes returns the tree's memory usage in bytes, including nodes shared with snapshots. It
+// takes O(n/1000) time.
 func (t *Tree) SizeBytes() int {
 	n := int(unsafe.Sizeof(*t))
 	if t.root != nil {

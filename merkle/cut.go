@@ -2,8 +2,8 @@ package merkle
 
 import "github.com/distkit/distkit/internal/invariants"
 
-// Cut removes the entries in r from t and returns them as a new tree, in O(log n) time. Use
-// it when a range changes owner: neither side has to recalculate anything.
+// Cut removes the entries in r from t and returns them as a new tree, in O(log n) time. Use it to
+// transfer a range to a new owner without rehashing on either side.
 func (t *Tree) Cut(r Range) *Tree {
 	s := &Tree{keying: t.keying, patterns: t.patterns, sketched: t.sketched}
 	s.owner.Store(newToken())

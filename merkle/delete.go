@@ -5,7 +5,7 @@ import (
 	"github.com/distkit/distkit/merkle/internal/riblt"
 )
 
-// DeleteHash removes the entry at position h and reports whether there was one.
+// DeleteHash removes the entry at position h and reports whether it was present.
 func (t *Tree) DeleteHash(h uint64) bool {
 	v, ok := t.Get(h)
 	if !ok {

@@ -70,35 +70,32 @@ func (t *treeEncoding) payload(emit func(ws []uint64) error) (err error) {
 	return emit(ws)
 }
 
-// MarshalBinary returns the encoding of the tree. The encoding has 32 bytes plus 16 for each
-// entry, is the same for equal trees, and does not contain the secret. For the zero Tree,
-// MarshalBinary returns an error. The layout is described in
-// https://github.com/distkit/distkit/blob/main/docs/formats.md.
+// MarshalBinary serializes the tree in 32 bytes plus 16 per entry. Equal trees have identical
+// encodings, which never include the secret. It returns an error for the zero Tree. The format is
+// specified in https://github.com/distkit/distkit/blob/main/docs/formats.md.
 func (t *Tree) MarshalBinary() ([]byte, error) { return t.AppendBinary(nil) }
 
 // AppendBinary appends the encoding of the tree to b. See [Tree.MarshalBinary].
 func (t *Tree) AppendBinary(b []byte) ([]byte, error) { return codec.Append((*treeEncoding)(t), b) }
 
-// WriteTo writes the encoding that MarshalBinary returns, without a second copy of it in
-// memory.
+// WriteTo streams the [Tree.MarshalBinary] encoding to w without buffering all of it in memory.
 func (t *Tree) WriteTo(w io.Writer) (int64, error) { return codec.Stream((*treeEncoding)(t), w) }
 
-// UnmarshalBinary replaces the entries of t with those of an encoding, in O(n) time. The encoding
-// also decides whether t has sketches; t keeps its secret. It returns [ErrCorrupt] if data
-// is not exactly one encoding, and [ErrIncompatible] if the encoding and t have different secrets
-// or only one of them has a secret. After an error, t is unchanged.
+// UnmarshalBinary replaces t's entries with those encoded in data, in O(n) time. The tree keeps its
+// own secret, but the encoding determines whether it stores sketches.
+//
+// It returns [ErrCorrupt] unless data is exactly one encoded tree, and [ErrIncompatible] if the
+// secrets differ or only one side has a secret. On error, t is unchanged.
 func (t *Tree) UnmarshalBinary(data []byte) error { return codec.Decode((*treeEncoding)(t), data) }
 
-// ReadFrom reads exactly one encoding from r and decodes it as [Tree.UnmarshalBinary] does. If
-// r is at its end, the error also wraps io.EOF; if r ends within an encoding, it wraps
-// io.ErrUnexpectedEOF.
+// ReadFrom reads exactly one encoded tree from r and decodes it like [Tree.UnmarshalBinary]. The
+// error wraps io.EOF if no input remains, or io.ErrUnexpectedEOF if the input is truncated.
 func (t *Tree) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*treeEncoding)(t), r) }
 
 // MarshalText returns the binary form in standard base64.
 func (t *Tree) MarshalText() ([]byte, error) { return codec.MarshalText((*treeEncoding)(t)) }
 
-// UnmarshalText decodes the result of MarshalText, as [Tree.UnmarshalBinary] decodes an
-// encoding.
+// UnmarshalText is like [Tree.UnmarshalBinary] for the output of [Tree.MarshalText].
 func (t *Tree) UnmarshalText(text []byte) error { return codec.UnmarshalText((*treeEncoding)(t), text) }
 
 func (*treeEncoding) Accept(h codec.Header, payload uint64) error {

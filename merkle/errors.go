@@ -9,27 +9,26 @@ import (
 
 // This package and its subpackages return these errors, wrapped with details.
 var (
-	// ErrCorrupt means that bytes do not follow the format. It is the same value in all
-	// packages of distkit.
+	// ErrCorrupt indicates malformed input. All distkit packages share this value.
 	ErrCorrupt = codec.ErrCorrupt
 
-	// ErrNewerVersion means that an encoding is valid, but has a layout that only a newer
-	// release can read. It is the same value in all packages of distkit.
+	// ErrNewerVersion indicates a valid encoding that requires a newer release. All distkit
+	// packages share this value.
 	ErrNewerVersion = codec.ErrNewerVersion
 
-	// ErrIncompatible means that two valid values cannot be combined: trees with different
-	// secrets, ranges that the other side does not serve, or trees to join that have a
-	// position in common. It is the same value in all packages of distkit.
+	// ErrIncompatible indicates that two valid values cannot be combined: the trees have different
+	// secrets, the peer does not serve the requested ranges, or the trees being joined share a
+	// position. All distkit packages share this value.
 	ErrIncompatible = codec.ErrIncompatible
 
-	// ErrProof means that a proof does not verify.
+	// ErrProof indicates that a proof failed verification.
 	ErrProof = errors.New("merkle: proof does not verify")
 
-	// ErrRange means that an index or a size is not in the tree.
+	// ErrRange indicates that an index or size is out of range.
 	ErrRange = errors.New("merkle: index or size out of range")
 
-	// ErrLimit means that a session would exceed a limit: [WithMaxDiffs], the length of a
-	// message, or the number of messages that an honest peer needs.
+	// ErrLimit indicates that a session would exceed [WithMaxDiffs], the maximum message size, or
+	// the number of messages that an honest peer needs.
 	ErrLimit = reconcile.ErrLimit
 )
 

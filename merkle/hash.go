@@ -9,8 +9,7 @@ import (
 // HashSize is the length of a [Hash] in bytes.
 const HashSize = 32
 
-// Hash is a SHA-256 hash, as the subpackages compute and verify it. No known data has the
-// zero Hash.
+// Hash is the SHA-256 hash type used by the subpackages. The zero Hash has no known preimage.
 type Hash [HashSize]byte
 
 // IsZero reports whether h is the zero Hash.
@@ -19,7 +18,7 @@ func (h Hash) IsZero() bool { return h == Hash{} }
 // String returns h as 64 hexadecimal digits.
 func (h Hash) String() string { return hex.EncodeToString(h[:]) }
 
-// Format prints h for fmt: 64 hexadecimal digits with %v, %s and %x.
+// Format implements [fmt.Formatter]. The verbs %v, %s and %x print 64 hexadecimal digits.
 func (h Hash) Format(f fmt.State, verb rune) {
 	switch {
 	case verb == 'v' && !f.Flag('#'), verb == 's', verb == 'q':
@@ -32,9 +31,9 @@ func (h Hash) Format(f fmt.State, verb rune) {
 // MarshalText returns h as 64 hexadecimal digits. The error is always nil.
 func (h Hash) MarshalText() ([]byte, error) { return hex.AppendEncode(nil, h[:]), nil }
 
-// UnmarshalText reads 64 lower-case hexadecimal digits, as [Hash.MarshalText] writes them,
-// or 44 characters of standard base64, as the files of transparency logs have them. For
-// anything else it returns [ErrCorrupt] and leaves h unchanged.
+// UnmarshalText parses either 64 lowercase hexadecimal digits, as written by [Hash.MarshalText], or
+// 44 characters of standard base64, as used by transparency logs. For any other input it returns
+// [ErrCorrupt] and leaves h unchanged.
 func (h *Hash) UnmarshalText(text []byte) error {
 	if len(text) == base64.StdEncoding.EncodedLen(HashSize) {
 		b, err := base64.StdEncoding.Strict().DecodeString(string(text))

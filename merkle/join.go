@@ -6,10 +6,11 @@ import (
 	"github.com/distkit/distkit/internal/invariants"
 )
 
-// Join adds the entries of o to t. It returns [ErrIncompatible] and leaves t unchanged if
-// the trees have a position in common or different secrets. It takes O(log n) time for each
-// run of positions, and two ranges that do not overlap form only a few runs. o does not
-// change, and shares memory with t.
+// Join adds the entries of o to t, leaving o unchanged. The trees share memory afterward. It takes
+// O(log n) time per contiguous run of positions; disjoint ranges form only a few runs.
+//
+// If the trees share a position or have different secrets, Join returns [ErrIncompatible] and
+// leaves t unchanged.
 func (t *Tree) Join(o *Tree) error {
 	if err := t.compatible("Join", o); err != nil {
 		return err
@@ -48,9 +49,8 @@ func (t *Tree) Join(o *Tree) error {
 	return nil
 }
 
-// Merge adds the entries of o to t. If both trees have a position, t takes the version of
-// o. It takes O(m log n) time for m entries of o, and returns [ErrIncompatible] for trees
-// with different secrets.
+// Merge adds the m entries of o to t in O(m log n) time, overwriting t's version at any position
+// they share. It returns [ErrIncompatible] if the trees have different secrets.
 func (t *Tree) Merge(o *Tree) error {
 	if err := t.compatible("Merge", o); err != nil {
 		return err

@@ -12,10 +12,11 @@ type path struct {
 	at    [maxHeight]uint8
 }
 
-// PutHash sets the version at position h. The position is distkit.Hash of the key or, with
-// [WithSecret], distkit.Secret.Hash of the key. For an integer id, it is
-// distkit.HashInteger or distkit.Secret.HashInteger of the id, as in a ring. The version is
-// a digest of your choice that is the same on all replicas.
+// PutHash sets the version at position h. The version can be any digest that all replicas compute
+// the same way.
+//
+// Compute h with distkit.Hash, or with distkit.Secret.Hash if the tree uses [WithSecret]. For
+// integer keys, use the corresponding HashInteger, as package ring does.
 func (t *Tree) PutHash(h, version uint64) {
 	t.mustBeMade("Put")
 	if t.root == nil {

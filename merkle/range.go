@@ -8,9 +8,8 @@ import (
 	"github.com/distkit/distkit/merkle/internal/reconcile"
 )
 
-// Range is the arc of positions (Start, End], clockwise. It may wrap. If Start == End, as
-// in the zero Range, it is the whole ring. It converts to and from ring.Range, which has
-// the same fields.
+// Range is the clockwise arc of positions (Start, End], which may wrap around. If Start == End, as
+// in the zero Range, it covers the whole ring. It is convertible to and from ring.Range.
 type Range struct{ Start, End uint64 }
 
 // Contains reports whether position h is in the range.

@@ -11,23 +11,20 @@ import (
 	"github.com/distkit/distkit/merkle/internal/reconcile"
 )
 
-// Session is one side of a comparison of two trees. It takes a message and returns the next
-// one, and uses neither I/O nor a clock. The initiator learns every difference, and the
-// responder learns none. The application then copies the rows, in either direction. The
-// responder sees only whether both sides are equal and which subranges are requested, and
-// sums are sent only as salted hashes.
+// Session is one side of a comparison between two trees. It is a state machine that consumes and
+// produces messages, with no I/O or timers. The initiator learns every difference, after which the
+// application copies rows in either direction. The responder learns only whether the trees match
+// and which subranges were requested. Sums are sent only as salted hashes.
 //
-// A session that finds no difference takes two messages of 31 and 5 bytes. Two messages are
-// usually also enough for up to 5 rows that one side lacks; a changed row counts as two.
-// Other sessions take about 60 bytes for each version that one side lacks, and four to
-// eight messages, or more if the differences do not fit into one message.
+// Comparing equal trees takes two messages, of 31 and 5 bytes. Two messages usually also suffice
+// for up to five missing rows, counting a changed row as two. Other sessions take four to eight
+// messages, or more if the differences exceed the message size limit.
 //
-// A responder keeps no state between messages. So if a message or its answer is lost, the
-// initiator calls Next with nil to repeat its message, and sends it to this responder or to
-// another one with the same rows.
+// The responder is stateless. If a request or response is lost, the initiator calls [Session.Next]
+// with nil input and resends the result to any responder with the same rows.
 //
-// A Session works on a snapshot, so the tree may change in the meantime. It is not safe for
-// concurrent use. The zero Session answers queries, but its Next panics.
+// A Session reads a snapshot, so the tree may be modified while it runs. It is not safe for
+// concurrent use. On the zero Session, Next panics but the other methods work.
 type Session struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
@@ -35,17 +32,17 @@ type Session struct {
 	protocol reconcile.Session
 }
 
-// Diff is a position where the two sides differ. Local and Remote are the versions, 0 for a
-// side that has no entry there.
+// Diff describes a position at which the replicas differ. Local and Remote hold each side's
+// version, or 0 if that side has no entry.
 type Diff struct {
 	Hash, Local, Remote uint64
 	HasLocal, HasRemote bool
 }
 
-// Stats counts the messages in both directions, their bytes, and the differences found.
+// Stats counts a session's messages and bytes in both directions, and the differences found.
 type Stats struct{ Messages, BytesIn, BytesOut, Diffs uint64 }
 
-// SessionOption is an option of [Tree.Initiate] and [Tree.Respond].
+// SessionOption configures [Tree.Initiate] and [Tree.Respond].
 type SessionOption func(*sessionConfig)
 
 type sessionConfig struct {
@@ -56,8 +53,8 @@ type sessionConfig struct {
 	bounded  bool // set by WithMaxDiffs
 }
 
-// WithRanges compares only the union of these ranges, and nothing if there are
-// none. A responder refuses requests for other ranges. Default: the whole ring.
+// WithRanges restricts the comparison to the union of rs. If rs is empty, nothing is compared. A
+// responder rejects requests outside its ranges. The default is the whole ring.
 func WithRanges[R ~struct{ Start, End uint64 }](rs ...R) SessionOption {
 	return func(c *sessionConfig) {
 		c.limited = true
@@ -67,13 +64,13 @@ func WithRanges[R ~struct{ Start, End uint64 }](rs ...R) SessionOption {
 	}
 }
 
-// WithMaxMessage limits the length of a message in either direction to n bytes, from 1 KiB
-// to 1 GiB, rounded down to KiB. This also bounds the memory of the session. If the two
-// sides have different limits, the lower one applies. Default: 64 KiB.
+// WithMaxMessage limits messages in both directions to n bytes, which also bounds the session's
+// memory use. The limit must be from 1 KiB to 1 GiB and is rounded down to a whole KiB. If the two
+// sides have different limits, the lower one applies. The default is 64 KiB.
 func WithMaxMessage(n int) SessionOption { return func(c *sessionConfig) { c.max = n } }
 
-// WithMaxDiffs makes an initiator fail with [ErrLimit] if there are more than n
-// differences. n is at least 1. A responder ignores it. Default: no limit.
+// WithMaxDiffs makes an initiator fail with [ErrLimit] if there are more than n differences. The
+// limit must be at least 1. Responders ignore it. By default there is no limit.
 func WithMaxDiffs(n int) SessionOption {
 	return func(c *sessionConfig) {
 		c.maxDiffs = n
@@ -81,13 +78,12 @@ func WithMaxDiffs(n int) SessionOption {
 	}
 }
 
-// Initiate returns the session of the side that begins and learns the differences. It
-// returns an error for a zero Tree and for an option outside its range, and [ErrLimit] for
-// more than one range per 32 bytes of [WithMaxMessage].
+// Initiate returns a session for the initiator, which sends the first message and learns the
+// differences. It returns an error for a zero Tree or an invalid option, and [ErrLimit] if there is
+// more than one range per 32 bytes of the [WithMaxMessage] limit.
 func (t *Tree) Initiate(opts ...SessionOption) (*Session, error) { return t.session(initiator, opts) }
 
-// Respond returns the session of the side that answers. It returns the same errors as
-// [Tree.Initiate].
+// Respond returns a session for the responder. It returns the same errors as [Tree.Initiate].
 func (t *Tree) Respond(opts ...SessionOption) (*Session, error) { return t.session(responder, opts) }
 
 // The sides of a session.
@@ -129,13 +125,13 @@ func (t *Tree) session(starts bool, opts []SessionOption) (*Session, error) {
 	})}, nil
 }
 
-// Next processes a message from the other side and appends the next message to dst. The
-// initiator begins with in == nil, and a later call with nil repeats its last message. out
-// is empty if there is nothing to send. If done is true, this side expects no further
-// message, but out may still contain a last one to send.
+// Next processes a message from the peer and appends the next outgoing message to dst. The
+// initiator starts by passing nil for in; passing nil again repeats its last message. If there is
+// nothing to send, out is empty. When done is true, this side expects no more messages, but out may
+// still hold a final one to send.
 //
-// If the other side caused the error, it is [ErrCorrupt], [ErrIncompatible] or [ErrLimit],
-// and the session is in the same state as before.
+// Errors caused by the peer are [ErrCorrupt], [ErrIncompatible] or [ErrLimit], and leave the
+// session unchanged.
 func (s *Session) Next(dst, in []byte) (out []byte, done bool, err error) {
 	if s.protocol.Set == nil {
 		panic("merkle: Next of a zero Session, make one with Tree.Initiate or Tree.Respond")
@@ -143,8 +139,8 @@ func (s *Session) Next(dst, in []byte) (out []byte, done bool, err error) {
 	return s.protocol.Next(dst, in)
 }
 
-// Diffs yields the differences found since the last call, and then forgets them. When the
-// initiator is done, it has yielded each difference once.
+// Diffs yields and discards the differences found since the previous call. Over a complete session,
+// the initiator yields each difference exactly once.
 func (s *Session) Diffs() iter.Seq[Diff] {
 	return func(yield func(Diff) bool) {
 		for {
@@ -155,5 +151,5 @@ func (s *Session) Diffs() iter.Seq[Diff] {
 	}
 }
 
-// Stats returns the counts of the session so far.
+// Stats returns the session's statistics so far.
 func (s *Session) Stats() Stats { return Stats(s.protocol.Stats()) }

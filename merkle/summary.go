@@ -6,11 +6,12 @@ import (
 	"github.com/distkit/distkit/merkle/internal/reconcile"
 )
 
-// Summary identifies a set of entries by their number and the sum of their fingerprints
-// modulo 2^128. It does not depend on the tree that holds them. Summaries of equal sets are
-// equal. Those of different sets are equal with a probability of 2^-128; against an
-// adversary, this holds only under a secret that the adversary does not know. Compare
-// summaries with ==, and only those of trees with the same secret.
+// Summary identifies a set of entries by their count and the sum of their fingerprints modulo
+// 2^128, regardless of the tree that holds them. Summaries from trees with the same secret can be
+// compared with ==.
+//
+// Equal sets have equal summaries, and different sets collide with probability 2^-128. That bound
+// holds against an attacker only if the tree uses a secret that the attacker does not know.
 type Summary struct {
 	Count uint64
 	Sum   [16]byte // little-endian

@@ -8,13 +8,13 @@ import (
 	"iter"
 )
 
-// SyncAll runs a session over a stream, and returns all differences. After an error, it also
-// returns those found until then. Both ends of the stream call it, one with the Session of
-// [Tree.Initiate] and one with the Session of [Tree.Respond], which finds no differences.
+// SyncAll runs a session over a stream and returns all differences. On error, it also returns those
+// found so far. Both peers call SyncAll, one with a session from [Tree.Initiate] and the other with
+// a session from [Tree.Respond]. Only the initiator receives differences.
 //
-// Each message is preceded by its length, a uvarint, and a length of 0 ends the session.
-// SyncAll does not close the stream, and does not read beyond the end of the session. Close
-// the stream after an error, because the other side may still wait for a message.
+// Messages are framed with a uvarint length prefix, and a zero length ends the session. SyncAll
+// neither closes the stream nor reads past the end of the session. Close the stream after an error,
+// because the peer may still be waiting for a message.
 func SyncAll(rw io.ReadWriter, s *Session) ([]Diff, error) {
 	var all []Diff
 	for d, err := range Diffs(rw, s) {
@@ -26,8 +26,8 @@ func SyncAll(rw io.ReadWriter, s *Session) ([]Diff, error) {
 	return all, nil
 }
 
-// Diffs runs a session like [SyncAll], but yields each difference as soon as it is found.
-// An error comes last. If the loop ends early, the session also ends on the other side.
+// Diffs is like [SyncAll] but yields each difference as soon as it is found. Iteration stops after
+// an error. Breaking out of the loop also ends the peer's session.
 func Diffs(rw io.ReadWriter, s *Session) iter.Seq2[Diff, error] {
 	return func(yield func(Diff, error) bool) {
 		if err := s.sync(rw, func(d Diff) bool { return yield(d, nil) }); err != nil {
@@ -36,10 +36,10 @@ func Diffs(rw io.ReadWriter, s *Session) iter.Seq2[Diff, error] {
 	}
 }
 
-// Sync returns the iterator of [Diffs].
+// Sync is equivalent to [Diffs].
 //
-// Deprecated: Use Diffs, or SyncAll. A call of Sync without a loop looks complete and does
-// nothing.
+// Deprecated: Use [Diffs] or [SyncAll]. Despite its name, Sync does nothing unless you iterate over
+// the result.
 func Sync(rw io.ReadWriter, s *Session) iter.Seq2[Diff, error] { return Diffs(rw, s) }
 
 // sync exchanges messages until the session ends or yield returns false.

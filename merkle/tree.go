@@ -11,25 +11,21 @@ import (
 	"github.com/distkit/distkit/merkle/internal/riblt"
 )
 
-// Tree indexes the rows of a replica by their positions on the ring, so that replicas can
-// find their differences. An entry is a position and a version of 64 bits each, and takes
-// 27 bytes of memory. The package comment explains positions. Each position has one
-// version, so two keys with the same position share it. Among a hundred million keys, this
-// happens to one pair with a probability of 3e-4. Without a secret, an attacker can also
-// choose such keys.
+// Tree indexes a replica's rows by ring position so that replicas can be compared. Each entry is a
+// 64-bit position (see the package documentation) and a 64-bit version, and uses 27 bytes of
+// memory. Keys whose positions collide share one entry. With 100 million keys, the probability of
+// any collision is 3e-4, but an attacker can construct one unless the tree has a secret.
 //
-// Fill a Tree from the rows when the replica starts. Or store its encoding with the rows, and
-// after a restart put the rows that have changed since then. A tree that misses a change
-// reports a difference that does not exist, or hides one that does. Put, Get, Delete and
-// Summary take O(log n) time, even on positions that an attacker chose, and allocate only
+// Either build the tree from the rows at startup, or persist it with them and replay later changes
+// after a restart. A tree that misses an update can report false differences or hide real ones.
+// Put, Get, Delete and Summary take O(log n) time even for adversarial positions, and allocate only
 // when the tree grows.
 //
-// A tree and its snapshots share nodes, and copy them when they change. Only one goroutine
-// at a time may use a Tree that changes. Any number may use a Tree that does not change,
-// such as a snapshot.
+// Concurrent reads are safe, but modifying a Tree requires exclusive access. To read while the tree
+// changes, take a copy-on-write [Tree.Snapshot].
 //
-// The zero Tree is empty. It answers queries and decodes encodings, but Put, Join and
-// Merge panic. Make trees with [NewTree]. A Tree must not be copied.
+// Use [NewTree] to create a Tree. The zero Tree is empty and supports queries and decoding, but its
+// Put, Join and Merge methods panic. A Tree must not be copied.
 type Tree struct {
 	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
 
@@ -43,7 +39,7 @@ type Tree struct {
 	total    total
 }
 
-// TreeOption is an option of [NewTree].
+// TreeOption configures [NewTree].
 type TreeOption func(*treeConfig)
 
 type treeConfig struct {
@@ -52,27 +48,28 @@ type treeConfig struct {
 	plain     bool      // set by WithoutSketches
 }
 
-// WithSecret sets the secret under which the tree computes positions, version digests and
-// sums with SipHash-2-4. The WithSecret of package ring does the same for positions.
-// Without the secret, nobody can choose keys with the same position, or rows whose sums
-// cancel out. Put takes 40 to 80 ns longer, and Summary up to twice the time. All replicas
-// need the same secret. It excludes [WithSumSecret].
+// WithSecret computes positions, version digests and sums with SipHash-2-4 keyed by secret.
+// Positions match those from ring.WithSecret. An attacker who does not know the secret cannot
+// construct colliding keys or rows whose sums cancel out. In exchange, Put is slightly slower and
+// Summary takes up to twice as long.
+//
+// All replicas must use the same secret. WithSecret cannot be combined with [WithSumSecret].
 func WithSecret(secret [16]byte) TreeOption {
 	return func(c *treeConfig) { c.positions = &secret }
 }
 
-// WithSumSecret sets a secret for version digests and sums, but not for positions. Use it
-// if the ring has no secret. Default: none.
+// WithSumSecret applies a secret to version digests and sums, but not to positions. Use it when the
+// ring has no secret. By default, no secret is used.
 func WithSumSecret(secret [16]byte) TreeOption {
 	return func(c *treeConfig) { c.sums = &secret }
 }
 
-// WithoutSketches makes a tree that stores no sketches of its entries. Put then takes three
-// quarters of the time, and an entry takes 1.5 bytes less. But a [Session] has to read all
-// entries, in O(n) time. Replicas with and without sketches can be compared.
+// WithoutSketches disables the tree's precomputed IBLT sketches. This saves 25% of Put's time and
+// 1.5 bytes per entry, but a [Session] must then scan all entries, in O(n) time. Trees with and
+// without sketches can be compared with each other.
 func WithoutSketches() TreeOption { return func(c *treeConfig) { c.plain = true } }
 
-// NewTree returns an empty tree. It returns an error if two options exclude each other.
+// NewTree returns an empty tree. It returns an error if the options conflict.
 func NewTree(opts ...TreeOption) (*Tree, error) {
 	var c treeConfig
 	if err := options.Each("merkle", "NewTree", &c, opts); err != nil {
@@ -103,8 +100,9 @@ func (t *Tree) mustBeMade(method string) {
 	}
 }
 
-// Put sets the version of a key's row. A version is any bytes that differ between versions:
-// a clock, a timestamp, or the value itself. The tree stores a 64-bit digest of it.
+// Put sets the version of the row with the given key. The version can be anything that changes when
+// the row does, such as a clock, a timestamp or the value itself. The tree stores it as a 64-bit
+// digest.
 func (t *Tree) Put(key, version []byte) {
 	t.mustBeMade("Put")
 	t.PutHash(t.keying.position(key), t.keying.version(version))
@@ -116,8 +114,9 @@ func (t *Tree) PutString(key string, version []byte) {
 	t.PutHash(t.keying.positionString(key), t.keying.version(version))
 }
 
-// Delete removes the entry of a key and reports whether there was one. If your store keeps
-// tombstones, put the tombstone's version instead. Otherwise replicas bring the row back.
+// Delete removes the entry for key and reports whether it was present. If your store uses
+// tombstones, call Put with the tombstone's version instead, or other replicas will resurrect the
+// row.
 func (t *Tree) Delete(key []byte) bool {
 	return t.root != nil && t.DeleteHash(t.keying.position(key))
 }
@@ -152,9 +151,8 @@ func (t *Tree) Get(h uint64) (version uint64, ok bool) {
 // Len returns the number of entries.
 func (t *Tree) Len() int { return int(t.total.Count) }
 
-// Snapshot returns a copy of t in constant time. Both share memory, and copy a node of
-// about a kilobyte before they change it. Both may be changed, each by one goroutine at a
-// time.
+// Snapshot returns a copy of t in constant time. The trees share nodes of about 1 KiB, which are
+// copied on write. Each tree may be modified independently, by one goroutine at a time.
 func (t *Tree) Snapshot() *Tree {
 	s := &Tree{keying: t.keying, patterns: t.patterns, sketched: t.sketched, root: t.root, height: t.height, total: t.total}
 	s.owner.Store(newToken())
@@ -162,9 +160,9 @@ func (t *Tree) Snapshot() *Tree {
 	return s
 }
 
-// Entries yields the positions in r and their versions. Positions ascend from the start of
-// the range, and continue at 0 if it wraps. The loop sees the tree as it was at its
-// beginning, so its body may change the tree.
+// Entries yields the positions in r and their versions, in ascending order from the start of the
+// range, wrapping around to 0 if necessary. It iterates over a snapshot, so the loop body may
+// modify the tree.
 func (t *Tree) Entries(r Range) iter.Seq2[uint64, uint64] {
 	return func(yield func(h, v uint64) bool) {
 		if t.root == nil {

@@ -11,22 +11,18 @@ import (
 	"github.com/distkit/distkit/internal/nocopy"
 )
 
-// Bounded assigns work to nodes so that no node accepts work above factor times its fair
-// share. A node can exceed that limit later, when work on other nodes ends. Bounded
-// implements consistent hashing with bounded loads (Mirrokni, Thorup and Zadimoghaddam
-// 2018, arXiv 1608.01350). Acquire returns the first node with room in the key's order
-// of preference, and Release ends the work. So a key stays on its node while the load
-// allows it, and a hot key spreads over as many nodes as it needs.
+// Bounded implements consistent hashing with bounded loads (Mirrokni, Thorup and Zadimoghaddam
+// 2018, arXiv 1608.01350). [Bounded.Acquire] assigns a request to the first node in the key's
+// preference list that has spare capacity. A key stays on its owner while load permits, and a hot
+// key spills over to as many nodes as needed.
 //
-// While t pieces of work are in progress, a node of weight w accepts another one up to
-// a load of ceil(factor*(t+1)*w/W), where W is the sum of all weights. 1.25 is a good
-// factor. A factor of 2 moves fewer keys. Below 1.1 the overflow cascades from node to
-// node; use WithJumps there. With little work in progress that limit is only a few pieces, and
-// keys leave their owners by chance; [WithMinLoad] prevents that.
+// A node's capacity is factor times its fair share. With t requests in flight, a node of weight w
+// accepts requests up to a load of ceil(factor*(t+1)*w/W), where W is the total weight. The limit
+// applies at admission, so a node can exceed it later as other nodes finish their requests. At low
+// concurrency the limit is so small that keys are displaced by chance; [WithMinLoad] prevents this.
 //
-// A Bounded is safe for concurrent use. It locks only in SetLocator, and in Load for
-// removed nodes. The zero Bounded has no nodes, and its SetLocator panics: use
-// [NewBounded].
+// A Bounded is safe for concurrent use. Only SetLocator, and Load for a removed node, take a lock.
+// Use [NewBounded] to create one; the zero Bounded has no nodes, and its SetLocator method panics.
 type Bounded struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
@@ -68,20 +64,16 @@ type paddedInt struct {
 // equals the cell's. Cells are reused, but a generation never is.
 type cell struct{ generation atomic.Uint64 }
 
-// WithJumps changes which node gets the work if a node has no room. It is the owner of
-// another position, computed from the key, instead of the next node in the order of
-// preference. So the overflow of a full node spreads over all nodes and not over its
-// neighbors first (Chen, Coleman and Shrivastava 2021, arXiv 1908.08762; Envoy does the
-// same). But work may then go to nodes that do not hold the key's replicas. It applies to
-// Bounded.
+// WithJumps makes a [Bounded] rehash the key to a new position when a node is full, instead of
+// trying the next node in the preference list. Overflow then spreads across all nodes rather than
+// cascading to neighbors, as in Envoy (Chen, Coleman and Shrivastava 2021, arXiv 1908.08762), but
+// may reach nodes that hold no replica of the key.
 func WithJumps() Option {
 	return func(c *config) { c.Note(setJumps) }
 }
 
-// WithMinLoad sets a load n >= 0 below which a node is never skipped, whatever its weight. Choose
-// what a node handles without queueing; 8 is a good start for a cache. With four nodes, eight
-// callers and the factor 1.25, up to a third of the calls miss their owner by default, and about 1 %
-// with n = 5. It applies to Bounded.
+// WithMinLoad keeps a [Bounded] from skipping any node with fewer than n requests in flight,
+// regardless of its weight. The value must not be negative, and the default is 0.
 func WithMinLoad(n int) Option {
 	return func(c *config) {
 		c.Note(setMinLoad)
@@ -92,8 +84,8 @@ func WithMinLoad(n int) Option {
 	}
 }
 
-// NewBounded returns a Bounded over the nodes of l, which must not be nil. The factor
-// must be finite and greater than 1. The options WithJumps and WithMinLoad apply.
+// NewBounded returns a Bounded over the nodes of l, which must not be nil. The factor must be
+// finite and greater than 1; 1.25 is typical. It accepts [WithJumps] and [WithMinLoad].
 func NewBounded(l Locator, factor float64, opts ...Option) (*Bounded, error) {
 	c, err := configure("Bounded", setJumps|setMinLoad, opts)
 	if err != nil {
@@ -111,10 +103,9 @@ func NewBounded(l Locator, factor float64, opts ...Option) (*Bounded, error) {
 	return b, nil
 }
 
-// SetLocator replaces the nodes with those of l, or removes all nodes if l is nil.
-// Nodes with the same ID keep their loads. Work on a removed node counts in the total
-// until it is released. SetLocator takes time in proportion to the number of nodes, and
-// Acquire does not wait for it.
+// SetLocator replaces the nodes with those of l, or removes them all if l is nil. Loads carry over
+// by node ID, and leases on removed nodes count toward the total until released. SetLocator takes
+// time linear in the number of nodes and does not block Acquire.
 func (b *Bounded) SetLocator(l Locator) {
 	if b.factor == 0 {
 		panic("ring: SetLocator on a zero Bounded: make one with NewBounded")
@@ -161,12 +152,12 @@ func (b *Bounded) SetLocator(l Locator) {
 	}
 }
 
-// Acquire reserves room for one piece of work on a node: the first one in the order of
-// preference of h that has room. Call [Lease.Release] when the work is done. Acquire
-// returns false only if there are no nodes. h is a hash of the key, such as distkit.Hash,
-// or distkit.HashInteger for an integer id, and never the id itself: see [Ring.OwnerHash].
-// Acquire costs one Locate and, if the owner is full, an AppendLocate of as many nodes as are
-// full.
+// Acquire reserves a slot on the first node in h's preference list that has spare capacity. Call
+// [Lease.Release] when the request completes. Acquire returns false only if there are no nodes.
+//
+// Pass a hash of the key, such as distkit.Hash or distkit.HashInteger, never a raw integer ID; see
+// [Ring.OwnerHash]. Acquire costs one Locate call, plus an AppendLocate over the full nodes if the
+// owner is full.
 func (b *Bounded) Acquire(h uint64) (Lease, bool) {
 	r := b.roster.Load()
 	if r == nil || len(r.nodes) == 0 {
@@ -249,8 +240,7 @@ func (b *Bounded) take(r *roster, i int, total float64) bool {
 	}
 }
 
-// Load returns how many pieces of work are in progress on the node with the given ID.
-// It returns 0 for an unknown ID.
+// Load returns the number of in-flight requests on the given node, or 0 if the ID is unknown.
 func (b *Bounded) Load(id string) int64 {
 	if r := b.roster.Load(); r != nil {
 		if i, found := search(r.nodes, id); found {
@@ -265,12 +255,11 @@ func (b *Bounded) Load(id string) int64 {
 	return 0
 }
 
-// Total returns how many pieces of work are in progress, including those on removed
-// nodes.
+// Total returns the number of in-flight requests, including those on removed nodes.
 func (b *Bounded) Total() int64 { return b.total.Load() }
 
-// Lease is a reservation for one piece of work on a node. You may copy it; only the first
-// Release of any copy has an effect. The zero Lease counts as released.
+// Lease represents one in-flight request on a node. It may be copied; releasing any copy releases
+// them all. The zero Lease is already released.
 type Lease struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
@@ -282,7 +271,7 @@ type Lease struct {
 	generation uint64
 }
 
-// Node returns the node that does the work, or a zero Node for a zero Lease.
+// Node returns the assigned node, or the zero Node for a zero Lease.
 func (l Lease) Node() Node {
 	if l.r == nil {
 		return Node{}
@@ -290,8 +279,8 @@ func (l Lease) Node() Node {
 	return l.r.nodes[l.i]
 }
 
-// Release ends the work. Only the first call has an effect, whichever copy of the
-// Lease it uses. Any goroutine may call it, at any time.
+// Release frees the lease's slot. It may be called from any goroutine at any time. Later calls on
+// the lease or its copies have no effect.
 func (l Lease) Release() {
 	if l.cell == nil || !l.cell.generation.CompareAndSwap(l.generation, l.generation+1) {
 		return

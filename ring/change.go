@@ -17,12 +17,11 @@ type delta struct {
 // gone marks a node whose old tokens are dropped. rename relies on its being the top bit.
 const gone = 1 << 31
 
-// Add returns a ring with nodes added. It takes one pass over all tokens, so add
-// several nodes in one call.
+// Add returns a new ring with the given nodes added. Each call scans all tokens, so add nodes in
+// batches where possible.
 //
-// The errors wrap [ErrDuplicateNode], [ErrInvalidNode] or [ErrTooManyNodes]. The error
-// is [ErrIncompatible] if r was decoded and its tokens come from a function that r does
-// not have.
+// Errors wrap [ErrDuplicateNode], [ErrInvalidNode] or [ErrTooManyNodes]. Add returns
+// [ErrIncompatible] if r has custom tokens and was decoded without their [WithTokens] function.
 func (r *Ring) Add(nodes ...Node) (*Ring, error) {
 	r.mustBeMade("Add")
 	added, err := members(nodes)
@@ -54,10 +53,10 @@ func (r *Ring) Add(nodes ...Node) (*Ring, error) {
 	return r.apply(d)
 }
 
-// Remove returns a ring without the nodes that have these IDs. It takes one pass over
-// all tokens. The errors wrap [ErrUnknownNode], or [ErrDuplicateNode] if an ID occurs
-// twice. The error is [ErrIncompatible] if the ring was made with [WithEnvoyRing] and
-// decoded into one that was not.
+// Remove returns a new ring without the given nodes. Each call scans all tokens.
+//
+// Errors wrap [ErrUnknownNode], or [ErrDuplicateNode] if an ID is repeated. Remove returns
+// [ErrIncompatible] if the ring was created with [WithEnvoyRing] but decoded without it.
 func (r *Ring) Remove(ids ...string) (*Ring, error) {
 	r.mustBeMade("Remove")
 	d := delta{nodes: make([]Node, 0, len(r.nodes)), from: make([]uint32, len(r.nodes))}
@@ -79,8 +78,9 @@ func (r *Ring) Remove(ids ...string) (*Ring, error) {
 	return r.apply(d)
 }
 
-// Set returns a ring with exactly these nodes and the options of r. Only the keys of
-// nodes that join or leave move. The errors are those of [New].
+// Set returns a new ring with exactly the given nodes and r's options. Keys move only to or from
+// nodes that changed, unless an option such as [WithTolerance] says otherwise. It returns the same
+// errors as [New].
 func (r *Ring) Set(nodes ...Node) (*Ring, error) {
 	r.mustBeMade("Set")
 	sorted, err := members(nodes)
@@ -90,10 +90,11 @@ func (r *Ring) Set(nodes ...Node) (*Ring, error) {
 	return build(r.cfg.ordered(nil, nodes), sorted)
 }
 
-// Update returns a ring in which the given nodes have new weights and zones. The ring
-// must have all of them. A larger weight moves keys to its node and moves no others.
-// The errors wrap [ErrUnknownNode], [ErrDuplicateNode], [ErrInvalidNode] or
-// [ErrTooManyNodes], or are [ErrIncompatible] as for [Ring.Add].
+// Update returns a new ring with new weights and zones for the given nodes, which must already be
+// in r. Increasing a node's weight moves keys only to that node.
+//
+// Errors wrap [ErrUnknownNode], [ErrDuplicateNode], [ErrInvalidNode], [ErrTooManyNodes] or, as with
+// [Ring.Add], [ErrIncompatible].
 func (r *Ring) Update(nodes ...Node) (*Ring, error) {
 	r.mustBeMade("Update")
 	updated, err := members(nodes)

@@ -1,6 +1,6 @@
-// Package ring assigns keys to servers by consistent hashing: a hash ring with virtual nodes,
-// weights and zones, rendezvous (HRW), Maglev and jump hashing, bounded loads, and shuffle
-// sharding. A ring can give the same owners as ketama (libmemcached, twemproxy), nginx, Envoy or
+// Package ring maps keys to servers with consistent hashing. It provides a hash ring with virtual
+// nodes, weights and zones; rendezvous (HRW), Maglev and jump hashing; bounded loads; and shuffle
+// sharding. A ring can match the placement of ketama (libmemcached, twemproxy), nginx, Envoy or
 // gRPC.
 //
 //	r, err := ring.New(ring.Nodes("a", "b", "c"))
@@ -11,19 +11,24 @@
 //
 // Most callers need [New], [Nodes], [Ring.OwnerString], [Ring.AppendOwnersString] and [Live].
 //
-//   - [Ring]: the default: constant-time lookups, minimal movement, and plans for moves
-//   - [Live]: the current Ring, which can be replaced while others read it
-//   - [Rendezvous]: up to a few dozen nodes: perfect balance, a few ns for each node
-//   - [Maglev]: load balancers: shares within 1 %, but some keys move between nodes that stay
-//   - [Table]: fixed partitions: exact shares and the fewest moves, kept by one process
-//   - [Jump], [JumpBack]: numbered shards: no memory, but only the last one can be removed
-//   - [Bounded]: limits the work in progress on each node, over any Locator
+//   - [Ring] is the default choice, with constant-time lookups, minimal key movement and migration
+//     plans.
+//   - [Live] holds the current Ring and can replace it during concurrent lookups.
+//   - [Rendezvous] is perfectly balanced, but its linear-time lookups suit only a few dozen nodes.
+//   - [Maglev] suits load balancers. It balances to within 1% but moves some keys between unchanged
+//     nodes.
+//   - [Table] assigns fixed partitions with exact balance and the fewest moves. One process must
+//     maintain it.
+//   - [Jump] and [JumpBack] map keys to numbered shards using no memory. Only the last shard can be
+//     removed.
+//   - [Bounded] wraps any [Locator] to limit in-flight requests per node.
 //
-// All types are safe for concurrent use, except while you decode into them. Equal nodes and
-// options give equal owners in every release and on every architecture; only a Table depends on
-// its history. Placement is not consensus: give all processes the same nodes, and compare
-// [Ring.Fingerprint]. If untrusted clients choose keys or node IDs, use [WithSecret].
+// All types are safe for concurrent use, except during decoding. The same nodes and options produce
+// the same placement in every release and on every architecture; only a Table also depends on its
+// history. The package does not coordinate membership, so give every process the same nodes and
+// compare [Ring.Fingerprint] to detect disagreement. If untrusted clients choose keys or node IDs,
+// use [WithSecret].
 //
-// The placement and the stored forms are specified in
+// The placement algorithms and serialization formats are specified in
 // https://github.com/distkit/distkit/blob/main/docs/formats.md.
 package ring

@@ -168,46 +168,40 @@ func (c *config) inherit(receiver *config, h codec.Header) {
 	}
 }
 
-// AppendBinary appends the encoding of r to b: its nodes and options, and its tokens if
-// they come from a function. The encoding contains a check value of the secret, not the
-// secret. The error is always nil. It implements encoding.BinaryAppender.
+// AppendBinary implements [encoding.BinaryAppender]. It serializes r's nodes, options and any
+// custom tokens. The encoding includes a check value for the secret, but not the secret itself. The
+// error is always nil.
 func (r *Ring) AppendBinary(b []byte) ([]byte, error) { return codec.Append((*ringEncoding)(r), b) }
 
-// MarshalBinary returns the encoding of r, as AppendBinary does.
+// MarshalBinary returns the encoding of r. See [Ring.AppendBinary].
 func (r *Ring) MarshalBinary() ([]byte, error) { return r.AppendBinary(nil) }
 
-// WriteTo writes the encoding of r to w. You can write several encodings one after another;
-// ReadFrom reads them one by one.
+// WriteTo writes the encoding of r to w. Encodings can be concatenated and read back one at a time
+// with [Ring.ReadFrom].
 func (r *Ring) WriteTo(w io.Writer) (int64, error) { return codec.Write((*ringEncoding)(r), w) }
 
-// MarshalText returns the binary form of r in base64. With it, encoding/json can encode a
-// ring.
+// MarshalText returns the binary encoding in base64, for use by packages such as encoding/json.
 func (r *Ring) MarshalText() ([]byte, error) { return codec.MarshalText((*ringEncoding)(r)) }
 
-// UnmarshalBinary replaces r with the ring encoded in data. r keeps its own secret.
-// It takes as long as New. After an error, r is unchanged. Do not use r concurrently.
+// UnmarshalBinary replaces r with the ring encoded in data, keeping r's secret. It must not run
+// concurrently with any other use of r. Decoding costs as much as [New], so a small input can
+// consume seconds of CPU time and gigabytes of memory. Use [WithDecodeLimit] for untrusted input.
 //
-// The error is [ErrIncompatible] if the encoding was made with another secret, or if it
-// needs too many tokens: more than 4,194,304 plus 4,096 for each node. This limits the cost
-// of an encoding: decoding takes up to half a second and 130 MB, and the ring then takes up to 90
-// MB. Each node adds up to 0.25 ms and 0.1 MB: an encoding of 150 kB with 10,000 nodes can take 3
-// s and 1 GB. A tolerance can double these figures, and [WithDecodeLimit] lowers them. The
-// error is [ErrNewerVersion] if only a newer release can read the encoding. All other errors
-// are [ErrCorrupt].
+// It returns [ErrIncompatible] if the secrets differ or the ring needs more than 4,194,304 tokens
+// plus 4,096 per node, [ErrNewerVersion] if the encoding requires a newer release, and [ErrCorrupt]
+// for any other invalid input. On error, r is unchanged.
 //
-// If the tokens come from a function, the encoding contains them, but not the function. To
-// change such a ring after decoding, create the receiver with WithTokens. In the same way,
-// use WithEnvoyRing for a ring that was made with it. The options for memcached's clients and
-// nginx are part of the encoding.
+// Custom tokens are serialized, but the function that generated them is not. To modify such a ring
+// after decoding, create the receiver with the same [WithTokens] or [WithEnvoyRing] option. The
+// libmemcached, twemproxy and nginx options are restored from the encoding.
 func (r *Ring) UnmarshalBinary(data []byte) error { return codec.Decode((*ringEncoding)(r), data) }
 
-// UnmarshalText replaces r with the ring in text, which MarshalText returned. It has
-// the errors of UnmarshalBinary.
+// UnmarshalText is like UnmarshalBinary for the output of MarshalText.
 func (r *Ring) UnmarshalText(text []byte) error { return codec.UnmarshalText((*ringEncoding)(r), text) }
 
-// ReadFrom reads one encoding from src, and no byte after it, and replaces r with its
-// ring. It has the errors of UnmarshalBinary. If src is at its end, the error also
-// wraps io.EOF; if src ends within an encoding, it wraps io.ErrUnexpectedEOF.
+// ReadFrom reads exactly one encoding from src, without reading ahead, and decodes it like
+// UnmarshalBinary. The error also wraps io.EOF if no input remains, or io.ErrUnexpectedEOF if the
+// input is truncated.
 func (r *Ring) ReadFrom(src io.Reader) (int64, error) { return codec.Read((*ringEncoding)(r), src) }
 
 // decoder reads the payload of an encoding of the given kind.

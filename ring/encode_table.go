@@ -87,40 +87,37 @@ func (t *tableEncoding) Restore(h codec.Header, payload []byte) error {
 	return nil
 }
 
-// AppendBinary appends the encoding of t to b: its nodes, its placement and its version.
-// The encoding contains a check value of the secret, not the secret. A zero Table is an
-// error. It implements encoding.BinaryAppender.
+// AppendBinary implements [encoding.BinaryAppender]. It serializes t's nodes, placement and
+// version. The encoding includes a check value for the secret, but not the secret itself. It
+// returns an error for the zero Table.
 func (t *Table) AppendBinary(b []byte) ([]byte, error) { return codec.Append((*tableEncoding)(t), b) }
 
-// MarshalBinary returns the encoding of t, as AppendBinary does.
+// MarshalBinary returns the encoding of t. See [Table.AppendBinary].
 func (t *Table) MarshalBinary() ([]byte, error) { return t.AppendBinary(nil) }
 
-// WriteTo writes the encoding of t to w. You can write several encodings one after another;
-// ReadFrom reads them one by one.
+// WriteTo writes the encoding of t to w. Encodings can be concatenated and read back one at a time
+// with [Table.ReadFrom].
 func (t *Table) WriteTo(w io.Writer) (int64, error) { return codec.Write((*tableEncoding)(t), w) }
 
-// MarshalText returns the binary form of t in base64. With it, encoding/json can encode a
-// table.
+// MarshalText returns the binary encoding in base64, for use by packages such as encoding/json.
 func (t *Table) MarshalText() ([]byte, error) { return codec.MarshalText((*tableEncoding)(t)) }
 
-// UnmarshalBinary replaces t with the table encoded in data. t keeps its own secret,
-// and the error is [ErrIncompatible] if the encoding was made with another one. It is
-// [ErrNewerVersion] if only a newer release can read the encoding. All other errors are
-// [ErrCorrupt]. After an error, t is unchanged. Do not use t concurrently.
+// UnmarshalBinary replaces t with the table encoded in data, keeping t's secret. It must not run
+// concurrently with any other use of t. It validates zone placement but not balance, which the next
+// Rebalance restores.
 //
-// Decoding verifies the zone rule but not the balance. The next Rebalance restores the
-// balance.
+// It returns [ErrIncompatible] if the secrets differ, [ErrNewerVersion] if the encoding requires a
+// newer release, and [ErrCorrupt] for any other invalid input. On error, t is unchanged.
 func (t *Table) UnmarshalBinary(data []byte) error { return codec.Decode((*tableEncoding)(t), data) }
 
-// UnmarshalText replaces t with the table in text, which MarshalText returned. It has
-// the errors of UnmarshalBinary.
+// UnmarshalText is like UnmarshalBinary for the output of MarshalText.
 func (t *Table) UnmarshalText(text []byte) error {
 	return codec.UnmarshalText((*tableEncoding)(t), text)
 }
 
-// ReadFrom reads one encoding from src, and no byte after it, and replaces t with its
-// table. It has the errors of UnmarshalBinary. If src is at its end, the error also
-// wraps io.EOF; if src ends within an encoding, it wraps io.ErrUnexpectedEOF.
+// ReadFrom reads exactly one encoding from src, without reading ahead, and decodes it like
+// UnmarshalBinary. The error also wraps io.EOF if no input remains, or io.ErrUnexpectedEOF if the
+// input is truncated.
 func (t *Table) ReadFrom(src io.Reader) (int64, error) { return codec.Read((*tableEncoding)(t), src) }
 
 // cells reads the nodes of all partitions of t, which must be in an order that the zone

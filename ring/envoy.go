@@ -11,22 +11,19 @@ import (
 // DefaultEnvoyRingSize is the minimum_ring_size that Envoy and gRPC use by default.
 const DefaultEnvoyRingSize = 1024
 
-// WithEnvoyRing makes a ring that gives the same owners as Envoy's ring_hash and gRPC's
-// ring_hash_experimental (gRFC A42), for any number of hosts and any weights. It
-// applies to Ring. minimum and maximum are the proxy's minimum_ring_size and
-// maximum_ring_size, 1 to 8,388,608. Their defaults are 1024 and 8,388,608 in Envoy, and 1024
-// and 4096 in gRPC, which also uses 4096 if a larger maximum is set. Use the hosts' addresses
-// as node IDs, such as "10.0.0.1:80", or whatever the proxy hashes instead.
+// WithEnvoyRing makes a [Ring] match Envoy's ring_hash and gRPC's ring_hash_experimental (gRFC A42)
+// for any hosts and weights. Node IDs must be the strings that the proxy hashes, normally addresses
+// such as "10.0.0.1:80". Keys are hashed with XXH64, as in [Ring.OwnerString].
 //
-// Envoy and gRPC divide a number of tokens among all hosts by weight, so each node's
-// tokens depend on all nodes. Therefore a change may move some keys between nodes that
-// stay, there and here. Keys are hashed with XXH64, as [Ring.OwnerString] does.
+// The arguments are the proxy's minimum_ring_size and maximum_ring_size, from 1 to 8,388,608. Envoy
+// defaults to 1024 and 8,388,608. gRPC defaults to 1024 and 4096, and caps the maximum at 4096.
 //
-// Hosts are rounded in the order of their IDs, as in gRPC; for Envoy add [WithEnvoyOrder]. A
-// host whose share is rounded to nothing owns no keys, but remains in preference lists. Keys
-// that hash to within 2^-48 of a token may get another owner.
+// As in Envoy and gRPC, tokens are divided among all hosts by weight, so a membership change may
+// move some keys between unchanged nodes. Token counts are rounded in ID order, as in gRPC; to
+// match Envoy, add [WithEnvoyOrder]. A host whose count rounds to zero owns no keys but still
+// appears in preference lists. Keys that hash to within 2^-48 of a token may get a different owner.
 //
-// Envoy's Maglev and [Maglev] place keys differently.
+// [Maglev] is not compatible with Envoy's Maglev.
 func WithEnvoyRing(minimum, maximum int) Option {
 	return func(c *config) {
 		c.Note(setEnvoy)
@@ -38,10 +35,12 @@ func WithEnvoyRing(minimum, maximum int) Option {
 	}
 }
 
-// WithEnvoyOrder makes [WithEnvoyRing] round in the order in which the nodes are passed to New or
-// Set, followed by those of Add. Envoy rounds in the order in which it receives its hosts. That
-// moves up to 0.6 % of the keys, from 75 hosts on even with equal weights. An encoding has the
-// tokens but not the order, so a decoded ring can only be changed by Set. It applies to Ring.
+// WithEnvoyOrder makes [WithEnvoyRing] round token counts in the order in which nodes were passed
+// to New or Set and then Add, just as Envoy uses the order in which it receives hosts. The order
+// affects up to 0.6% of keys; with 75 or more hosts, it matters even for equal weights.
+//
+// The order is not serialized, so a decoded ring can be modified only with [Ring.Set]. The option
+// applies to [Ring].
 func WithEnvoyOrder() Option {
 	return func(c *config) { c.Note(setEnvoyOrder) }
 }

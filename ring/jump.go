@@ -7,16 +7,17 @@ import (
 	"github.com/distkit/distkit/internal/hash64"
 )
 
-// Jump returns the bucket of h, from 0 to buckets-1. It returns -1 unless 1 <= buckets
-// <= 2^31-1. It implements the jump consistent hash of Lamping and Veach (2014) and
-// agrees with other implementations. Balance is perfect, and from n to n+1 buckets,
-// keys move only to the new one. It needs no memory and takes O(log buckets) time. h is
-// a hash of the key, such as distkit.Hash, or distkit.HashInteger for an integer id. Jump
-// does not mix it again, so do not pass the id itself.
+// Jump maps h to a bucket in [0, buckets) using jump consistent hashing (Lamping and Veach 2014),
+// and matches other implementations. It returns -1 unless 1 <= buckets <= 2^31-1. Buckets are
+// perfectly balanced, and adding one moves keys only to the new bucket. Jump uses no memory and
+// takes O(log buckets) time.
 //
-// You can add and remove buckets only at the end: if server 3 of 10 fails, Jump cannot
-// leave it out. So use it for shards with fixed numbers that have replicas. For servers
-// that join and leave, use a [Ring], [Rendezvous] or [Maglev].
+// Jump does not mix its input, so pass a hash such as distkit.Hash or distkit.HashInteger rather
+// than a raw integer ID.
+//
+// Buckets can be added or removed only at the end: Jump cannot skip server 3 of 10 when it fails.
+// Use it for numbered, replicated shards. For servers that join and leave, use [Ring], [Rendezvous]
+// or [Maglev].
 func Jump(h uint64, buckets int) int {
 	if buckets < 1 || int64(buckets) > math.MaxInt32 {
 		return -1
@@ -35,11 +36,12 @@ func Jump(h uint64, buckets int) int {
 	}
 }
 
-// JumpBack returns the bucket of h, from 0 to buckets-1. It returns -1 unless 1 <=
-// buckets <= 2^31-1. It implements JumpBackHash (Ertl 2024, arXiv 2403.18682). It has
-// the properties of [Jump], buckets at the end only, but takes constant expected time
-// and uses only integers. Its buckets differ from those of Jump. h is a hash of the key, or
-// any other 64-bit value that differs for different keys, such as an integer id.
+// JumpBack maps h to a bucket in [0, buckets) using JumpBackHash (Ertl 2024, arXiv 2403.18682). It
+// returns -1 unless 1 <= buckets <= 2^31-1.
+//
+// It has the same properties and restrictions as [Jump] but assigns different buckets, runs in
+// expected constant time and uses only integer arithmetic. The input can be a hash or any 64-bit
+// value that identifies the key, such as an integer ID.
 func JumpBack(h uint64, buckets int) int {
 	if buckets < 1 || int64(buckets) > math.MaxInt32 {
 		return -1

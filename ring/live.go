@@ -7,15 +7,15 @@ import (
 	"github.com/distkit/distkit/internal/nocopy"
 )
 
-// Live holds a ring that you can replace while others read it. Readers call Load, which
-// is one atomic read, and keep the result for as long as they need a consistent view.
-// Writers never wait for them. All methods are safe for concurrent use.
+// Live holds a [Ring] that can be replaced atomically. Readers call Load, a single atomic read, and
+// keep the result for as long as they need a consistent view. They never block writers. All methods
+// are safe for concurrent use.
 //
-// If a change moves data, publish it in three steps: make the next ring from the
-// current one, copy the data that [Moves] lists, then call CompareAndSwap. Until then,
-// a write needs the consent of the old owners and the new ones.
+// When a change requires moving data, derive the new ring from the current one, copy the ranges
+// listed by [Moves], and then call CompareAndSwap. Until then, writes must be acknowledged by both
+// the old and the new owners.
 //
-// The zero Live holds an empty [Ring] with the default options. Do not copy a Live.
+// The zero Live holds an empty ring with default options. A Live must not be copied.
 type Live struct {
 	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
 
@@ -56,23 +56,23 @@ func (l *Live) CompareAndSwap(old, next *Ring) bool {
 	return l.ring.CompareAndSwap(old, next)
 }
 
-// Add adds nodes to the current ring, as [Ring.Add] does. Concurrent changes are not
-// lost: if another writer was faster, Add repeats its change on the new ring.
+// Add applies [Ring.Add] to the current ring. It retries if another writer replaces the ring first,
+// so concurrent updates are never lost.
 func (l *Live) Add(nodes ...Node) error {
 	return l.change(func(r *Ring) (*Ring, error) { return r.Add(nodes...) })
 }
 
-// Set replaces the nodes of the current ring, as [Ring.Set] does.
+// Set replaces the nodes of the current ring, like [Ring.Set].
 func (l *Live) Set(nodes ...Node) error {
 	return l.change(func(r *Ring) (*Ring, error) { return r.Set(nodes...) })
 }
 
-// Remove removes nodes from the current ring, as [Ring.Remove] does.
+// Remove removes nodes from the current ring, like [Ring.Remove].
 func (l *Live) Remove(ids ...string) error {
 	return l.change(func(r *Ring) (*Ring, error) { return r.Remove(ids...) })
 }
 
-// Update changes the weights and zones of nodes, as [Ring.Update] does.
+// Update changes the weights and zones of nodes, like [Ring.Update].
 func (l *Live) Update(nodes ...Node) error {
 	return l.change(func(r *Ring) (*Ring, error) { return r.Update(nodes...) })
 }

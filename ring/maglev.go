@@ -13,18 +13,16 @@ const (
 	maxTableSize     = 1 << 28
 )
 
-// Maglev assigns keys by a lookup table, as Google's load balancer does (Eisenbud et
-// al., NSDI 2016). The nodes fill the table in turns, each in its own random order.
-// With a hundred entries for each node, shares are within 1 % of the fair ones, and a
-// lookup reads memory once.
+// Maglev implements the hashing scheme from Google's Maglev load balancer (Eisenbud et al., NSDI
+// 2016). Nodes take turns filling a lookup table, each in its own pseudorandom order, with more
+// turns for higher weights. With 100 entries per node, every node is within 1% of its fair share.
+// The table uses 2 bytes per entry, and a lookup is one memory read.
 //
-// When nodes join or leave, some keys move between nodes that stay: 0.3 % of them with
-// 10 nodes and 0.6 % with 100 in the default table. A [Ring] moves none. That suits
-// load balancers, which also keep a table of connections. For a store use a Ring.
+// A membership change moves a few keys between unchanged nodes. This is acceptable for load
+// balancers that track connections; for a data store, use a [Ring].
 //
-// The table takes 2 bytes for each entry. A heavier node takes more turns. The order of
-// preference continues at other entries, which the key's hash determines, and spreads
-// over zones as in a Ring.
+// Preference lists are built by probing additional entries determined by the key's hash, and are
+// spread across zones as in a Ring.
 //
 // A Maglev is immutable and safe for concurrent use. The zero Maglev has no nodes.
 type Maglev struct {
@@ -40,10 +38,9 @@ type Maglev struct {
 
 var _ Locator = (*Maglev)(nil)
 
-// WithTableSize sets the number of entries in the table: a prime up to 2^28, and at
-// least the number of nodes. The default is 65537. It applies to Maglev. A hundred
-// times the number of nodes keeps shares within 1 %. A larger table moves fewer keys
-// and takes longer to build, about 30 ns for each entry.
+// WithTableSize sets the number of entries in a [Maglev] table. It must be a prime between the
+// number of nodes and 2^28. The default is 65537. Use 100 entries per node to keep shares within
+// 1%. A larger table moves fewer keys but takes proportionally longer to build.
 func WithTableSize(m int) Option {
 	return func(c *config) {
 		c.Note(setTableSize)
@@ -51,9 +48,11 @@ func WithTableSize(m int) Option {
 	}
 }
 
-// NewMaglev returns a Maglev of nodes, which may be in any order. It may have no nodes.
-// The options WithSecret and WithTableSize apply. An invalid option is an error. Other
-// errors wrap [ErrInvalidNode], [ErrDuplicateNode] or [ErrTooManyNodes].
+// NewMaglev returns a Maglev for nodes, which may be empty and in any order. It accepts
+// [WithSecret] and [WithTableSize].
+//
+// It returns an error if an option is invalid. All other errors wrap [ErrInvalidNode],
+// [ErrDuplicateNode] or [ErrTooManyNodes].
 func NewMaglev(nodes []Node, opts ...Option) (*Maglev, error) {
 	c, err := configure("Maglev", setSecret|setTableSize, opts)
 	if err != nil {
@@ -211,11 +210,10 @@ func (t *turn) advance(size uint32) {
 // Len returns the number of nodes.
 func (m *Maglev) Len() int { return len(m.nodes) }
 
-// Node returns the i-th node in the order of IDs, or a zero Node if there is none.
+// Node returns the i-th node in ID order, or the zero Node if i is out of range.
 func (m *Maglev) Node(i int) Node { return nodeAt(m.nodes, i) }
 
-// Owner returns the ID of the node that key belongs to; ok is false if there are no
-// nodes.
+// Owner returns the ID of the node that owns key; ok is false if there are no nodes.
 func (m *Maglev) Owner(key []byte) (id string, ok bool) { return m.OwnerHash(m.cfg.hash(key)) }
 
 // OwnerString is like [Maglev.Owner] for a string key.
@@ -223,16 +221,17 @@ func (m *Maglev) OwnerString(key string) (id string, ok bool) {
 	return m.OwnerHash(m.cfg.hashString(key))
 }
 
-// OwnerInteger is like [Maglev.Owner] for an integer id. It hashes the 8 little-endian bytes of
-// the id, with the secret if m has one.
+// OwnerInteger is like [Maglev.Owner] for an integer key. It hashes the key's 8-byte little-endian
+// encoding, using the secret if there is one.
 func (m *Maglev) OwnerInteger(id uint64) (owner string, ok bool) {
 	return m.OwnerHash(m.cfg.hashInteger(id))
 }
 
-// OwnerHash is like [Maglev.Owner] for a key with the hash h. Compute h with distkit.Hash, or
-// with Secret.Hash if m has a secret. For an integer id call [Maglev.OwnerInteger], because
-// the high bits of h select the entry, and OwnerHash(uint64(id)) would give all small ids to
-// one node.
+// OwnerHash is like [Maglev.Owner] for a precomputed hash. Compute h with distkit.Hash, or with
+// distkit.Secret.Hash if the Maglev has a secret.
+//
+// Use [Maglev.OwnerInteger] for integer keys. The high bits of h determine the owner, so
+// OwnerHash(uint64(id)) would map all small IDs to one node.
 func (m *Maglev) OwnerHash(h uint64) (id string, ok bool) {
 	i := m.Locate(h)
 	if i < 0 {
@@ -241,8 +240,8 @@ func (m *Maglev) OwnerHash(h uint64) (id string, ok bool) {
 	return m.ids[i], true
 }
 
-// Locate returns the index of the owner of h, or -1 if there are no nodes. See
-// [Maglev.OwnerHash] for h.
+// Locate returns the index of the node that owns h, or -1 if there are no nodes. See
+// [Maglev.OwnerHash] for how to compute h.
 func (m *Maglev) Locate(h uint64) int {
 	if len(m.table) == 0 {
 		return -1
@@ -250,12 +249,11 @@ func (m *Maglev) Locate(h uint64) int {
 	return int(m.table[hash64.Reduce(h, uint64(len(m.table)))])
 }
 
-// AppendLocate appends the indices of the first n distinct nodes for h to dst, in order
-// of preference. It appends all nodes if n > Len. It allocates nothing if dst has room.
-// See [Maglev.OwnerHash] for h.
+// AppendLocate appends the indices of the first n distinct nodes for h to dst, in preference order.
+// If n > Len, it appends all nodes. It does not allocate if dst has enough capacity. See
+// [Maglev.OwnerHash] for how to compute h.
 //
-// If the list needs a node of a zone with few entries, finding it takes some nanoseconds
-// for each node of m, because the order of preference has no shortcut to it.
+// If the list needs a node from a zone with few table entries, the search takes O(Len) time.
 func (m *Maglev) AppendLocate(dst []int, h uint64, n int) []int {
 	n = min(n, len(m.nodes))
 	if n <= 0 {
@@ -293,8 +291,8 @@ func (m *Maglev) AppendLocate(dst []int, h uint64, n int) []int {
 	return dst
 }
 
-// AppendOwners appends the IDs of the first n distinct nodes for key to dst, in the
-// order of [Maglev.AppendLocate].
+// AppendOwners appends the IDs of the first n distinct nodes for key to dst, in the same order as
+// [Maglev.AppendLocate].
 func (m *Maglev) AppendOwners(dst []string, key []byte, n int) []string {
 	return m.AppendOwnersHash(dst, m.cfg.hash(key), n)
 }
@@ -304,13 +302,13 @@ func (m *Maglev) AppendOwnersString(dst []string, key string, n int) []string {
 	return m.AppendOwnersHash(dst, m.cfg.hashString(key), n)
 }
 
-// AppendOwnersInteger is like [Maglev.AppendOwners] for an integer id.
+// AppendOwnersInteger is like [Maglev.AppendOwners] for an integer key.
 func (m *Maglev) AppendOwnersInteger(dst []string, id uint64, n int) []string {
 	return m.AppendOwnersHash(dst, m.cfg.hashInteger(id), n)
 }
 
-// AppendOwnersHash is like [Maglev.AppendOwners] for a key with the hash h. See
-// [Maglev.OwnerHash] for h.
+// AppendOwnersHash is like [Maglev.AppendOwners] for a precomputed hash. See [Maglev.OwnerHash] for
+// how to compute h.
 func (m *Maglev) AppendOwnersHash(dst []string, h uint64, n int) []string {
 	list := borrowList()
 	*list = m.AppendLocate(*list, h, n)

@@ -16,8 +16,8 @@ type Move struct {
 	From, To []string // the preference lists before and after
 }
 
-// Gained returns the nodes in To that are not in From. They must receive the range,
-// from any node in From. It is empty if only the order of the list changes.
+// Gained returns the nodes in To but not in From. They must copy the range from any node in From.
+// The result is empty if only the order changed.
 func (m Move) Gained() []string { return without(m.To, m.From) }
 
 // Lost returns the nodes in From that are not in To. They may delete the range after
@@ -34,15 +34,14 @@ func without(list, other []string) []string {
 	return rest
 }
 
-// Moves yields the ranges of positions whose first n nodes differ between two rings. n
-// is the number of copies of each key, at least 1. Each position occurs once. Adjacent
-// ranges with equal lists are merged. Ranges ascend by Range.Start, and a range that
-// wraps around comes last. Moves takes O(t) time for the t tokens of both rings, and
-// little memory.
+// Moves yields the ranges whose first n nodes differ between two rings, where n >= 1 is the
+// replication factor. Ranges are disjoint and sorted by Start, with any wrapping range last.
+// Adjacent ranges with the same lists are merged. Moves takes time linear in the total number of
+// tokens and uses little memory.
 //
-// Neither ring may be nil. The error is [ErrIncompatible] if the rings have different
-// secrets, or if only one has tokens from a function, because then equal positions do
-// not mean equal keys. Other options may differ.
+// Neither ring may be nil. Moves returns [ErrIncompatible] if positions are not comparable because
+// the rings have different secrets, hash keys differently (see [Ring.Hash]), or only one has custom
+// tokens. Other options may differ.
 func Moves(before, after *Ring, n int) (iter.Seq[Move], error) {
 	if n < 1 {
 		return nil, fmt.Errorf("ring: copies is %d, want at least 1", n)

@@ -10,29 +10,27 @@ import (
 	"github.com/distkit/distkit/internal/codec"
 )
 
-// Errors of this package. Test for them with errors.Is: the returned errors wrap them
-// and name the node or the parameter.
+// These errors are returned wrapped with the offending node or parameter. Test for them with
+// [errors.Is].
 var (
-	// ErrDuplicateNode means that the ring has the node already, or that one call names
-	// it twice.
+	// ErrDuplicateNode indicates that a node is already in the ring or appears twice in one call.
 	ErrDuplicateNode = errors.New("ring: duplicate node")
-	// ErrUnknownNode means that the ring does not have the node to remove or update.
+	// ErrUnknownNode indicates that a node to remove or update is not in the ring.
 	ErrUnknownNode = errors.New("ring: unknown node")
-	// ErrInvalidNode means that a node has no ID, no tokens, or a weight that is
-	// negative, infinite or not a number.
+	// ErrInvalidNode indicates that a node has an empty ID, no tokens, or a negative, infinite or
+	// NaN weight.
 	ErrInvalidNode = errors.New("ring: invalid node")
-	// ErrTooManyNodes means that there would be more than 65,536 nodes, 2^28 tokens in
-	// a Ring, or 2^26 replicas in a [Table].
+	// ErrTooManyNodes indicates that the result would exceed 65,536 nodes, 2^28 tokens in a [Ring]
+	// or 2^26 replicas in a [Table].
 	ErrTooManyNodes = errors.New("ring: too many nodes")
-	// ErrIncompatible means that two rings, or an encoding and its receiver, do not match:
-	// they have different secrets, or only one has tokens from a function. All packages
-	// of distkit share this value.
+	// ErrIncompatible indicates a mismatch between two rings, or between an encoding and its
+	// receiver, such as different secrets or custom tokens on only one side. All distkit packages
+	// share this value.
 	ErrIncompatible = codec.ErrIncompatible
-	// ErrCorrupt means that the bytes are not a valid encoding of the type that decodes
-	// them. All packages of distkit share this value.
+	// ErrCorrupt indicates malformed input. All distkit packages share this value.
 	ErrCorrupt = codec.ErrCorrupt
-	// ErrNewerVersion means that the encoding is valid, but only a newer release can read
-	// its layout. All packages of distkit share this value.
+	// ErrNewerVersion indicates a valid encoding that requires a newer release. All distkit
+	// packages share this value.
 	ErrNewerVersion = codec.ErrNewerVersion
 )
 
@@ -41,19 +39,17 @@ const (
 	maxTokens = 1 << 28
 )
 
-// Node is a server, a shard or a backend to which keys are assigned.
+// Node is a server, shard or backend that owns keys.
 //
-// On a [Ring], Weight multiplies the number of tokens ([WithVirtualNodes]), so keep it near 1: small
-// weights make shares uneven, and large ones take memory.
-// With 512 tokens, a weight of 0.01 leaves five, and some nodes own three times their share. A weight of 1,000
-// takes 12 MB for each node.
+// In a [Ring], Weight scales the node's token count (see [WithVirtualNodes]). Keep it near 1,
+// because small weights distribute keys unevenly and large ones waste memory.
 type Node struct {
-	ID     string  // unique among the nodes, not empty
-	Weight float64 // capacity, finite; 0 means 1, so remove a node to drain it
-	Zone   string  // the rack or data center that fails as a whole; "" means that it is not known
+	ID     string  // must be unique and non-empty
+	Weight float64 // relative capacity, finite; 0 means 1, so remove a node to drain it
+	Zone   string  // failure domain, such as a rack or data center; "" means unknown
 }
 
-// Nodes returns a node of weight 1 and without a zone for each ID.
+// Nodes returns a node with weight 1 and no zone for each ID.
 func Nodes(ids ...string) []Node {
 	nodes := make([]Node, len(ids))
 	for i, id := range ids {
@@ -62,19 +58,18 @@ func Nodes(ids ...string) []Node {
 	return nodes
 }
 
-// Locator finds the nodes for a hash. [Ring], [Rendezvous], [Maglev] and [Table]
-// implement it. A Locator has a fixed set of nodes, and is immutable and safe for
-// concurrent use.
+// Locator maps hashes to a fixed set of nodes. It is implemented by [Ring], [Rendezvous], [Maglev]
+// and [Table]. A Locator is immutable and safe for concurrent use.
 type Locator interface {
 	// Len returns the number of nodes.
 	Len() int
-	// Node returns the i-th node in the order of IDs, or a zero Node if there is none.
+	// Node returns the i-th node in ID order, or the zero Node if i is out of range.
 	Node(i int) Node
-	// Locate returns the index of the owner of h, or -1 if there are no nodes. h must be a hash,
-	// such as distkit.HashInteger(id), and not an id: see [Ring.OwnerHash].
+	// Locate returns the index of the node that owns h, or -1 if there are no nodes. Pass a hash,
+	// such as distkit.HashInteger(id), rather than a raw ID; see [Ring.OwnerHash].
 	Locate(h uint64) int
-	// AppendLocate appends the indices of the first n distinct nodes for h to dst, in
-	// order of preference. It appends all nodes if n > Len, and none if n <= 0.
+	// AppendLocate appends the indices of the first n distinct nodes for h to dst, in preference
+	// order. It appends all nodes if n > Len, and none if n <= 0.
 	AppendLocate(dst []int, h uint64, n int) []int
 }
 

@@ -10,8 +10,8 @@ import (
 	"github.com/distkit/distkit/internal/options"
 )
 
-// Option sets a parameter of a constructor. Each option lists the types that it applies
-// to. Passing it to another constructor is an error.
+// Option configures a constructor. Each option documents the types it applies to; other
+// constructors reject it with an error.
 type Option func(*config)
 
 const (
@@ -57,13 +57,12 @@ type config struct {
 
 const defaultVirtualNodes = 512
 
-// WithVirtualNodes sets the number of tokens for each unit of weight, from 1 to 2^28.
-// The default is 512. It applies to Ring.
+// WithVirtualNodes sets the number of tokens per unit of weight in a [Ring], from 1 to 2^28. The
+// default is 512.
 //
-// More tokens make shares more even: with v tokens on each of n equal nodes, shares
-// have a relative standard deviation of sqrt((n-1)/(n*v+1)), which is 4.4 % for 512
-// tokens and 7.9 % for 160. A token takes 15 to 28 bytes. The time of a lookup does not
-// depend on v, as long as the index fits into the CPU's cache.
+// More tokens improve balance but use more memory. For n equal nodes with v tokens each, shares
+// have a relative standard deviation of sqrt((n-1)/(n*v+1)), about 4.4% for 512 tokens and 7.9% for
+// 160. Lookup time is independent of v as long as the index fits in the CPU cache.
 func WithVirtualNodes(n int) Option {
 	return func(c *config) {
 		c.Note(setVirtualNodes)
@@ -71,18 +70,16 @@ func WithVirtualNodes(n int) Option {
 	}
 }
 
-// WithTolerance keeps every node's share of the keys within eps of its fair share, 0 <
-// eps < 1, by giving nodes more or fewer tokens. It applies to Ring. The ring still
-// depends only on its nodes and options, not on the changes that led to it.
+// WithTolerance adjusts the token counts in a [Ring] so that every node is within a fraction eps of
+// its fair share of the keys, where 0 < eps < 1. If that is unattainable, for example with very few
+// virtual nodes, the ring uses the best result from up to 60 rounds. Placement still depends only
+// on the nodes and options, not on the ring's history.
 //
-// Only first owners are balanced: with 30 nodes, 3 zones and 3 copies of each key, the fullest
-// node holds 9 % too much. A store with nearly full servers needs a [Table].
+// Only primary owners are balanced. To balance all replicas, use a [Table].
 //
-// The price is that a change may move some keys between nodes that stay: about 0.2 % of
-// all keys with eps = 0.05 and 100 nodes. New takes little longer, but Add, Remove and
-// Update take as long as New, because they place all nodes again. With [WithTokens], all
-// four take about ten times as long. If the ring cannot be balanced that well, for example
-// with very few virtual nodes, it uses the best result of 60 rounds.
+// The trade-off is that a membership change may move a few keys between unchanged nodes. New is
+// slightly slower, and Add, Remove and Update cost as much as New because they rebuild the ring.
+// With [WithTokens], all four are about ten times slower.
 func WithTolerance(eps float64) Option {
 	return func(c *config) {
 		c.Note(setTolerance)
@@ -90,12 +87,12 @@ func WithTolerance(eps float64) Option {
 	}
 }
 
-// WithSecret hashes keys and node IDs with SipHash-2-4 under the secret instead of
-// XXH64. People who do not know the secret cannot choose keys or node IDs that all
-// lead to one node. It applies to Ring, Rendezvous, Maglev and Table, and costs about
-// 10 ns for each key. All processes that share the placement need the same secret, and
-// encodings do not contain it. A secret seed for XXH64 would not do, because its collisions can be
-// found by trying. You can pass a distkit.Secret.
+// WithSecret hashes keys and node IDs with keyed SipHash-2-4 instead of XXH64, so that an attacker
+// cannot choose keys or IDs that overload one node. Seeding XXH64 would not be enough, because its
+// collisions can be found by trial and error. The option accepts a distkit.Secret and applies to
+// [Ring], [Rendezvous], [Maglev] and [Table].
+//
+// All processes that share a placement must use the same secret. It is never serialized.
 func WithSecret(secret [16]byte) Option {
 	return func(c *config) {
 		c.Note(setSecret)
@@ -103,15 +100,15 @@ func WithSecret(secret [16]byte) Option {
 	}
 }
 
-// WithTokens takes the tokens from f instead of this package's own sequence: to follow
-// the placement of another system ([EnvoyTokens], [KetamaTokens]), or to use tokens of
-// your own. It applies to Ring.
+// WithTokens sets a custom token generator for a [Ring], for example to match another system's
+// placement (see [EnvoyTokens] and [KetamaTokens]).
 //
-// f appends the tokens of n to dst and returns the result. count is the number of
-// tokens that follows from the node's weight; f may append another number, but at least
-// one. The ring sets the low 16 bits of every token, because positions have 48 bits. f
-// must depend only on its arguments. The tokens for a smaller count should be a prefix
-// of those for a larger one. Otherwise a new weight moves more keys than necessary.
+// The function f appends n's tokens to dst and returns the extended slice. It must depend only on
+// its arguments. The count is derived from the node's weight; f may append a different number of
+// tokens, but must append at least one. The tokens for a smaller count should be a prefix of those
+// for a larger one, or weight changes will move more keys than necessary.
+//
+// Positions have 48 bits of precision, so the ring sets the low 16 bits of every token.
 func WithTokens(f func(dst []uint64, n Node, count int) []uint64) Option {
 	return func(c *config) {
 		c.Note(setTokens)
@@ -119,11 +116,12 @@ func WithTokens(f func(dst []uint64, n Node, count int) []uint64) Option {
 	}
 }
 
-// WithDecodeLimit makes a ring refuse to decode an encoding that needs more than the given number
-// of tokens, at least 1, with [ErrIncompatible]. Use it for encodings from others: a token costs
-// about 0.1 µs and 30 bytes, and a few bytes can ask for millions; see [Ring.UnmarshalBinary].
-// The search of [WithTolerance] may place twice as many. It applies to Ring, and stays in force
-// after decoding.
+// WithDecodeLimit makes a [Ring] reject, with [ErrIncompatible], any encoding that needs more than
+// the given number of tokens. Use it for untrusted input, where a few bytes can expand to millions
+// of tokens; see [Ring.UnmarshalBinary].
+//
+// The limit must be at least 1 and remains in effect after decoding. Balancing a [WithTolerance]
+// ring may place up to twice that many tokens.
 func WithDecodeLimit(tokens int) Option {
 	return func(c *config) {
 		c.Note(setDecodeLimit)

@@ -16,15 +16,15 @@ func newZoning(nodes []Node) zones.Rule {
 	return zones.New(len(nodes), func(i int) string { return nodes[i].Zone }, zones.Anywhere)
 }
 
-// AppendLocate appends the indices of the first n distinct nodes for h to dst, in order
-// of preference; the first one is the owner. It appends all nodes if n > Len. It
-// allocates nothing if dst has room. See [Ring.OwnerHash] for h.
+// AppendLocate appends the indices of the first n distinct nodes for h to dst, in preference order.
+// If n > Len, it appends all nodes. It does not allocate if dst has enough capacity. See
+// [Ring.OwnerHash] for how to compute h.
 //
-// Without zones, nodes come in clockwise order. With zones, the first node of every
-// zone comes before the second node of any zone, and so on; within a rank the order is
-// clockwise. So the numbers of nodes in two zones differ by at most one until a zone
-// has no more nodes. A longer list begins with the shorter one. A zone with few nodes
-// therefore has more replicas on each. A node without a zone may follow any other.
+// The owner comes first, and a shorter list is always a prefix of a longer one. Without zones,
+// nodes appear in clockwise order. With zones, every zone contributes one node before any
+// contributes a second, and so on, in clockwise order within each round. Per-zone counts differ by
+// at most one until a zone runs out of nodes, so nodes in small zones hold more replicas. A node
+// without a zone may follow any other node.
 func (r *Ring) AppendLocate(dst []int, h uint64, n int) []int {
 	n = min(n, len(r.nodes))
 	if n <= 0 {
@@ -122,8 +122,8 @@ func extend(dst []int, n int) (list, all []int) {
 	return list, dst
 }
 
-// AppendOwners appends the IDs of the first n distinct nodes for key to dst, in the
-// order of [Ring.AppendLocate]. These are the servers that hold the n copies of key.
+// AppendOwners appends the IDs of the n distinct nodes that hold key's replicas to dst, in the same
+// order as [Ring.AppendLocate].
 func (r *Ring) AppendOwners(dst []string, key []byte, n int) []string {
 	return r.AppendOwnersHash(dst, r.cfg.hash(key), n)
 }
@@ -133,13 +133,13 @@ func (r *Ring) AppendOwnersString(dst []string, key string, n int) []string {
 	return r.AppendOwnersHash(dst, r.cfg.hashString(key), n)
 }
 
-// AppendOwnersInteger is like [Ring.AppendOwners] for an integer id.
+// AppendOwnersInteger is like [Ring.AppendOwners] for an integer key.
 func (r *Ring) AppendOwnersInteger(dst []string, id uint64, n int) []string {
 	return r.AppendOwnersHash(dst, r.cfg.hashInteger(id), n)
 }
 
-// AppendOwnersHash is like [Ring.AppendOwners] for a key with the hash h. See
-// [Ring.OwnerHash] for h.
+// AppendOwnersHash is like [Ring.AppendOwners] for a precomputed hash. See [Ring.OwnerHash] for how
+// to compute h.
 func (r *Ring) AppendOwnersHash(dst []string, h uint64, n int) []string {
 	if n > narrow {
 		list := borrowList()
@@ -175,9 +175,9 @@ func appendNamed(dst, ids []string, list []int) []string {
 	return dst
 }
 
-// Walk yields all nodes in the order of preference of h, the owner first. Use it to
-// find the first node that is up. See [Ring.OwnerHash] for h. The first nodes come as
-// fast as from AppendLocate. All nodes take at most O(t) time for t tokens.
+// Walk yields every node in preference order for h, starting with the owner. Use it to fail over to
+// the first healthy node. The first few nodes cost the same as with AppendLocate, and a full walk
+// takes O(t) time for t tokens. See [Ring.OwnerHash] for how to compute h.
 func (r *Ring) Walk(h uint64) iter.Seq[Node] {
 	return func(yield func(Node) bool) {
 		// Each list is four times as long as the one before and begins with it.

@@ -23,15 +23,14 @@ const (
 // weight in nginx.
 const pointsPerWeight = 160
 
-// WithLibmemcached gives keys the owners that libmemcached gives them with the behavior
-// KETAMA_WEIGHTED. IDs are "host:port", spelled as the client has them, and weights are whole
-// numbers. It applies to Ring, sets the hash of keys ([Ring.Hash]), and cannot be combined with
-// other options that place tokens.
+// WithLibmemcached makes a [Ring] match libmemcached's KETAMA_WEIGHTED placement. IDs must be
+// "host:port" exactly as configured in the client, and weights must be integers. The option also
+// changes the key hash (see [Ring.Hash]) and cannot be combined with other token placement options.
 //
-// The points of a server depend on all servers, so a change may move keys between servers that
-// stay, there and here. A server that is too light for a point owns no keys. If two servers have
-// the same 32-bit point, as in one of 500 rings of 25 servers, the lower ID gets its keys; the
-// original may choose the other server.
+// As in libmemcached, each server's points depend on the whole server list, so a membership change
+// may move keys between unchanged servers. A server whose weight is too low to get a point owns no
+// keys. If two servers share a 32-bit point, which happens in 0.2% of 25-server rings, the lower ID
+// wins; libmemcached may pick the other.
 func WithLibmemcached() Option {
 	return func(c *config) {
 		c.Note(setLibmemcached)
@@ -39,10 +38,12 @@ func WithLibmemcached() Option {
 	}
 }
 
-// WithTwemproxy is like [WithLibmemcached] for a pool of twemproxy (nutcracker) with
-// "distribution: ketama". hash is the pool's "hash": "md5", or "fnv1a_64" or "" for its default,
-// which reads bytes as signed, as on x86. An ID is the name of a server if it has one, and
-// otherwise "host:port". If the pool has a hash_tag, look up the tagged part of a key.
+// WithTwemproxy is like [WithLibmemcached] for a twemproxy (nutcracker) pool with "distribution:
+// ketama". Pass the pool's hash setting, either "md5" or "fnv1a_64". An empty string selects the
+// default, fnv1a_64, which treats bytes as signed, as on x86.
+//
+// Use each server's name as its ID, or "host:port" if it has none. If the pool sets hash_tag, look
+// up only the tagged part of the key.
 func WithTwemproxy(hash string) Option {
 	return func(c *config) {
 		c.Note(setTwemproxy)
@@ -57,9 +58,9 @@ func WithTwemproxy(hash string) Option {
 	}
 }
 
-// WithNginx is like [WithLibmemcached] for an upstream of nginx with "hash KEY consistent". An ID
-// is the address as it is written after "server". A change moves only the keys of the servers
-// that change.
+// WithNginx is like [WithLibmemcached] for an nginx upstream with "hash KEY consistent". Each ID
+// must be the address exactly as written in the server directive. Keys never move between unchanged
+// servers.
 func WithNginx() Option {
 	return func(c *config) {
 		c.Note(setNginx)

@@ -8,12 +8,13 @@ import (
 	"github.com/distkit/distkit/ring/internal/zones"
 )
 
-// Range is the arc of positions (Start, End], clockwise. It may wrap around. If Start
-// == End, as in the zero Range, it is the whole ring; functions of this package return
-// the zero Range for that. A Range converts to a merkle.Range.
+// Range is the clockwise arc of positions (Start, End], which may wrap around. If Start == End, it
+// covers the whole ring, which this package always returns as the zero Range. It is convertible to
+// merkle.Range.
 type Range struct{ Start, End uint64 }
 
-// Contains reports whether the position h is in the range. See [Ring.OwnerHash] for h.
+// Contains reports whether the position h is in the range. See [Ring.OwnerHash] for how to compute
+// h.
 func (r Range) Contains(h uint64) bool {
 	if r.Start < r.End {
 		return r.Start < h && h <= r.End
@@ -21,7 +22,7 @@ func (r Range) Contains(h uint64) bool {
 	return r.Start < h || h <= r.End || r.Start == r.End
 }
 
-// Fraction returns the part of the ring that r covers: above 0, and 1 for the whole ring.
+// Fraction returns the fraction of the ring that r covers, in (0, 1].
 func (r Range) Fraction() float64 {
 	if r.Start == r.End {
 		return 1
@@ -29,13 +30,12 @@ func (r Range) Fraction() float64 {
 	return float64(r.End-r.Start) / (1 << 64)
 }
 
-// Ranges yields the positions for which the node with the given ID is among the first n
-// nodes. These are the keys that the node has to hold if each key has n copies.
-// Adjacent ranges are merged. They ascend by Start, and a range that wraps around comes
-// last. An unknown ID has no ranges. With n == 1 they are the arcs that the node owns.
+// Ranges yields the ranges that a node must store at replication factor n, that is, those for which
+// it is among the first n nodes. With n == 1, these are the ranges it owns. Ranges are merged where
+// adjacent and sorted by Start, with any wrapping range last. An unknown ID yields nothing.
 //
-// Ranges takes O(t log t + v*w) time for a node with v of t tokens, where w is the
-// number of tokens that it walks back from each.
+// For a node with v of the ring's t tokens, it takes O(t log t + v*w) time, where w is the number
+// of tokens scanned backward from each.
 func (r *Ring) Ranges(id string, n int) iter.Seq[Range] {
 	return func(yield func(Range) bool) {
 		for _, arc := range r.ranges(id, n) {
@@ -46,9 +46,8 @@ func (r *Ring) Ranges(id string, n int) iter.Seq[Range] {
 	}
 }
 
-// SharedRanges yields the positions for which both nodes are among the first n nodes.
-// These are the keys to compare when the two synchronize their copies. They come in the
-// same order as from [Ring.Ranges].
+// SharedRanges yields the ranges that both a and b store at replication factor n, in the same order
+// as [Ring.Ranges]. These are the ranges to compare during anti-entropy.
 func (r *Ring) SharedRanges(a, b string, n int) iter.Seq[Range] {
 	return func(yield func(Range) bool) {
 		for _, arc := range intersect(segments(r.ranges(a, n)), segments(r.ranges(b, n))) {
@@ -101,10 +100,9 @@ func intersect(a, b []segment) []Range {
 	return ascending(both)
 }
 
-// Share returns the exact fraction of positions for which the node with the given ID is
-// among the first n nodes. It returns 0 for an unknown ID or n <= 0, and 1 if n >= Len.
-// With n == 1, the fair share is the node's weight divided by the sum of all weights.
-// Share costs as much as [Ring.Ranges].
+// Share returns the exact fraction of the ring that a node stores at replication factor n. It
+// returns 0 for an unknown ID or n <= 0, and 1 if n >= Len. For n == 1, a node's fair share is its
+// weight divided by the total weight. Share costs as much as [Ring.Ranges].
 func (r *Ring) Share(id string, n int) float64 {
 	var sum uint64
 	for _, arc := range r.ranges(id, n) {

@@ -10,21 +10,19 @@ import (
 	"github.com/distkit/distkit/ring/internal/zones"
 )
 
-// Rendezvous assigns keys by highest random weight (Thaler and Ravishankar 1996). Every
-// node draws a number from the key's hash and its own, and the highest number wins. The
-// balance is perfect apart from chance, and no key moves unless it must. It needs 8
-// bytes for each node (24 with weights). But a lookup looks at every node, which takes
-// a few nanoseconds each, and several times as long with weights. So it suits up to a few
-// dozen nodes; with more, a [Ring] is faster.
+// Rendezvous implements highest random weight hashing (Thaler and Ravishankar 1996). Each node gets
+// a pseudorandom score for the key, and the highest score wins. Balance is perfect in expectation,
+// key movement is minimal, and replicas are spread across zones as in a [Ring].
 //
-// A node of weight w gets exactly its share, and a changed weight moves keys only to or
-// from that node. The weights use the logarithmic method (Schindelhauer and Schomaker
-// 2005), in integers. Copies spread over zones as in a Ring.
+// It uses 8 bytes per node, or 24 with weights. Because a lookup scores every node, and weights
+// make scoring several times slower, a Ring is faster beyond a few dozen nodes.
+//
+// Shares are exactly proportional to weights, and changing a weight moves keys only to or from that
+// node. Weighting uses the logarithmic method (Schindelhauer and Schomaker 2005) in integer
+// arithmetic, with a precision of 2^-41.
 //
 // A Rendezvous is immutable and safe for concurrent use. The zero Rendezvous has no
 // nodes.
-//
-// With weights, its random draws have a precision of 2^-41.
 type Rendezvous struct {
 	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
 
@@ -38,9 +36,11 @@ type Rendezvous struct {
 
 var _ Locator = (*Rendezvous)(nil)
 
-// NewRendezvous returns a Rendezvous of nodes, which may be in any order. It may have
-// no nodes. The option WithSecret applies. An invalid option is an error. Other errors
-// wrap [ErrInvalidNode], [ErrDuplicateNode] or [ErrTooManyNodes].
+// NewRendezvous returns a Rendezvous for nodes, which may be empty and in any order. It accepts
+// [WithSecret].
+//
+// It returns an error if an option is invalid. All other errors wrap [ErrInvalidNode],
+// [ErrDuplicateNode] or [ErrTooManyNodes].
 func NewRendezvous(nodes []Node, opts ...Option) (*Rendezvous, error) {
 	c, err := configure("Rendezvous", setSecret, opts)
 	if err != nil {
@@ -73,11 +73,10 @@ func makeRendezvous(c config, nodes []Node, zones zones.Rule) *Rendezvous {
 // Len returns the number of nodes.
 func (v *Rendezvous) Len() int { return len(v.nodes) }
 
-// Node returns the i-th node in the order of IDs, or a zero Node if there is none.
+// Node returns the i-th node in ID order, or the zero Node if i is out of range.
 func (v *Rendezvous) Node(i int) Node { return nodeAt(v.nodes, i) }
 
-// Owner returns the ID of the node that key belongs to; ok is false if there are no
-// nodes.
+// Owner returns the ID of the node that owns key; ok is false if there are no nodes.
 func (v *Rendezvous) Owner(key []byte) (id string, ok bool) { return v.OwnerHash(v.cfg.hash(key)) }
 
 // OwnerString is like [Rendezvous.Owner] for a string key.
@@ -85,15 +84,15 @@ func (v *Rendezvous) OwnerString(key string) (id string, ok bool) {
 	return v.OwnerHash(v.cfg.hashString(key))
 }
 
-// OwnerInteger is like [Rendezvous.Owner] for an integer id. It hashes the 8 little-endian bytes of
-// the id, with the secret if v has one.
+// OwnerInteger is like [Rendezvous.Owner] for an integer key. It hashes the key's 8-byte
+// little-endian encoding, using the secret if there is one.
 func (v *Rendezvous) OwnerInteger(id uint64) (owner string, ok bool) {
 	return v.OwnerHash(v.cfg.hashInteger(id))
 }
 
-// OwnerHash is like [Rendezvous.Owner] for a key with the hash h. Compute h with distkit.Hash, or
-// with Secret.Hash if v has a secret. Any other 64-bit value that differs for different keys
-// also works here, but not in a [Ring], a [Maglev] or a [Table].
+// OwnerHash is like [Rendezvous.Owner] for a precomputed hash. Compute h with distkit.Hash, or with
+// distkit.Secret.Hash if v has a secret. Unlike [Ring], [Maglev] and [Table], Rendezvous also works
+// with any other 64-bit value that identifies the key.
 func (v *Rendezvous) OwnerHash(h uint64) (id string, ok bool) {
 	i := v.Locate(h)
 	if i < 0 {
@@ -102,8 +101,8 @@ func (v *Rendezvous) OwnerHash(h uint64) (id string, ok bool) {
 	return v.ids[i], true
 }
 
-// Locate returns the index of the owner of h, or -1 if there are no nodes. See
-// [Rendezvous.OwnerHash] for h.
+// Locate returns the index of the node that owns h, or -1 if there are no nodes. See
+// [Rendezvous.OwnerHash] for how to compute h.
 func (v *Rendezvous) Locate(h uint64) int {
 	best, owner := ^uint64(0), -1
 	if v.inverses != nil {
@@ -132,9 +131,11 @@ func (v *Rendezvous) cost(i int, h uint64) uint64 {
 	return v.inverses[i].Times(fixlog.NegLog2(draw))
 }
 
-// AppendLocate appends the indices of the first n distinct nodes for h to dst, in order
-// of preference. It appends all nodes if n > Len. It takes O(Len + n log Len) time, and
-// allocates nothing if dst has room. See [Rendezvous.OwnerHash] for h.
+// AppendLocate appends the indices of the first n distinct nodes for h to dst, in preference order.
+// If n > Len, it appends all nodes. It does not allocate if dst has enough capacity. See
+// [Rendezvous.OwnerHash] for how to compute h.
+//
+// It takes O(Len + n log Len) time.
 func (v *Rendezvous) AppendLocate(dst []int, h uint64, n int) []int {
 	n = min(n, len(v.nodes))
 	if n <= 0 {
@@ -169,8 +170,8 @@ func (v *Rendezvous) fill(list []int, p *zones.Places, h uint64, left int) {
 	drawsPool.Put(draws)
 }
 
-// AppendOwners appends the IDs of the first n distinct nodes for key to dst, in the
-// order of [Rendezvous.AppendLocate].
+// AppendOwners appends the IDs of the first n distinct nodes for key to dst, in the same order as
+// [Rendezvous.AppendLocate].
 func (v *Rendezvous) AppendOwners(dst []string, key []byte, n int) []string {
 	return v.AppendOwnersHash(dst, v.cfg.hash(key), n)
 }
@@ -180,13 +181,13 @@ func (v *Rendezvous) AppendOwnersString(dst []string, key string, n int) []strin
 	return v.AppendOwnersHash(dst, v.cfg.hashString(key), n)
 }
 
-// AppendOwnersInteger is like [Rendezvous.AppendOwners] for an integer id.
+// AppendOwnersInteger is like [Rendezvous.AppendOwners] for an integer key.
 func (v *Rendezvous) AppendOwnersInteger(dst []string, id uint64, n int) []string {
 	return v.AppendOwnersHash(dst, v.cfg.hashInteger(id), n)
 }
 
-// AppendOwnersHash is like [Rendezvous.AppendOwners] for a key with the hash h. See
-// [Rendezvous.OwnerHash] for h.
+// AppendOwnersHash is like [Rendezvous.AppendOwners] for a precomputed hash. See
+// [Rendezvous.OwnerHash] for how to compute h.
 func (v *Rendezvous) AppendOwnersHash(dst []string, h uint64, n int) []string {
 	list := borrowList()
 	*list = v.AppendLocate(*list, h, n)

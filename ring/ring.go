@@ -12,18 +12,16 @@ import (
 	"github.com/distkit/distkit/ring/internal/zones"
 )
 
-// Ring assigns keys to nodes by consistent hashing (Karger et al. 1997). Every node has
-// tokens on a circle of hashes, and a key belongs to the node of the first token at or
-// after the key's hash. Copies go to the next distinct nodes, spread over zones
-// (DeCandia et al., Dynamo, 2007). Equal nodes and options give equal rings, in
-// whatever order you add the nodes, except with [WithEnvoyOrder].
+// Ring is a consistent hash ring (Karger et al. 1997). Each node places tokens on a circle of
+// hashes, and a key belongs to the node with the first token at or after the key's hash. Replicas
+// go to the next distinct nodes, spread across zones (DeCandia et al., Dynamo, 2007). Placement
+// depends only on the nodes and options, not on insertion order, except with [WithEnvoyOrder].
 //
-// A Ring is immutable and safe for concurrent use; [Live] holds one that you can replace. A
-// lookup takes constant time and allocates nothing. For 95 to 99.6 % of all hashes it reads
-// one bucket of three tokens, without a branch. A Ring takes 15 to 28 bytes for each token.
+// Lookups take constant time and do not allocate. A Ring uses 15 to 28 bytes per token. It is
+// immutable and safe for concurrent use; use [Live] to replace it at run time.
 //
-// The zero Ring is empty, and you can decode into it. Its Add, Remove, Update and
-// Set panic: use [New].
+// Use [New] to create a Ring. The zero Ring is empty and can be decoded into, but its Add, Remove,
+// Update and Set methods panic.
 type Ring struct {
 	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
 
@@ -38,12 +36,14 @@ type Ring struct {
 
 var _ Locator = (*Ring)(nil)
 
-// New returns a ring of nodes, which may be in any order. Without nodes the ring is
-// empty, and you can add nodes later. New takes O(t) time for t tokens.
+// New returns a ring for nodes, which may be empty and in any order. It takes O(t) time for t
+// tokens.
 //
-// The options WithVirtualNodes, WithTolerance, WithSecret, WithTokens and WithDecodeLimit apply,
-// and those that follow another system: WithLibmemcached, WithTwemproxy, WithNginx,
-// WithEnvoyRing and WithEnvoyOrder. An invalid option is an error. Other errors wrap [ErrInvalidNode],
+// It accepts [WithVirtualNodes], [WithTolerance], [WithSecret], [WithTokens] and [WithDecodeLimit],
+// as well as the compatibility options [WithLibmemcached], [WithTwemproxy], [WithNginx],
+// [WithEnvoyRing] and [WithEnvoyOrder].
+//
+// It returns an error if an option is invalid. All other errors wrap [ErrInvalidNode],
 // [ErrDuplicateNode] or [ErrTooManyNodes].
 func New(nodes []Node, opts ...Option) (*Ring, error) {
 	c, err := configure("Ring", setVirtualNodes|setTolerance|setSecret|setTokens|setDecodeLimit|
@@ -93,8 +93,8 @@ func assemble(c config, nodes []Node, points []uint64) *Ring {
 // Len returns the number of nodes.
 func (r *Ring) Len() int { return len(r.nodes) }
 
-// Node returns the i-th node in the order of IDs, or a zero Node if there is none. A
-// weight given as 0 is returned as 1.
+// Node returns the i-th node in ID order, or the zero Node if i is out of range. A weight of 0 is
+// reported as 1.
 func (r *Ring) Node(i int) Node { return nodeAt(r.nodes, i) }
 
 // Lookup returns the node with the given ID; ok is false if there is none. It takes
@@ -107,8 +107,7 @@ func (r *Ring) Lookup(id string) (n Node, ok bool) {
 	return r.nodes[i], true
 }
 
-// Owner returns the ID of the node that key belongs to; ok is false if the ring is
-// empty.
+// Owner returns the ID of the node that owns key; ok is false if there are no nodes.
 func (r *Ring) Owner(key []byte) (id string, ok bool) { return r.OwnerHash(r.cfg.hash(key)) }
 
 // OwnerString is like [Ring.Owner] for a string key.
@@ -116,15 +115,16 @@ func (r *Ring) OwnerString(key string) (id string, ok bool) {
 	return r.OwnerHash(r.cfg.hashString(key))
 }
 
-// OwnerInteger is like [Ring.Owner] for an integer id. It hashes the 8 little-endian bytes of
-// the id, with the secret if the ring has one.
+// OwnerInteger is like [Ring.Owner] for an integer key. It hashes the key's 8-byte little-endian
+// encoding, using the secret if there is one.
 func (r *Ring) OwnerInteger(id uint64) (owner string, ok bool) {
 	return r.OwnerHash(r.cfg.hashInteger(id))
 }
 
-// OwnerHash is like [Ring.Owner] for a key with the hash h. Compute h with [Ring.Hash].
-// For an integer id call [Ring.OwnerInteger], because
-// h is a position on the circle, and OwnerHash(uint64(id)) would give all small ids to one node.
+// OwnerHash is like [Ring.Owner] for a hash precomputed with [Ring.Hash].
+//
+// Use [Ring.OwnerInteger] for integer keys. Because h is used directly as a ring position,
+// OwnerHash(uint64(id)) would map all small IDs to one node.
 func (r *Ring) OwnerHash(h uint64) (id string, ok bool) {
 	i := r.idx.node(h)
 	if i < 0 {
@@ -133,20 +133,20 @@ func (r *Ring) OwnerHash(h uint64) (id string, ok bool) {
 	return r.ids[i], true
 }
 
-// Hash returns the position of a key on this ring, for the methods that take a hash, for
-// [Range.Contains] and for [Bounded.Acquire]. It is distkit.Hash, unless the ring has a secret or
-// follows memcached's clients or nginx.
+// Hash returns key's position on the ring, for use with [Range.Contains], [Bounded.Acquire] and the
+// other methods that take a hash. It equals distkit.Hash unless the ring uses [WithSecret],
+// [WithLibmemcached], [WithTwemproxy] or [WithNginx].
 func (r *Ring) Hash(key []byte) uint64 { return r.cfg.hash(key) }
 
 // HashString is like [Ring.Hash] for a string key.
 func (r *Ring) HashString(key string) uint64 { return r.cfg.hashString(key) }
 
-// Locate returns the index of the owner of h, or -1 if the ring is empty. See
-// [Ring.OwnerHash] for h.
+// Locate returns the index of the node that owns h, or -1 if the ring is empty. See
+// [Ring.OwnerHash] for how to compute h.
 func (r *Ring) Locate(h uint64) int { return r.idx.node(h) }
 
-// Tokens yields all tokens with their nodes, clockwise from 0. The low 16 bits of a
-// token are always set. Equal tokens come in the order of their nodes' IDs.
+// Tokens yields every token and its node, clockwise from 0, with ties ordered by node ID. The low
+// 16 bits of a token are always set.
 func (r *Ring) Tokens() iter.Seq2[uint64, Node] {
 	return func(yield func(uint64, Node) bool) {
 		for _, p := range r.idx.tokens() {
@@ -157,11 +157,12 @@ func (r *Ring) Tokens() iter.Seq2[uint64, Node] {
 	}
 }
 
-// Fingerprint returns a hash of the placement. Two rings have the same fingerprint if
-// and only if they give every key the same preference list, apart from a chance of
-// 2^-64. Let nodes compare fingerprints, for example by gossip, before they rely on
-// each other's placement: that finds different virtual nodes, secrets or members. The
-// first call takes O(t) time for t tokens; later calls return the stored result.
+// Fingerprint returns a hash of the placement. Barring a collision, which has probability 2^-64,
+// two rings have the same fingerprint if and only if they give every key the same preference list.
+// Exchange fingerprints, for example through gossip, to detect mismatched members, secrets or
+// virtual node counts before relying on a peer's placement.
+//
+// The first call takes O(t) time for t tokens, and the result is cached.
 func (r *Ring) Fingerprint() uint64 {
 	if r.cachedFingerprint == nil {
 		return r.fingerprint()

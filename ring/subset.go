@@ -6,20 +6,18 @@ import (
 	"github.com/distkit/distkit/internal/hash64"
 )
 
-// Subset returns a ring of k nodes of r for one tenant, a technique known as shuffle
-// sharding. h is the hash of the tenant's key, as for [Ring.OwnerHash]. The same h
-// always gets the same nodes. Two tenants rarely get the same set (100 nodes have 75
-// million sets of five), so if a tenant brings down its nodes, hardly any other tenant
-// loses all of its own.
+// Subset implements shuffle sharding. It returns a ring with r's options and k of its nodes, chosen
+// deterministically from h, the hash of a tenant's key (see [Ring.OwnerHash]). Tenants rarely get
+// the same subset (100 nodes have 75 million subsets of five), so a tenant that takes down its own
+// nodes is unlikely to take down all of another's. The hash does not affect key placement within
+// the subset.
 //
-// Heavier nodes serve more tenants, and a set spreads over as many zones as possible.
-// When a node joins or leaves, a set changes only if it gains or loses that node: by
-// that node and, with zones, by at most one other. The new ring has the options of r. h
-// does not affect where the tenant's keys are placed.
+// Nodes with higher weights serve more tenants, and each subset spans as many zones as possible.
+// When a node joins or leaves, only subsets that gain or lose it change: by that node and, with
+// zones, at most one other.
 //
-// It is an error if k is below 1, or [ErrIncompatible] as for [Ring.Remove]. If k is at
-// least Len, the result is r. Subset takes one pass over the nodes and tokens of r, so
-// keep the result.
+// If k >= Len, Subset returns r. It returns an error if k < 1, or [ErrIncompatible] in the same
+// case as [Ring.Remove]. Each call scans all nodes and tokens, so cache the result.
 func (r *Ring) Subset(h uint64, k int) (*Ring, error) {
 	if k < 1 {
 		return nil, fmt.Errorf("ring: subset has %d nodes, want at least 1", k)

@@ -12,27 +12,25 @@ import (
 	"github.com/distkit/distkit/ring/internal/zones"
 )
 
-// Table assigns partitions to nodes. It divides the circle of hashes into 2^k equal
-// partitions and lists the nodes that hold the replicas of each. Every node holds its exact
-// share of replicas, rounded down or up, and is the owner of its exact share of the
-// partitions, rounded in the same way. No node holds two replicas of a partition, and
-// replicas spread over zones as in a [Ring]. When nodes join or leave, [Table.Rebalance]
-// finds such a table with the fewest moved replicas; no better one exists.
+// Table divides the hash space into 2^k equal partitions and assigns each partition's replicas to
+// distinct nodes, spread across zones as in a [Ring]. Up to rounding, every node gets its exact
+// share of both replicas and primaries. When membership changes, [Table.Rebalance] restores these
+// properties while moving the minimum number of replicas.
 //
-// A Table suits stores that move data by partition, if the shares of a Ring, which vary by
-// 4 %, are too uneven. The price is that a table depends on the tables before it, while a
-// Ring depends only on its nodes. So one process at a time must rebalance, store the table,
-// and send it to the others. A Table has an encoding and a version for that; receivers keep
-// the highest version. The indices of nodes differ between tables, so compare their IDs.
+// Use a Table for stores that move whole partitions and need better balance than a Ring provides.
+// The trade-off is that a Table depends on its history, so one process at a time must rebalance,
+// persist and distribute it. Receivers should keep the table with the highest [Table.Version]. Node
+// indices differ between tables, so compare nodes by ID.
 //
-// Weights determine the shares of replicas, within two limits: a node holds at most one
-// replica of each partition, and with as many zones as replicas, all zones hold equally
-// many. With fewer nodes than replicas, every node holds everything.
+// Replica shares follow the weights, subject to two constraints: a node holds at most one replica
+// per partition, and if there are as many zones as replicas, every zone holds the same number. With
+// fewer nodes than replicas, every node holds every partition.
 //
-// A lookup takes constant time, reads memory once, and allocates nothing. A Table takes 2
-// bytes for each replica, in memory and encoded. It is immutable and safe for concurrent
-// use. The zero Table has no partitions, and you can decode into it. Its Rebalance panics:
-// use [NewTable].
+// A lookup is one memory read and does not allocate. A Table uses 2 bytes per replica, both in
+// memory and serialized. It is immutable and safe for concurrent use.
+//
+// Use [NewTable] to create a Table. The zero Table has no partitions and can be decoded into, but
+// its Rebalance method panics.
 type Table struct {
 	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
 
@@ -51,9 +49,9 @@ const (
 	maxReplicas       = 1 << 26 // limits the replicas of all partitions together
 )
 
-// WithPartitions sets the number of partitions: a power of two up to 2^20. The default
-// is 4096. It applies to Table. A hundred times the number of nodes keeps shares within
-// 1 %. You cannot change it later.
+// WithPartitions sets the number of partitions in a [Table]. It must be a power of two up to 2^20
+// and cannot be changed later. The default is 4096. Use 100 partitions per node to keep shares
+// within 1%.
 func WithPartitions(n int) Option {
 	return func(c *config) {
 		c.Note(setPartitions)
@@ -61,12 +59,12 @@ func WithPartitions(n int) Option {
 	}
 }
 
-// NewTable returns a Table with version 1 that keeps every partition on the given
-// number of nodes, 1 to 65,536. The nodes may be in any order, and there may be none.
-// Equal arguments give equal tables.
+// NewTable returns a Table at version 1 with the given number of replicas per partition, from 1 to
+// 65,536. The node list may be empty and in any order, and the result is deterministic. It accepts
+// [WithPartitions] and [WithSecret].
 //
-// The options WithPartitions and WithSecret apply. An invalid option is an error. Other
-// errors wrap [ErrInvalidNode], [ErrDuplicateNode] or [ErrTooManyNodes].
+// It returns an error if an option is invalid. All other errors wrap [ErrInvalidNode],
+// [ErrDuplicateNode] or [ErrTooManyNodes].
 func NewTable(nodes []Node, replicas int, opts ...Option) (*Table, error) {
 	c, err := configure("Table", setPartitions|setSecret, opts)
 	if err != nil {
@@ -83,19 +81,16 @@ func NewTable(nodes []Node, replicas int, opts ...Option) (*Table, error) {
 	return empty.rebalance(sorted)
 }
 
-// Rebalance returns a table of the given nodes that moves as few replicas as possible, with
-// the version Version()+1. The nodes may be in any order. A replica moves if its node did
-// not hold the partition before. Rebalance finds the moves by minimum-cost flow: when a
-// node joins 10 others with 4096 partitions and three replicas, only its own 1117 replicas
-// move. Among the tables with the fewest moves, it returns one in which few partitions
-// change their owner. If the nodes are the same as before, it returns t.
+// Rebalance returns the next version of the table for the given nodes, which may be in any order.
+// If the nodes are unchanged, it returns t. It returns the same errors as [NewTable].
 //
-// The result depends on t. If two processes rebalance the same table for different nodes,
-// both results have the same version, so let only one process do it. With 100 nodes and
-// 4096 partitions, it takes 5 ms when a node joins, and up to a second when all weights and
-// zones change at once. To introduce zones, name all of them in one call: nodes without a
-// zone count as one zone, so with 3 replicas in 3 zones, naming them node by node would
-// move 4.9 copies of the data instead of 0.8. The errors are those of [NewTable].
+// Rebalance uses minimum-cost flow to move as few replicas as possible, where a move assigns a
+// partition to a node that did not hold it. Among the optimal tables, it prefers one that changes
+// few primary owners.
+//
+// Only one process should rebalance, because rebalancing t with different node lists produces
+// conflicting tables with the same version. When introducing zones, set them all in one call: nodes
+// without a zone count as a single zone, so going node by node moves far more data.
 func (t *Table) Rebalance(nodes []Node) (*Table, error) {
 	if t.rest.cfg.partitions == 0 {
 		panic("ring: Rebalance on a zero Table: make one with NewTable")
@@ -132,23 +127,22 @@ func (t *Table) rebalance(nodes []Node) (*Table, error) {
 	return next, nil
 }
 
-// Version returns 1 for a table from [NewTable], and one more after each
-// [Table.Rebalance].
+// Version returns the table's version, which starts at 1 and is incremented by [Table.Rebalance].
 func (t *Table) Version() uint64 { return t.version }
 
 // Partitions returns the number of partitions.
 func (t *Table) Partitions() int { return t.rest.cfg.partitions }
 
-// Replicas returns the number of nodes that hold each partition, as given to NewTable.
-// With fewer nodes, all of them hold it.
+// Replicas returns the replication factor passed to [NewTable], even if the table has fewer nodes
+// than that.
 func (t *Table) Replicas() int { return t.replicas }
 
-// Partition returns the partition of h, from 0 to Partitions()-1, which the top bits of
-// h determine. It returns 0 for a zero Table. See [Table.OwnerHash] for h.
+// Partition returns the partition selected by the high bits of h, in [0, Partitions()). It returns
+// 0 for the zero Table. See [Table.OwnerHash] for how to compute h.
 func (t *Table) Partition(h uint64) int { return int(hash64.Reduce(h, uint64(t.rest.cfg.partitions))) }
 
-// Range returns the positions of a partition. It returns the whole ring if there is
-// only one partition, or if the partition does not exist.
+// Range returns the hash range of a partition. It returns the whole ring if there is only one
+// partition, or if the partition does not exist.
 func (t *Table) Range(partition int) Range {
 	n := t.Partitions()
 	if uint(partition) >= uint(n) || n == 1 {
@@ -158,8 +152,8 @@ func (t *Table) Range(partition int) Range {
 	return Range{uint64(partition)<<shift - 1, uint64(partition+1)<<shift - 1}
 }
 
-// AppendReplicas appends the indices of the nodes that hold a partition to dst, the
-// owner first. It appends nothing for a partition that does not exist.
+// AppendReplicas appends the indices of the nodes that hold a partition to dst, starting with the
+// owner. It appends nothing for a partition that does not exist.
 func (t *Table) AppendReplicas(dst []int, partition int) []int {
 	if uint(partition) >= uint(t.Partitions()) {
 		return dst
@@ -177,7 +171,7 @@ func (t *Table) row(partition int) []uint16 {
 // Len returns the number of nodes.
 func (t *Table) Len() int { return t.rest.Len() }
 
-// Node returns the i-th node in the order of IDs, or a zero Node if there is none.
+// Node returns the i-th node in ID order, or the zero Node if i is out of range.
 func (t *Table) Node(i int) Node { return t.rest.Node(i) }
 
 // Lookup returns the node with the given ID; ok is false if there is none. It takes
@@ -190,8 +184,7 @@ func (t *Table) Lookup(id string) (n Node, ok bool) {
 	return t.rest.nodes[i], true
 }
 
-// Owner returns the ID of the node that key belongs to; ok is false if there are no
-// nodes.
+// Owner returns the ID of the node that owns key; ok is false if there are no nodes.
 func (t *Table) Owner(key []byte) (id string, ok bool) { return t.OwnerHash(t.rest.cfg.hash(key)) }
 
 // OwnerString is like [Table.Owner] for a string key.
@@ -199,16 +192,17 @@ func (t *Table) OwnerString(key string) (id string, ok bool) {
 	return t.OwnerHash(t.rest.cfg.hashString(key))
 }
 
-// OwnerInteger is like [Table.Owner] for an integer id. It hashes the 8 little-endian bytes of
-// the id, with the secret if t has one.
+// OwnerInteger is like [Table.Owner] for an integer key. It hashes the key's 8-byte little-endian
+// encoding, using the secret if there is one.
 func (t *Table) OwnerInteger(id uint64) (owner string, ok bool) {
 	return t.OwnerHash(t.rest.cfg.hashInteger(id))
 }
 
-// OwnerHash is like [Table.Owner] for a key with the hash h. Compute h with distkit.Hash, or
-// with Secret.Hash if t has a secret. For an integer id call [Table.OwnerInteger], because
-// the top bits of h determine the partition, and OwnerHash(uint64(id)) would put all small ids
-// into one.
+// OwnerHash is like [Table.Owner] for a precomputed hash. Compute h with distkit.Hash, or with
+// distkit.Secret.Hash if the Table has a secret.
+//
+// Use [Table.OwnerInteger] for integer keys. The high bits of h determine the owner, so
+// OwnerHash(uint64(id)) would map all small IDs to one node.
 func (t *Table) OwnerHash(h uint64) (id string, ok bool) {
 	i := t.Locate(h)
 	if i < 0 {
@@ -217,8 +211,8 @@ func (t *Table) OwnerHash(h uint64) (id string, ok bool) {
 	return t.rest.ids[i], true
 }
 
-// Locate returns the index of the owner of h, or -1 if there are no nodes. See
-// [Table.OwnerHash] for h.
+// Locate returns the index of the node that owns h, or -1 if there are no nodes. See
+// [Table.OwnerHash] for how to compute h.
 func (t *Table) Locate(h uint64) int {
 	if len(t.cells) == 0 {
 		return -1
@@ -226,11 +220,12 @@ func (t *Table) Locate(h uint64) int {
 	return int(t.cells[t.Partition(h)*t.copies])
 }
 
-// AppendLocate appends the indices of the first n distinct nodes for h to dst, in order
-// of preference: first the nodes that hold the partition of h, then the others in an
-// order that depends on the partition and follows the zone rule. It appends all nodes
-// if n > Len. It allocates nothing if dst has room. With n > Replicas it takes O(Len +
-// n log Len) time. See [Table.OwnerHash] for h.
+// AppendLocate appends the indices of the first n distinct nodes for h to dst, in preference order.
+// If n > Len, it appends all nodes. It does not allocate if dst has enough capacity. See
+// [Table.OwnerHash] for how to compute h.
+//
+// The partition's replicas come first. The remaining nodes follow in a partition-specific order,
+// spread across zones. If n > Replicas, the call takes O(Len + n log Len) time.
 func (t *Table) AppendLocate(dst []int, h uint64, n int) []int {
 	n = min(n, t.Len())
 	if n <= 0 {
@@ -253,8 +248,8 @@ func (t *Table) AppendLocate(dst []int, h uint64, n int) []int {
 	return dst
 }
 
-// AppendOwners appends the IDs of the first n distinct nodes for key to dst, in the
-// order of [Table.AppendLocate].
+// AppendOwners appends the IDs of the first n distinct nodes for key to dst, in the same order as
+// [Table.AppendLocate].
 func (t *Table) AppendOwners(dst []string, key []byte, n int) []string {
 	return t.AppendOwnersHash(dst, t.rest.cfg.hash(key), n)
 }
@@ -264,13 +259,13 @@ func (t *Table) AppendOwnersString(dst []string, key string, n int) []string {
 	return t.AppendOwnersHash(dst, t.rest.cfg.hashString(key), n)
 }
 
-// AppendOwnersInteger is like [Table.AppendOwners] for an integer id.
+// AppendOwnersInteger is like [Table.AppendOwners] for an integer key.
 func (t *Table) AppendOwnersInteger(dst []string, id uint64, n int) []string {
 	return t.AppendOwnersHash(dst, t.rest.cfg.hashInteger(id), n)
 }
 
-// AppendOwnersHash is like [Table.AppendOwners] for a key with the hash h. See
-// [Table.OwnerHash] for h.
+// AppendOwnersHash is like [Table.AppendOwners] for a precomputed hash. See [Table.OwnerHash] for
+// how to compute h.
 func (t *Table) AppendOwnersHash(dst []string, h uint64, n int) []string {
 	list := borrowList()
 	*list = t.AppendLocate(*list, h, n)

@@ -109,10 +109,10 @@ func (c *config) points(nodes []Node, counts []int) ([]uint64, error) {
 	return s.sort(p), nil
 }
 
-// EnvoyTokens returns the tokens of Envoy's ring_hash and gRPC's ring_hash_experimental
-// (gRFC A42), for use with [WithTokens]. Token i is the XXH64 of "ID_i". In those
-// systems the number of tokens of a host depends on all hosts: use [WithEnvoyRing] to
-// get the same owners.
+// EnvoyTokens is a [WithTokens] function that generates the tokens used by Envoy's ring_hash and
+// gRPC's ring_hash_experimental (gRFC A42). Token i is the XXH64 hash of "ID_i". Those systems
+// derive each host's token count from the whole host list, so use [WithEnvoyRing] to match their
+// placement.
 func EnvoyTokens(dst []uint64, n Node, count int) []uint64 {
 	name := append([]byte(n.ID), '_')
 	for i := range count {
@@ -121,11 +121,12 @@ func EnvoyTokens(dst []uint64, n Node, count int) []uint64 {
 	return dst
 }
 
-// KetamaTokens returns the tokens of libketama, for use with [WithTokens]. The MD5 of
-// "ID-k" gives the four 32-bit points 4k to 4k+3, which are the high halves of the
-// tokens. To look up a key's 32-bit point, call OwnerHash(uint64(point) << 32). Of
-// equal points the lowest ID wins; libketama leaves that to chance. To get the owners of a
-// client, use [WithLibmemcached] or [WithTwemproxy] instead.
+// KetamaTokens is a [WithTokens] function that generates libketama's tokens. The MD5 hash of "ID-k"
+// yields the 32-bit points 4k through 4k+3, which become the high halves of the tokens. To look up
+// a key's 32-bit point, call OwnerHash(uint64(point) << 32). Ties go to the lowest ID, whereas
+// libketama breaks them arbitrarily.
+//
+// To match a client's placement, use [WithLibmemcached] or [WithTwemproxy] instead.
 func KetamaTokens(dst []uint64, n Node, count int) []uint64 {
 	name := append([]byte(n.ID), '-')
 	var sum [md5.Size]byte

@@ -13,14 +13,12 @@ import (
 	"github.com/distkit/distkit/merkle"
 )
 
-// Blob hashes a file chunk by chunk. [Blob.Sum] returns the descriptor of the file, and
-// [Blob.Proof] proves that chunks belong to it. A Blob stores hashes and no data, 64 bytes
-// for each chunk. Fill it with Write or with [Blob.ReadFrom], which uses all processors.
-// Sums and proofs cover the data written so far.
+// Blob builds the Merkle tree for a file. Add data with Write, or with [Blob.ReadFrom] to hash in
+// parallel. [Blob.Sum] returns the file's descriptor and [Blob.Proof] returns chunk proofs, both
+// for the data written so far. A Blob stores only hashes, 64 bytes per chunk.
 //
-// One goroutine at a time may write. While nobody writes, any number may use the Blob, for
-// example to serve it. The zero Blob has no chunks, and writing to it panics. Make blobs
-// with [New].
+// A Blob supports either one writer or any number of concurrent readers. Use [New] to create one;
+// the zero Blob is empty, and writing to it panics.
 type Blob struct {
 	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
 
@@ -32,9 +30,8 @@ type Blob struct {
 	sum   merkle.Hash // scratch memory for rest.Sum, so that Write does not allocate
 }
 
-// New returns an empty blob. It returns an error if the chunk size is not a power of two
-// from 1 KiB to 16 MiB, if the profile does not exist, or if a chunk size is given together
-// with BitTorrentV2.
+// New returns an empty blob. It returns an error if the chunk size is not a power of two from 1 KiB
+// to 16 MiB, the profile is unknown, or a chunk size is combined with [BitTorrentV2].
 func New(opts ...Option) (*Blob, error) {
 	c := config{chunk: defaultChunk}
 	if err := options.Each("blob", "New", &c, opts); err != nil {
@@ -86,11 +83,12 @@ type part struct {
 	done   chan struct{} // closed when hashes is complete; nil while no goroutine works on the part
 }
 
-// ReadFrom adds all data of r up to io.EOF, and returns its length. It hashes on all
-// processors while it reads, with a buffer of half a megabyte, or of a chunk if that is
-// larger, for each processor. After an error of r, the blob contains the data before the
-// error. Do not use io.Copy instead: for sources with a WriteTo method, such as
-// bytes.Reader, it calls that method, and then only one processor hashes.
+// ReadFrom adds data from r until io.EOF and returns the number of bytes read. It hashes on all
+// CPUs, buffering 512 KiB or one chunk per CPU, whichever is larger. If r fails, the blob keeps the
+// data read before the error.
+//
+// Call ReadFrom directly rather than through io.Copy, which prefers the WriteTo method of sources
+// such as bytes.Reader and then hashes on a single CPU.
 func (b *Blob) ReadFrom(r io.Reader) (total int64, err error) {
 	b.mustBeMade()
 	if b.open > 0 { // complete the open chunk first
@@ -166,8 +164,8 @@ func (b *Blob) mustBeMade() {
 	}
 }
 
-// Sum returns the descriptor of the data written so far. You may continue to write
-// afterwards. The zero Blob returns the zero Descriptor.
+// Sum returns the descriptor of the data written so far. You may continue to write afterward. The
+// zero Blob returns the zero Descriptor.
 func (b *Blob) Sum() Descriptor {
 	d := Descriptor{Profile: b.profile, ChunkSize: uint32(b.chunk), Size: b.size}
 	switch s := b.shape(); {
@@ -196,11 +194,11 @@ func (b *Blob) leftover() (h merkle.Hash) {
 	return h
 }
 
-// Proof returns the proof that n chunks, beginning with first, belong to the blob. It
-// consists of the hashes at the edges of the range, from left to right: at most 2*log2(c)
-// hashes for a blob of c chunks. Pass it to [Verifier.Verify]. Under [RFC9162] it is also
-// the batch proof of these indexes for tlog.VerifyBatch. Proof returns merkle.ErrRange if
-// the range is empty or not within the blob.
+// Proof returns a proof for the n chunks starting at first, for use with [Verifier.Verify]. It
+// returns [merkle.ErrRange] if the range is empty or extends past the blob.
+//
+// The proof lists the hashes bordering the range from left to right, at most 2*log2(c) for a blob
+// of c chunks. With [RFC9162], it is also a valid tlog.VerifyBatch proof for those indexes.
 func (b *Blob) Proof(first, n uint64) ([]merkle.Hash, error) {
 	s := b.shape()
 	if n == 0 || first >= s.chunks || n > s.chunks-first {
@@ -209,11 +207,12 @@ func (b *Blob) Proof(first, n uint64) ([]merkle.Hash, error) {
 	return b.prove(s, span{first, first + n - 1}, s.top()), nil
 }
 
-// ProofFor returns a shorter proof for one chunk, for a receiver that already knows the
-// hashes of some nodes. known reports whether the receiver knows the hash of node i of a
-// level, which covers the 2^level chunks that begin with chunk i*2^level. Pass
-// [Verifier.Known] of the receiver. If known is nil, the receiver knows only the root.
-// ProofFor returns merkle.ErrRange if the blob does not have the chunk.
+// ProofFor returns a proof for one chunk, omitting hashes that the receiver already has. It returns
+// [merkle.ErrRange] if chunk is out of range.
+//
+// The known function, typically the receiver's [Verifier.Known], reports whether the receiver has
+// the hash of node i at the given level. That node covers the 2^level chunks starting at i*2^level.
+// If known is nil, the receiver is assumed to have only the root.
 func (b *Blob) ProofFor(chunk uint64, known func(level int, i uint64) bool) ([]merkle.Hash, error) {
 	s := b.shape()
 	if err := s.check(chunk); err != nil {

@@ -16,9 +16,9 @@ import (
 // its [Descriptor.ID].
 type Descriptor struct {
 	Profile   Profile
-	ChunkSize uint32      // bytes; the last chunk may be shorter
-	Size      uint64      // bytes of the whole blob
-	Root      merkle.Hash // for an empty blob tlog.EmptyRoot, or zero with BitTorrentV2
+	ChunkSize uint32      // in bytes; the last chunk may be shorter
+	Size      uint64      // total size in bytes
+	Root      merkle.Hash // if the blob is empty, tlog.EmptyRoot (zero with BitTorrentV2)
 }
 
 // Chunks returns the number of chunks. It is 0 if the size or the chunk size is 0.
@@ -29,8 +29,8 @@ func (d Descriptor) Chunks() uint64 {
 	return (d.Size-1)/uint64(d.ChunkSize) + 1
 }
 
-// Bounds returns the offsets of a chunk in the blob, so that its bytes are data[start:end].
-// For a chunk after the last one, both are the size of the blob.
+// Bounds returns the byte offsets of a chunk, such that the chunk is data[start:end]. If chunk is
+// out of range, both offsets equal the blob's size.
 func (d Descriptor) Bounds(chunk uint64) (start, end uint64) {
 	if chunk >= d.Chunks() {
 		return d.Size, d.Size
@@ -78,7 +78,7 @@ func (d Descriptor) AppendBinary(dst []byte) ([]byte, error) {
 }
 
 // UnmarshalBinary decodes an encoding into d. If data is not exactly one encoding, it returns
-// merkle.ErrCorrupt and leaves d unchanged.
+// [merkle.ErrCorrupt] and leaves d unchanged.
 func (d *Descriptor) UnmarshalBinary(data []byte) error {
 	return codec.Decode((*descriptorEncoding)(d), data)
 }

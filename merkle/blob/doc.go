@@ -1,6 +1,6 @@
-// Package blob verifies the chunks of a large file against a SHA-256 Merkle tree as they arrive,
-// in any order and from untrusted peers. Its roots are those of RFC 9162 or, with [WithProfile],
-// of BitTorrent v2. [FSVerityDigest] computes the digest of Linux's fs-verity.
+// Package blob verifies the chunks of a large file against a SHA-256 Merkle tree as they arrive, in
+// any order and from untrusted peers. Roots are compatible with RFC 9162 or, using [WithProfile],
+// BitTorrent v2. [FSVerityDigest] computes Linux fs-verity digests.
 //
 //	b, err := blob.New() // the publisher
 //	_, err = b.ReadFrom(file)
@@ -11,19 +11,19 @@
 //
 // Most callers need [New], [Blob.Sum], [Blob.ProofFor], [NewVerifier] and [Verifier.Verify].
 //
-//   - [Blob]: hashes a file and makes proofs; one writer, or any number of readers
-//   - [Descriptor]: all that a receiver must trust: 80 bytes, or the 32 of its ID
-//   - [Verifier]: checks chunks and lists the missing ones; safe for concurrent use
+//   - [Blob] hashes a file and generates proofs. It allows one writer or many readers.
+//   - [Descriptor] is all that a receiver must trust. It is 80 bytes, and its ID is 32.
+//   - [Verifier] verifies chunks and tracks the missing ones. It is safe for concurrent use.
 //
-// Trust descriptors, not roots, and never take the size from a peer: a root does not commit to
-// the size. The size fixes the depth of every chunk, which is all that tells leaves from nodes in
-// BitTorrent v2.
+// Obtain the whole descriptor from a trusted source, and never accept the size from a peer. The
+// root does not commit to the size, which determines the depth of each chunk. In BitTorrent v2,
+// only that depth distinguishes leaves from inner nodes.
 //
-// A Verifier keeps nothing of data or a proof in which any bit was changed, so its memory is
-// bounded by the chunks that it has accepted. A refused peer may itself have been misled.
+// A Verifier retains nothing from modified data or proofs, so its memory use is bounded by the
+// chunks it has accepted. A peer that sends a bad chunk may have received it from someone else.
 //
-// For a file that comes whole from one source, plain SHA-256 is enough. BLAKE3 trees and bao,
-// which other packages offer, are faster in assembly.
+// Plain SHA-256 is enough for a file downloaded whole from one source. Other libraries offer BLAKE3
+// trees and bao, whose assembly implementations are faster.
 //
 // The tree, proofs and descriptors are specified in
 // https://github.com/distkit/distkit/blob/main/docs/formats.md.

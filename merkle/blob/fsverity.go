@@ -17,11 +17,12 @@ const (
 	maxVeritySalt  = 32
 )
 
-// FSVerityDigest returns the fs-verity digest of a file with SHA-256, as `fsverity digest`
-// prints it and the Linux call FS_IOC_MEASURE_VERITY returns it. It reads size bytes from
-// r, and needs memory for a few blocks. The block size is a power of two from 1024 to
-// 65536, usually 4096. The salt has at most 32 bytes and is usually empty. If r ends before
-// size bytes, the error is io.ErrUnexpectedEOF.
+// FSVerityDigest reads size bytes from r and returns their SHA-256 fs-verity digest, as reported by
+// "fsverity digest" and Linux's FS_IOC_MEASURE_VERITY. It buffers only a few blocks, and returns
+// io.ErrUnexpectedEOF if r ends early.
+//
+// The block size must be a power of two from 1024 to 65536, and is usually 4096. The salt may be up
+// to 32 bytes long, and is usually empty.
 //
 // The kernel describes the format in Documentation/filesystems/fsverity.rst.
 func FSVerityDigest(r io.Reader, size int64, blockSize int, salt []byte) (merkle.Hash, error) {

@@ -14,12 +14,12 @@ import (
 type Profile uint8
 
 const (
-	// RFC9162 is the tree of package tlog, with each chunk as an entry. Leaves and nodes
-	// are hashed with different prefixes. It is the default.
+	// RFC9162 (the default) builds the same tree as package tlog with one entry per chunk. Leaves
+	// and inner nodes are hashed with different prefixes.
 	RFC9162 Profile = iota
 
-	// BitTorrentV2 is the tree of BEP 52, whose root is the "pieces root" of a torrent. It
-	// has chunks of 16 KiB and no prefixes, and zero hashes fill it up to a power of two.
+	// BitTorrentV2 builds the BEP 52 tree, whose root is a torrent's "pieces root". It uses 16 KiB
+	// chunks and no prefixes, and is padded to a power of two with zero hashes.
 	BitTorrentV2
 )
 
@@ -83,12 +83,12 @@ type config struct {
 // Option configures [New].
 type Option func(*config)
 
-// WithProfile sets how chunks are hashed and combined into the root. Default: [RFC9162].
+// WithProfile sets how chunks are hashed and combined into the root. The default is [RFC9162].
 func WithProfile(p Profile) Option { return func(c *config) { c.profile = p } }
 
-// WithChunkSize sets the size of a chunk, which is hashed and verified as one piece: a
-// power of two from 1 KiB to 16 MiB. Smaller chunks expose a bad peer sooner, but each
-// chunk takes 64 bytes of memory. It applies only to [RFC9162]. Default: 16 KiB.
+// WithChunkSize sets the unit of hashing and verification to n bytes, a power of two from 1 KiB to
+// 16 MiB. Smaller chunks expose a bad peer sooner, at a cost of 64 bytes of memory per chunk. It
+// applies only to [RFC9162]. The default is 16 KiB.
 func WithChunkSize(n int) Option {
 	return func(c *config) {
 		c.chunk = n

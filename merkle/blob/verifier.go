@@ -13,18 +13,16 @@ import (
 	"github.com/distkit/distkit/merkle"
 )
 
-// Verifier checks the chunks of a blob on arrival, in any order and from any number of
-// untrusted peers. It checks each chunk separately, and so detects which peer has sent a
-// false chunk or a false proof.
+// Verifier verifies a blob's chunks as they arrive, in any order and from any number of untrusted
+// peers. Each chunk is verified separately, so a bad chunk or proof can be traced to its sender.
 //
-// A Verifier stores the hashes that were proved, and no data. Peers need not send these
-// hashes again: [Verifier.Known] reports which ones they can leave out. The proofs for a
-// whole blob then contain fewer than two hashes for each chunk. The memory grows with the
-// verified chunks, to about 64 bytes for each. To continue after a restart, verify the
-// chunks on disk again. Their proofs need no more hashes than those of the download.
+// A Verifier stores only verified hashes, up to about 64 bytes per verified chunk. If peers omit
+// the hashes reported by [Verifier.Known], a full download needs fewer than two proof hashes per
+// chunk. To resume after a restart, verify the chunks on disk again, which needs no more hashes
+// than downloading them did.
 //
-// A Verifier is safe for concurrent use. The zero Verifier has no chunks, and its Verify
-// panics. Make verifiers with [NewVerifier].
+// A Verifier is safe for concurrent use. Use [NewVerifier] to create one; the zero Verifier has no
+// chunks, and its Verify method panics.
 type Verifier struct {
 	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
 
@@ -60,8 +58,8 @@ func place(level int, i uint64) (key pageKey, slot uint64) {
 	return pageKey{level - r, i >> (pageLevels - r)}, 2*pageLeaves - 2*pageLeaves>>r + i&(pageLeaves>>r-1)
 }
 
-// NewVerifier returns a verifier for the blob that d describes. Take d, or the ID of d,
-// from a trusted source. NewVerifier returns an error if d is not a valid descriptor.
+// NewVerifier returns a verifier for the blob described by d, or an error if d is invalid. The
+// descriptor or its ID must come from a trusted source.
 func NewVerifier(d Descriptor) (*Verifier, error) {
 	if err := d.check(); err != nil {
 		return nil, err
@@ -93,16 +91,16 @@ func (v *Verifier) set(level int, i uint64, h merkle.Hash) {
 	p.known[slot/64] |= 1 << (slot % 64)
 }
 
-// Verify checks that data belongs to the blob, and stores the hashes that this has proved.
-// data is one or more whole chunks, beginning with the given one. The proof comes from
-// [Blob.Proof] for exactly these chunks, or from [Blob.ProofFor]. It stays valid if the
-// Verifier has stored more hashes since then.
+// Verify checks that data belongs to the blob and records the verified hashes. The data must be one
+// or more whole chunks, starting at the given index. The proof must come from [Blob.Proof] for
+// exactly those chunks, or from [Blob.ProofFor]. A proof remains valid as v learns more hashes, and
+// a chunk may be verified more than once.
 //
-// If data or the proof is false, Verify returns merkle.ErrProof and leaves v unchanged: the
-// sender lied or was misled itself. If the blob does not have the chunk, it returns
-// merkle.ErrRange, which is a mistake of the caller. A chunk may be verified twice. data
-// may contain more chunks of the blob than you asked for. All of them count as verified, so
-// keep them all, or check the length first.
+// Every chunk in data is marked as verified, even if the peer sent more than you requested. Either
+// store them all or check the length first.
+//
+// If the sender's data or proof is invalid, Verify returns [merkle.ErrProof] and leaves v
+// unchanged. If chunk is out of range, which is a caller error, it returns [merkle.ErrRange].
 func (v *Verifier) Verify(chunk uint64, data []byte, proof []merkle.Hash) error {
 	if v.known == nil {
 		panic("blob: Verify of a zero Verifier, make one with NewVerifier")
@@ -225,10 +223,9 @@ func (v *Verifier) keep(chunk uint64) {
 	}
 }
 
-// Known reports whether the hash of node i of a level has been proved, so that no peer
-// needs to send it. The node covers the 2^level chunks that begin with chunk i*2^level. If
-// a node is known, so are its sibling and all nodes above it. Pass Known to
-// [Blob.ProofFor].
+// Known reports whether the hash of node i at the given level has been verified and can be omitted
+// from proofs. The node covers the 2^level chunks starting at i*2^level. If a node is known, so are
+// its sibling and ancestors. Pass Known to [Blob.ProofFor].
 func (v *Verifier) Known(level int, i uint64) bool {
 	if v.chunks == 0 || level < 0 || level > v.top() {
 		return false
@@ -255,9 +252,8 @@ func (v *Verifier) Done() bool {
 	return v.known != nil && v.have == v.chunks
 }
 
-// Missing yields the runs of chunks that have not been verified, in ascending order: the
-// first chunk and the number of chunks. The loop sees the state at its beginning, so its
-// body may verify chunks.
+// Missing yields the first index and length of each run of unverified chunks, in ascending order.
+// It iterates over a snapshot, so the loop body may verify chunks.
 func (v *Verifier) Missing() iter.Seq2[uint64, uint64] {
 	return func(yield func(uint64, uint64) bool) {
 		start := uint64(0) // the first chunk of the current run of missing ones
@@ -296,9 +292,8 @@ func (v *Verifier) verified() iter.Seq[uint64] {
 	}
 }
 
-// ProofFor returns a proof for a chunk that v has verified, as [Blob.ProofFor] does, so
-// that you can serve a blob while you download it. It returns merkle.ErrRange for a chunk
-// that v has not verified.
+// ProofFor is like [Blob.ProofFor] for a chunk that v has verified, which lets you serve a blob
+// while still downloading it. It returns [merkle.ErrRange] for any other chunk.
 func (v *Verifier) ProofFor(chunk uint64, known func(level int, i uint64) bool) ([]merkle.Hash, error) {
 	if err := v.check(chunk); err != nil {
 		return nil, err

@@ -6,14 +6,15 @@ import (
 	"github.com/distkit/distkit/merkle"
 )
 
-// Change contains the SHA-256 hashes of the values that a key has in map a and in map b.
-// The zero Hash means that the key is absent in that map.
+// Change holds the SHA-256 hashes of a key's values in the two maps passed to [Diff]. A zero Hash
+// means that the key is absent from that map.
 type Change struct{ A, B merkle.Hash }
 
-// Diff yields the keys in which a and b differ, as paths (SHA-256 of the key) in ascending
-// order. It skips subtrees with equal hashes, so each difference takes O(log n) time, even
-// if the maps were built independently. The maps must not change while the loop runs;
-// compare snapshots if they may. With an empty map as a, Diff lists all keys of b.
+// Diff yields the path (the key's SHA-256 hash) of each key that differs between a and b, in
+// ascending order. If a is empty, it yields every key in b. It skips matching subtrees, so it takes
+// O(log n) time per difference even for independently built maps.
+//
+// The maps must not be modified during iteration; pass snapshots if necessary.
 func Diff(a, b *Map) iter.Seq2[merkle.Hash, Change] {
 	return func(yield func(merkle.Hash, Change) bool) {
 		if a.Root() != b.Root() { // Root has also computed all hashes

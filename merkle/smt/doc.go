@@ -1,6 +1,6 @@
-// Package smt provides a sparse Merkle tree: an authenticated map whose SHA-256 root commits to
-// its keys and values, with proofs of membership and non-membership. Use it for state that others
-// check key by key, such as balances or revocations.
+// Package smt implements a sparse Merkle tree: an authenticated map whose SHA-256 root commits to
+// its keys and values, with membership and non-membership proofs. Use it for state that clients
+// verify one key at a time, such as balances or revocations.
 //
 //	var m smt.Map
 //	m.Set(key, value)
@@ -10,18 +10,18 @@
 // Most callers need [Map.Set], [Map.Root], [Map.Prove], [Proof.VerifyPresent] and
 // [Proof.VerifyAbsent].
 //
-//   - [Map]: the tree in memory, with O(1) snapshots that Diff compares
-//   - [StoredMap]: the tree in your database, read and written by pages
-//   - [Proof]: shows that a key has a value, or is absent
+//   - [Map] is an in-memory tree with O(1) snapshots, which [Diff] can compare.
+//   - [StoredMap] keeps the tree in your database and loads pages on demand.
+//   - [Proof] proves a key's value or absence.
 //
-// Only one goroutine at a time may use a StoredMap, or a Map that changes. Any number may use
-// the snapshots of a Map meanwhile.
+// A StoredMap is not safe for concurrent use, nor is a Map that is being modified. A Map's
+// snapshots can be read concurrently while the original changes.
 //
-// A proof has exactly one encoding, and does not verify if any bit was changed. Decoding and
-// verifying are bounded by the 256 levels; an attacker who chooses keys lengthens a path by k
-// levels with 2^k hashes. The all-zero root is that of the empty map, so do not take an unset
-// root for it. Roots hide nothing: a guess of a key and its value can be checked against the
-// proof of a neighbor.
+// Proofs have a canonical encoding, and flipping any bit invalidates them. The tree's 256 levels
+// bound the cost of decoding and verification. An attacker who chooses keys needs 2^k hashes to
+// lengthen a path by k levels. The empty map's root is all zeros, so take care not to verify
+// against an uninitialized root. The tree provides no confidentiality: a guessed key and value can
+// be checked against a neighbor's proof.
 //
 // The tree, proofs and pages, and their compatibility with celestiaorg/smt and ics23, are specified
 // in https://github.com/distkit/distkit/blob/main/docs/formats.md.

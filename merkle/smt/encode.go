@@ -55,9 +55,8 @@ func (p Proof) AppendBinary(dst []byte) ([]byte, error) {
 	return dst, nil
 }
 
-// UnmarshalBinary decodes a proof from data, which it copies. If data is not exactly one
-// encoded proof, it returns merkle.ErrCorrupt and leaves p unchanged. A decoded proof is
-// not verified yet.
+// UnmarshalBinary decodes a proof without verifying it, and does not retain data. If data is not
+// exactly one encoded proof, it returns [merkle.ErrCorrupt] and leaves p unchanged.
 func (p *Proof) UnmarshalBinary(data []byte) error {
 	if len(data) < 3 {
 		return corrupt("%d bytes, want at least 3", len(data))

@@ -27,10 +27,9 @@ const (
 // pair is a key and its value in the tree.
 type pair struct{ path, value merkle.Hash }
 
-// SetAll sets the values of many keys, like repeated calls of [Map.Set]. For a large map it
-// takes less than half the time, because it sorts the keys by their place in the tree,
-// visits each subtree once, and uses all processors. If a key occurs several times, its
-// last value counts. entries may reuse the memory of a key and its value for the next ones.
+// SetAll is equivalent to calling [Map.Set] for each entry, but is faster on large maps because it
+// sorts the keys by path, visits each subtree once and uses all CPUs. If a key is repeated, the
+// last value wins. The iterator may reuse its key and value buffers.
 func (m *Map) SetAll(entries iter.Seq2[[]byte, []byte]) {
 	_ = inBatches(entries, func(pairs []pair) error {
 		m.setSorted(pairs)
@@ -38,8 +37,8 @@ func (m *Map) SetAll(entries iter.Seq2[[]byte, []byte]) {
 	})
 }
 
-// SetAll sets the values of many keys, as [Map.SetAll] does. It returns the errors of
-// [StoredMap.Get]. After an error, some of the keys are set.
+// SetAll is like [Map.SetAll] and returns the same errors as [StoredMap.Get]. On error, the map may
+// be partially updated.
 func (s *StoredMap) SetAll(entries iter.Seq2[[]byte, []byte]) error {
 	m := s.opened("SetAll")
 	return inBatches(entries, func(pairs []pair) error {

@@ -13,17 +13,14 @@ import (
 	"github.com/distkit/distkit/merkle/internal/merklehash"
 )
 
-// Map is a set of keys with values that can prove its content. Its [Map.Root] commits to
-// exactly these keys and values, and does not depend on the order of changes. A Map stores
-// only hashes of the keys and values, and takes 256 bytes for each key. The zero Map is
-// empty and ready for use. Do not copy a Map; use [Map.Snapshot].
+// Map is an authenticated key-value map. [Map.Root] commits to its exact contents, regardless of
+// the order of updates. A Map stores only hashes of keys and values, and uses 256 bytes per key.
+// The zero Map is empty and ready to use. A Map must not be copied; use [Map.Snapshot].
 //
-// Set and Delete take O(log n) time and hash only the key and the value. The nodes of the
-// tree are hashed when you call [Map.Root], [Map.Prove] or [Diff]: each changed node once,
-// after any number of changes, and on all processors.
+// Set and Delete take O(log n) time and hash only the key and value. Tree nodes are hashed lazily
+// by [Map.Root], [Map.Prove] or [Diff], which hash each modified node once, using all CPUs.
 //
-// Only one goroutine at a time may use a Map that changes. Any number may use a Map that
-// does not change, such as a snapshot.
+// Concurrent reads are safe, but modifying a Map requires exclusive access.
 type Map struct {
 	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
 
@@ -41,13 +38,13 @@ type Map struct {
 // of shared nodes while they are computed.
 type family struct{ mu sync.Mutex }
 
-// New returns an empty map, which is the same as the zero Map.
+// New returns an empty map, equivalent to the zero Map.
 func New() *Map { return new(Map) }
 
 // Len returns the number of keys.
 func (m *Map) Len() int { return m.len }
 
-// Get returns the SHA-256 hash of the value of key, and whether the map has the key.
+// Get returns the SHA-256 hash of key's value and reports whether key is present.
 func (m *Map) Get(key []byte) (value merkle.Hash, ok bool) {
 	path := pathOf(key)
 	return m.get(&path)
@@ -67,8 +64,8 @@ func (m *Map) get(path *merkle.Hash) (value merkle.Hash, ok bool) {
 	return *n.value(), true
 }
 
-// Set sets the value of key. A key with an empty value is present in the map. Verifiers of
-// ics23 refuse proofs of empty values, so store at least one byte for them.
+// Set sets the value for key. An empty value does not delete the key. Store at least one byte if
+// you use ics23 verifiers, which reject proofs of empty values.
 func (m *Map) Set(key, value []byte) {
 	path, v := pathOf(key), merkle.Hash(sha256.Sum256(value))
 	m.set(&path, &v)
@@ -160,7 +157,7 @@ func (m *Map) own(n *node) *node {
 	return &c
 }
 
-// Delete removes key from the map and reports whether it was there.
+// Delete removes key from the map and reports whether it was present.
 func (m *Map) Delete(key []byte) bool {
 	path := pathOf(key)
 	return m.delete(&path)
@@ -237,9 +234,8 @@ func (m *Map) settle() {
 	}
 }
 
-// Snapshot returns a copy of the map in O(1) time. Both share all nodes. You may change
-// either of them. A change copies the nodes that it affects. Keep a snapshot of each
-// version that you want to prove or compare.
+// Snapshot returns a copy-on-write copy of the map in O(1) time. Either map can be modified without
+// affecting the other. Keep a snapshot of each version that you need to prove or compare.
 func (m *Map) Snapshot() *Map {
 	s := &Map{root: m.root, len: m.len, family: m.family, partial: m.partial}
 	if n := m.pending.Load(); n > 0 {

@@ -10,22 +10,21 @@ import (
 	"github.com/distkit/distkit/merkle/internal/merklehash"
 )
 
-// Proof proves to anybody who has the root of a map that a key has a value, or that the map
-// does not have the key. The zero Proof shows that the empty map does not have a key.
+// Proof proves a key's value or absence to anyone who has the map's root. The zero Proof proves
+// that a key is absent from the empty map.
 type Proof struct {
-	// Siblings are the hashes of the siblings on the path, from the bottom up. The hash is
-	// zero for a subtree without leaves. There are at most 256.
+	// Siblings holds up to 256 sibling hashes along the path, from the bottom up. An empty subtree
+	// has the zero hash.
 	Siblings []merkle.Hash
 
-	// Other reports whether another key has its leaf in the place of an absent key. OtherPath
-	// and OtherValue are then the hashes of that key and of its value.
+	// Other reports whether another key's leaf occupies the absent key's position. If so, OtherPath
+	// and OtherValue are the hashes of that key and its value.
 	Other                 bool        `json:",omitzero"`
 	OtherPath, OtherValue merkle.Hash `json:",omitzero"`
 }
 
-// Prove returns a proof of the value of key if the map has the key, and otherwise a proof
-// that it does not. It takes O(log n) time, plus the time for hashes that [Map.Root] has
-// not computed yet.
+// Prove returns a membership proof if key is present and a non-membership proof otherwise. It takes
+// O(log n) time, plus any hashing pending since the last [Map.Root].
 func (m *Map) Prove(key []byte) Proof {
 	path := pathOf(key)
 	return m.prove(&path)
@@ -71,10 +70,9 @@ func (p *Proof) skip(to int) {
 	}
 }
 
-// OtherLeaf returns the leaf in the place of an absent key, if there is one, in the form in
-// which it was hashed: 0x00 || path || SHA-256(value), 65 bytes. It returns nil for a proof
-// of presence, or if the key's subtree is empty. celestiaorg/smt calls it
-// NonMembershipLeafData.
+// OtherLeaf returns the 65-byte preimage of the leaf that occupies an absent key's position:
+// 0x00 || path || SHA-256(value). It returns nil for a membership proof or if the key's subtree is
+// empty. It corresponds to NonMembershipLeafData in celestiaorg/smt.
 func (p Proof) OtherLeaf() []byte {
 	if !p.Other {
 		return nil
@@ -82,8 +80,8 @@ func (p Proof) OtherLeaf() []byte {
 	return slices.Concat([]byte{leafPrefix}, p.OtherPath[:], p.OtherValue[:])
 }
 
-// VerifyPresent returns nil if p proves that key has the value in the map with this root,
-// and otherwise merkle.ErrProof. It does not allocate for a valid proof.
+// VerifyPresent checks that p proves that key maps to value under root, and returns
+// [merkle.ErrProof] if not. It does not allocate for a valid proof.
 func (p Proof) VerifyPresent(root merkle.Hash, key, value []byte) error {
 	if p.Other {
 		return fmt.Errorf("smt: proof shows absence, not presence: %w", merkle.ErrProof)
@@ -94,9 +92,9 @@ func (p Proof) VerifyPresent(root merkle.Hash, key, value []byte) error {
 	return p.climb(h, root, hashLeaf(h, &path, &v), &path)
 }
 
-// VerifyAbsent returns nil if p proves that the map with this root does not have key, and
-// otherwise merkle.ErrProof. It does not allocate for a valid proof. The zero root belongs
-// to the empty map, which has no key.
+// VerifyAbsent checks that p proves that key is absent under root, and returns [merkle.ErrProof] if
+// not. It does not allocate for a valid proof. A zero root denotes the empty map, from which every
+// key is absent.
 func (p Proof) VerifyAbsent(root merkle.Hash, key []byte) error {
 	path := merkle.Hash(sha256.Sum256(key))
 	h := merklehash.Get()

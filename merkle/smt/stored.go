@@ -12,17 +12,16 @@ import (
 	"github.com/distkit/distkit/merkle/internal/merklehash"
 )
 
-// StoredMap is a [Map] that is stored in your database: any store of bytes under short
-// names, such as a table, a bucket or a folder. Opening it reads one page, however large
-// the map is, and later calls read the pages that they need. [StoredMap.Flush] writes the
-// pages that changed: in a map of ten million keys, 4 KB for one key.
+// StoredMap is a [Map] backed by any key-value store, such as a database table, bucket or
+// directory. Opening it reads a single page regardless of the map's size. Other pages are loaded on
+// demand, and [StoredMap.Flush] writes only the modified ones.
 //
-// Keep the pages in the same database as the values, and write both in one transaction, so
-// that they always match. Each page is checked against its hash in the page above, so
-// damage leads to an error and never to a wrong answer.
+// To keep pages and values consistent, store them in the same database and write them in one
+// transaction. Each page is verified against the hash in its parent, so corruption causes an error,
+// never an incorrect result.
 //
-// Only one goroutine at a time may use a StoredMap. The zero StoredMap has no database. It
-// is empty, and its methods that change it panic.
+// A StoredMap is not safe for concurrent use. The zero StoredMap is empty and has no database;
+// modifying it panics.
 type StoredMap struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
@@ -51,9 +50,9 @@ type config struct {
 // Option configures [OpenStored] and [StoreMap].
 type Option func(*config)
 
-// WithCache (StoredMap) sets the number of pages that are kept in memory, about 2 KB each.
-// Default: 65,536. If more pages are in memory, all of them are released as soon as no
-// changes wait for a [StoredMap.Flush] or for its commit, at the next call that takes a key.
+// WithCache sets the number of pages that a [StoredMap] caches, at about 2 KB per page. The default
+// is 65,536. When the limit is exceeded, the whole cache is dropped by the next call that takes a
+// key, once no changes are awaiting a [StoredMap.Flush] or its commit.
 func WithCache(pages int) Option {
 	return func(c *config) {
 		c.cache = pages
@@ -63,10 +62,11 @@ func WithCache(pages int) Option {
 	}
 }
 
-// OpenStored opens a stored map. It calls read with the names of pages, such as "root" and
-// "3fa", and read returns their content. For a page that does not exist, read returns no
-// bytes, or fs.ErrNotExist. If there is no page "root", the map is new and empty. Compare
-// [StoredMap.Root] with the root that you published last.
+// OpenStored opens a stored map. The read function returns the contents of a named page, such as
+// "root" or "3fa". For a missing page, it must return either no data or fs.ErrNotExist. If the
+// "root" page is missing, the map starts out empty.
+//
+// After opening, compare [StoredMap.Root] with the last root you published.
 func OpenStored(read func(page string) ([]byte, error), opts ...Option) (*StoredMap, error) {
 	if read == nil {
 		return nil, errors.New("smt: read is nil, want a function that reads a page")
@@ -103,8 +103,8 @@ func (read pageReader) open() (*Map, error) {
 	return &Map{root: root, len: int(keys), family: new(family), hash: root.hashAt(h, 0), partial: true}, nil
 }
 
-// StoreMap returns a StoredMap with the keys of m. The next Flush writes all of them. The
-// database must not contain a map yet.
+// StoreMap returns a StoredMap with the contents of m, which the next Flush writes in full. The
+// database must not already contain a map.
 func StoreMap(m *Map, read func(page string) ([]byte, error), opts ...Option) (*StoredMap, error) {
 	s, err := OpenStored(read, opts...)
 	if err != nil {
@@ -213,12 +213,12 @@ func (s *StoredMap) opened(method string) *Map {
 // Len returns the number of keys.
 func (s *StoredMap) Len() int { return s.tree().Len() }
 
-// Root returns the root hash, as [Map.Root] does. It reads no pages.
+// Root returns the root hash, like [Map.Root]. It reads no pages.
 func (s *StoredMap) Root() merkle.Hash { return s.tree().Root() }
 
-// Get returns the SHA-256 hash of the value of key, and whether the map has the key. If a
-// page cannot be read, it returns the error of the read function. If a page is damaged or
-// missing, it returns merkle.ErrCorrupt or merkle.ErrProof.
+// Get returns the SHA-256 hash of key's value and reports whether key is present. It returns any
+// error from the read function, and [merkle.ErrCorrupt] or [merkle.ErrProof] if a page is corrupt
+// or missing.
 func (s *StoredMap) Get(key []byte) (value merkle.Hash, ok bool, err error) {
 	path := pathOf(key)
 	if err := s.trim(); err != nil {
@@ -231,8 +231,8 @@ func (s *StoredMap) Get(key []byte) (value merkle.Hash, ok bool, err error) {
 	return value, ok, nil
 }
 
-// Set sets the value of key, as [Map.Set] does. It returns the errors of [StoredMap.Get].
-// After an error, the map is unchanged.
+// Set sets the value of key, like [Map.Set]. It returns the same errors as [StoredMap.Get]. On
+// error, the map is unchanged.
 func (s *StoredMap) Set(key, value []byte) error {
 	path := pathOf(key)
 	if err := s.beforeChange(); err != nil {
@@ -246,8 +246,8 @@ func (s *StoredMap) Set(key, value []byte) error {
 	return nil
 }
 
-// Delete removes key from the map and reports whether it was there. It returns the errors
-// of [StoredMap.Get]. After an error, the map is unchanged.
+// Delete removes key from the map and reports whether it was present. It returns the same errors as
+// [StoredMap.Get]. On error, the map is unchanged.
 func (s *StoredMap) Delete(key []byte) (present bool, err error) {
 	path := pathOf(key)
 	if err := s.beforeChange(); err != nil {
@@ -259,8 +259,7 @@ func (s *StoredMap) Delete(key []byte) (present bool, err error) {
 	return s.opened("Delete").delete(&path), nil
 }
 
-// Prove returns a proof for key, as [Map.Prove] does. It returns the errors of
-// [StoredMap.Get].
+// Prove returns a proof for key, like [Map.Prove]. It returns the same errors as [StoredMap.Get].
 func (s *StoredMap) Prove(key []byte) (Proof, error) {
 	path := pathOf(key)
 	if err := s.trim(); err != nil {
@@ -272,20 +271,21 @@ func (s *StoredMap) Prove(key []byte) (Proof, error) {
 	return s.tree().prove(&path), nil
 }
 
-// Flush calls write with each page that has changed since the last Flush. If data is nil,
-// write must delete the page, if it exists. Write all pages of a Flush in one transaction,
-// because writing only some of them would damage the map. Without transactions, write them
-// to one file first and copy the pages from there; after a crash, copy them again. If write
-// fails, Flush returns its error, and the next Flush writes all of these pages again.
+// Flush calls write for each page modified since the last Flush. If data is nil, write must delete
+// the page if it exists. If write fails, Flush returns the error, and the next Flush rewrites all
+// of those pages.
 //
-// If the transaction fails to commit, the map keeps its changes. To drop them, open the map
-// again. To retry, repeat the calls of Set and Delete: the first of them reads the root page
-// and sees that the Flush is missing, and the next Flush writes its pages again. Flush alone
-// is no retry, because it never reads.
+// Write the pages in one transaction, because a partial write corrupts the map. If the store has no
+// transactions, write them to a single journal file first, copy them from there, and replay the
+// journal after a crash.
 //
-// If read sees uncommitted writes, and the map was used between Flush and the rollback,
-// open the map again. Otherwise its next change returns merkle.ErrProof or, if it has
-// unflushed changes, its next Flush damages the stored map.
+// If the commit fails, the map keeps its changes. To discard them, reopen the map. To retry, repeat
+// the Set and Delete calls and then Flush. The first of those calls reads the root page and detects
+// the lost commit; calling only Flush does not, because Flush never reads.
+//
+// If read sees uncommitted writes and the map was used between Flush and the rollback, you must
+// reopen it. Otherwise the next update returns [merkle.ErrProof] or, if there are unflushed
+// changes, the next Flush corrupts the stored map.
 func (s *StoredMap) Flush(write func(page string, data []byte) error) error {
 	s.opened("Flush").settle()
 	if s.m.root == s.saved.root && !s.behind {

@@ -8,16 +8,15 @@ import (
 	"github.com/distkit/distkit/merkle/internal/merklehash"
 )
 
-// Appender adds entries to a published log. It keeps only the right edge of the tree, up to
-// 256 of the last entries, and those that have not been flushed yet. So it opens a log of
-// any length quickly and takes little memory.
+// Appender adds entries to a published log. It holds only the right edge of the tree, up to 256
+// recent entries and any unflushed ones, so it opens quickly and uses little memory at any log
+// size.
 //
-// [Appender.Append] adds entries, and [Appender.Flush] writes the files that changed. Sign
-// and publish a [Checkpoint] only after the files are stored safely. Readers of the
-// checkpoint need them, and a log that loses entries of a signed checkpoint cannot
-// continue. The program examples/translog shows how a log survives a crash at any moment.
+// Add entries with [Appender.Append] and write them with [Appender.Flush]. Sign and publish a
+// [Checkpoint] only after the files are durable: clients need them, and a log cannot recover from
+// losing entries that it has signed. See examples/translog for a crash-safe server.
 //
-// The zero Appender begins a new log. Only one goroutine at a time may use an Appender.
+// The zero Appender starts a new log. An Appender is not safe for concurrent use.
 type Appender struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
@@ -36,9 +35,9 @@ type file struct {
 	data []byte
 }
 
-// OpenAppender returns an Appender that continues a published log. Take size and root from
-// the last signed [Checkpoint]; a new log has size 0 and [EmptyRoot]. read and the errors
-// are the same as for [OpenTiles]. OpenAppender also reads the last bundle of entries.
+// OpenAppender opens a published log for appending. Pass the size and root from the last signed
+// [Checkpoint], or 0 and [EmptyRoot] for a new log. The read function and errors are the same as
+// for [OpenTiles]. OpenAppender also reads the last entry bundle.
 func OpenAppender(size uint64, root merkle.Hash, read func(path string) ([]byte, error)) (*Appender, error) {
 	t, err := OpenTiles(size, root, read)
 	if err != nil {
@@ -61,8 +60,8 @@ func OpenAppender(size uint64, root merkle.Hash, read func(path string) ([]byte,
 	return a, nil
 }
 
-// Append adds an entry and returns its index. If the entry is longer than [MaxEntrySize],
-// it returns merkle.ErrRange and does not add it.
+// Append adds an entry and returns its index. If the entry is longer than [MaxEntrySize], it
+// returns [merkle.ErrRange] and does not add it.
 func (a *Appender) Append(entry []byte) (index uint64, err error) {
 	a.bundle, err = AppendEntry(a.bundle, entry)
 	if err != nil {
@@ -88,13 +87,12 @@ func (a *Appender) Size() uint64 { return a.edge.size }
 // Root returns the root of the whole log.
 func (a *Appender) Root() merkle.Hash { return a.edge.frontier().Root() }
 
-// Flush calls write with the path and content of each file that the new entries since the
-// last Flush need. These are always new files, because the content of a path never changes.
-// Their total size depends on the new entries, not on the length of the log. Entries stay
-// in memory until they are flushed, so flush a bulk load every few thousand entries.
+// Flush calls write with the path and contents of each file needed for the entries appended since
+// the last Flush. Files are immutable, so the paths are always new. The amount written depends on
+// the new entries, not the log size. Entries are buffered until flushed, so flush every few
+// thousand entries during a bulk load.
 //
-// If write fails, Flush returns its error, and the next Flush writes all these files
-// again.
+// If write fails, Flush returns the error, and the next Flush rewrites all of those files.
 func (a *Appender) Flush(write func(path string, data []byte) error) error {
 	for _, f := range a.full {
 		if err := write(f.path, f.data); err != nil {

@@ -24,11 +24,12 @@ func (s *store) appendBatch(dst []merkle.Hash, indexes []uint64, lo, hi uint64) 
 	return s.appendBatch(dst, indexes[cut:], mid, hi)
 }
 
-// VerifyBatch checks a proof of [Log.Batch]: that the log with this root and size has the
-// leaves at the indexes. It returns merkle.ErrRange if the indexes are not in strictly
-// ascending order or not in the log, and merkle.ErrProof if the proof does not verify or
-// the number of leaves is wrong. It takes at most 64 steps for each index, whatever the
-// proof contains, and does not allocate for a valid proof.
+// VerifyBatch verifies a [Log.Batch] proof that the log with the given root and size contains
+// leaves at indexes. It takes at most 64 steps per index for any proof, and does not allocate for a
+// valid one.
+//
+// It returns [merkle.ErrRange] if the indexes are out of range or not strictly ascending, and
+// [merkle.ErrProof] if the proof is invalid or the number of leaves is wrong.
 func VerifyBatch(root merkle.Hash, size uint64, indexes []uint64, leaves, proof []merkle.Hash) error {
 	if err := checkIndexes(indexes, size); err != nil {
 		return err

@@ -13,9 +13,9 @@ import (
 // stores the length in 16 bits. For larger data, use hashes as entries.
 const MaxEntrySize = math.MaxUint16
 
-// AppendEntry appends an entry to a bundle, a file with up to 256 entries of a published
-// log. It writes the length in two bytes, big-endian, and then the entry. If the entry is
-// longer than [MaxEntrySize], it returns merkle.ErrRange.
+// AppendEntry appends entry to bundle with a two-byte big-endian length prefix. A bundle is a file
+// holding up to 256 entries of a published log. AppendEntry returns [merkle.ErrRange] if the entry
+// is longer than [MaxEntrySize].
 func AppendEntry(bundle, entry []byte) ([]byte, error) {
 	if err := checkEntry(entry); err != nil {
 		return bundle, err
@@ -31,8 +31,8 @@ func checkEntry(entry []byte) error {
 	return nil
 }
 
-// ParseBundle returns the entries of a bundle, which share its memory. It returns
-// merkle.ErrCorrupt if the last entry is incomplete, or if there are more than 256.
+// ParseBundle returns the entries in bundle as subslices of it. It returns [merkle.ErrCorrupt] if
+// the last entry is truncated or there are more than 256.
 func ParseBundle(bundle []byte) ([][]byte, error) {
 	var entries [][]byte
 	for rest := bundle; len(rest) > 0; {

@@ -12,23 +12,23 @@ import (
 	"github.com/distkit/distkit/merkle"
 )
 
-// Checkpoint is the head of a published log. The log signs its text, which has the
-// format of c2sp.org/tlog-checkpoint:
+// Checkpoint is the tree head of a published log. The log signs its text form, which follows
+// c2sp.org/tlog-checkpoint:
 //
 //	example.com/log
 //	20852163
 //	CsUYapGGPo4dkMgIAUqom/Xajj7h2fB2MPA3j2jxq2I=
 //
-// Use package golang.org/x/mod/sumdb/note to sign it and to check signatures.
+// Use golang.org/x/mod/sumdb/note to sign checkpoints and verify signatures.
 type Checkpoint struct {
-	// Origin identifies the log, by convention as its address without "https://".
+	// Origin identifies the log. By convention, it is the log's URL without "https://".
 	Origin string
 	// Size is the number of entries.
 	Size uint64
-	// Root is the root of the tree with these entries.
+	// Root is the root hash at that size.
 	Root merkle.Hash
-	// Extensions are further lines that the log signs. The specification advises
-	// against them, because monitors cannot check them.
+	// Extensions holds additional signed lines. The specification discourages them because monitors
+	// cannot audit them.
 	Extensions []string
 }
 
@@ -47,9 +47,9 @@ func (c Checkpoint) MarshalText() ([]byte, error) {
 	return []byte(strings.Join(lines, "\n") + "\n"), nil
 }
 
-// UnmarshalText decodes the text of a checkpoint, as [Checkpoint.MarshalText] returns it.
-// Check the signature before, and afterwards that Origin is the log that you expect. For
-// any other text, it returns merkle.ErrCorrupt and leaves c unchanged.
+// UnmarshalText parses the format written by [Checkpoint.MarshalText]. For any other input it
+// returns [merkle.ErrCorrupt] and leaves c unchanged. Verify the signature before parsing, and
+// check afterward that Origin is the log you expect.
 func (c *Checkpoint) UnmarshalText(text []byte) error {
 	whole, ok := strings.CutSuffix(string(text), "\n")
 	if !ok {

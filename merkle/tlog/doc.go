@@ -1,6 +1,6 @@
-// Package tlog provides transparency logs: append-only Merkle trees with the inclusion and
-// consistency proofs of RFC 9162 (Certificate Transparency), which can be published as static
-// files in the layout of c2sp.org/tlog-tiles.
+// Package tlog implements transparency logs: append-only Merkle trees with RFC 9162 (Certificate
+// Transparency) inclusion and consistency proofs. A log can be published as static files in the
+// c2sp.org/tlog-tiles layout.
 //
 //	var log tlog.Log
 //	log.Append(entry)
@@ -10,20 +10,24 @@
 //
 // Most callers need [Log], [VerifyInclusion], [VerifyConsistency], [OpenAppender] and [OpenTiles].
 //
-//   - [Log]: all hashes in memory; one writer, and any number of readers without a lock
-//   - [View]: an immutable snapshot of a Log
-//   - [Frontier]: a compact range: the root from 32*log2(n) bytes, and no proofs; one goroutine
-//   - [Appender]: extends a published log; one goroutine
-//   - [Tiles]: reads and verifies a published log; safe for concurrent use
-//   - [Checkpoint]: the text that a log signs, and the only published file that changes
+//   - [Log] keeps all hashes in memory. It allows one writer alongside lock-free readers.
+//   - [View] is an immutable snapshot of a Log.
+//   - [Frontier] is a compact range, which computes the root from 32*log2(n) bytes but cannot
+//     generate proofs. It is not safe for concurrent use.
+//   - [Appender] extends a published log. It is not safe for concurrent use.
+//   - [Tiles] reads and verifies a published log. It is safe for concurrent use.
+//   - [Checkpoint] is the text that a log signs, and the only published file that changes.
 //
-// A verifier needs a trusted root and the size that belongs to it. To detect a split view,
-// readers compare the roots that they have received. The checksum of a stored Log does not
-// detect forgery, so compare its root with a trusted one too.
+// A verifier needs a trusted root and the matching size. To detect a split view, clients must
+// compare roots with each other. A serialized Log's checksum does not detect tampering, so check
+// its root against a trusted one as well.
 //
-// A proof with a changed bit, or a hash too few or too many, is refused. Verifying takes no
-// memory and at most 2*log2(size) hashes, or 64 for each index of a batch. The length of a proof
-// reveals something about the position of the entry and the size of the log.
+// Leaves and inner nodes are hashed with different prefixes, so roots differ from those of a plain
+// SHA-256 tree without domain separation. They also differ from OpenZeppelin's.
+//
+// Verification rejects any modified, truncated or extended proof. It needs no extra memory and
+// computes at most 2*log2(size) hashes, or 64 per index for a batch. A proof's length leaks
+// information about the entry's position and the log size.
 //
 // The tree, its subtrees, the proofs and the files are specified in
 // https://github.com/distkit/distkit/blob/main/docs/formats.md.

@@ -46,8 +46,7 @@ func (v *viewEncoding) WritePayload(w *codec.Writer) error {
 	return nil
 }
 
-// MarshalBinary returns the encoding of the log, which has 32 bytes for each entry: its leaf
-// hash. The error is always nil.
+// MarshalBinary serializes the log's leaf hashes, 32 bytes per entry. The error is always nil.
 func (l *Log) MarshalBinary() ([]byte, error) { return l.AppendBinary(nil) }
 
 // AppendBinary appends the encoding of the log to b, with at most one allocation.
@@ -64,22 +63,21 @@ func (l *Log) AppendBinary(b []byte) ([]byte, error) {
 	return codec.AppendSum(b, start), nil
 }
 
-// WriteTo writes the encoding of the log to w, without a second copy of it in memory. Another
-// goroutine may append at the same time. The encoding contains the entries that the log had
-// when WriteTo began.
+// WriteTo streams the log's encoding to w without buffering all of it in memory. It may run
+// concurrently with appends, and writes the entries that were present when it was called.
 func (l *Log) WriteTo(w io.Writer) (int64, error) {
 	v := viewEncoding(l.view())
 	return codec.Stream(&v, w)
 }
 
-// UnmarshalBinary replaces the content of l with the log in data, which it copies, and
-// computes the nodes on all processors. If data is not exactly one encoding of a log, it
-// returns merkle.ErrCorrupt and leaves l unchanged. Earlier snapshots do not change.
+// UnmarshalBinary replaces l with the log encoded in data, rebuilding the tree on all CPUs. It does
+// not retain data or affect existing snapshots. If data is not exactly one encoded log, it returns
+// [merkle.ErrCorrupt] and leaves l unchanged.
 func (l *Log) UnmarshalBinary(data []byte) error { return codec.Decode((*logEncoding)(l), data) }
 
-// ReadFrom reads exactly one encoding from r and decodes it as UnmarshalBinary does. If r is
-// at its end, the error wraps merkle.ErrCorrupt and io.EOF; if r ends within an encoding, it
-// wraps io.ErrUnexpectedEOF.
+// ReadFrom reads exactly one encoding from r and decodes it like UnmarshalBinary. If no input
+// remains, the error wraps [merkle.ErrCorrupt] and io.EOF. If the input is truncated, it wraps
+// io.ErrUnexpectedEOF.
 func (l *Log) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*logEncoding)(l), r) }
 
 func (*logEncoding) Accept(h codec.Header, payload uint64) error {
@@ -136,15 +134,15 @@ func (f *Frontier) AppendBinary(b []byte) ([]byte, error) {
 // WriteTo writes the encoding of f to w.
 func (f *Frontier) WriteTo(w io.Writer) (int64, error) { return codec.Write((*frontierEncoding)(f), w) }
 
-// UnmarshalBinary replaces f with the frontier in data, which it copies. If data is not
-// exactly one encoding of a frontier, it returns merkle.ErrCorrupt and leaves f unchanged.
+// UnmarshalBinary replaces f with the frontier encoded in data, which it does not retain. If data
+// is not exactly one encoded frontier, it returns [merkle.ErrCorrupt] and leaves f unchanged.
 func (f *Frontier) UnmarshalBinary(data []byte) error {
 	return codec.Decode((*frontierEncoding)(f), data)
 }
 
-// ReadFrom reads exactly one encoding from r and decodes it as UnmarshalBinary does. If r is
-// at its end, the error wraps merkle.ErrCorrupt and io.EOF; if r ends within an encoding, it
-// wraps io.ErrUnexpectedEOF.
+// ReadFrom reads exactly one encoding from r and decodes it like UnmarshalBinary. If no input
+// remains, the error wraps [merkle.ErrCorrupt] and io.EOF. If the input is truncated, it wraps
+// io.ErrUnexpectedEOF.
 func (f *Frontier) ReadFrom(r io.Reader) (int64, error) { return codec.Read((*frontierEncoding)(f), r) }
 
 func (*frontierEncoding) Accept(h codec.Header, payload uint64) error {

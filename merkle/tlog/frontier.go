@@ -12,14 +12,12 @@ import (
 	"github.com/distkit/distkit/merkle/internal/merklehash"
 )
 
-// Frontier computes the root of a log, or of a range of it, in little memory. It stores
-// only the roots of the largest complete subtrees that cover the range, at most 2*log2(n)
-// hashes. You can append entries, but it makes no proofs. Use it if the log is too large to
-// keep, to continue from a checkpoint, or to hash parts of a log in several places and
-// combine them with [Frontier.Merge].
+// Frontier is a compact range: the roots of the largest complete subtrees covering all or part of a
+// log, at most 2*log2(n) hashes. It can append entries and compute the root, but cannot generate
+// proofs. Use it when a log is too large for memory, to resume from a checkpoint, or to hash ranges
+// separately and combine them with [Frontier.Merge].
 //
-// The zero Frontier is empty and begins with entry 0. Only one goroutine at a time may use
-// a Frontier that changes.
+// The zero Frontier is empty and starts at index 0. Modifying a Frontier requires exclusive access.
 type Frontier struct {
 	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
 
@@ -27,17 +25,15 @@ type Frontier struct {
 	hashes     []merkle.Hash // roots of the subtrees, from left to right
 }
 
-// NewFrontier returns an empty frontier that begins with entry 0, like the zero Frontier.
+// NewFrontier returns an empty frontier starting at index 0, equivalent to the zero Frontier.
 func NewFrontier() *Frontier { return new(Frontier) }
 
-// NewFrontierAt returns an empty frontier whose first entry will have the index begin.
+// NewFrontierAt returns an empty frontier starting at index begin.
 func NewFrontierAt(begin uint64) *Frontier { return &Frontier{begin: begin, end: begin} }
 
-// ResumeFrontier returns the frontier of the entries [begin, end) from published hashes:
-// the roots of the largest complete subtrees that cover the range, from left to right, as
-// [Frontier.Hashes] returns them. Compare its [Frontier.Root] with a root that you trust.
-// For a log that is published as tiles, use [Tiles.Frontier]. If the number of hashes is
-// wrong, ResumeFrontier returns merkle.ErrRange.
+// ResumeFrontier reconstructs the frontier for entries [begin, end) from the subtree roots returned
+// by [Frontier.Hashes]. It returns [merkle.ErrRange] if the number of hashes is wrong. Check the
+// resulting [Frontier.Root] against a trusted root. For a tiled log, use [Tiles.Frontier] instead.
 func ResumeFrontier(begin, end uint64, hashes []merkle.Hash) (*Frontier, error) {
 	if begin > end {
 		return nil, outOfRange("frontier begins with entry %d, but ends before entry %d", begin, end)
@@ -101,9 +97,9 @@ func (f *Frontier) Begin() uint64 { return f.begin }
 // Size returns the number of entries. Their indexes are Begin to Begin+Size-1.
 func (f *Frontier) Size() uint64 { return f.end - f.begin }
 
-// Root returns the root of the tree if the frontier begins with entry 0, and
-// [EmptyRoot] if it is empty. If it begins later, Root returns the root of the subtree,
-// or the zero Hash if the range is not a subtree (see [Log.SubtreeInclusion]).
+// Root returns the root hash, or [EmptyRoot] if the frontier is empty. For a frontier that starts
+// after index 0, it returns the subtree root, or the zero Hash if the range is not a subtree (see
+// [Log.SubtreeInclusion]).
 func (f *Frontier) Root() merkle.Hash {
 	if f.begin == f.end {
 		return EmptyRoot()
@@ -121,8 +117,8 @@ func (f *Frontier) Root() merkle.Hash {
 	return h
 }
 
-// Merge adds the entries of next to f in O(log n) time. If next does not begin where f
-// ends, it returns merkle.ErrIncompatible and leaves f unchanged.
+// Merge adds the entries of next to f in O(log n) time. If next does not begin where f ends, it
+// returns [merkle.ErrIncompatible] and leaves f unchanged.
 func (f *Frontier) Merge(next *Frontier) error {
 	if f.end != next.begin {
 		return codec.Incompatible("tlog", "frontier ends before entry %d, but the next one begins with entry %d", f.end, next.begin)

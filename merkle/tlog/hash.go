@@ -16,7 +16,7 @@ const (
 	nodePrefix = 1
 )
 
-// EmptyRoot returns the root of an empty log: SHA-256 of no bytes.
+// EmptyRoot returns the root of an empty log, the SHA-256 hash of the empty string.
 func EmptyRoot() merkle.Hash { return sha256.Sum256(nil) }
 
 // LeafHash returns the hash of an entry as a leaf: SHA-256(0x00 || entry). It
@@ -53,8 +53,7 @@ func longLeafHash(entry []byte) merkle.Hash {
 	return merkle.Hash(h.Sum(h.buf[:0]))
 }
 
-// NodeHash returns the hash of the node over two subtrees:
-// SHA-256(0x01 || left || right).
+// NodeHash returns the hash of an inner node: SHA-256(0x01 || left || right).
 func NodeHash(left, right merkle.Hash) merkle.Hash {
 	h := merklehash.Get()
 	defer h.Put()

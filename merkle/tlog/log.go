@@ -8,24 +8,24 @@ import (
 	"github.com/distkit/distkit/merkle/internal/merklehash"
 )
 
-// Log is an append-only log whose [Log.Root] commits to all its entries and their order. It
-// stores hashes, not entries, and takes 64 bytes for each entry, but at least 1.5 KiB. The
-// zero Log is empty and ready for use. A Log must not be copied.
+// Log is an in-memory, append-only log. [Log.Root] commits to its entries and their order. It
+// stores only hashes, using 64 bytes per entry and at least 1.5 KiB in total. The zero Log is empty
+// and ready to use. A Log must not be copied.
 //
-// Append hashes the entry and, on average, one node. A proof takes O(log n) time, and
-// computes no hashes if the last proofs were for the same size. A [Frontier] needs only
-// O(log n) memory to append entries and to compute the root, but makes no proofs.
+// Append hashes the entry and, on average, one inner node. Proofs take O(log n) time and require no
+// hashing if recent proofs were for the same size. If you do not need proofs, a [Frontier] uses
+// only O(log n) memory.
 //
-// Only one goroutine at a time may append or decode. Any number may read at the same time,
-// without a lock. Each call sees the log at one moment. To make several calls that see the
-// same moment, take a [Log.Snapshot].
+// Only one goroutine at a time may append or decode. Reads are lock-free and may run concurrently
+// with it. Each call sees a consistent state; use [Log.Snapshot] for a consistent view across
+// calls.
 type Log struct {
 	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
 
 	s atomic.Pointer[store] // decoding replaces it, so that snapshots do not change
 }
 
-// NewLog returns an empty log, which is the same as the zero Log.
+// NewLog returns an empty log, equivalent to the zero Log.
 func NewLog() *Log { return new(Log) }
 
 func (l *Log) store() *store {
@@ -46,15 +46,14 @@ func (l *Log) Append(entry []byte) (index uint64) {
 // AppendHash adds the entry whose [LeafHash] is leaf and returns its index.
 func (l *Log) AppendHash(leaf merkle.Hash) (index uint64) { return l.store().append(leaf) }
 
-// AppendAll adds the entries in order and returns the index of the first one. It hashes
-// blocks of 4096 entries on all processors. Readers see either none or all of the new
-// entries.
+// AppendAll appends the entries in order and returns the index of the first. It hashes blocks of
+// 4096 entries in parallel on all CPUs. The entries become visible to readers atomically.
 func (l *Log) AppendAll(entries [][]byte) (first uint64) {
 	return l.store().extend(len(entries), func(h *merklehash.Hasher, i int) merkle.Hash { return leafHash(h, entries[i]) })
 }
 
-// Snapshot returns a View of the log that does not change when entries are appended. It
-// copies nothing. You may call it while another goroutine appends.
+// Snapshot returns an immutable view of the log without copying it. It may be called concurrently
+// with appends.
 func (l *Log) Snapshot() *View {
 	v := l.view()
 	return &v
@@ -75,96 +74,95 @@ func (l *Log) Size() uint64 {
 	return v.Size()
 }
 
-// Root returns the root of the whole log, or [EmptyRoot] if it is empty. It computes at
-// most log2(n) hashes, and none from the third call for the same size on.
+// Root returns the log's root hash, or [EmptyRoot] if it is empty. It computes at most log2(n)
+// hashes, and the result is cached after two calls at the same size.
 func (l *Log) Root() merkle.Hash {
 	v := l.view()
 	return v.Root()
 }
 
-// RootAt returns the root that the log had when it had size entries. It returns
-// merkle.ErrRange if size is larger than the log.
+// RootAt returns the root hash of the first size entries. It returns [merkle.ErrRange] if size
+// exceeds the log size.
 func (l *Log) RootAt(size uint64) (merkle.Hash, error) {
 	v := l.view()
 	return v.RootAt(size)
 }
 
-// Leaf returns the leaf hash of an entry. It returns merkle.ErrRange if the log has no
-// entry with this index.
+// Leaf returns the leaf hash at index, or [merkle.ErrRange] if index is out of range.
 func (l *Log) Leaf(index uint64) (merkle.Hash, error) {
 	v := l.view()
 	return v.Leaf(index)
 }
 
-// Inclusion returns the proof that the log had the entry at index when it had size entries.
-// Pass it to [VerifyInclusion]. It consists of the siblings from the leaf up, at most
-// log2(size) rounded up. Inclusion returns merkle.ErrRange unless index < size <= Size.
+// Inclusion returns an inclusion proof for the entry at index in the tree of the given size, for
+// use with [VerifyInclusion]. The proof lists at most ceil(log2(size)) sibling hashes, from the
+// leaf up. Inclusion returns [merkle.ErrRange] unless index < size <= Size.
 func (l *Log) Inclusion(index, size uint64) ([]merkle.Hash, error) {
 	v := l.view()
 	return v.Inclusion(index, size)
 }
 
-// AppendInclusion appends the proof of [Log.Inclusion] to dst. It does not allocate if dst
+// AppendInclusion is like [Log.Inclusion] but appends the proof to dst. It does not allocate if dst
 // has enough capacity.
 func (l *Log) AppendInclusion(dst []merkle.Hash, index, size uint64) ([]merkle.Hash, error) {
 	v := l.view()
 	return v.AppendInclusion(dst, index, size)
 }
 
-// Consistency returns the proof that the log of newSize entries begins with the same
-// entries as the log of oldSize entries. Pass it to [VerifyConsistency]. It returns
-// merkle.ErrRange unless 1 <= oldSize <= newSize <= Size. An old size of 0 is not allowed,
-// because every log is consistent with the empty one.
+// Consistency returns a proof that the log at oldSize is a prefix of the log at newSize, for use
+// with [VerifyConsistency]. It returns [merkle.ErrRange] unless 1 <= oldSize <= newSize <= Size. An
+// oldSize of 0 is rejected because every log is consistent with the empty log.
 func (l *Log) Consistency(oldSize, newSize uint64) ([]merkle.Hash, error) {
 	v := l.view()
 	return v.Consistency(oldSize, newSize)
 }
 
-// AppendConsistency appends the proof of [Log.Consistency] to dst. It does not allocate if
+// AppendConsistency is like [Log.Consistency] but appends the proof to dst. It does not allocate if
 // dst has enough capacity.
 func (l *Log) AppendConsistency(dst []merkle.Hash, oldSize, newSize uint64) ([]merkle.Hash, error) {
 	v := l.view()
 	return v.AppendConsistency(dst, oldSize, newSize)
 }
 
-// SubtreeInclusion returns the proof that the subtree of the entries [start, end) has the
-// entry at index. Pass it to [VerifySubtreeInclusion]. It returns merkle.ErrRange if the
-// range does not contain index or is not a subtree: start must be a multiple of the smallest
-// power of two that is at least its length, as in [0, 6) and [4, 7), but not [2, 6).
+// SubtreeInclusion returns an inclusion proof for the entry at index in the subtree [start, end),
+// for use with [VerifySubtreeInclusion]. It returns [merkle.ErrRange] if the range does not contain
+// index or is not a subtree.
+//
+// A range is a subtree if start is a multiple of the range's length rounded up to a power of two.
+// For example, [0, 6) and [4, 7) are subtrees, but [2, 6) is not.
 func (l *Log) SubtreeInclusion(start, end, index uint64) ([]merkle.Hash, error) {
 	v := l.view()
 	return v.SubtreeInclusion(start, end, index)
 }
 
-// SubtreeConsistency returns the proof that the log of size entries contains the subtree of
-// the entries [start, end). Pass it to [VerifySubtreeConsistency]. It returns
-// merkle.ErrRange if size is larger than the log, or if the range is not a subtree of the
-// first size entries.
+// SubtreeConsistency returns a proof that the tree of the given size contains the subtree
+// [start, end), for use with [VerifySubtreeConsistency]. It returns [merkle.ErrRange] if size
+// exceeds the log size or the range is not a subtree of that tree.
 func (l *Log) SubtreeConsistency(start, end, size uint64) ([]merkle.Hash, error) {
 	v := l.view()
 	return v.SubtreeConsistency(start, end, size)
 }
 
-// SubtreeRoot returns the root of the subtree of the entries [start, end), or [EmptyRoot]
-// if the range is empty. It returns merkle.ErrRange if the range is not a subtree of the
-// log.
+// SubtreeRoot returns the root of the subtree [start, end), or [EmptyRoot] if the range is empty.
+// It returns [merkle.ErrRange] if the range is not a subtree of the log.
 func (l *Log) SubtreeRoot(start, end uint64) (merkle.Hash, error) {
 	v := l.view()
 	return v.SubtreeRoot(start, end)
 }
 
-// Batch returns one proof that the log had the entries at all indexes when it had size
-// entries. Pass it to [VerifyBatch]. For k of n entries it has about k*log2(n/k) hashes,
-// while single proofs have k*log2(n). Batch returns merkle.ErrRange if there are no
-// indexes, if they are not in strictly ascending order, or if size or an index is too
-// large.
+// Batch returns a single inclusion proof for several entries in the tree of the given size, for use
+// with [VerifyBatch]. For k of n entries it contains about k*log2(n/k) hashes, compared with
+// k*log2(n) for separate proofs.
+//
+// It returns [merkle.ErrRange] if indexes is empty or not strictly ascending, or if size or an
+// index is out of range.
 func (l *Log) Batch(size uint64, indexes ...uint64) ([]merkle.Hash, error) {
 	v := l.view()
 	return v.Batch(size, indexes...)
 }
 
-// Frontier returns the frontier of the whole log. You can append further entries to it
-// without keeping the log in memory.
+// Frontier returns the frontier of the whole log, which can be extended without keeping the log in
+// memory.
 func (l *Log) Frontier() *Frontier {
 	v := l.view()
 	return v.Frontier()

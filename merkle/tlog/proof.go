@@ -49,10 +49,9 @@ func (s *store) appendPath(dst []merkle.Hash, start, end, lo, hi uint64) []merkl
 	return dst
 }
 
-// VerifyInclusion checks a proof of [Log.Inclusion]: that the log with this root and size
-// has an entry at index whose [LeafHash] is leaf. It returns merkle.ErrRange if index is
-// not below size, and merkle.ErrProof if the proof does not verify. It does not allocate
-// for a valid proof.
+// VerifyInclusion verifies a [Log.Inclusion] proof that leaf is the [LeafHash] at index in the log
+// with the given root and size. It returns [merkle.ErrRange] if index >= size and [merkle.ErrProof]
+// if the proof is invalid. It does not allocate for a valid proof.
 func VerifyInclusion(root merkle.Hash, size, index uint64, leaf merkle.Hash, proof []merkle.Hash) error {
 	if err := checkIndex(index, 0, size); err != nil {
 		return err
@@ -60,10 +59,10 @@ func VerifyInclusion(root merkle.Hash, size, index uint64, leaf merkle.Hash, pro
 	return verifyPath(leaf, index, index+1, root, size, proof)
 }
 
-// VerifyConsistency checks a proof of [Log.Consistency]: that no entry was changed or
-// removed while a log grew from oldSize to newSize entries. If the sizes are equal, the
-// proof must be empty and the roots equal. VerifyConsistency returns merkle.ErrRange unless
-// 1 <= oldSize <= newSize, and merkle.ErrProof if the proof does not verify.
+// VerifyConsistency verifies a [Log.Consistency] proof that no entry was modified or removed as the
+// log grew from oldSize to newSize. If the sizes are equal, the proof must be empty and the roots
+// must match. It returns [merkle.ErrRange] unless 1 <= oldSize <= newSize, and [merkle.ErrProof] if
+// the proof is invalid.
 func VerifyConsistency(oldRoot merkle.Hash, oldSize uint64, newRoot merkle.Hash, newSize uint64, proof []merkle.Hash) error {
 	if err := checkSizes(oldSize, newSize); err != nil {
 		return err
@@ -71,10 +70,10 @@ func VerifyConsistency(oldRoot merkle.Hash, oldSize uint64, newRoot merkle.Hash,
 	return verifyPath(oldRoot, 0, oldSize, newRoot, newSize, proof)
 }
 
-// VerifySubtreeInclusion checks a proof of [Log.SubtreeInclusion]: that the subtree of the
-// entries [start, end) with this root has leaf at index, which counts from the start of the
-// log. It returns merkle.ErrRange if the range is not a subtree or does not contain index,
-// and merkle.ErrProof if the proof does not verify.
+// VerifySubtreeInclusion verifies a [Log.SubtreeInclusion] proof that the subtree [start, end) with
+// the given root contains leaf at index. The index is relative to the start of the log. It returns
+// [merkle.ErrRange] if the range is not a subtree or does not contain index, and [merkle.ErrProof]
+// if the proof is invalid.
 func VerifySubtreeInclusion(root merkle.Hash, start, end, index uint64, leaf merkle.Hash, proof []merkle.Hash) error {
 	if err := checkSubtree(start, end, end); err != nil {
 		return err
@@ -85,11 +84,10 @@ func VerifySubtreeInclusion(root merkle.Hash, start, end, index uint64, leaf mer
 	return verifyPath(leaf, index-start, index-start+1, root, end-start, proof)
 }
 
-// VerifySubtreeConsistency checks a proof of [Log.SubtreeConsistency]: that the log with
-// this root and size contains the subtree of the entries [start, end) with the root sub.
-// Every log contains the empty subtrees; for these, sub must be [EmptyRoot] and the proof
-// empty. VerifySubtreeConsistency returns merkle.ErrRange if the range is not a subtree of
-// the log, and merkle.ErrProof if the proof does not verify.
+// VerifySubtreeConsistency verifies a [Log.SubtreeConsistency] proof that sub is the root of the
+// subtree [start, end) in the log with the given root and size. For an empty subtree, which every
+// log contains, sub must be [EmptyRoot] and the proof must be empty. It returns [merkle.ErrRange]
+// if the range is not a subtree of the log, and [merkle.ErrProof] if the proof is invalid.
 func VerifySubtreeConsistency(sub merkle.Hash, start, end uint64, root merkle.Hash, size uint64, proof []merkle.Hash) error {
 	if err := checkSubtree(start, end, size); err != nil {
 		return err

@@ -15,29 +15,28 @@ const (
 	// bundle.
 	TileWidth = tileLeaves
 
-	// EntriesLevel is the [Tile.Level] of a bundle of entries.
+	// EntriesLevel is the [Tile.Level] of an entry bundle.
 	EntriesLevel = -1
 
 	// maxTileLevel is the highest level that tlog-tiles allows in a path.
 	maxTileLevel = 63
 )
 
-// Tile identifies a file of a published log, in the layout of c2sp.org/tlog-tiles. The file
-// has up to 256 consecutive hashes of one level of the tree, 32 bytes each, or up to 256
-// consecutive entries.
+// Tile identifies a file in the c2sp.org/tlog-tiles layout. The file holds either up to 256
+// consecutive 32-byte hashes from one tree level, or up to 256 consecutive entries.
 type Tile struct {
-	// Level is 0 for a tile of leaf hashes. A hash on level l+1 is the root of a full
-	// tile on level l. Bundles of entries have [EntriesLevel].
+	// Level is 0 for a tile of leaf hashes. A hash on level l+1 is the root of a full tile on level
+	// l. Entry bundles use [EntriesLevel].
 	Level int
-	// Index counts the tiles of a level from 0.
+	// Index is the tile's zero-based position within its level.
 	Index uint64
 	// Width is the number of hashes or entries: [TileWidth], or less in the last tile
 	// of a level.
 	Width int
 }
 
-// Path returns the path of the file below the address of the log, such as
-// tile/0/x001/x234/067 or tile/entries/000.p/17. It is a valid path for io/fs.
+// Path returns the tile's path relative to the log's base URL, such as tile/0/x001/x234/067 or
+// tile/entries/000.p/17. It is a valid io/fs path.
 func (t Tile) Path() string {
 	var b strings.Builder
 	b.WriteString("tile/")
@@ -67,8 +66,7 @@ func (t Tile) Path() string {
 	return b.String()
 }
 
-// ParseTilePath returns the tile whose [Tile.Path] is path. If there is none, it returns
-// merkle.ErrCorrupt.
+// ParseTilePath is the inverse of [Tile.Path]. It returns [merkle.ErrCorrupt] for an invalid path.
 func ParseTilePath(path string) (Tile, error) {
 	t, ok := parseTilePath(path)
 	if !ok || t.Path() != path { // each tile has one path only
@@ -102,10 +100,9 @@ func parseTilePath(path string) (t Tile, ok bool) {
 	return t, err == nil
 }
 
-// TilesBetween yields the files to write when a published log grows from oldSize to newSize
-// entries: new full tiles, and the partial one at the end of each level that has grown.
-// Bundles of entries come first, and then the levels from 0 up. If newSize is not above
-// oldSize, there are none.
+// TilesBetween yields the tiles to write when a log grows from oldSize to newSize: the new full
+// tiles, plus the trailing partial tile of each level that grew. Entry bundles come first, followed
+// by the levels from 0 up. It yields nothing if newSize <= oldSize.
 func TilesBetween(oldSize, newSize uint64) iter.Seq[Tile] {
 	return func(yield func(Tile) bool) {
 		for level := EntriesLevel; level < tables; level++ {
@@ -134,16 +131,15 @@ func tilesOf(level int, oldSize, newSize uint64) iter.Seq[Tile] {
 	}
 }
 
-// Tile returns the content of the file t of the published log: its hashes, one after the
-// other. Use it to publish a log that is in memory, and an [Appender] for other logs. It
-// returns merkle.ErrRange if the tile reaches beyond the log, and for bundles of entries,
-// which a Log does not store.
+// Tile returns the contents of tile t as concatenated hashes. Use it to publish an in-memory log;
+// otherwise use an [Appender]. It returns [merkle.ErrRange] if t extends past the log or is an
+// entry bundle, since a Log does not store entries.
 func (l *Log) Tile(t Tile) ([]byte, error) {
 	v := l.view()
 	return v.Tile(t)
 }
 
-// Tile returns the content of the file t of the published log, as [Log.Tile] does.
+// Tile returns the contents of tile t. See [Log.Tile].
 func (v *View) Tile(t Tile) ([]byte, error) {
 	if t.Level < 0 || t.Level >= tables || t.Width < 1 || t.Width > TileWidth {
 		return nil, outOfRange("tile has level %d and width %d, want levels 0 to %d and widths 1 to %d", t.Level, t.Width, tables-1, TileWidth)

@@ -14,13 +14,13 @@ import (
 	"github.com/distkit/distkit/merkle/internal/merklehash"
 )
 
-// Tiles reads entries, hashes and proofs from a log that is published as files. It checks
-// every file against the root, so you need not trust the server of the files. A proof needs
-// one file for each factor of 256 in the size. Most of them are already in memory, because
-// Tiles keeps the right edge of the tree and the last tile used on each level, at most 256
-// KiB.
+// Tiles reads entries, hashes and proofs from a tiled log. It verifies every file against the root,
+// so the file server need not be trusted.
 //
-// Any number of goroutines may use a Tiles. The zero Tiles is the empty log.
+// A proof needs about log256(size) files, most of which are already cached: Tiles keeps the right
+// edge of the tree and the most recently used tile at each level, up to 256 KiB in total.
+//
+// A Tiles is safe for concurrent use. The zero value is an empty log.
 type Tiles struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
@@ -37,14 +37,13 @@ type fullTile struct {
 	tile  tile
 }
 
-// OpenTiles opens the published log with this size and root. Take both from a [Checkpoint]
-// whose signature you have checked. The function read returns the content of a file by its
-// path, such as tile/0/x001/067 ([Tile.Path]), from a folder, an object store or an HTTP
-// server. If a file does not exist, read must return fs.ErrNotExist. If a partial tile was
-// removed, Tiles then reads the full one.
+// OpenTiles opens the published log with the given size and root, which should come from a
+// [Checkpoint] with a verified signature. It reads the partial tiles, at most one per level, and
+// returns [merkle.ErrProof] if they do not match the root.
 //
-// OpenTiles reads the partial tiles, at most one for each factor of 256 in the size. If
-// they do not match the root, it returns merkle.ErrProof.
+// The read function fetches a file by its [Tile.Path], such as tile/0/x001/067, from a directory,
+// object store or HTTP server. It must return fs.ErrNotExist for a missing file, so that Tiles can
+// fall back to the full tile when a partial one has been removed.
 func OpenTiles(size uint64, root merkle.Hash, read func(path string) ([]byte, error)) (*Tiles, error) {
 	if read == nil && size > 0 {
 		return nil, errors.New("tlog: read is nil, want a function that reads a file")
@@ -83,8 +82,8 @@ func (t *Tiles) Root() merkle.Hash {
 // of later entries to it, and compares its root with the next checkpoint.
 func (t *Tiles) Frontier() *Frontier { return t.edge.frontier() }
 
-// RootAt returns the root that the log had when it had size entries, as [Log.RootAt] does.
-// It also returns an error if a file cannot be read or does not belong to this log.
+// RootAt is like [Log.RootAt], but also returns an error if a file cannot be read or fails
+// verification.
 func (t *Tiles) RootAt(size uint64) (merkle.Hash, error) {
 	switch {
 	case size > t.Size():
@@ -95,8 +94,8 @@ func (t *Tiles) RootAt(size uint64) (merkle.Hash, error) {
 	return t.hash(0, size)
 }
 
-// Leaf returns the leaf hash of an entry, as [Log.Leaf] does. It also returns the errors of
-// [Tiles.RootAt].
+// Leaf is like [Log.Leaf], but also returns an error if a file cannot be read or fails
+// verification.
 func (t *Tiles) Leaf(index uint64) (merkle.Hash, error) {
 	if err := checkIndex(index, 0, t.Size()); err != nil {
 		return merkle.Hash{}, err
@@ -104,8 +103,8 @@ func (t *Tiles) Leaf(index uint64) (merkle.Hash, error) {
 	return t.node(0, index)
 }
 
-// Inclusion returns a proof that the log has an entry, as [Log.Inclusion] does. It also
-// returns the errors of [Tiles.RootAt].
+// Inclusion is like [Log.Inclusion], but also returns an error if a file cannot be read or fails
+// verification.
 func (t *Tiles) Inclusion(index, size uint64) ([]merkle.Hash, error) {
 	if size > t.Size() {
 		return nil, outOfRange("size is %d, want at most %d", size, t.Size())
@@ -116,8 +115,8 @@ func (t *Tiles) Inclusion(index, size uint64) ([]merkle.Hash, error) {
 	return t.path(index, index+1, 0, size, subtreeKnown)
 }
 
-// Consistency returns a proof that the log did not change its entries, as [Log.Consistency]
-// does. It also returns the errors of [Tiles.RootAt].
+// Consistency is like [Log.Consistency], but also returns an error if a file cannot be read or
+// fails verification.
 func (t *Tiles) Consistency(oldSize, newSize uint64) ([]merkle.Hash, error) {
 	if newSize > t.Size() {
 		return nil, outOfRange("size is %d, want at most %d", newSize, t.Size())
@@ -128,7 +127,7 @@ func (t *Tiles) Consistency(oldSize, newSize uint64) ([]merkle.Hash, error) {
 	return t.path(0, oldSize, 0, newSize, subtreeKnown)
 }
 
-// Entry returns the entry at index. It returns the errors of [Tiles.Leaf]. To read many
+// Entry returns the entry at index. It returns the same errors as [Tiles.Leaf]. To read many
 // entries, use [Tiles.Entries].
 func (t *Tiles) Entry(index uint64) ([]byte, error) {
 	if err := checkIndex(index, 0, t.Size()); err != nil {
@@ -144,10 +143,9 @@ func (t *Tiles) Entry(index uint64) ([]byte, error) {
 // maxAhead is the number of bundles that [Tiles.Entries] reads at a time.
 const maxAhead = 16
 
-// Entries yields the entries from begin to the end of the log. It reads up to 16 files
-// ahead, so that a distant server does not slow it down. So the read function must allow
-// concurrent calls. An error, such as a file that does not belong to this log, ends the
-// loop.
+// Entries yields the entries from begin to the end of the log. It prefetches up to 16 files to hide
+// network latency, so the read function must be safe for concurrent use. Iteration stops after the
+// first error, such as a file that fails verification.
 func (t *Tiles) Entries(begin uint64) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		if begin > t.Size() {

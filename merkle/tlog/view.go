@@ -8,9 +8,8 @@ import (
 	"github.com/distkit/distkit/merkle"
 )
 
-// View is an immutable snapshot of a [Log], as [Log.Snapshot] returns it. Any number of
-// goroutines may use it, even while another one appends to the log. It has all methods of
-// Log that read. The zero View is the empty log.
+// View is an immutable snapshot returned by [Log.Snapshot], with the same query methods as [Log].
+// It is safe for concurrent use, even while the log grows. The zero View is an empty log.
 type View struct {
 	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
 
@@ -21,7 +20,7 @@ type View struct {
 // Size returns the number of entries.
 func (v *View) Size() uint64 { return v.size }
 
-// Root returns the root of the view, as [Log.Root] does.
+// Root returns the root of the view, like [Log.Root].
 func (v *View) Root() merkle.Hash {
 	if v.size == 0 {
 		return EmptyRoot()
@@ -29,7 +28,7 @@ func (v *View) Root() merkle.Hash {
 	return v.s.hash(0, v.size)
 }
 
-// RootAt returns the root that the log had when it had size entries, as [Log.RootAt] does.
+// RootAt returns the root hash of the first size entries. See [Log.RootAt].
 func (v *View) RootAt(size uint64) (merkle.Hash, error) {
 	if err := v.holds(size); err != nil {
 		return merkle.Hash{}, err
@@ -38,7 +37,7 @@ func (v *View) RootAt(size uint64) (merkle.Hash, error) {
 	return at.Root(), nil
 }
 
-// Leaf returns the leaf hash of an entry, as [Log.Leaf] does.
+// Leaf returns the leaf hash of an entry, like [Log.Leaf].
 func (v *View) Leaf(index uint64) (merkle.Hash, error) {
 	if err := checkIndex(index, 0, v.size); err != nil {
 		return merkle.Hash{}, err
@@ -46,12 +45,12 @@ func (v *View) Leaf(index uint64) (merkle.Hash, error) {
 	return *v.s.node(0, index), nil
 }
 
-// Inclusion returns a proof that the log has an entry, as [Log.Inclusion] does.
+// Inclusion returns an inclusion proof. See [Log.Inclusion].
 func (v *View) Inclusion(index, size uint64) ([]merkle.Hash, error) {
 	return v.AppendInclusion(nil, index, size)
 }
 
-// AppendInclusion appends the proof of [View.Inclusion] to dst.
+// AppendInclusion is like [View.Inclusion] but appends the proof to dst.
 func (v *View) AppendInclusion(dst []merkle.Hash, index, size uint64) ([]merkle.Hash, error) {
 	if err := v.holds(size); err != nil {
 		return dst, err
@@ -62,13 +61,12 @@ func (v *View) AppendInclusion(dst []merkle.Hash, index, size uint64) ([]merkle.
 	return v.s.appendPath(dst, index, index+1, 0, size), nil
 }
 
-// Consistency returns a proof that the log did not change its entries, as [Log.Consistency]
-// does.
+// Consistency returns a consistency proof. See [Log.Consistency].
 func (v *View) Consistency(oldSize, newSize uint64) ([]merkle.Hash, error) {
 	return v.AppendConsistency(nil, oldSize, newSize)
 }
 
-// AppendConsistency appends the proof of [View.Consistency] to dst.
+// AppendConsistency is like [View.Consistency] but appends the proof to dst.
 func (v *View) AppendConsistency(dst []merkle.Hash, oldSize, newSize uint64) ([]merkle.Hash, error) {
 	if err := v.holds(newSize); err != nil {
 		return dst, err
@@ -79,8 +77,7 @@ func (v *View) AppendConsistency(dst []merkle.Hash, oldSize, newSize uint64) ([]
 	return v.s.appendPath(dst, 0, oldSize, 0, newSize), nil
 }
 
-// SubtreeInclusion returns a proof that a subtree has an entry, as [Log.SubtreeInclusion]
-// does.
+// SubtreeInclusion returns an inclusion proof within a subtree. See [Log.SubtreeInclusion].
 func (v *View) SubtreeInclusion(start, end, index uint64) ([]merkle.Hash, error) {
 	if err := checkSubtree(start, end, v.size); err != nil {
 		return nil, err
@@ -91,8 +88,8 @@ func (v *View) SubtreeInclusion(start, end, index uint64) ([]merkle.Hash, error)
 	return v.s.appendPath(nil, index, index+1, start, end), nil
 }
 
-// SubtreeConsistency returns a proof that the log contains a subtree, as
-// [Log.SubtreeConsistency] does.
+// SubtreeConsistency returns a proof that the log contains a subtree, like
+// [Log.SubtreeConsistency].
 func (v *View) SubtreeConsistency(start, end, size uint64) ([]merkle.Hash, error) {
 	if err := v.holds(size); err != nil {
 		return nil, err
@@ -103,7 +100,7 @@ func (v *View) SubtreeConsistency(start, end, size uint64) ([]merkle.Hash, error
 	return v.s.appendPath(nil, start, end, 0, size), nil
 }
 
-// SubtreeRoot returns the root of a subtree, as [Log.SubtreeRoot] does.
+// SubtreeRoot returns the root of a subtree, like [Log.SubtreeRoot].
 func (v *View) SubtreeRoot(start, end uint64) (merkle.Hash, error) {
 	if err := checkSubtree(start, end, v.size); err != nil {
 		return merkle.Hash{}, err
@@ -114,7 +111,7 @@ func (v *View) SubtreeRoot(start, end uint64) (merkle.Hash, error) {
 	return v.s.hash(start, end), nil
 }
 
-// Batch returns one proof for many entries, as [Log.Batch] does.
+// Batch returns one proof for many entries, like [Log.Batch].
 func (v *View) Batch(size uint64, indexes ...uint64) ([]merkle.Hash, error) {
 	if err := v.holds(size); err != nil {
 		return nil, err
@@ -125,7 +122,7 @@ func (v *View) Batch(size uint64, indexes ...uint64) ([]merkle.Hash, error) {
 	return v.s.appendBatch(nil, indexes, 0, size), nil
 }
 
-// Frontier returns the frontier of the view, as [Log.Frontier] does.
+// Frontier returns the frontier of the view, like [Log.Frontier].
 func (v *View) Frontier() *Frontier {
 	f := &Frontier{end: v.size}
 	for left := v.size; left > 0; left &^= 1 << (bits.Len64(left) - 1) {

@@ -1,13 +1,10 @@
-// Package merklehash computes the SHA-256 hashes of Merkle trees: of a prefix and two
-// hashes, or of a prefix and a few bytes.
+// Package merklehash computes SHA-256 for the short inputs found in Merkle trees: a prefix followed
+// by two hashes or a few bytes.
 //
-// sha256.Sum256 takes 180 ns for 65 bytes, but only half of that for hashing their two
-// blocks. The rest is for padding, buffers and copies. This package prepares the padded
-// blocks in advance, writes them whole, and reads the hash from the marshaled state of
-// the hash function. That takes 135 ns. The layout of this state is not documented. So
-// [Get] uses it only if a comparison with Sum256 succeeds when the program first needs
-// a hash. If another implementation or a later release of Go has a different layout,
-// the package calls Sum256.
+// For a 65-byte input, sha256.Sum256 spends half of its 180 ns on padding, buffering and copying.
+// This package cuts the total to 135 ns by writing pre-padded blocks and reading the digest from
+// the marshaled hash state. Because that state's layout is undocumented, [Get] checks the result
+// against Sum256 on first use and falls back to Sum256 on a mismatch.
 package merklehash
 
 import (

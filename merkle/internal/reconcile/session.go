@@ -1,9 +1,9 @@
-// Package reconcile is the set reconciliation protocol of package merkle, without I/O.
+// Package reconcile implements merkle's set reconciliation protocol. It performs no I/O.
 //
-// The initiator opens with a tag of its whole set. If the responder's differs, it answers with
-// the first cells of a rateless IBLT. Where these do not decode, the initiator queries more
-// cells, or has the subrange divided into parts, until the differences in each part explain
-// its sum. The responder is stateless. The layout of the messages is in wire.go.
+// The initiator first sends a tag summarizing its whole set. If the responder's tag differs, it
+// replies with the first cells of a rateless IBLT. When those fail to decode, the initiator
+// requests more cells or a split of the subrange, until the differences found in each part account
+// for its sum. The responder is stateless. See wire.go for the message format.
 //
 // The package is tested through package merkle, by session_test.go, sync_test.go, slices_test.go,
 // loss_test.go, liar_test.go, version_test.go, statistics_test.go and fuzz_test.go.

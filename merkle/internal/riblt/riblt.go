@@ -1,9 +1,9 @@
 // Package riblt implements a rateless invertible Bloom lookup table (Yang, Gilad and Alizadeh,
 // SIGCOMM 2024) of at most 64 cells, over entries of a 64-bit hash and a 64-bit version.
 //
-// Sketches are linear: the cells of one set minus those of another are the sketch of their
-// symmetric difference. A [Decoder] peels the difference from any prefix that is long enough,
-// and [Estimate] gives its size if the prefix is too short.
+// Sketches are linear: subtracting one set's cells from another's gives the sketch of their
+// symmetric difference. A [Decoder] peels the difference from any sufficiently long prefix of the
+// cells. If the prefix is too short, [Estimate] estimates the size of the difference.
 package riblt
 
 import (

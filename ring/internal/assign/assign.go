@@ -1,5 +1,5 @@
-// Package assign places the replicas of partitions on nodes: exact shares under the zone rule,
-// with the fewest moves, by minimum-cost flow.
+// Package assign places partition replicas on nodes. It uses minimum-cost flow to give each node
+// its exact share with the fewest moves, subject to zone constraints.
 //
 // Apart from pruning, it is tested through package ring, by table_test.go, table_twin_test.go and
 // table_golden_test.go.

@@ -1,8 +1,8 @@
-// Package fixlog computes logarithms in fixed point.
+// Package fixlog computes fixed-point logarithms.
 //
-// Weighted rendezvous needs the logarithm of a random number, and all machines must get
-// the same result. math.Log is written in assembly on some architectures and uses fused
-// instructions on others. So this package computes it in integers, as Ceph's straw2 does.
+// Weighted rendezvous hashing needs logarithms that are identical on every machine, but math.Log
+// uses assembly on some architectures and fused instructions on others. Like Ceph's straw2, this
+// package uses only integer arithmetic.
 package fixlog
 
 import (

@@ -1,4 +1,4 @@
-// Package zones decides the order in which nodes of several zones appear in a preference list.
+// Package zones orders preference lists so that replicas are spread across zones.
 package zones
 
 // Rule implements the zone rule: a preference list contains the first node of every
