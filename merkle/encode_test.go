@@ -57,7 +57,7 @@ func TestEncodingsRoundTrip(t *testing.T) {
 		for name, opts := range optionSets {
 			rng := rand.New(rand.NewPCG(21, 22))
 			for _, n := range sizes {
-				w := twin{}
+				w := reference{}
 				for range n {
 					w[position(rng)] = rng.Uint64()
 				}

@@ -11,7 +11,7 @@ import (
 
 // A tree of three levels detects damage: near a change at once, and elsewhere after a
 // sixteenth as many changes as it has entries.
-func TestInvariantsFindDamage(t *testing.T) {
+func TestInvariantsDetectCorruption(t *testing.T) {
 	const n, step = 5000, 1 << 40
 	for want, damage := range map[string]func(tree *Tree, x *inner){
 		"out of order": func(tree *Tree, x *inner) {

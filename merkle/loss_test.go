@@ -117,7 +117,7 @@ func TestAnswersMayComeTwice(t *testing.T) {
 
 // If rows change on the responder's side during a session, the session may or may not find
 // these changes. It finds all other differences.
-func TestResponderMayMoveOn(t *testing.T) {
+func TestResponderChangesDuringSession(t *testing.T) {
 	rng := rand.New(rand.NewPCG(35, 36))
 	for range testkit.Cases(t, 8) {
 		a, b := replicas(rng, shapes["uniform"], 5000, 600)

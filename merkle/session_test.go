@@ -45,7 +45,7 @@ func exchange(t testing.TB, a, b *merkle.Tree, opts ...merkle.SessionOption) (ma
 	return diffs, s.Stats()
 }
 
-func difference(a, b twin) map[uint64]merkle.Diff {
+func difference(a, b reference) map[uint64]merkle.Diff {
 	diffs := map[uint64]merkle.Diff{}
 	for h, v := range a {
 		if w, ok := b[h]; !ok || w != v {
@@ -60,9 +60,9 @@ func difference(a, b twin) map[uint64]merkle.Diff {
 	return diffs
 }
 
-// replicas returns two twins of n entries with about d differences.
-func replicas(rng *rand.Rand, position func(*rand.Rand) uint64, n, d int) (a, b twin) {
-	a, b = twin{}, twin{}
+// replicas returns two references of n entries with about d differences.
+func replicas(rng *rand.Rand, position func(*rand.Rand) uint64, n, d int) (a, b reference) {
+	a, b = reference{}, reference{}
 	for i := range n {
 		h, v := position(rng), rng.Uint64()
 		a[h], b[h] = v, v
@@ -105,9 +105,9 @@ func TestSessionFindsExactlyTheDifference(t *testing.T) {
 			}
 			a, _ := replicas(rng, position, 2000, 0)
 			got, _ := exchange(t, treeOf(t, a, opts...), newTree(t, opts...))
-			require.Equal(t, difference(a, twin{}), got)
+			require.Equal(t, difference(a, reference{}), got)
 			got, _ = exchange(t, newTree(t, opts...), treeOf(t, a, opts...))
-			require.Equal(t, difference(twin{}, a), got)
+			require.Equal(t, difference(reference{}, a), got)
 		}
 	}
 }

@@ -113,7 +113,7 @@ func TestSessionsAreShort(t *testing.T) {
 		for range trials {
 			a, b := replicas(rng, shapes["uniform"], d, d)
 			x, y := base.Snapshot(), base.Snapshot()
-			for side, w := range map[*merkle.Tree]twin{x: a, y: b} {
+			for side, w := range map[*merkle.Tree]reference{x: a, y: b} {
 				for h, v := range w {
 					side.PutHash(h, v)
 				}

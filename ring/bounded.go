@@ -32,15 +32,15 @@ type Bounded struct {
 	minLoad float64   // the load below which a node always has room
 	jumps   bool      // see WithJumps
 	total   paddedInt // pieces of work in progress on all nodes
-	roster  atomic.Pointer[roster]
+	nodeSet atomic.Pointer[nodeSet]
 	cells   sync.Pool // holds the *cell values of released leases
 
 	mu    sync.Mutex         // serializes SetLocator
 	loads map[string]*padded // by ID; has the current nodes, and removed nodes with work in progress
 }
 
-// roster is a set of nodes with their loads, by index.
-type roster struct {
+// nodeSet is a set of nodes with their loads, by index.
+type nodeSet struct {
 	l       Locator
 	nodes   []Node
 	loads   []*padded
@@ -115,7 +115,7 @@ func (b *Bounded) SetLocator(l Locator) {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	r := &roster{l: l}
+	r := &nodeSet{l: l}
 	loads := make(map[string]*padded, l.Len())
 	heaviest := 0.0
 	for i := range l.Len() {
@@ -138,8 +138,8 @@ func (b *Bounded) SetLocator(l Locator) {
 		r.weights = append(r.weights, w)
 		r.sum += w
 	}
-	b.roster.Store(r)
-	// Acquire reads the roster again after it has taken room on a node. So removed
+	b.nodeSet.Store(r)
+	// Acquire reads the nodeSet again after it has taken room on a node. So removed
 	// nodes get no more work from here on, and those without work can be deleted.
 	for id, load := range b.loads {
 		if loads[id] == nil && load.Load() > 0 {
@@ -159,7 +159,7 @@ func (b *Bounded) SetLocator(l Locator) {
 // [Ring.OwnerHash]. Acquire costs one Locate call, plus an AppendLocate over the full nodes if the
 // owner is full.
 func (b *Bounded) Acquire(h uint64) (Lease, bool) {
-	r := b.roster.Load()
+	r := b.nodeSet.Load()
 	if r == nil || len(r.nodes) == 0 {
 		return Lease{}, false
 	}
@@ -173,7 +173,7 @@ func (b *Bounded) Acquire(h uint64) (Lease, bool) {
 		if !b.take(r, i, float64(total)) {
 			i = b.overflow(r, h, float64(total))
 		}
-		now := b.roster.Load()
+		now := b.nodeSet.Load()
 		if i >= 0 && now == r {
 			c := b.cells.Get().(*cell)
 			if invariants.Enabled {
@@ -200,7 +200,7 @@ func (b *Bounded) Acquire(h uint64) (Lease, bool) {
 // overflow takes room on another node of r if the owner of h is full, and returns its
 // index. The capacities add up to more than the total, so some node has room. overflow
 // returns -1 if other calls were faster to take it.
-func (b *Bounded) overflow(r *roster, h uint64, total float64) int {
+func (b *Bounded) overflow(r *nodeSet, h uint64, total float64) int {
 	if b.jumps {
 		jump := h
 		for range 4 * len(r.nodes) {
@@ -225,7 +225,7 @@ func (b *Bounded) overflow(r *roster, h uint64, total float64) int {
 
 // take adds one to the load of node i if its capacity allows it, and reports whether it
 // did.
-func (b *Bounded) take(r *roster, i int, total float64) bool {
+func (b *Bounded) take(r *nodeSet, i int, total float64) bool {
 	// A float, because the capacity may exceed an int64.
 	capacity := math.Ceil(b.factor * total * r.weights[i] / r.sum)
 	load := r.loads[i]
@@ -242,7 +242,7 @@ func (b *Bounded) take(r *roster, i int, total float64) bool {
 
 // Load returns the number of in-flight requests on the given node, or 0 if the ID is unknown.
 func (b *Bounded) Load(id string) int64 {
-	if r := b.roster.Load(); r != nil {
+	if r := b.nodeSet.Load(); r != nil {
 		if i, found := search(r.nodes, id); found {
 			return r.loads[i].Load()
 		}
@@ -265,7 +265,7 @@ type Lease struct {
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
 
 	b          *Bounded
-	r          *roster
+	r          *nodeSet
 	i          int
 	cell       *cell
 	generation uint64

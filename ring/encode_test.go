@@ -96,7 +96,7 @@ func TestEncodingRoundTrip(t *testing.T) {
 func TestEncodingIsCanonical(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 11))
 	for range testkit.Cases(t, 20) {
-		w := newTwin(3, randomNodes(rng, 9, 4)...)
+		w := newReference(3, randomNodes(rng, 9, 4)...)
 		r := mustNew(t, w.members(), ring.WithVirtualNodes(3))
 		for range 5 {
 			r = randomChange(t, rng, w, r)

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// FuzzChanges makes any sequence of changes, and compares the ring with the twin.
+// FuzzChanges makes any sequence of changes, and compares the ring with the reference.
 func FuzzChanges(f *testing.F) {
 	f.Add(uint64(1), uint8(3), uint8(4))
 	f.Add(uint64(2), uint8(1), uint8(0))
@@ -17,7 +17,7 @@ func FuzzChanges(f *testing.F) {
 	f.Fuzz(func(t *testing.T, seed uint64, virtual, changes uint8) {
 		rng := rand.New(rand.NewPCG(seed, 12))
 		v := 1 + int(virtual%50)
-		w := newTwin(v, randomNodes(rng, 10, 5)...)
+		w := newReference(v, randomNodes(rng, 10, 5)...)
 		r := mustNew(t, w.members(), ring.WithVirtualNodes(v))
 		for range changes % 10 {
 			before, old := w.clone(), r

@@ -222,7 +222,7 @@ func (b *Bounded) checkInvariants() error {
 	if total := b.total.Load(); sum != total {
 		return fmt.Errorf("loads add up to %d, but the total is %d", sum, total)
 	}
-	r := b.roster.Load()
+	r := b.nodeSet.Load()
 	for i, n := range r.nodes {
 		if r.loads[i] != b.loads[n.ID] {
 			return fmt.Errorf("%q does not use the counter stored under its ID", n.ID)

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestInvariantsFindDamage(t *testing.T) {
+func TestInvariantsDetectCorruption(t *testing.T) {
 	for want, damage := range map[string]func(r *Ring){
 		"gives": func(r *Ring) { r.idx.entries[100] ^= 1 },
 		"follows": func(r *Ring) {
@@ -32,7 +32,7 @@ func TestInvariantsFindDamage(t *testing.T) {
 }
 
 // A change starts from the points of the old ring.
-func TestInvariantsFindDamageInAChange(t *testing.T) {
+func TestInvariantsDetectCorruptionInAChange(t *testing.T) {
 	r, err := New(Nodes("a", "b", "c"))
 	require.NoError(t, err)
 	r.idx.points[7]++ // another node
@@ -42,7 +42,7 @@ func TestInvariantsFindDamageInAChange(t *testing.T) {
 	testkit.BreaksInvariant(t, "a change gave other points than New does", func() { _, _ = r.Remove("c") })
 }
 
-func TestTableInvariantsFindDamage(t *testing.T) {
+func TestTableInvariantsDetectCorruption(t *testing.T) {
 	nodes := Nodes("a", "b", "c", "d", "e", "f")
 	for i := range nodes {
 		nodes[i].Zone = fmt.Sprint(i % 3)
@@ -67,11 +67,11 @@ func TestTableInvariantsFindDamage(t *testing.T) {
 	}
 }
 
-func TestBoundedInvariantsFindDamage(t *testing.T) {
-	for want, damage := range map[string]func(b *Bounded, r *roster){
-		"loads add up to 3, but the total is 4":        func(b *Bounded, _ *roster) { b.total.Add(1) },
-		"has a load of -":                              func(_ *Bounded, r *roster) { r.loads[1].Add(-9) },
-		"does not use the counter stored under its ID": func(_ *Bounded, r *roster) { r.loads[1] = new(padded) },
+func TestBoundedInvariantsDetectCorruption(t *testing.T) {
+	for want, damage := range map[string]func(b *Bounded, r *nodeSet){
+		"loads add up to 3, but the total is 4":        func(b *Bounded, _ *nodeSet) { b.total.Add(1) },
+		"has a load of -":                              func(_ *Bounded, r *nodeSet) { r.loads[1].Add(-9) },
+		"does not use the counter stored under its ID": func(_ *Bounded, r *nodeSet) { r.loads[1] = new(padded) },
 	} {
 		t.Run(want, func(t *testing.T) {
 			r, err := New(Nodes("a", "b", "c"))
@@ -80,7 +80,7 @@ func TestBoundedInvariantsFindDamage(t *testing.T) {
 			require.NoError(t, err)
 			_, _ = b.Acquire(1 << 60)
 			_, _ = b.Acquire(1 << 60)
-			damage(b, b.roster.Load())
+			damage(b, b.nodeSet.Load())
 			testkit.BreaksInvariant(t, want, func() { _, _ = b.Acquire(1 << 60) })
 		})
 	}

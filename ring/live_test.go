@@ -37,7 +37,7 @@ func TestLiveKeepsEveryChange(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	w := newTwin(10, ring.Node{ID: "first"})
+	w := newReference(10, ring.Node{ID: "first"})
 	for i := range 80 {
 		if i%2 == 1 {
 			w.put(ring.Node{ID: fmt.Sprintf("%d-%d", i/20, i%20), Weight: 2})

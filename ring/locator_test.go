@@ -76,7 +76,7 @@ func TestLocators(t *testing.T) {
 			l := maker(nodes, opts...)
 			rng.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 			same := maker(nodes, opts...)
-			w := newTwin(1, nodes...)
+			w := newReference(1, nodes...)
 			_, w.table = l.(*ring.Table)
 			require.Equal(t, len(nodes), l.Len(), name)
 			require.Zero(t, l.Node(-1))
@@ -97,7 +97,7 @@ func TestLocators(t *testing.T) {
 	}
 }
 
-func checkLocator(t *testing.T, w *twin, l, same locator, h uint64) {
+func checkLocator(t *testing.T, w *reference, l, same locator, h uint64) {
 	t.Helper()
 	all := l.AppendLocate(nil, h, l.Len()+5)
 	require.Len(t, all, l.Len())
@@ -212,8 +212,8 @@ func TestNilOptions(t *testing.T) {
 
 func second[T any](_ T, err error) error { return err }
 
-// The twin of Rendezvous uses real logarithms.
-func TestRendezvousAgainstTwin(t *testing.T) {
+// The reference of Rendezvous uses real logarithms.
+func TestRendezvousAgainstReference(t *testing.T) {
 	rng := rand.New(rand.NewPCG(2, 15))
 	for _, equal := range []bool{true, false} {
 		nodes := ring.Nodes(names(12)...)

@@ -38,9 +38,9 @@ func TestRangeContains(t *testing.T) {
 	}
 }
 
-// twins returns rings of all kinds with their twins, including equal and crowded
+// references returns rings of all kinds with their references, including equal and crowded
 // tokens.
-func twins(t *testing.T, seed uint64, rings int) (ws []*twin, rs []*ring.Ring) {
+func references(t *testing.T, seed uint64, rings int) (ws []*reference, rs []*ring.Ring) {
 	t.Helper()
 	rng := rand.New(rand.NewPCG(seed, 8))
 	coarse := func(dst []uint64, n ring.Node, count int) []uint64 {
@@ -51,7 +51,7 @@ func twins(t *testing.T, seed uint64, rings int) (ws []*twin, rs []*ring.Ring) {
 	}
 	for i := range rings {
 		virtual := []int{1, 2, 5, 30}[rng.IntN(4)]
-		w := newTwin(virtual, randomNodes(rng, 9, rng.IntN(5))...)
+		w := newReference(virtual, randomNodes(rng, 9, rng.IntN(5))...)
 		opts := []ring.Option{ring.WithVirtualNodes(virtual)}
 		if i%4 == 3 {
 			w.tokens = coarse
@@ -63,7 +63,7 @@ func twins(t *testing.T, seed uint64, rings int) (ws []*twin, rs []*ring.Ring) {
 }
 
 // probes returns the ends of all arcs and the positions next to them.
-func probes(circles ...[]twinToken) []uint64 {
+func probes(circles ...[]referenceToken) []uint64 {
 	hashes := []uint64{0, 1 << 62, math.MaxUint64}
 	for _, c := range circles {
 		for _, x := range c {
@@ -73,9 +73,9 @@ func probes(circles ...[]twinToken) []uint64 {
 	return hashes
 }
 
-func TestRangesAgainstTwin(t *testing.T) {
+func TestRangesAgainstReference(t *testing.T) {
 	testkit.NotUnderRace(t)
-	ws, rs := twins(t, 1, 60)
+	ws, rs := references(t, 1, 60)
 	for i, w := range ws {
 		r, circle := rs[i], w.circle()
 		for _, n := range []int{1, 2, 3, len(w.nodes), len(w.nodes) + 1} {
@@ -143,10 +143,10 @@ func TestShareIsExact(t *testing.T) {
 
 // Moves covers every change once, and no unchanged position, in as few ranges as
 // possible.
-func TestMovesAgainstTwin(t *testing.T) {
+func TestMovesAgainstReference(t *testing.T) {
 	testkit.NotUnderRace(t)
 	rng := rand.New(rand.NewPCG(2, 9))
-	ws, rs := twins(t, 3, 60)
+	ws, rs := references(t, 3, 60)
 	for i := range ws {
 		before, after := ws[i], ws[i].clone()
 		opts := []ring.Option{ring.WithVirtualNodes(before.virtual)}
@@ -166,7 +166,7 @@ func TestMovesAgainstTwin(t *testing.T) {
 	}
 }
 
-func checkMoves(t *testing.T, before, after *twin, from, to *ring.Ring, n int) {
+func checkMoves(t *testing.T, before, after *reference, from, to *ring.Ring, n int) {
 	t.Helper()
 	seq, err := ring.Moves(from, to, n)
 	require.NoError(t, err)

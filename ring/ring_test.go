@@ -29,25 +29,25 @@ func names(n int) []string {
 	return ids
 }
 
-func TestRingAgainstTwin(t *testing.T) {
+func TestRingAgainstReference(t *testing.T) {
 	testkit.NotUnderRace(t)
 	rng := rand.New(rand.NewPCG(2, 2))
 	for range testkit.Cases(t, 40) {
 		virtual := []int{1, 2, 7, 40}[rng.IntN(4)]
 		nodes := randomNodes(rng, 20, rng.IntN(6))
-		checkRing(t, newTwin(virtual, nodes...), mustNew(t, nodes, ring.WithVirtualNodes(virtual)))
+		checkRing(t, newReference(virtual, nodes...), mustNew(t, nodes, ring.WithVirtualNodes(virtual)))
 	}
 }
 
 // From 65 nodes and zones on, sets need more than 64 bits.
-func TestRingManyNodesAgainstTwin(t *testing.T) {
+func TestRingManyNodesAgainstReference(t *testing.T) {
 	testkit.NotUnderRace(t)
 	for _, zones := range []int{1, 3, 100} {
 		var nodes []ring.Node
 		for i := range 200 {
 			nodes = append(nodes, ring.Node{ID: fmt.Sprint(i), Weight: 1, Zone: fmt.Sprint(i % zones)})
 		}
-		checkRing(t, newTwin(3, nodes...), mustNew(t, nodes, ring.WithVirtualNodes(3)))
+		checkRing(t, newReference(3, nodes...), mustNew(t, nodes, ring.WithVirtualNodes(3)))
 	}
 }
 
@@ -71,9 +71,9 @@ func TestLookupIsWhatSearchFinds(t *testing.T) {
 	}
 }
 
-func TestRingWithSecretAgainstTwin(t *testing.T) {
+func TestRingWithSecretAgainstReference(t *testing.T) {
 	secret := [16]byte{1, 2, 3}
-	w := newTwin(20, ring.Nodes("a", "b", "c")...)
+	w := newReference(20, ring.Nodes("a", "b", "c")...)
 	w.hash = func(id string) uint64 { return hash64.SipString(&secret, id) }
 	r := mustNew(t, w.members(), ring.WithVirtualNodes(20), ring.WithSecret(secret))
 	checkRing(t, w, r)
@@ -87,7 +87,7 @@ func TestRingWithSecretAgainstTwin(t *testing.T) {
 }
 
 // Tokens of 8 bits often collide and crowd together in a few buckets of the index.
-func TestTiesAgainstTwin(t *testing.T) {
+func TestTiesAgainstReference(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 3))
 	coarse := func(dst []uint64, n ring.Node, count int) []uint64 {
 		for k := range count {
@@ -103,7 +103,7 @@ func TestTiesAgainstTwin(t *testing.T) {
 	}
 	for _, f := range []func([]uint64, ring.Node, int) []uint64{coarse, crowded} {
 		for range testkit.Cases(t, 10) {
-			w := newTwin(60, randomNodes(rng, 12, rng.IntN(4))...)
+			w := newReference(60, randomNodes(rng, 12, rng.IntN(4))...)
 			w.tokens = f
 			checkRing(t, w, mustNew(t, w.members(), ring.WithVirtualNodes(60), ring.WithTokens(f)))
 		}
@@ -116,7 +116,7 @@ func TestHistoryIndependence(t *testing.T) {
 	for seed := range testkit.Seeds(t, uint64(30)) {
 		rng := rand.New(rand.NewPCG(seed, 4))
 		virtual := 1 + rng.IntN(30)
-		w := newTwin(virtual, randomNodes(rng, 12, 4)...)
+		w := newReference(virtual, randomNodes(rng, 12, 4)...)
 		r := mustNew(t, w.members(), ring.WithVirtualNodes(virtual))
 		for range 8 {
 			r = randomChange(t, rng, w, r)
@@ -130,8 +130,8 @@ func TestHistoryIndependence(t *testing.T) {
 	}
 }
 
-// randomChange makes one change to the twin and the ring.
-func randomChange(t *testing.T, rng *rand.Rand, w *twin, r *ring.Ring) *ring.Ring {
+// randomChange makes one change to the reference and the ring.
+func randomChange(t *testing.T, rng *rand.Rand, w *reference, r *ring.Ring) *ring.Ring {
 	t.Helper()
 	var err error
 	var nodes []ring.Node
@@ -169,7 +169,7 @@ func randomChange(t *testing.T, rng *rand.Rand, w *twin, r *ring.Ring) *ring.Rin
 // "node1" + "11" equals "node11" + "1". A ring that joins names and numbers loses keys
 // when one of these nodes leaves.
 func TestNamesThatCollideWhenJoined(t *testing.T) {
-	w := newTwin(20)
+	w := newReference(20)
 	for i := range 20 {
 		w.put(ring.Node{ID: fmt.Sprintf("node%d", i)})
 	}
@@ -292,7 +292,7 @@ func TestChangeErrorsLeaveTheRing(t *testing.T) {
 	assert.ErrorIs(t, change(r.Update(ring.Nodes("a", "a")...)), ring.ErrDuplicateNode)
 	assert.ErrorIs(t, change(r.Update(ring.Node{ID: "a", Weight: 1e9})), ring.ErrTooManyNodes)
 	assert.Equal(t, cachedFingerprint, r.Fingerprint())
-	checkRing(t, newTwin(10, ring.Nodes("a", "b")...), r)
+	checkRing(t, newReference(10, ring.Nodes("a", "b")...), r)
 }
 
 func TestZeroRing(t *testing.T) {
@@ -431,7 +431,7 @@ func TestNamesWithAnyBytes(t *testing.T) {
 		nodes = append(nodes, ring.Node{ID: fmt.Sprintf("\x00%c\xff_%d", rune(i), i%3), Zone: string(make([]byte, i%3))})
 	}
 	r := mustNew(t, nodes, ring.WithVirtualNodes(4))
-	checkRing(t, newTwin(4, nodes...), r)
+	checkRing(t, newReference(4, nodes...), r)
 	var to ring.Ring
 	require.NoError(t, to.UnmarshalBinary(marshal(t, r)))
 	assert.Equal(t, ring.Layout(r), ring.Layout(&to))

@@ -36,7 +36,7 @@ func checkTable(t testing.TB, tab *ring.Table) {
 	t.Helper()
 	w := problemOf(tab)
 	low, high := w.quotas()
-	zones := newTwin(1, w.nodes...)
+	zones := newReference(1, w.nodes...)
 	zones.table = true
 	owned := map[string]int{}
 	for p, ids := range sparseOf(tab) {
@@ -97,7 +97,7 @@ func TestTableMovesTheFewest(t *testing.T) {
 			w, was, is := problemOf(after), sparseOf(before), sparseOf(after)
 			fewest := w.minMoves(was)
 			require.Equal(t, fewest, is.moves(was), "%v to %v", was, is)
-			require.Equal(t, fewest, w.flowMoves(t, was), "the twins agree")
+			require.Equal(t, fewest, w.flowMoves(t, was), "the references agree")
 			changes := 0
 			for p, id := range owners(is) {
 				if owners(was)[p] != id {
@@ -267,7 +267,7 @@ func TestTableExtremeWeights(t *testing.T) {
 
 // When a node fails, all others share its work: the second replicas of its partitions
 // are spread evenly over them, apart from chance.
-func TestTableHeirsAreAllOthers(t *testing.T) {
+func TestTableSpreadsFailoverEvenly(t *testing.T) {
 	tab := mustTable(t, nodesIn(17, 0), 3)
 	for _, n := range []int{16, 20, 19} {
 		tab = rebalance(t, tab, nodesIn(n, 0))

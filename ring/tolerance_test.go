@@ -80,7 +80,7 @@ func TestToleranceMovesLittleMore(t *testing.T) {
 func TestToleranceHasNoHistory(t *testing.T) {
 	rng := rand.New(rand.NewPCG(2, 18))
 	opts := []ring.Option{ring.WithTolerance(0.05), ring.WithVirtualNodes(100)}
-	w := newTwin(100, randomNodes(rng, 12, 3)...)
+	w := newReference(100, randomNodes(rng, 12, 3)...)
 	r := mustNew(t, w.members(), opts...)
 	for range testkit.Cases(t, 6) {
 		r = randomChange(t, rng, w, r)
@@ -92,14 +92,14 @@ func TestToleranceHasNoHistory(t *testing.T) {
 	}
 }
 
-// Everything else is an ordinary ring, which a twin can check from the tokens.
+// Everything else is an ordinary ring, which a reference can check from the tokens.
 func TestToleranceIsAnOrdinaryRing(t *testing.T) {
 	nodes := ring.Nodes(names(20)...)
 	for i := range nodes {
 		nodes[i].Zone = fmt.Sprint(i % 3)
 	}
 	r := mustNew(t, nodes, ring.WithTolerance(0.05), ring.WithVirtualNodes(60))
-	w := newTwin(60, nodes...)
+	w := newReference(60, nodes...)
 	w.tokens = func(dst []uint64, n ring.Node, _ int) []uint64 {
 		for token, m := range r.Tokens() {
 			if m.ID == n.ID {

@@ -19,11 +19,11 @@ import (
 
 // Sums and proofs of a growing blob equal those of a log of its chunks, or of the tree of
 // BEP 52. The blob grows in steps that do not match the chunks.
-func TestBlobGrowsLikeItsTwins(t *testing.T) {
+func TestBlobAgainstReference(t *testing.T) {
 	data := pattern(21 << 10)
 	b, _ := made(t, nil, blob.WithChunkSize(1<<10))
 	for end := 0; end < len(data); {
-		l := twinLog(data[:end], 1<<10)
+		l := referenceLog(data[:end], 1<<10)
 		d := b.Sum()
 		require.Equal(t, blob.Descriptor{Profile: blob.RFC9162, ChunkSize: 1 << 10, Size: uint64(end), Root: l.Root()}, d)
 		require.Equal(t, l.Size(), d.Chunks())
@@ -44,7 +44,7 @@ func TestBlobGrowsLikeItsTwins(t *testing.T) {
 	big := pattern(19 << 14)
 	for _, n := range []int{1, 100, 1 << 14, 1<<14 + 1, 3 << 14, 5<<14 - 1, 8 << 14, 19 << 14} {
 		_, d := made(t, big[:n], blob.WithProfile(blob.BitTorrentV2))
-		require.Equal(t, twinPieces(big[:n]), d.Root, n)
+		require.Equal(t, referencePieces(big[:n]), d.Root, n)
 	}
 }
 
@@ -78,7 +78,7 @@ func TestReadFrom(t *testing.T) {
 	n, err := b.ReadFrom(bytes.NewReader(data))
 	require.NoError(t, err)
 	require.EqualValues(t, len(data), n)
-	require.Equal(t, twinLog(data, 2<<20).Root(), b.Sum().Root)
+	require.Equal(t, referenceLog(data, 2<<20).Root(), b.Sum().Root)
 }
 
 // ReadFrom returns an error of the source, and keeps the data before it.
@@ -120,7 +120,7 @@ func TestEmptyBlobs(t *testing.T) {
 }
 
 // Many goroutines may read a blob at once while nobody writes to it.
-func TestServedToMany(t *testing.T) {
+func TestConcurrentReaders(t *testing.T) {
 	data := pattern(9<<10 + 1)
 	b, d := made(t, data, blob.WithChunkSize(1<<10))
 	var wg sync.WaitGroup

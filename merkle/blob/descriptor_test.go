@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestDescriptorsComeBack(t *testing.T) {
+func TestDescriptorRoundTrip(t *testing.T) {
 	ids := map[merkle.Hash]bool{}
 	for _, f := range files(t) {
 		encoded := must(f.d.MarshalBinary())

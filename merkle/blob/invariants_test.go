@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestInvariantsFindDamage(t *testing.T) {
+func TestInvariantsDetectCorruption(t *testing.T) {
 	const chunks = 200
 	for want, damage := range map[string]func(b *Blob){
 		"node 3 at level 2 ":       func(b *Blob) { b.levels[2][3][0]++ },
@@ -31,7 +31,7 @@ func TestInvariantsFindDamage(t *testing.T) {
 	}
 }
 
-func TestVerifierInvariantsFindDamage(t *testing.T) {
+func TestVerifierInvariantsDetectCorruption(t *testing.T) {
 	const chunks = 70
 	data := make([]byte, chunks*minChunk)
 	b, err := New(WithChunkSize(minChunk))

@@ -108,7 +108,7 @@ func (v *Verifier) Verify(chunk uint64, data []byte, proof []merkle.Hash) error 
 	if err := v.check(chunk); err != nil {
 		return err
 	}
-	c := climb{shape: v.shape, profile: v.d.Profile, proof: proof}
+	c := proofHasher{shape: v.shape, profile: v.d.Profile, proof: proof}
 	if err := v.cut(&c, chunk, data); err != nil {
 		return err
 	}
@@ -136,7 +136,7 @@ func (v *Verifier) Verify(chunk uint64, data []byte, proof []merkle.Hash) error 
 }
 
 // cut divides data into chunks, and gives c their hashes and their span.
-func (v *Verifier) cut(c *climb, chunk uint64, data []byte) error {
+func (v *Verifier) cut(c *proofHasher, chunk uint64, data []byte) error {
 	start, end := v.d.Bounds(chunk)
 	size := uint64(len(data))
 	whole := size%uint64(v.d.ChunkSize) == 0 || start+size == v.d.Size
@@ -175,8 +175,8 @@ func (v *Verifier) reached(r span, length int) (hashes []merkle.Hash, level int,
 	return nil, 0, false
 }
 
-// climb calculates the hashes of nodes from chunks and a proof. It consumes the proof.
-type climb struct {
+// proofHasher calculates the hashes of nodes from chunks and a proof. It consumes the proof.
+type proofHasher struct {
 	shape
 	profile Profile
 	span
@@ -193,7 +193,7 @@ type found struct {
 
 // hash visits the nodes in the order of appendProof. The caller has checked the length of
 // the proof.
-func (c *climb) hash(level int, i uint64) (h merkle.Hash) {
+func (c *proofHasher) hash(level int, i uint64) (h merkle.Hash) {
 	switch {
 	case c.beside(level, i):
 		h = c.proof[0]

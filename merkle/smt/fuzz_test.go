@@ -39,12 +39,12 @@ func FuzzProof(f *testing.F) {
 	})
 }
 
-// After any sequence of changes, calls of Root and snapshots, the map equals its twin,
+// After any sequence of changes, calls of Root and snapshots, the map equals its reference,
 // and a snapshot still has its root.
 func FuzzMap(f *testing.F) {
 	f.Add([]byte{1, 2, 3, 0x81, 0x42, 0xc0, 5, 6, 0x81})
 	f.Fuzz(func(t *testing.T, ops []byte) {
-		m, w := smt.New(), twin{}
+		m, w := smt.New(), reference{}
 		var old *smt.Map
 		var oldRoot merkle.Hash
 		for _, op := range ops[:min(len(ops), 200)] {

@@ -9,7 +9,7 @@ import (
 	"github.com/distkit/distkit/internal/testkit"
 )
 
-func TestInvariantsFindDamage(t *testing.T) {
+func TestInvariantsDetectCorruption(t *testing.T) {
 	const n = 3000
 	key := func(i int) []byte { return binary.BigEndian.AppendUint32(nil, uint32(i)) }
 	for want, damage := range map[string]func(m *Map){

@@ -43,12 +43,12 @@ func TestVectors(t *testing.T) {
 	require.Positive(t, changes["delete"])
 }
 
-func TestMapFollowsItsTwin(t *testing.T) {
+func TestMapAgainstReference(t *testing.T) {
 	testkit.NotUnderRace(t)
 	for _, keys := range []int{1, 2, 3, 8, 40, 200} {
 		rnd := rand.New(rand.NewPCG(uint64(keys), 1))
 		var m smt.Map
-		w := twin{}
+		w := reference{}
 		check(t, w, &m)
 		for range testkit.Cases(t, 150) {
 			for range 1 + rnd.IntN(3) {
@@ -70,7 +70,7 @@ func TestMapFollowsItsTwin(t *testing.T) {
 // on deleted keys.
 func TestHistoryIndependence(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(7, 7))
-	w := twin{}
+	w := reference{}
 	for i := range 300 {
 		w[fmt.Sprint(i)] = fmt.Sprint(i * i)
 	}
@@ -95,7 +95,7 @@ func TestHistoryIndependence(t *testing.T) {
 
 // The empty key is a valid key, and a key with an empty value is present.
 func TestEmptyKeysAndValues(t *testing.T) {
-	m, w := smt.New(), twin{"": "", "a": ""}
+	m, w := smt.New(), reference{"": "", "a": ""}
 	m.Set(nil, nil)
 	m.Set([]byte("a"), []byte{})
 	check(t, w, m)
@@ -110,9 +110,9 @@ func TestSnapshotsDoNotMove(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(8, 8))
 	type version struct {
 		m *smt.Map
-		w twin
+		w reference
 	}
-	versions := []version{{smt.New(), twin{}}}
+	versions := []version{{smt.New(), reference{}}}
 	for range testkit.Cases(t, 400) {
 		i := rnd.IntN(len(versions))
 		if len(versions) < 12 && rnd.IntN(10) == 0 {
@@ -134,7 +134,7 @@ func TestSnapshotsDoNotMove(t *testing.T) {
 func TestSnapshotsAreFreeThreaded(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4))
 	rnd := rand.New(rand.NewPCG(9, 9))
-	m, w := smt.New(), twin{}
+	m, w := smt.New(), reference{}
 	var wg sync.WaitGroup
 	for range 30 {
 		for range 150 {
@@ -164,7 +164,7 @@ func TestSnapshotsAreFreeThreaded(t *testing.T) {
 // Many changes at once are hashed by several goroutines.
 func TestParallelHashing(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4))
-	m, w := smt.New(), twin{}
+	m, w := smt.New(), reference{}
 	for i := range 3000 {
 		w[fmt.Sprint(i)] = "v"
 		m.Set(fmt.Append(nil, i), []byte("v"))
@@ -172,10 +172,10 @@ func TestParallelHashing(t *testing.T) {
 	require.Equal(t, w.root(), m.Root())
 }
 
-func TestDiffFollowsItsTwin(t *testing.T) {
+func TestDiffAgainstReference(t *testing.T) {
 	for seed := range testkit.Seeds(t, uint64(60)) {
 		rnd := rand.New(rand.NewPCG(seed, 10))
-		a, w := smt.New(), twin{}
+		a, w := smt.New(), reference{}
 		for range rnd.IntN(80) {
 			step(rnd, 50, w, a)
 		}
@@ -255,7 +255,7 @@ func TestDiffSkipsWhatIsShared(t *testing.T) {
 
 // Diff of an empty map and m lists all keys of m.
 func TestDiffLists(t *testing.T) {
-	m, w := smt.New(), twin{}
+	m, w := smt.New(), reference{}
 	for i := range 100 {
 		w[fmt.Sprint(i)] = fmt.Sprint(i % 7)
 		m.Set(fmt.Append(nil, i), fmt.Append(nil, i%7))

@@ -205,7 +205,7 @@ func TestGolden(t *testing.T) {
 }
 
 // Four bytes that claim 256 siblings are refused without a large allocation.
-func TestBombs(t *testing.T) {
+func TestForgedSiblingCountAllocatesLittle(t *testing.T) {
 	var p smt.Proof
 	used := testkit.AllocatedBytes(func() {
 		for range 100 {

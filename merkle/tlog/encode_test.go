@@ -11,7 +11,7 @@ import (
 
 // A decoded log and a decoded frontier accept further entries and then have the right
 // root.
-func TestDecodedGoesOn(t *testing.T) {
+func TestAppendAfterDecode(t *testing.T) {
 	l, d := logs(5001)
 	var back tlog.Log
 	require.NoError(t, back.UnmarshalBinary(must(l.MarshalBinary())))

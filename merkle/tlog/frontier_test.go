@@ -12,7 +12,7 @@ import (
 
 // frontier returns a frontier to which the leaves [begin, end) of d were appended one by
 // one.
-func frontier(d twin, begin, end int) *tlog.Frontier {
+func frontier(d reference, begin, end int) *tlog.Frontier {
 	f := tlog.NewFrontierAt(uint64(begin))
 	for _, leaf := range d[begin:end] {
 		f.Append(leaf)

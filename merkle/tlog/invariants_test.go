@@ -9,7 +9,7 @@ import (
 	"github.com/distkit/distkit/merkle"
 )
 
-func TestInvariantsFindDamage(t *testing.T) {
+func TestInvariantsDetectCorruption(t *testing.T) {
 	const n = 3000
 	for want, damage := range map[string]func(s *store){
 		"node 1 at level 2 ":        func(s *store) { s.node(2, 1)[0]++ },
@@ -40,7 +40,7 @@ func TestInvariantsFindDamage(t *testing.T) {
 	}
 }
 
-func TestFrontierInvariantsFindDamage(t *testing.T) {
+func TestFrontierInvariantsDetectCorruption(t *testing.T) {
 	f := NewFrontier()
 	for range 7 {
 		f.Append(merkle.Hash{})

@@ -14,12 +14,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestLogGrowsLikeItsTwin(t *testing.T) {
-	l, d := tlog.NewLog(), twin{}
+func TestLogAgainstReference(t *testing.T) {
+	l, d := tlog.NewLog(), reference{}
 	check(t, d, l)
 	for i := range 70 {
-		assert.EqualValues(t, i, l.AppendHash(twinLeaf(entry(i))))
-		d = append(d, twinLeaf(entry(i)))
+		assert.EqualValues(t, i, l.AppendHash(referenceLeaf(entry(i))))
+		d = append(d, referenceLeaf(entry(i)))
 		check(t, d, l)
 	}
 	var zero tlog.Log
@@ -69,9 +69,9 @@ func TestAppendAll(t *testing.T) {
 func TestLeafHashOfAnyLength(t *testing.T) {
 	for n := range 600 {
 		e := bytes.Repeat([]byte{byte(n)}, n)
-		require.Equal(t, twinLeaf(e), tlog.LeafHash(e), n)
+		require.Equal(t, referenceLeaf(e), tlog.LeafHash(e), n)
 	}
-	assert.Equal(t, node(twinLeaf(nil), twinLeaf([]byte{1})), tlog.NodeHash(tlog.LeafHash(nil), tlog.LeafHash([]byte{1})))
+	assert.Equal(t, node(referenceLeaf(nil), referenceLeaf([]byte{1})), tlog.NodeHash(tlog.LeafHash(nil), tlog.LeafHash([]byte{1})))
 	assert.Equal(t, "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855", tlog.EmptyRoot().String())
 	long, short := make([]byte, 1000), make([]byte, 100)
 	testkit.NoAllocs(t, "LeafHash", func() {
@@ -82,12 +82,12 @@ func TestLeafHashOfAnyLength(t *testing.T) {
 
 // A snapshot keeps the size, root and proofs that the log had when it was taken.
 func TestSnapshotsDoNotMove(t *testing.T) {
-	l, d := tlog.NewLog(), twin{}
+	l, d := tlog.NewLog(), reference{}
 	var views []*tlog.View
 	for i := range 300 {
 		views = append(views, l.Snapshot())
 		l.Append(entry(i))
-		d = append(d, twinLeaf(entry(i)))
+		d = append(d, referenceLeaf(entry(i)))
 	}
 	encoded := must(tlog.NewLog().MarshalBinary())
 	require.NoError(t, l.UnmarshalBinary(encoded), "decoding replaces the log, not its snapshots")

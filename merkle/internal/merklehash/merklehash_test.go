@@ -47,7 +47,7 @@ type strange struct{ hash.Hash }
 
 func (strange) AppendBinary(b []byte) ([]byte, error) { return append(b, 1, 2, 3), nil }
 
-func TestAnotherStateIsNoHash(t *testing.T) {
+func TestUnknownStateLayout(t *testing.T) {
 	h := newDirectHasher()
 	h.s = strange{sha256.New()}
 	assert.Equal(t, Hash{}, h.Short(0, nil))

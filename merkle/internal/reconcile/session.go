@@ -6,7 +6,7 @@
 // for its sum. The responder is stateless. See wire.go for the message format.
 //
 // The package is tested through package merkle, by session_test.go, sync_test.go, slices_test.go,
-// loss_test.go, liar_test.go, version_test.go, statistics_test.go and fuzz_test.go.
+// loss_test.go, malicious_peer_test.go, version_test.go, statistics_test.go and fuzz_test.go.
 package reconcile
 
 import (

@@ -1,7 +1,7 @@
 // Package assign places partition replicas on nodes. It uses minimum-cost flow to give each node
 // its exact share with the fewest moves, subject to zone constraints.
 //
-// Apart from pruning, it is tested through package ring, by table_test.go, table_twin_test.go and
+// Apart from pruning, it is tested through package ring, by table_test.go, table_reference_test.go and
 // table_golden_test.go.
 package assign
 

@@ -2,36 +2,36 @@ package assign
 
 import "math/bits"
 
-// urn draws nodes at random, each with a probability in proportion to its number of
-// lots. It is a Fenwick tree, so a change and a draw take O(log n) time.
-type urn struct {
-	lots []int
-	tree []int // tree[i] sums the lots of the i&-i nodes up to i-1
-	sum  int
+// sampler draws nodes at random, each with a probability proportional to its
+// weight. It is a Fenwick tree, so a change and a draw take O(log n) time.
+type sampler struct {
+	weights []int
+	tree    []int // tree[i] sums the weights of the i&-i nodes up to i-1
+	sum     int
 }
 
-func newUrn(n int) *urn { return &urn{lots: make([]int, n), tree: make([]int, n+1)} }
+func newSampler(n int) *sampler { return &sampler{weights: make([]int, n), tree: make([]int, n+1)} }
 
-// set gives node i that many lots.
-func (u *urn) set(i, lots int) {
-	more := lots - u.lots[i]
-	u.lots[i] = lots
-	u.sum += more
-	for i++; i < len(u.tree); i += i & -i {
-		u.tree[i] += more
+// set sets the weight of node i.
+func (s *sampler) set(i, weight int) {
+	more := weight - s.weights[i]
+	s.weights[i] = weight
+	s.sum += more
+	for i++; i < len(s.tree); i += i & -i {
+		s.tree[i] += more
 	}
 }
 
-// draw returns the node whose lot the random number h selects. There must be at least
-// one lot.
-func (u *urn) draw(h uint64) int {
-	hi, _ := bits.Mul64(h, uint64(u.sum))
+// draw returns the node selected by the random number h. The total weight must be
+// positive.
+func (s *sampler) draw(h uint64) int {
+	hi, _ := bits.Mul64(h, uint64(s.sum))
 	left := int(hi)
 	i := 0
-	for step := 1 << bits.Len(uint(len(u.lots))); step > 0; step >>= 1 {
-		if next := i + step; next < len(u.tree) && u.tree[next] <= left {
+	for step := 1 << bits.Len(uint(len(s.weights))); step > 0; step >>= 1 {
+		if next := i + step; next < len(s.tree) && s.tree[next] <= left {
 			i = next
-			left -= u.tree[next]
+			left -= s.tree[next]
 		}
 	}
 	return i

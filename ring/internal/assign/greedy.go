@@ -14,16 +14,16 @@ import (
 // all other nodes, which share its work when it fails.
 type filler struct {
 	*assignment
-	lack  *urn    // by node: the replicas that it lacks to reach its lower quota
-	room  *urn    // by node: the further replicas that it may take, up to its upper quota
-	spare int     // nodes of a partition beyond the low ends of all zones' spans
-	state uint64  // state of the random number generator
-	rest  []int32 // scratch memory: a row without the node that leaves it
+	lack  *sampler // by node: the replicas that it lacks to reach its lower quota
+	room  *sampler // by node: the further replicas that it may take, up to its upper quota
+	spare int      // nodes of a partition beyond the low ends of all zones' spans
+	state uint64   // state of the random number generator
+	rest  []int32  // scratch memory: a row without the node that leaves it
 }
 
 // fill makes the first assignment.
 func (a *assignment) fill(seed uint64) {
-	f := &filler{assignment: a, lack: newUrn(len(a.loads)), room: newUrn(len(a.loads)), spare: a.copies, state: seed}
+	f := &filler{assignment: a, lack: newSampler(len(a.loads)), room: newSampler(len(a.loads)), spare: a.copies, state: seed}
 	for _, s := range a.spans {
 		f.spare -= s.Low
 	}
@@ -118,7 +118,7 @@ func surplus(load int, q Quota) int { return load - q.Low }
 // relieve moves replicas from nodes that have too many to nodes drawn from to, as long
 // as that is possible. It moves at most one replica of a partition in each tour;
 // otherwise the first partitions would move completely.
-func (f *filler) relieve(tooMany func(load int, q Quota) int, to *urn) {
+func (f *filler) relieve(tooMany func(load int, q Quota) int, to *sampler) {
 	for moved := true; moved && to.sum > 0; {
 		moved = false
 		f.tour(func(p int) { moved = to.sum > 0 && f.relieveOne(p, tooMany, to) || moved })
@@ -126,7 +126,7 @@ func (f *filler) relieve(tooMany func(load int, q Quota) int, to *urn) {
 }
 
 // relieveOne moves one replica of p away from its most overloaded node, and reports whether it did.
-func (f *filler) relieveOne(p int, tooMany func(load int, q Quota) int, to *urn) bool {
+func (f *filler) relieveOne(p int, tooMany func(load int, q Quota) int, to *sampler) bool {
 	row := f.row(p)
 	over := -1
 	maxOver := 0
@@ -172,7 +172,7 @@ func (f *filler) complete(p int) {
 
 // find draws a node that row may take. It returns -1 if it finds none after a few
 // tries.
-func (f *filler) find(from *urn, row []int32) int {
+func (f *filler) find(from *sampler, row []int32) int {
 	const tries = 16
 	for range tries {
 		if from.sum == 0 {

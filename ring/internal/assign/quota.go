@@ -32,7 +32,7 @@ func Quotas(weights []float64, z *zones.Rule, spans []zones.Span, partitions, co
 	classes := classify(weights, z)
 	full := big.NewRat(int64(partitions), 1)
 	low, high := make([]*big.Rat, len(spans)), make([]*big.Rat, len(spans)) // by zone: the lowest and highest level
-	var all []bend
+	var all []breakpoint
 	held := 0
 	for rest := classes; len(rest) > 0; {
 		zone := rest[0].zone
@@ -40,15 +40,15 @@ func Quotas(weights []float64, z *zones.Rule, spans []zones.Span, partitions, co
 		for n < len(rest) && rest[n].zone == zone {
 			n++
 		}
-		var own []bend
+		var own []breakpoint
 		for _, c := range rest[:n] {
-			own = c.appendBends(own, new(big.Rat), c.end(full))
+			own = c.appendBreakpoints(own, new(big.Rat), c.end(full))
 		}
 		s := spans[zone]
 		low[zone] = levelOf(0, own, s.Low*partitions)
 		high[zone] = levelOf(0, own, s.High*partitions)
 		for _, c := range rest[:n] {
-			all = c.appendBends(all, low[zone], minRat(high[zone], c.end(full)))
+			all = c.appendBreakpoints(all, low[zone], minRat(high[zone], c.end(full)))
 		}
 		held += s.Low * partitions
 		rest = rest[n:]
@@ -88,28 +88,28 @@ func classify(weights []float64, z *zones.Rule) []class {
 	return classes
 }
 
-// bend is a level at which the slope of a sum changes by the given amount.
-type bend struct{ at, by *big.Rat }
+// breakpoint is a level at which the slope of a sum changes by the given amount.
+type breakpoint struct{ at, by *big.Rat }
 
 // end returns the level at which the nodes of the class hold all partitions.
 func (c *class) end(full *big.Rat) *big.Rat { return new(big.Rat).Quo(full, c.weight) }
 
-// appendBends appends the levels at which the loads of a class begin and stop growing.
-func (c *class) appendBends(bends []bend, from, to *big.Rat) []bend {
+// appendBreakpoints appends the levels at which the loads of a class begin and stop growing.
+func (c *class) appendBreakpoints(breakpoints []breakpoint, from, to *big.Rat) []breakpoint {
 	if from.Cmp(to) >= 0 {
-		return bends
+		return breakpoints
 	}
 	by := new(big.Rat).Mul(c.weight, big.NewRat(int64(len(c.members)), 1))
-	return append(bends, bend{from, by}, bend{to, new(big.Rat).Neg(by)})
+	return append(breakpoints, breakpoint{from, by}, breakpoint{to, new(big.Rat).Neg(by)})
 }
 
 // levelOf returns the level at which a sum reaches target. The sum is start at level 0,
-// and its slope changes at bends.
-func levelOf(start int, bends []bend, target int) *big.Rat {
-	slices.SortStableFunc(bends, func(a, b bend) int { return a.at.Cmp(b.at) })
+// and its slope changes at breakpoints.
+func levelOf(start int, breakpoints []breakpoint, target int) *big.Rat {
+	slices.SortStableFunc(breakpoints, func(a, b breakpoint) int { return a.at.Cmp(b.at) })
 	left := big.NewRat(int64(target-start), 1)
 	level, slope, step := new(big.Rat), new(big.Rat), new(big.Rat)
-	for _, b := range bends {
+	for _, b := range breakpoints {
 		step.Mul(slope, step.Sub(b.at, level))
 		if step.Cmp(left) >= 0 {
 			break

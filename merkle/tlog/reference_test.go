@@ -11,15 +11,15 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// twin is a simple reference implementation of a log. It has the leaf hashes, and
+// reference is a simple implementation of a log. It has the leaf hashes, and
 // follows the recursive definitions of RFC 9162.
-type twin []merkle.Hash
+type reference []merkle.Hash
 
 func sum(parts ...[]byte) merkle.Hash { return sha256.Sum256(slices.Concat(parts...)) }
 
 func node(l, r merkle.Hash) merkle.Hash { return sum([]byte{1}, l[:], r[:]) }
 
-func twinLeaf(entry []byte) merkle.Hash { return sum([]byte{0}, entry) }
+func referenceLeaf(entry []byte) merkle.Hash { return sum([]byte{0}, entry) }
 
 // below is the largest power of two below n.
 func below(n int) int {
@@ -31,7 +31,7 @@ func below(n int) int {
 }
 
 // mth is the Merkle Tree Hash of section 2.1.1.
-func (d twin) mth() merkle.Hash {
+func (d reference) mth() merkle.Hash {
 	switch len(d) {
 	case 0:
 		return sum()
@@ -43,7 +43,7 @@ func (d twin) mth() merkle.Hash {
 }
 
 // path is PATH of section 2.1.3.1.
-func (d twin) path(m int) []merkle.Hash {
+func (d reference) path(m int) []merkle.Hash {
 	if len(d) == 1 {
 		return nil
 	}
@@ -55,7 +55,7 @@ func (d twin) path(m int) []merkle.Hash {
 }
 
 // subproof is SUBPROOF of section 2.1.4.1.
-func (d twin) subproof(m int, whole bool) []merkle.Hash {
+func (d reference) subproof(m int, whole bool) []merkle.Hash {
 	if m == len(d) {
 		if whole {
 			return nil
@@ -70,7 +70,7 @@ func (d twin) subproof(m int, whole bool) []merkle.Hash {
 }
 
 // subtree is SUBTREE_SUBPROOF of draft-ietf-plants-merkle-tree-certs.
-func (d twin) subtree(start, end int, whole bool) []merkle.Hash {
+func (d reference) subtree(start, end int, whole bool) []merkle.Hash {
 	if start == 0 && end == len(d) {
 		if whole {
 			return nil
@@ -89,7 +89,7 @@ func (d twin) subtree(start, end int, whole bool) []merkle.Hash {
 
 // batch returns the proof of all leaves for which in returns true. The first leaf of d
 // has the index from.
-func (d twin) batch(from int, in func(i int) bool) []merkle.Hash {
+func (d reference) batch(from int, in func(i int) bool) []merkle.Hash {
 	any := false
 	for i := range d {
 		any = any || in(from+i)
@@ -118,12 +118,12 @@ func entry(i int) []byte {
 	return binary.BigEndian.AppendUint32(nil, uint32(i))
 }
 
-// logs returns a log of n entries and its twin.
-func logs(n int) (*tlog.Log, twin) {
-	l, d := tlog.NewLog(), twin{}
+// logs returns a log of n entries and its reference.
+func logs(n int) (*tlog.Log, reference) {
+	l, d := tlog.NewLog(), reference{}
 	for i := range n {
 		l.Append(entry(i))
-		d = append(d, twinLeaf(entry(i)))
+		d = append(d, referenceLeaf(entry(i)))
 	}
 	return l, d
 }
@@ -135,9 +135,9 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// check compares l with its twin d: the size, the root and all leaves, and some older
+// check compares l with its reference d: the size, the root and all leaves, and some older
 // roots and inclusion proofs.
-func check(t *testing.T, d twin, l *tlog.Log) {
+func check(t *testing.T, d reference, l *tlog.Log) {
 	t.Helper()
 	require.EqualValues(t, len(d), l.Size())
 	require.Equal(t, d.mth(), l.Root())

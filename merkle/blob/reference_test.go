@@ -28,8 +28,8 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// twinLog returns the log that has the chunks as entries.
-func twinLog(data []byte, chunk int) *tlog.Log {
+// referenceLog returns the log that has the chunks as entries.
+func referenceLog(data []byte, chunk int) *tlog.Log {
 	l := tlog.NewLog()
 	for piece := range slices.Chunk(data, chunk) {
 		l.Append(piece)
@@ -37,9 +37,9 @@ func twinLog(data []byte, chunk int) *tlog.Log {
 	return l
 }
 
-// twinPieces returns the root of BEP 52, calculated recursively over leaves padded to a
+// referencePieces returns the root of BEP 52, calculated recursively over leaves padded to a
 // power of two.
-func twinPieces(data []byte) merkle.Hash {
+func referencePieces(data []byte) merkle.Hash {
 	var leaves []merkle.Hash
 	for piece := range slices.Chunk(data, 16<<10) {
 		leaves = append(leaves, sha256.Sum256(piece))

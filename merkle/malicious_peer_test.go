@@ -20,21 +20,21 @@ type field struct {
 	from, to int
 }
 
-// anatomy splits a message into its fields.
-type anatomy struct {
+// fieldParser splits a message into its fields.
+type fieldParser struct {
 	t   *testing.T
 	b   []byte
 	at  int
 	all []field
 }
 
-func (a *anatomy) next(name string, n int) []byte {
+func (a *fieldParser) next(name string, n int) []byte {
 	a.all = append(a.all, field{name, a.at, a.at + n})
 	a.at += n
 	return a.b[a.at-n : a.at]
 }
 
-func (a *anatomy) uvarint(name string) uint64 {
+func (a *fieldParser) uvarint(name string) uint64 {
 	v, n := binary.Uvarint(a.b[a.at:])
 	if n <= 0 {
 		a.t.Fatalf("no number at %d of %x", a.at, a.b)
@@ -45,7 +45,7 @@ func (a *anatomy) uvarint(name string) uint64 {
 
 // fieldsOf returns the fields of an honest message of an initiator or a responder.
 func fieldsOf(t *testing.T, b []byte, opening bool) []field {
-	a := &anatomy{t: t, b: b}
+	a := &fieldParser{t: t, b: b}
 	kind := a.next("kind", 1)[0] & 15
 	if kind <= 2 {
 		a.request(kind == 1)
@@ -59,7 +59,7 @@ func fieldsOf(t *testing.T, b []byte, opening bool) []field {
 	return a.all
 }
 
-func (a *anatomy) request(opens bool) {
+func (a *fieldParser) request(opens bool) {
 	a.next("salt", 8)
 	a.next("check", 4)
 	a.uvarint("max")
@@ -79,7 +79,7 @@ func (a *anatomy) request(opens bool) {
 	}
 }
 
-func (a *anatomy) answer(opening bool) {
+func (a *fieldParser) answer(opening bool) {
 	a.uvarint("max")
 	for a.at < len(a.b) {
 		a.next("last", 8)
@@ -349,7 +349,7 @@ func TestContradictionsEnd(t *testing.T) {
 				if done {
 					return
 				}
-				other := twin{}
+				other := reference{}
 				for range 3000 {
 					other[rng.Uint64()] = rng.Uint64()
 				}

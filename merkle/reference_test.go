@@ -14,11 +14,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// twin is a simple tree that is obviously right.
-type twin map[uint64]uint64
+// reference is a simple tree that is obviously right.
+type reference map[uint64]uint64
 
-func (w twin) in(r merkle.Range) twin {
-	part := twin{}
+func (w reference) in(r merkle.Range) reference {
+	part := reference{}
 	for h, v := range w {
 		if r.Contains(h) {
 			part[h] = v
@@ -28,7 +28,7 @@ func (w twin) in(r merkle.Range) twin {
 }
 
 // order returns the positions in the order of Entries.
-func (w twin) order(r merkle.Range) []uint64 {
+func (w reference) order(r merkle.Range) []uint64 {
 	hs := slices.Sorted(maps.Keys(w.in(r)))
 	after := func(h uint64) uint64 { return h - r.Start - 1 }
 	slices.SortFunc(hs, func(a, b uint64) int {
@@ -47,7 +47,7 @@ func newTree(t testing.TB, opts ...merkle.TreeOption) *merkle.Tree {
 	return tree
 }
 
-func treeOf(t testing.TB, w twin, opts ...merkle.TreeOption) *merkle.Tree {
+func treeOf(t testing.TB, w reference, opts ...merkle.TreeOption) *merkle.Tree {
 	t.Helper()
 	tree := newTree(t, opts...)
 	for h, v := range w {
@@ -56,12 +56,12 @@ func treeOf(t testing.TB, w twin, opts ...merkle.TreeOption) *merkle.Tree {
 	return tree
 }
 
-// check checks the invariants of the tree and compares its content with the twin.
-func check(t testing.TB, w twin, tree *merkle.Tree) {
+// check checks the invariants of the tree and compares its content with the reference.
+func check(t testing.TB, w reference, tree *merkle.Tree) {
 	t.Helper()
 	require.NoError(t, tree.Check())
 	require.Equal(t, len(w), tree.Len())
-	got := twin{}
+	got := reference{}
 	last, first := uint64(0), true
 	for h, v := range tree.Entries(merkle.Range{Start: math.MaxUint64, End: math.MaxUint64}) {
 		if !first && h <= last {
@@ -69,7 +69,7 @@ func check(t testing.TB, w twin, tree *merkle.Tree) {
 		}
 		got[h], last, first = v, h, false
 	}
-	require.True(t, maps.Equal(w, got), "other entries than the twin's")
+	require.True(t, maps.Equal(w, got), "other entries than the reference's")
 }
 
 // shapes are ways to choose positions.
@@ -87,15 +87,15 @@ var optionSets = map[string][]merkle.TreeOption{
 	"lean":      {merkle.WithoutSketches()},
 }
 
-func TestTreeAgainstTwin(t *testing.T) {
+func TestTreeAgainstReference(t *testing.T) {
 	testkit.NotUnderRace(t)
 	for shape, position := range shapes {
 		for name, opts := range optionSets {
 			t.Run(shape+"/"+name, func(t *testing.T) {
 				rng := rand.New(rand.NewPCG(1, 2))
-				w, tree := twin{}, newTree(t, opts...)
+				w, tree := reference{}, newTree(t, opts...)
 				var snapshot *merkle.Tree
-				var then twin
+				var then reference
 				for step := range testkit.Cases(t, 12000) {
 					h := position(rng)
 					grow := step/3000%2 == 0
@@ -147,7 +147,7 @@ func take(seq func(func(uint64, uint64) bool), n int) func(func(uint64) bool) {
 
 // checkSummaries compares the summaries and entries of ranges with those of a tree that has
 // only these entries.
-func checkSummaries(t *testing.T, rng *rand.Rand, position func(*rand.Rand) uint64, w twin, tree *merkle.Tree, opts []merkle.TreeOption) {
+func checkSummaries(t *testing.T, rng *rand.Rand, position func(*rand.Rand) uint64, w reference, tree *merkle.Tree, opts []merkle.TreeOption) {
 	t.Helper()
 	for range 20 {
 		r := merkle.Range{Start: position(rng), End: position(rng)}
@@ -168,13 +168,13 @@ func checkSummaries(t *testing.T, rng *rand.Rand, position func(*rand.Rand) uint
 	}
 }
 
-func TestCutAndJoinAgainstTwin(t *testing.T) {
+func TestCutAndJoinAgainstReference(t *testing.T) {
 	testkit.NotUnderRace(t)
 	for shape, position := range shapes {
 		for name, opts := range optionSets {
 			t.Run(shape+"/"+name, func(t *testing.T) {
 				rng := rand.New(rand.NewPCG(3, 4))
-				w, tree := twin{}, newTree(t, opts...)
+				w, tree := reference{}, newTree(t, opts...)
 				for range 4000 {
 					h, v := position(rng), rng.Uint64()
 					tree.PutHash(h, v)
@@ -213,11 +213,11 @@ func TestCutAndJoinAgainstTwin(t *testing.T) {
 }
 
 // This joins trees whose positions interleave in few runs and in many.
-func TestJoinAgainstTwin(t *testing.T) {
+func TestJoinAgainstReference(t *testing.T) {
 	rng := rand.New(rand.NewPCG(5, 6))
 	for _, bits := range []uint{1, 2, 4, 8, 64} { // the bit, from the top, that selects the tree
 		for _, opts := range optionSets {
-			w := [2]twin{{}, {}}
+			w := [2]reference{{}, {}}
 			for range 3000 {
 				h := rng.Uint64()
 				side := h >> (64 - bits) & 1
@@ -239,7 +239,7 @@ func TestJoinAgainstTwin(t *testing.T) {
 
 func TestMerge(t *testing.T) {
 	rng := rand.New(rand.NewPCG(7, 8))
-	w := [2]twin{{}, {}}
+	w := [2]reference{{}, {}}
 	for range 4000 {
 		w[rng.IntN(2)][rng.Uint64N(3000)] = rng.Uint64()
 	}
@@ -255,7 +255,7 @@ func TestMerge(t *testing.T) {
 // The summary depends only on the set of entries, not on the history of the tree.
 func TestHistoryDoesNotMatter(t *testing.T) {
 	rng := rand.New(rand.NewPCG(9, 10))
-	w := twin{}
+	w := reference{}
 	for range 2000 {
 		w[rng.Uint64()] = rng.Uint64()
 	}
@@ -278,8 +278,8 @@ func TestHistoryDoesNotMatter(t *testing.T) {
 	}
 }
 
-func TestLooseEndsOfALoop(t *testing.T) {
-	w := twin{}
+func TestDeleteDuringIteration(t *testing.T) {
+	w := reference{}
 	for i := range uint64(5000) {
 		w[i*i*1e12] = i
 	}
@@ -287,7 +287,7 @@ func TestLooseEndsOfALoop(t *testing.T) {
 	for h := range tree.Entries(merkle.Range{}) { // the body may change the tree
 		require.True(t, tree.DeleteHash(h))
 	}
-	check(t, twin{}, tree)
+	check(t, reference{}, tree)
 	for range tree.Entries(merkle.Range{}) {
 		t.Error("entries of an empty tree")
 	}

@@ -15,9 +15,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// twin is a slow and obvious ring by the rules of docs/formats.md: a sorted list of
+// reference is a slow and obvious ring by the rules of docs/formats.md: a sorted list of
 // tokens, and walks over all of it.
-type twin struct {
+type reference struct {
 	table   bool // nodes without a zone share a common one, as in a Table
 	nodes   map[string]ring.Node
 	virtual int
@@ -25,18 +25,18 @@ type twin struct {
 	tokens  func(dst []uint64, n ring.Node, count int) []uint64 // nil for the package's own
 }
 
-type twinToken struct {
+type referenceToken struct {
 	token uint64
 	id    string
 }
 
-func newTwin(virtual int, nodes ...ring.Node) *twin {
-	w := &twin{nodes: map[string]ring.Node{}, virtual: virtual, hash: hash64.String}
+func newReference(virtual int, nodes ...ring.Node) *reference {
+	w := &reference{nodes: map[string]ring.Node{}, virtual: virtual, hash: hash64.String}
 	w.put(nodes...)
 	return w
 }
 
-func (w *twin) put(nodes ...ring.Node) {
+func (w *reference) put(nodes ...ring.Node) {
 	for _, n := range nodes {
 		if n.Weight == 0 {
 			n.Weight = 1
@@ -45,15 +45,15 @@ func (w *twin) put(nodes ...ring.Node) {
 	}
 }
 
-func (w *twin) clone() *twin {
+func (w *reference) clone() *reference {
 	c := *w
 	c.nodes = maps.Clone(w.nodes)
 	return &c
 }
 
-func (w *twin) ids() []string { return slices.Sorted(maps.Keys(w.nodes)) }
+func (w *reference) ids() []string { return slices.Sorted(maps.Keys(w.nodes)) }
 
-func (w *twin) members() []ring.Node {
+func (w *reference) members() []ring.Node {
 	var nodes []ring.Node
 	for _, id := range w.ids() {
 		nodes = append(nodes, w.nodes[id])
@@ -61,7 +61,7 @@ func (w *twin) members() []ring.Node {
 	return nodes
 }
 
-func (w *twin) stream(n ring.Node) []uint64 {
+func (w *reference) stream(n ring.Node) []uint64 {
 	count := max(1, int(math.Round(n.Weight*float64(w.virtual))))
 	if w.tokens != nil {
 		return w.tokens(nil, n, count)
@@ -76,20 +76,20 @@ func (w *twin) stream(n ring.Node) []uint64 {
 	return tokens
 }
 
-func (w *twin) circle() []twinToken {
-	var all []twinToken
+func (w *reference) circle() []referenceToken {
+	var all []referenceToken
 	for _, n := range w.nodes {
 		for _, t := range w.stream(n) {
-			all = append(all, twinToken{t | 0xFFFF, n.ID})
+			all = append(all, referenceToken{t | 0xFFFF, n.ID})
 		}
 	}
-	slices.SortFunc(all, func(a, b twinToken) int { return cmp.Or(cmp.Compare(a.token, b.token), cmp.Compare(a.id, b.id)) })
+	slices.SortFunc(all, func(a, b referenceToken) int { return cmp.Or(cmp.Compare(a.token, b.token), cmp.Compare(a.id, b.id)) })
 	return all
 }
 
 // clockwise lists all nodes by their first token at or after h.
-func clockwise(circle []twinToken, h uint64) []string {
-	start := slices.IndexFunc(circle, func(t twinToken) bool { return t.token >= h })
+func clockwise(circle []referenceToken, h uint64) []string {
+	start := slices.IndexFunc(circle, func(t referenceToken) bool { return t.token >= h })
 	start = max(start, 0)
 	order := []string{}
 	for i := range circle {
@@ -101,9 +101,11 @@ func clockwise(circle []twinToken, h uint64) []string {
 }
 
 // prefs lists all nodes in preference order: clockwise, then spread over the zones.
-func (w *twin) prefs(circle []twinToken, h uint64) []string { return w.spread(clockwise(circle, h)) }
+func (w *reference) prefs(circle []referenceToken, h uint64) []string {
+	return w.spread(clockwise(circle, h))
+}
 
-func (w *twin) spread(order []string) []string {
+func (w *reference) spread(order []string) []string {
 	nodes, ids := []ring.Node{}, []string{}
 	for _, id := range order {
 		n := w.nodes[id]
@@ -118,8 +120,8 @@ func (w *twin) spread(order []string) []string {
 	return ids
 }
 
-// checkRing compares r with the twin, at the ends of arcs and at random hashes.
-func checkRing(t *testing.T, w *twin, r *ring.Ring) {
+// checkRing compares r with the reference, at the ends of arcs and at random hashes.
+func checkRing(t *testing.T, w *reference, r *ring.Ring) {
 	t.Helper()
 	require.Equal(t, len(w.nodes), r.Len())
 	for i, id := range w.ids() {
@@ -129,9 +131,9 @@ func checkRing(t *testing.T, w *twin, r *ring.Ring) {
 		require.Equal(t, w.nodes[id], n)
 	}
 	circle := w.circle()
-	var tokens []twinToken
+	var tokens []referenceToken
 	for token, n := range r.Tokens() {
-		tokens = append(tokens, twinToken{token, n.ID})
+		tokens = append(tokens, referenceToken{token, n.ID})
 	}
 	require.Equal(t, circle, tokens)
 
@@ -158,7 +160,7 @@ func checkRing(t *testing.T, w *twin, r *ring.Ring) {
 	assert.Equal(t, r.Fingerprint(), other.Fingerprint())
 }
 
-func checkLookups(t *testing.T, w *twin, circle []twinToken, r *ring.Ring, h uint64) {
+func checkLookups(t *testing.T, w *reference, circle []referenceToken, r *ring.Ring, h uint64) {
 	t.Helper()
 	want := w.prefs(circle, h)
 	if len(want) > 0 {

@@ -25,15 +25,15 @@ func sum(parts ...[]byte) merkle.Hash { return sha256.Sum256(slices.Concat(parts
 
 func bit(path merkle.Hash, i int) int { return int(path[i/8]>>(7-i%8)) & 1 }
 
-// twin is a simple reference implementation of a map. It keeps the keys and values, and
+// reference is a simple implementation of a map. It keeps the keys and values, and
 // calculates roots and proofs recursively, one level of the tree at a time.
-type twin map[string]string
+type reference map[string]string
 
 type leaf struct{ path, value merkle.Hash }
 
 func (l leaf) hash() merkle.Hash { return sum([]byte{0}, l.path[:], l.value[:]) }
 
-func (w twin) leaves() (all []leaf) {
+func (w reference) leaves() (all []leaf) {
 	for k, v := range w {
 		all = append(all, leaf{sum([]byte(k)), sum([]byte(v))})
 	}
@@ -61,11 +61,11 @@ func rootOf(leaves []leaf, depth int) merkle.Hash {
 	return sum([]byte{1}, l[:], r[:])
 }
 
-func (w twin) root() merkle.Hash { return rootOf(w.leaves(), 0) }
+func (w reference) root() merkle.Hash { return rootOf(w.leaves(), 0) }
 
 // proof returns the siblings, bottom-up, and the encoding of the leaf in the key's
 // place, if this leaf belongs to another key.
-func (w twin) proof(key string) (siblings []merkle.Hash, other []byte) {
+func (w reference) proof(key string) (siblings []merkle.Hash, other []byte) {
 	path, leaves := sum([]byte(key)), w.leaves()
 	for depth := 0; len(leaves) > 1; depth++ {
 		h := halves(leaves, depth)
@@ -81,7 +81,7 @@ func (w twin) proof(key string) (siblings []merkle.Hash, other []byte) {
 }
 
 // check compares m with w: the length, the root, and the values and proofs of some keys.
-func check(t *testing.T, w twin, m *smt.Map) {
+func check(t *testing.T, w reference, m *smt.Map) {
 	t.Helper()
 	require.Equal(t, len(w), m.Len())
 	root := w.root()
@@ -93,7 +93,7 @@ func check(t *testing.T, w twin, m *smt.Map) {
 	checkKey(t, w, m, root, "not there")
 }
 
-func checkKey(t *testing.T, w twin, m *smt.Map, root merkle.Hash, key string) {
+func checkKey(t *testing.T, w reference, m *smt.Map, root merkle.Hash, key string) {
 	t.Helper()
 	value, present := w[key]
 	got, ok := m.Get([]byte(key))
@@ -117,8 +117,8 @@ func checkKey(t *testing.T, w twin, m *smt.Map, root merkle.Hash, key string) {
 	require.Equal(t, p, back)
 }
 
-// step makes the same random change to a map and its twin: it sets a key or deletes one.
-func step(rnd *rand.Rand, keys int, w twin, m *smt.Map) {
+// step makes the same random change to a map and its reference: it sets a key or deletes one.
+func step(rnd *rand.Rand, keys int, w reference, m *smt.Map) {
 	key := fmt.Sprint("key ", rnd.IntN(keys))
 	if rnd.IntN(3) == 0 {
 		_, present := w[key]
