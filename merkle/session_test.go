@@ -60,7 +60,7 @@ func difference(a, b reference) map[uint64]merkle.Diff {
 	return diffs
 }
 
-// replicas returns two references of n entries with about d differences.
+// replicas returns two reference trees of n entries with about d differences.
 func replicas(rng *rand.Rand, position func(*rand.Rand) uint64, n, d int) (a, b reference) {
 	a, b = reference{}, reference{}
 	for i := range n {

@@ -273,7 +273,7 @@ func ExampleWithSecret() {
 		log.Fatal(err)
 	}
 
-	// 32 hex digits from openssl rand -hex 16, the same on all servers
+	// 32 digits from openssl rand -hex 16, the same on all servers
 	secret, err := distkit.ParseSecret(os.Getenv("RING_SECRET"))
 	if err != nil {
 		log.Fatal(err)

@@ -212,7 +212,7 @@ func TestNilOptions(t *testing.T) {
 
 func second[T any](_ T, err error) error { return err }
 
-// The reference of Rendezvous uses real logarithms.
+// The reference Rendezvous uses real logarithms.
 func TestRendezvousAgainstReference(t *testing.T) {
 	rng := rand.New(rand.NewPCG(2, 15))
 	for _, equal := range []bool{true, false} {

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The slow and obvious references of Table compute shares by bisection, and the fewest moves
+// The reference implementations of Table compute shares by bisection, and the fewest moves
 // by trying everything or by a textbook flow over an explicit network.
 
 // sparse lists the IDs that hold each partition.
