@@ -40,10 +40,10 @@ For a loop over more keys than fit, where LRU never hits, pass -mix loop.
 `
 
 func main() {
-	cli.Exit("cachesim", run(os.Args[1:], os.Stdin, os.Stdout))
+	cli.Exit("cachesim", run(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 }
 
-func run(args []string, in io.Reader, out io.Writer) error {
+func run(args []string, in io.Reader, out, errs io.Writer) error {
 	flags := cli.Flags("cachesim", usage)
 	capacity := flags.Int("capacity", 500, "entries of the cache")
 	mix := flags.String("mix", defaultMix, "kinds of requests to generate without a FILE, one after another: zipf, loop and scan")
@@ -65,6 +65,7 @@ func run(args []string, in io.Reader, out io.Writer) error {
 	case flags.NArg() == 0 && t.format+t.column != "":
 		err = errors.New("-column and -format need a FILE, or - for the standard input")
 	case flags.NArg() == 0:
+		cli.DemoNotice(errs, "cachesim", "generated requests", cli.PassFile)
 		keys, err = generate(*mix, *n)
 	case flags.NArg() == 1:
 		keys, err = t.load(flags.Arg(0), in)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"compress/gzip"
+	"io"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -18,7 +19,7 @@ import (
 func cachesim(t *testing.T, args ...string) string {
 	t.Helper()
 	var out strings.Builder
-	require.NoError(t, run(args, nil, &out))
+	require.NoError(t, run(args, nil, &out, io.Discard))
 	return out.String()
 }
 
@@ -120,6 +121,17 @@ func TestWrongCalls(t *testing.T) {
 		"no requests":                                            {empty},
 		"flag provided but not defined: -x":                      {"-x"},
 	} {
-		require.ErrorContains(t, run(args, nil, new(strings.Builder)), want)
+		require.ErrorContains(t, run(args, nil, new(strings.Builder), io.Discard), want)
 	}
+}
+
+func TestDemoNotice(t *testing.T) {
+	var out, errs strings.Builder
+	require.NoError(t, run([]string{"-n", "100"}, nil, &out, &errs)) // reading the nil stdin would panic
+	require.Regexp(t, `^cachesim: using demo data .*- to read standard input.*\n$`, errs.String())
+	require.NotContains(t, out.String(), "demo data")
+
+	errs.Reset()
+	require.NoError(t, run([]string{"-"}, strings.NewReader("a\n"), &out, &errs))
+	require.Empty(t, errs.String())
 }

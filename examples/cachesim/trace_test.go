@@ -24,7 +24,7 @@ func TestFormsOfOneTrace(t *testing.T) {
 		"100 2 7 0\n100 2 7 1\n":               "-format arc",
 	} {
 		var out strings.Builder
-		require.NoError(t, run(strings.Fields(flags+" -"), strings.NewReader(text), &out), text)
+		require.NoError(t, run(strings.Fields(flags+" -"), strings.NewReader(text), &out, io.Discard), text)
 		require.Contains(t, out.String(), "4 requests, cache of 500\n\nLRU        50.0 %", text)
 	}
 }
@@ -42,7 +42,7 @@ func TestTracesThatAreRefused(t *testing.T) {
 		{table, "-format csv", `-format is "csv"`},
 		{strings.Repeat("1 1000000 0 0\n", 100), "-max 1000", "-:1: more than 1000 requests"},
 	} {
-		require.ErrorContains(t, run(strings.Fields(c.flags+" -"), strings.NewReader(c.text), io.Discard), c.want)
+		require.ErrorContains(t, run(strings.Fields(c.flags+" -"), strings.NewReader(c.text), io.Discard, io.Discard), c.want)
 	}
 }
 
@@ -59,7 +59,7 @@ func TestGuessesAreStated(t *testing.T) {
 		{"a\nb\n", []string{"-format", "keys"}, "2 requests"},
 	} {
 		var out strings.Builder
-		require.NoError(t, run(append(c.args, "-"), strings.NewReader(c.text), &out))
+		require.NoError(t, run(append(c.args, "-"), strings.NewReader(c.text), &out, io.Discard))
 		require.True(t, strings.HasPrefix(out.String(), c.want), out.String())
 	}
 }

@@ -49,7 +49,7 @@ if neither clock includes the other, and then the cart keeps both.
 `
 
 func main() {
-	cli.Exit("carts", run(os.Args[1:], os.Stdin, os.Stdout))
+	cli.Exit("carts", run(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 }
 
 // phone is one replica of the cart. The siblings of an item are its concurrent quantities.
@@ -58,13 +58,14 @@ type phone struct {
 	cart map[string]vclock.Siblings[int]
 }
 
-func run(args []string, in io.Reader, out io.Writer) error {
+func run(args []string, in io.Reader, out, errs io.Writer) error {
 	flags := cli.Flags("carts", usage)
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
 	args = flags.Args()
 	if len(args) == 0 {
+		cli.DemoNotice(errs, "carts", "a built-in script", cli.PassFile)
 		in = strings.NewReader(story)
 	}
 	var phones []phone

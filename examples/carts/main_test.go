@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"io"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -11,7 +12,7 @@ import (
 
 func TestStory(t *testing.T) {
 	var out strings.Builder
-	require.NoError(t, run(nil, nil, &out))
+	require.NoError(t, run(nil, nil, &out, io.Discard))
 	lines := strings.Split(strings.TrimSuffix(out.String(), "\n"), "\n")
 	require.LessOrEqual(t, len(lines), 25)
 	require.Equal(t, []string{
@@ -28,11 +29,11 @@ func TestStory(t *testing.T) {
 // Every phone keeps all concurrent quantities of an item until a later edit replaces them.
 func TestSiblings(t *testing.T) {
 	var out strings.Builder
-	require.NoError(t, run([]string{"-"}, strings.NewReader("ann tea=1\nbob tea=2\nann > bob\nbob > eve\neve > ann\n"), &out))
+	require.NoError(t, run([]string{"-"}, strings.NewReader("ann tea=1\nbob tea=2\nann > bob\nbob > eve\neve > ann\n"), &out, io.Discard))
 	for _, name := range names {
 		require.Contains(t, out.String(), name+" has tea=1 tea=2\n")
 	}
-	require.NoError(t, run([]string{"-"}, strings.NewReader("\ufeffann tea=1\r\n\nbob\ttea=2 \nann > bob\nbob tea=0\nbob > ann\n"), &out))
+	require.NoError(t, run([]string{"-"}, strings.NewReader("\ufeffann tea=1\r\n\nbob\ttea=2 \nann > bob\nbob tea=0\nbob > ann\n"), &out, io.Discard))
 	require.Contains(t, out.String(), "ann has\nbob has\neve has\n", "deleting both")
 }
 
@@ -46,9 +47,20 @@ func TestErrors(t *testing.T) {
 		"ann milk=-": "edit is",
 		"ann m=-1":   "edit is",
 	} {
-		require.ErrorContains(t, run([]string{"-"}, strings.NewReader(script), &strings.Builder{}), want)
+		require.ErrorContains(t, run([]string{"-"}, strings.NewReader(script), &strings.Builder{}, io.Discard), want)
 	}
-	require.ErrorContains(t, run([]string{"x"}, nil, &strings.Builder{}), "open x")
+	require.ErrorContains(t, run([]string{"x"}, nil, &strings.Builder{}, io.Discard), "open x")
 	boom := errors.New("boom")
-	require.ErrorIs(t, run([]string{"-"}, iotest.ErrReader(boom), &strings.Builder{}), boom)
+	require.ErrorIs(t, run([]string{"-"}, iotest.ErrReader(boom), &strings.Builder{}, io.Discard), boom)
+}
+
+func TestDemoNotice(t *testing.T) {
+	var out, errs strings.Builder
+	require.NoError(t, run(nil, nil, &out, &errs)) // reading the nil stdin would panic
+	require.Regexp(t, `^carts: using demo data .*- to read standard input.*\n$`, errs.String())
+	require.NotContains(t, out.String(), "demo data")
+
+	errs.Reset()
+	require.NoError(t, run([]string{"-"}, strings.NewReader("ann tea=1\n"), &out, &errs))
+	require.Empty(t, errs.String())
 }

@@ -183,12 +183,14 @@ func play(t *testing.T, ctx context.Context, args ...string) (status int, out, e
 	return status, out, errs
 }
 
+const demoNotice = "cluster: using demo data (generated writes); pass -node and -dir to run a real node\n"
+
 // The demonstration ends well, and the README shows its report.
 func TestReportIsTheReadmes(t *testing.T) {
 	testkit.NotUnderRace(t) // the processes of other tests are killed there, too
 	status, out, errs := play(t, t.Context(), "-duration", "2s", "-repair-every", "300ms", "-pause", "500ms")
 	require.Equal(t, 0, status, "%s%s", out, errs)
-	assert.Empty(t, errs)
+	assert.Equal(t, demoNotice, errs)
 	lines := 0
 	for line := range strings.Lines(out) {
 		lines++
@@ -203,7 +205,7 @@ func TestInterruptCleansUp(t *testing.T) {
 	defer cancel()
 	status, _, errs := play(t, ctx)
 	assert.Equal(t, 1, status)
-	assert.Equal(t, "cluster: interrupted\n", errs)
+	assert.Equal(t, demoNotice+"cluster: interrupted\n", errs)
 }
 
 func TestBadUsageIsOneLine(t *testing.T) {

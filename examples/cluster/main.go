@@ -31,6 +31,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/distkit/distkit/examples/internal/cli"
 	"github.com/distkit/distkit/examples/internal/node"
 	"github.com/distkit/distkit/examples/internal/storage"
 )
@@ -73,6 +74,7 @@ func run(ctx context.Context, args []string, stdin io.Reader, out, errs io.Write
 	case o.name != "":
 		err = o.serve(ctx, stdin, out, errs)
 	default:
+		cli.DemoNotice(errs, "cluster", "generated writes", "pass -node and -dir to run a real node")
 		err = o.demonstrate(ctx, out)
 	}
 	if err != nil {

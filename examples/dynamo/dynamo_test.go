@@ -38,7 +38,7 @@ func TestHeadlessReportIsTheReadmes(t *testing.T) {
 	testkit.NotUnderRace(t)
 	status, out, errs := play(t, t.Context(), "-headless", "-duration", "1s", "-items", "300")
 	require.Equal(t, 0, status, "%s%s", out, errs)
-	assert.Empty(t, errs)
+	assert.Regexp(t, `^dynamo: using demo data .*-input - to read standard input\n$`, errs)
 	assert.Contains(t, out, "I1 no acknowledged write is lost: ok")
 	for line := range strings.Lines(out) {
 		assert.LessOrEqual(t, len(line), 81, line)

@@ -27,6 +27,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/distkit/distkit/examples/internal/cli"
 	"github.com/distkit/distkit/examples/internal/client"
 	"github.com/distkit/distkit/examples/internal/node"
 	"github.com/distkit/distkit/examples/internal/storage"
@@ -72,6 +73,9 @@ func run(ctx context.Context, args []string, stdin io.Reader, out, errs io.Write
 	if err != nil {
 		fmt.Fprintf(errs, "dynamo: %v\n", err)
 		return 2
+	}
+	if o.input == "" {
+		cli.DemoNotice(errs, "dynamo", "the Go source tree", "pass -input FILE, or -input - to read standard input")
 	}
 	if err := o.play(ctx, stdin, out); err != nil {
 		if ctx.Err() != nil && !errors.Is(err, errViolated) {

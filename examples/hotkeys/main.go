@@ -30,10 +30,10 @@ import (
 const usage = "[flags] [FOLDER | FILE...]\nFinds the most frequent words, by default in Go's source. - is the standard input."
 
 func main() {
-	cli.Exit("hotkeys", run(os.Args[1:], os.Stdin, os.Stdout))
+	cli.Exit("hotkeys", run(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 }
 
-func run(args []string, in io.Reader, out io.Writer) error {
+func run(args []string, in io.Reader, out, errs io.Writer) error {
 	flags := cli.Flags("hotkeys", usage)
 	top := flags.Int("n", 15, "words to print, at most 100")
 	lines := flags.Bool("lines", false, "count lines instead of words")
@@ -56,6 +56,7 @@ func run(args []string, in io.Reader, out io.Writer) error {
 
 	names := flags.Args()
 	if len(names) == 0 {
+		cli.DemoNotice(errs, "hotkeys", "the Go source tree", cli.PassFile)
 		root, err := exec.Command("go", "env", "GOROOT").Output()
 		if err != nil {
 			return err

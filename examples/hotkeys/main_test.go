@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -15,7 +16,7 @@ import (
 func hotkeys(t *testing.T, input string, args ...string) string {
 	t.Helper()
 	var out strings.Builder
-	require.NoError(t, run(args, strings.NewReader(input), &out))
+	require.NoError(t, run(args, strings.NewReader(input), &out, io.Discard))
 	return out.String()
 }
 
@@ -69,12 +70,12 @@ func TestFolder(t *testing.T) {
 
 func TestErrors(t *testing.T) {
 	discard := new(strings.Builder)
-	require.EqualError(t, run([]string{"-n", "0"}, nil, discard), "number of words is 0, want 1 to 100")
-	require.EqualError(t, run([]string{"-n", "101"}, nil, discard), "number of words is 101, want 1 to 100")
-	require.ErrorIs(t, run([]string{filepath.Join(t.TempDir(), "none")}, nil, discard), os.ErrNotExist)
+	require.EqualError(t, run([]string{"-n", "0"}, nil, discard, io.Discard), "number of words is 0, want 1 to 100")
+	require.EqualError(t, run([]string{"-n", "101"}, nil, discard, io.Discard), "number of words is 101, want 1 to 100")
+	require.ErrorIs(t, run([]string{filepath.Join(t.TempDir(), "none")}, nil, discard, io.Discard), os.ErrNotExist)
 	failure := errors.New("no more")
-	require.ErrorIs(t, run([]string{"-"}, iotest.ErrReader(failure), discard), failure)
-	require.ErrorContains(t, run([]string{"-none"}, nil, discard), "flag provided but not defined")
+	require.ErrorIs(t, run([]string{"-"}, iotest.ErrReader(failure), discard, io.Discard), failure)
+	require.ErrorContains(t, run([]string{"-none"}, nil, discard, io.Discard), "flag provided but not defined")
 }
 
 func TestFilesWithTypography(t *testing.T) {
@@ -83,7 +84,7 @@ func TestFilesWithTypography(t *testing.T) {
 	require.NoError(t, os.WriteFile(book, []byte("\ufeff“Alice is here,” said Alice. Where is Alice—and who is with Alice…\n"), 0o600))
 	require.Regexp(t, `"Alice" +4 `, hotkeys(t, "", book))
 	require.Regexp(t, `"Alice" +5 `, hotkeys(t, "\x93Alice\x94", book, "-"), "the quotes of Windows-1252")
-	require.ErrorContains(t, run([]string{dir}, nil, new(strings.Builder)), "has no Go files")
+	require.ErrorContains(t, run([]string{dir}, nil, new(strings.Builder), io.Discard), "has no Go files")
 }
 
 func TestLongKeys(t *testing.T) {
@@ -92,4 +93,20 @@ func TestLongKeys(t *testing.T) {
 	for _, want := range []string{`"/api/v1/customers/1234" `, `"/api/v1/customers/1299" `, long + `"... `} {
 		require.Contains(t, out, want)
 	}
+}
+
+func TestDemoNotice(t *testing.T) {
+	root := t.TempDir() // the real source tree takes seconds to read
+	require.NoError(t, os.Mkdir(filepath.Join(root, "src"), 0o700))
+	require.NoError(t, os.WriteFile(filepath.Join(root, "src", "a.go"), []byte("package a"), 0o600))
+	t.Setenv("GOROOT", root)
+
+	var out, errs strings.Builder
+	require.NoError(t, run(nil, nil, &out, &errs)) // reading the nil stdin would panic
+	require.Regexp(t, `^hotkeys: using demo data .*- to read standard input.*\n$`, errs.String())
+	require.NotContains(t, out.String(), "demo data")
+
+	errs.Reset()
+	require.NoError(t, run([]string{"-"}, strings.NewReader("a\n"), &out, &errs))
+	require.Empty(t, errs.String())
 }

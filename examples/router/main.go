@@ -23,7 +23,7 @@ import (
 const usage = "[FILE...]\nCounts the keys that move when a node joins or leaves. Each line is a key; - is the standard input."
 
 func main() {
-	cli.Exit("router", run(os.Args[1:], os.Stdin, os.Stdout))
+	cli.Exit("router", run(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 }
 
 // router is a way to assign keys to nodes. route returns a function that maps the hash of a
@@ -59,12 +59,15 @@ func owner(l ring.Locator) func(h uint64) string {
 	return func(h uint64) string { return l.Node(l.Locate(h)).ID }
 }
 
-func run(args []string, in io.Reader, out io.Writer) error {
+func run(args []string, in io.Reader, out, errs io.Writer) error {
 	flags := cli.Flags("router", usage)
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
 	args = flags.Args()
+	if len(args) == 0 {
+		cli.DemoNotice(errs, "router", "generated keys", cli.PassFile)
+	}
 	hashes, err := read(args, in)
 	if err != nil {
 		return err

@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"io"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -13,7 +14,7 @@ import (
 // The program prints the same figures on every machine, so the test can compare them.
 func TestStory(t *testing.T) {
 	var out strings.Builder
-	require.NoError(t, run(nil, nil, &out))
+	require.NoError(t, run(nil, nil, &out, io.Discard))
 	lines := strings.Split(strings.TrimSuffix(out.String(), "\n"), "\n")
 	require.Len(t, lines, 27)
 	assert.Equal(t, "400000 keys. With hash mod n, a key with hash 10 is on node 2 of 4. When one node leaves, it moves to node 1 of 3.", lines[0])
@@ -57,13 +58,24 @@ func TestMovement(t *testing.T) {
 
 func TestKeysFromLines(t *testing.T) {
 	var out strings.Builder
-	require.NoError(t, run([]string{"-"}, strings.NewReader("a\r\n\r\nb\rc\n"), &out))
+	require.NoError(t, run([]string{"-"}, strings.NewReader("a\r\n\r\nb\rc\n"), &out, io.Discard))
 	assert.Contains(t, out.String(), "3 keys.")
 }
 
 func TestErrors(t *testing.T) {
-	assert.ErrorContains(t, run([]string{"x"}, nil, nil), "open x")
-	assert.EqualError(t, run([]string{"-"}, strings.NewReader(""), nil), "no keys")
+	assert.ErrorContains(t, run([]string{"x"}, nil, nil, io.Discard), "open x")
+	assert.EqualError(t, run([]string{"-"}, strings.NewReader(""), nil, io.Discard), "no keys")
 	failed := errors.New("broken")
-	assert.ErrorIs(t, run([]string{"-"}, iotest.ErrReader(failed), nil), failed)
+	assert.ErrorIs(t, run([]string{"-"}, iotest.ErrReader(failed), nil, io.Discard), failed)
+}
+
+func TestDemoNotice(t *testing.T) {
+	var out, errs strings.Builder
+	require.NoError(t, run(nil, nil, &out, &errs)) // reading the nil stdin would panic
+	require.Regexp(t, `^router: using demo data .*- to read standard input.*\n$`, errs.String())
+	require.NotContains(t, out.String(), "demo data")
+
+	errs.Reset()
+	require.NoError(t, run([]string{"-"}, strings.NewReader("a\n"), &out, &errs))
+	require.Empty(t, errs.String())
 }

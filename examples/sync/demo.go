@@ -24,7 +24,7 @@ func demo(out io.Writer) error {
 	err = errors.Join(err, write("from/007.txt", "changed"), write("from/042.txt", "changed too"), write("from/new.txt", "new"),
 		os.Remove(dir+"/to/500.txt"), write("to/mine.txt", "mine"))
 	for range 2 {
-		err = errors.Join(err, run([]string{dir + "/from", dir + "/to"}, nil, out))
+		err = errors.Join(err, run([]string{dir + "/from", dir + "/to"}, nil, out, io.Discard))
 	}
 	return err
 }

@@ -19,7 +19,7 @@ func TestNothingIsWrittenThroughALink(t *testing.T) {
 	}
 	require.NoError(t, os.Link(target+"/v1", target+"/hard"))
 	var out strings.Builder
-	err := run([]string{source, target}, nil, &out)
+	err := run([]string{source, target}, nil, &out, io.Discard)
 	require.ErrorContains(t, err, "current is not copied: it is a link here")
 	require.ErrorContains(t, err, "dir/v is not copied: dir is a link here")
 	require.Contains(t, out.String(), "skipped   link, a link there\n")
@@ -37,7 +37,7 @@ func TestPermissionsAreKept(t *testing.T) {
 	}
 	want["closed here"] = 0o600
 	require.NoError(t, os.Chmod(target+"/closed here", 0o600))
-	require.NoError(t, run([]string{source, target}, nil, io.Discard))
+	require.NoError(t, run([]string{source, target}, nil, io.Discard, io.Discard))
 	for name, mode := range want {
 		info, err := os.Stat(target + "/" + name)
 		require.NoError(t, err)
@@ -49,7 +49,7 @@ func TestNamesThatAreNotUTF8(t *testing.T) {
 	files := map[string]string{"caf\xe9/men\xfc": "1", "z": "2"}
 	target := folder(t, nil)
 	var out strings.Builder
-	require.NoError(t, run([]string{folder(t, files), target}, nil, &out))
+	require.NoError(t, run([]string{folder(t, files), target}, nil, &out, io.Discard))
 	require.Equal(t, files, contents(t, target))
 	require.Contains(t, out.String(), `copied    "caf\xe9/men\xfc", 1 bytes`)
 }

@@ -26,10 +26,10 @@ import (
 const usage = "[FROM TO | -serve ADDRESS FROM | -from ADDRESS TO]\nCopies only the files that differ. Without folders it generates two."
 
 func main() {
-	cli.Exit("sync", run(os.Args[1:], os.Stdin, os.Stdout))
+	cli.Exit("sync", run(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 }
 
-func run(args []string, _ io.Reader, out io.Writer) error {
+func run(args []string, _ io.Reader, out, errs io.Writer) error {
 	flags := cli.Flags("sync", usage)
 	address := flags.String("serve", "", "serve the folder at this `address`")
 	from := flags.String("from", "", "copy from the folder that is served at this `address`")
@@ -54,6 +54,7 @@ func run(args []string, _ io.Reader, out io.Writer) error {
 		go listen(l, folders[0])
 		return pull(l.Addr().String(), folders[1], out)
 	case len(args) == 0:
+		cli.DemoNotice(errs, "sync", "two generated directories", "pass FROM and TO to sync your own")
 		return demo(out)
 	}
 	return fmt.Errorf("%d folders, want FROM and TO, or one of them with -serve or -from", flags.NArg())

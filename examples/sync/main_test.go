@@ -1,6 +1,7 @@
 package main
 
 import (
+	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -40,7 +41,7 @@ func contents(t *testing.T, dir string) map[string]string {
 
 func TestDemo(t *testing.T) {
 	var out strings.Builder
-	require.NoError(t, run(nil, nil, &out))
+	require.NoError(t, run(nil, nil, &out, io.Discard))
 	require.Equal(t, `1000 files here: 2 messages of 440 bytes find 5 differences
   copied    007.txt, 7 bytes
   copied    042.txt, 11 bytes
@@ -57,7 +58,7 @@ func TestSyncCopiesWhatDiffers(t *testing.T) {
 	to := map[string]string{"a": "0", "same": "s", "own": "o", "deep/c": "x"}
 	source, target := folder(t, from), folder(t, to)
 	var out strings.Builder
-	require.NoError(t, run([]string{source, target}, nil, &out))
+	require.NoError(t, run([]string{source, target}, nil, &out, io.Discard))
 	require.Contains(t, out.String(), "find 4 differences\n  copied    a, 1 bytes\n  copied    deep/c, 0 bytes\n  copied    deep/er/b, 1 bytes\n  only here own\n")
 	from["own"] = "o"
 	require.Equal(t, from, contents(t, target))
@@ -70,18 +71,29 @@ func TestSyncCopiesWhatDiffers(t *testing.T) {
 	go listen(l, source)
 	target = folder(t, nil)
 	for range 2 {
-		require.NoError(t, run([]string{"-from", l.Addr().String(), target}, nil, &out))
+		require.NoError(t, run([]string{"-from", l.Addr().String(), target}, nil, &out, io.Discard))
 		require.Equal(t, from, contents(t, target))
 	}
 	require.NoError(t, l.Close())
-	require.Error(t, run([]string{"-from", l.Addr().String(), target}, nil, &out))
+	require.Error(t, run([]string{"-from", l.Addr().String(), target}, nil, &out, io.Discard))
 }
 
 func TestSyncReportsWhatIsWrong(t *testing.T) {
-	fails := func(args ...string) error { return run(args, nil, &strings.Builder{}) }
+	fails := func(args ...string) error { return run(args, nil, &strings.Builder{}, io.Discard) }
 	require.EqualError(t, fails("a"), "1 folders, want FROM and TO, or one of them with -serve or -from")
 	require.EqualError(t, fails("-from", "x", "-serve", "y", "z"), "1 folders, want FROM and TO, or one of them with -serve or -from")
 	require.ErrorIs(t, fails(t.TempDir(), "/no/such/folder"), os.ErrNotExist)
 	require.Error(t, fails("-serve", "no address", t.TempDir()))
 	require.Error(t, fails("/no/such/folder", t.TempDir()))
+}
+
+func TestDemoNotice(t *testing.T) {
+	var out, errs strings.Builder
+	require.NoError(t, run(nil, nil, &out, &errs)) // reading the nil stdin would panic
+	require.Regexp(t, `^sync: using demo data .*FROM and TO.*\n$`, errs.String())
+	require.NotContains(t, out.String(), "demo data")
+
+	errs.Reset()
+	require.NoError(t, run([]string{t.TempDir(), t.TempDir()}, nil, &out, &errs))
+	require.Empty(t, errs.String())
 }

@@ -38,11 +38,12 @@ Runs, reads or monitors a transparency log; each command has its own -h. Without
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	cli.Exit("translog", run(ctx, os.Args[1:], os.Stdout))
+	cli.Exit("translog", run(ctx, os.Args[1:], os.Stdout, os.Stderr))
 }
 
-func run(ctx context.Context, args []string, out io.Writer) error {
+func run(ctx context.Context, args []string, out, errs io.Writer) error {
 	if len(args) == 0 {
+		cli.DemoNotice(errs, "translog", "a temporary log", "pass serve, read or monitor to use a real log")
 		return demo(ctx, out)
 	}
 	if strings.HasPrefix(args[0], "-") { // only the commands have flags

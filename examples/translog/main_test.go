@@ -19,7 +19,7 @@ import (
 
 func TestDemo(t *testing.T) {
 	var out strings.Builder
-	require.NoError(t, run(t.Context(), nil, &out))
+	require.NoError(t, run(t.Context(), nil, &out, io.Discard))
 	require.Contains(t, out.String(), `monitor sees entry 2: carol pays alice 1
 somebody changes the 5 on the disk into a 4
 reader  tlog: entry 0 does not have the hash that the log has for it: merkle: proof does not verify
@@ -64,7 +64,7 @@ func TestCommands(t *testing.T) {
 	address, key, stop := startLog(t, dir)
 	command := func(args ...string) (string, error) {
 		var out bytes.Buffer
-		err := run(t.Context(), append([]string{args[0], "-log", address, "-key", key}, args[1:]...), &out)
+		err := run(t.Context(), append([]string{args[0], "-log", address, "-key", key}, args[1:]...), &out, io.Discard)
 		return out.String(), err
 	}
 	prints := func(want string, args ...string) {
@@ -88,7 +88,7 @@ func TestCommands(t *testing.T) {
 	require.EqualError(t, err, `index is "x", want a number`)
 	_, err = command("write")
 	require.EqualError(t, err, `command is "write", want serve, read or monitor`)
-	require.ErrorContains(t, run(t.Context(), []string{"read", "-key", "k"}, io.Discard), `key is "k", want the key that serve prints`)
+	require.ErrorContains(t, run(t.Context(), []string{"read", "-key", "k"}, io.Discard, io.Discard), `key is "k", want the key that serve prints`)
 	err = serve(t.Context(), dir, "example.com/log", "127.0.0.1:0", nil)
 	require.ErrorContains(t, err, "another process has the log open")
 
@@ -153,4 +153,10 @@ func TestCheckpointsOfOneSecond(t *testing.T) {
 	require.Equal(t, http.StatusNotModified, get("If-None-Match", changed.Header().Get("ETag")).Code)
 	delete(files, "checkpoint")
 	require.Equal(t, http.StatusNotFound, get("Accept", "*/*").Code)
+}
+
+func TestDemoNotice(t *testing.T) {
+	var errs strings.Builder
+	require.NoError(t, run(t.Context(), nil, io.Discard, &errs))
+	require.Regexp(t, `^translog: using demo data .*serve.*\n$`, errs.String())
 }

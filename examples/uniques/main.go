@@ -49,6 +49,7 @@ func run(args []string, in io.Reader, out, errs io.Writer) error {
 	names := flags.Args()
 	open := func(name string) iter.Seq2[input.Line, error] { return input.Lines(in, name) }
 	if len(names) == 0 {
+		cli.DemoNotice(errs, "uniques", "generated access logs", cli.PassFile)
 		names = []string{"alpha", "beta", "gamma"}
 		open = func(name string) iter.Seq2[input.Line, error] { return input.Lines(strings.NewReader(invent(name))) }
 	}

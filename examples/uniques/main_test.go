@@ -127,3 +127,15 @@ INFO:werkzeug:192.0.2.1 - - [01/May/2026 11:00:09] "GET /b HTTP/1.1" 404 -
 		require.ErrorContains(t, run([]string{"-"}, strings.NewReader(other), io.Discard, io.Discard), `-:1: line is "* Serving Flask`)
 	}
 }
+
+func TestDemoNotice(t *testing.T) {
+	testkit.NotUnderRace(t)
+	var out, errs strings.Builder
+	require.NoError(t, run(nil, nil, &out, &errs)) // reading the nil stdin would panic
+	require.Regexp(t, `^uniques: using demo data .*- to read standard input.*\n$`, errs.String())
+	require.NotContains(t, out.String(), "demo data")
+
+	errs.Reset()
+	require.NoError(t, run([]string{"-"}, strings.NewReader(`192.0.2.1 - - [01/May/2026:10:00:00 +0000] "GET / HTTP/1.1" 200 1`), &out, &errs))
+	require.Empty(t, errs.String())
+}

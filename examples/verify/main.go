@@ -25,10 +25,10 @@ import (
 const usage = "[flags] [FILE]\nDownloads a file from two peers, one of which sends false data."
 
 func main() {
-	cli.Exit("verify", run(os.Args[1:], os.Stdin, os.Stdout))
+	cli.Exit("verify", run(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 }
 
-func run(args []string, _ io.Reader, out io.Writer) error {
+func run(args []string, _ io.Reader, out, errs io.Writer) error {
 	flags := cli.Flags("verify", usage)
 	name := flags.String("file", "", "file to publish (default: a generated megabyte)")
 	chunk := flags.Int("chunk", 16<<10, "chunk size, a power of two")
@@ -44,7 +44,9 @@ func run(args []string, _ io.Reader, out io.Writer) error {
 
 	data := make([]byte, 1<<20)
 	rand.NewChaCha8([32]byte{1}).Read(data)
-	if *name != "" {
+	if *name == "" {
+		cli.DemoNotice(errs, "verify", "1 MiB of random bytes", "pass a file to use your own")
+	} else {
 		var err error
 		if data, err = os.ReadFile(*name); err != nil {
 			return err

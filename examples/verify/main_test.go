@@ -1,6 +1,7 @@
 package main
 
 import (
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,7 +15,7 @@ import (
 func verify(t *testing.T, args ...string) string {
 	t.Helper()
 	var out strings.Builder
-	require.NoError(t, run(args, nil, &out))
+	require.NoError(t, run(args, nil, &out, io.Discard))
 	return out.String()
 }
 
@@ -42,7 +43,7 @@ func TestOtherFiles(t *testing.T) {
 }
 
 func TestWhatGoesWrong(t *testing.T) {
-	fails := func(args ...string) error { return run(args, nil, &strings.Builder{}) }
+	fails := func(args ...string) error { return run(args, nil, &strings.Builder{}, io.Discard) }
 	require.ErrorContains(t, fails("-chunk", "1000"), "chunk size is 1000")
 	require.ErrorIs(t, fails("-file", filepath.Join(t.TempDir(), "none")), os.ErrNotExist)
 	require.ErrorContains(t, fails("a", "b"), "want one file")
@@ -58,4 +59,15 @@ func TestWhatGoesWrong(t *testing.T) {
 	require.EqualError(t, err, "chunk 0: no peer is left")
 	_, err = download(&strings.Builder{}, merkle.Hash{1}, []*peer{liar})
 	require.ErrorContains(t, err, "descriptor has ID")
+}
+
+func TestDemoNotice(t *testing.T) {
+	var out, errs strings.Builder
+	require.NoError(t, run(nil, nil, &out, &errs)) // reading the nil stdin would panic
+	require.Regexp(t, `^verify: using demo data .*pass a file.*\n$`, errs.String())
+	require.NotContains(t, out.String(), "demo data")
+
+	errs.Reset()
+	require.NoError(t, run([]string{"main.go"}, nil, &out, &errs))
+	require.Empty(t, errs.String())
 }

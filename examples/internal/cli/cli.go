@@ -32,6 +32,16 @@ func NoArguments(program, about string, args []string) error {
 	return fmt.Errorf("arguments are %q, want none", args)
 }
 
+// PassFile is the [DemoNotice] advice for programs that read files or standard input.
+const PassFile = "pass a file, or - to read standard input"
+
+// DemoNotice tells the user that program is running on demo data, and how to pass real input.
+// Programs do not switch to a piped stdin on their own, because a script that leaves stdin open
+// would hang.
+func DemoNotice(stderr io.Writer, program, data, advice string) {
+	fmt.Fprintf(stderr, "%s: using demo data (%s); %s\n", program, data, advice)
+}
+
 // Exit ends a program whose work has returned err. A request for help is no failure.
 func Exit(program string, err error) {
 	if err != nil && !errors.Is(err, flag.ErrHelp) {
