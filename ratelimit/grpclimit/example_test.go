@@ -155,5 +155,5 @@ func ExampleWithMeter() {
 	}
 	// Output:
 	// <nil>
-	// rpc error: code = ResourceExhausted desc = quota for this period is used up
+	// rpc error: code = ResourceExhausted desc = quota for this period is exhausted
 }

@@ -47,7 +47,7 @@ func (c ClientIP) key() KeyFunc {
 	return func(ctx context.Context, _ string) (string, error) {
 		p, ok := peer.FromContext(ctx)
 		if !ok || p.Addr == nil {
-			return "", errors.New("grpclimit: the call has no peer, want one to a server")
+			return "", errors.New("grpclimit: call has no peer address")
 		}
 		key, err := finder.Key(ipOf(p.Addr), func(header string) []string { return metadata.ValueFromIncomingContext(ctx, header) })
 		if err != nil {
@@ -80,8 +80,13 @@ func KeyByMetadata(name string) KeyFunc {
 	name = strings.ToLower(strings.TrimSpace(name))
 	return func(ctx context.Context, _ string) (string, error) {
 		values := metadata.ValueFromIncomingContext(ctx, name)
-		if len(values) != 1 || values[0] == "" {
-			return "", fmt.Errorf("grpclimit: metadata %s has %d values, want one that is not empty", name, len(values))
+		switch {
+		case len(values) == 0:
+			return "", fmt.Errorf("grpclimit: metadata %s is missing", name)
+		case len(values) > 1:
+			return "", fmt.Errorf("grpclimit: metadata %s is repeated", name)
+		case values[0] == "":
+			return "", fmt.Errorf("grpclimit: metadata %s is empty", name)
 		}
 		return values[0], nil
 	}

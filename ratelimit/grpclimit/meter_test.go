@@ -220,3 +220,25 @@ func TestAQuotaFullOfEstimatesIsRetried(t *testing.T) {
 		assert.Less(t, o.retryInfo, 5*time.Second)
 	})
 }
+
+func TestStatusExplainsTheRejection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cost := grpclimit.WithCost(func(_ context.Context, _ string, m any) int64 { return m.(*wrapperspb.Int64Value).Value })
+		streams := slots(1)
+		c := inMemory(t, must(grpclimit.New(keyed(ratelimit.PerHour(10)), byAccount, cost, grpclimit.WithSlots(streams)))).dial(t)
+		message := func(ctx context.Context, n int64) string {
+			return status.Convert(c.Invoke(ctx, get, wrapperspb.Int64(n), new(wrapperspb.Int64Value))).Message()
+		}
+		ctx := t.Context()
+		assert.Equal(t, "grpclimit: metadata account is missing", message(ctx, 1))
+		assert.Equal(t, "grpclimit: metadata account is empty", message(as(ctx, ""), 1))
+		assert.Equal(t, "grpclimit: metadata account is repeated", message(as(as(ctx, ""), "ann"), 1))
+		assert.Equal(t, "grpclimit: request cost is negative (-1)", message(as(ctx, "ann"), -1))
+		assert.Equal(t, "rate limit exceeded; do not retry", message(as(ctx, "ann"), 11))
+
+		release, _, err := streams.Acquire(ctx, "bob")
+		require.NoError(t, err)
+		defer release()
+		assert.Equal(t, "too many concurrent calls", message(as(ctx, "bob"), 1))
+	})
+}

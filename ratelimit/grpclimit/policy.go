@@ -83,7 +83,7 @@ func (c *call) costOf(message any) (int64, *refusal) {
 	}
 	n := c.cost(c.ctx, c.method, message)
 	if n < 0 {
-		err := fmt.Errorf("grpclimit: cost is %d, want at least 0", n)
+		err := fmt.Errorf("grpclimit: request cost is negative (%d)", n)
 		c.observe(ratelimit.Result{}, err)
 		return 0, &refusal{err: status.Error(codes.InvalidArgument, err.Error())}
 	}

@@ -42,7 +42,7 @@ func exceeded(g *gate.Gate, key string, n int64, result ratelimit.Result) *refus
 // quotaUsedUp returns the refusal of a calendar quota. A client would sleep for as long as a pushback
 // says, so only the details have the time of the reset.
 func quotaUsedUp(reset time.Duration) *refusal {
-	const text = "quota for this period is used up"
+	const text = "quota for this period is exhausted"
 	s := status.New(codes.ResourceExhausted, text)
 	failure := &errdetails.QuotaFailure{Violations: []*errdetails.QuotaFailure_Violation{{Description: text}}}
 	if detailed, err := s.WithDetails(failure, &errdetails.RetryInfo{RetryDelay: durationpb.New(reset)}); err == nil {
@@ -53,7 +53,7 @@ func quotaUsedUp(reset time.Duration) *refusal {
 
 // noSlot returns the refusal for a key that has all its slots in use. g spreads the retries.
 func noSlot(g *gate.Gate, key string, result ratelimit.Result) *refusal {
-	r := retryLater(codes.ResourceExhausted, "too many calls are in progress", max(result.RetryAfter, 1))
+	r := retryLater(codes.ResourceExhausted, "too many concurrent calls", max(result.RetryAfter, 1))
 	r.gate = g
 	r.key = key
 	r.step = time.Second / time.Duration(max(1, result.Limit))
@@ -70,7 +70,7 @@ func unavailable() *refusal {
 func retryLater(code codes.Code, text string, after time.Duration) *refusal {
 	s := status.New(code, text)
 	if after == ratelimit.InfDuration {
-		s = status.New(code, text+", and waiting does not help")
+		s = status.New(code, text+"; do not retry")
 	} else if detailed, err := s.WithDetails(&errdetails.RetryInfo{RetryDelay: durationpb.New(after)}); err == nil {
 		s = detailed
 	}

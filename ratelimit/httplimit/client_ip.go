@@ -46,7 +46,7 @@ func (c ClientIP) key() KeyFunc {
 		}
 		addr, err := peer(r.RemoteAddr)
 		if err != nil {
-			return "", fmt.Errorf("httplimit: remote address is %q, want an IP address", r.RemoteAddr)
+			return "", fmt.Errorf("httplimit: remote address %q is not an IP address", r.RemoteAddr)
 		}
 		key, err := finder.Key(addr, func(header string) []string { return r.Header[header] })
 		if err != nil {

@@ -36,7 +36,7 @@ func KeyByHeader(name string) KeyFunc {
 	return func(r *http.Request) (string, error) {
 		values := r.Header[name]
 		if len(values) != 1 || values[0] == "" {
-			return "", fmt.Errorf("httplimit: header %s has %d values, want one that is not empty", name, len(values))
+			return "", keyError("header", name, len(values))
 		}
 		return values[0], nil
 	}
@@ -48,9 +48,21 @@ func KeyByCookie(name string) KeyFunc {
 	return func(r *http.Request) (string, error) {
 		cookies := r.CookiesNamed(name)
 		if len(cookies) != 1 || cookies[0].Value == "" {
-			return "", fmt.Errorf("httplimit: cookie %s has %d values, want one that is not empty", name, len(cookies))
+			return "", keyError("cookie", name, len(cookies))
 		}
 		return cookies[0].Value, nil
+	}
+}
+
+// keyError explains to the client why a header or cookie that occurs count times is not a valid key.
+func keyError(kind, name string, count int) error {
+	switch count {
+	case 0:
+		return fmt.Errorf("httplimit: %s %s is missing", kind, name)
+	case 1:
+		return fmt.Errorf("httplimit: %s %s is empty", kind, name)
+	default:
+		return fmt.Errorf("httplimit: %s %s is repeated", kind, name)
 	}
 }
 

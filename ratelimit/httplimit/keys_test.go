@@ -71,7 +71,7 @@ func TestKeyByHeaderAndCookie(t *testing.T) {
 	r := httptest.NewRequest(http.MethodGet, "/", nil)
 	for name, key := range map[string]httplimit.KeyFunc{"header": httplimit.KeyByHeader("x-key"), "cookie": httplimit.KeyByCookie("id")} {
 		_, err := key(r)
-		assert.ErrorContains(t, err, "has 0 values", name)
+		assert.ErrorContains(t, err, "is missing", name)
 	}
 	r.Header.Set("X-Key", "k")
 	r.AddCookie(&http.Cookie{Name: "id", Value: "c"})
@@ -85,7 +85,7 @@ func TestKeyByHeaderAndCookie(t *testing.T) {
 	r.AddCookie(&http.Cookie{Name: "id", Value: "d"})
 	for name, key := range map[string]httplimit.KeyFunc{"header": httplimit.KeyByHeader("x-key"), "cookie": httplimit.KeyByCookie("id")} {
 		_, err := key(r)
-		assert.ErrorContains(t, err, "has 2 values", name)
+		assert.ErrorContains(t, err, "is repeated", name)
 	}
 }
 
@@ -167,5 +167,22 @@ func TestBlanksAroundNames(t *testing.T) {
 		got, err := key(r)
 		require.NoError(t, err)
 		assert.Equal(t, "192.0.2.1", got)
+	}
+}
+
+func TestResponseExplainsAnInvalidKey(t *testing.T) {
+	for source, key := range map[string]httplimit.KeyFunc{"header X-Key": httplimit.KeyByHeader("x-key"), "cookie id": httplimit.KeyByCookie("id")} {
+		h := middleware(t, keyed(t, ratelimit.PerHour(1)), httplimit.WithKey(key)).Handler(&served{})
+		for want, values := range map[string][]string{"missing": nil, "empty": {""}, "repeated": {"", "secret"}} {
+			r := httptest.NewRequest(http.MethodGet, "/", nil)
+			for _, value := range values {
+				r.Header.Add("X-Key", value)
+				r.AddCookie(&http.Cookie{Name: "id", Value: value})
+			}
+			w := httptest.NewRecorder()
+			h.ServeHTTP(w, r)
+			assert.Equal(t, http.StatusBadRequest, w.Code)
+			assert.Contains(t, w.Body.String(), `"detail":"httplimit: `+source+" is "+want+`"`)
+		}
 	}
 }

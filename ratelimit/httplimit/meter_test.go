@@ -192,7 +192,7 @@ func TestHeadersOfMeters(t *testing.T) {
 		assert.Equal(t, "false", w.Header().Get("X-Should-Retry"))
 		assert.Equal(t, `"quota";r=0;t=2674800`, w.Header().Get("RateLimit"))
 		assert.Equal(t, "2674800", w.Header().Get("X-RateLimit-Reset"))
-		assert.Contains(t, w.Body.String(), `"detail":"The quota for this period is used up.`)
+		assert.Contains(t, w.Body.String(), `"detail":"The quota for this period is exhausted.`)
 		assert.Equal(t, [4]int64{0, 0, 0, 50_000}, m.used("alice"))
 
 		alone := middleware(t, m.month, httplimit.WithKey(func(*http.Request) (string, error) { return "alice", nil }))

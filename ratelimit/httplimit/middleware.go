@@ -158,7 +158,7 @@ func (p *policy) keyAndCost(r *http.Request) (key string, n int64, status int, e
 	}
 	n = p.cost(r)
 	if n < 0 {
-		return "", 0, http.StatusBadRequest, fmt.Errorf("httplimit: cost is %d, want at least 0", n)
+		return "", 0, http.StatusBadRequest, fmt.Errorf("httplimit: request cost is negative (%d)", n)
 	}
 	return key, n, 0, nil
 }

@@ -356,13 +356,13 @@ func TestCostObserverAndOnDeny(t *testing.T) {
 	assert.Empty(t, w.Header().Get("Retry-After"), "it never passes")
 	w = post(struct{ io.Reader }{strings.NewReader("unknown length")}, "k")
 	assert.Equal(t, http.StatusBadRequest, w.Code)
-	assert.Contains(t, w.Body.String(), "cost is -1")
+	assert.Contains(t, w.Body.String(), "is negative (-1)")
 	w = post(nil, "")
 	assert.Equal(t, http.StatusBadRequest, w.Code)
-	assert.Contains(t, w.Body.String(), "header Api-Key has 0 values")
+	assert.Contains(t, w.Body.String(), "header Api-Key is missing")
 	assert.Equal(t, []string{
-		"true 10 <nil>", "false 10 <nil>", "false 10 <nil>", "false 0 httplimit: cost is -1, want at least 0",
-		"false 0 httplimit: header Api-Key has 0 values, want one that is not empty",
+		"true 10 <nil>", "false 10 <nil>", "false 10 <nil>", "false 0 httplimit: request cost is negative (-1)",
+		"false 0 httplimit: header Api-Key is missing",
 	}, seen)
 }
 
@@ -533,8 +533,8 @@ func TestShadowRefusesNothing(t *testing.T) {
 		"connection refused": {broken{err: errors.New("connection refused")}, httplimit.WithLegacyHeaders()},
 		"queue is full":      {broken{err: ratelimit.ErrQueueFull}, httplimit.WithFailOpen()},
 		"has no plan":        {noPlans, httplimit.WithKeyStatus(http.StatusUnauthorized)},
-		"has 0 values":       {one, httplimit.WithKey(httplimit.KeyByHeader("API-Key"))},
-		"cost is -1":         {one, httplimit.WithCost(func(*http.Request) int64 { return -1 })},
+		"is missing":         {one, httplimit.WithKey(httplimit.KeyByHeader("API-Key"))},
+		"is negative (-1)":   {one, httplimit.WithCost(func(*http.Request) int64 { return -1 })},
 	} {
 		var observed error
 		observer := httplimit.WithObserver(func(_ *http.Request, _ ratelimit.Result, err error) { observed = err })

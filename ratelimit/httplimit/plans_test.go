@@ -46,7 +46,7 @@ func TestErrorHandler(t *testing.T) {
 	})
 	w := get(middleware(t, keyed(t, ratelimit.PerHour(1)), opt, httplimit.WithKey(httplimit.KeyByHeader("K"))).Handler(&served{}), "/")
 	assert.Equal(t, 400, w.Code)
-	assert.Equal(t, "own page: httplimit: header K has 0 values, want one that is not empty", w.Body.String())
+	assert.Equal(t, "own page: httplimit: header K is missing", w.Body.String())
 	w = get(middleware(t, broken{err: errors.New("down")}, opt).Handler(&served{}), "/")
 	assert.Equal(t, 503, w.Code)
 	assertSoon(t, w.Header())

@@ -50,7 +50,7 @@ func newAnswers(names []string) answers {
 		}
 		a.quota = append(a.quota, exceeded.body())
 		if a.usedUp == nil {
-			exceeded.Detail = "The quota for this period is used up. Do not retry before it is reset."
+			exceeded.Detail = "The quota for this period is exhausted. Do not retry until it resets."
 			a.usedUp = exceeded.body()
 		}
 	}
