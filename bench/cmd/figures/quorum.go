@@ -12,12 +12,12 @@ import (
 // layoutsFigure draws how much of the time reads or writes are impossible, against how
 // much of the time a node is down. The values are exact.
 func layoutsFigure() (string, error) {
-	x := plot.Axis{Label: "a node is down, % of the time", Min: 0.01, Max: 10, Log: true, Ticks: []float64{0.01, 0.1, 1, 10}, Format: "%g"}
-	y := plot.Axis{Label: "reads or writes impossible, %", Min: 1e-7, Max: 100, Log: true, Ticks: []float64{1e-6, 1e-4, 1e-2, 1, 100}, Format: "%g"}
+	x := plot.Axis{Label: "per-node downtime, %", Min: 0.01, Max: 10, Log: true, Ticks: []float64{0.01, 0.1, 1, 10}, Format: "%g"}
+	y := plot.Axis{Label: "reads or writes unavailable, %", Min: 1e-7, Max: 100, Log: true, Ticks: []float64{1e-6, 1e-4, 1e-2, 1, 100}, Format: "%g"}
 	var lines []plot.Series
 	for _, l := range []struct{ name, reads, writes string }{
 		{"R 1, W 3", "a + b + c", "a*b*c"},
-		{"grid of 9, a row", "a*b*c + d*e*f + g*h*i", "(a + b + c)*(d + e + f)*(g + h + i)"},
+		{"3x3 grid, one row", "a*b*c + d*e*f + g*h*i", "(a + b + c)*(d + e + f)*(g + h + i)"},
 		{"2 of 3", "majority(a, b, c)", "majority(a, b, c)"},
 		{"3 of 5", "majority(a, b, c, d, e)", "majority(a, b, c, d, e)"},
 		{"2 of 3 in 2 of 3 zones", "choose2(majority(a, b, c), majority(d, e, f), majority(g, h, i))", "choose2(majority(a, b, c), majority(d, e, f), majority(g, h, i))"},
@@ -43,7 +43,7 @@ func layoutsFigure() (string, error) {
 		}
 		lines = append(lines, s)
 	}
-	return plot.SVG("How often a layout cannot both read and write", x, y, lines), nil
+	return plot.SVG("Unavailability by quorum layout", x, y, lines), nil
 }
 
 // staleFigure draws how soon reads see a write, for several values of R and W with three
