@@ -8,13 +8,12 @@ import (
 // actorAlphabet is the alphabet of RFC 4648 in lower case.
 var actorAlphabet = base32.NewEncoding("abcdefghijklmnopqrstuvwxyz234567").WithPadding(base32.NoPadding)
 
-// NewActor returns a new id for the actor name. It consists of the name, "~" and 64 random bits
-// in base32, such as "cart-1~c6xjrkm5tmvyq".
+// NewActor returns a unique actor ID made of name, "~" and 64 random bits in base32, such as
+// "cart-1~c6xjrkm5tmvyq". For the ID to be encodable, name must be at most 1010 bytes.
 //
-// The counters of an id must never be issued twice. A server that keeps its clock on disk keeps
-// its id. If it has lost its disk, or may have lost some of the counters that it issued, it must
-// use a new id. Riak calls this an actor epoch. A name of up to 1010 bytes gives an id that can
-// be encoded.
+// An actor must never reuse a counter value. A server that persists its clock can keep its ID
+// across restarts, but one that may have lost any of that state needs a new ID. Riak calls this an
+// actor epoch.
 func NewActor(name string) string {
 	var random [8]byte
 	rand.Read(random[:]) // never fails, as of Go 1.24

@@ -12,23 +12,21 @@ import (
 	"github.com/distkit/distkit/internal/nocopy"
 )
 
-// Causal delivers broadcast messages in causal order, so that nobody gets an answer before the
-// question. A Causal is one member of a group. The transport between the members may delay,
-// reorder and repeat messages, but must deliver each one in the end. Concurrent messages are
-// delivered in any order, which may differ between members.
+// Causal delivers broadcast messages to one member of a group in causal order, so that a reply is
+// never delivered before the message it responds to. Concurrent messages may be delivered in a
+// different order on each member. The transport may delay, reorder and duplicate messages, but must
+// eventually deliver all of them.
 //
-// To send, a member calls Send for a stamp, broadcasts the message with the stamp, and treats its
-// own message as delivered. It passes messages that arrive to Receive, which returns those that
-// may be delivered now. That may be none, the message itself, or the message and others that
-// waited for it.
+// To broadcast a message, attach a stamp from [Causal.Send] and treat the message as delivered
+// locally. The stamp records how many messages from each member precede it. Pass incoming messages
+// to [Causal.Receive], which buffers them until those dependencies have been delivered. Use
+// [Causal.CatchUp] when a member joins, leaves or loses its state.
 //
-// A stamp counts the messages of each member that came before, so a message waits for those that
-// are missing. Members that join, leave or lose their memory need [Causal.CatchUp].
+// A Causal is safe for concurrent use, but to apply messages in order, call Receive from a single
+// goroutine or under your own lock. Create one with [NewCausal]; the zero value is empty and cannot
+// send or receive.
 //
-// A Causal is safe for concurrent use. If you must apply messages in order, call Receive from one
-// goroutine or under your own lock. Make it with NewCausal. A zero Causal is empty and can
-// neither send nor receive. See Birman, Schiper and Stephenson, "Lightweight causal and atomic
-// group multicast", 1991.
+// See Birman, Schiper and Stephenson, "Lightweight causal and atomic group multicast", 1991.
 type Causal[M any] struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
@@ -53,9 +51,8 @@ type message[M any] struct {
 	m     M   // the caller's message
 }
 
-// NewCausal returns a Causal for the member with this id. The id must have 1 to 1024 bytes, and
-// nobody else may use it; see [NewActor]. At most maxPending messages, at least 1, may wait for
-// missing ones.
+// NewCausal returns a Causal for the member id, which must be unique (see [NewActor]) and 1 to 1024
+// bytes long. It buffers up to maxPending out-of-order messages; maxPending must be at least 1.
 func NewCausal[M any](id string, maxPending int) (*Causal[M], error) {
 	switch {
 	case id == "":
@@ -68,7 +65,7 @@ func NewCausal[M any](id string, maxPending int) (*Causal[M], error) {
 	return &Causal[M]{id: id, maxPending: maxPending, waiting: make(map[Dot][]message[M]), held: make(map[Dot]bool)}, nil
 }
 
-// Send returns the stamp of a new message of this member.
+// Send returns the stamp to attach to a new outgoing message.
 func (c *Causal[M]) Send() Clock {
 	c.mustBeMade()
 	c.mu.Lock()
@@ -77,18 +74,16 @@ func (c *Causal[M]) Send() Clock {
 	return c.clock
 }
 
-// Receive processes a message m that has arrived from the given member with its stamp, and
-// returns the messages that may be delivered now, in causal order. Receive ignores messages that
-// were already delivered or are already waiting.
+// Receive accepts message m with its sender and stamp, and returns the messages that are now
+// deliverable, in causal order. It ignores duplicates of delivered or buffered messages.
 //
-// If m has to wait and maxPending messages are already waiting, Receive returns [ErrFull], and
-// the transport must deliver m again. A message that need not wait is always accepted. So a
-// missing message delays only messages whose senders had seen it. Receive also returns an error
-// for a stamp that does not count its own message, or that counts messages which this member has
-// never sent.
+// If m must be buffered and the buffer is full, Receive returns [ErrFull] and the transport must
+// redeliver m. A deliverable message is always accepted, so a missing message delays only those
+// that depend on it. Receive also returns an error if the stamp does not include m itself, or
+// includes messages that this member never sent.
 //
-// It takes time in proportion to the number of members, for the message and for each one that it
-// releases, however many messages wait.
+// Receive takes O(members) time per message received or released, regardless of how many are
+// buffered.
 func (c *Causal[M]) Receive(from string, stamp Clock, m M) ([]M, error) {
 	c.mustBeMade()
 	c.mu.Lock()
@@ -206,20 +201,17 @@ func (c *Causal[M]) deliver(dot Dot, m M) []M {
 	return out
 }
 
-// CatchUp makes this member continue from the state of another one. delivered is the Clock of
-// that other member. The caller must also copy the application's state from there. CatchUp
-// returns the waiting messages that may be delivered now.
+// CatchUp fast-forwards c to another member's state and returns the buffered messages that are now
+// deliverable. Pass the other member's [Causal.Clock] as delivered, and copy its application state
+// as well.
 //
-// A new member calls it before anything else. A member that has lost its memory is a new member:
-// give it a new id (see [NewActor]), because some of its messages may still be on their way, and a
-// second message with the same number would be taken for a repetition.
+// A new member must call CatchUp first. If it then stalls on a message sent before it joined, the
+// other member had not received that message either; call CatchUp again with a state that includes
+// it. A member that has lost its state must rejoin under a new ID (see [NewActor]), because its old
+// messages may still be in flight and reused sequence numbers would be dropped as duplicates.
 //
-// If the new member waits for a message that was sent before it joined, the other member had not
-// received that message either. Then call CatchUp again with a state that includes it.
-//
-// CatchUp also helps if a member left before the others had received all of its messages, and
-// nobody has them any more. Then all remaining members call it with the [Clock.Merge] of their
-// clocks.
+// If a member leaves before its messages reach everyone and they cannot be resent, all remaining
+// members should call CatchUp with the [Clock.Merge] of their clocks.
 func (c *Causal[M]) CatchUp(delivered Clock) []M {
 	c.mustBeMade()
 	c.mu.Lock()
@@ -245,14 +237,14 @@ func (c *Causal[M]) CatchUp(delivered Clock) []M {
 
 func compareDots(a, b Dot) int { return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.N, b.N)) }
 
-// Clock returns the number of delivered messages of each member.
+// Clock returns the number of messages delivered from each member.
 func (c *Causal[M]) Clock() Clock {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.clock
 }
 
-// Len returns the number of waiting messages.
+// Len returns the number of buffered messages.
 func (c *Causal[M]) Len() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -11,26 +11,25 @@ import (
 	"github.com/distkit/distkit/internal/codec"
 )
 
-// Dot identifies one event: the N-th event of the actor ID. Counting starts at 1, and a dot with
-// N = 0 identifies no event.
+// Dot identifies the Nth event of the actor ID. Events are numbered from 1; a Dot with N = 0
+// identifies no event.
 type Dot struct {
 	ID string
 	N  uint64
 }
 
-// Clock is a vector clock, or version vector. For each actor, it contains the number of
-// events that it has seen. A missing actor counts as zero, and zero counters are never
-// stored.
+// Clock is a vector clock, or version vector: a map from actor IDs to event counts. A missing actor
+// has a count of zero, and zero counts are never stored.
 //
-// A Clock is an immutable value, stored as its canonical encoding in one string. So clocks can be
-// compared with == and used as map keys, and copying or encoding one is cheap. The zero Clock has
-// seen nothing and is ready for use. Methods that change something return the changed clock:
+// A Clock is an immutable value backed by a string that holds its canonical encoding. It can be
+// compared with == and used as a map key, and is cheap to copy and encode. The zero value is an
+// empty clock, ready to use. Methods return a new clock instead of modifying the receiver:
 //
 //	c = c.Tick("a").Merge(other)
 //
-// Operations take time in proportion to the number of entries, and allocate at most once. See
-// Mattern, "Virtual time and global states of distributed systems", 1989, and Parker et al.,
-// "Detection of mutual inconsistency in distributed systems", 1983.
+// Operations are linear in the number of entries and allocate at most once. See Mattern, "Virtual
+// time and global states of distributed systems", 1989, and Parker et al., "Detection of mutual
+// inconsistency in distributed systems", 1983.
 type Clock struct{ enc string }
 
 // Limits of what can be encoded and decoded.
@@ -40,9 +39,9 @@ const (
 	maxClock   = 64 << 10 // bytes of all entries
 )
 
-// Make returns the clock with the given counters, in any order. It ignores dots with N = 0. It
-// returns an error if an id occurs twice or is longer than 1024 bytes, if a counter is above
-// 2^62, or if the clock would be larger than 64 KiB.
+// Make returns a clock with the given counters, which may be in any order. Dots with N = 0 are
+// ignored. It returns an error if an ID is repeated or longer than 1024 bytes, a counter exceeds
+// 2^62, or the clock would exceed 64 KiB.
 func Make(dots ...Dot) (Clock, error) {
 	sorted := slices.DeleteFunc(slices.Clone(dots), func(d Dot) bool { return d.N == 0 })
 	slices.SortFunc(sorted, func(a, b Dot) int { return cmp.Compare(a.ID, b.ID) })
@@ -93,8 +92,8 @@ func (c Clock) Len() int {
 	return n
 }
 
-// All yields the ids and their counters, in ascending order of the bytes of the ids. It allocates
-// nothing, and the ids share the memory of the clock.
+// All returns an iterator over the IDs and their counters, sorted bytewise by ID. It does not
+// allocate; the IDs share the clock's memory.
 func (c Clock) All() iter.Seq2[string, uint64] {
 	return func(yield func(string, uint64) bool) {
 		for i := 0; i < len(c.enc); {
@@ -107,9 +106,9 @@ func (c Clock) All() iter.Seq2[string, uint64] {
 	}
 }
 
-// Tick returns the clock after one more event of id. It increments the counter of id, which
-// starts at 1. Only one writer at a time may tick an id; see [NewActor]. An id longer than 1024
-// bytes can be ticked, but the clock cannot be encoded.
+// Tick returns a copy of c with the counter for id incremented, starting at 1. Each ID must have
+// only one writer at a time; see [NewActor]. Tick accepts IDs longer than 1024 bytes, but the
+// resulting clock cannot be encoded.
 func (c Clock) Tick(id string) Clock {
 	if mid, ok := find(c.enc, id); ok {
 		n, end := uvarint(c.enc, mid)
@@ -140,15 +139,14 @@ func (c Clock) bump(mid, end int, n uint64) Clock {
 	return seal(append(b, c.enc[end:]...))
 }
 
-// Without returns the clock without the entries of ids. It is the only way to make a clock
-// smaller.
+// Without returns a copy of c with the entries for ids removed. It is the only way to prune a
+// clock.
 //
-// It is safe only if the actor will never return and every replica has seen its last event. That
-// is the case if its counter is at most that of the [Clock.Meet] of the clocks of all replicas.
+// Pruning is safe only if the actor has retired permanently and every replica has seen its last
+// event, that is, if the [Clock.Meet] of all replicas' clocks contains that event.
 //
-// Never remove an entry earlier because it is old or the clock is large. Values that were
-// overwritten long ago would become siblings again, and two nodes that remove different entries
-// would send each other such values forever.
+// Never prune by age or size alone. Overwritten values would reappear as siblings, and nodes that
+// pruned different entries would exchange them forever.
 func (c Clock) Without(ids ...string) Clock {
 	removed := func(id string) bool { return slices.Contains(ids, id) }
 	if len(ids) > 8 {
@@ -183,8 +181,8 @@ func (c Clock) Without(ids ...string) Clock {
 	return seal(b)
 }
 
-// String returns the clock in the notation of ShiViz, such as {"a":1, "b":2}, ascending by id. It
-// is JSON if the ids are UTF-8. Other bytes are written as \x escapes.
+// String returns the clock in ShiViz notation, sorted by ID, such as {"a":1, "b":2}. The result is
+// valid JSON if all IDs are valid UTF-8. Invalid bytes are written as \x escapes.
 func (c Clock) String() string { return string(c.appendObject(nil, ", ")) }
 
 // brief quotes an id for an error message and shortens a long one.

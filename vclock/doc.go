@@ -1,5 +1,6 @@
 // Package vclock tracks causality with vector clocks (version vectors), dotted version vectors and
-// Lamport clocks. It tells which of two events or versions came first, or that they are concurrent.
+// Lamport clocks. It determines whether one event or version happened before another, or whether
+// the two are concurrent.
 //
 //	var a, b vclock.Clock
 //	a, b = a.Tick("a"), b.Tick("b")
@@ -7,29 +8,30 @@
 //	b = b.Merge(a).Tick("b")
 //	a.Compare(b) // Before
 //
-// Most callers need [Clock.Tick], [Clock.Merge] and [Clock.Compare], or in a replicated store
+// Most callers need [Clock.Tick], [Clock.Merge] and [Clock.Compare]. Replicated stores use
 // [Siblings.Put] and [Siblings.Merge].
 //
-//   - [Clock]: a vector clock: immutable, and comparable with ==
-//   - [Siblings]: the values of one key, with all their conflicts and no false ones
-//   - [Dot]: one event: an id and its counter
-//   - [Lamport]: a total order in 8 bytes, which does not show concurrency
-//   - [Causal]: delivers broadcast messages in causal order
+//   - [Clock] is an immutable vector clock, comparable with ==.
+//   - [Siblings] holds a key's concurrent values, without false conflicts.
+//   - [Dot] identifies one event by actor ID and counter.
+//   - [Lamport] orders events with 8-byte timestamps, but cannot detect concurrency.
+//   - [Causal] delivers broadcast messages in causal order.
 //
-// Package hlc has hybrid logical clocks, itc has interval tree clocks for actors that come and go,
-// and shiviz records and checks executions.
+// Subpackages provide hybrid logical clocks (hlc), interval tree clocks for short-lived actors
+// (itc), and execution logging and checking (shiviz).
 //
-// Use the ids of the servers that accept writes. A clock with an id for every client grows forever,
-// and an entry may be removed only as [Clock.Without] describes. A server that has lost its state
-// needs a new id from [NewActor].
+// Use the IDs of the servers that accept writes. Per-client IDs make a clock grow without bound,
+// since pruning is safe only as described in [Clock.Without]. A server that loses its state needs a
+// new ID from [NewActor].
 //
-// All types are safe for concurrent use, but each id must have only one writer at a time. Two
-// goroutines that tick the same id from the same clock make the same dot for different events.
+// All types are safe for concurrent use, but each ID must have only one writer at a time. Two
+// goroutines that tick the same ID from the same clock assign the same dot to different events.
 //
-// A client that invents a context can overwrite writes that have not happened yet. So authenticate
-// contexts, or call [Siblings.Knows] before each write. Decoders accept only canonical encodings,
-// and counters up to 2^62.
+// A forged context can overwrite future writes, so authenticate client contexts or call
+// [Siblings.Knows] before each write. Decoders accept only canonical encodings, with counters up to
+// 2^62.
 //
-// Recipes are in https://github.com/distkit/distkit/blob/main/docs/vclock.md, and the binary, text
-// and JSON forms in https://github.com/distkit/distkit/blob/main/docs/formats.md.
+// See https://github.com/distkit/distkit/blob/main/docs/vclock.md for recipes, and
+// https://github.com/distkit/distkit/blob/main/docs/formats.md for the binary, text and JSON
+// formats.
 package vclock

@@ -10,11 +10,10 @@ import (
 
 var clockFormat = codec.Compact{Package: "vclock", Value: "clock", Version: 1, MaxSize: maxClock}
 
-// AppendBinary appends the binary form of the clock to dst: five bytes and the entries, as
-// https://github.com/distkit/distkit/blob/main/docs/formats.md describes.
-// Equal clocks have equal bytes. If a decoder would refuse the clock,
-// because an id is longer than 1024 bytes, a counter is above 2^62 or the clock is larger than 64
-// KiB, AppendBinary returns dst unchanged and an error.
+// AppendBinary appends the clock's binary encoding to dst: a five-byte header followed by the
+// entries (see https://github.com/distkit/distkit/blob/main/docs/formats.md). Equal clocks encode
+// identically. If an ID exceeds 1024 bytes, a counter exceeds 2^62 or the clock exceeds 64 KiB,
+// AppendBinary returns dst unchanged and an error.
 func (c Clock) AppendBinary(dst []byte) ([]byte, error) {
 	if err := c.fits(); err != nil {
 		return dst, err
@@ -22,14 +21,14 @@ func (c Clock) AppendBinary(dst []byte) ([]byte, error) {
 	return append(clockFormat.AppendHeader(dst, hash64.String(c.enc)), c.enc...), nil
 }
 
-// MarshalBinary returns the binary form of the clock in one allocation; see AppendBinary.
+// MarshalBinary is like [Clock.AppendBinary] but returns a new slice. It allocates once.
 func (c Clock) MarshalBinary() ([]byte, error) {
 	return c.AppendBinary(make([]byte, 0, codec.CompactHeader+len(c.enc)))
 }
 
-// UnmarshalBinary sets c to the clock that MarshalBinary encoded. It accepts only the canonical
-// form, and copies it once. The error is [ErrNewerVersion] for a clock in a newer layout, and
-// [ErrCorrupt] for anything else. After an error c is unchanged.
+// UnmarshalBinary decodes a canonical binary encoding into c, copying data once. It returns
+// [ErrNewerVersion] for a newer format version and [ErrCorrupt] for any other invalid input. On
+// error, c is unchanged.
 func (c *Clock) UnmarshalBinary(data []byte) error {
 	entries, err := clockFormat.Open(data)
 	if err != nil {
@@ -55,8 +54,8 @@ func (c Clock) AppendText(dst []byte) ([]byte, error) {
 // MarshalText returns the clock as a token; see AppendText.
 func (c Clock) MarshalText() ([]byte, error) { return c.AppendText(nil) }
 
-// UnmarshalText sets c to the clock in a token of MarshalText. It accepts nothing else and
-// returns the same errors as [Clock.UnmarshalBinary].
+// UnmarshalText decodes a token produced by [Clock.MarshalText] into c, and rejects any other text.
+// It returns the same errors as [Clock.UnmarshalBinary].
 func (c *Clock) UnmarshalText(text []byte) error {
 	bin, err := clockFormat.DecodeText(text)
 	if err != nil {

@@ -6,20 +6,20 @@ import (
 	"github.com/distkit/distkit/internal/codec"
 )
 
-// ErrCorrupt is wrapped by errors about bytes or text that are not the canonical encoding of a
-// value. All packages of distkit share this value.
+// ErrCorrupt indicates that the input is not a valid canonical encoding. It is returned wrapped,
+// and is the same value in all distkit packages.
 var ErrCorrupt = codec.ErrCorrupt
 
-// ErrNewerVersion is wrapped by errors about a valid encoding in a layout that only a newer
-// release can read. All packages of distkit share this value.
+// ErrNewerVersion indicates a valid encoding that requires a newer release. It is returned wrapped,
+// and is the same value in all distkit packages.
 var ErrNewerVersion = codec.ErrNewerVersion
 
-// ErrDrift is wrapped by errors about a remote clock that is too far ahead. The local clock has
-// not changed.
+// ErrDrift indicates that a remote clock is too far ahead. It is returned wrapped, and the local
+// clock is left unchanged.
 var ErrDrift = errors.New("vclock: remote clock is too far ahead")
 
-// ErrFull is wrapped by the error of [Causal.Receive] if the maximum number of messages is
-// already waiting. The message was not accepted.
+// ErrFull indicates that [Causal.Receive] rejected a message because its buffer is full. It is
+// returned wrapped.
 var ErrFull = errors.New("vclock: buffer is full")
 
 // corrupt returns an ErrCorrupt with a description.

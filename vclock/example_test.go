@@ -10,7 +10,7 @@ import (
 	"github.com/distkit/distkit/vclock"
 )
 
-// Two replicas write, and then b receives the clock of a.
+// Two replicas write independently, then b merges a's clock.
 func ExampleClock() {
 	var a, b vclock.Clock
 	a = a.Tick("a")
@@ -26,8 +26,7 @@ func ExampleClock() {
 	// true false
 }
 
-// Log lines of three servers arrive in any order. Sorted by the events in their clocks, a cause
-// always comes before its effect.
+// Sort log lines from three servers by the sum of their counters, so that causes precede effects.
 func ExampleClock_All() {
 	type line struct {
 		text  string
@@ -63,7 +62,7 @@ func ExampleClock_All() {
 	// query and start are concurrent
 }
 
-// Clocks are values. Equal clocks are ==, however they were made.
+// Equal clocks compare equal with ==, regardless of how they were built.
 func ExampleClock_mapKey() {
 	x, _ := vclock.Make(vclock.Dot{ID: "b", N: 2}, vclock.Dot{ID: "a", N: 1}, vclock.Dot{ID: "c", N: 0})
 	y := vclock.Clock{}.Tick("b").Tick("a").Tick("b")
@@ -76,7 +75,7 @@ func ExampleClock_mapKey() {
 	// rendered
 }
 
-// A context travels to a client and back as a token.
+// Round-trip a causal context through a client as a token.
 func ExampleClock_MarshalText() {
 	token, _ := vclock.Clock{}.Tick("a").Tick("b").Tick("b").MarshalText()
 	fmt.Printf("X-Context: %s\n", token)
@@ -90,7 +89,7 @@ func ExampleClock_MarshalText() {
 	// vclock: corrupt encoding: checksum of clock does not match
 }
 
-// An actor will never return. Remove its entry once all replicas have seen its last event.
+// Prune a retired actor once all replicas have seen its last event.
 func ExampleClock_Without() {
 	last := vclock.Dot{ID: "gone", N: 7}
 	x, _ := vclock.Make(last, vclock.Dot{ID: "x", N: 3})
@@ -123,7 +122,7 @@ func ExampleDot() {
 	// {a 3} false
 }
 
-// A store decides what to do with a version that arrives.
+// Decide how to handle an incoming version.
 func ExampleOrdering() {
 	have := vclock.Clock{}.Tick("a").Tick("b")
 	for _, got := range []vclock.Clock{have.Tick("b"), have, {}, vclock.Clock{}.Tick("c")} {
@@ -143,14 +142,14 @@ func ExampleOrdering() {
 	// conflict
 }
 
-// The example of the textbooks. D1 and D2 are written through server Sx. Then D3 and D4 are written
-// through Sy and Sz, which do not know of each other. D5 resolves the conflict through Sx.
+// In this textbook scenario, server Sx writes D1 and D2, then Sy and Sz write D3 and D4
+// concurrently. Sx resolves the conflict by writing D5.
 func ExampleSiblings() {
 	var sx vclock.Siblings[string]
 	sx, _ = sx.Put(vclock.Clock{}, "Sx", "D1")
 	sx, _ = sx.Put(sx.Context(), "Sx", "D2")
 
-	sy, sz := sx, sx     // Sy and Sz have stored copies of their own
+	sy, sz := sx, sx     // Sy and Sz each store a copy
 	read := sx.Context() // two clients read D2
 	sy, _ = sy.Put(read, "Sy", "D3")
 	sz, _ = sz.Put(read, "Sz", "D4")
@@ -191,7 +190,7 @@ func ExampleSiblings_Discard() {
 	// new
 }
 
-// The last writer wins, if losing the other values is acceptable.
+// Resolve a conflict with last writer wins, discarding the other values.
 func ExampleSiblings_Latest() {
 	type entry struct {
 		at   int
@@ -227,7 +226,7 @@ func ExampleNewActor() {
 	// true 20 true
 }
 
-// A message carries the time of its sender to another host.
+// The receiver advances its clock past the sender's timestamp.
 func ExampleLamport() {
 	var a, b vclock.Lamport
 	a.Tick()
@@ -235,14 +234,14 @@ func ExampleLamport() {
 	received, err := b.Observe(sent)
 	fmt.Println(sent, received, err)
 
-	_, err = b.Observe(1 << 63) // no honest clock is that far
+	_, err = b.Observe(1 << 63) // implausibly far ahead
 	fmt.Println(b.Last(), err)
 	// Output:
 	// 2 3 <nil>
 	// 3 vclock: remote clock is too far ahead: time is 9223372036854775808, want at most 2^40 past 3
 }
 
-// An answer arrives before its question and has to wait for it.
+// A reply that arrives early is buffered until the question has been delivered.
 func ExampleCausal() {
 	ann, _ := vclock.NewCausal[string]("ann", 100)
 	bob, _ := vclock.NewCausal[string]("bob", 100)
@@ -261,8 +260,8 @@ func ExampleCausal() {
 	// [lunch? at noon] 0
 }
 
-// Two phones edit one shopping cart offline. Each item has siblings of its own, so the milk that
-// Ann removes does not come back when the phones meet.
+// Two phones edit a shopping cart offline. Siblings are tracked per item, so the milk that Ann
+// removes does not reappear when the phones sync.
 func ExampleSiblings_shoppingCart() {
 	type cart map[string]vclock.Siblings[int] // the quantity of each item
 	put := func(c cart, phone, item string, n int) {

@@ -7,10 +7,10 @@ import (
 	"unicode/utf8"
 )
 
-// MarshalJSON returns the clock as a JSON object of its counters, ascending by id: {"a":1,"b":2}.
-// Equal clocks have equal bytes. It returns an error if an id is not UTF-8, because JSON is text,
-// and the same errors as [Clock.AppendBinary]. JavaScript and other languages whose numbers are
-// floats read counters exactly up to 2^53.
+// MarshalJSON encodes the clock as an object sorted by ID, such as {"a":1,"b":2}. Equal clocks
+// encode identically. It fails if an ID is not valid UTF-8, and in the same cases as
+// [Clock.AppendBinary]. Languages that parse numbers as floats, such as JavaScript, lose precision
+// above 2^53.
 func (c Clock) MarshalJSON() ([]byte, error) {
 	if err := c.fits(); err != nil {
 		return nil, err
@@ -38,14 +38,12 @@ func (c Clock) appendObject(b []byte, comma string) []byte {
 	return append(b, '}')
 }
 
-// UnmarshalJSON sets c to the clock in a JSON object of counters, in any order and with any white
-// space, as other tools write it. Counters are integers from 0 to 2^62 in plain digits. An id
-// with the counter 0 counts as missing. As usual in encoding/json, null changes nothing.
-// UnmarshalJSON also accepts a JSON string with a token of [Clock.MarshalText], which is the form
-// of clocks that are keys of a map.
+// UnmarshalJSON decodes a JSON object of counters into c, accepting any key order and white space.
+// Counters must be plain decimal integers from 0 to 2^62, and zeros are dropped. It also accepts a
+// string holding a [Clock.MarshalText] token, the form used for map keys. JSON null is a no-op.
 //
-// The error is [ErrCorrupt] if an id occurs twice, is longer than 1024 bytes or is not Unicode,
-// and if the clock is larger than 64 KiB. After an error c is unchanged.
+// It returns [ErrCorrupt] if an ID is repeated, longer than 1024 bytes or not valid Unicode, or if
+// the clock exceeds 64 KiB. On error, c is unchanged.
 func (c *Clock) UnmarshalJSON(data []byte) error {
 	r := jsonReader{data: data}
 	r.space()

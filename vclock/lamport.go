@@ -12,12 +12,12 @@ import (
 // trillion events, so it takes sixteen million such messages to reach the end.
 const maxJump = 1 << 40
 
-// Lamport is a Lamport clock. If one event had seen another, its time is larger. The reverse is
-// not true: an event with a smaller time may be unknown to one with a larger time. To get a total
-// order of all events, compare the ids of the hosts if two times are equal.
+// Lamport is a Lamport clock. If one event happened before another, it has a lower timestamp. The
+// converse does not hold, since the events may be concurrent. For a total order, break ties by host
+// ID.
 //
-// The zero Lamport stands at 0 and is ready for use. It is safe for concurrent use and must not
-// be copied. No method blocks or allocates. See Lamport, "Time, clocks, and the ordering of
+// The zero value starts at 0 and is ready to use. A Lamport is safe for concurrent use and must not
+// be copied. Its methods never block or allocate. See Lamport, "Time, clocks, and the ordering of
 // events in a distributed system", 1978.
 type Lamport struct {
 	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
@@ -25,17 +25,15 @@ type Lamport struct {
 	last atomic.Uint64
 }
 
-// Tick advances the clock for an event on this host, such as the sending of a message, and
-// returns the time of the event. It is at least 1, and larger than every time that the clock has
-// returned or observed.
+// Tick advances the clock for a local event, such as sending a message, and returns its timestamp.
+// The result is at least 1 and greater than any timestamp previously returned or observed.
 func (l *Lamport) Tick() uint64 { return l.last.Add(1) }
 
-// Observe advances the clock past the time t of a message that has arrived, and returns the time
-// of its arrival: max(last, t) + 1.
+// Observe advances the clock past t, the timestamp of an incoming message, and returns the
+// timestamp of the receive event: max(last, t) + 1.
 //
-// If t is more than 2^40 ahead, Observe changes nothing and returns an error that wraps
-// [ErrDrift]. Otherwise a few messages could advance the clock to its maximum, after which
-// it would start again from 0.
+// If t is more than 2^40 ahead, Observe leaves the clock unchanged and returns an error wrapping
+// [ErrDrift]. This prevents a few bad messages from overflowing the clock.
 func (l *Lamport) Observe(t uint64) (uint64, error) {
 	for {
 		last := l.last.Load()

@@ -1,13 +1,13 @@
 package vclock
 
-// Ordering is the relation between two clocks, and so between two events or versions.
+// Ordering is the causal relationship between two clocks.
 type Ordering int8
 
-// These are the results of Compare. Concurrent is Before|After.
+// The possible results of Compare. Concurrent equals Before|After.
 const (
 	Equal      Ordering = iota // both clocks have seen the same events
-	Before                     // the other clock has seen all events of this one, and more
-	After                      // this clock has seen all events of the other one, and more
+	Before                     // the receiver happened before the argument
+	After                      // the argument happened before the receiver
 	Concurrent                 // each clock has seen events that the other one has not
 )
 
@@ -26,9 +26,9 @@ func (o Ordering) String() string {
 	return "invalid"
 }
 
-// Compare returns the relation of c to o. c is Before o if no counter of c is larger than that of
-// o and at least one is smaller. A missing counter is zero. Comparing equal clocks takes one
-// comparison of strings. Compare allocates nothing.
+// Compare returns the causal order of c relative to o. The result is [Before] if every counter in c
+// is less than or equal to the one in o, and at least one is less. Missing counters are zero.
+// Compare does not allocate, and equal clocks take a single string comparison.
 func (c Clock) Compare(o Clock) Ordering {
 	if c.enc == o.enc {
 		return Equal
@@ -62,19 +62,17 @@ func compare[N int | uint64](a, b N) Ordering {
 	return Equal
 }
 
-// Descends reports whether c has seen every event that o has seen, so that c is After o or Equal
-// to it. A value with the context c may replace one with the context o.
+// Descends reports whether c includes every event in o, that is, whether c is [After] or [Equal] to
+// o. If so, a value with context c may replace one with context o.
 func (c Clock) Descends(o Clock) bool { return c.Compare(o)&Before == 0 }
 
-// Merge returns the clock that has seen every event that c or o has seen. It contains the larger
-// of each pair of counters. If one clock descends from the other, Merge returns it and allocates
-// nothing.
+// Merge returns the pointwise maximum of c and o, which includes the events of both. If one clock
+// descends from the other, Merge returns the descendant without allocating.
 func (c Clock) Merge(o Clock) Clock { return c.bound(o, Before) }
 
-// Meet returns the clock of the events that both c and o have seen. It contains the smaller of
-// each pair of counters. The Meet of the clocks of all replicas contains the events that are
-// known everywhere. If one clock descends from the other, Meet returns the other one and
-// allocates nothing.
+// Meet returns the pointwise minimum of c and o, which includes only the events they share. Across
+// all replicas, it gives the events that every replica has seen. If one clock descends from the
+// other, Meet returns the ancestor without allocating.
 func (c Clock) Meet(o Clock) Clock { return c.bound(o, After) }
 
 // bound merges c and o entry by entry. It takes the entry of o if the entry of c has the relation

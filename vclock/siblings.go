@@ -10,23 +10,22 @@ import (
 	"github.com/distkit/distkit/internal/invariants"
 )
 
-// Siblings holds the values of one key of a replicated store. Each value has the dot of the write
-// that made it. The context is the clock of all known writes to the key, including those whose
-// values were overwritten or deleted.
+// Siblings holds the concurrent values of one key in a replicated store. Each value is tagged with
+// the [Dot] of its write. A causal context records all known writes to the key, including those
+// since overwritten or deleted.
 //
-// This is the dotted version vector set of Almeida, Gonçalves, Preguiça and Fonte, "Dotted
-// version vectors: logical clocks for optimistic replication", 2010. A write replaces the values
-// that its writer had read, and no others. So it finds all conflicts and no false ones.
+// A client reads the values and the context, and sends the context back with its next write. The
+// server calls [Siblings.Put] with that context and its own ID, not the client's. The write
+// replaces exactly the values the client read, so every conflict is detected and none is spurious.
+// Replicas may call [Siblings.Merge] in any order, any number of times.
 //
-// A client reads the values and the Context, and sends the context back with its write. The
-// server calls Put with that context and its own id. Use the ids of the servers that accept
-// writes, and not those of the clients. Replicas call Merge in any order and as often as they
-// like.
+// Siblings is immutable and safe for concurrent use, but each ID must have only one writer at a
+// time: two writes from the same Siblings with the same ID get the same dot (see [NewActor]). The
+// zero value is empty and ready to use. Operations are linear in the context size and the number of
+// values.
 //
-// Siblings are immutable and safe for concurrent use. The zero value is empty and ready for use.
-// But each id must have only one writer at a time: two writes with the same id that start from
-// the same Siblings make the same dot twice (see [NewActor]). Operations take time in proportion
-// to the size of the context and the number of values.
+// Siblings is a dotted version vector set. See Almeida, Gonçalves, Preguiça and Fonte, "Dotted
+// version vectors: logical clocks for optimistic replication", 2010.
 type Siblings[T any] struct {
 	seen Clock        // the context
 	live []version[T] // ascending by id, newest first; never modified
@@ -40,22 +39,21 @@ type version[T any] struct {
 	value T
 }
 
-// Context returns the clock of all known writes. Send it back with the next write, to show what
-// the writer had read.
+// Context returns the causal context, a clock covering all known writes. Clients send it back with
+// their next write to indicate what they read.
 func (s Siblings[T]) Context() Clock { return s.seen }
 
-// Knows reports whether s includes all writes of a client's context. If not, the client has
-// read from a replica that has newer writes, or it has forged the context. A forged context
-// would make later writes with the same dots count as overwritten. So first merge the
-// siblings of as many replicas as a read calls. If Knows is still false, refuse the write.
+// Knows reports whether s includes every write in a client's context. If not, the client either
+// read from a more up-to-date replica or forged the context, which would cause future writes to be
+// treated as overwritten. In that case, merge the siblings from a read quorum, and reject the write
+// if Knows still returns false.
 //
-// Do not remove the missing writes from the context instead. The client has replaced the values
-// that it read. If such a value arrived later, it would be in conflict with the value that
-// replaced it.
+// Do not trim unknown writes from the context instead. If those values arrived later, they would
+// conflict with the write that was meant to replace them.
 func (s Siblings[T]) Knows(seen Clock) bool { return s.seen.Descends(seen) }
 
-// String returns the context and the values in the order of All. Characters that cannot be printed,
-// such as those that control a terminal, are escaped as in Go.
+// String formats the context and the values, in the order of [Siblings.All]. Nonprintable
+// characters, such as terminal control codes, are escaped using Go syntax.
 func (s Siblings[T]) String() string {
 	text := fmt.Sprint(slices.Collect(s.Values()))
 	if !strings.ContainsFunc(text, unprintable) {
@@ -79,7 +77,7 @@ func unprintable(r rune) bool { return !strconv.IsPrint(r) }
 // and 1 if there is no conflict. To limit the number of siblings, check it after Put.
 func (s Siblings[T]) Len() int { return len(s.live) }
 
-// Values yields the values in the order of All.
+// Values returns an iterator over the values, in the order of [Siblings.All].
 func (s Siblings[T]) Values() iter.Seq[T] {
 	return func(yield func(T) bool) {
 		for i := range s.live {
@@ -90,8 +88,8 @@ func (s Siblings[T]) Values() iter.Seq[T] {
 	}
 }
 
-// All yields the values with their dots, ascending by id and the newest value of an id first. The
-// order is the same on every replica.
+// All returns an iterator over the dots and values, sorted by ID and then newest first. The order
+// is the same on every replica.
 func (s Siblings[T]) All() iter.Seq2[Dot, T] {
 	return func(yield func(Dot, T) bool) {
 		for i := range s.live {
@@ -102,14 +100,13 @@ func (s Siblings[T]) All() iter.Seq2[Dot, T] {
 	}
 }
 
-// Put returns the siblings after a client has written v through the server id, and the dot of
-// that write. seen is the client's context. Put drops the values whose writes are in seen, and
-// keeps the others as siblings of v. A client that has read nothing passes the zero Clock.
+// Put records a write of v by server id, and returns the updated siblings and the write's dot. It
+// replaces the values covered by seen, the client's context, and keeps the rest as siblings of v.
+// For a blind write, pass the zero Clock. The context may include writes that s does not; see
+// [Siblings.Knows].
 //
-// s must be the copy that the server id has stored. Call Put and store its result under one lock, before
-// you send the result anywhere. Otherwise two writes can get the same dot, and Merge silently drops one.
-//
-// The context may contain writes that s does not include; see [Siblings.Knows].
+// s must be the server's own stored copy. Call Put and store the result under a single lock before
+// sending it anywhere. Otherwise, two writes can get the same dot, and Merge silently drops one.
 func (s Siblings[T]) Put(seen Clock, id string, v T) (Siblings[T], Dot) {
 	ctx := s.seen.Merge(seen).Tick(id)
 	made := version[T]{Dot{id, ctx.Get(id)}, v}
@@ -132,12 +129,11 @@ func (s Siblings[T]) Put(seen Clock, id string, v T) (Siblings[T], Dot) {
 	return Siblings[T]{ctx, live}, made.dot
 }
 
-// Discard returns the siblings after a client has deleted the values that it had read. seen is
-// the client's context. Those values stay deleted even if another replica still has them. Values
-// that the client had not read remain.
+// Discard returns s without the values covered by seen, the client's context. They stay deleted
+// even after a merge with a replica that still has them. Values the client has not read are kept.
 //
-// If Len is 0 afterwards, only the context is left, which is the tombstone. You may drop it only
-// under the rule of [Clock.Without].
+// If no values remain, the result is a tombstone holding only the context. Purge it only under the
+// conditions described in [Clock.Without].
 func (s Siblings[T]) Discard(seen Clock) Siblings[T] {
 	covered := cursor{enc: seen.enc}
 	live := filter(s.live, func(d Dot) bool { return d.N > covered.seek(d.ID) })
@@ -147,12 +143,10 @@ func (s Siblings[T]) Discard(seen Clock) Siblings[T] {
 	return Siblings[T]{s.seen.Merge(seen), live}
 }
 
-// Without returns the siblings without the entries of ids in their context. An id keeps its entry
-// while one of its values is left.
+// Without returns s with ids pruned from its context. IDs that still have a value are kept.
 //
-// It is safe only under the rule of [Clock.Without]: every replica has the same siblings, and no
-// older ones are on their way to any of them. If an id writes again, it must continue above the
-// number that it had.
+// The conditions in [Clock.Without] apply: every replica must have the same siblings, with no older
+// copies in flight. If a pruned ID writes again, it must continue above its previous counter.
 func (s Siblings[T]) Without(ids ...string) Siblings[T] {
 	ids = slices.DeleteFunc(slices.Clone(ids), func(id string) bool {
 		return slices.ContainsFunc(s.live, func(v version[T]) bool { return v.dot.ID == id })
@@ -160,9 +154,9 @@ func (s Siblings[T]) Without(ids ...string) Siblings[T] {
 	return Siblings[T]{s.seen.Without(ids...), s.live}
 }
 
-// Merge returns the siblings that combine the state of two replicas. It keeps the values that
-// both have, and those that one has and whose writes the other does not know. It is commutative,
-// associative and idempotent. If o contains nothing new, Merge returns s.
+// Merge combines the state of two replicas. It keeps a value if both have it, or if one has it and
+// the other has not seen its write. Merge is commutative, associative and idempotent, and returns s
+// if o adds nothing.
 func (s Siblings[T]) Merge(o Siblings[T]) Siblings[T] {
 	known := cursor{enc: o.seen.enc}
 	there := o.live // the versions of o that are not before the current one of s
@@ -183,23 +177,23 @@ func (s Siblings[T]) Merge(o Siblings[T]) Siblings[T] {
 	return Siblings[T]{s.seen.Merge(o.seen), interleave(mine, theirs)}
 }
 
-// Compare returns the relation between the contexts of s and o. It ignores the values, so a value
-// and its tombstone are Equal. To find out whether a replica is outdated, use Equal.
+// Compare returns the causal order of the contexts of s and o. It ignores values, so a value and
+// its tombstone compare as [Equal]. To check whether a replica is stale, use [Siblings.Equal].
 func (s Siblings[T]) Compare(o Siblings[T]) Ordering { return s.seen.Compare(o.seen) }
 
-// Equal reports whether s and o have equal contexts and values of the same writes. It does not
-// compare the values, because a dot identifies one value.
+// Equal reports whether s and o have the same context and the same dots. It does not compare the
+// values themselves, since a dot uniquely identifies a value.
 func (s Siblings[T]) Equal(o Siblings[T]) bool {
 	return s.seen == o.seen && slices.EqualFunc(s.live, o.live, func(a, b version[T]) bool { return a.dot == b.dot })
 }
 
-// Reconcile replaces all values by the one that f returns for them, and returns the siblings
-// after that write through the server id. f receives the values in the order of All, and may keep
-// and modify the slice. If there are no values, Reconcile does nothing.
+// Reconcile replaces all values with the result of f, recorded as a write by server id, and returns
+// the updated siblings. f receives the values in the order of [Siblings.All], and may retain or
+// modify the slice. Reconcile is a no-op if s has no values.
 //
-// Call it only if Len is above 1, and only on one replica, whose result the others merge.
-// If several replicas do it at the same time, their results are in conflict again. With a
-// single value it is a normal write, which can cause an unnecessary conflict.
+// Reconcile on one replica only and merge the result into the others, because concurrent
+// reconciliations conflict again. Check that Len is greater than 1 first: reconciling a single
+// value still counts as a write and can cause a needless conflict.
 func (s Siblings[T]) Reconcile(id string, f func([]T) T) Siblings[T] {
 	if len(s.live) == 0 {
 		return s
@@ -208,11 +202,10 @@ func (s Siblings[T]) Reconcile(id string, f func([]T) T) Siblings[T] {
 	return r
 }
 
-// Latest returns the newest value, for stores in which the last writer wins. newer reports
-// whether a is newer than b, for example by timestamps in the values. It must be a strict weak
-// order. Of equally new values, Latest returns the first one in the order of All, so that every
-// replica chooses the same. Latest does not write; call Reconcile or Put with the result. It
-// returns false if there is no value.
+// Latest returns the newest value, or false if there is none, for last-writer-wins conflict
+// resolution. newer reports whether a is newer than b, typically by timestamp, and must be a strict
+// weak ordering. Ties go to the first value in [Siblings.All] order, so all replicas agree. To
+// store the result, use Put or Reconcile.
 func (s Siblings[T]) Latest(newer func(a, b T) bool) (T, bool) {
 	var best T
 	for i := range s.live {

@@ -10,10 +10,9 @@ import (
 
 var siblingsFormat = codec.Compact{Package: "vclock", Value: "siblings", Version: 0, MaxSize: math.MaxInt - codec.CompactHeader}
 
-// AppendSiblings appends the encoding of s to dst. It calls enc to append the encoding of each
-// value to a slice. Equal siblings with equal values have equal bytes. If enc fails or the
-// context cannot be encoded (see [Clock.AppendBinary]), AppendSiblings returns dst unchanged and
-// an error.
+// AppendSiblings appends the binary encoding of s to dst, calling enc to append each value. Equal
+// siblings with equal values encode identically. If enc fails or the context cannot be encoded (see
+// [Clock.AppendBinary]), it returns dst unchanged and an error.
 func AppendSiblings[T any](dst []byte, s Siblings[T], enc func([]byte, T) ([]byte, error)) ([]byte, error) {
 	if err := s.seen.fits(); err != nil {
 		return dst, err
@@ -52,13 +51,12 @@ func appendValue[T any](b []byte, v T, enc func([]byte, T) ([]byte, error)) ([]b
 	return codec.InsertLen(b, start), nil
 }
 
-// DecodeSiblings returns the siblings that AppendSiblings encoded. It calls dec to decode each
-// value. The argument of dec is a part of data, so dec must copy what it keeps.
+// DecodeSiblings decodes the output of [AppendSiblings], calling dec for each value. The slice
+// passed to dec aliases data, so dec must copy any bytes it retains.
 //
-// The error is [ErrNewerVersion] if a newer release wrote the data, and [ErrCorrupt] if the data
-// is not exactly one canonical encoding. An error of dec is wrapped too. In addition to the
-// memory that dec allocates, DecodeSiblings needs memory for the context, and for a value and a
-// dot per encoded value.
+// It returns [ErrNewerVersion] for a newer format version, and [ErrCorrupt] unless data is exactly
+// one canonical encoding. Errors from dec are wrapped. Besides what dec allocates, it uses memory
+// for the context plus one T and one dot per value.
 func DecodeSiblings[T any](data []byte, dec func([]byte) (T, error)) (Siblings[T], error) {
 	payload, err := siblingsFormat.Open(data)
 	if err != nil {

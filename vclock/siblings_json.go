@@ -13,13 +13,13 @@ type siblingsJSON struct {
 	Values  map[string][]json.RawMessage `json:"values,omitempty"`
 }
 
-// MarshalJSON returns the siblings as JSON, for people and other languages. encoding/json writes
-// the values, and the newest value of an id comes first:
+// MarshalJSON encodes the siblings as JSON, using encoding/json for the values. Each ID's values
+// are listed newest first:
 //
 //	{"context":{"a":3,"b":1},"values":{"a":["milk","eggs"]}}
 //
-// It returns an error if JSON cannot represent a value, and the same errors as
-// [Clock.MarshalJSON]. [AppendSiblings] is several times smaller and faster.
+// It fails if a value cannot be marshaled, and in the same cases as [Clock.MarshalJSON].
+// [AppendSiblings] is several times faster and more compact.
 func (s Siblings[T]) MarshalJSON() ([]byte, error) {
 	out := siblingsJSON{s.seen, make(map[string][]json.RawMessage)}
 	for _, v := range s.live {
@@ -32,10 +32,9 @@ func (s Siblings[T]) MarshalJSON() ([]byte, error) {
 	return json.Marshal(out)
 }
 
-// UnmarshalJSON sets s to the siblings in JSON. As usual in encoding/json, null changes nothing.
-// The error is [ErrCorrupt] if there are unknown fields, if an id has values but no entry in the
-// context or more values than events, or if a value does not fit T. After an error s is
-// unchanged.
+// UnmarshalJSON decodes JSON into s. JSON null is a no-op. It returns [ErrCorrupt] for unknown
+// fields, values whose ID is missing from the context, an ID with more values than events, or a
+// value that cannot be decoded as T. On error, s is unchanged.
 func (s *Siblings[T]) UnmarshalJSON(data []byte) error {
 	if string(data) == "null" {
 		return nil

@@ -10,33 +10,27 @@ import (
 	"github.com/distkit/distkit/internal/options"
 )
 
-// Clock issues timestamps that never repeat and never go back. If its source of time stands still
-// or goes back, only the counter advances.
+// Clock issues strictly increasing timestamps. If its time source stalls or moves backward, only
+// the logical counter advances. To preserve this guarantee across restarts, use [WithFloor].
+// Timestamps run out in the year 2112.
 //
-// A Clock is safe for concurrent use, takes no lock, allocates nothing, and must not be copied.
-// Make it with New. Only Last may be called for a zero Clock. The last possible timestamp is in
-// the year 2112.
-//
-// After a restart, a process must not issue the same timestamps again, even if the wall clock
-// went back. So write Last to disk from time to time, and start the new clock with WithFloor.
+// A Clock is safe for concurrent use, lock-free and allocation-free, and must not be copied. Create
+// one with [New]; the zero value supports only Last.
 //
 // # Accuracy
 //
-// A timestamp consists of microseconds and a counter for up to 4096 events within one microsecond.
-// If there are more, the counter carries into the time, which then runs ahead until the wall clock
-// catches up. Apart from that, the time of a clock is at most the maximum drift ahead of its
-// source.
+// The logical counter distinguishes up to 4096 events per microsecond. Beyond that, it carries into
+// the physical time, which runs ahead until the wall clock catches up. Otherwise, a Clock leads its
+// source by at most the maximum drift.
 //
-// Timestamps never go back. Suppose that the wall clock of a host were an hour ahead for a moment,
-// and its timestamps followed. They would have to stay ahead for an hour, and peers would refuse
-// them for that time. So a Clock does not follow a jump of its source at once; see [WithMaxJump].
-// The clock of a virtual machine that was suspended jumps too. Its Clock follows with the first
-// message of a peer, or after 10 seconds.
+// A Clock does not immediately follow a large forward jump in its source (see [WithMaxJump]).
+// Timestamps cannot decrease, so following a momentary one-hour error would make peers reject them
+// for an hour. After a legitimate jump, such as a suspended virtual machine resuming, the Clock
+// catches up on the first message from a peer or after 10 seconds.
 //
-// If peers permanently refuse the messages of one host with [ErrDrift], its clock is ahead. Take
-// the host out of service, correct its time service, and restart the process. Start it without
-// [WithFloor], or after the time of the floor has passed. Set an alarm on [Clock.Jump] to notice
-// the problem earlier.
+// If peers keep rejecting a host's timestamps with [ErrDrift], its clock is ahead. Take it out of
+// service, fix its time synchronization, and restart the process, either without [WithFloor] or
+// once the floor is in the past. Alert on [Clock.Jump] to catch the problem early.
 type Clock struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
@@ -64,28 +58,28 @@ const unset time.Duration = math.MinInt64
 // Option configures New.
 type Option func(*config)
 
-// WithMaxDrift sets how far a timestamp may be ahead of the source for Observe to accept it. It
-// must not be negative, and should be larger than the largest difference between the clocks of
-// two hosts. The default is 500 ms.
+// WithMaxDrift sets how far ahead of the time source a timestamp may be before Observe rejects it.
+// It must not be negative, and should exceed the worst clock skew between hosts. The default is 500
+// ms.
 func WithMaxDrift(d time.Duration) Option { return func(c *config) { c.drift = d } }
 
-// WithMaxJump sets how far the source may jump ahead at once, compared with the monotonic clock
-// of the process. It must not be negative. The default is the maximum drift, but at least 100 ms.
+// WithMaxJump sets the largest forward jump in the time source, relative to the monotonic clock,
+// that the Clock follows immediately. It must not be negative, and 0 disables the check. The
+// default is the maximum drift or 100 ms, whichever is larger.
 //
-// After a larger jump, the clock continues as if the source had not jumped. It follows the source
-// when the timestamp of a peer confirms the new time, or after 10 seconds in which no peer
-// without a jump of its own has contradicted it. So a wall clock that is wrong for a moment does
-// not make the timestamps of the next hours wrong. With 0 the clock follows every jump. The option
-// has no effect on a source whose times have no monotonic reading.
+// A larger jump is ignored until a peer's timestamp confirms it, or until 10 seconds pass with no
+// contradicting timestamp from a peer whose own clock has not jumped. This keeps a brief wall clock
+// error from skewing timestamps for hours. The option has no effect if the source's times lack a
+// monotonic reading.
 func WithMaxJump(d time.Duration) Option {
 	return func(c *config) { c.jump = d }
 }
 
-// WithSource sets the function that returns the time. Many goroutines call it at once. The
-// default is time.Now, which the clock calls at most once in 0.1 ms. In between, it calculates the
-// time from the monotonic clock. Most of the cost of Now is that of reading a clock. Now is
-// several times cheaper if the source only returns a time that a ticker updates, but its
-// timestamps then lag by up to a tick.
+// WithSource sets the time source, which must be safe for concurrent use. By default, the Clock
+// calls time.Now at most once per 0.1 ms and extrapolates from the monotonic clock in between.
+//
+// Reading the time dominates the cost of Now. A cached time updated by a ticker is several times
+// faster, but makes timestamps lag by up to one tick.
 func WithSource(now func() time.Time) Option {
 	return func(c *config) {
 		c.source = now
@@ -93,11 +87,12 @@ func WithSource(now func() time.Time) Option {
 	}
 }
 
-// WithFloor makes all timestamps larger than t. To survive a restart, keep a floor on disk that is above
-// every timestamp in use, as the Example does. By default there is no floor.
+// WithFloor makes the clock issue only timestamps greater than t. To avoid duplicates after a
+// restart, persist a floor that stays above every timestamp in use, as shown in the example. By
+// default there is no floor.
 func WithFloor(t Timestamp) Option { return func(c *config) { c.floor = t } }
 
-// New returns a clock. It returns an error if the value of an option is out of range.
+// New returns a new Clock, or an error if an option is out of range.
 func New(opts ...Option) (*Clock, error) {
 	cfg := config{drift: 500 * time.Millisecond, jump: unset, source: time.Now, system: true}
 	if err := options.Each("hlc", "New", &cfg, opts); err != nil {
@@ -125,8 +120,8 @@ func New(opts ...Option) (*Clock, error) {
 	return c, nil
 }
 
-// Now returns a new timestamp for an event on this host, such as the sending of a message. It is
-// larger than all timestamps that the clock has issued or observed.
+// Now returns a timestamp for a local event, such as sending a message. It is greater than any
+// timestamp the clock has issued or observed.
 func (c *Clock) Now() Timestamp {
 	wall, now, ok := c.read()
 	if !ok {
@@ -135,7 +130,7 @@ func (c *Clock) Now() Timestamp {
 	return c.issue(wall<<logicalBits, 0)
 }
 
-// NowAt does the same as Now, but uses the given wall time instead of the source.
+// NowAt is like [Clock.Now] but uses now instead of the time source.
 func (c *Clock) NowAt(now time.Time) Timestamp {
 	c.mustBeMade()
 	return c.now(now, now.Sub(c.jumps.start))
@@ -158,10 +153,10 @@ func (c *Clock) issue(wall, mark uint64) Timestamp {
 	}
 }
 
-// Observe advances the clock past the timestamp r of a message that has arrived, and returns the
-// timestamp of its arrival. If r is ahead of the source by more than the maximum drift, Observe
-// changes nothing and returns an error that wraps [ErrDrift]. Either the clock of the sender is
-// wrong, or somebody tries to make this one wrong.
+// Observe advances the clock past r, the timestamp of an incoming message, and returns the
+// timestamp of the receive event. If r leads the time source by more than the maximum drift, which
+// suggests a faulty or malicious sender, Observe leaves the clock unchanged and returns an error
+// wrapping [ErrDrift].
 func (c *Clock) Observe(r Timestamp) (Timestamp, error) {
 	wall, now, ok := c.read()
 	switch {
@@ -173,7 +168,7 @@ func (c *Clock) Observe(r Timestamp) (Timestamp, error) {
 	return c.receive(wall<<logicalBits, r, 0), nil
 }
 
-// ObserveAt does the same as Observe, but uses the given wall time instead of the source.
+// ObserveAt is like [Clock.Observe] but uses now instead of the time source.
 func (c *Clock) ObserveAt(now time.Time, r Timestamp) (Timestamp, error) {
 	c.mustBeMade()
 	return c.observe(now, now.Sub(c.jumps.start), r)
@@ -217,8 +212,8 @@ func (c *Clock) receive(wall uint64, r Timestamp, mark uint64) Timestamp {
 	}
 }
 
-// Last returns the last timestamp that was issued, or the floor. It does not advance the clock.
-// Write it to disk to survive a restart; see [WithFloor].
+// Last returns the most recently issued timestamp, or the floor if there is none. It does not
+// advance the clock. See [WithFloor] for handling restarts.
 func (c *Clock) Last() Timestamp { return Timestamp(c.last.Load()) }
 
 func (c *Clock) mustBeMade() {

@@ -1,23 +1,21 @@
-// Package hlc provides hybrid logical clocks. Their timestamps take eight bytes, stay close to wall
-// time, and respect causality: if one event had seen another, its timestamp is larger. One clock
-// never issues the same timestamp twice. See Kulkarni, Demirbas, Madappa, Avva and Leone, "Logical
+// Package hlc implements hybrid logical clocks. Their 8-byte timestamps stay close to wall time and
+// respect causality: if one event happened before another, it has a lower timestamp. A clock never
+// issues the same timestamp twice. See Kulkarni, Demirbas, Madappa, Avva and Leone, "Logical
 // physical clocks and consistent snapshots in globally distributed databases", 2014.
 //
 //	clock, err := hlc.New()
-//	sent := clock.Now()                 // for each event and message
-//	received, err := peer.Observe(sent) // before the receiver acts on it; later than sent
+//	sent := clock.Now()                 // timestamp each event and message
+//	received, err := peer.Observe(sent) // call before processing; received > sent
 //
 // Most callers need [New], [Clock.Now], [Clock.Observe], [Timestamp.Time] and [WithFloor].
 //
-// Use it to order versions and transactions, to let the last writer win, for snapshots, and for ids
-// that sort by time. Two clocks may issue equal timestamps, so append the id of the host to break
-// the tie. To find out whether two events are concurrent, use a [vclock.Clock] of
-// github.com/distkit/distkit/vclock instead.
+// Typical uses are ordering versions and transactions, last-writer-wins conflict resolution,
+// snapshots and time-sortable IDs. Different clocks can issue equal timestamps, so break ties by
+// host ID. To detect concurrent events, use [vclock.Clock] instead.
 //
-// A timestamp from the future would advance the clocks of all hosts that receive it.
-// [Clock.Observe] refuses it if it is further ahead than the maximum drift, and changes nothing.
-// Within that limit a peer can still advance the time.
+// A future timestamp advances every clock that observes it, so [Clock.Observe] rejects timestamps
+// beyond the maximum drift. Within that limit, a peer can still push the clock forward.
 //
-// A Clock is safe for concurrent use and takes no lock. The encodings are described in
+// A Clock is lock-free and safe for concurrent use. The encodings are described in
 // https://github.com/distkit/distkit/blob/main/docs/formats.md.
 package hlc

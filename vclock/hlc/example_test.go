@@ -7,8 +7,8 @@ import (
 	"github.com/distkit/distkit/vclock/hlc"
 )
 
-// A host whose clock is fast sends a message to one whose clock is slow. The timestamp of the
-// arrival is still larger than that of the sending.
+// The receive timestamp is greater than the send timestamp, even though the receiver's wall clock
+// is behind.
 func ExampleClock() {
 	noon := time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
 	fast, _ := hlc.New()
@@ -19,7 +19,7 @@ func ExampleClock() {
 	fmt.Println(sent.Time().Format(time.StampMilli), sent.Logical())
 	fmt.Println(received.Time().Format(time.StampMilli), received.Logical(), err)
 
-	// A difference of eight hours is refused.
+	// A timestamp eight hours ahead is rejected.
 	_, err = slow.ObserveAt(noon, hlc.TimestampOf(noon.Add(8*time.Hour), 0))
 	fmt.Println(err)
 	// Output:
@@ -28,13 +28,13 @@ func ExampleClock() {
 	// hlc: timestamp 6475909a91000000 is 8h0m0s ahead, want at most 500ms: vclock: remote clock is too far ahead
 }
 
-// After a restart, no timestamp is issued twice, even if the wall clock went back.
+// Avoid duplicate timestamps after a restart, even if the wall clock moved backward.
 func ExampleWithFloor() {
 	noon := time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
 	c, _ := hlc.New()
 
-	// The floor on disk stays above every timestamp in use. A floor that a ticker writes would not, because
-	// the disk may be slow, and Observe may advance the clock.
+	// The persisted floor must stay above every timestamp in use. Saving it periodically is not
+	// enough, because the disk can be slow and Observe can advance the clock.
 	var floor hlc.Timestamp
 	beforeUse := func(ts hlc.Timestamp) { // call it under a lock
 		if ts >= floor {
@@ -49,7 +49,7 @@ func ExampleWithFloor() {
 	// 12:00:01
 }
 
-// The source returns a coarse time, which a ticker could update. This makes Now cheaper.
+// Speed up Now with a coarse time source, such as one updated by a ticker.
 func ExampleOption() {
 	coarse := time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
 	c, err := hlc.New(hlc.WithSource(func() time.Time { return coarse }), hlc.WithMaxDrift(time.Second))
@@ -68,8 +68,8 @@ func ExampleTimestamp() {
 	// 64752550bf000001 1 true true
 }
 
-// Make ids that sort by the time at which they were made. They consist of a timestamp and the
-// name of the server, because two servers may issue the same timestamp.
+// Generate time-sortable IDs. The server name is appended because two servers can issue the same
+// timestamp.
 func ExampleTimestamp_sortableIDs() {
 	now := time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
 	clock, err := hlc.New(hlc.WithSource(func() time.Time { return now }))
@@ -79,7 +79,7 @@ func ExampleTimestamp_sortableIDs() {
 	id := func(server string) string { return clock.Now().String() + "-" + server }
 
 	first, second := id("eu-1"), id("eu-1")
-	now = now.Add(-time.Minute) // somebody sets the wall clock back
+	now = now.Add(-time.Minute) // the wall clock moves backward
 	third := id("eu-1")
 	fmt.Println(first, second, third)
 	fmt.Println(first < second && second < third)

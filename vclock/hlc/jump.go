@@ -94,7 +94,7 @@ func (j *jumps) end() {
 // contradict records that the time of a peer agrees with the clock and not with its source.
 func (j *jumps) contradict(passed time.Duration) { j.since.Store(max(1, int64(passed))) }
 
-// Jump returns how far the source has jumped ahead of the time that the clock follows, or 0 if it
-// has not. Export it as a metric, and set an alarm for when it stays above 0 or keeps coming
-// back. Then the clock of this host or its time service is wrong.
+// Jump returns the size of the forward jump in the time source that the clock is currently
+// ignoring, or 0 if there is none. Export it as a metric and alert if it is persistently or
+// repeatedly positive, which indicates a problem with the host's clock or time synchronization.
 func (c *Clock) Jump() time.Duration { return time.Duration(c.jumps.ahead.Load()) }

@@ -10,12 +10,12 @@ import (
 	"github.com/distkit/distkit/vclock"
 )
 
-// ErrCorrupt is wrapped by errors about bytes that are not a timestamp. All packages of distkit
-// share this value.
+// ErrCorrupt indicates an invalid timestamp encoding. It is returned wrapped, and is the same value
+// in all distkit packages.
 var ErrCorrupt = vclock.ErrCorrupt
 
-// ErrDrift is wrapped by errors about a remote timestamp that is too far in the future. The local
-// clock has not changed.
+// ErrDrift indicates that a remote timestamp is too far in the future. It is returned wrapped, and
+// the local clock is left unchanged.
 var ErrDrift = vclock.ErrDrift
 
 const (
@@ -23,14 +23,14 @@ const (
 	maxMicros   = 1<<(64-logicalBits) - 1
 )
 
-// Timestamp is a time of a hybrid logical clock. The upper 52 bits are microseconds since 1970,
-// and the lower 12 bits are a counter. Compare and sort timestamps as numbers. The zero Timestamp
-// is before all others and means "none".
+// Timestamp is a hybrid logical clock reading. The upper 52 bits hold microseconds since the Unix
+// epoch, and the lower 12 hold a logical counter. Timestamps compare and sort as integers. The zero
+// value precedes all others and means "none".
 type Timestamp uint64
 
-// TimestampOf returns the timestamp of t in whole microseconds, with the counter logical. A
-// counter above 4095 carries into the time. A time before 1970 gives one of the first timestamps,
-// and a time after the year 2112 the last one.
+// TimestampOf returns the timestamp for t, truncated to microseconds, with the given logical
+// counter. A counter above 4095 carries into the time. Times before 1970 or past the end of the
+// range in 2112 are clamped.
 func TimestampOf(t time.Time, logical uint16) Timestamp {
 	base := micros(t) << logicalBits
 	return Timestamp(base + min(uint64(logical), math.MaxUint64-base))
@@ -60,16 +60,16 @@ func (t Timestamp) String() string {
 	return string(text)
 }
 
-// AppendBinary appends the timestamp in eight bytes, big-endian. It always returns a nil error.
+// AppendBinary appends t to dst as eight big-endian bytes. The error is always nil.
 func (t Timestamp) AppendBinary(dst []byte) ([]byte, error) {
 	return binary.BigEndian.AppendUint64(dst, uint64(t)), nil
 }
 
-// MarshalBinary returns the timestamp in eight bytes; see AppendBinary.
+// MarshalBinary encodes t as eight big-endian bytes.
 func (t Timestamp) MarshalBinary() ([]byte, error) { return t.AppendBinary(nil) }
 
-// UnmarshalBinary sets t to the timestamp in eight bytes. For any other number of bytes, the
-// error is [ErrCorrupt] and t is unchanged.
+// UnmarshalBinary decodes eight big-endian bytes into t. For any other length, it returns
+// [ErrCorrupt] and leaves t unchanged.
 func (t *Timestamp) UnmarshalBinary(data []byte) error {
 	if len(data) != 8 {
 		return codec.CorruptIn("hlc", "timestamp has %d bytes, want 8", len(data))
@@ -78,20 +78,20 @@ func (t *Timestamp) UnmarshalBinary(data []byte) error {
 	return nil
 }
 
-// AppendText appends the timestamp as 16 lower-case hexadecimal digits, which sort as the
-// timestamps do. It always returns a nil error.
+// AppendText appends t to dst as 16 lowercase hexadecimal digits, which preserves sort order. The
+// error is always nil.
 func (t Timestamp) AppendText(dst []byte) ([]byte, error) {
 	var b [8]byte
 	binary.BigEndian.PutUint64(b[:], uint64(t))
 	return hex.AppendEncode(dst, b[:]), nil
 }
 
-// MarshalText returns the timestamp as 16 hexadecimal digits; see AppendText. encoding/json uses
-// it for strings and for keys of objects.
+// MarshalText encodes t as 16 lowercase hexadecimal digits. encoding/json uses this form for both
+// values and object keys.
 func (t Timestamp) MarshalText() ([]byte, error) { return t.AppendText(nil) }
 
-// UnmarshalText sets t to the timestamp in 16 lower-case hexadecimal digits. For any other text,
-// the error is [ErrCorrupt] and t is unchanged.
+// UnmarshalText decodes 16 lowercase hexadecimal digits into t. For any other input, it returns
+// [ErrCorrupt] and leaves t unchanged.
 func (t *Timestamp) UnmarshalText(text []byte) error {
 	if len(text) != 16 {
 		return codec.CorruptIn("hlc", "text of timestamp has %d bytes, want 16", len(text))

@@ -1,29 +1,28 @@
-// Package itc provides interval tree clocks, which are vector clocks for actors that come and go.
-// They need no list of ids. All actors share one interval, which is called the id. A new actor gets
-// half of the part that another actor owns, and an actor that leaves gives its part back. So the
-// clock grows and shrinks with the number of actors. See Almeida, Baquero and Fonte, "Interval tree
-// clocks: a logical clock for dynamic systems", 2008.
+// Package itc implements interval tree clocks, a form of vector clock for dynamic sets of actors.
+// Instead of having a name, each actor owns part of a shared ID interval. A new actor takes half of
+// an existing actor's share and returns it on retiring, so the clock grows and shrinks with the
+// number of actors. See Almeida, Baquero and Fonte, "Interval tree clocks: a logical clock for
+// dynamic systems", 2008.
 //
 //	      [------------- Seed -------------]
 //	Fork  [------ a ------][------ b ------]
 //	Fork  [------ a ------][-- b --][-- c --]
 //	Join  [------------- a -------][-- c --]
 //
-// Use it if there are many short-lived actors, such as processes, tasks or manual replicas, and
-// each gets its first stamp from another one. If there are few actors and their ids do not change,
-// use a vclock.Clock. It is simpler, names its actors, and still works after one of them is lost.
-// In this package, if an actor disappears without a Join, its part of the interval is lost. A stamp
-// from a backup is a copy, which may repeat events.
+// Use it for many short-lived actors, such as processes, tasks or ad hoc replicas, that can each
+// fork from an existing one. An actor that disappears without a Join leaks its share, and a stamp
+// restored from a backup may repeat events. For a small, stable set of actors, prefer
+// [vclock.Clock], which is simpler, identifies actors by name and tolerates their loss.
 //
 // Most callers need [Seed], [Stamp.Fork], [Stamp.Event], [Stamp.Join] and [Stamp.Compare].
 //
-// A [Stamp] is an immutable value and safe for concurrent use. But each stamp is one actor. If two
-// goroutines continue from the same stamp, their events cannot be told apart. Join returns
-// [ErrOverlap] when such copies meet.
+// A [Stamp] is immutable and safe for concurrent use, but represents a single actor. If two
+// goroutines advance the same stamp, their events are indistinguishable, and joining the results
+// returns [ErrOverlap].
 //
-// The decoder does not recurse, accepts trees of up to 64 levels, and refuses everything that is
-// not canonical. It turns 64 KiB of bit code into at most 2 MB. The checksum detects damage but not
-// forgery. Somebody who can invent stamps can own the parts of others, or claim events that have
-// not happened. So authenticate the stamps that you join. The encoding is described in
+// The decoder is nonrecursive and accepts only canonical trees up to 64 levels deep. A 64 KiB
+// encoding expands to at most 2 MB. The checksum detects corruption but not forgery. A forged stamp
+// can claim other actors' shares or events that never happened, so authenticate stamps before
+// joining them. The encoding is described in
 // https://github.com/distkit/distkit/blob/main/docs/formats.md.
 package itc

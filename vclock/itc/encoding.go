@@ -32,11 +32,10 @@ var stampFormat = codec.Compact{Package: "itc", Value: "stamp", Version: 0, MaxS
 //	N      0 and two bits for 0 to 3, 10 and three bits for 4 to 11, 110 and four
 //	       bits for 12 to 27, and so on
 
-// AppendBinary appends the encoding of the stamp to dst: five bytes and the bit code of the
-// paper, as https://github.com/distkit/distkit/blob/main/docs/formats.md describes.
-// Equal stamps have equal bytes. If a decoder would
-// refuse the stamp, because it has more than 2^62 events in one place or more than 64 KiB,
-// AppendBinary returns dst unchanged and an error.
+// AppendBinary appends the stamp's encoding to dst: a five-byte header followed by the paper's bit
+// encoding (see https://github.com/distkit/distkit/blob/main/docs/formats.md). Equal stamps encode
+// identically. If an event count exceeds 2^62 or the encoding exceeds 64 KiB, it returns dst
+// unchanged and an error.
 func (s Stamp) AppendBinary(dst []byte) ([]byte, error) {
 	w := bitWriter{out: stampFormat.AppendHeader(dst, 0)}
 	encodeID(&w, s.id, part{})
@@ -58,9 +57,9 @@ func (s Stamp) AppendBinary(dst []byte) ([]byte, error) {
 // MarshalBinary returns the encoding of the stamp; see AppendBinary.
 func (s Stamp) MarshalBinary() ([]byte, error) { return s.AppendBinary(nil) }
 
-// UnmarshalBinary sets s to the stamp that MarshalBinary encoded. It accepts only the canonical
-// form, with trees of up to 64 levels. The error is [ErrNewerVersion] for a stamp in a newer
-// layout, and [ErrCorrupt] for anything else. After an error s is unchanged.
+// UnmarshalBinary decodes a canonical encoding, with trees up to 64 levels deep, into s. It returns
+// [ErrNewerVersion] for a newer format version and [ErrCorrupt] for any other invalid input. On
+// error, s is unchanged.
 func (s *Stamp) UnmarshalBinary(data []byte) error {
 	code, err := stampFormat.Open(data)
 	if err != nil {
@@ -98,8 +97,8 @@ func (s Stamp) AppendText(dst []byte) ([]byte, error) {
 // MarshalText returns the stamp as text; see AppendText.
 func (s Stamp) MarshalText() ([]byte, error) { return s.AppendText(nil) }
 
-// UnmarshalText sets s to the stamp in a text of MarshalText. It accepts nothing else and returns
-// the same errors as [Stamp.UnmarshalBinary].
+// UnmarshalText decodes the output of [Stamp.MarshalText] into s, and rejects any other text. It
+// returns the same errors as [Stamp.UnmarshalBinary].
 func (s *Stamp) UnmarshalText(text []byte) error {
 	bin, err := stampFormat.DecodeText(text)
 	if err != nil {
@@ -287,7 +286,7 @@ func eventNode(r *bitReader) (sides, n uint64) {
 	return sides, r.number()
 }
 
-// UnmarshalYAML lets YAML packages read a token of [Stamp.MarshalText], and refuse a mapping.
+// UnmarshalYAML decodes a [Stamp.MarshalText] token. It rejects YAML mappings.
 func (s *Stamp) UnmarshalYAML(unmarshal func(any) error) error {
 	return setting.YAML(s, unmarshal, s.UnmarshalText)
 }

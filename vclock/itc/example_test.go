@@ -6,7 +6,7 @@ import (
 	"github.com/distkit/distkit/vclock/itc"
 )
 
-// A worker begins, reports an event, and ends. Afterwards, the clock is as small as before.
+// Fork a worker, record an event, and join it again. The stamp shrinks back to its original size.
 func ExampleStamp() {
 	boss := itc.Seed()
 	boss, worker := boss.Fork()
@@ -16,7 +16,7 @@ func ExampleStamp() {
 	boss = boss.Event()
 	fmt.Println(worker.Compare(boss))
 
-	boss, err := boss.Join(worker) // the stamp of worker must not be used any more
+	boss, err := boss.Join(worker) // worker must not be used after this
 	fmt.Println(boss, err)
 	fmt.Println(boss.Event())
 	// Output:
@@ -26,7 +26,7 @@ func ExampleStamp() {
 	// (1, 2)
 }
 
-// A message contains the events that its sender has seen, but no part of its id.
+// A message carries the sender's history without transferring its share of the ID interval.
 func ExampleStamp_Peek() {
 	a, b := itc.Seed().Fork()
 	a = a.Event()

@@ -7,43 +7,42 @@ import (
 	"github.com/distkit/distkit/vclock"
 )
 
-// ErrCorrupt is wrapped by errors about bytes that are not the canonical encoding of a stamp. All
-// packages of distkit share this value.
+// ErrCorrupt indicates that the input is not a canonical stamp encoding. It is returned wrapped,
+// and is the same value in all distkit packages.
 var ErrCorrupt = vclock.ErrCorrupt
 
-// ErrNewerVersion is wrapped by errors about a valid stamp in a layout that only a newer release
-// can read. All packages of distkit share this value.
+// ErrNewerVersion indicates a valid encoding that requires a newer release. It is returned wrapped,
+// and is the same value in all distkit packages.
 var ErrNewerVersion = vclock.ErrNewerVersion
 
-// ErrOverlap is wrapped by the error of Join if two stamps own the same part of the id. One of
-// them was copied or comes from another Seed, so their events cannot be told apart.
+// ErrOverlap indicates that two stamps own overlapping parts of the ID interval, because one was
+// copied or derives from a different [Seed]. Their events are indistinguishable. [Stamp.Join]
+// returns it wrapped.
 var ErrOverlap = errors.New("itc: stamps own the same part of the id")
 
-// Stamp is an interval tree clock. It consists of a part of the id, which no other current stamp
-// owns, and the events that it has seen.
+// Stamp is an interval tree clock: an exclusive share of the ID interval plus an event history.
 //
-// A Stamp is an immutable value. It can be compared with == and used as a map key, and is safe
-// for concurrent use. But it represents one actor. After a method has returned the next stamp,
-// use the old one only for Compare and Peek. The zero Stamp is anonymous and has seen nothing. It
-// can be compared, joined and encoded, but cannot record events.
+// A Stamp is immutable, comparable with ==, usable as a map key and safe for concurrent use. It
+// represents a single actor, so once a method returns its successor, use the old stamp only with
+// Compare and Peek. The zero value is anonymous and has an empty history. It can be compared,
+// joined and encoded, but cannot record events.
 //
-// Operations take time in proportion to the number of actors whose events are distinguished, and
-// allocate at most the parts of the result.
+// Operations are linear in the number of actors that the history distinguishes, and allocate only
+// for their result.
 type Stamp struct {
 	id    string // see id.go
 	event string // see event.go
 }
 
-// Seed returns the first stamp of a system. It owns the whole id. All other stamps come from it
-// by Fork.
+// Seed returns a system's initial stamp, which owns the entire ID interval. Derive all other stamps
+// from it with [Stamp.Fork].
 func Seed() Stamp { return Stamp{id: whole} }
 
-// Anonymous reports whether the stamp owns no part of the id. Such a stamp cannot record events.
+// Anonymous reports whether s owns no part of the ID interval, and so cannot record events.
 func (s Stamp) Anonymous() bool { return s.id == "" }
 
-// Event returns the stamp after one more event of its actor. It is after all stamps that s has
-// seen, and no other stamp has seen the event. Event panics if s is anonymous, because the event
-// would be lost.
+// Event returns s with one new event, which no other stamp has seen. The result is after every
+// stamp in the history of s. Event panics if s is anonymous.
 func (s Stamp) Event() Stamp {
 	if s.id == "" {
 		panic("itc: an anonymous stamp cannot record an event; take one from Seed or Fork")
@@ -51,20 +50,20 @@ func (s Stamp) Event() Stamp {
 	return Stamp{s.id, happen(s.id, s.event)}
 }
 
-// Fork divides the stamp into two that have seen the same events. The actor continues with the
-// first one, and the second one is for a new actor.
+// Fork splits s into two stamps with the same history. The calling actor keeps the first and gives
+// the second to a new actor.
 //
-// Each Fork halves the part of the actor. After 64 halvings nothing is left to divide, and the
-// second stamp is anonymous. So join the stamps of actors that leave to those of actors that
-// stay. That makes parts larger and stamps smaller.
+// Each Fork halves the actor's share. After 64 halvings the share is indivisible, and the second
+// stamp is anonymous. Join the stamps of retired actors to reclaim their shares and keep stamps
+// small.
 func (s Stamp) Fork() (Stamp, Stamp) {
 	mine, theirs := divide(s.id)
 	return Stamp{mine, s.event}, Stamp{theirs, s.event}
 }
 
-// Join returns the stamp that has seen everything that s or o has seen, and that owns the parts
-// of both. To join only what a message has seen, without its sender's part of the id, join the
-// Peek of the sender's stamp. If both own the same part, the error wraps [ErrOverlap].
+// Join returns a stamp that combines the histories and ID shares of s and o. To merge only the
+// history, as when receiving a message, join the result of [Stamp.Peek]. If the shares overlap, the
+// error wraps [ErrOverlap].
 func (s Stamp) Join(o Stamp) (Stamp, error) {
 	id, err := sum(s.id, o.id)
 	if err != nil {
@@ -73,11 +72,11 @@ func (s Stamp) Join(o Stamp) (Stamp, error) {
 	return Stamp{id, join(s.event, o.event)}, nil
 }
 
-// Peek returns an anonymous stamp that has seen the same events. Send it with messages.
+// Peek returns an anonymous stamp with the same history as s, for attaching to messages.
 func (s Stamp) Peek() Stamp { return Stamp{event: s.event} }
 
-// Compare returns the relation between the events that s and o have seen. It ignores which parts
-// of the id they own. It allocates nothing.
+// Compare returns the causal order of s relative to o, ignoring their ID shares. It does not
+// allocate.
 func (s Stamp) Compare(o Stamp) vclock.Ordering {
 	switch less, more := relate(s.event, o.event); {
 	case less && more:
@@ -90,7 +89,7 @@ func (s Stamp) Compare(o Stamp) vclock.Ordering {
 	return vclock.Equal
 }
 
-// String returns the stamp in the notation of the paper, such as ((1, 0), (2, 1, 0)). The id
-// comes first and the events second. Each is a number or a pair of halves. Pairs of events begin
-// with the number that both halves have in common.
+// String returns the stamp in the paper's (id, event) notation, such as ((1, 0), (2, 1, 0)). Each
+// tree is either a number or a pair of subtrees. In the event tree, a pair is preceded by the base
+// count that both subtrees share.
 func (s Stamp) String() string { return "(" + idString(s.id) + ", " + eventString(s.event) + ")" }

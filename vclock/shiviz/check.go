@@ -9,18 +9,16 @@ import (
 	"github.com/distkit/distkit/vclock"
 )
 
-// Check reports whether an execution can have happened with these clocks. It returns an error for
-// the first event that is impossible. In a possible execution,
+// Check verifies that the clocks in an execution are consistent. It returns an error for the first
+// event that violates one of these rules:
 //
-//   - each host numbers its events 1, 2, 3 and so on in its own counter;
-//   - the clock of a host never forgets an event;
-//   - no clock contains an event that never happened;
-//   - a clock that contains an event also contains everything that this event had seen, and the
-//     event has not seen it in turn.
+//   - Each host numbers its own events consecutively from 1.
+//   - A host's counters never decrease.
+//   - Clocks include only events that occurred.
+//   - A clock that includes an event also includes that event's history, with no cycles.
 //
-// The sequence must contain all events, but in any order, because the counters determine
-// the order on each host. Check takes memory for all events, and time in proportion to
-// their number and to the number of hosts.
+// The sequence must be complete, but may be in any order. Check holds all events in memory and
+// takes O(events × hosts) time.
 func Check(events iter.Seq[Event]) error {
 	all := slices.Collect(events)
 	i, err := check(all)
@@ -92,13 +90,11 @@ func possible(e Event, n int, hosts map[string][]vclock.Clock) error {
 	return nil
 }
 
-// Concurrent yields all pairs of events that happened independently of each other, so that
-// neither had seen the other. It yields each pair once. The two events of a pair have the
-// same order as in the argument. Among the writes of one key, these pairs are the lost
-// updates, unless the store kept both values as siblings.
+// Concurrent returns an iterator over all pairs of concurrent events. Each pair is yielded once,
+// with its two events in input order. Concurrent writes to the same key are lost updates, unless
+// the store kept both as siblings.
 //
-// It takes memory for all events, and time in proportion to the square of their number. So select
-// the interesting events first.
+// Concurrent holds all events in memory and takes quadratic time, so filter the events first.
 func Concurrent(events iter.Seq[Event]) iter.Seq2[Event, Event] {
 	return func(yield func(Event, Event) bool) {
 		var before []Event

@@ -1,29 +1,27 @@
-// Package shiviz records executions of distributed programs with vector clocks, in the log format
-// of the visualizer ShiViz, and checks such logs.
+// Package shiviz writes, parses and checks vector clock logs in the format used by the ShiViz
+// visualizer.
 //
 //	p, err := shiviz.NewProcess("a")
 //	w := shiviz.New(file, p)
 //	w.Local("started")
 //
-// Most callers need these names:
+// Most callers need the following:
 //
-//   - [Process] keeps the vector clock of one host.
-//   - [Writer] writes the events of a Process to a log. Its Handler is a [log/slog.Handler].
-//   - [Parse] reads a log of this format while it grows. [ParseExecutions] reads every log that
-//     ShiViz reads, with its parser expression and with several executions in one file.
-//   - [Check] reports the first event that cannot have happened as recorded.
-//   - [Concurrent] yields the pairs of events that happened independently of each other. Among the
-//     writes of one key, these pairs are the lost updates.
+//   - [Process] maintains one host's vector clock.
+//   - [Writer] logs a Process's events, and provides a [log/slog.Handler].
+//   - [Parse] streams events from a log in this package's format. [ParseExecutions] reads any
+//     ShiViz log, including custom formats and files with multiple executions.
+//   - [Check] reports the first event with an inconsistent clock.
+//   - [Concurrent] finds pairs of concurrent events, such as lost updates to a key.
 //
-// Use it to see what a protocol did. In tests, read the log of a run, assert that it is consistent,
-// and assert that one write had seen another. Do not use it for tracing in production, because a
-// log contains every event, and every event contains a whole clock.
+// Use it to debug protocols, or to assert in tests that a run is consistent and that one write
+// happened before another. It is not suitable for production tracing, because it logs every event
+// with a full clock.
 //
-// A Process and a Writer are safe for concurrent use. Several writers, of one process or of many,
-// may share an [io.Writer] if that is safe for concurrent use: every event is one call of Write.
+// Process and Writer are safe for concurrent use. Each event is a single Write call, so multiple
+// Writers can share an [io.Writer] that is itself safe for concurrent use.
 //
-// A log from an untrusted source may claim anything. Check finds what is impossible, but not what
-// is untrue. Parse limits the length of lines and the size of clocks; ParseExecutions holds the
-// whole log in memory. The log is described in
+// Check verifies that a log is consistent, not that it is authentic. Parse limits line length and
+// clock size, while ParseExecutions holds the entire log in memory. The format is described in
 // https://github.com/distkit/distkit/blob/main/docs/formats.md.
 package shiviz

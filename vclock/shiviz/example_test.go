@@ -11,7 +11,7 @@ import (
 	"github.com/distkit/distkit/vclock/shiviz"
 )
 
-// Two hosts share a log. Put shiviz.Header before it to load it into ShiViz.
+// Two hosts share a log. Prepend shiviz.Header to load it into ShiViz.
 func ExampleWriter() {
 	client, _ := shiviz.NewProcess("client")
 	server, _ := shiviz.NewProcess("server")
@@ -45,8 +45,8 @@ func ExampleProcess() {
 	// {"a":1} {"a":1, "b":1} after
 }
 
-// Two clients read 5 from a counter and write 6. The log shows that neither write had seen the
-// other one, so one of them is lost.
+// Two clients read 5 from a counter and both write 6. The writes are concurrent, so one update is
+// lost.
 func ExampleConcurrent() {
 	const log = `store {"store":1}
 n = 5

@@ -8,16 +8,15 @@ import (
 	"strings"
 )
 
-// Format describes the format of a log for [ParseExecutions], with the two regular expressions
-// that ShiViz also needs. ^ and $ match at every line. JavaScript expressions work unchanged,
-// except for lookahead and backreferences.
+// Format describes a log for [ParseExecutions], using the same two regular expressions as ShiViz. ^
+// and $ match at line boundaries. JavaScript patterns work unchanged, except for lookahead and
+// backreferences.
 type Format struct {
-	// Event matches one event, which may have several lines. It has the named groups host, clock
-	// and event, as in (?<host>\S*) (?<clock>{.*})\n(?<event>.*).
+	// Event matches one event, which may span lines. It must have groups named host, clock and
+	// event, as in (?<host>\S*) (?<clock>{.*})\n(?<event>.*).
 	Event string
-	// Delimiter matches the text between two executions. If it has a group named trace, the text
-	// of that group is the name of the execution that follows. Without a Delimiter, the log is
-	// one execution.
+	// Delimiter matches the separator between executions. An optional group named trace captures
+	// the name of the next execution. If Delimiter is empty, the log is a single execution.
 	Delimiter string
 }
 
@@ -30,7 +29,7 @@ type Execution struct {
 // Entry is an event and its position in the log.
 type Entry struct {
 	Event
-	Line   int               // number of the event's first line, from 1
+	Line   int               // 1-based line number where the event starts
 	Fields map[string]string // text of all other named groups
 }
 
@@ -41,14 +40,13 @@ var standard = Format{
 	Delimiter: `^=== (?<trace>.*) ===[ \t]*$`,
 }
 
-// ParseExecutions reads all executions of a log, as ShiViz does. Text that matches f.Event is an
-// event, and all other text is skipped. With a zero Format, it uses the expressions in the first
-// two lines of the log. If the first line is not the expression of an event, it uses the format
-// of this package and of GoVector.
+// ParseExecutions reads all executions in a log, skipping text that does not match f.Event, as
+// ShiViz does. If f is the zero Format, it takes the patterns from the log's first two lines. If
+// the first line is not an event pattern, it assumes the format used by this package and GoVector.
 //
-// If a clock cannot be read, or if no event matches, the error wraps [vclock.ErrCorrupt] and
-// names the line. A line may have up to 1 MiB, and a byte order mark is ignored. ParseExecutions
-// holds the whole log in memory.
+// If a clock is malformed or no event matches, the error wraps [vclock.ErrCorrupt] and includes the
+// line number. Lines are limited to 1 MiB, and a byte order mark is ignored. The entire log is held
+// in memory.
 func ParseExecutions(r io.Reader, f Format) ([]Execution, error) {
 	text, err := newLines(r).all()
 	if err != nil {
@@ -80,8 +78,7 @@ func (x Execution) Events() []Event {
 	return all
 }
 
-// Check does the same as the function [Check] for the events of x. Its error names the line of
-// the event.
+// Check runs [Check] on the events of x, and includes the line number in any error.
 func (x Execution) Check() error {
 	i, err := check(x.Events())
 	if err != nil {

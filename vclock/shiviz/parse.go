@@ -9,25 +9,24 @@ import (
 	"github.com/distkit/distkit/vclock"
 )
 
-// Event is one event of a log: its host, its text and its clock. The counter of Host in the clock
-// is the number of the event.
+// Event is a logged event. Host's counter in Clock is the event's sequence number on that host.
 type Event struct {
 	Host, Text string
 	Clock      vclock.Clock
 }
 
-// Parse reads a log in the format of this package, with or without [Header], and yields its
-// events in their order. It also reads the logs of GoVector, with or without timestamps. It skips
-// a regular expression in the first line, and blank lines between events. It reads one event at a time, so it can follow a log that is still
-// growing. Lines end in LF or CRLF, and a byte order mark is ignored.
+// Parse returns an iterator over the events in a log written by this package, with or without
+// [Header], or by GoVector, with or without timestamps. It reads one event at a time, so it can
+// follow a growing log. It skips a byte order mark, a regular expression on the first line, and
+// blank lines between events. Lines may end in LF or CRLF and are limited to 1 MiB. For other
+// formats or multiple executions, use [ParseExecutions].
 //
-// At the first line that it cannot read, Parse yields an error that names the line, and
-// stops. The error wraps [vclock.ErrCorrupt] or is the error of r. A line may have up to 1
-// MiB. For a log in another format, or with several executions, use [ParseExecutions].
+// At the first unreadable line, Parse yields an error with the line number and stops. The error
+// either wraps [vclock.ErrCorrupt] or comes from r.
 //
-// A Writer writes a line break in a text as \n, and Parse reads it as one. GoVector does not escape
-// texts. If yours contain \n, as in C:\new, pass a [Format] to ParseExecutions, which leaves texts as
-// they are.
+// Writer escapes newlines as \n, and Parse unescapes them. GoVector does no escaping, so if its
+// events contain a literal \n, as in C:\new, call ParseExecutions with an explicit [Format] to
+// preserve the text.
 func Parse(r io.Reader) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		l := newLines(r)

@@ -8,13 +8,12 @@ import (
 	"github.com/distkit/distkit/vclock"
 )
 
-// Process is a host, a goroutine, or anything else that does one step after another. It has an id
-// and keeps its vector clock. Its own counter is the number of its events. Call Local, Send or
-// Receive for each event.
+// Process maintains the vector clock of a sequential actor, such as a host or goroutine. Call
+// Local, Send or Receive for each event; each increments the process's own counter.
 //
-// A Process is safe for concurrent use, and puts the events of several goroutines into one order.
-// Make it with NewProcess. The zero Process has an empty clock and panics at the first event.
-// Each event costs one allocation, and Receive a second one if it learns something new.
+// A Process is safe for concurrent use and serializes events from multiple goroutines. Each event
+// allocates once, and Receive allocates again if the incoming clock has new events. Create a
+// Process with [NewProcess]; the zero value has an empty clock and panics on its first event.
 type Process struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
@@ -24,8 +23,8 @@ type Process struct {
 	clock vclock.Clock
 }
 
-// NewProcess returns a process without events. The id must have 1 to 1024 bytes, and nobody else
-// may use it. See [vclock.NewActor] for processes that restart.
+// NewProcess returns a Process with an empty clock. id must be unique and 1 to 1024 bytes long. See
+// [vclock.NewActor] for processes that restart.
 func NewProcess(id string) (*Process, error) {
 	if id == "" {
 		return nil, errors.New("shiviz: id is empty, want a name")
@@ -36,7 +35,7 @@ func NewProcess(id string) (*Process, error) {
 	return &Process{id: id}, nil
 }
 
-// ID returns the id of the process.
+// ID returns the process ID.
 func (p *Process) ID() string { return p.id }
 
 // Clock returns the clock of the last event. It does not count as an event.
@@ -46,15 +45,15 @@ func (p *Process) Clock() vclock.Clock {
 	return p.clock
 }
 
-// Local counts an event that does not involve another process, and returns its clock.
+// Local records a local event and returns its clock.
 func (p *Process) Local() vclock.Clock { return p.stamp(vclock.Clock{}) }
 
-// Send counts the sending of a message, and returns the clock to send with it.
+// Send records a send event and returns the clock to attach to the message.
 func (p *Process) Send() vclock.Clock { return p.stamp(vclock.Clock{}) }
 
-// Receive counts the arrival of a message that came with the clock from, and returns the clock of
-// that event. If from contains more events of this process than have happened, it is forged or
-// outdated. Receive ignores that counter, so that the process does not skip numbers.
+// Receive records the receipt of a message stamped with from, and returns the event's clock. If
+// from claims more events for this process than have occurred, it is forged or stale, and Receive
+// ignores that counter to keep sequence numbers consecutive.
 func (p *Process) Receive(from vclock.Clock) vclock.Clock { return p.stamp(from) }
 
 // stamp counts an event that has seen from, and returns its clock.

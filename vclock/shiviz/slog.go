@@ -10,13 +10,12 @@ import (
 	"time"
 )
 
-// Handler returns a handler that makes each record a local event of the process. It accepts all
-// levels. The text of the event contains the level, the message, and the attributes as
-// [slog.TextHandler] writes them:
+// Handler returns a [slog.Handler] that logs each record as a local event, at all levels. The event
+// text consists of the level, the message, and the attributes in [slog.TextHandler] format:
 //
 //	INFO elected leader term=3 votes=2
 //
-// It omits the time of the record, because the clocks determine the order of events.
+// Timestamps are omitted, since vector clocks determine the event order.
 func (w *Writer) Handler() slog.Handler { return &handler{w: w} }
 
 // handler uses a TextHandler to format the attributes. A value may log while it is formatted, so

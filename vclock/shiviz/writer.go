@@ -9,16 +9,15 @@ import (
 	"github.com/distkit/distkit/vclock"
 )
 
-// Header is the beginning of a log file for ShiViz: the regular expression of an event, and an
-// empty line because there are no delimiters between executions. Write it yourself, once for each
-// file. A Writer does not write it, because several hosts may share a file. Parse skips it.
+// Header is the preamble of a ShiViz log file: the event pattern, followed by an empty execution
+// delimiter. Write it once per file. [Writer] does not, because several hosts may share a file.
+// [Parse] skips it.
 const Header = `(?<host>\S*) (?<clock>{.*})\n(?<event>.*)` + "\n\n"
 
-// Writer writes the events of a process to a log, in the order of their clocks. Each event is one
-// call of Write. A Writer is safe for concurrent use. Make it with New. A zero Writer panics.
+// Writer logs a process's events in clock order, with one Write call per event. If a write fails,
+// the clock still advances, and [Check] will report the event as missing.
 //
-// If writing fails, the clock has counted the event nevertheless, and Check will report that it
-// is missing.
+// A Writer is safe for concurrent use. Create one with [New]; the zero value panics.
 type Writer struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
@@ -38,11 +37,11 @@ func (w *Writer) Local(event string) error {
 	return err
 }
 
-// Send records the sending of a message and returns the clock to send with it. The clock is valid
-// even if writing fails.
+// Send logs a send event and returns the clock to attach to the message. The clock is valid even if
+// the write fails.
 func (w *Writer) Send(event string) (vclock.Clock, error) { return w.log(event, vclock.Clock{}) }
 
-// Receive records the arrival of a message that came with the clock from; see [Process.Receive].
+// Receive logs the receipt of a message stamped with from; see [Process.Receive].
 func (w *Writer) Receive(event string, from vclock.Clock) error {
 	_, err := w.log(event, from)
 	return err
