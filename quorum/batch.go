@@ -18,15 +18,14 @@ type batch struct {
 	errs    []error          // the result of WriteBatch: one error for each key
 }
 
-// WriteBatch writes many keys at once. It makes one call to each node with all keys that
-// the node owns, and applies the write level to each key. prefs returns the owners of key
-// i, 0 ≤ i < keys, and may use buf for them, as AppendOwners of package ring does. call
-// writes the given keys to one node, and its error counts for all of them.
+// WriteBatch writes multiple keys with one call per node, applying the write level to each key
+// separately. prefs returns the owners of key i, 0 ≤ i < keys, and may append them to buf, like
+// ring's AppendOwners. call writes the given keys to one node, and its error applies to all of
+// them.
 //
-// WriteBatch returns when every key has met its level or cannot meet it any more. Slow
-// calls continue in the background, as in [Write]. The result has an error for each key,
-// which is nil if the level was met. Fallbacks are not used, so a key is unavailable if too
-// many of its owners are down.
+// WriteBatch returns once every key has either met its level or can no longer meet it. The result
+// holds one error per key, nil on success. Slow calls continue in the background, as with [Write].
+// Fallbacks are not used, so a key is unavailable if too many of its owners are down.
 func WriteBatch(ctx context.Context, c *Coordinator, keys int, prefs func(i int, buf []string) []string,
 	call func(ctx context.Context, node string, keys []int) error,
 ) []error {

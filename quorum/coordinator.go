@@ -21,39 +21,40 @@ const (
 	opBatch  = "batch"
 )
 
-// Coordinator sends operations to replicas and decides when enough have answered. Make one
-// with [New] and share it, because it holds the statistics and the limit of background
-// calls. Pass it to [Read], [Write] and [WriteBatch]. [Coordinator.With] makes views with
-// other levels.
+// Coordinator sends operations to replicas and decides when a quorum has responded. Create one with
+// [New] and share it across calls to [Read], [Write] and [WriteBatch], since it tracks replica
+// statistics and limits background calls. Use [Coordinator.With] to derive views with different
+// consistency levels.
 //
-// It is safe for concurrent use. The zero Coordinator has no statistics, and operations
-// with it panic.
+// A Coordinator is safe for concurrent use. The zero value has empty statistics, and operations on
+// it panic.
 //
 // # Latency
 //
-// A read that needs several answers calls every owner, or with [WithHedge] the fastest that are
-// enough. A read that needs one answer calls one owner, on the caller's goroutine, unless it hedges
-// or repairs.
+// A read that needs multiple responses calls every owner or, with [WithHedge], only the fastest
+// quorum. A read that needs one response calls one owner on the caller's goroutine, unless hedging
+// or repair is enabled.
 //
-// A call is overdue after ten times the median response time, but at least after 100 ms for a read
-// that can call another owner, and otherwise 250 ms. It is also overdue when it has used half of
-// the time until the caller's deadline. If the level needs its answer, a further replica is called,
-// and the first answer counts. The replica is then silent until it answers in time. Writes, repairs
-// and reads of one replica that would wait for it prefer others, except for one in a second.
+// A call is overdue after ten times the median latency, with a minimum of 100 ms for reads that can
+// try another owner and 250 ms otherwise. It is also overdue halfway to the caller's deadline. If
+// its response is needed, the coordinator calls another replica and uses whichever responds first.
+// The slow replica is considered silent until it next responds in time. Writes, repairs and
+// single-replica reads that would wait for it prefer other replicas, except for one probe per
+// second.
 //
-// A cluster that is slow throughout gets no further calls. If most of the last eight calls were
-// slow, a call has twice their time, and is replaced only if another can answer before the deadline.
+// A uniformly slow cluster gets no extra calls. If most of the last eight calls were slow, a call
+// is allowed twice their latency, and is replaced only if another can finish before the deadline.
 //
-// A replica that never answers holds at most half of [WithMaxBackground]. A write whose call finds
-// no slot waits for one until the replica is silent. The replica is used again when its calls have
-// ended.
+// A hung replica holds at most half of the [WithMaxBackground] slots. A write that cannot get a
+// slot blocks until one is free or the replica is marked silent. The replica is used again once its
+// calls finish.
 //
 // # Concurrency
 //
-// The functions of an [Op] or [WriteOp] run on several goroutines at once, except Merge and Same,
-// which run on the caller's goroutine. No goroutine leaks: a read cancels the calls that it does
-// not need, each call of a write ends at the straggler timeout, and [Coordinator.Close] waits for
-// them. A node counts once, and a list that names it twice is refused.
+// The callbacks in [Op] and [WriteOp] run concurrently, except Merge and Same, which run on the
+// caller's goroutine. Goroutines do not leak: reads cancel calls they no longer need, write calls
+// are bounded by the straggler timeout, and [Coordinator.Close] waits for both. Each node counts
+// once, and a preference list with duplicates is rejected.
 type Coordinator struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
@@ -91,10 +92,10 @@ type shared struct {
 // closedBit is the bit that Close sets in shared.inFlight.
 const closedBit = int64(1) << 62
 
-// New returns a coordinator for n replicas of each key. Reads wait for r of them and writes
-// for w, with 1 ≤ r, w ≤ n ≤ 64. [Coordinator.Strict] reports whether a read sees the last
-// completed write. The manual explains the settings:
-// https://github.com/distkit/distkit/blob/main/docs/quorum.md
+// New returns a coordinator for n replicas per key. Reads wait for r responses and writes for w,
+// where 1 ≤ r, w ≤ n ≤ 64. [Coordinator.Strict] reports whether reads are guaranteed to see the
+// last completed write. For help choosing r and w, see
+// https://github.com/distkit/distkit/blob/main/docs/quorum.md.
 func New(n, r, w int, opts ...Option) (*Coordinator, error) {
 	cfg := config{n: n, r: r, w: w, background: defaultBackground, straggler: defaultStraggler}
 	if err := options.Apply("quorum", "New", &cfg, &cfg.given, optionNames, viewOptions|optBackground, opts); err != nil {
@@ -114,9 +115,9 @@ func New(n, r, w int, opts ...Option) (*Coordinator, error) {
 	return c, nil
 }
 
-// With returns a view of the coordinator with other options. It starts from the options of
-// c, shares the statistics and the limit of background calls with it, and is closed
-// together with it. It is cheap enough to make one for each request.
+// With returns a view of c with opts applied on top of its options. The view shares c's statistics
+// and background call limit, and closes along with it. Views are cheap enough to create per
+// request.
 func (c *Coordinator) With(opts ...Option) (*Coordinator, error) {
 	if c == nil || c.shared == nil {
 		return nil, errors.New("quorum: With on a Coordinator that New did not make")
@@ -186,10 +187,10 @@ func (c *Coordinator) compile() error {
 	return nil
 }
 
-// Close shuts down the coordinator and all its views, and waits until the running
-// operations have ended, including replica calls in the background. Further operations
-// return [ErrClosed]. If ctx ends first, Close returns its error, and the calls continue
-// until their timeouts. You may call Close again to wait longer.
+// Close shuts down the coordinator and all its views, and waits for in-flight operations and
+// background calls to finish. Later operations return [ErrClosed]. If ctx is done first, Close
+// returns the context's error and the calls run until they time out. Call Close again to keep
+// waiting.
 func (c *Coordinator) Close(ctx context.Context) error {
 	if c == nil || c.shared == nil {
 		return nil

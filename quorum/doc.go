@@ -1,6 +1,6 @@
-// Package quorum reads and writes replicated values with Dynamo-style quorums. It calls the
-// replicas of a key, returns when enough of them have answered, and finishes the other writes in
-// the background. It has sloppy quorums, read repair and hedged reads, and reports which replicas
+// Package quorum reads and writes replicated values using Dynamo-style quorums. It calls a key's
+// replicas, returns once enough have responded, and completes the remaining writes in the
+// background. It supports sloppy quorums, read repair and hedged reads, and reports which replicas
 // failed.
 //
 //	c, err := quorum.New(3, 2, 2) // n, r, w
@@ -8,30 +8,31 @@
 //	receipt, err := quorum.Write(ctx, c, prefs, quorum.WriteOp{Call: put})
 //	result, err := quorum.Read(ctx, c, prefs, quorum.Op[V]{Call: get, Merge: newest})
 //
-// prefs is the preference list of the key: its owners, and then possible fallback replicas, which
-// take the place of owners that are down in a sloppy quorum. AppendOwners of package ring returns
-// such a list. Call sends one request to one node, over a transport of your choice. Most callers
-// need [New], [Read], [Write], [WithRepair] and [Coordinator.Close].
+// prefs is the key's preference list, as returned by ring's AppendOwners: its owners, followed by
+// any fallbacks that can stand in for them in a sloppy quorum. Call sends one request to one node
+// over any transport. Most callers need [New], [Read], [Write], [WithRepair] and
+// [Coordinator.Close].
 //
-//   - [Coordinator]: the settings and the health of replicas; shared by all requests
-//   - [Op], [WriteOp]: your functions for one read or write
-//   - [Result], [Receipt]: the value, and which nodes answered, failed or are pending
-//   - [Level]: One, Majority, All, or a level for each zone
+//   - [Coordinator] holds the configuration and replica health shared by all requests.
+//   - [Op] and [WriteOp] hold the callbacks for one read or write.
+//   - [Result] and [Receipt] report the value and the outcome on each node.
+//   - [Level] is a consistency level: One, Majority, All, or a per-zone requirement.
 //
-// If R + W > N, a read sees the last completed write ([Coordinator.Strict]). That is weaker than
-// linearizability, for which you need [RepairBlocking] and versions that order all writes. The
-// answers of fallbacks ([WithSloppy]) count for R and W, but not for these guarantees. A replica
-// may get a write twice, so versions must make it idempotent.
+// If R + W > N, reads see the last completed write (see [Coordinator.Strict]). Linearizability also
+// requires [RepairBlocking] and totally ordered versions. Fallback responses ([WithSloppy]) count
+// toward R and W but do not provide these guarantees. A replica may receive a write twice, so use
+// versions to make writes idempotent.
 //
-// It is not consensus, so do not use it for a log, a lock or an exact counter. It does not retry
-// operations, and believes a replica that lies. The subpackages are:
+// Quorums are not consensus; do not use them for logs, locks or exact counters. The package does
+// not retry operations or detect replicas that return incorrect data. Its subpackages are:
 //
-//   - [github.com/distkit/distkit/quorum/httpquorum]: a transport over HTTP
+//   - [github.com/distkit/distkit/quorum/httpquorum]: an HTTP transport
 //   - [github.com/distkit/distkit/quorum/hints]: hinted handoff
-//   - [github.com/distkit/distkit/quorum/gossip]: membership and failure detection; httpgossip is its transport
+//   - [github.com/distkit/distkit/quorum/gossip]: membership and failure detection, with httpgossip
+//     as its transport
 //   - [github.com/distkit/distkit/quorum/expr]: quorum systems for zones, grids and leaders
-//   - [github.com/distkit/distkit/quorum/pbs]: how stale the reads of partial quorums are
+//   - [github.com/distkit/distkit/quorum/pbs]: staleness prediction for partial quorums
 //
-// The manual explains how to choose r and w, and how to change the owners of a key:
+// The manual explains how to choose r and w and how to change a key's owners:
 // https://github.com/distkit/distkit/blob/main/docs/quorum.md
 package quorum

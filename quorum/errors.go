@@ -21,21 +21,21 @@ var (
 	// ErrClosed means that the coordinator was closed before the operation began.
 	ErrClosed = errors.New("quorum: coordinator is closed")
 
-	// ErrDown is the error of a replica that was not called because the health function
-	// reports it as down.
+	// ErrDown is reported for a replica that was skipped because the [WithHealth] function returned
+	// false.
 	ErrDown = errors.New("node is down")
 )
 
-// ErrSilent is the error of a replica that does not answer in time. A write did not call it;
-// see [WithMaxBackground]. A read of one replica passed it over, or left it for a faster one.
+// ErrSilent is reported for an unresponsive replica that a write skipped (see [WithMaxBackground]),
+// or that a single-replica read skipped or abandoned for a faster one.
 var ErrSilent = errors.New("node does not answer")
 
-// ErrNoHint is the error of a fallback replica that was called for a read and
-// has no hint for the owner, so that it cannot know whether the key exists. [Op.Absent]
-// recognizes such answers, and Call may also return the error itself.
+// ErrNoHint is reported when a read reaches a fallback that has no hint for the owner, and so
+// cannot know whether the key exists. The coordinator detects this with [Op.Absent]; Call may also
+// return ErrNoHint directly.
 var ErrNoHint = errors.New("fallback has no hint for the owner")
 
-// NodeError is the error of one replica.
+// NodeError records an error from one replica.
 type NodeError struct {
 	Node string
 	Err  error
@@ -47,21 +47,20 @@ func (e NodeError) Error() string { return e.Node + ": " + e.Err.Error() }
 // Unwrap returns Err.
 func (e NodeError) Unwrap() error { return e.Err }
 
-// Error lists what happened at each replica of an operation that failed. [errors.Is] finds
-// one of four reasons in it, the first one that applies: [ErrUnavailable], the error that a
-// replica marked as [Permanent], [ErrNoQuorum], or the error of the context and its cause.
-// It also finds the error of every replica.
+// Error describes a failed operation and its outcome on each replica. [errors.Is] matches every
+// replica's error, plus the first of these reasons that applies: [ErrUnavailable], an error marked
+// [Permanent], [ErrNoQuorum], or the context's error and its cause.
 type Error struct {
 	Op      string      // "read", "write"
-	Acked   []string    // replicas that answered, fallbacks included
-	Failed  []NodeError // replicas that failed, or were down
-	Pending []string    // replicas that had not answered yet
+	Acked   []string    // replicas that responded, including fallbacks
+	Failed  []NodeError // replicas that failed or were down
+	Pending []string    // replicas that had not yet responded
 
 	reason error // one of the four reasons above
 	cause  error // context.Cause of the caller's context, if it differs from reason
 }
 
-// Error names the operation, the reason and every replica.
+// Error describes the operation, the reason it failed and each replica's outcome.
 func (e *Error) Error() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "quorum: %s: %v", e.Op, e.reason)
@@ -90,10 +89,10 @@ func (e *Error) Error() string {
 	return b.String()
 }
 
-// Is reports whether target is the reason.
+// Is reports whether target is the reason the operation failed.
 func (e *Error) Is(target error) bool { return e.reason == target }
 
-// Unwrap returns the reason, its cause and the errors of the replicas.
+// Unwrap returns the reason, its cause and the per-replica errors.
 func (e *Error) Unwrap() []error {
 	errs := make([]error, 0, 2+len(e.Failed))
 	for _, err := range []error{e.reason, e.cause} {
@@ -107,11 +106,10 @@ func (e *Error) Unwrap() []error {
 	return errs
 }
 
-// Indeterminate reports whether the failed write may have taken effect. It returns true if
-// a replica has acknowledged the write, has not answered, or returned an error that may
-// also mean a lost acknowledgment. It returns false for a read, and if no replica has the
-// write or will get it, because nothing was sent or all replicas refused it with a
-// [Permanent] error.
+// Indeterminate reports whether a failed write may have taken effect, because a replica
+// acknowledged it, has not responded, or returned an error that could be a lost acknowledgment. It
+// returns false for reads, for writes that were never sent, and for writes that every replica
+// rejected with a [Permanent] error.
 func (e *Error) Indeterminate() bool {
 	if e.Op != opWrite {
 		return false
@@ -127,10 +125,9 @@ func (e *Error) Indeterminate() bool {
 	return false
 }
 
-// Permanent marks the error of a replica as one that every other replica would return too,
-// for instance for an invalid argument. It ends the operation at once. In a write it also
-// means that this replica did not take the value. The error of the operation wraps err.
-// Permanent(nil) returns nil.
+// Permanent marks err as an error that every replica would return, such as an invalid argument. The
+// operation fails immediately with an error wrapping err. For a write, it also asserts that this
+// replica did not store the value. Permanent(nil) returns nil.
 func Permanent(err error) error {
 	if err == nil {
 		return nil
@@ -138,8 +135,8 @@ func Permanent(err error) error {
 	return &permanent{err}
 }
 
-// IsPermanent reports whether err is or wraps an error that [Permanent] marked. A transport
-// needs it to carry the mark to the coordinator.
+// IsPermanent reports whether err or any error it wraps was marked by [Permanent]. Transports use
+// it to propagate the mark to the coordinator.
 func IsPermanent(err error) bool { return errors.Is(err, errPermanent) }
 
 // errPermanent matches every permanent error. errors.Is needs no allocation, unlike errors.As.

@@ -18,8 +18,8 @@ type version struct {
 	value string
 }
 
-// newer also decides between two writes of the same time. Otherwise each replica would keep the write
-// that it got first, and reads would alternate between the two for ever.
+// newer breaks timestamp ties by value. Otherwise each replica would keep whichever write arrived
+// first, and they would never converge.
 func newer(a, b version) version {
 	if b.at > a.at || (b.at == a.at && b.value > a.value) {
 		return b
@@ -77,8 +77,7 @@ func ExampleCoordinator() {
 	// close: <nil>
 }
 
-// Write to the old and the new owners of a key while its owners change from a, b, c to b,
-// c, d.
+// Use a joint quorum while a key moves from nodes a, b, c to b, c, d.
 func ExampleWithSystem() {
 	nodes := func(names ...string) (out []expr.Expr) {
 		for _, name := range names {
@@ -139,7 +138,7 @@ func ExampleError() {
 	// quorum: write: no quorum; failed b: connection refused; pending a, c
 }
 
-// Let d be the fallback for the owner a, which is down.
+// Owner a is down, so fallback d accepts the write on its behalf.
 func ExampleWithSloppy() {
 	c, _ := quorum.New(3, 2, 3, quorum.WithSloppy(1),
 		quorum.WithHealth(func(node string) bool { return node != "a" }))
@@ -167,7 +166,7 @@ func ExampleWriteOp() {
 	// done: [a c]
 }
 
-// Let a read repair a replica that missed a write.
+// Use read repair to update a replica that missed a write.
 func ExampleOp() {
 	c, _ := quorum.New(2, 2, 2, quorum.WithRepair(quorum.RepairBlocking))
 	s := newStore()
@@ -192,7 +191,7 @@ func ExampleStats() {
 	// Output: 1 read, 1 call
 }
 
-// Ask two of three replicas, and ask the third one only if they are slow.
+// Call two of three replicas, and the third only if they are slow.
 func ExampleHedge() {
 	c, err := quorum.New(3, 2, 2, quorum.WithHedge(quorum.Hedge{Quantile: 0.95, Max: 50 * time.Millisecond}))
 	if err != nil {
@@ -239,7 +238,7 @@ func ExampleEvent() {
 	// Output: read a <nil>
 }
 
-// New checks the options together, after it has applied all of them.
+// New validates the options after applying all of them.
 func ExampleOption() {
 	_, err := quorum.New(3, 2, 2, quorum.WithSloppy(-1))
 	fmt.Println(err)
@@ -269,7 +268,7 @@ func ExampleReceipt() {
 	// Output: acked [a b] failed [c: connection refused] pending []
 }
 
-// Print every reply that counted for the read level, with the node that sent it.
+// Print each reply that counted toward the read level.
 func ExampleResult() {
 	c, err := quorum.New(3, 3, 1)
 	if err != nil {
@@ -292,8 +291,7 @@ func ExampleResult() {
 	// together "x"
 }
 
-// A reply tells which node answered, and whether the node was called because another one
-// was slow.
+// A reply identifies the responding node and whether the call was hedged.
 func ExampleReply() {
 	c, err := quorum.New(1, 1, 1)
 	if err != nil {
@@ -304,8 +302,7 @@ func ExampleReply() {
 	// Output: {a a} false <nil>
 }
 
-// The server of a node stores a write for its own node as data, and a write for another
-// owner as a hint.
+// A server stores writes it owns as data, and writes for other owners as hints.
 func ExampleTarget() {
 	for _, t := range []quorum.Target{{Node: "a", Owner: "a"}, {Node: "d", Owner: "a"}} {
 		if t.Node == t.Owner {
@@ -370,8 +367,8 @@ func ExampleCoordinator_Strict() {
 	// R 1, W 1: false stale at worst 0.667
 }
 
-// replication writes to a leader and two followers and prints whether the write failed.
-// It does so with all nodes up, and then with each of the dead nodes down.
+// replication writes to a leader and two followers and prints whether the write failed, first with
+// all nodes up and then with each node in dead down.
 func replication(reads, writes string, dead ...string) {
 	r, _ := expr.Parse(reads)
 	w, _ := expr.Parse(writes)
@@ -428,8 +425,7 @@ func ExampleWithSystem_asynchronous() {
 	// expr: read and write quorums do not always intersect: read quorum f1 and write quorum leader
 }
 
-// A fallback answers reads from the hints that it keeps for the owner. Its answers count
-// for R, but never for PR.
+// A fallback serves reads from its hints. Its responses count toward R, but not toward PR.
 func ExampleWithPrimaries() {
 	up := func(node string) bool { return node == "c" || node == "d" }
 	c, err := quorum.New(3, 2, 2, quorum.WithSloppy(1), quorum.WithHealth(up))
@@ -459,8 +455,8 @@ func ExampleWithPrimaries() {
 	// true
 }
 
-// Let clients read their own writes. A client passes the version of its last write, and
-// never gets an older one.
+// Provide read-your-writes consistency. A client passes the version of its last write and never
+// receives an older one.
 func ExampleCoordinator_With() {
 	c, err := quorum.New(3, 1, 1)
 	if err != nil {

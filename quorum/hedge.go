@@ -11,31 +11,28 @@ import (
 	"github.com/distkit/distkit/quorum/internal/tracker"
 )
 
-// Hedge decides when a read calls one more replica because the ones it waits for are slow
-// (Dean and Barroso, "The Tail at Scale", CACM 2013). Zero fields have the defaults.
+// Hedge configures when a slow read sends an extra request to another replica (Dean and Barroso,
+// "The Tail at Scale", CACM 2013). Zero fields select the defaults.
 type Hedge struct {
-	// Quantile is the share of answers that arrive before an answer counts as slow, 0 <
-	// Quantile < 1. The default is 0.95. There are no hedged calls before the first 100
-	// answers.
+	// Quantile is the latency quantile used as the hedge delay, 0 < Quantile < 1. The default is
+	// 0.95. Hedging starts after the first 100 responses.
 	Quantile float64
-	// Min and Max limit the wait, 0 ≤ Min ≤ Max, because one bad replica moves every
-	// quantile. By default there is no limit; a Max of 0 means none.
+	// Min and Max clamp the hedge delay, which one bad replica can skew; 0 ≤ Min ≤ Max. A Max of 0
+	// means no upper bound. By default the delay is not clamped.
 	Min, Max time.Duration
-	// Budget is the average number of hedged calls for each read, 0 < Budget ≤ 1. Up to ten
-	// can be saved up. So an outage that slows everything down cannot multiply the load.
-	// The default is 0.1. The budget never makes a read fail: a replica whose answer is
-	// overdue is replaced like one that has failed.
+	// Budget limits the average number of hedged calls per read, 0 < Budget ≤ 1, with bursts of up
+	// to ten. It keeps a cluster-wide slowdown from multiplying the load. The default is 0.1.
+	// Exhausting the budget never fails a read, because overdue calls are still replaced like
+	// failed ones.
 	Budget float64
 }
 
-// WithHedge makes reads call only as many replicas as are needed, the fastest ones, and one
-// more whenever the answers are slow. Such hedged reads save calls and cut the tail
-// latency, at the cost of a timer for each read. By default a read that needs several
-// answers calls all replicas.
+// WithHedge makes reads call only the fastest replicas needed for a quorum, adding one whenever
+// responses are slow. Hedging saves calls and limits tail latency at the cost of one timer per
+// read. By default, a read that needs multiple responses calls all replicas.
 //
-// Replicas are called in the order of the preference list, unless one is more than a tenth
-// slower than another that would take its place. One read in a hundred tries another
-// replica, so that a slow one can recover.
+// Replicas are chosen in preference list order, unless one is more than 10% slower than its
+// alternative. To detect recovery, 1% of reads probe another replica.
 func WithHedge(h Hedge) Option {
 	h.Quantile = cmp.Or(h.Quantile, 0.95)
 	h.Budget = cmp.Or(h.Budget, 0.1)

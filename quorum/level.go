@@ -8,9 +8,9 @@ import (
 	"github.com/distkit/distkit/quorum/expr"
 )
 
-// Level determines how many replicas must answer an operation: a number among all replicas,
-// or a number in each of several zones. It is immutable and comparable. [WithReadLevel] and
-// [WithWriteLevel] refuse the zero Level.
+// Level is a consistency level: the number of replicas that must respond to an operation, either
+// overall or per zone. It is immutable and comparable. [WithReadLevel] and [WithWriteLevel] reject
+// the zero value.
 type Level struct {
 	scope scope
 	zone  string // the name of the zone, for inZone
@@ -42,29 +42,29 @@ const (
 	whole
 )
 
-// One returns the level that needs one replica.
+// One returns a level that requires one replica.
 func One() Level { return Count(1) }
 
-// Majority returns the level that needs more than half of the replicas: ⌊n/2⌋+1.
+// Majority returns a level that requires more than half of the replicas: ⌊n/2⌋+1.
 func Majority() Level { return Level{scope: everywhere, share: share{kind: majority}} }
 
-// All returns the level that needs every replica.
+// All returns a level that requires every replica.
 func All() Level { return Level{scope: everywhere, share: share{kind: whole}} }
 
-// Count returns the level that needs k replicas, 1 ≤ k ≤ n.
+// Count returns a level that requires k replicas, 1 ≤ k ≤ n.
 func Count(k int) Level { return Level{scope: everywhere, share: share{exactly, k}} }
 
-// InZone returns the level that needs l among the replicas in one zone. InZone(z,
-// Majority()) is known as a local quorum. The inner level l is One, Majority, All or Count.
-// An operation fails with [ErrUnavailable] if it has too few replicas in this zone. Zone
-// levels need [WithZones].
+// InZone returns a level that applies l to the replicas in one zone. For example, InZone(z,
+// Majority()) is a local quorum. l must be One, Majority, All or Count. Operations fail with
+// [ErrUnavailable] if the zone has too few replicas. All zone levels require [WithZones].
 func InZone(zone string, l Level) Level { return l.within(inZone, zone, 0) }
 
-// EachZone returns the level that needs l in every zone that has replicas of the key.
+// EachZone returns a level that requires l in every zone that holds replicas of the key.
 func EachZone(l Level) Level { return l.within(eachZone, "", 0) }
 
-// SomeZones returns the level that needs l in k of the zones. SomeZones(2, All()) needs two
-// whole zones. An operation fails with [ErrUnavailable] if its replicas are in fewer zones.
+// SomeZones returns a level that requires l in any k zones. For example, SomeZones(2, All())
+// requires two complete zones. Operations fail with [ErrUnavailable] if the replicas span fewer
+// than k zones.
 func SomeZones(k int, l Level) Level { return l.within(someZones, "", k) }
 
 // within returns a level that needs l within zones. If l is a zone level itself or the zero Level,
@@ -76,7 +76,7 @@ func (l Level) within(s scope, zone string, zones int) Level {
 	return Level{scope: s, zone: zone, zones: zones, share: l.share}
 }
 
-// String returns the level as a Go call, such as EachZone(Majority()).
+// String returns the level in Go syntax, such as EachZone(Majority()).
 func (l Level) String() string {
 	inner := "Level{}"
 	switch l.share.kind {

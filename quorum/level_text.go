@@ -8,8 +8,8 @@ import (
 	"github.com/distkit/distkit/internal/setting"
 )
 
-// MarshalText returns the result of String, or no text for the zero Level. It returns an error for
-// a level that no number of replicas satisfies, such as Count(0).
+// MarshalText returns the same text as String, or empty text for the zero Level. It returns an
+// error for a level that is invalid for any number of replicas, such as Count(0).
 func (l Level) MarshalText() ([]byte, error) {
 	if l == (Level{}) {
 		return []byte{}, nil
@@ -20,8 +20,8 @@ func (l Level) MarshalText() ([]byte, error) {
 	return []byte(l.String()), nil
 }
 
-// UnmarshalText sets l to the level that text names, or to the zero Level if text is empty. It
-// reads what [Level.String] writes, in any case, and shorter forms:
+// UnmarshalText parses a level, ignoring case. Empty text yields the zero Level. It accepts the
+// output of [Level.String] and these short forms:
 //
 //	one   majority   quorum   all   2   each_zone(majority)   in_zone(eu, 2)   some_zones(2, all)
 func (l *Level) UnmarshalText(text []byte) error {
@@ -35,7 +35,7 @@ func (l *Level) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// UnmarshalJSON reads a string or a number like [Level.UnmarshalText]. null and {} change nothing.
+// UnmarshalJSON parses a string or number like [Level.UnmarshalText]. null and {} are no-ops.
 func (l *Level) UnmarshalJSON(data []byte) error { return setting.Object(l, data) }
 
 // UnmarshalYAML is like [Level.UnmarshalJSON], for YAML packages.

@@ -17,11 +17,11 @@ type Event struct {
 	Target     Target
 	Latency    time.Duration
 	Hedged     bool // sent because another was slow
-	Background bool // the operation had returned before
+	Background bool // finished after the operation returned
 	Err        error
 
-	// Canceled reports that a read did not need the answer any more, and the call gave up.
-	// That is no fault of the replica, so Err is nil, and Latency is not a response time.
+	// Canceled reports that the call was canceled because the read no longer needed it. This is not
+	// a replica failure: Err is nil, and Latency is not a response time.
 	Canceled bool
 }
 

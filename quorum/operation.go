@@ -9,9 +9,8 @@ import (
 	"github.com/distkit/distkit/quorum/internal/tracker"
 )
 
-// Target is the receiver of a replica call. If Owner and Node are different, Node is a
-// fallback replica for the owner: it keeps a write as a hint for the owner, and answers a
-// read from such hints.
+// Target is the destination of a replica call. If Node differs from Owner, Node is acting as a
+// fallback: it stores writes as hints for Owner and serves reads from those hints.
 type Target struct{ Node, Owner string }
 
 // operation runs the replica calls of a read, a write, a repair or a batch. It owns the

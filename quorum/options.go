@@ -70,10 +70,10 @@ func WithWriteLevel(l Level) Option {
 	}
 }
 
-// WithSystem makes reads and writes wait for quorums of s. It replaces r, w and the levels
-// that a view would inherit, and cannot be combined with a level in the same list of
-// options. n must be the number of its nodes, and a view made by [Coordinator.With] takes n
-// from the system. The first n names of a call must be exactly its nodes, in any order.
+// WithSystem makes reads and writes use the quorums of s. It overrides r, w and any inherited
+// levels, and cannot appear in the same option list as a level. In [New], n must equal the number
+// of nodes in s; [Coordinator.With] takes n from s. The first n entries of each preference list
+// must be exactly those nodes, in any order.
 func WithSystem(s *expr.System) Option {
 	return func(c *config) {
 		c.system = s
@@ -81,8 +81,8 @@ func WithSystem(s *expr.System) Option {
 	}
 }
 
-// WithZones sets the function that returns the zone of a node, which zone levels need. An
-// operation fails if the function returns "" for one of its nodes.
+// WithZones sets the function that maps nodes to zones, which zone levels require. An operation
+// fails if f returns "" for any of its nodes.
 func WithZones(f func(node string) string) Option {
 	return func(c *config) {
 		c.zones = f
@@ -90,9 +90,9 @@ func WithZones(f func(node string) string) Option {
 	}
 }
 
-// WithHealth sets the function that reports whether a node is up. Owners that are down are
-// not called, and an operation that cannot succeed without them fails at once. The function
-// is called for every replica of every operation. By default all nodes are up.
+// WithHealth sets a function that reports whether a node is up. Owners that are down are skipped,
+// and operations that cannot succeed without them fail immediately. f is called for every replica
+// in every operation. By default all nodes are considered up.
 func WithHealth(f func(node string) bool) Option {
 	return func(c *config) {
 		c.health = f
@@ -100,38 +100,40 @@ func WithHealth(f func(node string) bool) Option {
 	}
 }
 
-// WithSloppy makes the quorum sloppy: up to the given number of names after the first n are
-// fallback replicas, which take the place of owners that are down or fail. Target.Owner is
-// the owner for whom the node keeps a hint, or answers from its hints. A fallback acts for
-// one owner, and if it fails, the next one follows. The default is 0. [Coordinator.Strict]
-// explains how fallbacks affect consistency.
+// WithSloppy enables sloppy quorums. Up to fallbacks nodes after the first n in the preference list
+// stand in for owners that are down or fail. The default is 0. See [Coordinator.Strict] for the
+// effect on consistency.
 //
-// A fallback is also called for an owner whose answer is needed and overdue, and in a write
-// for one that is silent or reaches the straggler timeout. A fallback without a hint cannot
-// report that a key does not exist ([Op.Absent]).
+// Each fallback stores and serves hints for one owner, identified by Target.Owner. If it fails, the
+// next one takes over. A fallback without a hint cannot establish that a key is missing (see
+// [Op.Absent]).
 //
-// If a write would fail because its last fallback has gone to an owner that is only slow, that
-// fallback is called again for an owner that has failed. It still counts as one copy.
+// Fallbacks also replace owners whose responses are needed and overdue and, for writes, owners that
+// are silent or hit the straggler timeout. If a write would fail because its last fallback was
+// assigned to a merely slow owner, that fallback is reused for a failed owner. It still counts as
+// one copy.
 func WithSloppy(fallbacks int) Option { return func(c *config) { c.fallbacks = fallbacks } }
 
-// WithPrimaries requires that at least pr answers to a read and pw acknowledgments of a
-// write come from the owners themselves, 0 ≤ pr, pw ≤ n. The default is 0 for both.
+// WithPrimaries requires at least pr read responses and pw write acknowledgments to come from
+// owners rather than fallbacks, 0 ≤ pr, pw ≤ n. Both default to 0.
 func WithPrimaries(pr, pw int) Option { return func(c *config) { c.pr, c.pw = pr, pw } }
 
-// WithRepair makes reads write the merged value back to replicas that answered with another
-// one. The default is [RepairNone].
+// WithRepair sets the read repair mode, which controls how the merged value is written back to
+// stale replicas. The default is [RepairNone].
 func WithRepair(m RepairMode) Option { return func(c *config) { c.repair = m } }
 
-// WithMaxBackground limits the replica calls that writes and repairs leave running when
-// they return. The limit holds for a coordinator and all its views together, so a view
-// cannot change it. The default is 1024. With 0, nothing runs in the background.
+// WithMaxBackground limits the number of write and repair calls that keep running after their
+// operation returns. The default is 1024, and 0 disables background calls. The limit is shared by a
+// coordinator and its views, and a view cannot change it.
 //
-// Each such call takes a slot. One replica may hold no more slots than it leaves free,
-// which is half of them at most, but always one. If a call gets no slot, an asynchronous
-// repair is dropped. A write waits for the call, and cancels it when the replica turns
-// silent or the caller's context ends. While a silent replica has its share, [Write] skips
-// it ([ErrSilent]) unless the level needs it, and a fallback or a hint takes its place. It
-// is used again when it answers, or after the straggler timeout at the latest.
+// Each background call occupies a slot. A replica is always allowed one slot, but otherwise no more
+// than it leaves free, so at most half. When no slot is available, an asynchronous repair is
+// dropped, while a write waits for the call and cancels it if the replica is marked silent or the
+// caller's context is done.
+//
+// While a silent replica holds its full share, [Write] skips it with [ErrSilent] unless the level
+// requires it, relying on a fallback or hint instead. The replica is used again once it responds,
+// or after the straggler timeout at the latest.
 func WithMaxBackground(calls int) Option {
 	return func(c *config) {
 		c.background = calls
@@ -139,15 +141,14 @@ func WithMaxBackground(calls int) Option {
 	}
 }
 
-// WithStragglerTimeout sets the longest duration of a replica call of a write or a repair.
-// The end of the caller's context does not shorten it, and a fallback that takes over gets
-// as long again. The default is 10 s.
+// WithStragglerTimeout sets the timeout for each write or repair call to a replica. It is
+// independent of the caller's context, and starts over for a fallback. The default is 10 s.
 func WithStragglerTimeout(d time.Duration) Option { return func(c *config) { c.straggler = d } }
 
-// WithObserver sets a function that is called once for every finished replica call, on the
-// goroutine of the call and before its result counts. f also gets the panics of Missed,
-// Done and Discard on these goroutines. Without an observer they go to slog, and so do
-// panics of f itself.
+// WithObserver sets a function to call once for each completed replica call. It runs on that call's
+// goroutine, before the result is counted. f also receives panics from Missed, Done and Discard on
+// those goroutines; without an observer, they are logged with slog. Panics in f itself are always
+// logged.
 func WithObserver(f func(Event)) Option {
 	return func(c *config) {
 		c.observer = f
@@ -155,20 +156,19 @@ func WithObserver(f func(Event)) Option {
 	}
 }
 
-// RepairMode determines whether a read updates the replicas that returned a value different
-// from the merged one. All modes except RepairNone need Merge, Same and Repair in the [Op].
+// RepairMode controls how a read updates replicas whose value differs from the merged one. All
+// modes except RepairNone require Merge, Same and Repair to be set in the [Op].
 type RepairMode uint8
 
 const (
-	// RepairNone does not update them.
+	// RepairNone disables read repair.
 	RepairNone RepairMode = iota
-	// RepairAsync writes the merged value to them after the read has returned.
+	// RepairAsync updates stale replicas in the background.
 	RepairAsync
-	// RepairBlocking writes the merged value back until a write quorum holds it, and only
-	// then returns it, so that no later read returns an older value. It costs nothing if
-	// the replies that agree are already a write quorum. If the write level meets the read
-	// level and there are no fallbacks, registers are linearizable (Attiya, Bar-Noy, Dolev
-	// 1995).
+	// RepairBlocking waits until a write quorum holds the merged value, so that no later read
+	// returns an older one. It adds no cost if the matching replies already form a write quorum.
+	// With overlapping read and write quorums and no fallbacks, it makes registers linearizable
+	// (Attiya, Bar-Noy, Dolev 1995).
 	RepairBlocking
 )
 

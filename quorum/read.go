@@ -11,56 +11,53 @@ import (
 	"github.com/distkit/distkit/quorum/internal/tracker"
 )
 
-// Op has the functions of a read whose replicas answer with values of type T. A store of
-// siblings needs only
+// Op holds the callbacks for reading a value of type T. For example, to read siblings:
 //
 //	type S = vclock.Siblings[V]
 //	quorum.Op[S]{Call: get, Merge: S.Merge, Same: S.Equal, Repair: put}
 type Op[T any] struct {
-	// Call reads from t.Node. If t.Owner is another name, it reads the node's hints for
-	// that owner (see [Target]). It must return soon after ctx ends. "Not found" is a value
-	// of T and not an error, unless the level must not count it.
+	// Call reads from t.Node, or from its hints if t.Owner differs (see [Target]). It must return
+	// promptly when ctx is done. Return "not found" as a value, not an error, if it should count
+	// toward the quorum.
 	//
-	// Each call runs on a goroutine of its own, and ctx ends when the read has its result.
-	// A read that needs one answer and neither hedges nor repairs is different: it makes
-	// its first call on the caller's goroutine, and the context of the call whose answer it
-	// returns ends only with the caller's, so the value may be a stream.
+	// Normally each call runs in its own goroutine, and ctx is canceled when the read completes. A
+	// single-replica read without hedging or repair makes its first call on the caller's goroutine
+	// instead. The winning call's context then lives as long as the caller's, so the value may be a
+	// stream.
 	Call func(ctx context.Context, t Target) (T, error)
 
-	// Merge combines two replies into one value. It is called for the replies in the order
-	// of the preference list, and must be associative. If it is nil, the first reply that
-	// arrived is the result.
+	// Merge combines two replies. It is applied in preference list order and must be associative.
+	// If Merge is nil, the first reply to arrive wins.
 	Merge func(a, b T) T
 
-	// Absent reports whether v means that the replica has no value for the key. A deleted
-	// key is not absent if v has its version. A fallback has only hints and cannot know
-	// whether a key exists. So a read fails instead of returning an absent value if it
-	// depends on fallbacks without a hint. If all replies are absent, nothing is
-	// repaired. By default the zero value of T is absent.
+	// Absent reports whether v means "not found". A versioned tombstone is not absent. Fallbacks
+	// cannot know whether a key exists, so a read fails rather than return an absent value that
+	// depends on fallbacks without hints. If all replies are absent, nothing is repaired. By
+	// default, the zero value of T is absent.
 	Absent func(v T) bool
 
-	// Same reports whether the replica that answered a is up to date if the merged value is
-	// b. RepairAsync and RepairBlocking need it.
+	// Same reports whether reply a is up to date with the merged value b. It is required for read
+	// repair.
 	Same func(a, b T) bool
 
-	// Repair writes the merged value v to a replica that is out of date. It must keep a
-	// newer value that the replica has received in the meantime.
+	// Repair writes the merged value v to a stale replica. It must not overwrite a newer value that
+	// arrived in the meantime.
 	Repair func(ctx context.Context, t Target, v T) error
 
-	// Discard is called exactly once for each value that the caller does not get: values
-	// that arrive late, and those of a read that failed. It may be nil.
+	// Discard, if non-nil, is called exactly once for each value not returned to the caller,
+	// because it arrived late or the read failed.
 	Discard func(T)
 }
 
-// Result is the answer to a read.
+// Result is the outcome of a successful read.
 type Result[T any] struct {
 	Value    T           // the merged value
-	Replies  []Reply[T]  // the answers that met the level, in the order of the preference list
-	Failed   []NodeError // replicas that had failed by then, or were down
-	Repaired []string    // replicas that the read itself has repaired
+	Replies  []Reply[T]  // the replies that met the level, in preference list order
+	Failed   []NodeError // replicas that had failed or were down
+	Repaired []string    // replicas repaired before the read returned
 }
 
-// Reply is the answer of one replica.
+// Reply is one replica's response.
 type Reply[T any] struct {
 	Target  Target
 	Value   T
@@ -76,15 +73,14 @@ type read[T any] struct {
 	first  int // the call that was answered first, or -1
 }
 
-// Read calls the replicas in prefs and returns when enough of them have answered for c's
-// read level. prefs lists the owners of a key first and then possible fallbacks. Calls that
-// are still running are canceled. A nil error means that the level was met. Otherwise the
-// result is empty, and the error is an [*Error] or names an invalid argument.
+// Read queries the replicas in prefs, returns once c's read level is met, and cancels any calls
+// still in flight. prefs lists the key's owners, followed by any fallbacks. On failure, the result
+// is empty and the error is either an [*Error] or describes an invalid argument.
 //
-// Owners are called all at once, or with [WithHedge] only the fastest ones that are enough.
-// If the level needs one replica and there is neither hedging nor repair, they are called
-// one after the other, the first on the caller's goroutine, and silent ones last. In every
-// case, a further replica is called for one whose answer is overdue; see [Coordinator].
+// Read calls all owners concurrently or, with [WithHedge], only the fastest quorum. A
+// single-replica read without hedging or repair tries owners in sequence, starting on the caller's
+// goroutine and leaving silent ones for last. In all cases, an overdue call triggers a call to
+// another replica; see [Coordinator].
 func Read[T any](ctx context.Context, c *Coordinator, prefs []string, op Op[T]) (res Result[T], err error) {
 	if c == nil || c.shared == nil {
 		panic("quorum: Read on a Coordinator that New did not make")

@@ -4,9 +4,8 @@ import "github.com/distkit/distkit/internal/setting"
 
 // RepairMode has no MarshalText, so that encoders write the numbers that every release reads.
 
-// UnmarshalText sets m to the repair mode that text names, such as "none", "async" or "blocking".
-// It ignores case, blanks, hyphens and underscores. It also accepts the constant's number, which
-// is what encoders write.
+// UnmarshalText parses a repair mode such as "none", "async" or "blocking", ignoring case, spaces,
+// hyphens and underscores. It also accepts the numeric value that encoders produce.
 func (m *RepairMode) UnmarshalText(text []byte) error {
 	return setting.Enum(m, text, "quorum: repair mode", "none", "async", "blocking")
 }

@@ -12,12 +12,13 @@ import (
 // percentage point.
 const freshTrials = 20_000
 
-// Fresh returns the probability that a read that begins t after the acknowledgment of a
-// write sees it. It simulates reads and writes as package pbs does, with the n, r and w
-// given to New and the recent response times of the replicas. It assumes that the request
-// and the answer each take half of the response time. The result is accurate to about a
-// percentage point. It is 1 if R + W > N, and 0 for t < 0 or before anything was read and
-// written. The call takes a few milliseconds, so do not make it for every request.
+// Fresh estimates the probability that a read starting t after a write is acknowledged sees that
+// write, to within about one percentage point. It returns 1 if R + W > N, and 0 if t < 0 or until
+// both reads and writes have been measured.
+//
+// Fresh runs the simulation from package pbs with the n, r and w passed to [New] and recent replica
+// latencies, split evenly between request and response. It takes a few milliseconds, so avoid
+// calling it per request.
 func (s Stats) Fresh(t time.Duration) float64 {
 	switch {
 	case s.n == 0 || t < 0:

@@ -8,23 +8,23 @@ import (
 	"github.com/distkit/distkit/quorum/internal/health"
 )
 
-// Stats has the counts of a coordinator and its views since New.
+// Stats holds statistics for a coordinator and its views since it was created.
 type Stats struct {
-	// Background is the number of replica calls that writes and repairs have left running,
-	// which WithMaxBackground limits, plus the canceled calls of reads that have yet to return.
+	// Background is the number of background write and repair calls (see WithMaxBackground), plus
+	// canceled read calls that have not yet returned.
 	Background int
 
-	Reads    uint64 // operations begun
-	Writes   uint64 // operations begun; a batch counts each of its keys
-	Unmet    uint64 // operations that missed their level: UnmetReads + UnmetWrites
+	Reads    uint64 // reads started
+	Writes   uint64 // writes started, counting each key in a batch
+	Unmet    uint64 // UnmetReads + UnmetWrites
 	Calls    uint64 // replica calls sent
-	Hedges   uint64 // replica calls sent from the budget of WithHedge
+	Hedges   uint64 // calls charged to the WithHedge budget
 	Late     uint64 // values that arrived after their read had returned
 	Missed   uint64 // owners that writes did not reach
 	Repaired uint64 // replicas brought up to date
 
-	UnmetReads  uint64 // reads that missed their level, or whose blocking repair did
-	UnmetWrites uint64 // writes, and keys of batches, that missed their level
+	UnmetReads  uint64 // reads, or their blocking repairs, that did not meet their level
+	UnmetWrites uint64 // writes and batch keys that did not meet their level
 
 	read, write health.Counts // the response times of replicas
 	n, r, w     int           // as passed to New, for Fresh
@@ -38,8 +38,8 @@ type counters struct {
 	lingering atomic.Int64  // calls in progress whose read has returned
 }
 
-// Stats returns the counts of c and all its views together. You may call it at any time,
-// even after Close.
+// Stats returns combined statistics for c and its views. It may be called at any time, even after
+// Close.
 func (c *Coordinator) Stats() Stats {
 	if c == nil || c.shared == nil {
 		return Stats{}
@@ -68,16 +68,14 @@ func (c *Coordinator) Stats() Stats {
 	}
 }
 
-// ReadLatency returns the p-quantile, 0 ≤ p ≤ 1, of the time that one replica took to
-// answer a read. It covers the last thousands of answers and is accurate to an eighth.
-// Without answers it is 0.
+// ReadLatency returns the p-quantile of replica read latency, 0 ≤ p ≤ 1, or 0 if there are no
+// samples. It covers the last few thousand responses and is accurate to within 12.5%.
 func (s Stats) ReadLatency(p float64) time.Duration { return s.read.Quantile(p) }
 
-// WriteLatency returns the p-quantile of the time that one replica took to acknowledge a
-// write. It has the same range and accuracy as [Stats.ReadLatency].
+// WriteLatency is like [Stats.ReadLatency] but for writes.
 func (s Stats) WriteLatency(p float64) time.Duration { return s.write.Quantile(p) }
 
-// LogValue returns the most important counts and latencies for log/slog.
+// LogValue implements [slog.LogValuer], reporting the main counters and latencies.
 func (s Stats) LogValue() slog.Value {
 	latency := func(name string, of *health.Counts) slog.Attr {
 		return slog.Group(name, slog.Duration("p50", of.Quantile(0.5)), slog.Duration("p99", of.Quantile(0.99)))

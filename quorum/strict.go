@@ -1,16 +1,14 @@
 package quorum
 
-// Strict reports whether a read sees the last completed write: every set of replicas that a
-// read waits for has a replica in common with every set that a write waits for. It
-// considers r and w, levels, systems and fallbacks.
+// Strict reports whether every read quorum intersects every write quorum, so that reads see the
+// last completed write. It accounts for r and w, levels, quorum systems and fallbacks.
 //
-// With zone levels it is true only if this holds for every distribution of the replicas
-// over zones. A majority in each zone intersects a majority in zone "a", but majorities in
-// two of the zones need not intersect majorities in two others. With fallbacks it is true
-// only if [WithPrimaries] requires more than n owners for a read and a write together,
-// because the owners do not know what a fallback received.
+// With zone levels, the quorums must intersect for every placement of replicas. A majority in each
+// zone intersects a majority in zone "a", but majorities in two zones need not intersect majorities
+// in two others. With fallbacks, [WithPrimaries] must set pr + pw > n, because owners do not see
+// the writes that fallbacks hold.
 //
-// Strict is weaker than linearizable; see the package comment.
+// This guarantee is weaker than linearizability; see the package documentation.
 func (c *Coordinator) Strict() bool {
 	switch {
 	case c == nil || c.shared == nil:

@@ -9,33 +9,33 @@ import (
 	"github.com/distkit/distkit/quorum/internal/tracker"
 )
 
-// WriteOp has the functions of a write.
+// WriteOp holds the callbacks for a write.
 type WriteOp struct {
-	// Call writes to t.Node. If t.Owner is another name, t.Node is its fallback and keeps a
-	// hint. Call runs on its own goroutine. Its context has the values of the caller's
-	// context but does not end with it, because the write continues on slow replicas until
-	// the straggler timeout. A replica may get a value twice, so mark it with a version.
+	// Call writes to t.Node, which stores a hint if t.Owner differs. Each call runs in its own
+	// goroutine. Its context inherits the caller's values but not its cancellation, so writes to
+	// slow replicas continue until the straggler timeout. A replica may receive a value twice, so
+	// values should be versioned.
 	Call func(ctx context.Context, t Target) error
 
-	// Missed is called exactly once for each owner that receives the write neither directly
-	// nor through a fallback. err is the first error of that owner. Use Missed to keep a
-	// hint for the owner. It may be called before or after Write returns. If an owner is
-	// not called and has no fallback, Write waits up to a quarter of a second for Missed and
-	// passes on its panic. Other panics go to the observer. Missed is not called if nothing
-	// was sent. It may be nil.
+	// Missed, if non-nil, is called exactly once for each owner that the write reached neither
+	// directly nor through a fallback, with that owner's first error. Use it to store a hint. It
+	// may run before or after Write returns, and is not called if nothing was sent.
+	//
+	// For an owner that was skipped and has no fallback, Write waits up to 250 ms for Missed and
+	// propagates any panic. Other panics are reported to the observer.
 	Missed func(owner string, err error)
 
-	// Done is called exactly once with the final state of all calls, when the last one has
-	// ended. It is not called if nothing was sent. It may be nil.
+	// Done, if non-nil, is called exactly once with the final receipt after all calls finish. It is
+	// not called if nothing was sent.
 	Done func(Receipt)
 }
 
-// Receipt lists the replicas that have a write, and those that do not.
+// Receipt reports the outcome of a write on each replica.
 type Receipt struct {
 	Acked   []string    // owners that acknowledged the write
-	Hinted  []Target    // fallbacks that acknowledged it, once for each owner
-	Failed  []NodeError // replicas that failed, or were down
-	Pending []string    // replicas that had not answered yet
+	Hinted  []Target    // fallbacks that acknowledged it, one entry per owner
+	Failed  []NodeError // replicas that failed or were down
+	Pending []string    // replicas that had not yet responded
 }
 
 // write is a write in progress. It is reused through shared.unusedWrites.
@@ -50,12 +50,13 @@ type write struct {
 	panicked   any           // the value of a panic in Missed, for the caller to raise again
 }
 
-// Write sends a write to the owners in prefs, and to fallbacks for those that are down or
-// fail. It returns when enough have acknowledged it for c's write level. The other calls
-// continue in the background, up to the limit of [WithMaxBackground]. A nil error means
-// that the level was met. Otherwise the error is an [*Error] or names an invalid argument,
-// and [Error.Indeterminate] reports whether the write may have taken effect. The receipt is
-// valid in both cases.
+// Write sends a write to the owners in prefs, substituting fallbacks for owners that are down or
+// fail, and returns once c's write level is met. The remaining calls continue in the background,
+// subject to [WithMaxBackground].
+//
+// On failure, the error is either an [*Error] or describes an invalid argument. Use
+// [Error.Indeterminate] to check whether the write may still have taken effect. The receipt is
+// valid even on error.
 func Write(ctx context.Context, c *Coordinator, prefs []string, op WriteOp) (Receipt, error) {
 	if c == nil || c.shared == nil {
 		panic("quorum: Write on a Coordinator that New did not make")

@@ -5,11 +5,10 @@ import (
 	"math"
 )
 
-// Quorums yields each minimal quorum once. A quorum is minimal if no node can be removed
-// from it. The quorums are in lexicographic order, with the nodes in the order of
-// [Expr.Nodes]. There may be very many (9·10¹⁷ for a majority of 63), so stop the loop when
-// you have enough. Quorums yields nothing for an invalid expression, or if the diagram is
-// too large (see [ErrTooComplex]).
+// Quorums returns an iterator over the minimal quorums, those from which no node can be removed.
+// Each is yielded once, in lexicographic order with nodes ordered as in [Expr.Nodes]. There can be
+// too many to enumerate: a majority of 63 has 9·10¹⁷. The sequence is empty if e is invalid or its
+// decision diagram is too large (see [ErrTooComplex]).
 func (e Expr) Quorums() iter.Seq[[]string] {
 	return func(yield func([]string) bool) {
 		if e.Err() != nil {
@@ -96,11 +95,10 @@ func (d *diagram) set(level, no, yes int32) int32 {
 	return d.intern(vertex{level, no, yes})
 }
 
-// Resilience returns the largest number f such that any f nodes may fail and the other
-// nodes still contain a quorum. It is one less than the size of the smallest set that has a
-// node in common with every quorum. The result is exact. It is -1 for an invalid
-// expression, or if the diagram is too large, which can happen if a node appears more than
-// once.
+// Resilience returns the largest f such that a quorum survives any f node failures. The result is
+// exact, and is one less than the size of the smallest set that intersects every quorum. It is -1
+// if e is invalid or its decision diagram is too large, which can happen when a node appears more
+// than once.
 func (e Expr) Resilience() int {
 	if e.Err() != nil {
 		return -1
@@ -119,11 +117,10 @@ func (e Expr) Resilience() int {
 	return len(set) - 1
 }
 
-// Availability returns the probability that the nodes that have not failed contain a
-// quorum, if each node fails independently with the probability fail(node). The result is
-// exact. It is NaN if a probability is outside [0, 1] or the diagram is too large, and 0
-// for an invalid expression. Availability takes O(n²) time if no node appears twice, and
-// otherwise one pass over the diagram.
+// Availability returns the exact probability that a quorum is available when each node fails
+// independently with probability fail(node). It returns 0 if e is invalid, and NaN if a probability
+// is outside [0, 1] or the decision diagram is too large. It takes O(n²) time if no node appears
+// twice, and one pass over the diagram otherwise.
 func (e Expr) Availability(fail func(node string) float64) float64 {
 	if e.Err() != nil {
 		return 0

@@ -32,8 +32,8 @@ func ExampleOutcome() {
 	// Output: pending won lost
 }
 
-// While the members of a replicated state machine change, its writes need a majority of the
-// old and a majority of the new members.
+// During a membership change, a replicated state machine needs majorities of both the old and the
+// new members.
 func ExampleRule() {
 	old := expr.Majority(expr.Node("a"), expr.Node("b"), expr.Node("c"))
 	joint := expr.All(old, expr.Majority(expr.Node("c"), expr.Node("d"), expr.Node("e")))
@@ -76,7 +76,7 @@ func ExampleSystem() {
 	// expr: read and write quorums do not always intersect: read quorum f1 and write quorum leader
 }
 
-// A grid reads a row and writes a node of every row.
+// Read from one full row of a grid, and write to one node per row.
 func ExampleGrid() {
 	reads := expr.Grid([]string{"a", "b", "c"}, []string{"d", "e", "f"})
 	system, err := expr.NewSystem(reads, reads.Dual())
@@ -90,7 +90,7 @@ func ExampleGrid() {
 	// write (a + b + c)*(d + e + f)
 }
 
-// Calculate the availability of three replicas that are each up 99.9 % of the time.
+// Compute the availability of three replicas with 99.9% uptime each.
 func ExampleExpr_Availability() {
 	abc := []expr.Expr{expr.Node("a"), expr.Node("b"), expr.Node("c")}
 	fail := func(string) float64 { return 0.001 }
@@ -133,7 +133,7 @@ func ExampleSystem_Optimize() {
 	// Output: load 0.507937, proved 0.507937
 }
 
-// The least load and the fewest messages are two different strategies.
+// Minimizing load and minimizing messages yield different strategies.
 func ExampleObjective() {
 	reads, _ := expr.Parse("a + b*c")
 	system, err := expr.NewSystem(reads, reads.Dual())
@@ -152,7 +152,7 @@ func ExampleObjective() {
 	// load 1.00, nodes asked 1.00
 }
 
-// Minimize the messages, with no node in more than 60 % of the operations.
+// Minimize messages while keeping each node in at most 60% of operations.
 func ExampleOptimizeOption() {
 	reads, _ := expr.Parse("a + b*c")
 	system, err := expr.NewSystem(reads, reads.Dual())
@@ -167,8 +167,8 @@ func ExampleOptimizeOption() {
 	// Output: load 0.60, nodes asked 1.40
 }
 
-// Node a has twice the capacity of the others. It is in every quorum, and b and c are in
-// every second one.
+// Node a has twice the capacity of the others, so it is in every quorum while b and c are each in
+// half.
 func ExampleSystemOption() {
 	m := expr.Majority(expr.Node("a"), expr.Node("b"), expr.Node("c"))
 	system, err := expr.NewSystem(m, m, expr.WithCapacity(func(node string) (read, write float64) {

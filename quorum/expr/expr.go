@@ -20,14 +20,13 @@ const (
 	maxWeight = 1 << 20
 )
 
-// Expr defines which sets of nodes are quorums. A node is satisfied if the set contains it,
-// and a gate is satisfied if enough of its members are. A quorum with additional nodes is
-// still a quorum.
+// Expr defines which sets of nodes are quorums. A set satisfies a node expression if it contains
+// the node, and a gate if it satisfies enough of the gate's operands. Any superset of a quorum is a
+// quorum.
 //
-// Build an Expr with [Node], [All], [Any], [Choose], [Majority], [Weighted] and [Grid], or
-// with [Parse]. The builders return no error. An invalid expression keeps its error, and
-// [Expr.Err], [Parse], [Expr.Compile] and [NewSystem] return it. No set satisfies an
-// invalid expression or the zero Expr.
+// Build an Expr with [Node], [All], [Any], [Choose], [Majority], [Weighted] and [Grid], or with
+// [Parse]. The builders defer errors, which are reported by [Expr.Err], [Parse], [Expr.Compile] and
+// [NewSystem]. No set satisfies an invalid expression or the zero Expr.
 //
 // An Expr is immutable and safe for concurrent use.
 type Expr struct{ root *gate }
@@ -44,8 +43,7 @@ type gate struct {
 	err     error // why the expression is invalid; the other fields are then unset
 }
 
-// Node returns an expression that is satisfied by every set that contains the node with
-// this name. The name may be any text that is not empty.
+// Node returns an expression that requires the named node. The name may be any nonempty string.
 func Node(name string) Expr {
 	if name == "" {
 		return bad(errors.New("expr: name of a node is empty"))
@@ -53,11 +51,10 @@ func Node(name string) Expr {
 	return Expr{leaf(name)}
 }
 
-// All returns an expression that is satisfied if all members are, such as a whole row, a
-// leader and a follower, or a majority of the old and a majority of the new nodes.
+// All returns an expression that requires all of its operands.
 func All(e ...Expr) Expr { return Choose(len(e), e...) }
 
-// Any returns an expression that is satisfied if at least one member is.
+// Any returns an expression that requires at least one of its operands.
 func Any(e ...Expr) Expr {
 	if len(e) == 0 {
 		return bad(errors.New("expr: gate has no members"))
@@ -65,13 +62,11 @@ func Any(e ...Expr) Expr {
 	return Choose(1, e...)
 }
 
-// Majority returns an expression that is satisfied if more than half of the members are:
-// ⌊n/2⌋+1.
+// Majority returns an expression that requires more than half of its operands: ⌊n/2⌋+1.
 func Majority(e ...Expr) Expr { return Choose(len(e)/2+1, e...) }
 
-// Choose returns an expression that is satisfied if at least k of its members are. k is
-// from 1 to the number of members. Each argument counts once, so a member that is given
-// twice counts twice. To give nodes several votes, use [Weighted].
+// Choose returns an expression that requires at least k of its operands, 1 ≤ k ≤ len(e). An operand
+// passed twice counts twice. To give nodes multiple votes, use [Weighted].
 func Choose(k int, e ...Expr) Expr {
 	kids := make([]*gate, len(e))
 	for i, x := range e {
@@ -80,9 +75,8 @@ func Choose(k int, e ...Expr) Expr {
 	return Expr{threshold(k, kids)}
 }
 
-// Weighted returns an expression that is satisfied if the weights of its nodes add up to at
-// least the limit. A weight is from 1 to 2^20, and the limit from 1 to the sum of the
-// weights.
+// Weighted returns an expression that requires nodes with a total weight of at least limit. Weights
+// must be between 1 and 2^20, and limit between 1 and their sum.
 func Weighted(limit int, weights map[string]int) Expr {
 	names := slices.Sorted(maps.Keys(weights))
 	kids := make([]*gate, len(names))
@@ -110,8 +104,8 @@ func Weighted(limit int, weights map[string]int) Expr {
 	return Expr{seal(&gate{need: limit, kids: kids, weights: w})}
 }
 
-// Grid returns an expression that is satisfied by a whole row. Its [Expr.Dual] is satisfied
-// by one node of every row. Use one for the reads and the other for the writes of a system.
+// Grid returns an expression that requires any one complete row. Its [Expr.Dual] requires one node
+// from every row. Use one for reads and the other for writes.
 func Grid(rows ...[]string) Expr {
 	all := make([]Expr, len(rows))
 	for i, row := range rows {
@@ -124,7 +118,7 @@ func Grid(rows ...[]string) Expr {
 	return Any(all...)
 }
 
-// Err returns the error of an invalid expression, and nil for a valid one.
+// Err returns the reason e is invalid, or nil if it is valid.
 func (e Expr) Err() error {
 	if e.root == nil {
 		return errEmpty
@@ -132,8 +126,7 @@ func (e Expr) Err() error {
 	return e.root.err
 }
 
-// Nodes returns the names in the expression without repetitions, in the order of their
-// first appearance. It returns nil for an invalid expression.
+// Nodes returns the distinct node names in order of first appearance, or nil if e is invalid.
 func (e Expr) Nodes() []string {
 	if e.Err() != nil {
 		return nil
@@ -154,10 +147,9 @@ func (e Expr) Nodes() []string {
 	return names
 }
 
-// Dual returns the expression whose quorums are the sets that have a node in common with
-// every quorum of e. In every gate, "k of m" becomes "m-k+1 of m". Every read quorum has a
-// node in common with every write quorum if and only if each write quorum satisfies the
-// dual of the reads. The dual of the dual is e.
+// Dual returns the expression satisfied by the sets that intersect every quorum of e. Each "k of m"
+// gate becomes "m-k+1 of m", and the dual of the dual is e. Read and write quorums always intersect
+// if and only if every write quorum satisfies the dual of the read expression.
 func (e Expr) Dual() Expr {
 	if e.Err() != nil {
 		return e
@@ -180,16 +172,15 @@ func dual(g *gate) *gate {
 	return seal(&gate{need: need, kids: kids, weights: g.weights})
 }
 
-// Satisfied reports whether the nodes contain a quorum. It ignores names that the
-// expression does not have. It takes O(size) time.
+// Satisfied reports whether nodes contains a quorum, ignoring unknown names. It is linear in the
+// size of e.
 func (e Expr) Satisfied(nodes ...string) bool {
 	return e.Err() == nil && e.root.eval(func(name string) bool { return slices.Contains(nodes, name) })
 }
 
-// Decide returns the outcome of a vote so far: [Won] if the nodes in yes contain a quorum,
-// [Lost] if the nodes that are not in no do not contain one, and [Pending] otherwise. A
-// node that is in neither list has not voted yet. On a hot path, call [Expr.Compile] once
-// and then [Rule.Decide].
+// Decide returns [Won] if yes contains a quorum, [Lost] if the votes in no make a quorum
+// impossible, and [Pending] otherwise. Nodes in neither list have not voted yet. On hot paths, call
+// [Expr.Compile] once and use [Rule.Decide].
 func (e Expr) Decide(yes, no []string) Outcome {
 	switch {
 	case e.Err() != nil:
@@ -202,15 +193,14 @@ func (e Expr) Decide(yes, no []string) Outcome {
 	return Pending
 }
 
-// Outcome is the result of a count of votes so far. Once it is Won or Lost, no further vote
-// changes it.
+// Outcome is the current state of a vote. Won and Lost are final.
 type Outcome uint8
 
-// These are the results of Decide.
+// The possible results of Decide.
 const (
-	Pending Outcome = iota // the missing votes decide
-	Won                    // a quorum said yes
-	Lost                   // no quorum can say yes any more
+	Pending Outcome = iota // more votes are needed
+	Won                    // a quorum voted yes
+	Lost                   // a quorum is no longer possible
 )
 
 // String returns "pending", "won" or "lost".

@@ -11,11 +11,11 @@ import (
 // Objective is the quantity that a strategy minimizes.
 type Objective uint8
 
-// These are the objectives of Optimize.
+// The objectives supported by Optimize.
 const (
-	MinLoad    Objective = iota // the share of the work of the busiest node
-	MinLatency                  // the mean time until a quorum has answered
-	MinNetwork                  // the mean number of nodes that are called
+	MinLoad    Objective = iota // load on the busiest node
+	MinLatency                  // mean quorum latency
+	MinNetwork                  // mean number of nodes contacted
 )
 
 // OptimizeOption configures [System.Optimize].
@@ -32,8 +32,8 @@ type goal struct {
 // WithObjective sets the quantity to minimize. Default: MinLoad.
 func WithObjective(o Objective) OptimizeOption { return func(g *goal) { g.objective = o } }
 
-// WithLoadLimit sets the maximum load of the strategy, above 0, for objectives other than
-// MinLoad.
+// WithLoadLimit caps the strategy's load for objectives other than MinLoad. The limit must be
+// positive.
 func WithLoadLimit(load float64) OptimizeOption {
 	return func(g *goal) {
 		g.limit = load
@@ -43,9 +43,9 @@ func WithLoadLimit(load float64) OptimizeOption {
 	}
 }
 
-// WithResilience makes the quorums of the strategy larger, so that each still contains a
-// quorum if any f of its nodes do not answer. It cannot be combined with MinLatency,
-// because there would be no fixed set of nodes to wait for. Default: 0.
+// WithResilience enlarges the strategy's quorums so that each tolerates any f unresponsive nodes.
+// The default is 0. It cannot be combined with MinLatency, because there is no fixed set of nodes
+// to wait for.
 func WithResilience(f int) OptimizeOption {
 	return func(g *goal) {
 		g.resilience = f
@@ -55,25 +55,24 @@ func WithResilience(f int) OptimizeOption {
 	}
 }
 
-// WithReadFractions replaces the single read fraction with several, each weighted by how
-// often it occurs. The result is one strategy for all of them, with the lowest weighted
-// mean of the objective.
+// WithReadFractions replaces the single read fraction with a distribution, given as a map from read
+// fraction to weight. Optimize returns one strategy that minimizes the weighted mean of the
+// objective.
 func WithReadFractions(weights map[float64]float64) OptimizeOption {
 	return func(g *goal) { g.fractions = maps.Clone(weights) }
 }
 
-// Optimize returns the strategy that minimizes the objective. readFraction is the share of
-// reads among all operations, 0 to 1.
+// Optimize returns the strategy that minimizes the objective. readFraction is the fraction of
+// operations that are reads, from 0 to 1.
 //
-// There are too many quorums to list. So Optimize solves the linear program for a few
-// quorums and uses the resulting dual prices of the nodes to find the quorum to add next,
-// which is the cheapest one (column generation; Ford and Fulkerson 1958). The same prices
-// prove how good the result is, because no strategy is better than the cheapest quorums at
-// any prices: see [Strategy.LowerBound]. Majorities of 63 nodes take milliseconds.
+// Rather than enumerate all quorums, Optimize uses column generation (Ford and Fulkerson 1958): it
+// solves a linear program over a few quorums and repeatedly adds the cheapest one under the nodes'
+// dual prices. Those prices also yield [Strategy.LowerBound]. A majority of 63 nodes takes
+// milliseconds.
 //
-// Optimize returns ErrTooComplex if a diagram is too large. It also returns an error if no
-// quorum has the required resilience, if no strategy stays within the load limit, or if the
-// capacities differ so much (by 10^12) that the arithmetic would be unreliable.
+// Optimize returns [ErrTooComplex] if a decision diagram is too large. It also fails if the
+// resilience or load limit is infeasible, or if capacities differ enough (a factor of 10^12) to
+// cause numerical instability.
 func (s *System) Optimize(readFraction float64, opts ...OptimizeOption) (*Strategy, error) {
 	g := goal{}
 	if err := options.Apply("expr", "Optimize", &g, &g.Given, nil, 0, opts); err != nil {

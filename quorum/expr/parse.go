@@ -12,20 +12,19 @@ import (
 // vote is a bit of a word.
 const maxNodes = 64
 
-// Parse parses an expression in this language:
+// Parse parses an expression with the following syntax:
 //
-//	a*b            all: a and b
-//	a + b          any: a or b; * binds more tightly than +, and parentheses group
-//	choose2(a, b*c, d)         at least 2 of the members
-//	majority(a, b, c)          more than half of the members
-//	weighted3(a=2, b=1, c=1)   nodes whose weights add up to at least 3
+//	a*b                        a and b
+//	a + b                      a or b; * binds more tightly, and parentheses group
+//	choose2(a, b*c, d)         at least 2 of the operands
+//	majority(a, b, c)          more than half of the operands
+//	weighted3(a=2, b=1, c=1)   nodes with a total weight of at least 3
 //
-// A name consists of letters, digits and any of _ - . : / @. The name of a gate is also a
-// valid name of a node if no parenthesis follows it. Write any other name in quotes, like a
-// string in Go. Spaces are ignored.
+// Node names may contain letters, digits and any of _ - . : / @. Quote other names as Go strings. A
+// gate name that is not followed by a parenthesis is a node name. Spaces are ignored.
 //
-// Parse returns ErrTooComplex for more than 64 different nodes, and for more than 64 nested
-// gates or parentheses. Errors contain the position of the byte at which parsing stopped.
+// Parse returns [ErrTooComplex] for more than 64 distinct nodes or 64 levels of nested gates or
+// parentheses. Errors include the byte position where parsing stopped.
 func Parse(s string) (Expr, error) {
 	p := parser{in: s}
 	g, err := p.any(0)
@@ -45,8 +44,7 @@ func Parse(s string) (Expr, error) {
 	return e, nil
 }
 
-// String returns the expression in the language of [Parse], which returns the same gates
-// for it. It returns "" for an invalid expression.
+// String returns e in a form that round-trips through [Parse], or "" if e is invalid.
 func (e Expr) String() string {
 	if e.Err() != nil {
 		return ""

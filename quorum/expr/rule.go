@@ -8,9 +8,8 @@ import (
 	"github.com/distkit/distkit/internal/nocopy"
 )
 
-// Rule is an expression that is compiled for counting votes. Voter i is bit i of a word.
-// Package quorum uses it, and you can count votes with it in your own protocol. The zero
-// Rule always returns [Lost].
+// Rule is an expression compiled for counting votes in bitmasks, where bit i represents voter i.
+// Package quorum uses it, and so can your own protocols. The zero Rule always returns [Lost].
 //
 // A Rule is immutable and safe for concurrent use.
 type Rule struct {
@@ -29,11 +28,10 @@ type Group struct {
 	Need int
 }
 
-// NewRule returns the rule that needs the given number of groups, each of which needs its
-// own number of votes. The two levels can express counts, zones, joint majorities, grids
-// and hierarchies. A group that needs more votes than it has voters cannot be satisfied. If
-// a rule needs more groups than it has, it always returns [Lost]. NewRule returns an error
-// for numbers below 1.
+// NewRule returns a rule that is won when at least need groups reach their own thresholds. These
+// two levels can express counts, zones, joint majorities, grids and hierarchies. A group that needs
+// more votes than it has voters is never satisfied, and a rule that needs more groups than it has
+// always returns [Lost]. NewRule returns an error if any threshold is less than 1.
 func NewRule(need int, groups ...Group) (Rule, error) {
 	r := Rule{need: need, groups: slices.Clone(groups)}
 	if need < 1 {
@@ -52,9 +50,8 @@ func NewRule(need int, groups ...Group) (Rule, error) {
 	return r, nil
 }
 
-// Compile returns the expression as a rule in which nodes[i] is bit i. There may be at most
-// 64 nodes, all different, and all nodes of e must be among them. Bits of other nodes are
-// ignored.
+// Compile returns e as a Rule in which bit i represents nodes[i]. nodes must have at most 64
+// entries, contain no duplicates and include every node in e. Bits for other nodes are ignored.
 func (e Expr) Compile(nodes []string) (Rule, error) {
 	if err := e.Err(); err != nil {
 		return Rule{}, err
@@ -115,9 +112,8 @@ func group(g *gate, index map[string]int) (Group, bool) {
 	return Group{mask, g.need}, g.weights == nil
 }
 
-// Decide returns the outcome of a vote so far: [Won] if yes contains a quorum, [Lost] if
-// the voters that are not in no do not contain one, and [Pending] otherwise. It does not
-// allocate.
+// Decide returns [Won] if yes contains a quorum, [Lost] if the votes in no make a quorum
+// impossible, and [Pending] otherwise. It does not allocate.
 func (r Rule) Decide(yes, no uint64) Outcome {
 	switch {
 	case r.ok(yes):

@@ -9,22 +9,18 @@ import (
 	"github.com/distkit/distkit/internal/nocopy"
 )
 
-// Strategy contains, for each quorum, the probability with which it is used.
-// [System.Optimize] makes one. It is immutable and safe for concurrent use. The zero
-// Strategy has no quorums.
+// Strategy is a probability distribution over quorums, computed by [System.Optimize]. It is
+// immutable and safe for concurrent use. The zero Strategy has no quorums.
 //
-// [System.Optimize] finds the strategy whose busiest node has the least work, for a mix of reads
-// and writes and for nodes of unequal capacity ([WithCapacity]). It can also minimize the latency
-// ([WithLatency]) or the number of messages, with a limit on the load. A strategy can serve several
-// mixes at once, or have quorums that tolerate the failure of f nodes.
+// By default, a strategy minimizes the load on the busiest node for a given read/write mix and node
+// capacities ([WithCapacity]). It can instead minimize latency ([WithLatency]) or message count,
+// subject to a load limit. It can also cover multiple workloads or tolerate f node failures.
 //
-// The load of a node is the share of all operations in which it takes part, divided by its
-// capacity. For n equal nodes and a smallest quorum of c nodes, it is at least max(1/c, c/n) (Naor
-// and Wool, "The load, capacity, and availability of quorum systems", 1998). For a majority it is
-// (⌊n/2⌋+1)/n. Each result also has its own bound, [Strategy.LowerBound], which follows from the
-// dual prices of the nodes in the linear program and shows how far the strategy is from the
-// optimum. The search ends when the result and its bound differ by less than a part in 10⁹, or
-// after 20,000 quorums.
+// A node's load is the fraction of operations it participates in, divided by its capacity. With n
+// identical nodes and a smallest quorum of size c, the busiest node's load is at least max(1/c,
+// c/n) (Naor and Wool, "The load, capacity, and availability of quorum systems", 1998). For a
+// majority, it is (⌊n/2⌋+1)/n. [Strategy.LowerBound] shows how close a result is to optimal. The
+// search stops when the relative gap falls below 10⁻⁹, or after 20,000 quorums.
 type Strategy struct {
 	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
 
@@ -79,9 +75,8 @@ func (m *master) strategy() *Strategy {
 	return st
 }
 
-// Load returns the work of the busiest node per operation. readFraction is the share of
-// reads among all operations, 0 to 1. 1/Load is the largest number of operations that the
-// system can serve in a unit of time.
+// Load returns the per-operation load on the busiest node. readFraction is the fraction of
+// operations that are reads, from 0 to 1. The system's maximum throughput is 1/Load.
 func (s *Strategy) Load(readFraction float64) (load float64) {
 	if s == nil || s.system == nil {
 		return 0
@@ -97,9 +92,9 @@ func (s *Strategy) nodeLoad(x int, readFraction float64) float64 {
 	return readFraction*s.touch[readSide][x]/read + (1-readFraction)*s.touch[writeSide][x]/write
 }
 
-// LowerBound returns a lower bound of the objective for all strategies, as the mean over
-// the read fractions that Optimize was given. The dual prices of the nodes in the linear
-// program prove it, independently of the search that found the strategy.
+// LowerBound returns a lower bound on the objective for any strategy, averaged over the read
+// fractions passed to Optimize. It follows from the linear program's dual prices and holds
+// regardless of how the strategy was found.
 func (s *Strategy) LowerBound() float64 {
 	if s == nil {
 		return 0
@@ -107,8 +102,8 @@ func (s *Strategy) LowerBound() float64 {
 	return s.bound
 }
 
-// Capacity returns the number of operations that the nodes can serve in a unit of time,
-// 1/Load, or 0 if there is no load.
+// Capacity returns the maximum throughput in operations per unit of time: 1/Load, or 0 if there is
+// no load.
 func (s *Strategy) Capacity(readFraction float64) float64 {
 	if load := s.Load(readFraction); load > 0 {
 		return 1 / load
@@ -116,8 +111,7 @@ func (s *Strategy) Capacity(readFraction float64) float64 {
 	return 0
 }
 
-// NodeLoad returns the work of one node per operation, or 0 if the system does not have the
-// node.
+// NodeLoad returns the per-operation load on node, or 0 if it is not in the system.
 func (s *Strategy) NodeLoad(node string, readFraction float64) float64 {
 	if s == nil || s.system == nil {
 		return 0
@@ -128,7 +122,7 @@ func (s *Strategy) NodeLoad(node string, readFraction float64) float64 {
 	return 0
 }
 
-// Latency returns the mean time until a quorum has answered, with the times of WithLatency.
+// Latency returns the mean quorum latency, based on [WithLatency].
 func (s *Strategy) Latency(readFraction float64) time.Duration {
 	if s == nil {
 		return 0
@@ -136,7 +130,7 @@ func (s *Strategy) Latency(readFraction float64) time.Duration {
 	return time.Duration((readFraction*s.latency[readSide] + (1-readFraction)*s.latency[writeSide]) * float64(time.Second))
 }
 
-// Network returns the mean number of nodes that are called.
+// Network returns the mean number of nodes contacted per operation.
 func (s *Strategy) Network(readFraction float64) float64 {
 	if s == nil {
 		return 0
@@ -144,10 +138,10 @@ func (s *Strategy) Network(readFraction float64) float64 {
 	return readFraction*s.size[readSide] + (1-readFraction)*s.size[writeSide]
 }
 
-// Read returns a random quorum to read from, with the probabilities of the strategy.
+// Read samples a read quorum from the strategy.
 func (s *Strategy) Read(rng *rand.Rand) []string { return s.draw(readSide, rng) }
 
-// Write returns a random quorum to write to, with the probabilities of the strategy.
+// Write samples a write quorum from the strategy.
 func (s *Strategy) Write(rng *rand.Rand) []string { return s.draw(writeSide, rng) }
 
 func (s *Strategy) draw(side int, rng *rand.Rand) []string {

@@ -12,13 +12,12 @@ import (
 	"github.com/distkit/distkit/internal/options"
 )
 
-// ErrDisjoint means that some read quorum and some write quorum have no node in common. The
-// text of the error contains two such quorums.
+// ErrDisjoint means that a read quorum and a write quorum do not intersect. The returned error's
+// message includes a counterexample.
 var ErrDisjoint = errors.New("expr: read and write quorums do not always intersect")
 
-// System has an expression for the read quorums and one for the write quorums. Each read
-// quorum has a node in common with every write quorum, so that a read sees the last
-// completed write. quorum.WithSystem uses it for requests.
+// System is a read-write quorum system. Every read quorum intersects every write quorum, so reads
+// see the last completed write. Pass it to quorum.WithSystem to use it for requests.
 //
 // A System is immutable and safe for concurrent use. The zero System has no quorums.
 type System struct {
@@ -34,26 +33,24 @@ type config struct {
 	latency  func(node string) time.Duration
 }
 
-// SystemOption describes the nodes to [NewSystem]. Only [System.Optimize] uses it.
+// SystemOption sets node properties in [NewSystem]. They affect only [System.Optimize].
 type SystemOption func(*config)
 
-// WithCapacity sets the number of reads and of writes that each node can serve in a unit of
-// time, both above 0. The default is 1 and 1 for every node.
+// WithCapacity sets each node's read and write throughput, in operations per unit of time. Both
+// must be positive and default to 1.
 func WithCapacity(f func(node string) (read, write float64)) SystemOption {
 	return func(c *config) { c.capacity = f }
 }
 
-// WithLatency sets the response time of each node, 0 or more. The default is one second for
-// every node.
+// WithLatency sets each node's latency, which must not be negative. The default is one second.
 func WithLatency(f func(node string) time.Duration) SystemOption {
 	return func(c *config) { c.latency = f }
 }
 
-// NewSystem returns the system with these read and write quorums, after it has proved that
-// every read quorum has a node in common with every write quorum. If that is false, it
-// returns an error that wraps ErrDisjoint and names two quorums without a common node. The
-// expressions need not have the same nodes. The proof takes polynomial time for usual
-// expressions, and fails with ErrTooComplex for others.
+// NewSystem proves that every read quorum intersects every write quorum, and returns the resulting
+// System. If they do not, the error wraps [ErrDisjoint] and includes a counterexample. The
+// expressions may use different nodes. The proof takes polynomial time for typical expressions, and
+// fails with [ErrTooComplex] otherwise.
 func NewSystem(reads, writes Expr, opts ...SystemOption) (*System, error) {
 	if err := reads.Err(); err != nil {
 		return nil, fmt.Errorf("reads: %w", err)
@@ -89,7 +86,7 @@ func NewSystem(reads, writes Expr, opts ...SystemOption) (*System, error) {
 	return s, nil
 }
 
-// Reads returns the expression of the read quorums.
+// Reads returns the read quorum expression.
 func (s *System) Reads() Expr {
 	if s == nil {
 		return Expr{}
@@ -97,7 +94,7 @@ func (s *System) Reads() Expr {
 	return s.reads
 }
 
-// Writes returns the expression of the write quorums.
+// Writes returns the write quorum expression.
 func (s *System) Writes() Expr {
 	if s == nil {
 		return Expr{}
@@ -105,8 +102,7 @@ func (s *System) Writes() Expr {
 	return s.writes
 }
 
-// Nodes returns the names in both expressions in the order of their first appearance,
-// beginning with the reads.
+// Nodes returns the node names in order of first appearance, starting with the read expression.
 func (s *System) Nodes() []string {
 	if s == nil {
 		return nil

@@ -2,8 +2,8 @@ package expr
 
 import "github.com/distkit/distkit/internal/setting"
 
-// MarshalText returns the result of String, or no text for the zero Expr. It returns an error for
-// an expression that is invalid or too complex for [Parse].
+// MarshalText returns the same text as String, or empty text for the zero Expr. It returns an error
+// if e is invalid or too complex for [Parse].
 func (e Expr) MarshalText() ([]byte, error) {
 	if e.root == nil {
 		return []byte{}, nil
@@ -18,8 +18,7 @@ func (e Expr) MarshalText() ([]byte, error) {
 	return []byte(text), nil
 }
 
-// UnmarshalText sets e to the expression that [Parse] returns for text, or to the zero Expr if
-// text is empty.
+// UnmarshalText parses text into e with [Parse]. Empty text yields the zero Expr.
 func (e *Expr) UnmarshalText(text []byte) error {
 	parsed, err := Parse(string(text))
 	if err != nil && len(text) > 0 {
@@ -29,7 +28,7 @@ func (e *Expr) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// UnmarshalJSON reads a string like [Expr.UnmarshalText]. null and {} change nothing.
+// UnmarshalJSON parses a string like [Expr.UnmarshalText]. null and {} are no-ops.
 func (e *Expr) UnmarshalJSON(data []byte) error { return setting.Object(e, data) }
 
 // UnmarshalYAML is like [Expr.UnmarshalJSON], for YAML packages.

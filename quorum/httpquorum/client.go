@@ -27,30 +27,30 @@ const timeoutHeader = "Quorum-Timeout"
 // limits its connections.
 const maxIdle = 256
 
-// Client calls the Handlers of replicas over HTTP. Make one and share it, because it remembers which
-// nodes send proofs.
+// Client calls replica Handlers over HTTP. Create one and reuse it, since it tracks which nodes
+// send proofs.
 //
 // # Connections
 //
-// A call returns as soon as its context ends. If it is a GET, the request goes on for up to a second,
-// because canceling it would close an HTTP/1.1 connection, and a quorum read cancels one call nearly
-// every time. At most 128 requests to one node linger like this. A request is repeated if the server
-// has closed an idle connection just when it was used. [WithHTTPClient] has the limits of connections.
+// A call returns as soon as its context is done, but a GET request keeps running for up to one
+// second so that its HTTP/1.1 connection can be reused. Otherwise, nearly every quorum read would
+// close a connection. At most 128 such requests linger per node. A request that races with the
+// server closing an idle connection is retried. See [WithHTTPClient] for connection limits.
 //
-// # Who answered
+// # Response verification
 //
-// Proxies redirect, cache and answer on their own, and addresses change hands. So a Handler refuses
-// a request that was meant for another node or was changed on the way, and adds a proof to every
-// answer. An answer without a valid proof is a failure of that one replica ([ErrForeignAnswer]): it
-// is no acknowledgment, no "absent" and no permanent error. A Client follows only redirects that
-// keep the method and the parameters.
+// Proxies can redirect, cache or generate responses, and addresses get reassigned. A [Handler]
+// therefore rejects requests that were misrouted or modified in transit, and attaches a proof to
+// every response. A response without a valid proof counts as a failure of that replica
+// ([ErrForeignAnswer]), never as an acknowledgment, a missing key or a permanent error. The Client
+// follows only redirects that preserve the method and parameters.
 //
-// Handlers of earlier releases send no proof. Until a Client has seen the first proof of a node, it
-// also accepts an answer without one, if it has the exact form that those Handlers give it and was
-// not redirected to another server. A 400 is permanent only if a second request, with the method
-// OPTIONS, shows that a Handler is at the address. But a Client cannot tell one old Handler from
-// another, or from a server that answers 204 to everything. When all nodes are upgraded, close this
-// gap with [WithRequireIdentity]. After a node is downgraded, its coordinators need a new Client.
+// Handlers from older releases send no proof. Until a node sends its first proof, the Client
+// accepts responses that exactly match the old format and were not redirected to another server. It
+// treats a 400 as permanent only if a follow-up OPTIONS request confirms that the server is a
+// Handler. It cannot distinguish one old Handler from another, or from a server that always returns
+// 204, so set [WithRequireIdentity] once all nodes are upgraded. After downgrading a node, create
+// new Clients on its coordinators.
 type Client struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
@@ -62,8 +62,8 @@ type Client struct {
 	lingering  *lingering
 }
 
-// NewClient returns a client. url returns the address of the [Handler] of a node, such as
-// "http://10.0.0.7:8080/replica". It may have a user, a query and a fragment.
+// NewClient returns a new Client. url maps a node name to the URL of its [Handler], such as
+// "http://10.0.0.7:8080/replica". The URL may include user info, a query and a fragment.
 func NewClient(url func(node string) string, opts ...Option) (*Client, error) {
 	if url == nil {
 		return nil, errors.New("httpquorum: url is nil, want a function")
@@ -78,9 +78,9 @@ func NewClient(url func(node string) string, opts ...Option) (*Client, error) {
 	return c, nil
 }
 
-// CloseIdleConnections ends the requests that linger, and closes the connections that the Client's
-// transport keeps for later calls. It interrupts no call, and the Client remains usable. Call it
-// after Close of the coordinator, if a test checks for leaked goroutines.
+// CloseIdleConnections cancels lingering requests and closes the transport's idle connections.
+// Active calls are unaffected, and the Client remains usable. In tests that check for goroutine
+// leaks, call it after closing the coordinator.
 func (c *Client) CloseIdleConnections() {
 	if c.http != nil {
 		c.lingering.cancelAll()
@@ -88,10 +88,9 @@ func (c *Client) CloseIdleConnections() {
 	}
 }
 
-// Read returns the operation with which quorum.Read reads a key. merge returns the newer of
-// two values. A key that does not exist has the value nil, which differs from an empty one,
-// and loses to every value without a call of merge. The operation has all that
-// quorum.WithRepair needs.
+// Read returns an operation that reads key, for use with [quorum.Read]. It supports read repair.
+// merge returns the newer of two values. A missing key is represented by nil, which is distinct
+// from an empty value and loses to any value without merge being called.
 func (c *Client) Read(key string, merge func(a, b []byte) []byte) quorum.Op[[]byte] {
 	op := quorum.Op[[]byte]{
 		Call: func(ctx context.Context, t quorum.Target) ([]byte, error) { return c.Get(ctx, t, key) },
@@ -117,13 +116,13 @@ func (c *Client) Read(key string, merge func(a, b []byte) []byte) quorum.Op[[]by
 	return op
 }
 
-// Write returns the operation with which quorum.Write writes a key.
+// Write returns an operation that writes value to key, for use with [quorum.Write].
 func (c *Client) Write(key string, value []byte) quorum.WriteOp {
 	return quorum.WriteOp{Call: func(ctx context.Context, t quorum.Target) error { return c.Put(ctx, t, key, value) }}
 }
 
-// Get returns the value of a key that t.Node has for t.Owner. It returns nil if there is
-// none, and quorum.ErrNoHint if t.Node is a fallback for t.Owner and has no hint.
+// Get returns the value that t.Node holds for key on behalf of t.Owner, or nil if there is none. It
+// returns [quorum.ErrNoHint] if t.Node is a fallback with no hint.
 func (c *Client) Get(ctx context.Context, t quorum.Target, key string) ([]byte, error) {
 	value, err := c.call(ctx, http.MethodGet, t, key, nil)
 	if err == nil && value == nil && t.Node != t.Owner {
@@ -132,8 +131,7 @@ func (c *Client) Get(ctx context.Context, t quorum.Target, key string) ([]byte, 
 	return value, err
 }
 
-// Put stores a value on t.Node: as its own data if it is t.Owner, and otherwise as a hint
-// for t.Owner.
+// Put stores a value on t.Node. If t.Owner differs, the value is stored as a hint for that owner.
 func (c *Client) Put(ctx context.Context, t quorum.Target, key string, value []byte) error {
 	_, err := c.call(ctx, http.MethodPut, t, key, value)
 	return err
@@ -241,12 +239,11 @@ func (c *Client) fetch(ctx context.Context, deadline time.Time, id call, address
 	return a, nil
 }
 
-// StatusError is an answer with an error status, from a replica or from something in front
-// of it.
+// StatusError is an HTTP error response from a replica or an intermediary such as a proxy.
 type StatusError struct {
 	Node string
 	Code int    // the HTTP status
-	Text string // the error message, in one line
+	Text string // single-line error message
 
 	is error // what Unwrap returns
 }
@@ -256,8 +253,8 @@ func (e *StatusError) Error() string {
 	return fmt.Sprintf("httpquorum: %s answers %d: %s", e.Node, e.Code, e.Text)
 }
 
-// Unwrap returns the error of the replica, if the status identifies it, and
-// [ErrForeignAnswer] if the answer is not known to be the replica's.
+// Unwrap returns the error that corresponds to the status code, if any, or [ErrForeignAnswer] if
+// the response could not be verified.
 func (e *StatusError) Unwrap() error { return e.is }
 
 // errorOf returns the error for a status, as the package comment describes. foreign is nil

@@ -18,8 +18,7 @@ import (
 	"github.com/distkit/distkit/quorum/httpquorum"
 )
 
-// Node b is down during a write. Node d keeps the write for it, and hands it over when b is
-// back.
+// Node b is down during a write. Node d stores a hint and hands it off when b recovers.
 func Example() {
 	nodes := startCluster("a", "b", "c", "d")
 	defer nodes.close()
@@ -92,7 +91,7 @@ func ExampleClient() {
 	// 1 milk <nil>
 }
 
-// Read 1,000 keys with at most 100 reads at a time, because each read has a socket for each replica.
+// Read 1,000 keys with concurrency limited to 100, since each read uses one socket per replica.
 func ExampleClient_Read_manyKeys() {
 	servers := startCluster("a", "b", "c")
 	defer servers.close()
@@ -115,7 +114,7 @@ func ExampleClient_Read_manyKeys() {
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
-		ctx, cancel := context.WithTimeout(ctx, 5*time.Second) // the wait above does not count
+		ctx, cancel := context.WithTimeout(ctx, 5*time.Second) // excludes time spent queueing
 		defer cancel()
 		res, err := quorum.Read(ctx, c, nodes, client.Read(key, newer))
 		return res.Value, err
@@ -168,8 +167,8 @@ func ExampleTrace() {
 	// GET a 204
 }
 
-// Write to three servers while one of them is down. The coordinator keeps the write and
-// delivers it when the server is back.
+// Write to three servers while one is down. The coordinator stores a hint and delivers it when the
+// server recovers.
 func ExampleHandOff() {
 	stores, servers := map[string]*memory{}, map[string]*httptest.Server{}
 	start := func(node string) {
@@ -193,7 +192,7 @@ func ExampleHandOff() {
 	if err != nil {
 		panic(err)
 	}
-	missed := hints.NewMemory(1 << 20) // hints.Open("folder") keeps them on disk
+	missed := hints.NewMemory(1 << 20) // use hints.Open(dir) to persist hints
 	write := client.Write("cart", []byte("1 milk"))
 	write.Missed = func(owner string, _ error) {
 		_ = missed.Put(hints.Hint{Owner: owner, Key: "cart", Value: []byte("1 milk")})
@@ -205,12 +204,12 @@ func ExampleHandOff() {
 	fmt.Println("write:", err)
 	res, err := quorum.Read(ctx, c, nodes, client.Read("cart", newer))
 	fmt.Printf("read: %s %v\n", res.Value, err)
-	_ = c.Close(ctx) // this short program waits until Missed was called for b
+	_ = c.Close(ctx) // for this demo: wait until Missed has run for b
 
 	start("b")
 	ctx, stop := context.WithTimeout(ctx, 100*time.Millisecond)
 	defer stop()
-	httpquorum.HandOff(ctx, client, missed, 10*time.Millisecond, hints.WithRate(50)) // a real program runs it on a goroutine
+	httpquorum.HandOff(ctx, client, missed, 10*time.Millisecond, hints.WithRate(50)) // normally run in a goroutine
 	fmt.Printf("b has: %s\n", stores["b"].values["cart"])
 	for _, s := range servers {
 		s.Close()
@@ -222,7 +221,7 @@ func ExampleHandOff() {
 	// b has: 1 milk
 }
 
-// A transport of your own, as mutual TLS needs it.
+// Configure a custom transport, as required for mutual TLS.
 func ExampleWithHTTPClient() {
 	handler, err := httpquorum.NewHandler("a", &memory{values: map[string][]byte{"cart": []byte("1 milk")}}, nil)
 	if err != nil {
@@ -236,7 +235,7 @@ func ExampleWithHTTPClient() {
 		TLSClientConfig:     tlsConfig,
 		DialContext:         (&net.Dialer{Timeout: 2 * time.Second}).DialContext,
 		TLSHandshakeTimeout: 5 * time.Second,
-		MaxConnsPerHost:     4096, // far above the calls in progress
+		MaxConnsPerHost:     4096, // well above peak concurrency
 		MaxIdleConnsPerHost: 256,
 		IdleConnTimeout:     90 * time.Second,
 		ForceAttemptHTTP2:   true,
@@ -254,7 +253,7 @@ func ExampleWithHTTPClient() {
 	// Output: 1 milk <nil>
 }
 
-// The helpers are in this file, because pkg.go.dev can run an Example only with those of its own.
+// These helpers must stay in this file for the examples to be runnable on pkg.go.dev.
 
 // memory is a store whose values begin with their version. The larger value is newer.
 type memory struct {
@@ -275,8 +274,8 @@ func (m *memory) Put(_ context.Context, key string, value []byte) error {
 	return nil
 }
 
-// newer compares values that begin with a decimal version and a space, such as "1 milk". The longer
-// version is the higher one, because a comparison of bytes alone would put "10 tea" before "9 milk".
+// newer compares values prefixed with a decimal version and a space, such as "1 milk". It compares
+// version lengths first, because "10 tea" sorts before "9 milk" bytewise.
 func newer(a, b []byte) []byte {
 	digits := func(value []byte) int { return bytes.IndexByte(value, ' ') }
 	if cmp.Or(cmp.Compare(digits(a), digits(b)), bytes.Compare(a, b)) > 0 {
@@ -285,7 +284,7 @@ func newer(a, b []byte) []byte {
 	return b
 }
 
-// cluster is a server for each node, on the loopback interface.
+// cluster runs one loopback server per node.
 type cluster struct {
 	servers map[string]*httptest.Server
 	stores  map[string]*memory
@@ -308,7 +307,7 @@ func startCluster(nodes ...string) *cluster {
 			down := c.down[node]
 			c.mu.Unlock()
 			if down {
-				panic(http.ErrAbortHandler) // the connection breaks
+				panic(http.ErrAbortHandler) // drop the connection
 			}
 			handler.ServeHTTP(w, r)
 		}))

@@ -9,11 +9,13 @@ import (
 	"github.com/distkit/distkit/quorum/hints"
 )
 
-// HandOff delivers the hints in s to their owners until ctx ends, so that a server that was
-// down receives the writes that it missed. Run it on every node that keeps hints. In every
-// interval it starts a replay for each owner that has hints and no replay in progress, so a
-// silent owner delays no other, and opts apply to each owner separately. It returns nil when
-// ctx has ended and the replays have returned, and the error of an invalid option at once.
+// HandOff delivers the hints in s to their owners until ctx is done. Run it on every node that
+// stores hints. At each interval, it starts a replay for every owner that has hints and no active
+// replay. Replays are independent, so an unresponsive owner does not delay the others, and opts
+// apply per owner.
+//
+// HandOff returns nil once ctx is done and all replays have stopped. It returns an error
+// immediately if an option is invalid.
 func HandOff(ctx context.Context, c *Client, s hints.Store, every time.Duration, opts ...hints.ReplayOption) error {
 	// A replay that is canceled from the start only checks its options.
 	canceled, cancel := context.WithCancel(context.Background())

@@ -33,21 +33,24 @@ func defaults() config {
 	return config{client: http.DefaultClient, timeout: 5 * time.Second, maxValue: 1 << 20}
 }
 
-// WithHTTPClient (Client) sets the HTTP client that makes the calls. Its CheckRedirect is asked only
-// about redirects that repeat the call. Default: http.DefaultClient.
+// WithHTTPClient sets the HTTP client that a [Client] uses. The default is http.DefaultClient. Its
+// CheckRedirect is consulted only for redirects that preserve the request.
 //
-// If that client has no Transport, and the program has not replaced http.DefaultTransport, the Client
-// uses a copy of it, which all such Clients share. The copy has up to 4,096 connections to each host,
-// and keeps 256 of them idle. When a call on an idle connection gets no answer, the copy stops using the
-// other idle connections to that host, at most every 10 s. A dial takes at most 5 s. While 16 dials to a
-// host are unanswered, further dials wait for the first answer. In the first 250 ms, when the host may
-// just be distant, they wait for at most a tenth of their caller's time.
+// If c has no Transport and http.DefaultTransport has not been replaced, all such Clients share a
+// clone of the default transport with these limits:
 //
-// Without HTTP/2, each call in progress has a socket: 1,000 reads at once of three replicas need 3,000
-// open files. Bound the callers if the process may not have that many.
+//   - It opens up to 4,096 connections per host and keeps 256 idle.
+//   - If a call on an idle connection gets no response, it discards that host's other idle
+//     connections, at most once every 10 s.
+//   - Dials time out after 5 s. Once 16 dials to a host are pending, new ones wait for the host to
+//     respond. For the first 250 ms, they wait at most 10% of the caller's remaining time, to allow
+//     for high-latency links.
 //
-// Any other Transport is used as it is, so copy the one in the example. A MaxConnsPerHost that healthy
-// replicas can reach makes all calls fail, because net/http queues them until their deadlines.
+// Any other Transport is used unchanged, so start from the one in the example. Keep MaxConnsPerHost
+// above peak concurrency, or net/http queues calls until they all time out.
+//
+// Without HTTP/2, each in-flight call uses a socket, so 1,000 concurrent reads from three replicas
+// need 3,000 file descriptors. Bound concurrency if the process limit is lower.
 func WithHTTPClient(c *http.Client) Option {
 	return func(cfg *config) {
 		cfg.client = c
@@ -58,9 +61,9 @@ func WithHTTPClient(c *http.Client) Option {
 	}
 }
 
-// WithTimeout (Client, Handler) limits the duration of calls to d > 0. In a Client it
-// applies to calls without a deadline and to those of [HandOff], and in a Handler to all
-// calls, and to the time that a coordinator may take to send or to receive a value. Default: 5 s.
+// WithTimeout sets the call timeout, which must be positive. The default is 5 s. A [Client] applies
+// it to calls without a deadline and to [HandOff]. A [Handler] applies it to all calls, and to
+// reading and writing their bodies.
 func WithTimeout(d time.Duration) Option {
 	return func(cfg *config) {
 		cfg.timeout = d
@@ -71,8 +74,8 @@ func WithTimeout(d time.Duration) Option {
 	}
 }
 
-// WithMaxValue (Client, Handler) sets the maximum size of a value in bytes, n >= 1. Larger
-// values are refused. Default: 1 MiB.
+// WithMaxValue sets the largest value, in bytes, that a [Client] or [Handler] accepts. n must be at
+// least 1. The default is 1 MiB.
 func WithMaxValue(n int64) Option {
 	return func(cfg *config) {
 		cfg.maxValue = n
@@ -83,9 +86,9 @@ func WithMaxValue(n int64) Option {
 	}
 }
 
-// WithRequireIdentity (Client) makes every answer without a proof a failure of its replica.
-// Set it as soon as all Handlers send proofs; see [Client]. By default a node is
-// taken on trust until its first proof.
+// WithRequireIdentity makes a [Client] treat any response without a proof as a replica failure. Set
+// it once all Handlers send proofs. By default, proofs are required from a node only after it has
+// sent one.
 func WithRequireIdentity() Option {
 	return func(cfg *config) {
 		cfg.requireIdentity = true

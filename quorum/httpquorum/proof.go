@@ -14,9 +14,8 @@ import (
 	"github.com/distkit/distkit/quorum/internal/httpcall"
 )
 
-// ErrForeignAnswer means that an answer is not proven to come from the Handler of the node
-// that was called, for this very call. It is a failure of that one replica, and never
-// permanent.
+// ErrForeignAnswer means that a response could not be verified as the target node's reply to this
+// request. It counts as a failure of that replica only, and is never permanent.
 var ErrForeignAnswer = errors.New("httpquorum: foreign answer")
 
 const (

@@ -13,8 +13,8 @@ import (
 	"github.com/distkit/distkit/quorum"
 )
 
-// Trace records the attempts of a request: which replicas it called, how long they took and
-// what they answered. It includes calls that continue after the request has returned.
+// Trace records the replica calls made for a request, with their latencies and results. It includes
+// calls that finish in the background.
 type Trace struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
@@ -29,14 +29,14 @@ type Attempt struct {
 	Target quorum.Target
 	Start  time.Time
 	Took   time.Duration
-	Status int // the HTTP status, 0 without an answer
+	Status int // HTTP status, or 0 if there was no response
 	Err    error
 }
 
 type traceKey struct{}
 
-// WithTrace returns a context for quorum.Read or quorum.Write, and the trace that records
-// the calls that a Client makes with it.
+// WithTrace returns a context to pass to [quorum.Read] or [quorum.Write], and a Trace that records
+// all Client calls made with it.
 func WithTrace(ctx context.Context) (context.Context, *Trace) {
 	t := new(Trace)
 	return context.WithValue(ctx, traceKey{}, t), t
@@ -50,7 +50,7 @@ func noteAttempt(ctx context.Context, a Attempt) {
 	}
 }
 
-// Attempts returns the attempts that are complete, in the order in which they began.
+// Attempts returns the completed attempts, ordered by start time.
 func (t *Trace) Attempts() []Attempt {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -59,7 +59,7 @@ func (t *Trace) Attempts() []Attempt {
 	return attempts
 }
 
-// String returns a line for each attempt.
+// String returns one line per attempt.
 func (t *Trace) String() string {
 	var b strings.Builder
 	for _, a := range t.Attempts() {

@@ -21,8 +21,8 @@ func ExampleStaleProbability() {
 	// R 1, W 1: 0.667
 }
 
-// Predict how long it takes until 99 % of reads see a write. Here writes are slow to
-// reach the replicas, but all answers are fast.
+// Predict how long it takes for 99% of reads to see a write, when writes propagate slowly and all
+// other messages are fast.
 func ExampleWARS() {
 	fast := func(*rand.Rand) time.Duration { return time.Millisecond }
 	slow := func(rng *rand.Rand) time.Duration {

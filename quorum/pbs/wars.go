@@ -12,9 +12,9 @@ import (
 	"github.com/distkit/distkit/internal/nocopy"
 )
 
-// WARS has functions that return random delays between the coordinator and one replica, for
-// the write (W), its acknowledgment (A), the read request (R) and the answer (S). All four
-// are required, and none may return a negative delay.
+// WARS models the one-way delays between a coordinator and a replica. Its functions sample the
+// delay of a write (W), its acknowledgment (A), a read request (R) and its response (S). All four
+// are required and must return nonnegative durations.
 type WARS struct {
 	W, A, R, S func(rng *rand.Rand) time.Duration
 }
@@ -32,10 +32,9 @@ type Prediction struct {
 // maxTrials keeps a Prediction below half a gigabyte.
 const maxTrials = 1 << 24
 
-// Predict simulates writes to n replicas. Each write waits for w acknowledgments, and is
-// followed by a read that waits for r answers. It returns an error unless 1 ≤ r, w ≤ n ≤
-// 1024 and 1 ≤ trials ≤ 2^24. It takes O(trials · n log n) time and 24 bytes for each
-// trial.
+// Predict simulates writes to n replicas that wait for w acknowledgments, each followed by a read
+// that waits for r responses. It returns an error unless 1 ≤ r, w ≤ n ≤ 1024 and 1 ≤ trials ≤ 2^24.
+// It takes O(trials · n log n) time and uses 24 bytes per trial.
 func Predict(n, r, w int, m WARS, trials int, rng *rand.Rand) (*Prediction, error) {
 	switch {
 	case n < 1 || n > 1024:
@@ -105,8 +104,8 @@ func (p *Prediction) Fresh(t time.Duration) float64 {
 	return float64(fresh) / float64(len(p.visible))
 }
 
-// Visible returns the time that must pass between the completion of a write and the
-// beginning of a read, so that the read sees the write with the probability prob, 0 to 1.
+// Visible returns how long after a write completes a read must start to see it with probability
+// prob, 0 ≤ prob ≤ 1.
 func (p *Prediction) Visible(prob float64) time.Duration {
 	if p == nil {
 		return 0
@@ -114,7 +113,7 @@ func (p *Prediction) Visible(prob float64) time.Duration {
 	return quantile(p.visible, prob)
 }
 
-// ReadLatency returns the q-quantile of the duration of a read, 0 ≤ q ≤ 1.
+// ReadLatency returns the q-quantile of read latency, 0 ≤ q ≤ 1.
 func (p *Prediction) ReadLatency(q float64) time.Duration {
 	if p == nil {
 		return 0
@@ -122,7 +121,7 @@ func (p *Prediction) ReadLatency(q float64) time.Duration {
 	return quantile(p.read, q)
 }
 
-// WriteLatency returns the q-quantile of the duration of a write, 0 ≤ q ≤ 1.
+// WriteLatency returns the q-quantile of write latency, 0 ≤ q ≤ 1.
 func (p *Prediction) WriteLatency(q float64) time.Duration {
 	if p == nil {
 		return 0

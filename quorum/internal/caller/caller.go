@@ -1,5 +1,5 @@
-// Package caller lets a transport find the context of the caller that waits for a call. The context of
-// the call itself may last longer, as that of a write does.
+// Package caller gives transports access to the original caller's context. A replica call's own
+// context can outlive it, as it does for writes.
 package caller
 
 import "context"

@@ -1,8 +1,8 @@
-// Package health knows which replicas are slow or silent, and limits what they may cost. A
-// [Monitor] learns from the calls of one kind, reads or writes, because a replica whose
-// disk hangs may still answer reads. Everything here is safe for concurrent use.
+// Package health tracks slow and unresponsive replicas and bounds the resources they consume. Reads
+// and writes each have a [Monitor], because a replica with a hung disk may still serve reads. All
+// types are safe for concurrent use.
 //
-// The watchdog and the ranking are tested through package quorum, in read_one_test.go and
+// The watchdog and ranking are tested through package quorum, in read_one_test.go and
 // hedge_test.go.
 package health
 

@@ -1,38 +1,35 @@
-// Package httpcall has the rules by which httpquorum and httpgossip limit what one peer can
-// cost: connections are bounded, a redirect must repeat the request, and no body is read beyond a
-// limit.
+// Package httpcall bounds the resources that one peer can consume in httpquorum and httpgossip. It
+// limits connections and body sizes, and follows only redirects that preserve the request.
 //
 // It is tested through those packages, in httpquorum/connections_test.go, httpquorum/idle_test.go,
 // httpquorum/httpquorum_test.go, httpquorum/proof_test.go and httpgossip/exchange_test.go.
 //
 // # Connections
 //
-// Calls of a healthy host must find open connections, and a host that has failed must hold few sockets.
-// For example, a round trip takes 80 ms and the deadline is 150 ms, so a call that has to dial first fails.
-// But if the machine of a replica vanishes, each idle connection to it costs a call its whole timeout, and
-// each further call leaves a dial behind that hangs.
+// Healthy hosts need a warm connection pool: with an 80 ms round-trip time and a 150 ms deadline,
+// any call that has to dial fails. Failed hosts should hold few sockets: when a machine drops off
+// the network, each idle connection costs a call its full timeout, and each later call leaves a
+// hung dial.
 //
-// Each remedy below mends what the previous one leaves or causes. In parentheses is the test that fails without
-// it, which is in httpquorum unless another package is named.
+// Each rule below fixes a problem that the previous one leaves or creates. The tests in parentheses
+// fail without it, and are in httpquorum unless noted.
 //
-//  1. Keep connections. For httpquorum, the transport keeps 256 idle connections to a host (transport.go). A
-//     quorum read cancels the call that it does not need, and net/http would close that connection. So the
-//     request lingers: it goes on for up to a second after its call has returned (httpquorum/linger.go;
-//     TestReadsKeepTheirConnections needs both rules).
-//  2. Lingering requests would pile up at a replica that hangs, so at most 128 linger at each replica
+//   - Reuse connections. httpquorum keeps 256 idle connections per host (transport.go). Quorum
+//     reads cancel unneeded calls, which would close their connections, so those requests linger
+//     for up to one second (httpquorum/linger.go; TestReadsKeepTheirConnections needs both).
+//   - Cap lingering requests at 128 per replica, so that they do not pile up when it hangs
 //     (TestAReplicaThatHangsHoldsFewConnections).
-//  3. The connections that are kept may lead to a vanished machine. So when a request on a connection that was
-//     idle reaches its deadline, the host is purged: its other idle connections are not used again (idle.go;
-//     TestACallPassesOverTheConnectionsToAVanishedMachine). A request that is canceled after 500 ms or more without
-//     an answer purges the host too (TestReadsThatAreCanceledFindAVanishedMachine).
-//  4. A healthy host with a few slow calls would keep losing its connections. So a host is purged at most
-//     every 10 s (TestSlowCallsCostAHostItsConnectionsOnceInTenSeconds). A connection of HTTP/2 is never purged,
-//     because its pings find a vanished machine (TestASlowCallClosesNoConnectionOfHTTP2).
-//  5. After a purge, each call of a vanished machine dials. So while 16 dials to a host are unanswered, further
-//     dials wait (dialer.go; TestAHostThatDropsPackets).
-//  6. A distant host leaves its first 16 dials unanswered for a round trip too, and further calls would lose that
-//     time. So a dial begins anyway after a tenth of the time that its caller has left, if the host has been silent
-//     for less than 250 ms by then (internal/curves/quorum: TestReads, "80 ms away").
+//   - Purge a host's idle connections, which may be dead, when a request on one of them times out
+//     (idle.go; TestACallPassesOverTheConnectionsToAVanishedMachine) or is canceled after at least
+//     500 ms without a response (TestReadsThatAreCanceledFindAVanishedMachine).
+//   - Purge at most once every 10 s, so that occasional slow calls do not keep emptying a healthy
+//     pool (TestSlowCallsCostAHostItsConnectionsOnceInTenSeconds). Never purge HTTP/2 connections,
+//     whose pings detect dead hosts (TestASlowCallClosesNoConnectionOfHTTP2).
+//   - Block new dials while 16 to the same host are pending, since every call to a dead host dials
+//     after a purge (dialer.go; TestAHostThatDropsPackets).
+//   - Release a blocked dial after 10% of its caller's remaining time if the host has been silent
+//     for less than 250 ms. Otherwise, calls over a high-latency link would lose a round trip
+//     (internal/curves/quorum: the 80 ms case in TestReads).
 package httpcall
 
 import (

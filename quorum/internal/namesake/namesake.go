@@ -1,4 +1,4 @@
-// Package namesake lets httpgossip ask a gossip.Table whether another process uses the name of its node.
+// Package namesake lets httpgossip query a gossip.Table for node name conflicts.
 package namesake
 
 // Claim is what a table has heard of another process with its own name. A few claims are normal after a

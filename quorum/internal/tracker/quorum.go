@@ -1,8 +1,8 @@
-// Package tracker counts the answers of replicas, decides whether they are a quorum, and
-// says whom to call next. It has no goroutines, locks or clocks, and knows replicas only by
-// their index. A [Tracker] counts for one key, and a [Batch] for many.
+// Package tracker counts replica responses, decides when they form a quorum, and picks the next
+// replica to call. It uses no goroutines, locks or clocks, and identifies replicas by index. A
+// [Tracker] handles one key, and a [Batch] handles many.
 //
-// Package quorum tests it further, in model_test.go and batch_test.go.
+// Package quorum has additional tests for it in model_test.go and batch_test.go.
 package tracker
 
 import (
