@@ -65,48 +65,48 @@ type hedger struct {
 const hedgeSamples = 100
 
 // planHedges makes a read prefer the fastest owners, and sets the time between hedged calls.
-func (b *ballot) planHedges(owners []string) {
-	h := b.c.hedge
-	s := b.c.shared
+func (k *keyOperation) planHedges(owners []string) {
+	h := k.c.hedge
+	s := k.c.shared
 	order := s.readHealth.Rank(make([]uint8, 0, tracker.MaxOwners), owners, h.reads.Add(1))
-	b.tracker.Prefer(order)
+	k.tracker.Prefer(order)
 	s.budget.Earn(h.Budget)
 
 	slow, samples := h.slow.Of(&s.readHealth, h.Quantile)
 	slow = max(slow, h.Min, 1)
 	// The budget cannot refuse a call that replaces an overdue one. When all replicas become
 	// slow, the quantile follows much sooner than the median, and so keeps such calls rare.
-	b.patience = min(slow, forever/2) * 2
+	k.patience = min(slow, forever/2) * 2
 	if samples >= hedgeSamples {
-		b.hedge = min(slow, cmp.Or(h.Max, forever))
-		b.hedgedAt = health.Now()
+		k.hedge = min(slow, cmp.Or(h.Max, forever))
+		k.hedgedAt = health.Now()
 	}
 }
 
 // sendHedge calls one more owner if it is time and the budget allows it. It returns the time
 // until the next attempt.
-func (b *ballot) sendHedge() time.Duration {
-	if b.hedge == 0 {
+func (k *keyOperation) sendHedge() time.Duration {
+	if k.hedge == 0 {
 		return forever
 	}
-	if left := b.hedge - b.hedgedAt.Since(); left > 0 {
+	if left := k.hedge - k.hedgedAt.Since(); left > 0 {
 		return left
 	}
-	b.hedgedAt = health.Now()
-	if i, ok := b.tracker.Hedge(b.c.shared.budget.Spend); ok {
-		b.calls[i].hedged = true
-		b.c.shared.hedges.Add(1)
-		b.send([]int{i})
+	k.hedgedAt = health.Now()
+	if i, ok := k.tracker.Hedge(k.c.shared.budget.Spend); ok {
+		k.calls[i].hedged = true
+		k.c.shared.hedges.Add(1)
+		k.send([]int{i})
 	}
-	return b.hedge
+	return k.hedge
 }
 
 // score records the response time of a call for the order of later reads.
-func (b *ballot) score(c *call) {
+func (k *keyOperation) score(c *call) {
 	failed := c.err != nil && !errors.Is(c.err, ErrNoHint)
 	if failed && c.ctx.Err() != nil {
-		b.monitor().ScoreCanceled(c.target.Node, c.took)
+		k.monitor().ScoreCanceled(c.target.Node, c.took)
 	} else {
-		b.monitor().Score(c.target.Node, c.took, failed)
+		k.monitor().Score(c.target.Node, c.took, failed)
 	}
 }

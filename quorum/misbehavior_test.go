@@ -46,8 +46,8 @@ var faults = []struct {
 type trial struct {
 	name    string
 	opts    []quorum.Option
-	sick    string // a kind of call and a node, or "hint"
-	request func(p *patient, ctx context.Context) error
+	faulty  string // a kind of call and a node, or "hint"
+	request func(p *faultyCluster, ctx context.Context) error
 }
 
 func trials() []trial {
@@ -56,41 +56,41 @@ func trials() []trial {
 	sloppy := quorum.WithSloppy(2)
 	all := quorum.All()
 	return []trial{
-		{"`Read`: an owner", nil, "read a", (*patient).read},
-		{"`Read`, hedged: an owner", opts{quorum.WithHedge(quorum.Hedge{})}, "read a", (*patient).read},
-		{"`Read`, R = 1: the first owner", opts{quorum.WithReadLevel(quorum.One())}, "read a", (*patient).read},
-		{"`Read`, R = 3, sloppy: an owner", opts{quorum.WithReadLevel(all), sloppy}, "read a", (*patient).read},
-		{"`RepairAsync`: the stale owner", opts{quorum.WithRepair(quorum.RepairAsync)}, "repair b", (*patient).read},
-		{"`RepairBlocking`: the stale owner", opts{quorum.WithRepair(quorum.RepairBlocking)}, "repair b", (*patient).read},
-		{"`Write`: an owner", nil, "write c", (*patient).write},
-		{"`Write`, W = 3, sloppy: an owner", opts{quorum.WithWriteLevel(all), sloppy}, "write c", (*patient).write},
-		{"`Write`, W = 3, sloppy: a fallback", opts{quorum.WithWriteLevel(all), sloppy, down("c")}, "write d", (*patient).write},
-		{"`Write`, an owner fails: the hint store", nil, "hint", (*patient).write},
-		{"`Write`, an owner is down: the hint store", opts{down("c")}, "hint", (*patient).write},
-		{"`WriteBatch`: an owner", nil, "write c", (*patient).batch},
+		{"`Read`: an owner", nil, "read a", (*faultyCluster).read},
+		{"`Read`, hedged: an owner", opts{quorum.WithHedge(quorum.Hedge{})}, "read a", (*faultyCluster).read},
+		{"`Read`, R = 1: the first owner", opts{quorum.WithReadLevel(quorum.One())}, "read a", (*faultyCluster).read},
+		{"`Read`, R = 3, sloppy: an owner", opts{quorum.WithReadLevel(all), sloppy}, "read a", (*faultyCluster).read},
+		{"`RepairAsync`: the stale owner", opts{quorum.WithRepair(quorum.RepairAsync)}, "repair b", (*faultyCluster).read},
+		{"`RepairBlocking`: the stale owner", opts{quorum.WithRepair(quorum.RepairBlocking)}, "repair b", (*faultyCluster).read},
+		{"`Write`: an owner", nil, "write c", (*faultyCluster).write},
+		{"`Write`, W = 3, sloppy: an owner", opts{quorum.WithWriteLevel(all), sloppy}, "write c", (*faultyCluster).write},
+		{"`Write`, W = 3, sloppy: a fallback", opts{quorum.WithWriteLevel(all), sloppy, down("c")}, "write d", (*faultyCluster).write},
+		{"`Write`, an owner fails: the hint store", nil, "hint", (*faultyCluster).write},
+		{"`Write`, an owner is down: the hint store", opts{down("c")}, "hint", (*faultyCluster).write},
+		{"`WriteBatch`: an owner", nil, "write c", (*faultyCluster).batch},
 	}
 }
 
-// patient is a cluster in which one party misbehaves. The owners have version 2 of every
+// faultyCluster is a cluster in which one party misbehaves. The owners have version 2 of every
 // key, except b if it is to be repaired.
-type patient struct {
-	c    *quorum.Coordinator
-	sick string
-	act  func(ctx context.Context) error // nil if it lies
+type faultyCluster struct {
+	c      *quorum.Coordinator
+	faulty string
+	act    func(ctx context.Context) error // nil if it lies
 }
 
-func (p *patient) call(ctx context.Context, kind, node string) (version int, err error) {
+func (p *faultyCluster) call(ctx context.Context, kind, node string) (version int, err error) {
 	time.Sleep(ms)
 	switch {
-	case kind+" "+node == p.sick && p.act == nil:
+	case kind+" "+node == p.faulty && p.act == nil:
 		return 0, nil
-	case kind+" "+node == p.sick:
+	case kind+" "+node == p.faulty:
 		return 2, p.act(ctx)
-	case p.sick == "hint" && node == "c":
+	case p.faulty == "hint" && node == "c":
 		return 0, errBoom
-	case p.sick == "repair b" && kind+node == "readb":
+	case p.faulty == "repair b" && kind+node == "readb":
 		return 1, nil
-	case p.sick == "repair b" && kind+node == "readc": // so that b is in the read quorum
+	case p.faulty == "repair b" && kind+node == "readc": // so that b is in the read quorum
 		time.Sleep(ms)
 	case node > "c": // a fallback has no hint
 		return 0, nil
@@ -98,7 +98,7 @@ func (p *patient) call(ctx context.Context, kind, node string) (version int, err
 	return 2, nil
 }
 
-func (p *patient) read(ctx context.Context) error {
+func (p *faultyCluster) read(ctx context.Context) error {
 	res, err := quorum.Read(ctx, p.c, abcde, quorum.Op[int]{
 		Call:  func(ctx context.Context, t quorum.Target) (int, error) { return p.call(ctx, "read", t.Node) },
 		Merge: func(a, b int) int { return max(a, b) },
@@ -114,14 +114,14 @@ func (p *patient) read(ctx context.Context) error {
 	return err
 }
 
-func (p *patient) put(ctx context.Context, node string, _ []int) error {
+func (p *faultyCluster) put(ctx context.Context, node string, _ []int) error {
 	_, err := p.call(ctx, "write", node)
 	return err
 }
 
 var errCallerPanics = errors.New("the caller gets the panic")
 
-func (p *patient) write(ctx context.Context) (err error) {
+func (p *faultyCluster) write(ctx context.Context) (err error) {
 	defer func() {
 		if recover() != nil {
 			err = errCallerPanics
@@ -130,7 +130,7 @@ func (p *patient) write(ctx context.Context) (err error) {
 	_, err = quorum.Write(ctx, p.c, abcde, quorum.WriteOp{
 		Call: func(ctx context.Context, t quorum.Target) error { return p.put(ctx, t.Node, nil) },
 		Missed: func(string, error) {
-			if p.sick == "hint" && p.act != nil {
+			if p.faulty == "hint" && p.act != nil {
 				ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 				defer cancel()
 				_ = p.act(ctx)
@@ -140,13 +140,13 @@ func (p *patient) write(ctx context.Context) (err error) {
 	return err
 }
 
-func (p *patient) batch(ctx context.Context) error {
+func (p *faultyCluster) batch(ctx context.Context) error {
 	return errors.Join(quorum.WriteBatch(ctx, p.c, 2, func(int, []string) []string { return abc }, p.put)...)
 }
 
-// experience lets each caller make its requests, evenly over a second and a half. It returns
+// measure lets each caller make its requests, evenly over a second and a half. It returns
 // the time of the slowest request, and the share that failed or returned an old value.
-func (p *patient) experience(ctx context.Context, request func(*patient, context.Context) error, callers, requests int) string {
+func (p *faultyCluster) measure(ctx context.Context, request func(*faultyCluster, context.Context) error, callers, requests int) string {
 	var (
 		mu              sync.Mutex
 		wg              sync.WaitGroup
@@ -208,8 +208,8 @@ func TestMisbehavior(t *testing.T) {
 						f.act = func(context.Context) error { return misbehave() }
 					}
 					c := build(t, 3, 2, 2, append(row.opts, quorum.WithMaxBackground(64), quorum.WithObserver(func(quorum.Event) {}))...)
-					p := &patient{c: c, sick: row.sick, act: f.act}
-					cells = append(cells, p.experience(t.Context(), row.request, load.callers, load.requests))
+					p := &faultyCluster{c: c, faulty: row.faulty, act: f.act}
+					cells = append(cells, p.measure(t.Context(), row.request, load.callers, load.requests))
 					synctest.Wait()
 					require.LessOrEqual(t, c.Stats().Background, 32, "%s %s", row.name, f.name)
 					check(t, c)

@@ -67,7 +67,7 @@ type Reply[T any] struct {
 
 // read is a read in progress. It is reused through shared.unusedReads.
 type read[T any] struct {
-	ballot
+	keyOperation
 	fn     Op[T]
 	values []T // the answer of each call, written by the goroutine of that call
 	first  int // the call that was answered first, or -1

@@ -9,7 +9,7 @@ import (
 
 // repair writes the merged value of a read back.
 type repair[T any] struct {
-	ballot
+	keyOperation
 	fn    func(context.Context, Target, T) error
 	value T
 }

@@ -40,7 +40,7 @@ type Receipt struct {
 
 // write is a write in progress. It is reused through shared.unusedWrites.
 type write struct {
-	ballot
+	keyOperation
 	fn WriteOp
 
 	// The mutex guards these fields, which track the goroutines of startMissed.

@@ -47,7 +47,7 @@ func (s Stamp) Event() Stamp {
 	if s.id == "" {
 		panic("itc: an anonymous stamp cannot record an event; take one from Seed or Fork")
 	}
-	return Stamp{s.id, happen(s.id, s.event)}
+	return Stamp{s.id, addEvent(s.id, s.event)}
 }
 
 // Fork splits s into two stamps with the same history. The calling actor keeps the first and gives

@@ -9,9 +9,9 @@ import (
 	"github.com/distkit/distkit/quorum/internal/tracker"
 )
 
-// ballot is an operation on one key: a read, a write or a repair. Call i goes to entry i of
+// keyOperation is an operation on one key: a read, a write or a repair. Call i goes to entry i of
 // the preference list. After the first calls, the mutex of the operation guards all fields.
-type ballot struct {
+type keyOperation struct {
 	operation
 	tracker  tracker.Tracker
 	patience time.Duration // no call is overdue earlier, unless a deadline is near
@@ -26,14 +26,14 @@ type ballot struct {
 
 // prepare checks the preference list, and begins the count with the nodes that are down. It
 // keeps no reference to prefs.
-func (b *ballot) prepare(ctx context.Context, c *Coordinator, op string, h handler, need *requirement, p tracker.Policy, prefs []string) error {
-	b.c = c
-	b.op = op
-	b.handler = h
-	b.votes = &b.tracker
-	b.parent = ctx
+func (k *keyOperation) prepare(ctx context.Context, c *Coordinator, op string, h handler, need *requirement, p tracker.Policy, prefs []string) error {
+	k.c = c
+	k.op = op
+	k.handler = h
+	k.votes = &k.tracker
+	k.parent = ctx
 
-	prefs, err := c.usable(b.name(), prefs, c.fallbacks)
+	prefs, err := c.usable(k.name(), prefs, c.fallbacks)
 	if err != nil {
 		return err
 	}
@@ -42,35 +42,35 @@ func (b *ballot) prepare(ctx context.Context, c *Coordinator, op string, h handl
 		return err
 	}
 
-	b.tracker.Reset(q, p, c.n, len(prefs))
-	b.calls = slices.Grow(b.calls[:0], len(prefs))[:len(prefs)]
+	k.tracker.Reset(q, p, c.n, len(prefs))
+	k.calls = slices.Grow(k.calls[:0], len(prefs))[:len(prefs)]
 	for i, node := range prefs {
-		b.calls[i].target = Target{Node: node, Owner: node}
+		k.calls[i].target = Target{Node: node, Owner: node}
 		if c.up(node) {
 			continue
 		}
 		if i < c.n {
-			b.fail(i, ErrDown)
+			k.fail(i, ErrDown)
 		} else {
 			// A fallback that is down is passed over, and is not listed as a failure.
-			b.tracker.Fail(i, tracker.Transient)
+			k.tracker.Fail(i, tracker.Transient)
 		}
 	}
 	return nil
 }
 
 // name returns the operation that the user has called.
-func (b *ballot) name() string {
-	if b.op == opRepair {
+func (k *keyOperation) name() string {
+	if k.op == opRepair {
 		return opRead
 	}
-	return b.op
+	return k.op
 }
 
 // silent returns the idle replicas that the monitor advises against.
-func (b *ballot) silent() (list []int) {
-	for i := range b.calls {
-		if b.tracker.State(i) == tracker.Idle && b.monitor().Avoid(b.calls[i].target.Node) {
+func (k *keyOperation) silent() (list []int) {
+	for i := range k.calls {
+		if k.tracker.State(i) == tracker.Idle && k.monitor().Avoid(k.calls[i].target.Node) {
 			list = append(list, i)
 		}
 	}
@@ -79,34 +79,34 @@ func (b *ballot) silent() (list []int) {
 
 // firstCalls appends the replicas to call first. It returns an error if they cannot meet the
 // level, or if the caller's context has ended.
-func (b *ballot) firstCalls(list []int) ([]int, error) {
-	if b.parent.Err() != nil {
-		reason, cause := contextReason(b.parent)
-		return nil, &Error{Op: b.name(), Failed: b.failures, reason: reason, cause: cause}
+func (k *keyOperation) firstCalls(list []int) ([]int, error) {
+	if k.parent.Err() != nil {
+		reason, cause := contextReason(k.parent)
+		return nil, &Error{Op: k.name(), Failed: k.failures, reason: reason, cause: cause}
 	}
-	list = b.plan(list)
-	if b.tracker.Result() == tracker.Lost {
-		return nil, &Error{Op: b.name(), Acked: b.nodes(tracker.Acked), Failed: b.failures, reason: ErrUnavailable}
+	list = k.plan(list)
+	if k.tracker.Result() == tracker.Lost {
+		return nil, &Error{Op: k.name(), Acked: k.nodes(tracker.Acked), Failed: k.failures, reason: ErrUnavailable}
 	}
 	return list, nil
 }
 
 // wait returns when the count has a result. As long as there are replicas left to call, it
 // also wakes up to send hedged calls and to replace overdue ones.
-func (b *ballot) wait() {
-	for b.tracker.Result() == tracker.Pending {
-		if b.tracker.Exhausted() {
-			b.sleep(forever)
+func (k *keyOperation) wait() {
+	for k.tracker.Result() == tracker.Pending {
+		if k.tracker.Exhausted() {
+			k.sleep(forever)
 			continue
 		}
-		nextHedge := b.sendHedge()
-		nextOverdue := b.markOverdue()
-		sent := b.advance()
+		nextHedge := k.sendHedge()
+		nextOverdue := k.markOverdue()
+		sent := k.advance()
 		if !sent {
-			b.sleep(min(nextHedge, nextOverdue))
-		} else if b.hedge != 0 {
+			k.sleep(min(nextHedge, nextOverdue))
+		} else if k.hedge != 0 {
 			// The budget cannot refuse a call that the quorum needs, but later hedges pay for it.
-			b.c.shared.budget.Borrow()
+			k.c.shared.budget.Borrow()
 		}
 	}
 }
@@ -115,23 +115,23 @@ func (b *ballot) wait() {
 // the time until the next one does. A call may use half of the caller's time at most, and a
 // third of the straggler timeout, so that another replica can still answer. If none can, the
 // tracker goes on counting on the call.
-func (b *ballot) markOverdue() (next time.Duration) {
+func (k *keyOperation) markOverdue() (next time.Duration) {
 	next = forever
 	now := health.Now()
-	patience := max(b.patience, b.monitor().Patience())
-	escalated := b.escalated // as it was before this round
-	deadline, hasDeadline := b.parent.Deadline()
-	for i := range b.calls {
-		if !b.tracker.Awaited(i) {
+	patience := max(k.patience, k.monitor().Patience())
+	escalated := k.escalated // as it was before this round
+	deadline, hasDeadline := k.parent.Deadline()
+	for i := range k.calls {
+		if !k.tracker.Awaited(i) {
 			continue
 		}
-		c := &b.calls[i]
+		c := &k.calls[i]
 		due := patience
-		if escalated && i >= b.c.n {
+		if escalated && i >= k.c.n {
 			due = forever
 		}
-		if b.op != opRead {
-			due = min(due, b.c.straggler/3)
+		if k.op != opRead {
+			due = min(due, k.c.straggler/3)
 		}
 		if hasDeadline {
 			due = min(due, c.sent.Until(deadline)/2)
@@ -141,49 +141,49 @@ func (b *ballot) markOverdue() (next time.Duration) {
 			continue
 		}
 
-		b.monitor().Overdue(c.target.Node, c.sent)
-		if !hasDeadline || b.monitor().InTime(deadline) {
-			b.tracker.Overdue(i)
-			b.escalated = b.op == opWrite
+		k.monitor().Overdue(c.target.Node, c.sent)
+		if !hasDeadline || k.monitor().InTime(deadline) {
+			k.tracker.Overdue(i)
+			k.escalated = k.op == opWrite
 		}
 	}
 	return next
 }
 
 // nodes returns the names of the replicas in state s, which is Running or Acked.
-func (b *ballot) nodes(s tracker.State) (names []string) {
-	for i := range b.tracker.All(s) {
-		names = append(names, b.calls[i].target.Node)
+func (k *keyOperation) nodes(s tracker.State) (names []string) {
+	for i := range k.tracker.All(s) {
+		names = append(names, k.calls[i].target.Node)
 	}
 	return names
 }
 
 // verdict returns nil for an operation that succeeded, and its error otherwise.
-func (b *ballot) verdict() error {
-	result := b.tracker.Result()
+func (k *keyOperation) verdict() error {
+	result := k.tracker.Result()
 	if result == tracker.Won {
 		return nil
 	}
 	e := &Error{
-		Op:      b.name(),
-		Acked:   b.nodes(tracker.Acked),
-		Failed:  slices.Clone(b.failures),
-		Pending: b.nodes(tracker.Running),
+		Op:      k.name(),
+		Acked:   k.nodes(tracker.Acked),
+		Failed:  slices.Clone(k.failures),
+		Pending: k.nodes(tracker.Running),
 	}
-	return b.explain(e, result)
+	return k.explain(e, result)
 }
 
 // reset makes an operation that has ended ready for reuse. The contexts and the failures,
 // which users may have kept, are not reused. Nor is the channel: if it was made in a synctest
 // bubble, it is invalid outside.
-func (b *ballot) reset() {
-	calls := b.calls
+func (k *keyOperation) reset() {
+	calls := k.calls
 	for i := range calls {
 		calls[i].callState = callState{}
 	}
-	b.operationState = operationState{}
-	b.calls = calls
-	b.patience = 0
-	b.hedge = 0
-	b.escalated = false
+	k.operationState = operationState{}
+	k.calls = calls
+	k.patience = 0
+	k.hedge = 0
+	k.escalated = false
 }

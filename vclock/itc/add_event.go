@@ -5,11 +5,11 @@ import (
 	"encoding/binary"
 )
 
-// happen returns the events after one more event in the parts that id owns. It follows the paper.
+// addEvent returns the events after one more event in the parts that id owns. It follows the paper.
 // First it raises the owned parts to the numbers of their surroundings, which makes the tree
 // smaller ("fill"). Only if that changes nothing, it adds one in the place where the tree grows
 // least ("grow").
-func happen(id, event string) string {
+func addEvent(id, event string) string {
 	var few [4]raise
 	f := filler{id: id, event: leavesOf(event)}
 	f.nextPart()
