@@ -154,7 +154,7 @@ func ExampleWriteOp() {
 	s.dead = "b"
 	_, err := quorum.Write(context.Background(), c, []string{"a", "b", "c"}, quorum.WriteOp{
 		Call:   s.put(version{1, "x"}),
-		Missed: func(owner string, err error) { fmt.Println("keep a hint for", owner, "because of:", err) },
+		Missed: func(owner string, err error) { fmt.Println("keep a hint for", owner, "after error:", err) },
 		Done:   func(r quorum.Receipt) { fmt.Println("done:", r.Acked) },
 	})
 	if err != nil {
@@ -162,7 +162,7 @@ func ExampleWriteOp() {
 	}
 	_ = c.Close(context.Background())
 	// Output:
-	// keep a hint for b because of: connection refused
+	// keep a hint for b after error: connection refused
 	// done: [a c]
 }
 
@@ -283,12 +283,12 @@ func ExampleResult() {
 	for _, reply := range res.Replies {
 		fmt.Printf("%s has %q\n", reply.Target.Node, reply.Value.value)
 	}
-	fmt.Printf("together %q\n", res.Value.value)
+	fmt.Printf("merged %q\n", res.Value.value)
 	// Output:
 	// a has ""
 	// b has "x"
 	// c has ""
-	// together "x"
+	// merged "x"
 }
 
 // A reply identifies the responding node and whether the call was hedged.
@@ -357,14 +357,14 @@ func ExampleCoordinator_Strict() {
 		if err != nil {
 			panic(err)
 		}
-		fmt.Printf("R %d, W %d: %-5v stale at worst %.3f\n", x[0], x[1], c.Strict(), pbs.StaleProbability(3, x[0], x[1], 1))
+		fmt.Printf("R %d, W %d: %-5v worst-case stale rate %.3f\n", x[0], x[1], c.Strict(), pbs.StaleProbability(3, x[0], x[1], 1))
 	}
 	// Output:
-	// R 2, W 1: false stale at worst 0.333
-	// R 2, W 2: true  stale at worst 0.000
-	// R 3, W 1: true  stale at worst 0.000
-	// R 1, W 3: true  stale at worst 0.000
-	// R 1, W 1: false stale at worst 0.667
+	// R 2, W 1: false worst-case stale rate 0.333
+	// R 2, W 2: true  worst-case stale rate 0.000
+	// R 3, W 1: true  worst-case stale rate 0.000
+	// R 1, W 3: true  worst-case stale rate 0.000
+	// R 1, W 1: false worst-case stale rate 0.667
 }
 
 // replication writes to a leader and two followers and prints whether the write failed, first with
@@ -385,7 +385,7 @@ func replication(reads, writes string, dead ...string) {
 		s := newStore()
 		s.dead = node
 		_, err := quorum.Write(context.Background(), c, []string{"leader", "f1", "f2"}, quorum.WriteOp{Call: s.put(version{1, "x"})})
-		fmt.Printf("without %q: lost %v\n", node, errors.Is(err, quorum.ErrNoQuorum))
+		fmt.Printf("without %q: write failed: %v\n", node, errors.Is(err, quorum.ErrNoQuorum))
 	}
 }
 
@@ -394,9 +394,9 @@ func replication(reads, writes string, dead ...string) {
 func ExampleWithSystem_synchronous() {
 	replication("leader + f1 + f2", "leader*f1*f2", "f1", "leader")
 	// Output:
-	// without "": lost false
-	// without "f1": lost true
-	// without "leader": lost true
+	// without "": write failed: false
+	// without "f1": write failed: true
+	// without "leader": write failed: true
 }
 
 // With semi-synchronous replication, the leader and one follower store a write before it
@@ -406,9 +406,9 @@ func ExampleWithSystem_semiSynchronous() {
 	replication("leader", "leader*(f1 + f2)", "f1", "leader")
 	replication("leader + f1 + f2", "leader*(f1 + f2)")
 	// Output:
-	// without "": lost false
-	// without "f1": lost false
-	// without "leader": lost true
+	// without "": write failed: false
+	// without "f1": write failed: false
+	// without "leader": write failed: true
 	// expr: read and write quorums do not always intersect: read quorum f2 and write quorum f1*leader
 }
 
@@ -419,9 +419,9 @@ func ExampleWithSystem_asynchronous() {
 	replication("leader", "leader + leader*f1*f2", "f1", "leader")
 	replication("leader + f1 + f2", "leader")
 	// Output:
-	// without "": lost false
-	// without "f1": lost false
-	// without "leader": lost true
+	// without "": write failed: false
+	// without "f1": write failed: false
+	// without "leader": write failed: true
 	// expr: read and write quorums do not always intersect: read quorum f1 and write quorum leader
 }
 

@@ -39,7 +39,7 @@ var faults = []struct {
 	{name: "returns an error", how: testkit.Fails},
 	{name: "panics", how: testkit.Panics},
 	{name: "is full", act: func(context.Context) error { return hints.ErrFull }},
-	{name: "lies"}, // it reports success, but returns no data and stores nothing
+	{name: "fakes success"}, // it reports success, but returns no data and stores nothing
 }
 
 // A trial is a row of the table: an operation, and the one party that misbehaves.
@@ -119,7 +119,7 @@ func (p *faultyCluster) put(ctx context.Context, node string, _ []int) error {
 	return err
 }
 
-var errCallerPanics = errors.New("the caller gets the panic")
+var errCallerPanics = errors.New("panic reaches the caller")
 
 func (p *faultyCluster) write(ctx context.Context) (err error) {
 	defer func() {
@@ -176,7 +176,7 @@ func (p *faultyCluster) measure(ctx context.Context, request func(*faultyCluster
 		text = fmt.Sprint("< ", slowest.Truncate(100*ms)+100*ms)
 	}
 	if wrong > 0 {
-		text += fmt.Sprintf(", %d %% wrong", 100*wrong/(callers*requests))
+		text += fmt.Sprintf(", %d%% wrong", 100*wrong/(callers*requests))
 	}
 	if panicked > 0 {
 		text += ", " + errCallerPanics.Error()
@@ -194,7 +194,7 @@ func TestMisbehavior(t *testing.T) {
 		callers, requests int
 	}{{"misbehavior.md", 1, 100}, {"misbehavior-64.md", 64, 4}} {
 		var table strings.Builder
-		table.WriteString("| what misbehaves |")
+		table.WriteString("| Operation and faulty component |")
 		for _, f := range faults {
 			table.WriteString(" " + f.name + " |")
 		}

@@ -40,7 +40,7 @@ func ExampleClock_All() {
 	mail = mail.Tick("mail")
 	start := line{"mail: start", mail}
 	web = web.Merge(db).Tick("web")
-	answer := line{"web: answer", web}
+	answer := line{"web: response", web}
 	lines := []line{answer, query, start, request}
 
 	events := func(c vclock.Clock) (sum uint64) {
@@ -58,7 +58,7 @@ func ExampleClock_All() {
 	// mail: start {"mail":1}
 	// web: request {"web":1}
 	// db: query {"db":1, "web":1}
-	// web: answer {"db":1, "web":2}
+	// web: response {"db":1, "web":2}
 	// query and start are concurrent
 }
 

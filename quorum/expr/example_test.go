@@ -12,10 +12,10 @@ func ExampleExpr() {
 		panic(err)
 	}
 	fmt.Println(e.Satisfied("a", "c"), e.Satisfied("c", "e"))
-	fmt.Println("meets each of them:", e.Dual())
+	fmt.Println("dual:", e.Dual())
 	// Output:
 	// false true
-	// meets each of them: (a + b)*choose2(c, d, e)
+	// dual: (a + b)*choose2(c, d, e)
 }
 
 func ExampleExpr_Decide() {
@@ -108,11 +108,11 @@ func ExampleExpr_Quorums() {
 	for q := range e.Quorums() {
 		fmt.Println(q)
 	}
-	fmt.Println("may lose", e.Resilience())
+	fmt.Println("resilience", e.Resilience())
 	// Output:
 	// [leader f1]
 	// [leader f2]
-	// may lose 0
+	// resilience 0
 }
 
 // The busiest of 63 nodes does 32/63 of the work, and no strategy does better.
@@ -129,8 +129,8 @@ func ExampleSystem_Optimize() {
 	if err != nil {
 		panic(err)
 	}
-	fmt.Printf("load %.6f, proved %.6f\n", st.Load(0.5), st.LowerBound())
-	// Output: load 0.507937, proved 0.507937
+	fmt.Printf("load %.6f, lower bound %.6f\n", st.Load(0.5), st.LowerBound())
+	// Output: load 0.507937, lower bound 0.507937
 }
 
 // Minimizing load and minimizing messages yield different strategies.
@@ -145,11 +145,11 @@ func ExampleObjective() {
 		if err != nil {
 			panic(err)
 		}
-		fmt.Printf("load %.2f, nodes asked %.2f\n", st.Load(1), st.Network(1))
+		fmt.Printf("load %.2f, nodes contacted %.2f\n", st.Load(1), st.Network(1))
 	}
 	// Output:
-	// load 0.50, nodes asked 1.50
-	// load 1.00, nodes asked 1.00
+	// load 0.50, nodes contacted 1.50
+	// load 1.00, nodes contacted 1.00
 }
 
 // Minimize messages while keeping each node in at most 60% of operations.
@@ -163,8 +163,8 @@ func ExampleOptimizeOption() {
 	if err != nil {
 		panic(err)
 	}
-	fmt.Printf("load %.2f, nodes asked %.2f\n", st.Load(1), st.Network(1))
-	// Output: load 0.60, nodes asked 1.40
+	fmt.Printf("load %.2f, nodes contacted %.2f\n", st.Load(1), st.Network(1))
+	// Output: load 0.60, nodes contacted 1.40
 }
 
 // Node a has twice the capacity of the others, so it is in every quorum while b and c are each in
@@ -184,9 +184,9 @@ func ExampleSystemOption() {
 	if err != nil {
 		panic(err)
 	}
-	fmt.Printf("%.0f operations a second; of the capacity of a %.2f, of b %.2f\n",
+	fmt.Printf("%.0f operations per second; utilization: a %.2f, b %.2f\n",
 		st.Capacity(.5), st.Capacity(.5)*st.NodeLoad("a", .5), st.Capacity(.5)*st.NodeLoad("b", .5))
-	// Output: 2000 operations a second; of the capacity of a 1.00, of b 1.00
+	// Output: 2000 operations per second; utilization: a 1.00, b 1.00
 }
 
 func ExampleStrategy() {

@@ -32,8 +32,8 @@ func ExampleWARS() {
 	if err != nil {
 		panic(err)
 	}
-	fmt.Println("99 % of reads are fresh after", p.Visible(.99).Round(10*time.Millisecond))
-	// Output: 99 % of reads are fresh after 80ms
+	fmt.Println("99% of reads are fresh after", p.Visible(.99).Round(10*time.Millisecond))
+	// Output: 99% of reads are fresh after 80ms
 }
 
 func ExamplePrediction() {
@@ -42,6 +42,6 @@ func ExamplePrediction() {
 	if err != nil {
 		panic(err)
 	}
-	fmt.Printf("fresh at once: %.2f, after 10 ms: %.2f\n", p.Fresh(0), p.Fresh(10*time.Millisecond))
-	// Output: fresh at once: 0.75, after 10 ms: 1.00
+	fmt.Printf("fresh immediately: %.2f, after 10 ms: %.2f\n", p.Fresh(0), p.Fresh(10*time.Millisecond))
+	// Output: fresh immediately: 0.75, after 10 ms: 1.00
 }
