@@ -35,13 +35,13 @@ func TestOnlyThoseWaitWhoFindTripsUnderWay(t *testing.T) {
 		}
 		group.Wait()
 		assert.Equal(t, 4*time.Millisecond, time.Since(start))
-		require.Len(t, m.asks, 3)
-		assert.Len(t, m.asks[0], 1)
-		assert.Len(t, m.asks[1], 1)
-		require.Len(t, m.asks[2], 2)
-		assert.Equal(t, "alice", m.asks[2][0].key)
-		assert.Equal(t, []int64{1, 1, 1, 1, 1}, m.asks[2][0].events)
-		assert.Equal(t, []int64{1, 1, 1, 1, 1}, m.asks[2][1].events)
+		require.Len(t, m.ops, 3)
+		assert.Len(t, m.ops[0], 1)
+		assert.Len(t, m.ops[1], 1)
+		require.Len(t, m.ops[2], 2)
+		assert.Equal(t, "alice", m.ops[2][0].key)
+		assert.Equal(t, []int64{1, 1, 1, 1, 1}, m.ops[2][0].events)
+		assert.Equal(t, []int64{1, 1, 1, 1, 1}, m.ops[2][1].events)
 		r, err := l.Decide(ctx, "alice", 0)
 		assert.NoError(t, err)
 		assert.Equal(t, int64(94), r.Remaining)
@@ -244,9 +244,9 @@ func TestLeaving(t *testing.T) {
 		assert.Zero(t, time.Since(start))
 		group.Wait()
 		var charged int64
-		for _, asks := range m.asks {
-			for _, a := range asks {
-				for _, n := range a.events {
+		for _, ops := range m.ops {
+			for _, o := range ops {
+				for _, n := range o.events {
 					charged += n
 				}
 			}

@@ -55,15 +55,15 @@ func negativeCharge(n int64) error {
 }
 
 // charged repeats a forced charge as the script did, and updates the deny cache and the fallback.
-func (t *trip) charged(q *request, a *ask) {
+func (t *trip) charged(q *request, o *op) {
 	for i := range q.rules.rates {
-		a.debts[i] = q.rules.rates[i].force(a.debts[i], q.n)
+		o.debts[i] = q.rules.rates[i].force(o.debts[i], q.n)
 	}
 	t.payers.noteStore(q.hash, q.n)
 	if t.denials != nil {
 		t.denials.forget(q.hash) // its RetryAfter is too short now
 	}
-	t.follow(q.rules, q.hash, a.debts)
+	t.follow(q.rules, q.hash, o.debts)
 }
 
 // maxOverdraft is the time in which a bucket repays its largest overdraft, in microseconds, unless it

@@ -16,7 +16,7 @@ type command struct {
 	args   []any
 
 	state atomic.Int32 // unsent, sent or withdrawn
-	index int          // set by Prepare: the place in commandTrip.asks, or -1 if it was withdrawn
+	index int          // set by Prepare: the place in commandTrip.ops, or -1 if it was withdrawn
 	reply any          // may be read only if the call has succeeded, because a late reply still arrives here
 }
 
@@ -67,34 +67,34 @@ func (s *commander) sendBatch(calls []*commandCall, silent pipeline.Silences) {
 // commandTrip is the pipeline.Trip for commands.
 type commandTrip struct {
 	engine engine
-	asks   []ask
+	ops    []op
 }
 
-// Prepare makes an ask of each command that has not been withdrawn.
+// Prepare makes an op of each command that has not been withdrawn.
 func (t *commandTrip) Prepare(calls []*commandCall, late *atomic.Bool) (commands int) {
-	clear(t.asks)
-	t.asks = t.asks[:0]
+	clear(t.ops)
+	t.ops = t.ops[:0]
 	for _, c := range calls {
 		c.Request.index = -1
 		if c.Request.state.CompareAndSwap(unsent, sent) {
-			c.Request.index = len(t.asks)
-			t.asks = append(t.asks, ask{key: c.Key, command: c.Request, over: late})
+			c.Request.index = len(t.ops)
+			t.ops = append(t.ops, op{key: c.Key, command: c.Request, over: late})
 		}
 	}
-	return len(t.asks)
+	return len(t.ops)
 }
 
 // Send returns the reason why the node did not answer, or nil if it did.
 func (t *commandTrip) Send(ctx context.Context) error {
-	if len(t.asks) == 0 {
+	if len(t.ops) == 0 {
 		return nil
 	}
-	return sendAsks(ctx, t.engine, t.asks)
+	return sendOps(ctx, t.engine, t.ops)
 }
 
 // Answer passes on the error of a command. Its reply is in place already.
 func (t *commandTrip) Answer(c *commandCall, _, _ time.Duration) {
-	if i := c.Request.index; i >= 0 && t.asks[i].err != nil {
-		c.Err = pipeline.Unavailable(t.asks[i].err)
+	if i := c.Request.index; i >= 0 && t.ops[i].err != nil {
+		c.Err = pipeline.Unavailable(t.ops[i].err)
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// ask is one command for the store. It concerns one key.
-type ask struct {
+// op is one command for the store. It concerns one key.
+type op struct {
 	key     string    // name of the key in the store
 	kind    kind      // a force or a refund has one charge, and a forget none
 	events  []int64   // charges to try one after the other; without any, only the debts are read
@@ -26,9 +26,9 @@ type ask struct {
 
 // engine is a store that holds the debts of keys. Tests have another one, without scripts.
 type engine interface {
-	// serve executes the requests in asks. Requests for the same key keep their order. If it
+	// serve executes the requests in ops. Requests for the same key keep their order. If it
 	// returns after the deadline of ctx, their events may or may not have been charged.
-	serve(ctx context.Context, asks []ask)
+	serve(ctx context.Context, ops []op)
 }
 
 // scripted is the engine that runs the scripts.
@@ -44,43 +44,43 @@ func newScripted(c redis.Scripter) *scripted {
 
 // serve checks the shard twice, because it may go down between the first check and the commands. All
 // keys of a trip are on one shard.
-func (e *scripted) serve(ctx context.Context, asks []ask) {
-	err := e.shards.check(asks[0].key)
+func (e *scripted) serve(ctx context.Context, ops []op) {
+	err := e.shards.check(ops[0].key)
 	if err == nil {
-		e.serveAll(ctx, asks)
-		err = e.shards.check(asks[0].key)
+		e.serveAll(ctx, ops)
+		err = e.shards.check(ops[0].key)
 	}
 	if err != nil {
-		for i := range asks {
-			asks[i].err = err
+		for i := range ops {
+			ops[i].err = err
 		}
 	}
 }
 
 // serveAll sends the commands, in one pipeline if the client can do that.
-func (e *scripted) serveAll(ctx context.Context, asks []ask) {
+func (e *scripted) serveAll(ctx context.Context, ops []op) {
 	p, ok := e.client.(pipeliner)
-	if len(asks) == 1 || !ok {
-		for i := range asks {
-			e.evaluate(ctx, &asks[i])
+	if len(ops) == 1 || !ok {
+		for i := range ops {
+			e.evaluate(ctx, &ops[i])
 		}
 		return
 	}
-	e.pipeline(ctx, p, asks, evalSha)
+	e.pipeline(ctx, p, ops, evalSha)
 
 	// After a restart or SCRIPT FLUSH, the server needs the text of the script.
-	var again []ask
-	var at []int // index in asks for each of again
-	for i := range asks {
-		if noScript(asks[i].err) {
-			again = append(again, asks[i])
+	var again []op
+	var at []int // index in ops for each of again
+	for i := range ops {
+		if noScript(ops[i].err) {
+			again = append(again, ops[i])
 			at = append(at, i)
 		}
 	}
 	if len(again) > 0 {
 		e.pipeline(ctx, p, again, eval)
-		for i, a := range again {
-			asks[at[i]] = a
+		for i, o := range again {
+			ops[at[i]] = o
 		}
 	}
 }
@@ -100,7 +100,7 @@ const (
 // writes the command. Then it writes a PING instead, which charges nobody.
 type once struct {
 	*redis.Cmd
-	over *atomic.Bool // the field over of the ask
+	over *atomic.Bool // see op.over
 }
 
 // NoRetry tells go-redis not to send the command again.
@@ -114,14 +114,14 @@ func (c once) Args() []any {
 	return c.Cmd.Args()
 }
 
-// send sends the command for a with p, or with the client if p is nil.
-func (e *scripted) send(ctx context.Context, p processor, a *ask, how evaluation) *redis.Cmd {
-	script, args := a.call()
+// send sends the command for o with p, or with the client if p is nil.
+func (e *scripted) send(ctx context.Context, p processor, o *op, how evaluation) *redis.Cmd {
+	script, args := o.call()
 	if p == nil {
 		if how == eval {
-			return script.Eval(ctx, e.client, []string{a.key}, args...)
+			return script.Eval(ctx, e.client, []string{o.key}, args...)
 		}
-		return script.EvalSha(ctx, e.client, []string{a.key}, args...)
+		return script.EvalSha(ctx, e.client, []string{o.key}, args...)
 	}
 
 	words := make([]any, 0, 4+len(args))
@@ -130,35 +130,35 @@ func (e *scripted) send(ctx context.Context, p processor, a *ask, how evaluation
 	} else {
 		words = append(words, "evalsha", script.Hash())
 	}
-	words = append(words, 1, a.key)
+	words = append(words, 1, o.key)
 	cmd := redis.NewCmd(ctx, append(words, args...)...)
 	// Without the position and the step of the keys, the client of a cluster asks any node for them,
 	// for up to five seconds.
 	cmd.SetFirstKeyPos(3)
 	cmd.SetStepCount(1)
-	_ = p.Process(ctx, once{cmd, a.over}) // cmd contains the error
+	_ = p.Process(ctx, once{cmd, o.over}) // cmd contains the error
 	return cmd
 }
 
 // evaluate makes a trip for one command, and a second one if the store lacks the script.
-func (e *scripted) evaluate(ctx context.Context, a *ask) {
-	a.receive(e.send(ctx, e.direct, a, evalSha))
-	if noScript(a.err) {
-		a.receive(e.send(ctx, e.direct, a, eval))
+func (e *scripted) evaluate(ctx context.Context, o *op) {
+	o.receive(e.send(ctx, e.direct, o, evalSha))
+	if noScript(o.err) {
+		o.receive(e.send(ctx, e.direct, o, eval))
 	}
 }
 
 // pipeline makes one trip for all commands.
-func (e *scripted) pipeline(ctx context.Context, p pipeliner, asks []ask, how evaluation) {
-	cmds := make([]*redis.Cmd, len(asks))
+func (e *scripted) pipeline(ctx context.Context, p pipeliner, ops []op, how evaluation) {
+	cmds := make([]*redis.Cmd, len(ops))
 	_, _ = p.Pipelined(ctx, func(pipe redis.Pipeliner) error {
-		for i := range asks {
-			cmds[i] = e.send(ctx, pipe, &asks[i], how)
+		for i := range ops {
+			cmds[i] = e.send(ctx, pipe, &ops[i], how)
 		}
 		return nil
 	})
-	for i := range asks {
-		asks[i].receive(cmds[i]) // each command contains its own error
+	for i := range ops {
+		ops[i].receive(cmds[i]) // each command contains its own error
 	}
 }
 

@@ -112,8 +112,8 @@ func TestColdKeysAreNotLeased(t *testing.T) {
 			require.NoError(t, err)
 			time.Sleep(2 * time.Second)
 		}
-		for _, asks := range m.asks {
-			assert.Equal(t, []int64{1}, asks[0].events)
+		for _, ops := range m.ops {
+			assert.Equal(t, []int64{1}, ops[0].events)
 		}
 	})
 }

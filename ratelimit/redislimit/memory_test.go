@@ -21,7 +21,7 @@ type memory struct {
 	mu      sync.Mutex
 	ends    map[string][]span // when a key's buckets are full, from base
 	trips   int
-	asks    [][]ask         // what each trip has asked for
+	ops     [][]op          // what each trip has asked for
 	latency time.Duration   // the delay of a trip, before and again after the store decides
 	hang    <-chan struct{} // trips end when it is closed
 	err     error
@@ -34,61 +34,61 @@ func newMemory(r *rules) *memory {
 	return &memory{rules: r, base: time.Now(), ends: map[string][]span{}}
 }
 
-func (m *memory) serve(ctx context.Context, asks []ask) {
+func (m *memory) serve(ctx context.Context, ops []op) {
 	m.mu.Lock()
 	latency, hang, err, meddle := m.latency, m.hang, m.err, m.meddle
 	m.trips++
-	seen := make([]ask, len(asks))
-	for i, a := range asks {
-		seen[i] = a
-		seen[i].events = append([]int64(nil), a.events...)
+	seen := make([]op, len(ops))
+	for i, o := range ops {
+		seen[i] = o
+		seen[i].events = append([]int64(nil), o.events...)
 	}
-	m.asks = append(m.asks, seen)
+	m.ops = append(m.ops, seen)
 	m.mu.Unlock()
 	time.Sleep(latency)
 	if hang != nil {
 		<-hang
 	}
-	errs := make([]error, len(asks))
-	for i := range asks {
+	errs := make([]error, len(ops))
+	for i := range ops {
 		errs[i] = err
 		if meddle != nil {
-			errs[i] = meddle(asks[i].key)
+			errs[i] = meddle(ops[i].key)
 		}
 	}
 	m.mu.Lock()
-	for i := range asks {
-		asks[i].err = errs[i]
+	for i := range ops {
+		ops[i].err = errs[i]
 		if errs[i] == nil {
-			m.serveOne(&asks[i])
+			m.serveOne(&ops[i])
 		}
 	}
 	m.mu.Unlock()
 	time.Sleep(latency)
 }
 
-func (m *memory) serveOne(a *ask) {
-	if a.kind == forget {
-		delete(m.ends, a.key)
+func (m *memory) serveOne(o *op) {
+	if o.kind == forget {
+		delete(m.ends, o.key)
 		return
 	}
 	now := span{whole: time.Since(m.base).Microseconds()}
-	if a.kind == refund {
-		for i, end := range m.ends[a.key] {
-			m.ends[a.key][i] = m.rules.rates[i].sub(end, m.rules.rates[i].times(a.events[0]))
+	if o.kind == refund {
+		for i, end := range m.ends[o.key] {
+			m.ends[o.key][i] = m.rules.rates[i].sub(end, m.rules.rates[i].times(o.events[0]))
 		}
 		return
 	}
 	debts := make([]span, len(m.rules.rates))
-	for i, end := range m.ends[a.key] {
+	for i, end := range m.ends[o.key] {
 		debts[i] = m.rules.rates[i].sub(end, now)
 		if debts[i].whole < 0 {
 			debts[i] = span{}
 		}
 	}
-	a.debts = append(a.debts[:0], debts...)
-	for i, n := range a.events {
-		if !m.rules.charge(debts, n) && a.must && i == 0 {
+	o.debts = append(o.debts[:0], debts...)
+	for i, n := range o.events {
+		if !m.rules.charge(debts, n) && o.must && i == 0 {
 			break
 		}
 	}
@@ -96,7 +96,7 @@ func (m *memory) serveOne(a *ask) {
 	for i := range debts {
 		ends[i] = m.rules.rates[i].add(debts[i], now)
 	}
-	m.ends[a.key] = ends
+	m.ends[o.key] = ends
 }
 
 func (m *memory) count() int {

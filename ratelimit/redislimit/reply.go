@@ -8,21 +8,21 @@ import (
 )
 
 // receive reads the reply of the script.
-func (a *ask) receive(cmd *redis.Cmd) {
+func (o *op) receive(cmd *redis.Cmd) {
 	var reply any
-	reply, a.err = cmd.Result()
-	if a.command != nil {
-		a.command.reply = reply
+	reply, o.err = cmd.Result()
+	if o.command != nil {
+		o.command.reply = reply
 		return
 	}
-	if a.err != nil || a.kind == forget || a.kind == refund {
+	if o.err != nil || o.kind == forget || o.kind == refund {
 		return
 	}
-	a.debts = a.debts[:0]
-	if a.rules.form.window {
-		a.err = a.receiveWindows(reply)
+	o.debts = o.debts[:0]
+	if o.rules.form.window {
+		o.err = o.receiveWindows(reply)
 	} else {
-		a.err = a.receiveBuckets(reply)
+		o.err = o.receiveBuckets(reply)
 	}
 }
 
@@ -45,11 +45,11 @@ func badReply(reply any, want string, args ...any) error {
 	return fmt.Errorf("reply to the script is %.64s, want %s", fmt.Sprint(reply), fmt.Sprintf(want, args...))
 }
 
-// receiveBuckets reads the reply of bucket.lua into a.debts.
-func (a *ask) receiveBuckets(reply any) error {
-	rates := a.rules.rates
+// receiveBuckets reads the reply of bucket.lua into o.debts.
+func (o *op) receiveBuckets(reply any) error {
+	rates := o.rules.rates
 	numbers, _ := reply.([]any)
-	if _, ok := integer(reply); ok && a.rules.form.one {
+	if _, ok := integer(reply); ok && o.rules.form.one {
 		numbers = []any{reply, 0}
 	}
 	if len(numbers) != 2*len(rates) {
@@ -64,14 +64,14 @@ func (a *ask) receiveBuckets(reply any) error {
 		if whole < 0 || whole > 2*maxSpan+grace || part < 0 || part >= rates[i].unit {
 			return badReply(reply, "usage of %v", rates[i].limit)
 		}
-		a.debts = append(a.debts, span{whole: whole, part: part})
+		o.debts = append(o.debts, span{whole: whole, part: part})
 	}
 	return nil
 }
 
-// receiveWindows reads the reply of window.lua into a.debts.
-func (a *ask) receiveWindows(reply any) error {
-	rates := a.rules.rates
+// receiveWindows reads the reply of window.lua into o.debts.
+func (o *op) receiveWindows(reply any) error {
+	rates := o.rules.rates
 	numbers, _ := reply.([]any)
 	if len(numbers) != 3*len(rates) {
 		return badReply(reply, "three numbers for each of %d limits", len(rates))
@@ -85,7 +85,7 @@ func (a *ask) receiveWindows(reply any) error {
 		if !ok1 || !ok2 || !ok3 || whole < 0 || whole > maxCount || part < 0 || part > maxCount || rest < 1 || rest > period {
 			return badReply(reply, "windows of %v", rates[i].limit)
 		}
-		a.debts = append(a.debts, span{whole: whole, part: part, rest: rest})
+		o.debts = append(o.debts, span{whole: whole, part: part, rest: rest})
 	}
 	return nil
 }

@@ -143,37 +143,37 @@ func (f *form) charge(rates []rate, args []any, n int64) []any {
 	return args
 }
 
-// call returns the script for a and its arguments.
-func (a *ask) call() (script, []any) {
-	r := a.rules
+// call returns the script for o and its arguments.
+func (o *op) call() (script, []any) {
+	r := o.rules
 	switch {
-	case a.command != nil:
-		return a.command.script, a.command.args
-	case a.kind == force:
-		return r.form.script, r.unconditionalArgs("=", a.events[0])
-	case a.kind == forget:
+	case o.command != nil:
+		return o.command.script, o.command.args
+	case o.kind == force:
+		return r.form.script, r.unconditionalArgs("=", o.events[0])
+	case o.kind == forget:
 		return forgetting, nil
-	case a.kind == refund && r.form.window:
-		args := append(slices.Clip(r.form.head), -a.events[0])
-		if !a.charged.IsZero() {
-			age := max(0, time.Since(a.charged)+time.Millisecond-1).Milliseconds() // rounded up
+	case o.kind == refund && r.form.window:
+		args := append(slices.Clip(r.form.head), -o.events[0])
+		if !o.charged.IsZero() {
+			age := max(0, time.Since(o.charged)+time.Millisecond-1).Milliseconds() // rounded up
 			args[0] = fmt.Sprint(args[0], "-", age)
 		}
 		return r.form.script, args
-	case a.kind == refund:
-		return r.form.script, r.unconditionalArgs("-", a.events[0])
-	case len(a.events) == 0:
+	case o.kind == refund:
+		return r.form.script, r.unconditionalArgs("-", o.events[0])
+	case len(o.events) == 0:
 		return r.form.script, r.form.head
-	case len(a.events) == 1 && a.events[0] == 1:
+	case len(o.events) == 1 && o.events[0] == 1:
 		return r.form.script, r.form.single
 	}
 
-	args := make([]any, len(r.form.head), len(r.form.head)+(2*len(r.rates)+1)*len(a.events))
+	args := make([]any, len(r.form.head), len(r.form.head)+(2*len(r.rates)+1)*len(o.events))
 	copy(args, r.form.head)
-	if a.must {
+	if o.must {
 		args[0] = args[0].(string) + "!"
 	}
-	for _, n := range a.events {
+	for _, n := range o.events {
 		args = r.form.charge(r.rates, args, n)
 	}
 	return r.form.script, args

@@ -19,10 +19,10 @@ import (
 // lagging answers every command after some time.
 type lagging struct{ time.Duration }
 
-func (l lagging) serve(_ context.Context, asks []ask) {
+func (l lagging) serve(_ context.Context, ops []op) {
 	time.Sleep(l.Duration)
-	for i := range asks {
-		asks[i].debts = make([]span, len(asks[i].rules.rates))
+	for i := range ops {
+		ops[i].debts = make([]span, len(ops[i].rules.rates))
 	}
 }
 
@@ -70,7 +70,7 @@ func TestUnreachableStore(t *testing.T) {
 // stuck answers only when the context of the trip has ended.
 type stuck chan error
 
-func (s stuck) serve(ctx context.Context, asks []ask) {
+func (s stuck) serve(ctx context.Context, ops []op) {
 	child, cancel := context.WithCancel(ctx)
 	defer cancel()
 	<-child.Done()

@@ -35,8 +35,8 @@ type request struct {
 	charged time.Time // when the refunded events were charged; zero for the present window
 
 	// Prepare sets these.
-	events  [1]int64 // memory for ask.events
-	command int      // index in trip.asks
+	events  [1]int64 // memory for op.events
+	command int      // index in trip.ops
 
 	// Answer sets these.
 	result  ratelimit.Result
@@ -47,46 +47,46 @@ type request struct {
 // trip turns the calls of a batch into commands, and the replies into answers.
 type trip struct {
 	*Limiter
-	asks  []ask
-	byKey map[string]int // index in asks of the last command for a key that further calls may share
+	ops   []op
+	byKey map[string]int // index in ops of the last command for a key that further calls may share
 }
 
 // Prepare makes the commands. Calls for the same key share one, in their order, because one script
 // that charges twice costs less than two scripts.
 func (t *trip) Prepare(calls []*call, late *atomic.Bool) (commands int) {
-	t.asks = t.asks[:0]
+	t.ops = t.ops[:0]
 	clear(t.byKey)
 	for _, c := range calls {
 		q := &c.Request
 		charges := q.rules != nil && q.rules.charges(q.n)
 		q.events[0] = q.n
 		if len(calls) == 1 || q.lease > 0 || q.kind != takeAll { // a command of its own
-			a := ask{key: c.Key, kind: q.kind, charged: q.charged, rules: q.rules, over: late}
+			o := op{key: c.Key, kind: q.kind, charged: q.charged, rules: q.rules, over: late}
 			switch {
 			case q.kind == takeUpTo:
-				a.events = leaseChunks(nil, q.n)
+				o.events = leaseChunks(nil, q.n)
 			case charges || q.kind == force || q.kind == refund:
-				a.events = q.events[:1:1]
+				o.events = q.events[:1:1]
 			}
 			if q.lease > 0 {
-				a.events = leaseChunks(a.events, q.lease)
-				a.must = true
+				o.events = leaseChunks(o.events, q.lease)
+				o.must = true
 			}
-			q.command = t.add(a)
+			q.command = t.add(o)
 			continue
 		}
 
 		at, ok := t.byKey[c.Key]
-		if !ok || len(t.asks[at].events) >= maxEvents || t.asks[at].rules != q.rules {
-			at = t.add(ask{key: c.Key, rules: q.rules, over: late})
+		if !ok || len(t.ops[at].events) >= maxEvents || t.ops[at].rules != q.rules {
+			at = t.add(op{key: c.Key, rules: q.rules, over: late})
 			t.byKey[c.Key] = at
 		}
 		q.command = at
 		if charges {
-			t.asks[at].events = append(t.asks[at].events, q.n)
+			t.ops[at].events = append(t.ops[at].events, q.n)
 		}
 	}
-	return len(t.asks)
+	return len(t.ops)
 }
 
 // maxEvents bounds the number of charges for one key in a command, so that its script does not
@@ -94,12 +94,12 @@ func (t *trip) Prepare(calls []*call, late *atomic.Bool) (commands int) {
 const maxEvents = 512
 
 // add appends a command. It reuses the memory of the previous trip for the reply.
-func (t *trip) add(a ask) int {
-	at := len(t.asks)
-	if cap(t.asks) > at {
-		a.debts = t.asks[:at+1][at].debts[:0]
+func (t *trip) add(o op) int {
+	at := len(t.ops)
+	if cap(t.ops) > at {
+		o.debts = t.ops[:at+1][at].debts[:0]
 	}
-	t.asks = append(t.asks, a)
+	t.ops = append(t.ops, o)
 	return at
 }
 
@@ -117,13 +117,13 @@ func leaseChunks(events []int64, n int64) []int64 {
 
 // Send returns the reason why the node did not answer, or nil if it did. An error that concerns only
 // one key is an answer.
-func (t *trip) Send(ctx context.Context) error { return sendAsks(ctx, t.engine, t.asks) }
+func (t *trip) Send(ctx context.Context) error { return sendOps(ctx, t.engine, t.ops) }
 
-// sendAsks is Send for any asks.
-func sendAsks(ctx context.Context, e engine, asks []ask) (cause error) {
-	e.serve(ctx, asks)
-	for i := range asks {
-		cause = asks[i].err
+// sendOps is Send for any ops.
+func sendOps(ctx context.Context, e engine, ops []op) (cause error) {
+	e.serve(ctx, ops)
+	for i := range ops {
+		cause = ops[i].err
 		if cause == nil || ofKey(cause) {
 			return nil
 		}
@@ -138,53 +138,53 @@ func ofKey(err error) bool { return strings.Contains(err.Error(), "WRONGTYPE") }
 // Answer answers c with the reply of the store.
 func (t *trip) Answer(c *call, start, end time.Duration) {
 	q := &c.Request
-	a := &t.asks[q.command]
+	o := &t.ops[q.command]
 	switch {
-	case a.err != nil:
-		c.Err = pipeline.Unavailable(a.err)
+	case o.err != nil:
+		c.Err = pipeline.Unavailable(o.err)
 	case q.kind == force:
-		t.charged(q, a)
+		t.charged(q, o)
 	case q.kind == refund && t.fallback != nil:
 		// The share is rounded up, or single events would never come back. The next call of the batch
 		// reads the key, and takes away what is too much.
 		t.fallback.Refund(q.hash, int64(math.Ceil(min(float64(q.n)*t.config.share, 1<<62))), q.charged)
 	case q.kind == takeAll || q.kind == takeUpTo:
-		t.decide(q, a, start.Microseconds(), end.Microseconds())
+		t.decide(q, o, start.Microseconds(), end.Microseconds())
 	}
 }
 
 // decide computes the answer for q from the reply, as the script did. It also updates the deny
 // cache and the fallback.
-func (t *trip) decide(q *request, a *ask, start, end int64) {
+func (t *trip) decide(q *request, o *op, start, end int64) {
 	if q.kind == takeUpTo {
-		q.granted = a.replay(a.events)
+		q.granted = o.replay(o.events)
 		q.n = 0
 		if q.granted == 0 {
 			q.n = 1 // so that the result has the figures of a refusal
 		}
 	}
-	q.result = q.rules.decide(a.debts, q.n)
+	q.result = q.rules.decide(o.debts, q.n)
 	if q.result.Allowed {
 		t.payers.noteStore(q.hash, max(q.n, q.granted))
 	}
 	if q.lease > 0 && q.result.Allowed {
-		q.leased = a.replay(a.events[1:])
-		q.result = q.rules.decide(a.debts, 0)
+		q.leased = o.replay(o.events[1:])
+		q.result = q.rules.decide(o.debts, 0)
 	}
 	if t.denials != nil {
 		if q.result.Allowed {
 			t.denials.forget(q.hash) // the cached debts are outdated
 		} else {
-			t.denials.note(q.hash, q.rules, a.debts, q.n, start, end)
+			t.denials.note(q.hash, q.rules, o.debts, q.n, start, end)
 		}
 	}
-	t.follow(q.rules, q.hash, a.debts)
+	t.follow(q.rules, q.hash, o.debts)
 }
 
 // replay repeats charges as the script did, and returns the number of events that passed.
-func (a *ask) replay(charges []int64) (n int64) {
+func (o *op) replay(charges []int64) (n int64) {
 	for _, chunk := range charges {
-		if a.rules.charge(a.debts, chunk) {
+		if o.rules.charge(o.debts, chunk) {
 			n += chunk
 		}
 	}

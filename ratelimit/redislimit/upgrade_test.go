@@ -33,12 +33,12 @@ func (l released) Decide(ctx context.Context, key string, n int64) (ratelimit.Re
 		args = append([]any{len(l.rates)}, l.form.head[3:]...)
 		args = append(args, l.form.charge(l.rates, nil, n)[1:]...)
 	}
-	a := ask{rules: l.rules}
-	a.receive(l.client.Eval(ctx, releasedScript, []string{l.prefix + key}, args...))
-	if a.err != nil {
-		return ratelimit.Result{}, a.err
+	o := op{rules: l.rules}
+	o.receive(l.client.Eval(ctx, releasedScript, []string{l.prefix + key}, args...))
+	if o.err != nil {
+		return ratelimit.Result{}, o.err
 	}
-	return l.decide(a.debts, n), nil
+	return l.decide(o.debts, n), nil
 }
 
 // While servers are upgraded one after another, those of both releases count together. Of a burst
