@@ -44,9 +44,9 @@ func demo(ctx context.Context, out io.Writer) error {
 		args     []string
 		requests int
 	}{
-		{"A client has 4 requests a day, and sends them to three gateway processes in turn.\nWithout Redis, each process counts for itself:", alone, 15},
+		{"A client limited to 4 requests per day sends requests round-robin to three gateway processes.\nWithout Redis, each process keeps its own count:", alone, 15},
 		{"With Redis, the processes share one count:", shared, 6},
-		{"All three are killed and started again. The count is still in Redis:", shared, 3},
+		{"All three are killed and restarted. The count is still in Redis:", shared, 3},
 	} {
 		fmt.Fprintln(out, scene.title)
 		if err := play(ctx, out, scene.args, scene.requests); err != nil {
@@ -86,7 +86,7 @@ func play(ctx context.Context, out io.Writer, args []string, requests int) error
 		}
 		fmt.Fprintln(out, " ", strings.Join(answers, "   "))
 	}
-	fmt.Fprintf(out, "  %d of %d pass.\n", passed, requests)
+	fmt.Fprintf(out, "  %d of %d allowed.\n", passed, requests)
 	return nil
 }
 

@@ -26,19 +26,19 @@ func Example() {
 		log.Fatal(err)
 	}
 	// Output:
-	// A client has 4 requests a day, and sends them to three gateway processes in turn.
-	// Without Redis, each process counts for itself:
+	// A client limited to 4 requests per day sends requests round-robin to three gateway processes.
+	// Without Redis, each process keeps its own count:
 	//   process 1: 200, 3 left   process 2: 200, 3 left   process 3: 200, 3 left
 	//   process 1: 200, 2 left   process 2: 200, 2 left   process 3: 200, 2 left
 	//   process 1: 200, 1 left   process 2: 200, 1 left   process 3: 200, 1 left
 	//   process 1: 200, 0 left   process 2: 200, 0 left   process 3: 200, 0 left
 	//   process 1: 429, 0 left   process 2: 429, 0 left   process 3: 429, 0 left
-	//   12 of 15 pass.
+	//   12 of 15 allowed.
 	// With Redis, the processes share one count:
 	//   process 1: 200, 3 left   process 2: 200, 2 left   process 3: 200, 1 left
 	//   process 1: 200, 0 left   process 2: 429, 0 left   process 3: 429, 0 left
-	//   4 of 6 pass.
-	// All three are killed and started again. The count is still in Redis:
+	//   4 of 6 allowed.
+	// All three are killed and restarted. The count is still in Redis:
 	//   process 1: 429, 0 left   process 2: 429, 0 left   process 3: 429, 0 left
-	//   0 of 3 pass.
+	//   0 of 3 allowed.
 }

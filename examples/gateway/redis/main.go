@@ -96,7 +96,7 @@ func report(rule string, logger *log.Logger) func(error) {
 	}
 	return func(err error) {
 		if often.Allow() {
-			logger.Printf("rule %q is decided here, by its share: %v", rule, err)
+			logger.Printf("rule %q is using the local fallback: %v", rule, err)
 		}
 	}
 }

@@ -47,16 +47,16 @@ func parseBackend(s string) (*backend, error) {
 	case err != nil:
 		return nil, fmt.Errorf("-backend: %w", err)
 	case u.Scheme != "http" && u.Scheme != "https" || u.Host == "":
-		return nil, fmt.Errorf("-backend is %q, want a URL as in http://10.0.0.7:8080", text)
+		return nil, fmt.Errorf("-backend is %q, want a URL such as http://10.0.0.7:8080", text)
 	case u.RawQuery != "" || u.Fragment != "" || u.User != nil:
-		return nil, fmt.Errorf("-backend is %q, want a URL without user, query and fragment", text)
+		return nil, fmt.Errorf("-backend is %q, want a URL with no user, query or fragment", text)
 	}
 	b := &backend{url: u, name: u.String(), weight: 1}
 	if weighted {
 		number, ok := strings.CutPrefix(option, "weight=")
 		b.weight, err = strconv.Atoi(number)
 		if !ok || err != nil || b.weight < 1 || b.weight > 1000 {
-			return nil, fmt.Errorf("-backend %s: %q, want weight= and a number of 1 to 1000", b.name, option)
+			return nil, fmt.Errorf("-backend %s: %q, want weight= and a number from 1 to 1000", b.name, option)
 		}
 	}
 	return b, nil
@@ -102,7 +102,7 @@ func (p *pool) observe(b *backend, err error, threshold int) {
 	}
 	p.balance.alive(alive)
 	if b.up {
-		p.log.Printf("%s is up, %d of %d are", b.name, len(alive), len(p.all))
+		p.log.Printf("%s is up, %d of %d are up", b.name, len(alive), len(p.all))
 	} else {
 		p.log.Printf("%s is down, %d of %d are up: %v", b.name, len(alive), len(p.all), err)
 	}

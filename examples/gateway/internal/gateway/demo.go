@@ -72,7 +72,7 @@ func (s *stage) dial(ctx context.Context, network, address string) (net.Conn, er
 }
 
 func (s *stage) play(ctx context.Context) error {
-	s.say("Backends a, b and c take turns. A client has 3 requests a minute, and all IPv6 addresses in one /64 count as one client:")
+	s.say("Round-robin across backends a, b and c. Each client (IPv4 address or IPv6 /64) is allowed 3 requests per minute:")
 	for _, client := range []string{"192.0.2.7", "192.0.2.7", "192.0.2.7", "192.0.2.7", "2001:db8::1", "2001:db8::2"} {
 		if err := s.send(ctx, client, "GET", "/", ""); err != nil {
 			return err
@@ -83,20 +83,20 @@ func (s *stage) play(ctx context.Context) error {
 	if err := s.send(ctx, "192.0.2.7", "GET", "/", ""); err != nil {
 		return err
 	}
-	s.say("Passwords of alice are tried from address after address, but an account has 3 tries in 15 minutes:")
+	s.say("An attacker guesses alice's password from many addresses, but each account allows 3 attempts per 15 minutes:")
 	for i, name := range []string{"alice", "Alice", "ALICE", " alice", "bob"} {
 		if err := s.send(ctx, fmt.Sprint("198.51.100.", i+1), "POST", "/login", "user="+name); err != nil {
 			return err
 		}
 	}
-	s.say("b dies, and the request whose turn it was gets another backend:")
+	s.say("Backend b goes down, and its request fails over to another backend:")
 	s.backends["b:80"].Close()
 	for i := range 3 {
 		if err := s.send(ctx, fmt.Sprint("203.0.113.", i+1), "GET", "/", ""); err != nil {
 			return err
 		}
 	}
-	s.say("All die:")
+	s.say("All backends go down:")
 	s.backends["a:80"].Close()
 	s.backends["c:80"].Close()
 	return s.send(ctx, "203.0.113.4", "GET", "/", "")

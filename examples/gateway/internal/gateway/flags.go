@@ -28,19 +28,19 @@ func (o *options) parse(args []string, errs io.Writer) error {
 			return nil
 		}
 	}
-	flags.StringVar(&o.listen, "listen", "localhost:8080", "serve at this `address`")
-	flags.Func("backend", "forward requests to this `URL`, which may end in ,weight=N; repeat the flag for more backends", list(&o.backends))
-	flags.StringVar(&o.balance, "balance", "roundrobin", "how to choose the backend for a request: "+strings.Join(balancerNames(), ", "))
-	flags.StringVar(&o.rules, "rules", "", "`file` with the limits, which is read again after a change (default: built-in limits)")
-	flags.StringVar(&o.redis, "redis", "", "count requests in the Redis at this `address`, together with all gateways that use it")
-	flags.Float64Var(&o.fallback, "fallback", 0, "while Redis does not answer, apply this `share` of the limits in this process (default: respond with 503)")
-	flags.Func("trust", "trust X-Forwarded-For from proxies in this `CIDR` range; repeat the flag for more ranges", list(&o.trust))
-	flags.StringVar(&o.health, "health", "/", "a backend is up if it answers requests for this `path` with a status below 500")
-	flags.DurationVar(&o.interval, "interval", 2*time.Second, "time between two health checks of a backend")
-	flags.IntVar(&o.threshold, "threshold", 2, "number of different results in a row after which a backend counts as up or down")
-	flags.DurationVar(&o.timeout, "timeout", 30*time.Second, "longest time until a backend begins to answer")
-	flags.DurationVar(&o.grace, "grace", 10*time.Second, "longest time to wait for current requests after a signal to stop")
-	flags.DurationVar(&o.poll, "poll", time.Second, "time between two checks of the file of rules")
+	flags.StringVar(&o.listen, "listen", "localhost:8080", "`address` to listen on")
+	flags.Func("backend", "backend `URL`, optionally followed by ,weight=N (repeatable)", list(&o.backends))
+	flags.StringVar(&o.balance, "balance", "roundrobin", "load-balancing strategy: "+strings.Join(balancerNames(), ", "))
+	flags.StringVar(&o.rules, "rules", "", "rules `file`, reloaded when it changes (default: built-in rules)")
+	flags.StringVar(&o.redis, "redis", "", "Redis `address` for sharing limits with other gateways")
+	flags.Float64Var(&o.fallback, "fallback", 0, "`share` of each limit to enforce locally while Redis is unavailable (default: respond with 503)")
+	flags.Func("trust", "trust X-Forwarded-For from proxies in this `CIDR` range (repeatable)", list(&o.trust))
+	flags.StringVar(&o.health, "health", "/", "health check `path`; any status below 500 is healthy")
+	flags.DurationVar(&o.interval, "interval", 2*time.Second, "health check interval")
+	flags.IntVar(&o.threshold, "threshold", 2, "consecutive health check results needed to mark a backend up or down")
+	flags.DurationVar(&o.timeout, "timeout", 30*time.Second, "maximum wait for a backend's response headers")
+	flags.DurationVar(&o.grace, "grace", 10*time.Second, "maximum wait for in-flight requests on shutdown")
+	flags.DurationVar(&o.poll, "poll", time.Second, "how often to check the rules file for changes")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -49,7 +49,7 @@ func (o *options) parse(args []string, errs io.Writer) error {
 	case flags.NArg() > 0:
 		return fmt.Errorf("arguments are %q, want only flags", flags.Args())
 	case len(o.backends) == 0 && flags.NFlag() > 0:
-		return errors.New("no -backend is given; start without any flags for a demonstration")
+		return errors.New("-backend is required; run without flags for a demo")
 	case !(o.fallback >= 0 && o.fallback <= 1):
 		return fmt.Errorf("-fallback is %v, want 0 to 1", o.fallback)
 	case o.fallback > 0 && o.redis == "":
@@ -70,7 +70,7 @@ func parseTrust(cidrs []string) ([]netip.Prefix, error) {
 	for _, s := range cidrs {
 		prefix, err := netip.ParsePrefix(s)
 		if err != nil {
-			return nil, fmt.Errorf("-trust is %q, want a network as in 10.0.0.0/8", s)
+			return nil, fmt.Errorf("-trust is %q, want a network such as 10.0.0.0/8", s)
 		}
 		trust = append(trust, prefix.Masked())
 	}

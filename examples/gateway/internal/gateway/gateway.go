@@ -57,7 +57,7 @@ func (p Program) Run(ctx context.Context, args []string, out io.Writer) error {
 	store := Local
 	if o.redis != "" {
 		if p.Redis == nil {
-			return errors.New("-redis needs a client for Redis, which this program does not have: go run ./examples/gateway/redis")
+			return errors.New("-redis is not supported by this command; use go run ./examples/gateway/redis")
 		}
 		remote, closer, err := p.Redis(o.redis, o.fallback, logger)
 		if err != nil {

@@ -69,7 +69,7 @@ func keyFunc(per string, trust []netip.Prefix) (httplimit.KeyFunc, error) {
 }
 
 func badKey(per string) error {
-	return fmt.Errorf("per is %q, want ip, header:NAME, cookie:NAME, form:FIELD, json:FIELD or all, or several by +", per)
+	return fmt.Errorf("per is %q, want ip, header:NAME, cookie:NAME, form:FIELD, json:FIELD or all, or several joined by +", per)
 }
 
 // keyByField counts requests by a field of the body, which stays readable. It ignores case
@@ -85,7 +85,7 @@ func keyByField(name, mediaType string, field func(body []byte, name string) (st
 			return "", fmt.Errorf("body cannot be read after %d bytes", len(body))
 		}
 		if len(body) > maxForm {
-			return "", fmt.Errorf("body is more than %d bytes", maxForm)
+			return "", fmt.Errorf("body exceeds %d bytes", maxForm)
 		}
 		r.Body = struct {
 			io.Reader
@@ -108,10 +108,10 @@ func formField(body []byte, name string) (string, error) {
 	if err != nil {
 		return "", errors.New("body is not a form")
 	}
-	if len(values[name]) != 1 { // backends differ in which of several values they use
-		return "", fmt.Errorf("field %s has %d values, want 1", name, len(values[name]))
+	if len(values[name]) > 1 { // backends differ in which of several values they use
+		return "", fmt.Errorf("field %s is repeated", name)
 	}
-	return values[name][0], nil
+	return values.Get(name), nil
 }
 
 // jsonField walks through the object, because a duplicate field must be an error: a map has
@@ -137,7 +137,7 @@ func jsonField(body []byte, name string) (value string, err error) {
 		}
 	}
 	if found > 1 {
-		return "", fmt.Errorf("field %s has %d values, want 1", name, found)
+		return "", fmt.Errorf("field %s is repeated", name)
 	}
 	return value, nil
 }

@@ -145,7 +145,7 @@ func TestRulesThatCannotMatch(t *testing.T) {
 		{"PSOT /login", "ip", `the method is "PSOT"`},
 		{"POST/login", "ip", `the host is "POST"`},
 		{"*.example.com/", "ip", `the host is "*.example.com"`},
-		{"/login POST", "ip", "has a blank"},
+		{"/login POST", "ip", "has a space"},
 		{"/login#form", "ip", "or a #"},
 		{"/api//login", "ip", `want "/api/login"`},
 		{"//", "ip", `want "/"`},
@@ -170,14 +170,14 @@ func TestRulesWithAByteOrderMark(t *testing.T) {
 func TestKeysOfBodies(t *testing.T) {
 	for _, c := range []struct{ per, mediaType, body, want string }{
 		{"form:user", "application/x-www-form-urlencoded", "user=Ann+", "ann"},
-		{"form:user", "application/x-www-form-urlencoded", "user=a&user=b", "field user has 2 values, want 1"},
-		{"form:user", "application/x-www-form-urlencoded", "name=a", "field user has 0 values, want 1"},
+		{"form:user", "application/x-www-form-urlencoded", "user=a&user=b", "field user is repeated"},
+		{"form:user", "application/x-www-form-urlencoded", "name=a", "field user is missing"},
 		{"form:user", "application/x-www-form-urlencoded", "user=%20", "field user is missing"},
 		{"form:user", "application/x-www-form-urlencoded", "user=%", "body is not a form"},
 		{"form:user", "multipart/form-data", "user=a", `content type is "multipart/form-data", want application/x-www-form-urlencoded`},
-		{"form:user", "application/x-www-form-urlencoded", "user=a" + strings.Repeat(" ", maxForm), "body is more than 65536 bytes"},
+		{"form:user", "application/x-www-form-urlencoded", "user=a" + strings.Repeat(" ", maxForm), "body exceeds 65536 bytes"},
 		{"json:user", "application/json; charset=utf-8", `{"x": [{"user": "eve"}], "user": "Ann"}`, "ann"},
-		{"json:user", "application/json", `{"user": "a", "User": "b"}`, "field user has 2 values, want 1"},
+		{"json:user", "application/json", `{"user": "a", "User": "b"}`, "field user is repeated"},
 		{"json:user", "application/json", `{"user": 7}`, "field user is missing"},
 		{"json:user", "application/json", `["user"]`, "body is not a JSON object"},
 		{"json:user", "application/json", `{"user"`, "body is not a JSON object"},
@@ -207,15 +207,15 @@ func TestBadRules(t *testing.T) {
 		"{":                  "want a JSON array of rules: unexpected EOF",
 		"[] []":              "want a JSON array of rules, and nothing after it",
 		`[{"x": 1}]`:         `want a JSON array of rules: json: unknown field "x"`,
-		`[{"pattern": "/"}]`: `rule 0, of "/", has no name`,
+		`[{"pattern": "/"}]`: `rule 0 (pattern "/") has no name`,
 		`[{"name": "a", "pattern": "/", "per": "ip", "limit": "1/s"}, {"name": "a", "pattern": "/b", "per": "ip", "limit": "1/s"}]`: `rule 1: name "a" occurs twice`,
 		`[{"name": "a", "pattern": "/", "per": "ip", "limit": "1/x"}]`:                                                              `rule "a": ratelimit: invalid limit: "1/x": the unit "x" is unknown, want ms, s, min, h, day or week, as in 100/s or 1000/h;burst=50`,
-		`[{"name": "a", "pattern": "/", "per": "ip:x", "limit": "1/s"}]`:                                                            `rule "a": per is "ip:x", want ip, header:NAME, cookie:NAME, form:FIELD, json:FIELD or all, or several by +`,
-		`[{"name": "a", "pattern": "/", "per": "ip+", "limit": "1/s"}]`:                                                             `rule "a": per is "ip+", want ip, header:NAME, cookie:NAME, form:FIELD, json:FIELD or all, or several by +`,
-		`[{"name": "a", "pattern": "/", "per": "body:x", "limit": "1/s"}]`:                                                          `rule "a": per is "body:x", want ip, header:NAME, cookie:NAME, form:FIELD, json:FIELD or all, or several by +`,
+		`[{"name": "a", "pattern": "/", "per": "ip:x", "limit": "1/s"}]`:                                                            `rule "a": per is "ip:x", want ip, header:NAME, cookie:NAME, form:FIELD, json:FIELD or all, or several joined by +`,
+		`[{"name": "a", "pattern": "/", "per": "ip+", "limit": "1/s"}]`:                                                             `rule "a": per is "ip+", want ip, header:NAME, cookie:NAME, form:FIELD, json:FIELD or all, or several joined by +`,
+		`[{"name": "a", "pattern": "/", "per": "body:x", "limit": "1/s"}]`:                                                          `rule "a": per is "body:x", want ip, header:NAME, cookie:NAME, form:FIELD, json:FIELD or all, or several joined by +`,
 		`[{"name": "a", "pattern": "/", "per": "ip", "limit": "1/s", "mode": "firm"}]`:                                              `rule "a": mode is "firm", want hard, soft, shadow or delay`,
 		`[{"name": "a", "pattern": "/", "per": "ip", "limit": "1/s", "mode": "soft"}]`:                                              `rule "a": extra: ratelimit: invalid limit: "": want events, a slash and a period, as in 100/s or 1000/h;burst=50`,
-		`[{"name": "a", "pattern": "/", "per": "ip", "limit": "1/s", "mode": "delay", "delay": "long"}]`:                            `rule "a": delay is "long", want a duration as in 2s`,
+		`[{"name": "a", "pattern": "/", "per": "ip", "limit": "1/s", "mode": "delay", "delay": "long"}]`:                            `rule "a": delay is "long", want a duration such as 2s`,
 		`[{"name": "a", "pattern": "/", "per": "ip", "limit": "1/s", "extra": "1/s"}]`:                                              `rule "a": extra needs mode soft`,
 		`[{"name": "a", "pattern": "/", "per": "ip", "limit": "1/s", "delay": "1s"}]`:                                               `rule "a": delay needs mode delay`,
 		`[{"name": "a", "pattern": "/", "per": "ip", "limit": "1/s", "at_once": -1}]`:                                               `rule "a": httplimit: concurrency is -1, want at least 1`,
@@ -276,13 +276,13 @@ func TestWatch(t *testing.T) {
 		}
 		says(3500*time.Millisecond, "")
 		write(`[{"name": "a", "pattern": "/", "per": "ip", "limit": "1/h"}]`)
-		says(time.Second, "rules: read again, 1 in force\n")
+		says(time.Second, "rules: reloaded, 1 active\n")
 		write(`[{"name": "a", "pattern": "/", "per": "ip", "limit": "1"}]`)
-		says(3*time.Second, `rules: rule "a": ratelimit: invalid limit: "1": want events, a slash and a period, as in 100/s or 1000/h;burst=50; the old rules stay in force`+"\n")
+		says(3*time.Second, `rules: rule "a": ratelimit: invalid limit: "1": want events, a slash and a period, as in 100/s or 1000/h;burst=50; keeping the previous rules`+"\n")
 		assert.Equal(t, 1, g.limits.count())
 		require.NoError(t, os.Remove(g.rules))
-		says(3*time.Second, fmt.Sprintf("rules: open %s: no such file or directory; the old rules stay in force\n", g.rules))
+		says(3*time.Second, fmt.Sprintf("rules: open %s: no such file or directory; keeping the previous rules\n", g.rules))
 		write(noRules)
-		says(time.Second, "rules: read again, 0 in force\n")
+		says(time.Second, "rules: reloaded, 0 active\n")
 	})
 }

@@ -53,7 +53,7 @@ func (x *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		case a.err == nil, r.Context().Err() != nil: // success, or the client has closed the connection
 			return
 		case isTimeout(a.err):
-			writeProblem(w, http.StatusGatewayTimeout, "The backend did not answer in time")
+			writeProblem(w, http.StatusGatewayTimeout, "The backend did not respond in time")
 			return
 		case !isDial(a.err):
 			x.pool.observe(a.backend, a.err, x.pool.threshold)
@@ -62,7 +62,7 @@ func (x *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		x.pool.observe(a.backend, a.err, 1)
 		if body.touched.Load() {
-			writeProblem(w, http.StatusBadGateway, "The backend does not answer")
+			writeProblem(w, http.StatusBadGateway, "The backend did not respond")
 			return
 		}
 	}

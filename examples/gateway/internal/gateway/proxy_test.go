@@ -154,7 +154,7 @@ func TestNoTryWithoutTheBody(t *testing.T) {
 	require.NoError(t, err)
 	w := httptest.NewRecorder()
 	g.limits.ServeHTTP(w, httptest.NewRequest("POST", "/", strings.NewReader("text")))
-	(&front{t: t}).problem(w.Result(), w.Body.String(), 502, "The backend does not answer")
+	(&front{t: t}).problem(w.Result(), w.Body.String(), 502, "The backend did not respond")
 }
 
 type roundTrip func(*http.Request) (*http.Response, error)
@@ -169,7 +169,7 @@ func TestSlowBackend(t *testing.T) {
 	defer close(stop)
 	for range 2 {
 		answer, body := f.do("GET", "/", "")
-		f.problem(answer, body, 504, "The backend did not answer in time")
+		f.problem(answer, body, 504, "The backend did not respond in time")
 		_, body = f.do("GET", "/", "")
 		assert.Contains(t, body, "b GET")
 	}

@@ -61,9 +61,9 @@ func reachable(pattern string) error {
 	case hasMethod && !slices.Contains(methods, method):
 		return fmt.Errorf("the method is %q, want one of %v", method, methods)
 	case host != strings.ToLower(host) || strings.Contains(host, "*"):
-		return fmt.Errorf("the host is %q, want one name in lower case, or a method and a blank", host)
+		return fmt.Errorf("the host is %q, want a lowercase host name, or a method followed by a space", host)
 	case strings.ContainsAny(rest, " \t#"):
-		return errors.New("the path has a blank or a #, want one path, with %20 and %23 for these characters")
+		return errors.New("the path has a space or a #, want one path, with %20 and %23 for these characters")
 	case rest != "" && (clean == "/" || "/"+strings.TrimSuffix(rest, "/") != clean):
 		return fmt.Errorf("requests are matched by their clean path, want %q", clean)
 	}

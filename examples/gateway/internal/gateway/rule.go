@@ -66,7 +66,7 @@ func parseRules(text []byte) ([]rule, error) {
 	seen := map[string]bool{}
 	for i, r := range rules {
 		if r.Name == "" {
-			return nil, fmt.Errorf("rule %d, of %q, has no name", i, r.Pattern)
+			return nil, fmt.Errorf("rule %d (pattern %q) has no name", i, r.Pattern)
 		}
 		if seen[r.Name] {
 			return nil, fmt.Errorf("rule %d: name %q occurs twice", i, r.Name)
@@ -114,7 +114,7 @@ func (r rule) mode() ([]httplimit.Option, error) {
 	case "delay":
 		d, err := time.ParseDuration(r.Delay)
 		if err != nil || d <= 0 {
-			return nil, fmt.Errorf("delay is %q, want a duration as in 2s", r.Delay)
+			return nil, fmt.Errorf("delay is %q, want a duration such as 2s", r.Delay)
 		}
 		opts = append(opts, httplimit.WithDelay(d))
 	default:

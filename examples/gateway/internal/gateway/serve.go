@@ -16,7 +16,7 @@ const headerTimeout = 10 * time.Second
 // serve serves on l until ctx is done. Then it accepts no more connections, waits at most
 // the grace time for current requests, and closes the connections that remain.
 func (g *gateway) serve(ctx context.Context, l net.Listener) error {
-	g.log.Printf("at http://%s, %d backends, %s, %d rules", l.Addr(), len(g.pool.all), g.balance, g.limits.count())
+	g.log.Printf("at http://%s, backends: %d, balance: %s, rules: %d", l.Addr(), len(g.pool.all), g.balance, g.limits.count())
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var group sync.WaitGroup
 	defer group.Wait()
@@ -39,7 +39,7 @@ func (g *gateway) serve(ctx context.Context, l net.Listener) error {
 		return err
 	case <-ctx.Done():
 	}
-	g.log.Printf("stopping: current requests have %v to finish", g.grace)
+	g.log.Printf("stopping: in-flight requests have %v to finish", g.grace)
 	deadline, cancel := context.WithTimeout(context.WithoutCancel(ctx), g.grace)
 	defer cancel()
 	if err := server.Shutdown(deadline); !errors.Is(err, context.DeadlineExceeded) {

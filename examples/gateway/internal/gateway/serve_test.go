@@ -88,7 +88,7 @@ func TestGracefulStop(t *testing.T) {
 	close(finish)
 	assert.Equal(t, "done", <-body)
 	require.NoError(t, <-stopped)
-	assert.Equal(t, fmt.Sprintf("at %s, 1 backends, roundrobin, 0 rules\nstopping: current requests have 1m0s to finish\n", url), said.take())
+	assert.Equal(t, fmt.Sprintf("at %s, backends: 1, balance: roundrobin, rules: 0\nstopping: in-flight requests have 1m0s to finish\n", url), said.take())
 }
 
 // After the grace time, the gateway closes upgraded connections and those of unfinished

@@ -26,7 +26,7 @@ func (g *gateway) watch(ctx context.Context) {
 		text, err := readRules(g.rules)
 		if err != nil {
 			if !missing {
-				g.log.Printf("rules: %v; the old rules stay in force", err)
+				g.log.Printf("rules: %v; keeping the previous rules", err)
 			}
 			missing = true
 			continue
@@ -37,9 +37,9 @@ func (g *gateway) watch(ctx context.Context) {
 		}
 		last = text
 		if err := g.limits.load(text); err != nil {
-			g.log.Printf("rules: %v; the old rules stay in force", err)
+			g.log.Printf("rules: %v; keeping the previous rules", err)
 			continue
 		}
-		g.log.Printf("rules: read again, %d in force", g.limits.count())
+		g.log.Printf("rules: reloaded, %d active", g.limits.count())
 	}
 }
