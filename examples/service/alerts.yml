@@ -1,5 +1,5 @@
-# One failure keeps a rate above 0 for the whole range of the query. So each alert waits longer than its
-# range, and only a failure that goes on pages anybody. The ranges assume a scrape every 15 seconds.
+# A single failure keeps rate() above 0 for the whole query range, so each "for" duration is longer than
+# its range and only sustained failures fire. The ranges assume a 15-second scrape interval.
 groups:
   - name: distkit
     rules:
@@ -7,35 +7,35 @@ groups:
         expr: rate(ratelimit_redis_failures_total[1m]) > 0
         for: 3m
         annotations:
-          summary: Redis does not answer the limiter. If the limiter fails closed, customers get 503.
+          summary: The limiter's Redis calls are failing. If it fails closed, customers get 503.
       - alert: LimitsAreDecidedLocally
         expr: sum without (protocol, outcome) (rate(ratelimit_decisions_total{by="fallback"}[1m])) > 0
         for: 3m
         annotations:
-          summary: Each instance enforces only its share of the limits.
+          summary: Instances are enforcing their share of each limit locally.
       - alert: ManyRequestsAreRefused
         expr: sum(rate(ratelimit_decisions_total{outcome="refused"}[1m])) / sum(rate(ratelimit_decisions_total[1m])) > 0.2
         for: 5m
         annotations:
-          summary: There is a flood, or a limit is too low.
-      # The range must be longer than LoadTimeout plus the backoff of 51 seconds, or the alert flaps.
+          summary: Over 20% of requests are rejected. Check for a traffic flood or a limit set too low.
+      # The range must exceed LoadTimeout plus the 51-second backoff, or the alert flaps.
       - alert: DatabaseFails
         expr: rate(cache_load_errors_total[3m]) / rate(cache_loads_total[3m]) > 0.05
         for: 5m
         annotations:
-          summary: Loads fail. A hang shows only after LoadTimeout or WithStoreTimeout, by default a minute.
+          summary: Loads are failing. Hangs appear only after LoadTimeout or WithStoreTimeout (default one minute).
       - alert: CacheServesStaleValues
         expr: rate(cache_stale_total[1m]) > 0
         for: 5m
         annotations:
-          summary: Stale-if-error hides an outage or a hang. Its answers count as hits.
+          summary: Stale-if-error is masking an outage or a hang. Stale reads count as hits.
       - alert: CacheGetsNoInvalidations
         expr: rate(cache_unsubscribed_seconds_total[1m]) > 0.1
         for: 3m
         annotations:
-          summary: The cache reloads every key once in each WithMaxStaleness.
+          summary: The cache is reloading each key once per WithMaxStaleness interval.
       - alert: InvalidationsAreUnsent
         expr: cache_unsent_invalidations > 0
         for: 3m
         annotations:
-          summary: Other instances have not been told of a write.
+          summary: Other instances have not been notified of a write.

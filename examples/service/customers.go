@@ -33,7 +33,7 @@ func countCustomers(client *redis.Client, instance string) (*customers, error) {
 				return
 			case <-tick:
 				if err := c.exchange(ctx, client, instance); err != nil {
-					slog.Debug("the count of customers lags behind", "error", err)
+					slog.Debug("customer count is stale", "error", err)
 				}
 			}
 		}

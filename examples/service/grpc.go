@@ -59,7 +59,7 @@ func (s *service) Get(ctx context.Context, product *wrapperspb.StringValue) (*wr
 	case err != nil:
 		// Refund the call, because it failed through no fault of the customer.
 		if err := grpclimit.Refund(ctx); err != nil {
-			slog.Warn("no refund", "error", err)
+			slog.Warn("refund failed", "error", err)
 		}
 		return nil, status.Error(codes.Unavailable, "the database is unavailable")
 	}

@@ -81,11 +81,11 @@ func (s *service) putPrice(w http.ResponseWriter, r *http.Request) {
 	s.customers.add(r.Header.Get("API-Key"))
 	price, err := io.ReadAll(http.MaxBytesReader(w, r.Body, 64))
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		http.Error(w, "the price did not arrive in time", http.StatusRequestTimeout)
+		http.Error(w, "timed out reading the request body", http.StatusRequestTimeout)
 		return
 	}
 	if err != nil {
-		http.Error(w, "want a price of at most 64 bytes", http.StatusBadRequest)
+		http.Error(w, "price must be at most 64 bytes", http.StatusBadRequest)
 		return
 	}
 	// Set writes to the database, then invalidates the other instances' copies.
@@ -98,7 +98,7 @@ func (s *service) putPrice(w http.ResponseWriter, r *http.Request) {
 // 503.
 func unavailable(w http.ResponseWriter, r *http.Request) {
 	if err := httplimit.Refund(r.Context()); err != nil {
-		slog.Warn("no refund", "error", err)
+		slog.Warn("refund failed", "error", err)
 	}
 	http.Error(w, "the database is unavailable", http.StatusServiceUnavailable)
 }

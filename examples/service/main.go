@@ -29,8 +29,8 @@ import (
 
 func main() {
 	installed, _ := exec.LookPath("redis-server")
-	program := flag.String("redis-server", installed, "the Redis `program` to start; if empty, the embedded miniredis")
-	stay := flag.Bool("stay", false, "keep serving after the demonstration, until interrupted")
+	program := flag.String("redis-server", installed, "Redis server `program` to start; empty uses the embedded miniredis")
+	stay := flag.Bool("stay", false, "keep serving after the demo until interrupted")
 	flag.Parse()
 	if flag.NArg() > 0 {
 		fmt.Fprintf(os.Stderr, "service: arguments are %q, want only flags\n", flag.Args())
@@ -82,7 +82,7 @@ func (d *demo) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { d.stopRedis() }()
-	d.say("%s runs at %s.", cmp.Or(d.program, "miniredis"), d.redis)
+	d.say("%s is listening on %s.", cmp.Or(d.program, "miniredis"), d.redis)
 
 	d.db.rows.Store("tea", "$4")
 	plans := map[string]string{"ann": "free", "bob": "pro", "eve": "free", "joe": "free", "kim": "free", "sue": "free"}

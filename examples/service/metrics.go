@@ -21,22 +21,22 @@ func newMetrics(s *service) *metrics {
 	counter := func(name, help string, read func() uint64) {
 		with.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, func() float64 { return float64(read()) })
 	}
-	counter("cache_hits_total", "Reads from memory.", func() uint64 { return s.prices.Stats().Local.Hits })
+	counter("cache_hits_total", "Reads served from memory.", func() uint64 { return s.prices.Stats().Local.Hits })
 	counter("cache_misses_total", "Reads that needed a load.", func() uint64 { return s.prices.Stats().Local.Misses })
 	counter("cache_loads_total", "Loads from the database.", func() uint64 { return s.prices.Stats().Local.Loads })
 	counter("cache_load_errors_total", "Loads that failed.", func() uint64 { return s.prices.Stats().Local.LoadErrors })
-	counter("cache_stale_total", "Reads that got an expired value.", func() uint64 { return s.prices.Stats().Local.StaleAnswers })
-	counter("ratelimit_redis_failures_total", "Round trips without an answer.", func() uint64 { return s.limiter.Stats().Failures })
-	counter("ratelimit_failed_charges_total", "Costs of tickers that Redis has not confirmed.", func() uint64 {
+	counter("cache_stale_total", "Reads that returned a stale value.", func() uint64 { return s.prices.Stats().Local.StaleAnswers })
+	counter("ratelimit_redis_failures_total", "Failed Redis round trips.", func() uint64 { return s.limiter.Stats().Failures })
+	counter("ratelimit_failed_charges_total", "Ticker charges that Redis did not acknowledge.", func() uint64 {
 		return s.tickers.minute.Stats().FailedCharges + s.tickers.month.Stats().FailedCharges
 	})
-	counter("ratelimit_strangers_refused_total", "Requests with a wrong API key that were over their limit.", func() uint64 { return s.strangers.Stats().Refused })
+	counter("ratelimit_strangers_refused_total", "Rate-limited requests with an invalid API key.", func() uint64 { return s.strangers.Stats().Refused })
 
-	with.NewCounterFunc(prometheus.CounterOpts{Name: "cache_unsubscribed_seconds_total", Help: "Time without invalidations from Redis."},
+	with.NewCounterFunc(prometheus.CounterOpts{Name: "cache_unsubscribed_seconds_total", Help: "Time spent unsubscribed from invalidations."},
 		func() float64 { return s.prices.Stats().Unsubscribed.Seconds() })
-	with.NewGaugeFunc(prometheus.GaugeOpts{Name: "cache_unsent_invalidations", Help: "Writes that other instances do not know yet."},
+	with.NewGaugeFunc(prometheus.GaugeOpts{Name: "cache_unsent_invalidations", Help: "Invalidations waiting to be sent."},
 		func() float64 { return float64(s.prices.Stats().Unsent) })
-	with.NewGaugeFunc(prometheus.GaugeOpts{Name: "distinct_customers", Help: "Customers of all instances in the last hour."},
+	with.NewGaugeFunc(prometheus.GaugeOpts{Name: "distinct_customers", Help: "Distinct customers in the last hour, across all instances."},
 		func() float64 { return float64(s.customers.estimate()) })
 
 	decisions := with.NewCounterVec(prometheus.CounterOpts{Name: "ratelimit_decisions_total", Help: "Requests by outcome."},

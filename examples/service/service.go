@@ -137,7 +137,7 @@ func (s *service) close(ctx context.Context) error {
 
 func (s *service) closeHTTP(ctx context.Context) error {
 	if err := s.http.Shutdown(ctx); err != nil {
-		return errors.Join(fmt.Errorf("HTTP requests were cut off: %w", err), s.http.Close())
+		return errors.Join(fmt.Errorf("HTTP requests were aborted: %w", err), s.http.Close())
 	}
 	return nil
 }
@@ -154,6 +154,6 @@ func (s *service) closeGRPC(ctx context.Context) error {
 		return nil
 	case <-ctx.Done():
 		go s.grpc.Stop() // can block behind GracefulStop if a handler hangs
-		return fmt.Errorf("gRPC calls were cut off: %w", ctx.Err())
+		return fmt.Errorf("gRPC calls were aborted: %w", ctx.Err())
 	}
 }

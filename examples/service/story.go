@@ -19,7 +19,7 @@ func (d *demo) play(ctx context.Context) error {
 	}
 	byFallback := func() float64 { return d.fleet.metric(ctx, "ratelimit_decisions_total", `by="fallback"`) }
 
-	d.say("\nThe free plan has 30 requests a day, for all instances and both protocols together. Only bob pays.")
+	d.say("\nThe free plan allows 30 requests per day across all instances and both protocols. Only bob is on a paid plan.")
 	read("ann", "tea", 60)
 	read("bob", "tea", 60)
 	d.say("  the database was read %d times", d.db.reads.Load())
@@ -27,17 +27,17 @@ func (d *demo) play(ctx context.Context) error {
 		return err
 	}
 
-	d.say("\nA customer may have two tickers open, and the free plan has 50 lines a month, counted afterwards.")
+	d.say("\nEach customer can have two tickers open. The free plan includes 50 lines per month, charged when a stream ends.")
 	d.say("  bob     opens a ticker on each instance: %s", d.fleet.openTickers(ctx, "bob"))
 	for _, i := range d.fleet {
-		d.say("  sue     asks for 30 lines: %s", i.readTicker(ctx, "sue", 30))
+		d.say("  sue     requests 30 lines: %s", i.readTicker(ctx, "sue", 30))
 	}
 
-	d.say("\nAn address may send 10 wrong keys to each instance. Customers at that address are not affected.")
+	d.say("\nEach instance allows 10 invalid API keys per IP address. Customers at that address are unaffected.")
 	read("mallory", "tea", 60)
 	read("bob", "tea", 6)
 
-	d.say("\nRedis is down. Each instance enforces a third of each limit, and trusts its cache for two seconds.")
+	d.say("\nRedis is down. Each instance enforces one-third of each limit and caches values for two seconds.")
 	d.stopRedis()
 	read("ann", "tea", 60)
 	// Whether the fallback has refused ann depends on how long the instances remember her last refusal.
@@ -49,10 +49,10 @@ func (d *demo) play(ctx context.Context) error {
 	if err := write("$6"); err != nil {
 		return err
 	}
-	d.say("  /metrics shows %.0f refusals of eve by the fallback and %.0f unsent invalidation",
+	d.say("  /metrics shows %.0f fallback rejections for eve and %.0f unsent invalidation",
 		refusals()-beforeEve, d.fleet.metric(ctx, "cache_unsent_invalidations", ""))
 
-	d.say("\nRedis is back, without its data.")
+	d.say("\nRedis has restarted and lost its data.")
 	stop, err := startRedis(ctx, d.program, d.redis)
 	if err != nil {
 		return err

@@ -54,7 +54,7 @@ func (s *service) limitTickers() (*httplimit.Middleware, error) {
 		httplimit.WithMeter(estimate, s.tickers.minute, s.tickers.month),
 		httplimit.WithObserver(func(_ *http.Request, r ratelimit.Result, err error) {
 			if errors.Is(err, ratelimit.ErrUnsettled) { // reported after the handler; not a decision
-				slog.Warn("a ticker was not settled in Redis", "error", err)
+				slog.Warn("failed to settle ticker cost in Redis", "error", err)
 				return
 			}
 			s.metrics.decided("http", r, err)
@@ -68,7 +68,7 @@ func (s *service) getTicker(w http.ResponseWriter, r *http.Request) {
 	httplimit.SetCost(r.Context(), 0) // otherwise an empty response is charged the estimate
 	lines, err := strconv.ParseInt(r.FormValue("lines"), 10, 64)
 	if err != nil || lines < 1 {
-		http.Error(w, "want a positive number of lines", http.StatusBadRequest)
+		http.Error(w, "lines must be a positive integer", http.StatusBadRequest)
 		return
 	}
 	// The request holds its slot until this function returns, so it must not hang. WriteTimeout covers

@@ -33,10 +33,10 @@ func run(ctx context.Context, args []string, out, errs io.Writer) int {
 	var o options
 	flags := flag.NewFlagSet("tutorial", flag.ContinueOnError)
 	flags.SetOutput(errs)
-	flags.IntVar(&o.step, "step", 0, "the step of docs/tutorial.md, 0 to 5")
-	flags.IntVar(&o.instances, "instances", 1, "the number of instances of the service, 1 to 10")
-	flags.BoolVar(&o.outage, "outage", false, "stop Redis before the requests")
-	flags.BoolVar(&o.stay, "stay", false, "print the addresses, and serve until Ctrl-C")
+	flags.IntVar(&o.step, "step", 0, "step of docs/tutorial.md to run, 0 to 5")
+	flags.IntVar(&o.instances, "instances", 1, "number of service instances, 1 to 10")
+	flags.BoolVar(&o.outage, "outage", false, "stop Redis before sending requests")
+	flags.BoolVar(&o.stay, "stay", false, "print the addresses and keep serving until Ctrl-C")
 	switch err := flags.Parse(args); {
 	case err == flag.ErrHelp:
 		return 0

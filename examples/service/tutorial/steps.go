@@ -39,7 +39,7 @@ func routes(get func(context.Context, string) (string, error), set func(context.
 	})
 	mux.HandleFunc("PUT /prices/{product}", func(w http.ResponseWriter, r *http.Request) {
 		if err := set(r.Context(), r.PathValue("product"), r.FormValue("price")); err != nil {
-			http.Error(w, "the price may not be saved", http.StatusServiceUnavailable)
+			http.Error(w, "the price may not have been saved", http.StatusServiceUnavailable)
 		}
 	})
 	return mux

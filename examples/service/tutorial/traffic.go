@@ -60,9 +60,9 @@ func (o options) report(ctx context.Context, out io.Writer, b balancer, db *data
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(out, "%s asks %d times: %s\n", c.name, c.times, answers)
+		fmt.Fprintf(out, "%s sends %d requests: %s\n", c.name, c.times, answers)
 	}
-	fmt.Fprintln(out, "reads of the database:", db.reads.Load())
+	fmt.Fprintln(out, "database reads:", db.reads.Load())
 
 	switch {
 	case o.step == len(steps)-1:
@@ -83,7 +83,7 @@ func (b balancer) changePrice(ctx context.Context, out io.Writer) error {
 	time.Sleep(staleness)
 	answers, err := b.read(ctx, "sue", 10)
 	if err == nil {
-		fmt.Fprintln(out, "sue sets the price to $5, and two seconds later asks 10 times:", answers)
+		fmt.Fprintln(out, "sue sets the price to $5, waits two seconds, and sends 10 requests:", answers)
 	}
 	return err
 }
