@@ -1,7 +1,5 @@
-// Package distkit is the root of a library of distributed-systems primitives: the
-// parts that every team rebuilds when one machine is not enough. Each is a small
-// package that you embed in your program, without another process to run. This
-// package has the hash functions that they share.
+// Package distkit provides the hash functions shared by the distkit packages, a collection of
+// distributed-systems primitives that run in your process with no server to deploy.
 //
 // # Packages
 //
@@ -16,38 +14,41 @@
 //   - [github.com/distkit/distkit/vclock]: vector clocks, dotted version vectors and hybrid logical clocks
 //   - [github.com/distkit/distkit/merkle]: anti-entropy, transparency logs and sparse Merkle trees
 //
-// The command examples/dynamo combines them. It runs a replicated store, kills one of its
-// nodes, and checks that no acknowledged write was lost.
+// The examples/dynamo command combines them into a replicated store, kills a node, and verifies
+// that no acknowledged write is lost.
 //
-// # One hash
+// # Hashing
 //
-// The structures share one 64-bit hash of a key, [Hash]. Compute it once and pass it
-// to every method named ...Hash. Each structure mixes it again with a salt of its
-// own. So a filter keeps its error rate even if it gets only the keys of one shard of
-// a ring.
+// Rings, filters and sketches use the same 64-bit key hash, so you can call [Hash] once and pass
+// the result to each ...Hash method. Filters and sketches remix the hash with their own salt, so
+// their error rates hold even when all their keys come from one shard of a ring.
 //
-// For integer ids use [HashInteger], or [Secret.HashInteger] with a secret. The methods of
-// bloom, cms and hll also accept any other 64-bit value that differs for different keys. A
-// ring does not: it uses the hash as a position, and all small integers are close together
-// there. Its OwnerInteger hashes the id itself.
+// For integer IDs, use [HashInteger] or [Secret.HashInteger]. The bloom, cms and hll packages also
+// accept any 64-bit value that uniquely identifies a key. Do not pass raw IDs to a ring, which uses
+// the hash as a position and would place small integers together. Call its OwnerInteger method
+// instead.
 //
-// # Keys chosen by untrusted clients
+// # Untrusted keys
 //
-// The hash has no secret key, and a seed would not replace one. If untrusted clients choose
-// the keys, they can choose keys that collide. To prevent that, give the structures a
-// secret with their option WithSecret, and hash with [Secret].
+// The default hash is unkeyed, so clients that choose keys can force collisions, and a seed would
+// not prevent that. For untrusted keys, create each structure with its WithSecret option and hash
+// with [Secret].
 //
-// # Rules of all packages
+// # Conventions
 //
-// Constructors return errors that contain the parameter and its value. An option that
-// does not apply to a constructor is an error. The zero value of a type works like a
-// nil map: you can query it and decode into it, but a change that needs parameters
-// panics with a message that names the constructor. Encodings are canonical,
-// versioned, checksummed and safe to decode, and [the formats] describe them byte by
-// byte. Methods that depend on time have a variant named ...At, which takes the time
-// from the caller.
+// Constructor errors identify the invalid parameter and its value. Passing an option that does not
+// apply to a constructor is an error.
 //
-// [the formats]: https://github.com/distkit/distkit/blob/main/docs/formats.md
+// Zero values behave like nil maps. You can query them and decode into them, but a mutation that
+// needs configuration panics with a message naming the constructor to use.
+//
+// Encodings are canonical, versioned, checksummed and safe to decode. See the [storage formats]
+// for their layout.
+//
+// Many time-dependent methods have an ...At variant that takes the current time. Some types, such
+// as lru.Backed and ratelimit.Quotas, have none; use [testing/synctest] to control their time.
+//
+// [storage formats]: https://github.com/distkit/distkit/blob/main/docs/formats.md
 package distkit
 
 import (
@@ -63,29 +64,28 @@ import (
 	"golang.org/x/exp/constraints"
 )
 
-// Hash returns the hash of key that every method named ...Hash expects: XXH64 with seed
-// 0. Compute it once and pass it to all structures that see the key. It is the same in
-// all processes and releases, and on all machines. It has no secret key: if untrusted
-// clients choose the keys, use [Secret].
+// Hash returns the XXH64 hash of key with seed 0, as expected by the ...Hash methods in other
+// distkit packages. The result is stable across processes, platforms and releases. For keys chosen
+// by untrusted clients, use [Secret.Hash] instead.
 func Hash(key []byte) uint64 { return hash64.Bytes(key) }
 
 // HashString returns Hash([]byte(key)) without copying key.
 func HashString(key string) uint64 { return hash64.String(key) }
 
-// HashInteger returns the hash of an integer id, which is the hash of the 8 little-endian
-// bytes of uint64(id), in less than half the time of [Hash].
+// HashInteger returns the hash of an integer ID. It is equivalent to calling [Hash] on the 8-byte
+// little-endian encoding of uint64(id), but faster.
 func HashInteger[I constraints.Integer](id I) uint64 { return hash64.Integer(id) }
 
-// Secret is a key for hashing: 16 bytes that only your processes know. You can pass it to
-// every option WithSecret. Its methods return the hashes that the ...Hash methods of a
-// structure with this secret expect. fmt and log/slog hide it, except where Go does not let
-// them call its methods: in an unexported field, with the verbs %p and %w, and in a struct
-// that a slog.JSONHandler logs. Encoders such as encoding/json write its bytes, so that you
-// can store a configuration.
+// A Secret is a 16-byte key for hashing untrusted input. Pass it to a WithSecret option, and use
+// its methods to compute hashes for that structure's ...Hash methods.
+//
+// The fmt and log/slog packages redact a Secret, except where they cannot call its methods: in an
+// unexported field, with the %p and %w verbs, and inside a struct logged by [slog.JSONHandler].
+// Encoders such as encoding/json write the actual bytes so that configuration can be saved.
 type Secret [16]byte
 
-// ParseSecret returns the secret that s gives as 32 hexadecimal digits, such as the output of
-// "openssl rand -hex 16". It ignores white space around them. Its errors do not contain s.
+// ParseSecret parses a secret from 32 hexadecimal digits, such as the output of "openssl rand -hex
+// 16". Surrounding white space is ignored. Errors never include s.
 func ParseSecret(s string) (Secret, error) {
 	var secret Secret
 	s = strings.TrimSpace(s)
@@ -100,20 +100,20 @@ func ParseSecret(s string) (Secret, error) {
 
 const hidden = "distkit.Secret(hidden)"
 
-// Format writes "distkit.Secret(hidden)" for every verb.
+// Format implements [fmt.Formatter]. It writes "distkit.Secret(hidden)" for every verb.
 func (s Secret) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, hidden) }
 
-// LogValue returns "distkit.Secret(hidden)".
+// LogValue implements [slog.LogValuer]. It returns "distkit.Secret(hidden)".
 func (s Secret) LogValue() slog.Value { return slog.StringValue(hidden) }
 
-// Hash returns the SipHash-2-4 of key under s.
+// Hash returns the SipHash-2-4 hash of key, keyed with s.
 func (s Secret) Hash(key []byte) uint64 { return hash64.Sip((*[16]byte)(&s), key) }
 
 // HashString returns s.Hash([]byte(key)) without copying key.
 func (s Secret) HashString(key string) uint64 { return hash64.SipString((*[16]byte)(&s), key) }
 
-// HashInteger returns the hash of an integer id under s, which is s.Hash of its 8
-// little-endian bytes. Convert an id of another type with uint64(id).
+// HashInteger is equivalent to calling [Secret.Hash] on the 8-byte little-endian encoding of id.
+// Convert other integer types with uint64(id).
 func (s Secret) HashInteger(id uint64) uint64 {
 	var b [8]byte
 	binary.LittleEndian.PutUint64(b[:], id)

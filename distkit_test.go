@@ -56,7 +56,7 @@ func ExampleHash() {
 	// Output: 415872f599cea71e
 }
 
-// A million customers with consecutive ids are spread over all nodes.
+// Hashing spreads sequential customer IDs across all nodes.
 func ExampleHashInteger() {
 	r, err := ring.New(ring.Nodes("a", "b", "c"))
 	if err != nil {

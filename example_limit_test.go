@@ -9,8 +9,7 @@ import (
 	"github.com/distkit/distkit/ratelimit"
 )
 
-// exactly keeps a log of the requests of each client. So no period has more requests than
-// the limit, whenever it begins.
+// exactly is a Decider that keeps a sliding log per client, so the limit holds over every window.
 type exactly struct {
 	limit ratelimit.Limit
 	logs  *lru.Concurrent[string, *ratelimit.SlidingLog]
@@ -28,7 +27,8 @@ func (e exactly) Decide(_ context.Context, client string, n int64) (ratelimit.Re
 	return log.Take(n), nil
 }
 
-// At most 20 requests of a client pass in any minute. Pass the Decider to httplimit.New.
+// This example allows each client at most 20 requests in any 60-second window. The Decider can be
+// passed to httplimit.New.
 func Example_exactLimit() {
 	logs, err := lru.NewConcurrent[string, *ratelimit.SlidingLog](100_000, lru.WithTTL(time.Minute), lru.WithSliding())
 	if err != nil {

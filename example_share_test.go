@@ -15,7 +15,7 @@ import (
 	"github.com/distkit/distkit/hll"
 )
 
-// A board is storage that all processes share. In Redis, use a hash for each period.
+// A board is storage shared by all processes. In Redis, use one hash per period.
 type board interface {
 	Put(period int64, process string, data []byte) error // HSET, and EXPIRE after two hours
 	All(period int64) ([][]byte, error)                  // HVALS
@@ -29,14 +29,14 @@ type sketches struct {
 }
 
 func newSketches() sketches {
-	urls, _ := cms.NewTopK(200) // more than 20: a URL can lead overall without leading anywhere
+	urls, _ := cms.NewTopK(200) // track extra: a global top-20 URL may not be in any local top 20
 	visitors, _ := hll.New(14)
 	return sketches{urls, visitors}
 }
 
-// traffic counts the requests of one process.
+// traffic counts one process's requests.
 type traffic struct {
-	id       string // new at every start, so that a restart overwrites nothing
+	id       string // unique per run, so a restart does not overwrite earlier counts
 	mu       sync.Mutex
 	byPeriod map[int64]sketches
 }
@@ -54,7 +54,7 @@ func (t *traffic) add(now time.Time, url, visitor string) {
 	t.byPeriod[p].visitors.AddString(visitor)
 }
 
-// publish overwrites what this process has stored, so it can be repeated.
+// publish overwrites this process's stored sketches, so it is safe to retry.
 func (t *traffic) publish(now time.Time, b board) (err error) {
 	encoded := map[int64][]byte{}
 	t.mu.Lock()
@@ -73,7 +73,7 @@ func (t *traffic) publish(now time.Time, b board) (err error) {
 	return err
 }
 
-// lastHour merges what all processes have stored into new sketches.
+// lastHour merges the sketches that all processes have published for the last hour.
 func lastHour(now time.Time, b board) (sketches, error) {
 	sum, part := newSketches(), newSketches()
 	for age := range int64(periods) {
@@ -93,7 +93,7 @@ func lastHour(now time.Time, b board) (sketches, error) {
 	return sum, nil
 }
 
-// memoryBoard takes the place of Redis or a database in this example.
+// memoryBoard stands in for Redis or a database.
 type memoryBoard map[int64]map[string][]byte
 
 func (b memoryBoard) Put(period int64, process string, data []byte) error {
@@ -108,8 +108,8 @@ func (b memoryBoard) All(period int64) ([][]byte, error) {
 	return slices.Collect(maps.Values(b[period])), nil
 }
 
-// Three processes count the top URLs and the distinct visitors of the last hour. Each stores
-// only its own sketches, and readers merge them.
+// Three processes track the last hour's top URLs and unique visitors. Each publishes its own
+// sketches, and readers merge them.
 func Example_sharedSketches() {
 	shared := memoryBoard{}
 	processes := []*traffic{newTraffic(), newTraffic(), newTraffic()}

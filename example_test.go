@@ -17,7 +17,7 @@ import (
 	"github.com/distkit/distkit/ring"
 )
 
-// One hash of a key feeds a ring, a filter and a cache.
+// This example hashes a key once and uses the hash with a ring, a filter and a cache.
 func Example() {
 	nodes, err := ring.New(ring.Nodes("cache-1", "cache-2", "cache-3"))
 	seen, err2 := bloom.New(1_000_000, 0.01)
@@ -26,16 +26,15 @@ func Example() {
 		log.Fatal(err, err2, err3)
 	}
 	key := "user:1042"
-	h := distkit.HashString(key)   // once, for all of them
-	owner, _ := nodes.OwnerHash(h) // which node has it
-	isNew := seen.AddHash(h)       // whether the key is new
-	hot.SetHashed(h, key, 1)       // caches a value for the key
+	h := distkit.HashString(key)   // hash once
+	owner, _ := nodes.OwnerHash(h) // find the owning node
+	isNew := seen.AddHash(h)       // record the key as seen
+	hot.SetHashed(h, key, 1)       // cache a value
 	fmt.Println(key, "lives on", owner, "new:", isNew)
 	// Output: user:1042 lives on cache-2 new: true
 }
 
-// Each session is stored on three of five servers, behind a cache. Here the servers are
-// in memory.
+// This example replicates each session to three of five in-memory servers and caches reads.
 func Example_sessions() {
 	type session struct {
 		Version int
@@ -45,7 +44,7 @@ func Example_sessions() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	c, err := quorum.New(3, 2, 2) // three copies; a read and a write wait for two of them
+	c, err := quorum.New(3, 2, 2) // three replicas; reads and writes each wait for two
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -56,7 +55,7 @@ func Example_sessions() {
 		return b
 	}
 	var mu sync.Mutex
-	servers := map[string]session{} // by server and id
+	servers := map[string]session{} // keyed by server and session ID
 	load := func(ctx context.Context, id string) (session, error) {
 		res, err := quorum.Read(ctx, c, nodes.AppendOwnersString(nil, id, 3), quorum.Op[session]{
 			Call: func(_ context.Context, t quorum.Target) (session, error) {
@@ -75,15 +74,15 @@ func Example_sessions() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	// Each write of a session needs a higher Version than all writes before it, even those that have failed.
+	// Each write needs a higher Version than all earlier writes to the session, even failed ones.
 	save := func(ctx context.Context, id string, s session) error {
-		defer sessions.Invalidate(id) // also after an error, because some servers may have the write
+		defer sessions.Invalidate(id) // even on error, since some replicas may have applied the write
 		_, err := quorum.Write(ctx, c, nodes.AppendOwnersString(nil, id, 3), quorum.WriteOp{
 			Call: func(_ context.Context, t quorum.Target) error {
 				mu.Lock()
 				defer mu.Unlock()
 				key := t.Node + "/" + id
-				servers[key] = newer(servers[key], s) // a slow call may arrive after that of a later write
+				servers[key] = newer(servers[key], s) // writes can arrive out of order
 				return nil
 			},
 		})
@@ -101,7 +100,7 @@ func Example_sessions() {
 	// lru: not found
 }
 
-// Each customer may send five requests an hour.
+// This example allows each customer a burst of five requests, then one every 12 minutes.
 func Example_rateLimit() {
 	limits, err := ratelimit.NewKeyed(ratelimit.PerHour(5))
 	if err != nil {
@@ -124,14 +123,14 @@ func Example_rateLimit() {
 	// request 6 gets 429 Too Many Requests
 }
 
-// Each key is hashed only once. The hash selects a shard, and then updates the filter and
-// the sketches of that shard. All keys of a shard have hashes from a few arcs of the
-// ring. The structures still work, because each one mixes the hash again in its own way.
+// This example uses one hash per key to select a shard and update its filter and sketches. A shard
+// sees only a few ranges of the hash space, but accuracy is unaffected because each structure
+// remixes the hash.
 func Example_pipeline() {
 	type shard struct {
 		seen     *bloom.Filter // which keys were seen
 		requests *cms.Sketch   // how often each key was seen
-		visitors *hll.Sketch   // how many different keys were seen
+		visitors *hll.Sketch   // how many distinct keys were seen
 	}
 	shards, err := ring.New(ring.Nodes("shard-0", "shard-1", "shard-2", "shard-3"))
 	if err != nil {
@@ -149,7 +148,7 @@ func Example_pipeline() {
 	}
 	fresh := 0
 	for i := range 40_000 {
-		h := distkit.HashString(fmt.Sprint("user:", i%10_000)) // the only hash of the key
+		h := distkit.HashString(fmt.Sprint("user:", i%10_000)) // hash once
 		s := state[shards.Locate(h)]
 		if s.seen.AddHash(h) {
 			fresh++
@@ -173,8 +172,8 @@ func Example_pipeline() {
 	// visitors of all shards: about 10059
 }
 
-// If untrusted clients choose the keys, hash them under a secret. One hash of a key works for
-// every structure that was made with the same secret.
+// Use a secret when untrusted clients choose the keys. The hash works with every structure created
+// with the same secret.
 func ExampleSecret() {
 	secret := distkit.Secret([]byte("sixteen bytes!!!")) // from your configuration
 	nodes, err := ring.New(ring.Nodes("a", "b"), ring.WithSecret(secret))

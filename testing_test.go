@@ -40,7 +40,7 @@ func TestOneRequestAnHour(t *testing.T) {
 
 		require.Equal(t, http.StatusOK, status(server))
 		require.Equal(t, http.StatusTooManyRequests, status(server))
-		time.Sleep(time.Hour) // returns at once
+		time.Sleep(time.Hour) // returns immediately
 		require.Equal(t, http.StatusOK, status(server))
 	})
 }

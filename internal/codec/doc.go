@@ -1,20 +1,19 @@
-// Package codec implements the envelope of every stored distkit type, and the errors that
-// all decoders share. [The formats] describe the envelope byte by byte, and the rules that
-// users rely on. Clocks have a smaller envelope, [Compact].
+// Package codec implements the binary envelope shared by all serializable distkit types, and the
+// common decoding errors. [The formats] page specifies the layout and its guarantees. Clocks use a
+// smaller envelope, [Compact].
 //
-// A stored type implements [Encoder] and [Decoder]. This package implements the seven
-// encoding methods and the order of all checks: length, magic, kind, number of parameters,
-// alignment, length of the payload, padding, checksum, version, critical flags, parameters, payload.
+// A serializable type implements [Encoder] and [Decoder], on which this package builds the seven
+// encoding methods. Input is validated in this order: length, magic, kind, parameter count,
+// alignment, payload length, padding, checksum, version, critical flags, parameters, payload.
 //
-// The fields of the header have a fixed size, so that ten lines in any language can read
-// them. The payload of the large kinds begins at a multiple of 64, so that a file can be
-// mapped and queried in place. The envelope is the same in every version, so the checksum
-// decides between [ErrCorrupt] and [ErrNewerVersion]. The checksum detects damage, but not
-// forgery.
+// Header fields are fixed-size so that they are easy to parse in any language. Large kinds align
+// their payload to 64 bytes so that a file can be memory-mapped and queried in place. The envelope
+// is the same in every version, which lets the checksum distinguish [ErrCorrupt] from
+// [ErrNewerVersion]. The checksum detects corruption, not tampering.
 //
-// [Parse] compares the length in the header with the available bytes before it allocates
-// anything. [Reader] does not know how many bytes will arrive, so its memory grows with the
-// received bytes, to at most five times their number plus 64 KiB.
+// [Parse] checks the declared length against the input before allocating. [Reader] cannot know the
+// input size in advance, so it allocates as data arrives: at most five times the bytes received,
+// plus 64 KiB.
 //
 // [The formats]: https://github.com/distkit/distkit/blob/main/docs/formats.md#the-envelope
 package codec

@@ -1,5 +1,4 @@
-// Package cpu tells the packages with assembly what the processor supports, and has its prefetch
-// instruction.
+// Package cpu provides CPU feature detection and a prefetch instruction.
 package cpu
 
 // AVX2 reports whether the processor supports AVX2 and the operating system saves its registers. It

@@ -1,10 +1,8 @@
-// Package install tests that users can install the published modules. It installs
-// them from a clone of this repository into an empty module, with an empty module
-// cache, and into a program with older dependencies, which must keep their versions.
-// It also holds the size that each package adds to a user's binary within a budget.
+// Package install tests that the published modules can be installed from a clone of this
+// repository, both into an empty module with an empty module cache and into a program whose older
+// dependencies must not be upgraded. It also enforces per-package binary size budgets.
 //
-// Its tests compile the library and a Redis client as dependencies, which takes
-// minutes on a slow machine, so they run only with this command:
+// The tests compile the library and a Redis client, which can take minutes, so they are opt-in:
 //
 //	INSTALL=required go test -timeout 1h ./internal/install
 package install

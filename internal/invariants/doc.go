@@ -1,7 +1,6 @@
-// Package invariants enables checks that are too slow for production. With the build
-// tag invariants, every mutable structure of distkit checks itself after each change,
-// and panics if the change broke it. So a test fails at the change that causes an
-// error, and not later at its effect.
+// Package invariants enables self-checks that are too slow for production. With the invariants
+// build tag, every mutable structure validates itself after each mutation and panics on a
+// violation, so a test fails at the operation that caused the corruption.
 package invariants
 
 import "fmt"

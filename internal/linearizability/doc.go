@@ -1,6 +1,6 @@
-// Package linearizability is the root of a module that tests the strongest promises of lru,
-// ratelimit and quorum. The tests below it record concurrent histories, and porcupine searches each
-// for an order of the operations that a sequential model allows.
+// Package linearizability is the root of a module that tests the consistency guarantees of lru,
+// ratelimit and quorum. Its subpackages record concurrent histories and use porcupine to check them
+// against a sequential model.
 //
-// The module is not published. It keeps porcupine out of the requirements of the library.
+// The module is unpublished, and exists to keep porcupine out of the library's dependencies.
 package linearizability

@@ -1,10 +1,10 @@
-// Package nocopy prevents two errors with structures that share memory with their
-// copies: that they are copied, and that encoders store them as empty values.
+// Package nocopy guards structures against being copied by value or silently encoded as empty
+// objects.
 //
-// After an assignment copies a struct with slices, both values change the same memory. go
-// vet warns about copies of a type that has a [Lock], as it does for a mutex. If encoders
-// such as encoding/json get a sketch by value, they see no exported field, and would
-// write {} without an error. But they do see the fields of an embedded struct:
+// A copy of a struct that contains slices aliases the original's memory. Adding a [Lock] makes go
+// vet report such copies, as it does for a mutex. Encoders such as encoding/json find no exported
+// fields in a sketch passed by value, and would write {} without an error. They do see the fields
+// of an embedded struct, so embedding [Guard] makes them fail instead:
 //
 //	type Sketch struct {
 //		nocopy.Guard
@@ -13,8 +13,7 @@
 //
 // The embedded field is exported, because pelletier/go-toml skips all others.
 //
-// If encoders get a pointer to a Sketch, they call the methods of *Sketch and ignore its
-// fields.
+// Given a *Sketch, encoders call its marshaling methods and ignore its fields.
 package nocopy
 
 import "errors"

@@ -1,9 +1,8 @@
-// Package options applies functional options. Every constructor of distkit refuses an
-// option that is nil, that has a wrong value, or that does not apply to the
-// constructor. The errors name the option.
+// Package options applies functional options. Constructors reject options that are nil, invalid or
+// inapplicable, with an error that names the option.
 //
-// A package with several constructors numbers its options. Each option records in the
-// configuration that it was given:
+// A package with several constructors assigns each option a bit, which the option sets in the
+// configuration when applied:
 //
 //	const (
 //		optSecret options.Set = 1 << iota
@@ -27,8 +26,8 @@
 //		}
 //	}
 //
-// Published nested modules import this package, and a program may combine any release of them with
-// a later release of the library. So the exported names here must stay compatible.
+// This package is frozen. Released nested modules import it and must build against later versions
+// of the root module, so its exported API must stay backward compatible.
 package options
 
 import (

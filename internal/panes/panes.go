@@ -1,5 +1,5 @@
-// Package panes divides time into panes of equal width. Sliding windows consist of
-// panes, and forget the counts of a whole pane at a time.
+// Package panes divides time into fixed-width intervals called panes. A sliding window consists of
+// several panes and expires one whole pane at a time.
 package panes
 
 import (

@@ -1,4 +1,4 @@
-// Package plot draws lines over a grid as SVG, for the figures of the documentation.
+// Package plot renders SVG line charts for the documentation.
 package plot
 
 import (

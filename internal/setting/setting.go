@@ -1,4 +1,4 @@
-// Package setting has what the types of settings need in order to be read from configuration files.
+// Package setting provides helpers for parsing settings from configuration files.
 package setting
 
 import (

@@ -1,7 +1,7 @@
-// Package sleep waits for a time that a context can end.
+// Package sleep provides a sleep that honors context cancellation.
 //
-// Published nested modules import this package, and a program may combine any release of them with
-// a later release of the library. So the exported names here must stay compatible.
+// This package is frozen. Released nested modules import it and must build against later versions
+// of the root module, so its exported API must stay backward compatible.
 package sleep
 
 import (

@@ -1,5 +1,5 @@
-// Package summary describes a large value in one line, for fmt and log/slog. Without it,
-// they print all registers of a sketch.
+// Package summary formats one-line descriptions of large values for fmt and log/slog, which would
+// otherwise print their entire contents.
 package summary
 
 import (

@@ -1,8 +1,13 @@
-// Package testkit contains helpers for the tests of several packages. [TestStored] and
-// [FuzzStored] test all stored types, and [TestCollection] tests mutable collections.
-// [Stories] and [Golden] compare output with files. [Zipf] generates skewed streams, and
-// [Belady] returns the highest possible number of cache hits for them. [RateBounds] and
-// [ChiSquare] check measured rates against theory. [NoAllocs], [AllocatedBytes] and
-// [LiveBytes] measure memory. [Seeds], [Cases] and [Amount] serve tests with random input.
-// Tests, benchmarks and the simulators of cache policies import it.
+// Package testkit provides shared helpers for tests, benchmarks and cache simulators.
+//
+//   - [TestStored] and [FuzzStored] test serializable types.
+//   - [TestCollection] tests mutable collections.
+//   - [Stories] and [Golden] compare output with golden files.
+//   - [Zipf] generates skewed workloads, and [Belady] computes their optimal cache hit count.
+//   - [RateBounds] and [ChiSquare] check measured rates against theory.
+//   - [NoAllocs], [AllocatedBytes] and [LiveBytes] measure memory use.
+//   - [Seeds], [Cases] and [Amount] support randomized tests.
+//
+// The import path is frozen. Released nested modules import this package in their tests, so moving
+// it would break go mod tidy for their users.
 package testkit

@@ -1,10 +1,10 @@
-// Package tinylfu estimates which of two keys of a cache was used more often lately
-// (Einziger, Friedman and Manes, "TinyLFU", 2017). A counter takes half a byte.
+// Package tinylfu estimates the recent access frequency of cache keys using 4-bit counters
+// (Einziger, Friedman and Manes, "TinyLFU", 2017).
 //
-// It is not a count-min sketch for users. Counts end at 15, and all counts are halved
-// from time to time. All counters of a key are in one cache line, so a key that shares
-// its counters with the most popular key gets the count of that key. This is good
-// enough to compare a new entry with a victim, and costs one cache miss.
+// It is not a general-purpose count-min sketch. Counters saturate at 15 and are periodically
+// halved. A key's counters share one cache line, so a key that collides with a hot key can inherit
+// its count. That is accurate enough to compare a candidate with an eviction victim, and costs only
+// one CPU cache miss.
 package tinylfu
 
 import (

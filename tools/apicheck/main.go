@@ -1,6 +1,5 @@
-// Command apicheck compares the exported API of the modules in .ci/modules with that of
-// each release in .ci/releases, and fails if a program that was written for a release
-// would no longer compile. It runs in the module tools:
+// Command apicheck compares the exported API of the modules in .ci/modules against each release in
+// .ci/releases, and fails on any backward-incompatible change. Run it from the tools module:
 //
 //	GOWORK=off go -C tools run ./apicheck
 //

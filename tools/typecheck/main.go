@@ -1,5 +1,5 @@
-// Command typecheck checks that packages compile on other platforms. It reads their
-// sources and those of their dependencies, which takes a tenth of the time of a build.
+// Command typecheck type-checks packages and their dependencies for another platform, about 10
+// times faster than cross-compiling them.
 //
 //	typecheck [-tags list] [-test] GOOS/GOARCH package...
 package main

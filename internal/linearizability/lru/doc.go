@@ -1,3 +1,3 @@
-// Package lru checks that each key of a Concurrent or a Backed behaves like one register, and that
-// a read without a lock never returns a torn value.
+// Package lru checks that each key in a Concurrent or Backed cache behaves like an atomic register,
+// and that lock-free reads never return a torn value.
 package lru

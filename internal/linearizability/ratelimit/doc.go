@@ -1,3 +1,3 @@
-// Package ratelimit checks that concurrent decisions of a Limiter, Keyed, Plans, Quotas or Slots are those
-// of a sequential model in some order.
+// Package ratelimit checks that concurrent decisions by Limiter, Keyed, Plans, Quotas and Slots are
+// linearizable.
 package ratelimit

@@ -1,5 +1,5 @@
-// Package repo gives tests the repository around them: its published modules, its
-// releases, and the go command.
+// Package repo lets tests list the repository's published modules and releases, and run the go
+// command.
 package repo
 
 import (
