@@ -12,7 +12,7 @@ func draw(keys []uint64, capacity int) (string, error) {
 	for n := max(1, capacity/4); n <= 4*capacity; n *= 2 {
 		sizes = append(sizes, float64(n))
 	}
-	best := plot.Series{Name: "possible", X: sizes}
+	best := plot.Series{Name: "optimal", X: sizes}
 	for _, n := range sizes {
 		best.Y = append(best.Y, 100*possible(keys, int(n)))
 	}
@@ -28,7 +28,7 @@ func draw(keys []uint64, capacity int) (string, error) {
 		}
 		lines = append(lines, line)
 	}
-	return plot.SVG("Hits by policy and capacity",
+	return plot.SVG("Hit ratio by policy and capacity",
 		plot.Axis{Label: "entries", Min: sizes[0], Max: sizes[len(sizes)-1], Log: true, Ticks: sizes, Format: "%g"},
-		plot.Axis{Label: "% hits", Max: 100, Ticks: []float64{0, 25, 50, 75, 100}, Format: "%g"}, lines), nil
+		plot.Axis{Label: "hit ratio (%)", Max: 100, Ticks: []float64{0, 25, 50, 75, 100}, Format: "%g"}, lines), nil
 }

@@ -27,16 +27,16 @@ import (
 	"github.com/distkit/distkit/lru"
 )
 
-const usage = "[flags] [FILE]\nReplays requests through every eviction policy. Without a FILE it generates them."
+const usage = "[flags] [FILE]\nReplays a trace through every eviction policy; - reads standard input.\nWithout a FILE, it generates requests."
 
 // A loop is not in the default mix, because there Random beats most policies without showing why they differ.
 const defaultMix = "zipf,scan"
 
 const aboutDefaultMix = `
-Some keys are much more popular than others, and in the second half, scans of keys that never return interrupt them.
+Key popularity follows a Zipf distribution, and the second half adds scans of one-time keys.
 A scan flushes the popular keys out of LRU and FIFO. SIEVE, S3FIFO and Adaptive keep keys that were used twice.
-LFU keeps the favorites of the first half for too long. "possible" is a cache that knows the future.
-For a loop over more keys than fit, where LRU never hits, pass -mix loop.
+LFU holds on to the first half's popular keys for too long. "optimal" is a cache that knows all future requests.
+Pass -mix loop for a loop larger than the cache, where LRU never hits.
 `
 
 func main() {
@@ -45,14 +45,14 @@ func main() {
 
 func run(args []string, in io.Reader, out, errs io.Writer) error {
 	flags := cli.Flags("cachesim", usage)
-	capacity := flags.Int("capacity", 500, "entries of the cache")
-	mix := flags.String("mix", defaultMix, "kinds of requests to generate without a FILE, one after another: zipf, loop and scan")
+	capacity := flags.Int("capacity", 500, "cache capacity in entries")
+	mix := flags.String("mix", defaultMix, "comma-separated access patterns to generate, in order, if there is no FILE: zipf, loop, scan")
 	n := flags.Int("n", 60_000, "number of requests to generate")
-	svg := flags.String("svg", "", "write a chart of several capacities to this file")
+	svg := flags.String("svg", "", "write a chart of hit ratio by capacity to this file")
 	var t trace
-	flags.StringVar(&t.column, "column", "", "FILE is a table, and the key is in the column with this `name` or number, from 1")
-	flags.StringVar(&t.format, "format", "", "read every line of FILE as one key (keys) or as a run of keys (arc), whatever it looks like")
-	flags.IntVar(&t.maxRequests, "max", 10_000_000, "refuse a FILE with more requests; each takes up to 100 bytes of memory")
+	flags.StringVar(&t.column, "column", "", "read FILE as a table, with the key in the column of this `name` or 1-based number")
+	flags.StringVar(&t.format, "format", "", "override format detection: each line is one key (keys) or a range of keys (arc)")
+	flags.IntVar(&t.maxRequests, "max", 10_000_000, "maximum number of requests in FILE; each uses up to 100 bytes of memory")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -63,7 +63,7 @@ func run(args []string, in io.Reader, out, errs io.Writer) error {
 	case t.format != "" && (t.column != "" || t.format != "keys" && t.format != "arc"):
 		err = fmt.Errorf("-format is %q, want keys or arc, and no -column with it", t.format)
 	case flags.NArg() == 0 && t.format+t.column != "":
-		err = errors.New("-column and -format need a FILE, or - for the standard input")
+		err = errors.New("-column and -format need a FILE, or - for standard input")
 	case flags.NArg() == 0:
 		cli.DemoNotice(errs, "cachesim", "generated requests", cli.PassFile)
 		keys, err = generate(*mix, *n)
@@ -82,7 +82,7 @@ func run(args []string, in io.Reader, out, errs io.Writer) error {
 	if assumed := t.assumption(); flags.NArg() == 1 && assumed != "" {
 		fmt.Fprintln(out, assumed)
 	}
-	fmt.Fprintf(out, "%d requests, cache of %d\n\n", len(keys), *capacity)
+	fmt.Fprintf(out, "%s, cache capacity %d\n\n", cli.Count(len(keys), "request"), *capacity)
 	for p := lru.LRU; p <= lru.Adaptive; p++ {
 		ratio, err := replay(p, *capacity, keys)
 		if err != nil {
@@ -90,7 +90,7 @@ func run(args []string, in io.Reader, out, errs io.Writer) error {
 		}
 		bar(out, p.String(), ratio)
 	}
-	bar(out, "possible", possible(keys, *capacity))
+	bar(out, "optimal", possible(keys, *capacity))
 	if flags.NArg() == 0 && *mix == defaultMix {
 		fmt.Fprint(out, aboutDefaultMix)
 	}
@@ -122,5 +122,5 @@ func replay(p lru.Policy, capacity int, keys []uint64) (float64, error) {
 }
 
 func bar(out io.Writer, name string, ratio float64) {
-	fmt.Fprintf(out, "%-9s %5.1f %%  %s\n", name, 100*ratio, strings.Repeat("█", int(50*ratio+0.5)))
+	fmt.Fprintf(out, "%-9s %5.1f%%  %s\n", name, 100*ratio, strings.Repeat("█", int(50*ratio+0.5)))
 }

@@ -26,7 +26,7 @@ func cachesim(t *testing.T, args ...string) string {
 func ratios(t *testing.T, out string) map[string]float64 {
 	t.Helper()
 	m := map[string]float64{}
-	for _, row := range regexp.MustCompile(`(?m)^(\w+) +([\d.]+) %`).FindAllStringSubmatch(out, -1) {
+	for _, row := range regexp.MustCompile(`(?m)^(\w+) +([\d.]+)%`).FindAllStringSubmatch(out, -1) {
 		ratio, err := strconv.ParseFloat(row[2], 64)
 		require.NoError(t, err)
 		m[row[1]] = ratio
@@ -51,21 +51,21 @@ func TestDefault(t *testing.T) {
 func TestAllKindsOfRequests(t *testing.T) {
 	testkit.NotUnderRace(t)
 	out := cachesim(t, "-mix", "zipf,loop,scan")
-	require.Regexp(t, `^60000 requests, cache of 500
+	require.Regexp(t, `^60000 requests, cache capacity 500
 
-LRU        25.1 %  █████████████
-FIFO       23.2 %  ████████████
-LIFO       17.8 %  █████████
-MRU         5.4 %  ███
-LFU        23.8 %  ████████████
-Random     .....%  █+
-SIEVE      26.5 %  █████████████
-S3FIFO     28.8 %  ██████████████
-Adaptive   .....%  █+
-possible   55.2 %  ████████████████████████████
+LRU        25.1%  █████████████
+FIFO       23.2%  ████████████
+LIFO       17.8%  █████████
+MRU         5.4%  ███
+LFU        23.8%  ████████████
+Random     ....%  █+
+SIEVE      26.5%  █████████████
+S3FIFO     28.8%  ██████████████
+Adaptive   ....%  █+
+optimal    55.2%  ████████████████████████████
 $`, out)
 	m := ratios(t, out)
-	require.Less(t, m["Adaptive"], m["possible"])
+	require.Less(t, m["Adaptive"], m["optimal"])
 	require.InDelta(t, 34, m["Random"], 3)
 
 	// Adaptive chooses by a random sample of the keys. In a run this short the sample
@@ -93,7 +93,7 @@ func TestFiles(t *testing.T) {
 	require.NoError(t, f.Close())
 	m := ratios(t, cachesim(t, "-capacity", "2", name))
 	require.Equal(t, 16.7, m["LRU"])
-	require.Equal(t, 33.3, m["possible"])
+	require.Equal(t, 33.3, m["optimal"])
 }
 
 func TestChart(t *testing.T) {
@@ -101,7 +101,7 @@ func TestChart(t *testing.T) {
 	cachesim(t, "-mix", "loop", "-n", "5000", "-capacity", "100", "-svg", name)
 	svg, err := os.ReadFile(name)
 	require.NoError(t, err)
-	for _, want := range []string{"<svg ", ">Adaptive<", ">LRU<", ">possible<", ">400<"} {
+	for _, want := range []string{"<svg ", ">Adaptive<", ">LRU<", ">optimal<", ">400<"} {
 		require.Contains(t, string(svg), want)
 	}
 }
@@ -112,14 +112,14 @@ func TestWrongCalls(t *testing.T) {
 	empty := filepath.Join(t.TempDir(), "empty.gz")
 	require.NoError(t, os.WriteFile(empty, nil, 0o600))
 	for want, args := range map[string][]string{
-		"lru: capacity is 0, want at least 1":                    {"-capacity", "0"},
-		`-mix has "fun", want zipf, loop and scan`:               {"-mix", "fun"},
-		"-n is 1, want at least one request for each of 3 kinds": {"-mix", "zipf,loop,scan", "-n", "1"},
-		"2 files, want at most one":                              {"a", "b"},
-		"no such file":                                           {filepath.Join(bad, "..", "absent")},
-		`line "1 x 0 0": count of keys`:                          {bad},
-		"no requests":                                            {empty},
-		"flag provided but not defined: -x":                      {"-x"},
+		"lru: capacity is 0, want at least 1":               {"-capacity", "0"},
+		`-mix has "fun", want zipf, loop or scan`:           {"-mix", "fun"},
+		"-n is 1, want at least 3, one request per pattern": {"-mix", "zipf,loop,scan", "-n", "1"},
+		"2 files, want at most one":                         {"a", "b"},
+		"no such file":                                      {filepath.Join(bad, "..", "absent")},
+		`line "1 x 0 0": key count`:                         {bad},
+		"no requests":                                       {empty},
+		"flag provided but not defined: -x":                 {"-x"},
 	} {
 		require.ErrorContains(t, run(args, nil, new(strings.Builder), io.Discard), want)
 	}

@@ -16,7 +16,7 @@ import (
 func generate(mix string, n int) (keys []uint64, err error) {
 	kinds := strings.Split(mix, ",")
 	if n < len(kinds) {
-		return nil, fmt.Errorf("-n is %d, want at least one request for each of %d kinds", n, len(kinds))
+		return nil, fmt.Errorf("-n is %d, want at least %d, one request per pattern", n, len(kinds))
 	}
 	for i, kind := range kinds {
 		zipf := testkit.Zipf(uint64(i), 0.9, 5000)
@@ -39,7 +39,7 @@ func generate(mix string, n int) (keys []uint64, err error) {
 			},
 		}[kind]
 		if next == nil {
-			return nil, fmt.Errorf("-mix has %q, want zipf, loop and scan", kind)
+			return nil, fmt.Errorf("-mix has %q, want zipf, loop or scan", kind)
 		}
 		for at := range n / len(kinds) {
 			keys = append(keys, distkit.HashString(fmt.Sprint(i, " ", next(at))))

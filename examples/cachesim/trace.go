@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/distkit/distkit"
+	"github.com/distkit/distkit/examples/internal/cli"
 	"github.com/distkit/distkit/examples/internal/input"
 )
 
@@ -63,7 +64,7 @@ func (t *trace) load(name string, stdin io.Reader) ([]uint64, error) {
 		}
 	}
 	if 2*rows > lines {
-		return nil, firstRow.Errorf("line %.60q has several columns: choose the key with -column, or take whole lines with -format keys", firstRow.Text)
+		return nil, firstRow.Errorf("line %.60q has several columns: choose the key with -column, or use whole lines with -format keys", firstRow.Text)
 	}
 	return t.keys, nil
 }
@@ -74,18 +75,18 @@ func (t *trace) assumption() string {
 	case t.format != "":
 		return ""
 	case t.column != "" && t.header:
-		return fmt.Sprintf("assumed a table with the separator %q, and a header", t.separator)
+		return fmt.Sprintf("assuming a table with separator %q and a header", t.separator)
 	case t.column != "":
-		return fmt.Sprintf("assumed a table with the separator %q, and no header", t.separator)
+		return fmt.Sprintf("assuming a table with separator %q and no header", t.separator)
 	case t.runs > 0:
-		return fmt.Sprintf("assumed runs of keys, as in the traces of ARC, for %d of the lines; see -format", t.runs)
+		return fmt.Sprintf("assuming ARC trace format (key ranges) for %d of the lines; see -format", t.runs)
 	}
-	return "assumed one key on each line; -column or -format chooses another format"
+	return "assuming one key per line; use -column or -format to override"
 }
 
 func (t *trace) add(key string) error {
 	if len(t.keys) >= t.maxRequests {
-		return fmt.Errorf("more than %d requests: raise -max if you have 100 bytes of memory for each", t.maxRequests)
+		return fmt.Errorf("more than %d requests: raise -max (each request uses up to 100 bytes of memory)", t.maxRequests)
 	}
 	t.keys = append(t.keys, distkit.HashString(key))
 	return nil
@@ -103,7 +104,7 @@ func (t *trace) addRun(line string, fields []string) error {
 	}
 	count, err := strconv.ParseUint(fields[1], 10, 20)
 	if err != nil {
-		return fmt.Errorf("line %.60q: count of keys: %w", line, err)
+		return fmt.Errorf("line %.60q: key count: %w", line, err)
 	}
 	for i := uint64(0); i < count && err == nil; i++ {
 		err = t.add(strconv.FormatUint(first+i, 10))
@@ -157,7 +158,7 @@ func (t *trace) addRow(line string) error {
 	case strings.Join(row, "") == "": // an empty row of a spreadsheet
 		return nil
 	case len(row) != t.width && t.separator != ' ', len(row) <= t.at:
-		return fmt.Errorf("line %.60q has %d columns, want %d like the first", line, len(row), t.width)
+		return fmt.Errorf("line %.60q has %s, want %d like the first line", line, cli.Count(len(row), "column"), t.width)
 	case row[t.at] == "":
 		return fmt.Errorf("line %.60q has no key in column %s", line, t.column)
 	}
@@ -176,7 +177,7 @@ func split(line string, separator rune) (row []string, err error) {
 		r.Comma = separator
 		r.TrimLeadingSpace = separator != '\t'
 		if row, err = r.Read(); err != nil {
-			return nil, fmt.Errorf("line %.60q has a quote out of place, want CSV with one row in each line", line)
+			return nil, fmt.Errorf("line %.60q has a misplaced quote, want CSV with one row per line", line)
 		}
 	}
 	for i := range row {

@@ -25,7 +25,7 @@ func TestFormsOfOneTrace(t *testing.T) {
 	} {
 		var out strings.Builder
 		require.NoError(t, run(strings.Fields(flags+" -"), strings.NewReader(text), &out, io.Discard), text)
-		require.Contains(t, out.String(), "4 requests, cache of 500\n\nLRU        50.0 %", text)
+		require.Contains(t, out.String(), "4 requests, cache capacity 500\n\nLRU        50.0%", text)
 	}
 }
 
@@ -38,7 +38,7 @@ func TestTracesThatAreRefused(t *testing.T) {
 		{table, "-column id", `-column is "id", want a number from 1 to 3 or one of ["time" "key" "size"]`},
 		{table + "\n5,home\n", "-column key", `-:7: line "5,home" has 2 columns, want 3`},
 		{table + "5,,1\n", "-column key", "has no key"},
-		{table + "5,\"a,1\n", "-column key", "quote out of place"},
+		{table + "5,\"a,1\n", "-column key", "misplaced quote"},
 		{table, "-format csv", `-format is "csv"`},
 		{strings.Repeat("1 1000000 0 0\n", 100), "-max 1000", "-:1: more than 1000 requests"},
 	} {
@@ -52,10 +52,10 @@ func TestGuessesAreStated(t *testing.T) {
 		args []string
 		want string
 	}{
-		{"a\nb\n", nil, "assumed one key on each line"},
-		{"7 2 0 1\n", nil, "assumed runs of keys, as in the traces of ARC, for 1 of the lines"},
-		{"time;key\n1;a\n", []string{"-column", "key"}, "assumed a table with the separator ';', and a header"},
-		{"1,a\n", []string{"-column", "2"}, "assumed a table with the separator ',', and no header"},
+		{"a\nb\n", nil, "assuming one key per line"},
+		{"7 2 0 1\n", nil, "assuming ARC trace format (key ranges) for 1 of the lines"},
+		{"time;key\n1;a\n", []string{"-column", "key"}, "assuming a table with separator ';' and a header"},
+		{"1,a\n", []string{"-column", "2"}, "assuming a table with separator ',' and no header"},
 		{"a\nb\n", []string{"-format", "keys"}, "2 requests"},
 	} {
 		var out strings.Builder

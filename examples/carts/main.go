@@ -38,13 +38,13 @@ const story = "ann milk=1\nann > bob\nbob > eve\n" + // all phones have the milk
 var names = []string{"ann", "bob", "eve"}
 
 const usage = `[FILE...]
-Draws the edits of a cart on three phones. Without a FILE it plays a story; - is the standard input.
-A line is "ann milk=2", "ann milk=?" or "ann > bob".`
+Draws the edits to a cart on three phones; - reads standard input.
+Without a FILE, it runs a built-in script. Each line is an event such as "ann milk=2", "ann milk=?" or "ann > bob".`
 
 const legend = `
-Time runs down. An arrow gives the cart to another phone, item=0 removes an item, and item=? chooses
-among its quantities. On the right is the vector clock of the phone afterwards. Two edits are concurrent
-if neither clock includes the other, and then the cart keeps both.
+Time flows downward. An arrow sends the cart to another phone, item=0 removes an item, and item=?
+resolves a conflict. On the right is the phone's vector clock after the event. Two edits are concurrent
+if neither clock descends from the other, in which case the cart keeps both.
 
 `
 
@@ -87,7 +87,7 @@ func run(args []string, in io.Reader, out, errs io.Writer) error {
 		whom, send := strings.CutPrefix(what, "> ")
 		from, to := slices.Index(names, who), slices.Index(names, whom)
 		if from < 0 || send && (to < 0 || to == from) {
-			return line.Errorf("line is %q, want one of %v and an edit, or > and another of them", line.Text, names)
+			return line.Errorf("line is %q, want one of %v followed by an edit, or by > and a different phone", line.Text, names)
 		}
 
 		p := phones[from] // the phone on which the line ends

@@ -40,8 +40,8 @@ func TestSiblings(t *testing.T) {
 func TestErrors(t *testing.T) {
 	for script, want := range map[string]string{
 		"joe milk=1": `line is "joe milk=1", want one of [ann bob eve]`,
-		"ann > ann":  "another of them",
-		"ann > joe":  "another of them",
+		"ann > ann":  "a different phone",
+		"ann > joe":  "a different phone",
 		"ann":        `edit is "", want item=n`,
 		"ann milk=x": "edit is \"milk=x\"",
 		"ann milk=-": "edit is",

@@ -43,15 +43,15 @@ func admin(n *node.Node, m *members) http.Handler {
 		if errors.Is(err, node.ErrMember) {
 			return err.Error(), nil
 		}
-		return fmt.Sprintf("%s is a member; %d copies were fetched", name, fetched), err
+		return fmt.Sprintf("%s is a member; copies fetched: %d", name, fetched), err
 	})
 	handle("DELETE /admin/members/{name}", func(ctx context.Context, name string) (string, error) {
 		fetched, err := n.Remove(ctx, name)
 		// A name that has never been a member is probably misspelled.
 		if errors.Is(err, node.ErrNoMember) && m.table.State(name).Status == gossip.Left {
-			return fmt.Sprintf("%q is removed already", name), nil
+			return fmt.Sprintf("%q is already removed", name), nil
 		}
-		return fmt.Sprintf("%s is removed; %d copies were fetched", name, fetched), err
+		return fmt.Sprintf("%s is removed; copies fetched: %d", name, fetched), err
 	})
 	handle("DELETE /admin/change", func(ctx context.Context, _ string) (string, error) {
 		return "no change is in progress", n.Cancel(ctx)
@@ -106,5 +106,5 @@ func (o options) interrupted(ctx context.Context, err error) error {
 	case wire.Unsent(err):
 		return err
 	}
-	return fmt.Errorf("the node at %s has stopped, or the connection to it has broken (%w); %s", o.at, err, advice)
+	return fmt.Errorf("the node at %s has stopped, or the connection was lost (%w); %s", o.at, err, advice)
 }

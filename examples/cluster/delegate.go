@@ -20,7 +20,7 @@ func (d *delegate) NodeMeta(limit int) []byte { return d.own[:min(len(d.own), li
 func (d *delegate) LocalState(bool) []byte {
 	state, err := d.table.AppendDelta(nil, d.empty)
 	if err != nil {
-		log.Printf("%s: encoding the list of members for another node failed: %v", d.self, err)
+		log.Printf("%s: encoding the member list for another node failed: %v", d.self, err)
 	}
 	return state
 }
@@ -33,7 +33,7 @@ func (d *delegate) NotifyMsg(news []byte) { d.learn(news) }
 
 func (d *delegate) learn(state []byte) {
 	if err := d.table.Apply(state); err != nil { // Apply copies the bytes that it keeps
-		log.Printf("%s: another node sent a list of members that is damaged: %v", d.self, err)
+		log.Printf("%s: another node sent a corrupt member list: %v", d.self, err)
 	}
 }
 

@@ -69,7 +69,7 @@ func (o options) demonstrate(ctx context.Context, out io.Writer) (err error) {
 		return err
 	}
 	defer d.traffic.close()
-	if err := d.await(ctx, "one view of the members", d.agree); err != nil {
+	if err := d.await(ctx, "membership to converge", d.agree); err != nil {
 		return err
 	}
 	formed := time.Since(start)
@@ -79,7 +79,7 @@ func (o options) demonstrate(ctx context.Context, out io.Writer) (err error) {
 		name string
 		play func(context.Context) (tally, error)
 	}{
-		{"load, all five run", d.load},
+		{"load, all five up", d.load},
 		{victim + " killed", d.killOne},
 		{victim + " back", d.back},
 		{wiped + " killed, disk lost", d.killAndWipe},
@@ -146,7 +146,7 @@ func (d *demo) back(ctx context.Context) (t tally, err error) {
 			return err
 		}
 		start := time.Now()
-		err := d.await(ctx, "hints to be handed over", func(ctx context.Context) (bool, error) {
+		err := d.await(ctx, "hints to be delivered", func(ctx context.Context) (bool, error) {
 			kept, err := d.hints(ctx)
 			return kept == 0, err
 		})
@@ -173,7 +173,7 @@ func (d *demo) refill(ctx context.Context) (t tally, err error) {
 	if t, err = d.during(ctx, func(context.Context) error { return nil }); err != nil {
 		return t, err
 	}
-	if err := d.await(ctx, "equal copies", d.settled); err != nil {
+	if err := d.await(ctx, "replicas to converge", d.settled); err != nil {
 		return t, err
 	}
 	d.refilled = time.Since(start)
@@ -201,10 +201,10 @@ func (d *demo) killAll(ctx context.Context) (t tally, err error) {
 			return t, err
 		}
 	}
-	if err := d.await(ctx, "one view of the members", d.agree); err != nil {
+	if err := d.await(ctx, "membership to converge", d.agree); err != nil {
 		return t, err
 	}
-	return t, d.await(ctx, "equal copies", d.settled)
+	return t, d.await(ctx, "replicas to converge", d.settled)
 }
 
 // row prints the results of a step, and the number of hints at its end.
@@ -228,15 +228,15 @@ func (d *demo) verdict(ctx context.Context, formed time.Duration) error {
 	p := func(name, format string, args ...any) {
 		fmt.Fprintf(d.out, "%-9s"+format+"\n", append([]any{name}, args...)...)
 	}
-	p("members", "one ring after %.1f s; all nodes knew after %.1f s that %s was down", formed.Seconds(), d.noticed.Seconds(), victim)
-	p("hints", "%d were kept for %s, which had them %.1f s after it was back", d.kept, victim, d.drained.Seconds())
-	p("merkle", "%d copies were back on the empty disk of %s after %.1f s;", d.repaired.Copies, wiped, d.refilled.Seconds())
-	p("", "sent: %d bytes of copies, and %d of hashes and positions", d.repaired.CopyBytes, d.repaired.HashBytes)
+	p("members", "ring formed in %.1f s; all nodes detected within %.1f s that %s was down", formed.Seconds(), d.noticed.Seconds(), victim)
+	p("hints", "%d stored for %s, delivered %.1f s after it restarted", d.kept, victim, d.drained.Seconds())
+	p("merkle", "%d replicas restored to %s's empty disk in %.1f s;", d.repaired.Copies, wiped, d.refilled.Seconds())
+	p("", "sent %d bytes of data and %d bytes of hashes and positions", d.repaired.CopyBytes, d.repaired.HashBytes)
 	copies, err := d.traffic.check(ctx)
 	if err != nil {
 		return err
 	}
-	p("check", "none of %d acknowledged writes is lost, and all %d copies are equal", d.acked, copies)
+	p("check", "none of %d acknowledged writes was lost, and all %d replicas match", d.acked, copies)
 	return nil
 }
 

@@ -74,7 +74,7 @@ const maxKey = bbolt.MaxKeySize - 1
 // openEngine opens the file in dir, which it creates if necessary.
 func openEngine(dir string, fsync storage.Fsync) (_ storage.Engine, err error) {
 	if fsync != storage.FsyncGroup && fsync != storage.FsyncOff {
-		return nil, fmt.Errorf("fsync is %q, want %s or %s, because this engine has no sync for each write", fsync, storage.FsyncGroup, storage.FsyncOff)
+		return nil, fmt.Errorf("fsync is %q, want %s or %s, because this engine does not support one fsync per write", fsync, storage.FsyncGroup, storage.FsyncOff)
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
@@ -114,8 +114,8 @@ func openEngine(dir string, fsync storage.Fsync) (_ storage.Engine, err error) {
 // fileName is the name of the database in the folder of an engine.
 const fileName = "keys.db"
 
-var errDamaged = errors.New("the file is damaged, which a power cut can do with -fsync off: " +
-	"remove it, and the node gets its copies from the others")
+var errDamaged = errors.New("the file is corrupt, which a power failure can cause with -fsync off: " +
+	"remove it, and the node will recover its data from the other nodes")
 
 func damagedError(path string, cause any) error {
 	return fmt.Errorf("%s: %w (%v)", path, errDamaged, cause)

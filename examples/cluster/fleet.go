@@ -126,7 +126,7 @@ func (f *fleet) launch(ctx context.Context, name string, args []string) (*proces
 		_, err = fmt.Sscanf(line, name+" http=%s gossip=%s\n", &p.http, &p.gossip)
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("%s does not start: %w\n%s", name, err, f.lastWords(name)), p.kill())
+		return nil, errors.Join(fmt.Errorf("%s failed to start: %w\n%s", name, err, f.lastWords(name)), p.kill())
 	}
 	return p, nil
 }
@@ -218,7 +218,7 @@ func (f *fleet) stop(name string) error {
 // wipe removes the data of a stopped node.
 func (f *fleet) wipe(name string) error {
 	if slices.Contains(f.running(), name) {
-		return fmt.Errorf("%s is running and uses its folder", name)
+		return fmt.Errorf("%s is running and using its directory", name)
 	}
 	return os.RemoveAll(f.folder(name))
 }

@@ -104,7 +104,7 @@ func TestKilledProcessesLoseNothing(t *testing.T) {
 			require.NoError(t, d.start(t.Context(), d.names[v]))
 		}
 		require.NoError(t, d.await(t.Context(), "one view", d.agree), "round %d", round)
-		require.NoError(t, d.await(t.Context(), "equal copies", d.settled), "round %d", round)
+		require.NoError(t, d.await(t.Context(), "replicas to converge", d.settled), "round %d", round)
 		copies, err := d.traffic.check(t.Context())
 		require.NoError(t, err, "round %d", round)
 		t.Logf("round %d: %d killed, %d writes, %d copies", round, dead, written.acked, copies)
@@ -117,7 +117,7 @@ func TestKilledProcessesLoseNothing(t *testing.T) {
 func TestStopAndStart(t *testing.T) {
 	d := startFleet(t, 10)
 	require.NoError(t, d.traffic.load(t.Context()).err)
-	require.NoError(t, d.await(t.Context(), "equal copies", d.settled))
+	require.NoError(t, d.await(t.Context(), "replicas to converge", d.settled))
 	before, err := d.traffic.client.State(t.Context(), victim)
 	require.NoError(t, err)
 	require.NoError(t, d.stop(victim))
@@ -147,7 +147,7 @@ func TestStopAndStart(t *testing.T) {
 func TestCheckFindsLostWrites(t *testing.T) {
 	d := startFleet(t, 1)
 	require.NoError(t, d.traffic.load(t.Context()).err)
-	require.NoError(t, d.await(t.Context(), "equal copies", d.settled))
+	require.NoError(t, d.await(t.Context(), "replicas to converge", d.settled))
 	copies, err := d.traffic.check(t.Context())
 	require.NoError(t, err)
 	assert.Equal(t, 12, copies)
@@ -162,7 +162,7 @@ func TestCheckFindsLostWrites(t *testing.T) {
 	d.traffic.acked[1][0], d.traffic.tried[1][0] = 1, 1
 	_, err = d.traffic.client.Put(t.Context(), keyName(1, 0), vclock.Clock{}, []byte("garbage"))
 	require.NoError(t, err)
-	require.NoError(t, d.await(t.Context(), "equal copies", d.settled))
+	require.NoError(t, d.await(t.Context(), "replicas to converge", d.settled))
 	_, err = d.traffic.check(t.Context())
 	assert.ErrorContains(t, err, `holds "garbage"`)
 }
@@ -220,7 +220,7 @@ func TestBadUsageIsOneLine(t *testing.T) {
 		{2, "flag provided but not defined: -wat", []string{"-wat"}},
 		{2, `argument is "x", want none`, []string{"x"}},
 		{2, "-zone, -dir and -join need -node", []string{"-zone", "z"}},
-		{2, "-dir is missing: a node needs a folder of its own", []string{"-node", "a"}},
+		{2, "-dir is missing: each node needs its own directory", []string{"-node", "a"}},
 		{2, "-node or -zone is too long, want at most 255 bytes", []string{"-node", strings.Repeat("a", 256), "-dir", dir}},
 		{2, "-duration is 1ms, want 1s to 1h", []string{"-duration", "1ms"}},
 		{2, "-pause is 1h0m0s, want 200ms to 1m", []string{"-pause", "1h"}},
@@ -234,7 +234,7 @@ func TestBadUsageIsOneLine(t *testing.T) {
 		{2, "-grace is 1s, want 0 or at least 10s", []string{"-grace", "1s"}},
 		{2, "-hint-rate is -1, want more than 0", []string{"-hint-rate", "-1"}},
 		{2, `-http is "localhost", want address:port`, []string{"-http", "localhost"}},
-		{2, `-gossip is "0.0.0.0:1", want an address of the loopback interface: there is no authentication`, []string{"-gossip", "0.0.0.0:1"}},
+		{2, `-gossip is "0.0.0.0:1", want a loopback address: there is no authentication`, []string{"-gossip", "0.0.0.0:1"}},
 		{1, "mkdir " + file + ": not a directory", []string{"-node", "a", "-dir", file}},
 	} {
 		status, _, errs := play(t, t.Context(), c.args...)

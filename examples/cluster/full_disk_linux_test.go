@@ -31,7 +31,7 @@ func init() {
 func TestFullDisk(t *testing.T) {
 	d := startFleet(t, 10)
 	require.NoError(t, d.traffic.load(t.Context()).err)
-	require.NoError(t, d.await(t.Context(), "equal copies", d.settled))
+	require.NoError(t, d.await(t.Context(), "replicas to converge", d.settled))
 	d.mu.Lock()
 	process := d.nodes[victim].cmd.Process.Pid
 	d.mu.Unlock()
@@ -54,7 +54,7 @@ func TestFullDisk(t *testing.T) {
 	require.NoError(t, d.await(t.Context(), "a refusal", func(context.Context) (bool, error) {
 		answer, refused := errors.AsType[wire.StatusError](put())
 		return refused && answer.Code == http.StatusServiceUnavailable &&
-			answer.Text == "the disk of this node accepts no writes, ask another node or again later", nil
+			answer.Text == "this node's disk is not writable, try another node or retry later", nil
 	}))
 	writing, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 	defer cancel()
@@ -66,7 +66,7 @@ func TestFullDisk(t *testing.T) {
 	assert.NoError(t, err)
 
 	limit(unix.RLIM_INFINITY)
-	require.NoError(t, d.await(t.Context(), "equal copies", d.settled))
+	require.NoError(t, d.await(t.Context(), "replicas to converge", d.settled))
 	_, err = d.traffic.check(t.Context())
 	require.NoError(t, err)
 	for range 10 {

@@ -91,28 +91,28 @@ func parseFlags(args []string, errs io.Writer) (options, error) {
 	var o options
 	f := flag.NewFlagSet("cluster", flag.ContinueOnError)
 	f.SetOutput(io.Discard) // run prints errors itself
-	f.StringVar(&o.name, "node", "", "`name` of the node to run; without a name the program plays the demonstration")
-	f.StringVar(&o.zone, "zone", "", "`zone` of the node; the copies of a key are in different zones")
-	f.StringVar(&o.dir, "dir", "", "`folder` for the data of the node")
-	f.StringVar(&o.join, "join", "", "gossip addresses of other nodes, as `host:port,...`: one node that runs is enough, but better name all")
-	f.StringVar(&o.gossip, "gossip", "127.0.0.1:0", "`address` for gossip, over TCP and UDP")
-	f.StringVar(&o.http, "http", "127.0.0.1:0", "`address` of the API")
-	f.StringVar(&o.at, "at", "", "API `address` of the member that carries out -add, -remove or -cancel")
-	f.StringVar(&o.add, "add", "", "make the running node of this `name` a member, or resume that change")
-	f.StringVar(&o.remove, "remove", "", "remove the member of this `name`, which may be down, or resume that change")
-	f.BoolVar(&o.cancel, "cancel", false, "cancel a change of the members that was interrupted")
-	f.IntVar(&o.expect, "expect", 3, "`number` of nodes that must have met to found the cluster; later starts ignore it")
-	f.DurationVar(&o.duration, "duration", 8*time.Second, "`time` in which the demonstration sends requests")
-	f.DurationVar(&o.pause, "pause", 3*time.Second, "`time` that a node may be silent before the others take it as down")
-	f.BoolVar(&o.untilEOF, "until-eof", false, "exit when standard input is closed, as happens when the program that started this process exits")
-	f.BoolVar(&o.requireIdentity, "require-identity", false, "accept only answers that prove which node gave them; nodes of earlier releases send no proof")
-	f.IntVar(&o.settings.N, "n", 3, "`number` of copies of each key")
-	f.IntVar(&o.settings.R, "r", 2, "`number` of answers that a read waits for")
+	f.StringVar(&o.name, "node", "", "`name` of the node to run; without it, the program runs the demo")
+	f.StringVar(&o.zone, "zone", "", "`zone` of the node; a key's replicas are placed in different zones")
+	f.StringVar(&o.dir, "dir", "", "the node's data `directory`")
+	f.StringVar(&o.join, "join", "", "gossip addresses of other nodes, as `host:port,...`; one running node is enough, but listing all is safer")
+	f.StringVar(&o.gossip, "gossip", "127.0.0.1:0", "listen `address` for gossip, over TCP and UDP")
+	f.StringVar(&o.http, "http", "127.0.0.1:0", "listen `address` for the HTTP API")
+	f.StringVar(&o.at, "at", "", "API `address` of the member that coordinates -add, -remove or -cancel")
+	f.StringVar(&o.add, "add", "", "add the running node with this `name` to the cluster, or resume that change")
+	f.StringVar(&o.remove, "remove", "", "remove the member with this `name`, which may be down, or resume that change")
+	f.BoolVar(&o.cancel, "cancel", false, "cancel an interrupted membership change")
+	f.IntVar(&o.expect, "expect", 3, "`number` of nodes required to bootstrap the cluster; ignored on later starts")
+	f.DurationVar(&o.duration, "duration", 8*time.Second, "total `time` for which the demo sends requests")
+	f.DurationVar(&o.pause, "pause", 3*time.Second, "`time` that a node may be silent before the others mark it down")
+	f.BoolVar(&o.untilEOF, "until-eof", false, "exit when standard input is closed, as happens when the parent process exits")
+	f.BoolVar(&o.requireIdentity, "require-identity", false, "accept only responses that prove which node sent them; nodes running earlier releases send no proof")
+	f.IntVar(&o.settings.N, "n", 3, "`number` of replicas per key")
+	f.IntVar(&o.settings.R, "r", 2, "`number` of responses that a read waits for")
 	f.IntVar(&o.settings.W, "w", 2, "`number` of acknowledgments that a write waits for")
-	fsync := f.String("fsync", string(storage.FsyncGroup), "when a write counts as stored: group (after a sync that it shares with others) or off (without\na sync; a power cut can then damage the file, and the node must start without it)")
-	f.DurationVar(&o.settings.RepairEvery, "repair-every", 2*time.Second, "`time` between two comparisons of a node's copies with those of another node")
-	f.DurationVar(&o.settings.Grace, "grace", time.Minute, "`time` until deleted keys are removed from the disks, longer than any message can be delayed;\n0 keeps them forever")
-	f.Float64Var(&o.settings.HintRate, "hint-rate", 2000, "`number` of hints per second that a node sends to an owner that is back")
+	fsync := f.String("fsync", string(storage.FsyncGroup), "when a write is acknowledged: group (after a shared fsync) or off (without fsync; a power\nfailure can then corrupt the database file, which must be removed before restarting)")
+	f.DurationVar(&o.settings.RepairEvery, "repair-every", 2*time.Second, "`interval` between a node's anti-entropy repairs")
+	f.DurationVar(&o.settings.Grace, "grace", time.Minute, "`time` until tombstones are purged, which must exceed the longest message delay;\n0 keeps them forever")
+	f.Float64Var(&o.settings.HintRate, "hint-rate", 2000, "`number` of hints per second that a node replays to a recovered owner")
 	if err := f.Parse(args); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
 			f.SetOutput(errs)
@@ -136,7 +136,7 @@ func (o options) check(rest []string) error {
 	case o.name == "" && (o.zone != "" || o.dir != "" || o.join != ""):
 		return errors.New("-zone, -dir and -join need -node")
 	case o.name != "" && o.dir == "":
-		return errors.New("-dir is missing: a node needs a folder of its own")
+		return errors.New("-dir is missing: each node needs its own directory")
 	case len(o.name) > 255 || len(o.zone) > 255:
 		return errors.New("-node or -zone is too long, want at most 255 bytes")
 	case o.duration < time.Second || o.duration > time.Hour:
@@ -168,7 +168,7 @@ func (o options) check(rest []string) error {
 			return fmt.Errorf("%s is %q, want address:port", addr.flag, addr.value)
 		}
 		if !at.Addr().IsLoopback() {
-			return fmt.Errorf("%s is %q, want an address of the loopback interface: there is no authentication", addr.flag, addr.value)
+			return fmt.Errorf("%s is %q, want a loopback address: there is no authentication", addr.flag, addr.value)
 		}
 	}
 	return nil

@@ -168,7 +168,7 @@ func (s *members) Meet(ctx context.Context, expect int) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%d of the %d nodes that found the cluster have met: %w", len(s.up()), expect, context.Cause(ctx))
+			return fmt.Errorf("%d of the %d nodes needed to bootstrap the cluster have joined: %w", len(s.up()), expect, context.Cause(ctx))
 		case <-tick.C:
 		}
 	}
@@ -294,7 +294,7 @@ func (s *members) Run(ctx context.Context, round func()) {
 		case <-tick.C:
 		}
 		if err := s.follow(); err != nil {
-			log.Printf("%s: following a change of the members failed: %v", s.self, err)
+			log.Printf("%s: applying a membership change failed: %v", s.self, err)
 		}
 		round()
 	}
@@ -336,7 +336,7 @@ func (s *members) away() (addrs []string) {
 // errors, because all nodes may stop at once.
 func (s *members) Leave() {
 	if err := s.list.Leave(time.Second); err != nil {
-		log.Printf("%s: telling the other nodes that this one leaves failed: %v", s.self, err)
+		log.Printf("%s: announcing the shutdown to the other nodes failed: %v", s.self, err)
 	}
 }
 

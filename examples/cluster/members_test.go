@@ -136,7 +136,7 @@ func TestMembers(t *testing.T) {
 	a, b := c.open("a"), c.open("b")
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
-	assert.ErrorContains(t, a.Meet(ctx, 3), "of the 3 nodes that found the cluster have met")
+	assert.ErrorContains(t, a.Meet(ctx, 3), "of the 3 nodes needed to bootstrap the cluster have joined")
 	met := make(chan error, 2)
 	go func() { met <- c.meet(a, 3) }()
 	go func() { met <- c.meet(b, 3) }()

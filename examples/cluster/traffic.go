@@ -130,7 +130,7 @@ func (t *traffic) put(client *client.Client, key string, number int) error {
 }
 
 // errLost is wrapped by the errors about lost writes.
-var errLost = errors.New("an acknowledged write is lost")
+var errLost = errors.New("an acknowledged write was lost")
 
 // check reads every key from each of its owners. All copies must be equal. Their number must
 // be at least the last acknowledged one, and at most the last one that was tried. check
@@ -189,7 +189,7 @@ func (t *traffic) checkKey(ctx context.Context, w, k int) (copies int, err error
 	return len(all), nil
 }
 
-var errDiffer = errors.New("the copies differ")
+var errDiffer = errors.New("the replicas differ")
 
 // same reports whether all copies of each key are equal.
 func (t *traffic) same(ctx context.Context) (bool, error) {

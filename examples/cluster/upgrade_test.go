@@ -42,7 +42,7 @@ func TestUpgrade(t *testing.T) {
 					require.NotZero(t, written.acked, name)
 				}
 				require.NoError(t, d.await(t.Context(), "one view", d.agree), name)
-				require.NoError(t, d.await(t.Context(), "equal copies", d.settled), name)
+				require.NoError(t, d.await(t.Context(), "replicas to converge", d.settled), name)
 				_, err := d.traffic.check(t.Context())
 				require.NoError(t, err, name)
 			}

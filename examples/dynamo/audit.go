@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/distkit/distkit/examples/internal/cli"
 	"github.com/distkit/distkit/vclock"
 )
 
@@ -18,12 +19,12 @@ type score struct {
 }
 
 func (s score) String() string {
-	text := fmt.Sprintf("%d requests failed; %d writes were acknowledged, %d are lost", s.Failed, s.Acked, s.Lost)
+	text := fmt.Sprintf("%s failed; %s acknowledged, %d lost", cli.Count(s.Failed, "request"), cli.Count(s.Acked, "write"), s.Lost)
 	if s.Away > 0 {
 		text += fmt.Sprintf("; %d cannot be checked while nodes are down", s.Away)
 	}
 	if s.Back > 0 {
-		text += fmt.Sprintf("; %d deleted keys are back", s.Back)
+		text += fmt.Sprintf("; %s resurrected", cli.Count(s.Back, "deleted key"))
 	}
 	return text
 }

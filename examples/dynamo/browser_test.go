@@ -239,10 +239,10 @@ func TestPageInABrowser(t *testing.T) {
 	b.click(`[aria-label="revive node-3"]`)
 	b.await(`!document.querySelector("#nodes article:nth-child(3)").classList.contains("isdown")`)
 
-	b.click(`[aria-label="cut off node-5"]`)
+	b.click(`[aria-label="isolate node-5"]`)
 	b.await(`document.querySelector("#nodes article:nth-child(5) .cutoff") !== null`)
 	assert.Equal(t, "1", b.eval(`document.querySelectorAll("#nodes .cutoff").length`), "the others reach each other")
-	b.click(`[aria-label="cut off node-4"]`)
+	b.click(`[aria-label="isolate node-4"]`)
 	b.await(`document.querySelectorAll("#nodes .cutoff").length === 2`)
 	b.click("#heal")
 	b.await(`document.querySelector("#nodes .cutoff") === null`)
@@ -269,7 +269,7 @@ func TestPageInABrowser(t *testing.T) {
 		assert.NotContains(t, b.eval(`document.getElementById("answer").innerText`), "~", "the ids of actors are not for visitors")
 	}
 	b.eval(`(document.getElementById("r").value = 1, document.getElementById("w").value = 1, document.getElementById("levels").oninput())`)
-	b.await(`document.getElementById("guarantee").textContent.includes("67 %")`)
+	b.await(`document.getElementById("guarantee").textContent.includes("67%")`)
 	b.click("#apply")
 	b.await(`document.getElementById("inuse").textContent.includes("R=1 W=1")`)
 
@@ -337,5 +337,5 @@ func (b *browser) clickDuringTheScript() {
 	require.Empty(t, status, "the program has ended")
 	interrupt()
 	assert.Equal(t, 0, <-status)
-	assert.Contains(t, string(<-report), ", 0 are lost")
+	assert.Contains(t, string(<-report), ", 0 lost")
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/distkit/distkit/examples/internal/cli"
 	"github.com/distkit/distkit/examples/internal/node"
 	"github.com/distkit/distkit/examples/internal/wire"
 	"github.com/distkit/distkit/vclock"
@@ -124,7 +125,7 @@ func (h *history) check(all map[string]Copies) []Violation {
 			if first == nil {
 				first = &v
 			} else if !v.Equal(*first) {
-				found = append(found, Violation{"I2", key, fmt.Sprintf("copies differ, for example the one on %s%s", owner, k)})
+				found = append(found, Violation{"I2", key, fmt.Sprintf("replicas differ, for example the one on %s%s", owner, k)})
 				break
 			}
 		}
@@ -170,7 +171,7 @@ func (k *keyHistory) check(key string, v node.Versions) (found []Violation) {
 		maybe := maybeBy.Contains(w.dot)
 		switch {
 		case alive[w.dot] && replaced:
-			found = append(found, Violation{"I3", key, fmt.Sprintf("value %s was replaced and is back", wire.VersionName(w.dot))})
+			found = append(found, Violation{"I3", key, fmt.Sprintf("value %s was overwritten but reappeared", wire.VersionName(w.dot))})
 		case !alive[w.dot] && !replaced && !maybe:
 			found = append(found, Violation{"I1", key, fmt.Sprintf("value %s is gone, although no client that had read it wrote the key", wire.VersionName(w.dot))})
 		}
@@ -179,7 +180,7 @@ func (k *keyHistory) check(key string, v node.Versions) (found []Violation) {
 		}
 	}
 	if unknown > len(k.maybe) {
-		found = append(found, Violation{"I3", key, fmt.Sprintf("%d values that nobody wrote", unknown-len(k.maybe))})
+		found = append(found, Violation{"I3", key, fmt.Sprintf("%s that no client wrote", cli.Count(unknown-len(k.maybe), "value"))})
 	}
 	return found
 }

@@ -264,7 +264,7 @@ func (c *Cluster) Wipe(name string) error {
 		return err
 	}
 	if _, runs := c.nodes[name]; runs {
-		return fmt.Errorf("%s is running and uses its folder", name)
+		return fmt.Errorf("%s is running and using its directory", name)
 	}
 	return c.platform.Remove(filepath.Join(c.dir, name))
 }
@@ -329,7 +329,7 @@ func (c *Cluster) seen(key string) (all vclock.Clock, err error) {
 // AwaitAgreement waits until all running nodes have the same ring, and each has found out
 // which nodes it can reach.
 func (c *Cluster) AwaitAgreement(ctx context.Context) error {
-	return await(ctx, "the nodes do not agree who is alive", c.agree)
+	return await(ctx, "the nodes do not agree on which are up", c.agree)
 }
 
 // lookEvery is the time between two checks of await.

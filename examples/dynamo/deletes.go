@@ -63,7 +63,7 @@ func (h *history) checkDeleted(all map[string]Copies) (found []Violation) {
 	for _, key := range h.deletedKeys() {
 		for owner, v := range all[key] {
 			if v.Len() > 0 {
-				found = append(found, Violation{"I6", key, "was deleted, and is back on " + owner})
+				found = append(found, Violation{"I6", key, "was deleted but reappeared on " + owner})
 			}
 		}
 	}

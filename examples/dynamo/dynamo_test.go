@@ -89,9 +89,9 @@ func TestBadUsageIsOneLine(t *testing.T) {
 		{2, "-n is 6, want 1 to 5", []string{"-n", "6"}},
 		{2, "-clients is 0, want 1 to 1000", []string{"-clients", "0"}},
 		{2, `argument is "headless", want none`, []string{"headless"}},
-		{2, `-addr is "0.0.0.0:80", want an address of the loopback interface: there is no authentication`, []string{"-addr", "0.0.0.0:80"}},
+		{2, `-addr is "0.0.0.0:80", want a loopback address: there is no authentication`, []string{"-addr", "0.0.0.0:80"}},
 		{1, "-input: open no-such-file: no such file or directory", []string{"-headless", "-input", "no-such-file"}},
-		{1, "-input: " + binary + ": content is binary data, want text, plain or packed with gzip", []string{"-headless", "-input", binary}},
+		{1, "-input: " + binary + ": content is binary data, want plain or gzip-compressed text", []string{"-headless", "-input", binary}},
 		{1, fmt.Sprintf("-addr is %q: listen tcp %[1]s: bind: address already in use", busy.Addr()), []string{"-input", "-", "-addr", busy.Addr().String()}},
 	} {
 		status, _, errs := play(t, t.Context(), c.args...)

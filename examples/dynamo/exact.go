@@ -97,7 +97,7 @@ func (e *exactUsage) check(hot *cms.TopK, clients *hll.Sketch) (found []Violatio
 		truth := e.keys[item.Key]
 		users := e.userKeys[item.Key]
 		if truth+users < item.Count-item.Error || truth > item.Count {
-			found = append(found, Violation{"I4", item.Key, fmt.Sprintf("had %d requests and %d of users, want %d to %d", truth, users, item.Count-item.Error, item.Count)})
+			found = append(found, Violation{"I4", item.Key, fmt.Sprintf("had %d requests and %d from users, want %d to %d", truth, users, item.Count-item.Error, item.Count)})
 		}
 	}
 	for _, key := range e.top(10) {

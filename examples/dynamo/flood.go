@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/distkit/distkit/examples/internal/cli"
 	"github.com/distkit/distkit/examples/internal/client"
 	"github.com/distkit/distkit/examples/internal/node"
 	"github.com/distkit/distkit/examples/internal/wire"
@@ -46,10 +47,10 @@ func (f FloodReport) result() string {
 // violations returns the violations of invariant I5.
 func (f FloodReport) violations() (found []Violation) {
 	if f.Allowed > f.MaxAllowed || f.Allowed < f.MinAllowed {
-		found = append(found, Violation{"I5", flooder, fmt.Sprintf("got %d answers, want %d to %d", f.Allowed, f.MinAllowed, f.MaxAllowed)})
+		found = append(found, Violation{"I5", flooder, fmt.Sprintf("was allowed %d requests, want %d to %d", f.Allowed, f.MinAllowed, f.MaxAllowed)})
 	}
 	if f.Others > 0 {
-		found = append(found, Violation{"I5", "others", fmt.Sprintf("were refused %d times", f.Others)})
+		found = append(found, Violation{"I5", "others", fmt.Sprintf("were rejected %s", cli.Count(f.Others, "time"))})
 	}
 	return found
 }

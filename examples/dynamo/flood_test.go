@@ -48,5 +48,5 @@ func TestThePageClaimsNoCheckThatWasNotMeasured(t *testing.T) {
 	s := &scenario{report: &report{flood: FloodReport{Allowed: 10, MaxAllowed: 100}}}
 	assert.NotContains(t, s.ending(), "every check")
 	s.report.flood.Denied = 1
-	assert.Contains(t, s.ending(), "every check has passed")
+	assert.Contains(t, s.ending(), "every check passed")
 }

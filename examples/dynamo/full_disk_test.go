@@ -38,7 +38,7 @@ func TestFullDisk(t *testing.T) {
 		require.Eventually(t, func() bool { // the disks of the nodes become full one after the other
 			var answer wire.StatusError
 			return errors.As(put(), &answer) && answer.Code == http.StatusServiceUnavailable &&
-				answer.Text == "the disk of this node accepts no writes, ask another node or again later"
+				answer.Text == "this node's disk is not writable, try another node or retry later"
 		}, 10*time.Second, time.Millisecond)
 		a, err := client.Get(t.Context(), "key-1", vclock.Clock{})
 		require.NoError(t, err)

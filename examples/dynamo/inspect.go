@@ -21,13 +21,13 @@ import (
 func guarantee(n, r, w int) string {
 	reads := "A read sees the last write, unless only fallbacks have it."
 	if r+w <= n {
-		reads = fmt.Sprintf("A read right after a write misses it in %.0f %% of all cases.", 100*pbs.StaleProbability(n, r, w, 1))
+		reads = fmt.Sprintf("A read immediately after a write is stale %.0f%% of the time.", 100*pbs.StaleProbability(n, r, w, 1))
 	}
-	writes := "Two writes of a key always meet on one copy."
+	writes := "Two writes to a key always overlap on at least one replica."
 	if 2*w <= n {
-		writes = "Two writes of a key may succeed on different copies."
+		writes = "Two writes to a key may succeed on disjoint replicas."
 	}
-	return fmt.Sprintf("%s\n%s\nOwners that may be down: %d for a read, %d for a write.", reads, writes, n-r, n-w)
+	return fmt.Sprintf("%s\n%s\nOwner failures tolerated: %d for reads, %d for writes.", reads, writes, n-r, n-w)
 }
 
 // serveGuarantee writes the guarantee for a query such as ?n=3&r=2&w=2.

@@ -91,23 +91,23 @@ func parseFlags(args []string, errs io.Writer) (options, error) {
 	var o options
 	f := flag.NewFlagSet("dynamo", flag.ContinueOnError)
 	f.SetOutput(io.Discard) // run prints errors itself
-	f.BoolVar(&o.headless, "headless", false, "play the script, print the report, and exit")
-	f.DurationVar(&o.duration, "duration", 0, "`time` of all phases with traffic together (default 18s with -headless, otherwise 60s)")
-	f.Uint64Var(&o.seed, "seed", 1, "`number` that decides the random choices of clients")
-	f.StringVar(&o.input, "input", "", "`file` with an access log or a text; - is standard input (default: the Go source tree)")
-	f.IntVar(&o.items, "items", 2000, "largest `number` of files or lines of the input to load")
-	f.StringVar(&o.addr, "addr", "127.0.0.1:0", "`address` of the page, which must be on the loopback interface")
-	f.StringVar(&o.dir, "dir", "", "`folder` for the data (default: a temporary folder, which is removed at the end)")
-	f.IntVar(&o.clients, "clients", 16, "`number` of clients that send requests at the same time")
-	f.IntVar(&o.settings.N, "n", 3, "`number` of copies of each key")
-	f.IntVar(&o.settings.R, "r", 2, "`number` of answers that a read waits for")
+	f.BoolVar(&o.headless, "headless", false, "run the script without the dashboard, print the report, and exit")
+	f.DurationVar(&o.duration, "duration", 0, "total `time` of the phases that send traffic (default 18s with -headless, otherwise 60s)")
+	f.Uint64Var(&o.seed, "seed", 1, "random `seed` for the clients")
+	f.StringVar(&o.input, "input", "", "access log or text `file`; - reads standard input (default: the Go source tree)")
+	f.IntVar(&o.items, "items", 2000, "maximum `number` of input files or lines to load")
+	f.StringVar(&o.addr, "addr", "127.0.0.1:0", "dashboard listen `address`, loopback only")
+	f.StringVar(&o.dir, "dir", "", "data `directory` (default: a temporary directory, removed on exit)")
+	f.IntVar(&o.clients, "clients", 16, "`number` of concurrent clients")
+	f.IntVar(&o.settings.N, "n", 3, "`number` of replicas per key")
+	f.IntVar(&o.settings.R, "r", 2, "`number` of responses that a read waits for")
 	f.IntVar(&o.settings.W, "w", 2, "`number` of acknowledgments that a write waits for")
-	f.BoolVar(&o.settings.Strict, "strict", false, "count only the answers of owners, and not those of fallbacks")
-	route := f.String("route", string(client.RouteAware), "node that clients ask: aware (an owner of the key) or any (a random node, as with a load balancer)")
-	fsync := f.String("fsync", string(storage.FsyncGroup), "when a write counts as stored: always (after a sync of its own), group (after a sync that\nit shares with others) or off (without a sync)")
-	f.DurationVar(&o.settings.RepairEvery, "repair-every", 2*time.Second, "`time` between two comparisons of a node's copies with those of another node")
-	f.DurationVar(&o.settings.Grace, "grace", 15*time.Second, "`time` until deleted keys are removed from the disks, longer than any message can be delayed;\n0 keeps them forever")
-	f.Float64Var(&o.settings.HintRate, "hint-rate", 2000, "`number` of hints per second that a node sends to an owner that is back")
+	f.BoolVar(&o.settings.Strict, "strict", false, "use strict quorums: count only owners, not fallbacks")
+	route := f.String("route", string(client.RouteAware), "where clients send requests: aware (an owner of the key) or any (a random node, as with a load balancer)")
+	fsync := f.String("fsync", string(storage.FsyncGroup), "when a write is acknowledged: always (after its own fsync), group (after a shared fsync)\nor off (without fsync)")
+	f.DurationVar(&o.settings.RepairEvery, "repair-every", 2*time.Second, "`interval` between a node's anti-entropy repairs")
+	f.DurationVar(&o.settings.Grace, "grace", 15*time.Second, "`time` until tombstones are purged, which must exceed the longest message delay;\n0 keeps them forever")
+	f.Float64Var(&o.settings.HintRate, "hint-rate", 2000, "`number` of hints per second that a node replays to a recovered owner")
 	if err := f.Parse(args); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
 			f.SetOutput(errs)
@@ -162,7 +162,7 @@ func (o options) check(rest []string) error {
 		return fmt.Errorf("-addr is %q, want host:port", o.addr)
 	}
 	if ip := net.ParseIP(host); host != "localhost" && (ip == nil || !ip.IsLoopback()) {
-		return fmt.Errorf("-addr is %q, want an address of the loopback interface: there is no authentication", o.addr)
+		return fmt.Errorf("-addr is %q, want a loopback address: there is no authentication", o.addr)
 	}
 	return nil
 }
@@ -217,7 +217,7 @@ func (o options) play(ctx context.Context, stdin io.Reader, out io.Writer) (err 
 		return err
 	}
 	defer func() { err = errors.Join(err, page.Close()) }()
-	fmt.Fprintf(out, "watch it at %s (interrupt to end)\n", page.URL())
+	fmt.Fprintf(out, "watch it at %s (Ctrl-C to quit)\n", page.URL())
 	s.notice = page.Notice
 	s.toRead = min(o.duration/10, 6*time.Second)
 	err = s.run(script)
@@ -229,15 +229,15 @@ func (o options) play(ctx context.Context, stdin io.Reader, out io.Writer) (err 
 	case err == nil:
 		page.Notice(step{Title: s.ending(), Watch: yourTurn})
 	case clicked:
-		fmt.Fprintln(out, "a click on the page has ended the script; the traffic goes on")
-		page.Notice(step{Title: "Your click has ended the script", Watch: yourTurn})
+		fmt.Fprintln(out, "script stopped from the dashboard; traffic continues")
+		page.Notice(step{Title: "Script stopped: you have taken over", Watch: yourTurn})
 	default:
 		return err
 	}
 	return linger(ctx, c, d, out)
 }
 
-const yourTurn = "The traffic goes on. Kill, revive and cut off nodes as you like, and watch the numbers."
+const yourTurn = "Traffic continues. Kill, revive or isolate any node and watch the counters."
 
 // linger sends traffic until ctx is done, so that the page has something to show. Then it looks for
 // every acknowledged write once more.

@@ -22,7 +22,7 @@ type network struct {
 // lossTimeout is the time after which a message counts as lost.
 const lossTimeout = 300 * time.Millisecond
 
-var errLost = fmt.Errorf("the network is cut: %w", wire.ErrUnsent)
+var errLost = fmt.Errorf("the network is partitioned: %w", wire.ErrUnsent)
 
 // cut separates the groups from each other. The nodes that are in no group form another one.
 func (n *network) cut(groups ...[]string) {

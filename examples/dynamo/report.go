@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/distkit/distkit/examples/internal/cli"
 	"github.com/distkit/distkit/examples/internal/client"
 	"github.com/distkit/distkit/examples/internal/node"
 	"github.com/distkit/distkit/examples/internal/storage"
@@ -58,9 +59,9 @@ func (r *report) head(c *Cluster, d *driver) {
 	}
 	fmt.Fprintf(r.out, "distkit dynamo: %d nodes, %d zones, N=%d R=%d W=%d, fsync %s, seed %d\n",
 		len(c.Members()), len(zones), c.settings.N, c.settings.R, c.settings.W, c.settings.Fsync, d.seed)
-	fmt.Fprintf(r.out, "input: %s, %d items; latencies: p50/p99 in ms\n", d.work.Name, len(d.work.Items))
+	fmt.Fprintf(r.out, "input: %s, %s; latency: p50/p99 in ms\n", d.work.Name, cli.Count(len(d.work.Items), "item"))
 	if d.work.Format != "" {
-		fmt.Fprintf(r.out, "assumed that the input is %s\n", d.work.Format)
+		fmt.Fprintf(r.out, "reading the input as %s\n", d.work.Format)
 	}
 	fmt.Fprintf(r.out, header, "phase", "ops/s", "get", "put", "hints", "siblings", "diverged", "failed")
 }
@@ -104,10 +105,10 @@ func (r *report) verdict(c *Cluster, d *driver) error {
 	}
 	word := map[bool]string{false: "ok", true: "VIOLATED"}
 	fmt.Fprintf(r.out, "I1 no acknowledged write is lost: %s\n", word[broken["I1"]])
-	fmt.Fprintf(r.out, "I2 all copies are equal, %.1f s after the last request: %s\n", r.quiet.Seconds(), word[broken["I2"]])
-	fmt.Fprintf(r.out, "I3 siblings are true conflicts, none is false: %s\n", word[broken["I3"]])
-	fmt.Fprintf(r.out, "I4 hot keys and clients are within their bounds: %s\n", word[broken["I4"]])
-	fmt.Fprintf(r.out, "I5 the flooder gets its rate, and nobody else is refused: %s\n", r.flood.result())
+	fmt.Fprintf(r.out, "I2 all replicas match %.1f s after the last request: %s\n", r.quiet.Seconds(), word[broken["I2"]])
+	fmt.Fprintf(r.out, "I3 all siblings are true conflicts: %s\n", word[broken["I3"]])
+	fmt.Fprintf(r.out, "I4 hot key and client estimates are within their error bounds: %s\n", word[broken["I4"]])
+	fmt.Fprintf(r.out, "I5 the flooder gets its rate, and no other client is rejected: %s\n", r.flood.result())
 	fmt.Fprintf(r.out, "I6 the %d keys deleted while %s was down stay deleted: %s\n", len(d.history.deletedKeys()), victim, word[broken["I6"]])
 	for i, v := range r.violations {
 		if i == 5 {
@@ -120,7 +121,7 @@ func (r *report) verdict(c *Cluster, d *driver) error {
 	case len(r.violations) > 0 || !r.settled:
 		return errViolated
 	case r.failed > 0:
-		return fmt.Errorf("%d client operations failed", r.failed)
+		return fmt.Errorf("%s failed", cli.Count(r.failed, "client operation"))
 	}
 	return nil
 }
@@ -134,24 +135,24 @@ func (r *report) findings(e storage.Stats) {
 		p("route", "%s: %.1f messages per operation, get %s ms, put %s ms",
 			route.route, route.messages, latency(route.tally.Gets), latency(route.tally.Puts))
 	}
-	p("gossip", "all nodes knew after %.1f s that %s was down", r.noticed.Seconds(), victim)
-	p("zones", "without %s, owners only: %d of %d operations failed,", lostZone, r.zones.Failed, r.zones.Count())
-	p("", "and in a cluster that ignores zones %d of %d", r.zoneless.Failed, r.zoneless.Count())
-	p("cut", "{%s} | {%s}, both write the same %d keys", strings.Join(r.sides[0], " "), strings.Join(r.sides[1], " "), cutKeys)
-	p("", "W=2 of the owners: %d keys written on one side, %d on both; %d conflicts", r.strict.One, r.strict.Both, r.strict.Siblings)
+	p("gossip", "all nodes detected within %.1f s that %s was down", r.noticed.Seconds(), victim)
+	p("zones", "without %s, strict quorum: %d of %d operations failed,", lostZone, r.zones.Failed, r.zones.Count())
+	p("", "and without zone-aware placement, %d of %d", r.zoneless.Failed, r.zoneless.Count())
+	p("network", "{%s} | {%s}, both write the same %d keys", strings.Join(r.sides[0], " "), strings.Join(r.sides[1], " "), cutKeys)
+	p("", "strict W=2: %d keys written on one side, %d on both; %d conflicts", r.strict.One, r.strict.Both, r.strict.Siblings)
 	p("", "W=1: %d keys written on one side, %d on both; %d conflicts, merged", r.loose.One, r.loose.Both, r.loose.Siblings)
-	p("merkle", "%d copies were back on an empty disk after %.1f s;", r.repairs.Copies, r.refilled.Seconds())
-	p("", "sent: %s of copies, and %s of hashes and positions (%s)",
+	p("merkle", "%d replicas restored to an empty disk in %.1f s;", r.repairs.Copies, r.refilled.Seconds())
+	p("", "sent %s of data and %s of hashes and positions (%s)",
 		size(r.repairs.CopyBytes), size(r.repairs.HashBytes), percent(r.repairs.HashBytes, r.repairs.CopyBytes))
-	p("limit", "%v for each client; %s got %d answers", node.ClientLimit, flooder, r.flood.Allowed)
-	p("", "(at most %d); %d of its requests were refused, and %d of others", r.flood.MaxAllowed, r.flood.Denied, r.flood.Others)
-	p("join", "%d of %d copies moved (%s, ideal: %.1f %%) in %.1f s;", r.join.Moved, r.join.Copies,
+	p("limit", "%v per client; %s was allowed %d requests", node.ClientLimit, flooder, r.flood.Allowed)
+	p("", "(at most %d); rejected: %d from the flooder, %d from other clients", r.flood.MaxAllowed, r.flood.Denied, r.flood.Others)
+	p("join", "%d of %d replicas moved (%s, ideal: %.1f%%) in %.1f s;", r.join.Moved, r.join.Copies,
 		percent(r.join.Moved, r.join.Copies), 100*r.join.Ideal, r.join.Took.Seconds())
-	p("", "no key was hashed again; a tree for each virtual node needs %d", r.join.TreesAnew)
+	p("", "no keys rehashed; one Merkle tree per virtual node would rehash %d", r.join.TreesAnew)
 	p("hot keys", "%s (estimate/exact)", r.hot)
-	p("clients", "estimate %d, standard error %.1f %%; exactly %d", r.clients.Estimate(), 100*r.clients.RelativeError(), r.exactClients)
-	p("bloom", "filters avoided %s of %d reads of segments without the key", percent(e.Skipped, e.Skipped+e.FalseReads), e.Skipped+e.FalseReads)
-	p("lru", "%s of %d blocks were in the cache", percent(e.CacheHits, e.CacheHits+e.DiskReads), e.CacheHits+e.DiskReads)
+	p("clients", "estimate %d, standard error %.1f%%; exact count %d", r.clients.Estimate(), 100*r.clients.RelativeError(), r.exactClients)
+	p("bloom", "filters avoided %s of %d unnecessary segment reads", percent(e.Skipped, e.Skipped+e.FalseReads), e.Skipped+e.FalseReads)
+	p("lru", "%s of %d block reads were cache hits", percent(e.CacheHits, e.CacheHits+e.DiskReads), e.CacheHits+e.DiskReads)
 }
 
 func latency(sorted []time.Duration) string {
@@ -173,7 +174,7 @@ func percent(part, of uint64) string {
 	if of == 0 {
 		return "-"
 	}
-	return fmt.Sprintf("%.1f %%", 100*float64(part)/float64(of))
+	return fmt.Sprintf("%.1f%%", 100*float64(part)/float64(of))
 }
 
 func size(bytes uint64) string {

@@ -51,48 +51,48 @@ func (s *scenario) phases() []phase {
 	newcomer := s.cluster.next().ID
 	return []phase{
 		{
-			"load", "The store is filled",
-			"Watch the keys on the cards grow. Each key has copies in different zones.", s.load,
+			"load", "Loading the data",
+			"Watch the key counts grow. Each key is replicated across zones.", s.load,
 		},
 		{
-			"steady", "Nothing is broken yet",
-			"Watch the dots in the ring: each is a request, with lines to the owners of its key.", s.steady,
+			"steady", "Steady state",
+			"Watch the dots in the ring: each is a request, with lines to its key's owners.", s.steady,
 		},
 		{
-			victim + " down", fmt.Sprintf("%s crashes, and misses the deletion of %d keys", victim, doomedKeys),
-			"Watch the hints: other nodes keep the writes for it, and no request fails.", s.kill,
+			victim + " down", fmt.Sprintf("%s crashes and misses %d deletes", victim, doomedKeys),
+			"Watch the hints: other nodes store its writes, and no request fails.", s.kill,
 		},
 		{
-			victim + " back", victim + " comes back with old values",
-			"Watch the hints fall to 0. None of the deleted keys comes back.", s.revive,
+			victim + " back", victim + " comes back with stale data",
+			"Watch the hints drain to 0. No deleted key is resurrected.", s.revive,
 		},
 		{
-			lostZone + " down", "All nodes of " + lostZone + " crash",
-			"Watch the failed requests: the two other zones have copies of every key.", s.killZone,
+			lostZone + " down", "All nodes in " + lostZone + " crash",
+			"Watch the failed requests: the other two zones have replicas of every key.", s.killZone,
 		},
 		{
-			"net cut", "The network is cut in two",
-			"Watch some requests fail: if two owners must answer, only one side can write a key.", s.cut,
+			"partition", "The network is partitioned",
+			"Watch some requests fail: if two owners must respond, only one side can write a key.", s.cut,
 		},
 		{
-			"net healed", "The network is whole again",
-			"Watch the copies become equal. Values that both sides wrote are kept, and clients merge them.", s.heal,
+			"healed", "The network partition heals",
+			"Watch the replicas converge. Conflicting writes are kept as siblings until a client merges them.", s.heal,
 		},
 		{
 			victim + " wiped", victim + " crashes and loses its disk",
-			"Watch the lost writes stay at 0, because other nodes have copies.", s.wipe,
+			"Watch the lost writes stay at 0, because other nodes have replicas.", s.wipe,
 		},
 		{
-			victim + " anew", victim + " comes back with an empty disk",
-			"Watch its keys return: Merkle trees find the copies that it lacks.", s.refill,
+			victim + " empty", victim + " comes back with an empty disk",
+			"Watch its keys return: Merkle trees find the missing data.", s.refill,
 		},
 		{
-			"a flood", "One client floods the store with requests",
-			"Watch the panel Clients: only this client is told to wait.", s.flood,
+			"flood", "One client floods the store with requests",
+			"Watch the Clients panel: only this client is rate limited.", s.flood,
 		},
 		{
 			newcomer + " joins", newcomer + " joins",
-			"Watch the ring: only the share of the new node moves.", s.join,
+			"Watch the ring: only the new node's share of the keys moves.", s.join,
 		},
 	}
 }
@@ -122,7 +122,7 @@ func (s *scenario) run(ctx context.Context) error {
 			return err
 		}
 	}
-	read := s.show(step{steps, steps, "The clients stop, and every copy is checked", "Watch all copies around the ring become equal."})
+	read := s.show(step{steps, steps, "Traffic stops and every replica is verified", "Watch the replicas converge around the ring."})
 	if err := s.quiesce(ctx); err != nil {
 		return err
 	}
@@ -142,9 +142,9 @@ func (s *scenario) show(current step) time.Time {
 // ending returns what the page says when no check has failed.
 func (s *scenario) ending() string {
 	if s.report.flood.result() == notMeasured {
-		return "The script is over. No check has failed, but the flood was too weak to test the limit"
+		return "The script is over. No check failed, but the flood was too slow to reach the rate limit"
 	}
-	return "The script is over, and every check has passed"
+	return "The script is over, and every check passed"
 }
 
 // serve sends traffic for this share of the duration.
@@ -392,7 +392,7 @@ func (s *scenario) settle(ctx context.Context, limit time.Duration) (took time.D
 	start := time.Now()
 	err = within(ctx, limit, func(ctx context.Context) error {
 		var failed error
-		err := await(ctx, "the copies do not agree", func() bool {
+		err := await(ctx, "the replicas have not converged", func() bool {
 			var state State
 			state, failed = s.cluster.State()
 			return failed != nil || state.Hints == 0 && !s.driver.history.coversAny(state.behind)

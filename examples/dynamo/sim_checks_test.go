@@ -147,12 +147,12 @@ func (s *simulation) check() {
 	for key, copies := range all {
 		for owner, v := range copies {
 			if v.Len() > 0 && s.model.keys[key] == nil {
-				s.violate("I3", key, "was deleted, and is back on %s", owner)
+				s.violate("I3", key, "was deleted but reappeared on %s", owner)
 			}
 		}
 	}
 	if !whole && !s.failed() {
-		s.violate("I2", "", "the copies do not agree, or hints are left")
+		s.violate("I2", "", "the replicas have not converged, or hints are left")
 	}
 	s.model.settle(all)
 }

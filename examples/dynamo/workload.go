@@ -94,7 +94,7 @@ func openWorkload(path string, stdin io.Reader, maxItems int) (*Workload, error)
 		}
 	}
 	var w *Workload
-	format := "a text, whose words are the requests"
+	format := "text, one request per word"
 	if 2*logged >= lines { // a log may have odd lines anywhere, and a text may quote a log
 		format = "an access log"
 		w = accessLog(name, log, maxItems)
@@ -102,7 +102,7 @@ func openWorkload(path string, stdin io.Reader, maxItems int) (*Workload, error)
 		w = words(name, []Item{{Key: name, Value: text}}, lineItems, maxItems)
 	}
 	if w == nil {
-		return nil, fmt.Errorf("-input: %s holds no words and no requests", name)
+		return nil, fmt.Errorf("-input: %s contains no words or requests", name)
 	}
 	w.Format = format
 	return w, nil

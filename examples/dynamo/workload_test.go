@@ -57,7 +57,7 @@ func TestEveryClientHasRequestsIfMostLinesHaveNoWords(t *testing.T) {
 		assert.Equal(t, []Request{{Visit, "word/time", "line/000001"}}, take(w.Traffic(share, 4), 1))
 	}
 	_, err = openWorkload("-", strings.NewReader(numbers), 2000)
-	assert.EqualError(t, err, "-input: standard input holds no words and no requests")
+	assert.EqualError(t, err, "-input: standard input contains no words or requests")
 }
 
 func TestWords(t *testing.T) {

@@ -27,7 +27,7 @@ import (
 	"github.com/distkit/distkit/examples/internal/input"
 )
 
-const usage = "[flags] [FOLDER | FILE...]\nFinds the most frequent words, by default in Go's source. - is the standard input."
+const usage = "[flags] [DIR | FILE...]\nFinds the most frequent words, by default in the Go source tree; - reads standard input."
 
 func main() {
 	cli.Exit("hotkeys", run(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
@@ -35,7 +35,7 @@ func main() {
 
 func run(args []string, in io.Reader, out, errs io.Writer) error {
 	flags := cli.Flags("hotkeys", usage)
-	top := flags.Int("n", 15, "words to print, at most 100")
+	top := flags.Int("n", 15, "number of words to print, at most 100")
 	lines := flags.Bool("lines", false, "count lines instead of words")
 	if err := flags.Parse(args); err != nil {
 		return err
@@ -135,7 +135,7 @@ func (c *counts) readTree(root string) error {
 		return c.read(path, nil)
 	})
 	if err == nil && files == 0 {
-		return fmt.Errorf("folder %s has no Go files: name other files one by one", root)
+		return fmt.Errorf("directory %s has no Go files: pass other files individually", root)
 	}
 	return err
 }
@@ -148,7 +148,7 @@ func (c *counts) print(out io.Writer, n int) error {
 	for _, item := range items {
 		width = max(width, utf8.RuneCountInString(label(item.Key)))
 	}
-	fmt.Fprintf(w, "%d keys, %d different\n\n%*s %10s %10s %8s %10s\n", c.top.Total(), len(c.exact), width, "", "exact", "TopK", "error", "Sketch")
+	fmt.Fprintf(w, "%s, %d distinct\n\n%*s %10s %10s %8s %10s\n", cli.Count(c.top.Total(), "key"), len(c.exact), width, "", "exact", "TopK", "error", "Sketch")
 	for _, item := range items {
 		fmt.Fprintf(w, "%-*s %10d %10d %8d %10d\n", width, label(item.Key), c.exact[item.Key], item.Count, item.Error, c.sketch.CountString(item.Key))
 	}
@@ -158,8 +158,9 @@ func (c *counts) print(out io.Writer, n int) error {
 		exact += len(key)
 	}
 	fmt.Fprintf(w, "\n%-*s %10d %10d %19d\n", width, "memory in KiB", exact>>10, c.top.SizeBytes()>>10, c.sketch.SizeBytes()>>10)
-	fmt.Fprintln(w, "\nThe column error says by how much the count of TopK may be too high.")
-	fmt.Fprintf(w, "TopK is sure that every key with more than %d is among its %d.\nSketch counts any key, 99 of 100 by at most %d too much, and none too little.\n",
+	fmt.Fprintln(w, "\nThe error column is the most by which TopK may overcount.")
+	fmt.Fprintf(w, "Every key with a count above %d is guaranteed to be among TopK's %d entries.\n"+
+		"Sketch estimates any key. It never undercounts, and overcounts by at most %d with 99%% probability.\n",
 		c.top.MinCount(), slots, c.sketch.ErrorBound())
 	return w.Flush()
 }

@@ -21,7 +21,7 @@ func hotkeys(t *testing.T, input string, args ...string) string {
 }
 
 func TestWordsOfTheInput(t *testing.T) {
-	require.Equal(t, `9 keys, 6 different
+	require.Equal(t, `9 keys, 6 distinct
 
                           exact       TopK    error     Sketch
 "be"                          2          2        0          2
@@ -30,9 +30,9 @@ func TestWordsOfTheInput(t *testing.T) {
 
 memory in KiB                 0         23                 530
 
-The column error says by how much the count of TopK may be too high.
-TopK is sure that every key with more than 0 is among its 100.
-Sketch counts any key, 99 of 100 by at most 1 too much, and none too little.
+The error column is the most by which TopK may overcount.
+Every key with a count above 0 is guaranteed to be among TopK's 100 entries.
+Sketch estimates any key. It never undercounts, and overcounts by at most 1 with 99% probability.
 `, hotkeys(t, "to be, or not to be\nnot_ été? not", "-n", "3", "-"))
 }
 
@@ -65,7 +65,7 @@ func TestFolder(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "a.go"), []byte("package a"), 0o600))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "a.txt"), []byte("none of this"), 0o600))
-	require.Contains(t, hotkeys(t, "", dir), "2 keys, 2 different")
+	require.Contains(t, hotkeys(t, "", dir), "2 keys, 2 distinct")
 }
 
 func TestErrors(t *testing.T) {

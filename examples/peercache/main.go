@@ -34,11 +34,11 @@ const (
 )
 
 func run(args []string, _ io.Reader, out io.Writer) error {
-	if err := cli.NoArguments("peercache", "Runs a cache on four servers, and counts the requests that reach the origin.", args); err != nil {
+	if err := cli.NoArguments("peercache", "Runs a cache on four servers and counts the requests that reach the origin.", args); err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "%d requests for %d documents, by Zipf's law, to 4 nodes with room for %d each.\n\n", requests, documents, room)
-	fmt.Fprintf(out, "%-26s from caches   loads of the origin   busiest node\n", "")
+	fmt.Fprintf(out, "%d requests for %d documents (Zipf distribution), sent to 4 nodes that cache %d each.\n\n", requests, documents, room)
+	fmt.Fprintf(out, "%-26s   hit ratio          origin loads   busiest node\n", "")
 	var usual outcome
 	for _, way := range []struct {
 		name string
@@ -48,10 +48,10 @@ func run(args []string, _ io.Reader, out io.Writer) error {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(out, "%-26s %9.1f %%   %19d    %.2f x mean\n", way.name, 100-100*float64(o.loads)/requests, o.loads, o.busiest)
+		fmt.Fprintf(out, "%-26s %10.1f%%   %19d    %.2fx mean\n", way.name, 100-100*float64(o.loads)/requests, o.loads, o.busiest)
 		usual = o
 		if way.placement == spread {
-			fmt.Fprintf(out, "\ncertainly more than %d %% of the requests each: %v\n", hotPercent, o.hot)
+			fmt.Fprintf(out, "\nhot keys, each guaranteed to exceed %d%% of requests: %v\n", hotPercent, o.hot)
 		}
 	}
 	for _, kill := range []int{1, 2, 4} {
@@ -59,9 +59,9 @@ func run(args []string, _ io.Reader, out io.Writer) error {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(out, "\n%d of 4 nodes killed before the last %d requests: %d requests fail, %d go on to other owners or the origin\n", kill, half, o.failed, o.detours)
-		fmt.Fprintf(out, "  loads for the first 500 of them %4d, without the crash %3d\n", o.soon, usual.soon)
-		fmt.Fprintf(out, "  loads for all of them           %4d, without the crash %3d\n", o.later, usual.later)
+		fmt.Fprintf(out, "\n%d of 4 nodes killed before the last %d requests: %d failed, %d were rerouted to other owners or the origin\n", kill, half, o.failed, o.detours)
+		fmt.Fprintf(out, "  origin loads, next 500 requests %4d, without the crash %3d\n", o.soon, usual.soon)
+		fmt.Fprintf(out, "  origin loads, rest of the run   %4d, without the crash %3d\n", o.later, usual.later)
 	}
 	return restart(out)
 }
@@ -78,7 +78,7 @@ func restart(out io.Writer) error {
 		for i := range 100 {
 			_, _ = c.get(context.Background(), fmt.Sprint("doc-", i)) // the origin never fails
 		}
-		fmt.Fprintf(out, "once gossip has told that node-1 %s: %d members are up, %d requests go to a dead node\n", event, c.view.ring.Len(), c.detours)
+		fmt.Fprintf(out, "after gossip reports that node-1 %s: %d members are up, %d requests go to a dead node\n", event, c.view.ring.Len(), c.detours)
 	}
 	fmt.Fprintln(out)
 	c.kill(1)

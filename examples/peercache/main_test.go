@@ -13,29 +13,29 @@ import (
 func TestStory(t *testing.T) {
 	var out strings.Builder
 	require.NoError(t, run(nil, nil, &out))
-	assert.Equal(t, `8000 requests for 4000 documents, by Zipf's law, to 4 nodes with room for 250 each.
+	assert.Equal(t, `8000 requests for 4000 documents (Zipf distribution), sent to 4 nodes that cache 250 each.
 
-                           from caches   loads of the origin   busiest node
-co-located                      59.4 %                  3251    1.00 x mean
-sharded by a ring               77.9 %                  1771    1.23 x mean
-hot keys from 3 owners          77.8 %                  1777    1.15 x mean
+                             hit ratio          origin loads   busiest node
+co-located                       59.4%                  3251    1.00x mean
+sharded by a ring                77.9%                  1771    1.23x mean
+hot keys from 3 owners           77.8%                  1777    1.15x mean
 
-certainly more than 2 % of the requests each: [doc-0 doc-1 doc-2 doc-3 doc-4]
+hot keys, each guaranteed to exceed 2% of requests: [doc-0 doc-1 doc-2 doc-3 doc-4]
 
-1 of 4 nodes killed before the last 4000 requests: 0 requests fail, 856 go on to other owners or the origin
-  loads for the first 500 of them  120, without the crash  86
-  loads for all of them            908, without the crash 718
+1 of 4 nodes killed before the last 4000 requests: 0 failed, 856 were rerouted to other owners or the origin
+  origin loads, next 500 requests  120, without the crash  86
+  origin loads, rest of the run    908, without the crash 718
 
-2 of 4 nodes killed before the last 4000 requests: 0 requests fail, 1806 go on to other owners or the origin
-  loads for the first 500 of them  167, without the crash  86
-  loads for all of them           1155, without the crash 718
+2 of 4 nodes killed before the last 4000 requests: 0 failed, 1806 were rerouted to other owners or the origin
+  origin loads, next 500 requests  167, without the crash  86
+  origin loads, rest of the run   1155, without the crash 718
 
-4 of 4 nodes killed before the last 4000 requests: 0 requests fail, 4000 go on to other owners or the origin
-  loads for the first 500 of them  500, without the crash  86
-  loads for all of them           4000, without the crash 718
+4 of 4 nodes killed before the last 4000 requests: 0 failed, 4000 were rerouted to other owners or the origin
+  origin loads, next 500 requests  500, without the crash  86
+  origin loads, rest of the run   4000, without the crash 718
 
-once gossip has told that node-1 is down: 3 members are up, 0 requests go to a dead node
-once gossip has told that node-1 is back on another port: 4 members are up, 0 requests go to a dead node
+after gossip reports that node-1 is down: 3 members are up, 0 requests go to a dead node
+after gossip reports that node-1 is back on another port: 4 members are up, 0 requests go to a dead node
 `, out.String())
 }
 

@@ -39,7 +39,7 @@ func (n *node) join(ctx context.Context, mux *http.ServeMux, cluster string, see
 	go func() {
 		for members := range table.Watch(ctx) {
 			if err := n.follow(members); err != nil {
-				log.Printf("%s keeps its ring: %v", n.id, err)
+				log.Printf("%s keeps its previous ring: %v", n.id, err)
 			}
 		}
 	}()
@@ -86,7 +86,7 @@ func (v *view) ask(ctx context.Context, id, key string) (string, error) {
 	defer answer.Body.Close()
 	text, err := io.ReadAll(answer.Body)
 	if err == nil && answer.StatusCode != http.StatusOK {
-		err = fmt.Errorf("%s answers %s: %s", id, answer.Status, text)
+		err = fmt.Errorf("%s returned %s: %s", id, answer.Status, text)
 	}
 	return string(text), err
 }

@@ -25,7 +25,7 @@ import (
 	"github.com/distkit/distkit/quorum/pbs"
 )
 
-const usage = "[flags] [N R W | READS [WRITES]]\nCompares layouts of replicas. READS and WRITES are expressions such as \"a*b + c\"."
+const usage = "[flags] [N R W | READS [WRITES]]\nCompares quorum layouts. READS and WRITES are expressions such as \"a*b + c\"."
 
 func main() {
 	cli.Exit("quorums", run(os.Args[1:], os.Stdin, os.Stdout))
@@ -44,7 +44,7 @@ var usual = [][]string{
 	{"N 3, R 3, W 1", "3", "3", "1"},
 	{"N 3, R 2, W 1", "3", "2", "1"},
 	{"N 3, R 1, W 1", "3", "1", "1"},
-	{"grid, a row", "a1*a2*a3 + b1*b2*b3"},
+	{"grid, one row", "a1*a2*a3 + b1*b2*b3"},
 	{"2 of 3 whole zones", "choose2(a1*a2, b1*b2, c1*c2)"},
 	{"local, each zone", "majority(a1, a2, a3)", "majority(a1, a2, a3)*majority(b1, b2, b3)"},
 	{"synchronous", "leader + f1 + f2", "leader*f1*f2"},
@@ -53,17 +53,17 @@ var usual = [][]string{
 }
 
 const legend = `
-available  the share of the time in which enough nodes are up
-load       the share of the operations that the busiest node takes part in
-time       until the nearest quorum has answered, if the first node is 1 ms away, the next 2 ms, and so on
-A read that sees the last completed write is linearizable only with blocking repair and without fallbacks.
+available  fraction of time that a quorum is up
+load       fraction of operations that involve the busiest node
+time       latency of the fastest quorum, if the first node responds in 1 ms, the next in 2 ms, and so on
+A read that sees the last completed write is linearizable only with blocking read repair and no fallbacks.
 `
 
 const year = time.Duration(365.2425 * 24 * float64(time.Hour))
 
 func run(args []string, _ io.Reader, out io.Writer) error {
 	flags := cli.Flags("quorums", usage)
-	up := flags.Float64("up", 0.999, "share of the time that a node is up")
+	up := flags.Float64("up", 0.999, "fraction of time that a node is up")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -79,13 +79,13 @@ func run(args []string, _ io.Reader, out io.Writer) error {
 	}
 
 	for _, share := range []float64{*up, 1 - (1-*up)/10} {
-		fmt.Fprintf(out, "up %.6g %%: down %v a year, %v a month, %v a week, %v a day\n", 100*share,
+		fmt.Fprintf(out, "up %.6g%%: down %v per year, %v per month, %v per week, %v per day\n", 100*share,
 			down(share, year), down(share, year/12), down(share, 7*24*time.Hour), down(share, 24*time.Hour))
 	}
-	fmt.Fprintf(out, "two parts in series %.6f, in parallel %.6f\n\n", *up**up, 1-(1-*up)*(1-*up))
+	fmt.Fprintf(out, "availability of two components in series %.6f, in parallel %.6f\n\n", *up**up, 1-(1-*up)*(1-*up))
 	const columns = "available   load time"
 	fmt.Fprintf(out, "%-20s%-25s%s\n", "", "reads", "writes")
-	fmt.Fprintf(out, "%-20s%-25s%-25s%s\n", "layout", columns, columns, "down a year; guarantee")
+	fmt.Fprintf(out, "%-20s%-25s%-25s%s\n", "layout", columns, columns, "downtime per year; guarantee")
 	for _, row := range rows {
 		l, err := parse(row[1:])
 		if err != nil {
@@ -128,7 +128,7 @@ func (l layout) print(out io.Writer, name string, share float64) error {
 		guarantee = "a read may miss it: " + strings.TrimPrefix(err.Error(), expr.ErrDisjoint.Error()+": ")
 	}
 	if l.stale > 0 {
-		guarantee += fmt.Sprintf(", %.0f %% stale", 100*l.stale)
+		guarantee += fmt.Sprintf(", %.0f%% stale", 100*l.stale)
 	}
 	_, err := fmt.Fprintf(out, "%v; %s\n", down(worse, year), guarantee)
 	return err
@@ -155,7 +155,7 @@ func parse(args []string) (l layout, err error) {
 		for i, p := range []*int{&n, &r, &w} {
 			*p, err = strconv.Atoi(args[i])
 			if err != nil || n < 1 || n > 26 {
-				return l, fmt.Errorf("the levels N R W are %q, want numbers, N from 1 to 26", args)
+				return l, fmt.Errorf("N R W are %q, want integers with N from 1 to 26", args)
 			}
 		}
 		var nodes []expr.Expr

@@ -39,7 +39,7 @@ type node struct {
 	down  atomic.Bool
 }
 
-var errDown = errors.New("does not answer")
+var errDown = errors.New("node is down")
 
 func (n *node) merge(key string, c cart) error {
 	n.mu.Lock()
@@ -135,7 +135,7 @@ func (s *store) put(ctx context.Context, key string, seen vclock.Clock, value st
 }
 
 func run(args []string, _ io.Reader, out io.Writer) error {
-	if err := cli.NoArguments("replica", "Keeps a cart on three nodes while one is down and two clients write at once.", args); err != nil {
+	if err := cli.NoArguments("replica", "Replicates a cart on three nodes while one is down and two clients write concurrently.", args); err != nil {
 		return err
 	}
 	ctx := context.Background()
@@ -145,7 +145,7 @@ func run(args []string, _ io.Reader, out io.Writer) error {
 	}
 	defer s.quorum.Close(ctx)
 	const key = "cart:7"
-	fmt.Fprintf(out, "%s is on %v; reads and writes of two of them meet: %v\n", key, s.ring.AppendOwnersString(nil, key, 3), s.quorum.Strict())
+	fmt.Fprintf(out, "%s is on %v; read and write quorums overlap: %v\n", key, s.ring.AppendOwnersString(nil, key, 3), s.quorum.Strict())
 
 	if _, err := s.put(ctx, key, vclock.Clock{}, "milk"); err != nil {
 		return err
@@ -156,18 +156,18 @@ func run(args []string, _ io.Reader, out io.Writer) error {
 	}
 
 	s.nodes["b"].down.Store(true)
-	fmt.Fprintln(out, "b is down; two clients who have both read", text(read), "write:")
+	fmt.Fprintln(out, "b is down; two clients read", text(read), "and write concurrently:")
 	for _, value := range []string{"milk, eggs", "milk, tea"} {
 		receipt, err := s.put(ctx, key, read.Context(), value)
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(out, "  %q: ok, %d of 3 have it\n", value, len(receipt.Acked))
+		fmt.Fprintf(out, "  %q: ok, %d of 3 replicas acknowledged\n", value, len(receipt.Acked))
 	}
 	if read, err = s.get(ctx, key); err != nil {
 		return err
 	}
-	fmt.Fprintln(out, "neither is lost:", text(read), "seen:", read.Context())
+	fmt.Fprintln(out, "both writes are kept:", text(read), "context:", read.Context())
 	if _, err := s.put(ctx, key, read.Context(), "milk, eggs, tea"); err != nil {
 		return err
 	}
@@ -179,7 +179,7 @@ func run(args []string, _ io.Reader, out io.Writer) error {
 			return err
 		}
 	}
-	fmt.Fprintln(out, "merged by who saw both:", text(read))
+	fmt.Fprintln(out, "after a client merges them:", text(read))
 	return nil
 }
 

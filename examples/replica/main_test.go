@@ -10,10 +10,10 @@ func Example() {
 		log.Fatal(err)
 	}
 	// Output:
-	// cart:7 is on [c b a]; reads and writes of two of them meet: true
-	// b is down; two clients who have both read [milk] write:
-	//   "milk, eggs": ok, 2 of 3 have it
-	//   "milk, tea": ok, 2 of 3 have it
-	// neither is lost: [milk, eggs | milk, tea] seen: {"c":3}
-	// merged by who saw both: [milk, eggs, tea]
+	// cart:7 is on [c b a]; read and write quorums overlap: true
+	// b is down; two clients read [milk] and write concurrently:
+	//   "milk, eggs": ok, 2 of 3 replicas acknowledged
+	//   "milk, tea": ok, 2 of 3 replicas acknowledged
+	// both writes are kept: [milk, eggs | milk, tea] context: {"c":3}
+	// after a client merges them: [milk, eggs, tea]
 }

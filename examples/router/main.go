@@ -20,7 +20,8 @@ import (
 	"github.com/distkit/distkit/ring"
 )
 
-const usage = "[FILE...]\nCounts the keys that move when a node joins or leaves. Each line is a key; - is the standard input."
+const usage = "[FILE...]\nCounts the keys that move when a node joins or leaves. Each line is a key; - reads standard input.\n" +
+	"Without a FILE, it generates keys."
 
 func main() {
 	cli.Exit("router", run(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
@@ -41,7 +42,7 @@ var routers = []router{
 		r, err := ring.New(ring.Nodes(nodes...))
 		return owner(r), err
 	}},
-	{"ring within 5 %", func(nodes []string) (func(uint64) string, error) {
+	{"ring within 5%", func(nodes []string) (func(uint64) string, error) {
 		r, err := ring.New(ring.Nodes(nodes...), ring.WithTolerance(0.05))
 		return owner(r), err
 	}},
@@ -72,27 +73,28 @@ func run(args []string, in io.Reader, out, errs io.Writer) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "%d keys. With hash mod n, a key with hash 10 is on node %d of 4. When one node leaves, it moves to node %d of 3.\n", len(hashes), 10%4, 10%3)
+	fmt.Fprintf(out, "%s. With hash mod n, a key with hash 10 is on node %d of 4. When one node leaves, it moves to node %d of 3.\n",
+		cli.Count(len(hashes), "key"), 10%4, 10%3)
 	for _, change := range []struct {
 		what          string
 		before, after []string
 		ideal         float64
 	}{
-		{"One of 4 nodes leaves", names(4), names(4)[1:], 1. / 4},
-		{"A node joins 10", names(10), names(11), 1. / 11},
-		{"A node joins 100", names(100), names(101), 1. / 101},
+		{"4 nodes, 1 leaves", names(4), names(4)[1:], 1. / 4},
+		{"10 nodes, 1 joins", names(10), names(11), 1. / 11},
+		{"100 nodes, 1 joins", names(100), names(101), 1. / 101},
 	} {
-		fmt.Fprintf(out, "\n%-24s moved  needless    busiest node\n", change.what)
-		fmt.Fprintf(out, "  %-18s %8.2f %%  %6.2f %%\n", "at best", 100*change.ideal, 0.)
+		fmt.Fprintf(out, "\n%-25s moved    excess    busiest node\n", change.what)
+		fmt.Fprintf(out, "  %-18s %9.2f%%  %7.2f%%\n", "ideal", 100*change.ideal, 0.)
 		for _, r := range routers {
 			c, err := compare(r, hashes, change.before, change.after)
 			if err != nil {
 				return err
 			}
-			fmt.Fprintf(out, "  %-18s %8.2f %%  %6.2f %%    %.2f x mean\n", r.name, 100*c.moved, 100*c.needless, c.busiest)
+			fmt.Fprintf(out, "  %-18s %9.2f%%  %7.2f%%    %.2fx mean\n", r.name, 100*c.moved, 100*c.needless, c.busiest)
 		}
 	}
-	fmt.Fprintln(out, "\nA move is needless if both nodes exist before and after the change. Busiest is by the number of keys.")
+	fmt.Fprintln(out, "\nExcess moves are between nodes that exist both before and after the change. The busiest node has the most keys.")
 	return nil
 }
 

@@ -13,19 +13,20 @@ import (
 
 // The program prints the same figures on every machine, so the test can compare them.
 func TestStory(t *testing.T) {
-	var out strings.Builder
-	require.NoError(t, run(nil, nil, &out, io.Discard))
+	var out, errs strings.Builder
+	require.NoError(t, run(nil, nil, &out, &errs))
+	assert.Regexp(t, `^router: using demo data .*- to read standard input\n$`, errs.String())
 	lines := strings.Split(strings.TrimSuffix(out.String(), "\n"), "\n")
 	require.Len(t, lines, 27)
 	assert.Equal(t, "400000 keys. With hash mod n, a key with hash 10 is on node 2 of 4. When one node leaves, it moves to node 1 of 3.", lines[0])
 	assert.Contains(t, out.String(), `
-A node joins 100         moved  needless    busiest node
-  at best                0.99 %    0.00 %
-  hash mod n            98.99 %   97.99 %    1.03 x mean
-  ring                   1.01 %    0.00 %    1.09 x mean
-  ring within 5 %        1.17 %    0.16 %    1.08 x mean
-  rendezvous             1.01 %    0.00 %    1.03 x mean
-  maglev                 1.54 %    0.55 %    1.05 x mean
+100 nodes, 1 joins        moved    excess    busiest node
+  ideal                   0.99%     0.00%
+  hash mod n             98.99%    97.99%    1.03x mean
+  ring                    1.01%     0.00%    1.09x mean
+  ring within 5%          1.17%     0.16%    1.08x mean
+  rendezvous              1.01%     0.00%    1.03x mean
+  maglev                  1.54%     0.55%    1.05x mean
 `)
 }
 
@@ -57,8 +58,9 @@ func TestMovement(t *testing.T) {
 }
 
 func TestKeysFromLines(t *testing.T) {
-	var out strings.Builder
-	require.NoError(t, run([]string{"-"}, strings.NewReader("a\r\n\r\nb\rc\n"), &out, io.Discard))
+	var out, errs strings.Builder
+	require.NoError(t, run([]string{"-"}, strings.NewReader("a\r\n\r\nb\rc\n"), &out, &errs))
+	assert.Empty(t, errs.String())
 	assert.Contains(t, out.String(), "3 keys.")
 }
 
@@ -67,15 +69,4 @@ func TestErrors(t *testing.T) {
 	assert.EqualError(t, run([]string{"-"}, strings.NewReader(""), nil, io.Discard), "no keys")
 	failed := errors.New("broken")
 	assert.ErrorIs(t, run([]string{"-"}, iotest.ErrReader(failed), nil, io.Discard), failed)
-}
-
-func TestDemoNotice(t *testing.T) {
-	var out, errs strings.Builder
-	require.NoError(t, run(nil, nil, &out, &errs)) // reading the nil stdin would panic
-	require.Regexp(t, `^router: using demo data .*- to read standard input.*\n$`, errs.String())
-	require.NotContains(t, out.String(), "demo data")
-
-	errs.Reset()
-	require.NoError(t, run([]string{"-"}, strings.NewReader("a\n"), &out, &errs))
-	require.Empty(t, errs.String())
 }

@@ -30,7 +30,7 @@ import (
 	"github.com/distkit/distkit/examples/internal/input"
 )
 
-const usage = "[flags] [FILE...]\nPrints the lines that it has not seen before, from the files or the standard input."
+const usage = "[flags] [FILE...]\nPrints the lines it has not seen before. Without a FILE, it reads standard input."
 
 func main() {
 	cli.Exit("seen", run(os.Args[1:], os.Stdin, os.Stdout))
@@ -38,10 +38,10 @@ func main() {
 
 func run(args []string, in io.Reader, out io.Writer) error {
 	flags := cli.Flags("seen", usage)
-	file := flags.String("file", "seen.bloom", "the filter, kept between runs; if empty, nothing is kept")
-	lines := flags.Uint64("n", 1_000_000, "number of lines for which a new filter is made")
-	rate := flags.Float64("p", 0.001, "share of new lines that are mistaken for known ones when the filter has n lines")
-	secret := flags.String("secret", "", "16 bytes that the filter's hashes depend on")
+	file := flags.String("file", "seen.bloom", "file that stores the filter between runs; if empty, nothing is saved")
+	lines := flags.Uint64("n", 1_000_000, "capacity of a new filter, in lines")
+	rate := flags.Float64("p", 0.001, "false-positive rate at capacity: the fraction of new lines that are dropped as duplicates")
+	secret := flags.String("secret", "", "16-byte secret key for the filter's hash function")
 	count := flags.Bool("count", false, "print a summary instead of the new lines")
 	if err := flags.Parse(args); err != nil {
 		return err
@@ -63,7 +63,7 @@ func run(args []string, in io.Reader, out io.Writer) error {
 	}
 
 	if flags.NArg() == 0 && cli.IsTerminal(in) {
-		log.Print("seen: reading lines from the terminal; the new ones are printed after Ctrl-D")
+		log.Print("seen: reading lines from the terminal; new lines are printed after Ctrl-D")
 	}
 	w := bufio.NewWriter(out)
 	read, fresh, err := dedupe(f, input.AllLines(in, flags.Args()...), w, !*count)
@@ -71,11 +71,11 @@ func run(args []string, in io.Reader, out io.Writer) error {
 		return err
 	}
 	if *count {
-		fmt.Fprintf(w, "%d lines, %d new; some %.0f known in %d KiB, next new line missed at %.3f %%\n",
-			read, fresh, f.EstimatedCount(), f.SizeBytes()>>10, 100*f.EstimatedFPR())
+		fmt.Fprintf(w, "%s, %d new; about %.0f stored in %d KiB, false-positive rate %.3f%%\n",
+			cli.Count(read, "line"), fresh, f.EstimatedCount(), f.SizeBytes()>>10, 100*f.EstimatedFPR())
 	}
 	if missed := f.EstimatedFPR(); missed > 2**rate {
-		log.Printf("seen: warning: %s is too full and drops %.3g %% of new lines by now, want %.3g %% (-p): start a new file with a larger -n",
+		log.Printf("seen: warning: %s is too full and now drops %.3g%% of new lines, want %.3g%% (-p): start a new file with a larger -n",
 			*file, 100*missed, 100**rate)
 	}
 	// Write the lines before the filter. If the program crashes in between, the next run

@@ -25,7 +25,7 @@ func TestSeenKeepsWhatItSaw(t *testing.T) {
 	require.Equal(t, "a\nb\n\nc\n", seen(t, "a\nb\na\n\n\nc", "-file", file))
 	require.Equal(t, "d\n", seen(t, "a\nd\nc\n", "-file", file), "in a later run")
 	require.Empty(t, seen(t, "", "-file", file))
-	require.Equal(t, "3 lines, 1 new; some 6 known in 2062 KiB, next new line missed at 0.000 %\n",
+	require.Equal(t, "3 lines, 1 new; about 6 stored in 2062 KiB, false-positive rate 0.000%\n",
 		seen(t, "a\ne\ne\n", "-file", file, "-count"))
 	entries, err := os.ReadDir(filepath.Dir(file))
 	require.NoError(t, err)

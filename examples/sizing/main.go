@@ -29,18 +29,18 @@ import (
 	"github.com/distkit/distkit/hll"
 )
 
-const usage = "[flags]\nPrints the memory of each sketch for an error, or the error for an amount of memory."
+const usage = "[flags]\nPrints the memory each sketch needs for a target error, or its error for a memory budget."
 
 func main() {
 	cli.Exit("sizing", run(os.Args[1:], os.Stdout))
 }
 
 const legend = `
-The filters of bloom hold %d keys (-keys), and their error is the rate of false positives.
-The sizes of cms and hll do not depend on the number of keys.
-A count of a cms.Sketch or cms.Window is too high by at most the error, as a share of all additions.
-A key that has that share is sure to be among the %d items of a cms.TopK or cms.Trending (-items).
-For hll, the error is the standard error of the number of distinct keys.
+Bloom filters are sized for %s (-keys), and their error is the false-positive rate.
+The cms and hll sizes do not depend on the number of keys.
+For cms.Sketch and cms.Window, the error bounds the overcount, as a fraction of the total count.
+For cms.TopK and cms.Trending, a key with that fraction is guaranteed to be in the top %d (-items).
+For hll, the error is the relative standard error of the distinct count.
 `
 
 // row is a line of the table. Its functions calculate the memory of a type from the error, and
@@ -55,13 +55,13 @@ func run(args []string, out io.Writer) error {
 	flags := cli.Flags("sizing", usage)
 	keys := flags.Uint64("keys", 1_000_000, "number of keys in a filter")
 	items := flags.Int("items", 100, "number of items in a cms.TopK or cms.Trending")
-	target := flags.Float64("error", 0.01, "error, from 0 to 1")
-	bytes := flags.Uint64("bytes", 0, "memory in bytes; prints errors instead of sizes")
+	target := flags.Float64("error", 0.01, "target error, from 0 to 1")
+	bytes := flags.Uint64("bytes", 0, "memory budget in bytes; prints errors instead of sizes")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
 	if flags.NArg() > 0 {
-		return fmt.Errorf("arguments are %q, want only flags, and numbers without blanks", flags.Args())
+		return fmt.Errorf("arguments are %q, want only flags, and numbers without spaces", flags.Args())
 	}
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "type\tbytes\terror")
@@ -78,9 +78,9 @@ func run(args []string, out io.Writer) error {
 			fmt.Fprintf(w, "%s\t\t%v\n", r.name, err)
 			continue
 		}
-		fmt.Fprintf(w, "%s\t%d\t%.3g %%\n", r.name, size, 100*e)
+		fmt.Fprintf(w, "%s\t%d\t%.3g%%\n", r.name, size, 100*e)
 	}
-	fmt.Fprintf(w, legend, *keys, *items)
+	fmt.Fprintf(w, legend, cli.Count(*keys, "key"), *items)
 	return w.Flush()
 }
 

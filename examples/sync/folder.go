@@ -137,7 +137,7 @@ func kind(mode fs.FileMode) string {
 	case 0:
 		return "a file"
 	case fs.ModeDir:
-		return "a folder"
+		return "a directory"
 	case fs.ModeSymlink:
 		return "a link"
 	}

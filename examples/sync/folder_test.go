@@ -20,8 +20,8 @@ func TestNothingIsWrittenThroughALink(t *testing.T) {
 	require.NoError(t, os.Link(target+"/v1", target+"/hard"))
 	var out strings.Builder
 	err := run([]string{source, target}, nil, &out, io.Discard)
-	require.ErrorContains(t, err, "current is not copied: it is a link here")
-	require.ErrorContains(t, err, "dir/v is not copied: dir is a link here")
+	require.ErrorContains(t, err, "current was not copied: it is a link here")
+	require.ErrorContains(t, err, "dir/v was not copied: dir is a link here")
 	require.Contains(t, out.String(), "skipped   link, a link there\n")
 	require.NoError(t, os.Remove(target+"/dir"))
 	require.NoError(t, os.Remove(target+"/dangling"))
@@ -51,5 +51,5 @@ func TestNamesThatAreNotUTF8(t *testing.T) {
 	var out strings.Builder
 	require.NoError(t, run([]string{folder(t, files), target}, nil, &out, io.Discard))
 	require.Equal(t, files, contents(t, target))
-	require.Contains(t, out.String(), `copied    "caf\xe9/men\xfc", 1 bytes`)
+	require.Contains(t, out.String(), `copied    "caf\xe9/men\xfc", 1 byte`)
 }

@@ -23,7 +23,7 @@ import (
 	"github.com/distkit/distkit/examples/internal/cli"
 )
 
-const usage = "[FROM TO | -serve ADDRESS FROM | -from ADDRESS TO]\nCopies only the files that differ. Without folders it generates two."
+const usage = "[FROM TO | -serve ADDRESS FROM | -from ADDRESS TO]\nCopies only the files that differ. Without arguments, it generates two directories."
 
 func main() {
 	cli.Exit("sync", run(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
@@ -31,8 +31,8 @@ func main() {
 
 func run(args []string, _ io.Reader, out, errs io.Writer) error {
 	flags := cli.Flags("sync", usage)
-	address := flags.String("serve", "", "serve the folder at this `address`")
-	from := flags.String("from", "", "copy from the folder that is served at this `address`")
+	address := flags.String("serve", "", "serve the directory at this `address`")
+	from := flags.String("from", "", "copy from the directory served at this `address`")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -57,7 +57,7 @@ func run(args []string, _ io.Reader, out, errs io.Writer) error {
 		cli.DemoNotice(errs, "sync", "two generated directories", "pass FROM and TO to sync your own")
 		return demo(out)
 	}
-	return fmt.Errorf("%d folders, want FROM and TO, or one of them with -serve or -from", flags.NArg())
+	return fmt.Errorf("got %s, want FROM and TO, or one of them with -serve or -from", cli.Count(flags.NArg(), "argument"))
 }
 
 // listen serves a folder to every client that connects. Each client gets the files as they

@@ -42,13 +42,13 @@ func contents(t *testing.T, dir string) map[string]string {
 func TestDemo(t *testing.T) {
 	var out strings.Builder
 	require.NoError(t, run(nil, nil, &out, io.Discard))
-	require.Equal(t, `1000 files here: 2 messages of 440 bytes find 5 differences
+	require.Equal(t, `1000 files here: 2 messages (440 bytes total) found 5 differences
   copied    007.txt, 7 bytes
   copied    042.txt, 11 bytes
   copied    500.txt, 8 bytes
   copied    new.txt, 3 bytes
   only here mine.txt
-1002 files here: 2 messages of 440 bytes find 1 differences
+1002 files here: 2 messages (440 bytes total) found 1 difference
   only here mine.txt
 `, out.String())
 }
@@ -59,7 +59,7 @@ func TestSyncCopiesWhatDiffers(t *testing.T) {
 	source, target := folder(t, from), folder(t, to)
 	var out strings.Builder
 	require.NoError(t, run([]string{source, target}, nil, &out, io.Discard))
-	require.Contains(t, out.String(), "find 4 differences\n  copied    a, 1 bytes\n  copied    deep/c, 0 bytes\n  copied    deep/er/b, 1 bytes\n  only here own\n")
+	require.Contains(t, out.String(), "found 4 differences\n  copied    a, 1 byte\n  copied    deep/c, 0 bytes\n  copied    deep/er/b, 1 byte\n  only here own\n")
 	from["own"] = "o"
 	require.Equal(t, from, contents(t, target))
 	delete(from, "own")
@@ -80,8 +80,8 @@ func TestSyncCopiesWhatDiffers(t *testing.T) {
 
 func TestSyncReportsWhatIsWrong(t *testing.T) {
 	fails := func(args ...string) error { return run(args, nil, &strings.Builder{}, io.Discard) }
-	require.EqualError(t, fails("a"), "1 folders, want FROM and TO, or one of them with -serve or -from")
-	require.EqualError(t, fails("-from", "x", "-serve", "y", "z"), "1 folders, want FROM and TO, or one of them with -serve or -from")
+	require.EqualError(t, fails("a"), "got 1 argument, want FROM and TO, or one of them with -serve or -from")
+	require.EqualError(t, fails("-from", "x", "-serve", "y", "z"), "got 1 argument, want FROM and TO, or one of them with -serve or -from")
 	require.ErrorIs(t, fails(t.TempDir(), "/no/such/folder"), os.ErrNotExist)
 	require.Error(t, fails("-serve", "no address", t.TempDir()))
 	require.Error(t, fails("/no/such/folder", t.TempDir()))

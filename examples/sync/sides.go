@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/distkit/distkit/examples/internal/cli"
 	"github.com/distkit/distkit/merkle"
 )
 
@@ -78,7 +79,8 @@ func pull(address, folder string, out io.Writer) error {
 		wanted = append(wanted, diff.Hash)
 	}
 	stats := s.Stats()
-	fmt.Fprintf(out, "%d files here: %d messages of %d bytes find %d differences\n", d.tree.Len(), stats.Messages, stats.BytesIn+stats.BytesOut, stats.Diffs)
+	fmt.Fprintf(out, "%s here: %s (%d bytes total) found %s\n",
+		cli.Count(d.tree.Len(), "file"), cli.Count(stats.Messages, "message"), stats.BytesIn+stats.BytesOut, cli.Count(stats.Diffs, "difference"))
 
 	theirs := rows{}
 	about := modes{}
@@ -96,10 +98,10 @@ func pull(address, folder string, out io.Writer) error {
 	for _, h := range wanted {
 		for name, data := range theirs[h] {
 			if err := d.write(name, data, about); err != nil {
-				failed = errors.Join(failed, fmt.Errorf("%s is not copied: %w", show(name), err))
+				failed = errors.Join(failed, fmt.Errorf("%s was not copied: %w", show(name), err))
 				continue
 			}
-			lines = append(lines, fmt.Sprintf("copied    %s, %d bytes", show(name), len(data)))
+			lines = append(lines, fmt.Sprintf("copied    %s, %s", show(name), cli.Count(len(data), "byte")))
 		}
 		for name := range d.files[h] {
 			if _, ok := theirs[h][name]; !ok {

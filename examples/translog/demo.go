@@ -83,7 +83,7 @@ func story(c *client, dir string, out io.Writer) error {
 	if err := os.WriteFile(bundle, bytes.Replace(data, []byte("bob 5"), []byte("bob 4"), 1), 0o644); err != nil {
 		return err
 	}
-	fmt.Fprintln(out, "somebody changes the 5 on the disk into a 4")
+	fmt.Fprintln(out, "an attacker changes the 5 to a 4 on disk")
 	fmt.Fprintln(out, "reader ", c.print(io.Discard, []string{"0"}))
 	return nil
 }

@@ -90,7 +90,7 @@ func openCheckpoint(signed []byte, verifier note.Verifier) (tlog.Checkpoint, err
 		return head, err
 	}
 	if head.Origin != verifier.Name() {
-		return head, fmt.Errorf("checkpoint is of the log %q, want %q", head.Origin, verifier.Name())
+		return head, fmt.Errorf("checkpoint is for the log %q, want %q", head.Origin, verifier.Name())
 	}
 	return head, nil
 }
@@ -129,7 +129,7 @@ func (l *Log) finish(p *pending) error {
 		return err
 	}
 	if root := l.appender.Root(); root != p.head.Root {
-		return fmt.Errorf("the last batch leads to the root %v, want %v", root, p.head.Root)
+		return fmt.Errorf("the last batch produces the root %v, want %v", root, p.head.Root)
 	}
 	return l.publish()
 }
@@ -152,7 +152,7 @@ func (l *Log) Add(entries ...[]byte) (first uint64, err error) {
 	}
 	first = l.appender.Size()
 	if err := l.add(entries, bundle); err != nil {
-		l.failed = fmt.Errorf("the log must be opened again after an error: %w", err)
+		l.failed = fmt.Errorf("the log must be reopened after an error: %w", err)
 	}
 	return first, l.failed
 }

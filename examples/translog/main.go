@@ -33,7 +33,7 @@ import (
 )
 
 const usage = `[serve | read | monitor] [flags]
-Runs, reads or monitors a transparency log; each command has its own -h. Without one it gives a demonstration.`
+Runs, reads or monitors a transparency log; each command has its own -h. Without a command, it runs a demo.`
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -56,8 +56,8 @@ func run(ctx context.Context, args []string, out, errs io.Writer) error {
 	flags := flag.NewFlagSet("translog "+command, flag.ContinueOnError)
 	switch command {
 	case "serve":
-		dir := flags.String("dir", "log", "folder of the log, which is made if it does not exist")
-		origin := flags.String("origin", "example.com/log", "name of the log: its public address without https://")
+		dir := flags.String("dir", "log", "log directory, created if it does not exist")
+		origin := flags.String("origin", "example.com/log", "log name: its public URL without https://")
 		listen := flags.String("listen", "127.0.0.1:8000", "address to listen on")
 		if err := flags.Parse(args); err != nil {
 			return err
@@ -69,9 +69,9 @@ func run(ctx context.Context, args []string, out, errs io.Writer) error {
 			fmt.Fprintf(out, "address %s\nkey     %s\n", address, key)
 		})
 	case "read", "monitor":
-		address := flags.String("log", "http://127.0.0.1:8000/", "address of the log")
-		key := flags.String("key", "", "key of the log, which serve prints")
-		known := flags.String("known", "checkpoint", "file with the last checkpoint that monitor saw")
+		address := flags.String("log", "http://127.0.0.1:8000/", "log URL")
+		key := flags.String("key", "", "the log's public key, as printed by serve")
+		known := flags.String("known", "checkpoint", "file in which monitor stores the last checkpoint it saw")
 		if err := flags.Parse(args); err != nil {
 			return err
 		}

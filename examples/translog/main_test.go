@@ -21,7 +21,7 @@ func TestDemo(t *testing.T) {
 	var out strings.Builder
 	require.NoError(t, run(t.Context(), nil, &out, io.Discard))
 	require.Contains(t, out.String(), `monitor sees entry 2: carol pays alice 1
-somebody changes the 5 on the disk into a 4
+an attacker changes the 5 to a 4 on disk
 reader  tlog: entry 0 does not have the hash that the log has for it: merkle: proof does not verify
 `)
 }

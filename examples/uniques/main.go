@@ -33,9 +33,10 @@ import (
 )
 
 const usage = `[FILE...]
-Counts distinct visitors. Each FILE is the access log of one server; - is the standard input.
-It reads the Common and the Combined Log Format of Apache and nginx, also with a virtual host or the prefix
-of grep before the client, and the log of Flask, whose times have no zone and are taken as UTC.`
+Counts unique visitors. Each FILE is one server's access log; - reads standard input.
+Without a FILE, it uses generated logs.
+Accepts the Common and Combined Log Formats (Apache, nginx), optionally prefixed with a virtual
+host or a grep file name, and Flask logs, whose timestamps are assumed to be UTC.`
 
 func main() {
 	cli.Exit("uniques", run(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
@@ -63,7 +64,7 @@ func run(args []string, in io.Reader, out, errs io.Writer) error {
 			return err
 		}
 		if skipped > 0 {
-			fmt.Fprintf(errs, "uniques: %s: lines that are no requests were skipped: %d\n", name, skipped)
+			fmt.Fprintf(errs, "uniques: %s: skipped %s\n", name, cli.Count(skipped, "non-request line"))
 		}
 		size, err := total.receive(server)
 		if err != nil {
@@ -72,9 +73,9 @@ func run(args []string, in io.Reader, out, errs io.Writer) error {
 		sent += size
 	}
 	if len(total) == 0 {
-		return errors.New("the logs have no requests")
+		return errors.New("the logs contain no requests")
 	}
-	return total.report(out, fmt.Sprintf("sent by %d servers: %d KB of sketches", len(names), sent/1000))
+	return total.report(out, fmt.Sprintf("sent by %s: %d KB of sketches", cli.Count(len(names), "server"), sent/1000))
 }
 
 // hours has a sketch of the visitors for each hour, in UTC.
@@ -96,7 +97,7 @@ func (h hours) read(log iter.Seq2[input.Line, error], out io.Writer) (skipped in
 		}
 		access, err := input.ParseAccess(line.Text)
 		if err != nil && line.Unfinished {
-			fmt.Fprintln(out, line.Errorf("skipped, because the line is still being written"))
+			fmt.Fprintln(out, line.Errorf("skipped an incomplete last line"))
 			continue
 		}
 		if err != nil {
@@ -148,7 +149,7 @@ func (h hours) receive(server hours) (size int, err error) {
 
 // report prints a line for each day, a line for all days together, and the summary.
 func (h hours) report(out io.Writer, summary string) error {
-	fmt.Fprintf(out, "%-12s%9s%8s  %s\n", "day", "visitors", "error", "by the hour, 0 to 23 UTC")
+	fmt.Fprintf(out, "%-12s%9s%8s  %s\n", "day", "visitors", "error", "per hour, 0 to 23 UTC")
 	days := map[string][]*hll.Sketch{"all": slices.Collect(maps.Values(h))}
 	bars := map[string][]rune{}
 	largest := uint64(1)
@@ -168,7 +169,7 @@ func (h hours) report(out io.Writer, summary string) error {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(out, "%-12s%9d%6.1f %%%s\n", day, u.Estimate(), 100*u.RelativeError(), string(bars[day]))
+		fmt.Fprintf(out, "%-12s%9d%7.1f%%%s\n", day, u.Estimate(), 100*u.RelativeError(), string(bars[day]))
 	}
 	_, err := fmt.Fprintln(out, summary)
 	return err

@@ -22,11 +22,11 @@ func uniques(t *testing.T, in string, args ...string) string {
 func TestUniquesOfInventedServers(t *testing.T) {
 	testkit.NotUnderRace(t)
 	got := uniques(t, "")
-	require.Equal(t, `day          visitors   error  by the hour, 0 to 23 UTC
-2026-05-01      28210   0.8 %  ▅▄▃▂▂▁▁▁▂▂▃▄▅▆▇▇██████▇▆
-2026-05-02      28303   0.8 %  ▅▄▃▂▂▁▁▁▂▂▃▄▅▆▇▇██████▇▆
-2026-05-03      28533   0.8 %  ▅▄▃▂▂▁▁▁▂▂▃▄▅▆▇███████▇▆
-all             48834   0.8 %
+	require.Equal(t, `day          visitors   error  per hour, 0 to 23 UTC
+2026-05-01      28210    0.8%  ▅▄▃▂▂▁▁▁▂▂▃▄▅▆▇▇██████▇▆
+2026-05-02      28303    0.8%  ▅▄▃▂▂▁▁▁▂▂▃▄▅▆▇▇██████▇▆
+2026-05-03      28533    0.8%  ▅▄▃▂▂▁▁▁▂▂▃▄▅▆▇███████▇▆
+all             48834    0.8%
 sent by 3 servers: 613 KB of sketches
 `, got)
 
@@ -63,16 +63,16 @@ func TestUniquesOfLogs(t *testing.T) {
 203.0.113.9 - - [10/May/2026:12:00:00 +0000] "GET / HTTP/1.1" 200 2326`
 	file := filepath.Join(t.TempDir(), "access.log")
 	require.NoError(t, os.WriteFile(file, []byte(first), 0o600))
-	require.Equal(t, `day          visitors   error  by the hour, 0 to 23 UTC
-2026-05-09          1   0.8 %  ·······················█
-2026-05-10          2   0.8 %  █···········█···········
-all                 3   0.8 %
+	require.Equal(t, `day          visitors   error  per hour, 0 to 23 UTC
+2026-05-09          1    0.8%  ·······················█
+2026-05-10          2    0.8%  █···········█···········
+all                 3    0.8%
 sent by 2 servers: 0 KB of sketches
 `, uniques(t, second, file, "-"))
 
 	require.ErrorContains(t, run([]string{"-"}, strings.NewReader(first+"rubbish\n"), io.Discard, io.Discard),
 		`-:4: line is "rubbish", want the Common or Combined Log Format`)
-	require.EqualError(t, run([]string{"-"}, strings.NewReader(""), io.Discard, io.Discard), "the logs have no requests")
+	require.EqualError(t, run([]string{"-"}, strings.NewReader(""), io.Discard, io.Discard), "the logs contain no requests")
 	require.ErrorIs(t, run([]string{file + ".1"}, nil, io.Discard, io.Discard), os.ErrNotExist)
 }
 
@@ -104,7 +104,7 @@ func TestUniquesOfALogThatIsBeingWritten(t *testing.T) {
 		got := uniques(t, line+line[:length], "-")
 		require.Regexp(t, `\nall +1 `, got, line[:length])
 		hasTime := strings.Contains(line[:length], "+0000")
-		require.Equal(t, !hasTime, strings.HasPrefix(got, "-:2: skipped, because the line is still being written\n"), line[:length])
+		require.Equal(t, !hasTime, strings.HasPrefix(got, "-:2: skipped an incomplete last line\n"), line[:length])
 	}
 }
 
@@ -118,8 +118,9 @@ INFO:werkzeug:192.0.2.1 - - [01/May/2026 11:00:09] "GET /b HTTP/1.1" 404 -
 `
 	var out, errs strings.Builder
 	require.NoError(t, run([]string{"-"}, strings.NewReader(log), &out, &errs))
-	require.Contains(t, out.String(), "2026-05-01          2   0.8 %  ··········█▅············\n")
-	require.Equal(t, "uniques: -: lines that are no requests were skipped: 5\n", errs.String())
+	require.Contains(t, out.String(), "2026-05-01          2    0.8%  ··········█▅············\n")
+	require.Contains(t, out.String(), "sent by 1 server:")
+	require.Equal(t, "uniques: -: skipped 5 non-request lines\n", errs.String())
 
 	// Only a log of Flask may have such lines.
 	const common = `192.0.2.1 - - [01/May/2026:10:00:00 +0000] "GET / HTTP/1.1" 200 1` + "\n"

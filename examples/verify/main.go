@@ -22,7 +22,7 @@ import (
 	"github.com/distkit/distkit/merkle/blob"
 )
 
-const usage = "[flags] [FILE]\nDownloads a file from two peers, one of which sends false data."
+const usage = "[flags] [FILE]\nDownloads a file from two peers, one of which sends corrupt data."
 
 func main() {
 	cli.Exit("verify", run(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
@@ -30,9 +30,9 @@ func main() {
 
 func run(args []string, _ io.Reader, out, errs io.Writer) error {
 	flags := cli.Flags("verify", usage)
-	name := flags.String("file", "", "file to publish (default: a generated megabyte)")
-	chunk := flags.Int("chunk", 16<<10, "chunk size, a power of two")
-	lie := flags.Uint64("lie", 17, "first chunk in which mallory changes a bit")
+	name := flags.String("file", "", "file to publish (default: 1 MiB of random bytes)")
+	chunk := flags.Int("chunk", 16<<10, "chunk size in bytes, a power of two")
+	lie := flags.Uint64("lie", 17, "first chunk in which mallory flips a bit")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -60,7 +60,7 @@ func run(args []string, _ io.Reader, out, errs io.Writer) error {
 		return err
 	}
 	id := b.Sum().ID()
-	fmt.Fprintf(out, "published %d bytes as %v\n", len(data), id)
+	fmt.Fprintf(out, "published %s as %v\n", cli.Count(len(data), "byte"), id)
 
 	got, err := download(out, id, []*peer{
 		{name: "alice", data: data, b: b, lie: b.Sum().Chunks()},
@@ -72,7 +72,7 @@ func run(args []string, _ io.Reader, out, errs io.Writer) error {
 	if !bytes.Equal(got, data) {
 		return errors.New("the download differs from what was published")
 	}
-	fmt.Fprintln(out, "complete, and the same bytes")
+	fmt.Fprintln(out, "download complete and identical to the original")
 	return nil
 }
 
@@ -113,7 +113,7 @@ func download(out io.Writer, id merkle.Hash, peers []*peer) ([]byte, error) {
 	if d.ID() != id {
 		return nil, fmt.Errorf("descriptor has ID %v, want %v", d.ID(), id)
 	}
-	fmt.Fprintf(out, "%d chunks of %d bytes, root %v\n", d.Chunks(), d.ChunkSize, d.Root)
+	fmt.Fprintf(out, "%s of %d bytes, root %v\n", cli.Count(d.Chunks(), "chunk"), d.ChunkSize, d.Root)
 	v, err := blob.NewVerifier(d)
 	if err != nil {
 		return nil, err
@@ -130,7 +130,7 @@ func download(out io.Writer, id merkle.Hash, peers []*peer) ([]byte, error) {
 			break
 		}
 		if len(peers) == 0 {
-			return nil, fmt.Errorf("chunk %d: no peer is left", next)
+			return nil, fmt.Errorf("chunk %d: no peers left", next)
 		}
 		p := peers[turn%len(peers)]
 		data, proof, err := p.fetch(next, v.Known)
@@ -139,7 +139,7 @@ func download(out io.Writer, id merkle.Hash, peers []*peer) ([]byte, error) {
 		}
 		hashes += len(proof)
 		if err := v.Verify(next, data, proof); err != nil {
-			fmt.Fprintf(out, "%s lies: %v\n", p.name, err)
+			fmt.Fprintf(out, "%s sent a corrupt chunk: %v\n", p.name, err)
 			peers = slices.DeleteFunc(peers, func(q *peer) bool { return q == p })
 			continue
 		}
@@ -148,8 +148,12 @@ func download(out io.Writer, id merkle.Hash, peers []*peer) ([]byte, error) {
 		chunks[p.name]++
 	}
 	for _, p := range all {
-		fmt.Fprintf(out, "%3d chunks from %s\n", chunks[p.name], p.name)
+		fmt.Fprintf(out, "%10s from %s\n", cli.Count(chunks[p.name], "chunk"), p.name)
 	}
-	fmt.Fprintf(out, "%3d hashes for %d chunks: hashes that are known already are not sent again\n", hashes, d.Chunks())
+	noun := "hashes"
+	if hashes == 1 {
+		noun = "hash"
+	}
+	fmt.Fprintf(out, "%3d %s for %s: known hashes are not resent\n", hashes, noun, cli.Count(d.Chunks(), "chunk"))
 	return file, nil
 }

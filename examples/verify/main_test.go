@@ -22,11 +22,11 @@ func verify(t *testing.T, args ...string) string {
 func TestTheLiarIsNamed(t *testing.T) {
 	require.Equal(t, `published 1048576 bytes as ac609221198d6b8e6b7572e05ba6931ef891fc6ee4e3bef7da5954d08301d56d
 64 chunks of 16384 bytes, root 7eaffab0b6cffb86993e1f3618640d5577a35dc06f09cd1b7865a4270a21b5f9
-mallory lies: blob: hashes of chunks 17 to 17 do not match the verified ones above them: merkle: proof does not verify
+mallory sent a corrupt chunk: blob: hashes of chunks 17 to 17 do not match the verified ones above them: merkle: proof does not verify
  56 chunks from alice
   8 chunks from mallory
- 63 hashes for 64 chunks: hashes that are known already are not sent again
-complete, and the same bytes
+ 63 hashes for 64 chunks: known hashes are not resent
+download complete and identical to the original
 `, verify(t))
 }
 
@@ -34,9 +34,9 @@ func TestOtherFiles(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
 	require.NoError(t, os.WriteFile(file, []byte(strings.Repeat("line\n", 1000)), 0o600))
 	out := verify(t, "-file", file, "-chunk", "1024", "-lie", "9")
-	require.NotContains(t, out, "lies", "a lie that nobody asks for")
+	require.NotContains(t, out, "corrupt", "a lie that nobody asks for")
 	require.Contains(t, out, "  3 chunks from alice\n  2 chunks from mallory\n")
-	require.Contains(t, verify(t, "-file", file, "-lie", "0"), "  1 chunks from alice\n  0 chunks from mallory\n")
+	require.Contains(t, verify(t, "-file", file, "-lie", "0"), "   1 chunk from alice\n  0 chunks from mallory\n")
 	require.Contains(t, verify(t, file), "published 5000 bytes")
 	require.NoError(t, os.WriteFile(file, nil, 0o600))
 	require.Contains(t, verify(t, "-file", file), "complete")
@@ -56,7 +56,7 @@ func TestWhatGoesWrong(t *testing.T) {
 	require.NoError(t, err)
 	liar := &peer{name: "mallory", data: data, b: b}
 	_, err = download(&strings.Builder{}, b.Sum().ID(), []*peer{liar})
-	require.EqualError(t, err, "chunk 0: no peer is left")
+	require.EqualError(t, err, "chunk 0: no peers left")
 	_, err = download(&strings.Builder{}, merkle.Hash{1}, []*peer{liar})
 	require.ErrorContains(t, err, "descriptor has ID")
 }

@@ -18,7 +18,7 @@ const color = (name) => "c" + (number(name) % 7);
 const point = (turn, r) => [r * Math.sin(2 * Math.PI * turn), -r * Math.cos(2 * Math.PI * turn)].map((v) => v.toFixed(2));
 const arcPath = (from, to, r) => `M${point(from, r)}A${r} ${r} 0 ${to - from > 0.5 ? 1 : 0} 1 ${point(to, r)}`;
 const count = (n) => Math.round(n).toLocaleString("en");
-const percent = (v, digits) => (100 * v).toFixed(digits) + " %";
+const percent = (v, digits) => (100 * v).toFixed(digits) + "%";
 const post = (path) => fetch(path, { method: "POST" });
 $("url").textContent = location.href;
 
@@ -34,7 +34,7 @@ async function drawRing(fingerprint) {
   for (const a of arcs) {
     a.start = start;
     const inner = svg("path", { d: arcPath(start, a.end, 84), class: color(a.node) });
-    inner.append(svg("title", {}, `${a.node}, ${a.zone}: a token at ${percent(a.end, 2)} of the circle`));
+    inner.append(svg("title", {}, `${a.node}, ${a.zone}: a token at ${percent(a.end, 2)} of the ring`));
     $("arcs").append(inner, svg("path", { d: arcPath(start, a.end, 99), class: "zone z" + (zones.indexOf(a.zone) % 4) }));
     start = a.end;
   }
@@ -71,7 +71,7 @@ function drawStrip(s) {
   ranges = s;
   $("strip").replaceChildren(...[...s].map((c, i) => svg("rect", { x: i + 0.05, width: 0.9, y: c === "=" ? 1 : 0, height: c === "=" ? 2 : 4, class: cells[c] })));
   const of = (c) => [...s].filter((x) => x === c).length;
-  $("strip").setAttribute("aria-label", `Of 64 ranges ${of("=")} are equal, ${of("?")} have an owner away, ${of("~")} differ`);
+  $("strip").setAttribute("aria-label", `64 ranges: ${of("=")} in sync, ${of("?")} with an unreachable owner, ${of("~")} diverged`);
 }
 
 // The nodes: each has a card, which is created once and updated later.
@@ -82,16 +82,16 @@ function card(n) {
   const title = make("h3", n.name), state = make("span");
   title.append(state);
   const list = make("dl"), fields = {};
-  for (const name of ["zone", "share", "keys", "hints kept", "failed repairs", ...engineRows]) {
+  for (const name of ["zone", "share", "keys", "hints", "failed repairs", ...engineRows]) {
     const cls = engineRows.includes(name) ? "engine" : "";
     fields[name] = make("dd", undefined, cls);
     list.append(make("dt", name, cls), fields[name]);
   }
-  const life = make("button"), cut = make("button", "cut off"), buttons = make("div", undefined, "buttons");
+  const life = make("button"), cut = make("button", "isolate"), buttons = make("div", undefined, "buttons");
   life.type = cut.type = "button";
   life.onclick = () => post(`admin/${life.textContent}/${n.name}`);
   cut.onclick = () => post(`admin/partition/${n.name}`);
-  cut.setAttribute("aria-label", "cut off " + n.name);
+  cut.setAttribute("aria-label", "isolate " + n.name);
   buttons.append(life, cut);
   c.append(title, list, buttons);
   $("nodes").append(c);
@@ -101,7 +101,7 @@ function drawNodes(nodes) {
   for (const n of nodes) {
     const e = cards[n.name] ||= card(n), up = n.state === "up";
     e.c.className = "node " + color(n.name) + (up ? "" : " isdown");
-    e.state.textContent = up && n.away ? "cut off" : n.state;
+    e.state.textContent = up && n.away ? "isolated" : n.state;
     e.state.className = up && n.away ? "cutoff" : n.state;
     e.life.textContent = up ? "kill" : "revive";
     e.life.setAttribute("aria-label", e.life.textContent + " " + n.name);
@@ -162,7 +162,7 @@ function drawPlots(s) {
   push(gets, s.get);
   push(puts, s.put);
   plot("rate", [{ values: ops, ink: "--ink" }, { values: failing, ink: "--down" }]);
-  $("failing-label").textContent = s.failing ? `${count(s.failing)} fail` : "failed";
+  $("failing-label").textContent = s.failing ? `${count(s.failing)} failed` : "failed";
   plot("latency", [
     { values: gets.map((v) => v[0]), ink: "--blue" }, { values: gets.map((v) => v[1]), ink: "--blue", dash: [4, 3] },
     { values: puts.map((v) => v[0]), ink: "--amber" }, { values: puts.map((v) => v[1]), ink: "--amber", dash: [4, 3] },
@@ -171,7 +171,7 @@ function drawPlots(s) {
   $("put-label").textContent = typical("write", s.put[0]);
 }
 function typical(request, ms) {
-  return ms ? `a typical ${request} takes ${ms.toFixed(ms < 10 ? 1 : 0)} ms` : `no ${request}s`;
+  return ms ? `median ${request}: ${ms.toFixed(ms < 10 ? 1 : 0)} ms` : `no ${request}s`;
 }
 
 // The id of a write begins with the name of the node that has coordinated it.
@@ -189,13 +189,13 @@ $("ask").onsubmit = async (e) => {
   table.append(head);
   for (const r of k.replicas) {
     const row = make("tr"), held = make("td");
-    for (const v of r.values) held.append(make("div", `${v.text} (written through ${writer(v.version)})`));
+    for (const v of r.values) held.append(make("div", `${v.text} (coordinated by ${writer(v.version)})`));
     if (!r.values.length) held.textContent = r.state === "up" ? "-" : "down";
     row.append(make("td", r.node), make("td", r.role === "owner" ? "owner" : "fallback"), held);
     table.append(row);
   }
   const siblings = Math.max(0, ...k.replicas.map((r) => r.values.length));
-  $("answer").replaceChildren(make("p", `This key has ${siblings > 1 ? siblings + " values side by side: a conflict" : siblings ? "one value" : "no value"}.`), table, ...spaceTime(k.writes));
+  $("answer").replaceChildren(make("p", `This key has ${siblings > 1 ? siblings + " conflicting values (siblings)" : siblings ? "one value" : "no value"}.`), table, ...spaceTime(k.writes));
 };
 function spaceTime(writes) {
   if (!writes.length) return [];
@@ -203,7 +203,7 @@ function spaceTime(writes) {
   // One unit is one pixel, so that names are legible on a phone. Names that are close to each other are on different lines.
   const wide = $("answer").clientWidth, lines = Math.ceil(60 * actors.length / wide), top = 13 * lines;
   const high = top + 12 + 14 * writes.length;
-  const s = svg("svg", { id: "time", viewBox: `0 0 ${wide} ${high}`, width: wide, height: high, role: "img", "aria-label": "Space-time diagram of the last writes" });
+  const s = svg("svg", { id: "time", viewBox: `0 0 ${wide} ${high}`, width: wide, height: high, role: "img", "aria-label": "Space-time diagram of recent writes" });
   actors.forEach((a, i) => {
     const x = (i + 0.5) * wide / actors.length;
     s.append(svg("text", { x, y: 11 + 13 * (i % lines), "text-anchor": "middle" }, writer(a)), svg("line", { x1: x, x2: x, y1: top + 2, y2: high, class: "life" }));
@@ -215,10 +215,10 @@ function spaceTime(writes) {
   }
   for (const w of writes) {
     const dot = svg("circle", { cx: at[w.version][0], cy: at[w.version][1], r: 4.5, class: w.alive ? "alive" : "" });
-    dot.append(svg("title", {}, w.alive ? "a value now" : "replaced"));
+    dot.append(svg("title", {}, w.alive ? "current value" : "overwritten"));
     s.append(dot);
   }
-  return [make("h3", "Writes, downwards in time; a line leads to what a write had seen"), s];
+  return [make("h3", "Recent writes, oldest first; lines link each write to those it replaced"), s];
 }
 
 // Levels: a text about what they promise, and a button that uses them for the traffic.
@@ -228,7 +228,7 @@ async function explain() {
   for (const id of ["r", "w"]) { $(id).max = $("n").value; }
   for (const o of document.querySelectorAll("output")) o.value = $(o.htmlFor[0]).value;
   $("apply").disabled = level("n") !== live.n;
-  $("apply").title = level("n") === live.n ? "" : "the cluster keeps " + live.n + " copies: start it with -n to change that";
+  $("apply").title = level("n") === live.n ? "" : "the cluster runs with N=" + live.n + "; restart it with -n to change that";
   $("guarantee").textContent = await (await fetch(`guarantee?n=${level("n")}&r=${level("r")}&w=${level("w")}`)).text();
 }
 $("levels").oninput = explain;
@@ -283,12 +283,12 @@ events.onmessage = (e) => {
   $("back").textContent = count(s.writes.back);
   $("back").className = s.writes.back ? "some" : "";
   $("unchecked").hidden = !s.writes.away;
-  $("unchecked").textContent = `${count(s.writes.away)} cannot be checked until the nodes that have them are back`;
+  $("unchecked").textContent = `${count(s.writes.away)} cannot be checked until the nodes that store them are back`;
   $("ops").textContent = count(s.ops);
   $("total").textContent = count(s.total);
   $("clients").textContent = "about " + count(s.clients[0]);
   $("sigma").textContent = `(${count(s.clients[1])} to ${count(s.clients[2])}: one standard error)`;
-  $("denied").textContent = s.denied && s.denied.length ? "Told to wait: " + s.denied.map((d) => `${d.key} ${count(d.count)} times`).join(", ") : "Nobody was told to wait.";
+  $("denied").textContent = s.denied && s.denied.length ? "Rate limited: " + s.denied.map((d) => `${d.key} (${count(d.count)} rejected)`).join(", ") : "No client was rate limited.";
   $("heal").hidden = !s.cut;
   $("inuse").textContent = `in use: N=${s.n} R=${s.r} W=${s.w}`;
   if (s.ring && s.ring !== drawn) drawRing(s.ring);

@@ -42,6 +42,14 @@ func DemoNotice(stderr io.Writer, program, data, advice string) {
 	fmt.Fprintf(stderr, "%s: using demo data (%s); %s\n", program, data, advice)
 }
 
+// Count formats n with a noun that has a regular plural, as in "1 key" or "2 keys".
+func Count[N int | int64 | uint64](n N, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprintf("%d %s", n, noun)
+}
+
 // Exit ends a program whose work has returned err. A request for help is no failure.
 func Exit(program string, err error) {
 	if err != nil && !errors.Is(err, flag.ErrHelp) {

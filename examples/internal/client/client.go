@@ -154,7 +154,7 @@ func (c *Client) do(ctx context.Context, method, key string, seen vclock.Clock, 
 			time.Sleep(retryPause)
 		}
 	}
-	return Answer{Retries: retries, Maybe: maybe}, fmt.Errorf("%s %q failed on every node, on the last one with: %w", method, key, last)
+	return Answer{Retries: retries, Maybe: maybe}, fmt.Errorf("%s %q failed on every node; last error: %w", method, key, last)
 }
 
 // refused reports whether the node did not receive the request, or did not begin it.

@@ -32,7 +32,7 @@ func ParseAccess(line string) (a Access, err error) {
 	}
 	a.Client = client(strings.Fields(who))
 	if a.Client == "" || a.Client == "-" {
-		return a, fmt.Errorf("cannot tell the client in %.60q, want the Common or Combined Log Format: client, ident and user", who)
+		return a, fmt.Errorf("cannot identify the client in %.60q, want the Common or Combined Log Format: client, ident and user", who)
 	}
 	_, rest, _ = strings.Cut(rest, `"`)
 	request, _, _ := strings.Cut(rest, `"`)

@@ -40,7 +40,7 @@ func TestParseAccess(t *testing.T) {
 	}
 	for _, who := range []string{"10.0.0.1 192.0.2.1 - -", "- - -", ""} {
 		_, err := ParseAccess(who + rest)
-		require.ErrorContains(t, err, "cannot tell the client", who)
+		require.ErrorContains(t, err, "cannot identify the client", who)
 	}
 	a, err := ParseAccess(`192.0.2.9 - - [01/May/2026:10:00:00 +0000] "-" 408 -`)
 	require.NoError(t, err)

@@ -22,7 +22,7 @@ func decode(r io.Reader) (io.Reader, error) {
 			text, head, err = peek(r)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("unpacking gzip: %w", err)
+			return nil, fmt.Errorf("decompressing gzip: %w", err)
 		}
 	}
 	if order := utf16Order(head); err == nil && order != nil {
@@ -32,7 +32,7 @@ func decode(r io.Reader) (io.Reader, error) {
 		return nil, err
 	}
 	if what := notText(head); what != "" {
-		return nil, fmt.Errorf("content is %s, want text, plain or packed with gzip", what)
+		return nil, fmt.Errorf("content is %s, want plain or gzip-compressed text", what)
 	}
 	if strings.HasPrefix(head, byteOrderMark) {
 		_, err = text.Discard(len(byteOrderMark))
@@ -53,12 +53,12 @@ func peek(r io.Reader) (*bufio.Reader, string, error) {
 
 // signatures are the first bytes of the formats that an error names.
 var signatures = map[string]string{
-	"\x1f\x8b":           "packed with gzip twice",
-	"\x28\xb5\x2f\xfd":   "packed with zstd",
-	"\xfd7zXZ":           "packed with xz",
-	"BZh":                "packed with bzip2",
-	"\x04\x22\x4d\x18":   "packed with lz4",
-	"\x1f\x9d":           "packed with compress",
+	"\x1f\x8b":           "compressed with gzip twice",
+	"\x28\xb5\x2f\xfd":   "compressed with zstd",
+	"\xfd7zXZ":           "compressed with xz",
+	"BZh":                "compressed with bzip2",
+	"\x04\x22\x4d\x18":   "compressed with lz4",
+	"\x1f\x9d":           "compressed with compress(1)",
 	"PK\x03\x04":         "a zip archive or an Office document",
 	"7z\xbc\xaf\x27\x1c": "a 7z archive",
 	"Rar!":               "a rar archive",
@@ -112,7 +112,7 @@ type utf16Reader struct {
 	err   error  // what Read returns when ready is empty
 }
 
-var errUTF16 = errors.New("UTF-16 text has half a character")
+var errUTF16 = errors.New("UTF-16 text has an incomplete character")
 
 func (u *utf16Reader) Read(p []byte) (int, error) {
 	for u.err == nil && len(u.ready) < len(p) && (len(u.ready) == 0 || u.r.Buffered() > 0) {

@@ -99,7 +99,7 @@ func (s *store) compact() {
 		err = s.removeSegment(first)
 	}
 	if err != nil {
-		log.Printf("%s: merging segments failed, and is tried again after the next one: %v", s.dir, err)
+		log.Printf("%s: merging segments failed; retrying after the next segment is written: %v", s.dir, err)
 	}
 }
 

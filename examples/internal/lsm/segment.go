@@ -158,7 +158,7 @@ func (s *segment) load() error {
 		err = binary.Read(s.f, binary.LittleEndian, &foot)
 	}
 	if err != nil || foot.Magic != segmentMagic || foot.Index < 0 || foot.Filter < foot.Index || end < foot.Filter {
-		return errors.Join(errors.New("footer is damaged"), err)
+		return errors.Join(errors.New("footer is corrupt"), err)
 	}
 	s.size = foot.Index
 	tail, err := s.read(extent{foot.Index, uint32(end - foot.Index), foot.Sum})
@@ -168,7 +168,7 @@ func (s *segment) load() error {
 	for index := storage.NewReader(tail[:foot.Filter-foot.Index]); index.More(); {
 		b := block{first: index.Text()}
 		if _, err := binary.Decode(index.Take(uint64(binary.Size(b.extent))), binary.LittleEndian, &b.extent); err != nil {
-			return errors.New("index is damaged")
+			return errors.New("index is corrupt")
 		}
 		s.index = append(s.index, b)
 	}
@@ -229,7 +229,7 @@ func (s *segment) read(e extent) ([]byte, error) {
 		return nil, fmt.Errorf("segment %s, block at %d: %w", s.path, e.Offset, err)
 	}
 	if distkit.Hash(data) != e.Sum {
-		return nil, fmt.Errorf("segment %s, block at %d: checksum is wrong", s.path, e.Offset)
+		return nil, fmt.Errorf("segment %s, block at %d: checksum mismatch", s.path, e.Offset)
 	}
 	return data, nil
 }

@@ -53,7 +53,7 @@ func (s slots) limitOpen(next http.Handler) http.HandlerFunc {
 	}
 }
 
-var errOverloaded = errors.New("this node has too much to do, ask again later")
+var errOverloaded = errors.New("this node is overloaded, retry later")
 
 // semaphore has an element for each slot that is taken.
 type semaphore chan struct{}

@@ -39,7 +39,7 @@ func TestABusyNodeRefuses(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, http.StatusServiceUnavailable, resp.StatusCode)
 		assert.Equal(t, "1", resp.Header.Get("Retry-After"))
-		assert.Equal(t, "this node has too much to do, ask again later\n", string(body))
+		assert.Equal(t, "this node is overloaded, retry later\n", string(body))
 		client.Sees = func(name string) bool { return name == victim }
 		client.Once = true
 		a, err := client.Put(t.Context(), "key", vclock.Clock{}, []byte("value"))
@@ -140,7 +140,7 @@ func TestAThousandConnections(t *testing.T) {
 	assert.NotZero(t, answers["204  "], "writes are done")
 	for answer := range answers {
 		if answer != "204  " {
-			assert.Regexp(t, `^503 1 (this node has too much to do|no quorum: the owner did not answer|too few copies answered the write|unavailable: this node reaches no owner)`, answer)
+			assert.Regexp(t, `^503 1 (this node is overloaded|no quorum: the owner did not answer|too few replicas responded to the write|unavailable: this node cannot reach any owner)`, answer)
 		}
 	}
 }

@@ -24,7 +24,7 @@ import (
 // setAsideDir has the copies and hints that a stale folder has dropped, for the operator.
 const setAsideDir = "set-aside"
 
-var errUndecided = errors.New("for some keys no current owner answers, and not all others do")
+var errUndecided = errors.New("for some keys, no up-to-date owner is reachable and at least one owner is not responding")
 
 // catchUpLoop catches up whenever the folder turns out to be stale.
 func (n *Node) catchUpLoop(ctx context.Context) {
@@ -38,13 +38,13 @@ func (n *Node) catchUpLoop(ctx context.Context) {
 			continue
 		}
 		if last == "" {
-			log.Printf("%s: the folder is empty or from a backup, so the node copies its keys from the other nodes", n.name)
+			log.Printf("%s: the data directory is empty or restored from a backup; fetching keys from the other nodes", n.name)
 		}
 
 		c := &catchUp{Node: n, epochState: s}
 		err := errors.Join(c.run(ctx), c.close())
 		if err == nil {
-			log.Printf("%s has caught up; %d outdated copies went to the folder %s", n.name, c.dropped, setAsideDir)
+			log.Printf("%s has caught up; outdated copies (%d) were moved to the directory %s", n.name, c.dropped, setAsideDir)
 			last = ""
 			continue
 		}
@@ -53,7 +53,7 @@ func (n *Node) catchUpLoop(ctx context.Context) {
 		}
 		if err.Error() != last {
 			last = err.Error()
-			log.Printf("%s has not caught up yet, and its old values are refused meanwhile: %v", n.name, err)
+			log.Printf("%s has not caught up yet, and its stale values are rejected until it does: %v", n.name, err)
 		}
 	}
 }

@@ -133,7 +133,7 @@ func TestARestoredNodeStartsAlone(t *testing.T) {
 			}
 		}
 		_, err := alone.Get(t.Context(), own, vclock.Clock{})
-		assert.ErrorContains(t, err, "too few copies answered the read")
+		assert.ErrorContains(t, err, "too few replicas responded to the read")
 		alone.Query = "r=1&w=1"
 		a, err := alone.Get(t.Context(), own, vclock.Clock{})
 		require.NoError(t, err)

@@ -24,8 +24,8 @@ var (
 	errNotOwner = errors.New("this node does not own the key")
 	// errMaybeDone is returned when the write may have been stored. The client decides
 	// whether to repeat it.
-	errMaybeDone = fmt.Errorf("%w: the owner did not answer, and may have stored the write", quorum.ErrNoQuorum)
-	errNoOwner   = fmt.Errorf("%w: this node reaches no owner of the key", quorum.ErrUnavailable)
+	errMaybeDone = fmt.Errorf("%w: the owner did not respond and may have stored the write", quorum.ErrNoQuorum)
+	errNoOwner   = fmt.Errorf("%w: this node cannot reach any owner of the key", quorum.ErrUnavailable)
 )
 
 func (n *Node) newCoordinator() (*quorum.Coordinator, error) {
@@ -217,7 +217,7 @@ func (n *Node) replicate(ctx context.Context, c *quorum.Coordinator, prefs []str
 				err = n.putHint(owner, key, stamped{v, epoch})
 			}
 			if err != nil && !refusedByUs(err) && !refusedAsStale(err) && !errors.Is(err, storage.ErrReadOnly) {
-				log.Printf("%s: storing the hint of %q for %s failed: %v", n.name, key, owner, err)
+				log.Printf("%s: storing the hint for key %q and owner %s failed: %v", n.name, key, owner, err)
 			}
 		},
 	})

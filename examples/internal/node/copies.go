@@ -15,7 +15,7 @@ import (
 )
 
 // ErrDamagedCopy means that an engine returned bytes that a node did not store.
-var ErrDamagedCopy = errors.New("a stored copy is damaged")
+var ErrDamagedCopy = errors.New("a stored copy is corrupt")
 
 // index fills the indexes from the engine.
 func (n *Node) index() error {

@@ -52,7 +52,7 @@ const (
 	headerCommitted = "X-Committed" // in answers: the epoch that the node has committed
 )
 
-var errStale = errors.New("the copy is from a folder that is older than the last purge of tombstones")
+var errStale = errors.New("the copy is from a data directory that predates the last tombstone purge")
 
 // stamped is a copy with the epoch of the folder that it comes from.
 type stamped struct {

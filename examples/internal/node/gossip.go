@@ -114,7 +114,7 @@ func (m *membership) Run(ctx context.Context, round func()) {
 			m.talk(ctx, others[m.rng.IntN(len(others))])
 		}
 		if err := m.follow(storeMembers); err != nil {
-			log.Printf("%s: following a change of the members failed: %v", m.self, err)
+			log.Printf("%s: applying a membership change failed: %v", m.self, err)
 		}
 		round()
 	}

@@ -102,7 +102,7 @@ func (h *handoff) keys(owners ...string) []string {
 func (h *handoff) drain(ctx context.Context, owner string, send func(context.Context, hints.Hint) error) {
 	h.done.Go(func() {
 		giveUp := func(hint hints.Hint, err error) error {
-			log.Printf("hint of %q for %s is dropped, and repair will send the copy: %v", hint.Key, owner, err)
+			log.Printf("dropped the hint for key %q and owner %s; repair will send the copy: %v", hint.Key, owner, err)
 			return nil
 		}
 		_ = hints.ReplayAt(ctx, h.now(), h.log, owner, send, hints.WithRate(h.rate), hints.WithDeadLetters(refusals, giveUp))

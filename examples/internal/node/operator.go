@@ -19,7 +19,7 @@ import (
 
 // Add and Remove return these errors if there is nothing to change.
 var (
-	ErrMember   = errors.New("is a member already")
+	ErrMember   = errors.New("is already a member")
 	ErrNoMember = errors.New("want one of the members")
 )
 
@@ -50,7 +50,7 @@ func (n *Node) Remove(ctx context.Context, name string) (fetched int, err error)
 		}
 	}
 	if after.Len() < n.N {
-		return 0, fmt.Errorf("%d nodes would be left, want at least %d, the number of copies of a key", after.Len(), n.N)
+		return 0, fmt.Errorf("%d nodes would be left, want at least %d, the replication factor", after.Len(), n.N)
 	}
 	return n.changeTo(ctx, after, func() error { return n.members.Remove(name) })
 }
@@ -165,7 +165,7 @@ func (n *Node) order(ctx context.Context, name, path string, body []byte) (strin
 	answer, _, err := n.callTwice(ctx, name, path, 0, body)
 	if err != nil {
 		if wire.Status(err) == 0 {
-			return "", fmt.Errorf("%s did not answer %s: %w", name, path, err)
+			return "", fmt.Errorf("%s did not respond to %s: %w", name, path, err)
 		}
 		return "", fmt.Errorf("%s on %s: %w", path, name, err)
 	}

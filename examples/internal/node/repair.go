@@ -27,7 +27,7 @@ type repairCounts struct {
 	sessions, failed, hashBytes, copies, copyBytes atomic.Uint64
 }
 
-var errBusy = errors.New("this node is comparing its copies with another one, ask again later")
+var errBusy = errors.New("this node is busy with another repair, retry later")
 
 // busy reports whether the session failed because one of the two nodes was in a session with a
 // third node.
@@ -244,7 +244,7 @@ func (n *Node) serveMerkle(r *request) ([]byte, error) {
 		return nil, m.Err
 	}
 	if !n.knows(peer) {
-		return nil, badRequest{fmt.Errorf("%q is no member, and %s knows of no change that adds it: it has restarted, or the change has ended", peer, n.name)}
+		return nil, badRequest{fmt.Errorf("%q is not a member, and %s knows of no change that adds it: it has restarted, or the change has ended", peer, n.name)}
 	}
 	if !n.repairing.take(peer, leaseTime) {
 		return nil, errBusy

@@ -33,7 +33,7 @@ import (
 	"github.com/distkit/distkit/ring"
 )
 
-var errOtherRing = errors.New("the ring is changing, ask again later")
+var errOtherRing = errors.New("the ring is changing, retry later")
 
 // ringChange is a change of the ring in progress.
 type ringChange struct {
@@ -105,7 +105,7 @@ func (n *Node) expireChange() {
 		return time.Now().After(c.expires)
 	})
 	if expired {
-		log.Printf("%s: a change of the ring has expired, and the members are %v", n.name, n.memberNames())
+		log.Printf("%s: a ring change expired; the members are %v", n.name, n.memberNames())
 	}
 }
 
@@ -251,7 +251,7 @@ func (n *Node) followRings() {
 	}
 	for _, key := range regained {
 		if err := n.reindex(key); err != nil {
-			log.Printf("%s: following a change of the ring failed: %v", n.name, err)
+			log.Printf("%s: applying a ring change failed: %v", n.name, err)
 			return
 		}
 	}

@@ -167,7 +167,7 @@ func (n *Node) handle(serve handler) http.HandlerFunc {
 		)
 		switch {
 		case errors.As(err, &failed) && status == http.StatusServiceUnavailable && !errors.Is(err, storage.ErrReadOnly):
-			text = fmt.Sprintf("too few copies answered the %s, ask again later", failed.Op)
+			text = fmt.Sprintf("too few replicas responded to the %s, retry later", failed.Op)
 		case errors.As(err, &tooLarge):
 			text = tooLarge.Error()
 		case errors.As(err, &body):
@@ -175,10 +175,10 @@ func (n *Node) handle(serve handler) http.HandlerFunc {
 		case status == http.StatusRequestURITooLong:
 			text = fmt.Sprintf("the key has %d bytes, which is too long", len(keyOf(r)))
 		case errors.Is(err, storage.ErrReadOnly):
-			text = "the disk of this node accepts no writes, ask another node or again later"
+			text = "this node's disk is not writable, try another node or retry later"
 		case status == http.StatusInternalServerError:
 			log.Printf("%s: %s %q: %v", n.name, r.Method, r.URL.Path, err)
-			text = "this node failed, and its log has the reason"
+			text = "internal error, see this node's log"
 		}
 		http.Error(w, text, status)
 	}

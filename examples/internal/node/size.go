@@ -37,7 +37,7 @@ func (e tooLargeError) Error() string {
 		return fmt.Sprintf("value of %q takes %d bytes, want at most %d, because the value and its key share %d bytes", e.key, e.bytes, e.room, wire.MaxBody)
 	}
 	return fmt.Sprintf("%q would have %d concurrent values that take %d bytes, want at most %d: "+
-		"read the key, merge its values, and write the result with the %s of that answer",
+		"read the key, merge its values, and write the result with the %s of that response",
 		e.key, e.siblings, e.bytes, e.room, wire.HeaderContext)
 }
 

@@ -45,7 +45,7 @@ func SameReport(t *testing.T, command, report string) {
 func withoutFigures(report string) string {
 	for _, figure := range []struct{ pattern, with string }{
 		{`[0-9]+([.,][0-9]+)*`, "#"},
-		{`#/#|# %`, "#"},
+		{`#/#|#%`, "#"},
 		{`(?m) -( |\)|$)`, " #$1"}, // a figure without samples, such as the latency of writes that all failed
 		{`hot keys .*`, "hot keys"},
 		{`\b[kM]B\b`, "B"},

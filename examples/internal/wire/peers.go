@@ -82,7 +82,7 @@ func ErrorOf(node string, resp *http.Response, body []byte) StatusError {
 
 // Error returns the node, the status and its text.
 func (e StatusError) Error() string {
-	return fmt.Sprintf("%s answers %d %s: %s", e.Node, e.Code, http.StatusText(e.Code), e.Text)
+	return fmt.Sprintf("%s returned %d %s: %s", e.Node, e.Code, http.StatusText(e.Code), e.Text)
 }
 
 // Status returns the code of a StatusError, and 0 for any other error.
@@ -100,7 +100,7 @@ func ReadBody(resp *http.Response) ([]byte, error) {
 	defer resp.Body.Close()
 	b, err := io.ReadAll(io.LimitReader(resp.Body, MaxMessage+1))
 	if err == nil && len(b) > MaxMessage {
-		err = fmt.Errorf("answer is longer than %d bytes", MaxMessage)
+		err = fmt.Errorf("response is longer than %d bytes", MaxMessage)
 	}
 	return b, err
 }

@@ -25,7 +25,7 @@ const (
 )
 
 // ErrForeign is wrapped by the error for an answer that another party has given.
-var ErrForeign = errors.New("the answer is not from the node that was asked")
+var ErrForeign = errors.New("the response is not from the requested node")
 
 func callOf(nonce, node string, r *http.Request) string {
 	digest := distkit.HashString(strings.Join([]string{nonce, node, r.Method, r.URL.Path}, "\x00"))
@@ -39,7 +39,7 @@ func Proving(node string, next http.Handler) http.HandlerFunc {
 		if call := r.Header.Get(HeaderCall); call != "" {
 			if nonce, _, _ := strings.Cut(call, "."); call != callOf(nonce, node, r) {
 				w.Header().Set(headerProof, misdirected)
-				http.Error(w, "the request is for another node, or was changed on the way", http.StatusMisdirectedRequest)
+				http.Error(w, "the request is for another node, or was modified in transit", http.StatusMisdirectedRequest)
 				return
 			}
 			w.Header().Set(headerProof, call)
