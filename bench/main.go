@@ -52,8 +52,8 @@ func run(args []string, out, errs io.Writer) int {
 	runs := flags.Int("runs", 1, "`number` of runs; a row shows the one with the median ratio")
 	flags.IntVar(runs, "summary", 1, "deprecated: the same as -runs")
 	times := flags.Bool("times", false, "measure only times, and skip tables such as memory and hit ratios")
-	rounds := flags.Int("rounds", 9, "`number` of rounds of each side in a run")
-	flags.StringVar(&lru.Traces, "traces", lru.Traces, "`folder` with recorded requests, which lru replays in addition to generated ones")
+	rounds := flags.Int("rounds", 9, "`number` of rounds per library in each run")
+	flags.StringVar(&lru.Traces, "traces", lru.Traces, "`directory` of recorded traces to replay in addition to lru's synthetic workloads")
 	if err := flags.Parse(args); err != nil {
 		return 2
 	}
@@ -92,7 +92,7 @@ func run(args []string, out, errs io.Writer) int {
 			s.Tables = nil
 		}
 		for _, row := range bar.Report(out, s, o) {
-			fmt.Fprintf(errs, "bench: a peer is faster in %s\n", row)
+			fmt.Fprintf(errs, "bench: another library is faster in %s\n", row)
 			status = 1
 		}
 	}

@@ -39,7 +39,7 @@ func TestReport(t *testing.T) {
 		assert.Equal(t, `
 ## sleep
 
-| job | distkit | fastest peer | ratio | all runs | allocations | note |
+| operation | distkit | fastest alternative | ratio | ratio range | allocs/op | note |
 |---|---|---|---|---|---|---|
 | wins | 1.0 ms | quick 2.0 ms | 0.50x | 0.50 to 0.50 | 0 |  |
 | loses | 3.0 ms | quick 2.0 ms | 1.5x | 1.5 to 1.5 | 0 |  |

@@ -31,7 +31,7 @@ func Report(w io.Writer, s Suite, o Options) (lost []string) {
 			results[i] = append(results[i], r.measure(o.Rounds))
 		}
 	}
-	table := [][]string{{"job", "distkit", "fastest peer", "ratio", "all runs", "allocations", "note"}}
+	table := [][]string{{"operation", "distkit", "fastest alternative", "ratio", "ratio range", "allocs/op", "note"}}
 	for i, r := range rows {
 		all := results[i]
 		slices.SortFunc(all, func(a, b result) int { return cmp.Compare(a.ratio(), b.ratio()) })

@@ -17,8 +17,8 @@ import (
 const (
 	million = 1_000_000
 	rate    = 0.01
-	mixes   = "distkit mixes the hash again, so integer ids and weak hashes are safe to pass"
-	reports = "distkit mixes the hash again, and reports whether the key was new"
+	mixes   = "distkit remixes the hash, so integer IDs and weak hashes are safe"
+	reports = "distkit remixes the hash and reports whether the key was new"
 )
 
 // Suite returns the comparisons for package bloom.
@@ -116,7 +116,7 @@ func batches(hs []uint64, do func(batch []uint64) int) bar.Op {
 	return func(i int) uint64 { return uint64(do(hs[i%(len(hs)/batchSize)*batchSize:][:batchSize])) }
 }
 
-var containsHashes = bar.Row{Name: "`ContainsHashes` of 1,000, 10 million keys", Ours: func() bar.Op {
+var containsHashes = bar.Row{Name: "`ContainsHashes`, batch of 1,000, 10 million keys", Ours: func() bar.Op {
 	hs, out := members(10*million), make([]bool, batchSize)
 	f := filter(hs)
 	return batches(hs, func(batch []uint64) int { return f.ContainsHashes(out, batch) })
@@ -131,7 +131,7 @@ var containsHashes = bar.Row{Name: "`ContainsHashes` of 1,000, 10 million keys",
 	})
 }}}
 
-var addHashes = bar.Row{Name: "`AddHashes` of 1,000, 10 million keys", Ours: func() bar.Op {
+var addHashes = bar.Row{Name: "`AddHashes`, batch of 1,000, 10 million keys", Ours: func() bar.Op {
 	hs := members(10 * million)
 	f := filter(hs)
 	return batches(hs, func(batch []uint64) int {
@@ -147,7 +147,7 @@ var addHashes = bar.Row{Name: "`AddHashes` of 1,000, 10 million keys", Ours: fun
 	})
 }}}
 
-var concurrent = bar.Row{Name: "`Concurrent.AddString`, mostly known keys, 2 goroutines", Goroutines: 2, Note: reports, Ours: func() bar.Op {
+var concurrent = bar.Row{Name: "`Concurrent.AddString`, mostly existing keys, 2 goroutines", Goroutines: 2, Note: reports, Ours: func() bar.Op {
 	f, keys := bar.Must(bloom.NewConcurrent(million, rate)), bar.Uniform(million)
 	return func(i int) uint64 { return bar.Count(f.AddString(keys.String(i))) }
 }, Peers: bar.Peers{"blobloom": func() bar.Op {
@@ -158,7 +158,7 @@ var concurrent = bar.Row{Name: "`Concurrent.AddString`, mostly known keys, 2 gor
 	}
 }}}
 
-const anyRate = "distkit's type has every false-positive rate, and the peer's only this one"
+const anyRate = "distkit's false-positive rate is configurable; xorfilter's is fixed per type"
 
 var static = bar.Row{Name: "`Static.ContainsString`, rate 1/256, 1 million keys", Note: anyRate, Ours: func() bar.Op {
 	f, keys := bar.Must(bloom.NewStatic(members(million), 1.0/256)), bar.Uniform(million)

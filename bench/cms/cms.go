@@ -26,7 +26,7 @@ const (
 // Suite returns the comparisons for package cms.
 func Suite() bar.Suite {
 	inMemory := add("0.000001", large)
-	inMemory.Note = "both wait for main memory; distkit takes half as much, and returns the estimate"
+	inMemory.Note = "both are memory-bound; distkit uses half the memory and returns the estimate"
 	return bar.Suite{Package: "cms", Rows: []bar.Row{add("0.001", small), inMemory, estimate, merge, top, sharded, concurrent}}
 }
 
@@ -121,7 +121,7 @@ var top = bar.Row{Name: "`TopK.AddString`, top 100", Ours: func() bar.Op {
 	})
 }}}
 
-var locked = bar.Peers{"baseline, a `Sketch` and a mutex": func() bar.Op {
+var locked = bar.Peers{"baseline (`Sketch` with a mutex)": func() bar.Op {
 	var mu sync.Mutex
 	c, keys := sketch(small), stream()
 	return func(i int) uint64 {
@@ -143,4 +143,4 @@ var sharded = bar.Row{Name: "`Sharded.AddString`, 2 goroutines", Goroutines: 2, 
 var concurrent = bar.Row{Name: "`Concurrent.AddString`, 2 goroutines", Goroutines: 2, Peers: locked, Ours: func() bar.Op {
 	c, keys := bar.Must(cms.NewConcurrent(small, delta)), stream()
 	return func(i int) uint64 { return c.AddString(keys.String(i)) }
-}, Note: "no goroutine waits for one that the scheduler has interrupted"}
+}, Note: "a preempted goroutine never blocks the others"}

@@ -11,7 +11,7 @@ import (
 func Suite() bar.Suite {
 	return bar.Suite{Package: "hashing", Rows: []bar.Row{{
 		Name: "`Secret.HashString` (SipHash-2-4)",
-		Note: "the peer uses assembly, and distkit the same Go code on all processors",
+		Note: "dchest/siphash uses assembly; distkit uses portable Go",
 		Ours: func() bar.Op {
 			secret, keys := distkit.Secret{1}, bar.Sequence(1024)
 			return func(i int) uint64 { return secret.HashString(keys.String(i)) }

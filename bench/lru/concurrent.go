@@ -79,21 +79,21 @@ func (w workload[V]) row(name string, goroutines int, peers ...string) bar.Row {
 }
 
 func concurrentRows() []bar.Row {
-	const counts = "the default policy counts the uses of keys, which raises the hit ratio; the peer does not"
+	const counts = "the default policy tracks access frequency for a higher hit ratio"
 	evicting := workload[*user]{evictions, newUser, entries, 0, counts}
 	rows := []bar.Row{
-		workload[*user]{hits, newUser, roomy, 0, "distkit takes no lock, which pays with many goroutines"}.row("`Concurrent.Get`, hit", 1),
+		workload[*user]{hits, newUser, roomy, 0, "lock-free reads pay off under contention"}.row("`Concurrent.Get`, hit", 1),
 		workload[*user]{hits, newUser, roomy, 0, ""}.row("`Concurrent.Get`, hit", 256),
 		workload[*user]{hotKey, newUser, roomy, 0, ""}.row("`Concurrent.Get`, one hot key", 256),
 	}
 	for _, goroutines := range []int{1, 256} {
-		const name, lockFree = "75 % `Get`, 25 % `Set`", "a `Set` does more, so that a `Get` needs no lock"
+		const name, lockFree = "75% `Get`, 25% `Set`", "`Set` does extra work to keep `Get` lock-free"
 		rows = append(rows,
 			workload[*user]{mixed[*user], newUser, roomy, 0, lockFree}.row(name, goroutines),
 			workload[*user]{mixed[*user], newUser, roomy, time.Hour, lockFree}.row(name+", with a TTL", goroutines),
-			workload[record]{mixed[record], newRecord, roomy, 0, lockFree}.row(name+", values of 256 bytes", goroutines))
+			workload[record]{mixed[record], newRecord, roomy, 0, lockFree}.row(name+", 256-byte values", goroutines))
 	}
-	rows = append(rows, evicting.row("`Concurrent.Set` that evicts", 1), evicting.row("`Concurrent.Set` that evicts", 256))
+	rows = append(rows, evicting.row("`Concurrent.Set` with eviction", 1), evicting.row("`Concurrent.Set` with eviction", 256))
 	evicting.note = ""
-	return append(rows, evicting.row("the same, against caches that count uses", 256, "otter", "theine"))
+	return append(rows, evicting.row("`Concurrent.Set` with eviction, vs. frequency-based caches", 256, "otter", "theine"))
 }

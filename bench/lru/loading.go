@@ -78,16 +78,16 @@ func (l loading) row(name string, ours func(int, time.Duration) getter) bar.Row 
 }
 
 func loadingRows() []bar.Row {
-	const leaves = "distkit loads on another goroutine, so that a caller can leave a load that hangs"
+	const leaves = "distkit loads on a separate goroutine, so callers can abandon a hung load"
 	cycle := func() bar.Keys { return bar.Sequence(many) }
 	missing := loading{entries, cycle, time.Minute, request, leaves}
 	return []bar.Row{
-		missing.row("`Backed.Get` that loads", newBacked),
-		missing.row("`GetOrLoad` that loads", newGetOrLoad),
-		loading{entries, cycle, lru.NoTimeout, request, leaves}.row("the same with `NoTimeout`", newGetOrLoad),
-		loading{entries, cycle, lru.NoTimeout, context.Background, ""}.row("the same with `NoTimeout` and `context.Background`", newGetOrLoad),
+		missing.row("`Backed.Get`, miss", newBacked),
+		missing.row("`GetOrLoad`, miss", newGetOrLoad),
+		loading{entries, cycle, lru.NoTimeout, request, leaves}.row("`GetOrLoad`, miss, with `NoTimeout`", newGetOrLoad),
+		loading{entries, cycle, lru.NoTimeout, context.Background, ""}.row("`GetOrLoad`, miss, with `NoTimeout` and `context.Background`", newGetOrLoad),
 		loading{roomy, requests, time.Minute, request, ""}.row("`Backed.Get`, hit, 100,000 keys", newBacked),
-		{Name: "`Backed.GetMany` of 100 keys, half of them load", Ours: func() bar.Op {
+		{Name: "`Backed.GetMany`, 100 keys, 50% misses", Ours: func() bar.Op {
 			return halfLoaded(bar.Must(lru.NewBacked(entries, instant{}, lru.Backing[string]{})).GetMany)
 		}, Peers: bar.Peers{"otter": func() bar.Op {
 			c := bar.Must(otter.New(&otter.Options[string, *user]{MaximumSize: entries}))

@@ -25,7 +25,7 @@ func Suite() bar.Suite {
 	return bar.Suite{
 		Package: "lru",
 		Rows: slices.Concat(concurrentRows(), loadingRows(), []bar.Row{
-			single("`Cache.Get`, hit", roomy, hits), single("`Cache.Set` that evicts", entries, evictions),
+			single("`Cache.Get`, hit", roomy, hits), single("`Cache.Set` with eviction", entries, evictions),
 		}),
 		Tables: []bar.Table{memoryTable, overheadTable, requestTable, hitTable, sizesTable},
 	}

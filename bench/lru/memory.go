@@ -12,7 +12,7 @@ import (
 	"github.com/distkit/distkit/internal/testkit"
 )
 
-var memoryTable = bar.Table{Name: "Memory of the caches for many goroutines", Rows: func() [][]string {
+var memoryTable = bar.Table{Name: "Memory use of concurrent caches", Rows: func() [][]string {
 	// The speed of a shared machine's memory drifts, so the libraries take turns.
 	collections := map[string][]time.Duration{}
 	for range 3 {
@@ -21,7 +21,7 @@ var memoryTable = bar.Table{Name: "Memory of the caches for many goroutines", Ro
 		}
 	}
 
-	rows := [][]string{{"library", "bytes for an entry", "with a value of 256 bytes", "one garbage collection, a million entries"}}
+	rows := [][]string{{"library", "bytes per entry", "with 256-byte values", "GC cycle, 1 million entries"}}
 	for _, library := range libraries {
 		gc := fmt.Sprintf("%d ms", median(collections[library]).Milliseconds())
 		rows = append(rows, []string{library, bytesPerEntry(library, new(user)), bytesPerEntry(library, record{}), gc})

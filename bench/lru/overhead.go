@@ -54,7 +54,7 @@ func (r *remote) descend(frames int) byte {
 
 // overheadTable has the processor time of a request that loads, minus that of the load alone. Every
 // request evicts an entry.
-var overheadTable = bar.Table{Name: "Processor time that a cache adds to a real load", Rows: func() [][]string {
+var overheadTable = bar.Table{Name: "CPU overhead per load", Rows: func() [][]string {
 	defer bar.CleanUp()
 	store := newRemote()
 	getOrLoad := func(opts ...lru.Option) getter {
@@ -70,7 +70,7 @@ var overheadTable = bar.Table{Name: "Processor time that a cache adds to a real 
 	loader := otter.LoaderFunc[string, *user](store.load)
 
 	sides := []*overheadSide{
-		{name: "the load alone", get: store.load},
+		{name: "no cache", get: store.load},
 		{name: "otter", get: func(ctx context.Context, key string) (*user, error) { return peer.Get(ctx, key, loader) }},
 		{name: "`GetOrLoad`", get: getOrLoad()},
 		{name: "`GetOrLoad` with `WithObserver`", get: getOrLoad(observer)},
@@ -87,7 +87,7 @@ var overheadTable = bar.Table{Name: "Processor time that a cache adds to a real 
 
 	alone := median(sides[0].times)
 	otters := median(sides[1].times) - alone
-	rows := [][]string{{"call", "processor time", "added", "ratio to otter", "allocations"}}
+	rows := [][]string{{"call", "CPU time", "overhead", "ratio to otter", "allocs/op"}}
 	for _, s := range sides {
 		total := median(s.times)
 		rows = append(rows, []string{

@@ -11,7 +11,7 @@ import (
 const missCost = 100 * time.Microsecond
 
 // requestTable has what users really pay: the time in the cache, plus missCost for each miss.
-var requestTable = bar.Table{Name: "Mean time of a request if a miss costs 100 µs", Rows: func() [][]string {
+var requestTable = bar.Table{Name: "Mean latency with a 100 µs miss penalty", Rows: func() [][]string {
 	rows := [][]string{append([]string{"trace", "entries"}, libraries...)}
 	if Traces == "" {
 		return rows

@@ -71,17 +71,17 @@ func (p pair) compare() (sent traffic) {
 
 // session measures the processor time of both replicas.
 func session(d int) bar.Row {
-	return bar.Row{Name: fmt.Sprintf("a `Session`, 1 million keys, %d of them differ", d), Ours: func() bar.Op {
+	return bar.Row{Name: fmt.Sprintf("`Session`, 1 million keys, %d differences", d), Ours: func() bar.Op {
 		p := replicas(filled(), d)
 		return func(int) uint64 { return uint64(p.compare().bytes) }
-	}, Peers: bar.Peers{"negentropy with stored sums": func() bar.Op {
+	}, Peers: bar.Peers{"negentropy (precomputed sums)": func() bar.Op {
 		compare := negentropyOf(replicas(filled(), d))
 		return func(int) uint64 { return uint64(compare().bytes) }
-	}}, Note: "the peer's time includes a buffer of 64 MB, which it allocates for its first message"}
+	}}, Note: "negentropy's time includes allocating a 64 MB buffer for its first message"}
 }
 
-var trafficTable = bar.Table{Name: "Traffic of a session, 1 million keys", Rows: func() [][]string {
-	base, rows := filled(), [][]string{{"keys that differ", "distkit, bytes", "messages", "negentropy, bytes", "messages"}}
+var trafficTable = bar.Table{Name: "Session traffic, 1 million keys", Rows: func() [][]string {
+	base, rows := filled(), [][]string{{"differences", "distkit bytes", "messages", "negentropy bytes", "messages"}}
 	for _, d := range []int{1, 100, 10_000} {
 		p := replicas(base, d)
 		ours, theirs := p.compare(), negentropyOf(p)()

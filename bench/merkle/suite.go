@@ -28,10 +28,10 @@ func number(buf []byte, i uint64) []byte {
 	return buf
 }
 
-var writeBlob = bar.Row{Name: "`blob.Builder.Write` of 1 MiB", Ours: func() bar.Op {
+var writeBlob = bar.Row{Name: "`blob.Builder.Write`, 1 MiB", Ours: func() bar.Op {
 	b, buf := bar.Must(blob.New()), make([]byte, 1<<20)
 	return func(int) uint64 { return uint64(bar.Must(b.Write(buf))) }
-}, Peers: bar.Peers{"baseline, one SHA-256 of all": func() bar.Op {
+}, Peers: bar.Peers{"baseline (plain SHA-256)": func() bar.Op {
 	h, buf := sha256.New(), make([]byte, 1<<20)
 	return func(int) uint64 { return uint64(bar.Must(h.Write(buf))) }
-}}, Note: "distkit keeps the hashes of all chunks, for proofs"}
+}}, Note: "distkit keeps per-chunk hashes for proofs"}

@@ -16,7 +16,7 @@ func filled() *merkle.Tree {
 	return t
 }
 
-var put = bar.Row{Name: "`PutString` of a new version, 1 million keys", Ours: func() bar.Op {
+var put = bar.Row{Name: "`PutString`, existing key, 1 million keys", Ours: func() bar.Op {
 	t, keys, version := filled(), bar.Uniform(million), make([]byte, 8)
 	return func(i int) uint64 {
 		t.PutString(keys.String(i), number(version, uint64(i)))
@@ -31,4 +31,4 @@ var put = bar.Row{Name: "`PutString` of a new version, 1 million keys", Ours: fu
 		m.Set(xxhash.Sum64String(keys.String(i)), uint64(i))
 		return 1
 	}
-}}, Note: "the peer is only an ordered map; distkit also keeps the sums of all ranges"}
+}}, Note: "btree is only an ordered map; distkit also maintains range sums"}

@@ -6,11 +6,8 @@ import (
 	"fmt"
 	"io"
 	"log"
-	"net"
 	"net/http"
 	"net/http/httptest"
-	"sync"
-	"sync/atomic"
 
 	"github.com/distkit/distkit/bench/bar"
 	"github.com/distkit/distkit/quorum"
@@ -48,7 +45,7 @@ func (j httpJob) name() string {
 	return fmt.Sprintf("%s over %s, %d callers", operation, protocol, j.callers)
 }
 
-const baseline = "baseline, goroutines and the same client"
+const baseline = "baseline (goroutines, same client)"
 
 func httpRows() (rows []bar.Row) {
 	for _, j := range httpJobs() {
@@ -56,45 +53,17 @@ func httpRows() (rows []bar.Row) {
 			Name: j.name(), Goroutines: j.callers,
 			Ours:  func() bar.Op { return j.start().ours() },
 			Peers: bar.Peers{baseline: func() bar.Op { return j.start().byHand() }},
-			Note:  "distkit also bounds the calls to a replica that hangs",
+			Note:  "distkit also caps in-flight calls to a hung replica",
 		})
 	}
 	return rows
-}
-
-const countedOperations = 6400
-
-var connectionsTable = bar.Table{Name: "Connections for 6,400 operations on three replicas", Rows: func() [][]string {
-	rows := [][]string{{"operation", "distkit", baseline}}
-	for _, j := range httpJobs() {
-		rows = append(rows, []string{j.name(), j.connections((*servers).ours), j.connections((*servers).byHand)})
-	}
-	return rows
-}}
-
-// connections returns the number of connections that the servers accept from one side.
-func (j httpJob) connections(side func(*servers) bar.Op) string {
-	defer bar.CleanUp()
-	s := j.start()
-	op := side(s)
-	var callers sync.WaitGroup
-	for range j.callers {
-		callers.Go(func() {
-			for i := range countedOperations / j.callers {
-				op(i)
-			}
-		})
-	}
-	callers.Wait()
-	return fmt.Sprint(s.accepted.Load())
 }
 
 // servers are three replicas, and a client for them.
 type servers struct {
 	httpJob
-	nodes    []string
-	client   *httpquorum.Client
-	accepted atomic.Int64
+	nodes  []string
+	client *httpquorum.Client
 }
 
 var value = bytes.Repeat([]byte("v"), 100)
@@ -113,11 +82,6 @@ func (j httpJob) start() *servers {
 		server := httptest.NewUnstartedServer(bar.Must(httpquorum.NewHandler(node, constant{}, nil)))
 		server.EnableHTTP2 = j.http2
 		server.Config.ErrorLog = log.New(io.Discard, "", 0) // it would report each abandoned handshake
-		server.Config.ConnState = func(_ net.Conn, state http.ConnState) {
-			if state == http.StateNew {
-				s.accepted.Add(1)
-			}
-		}
 		server.StartTLS()
 		bar.Defer(server.Close)
 		urls[node] = server.URL

@@ -20,17 +20,17 @@ func reads() []bar.Row {
 	six := []string{"a-0", "b-0", "a-1", "b-1", "a-2", "b-2"}
 	three := ring.ReplicationSet{Instances: instances(names(3)), MaxErrors: 1}
 	return []bar.Row{{
-		Name: "`Read` of 2 of 3 replicas", Ours: read(majority(3), names(3), instant, 2),
-		Peers: bar.Peers{"dskit": untilQuorum(three, "", 2), "baseline, goroutines and a channel": byHand(3)},
-		Note:  "distkit also merges the answers, reports which replicas failed, and keeps a hanging replica from harming other calls",
+		Name: "`Read`, 2 of 3 replicas", Ours: read(majority(3), names(3), instant, 2),
+		Peers: bar.Peers{"dskit": untilQuorum(three, "", 2), "baseline (goroutines and a channel)": byHand(3)},
+		Note:  "distkit also merges responses, reports failed replicas and isolates hung ones",
 	}, {
-		Name: "`Read` of 2 of 3 replicas, one fails", Ours: read(majority(3), names(3), failing("node-0"), 2),
+		Name: "`Read`, 2 of 3 replicas, one fails", Ours: read(majority(3), names(3), failing("node-0"), 2),
 		Peers: bar.Peers{"dskit": untilQuorum(three, "node-0", 2)},
 	}, {
-		Name: "`Read` of 2 of 3 zones, 6 replicas", Ours: read(zones, six, instant, 4),
+		Name: "`Read`, 2 of 3 zones, 6 replicas", Ours: read(zones, six, instant, 4),
 		Peers: bar.Peers{"dskit": untilQuorum(ring.ReplicationSet{Instances: instances(six), MaxUnavailableZones: 1, ZoneAwarenessEnabled: true}, "", 4)},
 	}, {
-		Name: "`Read` of 1 of 3 replicas, hedged", Ours: read(bar.Must(quorum.New(3, 1, 3)), names(3), instant, 1),
+		Name: "`Read`, 1 of 3 replicas, hedged", Ours: read(bar.Must(quorum.New(3, 1, 3)), names(3), instant, 1),
 		Peers: bar.Peers{"failsafe-go": hedged()},
 	}}
 }

@@ -1,6 +1,6 @@
 // Package quorum compares package quorum and its subpackages with other libraries. Reads
 // and batches are compared with grafana/dskit, whose rings Mimir, Loki and Tempo are
-// built on, with failsafe-go, and with hand-written code. Replicas answer at once, except where
+// built on, with failsafe-go, and with hand-written code. Replicas respond immediately, except where
 // latency is measured. The rows over HTTP use real servers in the same process.
 //
 // The tests compare votes with etcd's raft.
@@ -17,8 +17,8 @@ import (
 
 // Suite returns the comparisons for package quorum.
 func Suite() bar.Suite {
-	batch := bar.Row{Name: "`WriteBatch` of 10,000 keys, 12 nodes", Ours: ourBatch, Peers: bar.Peers{"dskit": theirBatch}}
-	return bar.Suite{Package: "quorum", Rows: slices.Concat(reads(), []bar.Row{batch}, httpRows()), Tables: []bar.Table{tailTable, connectionsTable}}
+	batch := bar.Row{Name: "`WriteBatch`, 10,000 keys, 12 nodes", Ours: ourBatch, Peers: bar.Peers{"dskit": theirBatch}}
+	return bar.Suite{Package: "quorum", Rows: slices.Concat(reads(), []bar.Row{batch}, httpRows()), Tables: []bar.Table{tailTable}}
 }
 
 // names returns the names of n nodes. The last character of a name is its zone.

@@ -23,16 +23,16 @@ func inFakeTime(f func()) { synctest.Test(new(testing.T), func(*testing.T) { f()
 
 // tailTable measures reads from two of three replicas, in virtual time. Their latency is log-normal
 // with a median of 1 ms (σ 0.35), and one call in fifty takes 30 ms longer.
-var tailTable = bar.Table{Name: "Hedged reads of two of three replicas", Rows: func() [][]string {
+var tailTable = bar.Table{Name: "Hedged reads, 2 of 3 replicas", Rows: func() [][]string {
 	row := func(name string, t tail) []string {
 		return []string{name, fmt.Sprintf("%.1f ms", t.p99), fmt.Sprintf("%.2f", t.calls)}
 	}
 	return [][]string{
-		{"library", "99th percentile", "calls per read"},
-		row("distkit, which calls all three by default", measureTail(ourTail())),
+		{"library", "p99 latency", "calls per read"},
+		row("distkit default (calls all three)", measureTail(ourTail())),
 		row("with `WithHedge`", measureTail(ourTail(quorum.WithHedge(quorum.Hedge{})))),
-		row("with a hedge that is never due", measureTail(ourTail(quorum.WithHedge(quorum.Hedge{Min: time.Hour})))),
-		row("dskit, with a hedge after 3 ms", measureTail(theirTail)),
+		row("with a hedge that never fires", measureTail(ourTail(quorum.WithHedge(quorum.Hedge{Min: time.Hour})))),
+		row("dskit, hedging after 3 ms", measureTail(theirTail)),
 	}
 }}
 

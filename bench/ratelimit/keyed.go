@@ -62,7 +62,7 @@ func newThrottled() limiter {
 func keyed(name string, goroutines int, job func(limiter) bar.Op) bar.Row {
 	setup := func(newLimiter func() limiter) bar.Setup { return func() bar.Op { return job(newLimiter()) } }
 	return bar.Row{Name: name, Goroutines: goroutines, Ours: setup(newKeyed), Peers: bar.Peers{
-		"baseline, a map of x/time/rate": setup(newMap), "sethvargo": setup(newSethvargo), "throttled": setup(newThrottled),
+		"baseline (map of x/time/rate)": setup(newMap), "sethvargo": setup(newSethvargo), "throttled": setup(newThrottled),
 	}}
 }
 
@@ -87,12 +87,12 @@ func strangers(allow limiter) bar.Op {
 	return func(i int) uint64 { return bar.Count(allow(text[i%(len(text)-24):][:24])) }
 }
 
-var memory = bar.Table{Name: "Bytes for each of a million keys", Rows: func() [][]string {
+var memory = bar.Table{Name: "Bytes per key", Rows: func() [][]string {
 	keys := bar.Sequence(clients)
 	var row []string
 	for _, newLimiter := range []func() limiter{newKeyed, newMap, newSethvargo, newThrottled} {
 		row = append(row, fmt.Sprint(testkit.LiveBytes(func() any { return fill(newLimiter(), keys) })/clients))
 	}
 	runtime.KeepAlive(keys)
-	return [][]string{{"distkit", "baseline, a map of x/time/rate", "sethvargo", "throttled"}, row}
+	return [][]string{{"distkit", "baseline (map of x/time/rate)", "sethvargo", "throttled"}, row}
 }}

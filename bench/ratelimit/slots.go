@@ -44,6 +44,6 @@ func newSemaphores() limiter {
 
 func slots(name string) bar.Row {
 	return bar.Row{Name: name, Goroutines: 1, Ours: func() bar.Op { return known(newSlots()) }, Peers: bar.Peers{
-		"baseline, a map of semaphore.Weighted": func() bar.Op { return known(newSemaphores()) },
+		"baseline (map of semaphore.Weighted)": func() bar.Op { return known(newSemaphores()) },
 	}}
 }

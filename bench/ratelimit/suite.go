@@ -15,19 +15,19 @@ import (
 // Suite returns the comparisons for packages ratelimit, httplimit and grpclimit.
 func Suite() bar.Suite {
 	contended := single("`Allow`, 2 goroutines", plenty, 2)
-	contended.Note = "distkit takes no lock, so no caller waits for an interrupted goroutine; on shared cores, runs give either about 0.7x or 1.2x"
+	contended.Note = "distkit is lock-free; on shared cores, runs cluster around 0.7x and 1.2x"
 	return bar.Suite{Package: "ratelimit", Tables: []bar.Table{memory}, Rows: []bar.Row{
 		single("`Allow`", plenty, 1),
-		single("`Allow` that refuses", 1, 1),
+		single("`Allow`, denied", 1, 1),
 		contended,
 		keyed("`Keyed.AllowString`, 1 million keys, skewed", 1, known),
-		keyed("the same, 2 goroutines", 2, known),
-		keyed("`Keyed.AllowString`, a new key each time", 1, strangers),
+		keyed("`Keyed.AllowString`, 1 million keys, skewed, 2 goroutines", 2, known),
+		keyed("`Keyed.AllowString`, new key per call", 1, strangers),
 		slots("`Slots.Acquire` and release, 1 million keys, skewed"),
-		request("`httplimit`, an allowed request", plenty),
-		request("`httplimit`, a refused request", 1),
-		interceptor("`grpclimit`, an allowed call, a limit for each peer", forEachPeer),
-		interceptor("the same with one limit for all peers", forAllPeers, grpclimit.WithKey(grpclimit.KeyByMethod())),
+		request("`httplimit`, allowed request", plenty),
+		request("`httplimit`, rejected request", 1),
+		interceptor("`grpclimit`, allowed call, per-client limit", forEachPeer),
+		interceptor("`grpclimit`, allowed call, shared limit", forAllPeers, grpclimit.WithKey(grpclimit.KeyByMethod())),
 	}}
 }
 

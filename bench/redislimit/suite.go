@@ -42,11 +42,11 @@ func Suite() bar.Suite {
 		}}
 	}
 	one := row("`Decide`, 1 goroutine", 1, many, plenty)
-	one.Note = "distkit uses GCRA and charges a decision once, even if the client sends it again; ulule counts in fixed windows"
+	one.Note = "distkit uses GCRA and deduplicates client retries; ulule uses fixed windows"
 	s.Rows = []bar.Row{
 		one,
 		row("`Decide`, 64 goroutines", callers, many, plenty),
-		row("`Decide` that refuses, 64 goroutines, 1 key", callers, 1, scarce),
+		row("`Decide`, denied, 64 goroutines, 1 key", callers, 1, scarce),
 		row("`Decide` with `WithLease`, 64 goroutines, 1 key", callers, 1, plenty, redislimit.WithLease(10_000, 100*time.Millisecond)),
 	}
 	return s

@@ -19,7 +19,7 @@ const tokens = 512
 // Suite returns the comparisons for package ring.
 func Suite() bar.Suite {
 	large := owner(1000)
-	large.Note = "distkit has 512 tokens for each node, which do not fit into the L2 cache; the peer has about 10 partitions for each"
+	large.Note = "512 tokens per node exceed the CPU's L2 cache; buraksezer has about 10 partitions per node"
 	return bar.Suite{Package: "ring", Rows: []bar.Row{owner(10), owner(100), large, owners, build, change, rebalance}}
 }
 
@@ -99,4 +99,4 @@ var rebalance = bar.Row{Name: "`Table.Rebalance`, a node joins and leaves, 100 n
 		c.Remove(extra)
 		return 1
 	}
-}}, Note: "distkit balances the nodes to one partition, and moves as few as possible"}
+}}, Note: "distkit balances nodes to within one partition and minimizes moves"}

@@ -24,8 +24,8 @@ func Suite() bar.Suite {
 		row := func(method string, op, baseline bar.Op) bar.Row {
 			return bar.Row{
 				Name: fmt.Sprintf("`%s`, %d actors", method, n), Ours: func() bar.Op { return op },
-				Peers: bar.Peers{"baseline, a sorted slice": func() bar.Op { return baseline }},
-				Note:  "a `Clock` is its own encoding, and works as a map key",
+				Peers: bar.Peers{"baseline (sorted slice)": func() bar.Op { return baseline }},
+				Note:  "a `Clock` is stored in encoded form and works as a map key",
 			}
 		}
 		s.Rows = append(s.Rows,
@@ -64,7 +64,7 @@ var (
 var hybrid = bar.Row{Name: "`hlc.Clock.Now`, 2 goroutines", Goroutines: 2, Ours: func() bar.Op {
 	c := bar.Must(hlc.New())
 	return func(int) uint64 { return uint64(c.Now()) }
-}, Peers: bar.Peers{"baseline, `time.Now` and a mutex": func() bar.Op {
+}, Peers: bar.Peers{"baseline (`time.Now` with a mutex)": func() bar.Op {
 	var mu sync.Mutex
 	var last int64
 	return func(int) uint64 {

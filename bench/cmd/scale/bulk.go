@@ -30,7 +30,7 @@ var (
 )
 
 var bulkJobs = []bulkJob{
-	{"gossip.Table in one round", "members", [3]int{100, 1000, 10_000}, gossipRound},
+	{"gossip.Table per round", "members", [3]int{100, 1000, 10_000}, gossipRound},
 	{"lru.Cache.WriteTo", "entries", manyEntries, writeEncoding(newCache)},
 	{"lru.Cache.ReadFrom", "entries", manyEntries, readEncoding(newCache)},
 	{"lru.Concurrent.WriteTo", "entries", manyEntries, writeEncoding(newConcurrent)},

@@ -78,7 +78,7 @@ var jobs = []job{
 		}
 		return structure{use: func(uint64) { a.Merge(b) }}, nil
 	}},
-	{"quorum.Read", "others in progress", 10, func(n int) (structure, error) {
+	{"quorum.Read", "reads in flight", 10, func(n int) (structure, error) {
 		c, err := quorum.New(3, 2, 2)
 		if err != nil {
 			return structure{}, err

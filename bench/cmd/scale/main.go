@@ -23,7 +23,7 @@ import (
 
 func main() {
 	log.SetFlags(0)
-	factor := flag.Int("factor", 10, "largest multiple of the usual size: 1, 10 or 100")
+	factor := flag.Int("factor", 10, "largest multiple of the base size: 1, 10 or 100")
 	flag.Parse()
 	factors := []int{1, 10, 100}
 	factors = factors[:slices.Index(factors, *factor)+1]
@@ -53,7 +53,7 @@ func selected(name string) bool {
 
 // printJobs returns the times of each job, in multiples of its time at the usual size.
 func printJobs(factors []int) (lines []plot.Series) {
-	printHeading("operation", "size", "time", `memory for each item in "size"`)
+	printHeading("operation", "size", "time", "memory per item")
 	for _, j := range jobs {
 		if !selected(j.name) {
 			continue
@@ -76,7 +76,7 @@ func printJobs(factors []int) (lines []plot.Series) {
 }
 
 func printBulkJobs(sizes int) {
-	printHeading("operation", "size", "time", "time for each item", "allocated for each item")
+	printHeading("operation", "size", "time", "time per item", "allocated per item")
 	for _, j := range bulkJobs {
 		if !selected(j.name) {
 			continue
@@ -105,9 +105,9 @@ func printFloods(factors []int) {
 
 func draw(lines []plot.Series) {
 	factors := lines[0].X
-	x := plot.Axis{Label: "size, in multiples of the usual one", Min: 1, Max: slices.Max(factors), Log: true, Ticks: factors, Format: "%g"}
-	y := plot.Axis{Label: "time of an operation, in multiples", Min: 0.5, Max: 128, Log: true, Ticks: []float64{0.5, 1, 2, 4, 8, 16, 32, 64, 128}, Format: "%g"}
-	if err := os.WriteFile("../docs/scale.svg", []byte(plot.SVG("How the time of an operation grows with the size", x, y, lines)), 0o644); err != nil {
+	x := plot.Axis{Label: "size, relative to the base size", Min: 1, Max: slices.Max(factors), Log: true, Ticks: factors, Format: "%g"}
+	y := plot.Axis{Label: "relative time per operation", Min: 0.5, Max: 128, Log: true, Ticks: []float64{0.5, 1, 2, 4, 8, 16, 32, 64, 128}, Format: "%g"}
+	if err := os.WriteFile("../docs/scale.svg", []byte(plot.SVG("Time per operation by structure size", x, y, lines)), 0o644); err != nil {
 		log.Fatal(err)
 	}
 }
