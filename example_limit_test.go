@@ -9,13 +9,13 @@ import (
 	"github.com/distkit/distkit/ratelimit"
 )
 
-// exactly is a Decider that keeps a sliding log per client, so the limit holds over every window.
-type exactly struct {
+// exactLimiter is a Decider that keeps a sliding log per client, so the limit holds over every window.
+type exactLimiter struct {
 	limit ratelimit.Limit
 	logs  *lru.Concurrent[string, *ratelimit.SlidingLog]
 }
 
-func (e exactly) Decide(_ context.Context, client string, n int64) (ratelimit.Result, error) {
+func (e exactLimiter) Decide(_ context.Context, client string, n int64) (ratelimit.Result, error) {
 	log, ok := e.logs.Get(client)
 	if !ok {
 		empty, err := ratelimit.NewSlidingLog(e.limit)
@@ -34,13 +34,13 @@ func Example_exactLimit() {
 	if err != nil {
 		panic(err)
 	}
-	limit := exactly{ratelimit.PerMinute(20), logs}
-	passed := 0
+	limit := exactLimiter{ratelimit.PerMinute(20), logs}
+	allowed := 0
 	for range 100 {
 		if r, err := limit.Decide(context.Background(), "192.0.2.1", 1); err == nil && r.Allowed {
-			passed++
+			allowed++
 		}
 	}
-	fmt.Println(passed, "of 100 requests pass")
-	// Output: 20 of 100 requests pass
+	fmt.Println(allowed, "of 100 requests allowed")
+	// Output: 20 of 100 requests allowed
 }

@@ -163,13 +163,13 @@ func Example_pipeline() {
 			log.Fatal(err)
 		}
 	}
-	fmt.Println("of 10000 new keys were seen as new:", fresh)
+	fmt.Println("keys detected as new, out of 10000:", fresh)
 	fmt.Println("user:1042 made", mine.requests.CountHash(h), "requests")
-	fmt.Println("visitors of all shards: about", state[0].visitors.Estimate())
+	fmt.Println("unique visitors across shards: about", state[0].visitors.Estimate())
 	// Output:
-	// of 10000 new keys were seen as new: 9990
+	// keys detected as new, out of 10000: 9990
 	// user:1042 made 4 requests
-	// visitors of all shards: about 10059
+	// unique visitors across shards: about 10059
 }
 
 // Use a secret when untrusted clients choose the keys. The hash works with every structure created
