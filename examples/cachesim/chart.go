@@ -14,7 +14,7 @@ func draw(keys []uint64, capacity int) (string, error) {
 	}
 	best := plot.Series{Name: "optimal", X: sizes}
 	for _, n := range sizes {
-		best.Y = append(best.Y, 100*possible(keys, int(n)))
+		best.Y = append(best.Y, 100*optimal(keys, int(n)))
 	}
 	lines := []plot.Series{best}
 	for _, p := range []lru.Policy{lru.Adaptive, lru.S3FIFO, lru.SIEVE, lru.LRU} {

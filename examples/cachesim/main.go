@@ -90,7 +90,7 @@ func run(args []string, in io.Reader, out, errs io.Writer) error {
 		}
 		bar(out, p.String(), ratio)
 	}
-	bar(out, "optimal", possible(keys, *capacity))
+	bar(out, "optimal", optimal(keys, *capacity))
 	if flags.NArg() == 0 && *mix == defaultMix {
 		fmt.Fprint(out, aboutDefaultMix)
 	}
@@ -104,8 +104,8 @@ func run(args []string, in io.Reader, out, errs io.Writer) error {
 	return os.WriteFile(*svg, []byte(chart), 0o644)
 }
 
-// possible returns the hit ratio of a cache that knows the future.
-func possible(keys []uint64, capacity int) float64 {
+// optimal returns the hit ratio of a cache that knows the future.
+func optimal(keys []uint64, capacity int) float64 {
 	return float64(testkit.Belady(keys, capacity)) / float64(len(keys))
 }
 

@@ -22,7 +22,7 @@ const (
 	victim = "node-3" // is killed, and comes back with its data
 	wiped  = "node-5" // is killed, and comes back without its data
 
-	patience = 2 * time.Minute // the longest wait for anything without a deadline of its own
+	waitTimeout = 2 * time.Minute // the longest wait for anything without a deadline of its own
 )
 
 // demo plays the script with five processes. One is killed and comes back, another one also
@@ -284,9 +284,9 @@ func (d *demo) settled(ctx context.Context) (bool, error) {
 }
 
 // await calls holds repeatedly until it returns true. An error may be transient, as when a node has
-// just started, so await returns the last one only when its patience ends.
+// just started, so await returns the last one only after waitTimeout.
 func (d *demo) await(ctx context.Context, what string, holds func(context.Context) (bool, error)) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	var last error
 	for {

@@ -126,7 +126,7 @@ func (f *fleet) launch(ctx context.Context, name string, args []string) (*proces
 		_, err = fmt.Sscanf(line, name+" http=%s gossip=%s\n", &p.http, &p.gossip)
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("%s failed to start: %w\n%s", name, err, f.lastWords(name)), p.kill())
+		return nil, errors.Join(fmt.Errorf("%s failed to start: %w\n%s", name, err, f.logTail(name)), p.kill())
 	}
 	return p, nil
 }
@@ -136,8 +136,8 @@ const processEnv = "CLUSTER_PROCESS"
 
 func (f *fleet) folder(name string) string { return filepath.Join(f.dir, name) }
 
-// lastWords returns the last lines of a node's log.
-func (f *fleet) lastWords(name string) string {
+// logTail returns the last lines of a node's log.
+func (f *fleet) logTail(name string) string {
 	log, err := os.ReadFile(filepath.Join(f.dir, name+".log"))
 	if err != nil {
 		return err.Error()
@@ -210,7 +210,7 @@ func (f *fleet) stop(name string) error {
 	defer late.Stop()
 	err = p.stdin.Close()
 	if err = errors.Join(err, p.cmd.Wait(), p.release()); err != nil {
-		err = fmt.Errorf("%s: %w\n%s", name, err, f.lastWords(name))
+		err = fmt.Errorf("%s: %w\n%s", name, err, f.logTail(name))
 	}
 	return err
 }

@@ -186,7 +186,7 @@ func play(t *testing.T, ctx context.Context, args ...string) (status int, out, e
 const demoNotice = "cluster: using demo data (generated writes); pass -node and -dir to run a real node\n"
 
 // The demonstration ends well, and the README shows its report.
-func TestReportIsTheReadmes(t *testing.T) {
+func TestReportMatchesReadme(t *testing.T) {
 	testkit.NotUnderRace(t) // the processes of other tests are killed there, too
 	status, out, errs := play(t, t.Context(), "-duration", "2s", "-repair-every", "300ms", "-pause", "500ms")
 	require.Equal(t, 0, status, "%s%s", out, errs)

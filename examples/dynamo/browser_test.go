@@ -27,7 +27,7 @@ import (
 )
 
 // The page is small and asks nobody but the program for anything.
-func TestPageIsSmallAndAsksNobodyElse(t *testing.T) {
+func TestPageIsSmallAndSelfContained(t *testing.T) {
 	total := 0
 	foreign := regexp.MustCompile(`(?i)(https?:)?//[a-z0-9]`)
 	require.NoError(t, fs.WalkDir(webFiles, "web", func(path string, d fs.DirEntry, err error) error {

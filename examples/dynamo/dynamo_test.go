@@ -34,7 +34,7 @@ func play(t *testing.T, ctx context.Context, args ...string) (status int, out, e
 }
 
 // The script ends with every invariant held, and the README shows its report.
-func TestHeadlessReportIsTheReadmes(t *testing.T) {
+func TestHeadlessReportMatchesReadme(t *testing.T) {
 	testkit.NotUnderRace(t)
 	status, out, errs := play(t, t.Context(), "-headless", "-duration", "1s", "-items", "300")
 	require.Equal(t, 0, status, "%s%s", out, errs)

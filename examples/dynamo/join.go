@@ -18,7 +18,7 @@ type JoinReport struct {
 	Copies, Moved  uint64  // copies of keys: all, and those that moved
 	Ideal          float64 // the share of the copies that the new node should get
 	Fetched        int     // positions fetched by all nodes
-	TreesAnew      uint64  // copies that would be hashed again if each virtual node had a Merkle tree of its own
+	RehashedCopies uint64  // copies that would be hashed again if each virtual node had a Merkle tree of its own
 	HashBytes, Sum uint64  // bytes sent: for hashes and positions, and in total
 }
 
@@ -141,7 +141,7 @@ func (r *JoinReport) measure(trees map[string]*merkle.Tree, n int, before, after
 		count := keys(at) * uint64(n)
 		r.Copies += count
 		if !old[at] {
-			r.TreesAnew += count
+			r.RehashedCopies += count
 		}
 	}
 	last := after.Node(after.Len() - 1)

@@ -76,7 +76,7 @@ func TestANodeJoins(t *testing.T) {
 	assert.Less(t, kept, int(report.Moved)/4, "what moved away is forgotten")
 	assert.EqualValues(t, 900, report.Copies)
 	assert.NotZero(t, report.Moved)
-	assert.Less(t, report.Moved, report.TreesAnew)
+	assert.Less(t, report.Moved, report.RehashedCopies)
 
 	_, err = c.Add(t.Context(), ring.Node{ID: "node-6", Weight: 1, Zone: "zone-c"})
 	assert.Error(t, err, "it is there")

@@ -148,7 +148,7 @@ func (r *report) findings(e storage.Stats) {
 	p("", "(at most %d); rejected: %d from the flooder, %d from other clients", r.flood.MaxAllowed, r.flood.Denied, r.flood.Others)
 	p("join", "%d of %d replicas moved (%s, ideal: %.1f%%) in %.1f s;", r.join.Moved, r.join.Copies,
 		percent(r.join.Moved, r.join.Copies), 100*r.join.Ideal, r.join.Took.Seconds())
-	p("", "no keys rehashed; one Merkle tree per virtual node would rehash %d", r.join.TreesAnew)
+	p("", "no keys rehashed; one Merkle tree per virtual node would rehash %d", r.join.RehashedCopies)
 	p("hot keys", "%s (estimate/exact)", r.hot)
 	p("clients", "estimate %d, standard error %.1f%%; exact count %d", r.clients.Estimate(), 100*r.clients.RelativeError(), r.exactClients)
 	p("bloom", "filters avoided %s of %d unnecessary segment reads", percent(e.Skipped, e.Skipped+e.FalseReads), e.Skipped+e.FalseReads)

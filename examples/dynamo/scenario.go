@@ -100,7 +100,7 @@ func (s *scenario) phases() []phase {
 // run plays the script. It returns an error if an invariant was violated.
 func (s *scenario) run(ctx context.Context) error {
 	s.report.head(s.cluster, s.driver)
-	if err := within(ctx, patience, s.cluster.AwaitAgreement); err != nil {
+	if err := within(ctx, waitTimeout, s.cluster.AwaitAgreement); err != nil {
 		return err
 	}
 	var stop func()
@@ -181,7 +181,7 @@ func (s *scenario) steady(ctx context.Context) (Tally, error) {
 // violation that lasts is one.
 func (s *scenario) checkUsage(ctx context.Context) error {
 	want := s.driver.exact.total()
-	err := within(ctx, patience, func(ctx context.Context) error {
+	err := within(ctx, waitTimeout, func(ctx context.Context) error {
 		return await(ctx, "not every node has all counts", func() bool {
 			return !slices.ContainsFunc(s.cluster.Running(), func(n *node.Node) bool {
 				hot, _, err := n.Usage()
@@ -229,7 +229,7 @@ func (s *scenario) kill(ctx context.Context) (Tally, error) {
 	killed := time.Now()
 	noticed := make(chan error, 1)
 	go func() {
-		err := within(ctx, patience, s.cluster.AwaitAgreement)
+		err := within(ctx, waitTimeout, s.cluster.AwaitAgreement)
 		s.report.noticed = time.Since(killed)
 		noticed <- err
 	}()
@@ -263,7 +263,7 @@ func (s *scenario) cut(ctx context.Context) (t Tally, err error) {
 		return t, err
 	}
 	defer s.cluster.Heal()
-	if err := within(ctx, patience, s.cluster.AwaitAgreement); err != nil {
+	if err := within(ctx, waitTimeout, s.cluster.AwaitAgreement); err != nil {
 		return t, err
 	}
 
@@ -288,10 +288,10 @@ func (s *scenario) cut(ctx context.Context) (t Tally, err error) {
 }
 
 func (s *scenario) heal(ctx context.Context) (t Tally, err error) {
-	if err := within(ctx, patience, s.cluster.AwaitAgreement); err != nil {
+	if err := within(ctx, waitTimeout, s.cluster.AwaitAgreement); err != nil {
 		return t, err
 	}
-	if _, err = s.settle(ctx, patience); err != nil {
+	if _, err = s.settle(ctx, waitTimeout); err != nil {
 		return t, err
 	}
 	s.report.loose.Siblings, err = s.cluster.Conflicts(cutPrefix)
@@ -316,7 +316,7 @@ func (s *scenario) refill(ctx context.Context) (t Tally, err error) {
 		return t, err
 	}
 	t = s.serve(ctx, 0.1)
-	took, err := s.settle(ctx, patience)
+	took, err := s.settle(ctx, waitTimeout)
 	s.report.refilled = t.Took + took
 	s.report.repairs = s.cluster.Repairs().Since(before)
 	return t, err
@@ -383,7 +383,7 @@ func ensureRunning(c *Cluster, name string) error {
 // in earlier phases, which go on without that. It waits for right counts as long as at the end.
 const (
 	convergence = 15 * time.Second
-	patience    = 2 * time.Minute
+	waitTimeout = 2 * time.Minute
 )
 
 // settle waits until all hints are delivered and all copies are equal. It ignores the keys

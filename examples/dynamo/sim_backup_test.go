@@ -71,7 +71,7 @@ func (s *simulation) restoreBackup() bool {
 	}
 	s.each([]string{b.name}, s.cluster.Kill)
 	s.putBack(b)
-	if s.plan.plant == trustsActors {
+	if s.plan.bug == trustsActors {
 		s.confirmActor(b)
 	} else if s.rng.IntN(2) == 0 { // it reaches the others only later
 		require.NoError(s.t, s.cluster.Cut([]string{b.name}))

@@ -108,7 +108,7 @@ func (e *simEngine) write(r simRecord) (durable func() error, err error) {
 			return nil
 		}
 		d := delay(e.sim.draw("sync " + e.name + r.key))
-		if e.sim.plant != acksEarly {
+		if e.sim.bug != acksEarly {
 			time.Sleep(d)
 			for i := 1; i < 200 && e.sim.fault(e.name).disk&diskSlow != 0; i++ {
 				time.Sleep(d)
@@ -119,7 +119,7 @@ func (e *simEngine) write(r simRecord) (durable func() error, err error) {
 		if e.closed {
 			return os.ErrClosed
 		}
-		if e.sim.plant != acksEarly {
+		if e.sim.bug != acksEarly {
 			e.disk.sync(at)
 		}
 		return nil

@@ -42,16 +42,16 @@ func TestDrills(t *testing.T) {
 	t.Parallel()
 	log.SetOutput(io.Discard)
 	testkit.NotUnderRace(t)
-	bugs := map[string]plant{
+	bugs := map[string]injectedBug{
 		"restore after a power cut": ignoresEpochs, "restore beside new disks": ignoresEpochs,
 		"restore while zones are down": ignoresEpochs, "a removed node wakes up": ignoresEpochs,
 		"hints without repair": dropsHints, "concurrent writes meet": overwrites, "concurrent writes need repair": repairDiscards,
 	}
 	for name := range drills {
-		for _, bug := range slices.Compact([]plant{"", bugs[name]}) {
+		for _, bug := range slices.Compact([]injectedBug{"", bugs[name]}) {
 			t.Run(name+"/"+cmp.Or(string(bug), "no bug"), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					found := simulate(t, cmp.Or(*simSeed, 1), plan{nodes: 5, plant: bug, drill: name}).found
+					found := simulate(t, cmp.Or(*simSeed, 1), plan{nodes: 5, bug: bug, drill: name}).found
 					assert.Equal(t, bug != "", len(found) > 0, "%v", found)
 				})
 			})
@@ -61,7 +61,7 @@ func TestDrills(t *testing.T) {
 
 // drill plays the next one in the cluster that the weeks have left.
 func (s *simulation) drill() {
-	if s.plan.plant != "" || s.plan.large() {
+	if s.plan.bug != "" || s.plan.large() {
 		return
 	}
 	names := slices.Sorted(maps.Keys(drills))

@@ -29,10 +29,10 @@ func (d *deck) deal(rng *rand.Rand, n int) (card int) {
 	return card
 }
 
-// turmoil lets one thing after the other go wrong while clients send requests. In a large cluster
+// injectFaults lets one thing after the other go wrong while clients send requests. In a large cluster
 // that is one every two seconds, so every kind occurs in each phase.
-func (s *simulation) turmoil() {
-	if len(s.sizes) > 0 && s.plan.plant != trustsActors { // the first phase begins without keys
+func (s *simulation) injectFaults() {
+	if len(s.sizes) > 0 && s.plan.bug != trustsActors { // the first phase begins without keys
 		s.backUp(false)
 	}
 	pause, random := s.beats(4), s.beats(16)
@@ -176,11 +176,11 @@ func (s *simulation) restore() {
 // they have more to do.
 func (s *simulation) maintain() {
 	rounds := 1 + s.plan.nodes/50
-	if s.plan.plant == trustsActors {
+	if s.plan.bug == trustsActors {
 		rounds = 5 // to restore as many backups
 	}
 	for range rounds {
-		if s.plan.plant == trustsActors || s.rng.IntN(3) == 0 {
+		if s.plan.bug == trustsActors || s.rng.IntN(3) == 0 {
 			s.backUp(true)
 		}
 		s.traffic(func() { s.happened[s.work()]++ })
@@ -199,7 +199,7 @@ func (s *simulation) work() string {
 	ctx := context.Background()
 	job := s.jobs.deal(s.rng, 6)
 	switch {
-	case (job > 3 || s.plan.plant == trustsActors) && s.restoreBackup():
+	case (job > 3 || s.plan.bug == trustsActors) && s.restoreBackup():
 		return "restored backup"
 	case job == 0:
 		s.loseDisk(up[0])

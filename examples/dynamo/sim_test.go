@@ -29,7 +29,7 @@ import (
 // order in which goroutines run, so that a seed plays nearly the same story again.
 type sim struct {
 	seed  uint64
-	plant plant
+	bug   injectedBug
 	start time.Time
 	nodes func(name string) *node.Node
 
@@ -49,9 +49,9 @@ type process struct {
 	disk  diskFault
 }
 
-func newSim(seed uint64, p plant) *sim {
+func newSim(seed uint64, p injectedBug) *sim {
 	return &sim{
-		seed: seed, plant: p, start: time.Now(), sent: map[string]uint64{}, lives: map[string]uint64{},
+		seed: seed, bug: p, start: time.Now(), sent: map[string]uint64{}, lives: map[string]uint64{},
 		disks: map[string]*simDisk{}, processes: map[string]*process{},
 	}
 }
@@ -210,7 +210,7 @@ func (s *sim) RoundTrip(r *http.Request) (*http.Response, error) {
 	if loses != nil && loses(r, body) {
 		n = nil
 	}
-	if answer := s.plant.answer(r, body, n); answer != nil {
+	if answer := s.bug.answer(r, body, n); answer != nil {
 		return answer, nil
 	}
 	if n == nil {
@@ -244,7 +244,7 @@ func (s *sim) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	resp := answer.Result()
-	s.plant.receive(r, resp, answer.Body.Bytes(), s.nodes(from))
+	s.bug.receive(r, resp, answer.Body.Bytes(), s.nodes(from))
 	return resp, nil
 }
 

@@ -26,15 +26,15 @@ var (
 	simCount = flag.Int("sim.count", 1, "how many simulations to play, of seeds from 1 on")
 	simNodes = flag.Int("sim.nodes", 5, "how many nodes each begins with")
 	simWeeks = flag.Int("sim.weeks", 3, "how many weeks each covers")
-	simPhase = flag.Int("sim.phase", 1, "how many weeks pass from one turmoil to the next")
+	simPhase = flag.Int("sim.phase", 1, "how many weeks pass from one fault phase to the next")
 )
 
 // plan is what a simulation plays.
 type plan struct {
 	nodes, weeks int
-	phase        int // weeks from one turmoil to the next
-	plant        plant
-	drill        string // the only one to play, without any turmoil
+	phase        int // weeks from one fault phase to the next
+	bug          injectedBug
+	drill        string // the only one to play, without random faults
 }
 
 // large clusters beat once a second and small ones every 50 ms. All other times of the
@@ -82,22 +82,22 @@ func TestSimulation(t *testing.T) {
 	}
 }
 
-// The simulation finds an error that is planted. It ends with the first violation, so three weeks
+// The simulation finds an injected bug. It ends with the first violation, so three weeks
 // take longer only if one does not suffice.
 func TestSimulationFindsErrors(t *testing.T) {
 	t.Parallel()
 	log.SetOutput(io.Discard)
 	testkit.NotUnderRace(t)
-	for plant, invariant := range map[plant]string{
-		acksEarly: "I1", dropsContexts: "I3", waitsForAll: "latency", keepsStones: "growth", deaf: "members",
+	for bug, invariant := range map[injectedBug]string{
+		acksEarly: "I1", dropsContexts: "I3", waitsForAll: "latency", keepsTombstones: "growth", ignoresGossip: "members",
 		trustsActors: "numbers",
 	} {
-		t.Run(string(plant), func(t *testing.T) {
+		t.Run(string(bug), func(t *testing.T) {
 			t.Parallel()
 			for seed := uint64(1); ; seed++ {
 				found := false
 				synctest.Test(t, func(t *testing.T) {
-					for _, v := range simulate(t, seed, plan{nodes: 5, weeks: 3, phase: 1, plant: plant}).found {
+					for _, v := range simulate(t, seed, plan{nodes: 5, weeks: 3, phase: 1, bug: bug}).found {
 						found = found || v.Invariant == invariant // the error may violate others too
 					}
 				})
@@ -156,11 +156,11 @@ type simulation struct {
 
 // simulate plays until the end of the plan or the first violation.
 func simulate(t *testing.T, seed uint64, p plan) *simulation {
-	s := &simulation{sim: newSim(seed, p.plant), plan: p, t: t, rng: rand.New(rand.NewPCG(seed, 99)), beat: 50 * time.Millisecond, model: newModel(), happened: map[string]int{}}
+	s := &simulation{sim: newSim(seed, p.bug), plan: p, t: t, rng: rand.New(rand.NewPCG(seed, 99)), beat: 50 * time.Millisecond, model: newModel(), happened: map[string]int{}}
 	if p.large() {
 		s.beat = time.Second
 	}
-	settings := p.plant.settings(node.Settings{
+	settings := p.bug.settings(node.Settings{
 		N: 3, R: 2, W: 2, Fsync: storage.FsyncOff, HintRate: 2000, // simulated disks have their own idea of a sync
 		Interval: s.beat, RepairEvery: 6 * s.beat, Grace: s.beats(60),
 	})
@@ -197,7 +197,7 @@ func simulate(t *testing.T, seed uint64, p plan) *simulation {
 	}
 	s.besideOneThatHangs()
 	for week := 0; week < p.weeks; week += p.phase {
-		for _, part := range []func(){s.turmoil, s.restore, s.maintain, s.drill, s.rest, s.restoreOldBackup, s.besideOneThatHangs} {
+		for _, part := range []func(){s.injectFaults, s.restore, s.maintain, s.drill, s.rest, s.restoreOldBackup, s.besideOneThatHangs} {
 			part()
 			if s.failed() {
 				return s

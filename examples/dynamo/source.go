@@ -24,7 +24,7 @@ type excerpt struct {
 var excerpts = map[string][]excerpt{
 	"ring":      {{"node/members.go", "NewRing"}, {"node/coordinator.go", "prefs"}},
 	"merkle":    {{"node/rows.go", "put"}, {"node/repair.go", "serveMerkle"}},
-	"gossip":    {{"node/gossip.go", "exchange"}, {"node/gossip.go", "hear"}},
+	"gossip":    {{"node/gossip.go", "exchange"}, {"node/gossip.go", "receive"}},
 	"hints":     {{"node/hints.go", "put"}, {"node/hints.go", "drain"}},
 	"bloom":     {{"lsm/segment.go", "get"}},
 	"cms":       {{"node/usage.go", "newUsage"}, {"node/usage.go", "add"}},

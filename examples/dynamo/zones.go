@@ -13,7 +13,7 @@ import (
 // killZone stops all nodes of a zone, and counts the requests that fail if only owners may answer.
 // For comparison it stops the same nodes of a cluster without zones.
 func (s *scenario) killZone(ctx context.Context) (t Tally, err error) {
-	if err := within(ctx, patience, s.cluster.AwaitAgreement); err != nil {
+	if err := within(ctx, waitTimeout, s.cluster.AwaitAgreement); err != nil {
 		return t, err
 	}
 	var dead []string
@@ -64,7 +64,7 @@ func (s *scenario) zoneless(ctx context.Context, dead []string) (t Tally, err er
 		return t, err
 	}
 	defer func() { err = errors.Join(err, c.Close()) }()
-	if err := within(ctx, patience, c.AwaitAgreement); err != nil {
+	if err := within(ctx, waitTimeout, c.AwaitAgreement); err != nil {
 		return t, err
 	}
 	client, err := client.New(ctx, c.client, c.Addr, c.Members()[0].ID, client.RouteAware)

@@ -23,7 +23,7 @@ func TestAZoneFailsInAGrownCluster(t *testing.T) {
 	defer func() { assert.NoError(t, c.Close()) }()
 	work, err := openWorkload("-", bytes.NewReader(sample), 100)
 	require.NoError(t, err)
-	require.NoError(t, within(t.Context(), patience, c.AwaitAgreement))
+	require.NoError(t, within(t.Context(), waitTimeout, c.AwaitAgreement))
 	client, err := client.New(t.Context(), c.client, c.Addr, "node-1", client.RouteAware)
 	require.NoError(t, err)
 	d := &driver{client: client, clients: 2, work: work, history: newHistory(), exact: newExactUsage()}

@@ -27,15 +27,15 @@ const (
 // cluster is a client's view of the nodes.
 type cluster struct {
 	placement
-	nodes   []*node
-	byID    map[string]*node
-	name    string // keeps clusters apart whose nodes get the same ports one after another
-	view    *view  // the view that the last call of await has found
-	origin  *origin
-	top     *cms.TopK
-	hot     map[string]bool // the keys that certify has found to be hot
-	asked   uint64          // the number of requests so far
-	detours int             // requests that went to a second node because the first was dead
+	nodes    []*node
+	byID     map[string]*node
+	name     string // keeps clusters apart whose nodes get the same ports one after another
+	view     *view  // the view that the last call of await has found
+	origin   *origin
+	top      *cms.TopK
+	hot      map[string]bool // the keys that certify has found to be hot
+	asked    uint64          // the number of requests so far
+	rerouted int             // requests that went to a second node because the first was dead
 }
 
 func start(p placement) (*cluster, error) {
@@ -103,7 +103,7 @@ func (c *cluster) get(ctx context.Context, key string) (string, error) {
 	c.top.AddString(key)
 	for i, n := range c.candidates(key) {
 		if i == 1 {
-			c.detours++
+			c.rerouted++
 		}
 		if text, err := c.view.ask(ctx, n.id, key); err == nil {
 			n.served++

@@ -28,7 +28,7 @@ func main() {
 
 const (
 	documents = 4000
-	room      = 250 // capacity of each node's cache, in documents
+	capacity  = 250 // capacity of each node's cache, in documents
 	requests  = 8000
 	half      = requests / 2
 )
@@ -37,7 +37,7 @@ func run(args []string, _ io.Reader, out io.Writer) error {
 	if err := cli.NoArguments("peercache", "Runs a cache on four servers and counts the requests that reach the origin.", args); err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "%d requests for %d documents (Zipf distribution), sent to 4 nodes that cache %d each.\n\n", requests, documents, room)
+	fmt.Fprintf(out, "%d requests for %d documents (Zipf distribution), sent to 4 nodes that cache %d each.\n\n", requests, documents, capacity)
 	fmt.Fprintf(out, "%-26s   hit ratio          origin loads   busiest node\n", "")
 	var usual outcome
 	for _, way := range []struct {
@@ -59,7 +59,7 @@ func run(args []string, _ io.Reader, out io.Writer) error {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(out, "\n%d of 4 nodes killed before the last %d requests: %d failed, %d were rerouted to other owners or the origin\n", kill, half, o.failed, o.detours)
+		fmt.Fprintf(out, "\n%d of 4 nodes killed before the last %d requests: %d failed, %d were rerouted to other owners or the origin\n", kill, half, o.failed, o.rerouted)
 		fmt.Fprintf(out, "  origin loads, next 500 requests %4d, without the crash %3d\n", o.soon, usual.soon)
 		fmt.Fprintf(out, "  origin loads, rest of the run   %4d, without the crash %3d\n", o.later, usual.later)
 	}
@@ -78,7 +78,7 @@ func restart(out io.Writer) error {
 		for i := range 100 {
 			_, _ = c.get(context.Background(), fmt.Sprint("doc-", i)) // the origin never fails
 		}
-		fmt.Fprintf(out, "after gossip reports that node-1 %s: %d members are up, %d requests go to a dead node\n", event, c.view.ring.Len(), c.detours)
+		fmt.Fprintf(out, "after gossip reports that node-1 %s: %d members are up, %d requests go to a dead node\n", event, c.view.ring.Len(), c.rerouted)
 	}
 	fmt.Fprintln(out)
 	c.kill(1)
@@ -95,7 +95,7 @@ type outcome struct {
 	loads       int // requests that reached the origin
 	soon, later int // loads during the first 500 requests of the second half, and during all of it
 	failed      int
-	detours     int
+	rerouted    int
 	busiest     float64
 	hot         []string
 }
@@ -128,7 +128,7 @@ func play(p placement, event func(*cluster)) (o outcome, err error) {
 	}
 	o.loads = c.origin.count()
 	o.later = o.loads - before
-	o.detours = c.detours
+	o.rerouted = c.rerouted
 	o.busiest = c.busiest()
 	o.hot = slices.Sorted(maps.Keys(c.hot))
 	return o, nil

@@ -95,7 +95,7 @@ func TestOwnersDie(t *testing.T) {
 	get(t, c, "x")
 	get(t, c, "x")
 	assert.Equal(t, 5, c.origin.count())
-	assert.Equal(t, 6, c.detours)
+	assert.Equal(t, 6, c.rerouted)
 }
 
 func TestColocatedLoadsEverywhere(t *testing.T) {

@@ -38,7 +38,7 @@ type node struct {
 func newNode(id string, o *origin, shared bool, cluster string, seeds []string) (*node, error) {
 	// With LRU and a single shard, every run evicts the same entries, and the program prints the
 	// same figures.
-	cache, err := lru.NewConcurrent[string, string](room, lru.WithPolicy(lru.LRU), lru.WithShards(1))
+	cache, err := lru.NewConcurrent[string, string](capacity, lru.WithPolicy(lru.LRU), lru.WithShards(1))
 	if err != nil {
 		return nil, err
 	}

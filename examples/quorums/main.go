@@ -113,14 +113,14 @@ func (l layout) print(out io.Writer, name string, share float64) error {
 		if err != nil {
 			return err
 		}
-		calm, calmErr := side.Optimize(1)
+		balanced, balancedErr := side.Optimize(1)
 		fast, fastErr := side.Optimize(1, expr.WithObjective(expr.MinLatency))
-		if err := errors.Join(calmErr, fastErr); err != nil {
+		if err := errors.Join(balancedErr, fastErr); err != nil {
 			return err
 		}
 		up := e.Availability(func(string) float64 { return 1 - share })
 		worse = min(worse, up)
-		fmt.Fprintf(out, "%.9f %.2f %-8v", up, calm.Load(1), fast.Latency(1))
+		fmt.Fprintf(out, "%.9f %.2f %-8v", up, balanced.Load(1), fast.Latency(1))
 	}
 
 	guarantee := "a read sees the last completed write"

@@ -91,7 +91,7 @@ func run(args []string, in io.Reader, out, errs io.Writer) error {
 			if err != nil {
 				return err
 			}
-			fmt.Fprintf(out, "  %-18s %9.2f%%  %7.2f%%    %.2fx mean\n", r.name, 100*c.moved, 100*c.needless, c.busiest)
+			fmt.Fprintf(out, "  %-18s %9.2f%%  %7.2f%%    %.2fx mean\n", r.name, 100*c.moved, 100*c.excess, c.busiest)
 		}
 	}
 	fmt.Fprintln(out, "\nExcess moves are between nodes that exist both before and after the change. The busiest node has the most keys.")
@@ -122,9 +122,9 @@ func read(names []string, in io.Reader) ([]uint64, error) {
 
 // comparison has the results of one router for one change of the nodes.
 type comparison struct {
-	moved    float64 // the share of the keys that move
-	needless float64 // the share that move between two nodes that exist before and after
-	busiest  float64 // the keys of the busiest node afterwards, divided by the mean
+	moved   float64 // the share of the keys that move
+	excess  float64 // the share that move between two nodes that exist before and after
+	busiest float64 // the keys of the busiest node afterwards, divided by the mean
 }
 
 func compare(r router, hashes []uint64, before, after []string) (c comparison, err error) {
@@ -143,7 +143,7 @@ func compare(r router, hashes []uint64, before, after []string) (c comparison, e
 		if was != now {
 			c.moved++
 			if slices.Contains(before, now) && slices.Contains(after, was) {
-				c.needless++
+				c.excess++
 			}
 		}
 	}
@@ -151,7 +151,7 @@ func compare(r router, hashes []uint64, before, after []string) (c comparison, e
 	for _, n := range counts {
 		c.busiest = max(c.busiest, float64(n*len(after))/keys)
 	}
-	return comparison{c.moved / keys, c.needless / keys, c.busiest}, nil
+	return comparison{c.moved / keys, c.excess / keys, c.busiest}, nil
 }
 
 func names(n int) []string {

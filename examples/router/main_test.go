@@ -47,8 +47,8 @@ func TestMovement(t *testing.T) {
 			assert.InDelta(t, 3./4, leaves.moved, 0.02)
 			assert.InDelta(t, 100./101, joins.moved, 0.02)
 		case "ring", "rendezvous":
-			assert.Zero(t, leaves.needless, r.name)
-			assert.Zero(t, joins.needless, r.name)
+			assert.Zero(t, leaves.excess, r.name)
+			assert.Zero(t, joins.excess, r.name)
 			fallthrough
 		default:
 			assert.InDelta(t, 1./4, leaves.moved, 0.04, r.name)

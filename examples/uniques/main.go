@@ -52,7 +52,9 @@ func run(args []string, in io.Reader, out, errs io.Writer) error {
 	if len(names) == 0 {
 		cli.DemoNotice(errs, "uniques", "generated access logs", cli.PassFile)
 		names = []string{"alpha", "beta", "gamma"}
-		open = func(name string) iter.Seq2[input.Line, error] { return input.Lines(strings.NewReader(invent(name))) }
+		open = func(name string) iter.Seq2[input.Line, error] {
+			return input.Lines(strings.NewReader(generateLog(name)))
+		}
 	}
 
 	total := hours{}
@@ -175,10 +177,10 @@ func (h hours) report(out io.Writer, summary string) error {
 	return err
 }
 
-// invent generates the access log of one server for three days. The visitors of a day are
+// generateLog generates the access log of one server for three days. The visitors of a day are
 // drawn from 30,000 people, who are the same for all servers. Two thirds of them can come
 // back the next day. The evening has the most requests.
-func invent(server string) string {
+func generateLog(server string) string {
 	var b strings.Builder
 	rng := rand.New(rand.NewPCG(uint64(server[0]), 1))
 	for hour := range 72 {

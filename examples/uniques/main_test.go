@@ -19,7 +19,7 @@ func uniques(t *testing.T, in string, args ...string) string {
 	return out.String()
 }
 
-func TestUniquesOfInventedServers(t *testing.T) {
+func TestUniquesOfGeneratedLogs(t *testing.T) {
 	testkit.NotUnderRace(t)
 	got := uniques(t, "")
 	require.Equal(t, `day          visitors   error  per hour, 0 to 23 UTC
@@ -33,7 +33,7 @@ sent by 3 servers: 613 KB of sketches
 	// The estimates differ from exact counts by at most three standard errors.
 	exact := map[string]map[string]bool{"all": {}}
 	for _, server := range []string{"alpha", "beta", "gamma"} {
-		for line := range strings.Lines(invent(server)) {
+		for line := range strings.Lines(generateLog(server)) {
 			fields := strings.Fields(line)
 			day := fields[3][1:3]
 			if exact[day] == nil {

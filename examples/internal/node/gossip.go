@@ -152,7 +152,7 @@ func (m *membership) exchange(ctx context.Context, peer string) error {
 	if err != nil {
 		return err
 	}
-	delta, err := m.hear(ack)
+	delta, err := m.receive(ack)
 	if err == nil {
 		_, err = m.call(ctx, peer, delta, nil)
 	}
@@ -170,8 +170,8 @@ func (m *membership) call(ctx context.Context, peer string, delta, digest []byte
 	return answer, err
 }
 
-// hear merges the news in a message. If it has a digest, hear returns the news that its sender lacks.
-func (m *membership) hear(message []byte) ([]byte, error) {
+// receive merges the news in a message. If it has a digest, receive returns the news that its sender lacks.
+func (m *membership) receive(message []byte) ([]byte, error) {
 	r := storage.NewReader(message)
 	if delta := r.Bytes(); len(delta) > 0 {
 		if err := m.table.ApplyAt(m.platform.Now(m.self), delta); err != nil || !r.More() {
@@ -183,7 +183,7 @@ func (m *membership) hear(message []byte) ([]byte, error) {
 
 // serveGossip answers a message of exchange.
 func (m *membership) serveGossip(r *request) ([]byte, error) {
-	delta, err := m.hear(r.body)
+	delta, err := m.receive(r.body)
 	if err != nil {
 		return nil, badRequest{err}
 	}

@@ -58,7 +58,7 @@ type Node struct {
 	rows      *rows
 	epochs    *epochs
 	collector *collector
-	past      *past
+	purged    *purgedContexts
 	alone     copySet // see upgrade.go; after the start only catchUpLoop uses it
 	usage     *usage
 	bootIDs   sync.Map // the last known boot id of each other node, see boot.go
@@ -138,7 +138,7 @@ func Start(name, dir string, s Settings, p Platform, l net.Listener, peers wire.
 	if err != nil {
 		return nil, err
 	}
-	n.past, err = openPast(filepath.Join(dir, "past"))
+	n.purged, err = openPurgedContexts(filepath.Join(dir, "past"))
 	if err != nil {
 		return nil, err
 	}

@@ -16,11 +16,11 @@ import (
 	"github.com/distkit/distkit/vclock"
 )
 
-// past remembers the contexts that were removed with the latest tombstones. A client may send the
+// purgedContexts remembers the contexts that were removed with the latest tombstones. A client may send the
 // context of a value that was deleted since. No copy covers that context any more, so the node
-// cannot know whether the value was deleted, or is on an owner that is down. Without past it would
+// cannot know whether the value was deleted, or is on an owner that is down. Without purgedContexts it would
 // have to ask all owners.
-type past struct {
+type purgedContexts struct {
 	path string
 	gone *lru.Concurrent[uint64, vclock.Clock] // by hash of the key
 
@@ -30,8 +30,8 @@ type past struct {
 // pastBytes is the memory for purged contexts, which is enough for some thousands of keys.
 const pastBytes = 256 << 10
 
-// openPast reads the file at path.
-func openPast(path string) (*past, error) {
+// openPurgedContexts reads the file at path.
+func openPurgedContexts(path string) (*purgedContexts, error) {
 	data, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
@@ -45,11 +45,11 @@ func openPast(path string) (*past, error) {
 			gone.Set(binary.LittleEndian.Uint64(record), c)
 		}
 	}
-	return &past{path: path, gone: gone}, nil
+	return &purgedContexts{path: path, gone: gone}, nil
 }
 
 // store replaces the file. It does not sync, because a node can do without it.
-func (p *past) store() error {
+func (p *purgedContexts) store() error {
 	p.storing.Lock()
 	defer p.storing.Unlock()
 	var data []byte
@@ -67,35 +67,35 @@ func (p *past) store() error {
 
 // remember records that all writes of key that c covers were replaced or deleted on all
 // nodes.
-func (p *past) remember(key string, c vclock.Clock) {
+func (p *purgedContexts) remember(key string, c vclock.Clock) {
 	p.gone.Update(distkit.HashString(key), func(old vclock.Clock, _ bool) (vclock.Clock, bool) { return c.Merge(old), true })
 }
 
 // of returns the remembered context of key, or the empty one.
-func (p *past) of(key string) vclock.Clock {
+func (p *purgedContexts) of(key string) vclock.Clock {
 	c, _ := p.gone.Get(distkit.HashString(key))
 	return c
 }
 
-// pastTime is the longest that a node waits for the answers of others about their past.
-const pastTime = 250 * time.Millisecond
+// purgedLookupTimeout is the longest that a node waits for the answers of others about purged contexts.
+const purgedLookupTimeout = 250 * time.Millisecond
 
 // collected reports whether some node remembers what happened to the writes that seen covers and
 // held does not: all of them were replaced or deleted on all nodes.
 func (n *Node) collected(ctx context.Context, key string, held, seen vclock.Clock) bool {
-	covers := func() bool { return held.Merge(n.past.of(key)).Descends(seen) }
+	covers := func() bool { return held.Merge(n.purged.of(key)).Descends(seen) }
 	if covers() {
 		return true
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	askAll(ctx, n.upOthers(), pastTime, func(ctx context.Context, name string) {
+	askAll(ctx, n.upOthers(), purgedLookupTimeout, func(ctx context.Context, name string) {
 		answer, err := n.call(ctx, name, "/i/past", []byte(key))
 		var gone vclock.Clock
 		if err != nil || gone.UnmarshalBinary(answer) != nil || gone == (vclock.Clock{}) {
 			return // the node is down, runs the first release, or does not remember the key
 		}
-		n.past.remember(key, gone)
+		n.purged.remember(key, gone)
 		if covers() {
 			cancel()
 		}
@@ -103,6 +103,6 @@ func (n *Node) collected(ctx context.Context, key string, held, seen vclock.Cloc
 	return covers()
 }
 
-func (n *Node) servePast(r *request) ([]byte, error) {
-	return n.past.of(string(r.body)).MarshalBinary()
+func (n *Node) servePurgedContext(r *request) ([]byte, error) {
+	return n.purged.of(string(r.body)).MarshalBinary()
 }

@@ -14,10 +14,10 @@ import (
 
 // A node remembers the latest keys that were deleted and forgotten, over a restart too, and
 // takes no more memory and disk for it however many there were.
-func TestThePastIsBounded(t *testing.T) {
+func TestPurgedContextsAreBounded(t *testing.T) {
 	testkit.NotUnderRace(t)
 	path := filepath.Join(t.TempDir(), "past")
-	p, err := openPast(path)
+	p, err := openPurgedContexts(path)
 	require.NoError(t, err)
 	clock := vclock.Clock{}.Tick("node-1~abcdefghijklm").Tick("node-2~abcdefghijklm")
 	for i := range 50_000 {
@@ -31,7 +31,7 @@ func TestThePastIsBounded(t *testing.T) {
 	assert.Zero(t, p.of("key-0"))
 
 	require.NoError(t, os.Truncate(path, info.Size()-1)) // as a crash leaves it
-	p, err = openPast(path)
+	p, err = openPurgedContexts(path)
 	require.NoError(t, err)
 	assert.Equal(t, clock, p.of("key-49998").Merge(p.of("key-49999")), "only one record is cut")
 }

@@ -15,10 +15,10 @@ import (
 
 // The contexts of deleted keys are stored again after the disk was full, whether it had space
 // for a part of a record or for nothing.
-func TestThePastOnAFullDisk(t *testing.T) {
+func TestPurgedContextsOnAFullDisk(t *testing.T) {
 	fulldisk.Test(t, func(t *testing.T, limit func(bytes uint64)) {
 		path := filepath.Join(t.TempDir(), "past")
-		p, err := openPast(path)
+		p, err := openPurgedContexts(path)
 		require.NoError(t, err)
 		clock := vclock.Clock{}.Tick("node-1~abcdefghijklm")
 		keys := 0
@@ -36,7 +36,7 @@ func TestThePastOnAFullDisk(t *testing.T) {
 			limit(fulldisk.NoLimit)
 			require.NoError(t, remember())
 		}
-		p, err = openPast(path)
+		p, err = openPurgedContexts(path)
 		require.NoError(t, err)
 		assert.Equal(t, clock, p.of(fmt.Sprint("key-", keys)))
 	})

@@ -17,8 +17,8 @@ import (
 	"github.com/distkit/distkit/examples/internal/wire"
 )
 
-// refillPatience is the number of attempts after which a node logs that it still waits.
-const refillPatience = 100
+// refillLogAfter is the number of attempts after which a node logs that it still waits.
+const refillLogAfter = 100
 
 // refill compares with the other owners until the node has its data, and then sets n.refilled.
 func (n *Node) refill(ctx context.Context) {
@@ -41,7 +41,7 @@ func (n *Node) refill(ctx context.Context) {
 			n.refilled.Store(true)
 			return
 		}
-		if attempt == refillPatience {
+		if attempt == refillLogAfter {
 			log.Printf("%s may lack some writes, and stays stale until it has compared its copies with more of their owners", n.name)
 		}
 	}

@@ -87,7 +87,7 @@ func (n *Node) routes() http.Handler {
 		"move":    n.serveMove,
 		"fetch":   n.serveFetch,
 		"epoch":   n.serveEpoch,
-		"past":    n.servePast,
+		"past":    n.servePurgedContext,
 		"due":     n.collector.serveDue,
 		"advance": n.collector.serveAdvance,
 		"purge":   n.collector.servePurge,

@@ -276,12 +276,12 @@ func (c *collector) servePurge(r *request) ([]byte, error) {
 		return nil, err
 	}
 	for _, key := range copies.keys() {
-		c.node.past.remember(key, copies[key].Context())
+		c.node.purged.remember(key, copies[key].Context())
 		if err = c.replace(key, copies[key], purgedOf(copies[key]), func() bool { return true }); err != nil {
 			break
 		}
 	}
-	return copies.encode(), errors.Join(err, c.node.past.store())
+	return copies.encode(), errors.Join(err, c.node.purged.store())
 }
 
 // agree returns a list of the copies that this node does not contradict: it has no other copy

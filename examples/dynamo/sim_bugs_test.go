@@ -8,38 +8,38 @@ import (
 	"github.com/distkit/distkit/examples/internal/wire"
 )
 
-// plant is an error that a simulated node has on purpose, to show that the simulation
+// injectedBug is an error that a simulated node has on purpose, to show that the simulation
 // finds it.
-type plant string
+type injectedBug string
 
 const (
-	acksEarly      plant = "a write is acknowledged before it is on the disk"
-	dropsContexts  plant = "what a writer has seen is ignored"
-	waitsForAll    plant = "a read waits for all copies"
-	keepsStones    plant = "deleted keys are never forgotten"
-	deaf           plant = "a node hears no gossip"
-	ignoresEpochs  plant = "a node accepts copies of any epoch"
-	dropsHints     plant = "every hint is dropped"
-	overwrites     plant = "a replica overwrites its copy instead of merging"
-	repairDiscards plant = "a repair discards concurrent local values"
-	trustsActors   plant = "a node goes on numbering its writes where its backup ended"
+	acksEarly       injectedBug = "a write is acknowledged before it is on the disk"
+	dropsContexts   injectedBug = "what a writer has seen is ignored"
+	waitsForAll     injectedBug = "a read waits for all copies"
+	keepsTombstones injectedBug = "deleted keys are never forgotten"
+	ignoresGossip   injectedBug = "a node hears no gossip"
+	ignoresEpochs   injectedBug = "a node accepts copies of any epoch"
+	dropsHints      injectedBug = "every hint is dropped"
+	overwrites      injectedBug = "a replica overwrites its copy instead of merging"
+	repairDiscards  injectedBug = "a repair discards concurrent local values"
+	trustsActors    injectedBug = "a node goes on numbering its writes where its backup ended"
 )
 
-// settings plants errors that a wrong setting makes.
-func (p plant) settings(s node.Settings) node.Settings {
+// settings injects the bugs that a wrong setting can cause.
+func (p injectedBug) settings(s node.Settings) node.Settings {
 	switch p {
 	case waitsForAll:
 		s.R = s.N
-	case keepsStones:
+	case keepsTombstones:
 		s.Grace = 0
 	}
 	return s
 }
 
 // answer changes a request for n, and returns what is answered in its place, or nil.
-func (p plant) answer(r *http.Request, body []byte, n *node.Node) *http.Response {
+func (p injectedBug) answer(r *http.Request, body []byte, n *node.Node) *http.Response {
 	switch path := r.URL.Path; {
-	case p == deaf && path == "/i/gossip" && (r.URL.Host == "node-2" || r.Header.Get(wire.HeaderFrom) == "node-2"):
+	case p == ignoresGossip && path == "/i/gossip" && (r.URL.Host == "node-2" || r.Header.Get(wire.HeaderFrom) == "node-2"):
 		return &http.Response{StatusCode: http.StatusBadRequest, Body: http.NoBody}
 	case p == dropsContexts && r.Method == http.MethodPut:
 		r.Header.Del(wire.HeaderContext)
@@ -57,7 +57,7 @@ func (p plant) answer(r *http.Request, body []byte, n *node.Node) *http.Response
 }
 
 // receive changes an answer for n.
-func (p plant) receive(r *http.Request, resp *http.Response, body []byte, n *node.Node) {
+func (p injectedBug) receive(r *http.Request, resp *http.Response, body []byte, n *node.Node) {
 	switch {
 	case p == ignoresEpochs:
 		if r.URL.Path != "/i/due" { // from which the leader takes the next epoch
