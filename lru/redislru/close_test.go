@@ -5,6 +5,8 @@ import (
 	"errors"
 	"regexp"
 	"runtime"
+	"strconv"
+	"sync/atomic"
 	"testing"
 
 	"github.com/distkit/distkit/lru"
@@ -91,4 +93,40 @@ func TestShortLivedCachesShareOneRead(t *testing.T) {
 		defer hubs.mu.Unlock()
 		return hubs.byClient[client] == nil
 	})
+}
+
+// After a slow first connection, the first health check can succeed while Close is sending.
+func TestCloseResendsAfterTheFirstHealthCheck(t *testing.T) {
+	t.Parallel()
+	server := startRedis(t)
+	client, tr := watched(t, server.addr)
+	db := newTable()
+	reader := open(t, server.client(), db)
+
+	tr.failWith(func([]redis.Cmder) error { return context.DeadlineExceeded })
+	writer, err := New(client, "rows", 100, db, WithTimeout(patience))
+	require.NoError(t, err)
+	writer.outbox.stopRetries()
+	for i := range 50 {
+		key := strconv.Itoa(i)
+		db.rows.Store(key, "old")
+		get(t, reader, key)
+		require.NoError(t, writer.Set(t.Context(), key, "new"))
+	}
+
+	var connected atomic.Bool
+	tr.failWith(func(cmds []redis.Cmder) error {
+		if isAnnouncement(cmds[0]) && !connected.Swap(true) {
+			_, err := writer.follower.check()
+			return err
+		}
+		if !connected.Load() {
+			return context.DeadlineExceeded
+		}
+		return nil
+	})
+	require.NoError(t, writer.Close(t.Context()))
+	for i := range 50 {
+		serves(t, reader, strconv.Itoa(i), "new")
+	}
 }

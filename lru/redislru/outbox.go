@@ -157,15 +157,20 @@ func (o *outbox) try(n int, send func() error) error {
 	return nil
 }
 
-// announce sends keys. If a master acknowledges them and loses them, the follower begins a new epoch
-// when it meets the next master. That covers only what was acknowledged before.
+// announce sends invalidations for keys. If a master acknowledges them and then loses them, the follower
+// starts a new epoch when it sees the next master. That covers only earlier acknowledgments, so announce
+// resends if the follower saw a new master, or its first one, while the request was in flight.
 func (o *outbox) announce(ctx context.Context, keys []string, anyway bool) (logged bool, err error) {
-	_, before := o.follower.position()
-	logged, err = o.server.announce(ctx, keys, anyway)
-	if _, after := o.follower.position(); err == nil && after != before {
-		return false, fmt.Errorf("%w: the master has changed", ErrUnavailable)
+	for {
+		_, before := o.follower.position()
+		logged, err = o.server.announce(ctx, keys, anyway)
+		if _, after := o.follower.position(); err != nil || after == before {
+			return logged, err
+		}
+		if err := ctx.Err(); err != nil {
+			return false, fmt.Errorf("%w: the master has changed: %w", ErrUnavailable, err)
+		}
 	}
-	return logged, err
 }
 
 // queue leaves keys to the retries. No keys means all keys. cause is nil unless Redis has failed.
