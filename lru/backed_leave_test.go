@@ -308,7 +308,7 @@ func TestALoadThatOutlastsAWriteIsNotCached(t *testing.T) {
 			assert.Error(t, c.Set(within(t, time.Millisecond), 1, 10))
 			time.Sleep(2 * time.Second) // so that no repetition hides the fault
 
-			go wants(t, c, 1, 10)
+			go wants(t, c, 1, 11) // the successful Set overtakes this load
 			synctest.Wait()
 			assert.NoError(t, c.Set(bg, 1, 11))
 			go wants(t, c, 1, 11) // does not join that load

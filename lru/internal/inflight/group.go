@@ -296,7 +296,7 @@ type Write[K comparable, V any] struct {
 	Begun  int64     // the start of the write by the owner's clock; the owner sets it
 
 	// AfterFailure is set if the previous write of the key has failed. Then this write will probably fail
-	// too, so readers do not wait for it, and it overtakes no call. Otherwise readers would starve behind
+	// too, so readers do not wait for it, and it overtakes no call until it succeeds. Otherwise readers would starve behind
 	// a key whose writes all miss their deadlines.
 	AfterFailure bool
 
@@ -378,12 +378,21 @@ func (w *Write[K, V]) Leave() bool {
 	return true
 }
 
-// Finish ends w, and begins the next write in the queue.
+// Finish ends w and begins the next queued write. If w succeeded, it also wakes the readers of any
+// calls that ran concurrently with it (see AfterFailure), so that a hung call does not block them.
 func (w *Write[K, V]) Finish(failed bool) {
 	k := w.key
 	k.Writes++ // a reader of the key during w may have the old value
-	if k.calls != nil {
-		k.calls.invalidated = true // it has run beside w, and may have read the old value too
+	switch {
+	case k.calls == nil:
+	case failed:
+		k.calls.invalidated = true // the write may have committed after the call read the key
+	case w.Cacheable():
+		k.overtake(w)
+	default:
+		// The key may have changed again, so w's value is not a safe result. Readers retry after
+		// a failed write, which is what they need to do here.
+		k.overtake(&Write[K, V]{Failed: true, done: closed})
 	}
 	w.Failed = failed
 	close(w.done)

@@ -1,0 +1,62 @@
+package lru_test
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distkit/distkit/lru"
+	"github.com/stretchr/testify/assert"
+)
+
+// A Set fails, the next load hangs, and the retried Set succeeds. An invalidation during the retry
+// means that the row may have changed again, so the readers must reload it.
+func TestASuccessfulRetryWakesReaders(t *testing.T) {
+	const saveTime = 30 * time.Millisecond
+	for _, mode := range []lru.WriteMode{lru.WriteThrough, lru.WriteAround} {
+		for invalidated, loads := range map[bool]int{false: 1, true: 2} {
+			t.Run(fmt.Sprint(mode, "/invalidated=", invalidated), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					s := newShelf(t, map[int]int{1: 10})
+					s.meddle = func(ctx context.Context, op string, _ int) error {
+						switch {
+						case op == "save" && s.count(op) == 1:
+							return errDown
+						case op == "save":
+							time.Sleep(saveTime)
+						case s.count(op) == 1:
+							<-ctx.Done()
+						}
+						return ctx.Err()
+					}
+					c := newBacked(t, 10, s, lru.Backing[int]{Writes: mode})
+					assert.Error(t, c.Set(bg, 1, 11))
+
+					start := time.Now()
+					var readers sync.WaitGroup
+					readers.Go(func() {
+						value, err := c.Get(within(t, 5*time.Second), 1)
+						assert.NoError(t, err)
+						assert.Equal(t, 11, value)
+					})
+					readers.Go(func() {
+						values, err := c.GetMany(within(t, 5*time.Second), []int{1})
+						assert.NoError(t, err)
+						assert.Equal(t, map[int]int{1: 11}, values)
+					})
+					synctest.Wait()
+					if invalidated {
+						time.AfterFunc(saveTime/2, func() { c.Invalidate(1) })
+					}
+					assert.NoError(t, c.Set(bg, 1, 11))
+					readers.Wait()
+					assert.Equal(t, saveTime, time.Since(start))
+					assert.EqualValues(t, loads, s.count("load"))
+				})
+			})
+		}
+	}
+}
