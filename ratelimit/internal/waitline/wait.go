@@ -90,7 +90,7 @@ func (lim *Limiter) takeTurn(ctx context.Context, l *line, w *waiter) (d Decisio
 		}
 	}
 	for {
-		if !pause(ctx, min(time.Until(w.notBefore), recheck)) {
+		if !pause(ctx, lim.pollDelay(w)) {
 			return gaveUp(ctx, l, w), true
 		}
 		asked := time.Now()
@@ -112,6 +112,17 @@ func (lim *Limiter) takeTurn(ctx context.Context, l *line, w *waiter) (d Decisio
 		}
 		w.notBefore = lim.nextAttempt(w, wait)
 	}
+}
+
+// pollDelay returns how long w sleeps before its next poll. With jitter, a long sleep is halved before
+// it is capped. Otherwise the cap would remove the jitter whenever events are whole seconds apart, and
+// the process with the lowest latency to the store would get all of them.
+func (lim *Limiter) pollDelay(w *waiter) time.Duration {
+	d := time.Until(w.notBefore)
+	if lim.Jitter && d > recheck {
+		d /= 2
+	}
+	return min(d, recheck)
 }
 
 // timed returns a decision and the time that it took, which is 0 for buckets in memory.
