@@ -1,5 +1,8 @@
-// Package memnet connects servers and clients in memory, for tests. A goroutine that waits for a
-// socket keeps the clock of a synctest bubble from advancing, and one that waits here does not.
+// Package memnet provides an in-memory network for tests. Unlike real sockets, its connections let
+// a synctest bubble's clock advance while a goroutine is blocked on them.
+//
+// The import path is frozen. Released nested modules import this package in their tests, so moving
+// it would break go mod tidy for their users.
 package memnet
 
 import (
@@ -68,7 +71,7 @@ func (n *Network) Sockets() int { return int(n.sockets.Load()) }
 
 // Dial has the signature of DialContext in an http.Transport.
 func (n *Network) Dial(ctx context.Context, _, address string) (net.Conn, error) {
-	port := 1024 + int(n.dials.Add(1))%64_000
+	port := 1024 + int(n.dials.Add(1)%64_000)
 	n.sockets.Add(1)
 	c, err := n.connect(ctx, &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: port}, address)
 	if err != nil {

@@ -41,7 +41,7 @@ func (p *partialTiles) frontier() *Frontier {
 		level := bits.Len64(left) - 1
 		left &^= 1 << level
 		t, height := p.tiles[level/tileLevels], level%tileLevels
-		f.hashes = append(f.hashes, *t.node(height, int(p.size>>level-1)%(TileWidth>>height)))
+		f.hashes = append(f.hashes, *t.node(height, int((p.size>>level-1)%(TileWidth>>height))))
 	}
 	return f
 }
