@@ -56,6 +56,8 @@ func TestReplayThatCannotRead(t *testing.T) {
 	dir := t.TempDir()
 	l := open(t, dir)
 	put(t, l, "owner", "k", "v")
+	require.NoError(t, l.Close()) // Windows cannot rename a segment that is open for appending
+	l = open(t, dir)
 	path := filepath.Join(dir, files(t, dir)[0])
 	require.NoError(t, os.Rename(path, path+".away"))
 	require.NoError(t, os.Mkdir(path, 0o700)) // reading it returns an error

@@ -33,6 +33,9 @@ func readFile(path string) (data []byte, whole bool, err error) {
 	if err != nil {
 		return nil, false, err
 	}
+	if info.IsDir() { // on Windows its size is 0, so no read would fail
+		return nil, false, &fs.PathError{Op: "read", Path: path, Err: syscall.EISDIR}
+	}
 
 	data = make([]byte, info.Size())
 	whole = true

@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"syscall"
 	"testing"
 
@@ -74,6 +75,10 @@ func TestDirectoryGone(t *testing.T) {
 	put(t, l, "a", "k", "v")
 	put(t, l, "c", "k", "v")
 	put(t, l, "c", "l", "v")
+	if runtime.GOOS == "windows" { // the directory can disappear only while no segment is open
+		require.NoError(t, l.Close())
+		l = open(t, dir)
+	}
 	id := pending(l, "c")[0].ID
 	require.NoError(t, os.RemoveAll(dir))
 	require.ErrorIs(t, l.Put(hints.Hint{Owner: "b", Key: "k"}), os.ErrNotExist)

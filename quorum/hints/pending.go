@@ -49,7 +49,7 @@ func (l *Log) pending(owner string, unread *error) iter.Seq[Hint] {
 // read returns the hint of an entry. If the record is damaged or gone, read gives it up, and ok is
 // false. After an error, the hint remains for a later call.
 func (l *Log) read(r *reader, owner string, s *segment, e entry) (h Hint, ok bool, err error) {
-	h, err = r.read(s.path, e)
+	h, err = r.read(s, e)
 	switch {
 	case err == nil && h.Owner == owner:
 		return h, true, nil
@@ -120,6 +120,9 @@ func (l *Log) remove(owner string, id uint64, count *uint64) error {
 		dropped := s.waiting == 0 && l.drop(owner, s) == nil
 		if !dropped {
 			err = s.note(id)
+		}
+		if s.waiting == 0 { // drop may have unlisted the segment, and then Close would miss this file
+			err = errors.Join(err, s.closeNotes())
 		}
 		if invariants.Enabled {
 			invariants.Check("hints.Log", l.checkChange())

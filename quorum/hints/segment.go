@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"math"
 	"os"
+	"runtime"
 	"sort"
 	"strings"
 	"sync"
@@ -58,6 +59,8 @@ type segment struct {
 
 	file  *os.File // open while it is appended to
 	notes *os.File // open once something was noted
+
+	reading sync.RWMutex // on Windows, keeps remove from running while a reader has the file open
 
 	syncing sync.Mutex  // held during an fsync; guards synced and failure, and the closing of file
 	synced  int64       // the number of bytes that are on the disk
@@ -135,11 +138,16 @@ func (s *segment) retire(flush bool) error {
 		s.file = nil
 		s.syncing.Unlock()
 	}
-	if s.notes != nil {
-		errs = append(errs, s.notes.Close())
-		s.notes = nil
+	return errors.Join(append(errs, s.closeNotes())...)
+}
+
+func (s *segment) closeNotes() error {
+	if s.notes == nil {
+		return nil
 	}
-	return errors.Join(errs...)
+	err := s.notes.Close()
+	s.notes = nil
+	return err
 }
 
 func (s *segment) notesPath() string { return strings.TrimSuffix(s.path, segmentSuffix) + notesSuffix }
@@ -173,6 +181,8 @@ func (s *segment) remove() error {
 	s.syncing.Lock()
 	s.synced = math.MaxInt64 // callers that wait for a sync of this file can return
 	s.syncing.Unlock()
+	s.reading.Lock()
+	defer s.reading.Unlock()
 	const flush = false
 	err := errors.Join(s.retire(flush), os.Remove(s.path))
 	if gone := os.Remove(s.notesPath()); !errors.Is(gone, fs.ErrNotExist) {
@@ -286,14 +296,20 @@ type reader struct {
 	file *os.File
 }
 
-func (r *reader) read(path string, e entry) (Hint, error) {
-	if r.path != path {
+func (r *reader) read(s *segment, e entry) (Hint, error) {
+	// Windows cannot delete an open file. Other systems keep it open, which is much faster.
+	if runtime.GOOS == "windows" {
+		s.reading.RLock()
+		defer s.reading.RUnlock()
+		defer r.close()
+	}
+	if r.path != s.path {
 		r.close()
-		f, err := os.Open(path)
+		f, err := os.Open(s.path)
 		if err != nil {
 			return Hint{}, err
 		}
-		r.path, r.file = path, f
+		r.path, r.file = s.path, f
 	}
 	data := make([]byte, e.size)
 	if _, err := readAt(r.file, data, e.at); err != nil {

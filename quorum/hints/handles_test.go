@@ -1,0 +1,38 @@
+package hints
+
+import (
+	"os"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// Windows cannot delete a file that a paused iterator holds open.
+func TestHintsExpireDuringIteration(t *testing.T) {
+	l, err := Open(t.TempDir(), WithMaxBytes(1<<20, 1<<20))
+	require.NoError(t, err)
+	hint := Hint{Owner: "a", Key: "k", Value: make([]byte, 600<<10)}
+	require.NoError(t, l.PutAt(time.Now().Add(-2*defaultMaxAge), hint))
+	expired := l.owners["a"][0].path
+	for range l.Pending("a") {
+		require.NoError(t, l.Put(hint))
+	}
+	require.NoFileExists(t, expired)
+	require.NoError(t, l.Close())
+}
+
+func TestAFailedDeletionLeavesNoFileOpen(t *testing.T) {
+	l, err := Open(t.TempDir())
+	require.NoError(t, err)
+	require.NoError(t, l.Put(Hint{Owner: "a", Key: "k"}))
+	s := l.owners["a"][0]
+	const flush = false
+	require.NoError(t, s.retire(flush))
+	require.NoError(t, os.Remove(s.path)) // makes the Log's own deletion fail
+
+	require.NoError(t, l.Done("a", s.entries[0].id))
+	require.NoError(t, l.Close())
+	require.FileExists(t, s.notesPath())
+	require.Nil(t, s.notes)
+}
