@@ -19,7 +19,9 @@ type host struct {
 func newHost(t *testing.T, opts ...hlc.Option) *host {
 	c, err := hlc.New(opts...)
 	require.NoError(t, err)
-	return &host{Clock: c, began: time.Now().Round(0)}
+	// A coarse system clock can repeat the reading that New took. The offset keeps the wall and monotonic
+	// clocks from agreeing exactly, which would look like a source without a monotonic clock.
+	return &host{Clock: c, began: time.Now().Round(0).Add(time.Nanosecond)}
 }
 
 func (h *host) wall() time.Time    { return h.began.Add(h.passed + h.error) }
