@@ -103,14 +103,20 @@ func (t *Table) contactsFor(digest map[string]known) []byte {
 // encodeContacts returns the contacts of the members, or nil if there is none.
 func (t *Table) encodeContacts() (b []byte) {
 	for _, name := range t.names() {
-		if n := t.nodes[name]; n.member() && n.contact.revision > 0 {
-			b = appendText(b, name)
-			b = binary.AppendUvarint(b, n.contact.revision)
-			b = appendText(b, n.contact.address)
-			b = appendText(b, n.contact.meta)
-		}
+		b = t.nodes[name].appendContact(b)
 	}
 	return b
+}
+
+// appendContact appends the contact of n, if n is a member and has one.
+func (n *node) appendContact(b []byte) []byte {
+	if !n.member() || n.contact.revision == 0 {
+		return b
+	}
+	b = appendText(b, n.name)
+	b = binary.AppendUvarint(b, n.contact.revision)
+	b = appendText(b, n.contact.address)
+	return appendText(b, n.contact.meta)
 }
 
 // contacts reads the remaining bytes as a list of at least one contact.

@@ -141,7 +141,12 @@ func (t *Table) isNews(n *node, peerRemembers bool) bool {
 	if t.expires(n) {
 		return false
 	}
-	return !peerRemembers || n.left.IsZero() || t.clock.ticked.Sub(n.left) < newsRounds*t.interval
+	return !peerRemembers || !t.leftLongAgo(n)
+}
+
+// leftLongAgo reports whether n's departure has had time to reach every node.
+func (t *Table) leftLongAgo(n *node) bool {
+	return !n.left.IsZero() && t.clock.ticked.Sub(n.left) >= newsRounds*t.interval
 }
 
 // reminders returns the forgotten nodes that the sender of a digest still has as members,

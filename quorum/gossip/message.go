@@ -48,6 +48,7 @@ const (
 	kindDigest   = 'd'
 	kindDelta    = 'e'
 	kindContacts = 'f' // a delta with contacts
+	kindSummary  = 's' // see summary.go
 	layout       = 0   // without the name of a cluster
 	namedLayout  = 1   // with the name of a cluster
 	messageHead  = len(magic) + 2
@@ -72,7 +73,7 @@ type known struct {
 // blank reports whether neither a decision about the node nor a heartbeat is known.
 func (k known) blank() bool { return k == known{sum: k.sum} }
 
-// AppendDigest appends a summary of the table, about 30 bytes for each node. It is the
+// AppendDigest appends a digest of the table, about 30 bytes for each node. It is the
 // message SYN.
 func (t *Table) AppendDigest(dst []byte) []byte {
 	t.mu.Lock()
@@ -91,10 +92,7 @@ func (t *Table) AppendDigest(dst []byte) []byte {
 		} else if name == contactMark {
 			k.generation = xxhash.Sum64(t.encodeContacts())
 		}
-		dst = appendText(dst, name)
-		dst = binary.AppendUvarint(dst, k.generation)
-		dst = appendVersion(dst, k.version)
-		dst = binary.LittleEndian.AppendUint32(dst, k.sum)
+		dst = k.append(dst, name)
 	}
 	return codec.AppendSum(dst, start)
 }
@@ -179,16 +177,29 @@ func (t *Table) AppendDelta(dst, digest []byte) ([]byte, error) {
 	}
 	dst = appendHead(dst, kind, cluster, len(lacks))
 	for _, n := range lacks {
-		dst = appendText(dst, n.name)
-		dst = n.admin.append(dst)
-		dst = appendVersion(dst, t.versionFor(n, theirs[n.name]))
-		observers := n.suspicion.by
-		dst = binary.AppendUvarint(dst, uint64(len(observers)))
-		for _, observer := range observers {
-			dst = appendText(dst, observer)
-		}
+		dst = entry{n.name, n.admin, t.versionFor(n, theirs[n.name]), n.suspicion.by}.append(dst)
 	}
 	return codec.AppendSum(append(dst, contacts...), start), nil
+}
+
+// append appends the digest entry of the named node.
+func (k known) append(b []byte, name string) []byte {
+	b = appendText(b, name)
+	b = binary.AppendUvarint(b, k.generation)
+	b = appendVersion(b, k.version)
+	return binary.LittleEndian.AppendUint32(b, k.sum)
+}
+
+// append appends the delta entry.
+func (e entry) append(b []byte) []byte {
+	b = appendText(b, e.name)
+	b = e.admin.append(b)
+	b = appendVersion(b, e.version)
+	b = binary.AppendUvarint(b, uint64(len(e.suspects)))
+	for _, observer := range e.suspects {
+		b = appendText(b, observer)
+	}
+	return b
 }
 
 // append appends the membership record.

@@ -38,7 +38,8 @@ var (
 //	B: b.Apply(ACK2)
 //
 // A change reaches all n nodes in about log2 n rounds. Call seeds and members that are down
-// from time to time too, or a partition never heals.
+// from time to time too, or a partition never heals. To reduce the traffic of a stable cluster,
+// try [Table.AppendSummary] before each exchange with a member.
 //
 // A Table is safe for concurrent use. The zero Table is empty. UnmarshalBinary can fill it,
 // but Join and TickAt panic.

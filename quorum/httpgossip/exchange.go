@@ -14,7 +14,7 @@ import (
 	"github.com/distkit/distkit/quorum/internal/httpcall"
 )
 
-// An exchange is two POSTs, whose layout every later release must read. Each body has the length of a delta (4 bytes,
+// A full exchange is two POSTs, whose layout every later release must read. Each body has the length of a delta (4 bytes,
 // little-endian), the delta and a digest. The parameter gossip-node is empty in the first request to a seed. A node
 // refuses a request for another member with 421. The name in the header Gossip-Node is percent-encoded.
 const (
@@ -25,7 +25,10 @@ const (
 
 // message is the body of a request or an answer. SYN has a digest, ACK both, ACK2 a delta, and
 // its answer neither.
-type message struct{ delta, digest []byte }
+type message struct {
+	delta, digest []byte
+	summary       string // the value of summaryHeader in a request; see summary.go
+}
 
 func (m message) encode() []byte {
 	b := binary.LittleEndian.AppendUint32(make([]byte, 0, 4+len(m.delta)+len(m.digest)), uint32(len(m.delta)))
@@ -37,18 +40,18 @@ func decode(b []byte) (message, error) {
 		return message{}, fmt.Errorf("%w: body of %d bytes is not a message", gossip.ErrCorrupt, len(b))
 	}
 	end := 4 + int(binary.LittleEndian.Uint32(b))
-	return message{b[4:end], b[end:]}, nil
+	return message{delta: b[4:end], digest: b[end:]}, nil
 }
 
-// exchange makes this table and that of a peer equal.
-func (n *Node) exchange(ctx context.Context, p peer) error {
+// exchange synchronizes the table with a peer's, using summaryFirst or pushPull as the protocol.
+func (n *Node) exchange(ctx context.Context, p peer, protocol func(context.Context, peer) error) error {
 	ctx, cancel := context.WithTimeout(ctx, n.timeout)
 	defer cancel()
 	u, err := url.Parse(p.address)
 	if err != nil {
 		return fmt.Errorf("httpgossip: address of %q: %w", p.name, err)
 	}
-	if err := n.pushPull(ctx, p); err != nil {
+	if err := protocol(ctx, p); err != nil {
 		if p.name == "" {
 			n.failing.Store(p, err)
 		}
@@ -109,6 +112,9 @@ func (n *Node) call(ctx context.Context, p peer, m message, hangUp bool) (answer
 	req.URL.RawQuery = query.Encode()
 	req.Close = hangUp
 	req.Header.Set("Content-Type", contentType)
+	if m.summary != "" {
+		req.Header.Set(summaryHeader, m.summary)
+	}
 
 	resp, err := n.http.Do(req)
 	if err != nil {
@@ -179,12 +185,15 @@ func (n *Node) answer(r *http.Request) (message, error) {
 		return message{}, err
 	}
 	m, err := decode(body)
+	m.summary = r.Header.Get(summaryHeader)
 	switch {
 	case err != nil:
 		return message{}, err
+	case m.summary != "" && len(m.digest) == 0 && bytes.Equal(m.delta, n.emptyDelta):
+		return n.answerSummary(m.summary)
 	case len(m.digest) == 0:
 		return message{}, n.table.Apply(m.delta)
 	}
 	delta, err := n.table.AppendDelta(nil, m.digest)
-	return message{delta, n.table.AppendDigest(nil)}, err
+	return message{delta: delta, digest: n.table.AppendDigest(nil)}, err
 }

@@ -186,7 +186,7 @@ func (d *deployment) run(length time.Duration) {
 			d.maxRequests = max(d.maxRequests, p.requests)
 		}
 	}
-	require.LessOrEqual(d.t, d.maxRequests, 3*2+2+3, "three members, one that is down, and a seed behind a balancer")
+	require.LessOrEqual(d.t, d.maxRequests, 1+3*2+2+3, "a summary, three members, one that is down, and a seed behind a balancer")
 }
 
 // settle runs for the time within which the rings must be right.

@@ -33,6 +33,8 @@ type Node struct {
 	http   *httpcall.Client
 	busy   sync.Map // its keys are the peers with which Run has an exchange in progress
 
+	emptyDelta []byte // the body of a summary request
+
 	// failing has the error of each seed whose last exchange has failed.
 	failing sync.Map
 
@@ -61,7 +63,7 @@ func New(table *gossip.Table, address string, seeds []string, opts ...Option) (*
 	if table == nil || table.Name() == "" {
 		return nil, errors.New("httpgossip: table is nil or zero, want one that gossip.New made")
 	}
-	n := &Node{config: defaults(), table: table}
+	n := &Node{config: defaults(), table: table, emptyDelta: emptyDelta(table)}
 	if err := options.Each("httpgossip", "New", &n.config, opts); err != nil {
 		return nil, err
 	}
@@ -188,11 +190,13 @@ func (n *Node) allSeedsFail() bool {
 // callOne tries the peers in turn until an exchange succeeds. It skips peers that are busy, so one
 // that hangs costs only one round in each timeout.
 func (n *Node) callOne(ctx context.Context, peers []peer, attempts int) {
+	protocol := n.summaryFirst
 	for _, p := range peers {
 		if _, busy := n.busy.LoadOrStore(p, true); busy {
 			continue
 		}
-		err := n.exchange(ctx, p)
+		err := n.exchange(ctx, p, protocol)
+		protocol = n.pushPull // for retries, in case a proxy rejects the summary header
 		retry := err != nil && ctx.Err() == nil
 		if retry && !n.isUsual(err) {
 			n.failures.Add(1)
@@ -232,7 +236,7 @@ func (n *Node) Leave(ctx context.Context) error {
 	errs := make([]error, min(len(up), maxToldOfLeave))
 	var running sync.WaitGroup
 	for i, at := range rand.Perm(len(up))[:len(errs)] {
-		running.Go(func() { errs[i] = n.exchange(ctx, up[at]) })
+		running.Go(func() { errs[i] = n.exchange(ctx, up[at], n.pushPull) })
 	}
 	running.Wait()
 	if slices.Contains(errs, nil) {

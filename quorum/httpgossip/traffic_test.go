@@ -8,6 +8,9 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,16 +20,20 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var members = flag.Int("members", 10, "size of the cluster in TestTraffic")
+var (
+	members  = flag.Int("members", 10, "cluster size in TestTraffic")
+	nameSize = flag.Int("name", 17, "bytes per member name in TestTraffic")
+	metaSize = flag.Int("meta", 0, "bytes of metadata per member in TestTraffic")
+)
 
 // meter carries requests to the nodes, and counts their bytes and those of the answers in HTTP/1.1.
 type meter struct {
 	nodes map[string]*httpgossip.Node // by host
-	bytes int
+	bytes atomic.Int64
 }
 
 func (m *meter) Write(b []byte) (int, error) {
-	m.bytes += len(b)
+	m.bytes.Add(int64(len(b)))
 	return len(b), nil
 }
 
@@ -47,35 +54,51 @@ func (m *meter) RoundTrip(r *http.Request) (*http.Response, error) {
 	return resp, err
 }
 
-// TestTraffic measures what a node of the first program sends, for the table in docs/gossip.md.
+// start adds node number i to the network.
+func (m *meter) start(t *testing.T, i int) *httpgossip.Node {
+	name := fmt.Sprintf("shop-%0*d", *nameSize-len("shop-"), i)
+	host := fmt.Sprintf("10.0.0.%d:8080", i)
+	table, err := gossip.New(name, gossip.WithCluster("shop"), gossip.WithReplaceableMembers())
+	require.NoError(t, err)
+	require.NoError(t, table.Join(name, 1, ""))
+	require.NoError(t, table.SetMeta(strings.Repeat("m", *metaSize)))
+	m.nodes[host], err = httpgossip.New(table, urlOf(host), []string{urlOf("10.0.0.0:8080")}, httpgossip.WithHTTPClient(&http.Client{Transport: m}))
+	require.NoError(t, err)
+	return m.nodes[host]
+}
+
+// TestTraffic measures the bytes per second per node for the table in docs/gossip.md: first in an idle
+// cluster, then in a rolling deploy that replaces one member per second.
 func TestTraffic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := &meter{nodes: map[string]*httpgossip.Node{}}
 		var nodes []*httpgossip.Node
 		for i := range *members {
-			name := fmt.Sprintf("shop-7d9c5b-%05d", i)
-			host := fmt.Sprintf("10.0.0.%d:8080", i)
-			table, err := gossip.New(name, gossip.WithCluster("shop"), gossip.WithReplaceableMembers())
-			require.NoError(t, err)
-			require.NoError(t, table.Join(name, 1, ""))
-			m.nodes[host], err = httpgossip.New(table, urlOf(host), []string{urlOf("10.0.0.0:8080")}, httpgossip.WithHTTPClient(&http.Client{Transport: m}))
-			require.NoError(t, err)
-			nodes = append(nodes, m.nodes[host])
+			nodes = append(nodes, m.start(t, i))
 		}
 
 		random := rand.New(rand.NewPCG(1, 2))
-		const seconds = 5
-		for range 2 { // the first time, the cluster forms
-			m.bytes = 0
-			for range 4 * seconds {
-				for _, node := range nodes {
-					node.Round(t.Context(), random)
+		measure := func(everySecond func()) int {
+			const seconds = 5
+			m.bytes.Store(0)
+			for range seconds {
+				everySecond()
+				for range 4 {
+					for _, node := range nodes {
+						node.Round(t.Context(), random)
+					}
+					time.Sleep(250 * time.Millisecond)
 				}
-				time.Sleep(250 * time.Millisecond)
 			}
+			return int(m.bytes.Load() / seconds / int64(*members))
 		}
-		perSecond := m.bytes / seconds / *members
-		t.Logf("each of %d members sends %d bytes a second", *members, perSecond)
-		require.Less(t, perSecond, 4000+500**members)
+		measure(func() {}) // the cluster forms
+		idle := measure(func() {})
+		deploying := measure(func() {
+			require.NoError(t, nodes[1].Leave(t.Context())) // node 0 is the seed
+			nodes = append(slices.Delete(nodes, 1, 2), m.start(t, len(m.nodes)))
+		})
+		t.Logf("%d members, bytes per second per node: %d idle, %d in a rolling deploy", *members, idle, deploying)
+		require.Less(t, idle, 2600+10**members)
 	})
 }

@@ -1,0 +1,163 @@
+package gossip_test
+
+import (
+	"bytes"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/quorum/gossip"
+	"github.com/stretchr/testify/require"
+)
+
+// exchangeSummaries runs the summary protocol from a to b, and reports whether it succeeded.
+func exchangeSummaries(t testing.TB, now time.Time, a, b *gossip.Table) bool {
+	summary := a.AppendSummary(nil)
+	for _, receiver := range []*gossip.Table{b, a} {
+		delta, ok, err := receiver.ExpandSummary(nil, summary)
+		require.NoError(t, err)
+		if !ok {
+			return false
+		}
+		summary = receiver.AppendSummary(nil)
+		require.NoError(t, receiver.ApplyAt(now, delta))
+	}
+	return true
+}
+
+// syncedPair returns two members with equal tables.
+func syncedPair(t testing.TB, opts ...gossip.Option) (a, b *gossip.Table) {
+	a = table(t, "a", opts...)
+	b = table(t, "b", opts...)
+	for _, tab := range []*gossip.Table{a, b} {
+		require.NoError(t, tab.Join(tab.Name(), 1, ""))
+		require.NoError(t, tab.SetAddress(tab.Name()+":80"))
+		tab.TickAt(noon)
+	}
+	talk(t, noon, a, b)
+	return a, b
+}
+
+func TestSummaryGolden(t *testing.T) {
+	a, _ := syncedPair(t, gossip.WithCluster("east"))
+	testkit.Golden(t, "testdata/v1/summary.bin", a.AppendSummary(nil))
+}
+
+func TestASummaryExpandsToTheRealDelta(t *testing.T) {
+	a, b := syncedPair(t)
+	for _, lead := range []int{0, 1, 127, 100, 100, 128, 129, 255, 256, 257, 512, 1} {
+		for range lead {
+			a.TickAt(noon)
+		}
+		delta, ok, err := b.ExpandSummary([]byte("prefix"), a.AppendSummary(nil))
+		require.NoError(t, err)
+		require.Equal(t, lead < 128, ok, "lead %d", lead)
+		sender := b // has nothing new for itself
+		if ok {
+			sender = a
+		}
+		require.Equal(t, "prefix"+string(mustDelta(t, sender, b.AppendDigest(nil))), string(delta), "lead %d", lead)
+		talk(t, noon, a, b)
+	}
+}
+
+func TestSummariesOmitOldDepartures(t *testing.T) {
+	a, b := syncedPair(t, gossip.WithReplaceableMembers())
+	require.NoError(t, a.Join("c", 1, ""))
+	require.NoError(t, a.Leave("c"))
+	now := noon
+	for round := range 105 {
+		now = now.Add(a.Interval())
+		a.TickAt(now)
+		b.TickAt(now)
+		require.Equal(t, round >= 100, exchangeSummaries(t, now, a, b), "round %d", round)
+		talk(t, now, a, b)
+	}
+	require.NoError(t, a.Remove("c"))
+	require.False(t, exchangeSummaries(t, now, a, b), "a permanent removal must reach every node")
+}
+
+func TestSummaryErrors(t *testing.T) {
+	a, b := syncedPair(t, gossip.WithCluster("east"))
+	summary := a.AppendSummary(nil)
+	rejects := func(tab *gossip.Table, data []byte, want error) {
+		t.Helper()
+		dst, ok, err := tab.ExpandSummary([]byte("prefix"), data)
+		require.ErrorIs(t, err, want)
+		require.False(t, ok)
+		require.Equal(t, "prefix", string(dst))
+	}
+	for i := range summary {
+		corrupt := bytes.Clone(summary)
+		corrupt[i] ^= 1
+		rejects(b, corrupt, gossip.ErrCorrupt)
+		rejects(b, summary[:i], gossip.ErrCorrupt)
+	}
+	rejects(b, a.AppendDigest(nil), gossip.ErrCorrupt)
+
+	west := table(t, "b", gossip.WithCluster("west"))
+	rejects(west, summary, gossip.ErrIncompatible)
+	require.EqualValues(t, 1, west.Stats().Foreign)
+
+	summary[4]++ // the layout version
+	rejects(b, resum(summary), gossip.ErrNewerVersion)
+}
+
+func TestSeveralClusterNamesDisableSummaries(t *testing.T) {
+	a, _ := syncedPair(t, gossip.WithCluster("east"))
+	_, b := syncedPair(t, gossip.WithCluster("east", ""))
+	require.Empty(t, b.AppendSummary(nil))
+	require.False(t, exchangeSummaries(t, noon, a, b))
+}
+
+// FuzzSummary tries each input with its own checksum and with a correct one. A summary that is accepted
+// must expand to a valid delta that leaves the membership unchanged.
+func FuzzSummary(f *testing.F) {
+	a, _ := syncedPair(f)
+	f.Add(a.AppendSummary(nil))
+	a.TickAt(noon)
+	f.Add(a.AppendSummary(nil))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		_, b := syncedPair(t)
+		before := admin(b)
+		for _, summary := range [][]byte{data, resum(append(bytes.Clone(data), make([]byte, max(0, 8-len(data)))...))} {
+			if delta, _, err := b.ExpandSummary(nil, summary); err == nil {
+				require.NoError(t, b.ApplyAt(noon, delta))
+			}
+		}
+		require.Equal(t, before, admin(b))
+		check(t, b)
+	})
+}
+
+func ExampleTable_ExpandSummary() {
+	a, _ := gossip.New("a")
+	b, _ := gossip.New("b")
+	for round := range 3 {
+		a.Tick()
+		b.Tick()
+		delta, ok, err := b.ExpandSummary(nil, a.AppendSummary(nil))
+		if ok {
+			reply := b.AppendSummary(nil)
+			if err = b.Apply(delta); err == nil {
+				delta, ok, err = a.ExpandSummary(nil, reply)
+			}
+		}
+		if ok && err == nil {
+			err = a.Apply(delta)
+		}
+		if err != nil {
+			fmt.Println(err)
+			return
+		}
+		if !ok {
+			exchange(time.Now(), a, b) // fall back to digests and deltas
+		}
+		fmt.Printf("round %d: summaries matched: %t\n", round, ok)
+	}
+	// Output:
+	// round 0: summaries matched: false
+	// round 1: summaries matched: true
+	// round 2: summaries matched: true
+}
