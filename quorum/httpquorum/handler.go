@@ -78,7 +78,8 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		_ = conn.SetReadDeadline(time.Now().Add(h.timeout))
 	}
 
-	check, key, nonce, owner := parameters(r.URL.RawQuery)
+	query := r.URL.Query()
+	check, key, nonce, owner := query.Get("check"), query.Get("key"), query.Get("nonce"), query.Get("owner")
 	id := call{node: h.self, method: r.Method, owner: owner, key: key, nonce: nonce}
 	value, err := h.serve(ctx, id, check, r.Body)
 	status := http.StatusOK
