@@ -80,7 +80,7 @@ func Example() {
 // The cache keeps web pages for five minutes, and takes at most 64 MB of memory.
 func ExampleWithWeigher_memory() {
 	weigh := func(path string, page []byte) uint32 {
-		return uint32(len(path) + cap(page) + 220) // 220 bytes are for the cache's own data
+		return uint32(len(path) + cap(page) + 220) // 220 bytes of per-entry overhead
 	}
 	pages, err := lru.NewConcurrent[string, []byte](64_000_000,
 		lru.WithWeigher(weigh), lru.WithTTL(5*time.Minute), lru.WithStats())

@@ -20,14 +20,14 @@ func rename(ctx context.Context, db *sql.DB, users *redislru.Cache[int64, string
 	}
 	defer conn.Close()
 
-	// If the caller could interrupt the commit, the invalidation might come before the new row is visible.
+	// Detach from ctx: an interrupted commit could become visible after the invalidation.
 	detached, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 	defer cancel()
 	tx, err := conn.BeginTx(detached, nil)
 	if err != nil {
 		return err
 	}
-	defer users.Invalidate(detached, id) // also after an error, because a commit that fails may have succeeded
+	defer users.Invalidate(detached, id) // even on error, since the commit may have gone through
 	defer tx.Rollback()
 	if _, err := tx.ExecContext(ctx, "UPDATE users SET name = $1 WHERE id = $2", name, id); err != nil {
 		return err
@@ -72,7 +72,16 @@ func Example_transactionsAndReplicas() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer users.Close(ctx)
+	defer func() { // deliver pending invalidations, then close
+		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+		defer cancel()
+		if err := users.Flush(ctx); err != nil {
+			log.Printf("other processes may serve stale values: %v", err)
+		}
+		if err := users.Close(ctx); err != nil {
+			log.Printf("closing the cache: %v", err)
+		}
+	}()
 
 	if err := rename(ctx, primary, users, 42, "Grace"); err != nil {
 		log.Print(err)

@@ -57,7 +57,16 @@ func Example() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer users.Close(ctx)
+	defer func() { // deliver pending invalidations, then close
+		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+		defer cancel()
+		if err := users.Flush(ctx); err != nil {
+			log.Printf("other processes may serve stale values: %v", err)
+		}
+		if err := users.Close(ctx); err != nil {
+			log.Printf("closing the cache: %v", err)
+		}
+	}()
 	fmt.Println(users.Get(ctx, 42))          // from the database
 	fmt.Println(users.Get(ctx, 42))          // from memory
 	fmt.Println(users.Set(ctx, 42, "Grace")) // to the database; every process drops user 42
@@ -86,7 +95,16 @@ func ExampleCache() {
 		if err != nil {
 			log.Fatal(err)
 		}
-		defer users.Close(ctx)
+		defer func() { // deliver pending invalidations, then close
+			ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+			defer cancel()
+			if err := users.Flush(ctx); err != nil {
+				log.Printf("other processes may serve stale values: %v", err)
+			}
+			if err := users.Close(ctx); err != nil {
+				log.Printf("closing the cache: %v", err)
+			}
+		}()
 		fmt.Println(users.Get(ctx, 42))
 	}
 	// Output:

@@ -206,9 +206,9 @@ func atRest(t *testing.T, server *redisServer, client redis.UniversalClient, tr 
 	assert.LessOrEqual(t, polls, polled*rounds(pollEvery))
 	assert.LessOrEqual(t, pipelines, 5*rounds(pollEvery))
 
-	requests = fmt.Sprintf("%d `XREAD` for each such connection, and %d pipelines with an `EVALSHA` for each cache", time.Second/blockFor, time.Second/maxRecheckPause)
+	requests = fmt.Sprintf("%d `XREAD` per blocked connection, and %d pipelines with one `EVALSHA` per cache", time.Second/blockFor, time.Second/maxRecheckPause)
 	if polled > 0 {
-		requests = fmt.Sprintf("the same, and %d pipelines with an `XREAD` for each further cache", time.Second/pollEvery)
+		requests = fmt.Sprintf("the same, plus %d pipelines with one `XREAD` per additional cache", time.Second/pollEvery)
 	}
 	return fmt.Sprint(readers), requests
 }
@@ -226,12 +226,12 @@ func TestTableOfRequests(t *testing.T) {
 	manyBusy, manyIdle := atRest(t, node, cluster, clusterTraffic, maxClusterReaders)
 
 	var text bytes.Buffer
-	text.WriteString("| | one server | Cluster |\n|---|---|---|\n")
+	text.WriteString("| | single server | Cluster |\n|---|---|---|\n")
 	row := func(name, one, many string) { fmt.Fprintf(&text, "| %s | %s | %s |\n", name, one, many) }
-	row("connections that wait, for all caches of a client", oneBusy, manyBusy)
-	row("at rest, in a second", oneIdle, manyIdle)
+	row("blocked connections per client", oneBusy, manyBusy)
+	row("idle traffic per second", oneIdle, manyIdle)
 	for i, name := range []string{
-		"`Get`, hit in the process", "`Get`, miss in Redis", "`Get`, hit in Redis",
+		"`Get`, local hit", "`Get`, miss in Redis", "`Get`, hit in Redis",
 		"`GetMany`, 100 misses in Redis", "`GetMany`, 100 hits in Redis", "`Set`, `Delete`",
 	} {
 		row(name, one[i], many[i])

@@ -35,7 +35,7 @@ func hitsFigure() (string, error) {
 		}
 		lines = append(lines, s)
 	}
-	return plot.SVG("Hits on a mixed load, by policy",
+	return plot.SVG("Hit ratio by policy on a mixed workload",
 		plot.Axis{Label: "entries", Min: 250, Max: 16_000, Log: true, Ticks: []float64{250, 500, 1000, 2000, 4000, 8000, 16_000}, Format: "%.0f"},
 		plot.Axis{Label: "% hits", Min: 0, Max: 80, Ticks: []float64{0, 20, 40, 60, 80}, Format: "%.0f"}, lines), nil
 }
