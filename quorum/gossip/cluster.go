@@ -7,14 +7,13 @@ import (
 	"github.com/distkit/distkit/internal/codec"
 )
 
-// WithCluster sets the name of the cluster, 1 to 255 bytes. Messages from clusters with
-// another name, or without one, are refused with ErrIncompatible and counted in [Stats]. So
-// a message that reaches the wrong cluster does not merge the two clusters.
+// WithCluster sets the cluster name, which must be 1 to 255 bytes long. Messages with a different
+// name, or none, are rejected with [ErrIncompatible] and counted in [Stats], so a misrouted message
+// cannot merge two clusters.
 //
-// A node also exchanges messages with the clusters in also. There, "" stands for a cluster
-// without a name. To name a running cluster, restart its nodes one by one with
-// WithCluster("name", ""). When all of them have restarted, do the same with
-// WithCluster("name"). During this time every node hears all others.
+// also lists additional names to accept, where "" means an unnamed cluster. To name a running
+// cluster without partitioning it, do a rolling restart with WithCluster("name", ""), then another
+// with WithCluster("name").
 func WithCluster(name string, also ...string) Option {
 	also = slices.Clone(also)
 	return func(c *config) {

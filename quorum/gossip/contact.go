@@ -16,9 +16,9 @@ type contact struct {
 	address, meta string
 }
 
-// SetAddress sets where the other members reach this node: up to 255 bytes in a form that the
-// transport understands. They find it in [State.Address] once the node is a member. The address
-// may change at any time, and replaces the address of an earlier process with the same name.
+// SetAddress sets this node's advertised address, a transport-specific string of up to 255 bytes.
+// Peers see it in [State.Address] once the node is a member. It can be changed at any time, and
+// supersedes the address of any earlier process with the same name.
 func (t *Table) SetAddress(address string) error {
 	t.must("SetAddress")
 	if len(address) > maxAddress {
@@ -28,9 +28,9 @@ func (t *Table) SetAddress(address string) error {
 	return nil
 }
 
-// SetMeta sets the metadata of this node, such as its version or the port of its service: up to
-// 512 arbitrary bytes. The others find them in [State.Meta]. After each change, messages have
-// the addresses and metadata of all members for some rounds.
+// SetMeta sets up to 512 bytes of opaque metadata for this node, such as a version or service port.
+// Peers see it in [State.Meta]. For a few rounds after each change, messages carry every member's
+// address and metadata.
 func (t *Table) SetMeta(meta string) error {
 	t.must("SetMeta")
 	if len(meta) > maxMeta {

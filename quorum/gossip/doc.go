@@ -1,7 +1,7 @@
-// Package gossip provides cluster membership and failure detection without a coordinator:
-// push-pull gossip of heartbeats, a phi accrual failure detector (Hayashibara et al. 2004, in
-// Cassandra's exponential form), and suspicion that several observers confirm (Lifeguard).
-// Package httpgossip is its transport, and [Table] describes how to write your own.
+// Package gossip provides decentralized cluster membership and failure detection. It combines
+// push-pull heartbeat gossip, a phi accrual failure detector (Hayashibara et al. 2004, in
+// Cassandra's exponential form), and suspicion confirmed by multiple observers (Lifeguard). Use
+// package httpgossip as the transport, or see [Table] to write your own.
 //
 //	table, err := gossip.New("node-1", gossip.WithCluster("shop"))
 //	err = table.Join("node-1", 1, "zone-a")
@@ -12,21 +12,21 @@
 //		// update the ring
 //	}
 //
-// Most callers need [New], [WithCluster], [Table.Join], [Table.Watch], [Table.Up] and, unless they
-// are a store, [WithReplaceableMembers].
+// Most callers need [New], [WithCluster], [Table.Join], [Table.Watch] and [Table.Up]. Services
+// without durable state also need [WithReplaceableMembers].
 //
-//   - [Table]: what one node knows about all nodes; safe for concurrent use
-//   - [State]: one node: its membership (Admin), its Liveness, its address and its metadata
-//   - [Stats]: counts for metrics
+//   - [Table] is one node's view of the cluster. It is safe for concurrent use.
+//   - [State] holds a node's membership record, liveness, address and metadata.
+//   - [Stats] holds counters for monitoring.
 //
-// Membership and liveness are independent. Join, Leave and Remove change the membership, and
-// heartbeats the liveness. By default a node that crashes is down after 21 to 31 seconds, and
-// remains a member, so a crash moves no data.
+// Membership and liveness are independent: Join, Leave and Remove change membership, while
+// heartbeats determine liveness. By default, a crashed node is marked down after 21 to 31 seconds
+// but remains a member, so no data moves.
 //
-// The package suits up to some thousands of nodes. It is not a consensus protocol: two nodes may
-// see different members for some rounds. If an orchestrator or a database already knows the
+// The package scales to a few thousand nodes. It is not a consensus protocol, and nodes can
+// disagree about membership for a few rounds. If an orchestrator or database already tracks your
 // members, use that instead.
 //
-// Messages are not authenticated, so use a transport that accepts only members. The layouts of
-// messages and stored tables are described in message.go.
+// Messages are not authenticated, so the transport must restrict access to members. The wire and
+// storage formats are described in message.go.
 package gossip

@@ -12,11 +12,10 @@ import (
 // every release reads.
 const contactsVersion = 1
 
-// MarshalBinary returns the encoding of the table: the membership records of all nodes, the
-// addresses and metadata of the members, and the last incarnation of this node. Store it
-// whenever [Table.Watch] reports a change. A node that restarts with the encoding knows the ring
-// at once, and the other nodes do not mistake it for its earlier process. The encoding does not
-// contain which nodes are up.
+// MarshalBinary encodes all membership records, the members' addresses and metadata, and this
+// node's latest incarnation. Liveness is not included. Persist the result whenever [Table.Watch]
+// reports a change, so that a restarted node can rebuild its ring immediately and peers can
+// distinguish it from its previous process.
 func (t *Table) MarshalBinary() ([]byte, error) { return t.AppendBinary(nil) }
 
 // AppendBinary appends the encoding to dst. See [Table.MarshalBinary].
@@ -77,12 +76,13 @@ func (t *Table) encoder() *tableCodec {
 	return enc
 }
 
-// UnmarshalBinary restores the membership from an encoding. As in a new process, no node has
-// been heard from yet. A table made by New keeps its options, and an address and metadata that
-// were set, and accepts only an encoding of the same node. A zero Table takes the node from the
-// encoding and has the default options. UnmarshalBinary returns ErrIncompatible for an encoding
-// of another node, or of more nodes than WithMaxNodes allows, and ErrCorrupt for a damaged one.
-// After an error the table is unchanged.
+// UnmarshalBinary restores a table saved by [Table.MarshalBinary]. All nodes start as [Unheard]. A
+// table created by [New] keeps its options and any address and metadata already set, and accepts
+// only data saved by the same node. A zero Table takes its name from data and uses the default
+// options.
+//
+// It returns [ErrIncompatible] if data belongs to another node or exceeds [WithMaxNodes], and
+// [ErrCorrupt] if it is malformed. On error, the table is unchanged.
 func (t *Table) UnmarshalBinary(data []byte) error {
 	return codec.Decode(&tableCodec{Table: t, version: contactsVersion}, data)
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/distkit/distkit/quorum/gossip"
 )
 
-// exchange carries the messages between two nodes after a tick.
+// exchange performs one gossip exchange between two nodes.
 func exchange(now time.Time, a, b *gossip.Table) {
 	ack, err := b.AppendDelta(nil, a.AppendDigest(nil)) // SYN, ACK
 	if err != nil {
@@ -40,8 +40,8 @@ func ExampleTable() {
 	// b 2 zone-2 alive
 }
 
-// The report of one observer makes a node suspect, and a second report makes it down. The
-// node stays a member.
+// A node becomes suspect when one observer reports it, and down when a second confirms. It remains
+// a member.
 func ExampleState() {
 	now := time.Unix(1_700_000_000, 0)
 	tables := map[string]*gossip.Table{}
@@ -136,7 +136,7 @@ func ExampleTable_SetMeta() {
 	// Output: 10.0.0.7:7946 version=2
 }
 
-// Events are the differences between two states.
+// Derive join and leave events by comparing successive snapshots.
 func ExampleTable_Watch() {
 	t, _ := gossip.New("a")
 	_ = t.Join("a", 1, "")

@@ -7,17 +7,15 @@ import (
 	"github.com/distkit/distkit/internal/invariants"
 )
 
-// Tick counts a heartbeat and updates which members are down. It calls [Table.TickAt] with
-// the current time.
+// Tick records a heartbeat and runs failure detection. It calls [Table.TickAt] with the current
+// time.
 func (t *Table) Tick() { t.TickAt(time.Now()) }
 
-// TickAt counts a heartbeat of this node, suspects members that have been silent for too
-// long, and marks members as down that have been suspected for long enough. The first tick
-// sets the incarnation of this process: now in milliseconds, or more if an earlier process
-// has used that number.
+// TickAt increments this node's heartbeat, suspects members whose heartbeats are overdue, and marks
+// members down once their suspicion timeout expires. The first tick sets the process's incarnation
+// to now in milliseconds, or higher if an earlier process used that value.
 //
-// The time for which this process was paused, or by which its clock was set, does not count as
-// silence of the others.
+// Local process pauses and clock adjustments do not count against other members.
 func (t *Table) TickAt(now time.Time) {
 	t.must("TickAt")
 	t.mu.Lock()

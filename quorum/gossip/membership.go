@@ -5,18 +5,16 @@ import (
 	"math"
 )
 
-// Join makes a node a member with a weight above 0 and a zone. For a member, it changes
-// weight and zone, and a node that has left becomes a member again. Join records a
-// decision, and does not show that the process is running. The decision gets a number, is
-// gossiped, and is valid until the next Join or Leave of this node on any member. Joining
-// with the same weight and zone again changes nothing.
+// Join adds a node to the cluster, readmits one that left, or updates a member's weight and zone.
+// It is a no-op for a member with the same weight and zone. Joining is an administrative change and
+// does not imply that the node is running. The change is versioned and gossiped, and holds until
+// any member next calls Join or Leave for that node.
 //
-// A new node can join under the name of one that left, or of a member whose machine it
-// replaces. When it hears of the earlier decision, it makes a later one with its own weight
-// and zone.
+// A new node may reuse the name of one that left or that it replaces. When it learns of the earlier
+// record, it supersedes it with its own weight and zone.
 //
-// A name has 1 to 255 bytes, a zone has at most 255, and a weight is finite. If the table
-// has no room for the node, Join returns an error and changes nothing.
+// The name must be 1 to 255 bytes long, the zone at most 255, and the weight positive and finite.
+// If the table is full, Join returns an error and has no effect.
 func (t *Table) Join(node string, weight float64, zone string) error {
 	t.must("Join")
 	if err := checkName(node); err != nil {
@@ -46,13 +44,13 @@ func (t *Table) Join(node string, weight float64, zone string) error {
 	return err
 }
 
-// Leave ends the membership of a node. It returns an error if the node is not known. Wait until
-// a new node has ticked: before, it takes the decision for one about an earlier node. A node
-// that has only crashed is still a member. If the process starts again without its stored
-// table and joins, the node is a member again; [Table.Remove] prevents that.
+// Leave takes a node out of the cluster, which a crash alone does not do. It returns an error if
+// the node is unknown. Do not call it before a new node's first tick, or that node will assume the
+// change refers to a predecessor. A process that restarts without its saved table can join again;
+// use [Table.Remove] to prevent that.
 //
-// With [WithReplaceableMembers] or [WithAutoLeave], a node that is running stays out only after
-// Leave on its own table, or after Remove.
+// With [WithReplaceableMembers] or [WithAutoLeave], a running node rejoins automatically unless
+// Leave is called on its own table or it is banned with Remove.
 func (t *Table) Leave(node string) error {
 	t.must("Leave")
 	t.mu.Lock()
@@ -70,12 +68,11 @@ func (t *Table) Leave(node string) error {
 	return t.administer(n, left)
 }
 
-// Remove ends the membership of a node permanently, so that no node can join under its name
-// again. Use it for a dead node whose disk, with its table, may come back. It returns an
-// error if the node is not known.
+// Remove permanently removes a node and bans its name from rejoining. Use it for a dead node that
+// might later restart from its saved table. It returns an error if the node is unknown.
 //
-// All tables keep the names of removed nodes, and send them to new members. They count for
-// [WithMaxNodes], and each makes a digest about 30 bytes longer.
+// Every table retains removed names and sends them to new members. Each one counts toward
+// [WithMaxNodes] and adds about 30 bytes to a digest.
 func (t *Table) Remove(node string) error {
 	t.must("Remove")
 	t.mu.Lock()

@@ -10,10 +10,10 @@ var errZero = errors.New("gossip: Apply to a Table that New did not make")
 // Apply merges a delta into the table. It calls [Table.ApplyAt] with the current time.
 func (t *Table) Apply(delta []byte) error { return t.ApplyAt(time.Now(), delta) }
 
-// ApplyAt merges a delta into the table. A damaged message (ErrCorrupt) changes nothing,
-// and neither does one of another cluster (ErrIncompatible, see [WithCluster]). Single
-// entries are refused and counted if the table has no room for their nodes (see
-// [WithMaxNodes]), or if their incarnation is thousands of years ahead of now.
+// ApplyAt merges a delta into the table. It returns [ErrCorrupt] for a malformed message and
+// [ErrIncompatible] for one from another cluster (see [WithCluster]), without applying either.
+// Individual entries are skipped and counted in [Stats] if they would exceed [WithMaxNodes] or
+// their incarnation is thousands of years in the future.
 func (t *Table) ApplyAt(now time.Time, delta []byte) error {
 	entries, contacts, cluster, err := parseDelta(delta)
 	if err != nil {

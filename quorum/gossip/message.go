@@ -73,8 +73,8 @@ type known struct {
 // blank reports whether neither a decision about the node nor a heartbeat is known.
 func (k known) blank() bool { return k == known{sum: k.sum} }
 
-// AppendDigest appends a digest of the table, about 30 bytes for each node. It is the
-// message SYN.
+// AppendDigest appends a digest of the table (the SYN message) to dst. It uses about 30 bytes per
+// node.
 func (t *Table) AppendDigest(dst []byte) []byte {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -142,10 +142,9 @@ func (t *Table) versionFor(n *node, their known) version {
 	return n.version
 }
 
-// AppendDelta appends the entries that the sender of the digest lacks. The messages ACK and
-// ACK2 are such deltas. The digest of a new table, which knows nothing yet, asks for
-// everything. If the digest is damaged, the error is ErrCorrupt, and dst is returned
-// unchanged.
+// AppendDelta appends to dst the entries that the digest's sender is missing (the ACK or ACK2
+// message). A new table's digest requests all entries. If the digest is malformed, AppendDelta
+// returns dst unchanged and [ErrCorrupt].
 func (t *Table) AppendDelta(dst, digest []byte) ([]byte, error) {
 	theirs, cluster, err := parseDigest(digest)
 	if err != nil {

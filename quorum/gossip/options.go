@@ -45,12 +45,12 @@ func (c *config) followInterval() {
 	}
 }
 
-// WithReplaceableMembers suits a service whose processes hold nothing that must survive them,
-// such as a cache. A crash is known in about five seconds, and a member that stays down leaves
-// by itself. A process that pauses for four seconds may count as down until it continues.
+// WithReplaceableMembers configures the table for services without durable state, such as caches.
+// Crashes are detected in about five seconds, and members that stay down leave automatically. A
+// process that pauses for four seconds may be marked down until it resumes.
 //
-// It stands for WithInterval(250*time.Millisecond), WithPhi(6), WithObservers(1),
-// WithAutoLeave(30*time.Second) and WithForget(time.Hour). Options after it override these.
+// It is shorthand for WithInterval(250*time.Millisecond), WithPhi(6), WithObservers(1),
+// WithAutoLeave(30*time.Second) and WithForget(time.Hour). Later options override these.
 func WithReplaceableMembers() Option {
 	return func(c *config) {
 		c.interval = 250 * time.Millisecond
@@ -61,33 +61,31 @@ func WithReplaceableMembers() Option {
 	}
 }
 
-// WithAutoLeave makes a member leave when it has been down for d > 0. Its next heartbeat makes
-// it a member again, so a partition heals. Each table does this on its own, so give all nodes
-// the option. With 0, the default, a member stays until [Table.Leave], as a store needs it.
+// WithAutoLeave makes members leave after being down for d > 0. They rejoin on their next
+// heartbeat, so partitions heal. Each table decides independently, so set the option on all nodes.
+// The default, 0, keeps members until [Table.Leave], which is what storage clusters need.
 //
-// With d > 0, a node that is running also joins again after any Leave but its own, which may come
-// from a predecessor with the same name. Use [Table.Remove] to take such a node out.
+// With d > 0, a running node also rejoins after any Leave but its own, since the change may have
+// come from a predecessor with the same name. Use [Table.Remove] to evict a running node.
 func WithAutoLeave(d time.Duration) Option { return func(c *config) { c.autoLeave = d } }
 
 // replaceable reports whether heartbeats decide who is a member. Then a departure only saves the
 // time to find that a node is down, and no harm lasts if it is forgotten.
 func (c *config) replaceable() bool { return c.autoLeave > 0 }
 
-// WithInterval sets the interval at which the caller ticks and exchanges messages, 1 ms to
-// a day. The failure detector assumes that the mean gap between heartbeats is at least as
-// long. The default is 1 s.
+// WithInterval sets the gossip interval, the time between ticks, from 1 ms to 24 hours. The failure
+// detector uses it as a lower bound on the mean heartbeat interval. The default is 1 s.
 func WithInterval(d time.Duration) Option { return func(c *config) { c.interval = d } }
 
-// WithPhi sets the value of φ at which a silent node is suspected, above 0. A living node
-// reaches φ with a probability of 10^-φ, if the gaps between heartbeats are distributed
-// exponentially. The default is 8, which is a silence of 18.4 mean gaps. A value of 2 is a
-// silence of 4.6 mean gaps. Below that, healthy nodes are often suspected.
+// WithPhi sets the φ threshold for suspecting a node, which must be positive. With exponentially
+// distributed heartbeat intervals, a healthy node reaches φ with probability 10^-φ. The default, 8,
+// corresponds to 18.4 mean intervals without a heartbeat. Thresholds below 2 (4.6 intervals) cause
+// frequent false positives.
 func WithPhi(threshold float64) Option { return func(c *config) { c.threshold = threshold } }
 
-// WithSuspicion sets the time for which a node must be suspected before it counts as down,
-// 0 ≤ min ≤ max. The time is max if exactly as many observers agree as [WithObservers]
-// requires. It is min if two more agree, or all members. The defaults are two and ten
-// intervals.
+// WithSuspicion sets how long a node stays suspect before it is marked down, 0 ≤ min ≤ max. The
+// timeout is max with exactly the number of observers that [WithObservers] requires, and falls to
+// min when two more, or all members, agree. The defaults are 2 and 10 intervals.
 func WithSuspicion(min, max time.Duration) Option {
 	return func(c *config) {
 		c.min, c.max = min, max
@@ -95,29 +93,27 @@ func WithSuspicion(min, max time.Duration) Option {
 	}
 }
 
-// WithObservers sets the number of members that must suspect a node before it counts as
-// down, 1 to 16. The default is 2, so that a single member that lies, or is cut off itself,
-// cannot declare others down. If fewer members can observe, because the cluster is small or
-// others are down, all of them must agree. Members that are suspected themselves need not
-// agree, as long as two others do. In a cluster of two, each node declares the other down on
-// its own, even if only the link between them is cut.
+// WithObservers sets how many members must suspect a node before it is marked down, from 1 to 16.
+// The default is 2, so that one faulty or isolated member cannot mark others down.
+//
+// If fewer observers are available, because the cluster is small or members are down, they must all
+// agree. Members that are themselves suspect need not agree as long as two others do. In a two-node
+// cluster, each node decides alone, even if only the link between them has failed.
 func WithObservers(k int) Option { return func(c *config) { c.observers = k } }
 
-// WithMaxNodes limits the number of nodes in the table, 1 to 65536. Members and nodes that
-// were removed permanently count. More nodes are refused. The default is 4096.
+// WithMaxNodes limits the number of members and permanently removed nodes in the table, from 1 to
+// 65536. Additional nodes are rejected. The default is 4096.
 func WithMaxNodes(n int) Option { return func(c *config) { c.maxNodes = n } }
 
-// WithForget sets the time after which a node that left is forgotten, at least one
-// interval. The default is three days. Choose more than the longest time for which a node
-// may be away and return: it must still learn who left. If there is no room for a new node,
-// the node that left first is forgotten at once.
+// WithForget sets how long departed nodes stay in the table. It must be at least one interval, and
+// should exceed the longest outage a node can return from, so that the node still learns who left.
+// The default is three days. A full table immediately forgets the earliest departure to admit a new
+// node. Nodes banned by [Table.Remove] are never forgotten.
 //
-// Of a forgotten node a table keeps only the membership record, so that an old message does
-// not bring the node back. It keeps the records of the nodes that left last, 16 times as many
-// as [WithMaxNodes] allows, and stores those for which an encoding has room.
-// With [WithAutoLeave], it keeps each record only for d once more, because a dead node that comes
-// back leaves again by itself. Nodes that were removed permanently ([Table.Remove]) are never
-// forgotten.
+// A forgotten node's membership record is kept as a tombstone, so that stale messages cannot
+// resurrect it. The table retains the most recent tombstones, up to 16 times [WithMaxNodes], and
+// serializes as many as the encoding allows. With [WithAutoLeave], tombstones expire after another
+// d, since a resurrected dead node leaves again automatically.
 func WithForget(d time.Duration) Option { return func(c *config) { c.forget = d } }
 
 // check returns an error for an invalid setting, and completes those that depend on the interval.

@@ -6,26 +6,25 @@ import (
 	"time"
 )
 
-// State has the information about one node: its membership record, its liveness, and what it
-// says about itself.
+// State describes a node's membership, liveness, address and metadata.
 type State struct {
 	Admin
 	Live        Liveness
-	Incarnation uint64  // grows with each restart and each refuted suspicion
-	Heartbeat   uint64  // the number of its ticks
-	Phi         float64 // the probability that a living node is silent for this long is 10^-Phi
-	Observers   int     // the number of members that suspect it
+	Incarnation uint64  // increases on each restart and refuted suspicion
+	Heartbeat   uint64  // number of ticks
+	Phi         float64 // a healthy node is silent this long with probability 10^-Phi
+	Observers   int     // number of members that suspect the node
 	Address     string  // see Table.SetAddress
 	Meta        string  // see Table.SetMeta
 }
 
-// Admin is the membership record of a node. Only Join, Leave and Remove change it, and the
-// ring is built from it alone. A crash does not change it.
+// Admin is a node's membership record, which has everything needed to build a ring. It is changed
+// only by Join, Leave and Remove, not by a crash.
 type Admin struct {
 	Status     Status
 	Weight     float64
 	Zone       string
-	Generation uint64 // the number of the decision; the highest one is valid
+	Generation uint64 // record version; the highest wins
 }
 
 // Status is the membership status of a node.
@@ -33,9 +32,9 @@ type Status uint8
 
 // The values of Status.
 const (
-	Unknown Status = iota // no decision is known
+	Unknown Status = iota // no membership record
 	Member                // after Join
-	Left                  // after Leave or Remove, or the time of WithAutoLeave
+	Left                  // after Leave, Remove or the WithAutoLeave timeout
 )
 
 // String returns "unknown", "member" or "left".
@@ -51,15 +50,14 @@ func (s Status) String() string {
 	return fmt.Sprintf("Status(%d)", uint8(s))
 }
 
-// Liveness is the state of a node as the owner of the table sees it: alive, suspect, down
-// or not heard from.
+// Liveness is a node's health as seen by the local table.
 type Liveness uint8
 
 // The values of Liveness.
 const (
-	Unheard Liveness = iota // no heartbeat has arrived since this process began
+	Unheard Liveness = iota // no heartbeat received since this process started
 	Alive
-	Suspect // one observer suspects it, or several for a short time
+	Suspect // suspected, but not yet confirmed down
 	Down    // enough observers have suspected it for long enough
 )
 
@@ -78,13 +76,11 @@ func (l Liveness) String() string {
 	return fmt.Sprintf("Liveness(%d)", uint8(l))
 }
 
-// State returns the information about a node. It calls [Table.StateAt] with the current
-// time.
+// State returns a node's state. It calls [Table.StateAt] with the current time.
 func (t *Table) State(node string) State { return t.StateAt(time.Now(), node) }
 
-// StateAt returns the information about a node, or the zero State if the table does not
-// know the node. Live is from the last tick or message, and Phi is calculated for the time
-// now.
+// StateAt returns a node's state, or the zero State if the node is unknown. Live reflects the last
+// tick or message, while Phi is computed for now.
 func (t *Table) StateAt(now time.Time, node string) State {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -114,9 +110,8 @@ func (t *Table) state(n *node, now time.Time) State {
 	return s
 }
 
-// Members yields the members of the cluster in the order of their names, including those
-// that are down. Build the ring from them. Live is from the last tick or message, and Phi
-// from the last tick.
+// Members returns an iterator over all members, including those that are down, sorted by name. Use
+// it to build a ring. Live reflects the last tick or message, and Phi the last tick.
 func (t *Table) Members() iter.Seq2[string, State] {
 	return func(yield func(string, State) bool) {
 		for name, s := range t.All() {
@@ -127,8 +122,8 @@ func (t *Table) Members() iter.Seq2[string, State] {
 	}
 }
 
-// All is like [Table.Members], but also yields the nodes that are not members, until they are
-// forgotten ([WithForget]).
+// All is like [Table.Members], but includes nonmembers that have not yet been forgotten (see
+// [WithForget]).
 func (t *Table) All() iter.Seq2[string, State] {
 	return func(yield func(string, State) bool) {
 		t.mu.Lock()
@@ -146,8 +141,8 @@ func (t *Table) All() iter.Seq2[string, State] {
 	}
 }
 
-// Up reports whether a node is up, for quorum.WithHealth. It returns false only for nodes
-// that are [Down], and true for unknown nodes. It takes no lock.
+// Up reports whether a node is not [Down]. Unknown nodes count as up. It is lock-free and can be
+// passed to quorum.WithHealth.
 func (t *Table) Up(node string) bool {
 	down := t.down.Load()
 	if down == nil {
@@ -157,16 +152,16 @@ func (t *Table) Up(node string) bool {
 	return !isDown
 }
 
-// Stats has the numbers of members, and what happened to the entries of messages.
+// Stats holds member counts and message statistics.
 type Stats struct {
 	Members, Alive, Suspect, Down int
 	Applied                       uint64 // entries that changed the table
 	Stale                         uint64 // entries that were not newer than those in the table
 	Refused                       uint64 // entries with an impossible incarnation, or beyond WithMaxNodes
-	Foreign                       uint64 // messages of other clusters
+	Foreign                       uint64 // messages from other clusters
 }
 
-// Stats returns the counts so far.
+// Stats returns a snapshot of the table's statistics.
 func (t *Table) Stats() Stats {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -16,33 +16,33 @@ import (
 )
 
 var (
-	// ErrCorrupt means that a message or an encoding is damaged.
+	// ErrCorrupt means that a message or saved table is malformed.
 	ErrCorrupt = codec.ErrCorrupt
 
-	// ErrNewerVersion means that a message or an encoding is valid, but has a layout that only
-	// a newer release can read. It is the same value in all packages of distkit.
+	// ErrNewerVersion means that a valid message or saved table requires a newer release. It is the
+	// same value in all distkit packages.
 	ErrNewerVersion = codec.ErrNewerVersion
 
-	// ErrIncompatible means that an encoding belongs to another node or has more nodes than
-	// WithMaxNodes allows, or that a message comes from another cluster.
+	// ErrIncompatible means that a saved table belongs to another node or exceeds WithMaxNodes, or
+	// that a message is from another cluster.
 	ErrIncompatible = codec.ErrIncompatible
 )
 
-// Table stores what one node knows about all nodes of the cluster, including itself. Package
-// httpgossip keeps it up to date. With a transport of your own, call Tick at a steady interval,
-// and after each tick exchange messages with one or a few random members:
+// Table is one node's view of the cluster, including itself. Package httpgossip keeps it up to
+// date. To use a custom transport, call Tick at a fixed interval, and after each tick run this
+// exchange with one or a few random members:
 //
 //	A: digest := a.AppendDigest(nil)            SYN
 //	B: delta, err := b.AppendDelta(nil, digest) ACK, with b.AppendDigest(nil)
 //	A: a.Apply(delta); and ACK2 is a.AppendDelta(nil, b's digest)
 //	B: b.Apply(ACK2)
 //
-// A change reaches all n nodes in about log2 n rounds. Call seeds and members that are down
-// from time to time too, or a partition never heals. To reduce the traffic of a stable cluster,
-// try [Table.AppendSummary] before each exchange with a member.
+// A change reaches all n nodes in about log2 n rounds. Periodically contact seeds and down members
+// too, or partitions will never heal. To reduce traffic in a stable cluster, try
+// [Table.AppendSummary] before each exchange with a member.
 //
-// A Table is safe for concurrent use. The zero Table is empty. UnmarshalBinary can fill it,
-// but Join and TickAt panic.
+// A Table is safe for concurrent use. The zero Table is empty, and Join and TickAt panic until
+// UnmarshalBinary initializes it.
 type Table struct {
 	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
 
@@ -105,9 +105,9 @@ func (n *node) member() bool { return n.admin.Status == Member && !n.expired }
 // able reports whether the node can report on others.
 func (n *node) able() bool { return n.member() && n.live != Down }
 
-// New returns the table of the node self, whose name has 1 to 255 bytes. The table contains
-// no other nodes, and self becomes a member when it joins. Processes that run at the same time need
-// different names, or the others take them for one member whose address keeps changing.
+// New returns a table that contains only the local node, self. Call [Table.Join] to make it a
+// member. The name must be 1 to 255 bytes long and unique among running processes; processes that
+// share a name appear as one member with a flapping address.
 func New(self string, opts ...Option) (*Table, error) {
 	if err := checkName(self); err != nil {
 		return nil, err
@@ -123,7 +123,7 @@ func New(self string, opts ...Option) (*Table, error) {
 	return t, nil
 }
 
-// Name returns the name of the node that the table belongs to.
+// Name returns the local node's name.
 func (t *Table) Name() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()

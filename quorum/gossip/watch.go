@@ -6,12 +6,13 @@ import (
 	"maps"
 )
 
-// Watch yields the members by name, including those that are down: at once, and again whenever
-// one joins or leaves, or its weight, zone, address, metadata or liveness changes. It ends with
-// ctx. Each map belongs to the caller.
+// Watch returns an iterator over snapshots of all members, including those that are down, keyed by
+// name. It yields immediately, and again whenever a member joins or leaves or its weight, zone,
+// address, metadata or liveness changes. Iteration stops when ctx is done. The caller owns each
+// map.
 //
-// The table never waits for the body of the loop. A slow one skips states, and always gets the
-// latest. Any number of loops may run at once, and may call the methods of the table.
+// A slow consumer never blocks the table; it skips to the latest snapshot. Any number of watchers
+// may run concurrently and call the table's methods.
 func (t *Table) Watch(ctx context.Context) iter.Seq[map[string]State] {
 	return func(yield func(map[string]State) bool) {
 		var last map[string]State

@@ -1,28 +1,29 @@
-// Package hints implements hinted handoff (DeCandia et al., SOSP 2007): it keeps writes for nodes
-// that are down, and delivers them when the nodes are back.
+// Package hints implements hinted handoff (DeCandia et al., SOSP 2007). It stores writes for
+// unavailable nodes and delivers them when the nodes recover.
 //
 //	log, err := hints.Open(dir)
 //	...
 //	err = log.Put(hints.Hint{Owner: "node-3", Key: key, Value: versioned})
 //	...
-//	// when node-3 is up again
+//	// when node-3 recovers
 //	err = hints.Replay(ctx, log, "node-3", func(ctx context.Context, h hints.Hint) error {
 //	    return put(ctx, h.Owner, h.Key, h.Value)
 //	})
 //
 // Most callers need [Open], [Log.Put], [Log.Owners], [Replay] and [Log.Close].
 //
-//   - [Log]: hints on disk; only one process at a time may use its directory
-//   - [Memory]: hints until the process ends
+//   - [Log] stores hints on disk. Only one process at a time may use its directory.
+//   - [Memory] stores hints for the lifetime of the process.
 //
-// A hint is kept by a fallback of a sloppy quorum, or by the coordinator, in WriteOp.Missed of
-// package quorum. Replay delivers it at least once, and possibly after a newer write, so values
-// need versions. A fallback answers reads with [Log.Find], which returns the hints of one key.
+// Hints are stored either by a fallback in a sloppy quorum, which serves reads with [Log.Find], or
+// by the coordinator in quorum.WriteOp.Missed. Delivery is at least once and may follow a newer
+// write, so values must be versioned.
 //
-// Hints are for absences of minutes or hours; after longer ones, use anti-entropy (package merkle).
-// They are limited in bytes, for each owner and in total. A full store deletes hints that are too
-// old ([WithMaxAge]), or else refuses the hint with [ErrFull], and the write has one copy less.
-// [WithKnownOwner] restricts the owners.
+// Hints cover outages of minutes or hours; after longer ones, use anti-entropy (package merkle).
+// Storage is capped per owner and in total. A full store evicts expired hints ([WithMaxAge]) or
+// returns [ErrFull], leaving the write with one fewer copy. [WithKnownOwner] restricts which owners
+// are accepted.
 //
-// Stores are safe for concurrent use, also during a replay. The files are described in segment.go.
+// Stores are safe for concurrent use, even during a replay. The file format is described in
+// segment.go.
 package hints

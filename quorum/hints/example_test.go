@@ -17,7 +17,7 @@ func ExampleMemory() {
 	// Output: [node-3] 1
 }
 
-// Keep hints on disk, so that they survive a restart of the process.
+// Store hints on disk so that they survive a restart.
 func ExampleLog() {
 	dir, err := os.MkdirTemp("", "hints")
 	if err != nil {
@@ -46,7 +46,7 @@ func ExampleLog() {
 	// <nil> 0 left
 }
 
-// Deliver the hints of all owners that are back.
+// Deliver hints to every owner that has recovered.
 func ExampleReplay() {
 	missed := hints.NewMemory(1 << 20)
 	_ = missed.Put(hints.Hint{Owner: "node-3", Key: "cart/7", Value: []byte("milk")})

@@ -8,9 +8,9 @@ import (
 	"slices"
 )
 
-// Find yields the waiting hints of one key for the owner, the one that was stored last first. It
-// uses an index, so the hints of other keys cost nothing. The error is always nil. Do not change
-// a Value.
+// Find returns an iterator over the owner's pending hints for key, most recently stored first. It
+// uses an index rather than scanning other keys. The error is always nil. Callers must not modify a
+// hint's Value.
 func (m *Memory) Find(owner, key string) iter.Seq2[Hint, error] {
 	return func(yield func(Hint, error) bool) {
 		for before := uint64(math.MaxUint64); ; {
@@ -52,9 +52,9 @@ func (q *queue) unindex(h Hint) {
 	q.byKey[h.Key] = ids[1:]
 }
 
-// Find yields the waiting hints of one key for the owner, the one that was stored last first. It
-// uses an index in memory, so it does not read the hints of other keys. It skips damaged records.
-// For a record that cannot be read at the moment it yields an error, and the loop may go on.
+// Find returns an iterator over the owner's pending hints for key, most recently stored first. It
+// uses an in-memory index rather than scanning other keys, and skips corrupt records. If a record
+// is temporarily unreadable, it yields an error, and iteration may continue.
 func (l *Log) Find(owner, key string) iter.Seq2[Hint, error] {
 	return func(yield func(Hint, error) bool) {
 		l.mu.Lock()

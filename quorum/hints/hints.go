@@ -10,17 +10,17 @@ import (
 )
 
 var (
-	// ErrFull means that a hint does not fit within the limits of the store.
+	// ErrFull means that storing a hint would exceed a size limit.
 	ErrFull = errors.New("hints: store is full")
 
-	// ErrCorrupt means that stored bytes are damaged.
+	// ErrCorrupt means that stored data is corrupt.
 	ErrCorrupt = codec.ErrCorrupt
 
-	// ErrNewerVersion means that a Log has files in a layout that only a newer release can
-	// read. It is the same value in all packages of distkit.
+	// ErrNewerVersion means that a Log contains files that require a newer release. It is the same
+	// value in all distkit packages.
 	ErrNewerVersion = codec.ErrNewerVersion
 
-	// ErrExpired means that a hint is older than the window of a replay.
+	// ErrExpired means that a hint is older than the replay window.
 	ErrExpired = errors.New("hints: hint is too old")
 
 	// ErrBusy means that another replay for the same owner is running.
@@ -30,26 +30,26 @@ var (
 	ErrClosed = errors.New("hints: store is closed")
 )
 
-// Hint is a write that a node keeps for its owner. The caller decides what key and value
-// are, for instance a value with its version, or a whole request.
+// Hint is a write held for later delivery to its owner. Key and Value are opaque, and might hold a
+// versioned value or an entire request.
 type Hint struct {
-	ID    uint64 // set by the store; ids ascend and are never used twice
+	ID    uint64 // set by the store; increasing and never reused
 	Owner string
 	Key   string
 	Value []byte
-	At    time.Time // set by the store; a Log keeps milliseconds
+	At    time.Time // set by the store; a Log has millisecond precision
 }
 
-// Store keeps hints until they are delivered. [Memory] and [Log] are Stores;
-// both are safe for concurrent use.
+// Store holds hints until they are delivered. [Memory] and [Log] implement it, and both are safe
+// for concurrent use.
 type Store interface {
-	// PutAt stores a hint and copies h.Value. ErrFull means that a limit is reached, so the
-	// write has one copy less.
+	// PutAt stores a hint, copying h.Value. It returns ErrFull if a limit is reached, which leaves
+	// the write with one fewer copy.
 	PutAt(now time.Time, h Hint) error
 	// Owners returns the nodes that have hints, sorted.
 	Owners() []string
-	// Pending iterates over the hints for the owner, oldest first. Hints may be added and
-	// deleted meanwhile. Do not change a Value.
+	// Pending returns an iterator over the owner's hints, oldest first. Hints may be added or
+	// deleted during iteration. Callers must not modify a hint's Value.
 	Pending(owner string) iter.Seq[Hint]
 	// Done deletes a hint. Call it only when the owner has acknowledged the hint. Deleting
 	// a hint that does not exist returns nil.
@@ -58,21 +58,21 @@ type Store interface {
 	Close() error
 }
 
-// Stats has the size of a store and the counts since it was made. Damaged leaves out one damaged
-// record or zeros at the end of a file, because a crash leaves the same.
+// Stats holds a store's current size and its counters since it was created. Damaged excludes a
+// single corrupt record or zeros at the end of a file, which are expected after a crash.
 type Stats struct {
-	Hints     int    // hints that are stored now
-	Owners    int    // nodes that have hints now
-	Bytes     int64  // the size of the hints in memory, or of the segment files
-	Stored    uint64 // hints that were accepted
-	Delivered uint64 // hints that Done has deleted
-	Expired   uint64 // hints that were deleted because they were too old
-	Refused   uint64 // hints that were refused because of a limit or an unknown owner
-	Damaged   uint64 // records that were found damaged; an estimate if their ids do not tell
+	Hints     int    // hints currently stored
+	Owners    int    // nodes with pending hints
+	Bytes     int64  // size of the hints in memory, or of the segment files
+	Stored    uint64 // hints accepted
+	Delivered uint64 // hints deleted by Done
+	Expired   uint64 // hints deleted because of their age
+	Refused   uint64 // hints rejected because of a limit or an unknown owner
+	Damaged   uint64 // corrupt records; estimated if their IDs give no exact count
 	Newer     uint64 // files that only a newer release can read
 
-	Undelivered uint64 // hints that were given up after too many attempts; see WithDeadLetters
-	Dropped     uint64 // hints that Drop has deleted
+	Undelivered uint64 // hints abandoned after too many attempts; see WithDeadLetters
+	Dropped     uint64 // hints deleted by Drop
 }
 
 // checkHint returns an error for a hint that no store accepts.

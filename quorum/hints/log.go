@@ -15,14 +15,13 @@ import (
 	"github.com/distkit/distkit/internal/options"
 )
 
-// Log is a [Store] that keeps hints in files, so that they survive the process and, with
-// the default of [WithSync], a crash of the machine. The hints of each owner are appended
-// to segment files. A second file for each segment lists the hints that are done, and a
-// segment is deleted when all its hints are done. Only one process at a time may use a
-// directory.
+// Log is a disk-backed [Store]. Its hints survive process restarts and, with the default [WithSync]
+// setting, machine crashes. Hints are appended to per-owner segment files. A companion file tracks
+// each segment's completed hints, and the segment is deleted once none are pending. Only one
+// process at a time may use a directory.
 //
-// A Log needs about 60 bytes of memory for each waiting hint, and one open file for each
-// owner. The zero Log is empty, and its PutAt panics.
+// A Log uses about 60 bytes of memory per pending hint and one open file per owner. The zero Log is
+// empty, and its PutAt panics.
 type Log struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
@@ -43,11 +42,12 @@ type Log struct {
 	closed bool        // set by Close
 }
 
-// Open opens the store in dir, and creates the directory durably if it does not exist. If a
-// segment ends within a record or with zeros, as after a crash, Open truncates it there. Other
-// damage and unreadable sectors cost only the records that they touch: Open succeeds, Stats counts
-// the records, and Close returns ErrCorrupt. Open does not change files in a newer layout, so
-// that a newer release can deliver them, and Close returns ErrNewerVersion.
+// Open opens the log in dir, durably creating the directory if needed. It truncates any partial
+// record or trailing zeros left in a segment by a crash.
+//
+// Other corruption and unreadable sectors lose only the affected records: Open succeeds, Stats
+// counts them, and Close returns [ErrCorrupt]. Files in a newer format are left intact for a newer
+// release to deliver, and make Close return [ErrNewerVersion].
 func Open(dir string, opts ...Option) (*Log, error) {
 	l := &Log{dir: dir, next: 1, owners: make(map[string][]*segment)}
 	l.config = config{total: 1 << 30, perOwner: 256 << 20, maxAge: defaultMaxAge}
@@ -66,9 +66,9 @@ func Open(dir string, opts ...Option) (*Log, error) {
 // Put stores a hint for h.Owner. It calls [Log.PutAt] with the current time.
 func (l *Log) Put(h Hint) error { return l.PutAt(time.Now(), h) }
 
-// PutAt stores a hint for h.Owner. If it returns nil, the hint will be delivered at least
-// once, even after a crash (see [WithSync]). After an error of the disk, the hint may or
-// may not be stored. After any other error, it is not stored.
+// PutAt stores a hint for h.Owner. On success, the hint will be delivered at least once, even after
+// a crash (see [WithSync]). After an I/O error, the hint may or may not be stored; after any other
+// error, it is not.
 func (l *Log) PutAt(now time.Time, h Hint) error {
 	if l.owners == nil {
 		panic("hints: PutAt on a Log that Open did not make")
@@ -188,7 +188,7 @@ func (l *Log) active(owner string) (*segment, error) {
 	return s, nil
 }
 
-// Owners returns the names of the nodes that have waiting hints, sorted.
+// Owners returns the sorted names of the nodes with pending hints.
 func (l *Log) Owners() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -239,10 +239,9 @@ func (l *Log) fail(err error) {
 	}
 }
 
-// Close closes the store, after it has synced its files unless [WithSync] is negative. It
-// returns the first error of a sync in the background, ErrCorrupt if damage was found since
-// Open, and ErrNewerVersion if there are files that only a newer release can read. A second
-// Close returns nil.
+// Close syncs the log's files, unless [WithSync] is negative, and closes it. It reports the first
+// background sync error, [ErrCorrupt] if corruption was found since Open, and [ErrNewerVersion] if
+// any files require a newer release. Later calls return nil.
 func (l *Log) Close() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -269,7 +268,7 @@ func (l *Log) Close() error {
 	return errors.Join(errs...)
 }
 
-// Stats returns the counts so far.
+// Stats returns a snapshot of the log's statistics.
 func (l *Log) Stats() Stats {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -15,8 +15,8 @@ import (
 // hintBytes is the memory of a hint in bytes, without its owner, key and value.
 const hintBytes = 80
 
-// Memory is a [Store] that keeps hints in memory, up to a maximum size. They are lost when
-// the process ends. The zero Memory is empty, and its PutAt panics.
+// Memory is a size-limited, in-memory [Store]. Its hints are lost when the process exits. The zero
+// Memory is empty, and its PutAt panics.
 type Memory struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
@@ -41,10 +41,10 @@ type queue struct {
 	byKey   map[string][]uint64 // the ids of the hints that are not done, ascending
 }
 
-// NewMemory returns a store for at most maxBytes of hints. A hint counts as the length of
-// its owner, key and value plus 80 bytes; the index of [Memory.Find] takes about as much again
-// for each distinct key. If maxBytes is 0 or less, the store refuses every hint. If it is full,
-// it deletes hints that are older than 3 hours to make room.
+// NewMemory returns a store that holds up to maxBytes of hints. Each hint is charged the length of
+// its owner, key and value plus 80 bytes. The [Memory.Find] index uses about as much again per
+// distinct key. When full, the store evicts hints older than 3 hours. If maxBytes is not positive,
+// it rejects every hint.
 func NewMemory(maxBytes int) *Memory {
 	return &Memory{max: int64(maxBytes), queues: make(map[string]*queue)}
 }
@@ -54,8 +54,8 @@ func sizeOf(h Hint) int64 { return hintBytes + int64(len(h.Owner)+len(h.Key)+len
 // Put stores a hint for h.Owner. It calls [Memory.PutAt] with the current time.
 func (m *Memory) Put(h Hint) error { return m.PutAt(time.Now(), h) }
 
-// PutAt stores a hint for h.Owner, with the time now. It returns [ErrFull] if there is no
-// room. It takes amortized O(1) time.
+// PutAt stores a hint for h.Owner with the timestamp now, or returns [ErrFull] if it does not fit.
+// It takes amortized O(1) time.
 func (m *Memory) PutAt(now time.Time, h Hint) error {
 	if m.queues == nil {
 		panic("hints: PutAt on a Memory that NewMemory did not make")
@@ -98,15 +98,14 @@ func (m *Memory) PutAt(now time.Time, h Hint) error {
 	return nil
 }
 
-// Owners returns the names of the nodes that have waiting hints, sorted.
+// Owners returns the sorted names of the nodes with pending hints.
 func (m *Memory) Owners() []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return slices.Sorted(maps.Keys(m.queues))
 }
 
-// Pending yields the hints that are waiting for the owner when the loop begins, oldest
-// first.
+// Pending returns an iterator over the owner's hints as of the start of iteration, oldest first.
 func (m *Memory) Pending(owner string) iter.Seq[Hint] {
 	return func(yield func(Hint) bool) {
 		m.mu.Lock()
@@ -143,7 +142,7 @@ func (q *queue) find(id uint64) int {
 	return sort.Search(len(q.hints), func(i int) bool { return q.hints[i].ID >= id })
 }
 
-// Done deletes a hint of the owner after its delivery. It takes amortized O(log n) time.
+// Done deletes a delivered hint. It takes amortized O(log n) time.
 func (m *Memory) Done(owner string, id uint64) error {
 	m.remove(owner, id, &m.stats.Delivered)
 	return nil
@@ -215,8 +214,7 @@ func (q *queue) tidy() {
 	q.gone = make([]bool, len(hints))
 }
 
-// Close closes the store, so that it refuses further hints. Waiting hints can still be
-// delivered while the Memory exists.
+// Close makes the store reject new hints. Pending hints can still be delivered.
 func (m *Memory) Close() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -224,7 +222,7 @@ func (m *Memory) Close() error {
 	return nil
 }
 
-// Stats returns the counts so far.
+// Stats returns a snapshot of the store's statistics.
 func (m *Memory) Stats() Stats {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -18,9 +18,9 @@ type config struct {
 	given           options.Given
 }
 
-// WithMaxBytes limits the size of the segment files, in total and for each owner. Both
-// limits must be above 0. The bytes of delivered hints count until their segment is
-// deleted. The defaults are 1 GiB and 256 MiB.
+// WithMaxBytes limits the size of the segment files, in total and per owner. Both limits must be
+// positive, and default to 1 GiB and 256 MiB. Delivered hints count toward them until their segment
+// is deleted.
 func WithMaxBytes(total, perOwner int64) Option {
 	return func(c *config) {
 		c.total, c.perOwner = total, perOwner
@@ -30,10 +30,9 @@ func WithMaxBytes(total, perOwner int64) Option {
 	}
 }
 
-// WithMaxAge sets the age from which hints may be deleted when the log is full, d > 0. They
-// are deleted a file at a time to make room for new ones, so an owner that never returns
-// does not fill the log forever. The age should be at least the window of your replays. The
-// default is 3 hours.
+// WithMaxAge sets the age after which a full log may evict hints, one segment at a time, so that an
+// owner that never recovers cannot fill it permanently. d must be positive and should be at least
+// the replay window. The default is 3 hours.
 func WithMaxAge(d time.Duration) Option {
 	return func(c *config) {
 		c.maxAge = d
@@ -43,9 +42,9 @@ func WithMaxAge(d time.Duration) Option {
 	}
 }
 
-// WithExpired sets a function that is called when hints were deleted to make room, with
-// their owner and number. It runs on the goroutine of the PutAt that needed the room. Stats
-// counts them too.
+// WithExpired sets a function to call with the owner and hint count whenever hints are evicted to
+// free space. It runs on the goroutine of the PutAt call that triggered the eviction. Evictions
+// also appear in [Stats].
 func WithExpired(f func(owner string, hints int)) Option {
 	return func(c *config) {
 		c.expired = f
@@ -55,9 +54,8 @@ func WithExpired(f func(owner string, hints int)) Option {
 	}
 }
 
-// WithKnownOwner makes the store refuse hints for owners for which f returns false, so that
-// nobody can fill it with hints for names that do not exist. By default all owners are
-// known.
+// WithKnownOwner rejects hints whose owner f does not recognize, so that the log cannot be filled
+// with hints for nonexistent nodes. By default all owners are accepted.
 func WithKnownOwner(f func(owner string) bool) Option {
 	return func(c *config) {
 		c.known = f
@@ -67,10 +65,9 @@ func WithKnownOwner(f func(owner string) bool) Option {
 	}
 }
 
-// WithSync sets when hints are written to the disk. With 0, the default, they are on the
-// disk before PutAt returns, and concurrent calls share an fsync. A positive duration is
-// the maximum delay until they are on the disk. With a negative duration, the operating
-// system decides.
+// WithSync sets the fsync policy. With 0, the default, PutAt syncs before returning, and concurrent
+// calls share an fsync. A positive duration is the maximum delay before a hint is synced. A
+// negative duration leaves flushing to the operating system.
 func WithSync(every time.Duration) Option { return func(c *config) { c.syncEvery = every } }
 
 // durable reports whether the log syncs its files and directories at all.

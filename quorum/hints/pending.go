@@ -14,8 +14,8 @@ import (
 	"github.com/distkit/distkit/internal/invariants"
 )
 
-// Pending yields the hints that are waiting for the owner when the loop begins, oldest
-// first. It reads each of them from the file, and skips damaged records.
+// Pending returns an iterator over the owner's hints as of the start of iteration, oldest first. It
+// reads each hint from disk and skips corrupt records.
 func (l *Log) Pending(owner string) iter.Seq[Hint] { return l.pending(owner, new(error)) }
 
 // pending does the same as Pending. If a file cannot be read at the moment, it sets unread
@@ -87,9 +87,8 @@ func (l *Log) find(owner string, after, last uint64) (*segment, entry, bool) {
 	return nil, entry{}, false
 }
 
-// Done deletes a hint of the owner after its delivery. It notes the id in a file, or
-// deletes the segment if no other hint in it is waiting. After a crash, the hint may be
-// sent again.
+// Done deletes a delivered hint by recording its ID on disk, or by deleting its segment if no other
+// hints in it are pending. The hint may be redelivered after a crash.
 func (l *Log) Done(owner string, id uint64) error { return l.remove(owner, id, &l.stats.Delivered) }
 
 func (l *Log) expire(owner string, id uint64) error { return l.remove(owner, id, &l.stats.Expired) }

@@ -35,9 +35,8 @@ func (d *deadLetters) take(h Hint, err error) error {
 	return d.f(h, err)
 }
 
-// WithWindow sets the age up to which hints are sent, d > 0. Older ones are deleted,
-// because after this time the owner must be repaired by other means. The default is 3
-// hours.
+// WithWindow sets the maximum age of the hints to deliver. Older hints are deleted, and the owner
+// must be repaired by other means. d must be positive. The default is 3 hours.
 func WithWindow(d time.Duration) ReplayOption {
 	return func(r *replay) {
 		r.window = d
@@ -47,10 +46,12 @@ func WithWindow(d time.Duration) ReplayOption {
 	}
 }
 
-// WithRate limits the number of hints that a replay sends per second. The limit must be
-// above 0. By default there is no limit. Set one if a busy owner refuses calls instead of
-// queueing them: its answers then do not get slower, so a replay finds the owner's capacity
-// only by exceeding it, and the owner's own callers are refused too.
+// WithRate limits the number of hints a replay sends per second. The rate must be positive, and is
+// unlimited by default.
+//
+// Set a rate if the owner's store is slow, if many nodes replay to it concurrently, or if it sheds
+// load instead of queueing. In those cases, latency-based backoff alone may not protect the owner's
+// regular traffic.
 func WithRate(perSecond float64) ReplayOption {
 	return func(r *replay) {
 		if !(perSecond > 0) {
@@ -61,8 +62,8 @@ func WithRate(perSecond float64) ReplayOption {
 	}
 }
 
-// WithJitter makes a replay wait for a random time below d before it sends the first hint,
-// so that not all nodes call a returning owner at the same moment. The default is 0.
+// WithJitter delays the first send by a random duration less than d, to avoid a thundering herd on
+// a recovering owner. The default is 0.
 func WithJitter(d time.Duration) ReplayOption {
 	return func(r *replay) {
 		r.jitter = d
@@ -72,15 +73,15 @@ func WithJitter(d time.Duration) ReplayOption {
 	}
 }
 
-// WithDeadLetters sets a function that gets each hint that is given up, with the reason.
-// This is the last error after the given number of failed attempts, at least 1, or
-// [ErrExpired] if the hint is older than the window. The hint is deleted when f returns
-// nil. Otherwise a later replay passes it to f again. By default a hint is tried until it
-// expires, and is then deleted without a report.
+// WithDeadLetters passes undeliverable hints to f. A hint is undeliverable after the given number
+// of failed attempts (at least 1), in which case err is the last error, or once it is older than
+// the window, in which case err is [ErrExpired]. If f returns nil, the hint is deleted; otherwise a
+// later replay passes it to f again. By default, hints are retried until they expire and are then
+// deleted silently.
 //
-// An attempt counts if the owner was reachable: another hint was delivered in the same
-// replay, or the error is marked by [Refused]. The count starts again after a restart.
-// Replays that share the option call f one at a time.
+// An attempt counts only if the owner was reachable, meaning that the same replay delivered another
+// hint or the error is marked with [Refused]. Attempt counts reset on restart. Calls to f are
+// serialized across replays that share the option.
 func WithDeadLetters(attempts int, f func(h Hint, err error) error) ReplayOption {
 	dead := &deadLetters{attempts: attempts, f: f}
 	return func(r *replay) {
@@ -93,30 +94,26 @@ func WithDeadLetters(attempts int, f func(h Hint, err error) error) ReplayOption
 	}
 }
 
-// Replay sends the waiting hints of an owner to it. It calls [ReplayAt] with the current
-// time.
+// Replay delivers an owner's pending hints. It calls [ReplayAt] with the current time.
 func Replay(ctx context.Context, s Store, owner string, send func(context.Context, Hint) error, opts ...ReplayOption) error {
 	return ReplayAt(ctx, time.Now(), s, owner, send, opts...)
 }
 
-// ReplayAt sends the waiting hints of an owner to it, oldest first. It calls send for each
-// hint, and deletes the hint if send returns nil. Each hint is delivered at least once.
+// ReplayAt calls send for each of the owner's pending hints, oldest first, and deletes those for
+// which it returns nil. Delivery is at least once. Hints older than the window expire before any
+// are sent, even if the owner is down.
 //
-// A hint whose send fails waits for a later replay and does not hold up the others. After
-// three failures in a row, or a send that times out, the replay assumes that the owner is
-// down, and ends. The next replay begins after the hints that failed. Hints that are older than
-// the window expire first, also while the owner is down. ReplayAt returns the error of the first
-// failed hint that is still stored, or nil if there is none.
+// A failed hint is kept for a later replay and does not block the others. After a timeout or three
+// consecutive failures, ReplayAt assumes the owner is down and stops; the next replay resumes after
+// the failed hints. It returns the error for the first failed hint that is still stored, if any. A
+// timeout is context.DeadlineExceeded or any error whose Timeout method returns true.
 //
-// Sends run concurrently. Their number begins at one, and grows by one after that many
-// successes, up to 64. It is halved when even the fastest recent send has become slower, which
-// shows a queue at the owner, and above eight also by two failures in a row. So replays do not
-// overload an owner that has just returned. A send that times out (an error that is
-// context.DeadlineExceeded or has a Timeout method that returns true) halves the number too, and
-// the next replay of a Memory or a Log begins with this number.
+// Sends run concurrently, under an adaptive limit that protects a recovering owner. The limit
+// starts at 1 and grows from n to n+1 after n successes, up to 64. It is halved when the minimum
+// recent latency rises, which indicates queueing, and after two consecutive failures if it is above
+// 8. A timeout also halves it, and with a [Memory] or [Log], the next replay starts at that limit.
 //
-// A Memory and a Log allow only one replay for an owner at a time. A second one returns
-// [ErrBusy].
+// Memory and Log allow one replay per owner at a time. A concurrent replay returns [ErrBusy].
 func ReplayAt(ctx context.Context, now time.Time, s Store, owner string,
 	send func(context.Context, Hint) error, opts ...ReplayOption,
 ) error {

@@ -40,8 +40,8 @@ func (l *Log) abandon(s *segment) int {
 	return n
 }
 
-// Drop deletes all hints for an owner, for instance one that will never return, and returns
-// their number. Stats counts them as dropped.
+// Drop deletes all hints for an owner, such as a decommissioned node, and returns how many it
+// deleted. They are counted in Stats.Dropped.
 func (l *Log) Drop(owner string) (hints int, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -68,8 +68,8 @@ func (m *Memory) makeRoom(now time.Time) {
 	}
 }
 
-// Drop deletes all hints for an owner, for instance one that will never return, and returns
-// their number. Stats counts them as dropped. The error is always nil.
+// Drop deletes all hints for an owner, such as a decommissioned node, and returns how many it
+// deleted. They are counted in Stats.Dropped. The error is always nil.
 func (m *Memory) Drop(owner string) (hints int, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -49,8 +49,8 @@ type outcome struct {
 	took time.Duration
 }
 
-// Refused marks the error of a send as a refusal of this hint. It means that the owner is
-// up, so the replay continues with the other hints. Refused(nil) returns nil.
+// Refused marks a send error to indicate that the owner is up but rejected this hint, so the replay
+// continues with the others. Refused(nil) returns nil.
 func Refused(err error) error {
 	if err == nil {
 		return nil

@@ -1,5 +1,5 @@
-// Package httpgossip runs the gossip protocol of a [gossip.Table] over HTTP: cluster membership
-// and failure detection on the server and the client that a service already has.
+// Package httpgossip is an HTTP transport for [gossip.Table]. It runs cluster membership and
+// failure detection over a service's existing HTTP server and client.
 //
 //	table, err := gossip.New(name, gossip.WithCluster("shop"), gossip.WithReplaceableMembers())
 //	err = table.Join(name, 1, zone)
@@ -10,13 +10,12 @@
 //		// update the ring
 //	}
 //
-// Most callers need [New], [Node.Run], [Node.Leave], [WithHTTPClient] and [WithErrorHandler].
-// A [Node] is the [http.Handler], and is safe for concurrent use.
+// Most callers need [New], [Node.Run], [Node.Leave], [WithHTTPClient] and [WithErrorHandler]. A
+// [Node] implements [http.Handler] and is safe for concurrent use.
 //
-// A peer that hangs, redirects, sends too much or is not the member that was called costs only
-// its own exchange.
+// If a peer hangs, redirects, sends an oversized response or is not the expected member, only that
+// exchange fails.
 //
-// Everybody who can reach a Node can join the cluster, remove members, and make them send
-// requests to a URL of their choice. TLS and authentication are those of your server and of
-// [WithHTTPClient].
+// Anyone who can reach a Node can join the cluster, remove members, and make them send requests to
+// an arbitrary URL. Configure TLS and authentication on your server and through [WithHTTPClient].
 package httpgossip

@@ -16,7 +16,7 @@ import (
 	"github.com/distkit/distkit/ring"
 )
 
-// follow keeps live up to date with the members that are up, and leaves when ctx ends.
+// follow updates live with the members that are up until ctx is canceled, then leaves the cluster.
 func follow(ctx context.Context, mux *http.ServeMux, live *ring.Live, name, url string, seeds []string) error {
 	table, err := gossip.New(name, gossip.WithCluster("shop"), gossip.WithReplaceableMembers())
 	if err != nil {
@@ -29,7 +29,7 @@ func follow(ctx context.Context, mux *http.ServeMux, live *ring.Live, name, url 
 	mux.Handle("/gossip", node)
 	go node.Run(ctx)
 	defer node.Leave(context.WithoutCancel(ctx))
-	for members := range table.Watch(ctx) { // a slow loop only skips states
+	for members := range table.Watch(ctx) { // a slow loop skips to the latest state
 		maps.DeleteFunc(members, func(_ string, m gossip.State) bool { return m.Live == gossip.Down })
 		if err := live.Set(ring.Nodes(slices.Sorted(maps.Keys(members))...)...); err != nil {
 			return err
@@ -38,7 +38,7 @@ func follow(ctx context.Context, mux *http.ServeMux, live *ring.Live, name, url 
 	return nil
 }
 
-// awaitPeers returns when the ring has another node, or after 10 s, because one node must be the first.
+// awaitPeers waits for a second node. It gives up after 10 s so that the first node can start.
 func awaitPeers(ctx context.Context, live *ring.Live) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -47,7 +47,7 @@ func awaitPeers(ctx context.Context, live *ring.Live) {
 	}
 }
 
-// Three servers know the address of the first one, and end with the same ring.
+// Three servers use the first as their seed and converge on the same ring.
 func Example() {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -68,7 +68,7 @@ func Example() {
 		}()
 	}
 	for i := range rings {
-		awaitPeers(ctx, &rings[i]) // a service would report that it is ready now
+		awaitPeers(ctx, &rings[i]) // a service would report readiness here
 		r := rings[i].Load()
 		for ; r.Len() < 3; r = rings[i].Load() {
 			time.Sleep(10 * time.Millisecond)
@@ -81,7 +81,7 @@ func Example() {
 	// c true
 }
 
-// A node that is shut down on purpose says so.
+// Leave the cluster during a graceful shutdown.
 func ExampleNode_Leave() {
 	table, _ := gossip.New("a")
 	_ = table.Join("a", 1, "")
@@ -99,7 +99,7 @@ func (b bearer) RoundTrip(r *http.Request) (*http.Response, error) {
 	return http.DefaultTransport.RoundTrip(r)
 }
 
-// The client sends what the middleware in front of the handler demands.
+// Send the credentials that the peers' authentication middleware requires.
 func ExampleWithHTTPClient() {
 	table, _ := gossip.New("a")
 	_, err := httpgossip.New(table, "https://a.example/gossip", nil,

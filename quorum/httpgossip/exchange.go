@@ -144,7 +144,7 @@ func statusError(resp *http.Response) error {
 	return fmt.Errorf("status %d: %.200q", resp.StatusCode, text)
 }
 
-// ServeHTTP answers the call of another node, on any path.
+// ServeHTTP handles a gossip request from a peer. It ignores the URL path.
 func (n *Node) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	// Behind a middleware that hides the connection, the timeouts of the server apply.
 	conn := http.NewResponseController(w)

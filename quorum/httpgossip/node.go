@@ -21,8 +21,8 @@ import (
 	"github.com/distkit/distkit/quorum/internal/namesake"
 )
 
-// Node connects a table to those of the other nodes. It answers them as an http.Handler, and
-// calls them in Run. Make it with New.
+// Node synchronizes a table with its peers. It serves their requests as an [http.Handler] and
+// initiates exchanges in [Node.Run]. Create one with [New].
 type Node struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
@@ -50,15 +50,13 @@ type Node struct {
 // peer is a node to call. A seed has no name, because any node may answer for it.
 type peer struct{ name, address string }
 
-// New returns the node of a table, and sets the table's address: the URL at which the other nodes
-// reach this handler, such as "http://10.0.0.7:8080/gossip". All members see that URL, so keep
-// credentials out of it.
+// New returns a Node for table and advertises address as the URL of its handler, such as
+// "http://10.0.0.7:8080/gossip". Every member sees this URL, so do not put credentials in it. Call
+// [gossip.Table.Join] to make the node a member.
 //
-// seeds are such URLs of some other nodes, or of a DNS name or a load balancer in front of them.
-// They need not be running yet, and may include this node, so all nodes can have the same list.
-// A seed that leads to this node itself counts as a failure only while no other member is up.
-//
-// The node is a member only after [gossip.Table.Join].
+// seeds holds the handler URLs of a few peers, or of a DNS name or load balancer in front of them.
+// Seeds do not have to be running yet and may include this node, so all nodes can share one list.
+// Reaching this node through a seed counts as a failure only while no other member is up.
 func New(table *gossip.Table, address string, seeds []string, opts ...Option) (*Node, error) {
 	if table == nil || table.Name() == "" {
 		return nil, errors.New("httpgossip: table is nil or zero, want one that gossip.New made")
@@ -96,11 +94,12 @@ func checkURL(what, address string) error {
 	return nil
 }
 
-// Run ticks the table at its interval, and after each tick starts an exchange with a random
-// member. It also keeps calling the seeds and the members that are down, so that a partition
-// heals. It stops calling a node after Remove, and after Leave unless all seeds fail.
+// Run ticks the table at its interval and starts an exchange with a random member after each tick.
+// It also keeps contacting seeds and down members so that partitions heal. Unless they are seeds,
+// removed nodes are never contacted, and nodes that left are contacted only if all seeds fail.
 //
-// Run returns when ctx and its exchanges have ended. Do not run it twice at the same time.
+// Run returns once ctx is done and its in-flight exchanges have finished. It must not be called
+// concurrently.
 func (n *Node) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -224,10 +223,10 @@ func (n *Node) isUsual(err error) bool {
 // maxToldOfLeave is the number of members that Leave calls.
 const maxToldOfLeave = 16
 
-// Leave ends the membership of this node and tells up to 16 members, who tell the others. Call
-// it before a planned shutdown, so that nobody has to detect a crash. It takes at most the
-// timeout, and returns an error if none of them could be told. It also works after Run has
-// returned.
+// Leave takes this node out of the cluster and notifies up to 16 members, which gossip the change.
+// Call it during a graceful shutdown so that peers do not have to detect a crash. It blocks for at
+// most the [WithTimeout] duration, and returns an error if every notification fails. It may be
+// called after Run returns.
 func (n *Node) Leave(ctx context.Context) error {
 	if err := n.table.Leave(n.table.Name()); err != nil {
 		return err
@@ -245,8 +244,8 @@ func (n *Node) Leave(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// CloseIdleConnections closes the connections that the Node's transport keeps for later exchanges.
-// Call it after Run and Leave have returned, if a test checks for leaked goroutines.
+// CloseIdleConnections closes the transport's idle connections. In tests that check for goroutine
+// leaks, call it after Run and Leave return.
 func (n *Node) CloseIdleConnections() {
 	if n.http != nil {
 		n.http.CloseIdleConnections()
@@ -255,9 +254,9 @@ func (n *Node) CloseIdleConnections() {
 
 // Stats counts the exchanges that Run has started.
 type Stats struct {
-	Exchanges uint64 // exchanges with another node that succeeded
-	Failures  uint64 // exchanges that failed; see WithErrorHandler
+	Exchanges uint64 // successful exchanges with other nodes
+	Failures  uint64 // failed exchanges; see WithErrorHandler
 }
 
-// Stats returns the counts so far.
+// Stats returns a snapshot of the node's counters.
 func (n *Node) Stats() Stats { return Stats{n.exchanges.Load(), n.failures.Load()} }

@@ -21,29 +21,31 @@ func defaults() config {
 	return config{client: http.DefaultClient, timeout: 5 * time.Second, maxMessage: 8 << 20, onError: func(error) {}}
 }
 
-// WithHTTPClient sets the client that calls the peers, with your TLS configuration and
-// credentials. Its CheckRedirect is asked only about redirects that repeat the request; others
-// fail the exchange. Default: http.DefaultClient.
+// WithHTTPClient sets the client used to contact peers, for example to configure TLS or
+// credentials. The default is http.DefaultClient. Its CheckRedirect is consulted only for redirects
+// that preserve the request; other redirects fail the exchange.
 //
-// If that client has no Transport, and the program has not replaced http.DefaultTransport, the Node
-// uses a copy of it that gives up a dial after 5 s, and a silent HTTP/2 connection after 10 s.
+// If c has no Transport and http.DefaultTransport has not been replaced, the Node uses a clone of
+// the default transport that times out dials after 5 s and unresponsive HTTP/2 connections after 10
+// s.
 func WithHTTPClient(c *http.Client) Option { return func(cfg *config) { cfg.client = c } }
 
-// WithTimeout limits an exchange, and the time that the handler waits for a caller, to d > 0.
-// No tick and no other exchange waits for it. Default: 5 s.
+// WithTimeout bounds each outgoing exchange and how long the handler waits for a peer. d must be
+// positive, and defaults to 5 s. A slow exchange does not delay ticks or other exchanges.
 func WithTimeout(d time.Duration) Option { return func(cfg *config) { cfg.timeout = d } }
 
-// WithMaxMessage sets the maximum size of a request or an answer in bytes, n >= 1. A member
-// takes about 70 bytes, plus twice its name, its zone, its address and its metadata.
-// Default: 8 MiB.
+// WithMaxMessage sets the maximum request or response size in bytes. n must be at least 1, and
+// defaults to 8 MiB. Allow about 70 bytes per member, plus its zone, address and metadata and twice
+// the length of its name.
 func WithMaxMessage(n int64) Option { return func(cfg *config) { cfg.maxMessage = n } }
 
-// WithErrorHandler sets a function that gets the error of each exchange of [Node.Run] that
-// fails. Errors are normal while a member is down, but they also tell why a node stays alone.
-// f runs on several goroutines at once, and the peer is not called again before it returns.
+// WithErrorHandler sets a function to call for each failed exchange in [Node.Run]. Errors are
+// expected while a member is down, but also show why a node cannot join. f may be called
+// concurrently, and the peer is not contacted again until it returns.
 //
-// f is also told when another process has used the name of this node for 30 s and at least five intervals,
-// and then once a minute. [Stats] does not count that as a failure. A restart that overlaps briefly is not reported.
+// f also reports name conflicts: first when another process has used this node's name for both 30 s
+// and five intervals, then once per minute. A brief overlap during a restart is not reported, and
+// [Stats] does not count conflicts as failures.
 func WithErrorHandler(f func(error)) Option { return func(cfg *config) { cfg.onError = f } }
 
 func (c *config) check() error {

@@ -19,17 +19,16 @@ import (
 	"github.com/distkit/distkit/quorum/internal/httpcall"
 )
 
-// Store is the storage of a replica.
+// Store is a replica's local storage.
 type Store interface {
 	// Get returns the value of a key, or nil if there is none.
 	Get(ctx context.Context, key string) ([]byte, error)
-	// Put stores a value, unless the replica has a newer one. A write may arrive twice, or
-	// after a newer one. An error marked by quorum.Permanent means that every replica would
-	// refuse the write.
+	// Put stores a value unless the replica has a newer one. Writes may arrive twice or out of
+	// order. Mark an error with [quorum.Permanent] if every replica would reject the write.
 	Put(ctx context.Context, key string, value []byte) error
 }
 
-// Handler serves the calls of a Client to one replica.
+// Handler serves one replica over HTTP.
 type Handler struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
@@ -40,13 +39,13 @@ type Handler struct {
 	hints  hints.Store
 }
 
-// NewHandler returns the handler of the node self, which must be the name by which coordinators
-// call it. h keeps the hints that this node stores as a fallback for other owners, and may be nil
-// if there are no fallbacks. [HandOff] delivers them.
+// NewHandler returns a Handler for the node self, which must match the name that coordinators use.
+// h stores the hints that this node accepts as a fallback, for [HandOff] to deliver. It may be nil
+// if sloppy quorums are not used.
 //
-// A fallback cannot compare versions, so it answers a read with the hint of the key that arrived
-// last. A [*hints.Memory] and a [*hints.Log] find that hint in an index. In any other store, each
-// such read goes through all hints for the owner.
+// A fallback cannot compare versions, so it serves reads from the key's most recently received
+// hint. [*hints.Memory] and [*hints.Log] look it up in an index; other stores require a scan of all
+// the owner's hints per read.
 func NewHandler(self string, store Store, h hints.Store, opts ...Option) (*Handler, error) {
 	if self == "" || store == nil {
 		return nil, fmt.Errorf("httpquorum: node is %q and its store %v, want both", self, store)
@@ -61,7 +60,7 @@ func NewHandler(self string, store Store, h hints.Store, opts ...Option) (*Handl
 // bufferedAnswer is the size up to which net/http buffers a body, so that writing it cannot block.
 const bufferedAnswer = 2048
 
-// ServeHTTP answers one call.
+// ServeHTTP handles a request from a [Client].
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	timeout := h.timeout
 	ms, err := strconv.ParseInt(r.Header.Get(timeoutHeader), 10, 64)
