@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/cespare/xxhash/v2"
-	"github.com/distkit/distkit/quorum/internal/namesake"
+	"github.com/distkit/distkit/quorum/internal/nameconflict"
 )
 
 // contact is what a node says about itself. Only that node writes it, and the highest revision
@@ -77,7 +77,7 @@ func (t *Table) mergeContacts(contacts map[string]contact, limit uint64) {
 			t.stats.Refused++
 		case name == t.self:
 			if c.after(n.contact) && c.address != n.contact.address {
-				t.claim = namesake.Claim{Heard: true, Address: c.address}
+				t.claim = nameconflict.Claim{Heard: true, Address: c.address}
 			}
 			n.contact.refute(c)
 		case c.after(n.contact):

@@ -12,7 +12,7 @@ import (
 	"github.com/distkit/distkit/internal/invariants"
 	"github.com/distkit/distkit/internal/nocopy"
 	"github.com/distkit/distkit/internal/options"
-	"github.com/distkit/distkit/quorum/internal/namesake"
+	"github.com/distkit/distkit/quorum/internal/nameconflict"
 )
 
 var (
@@ -65,7 +65,7 @@ type Table struct {
 	// carry that mark.
 	contacts bool
 	// claim is set when this node overrules another process with its name, and cleared by takeClaim.
-	claim namesake.Claim
+	claim nameconflict.Claim
 	// wake is made by Watch, and closed by publish after anything that may have changed a member.
 	wake chan struct{}
 	// down has the nodes that are down, for Up. publish replaces the map and never changes it.

@@ -18,7 +18,7 @@ import (
 	"github.com/distkit/distkit/internal/options"
 	"github.com/distkit/distkit/quorum/gossip"
 	"github.com/distkit/distkit/quorum/internal/httpcall"
-	"github.com/distkit/distkit/quorum/internal/namesake"
+	"github.com/distkit/distkit/quorum/internal/nameconflict"
 )
 
 // Node synchronizes a table with its peers. It serves their requests as an [http.Handler] and
@@ -42,7 +42,7 @@ type Node struct {
 	// has left only because it is down.
 	generations map[string]uint64
 
-	contest contest // only round uses it
+	conflict nameConflict // only round uses it
 
 	exchanges, failures atomic.Uint64
 }
@@ -118,8 +118,8 @@ func (n *Node) Run(ctx context.Context) {
 // round ticks the table, and passes the calls of one interval to start.
 func (n *Node) round(ctx context.Context, random *rand.Rand, start func(func())) {
 	n.table.Tick()
-	if n.contest.note(namesake.TakeClaim(n.table), time.Now(), n.table.Interval()) {
-		err := n.contest.err(n.table.Name())
+	if n.conflict.note(nameconflict.TakeClaim(n.table), time.Now(), n.table.Interval()) {
+		err := n.conflict.err(n.table.Name())
 		start(func() { n.onError(err) }) // no tick waits for the user's function
 	}
 

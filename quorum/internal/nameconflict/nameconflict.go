@@ -1,5 +1,5 @@
-// Package namesake lets httpgossip query a gossip.Table for node name conflicts.
-package namesake
+// Package nameconflict lets httpgossip query a gossip.Table for node name conflicts.
+package nameconflict
 
 // Claim is what a table has heard of another process with its own name. A few claims are normal after a
 // restart, because the other members still have the records of the earlier process.

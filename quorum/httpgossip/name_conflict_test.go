@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// contests returns the errors so far that report a namesake.
-func (n *network) contests() (reports []string) {
+// conflicts returns the errors so far that report a name conflict.
+func (n *network) conflicts() (reports []string) {
 	n.change(func() { reports = slices.Clone(n.errors) })
 	return slices.DeleteFunc(reports, func(err string) bool { return !strings.Contains(err, "has used this node's name") })
 }
@@ -23,44 +23,44 @@ func TestTwoProcessesWithOneNameAreReported(t *testing.T) {
 			all := n.cluster("abc", gossip.WithInterval(interval))
 			all = append(all, n.start("c", "c2", []string{"a"}, gossip.WithInterval(interval)))
 			time.Sleep(29 * time.Second)
-			require.Empty(t, n.contests())
+			require.Empty(t, n.conflicts())
 
 			time.Sleep(26 * time.Second)
-			reports := n.contests()
+			reports := n.conflicts()
 			slices.Sort(reports)
 			require.Len(t, reports, 2, "one from each of the two")
 			require.Contains(t, reports[0], `httpgossip: another process at "http://c/gossip" has used this node's name "c" for `)
 			require.Contains(t, reports[1], `another process at "http://c2/gossip"`)
 
 			time.Sleep(25 * time.Second)
-			require.Len(t, n.contests(), 2, "at most one in a minute")
+			require.Len(t, n.conflicts(), 2, "at most one in a minute")
 			time.Sleep(time.Minute)
-			require.Len(t, n.contests(), 4)
+			require.Len(t, n.conflicts(), 4)
 			for _, p := range all {
 				require.Zero(t, p.Stats().Failures)
 			}
 
 			all[2].kill()
 			time.Sleep(10 * time.Second)
-			before := n.contests()
+			before := n.conflicts()
 			time.Sleep(3 * time.Minute)
-			require.Equal(t, before, n.contests(), "the reports end with the mistake")
+			require.Equal(t, before, n.conflicts(), "the reports end with the mistake")
 		})
 	}
 }
 
 // The second process has a copy of the first one's settings, so only their heartbeats differ.
-func TestANamesakeWithTheSameAddressIsReported(t *testing.T) {
+func TestANameConflictWithTheSameAddressIsReported(t *testing.T) {
 	simulate(t, func(t *testing.T, n *network) {
 		n.cluster("abc")
 		n.start("c", "c", []string{"a"})
 		time.Sleep(50 * time.Second)
-		require.Len(t, n.contests(), 2)
-		require.Contains(t, n.contests()[0], `another process has used this node's name "c"`)
+		require.Len(t, n.conflicts(), 2)
+		require.Contains(t, n.conflicts()[0], `another process has used this node's name "c"`)
 	})
 }
 
-func TestARestartIsNoNamesake(t *testing.T) {
+func TestARestartIsNoNameConflict(t *testing.T) {
 	const s = time.Second
 	for _, x := range []struct{ interval, overlap, alone time.Duration }{
 		{s, 0, 20 * s},
@@ -85,13 +85,13 @@ func TestARestartIsNoNamesake(t *testing.T) {
 				time.Sleep(x.alone)
 			}
 			time.Sleep(time.Minute)
-			require.Empty(t, n.contests(), "%+v", x)
+			require.Empty(t, n.conflicts(), "%+v", x)
 		})
 	}
 }
 
 // A node also raises its incarnation when it is suspected, which here happens every ten seconds.
-func TestANodeThatIsOftenSuspectedHasNoNamesake(t *testing.T) {
+func TestANodeThatIsOftenSuspectedHasNoNameConflict(t *testing.T) {
 	simulate(t, func(t *testing.T, n *network) {
 		all := n.cluster("abc")
 		for range 12 {
@@ -100,7 +100,7 @@ func TestANodeThatIsOftenSuspectedHasNoNamesake(t *testing.T) {
 			n.change(func() { n.cut = nil })
 			time.Sleep(6 * time.Second)
 		}
-		require.Empty(t, n.contests())
+		require.Empty(t, n.conflicts())
 		require.Equal(t, gossip.Member, all[0].table.State("c").Status)
 	})
 }
