@@ -11,27 +11,23 @@ import (
 	"github.com/distkit/distkit/lru/internal/loading"
 )
 
-// Backed is a cache in front of a Store. It loads missing values from the Store, and
-// writes to it by the chosen WriteMode. Change the Store only through this Backed, or
-// call Invalidate, InvalidateFunc or Clear after every other change. Otherwise the cache
-// may be wrong for as long as the TTLs allow.
+// Backed is a cache in front of a [Store]. It loads missing values from the store and writes to it
+// according to a [WriteMode]. If you modify the store directly, call Invalidate, InvalidateFunc or
+// Clear afterward, or the cache may serve stale values until they expire.
 //
-// Each key is linearizable: a Get returns the last value that was set, or one that is being
-// set, even if the key is loaded, evicted or refreshed at the same time. Callers that need a
-// key at the same time share one load. Writes of a key reach the Store one at a time, in the
-// order of the calls.
+// Operations on a key are linearizable: Get returns the value of the latest completed Set or of one
+// in flight, even if the key is concurrently loaded, evicted or refreshed. Concurrent misses on a
+// key share one load. Writes to a key are sent to the store one at a time, in call order. See
+// [Backed.Set] for what can happen after a write fails.
 //
-// A Store that hangs does not block the cache, because each of its calls has a
-// timeout. That also holds for a Store that ignores its contexts, but then each such
-// call occupies a goroutine until it returns.
+// Every store call has a timeout, so a hung store does not block the cache. This holds even if the
+// store ignores cancellation, but each hung call then ties up a goroutine.
 //
-// A Backed is safe for concurrent use. The functions of options and OnError may use it, but
-// must not close it. It has goroutines only while it calls the Store or OnError. With
-// WriteBehind, call Close at the end to save the last writes. An entry takes 24 bytes more
-// than in a Concurrent.
+// A Backed is safe for concurrent use. Callbacks, including OnError, may use it but must not close
+// it. It runs goroutines only while calling the store or OnError. With [WriteBehind], call Close at
+// shutdown to save pending writes. Each entry uses 24 bytes more than in a [Concurrent].
 //
-// The zero Backed is empty: it answers Peek, Len and Stats, and panics when it would
-// need a Store.
+// The zero Backed is empty. Peek, Len and Stats work, and methods that need a store panic.
 type Backed[K comparable, V any] struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
@@ -44,11 +40,12 @@ type Backed[K comparable, V any] struct {
 // small helper on the path of a hit would be a call. The linker drops the code.
 var _ = NewBacked[int, int]
 
-// NewBacked returns an empty cache in front of s. capacity is the largest number of entries,
-// or with WithWeigher their largest total weight, and at least 1. It returns an error for a
-// field of b that is negative, or that has no effect with the other fields and options. The
-// options are the same as for NewConcurrent, except WithLoadTimeout. The function of WithOnEvict may
-// run on a goroutine of the cache.
+// NewBacked returns an empty cache in front of s. The capacity, which must be at least 1, is the
+// maximum number of entries, or their maximum total weight with [WithWeigher].
+//
+// It accepts the same options as [NewConcurrent], except [WithLoadTimeout]. The [WithOnEvict]
+// callback may run on a background goroutine. NewBacked returns an error if a field of b is
+// negative, or would have no effect given the other fields and options.
 func NewBacked[K comparable, V any](capacity int, s Store[K, V], b Backing[K], opts ...Option) (*Backed[K, V], error) {
 	if s == nil {
 		return nil, errors.New("lru: Store is nil")
@@ -92,29 +89,33 @@ func (b *Backed[K, V]) backed() *loading.Backed[K, V] {
 	return b.made
 }
 
-// Get returns the value of key, and loads it from the Store if necessary. If there is no
-// value, the error wraps ErrNotFound. If key is being loaded or written, Get waits for the
-// result. It does not wait for a write that follows a write of key which ended with its context, so
-// that a locked row stays readable. After any other failed write, that holds until a load has succeeded.
-// If ctx ends first, it returns the error of ctx. With StaleIfError, Get returns the
-// expired value if the load fails, is slow, or ctx ends. A load is canceled when no caller
-// needs it. Its result is not cached if the key was written or invalidated meanwhile.
+// Get returns the value for key, loading it from the store on a miss. If the key does not exist,
+// the error wraps [ErrNotFound].
 //
-// If the Store panics, the call that started the load panics with a [*PanicError], and the
-// others return an error that wraps ErrLoadPanic and the PanicError.
+// If key is being loaded or written, Get waits for the result, or returns ctx.Err() if ctx is done
+// first. With StaleIfError, it returns the stale value if the load fails or is slow, or if ctx is
+// done. A load is canceled once no caller needs it, and its result is not cached if the key was
+// written or invalidated in the meantime.
+//
+// To keep a locked row readable, Get does not wait for a write if the previous write to key timed
+// out or was canceled. After other write failures, the same applies until a load succeeds.
+//
+// If the store panics, the call that started the load panics with a [*PanicError]. Other callers
+// get an error wrapping both [ErrLoadPanic] and the PanicError.
 func (b *Backed[K, V]) Get(ctx context.Context, key K) (V, error) { return b.backed().Get(ctx, key) }
 
-// GetMany returns the values of keys, without the keys that have no value. It loads the
-// keys that are neither cached nor being loaded already, with one LoadAll if the Store
-// has that method, or else with up to 16 Loads at a time. If LoadAll returns an error, GetMany
-// tries each half of the keys again, and so finds those that the Store refuses. If a load fails,
-// it returns the values that it got and the first error. Otherwise it works like Get.
+// GetMany is like Get for multiple keys. Keys that do not exist are omitted from the result. Keys
+// that are neither cached nor already loading are fetched with one LoadAll call if the store
+// implements it, and otherwise with up to 16 concurrent Load calls.
+//
+// If LoadAll returns an error, GetMany bisects the batch to isolate the failing keys. If any key
+// fails to load, GetMany returns partial results and the first error.
 func (b *Backed[K, V]) GetMany(ctx context.Context, keys []K) (map[K]V, error) {
 	return b.backed().GetMany(ctx, keys)
 }
 
-// Peek returns the cached or unsaved value of key, and true if there is one. It never calls
-// the Store, and does not count as an access.
+// Peek returns the cached or dirty value for key and reports whether it was found. It never calls
+// the store and does not count as an access.
 func (b *Backed[K, V]) Peek(key K) (value V, ok bool) {
 	if b.made == nil {
 		return value, false
@@ -122,60 +123,58 @@ func (b *Backed[K, V]) Peek(key K) (value V, ok bool) {
 	return b.made.Peek(key)
 }
 
-// Set sets the value of key. Writes of a key take effect in the order of the calls. With
-// WriteThrough and WriteAround, Set saves the value first. If that fails, it returns the
-// error. Then the Store may hold the old value or the new one, and the cache holds none.
+// Set sets the value for key. Successful writes to a key take effect in call order.
 //
-// The context of Save ends with ctx. Set then waits up to 100 ms for the error of the Store, and otherwise
-// returns the error of ctx. A save that has failed may still commit, after a reader has cached the old
-// value. So b calls Expire for the key about 0.1, 1 and 10 seconds after the failure, for up to 5,000 keys
-// at a time.
+// With [WriteThrough] and [WriteAround], Set saves the value before returning. If the save fails,
+// Set drops the cached value and returns the error; the store may hold either the old or the new
+// value. When ctx is done, the save is canceled, and Set waits up to 100 ms for the store's result
+// before returning ctx.Err().
 //
-// With WriteBehind, Set returns when the value is cached and marked as
-// unsaved. While DirtyLimit other keys are unsaved, it waits. If ctx ends first, it changes
-// nothing, and returns an error that wraps ErrFull and the error of ctx.
+// A failed save may still commit, even after a later Set or Delete, or after a reader has cached
+// the old value. The cache therefore calls Expire for the key about 0.1, 1 and 10 seconds after the
+// failure. It tracks up to 5,000 such keys at a time.
+//
+// With [WriteBehind], Set caches the value, marks it dirty and returns. It blocks only while
+// DirtyLimit other keys are dirty. If ctx is done during that wait, Set has no effect and returns
+// an error wrapping [ErrFull] and ctx.Err().
 func (b *Backed[K, V]) Set(ctx context.Context, key K, value V) error {
 	return b.backed().Set(ctx, key, value, 0)
 }
 
-// SetWithTTL sets the value of key, as Set does, and its TTL in the cache. After
-// that Get loads the value again. A ttl of 0 means the TTL from WithExpiry, or else
-// from WithTTL. With a negative ttl the value is saved but not cached.
+// SetWithTTL is like Set, but caches the value for ttl, after which Get reloads it. A zero ttl
+// selects the TTL from [WithExpiry] or, failing that, [WithTTL]. If ttl is negative, the value is
+// saved but not cached.
 func (b *Backed[K, V]) SetWithTTL(ctx context.Context, key K, value V, ttl time.Duration) error {
 	return b.backed().Set(ctx, key, value, ttl)
 }
 
-// Delete removes key from the Store and the cache. It waits and returns errors as Set
-// does.
+// Delete removes key from the store and the cache. It blocks and reports errors like Set.
 func (b *Backed[K, V]) Delete(ctx context.Context, key K) error {
 	return b.backed().Delete(ctx, key)
 }
 
-// Update sets key to the value that f returns, or deletes it if f returns false, and
-// returns the new value. ok is false if there is no value yet; old is loaded if it is not
-// cached. A TTL from SetWithTTL or from an ExpiringStore continues; any other starts again.
+// Update calls f with the current value for key, loading it if necessary; ok reports whether the
+// key exists. It then writes f's result like Set, or deletes the key if f returns false, and
+// returns the new value. A TTL from SetWithTTL or an [ExpiringStore] is preserved, and any other
+// TTL is reset. If the load fails, Update returns the error even if a stale value is available.
 //
-// Update is atomic within this one cache: if another call of b wrote key while f ran, f is called
-// again with the new value. So f may be called several times, and must not write key itself. It is
-// not atomic against other caches or processes that write to the same Store, which then lose
-// updates. Let the Store change a counter that they share, and call Invalidate.
+// Update is atomic within this cache: if key is written while f runs, f is called again with the
+// new value. For that reason, f must not write key itself.
 //
-// If the old value cannot be loaded, Update returns the error, even if there is a stale
-// value. Otherwise it works like Set.
+// Update is not atomic across caches or processes that share a store, and can lose their updates.
+// Increment shared counters in the store and then call Invalidate.
 func (b *Backed[K, V]) Update(ctx context.Context, key K, f func(old V, ok bool) (V, bool)) (value V, err error) {
 	return b.backed().Update(ctx, key, f)
 }
 
-// Invalidate drops the cached value of key, and reports whether there was one. If key is
-// being loaded, the callers that wait get the result, but it is not cached. An unsaved write
-// of key is still saved.
+// Invalidate drops the cached value for key and reports whether there was one. An in-flight load
+// still returns to its callers, but its result is not cached. A pending write is still saved.
 func (b *Backed[K, V]) Invalidate(key K) bool {
 	return b.made != nil && b.made.Invalidate(key)
 }
 
-// InvalidateFunc calls Invalidate for every key for which match returns true, and returns the
-// number of dropped values. Use it after an import has changed many keys. match may be called
-// twice for a key.
+// InvalidateFunc invalidates every key for which match returns true, for example after a bulk
+// import, and returns the number of values dropped. It may call match twice for a key.
 func (b *Backed[K, V]) InvalidateFunc(match func(key K) bool) (dropped int) {
 	if b.made == nil {
 		return 0
@@ -183,37 +182,37 @@ func (b *Backed[K, V]) InvalidateFunc(match func(key K) bool) (dropped int) {
 	return b.made.InvalidateFunc(match)
 }
 
-// Clear drops all cached values. It treats loads and unsaved writes like Invalidate.
+// Clear drops all cached values. In-flight loads and pending writes are handled as in Invalidate.
 func (b *Backed[K, V]) Clear() {
 	if b.made != nil {
 		b.made.Cache().Clear()
 	}
 }
 
-// Expire ends the TTL of the cached value of key now, and reports whether there was a valid
-// one. The next Get loads the key, even if recent loads have failed. Unlike Invalidate, Expire keeps
-// the value for StaleIfError, which counts from now, or from an earlier end of the TTL. Without
-// StaleIfError the value is removed. Expire treats loads and unsaved writes like Invalidate, and also
-// forgets that a key is absent.
+// Expire marks the cached value for key as expired and reports whether there was an unexpired one.
+// It also clears a negative cache entry. The next Get loads the key, skipping any backoff.
+//
+// Unlike Invalidate, Expire keeps the value for the StaleIfError period, measured from now or from
+// its original expiration, whichever is earlier. Without StaleIfError, the value is removed.
+// In-flight loads and pending writes are handled as in Invalidate.
 func (b *Backed[K, V]) Expire(key K) bool { return b.made != nil && b.made.Expire(key) }
 
-// ExpireAll calls Expire for every key that is cached or being loaded. It locks one shard after
-// another, for a time in proportion to its entries.
+// ExpireAll calls Expire for every key that is cached or loading. It locks each shard in turn, for
+// a time proportional to the shard's size.
 func (b *Backed[K, V]) ExpireAll() {
 	if b.made != nil {
 		b.made.ExpireAll()
 	}
 }
 
-// Renew gives the cached value of key a new TTL that begins now, without calling the
-// Store. It returns false if there is no valid value. Use it after a check has shown that the
-// value is unchanged.
+// Renew resets the TTL for key to ttl without calling the store. It returns false if no unexpired
+// value is cached. Use it after verifying that the value has not changed.
 func (b *Backed[K, V]) Renew(key K, ttl time.Duration) bool {
 	return b.made != nil && b.made.Renew(key, ttl)
 }
 
-// TTL returns the time until the value of key expires, and true if there is a valid value. If
-// it does not expire, TTL returns the longest Duration, 292 years.
+// TTL returns the remaining TTL for key and reports whether an unexpired value is cached. For a
+// value that never expires, it returns the maximum Duration (292 years).
 func (b *Backed[K, V]) TTL(key K) (time.Duration, bool) {
 	if b.made == nil {
 		return 0, false
@@ -221,8 +220,8 @@ func (b *Backed[K, V]) TTL(key K) (time.Duration, bool) {
 	return b.made.TTL(key)
 }
 
-// Len returns the number of cached entries, including those for absent keys (NegativeTTL) and
-// expired values that are kept for StaleIfError.
+// Len returns the number of entries, including negative entries (NegativeTTL) and stale values
+// retained for StaleIfError.
 func (b *Backed[K, V]) Len() int {
 	if b.made == nil {
 		return 0
@@ -230,7 +229,7 @@ func (b *Backed[K, V]) Len() int {
 	return b.made.Cache().Len()
 }
 
-// Cap returns the capacity, in entries or with WithWeigher in weight.
+// Cap returns the capacity in entries, or in weight units with [WithWeigher].
 func (b *Backed[K, V]) Cap() int {
 	if b.made == nil {
 		return 0
@@ -238,8 +237,8 @@ func (b *Backed[K, V]) Cap() int {
 	return b.made.Cache().Cap()
 }
 
-// Weight returns the total weight of the entries that Len counts. Without WithWeigher that is
-// their number.
+// Weight returns the total weight of the entries counted by Len. Without [WithWeigher], it equals
+// Len.
 func (b *Backed[K, V]) Weight() uint64 {
 	if b.made == nil {
 		return 0
@@ -251,8 +250,8 @@ func (b *Backed[K, V]) Weight() uint64 {
 // change DirtyLimit.
 func (b *Backed[K, V]) Resize(capacity int) error { return b.backed().Cache().Resize(capacity) }
 
-// Stats returns the counts of b. Hits and misses count the keys of Get and GetMany, and are
-// counted only with WithStats. A hit is an answer without a call of the Store.
+// Stats returns cache statistics. Hits and misses require [WithStats] and are counted per key
+// passed to Get or GetMany. A hit is a lookup served without calling the store.
 func (b *Backed[K, V]) Stats() Stats {
 	if b.made == nil {
 		return Stats{}
@@ -260,18 +259,21 @@ func (b *Backed[K, V]) Stats() Stats {
 	return Stats(b.made.Stats())
 }
 
-// Flush saves all unsaved writes at once, and tries each key once. If a save fails, or ctx
-// ends first, the error contains the number of unsaved keys and wraps the cause. These keys
-// remain unsaved, and b tries to save them again later. Flush has an effect only with
-// WriteBehind.
+// Flush saves all pending writes immediately, making one attempt per key. It has no effect without
+// [WriteBehind]. If a save fails or ctx is done first, the error wraps the cause and includes the
+// number of unsaved keys. Those keys stay dirty and are retried later.
 func (b *Backed[K, V]) Flush(ctx context.Context) error { return b.backed().Flush(ctx) }
 
-// Close closes b: from then on Get, GetMany, Set, Delete, Update and Flush return ErrClosed.
-// It saves all unsaved writes, and repeats failed saves. Then it waits until all calls of the
-// Store have returned or timed out. If ctx ends first, Close cancels these calls, reports
-// each unsaved key to OnError, and returns an error with their number; callers that wait for
-// the Store get ErrClosed. You may call Close again to continue. Peek still returns cached
-// and unsaved values, except those of keys whose write has failed in the last 10 seconds.
+// Close saves all pending writes, retrying failures, and waits for in-flight store calls to return
+// or time out.
+//
+// If ctx is done first, Close cancels those calls, reports each unsaved key to OnError, and returns
+// an error that includes the number of unsaved keys. Callers waiting on the store get [ErrClosed].
+// Call Close again to resume saving.
+//
+// Once Close is called, Get, GetMany, Set, Delete, Update and Flush return ErrClosed. Peek still
+// returns cached and dirty values. Keys with a failed write in the last 10 seconds are expired, so
+// Peek and WriteTo omit them.
 func (b *Backed[K, V]) Close(ctx context.Context) error {
 	if b.made == nil {
 		return nil

@@ -12,7 +12,7 @@ import (
 	"github.com/distkit/distkit/lru"
 )
 
-// table is a Store in memory that prints its calls. It stands for a database.
+// table is an in-memory Store that stands in for a database and prints its calls.
 type table struct {
 	mu   sync.Mutex
 	rows map[string]int
@@ -77,7 +77,7 @@ func ExampleBacked() {
 	// 0 lru: not found
 }
 
-// No other write of the key can come between the read and the write of an Update.
+// Update is an atomic read-modify-write within one cache.
 func ExampleBacked_Update() {
 	ctx := context.Background()
 	c, err := lru.NewBacked(1000, &table{rows: map[string]int{}}, lru.Backing[string]{})
@@ -100,7 +100,7 @@ func ExampleBacked_Update() {
 	// 3 <nil>
 }
 
-// With write-around, a written value takes no room in the cache until it is read.
+// With write-around, a value is not cached until it is read.
 func ExampleBacked_writeAround() {
 	ctx := context.Background()
 	db := &table{rows: map[string]int{}}
@@ -116,7 +116,7 @@ func ExampleBacked_writeAround() {
 	// 1
 }
 
-// With write-behind, a thousand writes of a key become one save.
+// Write-behind coalesces 1,000 writes to a key into one save.
 func ExampleBacked_writeBehind() {
 	ctx := context.Background()
 	db := &table{rows: map[string]int{}}
@@ -140,13 +140,13 @@ func ExampleBacked_writeBehind() {
 	// <nil>
 }
 
-// A Get returns an old value at once, and the cache loads a newer one in the background.
+// Get returns the cached value immediately and refreshes it in the background.
 func ExampleBacked_refreshAhead() {
 	ctx := context.Background()
 	db := &table{rows: map[string]int{"ann": 1}}
 	c, _ := lru.NewBacked(1000, db, lru.Backing[string]{RefreshAhead: time.Nanosecond})
 	fmt.Println(c.Get(ctx, "ann"))
-	db.rows["ann"] = 2 // changed without the cache
+	db.rows["ann"] = 2 // bypasses the cache
 	time.Sleep(time.Nanosecond)
 	v, err := c.Get(ctx, "ann")
 	_ = c.Close(ctx) // waits for the load
@@ -160,7 +160,7 @@ func ExampleBacked_refreshAhead() {
 	// 2 true
 }
 
-// While the Store fails, a Get returns the expired value.
+// Get serves the stale value while the store is down.
 func ExampleBacked_staleIfError() {
 	ctx := context.Background()
 	db := &table{rows: map[string]int{"ann": 1}}
@@ -180,8 +180,7 @@ func ExampleBacked_staleIfError() {
 	// 1 <nil>
 }
 
-// With a NegativeTTL, the cache remembers that a key has no value. This saves loads if
-// many callers ask for absent keys.
+// Negative caching avoids repeated loads of a key that does not exist.
 func ExampleBacked_negativeTTL() {
 	ctx := context.Background()
 	c, _ := lru.NewBacked(1000, &table{}, lru.Backing[string]{NegativeTTL: time.Minute})
@@ -233,7 +232,7 @@ func (t *batchTable) SaveAll(_ context.Context, m map[string]int) error {
 	return nil
 }
 
-// A new process loads the keys that the old one had, because the old values may be wrong.
+// Warm a new cache by reloading the previous process's keys, whose values may have changed.
 func ExampleBacked_GetMany() {
 	ctx := context.Background()
 	db := &batchTable{table{rows: map[string]int{"ann": 1, "bob": 2}}}
@@ -277,7 +276,7 @@ func ExampleBacked_Expire() {
 	db := &table{rows: map[string]int{"ann": 1}}
 	c, _ := lru.NewBacked(1000, db, lru.Backing[string]{StaleIfError: time.Hour}, lru.WithTTL(time.Hour))
 	fmt.Println(c.Get(ctx, "ann"))
-	c.Expire("ann") // somebody else has changed the row
+	c.Expire("ann") // another program changed the row
 	db.down = true
 	fmt.Println(c.Get(ctx, "ann"))
 	fmt.Println(c.Stats().StaleAnswers, "stale answer")

@@ -11,19 +11,20 @@ import (
 type WriteMode uint8
 
 const (
-	// WriteThrough writes to the Store and then to the cache. When Set has returned
-	// without an error, the value is saved, and the next Get finds it in the cache.
+	// WriteThrough writes to the store and then to the cache. After a successful Set, the value is
+	// saved and the next Get is a hit.
 	WriteThrough WriteMode = iota
-	// WriteAround writes to the Store and drops the cached value, so that keys which
-	// are written and not read take no room.
+	// WriteAround writes to the store and drops the cached value, so keys that are never read use
+	// no cache space. A Get that overlaps a Set can still return the value passed to Set, without
+	// any fields that the store fills in.
 	WriteAround
-	// WriteBehind writes to the cache at once, and to the Store later. Several writes of a
-	// key are saved together. A crash loses the unsaved writes of at most DirtyLimit keys:
-	// those of the last FlushInterval and of saves in progress, and older ones only if the
-	// Store fails. A save that fails is tried again after 100 ms. With each further failure
-	// the wait doubles, up to 51.2 s, until the save succeeds or Close gives up. Its context has
-	// the values of the context of the last write of the key, such as a trace parent, but does not
-	// end with it. SaveAll gets the values for the first key of its batch.
+	// WriteBehind updates the cache immediately and the store asynchronously, coalescing writes to
+	// the same key. A crash loses writes to at most DirtyLimit keys: those from the last
+	// FlushInterval, those in flight, and older ones that the store has failed to save.
+	//
+	// Failed saves are retried with exponential backoff from 100 ms to 51.2 s until they succeed or
+	// Close gives up. A save inherits context values, such as a trace parent, from the key's latest
+	// write, but is not canceled with it. SaveAll inherits them from the first key in its batch.
 	WriteBehind
 )
 
@@ -40,67 +41,69 @@ func (m WriteMode) String() string {
 	return fmt.Sprintf("WriteMode(%d)", uint8(m))
 }
 
-// Backing configures how a Backed cache uses its Store. The zero value loads missing values
-// and writes through.
+// Backing configures how a [Backed] cache uses its [Store]. The zero value selects read-through and
+// write-through.
 type Backing[K comparable] struct {
 	// Writes selects how Set and Delete reach the Store.
 	Writes WriteMode
 
-	// FlushInterval (WriteBehind) is the time that a key waits before it is saved. Further
-	// writes of the key, and of others, are saved together with it. 0 means 1 s.
+	// FlushInterval is how long WriteBehind buffers a write before saving it together with other
+	// pending writes. Zero means one second.
 	FlushInterval time.Duration
-	// DirtyLimit (WriteBehind) is the largest number of unsaved keys. At the limit Set and
-	// Delete wait. At half of it saving begins, even before FlushInterval has passed. 0
-	// means the capacity, and is not allowed with WithWeigher.
+	// DirtyLimit is the maximum number of dirty (unsaved) keys with WriteBehind. At half the limit,
+	// saving starts without waiting for FlushInterval; at the limit, Set and Delete block. Zero
+	// means the cache's capacity, and is an error with WithWeigher.
 	DirtyLimit int
 
-	// RefreshAhead is the age from which a hit also loads the value again in the background
-	// (stale-while-revalidate). The hit returns the cached value at once. After a failed
-	// load the next attempt waits 100 ms, and the wait doubles with each further failure, up
-	// to 51.2 s. At most 16 such loads run at a time, besides those that take longer than a
-	// second; a BatchStore loads many keys with each. It must be less than the TTL set by
-	// WithTTL. 0 disables it.
+	// RefreshAhead enables stale-while-revalidate. A hit on a value at least this old returns
+	// immediately and triggers a background reload. It must be less than the WithTTL duration. Zero
+	// disables it.
+	//
+	// Failed refreshes back off exponentially from 100 ms to 51.2 s. At most 16 run concurrently,
+	// not counting those that have taken over a second. With a BatchStore, each can load many keys.
 	RefreshAhead time.Duration
-	// EarlyExpiry lets a random hit load the value again in the background before it expires.
-	// The probability grows towards the end of the TTL, and earlier for values that take
-	// long to load: a hit loads if now - load time * EarlyExpiry * ln(random) is after the
-	// end (XFetch: Vattani, Chierichetti and Lowenstein, VLDB 2015). 1 is right for most
-	// programs, and a higher number loads earlier. 0 disables it. It needs WithTTL or
-	// WithExpiry.
+	// EarlyExpiry enables probabilistic background refresh before a value expires. A hit triggers a
+	// refresh if now - loadTime*EarlyExpiry*ln(random) is past the expiration time, so the
+	// probability rises as expiration nears, and sooner for values that are slow to load (XFetch:
+	// Vattani, Chierichetti and Lowenstein, VLDB 2015).
+	//
+	// A value of 1 suits most programs, and larger values refresh earlier. Zero disables it. It
+	// requires WithTTL or WithExpiry.
 	EarlyExpiry float64
 
-	// StaleIfError is the time for which an expired value is still returned if the Store
-	// cannot provide a newer one. That is the case if the load fails, except with
-	// ErrNotFound, or takes longer than StaleAfter or the caller's context. After a failed
-	// load the stale value is returned at once until the next attempt, which waits as long
-	// as for RefreshAhead. It needs WithTTL or WithExpiry. With 0, callers get the error.
+	// StaleIfError is how long after expiration a value may be served if its reload fails with an
+	// error other than ErrNotFound, exceeds StaleAfter, or outlasts the caller's context. Failed
+	// loads back off as for RefreshAhead, and the stale value is returned immediately between
+	// attempts. It requires WithTTL or WithExpiry. If zero, callers get the error.
 	StaleIfError time.Duration
-	// StaleAfter (StaleIfError) is the time since the start of a load after which callers get
-	// the stale value. The load continues, and later callers get the stale value at once.
-	// 0 means twice the duration of the key's last load, and at least 100 ms.
+	// StaleAfter is how long a load may run before callers get the stale value. The load continues
+	// in the background, and later callers get the stale value immediately. It requires
+	// StaleIfError. Zero means twice the key's last load time, but at least 100 ms.
 	StaleAfter time.Duration
-	// NegativeTTL is the time for which the cache remembers that the Store has no value for
-	// a key. This takes an entry of the cache, which weighs as much as the zero value. If
-	// the zero value weighs 0, the entry weighs 256, or a thousandth of the capacity if
-	// that is less, so that requests for random keys cannot fill the memory. 0 disables it.
+	// NegativeTTL is how long to cache the absence of a key. Zero disables negative caching.
+	//
+	// A negative entry has the weight of the zero value. If that is 0, it weighs the smaller of 256
+	// and 0.1% of the capacity, so that requests for random keys cannot exhaust memory.
 	NegativeTTL time.Duration
 
-	// LoadTimeout is the longest time that a load may take. After that all callers
-	// that wait for it get an error that wraps ErrTimeout, or a stale value, and the
-	// next caller starts a new load. It is the deadline of the load's context, so it replaces the timeout of
-	// a client that applies its own only where there is no deadline. 0 means one minute, which ends the
-	// context but is not reported as a deadline. See also NoTimeout.
+	// LoadTimeout limits the duration of a load. On timeout, waiting callers get a stale value or
+	// an error wrapping ErrTimeout, and the next caller starts a new load.
+	//
+	// It sets the deadline of the load's context, overriding any client timeout that applies only
+	// to contexts without a deadline. If zero, the context is canceled after one minute but reports
+	// no deadline. See also NoTimeout.
 	LoadTimeout time.Duration
-	// SaveTimeout is the longest time that a call of Save, SaveAll or Delete may take.
-	// After that the write has failed. It is a deadline like LoadTimeout, and 0 means the same.
+	// SaveTimeout limits the duration of a Save, SaveAll or Delete call. A call that exceeds it
+	// counts as failed. The deadline and the default work as for LoadTimeout.
 	SaveTimeout time.Duration
 
-	// OnError receives the errors that no caller gets: those of write-behind saves, of loads
-	// in the background, and of loads for which a caller got a stale value. If a function
-	// panicked, the error wraps a [*PanicError] and its text has the stack. OnError runs on
-	// goroutines of its own, several at once. Close waits for it, so it must not call Close
-	// or Flush. While 1000 calls have not returned, further errors are only counted in Stats.
-	// A panic of OnError itself is printed to standard error.
+	// OnError receives errors that are not returned to any caller: those from write-behind saves,
+	// background loads, and loads that fell back to a stale value. After a panic, the error wraps a
+	// [*PanicError] and includes the stack trace.
+	//
+	// OnError runs on separate goroutines and may be called concurrently. Close waits for it, so it
+	// must not call Close or Flush. While 1,000 calls are outstanding, additional errors are only
+	// counted in Stats. A panic in OnError is printed to standard error.
 	OnError func(key K, err error)
 }
 

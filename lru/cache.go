@@ -9,21 +9,21 @@ import (
 	"github.com/distkit/distkit/lru/internal/cache"
 )
 
-// Cache is a bounded map with O(1) operations. When it is full, its Policy chooses the entry
-// to evict. Its size never exceeds the capacity, not even for a moment. At full size it
-// allocates nothing more. It takes 16 bytes per entry in addition to key and value (20 if
-// the keys are not integers), in few large heap objects. A full cache has about a sixteenth
-// more slots than entries, a growing one up to twice as many, and up to four more for the
-// heads of its lists. As in a map, a NaN key is never found again; its entry is evicted like
-// any other.
+// Cache is a bounded map with O(1) operations. When it is full, its [Policy] selects an entry to
+// evict. It never exceeds its capacity, even temporarily.
 //
-// Get and Set count as accesses; Peek, Contains and iterations do not. If one hash serves
-// several look-ups, use Hash with GetHashed and SetHashed.
+// Get and Set count as accesses; Peek, Contains and iteration do not. To hash a key once for
+// several lookups, use Hash with GetHashed and SetHashed. As in a map, a NaN key can never be
+// looked up, but its entry is evicted normally.
 //
-// A Cache is not safe for concurrent use. Only Peek, Contains, Len, Cap, Weight and Stats may
-// run concurrently with each other.
+// Entries are stored in a few large heap objects, with 16 bytes of overhead each (20 for
+// non-integer keys). A full cache does not allocate and has about 6% more slots than entries; a
+// growing one has up to twice as many. List heads use up to four additional slots.
 //
-// The zero Cache is empty: queries find nothing, and changes panic.
+// A Cache is not safe for concurrent use, except that Peek, Contains, Len, Cap, Weight and Stats
+// may run concurrently with each other.
+//
+// Like a nil map, the zero Cache is empty and panics on writes.
 type Cache[K comparable, V any] struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
@@ -31,12 +31,12 @@ type Cache[K comparable, V any] struct {
 	cache cache.Cache[K, V]
 }
 
-// New returns an empty cache for at most capacity entries, or with WithWeigher for
-// entries of at most that total weight. capacity is at least 1. The cache allocates
-// memory only for entries that it has, so math.MaxInt is a valid capacity too: then
-// memory is the only limit, up to about 2^32 entries. Options: WithPolicy, WithWeigher,
-// WithTTL, WithExpiry, WithSliding, WithJitter, WithOnEvict, WithHasher, WithStats,
-// WithCoarseClock.
+// New returns an empty cache. The capacity, which must be at least 1, is the maximum number of
+// entries, or their maximum total weight with [WithWeigher]. Memory is allocated on demand, so you
+// can pass math.MaxInt for an unbounded cache, which holds up to about 2^32 entries.
+//
+// New accepts [WithPolicy], [WithWeigher], [WithTTL], [WithExpiry], [WithSliding], [WithJitter],
+// [WithOnEvict], [WithHasher], [WithStats] and [WithCoarseClock].
 func New[K comparable, V any](capacity int, opts ...Option) (*Cache[K, V], error) {
 	o, err := newConfig(capacity, opts)
 	switch {
@@ -58,113 +58,110 @@ func New[K comparable, V any](capacity int, opts ...Option) (*Cache[K, V], error
 	return c, nil
 }
 
-// Hash returns the hash of key for GetHashed and SetHashed: the result of WithHasher's
-// function, or a hash under a secret of c.
+// Hash returns the hash of key for use with GetHashed and SetHashed. It uses the [WithHasher]
+// function if there is one, and otherwise a hash keyed with a per-cache secret.
 func (c *Cache[K, V]) Hash(key K) uint64 { return c.cache.Hash(key) }
 
-// Get returns the value of key, and true if there is one. It counts as an access.
+// Get returns the value for key and reports whether it was found. It counts as an access.
 func (c *Cache[K, V]) Get(key K) (V, bool) { return c.cache.Get(key) }
 
-// GetHashed is like Get, for a key with the hash h, which must be c.Hash(key).
+// GetHashed is like Get with a precomputed hash, which must equal c.Hash(key).
 func (c *Cache[K, V]) GetHashed(h uint64, key K) (value V, ok bool) {
 	return c.cache.GetHashed(h, key)
 }
 
-// GetAt is like Get, but takes the current time from the caller.
+// GetAt is like Get, but uses now as the current time.
 func (c *Cache[K, V]) GetAt(now time.Time, key K) (value V, ok bool) {
 	return c.cache.GetAt(c.cache.At(now), c.Hash(key), key)
 }
 
-// Peek returns the value of key, and true if there is one. It does not count as an
-// access: it changes neither the order of eviction nor the counts of Stats.
+// Peek is like Get, but does not affect the eviction order or the statistics.
 func (c *Cache[K, V]) Peek(key K) (value V, ok bool) { return c.cache.Peek(c.Hash(key), key) }
 
-// Contains reports whether there is a value of key. It does not count as an access.
+// Contains reports whether key is in the cache. It does not count as an access.
 func (c *Cache[K, V]) Contains(key K) bool {
 	_, ok := c.Peek(key)
 	return ok
 }
 
-// Set sets the value of key. If there is no room, it evicts other entries first. Under LRU,
-// MRU, LFU and Adaptive it counts as an access. It returns false if value is heavier than the
-// whole capacity: then it drops the key's old value too, and changes nothing else.
+// Set stores value under key, evicting other entries first if necessary. It counts as an access
+// under LRU, MRU, LFU and Adaptive. If the entry's weight exceeds the capacity, Set only removes
+// the key's previous value and returns false.
 func (c *Cache[K, V]) Set(key K, value V) bool { return c.cache.Set(key, value) }
 
-// SetHashed is like Set, for a key with the hash h, which must be c.Hash(key).
+// SetHashed is like Set with a precomputed hash, which must equal c.Hash(key).
 func (c *Cache[K, V]) SetHashed(h uint64, key K, value V) bool {
 	return c.cache.SetHashed(h, key, value)
 }
 
-// SetWithTTL sets the value of key, as Set does, and lets it expire after ttl: from then on
-// no Get finds it. A ttl of 0 means the TTL of WithExpiry, or else of WithTTL. With a
-// negative ttl the value expires at once, so key has no value afterwards. The longest
-// TTL is 292 years.
+// SetWithTTL is like Set, but the entry expires after ttl, which can be up to 292 years. A zero ttl
+// selects the TTL from [WithExpiry] or, failing that, [WithTTL]. A negative ttl expires the entry
+// immediately, leaving the key absent.
 func (c *Cache[K, V]) SetWithTTL(key K, value V, ttl time.Duration) bool {
 	return c.cache.SetAt(cache.Time{}, key, value, ttl)
 }
 
-// SetAt is like SetWithTTL, but takes the current time from the caller.
+// SetAt is like SetWithTTL, but uses now as the current time.
 func (c *Cache[K, V]) SetAt(now time.Time, key K, value V, ttl time.Duration) bool {
 	return c.cache.SetAt(c.cache.At(now), key, value, ttl)
 }
 
-// GetOrSet returns the value of key and true if there is one. Otherwise it sets key to
-// value, and returns value and false, even if value is too heavy for the cache.
+// GetOrSet returns the existing value for key and true if the key is present. Otherwise it calls
+// Set and returns value and false, even if the value is too heavy to be cached.
 func (c *Cache[K, V]) GetOrSet(key K, value V) (actual V, loaded bool) {
 	return c.cache.GetOrSet(key, value)
 }
 
-// Update sets key to the value that f returns, or deletes it if f returns false. f gets the
-// old value, and false if there is none. Update returns the new value, and true if the cache
-// holds it. It works like Set, and counts neither as a hit nor as a miss. A TTL from
-// SetWithTTL or Renew continues; any other starts again. f may use the cache; its changes
-// take effect before Update's own change.
+// Update calls f with the current value for key and whether it is present, then stores f's result
+// like Set, or deletes the key if f returns false. It returns the new value and whether it is
+// cached. A TTL from SetWithTTL or Renew is preserved, and any other TTL is reset. Update counts as
+// neither a hit nor a miss.
+//
+// The function f may use the cache; its changes are applied before the update.
 func (c *Cache[K, V]) Update(key K, f func(old V, ok bool) (V, bool)) (value V, ok bool) {
 	return c.cache.Update(key, f)
 }
 
-// Delete removes key and returns its value, and true if there was one.
+// Delete removes key, returning its value and whether it was present.
 func (c *Cache[K, V]) Delete(key K) (V, bool) { return c.cache.Delete(key) }
 
-// DeleteFunc removes the entries for which del returns true, and returns their number.
+// DeleteFunc removes the entries for which del returns true and returns the number removed.
 func (c *Cache[K, V]) DeleteFunc(del func(key K, value V) bool) int {
 	return c.cache.DeleteFunc(del)
 }
 
-// DeleteExpired removes all expired entries, and returns their number. You need not call it:
-// Get never finds expired entries. The cache removes them when it needs room, and up to a
-// thousand at a time in calls of Get and of methods that change it. Peek and Contains remove
-// none.
+// DeleteExpired removes all expired entries and returns the number removed. Calling it is optional:
+// Get never returns expired entries, and the cache removes them when it needs space. Get and
+// methods that modify the cache also remove up to 1,000 per call; Peek and Contains do not.
 func (c *Cache[K, V]) DeleteExpired() int { return c.cache.DeleteExpired(cache.Time{}) }
 
-// DeleteExpiredAt is like DeleteExpired, but takes the current time from the caller.
+// DeleteExpiredAt is like DeleteExpired, but uses now as the current time.
 func (c *Cache[K, V]) DeleteExpiredAt(now time.Time) int {
 	return c.cache.DeleteExpired(c.cache.At(now))
 }
 
-// Evict removes the entry that the policy would evict next, and returns it and true if there
-// is one. It removes expired entries first and does not return them. Entries of weight 0 are
-// never evicted.
+// Evict removes and returns the policy's next victim; ok is false if there is none. Expired entries
+// are removed first and are not returned. Zero-weight entries are never evicted.
 func (c *Cache[K, V]) Evict() (key K, value V, ok bool) { return c.cache.Evict() }
 
-// Renew gives the entry of key a new TTL that begins now, as SetWithTTL would with
-// the same value. It returns false if there is no entry. It does not count as an access.
+// Renew resets the TTL for key as SetWithTTL would, without changing the value. It reports whether
+// the key was present, and does not count as an access.
 func (c *Cache[K, V]) Renew(key K, ttl time.Duration) bool {
 	return c.cache.Renew(cache.Time{}, key, ttl)
 }
 
-// RenewAt is like Renew, but takes the current time from the caller.
+// RenewAt is like Renew, but uses now as the current time.
 func (c *Cache[K, V]) RenewAt(now time.Time, key K, ttl time.Duration) bool {
 	return c.cache.Renew(c.cache.At(now), key, ttl)
 }
 
-// TTL returns the time until the entry of key expires, and true if there is one. For an entry
-// that never expires it is the longest Duration, 292 years. It does not count as an access.
+// TTL returns the remaining TTL for key and reports whether the key is present. For an entry that
+// never expires, it returns the maximum Duration (292 years). It does not count as an access.
 func (c *Cache[K, V]) TTL(key K) (time.Duration, bool) {
 	return c.cache.TTL(cache.Time{}, c.Hash(key), key)
 }
 
-// TTLAt is like TTL, but takes the current time from the caller.
+// TTLAt is like TTL, but uses now as the current time.
 func (c *Cache[K, V]) TTLAt(now time.Time, key K) (time.Duration, bool) {
 	return c.cache.TTL(c.cache.At(now), c.Hash(key), key)
 }
@@ -172,37 +169,36 @@ func (c *Cache[K, V]) TTLAt(now time.Time, key K) (time.Duration, bool) {
 // Len returns the number of entries.
 func (c *Cache[K, V]) Len() int { return c.cache.Len() }
 
-// Cap returns the capacity, in entries or with WithWeigher in weight.
+// Cap returns the capacity in entries, or in weight units with [WithWeigher].
 func (c *Cache[K, V]) Cap() int { return c.cache.Cap() }
 
-// Weight returns the total weight of the entries. Without WithWeigher that is their
-// number.
+// Weight returns the total weight of the entries. Without [WithWeigher], it equals Len.
 func (c *Cache[K, V]) Weight() uint64 { return c.cache.Weight() }
 
-// Resize changes the capacity and evicts entries until the others fit. The memory that they
-// no longer need is kept for later entries until Clear.
+// Resize sets the capacity, evicting entries as needed. Their memory is retained for reuse until
+// Clear is called.
 func (c *Cache[K, V]) Resize(capacity int) error { return c.cache.Resize(capacity) }
 
-// Clear removes all entries, oldest first, and frees their memory. The capacity and the
-// counts of Stats do not change.
+// Clear removes all entries, oldest first, and releases their memory. It does not reset the
+// capacity or the statistics.
 func (c *Cache[K, V]) Clear() { c.cache.Clear() }
 
-// All yields the entries, oldest first. LRU and MRU order them by the last access, LFU by
-// hits and then by the last access, and the others by insertion; S3FIFO's small queue comes
-// before its main one. Entries of weight 0 come last, and expired ones are left out. It does
-// not count as an access. The loop may change the cache. An entry that the loop sets or gets
-// may become newer and be visited again, but the loop has at most as many iterations as
-// there were entries.
+// All returns an iterator over the unexpired entries, oldest first. LRU and MRU order entries by
+// last access, LFU by hit count and then last access, and other policies by insertion, with
+// S3FIFO's small queue before its main queue. Zero-weight entries come last.
+//
+// Iteration does not count as an access, and the loop body may modify the cache. An entry that it
+// sets or gets may be visited again, but the number of iterations never exceeds the initial number
+// of entries.
 func (c *Cache[K, V]) All() iter.Seq2[K, V] { return c.cache.All(cache.Forward) }
 
-// Backward yields the entries in the reverse order of All.
+// Backward returns an iterator over the entries in the reverse order of All.
 func (c *Cache[K, V]) Backward() iter.Seq2[K, V] { return c.cache.All(cache.Backward) }
 
-// Stats returns the counts of c. Hits and misses are counted only with WithStats.
+// Stats returns cache statistics. Hits and misses are counted only with [WithStats].
 //
-// (Hits + GhostHits) / (Hits + Misses) estimates the hit ratio of a cache of about twice the
-// size, if the program calls Set after every miss. So it shows what you would gain by more
-// memory. Under Adaptive, HitRatioAt estimates other sizes too.
+// If every miss is followed by a Set, (Hits + GhostHits) / (Hits + Misses) estimates the hit ratio
+// at about twice the capacity. Under Adaptive, [Stats.HitRatioAt] covers other sizes too.
 func (c *Cache[K, V]) Stats() Stats { return Stats(c.cache.Stats()) }
 
 // StringKeyed is a *Cache[string, V] or a *Concurrent[string, V].
@@ -211,8 +207,8 @@ type StringKeyed[V any] interface {
 	getBytes(key []byte) (V, bool)
 }
 
-// GetBytes returns c.Get(string(key)), but allocates no string. A function of WithHasher
-// must not keep the key that it gets from GetBytes.
+// GetBytes is equivalent to c.Get(string(key)), but does not allocate. A [WithHasher] function must
+// not retain a key passed to it by GetBytes.
 func GetBytes[V any](c StringKeyed[V], key []byte) (V, bool) { return c.getBytes(key) }
 
 func (c *Cache[K, V]) getBytes(key []byte) (V, bool) { return c.Get(cache.Viewed[K](key)) }

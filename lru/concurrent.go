@@ -11,36 +11,35 @@ import (
 	"github.com/distkit/distkit/lru/internal/loading"
 )
 
-// Concurrent is a cache for any number of goroutines. It has the methods of [Cache], and
-// GetOrLoad, which loads a missing value once for all goroutines that need it.
+// Concurrent is a cache that is safe for concurrent use. It has the methods of [Cache], plus
+// GetOrLoad, which deduplicates concurrent loads of a missing key.
 //
-// It consists of shards. Each applies the policy to its own keys, so the order of eviction is
-// close to that of a Cache, but not the same. The shards share the capacity: none evicts
-// before the whole cache is full, however unequal they are, and Len never exceeds Cap. In a
-// full cache, a shard that needs room evicts an entry of its own. Once in 64 times it lets
-// another shard evict one, chosen in proportion to its size. So shards grow and shrink with
-// the demand for their keys.
+// Single-key operations are linearizable: a Get that starts after a Set has returned sees that
+// value or a later one, unless the entry was evicted. Whole-cache operations visit one shard at a
+// time.
 //
-// Under SIEVE, S3FIFO and Adaptive, the default, a Get takes no lock, and a hit of a popular entry
-// writes nothing, unless its key is in the sample of Adaptive. The policy counts the hit when it
-// decides about the entry: up to three hits since the last time under S3FIFO, and one under the
-// others. On recorded workloads this and the shards together cost at most 0.1 points of hit ratio
-// under S3FIFO, and changed it by -0.5 to 0.4 points under Adaptive.
+// Callbacks run with no lock held and may use the cache. They run on the calling goroutine, except
+// for loaders, callbacks triggered by a loaded value, and the observer.
 //
-// A Get locks its shard under the other policies, with WithSliding, if the entry is about to expire
-// or is being written, if key and value together take more than 64 words (512 bytes), and with the
-// build tag purego. A Set in a full cache allocates nothing.
+// Like a nil map, the zero Concurrent is empty and panics on writes.
 //
-// Each method returns what it found or did at one moment between its call and its return. So
-// a Get that begins after a Set of the same key has returned finds that value or a later one,
-// or nothing if the entry was evicted. Methods over all entries visit one shard after
-// another.
+// # Sharding
 //
-// Functions that you pass run on the goroutine that calls the method. They may use the
-// cache, because no lock is held. Only the function of GetOrLoad, the callbacks that its result
-// causes, and the observer run on other goroutines.
+// Each shard applies the policy to its own keys, so the eviction order approximates that of a
+// Cache. Capacity is shared: nothing is evicted until the whole cache is full, and Len never
+// exceeds Cap. A shard normally evicts its own entries, but one eviction in 64 comes from another
+// shard, chosen in proportion to size, so that shard sizes follow demand. Set does not allocate
+// once the cache is full.
 //
-// The zero Concurrent is empty: queries find nothing, and changes panic.
+// # Lock-free reads
+//
+// Get is lock-free under SIEVE, S3FIFO and Adaptive (the default), and a hit on a hot entry writes
+// no memory unless Adaptive samples its key. The policy accounts for hits when it next examines the
+// entry, counting up to three under S3FIFO and one otherwise.
+//
+// Get locks the shard under other policies, with [WithSliding] or the purego build tag, when the
+// entry is being written or about to expire, and when the key and value together exceed 64 words
+// (512 bytes).
 type Concurrent[K comparable, V any] struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
@@ -61,10 +60,12 @@ func newShared[K comparable, V any](c cache.Config[K, V], o *config) *shared[K, 
 	return s
 }
 
-// NewConcurrent returns an empty cache for at most capacity entries, or with
-// WithWeigher for entries of at most that total weight. capacity is at least 1, and
-// math.MaxInt means no limit, as for New. Options: all options of New, WithShards,
-// WithLoadTimeout and WithObserver.
+// NewConcurrent returns an empty concurrent cache. The capacity is the maximum number of entries,
+// or their maximum total weight with [WithWeigher]. It must be at least 1; use math.MaxInt for no
+// limit.
+//
+// NewConcurrent accepts the same options as [New], plus [WithShards], [WithLoadTimeout] and
+// [WithObserver].
 func NewConcurrent[K comparable, V any](capacity int, opts ...Option) (*Concurrent[K, V], error) {
 	o, err := newSharedConfig(capacity, opts)
 	if err != nil {
@@ -90,8 +91,8 @@ func (c *Concurrent[K, V]) shared() *shared[K, V] {
 	return s
 }
 
-// Hash returns the hash of key for GetHashed and SetHashed: the result of WithHasher's
-// function, or a hash under a secret of c.
+// Hash returns the hash of key for use with GetHashed and SetHashed. It uses the [WithHasher]
+// function if there is one, and otherwise a hash keyed with a per-cache secret.
 func (c *Concurrent[K, V]) Hash(key K) uint64 {
 	if s := c.made.Load(); s != nil {
 		return s.cache.Hash(key)
@@ -99,7 +100,7 @@ func (c *Concurrent[K, V]) Hash(key K) uint64 {
 	return 0
 }
 
-// Get returns the value of key, and true if there is one. It counts as an access.
+// Get returns the value for key and reports whether it was found. It counts as an access.
 func (c *Concurrent[K, V]) Get(key K) (value V, ok bool) {
 	if s := c.made.Load(); s != nil {
 		return s.cache.Get(key)
@@ -107,7 +108,7 @@ func (c *Concurrent[K, V]) Get(key K) (value V, ok bool) {
 	return value, false
 }
 
-// GetHashed is like Get, for a key with the hash h, which must be c.Hash(key).
+// GetHashed is like Get with a precomputed hash, which must equal c.Hash(key).
 func (c *Concurrent[K, V]) GetHashed(h uint64, key K) (value V, ok bool) {
 	if s := c.made.Load(); s != nil {
 		return s.cache.GetHashed(h, key)
@@ -115,7 +116,7 @@ func (c *Concurrent[K, V]) GetHashed(h uint64, key K) (value V, ok bool) {
 	return value, false
 }
 
-// GetAt is like Get, but takes the current time from the caller.
+// GetAt is like Get, but uses now as the current time.
 func (c *Concurrent[K, V]) GetAt(now time.Time, key K) (value V, ok bool) {
 	if s := c.made.Load(); s != nil {
 		return s.cache.GetAt(s.cache.At(now), key)
@@ -125,8 +126,7 @@ func (c *Concurrent[K, V]) GetAt(now time.Time, key K) (value V, ok bool) {
 
 func (c *Concurrent[K, V]) getBytes(key []byte) (V, bool) { return c.Get(cache.Viewed[K](key)) }
 
-// Peek returns the value of key, and true if there is one. It does not count as an
-// access: it changes neither the order of eviction nor the counts of Stats.
+// Peek is like Get, but does not affect the eviction order or the statistics.
 func (c *Concurrent[K, V]) Peek(key K) (value V, ok bool) {
 	if s := c.made.Load(); s != nil {
 		return s.cache.Peek(key)
@@ -134,29 +134,27 @@ func (c *Concurrent[K, V]) Peek(key K) (value V, ok bool) {
 	return value, false
 }
 
-// Contains reports whether there is a value of key. It does not count as an access.
+// Contains reports whether key is in the cache. It does not count as an access.
 func (c *Concurrent[K, V]) Contains(key K) bool {
 	_, ok := c.Peek(key)
 	return ok
 }
 
-// GetOrLoad returns the value of key. If there is none, it calls load and caches the result
-// as Set would. Callers that miss a key at the same time share one load (singleflight), and
-// its error, which is not cached.
+// GetOrLoad returns the value for key. On a miss, it calls load and caches the result like Set.
+// Concurrent misses on a key share one load (singleflight) and its error. Errors are not cached. If
+// the key is set or deleted during the load, the result goes only to callers that were already
+// waiting and is not cached.
 //
-// A Set or Delete during a load wins: callers that already wait get the loaded value,
-// but it is not cached and nobody else sees it.
+// The loader runs on a separate goroutine, with the first caller's context values but not its
+// deadline. It is canceled when it times out or no caller is waiting, and a late result is
+// discarded. It may use the cache, but loading the same key again blocks until the timeout.
 //
-// If ctx ends first, GetOrLoad returns the error of ctx. A load may take as long as
-// WithLoadTimeout allows. After that all callers get an error that wraps ErrTimeout,
-// and the next one starts a new load. load runs on a goroutine of its own. Its context
-// has the values of the ctx of the call that started it, but not its deadline. It ends at the load
-// timeout, or when no caller waits any more. A result after its end is dropped.
+// If ctx is done first, GetOrLoad returns ctx.Err(). If the load exceeds [WithLoadTimeout], waiting
+// callers get an error wrapping [ErrTimeout], and the next caller starts a new load. After Close,
+// misses return [ErrClosed].
 //
-// If load panics, the call that started it panics with a [*PanicError], and the others
-// return an error that wraps ErrLoadPanic and the PanicError. load may use the cache, but
-// if it asks for key itself, it waits for itself until it times out. After Close,
-// GetOrLoad returns ErrClosed for keys that it would have to load.
+// If load panics, the call that started it panics with a [*PanicError]. Other callers get an error
+// wrapping both [ErrLoadPanic] and the PanicError.
 func (c *Concurrent[K, V]) GetOrLoad(ctx context.Context, key K, load func(context.Context, K) (V, error)) (V, error) {
 	s := c.shared()
 	h := s.cache.Hash(key)
@@ -166,10 +164,9 @@ func (c *Concurrent[K, V]) GetOrLoad(ctx context.Context, key K, load func(conte
 	return s.loader.GetOrLoad(ctx, h, key, loading.Func[K, V](load))
 }
 
-// GetOrLoadWithTTL is like GetOrLoad, but load also returns the TTL of the value,
-// for example the TTL of a token or an HTTP response. A TTL of 0 means the TTL from
-// WithExpiry, or else from WithTTL. A value with a negative TTL is returned but not
-// cached.
+// GetOrLoadWithTTL is like GetOrLoad, but load also returns the value's TTL, such as a token's
+// lifetime. Zero selects the TTL from [WithExpiry] or, failing that, [WithTTL]. A value with a
+// negative TTL is returned but not cached.
 func (c *Concurrent[K, V]) GetOrLoadWithTTL(ctx context.Context, key K, load func(context.Context, K) (V, time.Duration, error)) (V, error) {
 	s := c.shared()
 	h := s.cache.Hash(key)
@@ -179,54 +176,51 @@ func (c *Concurrent[K, V]) GetOrLoadWithTTL(ctx context.Context, key K, load fun
 	return s.loader.GetOrLoad(ctx, h, key, loading.FuncWithTTL[K, V](load))
 }
 
-// Set sets the value of key. If there is no room, it evicts other entries first. It returns
-// false if value is heavier than the whole capacity: then it drops the key's old value too,
-// and changes nothing else.
+// Set stores value under key, evicting other entries first if necessary. If the entry's weight
+// exceeds the capacity, Set only removes the key's previous value and returns false.
 func (c *Concurrent[K, V]) Set(key K, value V) bool {
 	s := c.shared()
 	return s.cache.Set(cache.Time{}, s.cache.Hash(key), key, value, 0)
 }
 
-// SetHashed is like Set, for a key with the hash h, which must be c.Hash(key).
+// SetHashed is like Set with a precomputed hash, which must equal c.Hash(key).
 func (c *Concurrent[K, V]) SetHashed(h uint64, key K, value V) bool {
 	return c.shared().cache.Set(cache.Time{}, h, key, value, 0)
 }
 
-// SetWithTTL sets the value of key, as Set does, and lets it expire after ttl: from then on
-// no Get finds it. A ttl of 0 means the TTL of WithExpiry, or else of WithTTL. With a
-// negative ttl the value expires at once, so key has no value afterwards.
+// SetWithTTL is like Set, but the entry expires after ttl, which can be up to 292 years. A zero ttl
+// selects the TTL from [WithExpiry] or, failing that, [WithTTL]. A negative ttl expires the entry
+// immediately, leaving the key absent.
 func (c *Concurrent[K, V]) SetWithTTL(key K, value V, ttl time.Duration) bool {
 	s := c.shared()
 	return s.cache.Set(cache.Time{}, s.cache.Hash(key), key, value, ttl)
 }
 
-// SetAt is like SetWithTTL, but takes the current time from the caller.
+// SetAt is like SetWithTTL, but uses now as the current time.
 func (c *Concurrent[K, V]) SetAt(now time.Time, key K, value V, ttl time.Duration) bool {
 	s := c.shared()
 	return s.cache.Set(s.cache.At(now), s.cache.Hash(key), key, value, ttl)
 }
 
-// GetOrSet returns the value of key and true if there is one. Otherwise it sets key to
-// value, and returns value and false, even if value is too heavy for the cache. If several
-// goroutines call it for a missing key at the same time, all get the same value, and only
-// one gets false.
+// GetOrSet returns the existing value for key and true if the key is present. Otherwise it stores
+// value and returns it with false, even if the value is too heavy to be cached. Concurrent calls
+// for a missing key all return the same value, and only one returns false.
 func (c *Concurrent[K, V]) GetOrSet(key K, value V) (actual V, loaded bool) {
 	return c.shared().cache.GetOrSet(key, value)
 }
 
-// Update sets key to the value that f returns, or deletes it if f returns false. f gets the
-// old value, and false if there is none. Update returns the new value, and true if the cache
-// holds it. It works like Set, and counts neither as a hit nor as a miss. A TTL from
-// SetWithTTL or Renew continues; any other starts again.
+// Update calls f with the current value for key and whether it is present, then stores f's result
+// like Set, or deletes the key if f returns false. It returns the new value and whether it is
+// cached. A TTL from SetWithTTL or Renew is preserved, and any other TTL is reset. Update counts as
+// neither a hit nor a miss.
 //
-// Update is atomic: if key was changed while f ran, f is called again with the new value.
-// So f may be called several times. It may use the cache, but must not change key itself,
-// because then it would be called for ever.
+// Update is atomic: if key changes while f runs, f is called again with the new value. The function
+// may use the cache, but must not modify key, or Update would retry forever.
 func (c *Concurrent[K, V]) Update(key K, f func(old V, ok bool) (V, bool)) (V, bool) {
 	return c.shared().cache.Update(key, f)
 }
 
-// Delete removes key and returns its value, and true if there was one.
+// Delete removes key, returning its value and whether it was present.
 func (c *Concurrent[K, V]) Delete(key K) (value V, ok bool) {
 	if s := c.made.Load(); s != nil {
 		return s.cache.Delete(key)
@@ -234,8 +228,8 @@ func (c *Concurrent[K, V]) Delete(key K) (value V, ok bool) {
 	return value, false
 }
 
-// DeleteFunc removes the entries for which del returns true, and returns their number. If an
-// entry changes while del looks at it, del is called again with the new value.
+// DeleteFunc removes the entries for which del returns true and returns the number removed. If an
+// entry changes while del runs, del is called again with the new value.
 func (c *Concurrent[K, V]) DeleteFunc(del func(key K, value V) bool) int {
 	if s := c.made.Load(); s != nil {
 		return s.cache.DeleteFunc(del)
@@ -243,9 +237,9 @@ func (c *Concurrent[K, V]) DeleteFunc(del func(key K, value V) bool) int {
 	return 0
 }
 
-// DeleteExpired removes all expired entries, and returns their number. You need not call it:
-// Get never finds expired entries. The cache removes them when it needs room, and up to a
-// thousand at a time whenever it is used.
+// DeleteExpired removes all expired entries and returns the number removed. Calling it is optional:
+// Get never returns expired entries, and the cache removes them when it needs space, and up to
+// 1,000 at a time during normal use.
 func (c *Concurrent[K, V]) DeleteExpired() int {
 	if s := c.made.Load(); s != nil {
 		return s.cache.DeleteExpired(cache.Time{})
@@ -253,7 +247,7 @@ func (c *Concurrent[K, V]) DeleteExpired() int {
 	return 0
 }
 
-// DeleteExpiredAt is like DeleteExpired, but takes the current time from the caller.
+// DeleteExpiredAt is like DeleteExpired, but uses now as the current time.
 func (c *Concurrent[K, V]) DeleteExpiredAt(now time.Time) int {
 	if s := c.made.Load(); s != nil {
 		return s.cache.DeleteExpired(s.cache.At(now))
@@ -261,9 +255,8 @@ func (c *Concurrent[K, V]) DeleteExpiredAt(now time.Time) int {
 	return 0
 }
 
-// Evict removes the entry that one of the shards would evict next, and returns it and true if
-// there is one. It removes expired entries first and does not return them. Entries of weight
-// 0 are never evicted.
+// Evict removes and returns the next victim of one of the shards; ok is false if there is none.
+// Expired entries are removed first and are not returned. Zero-weight entries are never evicted.
 func (c *Concurrent[K, V]) Evict() (key K, value V, ok bool) {
 	if s := c.made.Load(); s != nil {
 		return s.cache.Evict()
@@ -271,21 +264,21 @@ func (c *Concurrent[K, V]) Evict() (key K, value V, ok bool) {
 	return key, value, false
 }
 
-// Renew gives the entry of key a new TTL that begins now, as SetWithTTL would with
-// the same value. It returns false if there is no entry. It does not count as an access.
+// Renew resets the TTL for key as SetWithTTL would, without changing the value. It reports whether
+// the key was present, and does not count as an access.
 func (c *Concurrent[K, V]) Renew(key K, ttl time.Duration) bool {
 	s := c.made.Load()
 	return s != nil && s.cache.Renew(cache.Time{}, key, ttl)
 }
 
-// RenewAt is like Renew, but takes the current time from the caller.
+// RenewAt is like Renew, but uses now as the current time.
 func (c *Concurrent[K, V]) RenewAt(now time.Time, key K, ttl time.Duration) bool {
 	s := c.made.Load()
 	return s != nil && s.cache.Renew(s.cache.At(now), key, ttl)
 }
 
-// TTL returns the time until the entry of key expires, and true if there is one. For an entry
-// that never expires it is the longest Duration, 292 years. It does not count as an access.
+// TTL returns the remaining TTL for key and reports whether the key is present. For an entry that
+// never expires, it returns the maximum Duration (292 years). It does not count as an access.
 func (c *Concurrent[K, V]) TTL(key K) (time.Duration, bool) {
 	if s := c.made.Load(); s != nil {
 		return s.cache.TTL(cache.Time{}, key)
@@ -293,7 +286,7 @@ func (c *Concurrent[K, V]) TTL(key K) (time.Duration, bool) {
 	return 0, false
 }
 
-// TTLAt is like TTL, but takes the current time from the caller.
+// TTLAt is like TTL, but uses now as the current time.
 func (c *Concurrent[K, V]) TTLAt(now time.Time, key K) (time.Duration, bool) {
 	if s := c.made.Load(); s != nil {
 		return s.cache.TTL(s.cache.At(now), key)
@@ -309,7 +302,7 @@ func (c *Concurrent[K, V]) Len() int {
 	return 0
 }
 
-// Cap returns the capacity, in entries or with WithWeigher in weight.
+// Cap returns the capacity in entries, or in weight units with [WithWeigher].
 func (c *Concurrent[K, V]) Cap() int {
 	if s := c.made.Load(); s != nil {
 		return s.cache.Cap()
@@ -317,8 +310,8 @@ func (c *Concurrent[K, V]) Cap() int {
 	return 0
 }
 
-// Weight returns the total weight of the entries. Without WithWeigher that is their
-// number. It is never more than Cap.
+// Weight returns the total weight of the entries, which never exceeds Cap. Without [WithWeigher],
+// it equals Len.
 func (c *Concurrent[K, V]) Weight() uint64 {
 	if s := c.made.Load(); s != nil {
 		return s.cache.Weight()
@@ -326,25 +319,27 @@ func (c *Concurrent[K, V]) Weight() uint64 {
 	return 0
 }
 
-// Resize changes the capacity and evicts entries until the others fit. The memory that they
-// no longer need is kept for later entries until Clear.
+// Resize sets the capacity, evicting entries as needed. Their memory is retained for reuse until
+// Clear is called.
 func (c *Concurrent[K, V]) Resize(capacity int) error { return c.shared().cache.Resize(capacity) }
 
-// Clear removes all entries and frees their memory. The capacity and the counts of
-// Stats do not change.
+// Clear removes all entries and releases their memory. It does not reset the capacity or the
+// statistics.
 func (c *Concurrent[K, V]) Clear() {
 	if s := c.made.Load(); s != nil {
 		s.cache.Clear()
 	}
 }
 
-// All yields the entries of one shard after another, each in the order of Cache.All. It does
-// not count as an access. The loop and other goroutines may change the cache. Entries that
-// are in the cache during the whole loop are visited once. Entries that are removed before
-// their turn are not visited, and new ones may be.
+// All returns an iterator over the entries, shard by shard, each in the order of [Cache.All].
+// Iteration does not count as an access.
+//
+// The cache may be modified during iteration, from any goroutine. Entries present throughout are
+// visited once, entries removed before they are reached are skipped, and new entries may or may not
+// be visited.
 func (c *Concurrent[K, V]) All() iter.Seq2[K, V] { return c.entries(cache.Forward) }
 
-// Backward yields the entries in the reverse order of All.
+// Backward returns an iterator over the entries in the reverse order of All.
 func (c *Concurrent[K, V]) Backward() iter.Seq2[K, V] { return c.entries(cache.Backward) }
 
 func (c *Concurrent[K, V]) entries(direction cache.Direction) iter.Seq2[K, V] {
@@ -355,7 +350,7 @@ func (c *Concurrent[K, V]) entries(direction cache.Direction) iter.Seq2[K, V] {
 	}
 }
 
-// Stats returns the counts of c; see [Cache.Stats].
+// Stats returns cache statistics; see [Cache.Stats].
 func (c *Concurrent[K, V]) Stats() Stats {
 	s := c.made.Load()
 	if s == nil {
@@ -364,9 +359,8 @@ func (c *Concurrent[K, V]) Stats() Stats {
 	return Stats(s.loader.Stats())
 }
 
-// Close stops GetOrLoad from starting loads, and waits until the loads in progress
-// have returned or timed out. All other methods continue to work. Close always returns
-// nil, and may be called again.
+// Close prevents new loads and waits for in-flight loads to return or time out. The cache otherwise
+// remains usable. Close is idempotent and always returns nil.
 func (c *Concurrent[K, V]) Close() error {
 	if s := c.made.Load(); s != nil {
 		s.loader.Close()

@@ -1,42 +1,42 @@
 // Package lru provides in-memory caches with nine eviction policies, from LRU to adaptive
-// W-TinyLFU, with TTLs, singleflight loads, and read-through and write-behind in front of a
+// W-TinyLFU. It supports TTLs, singleflight loading, and read-through and write-behind caching of a
 // database.
 //
 //	users, err := lru.NewConcurrent[string, *User](100_000, lru.WithTTL(time.Minute))
 //	...
 //	u, err := users.GetOrLoad(ctx, id, loadUser)
 //
-// Most callers need [NewConcurrent], [WithTTL], [Concurrent.Get], [Concurrent.Set] and
-// [Concurrent.GetOrLoad]. There are three types of caches:
+// Most programs need only [NewConcurrent], [WithTTL], [Concurrent.Get], [Concurrent.Set] and
+// [Concurrent.GetOrLoad]. There are three cache types:
 //
-//   - [Concurrent]: for many goroutines. Its default policy is [Adaptive], under which a hit takes no lock.
-//   - [Backed]: a Concurrent in front of a [Store], which it loads from and writes to.
-//   - [Cache]: for one goroutine, or an exact order of eviction. Its default policy is [LRU].
+//   - [Concurrent] is safe for concurrent use. Hits are lock-free under its default policy,
+//     [Adaptive].
+//   - [Backed] is a concurrent cache that reads from and writes to a [Store].
+//   - [Cache] is for a single goroutine and has an exact eviction order, [LRU] by default.
 //
-// The capacity is a number of entries, or with [WithWeigher] their total weight, for example in
-// bytes. [Policy] describes the policies, and [Backing] has stale-while-revalidate (refresh-ahead),
-// stale-if-error, negative caching and the write modes. WriteTo and ReadFrom keep a cache across a
-// restart.
+// Capacity is measured in entries, or in a unit such as bytes with [WithWeigher]. See [Policy] for
+// eviction policies and [Backing] for stale-while-revalidate (refresh-ahead), stale-if-error,
+// negative caching and write modes. WriteTo and ReadFrom persist a cache across restarts.
 //
 // # TTLs
 //
-// [WithTTL] gives all entries a TTL, SetWithTTL gives one entry its own, and [WithExpiry]
-// calculates it from the value. From the nanosecond at which it expires, an entry is never found.
-// There is no background goroutine: the cache removes expired entries while it is used, and before
-// it evicts any other. Len and Weight include them until then.
+// [WithTTL] sets a default TTL, SetWithTTL overrides it per entry, and [WithExpiry] derives it from
+// the value. Expiration is exact to the nanosecond, but removal is lazy and uses no background
+// goroutine. Expired entries are removed during cache operations, always before a live entry is
+// evicted, and count toward Len and Weight until then.
 //
-// Caches use the monotonic clock. Methods whose names end in At take the time from the caller. That
-// time may also go back; then an expired entry that was not removed yet is valid again. Times from
-// time.Now can be mixed with the cache's own clock, because they have a monotonic reading. Other
-// times are compared by the wall clock.
+// Caches use the monotonic clock. Methods ending in At take the current time as an argument. If
+// that time moves backward, expired entries that have not been removed become valid again. Values
+// from [time.Now] carry a monotonic reading and can be mixed with the cache's own clock; other
+// times are compared by wall clock.
 //
-// # Functions that you pass
+// # Callbacks
 //
-// They may use the cache, because no lock is held while they run. Each load, and each write of a
-// Backed, has a timeout, by default one minute. After that its callers get an error that wraps
-// [ErrTimeout], and the next caller starts a new call.
+// Loaders and other callbacks run with no lock held and may use the cache. Every load, and every
+// write to a Store, has a timeout that defaults to one minute. When it expires, waiting callers get
+// an error wrapping [ErrTimeout], and the next caller starts a new attempt.
 //
-// https://github.com/distkit/distkit/blob/main/docs/lru.md leads to recipes, hit ratios, limits, and what
-// happens when a function hangs or panics. https://github.com/distkit/distkit/blob/main/docs/formats.md
-// describes the encoding that WriteTo writes.
+// See https://github.com/distkit/distkit/blob/main/docs/lru.md for recipes, hit ratios, limitations
+// and failure modes, and https://github.com/distkit/distkit/blob/main/docs/formats.md for the
+// serialization format.
 package lru

@@ -8,52 +8,50 @@ import (
 	"github.com/distkit/distkit/lru/internal/task"
 )
 
-// ErrNotFound means that the Store has no value for a key. Stores and Backed caches return
-// it, wrapped or not.
+// ErrNotFound is returned, possibly wrapped, by a [Store] or [Backed] cache when a key does not
+// exist.
 var ErrNotFound = loading.ErrNotFound
 
-// ErrFull means that a write-behind cache has reached its limit of unsaved keys.
+// ErrFull indicates that a write-behind cache has reached its DirtyLimit.
 var ErrFull = loading.ErrFull
 
-// ErrReadOnly is the error of a write to a [Backed] whose Store comes from [ReadOnly].
+// ErrReadOnly is returned by writes to a store created with [ReadOnly].
 var ErrReadOnly = loading.ErrReadOnly
 
-// ErrClosed means that a cache was closed and does not load values any more.
+// ErrClosed indicates that the cache is closed and no longer loads values.
 var ErrClosed = loading.ErrClosed
 
-// ErrTimeout means that a function that you passed, or a method of a Store, did not return
-// in time. The error that wraps it contains the name of the function and the timeout, and
-// also wraps context.DeadlineExceeded.
+// ErrTimeout indicates that a callback or [Store] method timed out. Errors that wrap it include the
+// function's name and the timeout, and also wrap [context.DeadlineExceeded].
 var ErrTimeout = loading.ErrTimeout
 
-// ErrLoadPanic means that a load that another caller had started panicked or called
-// runtime.Goexit. The error that wraps it also wraps a [*PanicError].
+// ErrLoadPanic indicates that a load started by another caller panicked or called [runtime.Goexit].
+// Errors that wrap it also wrap a [*PanicError].
 var ErrLoadPanic = loading.ErrLoadPanic
 
-// All packages of distkit share these values.
+// Decoding errors, shared by all distkit packages.
 var (
-	// ErrCorrupt means that bytes are not an encoding of a cache, or are damaged.
+	// ErrCorrupt indicates that the data is corrupt or is not a serialized cache.
 	ErrCorrupt = codec.ErrCorrupt
-	// ErrNewerVersion means that an encoding is valid, but that only a newer release can read its
-	// layout.
+	// ErrNewerVersion indicates that the data is valid but requires a newer release.
 	ErrNewerVersion = codec.ErrNewerVersion
-	// ErrIncompatible means that an encoding is valid but does not fit this cache: it has other
-	// types, or weights although the cache has no weigher.
+	// ErrIncompatible indicates that the data is valid but has different key or value types, or has
+	// weights while the cache has no weigher.
 	ErrIncompatible = codec.ErrIncompatible
 )
 
-// PanicError reports a panic of a function that you passed, or of a method of a Store,
-// on a goroutine of the cache. The call that started the function panics with the
-// PanicError, and the errors of other callers wrap it.
+// PanicError describes a panic in a callback or [Store] method that ran on a background goroutine.
+// The caller that started the operation panics with the PanicError, and other callers get an error
+// wrapping it.
 type PanicError struct {
-	Value any    // the value of the panic, or nil if the function called runtime.Goexit
+	Value any    // the panic value, or nil if the function called runtime.Goexit
 	Stack []byte // the stack of the goroutine that panicked
 }
 
-// Error returns the value and the stack.
+// Error returns the panic value and stack trace.
 func (p *PanicError) Error() string { return fmt.Sprintf("%v\n\n%s", (*task.Panic)(p), p.Stack) }
 
-// Unwrap returns the value of the panic if that is an error, or else nil.
+// Unwrap returns the panic value if it is an error, and nil otherwise.
 func (p *PanicError) Unwrap() error {
 	err, _ := p.Value.(error)
 	return err

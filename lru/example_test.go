@@ -30,8 +30,7 @@ func ExampleCache() {
 	// c 3
 }
 
-// A scan passes through a tenth of an S3FIFO cache, and the popular entries stay in the
-// rest.
+// S3FIFO is scan-resistant: a scan passes through 10% of the cache and leaves hot entries in place.
 func ExampleWithPolicy() {
 	for _, p := range []lru.Policy{lru.LRU, lru.S3FIFO} {
 		c, _ := lru.New[int, int](100, lru.WithPolicy(p), lru.WithStats())
@@ -52,7 +51,7 @@ func ExampleWithPolicy() {
 	// S3FIFO 0.60
 }
 
-// A cache for many goroutines, whose values are loaded when they are missing and expire after a minute.
+// This concurrent cache loads values on demand and expires them after a minute.
 func Example() {
 	users, err := lru.NewConcurrent[string, string](100_000, lru.WithTTL(time.Minute))
 	if err != nil {
@@ -67,7 +66,7 @@ func Example() {
 	ctx := context.Background()
 	fmt.Println(users.GetOrLoad(ctx, "user:42", load))
 	fmt.Println(users.GetOrLoad(ctx, "user:42", load))
-	users.Delete("user:42") // after a change of the database
+	users.Delete("user:42") // after updating the database
 	fmt.Println(users.GetOrLoad(ctx, "user:42", load))
 	// Output:
 	// the database reads user:42
@@ -77,7 +76,7 @@ func Example() {
 	// Ada <nil>
 }
 
-// The cache keeps web pages for five minutes, and takes at most 64 MB of memory.
+// This cache keeps web pages for five minutes and uses at most 64 MB.
 func ExampleWithWeigher_memory() {
 	weigh := func(path string, page []byte) uint32 {
 		return uint32(len(path) + cap(page) + 220) // 220 bytes of per-entry overhead
@@ -95,7 +94,7 @@ func ExampleWithWeigher_memory() {
 	// Output: 242 bytes, hit ratio 50 %
 }
 
-// The same, but while rendering fails, readers get the old page for up to a day.
+// This 64 MB page cache serves stale pages for up to a day if rendering fails.
 func ExampleBacked_Weight() {
 	down := false
 	render := func(_ context.Context, path string) (string, error) {
@@ -179,7 +178,7 @@ func ExampleCache_SetWithTTL() {
 	// Output: 1m0s true
 }
 
-// After a restart, a program fills its cache from a file.
+// Save a cache and restore it after a restart.
 func ExampleCache_WriteTo() {
 	before, _ := lru.New[string, int](100)
 	before.Set("a", 1)
@@ -202,7 +201,7 @@ func ExampleCache_WriteTo() {
 	// a 1
 }
 
-// GetBytes looks up a key that is part of a message without making a string of it.
+// GetBytes looks up a key in a byte slice without allocating a string.
 func ExampleGetBytes() {
 	c, _ := lru.New[string, int](100)
 	c.Set("GET", 1)
@@ -222,7 +221,7 @@ func ExampleCache_Stats_ghostHits() {
 	// Output: 0.38 now, about 0.69 with twice the size
 }
 
-// The cache counts words, and evicts the counters that are not used for long.
+// Count words, evicting the least recently used counters when the cache is full.
 func ExampleCache_Update() {
 	c, _ := lru.New[string, int](1000)
 	for _, word := range []string{"to", "be", "or", "not", "to", "be"} {
@@ -233,8 +232,7 @@ func ExampleCache_Update() {
 	// Output: 2
 }
 
-// One hash serves several look-ups: in two caches with the same hash function, or in a
-// filter and a cache.
+// Hash a key once and reuse the result in caches or filters that share the hash function.
 func ExampleCache_GetHashed() {
 	hash := func(key string) uint64 { return uint64(len(key)) } // for example distkit.HashString
 	users, _ := lru.New[string, int](10, lru.WithHasher(hash))
@@ -274,7 +272,8 @@ func ExampleConcurrent() {
 	// Output: 8 9
 }
 
-// However many callers ask for a value at once, it is loaded once.
+// The value is loaded once and then served from the cache. Concurrent callers would share that
+// load.
 func ExampleConcurrent_GetOrLoad() {
 	c, _ := lru.NewConcurrent[string, string](1000)
 	load := func(_ context.Context, user string) (string, error) {

@@ -10,8 +10,9 @@ import (
 	"github.com/distkit/distkit/lru/internal/loading"
 )
 
-// Option configures a constructor. Options are not generic. If an option takes a
-// function, the constructor checks that its types are those of the cache.
+// Option configures a cache. Options apply to [Cache], [Concurrent] and [Backed] unless noted
+// otherwise. They are not generic, so constructors check at run time that callbacks match the
+// cache's key and value types.
 type Option func(*config)
 
 // config collects the options.
@@ -27,8 +28,7 @@ type config struct {
 	err                               error // the first error of an option
 }
 
-// WithPolicy (Cache, Concurrent, Backed) sets the eviction policy. Default: LRU for
-// Cache, Adaptive for the others.
+// WithPolicy sets the eviction policy. The default is [LRU] for a Cache and [Adaptive] otherwise.
 func WithPolicy(p Policy) Option {
 	return func(c *config) {
 		choice, err := cache.Choose(cache.Policy(p))
@@ -38,22 +38,22 @@ func WithPolicy(p Policy) Option {
 	}
 }
 
-// WithWeigher (Cache, Concurrent, Backed) makes the capacity limit the total weight
-// of the entries instead of their number. f returns the weight of an entry, in the
-// unit of the capacity. It is called once per write, before anything is changed. An
-// entry of weight 0 is pinned: it is never evicted, and counts as new if it gets a weight
-// again. If a new value is heavier than the old one, the cache evicts other entries for it. An
-// entry that is heavier than the whole capacity is refused. The option costs 4 bytes per entry.
-// Default: every entry weighs 1.
+// WithWeigher bounds the cache by total weight instead of entry count. The function f returns an
+// entry's weight in the same unit as the capacity. It is called once per write, before the cache is
+// modified. By default, every entry weighs 1.
+//
+// Replacing a value with a heavier one may evict other entries, and an entry heavier than the
+// capacity is rejected. A zero-weight entry is pinned: it is never evicted, and is treated as new
+// if its weight becomes nonzero. The option adds 4 bytes per entry.
 func WithWeigher[K comparable, V any](f func(key K, value V) uint32) Option {
 	return func(c *config) { c.weigher = c.function("WithWeigher", f, f == nil) }
 }
 
-// WithTTL (Cache, Concurrent, Backed) gives entries a TTL of d, which begins with their
-// Set. After that no Get finds them. 0 means that they do not expire. TTLs cost 16 bytes
-// per entry. They need no goroutine: expired entries are removed while the cache is used. A
-// hit then reads the processor's time-stamp counter, which takes 10 ns, or the slower clock
-// if there is no constant-rate counter; see WithCoarseClock. Default: 0.
+// WithTTL makes entries expire d after they are set. The default, zero, means no expiration.
+// Expired entries are removed lazily, without a background goroutine.
+//
+// TTLs add 16 bytes per entry. Each hit also reads the CPU's timestamp counter, or the slower
+// system clock if there is no constant-rate counter; see [WithCoarseClock].
 func WithTTL(d time.Duration) Option {
 	return func(c *config) {
 		c.ttl = d
@@ -63,23 +63,21 @@ func WithTTL(d time.Duration) Option {
 	}
 }
 
-// WithExpiry (Cache, Concurrent, Backed) gives each entry the TTL that f returns for it,
-// which begins with its Set. If f returns 0, the entry gets the TTL from WithTTL. If f
-// returns a negative duration, the entry expires at once. f is called once per write, before
-// anything is changed. Default: none.
+// WithExpiry computes each entry's TTL with f, which is called once per write, before the cache is
+// modified. The TTL starts when the entry is set. A zero result selects the [WithTTL] duration, and
+// a negative result expires the entry immediately.
 func WithExpiry[K comparable, V any](f func(key K, value V) time.Duration) Option {
 	return func(c *config) { c.expiry = c.function("WithExpiry", f, f == nil) }
 }
 
-// WithSliding (Cache, Concurrent, Backed) makes each hit restart the TTL of its
-// entry. It costs 8 more bytes per entry. Default: only a Set starts a TTL.
+// WithSliding enables sliding expiration: every hit resets the entry's TTL. By default, only writes
+// do. The option adds 8 bytes per entry.
 func WithSliding() Option {
 	return func(c *config) { c.sliding = true }
 }
 
-// WithJitter (Cache, Concurrent, Backed) shortens each TTL at random by up to that
-// fraction of it, 0 <= fraction <= 1, so that entries which were inserted together do not
-// expire together. Default: 0.
+// WithJitter shortens each TTL by a random amount up to the given fraction, so that entries
+// inserted together do not expire together. The fraction must be in [0, 1] and defaults to 0.
 func WithJitter(fraction float64) Option {
 	return func(c *config) {
 		c.jitter = fraction
@@ -89,35 +87,37 @@ func WithJitter(fraction float64) Option {
 	}
 }
 
-// WithOnEvict (Cache, Concurrent, Backed) calls f for every removed entry, in the order of
-// removal, when the change is complete and before the method returns. So f may use the cache.
-// If f panics, the next change reports the remaining entries. Default: none.
+// WithOnEvict registers f to be called for every removed entry, in removal order. It runs after the
+// change is complete and before the method returns, so it may use the cache. If f panics, the
+// remaining entries are reported on the next modification.
 func WithOnEvict[K comparable, V any](f func(key K, value V, why Reason)) Option {
 	return func(c *config) { c.onEvict = c.function("WithOnEvict", f, f == nil) }
 }
 
-// WithHasher (Cache, Concurrent, Backed) hashes keys with f, which must return the same
-// hash for equal keys. If f is distkit.HashString, you can pass a hash that you computed
-// for a ring or a filter to GetHashed and SetHashed too. Everybody can compute that hash,
-// so use it only for trusted keys, and the HashString of a distkit.Secret for others. The
-// option costs 4 bytes per entry if the keys are integers. Default: a hash with a random
-// secret for each cache. If an attacker finds collisions through Hash, the table mixes in a
-// second secret, at the latest from the 520th such key on.
+// WithHasher sets the hash function, which must return equal hashes for equal keys. It adds 4 bytes
+// per entry for integer keys.
+//
+// With distkit.HashString, you can reuse a hash computed for a ring or filter in GetHashed and
+// SetHashed. That hash is predictable, so use the HashString method of a distkit.Secret for
+// untrusted keys.
+//
+// The default hash is keyed with a random per-cache secret. If an attacker uses Hash to find
+// collisions, the table mixes in a second secret by the 520th colliding key.
 func WithHasher[K comparable](f func(key K) uint64) Option {
 	return func(c *config) { c.hashing = c.function("WithHasher", f, f == nil) }
 }
 
-// WithShards (Concurrent, Backed) divides the cache into n parts that share the capacity,
-// each with a lock of its own. n is a power of two, at most 65536. More shards let more
-// goroutines write at once, but the order of eviction is less exact.
+// WithShards splits a [Concurrent] or [Backed] cache into n independently locked shards that share
+// its capacity. The count must be a power of two, at most 65536. More shards allow more concurrent
+// writers but make the eviction order less exact.
 //
-// The default has about the same hit ratio and memory on every machine. A cache has 8 shards, or
-// fewer if its capacity is below 512. From 16,384 entries on it has more, up to 16 for each processor,
-// and above a million as many as keep the pauses short while it grows.
+// The default gives similar hit ratios and memory use on all machines. It is 8, or fewer for
+// capacities below 512. Starting at 16,384 entries it increases to at most 16 per CPU, and above
+// one million entries it increases as needed to keep growth pauses short.
 //
-// With WithWeigher the number of entries is unknown, so there are more than 8 shards only from a
-// capacity of 2^29 on: 256 for 10 GB. If many processors write small entries to a cache with a
-// lower capacity, pass one shard for every thousand entries.
+// With [WithWeigher] the entry count is unknown, so the default exceeds 8 only for capacities of
+// 2^29 or more (256 shards for 10 GB). For tuning advice, see
+// https://github.com/distkit/distkit/blob/main/docs/lru/eviction.md.
 func WithShards(n int) Option {
 	return func(c *config) {
 		c.base.Shards = n
@@ -127,28 +127,30 @@ func WithShards(n int) Option {
 	}
 }
 
-// WithStats (Cache, Concurrent, Backed) counts hits and misses, which costs about 1 ns per
-// Get. It also measures the time of loads, and lets Adaptive estimate other capacities. The
-// other counts of Stats do not need it. Default: off.
+// WithStats enables hit and miss counting, load timing, and [Stats.HitRatioAt] under Adaptive. It
+// adds a small cost to each Get and is off by default. Other statistics are always collected.
 func WithStats() Option {
 	return func(c *config) { c.base.Stats = true }
 }
 
-// WithCoarseClock (Cache, Concurrent, Backed) makes hits in a cache with TTLs faster: a
-// little on most processors, and several times on the few without a time-stamp counter that runs
-// at a constant rate. Get then uses each reading of the clock for 16 ms, until a timer drops the
-// reading. So Get may return expired entries if the timer is late: for some milliseconds after the
-// process was frozen and continued, and for ever after the cache was used in a testing/synctest
-// bubble. Default: Get never finds an expired entry.
+// WithCoarseClock speeds up hits in a cache with TTLs by reusing each clock reading until a 16 ms
+// timer discards it. The gain is small on most CPUs, but severalfold on those without a
+// constant-rate timestamp counter.
+//
+// If the timer fires late, Get may return expired entries, which never happens by default. This can
+// last a few milliseconds after a suspended process resumes, and indefinitely after the cache has
+// been used in a [testing/synctest] bubble.
 func WithCoarseClock() Option {
 	return func(c *config) { c.base.Coarse = true }
 }
 
-// WithLoadTimeout (Concurrent) limits the duration of each load of GetOrLoad to d,
-// which is more than 0. After that its callers get an error that wraps ErrTimeout, and
-// the next caller starts a new load. d is the deadline of the load's context, so it replaces the
-// timeout of a client that applies its own only where there is no deadline. For a Backed see
-// Backing.LoadTimeout. Default: one minute, which ends the context but is not reported as a deadline.
+// WithLoadTimeout limits each load by [Concurrent.GetOrLoad] to d, which must be positive. On
+// timeout, waiting callers get an error wrapping [ErrTimeout], and the next caller starts a new
+// load. It applies only to Concurrent; for a Backed cache, set LoadTimeout in [Backing].
+//
+// It sets the deadline of the load's context, overriding any client timeout that applies only to
+// contexts without a deadline. By default, the context is canceled after one minute but reports no
+// deadline.
 func WithLoadTimeout(d time.Duration) Option {
 	return func(c *config) {
 		c.loadTimeout = d
@@ -158,12 +160,13 @@ func WithLoadTimeout(d time.Duration) Option {
 	}
 }
 
-// WithObserver (Concurrent, Backed) calls f once for each finished load and save, also if that has
-// failed or timed out, for example to fill a histogram. ctx has the values of the context that the
-// load or save had. f runs on a goroutine of the cache, several at once. The call that started the
-// load or save waits for f, at most as long as a load may take; other callers do not. f must not
-// call Close or Flush, and its panic is printed to standard error. Default: none, which costs
-// nothing.
+// WithObserver registers f to be called after every load and save in a [Concurrent] or [Backed]
+// cache, including failures and timeouts. Use it to record metrics such as latency histograms. Its
+// context carries the operation's context values. There is no overhead without an observer.
+//
+// The observer runs on background goroutines and may be called concurrently. Only the caller that
+// started the operation waits for it, up to the load timeout. It must not call Close or Flush. A
+// panic in f is printed to standard error.
 func WithObserver(f func(ctx context.Context, e Event)) Option {
 	return func(c *config) {
 		c.function("WithObserver", f, f == nil)
@@ -171,10 +174,10 @@ func WithObserver(f func(ctx context.Context, e Event)) Option {
 	}
 }
 
-// NoTimeout, for WithLoadTimeout and Backing.LoadTimeout, lets loads take as long as they
-// need. Use it only for loads that cannot hang, because they stop when their context ends, or
-// because they only compute something. Then a caller whose context cannot end, such as
-// context.Background(), loads on its own goroutine, which takes less than half the time.
+// NoTimeout disables the load timeout when used with [WithLoadTimeout] or Backing.LoadTimeout. Use
+// it only for loaders that cannot hang, because they honor cancellation or only compute. Callers
+// whose context cannot be canceled, such as [context.Background], then run the loader on their own
+// goroutine, which reduces overhead.
 const NoTimeout time.Duration = math.MaxInt64
 
 // defaultTimeout is the default timeout of a load or a save. It is longer than a

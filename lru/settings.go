@@ -4,9 +4,9 @@ import "github.com/distkit/distkit/internal/setting"
 
 // These types have no MarshalText, so that encoders write the numbers that every release reads.
 
-// UnmarshalText sets p to the policy that text names, such as "lru" or "s3-fifo".
-// "W-TinyLFU" names Adaptive too. It ignores case, blanks, hyphens and underscores. It also accepts
-// the constant's number, which is what encoders write.
+// UnmarshalText parses a policy name such as "lru" or "s3-fifo", ignoring case, spaces, hyphens and
+// underscores. "W-TinyLFU" is an alias for Adaptive. It also accepts the numeric value, which is
+// how a Policy is marshaled.
 func (p *Policy) UnmarshalText(text []byte) error {
 	if setting.Fold(string(text)) == setting.Fold("W-TinyLFU") {
 		*p = Adaptive
@@ -21,9 +21,8 @@ func (p *Policy) UnmarshalJSON(data []byte) error { return setting.JSON(p, data)
 // UnmarshalMsgpack reads a MessagePack string or number like [Policy.UnmarshalText].
 func (p *Policy) UnmarshalMsgpack(data []byte) error { return setting.Msgpack(p, data) }
 
-// UnmarshalText sets m to the write mode that text names, such as "write-behind".
-// It ignores case, blanks, hyphens and underscores. It also accepts the constant's number, which
-// is what encoders write.
+// UnmarshalText parses a write mode name such as "write-behind", ignoring case, spaces, hyphens and
+// underscores. It also accepts the numeric value, which is how a WriteMode is marshaled.
 func (m *WriteMode) UnmarshalText(text []byte) error {
 	return setting.Enum(m, text, "lru: write mode", "WriteThrough", "WriteAround", "WriteBehind")
 }

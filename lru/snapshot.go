@@ -8,33 +8,36 @@ import (
 	"github.com/distkit/distkit/lru/internal/cache"
 )
 
-// WriteTo writes an encoding of the cache to w, and returns its length in bytes. The encoding has
-// the entries in the order of All, with their remaining TTLs and the counts of the
-// policy, but no expired entries. Keys and values must be numbers, bools, strings or []byte,
-// or have UnmarshalBinary and either MarshalBinary or AppendBinary, which is called twice for
-// each value. WriteTo never holds the whole encoding in memory.
+// WriteTo serializes the cache to w and returns the number of bytes written. It streams the
+// unexpired entries in the order of All, with their remaining TTLs and policy counters, without
+// buffering the whole output.
+//
+// Keys and values must be numbers, bools, strings or []byte, or implement UnmarshalBinary and
+// either MarshalBinary or AppendBinary, which is called twice per value. Other types, including
+// plain structs, cause an error; see the example for [Concurrent.WriteTo].
 func (c *Cache[K, V]) WriteTo(w io.Writer) (int64, error) { return c.cache.WriteTo(w) }
 
-// ReadFrom replaces the entries with the entries of one encoding, and returns the number of bytes
-// read. It reads no byte after the encoding. The capacity, the policy and the options of c do
-// not change. If not all entries fit, it keeps those that the policy would evict last.
-// TTLs continue from now; if the encoding has none, the TTLs from WithTTL and WithExpiry begin.
-// If the encoding was written under another policy, the entries are inserted in their order. The
-// old entries are reported as Cleared. A zero Cache takes capacity and policy from the encoding.
+// ReadFrom replaces the cache's contents with data written by WriteTo and returns the number of
+// bytes read. It does not read past the end of that data. Previous entries are reported as
+// [Cleared].
 //
-// The error wraps ErrCorrupt, ErrNewerVersion or ErrIncompatible, or is an error of
-// r. After an error nothing has changed.
+// The cache keeps its capacity, policy and options, except that a zero Cache adopts the saved
+// capacity and policy. If the entries do not all fit, it keeps those that the policy would evict
+// last. Entries saved under a different policy are inserted in their saved order. TTLs resume where
+// they left off; if the data has none, [WithTTL] and [WithExpiry] apply.
+//
+// On error, the cache is unchanged. The error comes from r or wraps [ErrCorrupt], [ErrNewerVersion]
+// or [ErrIncompatible].
 func (c *Cache[K, V]) ReadFrom(r io.Reader) (int64, error) { return c.ReadFromAged(r, 0) }
 
-// ReadFromAged is like ReadFrom, for an encoding that was written some time ago. age is the
-// time since then, for example since the file was modified. That time counts towards the
-// TTLs, so entries that have expired meanwhile are left out.
+// ReadFromAged is like ReadFrom, but subtracts age from the saved TTLs and skips entries that have
+// expired as a result. Pass the time elapsed since the data was written.
 func (c *Cache[K, V]) ReadFromAged(r io.Reader, age time.Duration) (int64, error) {
 	return c.cache.ReadFromAged(r, age)
 }
 
-// Snapshot copies c into a Cache with the same capacity and options, except WithOnEvict. Each
-// shard is copied at one moment, one shard after another, and their orders are merged.
+// Snapshot copies c into a [Cache] with the same capacity and options, except [WithOnEvict]. Shards
+// are copied one at a time, each atomically, and their eviction orders are merged.
 func (c *Concurrent[K, V]) Snapshot() *Cache[K, V] {
 	to := new(Cache[K, V])
 	if s := c.made.Load(); s != nil {
@@ -43,8 +46,8 @@ func (c *Concurrent[K, V]) Snapshot() *Cache[K, V] {
 	return to
 }
 
-// WriteTo writes an encoding of the Snapshot to w, and returns its length in bytes; see
-// [Cache.WriteTo].
+// WriteTo serializes a snapshot of c to w and returns the number of bytes written. See
+// [Cache.WriteTo] for the supported types.
 func (c *Concurrent[K, V]) WriteTo(w io.Writer) (int64, error) {
 	if s := c.made.Load(); s != nil {
 		return cache.PlainCopier(&s.cache).WriteTo(w)
@@ -52,12 +55,12 @@ func (c *Concurrent[K, V]) WriteTo(w io.Writer) (int64, error) {
 	return 0, errors.New("lru: zero Concurrent has nothing to encode, make one with NewConcurrent")
 }
 
-// ReadFrom replaces the entries from the encoding of any cache; see [Cache.ReadFrom]. No
-// change of another goroutine comes in between, and the results of loads in progress are not
-// cached. A Get without the lock may find the new entries in one shard before another.
+// ReadFrom replaces the cache's contents with data written by any cache type; see [Cache.ReadFrom].
+// The replacement is atomic with respect to writes, and results of in-flight loads are not cached.
+// Lock-free reads may see the new entries in one shard before another.
 func (c *Concurrent[K, V]) ReadFrom(r io.Reader) (int64, error) { return c.ReadFromAged(r, 0) }
 
-// ReadFromAged is like ReadFrom, for an encoding that was written age ago; see
+// ReadFromAged is like ReadFrom, but subtracts age from the saved TTLs; see
 // [Cache.ReadFromAged].
 func (c *Concurrent[K, V]) ReadFromAged(r io.Reader, age time.Duration) (int64, error) {
 	isZero := c.made.Load() == nil
@@ -75,9 +78,8 @@ func (c *Concurrent[K, V]) ReadFromAged(r io.Reader, age time.Duration) (int64, 
 	return n, cache.PlainCopier(&c.shared().cache).Restore(encoded)
 }
 
-// Snapshot copies b into a Cache with the same capacity and options, except WithOnEvict. It
-// has the cached values with their remaining TTLs. It has no unsaved or expired
-// values, and no entries for absent keys.
+// Snapshot copies the cached values and their remaining TTLs into a [Cache] with the same capacity
+// and options, except [WithOnEvict]. It omits dirty, expired and negative entries.
 func (b *Backed[K, V]) Snapshot() *Cache[K, V] {
 	to := new(Cache[K, V])
 	if b.made != nil {
@@ -86,8 +88,8 @@ func (b *Backed[K, V]) Snapshot() *Cache[K, V] {
 	return to
 }
 
-// WriteTo writes an encoding of the Snapshot to w, and returns its length in bytes; see
-// [Cache.WriteTo]. Call Flush or Close first if unsaved values matter.
+// WriteTo serializes a snapshot of b to w and returns the number of bytes written; see
+// [Cache.WriteTo]. To include dirty values, call Flush or Close first.
 func (b *Backed[K, V]) WriteTo(w io.Writer) (int64, error) {
 	if b.made == nil {
 		return new(Cache[K, V]).WriteTo(w)
@@ -95,13 +97,13 @@ func (b *Backed[K, V]) WriteTo(w io.Writer) (int64, error) {
 	return b.made.Copier.WriteTo(w)
 }
 
-// ReadFrom replaces the cached values from the encoding of any cache; see
-// [Cache.ReadFrom]. Unsaved values stay. If the Store has changed since the encoding was
-// written, readers get the old values until their TTLs end. With RefreshAhead the
-// first Get of each value loads it again in the background.
+// ReadFrom replaces the cached values with data written by any cache type; see [Cache.ReadFrom].
+// Dirty values are kept. If the store has changed since the data was written, stale values are
+// served until they expire. With RefreshAhead, the first Get of each restored key triggers a
+// refresh.
 func (b *Backed[K, V]) ReadFrom(r io.Reader) (int64, error) { return b.ReadFromAged(r, 0) }
 
-// ReadFromAged is like ReadFrom, for an encoding that was written age ago; see
+// ReadFromAged is like ReadFrom, but subtracts age from the saved TTLs; see
 // [Cache.ReadFromAged].
 func (b *Backed[K, V]) ReadFromAged(r io.Reader, age time.Duration) (int64, error) {
 	copier := &b.backed().Copier

@@ -8,41 +8,38 @@ import (
 	"github.com/distkit/distkit/lru/internal/cache"
 )
 
-// Stats holds the counts of a cache since it was made.
+// Stats contains cache statistics. Counters accumulate from the creation of the cache.
 type Stats struct {
-	Hits, Misses uint64 // calls that found a value or none, such as Get; only with WithStats
-	Inserts      uint64 // entries with a new key
+	Hits, Misses uint64 // lookups, such as Get; requires WithStats
+	Inserts      uint64 // new keys added
 	Evictions    uint64 // entries removed to make room, by Resize or by Evict
 	Expirations  uint64 // entries removed because they had expired
-	Rejections   uint64 // calls of Set that returned false
-	// GhostHits counts inserts of keys that were evicted shortly before: in a cache of about
-	// twice the size they would have been hits. S3FIFO counts them; Adaptive estimates them
-	// from a sample, only with WithStats.
+	Rejections   uint64 // Set calls that returned false
+	// GhostHits counts inserts of recently evicted keys, which would have been hits at about twice
+	// the capacity. S3FIFO counts them; Adaptive estimates them from a sample and requires
+	// WithStats.
 	GhostHits uint64
-	// Sampled counts the uses of a sample of the keys, under Adaptive with WithStats.
-	// SampledHits counts how many of them would be hits at a quarter, half, one, two and four
-	// times the capacity. See HitRatioAt.
+	// Sampled counts accesses to sampled keys, under Adaptive with WithStats. SampledHits counts
+	// how many would be hits at 0.25, 0.5, 1, 2 and 4 times the capacity. See HitRatioAt.
 	Sampled     uint64
 	SampledHits [5]uint64
 
-	// Calls of GetOrLoad's function, or of the Store of a Backed. ErrNotFound does not count
-	// as an error.
+	// Loader and Store calls. ErrNotFound does not count as an error.
 	Loads      uint64        // finished loads
 	LoadErrors uint64        // loads that returned an error
-	LoadTime   time.Duration // total duration of the loads; only with WithStats
-	Timeouts   uint64        // loads and, in a Backed, writes that timed out; they also count as errors
+	LoadTime   time.Duration // total time spent loading; requires WithStats
+	Timeouts   uint64        // loads and store writes that timed out; also counted as errors
 
-	// Only in a Backed.
+	// Backed caches only.
 	Dirty      uint64 // keys that are not saved yet
-	SaveErrors uint64 // failed writes to the Store, counted for each key and attempt
-	Refreshes  uint64 // loads started in the background, counted for each key
-	// StaleAnswers counts the expired values that Get and GetMany have returned because of
-	// StaleIfError. Most of them count as hits too, so watch this number, not the hit ratio, to
-	// notice an outage.
+	SaveErrors uint64 // failed writes to the Store, per key and attempt
+	Refreshes  uint64 // loads started in the background, per key
+	// StaleAnswers counts stale values served by Get and GetMany under StaleIfError. Most also
+	// count as hits, so monitor this counter rather than the hit ratio to detect an outage.
 	StaleAnswers uint64
 }
 
-// HitRatio returns the share of hits, or 0 before the first Get.
+// HitRatio returns the fraction of lookups that were hits, or 0 if there were no lookups.
 func (s Stats) HitRatio() float64 {
 	if s.Hits+s.Misses == 0 {
 		return 0
@@ -50,12 +47,12 @@ func (s Stats) HitRatio() float64 {
 	return float64(s.Hits) / float64(s.Hits+s.Misses)
 }
 
-// HitRatioAt estimates the hit ratio of a cache whose capacity is size times as large, 0.25
-// <= size <= 4, under Adaptive with WithStats. It returns false without Adaptive or
-// WithStats, for any other size, or before a key was sampled. A Get that misses counts only
-// if a Set of the key follows. The estimate is within 0.1 of the truth if the workload
-// stays similar. For small sizes it is rather too low than too high, because a cache of
-// that size may choose a better mode.
+// HitRatioAt estimates the hit ratio at size times the current capacity, for size in [0.25, 4]. It
+// returns false if size is out of range or no key has been sampled. Sampling requires [Adaptive]
+// and [WithStats].
+//
+// A miss counts only if the key is then set. For a stable workload, the estimate is accurate to
+// within 0.1. It tends to be low for small sizes, where a real cache might choose a better mode.
 func (s Stats) HitRatioAt(size float64) (ratio float64, ok bool) {
 	sizes := &cache.Sizes
 	if s.Sampled == 0 || !(size >= sizes[0] && size <= sizes[len(sizes)-1]) {
@@ -73,27 +70,27 @@ func (s Stats) HitRatioAt(size float64) (ratio float64, ok bool) {
 	return min(max(ratio, 0), 1), true
 }
 
-// Event describes a finished call of a Store, or of the function of GetOrLoad; see [WithObserver].
+// Event describes a completed [Store] or loader call; see [WithObserver].
 type Event struct {
 	// Method is "Load", "LoadAll", "Save", "SaveAll" or "Delete". It is "Load" for LoadWithTTL and
 	// GetOrLoad too. With WriteBehind, "SaveAll" includes the deletions in its batch.
 	Method   string
-	Keys     int // how many keys the call was for
+	Keys     int // number of keys in the call
 	Duration time.Duration
 	// Err is nil if the call succeeded. It wraps ErrNotFound if Load found no value, ErrTimeout
 	// after a timeout, and a *PanicError after a panic.
 	Err        error
-	Background bool // it was a refresh or a write-behind save
+	Background bool // true for a refresh or a write-behind save
 }
 
-// Reason tells the function of WithOnEvict why an entry was removed.
+// Reason tells the [WithOnEvict] callback why an entry was removed.
 type Reason uint8
 
 const (
 	Capacity Reason = iota // evicted to make room, by Resize or by Evict
-	Expired                // its TTL has ended, or Expire has ended it
+	Expired                // its TTL elapsed, or Expire was called
 	Deleted                // by Delete, DeleteFunc or Update
-	Replaced               // by a new value of its key, even if the cache refused that value
+	Replaced               // overwritten, even if the new value was rejected
 	Cleared                // by Clear or ReadFrom
 )
 

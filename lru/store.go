@@ -9,49 +9,48 @@ import (
 	"github.com/distkit/distkit/lru/internal/repeat"
 )
 
-// Store is the slower system behind a Backed cache, such as a database. Several goroutines
-// call its methods at once, but only one at a time changes the same key. A method should
-// return soon after its context ends, which is after LoadTimeout or SaveTimeout at the latest.
-// If it does not return by then, the next change of the key does not wait for it.
+// Store is the data source behind a [Backed] cache, such as a database. Its methods are called
+// concurrently, but writes to the same key are serialized.
 //
-// Without WriteBehind, the context of Save and Delete also ends with the context of their caller; see
+// Methods should return promptly when their context is canceled, which happens after LoadTimeout or
+// SaveTimeout at the latest. The next write to a key does not wait for a call that has timed out.
+// Except with [WriteBehind], Save and Delete are also canceled with the caller's context; see
 // [Backed.Set].
 //
-// When Save or Delete returns nil, the change must be committed. Load must see every committed change,
-// and no other. So no method may join a transaction that it finds in its context, and Load must not
-// read a replica that lags. Otherwise the cache keeps an old value, or one that was rolled back, for
-// its whole TTL. https://github.com/distkit/distkit/blob/main/docs/lru/database.md#transactions-and-replicas
-// has recipes for both.
+// Save and Delete must commit before returning nil, and Load must see all committed changes and no
+// uncommitted ones. In particular, methods must not join a transaction found in the context, and
+// Load must not read from a lagging replica. Otherwise a stale or rolled-back value can be cached
+// for its full TTL. For alternatives, see
+// https://github.com/distkit/distkit/blob/main/docs/lru/database.md#transactions-and-replicas.
 type Store[K comparable, V any] interface {
-	// Load returns the value of key, or an error that wraps ErrNotFound if there is
-	// none.
+	// Load returns the value for key, or an error wrapping ErrNotFound if the key does not exist.
 	Load(ctx context.Context, key K) (V, error)
 	// Save stores value under key. After an error the value may or may not be stored. A
 	// write-behind cache calls Save again, with the same value or a newer one.
 	Save(ctx context.Context, key K, value V) error
-	// Delete removes key. It may return nil or ErrNotFound if there is none.
+	// Delete removes key. If the key does not exist, it may return nil or ErrNotFound.
 	Delete(ctx context.Context, key K) error
 }
 
-// BatchStore is a Store that loads and saves many keys at once. A Backed cache
-// uses each of these methods if its Store has it, even without the other.
+// BatchStore is a [Store] that can load and save multiple keys per call. A [Backed] cache detects
+// LoadAll and SaveAll independently, so a store may implement just one.
 type BatchStore[K comparable, V any] interface {
 	Store[K, V]
-	// SaveAll saves all of m. After an error each key may be saved or not. SaveAll
-	// may keep m.
+	// SaveAll saves every entry in m, which it may retain. On error, any subset may have been
+	// saved.
 	SaveAll(ctx context.Context, m map[K]V) error
-	// LoadAll returns the values of keys. Absent keys are left out.
+	// LoadAll returns the values for keys, omitting keys that do not exist.
 	LoadAll(ctx context.Context, keys []K) (map[K]V, error)
 }
 
-// ExpiringStore is a Store that chooses the TTLs of its values, for instance those of
-// tokens, or of HTTP responses with Cache-Control. A Backed cache calls LoadWithTTL instead
-// of Load and LoadAll if its Store has it.
+// ExpiringStore is a [Store] that supplies a TTL with each value, such as a token's lifetime or one
+// derived from Cache-Control. A [Backed] cache calls its LoadWithTTL method instead of Load and
+// LoadAll.
 type ExpiringStore[K comparable, V any] interface {
 	Store[K, V]
-	// LoadWithTTL returns the value of key like Load, and its TTL, which begins now. 0
-	// means the TTL of WithExpiry or WithTTL. A value with a negative TTL is
-	// returned to the callers, but not cached.
+	// LoadWithTTL is like Load, but also returns the value's remaining TTL. Zero selects the TTL
+	// from WithExpiry or WithTTL. A value with a negative TTL is returned to callers but not
+	// cached.
 	LoadWithTTL(ctx context.Context, key K) (V, time.Duration, error)
 }
 
@@ -78,9 +77,8 @@ func methodsOf[K comparable, V any](s Store[K, V]) loading.Store[K, V] {
 	return m
 }
 
-// ReadOnly returns a Store that loads values with a function and refuses writes with
-// [ErrReadOnly]. It is for a [Backed] in front of something that the program only reads. If a
-// key has no value, load returns an error that wraps [ErrNotFound].
+// ReadOnly adapts a loader function to a [Store] that rejects writes with [ErrReadOnly]. For a key
+// that does not exist, load must return an error wrapping [ErrNotFound].
 func ReadOnly[K comparable, V any](load func(ctx context.Context, key K) (V, error)) Store[K, V] {
 	return readOnly[K, V](load)
 }

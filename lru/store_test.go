@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The cache is in front of a function that sometimes hangs. Callers get the old value
-// after a tenth of a second. If there is none, they wait for a second at most.
+// If the loader hangs, callers get the stale value after 100 ms. Without a stale value, they time
+// out after one second.
 func ExampleReadOnly() {
 	hangs := false
 	user := func(ctx context.Context, name string) (string, error) {

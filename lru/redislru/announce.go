@@ -8,10 +8,12 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// Invalidate tells all caches with this name that the values of keys were changed in the store. It
-// is for programs that have no [Cache]. Call it after the change is committed. It does not retry,
-// and waits for Redis as long as ctx and the client allow. If its error wraps [ErrUnavailable],
-// call it again. K is a type that [New] accepts.
+// Invalidate drops keys from every cache with the given name. It is for programs that write to the
+// store without a [Cache], and must be called after the commit. K must be a key type that [New]
+// accepts.
+//
+// Invalidate waits for Redis as long as ctx and the client allow, and does not retry. Call it again
+// if the error wraps [ErrUnavailable].
 func Invalidate[K comparable](ctx context.Context, client redis.UniversalClient, name string, keys ...K) error {
 	if err := cmp.Or(checkKeyType[K](), checkKeys(keys...)); err != nil {
 		return err

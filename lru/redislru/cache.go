@@ -13,21 +13,21 @@ import (
 )
 
 var (
-	// ErrUnavailable is wrapped by every error of Redis, and by a timeout.
+	// ErrUnavailable is wrapped by all Redis errors and timeouts.
 	ErrUnavailable = errors.New("redislru: Redis is unavailable")
-	// ErrCodec is wrapped by the error for a value that cannot be encoded without loss, or
-	// cannot be decoded.
+	// ErrCodec indicates that a value could not be encoded losslessly or could not be decoded.
 	ErrCodec = errors.New("redislru: the codec failed")
 )
 
-// Cache is the part that one process has of a cache in front of an [lru.Store]. All Caches with
-// the same name and the same Redis drop a value when one of them writes its key.
+// Cache is one process's instance of a coherent cache in front of an [lru.Store]. A write
+// invalidates the key in every Cache that uses the same name and Redis deployment.
 //
-// The process that wrote a key reads its own write at once. The others stop serving the old value
-// when the invalidation reaches them, and at most [WithMaxStaleness] after Redis has received it.
+// The writer sees its own write immediately. Other processes stop serving the stale value when the
+// invalidation arrives, at most [WithMaxStaleness] after Redis receives it. Update and write-behind
+// are not offered because they would be unsafe across processes.
 //
-// A Cache has no Update and no write-behind, because neither can be right across processes. It is
-// safe for concurrent use. The zero Cache answers Peek, Len, Stats and Close, and panics otherwise.
+// A Cache is safe for concurrent use. The zero Cache supports Peek, Len, Stats and Close; other
+// methods panic.
 type Cache[K comparable, V any] struct {
 	// NoEncoding has no effect.
 	NoEncoding hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
@@ -40,19 +40,21 @@ type Cache[K comparable, V any] struct {
 	closing  *sync.Mutex // keeps a second Close from stopping the server while the first waits with repetitions
 }
 
-// New returns a cache of at most capacity values in this process. All processes use the same name,
-// which is not empty. client is a Client, a FailoverClient or a ClusterClient. All caches of a client
-// together keep one of its connections busy, or two on a cluster.
+// New returns a cache that holds up to capacity values locally. The name must be non-empty and the
+// same in all processes. The client is a Client, FailoverClient or ClusterClient. Caches that share
+// a client occupy one of its connections in total, or two on a cluster.
 //
-// K is a [Key], or a type with MarshalText and UnmarshalText, such as a UUID or a netip.Addr. A key of
-// such a type must equal the result of unmarshaling its text; calls with another key return an error.
+// K must satisfy [Key] or implement MarshalText and UnmarshalText, like a UUID or netip.Addr.
+// Operations return an error for a key that does not round-trip through its text form.
 //
-// store must be as [lru.Store] describes: Save and Delete commit before they return, and Load sees
-// every committed write. If it has the LoadAll of an [lru.BatchStore], GetMany uses it.
+// The store must follow the [lru.Store] contract: Save and Delete commit before returning, and Load
+// sees every committed write. If it implements LoadAll from [lru.BatchStore], GetMany uses it.
 //
-// New waits for Redis up to [WithTimeout]. It returns an error if Redis refuses the credentials, or if
-// a command that the cache needs is unknown or forbidden. It returns none if Redis is down, loading,
-// read-only or full. Call Close at the end.
+// New waits up to [WithTimeout] for Redis. It fails if Redis rejects the credentials, a required
+// command is unknown or forbidden, or a plain Client points to one node of a multi-node Cluster. It
+// succeeds if Redis is down, loading, read-only or out of memory.
+//
+// At shutdown, call [Cache.Flush] with a deadline, check its error, and then call [Cache.Close].
 func New[K comparable, V any](client redis.UniversalClient, name string, capacity int, store lru.Store[K, V], opts ...Option) (*Cache[K, V], error) {
 	config, err := newConfig(opts)
 	if err != nil {
@@ -153,8 +155,8 @@ func (c *Cache[K, V]) made() *Cache[K, V] {
 	return c
 }
 
-// Get returns the value of key: from this process, from the second level, or from the store. It
-// returns the same errors as [lru.Backed.Get], and never an error of Redis.
+// Get returns the value for key from the local cache, the L2 cache or the store, in that order. It
+// returns the same errors as [lru.Backed.Get], and never a Redis error.
 func (c *Cache[K, V]) Get(ctx context.Context, key K) (V, error) {
 	if f := c.made().follower; !f.clock.InUse(f.trusted.Load()) { // enforce, which the compiler does not inline
 		f.checkTrust()
@@ -162,14 +164,15 @@ func (c *Cache[K, V]) Get(ctx context.Context, key K) (V, error) {
 	return c.local.Get(ctx, key)
 }
 
-// GetMany returns the values of keys like [lru.Backed.GetMany]. It looks for the missing ones in
-// the second level with one round trip to each Redis node.
+// GetMany returns the values for keys, like [lru.Backed.GetMany]. It looks up local misses in the
+// L2 cache with one round trip per Redis node. While the store is failing, the partial result can
+// omit L2 values that Get would return.
 func (c *Cache[K, V]) GetMany(ctx context.Context, keys []K) (map[K]V, error) {
 	c.made().follower.enforce()
 	return c.local.GetMany(ctx, keys)
 }
 
-// Peek returns the value of key if this process has one. It calls neither Redis nor the store.
+// Peek returns the locally cached value for key, if any, without contacting Redis or the store.
 func (c *Cache[K, V]) Peek(key K) (value V, ok bool) {
 	if c.local == nil {
 		return value, false
@@ -186,14 +189,14 @@ func (c *Cache[K, V]) Len() int {
 	return c.local.Len()
 }
 
-// Set saves value in the store, and invalidates key in all processes and in the second level, also
-// if the store failed. It returns the same errors as [lru.Backed.Set], and never an error of Redis: an
-// invalidation that could not be sent is retried in the background. [Cache.Flush] waits for that.
+// Set saves value to the store, then invalidates key in all processes and the L2 cache, even if the
+// save failed. It returns the same errors as [lru.Backed.Set], and never a Redis error. Failed
+// invalidations are retried in the background; use [Cache.Flush] to wait for them.
 //
-// The context of Save ends with ctx. A save that has failed may still commit, so its key is invalidated
-// again after about 0.1, 1 and 10 seconds, for up to 5,000 keys at a time.
+// The save is canceled when ctx is done. Because a failed save may still commit, its key is
+// invalidated again after about 0.1, 1 and 10 seconds, for up to 5,000 keys at a time.
 //
-// Do not call Set inside a transaction. Write to the database yourself, and call [Cache.Invalidate]
+// Do not call Set inside a transaction. Write to the database directly and call [Cache.Invalidate]
 // after the commit.
 func (c *Cache[K, V]) Set(ctx context.Context, key K, value V) error {
 	return c.made().local.Set(ctx, key, value)
@@ -204,9 +207,9 @@ func (c *Cache[K, V]) Delete(ctx context.Context, key K) error {
 	return c.made().local.Delete(ctx, key)
 }
 
-// Invalidate announces that the values of keys were changed in the store. Call it after the
-// change is committed. If it returns an error that wraps [ErrUnavailable], this process has
-// dropped the values, and the invalidation is retried in the background. That also holds if ctx has ended.
+// Invalidate drops keys from all processes and the L2 cache. Call it after committing a change
+// directly to the store. If the error wraps [ErrUnavailable], or ctx is done, the local values have
+// still been dropped and the invalidation is retried in the background.
 func (c *Cache[K, V]) Invalidate(ctx context.Context, keys ...K) error {
 	if err := checkKeys(keys...); err != nil {
 		return err
@@ -218,7 +221,7 @@ func (c *Cache[K, V]) Invalidate(ctx context.Context, keys ...K) error {
 	return err
 }
 
-// InvalidateAll is like Invalidate for all keys. Its cost in Redis does not depend on their number.
+// InvalidateAll is like Invalidate for every key. It takes constant time in Redis.
 func (c *Cache[K, V]) InvalidateAll(ctx context.Context) error {
 	err := c.made().outbox.sendAll(ctx)
 	if err != nil {
@@ -227,9 +230,9 @@ func (c *Cache[K, V]) InvalidateAll(ctx context.Context) error {
 	return err
 }
 
-// Flush waits until Redis has the invalidations of all calls that have returned. It returns nil at
-// once unless some are being retried. If ctx ends first, the error wraps ctx.Err() and
-// [ErrUnavailable]. Flush does not wait for the repeated invalidations after a failed write.
+// Flush blocks until Redis has acknowledged the invalidations of all completed calls. It returns
+// immediately if none are pending. If ctx is done first, the error wraps ctx.Err() and
+// [ErrUnavailable]. Flush does not wait for the repeated invalidations that follow a failed write.
 func (c *Cache[K, V]) Flush(ctx context.Context) error { return c.made().outbox.flush(ctx) }
 
 const (
@@ -240,15 +243,18 @@ const (
 	commitGrace = 150 * time.Millisecond
 )
 
-// Close waits for the calls of the store, and tries once more to send the invalidations that have
-// failed. If ctx ends, it gives up 250 ms later. It returns an error only if it had to cancel calls of
-// the store, or if invalidations are lost. Later calls of c return [lru.ErrClosed].
+// Close waits for in-flight store calls, makes one last attempt to send pending invalidations, and
+// shuts down the cache. That attempt can time out on a slow connection, so first call [Cache.Flush]
+// with a deadline and check its error.
 //
-// If a write has failed in the last 10 seconds, Close waits 200 ms for its commit, and then invalidates the
-// key a last time.
+// Close gives up 250 ms after ctx is done. It returns an error only if it had to cancel store calls
+// or invalidations were lost. Later operations return [lru.ErrClosed].
 //
-// Close does not close the client. After the last cache of a client is closed, one read of the log
-// runs out within a second, or ends when the client is closed.
+// If a write failed in the last 10 seconds, Close waits 200 ms in case it commits, then invalidates
+// the key once more.
+//
+// Close does not close the Redis client. After a client's last cache is closed, a goroutine may
+// stay blocked reading the stream for up to a second, or until the client is closed.
 func (c *Cache[K, V]) Close(ctx context.Context) error {
 	if c.local == nil {
 		return nil

@@ -1,26 +1,34 @@
-// Package redislru is a read-through cache that stays coherent across the processes of a
-// service. Each process keeps values in an [lru.Backed]. Writes go to the database, and
-// their invalidations go through a Redis stream to all processes.
+// Package redislru provides a read-through cache that stays coherent across processes. Each process
+// caches values in an [lru.Backed]. Writes go to the database, and invalidations are broadcast over
+// a Redis stream.
 //
 //	users, err := redislru.New(client, "users", 100_000, store)
 //	if err != nil {
 //		return err
 //	}
-//	defer users.Close(ctx)
-//	user, err := users.Get(ctx, 42) // from memory, or else from the store
-//	err = users.Set(ctx, 42, user)  // to the store, and all processes drop their copy
+//	user, err := users.Get(ctx, 42) // from memory, or from the store on a miss
+//	err = users.Set(ctx, 42, user)  // saves, then invalidates in every process
 //
-// A hit needs no round trip. A process that cannot prove that it has received all
-// invalidations serves no value that it loaded more than [WithMaxStaleness] ago, so reads and
-// writes continue while Redis is down. [WithSecondLevel] also keeps values in Redis, under
-// leases, so that a missing key is loaded once for all processes.
+// At shutdown, flush pending invalidations with a deadline, then close the cache:
 //
-// Most callers need [New], [Cache.Get], [Cache.Set], [Cache.Delete] and [Cache.Close]. Programs
-// that change the database without a Cache call [Invalidate].
+//	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+//	defer cancel()
+//	if err := users.Flush(ctx); err != nil {
+//		log.Printf("other processes may serve stale values: %v", err)
+//	}
+//	return users.Close(ctx)
 //
-// The package works with one server, Sentinel, Cluster and a cluster behind one address, on Redis 6.2
-// or later and on Valkey.
-// https://github.com/distkit/distkit/blob/main/docs/lru/redis.md has a checklist for production,
-// https://github.com/distkit/distkit/blob/main/docs/lru/failures.md the table of failures,
-// and https://github.com/distkit/distkit/blob/main/docs/formats.md the keys and messages.
+// Hits do not contact Redis, and reads and writes keep working while Redis is down. A process that
+// cannot confirm that it has received all invalidations serves only values loaded within the last
+// [WithMaxStaleness]. [WithSecondLevel] adds a shared L2 cache in Redis, which uses leases so that
+// only one process loads a missing key.
+//
+// Most programs need only [New], [Cache.Get], [Cache.Set], [Cache.Delete], [Cache.Flush] and
+// [Cache.Close]. Programs that write to the database without a Cache call [Invalidate].
+//
+// The package runs on Redis 6.2 or later and on Valkey, and supports a single server, Sentinel,
+// Cluster and single-endpoint clusters. See
+// https://github.com/distkit/distkit/blob/main/docs/lru/redis.md for a production checklist,
+// https://github.com/distkit/distkit/blob/main/docs/lru/failures.md for failure modes, and
+// https://github.com/distkit/distkit/blob/main/docs/formats.md for key and message formats.
 package redislru

@@ -35,7 +35,7 @@ func rename(ctx context.Context, db *sql.DB, users *redislru.Cache[int64, string
 	return tx.Commit()
 }
 
-// loadName reads from the replica if that has every change which the primary has committed.
+// loadName reads from the replica if it has caught up, and from the primary otherwise.
 func loadName(ctx context.Context, primary, replica *sql.DB, id int64) (string, error) {
 	var written string
 	if err := primary.QueryRowContext(ctx, "SELECT pg_current_wal_insert_lsn()").Scan(&written); err != nil {

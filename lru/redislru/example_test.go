@@ -34,8 +34,7 @@ func (d *database) Delete(_ context.Context, id int64) error {
 	return nil
 }
 
-// start returns a database with one user, and an imitation of Redis, so that the examples run
-// anywhere.
+// start returns a database with one user and an in-process fake Redis server.
 func start() (*database, *miniredis.Miniredis) {
 	server, err := miniredis.Run()
 	if err != nil {
@@ -46,7 +45,7 @@ func start() (*database, *miniredis.Miniredis) {
 	return db, server
 }
 
-// Every process of a service runs these lines.
+// Every process in the service creates its cache the same way.
 func Example() {
 	ctx := context.Background()
 	db, server := start()
@@ -80,7 +79,7 @@ func Example() {
 	// Grace <nil>
 }
 
-// With a second level, only the first of three processes asks the database.
+// With an L2 cache, only the first of three processes queries the database.
 func ExampleCache() {
 	ctx := context.Background()
 	db, server := start()
@@ -114,7 +113,7 @@ func ExampleCache() {
 	// Ada <nil>
 }
 
-// A job without a cache has changed two rows.
+// A batch job that has no cache invalidates two rows it changed.
 func ExampleInvalidate() {
 	ctx := context.Background()
 	_, server := start()

@@ -7,9 +7,9 @@ import (
 	"strconv"
 )
 
-// Key has the types of keys that need no methods. In Redis, a string has its own bytes, which may be
-// any, and an integer its decimal digits, even if the type has MarshalText. [New] also accepts other
-// types with a text form.
+// Key is the set of key types that need no marshaling methods. In Redis, strings are stored
+// verbatim and may contain any bytes, and integers are stored in decimal, even if the type
+// implements MarshalText. [New] also accepts other types that marshal as text.
 type Key interface {
 	~string | ~int | ~int8 | ~int16 | ~int32 | ~int64 | ~uint | ~uint8 | ~uint16 | ~uint32 | ~uint64
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/distkit/distkit/lru"
 )
 
-// Option configures a [Cache]. [New] returns an error for a wrong value.
+// Option configures a [Cache]. [New] returns an error for an invalid value.
 type Option func(*config)
 
 const (
@@ -67,65 +67,71 @@ func (c *config) set(field *time.Duration, option string, d, minimum time.Durati
 	}
 }
 
-// WithTTL sets how long a process keeps a value, at least 1 ms. It limits the staleness after a
-// change that nobody announced. The default is five minutes.
+// WithTTL sets the TTL of locally cached values, which bounds staleness when a change is never
+// invalidated. The minimum is 1 ms and the default is five minutes.
 func WithTTL(d time.Duration) Option {
 	return func(c *config) { c.set(&c.ttl, "WithTTL", d, time.Millisecond) }
 }
 
-// WithMaxStaleness sets how long a process may go on serving a value after its invalidation, if
-// the process is cut off from Redis or was paused. It is at least 100 ms, and by default two
-// seconds. A process checks its subscription four times in that time. While it is cut off, it
-// loads each key that it needs once in that time.
+// WithMaxStaleness bounds how long a process can serve an invalidated value while disconnected from
+// Redis or after a pause. The minimum is 100 ms and the default is two seconds.
+//
+// A process checks its subscription four times per period. While disconnected, it reloads each key
+// it needs once per period.
 func WithMaxStaleness(d time.Duration) Option {
 	return func(c *config) { c.set(&c.maxStaleness, "WithMaxStaleness", d, 100*time.Millisecond) }
 }
 
-// WithTimeout sets how long a call waits for an answer of Redis before it continues without,
-// whatever the timeouts and retries of the client are. It is at least 1 ms, and by default 250 ms.
+// WithTimeout sets how long a call waits for Redis before proceeding without it, regardless of the
+// client's timeouts and retries. The minimum is 1 ms and the default is 250 ms.
+//
+// Allow for six round trips, since a new connection takes four, or five with TLS. With less, a
+// client with ContextTimeoutEnabled may never connect.
 func WithTimeout(d time.Duration) Option {
 	return func(c *config) { c.set(&c.timeout, "WithTimeout", d, time.Millisecond) }
 }
 
-// WithStoreTimeout limits each load and each write, as LoadTimeout and SaveTimeout of
-// [lru.Backing] do. It includes the wait for Redis, and is the deadline that the store sees. The default
-// is one minute, which ends the context but is not reported as a deadline.
+// WithStoreTimeout limits each load and write, including time spent waiting for Redis. Like
+// LoadTimeout and SaveTimeout in [lru.Backing], it sets the deadline of the store's context. By
+// default, the context is canceled after one minute but reports no deadline.
 func WithStoreTimeout(d time.Duration) Option {
 	return func(c *config) { c.set(&c.storeTimeout, "WithStoreTimeout", d, time.Millisecond) }
 }
 
-// WithNegativeTTL caches for d, on each level, that the store has no value for a key. A write of
-// the key ends that at once. By default absent keys are not cached.
+// WithNegativeTTL caches the absence of a key for d, both locally and in the L2 cache. Writing the
+// key invalidates the negative entry. Negative caching is off by default.
 func WithNegativeTTL(d time.Duration) Option {
 	return func(c *config) { c.set(&c.negativeTTL, "WithNegativeTTL", d, time.Millisecond) }
 }
 
-// WithStaleIfError serves a value for up to d after it has expired, was invalidated, or has lost
-// the trust of its process, if its load fails, takes longer than [WithStaleAfter], or outlasts the
-// caller's context; see StaleIfError of [lru.Backing]. The value may be a row that another process
-// has deleted. Such answers are outside the bound of [WithMaxStaleness]. By default callers get the
-// error.
+// WithStaleIfError serves a stale value when a load fails, exceeds [WithStaleAfter], or outlasts
+// the caller's context; see StaleIfError in [lru.Backing]. By default, callers get the error.
+//
+// A value can be served for up to d after it expired, was invalidated, or was dropped because
+// invalidations may have been missed. Such values are exempt from [WithMaxStaleness] and may belong
+// to rows that another process has deleted.
 func WithStaleIfError(d time.Duration) Option {
 	return func(c *config) { c.set(&c.staleIfError, "WithStaleIfError", d, time.Millisecond) }
 }
 
-// WithStaleAfter sets how long a load may take before its callers get the stale value of
-// [WithStaleIfError], which it needs. Choose more than your slowest healthy load. It is at least 1 ms,
-// and by default one second.
+// WithStaleAfter sets how long a load may run before callers get the stale value. It requires
+// [WithStaleIfError], and should exceed your slowest healthy load. The minimum is 1 ms and the
+// default is one second.
 func WithStaleAfter(d time.Duration) Option {
 	return func(c *config) { c.set(&c.staleAfter, "WithStaleAfter", d, time.Millisecond) }
 }
 
-// WithSecondLevel also keeps loaded values in Redis, for ttl, which is at least 1 ms. A process
-// looks there before it asks the store, and waits if another one is loading the key. If that load
-// leaves no value, all waiting processes ask the store at once.
+// WithSecondLevel enables a shared L2 cache in Redis with the given TTL, which must be at least 1
+// ms. On a local miss, a process checks Redis before the store, and waits if another process is
+// loading the key. If that load stores no value, the waiting processes all query the store
+// concurrently.
 func WithSecondLevel(ttl time.Duration) Option {
 	return func(c *config) { c.set(&c.secondTTL, "WithSecondLevel", ttl, time.Millisecond) }
 }
 
-// WithLease sets how long a load waits for another process that is loading the same key into the
-// second level. Choose more than the time of a slow load, because a load that outlasts its lease
-// is not shared. It is at least 1 ms, and by default three seconds.
+// WithLease sets how long to wait for another process that is loading the same key into the L2
+// cache. It should exceed the duration of a slow load, because a load that outlasts its lease is
+// not shared. The minimum is 1 ms and the default is three seconds.
 func WithLease(d time.Duration) Option {
 	return func(c *config) {
 		c.Note(optLease)
@@ -133,16 +139,20 @@ func WithLease(d time.Duration) Option {
 	}
 }
 
-// WithCodec sets the encoding of values in the second level. The functions have the signatures of
-// json.Marshal and json.Unmarshal: marshal gets a value, and unmarshal a pointer to one. The cache
-// trusts them, so unmarshal should return an error for a value of another version of the type. If V is a
-// *Message of protobuf, unmarshal gets a **Message, and must allocate the message.
+// WithCodec sets how L2 values are serialized. As with json.Marshal and json.Unmarshal, marshal
+// receives a V and unmarshal a *V. If V is a protobuf *Message, unmarshal receives a **Message and
+// must allocate the message. The cache does not validate the results, so unmarshal should reject
+// data written for a different version of the type.
 //
-// The default is encoding/json with two safeguards. A value that was written for another shape of the
-// type, with other fields, tags or kinds, is a miss. And a value that JSON would change stays out of
-// Redis, such as one with data in an unexported field or an int in an interface. The error handler
-// gets [ErrCodec] for both. Protobuf messages pass, unless they have unknown fields or a oneof that is
-// set, or use the opaque API.
+// The default is encoding/json with two safeguards, both reported to the error handler as
+// [ErrCodec]:
+//
+//   - A value written for a type with different fields, tags or kinds is treated as a miss.
+//   - A value that does not survive a JSON round trip, such as one with data in an unexported field
+//     or an int in an interface, is not stored in Redis.
+//
+// The default handles protobuf messages unless they have unknown fields or a populated oneof, or
+// use the opaque API.
 func WithCodec(marshal func(v any) ([]byte, error), unmarshal func(data []byte, v any) error) Option {
 	return func(c *config) {
 		c.Note(optCodec)
@@ -154,9 +164,9 @@ func WithCodec(marshal func(v any) ([]byte, error), unmarshal func(data []byte, 
 	}
 }
 
-// WithErrorHandler sets a function for the errors that no caller gets. Errors of Redis wrap
-// [ErrUnavailable], errors of the codec wrap [ErrCodec], and the others come from loads for which a
-// caller got a stale value. It runs on several goroutines at once, and must return quickly.
+// WithErrorHandler registers f to receive errors that are not returned to any caller. Redis errors
+// wrap [ErrUnavailable] and codec errors wrap [ErrCodec]; the rest come from loads that fell back
+// to a stale value. The handler may be called concurrently and must return quickly.
 func WithErrorHandler(f func(error)) Option {
 	return func(c *config) {
 		c.onError = f
@@ -166,9 +176,9 @@ func WithErrorHandler(f func(error)) Option {
 	}
 }
 
-// WithLocal passes options to the cache in the process, such as [lru.WithStats], [lru.WithJitter]
-// and [lru.WithWeigher]. TTLs that they set take precedence over [WithTTL]. The function of
-// [lru.WithOnEvict] must not use the Cache.
+// WithLocal passes options such as [lru.WithStats], [lru.WithJitter] and [lru.WithWeigher] to the
+// local cache. TTLs set this way override [WithTTL]. An [lru.WithOnEvict] callback must not use the
+// Cache.
 func WithLocal(opts ...lru.Option) Option {
 	return func(c *config) { c.local = append(c.local, opts...) }
 }

@@ -6,31 +6,31 @@ import (
 	"github.com/distkit/distkit/lru"
 )
 
-// Stats holds the counts of one process since New.
+// Stats contains one process's cache statistics. Counters accumulate from the call to [New].
 type Stats struct {
-	// Local has the counts of the first level. Its Hits and Misses stay 0 unless
-	// WithLocal(lru.WithStats()) is set. Its Loads include those from the second level.
+	// Local describes the in-process cache. Its Hits and Misses require WithLocal(lru.WithStats()),
+	// and its Loads include L2 hits.
 	Local lru.Stats
 
-	SecondLevelHits   uint64 // keys that were found in Redis, or known there to be absent
-	SecondLevelMisses uint64 // keys that were looked up in Redis, and then loaded from the store
-	CodecErrors       uint64 // values that could not be encoded without loss, or decoded
+	SecondLevelHits   uint64 // keys found in Redis, including negative entries
+	SecondLevelMisses uint64 // keys looked up in Redis and then loaded from the store
+	CodecErrors       uint64 // values that could not be decoded or losslessly encoded
 
-	// Invalidations, counted for each key. One for all keys counts once.
+	// Invalidations, counted per key. InvalidateAll counts as one.
 	Sent     uint64 // acknowledged by Redis
-	Received uint64 // applied here, including the invalidations of this process
-	Failed   uint64 // not sent at the first attempt
-	Unsent   uint64 // waiting for a retry now
+	Received uint64 // applied locally, including this process's own
+	Failed   uint64 // not sent on the first attempt
+	Unsent   uint64 // currently awaiting a retry
 
-	// Resets counts how often all values of this process expired: after InvalidateAll, after Redis
-	// lost data or failed over, and once in each WithMaxStaleness without a subscription.
+	// Resets counts how many times the entire local cache expired: after InvalidateAll, after Redis
+	// lost data or failed over, and once per WithMaxStaleness while unsubscribed.
 	Resets uint64
-	// Unsubscribed is the time for which this process could not prove that it receives all
-	// invalidations.
+	// Unsubscribed is the time during which this process could not confirm that it was receiving
+	// all invalidations.
 	Unsubscribed time.Duration
 }
 
-// Stats returns the counts of c.
+// Stats returns cache statistics.
 func (c *Cache[K, V]) Stats() Stats {
 	if c.local == nil {
 		return Stats{}

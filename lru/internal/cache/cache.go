@@ -1,13 +1,13 @@
-// Package cache has the data structures of package lru: [Cache] for one goroutine, and [Sharded],
-// which consists of several of them, for many. Their exported methods are documented at lru.Cache
-// and lru.Concurrent.
+// Package cache implements the data structures behind package lru: the single-goroutine [Cache],
+// and [Sharded], which combines several for concurrent use. Their exported methods are documented
+// on lru.Cache and lru.Concurrent.
 //
-// Begin with insert in cache_write.go, makeRoom in core.go and the file of a policy, which decide
-// what is evicted. index.go finds entries, and lockfree.go does so without a lock.
+// To follow eviction, start with insert in cache_write.go, makeRoom in core.go and one of the
+// policy files. Lookups are in index.go, and lock-free lookups in lockfree.go.
 //
-// The tests here cover details of the index and the shards. Everything else is tested through package
-// lru, chiefly by cache_test.go, concurrent_test.go, expiry_test.go, lockfree_test.go, policy_test.go
-// and snapshot*_test.go.
+// The tests here cover index and shard internals. Everything else is tested through package lru,
+// mainly in cache_test.go, concurrent_test.go, expiry_test.go, lockfree_test.go, policy_test.go and
+// snapshot*_test.go.
 package cache
 
 import (

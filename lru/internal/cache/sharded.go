@@ -222,7 +222,7 @@ func (sc *Sharded[K, V]) reportEach(s *shard[K, V], b *evictionBatch[K, V], curr
 		d := b.evicted[done]
 		done++
 		if current != nil {
-			key := d.key // so that d stays on the stack if at is nil
+			key := d.key // so that d stays on the stack if current is nil
 			current.Store(&key)
 		}
 		sc.onEvict(d.key, d.value, d.why)

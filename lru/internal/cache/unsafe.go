@@ -114,7 +114,7 @@ func storeValueWords[K comparable, V any](l layout, to *entry[K, V], value *V) {
 	(l >> (at / wordSize)).store(unsafe.Pointer(&to.value), unsafe.Pointer(value), size)
 }
 
-// store copies size bytes from src to dst, word by word.
+// store copies size bytes using one atomic store per word, skipping words that are unchanged.
 func (l layout) store(to, from unsafe.Pointer, size uintptr) {
 	for at := uintptr(0); at < size; at, l = at+wordSize, l>>1 {
 		dst, src := unsafe.Add(to, at), unsafe.Add(from, at)

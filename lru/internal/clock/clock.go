@@ -1,5 +1,5 @@
-// Package clock provides the time for a cache. Reading the system's clock takes longer than a
-// hit, so a hit uses Latest, which reads the clock only every 16 ms or so.
+// Package clock provides a low-overhead time source. Reading the system clock costs more than a
+// cache hit, so hits use Latest, which reads it only about every 16 ms.
 //
 // Released versions of redislru import this package, so its exported names can never change.
 package clock

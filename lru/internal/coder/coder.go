@@ -1,5 +1,5 @@
-// Package coder encodes the keys and values of a cache by their type. The format is described in
-// https://github.com/distkit/distkit/blob/main/docs/formats.md.
+// Package coder serializes cache keys and values according to their type. The format is described
+// in https://github.com/distkit/distkit/blob/main/docs/formats.md.
 package coder
 
 import (

@@ -1,4 +1,4 @@
-// Package ghost has the ghost queue of S3-FIFO, which remembers the hashes of evicted keys.
+// Package ghost implements the S3-FIFO ghost queue, which records the hashes of evicted keys.
 package ghost
 
 import (

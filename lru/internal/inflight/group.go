@@ -1,8 +1,9 @@
-// Package inflight lets all callers that need the value of a key share one call, as
-// golang.org/x/sync/singleflight does. A [Group] has three more features. Waiters
-// leave when their context ends, and the last one cancels the call. A value that was
-// invalidated while it was loaded reaches its waiters but not the cache. And writes of
-// a key wait in a queue, and answer the loads that they overtake.
+// Package inflight deduplicates concurrent calls for a key, like golang.org/x/sync/singleflight. A
+// [Group] adds three features:
+//
+//   - Waiters can leave on cancellation, and the last one to leave cancels the call.
+//   - A result invalidated in flight is delivered to its waiters but is not cached.
+//   - Writes to a key are queued, and a write supplies the result for the loads it overtakes.
 package inflight
 
 import (
@@ -169,7 +170,7 @@ type Call[K comparable, V any] struct {
 	finished    atomic.Bool // set by end: the call has a result, or was overtaken or abandoned
 	background  bool        // set by Start, or by Leave with detach: the call continues without waiters
 	abandoned   bool        // set by the last Leave: nobody needs the result
-	invalidated bool        // set by an invalidation: the result is not cached, and nobody may join
+	invalidated bool        // the result is not cached; later callers may join only to wait and then retry
 	shared      bool        // set by Join or end: others may point into the Call, so it must not be reused
 }
 
@@ -295,9 +296,9 @@ type Write[K comparable, V any] struct {
 	Failed bool      // final when Done is closed; a failed write may or may not have had an effect
 	Begun  int64     // the start of the write by the owner's clock; the owner sets it
 
-	// AfterFailure is set if the previous write of the key has failed. Then this write will probably fail
-	// too, so readers do not wait for it, and it overtakes no call until it succeeds. Otherwise readers would starve behind
-	// a key whose writes all miss their deadlines.
+	// AfterFailure is set if the previous write to the key failed. This write will probably fail
+	// too, so readers do not wait for it, and it overtakes no call until it succeeds. See the
+	// overview in ../loading/repetitions.go.
 	AfterFailure bool
 
 	key         *Key[K, V]

@@ -130,8 +130,9 @@ func (b *Backed[K, V]) commitCall(c *call[K, item[V]], f *fetched[item[V]]) (lat
 	return later
 }
 
-// keepOrder is called before c answers its callers with a value that is not cached. If a write runs beside
-// c, then c may have read the new value, and a younger load the old one. Later readers must not get that.
+// keepOrder keeps reads monotonic. It runs before c returns an uncacheable value. If a write is in
+// flight, c may have read the new value while a later load read the old one, which subsequent
+// readers must not see. See the overview in repetitions.go.
 func (b *Backed[K, V]) keepOrder(locked *cache.Locked[K, item[V]], c *call[K, item[V]]) {
 	if _, write := locked.Inflight().Pending(c.key); write != nil && !c.Finished() {
 		locked.Inflight().Invalidate(c.key)

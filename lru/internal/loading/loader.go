@@ -1,12 +1,13 @@
-// Package loading fills a cache from slower functions of the user, and writes to them.
+// Package loading connects a cache to user-supplied loaders and stores.
 //
-// A [Loader] shares one load among all callers that miss a key (singleflight), and is all that
-// lru.Concurrent needs. [Backed] adds a Store to it: writes, batches, refreshes and stale values.
-// Both use the type load. The calls in progress for a key are guarded by the lock of its shard, so a
-// change of the cache and of these calls is one step. No function of the user runs under that lock.
+// [Loader] deduplicates concurrent loads of a key (singleflight), which is all that lru.Concurrent
+// needs. [Backed] adds a Store, with writes, batching, refreshes and stale values. Both are built
+// on the load type. A key's in-flight calls are guarded by its shard lock, so they change
+// atomically with the cache. User code never runs under that lock. See repetitions.go for what
+// happens after a failed write.
 //
-// The exported methods are documented in package lru, and tested through it: the Loader by
-// load*_test.go and timeout*_test.go, and Backed by backed*_test.go.
+// The exported methods are documented and tested in package lru: Loader in load*_test.go and
+// timeout*_test.go, and Backed in backed*_test.go.
 package loading
 
 import (

@@ -8,6 +8,41 @@ import (
 	"github.com/distkit/distkit/lru/internal/task"
 )
 
+// Overview: what happens after a failed write
+//
+// A failed Save or Delete may still commit, and the key's next write is likely to fail too. Packages
+// loading, inflight and repeat handle this together; write-behind is not involved. Each rule from 3
+// on corrects a side effect of rule 2. The tests are in package lru.
+//
+//  1. Invalidate repeatedly. save.End drops the cached value, and planRepetitions has repeat.Schedule
+//     expire the key again after 0.1, 1 and 10 seconds, in case a reader cached the old row before a
+//     late commit. redislru supplies its own Schedule, which broadcasts to all processes.
+//     (TestAFailedWriteIsInvalidatedThreeTimesMore)
+//
+//  2. Readers bypass the next write. Normally a write takes over the key's in-flight loads, and
+//     readers wait for its result, so a series of writes that time out would starve them. A write is
+//     therefore marked inflight.Write.AfterFailure if Schedule.Failing reports its key, or if it was
+//     queued directly behind a write that failed. Backed.join ignores such a write, except for
+//     Update, and loads run concurrently with it. (TestReadsPassWritesThatFollowAFailure)
+//
+//  3. The bypass is temporary. Failing is cleared by a successful write, by the last repetition, or
+//     by a successful load. A load does not clear it after a timeout or cancellation, because a
+//     locked row is readable but still blocks writes. (TestReadsWaitForWritesAgainAfterASuccess,
+//     TestReadsPassTheWritesOfALockedRow)
+//
+//  4. A load that outlasts the write is not cached, since it may have read the old row. If the write
+//     succeeded, Write.Finish also wakes the load's readers, so that a hung load cannot block them.
+//     (TestALoadThatOutlastsAWriteIsNotCached, TestASuccessfulRetryWakesReaders)
+//
+//  5. Reads stay monotonic. During the write, an invalidated load may read the new row while a later
+//     load reads the old one. Before the first returns its value, keepOrder invalidates the other
+//     load and expires the cached value. (TestReadsBesideAWriteNeverGoBack)
+//
+//  6. Loads during the write are serialized. If they overlapped, rule 5 would make each invalidate
+//     the next, and nothing would be cached. A reader that finds an invalidated load sets
+//     waiter.queued, waits for that load, discards its value and retries.
+//     (TestReadersOfALockedRowShareTheirLoads, TestAReaderDoesNotTakeTheValueOfTheLoadThatItWaitsBehind)
+
 // mayCommit reports whether a Save or Delete that has failed with err may change the Store all the same.
 func mayCommit(err error) bool {
 	return err != nil && !errors.Is(err, ErrNotFound) && !errors.Is(err, ErrReadOnly)

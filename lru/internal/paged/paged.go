@@ -1,6 +1,6 @@
-// Package paged has arrays that grow without a pause. A slice that grows is copied, and Go first
-// fills the new memory with zeros, which takes 0.1 s for 200 MB. A large array consists of pages, and
-// growing copies at most the last one.
+// Package paged provides arrays that grow without long pauses. Growing a slice means zeroing new
+// memory and copying into it, which takes 0.1 s for 200 MB. Large arrays here are split into pages,
+// so growth copies at most the last page.
 package paged
 
 import "math/bits"

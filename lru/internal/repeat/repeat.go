@@ -1,8 +1,10 @@
-// Package repeat plans the further invalidations of a key whose write has failed.
+// Package repeat schedules repeated invalidations of a key after a failed write.
 //
-// A write that has failed may still commit: a driver returns as soon as its context ends, while the
-// database goes on. If a reader loads the key before that commit, the cache keeps the old value for the
-// whole TTL. No cache can see such a commit, so it invalidates the key again after 0.1, 1 and 10 seconds.
+// A failed write may still commit, because a driver returns on cancellation while the database
+// keeps executing. A value loaded before that commit would stay cached for its full TTL. The cache
+// cannot observe the commit, so it invalidates the key again after 0.1, 1 and 10 seconds.
+//
+// See ../loading/repetitions.go for an overview of failed-write handling.
 package repeat
 
 import (

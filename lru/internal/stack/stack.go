@@ -1,8 +1,8 @@
-// Package stack grows the stack of a new goroutine before it calls a client of a database.
+// Package stack grows a new goroutine's stack before it calls a database client.
 //
-// A goroutine begins with a stack of a few kilobytes, and the runtime doubles it whenever a call needs
-// more. Each time it adjusts every frame. So in the depths of a database driver, growing to the usual
-// size takes longer than all other work of a load, while it is cheap as long as the stack is empty.
+// A goroutine starts with a few kilobytes of stack, which the runtime doubles on demand, adjusting
+// every frame each time. That is cheap while the stack is nearly empty, but deep inside a driver it
+// costs more than the rest of the load's overhead.
 package stack
 
 // deepFrame makes the runtime choose a stack of 32 kB.

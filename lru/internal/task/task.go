@@ -1,5 +1,5 @@
-// Package task runs a function of the user that may hang or panic. A [Task] gives it a timeout and
-// catches its panic, and a [Tracker] waits for all tasks of a cache.
+// Package task runs user code that may hang or panic. A [Task] enforces a timeout and recovers
+// panics, and a [Tracker] waits for all of a cache's tasks.
 package task
 
 import (

@@ -1,5 +1,5 @@
-// Package timerwheel is a hierarchical timer wheel (Varghese and Lauck 1987) for the entries of
-// a cache. It knows them by the numbers of their nodes, which begin at 1.
+// Package timerwheel implements a hierarchical timer wheel (Varghese and Lauck 1987) for cache
+// expiration. Entries are identified by node index, starting at 1.
 package timerwheel
 
 import (

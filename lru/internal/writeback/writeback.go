@@ -1,5 +1,5 @@
-// Package writeback saves the values of a write-behind cache. A [Buffer] holds those that are
-// not saved yet. While there are none, nothing runs.
+// Package writeback implements write-behind. A [Buffer] holds dirty values and saves them
+// asynchronously. An empty Buffer does no background work.
 package writeback
 
 import (
