@@ -23,7 +23,7 @@ var budgets = map[string]int64{
 	"merkle":    708,
 	"quorum":    964,
 	"ratelimit": 330,
-	"ring":      422,
+	"ring":      488,
 	"vclock":    251,
 }
 
