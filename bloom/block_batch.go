@@ -9,7 +9,7 @@ import "slices"
 type prefetched [prefetchLen]struct {
 	hash  uint64
 	block *[blockWords]uint64
-	word  uint64 // nobody reads it, but the compiler must keep the load
+	word  uint64 // storing the first word keeps the compiler from dropping the load
 }
 
 const prefetchLen = 32

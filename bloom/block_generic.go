@@ -4,6 +4,7 @@ package bloom
 
 import (
 	"encoding/binary"
+	"slices"
 	"sync/atomic"
 )
 
@@ -31,12 +32,32 @@ func containsAtomic(b *blocks, h uint64) bool {
 
 func containsShared(b *blocks, h uint64) bool { return containsAtomic(b, h) }
 
+// containsSharedBatch is containsBatchGo with atomic loads.
 func containsSharedBatch(b *blocks, out []bool, hs []uint64) (present int) {
-	for i, h := range hs {
-		out[i] = containsAtomic(b, h)
-		if out[i] {
-			present++
+	if len(b.words) == 0 {
+		clear(out[:len(hs)])
+		return 0
+	}
+	var p prefetched
+	for part := range slices.Chunk(hs, prefetchLen) {
+		for i, h := range part {
+			h = b.mixed(h)
+			p[i].hash = h
+			p[i].block = block(b.words, h)
 		}
+		for i := range part {
+			p[i].word = atomic.LoadUint64(&p[i].block[0])
+		}
+		for i := range part {
+			w := p[i].block
+			m0, m1, m2, m3 := masks(uint32(p[i].hash))
+			out[i] = m0&^p[i].word|m1&^atomic.LoadUint64(&w[1])|
+				m2&^atomic.LoadUint64(&w[2])|m3&^atomic.LoadUint64(&w[3]) == 0
+			if out[i] {
+				present++
+			}
+		}
+		out = out[len(part):]
 	}
 	return present
 }
@@ -45,19 +66,46 @@ func containsSharedBatch(b *blocks, out []bool, hs []uint64) (present int) {
 func containsBytes(bitset []byte, raw bool, h uint64) bool {
 	b := blocks{raw: raw}
 	h = b.mixed(h)
-	at := (h >> 32) * uint64(len(bitset)/blockBytes) >> 32 * blockBytes
-	w := bitset[at : at+blockBytes]
+	w := encodedBlock(bitset, h)
 	m0, m1, m2, m3 := masks(uint32(h))
-	return m0&^binary.LittleEndian.Uint64(w)|m1&^binary.LittleEndian.Uint64(w[8:])|
-		m2&^binary.LittleEndian.Uint64(w[16:])|m3&^binary.LittleEndian.Uint64(w[24:]) == 0
+	return m0&^word(w, 0)|m1&^word(w, 1)|m2&^word(w, 2)|m3&^word(w, 3) == 0
 }
 
+// encodedBlock returns the block of the mixed hash h.
+func encodedBlock(bitset []byte, h uint64) *[blockBytes]byte {
+	at := (h >> 32) * uint64(len(bitset)/blockBytes) >> 32 * blockBytes
+	return (*[blockBytes]byte)(bitset[at:])
+}
+
+func word(w *[blockBytes]byte, i int) uint64 { return binary.LittleEndian.Uint64(w[8*i:]) }
+
+// containsBytesBatch is containsBatchGo for encoded blocks. An unaligned block can span two cache
+// lines, so it prefetches the first and the last word.
 func containsBytesBatch(bitset []byte, raw bool, out []bool, hs []uint64) (present int) {
-	for i, h := range hs {
-		out[i] = containsBytes(bitset, raw, h)
-		if out[i] {
-			present++
+	b := blocks{raw: raw}
+	var p [prefetchLen]struct {
+		block             *[blockBytes]byte
+		hash, first, last uint64
+	}
+	for part := range slices.Chunk(hs, prefetchLen) {
+		for i, h := range part {
+			h = b.mixed(h)
+			p[i].hash = h
+			p[i].block = encodedBlock(bitset, h)
 		}
+		for i := range part {
+			p[i].first = word(p[i].block, 0)
+			p[i].last = word(p[i].block, 3)
+		}
+		for i := range part {
+			k := &p[i]
+			m0, m1, m2, m3 := masks(uint32(k.hash))
+			out[i] = m0&^k.first|m1&^word(k.block, 1)|m2&^word(k.block, 2)|m3&^k.last == 0
+			if out[i] {
+				present++
+			}
+		}
+		out = out[len(part):]
 	}
 	return present
 }
