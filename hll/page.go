@@ -63,26 +63,36 @@ func (p *pageSet) count(token uint32) {
 
 // fill adds the tokens of a sorted list to empty pages. It returns those that do not fit.
 func (p *pageSet) fill(list []uint32) []uint32 {
-	last := &p.pages[0]
-	values := make([]uint16, 0, pageBuckets)
+	var all counts
+	var values [pageBuckets * bucketSize]uint16
 	others := make([]uint32, 0, maxListed)
-	for _, token := range list {
-		p.count(token)
-		if token&63 < pageZeros {
-			if page, bucket, value := p.place(token); page.size(bucket) < bucketSize {
-				if page != last {
-					last.values = append([]uint16(nil), values...)
-					last = page
-					values = values[:0]
-				}
-				values = append(values, value)
-				page.count(bucket)
+	shift := p.shift()
+	for i := range p.pages {
+		page := &p.pages[i]
+		n := 0
+		for ; len(list) > 0; list = list[1:] {
+			token := list[0]
+			number := token>>6*pageZeros + token&63
+			bucket := number >> shift
+			if token&63 < pageZeros && bucket/pageBuckets != uint32(i) {
+				break
+			}
+			all.add(token)
+			if token&63 >= pageZeros || page.size(bucket) == bucketSize {
+				others = append(others, token)
 				continue
 			}
+			values[n] = uint16(number)
+			n++
+			page.count(bucket)
 		}
-		others = append(others, token)
+		page.values = append([]uint16(nil), values[:n]...)
 	}
-	last.values = append([]uint16(nil), values...)
+	used := len(all)
+	for used > 0 && all[used-1] == 0 {
+		used--
+	}
+	p.counts = append([]uint32(nil), all[:used]...)
 	return append([]uint32(nil), others...)
 }
 

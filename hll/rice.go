@@ -3,7 +3,6 @@ package hll
 import (
 	"encoding/binary"
 	"errors"
-	"math"
 	"math/bits"
 
 	"github.com/distkit/distkit/internal/codec"
@@ -21,11 +20,12 @@ func riceParameter(n int) uint {
 	if n == 0 {
 		return 0
 	}
-	return uint(max(0, math.Floor(math.Log2(math.Ln2*(1<<tokenIndexBits)/float64(n)))))
+	const median = 46_516_319 // floor(ln 2 * 2^26); the median gap is this divided by n
+	return uint(bits.Len32(median / uint32(n) / 2))
 }
 
 func (c tokenCode) size() int {
-	k := riceParameter(len(c))
+	k := riceParameter(len(c)) & 31
 	n := len(c) * (int(k) + 2)
 	last := uint32(0)
 	for _, token := range c {
@@ -36,17 +36,29 @@ func (c tokenCode) size() int {
 }
 
 func (c tokenCode) appendTo(b []byte) []byte {
-	w := bitWriter{b: b}
-	k := riceParameter(len(c))
+	var w bitWriter
+	k := riceParameter(len(c)) & 31
 	last := uint32(0)
 	for _, token := range c {
 		gap := token>>6 - last
-		w.unary(uint(gap >> k))
-		w.write(uint64(gap)&(1<<k-1), k)
-		w.unary(uint(token & 63))
 		last = token >> 6
+		high, zeros := uint(gap>>k), uint(token&63)
+		tail := uint64(gap)&(1<<k-1) | (1<<zeros-1)<<k
+		tailBits := k + zeros + 1
+		if n := high + 1 + tailBits; n < 64 {
+			b, w = w.write(b, (tail<<1|1)<<(high&63)-1, n)
+			continue
+		}
+		for range high {
+			b, w = w.write(b, 1, 1)
+		}
+		b, w = w.write(b, 0, 1)
+		b, w = w.write(b, tail, tailBits)
 	}
-	return w.finish()
+	for i := uint(0); i < w.have; i += 8 {
+		b = append(b, byte(w.acc>>i))
+	}
+	return b
 }
 
 // minTokenBytes returns the minimum size of the code of n tokens.
@@ -75,17 +87,25 @@ func readTokens(r *codec.Reader, size, n int) (tokens, error) {
 
 // decodeTokens returns the set of n tokens whose code is exactly data.
 func decodeTokens(data []byte, n int) (tokens, error) {
-	list := make([]uint32, 0, n)
-	r := bitReader{b: data}
-	k := riceParameter(n)
+	list := make([]uint32, n)
+	k := riceParameter(n) & 31
 	index, last := uint64(0), int64(-1)
-	for range n {
-		high, low := r.unary(), r.read(k)
-		zeros := r.unary()
-		index += uint64(high)<<k | low
-		token := int64(index<<6 | uint64(zeros))
+	at, end := uint64(0), 8*uint64(len(data)) // in bits
+	for i := range list {
+		word := peek(data, at)
+		high := uint64(bits.TrailingZeros64(^word))
+		low := word >> 1 >> (high & 63)
+		zeros := uint64(bits.TrailingZeros64(^(low >> k)))
+		if high+uint64(k)+zeros+2 > peekBits { // rare: the token is longer than one load
+			high = unary(data, at)
+			low = peek(data, at+high+1)
+			zeros = unary(data, at+high+1+uint64(k))
+		}
+		at += high + uint64(k) + zeros + 2
+		index += high<<k | low&(1<<k-1)
+		token := int64(index<<6 | zeros)
 		switch {
-		case r.short:
+		case at > end:
 			return tokens{}, errEnds
 		case index >= 1<<tokenIndexBits:
 			return tokens{}, errBeyond
@@ -95,100 +115,52 @@ func decodeTokens(data []byte, n int) (tokens, error) {
 			return tokens{}, errOrder
 		}
 		last = token
-		list = append(list, uint32(token))
+		list[i] = uint32(token)
 	}
-	if !r.done() {
+	if end-at >= 8 || peek(data, at) != 0 {
 		return tokens{}, errTrailer
 	}
 	return newTokens(list), nil
 }
 
-// bitWriter appends bits, the low ones first.
+// bitWriter buffers up to 63 bits, least significant first. It is passed by value so that it stays
+// in registers.
 type bitWriter struct {
-	b    []byte
-	acc  uint64 // bits that are not in b yet
-	have uint   // number of bits in acc
+	acc  uint64
+	have uint // number of bits in acc
 }
 
-// write appends the low n bits of v, n <= 32.
-func (w *bitWriter) write(v uint64, n uint) {
-	w.acc |= v << w.have
-	w.have += n
-	for ; w.have >= 8; w.have -= 8 {
-		w.b = append(w.b, byte(w.acc))
-		w.acc >>= 8
+// write adds the n-bit value v, n <= 64, and appends a word to b when the buffer is full.
+func (w bitWriter) write(b []byte, v uint64, n uint) ([]byte, bitWriter) {
+	acc := w.acc | v<<(w.have&63)
+	if w.have+n >= 64 {
+		b = binary.LittleEndian.AppendUint64(b, acc)
+		acc = v >> (64 - w.have)
 	}
+	return b, bitWriter{acc, (w.have + n) & 63}
 }
 
-// unary appends v ones and a 0.
-func (w *bitWriter) unary(v uint) {
-	for ; v >= 32; v -= 32 {
-		w.write(1<<32-1, 32)
+// peekBits is the number of bits that peek returns at the least favorable offset.
+const peekBits = 64 - 7
+
+// peek returns the bits of data starting at bit offset at. Bits past the end are 0.
+func peek(data []byte, at uint64) (word uint64) {
+	if at/8+8 <= uint64(len(data)) {
+		return binary.LittleEndian.Uint64(data[at/8:]) >> (at % 8)
 	}
-	w.write(1<<v-1, v+1)
+	for i := uint64(len(data)); i > at/8; i-- {
+		word = word<<8 | uint64(data[i-1])
+	}
+	return word >> (at % 8)
 }
 
-// finish appends the remaining bits, with zeros up to a whole byte.
-func (w *bitWriter) finish() []byte {
-	if w.have > 0 {
-		w.b = append(w.b, byte(w.acc))
-	}
-	return w.b
-}
-
-// bitReader reads the output of bitWriter. It sets short after a read beyond the end.
-type bitReader struct {
-	b     []byte
-	acc   uint64
-	have  uint
-	short bool
-}
-
-// fill buffers at least 56 bits, if that many remain.
-func (r *bitReader) fill() {
-	if len(r.b) >= 8 {
-		r.acc |= binary.LittleEndian.Uint64(r.b) << r.have
-		n := (63 - r.have) / 8
-		r.b = r.b[n:]
-		r.have += 8 * n
-		r.acc &= 1<<r.have - 1
-		return
-	}
-	for ; r.have <= 56 && len(r.b) > 0; r.have += 8 {
-		r.acc |= uint64(r.b[0]) << r.have
-		r.b = r.b[1:]
-	}
-}
-
-func (r *bitReader) read(n uint) uint64 {
-	if r.have < n {
-		r.fill()
-	}
-	if r.have < n {
-		r.short = true
-		return 0
-	}
-	v := r.acc & (1<<n - 1)
-	r.acc >>= n
-	r.have -= n
-	return v
-}
-
-func (r *bitReader) unary() (v int) {
-	for !r.short {
-		ones := uint(bits.TrailingZeros64(^r.acc))
-		if ones < r.have {
-			r.acc >>= ones + 1
-			r.have -= ones + 1
-			return v + int(ones)
+// unary returns the number of consecutive 1 bits starting at bit offset at.
+func unary(data []byte, at uint64) (n uint64) {
+	for {
+		ones := uint64(bits.TrailingZeros64(^peek(data, at+n)))
+		n += ones
+		if ones < peekBits {
+			return n
 		}
-		v += int(r.have)
-		r.acc, r.have = 0, 0
-		r.fill()
-		r.short = r.have == 0
 	}
-	return 0
 }
-
-// done reports whether only zeros up to a whole byte remain.
-func (r *bitReader) done() bool { return len(r.b) == 0 && r.have < 8 && r.acc == 0 }

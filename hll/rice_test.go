@@ -1,0 +1,75 @@
+package hll
+
+import (
+	"math"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/distkit/distkit/internal/testkit"
+	"github.com/stretchr/testify/require"
+)
+
+func TestRiceParameterMatchesTheFormula(t *testing.T) {
+	for k := range tokenIndexBits {
+		edge := int(math.Ln2 * float64(int(1)<<(tokenIndexBits-k)))
+		for n := max(1, edge-2); n <= edge+2; n++ {
+			want := max(0, math.Floor(math.Log2(math.Ln2*(1<<tokenIndexBits)/float64(n))))
+			require.Equal(t, uint(want), riceParameter(n), "%d tokens", n)
+		}
+	}
+}
+
+// encodeBitByBit is the reference implementation of tokenCode.appendTo.
+func encodeBitByBit(list []uint32) (b []byte) {
+	at := 0
+	write := func(bit uint32) {
+		if at%8 == 0 {
+			b = append(b, 0)
+		}
+		b[at/8] |= byte(bit) << (at % 8)
+		at++
+	}
+	writeUnary := func(n uint32) {
+		for range n {
+			write(1)
+		}
+		write(0)
+	}
+	k := riceParameter(len(list))
+	last := uint32(0)
+	for _, token := range list {
+		gap := token>>6 - last
+		writeUnary(gap >> k)
+		for i := range k {
+			write(gap >> i & 1)
+		}
+		writeUnary(token & 63)
+		last = token >> 6
+	}
+	return b
+}
+
+// Clustered indexes and long runs of zeros produce tokens that do not fit in one word.
+func TestRiceCodeMatchesTheReference(t *testing.T) {
+	for seed := range testkit.Seeds(t, uint64(1000)) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		list := make([]uint32, 1+random.IntN(1<<random.IntN(12)))
+		spread := uint32(1) << random.IntN(tokenIndexBits+1)
+		zeros := 1 + random.Uint32N(maxTokenZeros+1)
+		for i := range list {
+			list[i] = (1<<tokenIndexBits-1-random.Uint32N(spread))<<6 | random.Uint32N(zeros)
+		}
+		slices.Sort(list)
+		list = slices.Compact(list)
+
+		data := tokenCode(list).appendTo(nil)
+		require.Equal(t, encodeBitByBit(list), data)
+		decoded, err := decodeTokens(data, len(list))
+		require.NoError(t, err)
+		require.NoError(t, decoded.check())
+		require.Equal(t, list, decoded.sorted())
+		_, err = decodeTokens(data[:random.IntN(len(data))], len(list))
+		require.Equal(t, errEnds, err)
+	}
+}
