@@ -1,4 +1,4 @@
-// Command examples lists the example programs, and what to look for in their output.
+// Command examples lists the example programs and what each one demonstrates.
 package main
 
 import (

@@ -1,18 +1,19 @@
-// Command cachesim replays a stream of requests through every eviction policy of package
-// lru and prints the share of hits of each.
+// Command cachesim replays a request trace through every lru eviction policy and prints the hit
+// ratios.
 //
-// Look at how close each policy comes to the best possible one, which knows the future, and
-// how the order of the policies changes with the capacity.
+// The "optimal" row is Belady's algorithm, which knows all future requests. Vary the capacity to
+// see how the ranking changes, or pass -svg to plot hit ratio against capacity for selected
+// policies. Random and Adaptive are randomized, so their results vary between runs.
 //
 //	go run ./examples/cachesim [-capacity n] [-mix zipf,loop,scan] [-n requests] [-svg FILE] [FILE]
 //	go run ./examples/cachesim -column key requests.csv
 //
-// Each line of FILE is one key, and - is the standard input. As in the traces of the ARC paper, a
-// line "first count 0 n" stands for count consecutive keys. A table needs -column. Its columns are
-// separated by commas, semicolons, tabs, bars or blanks, and its first line is a header if it has
-// the name of the column or no digits. Without a FILE the requests are generated. -svg draws the
-// share of hits of some policies at several capacities. Random and Adaptive use new random numbers
-// in every run, so their results vary.
+// FILE has one key per line; pass - to read standard input. A line in the ARC paper's trace format,
+// "first count 0 n", expands to count consecutive keys. Without a FILE, the program generates
+// requests.
+//
+// Tabular input requires -column. Columns may be separated by commas, semicolons, tabs, pipes or
+// spaces. The first line is treated as a header if it contains the column name or has no digits.
 package main
 
 import (

@@ -1,17 +1,19 @@
-// Command carts keeps one shopping cart on three phones that are mostly offline, and draws
-// what happened: each edit in the column of its phone, and an arrow when one phone gives
-// the cart to another.
+// Command carts replicates a shopping cart across three mostly offline phones. It draws a
+// space-time diagram with one column per phone and an arrow for each sync.
 //
-// Look at the two pairs of edits marked as concurrent. If two phones set the quantity of an
-// item without knowing of each other's edit, the cart keeps both quantities until somebody
-// chooses one. A phone that removes an item removes only the quantities that it has seen.
+// The demo contains two pairs of concurrent edits. When two phones set an item's quantity
+// concurrently, the cart keeps both values until one phone resolves the conflict. Removing an item
+// removes only the quantities that the phone has seen.
 //
-//	go run ./examples/carts      # plays a built-in story
-//	go run ./examples/carts -    # reads a story from standard input, or from files
+//	go run ./examples/carts      # runs a built-in script
+//	go run ./examples/carts -    # reads a script from standard input or from files
 //
-// Each line of a story is one event. "ann milk=2" sets a quantity, "ann milk=0" removes the
-// item, "ann milk=?" chooses the largest of several quantities, and "ann > bob" sends the
-// cart from the phone ann to the phone bob.
+// A script has one event per line:
+//
+//	ann milk=2   set a quantity
+//	ann milk=0   remove the item
+//	ann milk=?   resolve a conflict by choosing the largest quantity
+//	ann > bob    send ann's cart to bob
 package main
 
 import (

@@ -1,7 +1,7 @@
-// Command cluster runs the store of examples/dynamo with one process for each node. bbolt
-// stores the keys, and hashicorp/memberlist finds out which nodes are up.
+// Command cluster runs the examples/dynamo store with one process per node, using bbolt for storage
+// and hashicorp/memberlist for failure detection.
 //
-//	go run ./examples/cluster        # starts five of itself, kills some, and checks
+//	go run ./examples/cluster        # starts five nodes, kills them, and verifies the data
 //
 //	cluster -node a -zone z1 -dir a -gossip 127.0.0.1:7001 -http 127.0.0.1:8001
 //	cluster -node b -zone z2 -dir b -gossip 127.0.0.1:7002 -http 127.0.0.1:8002 -join 127.0.0.1:7001
@@ -10,11 +10,10 @@
 //	cluster -at 127.0.0.1:8001 -add d     # d is running, and was started with -join
 //	cluster -at 127.0.0.1:8001 -remove c
 //
-// Package examples/internal/node implements the node, as in dynamo. This program has its own
-// storage.Engine (engine.go) and node.Members (members.go, delegate.go, meta.go), and starts the
-// node in process.go. admin.go adds and removes members.
-// The other files are for the demonstration: fleet.go starts and kills
-// processes, traffic.go writes and checks, and demo.go is the script.
+// Package examples/internal/node implements the node. This program supplies a storage.Engine
+// (engine.go) and a node.Members (members.go, delegate.go, meta.go), starts the node in process.go,
+// and handles membership commands in admin.go. For the demo, fleet.go starts and kills processes,
+// traffic.go generates and verifies writes, and demo.go is the script.
 package main
 
 import (

@@ -1,17 +1,18 @@
-// Command dynamo runs a replicated store with five nodes in one process. The nodes use
-// sockets on the loopback interface and files in separate folders. The program plays a
-// script: a node crashes and comes back, a zone fails, the network is cut, a disk is lost, a
-// client sends too many requests, and a node joins. At the end it checks that no acknowledged
-// write was lost, and that no deleted key is back.
+// Command dynamo runs a five-node replicated store in one process, using loopback sockets and one
+// data directory per node. A script puts it through a node crash, a zone outage, a network
+// partition, a lost disk, a request flood and a node join. It then verifies that no acknowledged
+// write was lost and no deleted key reappeared.
 //
-//	go run ./examples/dynamo                 # with a page to watch
-//	go run ./examples/dynamo -headless       # a report, and status 1 if an invariant is violated
+//	go run ./examples/dynamo                 # with a live dashboard
+//	go run ./examples/dynamo -headless       # report only; exits 1 if an invariant is violated
 //
-// Package examples/internal/node implements the nodes. In this folder, cluster.go,
-// platform.go and network.go run them; workload.go and driver.go send requests; scenario.go,
-// deletes.go, conflict.go, zones.go, flood.go and join.go are the script; report.go, check.go,
-// audit.go and exact.go check the result; web.go, state.go, recent.go, inspect.go and source.go
-// serve the page.
+// Package examples/internal/node implements the nodes. This directory contains:
+//
+//	cluster setup    cluster.go, platform.go, network.go
+//	load generation  workload.go, driver.go
+//	the script       scenario.go, deletes.go, conflict.go, zones.go, flood.go, join.go
+//	verification     report.go, check.go, audit.go, exact.go
+//	the dashboard    web.go, state.go, recent.go, inspect.go, source.go
 package main
 
 import (

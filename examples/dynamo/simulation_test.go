@@ -50,8 +50,18 @@ func (s *simulation) beats(n int) time.Duration {
 	return time.Duration(n) * s.beat
 }
 
-// Whatever goes wrong in a cluster within weeks of fake time, what sim_checks_test.go
-// checks holds. The year of 200 nodes is in the README.
+// TestSimulation runs the real nodes for weeks of virtual time, with a simulated network, clocks
+// and disks. Each phase injects seeded faults, performs maintenance under load, runs one drill and
+// then skips its remaining days. The invariants in sim_checks_test.go must hold throughout.
+// TestDrills and TestSimulationFindsErrors inject bugs to show that the checks catch them.
+//
+// A failure prints the command that reruns its seed. Reproducing a rare one can take several tries,
+// because the Go scheduler orders simultaneous events. Hints and the member list live in real
+// files, so simulated disk faults do not affect them.
+//
+// Simulating 200 nodes for a year takes about 30 minutes of CPU time and up to 4 GB of memory:
+//
+//	go test ./examples/dynamo -run 'TestSimulation$' -v -timeout 0 -args -sim.seed 1 -sim.nodes 200 -sim.weeks 52 -sim.phase 13
 func TestSimulation(t *testing.T) {
 	log.SetOutput(io.Discard) // nodes complain about peers that die
 	first := uint64(1)

@@ -1,11 +1,11 @@
-// Command hotkeys finds the most frequent words of a text. It compares the exact counts of a
-// map with those of a cms.TopK and a cms.Sketch.
+// Command hotkeys finds the most frequent words in a text, and compares exact counts from a map
+// with estimates from a cms.TopK and a cms.Sketch.
 //
-// Look at the last line of the table: the sketches find the same words in a fraction of the
-// memory. The column "error" shows by how much the count of the TopK can be too high.
+// The table's last row shows that the sketches find the same words in a fraction of the memory. The
+// "error" column is the most by which TopK may overcount.
 //
-//	go run ./examples/hotkeys [folder]        # words of the Go files there, or of Go's source
-//	go run ./examples/hotkeys book.txt ...    # words of these files; - is the standard input
+//	go run ./examples/hotkeys [dir]           # words in its Go files (default: GOROOT/src)
+//	go run ./examples/hotkeys book.txt ...    # words in these files; - reads standard input
 //	cut -d' ' -f7 access.log | go run ./examples/hotkeys -lines -
 package main
 

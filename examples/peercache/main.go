@@ -1,11 +1,10 @@
-// Command peercache runs a cache on four HTTP servers and counts how many requests still
+// Command peercache runs a distributed cache on four HTTP servers and counts the requests that
 // reach the origin.
 //
-// Look at the second column: with a ring that gives each document an owner, the same memory
-// holds more documents. The last column shows that a very hot document does not overload
-// its owner if three owners serve it. Then the program kills some of the servers, and no
-// request fails. The servers find each other by gossip, which also takes a dead one out of the
-// ring, and finds one that is back on another port.
+// Sharding by a hash ring raises the hit ratio, because the same memory holds more distinct
+// documents. Serving hot documents from three owners reduces the load on the busiest node. The
+// program then kills servers to show that no request fails. The servers use gossip to discover each
+// other, remove dead nodes from the ring, and find a node that restarts on another port.
 //
 //	go run ./examples/peercache
 package main

@@ -1,11 +1,10 @@
-// Command quorums is a calculator for replicated data. For each layout it prints how often
-// reads and writes are possible, how much work the busiest node has, and whether a read
-// always sees the last write.
+// Command quorums compares quorum layouts. For each one it prints read and write availability, the
+// load on the busiest node, and whether reads always see the last write.
 //
-// Look at the last column. If a read can miss the last write, the column names a read quorum
-// and a write quorum that have no node in common.
+// If a read can miss the last write, the last column shows a read quorum and a write quorum that do
+// not overlap.
 //
-//	go run ./examples/quorums                   # compares the usual settings
+//	go run ./examples/quorums                   # compares common layouts
 //	go run ./examples/quorums 5 2 4             # adds a line for your own N, R and W
 //	go run ./examples/quorums -up 0.99 "a*b + c*d" "(a + b)*(c + d)"
 package main

@@ -1,9 +1,9 @@
-// Command replica keeps a shopping cart on three nodes in memory. One of them is down, while
-// two clients write at the same time. It is a small step towards examples/dynamo.
+// Command replica replicates a shopping cart on three in-memory nodes. It is a minimal introduction
+// to the design of examples/dynamo.
 //
-// Look at the two writes: both succeed, neither is lost, and the next read returns both. A
-// ring chooses the nodes of a key, a quorum decides how many answers are enough, and clocks
-// show which values are in conflict.
+// Two clients write concurrently while one node is down. Both writes succeed, and the next read
+// returns both values. A hash ring picks the key's replicas, a quorum determines how many must
+// respond, and vector clocks detect the conflict.
 package main
 
 import (

@@ -1,11 +1,11 @@
-// Command router shows how many keys move when a node joins or leaves a sharded system. It
-// compares hash modulo n with the placements of package ring.
+// Command router shows how many keys move when a node joins or leaves a sharded system. It compares
+// hash modulo n with the algorithms in package ring.
 //
-// Look at the column "needless". It shows the share of keys that move between two nodes that
-// exist both before and after the change. These moves are unnecessary.
+// The "excess" column is the percentage of keys that move unnecessarily, between two nodes that
+// exist both before and after the change.
 //
 //	go run ./examples/router                 # 400,000 generated keys
-//	git ls-files | go run ./examples/router - # one key from each line of the input, or of files
+//	git ls-files | go run ./examples/router - # one key per line of standard input or files
 package main
 
 import (

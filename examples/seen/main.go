@@ -1,17 +1,17 @@
-// Command seen prints the lines of its input that it has not seen before, in this run or in
-// an earlier one. It keeps a Bloom filter in a file between runs.
+// Command seen prints the input lines that it has not seen before, in this run or an earlier one.
+// It saves a Bloom filter to a file between runs.
 //
-// No line is printed twice. Once the filter holds as many lines as it was made for (-n),
-// about one new line in a thousand (-p) is mistaken for a known one and is not printed.
-// Beyond that the share grows quickly, and the program warns on standard error.
+// No line is printed twice, but a false positive drops a new line. At capacity (-n), that affects
+// about 0.1% of new lines (-p). Beyond capacity the rate rises quickly, and the program warns on
+// standard error.
 //
 //	printf 'tea\nmilk\ntea\n' | go run ./examples/seen -file=
 //	go run ./examples/seen -file seen.bloom < urls.txt > new.txt
 //	go run ./examples/seen -file seen.bloom more.txt old.txt.gz > new.txt
 //
-// The file is the encoding of a bloom.Filter. It has a checksum and is replaced atomically. Set
-// -secret to 16 bytes if untrusted clients choose the lines. Otherwise they can choose lines
-// that fill or deceive the filter.
+// The file holds a serialized bloom.Filter with a checksum, and is replaced atomically. For
+// untrusted input, set -secret to a 16-byte key so that an attacker cannot craft lines that
+// saturate the filter or cause false positives.
 package main
 
 import (

@@ -1,19 +1,16 @@
-// Command sizing calculates how much memory each sketch needs for a given error, or how large
-// its error is with a given amount of memory.
+// Command sizing calculates the memory each sketch needs for a target error, or its error for a
+// memory budget.
 //
 //	go run ./examples/sizing -keys 1000000 -error 0.01
 //	go run ./examples/sizing -keys 1000000 -bytes 65536
 //
-// The error means something else for each package:
+// The meaning of the error depends on the type:
 //
-//   - For a filter of package bloom, it is the false-positive rate.
-//   - For cms.Sketch and cms.Window, it is the amount by which a count may be too high, as a
-//     share of all additions.
-//   - For cms.TopK and cms.Trending, it is the smallest share of all additions with which a key
-//     is among the 100 items, or as many as -items says. The keys themselves take
-//     additional memory.
-//   - For the sketches of package hll, it is the relative standard error of the number of
-//     distinct keys.
+//   - For Bloom filters, it is the false-positive rate.
+//   - For cms.Sketch and cms.Window, it bounds the overcount, as a fraction of the total count.
+//   - For cms.TopK and cms.Trending, it is the smallest fraction of the total count that guarantees
+//     a key a place in the top 100 (see -items). The keys themselves use additional memory.
+//   - For hll sketches, it is the relative standard error of the distinct count.
 package main
 
 import (

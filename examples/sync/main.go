@@ -1,13 +1,13 @@
-// Command sync compares two folders and copies only the files that differ.
+// Command sync compares two directories and copies only the files that differ.
 //
-// Look at the size of the messages. It depends on the number of differences, and not on the
-// number of files. A few differences take 440 bytes. Many take about 60 bytes for each file
-// that one side lacks, and twice as much for each changed file.
+// The cost of the comparison depends on the number of differences, not the number of files. Finding
+// a few differences takes 440 bytes. Finding many takes about 60 bytes per missing file and twice
+// that per changed file.
 //
-// A copy gets the permissions of its source. Links and special files are listed, but neither
-// copied nor replaced, and nothing is written through a link.
+// Permissions are preserved. Symbolic links and special files are listed but never copied or
+// replaced, and nothing is written through a link.
 //
-//	go run ./examples/sync                            # syncs two generated folders
+//	go run ./examples/sync                            # syncs two generated directories
 //	go run ./examples/sync FROM TO
 //	go run ./examples/sync -serve localhost:7000 FROM
 //	go run ./examples/sync -from localhost:7000 TO

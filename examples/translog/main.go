@@ -1,12 +1,12 @@
-// Command translog runs a transparency log. It signs the log and serves it in a layout
-// that the clients of other logs can read. It can also monitor the logs of others.
+// Command translog runs a signed transparency log and serves it in a layout that other logs'
+// clients can read. It can also monitor third-party logs.
 //
-//	go run ./examples/translog                      # a demonstration
+//	go run ./examples/translog                      # runs a demo
 //	go run ./examples/translog serve -dir log       # prints the key that readers need
 //	go run ./examples/translog read -key KEY 7      # prints entry 7
 //	go run ./examples/translog monitor -key KEY     # prints the entries since the last call
 //
-// While the server runs, add an entry with
+// To add an entry to a running log:
 //
 //	curl --data-binary 'any bytes' http://127.0.0.1:8000/add
 package main

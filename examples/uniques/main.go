@@ -1,16 +1,15 @@
-// Command uniques counts the distinct visitors of several servers. Each server has a sketch
-// for every hour, and the program merges these sketches into days.
+// Command uniques counts unique visitors across several servers. Each server builds one HyperLogLog
+// sketch per hour, and the program merges them into daily totals.
 //
-// Look at the last line: a server sends only about 3 KB for each hour, and no list of
-// visitors. Somebody who visits two servers, or comes back in another hour, is still counted
-// only once.
+// In the demo, a server sends about 3 KB per hour instead of a visitor list. A visitor who appears
+// on several servers or in several hours is still counted once.
 //
 //	go run ./examples/uniques
 //	go run ./examples/uniques server1/access.log server2/access.log
 //
-// Each file is the access log of one server, in the common, combined or vhost_combined format,
-// what grep prints of such logs, or the log of Flask. - is the standard input. Without a file, the
-// program generates three servers and three days.
+// Each file is one server's access log in the common, combined or vhost_combined format, grep
+// output from such logs, or a Flask log. Pass - to read standard input. Without a file, the program
+// generates three days of logs for three servers.
 package main
 
 import (

@@ -1,8 +1,7 @@
-// Command verify downloads a file from two peers that it does not trust. It knows the ID of
-// the file and nothing else.
+// Command verify downloads a file from two untrusted peers, knowing only the file's ID.
 //
-// Look at the line "mallory lies". Each chunk is checked when it arrives, so the first wrong
-// chunk reveals the peer that sent it. The other peer then sends the rest.
+// Each chunk is verified against a Merkle proof on arrival, so the first corrupt chunk exposes the
+// peer that sent it. The rest of the file is then fetched from the other peer.
 //
 //	go run ./examples/verify
 //	go run ./examples/verify -chunk 1024 -lie 3 go.sum

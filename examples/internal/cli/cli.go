@@ -1,4 +1,4 @@
-// Package cli has what the command lines of the small example programs share.
+// Package cli provides command-line helpers for the example programs.
 package cli
 
 import (

@@ -1,6 +1,6 @@
-// Package client implements a client of the public API of package node.
+// Package client implements a client for the node package's public HTTP API.
 //
-// It is tested through package node, chiefly in api_test.go.
+// It is tested through package node, mainly in api_test.go.
 package client
 
 import (

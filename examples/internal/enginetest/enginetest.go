@@ -1,4 +1,4 @@
-// Package enginetest has tests for implementations of storage.Engine.
+// Package enginetest provides a conformance test suite for storage.Engine implementations.
 package enginetest
 
 import (

@@ -1,7 +1,7 @@
 //go:build unix
 
-// Package fulldisk tests programs whose disk is full. A limit for the size of files stands for
-// the full disk: a write beyond the limit stores some of its bytes, and then fails.
+// Package fulldisk simulates a full disk in tests by limiting the file size. A write that crosses
+// the limit stores some of its bytes and then fails.
 package fulldisk
 
 import (

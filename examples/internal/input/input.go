@@ -1,6 +1,6 @@
-// Package input reads the text files of the examples as people and their tools save them: plain
-// or packed with gzip, in UTF-8 or UTF-16, with or without a byte order mark, and with LF, CRLF
-// or CR at the ends of lines. It refuses other content and says what it is.
+// Package input reads text files for the example programs. It accepts plain or gzip-compressed
+// UTF-8 and UTF-16, with an optional byte order mark and LF, CRLF or CR line endings. Other formats
+// are rejected with an error that identifies them.
 package input
 
 import (

@@ -175,8 +175,8 @@ func (s *segment) load() error {
 	return s.filter.UnmarshalBinary(tail[foot.Filter-foot.Index:])
 }
 
-// get returns the value of key, which is part of a block and must not be changed. h is the
-// hash of the key. read is false if the filter made reading unnecessary.
+// get looks up key, whose hash is h. The value aliases a cached block and must not be modified.
+// read is false if no block had to be read, usually thanks to the Bloom filter.
 func (s *segment) get(key string, h uint64, cache *lru.Concurrent[blockID, []byte]) (value []byte, ok, read bool, err error) {
 	if !s.filter.ContainsHash(h) {
 		return nil, false, false, nil

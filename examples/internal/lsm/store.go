@@ -1,7 +1,7 @@
 // Package lsm implements a storage engine as a log-structured merge tree.
 //
-// It shows distkit/bloom and distkit/lru: each segment has a filter, and all reads share a cache
-// of blocks.
+// It demonstrates packages bloom and lru: each segment has a Bloom filter, and all reads share a
+// block cache.
 package lsm
 
 import (

@@ -54,7 +54,7 @@ func (n *Node) owns(prefs []string) bool {
 	return slices.Contains(prefs[:min(n.N, len(prefs))], n.name)
 }
 
-// read returns the merged copies of a read quorum. Old copies are repaired after the answer.
+// read returns the merged versions from a read quorum. Stale replicas are repaired asynchronously.
 func (n *Node) read(ctx context.Context, c *quorum.Coordinator, key string) (Versions, error) {
 	rule := n.epochs.get()
 	result, err := quorum.Read(ctx, c, n.prefs(key), quorum.Op[Versions]{

@@ -1,24 +1,25 @@
-// Package node implements a node of a replicated store in the style of Dynamo.
-// examples/dynamo runs five nodes in one process, and examples/cluster runs each in a process
-// of its own.
+// Package node implements one node of a Dynamo-style replicated store. examples/dynamo runs five
+// nodes in one process, and examples/cluster runs one per process.
 //
-// [Start] starts a node. Its [Platform] provides a storage engine, such as that of package lsm, and
-// [Members], which has the nodes of the cluster and finds out which are up. Package wire carries
-// messages between nodes, and package client uses the public API.
+// [Start] starts a node. Its [Platform] supplies a storage engine, such as package lsm, and a
+// [Members] implementation for membership and failure detection. Package wire defines the protocol
+// between nodes, and package client calls the public API.
 //
-// Begin with coordinator.go, which reads and writes keys, and node.go, which has the parts of a
-// node. The other files have one job each:
+// Start reading at coordinator.go, the read and write paths, and node.go, which assembles the node.
+// The other files cover:
 //
-//	copies.go                        the node's own copies
-//	hints.go, members.go, gossip.go  nodes that are down
+//	copies.go                        local replicas
+//	hints.go, members.go, gossip.go  hinted handoff, membership and failure detection
 //	repair.go, rows.go, lease.go     anti-entropy
-//	refill.go                        when a node that has started is current
-//	actor.go, boot.go, context.go    the numbers of writes
-//	epoch.go                         the rule that keeps deleted values deleted
-//	tombstone_gc.go, catchup.go      its two promises, with purged_contexts.go
+//	refill.go                        resynchronization after startup
+//	actor.go, boot.go, context.go    write IDs and causal contexts
+//	epoch.go                         purge epochs, which keep deleted values from reappearing
+//	tombstone_gc.go, catchup.go      purging, and recovery from a missed purge
+//	purged_contexts.go               contexts of recently purged tombstones
 //	ring_change.go, operator.go      adding and removing members
-//	usage.go, limits.go              counting and refusing requests, with admission.go
+//	usage.go                         hot key and client statistics
+//	limits.go, admission.go          rate limiting and load shedding
 //	server.go, api.go, peers.go      HTTP, with forward.go, message.go and size.go
-//	platform.go, view.go             for the program that runs the node, with source.go
-//	upgrade.go                       the folders and nodes of earlier releases
+//	platform.go, view.go, source.go  the interface to the host program
+//	upgrade.go                       compatibility with earlier releases
 package node

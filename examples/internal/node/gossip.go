@@ -143,8 +143,8 @@ func (m *membership) others() []string {
 	return names
 }
 
-// exchange sends a digest to peer (SYN), merges the news in its answer (ACK), and sends the
-// news that the peer lacks (ACK2).
+// exchange sends a digest to peer (SYN), merges the delta in its response (ACK), and sends back the
+// updates that the peer is missing (ACK2).
 func (m *membership) exchange(ctx context.Context, peer string) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*m.interval)
 	defer cancel()
@@ -170,7 +170,8 @@ func (m *membership) call(ctx context.Context, peer string, delta, digest []byte
 	return answer, err
 }
 
-// receive merges the news in a message. If it has a digest, receive returns the news that its sender lacks.
+// receive merges the delta in a message. If the message also has a digest, it returns the updates
+// that the sender is missing.
 func (m *membership) receive(message []byte) ([]byte, error) {
 	r := storage.NewReader(message)
 	if delta := r.Bytes(); len(delta) > 0 {

@@ -97,8 +97,8 @@ func (h *handoff) keys(owners ...string) []string {
 	return slices.Sorted(maps.Keys(keys))
 }
 
-// drain sends owner its hints in the background. The log allows one replay for an owner at a time.
-// After an error the next round of gossip starts it again.
+// drain replays owner's hints in the background. The log allows one replay per owner at a time.
+// After an error, the next gossip round restarts it.
 func (h *handoff) drain(ctx context.Context, owner string, send func(context.Context, hints.Hint) error) {
 	h.done.Go(func() {
 		giveUp := func(hint hints.Hint, err error) error {

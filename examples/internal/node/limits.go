@@ -25,7 +25,8 @@ type limits struct {
 	denied *cms.TopK // a TopK, because clients choose the names and could fill a map
 }
 
-// apply applies the limits to h. Requests forwarded by another node have passed the limit there.
+// apply wraps h with the per-client rate limit. Forwarded requests are exempt, because the first
+// node already counted them.
 func (l *limits) apply(h http.Handler) http.HandlerFunc {
 	limited := must(httplimit.New(must(ratelimit.NewKeyed(ClientLimit)),
 		httplimit.WithPolicy("client"),

@@ -236,7 +236,7 @@ func (n *Node) fetchRows(ctx context.Context, peer string, positions []uint64, u
 	return nil
 }
 
-// serveMerkle answers the questions of repairWith. It keeps no state between messages.
+// serveMerkle responds to the Merkle tree queries from repairWith. Each message is self-contained.
 func (n *Node) serveMerkle(r *request) ([]byte, error) {
 	m := r.fields()
 	peer := m.Text()

@@ -77,7 +77,8 @@ func (u *usage) counts() map[string]count {
 	return all
 }
 
-// sum merges counts. It returns an error if an encoding is damaged or has other parameters.
+// sum merges the nodes' sketches. It returns an error if one is corrupt or has different
+// parameters.
 func sum(counts map[string]count) (*cms.TopK, *hll.Sketch, error) {
 	hot, clients := newCounters()
 	for _, id := range slices.Sorted(maps.Keys(counts)) {

@@ -1,5 +1,5 @@
-// Package programtest runs a program in a test as a shell does, and compares its report with the
-// one in its README.
+// Package programtest runs an example program from a test and compares its output with the report
+// shown in its README.
 package programtest
 
 import (

@@ -1,8 +1,8 @@
-// Package storage defines the engine that stores the keys of a node, writes files durably, and
-// encodes the fields of files and messages. Package lsm implements an engine, and examples/cluster
-// has another one on bbolt.
+// Package storage defines a node's storage engine interface, with helpers for durable file writes
+// and binary encoding. Package lsm implements the interface, and examples/cluster has a second
+// implementation on bbolt.
 //
-// It is tested through its users, chiefly in store_test.go and full_disk_test.go of package lsm.
+// It is tested through its callers, mainly in lsm's store_test.go and full_disk_test.go.
 package storage
 
 import "errors"

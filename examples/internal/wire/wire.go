@@ -1,8 +1,7 @@
-// Package wire has what nodes, clients and operators must agree on to talk over HTTP: headers,
-// limits, errors, the state of a node, and the proof that an answer is from the node that was
-// asked.
+// Package wire defines the HTTP protocol shared by nodes, clients and admin commands: headers, size
+// limits, errors, node state, and the proof that a response came from the intended node.
 //
-// It is tested through package node, chiefly in proof_test.go and api_test.go.
+// It is tested through package node, mainly in proof_test.go and api_test.go.
 package wire
 
 import (
