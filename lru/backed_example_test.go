@@ -166,7 +166,7 @@ func ExampleBacked_staleIfError() {
 	db := &table{rows: map[string]int{"ann": 1}}
 	c, _ := lru.NewBacked(1000, db, lru.Backing[string]{
 		StaleIfError: time.Hour,
-		OnError:      func(key string, err error) { fmt.Println(" ", key, "is old:", err) },
+		OnError:      func(key string, err error) { fmt.Println(" ", key, "is stale:", err) },
 	}, lru.WithTTL(time.Nanosecond))
 	fmt.Println(c.Get(ctx, "ann"))
 	db.down = true
@@ -176,7 +176,7 @@ func ExampleBacked_staleIfError() {
 	//   load ann
 	// 1 <nil>
 	//   load ann
-	//   ann is old: no connection
+	//   ann is stale: no connection
 	// 1 <nil>
 }
 
@@ -279,13 +279,13 @@ func ExampleBacked_Expire() {
 	c.Expire("ann") // another program changed the row
 	db.down = true
 	fmt.Println(c.Get(ctx, "ann"))
-	fmt.Println(c.Stats().StaleAnswers, "stale answer")
+	fmt.Println(c.Stats().StaleAnswers, "stale value served")
 	// Output:
 	//   load ann
 	// 1 <nil>
 	//   load ann
 	// 1 <nil>
-	// 1 stale answer
+	// 1 stale value served
 }
 
 func ExampleWithObserver() {

@@ -59,7 +59,7 @@ func Example() {
 		return
 	}
 	load := func(_ context.Context, id string) (string, error) {
-		fmt.Println("the database reads", id)
+		fmt.Println("loading", id)
 		return "Ada", nil
 	}
 
@@ -69,10 +69,10 @@ func Example() {
 	users.Delete("user:42") // after updating the database
 	fmt.Println(users.GetOrLoad(ctx, "user:42", load))
 	// Output:
-	// the database reads user:42
+	// loading user:42
 	// Ada <nil>
 	// Ada <nil>
-	// the database reads user:42
+	// loading user:42
 	// Ada <nil>
 }
 
@@ -90,8 +90,8 @@ func ExampleWithWeigher_memory() {
 	pages.Set("/start", []byte("<h1>Welcome</h1>"))
 	pages.Get("/start")
 	pages.Get("/news")
-	fmt.Printf("%d bytes, hit ratio %.0f %%\n", pages.Weight(), 100*pages.Stats().HitRatio())
-	// Output: 242 bytes, hit ratio 50 %
+	fmt.Printf("%d bytes, hit ratio %.0f%%\n", pages.Weight(), 100*pages.Stats().HitRatio())
+	// Output: 242 bytes, hit ratio 50%
 }
 
 // This 64 MB page cache serves stale pages for up to a day if rendering fails.
@@ -107,7 +107,7 @@ func ExampleBacked_Weight() {
 	ttl := time.Millisecond // in a real program, ten minutes
 	pages, err := lru.NewBacked(64_000_000, lru.ReadOnly(render), lru.Backing[string]{
 		StaleIfError: 24 * time.Hour,
-		OnError:      func(path string, err error) { fmt.Println(path, "is old:", err) },
+		OnError:      func(path string, err error) { fmt.Println(path, "is stale:", err) },
 	}, lru.WithWeigher(weigh), lru.WithTTL(ttl))
 	if err != nil {
 		fmt.Println(err)
@@ -122,7 +122,7 @@ func ExampleBacked_Weight() {
 	fmt.Println(page, err)
 	// Output:
 	// <h1>/start</h1> <nil> 241
-	// /start is old: no database
+	// /start is stale: no database
 	// <h1>/start</h1> <nil>
 }
 

@@ -17,7 +17,7 @@ import (
 type database struct{ rows sync.Map }
 
 func (d *database) Load(_ context.Context, id int64) (string, error) {
-	fmt.Println("the database reads user", id)
+	fmt.Println("loading user", id)
 	if name, ok := d.rows.Load(id); ok {
 		return name.(string), nil
 	}
@@ -71,11 +71,11 @@ func Example() {
 	fmt.Println(users.Set(ctx, 42, "Grace")) // to the database; every process drops user 42
 	fmt.Println(users.Get(ctx, 42))
 	// Output:
-	// the database reads user 42
+	// loading user 42
 	// Ada <nil>
 	// Ada <nil>
 	// <nil>
-	// the database reads user 42
+	// loading user 42
 	// Grace <nil>
 }
 
@@ -107,7 +107,7 @@ func ExampleCache() {
 		fmt.Println(users.Get(ctx, 42))
 	}
 	// Output:
-	// the database reads user 42
+	// loading user 42
 	// Ada <nil>
 	// Ada <nil>
 	// Ada <nil>
