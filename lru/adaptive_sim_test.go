@@ -170,8 +170,8 @@ type adaptiveSim[K comparable] struct {
 	sized  int
 }
 
-// follow makes the twin and the cache draw the same random numbers.
-func follow[K comparable, V any](slow *twin[K, V], c cache[K, V]) {
+// follow makes the reference and the cache draw the same random numbers.
+func follow[K comparable, V any](slow *reference[K, V], c cache[K, V]) {
 	c.Fix(randomSeed)
 	if s, ok := slow.sim.(*adaptiveSim[K]); ok {
 		s.rng = rand.New(rand.NewPCG(randomSeed, 0))

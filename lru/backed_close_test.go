@@ -15,7 +15,7 @@ import (
 // A write that waits for its turn when Close gives up never reaches the Store.
 func TestQueuedWritesEndWithClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, nil)
+		s := newFakeStore(t, nil)
 		s.meddle = func(ctx context.Context, _ string, _ int) error {
 			<-ctx.Done()
 			return ctx.Err()
@@ -40,9 +40,9 @@ func TestQueuedWritesEndWithClose(t *testing.T) {
 // Close also waits for a LoadAll that is about to begin.
 func TestCloseWaitsForABatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, map[int]int{1: 10, 2: 20})
+		s := newFakeStore(t, map[int]int{1: 10, 2: 20})
 		asked := 0
-		c := newBacked(t, 100, batchShelf{s}, lru.Backing[int]{}, lru.WithHasher(func(key int) uint64 {
+		c := newBacked(t, 100, fakeBatchStore{s}, lru.Backing[int]{}, lru.WithHasher(func(key int) uint64 {
 			if key == 2 {
 				asked++
 				if asked == 2 { // GetMany has noted that it loads key 1
@@ -67,7 +67,7 @@ func TestCloseWaitsForABatch(t *testing.T) {
 // Close returns soon after its context has ended, even if eviction callbacks hang.
 func TestCloseReturnsWhileCallbacksHang(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, nil)
+		s := newFakeStore(t, nil)
 		hang := testkit.Misbehave(t, testkit.Hangs, nil)
 		c := newBacked(t, 100, s, lru.Backing[int]{}, lru.WithOnEvict(func(int, int, lru.Reason) { _ = hang() }))
 		var group sync.WaitGroup

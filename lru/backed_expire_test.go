@@ -33,7 +33,7 @@ func down(context.Context, string, int) error { return errStore }
 func TestExpireKeepsTheValueForAnOutage(t *testing.T) {
 	for _, ttl := range []lru.Option{lru.WithTTL(24 * time.Hour), lru.WithExpiry(func(int, int) time.Duration { return 0 })} {
 		expiring(t, func(t *testing.T, expire func(*lru.Backed[int, int])) {
-			s := newShelf(t, map[int]int{1: 10})
+			s := newFakeStore(t, map[int]int{1: 10})
 			c := newBacked(t, 100, s, lru.Backing[int]{StaleIfError: time.Hour}, ttl)
 			wants(t, c, 1, 10)
 			s.put(1, 11)
@@ -86,7 +86,7 @@ func TestExpireDiscardsTheLoad(t *testing.T) {
 // After Expire the next Get asks the Store, even if it would back off, or knew that the key is absent.
 func TestExpireEndsPauses(t *testing.T) {
 	expiring(t, func(t *testing.T, expire func(*lru.Backed[int, int])) {
-		s := newShelf(t, nil)
+		s := newFakeStore(t, nil)
 		c := newBacked(t, 100, s, lru.Backing[int]{StaleIfError: time.Hour, NegativeTTL: time.Hour}, lru.WithTTL(time.Minute))
 		wants(t, c, 1, -1)
 		s.put(1, 10)
@@ -109,7 +109,7 @@ func TestExpireEndsPauses(t *testing.T) {
 func TestExpireWithoutStaleIfError(t *testing.T) {
 	expiring(t, func(t *testing.T, expire func(*lru.Backed[int, int])) {
 		var reasons []lru.Reason
-		s := newShelf(t, nil)
+		s := newFakeStore(t, nil)
 		c := newBacked(t, 100, s, lru.Backing[int]{Writes: lru.WriteBehind},
 			lru.WithOnEvict(func(_, _ int, why lru.Reason) { reasons = append(reasons, why) }))
 		require.NoError(t, c.Set(bg, 1, 10))
@@ -123,7 +123,7 @@ func TestExpireWithoutStaleIfError(t *testing.T) {
 }
 
 func TestWhichKeysExpire(t *testing.T) {
-	c := newBacked(t, 1000, newShelf(t, nil), lru.Backing[int]{StaleIfError: time.Hour}, lru.WithTTL(time.Hour))
+	c := newBacked(t, 1000, newFakeStore(t, nil), lru.Backing[int]{StaleIfError: time.Hour}, lru.WithTTL(time.Hour))
 	for k := range 1000 {
 		require.NoError(t, c.Set(bg, k, k))
 	}

@@ -53,8 +53,8 @@ var suspects = []suspect{
 
 // start makes a cache in which s misbehaves, and returns its Store too. The test fails if s is
 // never called.
-func (s suspect) start(t *testing.T, misbehave func() error) (*lru.Backed[int, int], *shelf) {
-	shelf := newShelf(t, map[int]int{1: 10, 2: 20, 3: 30, 4: 40, 5: 50})
+func (s suspect) start(t *testing.T, misbehave func() error) (*lru.Backed[int, int], *fakeStore) {
+	fakeStore := newFakeStore(t, map[int]int{1: 10, 2: 20, 3: 30, 4: 40, 5: 50})
 	b := lru.Backing[int]{}
 	on := false
 	var struck, observed atomic.Bool
@@ -66,17 +66,17 @@ func (s suspect) start(t *testing.T, misbehave func() error) (*lru.Backed[int, i
 		}
 		return nil
 	}
-	shelf.meddle = func(_ context.Context, op string, key int) error {
+	fakeStore.meddle = func(_ context.Context, op string, key int) error {
 		return strike(map[string]string{"load": "`Load`", "loadall": "`LoadAll`", "save": "`Save`", "delete": "`Delete`"}[op], key)
 	}
 	if s.name == saveBehind || s.name == "`OnError`" {
 		b.Writes = lru.WriteBehind
 		b.DirtyLimit = 100
 		b.FlushInterval = time.Microsecond
-		shelf.overlap = true
+		fakeStore.overlap = true
 		b.OnError = func(key int, _ error) { _ = strike("`OnError`", key) }
 		var saved atomic.Bool
-		shelf.meddle = func(_ context.Context, op string, key int) error {
+		fakeStore.meddle = func(_ context.Context, op string, key int) error {
 			if op != "save" || key != 1 || saved.Swap(true) {
 				return nil
 			}
@@ -86,7 +86,7 @@ func (s suspect) start(t *testing.T, misbehave func() error) (*lru.Backed[int, i
 			return strike(saveBehind, key)
 		}
 	}
-	c := newBacked(t, 100, batchShelf{shelf}, b,
+	c := newBacked(t, 100, fakeBatchStore{fakeStore}, b,
 		lru.WithOnEvict(func(key, _ int, _ lru.Reason) { _ = strike("`WithOnEvict`", key) }),
 		lru.WithWeigher(func(key, _ int) uint32 {
 			_ = strike("`WithWeigher`", key)
@@ -110,7 +110,7 @@ func (s suspect) start(t *testing.T, misbehave func() error) (*lru.Backed[int, i
 		wants(t, c, 1, 10)
 	}
 	on = true
-	return c, shelf
+	return c, fakeStore
 }
 
 // outcome describes the result of a call and how long it took.
@@ -148,7 +148,7 @@ func outcome(call func() error) <-chan string {
 func (s suspect) try(t *testing.T, how testkit.Misbehavior, closes bool) (caller, other string) {
 	synctest.Test(t, func(t *testing.T) {
 		var c *lru.Backed[int, int]
-		var store *shelf
+		var store *fakeStore
 		c, store = s.start(t, testkit.Misbehave(t, how, func() {
 			wants(t, c, 2, 20)
 			assert.NoError(t, c.Set(bg, 3, 33))
@@ -249,7 +249,7 @@ func TestFunctionsThatWaitForThemselves(t *testing.T) {
 func TestCallbackThatPanicsAfterALateSave(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r reported
-		s := newShelf(t, map[int]int{1: 10})
+		s := newFakeStore(t, map[int]int{1: 10})
 		s.meddle = func(_ context.Context, op string, _ int) error {
 			if op == "save" {
 				time.Sleep(2 * time.Minute)

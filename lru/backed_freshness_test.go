@@ -20,7 +20,7 @@ import (
 // starts one load in the background.
 func TestRefreshAhead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, map[int]int{1: 10})
+		s := newFakeStore(t, map[int]int{1: 10})
 		c := newBacked(t, 100, s, lru.Backing[int]{RefreshAhead: time.Minute}, lru.WithTTL(time.Hour))
 		wants(t, c, 1, 10)
 		s.takes = time.Second
@@ -65,7 +65,7 @@ func TestRefreshAhead(t *testing.T) {
 // Errors of refreshes go to OnError, and the pause before the next attempt grows.
 func TestRefreshFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, map[int]int{1: 10})
+		s := newFakeStore(t, map[int]int{1: 10})
 		down := false
 		s.meddle = func(context.Context, string, int) error {
 			if down {
@@ -111,7 +111,7 @@ func TestRefreshFails(t *testing.T) {
 // An unsaved value is newer than the value in the Store, so it is not refreshed.
 func TestNoRefreshOfUnsaved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, map[int]int{1: 10})
+		s := newFakeStore(t, map[int]int{1: 10})
 		c := newBacked(t, 100, s, lru.Backing[int]{Writes: lru.WriteBehind, FlushInterval: time.Hour, RefreshAhead: time.Second}, lru.WithTTL(time.Minute))
 		require.NoError(t, c.Set(bg, 1, 11))
 		for range 100 {
@@ -134,14 +134,14 @@ func TestEarlyExpiry(t *testing.T) {
 	for _, beta := range []float64{0.5, 1, 2} {
 		for _, left := range []time.Duration{time.Second / 2, time.Second, 2 * time.Second, 20 * time.Second} {
 			synctest.Test(t, func(t *testing.T) {
-				s := newShelf(t, nil)
+				s := newFakeStore(t, nil)
 				all := make([]int, keys)
 				for i := range keys {
 					all[i] = i
 					s.put(i, i)
 				}
 				s.takes = time.Second
-				c := newBacked(t, keys, batchShelf{s}, lru.Backing[int]{EarlyExpiry: beta}, lru.WithTTL(time.Minute))
+				c := newBacked(t, keys, fakeBatchStore{s}, lru.Backing[int]{EarlyExpiry: beta}, lru.WithTTL(time.Minute))
 				_, err := c.GetMany(bg, all)
 				require.NoError(t, err)
 				time.Sleep(time.Minute - left)
@@ -161,7 +161,7 @@ func TestEarlyExpiry(t *testing.T) {
 // A Set does not load, so early expiry takes the duration of the last load for the value.
 func TestEarlyExpiryOfWhatIsSet(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, map[int]int{1: 1})
+		s := newFakeStore(t, map[int]int{1: 1})
 		c := newBacked(t, 10, s, lru.Backing[int]{EarlyExpiry: 1}, lru.WithTTL(time.Minute))
 		s.takes = 59 * time.Second
 		wants(t, c, 1, 1)
@@ -180,7 +180,7 @@ func TestEarlyExpiryOfWhatIsSet(t *testing.T) {
 // for those that come later.
 func TestStaleIfErrorWithImpatientCallers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, map[int]int{1: 10})
+		s := newFakeStore(t, map[int]int{1: 10})
 		c := newBacked(t, 100, s, lru.Backing[int]{StaleIfError: time.Hour}, lru.WithTTL(time.Minute))
 		wants(t, c, 1, 10)
 		time.Sleep(time.Minute)
@@ -198,7 +198,7 @@ func TestStaleIfErrorWithImpatientCallers(t *testing.T) {
 
 func TestStaleIfError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, map[int]int{1: 10, 2: 20})
+		s := newFakeStore(t, map[int]int{1: 10, 2: 20})
 		down := false
 		s.meddle = func(ctx context.Context, _ string, key int) error {
 			if down && key == 2 {
@@ -269,7 +269,7 @@ func TestNegativeTTL(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := newShelf(t, nil)
+				s := newFakeStore(t, nil)
 				c := newBacked(t, 100, s, lru.Backing[int]{NegativeTTL: time.Minute}, append(opts, lru.WithStats())...)
 				for range 60 {
 					wants(t, c, 1, -1)
@@ -300,7 +300,7 @@ func TestNegativeTTL(t *testing.T) {
 // TTLs work as in a Concurrent.
 func TestBackedTTLs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, map[int]int{1: 10, 2: 20, 3: 30})
+		s := newFakeStore(t, map[int]int{1: 10, 2: 20, 3: 30})
 		c := newBacked(t, 100, s, lru.Backing[int]{RefreshAhead: 3 * time.Hour}, lru.WithTTL(time.Hour), lru.WithExpiry(func(key, _ int) time.Duration {
 			return []time.Duration{0, 0, time.Minute, -1}[key]
 		}))
@@ -337,7 +337,7 @@ func TestBackedTTLs(t *testing.T) {
 // WithJitter spreads the expiry of entries that were set at the same time.
 func TestBackedJitter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, nil)
+		s := newFakeStore(t, nil)
 		c := newBacked(t, 10_000, s, lru.Backing[int]{StaleIfError: time.Hour}, lru.WithTTL(1000*time.Second), lru.WithJitter(0.5))
 		for i := range 2000 {
 			require.NoError(t, c.Set(bg, i, i))
@@ -365,13 +365,13 @@ func TestAllKeysBackOff(t *testing.T) {
 	testkit.NotUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		const keys = 1500
-		s := newShelf(t, nil)
+		s := newFakeStore(t, nil)
 		all := make([]int, keys)
 		for i := range all {
 			all[i] = i
 			s.put(i, i)
 		}
-		c := newBacked(t, keys, batchShelf{s}, lru.Backing[int]{StaleIfError: time.Hour}, lru.WithTTL(time.Second))
+		c := newBacked(t, keys, fakeBatchStore{s}, lru.Backing[int]{StaleIfError: time.Hour}, lru.WithTTL(time.Second))
 		_, err := c.GetMany(bg, all)
 		require.NoError(t, err)
 		time.Sleep(time.Second)
@@ -390,7 +390,7 @@ func TestAllKeysBackOff(t *testing.T) {
 // While the Store hangs, a Get waits only briefly before it returns a stale value.
 func TestStaleValueIsServedAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, map[int]int{1: 10})
+		s := newFakeStore(t, map[int]int{1: 10})
 		c := newBacked(t, 100, s, lru.Backing[int]{StaleIfError: 24 * time.Hour}, lru.WithTTL(time.Minute))
 		wants(t, c, 1, 10)
 		time.Sleep(time.Minute)

@@ -20,9 +20,9 @@ import (
 // of the others.
 func TestGetManySharesLoads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, map[int]int{1: 10, 2: 20, 3: 30, 4: 40, 5: 50})
+		s := newFakeStore(t, map[int]int{1: 10, 2: 20, 3: 30, 4: 40, 5: 50})
 		s.takes = time.Second
-		c := newBacked(t, 100, batchShelf{s}, lru.Backing[int]{Writes: lru.WriteBehind, FlushInterval: time.Hour})
+		c := newBacked(t, 100, fakeBatchStore{s}, lru.Backing[int]{Writes: lru.WriteBehind, FlushInterval: time.Hour})
 		wants(t, c, 1, 10)
 		require.NoError(t, c.Set(bg, 6, 60))
 		require.NoError(t, c.Delete(bg, 5))
@@ -63,15 +63,15 @@ func TestEachBatchMethodIsUsedWithoutTheOther(t *testing.T) {
 		lru.Store[int, int]
 		SaveAll(context.Context, map[int]int) error
 	}
-	s := newShelf(t, map[int]int{1: 10, 2: 20})
-	c := newBacked(t, 100, struct{ loader }{batchShelf{s}}, lru.Backing[int]{})
+	s := newFakeStore(t, map[int]int{1: 10, 2: 20})
+	c := newBacked(t, 100, struct{ loader }{fakeBatchStore{s}}, lru.Backing[int]{})
 	got, err := c.GetMany(bg, []int{1, 2})
 	require.NoError(t, err)
 	assert.Equal(t, map[int]int{1: 10, 2: 20}, got)
 	assert.Equal(t, []string{"loadall [1 2]"}, s.calls())
 	closes(t, c)
 
-	c = newBacked(t, 100, struct{ saver }{batchShelf{s}}, lru.Backing[int]{Writes: lru.WriteBehind, FlushInterval: time.Hour})
+	c = newBacked(t, 100, struct{ saver }{fakeBatchStore{s}}, lru.Backing[int]{Writes: lru.WriteBehind, FlushInterval: time.Hour})
 	require.NoError(t, c.Set(bg, 1, 11))
 	require.NoError(t, c.Set(bg, 2, 21))
 	closes(t, c)
@@ -81,7 +81,7 @@ func TestEachBatchMethodIsUsedWithoutTheOther(t *testing.T) {
 // Without LoadAll, GetMany runs a limited number of loads at a time.
 func TestGetManyByLoads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, nil)
+		s := newFakeStore(t, nil)
 		var at, maxLoads atomic.Int64
 		s.meddle = func(context.Context, string, int) error {
 			maxLoads.Store(max(maxLoads.Load(), at.Add(1)))
@@ -108,7 +108,7 @@ func TestGetManyByLoads(t *testing.T) {
 
 func TestGetManyFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, map[int]int{1: 10, 2: 20})
+		s := newFakeStore(t, map[int]int{1: 10, 2: 20})
 		s.meddle = func(_ context.Context, _ string, key int) error {
 			switch key {
 			case 3:
@@ -127,7 +127,7 @@ func TestGetManyFails(t *testing.T) {
 		assert.Panics(t, func() { _, _ = c.GetMany(bg, []int{1, 5, 2}) })
 		closes(t, c)
 
-		c = newBacked(t, 100, batchShelf{s}, lru.Backing[int]{})
+		c = newBacked(t, 100, fakeBatchStore{s}, lru.Backing[int]{})
 		wants(t, c, 1, 10)
 		got, err = c.GetMany(bg, []int{1, 3, 2})
 		assert.Equal(t, errDown, err)
@@ -148,7 +148,7 @@ func TestGetManyFails(t *testing.T) {
 // waits for one of them.
 func TestGetManyGivesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, map[int]int{1: 10, 2: 20, 3: 30})
+		s := newFakeStore(t, map[int]int{1: 10, 2: 20, 3: 30})
 		wants3 := 20 * time.Second
 		s.meddle = func(ctx context.Context, _ string, key int) error {
 			select {
@@ -158,7 +158,7 @@ func TestGetManyGivesUp(t *testing.T) {
 				return nil
 			}
 		}
-		c := newBacked(t, 100, batchShelf{s}, lru.Backing[int]{})
+		c := newBacked(t, 100, fakeBatchStore{s}, lru.Backing[int]{})
 		wants3 = 0
 		wants(t, c, 3, 30)
 		wants3 = 20 * time.Second
@@ -195,9 +195,9 @@ func TestGetManyGivesUp(t *testing.T) {
 // If a write of one key fails while a batch is loaded, this key is loaded again.
 func TestGetManyOvertaken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, map[int]int{1: 10, 2: 20})
+		s := newFakeStore(t, map[int]int{1: 10, 2: 20})
 		s.takes = time.Second
-		c := newBacked(t, 100, batchShelf{s}, lru.Backing[int]{})
+		c := newBacked(t, 100, fakeBatchStore{s}, lru.Backing[int]{})
 		var group sync.WaitGroup
 		group.Go(func() {
 			got, err := c.GetMany(bg, []int{1, 2})
@@ -217,7 +217,7 @@ func TestGetManyOvertaken(t *testing.T) {
 // While the Store hangs, GetMany waits once for all stale values, not once for each Load.
 func TestGetManyServesStaleValuesWhileTheStoreHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, nil)
+		s := newFakeStore(t, nil)
 		var keys []int
 		for i := range 1000 {
 			keys = append(keys, i)
@@ -251,7 +251,7 @@ func TestGetManyServesStaleValuesWhileTheStoreHangs(t *testing.T) {
 // One key on which the Store hangs does not make GetMany return other stale values.
 func TestGetManyWaitsForTheOtherKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, nil)
+		s := newFakeStore(t, nil)
 		var keys []int
 		for i := range 100 {
 			keys = append(keys, i)
@@ -295,7 +295,7 @@ func TestGetManyFindsTheUnreadableRow(t *testing.T) {
 		values[i] = i
 		keys = append(keys, i)
 	}
-	s := newShelf(t, values)
+	s := newFakeStore(t, values)
 	down := false
 	s.meddle = func(_ context.Context, _ string, key int) error {
 		if down || key == 37 {
@@ -303,7 +303,7 @@ func TestGetManyFindsTheUnreadableRow(t *testing.T) {
 		}
 		return nil
 	}
-	c := newBacked(t, 100, batchShelf{s}, lru.Backing[int]{})
+	c := newBacked(t, 100, fakeBatchStore{s}, lru.Backing[int]{})
 	got, err := c.GetMany(bg, keys)
 	assert.Equal(t, errDown, err)
 	delete(values, 37)
@@ -323,9 +323,9 @@ func TestGetManyFindsTheUnreadableRow(t *testing.T) {
 // evictions hang.
 func TestHungCallbacksDoNotDelayABatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, nil)
+		s := newFakeStore(t, nil)
 		hang := testkit.Misbehave(t, testkit.Hangs, nil)
-		c := newBacked(t, 20, batchShelf{s}, lru.Backing[int]{}, lru.WithShards(1),
+		c := newBacked(t, 20, fakeBatchStore{s}, lru.Backing[int]{}, lru.WithShards(1),
 			lru.WithOnEvict(func(int, int, lru.Reason) { _ = hang() }))
 		var keys []int
 		for key := range 30 {
@@ -362,8 +362,8 @@ func TestHungCallbacksDoNotDelayABatch(t *testing.T) {
 func TestSlowOnErrorDoesNotDelayABatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r reported
-		s := newShelf(t, nil)
-		c := newBacked(t, 100, batchShelf{s}, lru.Backing[int]{StaleIfError: time.Hour, OnError: func(key int, err error) {
+		s := newFakeStore(t, nil)
+		c := newBacked(t, 100, fakeBatchStore{s}, lru.Backing[int]{StaleIfError: time.Hour, OnError: func(key int, err error) {
 			time.Sleep(50 * time.Millisecond)
 			r.onError(key, err)
 		}}, lru.WithTTL(time.Minute))
@@ -390,8 +390,8 @@ func TestSlowOnErrorDoesNotDelayABatch(t *testing.T) {
 // in this time has the new value.
 func TestGetManyWaitsOnceForStaleValues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, nil)
-		c := newBacked(t, 100, batchShelf{s}, lru.Backing[int]{StaleIfError: time.Hour, StaleAfter: time.Second}, lru.WithTTL(time.Minute))
+		s := newFakeStore(t, nil)
+		c := newBacked(t, 100, fakeBatchStore{s}, lru.Backing[int]{StaleIfError: time.Hour, StaleAfter: time.Second}, lru.WithTTL(time.Minute))
 		want := map[int]int{}
 		var keys []int
 		for key := range 41 {

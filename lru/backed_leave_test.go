@@ -27,7 +27,7 @@ var departures = map[error]func(*testing.T, time.Duration) context.Context{
 // committing is a database whose writes take effect after a flush. Like pgx, its driver returns as soon
 // as the context ends, and the commit goes on without it.
 type committing struct {
-	*shelf
+	*fakeStore
 	flush time.Duration
 }
 
@@ -43,11 +43,11 @@ func (c committing) commit(ctx context.Context, write func() error) error {
 }
 
 func (c committing) Save(ctx context.Context, key, value int) error {
-	return c.commit(ctx, func() error { return c.shelf.Save(bg, key, value) })
+	return c.commit(ctx, func() error { return c.fakeStore.Save(bg, key, value) })
 }
 
 func (c committing) Delete(ctx context.Context, key int) error {
-	return c.commit(ctx, func() error { return c.shelf.Delete(bg, key) })
+	return c.commit(ctx, func() error { return c.fakeStore.Delete(bg, key) })
 }
 
 func TestACallerThatLeavesDuringTheCommit(t *testing.T) {
@@ -65,7 +65,7 @@ func TestACallerThatLeavesDuringTheCommit(t *testing.T) {
 			for want, write := range writes {
 				t.Run(fmt.Sprint(why, "/", mode, "/", want), func(t *testing.T) {
 					synctest.Test(t, func(t *testing.T) {
-						s := committing{newShelf(t, map[int]int{1: 10}), 50 * time.Millisecond}
+						s := committing{newFakeStore(t, map[int]int{1: 10}), 50 * time.Millisecond}
 						c := newBacked(t, 10, s, lru.Backing[int]{Writes: mode})
 						begun := time.Now()
 						assert.Equal(t, why, write(leaving(t, patience), c))
@@ -86,7 +86,7 @@ func TestASaveEndsWithItsCaller(t *testing.T) {
 		for _, patience := range []time.Duration{time.Second, 0} {
 			synctest.Test(t, func(t *testing.T) {
 				var event lru.Event
-				s := newShelf(t, nil)
+				s := newFakeStore(t, nil)
 				s.takes = time.Hour
 				c := newBacked(t, 10, s, lru.Backing[int]{}, lru.WithObserver(func(_ context.Context, e lru.Event) { event = e }))
 				ctx := leaving(t, patience)
@@ -103,7 +103,7 @@ func TestASaveEndsWithItsCaller(t *testing.T) {
 func TestAnAbortedWriteDoesNotOverwriteTheNext(t *testing.T) {
 	for _, leaving := range departures {
 		synctest.Test(t, func(t *testing.T) {
-			s := newShelf(t, nil)
+			s := newFakeStore(t, nil)
 			s.takes = 300 * time.Millisecond
 			busy := newBacked(t, 10, s, lru.Backing[int]{})
 			assert.Error(t, busy.Set(leaving(t, 50*time.Millisecond), 1, 11))
@@ -116,7 +116,7 @@ func TestAnAbortedWriteDoesNotOverwriteTheNext(t *testing.T) {
 
 func TestACanceledJobStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, nil)
+		s := newFakeStore(t, nil)
 		pool := make(chan struct{}, 4)
 		var begun atomic.Int64
 		s.meddle = func(ctx context.Context, _ string, _ int) error {
@@ -144,7 +144,7 @@ func TestACanceledJobStops(t *testing.T) {
 
 func TestTheRetryOfALostQuerySucceeds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, nil)
+		s := newFakeStore(t, nil)
 		s.meddle = func(ctx context.Context, _ string, _ int) error {
 			if s.count("save") == 1 {
 				<-ctx.Done()
@@ -164,7 +164,7 @@ func TestWritesRecoverFromAStall(t *testing.T) {
 		const rate = 180
 		pool := make(chan struct{}, 4)
 		resumes := time.Now().Add(time.Second)
-		s := newShelf(t, nil)
+		s := newFakeStore(t, nil)
 		s.meddle = func(ctx context.Context, _ string, _ int) error {
 			select {
 			case pool <- struct{}{}:
@@ -198,7 +198,7 @@ func TestManyCallersLeaveDuringTheirCommits(t *testing.T) {
 	const callers, flush = 60, 20 * time.Millisecond
 	for _, leaving := range departures {
 		synctest.Test(t, func(t *testing.T) {
-			s := committing{newShelf(t, nil), flush}
+			s := committing{newFakeStore(t, nil), flush}
 			c := newBacked(t, 1000, s, lru.Backing[int]{})
 			for key := range 2 * callers {
 				time.Sleep(time.Millisecond)
@@ -224,7 +224,7 @@ func TestReadsPassWritesThatFollowAFailure(t *testing.T) {
 		pause   time.Duration
 	}{{20, 0}, {1, 0}, {1, loadTime / 2}} {
 		synctest.Test(t, func(t *testing.T) {
-			s := newShelf(t, map[int]int{1: 10})
+			s := newFakeStore(t, map[int]int{1: 10})
 			s.meddle = func(ctx context.Context, op string, _ int) error {
 				sleep.For(ctx, map[string]time.Duration{"load": loadTime, "save": time.Hour}[op])
 				return ctx.Err()
@@ -254,7 +254,7 @@ func TestReadsPassWritesThatFollowAFailure(t *testing.T) {
 func TestReadsPassTheWritesOfALockedRow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const patience = 500 * time.Millisecond
-		s := newShelf(t, map[int]int{1: 10})
+		s := newFakeStore(t, map[int]int{1: 10})
 		s.meddle = func(ctx context.Context, op string, _ int) error {
 			sleep.For(ctx, map[string]time.Duration{"load": 25 * time.Millisecond, "save": time.Hour}[op])
 			return ctx.Err()
@@ -279,7 +279,7 @@ func TestReadsPassTheWritesOfALockedRow(t *testing.T) {
 
 func TestReadsWaitForWritesAgainAfterASuccess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, map[int]int{1: 10})
+		s := newFakeStore(t, map[int]int{1: 10})
 		s.takes = 10 * time.Millisecond
 		c := newBacked(t, 10, s, lru.Backing[int]{Writes: lru.WriteAround})
 		assert.Error(t, c.Set(within(t, time.Millisecond), 1, 11))
@@ -302,7 +302,7 @@ func (s slowAnswers) Load(ctx context.Context, key int) (int, error) {
 func TestALoadThatOutlastsAWriteIsNotCached(t *testing.T) {
 	for _, mode := range []lru.WriteMode{lru.WriteThrough, lru.WriteAround} {
 		synctest.Test(t, func(t *testing.T) {
-			s := newShelf(t, map[int]int{1: 10})
+			s := newFakeStore(t, map[int]int{1: 10})
 			s.takes = 20 * time.Millisecond
 			c := newBacked(t, 10, slowAnswers{committing{s, 30 * time.Millisecond}}, lru.Backing[int]{Writes: mode})
 			assert.Error(t, c.Set(within(t, time.Millisecond), 1, 10))
@@ -321,7 +321,7 @@ func TestALoadThatOutlastsAWriteIsNotCached(t *testing.T) {
 // The older of two loads reads the row last, while the write is committed but has not returned.
 func TestReadsBesideAWriteNeverGoBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, map[int]int{1: 10})
+		s := newFakeStore(t, map[int]int{1: 10})
 		s.meddle = func(_ context.Context, op string, _ int) error {
 			switch {
 			case op == "save" && s.count(op) == 1:
@@ -357,7 +357,7 @@ func TestReadsBesideAWriteNeverGoBack(t *testing.T) {
 // A Save that detaches completes although its caller has left, and the next write of the key waits for it.
 func TestASaveThatDetaches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, map[int]int{1: 10})
+		s := newFakeStore(t, map[int]int{1: 10})
 		s.meddle = func(context.Context, string, int) error {
 			time.Sleep(time.Second)
 			return nil

@@ -13,9 +13,9 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// lockedRow returns a shelf whose key 1 can be read in 20 to 30 ms, while each write waits until its context ends.
-func lockedRow(t *testing.T) *shelf {
-	s := newShelf(t, map[int]int{1: 10})
+// lockedRow returns a fakeStore whose key 1 can be read in 20 to 30 ms, while each write waits until its context ends.
+func lockedRow(t *testing.T) *fakeStore {
+	s := newFakeStore(t, map[int]int{1: 10})
 	s.meddle = func(ctx context.Context, op string, _ int) error {
 		if op == "load" {
 			sleep.For(ctx, 20*time.Millisecond+rand.N(10*time.Millisecond))
@@ -45,12 +45,12 @@ func TestReadersOfALockedRowShareTheirLoads(t *testing.T) {
 	})
 }
 
-// slowLoads is a shelf that takes a second to deliver a row that it has read.
-type slowLoads struct{ *shelf }
+// slowLoads is a fakeStore that takes a second to deliver a row that it has read.
+type slowLoads struct{ *fakeStore }
 
 func (s slowLoads) Load(ctx context.Context, key int) (int, error) {
 	defer time.Sleep(time.Second)
-	return s.shelf.Load(ctx, key)
+	return s.fakeStore.Load(ctx, key)
 }
 
 func TestAReaderDoesNotTakeTheValueOfTheLoadThatItWaitsBehind(t *testing.T) {

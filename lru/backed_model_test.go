@@ -112,13 +112,13 @@ func (h *history) seen(key, value int) {
 // flaky is a slow Store. Its calls sometimes fail, and a write that failed may have taken
 // effect.
 type flaky struct {
-	*shelf
+	*fakeStore
 	*history
 	fails float64
 }
 
 func newFlaky(t testing.TB, h *history, fails float64, values map[int]int) *flaky {
-	f := &flaky{newShelf(t, values), h, fails}
+	f := &flaky{newFakeStore(t, values), h, fails}
 	f.meddle = func(ctx context.Context, op string, key int) error {
 		if rand.IntN(2) == 0 {
 			select {
@@ -142,7 +142,7 @@ func newFlaky(t testing.TB, h *history, fails float64, values map[int]int) *flak
 }
 
 func (f *flaky) Load(ctx context.Context, key int) (int, error) {
-	v, err := f.shelf.Load(ctx, key)
+	v, err := f.fakeStore.Load(ctx, key)
 	if rand.IntN(2) == 0 {
 		time.Sleep(time.Duration(rand.IntN(20)) * time.Millisecond) // the reply is delayed
 	}
@@ -151,7 +151,7 @@ func (f *flaky) Load(ctx context.Context, key int) (int, error) {
 
 func (f *flaky) Save(ctx context.Context, key, value int) error {
 	f.seen(key, value)
-	return f.shelf.Save(ctx, key, value)
+	return f.fakeStore.Save(ctx, key, value)
 }
 
 // flakyBatches is a flaky BatchStore.
@@ -161,11 +161,11 @@ func (f flakyBatches) SaveAll(ctx context.Context, m map[int]int) error {
 	for key, value := range m {
 		f.seen(key, value)
 	}
-	return batchShelf{f.shelf}.SaveAll(ctx, m)
+	return fakeBatchStore{f.fakeStore}.SaveAll(ctx, m)
 }
 
 func (f flakyBatches) LoadAll(ctx context.Context, keys []int) (map[int]int, error) {
-	return batchShelf{f.shelf}.LoadAll(ctx, keys)
+	return fakeBatchStore{f.fakeStore}.LoadAll(ctx, keys)
 }
 
 // scenario is a configuration of a Backed and its Store.

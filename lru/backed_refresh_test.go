@@ -20,7 +20,7 @@ func TestHungRefreshDoesNotFreezeItsKey(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var r reported
-				s := newShelf(t, map[int]int{1: 10})
+				s := newFakeStore(t, map[int]int{1: 10})
 				c := newBacked(t, 100, s, lru.Backing[int]{RefreshAhead: time.Minute, OnError: r.onError}, opts...)
 				wants(t, c, 1, 10)
 				hangs(t, s, "load", 1)
@@ -44,7 +44,7 @@ func TestRefreshesAreNoFlood(t *testing.T) {
 	for _, batches := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			const keys = 5000
-			s := newShelf(t, nil)
+			s := newFakeStore(t, nil)
 			var all []int
 			for key := range keys {
 				s.put(key, key)
@@ -52,7 +52,7 @@ func TestRefreshesAreNoFlood(t *testing.T) {
 			}
 			var store lru.Store[int, int] = s
 			if batches {
-				store = batchShelf{s}
+				store = fakeBatchStore{s}
 			}
 			c := newBacked(t, keys, store, lru.Backing[int]{RefreshAhead: time.Minute})
 			_, err := c.GetMany(bg, all)
@@ -91,7 +91,7 @@ func TestHungRefreshesDoNotStopTheOthers(t *testing.T) {
 		t.Run(fmt.Sprint("batches: ", batches), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				const keys, hung = 100, 40
-				s := newShelf(t, nil)
+				s := newFakeStore(t, nil)
 				var all []int
 				for key := range keys {
 					s.put(key, 0)
@@ -99,7 +99,7 @@ func TestHungRefreshesDoNotStopTheOthers(t *testing.T) {
 				}
 				var store lru.Store[int, int] = s
 				if batches {
-					store = batchShelf{s}
+					store = fakeBatchStore{s}
 				}
 				c := newBacked(t, keys, store, lru.Backing[int]{RefreshAhead: 10 * time.Second})
 				_, err := c.GetMany(bg, all)
@@ -132,7 +132,7 @@ func TestHungRefreshesDoNotStopTheOthers(t *testing.T) {
 
 // NewBacked refuses a RefreshAhead that has no effect because every entry expires before.
 func TestRefreshAheadBeyondTheTTL(t *testing.T) {
-	s := newShelf(t, nil)
+	s := newFakeStore(t, nil)
 	for _, ahead := range []time.Duration{time.Minute, time.Hour} {
 		_, err := lru.NewBacked(100, s, lru.Backing[int]{RefreshAhead: ahead}, lru.WithTTL(time.Minute))
 		assert.EqualError(t, err, fmt.Sprintf("lru: Backing.RefreshAhead is %v, want less than the TTL of WithTTL, 1m0s", ahead))
@@ -144,7 +144,7 @@ func TestRefreshAheadBeyondTheTTL(t *testing.T) {
 // The same holds for refreshes.
 func TestManyHungRefreshes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, nil)
+		s := newFakeStore(t, nil)
 		hang := testkit.Misbehave(t, testkit.Hangs, nil)
 		c := newBacked(t, 1000, s, lru.Backing[int]{RefreshAhead: time.Hour})
 		for key := range 201 {
@@ -174,8 +174,8 @@ func TestManyHungRefreshes(t *testing.T) {
 // Keys that one query has loaded are refreshed by one query.
 func TestGetManyRefreshesItsKeysTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, map[int]int{1: 10, 2: 20, 3: 30})
-		c := newBacked(t, 100, batchShelf{s}, lru.Backing[int]{RefreshAhead: time.Minute})
+		s := newFakeStore(t, map[int]int{1: 10, 2: 20, 3: 30})
+		c := newBacked(t, 100, fakeBatchStore{s}, lru.Backing[int]{RefreshAhead: time.Minute})
 		must(c.GetMany(bg, []int{1, 2, 3}))
 		first := s.calls()
 		require.Len(t, first, 1)
@@ -195,12 +195,12 @@ func TestARefusedRowDelaysTheRefreshOfItsBatchBriefly(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var r reported
 			var keys []int
-			s := newShelf(t, nil)
+			s := newFakeStore(t, nil)
 			for key := range 20 {
 				s.put(key, 1)
 				keys = append(keys, key)
 			}
-			c := newBacked(t, 100, batchShelf{s}, lru.Backing[int]{RefreshAhead: time.Minute, OnError: r.onError})
+			c := newBacked(t, 100, fakeBatchStore{s}, lru.Backing[int]{RefreshAhead: time.Minute, OnError: r.onError})
 			must(c.GetMany(bg, keys))
 
 			want := map[int]int{refused: 1}
@@ -232,13 +232,13 @@ func TestAFailedBatchIsRefreshedInQuarters(t *testing.T) {
 	for _, n := range []int{20, 100} {
 		synctest.Test(t, func(t *testing.T) {
 			var keys []int
-			s := newShelf(t, nil)
+			s := newFakeStore(t, nil)
 			for key := range n {
 				s.put(key, 1)
 				keys = append(keys, key)
 			}
 			var calls atomic.Int64
-			c := newBacked(t, 1000, batchShelf{s}, lru.Backing[int]{RefreshAhead: time.Minute, OnError: func(int, error) {}},
+			c := newBacked(t, 1000, fakeBatchStore{s}, lru.Backing[int]{RefreshAhead: time.Minute, OnError: func(int, error) {}},
 				lru.WithObserver(func(context.Context, lru.Event) { calls.Add(1) }))
 			must(c.GetMany(bg, keys))
 

@@ -12,9 +12,9 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// refusing returns a shelf with the keys 1 and 2, whose writes end with the result of fail.
-func refusing(t *testing.T, fail func(context.Context) error) *shelf {
-	s := newShelf(t, map[int]int{1: 10, 2: 20})
+// refusing returns a fakeStore with the keys 1 and 2, whose writes end with the result of fail.
+func refusing(t *testing.T, fail func(context.Context) error) *fakeStore {
+	s := newFakeStore(t, map[int]int{1: 10, 2: 20})
 	s.meddle = func(ctx context.Context, op string, _ int) error {
 		if op == "load" {
 			return nil
@@ -100,7 +100,7 @@ func TestFailuresWithoutRepetitions(t *testing.T) {
 			return c
 		},
 		"a write that leaves the queue": func(t *testing.T) *lru.Backed[int, int] {
-			s := newShelf(t, nil)
+			s := newFakeStore(t, nil)
 			s.takes = time.Second
 			c := newBacked(t, 10, s, lru.Backing[int]{})
 			go func() { assert.NoError(t, c.Set(bg, 1, 11)) }()
@@ -129,7 +129,7 @@ func TestFailuresWithoutRepetitions(t *testing.T) {
 func TestACommitThatStalls(t *testing.T) {
 	for stall, visible := range map[time.Duration]time.Duration{900 * time.Millisecond: time.Second, 3 * time.Second: 10 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
-			c := newBacked(t, 10, committing{newShelf(t, map[int]int{1: 10}), stall}, lru.Backing[int]{})
+			c := newBacked(t, 10, committing{newFakeStore(t, map[int]int{1: 10}), stall}, lru.Backing[int]{})
 			assert.Error(t, c.Set(within(t, time.Millisecond), 1, 11))
 			time.Sleep(stall - 2*time.Millisecond)
 			wants(t, c, 1, 10)

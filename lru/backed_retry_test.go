@@ -20,7 +20,7 @@ func TestASuccessfulRetryWakesReaders(t *testing.T) {
 		for invalidated, loads := range map[bool]int{false: 1, true: 2} {
 			t.Run(fmt.Sprint(mode, "/invalidated=", invalidated), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					s := newShelf(t, map[int]int{1: 10})
+					s := newFakeStore(t, map[int]int{1: 10})
 					s.meddle = func(ctx context.Context, op string, _ int) error {
 						switch {
 						case op == "save" && s.count(op) == 1:

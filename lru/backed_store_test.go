@@ -16,9 +16,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// shelf is a Store for tests. It records its calls, and fails the test if writes of a key
+// fakeStore is a Store for tests. It records its calls, and fails the test if writes of a key
 // overlap.
-type shelf struct {
+type fakeStore struct {
 	t       testing.TB
 	takes   time.Duration                                       // duration of each call
 	meddle  func(ctx context.Context, op string, key int) error // runs before a call takes effect, and may return an error instead
@@ -30,13 +30,13 @@ type shelf struct {
 	overlap bool // writes of a key may overlap: after a timeout the next one begins
 }
 
-func newShelf(t testing.TB, values map[int]int) *shelf {
-	s := &shelf{t: t, values: map[int]int{}, writing: map[int]bool{}}
+func newFakeStore(t testing.TB, values map[int]int) *fakeStore {
+	s := &fakeStore{t: t, values: map[int]int{}, writing: map[int]bool{}}
 	maps.Copy(s.values, values)
 	return s
 }
 
-func (s *shelf) call(ctx context.Context, op string, keys ...int) error {
+func (s *fakeStore) call(ctx context.Context, op string, keys ...int) error {
 	s.mu.Lock()
 	s.journal = append(s.journal, fmt.Sprintf("%s %v", op, keys))
 	s.mu.Unlock()
@@ -57,7 +57,7 @@ func (s *shelf) call(ctx context.Context, op string, keys ...int) error {
 	return nil
 }
 
-func (s *shelf) Load(ctx context.Context, key int) (int, error) {
+func (s *fakeStore) Load(ctx context.Context, key int) (int, error) {
 	if err := s.call(ctx, "load", key); err != nil {
 		return 0, err
 	}
@@ -71,7 +71,7 @@ func (s *shelf) Load(ctx context.Context, key int) (int, error) {
 }
 
 // change runs a call that changes keys.
-func (s *shelf) change(ctx context.Context, op string, m map[int]int, effect func(key int)) error {
+func (s *fakeStore) change(ctx context.Context, op string, m map[int]int, effect func(key int)) error {
 	s.mu.Lock()
 	var keys []int
 	for key := range m {
@@ -101,16 +101,16 @@ func (s *shelf) change(ctx context.Context, op string, m map[int]int, effect fun
 	return nil
 }
 
-func (s *shelf) Save(ctx context.Context, key, value int) error {
+func (s *fakeStore) Save(ctx context.Context, key, value int) error {
 	return s.change(ctx, "save", map[int]int{key: value}, func(int) { s.values[key] = value })
 }
 
-func (s *shelf) Delete(ctx context.Context, key int) error {
+func (s *fakeStore) Delete(ctx context.Context, key int) error {
 	return s.change(ctx, "delete", map[int]int{key: 0}, func(int) { delete(s.values, key) })
 }
 
 // calls returns the journal and begins a new one.
-func (s *shelf) calls() []string {
+func (s *fakeStore) calls() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	j := s.journal
@@ -119,7 +119,7 @@ func (s *shelf) calls() []string {
 }
 
 // count returns how many calls of op are in the journal.
-func (s *shelf) count(op string) (n int) {
+func (s *fakeStore) count(op string) (n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, c := range s.journal {
@@ -131,7 +131,7 @@ func (s *shelf) count(op string) (n int) {
 }
 
 // loaded returns how many keys were loaded, by Load and LoadAll.
-func (s *shelf) loaded() (n int) {
+func (s *fakeStore) loaded() (n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, c := range s.journal {
@@ -142,27 +142,27 @@ func (s *shelf) loaded() (n int) {
 	return n
 }
 
-func (s *shelf) get(key int) (int, bool) {
+func (s *fakeStore) get(key int) (int, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	v, ok := s.values[key]
 	return v, ok
 }
 
-func (s *shelf) put(key, value int) {
+func (s *fakeStore) put(key, value int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.values[key] = value
 }
 
-// batchShelf is a BatchStore.
-type batchShelf struct{ *shelf }
+// fakeBatchStore is a BatchStore.
+type fakeBatchStore struct{ *fakeStore }
 
-func (s batchShelf) SaveAll(ctx context.Context, m map[int]int) error {
+func (s fakeBatchStore) SaveAll(ctx context.Context, m map[int]int) error {
 	return s.change(ctx, "saveall", m, func(key int) { s.values[key] = m[key] })
 }
 
-func (s batchShelf) LoadAll(ctx context.Context, keys []int) (map[int]int, error) {
+func (s fakeBatchStore) LoadAll(ctx context.Context, keys []int) (map[int]int, error) {
 	if err := s.call(ctx, "loadall", keys...); err != nil {
 		return nil, err
 	}
@@ -202,7 +202,7 @@ func closes(t testing.TB, c *lru.Backed[int, int]) {
 
 // hangs makes the next n calls of op hang, even after their context is done. All other
 // calls work.
-func hangs(t testing.TB, s *shelf, op string, n int64) {
+func hangs(t testing.TB, s *fakeStore, op string, n int64) {
 	hang := testkit.Misbehave(t, testkit.Hangs, nil)
 	var left atomic.Int64
 	left.Store(n)

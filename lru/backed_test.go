@@ -20,7 +20,7 @@ import (
 
 func TestReadThrough(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, map[int]int{1: 10, 3: 30})
+		s := newFakeStore(t, map[int]int{1: 10, 3: 30})
 		s.takes = time.Second
 		s.meddle = func(_ context.Context, _ string, key int) error {
 			if key == 3 {
@@ -52,7 +52,7 @@ func TestReadThrough(t *testing.T) {
 // done.
 func TestOneLoadForAThousand(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, map[int]int{1: 10})
+		s := newFakeStore(t, map[int]int{1: 10})
 		s.takes = time.Second * 30
 		c := newBacked(t, 100, s, lru.Backing[int]{})
 		begun := time.Now()
@@ -84,7 +84,7 @@ func TestAbandonedLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		type name struct{}
 		var ended atomic.Bool
-		s := newShelf(t, map[int]int{1: 10})
+		s := newFakeStore(t, map[int]int{1: 10})
 		s.meddle = func(ctx context.Context, _ string, key int) error {
 			if ctx.Value(name{}) == nil {
 				return nil
@@ -118,7 +118,7 @@ func TestAbandonedLoad(t *testing.T) {
 func TestWritesOvertakeLoads(t *testing.T) {
 	for _, mode := range []lru.WriteMode{lru.WriteThrough, lru.WriteAround, lru.WriteBehind} {
 		synctest.Test(t, func(t *testing.T) {
-			s := newShelf(t, map[int]int{1: 10, 2: 20})
+			s := newFakeStore(t, map[int]int{1: 10, 2: 20})
 			s.meddle = func(_ context.Context, op string, _ int) error {
 				if op == "load" {
 					time.Sleep(time.Minute)
@@ -160,7 +160,7 @@ func TestWritesOvertakeLoads(t *testing.T) {
 
 func TestInvalidate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, map[int]int{1: 10})
+		s := newFakeStore(t, map[int]int{1: 10})
 		s.takes = time.Second
 		c := newBacked(t, 100, s, lru.Backing[int]{})
 		assert.False(t, c.Invalidate(1))
@@ -196,7 +196,7 @@ func TestInvalidate(t *testing.T) {
 
 func TestInvalidateKeepsUnsaved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, map[int]int{1: 10})
+		s := newFakeStore(t, map[int]int{1: 10})
 		c := newBacked(t, 100, s, lru.Backing[int]{Writes: lru.WriteBehind})
 		require.NoError(t, c.Set(bg, 1, 11))
 		assert.True(t, c.Invalidate(1))
@@ -219,7 +219,7 @@ func TestInvalidateKeepsUnsaved(t *testing.T) {
 // A value that was evicted before it was saved can still be read.
 func TestEvictedAndUnsaved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, nil)
+		s := newFakeStore(t, nil)
 		c := newBacked(t, 2, s, lru.Backing[int]{Writes: lru.WriteBehind, DirtyLimit: 1000}, lru.WithStats())
 		for i := range 100 {
 			require.NoError(t, c.Set(bg, i, i))
@@ -242,7 +242,7 @@ func TestEvictedAndUnsaved(t *testing.T) {
 func TestFailedWrites(t *testing.T) {
 	for _, mode := range []lru.WriteMode{lru.WriteThrough, lru.WriteAround} {
 		synctest.Test(t, func(t *testing.T) {
-			s := newShelf(t, map[int]int{1: 10})
+			s := newFakeStore(t, map[int]int{1: 10})
 			c := newBacked(t, 100, s, lru.Backing[int]{Writes: mode})
 			wants(t, c, 1, 10)
 			s.takes = time.Second
@@ -285,7 +285,7 @@ func TestFailedWrites(t *testing.T) {
 }
 
 func TestWriteAroundCachesNoWrite(t *testing.T) {
-	s := newShelf(t, map[int]int{1: 10})
+	s := newFakeStore(t, map[int]int{1: 10})
 	c := newBacked(t, 100, s, lru.Backing[int]{Writes: lru.WriteAround})
 	wants(t, c, 1, 10)
 	require.NoError(t, c.Set(bg, 1, 11))
@@ -300,7 +300,7 @@ func TestWriteAroundCachesNoWrite(t *testing.T) {
 // Delete succeeds if the Store returns ErrNotFound for the key.
 func TestDeleteOfAbsent(t *testing.T) {
 	for _, mode := range []lru.WriteMode{lru.WriteThrough, lru.WriteBehind} {
-		s := newShelf(t, nil)
+		s := newFakeStore(t, nil)
 		s.lose = func(string, int) error { return fmt.Errorf("no such key: %w", lru.ErrNotFound) }
 		c := newBacked(t, 100, s, lru.Backing[int]{Writes: mode})
 		assert.NoError(t, c.Delete(bg, 1))
@@ -312,7 +312,7 @@ func TestDeleteOfAbsent(t *testing.T) {
 // whose context is done leaves the queue.
 func TestWritesQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, nil)
+		s := newFakeStore(t, nil)
 		s.takes = time.Second
 		c := newBacked(t, 100, s, lru.Backing[int]{})
 		var group sync.WaitGroup
@@ -344,7 +344,7 @@ func TestWritesQueue(t *testing.T) {
 
 func TestCrashingLoads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, nil)
+		s := newFakeStore(t, nil)
 		s.meddle = func(_ context.Context, _ string, key int) error {
 			time.Sleep(time.Second)
 			if key == 1 {
@@ -399,7 +399,7 @@ func TestCrashingLoads(t *testing.T) {
 // If the Store panics during a save, the caller gets the panic, and later calls are not
 // blocked.
 func TestCrashingWrites(t *testing.T) {
-	s := newShelf(t, map[int]int{1: 10})
+	s := newFakeStore(t, map[int]int{1: 10})
 	c := newBacked(t, 100, s, lru.Backing[int]{})
 	wants(t, c, 1, 10)
 	s.meddle = func(context.Context, string, int) error { panic("oh") }
@@ -426,7 +426,7 @@ func TestCrashingWrites(t *testing.T) {
 func TestFunctionsUseTheCache(t *testing.T) {
 	for _, mode := range []lru.WriteMode{lru.WriteThrough, lru.WriteAround, lru.WriteBehind} {
 		synctest.Test(t, func(t *testing.T) {
-			s := newShelf(t, map[int]int{1: 10, 2: 20, 3: 30})
+			s := newFakeStore(t, map[int]int{1: 10, 2: 20, 3: 30})
 			var c *lru.Backed[int, int]
 			use := func(key int) {
 				if c != nil {
@@ -473,7 +473,7 @@ func TestFunctionsUseTheCache(t *testing.T) {
 
 func TestCloseWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, map[int]int{1: 10})
+		s := newFakeStore(t, map[int]int{1: 10})
 		s.takes = 30 * time.Second
 		c := newBacked(t, 100, s, lru.Backing[int]{})
 		var group sync.WaitGroup
@@ -498,7 +498,7 @@ func TestCloseWaits(t *testing.T) {
 
 func TestCloseEndsLoads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, map[int]int{1: 10})
+		s := newFakeStore(t, map[int]int{1: 10})
 		s.takes = time.Hour
 		c := newBacked(t, 100, s, lru.Backing[int]{})
 		var group sync.WaitGroup
@@ -563,9 +563,9 @@ func TestCrashingCallbacks(t *testing.T) {
 	for name, throw := range map[string]func(){"panic": func() { panic("oh") }, "exit": runtime.Goexit} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := newShelf(t, map[int]int{1: 10, 2: 20, 3: 30, 4: 40, 5: 50})
+				s := newFakeStore(t, map[int]int{1: 10, 2: 20, 3: 30, 4: 40, 5: 50})
 				throws, told := false, 0
-				c := newBacked(t, 2, batchShelf{s}, lru.Backing[int]{RefreshAhead: time.Minute, OnError: func(_ int, err error) {
+				c := newBacked(t, 2, fakeBatchStore{s}, lru.Backing[int]{RefreshAhead: time.Minute, OnError: func(_ int, err error) {
 					assert.ErrorIs(t, err, lru.ErrLoadPanic)
 					told++
 				}}, lru.WithOnEvict(func(int, int, lru.Reason) {
@@ -613,7 +613,7 @@ func TestCrashingCallbacks(t *testing.T) {
 // When ctx is done, Get and GetMany return only cached and unsaved values, and start no
 // load.
 func TestEndedContext(t *testing.T) {
-	s := newShelf(t, map[int]int{1: 10, 2: 20})
+	s := newFakeStore(t, map[int]int{1: 10, 2: 20})
 	c := newBacked(t, 100, s, lru.Backing[int]{Writes: lru.WriteBehind})
 	wants(t, c, 1, 10)
 	require.NoError(t, c.Set(bg, 3, 30))
@@ -631,7 +631,7 @@ func TestEndedContext(t *testing.T) {
 }
 
 func TestBackedAllocatesNothing(t *testing.T) {
-	s := newShelf(t, map[int]int{1: 10})
+	s := newFakeStore(t, map[int]int{1: 10})
 	c := newBacked(t, 100, s, lru.Backing[int]{Writes: lru.WriteBehind, RefreshAhead: time.Minute, StaleIfError: time.Hour, EarlyExpiry: 1, FlushInterval: time.Hour}, lru.WithTTL(time.Hour))
 	wants(t, c, 1, 10)
 	testkit.NoAllocs(t, "Get", func() { _, _ = c.Get(bg, 1) })

@@ -24,7 +24,7 @@ func TestUpdateLosesNoCount(t *testing.T) {
 		t.Run(mode.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				const keys, goroutines, rounds = 4, 8, 25
-				s := newShelf(t, map[int]int{0: 1000})
+				s := newFakeStore(t, map[int]int{0: 1000})
 				s.takes = time.Millisecond
 				c := newBacked(t, 2, s, lru.Backing[int]{Writes: mode})
 				var group sync.WaitGroup
@@ -60,7 +60,7 @@ func TestUpdateDuringAWrite(t *testing.T) {
 	for _, mode := range writeModes {
 		t.Run(mode.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := newShelf(t, map[int]int{1: 10})
+				s := newFakeStore(t, map[int]int{1: 10})
 				c := newBacked(t, 100, s, lru.Backing[int]{Writes: mode})
 				wants(t, c, 1, 10)
 				s.takes = time.Second
@@ -87,7 +87,7 @@ func TestUpdate(t *testing.T) {
 	for _, mode := range writeModes {
 		t.Run(mode.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := newShelf(t, map[int]int{1: 10})
+				s := newFakeStore(t, map[int]int{1: 10})
 				c := newBacked(t, 100, s, lru.Backing[int]{Writes: mode})
 				v, err := c.Update(bg, 1, func(old int, ok bool) (int, bool) {
 					assert.True(t, ok && old == 10, "it is loaded")
@@ -135,7 +135,7 @@ func TestUpdate(t *testing.T) {
 // save a result that is computed from the stale value.
 func TestUpdateNeedsTheNewestValue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, map[int]int{1: 10})
+		s := newFakeStore(t, map[int]int{1: 10})
 		c := newBacked(t, 100, s, lru.Backing[int]{StaleIfError: time.Hour}, lru.WithTTL(time.Minute))
 		wants(t, c, 1, 10)
 		time.Sleep(time.Minute)
@@ -152,15 +152,15 @@ func TestUpdateNeedsTheNewestValue(t *testing.T) {
 	})
 }
 
-// lateShelf reads the value of key at once, but returns it only after replies is closed.
-type lateShelf struct {
-	*shelf
+// lateStore reads the value of key at once, but returns it only after replies is closed.
+type lateStore struct {
+	*fakeStore
 	key     int
 	replies chan struct{}
 }
 
-func (s lateShelf) Load(ctx context.Context, key int) (int, error) {
-	v, err := s.shelf.Load(ctx, key)
+func (s lateStore) Load(ctx context.Context, key int) (int, error) {
+	v, err := s.fakeStore.Load(ctx, key)
 	if key == s.key {
 		<-s.replies
 	}
@@ -178,13 +178,13 @@ func TestInvalidateMany(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := newShelf(t, nil)
+				s := newFakeStore(t, nil)
 				for key := range 102 {
 					s.put(key, key)
 				}
 				evicted := 0
 				replies := make(chan struct{})
-				c := newBacked(t, 1000, lateShelf{s, 100, replies}, lru.Backing[int]{Writes: lru.WriteBehind, FlushInterval: time.Hour}, lru.WithOnEvict(func(int, int, lru.Reason) { evicted++ }))
+				c := newBacked(t, 1000, lateStore{s, 100, replies}, lru.Backing[int]{Writes: lru.WriteBehind, FlushInterval: time.Hour}, lru.WithOnEvict(func(int, int, lru.Reason) { evicted++ }))
 				for key := range 100 {
 					wants(t, c, key, key)
 				}
@@ -216,7 +216,7 @@ func TestInvalidateMany(t *testing.T) {
 
 func TestErrOutdatedStaysInside(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, map[int]int{1: 1})
+		s := newFakeStore(t, map[int]int{1: 1})
 		s.takes = time.Second
 		c := newBacked(t, 100, s, lru.Backing[int]{})
 		var group sync.WaitGroup

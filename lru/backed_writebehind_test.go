@@ -30,7 +30,7 @@ func within(t testing.TB, d time.Duration) context.Context {
 // Several writes of a key within an interval cause one save, of the last value.
 func TestWriteBehindCoalesces(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, map[int]int{9: 9})
+		s := newFakeStore(t, map[int]int{9: 9})
 		c := newBacked(t, 100, s, lru.Backing[int]{Writes: lru.WriteBehind, FlushInterval: time.Second})
 		for i := range 10 {
 			require.NoError(t, c.Set(bg, 1, i))
@@ -58,7 +58,7 @@ func TestWriteBehindCoalesces(t *testing.T) {
 // as in a crash.
 func TestCrashLosesOneInterval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, nil)
+		s := newFakeStore(t, nil)
 		c := newBacked(t, 1000, s, lru.Backing[int]{Writes: lru.WriteBehind, FlushInterval: 50 * time.Millisecond})
 		written := map[int]time.Time{}
 		for i := range 200 {
@@ -78,7 +78,7 @@ func TestCrashLosesOneInterval(t *testing.T) {
 
 func TestDirtyLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, nil)
+		s := newFakeStore(t, nil)
 		s.takes = 30 * time.Second
 		c := newBacked(t, 1000, s, lru.Backing[int]{Writes: lru.WriteBehind, DirtyLimit: 4})
 		for i := range 4 {
@@ -132,7 +132,7 @@ func TestDirtyLimit(t *testing.T) {
 // attempts grow.
 func TestWriteBehindRetries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, nil)
+		s := newFakeStore(t, nil)
 		down := true
 		s.meddle = func(context.Context, string, int) error {
 			if down {
@@ -178,14 +178,14 @@ func TestWriteBehindRetries(t *testing.T) {
 // A key that the Store refuses is soon alone in its batch, so the other keys are saved.
 func TestPoisonIsIsolated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, nil)
+		s := newFakeStore(t, nil)
 		s.meddle = func(_ context.Context, op string, key int) error {
 			if key == 77 && op != "load" {
 				return errDown
 			}
 			return nil
 		}
-		c := newBacked(t, 1000, batchShelf{s}, lru.Backing[int]{Writes: lru.WriteBehind})
+		c := newBacked(t, 1000, fakeBatchStore{s}, lru.Backing[int]{Writes: lru.WriteBehind})
 		for i := range 400 {
 			require.NoError(t, c.Set(bg, i, i))
 		}
@@ -206,9 +206,9 @@ func TestPoisonIsIsolated(t *testing.T) {
 // parallel.
 func TestBatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, nil)
+		s := newFakeStore(t, nil)
 		s.takes = time.Second
-		c := newBacked(t, 10_000, batchShelf{s}, lru.Backing[int]{Writes: lru.WriteBehind, FlushInterval: time.Second})
+		c := newBacked(t, 10_000, fakeBatchStore{s}, lru.Backing[int]{Writes: lru.WriteBehind, FlushInterval: time.Second})
 		for i := range 4000 {
 			require.NoError(t, c.Set(bg, i, i))
 		}
@@ -223,7 +223,7 @@ func TestBatches(t *testing.T) {
 // A save that hangs does not delay the saves of other keys.
 func TestHangingSave(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, nil)
+		s := newFakeStore(t, nil)
 		s.meddle = func(ctx context.Context, op string, key int) error {
 			if key == 1 {
 				<-ctx.Done()
@@ -265,7 +265,7 @@ func TestHangingSave(t *testing.T) {
 
 func TestCloseReportsWhatIsLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, nil)
+		s := newFakeStore(t, nil)
 		s.meddle = func(context.Context, string, int) error { return errDown }
 		left := map[int]error{}
 		var mu sync.Mutex
@@ -306,7 +306,7 @@ func TestCloseReportsWhatIsLeft(t *testing.T) {
 // A write that waits for room returns ErrClosed when the cache is closed.
 func TestCloseWakesWaitingWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, nil)
+		s := newFakeStore(t, nil)
 		s.takes = time.Second
 		c := newBacked(t, 100, s, lru.Backing[int]{Writes: lru.WriteBehind, DirtyLimit: 1})
 		require.NoError(t, c.Set(bg, 1, 1))
@@ -322,7 +322,7 @@ func TestCloseWakesWaitingWrites(t *testing.T) {
 // A panic or Goexit in a background save is reported and retried like an error.
 func TestCrashingSaves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, nil)
+		s := newFakeStore(t, nil)
 		var errs []string
 		saves := 0
 		s.meddle = func(_ context.Context, op string, key int) error {
@@ -351,7 +351,7 @@ func TestCrashingSaves(t *testing.T) {
 // all the time is saved about once an interval.
 func TestOrderPerKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, nil)
+		s := newFakeStore(t, nil)
 		s.takes = 30 * time.Millisecond
 		c := newBacked(t, 100, s, lru.Backing[int]{Writes: lru.WriteBehind, FlushInterval: 100 * time.Millisecond})
 		last := -1
@@ -373,7 +373,7 @@ func TestOrderPerKey(t *testing.T) {
 
 func TestFlushDuringASave(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, nil)
+		s := newFakeStore(t, nil)
 		s.takes = time.Second
 		c := newBacked(t, 100, s, lru.Backing[int]{Writes: lru.WriteBehind, FlushInterval: time.Hour})
 		require.NoError(t, c.Flush(bg), "nothing to do")
@@ -395,7 +395,7 @@ func TestFlushDuringASave(t *testing.T) {
 // A Flush ends when Close gives up, also if it waits for keys whose save has not begun.
 func TestFlushEndsWhenCloseGivesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, nil)
+		s := newFakeStore(t, nil)
 		s.meddle = func(ctx context.Context, _ string, _ int) error {
 			<-ctx.Done()
 			return ctx.Err()
@@ -426,7 +426,7 @@ func TestFlushEndsWhenCloseGivesUp(t *testing.T) {
 func TestHungSavesDoNotStopTheOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r reported
-		s := newShelf(t, nil)
+		s := newFakeStore(t, nil)
 		s.overlap = true
 		c := newBacked(t, 100, s, lru.Backing[int]{Writes: lru.WriteBehind, OnError: r.onError})
 		hang := testkit.Misbehave(t, testkit.Hangs, nil)

@@ -43,11 +43,11 @@ func TestBackingFields(t *testing.T) {
 		{lru.Backing[int]{}, []lru.Option{lru.WithExpiry(func(int, string) time.Duration { return 1 })}, "lru: WithExpiry has a func(int, string) time.Duration, want a func(int, int) time.Duration"},
 		{lru.Backing[int]{}, []lru.Option{lru.WithHasher(func(string) uint64 { return 1 })}, "lru: WithHasher has a func(string) uint64, want a func(int) uint64"},
 	} {
-		backed, err := lru.NewBacked(10, newShelf(t, nil), c.b, c.opts...)
+		backed, err := lru.NewBacked(10, newFakeStore(t, nil), c.b, c.opts...)
 		assert.EqualError(t, err, c.want)
 		assert.Nil(t, backed)
 	}
-	_, err := lru.NewBacked(0, newShelf(t, nil), lru.Backing[int]{})
+	_, err := lru.NewBacked(0, newFakeStore(t, nil), lru.Backing[int]{})
 	assert.EqualError(t, err, "lru: capacity is 0, want at least 1")
 	_, err = lru.NewBacked[int, int](1, nil, lru.Backing[int]{})
 	assert.EqualError(t, err, "lru: Store is nil")

@@ -54,7 +54,7 @@ type cache[K comparable, V any] interface {
 	Check() error
 }
 
-// play applies n random operations with few different keys to a cache and to its twin.
+// play applies n random operations with few different keys to a cache and to its reference.
 // Both must return the same results, have the same order, and report the same entries to
 // the eviction callback.
 func play[K comparable](t *testing.T, p lru.Policy, capacity, n int, key func(i int) K, weigh func(K, int) uint32, opts ...lru.Option) {
@@ -62,7 +62,7 @@ func play[K comparable](t *testing.T, p lru.Policy, capacity, n int, key func(i 
 	opts = append(opts, lru.WithPolicy(p), lru.WithStats())
 	if weigh == nil { // without a callback and a weigher, Set takes a shorter path
 		silent := must(lru.NewConcurrent[K, int](capacity, slices.Concat(opts, asCache(p))...))
-		playOn(t, silent, newTwin(p, capacity, weigh), nil, n, key)
+		playOn(t, silent, newReference(p, capacity, weigh), nil, n, key)
 	}
 
 	var log []left[K, int]
@@ -75,7 +75,7 @@ func play[K comparable](t *testing.T, p lru.Policy, capacity, n int, key func(i 
 	one := append(slices.Clone(opts), asCache(p)...)
 	for _, c := range []cache[K, int]{must(lru.New[K, int](capacity, opts...)), must(lru.NewConcurrent[K, int](capacity, one...))} {
 		log = log[:0]
-		playOn(t, c, newTwin(p, capacity, weigh), &log, n, key)
+		playOn(t, c, newReference(p, capacity, weigh), &log, n, key)
 	}
 }
 
@@ -88,7 +88,7 @@ func asCache(p lru.Policy) []lru.Option {
 	return opts
 }
 
-func playOn[K comparable](t *testing.T, c cache[K, int], slow *twin[K, int], departed *[]left[K, int], n int, key func(i int) K) {
+func playOn[K comparable](t *testing.T, c cache[K, int], slow *reference[K, int], departed *[]left[K, int], n int, key func(i int) K) {
 	t.Helper()
 	capacity := int(slow.capacity)
 	follow(slow, c)
@@ -199,7 +199,7 @@ func playOn[K comparable](t *testing.T, c cache[K, int], slow *twin[K, int], dep
 	check(t, c)
 }
 
-func update[K comparable](t *testing.T, c cache[K, int], slow *twin[K, int], k K, v int, keep bool, insert func(bool)) {
+func update[K comparable](t *testing.T, c cache[K, int], slow *reference[K, int], k K, v int, keep bool, insert func(bool)) {
 	t.Helper()
 	e := slow.entries[k]
 	got, ok := c.Update(k, func(old int, had bool) (int, bool) {
@@ -227,7 +227,7 @@ func update[K comparable](t *testing.T, c cache[K, int], slow *twin[K, int], k K
 
 // deleteSome deletes the entries whose values have the remainder rest modulo 7, or all
 // entries.
-func deleteSome[K comparable](t *testing.T, c cache[K, int], slow *twin[K, int], rest int, all bool) {
+func deleteSome[K comparable](t *testing.T, c cache[K, int], slow *reference[K, int], rest int, all bool) {
 	t.Helper()
 	if all {
 		slow.clear()
@@ -244,7 +244,7 @@ func deleteSome[K comparable](t *testing.T, c cache[K, int], slow *twin[K, int],
 	require.Equal(t, want, c.DeleteFunc(func(_ K, v int) bool { return v%7 == rest }))
 }
 
-func TestCacheMatchesTwin(t *testing.T) {
+func TestCacheMatchesReference(t *testing.T) {
 	testkit.NotUnderRace(t)
 	steps := map[int]int{1: 2000, 2: 3000, 3: 3000, 10: 5000, 100: 6000, 1000: 8000}
 	number := func(i int) int { return i }
@@ -264,7 +264,7 @@ func TestCacheMatchesTwin(t *testing.T) {
 	}
 }
 
-func TestWeightedCacheMatchesTwin(t *testing.T) {
+func TestWeightedCacheMatchesReference(t *testing.T) {
 	testkit.NotUnderRace(t)
 	for _, capacity := range []int{1, 5, 100, 1000} {
 		t.Run(fmt.Sprint(capacity), func(t *testing.T) {

@@ -14,30 +14,30 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// book is the reference model of a cache with TTLs: a map with deadlines. The cache
+// ttlModel is the reference model of a cache with TTLs: a map with deadlines. The cache
 // may choose when it removes an expired entry. Its eviction callback is left, which fails
 // the test if the entry had to stay.
-type book struct {
+type ttlModel struct {
 	t        *testing.T
 	now      time.Time
-	entries  map[int]*booked
+	entries  map[int]*ttlEntry
 	accesses int
 	coming   int // a value that is being set
 }
 
-type booked struct {
+type ttlEntry struct {
 	value    int
 	ends     time.Time // zero: never
 	life     time.Duration
 	accessed int
 }
 
-func (b *book) dead(k int) bool {
+func (b *ttlModel) dead(k int) bool {
 	e := b.entries[k]
 	return e != nil && !e.ends.IsZero() && !b.now.Before(e.ends)
 }
 
-func (b *book) left(k, v int, why lru.Reason) {
+func (b *ttlModel) left(k, v int, why lru.Reason) {
 	if why == lru.Expired && v == b.coming {
 		return // it had already expired when it was set
 	}
@@ -54,7 +54,7 @@ func (b *book) left(k, v int, why lru.Reason) {
 	delete(b.entries, k)
 }
 
-func (b *book) access(k int, restart bool) {
+func (b *ttlModel) access(k int, restart bool) {
 	b.accesses++
 	e := b.entries[k]
 	e.accessed = b.accesses
@@ -66,7 +66,7 @@ func (b *book) access(k int, restart bool) {
 // timePlayer applies random operations. Between them, time advances in steps of any size,
 // and also goes backward if back is set.
 type timePlayer struct {
-	*book
+	*ttlModel
 	r             *rand.Rand
 	c             cache[int, int]
 	back, sliding bool
@@ -102,7 +102,7 @@ func (p *timePlayer) set(k, v int) {
 	require.True(p.t, p.c.SetAt(p.now, k, v, life))
 	p.coming = 0
 	if life >= 0 {
-		p.entries[k] = &booked{value: v, life: life}
+		p.entries[k] = &ttlEntry{value: v, life: life}
 		if life > 0 {
 			p.entries[k].ends = p.now.Add(life)
 		}
@@ -148,7 +148,7 @@ func (p *timePlayer) deleteExpired() {
 
 func playTime(t *testing.T, seed uint64, capacity, n int, back, sliding, concurrent bool) {
 	t.Helper()
-	p := &timePlayer{book: &book{t: t, now: time.Unix(1e9, 5), entries: map[int]*booked{}}, r: rand.New(rand.NewPCG(seed, 9)), back: back, sliding: sliding}
+	p := &timePlayer{ttlModel: &ttlModel{t: t, now: time.Unix(1e9, 5), entries: map[int]*ttlEntry{}}, r: rand.New(rand.NewPCG(seed, 9)), back: back, sliding: sliding}
 	opts := []lru.Option{lru.WithOnEvict(p.left)}
 	if sliding {
 		opts = append(opts, lru.WithSliding())

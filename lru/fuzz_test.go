@@ -9,7 +9,7 @@ import (
 )
 
 // Each operation takes three bytes: the method, the key and the value. The cache must
-// behave like its twin under every policy.
+// behave like its reference under every policy.
 func FuzzCache(f *testing.F) {
 	f.Add(uint8(3), uint8(0), []byte("\x00aa\x00bb\x01a.\x00cc\x00dd\x02a.\x03..\x04\x02."))
 	f.Add(uint8(200), uint8(1), []byte("\x00a\x00\x00b\x01\x00c\xff\x05ab\x06\x01."))
@@ -33,7 +33,7 @@ func FuzzCache(f *testing.F) {
 		if mode&128 != 0 {
 			c = must(lru.NewConcurrent[int, int](size, append(opts, asCache(p)...)...))
 		}
-		slow := newTwin(p, size, weigh)
+		slow := newReference(p, size, weigh)
 		follow(slow, c)
 		for ; len(ops) >= 3; ops = ops[3:] {
 			k, v := int(ops[1]), int(ops[2])

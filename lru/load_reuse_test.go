@@ -35,7 +35,7 @@ func TestReusedLoadsStaySeparate(t *testing.T) {
 	}
 	same := func(key int) func(int, bool) (int, bool) { return func(int, bool) (int, bool) { return key, true } }
 	c := must(lru.NewConcurrent[int, int](4, lru.WithShards(2)))
-	b := newBacked(t, 4, loadingShelf{newShelf(t, nil), load}, lru.Backing[int]{}, lru.WithShards(2))
+	b := newBacked(t, 4, loadingStore{newFakeStore(t, nil), load}, lru.Backing[int]{}, lru.WithShards(2))
 	gets := []func(context.Context, int) (int, error){
 		func(ctx context.Context, key int) (int, error) { return c.GetOrLoad(ctx, key, load) },
 		b.Get,

@@ -47,7 +47,7 @@ func TestPoliciesDecideAsTheirDefinitions(t *testing.T) {
 		for _, capacity := range []int{1, 2, 3, 10, 100, 1000} {
 			t.Run(fmt.Sprintf("%v/%d", p, capacity), func(t *testing.T) {
 				c := must(lru.New[uint64, uint64](capacity, lru.WithPolicy(p), lru.WithStats()))
-				slow := newTwin[uint64, uint64](p, capacity, nil)
+				slow := newReference[uint64, uint64](p, capacity, nil)
 				follow(slow, c)
 				hits := uint64(0)
 				n := 20_000
@@ -81,7 +81,7 @@ func TestPoliciesDecideAsTheirDefinitions(t *testing.T) {
 	}
 }
 
-func TestPoliciesMatchTwin(t *testing.T) {
+func TestPoliciesMatchReference(t *testing.T) {
 	testkit.NotUnderRace(t)
 	number := func(i int) int { return i }
 	weights := func(maxWeight int) func(int, int) uint32 {

@@ -49,7 +49,7 @@ func timedCaches(t *testing.T, opts ...lru.Option) map[string]timedCache {
 		if b.StaleIfError > 0 && len(opts) == 0 {
 			continue
 		}
-		c := newBacked(t, 100, newShelf(t, nil), b, opts...)
+		c := newBacked(t, 100, newFakeStore(t, nil), b, opts...)
 		t.Cleanup(func() { closes(t, c) })
 		all[name] = timedCache{
 			func(key, value int, ttl time.Duration) { require.NoError(t, c.SetWithTTL(bg, key, value, ttl)) },
@@ -135,7 +135,7 @@ func TestSlidingTTLsOfTheirOwn(t *testing.T) {
 
 // tokens is a Store whose values have TTLs of their own.
 type tokens struct {
-	*shelf
+	*fakeStore
 	ttl func(key int) time.Duration
 }
 
@@ -147,7 +147,7 @@ func (s tokens) LoadWithTTL(ctx context.Context, key int) (int, time.Duration, e
 func TestLoadersChooseTTLs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ttls := []time.Duration{0, time.Minute, -1}
-		s := tokens{newShelf(t, map[int]int{0: 1, 1: 1, 2: 1}), func(key int) time.Duration { return ttls[key] }}
+		s := tokens{newFakeStore(t, map[int]int{0: 1, 1: 1, 2: 1}), func(key int) time.Duration { return ttls[key] }}
 		b := newBacked(t, 100, s, lru.Backing[int]{StaleIfError: time.Hour}, lru.WithTTL(time.Hour))
 		c := must(lru.NewConcurrent[int, int](100, lru.WithTTL(time.Hour)))
 		got, err := b.GetMany(bg, []int{0, 1, 2})
@@ -172,7 +172,7 @@ func TestLoadersChooseTTLs(t *testing.T) {
 // the TTLs.
 func TestBackedEncodings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, map[int]int{1: 10, 2: 20, 3: 30})
+		s := newFakeStore(t, map[int]int{1: 10, 2: 20, 3: 30})
 		b := lru.Backing[int]{Writes: lru.WriteBehind, FlushInterval: time.Hour, NegativeTTL: time.Hour}
 		c := newBacked(t, 100, s, b, lru.WithTTL(time.Hour))
 		for key := range 4 {
@@ -221,7 +221,7 @@ func TestBackedEncodings(t *testing.T) {
 // it.
 func TestBackedReadFrom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, map[int]int{1: 10, 2: 20})
+		s := newFakeStore(t, map[int]int{1: 10, 2: 20})
 		old := newBacked(t, 100, s, lru.Backing[int]{})
 		wants(t, old, 1, 10)
 		wants(t, old, 2, 20)
@@ -264,7 +264,7 @@ func TestRenewOfAValueThatChanges(t *testing.T) {
 				return timedCache{set: func(key, value int, _ time.Duration) { c.Set(key, value) }, renew: c.Renew, ttl: c.TTL}, func() { check(t, c) }
 			},
 			"Backed": func(opt lru.Option) (timedCache, func()) {
-				c := newBacked(t, 100, newShelf(t, nil), lru.Backing[int]{StaleIfError: time.Hour}, opt)
+				c := newBacked(t, 100, newFakeStore(t, nil), lru.Backing[int]{StaleIfError: time.Hour}, opt)
 				return timedCache{set: func(key, value int, _ time.Duration) { require.NoError(t, c.Set(bg, key, value)) }, renew: c.Renew, ttl: c.TTL}, func() { closes(t, c) }
 			},
 		} {
@@ -291,7 +291,7 @@ func TestRenewOfAValueThatChanges(t *testing.T) {
 // Renew does not prolong the memory that the Store has no value.
 func TestRenewOfAKeyThatIsDeletedMeanwhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, map[int]int{1: 10})
+		s := newFakeStore(t, map[int]int{1: 10})
 		var c *lru.Backed[int, int]
 		meddle := false
 		c = newBacked(t, 100, s, lru.Backing[int]{NegativeTTL: time.Second, StaleIfError: time.Minute}, lru.WithExpiry(func(int, int) time.Duration {

@@ -17,8 +17,8 @@ import (
 // An outage shows in Stats, although its stale answers count as hits.
 func TestStatsShowAnOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, map[int]int{1: 10, 2: 20})
-		c := newBacked(t, 100, batchShelf{s}, lru.Backing[int]{RefreshAhead: time.Minute, StaleIfError: 24 * time.Hour}, lru.WithTTL(time.Hour))
+		s := newFakeStore(t, map[int]int{1: 10, 2: 20})
+		c := newBacked(t, 100, fakeBatchStore{s}, lru.Backing[int]{RefreshAhead: time.Minute, StaleIfError: 24 * time.Hour}, lru.WithTTL(time.Hour))
 		counts := func() []uint64 {
 			synctest.Wait()
 			s := c.Stats()
@@ -79,9 +79,9 @@ func (l *events) take() []string {
 func TestObserverOfABacked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var seen events
-		s := newShelf(t, map[int]int{1: 10, 3: 30})
+		s := newFakeStore(t, map[int]int{1: 10, 3: 30})
 		s.takes = time.Second
-		c := newBacked(t, 100, batchShelf{s}, lru.Backing[int]{RefreshAhead: time.Hour}, lru.WithObserver(seen.observe))
+		c := newBacked(t, 100, fakeBatchStore{s}, lru.Backing[int]{RefreshAhead: time.Hour}, lru.WithObserver(seen.observe))
 		ctx, done := traced("a")
 		defer done()
 		_, _ = c.Get(ctx, 1)
@@ -135,12 +135,12 @@ func TestWriteBehindKeepsTheValuesOfTheContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var seen events
 		var calls []string
-		s := newShelf(t, nil)
+		s := newFakeStore(t, nil)
 		s.meddle = func(ctx context.Context, op string, _ int) error {
 			calls = append(calls, fmt.Sprint(op, " ", ctx.Value(traceKey{})))
 			return ctx.Err()
 		}
-		c := newBacked(t, 100, batchShelf{s}, lru.Backing[int]{Writes: lru.WriteBehind}, lru.WithObserver(seen.observe))
+		c := newBacked(t, 100, fakeBatchStore{s}, lru.Backing[int]{Writes: lru.WriteBehind}, lru.WithObserver(seen.observe))
 		write := func(parent string, key int) {
 			ctx, done := traced(parent)
 			defer done()

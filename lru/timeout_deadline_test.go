@@ -13,18 +13,18 @@ import (
 // A database or a gRPC server is told the timeout, and logs show that as the cause.
 func TestDeadlineOfLoadsAndSaves(t *testing.T) {
 	const timeout = 10 * time.Second
-	for name, call := range map[string]func(*testing.T, *shelf) (lru.Stats, error){
-		"GetOrLoad": func(t *testing.T, s *shelf) (lru.Stats, error) {
+	for name, call := range map[string]func(*testing.T, *fakeStore) (lru.Stats, error){
+		"GetOrLoad": func(t *testing.T, s *fakeStore) (lru.Stats, error) {
 			c := must(lru.NewConcurrent[int, int](10, lru.WithLoadTimeout(timeout)))
 			_, err := c.GetOrLoad(within(t, time.Hour), 1, s.Load)
 			return c.Stats(), err
 		},
-		"Get": func(t *testing.T, s *shelf) (lru.Stats, error) {
+		"Get": func(t *testing.T, s *fakeStore) (lru.Stats, error) {
 			c := newBacked(t, 10, s, lru.Backing[int]{LoadTimeout: timeout})
 			_, err := c.Get(bg, 1)
 			return c.Stats(), err
 		},
-		"Set": func(t *testing.T, s *shelf) (lru.Stats, error) {
+		"Set": func(t *testing.T, s *fakeStore) (lru.Stats, error) {
 			c := newBacked(t, 10, s, lru.Backing[int]{SaveTimeout: timeout})
 			err := c.Set(within(t, time.Hour), 1, 1)
 			return c.Stats(), err
@@ -32,7 +32,7 @@ func TestDeadlineOfLoadsAndSaves(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := newShelf(t, nil)
+				s := newFakeStore(t, nil)
 				s.meddle = func(ctx context.Context, _ string, _ int) error {
 					deadline, _ := ctx.Deadline()
 					assert.Equal(t, timeout, time.Until(deadline))
@@ -71,23 +71,23 @@ func TestDeadlineOfALoadIsNotThatOfItsCaller(t *testing.T) {
 
 // Many clients apply their own timeout only to a context without a deadline.
 func TestTheDefaultTimeoutIsNoDeadline(t *testing.T) {
-	for name, call := range map[string]func(*testing.T, *shelf) error{
-		"GetOrLoad": func(t *testing.T, s *shelf) error {
+	for name, call := range map[string]func(*testing.T, *fakeStore) error{
+		"GetOrLoad": func(t *testing.T, s *fakeStore) error {
 			_, err := must(lru.NewConcurrent[int, int](10)).GetOrLoad(within(t, time.Hour), 1, s.Load)
 			return err
 		},
-		"Get": func(t *testing.T, s *shelf) error {
+		"Get": func(t *testing.T, s *fakeStore) error {
 			_, err := newBacked(t, 10, s, lru.Backing[int]{SaveTimeout: time.Second}).Get(within(t, time.Hour), 1)
 			return err
 		},
-		"GetMany": func(t *testing.T, s *shelf) error {
-			_, err := newBacked(t, 10, batchShelf{s}, lru.Backing[int]{}).GetMany(bg, []int{1, 2})
+		"GetMany": func(t *testing.T, s *fakeStore) error {
+			_, err := newBacked(t, 10, fakeBatchStore{s}, lru.Backing[int]{}).GetMany(bg, []int{1, 2})
 			return err
 		},
-		"Set": func(t *testing.T, s *shelf) error {
+		"Set": func(t *testing.T, s *fakeStore) error {
 			return newBacked(t, 10, s, lru.Backing[int]{LoadTimeout: time.Second}).Set(bg, 1, 1)
 		},
-		"Flush": func(t *testing.T, s *shelf) error {
+		"Flush": func(t *testing.T, s *fakeStore) error {
 			c := newBacked(t, 10, s, lru.Backing[int]{Writes: lru.WriteBehind})
 			defer c.Close(within(t, 0))
 			assert.NoError(t, c.Set(within(t, time.Hour), 1, 1))
@@ -98,7 +98,7 @@ func TestTheDefaultTimeoutIsNoDeadline(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				begun := time.Now()
 				ended := make(chan error, 1)
-				s := newShelf(t, nil)
+				s := newFakeStore(t, nil)
 				s.overlap = true // Close repeats the save that has timed out
 				s.meddle = func(ctx context.Context, _ string, _ int) error {
 					_, hasDeadline := ctx.Deadline()
@@ -121,7 +121,7 @@ func TestTheDefaultTimeoutIsNoDeadline(t *testing.T) {
 func TestASaveReportsTheDeadlineOfItsCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var left time.Duration
-		s := newShelf(t, nil)
+		s := newFakeStore(t, nil)
 		s.meddle = func(ctx context.Context, _ string, _ int) error {
 			deadline, _ := ctx.Deadline()
 			left = time.Until(deadline)

@@ -27,8 +27,8 @@ func getters(t *testing.T, load func(context.Context, int) (int, error)) map[str
 		close func() error
 	}
 	c := must(lru.NewConcurrent[int, int](100, lru.WithLoadTimeout(lru.NoTimeout)))
-	s := newShelf(t, nil)
-	b := newBacked(t, 100, loadingShelf{s, load}, lru.Backing[int]{LoadTimeout: lru.NoTimeout})
+	s := newFakeStore(t, nil)
+	b := newBacked(t, 100, loadingStore{s, load}, lru.Backing[int]{LoadTimeout: lru.NoTimeout})
 	return map[string]cache{
 		"Concurrent": {
 			func(ctx context.Context, key int) (int, error) { return c.GetOrLoad(ctx, key, load) },
@@ -38,12 +38,12 @@ func getters(t *testing.T, load func(context.Context, int) (int, error)) map[str
 	}
 }
 
-type loadingShelf struct {
-	*shelf
+type loadingStore struct {
+	*fakeStore
 	load func(context.Context, int) (int, error)
 }
 
-func (s loadingShelf) Load(ctx context.Context, key int) (int, error) { return s.load(ctx, key) }
+func (s loadingStore) Load(ctx context.Context, key int) (int, error) { return s.load(ctx, key) }
 
 // With NoTimeout a load runs on the goroutine of a caller whose context cannot end, and on one of
 // its own for any other caller.
@@ -135,19 +135,19 @@ func TestNoTimeoutLoadsPanic(t *testing.T) {
 
 // hookedBatches calls a function before each LoadAll.
 type hookedBatches struct {
-	batchShelf
+	fakeBatchStore
 	before func()
 }
 
 func (s hookedBatches) LoadAll(ctx context.Context, keys []int) (map[int]int, error) {
 	s.before()
-	return s.batchShelf.LoadAll(ctx, keys)
+	return s.fakeBatchStore.LoadAll(ctx, keys)
 }
 
 func TestNoTimeoutBatchesRunOnTheirCaller(t *testing.T) {
 	var stack string
 	broken := false
-	s := hookedBatches{batchShelf{newShelf(t, map[int]int{1: 10, 2: 20})}, func() {
+	s := hookedBatches{fakeBatchStore{newFakeStore(t, map[int]int{1: 10, 2: 20})}, func() {
 		stack = string(debug.Stack())
 		if broken {
 			panic("broken")
@@ -167,7 +167,7 @@ func TestNoTimeoutBatchesRunOnTheirCaller(t *testing.T) {
 // NoTimeout does not make a caller wait for a slow batch if there are stale values.
 func TestNoTimeoutBatchesServeStaleValues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := hookedBatches{batchShelf{newShelf(t, map[int]int{1: 10, 2: 20})}, func() { time.Sleep(time.Hour) }}
+		s := hookedBatches{fakeBatchStore{newFakeStore(t, map[int]int{1: 10, 2: 20})}, func() { time.Sleep(time.Hour) }}
 		b := newBacked(t, 100, s, lru.Backing[int]{LoadTimeout: lru.NoTimeout, StaleIfError: 24 * time.Hour}, lru.WithTTL(time.Minute))
 		wants(t, b, 1, 10)
 		wants(t, b, 2, 20)

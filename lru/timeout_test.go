@@ -20,7 +20,7 @@ import (
 func TestLoadsTimeOutInsideAndOutsideOfBubbles(t *testing.T) {
 	const limit = 300 * time.Millisecond
 	hang := make(chan struct{})
-	s := loadingShelf{newShelf(t, nil), func(_ context.Context, key int) (int, error) {
+	s := loadingStore{newFakeStore(t, nil), func(_ context.Context, key int) (int, error) {
 		switch key {
 		case -1:
 			<-hang
@@ -55,10 +55,10 @@ func TestLoadsTimeOutInsideAndOutsideOfBubbles(t *testing.T) {
 // The error of a call that timed out names the function and the time.
 func TestTimeouts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, nil)
+		s := newFakeStore(t, nil)
 		hang := testkit.Misbehave(t, testkit.Hangs, nil)
 		s.meddle = func(context.Context, string, int) error { return hang() }
-		b := newBacked(t, 100, batchShelf{s}, lru.Backing[int]{LoadTimeout: 2 * time.Second, SaveTimeout: 3 * time.Second})
+		b := newBacked(t, 100, fakeBatchStore{s}, lru.Backing[int]{LoadTimeout: 2 * time.Second, SaveTimeout: 3 * time.Second})
 		c := must(lru.NewConcurrent[int, int](100, lru.WithLoadTimeout(4*time.Second)))
 		for want, call := range map[string]func() error{
 			"lru: Load timed out after 2s": func() error {
@@ -99,7 +99,7 @@ func TestTimeouts(t *testing.T) {
 			return err
 		},
 		func() error {
-			_, err := lru.NewBacked(1, newShelf(t, nil), lru.Backing[int]{}, lru.WithLoadTimeout(1))
+			_, err := lru.NewBacked(1, newFakeStore(t, nil), lru.Backing[int]{}, lru.WithLoadTimeout(1))
 			return err
 		},
 	} {
@@ -117,7 +117,7 @@ func TestHungLoadDoesNotKeepAHotKeyDown(t *testing.T) {
 			}
 		},
 		"Backed": func(t *testing.T, load func() (int, error)) func(context.Context) (int, error) {
-			s := newShelf(t, map[int]int{1: 10})
+			s := newFakeStore(t, map[int]int{1: 10})
 			s.meddle = func(context.Context, string, int) error {
 				_, err := load()
 				return err
@@ -155,7 +155,7 @@ func TestHungLoadDoesNotKeepAHotKeyDown(t *testing.T) {
 // has timed out. Without that, Set would wait for ever.
 func TestCallbackThatExitsAfterATimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShelf(t, map[int]int{1: 10})
+		s := newFakeStore(t, map[int]int{1: 10})
 		c := newBacked(t, 100, s, lru.Backing[int]{}, lru.WithOnEvict(func(int, int, lru.Reason) { runtime.Goexit() }))
 		wants(t, c, 1, 10)
 		hangs(t, s, "save", 1)
@@ -179,7 +179,7 @@ func TestCallbackThatExitsAfterATimeout(t *testing.T) {
 func TestTimeoutsThatNobodyWaitsFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r reported
-		s := newShelf(t, nil)
+		s := newFakeStore(t, nil)
 		hang := testkit.Misbehave(t, testkit.Hangs, nil)
 		s.meddle = func(context.Context, string, int) error { return hang() }
 		c := newBacked(t, 100, s, lru.Backing[int]{OnError: r.onError})

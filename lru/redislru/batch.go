@@ -1,75 +1,145 @@
 package redislru
 
 import (
+	"container/list"
 	"context"
+	"slices"
 	"time"
 
+	"github.com/distkit/distkit/lru/internal/stack"
 	"github.com/redis/go-redis/v9"
 )
 
-// The checks and polls of all caches of a client begin at the same ticks, and are sent in batches: one
-// pipeline for each node. Nodes have separate batches so that one that hangs does not delay the caches
-// on the others.
+// call holds one caller's requests for one node.
+type call struct {
+	kind     *dispatcher
+	ctx      context.Context // the caller's context, bounded by deadline
+	timeout  time.Duration
+	deadline time.Time
+	requests []*request
+	done     chan struct{} // closed when its batch has returned, or when it is withdrawn
 
-// gatherFor is how long a batch waits for the commands of the other caches that the same tick has woken.
-const gatherFor = 2 * time.Millisecond
+	// batchDeadline is the latest deadline in the call's batch. Until then, the batch may still get
+	// a connection even if this caller has given up. It is final once dispatcher.do returns.
+	batchDeadline time.Time
 
-// batch is a pipeline that several caches fill. hub.mu guards it until send takes it out of the hub.
-type batch struct {
-	pipe     redis.Pipeliner
-	deadline time.Time     // the latest deadline of its callers
-	done     chan struct{} // closed when each command has its answer or its error
+	batcher *batcher      // nil if the call was never pending
+	elem    *list.Element // position in batcher.pending, or nil; guarded by the batcher's lock
 }
 
-// batched sends the command that add creates in the next batch for the node of key. ctx has a deadline.
-// The error is not nil if the command was not answered in time; otherwise the command has its own.
-func batched[C redis.Cmder](ctx context.Context, h *hub, key string, add func(redis.Pipeliner) C) (none C, err error) {
-	node := ""
-	if h.cluster != nil {
-		master, err := h.cluster.MasterForKey(ctx, key)
-		if err != nil {
-			return none, err
+// begin prepares c for a batch.
+func (c *call) begin() {
+	c.done = make(chan struct{})
+	c.batchDeadline = c.deadline
+	for _, r := range c.requests {
+		r.call = c
+	}
+}
+
+// bytes estimates the combined size of c's requests and replies.
+func (c *call) bytes() int {
+	var bytes int
+	for _, r := range c.requests {
+		bytes += len(r.key) + r.size
+		if r.expected != nil {
+			bytes += int(r.expected.bytes.Load())
 		}
-		node = master.Options().Addr
 	}
+	return bytes
+}
 
-	var cmd C
-	deadline, _ := ctx.Deadline()
-	b := h.join(node, deadline, func(pipe redis.Pipeliner) { cmd = add(pipe) })
-	select {
-	case <-b.done:
-		return cmd, nil
-	case <-ctx.Done():
-		return none, ctx.Err()
+// abandoned returns why the caller has stopped waiting, or nil if it still waits.
+func (c *call) abandoned(now time.Time) error {
+	if err := c.ctx.Err(); err != nil || now.Before(c.deadline) {
+		return err
+	}
+	return context.DeadlineExceeded
+}
+
+// await waits until the parts of c are done, or c is abandoned.
+func (c *call) await(parts []*call) error {
+	for _, part := range parts {
+		select {
+		case <-part.done:
+		case <-c.ctx.Done():
+			return c.ctx.Err()
+		}
+	}
+	return nil
+}
+
+// withdraw removes an abandoned call from its batcher if it is still pending, so that calls do not
+// accumulate while all batches hang.
+func (c *call) withdraw() {
+	if c.batcher == nil {
+		return
+	}
+	c.batcher.batchers.mu.Lock()
+	defer c.batcher.batchers.mu.Unlock()
+	if c.elem != nil {
+		c.batcher.remove(c)
+		close(c.done)
 	}
 }
 
-// join adds a command to the open batch of a node, and opens one if there is none.
-func (h *hub) join(node string, deadline time.Time, add func(redis.Pipeliner)) *batch {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	b := h.batches[node]
-	if b == nil {
-		b = &batch{pipe: h.client.Pipeline(), done: make(chan struct{})}
-		h.batches[node] = b
-		wait := min(gatherFor, time.Until(deadline)/8) // most of a short timeout is left for Redis
-		time.AfterFunc(wait, func() { h.send(node, b) })
+// batch is a group of calls of one kind that share a round trip.
+type batch []*call
+
+// seal sets batchDeadline on every call in an assembled batch.
+func (b batch) seal() {
+	latest := slices.MaxFunc(b, func(x, y *call) int { return x.deadline.Compare(y.deadline) })
+	for _, c := range b {
+		c.batchDeadline = latest.deadline
 	}
-	if deadline.After(b.deadline) {
-		b.deadline = deadline
-	}
-	add(b.pipe)
-	return b
 }
 
-// send closes a batch to further commands, and sends it.
-func (h *hub) send(node string, b *batch) {
-	h.mu.Lock()
-	delete(h.batches, node)
-	h.mu.Unlock()
+// execute sends the batch. It skips abandoned calls, because a lease acquired for one would block
+// its key until the lease expired.
+func (b batch) execute(node *redis.Client) {
+	kind := b[0].kind
+	// A ClusterClient sends a pipeline on goroutines of its own, so this goroutine then needs no large stack. Only
+	// reads go to the node directly.
+	if kind.hub.cluster == nil || kind == kind.hub.reads {
+		stack.Grow()
+	}
+	now := time.Now()
+	wanted := make(batch, 0, len(b))
+	requests := make([][]*request, 0, len(b))
+	for _, c := range b {
+		if err := c.abandoned(now); err != nil {
+			setErrors(c.requests, err)
+			continue
+		}
+		wanted = append(wanted, c)
+		requests = append(requests, c.requests)
+	}
+	if len(wanted) == 0 {
+		return
+	}
 
-	ctx, cancel := context.WithDeadline(context.Background(), b.deadline)
+	ctx, cancel := wanted.context()
 	defer cancel()
-	execute(ctx, b.pipe)
-	close(b.done)
+	kind.send(ctx, node, requests)
+}
+
+// end wakes the callers.
+func (b batch) end() {
+	for _, c := range b {
+		close(c.done)
+	}
+}
+
+// context returns the batch's context. A batch with several calls cannot be canceled by any one
+// caller: it uses their latest deadline, and client hooks see the first call's context values.
+func (b batch) context() (context.Context, context.CancelFunc) {
+	if len(b) == 1 {
+		return b[0].ctx, func() {}
+	}
+	var latest time.Time
+	for _, c := range b {
+		if deadline, _ := c.ctx.Deadline(); deadline.After(latest) {
+			latest = deadline
+		}
+	}
+	return context.WithDeadline(context.WithoutCancel(b[0].ctx), latest)
 }

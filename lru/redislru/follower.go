@@ -33,21 +33,21 @@ type follower struct {
 	checking     chan struct{} // locks out other checks, whose answers could overtake each other
 
 	mu          sync.Mutex
-	applied     position // the last entry that the values reflect
-	history     string   // identifies the server that answered the last check
-	awaited     sighting // the oldest check whose head is not applied yet; zero if there is none
-	resetAt     int64    // when a read last expired all values
-	provenUntil int64    // like trustedUntil, but advanced by checks alone
-	sharesFrom  int64    // the end of the second level's rest after an outage; see epoch
-	subscribed  bool     // set by a check that counts, and cleared by one that fails or is late
-	lostAt      int64    // when subscribed became false
+	applied     position     // the last entry that the values reflect
+	history     string       // identifies the server that answered the last check
+	awaited     observedHead // the oldest check whose head is not applied yet; zero if there is none
+	resetAt     int64        // when a read last expired all values
+	provenUntil int64        // like trustedUntil, but advanced by checks alone
+	sharesFrom  int64        // the end of the second level's rest after an outage; see epoch
+	subscribed  bool         // set by a check that counts, and cleared by one that fails or is late
+	lostAt      int64        // when subscribed became false
 
 	received, resets uint64
 	unsubscribed     time.Duration // the total time without a subscription, up to lostAt
 }
 
-// sighting is the end of the log, as a check saw it.
-type sighting struct {
+// observedHead is the end of the log, as a check saw it.
+type observedHead struct {
 	head  position
 	asked int64 // when the check was sent
 }
@@ -217,7 +217,7 @@ func (f *follower) keepChecking(caughtUp bool) {
 			return
 		}
 
-		caughtUp, err = f.sync(life, f.server.readLogInBatch)
+		caughtUp, err = f.sync(life, f.server.readLogPipelined)
 		if err != nil && life.Err() == nil {
 			f.onError(err)
 		}
@@ -264,7 +264,7 @@ func (f *follower) sync(caller context.Context, read func(context.Context, posit
 		f.lose(min(asked, f.provenUntil))
 	}
 	if err != nil {
-		f.awaited = sighting{}
+		f.awaited = observedHead{}
 		f.subscription.pause()
 		return false, err
 	}
@@ -284,8 +284,8 @@ func (f *follower) sync(caller context.Context, read func(context.Context, posit
 
 	// Under frequent writes each check sees a later head. If it replaced the awaited one, a follower
 	// that is a little behind would never reach any.
-	if f.awaited == (sighting{}) || !f.applied.before(t.head) {
-		f.awaited = sighting{t.head, asked}
+	if f.awaited == (observedHead{}) || !f.applied.before(t.head) {
+		f.awaited = observedHead{t.head, asked}
 	}
 	f.confirm()
 	return f.provenUntil > provenBefore, nil
@@ -294,10 +294,10 @@ func (f *follower) sync(caller context.Context, read func(context.Context, posit
 // confirm lets the awaited check count if its head is applied. The caller holds mu.
 func (f *follower) confirm() {
 	check := f.awaited
-	if check == (sighting{}) || f.applied.before(check.head) {
+	if check == (observedHead{}) || f.applied.before(check.head) {
 		return
 	}
-	f.awaited = sighting{}
+	f.awaited = observedHead{}
 
 	// After resetAt, values count as newer than what an earlier check lets the second level serve.
 	if check.asked < f.resetAt {

@@ -14,10 +14,10 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// hub is what all caches of one client share, so that their connections and round trips do not grow
-// with their number: the blocking reads of subscription.go, the pipelines of batch.go and the trips of
-// lane.go. It only carries commands and answers. Each cache applies them on its own goroutines, so a
-// slow callback of one cache delays no other.
+// hub holds the state shared by all caches on one client, so that connections and round trips do
+// not grow with the number of caches: blocking reads (subscription.go), periodic pipelines
+// (tick_pipeline.go) and batches (batcher.go). It only transports commands and replies. Each cache
+// applies them on its own goroutines, so one cache's slow callback cannot delay another.
 type hub struct {
 	client   redis.UniversalClient
 	plain    *redis.Client        // the client if it is a Client or a FailoverClient, and otherwise nil
@@ -30,16 +30,16 @@ type hub struct {
 	sharded  atomic.Bool
 	hasSlots atomic.Bool // set once the ClusterClient has loaded its map of slots
 
-	reads, leases, lookups, fills, deletions, appends *shuttle
+	reads, leases, lookups, fills, deletions, appends *dispatcher
 
-	lanes lanes
+	batchers batchers
 
 	users int // the number of caches and readers; hubs.mu guards it
 
 	mu            sync.Mutex
-	subscriptions []*subscription   // in the order of New
-	readers       int               // the number of goroutines in read
-	batches       map[string]*batch // for each node, the batch that still accepts commands
+	subscriptions []*subscription          // in the order of New
+	readers       int                      // the number of goroutines in read
+	tickPipelines map[string]*tickPipeline // for each node, the pipeline that still accepts commands
 }
 
 // hubs has the hub of each client that is in use.
@@ -50,7 +50,7 @@ var hubs struct {
 
 // newHub returns a hub that no other cache can find.
 func newHub(client redis.UniversalClient) *hub {
-	h := &hub{client: client, poolSize: math.MaxInt, started: time.Now(), batches: map[string]*batch{}}
+	h := &hub{client: client, poolSize: math.MaxInt, started: time.Now(), tickPipelines: map[string]*tickPipeline{}}
 	switch client := client.(type) {
 	case *redis.Client:
 		h.plain = client
@@ -63,12 +63,12 @@ func newHub(client redis.UniversalClient) *hub {
 		h.sharded.Store(true)
 	}
 
-	h.reads = h.newShuttle(sendReads)
-	h.leases = h.newShuttle(h.sendLeases)
-	h.lookups = h.newShuttle(h.sendLookups)
-	h.fills = h.newShuttle(h.sendFills)
-	h.deletions = h.newShuttle(h.sendDeletions)
-	h.appends = h.newShuttle(h.sendAppends)
+	h.reads = h.newDispatcher(sendReads)
+	h.leases = h.newDispatcher(h.sendLeases)
+	h.lookups = h.newDispatcher(h.sendLookups)
+	h.fills = h.newDispatcher(h.sendFills)
+	h.deletions = h.newDispatcher(h.sendDeletions)
+	h.appends = h.newDispatcher(h.sendAppends)
 	h.appends.oneKey = true
 	return h
 }

@@ -99,17 +99,17 @@ func (s *server) readLog(ctx context.Context, after position, history string) (t
 	})
 }
 
-// readLogInBatch is like readLog, but shares its round trip with the other caches of the client.
-func (s *server) readLogInBatch(ctx context.Context, after position, history string) (tail, error) {
+// readLogPipelined is like readLog, but shares its round trip with the other caches of the client.
+func (s *server) readLogPipelined(ctx context.Context, after position, history string) (tail, error) {
 	call := s.readCall(after, history)
 	return s.awaitTail(ctx, func(ctx context.Context) (*redis.Cmd, error) {
-		cmd, err := batched(ctx, s.hub, s.logKey, func(pipe redis.Pipeliner) *redis.Cmd {
+		cmd, err := pipelined(ctx, s.hub, s.logKey, func(pipe redis.Pipeliner) *redis.Cmd {
 			return readScript.EvalSha(ctx, pipe, call.keys, call.args...)
 		})
 		if err != nil || !lacksScript(cmd.Err()) {
 			return cmd, err
 		}
-		return batched(ctx, s.hub, s.logKey, func(pipe redis.Pipeliner) *redis.Cmd {
+		return pipelined(ctx, s.hub, s.logKey, func(pipe redis.Pipeliner) *redis.Cmd {
 			return readScript.Eval(ctx, pipe, call.keys, call.args...)
 		})
 	})
@@ -176,7 +176,7 @@ func (s *server) pollLog(ctx context.Context, after position) ([]entry, error) {
 	args := &redis.XReadArgs{Streams: []string{s.logKey, after.String()}, Count: maxRead, Block: noBlock}
 	var entries map[string][]entry
 	err := s.call(ctx, func(ctx context.Context) error {
-		cmd, err := batched(ctx, s.hub, s.logKey, func(pipe redis.Pipeliner) *redis.XStreamSliceCmd { return pipe.XRead(ctx, args) })
+		cmd, err := pipelined(ctx, s.hub, s.logKey, func(pipe redis.Pipeliner) *redis.XStreamSliceCmd { return pipe.XRead(ctx, args) })
 		if err == nil {
 			entries, err = entriesOf(cmd)
 		}
@@ -228,7 +228,7 @@ func (s *server) appendLog(ctx context.Context, keys []string, deleting bool) er
 	return s.ask(ctx, s.hub.appends, requests)
 }
 
-// sendAppends makes a trip for appendLog, with one script for each log. If Redis rejects a script that calls
+// sendAppends executes a batch for appendLog, with one script for each log. If Redis rejects a script that calls
 // share, a single key may be the cause, so each call gets a script of its own. At worst a key is then
 // in the log twice.
 func (h *hub) sendAppends(ctx context.Context, _ *redis.Client, calls [][]*request) {

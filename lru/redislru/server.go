@@ -74,8 +74,8 @@ func (s *server) call(ctx context.Context, f func(context.Context) error) error 
 	return s.hub.call(ctx, s.timeout, f)
 }
 
-// ask is shuttle.do with the timeout of the cache. After stop it fails, unless there is nothing to ask.
-func (s *server) ask(ctx context.Context, kind *shuttle, requests []*request) error {
+// ask is dispatcher.do with the timeout of the cache. After stop it fails, unless there is nothing to ask.
+func (s *server) ask(ctx context.Context, kind *dispatcher, requests []*request) error {
 	if len(requests) == 0 {
 		return nil
 	}

@@ -99,8 +99,8 @@ func (l *sharedLoad[K, V]) dropLeases(ctx context.Context, keys []K, records []*
 	s, token := l.source, l.token
 	requests := l.fillRequests(keys, loadFailed)
 	s.server.spawn(func() {
-		// The trip that ends the leases must not overtake the trip that takes them, or they would block their
-		// keys until they expire. Ending them both before and after would make a failed miss cost more trips
+		// The batch that ends the leases must not overtake the batch that takes them, or they would block their
+		// keys until they expire. Ending them both before and after would make a failed miss cost more round trips
 		// than a successful miss, and an overload would then outlast its cause.
 		awaitLeasing(records)
 		s.fillOrReport(ctx, requests, token)

@@ -98,7 +98,7 @@ func (s *server) read(ctx context.Context, keys []string, epoch uint64) ([]*reco
 
 // lease takes a lease for token on each record, unless it has got a valid state meanwhile, and updates
 // the states. A state stays empty if Redis is full. After an error the states must not be used.
-// lease makes up to three trips, which share one timeout.
+// lease makes up to three round trips, which share one timeout.
 func (s *server) lease(ctx context.Context, records []*record, epoch uint64, token string, d time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
@@ -136,7 +136,7 @@ func (s *server) lease(ctx context.Context, records []*record, epoch uint64, tok
 // the value that replaces the lease.
 //
 // Only a ClusterClient does this. Behind one address, the INFO of read may have come from another node than the key's.
-// On one server, one script serves a whole trip, and a contended key would cost further trips, because a SET NX that
+// On one server, one script serves a whole batch, and a contended key would cost extra round trips, because a SET NX that
 // fails does not name the holder of the lease.
 func (s *server) leaseVacant(ctx context.Context, records []*record, token string, d time.Duration) (rest []*record, err error) {
 	if s.hub.cluster == nil {
@@ -167,14 +167,15 @@ func (s *server) leaseVacant(ctx context.Context, records []*record, token strin
 	return rest, nil
 }
 
-// awaitLeasing waits until the trips that a failed call of lease has left under way return or time out. It waits
-// no longer, because Redis may have granted a lease whose answer is lost, and that lease should end soon. So a trip
-// that is sent at its last moment can still leave a lease, which then expires by itself.
+// awaitLeasing waits for the batches that a failed lease call left in flight to complete or time
+// out. It waits no longer, because Redis may have granted a lease whose reply was lost, and that
+// lease should be released soon. A batch sent just before its deadline can still leave a lease to
+// expire on its own.
 func awaitLeasing(records []*record) {
 	for _, r := range records {
 		if r.leasing != nil && r.leasing.call != nil {
 			c := r.leasing.call
-			sleep(context.Background(), time.Until(c.tripTimesOut), c.done)
+			sleep(context.Background(), time.Until(c.batchDeadline), c.done)
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// The functions of this file make the trips for value.go. Each is the field send of a shuttle.
+// This file contains the dispatchers' send functions, which execute batches for value.go.
 
 // sendReads sends a GET for each request, and one INFO. It asks the node directly, because a ClusterClient
 // would send INFO to any node.

@@ -39,7 +39,7 @@ const sketchStart = 256
 func newAdaptive(s *slab, stats *Stats) *adaptive {
 	p := &adaptive{rng: rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())), stats: stats}
 	p.slab = s
-	p.votes = s.seat.votes
+	p.votes = s.voter.votes
 	if p.votes == nil {
 		p.votes = newVotes(1)
 	}
@@ -265,8 +265,8 @@ type modeSelector struct {
 
 func newVotes(shards int) *modeSelector { return &modeSelector{shards: uint64(shards)} }
 
-// seat is the place of a shard among those that choose a mode together. It is zero in a Cache.
-type seat struct {
+// shardVoter identifies a shard among those that vote on the Adaptive mode. It is zero in a Cache.
+type shardVoter struct {
 	votes *modeSelector
 	rank  uint64 // the number of the shard
 }

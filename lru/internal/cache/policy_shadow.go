@@ -75,7 +75,7 @@ func (s *shadowCaches) scale(p *adaptive) {
 	s.voters = min((maxShadowCap+s.room-1)/s.room, p.votes.shards)
 	s.mask = (1<<s.shift - 1) << sampleBit
 
-	if p.seat.rank >= s.voters {
+	if p.voter.rank >= s.voters {
 		*s = shadowCaches{shift: s.shift, mask: noSample}
 	} else if s.byMode[0] == nil {
 		for k := range s.byMode {

@@ -75,7 +75,7 @@ func (p *wtinylfu) setMode(m policyMode) {
 	p.window = max(1, p.capacity/100*m.window+p.capacity%100*m.window/100)
 	// A shard may hold more than its expected share. With a window of that share, the other entries
 	// would pass through probation, and the order would differ from LRU.
-	if v := p.seat.votes; m.window == 100 && v != nil && v.shards > 1 {
+	if v := p.voter.votes; m.window == 100 && v != nil && v.shards > 1 {
 		p.window = wholeShard
 	}
 }

@@ -82,7 +82,7 @@ func (sc *Sharded[K, V]) Init(config Config[K, V]) {
 
 	votes := newVotes(shards)
 	for i := range sc.shards {
-		sc.shards[i].attach(sc.newShardCache(seat{votes: votes, rank: uint64(i)}))
+		sc.shards[i].attach(sc.newShardCache(shardVoter{votes: votes, rank: uint64(i)}))
 	}
 }
 
@@ -98,14 +98,14 @@ func (sc *Sharded[K, V]) share() uint64 {
 
 // newShardCache returns an empty cache for a shard that has no quota yet. All caches that are in use
 // at the same time must have seats with the same votes.
-func (sc *Sharded[K, V]) newShardCache(at seat) *Cache[K, V] {
+func (sc *Sharded[K, V]) newShardCache(at shardVoter) *Cache[K, V] {
 	p := *sc.template
 	share := sc.share()
 	if sc.lockFreeReads {
 		p.hitMarks = newHitMarks(p.policy)
 	}
 	p.capacity = share // begin sizes the policy by the capacity
-	p.seat = at
+	p.voter = at
 	p.begin()
 	p.capacity = 0
 	p.share = share

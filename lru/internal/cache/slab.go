@@ -34,7 +34,7 @@ type slab struct {
 	fresh   uint32               // nodes from this number on were never used
 	cursors *cursor              // the innermost iteration in progress, or nil
 	holder  holder
-	seat    seat // the place of the shard in the votes of Adaptive
+	voter   shardVoter // the place of the shard in the votes of Adaptive
 
 	keepsHashes bool   // set for all keys but integers, because hashing them again may give another hash
 	weighted    bool   // set by WithWeigher

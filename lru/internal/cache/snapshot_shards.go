@@ -170,7 +170,7 @@ func (sc *Sharded[K, V]) newShardCaches(entries int) []*Cache[K, V] {
 	votes := newVotes(len(sc.shards))
 	share := float64(entries) / float64(len(caches))
 	for k := range caches {
-		c := sc.newShardCache(seat{votes: votes, rank: uint64(k)})
+		c := sc.newShardCache(shardVoter{votes: votes, rank: uint64(k)})
 		c.onEvict = nil
 		c.capacity = math.MaxUint64
 		c.expect(int(share + 3*math.Sqrt(share))) // three standard deviations more than the mean

@@ -4,7 +4,8 @@
 //	peer ADDRESS KIND FOLDER
 //
 // The folder is the database, and its path is also the name of the cache. The program answers each
-// line "get KEY", "set KEY VALUE", "delete KEY" or "invalidate" with one line.
+// line "get KEY", "set KEY VALUE", "delete KEY" or "invalidate" with one line. The prefix "burst" runs a
+// command concurrently for 32 keys, KEY00 to KEY31, and prints the distinct results.
 package main
 
 import (
@@ -17,8 +18,10 @@ import (
 	"log"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -95,23 +98,30 @@ func serve[K redislru.Key](parse func(string) (K, error), opts ...redislru.Optio
 		return err
 	}
 	ctx := context.Background()
-	lines := bufio.NewScanner(os.Stdin)
-	for lines.Scan() {
-		words := append(strings.Fields(lines.Text()), "0")
-		key, err := parse(words[1])
+	run := func(words []string, keySuffix string) (string, error) {
+		key, err := parse(words[1] + keySuffix)
 		if err != nil {
-			return err
+			return "", err
 		}
-		answer := "done"
 		switch words[0] {
 		case "get":
-			answer, err = get(ctx, cache, db, key)
+			return get(ctx, cache, db, key)
 		case "set":
-			err = cache.Set(ctx, key, row{Text: words[2]})
+			err = cache.Set(ctx, key, row{Text: words[2] + keySuffix})
 		case "delete":
 			err = cache.Delete(ctx, key)
 		case "invalidate":
 			err = cache.InvalidateAll(ctx)
+		}
+		return "done", err
+	}
+	lines := bufio.NewScanner(os.Stdin)
+	for lines.Scan() {
+		var answer string
+		if words := append(strings.Fields(lines.Text()), "0"); words[0] == "burst" {
+			answer, err = burst(words[1:], run)
+		} else {
+			answer, err = run(words, "")
 		}
 		if err != nil {
 			return err
@@ -119,6 +129,24 @@ func serve[K redislru.Key](parse func(string) (K, error), opts ...redislru.Optio
 		fmt.Println(answer)
 	}
 	return errors.Join(lines.Err(), cache.Close(ctx))
+}
+
+// burst runs a command for many keys concurrently, so that the cache batches its script calls. Each value
+// ends in its key's suffix, so a value that reaches the wrong key shows up as an extra result.
+func burst(words []string, run func(words []string, keySuffix string) (string, error)) (string, error) {
+	answers := make([]string, 32)
+	errs := make([]error, len(answers))
+	var calls sync.WaitGroup
+	for i := range answers {
+		calls.Go(func() {
+			suffix := fmt.Sprintf("%02d", i)
+			answers[i], errs[i] = run(words, suffix)
+			answers[i] = strings.Replace(answers[i], suffix, "", 1)
+		})
+	}
+	calls.Wait()
+	slices.Sort(answers)
+	return strings.Join(slices.Compact(answers), ", "), errors.Join(errs...)
 }
 
 // get returns the text of a row or "absent", followed by "loaded" or "cached".

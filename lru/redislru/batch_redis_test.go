@@ -19,35 +19,35 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// heldLane is a lane that seems to have a trip on each connection, so all its calls wait.
-type heldLane struct{ *lane }
+// heldBatcher is a batcher that seems to have a batch on each connection, so all its calls wait.
+type heldBatcher struct{ *batcher }
 
-// hold holds the calls of one shuttle, which gets lanes of its own for that. No call of s may be under way.
-func hold(s *shuttle, to route) heldLane {
-	s.lanes = new(lanes)
-	l := s.lanes.open(to)
-	l.underWay = l.connections
+// hold holds the calls of one dispatcher, which gets batchers of its own for that. No call of s may be in flight.
+func hold(s *dispatcher, to route) heldBatcher {
+	s.batchers = new(batchers)
+	l := s.batchers.open(to)
+	l.inFlight = l.connections
 	l.free = 0
-	return heldLane{l}
+	return heldBatcher{l}
 }
 
-// await waits until n calls wait in the lane.
-func (h heldLane) await(t *testing.T, n int) {
+// await waits until n calls wait in the batcher.
+func (h heldBatcher) await(t *testing.T, n int) {
 	t.Helper()
 	eventually(t, fmt.Sprint(n, " calls wait"), func() bool {
-		h.lanes.mu.Lock()
-		defer h.lanes.mu.Unlock()
-		return h.waiting.Len() == n
+		h.batchers.mu.Lock()
+		defer h.batchers.mu.Unlock()
+		return h.pending.Len() == n
 	})
 }
 
 // release lets n calls leave together, once they all wait.
-func (h heldLane) release(t *testing.T, n int) {
+func (h heldBatcher) release(t *testing.T, n int) {
 	t.Helper()
 	h.await(t, n)
-	h.lanes.mu.Lock()
-	defer h.lanes.mu.Unlock()
-	h.underWay -= h.connections
+	h.batchers.mu.Lock()
+	defer h.batchers.mu.Unlock()
+	h.inFlight -= h.connections
 	h.free = h.connections
 	h.dispatch()
 }
@@ -73,13 +73,13 @@ func setEach(t *testing.T, c *Cache[string, string], keys []string) (wait func()
 	return each(keys, func(key string) { assert.NoError(t, c.Set(t.Context(), key, "new")) })
 }
 
-// expectSmallValues lets c fill its trips at once, as a cache does that has read many small values.
+// expectSmallValues lets c fill its batches at once, as a cache does that has read many small values.
 func expectSmallValues(c *Cache[string, string]) { c.server.valueSize.bytes.Store(0) }
 
 var fiveKeys = []string{"a", "b", "c", "d", "e"}
 
 // The server is new, so each shared script meets NOSCRIPT first.
-func TestConcurrentCallsShareTheirTrips(t *testing.T) {
+func TestConcurrentCallsShareTheirBatches(t *testing.T) {
 	t.Parallel()
 	server, db, errs := startRedis(t), newTable(fiveKeys...), new(reported)
 	client, tr := watched(t, server.addr)
@@ -88,9 +88,9 @@ func TestConcurrentCallsShareTheirTrips(t *testing.T) {
 	h, to := c.server.hub, route{node: client}
 	load := func() string {
 		tr.take(isOperation)
-		lanes := []heldLane{hold(h.reads, to), hold(h.lookups, to), hold(h.fills, to)}
+		batchers := []heldBatcher{hold(h.reads, to), hold(h.lookups, to), hold(h.fills, to)}
 		wait := getEach(t, c, fiveKeys, "old")
-		for _, l := range lanes {
+		for _, l := range batchers {
 			l.release(t, 5)
 		}
 		wait()
@@ -118,7 +118,7 @@ func TestConcurrentCallsShareTheirTrips(t *testing.T) {
 	assert.NoError(t, errs.get())
 }
 
-func TestCachesOfOneClientShareTrips(t *testing.T) {
+func TestCachesOfOneClientShareBatches(t *testing.T) {
 	t.Parallel()
 	server, db := startRedis(t), newTable()
 	client, tr := watched(t, server.addr)
@@ -147,7 +147,7 @@ type cutOnce struct {
 func (c cutOnce) Write(data []byte) (int, error) {
 	n, err := c.Conn.Write(data)
 	if text := c.text.Load(); text != nil && strings.Contains(string(data), *text) && c.text.CompareAndSwap(text, nil) {
-		_, _ = c.Read(make([]byte, 1)) // whatever it returns, the trip is repeated
+		_, _ = c.Read(make([]byte, 1)) // whatever it returns, the batch is repeated
 		c.before()
 		return n, io.EOF
 	}
@@ -155,7 +155,7 @@ func (c cutOnce) Write(data []byte) (int, error) {
 }
 
 // go-redis repeats a pipeline on another connection if it has lost the answer.
-func TestTheClientRepeatsASharedTrip(t *testing.T) {
+func TestTheClientRepeatsASharedBatch(t *testing.T) {
 	t.Parallel()
 	server, db, errs := startRedis(t), newTable(fiveKeys...), new(reported)
 	var text atomic.Pointer[string]
@@ -195,7 +195,7 @@ func TestTheClientRepeatsASharedTrip(t *testing.T) {
 	assert.Nil(t, text.Load())
 }
 
-// aroundLeases is a hook that decides when a trip for leases is sent.
+// aroundLeases is a hook that decides when a batch for leases is sent.
 type aroundLeases func(send func())
 
 func (aroundLeases) DialHook(next redis.DialHook) redis.DialHook          { return next }
@@ -211,7 +211,7 @@ func (around aroundLeases) ProcessPipelineHook(next redis.ProcessPipelineHook) r
 	}
 }
 
-// The trip has left when its callers give up, but is slow to reach Redis, as it is on a new connection.
+// The batch has been sent when its callers give up, but is slow to reach Redis, as it is on a new connection.
 func TestCanceledCallersLeaveNoLease(t *testing.T) {
 	t.Parallel()
 	server, db := startRedis(t), newTable(fiveKeys...)
@@ -222,7 +222,7 @@ func TestCanceledCallersLeaveNoLease(t *testing.T) {
 	client.AddHook(aroundLeases(func(send func()) {
 		cancel()
 		<-returned
-		time.Sleep(50 * time.Millisecond) // time for another trip to overtake
+		time.Sleep(50 * time.Millisecond) // time for another batch to overtake
 		send()
 		close(granted)
 	}))
@@ -242,14 +242,14 @@ func TestCanceledCallersLeaveNoLease(t *testing.T) {
 	assert.Zero(t, c.Stats().SecondLevelMisses, "no load has gone to the store")
 }
 
-// Two caches with different timeouts share a trip, which reaches Redis after the shorter timeout.
+// Two caches with different timeouts share a batch, which reaches Redis after the shorter timeout.
 func TestACallThatTimesOutLeavesNoLease(t *testing.T) {
 	const short = time.Second
 	h := newOfflineHub(t)
 	synctest.Test(t, func(t *testing.T) {
 		arrived := make(chan string, 2)
-		h.fills = h.newShuttle(func(context.Context, *redis.Client, [][]*request) { arrived <- "its end" })
-		h.lookups = h.newShuttle(func(context.Context, *redis.Client, [][]*request) {
+		h.fills = h.newDispatcher(func(context.Context, *redis.Client, [][]*request) { arrived <- "its end" })
+		h.lookups = h.newDispatcher(func(context.Context, *redis.Client, [][]*request) {
 			time.Sleep(3 * short)
 			arrived <- "the lease"
 		})
@@ -362,7 +362,7 @@ func TestTheErrorOfAKeyFailsOnlyItsCaller(t *testing.T) {
 
 	ctx := t.Context()
 	for _, x := range []struct {
-		kind  *shuttle
+		kind  *dispatcher
 		fails string // "d" has the wrong type, and "e" is forbidden
 		call  func(key string) error
 	}{
@@ -410,12 +410,12 @@ func TestSharedDeletionsPrecedeTheirAppends(t *testing.T) {
 	assert.Equal(t, "5 `DEL`; `EVALSHA`", describeTrips(tr.take(isOperation)))
 }
 
-func TestOnlyAppendsShareTripsIfNodesAreHidden(t *testing.T) {
+func TestOnlyAppendsShareBatchesIfNodesAreHidden(t *testing.T) {
 	t.Parallel()
 	client, tr := watched(t, startOneAddressCluster(t).addr)
 	c := open(t, client, newTable(fiveKeys...), twoLevels, WithLease(patience))
 	h := c.server.hub
-	for _, kind := range []*shuttle{h.reads, h.leases, h.lookups, h.fills, h.deletions} {
+	for _, kind := range []*dispatcher{h.reads, h.leases, h.lookups, h.fills, h.deletions} {
 		hold(kind, route{node: client})
 	}
 	tr.take(isOperation)
@@ -432,23 +432,23 @@ func TestOnlyAppendsShareTripsIfNodesAreHidden(t *testing.T) {
 	assert.Equal(t, strings.Repeat("`DEL`; ", 5)+"`EVALSHA`; `EVAL`", describeTrips(tr.take(isOperation)))
 }
 
-func TestNoCallWaitsInALaneBehindAWrapper(t *testing.T) {
+func TestNoCallWaitsInABatcherBehindAWrapper(t *testing.T) {
 	t.Parallel()
 	type wrapper struct{ redis.UniversalClient }
 	c := open(t, wrapper{startRedis(t).client()}, newTable(fiveKeys...), twoLevels, WithLease(patience))
 	getEach(t, c, fiveKeys, "old")()
 	setEach(t, c, fiveKeys)()
 	require.NoError(t, c.Close(t.Context()))
-	assert.Empty(t, c.server.hub.lanes.byRoute)
+	assert.Empty(t, c.server.hub.batchers.byRoute)
 }
 
 // If Redis was down during New, a shared script is the first command with keys of several slots.
-func TestASharedTripDiscoversACluster(t *testing.T) {
+func TestASharedBatchDiscoversACluster(t *testing.T) {
 	t.Parallel()
 	client, errs := startOneAddressCluster(t).client(), new(reported)
 	c := open(t, client, newTable(fiveKeys...), twoLevels, WithLease(patience), errs.option())
 	h := c.server.hub
-	for kind, start := range map[*shuttle]func() func(){
+	for kind, start := range map[*dispatcher]func() func(){
 		h.lookups: func() func() { return getEach(t, c, fiveKeys[:3], "old") },
 		h.appends: func() func() { return setEach(t, c, []string{"x", "y", "z"}) },
 	} {
@@ -462,7 +462,7 @@ func TestASharedTripDiscoversACluster(t *testing.T) {
 	assert.NoError(t, errs.get())
 }
 
-func TestTripsOfACluster(t *testing.T) {
+func TestBatchesOfACluster(t *testing.T) {
 	t.Parallel()
 	nodes := startCluster(t, 3, "{rows}")
 	client, _ := watchedCluster(t, nodes[0].addr)
@@ -519,7 +519,7 @@ func TestTripsOfACluster(t *testing.T) {
 	})
 }
 
-func TestCloseWaitsForOpenTrips(t *testing.T) {
+func TestCloseWaitsForOpenBatches(t *testing.T) {
 	t.Parallel()
 	server := startRedis(t)
 	client := server.client()
@@ -546,7 +546,7 @@ func TestCloseWaitsForOpenTrips(t *testing.T) {
 }
 
 // The cache has loaded the values itself, and has never read them from Redis.
-func TestReadsOfLargeValuesShareNoTrip(t *testing.T) {
+func TestReadsOfLargeValuesShareNoBatch(t *testing.T) {
 	t.Parallel()
 	client, tr := watched(t, startRedis(t).addr)
 	db, large := newTable(), strings.Repeat("x", 1<<20)
@@ -566,17 +566,17 @@ func TestReadsOfLargeValuesShareNoTrip(t *testing.T) {
 	wait()
 	assert.Equal(t, slices.Repeat([]string{"`GET` + `INFO`"}, 5), strings.Split(describeTrips(tr.take(isOperation)), "; "))
 
-	c.server.hub.reads.lanes = new(lanes)
+	c.server.hub.reads.batchers = new(batchers)
 	epoch, _ := c.follower.epoch()
 	require.NoError(t, c.server.lease(t.Context(), []*record{{key: "leased"}}, epoch, "token", patience))
 	for range 300 {
 		must(c.server.read(t.Context(), []string{"leased"}, epoch))
 	}
-	assert.Greater(t, c.server.valueSize.bytes.Load(), int64(maxTripBytes), "a lease says nothing about the values")
+	assert.Greater(t, c.server.valueSize.bytes.Load(), int64(maxBatchBytes), "a lease says nothing about the values")
 
 	for i := range 300 {
 		_, err := c.Get(t.Context(), fmt.Sprint("absent", i))
 		require.ErrorIs(t, err, lru.ErrNotFound)
 	}
-	assert.Less(t, c.server.valueSize.bytes.Load(), int64(maxTripBytes/maxTripKeys), "reads of absent rows fill their trips")
+	assert.Less(t, c.server.valueSize.bytes.Load(), int64(maxBatchBytes/maxBatchKeys), "reads of absent rows fill their batches")
 }

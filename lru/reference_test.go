@@ -8,20 +8,20 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// twin is the reference model of a cache: a map, a simulator of the policy, a slice of
+// reference is the reference model of a cache: a map, a simulator of the policy, a slice of
 // the pinned keys, and a log of all entries that left.
-type twin[K comparable, V any] struct {
+type reference[K comparable, V any] struct {
 	policy   lru.Policy
 	capacity uint64
 	weigh    func(K, V) uint32
-	entries  map[K]*twinEntry[V]
+	entries  map[K]*referenceEntry[V]
 	weight   uint64 // total weight of the entries
 	sim      simulator[K]
 	pinned   []K
 	log      []left[K, V]
 }
 
-type twinEntry[V any] struct {
+type referenceEntry[V any] struct {
 	value  V
 	weight uint64
 }
@@ -32,8 +32,8 @@ type left[K comparable, V any] struct {
 	why   lru.Reason
 }
 
-func newTwin[K comparable, V any](p lru.Policy, capacity int, weigh func(K, V) uint32) *twin[K, V] {
-	t := &twin[K, V]{policy: p, capacity: uint64(capacity), weigh: weigh, entries: map[K]*twinEntry[V]{}}
+func newReference[K comparable, V any](p lru.Policy, capacity int, weigh func(K, V) uint32) *reference[K, V] {
+	t := &reference[K, V]{policy: p, capacity: uint64(capacity), weigh: weigh, entries: map[K]*referenceEntry[V]{}}
 	if weigh == nil {
 		t.weigh = func(K, V) uint32 { return 1 }
 	}
@@ -43,7 +43,7 @@ func newTwin[K comparable, V any](p lru.Policy, capacity int, weigh func(K, V) u
 }
 
 // access moves a pinned key to the end if the policy orders entries by their last use.
-func (t *twin[K, V]) access(key K, notify func(K)) {
+func (t *reference[K, V]) access(key K, notify func(K)) {
 	switch {
 	case t.entries[key].weight > 0:
 		notify(key)
@@ -52,7 +52,7 @@ func (t *twin[K, V]) access(key K, notify func(K)) {
 	}
 }
 
-func (t *twin[K, V]) get(key K) (value V, ok bool) {
+func (t *reference[K, V]) get(key K) (value V, ok bool) {
 	e := t.entries[key]
 	if e == nil {
 		return value, false
@@ -61,7 +61,7 @@ func (t *twin[K, V]) get(key K) (value V, ok bool) {
 	return e.value, true
 }
 
-func (t *twin[K, V]) remove(key K, why lru.Reason) (value V, ok bool) {
+func (t *reference[K, V]) remove(key K, why lru.Reason) (value V, ok bool) {
 	e := t.entries[key]
 	if e == nil {
 		return value, false
@@ -75,14 +75,14 @@ func (t *twin[K, V]) remove(key K, why lru.Reason) (value V, ok bool) {
 	return e.value, true
 }
 
-func (t *twin[K, V]) drop(key K, why lru.Reason) {
+func (t *reference[K, V]) drop(key K, why lru.Reason) {
 	e := t.entries[key]
 	delete(t.entries, key)
 	t.weight -= e.weight
 	t.log = append(t.log, left[K, V]{key, e.value, why})
 }
 
-func (t *twin[K, V]) set(key K, value V) bool {
+func (t *reference[K, V]) set(key K, value V) bool {
 	w := uint64(t.weigh(key, value))
 	e := t.entries[key]
 	switch {
@@ -94,7 +94,7 @@ func (t *twin[K, V]) set(key K, value V) bool {
 			t.sim.miss(key)
 		}
 		t.shrink(w, nil)
-		t.entries[key] = &twinEntry[V]{value, w}
+		t.entries[key] = &referenceEntry[V]{value, w}
 		t.weight += w
 		t.enter(key)
 		return true
@@ -122,7 +122,7 @@ func (t *twin[K, V]) set(key K, value V) bool {
 	return true
 }
 
-func (t *twin[K, V]) enter(key K) {
+func (t *reference[K, V]) enter(key K) {
 	if w := t.entries[key].weight; w > 0 {
 		t.sim.insert(key, w)
 	} else {
@@ -130,13 +130,13 @@ func (t *twin[K, V]) enter(key K) {
 	}
 }
 
-func (t *twin[K, V]) shrink(room uint64, keep *K) {
+func (t *reference[K, V]) shrink(room uint64, keep *K) {
 	for t.weight+room > t.capacity {
 		t.evict(keep, room)
 	}
 }
 
-func (t *twin[K, V]) evict(keep *K, arriving uint64) (key K, value V, ok bool) {
+func (t *reference[K, V]) evict(keep *K, arriving uint64) (key K, value V, ok bool) {
 	if t.weight == 0 {
 		return key, value, false
 	}
@@ -146,13 +146,13 @@ func (t *twin[K, V]) evict(keep *K, arriving uint64) (key K, value V, ok bool) {
 	return key, value, true
 }
 
-func (t *twin[K, V]) resize(capacity int) {
+func (t *reference[K, V]) resize(capacity int) {
 	t.capacity = uint64(capacity)
 	t.sim.resize(t.capacity)
 	t.shrink(0, nil)
 }
 
-func (t *twin[K, V]) clear() {
+func (t *reference[K, V]) clear() {
 	for _, k := range t.keys() {
 		t.log = append(t.log, left[K, V]{k, t.entries[k].value, lru.Cleared})
 	}
@@ -162,7 +162,7 @@ func (t *twin[K, V]) clear() {
 }
 
 // keys returns all keys in the order of iteration, pinned ones last.
-func (t *twin[K, V]) keys() []K { return append(t.sim.order(), t.pinned...) }
+func (t *reference[K, V]) keys() []K { return append(t.sim.order(), t.pinned...) }
 
 func without[K comparable](keys []K, key K) []K {
 	if i := slices.Index(keys, key); i >= 0 {
@@ -171,8 +171,8 @@ func without[K comparable](keys []K, key K) []K {
 	return keys
 }
 
-// same fails the test unless c has the same entries as the twin, in the same order.
-func same[K comparable, V any](t *testing.T, slow *twin[K, V], c cache[K, V]) {
+// same fails the test unless c has the same entries as the reference, in the same order.
+func same[K comparable, V any](t *testing.T, slow *reference[K, V], c cache[K, V]) {
 	t.Helper()
 	want := slow.keys()
 	var forth, back []K

@@ -15,26 +15,26 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// These tests run a shuttle in virtual time, without Redis. sharing_test.go has those with a server.
+// These tests run a dispatcher in virtual time, without Redis. batch_redis_test.go has those with a server.
 
-// farNode is a node whose answers take some time. It answers each request with its key.
-type farNode struct {
-	*shuttle
+// slowNode is a node whose answers take some time. It answers each request with its key.
+type slowNode struct {
+	*dispatcher
 	t       *testing.T
 	began   time.Time
 	callers sync.WaitGroup
 
 	mu   sync.Mutex
-	sent []sentTrip
+	sent []sentBatch
 }
 
-type sentTrip struct {
+type sentBatch struct {
 	ctx  context.Context
 	at   time.Duration
 	keys []string
 }
 
-// connections is how many trips the clients of these tests can have under way.
+// connections is how many batches the clients of these tests can have in flight.
 const connections = 8
 
 // newOfflineHub returns a hub whose client is never used, but has a size of its pools.
@@ -44,19 +44,19 @@ func newOfflineHub(t *testing.T) *hub {
 	return &hub{plain: client}
 }
 
-// withFarNode runs f, and checks that the lane is idle after its last trip. synctest checks the goroutines.
-func withFarNode(t *testing.T, distance time.Duration, f func(*testing.T, *farNode)) {
+// withSlowNode runs f, and checks that the batcher is idle after its last batch. synctest checks the goroutines.
+func withSlowNode(t *testing.T, distance time.Duration, f func(*testing.T, *slowNode)) {
 	h := newOfflineHub(t)
 	synctest.Test(t, func(t *testing.T) {
-		n := &farNode{t: t, began: time.Now()}
-		n.shuttle = h.newShuttle(func(ctx context.Context, _ *redis.Client, calls [][]*request) {
-			trip := sentTrip{ctx: ctx, at: time.Since(n.began)}
+		n := &slowNode{t: t, began: time.Now()}
+		n.dispatcher = h.newDispatcher(func(ctx context.Context, _ *redis.Client, calls [][]*request) {
+			b := sentBatch{ctx: ctx, at: time.Since(n.began)}
 			requests := slices.Concat(calls...)
 			for _, r := range requests {
-				trip.keys = append(trip.keys, r.key)
+				b.keys = append(b.keys, r.key)
 			}
 			n.mu.Lock()
-			n.sent = append(n.sent, trip)
+			n.sent = append(n.sent, b)
 			n.mu.Unlock()
 			time.Sleep(distance)
 			for _, r := range requests {
@@ -67,19 +67,19 @@ func withFarNode(t *testing.T, distance time.Duration, f func(*testing.T, *farNo
 		f(t, n)
 		n.callers.Wait()
 		time.Sleep(time.Hour)
-		n.lanes.mu.Lock()
-		defer n.lanes.mu.Unlock()
-		for _, l := range n.lanes.byRoute {
-			assert.Zero(t, l.underWay)
-			assert.Zero(t, l.aboard)
+		n.batchers.mu.Lock()
+		defer n.batchers.mu.Unlock()
+		for _, l := range n.batchers.byRoute {
+			assert.Zero(t, l.inFlight)
+			assert.Zero(t, l.inFlightCalls)
 			assert.Equal(t, l.connections, l.free)
-			assert.Zero(t, l.waiting.Len())
+			assert.Zero(t, l.pending.Len())
 		}
 	})
 }
 
 // start begins a call for one key, and returns when it waits. The channel gets its error.
-func (n *farNode) start(ctx context.Context, timeout time.Duration, key string, size int) <-chan error {
+func (n *slowNode) start(ctx context.Context, timeout time.Duration, key string, size int) <-chan error {
 	result := make(chan error, 1)
 	n.callers.Go(func() {
 		r := &request{key: key, size: size}
@@ -93,16 +93,16 @@ func (n *farNode) start(ctx context.Context, timeout time.Duration, key string, 
 	return result
 }
 
-// occupy starts a trip on each connection. These trips return a millisecond apart.
-func (n *farNode) occupy() {
+// occupy starts a batch on each connection. These batches return a millisecond apart.
+func (n *slowNode) occupy() {
 	for i := range connections {
 		n.start(n.t.Context(), time.Hour, fmt.Sprint("first", i), 0)
 		time.Sleep(time.Millisecond)
 	}
 }
 
-// after waits for all callers, and returns the trips after those of occupy.
-func (n *farNode) after() []sentTrip {
+// after waits for all callers, and returns the batches after those of occupy.
+func (n *slowNode) after() []sentBatch {
 	n.callers.Wait()
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -110,7 +110,7 @@ func (n *farNode) after() []sentTrip {
 }
 
 // loop lets callers make calls for a second, one after the other. It returns the time of the slowest call.
-func (n *farNode) loop(callers int) (slowest time.Duration) {
+func (n *slowNode) loop(callers int) (slowest time.Duration) {
 	for range callers {
 		n.callers.Go(func() {
 			for time.Since(n.began) < time.Second {
@@ -128,18 +128,18 @@ func (n *farNode) loop(callers int) (slowest time.Duration) {
 
 func TestNoCallWaitsWhileConnectionsSuffice(t *testing.T) {
 	for _, distance := range []time.Duration{500 * time.Microsecond, 20 * time.Millisecond} {
-		withFarNode(t, distance, func(t *testing.T, n *farNode) {
+		withSlowNode(t, distance, func(t *testing.T, n *slowNode) {
 			slowest := n.loop(connections)
 			assert.Equal(t, distance, slowest)
 		})
 	}
 }
 
-// The calls of the trips that hang make the lane crowded, and leave it one connection.
-func TestTripsThatHangDoNotSlowDownOthers(t *testing.T) {
+// The calls of the batches that hang make the batcher saturated, and leave it one connection.
+func TestBatchesThatHangDoNotSlowDownOthers(t *testing.T) {
 	const distance = 500 * time.Microsecond
-	withFarNode(t, distance, func(t *testing.T, n *farNode) {
-		hanging := n.hub.newShuttle(func(context.Context, *redis.Client, [][]*request) { time.Sleep(time.Minute) })
+	withSlowNode(t, distance, func(t *testing.T, n *slowNode) {
+		hanging := n.hub.newDispatcher(func(context.Context, *redis.Client, [][]*request) { time.Sleep(time.Minute) })
 		hang := func(calls int) {
 			for range calls {
 				n.callers.Go(func() { assert.NoError(t, hanging.do(t.Context(), time.Hour, []*request{{key: "k"}})) })
@@ -155,15 +155,15 @@ func TestTripsThatHangDoNotSlowDownOthers(t *testing.T) {
 		for i := range 100 {
 			began := time.Now()
 			require.NoError(t, <-n.start(t.Context(), time.Second, "k", 0))
-			if i > 0 { // the first call has overtaken the other trips
+			if i > 0 { // the first call has overtaken the other batches
 				assert.Equal(t, distance, time.Since(began))
 			}
 		}
 	})
 }
 
-func TestWaitingCallsLeaveWhenATripReturns(t *testing.T) {
-	withFarNode(t, time.Second, func(t *testing.T, n *farNode) {
+func TestWaitingCallsAreSentWhenABatchReturns(t *testing.T) {
+	withSlowNode(t, time.Second, func(t *testing.T, n *slowNode) {
 		n.occupy()
 		for _, key := range []string{"a", "b", "c"} {
 			n.start(t.Context(), time.Minute, key, 0)
@@ -175,36 +175,36 @@ func TestWaitingCallsLeaveWhenATripReturns(t *testing.T) {
 	})
 }
 
-// With a trip for each call, 2,500 calls a second would need 25 connections.
-func TestACrowdedLaneSpreadsItsTrips(t *testing.T) {
+// With a batch for each call, 2,500 calls a second would need 25 connections.
+func TestASaturatedBatcherSpreadsItsBatches(t *testing.T) {
 	const distance = 10 * time.Millisecond
-	withFarNode(t, distance, func(t *testing.T, n *farNode) {
+	withSlowNode(t, distance, func(t *testing.T, n *slowNode) {
 		for i := range 1000 {
 			n.callers.Go(func() {
 				began := time.Now()
 				assert.NoError(t, n.do(t.Context(), time.Second, []*request{{key: "k"}}))
 				if i >= 100 { // the first calls wait for a connection
-					assert.LessOrEqual(t, time.Since(began), distance+connections*gatherPerTrip)
+					assert.LessOrEqual(t, time.Since(began), distance+connections*lingerPerBatch)
 				}
 			})
 			time.Sleep(400 * time.Microsecond)
 		}
 		n.callers.Wait()
 
-		time.Sleep(staysCrowded)
+		time.Sleep(staysSaturated)
 		n.began = time.Now()
 		slowest := n.loop(connections)
-		assert.Equal(t, distance, slowest, "after a pause, the lane is not crowded")
+		assert.Equal(t, distance, slowest, "after a pause, the batcher is not saturated")
 	})
 }
 
-func TestWhenATripOfACrowdedLaneLeaves(t *testing.T) {
+func TestWhenABatchOfASaturatedBatcherIsSent(t *testing.T) {
 	const µs = time.Microsecond
 	for name, x := range map[string]struct{ timeout, want time.Duration }{
-		"after 250 µs for each trip under way": {time.Minute, 7 * 250 * µs},
-		"after an eighth of the timeout":       {4000 * µs, 500 * µs},
+		"after 250 µs for each batch in flight": {time.Minute, 7 * 250 * µs},
+		"after an eighth of the timeout":        {4000 * µs, 500 * µs},
 	} {
-		withFarNode(t, time.Second, func(t *testing.T, n *farNode) {
+		withSlowNode(t, time.Second, func(t *testing.T, n *slowNode) {
 			for i := range 3 * connections {
 				n.start(t.Context(), time.Hour, fmt.Sprint(i), 0)
 				if i == 1 {
@@ -212,16 +212,16 @@ func TestWhenATripOfACrowdedLaneLeaves(t *testing.T) {
 				}
 			}
 			time.Sleep(time.Second / 2)
-			synctest.Wait() // two trips have returned, and one has taken the calls that waited
+			synctest.Wait() // two batches have returned, and one has taken the calls that waited
 			n.start(t.Context(), x.timeout, "k", 0)
 			assert.Equal(t, time.Second+x.want, n.after()[1].at, name)
 		})
 	}
 }
 
-func TestKindsOfCallsShareConnectionsButNoTrip(t *testing.T) {
-	withFarNode(t, time.Second, func(t *testing.T, n *farNode) {
-		other := n.hub.newShuttle(n.send)
+func TestKindsOfCallsShareConnectionsButNoBatch(t *testing.T) {
+	withSlowNode(t, time.Second, func(t *testing.T, n *slowNode) {
+		other := n.hub.newDispatcher(n.send)
 		n.occupy()
 		n.start(t.Context(), time.Minute, "a", 0)
 		n.callers.Go(func() { assert.NoError(t, other.do(t.Context(), time.Minute, []*request{{key: "other"}})) })
@@ -234,44 +234,44 @@ func TestKindsOfCallsShareConnectionsButNoTrip(t *testing.T) {
 	})
 }
 
-func TestAbandonedCallsDoNotPileUpBehindTripsThatHang(t *testing.T) {
-	withFarNode(t, time.Minute, func(t *testing.T, n *farNode) {
+func TestAbandonedCallsDoNotPileUpBehindBatchesThatHang(t *testing.T) {
+	withSlowNode(t, time.Minute, func(t *testing.T, n *slowNode) {
 		n.occupy()
 		for range 100 {
 			assert.ErrorIs(t, <-n.start(t.Context(), time.Millisecond, "k", 0), context.DeadlineExceeded)
 		}
-		n.lanes.mu.Lock()
-		assert.Zero(t, n.lanes.byRoute[route{node: n.hub.plain}].waiting.Len())
-		n.lanes.mu.Unlock()
+		n.batchers.mu.Lock()
+		assert.Zero(t, n.batchers.byRoute[route{node: n.hub.plain}].pending.Len())
+		n.batchers.mu.Unlock()
 		assert.Empty(t, n.after())
 	})
 }
 
-func TestTheIdleLaneOfANodeStaysForAMinute(t *testing.T) {
-	withFarNode(t, time.Millisecond, func(t *testing.T, n *farNode) {
+func TestTheIdleBatcherOfANodeStaysForAMinute(t *testing.T) {
+	withSlowNode(t, time.Millisecond, func(t *testing.T, n *slowNode) {
 		require.NoError(t, <-n.start(t.Context(), time.Second, "k", 0))
-		l := n.lanes.byRoute[route{node: n.hub.plain}]
+		l := n.batchers.byRoute[route{node: n.hub.plain}]
 		assert.False(t, l.unused())
 		time.Sleep(time.Minute)
 		assert.True(t, l.unused())
 	})
 }
 
-func TestIdleLanesOfKeysAreForgotten(t *testing.T) {
-	withFarNode(t, time.Millisecond, func(t *testing.T, n *farNode) {
+func TestIdleBatchersOfKeysAreForgotten(t *testing.T) {
+	withSlowNode(t, time.Millisecond, func(t *testing.T, n *slowNode) {
 		n.hub.sharded.Store(true)
 		n.oneKey = true
 		for i := range 100 {
 			require.NoError(t, <-n.start(t.Context(), time.Second, fmt.Sprint(i), 0))
 			synctest.Wait()
 		}
-		assert.Len(t, n.lanes.byRoute, 1)
+		assert.Len(t, n.batchers.byRoute, 1)
 	})
 }
 
-func TestACallJoinsNoTripThatIsSent(t *testing.T) {
+func TestACallJoinsNoBatchThatIsSent(t *testing.T) {
 	const distance = 20 * time.Millisecond
-	withFarNode(t, distance, func(t *testing.T, n *farNode) {
+	withSlowNode(t, distance, func(t *testing.T, n *slowNode) {
 		const calls = 1000
 		for range calls {
 			n.callers.Go(func() {
@@ -286,40 +286,40 @@ func TestACallJoinsNoTripThatIsSent(t *testing.T) {
 	})
 }
 
-func TestAllFullTripsLeaveWhenATripReturns(t *testing.T) {
+func TestAllFullBatchesAreSentWhenABatchReturns(t *testing.T) {
 	for size, want := range map[int][]int{0: {100, 100, 50}, 256: {63, 63, 63, 61}} {
-		withFarNode(t, time.Second, func(t *testing.T, n *farNode) {
+		withSlowNode(t, time.Second, func(t *testing.T, n *slowNode) {
 			n.occupy()
 			for range 250 {
 				n.start(t.Context(), time.Minute, "k", size)
 			}
 			var keys []int
-			for _, trip := range n.after() {
-				keys = append(keys, len(trip.keys))
-				assert.Equal(t, time.Second, trip.at)
+			for _, b := range n.after() {
+				keys = append(keys, len(b.keys))
+				assert.Equal(t, time.Second, b.at)
 			}
 			assert.ElementsMatch(t, want, keys)
 		})
 	}
 }
 
-func TestALargeCallTravelsAlone(t *testing.T) {
-	withFarNode(t, time.Second, func(t *testing.T, n *farNode) {
+func TestALargeCallIsSentAlone(t *testing.T) {
+	withSlowNode(t, time.Second, func(t *testing.T, n *slowNode) {
 		n.occupy()
 		n.start(t.Context(), time.Minute, "a", 0)
 		n.start(t.Context(), time.Minute, "large", 1<<20)
 		n.start(t.Context(), time.Minute, "b", 0)
 		sent := n.after()
 		require.Len(t, sent, 3)
-		for _, trip := range sent {
-			assert.Len(t, trip.keys, 1)
+		for _, b := range sent {
+			assert.Len(t, b.keys, 1)
 		}
 	})
 }
 
 func TestACallerEndsOnlyItsOwnCall(t *testing.T) {
 	type name struct{}
-	withFarNode(t, time.Second, func(t *testing.T, n *farNode) {
+	withSlowNode(t, time.Second, func(t *testing.T, n *slowNode) {
 		n.occupy()
 		early, cancelEarly := context.WithCancel(t.Context())
 		late, cancelLate := context.WithCancel(context.WithValue(t.Context(), name{}, "late"))
@@ -336,15 +336,15 @@ func TestACallerEndsOnlyItsOwnCall(t *testing.T) {
 		assert.ErrorIs(t, <-hasty, context.DeadlineExceeded)
 		assert.NoError(t, <-patient)
 
-		trip := n.after()[0]
-		assert.Equal(t, []string{"late", "hasty", "patient"}, trip.keys)
-		assert.Equal(t, "late", trip.ctx.Value(name{}))
+		b := n.after()[0]
+		assert.Equal(t, []string{"late", "hasty", "patient"}, b.keys)
+		assert.Equal(t, "late", b.ctx.Value(name{}))
 	})
 }
 
-func TestTheWaitForATripCountsTowardTheTimeout(t *testing.T) {
+func TestTheWaitForABatchCountsTowardTheTimeout(t *testing.T) {
 	const distance = 20 * time.Millisecond
-	withFarNode(t, distance, func(t *testing.T, n *farNode) {
+	withSlowNode(t, distance, func(t *testing.T, n *slowNode) {
 		n.occupy()
 		began := time.Now()
 		timeout := distance + time.Millisecond
@@ -355,8 +355,8 @@ func TestTheWaitForATripCountsTowardTheTimeout(t *testing.T) {
 	})
 }
 
-func TestEachCallOfATripHasItsOwnTimeout(t *testing.T) {
-	withFarNode(t, time.Minute, func(t *testing.T, n *farNode) {
+func TestEachCallOfABatchHasItsOwnTimeout(t *testing.T) {
+	withSlowNode(t, time.Minute, func(t *testing.T, n *slowNode) {
 		n.occupy()
 		time.Sleep(time.Until(n.began.Add(time.Minute - time.Millisecond)))
 		began := time.Now()
@@ -372,12 +372,12 @@ func TestEachCallOfATripHasItsOwnTimeout(t *testing.T) {
 	})
 }
 
-// The first trip deletes a value that cannot be decoded, and the second asks for the lease.
-func TestTheTripsOfALeaseShareOneTimeout(t *testing.T) {
+// The first batch deletes a value that cannot be decoded, and the second asks for the lease.
+func TestTheRoundTripsOfALeaseShareOneTimeout(t *testing.T) {
 	const timeout = time.Second
 	h := newOfflineHub(t)
 	synctest.Test(t, func(t *testing.T) {
-		h.deletions = h.newShuttle(func(context.Context, *redis.Client, [][]*request) { time.Sleep(timeout * 6 / 10) })
+		h.deletions = h.newDispatcher(func(context.Context, *redis.Client, [][]*request) { time.Sleep(timeout * 6 / 10) })
 		h.lookups = h.deletions
 		s := &server{hub: h, timeout: timeout, life: t.Context()}
 
@@ -385,18 +385,18 @@ func TestTheTripsOfALeaseShareOneTimeout(t *testing.T) {
 		err := s.lease(t.Context(), []*record{{key: "a", unusable: true}}, 1, "token", time.Minute)
 		assert.ErrorIs(t, err, ErrUnavailable)
 		assert.Equal(t, timeout, time.Since(began))
-		time.Sleep(timeout) // for the last trip
+		time.Sleep(timeout) // for the last batch
 	})
 }
 
 // A cache knows nothing about the sizes of its values until the first answers come.
-func TestTheFirstAnswersOfABurstDecideItsOtherTrips(t *testing.T) {
+func TestTheFirstAnswersOfABurstDecideItsOtherBatches(t *testing.T) {
 	h := newOfflineHub(t)
 	synctest.Test(t, func(t *testing.T) {
 		const size = 100_000
 		var mu sync.Mutex
 		var largest int
-		h.reads = h.newShuttle(func(_ context.Context, _ *redis.Client, calls [][]*request) {
+		h.reads = h.newDispatcher(func(_ context.Context, _ *redis.Client, calls [][]*request) {
 			time.Sleep(time.Second)
 			mu.Lock()
 			defer mu.Unlock()

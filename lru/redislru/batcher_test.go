@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// These tests overload a lane in virtual time, and compare it with a trip for each call.
+// These tests overload a batcher in virtual time, and compare it with a batch for each call.
 
 // narrowLink imitates a default client on two cores, whose connections share the bandwidth to Redis.
 type narrowLink struct {
@@ -58,29 +58,29 @@ func (l *narrowLink) send(ctx context.Context, _ *redis.Client, calls [][]*reque
 	time.Sleep(delay + time.Millisecond)
 }
 
-// withNarrowLink runs f with a shuttle whose trips use a link of that many Mbit/s.
-func withNarrowLink(t *testing.T, mbits int, sharing bool, f func(*testing.T, *shuttle, *narrowLink)) {
+// withNarrowLink runs f with a dispatcher whose batches use a link of that many Mbit/s.
+func withNarrowLink(t *testing.T, mbits int, sharing bool, f func(*testing.T, *dispatcher, *narrowLink)) {
 	client := redis.NewClient(&redis.Options{PoolSize: mainPoolSize, PipelinePoolSize: pipelinePoolSize})
 	defer client.Close()
 	h := &hub{plain: client}
-	h.sharded.Store(!sharing) // as behind a proxy, where each call has a trip of its own
+	h.sharded.Store(!sharing) // as behind a proxy, where each call has a batch of its own
 	synctest.Test(t, func(t *testing.T) {
 		link := &narrowLink{
 			pipelinePool: make(chan struct{}, pipelinePoolSize),
 			mainPool:     make(chan struct{}, mainPoolSize-1), // the reader of the invalidations has one
 			perByte:      8 * time.Microsecond / time.Duration(mbits),
 		}
-		f(t, h.newShuttle(link.send), link)
-		time.Sleep(time.Hour) // for the trips of calls that have timed out
+		f(t, h.newDispatcher(link.send), link)
+		time.Sleep(time.Hour) // for the batches of calls that have timed out
 	})
 }
 
-func TestSharingCostsNoGoodputOnASaturatedLink(t *testing.T) {
+func TestBatchingCostsNoGoodputOnASaturatedLink(t *testing.T) {
 	for _, x := range []struct{ mbits, size int }{{32, 2000}, {32, 10_000}, {100, 5000}, {100, 20_000}} {
 		for _, load := range []float64{1.1, 2, 4} {
 			served := func(sharing bool) int64 {
 				var count atomic.Int64
-				withNarrowLink(t, x.mbits, sharing, func(t *testing.T, s *shuttle, link *narrowLink) {
+				withNarrowLink(t, x.mbits, sharing, func(t *testing.T, s *dispatcher, link *narrowLink) {
 					interval := time.Duration(float64(x.size) * float64(link.perByte) / load)
 					for range 3 * time.Second / interval {
 						go func() {
@@ -100,8 +100,8 @@ func TestSharingCostsNoGoodputOnASaturatedLink(t *testing.T) {
 
 // Other commands of the program, such as BLPOP, hold the whole main pool. A burst of fills waits for that pool, and
 // later reads must still get the connections for pipelines.
-func TestTripsThatWaitForTheMainPoolHoldUpNoLaterCall(t *testing.T) {
-	withNarrowLink(t, 1000, true, func(t *testing.T, s *shuttle, link *narrowLink) {
+func TestBatchesThatWaitForTheMainPoolHoldUpNoLaterCall(t *testing.T) {
+	withNarrowLink(t, 1000, true, func(t *testing.T, s *dispatcher, link *narrowLink) {
 		for range cap(link.mainPool) {
 			link.mainPool <- struct{}{}
 		}

@@ -1,0 +1,296 @@
+package redislru
+
+import (
+	"cmp"
+	"container/list"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// Overview: batching
+//
+// A call holds one caller's requests for one node. A dispatcher (dispatcher.go) exists for each kind of
+// call, such as reads, and submits calls to the batcher for their route. The batcher groups pending
+// calls of the same kind into a batch (batch.go), which is sent as one pipeline.
+//
+// Without batching, 30 connections at a 20 ms round-trip time allow only 1,500 calls per second, and at
+// low latency, system calls cost more than the commands. Batching has costs too. Waiting for other
+// calls can take a whole time slice when CPUs are busy, and the size of a read is unknown in advance,
+// so the first 100 reads of a burst might return 10 MB and all time out together. These rules balance
+// the two:
+//
+//  1. While connections are available, each call is sent immediately in its own batch.
+//     (TestNoCallWaitsWhileConnectionsSuffice)
+//
+//  2. When all connections are busy, calls stay pending until a batch completes or the timer from
+//     rule 3 fires. (TestWaitingCallsAreSentWhenABatchReturns)
+//
+//  3. A batcher with twice as many calls as connections is saturated, and lingers briefly even if a
+//     connection is free; see due. Otherwise single calls would occupy every connection again, and
+//     the calls behind them would wait most of a round trip. (TestASaturatedBatcherSpreadsItsBatches)
+//
+//  4. A batch is limited in keys and bytes, and is assembled at send time using the latest
+//     sizeEstimate. (TestTheFirstAnswersOfABurstDecideItsOtherBatches)
+//
+//  5. The batcher keeps no backlog. When a batch completes, all pending calls are sent, except that a
+//     saturated batcher may hold back a final partial batch. With one batch per free connection,
+//     overload would hold every call until just before its timeout, and nearly all would fail.
+//     Queueing in go-redis does less harm: a batch takes an idle pipeline connection if there is one
+//     and only otherwise queues for the main pool, so some new batches bypass the queue and succeed.
+//     (TestBatchingCostsNoGoodputOnASaturatedLink)
+
+// batcher decides when the calls for one route are sent, and which of them share a batch.
+type batcher struct {
+	batchers    *batchers // its mutex guards the batcher
+	route       route
+	connections int
+
+	pending       list.List // of *call, in FIFO order; empty unless batches are in flight
+	inFlight      int       // batches sent but not completed
+	inFlightCalls int       // calls in those batches
+
+	// free estimates the number of idle connections, and is incremented whenever a batch completes.
+	// Using connections - inFlight would underestimate it, because 100 batches can be queued for
+	// the main pool while pipeline connections are idle.
+	free int
+
+	// The highest batch sequence numbers sent and completed.
+	sent, returned int
+
+	saturatedAt time.Time // when the batcher was last saturated
+	emptiedAt   time.Time // when a batch last took all pending calls
+
+	timer   *time.Timer
+	timerAt time.Time // zero unless the timer is set
+}
+
+const (
+	// These two set the time between the batches of a saturated batcher; see due.
+	immediateBatches = 4
+	lingerPerBatch   = 250 * time.Microsecond
+
+	// How long a batcher stays saturated. After a large batch completes, its callers need a moment
+	// to submit their next calls.
+	staysSaturated = 10 * time.Millisecond
+
+	// Batch size limits. A call that exceeds them is sent alone. Under overload every connection
+	// carries a full batch, and all must be delivered within the timeout, which takes 16 Mbit/s for
+	// 30 connections and 250 ms. Larger batches would also make small values wait behind large
+	// ones.
+	maxBatchKeys  = maxAnnounced
+	maxBatchBytes = 16 << 10
+)
+
+// route is a batch's destination. Each route has its own batcher, so a hung node delays only its
+// own keys. key is set only for a single-endpoint cluster, where the key's node is unknown.
+type route struct {
+	node *redis.Client
+	key  string
+}
+
+// connections returns how many pipelines the client can send at once. When its pool for pipelines is exhausted,
+// go-redis takes connections from the main pool, in which the blocking read of the invalidations has one.
+func (r route) connections() int {
+	o := r.node.Options()
+	forPipelines := max(0, cmp.Or(o.PipelinePoolSize, redis.DefaultPipelinePoolSize))
+	return max(1, forPipelines+o.PoolSize-1)
+}
+
+// batchers holds one batcher per active route, plus some idle ones; see unused.
+type batchers struct {
+	mu      sync.Mutex
+	byRoute map[route]*batcher
+}
+
+// submit sends c immediately or adds it to its route's pending calls.
+func (bs *batchers) submit(to route, c *call) {
+	c.begin()
+	bs.mu.Lock()
+	defer bs.mu.Unlock()
+	b := bs.open(to)
+	if b.inFlight == 0 { // the short path for a lone caller
+		calls := batch{c}
+		go b.run(calls, b.record(calls))
+		return
+	}
+	c.batcher = b
+	c.elem = b.pending.PushBack(c)
+	if b.inFlightCalls+b.pending.Len() >= 2*b.connections {
+		b.saturatedAt = time.Now()
+	}
+	if b.free > 0 {
+		b.dispatch()
+	}
+}
+
+// open returns the batcher for a route, creating it if necessary. The caller holds the lock.
+func (bs *batchers) open(to route) *batcher {
+	b := bs.byRoute[to]
+	if b == nil {
+		if bs.byRoute == nil {
+			bs.byRoute = map[route]*batcher{}
+		}
+		maps.DeleteFunc(bs.byRoute, func(_ route, b *batcher) bool { return b.unused() })
+		b = &batcher{batchers: bs, route: to, connections: to.connections()}
+		b.free = b.connections
+		bs.byRoute[to] = b
+	}
+	return b
+}
+
+// unused reports whether b can be discarded. A node's idle batcher is kept for at least a minute,
+// or a single Cluster caller would allocate one for most calls. Per-key batchers are not kept,
+// because a program may have thousands of caches and open scans every batcher. The caller holds the
+// lock.
+func (b *batcher) unused() bool {
+	return b.inFlight == 0 && (b.route.key != "" || time.Since(b.emptiedAt) > time.Minute)
+}
+
+// dispatch sends every batch that is ready. The caller holds the lock.
+func (b *batcher) dispatch() {
+	for b.ready() {
+		go b.run(b.nextBatch())
+	}
+}
+
+// ready reports whether a batch can be sent now. If one is pending but not yet due, it sets the
+// timer. The caller holds the lock.
+func (b *batcher) ready() bool {
+	if b.pending.Len() == 0 {
+		return false
+	}
+	now := time.Now()
+	due := b.due()
+	if now.Sub(b.saturatedAt) > staysSaturated || !due.After(now) || b.hasFullBatch() {
+		return true
+	}
+	b.dispatchAt(due)
+	return false
+}
+
+// due returns when a saturated batcher sends its next batch. There is no delay with fewer than
+// immediateBatches in flight. Otherwise it lingers for lingerPerBatch per in-flight batch (2 ms for
+// 8), up to one eighth of the timeout. The caller holds the lock.
+func (b *batcher) due() time.Time {
+	if b.inFlight < immediateBatches {
+		return time.Time{}
+	}
+	batches := b.sent - b.returned // a batch that a later batch has overtaken may hang, and must not slow down the others
+	first := b.pending.Front().Value.(*call)
+	return b.emptiedAt.Add(min(time.Duration(batches)*lingerPerBatch, first.timeout/8))
+}
+
+// nextBatch returns the next batch and its sequence number. The caller holds the lock and must run
+// the batch.
+func (b *batcher) nextBatch() (calls batch, number int) {
+	calls = b.take()
+	calls.seal()
+	return calls, b.record(calls)
+}
+
+// record counts a batch as in flight, and returns its number. The caller holds the lock.
+func (b *batcher) record(calls batch) (number int) {
+	b.inFlight++
+	b.free = max(0, b.free-1)
+	b.inFlightCalls += len(calls)
+	b.sent++
+	if b.pending.Len() == 0 {
+		b.emptiedAt = time.Now()
+	}
+	return b.sent
+}
+
+// dispatchAt calls dispatch at a time, unless the timer is set for an earlier one. The caller holds the lock.
+func (b *batcher) dispatchAt(due time.Time) {
+	if !b.timerAt.IsZero() && !due.Before(b.timerAt) {
+		return
+	}
+	b.timerAt = due
+	if b.timer != nil {
+		b.timer.Reset(time.Until(due))
+		return
+	}
+	b.timer = time.AfterFunc(time.Until(due), func() {
+		b.batchers.mu.Lock()
+		defer b.batchers.mu.Unlock()
+		b.timerAt = time.Time{}
+		b.dispatch()
+	})
+}
+
+// batchSize accumulates the size of a batch.
+type batchSize struct{ keys, bytes int }
+
+// add adds a call, and reports whether all calls still fit into one batch.
+func (s *batchSize) add(c *call) (fits bool) {
+	s.keys += len(c.requests)
+	s.bytes += c.bytes()
+	return s.keys <= maxBatchKeys && s.bytes <= maxBatchBytes
+}
+
+// hasFullBatch reports whether the pending calls overflow a batch, which makes lingering pointless.
+// The caller holds the lock.
+func (b *batcher) hasFullBatch() bool {
+	var size batchSize
+	for e := b.pending.Front(); e != nil; e = e.Next() {
+		if !size.add(e.Value.(*call)) {
+			return true
+		}
+	}
+	return false
+}
+
+// take dequeues the first pending call and as many others of its kind as fit in a batch. The caller
+// holds the lock.
+func (b *batcher) take() batch {
+	calls := make(batch, 0, min(maxBatchKeys, b.pending.Len()))
+	var size batchSize
+	for e := b.pending.Front(); e != nil; {
+		c := e.Value.(*call)
+		e = e.Next()
+		if len(calls) > 0 && c.kind != calls[0].kind {
+			continue
+		}
+		if !size.add(c) && len(calls) > 0 {
+			break
+		}
+		b.remove(c)
+		calls = append(calls, c)
+	}
+	return calls
+}
+
+// remove takes a call out of the pending calls. The caller holds the lock.
+func (b *batcher) remove(c *call) {
+	b.pending.Remove(c.elem)
+	c.elem = nil
+}
+
+// run executes a batch, then keeps executing batches as long as another is ready.
+func (b *batcher) run(calls batch, number int) {
+	for calls != nil {
+		calls.execute(b.route.node)
+		done := calls
+		calls, number = b.complete(done, number) // before the callers wake, or their next calls would find this connection busy
+		done.end()
+	}
+}
+
+// complete records that a batch has finished. It returns the next batch for the caller to run, or
+// nil.
+func (b *batcher) complete(done batch, number int) (next batch, nextNumber int) {
+	b.batchers.mu.Lock()
+	defer b.batchers.mu.Unlock()
+	b.inFlight--
+	b.free = min(b.connections, b.free+1)
+	b.inFlightCalls -= len(done)
+	b.returned = max(b.returned, number)
+	if b.ready() {
+		next, nextNumber = b.nextBatch()
+		b.dispatch()
+	}
+	return next, nextNumber
+}
