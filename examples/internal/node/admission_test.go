@@ -140,7 +140,7 @@ func TestAThousandConnections(t *testing.T) {
 	assert.NotZero(t, answers["204  "], "writes are done")
 	for answer := range answers {
 		if answer != "204  " {
-			assert.Regexp(t, `^503 1 (this node is overloaded|no quorum: the owner did not answer|too few replicas responded to the write|unavailable: this node cannot reach any owner)`, answer)
+			assert.Regexp(t, `^503 1 (this node is overloaded|no quorum: the owner did not respond|too few replicas responded to the write|unavailable: this node cannot reach any owner)`, answer)
 		}
 	}
 }

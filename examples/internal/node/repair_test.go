@@ -135,7 +135,7 @@ func TestRepairMergesBothWays(t *testing.T) {
 
 		require.True(t, nodes[0].repairing.take("a third", time.Hour))
 		_, err := nodes[1].repairWith(t.Context(), nodes[0].name)
-		assert.ErrorContains(t, err, "comparing its copies")
+		assert.ErrorContains(t, err, "busy with another repair")
 		_, err = nodes[0].repairWith(t.Context(), nodes[1].name)
 		assert.ErrorIs(t, err, errBusy)
 		nodes[0].repairing.end("another")
