@@ -37,6 +37,7 @@ require (
 	github.com/phuslu/lru v1.0.18
 	github.com/redis/go-redis/v9 v9.23.0
 	github.com/redis/rueidis v1.0.80
+	github.com/redis/rueidis/rueidisaside v1.0.74
 	github.com/scalalang2/golang-fifo v1.2.0
 	github.com/segmentio/go-hll v1.0.1
 	github.com/segmentio/topk v0.1.1

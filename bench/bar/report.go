@@ -60,6 +60,23 @@ func Report(w io.Writer, s Suite, o Options) (lost []string) {
 	return lost
 }
 
+// Ratios returns a table of distkit's time relative to each named peer, whether or not that peer is
+// the fastest. Each cell is one run.
+func Ratios(rows []Row, peers ...string) [][]string {
+	const rounds = 9
+	table := [][]string{append([]string{"operation"}, peers...)}
+	for _, r := range rows {
+		cells := []string{r.Name}
+		for _, peer := range peers {
+			pair := r
+			pair.Peers = Peers{peer: r.Peers[peer]}
+			cells = append(cells, twoDigits(pair.measure(rounds).ratio())+"x")
+		}
+		table = append(table, cells)
+	}
+	return table
+}
+
 func printTable(w io.Writer, heading string, rows [][]string) {
 	fmt.Fprintf(w, "\n%s\n\n", heading)
 	for i, row := range rows {

@@ -18,20 +18,29 @@ const (
 // Suite returns the comparisons for package hll.
 func Suite() bar.Suite {
 	tiny := row("`New`, add 10 keys, `Estimate`", ours, counting(10))
-	tiny.Note = "distkit takes less than half the memory"
+	tiny.Note = "distkit uses less than half the memory"
 	sparse := row("`New`, add 3,000 keys, `Estimate`", ours, counting(3000))
-	sparse.Note = "distkit packs up to 3,072 keys into 3 bytes each and counts them almost exactly; the next row gives that up"
-	stored := row("encode and decode, 100,000 keys", ours, storing)
-	stored.Note = "distkit verifies a checksum and every register, and prepares an `Estimate` in constant time; the peers copy bytes"
-	return bar.Suite{Package: "hll", Tables: []bar.Table{memory}, Rows: []bar.Row{
+	sparse.Note = "distkit stays sparse and almost exact up to 3,072 keys, at 3 bytes per key; `WithDense` trades that for speed"
+	storedSmall := row("encode and decode, 100 keys", ours, storing(100))
+	storedSmall.Note = "distkit compresses the sketch and verifies a checksum"
+	storedSparse := row("encode and decode, 3,000 keys", ours, storing(3000))
+	storedSparse.Note = "distkit is still sparse, compressed and almost exact; datasketches is already dense"
+	storedDense := row("encode and decode, 3,000 keys, `WithDense`", sketches(hll.WithDense()), storing(3000))
+	storedDense.Note = "distkit verifies a checksum and every register, and precomputes a constant-time `Estimate`; the others copy bytes"
+	stored := row("encode and decode, 100,000 keys", ours, storing(100_000))
+	stored.Note = storedDense.Note
+	return bar.Suite{Package: "hll", Tables: []bar.Table{memory, encodedSizes}, Rows: []bar.Row{
 		row("`AddString`, known keys", ours, adding),
 		tiny,
 		sparse,
 		row("the same with `WithDense`", sketches(hll.WithDense()), counting(3000)),
 		row("`New`, add 100,000 keys, `Estimate`", ours, counting(100_000)),
 		row("`Union` of 24 sketches of 500 keys, `Estimate`", ours, merging(500)),
-		row("the same by 24 calls of `Merge`", func() counter { return merger{ours().(sketch)} }, merging(500)),
+		row("the same with 24 `Merge` calls", func() counter { return merger{ours().(sketch)} }, merging(500)),
 		row("`Union` of 24 sketches of 40,000 keys, `Estimate`", ours, merging(40_000)),
+		storedSmall,
+		storedSparse,
+		storedDense,
 		stored,
 	}}
 }
@@ -79,12 +88,26 @@ func merging(n int) func(library) bar.Op {
 	}
 }
 
-func storing(l library) bar.Op {
-	c := filled(l, bar.Sequence(100_000), 0, 100_000)
-	return func(int) uint64 { return bar.Count(c.reloaded() != nil) }
+func storing(n int) func(library) bar.Op {
+	return func(l library) bar.Op {
+		c := filled(l, bar.Sequence(n), 0, n)
+		return func(int) uint64 { return bar.Count(c.reloaded() != nil) }
+	}
 }
 
-var memory = bar.Table{Name: "Bytes of a sketch in memory", Rows: func() [][]string {
+var encodedSizes = bar.Table{Name: "Encoded sketch size in bytes", Rows: func() [][]string {
+	rows := [][]string{{"keys", "distkit", "distkit, `WithDense`", "axiomhq", "datasketches", "segmentio"}}
+	for _, n := range []int{100, 3000, 100_000} {
+		row := []string{fmt.Sprint(n)}
+		for _, l := range []library{ours, sketches(hll.WithDense()), peers["axiomhq"], peers["datasketches"], peers["segmentio"]} {
+			row = append(row, fmt.Sprint(len(filled(l, bar.Sequence(n), 0, n).encode())))
+		}
+		rows = append(rows, row)
+	}
+	return rows
+}}
+
+var memory = bar.Table{Name: "Sketch memory in bytes", Rows: func() [][]string {
 	const copies = 100
 	keys, rows := bar.Sequence(million), [][]string{{"keys", "distkit", "axiomhq", "datasketches", "segmentio"}}
 	for _, n := range []int{10, 100, 1000, 3000, 10_000} {

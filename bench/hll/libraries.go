@@ -15,6 +15,7 @@ type counter interface {
 	estimate() uint64
 	// union merges sketches of the same library into a new one, and returns its estimate.
 	union(parts []counter) uint64
+	encode() []byte
 	// reloaded encodes the sketch and decodes the result.
 	reloaded() counter
 }
@@ -49,9 +50,11 @@ func (sketch) union(parts []counter) uint64 {
 	return bar.Must(hll.Union(all...)).Estimate()
 }
 
+func (s sketch) encode() []byte { return bar.Must(s.MarshalBinary()) }
+
 func (s sketch) reloaded() counter {
 	r := new(hll.Sketch)
-	bar.Check(r.UnmarshalBinary(bar.Must(s.MarshalBinary())))
+	bar.Check(r.UnmarshalBinary(s.encode()))
 	return sketch{r}
 }
 
@@ -79,9 +82,11 @@ func (axiomSketch) union(parts []counter) uint64 {
 	return u.Estimate()
 }
 
+func (s axiomSketch) encode() []byte { return bar.Must(s.MarshalBinary()) }
+
 func (s axiomSketch) reloaded() counter {
 	r := new(axiom.Sketch)
-	bar.Check(r.UnmarshalBinary(bar.Must(s.MarshalBinary())))
+	bar.Check(r.UnmarshalBinary(s.encode()))
 	return axiomSketch{r}
 }
 
@@ -98,8 +103,10 @@ func (*dataSketch) union(parts []counter) uint64 {
 	return uint64(bar.Must(u.GetEstimate()))
 }
 
+func (s *dataSketch) encode() []byte { return bar.Must(s.ToCompactSlice()) }
+
 func (s *dataSketch) reloaded() counter {
-	return &dataSketch{bar.Must(datasketches.NewHllSketchFromSlice(bar.Must(s.ToCompactSlice()), true))}
+	return &dataSketch{bar.Must(datasketches.NewHllSketchFromSlice(s.encode(), true))}
 }
 
 type segmentSketch struct{ segmentio.Hll }
@@ -121,6 +128,8 @@ func (*segmentSketch) union(parts []counter) uint64 {
 	return u.Cardinality()
 }
 
+func (s *segmentSketch) encode() []byte { return s.ToBytes() }
+
 func (s *segmentSketch) reloaded() counter {
-	return &segmentSketch{bar.Must(segmentio.FromBytes(s.ToBytes()))}
+	return &segmentSketch{bar.Must(segmentio.FromBytes(s.encode()))}
 }

@@ -13,6 +13,7 @@ import (
 	rediscache "github.com/go-redis/cache/v9"
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/rueidis"
+	"github.com/redis/rueidis/rueidisaside"
 )
 
 type user struct {
@@ -41,9 +42,23 @@ func (database) Load(context.Context, string) (*user, error) { return ada, nil }
 func (database) Save(context.Context, string, *user) error   { return nil }
 func (database) Delete(context.Context, string) error        { return nil }
 
-func ours(capacity int) cache {
-	client := redis.NewClient(&redis.Options{Addr: redisserver.Address()})
-	c := bar.Must(redislru.New(client, "bench", capacity, database{}, redislru.WithTTL(ttl), redislru.WithSecondLevel(ttl)))
+// deployment is the Redis server and the database behind a cache.
+type deployment struct {
+	address func() string
+	store   lru.Store[string, *user]
+}
+
+var (
+	loopback = deployment{redisserver.Address, database{}}
+	remote   = deployment{redisserver.RemoteAddress, database{}}
+)
+
+// library creates a cache that holds capacity values in the process.
+type library func(d deployment, capacity int) cache
+
+func ours(d deployment, capacity int) cache {
+	client := redis.NewClient(&redis.Options{Addr: d.address()})
+	c := bar.Must(redislru.New(client, "bench", capacity, d.store, redislru.WithTTL(ttl), redislru.WithSecondLevel(ttl)))
 	get := func(key string) *user { return bar.Must(c.Get(ctx, key)) }
 	return cache{
 		get:  get,
@@ -56,8 +71,8 @@ func ours(capacity int) cache {
 	}
 }
 
-func backed(capacity int) cache {
-	c := bar.Must(lru.NewBacked(capacity, database{}, lru.Backing[string]{}, lru.WithTTL(ttl)))
+func backed(d deployment, capacity int) cache {
+	c := bar.Must(lru.NewBacked(capacity, d.store, lru.Backing[string]{}, lru.WithTTL(ttl)))
 	return cache{
 		get:   func(key string) *user { return bar.Must(c.Get(ctx, key)) },
 		set:   func(key string, u *user) { bar.Check(c.Set(ctx, key, u)) },
@@ -65,9 +80,9 @@ func backed(capacity int) cache {
 	}
 }
 
-// Both peers keep encoded values in the process, so a hit decodes one.
-func goRedisCache(capacity int) cache {
-	client := redis.NewClient(&redis.Options{Addr: redisserver.Address()})
+// The other libraries keep encoded values in the process, so a hit decodes one.
+func goRedisCache(d deployment, capacity int) cache {
+	client := redis.NewClient(&redis.Options{Addr: d.address()})
 	c := rediscache.New(&rediscache.Options{Redis: client, LocalCache: rediscache.NewTinyLFU(capacity, ttl)})
 	return cache{
 		get: func(key string) *user {
@@ -76,17 +91,46 @@ func goRedisCache(capacity int) cache {
 		},
 		load: func(key string) *user {
 			u := new(user)
-			fromDatabase := func(*rediscache.Item) (any, error) { return ada, nil }
+			fromDatabase := func(*rediscache.Item) (any, error) { return d.store.Load(ctx, key) }
 			return bar.Must(u, c.Once(&rediscache.Item{Ctx: ctx, Key: key, Value: u, TTL: ttl, Do: fromDatabase}))
 		},
-		set:   func(key string, u *user) { bar.Check(c.Set(&rediscache.Item{Ctx: ctx, Key: key, Value: u, TTL: ttl})) },
+		set: func(key string, u *user) {
+			bar.Check(d.store.Save(ctx, key, u))
+			bar.Check(c.Set(&rediscache.Item{Ctx: ctx, Key: key, Value: u, TTL: ttl}))
+		},
 		close: func() { bar.Check(client.Close()) },
 	}
 }
 
-func rueidisCache(capacity int) cache {
+func rueidisOptions(d deployment, capacity int) rueidis.ClientOption {
 	const entrySize = 500 // its capacity is in bytes
-	c := bar.Must(rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{redisserver.Address()}, CacheSizeEachConn: capacity * entrySize}))
+	return rueidis.ClientOption{InitAddress: []string{d.address()}, CacheSizeEachConn: capacity * entrySize}
+}
+
+// rueidisAside locks a key while it loads, and invalidates on write, like redislru.
+func rueidisAside(d deployment, capacity int) cache {
+	c := bar.Must(rueidisaside.NewClient(rueidisaside.ClientOption{ClientOption: rueidisOptions(d, capacity)}))
+	fromDatabase := func(ctx context.Context, key string) (string, error) {
+		data, err := json.Marshal(bar.Must(d.store.Load(ctx, key)))
+		return rueidis.BinaryString(data), err
+	}
+	get := func(key string) *user {
+		u := new(user)
+		return bar.Must(u, json.Unmarshal([]byte(bar.Must(c.Get(ctx, ttl, key, fromDatabase))), u))
+	}
+	return cache{
+		get:  get,
+		load: get,
+		set: func(key string, u *user) {
+			bar.Check(d.store.Save(ctx, key, u))
+			bar.Check(c.Del(ctx, key))
+		},
+		close: c.Close,
+	}
+}
+
+func rueidisCache(d deployment, capacity int) cache {
+	c := bar.Must(rueidis.NewClient(rueidisOptions(d, capacity)))
 	read := func(key string) rueidis.RedisResult { return c.DoCache(ctx, c.B().Get().Key(key).Cache(), ttl) }
 	set := func(key string, u *user) {
 		bar.Check(c.Do(ctx, c.B().Set().Key(key).Value(rueidis.BinaryString(bar.Must(json.Marshal(u)))).Ex(ttl).Build()).Error())

@@ -1,7 +1,6 @@
-// Package redislru compares distkit's coherent cache with go-redis/cache and with the client-side
-// cache of rueidis. All use one local redis-server, default options, keys of 24 bytes, and a small
-// struct as the value. One caller makes one call after the other, and the database takes no time. The
-// name of a row says where it differs from that.
+// Package redislru compares distkit's coherent cache with go-redis/cache, the rueidis client-side cache
+// and rueidisaside. Unless a row says otherwise, it uses one redis-server on loopback, default options,
+// 24-byte keys, a small struct value, a single caller and a database with no latency.
 // If redis-server is not installed, Suite prints a message and measures nothing.
 package redislru
 
@@ -23,16 +22,31 @@ const (
 
 // The notes for the rows that distkit loses.
 const (
-	checks    = "distkit asks with INFO whether a failover has brought the value back, and gives up on a Redis that hangs"
-	leases    = "distkit takes a lease before it loads, so that one process loads the key and a slow load cannot store a replaced value"
-	announces = "distkit appends to a stream, from which a process that was cut off catches up; go-redis/cache tells no other process"
+	checks    = "distkit checks `INFO` for a failover that restored a stale value, and times out if Redis hangs"
+	leases    = "distkit takes a lease first, so only one process loads the key and a slow load cannot store a stale value"
+	announces = "distkit appends to a stream that disconnected processes can replay; go-redis/cache sends no invalidation"
 )
 
-// crowded returns r for 64 callers at once.
-func crowded(r bar.Row) bar.Row {
+// concurrent returns r with 64 concurrent callers.
+func concurrent(r bar.Row) bar.Row {
 	r.Name += ", 64 callers"
 	r.Goroutines = 64
 	return r
+}
+
+func compare(name, note string, job func(library) bar.Op, peers map[string]library) bar.Row {
+	r := bar.Row{Name: name, Note: note, Ours: func() bar.Op { return job(ours) }, Peers: bar.Peers{}}
+	for name, l := range peers {
+		r.Peers[name] = func() bar.Op { return job(l) }
+	}
+	return r
+}
+
+// roundTrips returns the rows whose calls reach Redis. suffix is appended to their names.
+func roundTrips(d deployment, suffix string, peers map[string]library) (hit, miss, write bar.Row) {
+	return compare("`Get`, Redis hit"+suffix, checks, calling(d, small, get), peers),
+		compare("`Get`, Redis miss"+suffix, leases, loading(d), peers),
+		compare("`Set`"+suffix, announces, calling(d, roomy, set), peers)
 }
 
 // Suite returns the comparisons for package redislru.
@@ -42,37 +56,35 @@ func Suite() bar.Suite {
 		missing()
 		return s
 	}
-	row := func(name string, capacity int, call func(cache, string) uint64, note string) bar.Row {
-		return bar.Row{Name: name, Ours: calling(ours, capacity, call), Note: note, Peers: bar.Peers{
-			"go-redis/cache": calling(goRedisCache, capacity, call), "rueidis": calling(rueidisCache, capacity, call),
-		}}
-	}
-	hit := row("`Get`, hit in Redis", small, get, checks)
-	miss := bar.Row{Name: "`Get`, miss in Redis", Ours: loading(ours), Note: leases, Peers: bar.Peers{
-		"go-redis/cache": loading(goRedisCache), "rueidis": loading(rueidisCache),
-	}}
-	write := row("`Set`", roomy, set, announces)
+	peers := map[string]library{"go-redis/cache": goRedisCache, "rueidis": rueidisCache}
+	hit, miss, write := roundTrips(loopback, "", peers)
 	s.Rows = []bar.Row{
-		row("`Get`, hit in the process", roomy, get, ""),
-		{
-			Name: "`Get`, hit in the process, 10,000 keys, against a cache without Redis", Ours: calling(ours, roomy, get),
-			Peers: bar.Peers{"baseline, `lru.Backed`": calling(backed, roomy, get)},
-			Note:  "redislru also reads a clock, to notice that its process was paused",
-		},
+		compare("`Get`, local hit", "", calling(loopback, roomy, get), peers),
+		compare("`Get`, local hit, 10,000 keys, against a cache without Redis", "redislru also reads a clock to detect process pauses",
+			calling(loopback, roomy, get), map[string]library{"baseline, `lru.Backed`": backed}),
 		hit,
-		crowded(hit),
-		largeRow("`Get`, hit in Redis, 100 kB of bytes", rawBytes, checks),
-		largeRow("`Get`, hit in Redis, 100 kB of JSON", inJSON, checks),
+		concurrent(hit),
+		largeRow("`Get`, Redis hit, 100 kB of bytes", rawBytes, checks),
+		largeRow("`Get`, Redis hit, 100 kB of JSON", inJSON, checks),
 		miss,
-		crowded(miss),
+		concurrent(miss),
 		write,
-		crowded(write),
+		concurrent(write),
 	}
+
+	peers["rueidisaside"] = rueidisAside
+	remoteHit, remoteMiss, remoteWrite := roundTrips(remote, ", 1 ms latency", peers)
+	remoteRows := []bar.Row{remoteHit, concurrent(remoteHit), remoteMiss, concurrent(remoteMiss), remoteWrite, concurrent(remoteWrite)}
+	s.Rows = append(s.Rows, remoteRows...)
 	s.Tables = []bar.Table{
-		{Name: "Redis's processor time for a call", Rows: func() [][]string {
-			return processorTimes(crowded(hit), crowded(miss), crowded(write))
+		{Name: "Ratio to each library at 1 ms latency", Rows: func() [][]string {
+			return bar.Ratios(remoteRows, "go-redis/cache", "rueidisaside")
 		}},
-		{Name: "Redis's processor time for a fleet of 40 processes", Rows: fleetTimes},
+		{Name: "End-to-end workload", Rows: workloadTable},
+		{Name: "Redis CPU time per call", Rows: func() [][]string {
+			return cpuTimes(concurrent(hit), concurrent(miss), concurrent(write))
+		}},
+		{Name: "Many caches on one Redis", Rows: fleetTable},
 	}
 	return s
 }
@@ -99,9 +111,9 @@ func newKeys(n int) bar.Keys {
 }
 
 // loading reads keys that no cache has read before, so that each is loaded and then stored in Redis.
-func loading(newCache func(capacity int) cache) bar.Setup {
-	return func() bar.Op {
-		c := newCache(small)
+func loading(d deployment) func(library) bar.Op {
+	return func(newCache library) bar.Op {
+		c := newCache(d, small)
 		prefix := newKeys(1).String(0)
 		bar.Defer(c.close)
 		return func(i int) uint64 { return uint64(c.load(prefix + ":" + strconv.Itoa(i)).Age) }
@@ -109,15 +121,22 @@ func loading(newCache func(capacity int) cache) bar.Setup {
 }
 
 // calling makes a call for all keys in turn, after it has written and read each.
-func calling(newCache func(capacity int) cache, capacity int, call func(cache, string) uint64) bar.Setup {
-	return func() bar.Op {
-		c := newCache(capacity)
+func calling(d deployment, capacity int, call func(cache, string) uint64) func(library) bar.Op {
+	return func(newCache library) bar.Op {
+		c := newCache(d, capacity)
 		keys := newKeys(keyCount)
 		bar.Defer(c.close)
 		for _, prepare := range []func(cache, string) uint64{set, get, get} {
-			for i := range keyCount {
-				prepare(c, keys.String(i))
+			const workers = 16 // one caller would take too long with network latency
+			var all sync.WaitGroup
+			for w := range workers {
+				all.Go(func() {
+					for i := w; i < keyCount; i += workers {
+						prepare(c, keys.String(i))
+					}
+				})
 			}
+			all.Wait()
 		}
 		return func(i int) uint64 { return call(c, keys.String(i%keyCount)) }
 	}
