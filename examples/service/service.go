@@ -129,9 +129,12 @@ func (s *service) close(ctx context.Context) error {
 	grpcErr := make(chan error, 1)
 	go func() { grpcErr <- s.closeGRPC(ctx) }()
 	serversErr := errors.Join(s.closeHTTP(ctx), <-grpcErr)
+	slotsErr := s.tickers.freeSlots(ctx)
+	// Close makes only one attempt to send invalidations, whereas Flush waits until ctx is done.
+	cacheErr := errors.Join(s.prices.Flush(ctx), s.prices.Close(ctx))
 	// Closing the client aborts the limiters' round trips, which their Close would otherwise wait
 	// for.
-	return errors.Join(serversErr, s.tickers.freeSlots(ctx), s.prices.Close(ctx), s.redis.Close(),
+	return errors.Join(serversErr, slotsErr, cacheErr, s.redis.Close(),
 		s.limiter.Close(), s.tickers.minute.Close(), s.tickers.month.Close())
 }
 
