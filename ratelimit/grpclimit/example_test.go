@@ -122,7 +122,7 @@ func ExampleRefund() {
 	}
 	callThrice(grpc.NewServer(limit.ServerOptions()...), func(ctx context.Context) error {
 		if err := grpclimit.Refund(ctx); err != nil {
-			fmt.Println("no refund:", err)
+			fmt.Println("refund failed:", err)
 		}
 		return status.Error(codes.Unavailable, "the database is down")
 	})

@@ -17,12 +17,12 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// strike is called by each function that a middleware calls, and by a client when it reads the
+// faultHook is called by each function that a middleware calls, and by a client when it reads the
 // response.
-type strike func(name string, r *http.Request) error
+type faultHook func(name string, r *http.Request) error
 
 // misbehaving returns a middleware all of whose functions call f, and its handler.
-func misbehaving(t *testing.T, f strike) http.Handler {
+func misbehaving(t *testing.T, f faultHook) http.Handler {
 	limits := keyed(t, ratelimit.PerHour(1000))
 	deciding := deciderFunc(func(ctx context.Context, key string, n int64) (ratelimit.Result, error) {
 		r, _ := ctx.Value(requestKey{}).(*http.Request)

@@ -14,7 +14,7 @@ import (
 
 func hello(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "hello") }
 
-func ask(h http.Handler, method, path string) *httptest.ResponseRecorder {
+func doRequest(h http.Handler, method, path string) *httptest.ResponseRecorder {
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, httptest.NewRequest(method, path, nil))
 	return w
@@ -35,7 +35,7 @@ func ExampleNew() {
 	}
 	handler := limit.Handler(mux) // for http.ListenAndServe
 
-	w := ask(handler, http.MethodGet, "/")
+	w := doRequest(handler, http.MethodGet, "/")
 	fmt.Println(w.Code, w.Header().Get("RateLimit-Policy"))
 	// Output:
 	// 200 "default";q=600;w=60;distkit-burst=60
@@ -53,7 +53,7 @@ func Example() {
 	}
 	h := limit.Handler(http.HandlerFunc(hello))
 	for range 3 {
-		w := ask(h, http.MethodGet, "/")
+		w := doRequest(h, http.MethodGet, "/")
 		fmt.Printf("%d %s %q\n", w.Code, w.Header().Get("RateLimit"), w.Header().Get("Retry-After"))
 	}
 	// Output:
@@ -80,9 +80,9 @@ func ExampleNewRules() {
 		panic(err)
 	}
 	h := limit.Handler(http.HandlerFunc(hello))
-	fmt.Println(ask(h, http.MethodPost, "/login").Code)
-	fmt.Println(ask(h, http.MethodPost, "/login").Code)
-	fmt.Println(ask(h, http.MethodGet, "/login").Code)
+	fmt.Println(doRequest(h, http.MethodPost, "/login").Code)
+	fmt.Println(doRequest(h, http.MethodPost, "/login").Code)
+	fmt.Println(doRequest(h, http.MethodGet, "/login").Code)
 	// Output:
 	// 200
 	// 429
@@ -128,8 +128,8 @@ func ExampleOption() {
 		panic(err)
 	}
 	h := limit.Handler(http.HandlerFunc(hello))
-	fmt.Println(ask(h, http.MethodGet, "/").Code)
-	fmt.Println(ask(h, http.MethodGet, "/").Code)
+	fmt.Println(doRequest(h, http.MethodGet, "/").Code)
+	fmt.Println(doRequest(h, http.MethodGet, "/").Code)
 	// Output:
 	// allowed: true <nil>
 	// 200
@@ -152,7 +152,7 @@ func ExampleMiddleware() {
 		fmt.Println("within the limit:", result.Allowed)
 	}))
 	for range 3 {
-		fmt.Println(ask(h, http.MethodGet, "/").Code)
+		fmt.Println(doRequest(h, http.MethodGet, "/").Code)
 	}
 	// Output:
 	// within the limit: true
@@ -245,10 +245,10 @@ func ExampleQuotas() {
 	h.Set("RateLimit-Policy", `"hour";q=1000;w=3600`)
 	h.Set("RateLimit", `"hour";r=12;t=30`)
 	for _, q := range httplimit.Quotas(h) {
-		fmt.Println(q.Policy, q.Remaining, "left,", q.Reset, "until there is more;", q.Limit, "in", q.Window)
+		fmt.Printf("%s: %d remaining, resets in %v (limit %d per %v)\n", q.Policy, q.Remaining, q.Reset, q.Limit, q.Window)
 	}
 	// Output:
-	// hour 12 left, 30s until there is more; 1000 in 1h0m0s
+	// hour: 12 remaining, resets in 30s (limit 1000 per 1h0m0s)
 }
 
 // The handler reports a cost that overdraws the token limit, so the next request is rejected.

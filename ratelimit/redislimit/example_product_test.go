@@ -44,7 +44,7 @@ func Example_organizations() {
 	maxOutput := func(*http.Request) int64 { return 4096 }
 	bothTokens := func(r *http.Request) int64 { return promptTokens(r) + maxOutput(r) }
 
-	refusal := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	onDeny := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		status, code := http.StatusTooManyRequests, "rate_limit_exceeded"
 		if _, decided := httplimit.FromContext(r.Context()); !decided {
 			status, code = http.StatusServiceUnavailable, "server_error"
@@ -56,9 +56,9 @@ func Example_organizations() {
 		fmt.Fprintf(w, `{"error": {"message": %q, "type": %q, "code": %[2]q}}`, http.StatusText(status), code)
 	})
 
-	org, err1 := httplimit.New(noRate, httplimit.WithKey(orgOf), httplimit.WithOnDeny(refusal),
+	org, err1 := httplimit.New(noRate, httplimit.WithKey(orgOf), httplimit.WithOnDeny(onDeny),
 		httplimit.WithMeter(bothTokens, day, month))
-	key, err2 := httplimit.New(requests, httplimit.WithKey(httplimit.KeyByHeader("API-Key")), httplimit.WithOnDeny(refusal),
+	key, err2 := httplimit.New(requests, httplimit.WithKey(httplimit.KeyByHeader("API-Key")), httplimit.WithOnDeny(onDeny),
 		httplimit.WithMeter(promptTokens, input), httplimit.WithMeter(maxOutput, output))
 	check(err1, err2)
 	// The per-key middleware runs first, so requests it rejects cost the organization nothing.
@@ -82,8 +82,8 @@ func Example_organizations() {
 	usage, err := month.Decide(context.Background(), "acme", 0)
 	check(err)
 	_, reset := month.QuotaOf("acme").Period(time.Now())
-	fmt.Printf("%d of %d are used, until day %d\n", usage.Limit-usage.Remaining, usage.Limit, reset.Day())
+	fmt.Printf("%d of %d used; resets on day %d\n", usage.Limit-usage.Remaining, usage.Limit, reset.Day())
 	// Output:
 	// 429 {"error": {"message": "Too Many Requests", "type": "rate_limit_exceeded", "code": "rate_limit_exceeded"}}
-	// 18400 of 5000000 are used, until day 1
+	// 18400 of 5000000 used; resets on day 1
 }

@@ -140,13 +140,13 @@ func ExampleRequest() {
 	for _, r := range results {
 		fmt.Println(r.Allowed, r.Remaining)
 	}
-	fmt.Println(err, limiter.Stats().Trips, "trip")
+	fmt.Println(err, limiter.Stats().Trips, "round trip")
 	// Output:
 	// true 1
 	// true 2
 	// false 1
 	// true 0
-	// <nil> 1 trip
+	// <nil> 1 round trip
 }
 
 // Most decisions for a hot key are made in memory.
@@ -164,8 +164,8 @@ func ExampleWithLease() {
 			passed++
 		}
 	}
-	fmt.Println(passed, "passed, on fewer than 50 trips:", limiter.Stats().Trips < 50)
-	// Output: 10000 passed, on fewer than 50 trips: true
+	fmt.Println(passed, "allowed; fewer than 50 round trips:", limiter.Stats().Trips < 50)
+	// Output: 10000 allowed; fewer than 50 round trips: true
 }
 
 func ExampleStats() {

@@ -33,17 +33,17 @@ var misbehaviors = []struct {
 		time.Sleep(300 * time.Millisecond)
 		return nil
 	}},
-	{"is dead", false, func(<-chan struct{}) error { return errors.New("dial tcp: connection refused") }},
+	{"is down", false, func(<-chan struct{}) error { return errors.New("dial tcp: connection refused") }},
 	{"fails over", false, func(<-chan struct{}) error {
 		return errors.New("READONLY You can't write against a read only replica.")
 	}},
-	{"is full", false, func(<-chan struct{}) error {
+	{"is out of memory", false, func(<-chan struct{}) error {
 		return errors.New("OOM command not allowed when used memory > 'maxmemory'.")
 	}},
-	{"refuses scripts", false, func(<-chan struct{}) error {
+	{"rejects scripts", false, func(<-chan struct{}) error {
 		return errors.New("NOPERM this user has no permissions to run the 'evalsha' command")
 	}},
-	{"has other data under a key", true, func(<-chan struct{}) error {
+	{"has a key of the wrong type", true, func(<-chan struct{}) error {
 		return errors.New("WRONGTYPE Operation against a key holding the wrong kind of value")
 	}},
 }
@@ -59,7 +59,7 @@ func outcome(l *Limiter, key string) string {
 	start := time.Now()
 	w := httptest.NewRecorder()
 	m.Handler(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/", nil))
-	text := map[int]string{http.StatusOK: "passes", http.StatusServiceUnavailable: "refused"}[w.Code]
+	text := map[int]string{http.StatusOK: "allowed", http.StatusServiceUnavailable: "rejected"}[w.Code]
 	if failure == nil && w.Code == http.StatusOK {
 		text = "decided"
 	}
@@ -107,7 +107,7 @@ func TestMisbehavior(t *testing.T) {
 				table.WriteString(" | " + first)
 				if then != first {
 					assert.True(t, strings.HasPrefix(first, then), "%s, then %s", first, then)
-					table.WriteString(", then at once")
+					table.WriteString(", then immediately")
 				}
 				close(end)
 				synctest.Wait()

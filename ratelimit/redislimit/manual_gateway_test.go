@@ -32,7 +32,7 @@ func runGateway(listener net.Listener, client *redis.Client, accounts map[string
 	}
 	defer streams.Close()
 
-	limit, err := httplimit.New(requests, httplimit.WithKey(byKey), httplimit.WithOnDeny(refusal),
+	limit, err := httplimit.New(requests, httplimit.WithKey(byKey), httplimit.WithOnDeny(onDeny),
 		httplimit.WithSlots(streams), httplimit.WithMeter(bothTokens, tokens, month))
 	if err != nil {
 		return err
@@ -115,14 +115,14 @@ func (u upstream) relay(report func(context.Context, usage)) http.HandlerFunc {
 
 		used := usage{In: int64(len(body) / 4)}
 		http.NewResponseController(w).Flush()
-		answer := bufio.NewReader(resp.Body)
+		reader := bufio.NewReader(resp.Body)
 		streams := strings.HasPrefix(resp.Header.Get("Content-Type"), "text/event-stream")
 		for err == nil {
 			var chunk []byte
 			if streams {
-				chunk, err = answer.ReadBytes('\n')
+				chunk, err = reader.ReadBytes('\n')
 			} else {
-				chunk, err = answer.ReadBytes(0) // reads to EOF, because JSON contains no NUL bytes
+				chunk, err = reader.ReadBytes(0) // reads to EOF, because JSON contains no NUL bytes
 			}
 			used.add(chunk)
 			report(r.Context(), used) // no I/O; settled when the handler returns
@@ -165,7 +165,7 @@ func (u *usage) add(chunk []byte) {
 	}
 }
 
-var refusal = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+var onDeny = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 	status, code := http.StatusTooManyRequests, "rate_limit_exceeded"
 	if _, decided := httplimit.FromContext(r.Context()); !decided {
 		status, code = http.StatusServiceUnavailable, "server_error"
@@ -194,9 +194,9 @@ func runForOrganizations(listener net.Listener, client *redis.Client, accounts m
 	defer keySlots.Close()
 	defer orgSlots.Close()
 
-	key, err1 := httplimit.New(keyRate, httplimit.WithKey(byKey), httplimit.WithOnDeny(refusal), httplimit.WithPolicy("key"),
+	key, err1 := httplimit.New(keyRate, httplimit.WithKey(byKey), httplimit.WithOnDeny(onDeny), httplimit.WithPolicy("key"),
 		httplimit.WithSlots(keySlots), httplimit.WithMeter(promptTokens, input), httplimit.WithMeter(outputTokens, output))
-	org, err2 := httplimit.New(orgRate, httplimit.WithKey(byOrg), httplimit.WithOnDeny(refusal), httplimit.WithPolicy("org"),
+	org, err2 := httplimit.New(orgRate, httplimit.WithKey(byOrg), httplimit.WithOnDeny(onDeny), httplimit.WithPolicy("org"),
 		httplimit.WithSlots(orgSlots), httplimit.WithMeter(bothTokens, day, month))
 	if err := errors.Join(err1, err2); err != nil {
 		return err

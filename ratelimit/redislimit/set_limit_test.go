@@ -40,12 +40,12 @@ func TestRaisedLimit(t *testing.T) {
 	of := little
 	sharedPlans := must[*redislimit.Plans](t)(redislimit.NewPlans(c, func(string) *redislimit.Plan { return of }, redislimit.WithPrefix("plans:"), patient))
 	rows["`Plans`, `redislimit.Plans`"] = append(rows["`Plans`, `redislimit.Plans`"], left(sharedPlans, func() { of = much }))
-	table := []byte("| type | left | because |\n|---|---|---|\n")
+	table := []byte("| Type | Remaining | Reason |\n|---|---|---|\n")
 	for _, row := range [][2]string{
-		{"`Limiter`, `Keyed` with token buckets", "a bucket keeps its tokens, and gets the next ones faster"},
-		{"`Limiter`, `Keyed` with windows", "a window counts what was used"},
-		{"`redislimit.Limiter`", "servers with the old and the new limit share the key, so they must agree on what was used"},
-		{"`Plans`, `redislimit.Plans`", "nobody gains events by changing plans"},
+		{"`Limiter`, `Keyed` with token buckets", "The bucket keeps its tokens and refills faster"},
+		{"`Limiter`, `Keyed` with windows", "A window tracks usage"},
+		{"`redislimit.Limiter`", "Servers with the old and new limits share the key and must agree on its usage"},
+		{"`Plans`, `redislimit.Plans`", "Switching plans never grants extra events"},
 	} {
 		all := rows[row[0]]
 		for _, n := range all {
