@@ -10,8 +10,8 @@ import (
 
 // Scalable is a Bloom filter that grows on demand while maintaining its false-positive rate
 // (Almeida et al. 2007). It grows by adding layers, each with twice the capacity of the last.
-// Because a new layer is as large as all earlier layers combined, it uses more memory than an
-// oversized [Filter] that is shrunk with [Filter.Compact].
+// Because a new layer is as large as all earlier layers combined, a Scalable uses more memory than
+// an oversized [Filter] that is shrunk with [Filter.Compact].
 //
 // The layers have false-positive rates p/4, 3p/16, ..., which sum to less than p. A key is added to
 // the newest layer only if no layer contains it, so duplicates do not consume capacity.

@@ -203,7 +203,8 @@ func (s *Sketch) Reduce(precision int) error {
 // among the dense sketches; empty and sparse sketches do not lower it. It inherits their secret but
 // no other options.
 //
-// Union returns [ErrIncompatible] if the secrets differ or any argument is the zero Sketch.
+// Union returns [ErrIncompatible] if the secrets differ or any argument is the zero Sketch. It also
+// fails if there are no arguments.
 func Union(sketches ...*Sketch) (*Sketch, error) {
 	if len(sketches) == 0 {
 		return nil, errors.New("hll: union of no sketches, want at least 1")

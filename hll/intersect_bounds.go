@@ -4,8 +4,8 @@ import "math"
 
 // Bounds returns a confidence interval for Both. Coverage is about 68% for 1 sigma, 95% for 2 and
 // 99.7% for 3, and is higher when the overlap is nearly empty or nearly an entire set. If one set
-// is 1,000 times larger than the other, 2 sigmas may cover only 93%. A negative sigmas is treated
-// as 0.
+// is 1,000 times larger than the other, 2 sigmas may cover only 93%. Negative values of sigmas are
+// treated as 0.
 //
 // Pass the lower of the two sketches' precisions. If precision is out of range, the interval is 0
 // to math.MaxUint64. The interval is conservative for sparse sketches, which hold more information

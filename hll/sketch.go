@@ -235,7 +235,7 @@ func (s *sketch) sums() stats {
 
 // Bounds returns a confidence interval for Estimate. Coverage is 68% for 1 sigma, 95% for 2 and
 // 99.7% for 3. The lower bound is never less than the number of keys the sketch is known to have
-// seen. A negative sigmas is treated as 0.
+// seen. Negative values of sigmas are treated as 0.
 //
 // Below precision 9, coverage is reduced because the lower bound is too high more often. At
 // precision 4, 2 sigmas cover 92% and 3 sigmas cover 97.5%. Near 2^64 keys, coverage drops by up to

@@ -98,7 +98,8 @@ func (b *Backed[K, V]) backed() *loading.Backed[K, V] {
 // written or invalidated in the meantime.
 //
 // To keep a locked row readable, Get does not wait for a write if the previous write to key timed
-// out or was canceled. After other write failures, the same applies until a load succeeds.
+// out or was canceled. After other write failures, the same applies until a load succeeds. Either
+// way, Get resumes waiting for writes about 10 seconds after the last failure.
 //
 // If the store panics, the call that started the load panics with a [*PanicError]. Other callers
 // get an error wrapping both [ErrLoadPanic] and the PanicError.

@@ -238,8 +238,8 @@ func (c *Concurrent[K, V]) DeleteFunc(del func(key K, value V) bool) int {
 }
 
 // DeleteExpired removes all expired entries and returns the number removed. Calling it is optional:
-// Get never returns expired entries, and the cache removes them when it needs space, and up to
-// 1,000 at a time during normal use.
+// Get never returns expired entries, and the cache removes them when it needs space. Ordinary
+// operations also remove up to 1,000 at a time.
 func (c *Concurrent[K, V]) DeleteExpired() int {
 	if s := c.made.Load(); s != nil {
 		return s.cache.DeleteExpired(cache.Time{})

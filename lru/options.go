@@ -111,9 +111,9 @@ func WithHasher[K comparable](f func(key K) uint64) Option {
 // its capacity. The count must be a power of two, at most 65536. More shards allow more concurrent
 // writers but make the eviction order less exact.
 //
-// The default gives similar hit ratios and memory use on all machines. It is 8, or fewer for
-// capacities below 512. Starting at 16,384 entries it increases to at most 16 per CPU, and above
-// one million entries it increases as needed to keep growth pauses short.
+// The default gives similar hit ratios and memory use on all machines. It is 8 shards, or fewer for
+// capacities below 512. From 16,384 entries, it scales with the capacity, up to 16 shards per CPU.
+// Above one million entries, more shards are used as needed to keep growth pauses short.
 //
 // With [WithWeigher] the entry count is unknown, so the default exceeds 8 only for capacities of
 // 2^29 or more (256 shards for 10 GB). For tuning advice, see
@@ -137,9 +137,9 @@ func WithStats() Option {
 // timer discards it. The gain is small on most CPUs, but severalfold on those without a
 // constant-rate timestamp counter.
 //
-// If the timer fires late, Get may return expired entries, which never happens by default. This can
-// last a few milliseconds after a suspended process resumes, and indefinitely after the cache has
-// been used in a [testing/synctest] bubble.
+// If the timer fires late, Get may return expired entries, which it never does by default. It can
+// do so for a few milliseconds after a suspended process resumes, and indefinitely after the cache
+// has been used in a [testing/synctest] bubble.
 func WithCoarseClock() Option {
 	return func(c *config) { c.base.Coarse = true }
 }
@@ -161,12 +161,12 @@ func WithLoadTimeout(d time.Duration) Option {
 }
 
 // WithObserver registers f to be called after every load and save in a [Concurrent] or [Backed]
-// cache, including failures and timeouts. Use it to record metrics such as latency histograms. Its
-// context carries the operation's context values. There is no overhead without an observer.
+// cache, including failures and timeouts. Use it to record metrics such as latency histograms. The
+// context passed to f carries the operation's values. There is no overhead without an observer.
 //
 // The observer runs on background goroutines and may be called concurrently. Only the caller that
-// started the operation waits for it, up to the load timeout. It must not call Close or Flush. A
-// panic in f is printed to standard error.
+// started the operation waits for it, up to the load timeout. The observer must not call Close or
+// Flush. A panic in f is printed to standard error.
 func WithObserver(f func(ctx context.Context, e Event)) Option {
 	return func(c *config) {
 		c.function("WithObserver", f, f == nil)

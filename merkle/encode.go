@@ -84,8 +84,9 @@ func (t *Tree) WriteTo(w io.Writer) (int64, error) { return codec.Stream((*treeE
 // UnmarshalBinary replaces t's entries with those encoded in data, in O(n) time. The tree keeps its
 // own secret, but the encoding determines whether it stores sketches.
 //
-// It returns [ErrCorrupt] unless data is exactly one encoded tree, and [ErrIncompatible] if the
-// secrets differ or only one side has a secret. On error, t is unchanged.
+// It returns [ErrIncompatible] if the secrets differ or only one side has a secret,
+// [ErrNewerVersion] if the encoding requires a newer release, and otherwise [ErrCorrupt] unless
+// data is exactly one encoded tree. On error, t is unchanged.
 func (t *Tree) UnmarshalBinary(data []byte) error { return codec.Decode((*treeEncoding)(t), data) }
 
 // ReadFrom reads exactly one encoded tree from r and decodes it like [Tree.UnmarshalBinary]. The

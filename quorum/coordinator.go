@@ -43,7 +43,8 @@ const (
 // second.
 //
 // A uniformly slow cluster gets no extra calls. If most of the last eight calls were slow, a call
-// is allowed twice their latency, and is replaced only if another can finish before the deadline.
+// is overdue only after twice their latency, and is replaced only if another can finish before the
+// deadline.
 //
 // A hung replica holds at most half of the [WithMaxBackground] slots. A write that cannot get a
 // slot blocks until one is free or the replica is marked silent. The replica is used again once its

@@ -108,10 +108,10 @@ func WithHealth(f func(node string) bool) Option {
 // next one takes over. A fallback without a hint cannot establish that a key is missing (see
 // [Op.Absent]).
 //
-// Fallbacks also replace owners whose responses are needed and overdue and, for writes, owners that
-// are silent or hit the straggler timeout. If a write would fail because its last fallback was
-// assigned to a merely slow owner, that fallback is reused for a failed owner. It still counts as
-// one copy.
+// A fallback is also called when a required response is overdue. Writes additionally use one for an
+// owner that is silent or hits the straggler timeout. If a write would fail because its last
+// fallback was assigned to a merely slow owner, that fallback is reused for a failed owner. It
+// still counts as one copy.
 func WithSloppy(fallbacks int) Option { return func(c *config) { c.fallbacks = fallbacks } }
 
 // WithPrimaries requires at least pr read responses and pw write acknowledgments to come from
@@ -126,10 +126,10 @@ func WithRepair(m RepairMode) Option { return func(c *config) { c.repair = m } }
 // operation returns. The default is 1024, and 0 disables background calls. The limit is shared by a
 // coordinator and its views, and a view cannot change it.
 //
-// Each background call occupies a slot. A replica is always allowed one slot, but otherwise no more
-// than it leaves free, so at most half. When no slot is available, an asynchronous repair is
-// dropped, while a write waits for the call and cancels it if the replica is marked silent or the
-// caller's context is done.
+// Each background call occupies a slot. Beyond its first slot, a replica may not hold more slots
+// than remain free, which limits it to half of them. When no slot is available, an asynchronous
+// repair is dropped, while a write waits for the call and cancels it if the replica is marked
+// silent or the caller's context is done.
 //
 // While a silent replica holds its full share, [Write] skips it with [ErrSilent] unless the level
 // requires it, relying on a fallback or hint instead. The replica is used again once it responds,

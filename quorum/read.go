@@ -22,8 +22,8 @@ type Op[T any] struct {
 	//
 	// Normally each call runs in its own goroutine, and ctx is canceled when the read completes. A
 	// single-replica read without hedging or repair makes its first call on the caller's goroutine
-	// instead. The winning call's context then lives as long as the caller's, so the value may be a
-	// stream.
+	// instead. For such a read, the winning call's context lives as long as the caller's, so the
+	// value may be a stream.
 	Call func(ctx context.Context, t Target) (T, error)
 
 	// Merge combines two replies. It is applied in preference list order and must be associative.

@@ -13,8 +13,8 @@ import (
 const freshTrials = 20_000
 
 // Fresh estimates the probability that a read starting t after a write is acknowledged sees that
-// write, to within about one percentage point. It returns 1 if R + W > N, and 0 if t < 0 or until
-// both reads and writes have been measured.
+// write, to within about one percentage point. It returns 0 if t is negative. Otherwise, it returns
+// 1 if R + W > N. For partial quorums, it returns 0 until both reads and writes have been measured.
 //
 // Fresh runs the simulation from package pbs with the n, r and w passed to [New] and recent replica
 // latencies, split evenly between request and response. It takes a few milliseconds, so avoid

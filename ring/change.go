@@ -79,8 +79,8 @@ func (r *Ring) Remove(ids ...string) (*Ring, error) {
 }
 
 // Set returns a new ring with exactly the given nodes and r's options. Keys move only to or from
-// nodes that changed, unless an option such as [WithTolerance] says otherwise. It returns the same
-// errors as [New].
+// nodes that changed, except with options such as [WithTolerance] that make each node's tokens
+// depend on the others. It returns the same errors as [New].
 func (r *Ring) Set(nodes ...Node) (*Ring, error) {
 	r.mustBeMade("Set")
 	sorted, err := members(nodes)

@@ -39,8 +39,8 @@ type Maglev struct {
 var _ Locator = (*Maglev)(nil)
 
 // WithTableSize sets the number of entries in a [Maglev] table. It must be a prime between the
-// number of nodes and 2^28. The default is 65537. Use 100 entries per node to keep shares within
-// 1%. A larger table moves fewer keys but takes proportionally longer to build.
+// number of nodes and 2^28. The default is 65537. Use at least 100 entries per node to keep shares
+// within 1%. A larger table moves fewer keys but takes proportionally longer to build.
 func WithTableSize(m int) Option {
 	return func(c *config) {
 		c.Note(setTableSize)

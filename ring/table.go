@@ -50,8 +50,8 @@ const (
 )
 
 // WithPartitions sets the number of partitions in a [Table]. It must be a power of two up to 2^20
-// and cannot be changed later. The default is 4096. Use 100 partitions per node to keep shares
-// within 1%.
+// and cannot be changed later. The default is 4096. Use at least 100 partitions per node to keep
+// shares within 1%.
 func WithPartitions(n int) Option {
 	return func(c *config) {
 		c.Note(setPartitions)

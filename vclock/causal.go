@@ -80,7 +80,7 @@ func (c *Causal[M]) Send() Clock {
 // If m must be buffered and the buffer is full, Receive returns [ErrFull] and the transport must
 // redeliver m. A deliverable message is always accepted, so a missing message delays only those
 // that depend on it. Receive also returns an error if the stamp does not include m itself, or
-// includes messages that this member never sent.
+// counts more messages from the local member than it has sent.
 //
 // Receive takes O(members) time per message received or released, regardless of how many are
 // buffered.
@@ -202,8 +202,8 @@ func (c *Causal[M]) deliver(dot Dot, m M) []M {
 }
 
 // CatchUp fast-forwards c to another member's state and returns the buffered messages that are now
-// deliverable. Pass the other member's [Causal.Clock] as delivered, and copy its application state
-// as well.
+// deliverable. The delivered argument is the other member's [Causal.Clock]. Copy its application
+// state as well.
 //
 // A new member must call CatchUp first. If it then stalls on a message sent before it joined, the
 // other member had not received that message either; call CatchUp again with a state that includes

@@ -44,9 +44,9 @@ type version[T any] struct {
 func (s Siblings[T]) Context() Clock { return s.seen }
 
 // Knows reports whether s includes every write in a client's context. If not, the client either
-// read from a more up-to-date replica or forged the context, which would cause future writes to be
-// treated as overwritten. In that case, merge the siblings from a read quorum, and reject the write
-// if Knows still returns false.
+// read from a more up-to-date replica or forged the context. A forged context would cause future
+// writes to be treated as overwritten. If Knows returns false, merge the siblings from a read
+// quorum and check again; if it still returns false, reject the write.
 //
 // Do not trim unknown writes from the context instead. If those values arrived later, they would
 // conflict with the write that was meant to replace them.

@@ -41,8 +41,8 @@ type Cache[K comparable, V any] struct {
 }
 
 // New returns a cache that holds up to capacity values locally. The name must be non-empty and the
-// same in all processes. The client is a Client, FailoverClient or ClusterClient. Caches that share
-// a client occupy one of its connections in total, or two on a cluster.
+// same in all processes. The client is a Client, FailoverClient or ClusterClient. Together, all
+// caches that share a client keep one of its connections busy, or two on a cluster.
 //
 // K must satisfy [Key] or implement MarshalText and UnmarshalText, like a UUID or netip.Addr.
 // Operations return an error for a key that does not round-trip through its text form.

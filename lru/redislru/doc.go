@@ -19,9 +19,9 @@
 //	return users.Close(ctx)
 //
 // Hits do not contact Redis, and reads and writes keep working while Redis is down. A process that
-// cannot confirm that it has received all invalidations serves only values loaded within the last
-// [WithMaxStaleness]. [WithSecondLevel] adds a shared L2 cache in Redis, which uses leases so that
-// only one process loads a missing key.
+// cannot confirm that it has received all invalidations serves only values loaded within the
+// staleness bound set by [WithMaxStaleness]. [WithSecondLevel] adds a shared L2 cache in Redis,
+// which uses leases so that only one process loads a missing key.
 //
 // Most programs need only [New], [Cache.Get], [Cache.Set], [Cache.Delete], [Cache.Flush] and
 // [Cache.Close]. Programs that write to the database without a Cache call [Invalidate].

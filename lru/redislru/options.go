@@ -76,8 +76,8 @@ func WithTTL(d time.Duration) Option {
 // WithMaxStaleness bounds how long a process can serve an invalidated value while disconnected from
 // Redis or after a pause. The minimum is 100 ms and the default is two seconds.
 //
-// A process checks its subscription four times per period. While disconnected, it reloads each key
-// it needs once per period.
+// A process checks its subscription every d/4. While disconnected, it reloads each key it needs
+// once every d.
 func WithMaxStaleness(d time.Duration) Option {
 	return func(c *config) { c.set(&c.maxStaleness, "WithMaxStaleness", d, 100*time.Millisecond) }
 }
@@ -85,8 +85,8 @@ func WithMaxStaleness(d time.Duration) Option {
 // WithTimeout sets how long a call waits for Redis before proceeding without it, regardless of the
 // client's timeouts and retries. The minimum is 1 ms and the default is 250 ms.
 //
-// Allow for six round trips, since a new connection takes four, or five with TLS. With less, a
-// client with ContextTimeoutEnabled may never connect.
+// Allow for six round trips, since a new connection takes four, or five with TLS. With a shorter
+// timeout, a client with ContextTimeoutEnabled may never connect.
 func WithTimeout(d time.Duration) Option {
 	return func(c *config) { c.set(&c.timeout, "WithTimeout", d, time.Millisecond) }
 }

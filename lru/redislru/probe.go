@@ -15,7 +15,7 @@ import (
 //go:embed probe.lua
 var probeLua string
 
-// refusal is an error that shows a wrong configuration, which no retry can mend.
+// refusal is a configuration error, which retrying cannot fix.
 type refusal struct{ error }
 
 func (r refusal) Unwrap() error { return r.error }

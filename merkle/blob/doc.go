@@ -19,8 +19,9 @@
 // root does not commit to the size, which determines the depth of each chunk. In BitTorrent v2,
 // only that depth distinguishes leaves from inner nodes.
 //
-// A Verifier retains nothing from modified data or proofs, so its memory use is bounded by the
-// chunks it has accepted. A peer that sends a bad chunk may have received it from someone else.
+// A Verifier retains nothing from data or proofs that fail verification, so its memory use is
+// bounded by the chunks it has accepted. A peer that sends a bad chunk may have received it from
+// someone else.
 //
 // Plain SHA-256 is enough for a file downloaded whole from one source. Other libraries offer BLAKE3
 // trees and bao, whose assembly implementations are faster.

@@ -51,8 +51,8 @@ type config struct {
 type Option func(*config)
 
 // WithCache sets the number of pages that a [StoredMap] caches, at about 2 KB per page. The default
-// is 65,536. When the limit is exceeded, the whole cache is dropped by the next call that takes a
-// key, once no changes are awaiting a [StoredMap.Flush] or its commit.
+// is 65,536. When the limit is exceeded, the next call that takes a key drops the whole cache. This
+// is deferred while changes are waiting for [StoredMap.Flush] or its commit.
 func WithCache(pages int) Option {
 	return func(c *config) {
 		c.cache = pages

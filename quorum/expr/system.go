@@ -48,9 +48,9 @@ func WithLatency(f func(node string) time.Duration) SystemOption {
 }
 
 // NewSystem proves that every read quorum intersects every write quorum, and returns the resulting
-// System. If they do not, the error wraps [ErrDisjoint] and includes a counterexample. The
-// expressions may use different nodes. The proof takes polynomial time for typical expressions, and
-// fails with [ErrTooComplex] otherwise.
+// System. If any such pair is disjoint, the error wraps [ErrDisjoint] and includes a
+// counterexample. The expressions may use different nodes. The proof takes polynomial time for
+// typical expressions, and fails with [ErrTooComplex] otherwise.
 func NewSystem(reads, writes Expr, opts ...SystemOption) (*System, error) {
 	if err := reads.Err(); err != nil {
 		return nil, fmt.Errorf("reads: %w", err)

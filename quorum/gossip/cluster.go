@@ -11,9 +11,9 @@ import (
 // name, or none, are rejected with [ErrIncompatible] and counted in [Stats], so a misrouted message
 // cannot merge two clusters.
 //
-// also lists additional names to accept, where "" means an unnamed cluster. To name a running
-// cluster without partitioning it, do a rolling restart with WithCluster("name", ""), then another
-// with WithCluster("name").
+// The also argument lists other names to accept, where "" means an unnamed cluster. To name a
+// running cluster without partitioning it, do a rolling restart with WithCluster("name", ""), then
+// another with WithCluster("name").
 func WithCluster(name string, also ...string) Option {
 	also = slices.Clone(also)
 	return func(c *config) {

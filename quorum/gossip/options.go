@@ -61,9 +61,10 @@ func WithReplaceableMembers() Option {
 	}
 }
 
-// WithAutoLeave makes members leave after being down for d > 0. They rejoin on their next
-// heartbeat, so partitions heal. Each table decides independently, so set the option on all nodes.
-// The default, 0, keeps members until [Table.Leave], which is what storage clusters need.
+// WithAutoLeave makes members leave automatically once they have been down for d, which must not be
+// negative. They rejoin on their next heartbeat, so partitions heal. Each table decides
+// independently, so set the option on all nodes. The default, 0, keeps members until [Table.Leave],
+// which is what storage clusters need.
 //
 // With d > 0, a running node also rejoins after any Leave but its own, since the change may have
 // come from a predecessor with the same name. Use [Table.Remove] to evict a running node.
@@ -107,8 +108,8 @@ func WithMaxNodes(n int) Option { return func(c *config) { c.maxNodes = n } }
 
 // WithForget sets how long departed nodes stay in the table. It must be at least one interval, and
 // should exceed the longest outage a node can return from, so that the node still learns who left.
-// The default is three days. A full table immediately forgets the earliest departure to admit a new
-// node. Nodes banned by [Table.Remove] are never forgotten.
+// The default is three days. To admit a new node, a full table immediately forgets the node that
+// left first. Nodes banned by [Table.Remove] are never forgotten.
 //
 // A forgotten node's membership record is kept as a tombstone, so that stale messages cannot
 // resurrect it. The table retains the most recent tombstones, up to 16 times [WithMaxNodes], and

@@ -19,7 +19,7 @@ type State struct {
 }
 
 // Admin is a node's membership record, which has everything needed to build a ring. It is changed
-// only by Join, Leave and Remove, not by a crash.
+// by Join, Leave, Remove and [WithAutoLeave], but not by a crash alone.
 type Admin struct {
 	Status     Status
 	Weight     float64

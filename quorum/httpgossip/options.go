@@ -43,9 +43,9 @@ func WithMaxMessage(n int64) Option { return func(cfg *config) { cfg.maxMessage 
 // expected while a member is down, but also show why a node cannot join. f may be called
 // concurrently, and the peer is not contacted again until it returns.
 //
-// f also reports name conflicts: first when another process has used this node's name for both 30 s
-// and five intervals, then once per minute. A brief overlap during a restart is not reported, and
-// [Stats] does not count conflicts as failures.
+// f also reports name conflicts: first when another process has used this node's name for 30 s or
+// five intervals, whichever is longer, and then once per minute. A brief overlap during a restart
+// is not reported, and [Stats] does not count conflicts as failures.
 func WithErrorHandler(f func(error)) Option { return func(cfg *config) { cfg.onError = f } }
 
 func (c *config) check() error {

@@ -35,7 +35,7 @@ func NewProcess(id string) (*Process, error) {
 	return &Process{id: id}, nil
 }
 
-// ID returns the process ID.
+// ID returns the ID passed to [NewProcess].
 func (p *Process) ID() string { return p.id }
 
 // Clock returns the clock of the last event. It does not count as an event.

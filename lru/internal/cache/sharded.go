@@ -96,8 +96,8 @@ func (sc *Sharded[K, V]) share() uint64 {
 	return max(1, sc.quota.limit.Load()/uint64(len(sc.shards)))
 }
 
-// newShardCache returns an empty cache for a shard that has no quota yet. All caches that are in use
-// at the same time must have seats with the same votes.
+// newShardCache returns an empty cache for a shard that has no quota yet. All caches that are in
+// use at the same time must share the same votes.
 func (sc *Sharded[K, V]) newShardCache(at shardVoter) *Cache[K, V] {
 	p := *sc.template
 	share := sc.share()

@@ -134,8 +134,8 @@ func (b *Backed[K, V]) join(ctx context.Context, w *waiter[K, V], batch *load[K,
 	call, write := locked.Inflight().Pending(w.key)
 	if write != nil && write.AfterFailure && w.demand != newest { // Update must wait for the write anyway
 		write = nil
-		// Loads beside a write take turns. If they overlapped, each would invalidate the next in keepOrder,
-		// and no value would be cached while the writes go on.
+		// Loads during a write are serialized. If they overlapped, each would invalidate the next
+		// in keepOrder, and no value would be cached while the writes go on.
 		call = locked.Inflight().Newest(w.key)
 	}
 	if write != nil {
