@@ -8,25 +8,26 @@ import (
 	"github.com/distkit/distkit/ratelimit/internal/rule"
 )
 
-// A Charger is a [Decider] for work whose cost is known only afterwards, such as the tokens of a
-// language model. Call Decide with an estimate before the work. Afterwards Charge what the work cost
-// more, or Refund what it cost less. WithMeter of httplimit and grpclimit does that for requests.
+// A Charger is a [Decider] for work whose cost is known only afterward, such as an LLM call. Call
+// Decide with an estimate before the work, then Charge or Refund the difference. The WithMeter
+// options in httplimit and grpclimit do this automatically.
 //
-// [Keyed], [Plans] and [Quotas] are Chargers, and so are their counterparts in package redislimit.
+// [Keyed], [Plans], [Quotas] and their redislimit counterparts implement Charger.
 type Charger interface {
 	Decider
 	Refunder
-	// Charge charges n events that have already happened, even if fewer are left or n is above the
-	// burst. n must not be negative. Charge does its work also if ctx is done.
+	// Charge records n events that have already happened, even if n exceeds the remaining count or
+	// the burst, and even if ctx is done. n must not be negative.
 	//
-	// A token bucket is then overdrawn. It refuses until it has repaid the overdraft, and RetryAfter
-	// includes that time. The overdraft is at most what the bucket refills in 24 hours, or one burst if
-	// that is more. A window or a quota has nothing left until it ends, and carries nothing over.
+	// An overdrawn token bucket rejects requests until the overdraft is repaid, and RetryAfter
+	// includes that time. The overdraft is capped at 24 hours of refill or one burst, whichever is
+	// larger. A window or quota stays exhausted until it ends, and carries nothing over.
 	Charge(ctx context.Context, key string, n int64) error
 }
 
-// ErrUnsettled is wrapped by the error that the observer of a middleware gets after the handler has
-// returned, if a [Charger] failed to charge or refund the difference between estimate and cost.
+// ErrUnsettled is wrapped by the error passed to a middleware's observer, after the handler
+// returns, when a [Charger] fails to charge or refund the difference between the estimated and
+// actual cost.
 var ErrUnsettled = errors.New("ratelimit: cost was not settled")
 
 // checkCharge returns an error if n is no number of events.
@@ -37,11 +38,11 @@ func checkCharge(n int64) error {
 	return nil
 }
 
-// Charge charges n events of key that have already happened; see [Charger]. It returns an error if n
-// is negative, or if the key is new and WithMaxKeys leaves no room for it. ctx is ignored.
+// Charge records n events that have already happened for key; see [Charger]. It returns an error if
+// n is negative, or if the key is new and [WithMaxKeys] leaves no room for it. ctx is ignored.
 //
-// A refund reduces the overdraft, and SetLimit keeps its events. A snapshot holds an overdrawn bucket
-// as an empty one.
+// Refunds reduce an overdraft, and SetLimit preserves its event count. Snapshots store an overdrawn
+// bucket as empty.
 func (k *Keyed) Charge(ctx context.Context, key string, n int64) error {
 	k.load()
 	if err := checkCharge(n); err != nil {
@@ -93,10 +94,11 @@ func (k *Keyed) refund(h uint64, act, n int64) {
 	})
 }
 
-// Charge charges n events of key that have already happened; see [Charger]. It returns an error if n
-// is negative, or [ErrNoPlan]. ctx is ignored.
+// Charge records n events that have already happened for key; see [Charger]. It returns an error if
+// n is negative, and [ErrNoPlan] if the key has no plan. ctx is ignored.
 //
-// After a change of plan, a limit that continues an overdrawn one keeps the events of the overdraft.
+// After a plan change, a limit that inherits from an overdrawn one is overdrawn by the same number
+// of events.
 func (p *Plans) Charge(ctx context.Context, key string, n int64) error {
 	if err := checkCharge(n); err != nil {
 		return err

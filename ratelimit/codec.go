@@ -12,16 +12,16 @@ import (
 	"github.com/distkit/distkit/ratelimit/internal/rule"
 )
 
-// ErrCorrupt is wrapped by all errors about bytes that are not a valid snapshot. All packages of
-// distkit share this value.
+// ErrCorrupt is wrapped by errors that report an invalid snapshot. All distkit packages share this
+// value.
 var ErrCorrupt = codec.ErrCorrupt
 
-// ErrNewerVersion is wrapped by all errors about a valid snapshot in a layout that only a newer
-// release of distkit reads. All packages of distkit share this value.
+// ErrNewerVersion is wrapped by errors that report a valid snapshot whose format requires a newer
+// distkit release. All distkit packages share this value.
 var ErrNewerVersion = codec.ErrNewerVersion
 
-// ErrIncompatible is wrapped by the error of ReadFrom if a valid snapshot does not fit the
-// receiver. All packages of distkit share this value.
+// ErrIncompatible is wrapped by the error from ReadFrom when a valid snapshot does not match the
+// receiver's configuration. All distkit packages share this value.
 var ErrIncompatible = codec.ErrIncompatible
 
 const (
@@ -30,18 +30,16 @@ const (
 	limitWords      = 3 // events, period, burst
 )
 
-// WriteTo writes a snapshot of the active keys, which ReadFrom restores in another process. So a
-// restart resets no limit.
+// WriteTo writes a snapshot of the active keys to w. Restore it with ReadFrom to preserve usage
+// across restarts. Keys are stored as keyed hashes, so WriteTo returns an error unless k was
+// created with [WithSecret].
 //
-// The snapshot contains the time until each key has its whole limit again, because two processes
-// do not share a clock. Nothing refills between WriteTo and ReadFrom. Usage that SetLimit
-// remembers for an earlier limit is not written, and an overdrawn bucket is written as an empty one.
-// Keys are written as their hashes under the secret of WithSecret. Without a secret, WriteTo returns
-// an error.
-// https://github.com/distkit/distkit/blob/main/docs/formats.md describes the format.
+// Because processes do not share a clock, the snapshot records each key's time to full
+// replenishment, and nothing refills between WriteTo and ReadFrom. Usage retained from before a
+// SetLimit is omitted, and an overdrawn bucket is stored as empty. The format is specified in
+// https://github.com/distkit/distkit/blob/main/docs/formats.md.
 //
-// Decisions continue during the iteration. WriteTo takes about 50 bytes of memory for each
-// active key.
+// WriteTo does not block decisions, and uses about 50 bytes of memory per active key.
 func (k *Keyed) WriteTo(w io.Writer) (int64, error) {
 	if k.hash.secret == nil {
 		return 0, errors.New("ratelimit: snapshots require WithSecret, because without it hashes differ in every process")
@@ -85,17 +83,16 @@ func (k *Keyed) words() []uint64 {
 	return words
 }
 
-// ReadFrom replaces the usage of all keys by the usage in a snapshot. The receiver keeps its own limits
-// and options, and converts the usage to its limits as SetLimit does. If its limit is [Unlimited],
-// it keeps the usage for a later limit. No key can have used more than a burst, so a forged
-// snapshot can at worst make the receiver refuse events.
+// ReadFrom replaces all usage with a snapshot read from r. The receiver keeps its limits and
+// options, and converts the usage as SetLimit does. If its limit is [Unlimited], the usage is
+// retained for a later limit. Usage is capped at one burst per key, so a forged snapshot can at
+// worst cause rejections.
 //
-// The error wraps [ErrCorrupt] if the bytes are not a snapshot. It wraps [ErrIncompatible] if the
-// snapshot has another secret, algorithm or number of limits, if it has more keys than
-// WithMaxKeys allows, or if the receiver has no secret. After an error the receiver is unchanged.
+// The error wraps [ErrCorrupt] if the data is not a valid snapshot. It wraps [ErrIncompatible] if
+// the secret, algorithm or number of limits differs, the snapshot exceeds [WithMaxKeys], or the
+// receiver has no secret. On error, the receiver is unchanged.
 //
-// ReadFrom reads exactly one snapshot from r. It takes memory in proportion to the bytes that
-// have arrived.
+// ReadFrom consumes exactly one snapshot, and allocates in proportion to the bytes actually read.
 func (k *Keyed) ReadFrom(r io.Reader) (int64, error) {
 	if k.hash.secret == nil {
 		return 0, codec.Incompatible("ratelimit", "snapshots require WithSecret, which the receiver does not have")

@@ -1,41 +1,42 @@
-// Package ratelimit limits rates, concurrency and calendar quotas, with token buckets (GCRA, the generic
-// cell rate algorithm), fixed and sliding windows, a sliding log, and a leaky-bucket queue.
+// Package ratelimit provides rate limiters, concurrency limiters and calendar quotas. It implements
+// token buckets (GCRA, the generic cell rate algorithm), fixed and sliding windows, a sliding log
+// and a leaky-bucket queue.
 //
 //	clients, err := ratelimit.NewKeyed(ratelimit.PerSecond(100).WithBurst(20))
 //	...
 //	if r := clients.TakeString(account, 1); !r.Allowed {
-//		// refuse, and tell the client r.RetryAfter
+//		// reject the request and report r.RetryAfter
 //	}
 //
-// Most callers need [PerSecond], [New], [Limiter.Allow], [NewKeyed] and one of three calls for a key.
-// [Keyed.AllowString] says yes or no, and [Keyed.TakeString] adds the figures for the client. [Keyed.Decide]
-// does the same, and is the only one that the limiters in Redis have too.
+// Use [New] for a single limit and [NewKeyed] for per-client limits. [Keyed.AllowString] returns a
+// bool, while [Keyed.TakeString] also returns the remaining count and retry delay. [Keyed.Decide]
+// is the equivalent method that the Redis limiters implement too.
 //
-//   - [Limiter]: one limit, as a token bucket, or with [WithAlgorithm] a fixed or sliding window
-//   - [Keyed]: the same for each client, without cleanup
-//   - [Multi]: several limits, charged all or none; [NewKeyedMulti] for each client
-//   - [Plans]: a different limit for each customer
-//   - [Quotas]: an amount for each calendar day or month
-//   - [Slots]: a limit on the work that each client has in progress
-//   - [SlidingLog]: at most n events in any period, exactly
-//   - [Queue]: callers proceed in order, evenly spaced
-//   - [Tiered]: a guaranteed share, and more if others use less
+//   - [Limiter]: a single token bucket, or a fixed or sliding window with [WithAlgorithm]
+//   - [Keyed]: a limit per key, with automatic cleanup
+//   - [Multi]: several limits, charged all or nothing; [NewKeyedMulti] applies them per key
+//   - [Plans]: different limits for different customers
+//   - [Quotas]: daily or monthly quotas
+//   - [Slots]: per-key concurrency limits
+//   - [SlidingLog]: an exact limit of n events in any period
+//   - [Queue]: evenly spaced calls in FIFO order
+//   - [Tiered]: a guaranteed rate, plus bursts from shared spare capacity
 //
-// An event is whatever you count, such as a request, a byte or a token of a language model. A [Limit] is a
-// number of events in a period, as a ratio of integers. It has a text form for configuration files, such as
-// 100/s;burst=20; see [ParseLimit]. The usage of a key is what it has consumed of its limit and
-// not regained yet. A key with any usage is active.
+// An event is whatever you count, such as a request, a byte or an LLM token. A [Limit] is a number
+// of events per period; [ParseLimit] reads one from a string such as "100/s;burst=20". A key's
+// usage is the part of its limit that has been consumed and not yet replenished. A key with nonzero
+// usage is active.
 //
-// Keyed, Plans and Quotas are a [Decider], as are the limiters of package redislimit, which enforce one
-// limit across many servers. Packages httplimit and grpclimit put any Decider in front of a
-// service, and workers [Wait] for it. A [Refunder] gives back what a failed request took, and a
-// [Charger] charges a cost that is known only afterwards.
+// Keyed, Plans and Quotas implement [Decider], as do the distributed limiters in package
+// redislimit. Any Decider works with [Wait] and with the middleware in packages httplimit and
+// grpclimit. A [Refunder] can refund a failed request, and a [Charger] can charge for work after
+// the fact.
 //
-// All types are safe for concurrent use. Costs may come from untrusted clients: a negative cost or
-// one above the burst is refused, and no cost or time makes a sum overflow. Methods whose names end
-// in At take the time as an argument. For a Limiter, a time before one that it has seen only makes
-// the decision stricter.
+// All types are safe for concurrent use. Costs may come from untrusted input: a cost that is
+// negative or exceeds the burst is rejected, and no cost or timestamp causes overflow. Methods
+// ending in At take an explicit time. For a Limiter, an out-of-order time can only make the
+// decision stricter.
 //
-// https://github.com/distkit/distkit/blob/main/docs/ratelimit.md has recipes, the accuracy of each
-// algorithm, and what happens when things fail.
+// See https://github.com/distkit/distkit/blob/main/docs/ratelimit.md for recipes, algorithm
+// accuracy and failure modes.
 package ratelimit

@@ -54,7 +54,7 @@ func ExampleReservation() {
 		r := limiter.ReserveAt(now, 1)
 		fmt.Println(r.OK(), r.DelayFrom(now))
 		if r.DelayFrom(now) > 500*time.Millisecond {
-			r.CancelAt(now) // too long for us
+			r.CancelAt(now) // too long to wait
 		}
 	}
 	// Output:
@@ -78,8 +78,8 @@ func ExampleLimit() {
 	// Output: 7/day 100/s;burst=20 1/1m30s unlimited
 }
 
-// The sliding window of the textbooks. 15 s into a minute, three quarters of the 42 events of
-// the previous minute still count, which is 31.5. With 18 of this minute, 49.5 of 100 are used.
+// A sliding window weights the previous window by its overlap. At 15 s into a minute, 75% of the
+// previous minute's 42 events still count. Those 31.5 plus this minute's 18 use 49.5 of the 100.
 func ExampleAlgorithm() {
 	limiter, err := ratelimit.New(ratelimit.PerMinute(100), ratelimit.WithAlgorithm(ratelimit.SlidingWindow))
 	if err != nil {
@@ -93,7 +93,7 @@ func ExampleAlgorithm() {
 }
 
 func ExampleKeyed() {
-	// Logins: five at once, then one a minute, for every account.
+	// Allow each account a burst of five logins, then one per minute.
 	logins, err := ratelimit.NewKeyed(ratelimit.PerMinute(1).WithBurst(5))
 	if err != nil {
 		panic(err)
@@ -163,8 +163,7 @@ func ExampleFullPolicy() {
 	// evict least debt: carol true, carol again false
 }
 
-// A thousand clients come one after the other. Their keys are dropped when their buckets are
-// full again.
+// A thousand clients arrive one at a time. Each key is dropped after its bucket refills.
 func ExampleStats() {
 	k, err := ratelimit.NewKeyed(ratelimit.PerSecond(10))
 	if err != nil {
@@ -180,7 +179,7 @@ func ExampleStats() {
 	// Output: 1000 came, 8 slots
 }
 
-// This Decider lets friends pass and leaves everybody else to another one.
+// This Decider exempts one key and delegates the rest to another limiter.
 func ExampleDecider() {
 	k, err := ratelimit.NewKeyed(ratelimit.PerHour(1))
 	if err != nil {
@@ -234,7 +233,7 @@ func ExampleResult() {
 	// false 0 of 2 retry 10s reset 20s
 }
 
-// Ten events a second, but no more than a thousand a day.
+// Allow 10 events per second and 1,000 per day.
 func ExampleMulti() {
 	limiter, err := ratelimit.NewMulti([]ratelimit.Limit{ratelimit.PerSecond(10), ratelimit.PerDay(1000)})
 	if err != nil {
@@ -263,7 +262,7 @@ func ExampleSlidingLog() {
 	// Output: true true true false true false true
 }
 
-// E-mails leave the queue one by one, 20 a second.
+// Send emails at a steady 20 per second.
 func ExampleQueue() {
 	queue, err := ratelimit.NewQueue(ratelimit.PerSecond(20), 100) // at most 100 callers wait
 	if err != nil {
@@ -281,8 +280,8 @@ func ExampleQueue() {
 	// send e-mail 2
 }
 
-// A table has 20,000 read units a second and ten partitions. Each partition always has 2,000 of its
-// own, and may burst with what the others do not use.
+// Ten partitions share 20,000 read units per second. Each is guaranteed 2,000, and can burst into
+// capacity that the others leave unused.
 func ExampleTiered() {
 	node, err := ratelimit.New(ratelimit.PerSecond(20_000))
 	if err != nil {
@@ -304,8 +303,8 @@ func ExampleTiered() {
 	// its neighbor: true false
 }
 
-// The caller decides what a refusal means: a hard limit refuses, a soft limit lets some more
-// events pass and marks them, and a shadow limit only logs.
+// The caller decides how to enforce a limit. A hard limit rejects excess events, a soft limit
+// allows a few more but flags them, and a shadow limit only logs.
 func Example_hardSoftShadow() {
 	limit := ratelimit.PerMinute(2)
 	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
@@ -336,7 +335,7 @@ func Example_hardSoftShadow() {
 	// hard: false, soft: 429, shadow: passes, would have been false
 }
 
-// Each customer has the limit of a plan, which may change at any time.
+// Each customer's limit comes from their plan, which can change at any time.
 func ExamplePlans() {
 	plans := map[string]*ratelimit.Plan{}
 	for name, limit := range map[string]ratelimit.Limit{"free": ratelimit.PerMinute(2), "pro": ratelimit.PerMinute(600)} {
@@ -377,7 +376,7 @@ func ExampleNewPlan() {
 	// [10/s 1000/day]
 }
 
-// A request that failed on the server's side gives back what it took.
+// Refund a request that failed with a server error.
 func ExampleKeyed_Refund() {
 	keyed, err := ratelimit.NewKeyed(ratelimit.PerHour(5))
 	if err != nil {
@@ -391,7 +390,7 @@ func ExampleKeyed_Refund() {
 	// 4
 }
 
-// An account has five wrong passwords in ten minutes. Right ones do not count.
+// Allow five failed logins per account every 10 minutes. Successful logins are refunded.
 func ExampleKeyed_Refund_login() {
 	correct := func(account, password string) bool { return password == "secret of "+account }
 	attempts, err := ratelimit.NewKeyed(ratelimit.Limit{Events: 5, Period: 10 * time.Minute})
@@ -420,7 +419,7 @@ func ExampleKeyed_Refund_login() {
 	// bob: try again in 120 seconds
 }
 
-// How many requests pass in the first minute of 100 a minute, if the client never stops.
+// Count the requests that a busy client can make in its first minute, at a limit of 100 per minute.
 func ExampleLimit_firstMinute() {
 	begin := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	count := func(name string, limiter interface{ AllowAt(time.Time, int64) bool }, err error) {
@@ -447,7 +446,7 @@ func ExampleLimit_firstMinute() {
 	// 100 NewSlidingLog(PerMinute(100))
 }
 
-// Four servers share 1,000 events a second. Each gets a quarter of the rate and of the burst.
+// Split 1,000 events per second among four servers. Each gets 25% of the rate and burst.
 func ExampleLimit_Share() {
 	share, err := ratelimit.PerSecond(1000).Share(4)
 	if err != nil {
@@ -497,7 +496,7 @@ func ExampleLimiter_Peek() {
 	// Output: 80 jobs ran; an interactive call may still pass: true
 }
 
-// A new process reads what the old one has written, and alice still owes four events.
+// Restore a snapshot after a restart. The four events that alice used still count.
 func ExampleKeyed_WriteTo() {
 	var secret [16]byte // 16 random bytes, the same for both processes
 	before, err := ratelimit.NewKeyed(ratelimit.PerHour(5), ratelimit.WithSecret(secret))
@@ -522,7 +521,8 @@ func ExampleKeyed_WriteTo() {
 	// 0
 }
 
-// A request is charged in one window and fails in the next, which must not get the event back.
+// A request is charged in one window and fails in the next. The refund must not credit the new
+// window.
 func ExampleWindowRefunder() {
 	var clock time.Duration
 	k, err := ratelimit.NewKeyed(ratelimit.PerMinute(5),
@@ -547,8 +547,7 @@ func ExamplePer() {
 	// 1/10s
 }
 
-// Wait works with any Decider. With one of package redislimit, the workers of all servers share the
-// limit.
+// Wait works with any Decider. Use one from package redislimit to share the limit across servers.
 func ExampleWait() {
 	plan, err := ratelimit.NewPlan(ratelimit.PerSecond(200).WithBurst(1))
 	if err != nil {
@@ -586,7 +585,7 @@ func ExampleLimiter_SetLimit_pause() {
 	// 10/s true
 }
 
-// The cost of an answer is known only when it is complete.
+// Charge for a response whose cost is known only after it completes.
 func ExampleKeyed_Charge() {
 	ctx := context.Background()
 	tokens, err := ratelimit.NewKeyed(ratelimit.PerHour(6000))

@@ -8,12 +8,12 @@ import (
 	"github.com/distkit/distkit/ratelimit/internal/rule"
 )
 
-// Key is one key of a [Keyed], with the methods of a [Limiter] and the same answers. Making
-// a Key needs no look-up, and the Key stays valid as long as its Keyed. It takes no memory
-// in the Keyed until something is charged.
+// Key is a handle to one key of a [Keyed] that behaves like a [Limiter]. Creating a Key performs no
+// lookup, and the Keyed stores nothing for it until events are consumed. It remains valid for the
+// lifetime of the Keyed.
 //
-// If the Keyed has several limits or counts in windows, Reserve succeeds only for events that may
-// pass now, and Wait retries until they may.
+// With multiple limits or a window algorithm, Reserve succeeds only if the events are allowed
+// immediately, and Wait retries until they are.
 type Key struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
@@ -22,7 +22,7 @@ type Key struct {
 	h  uint64 // hash of the key
 }
 
-// Key returns the limiter of key.
+// Key returns a handle to the limiter for key.
 func (k *Keyed) Key(key []byte) Key {
 	if k.keys.Load() == nil {
 		return Key{of: k}
@@ -30,7 +30,7 @@ func (k *Keyed) Key(key []byte) Key {
 	return Key{of: k, h: k.hash.bytes(key)}
 }
 
-// KeyString is Key for a string.
+// KeyString is like Key but takes a string key.
 func (k *Keyed) KeyString(key string) Key {
 	if k.keys.Load() == nil {
 		return Key{of: k}
@@ -38,7 +38,7 @@ func (k *Keyed) KeyString(key string) Key {
 	return Key{of: k, h: k.hash.string(key)}
 }
 
-// KeyHash is Key for the key that h identifies; see AllowHash.
+// KeyHash is like Key but identifies the key by h; see AllowHash.
 func (k *Keyed) KeyHash(h uint64) Key { return Key{of: k, h: k.hash.hash(h)} }
 
 // keyed returns the Keyed. It panics for a zero Key.
@@ -58,22 +58,22 @@ func (k Key) at(t time.Time) int64 {
 	return now
 }
 
-// Allow reports whether one event may pass now, and charges it if so.
+// Allow reports whether one event is allowed now, and consumes it if so.
 func (k Key) Allow() bool { return k.AllowN(1) }
 
-// AllowN reports whether n events may pass now, and charges them if so. Either all of them pass
-// or none.
+// AllowN reports whether n events are allowed now, and consumes them if so. It consumes all n or
+// none.
 func (k Key) AllowN(n int64) bool { return k.keyed().allow(k.h, present, n) }
 
-// AllowAt is AllowN at the given time.
+// AllowAt is like AllowN but uses the given time.
 func (k Key) AllowAt(now time.Time, n int64) bool { return k.of.allow(k.h, k.at(now), n) }
 
-// Take does the same as AllowN and also returns the figures to report to the client.
+// Take is like AllowN but returns a [Result] with the remaining count and retry delay.
 func (k Key) Take(n int64) Result {
 	return figures(k.serve(rule.Request{Now: present, N: n}))
 }
 
-// TakeAt is Take at the given time.
+// TakeAt is like Take but uses the given time.
 func (k Key) TakeAt(now time.Time, n int64) Result {
 	return figures(k.serve(rule.Request{Now: k.at(now), N: n}))
 }
@@ -95,19 +95,19 @@ func (k Key) attempt(at, n int64) Result {
 	return Result(a.Result)
 }
 
-// TakeUpTo charges as many of n events as may pass now and returns their number; see
+// TakeUpTo consumes up to n available events and returns the number granted; see
 // [Limiter.TakeUpTo].
 func (k Key) TakeUpTo(n int64) (granted int64, r Result) {
 	return k.serve(rule.Request{Want: rule.WantUpTo, Now: present, N: n})
 }
 
-// TakeUpToAt is TakeUpTo at the given time.
+// TakeUpToAt is like TakeUpTo but uses the given time.
 func (k Key) TakeUpToAt(now time.Time, n int64) (granted int64, r Result) {
 	return k.serve(rule.Request{Want: rule.WantUpTo, Now: k.at(now), N: n})
 }
 
-// Peek returns the current state and charges nothing; see [Limiter.Peek]. A key of a zero Keyed
-// allows nothing.
+// Peek returns the current state without consuming events; see [Limiter.Peek]. For a zero Keyed, it
+// reports that nothing is allowed.
 func (k Key) Peek() Result {
 	if k.of == nil || k.of.keys.Load() == nil {
 		return Result{}
@@ -115,7 +115,7 @@ func (k Key) Peek() Result {
 	return figures(k.serve(rule.Request{Want: rule.WantNothing, Now: present}))
 }
 
-// PeekAt is Peek at the given time.
+// PeekAt is like Peek but uses the given time.
 func (k Key) PeekAt(now time.Time) Result {
 	if k.of == nil || k.of.keys.Load() == nil {
 		return Result{}
@@ -124,14 +124,15 @@ func (k Key) PeekAt(now time.Time) Result {
 	return figures(k.serve(rule.Request{Want: rule.WantNothing, Now: k.of.watermark.pass(instant(now))}))
 }
 
-// Reserve charges n events now and returns when they may pass; see [Limiter.Reserve]. The
-// reservation is not OK if the key is new and WithFull refuses it.
+// Reserve consumes n events and returns a reservation for when they may happen; see
+// [Limiter.Reserve]. The reservation is not OK if the key is new and the [WithFull] policy rejects
+// it.
 func (k Key) Reserve(n int64) Reservation {
 	r, _, _ := k.reserve(present, n, rule.Never)
 	return r
 }
 
-// ReserveAt is Reserve at the given time.
+// ReserveAt is like Reserve but uses the given time.
 func (k Key) ReserveAt(now time.Time, n int64) Reservation {
 	r, _, _ := k.reserve(k.at(now), n, rule.Never)
 	return r
@@ -160,8 +161,8 @@ func (k Key) attemptReserve(at, n, last int64) (r Reservation, now int64, full b
 // Wait is WaitN for one event.
 func (k Key) Wait(ctx context.Context) error { return k.WaitN(ctx, 1) }
 
-// WaitN waits until n events may pass and charges them; see [Limiter.WaitN]. If the key is new
-// and WithFull refuses it, WaitN retries until there is room for the key.
+// WaitN blocks until n events are allowed, and consumes them; see [Limiter.WaitN]. If the key is
+// new and the [WithFull] policy rejects it, WaitN retries until there is room.
 func (k Key) WaitN(ctx context.Context, n int64) error {
 	for {
 		rules := k.keyed().rules()
@@ -197,11 +198,12 @@ func (k Key) WaitN(ctx context.Context, n int64) error {
 	}
 }
 
-// Refund gives back n events that were charged, or fewer while somebody waits; see [Limiter.Refund].
+// Refund returns n consumed events to the key, or fewer while callers are waiting; see
+// [Limiter.Refund].
 func (k Key) Refund(n int64) { k.of.refund(k.h, k.keyed().clock.now(), n) }
 
-// RefundAt is Refund at the given time; see [Limiter.RefundAt].
+// RefundAt is like Refund but uses the given time; see [Limiter.RefundAt].
 func (k Key) RefundAt(now time.Time, n int64) { k.keyed().refund(k.h, instant(now), n) }
 
-// Reset restores the whole limit of the key; see [Keyed.Reset].
+// Reset clears the key's usage; see [Keyed.Reset].
 func (k Key) Reset() { k.keyed().reset(k.h) }

@@ -13,46 +13,44 @@ import (
 	"github.com/distkit/distkit/ratelimit/internal/rule"
 )
 
-// Keyed enforces one limit, or several, for every key, such as a client, an account or an address.
+// Keyed enforces one or more limits per key, such as a client, account or IP address.
 //
 //	logins, err := ratelimit.NewKeyed(ratelimit.PerMinute(1).WithBurst(5))
 //	...
 //	if !logins.AllowString(account) {
-//		// refuse
+//		// reject the login
 //	}
 //
-// For each key it decides exactly as a [Limiter] of that key's own would, whatever other keys do.
-// There are three exceptions: two keys with the same 64-bit hash share their limit; WithFull
-// applies while as many keys are active as WithMaxKeys allows; and a time that you pass may be too
-// late, as described below.
+// Each key behaves exactly like an independent [Limiter], with three exceptions: keys with the same
+// 64-bit hash share a limit, the [WithFull] policy applies once [WithMaxKeys] is reached, and
+// explicit timestamps must be roughly in order, as described below.
 //
-// A Keyed is safe for concurrent use and must not be copied. It decides without a lock on keys that it
-// has, and allocates nothing. A new key may make a table grow, which delays the keys of that table by less
-// than a millisecond. Make a Keyed with NewKeyed. A zero Keyed has no limit and panics when it has to
-// decide.
+// A Keyed is safe for concurrent use and must not be copied. Decisions on existing keys are
+// lock-free and do not allocate. A new key may grow an internal table, briefly blocking the keys in
+// that table. Create a Keyed with [NewKeyed]; the zero value panics on any decision.
 //
 // # Memory
 //
-// You never have to remove old keys. A key is active while less than its whole limit is left, and
-// only active keys need memory. So a flood of keys resets no other key's limit, unlike a cache that
-// evicts the least recently used keys. A key takes two to three times its slot, which has 16 bytes, plus 8
-// for every further limit. Later decisions free the memory of inactive keys, that of ten million in about
-// 10 seconds of traffic. [Keyed.Compact] does it at once.
+// Keys never need to be removed manually. Only active keys, those with nonzero usage, need memory.
+// Unlike an LRU cache of limiters, a Keyed does not reset existing limits when flooded with new
+// keys. Each key uses two to three times its slot size, which is 16 bytes plus 8 per additional
+// limit. Decisions reclaim inactive keys incrementally, and [Keyed.Compact] reclaims them
+// immediately.
 //
 // # Untrusted keys
 //
-// Keys that are bytes or strings are hashed under a random seed, or under the secret of WithSecret, so
-// nobody can construct a key that collides with another one and spend its limit. AllowHash, TakeHash and
-// KeyHash take a hash that you provide, such as distkit.Hash. Use them only for keys that untrusted
-// clients cannot choose. Such keys are separate from keys that are bytes or strings.
+// Byte slice and string keys are hashed with a random seed or the [WithSecret] secret, so an
+// attacker cannot craft a collision to drain another key's limit. AllowHash, TakeHash and KeyHash
+// take a precomputed hash, such as distkit.Hash, and use a separate key space. Use them only for
+// keys that untrusted clients cannot choose.
 //
-// # Times that you pass
+// # Explicit timestamps
 //
-// A call that reads the clock never finds its key forgotten too early. Once you pass times, a Keyed
-// or a [Plans] keeps a key until it has been inactive for two seconds, so the same holds for a time
-// that is up to two seconds behind the others. A later one may find its key forgotten, and is then
-// decided as for a new key. At the maximum of WithMaxKeys, an inactive key makes room at once. A wrong
-// time affects only the key for which it was passed.
+// Calls that read the clock never see a key dropped prematurely. Once you pass explicit timestamps,
+// Keyed and [Plans] retain inactive keys for two seconds, which extends that guarantee to
+// timestamps up to two seconds out of order. With an older timestamp, the key may be treated as
+// new. At the WithMaxKeys limit, inactive keys are replaced without this grace period. An incorrect
+// timestamp affects only its own key.
 type Keyed struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
@@ -83,17 +81,18 @@ type keyMap = keytable.Map[*rule.Set, struct{}]
 
 const keyedOptions = optAlgorithm | optAlign | optClock | optMaxKeys | optFull | optSecret | optStats
 
-// NewKeyed returns a limiter that enforces limit for every key. It returns the errors of New, and
-// has one more bound: both counts of a sliding window must fit into the word of a key. They hold up to
-// 32,767 events a second, 262,143 a minute, 2,097,151 an hour or 8,388,607 a day.
+// NewKeyed returns a limiter that enforces limit per key. It returns the same errors as [New]. In
+// addition, a sliding window's two counters must fit in one word, which caps it at 32,767 events
+// per second, 262,143 per minute, 2,097,151 per hour or 8,388,607 per day.
 //
-// Options: WithAlgorithm, WithAlign, WithClock, WithMaxKeys, WithFull, WithSecret, WithStats.
+// Options: [WithAlgorithm], [WithAlign], [WithClock], [WithMaxKeys], [WithFull], [WithSecret],
+// [WithStats].
 func NewKeyed(limit Limit, opts ...Option) (*Keyed, error) {
 	return newKeyed("NewKeyed", []Limit{limit}, opts)
 }
 
-// NewKeyedMulti returns a limiter that enforces all limits, 1 to 16, for every key. Events pass
-// only if they pass all limits, as with [Multi]. It takes the options of NewKeyed.
+// NewKeyedMulti returns a limiter that enforces 1 to 16 limits per key. As with [Multi], events are
+// allowed only if every limit allows them. It accepts the same options as [NewKeyed].
 func NewKeyedMulti(limits []Limit, opts ...Option) (*Keyed, error) {
 	k, err := newKeyed("NewKeyedMulti", limits, opts)
 	if err != nil {
@@ -152,63 +151,62 @@ func (k *Keyed) resolve(at int64) int64 {
 	return now
 }
 
-// Allow reports whether one event of key may pass now, and charges it if so.
+// Allow reports whether one event is allowed for key now, and consumes it if so.
 func (k *Keyed) Allow(key []byte) bool {
 	k.load()
 	return k.allow(k.hash.bytes(key), present, 1)
 }
 
-// AllowString is Allow for a string.
+// AllowString is like Allow but takes a string key.
 func (k *Keyed) AllowString(key string) bool {
 	k.load()
 	return k.allow(k.hash.string(key), present, 1)
 }
 
-// AllowHash is Allow for the key that h identifies. h may be the hash of a trusted key, or any
-// other number that is different for different keys. Such keys are separate from keys that are
-// bytes or strings.
+// AllowHash is like Allow but identifies the key by h, which may be the hash of a trusted key or
+// any unique number. These keys are distinct from byte slice and string keys.
 func (k *Keyed) AllowHash(h uint64) bool { return k.allow(k.hash.hash(h), present, 1) }
 
-// Take reports whether n events of key may pass now, charges them if so, and returns the figures
-// to report to the client. Either all of them pass or none.
+// Take consumes n events for key if all n are allowed now. It returns the decision along with the
+// remaining count and retry delay.
 func (k *Keyed) Take(key []byte, n int64) Result { return k.Key(key).Take(n) }
 
-// TakeAt is Take at the given time.
+// TakeAt is like Take but uses the given time.
 func (k *Keyed) TakeAt(now time.Time, key []byte, n int64) Result { return k.Key(key).TakeAt(now, n) }
 
-// TakeString is Take for a string.
+// TakeString is like Take but takes a string key.
 func (k *Keyed) TakeString(key string, n int64) Result { return k.KeyString(key).Take(n) }
 
-// TakeHash is Take for the key that h identifies; see AllowHash.
+// TakeHash is like Take but identifies the key by h; see AllowHash.
 func (k *Keyed) TakeHash(h uint64, n int64) Result { return k.KeyHash(h).Take(n) }
 
-// Wait waits until n events of key may pass and charges them; see [Limiter.WaitN].
+// Wait blocks until n events are allowed for key, and consumes them; see [Limiter.WaitN].
 func (k *Keyed) Wait(ctx context.Context, key []byte, n int64) error {
 	return k.Key(key).WaitN(ctx, n)
 }
 
-// WaitString is Wait for a string.
+// WaitString is like Wait but takes a string key.
 func (k *Keyed) WaitString(ctx context.Context, key string, n int64) error {
 	return k.KeyString(key).WaitN(ctx, n)
 }
 
-// Decide does the same as TakeString, and makes a Keyed a [Decider]. It ignores ctx and always
-// returns a nil error.
+// Decide implements [Decider] and is equivalent to TakeString. It ignores ctx and always returns a
+// nil error.
 func (k *Keyed) Decide(ctx context.Context, key string, n int64) (Result, error) {
 	return k.TakeString(key, n), nil
 }
 
-// Refund gives back n events that Decide charged to key; see [Refunder]. It ignores ctx and
-// always returns a nil error.
+// Refund returns n events consumed by Decide to key; see [Refunder]. It ignores ctx and always
+// returns a nil error.
 //
-// While a caller waits for a key with a single token bucket, also in a middleware, Refund gives back less, as
-// [Limiter.Refund] does. To wait for estimates and refund the rest, use [Plans].
+// With a single token bucket, the refund is reduced while callers or middleware are waiting on the
+// key; see [Limiter.Refund]. To wait for an estimate and refund the surplus, use [Plans].
 func (k *Keyed) Refund(ctx context.Context, key string, n int64) error {
 	k.KeyString(key).Refund(n)
 	return nil
 }
 
-// RefundCharge is Refund for events that were charged at the given time; see [WindowRefunder].
+// RefundCharge is like Refund for events consumed at the given time; see [WindowRefunder].
 func (k *Keyed) RefundCharge(ctx context.Context, key string, n int64, charged time.Time) error {
 	if k.counting.algorithm == TokenBucket {
 		return k.Refund(ctx, key, n)
@@ -217,10 +215,10 @@ func (k *Keyed) RefundCharge(ctx context.Context, key string, n int64, charged t
 	return nil
 }
 
-// Now returns the time by the clock of k, in the form that methods whose names end in At expect.
+// Now returns the current time on k's clock, suitable for the methods ending in At.
 func (k *Keyed) Now() time.Time { return timeOf(k.clock.now()) }
 
-// Limits returns the limits with explicit bursts, in the order of [Result.Index]. A zero Keyed
+// Limits returns the limits with default bursts filled in, indexed by [Result.Index]. A zero Keyed
 // has none.
 func (k *Keyed) Limits() []Limit {
 	if k.keys.Load() == nil {
@@ -229,11 +227,11 @@ func (k *Keyed) Limits() []Limit {
 	return limitsOf(k.rules())
 }
 
-// Algorithm returns the algorithm of WithAlgorithm, which is TokenBucket for a zero Keyed.
+// Algorithm returns the configured algorithm, or TokenBucket for a zero Keyed.
 func (k *Keyed) Algorithm() Algorithm { return k.counting.algorithm }
 
-// Reset restores the whole limit of key. Canceling a reservation of that key that was made
-// before the Reset has no effect.
+// Reset clears the usage for key. Canceling one of the key's earlier reservations then has no
+// effect.
 func (k *Keyed) Reset(key []byte) { k.Key(key).Reset() }
 
 // allow is the fast path of most decisions: find the key, decide, and swap its state.

@@ -7,19 +7,19 @@ import (
 	"github.com/distkit/distkit/ratelimit/internal/rule"
 )
 
-// FullPolicy chooses what happens to a new key when a Keyed has as many keys as WithMaxKeys
-// allows and all of them are active: they have less than their whole limit left.
+// FullPolicy determines how a [Keyed] handles a new key when it has reached [WithMaxKeys] and every
+// existing key is active (has nonzero usage).
 type FullPolicy uint8
 
 const (
-	// RefuseNew refuses the new key until another key has become inactive. No limit is reset, but a
-	// flood of keys locks newcomers out.
+	// RefuseNew rejects new keys until an existing key becomes inactive. No limit is ever reset,
+	// but a key flood locks out new clients.
 	RefuseNew FullPolicy = iota
-	// AdmitNew lets the new key pass and does not remember it. A flood of keys frees newcomers
-	// from the limit.
+	// AdmitNew allows new keys without tracking them, so new clients are not limited during a key
+	// flood.
 	AdmitNew
-	// EvictLeastDebt replaces the key with the least usage ("debt"): the one that would be
-	// the first to have its whole limit again. That resets its limit.
+	// EvictLeastDebt evicts the key with the least usage ("debt"), meaning the one closest to being
+	// fully replenished. Eviction resets that key's limit.
 	EvictLeastDebt
 )
 
@@ -57,10 +57,10 @@ func (k *Keyed) atCapacity(keys *keyMap, r *rule.Rule, now int64, a *rule.Answer
 	return true
 }
 
-// Compact drops the inactive keys, shrinks the tables, and returns the number of dropped keys. It
-// changes no decision, and you need not call it. If you pass times to decisions, it takes them to
-// have moved with the clock since the last ones. It takes time in proportion to the number of
-// slots. Decisions wait while their table is replaced, which takes less than a millisecond.
+// Compact drops inactive keys, shrinks the tables and returns the number of keys dropped. Calling
+// it is optional and never changes a decision. If you use explicit timestamps, it assumes that they
+// have advanced with the clock since the last decisions. It runs in time linear in the number of
+// slots, and briefly blocks decisions on each table it replaces.
 func (k *Keyed) Compact() int {
 	if k.keys.Load() == nil {
 		return 0

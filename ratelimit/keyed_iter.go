@@ -6,11 +6,10 @@ import (
 	"github.com/distkit/distkit/ratelimit/internal/rule"
 )
 
-// Debtors iterates over the active keys, those with less than their whole limit left, in
-// ascending order of their hashes, and yields the hash and the state of each key. While the
-// limit is [Unlimited] it yields none, although earlier usage is remembered. All states are as of
-// the time at which the iteration begins. Decisions continue during the iteration.
-// The iteration takes 8 bytes of memory for each key, plus 8 bytes for each of its limits.
+// Debtors returns an iterator over the hash and state of each active key (one with nonzero usage),
+// in ascending hash order. States are as of the start of the iteration, which does not block
+// decisions. While the limit is [Unlimited] it yields nothing, although earlier usage is retained.
+// Iterating uses 8 bytes per key, plus 8 per key for each limit.
 func (k *Keyed) Debtors() iter.Seq2[uint64, Result] {
 	return func(yield func(uint64, Result) bool) {
 		if k.keys.Load() == nil {

@@ -7,44 +7,45 @@ import (
 	"time"
 )
 
-// ErrInvalidLimit is wrapped by the errors about limits that are not positive, or outside the range
-// that an algorithm supports.
+// ErrInvalidLimit is wrapped by errors that report a limit that is not positive or is outside the
+// algorithm's supported range.
 var ErrInvalidLimit = errors.New("ratelimit: invalid limit")
 
-// Limit allows Events in every Period on average, and up to Burst at once. It is a ratio of
-// integers, because a floating-point number of events per second cannot be exactly one third.
+// Limit allows an average of Events per Period, in bursts of up to Burst. The rate is a ratio of
+// integers so that rates such as one event every three seconds are exact.
 //
-// Events and Period must be positive. If Burst is 0, it is as large as Events. The zero Limit is
-// invalid. For no limit at all, use [Unlimited], and to let nothing pass, [Paused].
+// Events and Period must be positive, so the zero Limit is invalid. A Burst of 0 defaults to
+// Events. Use [Unlimited] to allow everything and [Paused] to reject everything.
 type Limit struct {
 	Events int64
 	Period time.Duration
 	Burst  int64
 }
 
-// Unlimited lets everything pass, at any cost n >= 0.
+// Unlimited is a limit that allows every request with a cost n >= 0.
 var Unlimited = unlimited
 
 // unlimited is the value with which limits are compared, because a program can assign to Unlimited.
 var unlimited = Limit{Events: math.MaxInt64, Period: 1, Burst: math.MaxInt64}
 
-// Paused lets nothing pass, except at the cost 0. Use it to stop workers with SetLimit, or as the plan
-// of a suspended customer. A refusal has a Limit of 0 and a RetryAfter of [InfDuration], and Wait waits
-// until another limit is set. Usage under the earlier limit recovers meanwhile, and counts again
-// afterwards. A Queue, a SlidingLog and the partition of a Tiered cannot be paused.
+// Paused is a limit that rejects every request with a nonzero cost. Pass it to SetLimit to stop
+// workers, or use it as a suspended customer's plan. Rejections have a Limit of 0 and a RetryAfter
+// of [InfDuration], and Wait blocks until the limit changes. Earlier usage keeps draining during
+// the pause, and whatever remains counts afterward. Queue, SlidingLog and Tiered partitions cannot
+// be paused.
 //
-// PerSecond(0) is an error and not a pause, so that a missing setting causes no outage.
+// PerSecond(0) is an error rather than a pause, so that a missing setting cannot cause an outage.
 var Paused = paused
 
 // paused is the value with which limits are compared, because a program can assign to Paused.
 var paused = Limit{Period: math.MaxInt64}
 
-// Per returns the limit for a rate that arrives as a float, such as Per(2.5, time.Second). The burst is
-// events, rounded up. A simple fraction becomes exact, so Per(1.0/3, time.Second) is one event in three
-// seconds. Any other rate is right to nine digits, down to one event in 292 years.
+// Per returns a limit for a floating-point rate, such as Per(2.5, time.Second). The burst is
+// events, rounded up. Simple fractions are exact: Per(1.0/3, time.Second) is one event every three
+// seconds. Other rates are accurate to nine digits, down to one event in 292 years.
 //
-// Infinity and math.MaxFloat64, which is rate.Inf of x/time/rate, give [Unlimited]. For NaN, for 0 or
-// less, and for 2^63 or more, the result is a limit that New refuses.
+// Infinity and math.MaxFloat64 (rate.Inf in x/time/rate) yield [Unlimited]. NaN, values <= 0 and
+// other values >= 2^63 yield a limit that [New] rejects.
 func Per(events float64, period time.Duration) Limit {
 	switch {
 	case events >= math.MaxFloat64 && period > 0:
@@ -82,19 +83,19 @@ func Per(events float64, period time.Duration) Limit {
 	return l
 }
 
-// PerSecond returns the limit of n events a second, with a burst of n.
+// PerSecond returns a limit of n events per second, with a burst of n.
 func PerSecond(n int64) Limit { return Limit{n, time.Second, n} }
 
-// PerMinute returns the limit of n events a minute, with a burst of n.
+// PerMinute returns a limit of n events per minute, with a burst of n.
 func PerMinute(n int64) Limit { return Limit{n, time.Minute, n} }
 
-// PerHour returns the limit of n events an hour, with a burst of n.
+// PerHour returns a limit of n events per hour, with a burst of n.
 func PerHour(n int64) Limit { return Limit{n, time.Hour, n} }
 
-// PerDay returns the limit of n events in 24 hours, with a burst of n.
+// PerDay returns a limit of n events per 24 hours, with a burst of n.
 func PerDay(n int64) Limit { return Limit{n, 24 * time.Hour, n} }
 
-// Every returns the limit of one event per d, with a burst of 1.
+// Every returns a limit of one event every d, with a burst of 1.
 func Every(d time.Duration) Limit { return Limit{1, d, 1} }
 
 // WithBurst returns l with a burst of n, as in PerSecond(100).WithBurst(20). It returns Unlimited
@@ -107,13 +108,12 @@ func (l Limit) WithBurst(n int64) Limit {
 	return l
 }
 
-// Share returns the limit for each of several servers that enforce l together. The rate is divided
-// exactly, if necessary over a longer period: a quarter of 10/s is 5/2s. The burst is rounded down,
-// so the servers together never let more pass than l. Unlimited and Paused stay as they are.
+// Share divides l evenly among servers and returns the per-server limit. The rate is divided
+// exactly, lengthening the period if necessary: a quarter of 10/s is 5/2s. The burst is rounded
+// down so that the total never exceeds l. [Unlimited] and [Paused] are returned unchanged.
 //
-// Every server needs a burst of at least 1. If the burst of l is less than the number of servers,
-// Share returns an error that wraps [ErrInvalidLimit]. In that case choose a larger burst with
-// WithBurst, or use package redislimit.
+// Each server needs a burst of at least 1, so Share returns an error wrapping [ErrInvalidLimit] if
+// l's burst is less than servers. In that case, raise it with WithBurst or use package redislimit.
 func (l Limit) Share(servers int) (Limit, error) {
 	if servers < 1 {
 		return Limit{}, fmt.Errorf("%w: number of servers is %d, want at least 1", ErrInvalidLimit, servers)

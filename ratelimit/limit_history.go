@@ -12,15 +12,15 @@ import (
 	"github.com/distkit/distkit/ratelimit/internal/rule"
 )
 
-// SetLimit changes the limit of all keys while the Keyed is in use, as [Limiter.SetLimit] does for
-// each of them. It returns an error for a Keyed that NewKeyedMulti made.
+// SetLimit changes the limit for all keys at run time, with the semantics of [Limiter.SetLimit]. It
+// returns an error if k was created by [NewKeyedMulti].
 //
-// SetLimit takes about a microsecond for each active key. It changes the limit of some thousand
-// keys at a time, whose decisions wait for a few milliseconds. Usage under an earlier limit takes
-// 24 bytes for each key, until the last of these keys has recovered.
+// It runs in time linear in the number of active keys, briefly blocking decisions on a few thousand
+// keys at a time. Tracking usage under an earlier limit costs 24 bytes per key until all those keys
+// are replenished.
 func (k *Keyed) SetLimit(limit Limit) error { return k.setLimit(k.clock.now, limit) }
 
-// SetLimitAt is SetLimit at the given time.
+// SetLimitAt is like SetLimit but uses the given time.
 func (k *Keyed) SetLimitAt(now time.Time, limit Limit) error {
 	at := k.watermark.pass(instant(now))
 	return k.setLimit(func() int64 { return at }, limit)

@@ -12,24 +12,22 @@ import (
 	"github.com/distkit/distkit/ratelimit/internal/rule"
 )
 
-// Limiter enforces one limit. Allow returns yes or no, and Take also returns the figures to report
-// to the client. Wait blocks until the events may pass, and Reserve returns when they may. Methods
-// whose names end in At take the time as an argument instead of reading the clock.
+// Limiter enforces a single rate limit. Allow returns a bool, Take adds the remaining count and
+// retry delay, Wait blocks until events are allowed, and Reserve schedules them for later. Methods
+// ending in At take an explicit time instead of reading the clock.
 //
-// By default a Limiter is a token bucket. In any span of time W it admits at most rate*(W + 1ns)
-// + burst events, and refused events pass exactly after their RetryAfter. That holds however
-// calls are interleaved and in whatever order their times arrive, because a time before one
-// already seen only makes the decision stricter. [WithAlgorithm] chooses a window instead; see
-// [Algorithm] for what windows guarantee.
+// By default, a Limiter is a token bucket. Over any interval W it allows at most rate*(W + 1ns) +
+// burst events, and RetryAfter is exact. This holds for any interleaving of calls, because an
+// out-of-order time can only make a decision stricter. Use [WithAlgorithm] to select a window
+// instead; see [Algorithm] for those guarantees.
 //
-// The number of events n may be 0, which always passes and charges nothing. A negative n and an n
-// above the burst are always refused, with a RetryAfter of [InfDuration].
+// A request for 0 events is always allowed and consumes nothing. If n is negative or exceeds the
+// burst, the request is always rejected with a RetryAfter of [InfDuration].
 //
-// A Limiter is safe for concurrent use and must not be copied. Decisions allocate nothing. An
-// admission is one atomic load and one compare-and-swap, and a refusal writes nothing. Only a
-// sliding window takes a lock, once its counts do not fit into one word, which begins at 32,768
-// events a second. Make a Limiter with New. A zero Limiter has no limit and panics when it has to
-// decide.
+// A Limiter is safe for concurrent use and must not be copied. Decisions do not allocate. Allowing
+// a request takes one atomic load and one compare-and-swap, and rejecting one writes nothing. A
+// lock is used only for sliding windows whose counters do not fit in one word, starting at 32,768
+// events per second. Create a Limiter with [New]; the zero value panics on any decision.
 type Limiter struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
@@ -55,12 +53,13 @@ type core struct {
 // all states.
 const frozen = math.MaxInt64
 
-// New returns a limiter that has its whole limit. Options: WithAlgorithm, WithAlign, WithClock.
+// New returns a limiter with its full limit available. Options: [WithAlgorithm], [WithAlign],
+// [WithClock].
 //
-// The error wraps [ErrInvalidLimit] if the limit is out of range. A token bucket needs a positive
-// limit, and a burst below 2^60 units; a unit is the part of a token that is added in half a
-// nanosecond to one nanosecond. A window may last up to 73 years, and its events must fit into
-// one word together with the number of the window.
+// It returns an error wrapping [ErrInvalidLimit] if the limit is out of range. A token bucket
+// requires a positive limit and a burst below 2^60 units, where a unit is the amount refilled in
+// 0.5 to 1 ns. A window may be up to 73 years long, and its event count and window number must fit
+// in one word together.
 func New(limit Limit, opts ...Option) (*Limiter, error) {
 	c, err := newConfig("New", optAlgorithm|optAlign|optClock, opts)
 	if err != nil {
@@ -124,14 +123,14 @@ func (l *Limiter) locked(f func(c *core, state int64) int64) {
 	c.swap(frozen, f(c, state))
 }
 
-// Allow reports whether one event may pass now, and charges it if so.
+// Allow reports whether one event is allowed now, and consumes it if so.
 func (l *Limiter) Allow() bool { return l.allow(present, 1) }
 
-// AllowN reports whether n events may pass now, and charges them if so. Either all of them pass
-// or none.
+// AllowN reports whether n events are allowed now, and consumes them if so. It consumes all n or
+// none.
 func (l *Limiter) AllowN(n int64) bool { return l.allow(present, n) }
 
-// AllowAt is AllowN at the given time.
+// AllowAt is like AllowN but uses the given time.
 func (l *Limiter) AllowAt(now time.Time, n int64) bool { return l.allow(instant(now), n) }
 
 // allow is the fast path of a token bucket.
@@ -177,12 +176,12 @@ func (l *Limiter) allowOther(at, n int64) (ok bool) {
 	return ok
 }
 
-// Take does the same as AllowN and also returns the figures to report to the client.
+// Take is like AllowN but returns a [Result] with the remaining count and retry delay.
 func (l *Limiter) Take(n int64) Result {
 	return figures(l.serve(rule.Request{Now: present, N: n}))
 }
 
-// TakeAt is Take at the given time.
+// TakeAt is like Take but uses the given time.
 func (l *Limiter) TakeAt(now time.Time, n int64) Result {
 	return figures(l.serve(rule.Request{Now: instant(now), N: n}))
 }
@@ -198,24 +197,23 @@ func (l *Limiter) serve(q rule.Request) (granted int64, r Result) {
 	return a.Granted, Result(a.Result)
 }
 
-// TakeUpTo charges as many of n events as may pass now and returns their number. n may be above
-// the burst. Only whole events are charged, and a fraction of a token stays in the bucket. The
-// result is allowed if at least one event passed or n is 0. Otherwise RetryAfter is the time
-// until one event would pass.
+// TakeUpTo consumes up to n available events and returns the number granted. n may exceed the
+// burst. Fractional tokens stay in the bucket. The result is allowed if at least one event was
+// granted or n is 0; otherwise, RetryAfter is the time until one is available.
 func (l *Limiter) TakeUpTo(n int64) (granted int64, r Result) {
 	return l.serve(rule.Request{Want: rule.WantUpTo, Now: present, N: n})
 }
 
-// TakeUpToAt is TakeUpTo at the given time.
+// TakeUpToAt is like TakeUpTo but uses the given time.
 func (l *Limiter) TakeUpToAt(now time.Time, n int64) (granted int64, r Result) {
 	return l.serve(rule.Request{Want: rule.WantUpTo, Now: instant(now), N: n})
 }
 
-// Peek returns the current state and charges nothing. Allowed and RetryAfter are the answer for
-// one event. A zero Limiter allows nothing.
+// Peek returns the current state without consuming events. Allowed and RetryAfter describe a
+// request for one event. A zero Limiter reports that nothing is allowed.
 func (l *Limiter) Peek() Result { return l.peek(present) }
 
-// PeekAt is Peek at the given time.
+// PeekAt is like Peek but uses the given time.
 func (l *Limiter) PeekAt(now time.Time) Result { return l.peek(instant(now)) }
 
 func (l *Limiter) peek(at int64) Result {
@@ -225,15 +223,14 @@ func (l *Limiter) peek(at int64) Result {
 	return figures(l.serve(rule.Request{Want: rule.WantNothing, Now: at}))
 }
 
-// Reserve charges n events now and returns a reservation, which contains the time at which they
-// may pass.
+// Reserve consumes n events and returns a [Reservation] that says when they may happen.
 //
-// The reservation is not OK, and nothing is charged, if n is negative or above the burst, or if
-// the events would have to wait for more than about 30 years. With windows it is OK only for
-// events that may pass now.
+// If n is negative or exceeds the burst, or the delay would exceed about 30 years, the reservation
+// is not OK and nothing is consumed. With a window algorithm, it is OK only if the events are
+// allowed immediately.
 func (l *Limiter) Reserve(n int64) Reservation { return l.reserve(present, n, rule.Never) }
 
-// ReserveAt is Reserve at the given time.
+// ReserveAt is like Reserve but uses the given time.
 func (l *Limiter) ReserveAt(now time.Time, n int64) Reservation {
 	return l.reserve(instant(now), n, rule.Never)
 }
@@ -267,23 +264,22 @@ func (l *Limiter) cancel(r Reservation, now int64) {
 	})
 }
 
-// Wait waits until one event may pass. See [Limiter.WaitN].
+// Wait is shorthand for [Limiter.WaitN] with n = 1.
 func (l *Limiter) Wait(ctx context.Context) error { return l.WaitN(ctx, 1) }
 
-// WaitN waits until n events may pass and charges them. If they can never pass, or not before the
-// deadline of ctx, it returns an error that wraps [ErrExceedsBurst] or [ErrWaitTooLong] at once.
-// If ctx ends during the wait, it gives back the events and returns the error of ctx. n must not
-// be negative.
+// WaitN blocks until n events are allowed, and consumes them. n must not be negative. It fails
+// immediately with an error wrapping [ErrExceedsBurst] if the events can never be allowed, or
+// [ErrWaitTooLong] if the wait would exceed the context's deadline. If ctx is done while waiting,
+// WaitN refunds the events and returns the context's error.
 //
-// While the limit is [Paused], WaitN waits until SetLimit sets another one or ctx ends. It notices the
-// change within a fifth of a second. Callers that had their turn before the pause keep it.
+// While the limit is [Paused], WaitN blocks until ctx is done or the limit changes, which it
+// detects within 200 ms. Callers scheduled before the pause keep their times.
 //
-// The limit applies to the moments at which WaitN returns. What the caller does next may be
-// delayed, so if a server checks the same limit, use a lower rate here.
+// The limit governs when WaitN returns. Subsequent delays can bunch requests together, so use a
+// lower rate than the server you are calling enforces.
 //
-// A token bucket serves callers in the order in which they came. If a caller gives up, those
-// behind it do not move up; use a [Queue] for that. With windows there is no order: after a wait,
-// the first caller to try again is served.
+// A token bucket serves waiters in FIFO order, but canceling one does not advance the others; use a
+// [Queue] for that. Window algorithms provide no ordering: the first waiter to retry wins.
 func (l *Limiter) WaitN(ctx context.Context, n int64) error {
 	c := l.load()
 	if c.MaxBurst == 0 && n > 0 {
@@ -316,26 +312,28 @@ func (l *Limiter) waitPaused(ctx context.Context, n int64) error {
 	return l.WaitN(ctx, n)
 }
 
-// Refund gives back n events that were charged. It does nothing if n is 0 or negative, or while the
-// limit is [Unlimited], which charges nothing. A bucket never gets more than its burst.
+// Refund returns n consumed events to the limiter, never filling a bucket beyond its burst. It does
+// nothing if n <= 0 or the limit is [Unlimited].
 //
-// While callers wait or hold reservations, Refund gives back less: n minus the events that they still
-// wait for, and so often nothing. Those callers keep their times, and a full refund would let a later
-// caller pass at the same instant. To wait for estimates and refund the rest, use [Wait] with [Plans].
+// While callers are waiting or hold reservations, the refund is reduced by the events they are
+// still waiting for, often to zero. Those callers keep their scheduled times, and a full refund
+// would admit a later caller at the same instant. To wait for an estimate and refund the surplus,
+// use [Wait] with [Plans].
 //
-// A window takes the events to be its own. If they may have been charged in an earlier window, pass
-// the time of the charge to RefundAt.
+// Window algorithms credit the current window. If the events may belong to an earlier one, call
+// RefundAt with the time they were consumed.
 func (l *Limiter) Refund(n int64) { l.refund(l.clock.now(), n) }
 
-// RefundAt is Refund at the given time. It does not change the count of another window than the one
-// that contains this time.
+// RefundAt is like Refund but uses the given time. With a window algorithm, it affects only the
+// window containing that time.
 func (l *Limiter) RefundAt(now time.Time, n int64) { l.refund(instant(now), n) }
 
 func (l *Limiter) refund(now, n int64) {
 	l.update(func(c *core, state int64) int64 { return c.Refund(state, now, n) })
 }
 
-// Limit returns the limit with an explicit burst. A zero Limiter returns the zero Limit.
+// Limit returns the limit with the default burst filled in. On a zero receiver, it returns the zero
+// Limit.
 func (l *Limiter) Limit() Limit {
 	if c := l.core.Load(); c != nil {
 		return Limit(c.Limit)
@@ -343,8 +341,7 @@ func (l *Limiter) Limit() Limit {
 	return Limit{}
 }
 
-// Reset gives the limiter its whole limit again. Canceling a reservation that was made before the
-// Reset has no effect.
+// Reset clears all usage. Canceling an earlier reservation then has no effect.
 func (l *Limiter) Reset() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -355,22 +352,21 @@ func (l *Limiter) Reset() {
 	l.install(c.Rule, rule.Fresh, c.era+1)
 }
 
-// SetLimit changes the limit while the limiter is in use. A limiter that has its whole limit left
-// gets the whole new one. Otherwise a token bucket keeps its tokens up to the new burst, and also the
-// turns that it has promised, and a window keeps its counts, also those above the new limit. While the
-// limit is [Unlimited] or [Paused], nothing is charged or refunded.
+// SetLimit changes the limit at run time. A limiter with no usage gets the full new limit.
+// Otherwise, a token bucket keeps its reservations and its tokens, up to the new burst, and a
+// window keeps its counts, even if they exceed the new limit. Nothing is consumed or refunded while
+// the limit is [Unlimited] or [Paused].
 //
-// A change does not reset the usage. Events that were charged under an earlier limit recover at the
-// rate of that limit, and until then they count against each later limit that is not faster. So if
-// you change the limit and change it back, no more events are left than without the changes. Usage
-// under the last eight limits is remembered in this way. A limit is faster if it has a higher rate
-// or shorter windows.
+// Usage is not reset. Events consumed under an earlier limit are replenished at that limit's rate.
+// Until then they count against every later limit, unless it has a higher rate or shorter windows.
+// Changing a limit and changing it back therefore grants no extra events. Usage is tracked for the
+// last eight limits.
 //
-// Callers that already wait keep their times. If the limit is invalid, SetLimit changes nothing and
-// returns an error that wraps [ErrInvalidLimit].
+// Existing waiters keep their scheduled times. If limit is invalid, SetLimit changes nothing and
+// returns an error wrapping [ErrInvalidLimit].
 func (l *Limiter) SetLimit(limit Limit) error { return l.setLimit(l.clock.now, limit) }
 
-// SetLimitAt is SetLimit at the given time.
+// SetLimitAt is like SetLimit but uses the given time.
 func (l *Limiter) SetLimitAt(now time.Time, limit Limit) error {
 	return l.setLimit(func() int64 { return instant(now) }, limit)
 }

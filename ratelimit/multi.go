@@ -10,16 +10,15 @@ import (
 	"github.com/distkit/distkit/ratelimit/internal/rule"
 )
 
-// Multi enforces several limits at once, such as ten events a second and a thousand a day. Events
-// pass only if they pass all limits. Otherwise none of the limits is charged, not even for a
-// moment.
+// Multi enforces several token bucket limits together, such as 10 events per second and 1,000 per
+// day. Events are allowed only if every limit allows them. A rejected request is never charged to
+// any limit, even temporarily.
 //
-// The limits are token buckets. The answer comes from the limit that decided, and
-// Result.Index is its index. If several limits refuse, the one with the longest wait
-// decides. If all of them admit, the one with the fewest remaining events decides.
+// The result describes the most restrictive limit, identified by [Result.Index]: the one with the
+// longest wait for a rejection, and otherwise the one with the fewest events remaining.
 //
-// A Multi is safe for concurrent use and must not be copied. A refusal takes no lock. Make it
-// with NewMulti. A zero Multi has no limits and panics when it has to decide.
+// A Multi is safe for concurrent use and must not be copied. Rejections are lock-free. Create a
+// Multi with [NewMulti]; the zero value panics on any decision.
 type Multi struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
@@ -47,29 +46,29 @@ func NewMulti(limits []Limit, opts ...Option) (*Multi, error) {
 	return m, nil
 }
 
-// Allow reports whether one event may pass now, and charges it if so.
+// Allow reports whether one event is allowed now, and consumes it if so.
 func (m *Multi) Allow() bool { return m.AllowN(1) }
 
-// AllowN reports whether n events may pass now, and charges them if so. Either all of them pass
-// or none.
+// AllowN reports whether n events are allowed now, and consumes them if so. It consumes all n or
+// none.
 func (m *Multi) AllowN(n int64) bool { return m.serve(rule.WantPass, present, n).Allowed }
 
-// AllowAt is AllowN at the given time.
+// AllowAt is like AllowN but uses the given time.
 func (m *Multi) AllowAt(now time.Time, n int64) bool {
 	return m.serve(rule.WantPass, instant(now), n).Allowed
 }
 
-// Take does the same as AllowN and also returns the figures to report to the client.
+// Take is like AllowN but returns a [Result] with the remaining count and retry delay.
 func (m *Multi) Take(n int64) Result { return m.serve(rule.WantAll, present, n) }
 
-// TakeAt is Take at the given time.
+// TakeAt is like Take but uses the given time.
 func (m *Multi) TakeAt(now time.Time, n int64) Result { return m.serve(rule.WantAll, instant(now), n) }
 
-// Peek returns the state of the limit with the least remaining and charges nothing; see
+// Peek returns the state of the limit with the fewest events remaining, without consuming any; see
 // [Limiter.Peek].
 func (m *Multi) Peek() Result { return m.serve(rule.WantNothing, present, 0) }
 
-// PeekAt is Peek at the given time.
+// PeekAt is like Peek but uses the given time.
 func (m *Multi) PeekAt(now time.Time) Result { return m.serve(rule.WantNothing, instant(now), 0) }
 
 // serve refuses without a lock, because the refusal of any one limit is valid on its own. An
@@ -125,11 +124,11 @@ func (m *Multi) lower(f func(r *rule.Rule, state int64) int64) {
 	}
 }
 
-// Limits returns the limits with explicit bursts, in the order of [Result.Index]. A zero Multi
+// Limits returns the limits with default bursts filled in, indexed by [Result.Index]. A zero Multi
 // has none.
 func (m *Multi) Limits() []Limit { return limitsOf(m.rules) }
 
-// Refund gives back n events that were charged; see [Limiter.Refund].
+// Refund returns n consumed events to the limiter; see [Limiter.Refund].
 func (m *Multi) Refund(n int64) {
 	now := m.clock.now()
 	m.lower(func(r *rule.Rule, state int64) int64 { return r.Refund(state, now, n) })

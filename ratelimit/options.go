@@ -8,21 +8,19 @@ import (
 	"github.com/distkit/distkit/internal/options"
 )
 
-// Algorithm is the way in which a limit is counted.
+// Algorithm selects a rate limiting algorithm.
 type Algorithm uint8
 
 const (
-	// TokenBucket lets Burst events pass at once, and then Events in each Period, evenly spaced. It
-	// makes the same decisions as the generic cell rate algorithm (GCRA) and as the leaky bucket
-	// that is used as a meter.
+	// TokenBucket allows a burst of Burst events, then Events per Period, evenly spaced. It is
+	// equivalent to the generic cell rate algorithm (GCRA) and to a leaky bucket used as a meter.
 	TokenBucket Algorithm = iota
-	// FixedWindow lets Events pass in each window. Around the boundary between two windows, twice
-	// as many may pass.
+	// FixedWindow allows Events per window, and therefore up to twice as many across a window
+	// boundary.
 	FixedWindow
-	// SlidingWindow estimates the events of the last Period. It adds the events of this window to
-	// those of the previous one, weighted by the share of the previous window that lies in the
-	// last Period, as if they had been spread evenly. So a steady client just below its limit loses up
-	// to one event in each window, which matters for small limits.
+	// SlidingWindow estimates the count over the last Period as the current window's count plus the
+	// previous window's, weighted by its overlap with that period. The approximation can cost a
+	// steady client just under its limit one event per window, which matters for small limits.
 	SlidingWindow
 )
 
@@ -35,11 +33,10 @@ func (a Algorithm) String() string {
 	return fmt.Sprintf("algorithm %d", uint8(a))
 }
 
-// Option configures a constructor. A constructor returns an error for an option that does not
-// apply to it.
+// Option configures a limiter. Constructors return an error for options that do not apply to them.
 type Option func(*config)
 
-// WithAlgorithm (Limiter, Keyed) counts with the algorithm a. The default is TokenBucket.
+// WithAlgorithm (Limiter, Keyed) selects the algorithm. The default is [TokenBucket].
 func WithAlgorithm(a Algorithm) Option {
 	return func(c *config) {
 		c.algorithm = a
@@ -47,8 +44,8 @@ func WithAlgorithm(a Algorithm) Option {
 	}
 }
 
-// WithAlign (Limiter, Keyed) makes the windows begin at t, and at whole periods before and
-// after t. It requires an algorithm with windows. The default is the Unix epoch.
+// WithAlign (Limiter, Keyed) aligns window boundaries to t, plus or minus whole periods. It
+// requires a window algorithm. The default is the Unix epoch.
 func WithAlign(t time.Time) Option {
 	return func(c *config) {
 		c.align = t
@@ -56,15 +53,12 @@ func WithAlign(t time.Time) Option {
 	}
 }
 
-// WithClock (Limiter, Keyed, Multi, Plans, Queue, Quotas, SlidingLog) makes a limiter call the function
-// now to read the time. The function returns the time since a starting point of its choice, and must never
-// go back. Many goroutines call it at once. A decision spends most of its time on reading the clock, so a
-// coarse clock that a ticker updates is much faster.
+// WithClock (Limiter, Keyed, Multi, Plans, Queue, Quotas, SlidingLog) sets the time source. now
+// returns the time elapsed since an arbitrary origin, and must be monotonic and safe for concurrent
+// use. The default is the system's monotonic clock.
 //
-// The constructor calls the function once, to compare its result with the real time. After
-// that, the times that you pass to methods whose names end in At match the results of the
-// function, as long as its clock runs at the right speed. The default is the monotonic
-// clock.
+// The constructor calls now once to calibrate it against real time. Times passed to the methods
+// ending in At remain consistent with it as long as it does not drift.
 func WithClock(now func() time.Duration) Option {
 	return func(c *config) {
 		c.clock = now
@@ -75,8 +69,8 @@ func WithClock(now func() time.Duration) Option {
 	}
 }
 
-// WithMaxKeys (Keyed) allows at most n keys. An inactive key makes room for a new one, and
-// WithFull chooses what happens if all n are active. The default is 0, which means no limit.
+// WithMaxKeys (Keyed) limits the number of keys to n. New keys replace inactive ones, and the
+// [WithFull] policy applies if all n are active. The default, 0, means no limit.
 func WithMaxKeys(n int) Option {
 	return func(c *config) {
 		c.maxKeys = n
@@ -87,8 +81,8 @@ func WithMaxKeys(n int) Option {
 	}
 }
 
-// WithFull (Keyed) chooses what happens to a new key when there are as many keys as WithMaxKeys
-// allows. It requires WithMaxKeys. The default is RefuseNew.
+// WithFull (Keyed) sets the policy for new keys once the key limit is reached. It requires
+// [WithMaxKeys]. The default is [RefuseNew].
 func WithFull(p FullPolicy) Option {
 	return func(c *config) {
 		c.full = p
@@ -99,10 +93,9 @@ func WithFull(p FullPolicy) Option {
 	}
 }
 
-// WithSecret (Keyed) hashes the keys by SipHash-2-4 under secret, such as a distkit.Secret.
-// Keys then have the same hashes in every process with that secret, which WriteTo and ReadFrom
-// require. It costs about 10 ns more for each key. By default a Keyed uses hash/maphash with a
-// random seed.
+// WithSecret (Keyed) hashes keys with SipHash-2-4 using secret, typically a distkit.Secret. This
+// makes hashes stable across processes, as WriteTo and ReadFrom require. The default is the faster
+// hash/maphash with a random seed.
 func WithSecret(secret [16]byte) Option {
 	return func(c *config) {
 		c.secret = &secret
@@ -110,8 +103,8 @@ func WithSecret(secret [16]byte) Option {
 	}
 }
 
-// WithStats (Keyed, Plans) counts Allowed and Refused of the [Stats]. That costs an atomic
-// addition for each decision. By default both stay 0, and a refusal writes nothing.
+// WithStats (Keyed, Plans) enables the Allowed and Refused counters in [Stats], at the cost of one
+// atomic add per decision. By default, both stay 0 and rejections perform no writes.
 func WithStats() Option { return func(c *config) { c.Note(optStats) } }
 
 const (

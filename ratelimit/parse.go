@@ -26,20 +26,20 @@ var periods = []struct {
 	{time.Nanosecond, []string{"ns", "nanosecond", "nanoseconds"}},
 }
 
-// ParseLimit returns the limit that s describes: events, a slash, a period and, optionally, a
-// burst. Without a burst, Burst is Events.
+// ParseLimit parses a limit of the form events/period, with an optional burst that defaults to the
+// event count:
 //
 //	100/s   5/15min   7/day   3/1m30s   1000/h;burst=50   20/7d   2.5/s   unlimited   paused
 //
-// A number of events with a decimal point is read as by [Per], so its burst is that number rounded up.
+// A fractional event count is interpreted as by [Per], and rounded up for the default burst.
 //
-// The period is a unit from ns to week, short or spelled out, or numbers with such units. Months
-// and years are refused, because their length varies. Case and blanks between the parts do not
-// matter, and these spellings of other limiters are accepted:
+// The period is a unit from ns to week, abbreviated or spelled out, or a sequence of numbers with
+// units. Months and years are rejected because their length varies. Case and spaces between parts
+// are ignored. These notations from other rate limiters are also accepted:
 //
 //	100 per minute   10 requests per 5 seconds   10r/s burst=20   1000-H
 //
-// New accepts every limit that ParseLimit returns. The error wraps [ErrInvalidLimit].
+// Any limit that ParseLimit returns is valid for [New]. Errors wrap [ErrInvalidLimit].
 func ParseLimit(s string) (Limit, error) {
 	words := strings.Fields(strings.TrimPrefix(s, "\ufeff")) // editors may begin a file with a byte order mark
 	l, err := parseLimit(strings.ToLower(strings.Join(words, " ")))
@@ -236,7 +236,7 @@ func formatPeriod(d time.Duration) string {
 	return s
 }
 
-// MarshalText returns the result of String, or an error if New would refuse the limit.
+// MarshalText returns the same text as String, or an error if [New] would reject the limit.
 func (l Limit) MarshalText() ([]byte, error) {
 	if _, err := buckets.rule(l); err != nil {
 		return nil, err
@@ -244,7 +244,7 @@ func (l Limit) MarshalText() ([]byte, error) {
 	return []byte(l.String()), nil
 }
 
-// UnmarshalText sets l to the limit that [ParseLimit] returns for text.
+// UnmarshalText parses text with [ParseLimit].
 func (l *Limit) UnmarshalText(text []byte) error {
 	parsed, err := ParseLimit(string(text))
 	if err != nil {

@@ -5,8 +5,8 @@ import (
 	"github.com/distkit/distkit/ratelimit/internal/rule"
 )
 
-// Plan is the limit of a customer, or several limits that apply at once. A Plan never changes, and
-// any number of keys may have the same one.
+// Plan is a set of limits that apply together to a customer. It is immutable and can be shared by
+// any number of keys.
 type Plan struct {
 	NoEncoding nocopy.Hidden // makes encoders return an error instead of {}
 
@@ -26,7 +26,7 @@ func NewPlan(limits ...Limit) (*Plan, error) {
 	return &Plan{rules: rules}, nil
 }
 
-// Limits returns the limits with explicit bursts, in the order of [Result.Index].
+// Limits returns the limits with default bursts filled in, indexed by [Result.Index].
 func (p *Plan) Limits() []Limit {
 	if p == nil {
 		return nil

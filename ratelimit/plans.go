@@ -14,35 +14,35 @@ import (
 // ErrNoPlan is returned for a key that has no plan, or no quota.
 var ErrNoPlan = errors.New("ratelimit: key has no plan")
 
-// Plans enforces the limits of a plan for each key, and keys may have different plans. The
-// plan of a key may change at any time, for example when a customer pays for more.
+// Plans enforces per-key limits according to each key's [Plan]. A key's plan may change at any
+// time, for example when a customer upgrades.
 //
 //	customers, err := ratelimit.NewPlans(func(key string) *ratelimit.Plan { return accounts.Plan(key) })
 //	...
 //	r, err := customers.Decide(ctx, account, 1)
 //
-// For each key, a Plans decides as a [Limiter] or a [Multi] of that key's own would, with the same
-// exceptions as a [Keyed].
+// Each key behaves like an independent [Limiter] or [Multi], with the same exceptions as for
+// [Keyed].
 //
-// # A change of plan
+// # Plan changes
 //
-// The first call that finds another plan changes the limit as [Limiter.SetLimit] does: the key keeps
-// the events that it has left, up to the new burst. So call Reset for a customer who has just paid for a
-// larger plan. If either plan has several limits, a new limit continues the old one with the same period.
-// If there is none, it begins with as many used events as the old limit that has the most.
+// The first call that sees a new plan applies it like [Limiter.SetLimit]: the key keeps its
+// remaining events, up to the new burst. Call Reset to give an upgraded customer the full new
+// limit. If either plan has multiple limits, each new limit inherits from the old limit with the
+// same period or, if there is none, starts with the highest usage among the old limits.
 //
-// Unlike SetLimit, a change to a smaller plan and back neither gains nor loses. An old limit keeps
-// counting unless its successor is at least as large and as fast, and it returns with what it has left
-// then. That lasts for as long as the key is active. An inactive key has no plan to return to, so a
-// larger plan then begins with what the smaller one has left.
+// Unlike with SetLimit, switching to a smaller plan and back neither gains nor loses events. Unless
+// its replacement is at least as large and as fast, the old limit keeps tracking usage, and its
+// balance is restored on switching back. This history lasts only while the key is active. Without
+// it, the larger plan starts with the smaller plan's balance.
 //
 // # Memory and concurrency
 //
-// A key takes about 100 bytes while it is active, and decisions free that memory as in a Keyed. If
-// all keys have the same limit, a Keyed is faster and smaller.
+// An active key uses about 100 bytes, which are reclaimed automatically as in Keyed. If all keys
+// have the same limit, Keyed is faster and smaller.
 //
-// A Plans is safe for concurrent use and must not be copied. Make it with NewPlans. A zero Plans
-// has no plans, so it returns ErrNoPlan for every key.
+// A Plans is safe for concurrent use and must not be copied. Create one with [NewPlans]; the zero
+// value returns [ErrNoPlan] for every key.
 type Plans struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
@@ -56,10 +56,10 @@ type Plans struct {
 	stats     counters
 }
 
-// NewPlans returns a limiter that gets the plan of a key from the given function at every
-// decision. The function returns nil for a key without a plan. It runs on the caller's
-// goroutine, many times at once and without a lock. It must be fast, so look the plan up in
-// memory. Options: WithClock, WithStats.
+// NewPlans returns a limiter that calls the given function on every decision to look up the key's
+// plan. The function returns nil if the key has none. It is called concurrently, on the caller's
+// goroutine with no lock held, and should be a fast in-memory lookup. Options: [WithClock],
+// [WithStats].
 func NewPlans(of func(key string) *Plan, opts ...Option) (*Plans, error) {
 	c, err := newConfig("NewPlans", optClock|optStats, opts)
 	if err != nil {
@@ -84,18 +84,18 @@ func (p *Plans) planOf(key string) (*Plan, error) {
 	return nil, ErrNoPlan
 }
 
-// Decide reports whether n events of key may pass now, and charges them if so. Either all of them
-// pass or none. The error is [ErrNoPlan] or nil. ctx is ignored.
+// Decide consumes n events for key if all n are allowed now, and returns the decision. The only
+// possible error is [ErrNoPlan]. ctx is ignored.
 func (p *Plans) Decide(ctx context.Context, key string, n int64) (Result, error) {
 	return p.serve(key, rule.Request{Now: present, N: n})
 }
 
-// DecideAt is Decide at the given time.
+// DecideAt is like Decide but uses the given time.
 func (p *Plans) DecideAt(now time.Time, key string, n int64) (Result, error) {
 	return p.serve(key, rule.Request{Now: p.watermark.pass(instant(now)), N: n})
 }
 
-// Peek returns the current state of key and charges nothing; see [Limiter.Peek].
+// Peek returns the current state without consuming events; see [Limiter.Peek].
 func (p *Plans) Peek(key string) (Result, error) {
 	return p.serve(key, rule.Request{Want: rule.WantNothing, Now: present})
 }
@@ -126,8 +126,8 @@ func (p *Plans) attempt(key string, q rule.Request) (Result, error) {
 	return Result(answer.Result), err
 }
 
-// Refund gives back n events that Decide charged to key; see [Refunder]. Unlike a Keyed, it gives back
-// all of them also while callers are in [Wait].
+// Refund returns n events consumed by Decide to key; see [Refunder]. Unlike [Keyed.Refund], it
+// refunds in full even while callers are blocked in [Wait].
 func (p *Plans) Refund(ctx context.Context, key string, n int64) error {
 	return p.update(key, present, func(a rule.Account, _ rule.Set, now int64) rule.Account {
 		return a.Refund(now, n)
@@ -160,15 +160,14 @@ func (p *Plans) update(key string, at int64, f func(a rule.Account, rules rule.S
 	return nil
 }
 
-// Reset restores the whole limit of key.
+// Reset clears the usage for key.
 func (p *Plans) Reset(key string) {
 	if p.accounts != nil {
 		keytable.Update(p.accounts, p.hash.string(key), 0, func(rule.Account) (rule.Account, int64) { return nil, 0 })
 	}
 }
 
-// LimitsOf returns the limits of the plan of key; see [KeyPolicies]. A key without a plan has
-// none.
+// LimitsOf returns the limits in key's plan, or none if it has no plan; see [KeyPolicies].
 func (p *Plans) LimitsOf(key string) []Limit {
 	if p.of == nil {
 		return nil

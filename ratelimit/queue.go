@@ -12,22 +12,22 @@ import (
 	"github.com/distkit/distkit/ratelimit/internal/rule"
 )
 
-// ErrQueueFull is wrapped by the error of Queue.Wait if the queue is full. The caller did nothing
-// wrong, so an HTTP server should answer 503 with Retry-After, and not 429.
+// ErrQueueFull is wrapped by the error from [Queue.Wait] when the queue is full. This indicates
+// overload rather than a client error, so HTTP servers should respond with 503 and Retry-After
+// instead of 429.
 var ErrQueueFull = errors.New("ratelimit: queue is full")
 
-// Queue lets callers proceed one by one, in the order in which they arrived, at intervals
-// of Period/Events. This is the leaky bucket as a queue. Use it in front of a service that
-// cannot handle bursts. (For the leaky bucket as a meter, which lets bursts pass, use a
-// [Limiter].)
+// Queue is a leaky-bucket queue: it releases callers one at a time, in FIFO order, at intervals of
+// Period/Events. Use it in front of a service that cannot absorb bursts. For a leaky-bucket meter,
+// which allows bursts, use [Limiter].
 //
-// If a waiting caller gives up, those behind it move up. Reservations of a Limiter cannot do that,
-// because they are for fixed times. If the timer fires late, the next caller still leaves at its
-// own time, so a second may have one event more than the rate. The queue never makes up for more
-// than one missed departure.
+// When a waiter cancels, those behind it advance, unlike a Limiter's fixed-time reservations. A
+// late timer does not delay the following caller, so a given second may see one extra event. The
+// queue never catches up by more than one missed release.
 //
-// A Queue is safe for concurrent use and must not be copied. It has no goroutine, and one timer
-// while callers wait. Make it with NewQueue. Wait panics for a zero Queue.
+// A Queue is safe for concurrent use and must not be copied. It has no background goroutine, and
+// uses one timer while callers are waiting. Create a Queue with [NewQueue]; Wait panics on the zero
+// value.
 type Queue struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
@@ -42,10 +42,9 @@ type Queue struct {
 	timer   *time.Timer // calls depart; nil until a caller has waited
 }
 
-// NewQueue returns an empty queue. In each Period of rate, Events callers leave it at equal
-// intervals. At most capacity callers wait; capacity may be 0. The burst of rate is
-// ignored. The error wraps [ErrInvalidLimit] if rate is not positive, or if it is above one
-// event a nanosecond. Options: WithClock.
+// NewQueue returns an empty queue that releases callers at the given rate, ignoring its burst.
+// capacity is the maximum number of waiters, and may be 0. The error wraps [ErrInvalidLimit] if
+// rate is not positive or exceeds one event per nanosecond. Options: [WithClock].
 func NewQueue(rate Limit, capacity int, opts ...Option) (*Queue, error) {
 	c, err := newConfig("NewQueue", optClock, opts)
 	if err != nil {
@@ -67,8 +66,8 @@ func NewQueue(rate Limit, capacity int, opts ...Option) (*Queue, error) {
 	return &Queue{rule: &r, clock: newClock(c.clock), capacity: capacity}, nil
 }
 
-// Wait waits for the caller's turn. If capacity callers wait already, it returns an error that
-// wraps [ErrQueueFull] at once. If ctx ends first, it returns the error of ctx.
+// Wait blocks until the caller's turn. If the queue is full, it immediately returns an error
+// wrapping [ErrQueueFull]. If ctx is done first, it returns the context's error.
 func (q *Queue) Wait(ctx context.Context) error {
 	if q.rule == nil {
 		panic("ratelimit: a zero Queue has no rate; make one with NewQueue")
@@ -150,7 +149,7 @@ func (q *Queue) leave(ctx context.Context, w *list.Element) error {
 	return ctx.Err()
 }
 
-// Len returns the number of callers that wait.
+// Len returns the number of waiting callers.
 func (q *Queue) Len() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()

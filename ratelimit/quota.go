@@ -9,27 +9,27 @@ import (
 	"github.com/distkit/distkit/ratelimit/internal/calendar"
 )
 
-// Quota is an amount of events for each calendar day or month. Make it with [Daily] or [Monthly], which
-// allocate nothing, or read it with [Quota.UnmarshalText]. The zero Quota is that of an unknown key,
-// which gets [ErrNoPlan]. For a key without a cap, use the amount math.MaxInt64.
+// Quota is a number of events per calendar day or month. Create one with [Daily] or [Monthly],
+// which do not allocate, or parse one with [Quota.UnmarshalText]. The zero Quota denotes an unknown
+// key and results in [ErrNoPlan]. For an uncapped key, use an amount of math.MaxInt64.
 //
-// An amount of 0 lets nothing pass, as [Paused] does. An amount above 2^52 counts as 2^52. For a
-// negative amount, a nil zone or a day outside 1 to 31, every call for the key returns an error that
-// wraps [ErrInvalidLimit].
+// An amount of 0 rejects everything, like [Paused], and amounts above 2^52 are clamped to 2^52.
+// With a negative amount, a nil zone or a day outside 1 to 31, every call for the key returns an
+// error wrapping [ErrInvalidLimit].
 type Quota calendar.Quota
 
-// Daily returns the quota of amount events for each day from midnight to midnight in zone. With
-// daylight saving time, such a day may have 23 or 25 hours.
+// Daily returns a quota of amount events per day that resets at midnight in zone. Daylight saving
+// time can make a day 23 or 25 hours long.
 func Daily(amount int64, zone *time.Location) Quota { return Quota(calendar.Daily(amount, zone)) }
 
-// Monthly returns the quota of amount events for each month that begins on the given day, at midnight in
-// zone. A month that is too short for that day uses its last one, so 31 means the last day of each month.
+// Monthly returns a quota of amount events per month that resets on the given day, at midnight in
+// zone. In shorter months the day is clamped, so 31 means the last day of every month.
 func Monthly(amount int64, day int, zone *time.Location) Quota {
 	return Quota(calendar.Monthly(amount, day, zone))
 }
 
-// Period returns the day or month of q that contains t, in the zone of q. The quota is reset at end, which
-// is not part of it. Both times are zero if q is zero or invalid.
+// Period returns the day or month [start, end) that contains t, in q's time zone. The quota resets
+// at end. Both times are zero if q is zero or invalid.
 func (q Quota) Period(t time.Time) (start, end time.Time) {
 	if calendar.Quota(q).Check() != nil {
 		return start, end
@@ -37,19 +37,19 @@ func (q Quota) Period(t time.Time) (start, end time.Time) {
 	return calendar.Quota(q).Period(t)
 }
 
-// Quotas enforces a calendar quota for each key, such as five million tokens a month. Unlike a token
-// bucket, a quota does not refill: its whole amount returns when the next period begins, and what was
-// not used is lost. It is a [Charger] and a [WindowRefunder].
+// Quotas enforces a calendar quota per key, such as five million tokens per month. Unlike a token
+// bucket, a quota does not refill gradually. It resets at the start of each period, and unused
+// events do not roll over. Quotas implements [Charger] and [WindowRefunder].
 //
-// The quota of a key may change at any time. A new amount keeps what was used, also beyond the old
-// amount. After a change of period, billing day or zone, the usage counts until the new period ends,
+// A key's quota may change at any time. Changing the amount preserves usage, including any overage.
+// After a change of period, billing day or time zone, usage counts until the new period ends,
 // unless the key was last charged before that period began.
 //
-// Periods follow the wall clock. A key takes 50 to 85 bytes until its period ends, and a restart forgets
-// all usage. Package redislimit has Quotas that outlast a process.
+// Periods follow the wall clock. A key uses 50 to 85 bytes until its period ends. Usage is lost on
+// restart; use redislimit.Quotas to persist it.
 //
-// A Quotas is safe for concurrent use and must not be copied. Make it with NewQuotas. A zero Quotas has
-// no quotas, so it returns [ErrNoPlan] for every key.
+// A Quotas is safe for concurrent use and must not be copied. Create one with [NewQuotas]; the zero
+// value returns [ErrNoPlan] for every key.
 type Quotas struct {
 	of    func(key string) Quota // the function of NewQuotas; nil in a zero Quotas
 	now   func() time.Time
@@ -57,10 +57,10 @@ type Quotas struct {
 	usage *calendar.Store
 }
 
-// NewQuotas returns a limiter that gets the quota of a key from the given function at every call. The
-// function returns the zero Quota for a key without one. It runs on the caller's goroutine, many times
-// at once and without a lock. It must be fast, so look the quota up in memory, and load time zones only
-// once. Options: WithClock.
+// NewQuotas returns a limiter that calls the given function on every operation to look up the key's
+// quota. The function returns the zero Quota if the key has none. It is called concurrently, on the
+// caller's goroutine with no lock held, and should be a fast in-memory lookup with time zones
+// loaded in advance. Options: [WithClock].
 func NewQuotas(of func(key string) Quota, opts ...Option) (*Quotas, error) {
 	c, err := newConfig("NewQuotas", optClock, opts)
 	if err != nil {
@@ -78,8 +78,8 @@ func NewQuotas(of func(key string) Quota, opts ...Option) (*Quotas, error) {
 	return q, nil
 }
 
-// QuotaOf returns the quota of key. A [Decider] with this method is a quota to httplimit and grpclimit,
-// which then tell the clients that it refuses not to retry.
+// QuotaOf returns the quota for key. Packages httplimit and grpclimit treat any Decider with this
+// method as a quota, and tell rejected clients not to retry.
 func (q *Quotas) QuotaOf(key string) Quota {
 	if q.of == nil {
 		return Quota{}
@@ -108,10 +108,10 @@ func (q *Quotas) update(key string, f func(p period, used int64) int64) error {
 	return nil
 }
 
-// Decide reports whether n events of key may pass now, and charges them if so. Either all of them pass
-// or none, and an n of 0 only reads the figures. After a refusal, RetryAfter is the time until the period
-// ends, or [InfDuration] if n is negative or above the amount. The error is [ErrNoPlan], wraps
-// [ErrInvalidLimit], or is nil. ctx is ignored.
+// Decide consumes n events for key if all n are allowed now, and returns the decision. Pass n = 0
+// to read the current state. On rejection, RetryAfter is the time until the period ends, or
+// [InfDuration] if n is negative or exceeds the quota. A non-nil error is [ErrNoPlan] or wraps
+// [ErrInvalidLimit]. ctx is ignored.
 func (q *Quotas) Decide(ctx context.Context, key string, n int64) (Result, error) {
 	var figures calendar.Figures
 	err := q.update(key, func(p period, used int64) int64 {
@@ -121,8 +121,8 @@ func (q *Quotas) Decide(ctx context.Context, key string, n int64) (Result, error
 	return Result(figures), err
 }
 
-// Charge charges n events of key that have already happened; see [Charger]. It returns the errors of
-// Decide, and one for a negative n.
+// Charge records n events that have already happened for key; see [Charger]. It returns the same
+// errors as Decide, and an error if n is negative.
 func (q *Quotas) Charge(ctx context.Context, key string, n int64) error {
 	if err := checkCharge(n); err != nil {
 		return err
@@ -130,14 +130,14 @@ func (q *Quotas) Charge(ctx context.Context, key string, n int64) error {
 	return q.update(key, func(_ period, used int64) int64 { return calendar.Add(used, n) })
 }
 
-// Refund gives back n events of the present period, but no more than the key has used; see [Refunder].
-// For a top-up, raise the amount of its quota.
+// Refund credits n events to the current period, up to the key's usage; see [Refunder]. To grant a
+// top-up, raise the key's quota instead.
 func (q *Quotas) Refund(ctx context.Context, key string, n int64) error {
 	return q.RefundCharge(ctx, key, n, time.Time{})
 }
 
-// RefundCharge is Refund for events that were charged at the given time. If their period has ended, it
-// gives back nothing; see [WindowRefunder].
+// RefundCharge is like Refund for events consumed at the given time. It does nothing if their
+// period has ended; see [WindowRefunder].
 func (q *Quotas) RefundCharge(ctx context.Context, key string, n int64, charged time.Time) error {
 	return q.update(key, func(p period, used int64) int64 {
 		if n <= 0 || !charged.IsZero() && charged.Before(p.start) {
@@ -147,8 +147,8 @@ func (q *Quotas) RefundCharge(ctx context.Context, key string, n int64, charged 
 	})
 }
 
-// Reset restores the whole amount of key. A request that is open meanwhile still settles the difference
-// between its cost and its estimate.
+// Reset clears the usage for key. In-flight requests still settle the difference between their
+// estimated and actual cost.
 func (q *Quotas) Reset(key string) {
 	if q.usage != nil {
 		q.usage.Reset(q.hash.string(key), q.now())

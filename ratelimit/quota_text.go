@@ -10,8 +10,8 @@ import (
 // String describes q, as in "1000 a month from day 15 in Europe/Berlin".
 func (q Quota) String() string { return calendar.Quota(q).String() }
 
-// MarshalText returns the text of String. A zone with a fixed offset is written as in "UTC+05:30", because
-// its name may mean another zone. The error wraps [ErrInvalidLimit].
+// MarshalText returns the same text as String. A fixed-offset zone is written in the form
+// "UTC+05:30", because its name may be ambiguous. Errors wrap [ErrInvalidLimit].
 func (q Quota) MarshalText() ([]byte, error) {
 	text, err := calendar.Quota(q).Text()
 	if err != nil {
@@ -20,16 +20,15 @@ func (q Quota) MarshalText() ([]byte, error) {
 	return []byte(text), nil
 }
 
-// UnmarshalText sets q to the quota that text describes. The billing day is 1 and the zone is UTC, unless
-// the text names them:
+// UnmarshalText parses a quota. The billing day defaults to 1 and the time zone to UTC:
 //
 //	1000 a month from day 15 in Europe/Berlin   5000000/month   100 per day in UTC-08:00   no quota
 //
-// The amount "unlimited" stands for the largest one, 2^52, and is written as that number. The word alone counts
-// days in UTC, and "unlimited a month from day 15" names another period. "no quota" is the zero Quota, with
-// which a key is refused.
+// The amount "unlimited" means the maximum, 2^52, and is marshaled as that number. On its own it
+// uses UTC days, but it can take a period, as in "unlimited a month from day 15". "no quota" is the
+// zero Quota, which rejects the key.
 //
-// Zones are those of [time.LoadLocation]. The error wraps [ErrInvalidLimit].
+// Zone names are resolved by [time.LoadLocation]. Errors wrap [ErrInvalidLimit].
 func (q *Quota) UnmarshalText(text []byte) error {
 	parsed, err := calendar.Parse(strings.TrimPrefix(string(text), "\ufeff"))
 	if err != nil {

@@ -6,9 +6,9 @@ import (
 	"github.com/distkit/distkit/internal/nocopy"
 )
 
-// Reservation allows events to pass at a later time. They are charged already. Wait for Delay and
-// then act, or call Cancel. Making one allocates nothing. Keep only one copy of it, because each
-// copy could be canceled. The zero Reservation is not OK.
+// Reservation holds events that have been consumed in advance. Either wait for Delay and proceed,
+// or call Cancel. Creating a Reservation does not allocate. Keep only one copy, because each copy
+// can be canceled separately. The zero Reservation is not OK.
 type Reservation struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
@@ -26,11 +26,11 @@ type reserver interface {
 	cancel(r Reservation, now int64)
 }
 
-// OK reports whether the events may pass after the delay.
+// OK reports whether the reservation was granted.
 func (r Reservation) OK() bool { return r.of != nil }
 
-// Delay returns the time to wait from now on. It is 0 if the events may pass at once, and
-// InfDuration if the reservation is not OK.
+// Delay returns how long to wait before proceeding: 0 to proceed immediately, or [InfDuration] if
+// the reservation is not OK.
 func (r Reservation) Delay() time.Duration {
 	if !r.OK() {
 		return InfDuration
@@ -38,7 +38,7 @@ func (r Reservation) Delay() time.Duration {
 	return r.delay(r.of.now())
 }
 
-// DelayFrom is Delay from the given time on.
+// DelayFrom is like Delay but measures from the given time.
 func (r Reservation) DelayFrom(now time.Time) time.Duration {
 	if !r.OK() {
 		return InfDuration
@@ -48,16 +48,16 @@ func (r Reservation) DelayFrom(now time.Time) time.Duration {
 
 func (r *Reservation) delay(now int64) time.Duration { return time.Duration(max(0, r.act-now)) }
 
-// Cancel gives back the reserved events. Those that later reservations count on come back when
-// these are canceled too, in any order. Cancel does nothing if the time of the reservation has
-// passed, or if it is called again. After a SetLimit to a slower rate it gives back less.
+// Cancel refunds the reserved events. Events that later reservations depend on are refunded once
+// those are also canceled, in any order. Cancel does nothing if the reserved time has passed or it
+// has already been called. It refunds less if SetLimit has since lowered the rate.
 func (r *Reservation) Cancel() {
 	if r.OK() {
 		r.cancel(r.of.now())
 	}
 }
 
-// CancelAt is Cancel at the given time.
+// CancelAt is like Cancel but uses the given time.
 func (r *Reservation) CancelAt(now time.Time) { r.cancel(instant(now)) }
 
 func (r *Reservation) cancel(now int64) {

@@ -4,9 +4,9 @@ import "github.com/distkit/distkit/internal/setting"
 
 // These types have no MarshalText, so that encoders write the numbers that every release reads.
 
-// UnmarshalText sets a to the algorithm that text names, such as "sliding-window".
-// "GCRA" names the token bucket too. It ignores case, blanks, hyphens and underscores. It also accepts
-// the constant's number, which is what encoders write.
+// UnmarshalText parses an algorithm name such as "sliding-window", ignoring case, spaces, hyphens
+// and underscores. "GCRA" is an alias for the token bucket. It also accepts the numeric value,
+// which is what encoders write.
 func (a *Algorithm) UnmarshalText(text []byte) error {
 	if setting.Fold(string(text)) == "gcra" {
 		*a = TokenBucket
@@ -21,9 +21,8 @@ func (a *Algorithm) UnmarshalJSON(data []byte) error { return setting.JSON(a, da
 // UnmarshalMsgpack reads a MessagePack string or number like [Algorithm.UnmarshalText].
 func (a *Algorithm) UnmarshalMsgpack(data []byte) error { return setting.Msgpack(a, data) }
 
-// UnmarshalText sets p to the full policy that text names, such as "admit-new".
-// It ignores case, blanks, hyphens and underscores. It also accepts the constant's number, which
-// is what encoders write.
+// UnmarshalText parses a policy name such as "admit-new", ignoring case, spaces, hyphens and
+// underscores. It also accepts the numeric value, which is what encoders write.
 func (p *FullPolicy) UnmarshalText(text []byte) error {
 	return setting.Enum(p, text, "ratelimit: full policy", "refuse new", "admit new", "evict least debt")
 }

@@ -11,16 +11,16 @@ import (
 	"github.com/distkit/distkit/ratelimit/internal/rule"
 )
 
-// SlidingLog lets at most Events pass in any Period. It is exact, because it remembers the
-// times of the last events that passed. This takes 8*Events bytes. Use it for small limits,
-// or if a contract mentions "any" period. The other algorithms approximate it.
+// SlidingLog allows at most Events in any Period. It enforces this exactly, where the other
+// algorithms approximate, by storing the timestamps of recently allowed events in 8*Events bytes.
+// Use it for small limits, or when a contract requires a strict rolling window.
 //
-// An event that passed at t stops counting at t+Period. If a call passes an earlier time than the
-// last event, all events after that time count too.
+// An event allowed at t expires at t+Period. For a call with an out-of-order time, events after
+// that time count as well.
 //
-// A SlidingLog is safe for concurrent use and must not be copied. A decision takes a lock for
-// some tens of nanoseconds, and a charge of n takes n steps. Make it with NewSlidingLog. A zero
-// SlidingLog has no limit and panics when it has to decide.
+// A SlidingLog is safe for concurrent use and must not be copied. Each decision briefly takes a
+// lock, and consuming n events takes O(n) time. Create a SlidingLog with [NewSlidingLog]; the zero
+// value panics on any decision.
 type SlidingLog struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
@@ -63,36 +63,37 @@ func NewSlidingLog(limit Limit, opts ...Option) (*SlidingLog, error) {
 	return l, nil
 }
 
-// Allow reports whether one event may pass now, and charges it if so.
+// Allow reports whether one event is allowed now, and consumes it if so.
 func (l *SlidingLog) Allow() bool { return l.AllowN(1) }
 
-// AllowN reports whether n events may pass now, and charges them if so. Either all of them pass
-// or none.
+// AllowN reports whether n events are allowed now, and consumes them if so. It consumes all n or
+// none.
 func (l *SlidingLog) AllowN(n int64) bool { return l.serve(rule.WantPass, l.clock.now(), n).Allowed }
 
-// AllowAt is AllowN at the given time.
+// AllowAt is like AllowN but uses the given time.
 func (l *SlidingLog) AllowAt(now time.Time, n int64) bool {
 	return l.serve(rule.WantPass, instant(now), n).Allowed
 }
 
-// Take does the same as AllowN and also returns the figures to report to the client.
+// Take is like AllowN but returns a [Result] with the remaining count and retry delay.
 func (l *SlidingLog) Take(n int64) Result { return l.serve(rule.WantAll, l.clock.now(), n) }
 
-// TakeAt is Take at the given time.
+// TakeAt is like Take but uses the given time.
 func (l *SlidingLog) TakeAt(now time.Time, n int64) Result {
 	return l.serve(rule.WantAll, instant(now), n)
 }
 
-// Peek returns the current state and charges nothing; see [Limiter.Peek].
+// Peek returns the current state without consuming events; see [Limiter.Peek].
 func (l *SlidingLog) Peek() Result { return l.serve(rule.WantNothing, l.clock.now(), 1) }
 
-// PeekAt is Peek at the given time.
+// PeekAt is like Peek but uses the given time.
 func (l *SlidingLog) PeekAt(now time.Time) Result { return l.serve(rule.WantNothing, instant(now), 1) }
 
-// Limit returns the limit with an explicit burst. A zero SlidingLog returns the zero Limit.
+// Limit returns the limit with the default burst filled in. On a zero receiver, it returns the zero
+// Limit.
 func (l *SlidingLog) Limit() Limit { return l.limit }
 
-// Reset forgets all events.
+// Reset clears the log.
 func (l *SlidingLog) Reset() {
 	l.checkMade()
 	l.mu.Lock()

@@ -10,41 +10,41 @@ import (
 	"github.com/distkit/distkit/ratelimit/internal/inuse"
 )
 
-// An Acquirer limits how much work each key has in progress. [Slots] is a local Acquirer, and
-// redislimit.Slots is a remote one. WithSlots of httplimit and grpclimit takes either.
+// An Acquirer limits concurrent work per key. It is implemented by [Slots] and redislimit.Slots,
+// and accepted by the WithSlots options in httplimit and grpclimit.
 type Acquirer interface {
-	// Acquire takes one slot of key if one is free, and does not wait. Call release when the work has
-	// ended. release is never nil, and has no effect if no slot was taken or if it is called again.
+	// Acquire takes a slot for key if one is free, without waiting. Call release when the work is
+	// done. release is never nil, is idempotent, and does nothing if no slot was acquired.
 	//
-	// In the result, Limit is the number of slots of the key, and Remaining the number of free ones.
-	// Nobody knows when a slot will be free, so a refusal has a RetryAfter of one second, or of
-	// [InfDuration] if the key has no slots at all. Errors mean the same as those of a [Decider].
+	// In the result, Limit is the key's slot count and Remaining is the number of free slots.
+	// Because release times are unknown, a rejection has a RetryAfter of one second, or
+	// [InfDuration] if the slot count is zero. Errors have the same meaning as for [Decider].
 	Acquire(ctx context.Context, key string) (release func(), r Result, err error)
 }
 
-// Slots limits the requests, streams or jobs that each key has in progress. A rate cannot do that,
-// because it does not know how long they take.
+// Slots limits the number of concurrent requests, streams or jobs per key. Unlike a rate limit, it
+// accounts for how long the work takes.
 //
 //	streams, err := ratelimit.NewSlots(func(key string) int { return 4 })
 //	...
 //	release, r, err := streams.Acquire(ctx, account)
 //	defer release()
 //
-// A slot stays in use until it is released, so give work that may hang a deadline. A key without a slot
-// in use takes no memory. Two keys with the same 64-bit hash share their slots, and nobody can construct
-// such keys.
+// A slot is held until it is released, so set a deadline on work that can hang. Keys that hold no
+// slots use no memory. Keys with the same 64-bit hash share their slots, but an attacker cannot
+// craft such a collision.
 //
-// A Slots is safe for concurrent use and must not be copied. Make it with NewSlots. Acquire panics for a
-// zero Slots.
+// A Slots is safe for concurrent use and must not be copied. Create one with [NewSlots]; Acquire
+// panics on the zero value.
 type Slots struct {
 	size   func(key string) int // the function of NewSlots; nil in a zero Slots
 	seed   maphash.Seed
 	counts *inuse.Counts
 }
 
-// NewSlots returns a limiter that gets the number of slots of a key from the given function at every
-// Acquire. With 0 nothing passes. If the number falls, the slots in use stay so until they are released.
-// The function runs on the caller's goroutine, many times at once and without a lock. No option applies.
+// NewSlots returns a limiter that calls size on every Acquire to get the key's slot count. A count
+// of 0 rejects everything, and lowering the count does not revoke slots already held. size is
+// called concurrently, on the caller's goroutine with no lock held. No options apply.
 func NewSlots(size func(key string) int, opts ...Option) (*Slots, error) {
 	if _, err := newConfig("NewSlots", 0, opts); err != nil {
 		return nil, err
@@ -55,9 +55,9 @@ func NewSlots(size func(key string) int, opts ...Option) (*Slots, error) {
 	return &Slots{size: size, seed: maphash.MakeSeed(), counts: new(inuse.Counts)}, nil
 }
 
-// Acquire takes one slot of key if one is free; see [Acquirer]. The error wraps [ErrInvalidLimit] if the
-// number of slots is negative, and is otherwise nil. ctx is ignored. It allocates only release, and not
-// even that if release stays in the calling function.
+// Acquire takes a slot for key if one is free; see [Acquirer]. It fails only if the slot count is
+// negative, with an error wrapping [ErrInvalidLimit]. ctx is ignored. Acquire does not allocate
+// unless release escapes to the heap.
 func (s *Slots) Acquire(ctx context.Context, key string) (release func(), r Result, err error) {
 	release = s.acquire(key, &r, &err).Release
 	return

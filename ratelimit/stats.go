@@ -6,24 +6,24 @@ import (
 	"github.com/distkit/distkit/ratelimit/internal/keytable"
 )
 
-// Stats describes the decisions and the tables of a [Keyed] or a [Plans].
+// Stats holds decision counters and hash table statistics for a [Keyed] or [Plans].
 type Stats struct {
-	// Allowed and Refused stay 0 without [WithStats]. They count decisions, whatever their number of
-	// events. A reservation counts as one, and Peek does not count. A call of the function [Wait] counts
-	// once, as refused if it fails. The methods Wait count each attempt where they cannot reserve; see [Key].
-	// A request that a middleware or interceptor delays also counts as refused before it passes.
+	// Allowed and Refused count decisions, not events, and stay 0 without [WithStats]. A
+	// reservation counts once, and Peek is not counted. The [Wait] function counts once per call,
+	// as Refused only if it fails. The Wait methods count every attempt when they cannot reserve;
+	// see [Key]. A request delayed by middleware also counts as Refused before it is allowed.
 	Allowed, Refused uint64
 
 	Keys  int // keys in the tables, including inactive ones
-	Slots int // places for keys in the tables; these are not the slots of [Slots]
+	Slots int // hash table capacity; unrelated to the [Slots] type
 
 	Inserted  uint64 // keys that were inserted
 	Reclaimed uint64 // inactive keys that were dropped
 	Evicted   uint64 // active keys that EvictLeastDebt replaced
-	Resized   uint64 // how often a table was replaced
+	Resized   uint64 // table resizes
 
-	FullRefused  uint64 // new keys that were refused because of WithMaxKeys
-	FullAdmitted uint64 // new keys that passed because of AdmitNew
+	FullRefused  uint64 // new keys rejected because of WithMaxKeys
+	FullAdmitted uint64 // new keys allowed by AdmitNew
 }
 
 // counters count the work of the tables.
@@ -81,7 +81,7 @@ func (c *counters) read(d *decisions, keys, slots int) Stats {
 	return s
 }
 
-// Stats returns the counts of k. They are zero for a zero Keyed.
+// Stats returns k's statistics, which are all zero for a zero Keyed.
 func (k *Keyed) Stats() Stats {
 	keys := k.keys.Load()
 	if keys == nil {
@@ -90,7 +90,7 @@ func (k *Keyed) Stats() Stats {
 	return k.stats.read(k.decisions, keys.Len(), keys.Slots())
 }
 
-// Stats returns the counts of p. A key without a plan gets no decision, and is not counted.
+// Stats returns p's statistics. Calls for keys without a plan are not counted.
 func (p *Plans) Stats() Stats {
 	if p.accounts == nil {
 		return Stats{}
@@ -98,6 +98,5 @@ func (p *Plans) Stats() Stats {
 	return p.stats.read(p.decisions, p.accounts.Len(), p.accounts.Slots())
 }
 
-// Len returns the number of keys in the tables. These are the active keys, and inactive ones that
-// have not been dropped yet.
+// Len returns the number of stored keys, including inactive keys that have not been dropped yet.
 func (k *Keyed) Len() int { return k.Stats().Keys }

@@ -13,24 +13,23 @@ import (
 	"github.com/distkit/distkit/ratelimit/internal/rule"
 )
 
-// Tiered limits one partition of a shared node. The partition has an allocated rate that is always
-// its own. What it does not use is saved for bursts, which pass only while the node has spare
-// capacity. DynamoDB admitted requests in this way (Elhemali et al., USENIX ATC 2022, section 4.1).
+// Tiered limits one partition of a shared node. The partition has a guaranteed rate, and saves
+// unused capacity for bursts, which are allowed only while the node has capacity to spare. This
+// follows DynamoDB's admission control (Elhemali et al., USENIX ATC 2022, section 4.1).
 //
-// There are two buckets and a pool. The allocated bucket holds the burst of the allocated limit,
-// and what overflows it goes into the burst bucket. The pool is a Limiter that all partitions of
-// the node share. Events take from the allocated bucket first. The rest passes only if both the
-// burst bucket and the pool have room for it.
+// Each partition has two buckets: an allocated bucket, sized by the allocated limit's burst, and a
+// burst bucket that collects its overflow. All partitions on a node also share a [Limiter], the
+// pool. Requests draw from the allocated bucket first, and any remainder needs tokens from both the
+// burst bucket and the pool.
 //
-// Allocated events are charged to the pool too, but the pool never refuses them, and its
-// tokens become negative instead. So a partition that bursts takes nothing that is allocated
-// to a neighbor.
+// Allocated events are also charged to the pool, which goes negative rather than reject them. A
+// bursting partition therefore cannot take a neighbor's allocation.
 //
-// Result.Limit is the size of both buckets together. Result.Remaining is the number of events
-// that would pass now.
+// Result.Limit is the combined size of both buckets, and Result.Remaining is the number of events
+// available now.
 //
-// A Tiered is safe for concurrent use, takes a lock, and must not be copied. Make it with
-// NewTiered. A zero Tiered has no limit and panics when it has to decide.
+// A Tiered uses a lock, is safe for concurrent use and must not be copied. Create one with
+// [NewTiered]; the zero value panics on any decision.
 type Tiered struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
@@ -44,11 +43,10 @@ type Tiered struct {
 	latest  int64           // the latest reading of the clock
 }
 
-// NewTiered returns a limiter for a partition whose buckets are full. burst is the size of
-// the burst bucket, 0 or more. The pool must be a token bucket, and all partitions of a
-// node share it. The partition uses the clock of the pool. NewTiered returns the same
-// errors as [New] for either bucket, and an error if the pool is nil, is a zero Limiter, or
-// counts in windows.
+// NewTiered returns a partition limiter with both buckets full. burst is the size of the burst
+// bucket and must not be negative. pool is the token bucket shared by the node's partitions, and
+// also supplies the clock. NewTiered returns the same errors as [New] for either bucket, and an
+// error if pool is nil, is a zero Limiter or uses a window algorithm.
 func NewTiered(allocated Limit, burst int64, pool *Limiter) (*Tiered, error) {
 	if pool == nil || pool.core.Load() == nil {
 		return nil, errors.New("ratelimit: pool is nil or zero, want the Limiter that the partitions share")
@@ -85,28 +83,28 @@ func newTiers(allocated Limit, burst int64) (own, all rule.Set, err error) {
 	return own, all, err
 }
 
-// Allow reports whether one event may pass now, and charges it if so.
+// Allow reports whether one event is allowed now, and consumes it if so.
 func (t *Tiered) Allow() bool { return t.AllowN(1) }
 
-// AllowN reports whether n events may pass now, and charges them if so. Either all of them pass
-// or none.
+// AllowN reports whether n events are allowed now, and consumes them if so. It consumes all n or
+// none.
 func (t *Tiered) AllowN(n int64) bool { return t.serve(rule.WantPass, present, n).Allowed }
 
-// AllowAt is AllowN at the given time.
+// AllowAt is like AllowN but uses the given time.
 func (t *Tiered) AllowAt(now time.Time, n int64) bool {
 	return t.serve(rule.WantPass, instant(now), n).Allowed
 }
 
-// Take does the same as AllowN and also returns the figures to report to the client.
+// Take is like AllowN but returns a [Result] with the remaining count and retry delay.
 func (t *Tiered) Take(n int64) Result { return t.serve(rule.WantAll, present, n) }
 
-// TakeAt is Take at the given time.
+// TakeAt is like Take but uses the given time.
 func (t *Tiered) TakeAt(now time.Time, n int64) Result { return t.serve(rule.WantAll, instant(now), n) }
 
-// Peek returns the current state and charges nothing; see [Limiter.Peek].
+// Peek returns the current state without consuming events; see [Limiter.Peek].
 func (t *Tiered) Peek() Result { return t.serve(rule.WantNothing, present, 1) }
 
-// PeekAt is Peek at the given time.
+// PeekAt is like Peek but uses the given time.
 func (t *Tiered) PeekAt(now time.Time) Result { return t.serve(rule.WantNothing, instant(now), 1) }
 
 // Reset fills both buckets. It does not change the pool.
@@ -119,14 +117,14 @@ func (t *Tiered) Reset() {
 	t.history = new([2][]rule.Debt)
 }
 
-// SetLimit changes the limits of the partition while it is in use, for example when it splits.
-// Each of the two buckets changes as with [Limiter.SetLimit]. If NewTiered would refuse the limits,
-// SetLimit changes nothing and returns the same error.
+// SetLimit changes the partition's limits at run time, for example after a split. Each bucket is
+// updated as by [Limiter.SetLimit]. If the limits are invalid, SetLimit changes nothing and returns
+// the same error as [NewTiered].
 func (t *Tiered) SetLimit(allocated Limit, burst int64) error {
 	return t.setLimit(present, allocated, burst)
 }
 
-// SetLimitAt is SetLimit at the given time.
+// SetLimitAt is like SetLimit but uses the given time.
 func (t *Tiered) SetLimitAt(now time.Time, allocated Limit, burst int64) error {
 	return t.setLimit(instant(now), allocated, burst)
 }

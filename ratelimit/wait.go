@@ -14,41 +14,30 @@ import (
 )
 
 var (
-	// ErrExceedsBurst is wrapped by the error of Wait if n events can never pass at once.
+	// ErrExceedsBurst is wrapped by the error from Wait when n exceeds the burst.
 	ErrExceedsBurst = errors.New("ratelimit: exceeds burst")
-	// ErrWaitTooLong is wrapped by the error of Wait if the context would end before the events
-	// may pass. Wait returns it at once.
+	// ErrWaitTooLong is wrapped by the error that Wait returns, without blocking, when the wait
+	// would exceed the context's deadline.
 	ErrWaitTooLong = errors.New("ratelimit: would wait beyond the deadline")
 )
 
-// Wait waits until d lets n events of key pass, which charges them. Use it for workers that share a
-// limit in Redis, or with any other Decider. The errors are those of [Limiter.WaitN] and those of d. A
-// decision of a failure policy counts like any other, so [ErrDegraded] is not returned. While the limit
-// is [Paused], Wait waits for another one.
+// Wait blocks until d allows n events for key, and consumes them. It works with any [Decider],
+// including a limiter shared through Redis. While the limit is [Paused], it blocks until the limit
+// changes.
 //
-// In one process, the callers for a key are served in the order in which they came, and those behind a
-// caller that gives up move up. Only the first one asks d: when RetryAfter has passed, and at least once a
-// second until then. So a store gets about two calls for each success, however many callers wait, and a new
-// limit applies to all of them.
+// Wait returns the same errors as [Limiter.WaitN], and any error from d except [ErrDegraded]:
+// failure policy decisions are treated like any other. It fails immediately with [ErrWaitTooLong]
+// if the waiters ahead would delay it past the deadline, or to within two store round trips of it.
+// This prediction ignores future refunds, so worker pools that refund estimates should wait without
+// a deadline, on [Plans] or a Redis limiter. See
+// https://github.com/distkit/distkit/blob/main/docs/ratelimit/clients.md.
 //
-// If the callers ahead would use up its time, or leave less than two round trips to a store, a caller gets
-// [ErrWaitTooLong] at once. A middleware or interceptor with a delay shares the line if it has the same limiter
-// and key, so its requests can be ahead too.
-//
-// That forecast expects no refunds. At 100,000 events a minute, only 24 waiting callers with n = 4,096 fit into a
-// deadline of a minute. Further callers fail at once, even if refunds would let them pass in time. That protects a
-// server from overload. But a fixed number of workers should wait without a deadline, as the example with a refund does.
-// For estimates, also use [Plans] or a limiter in Redis: while somebody waits, [Keyed.Refund] gives back less.
-//
-// Only a [Keyed] with a single token bucket can hold events for the first in line. With any other Decider,
-// calls that do not wait can take them first, and a large n can wait for as long as they take smaller ones.
-//
-// Between processes there is no order. Each one asks a store up to a tenth of the wait later, at random,
-// so they do not poll in step. A process gains nothing by having more callers, but it gains by being nearer
-// to the store: at 10 events a second, a lead of 3 ms gets three quarters of them. If the events are a whole
-// number of seconds apart, as at 60 a minute, the random delay is cut short, and the nearest process can get all
-// of them. With a burst of 1, the random delay and the round trip are lost for each event. [Keyed] and [Plans]
-// lose nothing.
+// Within a process, waiters on the same limiter and key, including requests delayed by middleware,
+// are served in FIFO order, and a canceled waiter frees its place. Only the head of the queue polls
+// d, after RetryAfter and at least once per second, so a limit change applies to all waiters. Polls
+// to a remote store add up to 10% jitter, and there is no ordering across processes. Only a [Keyed]
+// with a single token bucket reserves events for the head of the queue. With other Deciders,
+// non-waiting calls can take the events first and starve a waiter with a large n.
 func Wait(ctx context.Context, d Decider, key string, n int64) error {
 	if d == nil {
 		return errors.New("ratelimit: limiter of Wait is nil, want a Decider")

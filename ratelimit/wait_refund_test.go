@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// A client of a language model waits for the most that a call can cost, and gives back the rest.
+// An LLM client waits for a call's maximum cost, then refunds the surplus.
 func ExampleWait_refund() {
 	const estimate = 4096
 	callModel := func(context.Context) (used int64) { return 400 }
@@ -33,13 +33,13 @@ func ExampleWait_refund() {
 		}
 		call, cancel := context.WithTimeout(ctx, time.Minute)
 		defer cancel()
-		used := callModel(call) // 0 if the call has failed without a bill
+		used := callModel(call) // 0 if the call failed and was not billed
 		settle, difference := tokens.Refund, estimate-used
 		if used > estimate {
 			settle, difference = tokens.Charge, used-estimate
 		}
 		if err := settle(context.WithoutCancel(ctx), "model", difference); err != nil {
-			log.Print(err) // a retry of the job would pay the model twice
+			log.Print(err) // retrying the job would pay for the call twice
 		}
 		return nil
 	}

@@ -1,29 +1,30 @@
-// Package curves compares a program that uses distkit with plain code, from half the capacity of its
-// dependency to four times that. The scenarios are the tests in the folders below this one, and
-// docs/overload.md shows their results.
+// Package curves load-tests distkit against baseline implementations, from 0.5x to 4x the capacity
+// of the underlying dependency. The scenarios are the tests in its subdirectories, and
+// docs/overload.md presents the results.
 //
-//	go test ./internal/curves/...                              # the points of the gate
-//	go test ./internal/curves/... -v -timeout 2h -whole        # all points, beside the last release
-//	go test ./internal/curves/... -timeout 2h -update          # accepts changes of the stored points
-//	go test ./internal/curves/... -timeout 2h -whole -update   # also draws the figures
+//	go test ./internal/curves/...                              # the points run in CI
+//	go test ./internal/curves/... -v -timeout 2h -whole        # all points, plus the previous release
+//	go test ./internal/curves/... -timeout 2h -update          # update the stored results
+//	go test ./internal/curves/... -timeout 2h -whole -update   # also redraw the plots
 //
-// Requests arrive on a schedule, whether or not earlier ones were answered, because a loop of
-// workers slows down with the system and hides a collapse. At each point, these rules must hold:
+// Load is open-loop: requests arrive on schedule whether or not earlier ones have completed. A
+// closed loop of workers would slow down with the system and hide a collapse. Every data point must
+// satisfy these rules:
 //
-//  1. Below the capacity, nothing fails that plain code serves.
-//  2. Above it, goodput is at least nine tenths of that of plain code, or of distkit's own limit.
-//  3. Waiting times and work in progress do not grow while the overload lasts. They and the calls
-//     for each request are at most three times those of plain code.
-//  4. Soon after the overload, all is as before.
-//  5. A healthy neighbor is not harmed.
+//  1. Below capacity, distkit serves every request that the baseline serves.
+//  2. Above capacity, goodput is at least 90% of the baseline's, or of the configured limit.
+//  3. Latency and in-flight work do not grow during sustained overload. Latency, in-flight work
+//     and calls per request stay within 3x the baseline.
+//  4. The system recovers soon after the overload ends.
+//  5. Healthy neighbors are unaffected.
 //
-// Where a rule cannot hold, the curve has an [Exception], which gives the reason and a looser bound.
+// A curve that cannot satisfy a rule declares an [Exception] with the reason and a looser bound.
 //
-// The rules allow much that is worse than today, such as twice the calls. So the figures of each point of
-// the gate are also stored in testdata, and a change of more than a fifth fails, in either direction. If
-// you want the change, run the test with -update and commit the file with the code. Reviewers then see
-// in the diff what the commit does under load.
+// The rules alone would miss regressions such as a doubling of calls. Results for the points run in
+// CI are therefore stored in testdata, and a change of more than 20% in either direction fails. To
+// accept a change, run with -update and commit the file with the code, so that the diff shows its
+// effect under load.
 //
-// With -whole the same tests are also built with the last release, or with the commit that -release
-// names. A file that uses newer names needs the line "//go:build !release".
+// With -whole, the tests are also built against the previous release, or the commit given by
+// -release. Files that use newer APIs need a "//go:build !release" constraint.
 package curves

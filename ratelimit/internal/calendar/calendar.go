@@ -1,9 +1,9 @@
-// Package calendar is the arithmetic of quotas for a calendar day or month, and a store for their
-// usage in memory. ratelimit.Quotas uses both, and redislimit.Quotas uses the store as its fallback.
-// quota_test.go of package ratelimit tests the store.
+// Package calendar implements daily and monthly quota arithmetic and an in-memory usage store.
+// ratelimit.Quotas uses both, and redislimit.Quotas uses the store as its fallback. The store is
+// tested in package ratelimit's quota_test.go.
 //
-// The published module redislimit imports this package, and a program may combine any release of it
-// with a later release of the library. So the exported names here must stay compatible.
+// The exported API must remain backward compatible, because released versions of the redislimit
+// module import this package and may be built with a newer distkit.
 package calendar
 
 import (

@@ -1,5 +1,5 @@
-// Package inuse counts the slots that each key has in use, for ratelimit.Slots. Only keys with a slot in
-// use have an entry, so the tables stay in the processor's cache however many keys there are.
+// Package inuse counts the slots held per key for ratelimit.Slots. Only keys that hold a slot have
+// an entry, which keeps the tables in the CPU cache regardless of the total number of keys.
 package inuse
 
 import "sync"

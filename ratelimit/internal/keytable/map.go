@@ -1,13 +1,12 @@
-// Package keytable is a concurrent hash table from 64-bit hashes to a few int64 states, whose
-// entries expire. It knows nothing about what the states mean, and reads no clock: a [Layout] tells
-// when an entry ends, and callers pass the horizon up to which ended entries may be dropped.
+// Package keytable implements a concurrent hash table with expiring entries, mapping 64-bit hashes
+// to a few opaque int64 states. It reads no clock: a [Layout] computes each entry's expiration, and
+// callers pass the horizon up to which expired entries may be dropped.
 //
-// Finding a key and changing its states take no lock. No call moves the keys of more than a few
-// tables of a bounded size, however many keys there are. The states contain no pointers, so the
-// garbage collector does not look at them.
+// Lookups and state updates are lock-free. Resizing is incremental, so no call rehashes more than a
+// few bounded-size tables. States contain no pointers and are not scanned by the garbage collector.
 //
-// Besides map_test.go, the files keyed_capacity_test.go and keyed_growth_test.go of package ratelimit
-// test this package.
+// Tests are in map_test.go, and in package ratelimit's keyed_capacity_test.go and
+// keyed_growth_test.go.
 package keytable
 
 import (

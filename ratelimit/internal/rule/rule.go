@@ -1,17 +1,17 @@
-// Package rule is the arithmetic of rate limits: the generic cell rate algorithm (GCRA), fixed and
-// sliding windows, refunds, overdrafts, and changes of limit. It has no locks and reads no clock. Its
-// functions take a state and an instant, and return the next state.
+// Package rule implements rate limit arithmetic: the generic cell rate algorithm (GCRA), fixed and
+// sliding windows, refunds, overdrafts and limit changes. Its functions map a state and a time to
+// the next state, without locking or reading a clock.
 //
-// The state of a limit is one int64, so a decision needs only one compare-and-swap. Every admission
-// raises it, so a larger state always means that less is left, whatever the times of the callers
-// are.
+// A limit's state is a single int64, so a decision needs only one compare-and-swap. Every admission
+// increases it, so a larger state always means less remaining capacity, regardless of callers'
+// timestamps.
 //
-// A debt is the usage that a state records, as something that time pays off: a bucket refills, and
-// a window ends. A key is in debt until it has its whole limit again, which the manual calls active.
-// The code of ratelimit and redislimit uses the word in this sense; texts for users say usage.
+// In the ratelimit and redislimit code, "debt" is recorded usage, which is paid off over time as a
+// bucket refills or a window ends. User documentation says "usage" instead, and calls a key with
+// debt "active".
 //
-// Besides gcra_test.go, these files of package ratelimit test this package: limiter_test.go and
-// model_test.go against the exact arithmetic of twin_test.go, and limit_history_test.go,
+// Apart from gcra_test.go, the tests are in package ratelimit. limiter_test.go and model_test.go
+// compare against the exact arithmetic in reference_test.go. See also limit_history_test.go,
 // charge_test.go, refund_test.go, reservation_test.go and limiter_wide_window_test.go.
 package rule
 

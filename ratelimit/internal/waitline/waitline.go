@@ -1,7 +1,8 @@
-// Package waitline lets requests wait for a limiter that only answers yes or no, such as one in Redis.
-// It is the one wait loop behind ratelimit.Wait, httplimit and grpclimit.
+// Package waitline implements a wait queue for limiters that can only allow or reject, such as
+// those backed by Redis. ratelimit.Wait, httplimit and grpclimit all use it.
 //
-// internal/gate/gate_test.go and wait_decider_test.go of package ratelimit test it with real limiters.
+// It is tested with real limiters in package ratelimit's wait_decider_test.go and
+// internal/gate/gate_test.go.
 package waitline
 
 import (
