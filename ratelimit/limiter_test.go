@@ -24,7 +24,7 @@ var t0 = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 // In random histories, every decision and every figure equals that of a slow and obvious limiter.
 // The histories cover all algorithms, times in and out of order, and retries one nanosecond early
 // and on time.
-func TestLimiterAgainstTwin(t *testing.T) {
+func TestLimiterAgainstReference(t *testing.T) {
 	testkit.NotUnderRace(t)
 	rnd := rand.New(rand.NewPCG(5, 6))
 	for _, a := range []ratelimit.Algorithm{ratelimit.TokenBucket, ratelimit.FixedWindow, ratelimit.SlidingWindow} {
@@ -38,7 +38,7 @@ func TestLimiterAgainstTwin(t *testing.T) {
 					l.Burst = 0
 					l.Period = l.Period + time.Millisecond
 				}
-				twinHistory(t, rnd, l, a, 150)
+				checkAgainstReference(t, rnd, l, a, 150)
 			}
 		})
 	}
@@ -49,14 +49,14 @@ func smallLimit(rnd *rand.Rand) ratelimit.Limit {
 	return ratelimit.Limit{Events: 1 + rnd.Int64N(50), Period: 1 + time.Duration(rnd.Int64N(1<<rnd.IntN(45))), Burst: 64 * (1 + rnd.Int64N(3))}
 }
 
-func newTwin(r *rule.Rule, l ratelimit.Limit, a ratelimit.Algorithm) twin {
+func newReference(r *rule.Rule, l ratelimit.Limit, a ratelimit.Algorithm) reference {
 	if a == ratelimit.TokenBucket {
-		return newBucketTwin(r, l)
+		return newReferenceBucket(r, l)
 	}
-	return &windowTwin{limit: l, sliding: a == ratelimit.SlidingWindow, counts: map[int64]int64{}, last: math.MinInt64}
+	return &referenceWindow{limit: l, sliding: a == ratelimit.SlidingWindow, counts: map[int64]int64{}, last: math.MinInt64}
 }
 
-func twinHistory(t *testing.T, rnd *rand.Rand, l ratelimit.Limit, a ratelimit.Algorithm, steps int) {
+func checkAgainstReference(t *testing.T, rnd *rand.Rand, l ratelimit.Limit, a ratelimit.Algorithm, steps int) {
 	limiter, err := ratelimit.New(l, ratelimit.WithAlgorithm(a))
 	if err != nil && a == ratelimit.TokenBucket {
 		l.Burst = 0
@@ -64,7 +64,7 @@ func twinHistory(t *testing.T, rnd *rand.Rand, l ratelimit.Limit, a ratelimit.Al
 	}
 	require.NoError(t, err)
 	l = limiter.Limit()
-	slow := newTwin(must(ratelimit.NewRule(l, a)), l, a)
+	slow := newReference(must(ratelimit.NewRule(l, a)), l, a)
 	now := t0
 	bound := limiter.Peek().Limit
 	for i := range steps {

@@ -18,7 +18,7 @@ func TestWideSlidingWindow(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(81, 82))
 	for range testkit.Cases(t, 10) {
 		l := ratelimit.Limit{Events: 1000 + rnd.Int64N(1000), Period: time.Duration(1e5 + rnd.Int64N(1e5))}
-		twinHistory(t, rnd, l, ratelimit.SlidingWindow, 100)
+		checkAgainstReference(t, rnd, l, ratelimit.SlidingWindow, 100)
 	}
 	_, err := ratelimit.NewKeyed(ratelimit.PerSecond(32_767), ratelimit.WithAlgorithm(ratelimit.SlidingWindow))
 	require.NoError(t, err, "the most that fit")

@@ -196,20 +196,20 @@ func keyedHistory(t *testing.T, h *history, a ratelimit.Algorithm, tableSlots in
 	assert.Greater(t, k.Stats().Resized, uint64(10))
 }
 
-// With several limits, the twin of a key is one Limiter for each of them.
+// With several limits, the reference of a key is one Limiter for each of them.
 func TestKeyedMultiIsManyLimiters(t *testing.T) {
 	seeds(t, 6, func(t *testing.T, h *history, tableSlots int) {
 		a := algorithms[h.IntN(3)]
 		limits := []ratelimit.Limit{ratelimit.PerSecond(5), ratelimit.PerMinute(20)}
 		k := must(ratelimit.NewKeyedMulti(limits, ratelimit.WithAlgorithm(a)))
 		k.SplitAt(tableSlots)
-		var own []limitersTwin
+		var own []referenceMulti
 		if h.passes {
 			k.KeyHash(0).PeekAt(time.Now())
 		}
 		h.run(h.steps(), func(key int) {
 			for len(own) <= key {
-				own = append(own, limitersTwin{must(ratelimit.New(limits[0], ratelimit.WithAlgorithm(a))), must(ratelimit.New(limits[1], ratelimit.WithAlgorithm(a)))})
+				own = append(own, referenceMulti{must(ratelimit.New(limits[0], ratelimit.WithAlgorithm(a))), must(ratelimit.New(limits[1], ratelimit.WithAlgorithm(a)))})
 			}
 			now, passed := h.time(key)
 			switch got, n := k.KeyHash(uint64(key)), h.Int64N(7); {
@@ -274,7 +274,7 @@ func covers(a, b ratelimit.Limit) bool {
 	return a.Burst >= b.Burst && a.Events*int64(b.Period) >= b.Events*int64(a.Period)
 }
 
-// While the plans of a key only grow, its twin is a Limiter whose limit is set when a call finds another
+// While the plans of a key only grow, its reference is a Limiter whose limit is set when a call finds another
 // plan. TestPlansReturnAsIfTheyHadNeverLeft has the other changes.
 func TestPlansAreManyLimiters(t *testing.T) {
 	seeds(t, 6, func(t *testing.T, h *history, tableSlots int) {
@@ -330,7 +330,7 @@ func TestPlansAreManyLimiters(t *testing.T) {
 	})
 }
 
-// A customer is decided under smaller plans now and then. The twin is a Limiter with the customer's own
+// A customer is decided under smaller plans now and then. The reference is a Limiter with the customer's own
 // limit, which counts every event that passes.
 func TestPlansReturnAsIfTheyHadNeverLeft(t *testing.T) {
 	for seed := range testkit.Seeds(t, uint64(200)) {
@@ -346,23 +346,23 @@ func TestPlansReturnAsIfTheyHadNeverLeft(t *testing.T) {
 		current := home
 		clock := standing(&at)
 		p := must(ratelimit.NewPlans(func(string) *ratelimit.Plan { return current }, clock))
-		twin := must(ratelimit.New(home.Limits()[0], clock))
+		reference := must(ratelimit.New(home.Limits()[0], clock))
 		var activeUntil time.Duration // by the plan of the last call
 		for step := range 200 {
 			current = plans[h.IntN(len(plans))]
-			if activeUntil <= at+time.Microsecond && twin.Peek().ResetAfter <= time.Microsecond {
+			if activeUntil <= at+time.Microsecond && reference.Peek().ResetAfter <= time.Microsecond {
 				p.Reset("alice") // the key may be inactive, and then has no plan to return to
-				twin.Reset()
+				reference.Reset()
 				current = home
 			}
 			n := h.Int64N(4)
 			r := must(p.Decide(t.Context(), "alice", n))
 			if current == home {
-				want := twin.Take(n)
+				want := reference.Take(n)
 				require.Equal(t, want.Allowed, r.Allowed, "step %d", step)
 				require.InDelta(t, want.ResetAfter, r.ResetAfter, 100, "step %d", step)
 			} else if r.Allowed {
-				twin.TakeUpTo(n)
+				reference.TakeUpTo(n)
 			}
 			activeUntil = at + r.ResetAfter
 			at += time.Duration(h.Int64N(int64(time.Hour))) >> h.IntN(20)

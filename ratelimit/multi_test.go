@@ -13,10 +13,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// limitersTwin takes from several limiters, all or nothing, by peeking first.
-type limitersTwin []*ratelimit.Limiter
+// referenceMulti takes from several limiters, all or nothing, by peeking first.
+type referenceMulti []*ratelimit.Limiter
 
-func (m limitersTwin) take(now time.Time, n int64) (want ratelimit.Result) {
+func (m referenceMulti) take(now time.Time, n int64) (want ratelimit.Result) {
 	refused := false
 	for i, l := range m {
 		if r := l.PeekAt(now); n > 0 && r.Remaining < n {
@@ -42,15 +42,15 @@ func (m limitersTwin) take(now time.Time, n int64) (want ratelimit.Result) {
 
 // A Multi, and a key with several limits, answer like separate limiters that are queried and then
 // charged without any interruption.
-func TestMultiAgainstTwin(t *testing.T) {
+func TestMultiAgainstReference(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(41, 42))
 	for range testkit.Cases(t, 20) {
 		var limits []ratelimit.Limit
-		var twin limitersTwin
+		var reference referenceMulti
 		for range 1 + rnd.IntN(4) {
 			l := smallLimit(rnd)
 			limits = append(limits, l)
-			twin = append(twin, must(ratelimit.New(l)))
+			reference = append(reference, must(ratelimit.New(l)))
 		}
 		m := must(ratelimit.NewMulti(limits))
 		k := must(ratelimit.NewKeyedMulti(limits))
@@ -60,7 +60,7 @@ func TestMultiAgainstTwin(t *testing.T) {
 		now := t0
 		for range 300 {
 			n := rnd.Int64N(70) >> rnd.IntN(6)
-			want := twin.take(now, n)
+			want := reference.take(now, n)
 			require.Equal(t, want, m.TakeAt(now, n))
 			require.Equal(t, want, key.TakeAt(now, n))
 			require.Equal(t, m.PeekAt(now), key.PeekAt(now))

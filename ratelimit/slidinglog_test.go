@@ -15,13 +15,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// logTwin is a plain list of the events that passed.
-type logTwin struct {
+// referenceLog is a plain list of the events that passed.
+type referenceLog struct {
 	limit  ratelimit.Limit
 	passed []int64
 }
 
-func (l *logTwin) counted(now int64) (n int64) {
+func (l *referenceLog) counted(now int64) (n int64) {
 	for _, at := range l.passed {
 		if at > now-int64(l.limit.Period) { // and those after now, if the caller is late
 			n++
@@ -30,7 +30,7 @@ func (l *logTwin) counted(now int64) (n int64) {
 	return n
 }
 
-func (l *logTwin) allow(now, n int64) bool {
+func (l *referenceLog) allow(now, n int64) bool {
 	if l.counted(now)+n > l.limit.Events {
 		return false
 	}
@@ -40,13 +40,13 @@ func (l *logTwin) allow(now, n int64) bool {
 	return true
 }
 
-func (l *logTwin) free(now int64) int64 { return max(0, l.limit.Events-l.counted(now)) }
+func (l *referenceLog) free(now int64) int64 { return max(0, l.limit.Events-l.counted(now)) }
 
-func (l *logTwin) retry(now, n int64) int64 {
+func (l *referenceLog) retry(now, n int64) int64 {
 	return first(now, func(t int64) bool { return l.free(t) >= n })
 }
 
-func (l *logTwin) reset(now int64) int64 {
+func (l *referenceLog) reset(now int64) int64 {
 	return first(now, func(t int64) bool { return l.counted(t) == 0 })
 }
 
@@ -56,7 +56,7 @@ func TestSlidingLogAgainstList(t *testing.T) {
 	for range testkit.Cases(t, 40) {
 		l := ratelimit.Limit{Events: 1 + rnd.Int64N(20), Period: time.Duration(1 + rnd.Int64N(1000))}
 		limiter := must(ratelimit.NewSlidingLog(l))
-		slow := &logTwin{limit: l}
+		slow := &referenceLog{limit: l}
 		now := t0
 		for i := range 200 {
 			at := ratelimit.Instant(now)

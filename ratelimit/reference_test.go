@@ -8,28 +8,28 @@ import (
 	"github.com/distkit/distkit/ratelimit/internal/rule"
 )
 
-// bucketTwin is a slow and obvious token bucket that counts exact fractions, in tokens/2^64. Only
+// referenceBucket is a slow and obvious token bucket that counts exact fractions, in tokens/2^64. Only
 // the reading of the clock is rounded, to the unit of the rule.
-type bucketTwin struct {
+type referenceBucket struct {
 	rule  *rule.Rule
 	unit  *big.Int
 	burst *big.Int
 	full  *big.Int // virtual time at which the bucket is full; nil if it is full
 }
 
-func newBucketTwin(r *rule.Rule, l ratelimit.Limit) *bucketTwin {
+func newReferenceBucket(r *rule.Rule, l ratelimit.Limit) *referenceBucket {
 	unit := new(big.Int).Div(tokens(l.Burst), big.NewInt(r.Burst()))
-	return &bucketTwin{rule: r, unit: unit, burst: tokens(l.Burst)}
+	return &referenceBucket{rule: r, unit: unit, burst: tokens(l.Burst)}
 }
 
 func tokens(n int64) *big.Int { return new(big.Int).Lsh(big.NewInt(n), 64) }
 
-func (b *bucketTwin) clock(now int64) *big.Int {
+func (b *referenceBucket) clock(now int64) *big.Int {
 	return new(big.Int).Mul(big.NewInt(b.rule.Clock(now)), b.unit)
 }
 
 // debt returns how much is missing.
-func (b *bucketTwin) debt(now int64) *big.Int {
+func (b *referenceBucket) debt(now int64) *big.Int {
 	d := new(big.Int)
 	if b.full != nil {
 		d.Sub(b.full, b.clock(now))
@@ -41,19 +41,19 @@ func (b *bucketTwin) debt(now int64) *big.Int {
 }
 
 // cost returns n tokens, rounded up to whole units.
-func (b *bucketTwin) cost(n int64) *big.Int {
+func (b *referenceBucket) cost(n int64) *big.Int {
 	c := tokens(n)
 	c.Add(c, b.unit)
 	c.Sub(c, big.NewInt(1))
 	return c.Sub(c, new(big.Int).Mod(c, b.unit))
 }
 
-func (b *bucketTwin) after(now, n int64) *big.Int {
+func (b *referenceBucket) after(now, n int64) *big.Int {
 	debt := b.debt(now)
 	return debt.Add(debt, b.cost(n))
 }
 
-func (b *bucketTwin) allow(now, n int64) bool {
+func (b *referenceBucket) allow(now, n int64) bool {
 	if n <= 0 {
 		return n == 0
 	}
@@ -65,7 +65,7 @@ func (b *bucketTwin) allow(now, n int64) bool {
 	return true
 }
 
-func (b *bucketTwin) free(now int64) int64 {
+func (b *referenceBucket) free(now int64) int64 {
 	left := b.debt(now)
 	left.Sub(b.burst, left)
 	return max(0, left.Rsh(left, 64).Int64())
@@ -94,23 +94,23 @@ func first(now int64, f func(int64) bool) int64 {
 	return hi
 }
 
-func (b *bucketTwin) retry(now, n int64) int64 {
+func (b *referenceBucket) retry(now, n int64) int64 {
 	return first(now, func(t int64) bool { return b.after(t, n).Cmp(b.burst) <= 0 })
 }
 
-func (b *bucketTwin) reset(now int64) int64 {
+func (b *referenceBucket) reset(now int64) int64 {
 	return first(now, func(t int64) bool { return b.debt(t).Sign() == 0 })
 }
 
-// windowTwin counts in a list of windows and weighs the previous one with exact fractions.
-type windowTwin struct {
+// referenceWindow counts in a list of windows and weighs the previous one with exact fractions.
+type referenceWindow struct {
 	limit   ratelimit.Limit
 	sliding bool
 	counts  map[int64]int64
 	last    int64 // window
 }
 
-func (w *windowTwin) at(now int64) (index, into int64) {
+func (w *referenceWindow) at(now int64) (index, into int64) {
 	at := time.Unix(0, 0)
 	unix := now - ratelimit.Instant(at)
 	period := int64(w.limit.Period)
@@ -125,7 +125,7 @@ func (w *windowTwin) at(now int64) (index, into int64) {
 }
 
 // left returns how much of the weighted limit is left, in events/period.
-func (w *windowTwin) left(now int64) *big.Int {
+func (w *referenceWindow) left(now int64) *big.Int {
 	index, into := w.at(now)
 	period := int64(w.limit.Period)
 	left := new(big.Int).Mul(big.NewInt(w.limit.Events-w.counts[index]), big.NewInt(period))
@@ -135,11 +135,11 @@ func (w *windowTwin) left(now int64) *big.Int {
 	return left
 }
 
-func (w *windowTwin) events(n int64) *big.Int {
+func (w *referenceWindow) events(n int64) *big.Int {
 	return new(big.Int).Mul(big.NewInt(n), big.NewInt(int64(w.limit.Period)))
 }
 
-func (w *windowTwin) allow(now, n int64) bool {
+func (w *referenceWindow) allow(now, n int64) bool {
 	if n <= 0 {
 		return n == 0
 	}
@@ -152,21 +152,21 @@ func (w *windowTwin) allow(now, n int64) bool {
 	return true
 }
 
-func (w *windowTwin) free(now int64) int64 {
+func (w *referenceWindow) free(now int64) int64 {
 	left := w.left(now)
 	return max(0, left.Div(left, big.NewInt(int64(w.limit.Period))).Int64())
 }
 
-func (w *windowTwin) retry(now, n int64) int64 {
+func (w *referenceWindow) retry(now, n int64) int64 {
 	return first(now, func(t int64) bool { return w.left(t).Cmp(w.events(n)) >= 0 })
 }
 
-func (w *windowTwin) reset(now int64) int64 {
+func (w *referenceWindow) reset(now int64) int64 {
 	return first(now, func(t int64) bool { return w.left(t).Cmp(w.events(w.limit.Events)) >= 0 })
 }
 
-// twin has the methods that both slow limiters share.
-type twin interface {
+// reference has the methods that both slow limiters share.
+type reference interface {
 	allow(now, n int64) bool
 	free(now int64) int64
 	retry(now, n int64) int64
