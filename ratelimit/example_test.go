@@ -175,8 +175,8 @@ func ExampleStats() {
 		now = now.Add(time.Second)
 	}
 	s := k.Stats()
-	fmt.Println(s.Inserted, "came,", s.Slots, "slots")
-	// Output: 1000 came, 8 slots
+	fmt.Println(s.Inserted, "keys inserted,", s.Slots, "slots")
+	// Output: 1000 keys inserted, 8 slots
 }
 
 // This Decider exempts one key and delegates the rest to another limiter.
@@ -245,8 +245,8 @@ func ExampleMulti() {
 		passed += 10
 	}
 	r := limiter.TakeAt(now, 10)
-	fmt.Println(passed, "passed; now", limiter.Limits()[r.Index], "refuses, for", r.RetryAfter.Round(time.Second))
-	// Output: 1000 passed; now 1000/day refuses, for 12m44s
+	fmt.Println(passed, "allowed; then", limiter.Limits()[r.Index], "rejects for", r.RetryAfter.Round(time.Second))
+	// Output: 1000 allowed; then 1000/day rejects for 12m44s
 }
 
 // At most three events in any ten seconds.
@@ -272,12 +272,12 @@ func ExampleQueue() {
 		if err := queue.Wait(context.Background()); err != nil { // wraps ErrQueueFull if the queue is full
 			panic(err)
 		}
-		fmt.Println("send e-mail", mail)
+		fmt.Println("send email", mail)
 	}
 	// Output:
-	// send e-mail 0
-	// send e-mail 1
-	// send e-mail 2
+	// send email 0
+	// send email 1
+	// send email 2
 }
 
 // Ten partitions share 20,000 read units per second. Each is guaranteed 2,000, and can burst into
@@ -320,19 +320,19 @@ func Example_hardSoftShadow() {
 		fmt.Print("hard: ", hard.AllowAt(now, 1))
 		switch {
 		case soft.AllowAt(now, 1):
-			fmt.Print(", soft: passes")
+			fmt.Print(", soft: allowed")
 		case extra.AllowAt(now, 1):
-			fmt.Print(", soft: passes, marked")
+			fmt.Print(", soft: allowed, flagged")
 		default:
 			fmt.Print(", soft: 429")
 		}
-		fmt.Println(", shadow: passes, would have been", shadow.AllowAt(now, 1))
+		fmt.Println(", shadow: allowed, would have been", shadow.AllowAt(now, 1))
 	}
 	// Output:
-	// hard: true, soft: passes, shadow: passes, would have been true
-	// hard: true, soft: passes, shadow: passes, would have been true
-	// hard: false, soft: passes, marked, shadow: passes, would have been false
-	// hard: false, soft: 429, shadow: passes, would have been false
+	// hard: true, soft: allowed, shadow: allowed, would have been true
+	// hard: true, soft: allowed, shadow: allowed, would have been true
+	// hard: false, soft: allowed, flagged, shadow: allowed, would have been false
+	// hard: false, soft: 429, shadow: allowed, would have been false
 }
 
 // Each customer's limit comes from their plan, which can change at any time.
@@ -356,14 +356,14 @@ func ExamplePlans() {
 	}
 	accounts["alice"] = "pro"
 	r, _ := customers.Decide(context.Background(), "alice", 1)
-	fmt.Println("alice pays, and the next event passes within", r.RetryAfter.Round(100*time.Millisecond))
+	fmt.Println("alice upgraded; next event allowed in", r.RetryAfter.Round(100*time.Millisecond))
 	// Output:
 	// alice true 1 <nil>
 	// alice true 0 <nil>
 	// alice false 0 <nil>
 	// bob true 599 <nil>
 	// carol false 0 ratelimit: key has no plan
-	// alice pays, and the next event passes within 100ms
+	// alice upgraded; next event allowed in 100ms
 }
 
 func ExampleNewPlan() {
@@ -492,8 +492,8 @@ func ExampleLimiter_Peek() {
 	for background() {
 		jobs++
 	}
-	fmt.Println(jobs, "jobs ran; an interactive call may still pass:", limiter.Allow())
-	// Output: 80 jobs ran; an interactive call may still pass: true
+	fmt.Println(jobs, "jobs ran; an interactive call is still allowed:", limiter.Allow())
+	// Output: 80 jobs ran; an interactive call is still allowed: true
 }
 
 // Restore a snapshot after a restart. The four events that alice used still count.
