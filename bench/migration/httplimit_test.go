@@ -53,8 +53,8 @@ func servedClients(h http.Handler) int {
 	})
 }
 
-// believesEverybody tests a limiter of 10 requests that believes X-Forwarded-For of any sender.
-func believesEverybody(theirs func() http.Handler) func(*testing.T) {
+// trustsAnyProxy tests a limiter of 10 requests that believes X-Forwarded-For of any sender.
+func trustsAnyProxy(theirs func() http.Handler) func(*testing.T) {
 	return inVirtualTime(func(t *testing.T) {
 		ten := ratelimit.PerMinute(10)
 		otherProxy := httplimit.WithKey(httplimit.KeyByIP(netip.MustParsePrefix("10.0.0.0/8")))
@@ -92,7 +92,7 @@ func TestTollbooth(t *testing.T) {
 			assert.Equal(t, [2]int{10, 0}, twoPaths(ours()))
 			assert.Equal(t, [2]int{10, 10}, twoPaths(ours(httplimit.WithKey(httplimit.Join(httplimit.KeyByIP(), path)))))
 		}),
-		"X-Forwarded-For is believed by default": believesEverybody(theirs),
+		"X-Forwarded-For is trusted by default": trustsAnyProxy(theirs),
 		"RateLimit-Remaining, X-Rate-Limit-Limit": inVirtualTime(func(t *testing.T) {
 			old := request(theirs(), "/", "").Header()
 			legacy := request(ours(httplimit.WithLegacyHeaders()), "/", "").Header()
@@ -120,7 +120,7 @@ func TestHTTPRate(t *testing.T) {
 			assert.Equal(t, "60", request(theirs, "/", "").Header().Get("Retry-After"))
 			assert.Contains(t, []string{"1", "2", "3", "4", "5"}, request(ours, "/", "").Header().Get("Retry-After"))
 		}),
-		"LimitByRealIP": believesEverybody(func() http.Handler { return httprate.LimitByRealIP(10, time.Minute)(empty) }),
+		"LimitByRealIP": trustsAnyProxy(func() http.Handler { return httprate.LimitByRealIP(10, time.Minute)(empty) }),
 		"X-RateLimit-*": hasLegacyHeaders(func() http.Handler { return httprate.LimitByIP(10, time.Minute)(empty) }),
 	}.run(t, "ratelimit/migration.md", "go-chi/httprate")
 }
@@ -138,7 +138,7 @@ func TestUlule(t *testing.T) {
 				assert.Equal(t, want, [2]int{served(old, "/"), served(ours, "/")})
 			}
 		}),
-		"WithTrustForwardHeader(true)": believesEverybody(func() http.Handler { return theirs("10-M", limiter.WithTrustForwardHeader(true)) }),
+		"WithTrustForwardHeader(true)": trustsAnyProxy(func() http.Handler { return theirs("10-M", limiter.WithTrustForwardHeader(true)) }),
 		"X-RateLimit-*":                hasLegacyHeaders(func() http.Handler { return theirs("10-M") }),
 	}.run(t, "ratelimit/migration.md", "ulule/limiter")
 }

@@ -133,7 +133,7 @@ func TestRedisRate(t *testing.T) {
 			assert.Equal(t, time.Duration(-1), must(p.theirs.Allow(t.Context(), "new", redis_rate.PerHour(10))).RetryAfter)
 			assert.Zero(t, must(p.ours.Decide(t.Context(), "new", 1)).RetryAfter)
 		},
-		"another limit in each call": func(t *testing.T) {
+		"a different limit per call": func(t *testing.T) {
 			p := newRedisPair(t)
 			plans := map[string]*redislimit.Plan{"free": must(redislimit.NewPlan(ratelimit.PerHour(5))), "paid": must(redislimit.NewPlan(ratelimit.PerHour(50)))}
 			byKey := must(redislimit.NewPlans(p.client, func(key string) *redislimit.Plan { return plans[key] }, redislimit.WithTimeout(time.Minute)))

@@ -63,7 +63,7 @@ func Check(t *testing.T, c Curve) {
 		return
 	}
 	plain := c.measureAll(t, c.Plain, points)
-	lines := []line{{"distkit", ours}, {"plain code", plain}}
+	lines := []line{{"distkit", ours}, {"baseline", plain}}
 	if *whole {
 		c.draw(t, lines)
 		lines = append(lines, measureRelease(t))

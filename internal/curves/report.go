@@ -55,8 +55,8 @@ func (c Curve) draw(t *testing.T, lines []line) {
 	if c.Figure == "" || !updating() {
 		return
 	}
-	x := plot.Axis{Label: "offered load, as a multiple of the capacity", Min: 0.5, Max: 4, Log: true, Ticks: []float64{0.5, 1, 2, 4}, Format: "%g"}
-	y := plot.Axis{Label: "goodput, % of the capacity", Max: 100, Format: "%g"}
+	x := plot.Axis{Label: "offered load, as a multiple of capacity", Min: 0.5, Max: 4, Log: true, Ticks: []float64{0.5, 1, 2, 4}, Format: "%g"}
+	y := plot.Axis{Label: "goodput, % of capacity", Max: 100, Format: "%g"}
 	var series []plot.Series
 	for _, l := range lines {
 		s := plot.Series{Name: l.name}

@@ -81,7 +81,7 @@ func TestDistantRedis(t *testing.T) {
 		"10 a second": {Limited: true, Distance: 200 * ms, Deadline: time.Second, Recovery: time.Second},
 		"2000 a second": {
 			Limited: true, Distance: 200 * ms, Deadline: time.Second, Recovery: time.Second, Gate: []float64{1.1},
-			Figure: "ratelimit-distant", Title: "redislimit, 2,000 a second, Redis 200 ms away",
+			Figure: "ratelimit-distant", Title: "redislimit, 2,000 per second, 200 ms round-trip time",
 		},
 	})
 }
@@ -107,7 +107,7 @@ func TestSlowRedis(t *testing.T) {
 		Recovery: 3 * time.Second,
 		Gate:     []float64{1.1},
 		Figure:   "ratelimit-slow",
-		Title:    "redislimit, a Redis that runs 200 commands a second",
+		Title:    "redislimit, Redis limited to 200 commands per second",
 	})
 }
 
