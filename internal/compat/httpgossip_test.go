@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log"
 	"net/http/httptest"
 	"os"
 	"time"
@@ -51,6 +52,12 @@ func startMember(name string) (*httpMember, error) {
 // meet waits until m has called the other node and knows its metadata, and records what it knows.
 func (m *httpMember) meet(other string) {
 	until(func() bool { return m.node.Stats().Exchanges > 0 && m.table.State(other).Meta != "" })
+	// Idle rounds use summaries, which an older node must ignore without failing the exchange.
+	before := m.node.Stats()
+	until(func() bool { return m.node.Stats().Exchanges >= before.Exchanges+10 })
+	if failures := m.node.Stats().Failures - before.Failures; failures > 0 {
+		log.Fatalf("%d exchanges with %s failed", failures, other)
+	}
 	state := m.table.State(other)
 	fmt.Fprintf(os.Stderr, "%s has metadata %q, and its address is right: %t\n", other, state.Meta, state.Address == m.otherURL)
 }

@@ -57,10 +57,13 @@ func TestCachesInRedis(t *testing.T) {
 					writer("set 3 shared")
 					require.Equal(t, "shared loaded", writer("get 3"))
 					require.Equal(t, "absent loaded", writer("get 4"))
+					writer("burst set 5 batched")
+					require.Equal(t, "batched loaded", writer("burst get 5"))
 					switch {
 					case kind == "codec", kind == "second-level" && !r.before(t, "d915879"):
 						assert.Equal(t, "shared cached", reader("get 3"))
 						assert.Equal(t, "absent cached", reader("get 4"))
+						assert.Equal(t, "batched cached", reader("burst get 5"))
 					default: // nothing is shared, or the release does not mark a value with the shape of its type
 						assert.Contains(t, reader("get 3"), "shared ")
 					}
@@ -74,7 +77,7 @@ func testInvalidations(t *testing.T, writer, reader func(command string) string)
 	await := func(command, want string) {
 		t.Helper()
 		deadline := time.Now().Add(time.Minute)
-		for got := reader(command); !strings.HasPrefix(got, want); got = reader(command) {
+		for got := reader(command); !strings.HasPrefix(got, want) || strings.Contains(got, ","); got = reader(command) {
 			require.True(t, time.Now().Before(deadline), "%s gives %q, want %q", command, got, want)
 			time.Sleep(5 * time.Millisecond)
 		}
@@ -90,4 +93,10 @@ func testInvalidations(t *testing.T, writer, reader func(command string) string)
 	assert.Equal(t, "absent cached", reader("get 2"), "no message has named this key")
 	writer("invalidate")
 	await("get 2", "absent loaded")
+
+	// Concurrent calls share one script invocation since release c96cc88.
+	for _, value := range []string{"first", "second"} {
+		writer("burst set 6 " + value)
+		await("burst get 6", value+" cached")
+	}
 }
