@@ -45,8 +45,6 @@ func decode(b []byte) (message, error) {
 
 // exchange synchronizes the table with a peer's, using summaryFirst or pushPull as the protocol.
 func (n *Node) exchange(ctx context.Context, p peer, protocol func(context.Context, peer) error) error {
-	ctx, cancel := context.WithTimeout(ctx, n.timeout)
-	defer cancel()
 	u, err := url.Parse(p.address)
 	if err != nil {
 		return fmt.Errorf("httpgossip: address of %q: %w", p.name, err)
@@ -72,6 +70,8 @@ var (
 // ACK2 closes the connection to such a seed. A failed exchange may not have come that far, and then
 // the next SYN closes it.
 func (n *Node) pushPull(ctx context.Context, p peer) error {
+	ctx, cancel := context.WithTimeout(ctx, n.timeout)
+	defer cancel()
 	_, hangUp := n.failing.Load(p)
 	ack, from, err := n.call(ctx, p, message{digest: n.table.AppendDigest(nil)}, hangUp)
 	if err != nil {

@@ -31,7 +31,8 @@ func defaults() config {
 func WithHTTPClient(c *http.Client) Option { return func(cfg *config) { cfg.client = c } }
 
 // WithTimeout bounds each outgoing exchange and how long the handler waits for a peer. d must be
-// positive, and defaults to 5 s. A slow exchange does not delay ticks or other exchanges.
+// positive, and defaults to 5 s. A slow exchange does not delay ticks or other exchanges. If an
+// exchange of summaries falls back to a full exchange, the timeout starts again.
 func WithTimeout(d time.Duration) Option { return func(cfg *config) { cfg.timeout = d } }
 
 // WithMaxMessage sets the maximum request or response size in bytes. n must be at least 1, and

@@ -45,6 +45,8 @@ func (n *Node) exchangeSummaries(ctx context.Context, p peer) (done bool, err er
 	if len(summary) == 0 || len(summary) > maxSummary {
 		return false, nil
 	}
+	ctx, cancel := context.WithTimeout(ctx, n.timeout)
+	defer cancel()
 	const keepOpen = false
 	request := message{delta: n.emptyDelta, summary: base64.RawURLEncoding.EncodeToString(summary)}
 	response, _, err := n.call(ctx, p, request, keepOpen)

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distkit/distkit/internal/sleep"
 	"github.com/distkit/distkit/quorum/gossip"
 	"github.com/distkit/distkit/quorum/httpgossip"
 	"github.com/stretchr/testify/require"
@@ -59,4 +60,18 @@ func TestHandlerChecksSummaries(t *testing.T) {
 		node.ServeHTTP(w, r)
 		require.Contains(t, fmt.Sprint(w.Code, " ", w.Body), want)
 	}
+}
+
+// A timeout that covers the two round trips of a full exchange must be enough after a summary too.
+func TestTheFallbackHasTheWholeTimeout(t *testing.T) {
+	simulate(t, func(t *testing.T, n *network) {
+		p := n.cluster("ab")
+		n.serve("b", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			sleep.For(r.Context(), 2*time.Second) // the timeout is 5 s
+			r.Header.Del("Gossip-Summary")
+			p[1].ServeHTTP(w, r)
+		}))
+		time.Sleep(time.Minute)
+		require.Zero(t, p[0].Stats().Failures)
+	})
 }

@@ -23,6 +23,7 @@ import (
 var (
 	members  = flag.Int("members", 10, "cluster size in TestTraffic")
 	nameSize = flag.Int("name", 17, "bytes per member name in TestTraffic")
+	replaced = flag.Int("replace", 5, "number of members that TestTraffic replaces")
 	metaSize = flag.Int("meta", 0, "bytes of metadata per member in TestTraffic")
 )
 
@@ -78,8 +79,7 @@ func TestTraffic(t *testing.T) {
 		}
 
 		random := rand.New(rand.NewPCG(1, 2))
-		measure := func(everySecond func()) int {
-			const seconds = 5
+		measure := func(seconds int, everySecond func()) int {
 			m.bytes.Store(0)
 			for range seconds {
 				everySecond()
@@ -90,11 +90,11 @@ func TestTraffic(t *testing.T) {
 					time.Sleep(250 * time.Millisecond)
 				}
 			}
-			return int(m.bytes.Load() / seconds / int64(*members))
+			return int(m.bytes.Load() / int64(seconds) / int64(*members))
 		}
-		measure(func() {}) // the cluster forms
-		idle := measure(func() {})
-		deploying := measure(func() {
+		measure(5, func() {}) // the cluster forms
+		idle := measure(5, func() {})
+		deploying := measure(*replaced, func() {
 			require.NoError(t, nodes[1].Leave(t.Context())) // node 0 is the seed
 			nodes = append(slices.Delete(nodes, 1, 2), m.start(t, len(m.nodes)))
 		})
