@@ -51,8 +51,8 @@ func bloomFigure() (string, error) {
 		}
 		lines = append(lines, s)
 	}
-	x := plot.Axis{Label: "bits per key (lines: measured; dots: target rate and theory)", Min: 4, Max: 128, Log: true, Ticks: []float64{4, 8, 16, 32, 64, 128}, Format: "%g"}
-	y := plot.Axis{Label: "false positives", Min: 3e-5, Max: 0.1, Log: true, Ticks: []float64{1e-4, 1e-3, 1e-2, 1e-1}, Format: "%g"}
+	x := plot.Axis{Label: "bits per key (lines: measured; dots: theoretical)", Min: 4, Max: 128, Log: true, Ticks: []float64{4, 8, 16, 32, 64, 128}, Format: "%g"}
+	y := plot.Axis{Label: "false-positive rate", Min: 3e-5, Max: 0.1, Log: true, Ticks: []float64{1e-4, 1e-3, 1e-2, 1e-1}, Format: "%g"}
 	return plot.SVG("False-positive rate by bits per key", x, y, lines), nil
 }
 

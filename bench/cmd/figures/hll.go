@@ -30,9 +30,9 @@ func hllFigure() (string, error) {
 		make func() (counter, error)
 	}{
 		{"Sketch, 16 KiB", func() (counter, error) { return hll.New(14) }},
-		{"… martingale", func() (counter, error) { return hll.New(14, hll.WithMartingale()) }},
+		{"Sketch, martingale", func() (counter, error) { return hll.New(14, hll.WithMartingale()) }},
 		{"ExaLogLog, 8 KiB", func() (counter, error) { return hll.NewExaLogLog(11) }},
-		{"… martingale", func() (counter, error) { return hll.NewExaLogLog(11, hll.WithMartingale()) }},
+		{"ExaLogLog, martingale", func() (counter, error) { return hll.NewExaLogLog(11, hll.WithMartingale()) }},
 	} {
 		s, err := errorCurve(c.make)
 		if err != nil {

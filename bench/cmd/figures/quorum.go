@@ -20,7 +20,7 @@ func layoutsFigure() (string, error) {
 		{"3x3 grid, one row", "a*b*c + d*e*f + g*h*i", "(a + b + c)*(d + e + f)*(g + h + i)"},
 		{"2 of 3", "majority(a, b, c)", "majority(a, b, c)"},
 		{"3 of 5", "majority(a, b, c, d, e)", "majority(a, b, c, d, e)"},
-		{"2 of 3 in 2 of 3 zones", "choose2(majority(a, b, c), majority(d, e, f), majority(g, h, i))", "choose2(majority(a, b, c), majority(d, e, f), majority(g, h, i))"},
+		{"2 of 3 zone majorities", "choose2(majority(a, b, c), majority(d, e, f), majority(g, h, i))", "choose2(majority(a, b, c), majority(d, e, f), majority(g, h, i))"},
 	} {
 		reads, err := expr.Parse(l.reads)
 		if err != nil {

@@ -55,7 +55,7 @@ func sharesFigure() (string, error) {
 	}
 	return plot.SVG("Distribution of key shares across 100 nodes",
 		plot.Axis{Label: "multiple of fair share", Min: 0.4, Max: 1.6, Ticks: []float64{0.4, 0.6, 0.8, 1, 1.2, 1.4, 1.6}, Format: "%.1f"},
-		plot.Axis{Label: "% of nodes per 0.02", Min: 0, Max: 20, Ticks: []float64{0, 5, 10, 15, 20}, Format: "%.0f"}, lines), nil
+		plot.Axis{Label: "% of nodes (bin width 0.02)", Min: 0, Max: 20, Ticks: []float64{0, 5, 10, 15, 20}, Format: "%.0f"}, lines), nil
 }
 
 // movementFigure draws the fraction of the keys that moves when a node joins, by the number
