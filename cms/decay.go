@@ -51,7 +51,7 @@ func (d *decay) divide(at int64) (period, rest int64) {
 // power returns the weight at a time as fraction * 2^exponent, with 1 <= fraction <= 2.
 func (d *decay) power(at int64) (fraction float64, exponent int) {
 	q, r := d.divide(at)
-	fraction = exp2(float64(r) * d.rate)
+	fraction = exp2(float64(float64(r) * d.rate)) // the conversion prevents an FMA once exp2 is inlined
 	// A float64 cannot hold 2^(2^13).
 	if q >= d.landmark {
 		return fraction, int(min(uint64(q)-uint64(d.landmark), 1<<13))
