@@ -135,6 +135,7 @@ func TestACheckCountsWhenAReadReachesItsHead(t *testing.T) {
 	assert.True(t, proven())
 	assert.LessOrEqual(t, f.trustedUntil.Load(), firstAsked+int64(time.Hour), "the bound counts from the first check")
 
+	eventually(t, "a coarse clock has advanced", func() bool { return f.clock.Now() > firstAsked })
 	assert.False(t, checkAnswering(f, tail{head: position{1, 900}}, func() {}))
 	caughtUp := checkAnswering(f, tail{head: position{1, 1200}}, func() { f.receive(entriesAfter(300, 600)) })
 	assert.True(t, caughtUp, "the next check can wait for its time")
