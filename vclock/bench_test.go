@@ -9,7 +9,7 @@ import (
 
 // nodes returns a clock of n entries with ids as they are in practice.
 func nodes(tb testing.TB, n int, counter func(i int) uint64) vclock.Clock {
-	w := twin{}
+	w := reference{}
 	for i := range n {
 		w[fmt.Sprintf("node-%03d", i)] = counter(i)
 	}

@@ -68,11 +68,11 @@ func TestCausalDelivery(t *testing.T) {
 		rng := rand.New(rand.NewPCG(12, uint64(run)))
 		n := 2 + rng.IntN(4)
 		members := make([]*vclock.Causal[string], n)
-		twins := make([]*slowCausal, n)
+		references := make([]*slowCausal, n)
 		inbox := make([][]parcel, n)
 		for i := range members {
 			members[i] = member(t, fmt.Sprint("m", i), 1000)
-			twins[i] = &slowCausal{done: map[string]bool{}}
+			references[i] = &slowCausal{done: map[string]bool{}}
 		}
 		sent := 0
 		pasts := map[string]map[string]bool{}
@@ -88,7 +88,7 @@ func TestCausalDelivery(t *testing.T) {
 			}
 			got, err := members[i].Receive(p.from, p.stamp, p.text)
 			require.NoError(t, err)
-			want := twins[i].receive(p)
+			want := references[i].receive(p)
 			require.ElementsMatch(t, want, got)
 			for _, text := range got {
 				for before := range pasts[text] {
@@ -96,7 +96,7 @@ func TestCausalDelivery(t *testing.T) {
 				}
 				delivered[i][text] = true
 			}
-			require.Equal(t, len(twins[i].wait), members[i].Len())
+			require.Equal(t, len(references[i].wait), members[i].Len())
 		}
 		for range 150 {
 			i := rng.IntN(n)
@@ -104,10 +104,10 @@ func TestCausalDelivery(t *testing.T) {
 				arrive(i)
 				continue
 			}
-			p := parcel{fmt.Sprint("m", i), members[i].Send(), fmt.Sprint("message ", sent), maps.Clone(twins[i].done)}
+			p := parcel{fmt.Sprint("m", i), members[i].Send(), fmt.Sprint("message ", sent), maps.Clone(references[i].done)}
 			sent++
 			pasts[p.text], delivered[i][p.text] = p.past, true
-			twins[i].done[p.text] = true
+			references[i].done[p.text] = true
 			for j := range inbox {
 				if j != i {
 					inbox[j] = append(inbox[j], p)
@@ -120,7 +120,7 @@ func TestCausalDelivery(t *testing.T) {
 			}
 			require.Zero(t, members[i].Len())
 			require.Zero(t, members[i].Awaited())
-			require.Len(t, twins[i].done, sent)
+			require.Len(t, references[i].done, sent)
 			require.Equal(t, members[0].Clock(), members[i].Clock())
 			check(t, members[i].Clock())
 		}
@@ -194,20 +194,20 @@ func TestCausalIsBounded(t *testing.T) {
 func TestCausalRefusesForgeries(t *testing.T) {
 	c := member(t, "c", 10)
 	c.Send()
-	_, err := c.Receive("a", twin{"b": 1}.clock(t), "x")
+	_, err := c.Receive("a", reference{"b": 1}.clock(t), "x")
 	require.EqualError(t, err, `vclock: stamp {"b":1} does not count the message of "a"`)
-	_, err = c.Receive("a", twin{"a": 1, "c": 2}.clock(t), "x")
+	_, err = c.Receive("a", reference{"a": 1, "c": 2}.clock(t), "x")
 	require.EqualError(t, err, `vclock: stamp counts 2 messages of "c", which has sent 1`)
-	_, err = c.Receive("c", twin{"c": 2}.clock(t), "x")
+	_, err = c.Receive("c", reference{"c": 2}.clock(t), "x")
 	require.Error(t, err, "a message of its own that it never sent")
 	require.Zero(t, c.Len())
 	require.Equal(t, `{"c":1}`, c.Clock().String())
 
 	// A message with a number far ahead waits and does no harm.
-	got, err := c.Receive("a", twin{"a": 1 << 62}.clock(t), "far")
+	got, err := c.Receive("a", reference{"a": 1 << 62}.clock(t), "far")
 	require.NoError(t, err)
 	require.Empty(t, got)
-	got, err = c.Receive("b", twin{"b": 1}.clock(t), "near")
+	got, err = c.Receive("b", reference{"b": 1}.clock(t), "near")
 	require.NoError(t, err)
 	require.Equal(t, []string{"near"}, got)
 }

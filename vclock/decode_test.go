@@ -16,7 +16,7 @@ import (
 // be ErrCorrupt, and the receiver must not change.
 func refused(t *testing.T, data []byte, why ...any) {
 	t.Helper()
-	before := twin{"kept": 1}.clock(t)
+	before := reference{"kept": 1}.clock(t)
 	c := before
 	require.ErrorIs(t, c.UnmarshalBinary(data), vclock.ErrCorrupt, why...)
 	require.ErrorIs(t, c.UnmarshalText(base64.RawURLEncoding.AppendEncode(nil, data)), vclock.ErrCorrupt, why...)
@@ -28,7 +28,7 @@ func refused(t *testing.T, data []byte, why ...any) {
 func TestNewerVersions(t *testing.T) {
 	clock, siblings := encoded("\x01a\x01"), siblingsEncoding("\x00")
 	clock[0], siblings[0] = 2, 1
-	c := twin{"kept": 1}.clock(t)
+	c := reference{"kept": 1}.clock(t)
 	before := c
 	text := base64.RawURLEncoding.AppendEncode(nil, clock)
 	_, err := vclock.DecodeSiblings(siblings, decodeString)
@@ -54,7 +54,7 @@ func TestNewerVersions(t *testing.T) {
 
 // Every flipped bit and every truncation of a stored clock is detected.
 func TestDamageIsSeen(t *testing.T) {
-	for _, w := range []twin{{}, {"a": 1}, {"node-000": 1000, "node-001": 2000, "node-002": 3000}} {
+	for _, w := range []reference{{}, {"a": 1}, {"node-000": 1000, "node-001": 2000, "node-002": 3000}} {
 		bin, err := w.clock(t).MarshalBinary()
 		require.NoError(t, err)
 		for i := range bin {
@@ -108,7 +108,7 @@ func TestOneSpelling(t *testing.T) {
 // A token has only one form too. encoding/base64 alone would accept line breaks and, unless it is
 // strict, stray bits.
 func TestOneToken(t *testing.T) {
-	text, err := twin{"a": 1}.clock(t).MarshalText()
+	text, err := reference{"a": 1}.clock(t).MarshalText()
 	require.NoError(t, err)
 	var c vclock.Clock
 	require.NoError(t, c.UnmarshalText(text))
@@ -124,7 +124,7 @@ func TestOneToken(t *testing.T) {
 
 // JSON from untrusted sources may contain anything.
 func TestHostileJSON(t *testing.T) {
-	before := twin{"kept": 1}.clock(t)
+	before := reference{"kept": 1}.clock(t)
 	for _, bad := range []string{
 		``, ` `, `[]`, `1`, `""`, `"a"`, `"a`, `"AXTjNDsBYQEBYgI" x`, `"\x"`, `nul`, `nullx`, `{`, `{"a"`, `{"a":`, `{"a":1`, `{"a":1,`, `{"a":1,}`, `{,}`, `{"a":1}}`, `{"a":1} x`,
 		`{"a" 1}`, `{"a":1 "b":2}`, `{a:1}`, `{'a':1}`, `{"a":-1}`, `{"a":1.0}`, `{"a":1e3}`, `{"a":01}`, `{"a":"1"}`, `{"a":null}`, `{"a":}`,

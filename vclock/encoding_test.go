@@ -38,7 +38,7 @@ func encoded(entries string) []byte {
 func TestRoundTrip(t *testing.T) {
 	rng := rand.New(rand.NewPCG(7, 8))
 	for range testkit.Cases(t, 5000) {
-		c := randomTwin(rng).clock(t)
+		c := randomReference(rng).clock(t)
 		bin, err := c.MarshalBinary()
 		require.NoError(t, err)
 		require.Equal(t, encoded(c.Enc()), bin)
@@ -66,12 +66,12 @@ func TestRoundTrip(t *testing.T) {
 		require.Equal(t, c, g)
 		var m map[string]uint64
 		require.NoError(t, json.Unmarshal(js, &m))
-		require.Equal(t, c, twin(m).clock(t))
+		require.Equal(t, c, reference(m).clock(t))
 	}
 }
 
 func TestAppendKeepsPrefix(t *testing.T) {
-	c := twin{"a": 1}.clock(t)
+	c := reference{"a": 1}.clock(t)
 	b, err := c.AppendBinary([]byte("x"))
 	require.NoError(t, err)
 	require.Equal(t, "x"+string(encoded("\x01a\x01")), string(b))
@@ -85,9 +85,9 @@ func TestAppendKeepsPrefix(t *testing.T) {
 func TestFrozenEncodings(t *testing.T) {
 	for name, c := range map[string]vclock.Clock{
 		"empty":    {},
-		"two":      twin{"a": 1, "b": 2}.clock(t),
-		"varints":  twin{"node-000": 127, "node-001": 128, "node-002": 1 << 62, "": 1, strings.Repeat("k", 200): 16384}.clock(t),
-		"awkward":  twin{"z\x00": 3, "z\xff": 4, "é": 5, `q"\`: 6, "a/b c": 7}.clock(t),
+		"two":      reference{"a": 1, "b": 2}.clock(t),
+		"varints":  reference{"node-000": 127, "node-001": 128, "node-002": 1 << 62, "": 1, strings.Repeat("k", 200): 16384}.clock(t),
+		"awkward":  reference{"z\x00": 3, "z\xff": 4, "é": 5, `q"\`: 6, "a/b c": 7}.clock(t),
 		"hundreds": hundreds(t),
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -111,7 +111,7 @@ func TestFrozenEncodings(t *testing.T) {
 }
 
 func hundreds(t *testing.T) vclock.Clock {
-	w := twin{}
+	w := reference{}
 	for i := range 300 {
 		w[fmt.Sprintf("node-%03d", i)] = uint64(i*i + 1)
 	}
@@ -120,7 +120,7 @@ func hundreds(t *testing.T) vclock.Clock {
 
 // This is the example in docs/formats.md.
 func TestFormatExample(t *testing.T) {
-	bin, err := twin{"a": 1, "b": 2}.clock(t).MarshalBinary()
+	bin, err := reference{"a": 1, "b": 2}.clock(t).MarshalBinary()
 	require.NoError(t, err)
 	require.Equal(t, "01 74 e3 34 3b 01 61 01 01 62 02", fmt.Sprintf("% x", bin))
 	require.Equal(t, hex.EncodeToString(encoded("\x01a\x01\x01b\x02")), hex.EncodeToString(bin))
@@ -129,24 +129,24 @@ func TestFormatExample(t *testing.T) {
 func TestJSONForms(t *testing.T) {
 	for _, c := range []struct {
 		in   string
-		want twin
+		want reference
 	}{
-		{`{}`, twin{}},
-		{` { "b" : 2 ,` + "\n\t\r" + ` "a":1 } `, twin{"a": 1, "b": 2}},
-		{`{"a":0,"b":1}`, twin{"b": 1}},
-		{`{"\u0061\n\t\r\b\f\"\\\/":3}`, twin{"a\n\t\r\b\f\"\\/": 3}},
-		{`{"\u00e9":1,"😀":2}`, twin{"é": 1, "😀": 2}},
-		{`{"\ud83d\ude00":2}`, twin{"😀": 2}},
-		{`{"\ufffd":2}`, twin{"\ufffd": 2}},
-		{`{"a":4611686018427387904}`, twin{"a": 1 << 62}},
+		{`{}`, reference{}},
+		{` { "b" : 2 ,` + "\n\t\r" + ` "a":1 } `, reference{"a": 1, "b": 2}},
+		{`{"a":0,"b":1}`, reference{"b": 1}},
+		{`{"\u0061\n\t\r\b\f\"\\\/":3}`, reference{"a\n\t\r\b\f\"\\/": 3}},
+		{`{"\u00e9":1,"😀":2}`, reference{"é": 1, "😀": 2}},
+		{`{"\ud83d\ude00":2}`, reference{"😀": 2}},
+		{`{"\ufffd":2}`, reference{"\ufffd": 2}},
+		{`{"a":4611686018427387904}`, reference{"a": 1 << 62}},
 	} {
 		var got vclock.Clock
 		require.NoError(t, got.UnmarshalJSON([]byte(c.in)), c.in)
 		require.Equal(t, c.want.clock(t), got, c.in)
 	}
-	c := twin{"a": 1}.clock(t)
+	c := reference{"a": 1}.clock(t)
 	require.NoError(t, c.UnmarshalJSON([]byte(" null")))
-	require.Equal(t, twin{"a": 1}.clock(t), c)
+	require.Equal(t, reference{"a": 1}.clock(t), c)
 
 	type record struct {
 		Context vclock.Clock            `json:"context,omitzero"`
@@ -161,7 +161,7 @@ func TestJSONForms(t *testing.T) {
 }
 
 func TestStringIsOneLine(t *testing.T) {
-	c := twin{"a\nb": 1, "\x7f": 2, "q\"\\": 3}.clock(t)
+	c := reference{"a\nb": 1, "\x7f": 2, "q\"\\": 3}.clock(t)
 	require.NotContains(t, c.String(), "\n")
 	require.Equal(t, "{\"a\\u000ab\":1, \"q\\\"\\\\\":3, \"\x7f\":2}", c.String())
 }
@@ -179,7 +179,7 @@ func TestEncodingLimits(t *testing.T) {
 		want  string
 	}{
 		{vclock.Clock{}.Tick(long), "vclock: id \"" + long[:40] + "\"... has 1025 bytes, want at most 1024"},
-		{twin{"a": 1 << 62}.clock(t).Tick("a"), `vclock: counter of "a" is 4611686018427387905, want at most 2^62`},
+		{reference{"a": 1 << 62}.clock(t).Tick("a"), `vclock: counter of "a" is 4611686018427387905, want at most 2^62`},
 		{wide, "vclock: clock has 100300 bytes, want at most 65536"},
 	} {
 		dst := []byte("kept")
@@ -202,7 +202,7 @@ func TestEncodingLimits(t *testing.T) {
 func TestEncodingFindsHugeCounters(t *testing.T) {
 	for before := range 24 {
 		for l := range 24 {
-			c := twin{strings.Repeat("a", before): 1, strings.Repeat("b", l+1): 1<<62 - 1}.clock(t)
+			c := reference{strings.Repeat("a", before): 1, strings.Repeat("b", l+1): 1<<62 - 1}.clock(t)
 			for n := range 3 {
 				_, err := c.MarshalBinary()
 				require.Equal(t, n == 2, err != nil, "%v", c)

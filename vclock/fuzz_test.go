@@ -25,7 +25,7 @@ func FuzzUnmarshalBinary(f *testing.F) {
 		again, err := c.MarshalBinary()
 		require.NoError(t, err)
 		require.Equal(t, data, again)
-		w := twin{}
+		w := reference{}
 		maps.Insert(w, c.All())
 		require.Equal(t, w.clock(t), c)
 	})
@@ -97,7 +97,7 @@ func FuzzDecodeSiblings(f *testing.F) {
 func FuzzOperations(f *testing.F) {
 	f.Add([]byte{1, 2, 3, 4}, []byte{1, 2, 3, 5}, "a")
 	f.Fuzz(func(t *testing.T, x, y []byte, id string) {
-		ta, tb := fuzzTwin(x), fuzzTwin(y)
+		ta, tb := fuzzReference(x), fuzzReference(y)
 		a, b := ta.clock(t), tb.clock(t)
 		require.Equal(t, ta.compare(tb), a.Compare(b))
 		require.Equal(t, tb.leq(ta), a.Descends(b))
@@ -111,9 +111,9 @@ func FuzzOperations(f *testing.F) {
 	})
 }
 
-// fuzzTwin returns a twin. It takes one byte for each id and one for its counter.
-func fuzzTwin(b []byte) twin {
-	t := twin{}
+// fuzzReference returns a reference. It takes one byte for each id and one for its counter.
+func fuzzReference(b []byte) reference {
+	t := reference{}
 	for len(b) >= 2 {
 		t[ids[int(b[0])%len(ids)]] = counters[int(b[1])%len(counters)]
 		b = b[2:]

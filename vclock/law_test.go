@@ -26,7 +26,7 @@ func TestLattice(t *testing.T) {
 	testkit.NotUnderRace(t)
 	rng := rand.New(rand.NewPCG(3, 4))
 	for range testkit.Cases(t, 10_000) {
-		ta := randomTwin(rng)
+		ta := randomReference(rng)
 		tb := ta.near(rng)
 		tc := tb.near(rng)
 		a, b, c := ta.clock(t), tb.clock(t), tc.clock(t)
@@ -157,8 +157,8 @@ func TestRegisters(t *testing.T) {
 // A counter of zero equals a missing one. Another, widely used clock stores zeros and orders one
 // in twelve such pairs wrongly.
 func TestZeroIsAbsent(t *testing.T) {
-	one := twin{"d": 1}.clock(t)
-	zero := twin{"b": 0}.clock(t)
+	one := reference{"d": 1}.clock(t)
+	zero := reference{"b": 0}.clock(t)
 	require.Equal(t, vclock.Clock{}, zero)
 	require.Equal(t, vclock.After, one.Compare(zero))
 	require.Equal(t, vclock.Equal, vclock.Clock{}.Compare(zero))
@@ -181,13 +181,13 @@ func TestRiakCases(t *testing.T) {
 	require.False(t, b1.Descends(a1))
 	require.Equal(t, []uint64{2, 1, 1}, []uint64{c.Get("a"), c.Get("b"), c.Get("c")})
 
-	merges := []struct{ left, right, want twin }{
-		{twin{"5": 5}, twin{"6": 6, "7": 7}, twin{"5": 5, "6": 6, "7": 7}},
-		{twin{"6": 6, "7": 7}, twin{"5": 5}, twin{"5": 5, "6": 6, "7": 7}},
-		{twin{"1": 1, "2": 1}, twin{"1": 1, "3": 1}, twin{"1": 1, "2": 1, "3": 1}},
-		{twin{"1": 1, "2": 2, "4": 4}, twin{"3": 3, "4": 3}, twin{"1": 1, "2": 2, "3": 3, "4": 4}},
-		{twin{}, twin{"1": 1}, twin{"1": 1}},
-		{twin{}, twin{}, twin{}},
+	merges := []struct{ left, right, want reference }{
+		{reference{"5": 5}, reference{"6": 6, "7": 7}, reference{"5": 5, "6": 6, "7": 7}},
+		{reference{"6": 6, "7": 7}, reference{"5": 5}, reference{"5": 5, "6": 6, "7": 7}},
+		{reference{"1": 1, "2": 1}, reference{"1": 1, "3": 1}, reference{"1": 1, "2": 1, "3": 1}},
+		{reference{"1": 1, "2": 2, "4": 4}, reference{"3": 3, "4": 3}, reference{"1": 1, "2": 2, "3": 3, "4": 4}},
+		{reference{}, reference{"1": 1}, reference{"1": 1}},
+		{reference{}, reference{}, reference{}},
 	}
 	for _, m := range merges {
 		require.Equal(t, m.want.clock(t), m.left.clock(t).Merge(m.right.clock(t)))

@@ -285,7 +285,7 @@ func TestSiblingsPrintNoControlCharacters(t *testing.T) {
 func TestPoisonedContext(t *testing.T) {
 	var s vclock.Siblings[string]
 	s, _ = s.Put(vclock.Clock{}, "victim", "old")
-	poison := twin{"victim": 1 << 62, "stranger": 9}.clock(t)
+	poison := reference{"victim": 1 << 62, "stranger": 9}.clock(t)
 	clean, dot := s.Put(poison.Meet(s.Context()), "victim", "new")
 	require.Equal(t, vclock.Dot{ID: "victim", N: 2}, dot)
 	require.Equal(t, "{victim,2,[new]}", drawing(clean))

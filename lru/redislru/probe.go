@@ -15,10 +15,10 @@ import (
 //go:embed probe.lua
 var probeLua string
 
-// refusal is a configuration error, which retrying cannot fix.
-type refusal struct{ error }
+// configError is a configuration error, which retrying cannot fix.
+type configError struct{ error }
 
-func (r refusal) Unwrap() error { return r.error }
+func (e configError) Unwrap() error { return e.error }
 
 // refusalSigns are parts of such errors from Redis, Valkey and proxies, in lower case. A Redis that
 // is loading, busy, read-only or full answers with none of them.
@@ -38,7 +38,7 @@ func hasRefusalSign(answer string) bool {
 
 // refused reports whether err shows a wrong configuration.
 func refused(err error) bool {
-	if _, ok := errors.AsType[refusal](err); ok {
+	if _, ok := errors.AsType[configError](err); ok {
 		return true
 	}
 	answer, ok := errors.AsType[redis.Error](err)
@@ -46,7 +46,7 @@ func refused(err error) bool {
 }
 
 func refusedCommand(command string, cause error) error {
-	return refusal{fmt.Errorf("the cache needs %s, which Redis refuses: %w", command, cause)}
+	return configError{fmt.Errorf("the cache needs %s, which Redis refuses: %w", command, cause)}
 }
 
 // probe tries each command that the cache needs, on keys that do not exist, and finds out whether the
@@ -112,7 +112,7 @@ func (s *server) probeSlots(ctx context.Context) error {
 
 	for _, cmd := range cmds {
 		if redirected(cmd.Err()) {
-			return refusal{fmt.Errorf("client is a Client for one of several nodes, want a ClusterClient: %w", cmd.Err())}
+			return configError{fmt.Errorf("client is a Client for one of several nodes, want a ClusterClient: %w", cmd.Err())}
 		}
 	}
 	return nil

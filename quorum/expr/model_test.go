@@ -11,25 +11,25 @@ import (
 
 var names = []string{"a", "b", "c", "d", "e", "f", "g"}
 
-// twin is an expression together with a plain function that tells whether a set is a
+// reference is an expression together with a plain function that tells whether a set is a
 // quorum. Bit i of a set stands for names[i].
-type twin struct {
+type reference struct {
 	expr.Expr
 	in func(set int) bool
 }
 
 // draw makes a random expression over the first n names. A node may appear several times.
-func draw(rng *rand.Rand, n, depth int) twin {
+func draw(rng *rand.Rand, n, depth int) reference {
 	if depth == 0 || rng.IntN(4) == 0 {
 		i := rng.IntN(n)
-		return twin{expr.Node(names[i]), func(set int) bool { return set>>i&1 == 1 }}
+		return reference{expr.Node(names[i]), func(set int) bool { return set>>i&1 == 1 }}
 	}
 	if rng.IntN(6) == 0 {
 		return drawWeighted(rng, n)
 	}
 	m := 1 + rng.IntN(4)
 	k := 1 + rng.IntN(m)
-	kids := make([]twin, m)
+	kids := make([]reference, m)
 	exprs := make([]expr.Expr, m)
 	for i := range kids {
 		kids[i] = draw(rng, n, depth-1)
@@ -44,7 +44,7 @@ func draw(rng *rand.Rand, n, depth int) twin {
 	case k == m/2+1:
 		e = expr.Majority(exprs...)
 	}
-	return twin{e, func(set int) bool {
+	return reference{e, func(set int) bool {
 		got := 0
 		for _, kid := range kids {
 			if kid.in(set) {
@@ -55,7 +55,7 @@ func draw(rng *rand.Rand, n, depth int) twin {
 	}}
 }
 
-func drawWeighted(rng *rand.Rand, n int) twin {
+func drawWeighted(rng *rand.Rand, n int) reference {
 	weights := make(map[string]int)
 	sum := 0
 	of := make([]int, n)
@@ -70,7 +70,7 @@ func drawWeighted(rng *rand.Rand, n int) twin {
 		}
 	}
 	limit := 1 + rng.IntN(sum)
-	return twin{expr.Weighted(limit, weights), func(set int) bool {
+	return reference{expr.Weighted(limit, weights), func(set int) bool {
 		got := 0
 		for i, w := range of {
 			if set>>i&1 == 1 {
@@ -93,7 +93,7 @@ func members(set int) []string {
 }
 
 // minimal lists the minimal quorums.
-func (e twin) minimal(n int) []int {
+func (e reference) minimal(n int) []int {
 	var out []int
 	for set := range 1 << n {
 		ok := e.in(set)
@@ -150,7 +150,7 @@ func TestSystemAgainstAllPairs(t *testing.T) {
 		n := 1 + rng.IntN(len(names))
 		reads, writes := draw(rng, n, 2), draw(rng, n, 2)
 		if rng.IntN(3) == 0 {
-			writes = twin{reads.Dual(), func(set int) bool { return !reads.in((1<<n - 1) &^ set) }}
+			writes = reference{reads.Dual(), func(set int) bool { return !reads.in((1<<n - 1) &^ set) }}
 		}
 		meet := true
 		for set := range 1 << n {

@@ -62,7 +62,7 @@ func (t *Table) foreign(cluster string) error {
 
 // commonCluster returns the name of a cluster whose messages are accepted by this node and by the
 // sender of a digest.
-func (t *Table) commonCluster(cluster string, theirs map[string]known) (string, error) {
+func (t *Table) commonCluster(cluster string, theirs map[string]digestEntry) (string, error) {
 	for _, name := range t.clusters() {
 		if name == cluster || hasMark(theirs, acceptsMark(name)) {
 			return name, nil

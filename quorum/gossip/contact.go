@@ -89,7 +89,7 @@ func (t *Table) mergeContacts(contacts map[string]contact, limit uint64) {
 
 // contactsFor returns the encoded contacts if the sender of a digest understands contacts and its
 // own differ, and otherwise nil. Contacts rarely change, so one hash stands for all of them.
-func (t *Table) contactsFor(digest map[string]known) []byte {
+func (t *Table) contactsFor(digest map[string]digestEntry) []byte {
 	if !hasMark(digest, contactMark) {
 		return nil
 	}

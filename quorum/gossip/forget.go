@@ -152,7 +152,7 @@ func (t *Table) leftLongAgo(n *node) bool {
 // reminders returns the forgotten nodes that the sender of a digest still has as members,
 // because they left while it was away. An empty table gets the nodes that left last, as many as
 // a table has room for.
-func (t *Table) reminders(theirs map[string]known) (all []*node) {
+func (t *Table) reminders(theirs map[string]digestEntry) (all []*node) {
 	blank := true // the digest knows no decision and no heartbeat
 	for name, their := range theirs {
 		blank = blank && their.blank()

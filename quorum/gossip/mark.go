@@ -53,4 +53,4 @@ func (t *Table) marks() (cluster string, marks []string) {
 }
 
 // hasMark reports whether a digest has a mark.
-func hasMark(digest map[string]known, mark string) bool { return digest[mark].version == marked }
+func hasMark(digest map[string]digestEntry, mark string) bool { return digest[mark].version == marked }

@@ -63,15 +63,15 @@ type entry struct {
 	suspects []string // the observers that suspect the node in this version
 }
 
-// known is a node in a digest. sum tells records apart that have the same generation and version.
-type known struct {
+// digestEntry is a node in a digest. sum tells records apart that have the same generation and version.
+type digestEntry struct {
 	generation uint64
 	version    version
 	sum        uint32
 }
 
 // blank reports whether neither a decision about the node nor a heartbeat is known.
-func (k known) blank() bool { return k == known{sum: k.sum} }
+func (k digestEntry) blank() bool { return k == digestEntry{sum: k.sum} }
 
 // AppendDigest appends a digest of the table (the SYN message) to dst. It uses about 30 bytes per
 // node.
@@ -86,9 +86,9 @@ func (t *Table) AppendDigest(dst []byte) []byte {
 	}
 	dst = appendHead(dst, kindDigest, cluster, len(names))
 	for _, name := range names {
-		k := known{version: marked}
+		k := digestEntry{version: marked}
 		if !slices.Contains(marks, name) {
-			k = t.nodes[name].known()
+			k = t.nodes[name].digestEntry()
 		} else if name == contactMark {
 			k.generation = xxhash.Sum64(t.encodeContacts())
 		}
@@ -97,8 +97,8 @@ func (t *Table) AppendDigest(dst []byte) []byte {
 	return codec.AppendSum(dst, start)
 }
 
-// known returns the entry of n in a digest.
-func (n *node) known() known {
+// digestEntry returns the entry of n in a digest.
+func (n *node) digestEntry() digestEntry {
 	if !n.summed {
 		b := n.admin.append(nil)
 		if n.admin.Status != Left && !n.expired { // nobody needs reports about a node that left
@@ -109,12 +109,12 @@ func (n *node) known() known {
 		n.sum = uint32(xxhash.Sum64(b))
 		n.summed = true
 	}
-	return known{n.admin.Generation, n.version, n.sum}
+	return digestEntry{n.admin.Generation, n.version, n.sum}
 }
 
 // hasNews reports whether a node with this entry in its digest must hear of n.
-func (n *node) hasNews(their known) bool {
-	ours := n.known()
+func (n *node) hasNews(their digestEntry) bool {
+	ours := n.digestEntry()
 	switch {
 	case ours.blank():
 		return false
@@ -129,7 +129,7 @@ func (n *node) hasNews(their known) bool {
 // versionFor returns the version to send to a node with this entry in its digest. If that node
 // lacks a decision about an earlier process, it gets the version of that process, by which the
 // present one recognizes that the decision is not about itself.
-func (t *Table) versionFor(n *node, their known) version {
+func (t *Table) versionFor(n *node, their digestEntry) version {
 	lacks := 0 < their.generation && their.generation < n.admin.Generation
 	switch {
 	case n.name == t.self:
@@ -182,7 +182,7 @@ func (t *Table) AppendDelta(dst, digest []byte) ([]byte, error) {
 }
 
 // append appends the digest entry of the named node.
-func (k known) append(b []byte, name string) []byte {
+func (k digestEntry) append(b []byte, name string) []byte {
 	b = appendText(b, name)
 	b = binary.AppendUvarint(b, k.generation)
 	b = appendVersion(b, k.version)
@@ -231,13 +231,13 @@ func appendVersion(b []byte, v version) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(b, v.incarnation), v.heartbeat)
 }
 
-func parseDigest(data []byte) (_ map[string]known, cluster string, err error) {
+func parseDigest(data []byte) (_ map[string]digestEntry, cluster string, err error) {
 	c, cluster, n := openMessage(data, kindDigest)
-	out := make(map[string]known)
+	out := make(map[string]digestEntry)
 	last := ""
 	for range n {
 		name := c.next(last)
-		k := known{generation: c.uvarint(), version: c.version()}
+		k := digestEntry{generation: c.uvarint(), version: c.version()}
 		sum := c.take(4)
 		if c.err != nil {
 			break

@@ -124,7 +124,7 @@ func (t *Table) hash(nodes []*node, heartbeats []uint64) uint64 {
 	h := xxhash.New()
 	var b []byte
 	for i, n := range nodes {
-		k := n.known()
+		k := n.digestEntry()
 		k.version.heartbeat = heartbeats[i]
 		var member byte
 		if n.member() {

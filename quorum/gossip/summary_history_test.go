@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// twin is one process in two clusters with the same history. Only the second cluster uses summaries.
-type twin struct {
+// pairedProcess is one process in two clusters with the same history. Only the second cluster uses summaries.
+type pairedProcess struct {
 	tables      [2]*gossip.Table
 	pausedUntil int // a round number
 	side        int // during a partition
@@ -24,7 +24,7 @@ type history struct {
 	t          *testing.T
 	random     *rand.Rand
 	opts       []gossip.Option
-	processes  []*twin
+	processes  []*pairedProcess
 	round      int
 	splitUntil int
 
@@ -32,7 +32,7 @@ type history struct {
 }
 
 func (h *history) start(name string) {
-	p := new(twin)
+	p := new(pairedProcess)
 	for i := range p.tables {
 		p.tables[i] = table(h.t, name, h.opts...)
 		require.NoError(h.t, p.tables[i].Join(name, 1, ""))
@@ -52,7 +52,7 @@ func (h *history) event() {
 	case kind == 1: // crash
 		h.processes = slices.Delete(h.processes, i, i+1)
 	case kind == 2: // restart, which also ends a name conflict
-		h.processes = slices.DeleteFunc(h.processes, func(q *twin) bool { return q.tables[0].Name() == name })
+		h.processes = slices.DeleteFunc(h.processes, func(q *pairedProcess) bool { return q.tables[0].Name() == name })
 		h.start(name)
 	case kind == 3: // a second process with the same name
 		h.start(name)

@@ -86,7 +86,7 @@ type node struct {
 	since     time.Time // when live last changed, by the table's clock
 	left      time.Time // when a tick first saw that the node had left
 	sum       uint32    // the hash of admin and suspicion for digests, if summed is set
-	summed    bool      // set by known; whoever changes admin, suspicion or expired must clear it
+	summed    bool      // set by digestEntry; whoever changes admin, suspicion or expired must clear it
 }
 
 // version orders the liveness records of a node.

@@ -19,18 +19,18 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// twinClock is the time of a miniredis and of limiters in memory.
-type twinClock struct {
+// referenceClock is the time of a miniredis and of limiters in memory.
+type referenceClock struct {
 	store   *miniredis.Miniredis
 	start   time.Time
 	elapsed time.Duration
 }
 
-func (c *twinClock) option() ratelimit.Option {
+func (c *referenceClock) option() ratelimit.Option {
 	return ratelimit.WithClock(func() time.Duration { return c.elapsed })
 }
 
-func (c *twinClock) sleep(d time.Duration) {
+func (c *referenceClock) sleep(d time.Duration) {
 	c.elapsed += d
 	c.store.SetTime(c.start.Add(c.elapsed))
 	c.store.FastForward(d)
@@ -100,10 +100,10 @@ func TestChargesSameAsKeyed(t *testing.T) {
 	} {
 		for a := range ratelimit.Algorithm(3) {
 			t.Run(fmt.Sprint(limits, a), func(t *testing.T) {
-				clock := &twinClock{store: m}
-				twin := must[*ratelimit.Keyed](t)(ratelimit.NewKeyedMulti(limits, ratelimit.WithAlgorithm(a), clock.option()))
+				clock := &referenceClock{store: m}
+				reference := must[*ratelimit.Keyed](t)(ratelimit.NewKeyedMulti(limits, ratelimit.WithAlgorithm(a), clock.option()))
 				// Both clocks begin at the same whole millisecond, so that their windows agree.
-				origin := twin.Now()
+				origin := reference.Now()
 				clock.start = origin.Round(0)
 				clock.sleep(origin.Truncate(time.Millisecond).Add(time.Millisecond).Sub(clock.start))
 				var store redis.Scripter = c
@@ -119,14 +119,14 @@ func TestChargesSameAsKeyed(t *testing.T) {
 					lua.now = clock.start.Add(clock.elapsed)
 					x := rnd.IntN(4)
 					n := rnd.Int64N(30) << (rnd.IntN(12) / 11 * 50)
-					for _, l := range []ratelimit.Charger{twin, ours} {
+					for _, l := range []ratelimit.Charger{reference, ours} {
 						if x == 0 {
 							require.NoError(t, l.Charge(ctx, "key", n))
 						} else if x == 1 && a == ratelimit.TokenBucket {
 							require.NoError(t, l.Refund(ctx, "key", n))
 						}
 					}
-					want := must[ratelimit.Result](t)(twin.Decide(ctx, "key", n%5))
+					want := must[ratelimit.Result](t)(reference.Decide(ctx, "key", n%5))
 					tolerance := 2 * time.Microsecond
 					if a != ratelimit.TokenBucket {
 						tolerance = time.Millisecond
@@ -142,7 +142,7 @@ func TestChargesSameAsKeyed(t *testing.T) {
 func TestOverdraftsSameAsPlans(t *testing.T) {
 	testkit.NotUnderRace(t)
 	m, c, now := startMini(t)
-	clock := &twinClock{store: m, start: now}
+	clock := &referenceClock{store: m, start: now}
 	plans := [][]ratelimit.Limit{
 		{ratelimit.PerMinute(60)},
 		{ratelimit.PerMinute(120)},
@@ -155,16 +155,16 @@ func TestOverdraftsSameAsPlans(t *testing.T) {
 		for to := range plans {
 			var local *ratelimit.Plan
 			var remote *redislimit.Plan
-			twin := must[*ratelimit.Plans](t)(ratelimit.NewPlans(func(string) *ratelimit.Plan { return local }, clock.option()))
+			reference := must[*ratelimit.Plans](t)(ratelimit.NewPlans(func(string) *ratelimit.Plan { return local }, clock.option()))
 			ours := must[*redislimit.Plans](t)(redislimit.NewPlans(c, func(string) *redislimit.Plan { return remote },
 				redislimit.WithPrefix(fmt.Sprint(from, to)), redislimit.WithoutDenyCache(), patient))
 			for step, i := range []int{from, to, from} {
 				local = must[*ratelimit.Plan](t)(ratelimit.NewPlan(plans[i]...))
 				remote = must[*redislimit.Plan](t)(redislimit.NewPlan(plans[i]...))
 				if step == 0 {
-					require.NoError(t, errors.Join(twin.Charge(ctx, "key", 700), ours.Charge(ctx, "key", 700)))
+					require.NoError(t, errors.Join(reference.Charge(ctx, "key", 700), ours.Charge(ctx, "key", 700)))
 				}
-				want := must[ratelimit.Result](t)(twin.Decide(ctx, "key", 1))
+				want := must[ratelimit.Result](t)(reference.Decide(ctx, "key", 1))
 				got := must[ratelimit.Result](t)(ours.Decide(ctx, "key", 1))
 				requireSame(t, want, got, time.Millisecond, "from %v to %v, step %d", plans[from], plans[to], step)
 				clock.sleep(1300 * time.Millisecond)

@@ -75,9 +75,9 @@ func TestEventsOfStrangers(t *testing.T) {
 func TestUnlimited(t *testing.T) {
 	c, prefix := connect(t)
 	l := newLimiter(t, c, ratelimit.Unlimited, redislimit.WithPrefix(prefix))
-	twin := must[*ratelimit.Keyed](t)(ratelimit.NewKeyed(ratelimit.Unlimited))
+	reference := must[*ratelimit.Keyed](t)(ratelimit.NewKeyed(ratelimit.Unlimited))
 	for _, n := range []int64{-1, 0, 1, math.MaxInt64} {
-		assert.Equal(t, twin.TakeString("alice", n), must[ratelimit.Result](t)(l.Decide(ctx, "alice", n)))
+		assert.Equal(t, reference.TakeString("alice", n), must[ratelimit.Result](t)(l.Decide(ctx, "alice", n)))
 	}
 	assert.NoError(t, l.Reset(ctx, "alice"))
 	assert.Zero(t, c.Exists(ctx, prefix+"alice").Val())

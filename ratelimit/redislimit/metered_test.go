@@ -76,7 +76,7 @@ func TestLimitersThatWouldShareKeysAreAnError(t *testing.T) {
 	other, _ := connect(t)
 	same := redislimit.WithPrefix(prefix)
 	rate := newLimiter(t, c, ratelimit.PerMinute(60), same)
-	twin := newLimiter(t, c, ratelimit.PerMinute(60), same)
+	reference := newLimiter(t, c, ratelimit.PerMinute(60), same)
 	tokens := newLimiter(t, c, ratelimit.PerMinute(6000), same)
 	plans := must[*redislimit.Plans](t)(redislimit.NewPlans(c, func(string) *redislimit.Plan { return nil }, same))
 	day := newQuotas(t, c, longQuota(1000), same)
@@ -88,7 +88,7 @@ func TestLimitersThatWouldShareKeysAreAnError(t *testing.T) {
 		shared bool
 	}{
 		"two quotas":           {rate, []ratelimit.Charger{day, month}, true},
-		"two buckets":          {rate, []ratelimit.Charger{twin}, true},
+		"two buckets":          {rate, []ratelimit.Charger{reference}, true},
 		"plans and a bucket":   {plans, []ratelimit.Charger{tokens}, true},
 		"a bucket and a quota": {rate, []ratelimit.Charger{month}, false},
 		"one limiter twice":    {tokens, []ratelimit.Charger{tokens}, false},
@@ -111,7 +111,7 @@ func TestLimitersThatWouldShareKeysAreAnError(t *testing.T) {
 		return err
 	}
 	assert.ErrorContains(t, rules(httplimit.Rule{Limiter: tokens}), "share their keys")
-	assert.NoError(t, rules(httplimit.Rule{Limiter: twin}), "equal limits count together")
+	assert.NoError(t, rules(httplimit.Rule{Limiter: reference}), "equal limits count together")
 	assert.NoError(t, rules(httplimit.Rule{Limiter: tokens, Key: httplimit.KeyByHeader("API-Key")}))
 }
 

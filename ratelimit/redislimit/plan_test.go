@@ -118,11 +118,11 @@ func TestOnePlanIsLikeKeyed(t *testing.T) {
 		}
 		only := plan(t, limits...)
 		p := must[*redislimit.Plans](t)(redislimit.NewPlans(c, func(string) *redislimit.Plan { return only }, redislimit.WithPrefix(fmt.Sprint(round)), redislimit.WithoutDenyCache(), patient))
-		twin := must[*ratelimit.Keyed](t)(ratelimit.NewKeyedMulti(limits))
+		reference := must[*ratelimit.Keyed](t)(ratelimit.NewKeyedMulti(limits))
 		for range 50 {
 			key := fmt.Sprint(rnd.IntN(2))
 			n := rnd.Int64N(5)
-			want := twin.TakeAt(now, []byte(key), n)
+			want := reference.TakeAt(now, []byte(key), n)
 			want.RetryAfter = micro(want.RetryAfter)
 			want.ResetAfter = micro(want.ResetAfter)
 			require.Equal(t, want, must[ratelimit.Result](t)(p.Decide(ctx, key, n)), "%v", limits)

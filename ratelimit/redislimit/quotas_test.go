@@ -47,24 +47,24 @@ func TestQuotasSameAsInMemory(t *testing.T) {
 			rnd := rand.New(rand.NewPCG(8, 9))
 			const billion int64 = 1_000_000_000
 			quota := ratelimit.Monthly(9*billion, 31, zones[1])
-			clock := &twinClock{store: m}
-			twin := must[*ratelimit.Quotas](t)(ratelimit.NewQuotas(func(string) ratelimit.Quota { return quota }, clock.option()))
-			clock.start = twin.Now()
+			clock := &referenceClock{store: m}
+			reference := must[*ratelimit.Quotas](t)(ratelimit.NewQuotas(func(string) ratelimit.Quota { return quota }, clock.option()))
+			clock.start = reference.Now()
 			ours := newQuotas(t, store, &quota, redislimit.WithoutDenyCache())
 
 			refusals := 0
 			for step := range testkit.Cases(t, 500) {
 				clock.sleep(time.Duration(rnd.Int64N(int64(40*24*time.Hour))) >> rnd.IntN(16))
-				lua.now = twin.Now()
+				lua.now = reference.Now()
 				n := testkit.Amount(rnd, 5*billion) << (rnd.IntN(30) / 29 * 30)
 				switch rnd.IntN(12) {
 				case 0, 1:
-					require.NoError(t, errors.Join(twin.Charge(ctx, "key", n), ours.Charge(ctx, "key", n)))
+					require.NoError(t, errors.Join(reference.Charge(ctx, "key", n), ours.Charge(ctx, "key", n)))
 				case 2:
-					require.NoError(t, errors.Join(twin.Refund(ctx, "key", n), ours.Refund(ctx, "key", n)))
+					require.NoError(t, errors.Join(reference.Refund(ctx, "key", n), ours.Refund(ctx, "key", n)))
 				case 3:
 					age := time.Duration(rnd.IntN(200)) * time.Hour
-					require.NoError(t, twin.RefundCharge(ctx, "key", n, twin.Now().Add(-age)))
+					require.NoError(t, reference.RefundCharge(ctx, "key", n, reference.Now().Add(-age)))
 					require.NoError(t, ours.RefundCharge(ctx, "key", n, ours.Now().Add(-age)))
 				case 4:
 					quota = ratelimit.Monthly(testkit.Amount(rnd, 12*billion), 1+rnd.IntN(31), zones[rnd.IntN(2)])
@@ -74,7 +74,7 @@ func TestQuotasSameAsInMemory(t *testing.T) {
 				case 5:
 					n = rnd.Int64N(2) - 1
 				}
-				want := must[ratelimit.Result](t)(twin.Decide(ctx, "key", n))
+				want := must[ratelimit.Result](t)(reference.Decide(ctx, "key", n))
 				requireSame(t, want, must[ratelimit.Result](t)(ours.Decide(ctx, "key", n)), time.Microsecond, "step %d, %v", step, quota)
 				if !want.Allowed {
 					refusals++

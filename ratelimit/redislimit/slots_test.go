@@ -55,7 +55,7 @@ func TestSlotsSameAsInMemory(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(3, 4))
 	sizes := map[string]int{"a": 3, "{b": 1, "": 5}
 	size := func(key string) int { return sizes[key] }
-	twin := must[*ratelimit.Slots](t)(ratelimit.NewSlots(size))
+	reference := must[*ratelimit.Slots](t)(ratelimit.NewSlots(size))
 	var servers [3]*redislimit.Slots
 	for i := range servers {
 		servers[i] = must[*redislimit.Slots](t)(redislimit.NewSlots(c, size, redislimit.WithPrefix(prefix), longTTL, patient))
@@ -76,7 +76,7 @@ func TestSlotsSameAsInMemory(t *testing.T) {
 				releases = append(releases[:i], releases[i+1:]...)
 			}
 		default:
-			local, want, _ := twin.Acquire(ctx, key)
+			local, want, _ := reference.Acquire(ctx, key)
 			remote, got, err := servers[rnd.IntN(3)].Acquire(ctx, key)
 			require.NoError(t, err)
 			require.Equal(t, want, got, "step %d", step)

@@ -24,10 +24,10 @@ func TestTakeUpTo(t *testing.T) {
 			limits = append(limits, ratelimit.PerSecond(7).WithBurst(20))
 		}
 		l := must[*redislimit.Limiter](t)(redislimit.NewMulti(c, limits, redislimit.WithPrefix(fmt.Sprint(round)), redislimit.WithoutDenyCache(), patient))
-		twin := must[*ratelimit.Keyed](t)(ratelimit.NewKeyedMulti(limits))
+		reference := must[*ratelimit.Keyed](t)(ratelimit.NewKeyedMulti(limits))
 		for range 40 {
 			n := rnd.Int64N(100)
-			want, figures := twin.KeyString("alice").TakeUpToAt(now, n)
+			want, figures := reference.KeyString("alice").TakeUpToAt(now, n)
 			figures.RetryAfter = micro(figures.RetryAfter)
 			figures.ResetAfter = micro(figures.ResetAfter)
 			granted, r, err := l.TakeUpTo(ctx, "alice", n)

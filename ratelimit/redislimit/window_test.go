@@ -35,12 +35,12 @@ func TestWindowsAreLikeKeyed(t *testing.T) {
 		}
 		opts := []redislimit.Option{redislimit.WithPrefix(fmt.Sprint(round, ":")), redislimit.WithAlgorithm(alg)}
 		ours := must[*redislimit.Limiter](t)(redislimit.NewMulti(c, limits, append(opts, redislimit.WithoutDenyCache(), patient)...))
-		twin := must[*ratelimit.Keyed](t)(ratelimit.NewKeyedMulti(limits, ratelimit.WithAlgorithm(alg)))
-		require.Equal(t, twin.Limits(), ours.Limits())
+		reference := must[*ratelimit.Keyed](t)(ratelimit.NewKeyedMulti(limits, ratelimit.WithAlgorithm(alg)))
+		require.Equal(t, reference.Limits(), ours.Limits())
 		require.Equal(t, alg, ours.Algorithm())
 		for range 50 {
 			n := rnd.Int64N(8) - 1
-			want := twin.TakeAt(now, []byte("alice"), n)
+			want := reference.TakeAt(now, []byte("alice"), n)
 			want.RetryAfter = milli(want.RetryAfter)
 			want.ResetAfter = milli(want.ResetAfter)
 			require.Equal(t, want, must[ratelimit.Result](t)(ours.Decide(ctx, "alice", n)), "%v %v: %d at %v", alg, limits, n, now)

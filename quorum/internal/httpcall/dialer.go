@@ -21,11 +21,11 @@ const (
 // because it also counts the connections that a healthy host needs.
 type dialer struct {
 	mu    sync.Mutex
-	hosts map[string]*silence // by address
+	hosts map[string]*pendingDials // by address
 }
 
-// silence has the dials to a host since the last one that succeeded.
-type silence struct {
+// pendingDials tracks the dials to a host since the last one that succeeded.
+type pendingDials struct {
 	since    time.Time
 	slots    chan struct{} // has an element for each dial that has begun in its turn
 	answered chan struct{} // closed when a dial succeeds, which lets all others begin
@@ -60,7 +60,7 @@ func (d *dialer) dialContext(ctx context.Context, network, address string) (conn
 }
 
 // wait returns when a dial may begin, and reports whether it has taken a slot.
-func (s *silence) wait(request context.Context) (slot bool, err error) {
+func (s *pendingDials) wait(request context.Context) (slot bool, err error) {
 	select {
 	case s.slots <- struct{}{}: // even if the request has ended
 		return true, nil
@@ -93,20 +93,20 @@ func (s *silence) wait(request context.Context) (slot bool, err error) {
 	}
 }
 
-func (d *dialer) enter(address string) *silence {
+func (d *dialer) enter(address string) *pendingDials {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	s := d.hosts[address]
 	if s == nil {
-		s = &silence{since: time.Now(), slots: make(chan struct{}, maxUnanswered), answered: make(chan struct{})}
+		s = &pendingDials{since: time.Now(), slots: make(chan struct{}, maxUnanswered), answered: make(chan struct{})}
 		d.hosts[address] = s
 	}
 	s.dials++
 	return s
 }
 
-// leave ends the silence of a host with its first answer or its last dial.
-func (d *dialer) leave(address string, s *silence, answered bool) {
+// leave stops tracking a host after its first successful dial, or when no dial is left.
+func (d *dialer) leave(address string, s *pendingDials, answered bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	s.dials--

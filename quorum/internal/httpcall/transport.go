@@ -57,7 +57,7 @@ func bound(t *http.Transport, maxIdle int) {
 		t.MaxIdleConns = max(t.MaxIdleConns, 3*maxIdle) // enough for the three owners of a key
 	}
 	if t.DialContext != nil {
-		t.DialContext = (&dialer{hosts: make(map[string]*silence)}).dialContext
+		t.DialContext = (&dialer{hosts: make(map[string]*pendingDials)}).dialContext
 	}
 
 	// A request that times out does not close its HTTP/2 connection. Without pings, later requests

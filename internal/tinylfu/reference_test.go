@@ -10,22 +10,22 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// twin is the reference model of the sketch: an array of counters by block, row and
+// reference is the reference model of the sketch: an array of counters by block, row and
 // column.
-type twin struct {
+type reference struct {
 	n, additions int
 	seed         uint64
 	cells        [][4][32]uint8
 }
 
-func newTwin(n int, seed uint64) *twin {
-	t := &twin{seed: seed}
+func newReference(n int, seed uint64) *reference {
+	t := &reference{seed: seed}
 	t.resize(n)
 	return t
 }
 
 // columns returns the block of a key and its column in each row.
-func (t *twin) columns(h uint64) (block int, columns [4]int) {
+func (t *reference) columns(h uint64) (block int, columns [4]int) {
 	x := hash64.Mix(h, t.seed)
 	for row := range columns {
 		columns[row] = int(x >> (32 + 8*row) % 32)
@@ -33,7 +33,7 @@ func (t *twin) columns(h uint64) (block int, columns [4]int) {
 	return int(x % uint64(len(t.cells))), columns
 }
 
-func (t *twin) touch(h uint64) {
+func (t *reference) touch(h uint64) {
 	block, columns := t.columns(h)
 	added := false
 	for row, column := range columns {
@@ -48,7 +48,7 @@ func (t *twin) touch(h uint64) {
 	t.age()
 }
 
-func (t *twin) estimate(h uint64) uint8 {
+func (t *reference) estimate(h uint64) uint8 {
 	block, columns := t.columns(h)
 	minCount := uint8(15)
 	for row, column := range columns {
@@ -57,7 +57,7 @@ func (t *twin) estimate(h uint64) uint8 {
 	return minCount
 }
 
-func (t *twin) age() {
+func (t *reference) age() {
 	for t.additions >= 10*t.n {
 		odd := 0
 		for b := range t.cells {
@@ -72,7 +72,7 @@ func (t *twin) age() {
 	}
 }
 
-func (t *twin) resize(n int) {
+func (t *reference) resize(n int) {
 	t.n = max(n, 8)
 	words := 8
 	for words < n {
@@ -94,11 +94,11 @@ func (t *twin) resize(n int) {
 	t.age()
 }
 
-// Every estimate equals that of the twin, even after halvings and changes of size.
-func TestAgainstTwin(t *testing.T) {
+// Every estimate equals that of the reference, even after halvings and changes of size.
+func TestAgainstReference(t *testing.T) {
 	testkit.NotUnderRace(t)
 	for seed := range testkit.Seeds(t, uint64(4)) {
-		s, slow := tinylfu.New(100, seed), newTwin(100, seed)
+		s, slow := tinylfu.New(100, seed), newReference(100, seed)
 		next := testkit.Zipf(seed, 0.9, 1000)
 		for i := range 30_000 {
 			h := next()
@@ -125,12 +125,12 @@ func TestAgainstTwin(t *testing.T) {
 	}
 }
 
-// A large sketch gives the same estimates as the twin until the counts were halved. Then its number of
+// A large sketch gives the same estimates as the reference until the counts were halved. Then its number of
 // additions is a little too high until all parts are in use again, so the next time comes a little earlier.
-func TestPartsAgainstTwin(t *testing.T) {
+func TestPartsAgainstReference(t *testing.T) {
 	testkit.NotUnderRace(t)
 	const n = 1 << 18
-	s, slow := tinylfu.New(n/32, 1), newTwin(n/32, 1)
+	s, slow := tinylfu.New(n/32, 1), newReference(n/32, 1)
 	r := rand.New(rand.NewPCG(1, 1))
 	next := func() uint64 { return r.Uint64N(1 + r.Uint64N(2*n)) } // low numbers are more popular
 	halvings := 0

@@ -14,10 +14,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// twin is a simple vector clock for comparison: a map, which may contain zeros.
-type twin map[string]uint64
+// reference is a simple vector clock for comparison: a map, which may contain zeros.
+type reference map[string]uint64
 
-func (t twin) leq(o twin) bool {
+func (t reference) leq(o reference) bool {
 	for id, n := range t {
 		if n > o[id] {
 			return false
@@ -26,7 +26,7 @@ func (t twin) leq(o twin) bool {
 	return true
 }
 
-func (t twin) compare(o twin) vclock.Ordering {
+func (t reference) compare(o reference) vclock.Ordering {
 	switch le, ge := t.leq(o), o.leq(t); {
 	case le && ge:
 		return vclock.Equal
@@ -38,8 +38,8 @@ func (t twin) compare(o twin) vclock.Ordering {
 	return vclock.Concurrent
 }
 
-func (t twin) combine(o twin, pick func(a, b uint64) uint64) twin {
-	r := twin{}
+func (t reference) combine(o reference, pick func(a, b uint64) uint64) reference {
+	r := reference{}
 	for id := range t {
 		r[id] = pick(t[id], o[id])
 	}
@@ -53,7 +53,7 @@ func larger(a, b uint64) uint64  { return max(a, b) }
 func smaller(a, b uint64) uint64 { return min(a, b) }
 
 // clock returns the Clock with the same counters.
-func (t twin) clock(tb testing.TB) vclock.Clock {
+func (t reference) clock(tb testing.TB) vclock.Clock {
 	var dots []vclock.Dot
 	for id, n := range t {
 		dots = append(dots, vclock.Dot{ID: id, N: n})
@@ -63,7 +63,7 @@ func (t twin) clock(tb testing.TB) vclock.Clock {
 	return c
 }
 
-func (t twin) String() string {
+func (t reference) String() string {
 	var parts []string
 	for _, id := range slices.Sorted(maps.Keys(t)) {
 		if t[id] > 0 {
@@ -85,8 +85,8 @@ var ids = []string{
 // counters contains values just below and above the limits between the lengths of varints.
 var counters = []uint64{0, 1, 1, 2, 3, 126, 127, 128, 129, 16383, 16384, 1 << 21, 1<<35 - 1, 1 << 56, 1<<62 - 1, 1 << 62}
 
-func randomTwin(rng *rand.Rand) twin {
-	t := twin{}
+func randomReference(rng *rand.Rand) reference {
+	t := reference{}
 	for range rng.IntN(10) {
 		t[ids[rng.IntN(len(ids))]] = counters[rng.IntN(len(counters))]
 	}
@@ -94,7 +94,7 @@ func randomTwin(rng *rand.Rand) twin {
 }
 
 // near returns a copy of t with few changes, so that all orderings occur often.
-func (t twin) near(rng *rand.Rand) twin {
+func (t reference) near(rng *rand.Rand) reference {
 	r := maps.Clone(t)
 	for range rng.IntN(3) {
 		r[ids[rng.IntN(len(ids))]] = counters[rng.IntN(len(counters))]
@@ -116,15 +116,15 @@ func check(t testing.TB, c vclock.Clock) {
 	require.Equal(t, c.Len() == 0, c == vclock.Clock{})
 }
 
-func TestTwin(t *testing.T) {
+func TestReference(t *testing.T) {
 	testkit.NotUnderRace(t)
 	rng := rand.New(rand.NewPCG(1, 2))
 	met := map[vclock.Ordering]int{}
 	for range testkit.Cases(t, 20_000) {
-		ta := randomTwin(rng)
+		ta := randomReference(rng)
 		tb := ta.near(rng)
 		if rng.IntN(2) == 0 {
-			tb = randomTwin(rng)
+			tb = randomReference(rng)
 		}
 		a, b := ta.clock(t), tb.clock(t)
 		check(t, a)
@@ -173,10 +173,10 @@ func quoted(id string) string {
 
 // Clocks of one system have mostly the same ids, and counters of the same length. Ids of every
 // length differ here in one byte at any position, and counters of every length in any of their bytes.
-func TestTwinWithSimilarClocks(t *testing.T) {
+func TestReferenceWithSimilarClocks(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
 	for round := range testkit.Cases(t, 4000) {
-		size, ta, tb := 1+round%135, twin{}, twin{}
+		size, ta, tb := 1+round%135, reference{}, reference{}
 		for range 1 + rng.IntN(6) {
 			id := []byte(strings.Repeat("a", size))
 			id[rng.IntN(size)] = byte(rng.IntN(256))

@@ -1,0 +1,363 @@
+package lru_test
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/lru"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// mend corrects the checksum of a changed encoding.
+func mend(encoded []byte) []byte {
+	if n := len(encoded) - 8; n >= 0 {
+		binary.LittleEndian.PutUint64(encoded[n:], xxhash.Sum64(encoded[:n]))
+	}
+	return encoded
+}
+
+// receivers returns caches of every policy and kind. All but the zero Cache hold an
+// entry.
+func receivers() map[string]*lru.Cache[string, uint32] {
+	m := map[string]*lru.Cache[string, uint32]{
+		"zero":     new(lru.Cache[string, uint32]),
+		"weighted": must(lru.New[string, uint32](100, lru.WithWeigher(func(_ string, v uint32) uint32 { return v }))),
+		"sliding":  must(lru.New[string, uint32](5, lru.WithTTL(time.Hour), lru.WithSliding(), lru.WithPolicy(lru.LFU))),
+	}
+	for _, p := range policies {
+		m[p.String()] = must(lru.New[string, uint32](5, lru.WithPolicy(p)))
+	}
+	for name, c := range m {
+		if name != "zero" {
+			c.Set("before", 1)
+		}
+	}
+	return m
+}
+
+// tries reads encoding into every receiver. A receiver that refuses the encoding must be
+// unchanged, and one that accepts it must be sound. The memory that ReadFrom allocates
+// must be in proportion to the size of the encoding.
+func tries(t *testing.T, encoded []byte) (accepted bool) {
+	t.Helper()
+	for name, c := range receivers() {
+		before := keysOf(c.All())
+		var n int64
+		var err error
+		used := testkit.AllocatedBytes(func() { n, err = c.ReadFrom(bytes.NewReader(encoded)) })
+		require.LessOrEqual(t, used, uint64(100*len(encoded)+256<<10), name)
+		require.NoError(t, lru.Check(c), name)
+		if err == nil {
+			accepted = true
+			require.LessOrEqual(t, n, int64(len(encoded)), "what follows an encoding stays unread")
+			continue
+		}
+		require.True(t, errors.Is(err, lru.ErrCorrupt) || errors.Is(err, lru.ErrIncompatible), "%s: %v", name, err)
+		require.Equal(t, before, keysOf(c.All()), name)
+		if name != "zero" {
+			require.True(t, c.Set("after", 1))
+			require.NoError(t, lru.Check(c), name)
+		} else {
+			require.Zero(t, c.Cap())
+		}
+	}
+	return accepted
+}
+
+func TestDamagedEncodingsAreRefused(t *testing.T) {
+	for name, c := range goldens(t) {
+		encoded := encodingOf(t, c)
+		for n := range encoded {
+			d := must(lru.New[string, uint32](5))
+			_, err := d.ReadFrom(bytes.NewReader(encoded[:n]))
+			require.ErrorIs(t, err, lru.ErrCorrupt, "%s cut to %d", name, n)
+			end := io.ErrUnexpectedEOF
+			if n == 0 {
+				end = io.EOF
+			}
+			require.ErrorIs(t, err, end, "%s cut to %d", name, n)
+		}
+		d := must(lru.New[string, uint32](5))
+		d.Set("before", 1)
+		for i := range encoded {
+			for bit := range 8 {
+				encoded[i] ^= 1 << bit
+				_, err := d.ReadFrom(bytes.NewReader(encoded))
+				require.ErrorIs(t, err, lru.ErrCorrupt, "%s: bit %d of byte %d", name, bit, i)
+				encoded[i] ^= 1 << bit
+			}
+		}
+		require.Equal(t, []string{"before"}, keysOf(d.All()))
+		check(t, d)
+	}
+}
+
+// An encoding may have an extreme number at any position and still a valid checksum.
+func TestBombs(t *testing.T) {
+	testkit.NotUnderRace(t)
+	extremes := []uint64{
+		0, 1, 2, 1 << 16, 1<<32 - 1, 1 << 32, 1 << 40, 1 << 58, 1 << 63,
+		math.MaxInt64, math.MaxUint64, 0x8080808080808080, 0x0101010101010101,
+	}
+	for _, name := range []string{"weighted", "S3FIFO", "LFU", "SIEVE"} {
+		whole := encodingOf(t, goldens(t)[name])
+		for at := 6; at+8 <= len(whole)-8; at += 3 {
+			for _, v := range extremes {
+				encoded := bytes.Clone(whole)
+				binary.LittleEndian.PutUint64(encoded[at:], v)
+				tries(t, mend(encoded))
+			}
+		}
+	}
+}
+
+func TestEncodingsThatAreNotSound(t *testing.T) {
+	const params = 8
+	put := func(b []byte, param int, v uint64) { binary.LittleEndian.PutUint64(b[params+8*param:], v) }
+	payload := params + 5*8 + 8
+	// note returns a pointer to the policy's data of an entry, which follows the key
+	// (less than 128 bytes) and the value (four bytes).
+	note := func(b []byte, entry int) *byte {
+		at := payload
+		for ; ; entry-- {
+			at += 1 + int(b[at]) + 4
+			if entry == 0 {
+				return &b[at]
+			}
+			at++
+		}
+	}
+	for _, test := range []struct {
+		of, what, says string
+		change         func(b []byte) []byte
+	}{
+		{"LRU", "policy", "policy is 200, want less than ", func(b []byte) []byte {
+			put(b, 0, 200)
+			return b
+		}},
+		{"LRU", "capacity", "capacity is 0", func(b []byte) []byte {
+			put(b, 1, 0)
+			return b
+		}},
+		{"LRU", "capacity below entries", "5 entries in a cache of 4", func(b []byte) []byte {
+			put(b, 1, 4)
+			return b
+		}},
+		{"LRU", "entries", "18446744073709551615 entries in", func(b []byte) []byte {
+			put(b, 2, math.MaxUint64)
+			return b
+		}},
+		{"LRU", "one entry less", "bytes after the last entry", func(b []byte) []byte {
+			put(b, 2, 4)
+			return b
+		}},
+		{"LRU", "one entry more", "6 entries in a cache of 5", func(b []byte) []byte {
+			put(b, 2, 6)
+			return b
+		}},
+		{"LRU", "pinned entries without weights", "1 pinned entries of 5", func(b []byte) []byte {
+			put(b, 3, 1)
+			return b
+		}},
+		{"weighted", "more pinned entries than entries", "5 pinned entries of 4", func(b []byte) []byte {
+			put(b, 3, 5)
+			return b
+		}},
+		{"LRU", "types", "types are 0x1", func(b []byte) []byte {
+			put(b, 4, 1<<40)
+			return b
+		}},
+		{"LRU", "unknown flag", "critical flags 0x08", func(b []byte) []byte {
+			b[4] |= 8
+			return b
+		}},
+		{"LRU", "TTLs without deadlines", "TTLs without deadlines", func(b []byte) []byte {
+			b[4] |= 4
+			return b
+		}},
+		{"LRU", "version", "version 1", func(b []byte) []byte {
+			b[3] = 1
+			return b
+		}},
+		{"LRU", "long key", "length is 127", func(b []byte) []byte {
+			b[payload] = 127
+			return b
+		}},
+		{"LRU", "key twice", "key of entry 1 occurs twice", func(b []byte) []byte {
+			copy(b[payload+6:], b[payload:payload+6])
+			return b
+		}},
+		{"LFU", "count 0", "LFU does not allow note 0 in entry 0", func(b []byte) []byte {
+			*note(b, 0) = 0
+			return b
+		}},
+		{"LFU", "counts that fall", "LFU does not allow", func(b []byte) []byte {
+			*note(b, 0) = 100
+			return b
+		}},
+		{"SIEVE", "mark", "SIEVE does not allow note 4 in entry 0", func(b []byte) []byte {
+			*note(b, 0) = 4
+			return b
+		}},
+		{"SIEVE", "two hands", "SIEVE does not allow note 2 in entry", func(b []byte) []byte {
+			*note(b, 0), *note(b, 1) = 2, 2
+			return b
+		}},
+		{"S3FIFO", "state", "S3FIFO does not allow note 8 in entry 0", func(b []byte) []byte {
+			*note(b, 0) = 8
+			return b
+		}},
+		{"S3FIFO", "main before small", "S3FIFO does not allow", func(b []byte) []byte {
+			*note(b, 0), *note(b, 1) = 4, 0
+			return b
+		}},
+		{"Random", "note", "Random does not allow note 1 in entry 0", func(b []byte) []byte {
+			*note(b, 0) = 1
+			return b
+		}},
+	} {
+		encoded := mend(test.change(bytes.Clone(encodingOf(t, goldens(t)[test.of]))))
+		d := must(lru.New[string, uint32](5, lru.WithPolicy(goldenPolicy(test.of)), lru.WithWeigher(func(string, uint32) uint32 { return 1 })))
+		d.Set("before", 1)
+		_, err := d.ReadFrom(bytes.NewReader(encoded))
+		want := lru.ErrCorrupt
+		if test.what == "unknown flag" || test.what == "version" {
+			want = lru.ErrNewerVersion
+		}
+		require.ErrorIs(t, err, want, "%s: %s", test.of, test.what)
+		assert.ErrorContains(t, err, test.says, "%s: %s", test.of, test.what)
+		assert.Equal(t, []string{"before"}, keysOf(d.All()))
+		check(t, d)
+	}
+}
+
+func goldenPolicy(name string) lru.Policy {
+	for _, p := range policies {
+		if p.String() == name {
+			return p
+		}
+	}
+	return lru.LRU
+}
+
+// If a user's function panics while an encoding is read, the cache keeps its entries.
+func TestReadFromIsAllOrNothing(t *testing.T) {
+	encoded := encodingOf(t, digits())
+	calls := 0
+	boom := func() {
+		calls++
+		if calls == 7 {
+			panic("user")
+		}
+	}
+	for name, opts := range map[string][]lru.Option{
+		"weigher": {lru.WithWeigher(func(int, int) uint32 {
+			boom()
+			return 1
+		})},
+		"hasher": {lru.WithHasher(func(k int) uint64 {
+			boom()
+			return uint64(k)
+		})},
+		"expiry": {lru.WithExpiry(func(int, int) time.Duration {
+			boom()
+			return 1 << 40
+		})},
+	} {
+		calls = 100
+		c := must(lru.New[int, int](10, opts...))
+		c.Set(77, 7)
+		calls = 0
+		assert.PanicsWithValue(t, "user", func() { must(c.ReadFrom(bytes.NewReader(encoded))) }, name)
+		calls = 100
+		assert.Equal(t, []int{77}, keysOf(c.All()))
+		check(t, c)
+		must(c.ReadFrom(bytes.NewReader(encoded)))
+		assert.Equal(t, 10, c.Len())
+		check(t, c)
+	}
+}
+
+// ReadFrom needs at most twice the memory of its input: first to join the parts that it
+// has read, then to hold the encoding and the entries.
+func TestMemoryOfReadFrom(t *testing.T) {
+	testkit.NotUnderInvariants(t)
+	const n, size = 1000, 4 << 10
+	c := must(lru.New[string, string](n))
+	for k := range n {
+		c.Set(fmt.Sprint(k), strings.Repeat("x", size))
+	}
+	encoded := encodingOf(t, c)
+	var before, first, last runtime.MemStats
+	calls := 0
+	d := must(lru.New[string, string](n, lru.WithWeigher(func(string, string) uint32 {
+		calls++
+		switch calls {
+		case 1:
+			runtime.ReadMemStats(&first)
+		case n:
+			runtime.GC()
+			runtime.ReadMemStats(&last)
+		}
+		return 1
+	})))
+	runtime.GC()
+	runtime.ReadMemStats(&before)
+	must(d.ReadFrom(bytes.NewReader(encoded)))
+	maxBytes := uint64(2*len(encoded) + 256<<10)
+	if !testkit.Slow() { // with the race detector, joining slices takes another copy
+		assert.Less(t, first.TotalAlloc-before.TotalAlloc, maxBytes, "before the first entry is there")
+	}
+	assert.Less(t, last.HeapAlloc-before.HeapAlloc, maxBytes, "when the last one comes")
+
+	// Small entries take more memory in a cache than in its encoding, and the cache grows
+	// while they are read. A Concurrent also distributes them to its shards.
+	for _, each := range []struct {
+		into     io.ReaderFrom
+		maxBytes uint64
+	}{{must(lru.New[int, int](100 * n)), 200}, {must(lru.NewConcurrent[int, int](100 * n)), 450}} {
+		src := must(lru.New[int, int](100 * n))
+		for k := range 100 * n {
+			src.Set(k, k)
+		}
+		encoded := encodingOf(t, src)
+		used := testkit.AllocatedBytes(func() { must(each.into.ReadFrom(bytes.NewReader(encoded))) })
+		assert.Less(t, used/(100*n), each.maxBytes, "bytes an entry")
+	}
+}
+
+// page takes 4 KB of memory, and no byte of an encoding beside its length.
+type page [512]uint64
+
+func (page) MarshalBinary() ([]byte, error) { return nil, nil }
+func (*page) UnmarshalBinary([]byte) error  { return nil }
+
+// An encoding that promises many entries and has few takes no memory for the others, however
+// large values are.
+func TestEncodingThatPromisesEntries(t *testing.T) {
+	c := must(lru.New[string, page](10))
+	c.Set("", page{})
+	encoded := encodingOf(t, c)
+	const params, payload = 8, 100 << 10
+	encoded = encoded[:params+5*8]
+	binary.LittleEndian.PutUint64(encoded[params+8:], 1<<40)       // capacity
+	binary.LittleEndian.PutUint64(encoded[params+2*8:], payload/2) // entries
+	encoded = binary.LittleEndian.AppendUint64(encoded, payload)
+	encoded = mend(append(encoded, make([]byte, payload+8)...)) // the second key is the first one again
+	var err error
+	used := testkit.AllocatedBytes(func() { _, err = c.ReadFrom(bytes.NewReader(encoded)) })
+	require.ErrorIs(t, err, lru.ErrCorrupt)
+	require.ErrorContains(t, err, "key of entry 1 occurs twice")
+	require.LessOrEqual(t, used, uint64(20*len(encoded)))
+}
