@@ -92,7 +92,7 @@ func (d *directory) write(name string, data []byte, source modes) error {
 	perm := source.perm(name, 0o644)
 	if old, err := d.Lstat(name); err == nil {
 		if !old.Mode().IsRegular() {
-			return fmt.Errorf("it is %s here", kind(old.Mode()))
+			return fmt.Errorf("it is %s locally", kind(old.Mode()))
 		}
 		perm = source.perm(name, old.Mode().Perm()) & (old.Mode() | 0o700)
 	}
@@ -116,7 +116,7 @@ func (d *directory) mkdir(name string, source modes) error {
 		return d.Mkdir(name, source.perm(name, 0o755)|0o700)
 	}
 	if err == nil && !info.IsDir() {
-		return fmt.Errorf("%s is %s here", show(name), kind(info.Mode()))
+		return fmt.Errorf("%s is %s locally", show(name), kind(info.Mode()))
 	}
 	return err
 }

@@ -20,8 +20,8 @@ func TestNothingIsWrittenThroughALink(t *testing.T) {
 	require.NoError(t, os.Link(target+"/v1", target+"/hard"))
 	var out strings.Builder
 	err := run([]string{source, target}, nil, &out, io.Discard)
-	require.ErrorContains(t, err, "current was not copied: it is a link here")
-	require.ErrorContains(t, err, "dir/v was not copied: dir is a link here")
+	require.ErrorContains(t, err, "current was not copied: it is a link locally")
+	require.ErrorContains(t, err, "dir/v was not copied: dir is a link locally")
 	require.Contains(t, out.String(), "skipped   link, a link there\n")
 	require.NoError(t, os.Remove(target+"/dir"))
 	require.NoError(t, os.Remove(target+"/dangling"))
