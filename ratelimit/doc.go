@@ -10,7 +10,7 @@
 //
 // Use [New] for a single limit and [NewKeyed] for per-client limits. [Keyed.AllowString] returns a
 // bool, while [Keyed.TakeString] also returns the remaining count and retry delay. [Keyed.Decide]
-// is the equivalent method that the Redis limiters implement too.
+// does the same, with a signature that the Redis limiters share.
 //
 //   - [Limiter]: a single token bucket, or a fixed or sliding window with [WithAlgorithm]
 //   - [Keyed]: a limit per key, with automatic cleanup

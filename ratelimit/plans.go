@@ -31,10 +31,10 @@ var ErrNoPlan = errors.New("ratelimit: key has no plan")
 // limit. If either plan has multiple limits, each new limit inherits from the old limit with the
 // same period or, if there is none, starts with the highest usage among the old limits.
 //
-// Unlike with SetLimit, switching to a smaller plan and back neither gains nor loses events. Unless
-// its replacement is at least as large and as fast, the old limit keeps tracking usage, and its
-// balance is restored on switching back. This history lasts only while the key is active. Without
-// it, the larger plan starts with the smaller plan's balance.
+// Unlike with SetLimit, switching to a smaller plan and back neither gains nor loses events. The
+// old limit keeps tracking usage, unless the new one has at least the same burst and rate, and its
+// balance is restored when the key switches back. This history lasts only while the key is active.
+// Without it, the larger plan starts with the smaller plan's balance.
 //
 // # Memory and concurrency
 //

@@ -11,9 +11,9 @@ import (
 	"github.com/distkit/distkit/ratelimit/internal/rule"
 )
 
-// SlidingLog allows at most Events in any Period. It enforces this exactly, where the other
-// algorithms approximate, by storing the timestamps of recently allowed events in 8*Events bytes.
-// Use it for small limits, or when a contract requires a strict rolling window.
+// SlidingLog allows at most Events in any Period. Unlike the other algorithms, it enforces this
+// exactly, by storing the timestamps of recently allowed events. It uses 8*Events bytes. Use it for
+// small limits, or when a contract requires a strict rolling window.
 //
 // An event allowed at t expires at t+Period. For a call with an out-of-order time, events after
 // that time count as well.

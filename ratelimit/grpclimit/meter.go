@@ -48,8 +48,8 @@ func WithSlots(slots ratelimit.Acquirer) Option {
 //
 // If one limiter rejects a call, the others are refunded. The key's next call checks that limiter
 // first, which avoids refunds during a flood. Meters are also refunded when an inner interceptor
-// rejects the call. If a call is canceled while a meter is deciding, the meter has one more second
-// to finish.
+// rejects the call. The context passed to a meter's Decide has no deadline, and is canceled one
+// second after the call's.
 //
 // The Decider must implement [ratelimit.Refunder]. [WithFailOpen] also applies to meters. WithMeter
 // is for servers only; on a client, every call fails with Internal.

@@ -48,8 +48,8 @@ func WithSlots(slots ratelimit.Acquirer) Option {
 // If one limiter rejects a request, the others are refunded. The key's next request checks that
 // limiter first, which avoids refunds during a flood. Meters are also refunded when an inner
 // middleware rejects the request, so a handler that sends its own subrequests through a middleware
-// should report its cost explicitly. If a request is canceled while a meter is deciding, the meter
-// has one more second to finish.
+// should report its cost explicitly. The context passed to a meter's Decide has no deadline, and is
+// canceled one second after the request's.
 //
 // The Decider must implement [ratelimit.Refunder]. [WithShadow] and [WithFailOpen] also apply to
 // meters; [WithSoft] and [WithDelay] do not.

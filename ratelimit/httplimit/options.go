@@ -182,7 +182,8 @@ var ErrBusy = errors.New("httplimit: too many requests are in progress")
 // requests from piling up.
 //
 // A single client can use all n unless [WithSlots] adds a per-key limit. Requests waiting for a
-// slot or in the [WithDelay] queue also count toward n, so a key can use twice its number of slots.
+// slot or in the [WithDelay] queue also count toward n, so allow for twice the slot count per busy
+// key.
 func WithConcurrency(n int) Option {
 	return func(c *config) {
 		c.bounded = true

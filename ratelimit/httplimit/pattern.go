@@ -21,8 +21,8 @@ import (
 //	/files/*          /files/; likewise for **, *name, <path:name> and [...name]
 //
 // Surrounding white space is ignored. MuxPatterns returns an error for other syntax that would
-// never match: a wildcard inside a segment, a regular expression, a query string, or a host with a
-// scheme or port.
+// never match: a wildcard inside a segment, any other use of <, >, [, ] or \, a regular expression,
+// a query string, or a host with a scheme or port.
 func MuxPatterns(pattern string) ([]string, error) {
 	pattern = strings.TrimSpace(pattern)
 	slash := strings.IndexByte(pattern, '/')

@@ -1,5 +1,5 @@
 // Package redislimit enforces rate limits, concurrency limits and calendar quotas across servers.
-// It stores its state in Redis 5 or later or in Valkey, standalone or clustered. Rate limits use
+// It stores its state in Redis (5 or later) or Valkey, standalone or clustered. Rate limits use
 // token buckets (GCRA), fixed windows or sliding windows.
 //
 //	client := redis.NewClient(&redis.Options{Addr: addr, ContextTimeoutEnabled: true, DialerRetries: 1, DisableIdentity: true})

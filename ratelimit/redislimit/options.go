@@ -63,8 +63,9 @@ func WithFailOpen() Option {
 // uses about 100 bytes per active key and supports refunds; see [Limiter.Refund].
 //
 // A cost above the scaled burst is allowed when the bucket is full, and overdraws it, so each
-// server can exceed its share by one such cost. Windows cannot be overdrawn, and reject such costs
-// until Redis recovers.
+// server can exceed its share by one such cost. [ratelimit.Wait] does not queue such a cost, and
+// fails unless the bucket is full. Windows cannot be overdrawn, and reject such costs until Redis
+// recovers.
 func WithFallback(share float64) Option {
 	return func(c *config) {
 		c.share = share
