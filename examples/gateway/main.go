@@ -30,5 +30,5 @@ func main() {
 func run(args []string, _ io.Reader, out io.Writer) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	return gateway.Program{}.Run(ctx, args, out)
+	return gateway.Program{Stderr: os.Stderr}.Run(ctx, args, out)
 }

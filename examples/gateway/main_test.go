@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/distkit/distkit/examples/gateway/internal/gateway"
 	"github.com/stretchr/testify/assert"
 )
 
@@ -38,6 +39,13 @@ func Example() {
 	//   gateway: http://a is down, 1 of 3 are up: dial tcp: connection refused
 	//   gateway: http://c is down, 0 of 3 are up: dial tcp: connection refused
 	//   203.0.113.4  GET  /                  503, retry after 1 s  "client";r=2;t=20
+}
+
+func TestDemoNotice(t *testing.T) {
+	var out, errs strings.Builder
+	assert.NoError(t, gateway.Program{Stderr: &errs}.Run(t.Context(), nil, &out))
+	assert.Contains(t, errs.String(), "using demo data")
+	assert.Contains(t, errs.String(), "-backend")
 }
 
 func TestErrors(t *testing.T) {

@@ -37,6 +37,7 @@ func main() {
 		os.Exit(2)
 	}
 	logging.Disable() // go-redis would log every failed dial
+	fmt.Fprintln(os.Stderr, "service: using demo data (built-in customers and prices); pass -stay to send your own requests")
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()

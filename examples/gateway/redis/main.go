@@ -40,9 +40,10 @@ func run(args []string, _ io.Reader, out io.Writer) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if len(args) == 0 {
+		gateway.DemoNotice(os.Stderr)
 		return demo(ctx, out)
 	}
-	return gateway.Program{Redis: connector{}.connect}.Run(ctx, args, out)
+	return gateway.Program{Redis: connector{}.connect, Stderr: os.Stderr}.Run(ctx, args, out)
 }
 
 // connector has further options for all limiters.

@@ -31,6 +31,8 @@ import (
 	"net"
 	"net/http"
 	"time"
+
+	"github.com/distkit/distkit/examples/internal/cli"
 )
 
 // Program contains what differs between the two programs.
@@ -40,6 +42,13 @@ type Program struct {
 	// in this process. With share 0 its decisions return an error. The field is nil in the
 	// program without a client for Redis.
 	Redis func(address string, share float64, logger *log.Logger) (Store, io.Closer, error)
+	// Stderr, if not nil, receives the demo notice.
+	Stderr io.Writer
+}
+
+// DemoNotice tells the user that the gateway is running a demo, and how to proxy real traffic.
+func DemoNotice(stderr io.Writer) {
+	cli.DemoNotice(stderr, "gateway", "built-in backends and clients", "pass -backend URL to proxy real traffic")
 }
 
 // Run serves until ctx is done. Without flags it plays a demonstration, prints it to out, and
@@ -50,6 +59,9 @@ func (p Program) Run(ctx context.Context, args []string, out io.Writer) error {
 		return err
 	}
 	if len(o.backends) == 0 {
+		if p.Stderr != nil {
+			DemoNotice(p.Stderr)
+		}
 		return demo(ctx, out)
 	}
 
