@@ -22,9 +22,9 @@ func mustBounded(t testing.TB, l ring.Locator, factor float64, opts ...ring.Opti
 	return b
 }
 
-// The twin chooses the first node in the order of preference whose load is below its
+// The reference chooses the first node in the order of preference whose load is below its
 // capacity, ceil(factor (total+1) w / W).
-func TestBoundedAgainstTwin(t *testing.T) {
+func TestBoundedAgainstReference(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 16))
 	nodes := ring.Nodes(names(15)...)
 	sum := 0.0
@@ -303,4 +303,15 @@ func TestWithMinLoad(t *testing.T) {
 	}
 	_, err := ring.NewBounded(r, 1.25, ring.WithMinLoad(-1))
 	require.EqualError(t, err, "ring: minimum load is -1, want at least 0")
+}
+
+func TestAnOwnerTakesExactlyMinLoad(t *testing.T) {
+	r := mustNew(t, ring.Nodes(names(4)...))
+	b, err := ring.NewBounded(r, 1.25, ring.WithMinLoad(5))
+	require.NoError(t, err)
+	owner, _ := r.OwnerHash(0)
+	for i := range int64(8) { // the load factor alone would allow at most 3
+		b.Acquire(0)
+		require.Equal(t, min(i+1, 5), b.Load(owner))
+	}
 }

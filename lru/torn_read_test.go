@@ -1,0 +1,38 @@
+package lru_test
+
+import (
+	"math/rand/v2"
+	"sync/atomic"
+	"testing"
+
+	"github.com/distkit/distkit/lru"
+)
+
+// One writer overwrites a single key while a lock-free reader checks that all words of the value
+// belong together. Each case reaches a different write path: an eviction callback disables the fast one.
+func TestOverwritesAreNeverTorn(t *testing.T) {
+	type value [16]uint64
+	for name, opts := range map[string][]lru.Option{
+		"fast path":         nil,
+		"eviction callback": {lru.WithOnEvict(func(int, value, lru.Reason) {})},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := must(lru.NewConcurrent[int, value](8, opts...))
+			var done atomic.Bool
+			crowd(2, func(g int, _ *rand.Rand) {
+				if g == 0 {
+					for n := range draws(300_000) {
+						c.Set(1, value{0: n, 15: n})
+					}
+					done.Store(true)
+				}
+				for !done.Load() {
+					if v, _ := c.Get(1); v[0] != v[15] {
+						t.Errorf("torn value %v", v)
+						return
+					}
+				}
+			})
+		})
+	}
+}
