@@ -16,7 +16,7 @@ import (
 // fleetTable measures the cost of many caches that follow one invalidation stream. Each cache has a
 // dedicated client, as it would in a separate process.
 func fleetTable() [][]string {
-	table := [][]string{{"caches", "writes per second", "Redis CPU", "median `Set`", "p99 `Set`", "longest staleness"}}
+	table := [][]string{{"caches", "writes per second", "Redis CPU", "median `Set`", "p99 `Set`", "staleness, worst of 5"}}
 	var version atomic.Int64
 	store := lru.ReadOnly(func(context.Context, string) (*user, error) { return &user{Age: int(version.Load())}, nil })
 	writer := ours(loopback, small)
@@ -30,15 +30,18 @@ func fleetTable() [][]string {
 			readers = append(readers, c)
 		}
 		for _, rate := range []int{20, 200} {
+			cpu, latencies := writeSteadily(writer, rate)
+
+			// The probes make every cache reload, so they run during a second series of writes.
 			var staleness time.Duration
 			var probes sync.WaitGroup
 			probes.Go(func() {
-				for range 3 {
-					time.Sleep(time.Second)
+				for range 5 {
+					time.Sleep(500 * time.Millisecond)
 					staleness = max(staleness, probeStaleness(writer, readers, &version))
 				}
 			})
-			cpu, latencies := writeSteadily(writer, rate)
+			writeSteadily(writer, rate)
 			probes.Wait()
 			table = append(table, []string{
 				strconv.Itoa(size), strconv.Itoa(rate), fmt.Sprintf("%.0f%%", 100*cpu),

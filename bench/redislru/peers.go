@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"math/bits"
+	"runtime"
 	"time"
 
 	"github.com/distkit/distkit/bench/bar"
@@ -103,8 +105,9 @@ func goRedisCache(d deployment, capacity int) cache {
 }
 
 func rueidisOptions(d deployment, capacity int) rueidis.ClientOption {
-	const entrySize = 500 // its capacity is in bytes
-	return rueidis.ClientOption{InitAddress: []string{d.address()}, CacheSizeEachConn: capacity * entrySize}
+	const entrySize = 500                                               // its capacity is in bytes
+	connections := 1 << min(bits.Len(uint(runtime.GOMAXPROCS(0)))-1, 2) // its default; each has a cache
+	return rueidis.ClientOption{InitAddress: []string{d.address()}, CacheSizeEachConn: capacity * entrySize / connections}
 }
 
 // rueidisAside locks a key while it loads, and invalidates on write, like redislru.
