@@ -12,12 +12,12 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// A Set fails, the next load hangs, and the retried Set succeeds. An invalidation during the retry
-// means that the row may have changed again, so the readers must reload it.
+// A Set fails, the next load hangs, and the retried Set succeeds. Readers that arrive after an
+// invalidation during the retry must reload the row, because it may have changed again.
 func TestASuccessfulRetryWakesReaders(t *testing.T) {
 	const saveTime = 30 * time.Millisecond
 	for _, mode := range []lru.WriteMode{lru.WriteThrough, lru.WriteAround} {
-		for invalidated, loads := range map[bool]int{false: 1, true: 2} {
+		for invalidated, loads := range map[string]int{"never": 1, "after the reads": 1, "before the reads": 2} {
 			t.Run(fmt.Sprint(mode, "/invalidated=", invalidated), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					s := newFakeStore(t, map[int]int{1: 10})
@@ -37,6 +37,11 @@ func TestASuccessfulRetryWakesReaders(t *testing.T) {
 
 					start := time.Now()
 					var readers sync.WaitGroup
+					go func() { assert.NoError(t, c.Set(bg, 1, 11)) }()
+					synctest.Wait()
+					if invalidated == "before the reads" {
+						c.Invalidate(1)
+					}
 					readers.Go(func() {
 						value, err := c.Get(within(t, 5*time.Second), 1)
 						assert.NoError(t, err)
@@ -48,10 +53,9 @@ func TestASuccessfulRetryWakesReaders(t *testing.T) {
 						assert.Equal(t, map[int]int{1: 11}, values)
 					})
 					synctest.Wait()
-					if invalidated {
-						time.AfterFunc(saveTime/2, func() { c.Invalidate(1) })
+					if invalidated == "after the reads" {
+						c.Invalidate(1)
 					}
-					assert.NoError(t, c.Set(bg, 1, 11))
 					readers.Wait()
 					assert.Equal(t, saveTime, time.Since(start))
 					assert.EqualValues(t, loads, s.count("load"))

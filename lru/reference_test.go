@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// reference is the reference model of a cache: a map, a simulator of the policy, a slice of
+// reference is a simple model of a cache: a map, a simulator of the policy, a slice of
 // the pinned keys, and a log of all entries that left.
 type reference[K comparable, V any] struct {
 	policy   lru.Policy

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// reference is the reference model of the sketch: an array of counters by block, row and
+// reference is a simple model of the sketch: an array of counters by block, row and
 // column.
 type reference struct {
 	n, additions int

@@ -171,6 +171,7 @@ type Call[K comparable, V any] struct {
 	background  bool        // set by Start, or by Leave with detach: the call continues without waiters
 	abandoned   bool        // set by the last Leave: nobody needs the result
 	invalidated bool        // the result is not cached; later callers may join only to wait and then retry
+	late        bool        // set by Start: the write in flight was already invalidated, so its value may be stale
 	shared      bool        // set by Join or end: others may point into the Call, so it must not be reused
 }
 
@@ -188,6 +189,7 @@ func (g *Group[K, V]) Start(key K, c *Call[K, V], r Runner, background bool) {
 	c.older = k.calls
 	k.calls = c
 	c.runner = r
+	c.late = k.write != nil && k.write.invalidated
 	c.background = background
 	if !background {
 		c.waiters = 1
@@ -353,6 +355,9 @@ func (k *Key[K, V]) overtake(w *Write[K, V]) {
 	k.Writes++
 	for c := k.calls; c != nil; c = k.calls {
 		c.OvertakenBy = w
+		if c.late && w.invalidated {
+			c.OvertakenBy = &Write[K, V]{Failed: true, done: closed} // makes the readers load again
+		}
 		c.end()
 		c.runner.Abandon()
 	}
@@ -384,16 +389,10 @@ func (w *Write[K, V]) Leave() bool {
 func (w *Write[K, V]) Finish(failed bool) {
 	k := w.key
 	k.Writes++ // a reader of the key during w may have the old value
-	switch {
-	case k.calls == nil:
-	case failed:
-		k.calls.invalidated = true // the write may have committed after the call read the key
-	case w.Cacheable():
+	if !failed {
 		k.overtake(w)
-	default:
-		// The key may have changed again, so w's value is not a safe result. Readers retry after
-		// a failed write, which is what they need to do here.
-		k.overtake(&Write[K, V]{Failed: true, done: closed})
+	} else if k.calls != nil {
+		k.calls.invalidated = true // the write may have committed after the call read the key
 	}
 	w.Failed = failed
 	close(w.done)
