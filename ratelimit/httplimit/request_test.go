@@ -28,6 +28,7 @@ func TestRequestIsTheCallers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			t.Setenv("TMPDIR", dir)
+			t.Setenv("TMP", dir) // Windows
 			var seen *http.Request
 			outside := func(next http.Handler) http.Handler {
 				return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
