@@ -46,19 +46,19 @@ func Wait(ctx context.Context, d Decider, key string, n int64) error {
 		return err
 	}
 
-	err := waitInLine(ctx, d, key, n)
+	err := waitInQueue(ctx, d, key, n)
 	countWait(d, key, err)
 	return err
 }
 
-// waitInLine is Wait for valid arguments. It counts nothing in the Stats of a Keyed or Plans.
-func waitInLine(ctx context.Context, d Decider, key string, n int64) error {
-	if k, ok := d.(*Keyed); ok && passesAtOnce(k, key, n) {
+// waitInQueue is Wait for valid arguments. It counts nothing in the Stats of a Keyed or Plans.
+func waitInQueue(ctx context.Context, d Decider, key string, n int64) error {
+	if k, ok := d.(*Keyed); ok && allowImmediately(k, key, n) {
 		return nil
 	}
-	lines := linesOf(d)
+	queues := queuesOf(d)
 	for {
-		last := lines.Wait(ctx, key, n, InfDuration)
+		last := queues.Wait(ctx, key, n, InfDuration)
 		switch r := Result(last.Result); {
 		case last.Decided && r.Allowed:
 			return nil
@@ -78,8 +78,8 @@ func waitInLine(ctx context.Context, d Decider, key string, n int64) error {
 	}
 }
 
-// passesAtOnce is the first step of a line, without its allocations.
-func passesAtOnce(k *Keyed, key string, n int64) bool {
+// allowImmediately is the allocation-free fast path for a key that has no waiters.
+func allowImmediately(k *Keyed, key string, n int64) bool {
 	if waitline.Exists(k, key) {
 		return false
 	}
@@ -104,28 +104,28 @@ func countWait(d Decider, key string, err error) {
 	}
 }
 
-// linesOf returns the lines in which callers wait for d.
-func linesOf(d Decider) *waitline.Limiter {
-	lines := &waitline.Limiter{Source: waitSource{d}, Bucket: bucketOf(d, false)}
-	lines.Owner = waitline.OwnerOf(d, lines)
+// queuesOf returns the queues in which callers wait for d.
+func queuesOf(d Decider) *waitline.Limiter {
+	queues := &waitline.Limiter{Source: waitSource{d}, Bucket: bucketOf(d, false)}
+	queues.Owner = waitline.OwnerOf(d, queues)
 	switch d := d.(type) {
 	case *Keyed:
 		if d.Algorithm() == TokenBucket { // an earlier time would charge an earlier window
-			lines.Late = func(key string, n int64, ago time.Duration) waitline.Decision {
+			queues.Late = func(key string, n int64, ago time.Duration) waitline.Decision {
 				k := d.KeyString(key)
 				return decideLate(&d.clock, ago, func(at time.Time) (Result, error) { return k.attempt(k.at(at), n), nil })
 			}
 		}
 	case *Plans:
-		lines.Late = func(key string, n int64, ago time.Duration) waitline.Decision {
+		queues.Late = func(key string, n int64, ago time.Duration) waitline.Decision {
 			return decideLate(&d.clock, ago, func(at time.Time) (Result, error) {
 				return d.attempt(key, rule.Request{Now: d.watermark.pass(instant(at)), N: n})
 			})
 		}
 	default: // other processes may share its store
-		lines.Jitter = true
+		queues.Jitter = true
 	}
-	return lines
+	return queues
 }
 
 // decideLate lets events pass at the earliest time from ago until now. Timers fire late, and a small

@@ -12,7 +12,7 @@ import (
 // Wait decides on a request that may wait for up to maxWait, and until the deadline of ctx. If its
 // turn would come later, it is refused as soon as that is known, and is charged nothing.
 //
-// The requests of a key wait in a line, in the order in which they came to this process. Only the
+// The requests of a key wait in a queue, in the order in which they came to this process. Only the
 // first one asks the limiter, so a store gets two calls for each request that passes and one for
 // each second, however many wait. If a request gives up, those behind it move up. Several requests ask
 // at once only while the limiter has events left for all of them, so that a slow store does not limit
@@ -21,11 +21,11 @@ func (lim *Limiter) Wait(ctx context.Context, key string, n int64, maxWait time.
 	if maxWait <= 0 || n <= 0 {
 		return lim.Source.Decide(ctx, key, n)
 	}
-	id := lineID{owner: lim.Owner, key: key}
-	l := findLine(id)
+	id := queueID{owner: lim.Owner, key: key}
+	q := findQueue(id)
 	var w *waiter
-	if l != nil {
-		w = newWaiter(ctx, n, maxWait, time.Duration(l.roundTrip.Load()))
+	if q != nil {
+		w = newWaiter(ctx, n, maxWait, time.Duration(q.roundTrip.Load()))
 	} else {
 		first, roundTrip := lim.timed(func() Decision { return lim.Source.Decide(ctx, key, n) })
 		if !first.refused() {
@@ -36,12 +36,12 @@ func (lim *Limiter) Wait(ctx context.Context, key string, n int64, maxWait time.
 			return first
 		}
 		w.notBefore = lim.nextAttempt(w, first.Result.RetryAfter)
-		l = openLine(id, lim.newForecast(key, n, first))
-		l.roundTrip.Store(int64(roundTrip))
+		q = openQueue(id, lim.newForecast(key, n, first))
+		q.roundTrip.Store(int64(roundTrip))
 	}
-	defer l.release()
+	defer q.release()
 
-	last := l.refusal(w)
+	last := q.refusal(w)
 	switch {
 	case last.Result.Limit > 0 && n > last.Result.Limit: // probably never passes, which the limiter knows
 		return lim.Source.Decide(ctx, key, n)
@@ -53,13 +53,13 @@ func (lim *Limiter) Wait(ctx context.Context, key string, n int64, maxWait time.
 		last.Full = true
 		return last
 	}
-	return lim.waitInLine(ctx, l, w)
+	return lim.waitInQueue(ctx, q, w)
 }
 
-// waitInLine waits until w passes, gives up, or cannot pass in time.
-func (lim *Limiter) waitInLine(ctx context.Context, l *line, w *waiter) (d Decision) {
-	l.join(w)
-	defer func() { l.leave(w, d, lim.spare(d)) }() // also if the limiter panics
+// waitInQueue waits until w passes, gives up, or cannot pass in time.
+func (lim *Limiter) waitInQueue(ctx context.Context, q *queue, w *waiter) (d Decision) {
+	q.join(w)
+	defer func() { q.leave(w, d, lim.spare(d)) }() // also if the limiter panics
 
 	timeout := time.NewTimer(time.Until(w.deadline))
 	defer timeout.Stop()
@@ -67,43 +67,43 @@ func (lim *Limiter) waitInLine(ctx context.Context, l *line, w *waiter) (d Decis
 		select {
 		case <-w.turn:
 		case <-ctx.Done():
-			return gaveUp(ctx, l, w)
+			return gaveUp(ctx, q, w)
 		case <-timeout.C:
-			return l.refusal(w)
+			return q.refusal(w)
 		}
-		if d, done := lim.takeTurn(ctx, l, w); done {
+		if d, done := lim.takeTurn(ctx, q, w); done {
 			return d
 		}
 	}
 }
 
-// recheck is the longest time for which the first in line sleeps. Its limit may be raised or reset
+// recheck is the longest time for which the head of the queue sleeps. Its limit may be raised or reset
 // meanwhile, and all later requests of the key wait behind it.
 const recheck = time.Second
 
-// takeTurn asks the limiter for w, again and again if w is the first in line. done is false if w
+// takeTurn asks the limiter for w, again and again if w is the head of the queue. done is false if w
 // has to wait for its next turn.
-func (lim *Limiter) takeTurn(ctx context.Context, l *line, w *waiter) (d Decision, done bool) {
+func (lim *Limiter) takeTurn(ctx context.Context, q *queue, w *waiter) (d Decision, done bool) {
 	if lim.Bucket != nil {
-		if d, done := lim.reserve(ctx, l, w); done {
+		if d, done := lim.reserve(ctx, q, w); done {
 			return d, true
 		}
 	}
 	for {
 		if !pause(ctx, lim.pollDelay(w)) {
-			return gaveUp(ctx, l, w), true
+			return gaveUp(ctx, q, w), true
 		}
 		asked := time.Now()
-		d, roundTrip := lim.timed(func() Decision { return lim.ask(ctx, l, w) })
-		l.roundTrip.Store(int64(roundTrip))
+		d, roundTrip := lim.timed(func() Decision { return lim.ask(ctx, q, w) })
+		q.roundTrip.Store(int64(roundTrip))
 		if !d.refused() || !w.hasTimeFor(d.Result.RetryAfter) {
 			return d, true
 		}
-		f := lim.newForecast(l.id.key, w.n, d)
+		f := lim.newForecast(q.id.key, w.n, d)
 		if lim.Late != nil { // the answer is for the time of the question, however long this goroutine has stalled since
 			f.due = asked.Add(d.Result.RetryAfter)
 		}
-		if isFirst := l.refused(w, f); !isFirst {
+		if isFirst := q.refused(w, f); !isFirst {
 			return d, false
 		}
 		wait := d.Result.RetryAfter
@@ -136,13 +136,13 @@ func (lim *Limiter) timed(decide func() Decision) (Decision, time.Duration) {
 }
 
 // ask asks the limiter for w, whose turn it is.
-func (lim *Limiter) ask(ctx context.Context, l *line, w *waiter) Decision {
+func (lim *Limiter) ask(ctx context.Context, q *queue, w *waiter) Decision {
 	if lim.Late != nil {
-		if ago := min(l.overdue(), time.Since(w.arrival), catchUp); ago >= 0 {
-			return lim.Late(l.id.key, w.n, ago)
+		if ago := min(q.overdue(), time.Since(w.arrival), catchUp); ago >= 0 {
+			return lim.Late(q.id.key, w.n, ago)
 		}
 	}
-	return lim.Source.Decide(ctx, l.id.key, w.n)
+	return lim.Source.Decide(ctx, q.id.key, w.n)
 }
 
 // maxJitter bounds the random part of a wait. A bucket with a burst of 1 loses that time.
@@ -158,21 +158,21 @@ func (lim *Limiter) nextAttempt(w *waiter, wait time.Duration) time.Time {
 	return due
 }
 
-// catchUp is how far back a turn may be dated. A request becomes the first in line when the
+// catchUp is how far back a turn may be dated. A request becomes the head of the queue when the
 // timer of its predecessor fires, which is always a little late. A bucket with a small burst would
 // lose the events of that time, and at a high rate that is most of them.
 const catchUp = 100 * time.Millisecond
 
-// reserve is takeTurn for a token bucket in memory. The first in line holds the only reservation, so
+// reserve is takeTurn for a token bucket in memory. The head of the queue holds the only reservation, so
 // that callers who do not wait cannot take its events. done is false if the bucket reserves nothing,
 // as for a new key at the maximum of WithMaxKeys.
-func (lim *Limiter) reserve(ctx context.Context, l *line, w *waiter) (d Decision, done bool) {
-	r := lim.Bucket.Reserve(l.id.key, w.n, min(time.Since(w.arrival), catchUp))
+func (lim *Limiter) reserve(ctx context.Context, q *queue, w *waiter) (d Decision, done bool) {
+	r := lim.Bucket.Reserve(q.id.key, w.n, min(time.Since(w.arrival), catchUp))
 	if r == nil {
 		return d, false
 	}
 	delay := r.Delay()
-	l.expect(lim.newForecast(l.id.key, w.n, Decision{Decided: true, Result: rule.Result{
+	q.expect(lim.newForecast(q.id.key, w.n, Decision{Decided: true, Result: rule.Result{
 		Limit:      r.Peek().Limit,
 		RetryAfter: delay,
 		ResetAfter: delay,
@@ -191,9 +191,9 @@ func (lim *Limiter) reserve(ctx context.Context, l *line, w *waiter) (d Decision
 	}
 	r.GiveBack()
 	if tooLate {
-		return l.refusal(w), true
+		return q.refusal(w), true
 	}
-	return gaveUp(ctx, l, w), true
+	return gaveUp(ctx, q, w), true
 }
 
 // awaitReservation sleeps until the events of r may pass, and reports whether ctx is still alive. If the
@@ -221,8 +221,8 @@ func pause(ctx context.Context, d time.Duration) bool {
 }
 
 // gaveUp returns the answer for a request whose context has ended.
-func gaveUp(ctx context.Context, l *line, w *waiter) Decision {
-	return Decision{Result: l.refusal(w).Result, Err: context.Cause(ctx)}
+func gaveUp(ctx context.Context, q *queue, w *waiter) Decision {
+	return Decision{Result: q.refusal(w).Result, Err: context.Cause(ctx)}
 }
 
 // spare returns the number of events for which further requests may ask at once, after the decision d.

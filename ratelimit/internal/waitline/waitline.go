@@ -21,13 +21,13 @@ type Limiter struct {
 	// Late, if not nil, decides in place of Source for a request whose turn came that long ago. It is for
 	// token buckets in memory; see catchUp.
 	Late func(key string, n int64, ago time.Duration) Decision
-	// Owner identifies the lines of the limiter, so that all who wait for the same one share them. See
+	// Owner identifies the queues of the limiter, so that all who wait for the same one share them. See
 	// OwnerOf.
 	Owner      any
 	MaxWaiting int64 // 0 for any number
 	Jitter     bool  // ask a little later than the limiter says
 
-	waiting atomic.Int64 // requests that are in a line
+	waiting atomic.Int64 // requests that are in a queue
 }
 
 // OwnerOf returns the Owner for a limiter. That is other, if the limiter is no pointer and so may not

@@ -25,7 +25,7 @@ func TestReservationsAreDatedBackToTheArrival(t *testing.T) {
 		w := newWaiter(t.Context(), 1, time.Minute, 0)
 		for _, late := range []time.Duration{3 * time.Millisecond, time.Second} {
 			time.Sleep(late)
-			lim.reserve(t.Context(), new(line), w)
+			lim.reserve(t.Context(), new(queue), w)
 		}
 		assert.Equal(t, []time.Duration{3 * time.Millisecond, catchUp}, b.ago)
 	})

@@ -11,7 +11,7 @@ import (
 	"github.com/distkit/distkit/ratelimit/internal/rule"
 )
 
-// waiter is a request that waits in a line.
+// waiter is a request that waits in a queue.
 type waiter struct {
 	n         int64
 	arrival   time.Time
@@ -19,7 +19,7 @@ type waiter struct {
 	notBefore time.Time     // the limiter would refuse it before, by its last answer
 	turn      chan struct{} // receives a value when the request may ask the limiter
 
-	// The lock of the line guards these.
+	// The lock of the queue guards these.
 	place *list.Element // nil until the request has joined
 	asks  bool          // set with each value for turn, and cleared if the request must wait for another
 }
@@ -41,12 +41,12 @@ func newWaiter(ctx context.Context, n int64, maxWait, roundTrip time.Duration) *
 // hasTimeFor reports whether w may wait that long from now on.
 func (w *waiter) hasTimeFor(wait time.Duration) bool { return wait <= time.Until(w.deadline) }
 
-// forecast tells when the events in a line may pass, by the last refusal.
+// forecast tells when the events in a queue may pass, by the last refusal.
 type forecast struct {
 	refusal Decision
 	pace    Pace
 	due     time.Time // when the refused events may pass
-	events  float64   // how many events of the line may pass at that time; negative once more have passed
+	events  float64   // how many events of the queue may pass at that time; negative once more have passed
 }
 
 // newForecast returns the forecast after d has refused n events of key.
@@ -55,10 +55,10 @@ func (lim *Limiter) newForecast(key string, n int64, d Decision) forecast {
 	return forecast{refusal: d, pace: p, due: time.Now().Add(d.Result.RetryAfter), events: float64(max(n, p.Batch))}
 }
 
-// line holds the requests of one key that wait for one limiter.
-type line struct {
-	id    lineID
-	users int // calls of Wait that have found the line; the lock of its shard guards this
+// queue holds the requests of one key that wait for one limiter.
+type queue struct {
+	id    queueID
+	users int // calls of Wait that have found the queue; the lock of its shard guards this
 
 	roundTrip atomic.Int64 // nanoseconds that the last answer of the limiter took
 
@@ -69,17 +69,17 @@ type line struct {
 }
 
 // refusal returns the answer for w if it does not wait. RetryAfter is the time until its turn, if
-// nobody in the line gives up.
-func (l *line) refusal(w *waiter) Decision {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	events := l.events
+// nobody in the queue gives up.
+func (q *queue) refusal(w *waiter) Decision {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	events := q.events
 	if w.place == nil {
 		events += float64(w.n)
-	} else if w.place == l.waiters.Front() {
+	} else if w.place == q.waiters.Front() {
 		events = float64(w.n)
 	}
-	f := &l.forecast
+	f := &q.forecast
 	wait := max(0, time.Until(f.due)+f.pace.TimeFor(events-f.events))
 
 	d := f.refusal
@@ -91,42 +91,42 @@ func (l *line) refusal(w *waiter) Decision {
 	return d
 }
 
-// join puts w at the end of the line.
-func (l *line) join(w *waiter) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	w.place = l.waiters.PushBack(w)
-	l.events += float64(w.n)
-	if w.place != l.waiters.Front() { // by its turn, the limit may be another than the one that refused it
+// join puts w at the end of the queue.
+func (q *queue) join(w *waiter) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	w.place = q.waiters.PushBack(w)
+	q.events += float64(w.n)
+	if w.place != q.waiters.Front() { // by its turn, the limit may be another than the one that refused it
 		w.notBefore = time.Time{}
 	}
-	l.wake(0)
+	q.wake(0)
 }
 
 // leave removes w after the decision d. The limiter has spare events left.
-func (l *line) leave(w *waiter, d Decision, spare float64) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.waiters.Remove(w.place)
-	l.events -= float64(w.n)
+func (q *queue) leave(w *waiter, d Decision, spare float64) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.waiters.Remove(w.place)
+	q.events -= float64(w.n)
 	if d.Result.Allowed {
-		l.forecast.events -= float64(w.n)
+		q.forecast.events -= float64(w.n)
 	}
 	// After a raise of the limit nobody is refused, and the old pace would predict ever longer waits.
-	if spare > 0 && l.forecast.pace.Batch == 1 {
-		l.forecast.due = time.Now()
-		l.forecast.events = spare
+	if spare > 0 && q.forecast.pace.Batch == 1 {
+		q.forecast.due = time.Now()
+		q.forecast.events = spare
 	}
-	l.wake(spare)
+	q.wake(spare)
 }
 
 // wake gives a turn to the first request, and to all that spare events suffice for. The caller holds
 // the lock.
-func (l *line) wake(spare float64) {
-	for e := l.waiters.Front(); e != nil; e = e.Next() {
+func (q *queue) wake(spare float64) {
+	for e := q.waiters.Front(); e != nil; e = e.Next() {
 		w := e.Value.(*waiter)
 		spare -= float64(w.n)
-		if spare < 0 && e != l.waiters.Front() {
+		if spare < 0 && e != q.waiters.Front() {
 			return
 		}
 		if !w.asks {
@@ -137,43 +137,43 @@ func (l *line) wake(spare float64) {
 }
 
 // overdue returns how long ago the events of the last refusal became available. It is negative before.
-func (l *line) overdue() time.Duration {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return time.Since(l.forecast.due)
+func (q *queue) overdue() time.Duration {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return time.Since(q.forecast.due)
 }
 
 // expect replaces the forecast.
-func (l *line) expect(f forecast) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.forecast = f
+func (q *queue) expect(f forecast) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.forecast = f
 }
 
-// refused records that the limiter has refused w. The first in line keeps its turn, and any other
+// refused records that the limiter has refused w. The head of the queue keeps its turn, and any other
 // request has to wait for the next one.
-func (l *line) refused(w *waiter, f forecast) (isFirst bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	isFirst = w.place == l.waiters.Front()
+func (q *queue) refused(w *waiter, f forecast) (isFirst bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	isFirst = w.place == q.waiters.Front()
 	w.asks = isFirst
 	if isFirst {
-		l.forecast = f
+		q.forecast = f
 	}
 	return isFirst
 }
 
-// lineID identifies a line in the process.
-type lineID struct {
+// queueID identifies a queue in the process.
+type queueID struct {
 	owner any // see Limiter.Owner
 	key   string
 }
 
-// shard holds some of the lines. A line exists only while it has users.
+// shard holds some of the queues. A queue exists only while it has users.
 type shard struct {
-	mu    sync.Mutex
-	lines map[lineID]*line
-	_     [48]byte // fills the cache line
+	mu     sync.Mutex
+	queues map[queueID]*queue
+	_      [48]byte // fills the cache line
 }
 
 var (
@@ -181,71 +181,71 @@ var (
 	seed   = maphash.MakeSeed()
 )
 
-func shardOf(id lineID) *shard { return &shards[maphash.String(seed, id.key)%uint64(len(shards))] }
+func shardOf(id queueID) *shard { return &shards[maphash.String(seed, id.key)%uint64(len(shards))] }
 
-// findLine returns the line of id, which the caller must release, or nil if nobody waits.
-func findLine(id lineID) *line {
+// findQueue returns the queue of id, which the caller must release, or nil if nobody waits.
+func findQueue(id queueID) *queue {
 	s := shardOf(id)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	l := s.lines[id]
-	if l != nil {
-		l.users++
+	q := s.queues[id]
+	if q != nil {
+		q.users++
 	}
-	return l
+	return q
 }
 
 // Exists reports whether requests of key wait for the limiter with that Owner.
 func Exists(owner any, key string) bool {
-	l := findLine(lineID{owner: owner, key: key})
-	if l != nil {
-		l.release()
+	q := findQueue(queueID{owner: owner, key: key})
+	if q != nil {
+		q.release()
 	}
-	return l != nil
+	return q != nil
 }
 
-// openLine is findLine, but makes a line with the forecast f if there is none.
-func openLine(id lineID, f forecast) *line {
+// openQueue is findQueue, but makes a queue with the forecast f if there is none.
+func openQueue(id queueID, f forecast) *queue {
 	s := shardOf(id)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	l := s.lines[id]
-	if l == nil {
-		if s.lines == nil {
-			s.lines = map[lineID]*line{}
+	q := s.queues[id]
+	if q == nil {
+		if s.queues == nil {
+			s.queues = map[queueID]*queue{}
 		}
-		l = &line{id: id, forecast: f}
-		s.lines[id] = l
+		q = &queue{id: id, forecast: f}
+		s.queues[id] = q
 	}
-	l.users++
-	return l
+	q.users++
+	return q
 }
 
-// release forgets l if the caller was its last user.
-func (l *line) release() {
-	s := shardOf(l.id)
+// release forgets q if the caller was its last user.
+func (q *queue) release() {
+	s := shardOf(q.id)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	l.users--
-	if l.users == 0 {
-		delete(s.lines, l.id)
+	q.users--
+	if q.users == 0 {
+		delete(s.queues, q.id)
 	}
-	if len(s.lines) == 0 {
-		s.lines = nil // a map never shrinks
+	if len(s.queues) == 0 {
+		s.queues = nil // a map never shrinks
 	}
 }
 
-// Lines returns the number of lines in the process, and the number of shards that hold memory for
-// lines. Tests use it.
-func Lines() (lines, maps int) {
+// Lines returns the number of queues in the process, and the number of shards that hold memory for
+// queues. Tests use it.
+func Lines() (queues, maps int) {
 	for i := range shards {
 		s := &shards[i]
 		s.mu.Lock()
-		lines += len(s.lines)
-		if s.lines != nil {
+		queues += len(s.queues)
+		if s.queues != nil {
 			maps++
 		}
 		s.mu.Unlock()
 	}
-	return lines, maps
+	return queues, maps
 }
