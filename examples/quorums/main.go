@@ -154,7 +154,7 @@ func parse(args []string) (l layout, err error) {
 		for i, p := range []*int{&n, &r, &w} {
 			*p, err = strconv.Atoi(args[i])
 			if err != nil || n < 1 || n > 26 {
-				return l, fmt.Errorf("N R W are %q, want integers with N from 1 to 26", args)
+				return l, fmt.Errorf("arguments N R W are %q, want integers with N from 1 to 26", args)
 			}
 		}
 		var nodes []expr.Expr
