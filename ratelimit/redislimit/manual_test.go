@@ -126,6 +126,9 @@ func (g *printedGateway) open(secret, model string, streams bool, size int) *htt
 	body := fmt.Sprintf(`{"model": %q, "stream": %t, "max_tokens": 500}`, model, streams)
 	body += strings.Repeat(" ", size-len(body))
 	r := must[*http.Request](g.t)(http.NewRequest(http.MethodPost, "http://127.0.0.3", strings.NewReader(body)))
+	// Closing the response body must disconnect immediately. Since Go 1.27, the transport drains
+	// the body first if it can reuse the connection.
+	r.Close = true
 	r.Header.Set("Authorization", "Bearer "+secret)
 	return must[*http.Response](g.t)(g.client.Do(r))
 }
