@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"strconv"
 	"testing"
 	"time"
 
@@ -109,6 +110,9 @@ func TestMaglevWithSmallZones(t *testing.T) {
 // A lookup that needs the only node of a zone passes the entries of the others quickly.
 func TestMaglevFindsSmallZonesSoon(t *testing.T) {
 	testkit.NotUnderInvariants(t)
+	if strconv.IntSize == 32 {
+		t.Skip("emulated 64-bit multiplication dominates the lookup, so timing cannot detect the fast path")
+	}
 	var nodes []ring.Node
 	for i := range 1000 {
 		nodes = append(nodes, ring.Node{ID: fmt.Sprint(i), Zone: fmt.Sprint(i % 2)})
