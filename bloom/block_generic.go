@@ -74,33 +74,43 @@ func containsBytes(bitset []byte, raw bool, h uint64) bool {
 // encodedBlock returns the block of the mixed hash h.
 func encodedBlock(bitset []byte, h uint64) *[blockBytes]byte {
 	at := (h >> 32) * uint64(len(bitset)/blockBytes) >> 32 * blockBytes
-	return (*[blockBytes]byte)(bitset[at:])
+	return (*[blockBytes]byte)(bitset[at : at+blockBytes : at+blockBytes])
 }
 
 func word(w *[blockBytes]byte, i int) uint64 { return binary.LittleEndian.Uint64(w[8*i:]) }
 
-// containsBytesBatch is containsBatchGo for encoded blocks. An unaligned block can span two cache
-// lines, so it prefetches the first and the last word.
-func containsBytesBatch(bitset []byte, raw bool, out []bool, hs []uint64) (present int) {
+// prefetchedBytes is like prefetched, for encoded blocks. An unaligned block can span two cache
+// lines, so load reads its first and last byte.
+type prefetchedBytes [prefetchLen]struct {
+	block *[blockBytes]byte
+	hash  uint32
+	ends  byte // stored only so that the compiler keeps the loads
+}
+
+//go:noinline
+func (p *prefetchedBytes) load(bitset []byte, raw bool, hs []uint64) {
 	b := blocks{raw: raw}
-	var p [prefetchLen]struct {
-		block             *[blockBytes]byte
-		hash, first, last uint64
+	keys := p[:len(hs)]
+	for i, h := range hs {
+		h = b.mixed(h)
+		keys[i].hash = uint32(h)
+		keys[i].block = encodedBlock(bitset, h)
 	}
+	for i := range keys {
+		w := keys[i].block
+		keys[i].ends = w[0] | w[blockBytes-1]
+	}
+}
+
+// containsBytesBatch is containsBatchGo for encoded blocks.
+func containsBytesBatch(bitset []byte, raw bool, out []bool, hs []uint64) (present int) {
+	var p prefetchedBytes
 	for part := range slices.Chunk(hs, prefetchLen) {
-		for i, h := range part {
-			h = b.mixed(h)
-			p[i].hash = h
-			p[i].block = encodedBlock(bitset, h)
-		}
+		p.load(bitset, raw, part)
 		for i := range part {
-			p[i].first = word(p[i].block, 0)
-			p[i].last = word(p[i].block, 3)
-		}
-		for i := range part {
-			k := &p[i]
-			m0, m1, m2, m3 := masks(uint32(k.hash))
-			out[i] = m0&^k.first|m1&^word(k.block, 1)|m2&^word(k.block, 2)|m3&^k.last == 0
+			w := p[i].block
+			m0, m1, m2, m3 := masks(p[i].hash)
+			out[i] = m0&^word(w, 0)|m1&^word(w, 1)|m2&^word(w, 2)|m3&^word(w, 3) == 0
 			if out[i] {
 				present++
 			}
