@@ -22,7 +22,6 @@ func Suite() bar.Suite {
 	sparse := row("`New`, add 3,000 keys, `Estimate`", ours, counting(3000))
 	sparse.Note = "distkit stays sparse and almost exact up to 3,072 keys, at 3 bytes per key; `WithDense` trades that for speed"
 	storedSmall := row("encode and decode, 100 keys", ours, storing(100))
-	storedSmall.Note = "distkit compresses the sketch and verifies a checksum"
 	storedSparse := row("encode and decode, 3,000 keys", ours, storing(3000))
 	storedSparse.Note = "distkit is still sparse, compressed and almost exact; datasketches is already dense"
 	storedDense := row("encode and decode, 3,000 keys, `WithDense`", sketches(hll.WithDense()), storing(3000))

@@ -16,11 +16,15 @@ import (
 // fleetTable measures the cost of many caches that follow one invalidation stream. Each cache has a
 // dedicated client, as it would in a separate process.
 func fleetTable() [][]string {
-	table := [][]string{{"caches", "writes per second", "Redis CPU", "median `Set`", "p99 `Set`", "staleness, worst of 5"}}
+	table := [][]string{{"caches", "writes per second", "Redis CPU", "median `Set`", "p99 `Set`", "deferred invalidations", "staleness, worst of 5"}}
 	var version atomic.Int64
 	store := lru.ReadOnly(func(context.Context, string) (*user, error) { return &user{Age: int(version.Load())}, nil })
-	writer := ours(loopback, small)
-	bar.Defer(writer.close)
+	writer, closeWriter := open(loopback, small)
+	// Clean up the writer last. If Redis is overloaded, its backlog drains once the readers are closed.
+	defer bar.Defer(func() {
+		bar.Check(flush(writer))
+		closeWriter()
+	})
 
 	var readers []cache
 	for _, size := range []int{40, 200, 1000} {
@@ -30,31 +34,50 @@ func fleetTable() [][]string {
 			readers = append(readers, c)
 		}
 		for _, rate := range []int{20, 200} {
+			before := writer.Stats().Failed
 			cpu, latencies := writeSteadily(writer, rate)
-
-			// The probes make every cache reload, so they run during a second series of writes.
-			var staleness time.Duration
-			var probes sync.WaitGroup
-			probes.Go(func() {
-				for range 5 {
-					time.Sleep(500 * time.Millisecond)
-					staleness = max(staleness, probeStaleness(writer, readers, &version))
-				}
-			})
-			writeSteadily(writer, rate)
-			probes.Wait()
-			table = append(table, []string{
+			deferred := writer.Stats().Failed - before
+			median := millis(percentile(latencies, 50))
+			if 2*deferred > uint64(len(latencies)) {
+				median = "n/a" // most calls only queued their invalidation
+			}
+			row := []string{
 				strconv.Itoa(size), strconv.Itoa(rate), fmt.Sprintf("%.0f%%", 100*cpu),
-				millis(percentile(latencies, 50)), millis(percentile(latencies, 99)), millis(staleness),
-			})
+				median, millis(percentile(latencies, 99)), fmt.Sprint(deferred, " of ", len(latencies)),
+			}
+			if flush(writer) != nil {
+				return append(table, append(row, fmt.Sprint(writer.Stats().Unsent, " unsent after 1 min")))
+			}
+			table = append(table, append(row, millis(worstStaleness(writer, readers, &version, rate))))
 		}
 	}
 	return table
 }
 
+func flush(writer *userCache) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	return writer.Flush(ctx)
+}
+
+// worstStaleness runs five probes during a separate series of writes, because each probe makes every
+// cache reload and would distort the CPU and latency results.
+func worstStaleness(writer *userCache, readers []cache, version *atomic.Int64, perSecond int) (worst time.Duration) {
+	var probes sync.WaitGroup
+	probes.Go(func() {
+		for range 5 {
+			time.Sleep(500 * time.Millisecond)
+			worst = max(worst, probeStaleness(writer, readers, version))
+		}
+	})
+	writeSteadily(writer, perSecond)
+	probes.Wait()
+	return worst
+}
+
 // probeStaleness updates a key that every reader has cached, and returns the time from the start of
 // the write until all of them serve the new version.
-func probeStaleness(writer cache, readers []cache, version *atomic.Int64) time.Duration {
+func probeStaleness(writer *userCache, readers []cache, version *atomic.Int64) time.Duration {
 	const key = "probe"
 	awaitVersion := func() {
 		var all sync.WaitGroup
@@ -70,14 +93,14 @@ func probeStaleness(writer cache, readers []cache, version *atomic.Int64) time.D
 	awaitVersion()
 	start := time.Now()
 	version.Add(1)
-	writer.set(key, ada)
+	bar.Check(writer.Set(ctx, key, ada))
 	awaitVersion()
 	return time.Since(start)
 }
 
 // writeSteadily writes at a constant rate for six seconds. It returns the fraction of one core that
 // Redis used, and the latency of each write.
-func writeSteadily(writer cache, perSecond int) (cpu float64, latencies []time.Duration) {
+func writeSteadily(writer *userCache, perSecond int) (cpu float64, latencies []time.Duration) {
 	latencies = make([]time.Duration, 6*perSecond)
 	began := time.Now()
 	used := cpuTime(func() {
@@ -86,7 +109,7 @@ func writeSteadily(writer cache, perSecond int) (cpu float64, latencies []time.D
 			time.Sleep(time.Duration(i)*time.Second/time.Duration(perSecond) - time.Since(began))
 			writes.Go(func() {
 				start := time.Now()
-				writer.set(strconv.Itoa(i), ada)
+				bar.Check(writer.Set(ctx, strconv.Itoa(i), ada))
 				latencies[i] = time.Since(start)
 			})
 		}

@@ -58,18 +58,26 @@ var (
 // library creates a cache that holds capacity values in the process.
 type library func(d deployment, capacity int) cache
 
-func ours(d deployment, capacity int) cache {
+type userCache = redislru.Cache[string, *user]
+
+// open creates a distkit cache with a dedicated client.
+func open(d deployment, capacity int) (c *userCache, closeBoth func()) {
 	client := redis.NewClient(&redis.Options{Addr: d.address()})
-	c := bar.Must(redislru.New(client, "bench", capacity, d.store, redislru.WithTTL(ttl), redislru.WithSecondLevel(ttl)))
+	c = bar.Must(redislru.New(client, "bench", capacity, d.store, redislru.WithTTL(ttl), redislru.WithSecondLevel(ttl)))
+	return c, func() {
+		bar.Check(c.Close(ctx))
+		bar.Check(client.Close())
+	}
+}
+
+func ours(d deployment, capacity int) cache {
+	c, closeBoth := open(d, capacity)
 	get := func(key string) *user { return bar.Must(c.Get(ctx, key)) }
 	return cache{
-		get:  get,
-		load: get,
-		set:  func(key string, u *user) { bar.Check(c.Set(ctx, key, u)) },
-		close: func() {
-			bar.Check(c.Close(ctx))
-			bar.Check(client.Close())
-		},
+		get:   get,
+		load:  get,
+		set:   func(key string, u *user) { bar.Check(c.Set(ctx, key, u)) },
+		close: closeBoth,
 	}
 }
 
