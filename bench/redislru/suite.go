@@ -61,7 +61,7 @@ func Suite() bar.Suite {
 	s.Rows = []bar.Row{
 		compare("`Get`, local hit", "", calling(loopback, roomy, get), peers),
 		compare("`Get`, local hit, 10,000 keys, against a cache without Redis", "redislru also reads a clock to detect process pauses",
-			calling(loopback, roomy, get), map[string]library{"baseline, `lru.Backed`": backed}),
+			calling(loopback, roomy, get), map[string]library{"baseline (`lru.Backed`)": backed}),
 		hit,
 		concurrent(hit),
 		largeRow("`Get`, Redis hit, 100 kB of bytes", rawBytes, checks),
