@@ -231,34 +231,54 @@ func renames(p *types.Package, module, message string) bool {
 // load returns the public packages of the modules below root, as if they all belonged
 // to the first module.
 func load(root string, modules []string) (*apidiff.Module, error) {
-	var patterns []string
-	for _, dir := range modules {
-		if _, err := os.Stat(filepath.Join(root, dir)); err == nil { // a release lacks the modules that came later
-			patterns = append(patterns, "./"+dir+"/...")
-		}
-	}
-	loaded, err := packages.Load(&packages.Config{
-		Mode: packages.NeedName | packages.NeedTypes | packages.NeedModule,
+	config := packages.Config{
 		Dir:  root,
 		Fset: token.NewFileSet(),
 		// With -trimpath both trees can use the build cache, wherever they are.
 		Env: append(os.Environ(), "GOWORK=", "GOFLAGS=-trimpath -buildvcs=false"),
-	}, patterns...)
+	}
+	paths, err := publicPaths(config, modules)
+	if err != nil {
+		return nil, err
+	}
+	config.Mode = packages.NeedName | packages.NeedTypes | packages.NeedModule
+	loaded, err := packages.Load(&config, paths...)
 	if err != nil {
 		return nil, err
 	}
 	var public []*types.Package
 	for _, p := range loaded {
-		if p.Name == "main" || strings.Contains(p.PkgPath+"/", "/internal/") {
-			continue // examples may fail to compile after a change of the API, which must still be reported
-		}
 		for _, err := range p.Errors {
 			return nil, err
 		}
 		public = append(public, p.Types)
 	}
-	if len(public) == 0 {
-		return nil, fmt.Errorf("no public package in %s", root)
-	}
 	return &apidiff.Module{Path: loaded[0].Module.Path, Packages: public}, nil
+}
+
+// publicPaths returns the import paths of the modules' public packages, without compiling them.
+// Commands are left out because they are slow to compile, and because an API change that
+// breaks an example must still be reported.
+func publicPaths(config packages.Config, modules []string) ([]string, error) {
+	var patterns []string
+	for _, dir := range modules {
+		if _, err := os.Stat(filepath.Join(config.Dir, dir)); err == nil { // a release lacks the modules that came later
+			patterns = append(patterns, "./"+dir+"/...")
+		}
+	}
+	config.Mode = packages.NeedName
+	listed, err := packages.Load(&config, patterns...)
+	if err != nil {
+		return nil, err
+	}
+	var paths []string
+	for _, p := range listed {
+		if p.Name != "main" && !strings.Contains(p.PkgPath+"/", "/internal/") {
+			paths = append(paths, p.PkgPath)
+		}
+	}
+	if len(paths) == 0 {
+		return nil, fmt.Errorf("no public package in %s", config.Dir)
+	}
+	return paths, nil
 }
