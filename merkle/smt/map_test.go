@@ -117,7 +117,20 @@ func TestSnapshotIsolation(t *testing.T) {
 			versions = append(versions, version{versions[i].m.Snapshot(), maps.Clone(versions[i].w)})
 			continue
 		}
-		randomChange(rnd, 60, versions[i].w, versions[i].m)
+		key := fmt.Sprint("key ", rnd.IntN(60))
+		switch v := versions[i]; rnd.IntN(8) {
+		case 0:
+			v.m.SetAll(func(yield func(key, value []byte) bool) { yield([]byte(key), []byte("bulk")) })
+			v.w[key] = "bulk"
+		case 1: // a StoredMap shares nodes with its source
+			s := must(smt.StoreMap(v.m, pageStore{}.read))
+			before := s.Root()
+			randomChange(rnd, 60, v.w, v.m)
+			require.Equal(t, before, s.Root())
+			require.NoError(t, s.Set([]byte(key), []byte("stored")))
+		default:
+			randomChange(rnd, 60, v.w, v.m)
+		}
 		if rnd.IntN(4) == 0 {
 			checkMap(t, versions[i].w, versions[i].m)
 		}

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 
 	"github.com/distkit/distkit/internal/nocopy"
@@ -38,6 +39,7 @@ type StoredMap struct {
 	roots       map[merkle.Hash]bool // roots that the database may have: the last confirmed one and those flushed since
 	flushed     bool                 // the next write must call confirm
 	commitLost  bool                 // confirm found that the last Flush was not committed, so it must be repeated
+	flushFailed bool                 // the last Flush failed partway, so the stored root does not vouch for the unconfirmed pages
 
 	config `yaml:"-"` // yaml.v3 panics on an unexported embedded struct
 }
@@ -131,7 +133,7 @@ func (s *StoredMap) confirm() error {
 		return fmt.Errorf("smt: the database has the root %v, want %v; open the map again: %w", root, s.saved.Root(), merkle.ErrProof)
 	}
 	s.commitLost = root != s.saved.Root()
-	if !s.commitLost {
+	if !s.commitLost && !s.flushFailed {
 		clear(s.roots)
 		s.roots[root] = true
 		s.unconfirmed = nil
@@ -142,7 +144,7 @@ func (s *StoredMap) confirm() error {
 // trimCache drops all cached pages if there are more than maxPages, unless some changes are
 // unflushed or uncommitted.
 func (s *StoredMap) trimCache() error {
-	if s.pages <= s.maxPages || s.m.root == nil || s.m.root != s.saved.root {
+	if s.pages <= s.maxPages || s.m.root == nil || s.m.root != s.saved.root || s.flushFailed {
 		return nil
 	}
 	if len(s.unconfirmed) > 0 {
@@ -292,19 +294,24 @@ func (s *StoredMap) Prove(key []byte) (Proof, error) {
 // changes, the next Flush corrupts the stored map.
 func (s *StoredMap) Flush(write func(page string, data []byte) error) error {
 	s.mustBeOpen("Flush").rehash()
-	if s.m.root == s.saved.root && !s.commitLost {
+	if s.m.root == s.saved.root && !s.commitLost && !s.flushFailed {
 		return nil
 	}
 	current := s.m.Snapshot()
 	w := pageWriter{write: write, rewrite: s.unconfirmed, written: map[string]bool{}, keys: current.len, hasher: merklehash.Get()}
 	defer w.hasher.Put()
 	if err := w.subtree(s.saved.root, current.root, merkle.Hash{}, 0); err != nil {
+		// The next Flush must rewrite these pages even if their changes are undone before then.
+		maps.Copy(w.written, s.unconfirmed)
+		s.unconfirmed = w.written
+		s.flushFailed = true
 		return err
 	}
 	s.saved = current
 	s.unconfirmed = w.written
 	s.flushed = true
 	s.commitLost = false
+	s.flushFailed = false
 	s.roots[current.Root()] = true
 	s.pages += w.created
 	return nil
@@ -314,7 +321,7 @@ func (s *StoredMap) Flush(write func(page string, data []byte) error) error {
 type pageWriter struct {
 	write   func(page string, data []byte) error
 	rewrite map[string]bool // pages to write even if unchanged; must include their ancestors
-	written map[string]bool // pages written or deleted so far
+	written map[string]bool // pages passed to write so far, and their ancestors
 	created int             // number of pages that exist only in the new version
 	keys    int             // number of keys in the new version
 	hasher  *merklehash.Hasher
@@ -327,6 +334,8 @@ func (w *pageWriter) subtree(old, current *node, path merkle.Hash, at int) error
 	if same && (len(w.rewrite) == 0 || at > depth-pageLevels || !w.rewrite[pageName(&path, at)]) {
 		return nil
 	}
+	name := pageName(&path, at)
+	w.written[name] = true
 	oldSlots, newSlots := old.slots(at), current.slots(at)
 	for i := range newSlots {
 		if err := w.subtree(oldSlots[i], newSlots[i], slotPath(&path, at, i), at+pageLevels); err != nil {
@@ -340,11 +349,9 @@ func (w *pageWriter) subtree(old, current *node, path merkle.Hash, at int) error
 			w.created++
 		}
 	}
-	name := pageName(&path, at)
 	if err := w.write(name, data); err != nil {
 		return fmt.Errorf("smt: writing page %s: %w", name, err)
 	}
-	w.written[name] = true
 	return nil
 }
 

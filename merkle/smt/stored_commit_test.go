@@ -1,6 +1,7 @@
 package smt_test
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -79,6 +80,48 @@ func TestFailedCommits(t *testing.T) {
 					require.NoError(t, must(smt.StoreMap(m, want.read)).Flush(want.write))
 					require.Equal(t, want, p)
 				}
+			}
+		}
+	}
+}
+
+// A failed Flush can leave some of its pages in the store, including the one that reported the
+// error. The next Flush must repair them, even if the changes have since been undone.
+func TestFailedFlushes(t *testing.T) {
+	errWrite := errors.New("write failed")
+	rnd := rand.New(rand.NewPCG(7, 8))
+	for _, keys := range []int{0, 1, 3, 100} {
+		for _, cache := range []int{1, 1000} {
+			p, m := pageStore{}, smt.New()
+			m.SetAll(entries(keys))
+			s := must(smt.StoreMap(m, p.read, smt.WithCache(cache)))
+			require.NoError(t, s.Flush(p.write))
+			for range testkit.Cases(t, 200) {
+				key := fmt.Append(nil, "extra ", rnd.IntN(4))
+				require.Equal(t, m.Prove(key), must(s.Prove(key)))
+				if m.Delete(key) {
+					require.True(t, must(s.Delete(key)))
+				} else {
+					m.Set(key, key)
+					require.NoError(t, s.Set(key, key))
+				}
+				err := s.Flush(func(name string, data []byte) error {
+					fails := rnd.IntN(4) == 0
+					if !fails || rnd.IntN(2) == 0 {
+						transaction{name: data}.commit(p)
+					}
+					if fails {
+						return errWrite
+					}
+					return nil
+				})
+				if err != nil {
+					require.ErrorIs(t, err, errWrite)
+					continue
+				}
+				want := pageStore{}
+				require.NoError(t, must(smt.StoreMap(m, want.read)).Flush(want.write))
+				require.Equal(t, want, p)
 			}
 		}
 	}
