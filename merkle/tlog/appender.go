@@ -88,9 +88,11 @@ func (a *Appender) Size() uint64 { return a.edge.size }
 func (a *Appender) Root() merkle.Hash { return a.edge.frontier().Root() }
 
 // Flush calls write with the path and contents of each file needed for the entries appended since
-// the last Flush. Files are immutable, so the paths are always new. The amount written depends on
-// the new entries, not the log size. Entries are buffered until flushed, so flush every few
-// thousand entries during a bulk load.
+// the last Flush. The amount written depends on the new entries, not the log size. Entries are
+// buffered until flushed, so flush every few thousand entries during a bulk load.
+//
+// The write function must not modify data. It must overwrite existing files, because after a crash
+// before the checkpoint, a reopened Appender can write the same paths with different contents.
 //
 // If write fails, Flush returns the error, and the next Flush rewrites all of those files.
 func (a *Appender) Flush(write func(path string, data []byte) error) error {

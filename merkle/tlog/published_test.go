@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -163,6 +164,33 @@ func TestPartialTileFallback(t *testing.T) {
 	_, err = tlog.OpenTiles(size, root, f.read)
 	require.ErrorIs(t, err, fs.ErrNotExist)
 	require.ErrorContains(t, err, "tile/0/001.p/44")
+}
+
+// A failure to read the full tile must not be reported as a missing file.
+func TestPartialTileFallbackError(t *testing.T) {
+	_, a := publish(t, 10)
+	_, err := tlog.OpenTiles(a.Size(), a.Root(), func(path string) ([]byte, error) {
+		if strings.Contains(path, ".p/") {
+			return nil, fs.ErrNotExist
+		}
+		return nil, os.ErrDeadlineExceeded
+	})
+	require.ErrorIs(t, err, os.ErrDeadlineExceeded)
+	require.NotErrorIs(t, err, fs.ErrNotExist)
+}
+
+func TestEntriesIteratorReuse(t *testing.T) {
+	f, a := publish(t, 300)
+	entries := must(tlog.OpenTiles(a.Size(), a.Root(), f.read)).Entries(250)
+	for range 2 {
+		next := 250
+		for got, err := range entries {
+			require.NoError(t, err)
+			require.Equal(t, entry(next), got)
+			next++
+		}
+		require.Equal(t, 300, next)
+	}
 }
 
 // readAll reads all entries of a published log and returns the first error.

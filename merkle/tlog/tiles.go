@@ -159,8 +159,9 @@ func (t *Tiles) Entries(begin uint64) iter.Seq2[[]byte, error] {
 		var ahead []chan result // reads in flight, in bundle order
 		var readers sync.WaitGroup
 		defer readers.Wait() // do not let calls to t.read outlive the iteration
+		position := begin
 		next := begin / TileWidth
-		for window := 1; begin < t.Size(); window = min(2*window, maxPrefetch) {
+		for window := 1; position < t.Size(); window = min(2*window, maxPrefetch) {
 			for ; len(ahead) < window && next*TileWidth < t.Size(); next++ {
 				index := next
 				done := make(chan result, 1)
@@ -176,11 +177,11 @@ func (t *Tiles) Entries(begin uint64) iter.Seq2[[]byte, error] {
 				yield(nil, r.err)
 				return
 			}
-			for _, entry := range r.entries[begin%TileWidth:] {
+			for _, entry := range r.entries[position%TileWidth:] {
 				if !yield(entry, nil) {
 					return
 				}
-				begin++
+				position++
 			}
 		}
 	}
@@ -334,8 +335,8 @@ func (t *Tiles) readFile(name Tile) ([]byte, error) {
 	data, err := t.read(name.Path())
 	if errors.Is(err, fs.ErrNotExist) && name.Width < TileWidth {
 		name.Width = TileWidth
-		if full, fullErr := t.read(name.Path()); fullErr == nil {
-			return full, nil
+		if full, fullErr := t.read(name.Path()); !errors.Is(fullErr, fs.ErrNotExist) {
+			data, err = full, fullErr
 		}
 	}
 	if err != nil {
