@@ -10,6 +10,9 @@ func (t *Tree) Cut(r Range) *Tree {
 	if t.root == nil {
 		return s
 	}
+	// The nodes that move to s keep t's token, so t needs a new one. Otherwise it would modify them
+	// in place after a Join brought them back.
+	defer t.owner.Store(newToken())
 	a, b, two := r.spans()
 	if a == everything {
 		s.setRoot(t.asSubtree())

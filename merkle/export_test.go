@@ -8,6 +8,10 @@ import (
 
 func (t *Tree) Check() error { return t.checkInvariants() }
 
+// Walk yields all entries in ascending order. Unlike Entries, it takes no snapshot, which would
+// renew the copy-on-write token and hide ownership bugs.
+func (t *Tree) Walk(yield func(h, v uint64) bool) { t.walk(everything, yield) }
+
 // differenceSketch returns b's sketch minus a's.
 func differenceSketch(a, b *Tree) (c riblt.Cells) {
 	var local riblt.Cells

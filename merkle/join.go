@@ -32,7 +32,8 @@ func (t *Tree) Join(o *Tree) error {
 		}
 		return nil
 	}
-	a, b := t.asSubtree(), t.matchSketches(s).asSubtree()
+	// A root's only leaf may be underfull, and concat rebalances only the top node of a subtree.
+	a, b := collapse(t.asSubtree()), collapse(t.matchSketches(s).asSubtree())
 	var all subtree
 	for !a.empty() && !b.empty() {
 		if a.first() > b.first() {

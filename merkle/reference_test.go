@@ -3,7 +3,6 @@ package merkle_test
 import (
 	"errors"
 	"maps"
-	"math"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -56,14 +55,15 @@ func treeOf(t testing.TB, w reference, opts ...merkle.TreeOption) *merkle.Tree {
 	return tree
 }
 
-// checkTree checks the tree's invariants and compares its entries with the reference.
+// checkTree checks the tree's invariants and compares its entries with the reference. It has no
+// side effects on the tree.
 func checkTree(t testing.TB, w reference, tree *merkle.Tree) {
 	t.Helper()
 	require.NoError(t, tree.Check())
 	require.Equal(t, len(w), tree.Len())
 	got := reference{}
 	last, first := uint64(0), true
-	for h, v := range tree.Entries(merkle.Range{Start: math.MaxUint64, End: math.MaxUint64}) {
+	for h, v := range tree.Walk {
 		if !first && h <= last {
 			t.Fatalf("%#x after %#x", h, last)
 		}
@@ -208,6 +208,45 @@ func TestCutAndJoinAgainstReference(t *testing.T) {
 					assert.Equal(t, whole, tree.Summary(merkle.Range{}))
 				}
 			})
+		}
+	}
+}
+
+// Trees that pass nodes back and forth must never modify each other.
+func TestSharedNodeIsolation(t *testing.T) {
+	for seed := range testkit.Seeds(t, uint64(20)) {
+		rng := rand.New(rand.NewPCG(seed, 11))
+		trees := []*merkle.Tree{newTree(t), newTree(t), newTree(t)}
+		want := []reference{{}, {}, {}}
+		for range 40 {
+			order := rng.Perm(len(trees))
+			i, j := order[0], order[1]
+			switch rng.IntN(8) {
+			case 0:
+				trees[j] = trees[i].Snapshot()
+				want[j] = maps.Clone(want[i])
+			case 1, 2:
+				var r merkle.Range // the whole tree
+				if rng.IntN(3) > 0 {
+					r = merkle.Range{Start: rng.Uint64(), End: rng.Uint64()}
+				}
+				trees[j] = trees[i].Cut(r)
+				want[j] = want[i].in(r)
+				maps.DeleteFunc(want[i], func(h, _ uint64) bool { return r.Contains(h) })
+			case 3, 4, 5:
+				if trees[i].Join(trees[j]) == nil {
+					maps.Copy(want[i], want[j])
+				}
+			default:
+				for range testkit.Amount(rng, 200) {
+					h := rng.Uint64()
+					trees[i].PutHash(h, 1)
+					want[i][h] = 1
+				}
+			}
+			for k, tree := range trees {
+				checkTree(t, want[k], tree)
+			}
 		}
 	}
 }
