@@ -214,7 +214,12 @@ func (s *Sketch) Halve() {
 	for i := range s.wide {
 		s.wide[i] >>= 1
 	}
-	s.total >>= 1
+	if s.total == math.MaxUint64 {
+		// The total had saturated, so a row sum may exceed half of it.
+		s.total = max(s.total>>1, s.maxRowSum())
+	} else {
+		s.total >>= 1
+	}
 	if invariants.Enabled {
 		s.history.Get().Revise(func(_, n uint64) uint64 { return min(n, s.maxCount()) / 2 })
 		s.checkInvariants()

@@ -185,3 +185,32 @@ func TestMergeWithItself(t *testing.T) {
 	require.EqualValues(t, uint64(math.MaxUint64), k.CountString(userKey(7)))
 	require.False(t, math.IsInf(r.ScoreStringAt(noon, userKey(7)), 0))
 }
+
+// Once the total saturates, a row can hold more than the total.
+func TestHalveSaturated(t *testing.T) {
+	for name, opts := range modes {
+		s := must(cms.NewSize(64, 4, opts...))
+		for h := range uint64(5) {
+			s.AddHashN(h, math.MaxUint64)
+		}
+		for range 4 {
+			before := s.CountHash(0)
+			s.Halve()
+			require.NoError(t, s.UnmarshalBinary(must(s.MarshalBinary())), name)
+			require.Equal(t, before/2, s.CountHash(0), name)
+		}
+	}
+}
+
+// The other types must also decode their own encodings after saturated adds and merges.
+func TestSaturatedRoundTrip(t *testing.T) {
+	top := must(cms.NewTopK(2))
+	window := must(cms.NewWindow(0.1, 0.1, time.Minute, cms.WithWideCounters()))
+	for h := range uint64(30) {
+		n := uint64(math.MaxUint64) >> (h / 10 * 20)
+		top.AddStringN(userKey(h), n)
+		window.AddHashNAt(noon.Add(time.Duration(h)*5*time.Second), h, n)
+		require.NoError(t, top.Merge(testkit.RoundTrip(t, top)))
+		require.NoError(t, window.Merge(testkit.RoundTrip(t, window)))
+	}
+}

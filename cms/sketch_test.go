@@ -37,6 +37,9 @@ func TestSketchMatchesReference(t *testing.T) {
 					n = math.MaxUint32 / 7 // large enough to saturate some counters
 				}
 				require.Equal(t, ref.add(h, n), s.AddHashN(h, n), "addition %d", i)
+				if i%3000 == 0 {
+					s = testkit.RoundTrip(t, s)
+				}
 			}
 			for h := range uint64(600) {
 				require.Equal(t, ref.count(h), s.CountHash(h))

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math/bits"
 	"slices"
+	"strings"
 
 	"github.com/distkit/distkit/internal/hash64"
 )
@@ -13,6 +14,15 @@ type slot[V uint64 | float64] struct {
 	hash       uint64
 	key        string
 	count, err V
+}
+
+// cloneKey returns a copy of key to store in a slot. Even a string needs one, since it may point
+// into a large document or a reused buffer.
+func cloneKey[K string | []byte](key K) string {
+	if s, ok := any(key).(string); ok {
+		return strings.Clone(s)
+	}
+	return string(key)
 }
 
 // slots tracks the top k keys individually, while a [tail] sketch counts all others (Roy, Khan and

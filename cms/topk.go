@@ -133,7 +133,7 @@ func addTop[K string | []byte](t *TopK, h uint64, key K, n uint64) uint64 {
 		return t.CountHash(h)
 	}
 	if !t.full() {
-		t.insert(slot[uint64]{h, string(key), n, 0})
+		t.insert(slot[uint64]{h, cloneKey(key), n, 0})
 		return n
 	}
 	x, g := rowSeeds(h)
@@ -142,7 +142,7 @@ func addTop[K string | []byte](t *TopK, h uint64, key K, n uint64) uint64 {
 		t.raiseTail(x, g, count)
 		return count
 	}
-	evicted := t.replace(slot[uint64]{h, string(key), count, count - n})
+	evicted := t.replace(slot[uint64]{h, cloneKey(key), count, count - n})
 	x, g = rowSeeds(evicted.hash)
 	t.raiseTail(x, g, evicted.count)
 	return count

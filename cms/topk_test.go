@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"time"
+	"unsafe"
 
 	"github.com/distkit/distkit/cms"
 	"github.com/distkit/distkit/internal/testkit"
@@ -90,6 +92,9 @@ func TestTopKBounds(t *testing.T) {
 			truth[h] += n
 			require.GreaterOrEqual(t, count, truth[h], "round %d", round)
 			require.Equal(t, count, k.CountString(userKey(h)))
+			if r.IntN(30) == 0 {
+				k = testkit.RoundTrip(t, k)
+			}
 			checkTopKBounds(t, k, truth)
 		}
 	}
@@ -275,4 +280,26 @@ func TestTopKAllocs(t *testing.T) {
 		k.AddN(key, 1<<31)
 		k.Count(other)
 	})
+}
+
+// Some web frameworks pass strings that point into a buffer, which the next request overwrites.
+func TestStringKeysAreCopied(t *testing.T) {
+	top, trending := must(cms.NewTopK(2)), must(cms.NewTrending(2, time.Hour))
+	buf := make([]byte, 16)
+	// "/cart" takes a free slot, and "/login" replaces "/about".
+	for _, path := range []string{"/cart", "/cart", "/cart", "/about", "/login", "/login"} {
+		key := unsafe.String(&buf[0], copy(buf, path))
+		top.AddString(key)
+		trending.AddStringAt(noon, key)
+		clear(buf)
+	}
+	var topKeys, trendingKeys []string
+	for item := range top.Items() {
+		topKeys = append(topKeys, item.Key)
+	}
+	for item := range trending.ItemsAt(noon) {
+		trendingKeys = append(trendingKeys, item.Key)
+	}
+	require.Equal(t, []string{"/cart", "/login"}, topKeys)
+	require.Equal(t, []string{"/cart", "/login"}, trendingKeys)
 }

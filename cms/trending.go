@@ -126,7 +126,7 @@ func addWeight[K string | []byte](t *Trending, h uint64, key K, weight float64) 
 		return s.count
 	}
 	if !t.full() {
-		t.insert(slot[float64]{h, string(key), weight, 0})
+		t.insert(slot[float64]{h, cloneKey(key), weight, 0})
 		return weight
 	}
 	x, g := rowSeeds(h)
@@ -136,7 +136,7 @@ func addWeight[K string | []byte](t *Trending, h uint64, key K, weight float64) 
 		t.raiseTail(x, g, sum)
 		return sum
 	}
-	evicted := t.replace(slot[float64]{h, string(key), sum, before})
+	evicted := t.replace(slot[float64]{h, cloneKey(key), sum, before})
 	x, g = rowSeeds(evicted.hash)
 	t.raiseTail(x, g, evicted.count)
 	return sum

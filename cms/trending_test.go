@@ -109,6 +109,9 @@ func TestTrendingBounds(t *testing.T) {
 			require.Equal(t, score, k.ScoreHashAt(now, k.HashString(userKey(h))))
 			checkTrendingBounds(t, k, truth, now)
 			checkTrendingBounds(t, k, truth, now.Add(halfLife*2))
+			if r.IntN(20) == 0 {
+				k = testkit.RoundTrip(t, k)
+			}
 		}
 		k.Reset()
 		require.True(t, k.Equal(must(cms.NewTrending(k.K(), halfLife, cms.WithCounters(k.Counters())))))

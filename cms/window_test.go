@@ -103,6 +103,9 @@ func TestWindowMatchesReference(t *testing.T) {
 				n = math.MaxUint32 / 3
 			}
 			require.Equal(t, ref.add(now, h, n), w.AddHashNAt(now, h, n), "round %d, addition %d", round, i)
+			if i%333 == 0 {
+				w = testkit.RoundTrip(t, w)
+			}
 			later := now.Add(time.Duration(r.IntN(900)) * time.Second)
 			h = r.Uint64N(200)
 			require.Equal(t, ref.count(later, h), w.CountHashAt(later, h))
