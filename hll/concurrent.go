@@ -53,7 +53,7 @@ func NewConcurrent(precision int, opts ...Option) (*Concurrent, error) {
 }
 
 // Add adds key and reports whether the sketch changed. If several goroutines race to add the same
-// key, Add returns true to at most one of them.
+// key, Add may return true to more than one of them.
 func (c *Concurrent) Add(key []byte) bool { return c.AddHash(c.Hash(key)) }
 
 // AddString is like Add but takes a string key.
@@ -187,7 +187,12 @@ func raiseWord(word *uint64, other uint64) {
 func (c *Concurrent) Snapshot() *Sketch {
 	s := &Sketch{sketch: sketch{p: c.p, keyed: c.keyed}}
 	if table, ok := c.tokens(); ok {
-		s.tokens = newTokenSet(slices.Clone(slices.Sorted(table.all))) // Clone trims spare capacity
+		// A scan that overlaps a Reset and new adds can repeat a token or exceed the sparse limit.
+		list := slices.Compact(slices.Sorted(table.all))
+		s.tokens = newTokenSet(slices.Clone(list)) // Clone trims spare capacity
+		if len(list) > sparseLimit(s.p) {
+			s.densify()
+		}
 		return s
 	}
 	s.regs = make([]uint8, 8*len(c.words))

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/distkit/distkit/hll"
@@ -218,4 +219,34 @@ func TestConcurrentParametersAndZeroValue(t *testing.T) {
 		c.Estimate()
 		i++
 	})
+}
+
+// A scan that overlaps a Reset can see a token twice, or more tokens than a sparse sketch may hold.
+func TestSnapshotOfTornTable(t *testing.T) {
+	for _, hs := range [][]uint64{{1, 2, 1}, {1, 2, 3, 4}} {
+		c := must(hll.NewConcurrent(4))
+		c.SetTokenTable(hs)
+		require.True(t, sketchOf(4, hs).Equal(testkit.RoundTrip(t, c.Snapshot())), "keys %v", hs)
+	}
+}
+
+func TestSnapshotDuringReset(t *testing.T) {
+	const sparseLimit = 12
+	c := must(hll.NewConcurrent(6))
+	var done atomic.Bool
+	var writer sync.WaitGroup
+	defer writer.Wait()
+	defer done.Store(true)
+	writer.Go(func() {
+		rng := rand.New(rand.NewPCG(1, 2))
+		for !done.Load() {
+			c.Reset()
+			for _, h := range rng.Perm(2 * sparseLimit)[:sparseLimit+rng.IntN(2)] {
+				c.AddHash(uint64(h))
+			}
+		}
+	})
+	for range numTrials(20_000, 200_000) {
+		testkit.RoundTrip(t, c.Snapshot())
+	}
 }

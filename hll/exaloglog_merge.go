@@ -110,6 +110,8 @@ func (e *ExaLogLog) mergeTokens(other *tokenSet) {
 		}
 		e.densify()
 	}
+	// Unlike in a Sketch, sorted order does not bias the martingale estimate, because a key's value
+	// comes from its token's low bits.
 	for _, token := range other.sorted() {
 		e.addRegister(token)
 	}

@@ -104,6 +104,10 @@ func TestExaLogLogAddReportsChanges(t *testing.T) {
 			require.Equal(t, changed, before.AddString(key))
 			require.True(t, e.Equal(before))
 			require.False(t, e.AddHash(e.HashString(key)))
+			if i%700 == 5 {
+				e = exaOf(4, nil, opts...) // the receiver needs the secret
+				require.NoError(t, e.UnmarshalBinary(must(before.MarshalBinary())))
+			}
 		}
 		checkExa(t, e)
 	}

@@ -72,3 +72,13 @@ func (s *TokenSet) Has(token uint32) bool { return s.has(token) }
 func (s *TokenSet) Clone() *TokenSet      { return &TokenSet{s.clone()} }
 func (s *TokenSet) Check() error          { return s.check() }
 func (s *TokenSet) Sorted() []uint32      { return s.sorted() }
+
+// SetTokenTable fills a sparse sketch's table with the given keys, without checking for duplicates
+// or the sparse limit.
+func (c *Concurrent) SetTokenTable(hs []uint64) {
+	var table tokenTable
+	for _, h := range hs {
+		table = append(table, ^tokenOf(remix(h)))
+	}
+	c.sparse.table.Store(&table)
+}

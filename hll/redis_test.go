@@ -131,6 +131,9 @@ func TestRedisMatchesReference(t *testing.T) {
 		}
 		w.add(key)
 		require.False(t, r.AddString(key))
+		if i%7000 == 100 {
+			r = testkit.RoundTrip(t, r)
+		}
 	}
 	require.Equal(t, w[:], r.Registers())
 	require.True(t, r.Equal(bytewise))

@@ -72,8 +72,10 @@ func (s *Sketch) mergeTokens(other *tokenSet) {
 		}
 		s.densify()
 	}
-	if s.martingale { // the martingale estimate depends on insertion order
-		for _, token := range other.sorted() {
+	if s.martingale {
+		// The martingale estimate assumes a random order. In sorted order, each register would get
+		// its largest value first, and its other keys would go uncounted.
+		for _, token := range other.shuffled() {
 			s.addRegister(token)
 		}
 		return

@@ -29,6 +29,10 @@ func TestSketchMatchesReference(t *testing.T) {
 			require.False(t, s.AddHash(h))
 			dense.AddHash(h)
 			w.add(h)
+			if i%700 == 10 {
+				s = testkit.RoundTrip(t, s)
+				dense = testkit.RoundTrip(t, dense)
+			}
 			if i < 4 || i%500 == 0 {
 				w.requireMatches(t, s)
 			}

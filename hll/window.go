@@ -138,9 +138,14 @@ func (w *Window) AddHashAt(now time.Time, h uint64) bool {
 	if !w.clock.Begun || k > w.clock.Newest {
 		w.advanceTo(k)
 	}
-	if !w.isLive(k, w.clock.Newest) || !w.ensurePane(k).AddHash(h) {
+	if !w.isLive(k, w.clock.Newest) {
 		return false
 	}
+	pane := w.ensurePane(k)
+	if !pane.AddHash(h) {
+		return false
+	}
+	w.densifyUnionFor(pane)
 	w.union.AddHash(h)
 	return true
 }
@@ -221,8 +226,7 @@ func (w *Window) Merge(other *Window) error {
 	for i := range other.panes {
 		k := other.clock.Newest - int64(i)
 		if pane := other.pane(k); pane != nil && w.isLive(k, w.clock.Newest) {
-			w.ensurePane(k).mergeFrom(pane)
-			w.union.mergeFrom(w.ensurePane(k))
+			w.mergeIntoPane(k, pane)
 		}
 	}
 	if invariants.Enabled {
@@ -247,7 +251,7 @@ func (w *Window) Clone() *Window {
 }
 
 // Equal reports whether w and other have the same duration, precision, secret and
-// panes. Equal windows have equal estimates and encodings.
+// panes. Equal windows have equal estimates, but their encodings can differ with [WithDense].
 func (w *Window) Equal(other *Window) bool {
 	return other != nil && w.p == other.p && w.d == other.d && w.clock.Begun == other.clock.Begun && w.clock.Newest == other.clock.Newest &&
 		w.keys.Same(other.keys) && slices.EqualFunc(w.panes, other.panes, samePane)

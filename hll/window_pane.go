@@ -47,6 +47,25 @@ func (w *window) advanceTo(k int64) {
 	}
 }
 
+// densifyUnionFor makes the union dense if pane is dense and has keys. A dense pane reports no
+// change for many new keys, so a sparse union would miss them.
+func (w *window) densifyUnionFor(pane *Sketch) {
+	if len(w.union.regs) == 0 && pane.limitsPrecision() {
+		w.union.densify()
+	}
+}
+
+// mergeIntoPane merges other into live pane k and into the union.
+func (w *window) mergeIntoPane(k int64, other *Sketch) {
+	pane := w.ensurePane(k)
+	pane.mergeFrom(other)
+	w.densifyUnionFor(pane)
+	if len(other.regs) > 0 {
+		other = pane // already folded to the union's precision
+	}
+	w.union.mergeFrom(other)
+}
+
 // mergePanes merges every pane into w.union.
 func (w *window) mergePanes() {
 	for _, pane := range w.panes {

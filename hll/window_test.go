@@ -97,6 +97,11 @@ func TestWindowMatchesReference(t *testing.T) {
 		other, otherReference := both()
 		now := time.Unix(0, -5_000) // start early enough to cross the Unix epoch
 		for i := range 3_000 {
+			if i%700 == 0 && seed%2 == 0 {
+				encoded := must(w.MarshalBinary())
+				w, _ = both()
+				require.NoError(t, w.UnmarshalBinary(encoded))
+			}
 			now = now.Add(time.Duration(rng.IntN(20)))
 			at := now.Add(-time.Duration(rng.ExpFloat64() * float64(d) / 4)) // some events arrive late
 			h := uint64(rng.IntN(100 + i))
@@ -128,6 +133,61 @@ func TestWindowMatchesReference(t *testing.T) {
 			}
 		}
 	}
+}
+
+// Decoding can mix dense and sparse panes, depending on which side used WithDense. The cached union
+// must follow them through adds, merges and expiration.
+func TestDecodedWindowWithDense(t *testing.T) {
+	for seed := range testkit.Seeds(t, uint64(40)) {
+		rng := rand.New(rand.NewPCG(seed, 72))
+		newWindow := func() *hll.Window {
+			if rng.IntN(2) == 0 {
+				return must(hll.NewWindow(8, time.Minute, hll.WithDense()))
+			}
+			return must(hll.NewWindow(8, time.Minute))
+		}
+		w, now := newWindow(), time.Unix(1e9, 0)
+		for range 40 {
+			now = now.Add(time.Duration(testkit.Amount(rng, 100)) * time.Second)
+			switch rng.IntN(3) {
+			case 0:
+				encoded := must(w.MarshalBinary())
+				w = newWindow()
+				require.NoError(t, w.UnmarshalBinary(encoded))
+			case 1:
+				other := newWindow()
+				other.AddHashAt(now, rng.Uint64())
+				require.NoError(t, w.Merge(other))
+			case 2:
+				for range testkit.Amount(rng, 60) {
+					w.AddHashAt(now, rng.Uint64())
+				}
+			}
+			checkWindow(t, w)
+			require.Equal(t, testkit.RoundTrip(t, w).EstimateAt(now), w.EstimateAt(now))
+		}
+	}
+}
+
+// The cost of a merge must depend on the keys that it adds, not on those already in the window.
+func TestWindowMergeAllocations(t *testing.T) {
+	testkit.SkipLongTest(t)
+	now := time.Unix(1e9, 0)
+	parts := make([]*hll.Window, 3000)
+	for i := range parts {
+		parts[i] = must(hll.NewWindow(14, time.Hour))
+		parts[i].AddHashAt(now, uint64(i))
+	}
+	var all *hll.Window
+	allocated := testkit.AllocatedBytes(func() {
+		all = must(hll.NewWindow(14, time.Hour))
+		for _, part := range parts {
+			require.NoError(t, all.Merge(part))
+		}
+	})
+	t.Logf("allocated %d bytes", allocated)
+	require.Less(t, allocated, uint64(500_000))
+	require.EqualValues(t, len(parts), all.EstimateAt(now))
 }
 
 // A key must be counted for the full window and expire within one more pane duration.
