@@ -68,6 +68,9 @@ func TestClassicMatchesReference(t *testing.T) {
 			require.True(t, c.ContainsHash(h))
 			require.False(t, c.AddHash(h))
 			known = append(known, h)
+			if len(known)%70 == 0 {
+				c = testkit.RoundTrip(t, c)
+			}
 		}
 		for i, set := range ref.bit {
 			require.Equal(t, set, c.Words()[i/64]>>(i%64)&1 == 1)

@@ -72,6 +72,9 @@ func runCountingOps(t *testing.T, c *bloom.Counting, next func() (op int, h uint
 			}
 		}
 		require.Equal(t, ref.count(h), c.CountHash(h))
+		if op%3 == 2 && h%16 == 0 {
+			c = testkit.RoundTrip(t, c)
+		}
 	}
 	for h, n := range multiset {
 		require.GreaterOrEqual(t, c.CountHash(h), min(n, 15))

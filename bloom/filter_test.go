@@ -47,6 +47,9 @@ func TestFilterMatchesReference(t *testing.T) {
 				require.True(t, f.ContainsHash(h))
 				require.False(t, f.AddHash(h), "a duplicate must not be reported as new")
 				known = append(known, h)
+				if len(known)%(7*z) == 0 {
+					f = testkit.RoundTrip(t, f)
+				}
 			}
 			require.Equal(t, ref.words(), f.Words())
 			checkFilter(t, f)

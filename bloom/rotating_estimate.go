@@ -6,8 +6,8 @@ import (
 )
 
 // EstimatedCount estimates the number of distinct keys in r by scanning the filter. The relative
-// error is below 1% plus 3/sqrt(keys). With more than about ten panes, however, a repeated key may
-// be counted once per pane.
+// error is below 1% plus 3/sqrt(keys). In a small filter or one with more than about ten panes,
+// however, a recurring key may be counted once per pane.
 func (r *Rotating) EstimatedCount() float64 { return r.EstimatedCountAt(r.now()) }
 
 // EstimatedCountAt is like EstimatedCount but uses now as the current time. It skips expired panes.
@@ -50,7 +50,8 @@ func (r *Rotating) estimateKeysIn(words []uint64, live uint64) (keys float64) {
 	return keys
 }
 
-// EstimatedFPR scans the filter and returns its current false-positive rate.
+// EstimatedFPR scans the filter and estimates its current false-positive rate. It treats the panes
+// as independent, so recurring keys inflate the result by a factor of up to the number of panes.
 func (r *Rotating) EstimatedFPR() float64 { return r.EstimatedFPRAt(r.now()) }
 
 // EstimatedFPRAt is like EstimatedFPR but uses now as the current time.

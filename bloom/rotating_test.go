@@ -315,7 +315,7 @@ func runRotatingOps(t *testing.T, n int, window time.Duration, panes int, next f
 			}
 			m.last[h] = lastAdd{m.fresh, now}
 		case 2:
-			r = roundTripRotating(t, r)
+			r = testkit.RoundTrip(t, r)
 		}
 		for h := range m.last {
 			if m.mustHave(h, now) {
@@ -324,13 +324,6 @@ func runRotatingOps(t *testing.T, n int, window time.Duration, panes int, next f
 		}
 	}
 	checkRotating(t, r)
-}
-
-func roundTripRotating(t *testing.T, r *bloom.Rotating) *bloom.Rotating {
-	t.Helper()
-	got := new(bloom.Rotating)
-	require.NoError(t, got.UnmarshalBinary(must(r.MarshalBinary())))
-	return got
 }
 
 func TestRotatingModel(t *testing.T) {

@@ -146,3 +146,16 @@ func TestScalableParametersAndZeroValue(t *testing.T) {
 		s.ContainsString("y")
 	})
 }
+
+// A decoded filter must keep growing exactly like the original.
+func TestScalableGrowthAfterDecoding(t *testing.T) {
+	original := must(bloom.NewScalable(10, 0.01))
+	decoded := original.Clone()
+	for h := range uint64(3000) {
+		if h%97 == 0 {
+			decoded = testkit.RoundTrip(t, decoded)
+		}
+		require.Equal(t, original.AddHash(h), decoded.AddHash(h), "key %d", h)
+	}
+	require.True(t, original.Equal(decoded))
+}
