@@ -92,7 +92,8 @@ func (r *Ring) Set(nodes ...Node) (*Ring, error) {
 }
 
 // Update returns a new ring with new weights and zones for the given nodes, which must already be
-// in r. Increasing a node's weight moves keys only to that node.
+// in r. Increasing a node's weight moves keys only to that node, with the same exceptions as
+// [Ring.Set].
 //
 // Errors wrap [ErrUnknownNode], [ErrDuplicateNode], [ErrInvalidNode], [ErrTooManyNodes] or, as with
 // [Ring.Add], [ErrIncompatible].

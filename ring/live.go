@@ -30,7 +30,7 @@ func NewLive(r *Ring) *Live {
 }
 
 // emptyRing is the ring that a zero Live holds.
-var emptyRing = new(Ring)
+var emptyRing = &Ring{cfg: config{virtual: defaultVirtualNodes}}
 
 // Load returns the current ring.
 func (l *Live) Load() *Ring {

@@ -68,6 +68,25 @@ func TestZeroLive(t *testing.T) {
 	assert.Equal(t, 1, live.Load().Len())
 }
 
+// The ring in a zero Live must behave like one from New.
+func TestDeriveFromZeroLive(t *testing.T) {
+	empty := new(ring.Live).Load()
+	nodes := ring.Nodes("a", "b")
+	for _, derive := range []func(*ring.Ring) (*ring.Ring, error){
+		func(r *ring.Ring) (*ring.Ring, error) { return r.Add(nodes...) },
+		func(r *ring.Ring) (*ring.Ring, error) { return r.Set(nodes...) },
+		func(r *ring.Ring) (*ring.Ring, error) { return r.Remove() },
+		func(r *ring.Ring) (*ring.Ring, error) { return r.Update() },
+	} {
+		want, err := derive(mustNew(t, nil))
+		require.NoError(t, err)
+		got, err := derive(empty)
+		require.NoError(t, err)
+		assert.Equal(t, want.Fingerprint(), got.Fingerprint())
+	}
+	assert.Zero(t, empty.Len())
+}
+
 // The empty ring returned by a zero Live can be passed to CompareAndSwap or NewLive, and the Live
 // must remain usable afterward.
 func TestLiveWithZeroRing(t *testing.T) {
