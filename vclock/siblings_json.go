@@ -18,7 +18,10 @@ type siblingsJSON struct {
 //
 //	{"context":{"a":3,"b":1},"values":{"a":["milk","eggs"]}}
 //
-// It fails if a value cannot be marshaled, and in the same cases as [Clock.MarshalJSON].
+// As with map values, encoding/json ignores marshalers that have pointer receivers, and may
+// silently write {} instead. Use Siblings[*T] if T or one of its fields, such as a big.Int, has one.
+//
+// MarshalJSON fails if a value cannot be marshaled, and in the same cases as [Clock.MarshalJSON].
 // [AppendSiblings] is several times faster and more compact.
 func (s Siblings[T]) MarshalJSON() ([]byte, error) {
 	out := siblingsJSON{s.seen, make(map[string][]json.RawMessage)}

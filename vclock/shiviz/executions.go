@@ -189,7 +189,8 @@ func (p *parser) entries(text string, line int) (all []Entry, err error) {
 			err = e.Clock.UnmarshalJSON([]byte(strings.ReplaceAll(clock, `\"`, `"`)))
 		}
 		if err != nil {
-			in := line + strings.Count(text[at[0]:at[2*p.event.SubexpIndex("clock")]], "\n")
+			clockStart := max(at[0], at[2*p.event.SubexpIndex("clock")]) // an unmatched group has index -1
+			in := line + strings.Count(text[at[0]:clockStart], "\n")
 			return nil, corruptLine(in, "clock %.100q: %w", clock, err)
 		}
 		for _, name := range p.event.SubexpNames() {

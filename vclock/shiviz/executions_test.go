@@ -170,6 +170,7 @@ func TestExecutionErrors(t *testing.T) {
 		"group":      {"", shiviz.Format{Event: "(?<host>x)"}, `shiviz: Format.Event is "(?<host>x)", want one with the group (?<clock>...)`},
 		"delimiter":  {"", shiviz.Format{Delimiter: "["}, `shiviz: Format.Delimiter is "[": `},
 		"empty":      {"", shiviz.Format{}, "shiviz: corrupt encoding: line 1: no event matches "},
+		"no clock":   {"a {\"a\":1} x\nb y\n", shiviz.Format{Event: `(?<host>\w+) (?<clock>{.*} )?(?<event>.*)`}, `shiviz: corrupt encoding: line 2: clock "": `},
 		"clock":      {"a {\"a\":1}\nx\nb {\"b\":x}\ny\n", shiviz.Format{}, `shiviz: corrupt encoding: line 3: clock "{\"b\":x}": `},
 	} {
 		_, err := shiviz.ParseExecutions(strings.NewReader(c.log), c.f)

@@ -19,7 +19,7 @@ type Event struct {
 // [Header], or by GoVector, with or without timestamps. It reads one event at a time, so it can
 // follow a growing log. It skips a byte order mark, a regular expression on the first line, and
 // blank lines between events. Lines may end in LF or CRLF and are limited to 1 MiB. For other
-// formats or multiple executions, use [ParseExecutions].
+// formats or multiple executions, use [ParseExecutions]. The iterator is single-use.
 //
 // At the first unreadable line, Parse yields an error with the line number and stops. The error
 // either wraps [vclock.ErrCorrupt] or comes from r.
