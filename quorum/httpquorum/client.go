@@ -91,7 +91,10 @@ func (c *Client) CloseIdleConnections() {
 // Read returns an operation that reads key, for use with [quorum.Read]. It supports read repair.
 // merge returns the newer of two values. A missing key is represented by nil, which is distinct
 // from an empty value and loses to any value without merge being called.
+//
+// Repairs can outlive the read, so with read repair, copy the resulting value before modifying it.
 func (c *Client) Read(key string, merge func(a, b []byte) []byte) quorum.Op[[]byte] {
+	key = strings.Clone(key) // some web frameworks reuse the memory behind their strings
 	op := quorum.Op[[]byte]{
 		Call: func(ctx context.Context, t quorum.Target) ([]byte, error) { return c.Get(ctx, t, key) },
 		Same: func(a, b []byte) bool { return (a == nil) == (b == nil) && bytes.Equal(a, b) },
@@ -116,8 +119,11 @@ func (c *Client) Read(key string, merge func(a, b []byte) []byte) quorum.Op[[]by
 	return op
 }
 
-// Write returns an operation that writes value to key, for use with [quorum.Write].
+// Write returns an operation that writes value to key, for use with [quorum.Write]. It copies both,
+// so the caller may reuse its buffers while calls to slow replicas continue.
 func (c *Client) Write(key string, value []byte) quorum.WriteOp {
+	key = strings.Clone(key)
+	value = bytes.Clone(value)
 	return quorum.WriteOp{Call: func(ctx context.Context, t quorum.Target) error { return c.Put(ctx, t, key, value) }}
 }
 
