@@ -1,13 +1,16 @@
 package hints_test
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"runtime"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/distkit/distkit/quorum/hints"
 	"github.com/stretchr/testify/require"
@@ -99,4 +102,99 @@ func TestOpenWithUnreadableDoneFile(t *testing.T) {
 	require.NoError(t, os.Mkdir(name, 0o700))
 	_, err := hints.Open(dir)
 	require.ErrorContains(t, err, name)
+}
+
+func TestDirectorySyncUnsupported(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("needs procfs, where fsync returns EINVAL")
+	}
+	defer hints.SetSyncDir(func(string) error { return hints.FsyncDir("/proc") })()
+	put(t, open(t, t.TempDir()), "b", "k", "v")
+}
+
+// blockFile makes creating, writing and deleting a file fail by putting a nonempty directory in its
+// place.
+func blockFile(t *testing.T, dir, name string) (unblock func()) {
+	t.Helper()
+	path := filepath.Join(dir, name)
+	require.NoError(t, os.MkdirAll(filepath.Join(path, "child"), 0o700))
+	return func() { require.NoError(t, os.RemoveAll(path)) }
+}
+
+func acceptHint(context.Context, hints.Hint) error { return nil }
+
+// On a full disk, only finishing a segment frees space.
+func TestReplayWithUnwritableDoneFile(t *testing.T) {
+	for name, now := range map[string]time.Time{"delivered": noon, "expired": noon.Add(24 * time.Hour)} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			l := open(t, dir, hints.WithSync(-1))
+			for range 100 {
+				put(t, l, "b", "k", "v")
+			}
+			blockFile(t, dir, "0000000000000001.done")
+			require.ErrorAs(t, hints.ReplayAt(t.Context(), now, l, "b", acceptHint), new(*fs.PathError))
+			require.Zero(t, l.Stats().Hints)
+			require.NoFileExists(t, filepath.Join(dir, "0000000000000001.hints"))
+		})
+	}
+}
+
+// A log must not appear empty while a restart would bring back delivered hints.
+func TestLastHintOfUnrecordedSegment(t *testing.T) {
+	for _, count := range []int{1, 5} {
+		dir := t.TempDir()
+		l := open(t, dir, hints.WithSync(-1))
+		for range count {
+			put(t, l, "b", "k", "v")
+		}
+		unblockDone := blockFile(t, dir, "0000000000000001.done")
+		unblockNext := blockFile(t, dir, fmt.Sprintf("%016x.next", count+1))
+		require.Error(t, hints.ReplayAt(t.Context(), noon, l, "b", acceptHint))
+		require.Len(t, pending(l, "b"), 1)
+
+		unblockDone()
+		require.Error(t, hints.ReplayAt(t.Context(), noon, l, "b", acceptHint))
+		require.Len(t, pending(l, "b"), 1)
+		checkStore(t, l)
+
+		unblockNext()
+		require.NoError(t, hints.ReplayAt(t.Context(), noon, l, "b", acceptHint))
+		require.EqualValues(t, count, l.Stats().Delivered)
+		require.NoError(t, l.Close())
+		require.Empty(t, open(t, dir).Owners())
+	}
+}
+
+// A segment that cannot be deleted must keep its .done file.
+func TestUndeletableSegment(t *testing.T) {
+	const name = "0000000000000001.hints"
+	dir := t.TempDir()
+	l := open(t, dir)
+	put(t, l, "b", "k", "v")
+	put(t, l, "b", "l", "v")
+	require.NoError(t, l.Close())
+
+	l = open(t, dir)
+	path := filepath.Join(dir, name)
+	require.NoError(t, os.Rename(path, path+".saved"))
+	unblock := blockFile(t, dir, name)
+	require.NoError(t, l.Done("b", 1))
+	require.NoError(t, l.Done("b", 2))
+	require.NoError(t, l.Close())
+
+	unblock()
+	require.NoError(t, os.Rename(path+".saved", path))
+	require.Empty(t, open(t, dir).Owners())
+}
+
+func TestDropFailure(t *testing.T) {
+	dir := t.TempDir()
+	l := open(t, dir)
+	put(t, l, "b", "k", "v")
+	blockFile(t, dir, "0000000000000002.next")
+	dropped, err := l.Drop("b")
+	require.Error(t, err)
+	require.Zero(t, dropped)
+	require.Equal(t, "k=v", keys(l, "b"), "a hint that would return after a restart must stay pending")
 }

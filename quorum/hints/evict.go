@@ -41,7 +41,7 @@ func (l *Log) markAllDone(s *segment) int {
 }
 
 // Drop deletes all hints for an owner, such as a decommissioned node, and returns how many it
-// deleted. They are counted in Stats.Dropped.
+// deleted. They are counted in Stats.Dropped. On error, the remaining hints stay pending.
 func (l *Log) Drop(owner string) (hints int, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -49,10 +49,13 @@ func (l *Log) Drop(owner string) (hints int, err error) {
 		return 0, ErrClosed
 	}
 	for _, s := range slices.Clone(l.owners[owner]) {
-		n := l.markAllDone(s)
-		hints += n
-		l.stats.Dropped += uint64(n)
-		if err := l.deleteSegment(owner, s); err != nil {
+		err := l.deleteSegment(owner, s)
+		if !l.hasSegment(owner, s) {
+			n := l.markAllDone(s)
+			hints += n
+			l.stats.Dropped += uint64(n)
+		}
+		if err != nil {
 			return hints, err
 		}
 	}

@@ -38,3 +38,6 @@ func Scan(data []byte) (ids []uint64, lost uint64) {
 
 // AppendHint exports the record encoder for tests.
 var AppendHint = appendHint
+
+// FsyncDir exports the real directory sync for tests.
+var FsyncDir = fsyncDir

@@ -42,6 +42,10 @@ type Hint struct {
 
 // Store holds hints until they are delivered. [Memory] and [Log] implement it, and both are safe
 // for concurrent use.
+//
+// Only Memory, Log and types that embed one of them keep state between replays. With any other
+// store, even struct{ Store }, failing hints can block the rest unless their errors are marked with
+// [Refused], and the attempt counts for [WithDeadLetters] restart with every replay.
 type Store interface {
 	// PutAt stores a hint, copying h.Value. It returns ErrFull if a limit is reached, which leaves
 	// the write with one fewer copy.

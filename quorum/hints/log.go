@@ -6,6 +6,7 @@ import (
 	"math"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -184,11 +185,12 @@ func (l *Log) activeSegment(owner string) (*segment, error) {
 	if l.durable() {
 		if err := syncDir(l.dir); err != nil {
 			// Remove the file, or the next attempt to create it would fail.
-			return nil, errors.Join(err, s.remove())
+			_, removeErr := s.remove()
+			return nil, errors.Join(err, removeErr)
 		}
 	}
 	l.stats.Bytes += s.size
-	l.owners[owner] = append(segments, s)
+	l.owners[strings.Clone(owner)] = append(segments, s) // the caller may reuse the memory behind owner
 	return s, nil
 }
 

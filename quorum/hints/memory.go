@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"sort"
+	"strings"
 	"sync"
 	"time"
 
@@ -79,6 +80,8 @@ func (m *Memory) PutAt(now time.Time, h Hint) error {
 	m.lastID++
 	h.ID = m.lastID
 	h.At = now
+	h.Owner = strings.Clone(h.Owner) // some web frameworks reuse the memory behind their strings
+	h.Key = strings.Clone(h.Key)
 	h.Value = slices.Clone(h.Value)
 	q := m.queues[h.Owner]
 	if q == nil {

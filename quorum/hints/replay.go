@@ -110,7 +110,11 @@ func Replay(ctx context.Context, s Store, owner string, send func(context.Contex
 // A failed hint is kept for a later replay and does not block the others. After a timeout or three
 // consecutive failures, ReplayAt assumes the owner is down and stops; the next replay resumes after
 // the failed hints. It returns the error for the first failed hint that is still stored, if any. A
-// timeout is context.DeadlineExceeded or any error whose Timeout method returns true.
+// timeout is context.DeadlineExceeded or any error whose Timeout method returns true. See [Store]
+// for the limitations of custom stores.
+//
+// If a [Log] cannot record a delivery, as on a full disk, the replay continues and returns that
+// error at the end. Such hints may be delivered again after a restart.
 //
 // Sends run concurrently, under an adaptive limit that protects a recovering owner. The limit
 // starts at 1 and grows from n to n+1 after n successes, up to 64. It is halved when the minimum

@@ -64,8 +64,9 @@ type segment struct {
 	sealed  bool             // whether the segment is closed to new hints
 	latest  time.Time        // time of the newest hint
 
-	file     *os.File // the .hints file; open only while the segment is active
-	doneFile *os.File // the .done file; opened on first use
+	file       *os.File // the .hints file; open only while the segment is active
+	doneFile   *os.File // the .done file; opened on first use
+	unrecorded bool     // whether a write to the .done file has failed
 
 	readMu sync.RWMutex // on Windows, blocks remove while a reader has the file open
 
@@ -172,8 +173,8 @@ func (s *segment) recordDone(id uint64) error {
 		if err != nil {
 			return err
 		}
-		if info.Size() == 0 {
-			if _, err := f.Write(doneHeader[:]); err != nil {
+		if info.Size() < headerSize {
+			if _, err := f.Write(doneHeader[info.Size():]); err != nil {
 				return err
 			}
 		}
@@ -184,19 +185,24 @@ func (s *segment) recordDone(id uint64) error {
 }
 
 // remove closes and deletes the segment's files. It deletes the .done file last, so that a crash in
-// between cannot make delivered hints pending again.
-func (s *segment) remove() error {
+// between cannot make delivered hints pending again. gone reports whether the .hints file no longer
+// exists, which can be true even after an error.
+func (s *segment) remove() (gone bool, err error) {
 	s.syncMu.Lock()
 	s.synced = math.MaxInt64 // make waiting and future sync calls succeed
 	s.syncMu.Unlock()
 	s.readMu.Lock()
 	defer s.readMu.Unlock()
 	const flush = false
-	err := errors.Join(s.closeFiles(flush), os.Remove(s.path))
+	closeErr := s.closeFiles(flush)
+	err = os.Remove(s.path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return false, errors.Join(closeErr, err)
+	}
 	if doneErr := os.Remove(s.donePath()); !errors.Is(doneErr, fs.ErrNotExist) {
 		err = errors.Join(err, doneErr)
 	}
-	return err
+	return true, errors.Join(closeErr, err)
 }
 
 // frame fills in a record's first frameSize bytes with the length and checksum of its payload.

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"unsafe"
 
 	"github.com/distkit/distkit/quorum/hints"
 	"github.com/stretchr/testify/require"
@@ -281,4 +282,17 @@ func TestNilOptions(t *testing.T) {
 	require.NoDirExists(t, dir)
 	err = hints.Replay(t.Context(), hints.NewMemory(1), "a", nil, hints.WithRate(1), nil)
 	require.EqualError(t, err, "hints: option 1 of Replay is nil")
+}
+
+// Some web frameworks return strings that point into a reused buffer.
+func TestPutWithReusedBuffer(t *testing.T) {
+	for name, s := range map[string]hints.Store{"Memory": hints.NewMemory(1 << 10), "Log": open(t, t.TempDir())} {
+		t.Run(name, func(t *testing.T) {
+			buf := []byte("bkv")
+			h := hints.Hint{Owner: unsafe.String(&buf[0], 1), Key: unsafe.String(&buf[1], 1), Value: buf[2:]}
+			require.NoError(t, s.PutAt(noon, h))
+			copy(buf, "xyz")
+			require.Equal(t, "k=v", keys(s, "b"))
+		})
+	}
 }

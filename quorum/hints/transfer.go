@@ -42,6 +42,7 @@ type transfer struct {
 	backlogCursor       uint64 // ID at which expire stopped processing the backlog, or 0
 	err                 error  // first store or context error
 	expireErr           error  // first dead-letter callback error for an expired hint
+	recordErr           error  // first unrecordedError
 }
 
 // outcome is the result of one send.
@@ -200,7 +201,7 @@ func (t *transfer) handleOutcome(ctx context.Context, phase phase, e outcome) {
 	if e.err == nil {
 		t.delivered++
 		t.consecutiveFailures = 0
-		t.stop(t.store.Done(t.owner, e.ID))
+		t.checkDeletion(t.store.Done(t.owner, e.ID))
 		t.recordSuccess(e.latency)
 		return
 	}
@@ -226,6 +227,16 @@ func (t *transfer) handleOutcome(ctx context.Context, phase phase, e outcome) {
 		t.stopped = t.stopped || t.consecutiveFailures >= maxConsecutiveFailures
 	}
 	t.partial = t.partial || t.stopped
+}
+
+// checkDeletion handles the result of deleting a hint from the store. The replay continues if a Log
+// could not record the deletion, because only finishing a segment frees space on a full disk.
+func (t *transfer) checkDeletion(err error) {
+	if err != nil && errors.As(err, new(*unrecordedError)) {
+		t.recordErr = cmp.Or(t.recordErr, err)
+		return
+	}
+	t.stop(err)
 }
 
 // stop ends the replay if err is not nil, and reports whether the replay has stopped. Use it for
@@ -290,7 +301,7 @@ func (t *transfer) finish() error {
 		next.attempts = failed
 	}
 	*t.state = next
-	return cmp.Or(err, t.expireErr)
+	return cmp.Or(err, t.expireErr, t.recordErr)
 }
 
 // countingStore is implemented by Memory and Log, whose statistics distinguish expired and
@@ -333,5 +344,5 @@ func (t *transfer) expire(h Hint) {
 			return
 		}
 	}
-	t.stop(t.remove(h.ID, countingStore.expire))
+	t.checkDeletion(t.remove(h.ID, countingStore.expire))
 }

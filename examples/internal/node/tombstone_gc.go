@@ -13,8 +13,8 @@ package node
 //  2. Commit e, agree again, and advance to e+1. From now on, no node admits an old value.
 //  3. Commit e+1, which no directory with an old value has reached, and purge.
 //
-// A round requires all members to be up and no ring change in progress. It can safely be
-// interrupted after any message.
+// A round requires all members to be up and to hold no hints, with no ring change in progress. It can
+// safely be interrupted after any message.
 
 import (
 	"cmp"
@@ -279,6 +279,11 @@ func (c *collector) serveAdvance(r *request) ([]byte, error) {
 		return nil, err
 	}
 	agreed := c.agree(copies)
+	// If the hint log could not record a delivery, it repeats it after a restart, and the hint would
+	// then carry the new epoch. Only an empty log has nothing to repeat.
+	if n.Hints() > 0 {
+		agreed = nil
+	}
 	return agreed, n.epochs.raise(epochState{local: reach})
 }
 

@@ -3,7 +3,9 @@ package node
 import (
 	"fmt"
 	"net/http"
+	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -308,5 +310,36 @@ func TestLongContextsAreTrimmed(t *testing.T) {
 			assert.True(t, a.Context.Descends(clock))
 		}
 		write(12)
+	})
+}
+
+// On a full disk, the hint log cannot record deliveries and repeats them after a restart. That must
+// not resurrect a key that was deleted in the meantime.
+func TestRedeliveredHintAfterDelete(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := withGrace(time.Second)
+		s.HintRate = 1
+		g, client := startGroup(t, s)
+		g.awaitCaughtUp()
+		keys := g.write(client, 2)
+		deleted, other := keys[0], keys[1]
+		owner := client.Owners(deleted, 1)[0]
+		holder := client.Owners(deleted, 5)[4]
+		// The later hints keep the segment on disk long enough for several purge rounds.
+		for _, key := range append([]string{deleted}, slices.Repeat([]string{other}, 10)...) {
+			v := must(g.nodes[client.Owners(key, 1)[0]].Copy(key))
+			require.NoError(t, g.nodes[holder].hints.put(owner, key, v))
+		}
+		g.delete(client, []string{deleted})
+		time.Sleep(4 * time.Second)
+		require.Positive(t, g.stop(holder).Hints())
+
+		doneFiles := must(filepath.Glob(filepath.Join(g.dir, holder, "hints", "*.done")))
+		require.Len(t, doneFiles, 1)
+		require.NoError(t, os.Remove(doneFiles[0]))
+		g.restart(holder)
+		time.Sleep(2 * time.Second)
+		require.Zero(t, must(g.nodes[owner].Copy(deleted)).Len(), "values of the deleted key")
+		g.awaitPurge(deleted)
 	})
 }
