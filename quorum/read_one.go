@@ -3,6 +3,7 @@ package quorum
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 
 	"github.com/distkit/distkit/quorum/internal/health"
 	"github.com/distkit/distkit/quorum/internal/tracker"
@@ -29,7 +30,14 @@ type backupRead[T any] struct {
 	done chan struct{} // closed when res and err are set
 	res  Result[T]
 	err  error
+
+	decided atomic.Bool // see claim
 }
+
+// claim is called by the inline call and the backup read when they finish with a value or a
+// permanent error. It returns true only for the first, whose outcome becomes that of the read. Only
+// the winner may cancel the other's context, on which a returned stream would depend.
+func (b *backupRead[T]) claim() bool { return b.decided.CompareAndSwap(false, true) }
 
 // readOne performs a read that needs one response. It calls the first owner that is neither down
 // nor silent on the caller's goroutine. If there is no such owner, it falls back to readSequential.
@@ -59,8 +67,8 @@ func readOne[T any](ctx context.Context, c *Coordinator, prefs []string, op *Op[
 	return readSequential(ctx, c, prefs, op, noneTried, nil)
 }
 
-// invoke makes the inline call under the watchdog. If the call succeeds, its value wins and any
-// backup read is canceled, even if the backup finished first.
+// invoke makes the inline call under the watchdog. If a backup read has already won, invoke
+// discards the call's value and returns an error, so that failOver returns the backup's outcome.
 func (r *inlineRead[T]) invoke() (err error) {
 	s := r.coord.shared
 	reply := &r.reply[0]
@@ -74,13 +82,19 @@ func (r *inlineRead[T]) invoke() (err error) {
 		if p := recover(); p != nil {
 			err = callPanicError(opRead, p)
 		}
+		won := r.backup != nil && (err == nil || IsPermanent(err)) && r.backup.claim()
 		reply.Latency = r.Sent.Since()
 		recordOutcome(&s.readHealth, &r.ctx, reply.Target.Node, r.Sent, reply.Latency, err)
 		if r.coord.observer != nil {
 			r.coord.observeCall(&r.ctx, Event{Op: opRead, Target: reply.Target, Latency: reply.Latency, Err: err})
 		}
-		if r.backup != nil && (err == nil || err == errGoexit || IsPermanent(err)) {
+		switch {
+		case r.backup == nil:
+		case won || err == errGoexit:
 			r.cancelBackup()
+		case err == nil:
+			r.coord.runCallback(opRead, reply.Target, func() { r.fn.discard(reply.Value) })
+			err = ErrSilent
 		}
 	}()
 	reply.Value, err = r.fn.Call(&r.ctx, reply.Target)
@@ -115,7 +129,7 @@ func (r *inlineRead[T]) Overdue() {
 		}()
 		b.err = errGoexit // overwritten unless the goroutine exits through runtime.Goexit
 		b.res, b.err = readSequential(&b.ctx, r.coord, prefs, &r.fn, r.owner, ErrSilent)
-		if b.err == nil || IsPermanent(b.err) {
+		if (b.err == nil || IsPermanent(b.err)) && b.claim() {
 			r.ctx.cancel(context.Canceled) // unblock the caller's inline call
 		}
 	}()

@@ -113,10 +113,10 @@ func TestReadOneSkipsSilentOwner(t *testing.T) {
 }
 
 // A read at level One calls the first owner on the caller's goroutine. If that call ignores
-// cancellation, the read has to wait for it and uses its response, even if a backup read finished
-// sooner. The unused value must be passed to Discard exactly once.
+// cancellation, the read has to wait for it, but uses the response that arrived first. The unused
+// value must be passed to Discard exactly once.
 func TestReadOneIgnoredCancellation(t *testing.T) {
-	for _, slow := range []time.Duration{170 * ms, 700 * ms} {
+	for slow, want := range map[time.Duration]struct{ value, discarded int }{170 * ms: {1, 2}, 700 * ms: {2, 1}} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newCluster()
 			s.value = map[string]int{"a": 1, "b": 2, "c": 3}
@@ -125,9 +125,9 @@ func TestReadOneIgnoredCancellation(t *testing.T) {
 			c := newCoordinator(t, 3, 1, 3)
 			res, err := quorum.Read(t.Context(), c, abc, s.op())
 			require.NoError(t, err)
-			require.Equal(t, 1, res.Value, "the read must return a's value, since the inline call ignores cancellation")
+			require.Equal(t, want.value, res.Value)
 			advance(time.Second)
-			require.Equal(t, []int{2}, s.discards)
+			require.Equal(t, []int{want.discarded}, s.discards)
 
 			// Owner a fails after the backup read to b has started.
 			s.fault = map[string]error{"a": errBoom}
@@ -175,4 +175,55 @@ func TestReadOneStreamingResult(t *testing.T) {
 		require.ErrorIs(t, stream.Err(), context.DeadlineExceeded)
 		closeAndCheck(t, c)
 	})
+}
+
+// When a stall ends, the first call and its backup respond together. Either may win, but the
+// winner's stream must stay open.
+func TestReadOneStreamAfterStall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for range 200 {
+			c := newCoordinator(t, 2, 1, 2)
+			resume := make(chan struct{})
+			time.AfterFunc(time.Second, func() { close(resume) })
+			discarded := make(chan context.Context, 2)
+			res, err := quorum.Read(t.Context(), c, abc, quorum.Op[context.Context]{
+				Call: func(ctx context.Context, _ quorum.Target) (context.Context, error) {
+					<-resume
+					return ctx, nil
+				},
+				Discard: func(stream context.Context) { discarded <- stream },
+			})
+			require.NoError(t, err)
+			closeAndCheck(t, c)
+			require.NoError(t, res.Value.Err())
+			require.Len(t, discarded, 1)
+			require.NotSame(t, res.Value, <-discarded)
+		}
+	})
+}
+
+// The backup read to b finishes first, so it decides the outcome.
+func TestReadOneBackupWithPermanentError(t *testing.T) {
+	for failing, want := range map[string]struct {
+		value    int
+		err      error
+		discards []int
+	}{
+		"a": {value: 2},
+		"b": {err: errBoom, discards: []int{1}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newCluster()
+			s.value = map[string]int{"a": 1, "b": 2}
+			s.delay["a"] = time.Second
+			s.ignoresCancel["a"] = true
+			s.fault[failing] = quorum.Permanent(errBoom)
+			c := newCoordinator(t, 3, 1, 3)
+			res, err := quorum.Read(t.Context(), c, abc, s.op())
+			closeAndCheck(t, c)
+			require.ErrorIs(t, err, want.err)
+			require.Equal(t, want.value, res.Value)
+			require.Equal(t, want.discards, s.discards)
+		})
+	}
 }
