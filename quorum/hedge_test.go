@@ -5,7 +5,9 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -159,6 +161,68 @@ func TestHedgedReadWithZones(t *testing.T) {
 		_, err = quorum.Read(t.Context(), derive(t, c, quorum.WithReadLevel(quorum.InZone("b", quorum.All()))), prefs, s.op())
 		require.NoError(t, err)
 		require.Equal(t, []string{"b1", "b2"}, s.targets())
+		closeAndCheck(t, c)
+	})
+}
+
+// Hedges must go only to replicas that can replace a slow one. They are sent one hedge delay apart,
+// without waiting for each other's responses.
+func TestHedgeTargets(t *testing.T) {
+	const delay, latency = 2 * ms, 3 * ms
+	prefs := []string{"a1", "a2", "b1", "b2", "c1", "c2"}
+	grid := parseSystem(t, "a1*a2 + b1*b2 + c1*c2", "(a1+a2)*(b1+b2)*(c1+c2)")
+	for name, test := range map[string]struct {
+		level quorum.Option
+		zone  string // the first call to this zone is slow; "" matches any zone
+		want  time.Duration
+	}{
+		"InZone":     {quorum.WithReadLevel(quorum.InZone("c", quorum.One())), "c", delay + latency},
+		"EachZone":   {quorum.WithReadLevel(quorum.EachZone(quorum.One())), "c", delay + latency},
+		"SomeZones":  {quorum.WithReadLevel(quorum.SomeZones(1, quorum.All())), "", 2*delay + latency},
+		"WithSystem": {quorum.WithSystem(grid), "", 2*delay + latency},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newCoordinator(t, 6, 2, 2, test.level, quorum.WithZones(zoneOf), quorum.WithHedge(quorum.Hedge{Min: delay, Max: delay}))
+				s := newCluster()
+				for _, node := range prefs {
+					s.delay[node] = ms
+				}
+				for range 150 {
+					_, err := quorum.Read(t.Context(), c, prefs, s.op())
+					require.NoError(t, err)
+				}
+
+				start := time.Now()
+				var stalled atomic.Bool
+				_, err := quorum.Read(t.Context(), c, prefs, quorum.Op[int]{Call: func(ctx context.Context, to quorum.Target) (int, error) {
+					if time.Since(start) > 0 {
+						time.Sleep(latency)
+					} else if strings.HasPrefix(to.Node, test.zone) && !stalled.Swap(true) {
+						<-ctx.Done()
+					}
+					return 1, ctx.Err()
+				}})
+				took := time.Since(start)
+				closeAndCheck(t, c)
+				require.NoError(t, err)
+				require.Equal(t, test.want, took)
+			})
+		})
+	}
+}
+
+func TestHedgeWithoutSubstitute(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newCluster()
+		c := newCoordinator(t, 3, 2, 2, quorum.WithZones(zoneOf), quorum.WithHedge(quorum.Hedge{Min: 2 * ms}),
+			quorum.WithReadLevel(quorum.InZone("a", quorum.One())))
+		for _, delay := range append(slices.Repeat([]time.Duration{ms}, 150), 50*ms) {
+			s.delay["a"] = delay
+			_, err := quorum.Read(t.Context(), c, abc, s.op())
+			require.NoError(t, err)
+		}
+		require.Zero(t, c.Stats().Hedges)
 		closeAndCheck(t, c)
 	})
 }

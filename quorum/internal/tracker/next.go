@@ -1,6 +1,7 @@
 package tracker
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/distkit/distkit/internal/invariants"
@@ -155,16 +156,50 @@ func (t *Tracker) bestNeededOwner(direct uint64, all tally) int {
 	return int(best)
 }
 
-// Hedge returns the most preferred idle owner, even though the quorum does not need it, and marks
-// it as running. ok is false if no owner is idle or allow returns false. allow is called only if
-// there is an idle owner.
+// Hedge returns an idle owner that helps replace a running call, and marks it as running. ok is
+// false if there is no such owner or allow returns false. allow is called only if there is one.
 func (t *Tracker) Hedge(allow func() bool) (i int, ok bool) {
-	idle := t.candidates(make([]uint8, 0, MaxOwners))
-	if len(idle) == 0 || !allow() {
+	i = t.substitute()
+	if i < 0 || !allow() {
 		return -1, false
 	}
-	t.Start(int(idle[0]), int(idle[0]))
-	return int(idle[0]), true
+	t.Start(i, i)
+	return i, true
+}
+
+// substitute returns the owner that a hedge should call, or -1 if none would help. It assumes that
+// the running calls fail, oldest first, until the quorum needs an idle owner. With zones or a quorum
+// system, replacing one call can take several hedges, and this order completes one replacement
+// before starting another. Fallbacks play no part, because reads use them only when no owner is
+// idle.
+func (t *Tracker) substitute() int {
+	var idle uint64
+	running := make([]uint8, 0, MaxOwners)
+	for i, r := range t.replicas[:t.owners] {
+		switch r.state {
+		case Idle:
+			idle |= 1 << i
+		case Running:
+			running = append(running, uint8(i))
+		}
+	}
+	if idle == 0 {
+		return -1
+	}
+	slices.SortFunc(running, func(a, b uint8) int { return cmp.Compare(t.replicas[a].sequence, t.replicas[b].sequence) })
+
+	acked := t.direct.acked
+	completes := func(set uint64) bool { return t.isQuorum(acked|set, acked, set) }
+	expected := t.direct.running
+	for _, i := range running {
+		if others := expected &^ (1 << i); completes(others | idle) { // call i is replaceable
+			expected = others
+		}
+		if !completes(expected) {
+			return t.bestNeededOwner(acked|expected, tally{acked: acked, expected: expected})
+		}
+	}
+	return -1
 }
 
 // Exhausted reports whether no replica is left to call.

@@ -32,8 +32,9 @@ type Tracker struct {
 
 // progress summarizes the replica states. Each uint64 field is a set of owners.
 type progress struct {
-	result Result
-	found  bool // some response contained a value
+	result  Result
+	found   bool  // some response contained a value
+	started uint8 // number of calls started, modulo 256
 
 	// planned is set when Next finds no replica to call, so that later calls to Next can return
 	// immediately. Any event that may require another call clears it.
@@ -53,10 +54,11 @@ type progress struct {
 }
 
 type replica struct {
-	state   State
-	owner   uint8 // the owner that this replica acts for
-	overdue bool  // Next plans as if the call had failed; see Overdue
-	avoided bool  // call only as a last resort; see Avoid
+	state    State
+	owner    uint8 // the owner that this replica acts for
+	sequence uint8 // value of progress.started when the call started
+	overdue  bool  // Next plans as if the call had failed; see Overdue
+	avoided  bool  // call only as a last resort; see Avoid
 }
 
 // tally groups owners by the state of the calls made for them. Each field is a set of owners.
@@ -121,6 +123,8 @@ func (t *Tracker) Avoid(i int) {
 // calls Start for the replicas that it returns.
 func (t *Tracker) Start(i, owner int) {
 	t.replicas[i].owner = uint8(owner)
+	t.replicas[i].sequence = t.started
+	t.started++
 	t.setState(i, Running)
 	if i != owner {
 		t.replaced |= 1 << owner
