@@ -26,6 +26,9 @@ type batch struct {
 // WriteBatch returns once every key has either met its level or can no longer meet it. The result
 // holds one error per key, nil on success. Slow calls continue in the background, as with [Write].
 // Fallbacks are not used, so a key is unavailable if too many of its owners are down.
+//
+// Because calls can outlive WriteBatch, do not modify or reuse the keys and values that they read.
+// Each call gets its own slice of indexes, which it may modify.
 func WriteBatch(ctx context.Context, c *Coordinator, keys int, prefs func(i int, buf []string) []string,
 	call func(ctx context.Context, node string, keys []int) error,
 ) []error {
@@ -188,5 +191,5 @@ func (b *batch) newError(key int) *Error {
 }
 
 func (b *batch) invoke(ctx context.Context, i int, t Target) error {
-	return b.fn(ctx, t.Node, b.tracker.Keys(i))
+	return b.fn(ctx, t.Node, slices.Clone(b.tracker.Keys(i))) // fn may modify the slice
 }

@@ -318,3 +318,15 @@ func TestWriteBatchWithHungReplica(t *testing.T) {
 		closeAndCheck(t, c)
 	})
 }
+
+func TestWriteBatchCallModifiesKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCoordinator(t, 3, 2, 2)
+		errs := quorum.WriteBatch(t.Context(), c, 10, roundRobinOwners(5, 3), func(_ context.Context, _ string, keys []int) error {
+			clear(keys)
+			return nil
+		})
+		require.NoError(t, errors.Join(errs...))
+		closeAndCheck(t, c)
+	})
+}
