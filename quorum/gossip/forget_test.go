@@ -33,6 +33,24 @@ func TestFullTableEvictsDepartedNodes(t *testing.T) {
 	require.Less(t, len(a.AppendDigest(nil)), 40*limit)
 }
 
+// A departure that has not been gossiped yet must outlast older ones.
+func TestFullTableKeepsLatestDeparture(t *testing.T) {
+	a := newTable(t, "a", gossip.WithMaxNodes(3))
+	for _, name := range []string{"a", "old", "latest"} {
+		require.NoError(t, a.Join(name, 1, ""))
+	}
+	require.NoError(t, a.Leave("old"))
+	a.TickAt(noon)
+	require.NoError(t, a.Leave("latest"))
+	require.NoError(t, a.Join("y", 1, ""))
+	digest := string(a.AppendDigest(nil))
+	require.Contains(t, digest, "latest")
+	require.NotContains(t, digest, "old")
+
+	require.NoError(t, a.Join("z", 1, ""), "the latest departure is now the only candidate")
+	checkTable(t, a)
+}
+
 // A node is disconnected while another node leaves and is forgotten. Its stale messages must not
 // resurrect the departed node.
 func TestStaleTableDoesNotResurrectNode(t *testing.T) {
