@@ -106,7 +106,7 @@ func WithHealth(f func(node string) bool) Option {
 //
 // Each fallback stores and serves hints for one owner, identified by Target.Owner. If it fails, the
 // next one takes over. A fallback without a hint cannot establish that a key is missing (see
-// [Op.Absent]).
+// [Op.Absent]). Fallbacks are assigned in the order in which owners fail, regardless of zones.
 //
 // A fallback is also called when a required response is overdue. Writes additionally use one for an
 // owner that is silent or hits the straggler timeout. If a write would fail because its last
@@ -129,7 +129,8 @@ func WithRepair(m RepairMode) Option { return func(c *config) { c.repair = m } }
 // Each background call occupies a slot. Beyond its first slot, a replica may not hold more slots
 // than remain free, which limits it to half of them. When no slot is available, an asynchronous
 // repair is dropped, while a write waits for the call and cancels it if the replica is marked
-// silent or the caller's context is done.
+// silent or the caller's context is done. With a limit of 0, a write waits even for a silent
+// replica, so a hung one delays each write by the straggler timeout (10 s by default).
 //
 // While a silent replica holds its full share, [Write] skips it with [ErrSilent] unless the level
 // requires it, relying on a fallback or hint instead. The replica is used again once it responds,

@@ -23,7 +23,8 @@ type Op[T any] struct {
 	// Normally each call runs in its own goroutine, and ctx is canceled when the read completes. A
 	// single-replica read without hedging or repair makes its first call on the caller's goroutine
 	// instead. For such a read, the winning call's context lives as long as the caller's, so the
-	// value may be a stream.
+	// value may be a stream. The stream must keep a reference to ctx, not just to its Done channel,
+	// because a garbage-collected context is never canceled.
 	Call func(ctx context.Context, t Target) (T, error)
 
 	// Merge combines two replies. It is applied in preference list order and must be associative.
@@ -51,7 +52,10 @@ type Op[T any] struct {
 
 // Result is the outcome of a successful read.
 type Result[T any] struct {
-	Value    T           // the merged value
+	// Value is the merged value. In either repair mode, repairs can still be reading it after Read
+	// returns, so do not modify or reuse the memory that it refers to.
+	Value T
+
 	Replies  []Reply[T]  // the replies that met the level, in preference list order
 	Failed   []NodeError // replicas that had failed or were down
 	Repaired []string    // replicas repaired before the read returned

@@ -53,7 +53,8 @@ type write struct {
 
 // Write sends a write to the owners in prefs, substituting fallbacks for owners that are down or
 // fail, and returns once c's write level is met. The remaining calls continue in the background,
-// subject to [WithMaxBackground].
+// subject to [WithMaxBackground]. Because op's callbacks can outlive Write, do not modify or reuse
+// the memory that they read, such as the value's buffer.
 //
 // On failure, the error is either an [*Error] or describes an invalid argument. Use
 // [Error.Indeterminate] to check whether the write may still have taken effect. The receipt is
