@@ -8,6 +8,7 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+	"unsafe"
 
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/stretchr/testify/assert"
@@ -275,5 +276,26 @@ func TestWaitFailsFastBehindLongQueue(t *testing.T) {
 			callers.Wait()
 			time.Sleep(time.Second)
 		}
+	})
+}
+
+// A queue outlives its first waiter, whose key may be in a buffer that the server then reuses.
+func TestWaitWithReusedKeyMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := must(ratelimit.NewKeyed(ratelimit.PerMinute(1)))
+		require.True(t, k.AllowString("ann"))
+		start := time.Now()
+		var waiters sync.WaitGroup
+		for range 3 {
+			waiters.Go(func() {
+				key := []byte("ann")
+				assert.NoError(t, ratelimit.Wait(t.Context(), k, unsafe.String(&key[0], len(key)), 1))
+				copy(key, "bob")
+			})
+			synctest.Wait()
+		}
+		waiters.Wait()
+		assert.Equal(t, 3*time.Minute, time.Since(start))
+		assert.True(t, k.AllowString("bob"), "bob should not have been charged")
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/distkit/distkit/ratelimit"
 	"google.golang.org/grpc"
@@ -47,6 +48,7 @@ func (in *Interceptor) StreamClient(ctx context.Context, desc *grpc.StreamDesc, 
 	if p.messages == nil {
 		return streamer(ctx, desc, conn, method, opts...)
 	}
+	c.key = strings.Clone(c.key) // the stream outlives this call, and the caller may reuse the memory
 	var abort context.CancelFunc
 	c.ctx, abort = context.WithCancel(ctx)
 	stream, err := streamer(c.ctx, desc, conn, method, append(slices.Clip(opts), grpc.OnFinish(func(error) { abort() }))...)

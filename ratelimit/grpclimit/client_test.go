@@ -7,11 +7,14 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+	"unsafe"
 
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ratelimit/grpclimit"
 	"github.com/stretchr/testify/assert"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/types/known/wrapperspb"
 )
 
 func TestClientWaits(t *testing.T) {
@@ -98,5 +101,19 @@ func TestClientThroughputWithCanceledCalls(t *testing.T) {
 		}
 		calls.Wait()
 		assert.InDelta(t, 300, late.Load(), 1, "successful calls between 30 s and 60 s")
+	})
+}
+
+func TestClientStreamWithReusedKeyMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		key := []byte("ann")
+		keyOf := func(context.Context, string) (string, error) { return unsafe.String(&key[0], len(key)), nil }
+		messages := keyed(ratelimit.PerHour(10))
+		limit := must(grpclimit.New(keyed(ratelimit.Unlimited), grpclimit.WithKey(keyOf), grpclimit.WithMessages(messages, 0)))
+		c := inMemoryServer(t, new(grpclimit.Interceptor)).dial(t, limit.DialOptions()...)
+		stream := must(c.NewStream(t.Context(), &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, upload))
+		copy(key, "bob")
+		assert.NoError(t, stream.SendMsg(wrapperspb.Int64(1)))
+		assert.Equal(t, int64(9), remaining(messages, "ann"))
 	})
 }

@@ -39,7 +39,7 @@ func New(d ratelimit.Decider, opts ...Option) (*Middleware, error) {
 
 // Handler wraps next so that it is called only for allowed requests. It works with net/http, chi
 // and echo.WrapMiddleware; for gin and fiber, use [Middleware.Serve]. It adds three allocations per
-// request, not counting the key function and the limiter.
+// request (four if the key exceeds 64 bytes), not counting the key function and the limiter.
 func (m *Middleware) Handler(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		m.Serve(w, r, func(r *http.Request) { next.ServeHTTP(w, r) })

@@ -3,6 +3,7 @@ package httplimit
 import (
 	"context"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
 
@@ -69,7 +70,7 @@ func (p *pacer) host(name string, now time.Time) *hostSchedule {
 		p.hosts = map[string]*hostSchedule{}
 	}
 	h = &hostSchedule{turn: make(chan struct{}, 1)}
-	p.hosts[name] = h
+	p.hosts[strings.Clone(name)] = h // the caller may reuse the memory of its URL
 	return h
 }
 

@@ -5,9 +5,11 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+	"unsafe"
 
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ratelimit/httplimit"
@@ -95,5 +97,30 @@ func TestRefundWithoutCharge(t *testing.T) {
 			_, decided := httplimit.FromContext(r.Context())
 			assert.False(t, decided, name)
 		}), name)
+	}
+}
+
+// A background job can refund a request after the server has reused the memory of its key.
+func TestRefundWithReusedKeyMemory(t *testing.T) {
+	for _, size := range []int{1, 64, 65} {
+		for name, opts := range map[string][]httplimit.Option{
+			"plain":   nil,
+			"metered": {httplimit.WithMeter(nil, keyed(t, ratelimit.Unlimited))},
+		} {
+			ann := strings.Repeat("a", size)
+			bob := strings.Repeat("b", size)
+			d := keyed(t, ratelimit.PerDay(1))
+			require.True(t, d.AllowString(bob))
+			var ctx context.Context
+			m := middleware(t, d, append(opts, httplimit.WithKey(httplimit.KeyByHeader("Key")))...)
+			h := m.Handler(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { ctx = r.Context() }))
+
+			key := []byte(ann)
+			get(h, "/", "Key", unsafe.String(&key[0], len(key)))
+			copy(key, bob)
+			require.NoError(t, httplimit.Refund(ctx))
+			assert.True(t, d.AllowString(ann), "%s, %d bytes: ann should be refunded", name, size)
+			assert.False(t, d.AllowString(bob), "%s, %d bytes: bob should not be refunded", name, size)
+		}
 	}
 }

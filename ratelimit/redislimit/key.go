@@ -46,6 +46,8 @@ func newNaming(prefix string) (naming, error) {
 // concatenated. A long key is hashed, and a key that is empty or contains "{" is hex-encoded. Both
 // forms are enclosed in braces, which prevents collisions: in any other name, the only "{" after
 // the prefix is in the "{}" that starts a suffix.
+//
+// The name never shares memory with key, because a round trip can outlive its caller.
 func (n naming) name(key string) string {
 	switch {
 	case len(key) > maxRawKeyLen:
@@ -53,6 +55,8 @@ func (n naming) name(key string) string {
 		return n.prefix + "{sha256:" + hex.EncodeToString(sum[:]) + "}" + n.suffix
 	case key == "", strings.Contains(key, "{"):
 		return n.prefix + "{" + hex.EncodeToString([]byte(key)) + "}" + n.suffix
+	case n.prefix == "" && n.suffix == "": // concatenation would return key itself
+		return strings.Clone(key)
 	case n.suffix == "":
 		return n.prefix + key
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -14,17 +15,41 @@ import (
 // refunded. The zero Charge has nothing to refund. A Charge must not be copied.
 type Charge struct {
 	limiter  ratelimit.Decider
-	key      string
+	key      keyCopy
 	n        int64
 	at       time.Time   // time of the charge; zero unless limiter is a WindowRefunder that may use windows
 	degraded bool        // allowed by the limiter's failure policy rather than its store
 	refunded atomic.Bool // a refund is in flight or complete
 }
 
+// keyCopy holds a private copy of a key. A refund can come after the request has ended, when servers
+// such as fiber have reused the original's memory. Short keys are stored inline to save an allocation.
+type keyCopy struct {
+	long     string
+	short    [64]byte
+	shortLen int
+}
+
+func (k *keyCopy) set(key string) {
+	if len(key) > len(k.short) {
+		k.long = strings.Clone(key)
+		return
+	}
+	k.long = ""
+	k.shortLen = copy(k.short[:], key)
+}
+
+func (k *keyCopy) get() string {
+	if k.long != "" {
+		return k.long
+	}
+	return string(k.short[:k.shortLen])
+}
+
 // Record notes that g allowed n events for key with the decision d.
 func (c *Charge) Record(g *Gate, key string, n int64, d Decision) {
 	c.limiter = g.decider
-	c.key = key
+	c.key.set(key)
 	c.n = n
 	c.at = d.at
 	c.degraded = d.Err != nil
@@ -50,9 +75,9 @@ func (c *Charge) Refund(ctx context.Context, pkg string) error {
 func (c *Charge) refundN(ctx context.Context, n int64) error {
 	ctx = context.WithValue(context.WithoutCancel(ctx), degradedKey{}, c.degraded)
 	if windows, ok := c.limiter.(ratelimit.WindowRefunder); ok && !c.at.IsZero() {
-		return windows.RefundCharge(ctx, c.key, n, c.at)
+		return windows.RefundCharge(ctx, c.key.get(), n, c.at)
 	}
-	return c.limiter.(ratelimit.Refunder).Refund(ctx, c.key, n)
+	return c.limiter.(ratelimit.Refunder).Refund(ctx, c.key.get(), n)
 }
 
 type degradedKey struct{}

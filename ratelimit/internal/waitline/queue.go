@@ -4,6 +4,7 @@ import (
 	"container/list"
 	"context"
 	"hash/maphash"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -230,6 +231,8 @@ func openQueue(id queueID, f forecast) *queue {
 		if s.queues == nil {
 			s.queues = map[queueID]*queue{}
 		}
+		// The queue can outlive this request, and servers such as fiber then reuse the key's memory.
+		id.key = strings.Clone(id.key)
 		q = &queue{id: id, forecast: f}
 		s.queues[id] = q
 	}
