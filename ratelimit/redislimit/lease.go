@@ -56,18 +56,19 @@ func (l *leases) spend(h uint64, n, now int64) (r ratelimit.Result, ok bool) {
 }
 
 // beginAcquire returns how many events to lease on top of a request for n. That is the demand in
-// the current or previous period, whichever is higher, minus n, capped at size and maxBurst. It
-// returns 0 if another call is already acquiring a lease for the key. After a positive result, the
-// caller must call endAcquire.
+// the current or previous period, whichever is higher, minus n, capped so that the key holds at most
+// size and maxBurst. It returns 0 if another call is acquiring or has just acquired a lease for the
+// key, or if no lease could cover n. After a positive result, the caller must call endAcquire.
 func (l *leases) beginAcquire(h uint64, n, maxBurst int64) int64 {
 	g := l.keys.shard(h)
 	g.Lock()
 	defer g.Unlock()
 	v, _ := g.get(h)
-	if v == nil || v.acquiring {
+	if v == nil || v.acquiring || v.tokens >= n || n > l.size {
 		return 0
 	}
-	more := max(0, min(l.size, maxBurst, max(v.demand, v.prevDemand)-n))
+	room := min(l.size, maxBurst) - v.tokens
+	more := max(0, min(room, max(v.demand, v.prevDemand)-n))
 	v.acquiring = more > 0
 	return more
 }
@@ -96,8 +97,9 @@ func (v *lease) cachedResult(now int64) ratelimit.Result {
 }
 
 // endAcquire finishes an acquisition that leased n events, which Redis charged no earlier than
-// start. If n is positive, the new events replace any left from the previous lease, which were too
-// few for the request.
+// start. Events left from the previous lease carry over with the new expiry. That keeps the bounds
+// of WithLease: they were too few for the request, which was charged in full, so in effect it spent
+// them and left as many fresh ones.
 func (l *leases) endAcquire(h uint64, n int64, r ratelimit.Result, start int64) {
 	g := l.keys.shard(h)
 	g.Lock()
@@ -108,7 +110,7 @@ func (l *leases) endAcquire(h uint64, n int64, r ratelimit.Result, start int64) 
 	}
 	v.acquiring = false
 	if n > 0 {
-		v.tokens = n
+		v.tokens = min(v.tokens+n, l.size) // two acquisitions can overlap after a reset or eviction
 		v.expiry = start + l.ttl
 		v.acquiredAt = start
 		v.result = r

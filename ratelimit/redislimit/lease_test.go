@@ -185,3 +185,22 @@ func TestResetDropsLease(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, int64(19), r.Remaining)
 }
+
+// Leased events that are too few for a request carry over to the next lease. A cost that no lease
+// could cover takes none.
+func TestLeaseRemainder(t *testing.T) {
+	for cost, want := range map[int64]int64{3: 999, 6: 996, 7: 994, 20: 1000} {
+		synctest.Test(t, func(t *testing.T) {
+			l, _ := newMemoryLimiter(t, ratelimit.PerDay(1000), WithLease(10, time.Hour))
+			var allowed int64
+			for range 400 {
+				r, err := l.Decide(ctx, "alice", cost)
+				require.NoError(t, err)
+				if r.Allowed {
+					allowed += cost
+				}
+			}
+			assert.Equal(t, want, allowed, "cost %d", cost)
+		})
+	}
+}

@@ -34,8 +34,9 @@ func WithAlgorithm(a ratelimit.Algorithm) Option {
 // at least 1 ms. To limit waste, each lease is sized to the demand during the last ttl. Leasing is
 // off by default and applies only to [Limiter] and [Plans].
 //
-// Events leased by one server are unavailable to the others until the lease expires. With s
-// servers, the number of events allowed in any interval W is at most the smaller of:
+// Leased events are charged in advance and are never returned when they expire, so leases suit
+// limits with short periods. With s servers, the number of events allowed in any interval W is at
+// most the smaller of:
 //
 //	rate*W + burst + s*n     each server may hold n events when the interval starts
 //	rate*(W + ttl) + burst   leased events were charged at most ttl earlier
