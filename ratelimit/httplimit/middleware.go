@@ -136,7 +136,7 @@ func (p *policy) admit(w http.ResponseWriter, r *http.Request) *resultContext {
 	if p.shadow {
 		return p.allow(w, r, key, marked)
 	}
-	if p.soft != nil {
+	if p.soft != nil && !d.Paused() {
 		if extra := p.soft.Decide(r.Context(), key, n); extra.Result.Allowed {
 			c := p.allow(w, r, key, marked)
 			c.charge.Record(p.soft, key, n, extra)

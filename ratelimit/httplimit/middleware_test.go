@@ -556,3 +556,25 @@ func TestZeroCostRequestDuringOutage(t *testing.T) {
 	assert.Equal(t, http.StatusOK, get(middleware(t, failingDecider{err: errors.New("down")}, free).Handler(&recordingHandler{}), "/").Code)
 	assert.Equal(t, http.StatusBadRequest, get(middleware(t, failingDecider{err: ratelimit.ErrNoPlan}, free).Handler(&recordingHandler{}), "/").Code)
 }
+
+func TestSoftLimitWithSuspendedKey(t *testing.T) {
+	noQuota, err := ratelimit.NewQuotas(func(string) ratelimit.Quota { return ratelimit.Monthly(0, 1, time.UTC) })
+	require.NoError(t, err)
+	soft := httplimit.WithSoft(ratelimit.PerHour(10))
+	cost := httplimit.WithCost(func(*http.Request) int64 { return 2 })
+	meter := httplimit.WithMeter(nil, keyed(t, ratelimit.Unlimited))
+	for name, test := range map[string]struct {
+		limiter ratelimit.Decider
+		want    int
+	}{
+		"paused":                     {keyed(t, ratelimit.Paused), http.StatusTooManyRequests},
+		"zero quota":                 {noQuota, http.StatusTooManyRequests},
+		"above the burst":            {keyed(t, ratelimit.PerHour(1)), http.StatusOK},
+		"above the burst and paused": {keyed(t, ratelimit.PerHour(1), ratelimit.Paused), http.StatusTooManyRequests},
+	} {
+		plain := middleware(t, test.limiter, soft, cost).Handler(&recordingHandler{})
+		assert.Equal(t, test.want, get(plain, "/").Code, name)
+		metered := middleware(t, test.limiter, soft, cost, meter).Handler(&recordingHandler{})
+		assert.Equal(t, test.want, get(metered, "/").Code, "%s, with a meter", name)
+	}
+}

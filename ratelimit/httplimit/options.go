@@ -144,11 +144,12 @@ func WithShadow() Option { return func(c *config) { c.shadow = true } }
 
 // WithSoft turns the limit into a soft limit. Over-limit requests are marked and served from a
 // second per-key bucket, configured by extra, and get 429 only when that bucket is empty too. Total
-// traffic is bounded by the sum of the two limits.
+// traffic is bounded by the sum of the two limits. A key whose limit is [ratelimit.Paused] or a quota
+// of 0 is still rejected. Retry-After ignores the second bucket, which may refill sooner.
 //
 // The second bucket is local to the process, so with several servers, give each a share of extra.
-// It uses as much memory as a [ratelimit.Keyed]. WithSoft cannot be combined with [WithShadow] or
-// [WithDelay].
+// It uses as much memory as a [ratelimit.Keyed], and the Decider's [ratelimit.WithMaxKeys] does not
+// bound it. WithSoft cannot be combined with [WithShadow] or [WithDelay].
 func WithSoft(extra ratelimit.Limit) Option {
 	return func(c *config) {
 		c.hasSoft = true

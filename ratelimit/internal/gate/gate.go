@@ -68,6 +68,12 @@ type Decision struct {
 // made a decision.
 func (d *Decision) Decided() bool { return d.Err == nil || errors.Is(d.Err, ratelimit.ErrDegraded) }
 
+// Paused reports whether the request was rejected by a limit that allows nothing, such as
+// ratelimit.Paused or a quota of 0.
+func (d *Decision) Paused() bool {
+	return d.Result.Limit == 0 && d.Result.RetryAfter == ratelimit.InfDuration
+}
+
 // Decide makes a single call to the Decider for n events, without queueing.
 func (g *Gate) Decide(ctx context.Context, key string, n int64) (d Decision) {
 	if g.windows != nil {

@@ -259,7 +259,7 @@ func (s *Stack) checkStage(t *Ticket, stage Stage, q Request) (v Verdict, allowe
 			state.charge.Record(g, q.Key, v.N, v.Decision)
 		}
 		return v, true
-	case outcome == OverLimit && stage == RateStage && s.config.Soft != nil:
+	case outcome == OverLimit && stage == RateStage && s.config.Soft != nil && !v.Paused():
 		extra := s.config.Soft.Decide(ctx, q.Key, q.N)
 		if extra.Result.Allowed {
 			state.charge.Record(s.config.Soft, q.Key, q.N, extra)

@@ -130,7 +130,8 @@ func (s Set) Apply(states []int64, req Request, d *Decision) {
 		req.N = max(1, d.Granted)
 	}
 
-	// If several rules reject the request, report the one with the longest wait.
+	// If several rules reject the request, report the one with the longest wait. A paused rule wins
+	// a tie with an exceeded burst, so that callers can recognize the pause.
 	var result Result
 	for i := range s {
 		_, ok := s[i].Step(states[i], req.Now, req.N)
@@ -138,7 +139,7 @@ func (s Set) Apply(states []int64, req Request, d *Decision) {
 			continue
 		}
 		s[i].fillResult(&result, states[i], req.Now, req.N, ok)
-		if d.Allowed || result.RetryAfter > d.RetryAfter {
+		if d.Allowed || result.RetryAfter > d.RetryAfter || (result.Limit == 0 && d.Limit > 0) {
 			d.Result = result
 			d.Index = i
 		}
