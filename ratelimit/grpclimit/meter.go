@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 
 	"github.com/distkit/distkit/ratelimit"
@@ -48,8 +49,9 @@ func WithSlots(slots ratelimit.Acquirer) Option {
 //
 // If one limiter rejects a call, the others are refunded. The key's next call checks that limiter
 // first, which avoids refunds during a flood. Meters are also refunded when an inner interceptor
-// rejects the call. The context passed to a meter's Decide has no deadline, and is canceled one
-// second after the call's.
+// rejects the call, or when a server-streaming method never gets its request, as after a
+// [WithMessages] rejection. The context passed to a meter's Decide has no deadline, and is canceled
+// one second after the call's.
 //
 // The Decider must implement [ratelimit.Refunder]. [WithFailOpen] also applies to meters. WithMeter
 // is for servers only; on a client, every call fails with Internal.
@@ -166,4 +168,30 @@ func (c *call) serveStacked(req any, handle func(context.Context)) *rejection {
 	c.observe(v.Result, v.Err)
 	handle(&chargeContext{Context: ticket, refundable: c.refunds})
 	return nil
+}
+
+// refundWithoutRequest wraps the handler of a server-streaming method so that the meters are
+// refunded if it cannot receive its request, because the method then never runs. Watching RecvMsg
+// catches a WithMessages rejection by either this interceptor or an outer one.
+func refundWithoutRequest(handler grpc.StreamHandler) grpc.StreamHandler {
+	return func(srv any, stream grpc.ServerStream) error {
+		return handler(srv, &singleRequestStream{ServerStream: stream})
+	}
+}
+
+// singleRequestStream is the stream that refundWithoutRequest passes to a handler.
+type singleRequestStream struct {
+	grpc.ServerStream
+	started bool // RecvMsg has been called
+}
+
+// RecvMsg receives a message, and marks the call as rejected if the first one fails. io.EOF does not
+// count, because the handler can still respond.
+func (s *singleRequestStream) RecvMsg(m any) error {
+	err := s.ServerStream.RecvMsg(m)
+	if !s.started && err != nil && !errors.Is(err, io.EOF) {
+		gate.Refused(s.Context(), s)
+	}
+	s.started = true
+	return err
 }

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/wrapperspb"
@@ -241,5 +242,39 @@ func TestRejectionStatusMessages(t *testing.T) {
 		require.NoError(t, err)
 		defer release()
 		assert.Equal(t, "too many concurrent calls", message(withAccount(ctx, "bob"), 1))
+	})
+}
+
+// A server-streaming method does not run if its request is rejected, so it must not be billed. A
+// client-streaming method is already running when its first message is rejected.
+func TestRejectedStreamRequestRefundsMeters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		month := monthly(1000)
+		meter := grpclimit.WithMeter(func(context.Context, string, any) int64 { return 50 }, month)
+		messages := grpclimit.WithMessages(keyed(ratelimit.PerHour(1)), 0)
+		limit := func(opts ...grpclimit.Option) *grpclimit.Interceptor {
+			opts = append(opts, byAccount)
+			return must(grpclimit.NewRules(
+				grpclimit.Rule{Method: healthpb.Health_Watch_FullMethodName, Limiter: keyed(ratelimit.Unlimited), Options: opts},
+				grpclimit.Rule{Method: upload, Limiter: keyed(ratelimit.Unlimited), Options: opts},
+			))
+		}
+		for name, s := range map[string]*testServer{
+			"one interceptor": inMemoryServer(t, limit(meter, messages)),
+			"outer meter":     inMemoryServer(t, limit(messages), limit(meter).ServerOptions()...),
+			"inner meter":     inMemoryServer(t, limit(meter), limit(messages).ServerOptions()...),
+		} {
+			c := s.dial(t)
+			ctx := withAccount(t.Context(), name)
+			for _, want := range []codes.Code{codes.OK, codes.ResourceExhausted} {
+				ctx := withAccount(withTimeout(t, time.Second), name)
+				_, err := must(healthpb.NewHealthClient(c).Watch(ctx, new(healthpb.HealthCheckRequest))).Recv()
+				assert.Equal(t, want, status.Code(err), name)
+			}
+			time.Sleep(2 * time.Second) // the allowed stream ends and is settled
+			assert.Equal(t, int64(950), remaining(month, name), name)
+			assert.Equal(t, codes.ResourceExhausted, c.upload(ctx, 1).code, name)
+			assert.Equal(t, int64(900), remaining(month, name), name)
+		}
 	})
 }

@@ -39,6 +39,9 @@ func (in *Interceptor) UnaryServer(ctx context.Context, req any, info *grpc.Unar
 // StreamServer is a [grpc.StreamServerInterceptor].
 func (in *Interceptor) StreamServer(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 	c := call{policy: in.policyOf(info.FullMethod), ctx: stream.Context(), method: info.FullMethod}
+	if !info.IsClientStream && c.policy != nil && (c.stack != nil || c.messages != nil) {
+		handler = refundWithoutRequest(handler)
+	}
 	if c.policy != nil && c.stack != nil {
 		return in.serveStream(&c, srv, stream, handler)
 	}
