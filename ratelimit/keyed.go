@@ -59,7 +59,7 @@ type Keyed struct {
 	decisions *decisions             // nil without WithStats
 	hash      hasher
 	clock     clock
-	builder   ruleBuilder
+	builder   alignedBuilder
 	multi     bool // created by NewKeyedMulti, so SetLimit is not supported
 	full      FullPolicy
 	watermark watermark // determines when inactive keys can be dropped

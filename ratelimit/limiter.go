@@ -34,7 +34,7 @@ type Limiter struct {
 
 	core    atomic.Pointer[core] // nil in a zero Limiter
 	clock   clock
-	builder ruleBuilder
+	builder alignedBuilder
 
 	mu      sync.Mutex  // held while the state is frozen
 	history []rule.Debt // debts under limits that SetLimit has replaced

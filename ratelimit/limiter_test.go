@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distkit/distkit/internal/testkit"
@@ -537,4 +538,23 @@ func FuzzLimiter(f *testing.F) {
 			require.LessOrEqual(t, admitted, bound*(1+1e-9), "%v", l)
 		}
 	})
+}
+
+func TestAlignToDistantTime(t *testing.T) {
+	for _, year := range []int{0, 1, 1900, 2020, 2200, 9999} {
+		synctest.Test(t, func(t *testing.T) { // the clock starts at midnight UTC
+			opts := []ratelimit.Option{
+				ratelimit.WithAlgorithm(ratelimit.FixedWindow),
+				ratelimit.WithAlign(time.Date(year, 1, 1, 9, 20, 0, 0, time.UTC)),
+			}
+			l := must(ratelimit.New(ratelimit.PerHour(10), opts...))
+			assert.Equal(t, 20*time.Minute, l.Take(1).ResetAfter, "year %d", year)
+			require.NoError(t, l.SetLimit(ratelimit.PerDay(10)))
+			assert.Equal(t, 9*time.Hour+20*time.Minute, l.Take(1).ResetAfter, "year %d, after SetLimit", year)
+
+			k := must(ratelimit.NewKeyedMulti([]ratelimit.Limit{ratelimit.PerHour(10), ratelimit.PerDay(1)}, opts...))
+			require.True(t, k.AllowString("ann"))
+			assert.Equal(t, 9*time.Hour+20*time.Minute, k.KeyString("ann").Take(1).RetryAfter, "year %d, Keyed", year)
+		})
+	}
 }

@@ -46,6 +46,9 @@ func WithAlgorithm(a Algorithm) Option {
 
 // WithAlign (Limiter, Keyed) aligns window boundaries to t, plus or minus whole periods. It
 // requires a window algorithm. The default is the Unix epoch.
+//
+// In a named time zone, give t a real date, because a time parsed without one falls in year 0, when
+// the zone had a different UTC offset.
 func WithAlign(t time.Time) Option {
 	return func(c *config) {
 		c.align = t
@@ -134,8 +137,8 @@ type config struct {
 }
 
 // ruleBuilder returns a builder for the configured algorithm and window alignment.
-func (c *config) ruleBuilder() ruleBuilder {
-	return ruleBuilder{algorithm: c.algorithm, aligned: toNanos(c.align)}
+func (c *config) ruleBuilder() alignedBuilder {
+	return alignedBuilder{ruleBuilder: ruleBuilder{algorithm: c.algorithm}, align: c.align}
 }
 
 // newConfig applies opts for the named constructor, which accepts the options in allowed.

@@ -2,6 +2,7 @@ package ratelimit
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/distkit/distkit/ratelimit/internal/rule"
 )
@@ -49,14 +50,41 @@ func (b ruleBuilder) rule(l Limit) (r rule.Rule, err error) {
 }
 
 // rules returns the rule set for limits that are enforced together.
-func (b ruleBuilder) rules(limits ...Limit) (rule.Set, error) {
+func (b ruleBuilder) rules(limits ...Limit) (rule.Set, error) { return buildRules(limits, b.rule) }
+
+// alignedBuilder is a ruleBuilder whose windows are aligned to an arbitrary time, which may be
+// outside the range of the internal time format.
+type alignedBuilder struct {
+	ruleBuilder
+	align time.Time
+}
+
+func (b alignedBuilder) rule(l Limit) (rule.Rule, error) {
+	b.aligned = b.windowStart(l.Period)
+	return b.ruleBuilder.rule(l)
+}
+
+func (b alignedBuilder) rules(limits ...Limit) (rule.Set, error) { return buildRules(limits, b.rule) }
+
+// windowStart returns b.align in the internal format, shifted by whole periods if it is out of range.
+func (b alignedBuilder) windowStart(period time.Duration) int64 {
+	if at := toNanos(b.align); 0 < at && at < rule.MaxTime {
+		return at
+	}
+	// Unlike Sub, Truncate is exact at any distance from the present.
+	phase := b.align.Sub(b.align.Truncate(period))
+	return toNanos(processStart.Add(-phase).Truncate(period).Add(phase))
+}
+
+// buildRules checks the number of limits, and converts each one with build.
+func buildRules(limits []Limit, build func(Limit) (rule.Rule, error)) (rule.Set, error) {
 	if len(limits) < 1 || len(limits) > maxLimits {
 		return nil, fmt.Errorf("ratelimit: number of limits is %d, want 1 to %d", len(limits), maxLimits)
 	}
 	rules := make(rule.Set, len(limits))
 	for i, l := range limits {
 		var err error
-		rules[i], err = b.rule(l)
+		rules[i], err = build(l)
 		if err != nil && len(limits) > 1 {
 			err = fmt.Errorf("%w (limit %d of %d)", err, i+1, len(limits))
 		}
