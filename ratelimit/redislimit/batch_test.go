@@ -8,6 +8,7 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+	"unsafe"
 
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ratelimit/redislimit/internal/pipeline"
@@ -300,4 +301,48 @@ func TestCloseWithCallsInFlight(t *testing.T) {
 		_, err := l.Decide(ctx, "alice", 1)
 		assert.ErrorIs(t, err, ErrClosed)
 	})
+}
+
+// A call in flight can outlive its caller, which may then reuse the memory of the key.
+func TestCanceledCallWithReusedKeyMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, m := newMemoryLimiter(t, ratelimit.PerHour(10), WithPrefix(""))
+		m.latency = 10 * time.Millisecond
+		impatient, cancel := context.WithTimeout(ctx, time.Millisecond)
+		defer cancel()
+		key := []byte("ann")
+		_, err := l.Decide(impatient, unsafe.String(&key[0], len(key)), 1)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		copy(key, "bob")
+
+		r, err := l.Decide(ctx, "bob", 0)
+		require.NoError(t, err)
+		assert.EqualValues(t, 10, r.Remaining)
+	})
+}
+
+// Calls are queued once two round trips are in flight, or eight for refunds and resets.
+func TestBatchingByMethod(t *testing.T) {
+	for name, test := range map[string]struct {
+		call  func(*Limiter) error
+		trips int
+	}{
+		"Refund": {func(l *Limiter) error { return l.Refund(ctx, "ann", 1) }, 8 + 1},
+		"Reset":  {func(l *Limiter) error { return l.Reset(ctx, "ann") }, 8 + 1},
+		"TakeUpTo": {func(l *Limiter) error {
+			_, _, err := l.TakeUpTo(ctx, "ann", 3)
+			return err
+		}, 2 + 1},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			l, m := newMemoryLimiter(t, ratelimit.PerHour(1000), WithFallback(1))
+			m.latency = time.Millisecond
+			var group sync.WaitGroup
+			for range 100 {
+				group.Go(func() { assert.NoError(t, test.call(l), name) })
+			}
+			group.Wait()
+			assert.Equal(t, test.trips, m.tripCount(), name)
+		})
+	}
 }

@@ -38,7 +38,8 @@ var ErrUnavailable = pipeline.ErrUnavailable
 // A decision takes one round trip, which it may share with other decisions. A call is sent
 // immediately unless two batches are already in flight to its node, in which case it joins the next
 // batch. If the node has not responded within 5 ms, later calls can start more batches, up to 64 in
-// flight. Within a batch, calls for the same key share one script invocation.
+// flight. Within a batch, Decide calls for the same key share one script invocation. Refunds and
+// resets are queued only once eight batches are in flight, and stay queued if their caller gives up.
 //
 // Leased events, [ratelimit.Unlimited] and [ratelimit.Paused] need no round trip. Rejections are
 // cached for as long as they are certain to hold, up to one second, so a flood on one key costs one
@@ -214,13 +215,13 @@ func (l *Limiter) Decide(ctx context.Context, key string, n int64) (ratelimit.Re
 	return r, nil
 }
 
-// send runs req in a dedicated round trip and returns it with its result fields set.
+// send runs req and returns it with its result fields set.
 func (l *Limiter) send(ctx context.Context, key string, req request) (request, error) {
-	c := &call{Key: l.naming.name(key), Request: req}
-	if err := l.store.DoBatch(ctx, []*call{c}, nil); err != nil {
+	c := &call{Key: l.naming.name(key), Request: req, Credit: req.kind.isCredit()}
+	if err := l.store.Do(ctx, c); err != nil {
 		return req, err
 	}
-	return c.Request, c.Err
+	return c.Request, nil
 }
 
 // decideLocally tries to decide a request without Redis, using the rules alone, a lease or the deny

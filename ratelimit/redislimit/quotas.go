@@ -234,7 +234,7 @@ func (q *Quotas) Reset(ctx context.Context, key string) error {
 		return err
 	}
 	h := hashOf(key)
-	err := q.store.send(ctx, q.store.naming.name(key), &command{script: deleteScript})
+	err := q.store.send(ctx, q.store.naming.name(key), &command{script: deleteScript, credit: true})
 	q.forgetDenial(h)
 	if err != nil {
 		return err
@@ -283,7 +283,7 @@ func (q *Quotas) send(ctx context.Context, a account, change quotaChange) (quota
 		start, end := a.quota.Period(time.Now().Add(time.Duration(q.skew.Load())))
 		earlier, _ := a.quota.Period(start.Add(-1))
 		_, later := a.quota.Period(end)
-		c = &command{script: quotasScript, args: []any{
+		c = &command{script: quotasScript, credit: change.events < 0, args: []any{
 			change.events, change.amount, change.age.Microseconds(),
 			earlier.UnixMicro(), start.UnixMicro(), end.UnixMicro(), later.UnixMicro(),
 		}}

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 	_ "time/tzdata"
 
@@ -207,4 +209,21 @@ func TestQuotasWithBadInput(t *testing.T) {
 	assert.Zero(t, zero.Stats())
 	assert.NoError(t, errors.Join(zero.Close(), q.Close()))
 	assert.ErrorIs(t, q.Charge(ctx, "alice", 1), redislimit.ErrClosed)
+}
+
+func TestQueuedQuotaRefundsOutliveCallers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := &flakyStore{Scripter: cannedStore{reply: int64(0)}, before: func([]any) { time.Sleep(time.Second) }}
+		q := newQuotas(t, store, longQuota(100))
+		impatient, cancel := context.WithTimeout(ctx, time.Millisecond)
+		defer cancel()
+		var group sync.WaitGroup
+		for range 10 {
+			group.Go(func() { assert.ErrorIs(t, q.Refund(impatient, "ann", 1), context.DeadlineExceeded) })
+			group.Go(func() { assert.ErrorIs(t, q.Reset(impatient, "bob"), context.DeadlineExceeded) })
+		}
+		group.Wait()
+		require.NoError(t, q.Close())
+		assert.EqualValues(t, 20, store.scripts.Load())
+	})
 }

@@ -45,19 +45,11 @@ func (l *Limiter) RefundCharge(ctx context.Context, key string, n int64, charged
 		return nil
 	}
 
-	name := l.naming.name(key)
-	calls := []*call{{Key: name, Request: request{kind: refund, hash: h, rules: r, n: n - byPolicy, charged: charged}}}
-	if l.fallback != nil { // also read the new balance, to sync the fallback
-		calls = append(calls, &call{Key: name, Request: request{hash: h, rules: r}})
-	}
-	err = l.store.DoBatch(ctx, calls, nil)
+	_, err = l.send(ctx, key, request{kind: refund, hash: h, rules: r, n: n - byPolicy, charged: charged})
 	if l.denials != nil {
 		l.denials.forget(h)
 	}
-	if err != nil {
-		return err
-	}
-	return calls[0].Err
+	return err
 }
 
 // chargeSourceOf returns the source of the charge being refunded, if middleware recorded it in ctx.

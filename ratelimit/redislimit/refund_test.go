@@ -1,8 +1,10 @@
 package redislimit
 
 import (
+	"context"
 	"net/http"
 	"net/http/httptest"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -144,4 +146,53 @@ func TestLostRefundIsReported(t *testing.T) {
 	require.NoError(t, err)
 	startOutage(m)
 	assert.ErrorIs(t, l.Refund(ctx, "ann", 1), ErrUnavailable)
+}
+
+func TestQueuedRefundsOutliveCallers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, m := newMemoryLimiter(t, ratelimit.PerDay(100))
+		m.latency = 10 * time.Millisecond
+		_, err := l.Decide(ctx, "ann", 100)
+		require.NoError(t, err)
+		impatient, cancel := context.WithTimeout(ctx, time.Millisecond)
+		defer cancel()
+		var group sync.WaitGroup
+		for range 100 {
+			group.Go(func() { assert.ErrorIs(t, l.Refund(impatient, "ann", 1), context.DeadlineExceeded) })
+		}
+		group.Wait()
+		require.NoError(t, l.Close())
+		assert.EqualValues(t, 100, remainingInStore(t, m))
+	})
+}
+
+// A rejection from before a refund in the same batch must not affect later calls, whether they
+// share the batch or follow it. The refund's caller has stopped waiting by then.
+func TestRefundAfterRejectionInBatch(t *testing.T) {
+	for _, pause := range []time.Duration{0, 100 * time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			l, m := newMemoryLimiter(t, ratelimit.PerDay(1))
+			m.latency = 10 * time.Millisecond
+			allow := func() bool {
+				r, err := l.Decide(ctx, "ann", 1)
+				assert.NoError(t, err)
+				return r.Allowed
+			}
+			require.True(t, allow())
+			var group sync.WaitGroup
+			defer group.Wait()
+			for range 8 { // make later calls queue
+				group.Go(func() { assert.NoError(t, l.Reset(ctx, "bob")) })
+			}
+			synctest.Wait()
+			group.Go(func() { assert.False(t, allow(), "before the refund") })
+			synctest.Wait()
+
+			impatient, cancel := context.WithTimeout(ctx, time.Millisecond)
+			defer cancel()
+			require.ErrorIs(t, l.Refund(impatient, "ann", 1), context.DeadlineExceeded)
+			time.Sleep(pause)
+			assert.True(t, allow(), "%v after the refund", pause)
+		})
+	}
 }

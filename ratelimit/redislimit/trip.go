@@ -25,6 +25,9 @@ const (
 	forget               // Reset: delete the key
 )
 
+// isCredit reports whether the operation returns events to the key.
+func (k kind) isCredit() bool { return k == refund || k == forget }
+
 // request holds the inputs and results of one Limiter operation on a key.
 type request struct {
 	kind    kind
@@ -75,6 +78,12 @@ func (t *trip) Prepare(calls []*call, expired *atomic.Bool) (commands int) {
 				o.firstRequired = true
 			}
 			req.opIndex = t.add(o)
+			if req.kind == refund && t.fallback != nil { // also read the new balance, to sync the fallback
+				t.add(op{key: c.Key, rules: req.rules, expired: expired})
+			}
+			if req.kind.isCredit() {
+				delete(t.byKey, c.Key) // later calls must see the new balance
+			}
 			continue
 		}
 
@@ -145,12 +154,26 @@ func (t *trip) Complete(c *call, start, end time.Duration) {
 		c.Err = pipeline.Unavailable(o.err)
 	case req.kind == force:
 		t.applyCharge(req, o)
-	case req.kind == refund && t.fallback != nil:
-		// Round the share up, or a refund of one event would have no effect. The next call in the
-		// batch reads the key and removes any excess from the fallback.
-		t.fallback.Refund(req.hash, int64(math.Ceil(min(float64(req.n)*t.config.share, 1<<62))), req.charged)
+	case req.kind.isCredit():
+		t.applyCredit(req)
 	case req.kind == takeAll || req.kind == takeUpTo:
 		t.decide(req, o, start.Microseconds(), end.Microseconds())
+	}
+}
+
+// applyCredit updates the deny cache after a refund or reset, and the fallback after a refund.
+func (t *trip) applyCredit(req *request) {
+	if t.denials != nil {
+		t.denials.forget(req.hash) // a rejection may have been cached since the caller stopped waiting
+	}
+	if req.kind != refund || t.fallback == nil {
+		return
+	}
+	// Round the share up, or a refund of one event would have no effect. The balance that the next
+	// op read then removes any excess.
+	t.fallback.Refund(req.hash, int64(math.Ceil(min(float64(req.n)*t.config.share, 1<<62))), req.charged)
+	if read := &t.ops[req.opIndex+1]; read.err == nil {
+		t.syncFallback(req.rules, req.hash, read.debts)
 	}
 }
 

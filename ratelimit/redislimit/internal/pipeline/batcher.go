@@ -62,7 +62,7 @@ func (b *batcher[R]) enqueue(c *Call[R]) (_ *batch[R], closed bool) {
 	if b.closed.Load() {
 		return nil, true
 	}
-	if b.Batching && b.inFlight >= MaxInFlight && (b.inFlight >= maxInFlightSlow || b.Now()-b.lastStart < b.batchInterval()) {
+	if b.Batching && b.mustQueue(c) {
 		b.pending = append(b.pending, c)
 		return nil, false
 	}
@@ -74,6 +74,16 @@ func (b *batcher[R]) enqueue(c *Call[R]) (_ *batch[R], closed bool) {
 	b.takePending(batch, maxBatch-1)
 	batch.calls = append(batch.calls, c)
 	return batch, false
+}
+
+// mustQueue reports whether too many batches are in flight to send c now. A credit is sent as long
+// as a connection is likely to be free, because other requests may be waiting for its events. The
+// caller must hold b.mu.
+func (b *batcher[R]) mustQueue(c *Call[R]) bool {
+	if b.inFlight < MaxInFlight || (c.Credit && b.inFlight < minPoolSize) {
+		return false
+	}
+	return b.inFlight >= maxInFlightSlow || b.Now()-b.lastStart < b.batchInterval()
 }
 
 // batchInterval returns the minimum time between batches to a slow node. Each batch occupies a
@@ -160,10 +170,10 @@ func (b *batcher[R]) release(counted bool) *batch[R] {
 }
 
 // dropAbandoned removes pending calls whose callers have stopped waiting, so that their keys are
-// not charged. The caller must hold b.mu.
+// not charged. It keeps credits, whose loss would overcharge a key. The caller must hold b.mu.
 func (b *batcher[R]) dropAbandoned() {
 	b.pending = slices.DeleteFunc(b.pending, func(c *Call[R]) bool {
-		if c.abandoned.Load() {
+		if c.abandoned.Load() && !c.Credit {
 			b.finish(c, 0)
 			return true
 		}

@@ -13,9 +13,12 @@ type Call[R any] struct {
 	Key     string // the key's name in the store
 	Request R      // input to the Trip, which also stores the result here
 	Err     error
+	// Credit marks a call that returns events to a key, such as a refund or a reset. It is sent even
+	// if its caller stops waiting, and is queued later than other calls; see batcher.mustQueue.
+	Credit bool
 
 	ctx       context.Context // supplies context values if the call is alone in its batch
-	abandoned atomic.Bool     // set when the caller stops waiting, so that a pending call is not sent
+	abandoned atomic.Bool     // set when the caller stops waiting; see batcher.dropAbandoned
 	done      chan struct{}   // signals completion; capacity 1; nil if the caller waits on another call in the batch
 	timer     *time.Timer     // timeout timer for wait; preserved by Reset
 }
