@@ -218,14 +218,19 @@ func (e *scriptEngine) evaluate(ctx context.Context, o *op) {
 // pipeline runs all ops in one round trip.
 func (e *scriptEngine) pipeline(ctx context.Context, p pipeliner, ops []op, how evalMode) {
 	cmds := make([]*redis.Cmd, len(ops))
-	_, _ = p.Pipelined(ctx, func(pipe redis.Pipeliner) error {
+	_, err := p.Pipelined(ctx, func(pipe redis.Pipeliner) error {
 		for i := range ops {
 			cmds[i] = e.send(ctx, pipe, &ops[i], how)
 		}
 		return nil
 	})
-	for i := range ops {
-		ops[i].receive(cmds[i]) // each command holds its own error
+	for i, cmd := range cmds {
+		// Each command holds its own reply or error, unless a hook or wrapper failed the pipeline
+		// without running it.
+		if cmd == nil || (cmd.Err() == nil && cmd.Val() == nil) {
+			cmd = redis.NewCmdResult(nil, err)
+		}
+		ops[i].receive(cmd)
 	}
 }
 

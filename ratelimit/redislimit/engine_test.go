@@ -147,3 +147,24 @@ end}
 	assert.Equal(t, 100_000_000*time.Millisecond, c.PTTL(ctx, "plan").Val())
 	require.NoError(t, c.Eval(ctx, strict+windowSource, []string{"window"}, "1", 100_000_000, 5, 1, 1).Err())
 }
+
+// failPipelinesHook fails every pipeline without running it, as an open circuit breaker would.
+type failPipelinesHook struct{}
+
+func (failPipelinesHook) DialHook(next redis.DialHook) redis.DialHook          { return next }
+func (failPipelinesHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
+
+func (failPipelinesHook) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(context.Context, []redis.Cmder) error { return errBroken }
+}
+
+func TestPipelineFailedByHook(t *testing.T) {
+	c := redis.NewClient(&redis.Options{Addr: miniredis.RunT(t).Addr()})
+	defer c.Close()
+	c.AddHook(failPipelinesHook{})
+	l, err := New(c, ratelimit.PerHour(10), WithFallback(1), WithTimeout(time.Minute))
+	require.NoError(t, err)
+	assert.ErrorIs(t, l.Refund(ctx, "ann", 1), errBroken)
+	_, err = l.DecideBatch(ctx, []Request{{"ann", 1}, {"bob", 1}})
+	assert.ErrorIs(t, err, errBroken)
+}
