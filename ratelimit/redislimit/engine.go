@@ -72,47 +72,23 @@ func (e *scriptEngine) runWithResend(ctx context.Context, ops []op) {
 		p, _ = e.client.(pipeliner)
 	}
 	e.execute(ctx, p, ops)
+	if isClosedByPeer(ops[0].err) {
+		discardClosed(ctx, e.nodeClient(ops[0].key), p != nil)
+	}
 	if !slices.ContainsFunc(ops, func(o op) bool { return redis.IsReadOnlyError(o.err) }) {
 		return
 	}
 
+	node := e.nodeClient(ops[0].key)
+	if node == nil {
+		return
+	}
 	// Pipelines have a separate connection pool, so even a single command is resent with p.
-	for range e.maxResends(ops[0].key, p != nil) {
+	for range idleConns(node, p != nil) + 1 {
 		if !resend(ops, redis.IsReadOnlyError, func(rejected []op) { e.execute(ctx, p, rejected) }) {
 			return
 		}
 	}
-}
-
-// maxResends returns the number of attempts needed to use up the idle connections to key's node and
-// try a new one. It returns 0 if the client does not expose its pool.
-func (e *scriptEngine) maxResends(key string, pipelined bool) int {
-	stats := e.poolStats(key)
-	if stats == nil {
-		return 0
-	}
-	if pipelined && stats.PipelineStats != nil {
-		return int(stats.PipelineStats.IdleConns) + 1
-	}
-	return int(stats.IdleConns) + 1
-}
-
-// poolStats returns the state of the connection pools for key's node, or nil if it is unknown. It
-// also returns nil for a cluster, where a demoted node redirects clients to the new primary.
-func (e *scriptEngine) poolStats(key string) *redis.PoolStats {
-	if e.shards != nil {
-		if shard, down := e.shards.locate(key); shard != nil && !down {
-			return shard.PoolStats()
-		}
-		return nil
-	}
-	if _, ok := e.client.(cluster); ok {
-		return nil
-	}
-	if c, ok := e.client.(pooled); ok {
-		return c.PoolStats()
-	}
-	return nil
 }
 
 // execute sends ops in a pipeline, or one by one if p is nil.

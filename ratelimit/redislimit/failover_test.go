@@ -26,6 +26,7 @@ type endpoint struct {
 	old, next *server
 	target    atomic.Pointer[server]
 	dials     atomic.Int64
+	opaque    bool // hide the socket from the go-redis health check, as TLS does
 }
 
 func newEndpoint(t *testing.T) *endpoint {
@@ -36,7 +37,11 @@ func newEndpoint(t *testing.T) *endpoint {
 
 func (e *endpoint) dial(ctx context.Context, network, _ string) (net.Conn, error) {
 	e.dials.Add(1)
-	return new(net.Dialer).DialContext(ctx, network, e.target.Load().addr)
+	conn, err := new(net.Dialer).DialContext(ctx, network, e.target.Load().addr)
+	if err == nil && e.opaque {
+		conn = struct{ net.Conn }{conn}
+	}
+	return conn, err
 }
 
 // client returns a client whose pools are full of idle connections, as after a burst of traffic.
@@ -92,26 +97,28 @@ func (e *endpoint) failOver(t *testing.T) {
 	e.target.Store(e.next)
 }
 
+// pooledClients lists the kinds of client whose connection pools a limiter can inspect.
+var pooledClients = map[string]func(*testing.T, *endpoint) redis.Scripter{
+	"client":      func(t *testing.T, e *endpoint) redis.Scripter { return e.client(t, pipelineConns) },
+	"single pool": func(t *testing.T, e *endpoint) redis.Scripter { return e.client(t, -1) },
+	"wrapper": func(t *testing.T, e *endpoint) redis.Scripter {
+		return struct{ redis.UniversalClient }{e.client(t, pipelineConns)}
+	},
+	"ring": func(t *testing.T, e *endpoint) redis.Scripter {
+		ring := redis.NewRing(&redis.RingOptions{
+			Addrs:       map[string]string{"a": e.old.addr},
+			NewClient:   func(*redis.Options) *redis.Client { return e.client(t, pipelineConns) },
+			HeartbeatFn: func(context.Context, *redis.Client) bool { return true },
+		})
+		t.Cleanup(func() { ring.Close() })
+		return ring
+	},
+}
+
 // The first call after a failover must succeed on the new primary and be charged once.
 func TestFailoverByDNS(t *testing.T) {
 	t.Parallel()
-	clients := map[string]func(*testing.T, *endpoint) redis.Scripter{
-		"client":      func(t *testing.T, e *endpoint) redis.Scripter { return e.client(t, pipelineConns) },
-		"single pool": func(t *testing.T, e *endpoint) redis.Scripter { return e.client(t, -1) },
-		"wrapper": func(t *testing.T, e *endpoint) redis.Scripter {
-			return struct{ redis.UniversalClient }{e.client(t, pipelineConns)}
-		},
-		"ring": func(t *testing.T, e *endpoint) redis.Scripter {
-			ring := redis.NewRing(&redis.RingOptions{
-				Addrs:       map[string]string{"a": e.old.addr},
-				NewClient:   func(*redis.Options) *redis.Client { return e.client(t, pipelineConns) },
-				HeartbeatFn: func(context.Context, *redis.Client) bool { return true },
-			})
-			t.Cleanup(func() { ring.Close() })
-			return ring
-		},
-	}
-	for name, connectTo := range clients {
+	for name, connectTo := range pooledClients {
 		t.Run(name, func(t *testing.T) {
 			e := newEndpoint(t)
 			l := newLimiter(t, connectTo(t, e), ratelimit.PerDay(100))
@@ -184,5 +191,31 @@ func TestEndpointStaysOnReplica(t *testing.T) {
 			assert.ErrorContains(t, err, "READONLY")
 			assert.EqualValues(t, 1, e.dials.Load())
 		})
+	}
+}
+
+// After the server closes the idle connections, only one round trip fails, and it is not resent.
+func TestClosedIdleConnections(t *testing.T) {
+	t.Parallel()
+	for client, connectTo := range pooledClients {
+		for pool, requests := range map[string][]redislimit.Request{
+			"command":  {{Key: "alice", N: 1}},
+			"pipeline": {{Key: "alice", N: 1}, {Key: "bob", N: 1}},
+		} {
+			t.Run(client+"/"+pool, func(t *testing.T) {
+				e := newEndpoint(t)
+				e.opaque = true
+				l := newLimiter(t, connectTo(t, e), ratelimit.PerDay(100))
+				e.old.do(t, "client kill type normal")
+				e.dials.Store(0)
+
+				_, err := l.DecideBatch(ctx, requests)
+				require.ErrorIs(t, err, redislimit.ErrUnavailable)
+				assert.Zero(t, e.dials.Load())
+				results, err := l.DecideBatch(ctx, requests)
+				require.NoError(t, err)
+				assert.EqualValues(t, 99, results[0].Remaining)
+			})
+		}
 	}
 }
