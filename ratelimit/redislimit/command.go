@@ -2,6 +2,7 @@ package redislimit
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -16,7 +17,7 @@ type command struct {
 	args   []any
 	credit bool // see pipeline.Call.Credit
 
-	state atomic.Int32 // unsent, sent or withdrawn
+	state atomic.Int32 // unsent, sent, withdrawn or errorReply
 	index int          // index in commandTrip.ops, or -1 if withdrawn; set by Prepare
 	reply any          // read only after a successful call, because a late reply can still write it
 }
@@ -25,12 +26,18 @@ const (
 	unsent int32 = iota
 	sent
 	withdrawn
+	errorReply // Redis responded with an error
 )
 
 // withdraw prevents c from being sent. It returns false if c may already have been sent.
 func (c *command) withdraw() bool {
 	return c.state.CompareAndSwap(unsent, withdrawn) || c.state.Load() == withdrawn
 }
+
+// mayHaveRun reports whether a command whose call failed may have executed or may still execute. It
+// withdraws the command if it has not been sent yet. The call's error is no guide, because a
+// context's cause can wrap an unrelated Redis error.
+func (c *command) mayHaveRun() bool { return !c.withdraw() && c.state.Load() != errorReply }
 
 // commandCall is a command submitted to the dispatcher.
 type commandCall = pipeline.Call[*command]
@@ -99,5 +106,8 @@ func (t *commandTrip) Send(ctx context.Context) error {
 func (t *commandTrip) Complete(c *commandCall, _, _ time.Duration) {
 	if i := c.Request.index; i >= 0 && t.ops[i].err != nil {
 		c.Err = pipeline.Unavailable(t.ops[i].err)
+		if _, ok := errors.AsType[redis.Error](c.Err); ok {
+			c.Request.state.Store(errorReply)
+		}
 	}
 }

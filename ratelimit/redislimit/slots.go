@@ -94,9 +94,13 @@ func (s *Slots) Acquire(ctx context.Context, key string) (release func(), r rate
 	}
 
 	slot := s.keeper.newSlot(name)
+	if !s.keeper.beginAcquire(slot) {
+		return releaseNothing, r, ErrClosed
+	}
+	defer s.keeper.endCall(slot)
 	c := s.keeper.command("acquire", size, slot)
 	if err := s.store.send(ctx, name, c); err != nil {
-		slot.inDoubt = mayHaveRun(c, err)
+		slot.inDoubt = c.mayHaveRun()
 		return s.applyPolicy(slot, size, err)
 	}
 	used, ok := parseInt(c.reply)

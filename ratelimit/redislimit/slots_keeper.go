@@ -3,7 +3,7 @@ package redislimit
 import (
 	"context"
 	"crypto/rand"
-	"errors"
+	"maps"
 	"slices"
 	"strconv"
 	"sync"
@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/ratelimit/redislimit/internal/pipeline"
-	"github.com/redis/go-redis/v9"
 )
 
 // slot is a concurrency slot that this process holds or has tried to acquire. After it is passed to
@@ -42,12 +41,14 @@ type keeper struct {
 
 	mu        sync.Mutex
 	held      map[string]map[*slot]struct{} // by Redis key name; reset to nil when idle
+	inFlight  map[*slot]struct{}            // slots being acquired or released, which close must also revoke
 	abandoned []*slot                       // slots that are no longer held but may still exist in Redis
 	running   bool                          // run has started and has not yet decided to exit
 	closed    bool
 
 	wake    chan struct{} // signals run to revoke the abandoned slots immediately
 	closing chan struct{} // closed to stop run
+	revoked chan struct{} // closed when the first call to close has finished
 	stopped sync.WaitGroup
 }
 
@@ -67,6 +68,9 @@ func newKeeper(store *commander) *keeper {
 		prefix:  rand.Text()[:16] + "-",
 		wake:    make(chan struct{}, 1),
 		closing: make(chan struct{}),
+		revoked: make(chan struct{}),
+
+		inFlight: map[*slot]struct{}{},
 	}
 }
 
@@ -85,11 +89,22 @@ func (k *keeper) command(action string, size int64, slots ...*slot) *command {
 	return &command{script: slotsScript, args: args}
 }
 
-// mayHaveRun reports whether a command that failed with err may have executed or may still execute.
-// It withdraws the command if it has not been sent yet.
-func mayHaveRun(c *command, err error) bool {
-	var redisErr redis.Error
-	return !c.withdraw() && !errors.As(err, &redisErr)
+// beginAcquire marks s as in flight until endCall. It returns false if the keeper is closed.
+func (k *keeper) beginAcquire(s *slot) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.closed {
+		return false
+	}
+	k.inFlight[s] = struct{}{}
+	return true
+}
+
+// endCall records that s is no longer being acquired or released.
+func (k *keeper) endCall(s *slot) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	delete(k.inFlight, s)
 }
 
 // count returns the number of slots that this process holds for the named Redis key.
@@ -127,17 +142,18 @@ func (k *keeper) release(s *slot) {
 	if action == "" {
 		return
 	}
+	defer k.endCall(s)
 	if err := k.store.send(context.Background(), s.name, k.command(action, 0, s)); err != nil {
 		k.abandon(s)
 	}
 }
 
-// drop stops renewing s. It returns the slots.lua action that frees s in Redis, or "" if there is
-// nothing to free.
+// drop stops renewing s. It returns the slots.lua action that frees s in Redis, and marks s as in
+// flight until endCall. It returns "" instead if there is nothing to free, or if close will free s.
 func (k *keeper) drop(s *slot) (action string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if _, ok := k.held[s.name][s]; !ok {
+	if _, ok := k.held[s.name][s]; !ok || k.closed {
 		return ""
 	}
 	delete(k.held[s.name], s)
@@ -146,13 +162,14 @@ func (k *keeper) drop(s *slot) (action string) {
 	}
 
 	s.inDoubt = s.inDoubt || s.renewing // the renewal could reach Redis after the release
-	switch {
-	case s.inDoubt:
-		return "revoke"
-	case s.stored:
-		return "release"
+	if !s.inDoubt && !s.stored {
+		return ""
 	}
-	return ""
+	k.inFlight[s] = struct{}{}
+	if s.inDoubt {
+		return "revoke"
+	}
+	return "release"
 }
 
 // abandon queues s for background revocation if it may exist in Redis. s must not be held.
@@ -251,7 +268,7 @@ func (k *keeper) renew(due func(*slot) bool) error {
 		s.renewing = false
 		s.renewFailed = c.Err != nil
 		s.stored = s.stored || c.Err == nil
-		s.inDoubt = s.inDoubt || c.Err != nil && mayHaveRun(c.Request, c.Err)
+		s.inDoubt = s.inDoubt || c.Err != nil && c.Request.mayHaveRun()
 	})
 }
 
@@ -306,15 +323,19 @@ func (k *keeper) sendAll(action string, slots []*slot, done func(*slot, *command
 	return first
 }
 
-// close stops the background loop and makes one attempt to revoke all held and abandoned slots.
+// close stops the background loop and makes one attempt to revoke all held, in-flight and abandoned
+// slots. Later calls wait for that attempt, so that their callers do not close the dispatcher under it.
 func (k *keeper) close() error {
 	k.mu.Lock()
 	closed := k.closed
 	k.closed = true
+	inFlight := slices.Collect(maps.Keys(k.inFlight))
 	k.mu.Unlock()
 	if closed {
+		<-k.revoked
 		return nil
 	}
+	defer close(k.revoked)
 	close(k.closing)
 	k.stopped.Wait()
 
@@ -324,6 +345,7 @@ func (k *keeper) close() error {
 			k.abandoned = append(k.abandoned, s)
 		}
 	}
+	k.abandoned = append(k.abandoned, inFlight...)
 	k.held = nil
 	k.mu.Unlock()
 	return k.revokeAbandoned()

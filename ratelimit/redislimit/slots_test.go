@@ -381,3 +381,76 @@ func TestSlotsWithBadInput(t *testing.T) {
 	assert.NoError(t, zero.Close())
 	assert.PanicsWithValue(t, "redislimit: a zero Slots has no limit; make one with NewSlots", func() { hasFreeSlot(&zero) })
 }
+
+// slowSlotStore returns a store for use in a synctest bubble, on which every script takes one
+// second and every slot is free. revoked counts the slots that were revoked.
+func slowSlotStore() (store *flakyStore, revoked *atomic.Int64) {
+	revoked = new(atomic.Int64)
+	return &flakyStore{Scripter: cannedStore{reply: int64(0)}, before: func(args []any) {
+		time.Sleep(time.Second)
+		if args[0] == "revoke" {
+			revoked.Add(int64(len(args[3:])))
+		}
+	}}, revoked
+}
+
+func TestCloseDuringAcquire(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, revoked := slowSlotStore()
+		s := newSlots(t, store, 1, longTTL)
+		go func() {
+			_, _, err := s.Acquire(ctx, "alice")
+			assert.ErrorIs(t, err, redislimit.ErrClosed)
+		}()
+		synctest.Wait()
+		require.NoError(t, s.Close())
+		assert.EqualValues(t, 1, revoked.Load())
+	})
+}
+
+// A release that fails after Close is not retried, so Close must revoke its slot.
+func TestCloseDuringRelease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, revoked := slowSlotStore()
+		s := newSlots(t, store, 1, longTTL)
+		release := acquire(t, s)
+		go release()
+		synctest.Wait()
+		release()
+		require.NoError(t, s.Close())
+		assert.EqualValues(t, 1, revoked.Load())
+	})
+}
+
+// Both calls arrive during a renewal, and neither may return before the slot is revoked.
+func TestConcurrentSlotsClose(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, revoked := slowSlotStore()
+		s := newSlots(t, store, 1, redislimit.WithSlotTTL(30*time.Second))
+		acquire(t, s)
+		time.Sleep(10500 * time.Millisecond)
+		var group sync.WaitGroup
+		for range 2 {
+			group.Go(func() {
+				assert.NoError(t, s.Close())
+				assert.EqualValues(t, 1, revoked.Load())
+			})
+		}
+		group.Wait()
+	})
+}
+
+// An errgroup cancels its context with another call's error, which is not a reply to this one.
+func TestAcquireCanceledByRedisError(t *testing.T) {
+	for _, cause := range []error{redis.Nil, fmt.Errorf("%w: %w", redislimit.ErrUnavailable, redis.Nil)} {
+		synctest.Test(t, func(t *testing.T) {
+			store, revoked := slowSlotStore()
+			impatient, cancel := context.WithTimeoutCause(ctx, time.Millisecond, cause)
+			defer cancel()
+			_, _, err := newSlots(t, store, 1, longTTL).Acquire(impatient, "alice")
+			require.ErrorIs(t, err, cause)
+			time.Sleep(5 * time.Second)
+			assert.EqualValues(t, 1, revoked.Load(), "cause: %v", cause)
+		})
+	}
+}
