@@ -187,18 +187,20 @@ func (p *pacer) finish(h *hostSchedule, sent time.Time, resp *http.Response) {
 			full = max(full, q.Reset)
 		}
 	}
-	if gap < h.gap && sent.Before(h.updatedAt) {
-		return // an out-of-order response must not speed up the schedule
-	}
 
+	// An out-of-order response must not speed up the schedule, but a rejection still pauses it.
+	stale := gap < h.gap && sent.Before(h.updatedAt)
 	now := time.Now()
+	if earliest := now.Add(hold); hold > 0 && h.next.Before(earliest) && (rejected || !stale) {
+		h.next = earliest
+	}
+	if stale {
+		return
+	}
 	h.gap = gap
 	h.updatedAt = now
 	h.expiresAt = now.Add(valid)
 	h.resetAt = now.Add(full)
-	if earliest := now.Add(hold); hold > 0 && h.next.Before(earliest) {
-		h.next = earliest
-	}
 }
 
 // interval returns the average time per event, or Reset if the limit is unknown.

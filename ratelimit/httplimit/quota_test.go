@@ -3,6 +3,7 @@ package httplimit_test
 import (
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -222,4 +223,33 @@ func TestPacingWithConcurrentCallers(t *testing.T) {
 			assert.Less(t, time.Since(start), 6*time.Minute, "%v", a)
 		})
 	}
+}
+
+// A 429 pauses the host even if a concurrent request's 200 has just updated the schedule.
+func TestPacingWithRejectionAfterSuccess(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client := httplimit.NewTransport(roundTripFunc(func(r *http.Request) (*http.Response, error) {
+			w := httptest.NewRecorder()
+			switch r.URL.Path {
+			case "/allowed":
+				time.Sleep(time.Second)
+				w.Header().Set("RateLimit", `"default";r=5;t=1`)
+			case "/rejected":
+				time.Sleep(2 * time.Second)
+				w.Header().Set("Retry-After", "10")
+				w.WriteHeader(http.StatusTooManyRequests)
+			}
+			return w.Result(), nil
+		}), httplimit.WithPacing(), httplimit.WithRetries(0))
+		send := func(path string) {
+			_, err := client.RoundTrip(httptest.NewRequest(http.MethodGet, "http://x"+path, nil))
+			assert.NoError(t, err)
+		}
+
+		go send("/allowed")
+		send("/rejected")
+		rejectedAt := time.Now()
+		send("/next")
+		assert.Equal(t, 10*time.Second, time.Since(rejectedAt))
+	})
 }
