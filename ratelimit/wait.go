@@ -32,8 +32,10 @@ var (
 // a deadline, on [Plans] or a Redis limiter. See
 // https://github.com/distkit/distkit/blob/main/docs/ratelimit/clients.md.
 //
-// During a store outage, a call whose n exceeds the fallback's burst does not wait for the fallback's
+// During a store outage, a call whose n exceeds a token bucket fallback's burst does not wait for the
 // bucket to fill. It fails with ErrWaitTooLong, even without a deadline, and the error gives the retry time.
+// With a window fallback, such a call blocks until the store recovers and holds up the waiters behind
+// it, so choose a share that covers the largest n.
 //
 // Within a process, waiters on the same limiter and key, including requests delayed by middleware,
 // are served in FIFO order, and a canceled waiter frees its place. Only the head of the queue polls

@@ -163,8 +163,9 @@ func WithSoft(extra ratelimit.Limit) Option {
 // cannot be combined with [WithShadow] or [WithSoft].
 //
 // Within a server, requests for the same key wait in FIFO order, and leave the queue if the client
-// disconnects. The order is strict for a [ratelimit.Keyed] with a single token bucket. Other
-// Deciders are called for several requests concurrently when they have capacity for all of them.
+// disconnects, which over HTTP/1 is detected only for requests without a body. The order is strict
+// for a [ratelimit.Keyed] with a single token bucket. Other Deciders are called for several requests
+// concurrently when they have capacity for all of them.
 //
 // There is no ordering or fairness across servers that share a limiter through Redis; see
 // https://github.com/distkit/distkit/blob/main/docs/ratelimit/http.md#queue-excess-requests.

@@ -81,6 +81,7 @@ type transport struct {
 // A 403 is treated as a 429 if it has Retry-After, or if it reports an exhausted limit in
 // X-RateLimit-* headers and has no RateLimit header, as GitHub's does. With a server that sends only
 // X-RateLimit-*, this can repeat a request that used the last of the limit and was then forbidden.
+// If a server puts Retry-After on every response, as Flask-Limiter does, ordinary 403s are retried too.
 //
 // The delay before a retry is the first of these that applies:
 //

@@ -66,7 +66,8 @@ func WithFailOpen() Option {
 // A cost above the scaled burst is allowed when the bucket is full, and overdraws it, so each
 // server can exceed its share by one such cost. [ratelimit.Wait] does not queue such a cost, and
 // fails unless the bucket is full. Windows cannot be overdrawn, and reject such costs until Redis
-// recovers.
+// recovers. Wait then holds up the key's smaller waiters, so choose a share that covers the largest
+// cost.
 func WithFallback(share float64) Option {
 	return func(c *config) {
 		c.share = share
