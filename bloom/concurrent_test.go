@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/distkit/distkit/bloom"
@@ -74,6 +75,10 @@ func TestConcurrentUse(t *testing.T) {
 			r := rand.New(rand.NewPCG(uint64(w), 0))
 			var newKeys []int
 			for n, i := range r.Perm(keys) {
+				// Only the first half of the keys is shared, because a second Add repairs a lost update.
+				if i >= keys/2 && i%workers != w {
+					i -= keys / 2
+				}
 				if c.AddHash(uint64(i)) {
 					newKeys = append(newKeys, i)
 				}
@@ -105,6 +110,36 @@ func TestConcurrentUse(t *testing.T) {
 		reportedNew += min(n, 1)
 	}
 	require.Greater(t, reportedNew, keys*99/100, "every key except false positives must be reported as new")
+}
+
+// Each key is added once, so no other worker can repair a lost update. The filters are tiny so that
+// the workers contend for the same words.
+func TestConcurrentDistinctKeys(t *testing.T) {
+	const workers, keysPerWorker = 4, 4
+	want := must(bloom.New(workers*keysPerWorker, 0.01))
+	for h := range uint64(workers * keysPerWorker) {
+		want.AddHash(h)
+	}
+	filters := make([]*bloom.Concurrent, 20_000)
+	for i := range filters {
+		filters[i] = must(bloom.NewConcurrent(workers*keysPerWorker, 0.01))
+	}
+	var tasks atomic.Uint64
+	var wg sync.WaitGroup
+	for range workers {
+		wg.Go(func() {
+			// Consecutive tasks share a filter, which keeps the workers together.
+			for task := tasks.Add(1) - 1; int(task/workers) < len(filters); task = tasks.Add(1) - 1 {
+				for i := range uint64(keysPerWorker) {
+					filters[task/workers].AddHash(task%workers*keysPerWorker + i)
+				}
+			}
+		})
+	}
+	wg.Wait()
+	for i, c := range filters {
+		require.True(t, want.Equal(c.Snapshot()), "filter %d lost an update", i)
+	}
 }
 
 func TestConcurrentMergeAndZeroValue(t *testing.T) {

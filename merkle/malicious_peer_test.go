@@ -445,3 +445,22 @@ func TestSessionMemory(t *testing.T) {
 		require.LessOrEqual(t, peak, 4*maxBytes+4096)
 	}
 }
+
+// A sketch that decodes cleanly ends the session only if the result also matches the peer's tag.
+func TestDecodedSketchWithWrongTag(t *testing.T) {
+	for _, corrupt := range []bool{false, true} {
+		initiator := must(keyedTree(t, 1000).Initiate())
+		request, _, err := initiator.Next(nil, nil)
+		require.NoError(t, err)
+		reply, _, err := must(keyedTree(t, 1001).Respond()).Next(nil, request)
+		require.NoError(t, err)
+		for _, f := range parseFields(t, reply, true) {
+			if corrupt && f.name == "tag" {
+				reply[f.from] ^= 1
+			}
+		}
+		_, done, err := initiator.Next(nil, reply)
+		require.NoError(t, err)
+		require.Equal(t, !corrupt, done)
+	}
+}

@@ -334,3 +334,17 @@ func TestTwoInitiators(t *testing.T) {
 	_, _, err = y.Next(nil, first)
 	assert.ErrorContains(t, err, "both sides are initiators")
 }
+
+// WithMaxDiffs limits the whole session, even if each message stays below the limit.
+func TestMaxDiffsAcrossMessages(t *testing.T) {
+	initiator := must(newTree(t).Initiate(merkle.WithMaxDiffs(500), merkle.WithMaxMessage(2<<10)))
+	responder := must(keyedTree(t, 1000).Respond())
+	request, done, err := initiator.Next(nil, nil)
+	for !done && err == nil {
+		reply, _, replyErr := responder.Next(nil, request)
+		require.NoError(t, replyErr)
+		request, done, err = initiator.Next(nil, reply)
+	}
+	require.ErrorIs(t, err, merkle.ErrLimit)
+	require.ErrorContains(t, err, "more than 500 differences")
+}

@@ -2,6 +2,7 @@ package merkle_test
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -98,18 +99,31 @@ func TestSyncInvalidFrames(t *testing.T) {
 		}
 		require.Equal(t, 1, n)
 	}
-	// A large length prefix must not cause an allocation before the data arrives.
-	s := must(keyedTree(t, 3).Initiate(merkle.WithMaxMessage(1 << 30)))
-	for _, err := range merkle.Diffs(stream{bytes.NewReader([]byte{0x80, 0x80, 0x80, 0x80, 0x04, 1}), io.Discard}, s) {
+}
+
+// A large length prefix must not cause an allocation before the data arrives.
+func TestSyncLargeLengthPrefix(t *testing.T) {
+	tree := keyedTree(t, 3)
+	frame := append(binary.AppendUvarint(nil, 64<<20), 1)
+	allocated := testkit.AllocatedBytes(func() {
+		s := must(tree.Initiate(merkle.WithMaxMessage(1 << 30)))
+		_, err := merkle.SyncAll(stream{bytes.NewReader(frame), io.Discard}, s)
 		require.ErrorIs(t, err, io.ErrUnexpectedEOF)
-	}
-	a, b := io.Pipe()
+	})
+	require.Less(t, allocated, uint64(1<<20))
+}
+
+func TestSyncWriteError(t *testing.T) {
+	r, w := io.Pipe()
 	broken := errors.New("cable cut")
-	require.NoError(t, a.CloseWithError(broken))
-	for _, err := range merkle.Diffs(stream{a, b}, must(keyedTree(t, 3).Initiate())) {
-		require.ErrorIs(t, err, broken)
-		require.ErrorContains(t, err, "merkle: writing a message: ")
+	require.NoError(t, r.CloseWithError(broken))
+	var errs []error
+	for _, err := range merkle.Diffs(stream{r, w}, must(keyedTree(t, 3).Initiate())) {
+		errs = append(errs, err)
 	}
+	require.Len(t, errs, 1)
+	require.ErrorIs(t, errs[0], broken)
+	require.ErrorContains(t, errs[0], "merkle: writing a message: ")
 }
 
 // Compare two replicas over a stream. The initiator's side then moves the rows in both

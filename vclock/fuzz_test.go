@@ -36,6 +36,13 @@ func FuzzUnmarshalText(f *testing.F) {
 	for _, s := range []string{"", "AZjptxkBYQE", "AZjptxkBYQE\n", "ATSzJ1UB____AQ"} {
 		f.Add([]byte(s))
 	}
+	var valid vclock.Clock
+	for _, id := range []string{"a", "b", "\xff"} {
+		valid = valid.Tick(id)
+		text, err := valid.MarshalText()
+		require.NoError(f, err)
+		f.Add(text)
+	}
 	f.Fuzz(func(t *testing.T, text []byte) {
 		var c vclock.Clock
 		if err := c.UnmarshalText(text); err != nil {

@@ -201,3 +201,26 @@ func TestLargeBlob(t *testing.T) {
 	})
 	require.Less(t, used, uint64(67*n))
 }
+
+// Verifying chunk 0 also reveals the hash of chunk 1. A run of both then needs no proof, but each
+// chunk must match its own hash.
+func TestVerifyRunWithKnownHashes(t *testing.T) {
+	f := testFiles(t)["rfc/8"]
+	v := must(blob.NewVerifier(f.d))
+	require.NoError(t, v.Verify(0, f.chunks(0, 1), must(f.b.Proof(0, 1))))
+	run := f.chunks(0, 2)
+	for _, at := range []int{0, len(run) - 1} {
+		corrupt := slices.Clone(run)
+		corrupt[at] ^= 1
+		require.ErrorIs(t, v.Verify(0, corrupt, nil), merkle.ErrProof, "byte %d", at)
+	}
+	require.NoError(t, v.Verify(0, run, nil))
+}
+
+// A chunk past the end does not affect the root, so only the length check can reject it.
+func TestVerifyChunkPastEnd(t *testing.T) {
+	const chunkSize = 1 << 10
+	data := pattern(4 * chunkSize)
+	_, d := newBlob(t, data[:3*chunkSize], blob.WithChunkSize(chunkSize))
+	require.ErrorIs(t, must(blob.NewVerifier(d)).Verify(0, data, nil), merkle.ErrProof)
+}

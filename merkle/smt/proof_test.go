@@ -134,6 +134,16 @@ func TestVerifyAbsentWithWrongKey(t *testing.T) {
 	assert.ErrorContains(t, p.VerifyPresent(m.Root(), []byte("a"), []byte("v")), "smt: proof shows absence, not presence")
 }
 
+// No proof, whichever key it was created for, may show that a present key is absent.
+func TestVerifyAbsentWithPresentKey(t *testing.T) {
+	root, _, proofs := sampleProofs(t)
+	for i, p := range proofs {
+		for key := range 40 {
+			require.ErrorIs(t, p.VerifyAbsent(root, fmt.Append(nil, key)), merkle.ErrProof, "proof %d, key %d", i, key)
+		}
+	}
+}
+
 // An attacker can construct a tree with a leaf in the wrong position. That leaf must not prove a
 // key's absence, even though the proof hashes to the root.
 func TestMisplacedLeaf(t *testing.T) {

@@ -469,3 +469,22 @@ func TestTilesBetween(t *testing.T) {
 	last := slices.Collect(tlog.TilesBetween(1<<64-2, 1<<64-1))
 	assert.Equal(t, []tlog.Tile{{Level: -1, Index: 1<<56 - 1, Width: 255}, {Level: 0, Index: 1<<56 - 1, Width: 255}}, last)
 }
+
+// A forged bundle matches its forged tile, so only the hash in the tile above can expose them. The
+// second attempt checks that the rejected tile was not cached.
+func TestForgedBundleAndTile(t *testing.T) {
+	f, a := publish(t, 1000)
+	var forger tlog.Appender
+	for range tlog.TileWidth {
+		must(forger.Append([]byte("forged")))
+	}
+	forged := memDir{}
+	require.NoError(t, forger.Flush(forged.write))
+	f["tile/0/000"] = forged["tile/0/000"]
+	f["tile/entries/000"] = forged["tile/entries/000"]
+
+	tiles := must(tlog.OpenTiles(a.Size(), a.Root(), f.read))
+	for attempt := range 2 {
+		require.ErrorIs(t, errOf(tiles.Entry(7)), merkle.ErrProof, "attempt %d", attempt)
+	}
+}

@@ -249,3 +249,17 @@ func TestClockAllocs(t *testing.T) {
 		c.Last()
 	})
 }
+
+// The default time source has a fast path with its own drift check.
+func TestDriftWithDefaultSource(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, err := hlc.New()
+		require.NoError(t, err)
+		ahead := hlc.TimestampOf(time.Now().Add(time.Hour), 0)
+		for _, reading := range []string{"fresh", "cached"} {
+			_, err := c.Observe(ahead)
+			require.ErrorIs(t, err, hlc.ErrDrift, "%s reading", reading)
+		}
+		require.Less(t, c.Now(), ahead)
+	})
+}
