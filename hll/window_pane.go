@@ -60,7 +60,7 @@ func (w *window) mergeIntoPane(k int64, other *Sketch) {
 	pane := w.ensurePane(k)
 	pane.mergeFrom(other)
 	w.densifyUnionFor(pane)
-	if len(other.regs) > 0 {
+	if other.limitsPrecision() {
 		other = pane // already folded to the union's precision
 	}
 	w.union.mergeFrom(other)
