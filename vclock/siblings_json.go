@@ -19,7 +19,8 @@ type siblingsJSON struct {
 //	{"context":{"a":3,"b":1},"values":{"a":["milk","eggs"]}}
 //
 // As with map values, encoding/json ignores marshalers that have pointer receivers, and may
-// silently write {} instead. Use Siblings[*T] if T or one of its fields, such as a big.Int, has one.
+// silently write {} instead. Use Siblings[*T] if T or any of its fields has such a marshaler, as
+// big.Int does.
 //
 // MarshalJSON fails if a value cannot be marshaled, and in the same cases as [Clock.MarshalJSON].
 // [AppendSiblings] is several times faster and more compact.
