@@ -292,8 +292,8 @@ func FuzzUnmarshalBinary(f *testing.F) {
 func TestDecodeOversizedNumbers(t *testing.T) {
 	largest := strings.Repeat("1", 60) + "0" + strings.Repeat("1", 62)
 	for bits, want := range map[string]string{
-		"001 0 11 0 0 1" + largest + "1001": "number of events is above 2^62",
-		"001 1" + strings.Repeat("1", 70):   "stamp ends or is damaged within its events",
+		"001 0 11 0 0 1" + largest + "1001":                         "number of events is above 2^62",
+		"001 1" + strings.Repeat("1", 70) + strings.Repeat("0", 80): "stamp ends or is damaged within its events",
 	} {
 		require.ErrorContains(t, new(itc.Stamp).UnmarshalBinary(encodeBits(pack(t, bits))), want)
 	}
