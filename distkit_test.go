@@ -69,13 +69,13 @@ func ExampleHashInteger() {
 		node, _ := r.OwnerHash(distkit.HashInteger(id))
 		customers[node]++
 	}
-	fmt.Println(customers["a"] > 250_000, customers["b"] > 250_000, customers["c"] > 250_000)
-	// Output: true true true
+	fmt.Println("customers per node:", customers)
+	// Output: customers per node: map[a:309780 b:369173 c:321047]
 }
 
 func ExampleHashString() {
-	fmt.Println(distkit.HashString("asdf") == distkit.Hash([]byte("asdf")))
-	// Output: true
+	fmt.Printf("%016x\n", distkit.HashString("asdf"))
+	// Output: 415872f599cea71e
 }
 
 func TestSecretIsNotPrinted(t *testing.T) {
@@ -119,4 +119,14 @@ func TestParseSecret(t *testing.T) {
 		require.NotContains(t, err.Error(), digits[2:10])
 		require.Zero(t, secret)
 	}
+}
+
+func TestParseSecretText(t *testing.T) {
+	secret, err := distkit.ParseSecret("000102030405060708090a0b0c0d0E0F\n")
+	require.NoError(t, err)
+	require.Equal(t, distkit.Secret{0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15}, secret)
+
+	secret, err = distkit.ParseSecret("0x0102030405060708090a0b0c0d0e0f")
+	require.EqualError(t, err, "distkit: secret has a character other than 0-9, a-f and A-F, want 32 hexadecimal digits")
+	require.Zero(t, secret)
 }

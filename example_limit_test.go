@@ -37,7 +37,11 @@ func Example_exactLimit() {
 	limit := exactLimiter{ratelimit.PerMinute(20), logs}
 	allowed := 0
 	for range 100 {
-		if r, err := limit.Decide(context.Background(), "192.0.2.1", 1); err == nil && r.Allowed {
+		r, err := limit.Decide(context.Background(), "192.0.2.1", 1)
+		if err != nil {
+			panic(err)
+		}
+		if r.Allowed {
 			allowed++
 		}
 	}

@@ -11,7 +11,8 @@ import (
 
 // Stats are plain values, so expvar and slog can use them directly.
 func Example_metrics() {
-	cache, err := lru.New[string, int](100, lru.WithStats())
+	// expvar reads from its own goroutines, so the cache must be a Concurrent.
+	cache, err := lru.NewConcurrent[string, int](100, lru.WithStats())
 	if err != nil {
 		panic(err)
 	}

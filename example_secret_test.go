@@ -2,17 +2,24 @@ package distkit_test
 
 import (
 	"fmt"
+	"log"
 
 	"github.com/distkit/distkit"
 )
 
 func ExampleParseSecret() {
-	for _, text := range []string{"000102030405060708090a0b0c0d0E0F\n", "", "0x0102030405060708090a0b0c0d0e0f"} {
-		secret, err := distkit.ParseSecret(text)
-		fmt.Println(secret[15], err)
+	// Generate your own with "openssl rand -hex 16", and load it from your configuration.
+	secret, err := distkit.ParseSecret("8f1c4a0e5b7d2f936ac1e08b54d7f2a9")
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("safe to log:", secret)
+
+	// An unset environment variable is an error, not a zero secret.
+	if _, err := distkit.ParseSecret(""); err != nil {
+		fmt.Println(err)
 	}
 	// Output:
-	// 15 <nil>
-	// 0 distkit: secret has 0 bytes of text, want 32 hexadecimal digits
-	// 0 distkit: secret has a character other than 0-9, a-f and A-F, want 32 hexadecimal digits
+	// safe to log: distkit.Secret(hidden)
+	// distkit: secret has 0 bytes of text, want 32 hexadecimal digits
 }

@@ -126,9 +126,9 @@ func ExampleTopK_Merge_lastHour() {
 			next = max(next, items[20].Count)
 		}
 		certain := item.Count-item.Error > next // guaranteed to be in the top 20
-		fmt.Println(i+1, item.Key, item.Count, certain)
+		fmt.Printf("%d. %s: %d requests, certain: %t\n", i+1, item.Key, item.Count, certain)
 	}
 	// Output:
-	// 1 GET / 153 true
-	// 2 GET /lunch 51 true
+	// 1. GET /: 153 requests, certain: true
+	// 2. GET /lunch: 51 requests, certain: true
 }

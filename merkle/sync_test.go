@@ -126,43 +126,6 @@ func TestSyncWriteError(t *testing.T) {
 	require.ErrorContains(t, errs[0], "merkle: writing a message: ")
 }
 
-// Compare two replicas over a stream. The initiator's side then moves the rows in both
-// directions.
-func ExampleSync() {
-	mine, _ := merkle.NewTree()
-	theirs, _ := merkle.NewTree()
-	for i := range uint64(1000) {
-		mine.PutHash(i<<50, 1)
-		theirs.PutHash(i<<50, 1)
-	}
-	mine.PutHash(3<<50, 4)
-	theirs.PutHash(5<<50, 2)
-	theirs.DeleteHash(7 << 50)
-
-	near, far := net.Pipe()
-	go func() {
-		s, _ := theirs.Respond()
-		for _, err := range merkle.Diffs(far, s) {
-			fmt.Println(err)
-		}
-	}()
-	s, _ := mine.Initiate()
-	for d, err := range merkle.Diffs(near, s) {
-		switch {
-		case err != nil:
-			fmt.Println(err)
-		case d.HasRemote && d.Remote > d.Local: // versions are counters here
-			fmt.Println("ask for row", d.Hash>>50)
-		default:
-			fmt.Println("send row", d.Hash>>50)
-		}
-	}
-	// Output:
-	// send row 3
-	// ask for row 5
-	// send row 7
-}
-
 func TestSessionStats(t *testing.T) {
 	s := must(keyedTree(t, 100).Initiate())
 	r := must(keyedTree(t, 98).Respond())

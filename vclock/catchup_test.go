@@ -2,6 +2,7 @@ package vclock_test
 
 import (
 	"fmt"
+	"log"
 	"testing"
 
 	"github.com/distkit/distkit/vclock"
@@ -88,14 +89,29 @@ func ExampleSiblings_Knows() {
 
 // A new member copies the state of another one, and then follows the conversation.
 func ExampleCausal_CatchUp() {
-	ann, _ := vclock.NewCausal[string]("ann", 100)
-	bob, _ := vclock.NewCausal[string]("bob", 100)
-	heard, _ := bob.Receive("ann", ann.Send(), "Lunch?")
+	ann, err := vclock.NewCausal[string]("ann", 100)
+	if err != nil {
+		log.Fatal(err)
+	}
+	bob, err := vclock.NewCausal[string]("bob", 100)
+	if err != nil {
+		log.Fatal(err)
+	}
+	heard, err := bob.Receive("ann", ann.Send(), "Lunch?")
+	if err != nil {
+		log.Fatal(err)
+	}
 	fmt.Println("bob hears", heard)
 
-	eve, _ := vclock.NewCausal[string]("eve", 100)
+	eve, err := vclock.NewCausal[string]("eve", 100)
+	if err != nil {
+		log.Fatal(err)
+	}
 	eve.CatchUp(bob.Clock()) // eve starts from a copy of bob's state
-	heard, _ = eve.Receive("bob", bob.Send(), "At noon!")
+	heard, err = eve.Receive("bob", bob.Send(), "At noon!")
+	if err != nil {
+		log.Fatal(err)
+	}
 	fmt.Println("eve hears", heard)
 	// Output:
 	// bob hears [Lunch?]

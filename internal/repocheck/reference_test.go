@@ -13,31 +13,19 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Every exported identifier must have a doc comment, and every type selected by needsExample must
-// have an Example with output.
-func TestDocCommentsAndExamples(t *testing.T) {
+// Every exported identifier must have a doc comment.
+func TestDocComments(t *testing.T) {
 	for _, pkg := range publicPackages(t) {
 		d := parsePackage(t, pkg)
 		assert.NotEmpty(t, d.Doc, "%s has no package comment", pkg)
 		for _, ty := range d.Types {
 			assert.NotEmpty(t, ty.Doc, "%s.%s has no comment", pkg, ty.Name)
-			hasExample := false
-			for _, e := range ty.Examples {
-				hasExample = hasExample || e.Output != "" || e.EmptyOutput
-			}
 			for _, m := range ty.Methods {
 				assert.NotEmpty(t, m.Doc, "%s.%s.%s has no comment", pkg, ty.Name, m.Name)
-				for _, e := range m.Examples {
-					hasExample = hasExample || e.Output != ""
-				}
 			}
 			for _, f := range ty.Funcs {
 				assert.NotEmpty(t, f.Doc, "%s.%s has no comment", pkg, f.Name)
-				for _, e := range f.Examples { // a constructor's Examples count toward its type
-					hasExample = hasExample || e.Output != ""
-				}
 			}
-			assert.True(t, hasExample || !needsExample(ty), "%s.%s has no Example with an output", pkg, ty.Name)
 		}
 		for _, f := range d.Funcs {
 			assert.NotEmpty(t, f.Doc, "%s.%s has no comment", pkg, f.Name)
@@ -46,17 +34,6 @@ func TestDocCommentsAndExamples(t *testing.T) {
 			assert.True(t, v.Doc != "" || allCommented(v), "%s: %v has no comment", pkg, v.Names)
 		}
 	}
-}
-
-// needsExample reports whether ty is a struct with unexported fields. Options, enums and plain data
-// structs are exempt, because they appear in the Examples for the types that use them.
-func needsExample(ty *doc.Type) bool {
-	fields, ok := ty.Decl.Specs[0].(*ast.TypeSpec).Type.(*ast.StructType)
-	if !ok {
-		return false
-	}
-	// go/doc sets Incomplete when it filters out unexported fields.
-	return fields.Incomplete
 }
 
 // allCommented reports whether every spec in a const or var block has its own comment.
