@@ -10,6 +10,7 @@ type entry[K comparable, V any] struct {
 	key        K
 	last       Write[V]
 	writes     uint64    // write count, which is also the sequence number of last
+	puts       uint64    // like writes, but without the extra saves that Late requests
 	dirtySince time.Time // time of the first write made during the current save
 	saving     uint64    // sequence number of the write being saved, or 0
 	failures   int       // consecutive failed saves; a timeout counts as failuresPerTimeout
@@ -17,7 +18,7 @@ type entry[K comparable, V any] struct {
 	flushes    []flushWaiter
 
 	// overdue counts saves that timed out but are still running. Such a save may overwrite a newer
-	// value, so the latest value is saved again when it returns. Until then, the entry stays in
+	// value, which is then saved again when the call returns. Until then, the entry stays in
 	// Buffer.overdue even if it is no longer dirty.
 	overdue int
 }

@@ -17,13 +17,25 @@ const (
 	// failuresPerTimeout is the number of failures that a timeout counts as. Timeouts are
 	// expensive, so the batch size shrinks faster after one.
 	failuresPerTimeout = 4
+
+	// resaveQueue holds the keys to save again after a late save. It has the smallest batches,
+	// because a full one would be late again, and the cycle would never end.
+	resaveQueue = task.BackoffLevels - 1
 )
 
 // item is a dirty key in a batch, with a copy of the write being saved.
 type item[K comparable, V any] struct {
 	*entry[K, V]
 	write Write[V]
+	put   uint64 // entry.puts when write was copied
+
+	// Run sets these fields for Late.
+	sent  bool // the write was passed to the Store
+	saved bool // that call returned nil
 }
+
+// superseded reports whether the key has been written since the batch started.
+func (s *item[K, V]) superseded() bool { return s.put != s.puts }
 
 // batch is a set of keys saved together by one worker. It implements task.Job.
 type batch[K comparable, V any] struct {
@@ -54,6 +66,10 @@ func (b *Buffer[K, V]) schedule() {
 		}
 	}
 
+	// End the pause even if no worker is free, or the timer would be set to a past time in a loop.
+	if !b.pausedUntil.IsZero() && !time.Now().Before(b.pausedUntil) {
+		b.pausedUntil = time.Time{}
+	}
 	for b.pool.CanStart() {
 		batch := b.take()
 		if batch == nil {
@@ -96,14 +112,8 @@ func (b *Buffer[K, V]) onTimer() {
 // take dequeues the next batch of ready keys, or returns nil if none can start. The batch holds a
 // pool slot, so the caller must start it.
 func (b *Buffer[K, V]) take() *batch[K, V] {
-	if b.aborted {
+	if b.aborted || !b.pausedUntil.IsZero() {
 		return nil
-	}
-	if !b.pausedUntil.IsZero() {
-		if time.Now().Before(b.pausedUntil) {
-			return nil
-		}
-		b.pausedUntil = time.Time{}
 	}
 
 	maxKeys := task.MaxBatch
@@ -121,7 +131,7 @@ func (b *Buffer[K, V]) take() *batch[K, V] {
 		next := &batch[K, V]{buffer: b, items: make([]item[K, V], len(keys)), slot: b.pool.Begin(i > 0)}
 		for i, e := range keys {
 			e.saving = e.writes
-			next.items[i] = item[K, V]{e, e.last}
+			next.items[i] = item[K, V]{entry: e, write: e.last, put: e.puts}
 		}
 		return next
 	}
@@ -152,6 +162,9 @@ func (b *Buffer[K, V]) start(batch *batch[K, V]) {
 }
 
 // Run writes the batch to the Store. The context carries the values of the first item's context.
+//
+// Run starts no Store call once ctx is done, because the keys are then retried, possibly with newer
+// values.
 func (batch *batch[K, V]) Run(ctx context.Context) {
 	b := batch.buffer
 	items := batch.items
@@ -161,10 +174,16 @@ func (batch *batch[K, V]) Run(ctx context.Context) {
 	var all map[K]V // the values for SaveAll
 	for i := range items {
 		switch s := &items[i]; {
+		case ctx.Err() != nil:
+			errs[i] = ctx.Err()
 		case s.write.Deleted:
-			errs[i] = b.delete(ctx, s)
+			s.sent = true
+			errs[i] = b.config.Delete(valuesContext{ctx, context.WithoutCancel(s.write.Context)}, s.key)
+			s.saved = errs[i] == nil
 		case len(items) == 1:
+			s.sent = true
 			errs[i] = b.config.Save(ctx, s.key, s.write.Value)
+			s.saved = errs[i] == nil
 		default:
 			if all == nil {
 				all = make(map[K]V, len(items))
@@ -176,22 +195,28 @@ func (batch *batch[K, V]) Run(ctx context.Context) {
 		return
 	}
 
-	err := b.config.SaveAll(ctx, all)
+	err := ctx.Err()
+	if err == nil {
+		for i := range items {
+			items[i].sent = true
+		}
+		err = b.config.SaveAll(ctx, all)
+	}
 	for i := range items {
 		if !items[i].write.Deleted {
 			errs[i] = err
+			items[i].saved = err == nil
 		}
 	}
 }
 
-// delete calls Delete with a context that has the values of the item's own context, but is canceled
-// with ctx.
-func (b *Buffer[K, V]) delete(ctx context.Context, s *item[K, V]) error {
-	own, cancel := context.WithCancel(context.WithoutCancel(s.write.Context))
-	defer cancel()
-	defer context.AfterFunc(ctx, cancel)()
-	return b.config.Delete(own, s.key)
+// valuesContext combines a batch's deadline and cancellation with one writer's context values.
+type valuesContext struct {
+	context.Context
+	values context.Context
 }
+
+func (c valuesContext) Value(key any) any { return c.values.Value(key) }
 
 // End records the batch's results and schedules the next batches.
 func (batch *batch[K, V]) End(failure error) {
@@ -242,9 +267,12 @@ func (b *Buffer[K, V]) recordResults(items []item[K, V], errs []error, stillRunn
 			}
 			failures = append(failures, task.KeyError[K]{Key: e.key, Err: err})
 			b.requeue(e, min(e.failures, len(b.queues)-1), now.Add(task.Backoff(e.failures)))
-		case newer:
+		case items[i].superseded():
 			e.failures = 0
 			b.requeue(e, 0, e.dirtySince.Add(b.config.Interval))
+		case newer: // a late save returned during this one
+			e.failures = 0
+			b.resave(e, e.dirtySince)
 		default:
 			delete(b.dirty, e.key)
 			e.failures = 0
@@ -278,28 +306,56 @@ func (b *Buffer[K, V]) requeue(e *entry[K, V], n int, due time.Time) {
 	}
 }
 
-// Late handles a save that returns after its timeout. The save may have overwritten newer values,
-// so each key is marked dirty to save its latest value again.
+// Late handles a save that returns after its timeout.
 func (batch *batch[K, V]) Late() {
-	b, items := batch.buffer, batch.items
+	b := batch.buffer
 	b.mu.Lock()
-	defer b.mu.Unlock()
+	overwritten := b.recordLate(batch.items)
+	b.schedule()
+	b.mu.Unlock()
+	if len(overwritten) > 0 && b.config.Overwritten != nil {
+		b.config.Overwritten(overwritten)
+	}
+}
+
+// recordLate requests another save of each key that a late save may have left with the wrong value,
+// because it carried an outdated write or failed partway. It returns those that were not dirty.
+func (b *Buffer[K, V]) recordLate(items []item[K, V]) (overwritten []K) {
+	now := time.Now()
+	closeReturned := b.closed && len(b.dirty) == 0
 	for i := range items {
-		e := items[i].entry
+		s := &items[i]
+		e := s.entry
+		if s.sent && (s.superseded() || !s.saved) {
+			if e.saving == e.writes {
+				e.dirtySince = now
+			}
+			e.writes++
+			if b.dirty[e.key] == nil {
+				overwritten = append(overwritten, e.key)
+				if !closeReturned {
+					b.resave(e, now)
+				}
+			}
+		}
+
 		e.overdue--
 		if e.overdue == 0 {
 			delete(b.overdue, e.key)
-		}
-		if b.closed && len(b.dirty) == 0 {
-			continue // Close has returned
-		}
-		if e.saving == e.writes {
-			e.dirtySince = time.Now()
-		}
-		e.writes++
-		if b.dirty[e.key] == nil {
-			b.markDirty(e)
+			if b.dirty[e.key] == nil {
+				*e = entry[K, V]{} // release the value, as in recordResults
+			}
 		}
 	}
-	b.schedule()
+	return overwritten
+}
+
+// resave queues an entry after a late save that returned at the given time.
+func (b *Buffer[K, V]) resave(e *entry[K, V], returned time.Time) {
+	due := returned
+	if !b.closed { // Close must not wait for the flush interval
+		due = due.Add(b.config.Interval)
+	}
+	b.dirty[e.key] = e
+	b.requeue(e, resaveQueue, due)
 }

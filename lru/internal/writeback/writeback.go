@@ -31,6 +31,9 @@ type Config[K comparable, V any] struct {
 	Observe func(t *task.Task, keys int, err error)
 	// Report receives the errors from failed saves, which will be retried.
 	Report func(...task.KeyError[K])
+	// Overwritten, if non-nil, receives the keys that a late save may have reverted in the Store
+	// while they were not dirty, so that readers could load the old values.
+	Overwritten func([]K)
 }
 
 // Buffer holds the latest write to each dirty key until it is saved. A timer fires when a key is
@@ -83,6 +86,7 @@ func New[K comparable, V any](c Config[K, V]) *Buffer[K, V] {
 type Write[V any] struct {
 	Value   V
 	Deleted bool
+	Expires int64           // end of the value's explicit TTL on the cache's clock, or 0; not used by the Buffer
 	Context context.Context // the writer's context, whose values are passed to the Store
 }
 
@@ -134,6 +138,7 @@ func (b *Buffer[K, V]) Put(key K, w Write[V], reserved bool) bool {
 	}
 	e.last = w
 	e.writes++
+	e.puts++
 
 	q := &b.queues[0]
 	if 2*len(q.keys) >= b.config.Limit || b.full() {
