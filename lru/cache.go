@@ -117,7 +117,8 @@ func (c *Cache[K, V]) GetOrSet(key K, value V) (actual V, loaded bool) {
 // cached. A TTL from SetWithTTL or Renew is preserved, and any other TTL is reset. Update counts as
 // neither a hit nor a miss.
 //
-// The function f may use the cache; its changes are applied before the update.
+// The function f may use the cache; its changes are applied before the update. If a preserved TTL
+// ends while f runs, the new value expires immediately, although ok is true.
 func (c *Cache[K, V]) Update(key K, f func(old V, ok bool) (V, bool)) (value V, ok bool) {
 	return c.cache.Update(key, f)
 }

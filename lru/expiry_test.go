@@ -112,6 +112,52 @@ func (p *ttlDriver) set(k, v int) {
 	}
 }
 
+// update calls Update with a function that takes time and may set another key. Update has no At
+// variant, so the model and the virtual clock are first brought to the same time.
+func (p *ttlDriver) update(k, v int) {
+	p.syncClock()
+	var updated ttlEntry
+	first := true
+	p.c.Update(k, func(old int, ok bool) (int, bool) {
+		require.Equal(p.t, p.entries[k] != nil && !p.isExpired(k), ok)
+		updated = ttlEntry{}
+		if ok {
+			updated = *p.entries[k]
+		}
+		require.Equal(p.t, updated.value, old)
+		if first { // Concurrent calls the function again if the entry goes away
+			first = false
+			p.advanceTime()
+			p.syncClock()
+			if p.r.IntN(2) == 0 {
+				p.set(k+1, -v)
+			}
+		}
+		p.incoming = v
+		return v, true
+	})
+	p.incoming = 0
+	updated.value = v
+	p.entries[k] = &updated
+	if p.isExpired(k) {
+		delete(p.entries, k)
+	} else {
+		p.access(k, p.sliding)
+	}
+	p.ttl(k)
+}
+
+func (p *ttlDriver) syncClock() {
+	// The cache ignores clock jumps of a decade, so make it read the clock along the way.
+	const step = 365 * 24 * time.Hour
+	for time.Until(p.now) > step {
+		time.Sleep(step)
+		p.c.SetWithTTL(-1, p.incoming, -1)
+	}
+	time.Sleep(time.Until(p.now))
+	p.now = time.Now()
+}
+
 func (p *ttlDriver) get(k int) {
 	want := p.entries[k] != nil && !p.isExpired(k)
 	v, ok := p.c.GetAt(p.now, k)
@@ -150,37 +196,41 @@ func (p *ttlDriver) deleteExpired() {
 
 func runRandomTTLOps(t *testing.T, seed uint64, capacity, n int, back, sliding, concurrent bool) {
 	t.Helper()
-	p := &ttlDriver{ttlModel: &ttlModel{t: t, now: time.Unix(1e9, 5), entries: map[int]*ttlEntry{}}, r: rand.New(rand.NewPCG(seed, 9)), back: back, sliding: sliding}
-	opts := []lru.Option{lru.WithOnEvict(p.onEvict)}
-	if sliding {
-		opts = append(opts, lru.WithSliding())
-	}
-	if concurrent { // a single-shard LRU evicts exactly like a Cache
-		p.c = must(lru.NewConcurrent[int, int](capacity, append(opts, lru.WithShards(1), lru.WithPolicy(lru.LRU))...))
-	} else {
-		p.c = must(lru.New[int, int](capacity, opts...))
-	}
-	for step := 1; step <= n; step++ {
-		if p.r.IntN(3) == 0 {
-			p.advanceTime()
+	synctest.Test(t, func(t *testing.T) {
+		p := &ttlDriver{ttlModel: &ttlModel{t: t, now: time.Unix(1e9, 5), entries: map[int]*ttlEntry{}}, r: rand.New(rand.NewPCG(seed, 9)), back: back, sliding: sliding}
+		opts := []lru.Option{lru.WithOnEvict(p.onEvict)}
+		if sliding {
+			opts = append(opts, lru.WithSliding())
 		}
-		k := p.r.IntN(2*capacity + 2)
-		switch p.r.IntN(9) {
-		case 0, 1, 2:
-			p.set(k, step)
-		case 3, 4, 5, 6:
-			p.get(k)
-		case 7:
-			p.ttl(k)
-		case 8:
-			p.deleteExpired()
+		if concurrent { // a single-shard LRU evicts exactly like a Cache
+			p.c = must(lru.NewConcurrent[int, int](capacity, append(opts, lru.WithShards(1), lru.WithPolicy(lru.LRU))...))
+		} else {
+			p.c = must(lru.New[int, int](capacity, opts...))
 		}
-		require.Equal(t, len(p.entries), p.c.Len())
-		if step%20 == 0 {
-			check(t, p.c)
+		for step := 1; step <= n; step++ {
+			if p.r.IntN(3) == 0 {
+				p.advanceTime()
+			}
+			k := p.r.IntN(2*capacity + 2)
+			switch p.r.IntN(10) {
+			case 0, 1, 2:
+				p.set(k, step)
+			case 3, 4, 5, 6:
+				p.get(k)
+			case 7:
+				p.ttl(k)
+			case 8:
+				p.deleteExpired()
+			case 9:
+				p.update(k, step)
+			}
+			require.Equal(t, len(p.entries), p.c.Len())
+			if step%20 == 0 {
+				check(t, p.c)
+			}
 		}
-	}
-	check(t, p.c)
+		check(t, p.c)
+	})
 }
 
 func TestTTLsMatchReference(t *testing.T) {
@@ -580,5 +630,26 @@ func TestClockAfterSynctestBubble(t *testing.T) {
 			_, ok = c.Get(3)
 			assert.True(t, ok, "%v, %s", policy, name)
 		}
+	}
+}
+
+func TestExpiredValueEvictsNothing(t *testing.T) {
+	const heavy = 500
+	weigher := lru.WithWeigher(func(_, weight int) uint32 { return uint32(weight) })
+	expiry := lru.WithExpiry(func(_, weight int) time.Duration { return time.Duration(1 - weight) })
+	toHeavy := func(int, bool) (int, bool) { return heavy, true }
+	for name, write := range map[string]func(c cache[int, int]){
+		"SetWithTTL":            func(c cache[int, int]) { c.SetWithTTL(-1, heavy, -1) },
+		"GetOrSet":              func(c cache[int, int]) { c.GetOrSet(-1, heavy) },
+		"Update of a new key":   func(c cache[int, int]) { c.Update(-1, toHeavy) },
+		"Update of a known key": func(c cache[int, int]) { c.Update(1, toHeavy) },
+	} {
+		c := must(lru.NewConcurrent[int, int](1000, weigher, expiry))
+		for key := range 1000 {
+			c.Set(key, 1)
+		}
+		write(c)
+		assert.Zero(t, c.Stats().Evictions, name)
+		check(t, c)
 	}
 }

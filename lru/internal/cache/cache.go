@@ -31,6 +31,10 @@ type Config[K comparable, V any] struct {
 	OnEvict func(K, V, Reason)
 	Hasher  func(K) uint64
 
+	// CallerCounts stops Get from counting hits and misses, for a caller that classifies lookups
+	// itself and reports them to Sharded.CountLookup.
+	CallerCounts bool
+
 	// RunCallbacks, if non-nil, wraps each batch of OnEvict calls in a Sharded cache, for example
 	// to enforce a timeout. It must call report, which makes the calls. Before each one, report
 	// stores the key in current, so that a hung callback can be traced to its key.
@@ -80,7 +84,8 @@ func (c *Cache[K, V]) configure(config Config[K, V]) {
 	c.queue = queueOf(c.policy)
 	c.heads = c.policy.heads()
 
-	c.counting = config.Stats
+	c.hasStats = config.Stats
+	c.counting = config.Stats && !config.CallerCounts
 	c.weigher = config.Weigher
 	c.weighted = config.Weigher != nil
 	c.onEvict = config.OnEvict

@@ -132,7 +132,7 @@ func (c *Cache[K, V]) assign(t *writeOp[K], value *V) {
 		r.superseded = r.superseded || r.key == t.key
 	}
 
-	keepsTTL := t.KeepsTTL && i != none && c.ttls.hasExplicitTTL(i)
+	keepsTTL := t.KeepsTTL && c.ttls.hasExplicitTTL(i)
 	switch {
 	case t.TTL < 0 && !keepsTTL:
 		c.expireOnInsert(i, t.key, *value)
@@ -209,19 +209,6 @@ func (c *Cache[K, V]) GetOrSet(key K, value V) (actual V, loaded bool) {
 		return actual, true
 	}
 	c.SetHashed(h, key, value)
-	return value, false
-}
-
-func (c *Cache[K, V]) Update(key K, f func(old V, ok bool) (V, bool)) (value V, ok bool) {
-	c.mustBeInitialized()
-	h := c.hash.sum(key)
-	updated, keep := f(c.Peek(h, key))
-	if keep && c.set(Time{}, h, key, updated, 0, keepExplicitTTL) {
-		return updated, true
-	}
-	if !keep {
-		c.deleteHashed(h, key)
-	}
 	return value, false
 }
 

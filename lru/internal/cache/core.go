@@ -24,7 +24,8 @@ type core struct {
 
 	Choice
 	queue      queue
-	counting   bool // WithStats: count hits and misses
+	hasStats   bool // set by WithStats
+	counting   bool // Get counts hits and misses
 	inShard    bool // owned by a Sharded, which reports evictions and checks invariants on unlock
 	customHash bool // WithHasher: keys are hashed by the user's function
 	fastHit    bool // unweighted LRU or MRU: a hit only needs lruHit
@@ -42,7 +43,7 @@ func (c *core) initEmpty(h nodeStore) {
 	c.slab.reset()
 
 	var stats *Stats
-	if c.counting {
+	if c.hasStats {
 		stats = &c.stats
 	}
 	c.evictor = nil

@@ -146,13 +146,13 @@ func (ts *ttlState) schedule(i uint32, deadline int64, ttl time.Duration, explic
 }
 
 // hasExplicitTTL reports whether entry i's TTL was set by SetWithTTL or Renew, rather than derived
-// from WithTTL or WithExpiry.
+// from WithTTL or WithExpiry. It returns false if i is none.
 func (ts *ttlState) hasExplicitTTL(i uint32) bool {
 	switch {
-	case ts.wheel == nil || ts.wheel.Deadline(i) == Never:
+	case ts.wheel == nil || i == none:
 		return false
 	case ts.defaultTTL == 0 && !ts.hasTTLFunc:
-		return true
+		return ts.wheel.Deadline(i) != Never || (ts.sliding && *ts.slidingTTLs.At(i) != 0)
 	}
 	return int(i/32) < ts.explicit.Len() && *ts.explicit.At(i / 32)>>(i%32)&1 == 1
 }

@@ -55,7 +55,8 @@ func (sc *Sharded[K, V]) claimFor(s *shard[K, V], t *writeOp[K]) {
 		c := s.cache // ReadFrom may replace the cache while s is unlocked
 		c.prepare(t)
 		t.fits = uint64(t.Weight) <= sc.quota.limit.Load() && (t.node != none || !c.outOfNodes())
-		if !t.fits {
+		expired := t.TTL < 0 && !(t.KeepsTTL && c.ttls.hasExplicitTTL(t.node))
+		if !t.fits || expired { // assign will not store the value
 			return
 		}
 

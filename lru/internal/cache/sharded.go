@@ -39,7 +39,7 @@ type Sharded[K comparable, V any] struct {
 type shard[K comparable, V any] struct {
 	view         atomic.Pointer[view[K, V]] // the cache's arrays, for lock-free readers
 	_            [120]byte
-	hits, misses atomic.Uint64 // updated by lock-free readers
+	hits, misses atomic.Uint64 // updated by lock-free readers and CountLookup
 	_            [112]byte
 
 	mu             sync.Mutex
@@ -90,7 +90,7 @@ func (sc *Sharded[K, V]) Init(config Config[K, V]) {
 
 // Clock, Counting and HasCallback expose the configuration to package loading.
 func (sc *Sharded[K, V]) Clock() Clock      { return sc.clock }
-func (sc *Sharded[K, V]) Counting() bool    { return sc.template.counting }
+func (sc *Sharded[K, V]) Counting() bool    { return sc.template.hasStats }
 func (sc *Sharded[K, V]) HasCallback() bool { return sc.onEvict != nil }
 
 // share returns the capacity per shard, assuming an even split.

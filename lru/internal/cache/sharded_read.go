@@ -46,6 +46,16 @@ func (sc *Sharded[K, V]) getLocked(h uint64, key K, access bool) (value V, ok bo
 	return value, ok
 }
 
+// CountLookup counts a hit or miss for the key with hash h. See Config.CallerCounts.
+func (sc *Sharded[K, V]) CountLookup(h uint64, hit bool) {
+	s := sc.shardOf(sc.hash.mixed(h))
+	if hit {
+		s.hits.Add(1)
+	} else {
+		s.misses.Add(1)
+	}
+}
+
 func (sc *Sharded[K, V]) GetAt(now Time, key K) (V, bool) {
 	h := sc.hash.sum(key)
 	s, _ := sc.locate(h)

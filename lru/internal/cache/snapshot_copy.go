@@ -145,7 +145,7 @@ func (c *Cache[K, V]) add(r *record[K, V], now int64, at int) (err error) {
 		err = coder.Corrupt("%v does not allow note %d in entry %d", c.policy, r.policyState, at)
 	}
 
-	if r.Deadline != Never && c.ttls.wheel == nil {
+	if (r.Deadline != Never || r.ExplicitTTL) && c.ttls.wheel == nil {
 		c.initWheel(now)
 	}
 	if c.ttls.wheel != nil {

@@ -234,7 +234,7 @@ func (enc *Encoding[K, V]) records(c *Cache[K, V], now int64, decodeErr *error) 
 				r.slidingTTL = c.ttlOf(r.key, r.value, 0)
 				left = time.Duration(deadline(0, r.slidingTTL, c.ttls.jitter))
 			}
-			r.Deadline = Never
+			r.Expiration = Expiration{Deadline: Never}
 			if left != Never {
 				r.Deadline = Later(now, max(0, left-enc.age))
 				r.ExplicitTTL = c.ttls.defaultTTL == 0 && !c.ttls.hasTTLFunc // not stored; same default as hasExplicitTTL
