@@ -425,3 +425,15 @@ func TestNegativeEntriesAreBounded(t *testing.T) {
 	assert.LessOrEqual(t, c.Len(), 1<<20/256)
 	assert.Positive(t, c.Len())
 }
+
+func TestNegativeEntryWithPointerWeigher(t *testing.T) {
+	type user struct{ name string }
+	load := func(context.Context, int) (*user, error) { return nil, lru.ErrNotFound }
+	weigh := func(_ int, u *user) uint32 { return uint32(len(u.name)) }
+	c := must(lru.NewBacked(10_000, lru.ReadOnly(load), lru.Backing[int]{NegativeTTL: time.Hour}, lru.WithWeigher(weigh)))
+	require.NotPanics(t, func() {
+		_, err := c.Get(bg, 1)
+		assert.ErrorIs(t, err, lru.ErrNotFound)
+	})
+	assert.EqualValues(t, 10, c.Weight())
+}

@@ -420,3 +420,76 @@ func TestGetManyWaitsOnceForStaleValues(t *testing.T) {
 		_ = c.Close(timeoutCtx(t, time.Second))
 	})
 }
+
+// newStaleBatch returns a cache with stale values for ten keys. The Store has the value 1 for each,
+// takes 10 ms per call, and fails any call that includes a bad key.
+func newStaleBatch(t *testing.T, r *errorRecorder, bad func(key int) bool) (c *lru.Backed[int, int], s *fakeStore, keys []int) {
+	s = newFakeStore(t, nil)
+	c = newBacked(t, 100, fakeBatchStore{s}, lru.Backing[int]{StaleIfError: time.Hour, OnError: r.onError}, lru.WithTTL(time.Minute), lru.WithStats())
+	for key := range 10 {
+		require.NoError(t, c.Set(bg, key, 0))
+		s.put(key, 1)
+		keys = append(keys, key)
+	}
+	time.Sleep(time.Minute)
+	s.calls()
+	s.latency = 10 * time.Millisecond
+	s.beforeCall = func(_ context.Context, _ string, key int) error {
+		if bad(key) {
+			return errDown
+		}
+		return nil
+	}
+	return c, s, keys
+}
+
+func TestGetManyIsolatesFailingStaleKey(t *testing.T) {
+	for bad := range 10 {
+		synctest.Test(t, func(t *testing.T) {
+			var r errorRecorder
+			c, s, keys := newStaleBatch(t, &r, func(key int) bool { return key == bad })
+			ctx, cancel := context.WithCancel(bg)
+			start := time.Now()
+			assert.Len(t, must(c.GetMany(ctx, keys)), len(keys))
+			cancel()
+			assert.Equal(t, s.latency, time.Since(start), "the caller must not wait for the bisection")
+
+			time.Sleep(time.Second)
+			for _, key := range keys {
+				_, fresh := c.Peek(key)
+				assert.Equal(t, key != bad, fresh, "key %d with bad key %d", key, bad)
+			}
+			assert.Len(t, r.all(), len(keys))
+			assert.EqualValues(t, len(keys), c.Stats().Misses)
+			assert.Zero(t, c.Stats().Hits)
+			assertClose(t, c)
+		})
+	}
+}
+
+// The only key without a stale value is retried before GetMany returns.
+func TestGetManyWithStaleAndUncachedKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _, keys := newStaleBatch(t, new(errorRecorder), func(key int) bool { return key == 3 })
+		c.Invalidate(7)
+		got, err := c.GetMany(bg, keys)
+		assert.NoError(t, err)
+		assert.Equal(t, 1, got[7])
+		assertClose(t, c)
+	})
+}
+
+// In an outage, bisection adds two queries per attempt and does not extend the backoff.
+func TestStaleBisectionDuringOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var r errorRecorder
+		c, s, keys := newStaleBatch(t, &r, func(int) bool { return true })
+		for attempt := range 4 {
+			must(c.GetMany(bg, keys))
+			time.Sleep(100 * time.Millisecond << attempt)
+			assert.Len(t, s.calls(), 3)
+			assert.Len(t, r.all(), (attempt+1)*len(keys))
+		}
+		assertClose(t, c)
+	})
+}

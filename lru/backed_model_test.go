@@ -25,6 +25,7 @@ type history struct {
 	clock  int // logical clock, incremented on every event
 	writes map[int][]*writeRecord
 	saved  map[int]int // per key, the start time of the newest write that the Store has received
+	stats  lru.Stats   // the last result seen by checkCounters
 }
 
 // writeRecord is a write along with the logical times at which it was called and returned. A write
@@ -109,15 +110,26 @@ func (h *history) recordSave(key, value int) {
 	h.saved[key] = max(h.saved[key], w.call)
 }
 
+// checkCounters fails the test if a lookup counter has decreased since the last call.
+func (h *history) checkCounters(c *lru.Backed[int, int]) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	s := c.Stats()
+	assert.GreaterOrEqual(h.t, s.Hits, h.stats.Hits, "Hits decreased")
+	assert.GreaterOrEqual(h.t, s.Misses, h.stats.Misses, "Misses decreased")
+	h.stats = s
+}
+
 // flakyStore is a Store with random delays and failures. A failed write may still take effect.
 type flakyStore struct {
 	*fakeStore
 	*history
 	failureRate float64
+	stallRate   float64 // fraction of calls that take effect but respond too late
 }
 
 func newFlakyStore(t testing.TB, h *history, failureRate float64, values map[int]int) *flakyStore {
-	f := &flakyStore{newFakeStore(t, values), h, failureRate}
+	f := &flakyStore{fakeStore: newFakeStore(t, values), history: h, failureRate: failureRate}
 	f.beforeCall = func(ctx context.Context, op string, key int) error {
 		if rand.IntN(2) == 0 {
 			select {
@@ -140,7 +152,18 @@ func newFlakyStore(t testing.TB, h *history, failureRate float64, values map[int
 	return f
 }
 
+// stallTime is long enough for a timed-out write to be retried before the first call returns.
+const stallTime = 2 * time.Second
+
+// stall sometimes delays a response, ignoring cancellation.
+func (f *flakyStore) stall() {
+	if rand.Float64() < f.stallRate {
+		time.Sleep(stallTime)
+	}
+}
+
 func (f *flakyStore) Load(ctx context.Context, key int) (int, error) {
+	defer f.stall()
 	v, err := f.fakeStore.Load(ctx, key)
 	if rand.IntN(2) == 0 {
 		time.Sleep(time.Duration(rand.IntN(20)) * time.Millisecond) // delay the response
@@ -149,14 +172,21 @@ func (f *flakyStore) Load(ctx context.Context, key int) (int, error) {
 }
 
 func (f *flakyStore) Save(ctx context.Context, key, value int) error {
+	defer f.stall()
 	f.recordSave(key, value)
 	return f.fakeStore.Save(ctx, key, value)
+}
+
+func (f *flakyStore) Delete(ctx context.Context, key int) error {
+	defer f.stall()
+	return f.fakeStore.Delete(ctx, key)
 }
 
 // flakyBatchStore adds the BatchStore methods to flakyStore.
 type flakyBatchStore struct{ *flakyStore }
 
 func (f flakyBatchStore) SaveAll(ctx context.Context, m map[int]int) error {
+	defer f.stall()
 	for key, value := range m {
 		f.recordSave(key, value)
 	}
@@ -173,11 +203,19 @@ type scenario struct {
 	opts        []lru.Option
 	batches     bool
 	failureRate float64
+	stallRate   float64
+	keys        int
 }
 
 func scenarios() (all []scenario) {
 	for _, mode := range []lru.WriteMode{lru.WriteThrough, lru.WriteAround, lru.WriteBehind} {
 		for _, batches := range []bool{false, true} {
+			timeouts := lru.Backing[int]{Writes: mode, LoadTimeout: 200 * time.Millisecond, SaveTimeout: 200 * time.Millisecond}
+			if mode == lru.WriteBehind {
+				timeouts.DirtyLimit = 2 * manyKeys
+			}
+			all = append(all, scenario{b: timeouts, batches: batches, stallRate: 0.1, keys: manyKeys})
+
 			for _, failureRate := range []float64{0, 0.2} {
 				plain := lru.Backing[int]{Writes: mode}
 				if mode == lru.WriteBehind {
@@ -187,8 +225,8 @@ func scenarios() (all []scenario) {
 				full.RefreshAhead = 20 * time.Millisecond
 				full.EarlyExpiry = 1
 				full.NegativeTTL = 10 * time.Millisecond
-				all = append(all, scenario{plain, []lru.Option{lru.WithPolicy(lru.LRU)}, batches, failureRate},
-					scenario{full, []lru.Option{lru.WithTTL(50 * time.Millisecond), lru.WithJitter(0.5)}, batches, failureRate})
+				all = append(all, scenario{plain, []lru.Option{lru.WithPolicy(lru.LRU)}, batches, failureRate, 0, numKeys},
+					scenario{full, []lru.Option{lru.WithTTL(50 * time.Millisecond), lru.WithJitter(0.5)}, batches, failureRate, 0, numKeys})
 			}
 		}
 	}
@@ -197,7 +235,8 @@ func scenarios() (all []scenario) {
 
 // Backed must uphold three guarantees even with a slow, failing Store: a read never returns a value
 // that was overwritten before the read started, the Store receives each key's values in order, and
-// every acknowledged write has been saved once Close returns.
+// every acknowledged write has been saved once Close returns. In addition, TTLs must be positive
+// and counters must never decrease.
 func TestBackedConsistency(t *testing.T) {
 	seeds := uint64(6)
 	if testkit.Slow() {
@@ -212,38 +251,45 @@ func TestBackedConsistency(t *testing.T) {
 	}
 }
 
-const numKeys = 5
+const (
+	numKeys  = 5  // few enough that operations on a key often overlap
+	manyKeys = 40 // enough for large batches, and for GetMany to queue its loads
+)
 
 func (sc scenario) run(t *testing.T, seed uint64) {
 	h := &history{t: t, writes: map[int][]*writeRecord{}, saved: map[int]int{}}
 	values := map[int]int{}
-	for key := range numKeys {
+	for key := range sc.keys {
 		values[key] = 1_000_000 + key
 		h.end(h.begin(key, values[key]), nil)
 	}
 	f := newFlakyStore(t, h, sc.failureRate, values)
+	f.stallRate = sc.stallRate
+	f.allowOverlap = sc.stallRate > 0
 	var s lru.Store[int, int] = f
 	if sc.batches {
 		s = flakyBatchStore{f}
 	}
-	c := newBacked(t, 3, s, sc.b, sc.opts...)
+	c := newBacked(t, 3, s, sc.b, append(sc.opts, lru.WithStats())...)
 	var group sync.WaitGroup
 	for client := range 6 {
 		group.Go(func() {
-			p := randomClient{t, rand.New(rand.NewPCG(seed, uint64(client))), c, h, client * 10_000}
+			p := randomClient{t, rand.New(rand.NewPCG(seed, uint64(client))), c, h, client * 10_000, sc.keys}
 			for range 150 {
 				p.step()
+				h.checkCounters(c)
 			}
 		})
 	}
 	group.Wait()
-	for key := range numKeys {
+	for key := range sc.keys {
 		if v, ok := c.Peek(key); ok {
 			h.check("Peek", key, v, h.now())
 		}
 	}
 	assertClose(t, c)
-	for key := range numKeys {
+	time.Sleep(time.Minute) // let stalled calls return
+	for key := range sc.keys {
 		v, ok := f.get(key)
 		if !ok {
 			v = -1
@@ -260,23 +306,27 @@ type randomClient struct {
 	c    *lru.Backed[int, int]
 	h    *history
 	next int
+	keys int
 }
 
 func (p *randomClient) step() {
-	key := p.r.IntN(numKeys)
+	key := p.r.IntN(p.keys)
 	ctx := bg
 	if p.r.IntN(4) == 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(bg, time.Duration(p.r.IntN(30))*time.Millisecond)
 		defer cancel()
 	}
-	switch p.r.IntN(10) {
+	switch p.r.IntN(12) {
 	case 0, 1, 2:
 		call := p.h.now()
 		v, err := p.c.Get(ctx, key)
 		p.checkRead("Get", key, v, err, call)
 	case 3:
-		keys := []int{key, p.r.IntN(numKeys), p.r.IntN(numKeys)}
+		keys := []int{key}
+		for range p.keys / 2 {
+			keys = append(keys, p.r.IntN(p.keys))
+		}
 		call := p.h.now()
 		got, err := p.c.GetMany(ctx, keys)
 		for _, key := range keys {
@@ -300,9 +350,32 @@ func (p *randomClient) step() {
 		if v, ok := p.c.Peek(key); ok {
 			p.h.check("Peek", key, v, call)
 		}
+	case 9:
+		p.next++
+		w := p.h.begin(key, p.next)
+		p.recordWrite(w, p.c.SetWithTTL(ctx, key, p.next, time.Duration(p.r.IntN(30)-5)*time.Millisecond))
+	case 10:
+		p.update(ctx, key)
 	default:
 		time.Sleep(time.Duration(p.r.IntN(30)) * time.Millisecond)
 	}
+	if left, ok := p.c.TTL(key); ok {
+		assert.Positive(p.t, left, "TTL of key %d", key)
+	}
+}
+
+func (p *randomClient) update(ctx context.Context, key int) {
+	p.next++
+	w := p.h.begin(key, p.next)
+	_, err := p.c.Update(ctx, key, func(old int, ok bool) (int, bool) {
+		if !ok {
+			old = -1
+		}
+		p.h.check("Update", key, old, w.call)
+		time.Sleep(time.Duration(p.r.IntN(10)) * time.Millisecond)
+		return p.next, true
+	})
+	p.recordWrite(w, err)
 }
 
 func (p *randomClient) checkRead(what string, key, value int, err error, call int) {

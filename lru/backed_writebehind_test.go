@@ -486,3 +486,123 @@ func TestManyHungSaves(t *testing.T) {
 		assertClose(t, c)
 	})
 }
+
+// newSlowRowCache returns a write-behind cache with a one-second SaveTimeout. Its store takes 20 ms
+// per written row and ignores cancellation. The counter holds the number of rows written.
+func newSlowRowCache(t *testing.T) (*lru.Backed[int, int], *fakeStore, *atomic.Int64) {
+	rows := new(atomic.Int64)
+	s := newFakeStore(t, nil)
+	s.allowOverlap = true
+	s.beforeCall = func(context.Context, string, int) error {
+		rows.Add(1)
+		time.Sleep(20 * time.Millisecond)
+		return nil
+	}
+	return newBacked(t, 1000, fakeBatchStore{s}, lru.Backing[int]{Writes: lru.WriteBehind, SaveTimeout: time.Second}), s, rows
+}
+
+// A batch starts neither its remaining deletions nor its SaveAll after the timeout.
+func TestTimedOutBatchStops(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, s, _ := newSlowRowCache(t)
+		for key := range 250 {
+			require.NoError(t, c.Delete(bg, key))
+		}
+		require.NoError(t, c.Set(bg, 250, 1))
+		require.ErrorIs(t, c.Flush(bg), lru.ErrTimeout)
+		time.Sleep(3 * time.Second) // the retries finish, but 250 deletions in a row would not
+		require.NoError(t, c.Set(bg, 249, 7))
+		require.NoError(t, c.Set(bg, 250, 8))
+		assertClose(t, c)
+		time.Sleep(time.Minute)
+		assert.Equal(t, map[int]int{249: 7, 250: 8}, s.values)
+	})
+}
+
+func TestDeletesShareBatchDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, s, _ := newSlowRowCache(t)
+		var left []time.Duration
+		s.latency = 100 * time.Millisecond
+		s.beforeCall = func(ctx context.Context, _ string, _ int) error {
+			deadline, _ := ctx.Deadline()
+			left = append(left, time.Until(deadline))
+			return nil
+		}
+		require.NoError(t, c.Delete(bg, 1))
+		require.NoError(t, c.Delete(bg, 2))
+		assertClose(t, c)
+		assert.Equal(t, []time.Duration{900 * time.Millisecond, 800 * time.Millisecond}, left)
+	})
+}
+
+// A timed-out batch is retried once, and saved a third time only if the late call fails.
+func TestLateBatchSaveCount(t *testing.T) {
+	for name, test := range map[string]struct {
+		keys, saves int
+		fails       bool
+	}{
+		"succeeds":                 {250, 2, false},
+		"fails after the retries":  {250, 3, true},
+		"fails during the retries": {100, 3, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c, s, rows := newSlowRowCache(t)
+			writeRow := s.beforeCall
+			s.beforeCall = func(ctx context.Context, op string, key int) error {
+				if test.fails && ctx.Err() != nil {
+					time.Sleep(time.Duration(test.keys)*20*time.Millisecond - time.Second)
+					return ctx.Err()
+				}
+				return writeRow(ctx, op, key)
+			}
+			for key := range test.keys {
+				require.NoError(t, c.Set(bg, key, key))
+			}
+			time.Sleep(10 * time.Minute)
+			assert.LessOrEqual(t, int(rows.Load()), test.saves*test.keys, name)
+			assert.Zero(t, c.Stats().Dirty, name)
+			assertClose(t, c)
+			time.Sleep(time.Minute)
+		})
+	}
+}
+
+func TestGetBeforeLateSaveReturns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, s, _ := newSlowRowCache(t)
+		var started atomic.Bool
+		s.beforeCall = func(context.Context, string, int) error {
+			if !started.Swap(true) {
+				time.Sleep(time.Minute)
+			}
+			return nil
+		}
+		require.NoError(t, c.Set(bg, 1, 1))
+		require.ErrorIs(t, c.Flush(bg), lru.ErrTimeout)
+		require.NoError(t, c.Set(bg, 1, 2))
+		require.NoError(t, c.Flush(bg))
+
+		s.put(1, 1) // the first save commits
+		c.Invalidate(1)
+		assertGet(t, c, 1, 1)
+		time.Sleep(2 * time.Minute)
+		assertGet(t, c, 1, 2)
+		assertClose(t, c)
+	})
+}
+
+// The flush timer must not fire in a loop if an outage pause ends while all workers are busy.
+// Such a loop would stop virtual time, and Close would never return.
+func TestOutagePauseWithBusyWorkers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newFakeStore(t, nil)
+		s.latency = 1100 * time.Millisecond
+		s.beforeCall = func(context.Context, string, int) error { return errDown }
+		c := newBacked(t, 100, s, lru.Backing[int]{Writes: lru.WriteBehind})
+		for key := range 16 {
+			require.NoError(t, c.Set(bg, key, key))
+		}
+		assert.ErrorIs(t, c.Close(timeoutCtx(t, 3*time.Second)), errDown)
+	})
+}

@@ -327,3 +327,127 @@ func TestRenewAt(t *testing.T) {
 		assert.False(t, c.RenewAt(then.Add(time.Hour), 1, time.Minute), name)
 	}
 }
+
+func TestUpdateKeepsMaximumTTL(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for name, c := range timedCaches(t, lru.WithTTL(time.Hour)) {
+			c.set(1, 1, forever)
+			time.Sleep(time.Second)
+			c.update(1, increment)
+			c.update(1, increment)
+			left, _ := c.ttl(1)
+			assert.Equal(t, forever, left, name)
+		}
+
+		c := must(lru.NewConcurrent[int, int](100, lru.WithTTL(time.Hour)))
+		c.SetWithTTL(1, 1, forever)
+		snapshot := c.Snapshot()
+		snapshot.Update(1, increment)
+		left, _ := snapshot.TTL(1)
+		assert.Equal(t, forever, left, "snapshot")
+	})
+}
+
+func TestExpiryDuringUpdate(t *testing.T) {
+	for _, setsOtherKey := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			for name, c := range timedCaches(t, lru.WithTTL(time.Hour)) {
+				c.set(1, 1, time.Minute)
+				c.update(1, func(old int, ok bool) (int, bool) {
+					time.Sleep(time.Minute)
+					if setsOtherKey {
+						c.set(2, 2, 0)
+					}
+					return old + 1, ok
+				})
+				_, cached := c.ttl(1)
+				assert.False(t, cached, "%s, setsOtherKey=%v", name, setsOtherKey)
+			}
+		})
+	}
+}
+
+func TestRenewDuringUpdate(t *testing.T) {
+	for _, ttl := range []time.Duration{time.Second, 2 * time.Hour, forever} {
+		synctest.Test(t, func(t *testing.T) {
+			for name, c := range timedCaches(t, lru.WithTTL(time.Hour)) {
+				c.set(1, 1, time.Minute)
+				c.update(1, func(int, bool) (int, bool) { return 2, c.renew(1, ttl) })
+				left, _ := c.ttl(1)
+				assert.Equal(t, ttl, left, name)
+			}
+		})
+	}
+}
+
+func TestTTLAfterReentrantUpdate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := must(lru.New[int, int](1, lru.WithTTL(time.Hour)))
+		for name, test := range map[string]struct {
+			change func()
+			want   time.Duration
+		}{
+			"evicted":    {func() { c.Set(2, 2) }, time.Minute},
+			"Set":        {func() { c.Set(1, 2) }, time.Hour},
+			"SetWithTTL": {func() { c.SetWithTTL(1, 2, time.Second) }, time.Second},
+			"Delete":     {func() { c.Delete(1) }, time.Hour},
+			"Clear":      {c.Clear, time.Hour},
+		} {
+			c.SetWithTTL(1, 1, time.Minute)
+			c.Update(1, func(int, bool) (int, bool) {
+				test.change()
+				return 3, true
+			})
+			left, _ := c.TTL(1)
+			assert.Equal(t, test.want, left, name)
+		}
+	})
+}
+
+func TestUpdateKeepsStoreTTL(t *testing.T) {
+	for name, test := range map[string]struct {
+		backing lru.Backing[int]
+		option  lru.Option
+	}{
+		"write-through": {lru.Backing[int]{}, lru.WithStats()},
+		"write-behind":  {lru.Backing[int]{Writes: lru.WriteBehind}, lru.WithStats()},
+		"StaleIfError":  {lru.Backing[int]{StaleIfError: time.Hour}, lru.WithStats()},
+		"sliding":       {lru.Backing[int]{}, lru.WithSliding()},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ttls := []time.Duration{-1, time.Minute, forever}
+			s := ttlStore{newFakeStore(t, map[int]int{0: 1, 1: 1, 2: 1}), func(key int) time.Duration { return ttls[key] }}
+			c := newBacked(t, 100, s, test.backing, test.option, lru.WithTTL(time.Hour))
+			for key, ttl := range ttls {
+				for want := 2; want <= 3; want++ {
+					assert.Equal(t, want, must(c.Update(bg, key, increment)), name)
+					left, _ := c.TTL(key)
+					assert.Equal(t, max(ttl, 0), left, name)
+				}
+			}
+			assert.Equal(t, 2, c.Len(), name)
+			assertClose(t, c)
+		})
+	}
+}
+
+// A value's TTL keeps running while its Set waits at DirtyLimit.
+func TestTTLAfterBlockedSet(t *testing.T) {
+	const wait = 10 * time.Second
+	for _, ttl := range []time.Duration{time.Second, wait, time.Minute} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newFakeStore(t, nil)
+			s.latency = wait
+			c := newBacked(t, 100, s, lru.Backing[int]{Writes: lru.WriteBehind, DirtyLimit: 1})
+			require.NoError(t, c.Set(bg, 1, 1))
+			require.NoError(t, c.SetWithTTL(bg, 2, 2, ttl))
+			left, ok := c.TTL(2)
+			assert.Equal(t, max(ttl-wait, 0), left)
+			assert.Equal(t, ttl > wait, ok)
+			time.Sleep(left)
+			assertClose(t, c)
+			_, ok = c.Peek(2)
+			assert.False(t, ok)
+		})
+	}
+}

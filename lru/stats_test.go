@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -176,4 +177,36 @@ func TestStatsCountHitsWhileTableGrows(t *testing.T) {
 		}
 	}
 	assert.Equal(t, uint64(keys*(keys+1)/2), c.Stats().Hits)
+}
+
+// Lookups of dirty and stale values are counted once, so concurrent calls to Stats neither see a
+// counter decrease nor change the totals.
+func TestBackedStatsDuringLookups(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const rounds = 5000
+		b := lru.Backing[int]{Writes: lru.WriteBehind, StaleIfError: time.Hour}
+		c := newBacked(t, 100, newFakeStore(t, map[int]int{2: 20}), b, lru.WithTTL(time.Hour), lru.WithStats())
+		require.NoError(t, c.Delete(bg, 1))
+		done := make(chan struct{}, 1)
+		go func() {
+			for range rounds {
+				assertGet(t, c, 1, -1)
+				assertGet(t, c, 2, 20)
+				c.Expire(2)
+			}
+			done <- struct{}{}
+		}()
+		var last lru.Stats
+		for len(done) == 0 && !t.Failed() {
+			s := c.Stats()
+			assert.GreaterOrEqual(t, s.Hits, last.Hits)
+			assert.GreaterOrEqual(t, s.Misses, last.Misses)
+			last = s
+			runtime.Gosched()
+		}
+		<-done
+		assert.EqualValues(t, rounds, c.Stats().Hits)
+		assert.EqualValues(t, rounds, c.Stats().Misses)
+		assertClose(t, c)
+	})
 }

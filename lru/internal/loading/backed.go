@@ -51,10 +51,6 @@ type Backed[K comparable, V any] struct {
 	saveErrors   atomic.Uint64
 	refreshes    atomic.Uint64
 	staleAnswers atomic.Uint64
-
-	// Corrections that Stats applies to the inner cache's hit and miss counts.
-	expiredHits atomic.Uint64 // hits that found an expired value, and so count as misses
-	lateHits    atomic.Uint64 // misses served without waiting for the Store, which count as hits
 }
 
 // NewBacked returns an empty cache. Package lru has validated all arguments.
@@ -67,12 +63,19 @@ func NewBacked[K comparable, V any](plain cache.Config[K, V], config Config[K], 
 
 	// The inner cache stores items rather than plain values, so wrap the user's callbacks.
 	items := cache.Config[K, item[V]]{Options: plain.Options, Hasher: plain.Hasher, RunCallbacks: b.runEvictionCallbacks}
+	items.CallerCounts = true // an expired item can be a miss, and an uncached dirty value is a hit
 	if plain.Sliding {
 		items.Sliding = true
 		items.Jitter = plain.Jitter
 	}
 	if weigh := plain.Weigher; weigh != nil {
-		items.Weigher = func(key K, it item[V]) uint32 { return weigh(key, it.value) }
+		items.Weigher = func(key K, it item[V]) uint32 {
+			if it.absent {
+				// A weigher need not handle the zero value, such as a nil pointer. Use a weight of 0.
+				defer func() { _ = recover() }()
+			}
+			return weigh(key, it.value)
+		}
 	}
 	if onEvict := plain.OnEvict; onEvict != nil {
 		items.OnEvict = func(key K, it item[V], why cache.Reason) {
@@ -124,10 +127,13 @@ func (b *Backed[K, V]) TTL(key K) (time.Duration, bool) {
 	if !ok || !b.freshness.usable(&it) {
 		return 0, false
 	}
-	if it.expires != never {
-		return time.Duration(it.expires - b.freshness.clock.Now()), true
+	if it.expires == never {
+		return b.cache.TTL(cache.Time{}, key)
 	}
-	return b.cache.TTL(cache.Time{}, key)
+	if now := b.freshness.clock.Now(); now < it.expires {
+		return time.Duration(it.expires - now), true
+	}
+	return 0, false
 }
 
 func (b *Backed[K, V]) Renew(key K, ttl time.Duration) bool {
@@ -143,9 +149,6 @@ func (b *Backed[K, V]) Renew(key K, ttl time.Duration) bool {
 
 func (b *Backed[K, V]) Stats() cache.Stats {
 	s := b.Loader.Stats()
-	expiredHits, lateHits := b.expiredHits.Load(), b.lateHits.Load()
-	s.Hits += lateHits - expiredHits
-	s.Misses += expiredHits - lateHits
 	s.SaveErrors = b.saveErrors.Load()
 	s.Refreshes = b.refreshes.Load()
 	s.StaleAnswers = b.staleAnswers.Load()

@@ -20,8 +20,9 @@ func (b *Backed[K, V]) GetMany(ctx context.Context, keys []K) (got map[K]V, firs
 	var waiters []waiter[K, V]
 	var due []K
 	for i, key := range keys {
-		found, ok := b.cache.GetHashed(b.cache.Hash(key), key)
-		switch b.stateOf(&found, ok) {
+		h := b.cache.Hash(key)
+		found, ok := b.cache.GetHashed(h, key)
+		switch b.stateOf(h, &found, ok) {
 		case stale:
 			waiters = append(slices.Grow(waiters, len(keys)-i), waiter[K, V]{key: key})
 			continue
@@ -82,14 +83,49 @@ func (b *Backed[K, V]) missEach(ctx context.Context, waiters []waiter[K, V]) *ta
 }
 
 // missBatch resolves cache misses with a single LoadAll. If that call fails, a few bad keys may be
-// the cause, so missBatch bisects the batch: it retries both halves and continues with the one that
-// fails. It gives up if both fail.
+// the cause, so missBatch retries the failed keys in smaller batches. The caller waits only for the
+// keys that have no stale value.
 func (b *Backed[K, V]) missBatch(ctx context.Context, waiters []waiter[K, V]) *task.Panic {
 	all := make([]*waiter[K, V], len(waiters))
 	for i := range all {
 		all[i] = &waiters[i]
 	}
 	failed, p := b.tryBatch(ctx, all)
+
+	batchSize := 0 // a key that failed on its own is not retried
+	var stale []*waiter[K, V]
+	for _, w := range all {
+		if w.load != nil || w.storeSlow {
+			batchSize++
+		}
+		if w.canRetry(w.result.LoadErr) {
+			stale = append(stale, &waiter[K, V]{key: w.key, counted: true, staleRetry: true})
+		}
+	}
+	if batchSize > 1 && len(stale) > 0 && b.beginTask() {
+		go b.retryStale(context.WithoutCancel(ctx), stale)
+	}
+	if p != nil || batchSize <= 1 {
+		return p
+	}
+	return b.bisect(ctx, failed)
+}
+
+// retryStale bisects the keys of a failed batch that fell back to stale values. They would otherwise
+// back off together and keep failing with the same bad key. The retries are part of the failed
+// attempt, so they neither wait for the backoff, extend it, nor report their errors to OnError.
+// The caller must have called beginTask.
+func (b *Backed[K, V]) retryStale(ctx context.Context, stale []*waiter[K, V]) {
+	defer b.tasks.Done()
+	_ = b.bisect(ctx, stale) // there is no caller to rethrow a panic
+}
+
+// bisect retries both halves of a batch's failed keys, and continues with the half that fails. It
+// gives up if both fail. A single key is retried once.
+func (b *Backed[K, V]) bisect(ctx context.Context, failed []*waiter[K, V]) (p *task.Panic) {
+	if len(failed) == 1 && ctx.Err() == nil {
+		_, p = b.tryBatch(ctx, failed)
+	}
 	for p == nil && len(failed) > 1 && ctx.Err() == nil {
 		suspects := failed
 		half := len(suspects) / 2
@@ -105,13 +141,14 @@ func (b *Backed[K, V]) missBatch(ctx context.Context, waiters []waiter[K, V]) *t
 }
 
 // tryBatch makes one attempt to resolve the waiters, with one LoadAll for the keys that are not
-// already in flight. It returns the waiters worth retrying: those whose key was in that call and
-// failed with an error other than ErrNotFound or ErrTimeout.
+// already in flight. It returns the waiters worth retrying, which exclude callers that fell back to
+// a stale value.
 func (b *Backed[K, V]) tryBatch(ctx context.Context, waiters []*waiter[K, V]) (failed []*waiter[K, V], p *task.Panic) {
 	batch := b.newLoad(b, len(waiters))
 	canBlock := true
 	for _, w := range waiters {
-		*w = waiter[K, V]{key: w.key, hash: b.cache.Hash(w.key)}
+		w.reset()
+		w.hash = b.cache.Hash(w.key)
 		b.join(ctx, w, batch)
 		canBlock = canBlock && !w.hasStale // blocking would delay the stale fallback
 	}
@@ -125,10 +162,14 @@ func (b *Backed[K, V]) tryBatch(ctx context.Context, waiters []*waiter[K, V]) (f
 			continue
 		}
 		p = cmp.Or(p, w.loadPanic(ctx))
-		err := w.result.Err
-		if err != nil && w.load != nil && !errors.Is(err, ErrNotFound) && !errors.Is(err, ErrTimeout) {
+		if w.canRetry(w.result.Err) || (w.staleRetry && w.canRetry(w.result.LoadErr)) {
 			failed = append(failed, w)
 		}
 	}
 	return failed, p
+}
+
+// canRetry reports whether err came from the waiter's own load and may not recur in a smaller batch.
+func (w *waiter[K, V]) canRetry(err error) bool {
+	return err != nil && w.load != nil && !errors.Is(err, ErrNotFound) && !errors.Is(err, ErrTimeout)
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/lru/internal/cache"
+	"github.com/distkit/distkit/lru/internal/repeat"
 	"github.com/distkit/distkit/lru/internal/task"
 )
 
@@ -45,12 +46,16 @@ func (b *Backed[K, V]) fetchAll(ctx context.Context, calls []call[K, item[V]]) {
 		keys[i] = calls[i].key
 	}
 	values, err := b.store.LoadAll(ctx, keys)
+	keyErrs, partial := err.(repeat.KeyErrors[K])
 	for i := range calls {
 		c := &calls[i]
 		var ok bool
 		c.value.value, ok = values[c.key]
 		c.err = err
-		if err == nil && !ok {
+		if partial {
+			c.err = keyErrs[c.key]
+		}
+		if c.err == nil && !ok {
 			c.err = ErrNotFound
 		}
 	}
@@ -85,7 +90,7 @@ func (b *Backed[K, V]) commit(l *load[K, item[V]], failure error) {
 	for i := range l.calls {
 		c := &l.calls[i]
 		f := c.orFailure(failure)
-		if later := b.commitCall(c, f); later != nil {
+		if later := b.commitCall(l, c, f); later != nil {
 			errs = append(errs, task.KeyError[K]{Key: c.key, Err: f.err})
 			finish = append(finish, later)
 		}
@@ -101,7 +106,7 @@ func (b *Backed[K, V]) commit(l *load[K, item[V]], failure error) {
 
 // commitCall caches the result for one key and wakes its waiters. If an error must go to OnError
 // first, commitCall instead returns a function that wakes them later.
-func (b *Backed[K, V]) commitCall(c *call[K, item[V]], f *fetched[item[V]]) (later func()) {
+func (b *Backed[K, V]) commitCall(l *load[K, item[V]], c *call[K, item[V]], f *fetched[item[V]]) (later func()) {
 	failed := f.err != nil && !errors.Is(f.err, ErrNotFound)
 	timedOut := f.err != nil && errors.Is(f.err, ErrTimeout)
 	b.count(failed)
@@ -114,7 +119,7 @@ func (b *Backed[K, V]) commitCall(c *call[K, item[V]], f *fetched[item[V]]) (lat
 	}
 	switch {
 	case failed:
-		r = b.fallBack(locked, c, r)
+		r = b.fallBack(locked, l, c, r)
 	case !c.Cacheable():
 		b.keepReadsMonotonic(locked, c)
 	case f.err == nil || f.value.absent:
@@ -123,6 +128,9 @@ func (b *Backed[K, V]) commitCall(c *call[K, item[V]], f *fetched[item[V]]) (lat
 		locked.Delete()
 	}
 
+	if l.staleRetry {
+		c.needsReport = !failed // the batch's failure was reported, but a callback may still panic
+	}
 	if failed && c.needsReport {
 		later = b.finisher(c, r)
 	} else {
@@ -153,13 +161,14 @@ func (b *Backed[K, V]) finisher(c *call[K, item[V]], r result[item[V]]) func() {
 }
 
 // fallBack handles a failed load. If the previous value is still cached, fallBack returns it and,
-// unless the load was invalidated, starts the key's backoff. Otherwise it returns r unchanged.
-func (b *Backed[K, V]) fallBack(locked *cache.Locked[K, item[V]], c *call[K, item[V]], r result[item[V]]) result[item[V]] {
+// unless the load was invalidated or is a stale retry, starts the key's backoff. Otherwise it
+// returns r unchanged.
+func (b *Backed[K, V]) fallBack(locked *cache.Locked[K, item[V]], l *load[K, item[V]], c *call[K, item[V]], r result[item[V]]) result[item[V]] {
 	old, ok := locked.Peek()
 	if !ok || old.absent || c.Finished() {
 		return r
 	}
-	if c.Cacheable() {
+	if c.Cacheable() && !l.staleRetry {
 		old.recordFailure(b.freshness.clock.Now())
 		locked.Replace(old)
 	}

@@ -9,7 +9,11 @@ import (
 	"github.com/distkit/distkit/lru/internal/task"
 )
 
-const never = cache.Never
+// Special values of Validity.expires.
+const (
+	never       = cache.Never
+	uncacheable = math.MinInt64 // the TTL was negative, so not even StaleIfError keeps the value
+)
 
 // item is the value type of a Backed's inner cache: the user's value plus freshness metadata.
 //
@@ -143,6 +147,10 @@ func (f *freshness[K, V]) startTTL(key K, it *item[V], took, given time.Duration
 	it.explicitTTL = given != 0
 
 	ttl := f.Of(key, it.value, given)
+	if ttl < 0 {
+		it.expires = uncacheable
+		return ttl
+	}
 	hasDeadline := ttl > 0 && !f.Sliding
 	if !hasDeadline && f.RefreshAhead == 0 {
 		return ttl // avoid reading the clock
@@ -158,8 +166,11 @@ func (f *freshness[K, V]) startTTL(key K, it *item[V], took, given time.Duration
 }
 
 // retention returns how much longer the inner cache must keep an expiring item: its remaining TTL
-// plus the StaleIfError period.
+// plus the StaleIfError period. The result is negative if no time is left.
 func (f *freshness[K, V]) retention(it *item[V], now int64) time.Duration {
+	if it.expires == uncacheable || cache.Later(it.expires, f.StaleIfError) <= now {
+		return -1
+	}
 	return time.Duration(cache.Later(it.expires-now, f.StaleIfError))
 }
 
@@ -178,8 +189,8 @@ func (f *freshness[K, V]) expire(it *item[V]) time.Duration {
 	it.expires = min(it.expires, now)
 	it.failures = 0
 	it.explicitTTL = false
-	if kept := f.retention(it, now); kept > 0 && !it.absent {
-		return kept
+	if it.absent {
+		return -1
 	}
-	return -1
+	return f.retention(it, now)
 }

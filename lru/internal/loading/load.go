@@ -36,6 +36,7 @@ type loadState[K comparable, V any] struct {
 	needed       atomic.Int32               // calls not yet abandoned, plus 1 until start
 	panic        atomic.Pointer[task.Panic] // panic in the loader or a callback, for the caller that started the load
 	onRefreshEnd func()                     // set only for refreshes; called when the load ends
+	staleRetry   bool                       // started by Backed.retryStale
 	single       [1]call[K, V]              // backing array for calls in a single-key load, to save an allocation
 }
 
@@ -199,12 +200,15 @@ func (l *load[K, V]) event(took time.Duration, failure error) Event {
 		Keys:       len(l.calls),
 		Duration:   took,
 		Err:        l.calls[0].orFailure(failure).err,
-		Background: l.onRefreshEnd != nil,
+		Background: l.onRefreshEnd != nil || l.staleRetry,
 	}
 	if len(l.calls) > 1 {
 		e.Method = "LoadAll"
-		if e.Err == ErrNotFound { // LoadAll succeeded but omitted the first key
-			e.Err = nil
+		e.Err = nil
+		for i := 0; i < len(l.calls) && e.Err == nil; i++ {
+			if err := l.calls[i].orFailure(failure).err; err != ErrNotFound { // not just an omitted key
+				e.Err = err
+			}
 		}
 	}
 	return e

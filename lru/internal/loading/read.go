@@ -17,9 +17,12 @@ func (b *Backed[K, V]) Get(ctx context.Context, key K) (value V, err error) {
 	h := b.cache.Hash(key)
 	found, ok := b.cache.GetHashed(h, key)
 	if ok && !found.absent && !b.freshness.checksAge() { // fast path
+		if b.statsEnabled {
+			b.cache.CountLookup(h, asHit)
+		}
 		return found.value, nil
 	}
-	switch b.stateOf(&found, ok) {
+	switch b.stateOf(h, &found, ok) {
 	case stale:
 		w := waiter[K, V]{key: key, hash: h, stalePolicy: staleIfSlow}
 		b.rethrow(b.miss(ctx, &w))
@@ -39,15 +42,15 @@ func (b *Backed[K, V]) deliver(r *result[item[V]]) (V, error) {
 	return r.Value.value, r.Err
 }
 
-// stateOf returns the state of a looked-up item, treating a missing key as stale. It also counts
-// hits on expired items.
-func (b *Backed[K, V]) stateOf(found *item[V], cached bool) state {
+// stateOf returns the state of a looked-up item, treating a missing key as stale. It counts the
+// lookup as a hit unless the result is stale, in which case join counts it.
+func (b *Backed[K, V]) stateOf(h uint64, found *item[V], cached bool) state {
 	if !cached {
 		return stale
 	}
 	s := b.freshness.state(found)
-	if s == stale && b.statsEnabled {
-		b.expiredHits.Add(1)
+	if s != stale && b.statsEnabled {
+		b.cache.CountLookup(h, asHit)
 	}
 	return s
 }
@@ -67,6 +70,8 @@ func (b *Backed[K, V]) dirtyWrite(key K) (r result[item[V]], ok bool) {
 	}
 	w, ok := b.dirty.Get(key)
 	r.Value.value = w.Value
+	r.Value.expires = w.Expires
+	r.Value.explicitTTL = w.Expires != 0
 	if w.Deleted {
 		r.Err = ErrNotFound
 	}
@@ -79,6 +84,8 @@ type waiter[K comparable, V any] struct {
 	key         K
 	hash        uint64
 	stalePolicy stalePolicy
+	counted     bool // the lookup was counted as a hit or miss
+	staleRetry  bool // belongs to retryStale, not to a caller
 	result      result[item[V]]
 
 	call      *inflight.Call[K, item[V]]
@@ -92,7 +99,7 @@ type waiter[K comparable, V any] struct {
 
 // reset prepares w for another attempt.
 func (w *waiter[K, V]) reset() {
-	*w = waiter[K, V]{key: w.key, hash: w.hash, stalePolicy: w.stalePolicy}
+	*w = waiter[K, V]{key: w.key, hash: w.hash, stalePolicy: w.stalePolicy, counted: w.counted, staleRetry: w.staleRetry}
 }
 
 // stalePolicy determines whether a caller accepts a stale value instead of waiting for the Store.
@@ -125,6 +132,7 @@ func (b *Backed[K, V]) miss(ctx context.Context, w *waiter[K, V]) *task.Panic {
 // there is neither, it adds the key to batch, or to a new load if batch is nil. The caller must
 // then start w.load.
 func (b *Backed[K, V]) join(ctx context.Context, w *waiter[K, V], batch *load[K, item[V]]) {
+	defer b.countLookup(w, asMiss) // unless counted as a hit below
 	locked := b.cache.Lock(w.hash, w.key)
 	defer locked.Unlock()
 
@@ -160,7 +168,7 @@ func (b *Backed[K, V]) join(ctx context.Context, w *waiter[K, V], batch *load[K,
 		w.staleAt = cache.Later(startTime, b.freshness.staleWait(&old))
 		if w.stalePolicy == staleImmediately || w.staleAt <= now {
 			w.result = old.stale()
-			b.countLateHit(w)
+			b.countLookup(w, asHit)
 			return
 		}
 	}
@@ -184,6 +192,7 @@ func (b *Backed[K, V]) join(ctx context.Context, w *waiter[K, V], batch *load[K,
 		w.result.Err = ErrClosed
 		return
 	}
+	w.load.staleRetry = w.staleRetry
 	w.call = w.load.add(locked, w.hash, w.key, forCaller)
 	w.call.StartTime = now
 }
@@ -207,20 +216,28 @@ func (b *Backed[K, V]) resolveLocally(w *waiter[K, V], old *item[V], cached, usa
 		w.result = old.result()
 	} else if r, ok := b.dirtyWrite(w.key); ok {
 		w.result = r
-		b.countLateHit(w)
-	} else if usable && b.freshness.inBackoff(old) {
+		b.countLookup(w, asHit)
+	} else if usable && !w.staleRetry && b.freshness.inBackoff(old) {
 		w.result = old.stale()
-		b.countLateHit(w)
+		b.countLookup(w, asHit)
 	} else {
 		return false
 	}
 	return true
 }
 
-// countLateHit reclassifies a miss as a hit, except for Update, which counts as neither.
-func (b *Backed[K, V]) countLateHit(w *waiter[K, V]) {
-	if b.statsEnabled && w.stalePolicy != neverStale {
-		b.lateHits.Add(1)
+// Values for the hit parameter of countLookup.
+const (
+	asHit  = true
+	asMiss = false
+)
+
+// countLookup counts the waiter's lookup, unless it was already counted. A dirty or stale value that
+// is served without waiting is a hit. Update counts as neither a hit nor a miss.
+func (b *Backed[K, V]) countLookup(w *waiter[K, V], hit bool) {
+	if b.statsEnabled && !w.counted && w.stalePolicy != neverStale {
+		w.counted = true
+		b.cache.CountLookup(w.hash, hit)
 	}
 }
 

@@ -67,7 +67,7 @@ func (b *Backed[K, V]) recordWriteResult(key K, err error) {
 func (b *Backed[K, V]) repeat(keys []K) {
 	if b.beginTask() {
 		defer b.tasks.Done()
-		b.expireKeys(keys)
+		b.invalidateKeys(keys, b.expire)
 	}
 }
 
@@ -78,18 +78,19 @@ func (b *Backed[K, V]) closeRepetitions() {
 		return
 	}
 	if keys := b.repetitions.Close(); len(keys) > 0 {
-		b.expireKeys(keys)
+		b.invalidateKeys(keys, b.expire)
 	}
 }
 
-// expireKeys is like Expire for multiple keys, but runs the eviction callbacks in the background. A
-// hung callback therefore cannot delay other keys, or hold up Close once its context is done.
-func (b *Backed[K, V]) expireKeys(keys []K) {
+// invalidateKeys is like invalidateWith for multiple keys, but runs the eviction callbacks in the
+// background. A hung callback therefore cannot delay other keys, or hold up Close once its context
+// is done.
+func (b *Backed[K, V]) invalidateKeys(keys []K, change func(*cache.Locked[K, item[V]])) {
 	var evictions []eviction[K, V]
 	for _, key := range keys {
 		locked := b.cache.Lock(b.cache.Hash(key), key)
 		locked.Inflight().Invalidate(key)
-		b.expire(locked)
+		change(locked)
 		if evicted := locked.Commit(); !evicted.Empty() {
 			evictions = append(evictions, eviction[K, V]{key, evicted})
 		}
@@ -100,7 +101,7 @@ func (b *Backed[K, V]) expireKeys(keys []K) {
 	}
 }
 
-// eviction holds the pending eviction callbacks from expiring one key.
+// eviction holds the pending eviction callbacks from invalidating one key.
 type eviction[K comparable, V any] struct {
 	key     K
 	evicted cache.Evictions[K, item[V]]

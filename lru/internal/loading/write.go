@@ -69,14 +69,34 @@ func (b *Backed[K, V]) entry(c *change[K, V]) (item[V], cache.EntryMeta) {
 	// A written value has no load time, so estimate it from the cache's most recent load.
 	it := item[V]{value: c.value}
 	kept := b.freshness.startTTL(c.key, &it, time.Duration(b.lastLoadTime.Load()), c.ttl)
-	it.explicitTTL = it.explicitTTL || c.keepsTTL
-	if c.keepsTTL && c.expires != never {
+	if c.keepsTTL {
+		it.explicitTTL = true
 		it.expires = c.expires
-		kept = max(1, b.freshness.retention(&it, b.freshness.clock.Now()))
+		kept = b.freshness.retention(&it, b.freshness.clock.Now())
+		if b.freshness.Sliding {
+			kept = -1 // only the old entry knows the TTL, so cache the value only if put finds it
+		}
 	}
 	meta := b.cache.Meta(c.key, &it, kept)
-	meta.KeepsTTL = c.keepsTTL // with WithSliding, only the inner cache knows the TTL
+	meta.KeepsTTL = c.keepsTTL || (c.state != nil && kept >= 0) // see put
 	return it, meta
+}
+
+// put caches an item built by entry. For an Update, the cached entry's explicit TTL takes precedence
+// over the one that was read, because Renew or a refresh may have changed it since.
+func (b *Backed[K, V]) put(locked *cache.Locked[K, item[V]], it *item[V]) {
+	if locked.KeepsTTL {
+		old, ok := locked.Peek()
+		locked.KeepsTTL = ok && old.explicitTTL && b.freshness.usable(&old)
+		if locked.KeepsTTL {
+			it.explicitTTL = true
+			it.expires = old.expires
+			if old.expires == never && locked.TTL > 0 { // the inner cache may have no deadline to keep
+				locked.TTL = never
+			}
+		}
+	}
+	locked.Put(it)
 }
 
 // save is an in-flight synchronous call to Store.Save or Store.Delete. It implements task.Job.
@@ -201,7 +221,7 @@ func (s *save[K, V]) End(failure error) {
 
 	locked := b.cache.LockFor(s.hash, s.key, r.meta)
 	if r.err == nil && !s.deletes && !b.writes.Around && s.write.Cacheable() {
-		locked.Put(&r.value)
+		b.put(locked, &r.value)
 	} else {
 		locked.Delete()
 	}
@@ -239,6 +259,7 @@ func (b *Backed[K, V]) newBuffer() *writeback.Buffer[K, V] {
 		HideTimeout:    b.writes.HideTimeout,
 		ConvertFailure: func(failure error) error { return b.userError(failure, errSavePanic) },
 		Report:         b.report,
+		Overwritten:    func(keys []K) { b.invalidateKeys(keys, (*cache.Locked[K, item[V]]).Delete) },
 	}
 	if b.config.Observer != nil {
 		c.Observe = func(t *task.Task, keys int, err error) {
@@ -259,11 +280,15 @@ func (b *Backed[K, V]) writeBehind(ctx context.Context, c *change[K, V]) (err er
 	if !c.deletes {
 		r, meta = b.entry(c)
 	}
+	write := writeback.Write[V]{Value: c.value, Deleted: c.deletes, Context: ctx}
+	if r.explicitTTL { // Update needs the TTL even if the value is dirty but not cached
+		write.Expires = r.expires
+	}
 
 	for reserved := false; ; {
 		locked := b.cache.LockFor(c.hash, c.key, meta)
 		conflict := c.conflicts()
-		put := !conflict && b.dirty.Put(c.key, writeback.Write[V]{Value: c.value, Deleted: c.deletes, Context: ctx}, reserved)
+		put := !conflict && b.dirty.Put(c.key, write, reserved)
 		switch {
 		case conflict && reserved:
 			b.dirty.Unreserve()
@@ -272,7 +297,7 @@ func (b *Backed[K, V]) writeBehind(ctx context.Context, c *change[K, V]) (err er
 			locked.Delete()
 		case put:
 			locked.Inflight().Wrote(c.key, c.result())
-			locked.Put(&r)
+			b.put(locked, &r)
 		}
 		locked.Commit().Report()
 
@@ -288,6 +313,9 @@ func (b *Backed[K, V]) writeBehind(ctx context.Context, c *change[K, V]) (err er
 			return ErrClosed
 		} else if err != nil {
 			return fmt.Errorf("%w: %d: %w", ErrFull, b.writes.DirtyLimit, err)
+		}
+		if meta.TTL > 0 && r.expires != never { // the TTL kept running during the wait
+			meta.TTL = b.freshness.retention(&r, b.freshness.clock.Now())
 		}
 	}
 }
@@ -323,10 +351,8 @@ func (b *Backed[K, V]) tryUpdate(ctx context.Context, h uint64, key K, f func(ol
 	if err != nil && !errors.Is(err, ErrNotFound) {
 		return none, err
 	}
-	if r, ok := b.cache.Peek(key); ok && r.explicitTTL && !r.absent {
-		c.keepsTTL = true
-		c.expires = r.expires
-	}
+	c.keepsTTL = w.result.Value.explicitTTL
+	c.expires = w.result.Value.expires
 
 	newValue, keep := f(w.result.Value.value, err == nil)
 	c.deletes = !keep

@@ -5,6 +5,8 @@
 // cannot observe the commit, so it invalidates the key again after 0.1, 1 and 10 seconds.
 //
 // See ../loading/repetitions.go for an overview of failed-write handling.
+//
+// The package also defines [KeyErrors], which redislru uses to report a partly failed batch.
 package repeat
 
 import (
