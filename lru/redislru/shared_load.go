@@ -25,7 +25,7 @@ const (
 // waiting again would make all processes load the key one after another.
 type sharedLoad[K comparable, V any] struct {
 	*source[K, V]
-	found map[K]V
+	loadResults[K, V]
 
 	token        string       // identifies this load's leases; empty until it requests one
 	holders      map[K]string // for each awaited key, the lease state that the load is waiting on
@@ -39,30 +39,34 @@ type loadPlan[K comparable] struct {
 	awaited  []K // leased by another load; look up again after a delay
 }
 
-func (l *sharedLoad[K, V]) run(ctx context.Context, keys []K) error {
+func (l *sharedLoad[K, V]) run(ctx context.Context, keys []K) {
 	l.waitDeadline = time.Now().Add(l.config.lease)
 	for pause := minLeasePoll; ; pause = min(2*pause, maxLeasePoll) {
 		// Bypass L2 if it may be stale. An unsent invalidation means that L2 can still hold a value
 		// from before one of this process's writes.
 		epoch, ok := l.follower.l2Epoch()
 		if !ok || !l.outbox.empty() {
-			return l.loadFromStore(ctx, keys, l.found)
+			l.loadFromStore(ctx, keys, &l.loadResults)
+			return
 		}
 
 		p, err := l.lookUp(ctx, keys, epoch)
 		if err != nil {
 			if ctx.Err() != nil {
-				return ctx.Err()
+				l.fail(ctx.Err(), keys...)
+				return
 			}
 			l.config.onError(err)
 		}
-		if err := l.loadAndShare(ctx, p); err != nil || len(p.awaited) == 0 {
-			return err
+		l.loadAndShare(ctx, p)
+		if len(p.awaited) == 0 {
+			return
 		}
 
 		keys = p.awaited
 		if !sleep(ctx, min(pause, time.Until(l.waitDeadline)), nil) {
-			return ctx.Err()
+			l.fail(ctx.Err(), keys...)
+			return
 		}
 	}
 }
@@ -188,33 +192,30 @@ const (
 
 // loadAndShare loads the plan's leased and unleased keys from the store, and writes the leased ones
 // to L2.
-func (l *sharedLoad[K, V]) loadAndShare(ctx context.Context, p loadPlan[K]) error {
+func (l *sharedLoad[K, V]) loadAndShare(ctx context.Context, p loadPlan[K]) {
 	keys := slices.Concat(p.leased, p.unleased)
 	if len(keys) == 0 {
-		return nil
+		return
 	}
 	l.misses.Add(uint64(len(keys)))
 
 	outcome := loadFailed
 	defer func() { l.releaseLeases(ctx, p.leased, outcome) }() // even if the store panics
-	err := l.loadFromStore(ctx, keys, l.found)
-	if err == nil {
-		outcome = loadSucceeded
-	}
-	return err
+	l.loadFromStore(ctx, keys, &l.loadResults)
+	outcome = loadSucceeded
 }
 
 // releaseLeases replaces the leases on keys with the load's results, in the background. Keys
-// without a result are freed for the next load. succeeded means that keys missing from l.found are
-// absent from the store.
+// without a result are freed for the next load. succeeded means that the store returned, so keys with
+// neither a value nor an error are absent from it.
 func (l *sharedLoad[K, V]) releaseLeases(ctx context.Context, keys []K, succeeded bool) {
 	if len(keys) == 0 {
 		return
 	}
 	s, token := l.source, l.token
 	requests := l.fillRequests(keys, succeeded)
-	if succeeded {
-		for _, r := range requests {
+	for i, r := range requests {
+		if succeeded && l.failed[keys[i]] == nil {
 			s.server.valueSize.observe(r.size)
 		}
 	}
@@ -244,7 +245,7 @@ func (s *source[K, V]) fillOrReport(ctx context.Context, requests []*request, to
 func (l *sharedLoad[K, V]) resultState(key K, succeeded bool) (state string, ttl time.Duration) {
 	value, ok := l.found[key]
 	if !ok {
-		if succeeded && l.config.negativeTTL > 0 {
+		if succeeded && l.failed[key] == nil && l.config.negativeTTL > 0 {
 			return stateAbsent, l.config.negativeTTL
 		}
 		return "", 0

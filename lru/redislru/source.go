@@ -1,6 +1,7 @@
 package redislru
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync/atomic"
@@ -64,29 +65,40 @@ func (s *source[K, V]) invalidate(ctx context.Context, key K) {
 }
 
 func (s *source[K, V]) Load(ctx context.Context, key K) (value V, err error) {
+	if err := checkKeys(key); err != nil {
+		return value, err
+	}
 	if s.config.l2TTL == 0 {
-		if err := checkKeys(key); err != nil {
-			return value, err
-		}
 		return s.store.Load(ctx, key)
 	}
 
-	found, err := s.LoadAll(ctx, []K{key})
-	value, ok := found[key]
-	if !ok && err == nil {
-		err = lru.ErrNotFound
+	r := s.load(ctx, []K{key})
+	if value, ok := r.found[key]; ok {
+		return value, nil
 	}
-	return value, err
+	return value, cmp.Or(r.failed[key], lru.ErrNotFound)
 }
 
+// LoadAll reports store errors per key, so that they do not hide L2 hits or the rows that loaded.
 func (s *source[K, V]) LoadAll(ctx context.Context, keys []K) (map[K]V, error) {
 	if err := checkKeys(keys...); err != nil {
 		return nil, err
 	}
-	found := make(map[K]V, len(keys))
-	if s.config.l2TTL == 0 {
-		return found, s.loadFromStore(ctx, keys, found)
+	r := s.load(ctx, keys)
+	if len(r.failed) > 0 {
+		return r.found, r.failed
 	}
-	load := sharedLoad[K, V]{source: s, found: found}
-	return found, load.run(ctx, keys)
+	return r.found, nil
+}
+
+// load loads valid keys, through L2 if it is enabled.
+func (s *source[K, V]) load(ctx context.Context, keys []K) *loadResults[K, V] {
+	l := sharedLoad[K, V]{source: s}
+	l.found = make(map[K]V, len(keys))
+	if s.config.l2TTL == 0 {
+		s.loadFromStore(ctx, keys, &l.loadResults)
+	} else {
+		l.run(ctx, keys)
+	}
+	return &l.loadResults
 }

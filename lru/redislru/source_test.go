@@ -255,3 +255,64 @@ func TestReplIDMismatchIsMiss(t *testing.T) {
 	db.rows.Store("k", "new")
 	assert.Equal(t, "new", get(t, open(t, server.client(), db, withL2), "k"))
 }
+
+var errBadRow = errors.New("unreadable row")
+
+// badRowTable is a table that cannot read keys with the prefix "bad".
+type badRowTable struct {
+	*table[string, string]
+	failures atomic.Int64
+}
+
+func (b *badRowTable) Load(ctx context.Context, key string) (string, error) {
+	if strings.HasPrefix(key, "bad") {
+		b.failures.Add(1)
+		return "", errBadRow
+	}
+	return b.table.Load(ctx, key)
+}
+
+// Only the keys that failed are retried, once each.
+func TestGetManyWithBadRows(t *testing.T) {
+	t.Parallel()
+	for bad, keys := range map[int][]string{
+		1: {"a", "bad1", "absent", "b"},
+		2: {"a", "bad1", "absent", "b", "bad2"},
+	} {
+		db := &badRowTable{table: newTable("a", "b")}
+		events := make(chan lru.Event, 100)
+		observer := lru.WithObserver(func(_ context.Context, e lru.Event) { events <- e })
+		c := open(t, startRedis(t).client(), db, withL2, WithLocal(observer))
+		got, err := c.GetMany(t.Context(), keys)
+		assert.Equal(t, errBadRow, err)
+		assert.Equal(t, map[string]string{"a": "old", "b": "old"}, got)
+		assert.EqualValues(t, 3, db.loads.Load())
+		assert.EqualValues(t, 2*bad, db.failures.Load())
+		assert.Equal(t, errBadRow, (<-events).Err)
+	}
+}
+
+// failingBatchTable is a table on which every load returns err.
+type failingBatchTable struct {
+	*table[string, string]
+	err error
+}
+
+func (f failingBatchTable) Load(context.Context, string) (string, error) { return "", f.err }
+
+func (f failingBatchTable) LoadAll(context.Context, []string) (map[string]string, error) {
+	return nil, f.err
+}
+
+func TestFailedLoadAllKeepsL2Hits(t *testing.T) {
+	t.Parallel()
+	client, db := startRedis(t).client(), newTable("shared")
+	get(t, open(t, client, db, withL2), "shared")
+	waitForL2(t, client, "shared")
+	for storeErr, want := range map[error]error{lru.ErrNotFound: nil, errBadRow: errBadRow} {
+		c := open(t, client, failingBatchTable{db, storeErr}, withL2)
+		got, err := c.GetMany(t.Context(), []string{"a", "shared", "b", "c"})
+		assert.Equal(t, want, err)
+		assert.Equal(t, map[string]string{"shared": "old"}, got)
+	}
+}

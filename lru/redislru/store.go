@@ -1,7 +1,6 @@
 package redislru
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -9,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/distkit/distkit/lru"
+	"github.com/distkit/distkit/lru/internal/repeat"
 )
 
 // maxLoads limits loadEach's concurrent Load calls. It matches the limit in package lru.
@@ -19,34 +19,64 @@ type batchLoader[K comparable, V any] interface {
 	LoadAll(ctx context.Context, keys []K) (map[K]V, error)
 }
 
-// loadFromStore loads keys from the user's store into found, omitting absent keys.
-func (s *source[K, V]) loadFromStore(ctx context.Context, keys []K, found map[K]V) error {
-	if batches, ok := s.store.(batchLoader[K, V]); ok && len(keys) > 1 {
-		values, err := batches.LoadAll(ctx, slices.Clone(keys))
-		for _, key := range keys {
-			if value, ok := values[key]; ok && err == nil {
-				found[key] = value
-			}
-		}
-		return err
-	}
-	if len(keys) != 1 {
-		return s.loadEach(ctx, keys, found)
-	}
-	value, err := s.store.Load(ctx, keys[0])
+// loadResults collects the outcome of loading a set of keys. A key that ends up in neither map is
+// absent from the store.
+type loadResults[K comparable, V any] struct {
+	found  map[K]V
+	failed repeat.KeyErrors[K]
+}
+
+// add records the result of a Load call.
+func (r *loadResults[K, V]) add(key K, value V, err error) {
 	if err == nil {
-		found[keys[0]] = value
+		r.found[key] = value
 	} else if !errors.Is(err, lru.ErrNotFound) {
-		return err
+		r.fail(err, key)
 	}
-	return nil
+}
+
+// fail records err for each of the keys that has no value.
+func (r *loadResults[K, V]) fail(err error, keys ...K) {
+	if r.failed == nil {
+		r.failed = repeat.KeyErrors[K]{}
+	}
+	for _, key := range keys {
+		if _, ok := r.found[key]; !ok {
+			r.failed[key] = err
+		}
+	}
+}
+
+// loadFromStore loads keys from the user's store into r.
+func (s *source[K, V]) loadFromStore(ctx context.Context, keys []K, r *loadResults[K, V]) {
+	if len(keys) == 1 {
+		value, err := s.store.Load(ctx, keys[0])
+		r.add(keys[0], value, err)
+		return
+	}
+	batches, ok := s.store.(batchLoader[K, V])
+	if !ok {
+		s.loadEach(ctx, keys, r)
+		return
+	}
+
+	values, err := batches.LoadAll(ctx, slices.Clone(keys))
+	if err != nil {
+		r.fail(err, keys...)
+		return
+	}
+	for _, key := range keys {
+		if value, ok := values[key]; ok {
+			r.found[key] = value
+		}
+	}
 }
 
 // loadEach implements loadFromStore with concurrent Load calls.
-func (s *source[K, V]) loadEach(ctx context.Context, keys []K, found map[K]V) error {
+func (s *source[K, V]) loadEach(ctx context.Context, keys []K, r *loadResults[K, V]) {
 	var (
 		mu       sync.Mutex
-		first    error
+		exited   bool // a Load panicked or called runtime.Goexit
 		panicked any
 		next     atomic.Int64
 		workers  sync.WaitGroup
@@ -55,11 +85,7 @@ func (s *source[K, V]) loadEach(ctx context.Context, keys []K, found map[K]V) er
 		for i := next.Add(1) - 1; i < int64(len(keys)); i = next.Add(1) - 1 {
 			value, err := s.store.Load(ctx, keys[i])
 			mu.Lock()
-			if err == nil {
-				found[keys[i]] = value
-			} else if !errors.Is(err, lru.ErrNotFound) {
-				first = cmp.Or(first, err)
-			}
+			r.add(keys[i], value, err)
 			mu.Unlock()
 		}
 	}
@@ -72,9 +98,7 @@ func (s *source[K, V]) loadEach(ctx context.Context, keys []K, found map[K]V) er
 					mu.Lock()
 					defer mu.Unlock()
 					panicked = p
-					if p == nil { // runtime.Goexit
-						first = lru.ErrLoadPanic
-					}
+					exited = true
 				}
 			}()
 			work()
@@ -85,5 +109,7 @@ func (s *source[K, V]) loadEach(ctx context.Context, keys []K, found map[K]V) er
 	if panicked != nil {
 		panic(panicked)
 	}
-	return first
+	if exited {
+		r.fail(lru.ErrLoadPanic, keys...)
+	}
 }
