@@ -3,6 +3,7 @@ package redislru
 import (
 	"context"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/assert"
@@ -97,4 +98,22 @@ func TestCheckDefersBacklogToStreamReads(t *testing.T) {
 	checks := tr.take(func(cmd redis.Cmder) bool { return runsScript(cmd, readScript) })
 	require.Len(t, checks, 1)
 	assert.Equal(t, 1, requestedEntries(checks[0][0]))
+}
+
+// After two lost checks, the next regular one would come too late to keep the cache from being
+// cleared, so the backlog is fetched immediately.
+func TestCheckFetchesBacklogNearStalenessBound(t *testing.T) {
+	t.Parallel()
+	server := startRedis(t)
+	client, tr := tracedClient(t, server.addr)
+	tr.failWith(holdReads(t.Context()))
+	c := open(t, client, newTable(), WithMaxStaleness(time.Hour))
+	require.NoError(t, Invalidate(t.Context(), server.admin, cacheName, make([]string, backlogSize)...))
+
+	f := c.follower
+	f.mu.Lock()
+	f.confirmedUntil -= 3 * int64(f.checkInterval())
+	f.mu.Unlock()
+	notify(f.checkNow)
+	eventually(t, "the backlog is applied", func() bool { return c.Stats().Received == backlogSize })
 }

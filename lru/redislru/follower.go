@@ -212,8 +212,8 @@ func (f *follower) checkInterval() time.Duration { return f.maxStaleness / 4 }
 // checkLoop runs checks until the cache is closed. caughtUp is the result of the initial check.
 //
 // Checks normally run once per interval and request minCheckEntries. If one finds a backlog, the
-// stream reads have one interval to deliver it. After that, back-to-back checks fetch it,
-// maxCheckEntries at a time.
+// stream reads have one interval to deliver it, unless the staleness bound is about to pass. After
+// that, back-to-back checks fetch it, maxCheckEntries at a time.
 func (f *follower) checkLoop(caughtUp bool) {
 	ctx := f.server.lifetime
 	var err error
@@ -224,7 +224,7 @@ func (f *follower) checkLoop(caughtUp bool) {
 		if err != nil {
 			wait = f.server.hub.untilTick(min(f.checkInterval(), maxRecheckDelay))
 			wake = nil
-		} else if caughtUp || limit == minCheckEntries {
+		} else if caughtUp || (limit == minCheckEntries && !f.nearStalenessBound()) {
 			wait = f.server.hub.untilTick(f.checkInterval())
 		}
 		if !sleep(ctx, wait, wake) {
@@ -239,6 +239,16 @@ func (f *follower) checkLoop(caughtUp bool) {
 			f.onError(err)
 		}
 	}
+}
+
+// nearStalenessBound reports whether the last confirmed check is still valid, but may not be by the
+// time the next periodic check returns. Once the bound has passed, hurrying would save no values and
+// only add load to a recovering Redis.
+func (f *follower) nearStalenessBound() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	left := time.Duration(f.confirmedUntil - f.clock.Now())
+	return left > 0 && left < f.checkInterval()*3/2
 }
 
 // checkLimit returns the number of entries for the next check to request. It returns the maximum
