@@ -169,8 +169,10 @@ func (c *Cache[K, V]) Get(ctx context.Context, key K) (V, error) {
 }
 
 // GetMany returns the values for keys, like [lru.Backed.GetMany]. It looks up local misses in the
-// L2 cache with one round trip per Redis node. While the store is failing, the partial result can
-// omit L2 values that Get would return.
+// L2 cache with one round trip per Redis node.
+//
+// With an L2 cache, the keys share one [WithStoreTimeout] and wait for each other, so the store's
+// Load must not call Get for another key in the batch.
 func (c *Cache[K, V]) GetMany(ctx context.Context, keys []K) (map[K]V, error) {
 	c.mustInit().follower.enforceStaleness()
 	return c.local.GetMany(ctx, keys)
@@ -241,8 +243,8 @@ func (c *Cache[K, V]) InvalidateAll(ctx context.Context) error {
 func (c *Cache[K, V]) Flush(ctx context.Context) error { return c.mustInit().outbox.flush(ctx) }
 
 const (
-	// closeGrace is how long Close keeps working after its context is done. Programs often close
-	// their caches with a context that a signal has just canceled.
+	// closeGrace is how long each phase of Close continues after its context is done. Programs often
+	// close their caches with a context that a signal has just canceled.
 	closeGrace = 250 * time.Millisecond
 	// commitGrace is the part of closeGrace that Close may spend waiting for failed writes to
 	// commit. The rest is reserved for sending their invalidations.
@@ -253,8 +255,9 @@ const (
 // shuts down the cache. That attempt can time out on a slow connection, so first call [Cache.Flush]
 // with a deadline and check its error.
 //
-// Close gives up 250 ms after ctx is done. It returns an error only if it had to cancel store calls
-// or invalidations were lost. Later operations return [lru.ErrClosed].
+// Once ctx is done, Close allows 250 ms for store calls and then 250 ms for invalidations. It
+// returns an error only if it had to cancel store calls or invalidations were lost. Later
+// operations return [lru.ErrClosed].
 //
 // If a write failed in the last 10 seconds, Close waits 200 ms in case it commits, then invalidates
 // the key once more.
@@ -265,12 +268,15 @@ func (c *Cache[K, V]) Close(ctx context.Context) error {
 	if c.local == nil {
 		return nil
 	}
+	storeCtx, cancel := withGrace(ctx, closeGrace)
+	defer cancel()
+	storeErr := c.local.Close(storeCtx)
+
+	// Store calls may have used up their grace period, so invalidations get a separate one.
 	graceCtx, cancel := withGrace(ctx, closeGrace)
 	defer cancel()
 	commitCtx, cancel := withGrace(ctx, commitGrace)
 	defer cancel()
-
-	storeErr := c.local.Close(graceCtx)
 	sendErr := c.outbox.close(graceCtx)
 	if sendErr == nil {
 		c.queueRepetitions(commitCtx)

@@ -130,3 +130,38 @@ func TestCloseResendsAfterFirstCheck(t *testing.T) {
 		waitForValue(t, reader, strconv.Itoa(i), "new")
 	}
 }
+
+// hungSaveTable is a table whose Save commits, closes committed, and then blocks until release is
+// closed.
+type hungSaveTable struct {
+	*table[string, string]
+	committed chan struct{}
+	release   <-chan struct{}
+}
+
+func (h hungSaveTable) Save(_ context.Context, key, value string) error {
+	h.rows.Store(key, value)
+	close(h.committed)
+	<-h.release
+	return nil
+}
+
+func TestCloseInvalidatesAfterHungSave(t *testing.T) {
+	t.Parallel()
+	client, db := startRedis(t).client(), newTable("k")
+	reader := open(t, client, db)
+	get(t, reader, "k")
+	canceled, cancel := context.WithCancel(t.Context())
+	cancel()
+
+	// Retry, because sending can exceed closeGrace on a busy machine.
+	eventually(t, "Close sends the invalidation", func() bool {
+		store := hungSaveTable{db, make(chan struct{}), t.Context().Done()}
+		c := open(t, client, store)
+		go func() { _ = c.Set(t.Context(), "k", "new") }()
+		<-store.committed
+		assert.ErrorIs(t, c.Close(canceled), context.Canceled)
+		return c.Stats().Sent > 0
+	})
+	waitForValue(t, reader, "k", "new")
+}
