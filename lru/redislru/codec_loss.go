@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 )
 
@@ -37,7 +38,10 @@ const (
 // difference.
 func (c *comparison) differ(a, b reflect.Value, skipped bool) (path string, lost bool) {
 	if !skipped && hasCustomEncoding(a) {
-		return "", !sameEncoding(a, b)
+		if !sameEncoding(a, b) {
+			return "", true
+		}
+		return c.differBesideMarshaler(a, b)
 	}
 	switch a.Kind() {
 	case reflect.Pointer:
@@ -57,7 +61,7 @@ func (c *comparison) differ(a, b reflect.Value, skipped bool) (path string, lost
 		}
 		return c.differ(a.Elem(), b.Elem(), skipped)
 	case reflect.Struct:
-		return c.differInFields(a, b, skipped)
+		return c.differInFields(a, b, skipped, noField)
 	case reflect.Slice, reflect.Array:
 		return c.differInElements(a, b, skipped)
 	case reflect.Map:
@@ -81,8 +85,39 @@ func (c *comparison) visited(a, b reflect.Value) bool {
 	return false
 }
 
-func (c *comparison) differInFields(a, b reflect.Value, skipped bool) (path string, lost bool) {
+// differBesideMarshaler compares the fields that a marshaler promoted from an embedded field
+// ignores. The values must have the same encoding, which covers the marshaler's own data. Reflection
+// cannot call the methods of an unexported field, so that data cannot be checked separately.
+func (c *comparison) differBesideMarshaler(a, b reflect.Value) (path string, lost bool) {
+	if a.Kind() == reflect.Pointer && c.visited(a, b) {
+		return "", false
+	}
+	a, b = reflect.Indirect(a), reflect.Indirect(b)
+	if a.Kind() != reflect.Struct || b.Kind() != reflect.Struct {
+		return "", false
+	}
+	embedded := embeddedMarshalers(a.Type())
+	switch len(embedded) {
+	case 0:
+		return "", false
+	case 1:
+		i := embedded[0].Index[0]
+		if path, lost := c.differBesideMarshaler(a.Field(i), b.Field(i)); lost {
+			return "." + embedded[0].Name + path, true
+		}
+		return c.differInFields(a, b, encodedPart, i)
+	}
+	return c.differInFields(a, b, encodedPart, noField) // at most one of the marshalers is promoted
+}
+
+const noField = -1
+
+// differInFields compares two structs, omitting the field with index except.
+func (c *comparison) differInFields(a, b reflect.Value, skipped bool, except int) (path string, lost bool) {
 	for i := range a.NumField() {
+		if i == except {
+			continue
+		}
 		field := a.Type().Field(i)
 		if (field.Name == "state" || field.Name == "sizeCache") && isProtoMessage(a.Type()) {
 			continue // the protobuf runtime caches type information and the encoded size here
@@ -173,16 +208,19 @@ func hasCustomEncoding(v reflect.Value) bool {
 		return false
 	}
 
-	// Methods promoted from an embedded field do not count, because they ignore the other fields.
-	if t.Kind() == reflect.Struct {
-		for field := range t.Fields() {
-			embedsMarshaler := field.Anonymous && (isMarshaler(field.Type) || isMarshaler(reflect.PointerTo(field.Type)))
-			if embedsMarshaler && field.IsExported() {
-				return false
-			}
+	// Methods promoted from an exported field do not count, because they ignore the other fields.
+	// For an unexported one, see differBesideMarshaler.
+	return t.Kind() != reflect.Struct || !slices.ContainsFunc(embeddedMarshalers(t), reflect.StructField.IsExported)
+}
+
+// embeddedMarshalers returns the embedded fields of struct t that have a marshaling method.
+func embeddedMarshalers(t reflect.Type) (fields []reflect.StructField) {
+	for field := range t.Fields() {
+		if field.Anonymous && (isMarshaler(field.Type) || isMarshaler(reflect.PointerTo(field.Type))) {
+			fields = append(fields, field)
 		}
 	}
-	return true
+	return fields
 }
 
 // sameEncoding reports whether two values with custom marshalers encode to the same JSON.

@@ -255,6 +255,35 @@ func TestCodecLossDetection(t *testing.T) {
 	}
 }
 
+// stamp is an unexported marshaler whose fields change in a round trip, although its meaning does not.
+type stamp struct{ at time.Time }
+
+func (s stamp) MarshalText() ([]byte, error)     { return s.at.MarshalText() }
+func (s *stamp) UnmarshalText(text []byte) error { return s.at.UnmarshalText(text) }
+
+func TestUnexportedEmbeddedMarshaler(t *testing.T) {
+	type (
+		alone struct{ stamp }
+		named struct {
+			stamp
+			Name string
+		}
+		nested struct{ named }
+		dated  struct{ time.Time }
+		both   struct {
+			dated // its MarshalJSON takes precedence
+			stamp
+		}
+	)
+	now := stamp{time.Now()}
+	assert.NoError(t, encodeError(alone{now}))
+	assert.NoError(t, encodeError(struct{ dated }{dated{now.at}}))
+	assert.NoError(t, encodeError(named{stamp: now}))
+	assert.ErrorContains(t, encodeError(named{now, "a"}), "value.Name")
+	assert.ErrorContains(t, encodeError(&nested{named{now, "a"}}), "value.named.Name")
+	assert.ErrorContains(t, encodeError(both{stamp: now}), "value.stamp")
+}
+
 func TestLossyValueStaysOutOfL2(t *testing.T) {
 	t.Parallel()
 	client, db, errs := startRedis(t).client(), new(table[int, *row]), new(errorLog)
