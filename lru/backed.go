@@ -114,6 +114,10 @@ func (b *Backed[K, V]) Get(ctx context.Context, key K) (V, error) { return b.mus
 //
 // If LoadAll returns an error, GetMany bisects the batch to isolate the failing keys. If any key
 // fails to load, GetMany returns partial results and the first error.
+//
+// Keys that fall back to stale values are bisected in the background. Healthy keys can still stay
+// stale if each half of the batch has a failing key, or if LoadAll takes longer than StaleAfter to
+// fail.
 func (b *Backed[K, V]) GetMany(ctx context.Context, keys []K) (map[K]V, error) {
 	return b.mustImpl().GetMany(ctx, keys)
 }
@@ -140,7 +144,7 @@ func (b *Backed[K, V]) Peek(key K) (value V, ok bool) {
 //
 // With [WriteBehind], Set caches the value, marks it dirty and returns. It blocks only while
 // DirtyLimit other keys are dirty. If ctx is done during that wait, Set has no effect and returns
-// an error wrapping [ErrFull] and ctx.Err().
+// an error wrapping [ErrFull] and ctx.Err(). Blocked calls need not take effect in call order.
 func (b *Backed[K, V]) Set(ctx context.Context, key K, value V) error {
 	return b.mustImpl().Set(ctx, key, value, 0)
 }

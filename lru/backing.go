@@ -25,6 +25,8 @@ const (
 	// Failed saves are retried with exponential backoff from 100 ms to 51.2 s until they succeed or
 	// Close gives up. A save inherits context values, such as a trace parent, from the key's latest
 	// write, but is not canceled with it. SaveAll inherits them from the first key in its batch.
+	//
+	// A timed-out save that ignores cancellation can overwrite a later write, even after Close.
 	WriteBehind
 )
 
@@ -82,8 +84,9 @@ type Backing[K comparable] struct {
 	StaleAfter time.Duration
 	// NegativeTTL is how long to cache the absence of a key. Zero disables negative caching.
 	//
-	// A negative entry has the weight of the zero value. If that is 0, it weighs the smaller of 256
-	// and 0.1% of the capacity, so that requests for random keys cannot exhaust memory.
+	// A negative entry has the weight of the zero value. If that is 0 or the weigher panics, as on
+	// a nil pointer, it weighs the smaller of 256 and 0.1% of the capacity, so that requests for
+	// random keys cannot exhaust memory.
 	NegativeTTL time.Duration
 
 	// LoadTimeout limits the duration of a load. On timeout, waiting callers get a stale value or
@@ -94,7 +97,8 @@ type Backing[K comparable] struct {
 	// no deadline. See also NoTimeout.
 	LoadTimeout time.Duration
 	// SaveTimeout limits the duration of a Save, SaveAll or Delete call. A call that exceeds it
-	// counts as failed. The deadline and the default work as for LoadTimeout.
+	// counts as failed. The deadline and the default work as for LoadTimeout. With WriteBehind, the
+	// Delete and SaveAll calls of one batch share a single timeout.
 	SaveTimeout time.Duration
 
 	// OnError receives errors that are not returned to any caller: those from write-behind saves,

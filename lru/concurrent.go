@@ -217,6 +217,8 @@ func (c *Concurrent[K, V]) GetOrSet(key K, value V) (actual V, loaded bool) {
 //
 // Update is atomic: if key changes while f runs, f is called again with the new value. The function
 // may use the cache, but must not modify key, or Update would retry forever.
+//
+// Returning false for an absent key does not discard an in-flight load; use Delete for that.
 func (c *Concurrent[K, V]) Update(key K, f func(old V, ok bool) (V, bool)) (V, bool) {
 	return c.mustImpl().cache.Update(key, f)
 }

@@ -23,7 +23,8 @@
 // [WithTTL] sets a default TTL, SetWithTTL overrides it per entry, and [WithExpiry] derives it from
 // the value. Expiration is exact to the nanosecond, but removal is lazy and uses no background
 // goroutine. Expired entries are removed during cache operations, always before a live entry is
-// evicted, and count toward Len and Weight until then.
+// evicted, and count toward Len and Weight until then. In a [Concurrent] or [Backed], that order
+// holds only within a shard.
 //
 // Caches use the monotonic clock. Methods ending in At take the current time as an argument. If
 // that time moves backward, expired entries that have not been removed become valid again. Values

@@ -15,6 +15,9 @@ import (
 // Keys and values must be numbers, bools, strings or []byte, or implement UnmarshalBinary and
 // either MarshalBinary or AppendBinary, which is called twice per value. Other types, including
 // plain structs, cause an error; see the example for [Concurrent.WriteTo].
+//
+// AppendBinary takes precedence, even if it is promoted from an embedded field such as a time.Time.
+// Such a struct must define its own AppendBinary and UnmarshalBinary, or only that field is saved.
 func (c *Cache[K, V]) WriteTo(w io.Writer) (int64, error) { return c.cache.WriteTo(w) }
 
 // ReadFrom replaces the cache's contents with data written by WriteTo and returns the number of

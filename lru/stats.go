@@ -24,7 +24,7 @@ type Stats struct {
 	Sampled     uint64
 	SampledHits [5]uint64
 
-	// Loader and Store calls. ErrNotFound does not count as an error.
+	// Loader and Store calls. ErrNotFound counts as an error in a Concurrent, but not in a Backed.
 	Loads      uint64        // finished loads
 	LoadErrors uint64        // loads that returned an error
 	LoadTime   time.Duration // total time spent loading; requires WithStats
@@ -33,7 +33,7 @@ type Stats struct {
 	// Backed caches only.
 	Dirty      uint64 // keys that are not saved yet
 	SaveErrors uint64 // failed writes to the Store, per key and attempt
-	Refreshes  uint64 // loads started in the background, per key
+	Refreshes  uint64 // background refreshes started, per key
 	// StaleAnswers counts stale values served by Get and GetMany under StaleIfError. Most also
 	// count as hits, so monitor this counter rather than the hit ratio to detect an outage.
 	StaleAnswers uint64
@@ -80,7 +80,7 @@ type Event struct {
 	// Err is nil if the call succeeded. It wraps ErrNotFound if Load found no value, ErrTimeout
 	// after a timeout, and a *PanicError after a panic.
 	Err        error
-	Background bool // true for a refresh or a write-behind save
+	Background bool // true for a refresh, a retry of stale keys or a write-behind save
 }
 
 // Reason tells the [WithOnEvict] callback why an entry was removed.

@@ -131,7 +131,8 @@ func WithSecondLevel(ttl time.Duration) Option {
 
 // WithLease sets how long to wait for another process that is loading the same key into the L2
 // cache. It should exceed the duration of a slow load, because a load that outlasts its lease is
-// not shared. The minimum is 1 ms and the default is three seconds.
+// not shared. Keep it shorter than [WithStoreTimeout], which includes the wait.
+// The minimum is 1 ms and the default is three seconds.
 func WithLease(d time.Duration) Option {
 	return func(c *config) {
 		c.Note(optLease)
@@ -178,7 +179,7 @@ func WithErrorHandler(f func(error)) Option {
 
 // WithLocal passes options such as [lru.WithStats], [lru.WithJitter] and [lru.WithWeigher] to the
 // local cache. TTLs set this way override [WithTTL]. An [lru.WithOnEvict] callback must not use the
-// Cache.
+// Cache, block or panic, because it also runs on the goroutines that apply invalidations.
 func WithLocal(opts ...lru.Option) Option {
 	return func(c *config) { c.local = append(c.local, opts...) }
 }
