@@ -77,7 +77,7 @@ func containsGo(b *blocks, h uint64) bool {
 	return m0&^w[0]|m1&^w[1]|m2&^w[2]|m3&^w[3] == 0
 }
 
-const zeroFilterPanic = "bloom: Add to a zero Filter, make one with New"
+const zeroFilterPanic = "bloom: Add called on a zero Filter; use New"
 
 // addGo is the portable implementation of add. It sets the key's bits and reports whether any of
 // them was previously 0.

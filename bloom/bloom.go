@@ -49,7 +49,7 @@ func WithMaxBytes(n uint64) Option {
 		c.maxBytes = n
 		c.Note(optMaxBytes)
 		if n == 0 {
-			c.Fail("limit of WithMaxBytes is 0, want at least 1")
+			c.Fail("WithMaxBytes is 0, want at least 1")
 		}
 	}
 }
@@ -111,7 +111,7 @@ func (s *settings) checkAllocSize(bytes uint64) error {
 		return fmt.Errorf("bloom: filter needs %d bytes, want at most %d", bytes, math.MaxInt)
 	}
 	if s.maxBytes != 0 && bytes > s.maxBytes {
-		return fmt.Errorf("bloom: filter needs %d bytes, limit of WithMaxBytes is %d", bytes, s.maxBytes)
+		return fmt.Errorf("bloom: filter needs %d bytes, but WithMaxBytes is %d", bytes, s.maxBytes)
 	}
 	return nil
 }

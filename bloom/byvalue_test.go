@@ -34,6 +34,6 @@ func TestViewMarshal(t *testing.T) {
 	require.Equal(t, must(f.MarshalBinary()), must(v.MarshalBinary()))
 	require.Equal(t, string(must(json.Marshal(f))), string(must(json.Marshal(v))))
 	_, err := json.Marshal(bloom.View{})
-	require.ErrorContains(t, err, "make one with OpenView")
+	require.ErrorContains(t, err, "; use OpenView")
 	require.Equal(t, "bloom.View(bytes=104)", v.String())
 }

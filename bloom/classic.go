@@ -53,7 +53,7 @@ func NewClassic(n uint64, p float64, opts ...Option) (*Classic, error) {
 	if err := checkCount(n); err != nil {
 		return nil, err
 	}
-	if err := checkRate(p, minClassicRate, "hashes of 64 bits allow no less"); err != nil {
+	if err := checkRate(p, minClassicRate, "the limit for 64-bit hashes"); err != nil {
 		return nil, err
 	}
 	exact, k, err := classicBits(n, p)
@@ -158,7 +158,7 @@ func (c *Classic) AddHash(h uint64) bool {
 		defer c.checkChange(h)
 	}
 	if c.m == 0 {
-		panic("bloom: Add to a zero Classic, make one with NewClassic")
+		panic("bloom: Add called on a zero Classic; use NewClassic")
 	}
 	missing := uint64(0)
 	p := c.probe(h)
@@ -229,7 +229,7 @@ func (c *Classic) Merge(other *Classic) error {
 		defer c.checkInvariants()
 	}
 	if c.m == 0 {
-		panic("bloom: Merge into a zero Classic, make one with NewClassic")
+		panic("bloom: Merge called on a zero Classic; use NewClassic")
 	}
 	switch {
 	case other == nil || other.m == 0:

@@ -132,7 +132,7 @@ func TestClassicSize(t *testing.T) {
 		want string
 	}{
 		{0, 0.01, "bloom: number of keys is 0, want at least 1"},
-		{1, 1e-11, "bloom: false-positive rate is 1e-11, want at least 1e-10 (hashes of 64 bits allow no less)"},
+		{1, 1e-11, "bloom: false-positive rate is 1e-11, want at least 1e-10 (the limit for 64-bit hashes)"},
 		{1, 2, "bloom: false-positive rate is 2, want 0 < p < 1"},
 		{1 << 60, 0.01, "bloom: 1152921504606846976 keys at a rate of 0.01 need 1.11e+19 bits, want at most 2^40"},
 	} {
@@ -140,7 +140,7 @@ func TestClassicSize(t *testing.T) {
 		assert.EqualError(t, err, c.want)
 	}
 	_, err := bloom.NewClassic(1000, 0.01, bloom.WithMaxBytes(100))
-	assert.EqualError(t, err, "bloom: filter needs 1200 bytes, limit of WithMaxBytes is 100")
+	assert.EqualError(t, err, "bloom: filter needs 1200 bytes, but WithMaxBytes is 100")
 	_, err = bloom.NewClassic(1000, 0.01, bloom.WithPowerOfTwo())
 	assert.EqualError(t, err, "bloom: WithPowerOfTwo does not apply to NewClassic")
 }
@@ -255,7 +255,7 @@ func TestClassicMergeAndZeroValue(t *testing.T) {
 		func() { zero.Add(nil) }, func() { zero.AddString("") }, func() { zero.AddHash(1) }, func() { zero.AddHashes([]uint64{1}) },
 		func() { _ = zero.Merge(both) },
 	} {
-		require.Contains(t, panicText(f), "make one with NewClassic")
+		require.Contains(t, panicText(f), "; use NewClassic")
 	}
 	_, err := zero.MarshalBinary()
 	require.Error(t, err)

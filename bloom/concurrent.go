@@ -47,7 +47,7 @@ func (c *Concurrent) AddHash(h uint64) bool {
 		defer c.checkChange(h)
 	}
 	if len(c.words) == 0 {
-		panic("bloom: Add to a zero Concurrent, make one with NewConcurrent")
+		panic("bloom: Add called on a zero Concurrent; use NewConcurrent")
 	}
 	if containsConcurrent(&c.blocks, h) {
 		return false // skip the write, which would invalidate the cache line on other CPUs
@@ -104,7 +104,7 @@ func (c *Concurrent) ContainsHashes(out []bool, hs []uint64) int {
 // incompatible.
 func (c *Concurrent) Merge(other *Filter) error {
 	if len(c.words) == 0 {
-		panic("bloom: Merge into a zero Concurrent, make one with NewConcurrent")
+		panic("bloom: Merge called on a zero Concurrent; use NewConcurrent")
 	}
 	if err := checkCompatible(&c.blocks, c.settings, other, "merge"); err != nil {
 		return err
@@ -112,7 +112,7 @@ func (c *Concurrent) Merge(other *Filter) error {
 	words := other.words
 	switch a, b := c.numBlocks(), other.numBlocks(); {
 	case b%a != 0:
-		return codec.Incompatible("bloom", "cannot merge a filter of %d bits into %d bits, make both for the same number of keys and the same rate", 8*blockBytes*b, 8*blockBytes*a)
+		return codec.Incompatible("bloom", "cannot merge a filter of %d bits into %d bits; create both with the same capacity and false-positive rate", 8*blockBytes*b, 8*blockBytes*a)
 	case a < b:
 		words = fold(words, b/a)
 	}

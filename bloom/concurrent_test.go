@@ -174,8 +174,8 @@ func TestConcurrentMergeAndZeroValue(t *testing.T) {
 	require.Zero(t, zero.Bits()+uint64(zero.SizeBytes()))
 	require.Zero(t, zero.EstimatedCount()+zero.EstimatedFPR())
 	require.True(t, zero.Snapshot().Equal(new(bloom.Filter)))
-	require.Contains(t, panicText(func() { zero.AddString("x") }), "make one with NewConcurrent")
-	require.Contains(t, panicText(func() { _ = zero.Merge(want) }), "make one with NewConcurrent")
+	require.Contains(t, panicText(func() { zero.AddString("x") }), "; use NewConcurrent")
+	require.Contains(t, panicText(func() { _ = zero.Merge(want) }), "; use NewConcurrent")
 
 	hs := make([]uint64, 20)
 	out := make([]bool, 20)

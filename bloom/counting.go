@@ -53,7 +53,7 @@ func NewCounting(n uint64, p float64, opts ...Option) (*Counting, error) {
 	if err := checkCount(n); err != nil {
 		return nil, err
 	}
-	if err := checkRate(p, minRate, "blocks of counters grow too large"); err != nil {
+	if err := checkRate(p, minRate, "lower rates need too much memory"); err != nil {
 		return nil, err
 	}
 	bytes, err := countingBytes(n, p)
@@ -71,7 +71,7 @@ func NewCounting(n uint64, p float64, opts ...Option) (*Counting, error) {
 func countingBytes(n uint64, p float64) (uint64, error) {
 	exact := math.Ceil(float64(n) / blockLoad(p, countersPerWord))
 	if exact > maxBlocks {
-		return 0, fmt.Errorf("bloom: %d keys at a rate of %g need %.3g lines of 64 bytes, want at most 2^32-1", n, p, exact)
+		return 0, fmt.Errorf("bloom: %d keys at a rate of %g need %.3g 64-byte cache lines, want at most 2^32-1", n, p, exact)
 	}
 	return max(uint64(exact), 1) * lineBytes, nil
 }
@@ -104,7 +104,7 @@ func (c *Counting) AddHash(h uint64) bool {
 		defer c.checkChange(h)
 	}
 	if len(c.words) == 0 {
-		panic("bloom: Add to a zero Counting, make one with NewCounting")
+		panic("bloom: Add called on a zero Counting; use NewCounting")
 	}
 	h = hash64.Mix(h, saltBloom)
 	line := c.line(h)
@@ -200,13 +200,13 @@ func (c *Counting) Merge(other *Counting) error {
 		defer c.checkInvariants()
 	}
 	if len(c.words) == 0 {
-		panic("bloom: Merge into a zero Counting, make one with NewCounting")
+		panic("bloom: Merge called on a zero Counting; use NewCounting")
 	}
 	switch {
 	case other == nil || len(other.words) == 0:
 		return codec.Incompatible("bloom", "cannot merge a zero Counting")
 	case len(c.words) != len(other.words):
-		return codec.Incompatible("bloom", "cannot merge filters of %d lines and %d lines", len(c.words)/lineWords, len(other.words)/lineWords)
+		return codec.Incompatible("bloom", "cannot merge filters of different sizes (%d and %d cache lines)", len(c.words)/lineWords, len(other.words)/lineWords)
 	case !c.hasher.Same(other.hasher):
 		return codec.Incompatible("bloom", "cannot merge filters with different secrets")
 	}

@@ -228,7 +228,7 @@ func TestCountingMergeAndZeroValue(t *testing.T) {
 		func() { zero.Add(nil) }, func() { zero.AddString("") }, func() { zero.AddHash(1) }, func() { zero.AddHashes([]uint64{1}) },
 		func() { _ = zero.Merge(b) },
 	} {
-		require.Contains(t, panicText(f), "make one with NewCounting")
+		require.Contains(t, panicText(f), "; use NewCounting")
 	}
 	_, err := zero.MarshalBinary()
 	require.Error(t, err)

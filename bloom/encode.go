@@ -6,7 +6,7 @@ import "github.com/distkit/distkit/internal/codec"
 // WithMaxBytes limit.
 func (s *settings) checkEncodedSize(bytes uint64) error {
 	if s.maxBytes != 0 && bytes > s.maxBytes {
-		return codec.Incompatible("bloom", "encoding needs %d bytes, limit of WithMaxBytes is %d", bytes, s.maxBytes)
+		return codec.Incompatible("bloom", "encoding needs %d bytes, but WithMaxBytes is %d", bytes, s.maxBytes)
 	}
 	return nil
 }

@@ -163,7 +163,7 @@ func TestDecodeWithMaxBytes(t *testing.T) {
 			for range 2 {
 				err := small.UnmarshalBinary(encoded)
 				require.ErrorIs(t, err, bloom.ErrIncompatible)
-				require.ErrorContains(t, err, "limit of WithMaxBytes is")
+				require.ErrorContains(t, err, "but WithMaxBytes is")
 				require.Equal(t, before, must(small.MarshalBinary()))
 			}
 		})

@@ -55,7 +55,7 @@ func newFilter(n uint64, p float64, c config, raw bool) (*Filter, error) {
 	if err := checkCount(n); err != nil {
 		return nil, err
 	}
-	if err := checkRate(p, minRate, "a Classic or a Static reaches lower"); err != nil {
+	if err := checkRate(p, minRate, "use Classic or Static for lower rates"); err != nil {
 		return nil, err
 	}
 	numBlocks, err := blocksFor(n, p, c.powerOfTwo)
@@ -148,7 +148,7 @@ func (f *Filter) Merge(other *Filter) error {
 			return nil // shrinking f would raise its rate without adding any keys
 		}
 		if foldedRate(f.words, a/b, maxShrinkRate) > maxShrinkRate {
-			return codec.Incompatible("bloom", "cannot merge a filter of %d bits with one of %d bits, at which size it would contain most keys that were never added", 8*blockBytes*a, 8*blockBytes*b)
+			return codec.Incompatible("bloom", "cannot merge a filter of %d bits with one of %d bits: the false-positive rate would exceed 0.5", 8*blockBytes*a, 8*blockBytes*b)
 		}
 	}
 	for i, w := range f.matchSize(other) {
@@ -200,13 +200,13 @@ const maxShrinkRate = 0.5
 // multiple of the other's. It panics if f is the zero value. verb names the operation in messages.
 func (f *Filter) checkCombinable(other *Filter, verb string) error {
 	if len(f.words) == 0 {
-		panic("bloom: " + verb + " into a zero Filter, make one with New")
+		panic("bloom: cannot " + verb + " with a zero Filter as the receiver; use New")
 	}
 	if err := checkCompatible(&f.blocks, f.settings, other, verb); err != nil {
 		return err
 	}
 	if a, b := f.numBlocks(), other.numBlocks(); a%b != 0 && b%a != 0 {
-		return codec.Incompatible("bloom", "cannot %s filters of %d bits and %d bits, want one a multiple of the other", verb, 8*blockBytes*a, 8*blockBytes*b)
+		return codec.Incompatible("bloom", "cannot %s filters of %d bits and %d bits: one size must be a multiple of the other", verb, 8*blockBytes*a, 8*blockBytes*b)
 	}
 	return nil
 }
@@ -230,7 +230,7 @@ func checkCompatible(b *blocks, s settings, other *Filter, verb string) error {
 	case other == nil || len(other.words) == 0:
 		return codec.Incompatible("bloom", "cannot %s a zero Filter", verb)
 	case b.raw != other.raw:
-		return codec.Incompatible("bloom", "cannot %s a filter made with NewParquet and one made with New", verb)
+		return codec.Incompatible("bloom", "cannot %s a filter from NewParquet with a filter from New", verb)
 	case !s.hasher.Same(other.hasher):
 		return codec.Incompatible("bloom", "cannot %s filters with different secrets", verb)
 	}

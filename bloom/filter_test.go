@@ -250,7 +250,7 @@ func TestMergeIncompatible(t *testing.T) {
 	require.ErrorIs(t, keyed.Merge(must(bloom.New(10, 0.5, bloom.WithSecret([16]byte{8})))), bloom.ErrIncompatible)
 	require.NoError(t, keyed.Merge(must(bloom.New(10, 0.5, bloom.WithSecret([16]byte{7})))))
 	require.EqualError(t, f.Merge(bloom.NewBlocks(4, false)),
-		"bloom: incompatible: cannot merge filters of 1536 bits and 1024 bits, want one a multiple of the other")
+		"bloom: incompatible: cannot merge filters of 1536 bits and 1024 bits: one size must be a multiple of the other")
 }
 
 func TestParquetBytes(t *testing.T) {
@@ -301,7 +301,7 @@ func TestZeroFilter(t *testing.T) {
 		"Merge":     func() { _ = f.Merge(bloom.NewBlocks(1, false)) },
 		"Intersect": func() { _ = f.Intersect(bloom.NewBlocks(1, false)) },
 	} {
-		assert.Contains(t, panicText(mutate), "make one with New", name)
+		assert.Contains(t, panicText(mutate), "; use New", name)
 	}
 	_, err := f.MarshalBinary()
 	assert.Error(t, err)
@@ -332,11 +332,11 @@ func TestNewInvalidParameters(t *testing.T) {
 		{1, 1, nil, "bloom: false-positive rate is 1, want 0 < p < 1"},
 		{1, math.NaN(), nil, "bloom: false-positive rate is NaN, want 0 < p < 1"},
 		{1, math.Inf(1), nil, "bloom: false-positive rate is +Inf, want 0 < p < 1"},
-		{1, 1e-7, nil, "bloom: false-positive rate is 1e-07, want at least 1e-06 (a Classic or a Static reaches lower)"},
+		{1, 1e-7, nil, "bloom: false-positive rate is 1e-07, want at least 1e-06 (use Classic or Static for lower rates)"},
 		{1 << 40, 0.01, nil, "bloom: 1099511627776 keys at a rate of 0.01 need 4.52e+10 blocks of 32 bytes, want at most 2^32-1"},
 		{math.MaxUint64, 1e-6, nil, "bloom: 18446744073709551615 keys at a rate of 1e-06 need 4.66e+18 blocks of 32 bytes, want at most 2^32-1"},
-		{1000, 0.01, []bloom.Option{bloom.WithMaxBytes(1000)}, "bloom: filter needs 1344 bytes, limit of WithMaxBytes is 1000"},
-		{1, 0.01, []bloom.Option{bloom.WithMaxBytes(0)}, "bloom: limit of WithMaxBytes is 0, want at least 1"},
+		{1000, 0.01, []bloom.Option{bloom.WithMaxBytes(1000)}, "bloom: filter needs 1344 bytes, but WithMaxBytes is 1000"},
+		{1, 0.01, []bloom.Option{bloom.WithMaxBytes(0)}, "bloom: WithMaxBytes is 0, want at least 1"},
 		{1, 0.01, []bloom.Option{nil}, "bloom: option 0 of New is nil"},
 	} {
 		f, err := bloom.New(c.n, c.p, c.opts...)

@@ -43,9 +43,9 @@ func Memory(kind Kind, n uint64, p float64) (uint64, error) {
 		minP = minRate * defaultWindowPanes
 	case KindFilter, KindCounting:
 	default:
-		return 0, fmt.Errorf("bloom: kind of filter is %q, want Filter, Classic, Counting, Static, Scalable, Rotating or Window", kind)
+		return 0, fmt.Errorf("bloom: filter kind is %q, want Filter, Classic, Counting, Static, Scalable, Rotating or Window", kind)
 	}
-	if err := checkRate(p, minP, "a "+string(kind)+" allows no less"); err != nil {
+	if err := checkRate(p, minP, "the minimum for a "+string(kind)); err != nil {
 		return 0, err
 	}
 	return memory(kind, n, p)

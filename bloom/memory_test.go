@@ -37,7 +37,7 @@ func TestMemoryMatchesSizeBytes(t *testing.T) {
 	}
 	for want, call := range map[string]func() (uint64, error){
 		"bloom: number of keys is 0, want at least 1":              func() (uint64, error) { return bloom.Memory(bloom.KindFilter, 0, 0.1) },
-		`bloom: kind of filter is "Cuckoo", want Filter, Classic`:  func() (uint64, error) { return bloom.Memory("Cuckoo", 1, 0.1) },
+		`bloom: filter kind is "Cuckoo", want Filter, Classic`:     func() (uint64, error) { return bloom.Memory("Cuckoo", 1, 0.1) },
 		"bloom: false-positive rate is 1e-07, want at least 1e-06": func() (uint64, error) { return bloom.Memory(bloom.KindFilter, 1, 1e-7) },
 		"bloom: false-positive rate is 0, want 0 < p < 1":          func() (uint64, error) { return bloom.Memory(bloom.KindStatic, 1, 0) },
 		"bloom: memory is 100 bytes, want at least 4064 for 10000 ": func() (uint64, error) {

@@ -38,7 +38,7 @@ func FromParquet(bitset []byte) (*Filter, error) {
 // or [ReadParquet].
 func (f *Filter) AppendParquet(b []byte) ([]byte, error) {
 	if !f.raw {
-		return b, codec.Incompatible("bloom", "the filter was made with New, want one made with NewParquet")
+		return b, codec.Incompatible("bloom", "filter does not have the Parquet layout; create it with NewParquet")
 	}
 	return codec.AppendWords(b, f.words), nil
 }

@@ -29,7 +29,7 @@ const thriftUnion = "\x1c\x1c\x00\x00"
 func (f *Filter) AppendParquetHeader(b []byte) ([]byte, error) {
 	size := f.Bits() / 8
 	if !f.raw || size > math.MaxInt32 {
-		return b, codec.Incompatible("bloom", "the filter has %d bytes, want one made with NewParquet and less than 2^31 bytes", size)
+		return b, codec.Incompatible("bloom", "cannot write this %d-byte filter to Parquet; it must come from NewParquet and be smaller than 2^31 bytes", size)
 	}
 	b = append(b, 1<<4|thriftI32)
 	b = binary.AppendUvarint(b, 2*size) // zigzag encoding of a nonnegative value
@@ -55,7 +55,7 @@ func ReadParquet(data []byte) (*Filter, error) {
 // cutParquetHeader parses the header at the start of data. It returns the bitset size in bytes and
 // the data after the header.
 func cutParquetHeader(data []byte) (size uint64, rest []byte, err error) {
-	corrupt := codec.Corrupt(codec.BloomFilter, "the header of the Parquet filter is damaged")
+	corrupt := codec.Corrupt(codec.BloomFilter, "invalid Parquet filter header")
 	if len(data) < 2 || data[0] != 1<<4|thriftI32 {
 		return 0, nil, corrupt
 	}

@@ -118,7 +118,7 @@ func NewRotating(n uint64, p float64, opts ...Option) (*Rotating, error) {
 	if err := checkCount(n); err != nil {
 		return nil, err
 	}
-	if err := checkRate(p, minRate*float64(panes), "each pane gets a part of it"); err != nil {
+	if err := checkRate(p, minRate*float64(panes), "the rate is divided among the panes"); err != nil {
 		return nil, err
 	}
 	if c.window != 0 && c.window < time.Duration(panes-1) {
@@ -213,7 +213,7 @@ func (r *Rotating) AddHashAt(now time.Time, h uint64) bool {
 		defer r.checkChange(h)
 	}
 	if len(r.words) == 0 {
-		panic("bloom: Add to a zero Rotating, make one with NewRotating")
+		panic("bloom: Add called on a zero Rotating; use NewRotating")
 	}
 	r.advanceTo(now)
 	h = hash64.Mix(h, saltBloom)

@@ -62,7 +62,7 @@ func (r *rotatingEncoding) Accept(h codec.Header, payload uint64) error {
 	case paneCapacity <= newestKeys || paneCapacity > math.MaxInt64 || cleared > numBlocks:
 		return codec.Corrupt(codec.BloomRotating, "newest pane has %d of %d keys, and %d of %d blocks are cleared", newestKeys, paneCapacity, cleared, numBlocks)
 	case window != 0 && window < panes-1 || window > math.MaxInt64 || h.Must == 0 && start != 0 || window == 0 && h.Must != 0:
-		return codec.Corrupt(codec.BloomRotating, "window of %d ns that began at %d", window, start)
+		return codec.Corrupt(codec.BloomRotating, "invalid window: duration %d ns, start time %d", window, start)
 	case numBlocks*panes*blockBytes != payload:
 		return codec.Corrupt(codec.BloomRotating, "payload of %d bytes, want %d", payload, numBlocks*panes*blockBytes)
 	}

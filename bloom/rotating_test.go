@@ -361,14 +361,14 @@ func TestRotatingParametersAndZeroValue(t *testing.T) {
 		want string
 	}{
 		{0, 0.1, nil, "bloom: number of keys is 0, want at least 1"},
-		{1, 1e-6, nil, "bloom: false-positive rate is 1e-06, want at least 6e-06 (each pane gets a part of it)"},
+		{1, 1e-6, nil, "bloom: false-positive rate is 1e-06, want at least 6e-06 (the rate is divided among the panes)"},
 		{1, 0.1, []bloom.Option{bloom.WithPanes(1)}, "bloom: number of panes is 1, want 2 to 64"},
 		{1, 0.1, []bloom.Option{bloom.WithPanes(65)}, "bloom: number of panes is 65, want 2 to 64"},
 		{1, 0.1, []bloom.Option{bloom.WithWindow(0)}, "bloom: window is 0s, want more than 0"},
 		{1, 0.1, []bloom.Option{bloom.WithWindow(-1)}, "bloom: window is -1ns, want more than 0"},
 		{1, 0.1, []bloom.Option{bloom.WithWindow(4), bloom.WithPanes(6)}, "bloom: window is 4ns, want at least 5ns for 6 panes"},
 		{1, 0.1, []bloom.Option{bloom.WithPowerOfTwo()}, "bloom: WithPowerOfTwo does not apply to NewRotating"},
-		{1000, 0.1, []bloom.Option{bloom.WithMaxBytes(1000)}, "bloom: filter needs 1536 bytes, limit of WithMaxBytes is 1000"},
+		{1000, 0.1, []bloom.Option{bloom.WithMaxBytes(1000)}, "bloom: filter needs 1536 bytes, but WithMaxBytes is 1000"},
 	} {
 		_, err := bloom.NewRotating(c.n, c.p, c.opts...)
 		assert.EqualError(t, err, c.want)
@@ -394,7 +394,7 @@ func TestRotatingParametersAndZeroValue(t *testing.T) {
 		func() { zero.Add(nil) }, func() { zero.AddString("") }, func() { zero.AddHash(1) }, func() { zero.AddHashes([]uint64{1}) },
 		func() { zero.AddAt(now, nil) }, func() { zero.AddStringAt(now, "") }, func() { zero.AddHashAt(now, 1) },
 	} {
-		require.Contains(t, panicText(f), "make one with NewRotating")
+		require.Contains(t, panicText(f), "; use NewRotating")
 	}
 	_, err = zero.MarshalBinary()
 	require.Error(t, err)

@@ -130,7 +130,7 @@ func (s *Scalable) AddHash(h uint64) bool {
 		defer s.checkChange(h)
 	}
 	if len(s.layers) == 0 {
-		panic("bloom: Add to a zero Scalable, make one with NewScalable")
+		panic("bloom: Add called on a zero Scalable; use NewScalable")
 	}
 	if s.ContainsHash(h) {
 		return false

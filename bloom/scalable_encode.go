@@ -71,7 +71,7 @@ func (s *scalableEncoding) Accept(h codec.Header, payload uint64) error {
 	layers := h.Params[3]
 	switch {
 	case first == 0:
-		return codec.Corrupt(codec.BloomScalable, "first layer is for 0 keys, want at least 1")
+		return codec.Corrupt(codec.BloomScalable, "first layer's capacity is 0, want at least 1")
 	case !(rate >= minScalableRate && rate < 1):
 		return codec.Corrupt(codec.BloomScalable, "rate is %g, want %g to 1", rate, minScalableRate)
 	case layers == 0 || layers > maxLayers:

@@ -107,7 +107,7 @@ func TestScalableParametersAndZeroValue(t *testing.T) {
 		{0, 0.1, nil, "bloom: number of keys is 0, want at least 1"},
 		{1, 1e-6, nil, "bloom: false-positive rate is 1e-06, want at least 1e-05 (each layer needs a lower rate)"},
 		{1, 1.5, nil, "bloom: false-positive rate is 1.5, want 0 < p < 1"},
-		{1000, 0.1, []bloom.Option{bloom.WithMaxBytes(100)}, "bloom: filter needs 1088 bytes, limit of WithMaxBytes is 100"},
+		{1000, 0.1, []bloom.Option{bloom.WithMaxBytes(100)}, "bloom: filter needs 1088 bytes, but WithMaxBytes is 100"},
 		{1, 0.1, []bloom.Option{bloom.WithPanes(3)}, "bloom: WithPanes does not apply to NewScalable"},
 	} {
 		s, err := bloom.NewScalable(c.n, c.p, c.opts...)
@@ -128,7 +128,7 @@ func TestScalableParametersAndZeroValue(t *testing.T) {
 	for _, f := range []func(){
 		func() { zero.Add(nil) }, func() { zero.AddString("") }, func() { zero.AddHash(1) }, func() { zero.AddHashes([]uint64{1}) },
 	} {
-		require.Contains(t, panicText(f), "make one with NewScalable")
+		require.Contains(t, panicText(f), "; use NewScalable")
 	}
 	_, err = zero.MarshalBinary()
 	require.Error(t, err)

@@ -124,7 +124,7 @@ func layoutFor(n, width, attempt uint64) (fuseLayout, error) {
 	}
 	numSegments := max(math.Ceil(math.Floor(minSlots)/float64(segmentSlots)), 3) + float64(attempt)
 	if numSlots := numSegments * float64(segmentSlots); numSlots > maxSlots {
-		return fuseLayout{}, fmt.Errorf("bloom: %d keys need %.3g places, want at most 2^40", n, numSlots)
+		return fuseLayout{}, fmt.Errorf("bloom: %d keys need %.3g slots, want at most 2^40", n, numSlots)
 	}
 	return fuseLayout{seed: attempt, startSegments: uint64(numSegments) - 2, segmentSlots: segmentSlots, width: width}.withDerivedFields(), nil
 }

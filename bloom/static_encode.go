@@ -50,9 +50,9 @@ func (s *staticEncoding) Accept(h codec.Header, payload uint64) error {
 	case f.startSegments == 0 && (f.seed != 0 || f.segmentSlots != 0):
 		return codec.Corrupt(codec.BloomStatic, "0 segments, but the seed or a size is not 0")
 	case f.startSegments != 0 && (f.segmentSlots < 4 || f.segmentSlots > maxSegmentSlots || f.segmentSlots&(f.segmentSlots-1) != 0):
-		return codec.Corrupt(codec.BloomStatic, "segments of %d places, want a power of two from 4 to 2^18", f.segmentSlots)
+		return codec.Corrupt(codec.BloomStatic, "segments of %d slots, want a power of two from 4 to 2^18", f.segmentSlots)
 	case f.startSegments > maxSlots/4 || f.numSlots() > maxSlots:
-		return codec.Corrupt(codec.BloomStatic, "%d segments of %d places, want at most 2^40 places", f.startSegments, f.segmentSlots)
+		return codec.Corrupt(codec.BloomStatic, "%d segments of %d slots, want at most 2^40 slots", f.startSegments, f.segmentSlots)
 	case f.tableBytes() != payload:
 		return codec.Corrupt(codec.BloomStatic, "payload of %d bytes, want %d", payload, f.tableBytes())
 	}

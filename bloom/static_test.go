@@ -165,7 +165,7 @@ func TestStaticKeysAndZeroValue(t *testing.T) {
 		{1, nil, "bloom: false-positive rate is 1, want 0 < p < 1"},
 		{math.NaN(), nil, "bloom: false-positive rate is NaN, want 0 < p < 1"},
 		{1e-10, nil, "bloom: false-positive rate is 1e-10, want at least 2.3283064365386963e-10 (fingerprints have at most 32 bits)"},
-		{0.01, []bloom.Option{bloom.WithMaxBytes(4)}, "bloom: filter needs 19 bytes, limit of WithMaxBytes is 4"},
+		{0.01, []bloom.Option{bloom.WithMaxBytes(4)}, "bloom: filter needs 19 bytes, but WithMaxBytes is 4"},
 		{0.01, []bloom.Option{bloom.WithPowerOfTwo()}, "bloom: WithPowerOfTwo does not apply to NewStatic"},
 	} {
 		_, err := bloom.NewStatic([]uint64{1}, bad.p, bad.opts...)

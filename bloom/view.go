@@ -112,7 +112,7 @@ func (v View) Bits() uint64 {
 // [OpenView].
 func (v View) MarshalBinary() ([]byte, error) {
 	if len(v.encoded) == 0 {
-		return nil, errors.New("bloom: cannot encode a zero View, make one with OpenView")
+		return nil, errors.New("bloom: cannot encode a zero View; use OpenView")
 	}
 	return bytes.Clone(v.encoded), nil
 }

@@ -73,7 +73,7 @@ func (c *Concurrent) AddStringN(key string, n uint64) uint64 { return c.AddHashN
 // AddHashN is like AddN but takes the key's hash. See AddHash.
 func (c *Concurrent) AddHashN(h, n uint64) uint64 {
 	if c.width == 0 {
-		panic("cms: Add to a zero Concurrent, make one with NewConcurrent")
+		panic("cms: Add called on a zero Concurrent; use NewConcurrent")
 	}
 	x, g := rowSeeds(h)
 	if !c.conservative {
@@ -209,7 +209,7 @@ func (c *Concurrent) ErrorBound() uint64 { return errorBound(c.width, c.Total())
 // [ErrIncompatible] if the dimensions, counter sizes, secrets or WithConservative settings differ.
 func (c *Concurrent) Merge(other *Sketch) error {
 	if c.width == 0 {
-		panic("cms: Merge into a zero Concurrent, make one with NewConcurrent")
+		panic("cms: Merge called on a zero Concurrent; use NewConcurrent")
 	}
 	mine := Sketch{sketch: sketch{counters: c.counters, keyed: c.keyed}}
 	if err := mine.checkCompatible(other, "merge"); err != nil {

@@ -119,13 +119,13 @@ func TestConcurrentSaturation(t *testing.T) {
 func TestConcurrentParameters(t *testing.T) {
 	c := must(cms.NewConcurrent(0.1, 0.1))
 	for want, err := range map[string]error{
-		"cms: epsilon is 0, want 0 < epsilon < 1":                           errOf(cms.NewConcurrent(0, 0.1)),
-		"cms: WithCounters does not apply to NewConcurrent":                 errOf(cms.NewConcurrent(0.1, 0.1, cms.WithCounters(1))),
-		"cms: incompatible: merge with a zero Sketch":                       c.Merge(new(cms.Sketch)),
-		"cms: incompatible: merge of a plain sketch and a conservative one": c.Merge(must(cms.New(0.1, 0.1, cms.WithConservative()))),
-		"cms: incompatible: merge of sketches with different secrets":       c.Merge(must(cms.New(0.1, 0.1, cms.WithSecret([16]byte{})))),
-		"cms: incompatible: merge of 3 rows of 28 counters and 3 of 272":    c.Merge(must(cms.New(0.01, 0.1))),
-		"cms: incompatible: merge of counters of 32 and of 64 bits":         c.Merge(must(cms.New(0.1, 0.1, cms.WithWideCounters()))),
+		"cms: epsilon is 0, want 0 < epsilon < 1":                                             errOf(cms.NewConcurrent(0, 0.1)),
+		"cms: WithCounters does not apply to NewConcurrent":                                   errOf(cms.NewConcurrent(0.1, 0.1, cms.WithCounters(1))),
+		"cms: incompatible: cannot merge a zero Sketch":                                       c.Merge(new(cms.Sketch)),
+		"cms: incompatible: cannot merge a plain sketch and a conservative one":                   c.Merge(must(cms.New(0.1, 0.1, cms.WithConservative()))),
+		"cms: incompatible: cannot merge sketches with different secrets":                     c.Merge(must(cms.New(0.1, 0.1, cms.WithSecret([16]byte{})))),
+		"cms: incompatible: cannot merge sketches with different dimensions (3x28 and 3x272)": c.Merge(must(cms.New(0.01, 0.1))),
+		"cms: incompatible: cannot merge sketches with 32-bit and 64-bit counters":            c.Merge(must(cms.New(0.1, 0.1, cms.WithWideCounters()))),
 	} {
 		require.EqualError(t, err, want)
 	}
@@ -133,8 +133,8 @@ func TestConcurrentParameters(t *testing.T) {
 	require.Zero(t, zero.CountString("a")+zero.Total()+zero.ErrorBound()+uint64(zero.SizeBytes()))
 	require.True(t, zero.Snapshot().Equal(new(cms.Sketch)))
 	zero.Reset()
-	require.PanicsWithValue(t, "cms: Add to a zero Concurrent, make one with NewConcurrent", func() { zero.AddString("a") })
-	require.PanicsWithValue(t, "cms: Merge into a zero Concurrent, make one with NewConcurrent", func() { _ = zero.Merge(must(cms.New(0.1, 0.1))) })
+	require.PanicsWithValue(t, "cms: Add called on a zero Concurrent; use NewConcurrent", func() { zero.AddString("a") })
+	require.PanicsWithValue(t, "cms: Merge called on a zero Concurrent; use NewConcurrent", func() { _ = zero.Merge(must(cms.New(0.1, 0.1))) })
 	testkit.NoAllocs(t, "Concurrent", func() {
 		c.AddString("a")
 		c.CountString("a")

@@ -39,7 +39,7 @@ func (s *Sketch) check() error {
 		return fmt.Errorf("%d counters for %d rows of %d", n, s.depth, s.width)
 	}
 	if sum := s.maxRowSum(); sum > s.total {
-		return fmt.Errorf("a row holds %d, want at most the total, %d", sum, s.total)
+		return fmt.Errorf("row sum %d exceeds the total of %d", sum, s.total)
 	}
 	return checkKeys(&s.history, s.maxCount(), s.CountHash)
 }

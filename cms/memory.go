@@ -49,7 +49,7 @@ func epsilonFor(width uint64) float64 {
 // key was missed, check that [TopK.MinCount] ends up below minCount.
 func CountersFor(total, minCount uint64) (int, error) {
 	if minCount == 0 || minCount > total {
-		return 0, fmt.Errorf("cms: minCount is %d, want 1 to the total, %d", minCount, total)
+		return 0, fmt.Errorf("cms: minCount is %d, want 1 to the total (%d)", minCount, total)
 	}
 	n := (total-1)/minCount + 1
 	if n > maxCounters || n > math.MaxInt {

@@ -28,7 +28,7 @@ func TestSketchMemory(t *testing.T) {
 	_, err = cms.Memory(0, 0.01)
 	require.EqualError(t, err, "cms: epsilon is 0, want 0 < epsilon < 1")
 	_, err = cms.CountersFor(10, 0)
-	require.EqualError(t, err, "cms: minCount is 0, want 1 to the total, 10")
+	require.EqualError(t, err, "cms: minCount is 0, want 1 to the total (10)")
 }
 
 func TestWindowMemory(t *testing.T) {

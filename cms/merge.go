@@ -14,26 +14,26 @@ import (
 func (c *counters) mismatch(other *counters) string {
 	switch {
 	case c.width != other.width || c.depth != other.depth:
-		return fmt.Sprintf("%d rows of %d counters and %d of %d", c.depth, c.width, other.depth, other.width)
+		return fmt.Sprintf("sketches with different dimensions (%dx%d and %dx%d)", c.depth, c.width, other.depth, other.width)
 	case (c.wide != nil) != (other.wide != nil):
-		return "counters of 32 and of 64 bits"
+		return "sketches with 32-bit and 64-bit counters"
 	case c.conservative != other.conservative:
 		return "a plain sketch and a conservative one"
 	}
 	return ""
 }
 
-// checkCompatible returns an error unless s and other can be combined. op names the operation in
+// checkCompatible returns an error unless s and other can be combined. op is the verb to use in
 // the error message.
 func (s *Sketch) checkCompatible(other *Sketch, op string) error {
 	if other == nil || other.width == 0 {
-		return codec.Incompatible("cms", "%s with a zero Sketch", op)
+		return codec.Incompatible("cms", "cannot %s a zero Sketch", op)
 	}
 	if why := s.mismatch(&other.counters); why != "" {
-		return codec.Incompatible("cms", "%s of %s", op, why)
+		return codec.Incompatible("cms", "cannot %s %s", op, why)
 	}
 	if !s.hasher.Same(other.hasher) {
-		return codec.Incompatible("cms", "%s of sketches with different secrets", op)
+		return codec.Incompatible("cms", "cannot %s sketches with different secrets", op)
 	}
 	return nil
 }
@@ -45,7 +45,7 @@ func (s *Sketch) checkCompatible(other *Sketch, op string) error {
 // WithConservative settings differ.
 func (s *Sketch) Merge(other *Sketch) error {
 	if s.width == 0 {
-		panic("cms: Merge into a zero Sketch, make one with New")
+		panic("cms: Merge called on a zero Sketch; use New")
 	}
 	if err := s.checkCompatible(other, "merge"); err != nil {
 		return err
@@ -98,13 +98,13 @@ func addCells[C counter](to, from []C) {
 // or secrets differ, or the sketches are conservative.
 func (s *Sketch) Subtract(other *Sketch) error {
 	if s.width == 0 {
-		panic("cms: Subtract from a zero Sketch, make one with New")
+		panic("cms: Subtract called on a zero Sketch; use New")
 	}
-	if err := s.checkLinear(other, "subtraction"); err != nil {
+	if err := s.checkLinear(other, "subtract"); err != nil {
 		return err
 	}
 	if s.total < other.total || !containsCells(s.narrow, other.narrow) || !containsCells(s.wide, other.wide) {
-		return codec.Incompatible("cms", "subtraction of a sketch that is not part of this one")
+		return codec.Incompatible("cms", "cannot subtract a sketch whose counts exceed the receiver's")
 	}
 	subtractCells(s.narrow, other.narrow)
 	subtractCells(s.wide, other.wide)
@@ -126,7 +126,7 @@ func (s *Sketch) checkLinear(other *Sketch, op string) error {
 		return err
 	}
 	if s.conservative {
-		return codec.Incompatible("cms", "%s of conservative sketches, want plain ones", op)
+		return codec.Incompatible("cms", "cannot %s sketches that use WithConservative", op)
 	}
 	return nil
 }
@@ -179,9 +179,9 @@ func (c *counters) maxRowSum() (largest uint64) {
 // It returns [ErrIncompatible] if the sizes or secrets differ, or if either sketch is conservative.
 func (s *Sketch) InnerProduct(other *Sketch) (uint64, error) {
 	if s.width == 0 {
-		return 0, codec.Incompatible("cms", "inner product with a zero Sketch")
+		return 0, codec.Incompatible("cms", "cannot compute the inner product of a zero Sketch")
 	}
-	if err := s.checkLinear(other, "inner product"); err != nil {
+	if err := s.checkLinear(other, "compute the inner product of"); err != nil {
 		return 0, err
 	}
 	minProduct := uint64(math.MaxUint64)

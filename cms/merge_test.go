@@ -36,7 +36,7 @@ func TestMergeAndSubtract(t *testing.T) {
 		require.Equal(t, must(both.MarshalBinary()), must(a.MarshalBinary()))
 		require.NoError(t, a.Subtract(b))
 		require.Equal(t, must(before.MarshalBinary()), must(a.MarshalBinary()))
-		require.EqualError(t, a.Subtract(both), "cms: incompatible: subtraction of a sketch that is not part of this one")
+		require.EqualError(t, a.Subtract(both), "cms: incompatible: cannot subtract a sketch whose counts exceed the receiver's")
 		more := a.Clone()
 		more.AddHash(5)
 		require.ErrorIs(t, a.Subtract(more), cms.ErrIncompatible)
@@ -72,9 +72,9 @@ func TestConservativeMergeNeverUnderestimates(t *testing.T) {
 		require.GreaterOrEqual(t, a.CountHash(i), n)
 	}
 	checkSketch(t, a)
-	require.EqualError(t, a.Subtract(b), "cms: incompatible: subtraction of conservative sketches, want plain ones")
+	require.EqualError(t, a.Subtract(b), "cms: incompatible: cannot subtract sketches that use WithConservative")
 	_, err := a.InnerProduct(b)
-	require.EqualError(t, err, "cms: incompatible: inner product of conservative sketches, want plain ones")
+	require.EqualError(t, err, "cms: incompatible: cannot compute the inner product of conservative sketches, want plain ones")
 	require.InDelta(t, float64(a.CountHash(4)), a.CountMeanHash(4), 0, "CountMean must equal Count for a conservative sketch")
 }
 
@@ -132,28 +132,28 @@ func TestIncompatibleSketches(t *testing.T) {
 	s := must(cms.NewSize(64, 4))
 	zero := new(cms.Sketch)
 	for want, other := range map[string]*cms.Sketch{
-		"4 rows of 64 counters and 4 of 65":     must(cms.NewSize(65, 4)),
-		"4 rows of 64 counters and 5 of 64":     must(cms.NewSize(64, 5)),
-		"counters of 32 and of 64 bits":         must(cms.NewSize(64, 4, cms.WithWideCounters())),
-		"a plain sketch and a conservative one": must(cms.NewSize(64, 4, cms.WithConservative())),
-		"sketches with different secrets":       must(cms.NewSize(64, 4, cms.WithSecret(secret))),
+		"sketches with different dimensions (4x64 and 4x65)": must(cms.NewSize(65, 4)),
+		"sketches with different dimensions (4x64 and 5x64)": must(cms.NewSize(64, 5)),
+		"sketches with 32-bit and 64-bit counters":           must(cms.NewSize(64, 4, cms.WithWideCounters())),
+		"a plain sketch and a conservative one":              must(cms.NewSize(64, 4, cms.WithConservative())),
+		"sketches with different secrets":                    must(cms.NewSize(64, 4, cms.WithSecret(secret))),
 	} {
-		require.EqualError(t, s.Merge(other), "cms: incompatible: merge of "+want)
-		require.EqualError(t, s.Subtract(other), "cms: incompatible: subtraction of "+want)
+		require.EqualError(t, s.Merge(other), "cms: incompatible: cannot merge "+want)
+		require.EqualError(t, s.Subtract(other), "cms: incompatible: cannot subtract "+want)
 		_, err := s.InnerProduct(other)
-		require.EqualError(t, err, "cms: incompatible: inner product of "+want)
+		require.EqualError(t, err, "cms: incompatible: cannot compute the inner product of "+want)
 		require.ErrorIs(t, err, cms.ErrIncompatible)
 		require.False(t, s.Equal(other))
 	}
 	for _, nothing := range []*cms.Sketch{zero, nil} {
-		require.EqualError(t, s.Merge(nothing), "cms: incompatible: merge with a zero Sketch")
-		require.EqualError(t, s.Subtract(nothing), "cms: incompatible: subtraction with a zero Sketch")
+		require.EqualError(t, s.Merge(nothing), "cms: incompatible: cannot merge a zero Sketch")
+		require.EqualError(t, s.Subtract(nothing), "cms: incompatible: cannot subtract a zero Sketch")
 		require.False(t, s.Equal(nothing))
 	}
 	_, err := zero.InnerProduct(s)
-	require.EqualError(t, err, "cms: incompatible: inner product with a zero Sketch")
-	require.PanicsWithValue(t, "cms: Merge into a zero Sketch, make one with New", func() { _ = zero.Merge(s) })
-	require.PanicsWithValue(t, "cms: Subtract from a zero Sketch, make one with New", func() { _ = zero.Subtract(s) })
+	require.EqualError(t, err, "cms: incompatible: cannot compute the inner product of a zero Sketch")
+	require.PanicsWithValue(t, "cms: Merge called on a zero Sketch; use New", func() { _ = zero.Merge(s) })
+	require.PanicsWithValue(t, "cms: Subtract called on a zero Sketch; use New", func() { _ = zero.Subtract(s) })
 }
 
 // Merging a sketch with itself doubles every count until the counters saturate. Nodes that merge in

@@ -72,19 +72,19 @@ func (s *Sharded) AddStringN(key string, n uint64) { s.AddHashN(s.HashString(key
 func (s *Sharded) AddHashN(h, n uint64) {
 	own, ok := s.lastUsed.Get().(*shard)
 	if !ok || !own.TryLock() {
-		own = s.lockAny("Add to")
+		own = s.lockAny("Add")
 	}
 	own.counts.AddHashN(h, n)
 	own.Unlock()
 	s.lastUsed.Put(own)
 }
 
-// lockAny locks and returns any available shard, blocking only if all are busy. action is used in
+// lockAny locks and returns any available shard, blocking only if all are busy. method is used in
 // the panic message for a zero Sharded.
-func (s *Sharded) lockAny(action string) *shard {
+func (s *Sharded) lockAny(method string) *shard {
 	n := len(s.shards)
 	if n == 0 {
-		panic("cms: " + action + " a zero Sharded, make one with NewSharded")
+		panic("cms: " + method + " called on a zero Sharded; use NewSharded")
 	}
 	first := int(s.nextShard.Add(1) % uint32(n))
 	for i := range n {
@@ -136,7 +136,7 @@ func (s *Sharded) ErrorBound() uint64 {
 // Merge adds other's counts to s. The caller must not modify other during the call. Merge returns
 // [ErrIncompatible] if the dimensions, counter sizes, secrets or WithConservative settings differ.
 func (s *Sharded) Merge(other *Sketch) error {
-	own := s.lockAny("Merge into")
+	own := s.lockAny("Merge")
 	defer own.Unlock()
 	return own.counts.Merge(other)
 }

@@ -99,10 +99,10 @@ func TestShardedAddWithLockedShard(t *testing.T) {
 func TestShardedParameters(t *testing.T) {
 	s := must(cms.NewSharded(0.1, 0.1))
 	for want, err := range map[string]error{
-		"cms: epsilon is 0, want 0 < epsilon < 1":                        errOf(cms.NewSharded(0, 0.1)),
-		"cms: WithCounters does not apply to NewSharded":                 errOf(cms.NewSharded(0.1, 0.1, cms.WithCounters(1))),
-		"cms: incompatible: merge with a zero Sketch":                    s.Merge(nil),
-		"cms: incompatible: merge of 3 rows of 28 counters and 3 of 272": s.Merge(must(cms.New(0.01, 0.1))),
+		"cms: epsilon is 0, want 0 < epsilon < 1":                                             errOf(cms.NewSharded(0, 0.1)),
+		"cms: WithCounters does not apply to NewSharded":                                      errOf(cms.NewSharded(0.1, 0.1, cms.WithCounters(1))),
+		"cms: incompatible: cannot merge a zero Sketch":                                       s.Merge(nil),
+		"cms: incompatible: cannot merge sketches with different dimensions (3x28 and 3x272)": s.Merge(must(cms.New(0.01, 0.1))),
 	} {
 		require.EqualError(t, err, want)
 	}
@@ -111,8 +111,8 @@ func TestShardedParameters(t *testing.T) {
 	require.True(t, zero.Snapshot().Equal(new(cms.Sketch)))
 	require.Equal(t, "cms.Sharded(zero value)", zero.String())
 	zero.Reset()
-	require.PanicsWithValue(t, "cms: Add to a zero Sharded, make one with NewSharded", func() { zero.AddString("a") })
-	require.PanicsWithValue(t, "cms: Merge into a zero Sharded, make one with NewSharded", func() { _ = zero.Merge(s.Snapshot()) })
+	require.PanicsWithValue(t, "cms: Add called on a zero Sharded; use NewSharded", func() { zero.AddString("a") })
+	require.PanicsWithValue(t, "cms: Merge called on a zero Sharded; use NewSharded", func() { _ = zero.Merge(s.Snapshot()) })
 	testkit.NoAllocs(t, "Sharded", func() {
 		s.AddString("a")
 		s.CountString("a")

@@ -22,7 +22,7 @@ func sizeFor(epsilon, delta float64) (width, depth uint64, err error) {
 	}
 	w, d := math.Ceil(math.E/epsilon), math.Ceil(-math.Log(delta))
 	if w > maxWidth {
-		return 0, 0, fmt.Errorf("cms: epsilon is %g, which needs %.3g counters a row, want at most 2^32", epsilon, w)
+		return 0, 0, fmt.Errorf("cms: epsilon is %g, which needs %.3g counters per row, want at most 2^32", epsilon, w)
 	}
 	if d > maxDepth {
 		return 0, 0, fmt.Errorf("cms: delta is %g, which needs %g rows, want at most %d", delta, d, maxDepth)

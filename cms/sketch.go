@@ -111,7 +111,7 @@ func (s *Sketch) AddHashN(h, n uint64) uint64 {
 		defer s.checkChange(h, n)
 	}
 	if s.width == 0 {
-		panic("cms: Add to a zero Sketch, make one with New")
+		panic("cms: Add called on a zero Sketch; use New")
 	}
 	s.total = satAdd(s.total, n)
 	x, g := rowSeeds(h)

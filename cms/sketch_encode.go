@@ -117,7 +117,7 @@ func (s *sketchEncoding) Restore(h codec.Header, r *codec.Reader) error {
 	}
 	total := h.Params[2]
 	if row := c.maxRowSum(); row > total {
-		return codec.Corrupt(codec.CMSSketch, "a row holds %d, want at most the total, %d", row, total)
+		return codec.Corrupt(codec.CMSSketch, "row sum %d exceeds the total of %d", row, total)
 	}
 	s.history = keyHistory{}
 	s.counters = c

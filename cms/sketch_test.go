@@ -203,20 +203,20 @@ func TestSketchAllocs(t *testing.T) {
 
 func TestSketchParameters(t *testing.T) {
 	for want, err := range map[string]error{
-		"cms: epsilon is 0, want 0 < epsilon < 1":                                         errOf(cms.New(0, 0.1)),
-		"cms: epsilon is 1, want 0 < epsilon < 1":                                         errOf(cms.New(1, 0.1)),
-		"cms: epsilon is NaN, want 0 < epsilon < 1":                                       errOf(cms.New(math.NaN(), 0.1)),
-		"cms: epsilon is -Inf, want 0 < epsilon < 1":                                      errOf(cms.New(math.Inf(-1), 0.1)),
-		"cms: epsilon is 1e-300, which needs 2.72e+300 counters a row, want at most 2^32": errOf(cms.New(1e-300, 0.1)),
-		"cms: delta is 0, want 0 < delta < 1":                                             errOf(cms.New(0.1, 0)),
-		"cms: delta is +Inf, want 0 < delta < 1":                                          errOf(cms.New(0.1, math.Inf(1))),
-		"cms: delta is 1e-08, which needs 19 rows, want at most 16":                       errOf(cms.New(0.1, 1e-8)),
-		"cms: width is 0, want 1 to 2^32":                                                 errOf(cms.NewSize(0, 4)),
-		"cms: width is -1 and depth 4, want at least 1":                                   errOf(cms.NewSize(-1, 4)),
-		"cms: depth is 0, want 1 to 16":                                                   errOf(cms.NewSize(10, 0)),
-		"cms: depth is 17, want 1 to 16":                                                  errOf(cms.NewSize(10, 17)),
-		"cms: option 1 of NewSize is nil":                                                 errOf(cms.NewSize(10, 3, cms.WithConservative(), nil)),
-		"cms: WithPanes does not apply to NewSize":                                        errOf(cms.NewSize(10, 3, cms.WithPanes(5))),
+		"cms: epsilon is 0, want 0 < epsilon < 1":                                           errOf(cms.New(0, 0.1)),
+		"cms: epsilon is 1, want 0 < epsilon < 1":                                           errOf(cms.New(1, 0.1)),
+		"cms: epsilon is NaN, want 0 < epsilon < 1":                                         errOf(cms.New(math.NaN(), 0.1)),
+		"cms: epsilon is -Inf, want 0 < epsilon < 1":                                        errOf(cms.New(math.Inf(-1), 0.1)),
+		"cms: epsilon is 1e-300, which needs 2.72e+300 counters per row, want at most 2^32": errOf(cms.New(1e-300, 0.1)),
+		"cms: delta is 0, want 0 < delta < 1":                                               errOf(cms.New(0.1, 0)),
+		"cms: delta is +Inf, want 0 < delta < 1":                                            errOf(cms.New(0.1, math.Inf(1))),
+		"cms: delta is 1e-08, which needs 19 rows, want at most 16":                         errOf(cms.New(0.1, 1e-8)),
+		"cms: width is 0, want 1 to 2^32":                                                   errOf(cms.NewSize(0, 4)),
+		"cms: width is -1 and depth 4, want at least 1":                                     errOf(cms.NewSize(-1, 4)),
+		"cms: depth is 0, want 1 to 16":                                                     errOf(cms.NewSize(10, 0)),
+		"cms: depth is 17, want 1 to 16":                                                    errOf(cms.NewSize(10, 17)),
+		"cms: option 1 of NewSize is nil":                                                   errOf(cms.NewSize(10, 3, cms.WithConservative(), nil)),
+		"cms: WithPanes does not apply to NewSize":                                          errOf(cms.NewSize(10, 3, cms.WithPanes(5))),
 	} {
 		require.EqualError(t, err, want)
 	}
@@ -233,6 +233,6 @@ func TestSketchParameters(t *testing.T) {
 	var zero cms.Sketch
 	require.Zero(t, zero.CountString("a")+zero.Total()+zero.ErrorBound()+uint64(zero.Width()+zero.Depth()+zero.SizeBytes()))
 	require.Zero(t, zero.Epsilon()+zero.Delta()+zero.CountMean(nil))
-	require.PanicsWithValue(t, "cms: Add to a zero Sketch, make one with New", func() { zero.AddString("a") })
+	require.PanicsWithValue(t, "cms: Add called on a zero Sketch; use New", func() { zero.AddString("a") })
 	checkSketch(t, &zero)
 }

@@ -98,7 +98,7 @@ func (s *slots[V]) find(h uint64) *slot[V] {
 
 // corruptMessage is the panic message for a probe that wraps around the whole index. This happens
 // only after misuse, and would otherwise loop forever.
-const corruptMessage = "cms: sketch is damaged: it was copied by value, or changed by several goroutines at once"
+const corruptMessage = "cms: sketch is corrupt: it was copied by value or modified concurrently"
 
 func (s *slots[V]) full() bool { return len(s.slots) == s.k }
 

@@ -24,7 +24,7 @@ func parseSlots[V uint64 | float64](kind codec.Kind, b []byte, k, n int, parse f
 		case why != "":
 			return s, codec.Corrupt(kind, "item %d %s", i, why)
 		case s.find(item.hash) != nil:
-			return s, codec.Corrupt(kind, "item %d is there twice", i)
+			return s, codec.Corrupt(kind, "item %d is a duplicate", i)
 		case i > 0 && !slotBefore(&last, &item):
 			return s, codec.Corrupt(kind, "item %d is out of order", i)
 		}
@@ -45,9 +45,9 @@ func parseKey(b []byte) (key string, rest []byte, why string) {
 	b = b[n:]
 	switch {
 	case n == 0:
-		return "", nil, "has a length that is cut short or too long"
+		return "", nil, "has a truncated or invalid length"
 	case size > uint64(len(b)):
-		return "", nil, "has a key that is cut short"
+		return "", nil, "has a truncated key"
 	}
 	return string(b[:size]), b[size:], ""
 }

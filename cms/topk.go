@@ -60,7 +60,7 @@ func WithCounters(n int) Option {
 		c.counters = n
 		c.Note(optCounters)
 		if n < 1 || uint64(n) > maxCounters {
-			c.Fail("counters of WithCounters are %d, want 1 to 2^32", n)
+			c.Fail("WithCounters is %d, want 1 to 2^32", n)
 		}
 	}
 }
@@ -122,7 +122,7 @@ func addTop[K string | []byte](t *TopK, h uint64, key K, n uint64) uint64 {
 		defer t.checkChange(h, n)
 	}
 	if t.k == 0 {
-		panic("cms: Add to a zero TopK, make one with NewTopK")
+		panic("cms: Add called on a zero TopK; use NewTopK")
 	}
 	t.total = satAdd(t.total, n)
 	if s := t.find(h); s != nil {

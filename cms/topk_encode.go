@@ -77,9 +77,9 @@ func (t *topKEncoding) Accept(h codec.Header, payload uint64) error {
 	case k == 0 || k > maxK:
 		return codec.Corrupt(codec.CMSTopK, "k is %d, want 1 to 2^24", k)
 	case width == 0 || width > maxCounters || width*tailDepth*size > maxBytes:
-		return codec.Corrupt(codec.CMSTopK, "%d counters a row, want 1 to 2^32 in at most 2^40 bytes", width)
+		return codec.Corrupt(codec.CMSTopK, "%d counters per row, want 1 to 2^32 in at most 2^40 bytes", width)
 	case items > k || items < k && tailMax != 0:
-		return codec.Corrupt(codec.CMSTopK, "%d items of at most %d, and other keys with counts up to %d", items, k, tailMax)
+		return codec.Corrupt(codec.CMSTopK, "inconsistent header: %d items, k is %d, and unlisted keys have counts up to %d", items, k, tailMax)
 	case width*tailDepth*size+items*minItemSize > payload:
 		return codec.Corrupt(codec.CMSTopK, "payload of %d bytes is too short for %d counters and %d items", payload, width*tailDepth, items)
 	}
@@ -103,7 +103,7 @@ func (t *topKEncoding) Restore(h codec.Header, r *codec.Reader) error {
 	case decodedTail.wide != nil && !decodedTail.needsWide():
 		return codec.Corrupt(codec.CMSTopK, "counters have 64 bits, want 32")
 	case tailMax == 0 && !decodedTail.empty():
-		return codec.Corrupt(codec.CMSTopK, "counters are not 0, but no key is without a slot")
+		return codec.Corrupt(codec.CMSTopK, "counters are nonzero, but there are no unlisted keys")
 	}
 	s, err := parseSlots(codec.CMSTopK, list, k, items, itemParser(total))
 	if err != nil {
@@ -127,7 +127,7 @@ func itemParser(total uint64) func(b []byte) (slot[uint64], []byte, string) {
 		}
 		lowerSum = satAdd(lowerSum, item.count-item.err)
 		if item.err >= item.count || lowerSum > total {
-			why = fmt.Sprintf("counts %d with an error of %d, total is %d", item.count, item.err, total)
+			why = fmt.Sprintf("has an invalid count %d or error %d for a total of %d", item.count, item.err, total)
 		}
 		return item, rest, why
 	}
@@ -136,7 +136,7 @@ func itemParser(total uint64) func(b []byte) (slot[uint64], []byte, string) {
 // parseItem decodes one TopK item from b. If the input is invalid, why describes the problem.
 func parseItem(b []byte) (item slot[uint64], rest []byte, why string) {
 	if len(b) < 8 {
-		return item, nil, "is cut short"
+		return item, nil, "is truncated"
 	}
 	item.hash = binary.LittleEndian.Uint64(b)
 	b = b[8:]
@@ -144,7 +144,7 @@ func parseItem(b []byte) (item slot[uint64], rest []byte, why string) {
 		var n int
 		*v, n = codec.Uvarint(b)
 		if n == 0 {
-			return item, nil, "has a number that is cut short or too long"
+			return item, nil, "has a truncated or invalid number"
 		}
 		b = b[n:]
 	}

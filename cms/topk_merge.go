@@ -12,15 +12,15 @@ import (
 // differs.
 func (t *TopK) Merge(other *TopK) error {
 	if t.k == 0 {
-		panic("cms: Merge into a zero TopK, make one with NewTopK")
+		panic("cms: Merge called on a zero TopK; use NewTopK")
 	}
 	switch {
 	case other == nil || other.k == 0:
-		return codec.Incompatible("cms", "merge with a zero TopK")
+		return codec.Incompatible("cms", "cannot merge a zero TopK")
 	case t.k != other.k || t.tail.width != other.tail.width:
-		return codec.Incompatible("cms", "merge of %d items over %d counters a row and of %d over %d", t.k, t.tail.width, other.k, other.tail.width)
+		return codec.Incompatible("cms", "cannot merge different sizes: k=%d with %d counters per row, and k=%d with %d", t.k, t.tail.width, other.k, other.tail.width)
 	case !t.hasher.Same(other.hasher):
-		return codec.Incompatible("cms", "merge of TopKs with different secrets")
+		return codec.Incompatible("cms", "cannot merge TopKs with different secrets")
 	}
 	keys := mergeSlots(&t.countSlots, &other.countSlots, t.CountHash, other.CountHash, satAdd[uint64])
 	t.reset()

@@ -243,16 +243,16 @@ func TestTopKKeys(t *testing.T) {
 
 func TestTopKParameters(t *testing.T) {
 	for want, err := range map[string]error{
-		"cms: number of items is 0, want 1 to 2^24":                                       errOf(cms.NewTopK(0)),
-		"cms: number of items is 16777217, want 1 to 2^24":                                errOf(cms.NewTopK(1<<24 + 1)),
-		"cms: counters of WithCounters are 0, want 1 to 2^32":                             errOf(cms.NewTopK(1, cms.WithCounters(0))),
-		"cms: WithConservative does not apply to NewTopK":                                 errOf(cms.NewTopK(1, cms.WithConservative())),
-		"cms: WithWideCounters does not apply to NewTopK":                                 errOf(cms.NewTopK(1, cms.WithWideCounters())),
-		"cms: option 0 of NewTopK is nil":                                                 errOf(cms.NewTopK(1, nil)),
-		"cms: WithCounters does not apply to New":                                         errOf(cms.New(0.1, 0.1, cms.WithCounters(5))),
-		"cms: incompatible: merge with a zero TopK":                                       must(cms.NewTopK(5)).Merge(new(cms.TopK)),
-		"cms: incompatible: merge of TopKs with different secrets":                        must(cms.NewTopK(5)).Merge(must(cms.NewTopK(5, cms.WithSecret([16]byte{})))),
-		"cms: incompatible: merge of 5 items over 1024 counters a row and of 6 over 1024": must(cms.NewTopK(5)).Merge(must(cms.NewTopK(6))),
+		"cms: number of items is 0, want 1 to 2^24":                                                          errOf(cms.NewTopK(0)),
+		"cms: number of items is 16777217, want 1 to 2^24":                                                   errOf(cms.NewTopK(1<<24 + 1)),
+		"cms: WithCounters is 0, want 1 to 2^32":                                                             errOf(cms.NewTopK(1, cms.WithCounters(0))),
+		"cms: WithConservative does not apply to NewTopK":                                                    errOf(cms.NewTopK(1, cms.WithConservative())),
+		"cms: WithWideCounters does not apply to NewTopK":                                                    errOf(cms.NewTopK(1, cms.WithWideCounters())),
+		"cms: option 0 of NewTopK is nil":                                                                    errOf(cms.NewTopK(1, nil)),
+		"cms: WithCounters does not apply to New":                                                            errOf(cms.New(0.1, 0.1, cms.WithCounters(5))),
+		"cms: incompatible: cannot merge a zero TopK":                                                        must(cms.NewTopK(5)).Merge(new(cms.TopK)),
+		"cms: incompatible: cannot merge TopKs with different secrets":                                       must(cms.NewTopK(5)).Merge(must(cms.NewTopK(5, cms.WithSecret([16]byte{})))),
+		"cms: incompatible: cannot merge different sizes: k=5 with 1024 counters per row, and k=6 with 1024": must(cms.NewTopK(5)).Merge(must(cms.NewTopK(6))),
 	} {
 		require.EqualError(t, err, want)
 	}
@@ -260,8 +260,8 @@ func TestTopKParameters(t *testing.T) {
 	require.Zero(t, zero.CountString("a")+zero.Total()+zero.MinCount()+uint64(zero.K()))
 	require.False(t, zero.ContainsString("a"))
 	require.Empty(t, slices.Collect(zero.Items()))
-	require.PanicsWithValue(t, "cms: Add to a zero TopK, make one with NewTopK", func() { zero.AddString("a") })
-	require.PanicsWithValue(t, "cms: Merge into a zero TopK, make one with NewTopK", func() { _ = zero.Merge(must(cms.NewTopK(1))) })
+	require.PanicsWithValue(t, "cms: Add called on a zero TopK; use NewTopK", func() { zero.AddString("a") })
+	require.PanicsWithValue(t, "cms: Merge called on a zero TopK; use NewTopK", func() { _ = zero.Merge(must(cms.NewTopK(1))) })
 	checkTopK(t, &zero)
 }
 

@@ -111,7 +111,7 @@ func addTrend[K string | []byte](t *Trending, now time.Time, h uint64, key K) fl
 		defer t.checkChange(h)
 	}
 	if t.k == 0 {
-		panic("cms: Add to a zero Trending, make one with NewTrending")
+		panic("cms: Add called on a zero Trending; use NewTrending")
 	}
 	weight := t.observe(panes.Nano(now))
 	t.total = sumWeights(t.total, weight)

@@ -70,13 +70,13 @@ func (t *trendEncoding) Accept(h codec.Header, payload uint64) error {
 	case k == 0 || k > maxK:
 		return codec.Corrupt(codec.CMSTrending, "k is %d, want 1 to 2^24", k)
 	case width == 0 || width > maxCounters || width*tailDepth*8 > maxBytes:
-		return codec.Corrupt(codec.CMSTrending, "%d counters a row, want 1 to 2^32 in at most 2^40 bytes", width)
+		return codec.Corrupt(codec.CMSTrending, "%d counters per row, want 1 to 2^32 in at most 2^40 bytes", width)
 	case halfLife == 0 || halfLife > math.MaxInt64:
 		return codec.Corrupt(codec.CMSTrending, "half-life is %d ns, want 1 to 2^63-1", halfLife)
 	case !validSum(tailMax) || !validSum(total):
 		return codec.Corrupt(codec.CMSTrending, "sums are %g and %g, want 0 to 2^600", math.Float64frombits(tailMax), math.Float64frombits(total))
 	case items > k || items < k && tailMax != 0 || (items == 0) != (total == 0):
-		return codec.Corrupt(codec.CMSTrending, "%d items of %d, others with up to %g, all with %g", items, k, math.Float64frombits(tailMax), math.Float64frombits(total))
+		return codec.Corrupt(codec.CMSTrending, "inconsistent header: %d items, k is %d, unlisted keys have weights up to %g, and the total is %g", items, k, math.Float64frombits(tailMax), math.Float64frombits(total))
 	case width*tailDepth*8+items*(trendItemSize+1) > payload:
 		return codec.Corrupt(codec.CMSTrending, "payload of %d bytes is too short for %d counters and %d items", payload, width*tailDepth, items)
 	}
@@ -101,7 +101,7 @@ func (t *trendEncoding) Restore(h codec.Header, r *codec.Reader) error {
 	tailMax := math.Float64frombits(h.Params[6])
 	for i, c := range cells {
 		if !validSum(c) || tailMax == 0 && c != 0 {
-			return codec.Corrupt(codec.CMSTrending, "counter %d is %g, others have up to %g", i, math.Float64frombits(c), tailMax)
+			return codec.Corrupt(codec.CMSTrending, "counter %d is %g, want at most %g", i, math.Float64frombits(c), tailMax)
 		}
 	}
 	s, err := parseSlots(codec.CMSTrending, list, k, items, parseTrend)
@@ -142,11 +142,11 @@ func (d *decay) restoreTimes(empty bool) error {
 // parseTrend decodes one Trending item from b. If the input is invalid, why describes the problem.
 func parseTrend(b []byte) (item slot[float64], rest []byte, why string) {
 	if len(b) < trendItemSize {
-		return item, nil, "is cut short"
+		return item, nil, "is truncated"
 	}
 	count, err := binary.LittleEndian.Uint64(b[8:]), binary.LittleEndian.Uint64(b[16:])
 	if count == 0 || !validSum(count) || err > count {
-		return item, nil, "has a sum or an error that cannot be"
+		return item, nil, "has an invalid score or error"
 	}
 	item.hash = binary.LittleEndian.Uint64(b)
 	item.count = math.Float64frombits(count)

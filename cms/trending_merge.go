@@ -14,17 +14,17 @@ import (
 // or the secret differs.
 func (t *Trending) Merge(other *Trending) error {
 	if t.k == 0 {
-		panic("cms: Merge into a zero Trending, make one with NewTrending")
+		panic("cms: Merge called on a zero Trending; use NewTrending")
 	}
 	switch {
 	case other == nil || other.k == 0:
-		return codec.Incompatible("cms", "merge with a zero Trending")
+		return codec.Incompatible("cms", "cannot merge a zero Trending")
 	case t.halfLife != other.halfLife:
-		return codec.Incompatible("cms", "merge of half-lives of %v and of %v", t.HalfLife(), other.HalfLife())
+		return codec.Incompatible("cms", "cannot merge different half-lives (%v and %v)", t.HalfLife(), other.HalfLife())
 	case t.k != other.k || t.width != other.width:
-		return codec.Incompatible("cms", "merge of %d items over %d counters a row and of %d over %d", t.k, t.width, other.k, other.width)
+		return codec.Incompatible("cms", "cannot merge different sizes: k=%d with %d counters per row, and k=%d with %d", t.k, t.width, other.k, other.width)
 	case !t.hasher.Same(other.hasher):
-		return codec.Incompatible("cms", "merge of Trendings with different secrets")
+		return codec.Incompatible("cms", "cannot merge Trendings with different secrets")
 	case other.newestWeight == 0:
 		return nil
 	case t.newestWeight == 0:

@@ -286,14 +286,14 @@ func TestTrendingSystemClock(t *testing.T) {
 
 func TestTrendingParameters(t *testing.T) {
 	for want, err := range map[string]error{
-		"cms: number of items is 0, want 1 to 2^24":                                       errOf(cms.NewTrending(0, 1)),
-		"cms: half-life is 0s, want more than 0":                                          errOf(cms.NewTrending(1, 0)),
-		"cms: half-life is -1ns, want more than 0":                                        errOf(cms.NewTrending(1, -1)),
-		"cms: WithConservative does not apply to NewTrending":                             errOf(cms.NewTrending(1, 1, cms.WithConservative())),
-		"cms: incompatible: merge with a zero Trending":                                   must(cms.NewTrending(5, 1)).Merge(new(cms.Trending)),
-		"cms: incompatible: merge of half-lives of 1ns and of 2ns":                        must(cms.NewTrending(5, 1)).Merge(must(cms.NewTrending(5, 2))),
-		"cms: incompatible: merge of Trendings with different secrets":                    must(cms.NewTrending(5, 1)).Merge(must(cms.NewTrending(5, 1, cms.WithSecret(secret)))),
-		"cms: incompatible: merge of 5 items over 1024 counters a row and of 6 over 1024": must(cms.NewTrending(5, 1)).Merge(must(cms.NewTrending(6, 1))),
+		"cms: number of items is 0, want 1 to 2^24":                                                          errOf(cms.NewTrending(0, 1)),
+		"cms: half-life is 0s, want more than 0":                                                             errOf(cms.NewTrending(1, 0)),
+		"cms: half-life is -1ns, want more than 0":                                                           errOf(cms.NewTrending(1, -1)),
+		"cms: WithConservative does not apply to NewTrending":                                                errOf(cms.NewTrending(1, 1, cms.WithConservative())),
+		"cms: incompatible: cannot merge a zero Trending":                                                    must(cms.NewTrending(5, 1)).Merge(new(cms.Trending)),
+		"cms: incompatible: cannot merge different half-lives (1ns and 2ns)":                                 must(cms.NewTrending(5, 1)).Merge(must(cms.NewTrending(5, 2))),
+		"cms: incompatible: cannot merge Trendings with different secrets":                                   must(cms.NewTrending(5, 1)).Merge(must(cms.NewTrending(5, 1, cms.WithSecret(secret)))),
+		"cms: incompatible: cannot merge different sizes: k=5 with 1024 counters per row, and k=6 with 1024": must(cms.NewTrending(5, 1)).Merge(must(cms.NewTrending(6, 1))),
 	} {
 		require.EqualError(t, err, want)
 	}
@@ -301,8 +301,8 @@ func TestTrendingParameters(t *testing.T) {
 	require.Zero(t, zero.ScoreString("a")+zero.Total()+zero.MinScore()+float64(zero.K())+float64(zero.HalfLife()))
 	require.False(t, zero.Contains(nil))
 	require.Empty(t, slices.Collect(zero.Items()))
-	require.PanicsWithValue(t, "cms: Add to a zero Trending, make one with NewTrending", func() { zero.AddString("a") })
-	require.PanicsWithValue(t, "cms: Merge into a zero Trending, make one with NewTrending", func() { _ = zero.Merge(must(cms.NewTrending(1, 1))) })
+	require.PanicsWithValue(t, "cms: Add called on a zero Trending; use NewTrending", func() { zero.AddString("a") })
+	require.PanicsWithValue(t, "cms: Merge called on a zero Trending; use NewTrending", func() { _ = zero.Merge(must(cms.NewTrending(1, 1))) })
 	checkTrending(t, &zero)
 
 	k := must(cms.NewTrending(100, 2*time.Hour))

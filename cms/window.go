@@ -152,7 +152,7 @@ func (w *Window) AddStringNAt(now time.Time, key string, n uint64) uint64 {
 // AddHashNAt is like AddHashN but uses now as the current time.
 func (w *Window) AddHashNAt(now time.Time, h, n uint64) uint64 {
 	if w.width == 0 {
-		panic("cms: Add to a zero Window, make one with NewWindow")
+		panic("cms: Add called on a zero Window; use NewWindow")
 	}
 	if n == 0 {
 		return w.CountHashAt(now, h)

@@ -116,7 +116,7 @@ func (w *Window) checkTotals() error {
 		}
 		for p, total := range w.totals {
 			if sums[p] > total {
-				return codec.Corrupt(codec.CMSWindow, "a row holds %d in slot %d, want at most the total, %d", sums[p], p, total)
+				return codec.Corrupt(codec.CMSWindow, "row sum %d in slot %d exceeds the total of %d", sums[p], p, total)
 			}
 		}
 	}
@@ -132,7 +132,7 @@ func (w *Window) restoreNewest(pane int64) error {
 	}
 	if total == 0 {
 		if pane != 0 {
-			return codec.Corrupt(codec.CMSWindow, "newest pane is %d, want 0 without counts", pane)
+			return codec.Corrupt(codec.CMSWindow, "newest pane is %d, want 0 in an empty window", pane)
 		}
 		return nil
 	}

@@ -14,19 +14,19 @@ import (
 // counter sizes or secrets differ.
 func (w *Window) Merge(other *Window) error {
 	if w.width == 0 {
-		panic("cms: Merge into a zero Window, make one with NewWindow")
+		panic("cms: Merge called on a zero Window; use NewWindow")
 	}
 	switch {
 	case other == nil || other.width == 0:
-		return codec.Incompatible("cms", "merge with a zero Window")
+		return codec.Incompatible("cms", "cannot merge a zero Window")
 	case w.window != other.window || w.panes != other.panes:
-		return codec.Incompatible("cms", "merge of windows of %v in %d panes and of %v in %d", w.window, w.panes, other.window, other.panes)
+		return codec.Incompatible("cms", "cannot merge different windows: %v with %d panes, and %v with %d panes", w.window, w.panes, other.window, other.panes)
 	case w.width != other.width || w.depth != other.depth:
-		return codec.Incompatible("cms", "merge of %d rows of %d counters and %d of %d", w.depth, w.width, other.depth, other.width)
+		return codec.Incompatible("cms", "cannot merge sketches with different dimensions (%dx%d and %dx%d)", w.depth, w.width, other.depth, other.width)
 	case (w.wide != nil) != (other.wide != nil):
-		return codec.Incompatible("cms", "merge of counters of 32 and of 64 bits")
+		return codec.Incompatible("cms", "cannot merge sketches with 32-bit and 64-bit counters")
 	case !w.hasher.Same(other.hasher):
-		return codec.Incompatible("cms", "merge of windows with different secrets")
+		return codec.Incompatible("cms", "cannot merge windows with different secrets")
 	case !other.clock.Begun:
 		return nil
 	}

@@ -277,27 +277,27 @@ func TestWindowSystemClock(t *testing.T) {
 func TestWindowParameters(t *testing.T) {
 	minute := must(cms.NewWindow(0.1, 0.1, time.Minute))
 	for want, err := range map[string]error{
-		"cms: epsilon is 0, want 0 < epsilon < 1":                                 errOf(cms.NewWindow(0, 0.1, 1)),
-		"cms: delta is 1, want 0 < delta < 1":                                     errOf(cms.NewWindow(0.1, 1, 1)),
-		"cms: window is 0s, want more than 0":                                     errOf(cms.NewWindow(0.1, 0.1, 0)),
-		"cms: number of panes is 1, want 2 to 64":                                 errOf(cms.NewWindow(0.1, 0.1, 1, cms.WithPanes(1))),
-		"cms: number of panes is 65, want 2 to 64":                                errOf(cms.NewWindow(0.1, 0.1, 1, cms.WithPanes(65))),
-		"cms: WithConservative does not apply to NewWindow":                       errOf(cms.NewWindow(0.1, 0.1, 1, cms.WithConservative())),
-		"cms: WithPanes does not apply to New":                                    errOf(cms.New(0.1, 0.1, cms.WithPanes(3))),
-		"cms: incompatible: merge with a zero Window":                             minute.Merge(new(cms.Window)),
-		"cms: incompatible: merge of windows of 1m0s in 8 panes and of 1m0s in 9": minute.Merge(must(cms.NewWindow(0.1, 0.1, time.Minute, cms.WithPanes(9)))),
-		"cms: incompatible: merge of windows of 1m0s in 8 panes and of 1s in 8":   minute.Merge(must(cms.NewWindow(0.1, 0.1, time.Second))),
-		"cms: incompatible: merge of 3 rows of 28 counters and 5 of 28":           minute.Merge(must(cms.NewWindow(0.1, 0.01, time.Minute))),
-		"cms: incompatible: merge of counters of 32 and of 64 bits":               minute.Merge(must(cms.NewWindow(0.1, 0.1, time.Minute, cms.WithWideCounters()))),
-		"cms: incompatible: merge of windows with different secrets":              minute.Merge(must(cms.NewWindow(0.1, 0.1, time.Minute, cms.WithSecret(secret)))),
+		"cms: epsilon is 0, want 0 < epsilon < 1":                                                     errOf(cms.NewWindow(0, 0.1, 1)),
+		"cms: delta is 1, want 0 < delta < 1":                                                         errOf(cms.NewWindow(0.1, 1, 1)),
+		"cms: window is 0s, want more than 0":                                                         errOf(cms.NewWindow(0.1, 0.1, 0)),
+		"cms: number of panes is 1, want 2 to 64":                                                     errOf(cms.NewWindow(0.1, 0.1, 1, cms.WithPanes(1))),
+		"cms: number of panes is 65, want 2 to 64":                                                    errOf(cms.NewWindow(0.1, 0.1, 1, cms.WithPanes(65))),
+		"cms: WithConservative does not apply to NewWindow":                                           errOf(cms.NewWindow(0.1, 0.1, 1, cms.WithConservative())),
+		"cms: WithPanes does not apply to New":                                                        errOf(cms.New(0.1, 0.1, cms.WithPanes(3))),
+		"cms: incompatible: cannot merge a zero Window":                                               minute.Merge(new(cms.Window)),
+		"cms: incompatible: cannot merge different windows: 1m0s with 8 panes, and 1m0s with 9 panes": minute.Merge(must(cms.NewWindow(0.1, 0.1, time.Minute, cms.WithPanes(9)))),
+		"cms: incompatible: cannot merge different windows: 1m0s with 8 panes, and 1s with 8 panes":   minute.Merge(must(cms.NewWindow(0.1, 0.1, time.Second))),
+		"cms: incompatible: cannot merge sketches with different dimensions (3x28 and 5x28)":          minute.Merge(must(cms.NewWindow(0.1, 0.01, time.Minute))),
+		"cms: incompatible: cannot merge sketches with 32-bit and 64-bit counters":                    minute.Merge(must(cms.NewWindow(0.1, 0.1, time.Minute, cms.WithWideCounters()))),
+		"cms: incompatible: cannot merge windows with different secrets":                              minute.Merge(must(cms.NewWindow(0.1, 0.1, time.Minute, cms.WithSecret(secret)))),
 	} {
 		require.EqualError(t, err, want)
 	}
 	require.ErrorContains(t, errOf(cms.NewWindow(1e-9, 1e-6, 1, cms.WithPanes(64))), "bytes, want at most")
 	var zero cms.Window
 	require.Zero(t, zero.CountString("a")+zero.Total()+zero.ErrorBound()+uint64(zero.Window())+uint64(zero.Panes()+zero.SizeBytes()))
-	require.PanicsWithValue(t, "cms: Add to a zero Window, make one with NewWindow", func() { zero.AddString("a") })
-	require.PanicsWithValue(t, "cms: Merge into a zero Window, make one with NewWindow", func() { _ = zero.Merge(minute) })
+	require.PanicsWithValue(t, "cms: Add called on a zero Window; use NewWindow", func() { zero.AddString("a") })
+	require.PanicsWithValue(t, "cms: Merge called on a zero Window; use NewWindow", func() { _ = zero.Merge(minute) })
 	require.NoError(t, minute.Merge(must(cms.NewWindow(0.1, 0.1, time.Minute))), "merging an empty window")
 	checkWindow(t, &zero)
 	checkWindow(t, minute)

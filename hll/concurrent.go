@@ -81,7 +81,7 @@ func (c *Concurrent) addToken(token uint32) bool {
 		return false
 	}
 	if c.p == 0 {
-		panic("hll: Add to a zero Concurrent, make one with NewConcurrent")
+		panic("hll: Add called on a zero Concurrent; use NewConcurrent")
 	}
 	c.sparse.Lock()
 	defer c.sparse.Unlock()
@@ -143,7 +143,7 @@ func raiseAtomic(word *uint64, shift, r uint64) bool {
 // dense and has a lower precision than c. See [Sketch.Merge].
 func (c *Concurrent) Merge(other *Sketch) error {
 	if c.p == 0 {
-		panic("hll: Merge into a zero Concurrent, make one with NewConcurrent")
+		panic("hll: Merge called on a zero Concurrent; use NewConcurrent")
 	}
 	if err := mergeable(c.p, c.keyed, other); err != nil {
 		return err

@@ -209,8 +209,8 @@ func TestConcurrentParametersAndZeroValue(t *testing.T) {
 	require.Zero(t, zero.Precision()+zero.SizeBytes())
 	require.True(t, zero.Snapshot().Equal(new(hll.Sketch)))
 	zero.Reset()
-	require.PanicsWithValue(t, "hll: Add to a zero Concurrent, make one with NewConcurrent", func() { zero.AddString("a") })
-	require.PanicsWithValue(t, "hll: Merge into a zero Concurrent, make one with NewConcurrent", func() { _ = zero.Merge(must(hll.New(4))) })
+	require.PanicsWithValue(t, "hll: Add called on a zero Concurrent; use NewConcurrent", func() { zero.AddString("a") })
+	require.PanicsWithValue(t, "hll: Merge called on a zero Concurrent; use NewConcurrent", func() { _ = zero.Merge(must(hll.New(4))) })
 
 	c, i := must(hll.NewConcurrent(12, hll.WithDense())), uint64(0)
 	testkit.NoAllocs(t, "Concurrent", func() {

@@ -147,7 +147,7 @@ func exaSparseLimit(p uint8) int { return min(3<<p>>2, maxExaTokens) }
 func (e *ExaLogLog) addToken(token uint32) bool {
 	switch {
 	case e.p == 0:
-		panic("hll: Add to a zero ExaLogLog, make one with NewExaLogLog")
+		panic("hll: Add called on a zero ExaLogLog; use NewExaLogLog")
 	case int(e.tokens.n) < exaSparseLimit(e.p):
 		return e.tokens.add(token, exaSparseLimit(e.p))
 	case e.tokens.has(token):

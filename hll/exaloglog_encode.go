@@ -74,7 +74,7 @@ func (e *ExaLogLog) restore(h codec.Header, r *codec.Reader) error {
 	if len(d.regs) > 0 {
 		for i, register := range d.regs {
 			if !d.validRegister(register) {
-				return codec.Corrupt(h.Kind, "register %d is %#08x, which no keys give", i, register)
+				return codec.Corrupt(h.Kind, "register %d has the invalid value %#08x", i, register)
 			}
 		}
 		d.sums = newExaSums(d.regs, d.p)

@@ -72,15 +72,15 @@ func (s *exaSums) estimate(p uint8) float64 {
 // Merge adds the keys in other to e. See [Sketch.Merge] for precision requirements and errors.
 func (e *ExaLogLog) Merge(other *ExaLogLog) error {
 	if e.p == 0 {
-		panic("hll: Merge into a zero ExaLogLog, make one with NewExaLogLog")
+		panic("hll: Merge called on a zero ExaLogLog; use NewExaLogLog")
 	}
 	switch {
 	case other == nil || other.p == 0:
-		return codec.Incompatible("hll", "merge with a zero sketch")
+		return codec.Incompatible("hll", "cannot merge a zero sketch")
 	case other.p < e.p && !other.IsEmpty() && len(other.regs) > 0:
-		return codec.Incompatible("hll", "merge of precision %d into %d, Reduce the receiver first", other.p, e.p)
+		return codec.Incompatible("hll", "cannot merge precision %d into precision %d; call Reduce on the receiver first", other.p, e.p)
 	case !e.keys.Same(other.keys):
-		return codec.Incompatible("hll", "merge of sketches with different secrets")
+		return codec.Incompatible("hll", "cannot merge sketches with different secrets")
 	}
 	if invariants.Enabled {
 		defer e.checkInvariants()
@@ -120,7 +120,7 @@ func (e *ExaLogLog) mergeTokens(other *tokenSet) {
 // Reduce lowers e to the given precision, which must be at least 2. See [Sketch.Reduce].
 func (e *ExaLogLog) Reduce(precision int) error {
 	if e.p == 0 {
-		panic("hll: Reduce of a zero ExaLogLog, make one with NewExaLogLog")
+		panic("hll: Reduce called on a zero ExaLogLog; use NewExaLogLog")
 	}
 	if err := checkPrecision(precision, minExaPrecision, int(e.p)); err != nil {
 		return err

@@ -195,7 +195,7 @@ func TestZeroExaLogLog(t *testing.T) {
 	e.Reset()
 	_, err := e.MarshalBinary()
 	require.Error(t, err)
-	require.PanicsWithValue(t, "hll: Add to a zero ExaLogLog, make one with NewExaLogLog", func() { e.AddString("a") })
+	require.PanicsWithValue(t, "hll: Add called on a zero ExaLogLog; use NewExaLogLog", func() { e.AddString("a") })
 	require.Panics(t, func() { _ = e.Merge(exaOf(4, nil)) })
 	require.Panics(t, func() { _ = e.Reduce(4) })
 }

@@ -39,9 +39,9 @@ func (o Overlap) Jaccard() float64 {
 func Intersect(a, b *Sketch) (Overlap, error) {
 	switch {
 	case a == nil || a.p == 0 || b == nil || b.p == 0:
-		return Overlap{}, codec.Incompatible("hll", "intersection with a zero sketch")
+		return Overlap{}, codec.Incompatible("hll", "cannot intersect a zero sketch")
 	case !a.keys.Same(b.keys):
-		return Overlap{}, codec.Incompatible("hll", "intersection of sketches with different secrets")
+		return Overlap{}, codec.Incompatible("hll", "cannot intersect sketches with different secrets")
 	case len(a.regs) == 0 && len(b.regs) == 0:
 		return a.tokens.overlap(&b.tokens), nil
 	}

@@ -35,7 +35,7 @@ func (k Kind) sizing() (sizing, error) {
 	case KindRedis:
 		return sizing{redisPrecision, redisPrecision, rawError, 1}, nil
 	}
-	return sizing{}, fmt.Errorf("hll: kind of sketch is %q, want Sketch, ExaLogLog, Window or Redis", k)
+	return sizing{}, fmt.Errorf("hll: sketch kind is %q, want Sketch, ExaLogLog, Window or Redis", k)
 }
 
 // error returns the relative standard error at precision p.

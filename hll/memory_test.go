@@ -65,9 +65,9 @@ func TestMemoryMatchesSizeBytes(t *testing.T) {
 		}
 	}
 	_, _, err := hll.Memory("LogLog", 0.1)
-	require.EqualError(t, err, `hll: kind of sketch is "LogLog", want Sketch, ExaLogLog, Window or Redis`)
+	require.EqualError(t, err, `hll: sketch kind is "LogLog", want Sketch, ExaLogLog, Window or Redis`)
 	_, _, err = hll.RelativeError("", 100)
-	require.EqualError(t, err, `hll: kind of sketch is "", want Sketch, ExaLogLog, Window or Redis`)
+	require.EqualError(t, err, `hll: sketch kind is "", want Sketch, ExaLogLog, Window or Redis`)
 }
 
 // Interleaving adds, queries and merges must never make a sketch larger than its dense size, and

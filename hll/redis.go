@@ -81,7 +81,7 @@ func (r *Redis) IsEmpty() bool { return len(r.s.regs) == 0 }
 func (r *Redis) Merge(other *Redis) error {
 	switch {
 	case other == nil:
-		return codec.Incompatible("hll", "merge with a nil Redis")
+		return codec.Incompatible("hll", "cannot merge a nil Redis")
 	case other.IsEmpty():
 		return nil
 	case r.IsEmpty():

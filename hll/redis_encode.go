@@ -114,7 +114,7 @@ func (r *Redis) UnmarshalBinary(data []byte) error {
 	case err != nil:
 		return err
 	case src.Len() > 0:
-		return codec.CorruptIn("hll", "%d bytes follow the string", src.Len())
+		return codec.CorruptIn("hll", "%d extra bytes after the Redis value", src.Len())
 	}
 	r.restore(regs)
 	return nil
@@ -180,15 +180,15 @@ func (d *redisReader) read() ([]uint8, error) {
 	encoding, reserved := d.buf[4], d.buf[5:8]
 	switch {
 	case string(d.buf[:4]) != redisMagic:
-		return nil, codec.CorruptIn("hll", "string begins with %q, want %q", d.buf[:4], redisMagic)
+		return nil, codec.CorruptIn("hll", "Redis value begins with %q, want %q", d.buf[:4], redisMagic)
 	case !bytes.Equal(reserved, []byte{0, 0, 0}):
-		return nil, codec.CorruptIn("hll", "reserved bytes of the string are % x, want 0", reserved)
+		return nil, codec.CorruptIn("hll", "Redis header's reserved bytes are % x, want 0", reserved)
 	case encoding == redisDense:
 		return d.dense()
 	case encoding == redisSparse:
 		return d.sparse()
 	}
-	return nil, codec.CorruptIn("hll", "encoding of the string is %d, want 0 or 1", encoding)
+	return nil, codec.CorruptIn("hll", "Redis encoding type is %d, want 0 or 1", encoding)
 }
 
 // dense reads the registers in small chunks to avoid buffering the whole packed payload.
@@ -232,7 +232,7 @@ func (d *redisReader) sparse() ([]uint8, error) {
 			n = int(op) + 1
 		}
 		if n > len(left) {
-			return nil, codec.CorruptIn("hll", "a run of %d registers, want at most the %d left", n, len(left))
+			return nil, codec.CorruptIn("hll", "run of %d registers exceeds the %d remaining", n, len(left))
 		}
 		if v > 0 {
 			for i := range left[:n] {
@@ -258,9 +258,9 @@ func (d *redisReader) fill(b []byte) error {
 	case err == nil:
 		return nil
 	case err == io.EOF && d.n == 0:
-		return codec.CorruptIn("hll", "no string: %w", io.EOF)
+		return codec.CorruptIn("hll", "empty input: %w", io.EOF)
 	case err == io.EOF || errors.Is(err, io.ErrUnexpectedEOF):
-		return codec.CorruptIn("hll", "string ends after %d bytes: %w", d.n, io.ErrUnexpectedEOF)
+		return codec.CorruptIn("hll", "Redis value is truncated after %d bytes: %w", d.n, io.ErrUnexpectedEOF)
 	}
-	return fmt.Errorf("hll: reading a string: %w", err)
+	return fmt.Errorf("hll: reading a Redis value: %w", err)
 }

@@ -172,7 +172,7 @@ func TestZeroRedis(t *testing.T) {
 	r.Reset()
 	require.True(t, r.Equal(hll.NewRedis()))
 	require.True(t, r.AddString("a"))
-	require.EqualError(t, r.Merge(nil), "hll: incompatible: merge with a nil Redis")
+	require.EqualError(t, r.Merge(nil), "hll: incompatible: cannot merge a nil Redis")
 	require.ErrorIs(t, r.Merge(nil), hll.ErrIncompatible)
 }
 

@@ -161,7 +161,7 @@ func sparseLimit(p uint8) int { return 3 << p >> 4 }
 func (s *Sketch) addToken(token uint32) bool {
 	switch {
 	case s.p == 0:
-		panic("hll: Add to a zero Sketch, make one with New")
+		panic("hll: Add called on a zero Sketch; use New")
 	case int(s.tokens.n) < sparseLimit(s.p):
 		return s.tokens.add(token, sparseLimit(s.p))
 	case s.tokens.has(token):

@@ -20,7 +20,7 @@ import (
 // precision 12). Use [Union] or [Sketch.Reduce] to combine different precisions.
 func (s *Sketch) Merge(other *Sketch) error {
 	if s.p == 0 {
-		panic("hll: Merge into a zero Sketch, make one with New")
+		panic("hll: Merge called on a zero Sketch; use New")
 	}
 	if err := mergeable(s.p, s.keyed, other); err != nil {
 		return err
@@ -52,11 +52,11 @@ func (s *Sketch) mergeFrom(other *Sketch) {
 func mergeable(p uint8, k keyed, other *Sketch) error {
 	switch {
 	case other == nil || other.p == 0:
-		return codec.Incompatible("hll", "merge with a zero sketch")
+		return codec.Incompatible("hll", "cannot merge a zero sketch")
 	case other.p < p && other.limitsPrecision():
-		return codec.Incompatible("hll", "merge of precision %d into %d, Reduce the receiver first", other.p, p)
+		return codec.Incompatible("hll", "cannot merge precision %d into precision %d; call Reduce on the receiver first", other.p, p)
 	case !k.keys.Same(other.keys):
-		return codec.Incompatible("hll", "merge of sketches with different secrets")
+		return codec.Incompatible("hll", "cannot merge sketches with different secrets")
 	}
 	return nil
 }
@@ -218,7 +218,7 @@ func fold(dst, src []uint8, d uint8) {
 // precision.
 func (s *Sketch) Reduce(precision int) error {
 	if s.p == 0 {
-		panic("hll: Reduce of a zero Sketch, make one with New")
+		panic("hll: Reduce called on a zero Sketch; use New")
 	}
 	if err := checkPrecision(precision, MinPrecision, int(s.p)); err != nil {
 		return err
@@ -253,7 +253,7 @@ func (s *Sketch) Reduce(precision int) error {
 // fails if there are no arguments.
 func Union(sketches ...*Sketch) (*Sketch, error) {
 	if len(sketches) == 0 {
-		return nil, errors.New("hll: union of no sketches, want at least 1")
+		return nil, errors.New("hll: Union requires at least one sketch")
 	}
 	u := new(Sketch)
 	highest, lowestDense := uint8(0), uint8(MaxPrecision)

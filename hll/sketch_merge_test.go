@@ -163,10 +163,10 @@ func TestMergeErrors(t *testing.T) {
 	s := sketchOf(10, []uint64{1, 2, 3})
 	before := s.Clone()
 	for want, other := range map[string]*hll.Sketch{
-		"hll: incompatible: merge with a zero sketch":                                {},
-		"hll: incompatible: merge of precision 9 into 10, Reduce the receiver first": filledSketch(9),
-		"hll: incompatible: merge of sketches with different secrets":                must(hll.New(10, hll.WithSecret([16]byte{1}))),
-		"hll: incompatible: merge of precision 4 into 10, Reduce the receiver first": filledSketch(4),
+		"hll: incompatible: cannot merge a zero sketch":                                                    {},
+		"hll: incompatible: cannot merge precision 9 into precision 10; call Reduce on the receiver first": filledSketch(9),
+		"hll: incompatible: cannot merge sketches with different secrets":                                  must(hll.New(10, hll.WithSecret([16]byte{1}))),
+		"hll: incompatible: cannot merge precision 4 into precision 10; call Reduce on the receiver first": filledSketch(4),
 	} {
 		err := s.Merge(other)
 		require.EqualError(t, err, want)
@@ -181,7 +181,7 @@ func TestMergeErrors(t *testing.T) {
 		require.Nil(t, u)
 	}
 	_, err := hll.Union()
-	require.EqualError(t, err, "hll: union of no sketches, want at least 1")
+	require.EqualError(t, err, "hll: Union requires at least one sketch")
 	require.EqualError(t, s.Reduce(3), "hll: precision is 3, want 4 to 10")
 	require.EqualError(t, s.Reduce(11), "hll: precision is 11, want 4 to 10")
 	require.True(t, s.Equal(before))

@@ -213,10 +213,10 @@ func TestZeroSketch(t *testing.T) {
 	require.Zero(t, lower+upper)
 	s.Reset()
 	_, err := s.MarshalBinary()
-	require.EqualError(t, err, "hll: zero value has nothing to encode, make one with New")
-	require.PanicsWithValue(t, "hll: Add to a zero Sketch, make one with New", func() { s.AddString("a") })
-	require.PanicsWithValue(t, "hll: Merge into a zero Sketch, make one with New", func() { _ = s.Merge(must(hll.New(4))) })
-	require.PanicsWithValue(t, "hll: Reduce of a zero Sketch, make one with New", func() { _ = s.Reduce(4) })
+	require.EqualError(t, err, "hll: cannot encode a zero value; use New")
+	require.PanicsWithValue(t, "hll: Add called on a zero Sketch; use New", func() { s.AddString("a") })
+	require.PanicsWithValue(t, "hll: Merge called on a zero Sketch; use New", func() { _ = s.Merge(must(hll.New(4))) })
+	require.PanicsWithValue(t, "hll: Reduce called on a zero Sketch; use New", func() { _ = s.Reduce(4) })
 }
 
 func TestBounds(t *testing.T) {

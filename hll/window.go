@@ -132,7 +132,7 @@ func (w *Window) AddHashAt(now time.Time, h uint64) bool {
 		defer w.checkChange()
 	}
 	if len(w.panes) == 0 {
-		panic("hll: Add to a zero Window, make one with NewWindow")
+		panic("hll: Add called on a zero Window; use NewWindow")
 	}
 	k := w.clock.Pane(panes.Nano(now))
 	if !w.clock.Begun || k > w.clock.Newest {
@@ -201,17 +201,17 @@ func (w *Window) sketchAt(now time.Time) *Sketch {
 // pane. See [Sketch.Merge].
 func (w *Window) Merge(other *Window) error {
 	if len(w.panes) == 0 {
-		panic("hll: Merge into a zero Window, make one with NewWindow")
+		panic("hll: Merge called on a zero Window; use NewWindow")
 	}
 	switch {
 	case other == nil || len(other.panes) == 0:
-		return codec.Incompatible("hll", "merge with a zero window")
+		return codec.Incompatible("hll", "cannot merge a zero window")
 	case other.d != w.d || len(other.panes) != len(w.panes):
-		return codec.Incompatible("hll", "merge of %v in %d panes into %v in %d", other.d, len(other.panes), w.d, len(w.panes))
+		return codec.Incompatible("hll", "cannot merge a %v window with %d panes into a %v window with %d panes", other.d, len(other.panes), w.d, len(w.panes))
 	}
 	for _, pane := range other.panes {
 		if pane != nil && other.p < w.p && pane.limitsPrecision() {
-			return codec.Incompatible("hll", "merge of precision %d into %d", other.p, w.p)
+			return codec.Incompatible("hll", "cannot merge precision %d into precision %d", other.p, w.p)
 		}
 	}
 	if err := mergeable(min(w.p, other.p), w.keyed, other.union); err != nil {

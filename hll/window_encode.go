@@ -80,13 +80,13 @@ func (w *Window) accept(h codec.Header, payload int) error {
 	case n < minPanes || n > maxPanes:
 		return codec.Corrupt(h.Kind, "number of panes is %d, want %d to %d", n, minPanes, maxPanes)
 	case d < n-1 || d > math.MaxInt64:
-		return codec.Corrupt(h.Kind, "window of %d ns, want at least one for each of %d panes, and at most 2^63-1", d, n-1)
+		return codec.Corrupt(h.Kind, "window is %d ns, want %d to 2^63-1", d, n-1)
 	case payload < 8*int(n):
 		return codec.Corrupt(h.Kind, "payload of %d bytes, want at least %d for %d panes", payload, 8*n, n)
 	}
 	clock := panes.Clock{Width: panes.Width(time.Duration(d), int(n))}
 	if newest < clock.Pane(panes.Earliest) || newest > clock.Pane(math.MaxInt64) {
-		return codec.Corrupt(h.Kind, "newest pane is %d, outside the range of times", newest)
+		return codec.Corrupt(h.Kind, "newest pane is %d, outside the supported time range", newest)
 	}
 	return nil
 }
@@ -115,7 +115,7 @@ func (w *Window) restore(h codec.Header, r *codec.Reader) error {
 	}
 	switch {
 	case empty && newest != 0:
-		return codec.Corrupt(h.Kind, "newest pane is %d, want 0 without keys", newest)
+		return codec.Corrupt(h.Kind, "newest pane is %d, want 0 in an empty window", newest)
 	case !empty && (d.pane(newest) == nil || d.pane(newest).IsEmpty()):
 		return codec.Corrupt(h.Kind, "newest pane is empty, but others are not")
 	}
@@ -166,7 +166,7 @@ func (s *Sketch) restorePane(r *codec.Reader) error {
 
 func readUint32(r *codec.Reader) (uint32, error) {
 	if r.Len() < 4 {
-		return 0, r.Corrupt("panes end early")
+		return 0, r.Corrupt("pane data is truncated")
 	}
 	b, err := r.Next(4)
 	if err != nil {

@@ -295,7 +295,7 @@ func TestWindowMergeIsUnion(t *testing.T) {
 		require.ErrorIs(t, coarse.Merge(bad), hll.ErrIncompatible)
 	}
 	require.EqualError(t, coarse.Merge(must(hll.NewWindow(6, time.Minute, hll.WithPanes(9)))),
-		"hll: incompatible: merge of 1m0s in 9 panes into 1h0m0s in 8")
+		"hll: incompatible: cannot merge a 1m0s window with 9 panes into a 1h0m0s window with 8 panes")
 	require.True(t, coarse.Equal(want))
 }
 
@@ -349,9 +349,9 @@ func TestWindowParametersAndZeroValue(t *testing.T) {
 	require.Zero(t, zero.SizeBytes())
 	zero.Reset()
 	_, err = zero.MarshalBinary()
-	require.EqualError(t, err, "hll: zero value has nothing to encode, make one with NewWindow")
-	require.PanicsWithValue(t, "hll: Add to a zero Window, make one with NewWindow", func() { zero.AddString("a") })
-	require.PanicsWithValue(t, "hll: Merge into a zero Window, make one with NewWindow", func() { _ = zero.Merge(must(hll.NewWindow(4, 9))) })
+	require.EqualError(t, err, "hll: cannot encode a zero value; use NewWindow")
+	require.PanicsWithValue(t, "hll: Add called on a zero Window; use NewWindow", func() { zero.AddString("a") })
+	require.PanicsWithValue(t, "hll: Merge called on a zero Window; use NewWindow", func() { _ = zero.Merge(must(hll.NewWindow(4, 9))) })
 }
 
 // With WithDense, a Window must never allocate, even when it starts a new pane. With or without the
@@ -446,7 +446,7 @@ func TestWindowDecodeInvalid(t *testing.T) {
 	cut := bytes.Join([][]byte{encoded[:56], encoded[72:90], make([]byte, 8), encoded[72:76], make([]byte, 8)}, nil)
 	binary.LittleEndian.PutUint64(cut[48:], uint64(len(cut)-56-8))
 	requireCorrupt(t, sparse, testkit.Resum(cut), "truncated pane")
-	require.EqualError(t, new(hll.Window).UnmarshalBinary(cut), "hll: corrupt encoding: panes end early")
+	require.EqualError(t, new(hll.Window).UnmarshalBinary(cut), "hll: corrupt encoding: pane data is truncated")
 	empty := windowKinds()[0]
 	requireCorrupt(t, empty, testkit.Resum(word(32, 1)(must(empty.value.MarshalBinary()))), "pane number set in an empty window")
 }

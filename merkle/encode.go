@@ -107,7 +107,7 @@ func (*treeEncoding) Accept(h codec.Header, payload uint64) error {
 	case payload%entrySize != 0:
 		return corrupt("payload of %d bytes, want a multiple of %d", payload, entrySize)
 	case h.Must&flagSumOnly != 0 && h.Params[0] == 0:
-		return corrupt("encoding has a secret for sums, but no check value")
+		return corrupt("encoding uses WithSumSecret but has no secret check value")
 	}
 	return nil
 }
@@ -120,13 +120,13 @@ func (k *keying) checkSecret(h codec.Header) error {
 	case check == hash64.Check(k.secret) && sumOnly == (k.secret != nil && !k.keyedPositions):
 		return nil
 	case check == 0:
-		return incompatible("encoding was made without a secret, receiver has one")
+		return incompatible("data was encoded without a secret, but the receiver has one")
 	case k.secret == nil:
-		return incompatible("encoding was made under a secret, receiver has none")
+		return incompatible("data was encoded with a secret; create the receiver with the same one")
 	case sumOnly == k.keyedPositions:
-		return incompatible("one of encoding and receiver has its secret from WithSecret, the other from WithSumSecret")
+		return incompatible("the encoded tree and the receiver must both use WithSecret or both use WithSumSecret")
 	}
-	return incompatible("encoding was made under another secret")
+	return incompatible("data was encoded with a different secret")
 }
 
 func (t *treeEncoding) Restore(h codec.Header, words []uint64) error {

@@ -145,9 +145,9 @@ func TestCloneAndReset(t *testing.T) {
 	}
 	assert.True(t, new(merkle.Tree).Clone().Equal(new(merkle.Tree)))
 	_, err := new(merkle.Tree).MarshalText()
-	assert.EqualError(t, err, "merkle: zero value has nothing to encode, make one with NewTree")
+	assert.EqualError(t, err, "merkle: cannot encode a zero value; use NewTree")
 	_, err = new(merkle.Tree).WriteTo(io.Discard)
-	assert.EqualError(t, err, "merkle: zero value has nothing to encode, make one with NewTree")
+	assert.EqualError(t, err, "merkle: cannot encode a zero value; use NewTree")
 }
 
 // SizeBytes must be close to the measured heap usage.
@@ -176,7 +176,7 @@ func TestForgedEncodings(t *testing.T) {
 	const params, length, payload = 8, 16, 24
 	first := binary.LittleEndian.Uint64(encoded[payload:])
 	for want, change := range map[string]func(b []byte) []byte{
-		"merkle: corrupt encoding: encoding has a secret for sums, but no check value": func(b []byte) []byte {
+		"merkle: corrupt encoding: encoding uses WithSumSecret but has no secret check value": func(b []byte) []byte {
 			b[4] = 2
 			return b
 		},
@@ -193,7 +193,7 @@ func TestForgedEncodings(t *testing.T) {
 			b[length] = 88
 			return append(b[:payload+88], b[payload+96:]...)
 		},
-		"merkle: incompatible: encoding was made under a secret, receiver has none": func(b []byte) []byte {
+		"merkle: incompatible: data was encoded with a secret; create the receiver with the same one": func(b []byte) []byte {
 			b[params] = 1
 			return b
 		},

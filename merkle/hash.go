@@ -38,7 +38,7 @@ func (h *Hash) UnmarshalText(text []byte) error {
 	if len(text) == base64.StdEncoding.EncodedLen(HashSize) {
 		b, err := base64.StdEncoding.Strict().DecodeString(string(text))
 		if err != nil || len(b) != HashSize {
-			return corrupt("hash %q is not the base64 of %d bytes", text, HashSize)
+			return corrupt("hash %q is not %d bytes in base64", text, HashSize)
 		}
 		*h = Hash(b)
 		return nil
@@ -51,7 +51,7 @@ func (h *Hash) UnmarshalText(text []byte) error {
 		return corrupt("hash %q: %w", text, err)
 	}
 	if b.String() != string(text) {
-		return corrupt("hash %q has capitals, want lower-case digits", text)
+		return corrupt("hash %q must use lowercase hexadecimal digits", text)
 	}
 	*h = b
 	return nil

@@ -137,7 +137,7 @@ func (t *Tree) checkInner(x *inner, level int, in span) error {
 	}
 	for i := range x.n {
 		if below := x.bounds(i, in); below.Lo > below.Last || !below.Within(in) {
-			return fmt.Errorf("keys at level %d do not ascend: child %d has positions %#x to %#x", level, i, below.Lo, below.Last)
+			return fmt.Errorf("keys at level %d are not in ascending order: child %d has positions %#x to %#x", level, i, below.Lo, below.Last)
 		}
 	}
 	return nil

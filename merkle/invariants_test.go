@@ -22,7 +22,7 @@ func TestInvariantsDetectCorruption(t *testing.T) {
 		"the node below adds up to":  func(tree *Tree, x *inner) { x.leaves[1].entries[2].Version++ },
 		"is not that of the entries": func(tree *Tree, x *inner) { x.cells[7].Version++ },
 		"cell 0 counts":              func(tree *Tree, x *inner) { x.cells[0].Count++ },
-		"do not ascend":              func(tree *Tree, x *inner) { x.keys[1], x.keys[2] = x.keys[2], x.keys[1] },
+		"are not in ascending order": func(tree *Tree, x *inner) { x.keys[1], x.keys[2] = x.keys[2], x.keys[1] },
 		"of the wrong kind":          func(tree *Tree, x *inner) { x.cells = nil },
 		"node at level 0 has 3 ": func(tree *Tree, x *inner) {
 			left, right := tree.splitLeaf(x.child(1, 1), x.leaves[1].entries[3].Hash)

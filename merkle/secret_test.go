@@ -53,11 +53,11 @@ func TestDecodeWithSecrets(t *testing.T) {
 		}
 	}
 	err := keyedTree(t, 1, merkle.WithSecret(a)).UnmarshalBinary(must(keyedTree(t, 1, merkle.WithSumSecret(a)).MarshalBinary()))
-	assert.EqualError(t, err, "merkle: incompatible: one of encoding and receiver has its secret from WithSecret, the other from WithSumSecret")
+	assert.EqualError(t, err, "merkle: incompatible: the encoded tree and the receiver must both use WithSecret or both use WithSumSecret")
 	err = keyedTree(t, 1, merkle.WithSecret(a)).UnmarshalBinary(must(keyedTree(t, 1).MarshalBinary()))
-	assert.EqualError(t, err, "merkle: incompatible: encoding was made without a secret, receiver has one")
+	assert.EqualError(t, err, "merkle: incompatible: data was encoded without a secret, but the receiver has one")
 	err = keyedTree(t, 1, merkle.WithSecret(a)).UnmarshalBinary(must(keyedTree(t, 1, merkle.WithSecret(b)).MarshalBinary()))
-	assert.EqualError(t, err, "merkle: incompatible: encoding was made under another secret")
+	assert.EqualError(t, err, "merkle: incompatible: data was encoded with a different secret")
 }
 
 // Messages must not reveal sums to an eavesdropper. Sums are sent only as hashes, salted

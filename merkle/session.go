@@ -113,7 +113,7 @@ func (t *Tree) session(isInitiator bool, opts []SessionOption) (*Session, error)
 	}
 	switch {
 	case t.keying == nil:
-		return nil, errors.New("merkle: session of a zero Tree, make one with NewTree")
+		return nil, errors.New("merkle: cannot start a session on a zero Tree; use NewTree")
 	case c.maxMessage < reconcile.MessageMin || c.maxMessage > reconcile.MessageMax:
 		return nil, fmt.Errorf("merkle: maximum message size is %d, want %d to %d bytes", c.maxMessage, reconcile.MessageMin, reconcile.MessageMax)
 	case len(domain)*16 > c.maxMessage/2:
@@ -134,7 +134,7 @@ func (t *Tree) session(isInitiator bool, opts []SessionOption) (*Session, error)
 // session unchanged.
 func (s *Session) Next(dst, in []byte) (out []byte, done bool, err error) {
 	if s.protocol.Set == nil {
-		panic("merkle: Next of a zero Session, make one with Tree.Initiate or Tree.Respond")
+		panic("merkle: Next called on a zero Session; use Tree.Initiate or Tree.Respond")
 	}
 	return s.protocol.Next(dst, in)
 }

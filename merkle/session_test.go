@@ -277,7 +277,7 @@ func TestSessionLimits(t *testing.T) {
 	for range zero.Diffs() {
 		t.Error("Diffs yielded a difference for a zero Session")
 	}
-	assert.PanicsWithValue(t, "merkle: Next of a zero Session, make one with Tree.Initiate or Tree.Respond", func() { zero.Next(nil, nil) })
+	assert.PanicsWithValue(t, "merkle: Next called on a zero Session; use Tree.Initiate or Tree.Respond", func() { zero.Next(nil, nil) })
 }
 
 // WithMaxDiffs rejects 0, since a session with that limit could never report a difference.
@@ -332,7 +332,7 @@ func TestTwoInitiators(t *testing.T) {
 	_, _, err = y.Next(nil, nil)
 	require.NoError(t, err)
 	_, _, err = y.Next(nil, first)
-	assert.ErrorContains(t, err, "both sides are initiators")
+	assert.ErrorContains(t, err, "both peers called Initiate")
 }
 
 // WithMaxDiffs limits the whole session, even if each message stays below the limit.

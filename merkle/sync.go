@@ -79,7 +79,7 @@ func (s *Session) sync(rw io.ReadWriter, yield func(Diff) bool) error {
 			return err
 		}
 		if len(in) == 0 && s.protocol.Initiator {
-			return corrupt("the other side ended the session")
+			return corrupt("peer ended the session early")
 		}
 	}
 }

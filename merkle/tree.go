@@ -76,7 +76,7 @@ func NewTree(opts ...TreeOption) (*Tree, error) {
 		return nil, err
 	}
 	if c.secret != nil && c.sumSecret != nil {
-		return nil, errors.New("merkle: WithSecret and WithSumSecret exclude each other")
+		return nil, errors.New("merkle: WithSecret and WithSumSecret cannot be combined")
 	}
 	k := unkeyed
 	if c.secret != nil {
@@ -96,7 +96,7 @@ func newTree(k *keying, hasSketches bool) *Tree {
 // mustBeInitialized panics if t is a zero Tree, naming the calling method.
 func (t *Tree) mustBeInitialized(method string) {
 	if t.keying == nil {
-		panic("merkle: " + method + " on a zero Tree, make one with NewTree")
+		panic("merkle: " + method + " called on a zero Tree; use NewTree")
 	}
 }
 

@@ -19,7 +19,7 @@ import (
 
 func TestOptions(t *testing.T) {
 	_, err := merkle.NewTree(merkle.WithSecret([16]byte{}), merkle.WithSumSecret([16]byte{}))
-	assert.EqualError(t, err, "merkle: WithSecret and WithSumSecret exclude each other")
+	assert.EqualError(t, err, "merkle: WithSecret and WithSumSecret cannot be combined")
 	_, err = merkle.NewTree(nil)
 	assert.EqualError(t, err, "merkle: option 0 of NewTree is nil")
 }
@@ -41,7 +41,7 @@ func TestZeroTree(t *testing.T) {
 		t.Error("Entries yielded an entry for a zero Tree")
 	}
 	for _, put := range []func(){func() { tree.Put(nil, nil) }, func() { tree.PutString("", nil) }, func() { tree.PutHash(1, 2) }} {
-		assert.PanicsWithValue(t, "merkle: Put on a zero Tree, make one with NewTree", put)
+		assert.PanicsWithValue(t, "merkle: Put called on a zero Tree; use NewTree", put)
 	}
 }
 
@@ -107,8 +107,8 @@ func TestJoinIntoZeroTree(t *testing.T) {
 	full := newTree(t)
 	full.PutHash(1, 1)
 	var zero merkle.Tree
-	assert.PanicsWithValue(t, "merkle: Join on a zero Tree, make one with NewTree", func() { _ = zero.Join(full) })
-	assert.PanicsWithValue(t, "merkle: Merge on a zero Tree, make one with NewTree", func() { _ = zero.Merge(full) })
+	assert.PanicsWithValue(t, "merkle: Join called on a zero Tree; use NewTree", func() { _ = zero.Join(full) })
+	assert.PanicsWithValue(t, "merkle: Merge called on a zero Tree; use NewTree", func() { _ = zero.Merge(full) })
 	assert.NoError(t, zero.Join(new(merkle.Tree)))
 	assert.NoError(t, zero.Merge(new(merkle.Tree)))
 }

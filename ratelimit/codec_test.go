@@ -191,7 +191,7 @@ func TestSnapshotErrors(t *testing.T) {
 	for wantErr, k := range map[string]*ratelimit.Keyed{
 		"snapshots require WithSecret, which the receiver does not have":  plain,
 		"snapshots require WithSecret, which the receiver does not have ": new(ratelimit.Keyed),
-		"encoding was made under another secret":                          must(ratelimit.NewKeyed(binaryLimit, ratelimit.WithSecret(distkit.Secret{1}))),
+		"data was encoded with a different secret":                        must(ratelimit.NewKeyed(binaryLimit, ratelimit.WithSecret(distkit.Secret{1}))),
 		"algorithm of the snapshot is token bucket, want fixed window":    must(ratelimit.NewKeyed(ratelimit.PerSecond(1), ratelimit.WithSecret(secret), ratelimit.WithAlgorithm(ratelimit.FixedWindow))),
 		"snapshot has 1 limits, want 2":                                   must(ratelimit.NewKeyedMulti([]ratelimit.Limit{binaryLimit, binaryLimit}, ratelimit.WithSecret(secret))),
 		"snapshot has 2 keys, want at most the 1 of WithMaxKeys":          must(ratelimit.NewKeyed(binaryLimit, ratelimit.WithSecret(secret), ratelimit.WithMaxKeys(1))),

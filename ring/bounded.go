@@ -111,7 +111,7 @@ func NewBounded(l Locator, factor float64, opts ...Option) (*Bounded, error) {
 // time linear in the number of nodes and does not block Acquire.
 func (b *Bounded) SetLocator(l Locator) {
 	if b.factor == 0 {
-		panic("ring: SetLocator on a zero Bounded: make one with NewBounded")
+		panic("ring: SetLocator called on a zero Bounded; use NewBounded")
 	}
 	if l == nil {
 		l = emptyRing

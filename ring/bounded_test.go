@@ -184,7 +184,7 @@ func TestBoundedErrors(t *testing.T) {
 	assert.False(t, ok)
 	assert.Zero(t, zero.Load("a"))
 	assert.Zero(t, zero.Total())
-	assert.PanicsWithValue(t, "ring: SetLocator on a zero Bounded: make one with NewBounded", func() { zero.SetLocator(r) })
+	assert.PanicsWithValue(t, "ring: SetLocator called on a zero Bounded; use NewBounded", func() { zero.SetLocator(r) })
 }
 
 // Acquire must still succeed when capacities overflow int64 or the total weight overflows float64.

@@ -125,7 +125,7 @@ func (r *Ring) Update(nodes ...Node) (*Ring, error) {
 
 func (r *Ring) mustBeInitialized(method string) {
 	if r.cfg.virtual == 0 {
-		panic("ring: " + method + " on a zero Ring: make one with New")
+		panic("ring: " + method + " called on a zero Ring; use New")
 	}
 }
 

@@ -109,7 +109,7 @@ func (*ringEncoding) Accept(h codec.Header, _ uint64) error {
 	virtual, tolerance := h.Params[0], math.Float64frombits(h.Params[1])
 	switch p := preset(h.Must >> presetShift); {
 	case p > nginx || p != 0 && (h.Must&flagCustomTokens == 0 || h.Params[1] != 0 || h.Params[2] != 0):
-		return codec.Newer("ring", "critical flags are %#x, which this release does not know for such a ring", h.Must)
+		return codec.Newer("ring", "critical flags are %#x, which this release does not support for this kind of ring", h.Must)
 	case virtual < 1 || virtual > maxTokens:
 		return codec.Corrupt(codec.Ring, "virtual nodes is %d, want 1 to %d", virtual, maxTokens)
 	case h.Params[1] != 0 && !(tolerance > 0 && tolerance < 1):
@@ -225,7 +225,7 @@ func (d *decoder) nodes(count uint64) ([]Node, error) {
 		weight := math.Float64frombits(binary.LittleEndian.Uint64(d.rest))
 		d.rest = d.rest[8:]
 		if id == "" || i > 0 && id <= nodes[i-1].ID {
-			return nil, codec.Corrupt(d.kind, "ID %d is %q, want ascending IDs that are not empty", i, id)
+			return nil, codec.Corrupt(d.kind, "ID %d is %q, want nonempty IDs in ascending order", i, id)
 		}
 		if !(weight > 0) || math.IsInf(weight, 1) {
 			return nil, codec.Corrupt(d.kind, "weight of %q is %g, want a finite number > 0", id, weight)
@@ -271,13 +271,13 @@ func (d *decoder) customRing(c config, nodes []Node) (*Ring, error) {
 			return nil, codec.Corrupt(codec.Ring, "tokens of %q are truncated", n.ID)
 		}
 		if c.decodeLimit > 0 && len(points)+int(count) > c.decodeLimit {
-			return nil, codec.Incompatible("ring", "the encoding has more than the %d tokens of WithDecodeLimit", c.decodeLimit)
+			return nil, codec.Incompatible("ring", "encoding exceeds the WithDecodeLimit of %d tokens", c.decodeLimit)
 		}
 		last := uint64(0)
 		for range count {
 			t := uint64(binary.LittleEndian.Uint32(d.rest))<<16 | uint64(binary.LittleEndian.Uint16(d.rest[4:]))<<48
 			if t < last {
-				return nil, codec.Corrupt(codec.Ring, "tokens of %q do not ascend", n.ID)
+				return nil, codec.Corrupt(codec.Ring, "tokens of %q are not in ascending order", n.ID)
 			}
 			last = t
 			points = append(points, t|uint64(i))

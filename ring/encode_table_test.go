@@ -109,7 +109,7 @@ func TestConcatenatedTableEncodings(t *testing.T) {
 func TestZeroTableHasNoEncoding(t *testing.T) {
 	var tab ring.Table
 	_, err := tab.MarshalBinary()
-	assert.EqualError(t, err, "ring: zero value has nothing to encode, make one with NewTable")
+	assert.EqualError(t, err, "ring: cannot encode a zero value; use NewTable")
 	_, err = tab.MarshalText()
 	assert.Error(t, err)
 	n, err := tab.WriteTo(io.Discard)

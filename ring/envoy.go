@@ -30,7 +30,7 @@ func WithEnvoyRing(minimum, maximum int) Option {
 		c.envoyMinSize, c.envoyMaxSize = minimum, maximum
 		const maxSize = 1 << 23
 		if minimum < 1 || maximum > maxSize || minimum > maximum {
-			c.Fail("ring sizes of WithEnvoyRing are %d and %d, want 1 to %d in ascending order", minimum, maximum, maxSize)
+			c.Fail("WithEnvoyRing sizes are %d and %d, want 1 to %d in ascending order", minimum, maximum, maxSize)
 		}
 	}
 }
@@ -85,11 +85,11 @@ func (c *config) envoyCounts(nodes []Node) ([]int, error) {
 		return nil, nil
 	}
 	if c.envoyMaxSize == 0 {
-		return nil, codec.Incompatible("ring", "the tokens depend on the ring sizes of WithEnvoyRing, which encodings do not contain: decode into a ring created with WithEnvoyRing")
+		return nil, codec.Incompatible("ring", "Envoy ring sizes are not serialized; decode into a ring created with WithEnvoyRing")
 	}
 	order := c.roundingOrder(nodes)
 	if len(order) != len(nodes) {
-		return nil, codec.Incompatible("ring", "the tokens depend on the order of WithEnvoyOrder, which encodings do not contain: use Set")
+		return nil, codec.Incompatible("ring", "the node order for WithEnvoyOrder is not serialized; use Set")
 	}
 	sum := 0.0
 	lightest := math.Inf(1)
@@ -109,7 +109,7 @@ func (c *config) envoyCounts(nodes []Node) ([]int, error) {
 		}
 	}
 	if current == 0 {
-		return nil, fmt.Errorf("%w: weights add up to %g and the least is %g of that, want finite numbers > 0", ErrInvalidNode, sum, lightest)
+		return nil, fmt.Errorf("%w: total weight is %g and the smallest node's share is %g, want finite numbers > 0", ErrInvalidNode, sum, lightest)
 	}
 	return counts, nil
 }

@@ -60,11 +60,11 @@ func TestWithEnvoyRing(t *testing.T) {
 
 func TestWithEnvoyRingValidation(t *testing.T) {
 	for want, opts := range map[string][]ring.Option{
-		"ring: ring sizes of WithEnvoyRing are 0 and 10, want 1 to 8388608 in ascending order":  {ring.WithEnvoyRing(0, 10)},
-		"ring: ring sizes of WithEnvoyRing are 11 and 10, want 1 to 8388608 in ascending order": {ring.WithEnvoyRing(11, 10)},
-		"ring: WithVirtualNodes cannot be combined with WithEnvoyRing":                          {ring.WithEnvoyRing(1, 10), ring.WithVirtualNodes(3)},
-		"ring: WithSecret cannot be combined with WithEnvoyRing":                                {ring.WithSecret(testSecret), ring.WithEnvoyRing(1, 10)},
-		"ring: WithTokens cannot be combined with WithEnvoyRing":                                {ring.WithTokens(ring.KetamaTokens), ring.WithEnvoyRing(1, 10)},
+		"ring: WithEnvoyRing sizes are 0 and 10, want 1 to 8388608 in ascending order":  {ring.WithEnvoyRing(0, 10)},
+		"ring: WithEnvoyRing sizes are 11 and 10, want 1 to 8388608 in ascending order": {ring.WithEnvoyRing(11, 10)},
+		"ring: WithVirtualNodes cannot be combined with WithEnvoyRing":                  {ring.WithEnvoyRing(1, 10), ring.WithVirtualNodes(3)},
+		"ring: WithSecret cannot be combined with WithEnvoyRing":                        {ring.WithSecret(testSecret), ring.WithEnvoyRing(1, 10)},
+		"ring: WithTokens cannot be combined with WithEnvoyRing":                        {ring.WithTokens(ring.KetamaTokens), ring.WithEnvoyRing(1, 10)},
 	} {
 		_, err := ring.New(ring.Nodes("a"), opts...)
 		require.EqualError(t, err, want)

@@ -66,7 +66,7 @@ func NewMaglev(nodes []Node, opts ...Option) (*Maglev, error) {
 		return nil, err
 	}
 	if len(sorted) > c.tableSize {
-		return nil, fmt.Errorf("%w: %d for a table of %d", ErrTooManyNodes, len(sorted), c.tableSize)
+		return nil, fmt.Errorf("%w: %d for a table size of %d", ErrTooManyNodes, len(sorted), c.tableSize)
 	}
 	m := &Maglev{nodes: sorted, zones: newZoneRule(sorted), cfg: c}
 	states := make([]fillState, len(sorted))

@@ -47,7 +47,7 @@ func Moves(before, after *Ring, n int) (iter.Seq[Move], error) {
 		return nil, fmt.Errorf("ring: copies is %d, want at least 1", n)
 	}
 	if before == nil || after == nil {
-		return nil, errors.New("ring: before or after is nil, want two rings")
+		return nil, errors.New("ring: before and after must not be nil")
 	}
 	if hash64.Check(before.cfg.secret) != hash64.Check(after.cfg.secret) {
 		return nil, codec.Incompatible("ring", "the rings have different secrets")
@@ -56,7 +56,7 @@ func Moves(before, after *Ring, n int) (iter.Seq[Move], error) {
 		return nil, codec.Incompatible("ring", "the rings hash keys differently")
 	}
 	if before.cfg.Has(setTokens) != after.cfg.Has(setTokens) {
-		return nil, codec.Incompatible("ring", "only one of the rings has tokens from a function")
+		return nil, codec.Incompatible("ring", "only one of the rings uses WithTokens")
 	}
 	s := &sweep{before: before, after: after, n: n, afterIndex: make([]int, len(before.nodes))}
 	for i, id := range before.ids {

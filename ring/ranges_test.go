@@ -220,7 +220,7 @@ func TestMovesErrors(t *testing.T) {
 	assert.EqualError(t, err, "ring: copies is 0, want at least 1")
 	for _, pair := range [][2]*ring.Ring{{nil, plain}, {plain, nil}} {
 		_, err = ring.Moves(pair[0], pair[1], 1)
-		assert.EqualError(t, err, "ring: before or after is nil, want two rings")
+		assert.EqualError(t, err, "ring: before and after must not be nil")
 	}
 	for _, pair := range [][2]*ring.Ring{{plain, secret}, {secret, plain}, {plain, custom}, {custom, plain}, {secret, mustNew(t, nil, ring.WithSecret([16]byte{2}))}} {
 		_, err = ring.Moves(pair[0], pair[1], 1)

@@ -318,7 +318,7 @@ func TestZeroRing(t *testing.T) {
 		"Remove": func() { _, _ = r.Remove("a") },
 		"Update": func() { _, _ = r.Update(ring.Nodes("a")...) },
 	} {
-		assert.PanicsWithValue(t, "ring: "+name+" on a zero Ring: make one with New", f)
+		assert.PanicsWithValue(t, "ring: "+name+" called on a zero Ring; use New", f)
 	}
 }
 

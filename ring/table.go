@@ -93,7 +93,7 @@ func NewTable(nodes []Node, replicas int, opts ...Option) (*Table, error) {
 // without a zone count as a single zone, so going node by node moves far more data.
 func (t *Table) Rebalance(nodes []Node) (*Table, error) {
 	if t.hrw.cfg.partitions == 0 {
-		panic("ring: Rebalance on a zero Table: make one with NewTable")
+		panic("ring: Rebalance called on a zero Table; use NewTable")
 	}
 	sorted, err := normalizeNodes(nodes)
 	if err != nil {
@@ -112,7 +112,7 @@ func (t *Table) rebalance(nodes []Node) (*Table, error) {
 		hrw: *makeRendezvous(t.hrw.cfg, nodes, newTableZoneRule(nodes)),
 	}
 	if all := int64(next.copies) * int64(next.Partitions()); all > maxReplicas {
-		return nil, fmt.Errorf("%w: %d replicas in all, want at most %d", ErrTooManyNodes, all, maxReplicas)
+		return nil, fmt.Errorf("%w: %d replicas in total, want at most %d", ErrTooManyNodes, all, maxReplicas)
 	}
 	if invariants.Enabled {
 		invariants.Check("ring.Table", t.checkRows()) // detects mutation since construction

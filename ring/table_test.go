@@ -295,7 +295,7 @@ func TestTableErrors(t *testing.T) {
 	}
 	_, err := ring.NewTable(nodesInZones(65, 0), 65, ring.WithPartitions(1<<20))
 	assert.ErrorIs(t, err, ring.ErrTooManyNodes)
-	assert.EqualError(t, err, "ring: too many nodes: 68157440 replicas in all, want at most 67108864")
+	assert.EqualError(t, err, "ring: too many nodes: 68157440 replicas in total, want at most 67108864")
 	tab := mustTable(t, ring.Nodes("a"), 1)
 	for _, c := range []struct {
 		nodes []ring.Node
@@ -311,7 +311,7 @@ func TestTableErrors(t *testing.T) {
 		_, err = tab.Rebalance(c.nodes)
 		assert.ErrorIs(t, err, c.want)
 	}
-	assert.PanicsWithValue(t, "ring: Rebalance on a zero Table: make one with NewTable", func() { _, _ = new(ring.Table).Rebalance(nil) })
+	assert.PanicsWithValue(t, "ring: Rebalance called on a zero Table; use NewTable", func() { _, _ = new(ring.Table).Rebalance(nil) })
 }
 
 func TestBoundedWithTable(t *testing.T) {

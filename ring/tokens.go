@@ -30,7 +30,7 @@ func (c *config) appendPoints(dst []uint64, n Node, i, count int) ([]uint64, err
 		return dst, nil
 	}
 	if c.tokens == nil {
-		return nil, codec.Incompatible("ring", "the tokens of %q come from a function, which encodings do not contain: decode into a ring created with WithTokens", n.ID)
+		return nil, codec.Incompatible("ring", "cannot generate tokens for %q because the token function is not serialized; decode into a ring created with WithTokens", n.ID)
 	}
 	tokens := c.tokens(nil, n, count)
 	if len(tokens) == 0 {

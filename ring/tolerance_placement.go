@@ -70,7 +70,7 @@ func (p *placement) place(counts []int) error {
 func (p *placement) charge(tokens int) error {
 	p.spent += tokens
 	if p.c.budget > 0 && p.spent > p.c.budget {
-		return codec.Incompatible("ring", "the search for a tolerance of %g places more than %d tokens for %d nodes", p.c.tolerance, p.c.budget, len(p.nodes))
+		return codec.Incompatible("ring", "reaching a tolerance of %g requires placing more than %d tokens for %d nodes", p.c.tolerance, p.c.budget, len(p.nodes))
 	}
 	return nil
 }

@@ -286,6 +286,6 @@ func TestToleranceWorkLimit(t *testing.T) {
 	var err error
 	used := testkit.AllocatedBytes(func() { err = new(ring.Ring).UnmarshalBinary(encoded) })
 	require.ErrorIs(t, err, ring.ErrIncompatible)
-	require.ErrorContains(t, err, "the search for a tolerance of 0.01 places more than 237568 tokens for 100 nodes")
+	require.ErrorContains(t, err, "reaching a tolerance of 0.01 requires placing more than 237568 tokens for 100 nodes")
 	require.Less(t, used, uint64(32<<20))
 }

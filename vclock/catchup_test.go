@@ -33,7 +33,7 @@ func TestCatchUp(t *testing.T) {
 		for i := range 3 { // a new member buffers messages until it catches up
 			got, err := c.Receive("a", a.Send(), fmt.Sprint("early ", i))
 			if id == "b" {
-				require.ErrorContains(t, err, "counts 10 messages of \"b\", which has sent 0")
+				require.ErrorContains(t, err, "includes 10 messages from \"b\", which has sent only 0")
 				continue
 			}
 			require.NoError(t, err)

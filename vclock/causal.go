@@ -56,11 +56,11 @@ type message[M any] struct {
 func NewCausal[M any](id string, maxPending int) (*Causal[M], error) {
 	switch {
 	case id == "":
-		return nil, errors.New("vclock: id is empty, want a name")
+		return nil, errors.New("vclock: id must not be empty")
 	case len(id) > maxID:
 		return nil, fmt.Errorf("vclock: id %s has %d bytes, want at most %d", quoteID(id), len(id), maxID)
 	case maxPending < 1:
-		return nil, fmt.Errorf("vclock: number of messages that may wait is %d, want at least 1", maxPending)
+		return nil, fmt.Errorf("vclock: message buffer size is %d, want at least 1", maxPending)
 	}
 	return &Causal[M]{id: id, maxPending: maxPending, waiting: make(map[Dot][]message[M]), buffered: make(map[Dot]bool)}, nil
 }
@@ -90,10 +90,10 @@ func (c *Causal[M]) Receive(from string, stamp Clock, m M) ([]M, error) {
 	defer c.mu.Unlock()
 	dot := Dot{from, stamp.Get(from)}
 	if dot.N == 0 {
-		return nil, fmt.Errorf("vclock: stamp %v does not count the message of %s", stamp, quoteID(from))
+		return nil, fmt.Errorf("vclock: stamp %v has no entry for its sender %s", stamp, quoteID(from))
 	}
 	if sent, mine := stamp.Get(c.id), c.clock.Get(c.id); sent > mine {
-		return nil, fmt.Errorf("vclock: stamp counts %d messages of %s, which has sent %d", sent, quoteID(c.id), mine)
+		return nil, fmt.Errorf("vclock: stamp includes %d messages from %s, which has sent only %d", sent, quoteID(c.id), mine)
 	}
 	if c.clock.Contains(dot) || len(c.buffered) > 0 && c.buffered[dot] {
 		return nil, nil
@@ -106,7 +106,7 @@ func (c *Causal[M]) Receive(from string, stamp Clock, m M) ([]M, error) {
 		return released, nil
 	}
 	if len(c.buffered) >= c.maxPending {
-		return nil, fmt.Errorf("%w: message %d of %s would have to wait, and %d wait already", ErrFull, dot.N, quoteID(from), c.maxPending)
+		return nil, fmt.Errorf("%w: message %d from %s arrived early, with %d already buffered", ErrFull, dot.N, quoteID(from), c.maxPending)
 	}
 	c.buffer(message[M]{dot: dot, stamp: stamp, payload: m})
 	if invariants.Enabled && c.checks.Due(len(c.buffered)) {
@@ -257,6 +257,6 @@ func (c *Causal[M]) Len() int {
 
 func (c *Causal[M]) mustBeInitialized() {
 	if c.id == "" {
-		panic("vclock: the zero Causal has no id; make one with NewCausal")
+		panic("vclock: method called on a zero Causal; use NewCausal")
 	}
 }

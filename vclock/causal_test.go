@@ -174,7 +174,7 @@ func TestCausalFullBuffer(t *testing.T) {
 	}
 	got, err := c.Receive("a", stamps[1], "1")
 	require.ErrorIs(t, err, vclock.ErrFull)
-	require.EqualError(t, err, `vclock: buffer is full: message 2 of "a" would have to wait, and 2 wait already`)
+	require.EqualError(t, err, `vclock: buffer is full: message 2 from "a" arrived early, with 2 already buffered`)
 	require.Empty(t, got)
 	require.Equal(t, 2, c.Len())
 	_, err = c.Receive("a", stamps[3], "3")
@@ -196,9 +196,9 @@ func TestCausalInvalidStamps(t *testing.T) {
 	c := newMember(t, "c", 10)
 	c.Send()
 	_, err := c.Receive("a", reference{"b": 1}.clock(t), "x")
-	require.EqualError(t, err, `vclock: stamp {"b":1} does not count the message of "a"`)
+	require.EqualError(t, err, `vclock: stamp {"b":1} has no entry for its sender "a"`)
 	_, err = c.Receive("a", reference{"a": 1, "c": 2}.clock(t), "x")
-	require.EqualError(t, err, `vclock: stamp counts 2 messages of "c", which has sent 1`)
+	require.EqualError(t, err, `vclock: stamp includes 2 messages from "c", which has sent only 1`)
 	_, err = c.Receive("c", reference{"c": 2}.clock(t), "x")
 	require.Error(t, err, "a message from c that c never sent must be rejected")
 	require.Zero(t, c.Len())
@@ -242,10 +242,10 @@ func TestNewCausalInvalidParameters(t *testing.T) {
 		limit int
 		want  string
 	}{
-		{"", 1, "vclock: id is empty, want a name"},
+		{"", 1, "vclock: id must not be empty"},
 		{strings.Repeat("k", 1025), 1, "has 1025 bytes, want at most 1024"},
-		{"a", 0, "vclock: number of messages that may wait is 0, want at least 1"},
-		{"a", -1, "vclock: number of messages that may wait is -1, want at least 1"},
+		{"a", 0, "vclock: message buffer size is 0, want at least 1"},
+		{"a", -1, "vclock: message buffer size is -1, want at least 1"},
 	} {
 		got, err := vclock.NewCausal[int](c.id, c.limit)
 		require.ErrorContains(t, err, c.want)
@@ -257,7 +257,7 @@ func TestZeroCausal(t *testing.T) {
 	var c vclock.Causal[int]
 	require.Equal(t, vclock.Clock{}, c.Clock())
 	require.Zero(t, c.Len())
-	const want = "vclock: the zero Causal has no id; make one with NewCausal"
+	const want = "vclock: method called on a zero Causal; use NewCausal"
 	require.PanicsWithValue(t, want, func() { c.Send() })
 	require.PanicsWithValue(t, want, func() { _, _ = c.Receive("a", vclock.Clock{}, 1) })
 }

@@ -49,7 +49,7 @@ func Make(dots ...Dot) (Clock, error) {
 	for i, d := range sorted {
 		switch {
 		case i > 0 && sorted[i-1].ID == d.ID:
-			return Clock{}, fmt.Errorf("vclock: id %s occurs twice, want once", quoteID(d.ID))
+			return Clock{}, fmt.Errorf("vclock: id %s appears more than once", quoteID(d.ID))
 		case len(d.ID) > maxID:
 			return Clock{}, fmt.Errorf("vclock: id %s has %d bytes, want at most %d", quoteID(d.ID), len(d.ID), maxID)
 		case d.N > maxCounter:

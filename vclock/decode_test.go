@@ -34,10 +34,10 @@ func TestNewerVersions(t *testing.T) {
 	_, err := vclock.DecodeSiblings(siblings, decodeString)
 	s := vclock.Siblings[string]{}
 	for want, errs := range map[string][]error{
-		"vclock: written by a newer release: version of clock is 2, this release reads up to 1": {
+		"vclock: written by a newer release: version of clock is 2, but this release reads up to 1": {
 			c.UnmarshalBinary(clock), c.UnmarshalText(text), s.UnmarshalJSON([]byte(`{"context":"` + string(text) + `"}`)),
 		},
-		"vclock: written by a newer release: version of siblings is 1, this release reads up to 0": {err},
+		"vclock: written by a newer release: version of siblings is 1, but this release reads up to 0": {err},
 	} {
 		for _, err := range errs {
 			require.EqualError(t, err, want)

@@ -116,7 +116,7 @@ func validate(b []byte) error {
 	for i, first := 0, true; i < len(b); first = false {
 		size, k := codec.Uvarint(b[i:])
 		if k <= 0 || size > maxID || size > uint64(len(b)-i-k) {
-			return corrupt("length of the id at byte %d is damaged or above %d", i, maxID)
+			return corrupt("length of the id at byte %d is malformed or exceeds %d", i, maxID)
 		}
 		i += k
 		id := b[i : i+int(size)]
@@ -126,7 +126,7 @@ func validate(b []byte) error {
 		}
 		n, k := codec.Uvarint(b[i:])
 		if k <= 0 || n == 0 || n > maxCounter {
-			return corrupt("counter of %s is damaged, 0 or above 2^62", quoteID(string(id)))
+			return corrupt("counter of %s is malformed, zero or greater than 2^62", quoteID(string(id)))
 		}
 		i += k
 		last = id

@@ -222,7 +222,7 @@ func TestMakeInvalidDots(t *testing.T) {
 		dots []vclock.Dot
 		want string
 	}{
-		{[]vclock.Dot{{"a", 1}, {"b", 1}, {"a", 2}}, `vclock: id "a" occurs twice, want once`},
+		{[]vclock.Dot{{"a", 1}, {"b", 1}, {"a", 2}}, `vclock: id "a" appears more than once`},
 		{[]vclock.Dot{{strings.Repeat("k", 1025), 1}}, `has 1025 bytes, want at most 1024`},
 		{[]vclock.Dot{{"a", 1<<62 + 1}}, `vclock: counter of "a" is 4611686018427387905, want at most 2^62`},
 		{many, `vclock: clock has 66198 bytes, want at most 65536`},

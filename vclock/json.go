@@ -138,18 +138,18 @@ func (r *jsonReader) object() ([]Dot, error) {
 	}
 	for !r.consume('}') {
 		if len(dots) > 0 && !r.consume(',') {
-			return nil, corrupt("JSON clock has no , or } at byte %d", r.i)
+			return nil, corrupt("JSON clock is missing ',' or '}' at byte %d", r.i)
 		}
 		id, err := r.str()
 		if err != nil {
 			return nil, err
 		}
 		if seen[id] {
-			return nil, corrupt("id %s occurs twice, want once", quoteID(id))
+			return nil, corrupt("id %s appears more than once", quoteID(id))
 		}
 		seen[id] = true
 		if !r.consume(':') {
-			return nil, corrupt("JSON clock has no : at byte %d", r.i)
+			return nil, corrupt("JSON clock is missing ':' at byte %d", r.i)
 		}
 		n, err := r.counter(id)
 		if err != nil {
@@ -205,7 +205,7 @@ func (r *jsonReader) str() (string, error) {
 			r.i++
 		}
 	}
-	return "", corrupt("JSON clock ends within a string")
+	return "", corrupt("JSON clock has an unterminated string")
 }
 
 // escape parses one escape sequence, or two if they form a surrogate pair.

@@ -46,7 +46,7 @@ func appendValue[T any](b []byte, v T, enc func([]byte, T) ([]byte, error)) ([]b
 		return nil, err
 	}
 	if len(b) < start {
-		return nil, fmt.Errorf("encoder returned %d bytes, want the %d it was given and more", len(b), start)
+		return nil, fmt.Errorf("encoder returned %d bytes; it must append to the %d it was given", len(b), start)
 	}
 	return codec.InsertLen(b, start), nil
 }
@@ -64,7 +64,7 @@ func DecodeSiblings[T any](data []byte, dec func([]byte) (T, error)) (Siblings[T
 	}
 	enc, rest, ok := cutField(payload)
 	if !ok || len(enc) > maxClock {
-		return Siblings[T]{}, corrupt("context of siblings is cut short or above %d bytes", maxClock)
+		return Siblings[T]{}, corrupt("siblings context is truncated or exceeds %d bytes", maxClock)
 	}
 	if err := validate(enc); err != nil {
 		return Siblings[T]{}, err
@@ -73,13 +73,13 @@ func DecodeSiblings[T any](data []byte, dec func([]byte) (T, error)) (Siblings[T
 	for id, n := range s.seen.All() {
 		count, k := codec.Uvarint(rest)
 		if k <= 0 || count > n {
-			return Siblings[T]{}, corrupt("number of values of %s is damaged or above %d", quoteID(id), n)
+			return Siblings[T]{}, corrupt("number of values of %s is malformed or exceeds %d", quoteID(id), n)
 		}
 		rest = rest[k:]
 		for i := range count {
 			var raw []byte
 			if raw, rest, ok = cutField(rest); !ok {
-				return Siblings[T]{}, corrupt("value %d of %s is cut short", n-i, quoteID(id))
+				return Siblings[T]{}, corrupt("value %d of %s is truncated", n-i, quoteID(id))
 			}
 			v, err := dec(raw)
 			if err != nil {
@@ -89,7 +89,7 @@ func DecodeSiblings[T any](data []byte, dec func([]byte) (T, error)) (Siblings[T
 		}
 	}
 	if len(rest) > 0 {
-		return Siblings[T]{}, corrupt("siblings are followed by %d other bytes", len(rest))
+		return Siblings[T]{}, corrupt("%d extra bytes after the siblings", len(rest))
 	}
 	return s, nil
 }

@@ -154,7 +154,7 @@ func TestErrorMessages(t *testing.T) {
 		{resum(func(b []byte) { b[6] = 16 }), "bloom: corrupt encoding: 16 parameters, want at most 15"},
 		{resum(func(b []byte) { b[7] = 5 }), "bloom: corrupt encoding: alignment is 2^5, want 2^0, 2^3 or 2^6"},
 		{resum(func(b []byte) { b[24]-- }), "bloom: corrupt encoding: payload of 24 bytes, header says 23"},
-		{resum(func(b []byte) { b[31] = 255 }), "bloom: corrupt encoding: payload of 18374686479671623704 bytes is more than this machine can hold"},
+		{resum(func(b []byte) { b[31] = 255 }), "bloom: corrupt encoding: payload of 18374686479671623704 bytes is too large for this platform"},
 	} {
 		_, _, err := codec.Parse(c.data, format)
 		assert.EqualError(t, err, c.want)
@@ -178,8 +178,8 @@ func TestNewerVersion(t *testing.T) {
 		value byte
 		want  string
 	}{
-		{3, 2, "bloom: written by a newer release: encoding of a bloom.Filter has version 2, this release reads up to version 1"},
-		{4, 6, "bloom: written by a newer release: encoding of a bloom.Filter has critical flags 0x06, this release understands 0x02"},
+		{3, 2, "bloom: written by a newer release: encoding of a bloom.Filter has version 2, but this release reads up to version 1"},
+		{4, 6, "bloom: written by a newer release: encoding of a bloom.Filter has critical flags 0x06, but this release supports only 0x02"},
 	} {
 		data := encoded(6)
 		data[c.at] = c.value

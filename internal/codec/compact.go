@@ -52,7 +52,7 @@ func (c *Compact) Open(encoded []byte) (payload []byte, err error) {
 	}
 	switch version := encoded[0]; {
 	case version > c.Version:
-		return nil, Newer(c.Package, "version of %s is %d, this release reads up to %d", c.Value, version, c.Version)
+		return nil, Newer(c.Package, "version of %s is %d, but this release reads up to %d", c.Value, version, c.Version)
 	case version < c.Version:
 		return nil, c.corrupt("version of %s is %d, want %d", c.Value, version, c.Version)
 	}

@@ -41,11 +41,11 @@ func TestCompactInvalidInput(t *testing.T) {
 		return b
 	}
 	for want, encoded := range map[string][]byte{
-		"vclock: corrupt encoding: size of clock is 4 bytes, want at least 5":                   valid[:4],
-		"vclock: corrupt encoding: size of clock is 14 bytes, want at most 13":                  compactEncoding("123456789"),
-		"vclock: corrupt encoding: checksum of clock does not match":                            with(5, 'x'),
-		"vclock: corrupt encoding: version of clock is 0, want 1":                               with(0, 0),
-		"vclock: written by a newer release: version of clock is 2, this release reads up to 1": with(0, 2),
+		"vclock: corrupt encoding: size of clock is 4 bytes, want at least 5":                       valid[:4],
+		"vclock: corrupt encoding: size of clock is 14 bytes, want at most 13":                      compactEncoding("123456789"),
+		"vclock: corrupt encoding: checksum of clock does not match":                                with(5, 'x'),
+		"vclock: corrupt encoding: version of clock is 0, want 1":                                   with(0, 0),
+		"vclock: written by a newer release: version of clock is 2, but this release reads up to 1": with(0, 2),
 	} {
 		_, err := compact.Open(encoded)
 		require.EqualError(t, err, want)
@@ -57,7 +57,7 @@ func TestCompactInvalidInput(t *testing.T) {
 	}
 	text := string(compact.AppendText(nil, valid))
 	for bad, want := range map[string]string{
-		text + "\n": "vclock: corrupt encoding: clock: text holds line breaks, want none",
+		text + "\n": "vclock: corrupt encoding: clock: text must not contain line breaks",
 		text + "=":  "vclock: corrupt encoding: clock: text is not base64: illegal base64 data at input byte 11",
 		base64.RawURLEncoding.EncodeToString(compactEncoding("123456789")): "vclock: corrupt encoding: size of clock is 14 bytes, want at most 13",
 	} {

@@ -13,11 +13,11 @@ type Format struct {
 func (f Format) check(h Header) error {
 	switch {
 	case h.Version > f.Version:
-		return Newer(f.Kind.pkg(), "encoding of a %v has version %d, this release reads up to version %d", f.Kind, h.Version, f.Version)
+		return Newer(f.Kind.pkg(), "encoding of a %v has version %d, but this release reads up to version %d", f.Kind, h.Version, f.Version)
 	case h.Version < f.Oldest:
 		return Corrupt(f.Kind, "version is %d, want at least %d", h.Version, f.Oldest)
 	case h.Must&^f.Flags != 0:
-		return Newer(f.Kind.pkg(), "encoding of a %v has critical flags %#02x, this release understands %#02x", f.Kind, h.Must, f.Flags)
+		return Newer(f.Kind.pkg(), "encoding of a %v has critical flags %#02x, but this release supports only %#02x", f.Kind, h.Must, f.Flags)
 	}
 	return nil
 }

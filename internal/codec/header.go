@@ -152,11 +152,11 @@ func (h Header) parseRest(b []byte) (length int, err error) {
 	b = b[8*len(h.Params):]
 	n := binary.LittleEndian.Uint64(b)
 	if n > math.MaxInt-uint64(h.size()+sumSize) {
-		return 0, Corrupt(h.Kind, "payload of %d bytes is more than this machine can hold", n)
+		return 0, Corrupt(h.Kind, "payload of %d bytes is too large for this platform", n)
 	}
 	for _, c := range b[lenSize:] {
 		if c != 0 {
-			return 0, Corrupt(h.Kind, "padding holds %#02x, want zeros", c)
+			return 0, Corrupt(h.Kind, "padding contains %#02x, want zeros", c)
 		}
 	}
 	return int(n), nil
@@ -184,7 +184,7 @@ func decodeBase64(e *base64.Encoding, text []byte) ([]byte, error) {
 		return nil, fmt.Errorf("text is not base64: %w", err)
 	}
 	if e.EncodedLen(len(data)) != len(text) {
-		return nil, errors.New("text holds line breaks, want none")
+		return nil, errors.New("text must not contain line breaks")
 	}
 	return data, nil
 }

@@ -256,7 +256,7 @@ func (r *Reader) readFull(b []byte) error {
 	case err == nil:
 		return nil
 	case err == io.EOF && r.n == 0:
-		return Corrupt(r.kind, "no encoding: %w", io.EOF)
+		return Corrupt(r.kind, "empty input: %w", io.EOF)
 	case err == io.EOF || errors.Is(err, io.ErrUnexpectedEOF):
 		return Corrupt(r.kind, "ends after %d bytes: %w", r.n, io.ErrUnexpectedEOF)
 	}

@@ -69,11 +69,11 @@ func CheckSecret(k Kind, check uint64, receiver *[16]byte) error {
 	case check == hash64.Check(receiver):
 		return nil
 	case check == 0:
-		return Incompatible(k.pkg(), "encoding was made without a secret, receiver has one")
+		return Incompatible(k.pkg(), "data was encoded without a secret, but the receiver has one")
 	case receiver == nil:
-		return Incompatible(k.pkg(), "encoding was made under a secret, receiver has none")
+		return Incompatible(k.pkg(), "data was encoded with a secret; create the receiver with the same one")
 	}
-	return Incompatible(k.pkg(), "encoding was made under another secret")
+	return Incompatible(k.pkg(), "data was encoded with a different secret")
 }
 
 // headerSource holds the methods common to [Encoder] and [StreamEncoder].
@@ -88,7 +88,7 @@ func fullHeader(s headerSource) (h Header, payload int, err error) {
 	f := s.Format()
 	h, payload, ok := s.Header()
 	if !ok {
-		return h, 0, fmt.Errorf("%s: zero value has nothing to encode, make one with %s", f.Kind.pkg(), f.Kind.constructor())
+		return h, 0, fmt.Errorf("%s: cannot encode a zero value; use %s", f.Kind.pkg(), f.Kind.constructor())
 	}
 	h.Kind, h.Version = f.Kind, f.Version
 	return h, payload, nil

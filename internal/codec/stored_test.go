@@ -248,7 +248,7 @@ func TestStoredRoundTrip(t *testing.T) {
 }
 
 func TestStoredZeroValues(t *testing.T) {
-	const want = "bloom: zero value has nothing to encode, make one with New"
+	const want = "bloom: cannot encode a zero value; use New"
 	b, err := codec.Append(new(note), []byte("head"))
 	require.EqualError(t, err, want)
 	require.Equal(t, "head", string(b))
@@ -279,13 +279,13 @@ func TestStoredErrors(t *testing.T) {
 		is      error
 	}{
 		{change(3, 2), nil, "bloom: corrupt encoding: version is 2, want at least 3", codec.ErrCorrupt},
-		{change(3, 4), nil, "bloom: written by a newer release: encoding of a bloom.Filter has version 4, this release reads up to version 3", codec.ErrNewerVersion},
+		{change(3, 4), nil, "bloom: written by a newer release: encoding of a bloom.Filter has version 4, but this release reads up to version 3", codec.ErrNewerVersion},
 		{change(8, 9), nil, "bloom: corrupt encoding: length is 9, payload has 5", codec.ErrCorrupt},
 		{codec.AppendSum(bare, 0), nil, "bloom: corrupt encoding: 0 parameters, want 2", codec.ErrCorrupt},
 		{encoded("!", nil), nil, "bloom: corrupt encoding: text begins with !", codec.ErrCorrupt},
-		{encoded("hello", a), nil, "bloom: incompatible: encoding was made under a secret, receiver has none", codec.ErrIncompatible},
-		{encoded("hello", nil), a, "bloom: incompatible: encoding was made without a secret, receiver has one", codec.ErrIncompatible},
-		{encoded("hello", a), b, "bloom: incompatible: encoding was made under another secret", codec.ErrIncompatible},
+		{encoded("hello", a), nil, "bloom: incompatible: data was encoded with a secret; create the receiver with the same one", codec.ErrIncompatible},
+		{encoded("hello", nil), a, "bloom: incompatible: data was encoded without a secret, but the receiver has one", codec.ErrIncompatible},
+		{encoded("hello", a), b, "bloom: incompatible: data was encoded with a different secret", codec.ErrIncompatible},
 	} {
 		n := &note{"mine", c.secret}
 		err := codec.Decode(n, c.encoded)

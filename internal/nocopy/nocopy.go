@@ -53,9 +53,9 @@ type Value struct{}
 type Concurrent struct{}
 
 var (
-	errValue      = errors.New("a distkit value was passed by value and would be lost: pass a pointer to it")
-	errHidden     = errors.New("a distkit value would be lost in this encoding: pass a pointer if its type has MarshalText, or else store its settings or its binary form")
-	errConcurrent = errors.New("a concurrent distkit value has no encoding: encode its Snapshot")
+	errValue      = errors.New("cannot encode a distkit type that is passed by value; pass a pointer to it")
+	errHidden     = errors.New("this encoder cannot serialize a distkit value; pass a pointer if its type has MarshalText, or else store its settings or its binary form")
+	errConcurrent = errors.New("cannot encode a concurrent distkit value directly; encode its Snapshot")
 )
 
 // MarshalText returns an error.

@@ -172,7 +172,7 @@ func ignoreEOF(err error) error {
 
 func (b *Blob) mustBeInitialized() {
 	if b.chunkSize == 0 {
-		panic("blob: write to a zero Blob, make one with New")
+		panic("blob: Write called on a zero Blob; use New")
 	}
 }
 
@@ -214,7 +214,7 @@ func (b *Blob) partialHash() (h merkle.Hash) {
 func (b *Blob) Proof(first, n uint64) ([]merkle.Hash, error) {
 	s := b.shape()
 	if n == 0 || first >= s.chunks || n > s.chunks-first {
-		return nil, fmt.Errorf("blob: %d chunks from %d on, want a range in [0, %d): %w", n, first, s.chunks, merkle.ErrRange)
+		return nil, fmt.Errorf("blob: %d chunks starting at %d, want a range in [0, %d): %w", n, first, s.chunks, merkle.ErrRange)
 	}
 	return b.prove(s, span{first, first + n - 1}, s.rootLevel()), nil
 }
@@ -259,7 +259,7 @@ func (s shape) lowestKnownLevel(chunk uint64, known func(level int, i uint64) bo
 
 func (s shape) checkChunk(chunk uint64) error {
 	if chunk >= s.chunks {
-		return fmt.Errorf("blob: chunk is %d, want one of [0, %d): %w", chunk, s.chunks, merkle.ErrRange)
+		return fmt.Errorf("blob: chunk is %d, want a value in [0, %d): %w", chunk, s.chunks, merkle.ErrRange)
 	}
 	return nil
 }

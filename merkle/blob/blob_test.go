@@ -178,12 +178,12 @@ func TestInvalidOptions(t *testing.T) {
 func TestProofRangeErrors(t *testing.T) {
 	b, _ := newBlob(t, pattern(3000), blob.WithChunkSize(1<<10))
 	for want, err := range map[string]error{
-		"blob: 0 chunks from 0 on, want a range in [0, 3)":                    errOf(b.Proof(0, 0)),
-		"blob: 1 chunks from 3 on, want a range in [0, 3)":                    errOf(b.Proof(3, 1)),
-		"blob: 2 chunks from 2 on, want a range in [0, 3)":                    errOf(b.Proof(2, 2)),
-		"blob: 18446744073709551615 chunks from 2 on, want a range in [0, 3)": errOf(b.Proof(2, 1<<64-1)),
-		"blob: chunk is 3, want one of [0, 3)":                                errOf(b.ProofFor(3, nil)),
-		"blob: chunk is 0, want one of [0, 0)":                                errOf(new(blob.Blob).ProofFor(0, nil)),
+		"blob: 0 chunks starting at 0, want a range in [0, 3)":                    errOf(b.Proof(0, 0)),
+		"blob: 1 chunks starting at 3, want a range in [0, 3)":                    errOf(b.Proof(3, 1)),
+		"blob: 2 chunks starting at 2, want a range in [0, 3)":                    errOf(b.Proof(2, 2)),
+		"blob: 18446744073709551615 chunks starting at 2, want a range in [0, 3)": errOf(b.Proof(2, 1<<64-1)),
+		"blob: chunk is 3, want a value in [0, 3)":                                errOf(b.ProofFor(3, nil)),
+		"blob: chunk is 0, want a value in [0, 0)":                                errOf(new(blob.Blob).ProofFor(0, nil)),
 	} {
 		assert.EqualError(t, err, want+": "+merkle.ErrRange.Error())
 		assert.ErrorIs(t, err, merkle.ErrRange)

@@ -64,7 +64,7 @@ func (d Descriptor) MarshalBinary() ([]byte, error) { return d.AppendBinary(nil)
 // error if d is not a valid descriptor.
 func (d Descriptor) AppendBinary(dst []byte) ([]byte, error) {
 	if d == (Descriptor{}) {
-		return dst, errors.New("blob: zero value has nothing to encode, make one with New")
+		return dst, errors.New("blob: cannot encode a zero value; use New")
 	}
 	if err := d.check(); err != nil {
 		return dst, err
@@ -98,7 +98,7 @@ func (*descriptorEncoding) Accept(h codec.Header, payload uint64) error {
 		return codec.Corrupt(h.Kind, "payload of %d bytes, want a root of %d", payload, merkle.HashSize)
 	}
 	if h.Params[0] > math.MaxUint8 || h.Params[1] > math.MaxUint32 {
-		return codec.Corrupt(h.Kind, "profile %d and chunk size %d, want 8 and 32 bits", h.Params[0], h.Params[1])
+		return codec.Corrupt(h.Kind, "profile %d or chunk size %d is out of range", h.Params[0], h.Params[1])
 	}
 	return nil
 }
@@ -122,7 +122,7 @@ func (d Descriptor) check() error {
 	}
 	switch {
 	case d.Size > 0 && d.Root.IsZero():
-		return fmt.Errorf("blob: root is zero, want the root of %d bytes", d.Size)
+		return fmt.Errorf("blob: root must not be zero for a blob of %d bytes", d.Size)
 	case d.Size == 0 && d.Root != emptyRoots[d.Profile]:
 		return fmt.Errorf("blob: root of an empty blob is %v, want %v", d.Root, emptyRoots[d.Profile])
 	}

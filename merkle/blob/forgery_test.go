@@ -75,7 +75,7 @@ func TestInvalidDescriptors(t *testing.T) {
 		"blob: chunk size is 3000, want a power of two from 1024 to 16777216": {0, 3000, 5, valid.Root},
 		"blob: chunk size is 1024, want 16384 for BitTorrentV2":               {blob.BitTorrentV2, 1024, 5, bep.Root},
 		"blob: size is 9223372036854775808, want at most 2^63-1":              {0, 1024, 1 << 63, valid.Root},
-		"blob: root is zero, want the root of 1 bytes":                        {0, 1024, 1, merkle.Hash{}},
+		"blob: root must not be zero for a blob of 1 bytes":                   {0, 1024, 1, merkle.Hash{}},
 		"blob: root of an empty blob is 0900000000000000000000000000000000000000000000000000000000000000, want 0000000000000000000000000000000000000000000000000000000000000000": {blob.BitTorrentV2, 16384, 0, merkle.Hash{9}},
 	} {
 		_, err := d.MarshalBinary()

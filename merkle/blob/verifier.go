@@ -104,7 +104,7 @@ func (v *Verifier) set(level int, i uint64, h merkle.Hash) {
 // unchanged. If chunk is out of range, which is a caller error, it returns [merkle.ErrRange].
 func (v *Verifier) Verify(chunk uint64, data []byte, proof []merkle.Hash) error {
 	if v.known == nil {
-		panic("blob: Verify of a zero Verifier, make one with NewVerifier")
+		panic("blob: Verify called on a zero Verifier; use NewVerifier")
 	}
 	if err := v.checkChunk(chunk); err != nil {
 		return err
@@ -115,11 +115,11 @@ func (v *Verifier) Verify(chunk uint64, data []byte, proof []merkle.Hash) error 
 	}
 	anchors, level, ok := v.anchors(c.span, len(proof))
 	if !ok {
-		return fmt.Errorf("blob: proof for chunk %d has %d hashes, which is the wrong number: %w", chunk, len(proof), merkle.ErrProof)
+		return fmt.Errorf("blob: proof for chunk %d has the wrong number of hashes (%d): %w", chunk, len(proof), merkle.ErrProof)
 	}
 	for i, want := range anchors {
 		if c.hash(level, c.first>>level+uint64(i)) != want {
-			return fmt.Errorf("blob: hashes of chunks %d to %d do not match the verified ones above them: %w", c.first, c.last, merkle.ErrProof)
+			return fmt.Errorf("blob: chunks %d to %d do not match the trusted root: %w", c.first, c.last, merkle.ErrProof)
 		}
 	}
 	v.mu.Lock()
@@ -143,7 +143,7 @@ func (v *Verifier) hashChunks(c *proofHasher, chunk uint64, data []byte) error {
 	size := uint64(len(data))
 	whole := size%uint64(v.d.ChunkSize) == 0 || start+size == v.d.Size
 	if size == 0 || size > v.d.Size-start || !whole {
-		return fmt.Errorf("blob: %d bytes from chunk %d on, want whole chunks, the first of %d bytes: %w", size, chunk, end-start, merkle.ErrProof)
+		return fmt.Errorf("blob: got %d bytes starting at chunk %d, want whole chunks (the first has %d bytes): %w", size, chunk, end-start, merkle.ErrProof)
 	}
 	for piece := range slices.Chunk(data, int(v.d.ChunkSize)) {
 		c.leaves = append(c.leaves, v.d.Profile.leaf(piece))

@@ -89,7 +89,7 @@ func (p *Proof) UnmarshalBinary(data []byte) error {
 		got.Siblings[i] = merkle.Hash(rest)
 		rest = rest[merkle.HashSize:]
 		if got.Siblings[i].IsZero() {
-			return corrupt("sibling %d is zero, want its bit in the bitmap to be 0", i)
+			return corrupt("sibling %d is zero, but the bitmap marks it as nonzero", i)
 		}
 	}
 	if got.Other {
@@ -104,7 +104,7 @@ func (p *Proof) UnmarshalBinary(data []byte) error {
 func cutBitmap(data []byte) (siblings int, bitmap, rest []byte, err error) {
 	n, size := codec.Uvarint(data)
 	if size == 0 || n > depth {
-		return 0, nil, nil, corrupt("number of siblings is not a varint in shortest form up to %d", depth)
+		return 0, nil, nil, corrupt("sibling count is malformed or exceeds %d", depth)
 	}
 	rest = data[size:]
 	bitmapLen := int(n+7) / 8

@@ -195,7 +195,7 @@ func (read pageReader) loadStub(n *node) error {
 		return fmt.Errorf("%w, in page %s", err, name)
 	}
 	if full == nil || full.hashAt(h, at) != n.hash[0] {
-		return fmt.Errorf("smt: page %s does not match its hash in the page above: %w", name, merkle.ErrProof)
+		return fmt.Errorf("smt: page %s does not match its hash in the parent page: %w", name, merkle.ErrProof)
 	}
 	*n = *full
 	return nil

@@ -104,7 +104,7 @@ func (p Proof) VerifyAbsent(root merkle.Hash, key []byte) error {
 	}
 	switch common := commonPrefixLen(&p.OtherPath, &path, depth); {
 	case common == depth:
-		return fmt.Errorf("smt: the proof of absence contains the leaf of the key itself: %w", merkle.ErrProof)
+		return fmt.Errorf("smt: absence proof contains the key's own leaf: %w", merkle.ErrProof)
 	case common < len(p.Siblings):
 		return fmt.Errorf("smt: the leaf in the proof shares %d bits with the path of the key, want at least %d: %w", common, len(p.Siblings), merkle.ErrProof)
 	}

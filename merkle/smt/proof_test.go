@@ -130,7 +130,7 @@ func TestVerifyAbsentWithWrongKey(t *testing.T) {
 	m.Set([]byte("a"), []byte("v"))
 	p := m.Prove([]byte("b"))
 	require.NoError(t, p.VerifyAbsent(m.Root(), []byte("b")))
-	assert.ErrorContains(t, p.VerifyAbsent(m.Root(), []byte("a")), "smt: the proof of absence contains the leaf of the key itself")
+	assert.ErrorContains(t, p.VerifyAbsent(m.Root(), []byte("a")), "smt: absence proof contains the key's own leaf")
 	assert.ErrorContains(t, p.VerifyPresent(m.Root(), []byte("a"), []byte("v")), "smt: proof shows absence, not presence")
 }
 
@@ -184,11 +184,11 @@ func TestProofDecodeErrors(t *testing.T) {
 		"2 bytes, want at least 3": {0, 0},
 		"version 1 and flags 0x00, want version 0 and no flags except 0x01": {1, 0, 0},
 		"version 0 and flags 0x02, want version 0 and no flags except 0x01": {0, 2, 0},
-		"number of siblings is not a varint in shortest form up to 256":     {0, 0, 0x81, 0x02},
+		"sibling count is malformed or exceeds 256":                         {0, 0, 0x81, 0x02},
 		"1 bytes left, want a bitmap of 2":                                  {0, 0, 9, 0},
 		"bitmap has bits beyond sibling 1":                                  {0, 0, 1, 2},
 		"0 bytes left, want 32":                                             {0, 0, 1, 1},
-		"sibling 0 is zero, want its bit in the bitmap to be 0":             append([]byte{0, 0, 1, 1}, leaf[:32]...),
+		"sibling 0 is zero, but the bitmap marks it as nonzero":             append([]byte{0, 0, 1, 1}, leaf[:32]...),
 		"63 bytes left, want 64":                                            append([]byte{0, 1, 0}, leaf[:63]...),
 	} {
 		var p smt.Proof

@@ -71,7 +71,7 @@ func WithCache(pages int) Option {
 // After opening, compare [StoredMap.Root] with the last root you published.
 func OpenStored(read func(page string) ([]byte, error), opts ...Option) (*StoredMap, error) {
 	if read == nil {
-		return nil, errors.New("smt: read is nil, want a function that reads a page")
+		return nil, errors.New("smt: read function must not be nil")
 	}
 	s := &StoredMap{read: read, config: config{maxPages: 1 << 16}}
 	if err := options.Apply("smt", "OpenStored", &s.config, &s.given, nil, 0, opts); err != nil {
@@ -113,7 +113,7 @@ func StoreMap(m *Map, read func(page string) ([]byte, error), opts ...Option) (*
 		return nil, err
 	}
 	if s.Len() > 0 {
-		return nil, fmt.Errorf("smt: the database already has a map of %d keys, want none", s.Len())
+		return nil, fmt.Errorf("smt: database already contains a map with %d keys; use OpenStored", s.Len())
 	}
 	m.rehash()
 	s.m = m.Snapshot()
@@ -211,7 +211,7 @@ func (s *StoredMap) tree() *Map {
 // method.
 func (s *StoredMap) mustBeOpen(method string) *Map {
 	if s.m == nil {
-		panic("smt: " + method + " on a StoredMap that OpenStored did not make")
+		panic("smt: " + method + " called on a zero StoredMap; use OpenStored")
 	}
 	return s.m
 }

@@ -200,13 +200,13 @@ func TestStoredMapErrors(t *testing.T) {
 	require.True(t, must(s.Delete([]byte("key 1"))), "the map should recover once reads succeed again")
 
 	_, err = smt.OpenStored(nil)
-	require.EqualError(t, err, "smt: read is nil, want a function that reads a page")
+	require.EqualError(t, err, "smt: read function must not be nil")
 	_, err = smt.OpenStored(p.read, smt.WithCache(0))
 	require.EqualError(t, err, "smt: cache is 0 pages, want at least 1")
 	_, err = smt.OpenStored(func(string) ([]byte, error) { return nil, lost })
 	require.ErrorIs(t, err, lost)
 	_, err = smt.StoreMap(smt.New(), p.read)
-	require.EqualError(t, err, "smt: the database already has a map of 101 keys, want none")
+	require.EqualError(t, err, "smt: database already contains a map with 101 keys; use OpenStored")
 	s = must(smt.OpenStored(func(string) ([]byte, error) { return nil, fs.ErrNotExist }))
 	require.Zero(t, s.Len())
 }
@@ -225,7 +225,7 @@ func TestZeroStoredMap(t *testing.T) {
 		"Delete": func() { _, _ = s.Delete(nil) },
 		"Flush":  func() { _ = s.Flush(nil) },
 	} {
-		require.PanicsWithValue(t, "smt: "+method+" on a StoredMap that OpenStored did not make", change)
+		require.PanicsWithValue(t, "smt: "+method+" called on a zero StoredMap; use OpenStored", change)
 	}
 }
 

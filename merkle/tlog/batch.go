@@ -47,7 +47,7 @@ func VerifyBatch(root merkle.Hash, size uint64, indexes []uint64, leaves, proof 
 	case b.truncated || len(b.proof) > 0:
 		return wrongLength(proof)
 	case h != root:
-		return fmt.Errorf("tlog: log with the root %v does not have these leaves at the %d indexes: %w", root, len(indexes), merkle.ErrProof)
+		return fmt.Errorf("tlog: proof does not match root %v and the %d given leaves: %w", root, len(indexes), merkle.ErrProof)
 	}
 	return nil
 }

@@ -40,7 +40,7 @@ func ParseBundle(bundle []byte) ([][]byte, error) {
 			return nil, codec.CorruptIn("tlog", "bundle has more than %d entries", TileWidth)
 		}
 		if len(rest) < 2 {
-			return nil, codec.CorruptIn("tlog", "bundle ends within the length of entry %d", len(entries))
+			return nil, codec.CorruptIn("tlog", "bundle is truncated in the length prefix of entry %d", len(entries))
 		}
 		size := int(binary.BigEndian.Uint16(rest))
 		rest = rest[2:]

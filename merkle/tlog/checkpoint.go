@@ -36,7 +36,7 @@ type Checkpoint struct {
 // the origin or an extension is empty, is not UTF-8 or has control characters.
 func (c Checkpoint) MarshalText() ([]byte, error) {
 	if err := checkLine(c.Origin); err != nil {
-		return nil, fmt.Errorf("tlog: origin of the checkpoint %w", err)
+		return nil, fmt.Errorf("tlog: checkpoint origin %w", err)
 	}
 	for i, line := range c.Extensions {
 		if err := checkLine(line); err != nil {
@@ -66,11 +66,11 @@ func (c *Checkpoint) UnmarshalText(text []byte) error {
 	}
 	size, err := strconv.ParseUint(lines[1], 10, 64)
 	if err != nil || strconv.FormatUint(size, 10) != lines[1] {
-		return codec.CorruptIn("tlog", "size of the checkpoint is %q, want a decimal number", lines[1])
+		return codec.CorruptIn("tlog", "checkpoint size is %q, want a decimal number", lines[1])
 	}
 	root, err := base64.StdEncoding.Strict().DecodeString(lines[2])
 	if err != nil || len(root) != merkle.HashSize {
-		return codec.CorruptIn("tlog", "root of the checkpoint is %q, want %d bytes in base64", lines[2], merkle.HashSize)
+		return codec.CorruptIn("tlog", "checkpoint root is %q, want %d bytes in base64", lines[2], merkle.HashSize)
 	}
 	*c = Checkpoint{Origin: lines[0], Size: size, Root: merkle.Hash(root)}
 	if len(lines) > 3 {

@@ -125,14 +125,14 @@ func TestMalformedBatchProofs(t *testing.T) {
 	l, d := newLogAndReference(100)
 	root, proof := l.Root(), must(l.Batch(100, 3, 50))
 	for want, err := range map[string]error{
-		"tlog: 1 leaves for 2 indexes: " + merkle.ErrProof.Error():                             tlog.VerifyBatch(root, 100, []uint64{3, 50}, d[3:4], proof),
-		"tlog: index 3 follows 50, want ascending indexes: " + merkle.ErrRange.Error():         tlog.VerifyBatch(root, 100, []uint64{50, 3}, d[:2], proof),
-		"tlog: batch has no indexes, want at least one: " + merkle.ErrRange.Error():            tlog.VerifyBatch(root, 100, nil, nil, nil),
-		"tlog: index is 100, want one of [0, 100): " + merkle.ErrRange.Error():                 tlog.VerifyBatch(root, 100, []uint64{100}, d[:1], proof),
-		"tlog: proof has 0 hashes, which is the wrong number: " + merkle.ErrProof.Error():      tlog.VerifyBatch(root, 100, []uint64{3}, d[3:4], nil),
-		"tlog: proof has 200000 hashes, which is the wrong number: " + merkle.ErrProof.Error(): tlog.VerifyBatch(root, 100, []uint64{3}, d[3:4], make([]merkle.Hash, 200_000)),
-		"tlog: proof has 1 hashes, which is the wrong number: " + merkle.ErrProof.Error():      tlog.VerifyBatch(root, 1<<63, []uint64{3}, d[3:4], proof[:1]),
-		"tlog: proof has 11 hashes, which is the wrong number: " + merkle.ErrProof.Error():     tlog.VerifyInclusion(root, 100, 3, d[3], proof),
+		"tlog: 1 leaves for 2 indexes: " + merkle.ErrProof.Error():                        tlog.VerifyBatch(root, 100, []uint64{3, 50}, d[3:4], proof),
+		"tlog: index 3 follows 50, want ascending indexes: " + merkle.ErrRange.Error():    tlog.VerifyBatch(root, 100, []uint64{50, 3}, d[:2], proof),
+		"tlog: batch has no indexes, want at least one: " + merkle.ErrRange.Error():       tlog.VerifyBatch(root, 100, nil, nil, nil),
+		"tlog: index is 100, want a value in [0, 100): " + merkle.ErrRange.Error():        tlog.VerifyBatch(root, 100, []uint64{100}, d[:1], proof),
+		"tlog: proof has the wrong number of hashes (0): " + merkle.ErrProof.Error():      tlog.VerifyBatch(root, 100, []uint64{3}, d[3:4], nil),
+		"tlog: proof has the wrong number of hashes (200000): " + merkle.ErrProof.Error(): tlog.VerifyBatch(root, 100, []uint64{3}, d[3:4], make([]merkle.Hash, 200_000)),
+		"tlog: proof has the wrong number of hashes (1): " + merkle.ErrProof.Error():      tlog.VerifyBatch(root, 1<<63, []uint64{3}, d[3:4], proof[:1]),
+		"tlog: proof has the wrong number of hashes (11): " + merkle.ErrProof.Error():     tlog.VerifyInclusion(root, 100, 3, d[3], proof),
 	} {
 		assert.EqualError(t, err, want)
 	}

@@ -52,7 +52,7 @@ func (f *Frontier) Hashes() []merkle.Hash { return slices.Clone(f.hashes) }
 // if the index would exceed 2^64-2.
 func (f *Frontier) Append(leaf merkle.Hash) {
 	if f.end == math.MaxUint64 {
-		panic("tlog: frontier is full, want indexes up to 2^64-2")
+		panic("tlog: frontier is full; the largest index is 2^64-2")
 	}
 	f.push(leaf, 0)
 }

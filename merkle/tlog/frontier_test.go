@@ -94,7 +94,7 @@ func TestFrontierAtMaxIndex(t *testing.T) {
 		f.Append(merkle.Hash{7})
 	}
 	assert.EqualValues(t, 3, f.Size())
-	assert.PanicsWithValue(t, "tlog: frontier is full, want indexes up to 2^64-2", func() { f.Append(merkle.Hash{}) })
+	assert.PanicsWithValue(t, "tlog: frontier is full; the largest index is 2^64-2", func() { f.Append(merkle.Hash{}) })
 	var back tlog.Frontier
 	require.NoError(t, back.UnmarshalBinary(must(f.MarshalBinary())))
 	assert.True(t, back.Equal(f))

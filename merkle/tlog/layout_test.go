@@ -45,9 +45,9 @@ func TestBundles(t *testing.T) {
 	assert.Equal(t, [][]byte{[]byte("abc"), {}}, must(tlog.ParseBundle(bundle)))
 	assert.Empty(t, must(tlog.ParseBundle(nil)))
 	for want, bad := range map[string]string{
-		"bundle ends within the length of entry 1": "\x00\x00\x00",
-		"bundle has 2 bytes of entry 0, want 3":    "\x00\x03ab",
-		"bundle has more than 256 entries":         strings.Repeat("\x00\x00", 257),
+		"bundle is truncated in the length prefix of entry 1": "\x00\x00\x00",
+		"bundle has 2 bytes of entry 0, want 3":               "\x00\x03ab",
+		"bundle has more than 256 entries":                    strings.Repeat("\x00\x00", 257),
 	} {
 		_, err := tlog.ParseBundle([]byte(bad))
 		assert.EqualError(t, err, "tlog: corrupt encoding: "+want)
@@ -86,10 +86,10 @@ func TestCheckpoints(t *testing.T) {
 		"\n" + head:                            "line 1 of the checkpoint is empty",
 		"a\tb\n" + head:                        `line 1 of the checkpoint is "a\tb", want no control characters`,
 		"\xff\n" + head:                        `line 1 of the checkpoint is "\xff", want UTF-8`,
-		"a\n01\n" + head:                       `size of the checkpoint is "01", want a decimal number`,
-		"a\n-1\n" + head:                       `size of the checkpoint is "-1", want a decimal number`,
-		"a\n1\nAA==\n":                         `root of the checkpoint is "AA==", want 32 bytes in base64`,
-		strings.Replace(head, "2I=", "2J=", 1): `root of the checkpoint is "CsUYapGGPo4dkMgIAUqom/Xajj7h2fB2MPA3j2jxq2J=", want 32 bytes in base64`,
+		"a\n01\n" + head:                       `checkpoint size is "01", want a decimal number`,
+		"a\n-1\n" + head:                       `checkpoint size is "-1", want a decimal number`,
+		"a\n1\nAA==\n":                         `checkpoint root is "AA==", want 32 bytes in base64`,
+		strings.Replace(head, "2I=", "2J=", 1): `checkpoint root is "CsUYapGGPo4dkMgIAUqom/Xajj7h2fB2MPA3j2jxq2J=", want 32 bytes in base64`,
 	} {
 		err := decoded.UnmarshalText([]byte(bad))
 		assert.EqualError(t, err, "tlog: corrupt encoding: "+want)
@@ -97,7 +97,7 @@ func TestCheckpoints(t *testing.T) {
 		assert.Equal(t, c, decoded)
 	}
 	_, err := tlog.Checkpoint{}.MarshalText()
-	assert.EqualError(t, err, "tlog: origin of the checkpoint is empty")
+	assert.EqualError(t, err, "tlog: checkpoint origin is empty")
 	_, err = tlog.Checkpoint{Origin: "a", Extensions: []string{"b", "c\nd"}}.MarshalText()
 	assert.EqualError(t, err, `tlog: extension 1 of the checkpoint is "c\nd", want no control characters`)
 }

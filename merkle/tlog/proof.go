@@ -156,9 +156,9 @@ func verifyPath(sub merkle.Hash, start, end uint64, root merkle.Hash, size uint6
 	case inner == sub && outer == root:
 		return nil
 	case end-start == 1:
-		return fmt.Errorf("tlog: entry %d of the log with the root %v does not have the hash %v: %w", start, root, sub, merkle.ErrProof)
+		return fmt.Errorf("tlog: cannot verify that entry %d under root %v has hash %v: %w", start, root, sub, merkle.ErrProof)
 	}
-	return fmt.Errorf("tlog: entries [%d, %d) of the log with the root %v do not have the root %v: %w", start, end, root, sub, merkle.ErrProof)
+	return fmt.Errorf("tlog: cannot verify that entries [%d, %d) under root %v have subtree root %v: %w", start, end, root, sub, merkle.ErrProof)
 }
 
 // errZero is returned for a zero root or leaf hash, so that no proof verifies against an
@@ -166,5 +166,5 @@ func verifyPath(sub merkle.Hash, start, end uint64, root merkle.Hash, size uint6
 var errZero = fmt.Errorf("tlog: hash to verify is zero, want the hash of a leaf or a root: %w", merkle.ErrProof)
 
 func wrongLength(proof []merkle.Hash) error {
-	return fmt.Errorf("tlog: proof has %d hashes, which is the wrong number: %w", len(proof), merkle.ErrProof)
+	return fmt.Errorf("tlog: proof has the wrong number of hashes (%d): %w", len(proof), merkle.ErrProof)
 }

@@ -405,12 +405,12 @@ func TestPublishedLogErrors(t *testing.T) {
 		"tlog: size is 12, want at most 10":                                             errOf(tiles.Inclusion(0, 12)),
 		"tlog: size is 13, want at most 10":                                             errOf(tiles.Consistency(1, 13)),
 		"tlog: old size is 0, want 1 to 10":                                             errOf(tiles.Consistency(0, 10)),
-		"tlog: index is 10, want one of [0, 10)":                                        errOf(tiles.Leaf(10)),
-		"tlog: index is 11, want one of [0, 10)":                                        errOf(tiles.Entry(11)),
-		"tlog: index is 9, want one of [0, 9)":                                          errOf(tiles.Inclusion(9, 9)),
+		"tlog: index is 10, want a value in [0, 10)":                                    errOf(tiles.Leaf(10)),
+		"tlog: index is 11, want a value in [0, 10)":                                    errOf(tiles.Entry(11)),
+		"tlog: index is 9, want a value in [0, 9)":                                      errOf(tiles.Inclusion(9, 9)),
 		"tlog: first entry is 11, want at most 10":                                      entriesErr(11),
-		"tlog: tile is tile/0/001.p/45, want one of a log of 300 entries":               errOf(l.Tile(tlog.Tile{Index: 1, Width: 45})),
-		"tlog: tile is tile/1/000.p/2, want one of a log of 300 entries":                errOf(l.Tile(tlog.Tile{Level: 1, Width: 2})),
+		"tlog: tile tile/0/001.p/45 does not exist in a log of 300 entries":             errOf(l.Tile(tlog.Tile{Index: 1, Width: 45})),
+		"tlog: tile tile/1/000.p/2 does not exist in a log of 300 entries":              errOf(l.Tile(tlog.Tile{Level: 1, Width: 2})),
 		"tlog: tile has level -1 and width 256, want levels 0 to 7 and widths 1 to 256": errOf(l.Tile(tlog.Tile{Level: tlog.EntriesLevel, Width: 256})),
 		"tlog: tile has level 0 and width 0, want levels 0 to 7 and widths 1 to 256":    errOf(l.Tile(tlog.Tile{})),
 		"tlog: frontier begins with entry 5, but ends before entry 4":                   errOf(tlog.ResumeFrontier(5, 4, nil)),
@@ -425,7 +425,7 @@ func TestPublishedLogErrors(t *testing.T) {
 	require.NoError(t, a.Flush(f.write))
 	require.NoError(t, readAll(11, a.Root(), f.read))
 	_, err := tlog.OpenTiles(10, a.Root(), nil)
-	require.EqualError(t, err, "tlog: read is nil, want a function that reads a file")
+	require.EqualError(t, err, "tlog: read function must not be nil")
 }
 
 // A frontier resumed from another's hashes must equal it, both before and after an append.

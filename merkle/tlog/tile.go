@@ -146,7 +146,7 @@ func (v *View) Tile(t Tile) ([]byte, error) {
 	}
 	level := t.Level * tileLevels
 	if nodes := v.size >> level; t.Index > nodes/TileWidth || t.Index*TileWidth+uint64(t.Width) > nodes {
-		return nil, outOfRange("tile is %s, want one of a log of %d entries", t.Path(), v.size)
+		return nil, outOfRange("tile %s does not exist in a log of %d entries", t.Path(), v.size)
 	}
 	data := make([]byte, 0, t.Width*merkle.HashSize)
 	for i := range uint64(t.Width) {

@@ -46,7 +46,7 @@ type verifiedTile struct {
 // fall back to the full tile when a partial one has been removed.
 func OpenTiles(size uint64, root merkle.Hash, read func(path string) ([]byte, error)) (*Tiles, error) {
 	if read == nil && size > 0 {
-		return nil, errors.New("tlog: read is nil, want a function that reads a file")
+		return nil, errors.New("tlog: read function must not be nil")
 	}
 	t := &Tiles{root: root, read: read}
 	t.edge.size = size
@@ -210,7 +210,7 @@ func (t *Tiles) bundle(index uint64) ([][]byte, error) {
 	defer hasher.Put()
 	for i, entry := range entries[:name.Width] {
 		if leafHash(hasher, entry) != leaves[i] {
-			return nil, fmt.Errorf("tlog: entry %d does not have the hash that the log has for it: %w", index*TileWidth+uint64(i), merkle.ErrProof)
+			return nil, fmt.Errorf("tlog: entry %d does not match its leaf hash: %w", index*TileWidth+uint64(i), merkle.ErrProof)
 		}
 	}
 	return entries[:name.Width], nil
@@ -340,7 +340,7 @@ func (t *Tiles) readFile(name Tile) ([]byte, error) {
 		}
 	}
 	if err != nil {
-		return nil, fmt.Errorf("tlog: reading a file of the log: %w", err)
+		return nil, fmt.Errorf("tlog: reading a tile or bundle: %w", err)
 	}
 	return data, nil
 }

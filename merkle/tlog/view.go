@@ -147,7 +147,7 @@ func outOfRange(format string, args ...any) error {
 
 func checkIndex(index, start, end uint64) error {
 	if index < start || index >= end {
-		return outOfRange("index is %d, want one of [%d, %d)", index, start, end)
+		return outOfRange("index is %d, want a value in [%d, %d)", index, start, end)
 	}
 	return nil
 }

@@ -161,7 +161,7 @@ func TestUnmarshalIntoZeroTable(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, before, after)
 	_, err = empty.MarshalBinary()
-	require.EqualError(t, err, "gossip: zero value has nothing to encode, make one with New", "the table must remain a zero Table")
+	require.EqualError(t, err, "gossip: cannot encode a zero value; use New", "the table must remain a zero Table")
 }
 
 // Nodes that run different releases can exchange messages. A valid message in a newer format must

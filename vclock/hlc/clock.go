@@ -104,9 +104,9 @@ func New(opts ...Option) (*Clock, error) {
 	case cfg.jump < 0 && cfg.jump != unset:
 		return nil, fmt.Errorf("hlc: maximum jump is %v, want at least 0", cfg.jump)
 	case cfg.source == nil:
-		return nil, fmt.Errorf("hlc: source is nil, want a function that returns the time")
+		return nil, fmt.Errorf("hlc: time source must not be nil")
 	case cfg.floor == math.MaxUint64:
-		return nil, fmt.Errorf("hlc: floor is %v, want less than the last timestamp", cfg.floor)
+		return nil, fmt.Errorf("hlc: floor is %v, want less than the maximum timestamp", cfg.floor)
 	}
 	if cfg.jump == unset {
 		cfg.jump = max(cfg.drift, minJump)
@@ -221,7 +221,7 @@ func (c *Clock) Last() Timestamp { return Timestamp(c.last.Load()) }
 
 func (c *Clock) mustBeInitialized() {
 	if c.source == nil {
-		panic("hlc: the zero Clock cannot advance; make one with New")
+		panic("hlc: cannot advance a zero Clock; use New")
 	}
 }
 

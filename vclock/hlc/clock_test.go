@@ -136,10 +136,10 @@ func TestFloor(t *testing.T) {
 
 func TestNewInvalidOptions(t *testing.T) {
 	for want, o := range map[string]hlc.Option{
-		"hlc: maximum drift is -1ns, want at least 0":                       hlc.WithMaxDrift(-1),
-		"hlc: option 0 of New is nil":                                       nil,
-		"hlc: source is nil, want a function that returns the time":         hlc.WithSource(nil),
-		"hlc: floor is ffffffffffffffff, want less than the last timestamp": hlc.WithFloor(math.MaxUint64),
+		"hlc: maximum drift is -1ns, want at least 0":                          hlc.WithMaxDrift(-1),
+		"hlc: option 0 of New is nil":                                          nil,
+		"hlc: time source must not be nil":                                     hlc.WithSource(nil),
+		"hlc: floor is ffffffffffffffff, want less than the maximum timestamp": hlc.WithFloor(math.MaxUint64),
 	} {
 		c, err := hlc.New(o)
 		require.EqualError(t, err, want)
@@ -162,7 +162,7 @@ func TestClockSaturates(t *testing.T) {
 func TestZeroClock(t *testing.T) {
 	var c hlc.Clock
 	require.Zero(t, c.Last())
-	const want = "hlc: the zero Clock cannot advance; make one with New"
+	const want = "hlc: cannot advance a zero Clock; use New"
 	require.PanicsWithValue(t, want, func() { c.Now() })
 	require.PanicsWithValue(t, want, func() { c.NowAt(epoch) })
 	require.PanicsWithValue(t, want, func() { _, _ = c.Observe(1) })

@@ -94,7 +94,7 @@ func (t Timestamp) MarshalText() ([]byte, error) { return t.AppendText(nil) }
 // [ErrCorrupt] and leaves t unchanged.
 func (t *Timestamp) UnmarshalText(text []byte) error {
 	if len(text) != 16 {
-		return codec.CorruptIn("hlc", "text of timestamp has %d bytes, want 16", len(text))
+		return codec.CorruptIn("hlc", "timestamp text has %d bytes, want 16", len(text))
 	}
 	var v Timestamp
 	for _, c := range text {
@@ -104,7 +104,7 @@ func (t *Timestamp) UnmarshalText(text []byte) error {
 		case c >= 'a' && c <= 'f':
 			v = v<<4 | Timestamp(c-'a'+10)
 		default:
-			return codec.CorruptIn("hlc", "text of timestamp is %q, want lower-case hexadecimal digits", text)
+			return codec.CorruptIn("hlc", "timestamp text is %q, want lowercase hexadecimal digits", text)
 		}
 	}
 	*t = v

@@ -78,7 +78,7 @@ func (s *Stamp) UnmarshalBinary(data []byte) error {
 	got := Stamp{id, event}
 	again, err := got.MarshalBinary()
 	if err != nil || string(again) != string(data) {
-		return corrupt("encoding of %v is not the canonical one", describeStamp(got))
+		return corrupt("encoding of %v is not canonical", describeStamp(got))
 	}
 	*s = got
 	return nil
@@ -195,7 +195,7 @@ func decodeID(r *bitReader) (string, error) {
 				id = appendInterval(id, p)
 			}
 			if r.bad {
-				return "", corrupt("stamp ends within its id")
+				return "", corrupt("stamp's id is truncated")
 			}
 			if k == 0 {
 				return string(id), nil
@@ -239,7 +239,7 @@ func decodeEvent(r *bitReader) (string, error) {
 		t := todo[k]
 		if !t.leaf && r.bits(1) == 0 {
 			if t.depth == maxDepth {
-				return "", corrupt("tree of events is deeper than %d", maxDepth)
+				return "", corrupt("event tree is deeper than %d", maxDepth)
 			}
 			sides, n := eventNode(r)
 			if n > maxCounter-t.base {
@@ -258,7 +258,7 @@ func decodeEvent(r *bitReader) (string, error) {
 			n = r.number()
 		}
 		if r.bad {
-			return "", corrupt("stamp ends or is damaged within its events")
+			return "", corrupt("stamp's event tree is truncated or malformed")
 		}
 		if n > maxCounter-t.base {
 			return "", corrupt("number of events is above 2^62")

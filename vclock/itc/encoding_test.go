@@ -126,7 +126,7 @@ func TestDecodeNonCanonical(t *testing.T) {
 	require.NoError(t, s.UnmarshalBinary(valid))
 	valid[0] = 1
 	err = s.UnmarshalBinary(valid)
-	require.EqualError(t, err, "itc: written by a newer release: version of stamp is 1, this release reads up to 0")
+	require.EqualError(t, err, "itc: written by a newer release: version of stamp is 1, but this release reads up to 0")
 	require.ErrorIs(t, err, itc.ErrNewerVersion)
 	require.NotErrorIs(t, err, itc.ErrCorrupt)
 	deep := encodeBits(pack(t, strings.Repeat("10", 64)+"001 1000"))
@@ -293,7 +293,7 @@ func TestDecodeOversizedNumbers(t *testing.T) {
 	largest := strings.Repeat("1", 60) + "0" + strings.Repeat("1", 62)
 	for bits, want := range map[string]string{
 		"001 0 11 0 0 1" + largest + "1001":                         "number of events is above 2^62",
-		"001 1" + strings.Repeat("1", 70) + strings.Repeat("0", 80): "stamp ends or is damaged within its events",
+		"001 1" + strings.Repeat("1", 70) + strings.Repeat("0", 80): "stamp's event tree is truncated or malformed",
 	} {
 		require.ErrorContains(t, new(itc.Stamp).UnmarshalBinary(encodeBits(pack(t, bits))), want)
 	}

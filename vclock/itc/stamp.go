@@ -45,7 +45,7 @@ func (s Stamp) Anonymous() bool { return s.id == "" }
 // stamp in the history of s. Event panics if s is anonymous.
 func (s Stamp) Event() Stamp {
 	if s.id == "" {
-		panic("itc: an anonymous stamp cannot record an event; take one from Seed or Fork")
+		panic("itc: an anonymous stamp cannot record an event; use a stamp from Seed or Fork")
 	}
 	return Stamp{s.id, addEvent(s.id, s.event)}
 }

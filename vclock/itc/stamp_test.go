@@ -276,7 +276,7 @@ func TestAnonymous(t *testing.T) {
 	require.Equal(t, none, a)
 	require.Equal(t, none, b)
 	require.Panics(t, func() { none.Event() })
-	require.PanicsWithValue(t, "itc: an anonymous stamp cannot record an event; take one from Seed or Fork", func() { itc.Seed().Peek().Event() })
+	require.PanicsWithValue(t, "itc: an anonymous stamp cannot record an event; use a stamp from Seed or Fork", func() { itc.Seed().Peek().Event() })
 	s, err := none.Join(itc.Seed().Event())
 	require.NoError(t, err)
 	require.Equal(t, itc.Seed().Event(), s)

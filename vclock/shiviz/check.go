@@ -71,7 +71,7 @@ func checkEvent(e Event, n int, hosts map[string][]vclock.Clock) error {
 		return fmt.Errorf("own counter is %d, want %d", own, want)
 	}
 	if !e.Clock.Descends(before) {
-		return fmt.Errorf("clock does not descend from %v, the host's last", before)
+		return fmt.Errorf("clock does not descend from %v, the host's previous clock", before)
 	}
 	for id, n := range e.Clock.All() {
 		if id == e.Host || n == before.Get(id) {
@@ -85,7 +85,7 @@ func checkEvent(e Event, n int, hosts map[string][]vclock.Clock) error {
 			continue // the other host's sequence is broken, which checking its events will report
 		}
 		if seen := clocks[n-1]; e.Clock.Compare(seen) != vclock.After {
-			return fmt.Errorf("clock contains event %d of %q, but not everything that this event had seen, %v, or the event had seen it", n, id, seen)
+			return fmt.Errorf("clock contains event %d of %q, but is not after that event's clock %v", n, id, seen)
 		}
 	}
 	return nil

@@ -170,7 +170,7 @@ func TestCheckInvalidEvents(t *testing.T) {
 				}
 			}
 			return false
-		}, "but not everything that this event had seen"},
+		}, "but is not after that event's clock"},
 	}
 	for name, f := range forgeries {
 		t.Run(name, func(t *testing.T) {
@@ -199,7 +199,7 @@ func TestCheckFindsCycles(t *testing.T) {
 	both := makeClock(t, vclock.Dot{ID: "a", N: 1}, vclock.Dot{ID: "b", N: 1})
 	err := shiviz.Check(slices.Values([]shiviz.Event{{Host: "a", Text: "x", Clock: both}, {Host: "b", Text: "y", Clock: both}}))
 	require.ErrorContains(t, err, `shiviz: event 1, "x" of "a" with {"a":1, "b":1}`)
-	require.ErrorContains(t, err, "or the event had seen it")
+	require.ErrorContains(t, err, "but is not after that event's clock")
 }
 
 // Check must attribute a gap to the host that skipped a counter, not to a host that merely saw the

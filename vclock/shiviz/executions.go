@@ -94,7 +94,7 @@ func compile(field, expression string, groups ...string) (*regexp.Regexp, error)
 	}
 	for _, g := range groups {
 		if re.SubexpIndex(g) < 0 {
-			return nil, fmt.Errorf("shiviz: Format.%s is %q, want one with the group (?<%s>...)", field, expression, g)
+			return nil, fmt.Errorf("shiviz: Format.%s is %q, want a pattern with the group (?<%s>...)", field, expression, g)
 		}
 	}
 	return re, nil
@@ -167,7 +167,7 @@ func (p *parser) executions() (all []Execution, err error) {
 		}
 	}
 	if events == 0 {
-		return nil, corruptLine(p.line, "no event matches %q from here on", strings.TrimPrefix(p.event.String(), "(?m)"))
+		return nil, corruptLine(p.line, "no event matches %q in the rest of the log", strings.TrimPrefix(p.event.String(), "(?m)"))
 	}
 	return all, nil
 }

@@ -167,7 +167,7 @@ func TestExecutionErrors(t *testing.T) {
 		want string
 	}{
 		"expression": {"", shiviz.Format{Event: "("}, `shiviz: Format.Event is "(": `},
-		"group":      {"", shiviz.Format{Event: "(?<host>x)"}, `shiviz: Format.Event is "(?<host>x)", want one with the group (?<clock>...)`},
+		"group":      {"", shiviz.Format{Event: "(?<host>x)"}, `shiviz: Format.Event is "(?<host>x)", want a pattern with the group (?<clock>...)`},
 		"delimiter":  {"", shiviz.Format{Delimiter: "["}, `shiviz: Format.Delimiter is "[": `},
 		"empty":      {"", shiviz.Format{}, "shiviz: corrupt encoding: line 1: no event matches "},
 		"no clock":   {"a {\"a\":1} x\nb y\n", shiviz.Format{Event: `(?<host>\w+) (?<clock>{.*} )?(?<event>.*)`}, `shiviz: corrupt encoding: line 2: clock "": `},

@@ -62,7 +62,7 @@ func (l *lineReader) raw() (string, error) {
 	case strings.HasPrefix(line, "\xff\xfe"), strings.HasPrefix(line, "\xfe\xff"):
 		return "", l.corrupt("the log is UTF-16, want UTF-8")
 	case strings.HasPrefix(line, "\x1f\x8b"):
-		return "", l.corrupt("the log is packed with gzip, want text")
+		return "", l.corrupt("log is gzip-compressed; decompress it first")
 	default:
 		line = strings.TrimPrefix(line, "\ufeff")
 	}

@@ -35,7 +35,7 @@ func TestParseEditedLogs(t *testing.T) {
 func TestParseExecutionsUnsupportedInput(t *testing.T) {
 	for text, want := range map[string]string{
 		"\xff\xfea\x00": "line 1: the log is UTF-16",
-		"\x1f\x8b\x08":  "line 1: the log is packed with gzip",
+		"\x1f\x8b\x08":  "line 1: log is gzip-compressed",
 		"a {\"a\":1}\n" + strings.Repeat("x", 4<<20): "line 2: want lines of at most 1048576 bytes",
 	} {
 		r := strings.NewReader(text)

@@ -168,7 +168,7 @@ func TestWriterErrors(t *testing.T) {
 	require.Equal(t, `{"a":3}`, stamp.String(), "Send must return a valid stamp despite the write error")
 	require.Equal(t, stamp, p.Clock())
 
-	const want = "shiviz: the Writer has no process or no io.Writer; make it with New"
+	const want = "shiviz: Writer has no Process or io.Writer; pass both to New"
 	var zero shiviz.Writer
 	require.PanicsWithValue(t, want, func() { _ = zero.Local("x") })
 	require.PanicsWithValue(t, want, func() { _, _ = shiviz.New(io.Discard, nil).Send("x") })

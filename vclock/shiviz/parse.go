@@ -88,7 +88,7 @@ func (l *lineReader) hostLine() (host, clock string, err error) {
 		}
 		switch {
 		case !ok || host == "":
-			return "", "", l.corrupt("want a host, a blank and a clock")
+			return "", "", l.corrupt("want a host and a clock separated by a space")
 		case !strings.HasPrefix(clock, "{"):
 			return "", "", l.corrupt("want a clock in braces after the host")
 		}

@@ -27,7 +27,7 @@ type Process struct {
 // [vclock.NewActor] for processes that restart.
 func NewProcess(id string) (*Process, error) {
 	if id == "" {
-		return nil, errors.New("shiviz: id is empty, want a name")
+		return nil, errors.New("shiviz: id must not be empty")
 	}
 	if _, err := vclock.Make(vclock.Dot{ID: id, N: 1}); err != nil {
 		return nil, err
@@ -59,7 +59,7 @@ func (p *Process) Receive(from vclock.Clock) vclock.Clock { return p.stamp(from)
 // stamp records an event that causally follows the clock from, and returns the event's clock.
 func (p *Process) stamp(from vclock.Clock) vclock.Clock {
 	if p.id == "" {
-		panic("shiviz: the zero Process has no id; make one with NewProcess")
+		panic("shiviz: method called on a zero Process; use NewProcess")
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -44,7 +44,7 @@ func TestProcessIgnoresForgedOwnCounter(t *testing.T) {
 
 func TestNewProcessInvalidID(t *testing.T) {
 	_, err := shiviz.NewProcess("")
-	require.EqualError(t, err, "shiviz: id is empty, want a name")
+	require.EqualError(t, err, "shiviz: id must not be empty")
 	_, err = shiviz.NewProcess(strings.Repeat("k", 1025))
 	require.ErrorContains(t, err, "has 1025 bytes, want at most 1024")
 }
@@ -53,7 +53,7 @@ func TestZeroProcess(t *testing.T) {
 	var p shiviz.Process
 	require.Empty(t, p.ID())
 	require.Equal(t, vclock.Clock{}, p.Clock())
-	const want = "shiviz: the zero Process has no id; make one with NewProcess"
+	const want = "shiviz: method called on a zero Process; use NewProcess"
 	require.PanicsWithValue(t, want, func() { p.Local() })
 	require.PanicsWithValue(t, want, func() { p.Send() })
 	require.PanicsWithValue(t, want, func() { p.Receive(vclock.Clock{}) })

@@ -49,7 +49,7 @@ func (w *Writer) Receive(event string, from vclock.Clock) error {
 
 func (w *Writer) log(event string, from vclock.Clock) (vclock.Clock, error) {
 	if w.p == nil || w.w == nil {
-		panic("shiviz: the Writer has no process or no io.Writer; make it with New")
+		panic("shiviz: Writer has no Process or io.Writer; pass both to New")
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -30,7 +30,7 @@ func (s *Session) appendRequest(dst []byte) ([]byte, error) {
 	entries := s.remoteCount | s.Set.Sum(Everything).Count
 	limit := 128 + 16*uint64(bits.Len64(entries)) + 1024*s.stats.Diffs/uint64(s.messageLimit)
 	if s.stats.Messages > limit {
-		return dst, fmt.Errorf("%w: no end after %d messages", ErrLimit, s.stats.Messages)
+		return dst, fmt.Errorf("%w: session did not finish after %d messages", ErrLimit, s.stats.Messages)
 	}
 	if !s.opened {
 		h := s.header(msgOpen)
@@ -63,31 +63,31 @@ func (s *Session) applyResponse(in []byte) error {
 	first := src.byte()
 	kind, version := first&kindMask, first>>versionShift
 	if kind == msgOpen || kind == msgRequest {
-		return corrupt("both sides are initiators, and one of them must come from Respond")
+		return corrupt("both peers called Initiate; one must call Respond")
 	}
 	if echo := src.bytes(4); string(echo) != string(s.Salt[:4]) || kind != msgParts && (kind != msgEqual || s.opened) {
-		return corrupt("message of kind %d does not answer the last one", first)
+		return corrupt("message of kind %d is not a valid response to the last request", first)
 	}
 	if version > protocolVersion || s.opened && version != s.version {
-		return corrupt("answer has version %d, which was not agreed on", version)
+		return corrupt("response has version %d, which was not negotiated", version)
 	}
 	if kind == msgEqual {
 		if len(src.b) > 0 {
-			return corrupt("answer has %d bytes after its end", len(src.b))
+			return corrupt("response has %d trailing bytes", len(src.b))
 		}
 		s.done = true
 		return nil
 	}
 	maxKiB := src.uvarint(MessageMax >> 10)
 	if maxKiB == 0 {
-		return corrupt("answer has no valid maximum message size")
+		return corrupt("response has no valid maximum message size")
 	}
 	r := decodedResponse{active: slices.Clone(s.active), searchBudget: maxPairSearch}
 	if !s.opened {
 		r.active = []subrange{{query: query{span: Everything, to: openCells, parts: 1}}}
 	}
 	if len(src.b) == 0 {
-		return corrupt("answer has no parts")
+		return corrupt("response has no parts")
 	}
 	for len(src.b) > 0 {
 		if err := s.decodePart(&r, src); err != nil {
@@ -125,7 +125,7 @@ type decodedResponse struct {
 // query.
 func (s *Session) decodePart(r *decodedResponse, src *parser) error {
 	if len(r.active) == 0 {
-		return corrupt("answer has more parts than requested")
+		return corrupt("response has more parts than requested")
 	}
 	x := &r.active[0]
 	p := subrange{query: x.query}
@@ -136,7 +136,7 @@ func (s *Session) decodePart(r *decodedResponse, src *parser) error {
 	r.remoteCount += p.count
 	if src.failed || p.query.span.Last > x.query.span.Last || p.query.span.Last < x.query.span.Lo || m > x.query.to-x.query.from ||
 		x.query.parts == 1 && p.query.span.Last != x.query.span.Last {
-		return corrupt("answer has a part that does not match the request")
+		return corrupt("response has a part that does not match the request")
 	}
 	found, ok, err := s.resolvePart(r, &p, x, m, src)
 	switch {
@@ -182,7 +182,7 @@ func (s *Session) resolvePart(r *decodedResponse, p, x *subrange, m int, src *pa
 	}
 	switch {
 	case src.failed:
-		return nil, false, corrupt("answer ends early")
+		return nil, false, corrupt("response is truncated")
 	case s.matchesSum(local, nil, p):
 		return nil, true, nil
 	case p.query.from > 0 && (x.count != p.count || x.tag != p.tag):
@@ -280,7 +280,7 @@ func (s *Session) diffList(in Span, n uint64, src *parser) (found []riblt.Item, 
 	for last := in.Lo; n > 0; n-- {
 		e := src.span()
 		if h := e.Lo; h < last || !in.Contains(h) || !s.inDomain(h) {
-			return nil, corrupt("list of entries is out of order or outside of its slice")
+			return nil, corrupt("entries are out of order or outside the requested range")
 		}
 		theirs[e.Lo] = e.Last
 		last = e.Lo

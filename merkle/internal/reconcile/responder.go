@@ -49,7 +49,7 @@ func parseRequest(in []byte) (req request, err error) {
 	first := src.byte()
 	kind, version := first&kindMask, first>>versionShift
 	if kind != msgOpen && kind != msgRequest || kind == msgOpen && version > 0 {
-		return req, corrupt("message has kind %d, want one of an initiator", first)
+		return req, corrupt("message has kind %d, want a request from an initiator", first)
 	}
 	if version > protocolVersion {
 		return req, incompatible("message of version %d, want at most %d", version, protocolVersion)
@@ -64,7 +64,7 @@ func parseRequest(in []byte) (req request, err error) {
 		}
 	}
 	if src.failed || len(src.b) > 0 || len(req.queries) == 0 || req.maxKiB == 0 {
-		return req, corrupt("message of the initiator is malformed")
+		return req, corrupt("initiator's message is malformed")
 	}
 	return req, nil
 }
@@ -73,7 +73,7 @@ func parseRequest(in []byte) (req request, err error) {
 // beyond ours. Responding for only the overlap would be indistinguishable from a complete response.
 func (s *Session) checkHeader(h header) error {
 	if h.check != s.Key.saltedCheck(h.salt) {
-		return incompatible("the other side has another secret")
+		return incompatible("peer has a different secret")
 	}
 	for _, d := range h.domain {
 		i, _ := slices.BinarySearchFunc(s.Domain, d.Lo, func(mine Span, lo uint64) int {
@@ -83,7 +83,7 @@ func (s *Session) checkHeader(h header) error {
 			return 1
 		})
 		if i == len(s.Domain) || !d.Within(s.Domain[i]) {
-			return incompatible("request for positions %#x to %#x, which are outside of the ranges", d.Lo, d.Last)
+			return incompatible("request for positions %#x to %#x, which are outside the session's ranges", d.Lo, d.Last)
 		}
 	}
 	return nil
