@@ -74,7 +74,7 @@ func TestConservativeMergeNeverUnderestimates(t *testing.T) {
 	checkSketch(t, a)
 	require.EqualError(t, a.Subtract(b), "cms: incompatible: cannot subtract sketches that use WithConservative")
 	_, err := a.InnerProduct(b)
-	require.EqualError(t, err, "cms: incompatible: cannot compute the inner product of conservative sketches, want plain ones")
+	require.EqualError(t, err, "cms: incompatible: cannot compute the inner product of sketches that use WithConservative")
 	require.InDelta(t, float64(a.CountHash(4)), a.CountMeanHash(4), 0, "CountMean must equal Count for a conservative sketch")
 }
 
