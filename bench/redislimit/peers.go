@@ -13,12 +13,10 @@ import (
 	store "github.com/ulule/limiter/v3/drivers/store/redis"
 )
 
-var ctx = context.Background()
-
 func ours(limit ratelimit.Limit, opts ...redislimit.Option) limiter {
 	return func(prefix string) decision {
 		l := bar.Must(redislimit.New(client(), limit, append(opts, redislimit.WithPrefix(prefix))...))
-		return func(key string) bool { return bar.Must(l.Decide(ctx, key, 1)).Allowed }
+		return func(ctx context.Context, key string) bool { return bar.Must(l.Decide(ctx, key, 1)).Allowed }
 	}
 }
 
@@ -26,7 +24,9 @@ func redisRate(limit ratelimit.Limit) limiter {
 	return func(prefix string) decision {
 		l := redis_rate.NewLimiter(client())
 		limit := redis_rate.Limit{Rate: int(limit.Events), Burst: int(limit.Burst), Period: limit.Period}
-		return func(key string) bool { return bar.Must(l.Allow(ctx, prefix+key, limit)).Allowed > 0 }
+		return func(ctx context.Context, key string) bool {
+			return bar.Must(l.Allow(ctx, prefix+key, limit)).Allowed > 0
+		}
 	}
 }
 
@@ -40,7 +40,7 @@ func throttled(limit ratelimit.Limit) limiter {
 			rate = gcra.PerDay(1)
 		}
 		l := bar.Must(gcra.NewGCRARateLimiterCtx(s, gcra.RateQuota{MaxRate: rate, MaxBurst: int(limit.Burst) - 1}))
-		return func(key string) bool {
+		return func(ctx context.Context, key string) bool {
 			limited, _, err := l.RateLimitCtx(ctx, key, 1)
 			return err == nil && !limited
 		}
@@ -52,6 +52,6 @@ func ulule(limit ratelimit.Limit) limiter {
 	return func(prefix string) decision {
 		s := bar.Must(store.NewStoreWithOptions(client(), window.StoreOptions{Prefix: prefix}))
 		l := window.New(s, window.Rate{Period: 24 * limit.Period, Limit: limit.Burst})
-		return func(key string) bool { return !bar.Must(l.Get(ctx, key)).Reached }
+		return func(ctx context.Context, key string) bool { return !bar.Must(l.Get(ctx, key)).Reached }
 	}
 }

@@ -8,6 +8,7 @@
 package redislimit
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"sync"
@@ -29,6 +30,12 @@ var (
 	onePerDay = ratelimit.PerDay(1)
 )
 
+var (
+	ctx = context.Background()
+	// requestCtx can be canceled, like the context of an HTTP request.
+	requestCtx, _ = context.WithCancel(ctx)
+)
+
 // Suite returns the comparisons for package redislimit.
 func Suite() bar.Suite {
 	s := bar.Suite{Package: "redislimit"}
@@ -36,18 +43,21 @@ func Suite() bar.Suite {
 		warnNotInstalled()
 		return s
 	}
-	row := func(name string, goroutines, keys int, limit ratelimit.Limit, opts ...redislimit.Option) bar.Row {
-		return bar.Row{Name: name, Goroutines: goroutines, Ours: decideSetup(ours(limit, opts...), keys), Peers: bar.Peers{
-			"redis_rate": decideSetup(redisRate(limit), keys), "throttled": decideSetup(throttled(limit), keys), "ulule": decideSetup(ulule(limit), keys),
+	row := func(ctx context.Context, name string, goroutines, keys int, limit ratelimit.Limit, opts ...redislimit.Option) bar.Row {
+		return bar.Row{Name: name, Goroutines: goroutines, Ours: decideSetup(ctx, ours(limit, opts...), keys), Peers: bar.Peers{
+			"redis_rate": decideSetup(ctx, redisRate(limit), keys), "throttled": decideSetup(ctx, throttled(limit), keys), "ulule": decideSetup(ctx, ulule(limit), keys),
 		}}
 	}
-	one := row("`Decide`, 1 goroutine", 1, keyCount, allowAll)
-	one.Note = "distkit uses GCRA and deduplicates client retries; ulule uses fixed windows"
+	one := row(ctx, "`Decide`, 1 goroutine", 1, keyCount, allowAll)
+	one.Note = "distkit uses GCRA; ulule uses fixed windows"
+	request := row(requestCtx, "`Decide`, 1 goroutine, cancelable context", 1, keyCount, allowAll)
+	request.Note = "distkit calls Redis on a separate goroutine, so that a canceled caller returns immediately"
 	s.Rows = []bar.Row{
 		one,
-		row("`Decide`, 64 goroutines", callers, keyCount, allowAll),
-		row("`Decide`, denied, 64 goroutines, 1 key", callers, 1, onePerDay),
-		row("`Decide` with `WithLease`, 64 goroutines, 1 key", callers, 1, allowAll, redislimit.WithLease(10_000, 100*time.Millisecond)),
+		request,
+		row(ctx, "`Decide`, 64 goroutines", callers, keyCount, allowAll),
+		row(ctx, "`Decide`, denied, 64 goroutines, 1 key", callers, 1, onePerDay),
+		row(ctx, "`Decide` with `WithLease`, 64 goroutines, 1 key", callers, 1, allowAll, redislimit.WithLease(10_000, 100*time.Millisecond)),
 	}
 	return s
 }
@@ -59,15 +69,15 @@ var warnNotInstalled = sync.OnceFunc(func() {
 // limiter creates one library's limiter, storing its Redis keys under prefix.
 type limiter func(prefix string) decision
 
-type decision func(key string) (allowed bool)
+type decision func(ctx context.Context, key string) (allowed bool)
 
 var prefixes int
 
 // decideSetup returns a Setup whose Op cycles through n keys.
-func decideSetup(l limiter, n int) bar.Setup {
+func decideSetup(ctx context.Context, l limiter, n int) bar.Setup {
 	return func() bar.Op {
 		prefixes++
 		decide, keys := l(fmt.Sprintf("%04d:", prefixes)), bar.Sequence(n)
-		return func(i int) uint64 { return bar.Count(decide(keys.String(i % n))) }
+		return func(i int) uint64 { return bar.Count(decide(ctx, keys.String(i%n))) }
 	}
 }

@@ -18,7 +18,7 @@ func TestLimitersEnforceLimit(t *testing.T) {
 	}
 	for name, l := range map[string]limiter{"distkit": ours(onePerDay), "redis_rate": redisRate(onePerDay), "throttled": throttled(onePerDay), "ulule": ulule(onePerDay)} {
 		decide := l("test-" + name + ":")
-		if !decide("a") || decide("a") || !decide("b") {
+		if !decide(ctx, "a") || decide(ctx, "a") || !decide(ctx, "b") {
 			t.Errorf("%s does not enforce a limit of 1 per day", name)
 		}
 	}

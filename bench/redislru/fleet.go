@@ -29,7 +29,7 @@ func fleetTable() [][]string {
 	var readers []cache
 	for _, size := range []int{40, 200, 1000} {
 		for len(readers) < size {
-			c := ours(deployment{redisserver.Address, store}, smallCapacity)
+			c := ours(deployment{address: redisserver.Address, store: store}, smallCapacity)
 			bar.Defer(c.close)
 			readers = append(readers, c)
 		}

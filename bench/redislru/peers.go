@@ -46,13 +46,17 @@ func (database) Delete(context.Context, string) error        { return nil }
 
 // deployment is the Redis server and the database behind a cache.
 type deployment struct {
-	address func() string
-	store   lru.Store[string, *user]
+	address  func() string
+	store    lru.Store[string, *user]
+	poolSize int // go-redis connections per client; 0 selects the default of 10 per core
 }
 
 var (
-	loopback = deployment{redisserver.Address, database{}}
-	remote   = deployment{redisserver.RemoteAddress, database{}}
+	loopback = deployment{address: redisserver.Address, store: database{}}
+	remote   = deployment{address: redisserver.RemoteAddress, store: database{}}
+
+	// largePool has the default pool size of an eight-core machine.
+	largePool = deployment{address: redisserver.Address, store: database{}, poolSize: 80}
 )
 
 // library creates a cache that holds up to capacity values locally.
@@ -62,7 +66,7 @@ type userCache = redislru.Cache[string, *user]
 
 // open creates a distkit cache with a dedicated client.
 func open(d deployment, capacity int) (c *userCache, closeBoth func()) {
-	client := redis.NewClient(&redis.Options{Addr: d.address()})
+	client := redis.NewClient(&redis.Options{Addr: d.address(), PoolSize: d.poolSize})
 	c = bar.Must(redislru.New(client, "bench", capacity, d.store, redislru.WithTTL(ttl), redislru.WithSecondLevel(ttl)))
 	return c, func() {
 		bar.Check(c.Close(ctx))
@@ -93,7 +97,7 @@ func backed(d deployment, capacity int) cache {
 // goRedisCache adapts go-redis/cache. Like rueidis, it stores encoded values locally, so even a
 // local hit must decode.
 func goRedisCache(d deployment, capacity int) cache {
-	client := redis.NewClient(&redis.Options{Addr: d.address()})
+	client := redis.NewClient(&redis.Options{Addr: d.address(), PoolSize: d.poolSize})
 	c := rediscache.New(&rediscache.Options{Redis: client, LocalCache: rediscache.NewTinyLFU(capacity, ttl)})
 	return cache{
 		get: func(key string) *user {

@@ -80,7 +80,7 @@ func runWorkload(name string, newCache library) []string {
 	defer bar.CleanUp()
 	caches := make([]cache, workloadCaches)
 	for i := range caches {
-		caches[i] = newCache(deployment{redisserver.RemoteAddress, db}, workloadCapacity)
+		caches[i] = newCache(deployment{address: redisserver.RemoteAddress, store: db}, workloadCapacity)
 		bar.Defer(caches[i].close)
 	}
 
