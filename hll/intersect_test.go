@@ -141,6 +141,7 @@ func TestIntersectBeatsInclusionExclusion(t *testing.T) {
 		}
 		_, x := biasAndRMSE(mleErrs)
 		_, y := biasAndRMSE(inclExclErrs)
+		t.Logf("%v: RMS error of %.0f keys in %d trials", c.n, x, trials)
 		require.LessOrEqual(t, x, c.limit*y, "%v", c.n)
 	}
 }
