@@ -10,6 +10,7 @@ import (
 
 	"github.com/distkit/distkit/examples/internal/storage"
 	"github.com/distkit/distkit/examples/internal/wire"
+	"github.com/distkit/distkit/merkle"
 	"github.com/distkit/distkit/vclock"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -99,4 +100,21 @@ func TestBootWithOutdatedRing(t *testing.T) {
 		assert.Equal(t, node.usage.id, previousBootID(""), "earlier releases send no ring fingerprint")
 		assert.Empty(t, previousBootID("0123456789abcdef"))
 	})
+}
+
+func TestSavedActorWithSpaces(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "actor")
+	for _, name := range []string{"db", "db east", "rack 1 db 2", " two  spaces ", "tab\tand\nnewline"} {
+		want := savedActor{actor: vclock.NewActor(name) + trackedMark, floor: 7, boot: vclock.NewActor(name)}
+		require.NoError(t, saveActor(path, want.actor, want.floor, merkle.Summary{}, want.boot))
+		got, err := takeSavedActor(path, merkle.Summary{})
+		require.NoError(t, err)
+		assert.Equal(t, want, got)
+
+		// The first release saved only an actor and a floor.
+		require.NoError(t, os.WriteFile(path, fmt.Appendln(nil, want.actor, want.floor), 0o600))
+		got, err = takeSavedActor(path, merkle.Summary{})
+		require.NoError(t, err)
+		assert.Zero(t, got)
+	}
 }

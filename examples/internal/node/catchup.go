@@ -172,7 +172,6 @@ func (c *catchUp) replaceAll(keys []string, theirs copySet) error {
 	for _, key := range keys {
 		var outdated Versions
 		_, durable, err := c.change(key, func(old Versions) Versions {
-			c.collector.raiseFloor(old.Context())
 			v := c.admit(stamped{old, c.local})
 			if v.Len() == 0 && old.Len() > 0 {
 				v = Versions{}
@@ -181,6 +180,7 @@ func (c *catchUp) replaceAll(keys []string, theirs copySet) error {
 			if !v.Merge(old).Equal(v) {
 				outdated = old
 			}
+			c.collector.beforeShrink(old, v)
 			return v
 		}, wire.MaxMessage)
 		if err == nil && outdated.Len() > 0 {

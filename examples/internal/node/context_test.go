@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/distkit/distkit/examples/internal/storage"
 	"github.com/distkit/distkit/examples/internal/wire"
@@ -117,4 +118,42 @@ func TestWriteWithCounterOverflow(t *testing.T) {
 	_, _, err := n.write(t.Context(), n.quorum, "key", clockOf(n.actor, 1<<62), []byte("value"))
 	assert.Error(t, err)
 	assert.Zero(t, n.Tree().Len())
+}
+
+// A delete must remove the write that its context names, even if the read quorum misses that write.
+func TestDeleteOfWriteThatReadMisses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, client := startGroup(t, defaultSettings)
+		prefs := client.Owners("key", 5)
+		settle := func() { require.Eventually(t, g.livenessConverged, 10*time.Second, 20*time.Millisecond) }
+
+		// One owner and two fallbacks acknowledge the write. The client then reaches only the other
+		// owners, as on the other side of a partition.
+		for _, name := range prefs[1:3] {
+			g.kill(name)
+		}
+		settle()
+		put, err := client.Put(t.Context(), "key", vclock.Clock{}, []byte("value"))
+		require.NoError(t, err)
+		holders := []string{prefs[0], prefs[3], prefs[4]}
+		for _, name := range holders {
+			g.kill(name)
+		}
+		for _, name := range prefs[1:3] {
+			g.restart(name)
+		}
+		settle()
+		_, deleted, err := client.Delete(t.Context(), "key", put.Context)
+		require.NoError(t, err)
+		assert.True(t, deleted)
+
+		for _, name := range holders {
+			g.restart(name)
+		}
+		settle()
+		g.awaitConvergence()
+		got, err := client.Get(t.Context(), "key", vclock.Clock{})
+		require.NoError(t, err)
+		assert.Empty(t, got.Values)
+	})
 }

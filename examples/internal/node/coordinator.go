@@ -147,7 +147,8 @@ func (n *Node) write(ctx context.Context, c *quorum.Coordinator, key string, see
 	seen = seen.Merge(clockOf(markForKey(key), 1))
 	var dot vclock.Dot
 	put := func(old Versions) (changed Versions) {
-		changed, dot = old.Put(n.collector.withFloor(old, seen), n.actor, value)
+		replaced, actor := n.collector.withFloor(old, seen)
+		changed, dot = old.Put(replaced, actor, value)
 		return changed
 	}
 	v, err := n.replicate(ctx, c, prefs, key, put, wire.MaxBody)
@@ -158,7 +159,8 @@ func (n *Node) write(ctx context.Context, c *quorum.Coordinator, key string, see
 }
 
 // remove deletes the versions that seen covers. If seen is empty, it deletes the versions that a
-// quorum read finds. It returns errNotFound if the key has no value.
+// quorum read finds. It returns errNotFound if the key has no value and every write that seen
+// covers is known to be deleted.
 func (n *Node) remove(ctx context.Context, c *quorum.Coordinator, key string, seen vclock.Clock) error {
 	prefs := n.prefs(key)
 	if !n.owns(prefs) {
@@ -168,7 +170,8 @@ func (n *Node) remove(ctx context.Context, c *quorum.Coordinator, key string, se
 	if err != nil {
 		return err
 	}
-	if found.Len() == 0 {
+	// The read can miss a write that the client has seen, and that write still needs a tombstone.
+	if found.Len() == 0 && found.Context().Merge(n.purged.get(key)).Descends(seen) {
 		return fmt.Errorf("%w: %q", errNotFound, key)
 	}
 	if seen == (vclock.Clock{}) {

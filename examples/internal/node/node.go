@@ -46,7 +46,7 @@ const dataDir = "data"
 type Node struct {
 	Settings
 	name  string
-	actor string // see actor.go
+	actor string // see actor.go; guarded by collector.mu while the node runs
 
 	dir   string
 	peers wire.Peers
@@ -158,7 +158,7 @@ func Start(name, dir string, s Settings, p Platform, l net.Listener, peers wire.
 		n.actor = saved.actor
 		n.collector.floor = saved.floor
 	} else {
-		n.actor = p.Actor(name) + trackedMark
+		n.actor = n.newActor()
 	}
 	n.quorum, err = n.newCoordinator()
 	if err != nil {

@@ -109,28 +109,42 @@ func (c *collector) keys(since map[string]time.Time, before time.Time) (keys []s
 	return keys
 }
 
-// raiseFloor must be called before removing a context. The node derives write counters from the
-// key's context, and the floor keeps it from reusing one after the context is gone.
-func (c *collector) raiseFloor(removed vclock.Clock) {
+// beforeShrink must be called before replacing the local copy old with kept, whose context may be
+// smaller. The node derives write counters from the key's context, so beforeShrink raises the floor
+// to keep it from reusing one.
+//
+// A write above the floor replaces all of the actor's earlier values for the key. That would lose a
+// value that this node forgets while other nodes still hold it, as when a key moves away and later
+// moves back. In that case, the node switches to a new actor instead.
+func (c *collector) beforeShrink(old, kept Versions) {
+	n := c.node
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.floor = max(c.floor, removed.Get(c.node.actor))
+	for dot := range old.All() {
+		if dot.ID == n.actor && !kept.Context().Contains(dot) {
+			n.actor = n.newActor()
+			c.floor = 0
+			return
+		}
+	}
+	c.floor = max(c.floor, old.Context().Get(n.actor))
 }
 
 // withFloor adds the floor to the context of a write coordinated by this node, so that the write
 // gets an unused counter. The floor is unnecessary if old still has a value from this node's actor,
 // because its context then has the latest counter. Otherwise, the context's counter may be
 // outdated: a client that read the key before a purge may have written it back through another
-// node.
-func (c *collector) withFloor(old Versions, seen vclock.Clock) vclock.Clock {
-	for dot := range old.All() {
-		if dot.ID == c.node.actor {
-			return seen
-		}
-	}
+// node. withFloor also returns the actor that the write must use.
+func (c *collector) withFloor(old Versions, seen vclock.Clock) (_ vclock.Clock, actor string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return seen.Merge(clockOf(c.node.actor, c.floor))
+	actor = c.node.actor
+	for dot := range old.All() {
+		if dot.ID == actor {
+			return seen, actor
+		}
+	}
+	return seen.Merge(clockOf(actor, c.floor)), actor
 }
 
 // run hands over moved keys and purges tombstones until ctx is done. Failures are retried in the
@@ -173,7 +187,7 @@ func (c *collector) handOver(ctx context.Context, key string) error {
 // stillValid returns false. It does not wait for durability, because a later round repeats any work
 // lost in a crash.
 func (c *collector) replace(key string, old, smaller Versions, stillValid func() bool) error {
-	c.raiseFloor(old.Context())
+	c.beforeShrink(old, smaller)
 	_, _, err := c.node.change(key, func(held Versions) Versions {
 		if held.Equal(old) && stillValid() {
 			return smaller

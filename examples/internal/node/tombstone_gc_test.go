@@ -16,6 +16,7 @@ import (
 	"github.com/distkit/distkit/examples/internal/storage"
 	"github.com/distkit/distkit/examples/internal/wire"
 	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/ring"
 	"github.com/distkit/distkit/vclock"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -341,5 +342,44 @@ func TestRedeliveredHintAfterDelete(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		require.Zero(t, must(g.nodes[owner].Copy(deleted)).Len(), "values of the deleted key")
 		g.awaitPurge(deleted)
+	})
+}
+
+// A key moves away from a node, and moves back while that node is unreachable. A blind write there
+// must not replace the value that the node wrote earlier.
+func TestBlindWriteAfterKeyMovesBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := withGrace(time.Second)
+		s.RepairEvery = time.Hour
+		g, client := startGroup(t, s)
+		g.awaitCaughtUp()
+		time.Sleep(6 * time.Second) // a node refutes its removal during its first rounds
+		one, two := g.nodes["node-1"], g.nodes["node-2"]
+		key := "key"
+		for i := 0; !slices.Contains(one.owners(key), "node-5"); i++ {
+			key = fmt.Sprint("key-", i)
+		}
+		moveToTwoAndWrite := func(value string) {
+			_, err := one.Remove(t.Context(), "node-5")
+			require.NoError(t, err)
+			g.cutOff.Store(nil)
+			time.Sleep(2 * time.Second)
+			_, _, err = two.write(t.Context(), two.quorum, key, vclock.Clock{}, []byte(value))
+			require.NoError(t, err)
+		}
+
+		moveToTwoAndWrite("first")
+		_, err := one.Add(t.Context(), ring.Node{ID: "node-5", Weight: 1, Zone: "zone-b"})
+		require.NoError(t, err)
+		time.Sleep(6 * time.Second)
+		require.Zero(t, must(two.Copy(key)).Len(), "the copy should have been handed over")
+		g.cutOff.Store(&two.name)
+		time.Sleep(5 * time.Second)
+		moveToTwoAndWrite("second")
+
+		client.Query = "r=3"
+		got, err := client.Get(t.Context(), key, vclock.Clock{})
+		require.NoError(t, err)
+		assert.ElementsMatch(t, [][]byte{[]byte("first"), []byte("second")}, got.Values)
 	})
 }
