@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/distkit/distkit/internal/testkit"
@@ -116,7 +117,7 @@ func TestInvalidArguments(t *testing.T) {
 		`-mix has "fun", want zipf, loop or scan`:           {"-mix", "fun"},
 		"-n is 1, want at least 3, one request per pattern": {"-mix", "zipf,loop,scan", "-n", "1"},
 		"2 files, want at most one":                         {"a", "b"},
-		"no such file":                                      {filepath.Join(bad, "..", "absent")},
+		syscall.ENOENT.Error():                              {filepath.Join(bad, "..", "absent")},
 		`line "1 x 0 0": key count`:                         {bad},
 		"no requests":                                       {empty},
 		"flag provided but not defined: -x":                 {"-x"},

@@ -138,8 +138,10 @@ func TestStopAndStart(t *testing.T) {
 	require.NoError(t, err)
 	if err := p.cmd.Process.Signal(syscall.SIGTERM); err == nil {
 		require.NoError(t, p.cmd.Wait())
+		require.NoError(t, p.release())
+	} else {
+		require.NoError(t, p.kill())
 	}
-	require.NoError(t, p.release())
 	require.NoError(t, d.await(t.Context(), "membership to converge", d.membersAgree))
 }
 
@@ -235,7 +237,7 @@ func TestUsageErrors(t *testing.T) {
 		{2, "-hint-rate is -1, want more than 0", []string{"-hint-rate", "-1"}},
 		{2, `-http is "localhost", want address:port`, []string{"-http", "localhost"}},
 		{2, `-gossip is "0.0.0.0:1", want a loopback address: there is no authentication`, []string{"-gossip", "0.0.0.0:1"}},
-		{1, "mkdir " + file + ": not a directory", []string{"-node", "a", "-dir", file}},
+		{1, "mkdir " + file + ": " + syscall.ENOTDIR.Error(), []string{"-node", "a", "-dir", file}},
 	} {
 		status, _, errs := runProgram(t, t.Context(), c.args...)
 		assert.Equal(t, c.status, status, c.args)

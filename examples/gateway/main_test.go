@@ -4,6 +4,7 @@ import (
 	"log"
 	"os"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/distkit/distkit/examples/gateway/internal/gateway"
@@ -52,7 +53,7 @@ func TestErrors(t *testing.T) {
 	for args, want := range map[string]string{
 		"-redis localhost:6379 -backend http://a": "-redis is not supported by this command; use go run ./examples/gateway/redis",
 		"-rules x.json":                                 "-backend is required; run without flags for a demo",
-		"-backend http://a -rules /no/such/file":        "open /no/such/file: no such file or directory",
+		"-backend http://a -rules no-such-file":         "open no-such-file: " + syscall.ENOENT.Error(),
 		"-backend http://a -listen nowhere:at:all":      "listen tcp: address nowhere:at:all: too many colons in address",
 		"-backend http://a there":                       `arguments are ["there"], want only flags`,
 		"-backend http://a -backend http://a":           "-backend http://a is given twice",

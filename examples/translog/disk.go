@@ -6,7 +6,11 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"path/filepath"
 	"slices"
+	"sync"
+
+	"github.com/distkit/distkit/examples/internal/storage"
 )
 
 // disk abstracts the file system calls whose order determines what survives a power failure. Names
@@ -30,12 +34,37 @@ type osDisk struct{ *os.Root }
 
 func (f osDisk) Create(name string) (file, error) { return f.Root.Create(name) }
 
-func (f osDisk) SyncDir(name string) error {
-	dir, err := f.Open(name)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+func (f osDisk) SyncDir(name string) error { return storage.SyncDir(filepath.Join(f.Name(), name)) }
+
+// servedDisk is a disk whose files are also being served. It waits for readers before replacing or
+// deleting a file, because Windows can do neither while the file is open.
+type servedDisk struct {
+	disk
+	mu *sync.RWMutex
+}
+
+func (d servedDisk) Rename(from, to string) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.disk.Rename(from, to)
+}
+
+func (d servedDisk) RemoveAll(name string) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.disk.RemoveAll(name)
+}
+
+// servedFiles is the server's side of a servedDisk, and shares its lock.
+type servedFiles struct {
+	fs.FS
+	mu *sync.RWMutex
+}
+
+func (f servedFiles) ReadFile(name string) ([]byte, error) {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	return fs.ReadFile(f.FS, name)
 }
 
 // tempFile is the name under which a file is written before it is renamed into place.

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -80,6 +81,9 @@ func (u *users) watch() {
 // Kill the server at random times, including during startup. After each kill, the directory must
 // contain a complete log that includes everything the server acknowledged or signed.
 func TestKilled(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("needs Unix signals to distinguish a killed server from one that failed")
+	}
 	dir := t.TempDir()
 	k, err := openKeys(filepath.Join(dir, "key"), "example.com/log")
 	require.NoError(t, err)

@@ -111,9 +111,15 @@ func (s *store) removeSegment(i int) error {
 	defer s.blocks.DeleteFunc(func(id blockID, _ []byte) bool { return id.segment == old.number })
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := os.Remove(old.path); err != nil {
-		return err
+	closeErr := old.f.Close() // Windows cannot delete an open file
+	if err := os.Remove(old.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		// Keep the segment, because a restart would load it again.
+		f, openErr := os.Open(old.path)
+		if openErr == nil {
+			old.f = f
+		}
+		return errors.Join(err, openErr)
 	}
 	s.segments = slices.Delete(s.segments, i, i+1)
-	return old.f.Close()
+	return closeErr
 }

@@ -22,6 +22,7 @@ type Program func(ctx context.Context, args []string, stdin io.Reader, out, errs
 func Run(t *testing.T, ctx context.Context, program Program, stdin string, args ...string) (status int, out, errs string) {
 	t.Helper()
 	t.Setenv("TMPDIR", t.TempDir())
+	t.Setenv("TMP", os.Getenv("TMPDIR")) // for Windows
 	var o, e bytes.Buffer
 	status = program(ctx, args, strings.NewReader(stdin), &o, &e)
 	left, err := os.ReadDir(os.Getenv("TMPDIR"))

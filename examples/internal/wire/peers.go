@@ -25,7 +25,8 @@ var ErrUnsent = errors.New("the request was not sent")
 
 // Unsent reports whether err guarantees that the request never reached the node.
 func Unsent(err error) bool {
-	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, ErrUnsent)
+	const wsaeconnrefused = syscall.Errno(10061) // Windows never returns syscall.ECONNREFUSED
+	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, wsaeconnrefused) || errors.Is(err, ErrUnsent)
 }
 
 // Send sends a request to a node and returns the response body and headers. Any status other than

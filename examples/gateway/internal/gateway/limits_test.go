@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -280,7 +281,7 @@ func TestWatch(t *testing.T) {
 		expectLog(3*time.Second, `rules: rule "a": ratelimit: invalid limit: "1": want events, a slash and a period, as in 100/s or 1000/h;burst=50; keeping the previous rules`+"\n")
 		assert.Equal(t, 1, g.limits.count())
 		require.NoError(t, os.Remove(g.rules))
-		expectLog(3*time.Second, fmt.Sprintf("rules: open %s: no such file or directory; keeping the previous rules\n", g.rules))
+		expectLog(3*time.Second, fmt.Sprintf("rules: open %s: %v; keeping the previous rules\n", g.rules, syscall.ENOENT))
 		write(noRules)
 		expectLog(time.Second, "rules: reloaded, 0 active\n")
 	})
