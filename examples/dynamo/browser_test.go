@@ -205,7 +205,7 @@ func TestDashboardInBrowser(t *testing.T) {
 	traffic, stop := d.openTraffic()
 	defer stop()
 	done := make(chan Tally)
-	go func() { done <- d.sendTraffic(ctx, traffic, time.Minute) }()
+	go func() { done <- d.sendTraffic(ctx, traffic, time.Hour) }() // until the test cancels ctx
 	defer func() {
 		cancel()
 		<-done
