@@ -39,7 +39,8 @@ type demo struct {
 	drainTime  time.Duration    // time to deliver the victim's hints after its restart
 	refillTime time.Duration    // time to restore the wiped node's replicas
 	hintCount  int              // hints stored for the victim while it was down
-	repaired   wire.RepairStats // repairs that restored the wiped node
+	refilled   int              // replicas on the wiped node after refillTime
+	repaired   wire.RepairStats // repairs made during refillTime
 }
 
 // runDemo runs the script and prints its report. It returns an error if an acknowledged write was
@@ -161,25 +162,36 @@ func (d *demo) killAndWipe(ctx context.Context) (tally, error) {
 	})
 }
 
-func (d *demo) refill(ctx context.Context) (t tally, err error) {
-	before, err := d.repairs(ctx)
+func (d *demo) refill(ctx context.Context) (tally, error) {
+	t, err := d.duringWrites(ctx, d.measureRefill)
 	if err != nil {
 		return t, err
 	}
+	return t, d.await(ctx, "replicas to converge", d.converged)
+}
+
+// measureRefill restarts the wiped node and waits until it has synced with the other owners.
+func (d *demo) measureRefill(ctx context.Context) error {
+	before, err := d.repairs(ctx)
+	if err != nil {
+		return err
+	}
 	start := time.Now()
 	if err := d.start(ctx, wiped); err != nil {
-		return t, err
+		return err
 	}
-	if t, err = d.duringWrites(ctx, func(context.Context) error { return nil }); err != nil {
-		return t, err
-	}
-	if err := d.await(ctx, "replicas to converge", d.converged); err != nil {
-		return t, err
+	err = d.await(ctx, wiped+" to sync", func(ctx context.Context) (bool, error) {
+		s, err := d.traffic.client.State(ctx, wiped)
+		d.refilled = s.Keys
+		return !s.Stale, err
+	})
+	if err != nil {
+		return err
 	}
 	d.refillTime = time.Since(start)
 	after, err := d.repairs(ctx)
 	d.repaired = after.Since(before)
-	return t, err
+	return err
 }
 
 // killAll kills all processes while clients are writing, then restarts them.
@@ -230,8 +242,8 @@ func (d *demo) printFindings(ctx context.Context, formed time.Duration) error {
 	}
 	p("members", "ring formed in %.1f s; all nodes detected within %.1f s that %s was down", formed.Seconds(), d.detectTime.Seconds(), victim)
 	p("hints", "%d stored for %s, delivered %.1f s after it restarted", d.hintCount, victim, d.drainTime.Seconds())
-	p("merkle", "%d replicas restored to %s's empty disk in %.1f s;", d.repaired.Copies, wiped, d.refillTime.Seconds())
-	p("", "sent %d bytes of data and %d bytes of hashes and positions", d.repaired.CopyBytes, d.repaired.HashBytes)
+	p("merkle", "%d replicas restored to %s's empty disk in %.1f s;", d.refilled, wiped, d.refillTime.Seconds())
+	p("", "repairs sent %d bytes of data and %d bytes of hashes and positions", d.repaired.CopyBytes, d.repaired.HashBytes)
 	copies, err := d.traffic.check(ctx)
 	if err != nil {
 		return err

@@ -12,7 +12,7 @@ import (
 type auditResult struct {
 	Acked       int `json:"acked"`   // acknowledged writes
 	Failed      int `json:"failed"`  // failed reads and writes
-	Lost        int `json:"lost"`    // live writes that no node has
+	Lost        int `json:"lost"`    // live writes that no node has, and dropped values
 	Unchecked   int `json:"away"`    // live writes that may be in a hint or on a node that is down
 	Deleted     int `json:"deleted"` // keys deleted by the script
 	Resurrected int `json:"back"`    // deleted keys that have a value again
@@ -67,10 +67,13 @@ func (h *history) audit(c *Cluster) (s auditResult) {
 		for i := 0; i < len(running) && len(live[key]) > 0; i++ {
 			v, err := running[i].Copy(key)
 			complete = complete && err == nil
-			live[key] = slices.DeleteFunc(live[key], v.Context().Contains)
+			for held := range v.All() { // the context also covers values that were wrongly dropped
+				live[key] = slices.DeleteFunc(live[key], func(d vclock.Dot) bool { return d == held })
+			}
 		}
 	}
 
+	s.Lost = h.countDropped()
 	stillLive := h.liveWrites() // clients may have overwritten some values during the audit
 	for key, missing := range live {
 		missing = slices.DeleteFunc(missing, func(d vclock.Dot) bool { return !slices.Contains(stillLive[key], d) })

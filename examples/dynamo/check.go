@@ -31,6 +31,10 @@ type keyHistory struct {
 	uncertain []vclock.Clock // contexts of unacknowledged writes that may have been stored
 	live      []vclock.Dot   // acknowledged writes that no client has tried to overwrite
 	replaced  vclock.Clock   // covers every write that a client has tried to overwrite
+
+	// See values.go.
+	read   map[uint64]vclock.Clock // by value hash, the merged contexts of the clients that read and overwrote it
+	unread []writtenValue          // acknowledged values that no client has read and then overwritten
 }
 
 type ackedWrite struct {
@@ -61,11 +65,7 @@ func (h *history) addFailedRead() {
 func (h *history) add(key string, seen vclock.Clock, acked bool, dot vclock.Dot, uncertain int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	k := h.keys[key]
-	if k == nil {
-		k = &keyHistory{}
-		h.keys[key] = k
-	}
+	k := h.key(key)
 	if acked {
 		h.acked++
 		k.writes = append(k.writes, ackedWrite{dot, seen})
@@ -73,11 +73,26 @@ func (h *history) add(key string, seen vclock.Clock, acked bool, dot vclock.Dot,
 	} else {
 		h.failed++
 	}
-	k.replaced = k.replaced.Merge(seen)
-	k.live = slices.DeleteFunc(k.live, func(d vclock.Dot) bool { return d.N == 0 || k.replaced.Contains(d) })
+	k.markReplaced(seen)
 	for range uncertain {
 		k.uncertain = append(k.uncertain, seen)
 	}
+}
+
+// key returns a key's history, creating it if necessary. The caller must hold mu.
+func (h *history) key(key string) *keyHistory {
+	k := h.keys[key]
+	if k == nil {
+		k = &keyHistory{read: map[uint64]vclock.Clock{}}
+		h.keys[key] = k
+	}
+	return k
+}
+
+// markReplaced records an attempt to overwrite the writes that seen covers.
+func (k *keyHistory) markReplaced(seen vclock.Clock) {
+	k.replaced = k.replaced.Merge(seen)
+	k.live = slices.DeleteFunc(k.live, func(d vclock.Dot) bool { return d.N == 0 || k.replaced.Contains(d) })
 }
 
 // tracksAny reports whether any of the keys has a complete history, meaning that no user has
@@ -134,18 +149,24 @@ func (h *history) check(all map[string]Replicas) []Violation {
 			}
 		}
 		if first != nil {
-			for _, v := range k.check(key, *first) {
-				v.What += k.String()
+			for i, v := range k.check(key, *first) {
+				if i == 0 { // the history of a hot key is long
+					v.What += k.String()
+				}
 				found = append(found, v)
 			}
 		}
 	}
-	slices.SortFunc(found, func(a, b Violation) int { return strings.Compare(a.Invariant+a.Key, b.Invariant+b.Key) })
+	slices.SortStableFunc(found, func(a, b Violation) int { return strings.Compare(a.Invariant+a.Key, b.Invariant+b.Key) })
 	return found
 }
 
 // check returns the violations of I1 and I3 in the replica v.
 func (k *keyHistory) check(key string, v node.Versions) (found []Violation) {
+	for _, dot := range k.dropped() {
+		found = append(found, Violation{"I1", key, fmt.Sprintf("value %s was dropped before any client overwrote it", wire.VersionName(dot))})
+	}
+
 	alive := map[vclock.Dot]bool{}
 	for dot := range v.All() {
 		alive[dot] = true

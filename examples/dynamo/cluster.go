@@ -402,22 +402,26 @@ func (c *Cluster) Inspect() (map[string]Replicas, error) {
 	return all, nil
 }
 
-func (c *Cluster) isRunning(name string) bool {
+func (c *Cluster) isRunning(name string) bool { return c.runningNode(name) != nil }
+
+// runningNode returns the named node, or nil if it is not running.
+func (c *Cluster) runningNode(name string) *node.Node {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	return c.nodes[name] != nil
+	return c.nodes[name]
 }
 
-// Conflicts returns the number of keys with the given prefix that have siblings on at least one
-// node.
+// Conflicts returns the number of keys with the given prefix that have siblings once their replicas
+// are merged. During a partition, that includes the conflicts that no node has seen yet.
 func (c *Cluster) Conflicts(prefix string) (count int, err error) {
 	all, err := c.Inspect()
 	for key, replicas := range all {
+		var merged node.Versions
 		for _, v := range replicas {
-			if strings.HasPrefix(key, prefix) && v.Len() > 1 {
-				count++
-				break
-			}
+			merged = merged.Merge(v)
+		}
+		if strings.HasPrefix(key, prefix) && merged.Len() > 1 {
+			count++
 		}
 	}
 	return count, err

@@ -10,7 +10,6 @@ import (
 	"sync"
 
 	"github.com/distkit/distkit/examples/internal/wire"
-	"github.com/distkit/distkit/vclock"
 )
 
 // The number and prefix of the keys that are written on both sides of the partition.
@@ -21,55 +20,56 @@ const (
 
 // A PartitionReport counts the outcomes of writing the same keys on both sides of a partition.
 type PartitionReport struct {
+	W               int // the write quorum
 	One, Both, None int // keys whose write succeeded on one side, both sides, or neither
 	Siblings        int // keys left with concurrent values
 }
 
 // writeOnBothSides writes the same keys on both sides of a partition and records the writes in the
 // history. Neither side can see the other's writes.
-func (d *driver) writeOnBothSides(ctx context.Context, query string, sides [][]string) (report PartitionReport, err error) {
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	for worker := range d.clients {
-		wg.Go(func() {
-			for i := worker; i < conflictKeys; i += d.clients {
-				accepted, keyErr := d.writeKeyOnBothSides(ctx, fmt.Sprint(conflictPrefix, i), query, sides)
-				mu.Lock()
-				switch accepted {
-				case 0:
-					report.None++
-				case 1:
-					report.One++
-				default:
-					report.Both++
-				}
-				err = errors.Join(err, keyErr)
-				mu.Unlock()
-			}
-		})
+func (d *driver) writeOnBothSides(ctx context.Context, w int, strict bool, sides [][]string) (report PartitionReport, t Tally, err error) {
+	report.W = w
+	query := fmt.Sprint("r=1&w=", w)
+	if strict {
+		query += "&strict=1"
 	}
-	wg.Wait()
-	return report, err
+	var mu sync.Mutex
+	t = d.run(func(s *session, worker int) {
+		s.client.Query = query
+		s.client.SinglePass = true
+		for i := worker; i < conflictKeys; i += d.clients {
+			accepted, keyErr := s.writeKeyOnBothSides(ctx, fmt.Sprint(conflictPrefix, i), sides)
+			mu.Lock()
+			switch accepted {
+			case 0:
+				report.None++
+			case 1:
+				report.One++
+			default:
+				report.Both++
+			}
+			err = errors.Join(err, keyErr)
+			mu.Unlock()
+		}
+	})
+	// Requests must fail on a side with too few owners. err reports all other failures.
+	t.Expected = t.Failed
+	t.Error = nil
+	return report, t, err
 }
 
 // writeKeyOnBothSides writes key once on each side and returns how many sides accepted the write.
-func (d *driver) writeKeyOnBothSides(ctx context.Context, key, query string, sides [][]string) (accepted int, err error) {
+func (s *session) writeKeyOnBothSides(ctx context.Context, key string, sides [][]string) (accepted int, err error) {
 	for i, side := range sides {
-		client := *d.client
-		client.Query = query
-		client.SinglePass = true
-		client.Name = fmt.Sprintf("side-%d", i+1)
-		client.CanReach = func(name string) bool { return slices.Contains(side, name) }
+		s.client.Name = fmt.Sprintf("side-%d", i+1)
+		s.client.CanReach = func(name string) bool { return slices.Contains(side, name) }
 		// The read returns only the versions stored on this side.
-		seen, err := client.Get(ctx, key, vclock.Clock{})
-		if err != nil {
-			d.history.addFailedRead()
-			if !isUnavailable(err) {
-				return accepted, err
-			}
+		found, err := s.get(ctx, key)
+		if err != nil && !isUnavailable(err) {
+			return accepted, err
 		}
-		resp, err := client.Put(ctx, key, seen.Context, union(seen.Values, fmt.Sprintf("side %d, %s", i+1, query)))
-		d.history.add(key, seen.Context, err == nil, resp.Dot, resp.MaybeStored)
+		s.history.beginOverwrite(key, found)
+		err = s.put(ctx, key, found.Context, union(found.Values, fmt.Sprintf("side %d, %s", i+1, s.client.Query)))
 		switch {
 		case err == nil:
 			accepted++

@@ -38,8 +38,8 @@ func (d *driver) writeKeysToDelete(ctx context.Context) Tally {
 func (d *driver) deleteKeys(ctx context.Context) Tally {
 	return d.forEachKeyToDelete(ctx, func(s *session, key string) {
 		ctx := context.WithoutCancel(ctx) // let in-flight requests finish, so that the history has their outcomes
-		found, ok := s.get(ctx, key)
-		if ok && s.delete(ctx, key, found) {
+		found, err := s.get(ctx, key)
+		if err == nil && s.delete(ctx, key, found) {
 			s.history.addDeleted(key)
 		}
 	})

@@ -180,19 +180,20 @@ func (s *session) request(ctx context.Context, r Request) {
 	if verb == Visit && s.rng.Float64() < visitWriteFraction {
 		verb = Update
 	}
-	resp, ok := s.get(ctx, r.Key)
-	if !ok {
+	resp, err := s.get(ctx, r.Key)
+	if err != nil {
 		return
 	}
 	switch verb {
 	case Update:
+		s.history.beginOverwrite(r.Key, resp)
 		s.put(ctx, r.Key, resp.Context, union(resp.Values, r.Mark))
 	case Delete:
 		s.delete(ctx, r.Key, resp)
 	}
 }
 
-func (s *session) get(ctx context.Context, key string) (client.Response, bool) {
+func (s *session) get(ctx context.Context, key string) (client.Response, error) {
 	start := time.Now()
 	resp, err := s.client.Get(ctx, key, vclock.Clock{})
 	if err == nil {
@@ -200,17 +201,20 @@ func (s *session) get(ctx context.Context, key string) (client.Response, bool) {
 	} else {
 		s.history.addFailedRead()
 	}
-	return resp, s.recordResult(key, resp, err)
+	s.recordResult(key, resp, err)
+	return resp, err
 }
 
-func (s *session) put(ctx context.Context, key string, seen vclock.Clock, value []byte) {
+func (s *session) put(ctx context.Context, key string, seen vclock.Clock, value []byte) error {
 	start := time.Now()
 	resp, err := s.client.Put(ctx, key, seen, value)
 	if err == nil {
 		s.recordLatency(&s.tally.Puts, recentRequest{key: key, write: true}, start)
+		s.history.addValue(key, resp.Dot, value)
 	}
 	s.history.add(key, seen, err == nil, resp.Dot, resp.MaybeStored)
 	s.recordResult(key, resp, err)
+	return err
 }
 
 // delete deletes the values returned by an earlier read, and reports whether the delete was
@@ -219,6 +223,7 @@ func (s *session) delete(ctx context.Context, key string, found client.Response)
 	if len(found.Values) == 0 {
 		return false
 	}
+	s.history.beginOverwrite(key, found)
 	start := time.Now()
 	resp, deleted, err := s.client.Delete(ctx, key, found.Context)
 	if err == nil {
@@ -239,12 +244,12 @@ func (s *session) recordLatency(latencies *[]time.Duration, request recentReques
 	s.total.Add(1)
 }
 
-// recordResult updates the counters for a finished request and reports whether it succeeded.
-func (s *session) recordResult(key string, resp client.Response, err error) bool {
+// recordResult updates the counters for a finished request.
+func (s *session) recordResult(key string, resp client.Response, err error) {
 	s.tally.Retries += resp.Retries
 	if err == nil {
 		s.exact.add(key, s.client.Name)
-		return true
+		return
 	}
 	s.tally.Failed++
 	if wire.Status(err) == http.StatusTooManyRequests {
@@ -253,5 +258,4 @@ func (s *session) recordResult(key string, resp client.Response, err error) bool
 	if s.tally.Error == nil {
 		s.tally.Error = fmt.Errorf("client: %w", err)
 	}
-	return false
 }

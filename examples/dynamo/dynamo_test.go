@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -71,6 +72,8 @@ func TestUsageErrors(t *testing.T) {
 	busy, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	defer busy.Close()
+	_, inUse := net.Listen("tcp", busy.Addr().String()) // the text depends on the platform
+	require.Error(t, inUse)
 	binary := filepath.Join(t.TempDir(), "input")
 	require.NoError(t, os.WriteFile(binary, []byte{0, 1, 2, 3}, 0o600))
 	for _, c := range []struct {
@@ -90,9 +93,9 @@ func TestUsageErrors(t *testing.T) {
 		{2, "-clients is 0, want 1 to 1000", []string{"-clients", "0"}},
 		{2, `argument is "headless", want none`, []string{"headless"}},
 		{2, `-addr is "0.0.0.0:80", want a loopback address: there is no authentication`, []string{"-addr", "0.0.0.0:80"}},
-		{1, "-input: open no-such-file: no such file or directory", []string{"-headless", "-input", "no-such-file"}},
+		{1, "-input: open no-such-file: " + syscall.ENOENT.Error(), []string{"-headless", "-input", "no-such-file"}},
 		{1, "-input: " + binary + ": content is binary data, want plain or gzip-compressed text", []string{"-headless", "-input", binary}},
-		{1, fmt.Sprintf("-addr is %q: listen tcp %[1]s: bind: address already in use", busy.Addr()), []string{"-input", "-", "-addr", busy.Addr().String()}},
+		{1, fmt.Sprintf("-addr is %q: %v", busy.Addr(), inUse), []string{"-input", "-", "-addr", busy.Addr().String()}},
 	} {
 		status, _, errs := runProgram(t, t.Context(), c.args...)
 		assert.Equal(t, c.status, status, c.args)
@@ -201,6 +204,30 @@ func TestAllNodesCrash(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, [][]byte{[]byte("value")}, resp.Values)
 		}
+	})
+}
+
+// The refill result must include neither the length of the traffic phase nor the keys that it adds.
+func TestRefillReport(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, client := testCluster(t, memoryPlatform(), testSettings)
+		d := &driver{client: client, clients: 1, history: newHistory(), exact: newExactUsage()}
+		require.NoError(t, d.writeKeysToDelete(t.Context()).Error)
+		awaitConvergence(t, c)
+		require.NoError(t, c.Kill(victim))
+		require.NoError(t, c.Wipe(victim))
+
+		newKeys := func() (Request, bool) {
+			time.Sleep(50 * time.Millisecond)
+			return Request{Verb: Update, Key: fmt.Sprint(time.Now().UnixNano()), Mark: "new"}, true
+		}
+		s := &scenario{cluster: c, driver: d, report: new(report), duration: 50 * time.Second, traffic: traffic{newKeys}}
+		tally, err := s.refill(t.Context())
+		require.NoError(t, err)
+		assert.Equal(t, numKeysToDelete, s.report.refilled, "the node is alone in its zone, so it owns every key")
+		assert.Positive(t, s.report.refillTime)
+		assert.Less(t, s.report.refillTime, tally.Took)
 	})
 }
 

@@ -95,3 +95,22 @@ func TestPartition(t *testing.T) {
 		assert.Zero(t, state.Siblings, "merging should remove all siblings")
 	})
 }
+
+// With five replicas, both sides have two owners of every key, so strict W=2 writes conflict.
+func TestPartitionReport(t *testing.T) {
+	testkit.SkipLongTest(t)
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		settings := testSettings
+		settings.N = 5
+		settings.W = 4
+		c, client := testCluster(t, memoryPlatform(), settings)
+		d := &driver{client: client, clients: 4, history: newHistory(), exact: newExactUsage()}
+		s := &scenario{cluster: c, driver: d, report: new(report)}
+		tally, err := s.partition(t.Context())
+		require.NoError(t, err)
+		assert.Equal(t, conflictKeys, s.report.strict.Both)
+		assert.Equal(t, conflictKeys, s.report.strict.Siblings)
+		assert.Equal(t, 4*conflictKeys, len(tally.Puts), "two sides write each key at two levels")
+	})
+}

@@ -31,6 +31,7 @@ type report struct {
 	sides           [][]string       // the nodes on each side of the partition
 	strict, sloppy  PartitionReport  // writes during the partition, with strict W=2 and with W=1
 	refillTime      time.Duration    // time to restore the wiped node's replicas
+	refilled        int              // replicas restored to that node
 	repairs         wire.RepairStats // repairs made during refillTime
 	flood           FloodReport
 	join            JoinReport
@@ -139,9 +140,9 @@ func (r *report) printFindings(e storage.Stats) {
 	p("zones", "without %s, strict quorum: %d of %d operations failed,", lostZone, r.zones.Failed, r.zones.Count())
 	p("", "and without zone-aware placement, %d of %d", r.zoneless.Failed, r.zoneless.Count())
 	p("network", "{%s} | {%s}, both write the same %d keys", strings.Join(r.sides[0], " "), strings.Join(r.sides[1], " "), conflictKeys)
-	p("", "strict W=2: %d keys written on one side, %d on both; %d conflicts", r.strict.One, r.strict.Both, r.strict.Siblings)
+	p("", "strict W=%d: %d keys written on one side, %d on both; %d conflicts", r.strict.W, r.strict.One, r.strict.Both, r.strict.Siblings)
 	p("", "W=1: %d keys written on one side, %d on both; %d conflicts, merged", r.sloppy.One, r.sloppy.Both, r.sloppy.Siblings)
-	p("merkle", "%d replicas restored to an empty disk in %.1f s;", r.repairs.Copies, r.refillTime.Seconds())
+	p("merkle", "%d replicas restored to an empty disk in %.1f s;", r.refilled, r.refillTime.Seconds())
 	p("", "sent %s of data and %s of hashes and positions (%s)",
 		size(r.repairs.CopyBytes), size(r.repairs.HashBytes), percent(r.repairs.HashBytes, r.repairs.CopyBytes))
 	p("limit", "%v per client; %s was allowed %d requests", node.ClientLimit, flooder, r.flood.Allowed)

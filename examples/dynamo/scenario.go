@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/distkit/distkit"
 	"github.com/distkit/distkit/examples/internal/client"
 	"github.com/distkit/distkit/examples/internal/node"
 	"github.com/distkit/distkit/internal/sleep"
@@ -246,12 +247,14 @@ func (s *scenario) revive(ctx context.Context) (Tally, error) {
 }
 
 // partition splits the network and writes the same keys on both sides, first with a strict W=2
-// quorum and then with W=1.
+// quorum and then with W=1. The Tally covers only the requests made during the partition.
 func (s *scenario) partition(ctx context.Context) (t Tally, err error) {
-	for range 2 { // twice, so that all replicas exist before the partition
-		if t = s.driver.reconcile(ctx); t.Failed > 0 {
-			return t, t.Error
-		}
+	// Start from identical replicas, so that only the partition can cause conflicts.
+	if setup := s.driver.reconcile(ctx); setup.Failed > 0 {
+		return t, setup.Error
+	}
+	if _, err := s.awaitConvergence(ctx, waitTimeout); err != nil {
+		return t, err
 	}
 
 	sides := [][]string{nil, nil}
@@ -268,23 +271,25 @@ func (s *scenario) partition(ctx context.Context) (t Tally, err error) {
 		return t, err
 	}
 
-	_, before := s.driver.history.counts()
 	for _, c := range []struct {
-		query  string
+		w      int
+		strict bool
 		report *PartitionReport
-	}{{"strict=1&r=1", &s.report.strict}, {"r=1&w=1", &s.report.sloppy}} {
-		*c.report, err = s.driver.writeOnBothSides(ctx, c.query, sides)
+	}{
+		{w: min(2, s.cluster.settings.N), strict: true, report: &s.report.strict},
+		{w: 1, report: &s.report.sloppy},
+	} {
+		var requests Tally
+		*c.report, requests, err = s.driver.writeOnBothSides(ctx, c.w, c.strict, sides)
 		if err != nil {
 			return t, err
 		}
+		t = t.then(requests)
 		c.report.Siblings, err = s.cluster.Conflicts(conflictPrefix)
 		if err != nil {
 			return t, err
 		}
 	}
-	_, after := s.driver.history.counts()
-	t.Expected = after - before
-	t.Failed += t.Expected
 	return t, nil
 }
 
@@ -312,15 +317,47 @@ func (s *scenario) wipe(ctx context.Context) (Tally, error) {
 }
 
 func (s *scenario) refill(ctx context.Context) (t Tally, err error) {
-	before := s.cluster.RepairStats()
-	if err := ensureRunning(s.cluster, victim); err != nil {
+	existing, err := s.cluster.Inspect()
+	if err != nil {
 		return t, err
 	}
+	refilled := make(chan error, 1)
+	go func() { refilled <- s.measureRefill(ctx, existing) }()
 	t = s.sendTraffic(ctx, 0.1)
-	took, err := s.awaitConvergence(ctx, waitTimeout)
-	s.report.refillTime = t.Took + took
-	s.report.repairs = s.cluster.RepairStats().Since(before)
+	if err := <-refilled; err != nil {
+		return t, err
+	}
+	_, err = s.awaitConvergence(ctx, waitTimeout)
 	return t, err
+}
+
+// measureRefill restarts the wiped node and waits until it has synced with the other owners. Only
+// the existing keys count as restored, because clients keep adding new ones.
+func (s *scenario) measureRefill(ctx context.Context, existing map[string]Replicas) error {
+	before := s.cluster.RepairStats()
+	start := time.Now()
+	if err := ensureRunning(s.cluster, victim); err != nil {
+		return err
+	}
+	n := s.cluster.runningNode(victim)
+	if n == nil {
+		return fmt.Errorf("%w: %s", errNotRunning, victim)
+	}
+	err := withTimeout(ctx, waitTimeout, func(ctx context.Context) error {
+		return await(ctx, victim+" is still stale", func() bool { return !n.State().Stale })
+	})
+	if err != nil {
+		return err
+	}
+	s.report.refillTime = time.Since(start)
+	s.report.repairs = s.cluster.RepairStats().Since(before)
+	restored := n.Tree()
+	for key := range existing {
+		if _, ok := restored.Get(distkit.HashString(key)); ok {
+			s.report.refilled++
+		}
+	}
+	return nil
 }
 
 // floodExtraTime is how much longer the flood may run if a slow machine has not yet exceeded the

@@ -187,6 +187,41 @@ func TestAudit(t *testing.T) {
 	})
 }
 
+// A store that drops a concurrent value still covers it in the key's context. The loss must count,
+// even after a client has written that context back.
+func TestDroppedSiblingDetection(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, client := testCluster(t, memoryPlatform(), testSettings)
+		d := &driver{client: client, clients: 1, history: newHistory(), exact: newExactUsage()}
+		write := func(f func(s *session)) {
+			require.NoError(t, d.run(func(s *session, _ int) { f(s) }).Error)
+			awaitConvergence(t, c)
+		}
+		expectOneLoss := func(when string) {
+			assert.Equal(t, 1, d.history.audit(c).Lost, when)
+			all, err := c.Inspect()
+			require.NoError(t, err)
+			found := d.history.check(all)
+			require.Len(t, found, 1, when)
+			assert.Equal(t, "I1", found[0].Invariant, when)
+		}
+
+		write(func(s *session) { s.put(t.Context(), "key", vclock.Clock{}, []byte("dropped")) })
+		first, err := c.mergedContext("key")
+		require.NoError(t, err)
+		write(func(s *session) { s.put(t.Context(), "key", vclock.Clock{}, []byte("kept")) })
+		assert.Zero(t, d.history.audit(c).Lost)
+
+		_, _, err = client.Delete(t.Context(), "key", first) // bypasses the history
+		require.NoError(t, err)
+		awaitConvergence(t, c)
+		expectOneLoss("before the overwrite")
+		write(func(s *session) { s.request(t.Context(), Request{Verb: Update, Key: "key", Mark: "next"}) })
+		expectOneLoss("after the overwrite")
+	})
+}
+
 // While the store is unavailable, every request must count as failed and none as successful.
 func TestFailedRequestCounts(t *testing.T) {
 	t.Parallel()
