@@ -29,6 +29,9 @@ type Acquirer interface {
 //	...
 //	release, r, err := streams.Acquire(ctx, account)
 //	defer release()
+//	if err != nil || !r.Allowed {
+//		// reject the request
+//	}
 //
 // A slot is held until it is released, so set a deadline on work that can hang. Keys that hold no
 // slots use no memory. Keys with the same 64-bit hash share their slots, but an attacker cannot

@@ -3,7 +3,9 @@
 // limiter.
 //
 //	keyed, err := ratelimit.NewKeyed(ratelimit.PerMinute(600).WithBurst(60))
+//	...
 //	limit, err := grpclimit.New(keyed)
+//	...
 //	server := grpc.NewServer(limit.ServerOptions()...)
 //
 // Start with [New] or [NewRules], [WithKey], and [Interceptor.ServerOptions] or

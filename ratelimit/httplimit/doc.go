@@ -2,7 +2,9 @@
 // an HTTP client transport that honors Retry-After, with backoff and jitter.
 //
 //	keyed, err := ratelimit.NewKeyed(ratelimit.PerMinute(600).WithBurst(60))
+//	...
 //	limit, err := httplimit.New(keyed)
+//	...
 //	http.ListenAndServe(addr, limit.Handler(mux))
 //
 // Start with [New], [WithKey] and [Middleware.Handler], or [Middleware.Serve] for gin and fiber.

@@ -71,7 +71,8 @@ func keyError(kind, name string, count int) error {
 }
 
 // Join combines several keys into one, such as an IP address and an account. Each part is
-// length-prefixed, so different combinations never collide.
+// length-prefixed, so different combinations never collide. Each combination has its own limit, so
+// a client can evade the limit by varying any part that you have not verified.
 func Join(keys ...KeyFunc) KeyFunc {
 	keys = slices.Clone(keys)
 	return func(r *http.Request) (string, error) {

@@ -16,8 +16,9 @@ import (
 )
 
 // An organization has daily and monthly token quotas, and each of its API keys has limits on
-// requests, input tokens and output tokens. See docs/ratelimit/metered.md for a complete gateway
-// with authentication and slots.
+// requests, input tokens and output tokens. Verify the API key before these middlewares, or every
+// made-up key gets fresh limits. See docs/ratelimit/metered.md for a complete gateway with
+// authentication and slots.
 func Example_organizations() {
 	check := func(errs ...error) {
 		if err := errors.Join(errs...); err != nil {
