@@ -50,7 +50,7 @@ func (k *Keyed) Charge(ctx context.Context, key string, n int64) error {
 	}
 	req := rule.Request{Op: rule.OpCharge, Now: useClock, N: n}
 	if _, full := k.decideSlow(k.hash.string(key), req, new(rule.Decision)); full {
-		return fmt.Errorf("ratelimit: %d events were not charged, because all %d keys of WithMaxKeys are active", n, k.load().MaxKeys)
+		return fmt.Errorf("ratelimit: %d events were not charged, because the WithMaxKeys limit of %d was reached", n, k.load().MaxKeys)
 	}
 	return nil
 }

@@ -218,7 +218,7 @@ func TestSnapshotDropsOverdraft(t *testing.T) {
 
 func TestChargeAtMaxKeys(t *testing.T) {
 	for policy, want := range map[ratelimit.FullPolicy]string{
-		ratelimit.RefuseNew:      "ratelimit: 9 events were not charged, because all 1 keys of WithMaxKeys are active",
+		ratelimit.RefuseNew:      "ratelimit: 9 events were not charged, because the WithMaxKeys limit of 1 was reached",
 		ratelimit.EvictLeastDebt: "<nil>",
 	} {
 		k := must(ratelimit.NewKeyed(ratelimit.PerHour(5), ratelimit.WithMaxKeys(1), ratelimit.WithFull(policy)))

@@ -112,7 +112,7 @@ func (*keyedEncoding) Accept(h codec.Header, payload uint64) error {
 	case limits < 1 || limits > maxLimits:
 		return corrupt("number of limits is %d, want 1 to %d", limits, maxLimits)
 	case payload < 8*limitWords*limits || (payload-8*limitWords*limits)%(8+8*limits) != 0:
-		return corrupt("payload has %d bytes, want %d and whole records of %d", payload, 8*limitWords*limits, 8+8*limits)
+		return corrupt("payload has %d bytes, want %d plus a multiple of %d", payload, 8*limitWords*limits, 8+8*limits)
 	}
 	return nil
 }
@@ -130,7 +130,7 @@ func (k *keyedEncoding) Restore(h codec.Header, words []uint64) error {
 	limits := len(k.rules())
 	switch {
 	case h.Params[1] != uint64(k.Algorithm()):
-		return codec.Incompatible("ratelimit", "algorithm of the snapshot is %v, want %v", Algorithm(h.Params[1]), k.Algorithm())
+		return codec.Incompatible("ratelimit", "snapshot algorithm is %v, want %v", Algorithm(h.Params[1]), k.Algorithm())
 	case h.Params[2] != uint64(limits):
 		return codec.Incompatible("ratelimit", "snapshot has %d limits, want %d", h.Params[2], limits)
 	}
@@ -144,7 +144,7 @@ func (k *keyedEncoding) Restore(h codec.Header, words []uint64) error {
 			return corrupt("limit %d of %d: %v", i+1, limits, err)
 		}
 		if Limit(r.Limit) != l {
-			return corrupt("burst of limit %d of %d is 0, want an explicit one", i+1, limits)
+			return corrupt("burst of limit %d of %d is 0, want at least 1", i+1, limits)
 		}
 		snapshotRules = append(snapshotRules, r)
 	}
@@ -155,7 +155,7 @@ func (k *keyedEncoding) Restore(h codec.Header, words []uint64) error {
 	}
 	keys := len(records) / (1 + limits)
 	if maxKeys := k.load().MaxKeys; maxKeys > 0 && keys > maxKeys {
-		return codec.Incompatible("ratelimit", "snapshot has %d keys, want at most the %d of WithMaxKeys", keys, maxKeys)
+		return codec.Incompatible("ratelimit", "snapshot has %d keys, but WithMaxKeys allows only %d", keys, maxKeys)
 	}
 	return k.install(snapshotRules, records)
 }
@@ -212,7 +212,7 @@ func (k *Keyed) install(snapshotRules rule.Set, records []uint64) error {
 	}
 	keys, ok := keytable.From(&rules, k.load().Config, restored)
 	if !ok {
-		return corrupt("the hashes of %d keys are too similar to come from a secret", restored.Len())
+		return corrupt("the hashes of %d keys are too similar to have been computed with a secret", restored.Len())
 	}
 
 	k.history.expire(rule.Never)

@@ -192,9 +192,9 @@ func TestSnapshotErrors(t *testing.T) {
 		"snapshots require WithSecret, which the receiver does not have":  plain,
 		"snapshots require WithSecret, which the receiver does not have ": new(ratelimit.Keyed),
 		"data was encoded with a different secret":                        must(ratelimit.NewKeyed(binaryLimit, ratelimit.WithSecret(distkit.Secret{1}))),
-		"algorithm of the snapshot is token bucket, want fixed window":    must(ratelimit.NewKeyed(ratelimit.PerSecond(1), ratelimit.WithSecret(secret), ratelimit.WithAlgorithm(ratelimit.FixedWindow))),
+		"snapshot algorithm is token bucket, want fixed window":           must(ratelimit.NewKeyed(ratelimit.PerSecond(1), ratelimit.WithSecret(secret), ratelimit.WithAlgorithm(ratelimit.FixedWindow))),
 		"snapshot has 1 limits, want 2":                                   must(ratelimit.NewKeyedMulti([]ratelimit.Limit{binaryLimit, binaryLimit}, ratelimit.WithSecret(secret))),
-		"snapshot has 2 keys, want at most the 1 of WithMaxKeys":          must(ratelimit.NewKeyed(binaryLimit, ratelimit.WithSecret(secret), ratelimit.WithMaxKeys(1))),
+		"snapshot has 2 keys, but WithMaxKeys allows only 1":              must(ratelimit.NewKeyed(binaryLimit, ratelimit.WithSecret(secret), ratelimit.WithMaxKeys(1))),
 	} {
 		err := restore(k, encoding)
 		assert.ErrorIs(t, err, ratelimit.ErrIncompatible)
@@ -223,10 +223,10 @@ func TestMalformedSnapshots(t *testing.T) {
 		"algorithm is 3, want at most":                                    forge(limit, checkValue, 3, 1),
 		"number of limits is 0, want 1 to 16":                             forge(limit, checkValue, 0, 0),
 		"number of limits is 18446744073709551615, want 1 to 16":          forge(limit, checkValue, 0, math.MaxUint64),
-		"payload has 16 bytes, want 24 and whole records of 16":           forge(limit[:2], checkValue, 0, 1),
-		"payload has 32 bytes, want 24 and whole records of 16":           forge(with(1), checkValue, 0, 1),
+		"payload has 16 bytes, want 24 plus a multiple of 16":             forge(limit[:2], checkValue, 0, 1),
+		"payload has 32 bytes, want 24 plus a multiple of 16":             forge(with(1), checkValue, 0, 1),
 		"limit 1 of 1: ratelimit: invalid limit: events is -1":            forge([]uint64{math.MaxUint64, 1, 1}, checkValue, 0, 1),
-		"burst of limit 1 of 1 is 0, want an explicit one":                forge([]uint64{1, 1, 0}, checkValue, 0, 1),
+		"burst of limit 1 of 1 is 0, want at least 1":                     forge([]uint64{1, 1, 0}, checkValue, 0, 1),
 		"hash of key 0 is 0, want at least 1":                             forge(with(0, 1), checkValue, 0, 1),
 		"hash of key 1 is not above the previous one":                     forge(with(5, 1, 5, 1), checkValue, 0, 1),
 		"key 1 has no usage":                                              forge(with(5, 1, 6, 0), checkValue, 0, 1),

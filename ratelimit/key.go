@@ -44,7 +44,7 @@ func (k *Keyed) KeyHash(h uint64) Key { return Key{owner: k, h: k.hash.hash(h)} 
 // keyed returns the Keyed that k belongs to. It panics for a zero Key.
 func (k Key) keyed() *Keyed {
 	if k.owner == nil {
-		panic("ratelimit: a zero Key belongs to no Keyed; get keys from a Keyed that NewKeyed made")
+		panic("ratelimit: method called on a zero Key; use Keyed.Key or Keyed.KeyString")
 	}
 	return k.owner
 }

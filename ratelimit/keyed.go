@@ -131,7 +131,7 @@ func newKeyed(constructor string, limits []Limit, opts []Option) (*Keyed, error)
 func (k *Keyed) load() *keyMap {
 	keys := k.keys.Load()
 	if keys == nil {
-		panic("ratelimit: a zero Keyed has no limit; make one with NewKeyed")
+		panic("ratelimit: method called on a zero Keyed; use NewKeyed")
 	}
 	return keys
 }

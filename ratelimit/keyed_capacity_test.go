@@ -32,7 +32,7 @@ func TestKeyedOptionErrors(t *testing.T) {
 	_, err = ratelimit.NewKeyedMulti(nil)
 	assert.EqualError(t, err, "ratelimit: number of limits is 0, want 1 to 16")
 	multi := must(ratelimit.NewKeyedMulti([]ratelimit.Limit{ratelimit.PerSecond(1)}))
-	assert.EqualError(t, multi.SetLimit(ratelimit.PerSecond(2)), "ratelimit: SetLimit does not apply to a Keyed that NewKeyedMulti made")
+	assert.EqualError(t, multi.SetLimit(ratelimit.PerSecond(2)), "ratelimit: SetLimit does not apply to a Keyed created by NewKeyedMulti")
 	keyed := must(ratelimit.NewKeyed(ratelimit.PerSecond(1)))
 	assert.ErrorIs(t, keyed.SetLimit(ratelimit.Limit{}), ratelimit.ErrInvalidLimit)
 }

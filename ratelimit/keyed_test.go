@@ -229,12 +229,12 @@ func TestZeroKeyed(t *testing.T) {
 		"SetLimit":    func() { _ = k.SetLimit(ratelimit.PerSecond(1)) },
 		"Reset":       func() { k.Reset([]byte("a")) },
 	} {
-		assert.PanicsWithValue(t, "ratelimit: a zero Keyed has no limit; make one with NewKeyed", f, name)
+		assert.PanicsWithValue(t, "ratelimit: method called on a zero Keyed; use NewKeyed", f, name)
 	}
 	var key ratelimit.Key
 	assert.Zero(t, key.Peek())
 	assert.Zero(t, key.PeekAt(t0))
-	assert.PanicsWithValue(t, "ratelimit: a zero Key belongs to no Keyed; get keys from a Keyed that NewKeyed made", func() { key.Allow() })
+	assert.PanicsWithValue(t, "ratelimit: method called on a zero Key; use Keyed.Key or Keyed.KeyString", func() { key.Allow() })
 }
 
 // A rejection must not insert or modify any entry, which keeps it cheaper than an allowed request.

@@ -134,7 +134,7 @@ func (l Limit) Share(servers int) (Limit, error) {
 	common := gcd(l.Events, n)
 	longer := time.Duration(n / common)
 	if l.Period > math.MaxInt64/longer {
-		return Limit{}, fmt.Errorf("%w: period of %v is too long for a share of %d servers, want at most %v", ErrInvalidLimit, l, n, math.MaxInt64/longer)
+		return Limit{}, fmt.Errorf("%w: period of %v is too long to share among %d servers, want at most %v", ErrInvalidLimit, l, n, math.MaxInt64/longer)
 	}
 	return Limit{Events: l.Events / common, Period: l.Period * longer, Burst: l.Burst / n}, nil
 }
@@ -161,9 +161,9 @@ func (l Limit) withExplicitBurst() Limit {
 func (l Limit) check() error {
 	switch {
 	case l == Limit{}:
-		return fmt.Errorf("%w: it is zero, want events and a period", ErrInvalidLimit)
+		return fmt.Errorf("%w: Events and Period are not set", ErrInvalidLimit)
 	case l == paused:
-		return fmt.Errorf("%w: it is paused, want a rate for this type", ErrInvalidLimit)
+		return fmt.Errorf("%w: this type of limiter does not support Paused", ErrInvalidLimit)
 	case l.Events < 1:
 		return fmt.Errorf("%w: events is %d, want at least 1", ErrInvalidLimit, l.Events)
 	case l.Period < 1:

@@ -31,7 +31,7 @@ func (k *Keyed) SetLimitAt(now time.Time, limit Limit) error {
 func (k *Keyed) setLimit(now func() int64, limit Limit) error {
 	k.load()
 	if k.multi {
-		return errors.New("ratelimit: SetLimit does not apply to a Keyed that NewKeyedMulti made")
+		return errors.New("ratelimit: SetLimit does not apply to a Keyed created by NewKeyedMulti")
 	}
 	rules, err := k.builder.rules(limit)
 	if err != nil {

@@ -110,13 +110,13 @@ func TestInvalidLimits(t *testing.T) {
 		limit   ratelimit.Limit
 		wantErr string
 	}{
-		{ratelimit.Limit{}, "it is zero, want events and a period"},
+		{ratelimit.Limit{}, "Events and Period are not set"},
 		{ratelimit.Limit{Events: -5, Period: second}, "events is -5, want at least 1"},
 		{ratelimit.Limit{Events: 5}, "period is 0s, want at least 1ns"},
 		{ratelimit.Limit{Events: 5, Period: -second}, "period is -1s, want at least 1ns"},
 		{ratelimit.Limit{Events: 5, Period: second, Burst: -1}, "burst is -1, want at least 1, or 0 for the number of events"},
 		{ratelimit.Limit{Events: 5, Period: second, Burst: math.MaxInt64}, "burst of 5/s;burst=9223372036854775807 is 9223372036854775807, want at most 1152921504606846975"},
-		{ratelimit.Limit{Events: 7, Period: 2, Burst: 5}, "burst of 7/2ns;burst=5 is 5, want a multiple of 2 at such a rate"},
+		{ratelimit.Limit{Events: 7, Period: 2, Burst: 5}, "burst of 7/2ns;burst=5 is 5, want a multiple of 2 at this rate"},
 	} {
 		_, err := ratelimit.New(c.limit)
 		require.ErrorIs(t, err, ratelimit.ErrInvalidLimit)
@@ -188,7 +188,7 @@ func TestShare(t *testing.T) {
 		"number of servers is -1, want at least 1":                         func() (ratelimit.Limit, error) { return ratelimit.Unlimited.Share(-1) },
 		"events is -5, want at least 1":                                    func() (ratelimit.Limit, error) { return ratelimit.PerSecond(-5).Share(2) },
 		"burst of 5/s is 5, want at least 8, one event for each server":    func() (ratelimit.Limit, error) { return ratelimit.PerSecond(5).Share(8) },
-		"too long for a share of 2 servers, want at most 1281023h53m38.42": func() (ratelimit.Limit, error) { return longest.Share(2) },
+		"too long to share among 2 servers, want at most 1281023h53m38.42": func() (ratelimit.Limit, error) { return longest.Share(2) },
 	} {
 		_, err := share()
 		require.ErrorIs(t, err, ratelimit.ErrInvalidLimit)

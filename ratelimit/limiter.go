@@ -95,7 +95,7 @@ func (c *core) swap(old, next int64) bool {
 func (l *Limiter) load() *core {
 	c := l.core.Load()
 	if c == nil {
-		panic("ratelimit: a zero Limiter has no limit; make one with New")
+		panic("ratelimit: method called on a zero Limiter; use New")
 	}
 	return c
 }

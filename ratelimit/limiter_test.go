@@ -405,7 +405,7 @@ func TestZeroLimiter(t *testing.T) {
 		"SetLimit": func() { _ = l.SetLimit(ratelimit.PerSecond(1)) },
 		"Reset":    func() { l.Reset() },
 	} {
-		assert.PanicsWithValue(t, "ratelimit: a zero Limiter has no limit; make one with New", f, name)
+		assert.PanicsWithValue(t, "ratelimit: method called on a zero Limiter; use New", f, name)
 	}
 	var r ratelimit.Reservation
 	assert.False(t, r.OK())

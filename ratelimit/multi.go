@@ -108,7 +108,7 @@ func (m *Multi) decide(op rule.Op, at, n int64) Result {
 // read appends the current states to buf. It panics for a zero Multi.
 func (m *Multi) read(buf []int64) []int64 {
 	if len(m.rules) == 0 {
-		panic("ratelimit: a zero Multi has no limits; make one with NewMulti")
+		panic("ratelimit: method called on a zero Multi; use NewMulti")
 	}
 	for i := range m.states {
 		buf = append(buf, m.states[i].Load())

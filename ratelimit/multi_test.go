@@ -106,7 +106,7 @@ func TestMultiMethods(t *testing.T) {
 	_, err = ratelimit.NewMulti(make([]ratelimit.Limit, 17))
 	assert.EqualError(t, err, "ratelimit: number of limits is 17, want 1 to 16")
 	_, err = ratelimit.NewMulti([]ratelimit.Limit{ratelimit.PerSecond(2), {}})
-	assert.EqualError(t, err, "ratelimit: invalid limit: it is zero, want events and a period (limit 2 of 2)")
+	assert.EqualError(t, err, "ratelimit: invalid limit: Events and Period are not set (limit 2 of 2)")
 	_, err = ratelimit.NewMulti([]ratelimit.Limit{ratelimit.PerSecond(2)}, ratelimit.WithAlgorithm(ratelimit.FixedWindow))
 	assert.EqualError(t, err, "ratelimit: WithAlgorithm does not apply to NewMulti")
 
@@ -115,7 +115,7 @@ func TestMultiMethods(t *testing.T) {
 	assert.Zero(t, zero.PeekAt(t0))
 	assert.Empty(t, zero.Limits())
 	for _, f := range []func(){func() { zero.Allow() }, func() { zero.Take(1) }, zero.Reset} {
-		assert.PanicsWithValue(t, "ratelimit: a zero Multi has no limits; make one with NewMulti", f)
+		assert.PanicsWithValue(t, "ratelimit: method called on a zero Multi; use NewMulti", f)
 	}
 }
 

@@ -108,7 +108,7 @@ func parseLimit(s string) (l Limit, err error) {
 	}
 
 	if fraction == 0 || fraction >= 1<<63 {
-		return l, errors.New("want a positive number of events, and less than 2^63")
+		return l, errors.New("want a positive number of events below 2^63")
 	}
 	rate := Per(fraction, l.Period)
 	if hasBurst {

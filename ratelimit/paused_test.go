@@ -31,7 +31,7 @@ func TestPaused(t *testing.T) {
 	assert.Equal(t, "paused", string(must(ratelimit.Paused.MarshalText())))
 	assert.Equal(t, ratelimit.Paused, must(ratelimit.Paused.WithBurst(5).Share(3)))
 	_, err := ratelimit.NewQueue(ratelimit.Paused, 1)
-	assert.EqualError(t, err, "ratelimit: invalid limit: it is paused, want a rate for this type")
+	assert.EqualError(t, err, "ratelimit: invalid limit: this type of limiter does not support Paused")
 	_, err = ratelimit.New(ratelimit.PerSecond(0))
 	assert.ErrorIs(t, err, ratelimit.ErrInvalidLimit)
 }

@@ -66,7 +66,7 @@ func NewPlans(of func(key string) *Plan, opts ...Option) (*Plans, error) {
 		return nil, err
 	}
 	if of == nil {
-		return nil, errors.New("ratelimit: function of NewPlans is nil, want one that returns the plan of a key")
+		return nil, errors.New("ratelimit: function passed to NewPlans must not be nil")
 	}
 	p := &Plans{lookup: of, clock: newClock(c.clock), hash: newHasher(nil), decisions: c.decisions()}
 	p.accounts = keytable.New[keytable.Expiry, rule.Account](keytable.Expiry{}, 1, keytable.Config{Counters: &p.stats.Counters})

@@ -185,7 +185,7 @@ func TestPlansBadInput(t *testing.T) {
 	_, err = ratelimit.NewPlan(ratelimit.Limit{})
 	assert.ErrorIs(t, err, ratelimit.ErrInvalidLimit)
 	_, err = ratelimit.NewPlans(nil)
-	assert.EqualError(t, err, "ratelimit: function of NewPlans is nil, want one that returns the plan of a key")
+	assert.EqualError(t, err, "ratelimit: function passed to NewPlans must not be nil")
 	var p ratelimit.Plans
 	assert.Nil(t, p.LimitsOf("alice"))
 	_, err = p.Decide(t.Context(), "alice", 1)

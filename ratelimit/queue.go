@@ -57,7 +57,7 @@ func NewQueue(rate Limit, capacity int, opts ...Option) (*Queue, error) {
 		return nil, fmt.Errorf("ratelimit: capacity is %d, want at least 0", capacity)
 	}
 	if rate.Events > int64(rate.Period) {
-		return nil, fmt.Errorf("%w: events is %d, want at most one a nanosecond, which is %d", ErrInvalidLimit, rate.Events, rate.Period)
+		return nil, fmt.Errorf("%w: events is %d, want at most %d (one per nanosecond)", ErrInvalidLimit, rate.Events, rate.Period)
 	}
 	r, err := bucketBuilder.rule(Limit{rate.Events, rate.Period, 1})
 	if err != nil {
@@ -70,7 +70,7 @@ func NewQueue(rate Limit, capacity int, opts ...Option) (*Queue, error) {
 // wrapping [ErrQueueFull]. If ctx is done first, it returns the context's error.
 func (q *Queue) Wait(ctx context.Context) error {
 	if q.rule == nil {
-		panic("ratelimit: a zero Queue has no rate; make one with NewQueue")
+		panic("ratelimit: Wait called on a zero Queue; use NewQueue")
 	}
 	if err := ctx.Err(); err != nil {
 		return err
@@ -97,7 +97,7 @@ func (q *Queue) join() (*list.Element, error) {
 		return nil, nil
 	}
 	if q.waiting.Len() >= q.capacity {
-		return nil, fmt.Errorf("%w: %d callers wait, want fewer than %d", ErrQueueFull, q.waiting.Len(), q.capacity)
+		return nil, fmt.Errorf("%w: %d callers are waiting, and the capacity is %d", ErrQueueFull, q.waiting.Len(), q.capacity)
 	}
 	w := q.waiting.PushBack(make(chan struct{}))
 	if q.waiting.Len() == 1 {

@@ -54,7 +54,7 @@ func TestQueueFull(t *testing.T) {
 		var err error
 		assert.Zero(t, elapsed(func() { err = q.Wait(t.Context()) }))
 		assert.ErrorIs(t, err, ratelimit.ErrQueueFull)
-		assert.EqualError(t, err, "ratelimit: queue is full: 2 callers wait, want fewer than 2")
+		assert.EqualError(t, err, "ratelimit: queue is full: 2 callers are waiting, and the capacity is 2")
 		time.Sleep(1500 * time.Millisecond)
 		assert.Equal(t, 1, q.Len())
 		assert.InDelta(t, 1500*time.Millisecond, elapsed(func() { assert.NoError(t, q.Wait(t.Context())) }), 2)
@@ -138,12 +138,12 @@ func TestQueueErrors(t *testing.T) {
 	_, err = ratelimit.NewQueue(ratelimit.PerSecond(1), -1)
 	assert.EqualError(t, err, "ratelimit: capacity is -1, want at least 0")
 	_, err = ratelimit.NewQueue(ratelimit.PerSecond(2e9), 1)
-	assert.EqualError(t, err, "ratelimit: invalid limit: events is 2000000000, want at most one a nanosecond, which is 1000000000")
+	assert.EqualError(t, err, "ratelimit: invalid limit: events is 2000000000, want at most 1000000000 (one per nanosecond)")
 	_, err = ratelimit.NewQueue(ratelimit.Unlimited, 1)
 	assert.ErrorIs(t, err, ratelimit.ErrInvalidLimit)
 	_, err = ratelimit.NewQueue(ratelimit.PerSecond(1), 1, ratelimit.WithSecret([16]byte{}))
 	assert.EqualError(t, err, "ratelimit: WithSecret does not apply to NewQueue")
 	var zero ratelimit.Queue
 	assert.Zero(t, zero.Len())
-	assert.PanicsWithValue(t, "ratelimit: a zero Queue has no rate; make one with NewQueue", func() { _ = zero.Wait(t.Context()) })
+	assert.PanicsWithValue(t, "ratelimit: Wait called on a zero Queue; use NewQueue", func() { _ = zero.Wait(t.Context()) })
 }

@@ -71,7 +71,7 @@ func NewQuotas(of func(key string) Quota, opts ...Option) (*Quotas, error) {
 		return nil, err
 	}
 	if of == nil {
-		return nil, errors.New("ratelimit: function of NewQuotas is nil, want one that returns the quota of a key")
+		return nil, errors.New("ratelimit: function passed to NewQuotas must not be nil")
 	}
 	q := &Quotas{lookup: of, now: time.Now, hash: newHasher(nil), usage: calendar.NewStore()}
 	if read := c.clock; read != nil {

@@ -129,11 +129,11 @@ func TestQuotasWithBadInput(t *testing.T) {
 	var quota ratelimit.Quota
 	q := must(ratelimit.NewQuotas(func(string) ratelimit.Quota { return quota }))
 	for want, bad := range map[string]ratelimit.Quota{
-		"key has no plan": {},
-		"amount of the quota is -1, want at least 0":   ratelimit.Daily(-1, time.UTC),
-		"billing day of the quota is 0, want 1 to 31":  ratelimit.Monthly(1, 0, time.UTC),
-		"billing day of the quota is 32, want 1 to 31": ratelimit.Monthly(1, 32, time.UTC),
-		"time zone of the quota is nil":                ratelimit.Daily(1, nil),
+		"key has no plan":                       {},
+		"quota amount is -1, want at least 0":   ratelimit.Daily(-1, time.UTC),
+		"quota billing day is 0, want 1 to 31":  ratelimit.Monthly(1, 0, time.UTC),
+		"quota billing day is 32, want 1 to 31": ratelimit.Monthly(1, 32, time.UTC),
+		"quota time zone is nil":                ratelimit.Daily(1, nil),
 	} {
 		quota = bad
 		r, err := q.Decide(t.Context(), "key", 1)
@@ -147,11 +147,11 @@ func TestQuotasWithBadInput(t *testing.T) {
 	assert.Equal(t, ratelimit.InfDuration, must(q.Decide(t.Context(), "key", -1)).RetryAfter)
 	assert.ErrorContains(t, q.Charge(t.Context(), "key", -1), "number of events is -1")
 	_, err := json.Marshal(ratelimit.Monthly(1, 0, time.UTC))
-	assert.ErrorContains(t, err, "billing day of the quota is 0")
+	assert.ErrorContains(t, err, "quota billing day is 0")
 	assert.Equal(t, "no quota", ratelimit.Quota{}.String())
 
 	_, err = ratelimit.NewQuotas(nil)
-	assert.ErrorContains(t, err, "function of NewQuotas is nil")
+	assert.ErrorContains(t, err, "function passed to NewQuotas must not be nil")
 	_, err = ratelimit.NewQuotas(q.QuotaOf, ratelimit.WithMaxKeys(1))
 	assert.ErrorContains(t, err, "WithMaxKeys does not apply to NewQuotas")
 	var zero ratelimit.Quotas

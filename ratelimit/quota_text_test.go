@@ -39,7 +39,7 @@ func TestQuotaTextRoundTrip(t *testing.T) {
 		assert.Contains(t, log.String(), text)
 	}
 	_, err := ratelimit.Daily(1, time.FixedZone("", 61)).MarshalText()
-	assert.ErrorContains(t, err, "offset of the time zone is 61 s")
+	assert.ErrorContains(t, err, "time zone offset is 61 s")
 }
 
 func TestQuotaUnmarshalText(t *testing.T) {
@@ -56,12 +56,12 @@ func TestQuotaUnmarshalText(t *testing.T) {
 	}
 
 	for text, want := range map[string]string{
-		"":                        `want a text such as "1000 a day"`,
-		"1,000 a day":             "want a text such as",
-		"-1 a day":                "want a text such as",
-		"10 a week":               "want a text such as",
-		"10 a month from day 0":   "billing day of the quota is 0",
-		"10 a day from day 2":     "a daily quota has a billing day",
+		"":                        `want a value such as "1000 a day"`,
+		"1,000 a day":             "want a value such as",
+		"-1 a day":                "want a value such as",
+		"10 a week":               "want a value such as",
+		"10 a month from day 0":   "quota billing day is 0",
+		"10 a day from day 2":     "a daily quota cannot have a billing day",
 		"10 a day in Europe/Bonn": "unknown time zone Europe/Bonn",
 	} {
 		got := ratelimit.Daily(1, time.UTC)

@@ -52,11 +52,11 @@ func NewSlidingLog(limit Limit, opts ...Option) (*SlidingLog, error) {
 	limit = limit.withExplicitBurst()
 	switch {
 	case limit.Events > maxLogEvents:
-		return nil, fmt.Errorf("%w: events of %v is %d, want at most %d in a log", ErrInvalidLimit, limit, limit.Events, maxLogEvents)
+		return nil, fmt.Errorf("%w: events of %v is %d, want at most %d in a SlidingLog", ErrInvalidLimit, limit, limit.Events, maxLogEvents)
 	case limit.Burst != limit.Events:
-		return nil, fmt.Errorf("%w: burst of %v is %d, want the number of events, or 0, because a log has no burst", ErrInvalidLimit, limit, limit.Burst)
+		return nil, fmt.Errorf("%w: burst of %v is %d, want the number of events, or 0, because a SlidingLog has no burst", ErrInvalidLimit, limit, limit.Burst)
 	case limit.Period > rule.LongestWindow:
-		return nil, fmt.Errorf("%w: period is %v, want at most %v in a log", ErrInvalidLimit, limit.Period, rule.LongestWindow)
+		return nil, fmt.Errorf("%w: period is %v, want at most %v in a SlidingLog", ErrInvalidLimit, limit.Period, rule.LongestWindow)
 	}
 	l := &SlidingLog{limit: limit, clock: newClock(c.clock), times: make([]int64, limit.Events)}
 	l.Reset()
@@ -106,7 +106,7 @@ func (l *SlidingLog) Reset() {
 // mustBeInitialized panics for a zero SlidingLog.
 func (l *SlidingLog) mustBeInitialized() {
 	if len(l.times) == 0 {
-		panic("ratelimit: a zero SlidingLog has no limit; make one with NewSlidingLog")
+		panic("ratelimit: method called on a zero SlidingLog; use NewSlidingLog")
 	}
 }
 

@@ -112,11 +112,11 @@ func TestSlidingLogIsExact(t *testing.T) {
 
 func TestSlidingLogErrors(t *testing.T) {
 	for wantErr, l := range map[string]ratelimit.Limit{
-		"it is zero, want events and a period":                                                   {},
-		"events of 16777217/s is 16777217, want at most 16777216 in a log":                       ratelimit.PerSecond(1<<24 + 1),
-		"period is 639480h0m0.000000001s, want at most 639480h0m0s in a log":                     {Events: 1, Period: 73*365*24*time.Hour + 1},
-		"burst of 5/s;burst=4 is 4, want the number of events, or 0, because a log has no burst": ratelimit.PerSecond(5).WithBurst(4),
-		"events of unlimited is 9223372036854775807, want at most 16777216 in a log":             ratelimit.Unlimited,
+		"Events and Period are not set":                                                                 {},
+		"events of 16777217/s is 16777217, want at most 16777216 in a SlidingLog":                       ratelimit.PerSecond(1<<24 + 1),
+		"period is 639480h0m0.000000001s, want at most 639480h0m0s in a SlidingLog":                     {Events: 1, Period: 73*365*24*time.Hour + 1},
+		"burst of 5/s;burst=4 is 4, want the number of events, or 0, because a SlidingLog has no burst": ratelimit.PerSecond(5).WithBurst(4),
+		"events of unlimited is 9223372036854775807, want at most 16777216 in a SlidingLog":             ratelimit.Unlimited,
 	} {
 		_, err := ratelimit.NewSlidingLog(l)
 		assert.EqualError(t, err, "ratelimit: invalid limit: "+wantErr)
@@ -171,6 +171,6 @@ func TestSlidingLogMethods(t *testing.T) {
 	assert.Zero(t, zero.PeekAt(t0))
 	assert.Zero(t, zero.Limit())
 	for _, f := range []func(){func() { zero.Allow() }, func() { zero.Take(1) }, zero.Reset} {
-		assert.PanicsWithValue(t, "ratelimit: a zero SlidingLog has no limit; make one with NewSlidingLog", f)
+		assert.PanicsWithValue(t, "ratelimit: method called on a zero SlidingLog; use NewSlidingLog", f)
 	}
 }

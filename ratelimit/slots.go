@@ -53,7 +53,7 @@ func NewSlots(size func(key string) int, opts ...Option) (*Slots, error) {
 		return nil, err
 	}
 	if size == nil {
-		return nil, errors.New("ratelimit: function of NewSlots is nil, want one that returns the number of slots of a key")
+		return nil, errors.New("ratelimit: function passed to NewSlots must not be nil")
 	}
 	return &Slots{size: size, seed: maphash.MakeSeed(), counts: new(inuse.Counts)}, nil
 }
@@ -69,7 +69,7 @@ func (s *Slots) Acquire(ctx context.Context, key string) (release func(), r Resu
 // acquire implements Acquire, and is separate so that Acquire can be inlined. It sets *r or *err.
 func (s *Slots) acquire(key string, r *Result, err *error) inuse.Slot {
 	if s.size == nil {
-		panic("ratelimit: a zero Slots has no limit; make one with NewSlots")
+		panic("ratelimit: Acquire called on a zero Slots; use NewSlots")
 	}
 	size := s.size(key)
 	switch {

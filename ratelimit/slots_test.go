@@ -88,8 +88,8 @@ func TestSlotsFreeMemory(t *testing.T) {
 
 func TestSlotsWithBadInput(t *testing.T) {
 	_, err := ratelimit.NewSlots(nil)
-	assert.ErrorContains(t, err, "function of NewSlots is nil")
+	assert.ErrorContains(t, err, "function passed to NewSlots must not be nil")
 	_, err = ratelimit.NewSlots(func(string) int { return 1 }, ratelimit.WithStats())
 	assert.ErrorContains(t, err, "WithStats does not apply to NewSlots")
-	assert.PanicsWithValue(t, "ratelimit: a zero Slots has no limit; make one with NewSlots", func() { new(ratelimit.Slots).Acquire(t.Context(), "key") })
+	assert.PanicsWithValue(t, "ratelimit: Acquire called on a zero Slots; use NewSlots", func() { new(ratelimit.Slots).Acquire(t.Context(), "key") })
 }

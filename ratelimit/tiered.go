@@ -159,7 +159,7 @@ func (t *Tiered) setLimit(at int64, allocated Limit, burst int64) error {
 // mustBeInitialized panics for a zero Tiered.
 func (t *Tiered) mustBeInitialized() {
 	if t.pool == nil {
-		panic("ratelimit: a zero Tiered has no limit; make one with NewTiered")
+		panic("ratelimit: method called on a zero Tiered; use NewTiered")
 	}
 }
 

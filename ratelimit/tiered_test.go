@@ -221,7 +221,7 @@ func TestTieredErrors(t *testing.T) {
 		"Allow": func() { zero.Allow() }, "AllowAt": func() { zero.AllowAt(t0, 1) }, "TakeAt": func() { zero.TakeAt(t0, 1) }, "Take": func() { zero.Take(1) },
 		"Reset": zero.Reset, "SetLimit": func() { _ = zero.SetLimit(ratelimit.PerSecond(1), 1) },
 	} {
-		assert.PanicsWithValue(t, "ratelimit: a zero Tiered has no limit; make one with NewTiered", f, name)
+		assert.PanicsWithValue(t, "ratelimit: method called on a zero Tiered; use NewTiered", f, name)
 	}
 }
 

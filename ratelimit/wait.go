@@ -45,7 +45,7 @@ var (
 // non-waiting calls can take the events first and starve a waiter with a large n.
 func Wait(ctx context.Context, d Decider, key string, n int64) error {
 	if d == nil {
-		return errors.New("ratelimit: limiter of Wait is nil, want a Decider")
+		return errors.New("ratelimit: limiter passed to Wait must not be nil")
 	}
 	if err := checkWait(ctx, n, math.MaxInt64); err != nil {
 		return err
@@ -203,11 +203,18 @@ func exceedsBurstError(n, maxBurst int64) error {
 // decision is valid.
 func exceedsFallbackError(n int64, r Result, degraded bool) error {
 	if degraded {
-		return fmt.Errorf("%w: the store is unavailable, and %d events exceed the fallback's burst of %d; retry in %v",
-			ErrWaitTooLong, n, r.Limit, r.RetryAfter)
+		return cannotWaitError(fmt.Sprintf("the store is unavailable, and %d events exceed the fallback's burst of %d; retry in %v",
+			n, r.Limit, r.RetryAfter))
 	}
-	return fmt.Errorf("%w: %d events exceed the current burst of %d; retry in %v", ErrWaitTooLong, n, r.Limit, r.RetryAfter)
+	return cannotWaitError(fmt.Sprintf("%d events exceed the current burst of %d; retry in %v", n, r.Limit, r.RetryAfter))
 }
+
+// cannotWaitError wraps ErrWaitTooLong but omits its text, for failures that no deadline caused.
+type cannotWaitError string
+
+func (e cannotWaitError) Error() string { return "ratelimit: " + string(e) }
+
+func (cannotWaitError) Unwrap() error { return ErrWaitTooLong }
 
 // deadline returns ctx's deadline on this clock, or rule.Never if it has none. at is the current
 // time or useClock.
@@ -226,7 +233,7 @@ func waitTooLongError(ctx context.Context) error {
 	if t, ok := ctx.Deadline(); ok {
 		return fmt.Errorf("%w, which is in %v", ErrWaitTooLong, time.Until(t))
 	}
-	return fmt.Errorf("%w: the events are due only in decades", ErrWaitTooLong)
+	return cannotWaitError("the events would not be available for decades")
 }
 
 // waitFor sleeps until a reservation made at time now is due. If ctx is done first, it cancels the

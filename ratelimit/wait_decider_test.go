@@ -81,7 +81,7 @@ func TestWaitErrorsWithDecider(t *testing.T) {
 		c := &storeClient{store: k}
 		assert.ErrorIs(t, ratelimit.Wait(t.Context(), c, "key", 3), ratelimit.ErrExceedsBurst)
 		assert.ErrorContains(t, ratelimit.Wait(t.Context(), c, "key", -1), "number of events is -1")
-		assert.ErrorContains(t, ratelimit.Wait(t.Context(), nil, "key", 1), "is nil")
+		assert.ErrorContains(t, ratelimit.Wait(t.Context(), nil, "key", 1), "must not be nil")
 		require.NoError(t, ratelimit.Wait(t.Context(), k, "key", 2))
 		assert.NoError(t, ratelimit.Wait(t.Context(), c, "key", 0))
 

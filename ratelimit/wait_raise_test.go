@@ -75,7 +75,7 @@ func (f *fallbackLimiter) Decide(ctx context.Context, key string, n int64) (rate
 }
 
 func TestWaitAboveFallbackBurst(t *testing.T) {
-	const prefix = "ratelimit: would wait beyond the deadline: "
+	const prefix = "ratelimit: "
 	for want, cause := range map[string]error{
 		prefix + "the store is unavailable, and 25 events exceed the fallback's burst of 10; retry in 1m0s": fmt.Errorf("down: %w", ratelimit.ErrDegraded),
 		prefix + "25 events exceed the current burst of 10; retry in 1m0s":                                  nil, // an error handler hides the outage

@@ -58,7 +58,7 @@ func TestWaitErrors(t *testing.T) {
 
 		slow := must(ratelimit.New(ratelimit.Limit{Events: 1, Period: 120 * 365 * 24 * time.Hour}))
 		require.NoError(t, slow.Wait(t.Context()))
-		assert.EqualError(t, slow.Wait(t.Context()), "ratelimit: would wait beyond the deadline: the events are due only in decades")
+		assert.EqualError(t, slow.Wait(t.Context()), "ratelimit: the events would not be available for decades")
 	})
 }
 

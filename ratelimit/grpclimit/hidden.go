@@ -9,5 +9,5 @@ type hidden struct {
 }
 
 func (hidden) MarshalText() ([]byte, error) {
-	return nil, errors.New("grpclimit: the value would be lost in this encoding: store its settings")
+	return nil, errors.New("grpclimit: this type cannot be encoded; store its settings instead")
 }

@@ -74,7 +74,7 @@ func NewRules(rules ...Rule) (*Interceptor, error) {
 			return nil, fmt.Errorf(`grpclimit: method of rule %d is %q, want "/package.Service/Method", "/package.Service/*" or "*"`, i, rule.Method)
 		}
 		if byMethod[name] != nil {
-			return nil, fmt.Errorf("grpclimit: method of rule %d is %q, want one that no earlier rule has", i, rule.Method)
+			return nil, fmt.Errorf("grpclimit: method of rule %d is %q, which duplicates an earlier rule", i, rule.Method)
 		}
 		var err error
 		byMethod[name], err = newPolicy(fmt.Sprint("rule ", i), rule.Limiter, rule.Options)
@@ -86,7 +86,7 @@ func NewRules(rules ...Rule) (*Interceptor, error) {
 		}
 	}
 	if err := gate.CheckRules(byAddress...); err != nil {
-		return nil, fmt.Errorf("grpclimit: among the rules, %w", err)
+		return nil, fmt.Errorf("grpclimit: conflicting rules: %w", err)
 	}
 
 	in := &Interceptor{byMethod: byMethod, defaultPolicy: byMethod["*"]}
@@ -136,9 +136,9 @@ func (in *Interceptor) Check(server *grpc.Server) error {
 	var errs []error
 	check := func(name string, p *policy) {
 		if stream, applies := streams[p]; !applies {
-			errs = append(errs, fmt.Errorf("grpclimit: the rule for %q applies to no method, want one of %q", name, methods))
+			errs = append(errs, fmt.Errorf("grpclimit: the rule for %q matches no registered method, want one of %q", name, methods))
 		} else if p.messages != nil && !stream {
-			errs = append(errs, fmt.Errorf("grpclimit: the rule for %q has WithMessages, but applies to no stream", name))
+			errs = append(errs, fmt.Errorf("grpclimit: the rule for %q has WithMessages, but matches no streaming method", name))
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(in.byMethod)) {

@@ -46,33 +46,33 @@ func TestRulesThatNeverApply(t *testing.T) {
 		assert.ErrorContains(t, err, fmt.Sprintf(`rule 0 is %q, want "/package.Service/Method"`, method))
 	}
 	_, err := grpclimit.NewRules(rule("/test.Store/", 1), rule("test.Store/*", 2))
-	assert.ErrorContains(t, err, "no earlier rule")
+	assert.ErrorContains(t, err, "duplicates an earlier rule")
 
 	messages := grpclimit.WithMessages(keyed(ratelimit.PerDay(1)), 0)
 	server := loopbackServer(t, new(grpclimit.Interceptor)).Server
 	assert.NoError(t, must(grpclimit.NewRules(rule(get, 1), rule("*", 1, messages))).Check(server))
 	assert.EqualError(t, must(grpclimit.NewRules(rule("/Store/*", 1), rule(get, 1, messages))).Check(server),
-		`grpclimit: the rule for "/Store/" applies to no method, want one of ["/grpc.health.v1.Health/Check" "/grpc.health.v1.Health/List" "/grpc.health.v1.Health/Watch" "/test.Store/Get" "/test.Store/Put" "/test.Store/Upload"]`+"\n"+
-			`grpclimit: the rule for "/test.Store/Get" has WithMessages, but applies to no stream`)
+		`grpclimit: the rule for "/Store/" matches no registered method, want one of ["/grpc.health.v1.Health/Check" "/grpc.health.v1.Health/List" "/grpc.health.v1.Health/Watch" "/test.Store/Get" "/test.Store/Put" "/test.Store/Upload"]`+"\n"+
+			`grpclimit: the rule for "/test.Store/Get" has WithMessages, but matches no streaming method`)
 }
 
 func TestBadOptions(t *testing.T) {
 	k := keyed(ratelimit.PerDay(1))
 	for want, option := range map[string]grpclimit.Option{
-		"is nil":                 nil,
-		"WithKey is nil":         grpclimit.WithKey(grpclimit.Join(grpclimit.KeyByMethod(), nil)),
-		"WithCost is nil":        grpclimit.WithCost(nil),
-		"WithObserver is nil":    grpclimit.WithObserver(nil),
-		"WithMessages is nil":    grpclimit.WithMessages((*ratelimit.Keyed)(nil), 0),
-		"message is -1ns":        grpclimit.WithMessages(k, -1),
-		"without a key is OK":    grpclimit.WithKeyCode(codes.OK),
-		"without a key is Code(": grpclimit.WithKeyCode(401),
+		"is nil":                       nil,
+		"WithKey must not be nil":      grpclimit.WithKey(grpclimit.Join(grpclimit.KeyByMethod(), nil)),
+		"WithCost must not be nil":     grpclimit.WithCost(nil),
+		"WithObserver must not be nil": grpclimit.WithObserver(nil),
+		"WithMessages must not be nil": grpclimit.WithMessages((*ratelimit.Keyed)(nil), 0),
+		"message wait is -1ns":         grpclimit.WithMessages(k, -1),
+		"WithKeyCode is OK":            grpclimit.WithKeyCode(codes.OK),
+		"WithKeyCode is Code(":         grpclimit.WithKeyCode(401),
 	} {
 		_, err := grpclimit.New(k, option)
 		assert.ErrorContains(t, err, want)
 	}
 	_, err := grpclimit.NewRules(grpclimit.Rule{Method: get})
-	assert.EqualError(t, err, "grpclimit: limiter of rule 0 is nil, want a Decider")
+	assert.EqualError(t, err, "grpclimit: limiter for rule 0 must not be nil")
 }
 
 // Health checks are limited only by a rule that names them, because rejecting a liveness probe

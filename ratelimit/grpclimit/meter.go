@@ -26,7 +26,7 @@ import (
 func WithSlots(slots ratelimit.Acquirer) Option {
 	return func(p *policy) {
 		if p.slots != nil {
-			p.given.Fail("WithSlots is repeated, want it at most once")
+			p.given.Fail("WithSlots can be used only once")
 		}
 		p.slots = slots
 		p.requireNonNil("WithSlots", slots)
@@ -75,7 +75,7 @@ type estimateArgs struct {
 	message any
 }
 
-var errNoMeter = errors.New("grpclimit: the call has passed no limit with WithMeter, want that option and the context of the handler")
+var errNoMeter = errors.New("grpclimit: context did not come from an Interceptor that uses WithMeter; set that option and pass the handler's context")
 
 // SetCost reports a call's cost to the meters of every interceptor it passed through; see
 // [WithMeter]. ctx must be the handler's or stream's context. n is the running total and replaces

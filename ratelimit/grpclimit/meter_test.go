@@ -131,16 +131,16 @@ func TestBadMeters(t *testing.T) {
 	k := keyed(ratelimit.PerHour(100))
 	one := grpclimit.WithSlots(slots(1))
 	for want, opts := range map[string][]grpclimit.Option{
-		"WithSlots is repeated":        {one, one},
-		"WithMeter is repeated":        {grpclimit.WithMeter(nil, k), grpclimit.WithMeter(nil, k)},
-		"argument of WithSlots is nil": {grpclimit.WithSlots(nil)},
-		"WithMeter has no meters":      {grpclimit.WithMeter(nil)},
-		"meter 0 is nil":               {grpclimit.WithMeter(nil, nil)},
+		"WithSlots can be used only once":       {one, one},
+		"already passed to WithMeter":           {grpclimit.WithMeter(nil, k), grpclimit.WithMeter(nil, k)},
+		"argument to WithSlots must not be nil": {grpclimit.WithSlots(nil)},
+		"WithMeter has no meters":               {grpclimit.WithMeter(nil)},
+		"meter 0 is nil":                        {grpclimit.WithMeter(nil, nil)},
 	} {
 		_, err := grpclimit.New(k, opts...)
 		assert.ErrorContains(t, err, want)
 	}
-	assert.ErrorContains(t, grpclimit.SetCost(t.Context(), 1), "no limit with WithMeter")
+	assert.ErrorContains(t, grpclimit.SetCost(t.Context(), 1), "did not come from an Interceptor that uses WithMeter")
 	assert.NoError(t, grpclimit.SetCost(context.Background(), 1))
 
 	synctest.Test(t, func(t *testing.T) {
@@ -201,7 +201,7 @@ func TestPerMeterEstimateAndCost(t *testing.T) {
 	left := func() [2]int64 { return [2]int64{remaining(input, "alice"), remaining(output, "alice")} }
 	must(limit.UnaryServer(incoming, nil, &grpc.UnaryServerInfo{FullMethod: get}, func(ctx context.Context, _ any) (any, error) {
 		assert.Equal(t, [2]int64{2000, 9500}, left())
-		assert.ErrorContains(t, grpclimit.SetMeterCost(ctx, monthly(1), 1), "has not passed")
+		assert.ErrorContains(t, grpclimit.SetMeterCost(ctx, monthly(1), 1), "does not apply to this request")
 		return nil, errors.Join(grpclimit.SetMeterCost(ctx, input, 9000), grpclimit.SetCost(ctx, 200))
 	}))
 	assert.Equal(t, [2]int64{1000, 9800}, left())

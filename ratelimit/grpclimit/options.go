@@ -18,7 +18,7 @@ type Option func(*policy)
 // messages.
 func newPolicy(constructor string, d ratelimit.Decider, opts []Option) (*policy, error) {
 	if gate.IsNil(d) {
-		return nil, fmt.Errorf("grpclimit: limiter of %s is nil, want a Decider", constructor)
+		return nil, fmt.Errorf("grpclimit: limiter for %s must not be nil", constructor)
 	}
 	p := &policy{calls: gate.New(d, 0), keyCode: codes.InvalidArgument}
 	err := options.Apply("grpclimit", constructor, p, &p.given, nil, 0, opts)
@@ -49,7 +49,7 @@ func newPolicy(constructor string, d ratelimit.Decider, opts []Option) (*policy,
 // requireNonNil records an error if an option's argument is nil.
 func (p *policy) requireNonNil(option string, argument any) {
 	if gate.IsNil(argument) {
-		p.given.Fail("argument of %s is nil, want one that is not", option)
+		p.given.Fail("argument to %s must not be nil", option)
 	}
 }
 
@@ -68,7 +68,7 @@ func WithKeyCode(code codes.Code) Option {
 	return func(p *policy) {
 		p.keyCode = code
 		if code == codes.OK || code > codes.Unauthenticated {
-			p.given.Fail("code of calls without a key is %v, want the code of an error", code)
+			p.given.Fail("WithKeyCode is %v, want an error code", code)
 		}
 	}
 }
@@ -100,7 +100,7 @@ func WithMessages(d ratelimit.Decider, maxWait time.Duration) Option {
 		}
 		p.maxWait = maxWait
 		if maxWait < 0 {
-			p.given.Fail("maximum wait of a message is %v, want at least 0", maxWait)
+			p.given.Fail("maximum message wait is %v, want at least 0", maxWait)
 		}
 	}
 }

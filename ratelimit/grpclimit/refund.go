@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc"
 )
 
-var errNoRefunds = errors.New("grpclimit: the call has passed no limit with WithRefunds, want that option and the context of the handler")
+var errNoRefunds = errors.New("grpclimit: context did not come from an Interceptor that uses WithRefunds; set that option and pass the handler's context")
 
 // Refund returns the events a call consumed to the limiters of every interceptor and rule that uses
 // [WithRefunds], and sets its [WithMeter] cost to 0. Call it when a call fails through no fault of

@@ -99,9 +99,9 @@ func (p *policy) initStack() (err error) {
 	case p.numSlots == 0 && len(p.meters.List) == 0:
 		return nil
 	case p.numSlots > 1:
-		return errors.New("WithSlots is repeated, want it at most once")
+		return errors.New("WithSlots can be used only once")
 	case p.numSlots == 1 && gate.IsNil(p.slots):
-		return errors.New("argument of WithSlots is nil, want an Acquirer")
+		return errors.New("argument to WithSlots must not be nil")
 	}
 	p.stack, err = gate.NewStack(gate.StackConfig{
 		Rate: p.gate, Soft: p.soft, Slots: p.slots, Meters: p.meters.List, FailOpen: p.failOpen, Shadow: p.shadow,

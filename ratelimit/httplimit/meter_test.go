@@ -335,7 +335,7 @@ func TestSetCost(t *testing.T) {
 		assert.Equal(t, [4]int64{1, 0, 9, 9}, outer.used("alice"))
 		assert.Equal(t, [4]int64{1, 0, 9, 9}, inner.used("alice"))
 
-		assert.ErrorContains(t, httplimit.SetCost(late, 1), "settled already")
+		assert.ErrorContains(t, httplimit.SetCost(late, 1), "already settled")
 		assert.ErrorIs(t, httplimit.SetCost(t.Context(), 1), httplimit.ErrNoMiddleware)
 		assert.NoError(t, httplimit.SetCost(context.Background(), 1))
 		get(plain.Handler(reportCost(t, 1)), "/")
@@ -346,17 +346,17 @@ func TestBadMeters(t *testing.T) {
 	m := newMeteredService(t)
 	slots := httplimit.WithSlots(m.streams)
 	for want, opts := range map[string][]httplimit.Option{
-		"is repeated":                  {slots, slots},
-		"argument of WithSlots is nil": {httplimit.WithSlots((*ratelimit.Slots)(nil))},
-		"WithMeter has no meters":      {httplimit.WithMeter(nil)},
-		"meter 1 is nil":               {httplimit.WithMeter(nil, m.tokens, nil)},
-		"number of meters is 17":       {httplimit.WithMeter(nil, make([]ratelimit.Charger, 17)...)},
+		"can be used only once":                 {slots, slots},
+		"argument to WithSlots must not be nil": {httplimit.WithSlots((*ratelimit.Slots)(nil))},
+		"WithMeter has no meters":               {httplimit.WithMeter(nil)},
+		"meter 1 is nil":                        {httplimit.WithMeter(nil, m.tokens, nil)},
+		"number of meters is 17":                {httplimit.WithMeter(nil, make([]ratelimit.Charger, 17)...)},
 	} {
 		_, err := httplimit.New(m.requests, opts...)
 		assert.ErrorContains(t, err, want)
 	}
 	_, err := httplimit.New(onlyDecider{m.requests}, slots)
-	assert.ErrorContains(t, err, "want a Refunder")
+	assert.ErrorContains(t, err, "must implement Refunder")
 
 	two := keyed(t, ratelimit.PerSecond(5), ratelimit.PerMinute(9))
 	w := get(middleware(t, m.requests, httplimit.WithMeter(nil, m.tokens, two)).Handler(&recordingHandler{}), "/")

@@ -371,14 +371,14 @@ func TestCostObserverAndOnDeny(t *testing.T) {
 func TestBadOptions(t *testing.T) {
 	d := keyed(t, ratelimit.PerSecond(1))
 	for want, opts := range map[string][]httplimit.Option{
-		"httplimit: WithShadow, WithSoft and WithDelay exclude each other":   {httplimit.WithShadow(), httplimit.WithDelay(time.Second)},
-		"httplimit: delay is 0s, want more than 0":                           {httplimit.WithDelay(0)},
-		"httplimit: option 1 of New is nil":                                  {httplimit.WithShadow(), nil},
-		"httplimit: concurrency is 0, want at least 1":                       {httplimit.WithConcurrency(0)},
-		"httplimit: number of policy names is 2, want 1, one for each limit": {httplimit.WithPolicy("a", "b")},
-		`httplimit: name of policy 0 is "\n", want printable ASCII`:          {httplimit.WithPolicy("\n")},
-		`httplimit: name of policy 0 is "", want printable ASCII`:            {httplimit.WithPolicy("")},
-		"httplimit: WithoutHeaders and WithLegacyHeaders exclude each other": {httplimit.WithoutHeaders(), httplimit.WithLegacyHeaders()},
+		"httplimit: WithShadow, WithSoft and WithDelay are mutually exclusive":   {httplimit.WithShadow(), httplimit.WithDelay(time.Second)},
+		"httplimit: delay is 0s, want more than 0":                               {httplimit.WithDelay(0)},
+		"httplimit: option 1 of New is nil":                                      {httplimit.WithShadow(), nil},
+		"httplimit: concurrency is 0, want at least 1":                           {httplimit.WithConcurrency(0)},
+		"httplimit: number of policy names is 2, want 1, one for each limit":     {httplimit.WithPolicy("a", "b")},
+		`httplimit: name of policy 0 is "\n", want printable ASCII`:              {httplimit.WithPolicy("\n")},
+		`httplimit: name of policy 0 is "", want printable ASCII`:                {httplimit.WithPolicy("")},
+		"httplimit: WithoutHeaders and WithLegacyHeaders are mutually exclusive": {httplimit.WithoutHeaders(), httplimit.WithLegacyHeaders()},
 	} {
 		_, err := httplimit.New(d, opts...)
 		assert.EqualError(t, err, want)

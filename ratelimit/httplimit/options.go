@@ -95,22 +95,22 @@ func newPolicy(d ratelimit.Decider, c config) (*policy, error) {
 	}
 	switch {
 	case modes > 1:
-		return nil, errors.New("WithShadow, WithSoft and WithDelay exclude each other")
+		return nil, errors.New("WithShadow, WithSoft and WithDelay are mutually exclusive")
 	case p.hasDelay && p.delay <= 0:
 		return nil, fmt.Errorf("delay is %v, want more than 0", p.delay)
 	case p.hasConcurrency && p.maxInFlight < 1:
 		return nil, fmt.Errorf("concurrency is %d, want at least 1", p.maxInFlight)
 	case p.keyStatus < 400 || p.keyStatus > 499:
-		return nil, fmt.Errorf("status of requests without a key is %d, want 400 to 499", p.keyStatus)
+		return nil, fmt.Errorf("WithKeyStatus is %d, want 400 to 499", p.keyStatus)
 	case p.noHeaders && p.availableQuota:
-		return nil, errors.New("WithoutHeaders and WithAvailableQuota exclude each other")
+		return nil, errors.New("WithoutHeaders and WithAvailableQuota are mutually exclusive")
 	case p.noHeaders && p.legacy:
-		return nil, errors.New("WithoutHeaders and WithLegacyHeaders exclude each other")
+		return nil, errors.New("WithoutHeaders and WithLegacyHeaders are mutually exclusive")
 	}
 	if p.hasSoft {
 		extra, err := ratelimit.NewKeyed(p.extra)
 		if err != nil {
-			return nil, fmt.Errorf("extra of WithSoft: %w", err)
+			return nil, fmt.Errorf("WithSoft: %w", err)
 		}
 		p.soft = gate.New(extra, 0)
 	}

@@ -32,7 +32,7 @@ func MuxPatterns(pattern string) ([]string, error) {
 	start := strings.LastIndexFunc(pattern[:slash], unicode.IsSpace) + 1
 	host := pattern[start:slash]
 	if strings.Contains(host, ":") && !strings.HasPrefix(host, "[") {
-		return nil, fmt.Errorf(`the host is %q, want one without a scheme and a port, such as "example.com/login"`, host)
+		return nil, fmt.Errorf(`the host is %q, want one without a scheme or port, such as "example.com/login"`, host)
 	}
 	path, err := muxPath(pattern[slash:])
 	if err != nil {
@@ -77,7 +77,7 @@ func muxPath(path string) (string, error) {
 		case segment == "*" || bracketWildcard.MatchString(segment) && !restWildcard.MatchString(segment):
 			segments[i] = fmt.Sprintf("{_%d}", i) // the original name may be invalid or duplicated in a ServeMux
 		case strings.ContainsAny(segment, `*<>[]\`) || strings.HasPrefix(segment, ":"):
-			return "", fmt.Errorf("the segment %q would match only itself, want a whole segment as a wildcard such as {name}, or %q for all paths below it",
+			return "", fmt.Errorf("the segment %q would be matched literally; use a whole-segment wildcard such as {name}, or %q for all paths below it",
 				segment, strings.Join(segments[:i], "/")+"/")
 		}
 	}

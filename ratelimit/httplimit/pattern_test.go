@@ -56,7 +56,7 @@ func TestPatternsThatNeverMatch(t *testing.T) {
 	for pattern, want := range map[string]string{
 		"*":                       `such as "/" for all requests`,
 		"POST login":              `there is no path`,
-		"/api*":                   `the segment "api*" would match only itself`,
+		"/api*":                   `the segment "api*" would be matched literally`,
 		"/images/*.png":           `or "/images/" for all paths below it`,
 		"/a/**/b":                 `the segment "**"`,
 		"/files/:name.png":        `the segment ":name.png"`,

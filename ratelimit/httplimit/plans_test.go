@@ -37,7 +37,7 @@ func TestPerCustomerPlans(t *testing.T) {
 	assert.Contains(t, w.Body.String(), "ratelimit: key has no plan")
 	assert.Equal(t, 401, get(h, "/").Code)
 	_, err = httplimit.New(customers, httplimit.WithKeyStatus(200))
-	assert.EqualError(t, err, "httplimit: status of requests without a key is 200, want 400 to 499")
+	assert.EqualError(t, err, "httplimit: WithKeyStatus is 200, want 400 to 499")
 }
 
 func TestErrorHandler(t *testing.T) {

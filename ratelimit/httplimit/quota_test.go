@@ -97,7 +97,7 @@ func TestHeaderFormats(t *testing.T) {
 		assert.Equal(t, []httplimit.Quota{{Remaining: 5, Reset: 10 * time.Second}}, httplimit.Quotas(w.Header()))
 	})
 	_, err := httplimit.New(keyed(t, ratelimit.PerMinute(6)), httplimit.WithAvailableQuota(), httplimit.WithoutHeaders())
-	assert.EqualError(t, err, "httplimit: WithoutHeaders and WithAvailableQuota exclude each other")
+	assert.EqualError(t, err, "httplimit: WithoutHeaders and WithAvailableQuota are mutually exclusive")
 }
 
 func TestQuotas(t *testing.T) {

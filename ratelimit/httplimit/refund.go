@@ -12,7 +12,7 @@ type chargeKey struct{}
 
 // ErrNoMiddleware is returned by [Refund] and [SetCost] when the context did not come from a
 // [Middleware].
-var ErrNoMiddleware = errors.New("httplimit: context has passed no Middleware, want that of the request, such as c.Request.Context() in gin")
+var ErrNoMiddleware = errors.New("httplimit: context did not come from a Middleware; pass the request's context, such as c.Request.Context() in gin")
 
 // Refund returns the events a request consumed to the limiters of every middleware it passed
 // through, and sets its [WithMeter] cost to 0. Call it from a handler when a request fails through

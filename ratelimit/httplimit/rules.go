@@ -62,7 +62,7 @@ func NewRules(rules ...Rule) (*Middleware, error) {
 		}
 	}
 	if err := gate.CheckRules(byAddress...); err != nil {
-		return nil, fmt.Errorf("httplimit: among the rules, %w", err)
+		return nil, fmt.Errorf("httplimit: conflicting rules: %w", err)
 	}
 	return m, nil
 }

@@ -45,7 +45,7 @@ func WithIdempotent(safe func(*http.Request) bool) TransportOption {
 	return func(t *transport) {
 		t.safe = &safe
 		if safe == nil {
-			t.err = errors.New("httplimit: function of WithIdempotent is nil, want one that selects requests")
+			t.err = errors.New("httplimit: function passed to WithIdempotent must not be nil")
 		}
 	}
 }

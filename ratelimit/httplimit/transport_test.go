@@ -289,11 +289,11 @@ func TestRetryBudgetDuringOutage(t *testing.T) {
 
 func TestTransportOptions(t *testing.T) {
 	for want, o := range map[string]httplimit.TransportOption{
-		"httplimit: option 0 of NewTransport is nil":                                   nil,
-		"httplimit: number of retries is -1, want 0 to 100":                            httplimit.WithRetries(-1),
-		"httplimit: maximum wait is -1s, want at least 0":                              httplimit.WithMaxWait(-time.Second),
-		"httplimit: retry budget is 1.5, want 0 to 1":                                  httplimit.WithRetryBudget(1.5),
-		"httplimit: function of WithIdempotent is nil, want one that selects requests": httplimit.WithIdempotent(nil),
+		"httplimit: option 0 of NewTransport is nil":                   nil,
+		"httplimit: number of retries is -1, want 0 to 100":            httplimit.WithRetries(-1),
+		"httplimit: maximum wait is -1s, want at least 0":              httplimit.WithMaxWait(-time.Second),
+		"httplimit: retry budget is 1.5, want 0 to 1":                  httplimit.WithRetryBudget(1.5),
+		"httplimit: function passed to WithIdempotent must not be nil": httplimit.WithIdempotent(nil),
 	} {
 		_, err := send(t, &scriptedTransport{}, "POST", "body", o)
 		assert.EqualError(t, err, want)

@@ -81,7 +81,7 @@ func TestBreakerWithHungStore(t *testing.T) {
 				start := time.Now()
 				_, err := l.Decide(ctx, fmt.Sprint(i), 1)
 				assert.ErrorIs(t, err, ErrUnavailable)
-				assert.ErrorContains(t, err, "no answer within 1s")
+				assert.ErrorContains(t, err, "no response within 1s")
 				assert.Equal(t, time.Second, time.Since(start), "caller %d", i)
 			})
 			time.Sleep(time.Millisecond)
@@ -94,7 +94,7 @@ func TestBreakerWithHungStore(t *testing.T) {
 		for range 100 {
 			_, err := l.Decide(ctx, "alice", 1)
 			assert.ErrorIs(t, err, ErrUnavailable)
-			assert.ErrorContains(t, err, "circuit breaker is open after: no answer within 1s")
+			assert.ErrorContains(t, err, "circuit breaker is open after: no response within 1s")
 		}
 		assert.Zero(t, time.Since(start))
 		assert.Equal(t, trips, m.tripCount())

@@ -16,7 +16,7 @@ func checkClient(c redis.Scripter) error {
 		return errors.New("redislimit: client is nil, want a redis.Scripter, such as redis.NewClient")
 	}
 	if v := reflect.ValueOf(c); v.Kind() == reflect.Pointer && v.IsNil() {
-		return fmt.Errorf("redislimit: client is a nil %T, want one such as redis.NewClient returns", c)
+		return fmt.Errorf("redislimit: client is a nil %T; use a constructor such as redis.NewClient", c)
 	}
 	return nil
 }

@@ -36,9 +36,9 @@ func TestMalformedReplies(t *testing.T) {
 		err    error
 		want   string
 	}{
-		{one, "OK", nil, "reply to the script is OK, want two numbers for each of 1 limits"},
+		{one, "OK", nil, "script reply is OK, want two numbers for each of 1 limits"},
 		{one, nil, nil, "want two numbers for each of 1 limits"},
-		{two, int64(5), nil, "reply to the script is 5, want two numbers for each of 2 limits"},
+		{two, int64(5), nil, "script reply is 5, want two numbers for each of 2 limits"},
 		{two, []any{int64(1), int64(2)}, nil, "want two numbers for each of 2 limits"},
 		{one, []any{"1", int64(2)}, nil, "want integers"},
 		{one, []any{int64(1), 2.5}, nil, "want integers"},

@@ -28,7 +28,7 @@ func TestRealServerFaults(t *testing.T) {
 		"full":            {[]any{"config", "set", "maxmemory", "1"}, []any{"config", "set", "maxmemory", "0"}, "OOM"},
 		"rejects scripts": {[]any{"acl", "setuser", "default", "-evalsha", "-eval"}, []any{"acl", "setuser", "default", "+@all"}, "NOPERM"},
 		"replica":         {[]any{"replicaof", host, port}, []any{"replicaof", "no", "one"}, "READONLY"},
-		"paused":          {[]any{"client", "pause", "600000", "write"}, []any{"client", "unpause"}, "no answer within"},
+		"paused":          {[]any{"client", "pause", "600000", "write"}, []any{"client", "unpause"}, "no response within"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

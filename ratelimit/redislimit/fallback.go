@@ -50,7 +50,7 @@ func scaleLimit(q *rate, share float64) (ratelimit.Limit, error) {
 	}
 	period := float64(l.Period) / share
 	if period >= math.MaxInt64/2 {
-		return l, fmt.Errorf("redislimit: share of the fallback is %g, want a larger one for %v", share, l)
+		return l, fmt.Errorf("redislimit: fallback share is %g, which is too small for %v", share, l)
 	}
 	l.Period = time.Duration(math.Ceil(period))
 	l.Burst = max(1, int64(float64(l.Burst)*share))

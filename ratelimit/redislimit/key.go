@@ -37,7 +37,7 @@ func newNaming(prefix string) (naming, error) {
 	_, after, open := strings.Cut(prefix, "{")
 	tag, _, closed := strings.Cut(after, "}")
 	if open && (!closed || tag == "") {
-		return naming{}, fmt.Errorf("redislimit: prefix is %.64q, want no {, or a hash tag such as {limits}", prefix)
+		return naming{}, fmt.Errorf("redislimit: prefix is %.64q, but { is allowed only in a hash tag such as {limits}", prefix)
 	}
 	return naming{prefix: prefix, tagged: open}, nil
 }

@@ -181,7 +181,7 @@ func (l *Limiter) check(ctx context.Context) error {
 	case l == noPlans:
 		return errZeroPlans
 	case l.store == nil:
-		panic("redislimit: a zero Limiter has no limit; make one with New")
+		panic("redislimit: method called on a zero Limiter; use New")
 	}
 	return l.link.check(ctx)
 }
@@ -315,7 +315,7 @@ func (l *Limiter) newRules(limits []ratelimit.Limit) (*rules, error) {
 	case err != nil:
 		return nil, err
 	case l.leases != nil && l.config.leaseSize > r.maxBurst:
-		return nil, fmt.Errorf("redislimit: size of a lease is %d, want at most the burst, %d", l.config.leaseSize, r.maxBurst)
+		return nil, fmt.Errorf("redislimit: lease size is %d, want at most the burst, %d", l.config.leaseSize, r.maxBurst)
 	case l.fallback != nil:
 		_, err = l.scaledLimits(r)
 	}

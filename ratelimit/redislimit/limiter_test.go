@@ -20,7 +20,7 @@ func TestBadInput(t *testing.T) {
 	for want, make := range map[string]func() (*redislimit.Limiter, error){
 		"client is nil, want a redis.Scripter": func() (*redislimit.Limiter, error) { return redislimit.New(nil, limit) },
 		"client is a nil *redis.Client":        func() (*redislimit.Limiter, error) { return redislimit.New((*redis.Client)(nil), limit) },
-		"limit: it is zero, want events":       func() (*redislimit.Limiter, error) { return redislimit.New(c, ratelimit.Limit{}) },
+		"limit: Events and Period are not set": func() (*redislimit.Limiter, error) { return redislimit.New(c, ratelimit.Limit{}) },
 		"number of limits is 0, want 1 to 16":  func() (*redislimit.Limiter, error) { return redislimit.NewMulti(c, nil) },
 		"fills within 71 years (limit 2 of 2)": func() (*redislimit.Limiter, error) {
 			return redislimit.NewMulti(c, []ratelimit.Limit{limit, ratelimit.PerDay(1).WithBurst(30_000)})
@@ -29,19 +29,19 @@ func TestBadInput(t *testing.T) {
 		"denominator of at most 2^51": func() (*redislimit.Limiter, error) {
 			return redislimit.New(c, ratelimit.Limit{Events: 1<<50 - 1, Period: 24*time.Hour - 1, Burst: 1 << 40})
 		},
-		"option 1 of New is nil":           func() (*redislimit.Limiter, error) { return redislimit.New(c, limit, redislimit.WithFailOpen(), nil) },
-		"WithFailOpen and WithFallback":    newWithOptions(c, redislimit.WithFailOpen(), redislimit.WithFallback(0.5)),
-		"share of the fallback is 0,":      newWithOptions(c, redislimit.WithFallback(0)),
-		"share of the fallback is 1.1,":    newWithOptions(c, redislimit.WithFallback(1.1)),
-		"share of the fallback is NaN,":    newWithOptions(c, redislimit.WithFallback(math.NaN())),
-		"share of the fallback is 1e-300,": newWithOptions(c, redislimit.WithFallback(1e-300)),
-		"error handler is nil":             newWithOptions(c, redislimit.WithFailOpen(), redislimit.WithErrorHandler(nil)),
-		"WithErrorHandler does not apply":  newWithOptions(c, redislimit.WithErrorHandler(func(error) {})),
-		"timeout is 999µs, want":           newWithOptions(c, redislimit.WithTimeout(999*time.Microsecond)),
-		"size of a lease is 0, want":       newWithOptions(c, redislimit.WithLease(0, time.Second)),
-		"size of a lease is 11, want at m": newWithOptions(c, redislimit.WithLease(11, time.Second)),
-		"TTL of a lease is 0s, want":       newWithOptions(c, redislimit.WithLease(1, 0)),
-		`prefix is "{", want no {`:         newWithOptions(c, redislimit.WithPrefix("{")),
+		"option 1 of New is nil":               func() (*redislimit.Limiter, error) { return redislimit.New(c, limit, redislimit.WithFailOpen(), nil) },
+		"WithFailOpen and WithFallback":        newWithOptions(c, redislimit.WithFailOpen(), redislimit.WithFallback(0.5)),
+		"fallback share is 0,":                 newWithOptions(c, redislimit.WithFallback(0)),
+		"fallback share is 1.1,":               newWithOptions(c, redislimit.WithFallback(1.1)),
+		"fallback share is NaN,":               newWithOptions(c, redislimit.WithFallback(math.NaN())),
+		"fallback share is 1e-300,":            newWithOptions(c, redislimit.WithFallback(1e-300)),
+		"error handler is nil":                 newWithOptions(c, redislimit.WithFailOpen(), redislimit.WithErrorHandler(nil)),
+		"WithErrorHandler does not apply":      newWithOptions(c, redislimit.WithErrorHandler(func(error) {})),
+		"timeout is 999µs, want":               newWithOptions(c, redislimit.WithTimeout(999*time.Microsecond)),
+		"lease size is 0, want":                newWithOptions(c, redislimit.WithLease(0, time.Second)),
+		"lease size is 11, want at m":          newWithOptions(c, redislimit.WithLease(11, time.Second)),
+		"lease TTL is 0s, want":                newWithOptions(c, redislimit.WithLease(1, 0)),
+		`prefix is "{", but { is allowed only`: newWithOptions(c, redislimit.WithPrefix("{")),
 	} {
 		l, err := make()
 		assert.ErrorContains(t, err, want)
@@ -95,7 +95,7 @@ func TestZeroLimiter(t *testing.T) {
 	assert.Nil(t, l.Limits())
 	assert.Zero(t, l.Stats())
 	assert.NoError(t, l.Close())
-	const text = "redislimit: a zero Limiter has no limit; make one with New"
+	const text = "redislimit: method called on a zero Limiter; use New"
 	assert.PanicsWithValue(t, text, func() { _, _ = l.Decide(ctx, "alice", 1) })
 	assert.PanicsWithValue(t, text, func() { _, _ = l.DecideBatch(ctx, nil) })
 	assert.PanicsWithValue(t, text, func() { _ = l.Reset(ctx, "alice") })

@@ -166,9 +166,9 @@ func newConfig(constructor string, opts []Option) (config, error) {
 func (c *config) check() error {
 	switch {
 	case c.has(optFailOpen) && c.has(optFallback):
-		return errors.New("redislimit: WithFailOpen and WithFallback exclude each other")
+		return errors.New("redislimit: WithFailOpen and WithFallback are mutually exclusive")
 	case c.has(optFallback) && !(c.share > 0 && c.share <= 1):
-		return fmt.Errorf("redislimit: share of the fallback is %g, want 0 < share <= 1", c.share)
+		return fmt.Errorf("redislimit: fallback share is %g, want 0 < share <= 1", c.share)
 	case c.has(optHandler) && c.handler == nil:
 		return errors.New("redislimit: error handler is nil, want a function")
 	case c.has(optHandler) && !c.has(optFailOpen|optFallback):
@@ -176,11 +176,11 @@ func (c *config) check() error {
 	case c.timeout < time.Millisecond:
 		return fmt.Errorf("redislimit: timeout is %v, want at least 1ms", c.timeout)
 	case c.slotTTL < 100*time.Millisecond || c.slotTTL > 24*time.Hour:
-		return fmt.Errorf("redislimit: TTL of a slot is %v, want 100ms to 24h", c.slotTTL)
+		return fmt.Errorf("redislimit: slot TTL is %v, want 100ms to 24h", c.slotTTL)
 	case c.has(optLease) && c.leaseSize < 1:
-		return fmt.Errorf("redislimit: size of a lease is %d, want at least 1", c.leaseSize)
+		return fmt.Errorf("redislimit: lease size is %d, want at least 1", c.leaseSize)
 	case c.has(optLease) && c.leaseTTL < time.Millisecond:
-		return fmt.Errorf("redislimit: TTL of a lease is %v, want at least 1ms", c.leaseTTL)
+		return fmt.Errorf("redislimit: lease TTL is %v, want at least 1ms", c.leaseTTL)
 	}
 	return nil
 }

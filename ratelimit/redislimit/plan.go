@@ -69,7 +69,7 @@ var (
 // goroutines, with no locks held. It must be fast, so keep plans in memory.
 func NewPlans(c redis.Scripter, of func(key string) *Plan, opts ...Option) (*Plans, error) {
 	if of == nil {
-		return nil, errors.New("redislimit: function of NewPlans is nil, want one that returns the plan of a key")
+		return nil, errors.New("redislimit: function passed to NewPlans must not be nil")
 	}
 	l, err := connect(c, nil, of, opts)
 	if err != nil {

@@ -177,7 +177,7 @@ func TestSetLimit(t *testing.T) {
 	assert.ErrorIs(t, servers[0].SetLimit(ratelimit.Limit{}), ratelimit.ErrInvalidLimit)
 	assert.ErrorContains(t, servers[0].SetLimit(), "number of limits is 0")
 	leased := must[*redislimit.Limiter](t)(redislimit.New(c, ratelimit.PerSecond(100), redislimit.WithLease(10, time.Second)))
-	assert.EqualError(t, leased.SetLimit(ratelimit.PerSecond(9)), "redislimit: size of a lease is 10, want at most the burst, 9")
+	assert.EqualError(t, leased.SetLimit(ratelimit.PerSecond(9)), "redislimit: lease size is 10, want at most the burst, 9")
 	assert.Equal(t, []ratelimit.Limit{ratelimit.PerSecond(100)}, leased.Limits())
 }
 
@@ -208,12 +208,12 @@ func TestRefund(t *testing.T) {
 func TestPlansBadInput(t *testing.T) {
 	c, _ := connect(t)
 	_, err := redislimit.NewPlans(c, nil)
-	assert.EqualError(t, err, "redislimit: function of NewPlans is nil, want one that returns the plan of a key")
+	assert.EqualError(t, err, "redislimit: function passed to NewPlans must not be nil")
 	none := func(string) *redislimit.Plan { return nil }
 	_, err = redislimit.NewPlans(nil, none)
 	assert.ErrorContains(t, err, "client is nil")
 	_, err = redislimit.NewPlans(c, none, redislimit.WithFallback(0))
-	assert.ErrorContains(t, err, "share of the fallback is 0")
+	assert.ErrorContains(t, err, "fallback share is 0")
 	_, err = redislimit.NewPlan()
 	assert.ErrorContains(t, err, "number of limits is 0")
 	var p redislimit.Plans

@@ -56,7 +56,7 @@ type quotaDenial struct {
 // quota.
 func NewQuotas(c redis.Scripter, of func(key string) ratelimit.Quota, opts ...Option) (*Quotas, error) {
 	if of == nil {
-		return nil, errors.New("redislimit: function of NewQuotas is nil, want one that returns the quota of a key")
+		return nil, errors.New("redislimit: function passed to NewQuotas must not be nil")
 	}
 	store, err := newCommander(c, "NewQuotas", "{}quota", opts)
 	if err != nil {
@@ -310,7 +310,7 @@ func (q *Quotas) send(ctx context.Context, a account, change quotaChange) (quota
 		}
 		return quotaReply{used: used, elapsed: now.Sub(start), rest: end.Sub(now)}, nil
 	}
-	return quotaReply{}, pipeline.Unavailable(badReply(c.reply, "the usage of a quota and the time"))
+	return quotaReply{}, pipeline.Unavailable(badReply(c.reply, "quota usage and a timestamp"))
 }
 
 // applyPolicy returns the failure policy's decision for n events; see Limiter.applyPolicy.

@@ -187,19 +187,19 @@ func TestQuotasWithBadInput(t *testing.T) {
 	for _, reply := range []any{"OK", []any{"1", 2}, []any{-1, 5}} {
 		_, err := newQuotas(t, cannedStore{reply: reply}, &quota).Decide(ctx, "alice", 1)
 		assert.ErrorIs(t, err, redislimit.ErrUnavailable)
-		assert.ErrorContains(t, err, "want the usage of a quota")
+		assert.ErrorContains(t, err, "want quota usage")
 	}
 	for want, opt := range map[string]redislimit.Option{
 		"WithLease does not apply to NewQuotas":     redislimit.WithLease(1, time.Second),
 		"WithSlotTTL does not apply to NewQuotas":   redislimit.WithSlotTTL(time.Second),
 		"WithAlgorithm does not apply to NewQuotas": redislimit.WithAlgorithm(ratelimit.FixedWindow),
-		"want no {": redislimit.WithPrefix("{"),
+		"but { is allowed only":                     redislimit.WithPrefix("{"),
 	} {
 		_, err := redislimit.NewQuotas(c, q.QuotaOf, opt)
 		assert.ErrorContains(t, err, want)
 	}
 	_, err := redislimit.NewQuotas(c, nil)
-	assert.ErrorContains(t, err, "function of NewQuotas is nil")
+	assert.ErrorContains(t, err, "function passed to NewQuotas must not be nil")
 	_, err = redislimit.NewQuotas(nil, q.QuotaOf)
 	assert.ErrorContains(t, err, "client is nil")
 

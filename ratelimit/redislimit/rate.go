@@ -58,7 +58,7 @@ func newRate(l ratelimit.Limit) (rate, error) {
 		fills, _ = bits.Div64(hi, lo, uint64(r.unit))
 	}
 	if fills > uint64(maxSpan) {
-		return rate{}, fmt.Errorf("redislimit: %w: burst of %v is %d, want at most what fills within 71 years", ratelimit.ErrInvalidLimit, l, l.Burst)
+		return rate{}, fmt.Errorf("redislimit: %w: burst of %v is %d, want a burst that refills within 71 years", ratelimit.ErrInvalidLimit, l, l.Burst)
 	}
 	r.fill = r.cost(l.Burst)
 	return r, nil

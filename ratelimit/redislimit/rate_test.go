@@ -117,7 +117,7 @@ func TestKeyNames(t *testing.T) {
 	}
 	for _, prefix := range []string{"{", "a{b", "{}", "{}{x}"} {
 		_, err := newNaming(prefix)
-		assert.ErrorContains(t, err, "want no {, or a hash tag", "%q", prefix)
+		assert.ErrorContains(t, err, "{ is allowed only in a hash tag", "%q", prefix)
 	}
 }
 

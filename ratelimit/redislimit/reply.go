@@ -44,7 +44,7 @@ func parseInt(reply any) (n int64, ok bool) {
 // badReply returns the error for a malformed script reply. want and args describe the expected
 // reply.
 func badReply(reply any, want string, args ...any) error {
-	return fmt.Errorf("reply to the script is %.64s, want %s", fmt.Sprint(reply), fmt.Sprintf(want, args...))
+	return fmt.Errorf("script reply is %.64s, want %s", fmt.Sprint(reply), fmt.Sprintf(want, args...))
 }
 
 // receiveBuckets parses a bucket.lua reply into o.debts.

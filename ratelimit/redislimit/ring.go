@@ -63,7 +63,7 @@ func (s *ringShards) check(key string) error {
 		return nil
 	}
 	if shard, down := s.locate(key); down {
-		return fmt.Errorf("shard %s of the ring is down", shard.Options().Addr)
+		return fmt.Errorf("ring shard %s is down", shard.Options().Addr)
 	}
 	return nil
 }

@@ -41,7 +41,7 @@ func TestRingWithDeadShard(t *testing.T) {
 		assert.False(t, r.Allowed, q.Key)
 		if assert.Equal(t, dead[q.Key], err != nil, "%s: %v", q.Key, err) && err != nil {
 			assert.ErrorIs(t, err, redislimit.ErrUnavailable)
-			assert.ErrorContains(t, err, "shard "+addrs["a"]+" of the ring is down")
+			assert.ErrorContains(t, err, "ring shard "+addrs["a"]+" is down")
 		}
 	}
 	results, err := l.DecideBatch(ctx, reqs)

@@ -56,7 +56,7 @@ type Slots struct {
 // https://github.com/distkit/distkit/blob/main/docs/ratelimit/redis.md for the ACL.
 func NewSlots(c redis.Scripter, size func(key string) int, opts ...Option) (*Slots, error) {
 	if size == nil {
-		return nil, errors.New("redislimit: function of NewSlots is nil, want one that returns the number of slots of a key")
+		return nil, errors.New("redislimit: function passed to NewSlots must not be nil")
 	}
 	store, err := newCommander(c, "NewSlots", "{}slots", opts)
 	if err != nil {
@@ -76,7 +76,7 @@ func NewSlots(c redis.Scripter, size func(key string) int, opts ...Option) (*Slo
 // [ratelimit.ErrInvalidLimit] if the number of slots is negative.
 func (s *Slots) Acquire(ctx context.Context, key string) (release func(), r ratelimit.Result, err error) {
 	if s.size == nil {
-		panic("redislimit: a zero Slots has no limit; make one with NewSlots")
+		panic("redislimit: Acquire called on a zero Slots; use NewSlots")
 	}
 	if err := s.store.check(ctx); err != nil {
 		return releaseNothing, r, err

@@ -370,16 +370,16 @@ func TestSlotsWithBadInput(t *testing.T) {
 	assert.Equal(t, uint64(1), s.Stats().Trips, "a command that Redis rejected needs no revocation")
 
 	_, err = redislimit.NewSlots(c, nil)
-	assert.ErrorContains(t, err, "function of NewSlots is nil")
+	assert.ErrorContains(t, err, "function passed to NewSlots must not be nil")
 	_, err = redislimit.NewSlots(c, func(string) int { return 1 }, redislimit.WithSlotTTL(0))
-	assert.ErrorContains(t, err, "TTL of a slot is 0s, want 100ms to 24h")
+	assert.ErrorContains(t, err, "slot TTL is 0s, want 100ms to 24h")
 	_, err = redislimit.New(c, ratelimit.PerHour(1), longTTL)
 	assert.ErrorContains(t, err, "WithSlotTTL does not apply to New")
 
 	var zero redislimit.Slots
 	assert.Zero(t, zero.Stats())
 	assert.NoError(t, zero.Close())
-	assert.PanicsWithValue(t, "redislimit: a zero Slots has no limit; make one with NewSlots", func() { hasFreeSlot(&zero) })
+	assert.PanicsWithValue(t, "redislimit: Acquire called on a zero Slots; use NewSlots", func() { hasFreeSlot(&zero) })
 }
 
 // slowSlotStore returns a store for use in a synctest bubble, on which every script takes one

@@ -48,11 +48,11 @@ func (q Quota) Amount() int64 { return q.amount }
 func (q Quota) Check() error {
 	switch {
 	case q.amount < 0:
-		return fmt.Errorf("amount of the quota is %d, want at least 0", q.amount)
+		return fmt.Errorf("quota amount is %d, want at least 0", q.amount)
 	case q.day < 1 || q.day > 31:
-		return fmt.Errorf("billing day of the quota is %d, want 1 to 31", q.day)
+		return fmt.Errorf("quota billing day is %d, want 1 to 31", q.day)
 	case q.zone == nil:
-		return errors.New("time zone of the quota is nil, want one such as time.UTC")
+		return errors.New("quota time zone is nil, want a location such as time.UTC")
 	}
 	return nil
 }

@@ -46,7 +46,7 @@ func (q Quota) Text() (string, error) {
 		return q.String(), nil
 	}
 	if _, offset := now.Zone(); offset%60 != 0 || max(offset, -offset) > maxOffset {
-		return "", fmt.Errorf("offset of the time zone is %d s, want whole minutes, below 25 hours", offset)
+		return "", fmt.Errorf("time zone offset is %d s, want whole minutes and less than 25 hours", offset)
 	}
 	return q.describe(now.Format(offsetLayout)), nil
 }
@@ -65,7 +65,7 @@ func Parse(s string) (Quota, error) {
 	}
 	p, ok := split(s)
 	if !ok {
-		return Quota{}, errors.New(`want a text such as "1000 a day", "1000 a month from day 15 in Europe/Berlin" or "unlimited"`)
+		return Quota{}, errors.New(`want a value such as "1000 a day", "1000 a month from day 15 in Europe/Berlin" or "unlimited"`)
 	}
 	// The input is all digits, so these calls can fail only on overflow. They then return the
 	// maximum value, which is clamped or rejected below.
@@ -82,7 +82,7 @@ func Parse(s string) (Quota, error) {
 		q := Monthly(amount, day, zone)
 		return q, q.Check()
 	case p.day != "":
-		return Quota{}, errors.New("a daily quota has a billing day, want none")
+		return Quota{}, errors.New("a daily quota cannot have a billing day")
 	}
 	return Daily(amount, zone), nil
 }

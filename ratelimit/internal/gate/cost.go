@@ -33,7 +33,7 @@ func SetMeterCost(ctx context.Context, meter ratelimit.Charger, n int64) (found 
 		}
 	})
 	if found && err == nil && !matched {
-		err = fmt.Errorf("meter is a %T that the request has not passed, want an argument of WithMeter", meter)
+		err = fmt.Errorf("meter of type %T does not apply to this request; use one that was passed to WithMeter", meter)
 	}
 	return found, err
 }
@@ -53,7 +53,7 @@ func updateCosts(ctx context.Context, n int64, set func(ratelimit.Charger, *stag
 		}
 		found = true
 		if !t.updateCosts(set) {
-			err = errors.New("cost is settled already, want SetCost before the handler returns")
+			err = errors.New("cost is already settled; call SetCost before the handler returns")
 		}
 	}
 	return found, err

@@ -64,7 +64,7 @@ func checkPair(a, b ratelimit.Decider) error {
 	if x.store == nil || Same(a, b) || !Same(x.store, y.store) || x != y {
 		return nil
 	}
-	return fmt.Errorf("a %T and a %T share their keys under the prefix %q, want WithPrefix with another one for each", b, a, x.prefix)
+	return fmt.Errorf("a %T and a %T share their keys under the prefix %q; give each limiter a different WithPrefix", b, a, x.prefix)
 }
 
 // namespaceOf returns a limiter's namespace. It returns the zero namespace if the limiter keeps

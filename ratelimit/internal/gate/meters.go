@@ -29,7 +29,7 @@ func (m *Meters[R]) Add(estimate func(R) int64, meters []ratelimit.Charger) erro
 	}
 	for _, meter := range meters {
 		if i := slices.IndexFunc(m.List, func(c ratelimit.Charger) bool { return Same(c, meter) }); i >= 0 {
-			return fmt.Errorf("WithMeter is repeated for meter %d, want one estimate for each meter", i)
+			return fmt.Errorf("meter %d was already passed to WithMeter; each meter can have only one estimate", i)
 		}
 	}
 	m.List = append(m.List, meters...)

@@ -89,7 +89,7 @@ const stageMask = 1<<8 - 1
 // NewStack returns a Stack for the limiters in c. Its errors have no package prefix.
 func NewStack(c StackConfig) (*Stack, error) {
 	if _, ok := c.Rate.decider.(ratelimit.Refunder); !ok {
-		return nil, fmt.Errorf("limiter is a %T, want a Refunder with WithSlots or WithMeter, to give back what they refuse", c.Rate.decider)
+		return nil, fmt.Errorf("limiter of type %T must implement Refunder, because requests rejected by WithSlots or WithMeter are refunded", c.Rate.decider)
 	}
 	if len(c.Meters) > maxMeters {
 		return nil, fmt.Errorf("number of meters is %d, want 1 to %d", len(c.Meters), maxMeters)

@@ -19,7 +19,7 @@ func (g *Gate) Wait(ctx context.Context, key string, n int64, maxWait time.Durat
 	}
 	d := g.queues.Wait(ctx, key, n, maxWait)
 	if d.Full {
-		d.Err = fmt.Errorf("%w: %d requests wait", ratelimit.ErrQueueFull, g.queues.MaxWaiting)
+		d.Err = fmt.Errorf("%w: %d requests are waiting", ratelimit.ErrQueueFull, g.queues.MaxWaiting)
 	}
 	return Decision{Result: ratelimit.Result(d.Result), Err: d.Err, at: d.At}
 }

@@ -37,7 +37,7 @@ func newBucket(l Limit) (Rule, *RangeError) {
 		period <<= r.coarse
 		r.round = 1<<r.coarse - 1
 		if l.Burst&r.round != 0 {
-			return r, &RangeError{Field: "burst", Value: l.Burst, Want: fmt.Sprintf("a multiple of %d at such a rate", r.round+1)}
+			return r, &RangeError{Field: "burst", Value: l.Burst, Want: fmt.Sprintf("a multiple of %d at this rate", r.round+1)}
 		}
 	}
 

@@ -63,7 +63,7 @@ func (c *Call[R]) wait(ctx context.Context, timeout time.Duration) error {
 type noAnswer time.Duration
 
 func (timeout noAnswer) Error() string {
-	return fmt.Sprintf("no answer within %v", time.Duration(timeout))
+	return fmt.Sprintf("no response within %v", time.Duration(timeout))
 }
 func (noAnswer) Timeout() bool { return true }
 
