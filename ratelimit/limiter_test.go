@@ -281,6 +281,23 @@ func TestSlidingWindowWorkedExample(t *testing.T) {
 	assert.Equal(t, time.Duration(714_285_715), r.RetryAfter)
 }
 
+// A sliding window rejects some requests from a client that sends evenly at 99% of its limit. The
+// manual quotes these rates.
+func TestSlidingWindowWithSteadyClient(t *testing.T) {
+	const requests = 10_000
+	for events, want := range map[int64]float64{5: 0.19, 50: 0.01} {
+		limiter := must(ratelimit.New(ratelimit.PerMinute(events), ratelimit.WithAlgorithm(ratelimit.SlidingWindow)))
+		interval := time.Minute * 100 / time.Duration(99*events)
+		rejected := 0.0
+		for i := range requests {
+			if !limiter.AllowAt(t0.Add(time.Duration(i)*interval), 1) {
+				rejected++
+			}
+		}
+		assert.InDelta(t, want, rejected/requests, 0.005, "%d per minute", events)
+	}
+}
+
 // Concurrent calls with the same timestamp are allowed exactly one burst in total.
 func TestConcurrentBurst(t *testing.T) {
 	for _, a := range []ratelimit.Algorithm{ratelimit.TokenBucket, ratelimit.FixedWindow, ratelimit.SlidingWindow} {
