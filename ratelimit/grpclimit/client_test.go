@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 )
 
@@ -115,5 +116,20 @@ func TestClientStreamWithReusedKeyMemory(t *testing.T) {
 		copy(key, "bob")
 		assert.NoError(t, stream.SendMsg(wrapperspb.Int64(1)))
 		assert.Equal(t, int64(9), remaining(messages, "ann"))
+	})
+}
+
+// Generated code for a server-streaming method returns SendMsg's error to the caller, so it must be
+// a status rather than io.EOF.
+func TestClientCanceledBeforeStreamRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		limit := must(grpclimit.New(keyed(ratelimit.Unlimited), grpclimit.WithMessages(keyed(ratelimit.PerHour(1)), 0)))
+		c := inMemoryServer(t, new(grpclimit.Interceptor)).dial(t, limit.DialOptions()...)
+		assert.Zero(t, c.upload(t.Context(), 1))
+
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(time.Second, cancel)
+		stream := must(c.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true}, upload))
+		assert.Equal(t, codes.Canceled, status.Code(stream.SendMsg(wrapperspb.Int64(1))))
 	})
 }

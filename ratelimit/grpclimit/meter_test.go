@@ -3,6 +3,7 @@ package grpclimit_test
 import (
 	"context"
 	"errors"
+	"io"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -277,4 +278,46 @@ func TestRejectedStreamRequestRefundsMeters(t *testing.T) {
 			assert.Equal(t, int64(900), remaining(month, name), name)
 		}
 	})
+}
+
+// scriptedStream is a server stream whose RecvMsg returns each of errs in turn.
+type scriptedStream struct {
+	grpc.ServerStream
+	ctx  context.Context
+	errs []error
+}
+
+func (s *scriptedStream) Context() context.Context { return s.ctx }
+
+func (s *scriptedStream) RecvMsg(any) error {
+	err := s.errs[0]
+	s.errs = s.errs[1:]
+	return err
+}
+
+// A receive error refunds a server-streaming call only if the handler cannot have served it.
+func TestMetersAfterReceiveError(t *testing.T) {
+	canceled := status.Error(codes.Canceled, "canceled")
+	for name, test := range map[string]struct {
+		errs      []error
+		remaining int64
+	}{
+		"before the request": {[]error{canceled}, 1000},
+		"after the request":  {[]error{nil, canceled}, 950},
+		"empty stream":       {[]error{io.EOF}, 950},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			month := monthly(1000)
+			limit := must(grpclimit.New(keyed(ratelimit.Unlimited), grpclimit.WithMeter(func(context.Context, string, any) int64 { return 50 }, month)))
+			drain := func(_ any, stream grpc.ServerStream) error {
+				for range test.errs {
+					_ = stream.RecvMsg(nil)
+				}
+				return nil
+			}
+			stream := &scriptedStream{ctx: peerContext(t, "192.0.2.1:1"), errs: test.errs}
+			require.NoError(t, limit.StreamServer(nil, stream, &grpc.StreamServerInfo{FullMethod: get, IsServerStream: true}, drain))
+			assert.Equal(t, test.remaining, remaining(month, "192.0.2.1"), name)
+		})
+	}
 }

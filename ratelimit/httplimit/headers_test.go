@@ -126,6 +126,7 @@ func (d stubDecider) Limits() []ratelimit.Limit { return d.limits }
 func FuzzHeaders(f *testing.F) {
 	f.Add(`the "day"`, int64(100), int64(time.Hour), int64(10), 0, int64(7), int64(0), int64(time.Second), true)
 	f.Add(`\`, int64(math.MaxInt64), int64(1), int64(math.MaxInt64), 1, int64(math.MaxInt64), int64(math.MaxInt64), int64(math.MaxInt64), false)
+	f.Add("retry", int64(10), int64(time.Minute), int64(10), 0, int64(0), int64(5500*time.Millisecond), int64(time.Minute), false)
 	f.Add("é", int64(1), int64(1), int64(1), -1, int64(-5), int64(-1), int64(-1), false)
 	f.Fuzz(func(t *testing.T, name string, events, period, burst int64, index int, remaining, retry, reset int64, allowed bool) {
 		limit := ratelimit.Limit{Events: max(1, events), Period: time.Duration(max(1, period)), Burst: max(1, burst)}
@@ -158,7 +159,8 @@ func FuzzHeaders(f *testing.F) {
 		assert.GreaterOrEqual(t, state[0].params["t"], int64(0))
 		if !allowed {
 			assert.Equal(t, http.StatusTooManyRequests, w.Code)
-			if after := w.Header().Get("Retry-After"); after != "" {
+			mustRetry := retry > 0 && time.Duration(retry) != ratelimit.InfDuration
+			if after := w.Header().Get("Retry-After"); after != "" || mustRetry {
 				seconds, rest, err := parseInteger(after)
 				require.NoError(t, err)
 				assert.Empty(t, rest)

@@ -397,3 +397,24 @@ func TestMeterCheckedAfterDelay(t *testing.T) {
 		assert.Equal(t, int64(1), served.Load())
 	})
 }
+
+// slotWatcher is a meter that records how many slots are in use when it is charged.
+type slotWatcher struct {
+	ratelimit.Charger
+	slots *ratelimit.Slots
+	inUse int
+}
+
+func (w *slotWatcher) Charge(ctx context.Context, key string, _ int64) (err error) {
+	w.inUse, err = w.slots.InUse(ctx, key)
+	return err
+}
+
+// If the slot were released first, the next request could be admitted before the cost is charged.
+func TestSlotIsHeldDuringSettlement(t *testing.T) {
+	m := newMeteredService(t)
+	meter := &slotWatcher{Charger: m.tokens, slots: m.streams}
+	limit := middleware(t, m.requests, httplimit.WithSlots(m.streams), httplimit.WithMeter(nil, meter))
+	get(limit.Handler(reportCost(t, 50)), "/")
+	assert.Equal(t, 1, meter.inUse)
+}

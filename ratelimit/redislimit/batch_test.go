@@ -346,3 +346,31 @@ func TestBatchingByMethod(t *testing.T) {
 		})
 	}
 }
+
+// Calls for one key cannot share a script invocation if the limit changed between them.
+func TestBatchAcrossSetLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, m := newMemoryLimiter(t, ratelimit.PerDay(10))
+		m.latency = time.Millisecond
+		var group sync.WaitGroup
+		start := func(key string) {
+			group.Go(func() {
+				_, err := l.Decide(ctx, key, 1)
+				assert.NoError(t, err)
+			})
+			synctest.Wait()
+		}
+		start("bob") // two round trips in flight make later calls queue
+		start("bob")
+		start("alice")
+		require.NoError(t, l.SetLimit(ratelimit.PerDay(20)))
+		start("alice")
+		group.Wait()
+
+		require.Len(t, m.ops, 3)
+		batch := m.ops[2]
+		require.Len(t, batch, 2)
+		assert.EqualValues(t, 10, batch[0].rules.maxBurst)
+		assert.EqualValues(t, 20, batch[1].rules.maxBurst)
+	})
+}

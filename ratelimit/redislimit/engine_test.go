@@ -57,6 +57,16 @@ func TestMalformedReplies(t *testing.T) {
 	}
 }
 
+// A window's reply holds two counts and the milliseconds until the window ends.
+func TestWindowReplyOutOfRange(t *testing.T) {
+	for _, reply := range [][]any{{-1, 0, 1}, {0, -1, 1}, {0, 0, 0}, {0, 0, 60_001}} {
+		l, err := New(cannedStore{reply: reply}, ratelimit.PerMinute(60), WithAlgorithm(ratelimit.SlidingWindow), WithTimeout(time.Minute))
+		require.NoError(t, err)
+		_, err = l.Decide(ctx, "alice", 1)
+		assert.ErrorIs(t, err, ErrUnavailable, "reply %v", reply)
+	}
+}
+
 // Integers in a reply are accepted in any numeric type that a store or client may use.
 func TestReplyNumberTypes(t *testing.T) {
 	for a, reply := range map[ratelimit.Algorithm]any{ratelimit.TokenBucket: 2e6, ratelimit.FixedWindow: []any{2.0, 0, int64(1)}} {

@@ -204,3 +204,16 @@ func TestLeaseRemainder(t *testing.T) {
 		})
 	}
 }
+
+// Two calls miss the lease, and one acquires a new lease before the other begins. A second
+// acquisition would extend the expiry of the first one's events.
+func TestLeaseAcquiredByAnotherCall(t *testing.T) {
+	const key, burst = 1, 100
+	l := newLeases(10, time.Hour)
+	l.spend(key, 1, 0)
+	l.spend(key, 1, 0)
+	n := l.beginAcquire(key, 1, burst)
+	require.EqualValues(t, 1, n)
+	l.endAcquire(key, n, ratelimit.Result{Allowed: true}, 0)
+	assert.Zero(t, l.beginAcquire(key, 1, burst))
+}

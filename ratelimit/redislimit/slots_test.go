@@ -454,3 +454,13 @@ func TestAcquireCanceledByRedisError(t *testing.T) {
 		})
 	}
 }
+
+// A server with a short TTL must not make another server's slots expire early.
+func TestSlotsWithDifferentTTLs(t *testing.T) {
+	m, c, _ := startMini(t)
+	acquire(t, newSlots(t, c, 2, longTTL))
+	release := acquire(t, newSlots(t, c, 2, redislimit.WithSlotTTL(time.Minute)))
+	release()
+	m.FastForward(2 * time.Minute)
+	assert.EqualValues(t, 1, inUse(c, "ratelimit:"))
+}

@@ -306,3 +306,41 @@ func TestHostileKeys(t *testing.T) {
 	}
 	assert.Equal(t, len(keys), count)
 }
+
+// At three events per second, an event refills in 333,333⅓ µs. The script must not charge a request
+// that is rejected for being a third of a microsecond early.
+func TestRejectionByFractionOfMicrosecond(t *testing.T) {
+	m, c, now := startMini(t)
+	l := must[*redislimit.Limiter](t)(redislimit.New(c, ratelimit.PerSecond(3), redislimit.WithoutDenyCache(), longTimeout))
+	defer l.Close()
+	allow := func(elapsed time.Duration, n int64) bool {
+		m.SetTime(now.Add(elapsed))
+		return must[ratelimit.Result](t)(l.Decide(ctx, "alice", n)).Allowed
+	}
+	require.True(t, allow(0, 3))
+	assert.False(t, allow(333_333*time.Microsecond, 1))
+	assert.True(t, allow(333_334*time.Microsecond, 1))
+}
+
+// A lease is charged in small chunks, which would fit even when the request itself does not.
+func TestRejectedRequestLeasesNothing(t *testing.T) {
+	for name, test := range map[string]struct {
+		events    int64
+		algorithm ratelimit.Algorithm
+	}{
+		"short form": {10, ratelimit.TokenBucket},
+		"long form":  {11, ratelimit.TokenBucket},
+		"window":     {10, ratelimit.FixedWindow},
+	} {
+		t.Run(name, func(t *testing.T) {
+			_, c, _ := startMini(t)
+			l := must[*redislimit.Limiter](t)(redislimit.New(c, ratelimit.PerDay(test.events),
+				redislimit.WithAlgorithm(test.algorithm), redislimit.WithLease(10, time.Hour), longTimeout))
+			defer l.Close()
+			decide := func(n int64) ratelimit.Result { return must[ratelimit.Result](t)(l.Decide(ctx, "alice", n)) }
+			require.True(t, decide(6).Allowed)
+			require.False(t, decide(6).Allowed)
+			assert.Equal(t, test.events-6, decide(0).Remaining)
+		})
+	}
+}
