@@ -198,3 +198,23 @@ func TestDropFailure(t *testing.T) {
 	require.Zero(t, dropped)
 	require.Equal(t, "k=v", keys(l, "b"), "a hint that would return after a restart must stay pending")
 }
+
+// A full disk can leave a .done file with only part of its header.
+func TestDoneFileWithPartialHeader(t *testing.T) {
+	const header = "\xd1khd\x00\x00\x00\x00"
+	for written := range len(header) {
+		dir := t.TempDir()
+		l := open(t, dir, hints.WithSync(-1))
+		put(t, l, "b", "k", "v")
+		put(t, l, "b", "l", "v")
+		path := filepath.Join(dir, "0000000000000001.done")
+		require.NoError(t, os.WriteFile(path, []byte(header[:written]), 0o600))
+		require.NoError(t, l.Done("b", 1))
+		require.NoError(t, l.Close())
+
+		data, err := os.ReadFile(path)
+		require.NoError(t, err)
+		require.Equal(t, header, string(data[:len(header)]), "%d bytes written", written)
+		require.Equal(t, "l=v", keys(open(t, dir), "b"), "%d bytes written", written)
+	}
+}

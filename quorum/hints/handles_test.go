@@ -37,3 +37,19 @@ func TestFailedDeletionClosesFiles(t *testing.T) {
 	require.FileExists(t, s.donePath())
 	require.Nil(t, s.doneFile)
 }
+
+// After a failed write, Done must reopen the .done file, which also completes its header.
+func TestDoneAfterFailedWrite(t *testing.T) {
+	l, err := Open(t.TempDir(), WithSync(-1))
+	require.NoError(t, err)
+	defer l.Close()
+	for range 3 {
+		require.NoError(t, l.Put(Hint{Owner: "a"}))
+	}
+	s := l.owners["a"][0]
+	require.NoError(t, os.WriteFile(s.donePath(), nil, 0o600))
+	s.doneFile, err = os.Open(s.donePath()) // read-only, so the next write fails
+	require.NoError(t, err)
+	require.Error(t, l.Done("a", 1))
+	require.NoError(t, l.Done("a", 2))
+}
