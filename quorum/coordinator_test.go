@@ -102,6 +102,7 @@ func TestStrict(t *testing.T) {
 	c := newCoordinator(t, 3, 1, 1, quorum.WithSloppy(2))
 	require.False(t, c.Strict())
 	require.True(t, derive(t, c, quorum.WithPrimaries(2, 2)).Strict())
+	require.False(t, derive(t, c, quorum.WithPrimaries(1, 2)).Strict(), "pr + pw = n does not guarantee an overlap")
 	require.False(t, derive(t, c, quorum.WithReadLevel(quorum.All())).Strict())
 	require.True(t, derive(t, c, quorum.WithReadLevel(quorum.All()), quorum.WithSloppy(0)).Strict())
 	joint := parseSystem(t, "majority(a,b,c)", "majority(a,b,c)*majority(b,c,d)")

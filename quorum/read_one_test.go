@@ -2,6 +2,7 @@ package quorum_test
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -226,4 +227,31 @@ func TestReadOneBackupWithPermanentError(t *testing.T) {
 			require.Equal(t, want.discards, s.discards)
 		})
 	}
+}
+
+// The backup read is still in the health function when Read returns and the caller reuses prefs.
+func TestBackupReadCopiesPrefs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var checked []string
+		resume := make(chan struct{})
+		c := newCoordinator(t, 3, 1, 3, quorum.WithHealth(func(node string) bool {
+			checked = append(checked, node)
+			if node == "b" {
+				<-resume
+			}
+			return true
+		}))
+		prefs := slices.Clone(abc)
+		_, err := quorum.Read(t.Context(), c, prefs, quorum.Op[int]{
+			Call: func(context.Context, quorum.Target) (int, error) {
+				time.Sleep(5 * time.Second)
+				return 1, nil
+			},
+		})
+		require.NoError(t, err)
+		clear(prefs)
+		close(resume)
+		closeAndCheck(t, c)
+		require.Contains(t, checked, "c")
+	})
 }

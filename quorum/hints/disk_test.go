@@ -218,3 +218,15 @@ func TestDoneFileWithPartialHeader(t *testing.T) {
 		require.Equal(t, "l=v", keys(open(t, dir), "b"), "%d bytes written", written)
 	}
 }
+
+func TestPendingClosesFiles(t *testing.T) {
+	l := open(t, t.TempDir())
+	put(t, l, "a", "k", "v")
+	var file *os.File
+	defer hints.SetReadAt(func(f *os.File, p []byte, at int64) (int, error) {
+		file = f
+		return f.ReadAt(p, at)
+	})()
+	require.Len(t, pending(l, "a"), 1)
+	require.ErrorIs(t, file.Close(), os.ErrClosed)
+}

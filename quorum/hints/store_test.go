@@ -94,11 +94,11 @@ func (m *model) pending(owner string) []hints.Hint {
 
 func TestStoresAgainstModel(t *testing.T) {
 	dir := t.TempDir()
-	small := []hints.Option{hints.WithSync(-1), hints.WithMaxBytes(64<<10, 32<<10)}
+	small := []hints.Option{hints.WithSync(-1), hints.WithMaxBytes(8<<10, 4<<10)}
 	for name, reopen := range map[string]func(old hints.Store) hints.Store{
 		"memory": func(old hints.Store) hints.Store {
 			if old == nil {
-				return hints.NewMemory(1 << 20)
+				return hints.NewMemory(4 << 10)
 			}
 			return old
 		},
@@ -114,6 +114,7 @@ func TestStoresAgainstModel(t *testing.T) {
 			s := reopen(nil)
 			var m model
 			next := uint64(1)
+			rejected := 0
 			for i := range 4000 {
 				owner := fmt.Sprint("node-", rng.IntN(4))
 				switch op := rng.IntN(100); {
@@ -122,6 +123,8 @@ func TestStoresAgainstModel(t *testing.T) {
 					err := s.PutAt(noon, hints.Hint{Owner: owner, Key: fmt.Sprint(i), Value: value})
 					if err != nil {
 						require.ErrorIs(t, err, hints.ErrFull)
+						require.Equal(t, m.pending(owner), pending(s, owner), "a rejected hint must not be stored")
+						rejected++
 						continue
 					}
 					m.hints = append(m.hints, hints.Hint{Owner: owner, Key: fmt.Sprint(i), Value: value, At: noon})
@@ -150,6 +153,7 @@ func TestStoresAgainstModel(t *testing.T) {
 					}))
 				}
 			}
+			require.Positive(t, rejected, "the store must fill up")
 			require.NoError(t, s.Close())
 		})
 	}

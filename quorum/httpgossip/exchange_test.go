@@ -144,3 +144,15 @@ func TestSeedReconnectsAfterBadServer(t *testing.T) {
 		}
 	}
 }
+
+func TestErrorsOmitSeedPassword(t *testing.T) {
+	server := httptest.NewServer(http.NotFoundHandler())
+	defer server.Close()
+	ctx, cancel := context.WithCancelCause(t.Context())
+	defer cancel(nil)
+	seed := "http://ann:sesame@" + server.Listener.Addr().String()
+	_, node := newMember(t, "a", server.URL+"/a", []string{seed}, httpgossip.WithErrorHandler(cancel))
+	node.Run(ctx)
+	require.ErrorContains(t, context.Cause(ctx), "status 404")
+	require.NotContains(t, context.Cause(ctx).Error(), "sesame")
+}
