@@ -1,6 +1,7 @@
 package quorum_test
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -324,4 +325,10 @@ func TestNilOptions(t *testing.T) {
 	require.NoError(t, err)
 	_, err = c.With(nil)
 	require.EqualError(t, err, "quorum: option 0 of With is nil")
+}
+
+func TestNodeError(t *testing.T) {
+	err := quorum.NodeError{Node: "a", Err: context.DeadlineExceeded}
+	require.EqualError(t, err, "a: context deadline exceeded")
+	require.ErrorIs(t, err, context.DeadlineExceeded)
 }

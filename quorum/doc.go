@@ -6,6 +6,7 @@
 //	c, err := quorum.New(3, 2, 2) // n, r, w
 //	...
 //	receipt, err := quorum.Write(ctx, c, prefs, quorum.WriteOp{Call: put})
+//	...
 //	result, err := quorum.Read(ctx, c, prefs, quorum.Op[V]{Call: get, Merge: newest})
 //
 // prefs is the key's preference list, as returned by ring's AppendOwners: its owners, followed by

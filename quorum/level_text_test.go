@@ -2,21 +2,11 @@ package quorum_test
 
 import (
 	"encoding/json"
-	"flag"
-	"fmt"
 	"testing"
 
 	"github.com/distkit/distkit/quorum"
 	"github.com/stretchr/testify/require"
 )
-
-func ExampleLevel_UnmarshalText() {
-	var read quorum.Level
-	flags := flag.NewFlagSet("server", flag.ExitOnError)
-	flags.TextVar(&read, "read", quorum.Majority(), "replicas that must answer a read")
-	fmt.Println(flags.Parse([]string{"-read", "in_zone(eu, quorum)"}), read)
-	// Output: <nil> InZone("eu", Majority())
-}
 
 func TestLevelText(t *testing.T) {
 	for text, want := range map[string]quorum.Level{

@@ -4,8 +4,11 @@
 // package httpgossip as the transport, or see [Table] to write your own.
 //
 //	table, err := gossip.New("node-1", gossip.WithCluster("shop"))
+//	...
 //	err = table.Join("node-1", 1, "zone-a")
+//	...
 //	node, err := httpgossip.New(table, url, seeds)
+//	...
 //	http.Handle("/gossip", node)
 //	go node.Run(ctx)
 //	for members := range table.Watch(ctx) {

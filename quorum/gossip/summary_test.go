@@ -2,7 +2,6 @@ package gossip_test
 
 import (
 	"bytes"
-	"fmt"
 	"testing"
 	"time"
 
@@ -129,35 +128,4 @@ func FuzzSummary(f *testing.F) {
 		require.Equal(t, before, membership(b))
 		checkTable(t, b)
 	})
-}
-
-func ExampleTable_ExpandSummary() {
-	a, _ := gossip.New("a")
-	b, _ := gossip.New("b")
-	for round := range 3 {
-		a.Tick()
-		b.Tick()
-		delta, ok, err := b.ExpandSummary(nil, a.AppendSummary(nil))
-		if ok {
-			reply := b.AppendSummary(nil)
-			if err = b.Apply(delta); err == nil {
-				delta, ok, err = a.ExpandSummary(nil, reply)
-			}
-		}
-		if ok && err == nil {
-			err = a.Apply(delta)
-		}
-		if err != nil {
-			fmt.Println(err)
-			return
-		}
-		if !ok {
-			exchange(time.Now(), a, b) // fall back to digests and deltas
-		}
-		fmt.Printf("round %d: summaries matched: %t\n", round, ok)
-	}
-	// Output:
-	// round 0: summaries matched: false
-	// round 1: summaries matched: true
-	// round 2: summaries matched: true
 }

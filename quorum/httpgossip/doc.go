@@ -2,8 +2,11 @@
 // failure detection over a service's existing HTTP server and client.
 //
 //	table, err := gossip.New(name, gossip.WithCluster("shop"), gossip.WithReplaceableMembers())
+//	...
 //	err = table.Join(name, 1, zone)
+//	...
 //	node, err := httpgossip.New(table, "http://10.0.0.7:8080/gossip", seeds)
+//	...
 //	http.Handle("/gossip", node)
 //	go node.Run(ctx)
 //	for members := range table.Watch(ctx) {

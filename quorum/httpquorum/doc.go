@@ -3,12 +3,15 @@
 //
 //	// on every node
 //	handler, err := httpquorum.NewHandler("node-1", store, hints)
+//	...
 //	http.Handle("/replica", handler)
 //	go httpquorum.HandOff(ctx, client, hints, time.Second)
 //
 //	// on a coordinator
 //	client, err := httpquorum.NewClient(func(node string) string { return "http://" + addrs[node] + "/replica" })
+//	...
 //	_, err = quorum.Write(ctx, c, prefs, client.Write(key, value))
+//	...
 //	res, err := quorum.Read(ctx, c, prefs, client.Read(key, newer))
 //
 // Most callers need [NewHandler], [NewClient], [Client.Read], [Client.Write] and [HandOff]. Values
