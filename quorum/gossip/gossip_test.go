@@ -254,6 +254,7 @@ func TestZeroTable(t *testing.T) {
 	require.Equal(t, gossip.State{}, z.State("a"))
 	require.Empty(t, maps.Collect(z.Members()))
 	require.True(t, z.Up("a"))
+	require.Equal(t, "unknown", z.State("a").Status.String())
 	require.Equal(t, gossip.Stats{}, z.Stats())
 	require.PanicsWithValue(t, "gossip: Join on a Table that New did not make", func() { _ = z.Join("a", 1, "") })
 	require.PanicsWithValue(t, "gossip: Leave on a Table that New did not make", func() { _ = z.Leave("a") })

@@ -214,7 +214,7 @@ func TestDoneFileWithPartialHeader(t *testing.T) {
 
 		data, err := os.ReadFile(path)
 		require.NoError(t, err)
-		require.Equal(t, header, string(data[:len(header)]), "%d bytes written", written)
+		require.Equal(t, []byte(header), data[:len(header)], "%d bytes written", written)
 		require.Equal(t, "l=v", keys(open(t, dir), "b"), "%d bytes written", written)
 	}
 }
