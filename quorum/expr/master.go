@@ -97,16 +97,22 @@ func (m *master) solve() error {
 	return nil
 }
 
-// checkLimit returns an error if the minimum-load solution exceeds the load limit.
+// checkLimit returns an error if the minimum-load solution exceeds the load limit. If the excess is
+// only a rounding error, it raises the limit so that the solution stays feasible. The error prints
+// the load with enough digits to be accepted as a limit.
 func (m *master) checkLimit() error {
+	highest := m.limit
 	for _, f := range m.frac {
-		if load := m.strategy().Load(f); load > m.limit {
+		load := m.strategy().Load(f)
+		highest = max(highest, load)
+		if load > m.limit*(1+maxGap) {
 			if len(m.frac) > 1 {
-				return fmt.Errorf("expr: load limit is %g, but the strategy with the lowest mean load has %g at a read fraction of %g", m.limit, load, f)
+				return fmt.Errorf("expr: load limit is %g, but the strategy with the lowest mean load has %.10g at a read fraction of %g", m.limit, load, f)
 			}
-			return fmt.Errorf("expr: load limit is %g, want at least %g, the lowest possible load", m.limit, load)
+			return fmt.Errorf("expr: load limit is %g, want at least %.10g, the lowest possible load", m.limit, load)
 		}
 	}
+	m.limit = highest
 	return nil
 }
 

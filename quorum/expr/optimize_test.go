@@ -254,3 +254,27 @@ func TestOptimizeCombinedOptions(t *testing.T) {
 	}
 	require.Greater(t, solved, 200)
 }
+
+// The lowest possible load must be accepted as a limit, even if it is computed with a rounding error
+// or copied from an error message.
+func TestLoadLimitAtMinimum(t *testing.T) {
+	all := nodes("a b c d e f g h i j k")
+	for n := 3; n <= len(all); n++ {
+		majority := expr.Majority(all[:n]...)
+		s := system(t, majority, majority)
+		size := float64(n/2 + 1)
+		lowest := size / float64(n)
+		for _, readFraction := range []float64{0, .1, .5, .9, 1} {
+			_, err := s.Optimize(readFraction, expr.WithObjective(expr.MinNetwork), expr.WithLoadLimit(lowest-1e-8))
+			require.Error(t, err)
+			var printed float64
+			_, err = fmt.Sscanf(err.Error(), "expr: load limit is %g, want at least %g,", new(float64), &printed)
+			require.NoError(t, err)
+			for _, limit := range []float64{lowest, printed} {
+				st := optimize(t, s, readFraction, expr.WithObjective(expr.MinNetwork), expr.WithLoadLimit(limit))
+				require.InDelta(t, lowest, st.Load(readFraction), 1e-9)
+				require.InDelta(t, size, st.LowerBound(), 1e-6)
+			}
+		}
+	}
+}
