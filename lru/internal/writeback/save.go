@@ -269,7 +269,7 @@ func (b *Buffer[K, V]) recordResults(items []item[K, V], errs []error, stillRunn
 			b.requeue(e, min(e.failures, len(b.queues)-1), now.Add(task.Backoff(e.failures)))
 		case items[i].superseded():
 			e.failures = 0
-			b.requeue(e, 0, e.dirtySince.Add(b.config.Interval))
+			b.requeue(e, 0, b.dueTime(e.dirtySince))
 		case newer: // a late save returned during this one
 			e.failures = 0
 			b.resave(e, e.dirtySince)
@@ -352,10 +352,14 @@ func (b *Buffer[K, V]) recordLate(items []item[K, V]) (overwritten []K) {
 
 // resave queues an entry after a late save that returned at the given time.
 func (b *Buffer[K, V]) resave(e *entry[K, V], returned time.Time) {
-	due := returned
-	if !b.closed { // Close must not wait for the flush interval
-		due = due.Add(b.config.Interval)
-	}
 	b.dirty[e.key] = e
-	b.requeue(e, resaveQueue, due)
+	b.requeue(e, resaveQueue, b.dueTime(returned))
+}
+
+// dueTime returns when to save a key that became dirty at the given time.
+func (b *Buffer[K, V]) dueTime(dirtySince time.Time) time.Time {
+	if b.closed { // Close's deadline may be shorter than the flush interval
+		return dirtySince
+	}
+	return dirtySince.Add(b.config.Interval)
 }

@@ -281,3 +281,33 @@ func TestFlushCanceledOnCompletion(t *testing.T) {
 		}
 	}
 }
+
+// A key that needs another save while Close is waiting must not wait for the flush interval.
+func TestCloseSkipsFlushInterval(t *testing.T) {
+	for name, latencies := range map[string][]time.Duration{ // one per save; the timeout is a minute
+		"written during a save":   {time.Second, time.Second},
+		"reverted by a late save": {70 * time.Second, 20 * time.Second, time.Second},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var saves, stored atomic.Int64
+			c := (&flakyStore{t: t}).config()
+			c.Interval = time.Hour
+			c.Save = func(_ context.Context, _, value int) error {
+				time.Sleep(latencies[saves.Add(1)-1])
+				stored.Store(int64(value))
+				return nil
+			}
+			b := writeback.New(c)
+			require.True(t, b.Put(0, writeback.Write[int]{Context: t.Context(), Value: 1}, false))
+			time.Sleep(c.Interval)
+			synctest.Wait()
+			require.True(t, b.Put(0, writeback.Write[int]{Context: t.Context(), Value: 2}, false))
+
+			ctx, cancel := context.WithTimeout(t.Context(), c.Interval/2)
+			defer cancel()
+			assert.Empty(t, b.Close(ctx, nil), name)
+			assert.EqualValues(t, len(latencies), saves.Load(), name)
+			assert.EqualValues(t, 2, stored.Load(), name)
+		})
+	}
+}
