@@ -3,6 +3,7 @@ package redislru
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distkit/distkit/lru"
@@ -144,4 +145,48 @@ func TestCheckConfirmedByStreamRead(t *testing.T) {
 	caughtUp := checkWithReply(f, tail{head: position{1, 1200}}, func() { f.receive(entriesAfter(300, 600)) })
 	assert.True(t, caughtUp, "confirming an earlier check must count as caught up")
 	assert.Zero(t, f.resets)
+}
+
+// A log that has lost applied entries will reuse their numbers for other invalidations.
+func TestCheckFindsShorterLog(t *testing.T) {
+	f := newOfflineFollower(t, func(string) {})
+	f.receive(entriesAfter(0, 10))
+	checkWithReply(f, tail{head: position{1, 5}}, func() {})
+	assert.EqualValues(t, 1, f.resets)
+	assert.Equal(t, position{1, 5}, f.applied)
+}
+
+func TestCheckSentBeforeReset(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newOfflineFollower(t, func(string) {})
+		time.Sleep(f.maxStaleness - time.Second)
+		checkWithReply(f, tail{head: f.applied}, func() {
+			time.Sleep(time.Second)
+			f.enforceStaleness()
+		})
+		require.EqualValues(t, 1, f.resets)
+		assert.False(t, usesL2(f))
+	})
+}
+
+func usesL2(f *follower) bool {
+	_, ok := f.l2Epoch()
+	return ok
+}
+
+func TestL2PausesAfterMissedChecks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newOfflineFollower(t, func(string) {})
+		checkWithReply(f, tail{head: f.applied}, func() {})
+		require.True(t, usesL2(f))
+
+		time.Sleep(f.maxStaleness)
+		assert.False(t, usesL2(f), "the epoch may have changed")
+		for range 2 {
+			checkWithReply(f, tail{head: f.applied}, func() {})
+			assert.False(t, usesL2(f), "writers may still be retrying their invalidations")
+			time.Sleep(f.maxStaleness / 2)
+		}
+		assert.True(t, usesL2(f))
+	})
 }

@@ -149,3 +149,39 @@ func TestStaleAfter(t *testing.T) {
 		assert.ErrorIs(t, err, want)
 	}
 }
+
+func TestStalenessBoundInGetManyAndPeek(t *testing.T) {
+	t.Parallel()
+	server, db := startRedis(t), newTable("k")
+	p := startProxy(t, server.addr)
+	p.set(cutting)
+	const bound = 100 * time.Millisecond
+	c := open(t, newClient(t, p.addr), db, WithTimeout(50*time.Millisecond), WithMaxStaleness(bound))
+	get(t, c, "k")
+	db.rows.Store("k", "new")
+	time.Sleep(bound)
+	assert.Equal(t, map[string]string{"k": "new"}, must(c.GetMany(t.Context(), []string{"k"})))
+
+	time.Sleep(bound)
+	_, cached := c.Peek("k")
+	assert.False(t, cached)
+}
+
+// Redis is reachable but rejects the invalidation, so L2 still holds the old value.
+func TestUnsentInvalidationBypassesL2(t *testing.T) {
+	t.Parallel()
+	server := startRedis(t)
+	client, tr := tracedClient(t, server.addr)
+	c := open(t, client, newTable("k"), withL2)
+	get(t, c, "k")
+	waitForL2(t, server.admin, "k")
+	tr.failWith(func(cmds []redis.Cmder) error {
+		if runsScript(cmds[0], appendScript) {
+			return assert.AnError
+		}
+		return nil
+	})
+	require.NoError(t, c.Set(t.Context(), "k", "new"))
+	require.EqualValues(t, 1, c.Stats().Unsent)
+	assert.Equal(t, "new", get(t, c, "k"))
+}

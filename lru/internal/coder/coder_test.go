@@ -127,3 +127,15 @@ func TestIntOverflowOn32Bit(t *testing.T) {
 	require.Equal(t, signed, int64(i))
 	require.Equal(t, unsigned, uint64(u))
 }
+
+func TestDecodedBytesAreCopied(t *testing.T) {
+	c := newCoder[[]byte](t)
+	value := []byte("value")
+	encoded, err := c.Append(nil, &value)
+	require.NoError(t, err)
+	var got []byte
+	_, err = c.Take(encoded, &got)
+	require.NoError(t, err)
+	clear(encoded)
+	require.Equal(t, value, got)
+}

@@ -311,3 +311,30 @@ func TestCloseSkipsFlushInterval(t *testing.T) {
 		})
 	}
 }
+
+func TestReserveInArrivalOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		saved := make(chan struct{})
+		c := (&flakyStore{t: t}).config()
+		c.Limit = 1
+		c.Save = func(context.Context, int, int) error {
+			<-saved
+			return nil
+		}
+		b := writeback.New(c)
+		require.True(t, b.Put(-1, writeback.Write[int]{Context: t.Context()}, false))
+		order := make(chan int)
+		for key := range 3 {
+			go func() {
+				_, err := b.Reserve(t.Context(), key)
+				assert.NoError(t, err)
+				order <- key
+				b.Unreserve()
+			}()
+			synctest.Wait()
+		}
+		close(saved)
+		assert.Equal(t, []int{0, 1, 2}, []int{<-order, <-order, <-order})
+		assert.Empty(t, b.Close(t.Context(), nil))
+	})
+}
