@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
 	"maps"
 	"slices"
 	"sync"
@@ -12,7 +13,7 @@ import (
 	"github.com/distkit/distkit/lru"
 )
 
-// table is an in-memory Store that stands in for a database and prints its calls.
+// table is an in-memory Store of scores by player. It stands in for a database and prints its calls.
 type table struct {
 	mu   sync.Mutex
 	rows map[string]int
@@ -58,23 +59,34 @@ func ExampleBacked() {
 	db := &table{rows: map[string]int{"ann": 1}}
 	c, err := lru.NewBacked(1000, db, lru.Backing[string]{})
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
-	fmt.Println(c.Get(ctx, "ann")) // loads
-	fmt.Println(c.Get(ctx, "ann"))
-	fmt.Println(c.Set(ctx, "ann", 2)) // saves
-	fmt.Println(c.Get(ctx, "ann"))
-	fmt.Println(c.Get(ctx, "bob"))
+	score, err := c.Get(ctx, "ann") // loads the row
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("score:", score)
+	if err := c.Set(ctx, "ann", 2); err != nil { // saves and caches it
+		log.Fatal(err)
+	}
+	score, err = c.Get(ctx, "ann")
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("cached score:", score)
+
+	if _, err := c.Get(ctx, "bob"); errors.Is(err, lru.ErrNotFound) {
+		fmt.Println("bob has no score")
+	} else if err != nil {
+		log.Fatal(err)
+	}
 	// Output:
 	//   load ann
-	// 1 <nil>
-	// 1 <nil>
+	// score: 1
 	//   save ann 2
-	// <nil>
-	// 2 <nil>
+	// cached score: 2
 	//   load bob
-	// 0 lru: not found
+	// bob has no score
 }
 
 // Update is an atomic read-modify-write within one cache.
@@ -82,140 +94,205 @@ func ExampleBacked_Update() {
 	ctx := context.Background()
 	c, err := lru.NewBacked(1000, &table{rows: map[string]int{}}, lru.Backing[string]{})
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
-	for range 3 {
-		_, err := c.Update(ctx, "visits", func(n int, ok bool) (int, bool) { return n + 1, true })
+	for range 2 {
+		score, err := c.Update(ctx, "ann", func(n int, _ bool) (int, bool) { return n + 1, true })
 		if err != nil {
-			fmt.Println(err)
+			log.Fatal(err)
 		}
+		fmt.Println("score:", score)
 	}
-	fmt.Println(c.Get(ctx, "visits"))
 	// Output:
-	//   load visits
-	//   save visits 1
-	//   save visits 2
-	//   save visits 3
-	// 3 <nil>
+	//   load ann
+	//   save ann 1
+	// score: 1
+	//   save ann 2
+	// score: 2
 }
 
 // With write-around, a value is not cached until it is read.
 func ExampleBacked_writeAround() {
 	ctx := context.Background()
 	db := &table{rows: map[string]int{}}
-	c, _ := lru.NewBacked(1000, db, lru.Backing[string]{Writes: lru.WriteAround})
-	fmt.Println(c.Set(ctx, "ann", 1), c.Len())
-	fmt.Println(c.Get(ctx, "ann"))
-	fmt.Println(c.Len())
+	c, err := lru.NewBacked(1000, db, lru.Backing[string]{Writes: lru.WriteAround})
+	if err != nil {
+		log.Fatal(err)
+	}
+	if err := c.Set(ctx, "ann", 1); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("entries after Set:", c.Len())
+	score, err := c.Get(ctx, "ann")
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("score:", score)
+	fmt.Println("entries after Get:", c.Len())
 	// Output:
 	//   save ann 1
-	// <nil> 0
+	// entries after Set: 0
 	//   load ann
-	// 1 <nil>
-	// 1
+	// score: 1
+	// entries after Get: 1
 }
 
 // Write-behind coalesces 1,000 writes to a key into one save.
 func ExampleBacked_writeBehind() {
 	ctx := context.Background()
 	db := &table{rows: map[string]int{}}
-	c, _ := lru.NewBacked(1000, db, lru.Backing[string]{
+	c, err := lru.NewBacked(1000, db, lru.Backing[string]{
 		Writes:        lru.WriteBehind,
 		FlushInterval: time.Minute,
-		OnError:       func(key string, err error) { fmt.Println(key, "is unsaved:", err) },
+		OnError:       func(key string, err error) { log.Printf("saving %q: %v", key, err) },
 	})
+	if err != nil {
+		log.Fatal(err)
+	}
 	for i := range 1000 {
-		if err := c.Set(ctx, "hits", i); err != nil {
-			fmt.Println(err)
+		if err := c.Set(ctx, "ann", i); err != nil {
+			log.Fatal(err)
 		}
 	}
-	fmt.Println(c.Get(ctx, "hits"))
-	fmt.Println(c.Stats().Dirty, "key is unsaved")
-	fmt.Println(c.Close(ctx))
+	fmt.Println("unsaved keys:", c.Stats().Dirty)
+
+	// Close saves pending writes. It retries failed saves until the deadline.
+	shutdown, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	if err := c.Close(shutdown); err != nil {
+		log.Fatal(err)
+	}
 	// Output:
-	// 999 <nil>
-	// 1 key is unsaved
-	//   save hits 999
-	// <nil>
+	// unsaved keys: 1
+	//   save ann 999
 }
 
 // Get returns the cached value immediately and refreshes it in the background.
 func ExampleBacked_refreshAhead() {
 	ctx := context.Background()
 	db := &table{rows: map[string]int{"ann": 1}}
-	c, _ := lru.NewBacked(1000, db, lru.Backing[string]{RefreshAhead: time.Nanosecond})
-	fmt.Println(c.Get(ctx, "ann"))
+	const refreshAge = time.Millisecond // in a real program, a minute
+	c, err := lru.NewBacked(1000, db, lru.Backing[string]{
+		RefreshAhead: refreshAge,
+		OnError:      func(key string, err error) { log.Printf("refreshing %q: %v", key, err) },
+	}, lru.WithTTL(time.Hour))
+	if err != nil {
+		log.Fatal(err)
+	}
+	score, err := c.Get(ctx, "ann")
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("first Get:", score)
+
 	db.rows["ann"] = 2 // bypasses the cache
-	time.Sleep(time.Nanosecond)
-	v, err := c.Get(ctx, "ann")
-	_ = c.Close(ctx) // waits for the load
-	fmt.Println(v, err)
-	fmt.Println(c.Peek("ann"))
+	time.Sleep(refreshAge)
+	score, err = c.Get(ctx, "ann")
+	if err != nil {
+		log.Fatal(err)
+	}
+	if err := c.Close(ctx); err != nil { // waits for the refresh
+		log.Fatal(err)
+	}
+	fmt.Println("second Get:", score)
+	if score, ok := c.Peek("ann"); ok {
+		fmt.Println("after the refresh:", score)
+	}
 	// Output:
 	//   load ann
-	// 1 <nil>
+	// first Get: 1
 	//   load ann
-	// 1 <nil>
-	// 2 true
+	// second Get: 1
+	// after the refresh: 2
 }
 
 // Get serves the stale value while the store is down.
 func ExampleBacked_staleIfError() {
 	ctx := context.Background()
 	db := &table{rows: map[string]int{"ann": 1}}
-	c, _ := lru.NewBacked(1000, db, lru.Backing[string]{
+	const ttl = time.Millisecond // in a real program, a minute
+	c, err := lru.NewBacked(1000, db, lru.Backing[string]{
 		StaleIfError: time.Hour,
 		OnError:      func(key string, err error) { fmt.Println(" ", key, "is stale:", err) },
-	}, lru.WithTTL(time.Nanosecond))
-	fmt.Println(c.Get(ctx, "ann"))
+	}, lru.WithTTL(ttl))
+	if err != nil {
+		log.Fatal(err)
+	}
+	score, err := c.Get(ctx, "ann")
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("score:", score)
+
 	db.down = true
-	time.Sleep(time.Nanosecond)
-	fmt.Println(c.Get(ctx, "ann"))
+	time.Sleep(ttl)
+	score, err = c.Get(ctx, "ann")
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("score during the outage:", score)
 	// Output:
 	//   load ann
-	// 1 <nil>
+	// score: 1
 	//   load ann
 	//   ann is stale: no connection
-	// 1 <nil>
+	// score during the outage: 1
 }
 
 // Negative caching avoids repeated loads of a key that does not exist.
 func ExampleBacked_negativeTTL() {
 	ctx := context.Background()
-	c, _ := lru.NewBacked(1000, &table{}, lru.Backing[string]{NegativeTTL: time.Minute})
-	for range 3 {
-		_, err := c.Get(ctx, "nobody")
-		fmt.Println(errors.Is(err, lru.ErrNotFound))
+	c, err := lru.NewBacked(1000, &table{}, lru.Backing[string]{NegativeTTL: time.Minute})
+	if err != nil {
+		log.Fatal(err)
+	}
+	for range 2 {
+		if _, err := c.Get(ctx, "bob"); errors.Is(err, lru.ErrNotFound) {
+			fmt.Println("bob has no score")
+		} else if err != nil {
+			log.Fatal(err)
+		}
 	}
 	// Output:
-	//   load nobody
-	// true
-	// true
-	// true
+	//   load bob
+	// bob has no score
+	// bob has no score
 }
 
 // If another program changes the Store, call Invalidate to remove the outdated value.
 func ExampleBacked_Invalidate() {
 	ctx := context.Background()
 	db := &table{rows: map[string]int{"ann": 1}}
-	c, _ := lru.NewBacked(1000, db, lru.Backing[string]{})
-	fmt.Println(c.Get(ctx, "ann"))
+	c, err := lru.NewBacked(1000, db, lru.Backing[string]{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	score, err := c.Get(ctx, "ann")
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("score:", score)
+
 	db.rows["ann"] = 2
-	fmt.Println(c.Invalidate("ann"))
-	fmt.Println(c.Get(ctx, "ann"))
+	c.Invalidate("ann")
+	score, err = c.Get(ctx, "ann")
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("score:", score)
 	// Output:
 	//   load ann
-	// 1 <nil>
-	// true
+	// score: 1
 	//   load ann
-	// 2 <nil>
+	// score: 2
 }
 
 // batchTable is a BatchStore.
 type batchTable struct{ table }
 
 func (t *batchTable) LoadAll(_ context.Context, keys []string) (map[string]int, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	fmt.Println("  load", keys)
 	found := map[string]int{}
 	for _, key := range keys {
@@ -227,6 +304,8 @@ func (t *batchTable) LoadAll(_ context.Context, keys []string) (map[string]int, 
 }
 
 func (t *batchTable) SaveAll(_ context.Context, m map[string]int) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	fmt.Println("  save", slices.Sorted(maps.Keys(m)))
 	maps.Copy(t.rows, m)
 	return nil
@@ -236,66 +315,122 @@ func (t *batchTable) SaveAll(_ context.Context, m map[string]int) error {
 func ExampleBacked_GetMany() {
 	ctx := context.Background()
 	db := &batchTable{table{rows: map[string]int{"ann": 1, "bob": 2}}}
-	c, _ := lru.NewBacked(1000, db, lru.Backing[string]{}, lru.WithShards(1))
-	_, err := c.GetMany(ctx, []string{"ann", "bob"})
-	fmt.Println(err)
+	c, err := lru.NewBacked(1000, db, lru.Backing[string]{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	scores, err := c.GetMany(ctx, []string{"ann", "bob", "carl"})
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("scores:", scores)
 
 	var keys []string
 	for key := range c.Snapshot().All() {
 		keys = append(keys, key)
 	}
+	slices.Sort(keys)
+
 	// Write keys to a file, and read them when the program starts again.
-	next, _ := lru.NewBacked(1000, db, lru.Backing[string]{})
-	_, err = next.GetMany(ctx, keys)
-	fmt.Println(err, next.Len())
+	next, err := lru.NewBacked(1000, db, lru.Backing[string]{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	for batch := range slices.Chunk(keys, 500) { // limit the size of each query
+		if _, err := next.GetMany(ctx, batch); err != nil {
+			log.Printf("warming the cache: %v", err)
+		}
+	}
+	fmt.Println("entries after the restart:", next.Len())
 	// Output:
+	//   load [ann bob carl]
+	// scores: map[ann:1 bob:2]
 	//   load [ann bob]
-	// <nil>
-	//   load [ann bob]
-	// <nil> 2
+	// entries after the restart: 2
 }
 
 // The cache loads and saves many keys in one call if the Store is a BatchStore.
 func ExampleBatchStore() {
 	ctx := context.Background()
 	db := &batchTable{table{rows: map[string]int{"ann": 1, "bob": 2}}}
-	c, _ := lru.NewBacked(1000, db, lru.Backing[string]{Writes: lru.WriteBehind})
-	fmt.Println(c.GetMany(ctx, []string{"ann", "bob", "carl"}))
-	fmt.Println(c.Set(ctx, "ann", 10), c.Set(ctx, "carl", 3))
-	fmt.Println(c.Flush(ctx))
+	c, err := lru.NewBacked(1000, db, lru.Backing[string]{
+		Writes:  lru.WriteBehind,
+		OnError: func(key string, err error) { log.Printf("saving %q: %v", key, err) },
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	scores, err := c.GetMany(ctx, []string{"ann", "bob", "carl"})
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("scores:", scores)
+	for player := range scores {
+		if err := c.Set(ctx, player, 0); err != nil {
+			log.Fatal(err)
+		}
+	}
+
+	// Close saves pending writes. It retries failed saves until the deadline.
+	shutdown, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	if err := c.Close(shutdown); err != nil {
+		log.Fatal(err)
+	}
 	// Output:
 	//   load [ann bob carl]
-	// map[ann:1 bob:2] <nil>
-	// <nil> <nil>
-	//   save [ann carl]
-	// <nil>
+	// scores: map[ann:1 bob:2]
+	//   save [ann bob]
 }
 
+// Unlike Invalidate, Expire keeps the old value as a fallback for StaleIfError.
 func ExampleBacked_Expire() {
 	ctx := context.Background()
 	db := &table{rows: map[string]int{"ann": 1}}
-	c, _ := lru.NewBacked(1000, db, lru.Backing[string]{StaleIfError: time.Hour}, lru.WithTTL(time.Hour))
-	fmt.Println(c.Get(ctx, "ann"))
+	c, err := lru.NewBacked(1000, db, lru.Backing[string]{StaleIfError: time.Hour}, lru.WithTTL(time.Hour))
+	if err != nil {
+		log.Fatal(err)
+	}
+	score, err := c.Get(ctx, "ann")
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("score:", score)
+
 	c.Expire("ann") // another program changed the row
 	db.down = true
-	fmt.Println(c.Get(ctx, "ann"))
-	fmt.Println(c.Stats().StaleAnswers, "stale value served")
+	score, err = c.Get(ctx, "ann")
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("score during the outage:", score)
+	fmt.Println("stale values served:", c.Stats().StaleAnswers)
 	// Output:
 	//   load ann
-	// 1 <nil>
+	// score: 1
 	//   load ann
-	// 1 <nil>
-	// 1 stale value served
+	// score during the outage: 1
+	// stale values served: 1
 }
 
 func ExampleWithObserver() {
 	ctx := context.Background()
 	db := &table{rows: map[string]int{}, down: true}
-	c, _ := lru.NewBacked(1000, db, lru.Backing[string]{}, lru.WithObserver(func(_ context.Context, e lru.Event) {
-		fmt.Println(e.Method, "took", e.Duration.Truncate(time.Minute), "and returned", e.Err)
-	}))
-	_ = c.Set(ctx, "ann", 1)
+	observe := func(_ context.Context, e lru.Event) {
+		// Record e.Duration in a latency histogram here.
+		if e.Err != nil && !errors.Is(e.Err, lru.ErrNotFound) {
+			fmt.Println("observer:", e.Method, "failed:", e.Err)
+		}
+	}
+	c, err := lru.NewBacked(1000, db, lru.Backing[string]{}, lru.WithObserver(observe))
+	if err != nil {
+		log.Fatal(err)
+	}
+	if err := c.Set(ctx, "ann", 1); err != nil {
+		fmt.Println("caller:", err)
+	}
 	// Output:
 	//   save ann 1
-	// Save took 0s and returned no connection
+	// observer: Save failed: no connection
+	// caller: no connection
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"log"
 	"testing"
 
 	"github.com/distkit/distkit/lru"
@@ -14,8 +15,11 @@ func ExamplePolicy_UnmarshalText() {
 	policy := lru.LRU
 	flags := flag.NewFlagSet("server", flag.ExitOnError)
 	flags.Func("policy", "eviction policy", func(s string) error { return policy.UnmarshalText([]byte(s)) })
-	fmt.Println(flags.Parse([]string{"-policy", "s3-fifo"}), policy)
-	// Output: <nil> S3FIFO
+	if err := flags.Parse([]string{"-policy", "s3-fifo"}); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("policy:", policy)
+	// Output: policy: S3FIFO
 }
 
 func TestSettingsByNameAndNumber(t *testing.T) {

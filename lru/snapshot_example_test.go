@@ -35,8 +35,10 @@ func ExampleConcurrent_WriteTo_structValues() {
 		log.Fatal(err)
 	}
 	if _, err := after.ReadFrom(&file); err != nil {
-		log.Fatal(err)
+		log.Printf("starting with an empty cache: %v", err)
 	}
-	fmt.Println(after.Get("ann"))
-	// Output: {Ann [admin]} true
+	if profile, ok := after.Get("ann"); ok {
+		fmt.Printf("%+v\n", profile)
+	}
+	// Output: {Name:Ann Roles:[admin]}
 }

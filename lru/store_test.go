@@ -3,6 +3,7 @@ package lru_test
 import (
 	"context"
 	"fmt"
+	"log"
 	"testing"
 	"time"
 
@@ -25,23 +26,27 @@ func ExampleReadOnly() {
 		LoadTimeout:  time.Second,
 		StaleIfError: time.Hour,
 		StaleAfter:   100 * time.Millisecond,
-	}, lru.WithTTL(time.Millisecond))
+	}, lru.WithTTL(time.Minute))
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
-	ctx := context.Background()
-	fmt.Println(users.Get(ctx, "ann"))
-	time.Sleep(2 * time.Millisecond) // the value expires
+	show := func(name string) {
+		profile, err := users.Get(context.Background(), name)
+		if err != nil {
+			fmt.Println(name, "is unavailable:", err)
+			return
+		}
+		fmt.Println(profile)
+	}
+	show("ann")
+	users.Expire("ann") // as if a minute had passed
 	hangs = true
-	fmt.Println(users.Get(ctx, "ann"))
-	fmt.Println(users.Get(ctx, "bob"))
-	fmt.Println(users.Set(ctx, "ann", "somebody else"))
+	show("ann")
+	show("bob")
 	// Output:
-	// profile of ann <nil>
-	// profile of ann <nil>
-	//  lru: Load timed out after 1s
-	// lru: store is read-only
+	// profile of ann
+	// profile of ann
+	// bob is unavailable: lru: Load timed out after 1s
 }
 
 func TestReadOnly(t *testing.T) {
@@ -50,6 +55,7 @@ func TestReadOnly(t *testing.T) {
 	require.NoError(t, err)
 	_, err = c.Get(ctx, "a")
 	require.EqualError(t, err, "lru: ReadOnly(nil), want a function")
+	require.EqualError(t, c.Set(ctx, "a", 1), "lru: store is read-only")
 	require.ErrorIs(t, c.Delete(ctx, "a"), lru.ErrReadOnly)
 	_, err = c.Update(ctx, "a", func(int, bool) (int, bool) { return 1, true })
 	require.Error(t, err)

@@ -7,7 +7,8 @@
 //		return err
 //	}
 //	user, err := users.Get(ctx, 42) // from memory, or from the store on a miss
-//	err = users.Set(ctx, 42, user)  // saves, then invalidates in every process
+//	...
+//	err = users.Set(ctx, 42, user) // saves, then invalidates in every process
 //
 // At shutdown, flush pending invalidations with a deadline, then close the cache:
 //
