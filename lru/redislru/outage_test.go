@@ -176,7 +176,7 @@ func TestUnsentInvalidationBypassesL2(t *testing.T) {
 	get(t, c, "k")
 	waitForL2(t, server.admin, "k")
 	tr.failWith(func(cmds []redis.Cmder) error {
-		if runsScript(cmds[0], appendScript) {
+		if isAppend(cmds[0]) {
 			return assert.AnError
 		}
 		return nil

@@ -3,6 +3,7 @@ package redislru
 import (
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -166,4 +167,25 @@ func TestKeyRequeuedDuringRetry(t *testing.T) {
 	require.NoError(t, writer.Set(t.Context(), "k", "new"))
 	eventually(t, "the outbox is empty", func() bool { return writer.Stats().Unsent == 0 })
 	assert.Equal(t, 2, server.calls("xadd")-before)
+}
+
+// The old master may have lost an invalidation that it acknowledged after the follower saw the new one.
+func TestResendAfterMasterChange(t *testing.T) {
+	t.Parallel()
+	client, tr := tracedClient(t, startRedis(t).addr)
+	c := open(t, client, newTable(), WithMaxStaleness(time.Hour))
+	failOver := sync.OnceFunc(func() {
+		c.follower.mu.Lock()
+		defer c.follower.mu.Unlock()
+		c.follower.replID = "new master"
+	})
+	tr.failWith(func(cmds []redis.Cmder) error {
+		if isAppend(cmds[0]) {
+			failOver()
+		}
+		return nil
+	})
+	require.NoError(t, c.Invalidate(t.Context(), "k"))
+	log := must(client.XRange(t.Context(), c.server.logKey, "-", "+").Result())
+	assert.Len(t, log, 3, "the start of the epoch and two invalidations")
 }
