@@ -85,9 +85,9 @@ func NewBacked[K comparable, V any](capacity int, s Store[K, V], b Backing[K], o
 
 // mustImpl returns the implementation for methods that need a Store. It panics if b is the zero
 // Backed.
-func (b *Backed[K, V]) mustImpl() *loading.Backed[K, V] {
+func (b *Backed[K, V]) mustImpl(method string) *loading.Backed[K, V] {
 	if b.impl == nil {
-		panic("lru: use of a zero Backed, make one with NewBacked")
+		panic("lru: " + method + " called on a zero Backed; use NewBacked")
 	}
 	return b.impl
 }
@@ -106,7 +106,9 @@ func (b *Backed[K, V]) mustImpl() *loading.Backed[K, V] {
 //
 // If the store panics, the call that started the load panics with a [*PanicError]. Other callers
 // get an error wrapping both [ErrLoadPanic] and the PanicError.
-func (b *Backed[K, V]) Get(ctx context.Context, key K) (V, error) { return b.mustImpl().Get(ctx, key) }
+func (b *Backed[K, V]) Get(ctx context.Context, key K) (V, error) {
+	return b.mustImpl("Get").Get(ctx, key)
+}
 
 // GetMany is like Get for multiple keys. Keys that do not exist are omitted from the result. Keys
 // that are neither cached nor already loading are fetched with one LoadAll call if the store
@@ -119,7 +121,7 @@ func (b *Backed[K, V]) Get(ctx context.Context, key K) (V, error) { return b.mus
 // stale if each half of the batch has a failing key, or if LoadAll takes longer than StaleAfter to
 // fail.
 func (b *Backed[K, V]) GetMany(ctx context.Context, keys []K) (map[K]V, error) {
-	return b.mustImpl().GetMany(ctx, keys)
+	return b.mustImpl("GetMany").GetMany(ctx, keys)
 }
 
 // Peek returns the cached or dirty value for key and reports whether it was found. It never calls
@@ -146,19 +148,19 @@ func (b *Backed[K, V]) Peek(key K) (value V, ok bool) {
 // DirtyLimit other keys are dirty. If ctx is done during that wait, Set has no effect and returns
 // an error wrapping [ErrFull] and ctx.Err(). Blocked calls need not take effect in call order.
 func (b *Backed[K, V]) Set(ctx context.Context, key K, value V) error {
-	return b.mustImpl().Set(ctx, key, value, 0)
+	return b.mustImpl("Set").Set(ctx, key, value, 0)
 }
 
 // SetWithTTL is like Set, but caches the value for ttl, after which Get reloads it. A zero ttl
 // selects the TTL from [WithExpiry] or, failing that, [WithTTL]. If ttl is negative, the value is
 // saved but not cached.
 func (b *Backed[K, V]) SetWithTTL(ctx context.Context, key K, value V, ttl time.Duration) error {
-	return b.mustImpl().Set(ctx, key, value, ttl)
+	return b.mustImpl("SetWithTTL").Set(ctx, key, value, ttl)
 }
 
 // Delete removes key from the store and the cache. It blocks and reports errors like Set.
 func (b *Backed[K, V]) Delete(ctx context.Context, key K) error {
-	return b.mustImpl().Delete(ctx, key)
+	return b.mustImpl("Delete").Delete(ctx, key)
 }
 
 // Update calls f with the current value for key, loading it if necessary; ok reports whether the
@@ -172,7 +174,7 @@ func (b *Backed[K, V]) Delete(ctx context.Context, key K) error {
 // Update is not atomic across caches or processes that share a store, and can lose their updates.
 // Increment shared counters in the store and then call Invalidate.
 func (b *Backed[K, V]) Update(ctx context.Context, key K, f func(old V, ok bool) (V, bool)) (value V, err error) {
-	return b.mustImpl().Update(ctx, key, f)
+	return b.mustImpl("Update").Update(ctx, key, f)
 }
 
 // Invalidate drops the cached value for key and reports whether there was one. An in-flight load
@@ -256,7 +258,9 @@ func (b *Backed[K, V]) Weight() uint64 {
 
 // Resize changes the capacity and evicts the entries that do not fit. It does not
 // change DirtyLimit.
-func (b *Backed[K, V]) Resize(capacity int) error { return b.mustImpl().Cache().Resize(capacity) }
+func (b *Backed[K, V]) Resize(capacity int) error {
+	return b.mustImpl("Resize").Cache().Resize(capacity)
+}
 
 // Stats returns cache statistics. Hits and misses require [WithStats] and are counted per key
 // passed to Get or GetMany. A hit is a lookup served without calling the store.
@@ -270,7 +274,7 @@ func (b *Backed[K, V]) Stats() Stats {
 // Flush saves all pending writes immediately, making one attempt per key. It has no effect without
 // [WriteBehind]. If a save fails or ctx is done first, the error wraps the cause and includes the
 // number of unsaved keys. Those keys stay dirty and are retried later.
-func (b *Backed[K, V]) Flush(ctx context.Context) error { return b.mustImpl().Flush(ctx) }
+func (b *Backed[K, V]) Flush(ctx context.Context) error { return b.mustImpl("Flush").Flush(ctx) }
 
 // Close saves all pending writes, retrying failures, and waits for in-flight store calls to return
 // or time out.

@@ -264,7 +264,7 @@ func TestCallbackPanicAfterLateSave(t *testing.T) {
 		assertGet(t, c, 1, 10)
 		time.Sleep(time.Hour)
 		require.Len(t, r.all(), 1)
-		assert.ErrorContains(t, r.all()[0], "lru: eviction callback did not return: oh")
+		assert.ErrorContains(t, r.all()[0], "lru: eviction callback panicked or exited: oh")
 		assertGet(t, c, 1, 11)
 		assertClose(t, c)
 	})

@@ -135,7 +135,7 @@ func TestRefreshAheadExceedsTTL(t *testing.T) {
 	s := newFakeStore(t, nil)
 	for _, ahead := range []time.Duration{time.Minute, time.Hour} {
 		_, err := lru.NewBacked(100, s, lru.Backing[int]{RefreshAhead: ahead}, lru.WithTTL(time.Minute))
-		assert.EqualError(t, err, fmt.Sprintf("lru: Backing.RefreshAhead is %v, want less than the TTL of WithTTL, 1m0s", ahead))
+		assert.EqualError(t, err, fmt.Sprintf("lru: Backing.RefreshAhead is %v, want less than WithTTL (1m0s)", ahead))
 	}
 	newBacked(t, 100, s, lru.Backing[int]{RefreshAhead: time.Minute - 1}, lru.WithTTL(time.Minute))
 	newBacked(t, 100, s, lru.Backing[int]{RefreshAhead: time.Hour}, lru.WithTTL(time.Minute), lru.WithSliding())

@@ -507,7 +507,7 @@ func TestCloseTimeoutCancelsLoads(t *testing.T) {
 		})
 		synctest.Wait()
 		err := c.Close(timeoutCtx(t, time.Second))
-		assert.EqualError(t, err, "lru: calls of the Store in progress: 1: context deadline exceeded")
+		assert.EqualError(t, err, "lru: store calls still in flight: 1: context deadline exceeded")
 		group.Wait()
 		assertClose(t, c)
 	})
@@ -546,7 +546,7 @@ func TestBackedNaN(t *testing.T) {
 				assert.NoError(t, c.Set(bg, nan, whole{}))
 				assert.NoError(t, c.Delete(bg, nan))
 			} else {
-				assert.EqualError(t, c.Set(bg, nan, whole{}), "lru: key is not equal to itself, want one that is")
+				assert.EqualError(t, c.Set(bg, nan, whole{}), "lru: key is not equal to itself; WriteBehind does not support keys that contain NaN")
 			}
 			assert.False(t, c.Invalidate(nan))
 			assert.NoError(t, c.Close(bg))

@@ -152,12 +152,12 @@ func (b *Backing[K]) checkWrites(o *config) error {
 	switch {
 	case b.Writes == WriteBehind:
 		if b.DirtyLimit == 0 && o.weigher != nil {
-			return errors.New("lru: Backing.DirtyLimit is 0, want at least 1 with WithWeigher, where the capacity is not a number of keys")
+			return errors.New("lru: Backing.DirtyLimit is 0, want at least 1 because it has no default when WithWeigher is set")
 		}
 	case b.FlushInterval != 0:
-		return fmt.Errorf("lru: Backing.FlushInterval is %v, want 0 where Writes is %v", b.FlushInterval, b.Writes)
+		return fmt.Errorf("lru: Backing.FlushInterval is %v, want 0 when Writes is %v", b.FlushInterval, b.Writes)
 	case b.DirtyLimit != 0:
-		return fmt.Errorf("lru: Backing.DirtyLimit is %d, want 0 where Writes is %v", b.DirtyLimit, b.Writes)
+		return fmt.Errorf("lru: Backing.DirtyLimit is %d, want 0 when Writes is %v", b.DirtyLimit, b.Writes)
 	}
 	return nil
 }
@@ -165,7 +165,7 @@ func (b *Backing[K]) checkWrites(o *config) error {
 // checkTTLs rejects load and freshness settings that would have no effect with the given options.
 func (b *Backing[K]) checkTTLs(o *config, expiring bool) error {
 	if o.loadTimeout != 0 {
-		return errors.New("lru: WithLoadTimeout is for NewConcurrent, want Backing.LoadTimeout with NewBacked")
+		return errors.New("lru: WithLoadTimeout is for NewConcurrent; use Backing.LoadTimeout with NewBacked")
 	}
 	if b.StaleAfter != 0 && b.StaleIfError == 0 {
 		return fmt.Errorf("lru: Backing.StaleAfter is %v, but it needs StaleIfError", b.StaleAfter)
@@ -174,7 +174,7 @@ func (b *Backing[K]) checkTTLs(o *config, expiring bool) error {
 	// Compare with WithTTL only if it bounds every value's age. WithExpiry and the Store can choose
 	// longer TTLs, and WithSliding keeps a value alive as long as it is used.
 	if o.ttl > 0 && o.expiry == nil && !expiring && !o.sliding && b.RefreshAhead >= o.ttl {
-		return fmt.Errorf("lru: Backing.RefreshAhead is %v, want less than the TTL of WithTTL, %v", b.RefreshAhead, o.ttl)
+		return fmt.Errorf("lru: Backing.RefreshAhead is %v, want less than WithTTL (%v)", b.RefreshAhead, o.ttl)
 	}
 	for _, f := range []struct {
 		name  string
@@ -189,7 +189,7 @@ func (b *Backing[K]) checkTTLs(o *config, expiring bool) error {
 		case o.ttl == 0 && o.expiry == nil && !expiring:
 			return fmt.Errorf("lru: Backing.%s is %v, but it needs WithTTL or WithExpiry", f.name, f.value)
 		case o.sliding:
-			return fmt.Errorf("lru: Backing.%s is %v, want 0 with WithSliding, where values that are used do not expire", f.name, f.value)
+			return fmt.Errorf("lru: Backing.%s is %v, but it cannot be combined with WithSliding", f.name, f.value)
 		}
 	}
 	return nil

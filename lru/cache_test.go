@@ -325,20 +325,20 @@ func TestNewInvalidConfig(t *testing.T) {
 		"lru: capacity is 0, want at least 1":  newErr[int, int](0),
 		"lru: capacity is -5, want at least 1": newErr[int, int](-5),
 		"lru: policy is Policy(200), want one of LRU, FIFO, LIFO, MRU, LFU, Random, SIEVE, S3FIFO, Adaptive": newErr[int, int](1, lru.WithPolicy(200)),
-		"lru: option 1 is nil":                                                          newErr[int, int](1, lru.WithStats(), nil),
-		"lru: function of WithWeigher is nil":                                           newErr[int, int](1, lru.WithWeigher[int, int](nil)),
-		"lru: function of WithOnEvict is nil":                                           newErr[int, int](1, lru.WithOnEvict[int, int](nil)),
-		"lru: function of WithExpiry is nil":                                            newErr[int, int](1, lru.WithExpiry[int, int](nil)),
-		"lru: TTL of WithTTL is -1ns, want at least 0":                                  newErr[int, int](1, lru.WithTTL(-1)),
-		"lru: fraction of WithJitter is -0.1, want 0 <= fraction <= 1":                  newErr[int, int](1, lru.WithJitter(-0.1)),
-		"lru: fraction of WithJitter is 1.5, want 0 <= fraction <= 1":                   newErr[int, int](1, lru.WithJitter(1.5)),
-		"lru: fraction of WithJitter is NaN, want 0 <= fraction <= 1":                   newErr[int, int](1, lru.WithJitter(math.NaN())),
-		"lru: function of WithHasher is nil":                                            newErr[int, int](1, lru.WithHasher[int](nil)),
-		"lru: WithWeigher has a func(string, int) uint32, want a func(int, int) uint32": newErr[int, int](1, weigh),
-		"lru: WithExpiry has a func(string, int) time.Duration, want a func(int, int) time.Duration": newErr[int, int](1,
+		"lru: option 1 is nil":                                                                    newErr[int, int](1, lru.WithStats(), nil),
+		"lru: WithWeigher function must not be nil":                                               newErr[int, int](1, lru.WithWeigher[int, int](nil)),
+		"lru: WithOnEvict function must not be nil":                                               newErr[int, int](1, lru.WithOnEvict[int, int](nil)),
+		"lru: WithExpiry function must not be nil":                                                newErr[int, int](1, lru.WithExpiry[int, int](nil)),
+		"lru: WithTTL is -1ns, want at least 0":                                                   newErr[int, int](1, lru.WithTTL(-1)),
+		"lru: WithJitter fraction is -0.1, want 0 <= fraction <= 1":                               newErr[int, int](1, lru.WithJitter(-0.1)),
+		"lru: WithJitter fraction is 1.5, want 0 <= fraction <= 1":                                newErr[int, int](1, lru.WithJitter(1.5)),
+		"lru: WithJitter fraction is NaN, want 0 <= fraction <= 1":                                newErr[int, int](1, lru.WithJitter(math.NaN())),
+		"lru: WithHasher function must not be nil":                                                newErr[int, int](1, lru.WithHasher[int](nil)),
+		"lru: WithWeigher function has type func(string, int) uint32, want func(int, int) uint32": newErr[int, int](1, weigh),
+		"lru: WithExpiry function has type func(string, int) time.Duration, want func(int, int) time.Duration": newErr[int, int](1,
 			lru.WithExpiry(func(string, int) time.Duration { return 0 })),
-		"lru: WithHasher has a func(string) uint64, want a func(int) uint64": newErr[int, int](1, lru.WithHasher(func(string) uint64 { return 0 })),
-		"lru: WithOnEvict has a func(int, string, lru.Reason), want a func(int, int, lru.Reason)": newErr[int, int](1,
+		"lru: WithHasher function has type func(string) uint64, want func(int) uint64": newErr[int, int](1, lru.WithHasher(func(string) uint64 { return 0 })),
+		"lru: WithOnEvict function has type func(int, string, lru.Reason), want func(int, int, lru.Reason)": newErr[int, int](1,
 			lru.WithOnEvict(func(int, string, lru.Reason) {})),
 	} {
 		assert.EqualError(t, err, want)
@@ -434,7 +434,7 @@ func TestZeroCache(t *testing.T) {
 		"Update":     func() { c.Update("a", func(int, bool) (int, bool) { return 0, false }) },
 		"Resize":     func() { _ = c.Resize(3) },
 	} {
-		assert.PanicsWithValue(t, "lru: change of a zero Cache, make one with New", change, name)
+		assert.PanicsWithValue(t, "lru: write method called on a zero Cache; use New", change, name)
 	}
 	check(t, &c)
 }

@@ -80,7 +80,7 @@ func NewConcurrent[K comparable, V any](capacity int, opts ...Option) (*Concurre
 	return c, nil
 }
 
-const zeroConcurrent = "lru: change of a zero Concurrent, make one with NewConcurrent"
+const zeroConcurrent = "lru: write method called on a zero Concurrent; use NewConcurrent"
 
 // mustImpl returns the implementation for methods that write to the cache. It panics if c is the
 // zero Concurrent.

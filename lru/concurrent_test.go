@@ -422,12 +422,12 @@ func TestNewConcurrentInvalidConfig(t *testing.T) {
 		return err
 	}
 	for want, err := range map[string]error{
-		"lru: capacity is 0, want at least 1":                                     newErr(0),
-		"lru: capacity is -1, want at least 1":                                    newErr(-1),
-		"lru: number of WithShards is 0, want a power of two, at most 65536":      newErr(5, lru.WithShards(0)),
-		"lru: number of WithShards is 12, want a power of two, at most 65536":     newErr(5, lru.WithShards(12)),
-		"lru: number of WithShards is 131072, want a power of two, at most 65536": newErr(5, lru.WithShards(1<<17)),
-		"lru: WithHasher has a func(string) uint64, want a func(int) uint64":      newErr(5, lru.WithHasher(func(string) uint64 { return 0 })),
+		"lru: capacity is 0, want at least 1":                                          newErr(0),
+		"lru: capacity is -1, want at least 1":                                         newErr(-1),
+		"lru: WithShards is 0, want a power of two, at most 65536":                     newErr(5, lru.WithShards(0)),
+		"lru: WithShards is 12, want a power of two, at most 65536":                    newErr(5, lru.WithShards(12)),
+		"lru: WithShards is 131072, want a power of two, at most 65536":                newErr(5, lru.WithShards(1<<17)),
+		"lru: WithHasher function has type func(string) uint64, want func(int) uint64": newErr(5, lru.WithHasher(func(string) uint64 { return 0 })),
 		"lru: WithShards is for NewConcurrent, not for New": func() error {
 			_, err := lru.New[int, int](5, lru.WithShards(2))
 			return err
@@ -479,7 +479,7 @@ func TestZeroConcurrent(t *testing.T) {
 	}
 	c.Clear()
 	_, err := c.WriteTo(nil)
-	assert.EqualError(t, err, "lru: zero Concurrent has nothing to encode, make one with NewConcurrent")
+	assert.EqualError(t, err, "lru: cannot encode a zero Concurrent; use NewConcurrent")
 	for name, change := range map[string]func(){
 		"Set":        func() { c.Set("a", 1) },
 		"SetHashed":  func() { c.SetHashed(1, "a", 1) },
@@ -490,7 +490,7 @@ func TestZeroConcurrent(t *testing.T) {
 		"Update":     func() { c.Update("a", func(int, bool) (int, bool) { return 0, false }) },
 		"Resize":     func() { _ = c.Resize(3) },
 	} {
-		assert.PanicsWithValue(t, "lru: change of a zero Concurrent, make one with NewConcurrent", change, name)
+		assert.PanicsWithValue(t, "lru: write method called on a zero Concurrent; use NewConcurrent", change, name)
 	}
 	check(t, &c)
 }

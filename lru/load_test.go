@@ -249,9 +249,9 @@ func TestGetOrLoadPanicAndGoexit(t *testing.T) {
 		wraps   error
 		text    string
 	}{
-		"panic": {func() { panic("no such user") }, loadResult{panicked: "no such user"}, nil, "lru: load did not return: no such user"},
-		"error": {func() { panic(errStore) }, loadResult{panicked: errStore}, errStore, "lru: load did not return: store is down"},
-		"exit":  {runtime.Goexit, loadResult{exited: true}, nil, "lru: load did not return: it called runtime.Goexit"},
+		"panic": {func() { panic("no such user") }, loadResult{panicked: "no such user"}, nil, "lru: load panicked or exited: no such user"},
+		"error": {func() { panic(errStore) }, loadResult{panicked: errStore}, errStore, "lru: load panicked or exited: store is down"},
+		"exit":  {runtime.Goexit, loadResult{exited: true}, nil, "lru: load panicked or exited: runtime.Goexit was called"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

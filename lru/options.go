@@ -58,7 +58,7 @@ func WithTTL(d time.Duration) Option {
 	return func(c *config) {
 		c.ttl = d
 		if d < 0 {
-			c.fail(cache.Errorf("lru: TTL of WithTTL is %v, want at least 0", d))
+			c.fail(cache.Errorf("lru: WithTTL is %v, want at least 0", d))
 		}
 	}
 }
@@ -82,7 +82,7 @@ func WithJitter(fraction float64) Option {
 	return func(c *config) {
 		c.jitter = fraction
 		if !(fraction >= 0 && fraction <= 1) {
-			c.fail(cache.Errorf("lru: fraction of WithJitter is %g, want 0 <= fraction <= 1", fraction))
+			c.fail(cache.Errorf("lru: WithJitter fraction is %g, want 0 <= fraction <= 1", fraction))
 		}
 	}
 }
@@ -122,7 +122,7 @@ func WithShards(n int) Option {
 	return func(c *config) {
 		c.base.Shards = n
 		if n < 1 || n > cache.MaxShards || n&(n-1) != 0 {
-			c.fail(cache.Errorf("lru: number of WithShards is %d, want a power of two, at most %d", n, cache.MaxShards))
+			c.fail(cache.Errorf("lru: WithShards is %d, want a power of two, at most %d", n, cache.MaxShards))
 		}
 	}
 }
@@ -155,7 +155,7 @@ func WithLoadTimeout(d time.Duration) Option {
 	return func(c *config) {
 		c.loadTimeout = d
 		if d <= 0 {
-			c.fail(cache.Errorf("lru: duration of WithLoadTimeout is %v, want more than 0", d))
+			c.fail(cache.Errorf("lru: WithLoadTimeout is %v, want more than 0", d))
 		}
 	}
 }
@@ -195,7 +195,7 @@ func (c *config) fail(err error) {
 // because an interface that holds a nil function does not compare equal to nil.
 func (c *config) requireFunc(option string, f any, isNil bool) any {
 	if isNil {
-		c.fail(cache.Errorf("lru: function of %s is nil", option))
+		c.fail(cache.Errorf("lru: %s function must not be nil", option))
 	}
 	return f
 }
@@ -263,7 +263,7 @@ func assertFunc[F any](f *F, given any, option string) error {
 	}
 	fn, ok := given.(F)
 	if !ok {
-		return cache.Errorf("lru: %s has a %T, want a %T", option, given, *f)
+		return cache.Errorf("lru: %s function has type %T, want %T", option, given, *f)
 	}
 	*f = fn
 	return nil

@@ -210,7 +210,7 @@ func TestBackedSnapshot(t *testing.T) {
 					assert.Equal(t, map[bool]time.Duration{true: time.Minute, false: time.Hour}[key == 4]-age, left, name)
 				}
 				_, err = d.ReadFromAged(bytes.NewReader(encoded.Bytes()), -1)
-				assert.EqualError(t, err, "lru: age of an encoding is -1ns, want at least 0")
+				assert.EqualError(t, err, "lru: snapshot age is -1ns, want at least 0")
 			}
 		}
 	})

@@ -55,7 +55,7 @@ func (c *Concurrent[K, V]) WriteTo(w io.Writer) (int64, error) {
 	if s := c.impl.Load(); s != nil {
 		return cache.PlainCopier(&s.cache).WriteTo(w)
 	}
-	return 0, errors.New("lru: zero Concurrent has nothing to encode, make one with NewConcurrent")
+	return 0, errors.New("lru: cannot encode a zero Concurrent; use NewConcurrent")
 }
 
 // ReadFrom replaces the cache's contents with data written by any cache type; see [Cache.ReadFrom].
@@ -109,7 +109,7 @@ func (b *Backed[K, V]) ReadFrom(r io.Reader) (int64, error) { return b.ReadFromA
 // ReadFromAged is like ReadFrom, but subtracts age from the saved TTLs; see
 // [Cache.ReadFromAged].
 func (b *Backed[K, V]) ReadFromAged(r io.Reader, age time.Duration) (int64, error) {
-	copier := &b.mustImpl().Copier
+	copier := &b.mustImpl("ReadFrom").Copier
 	const forZero = false // mustImpl has already panicked if b is zero
 	encoded, n, err := cache.ReadEncoding[K, V](r, age, forZero)
 	if err != nil {

@@ -150,11 +150,11 @@ func TestReadFromInvalidSnapshot(t *testing.T) {
 			put(b, 1, 0)
 			return b
 		}},
-		{"LRU", "capacity below entries", "5 entries in a cache of 4", func(b []byte) []byte {
+		{"LRU", "capacity below entries", "5 entries exceed the capacity of 4", func(b []byte) []byte {
 			put(b, 1, 4)
 			return b
 		}},
-		{"LRU", "entries", "18446744073709551615 entries in", func(b []byte) []byte {
+		{"LRU", "entries", "18446744073709551615 entries cannot fit in", func(b []byte) []byte {
 			put(b, 2, math.MaxUint64)
 			return b
 		}},
@@ -162,15 +162,15 @@ func TestReadFromInvalidSnapshot(t *testing.T) {
 			put(b, 2, 4)
 			return b
 		}},
-		{"LRU", "one entry more", "6 entries in a cache of 5", func(b []byte) []byte {
+		{"LRU", "one entry more", "6 entries exceed the capacity of 5", func(b []byte) []byte {
 			put(b, 2, 6)
 			return b
 		}},
-		{"LRU", "pinned entries without weights", "1 pinned entries of 5", func(b []byte) []byte {
+		{"LRU", "pinned entries without weights", "invalid pinned count 1 for 5 entries", func(b []byte) []byte {
 			put(b, 3, 1)
 			return b
 		}},
-		{"weighted", "more pinned entries than entries", "5 pinned entries of 4", func(b []byte) []byte {
+		{"weighted", "more pinned entries than entries", "invalid pinned count 5 for 4 entries", func(b []byte) []byte {
 			put(b, 3, 5)
 			return b
 		}},
@@ -194,11 +194,11 @@ func TestReadFromInvalidSnapshot(t *testing.T) {
 			b[payload] = 127
 			return b
 		}},
-		{"LRU", "key twice", "key of entry 1 occurs twice", func(b []byte) []byte {
+		{"LRU", "key twice", "entry 1 has a duplicate key", func(b []byte) []byte {
 			copy(b[payload+6:], b[payload:payload+6])
 			return b
 		}},
-		{"LFU", "count 0", "LFU does not allow note 0 in entry 0", func(b []byte) []byte {
+		{"LFU", "count 0", "LFU does not allow policy state 0 in entry 0", func(b []byte) []byte {
 			*policyState(b, 0) = 0
 			return b
 		}},
@@ -206,15 +206,15 @@ func TestReadFromInvalidSnapshot(t *testing.T) {
 			*policyState(b, 0) = 100
 			return b
 		}},
-		{"SIEVE", "mark", "SIEVE does not allow note 4 in entry 0", func(b []byte) []byte {
+		{"SIEVE", "mark", "SIEVE does not allow policy state 4 in entry 0", func(b []byte) []byte {
 			*policyState(b, 0) = 4
 			return b
 		}},
-		{"SIEVE", "two hands", "SIEVE does not allow note 2 in entry", func(b []byte) []byte {
+		{"SIEVE", "two hands", "SIEVE does not allow policy state 2 in entry", func(b []byte) []byte {
 			*policyState(b, 0), *policyState(b, 1) = 2, 2
 			return b
 		}},
-		{"S3FIFO", "state", "S3FIFO does not allow note 8 in entry 0", func(b []byte) []byte {
+		{"S3FIFO", "state", "S3FIFO does not allow policy state 8 in entry 0", func(b []byte) []byte {
 			*policyState(b, 0) = 8
 			return b
 		}},
@@ -222,7 +222,7 @@ func TestReadFromInvalidSnapshot(t *testing.T) {
 			*policyState(b, 0), *policyState(b, 1) = 4, 0
 			return b
 		}},
-		{"Random", "note", "Random does not allow note 1 in entry 0", func(b []byte) []byte {
+		{"Random", "note", "Random does not allow policy state 1 in entry 0", func(b []byte) []byte {
 			*policyState(b, 0) = 1
 			return b
 		}},
@@ -358,6 +358,6 @@ func TestReadFromInflatedEntryCount(t *testing.T) {
 	var err error
 	used := testkit.AllocatedBytes(func() { _, err = c.ReadFrom(bytes.NewReader(encoded)) })
 	require.ErrorIs(t, err, lru.ErrCorrupt)
-	require.ErrorContains(t, err, "key of entry 1 occurs twice")
+	require.ErrorContains(t, err, "entry 1 has a duplicate key")
 	require.LessOrEqual(t, used, uint64(20*len(encoded)))
 }

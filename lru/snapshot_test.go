@@ -258,19 +258,19 @@ func TestSnapshotWithUnsupportedTypes(t *testing.T) {
 	var out bytes.Buffer
 	c := must(lru.New[float64, whole](1))
 	_, err := c.WriteTo(&out)
-	assert.EqualError(t, err, "lru: type of values is lru_test.whole, want a number, bool, string, []byte or a type with MarshalBinary and UnmarshalBinary")
+	assert.EqualError(t, err, "lru: value type is lru_test.whole, want a number, bool, string, []byte or a type with MarshalBinary and UnmarshalBinary")
 	_, err = new(lru.Cache[int, int]).WriteTo(&out)
-	assert.EqualError(t, err, "lru: zero Cache has nothing to encode, make one with New")
+	assert.EqualError(t, err, "lru: cannot encode a zero Cache; use New")
 	assert.Zero(t, out.Len(), "nothing should be written before the error")
 
 	_, err = c.ReadFrom(bytes.NewReader(encode(t, newDigitCache())))
-	assert.ErrorContains(t, err, "lru: type of values is lru_test.whole, want")
+	assert.ErrorContains(t, err, "lru: value type is lru_test.whole, want")
 	for _, c := range []io.ReaderFrom{must(lru.New[string, int](1)), must(lru.New[string, string](1))} {
 		_, err := c.ReadFrom(bytes.NewReader(encode(t, newDigitCache())))
 		assert.ErrorIs(t, err, lru.ErrIncompatible)
 	}
 	_, err = must(lru.New[string, int](1)).ReadFrom(bytes.NewReader(encode(t, newDigitCache())))
-	assert.EqualError(t, err, "lru: incompatible: encoding is of int64 to int64, cache of string to int64")
+	assert.EqualError(t, err, "lru: incompatible: snapshot maps int64 to int64, but the cache maps string to int64")
 }
 
 func TestSnapshotIOErrors(t *testing.T) {

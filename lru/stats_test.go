@@ -126,7 +126,7 @@ func TestConcurrentObserver(t *testing.T) {
 		}, seen.take())
 	})
 	_, err := lru.NewConcurrent[int, int](1, lru.WithObserver(nil))
-	assert.EqualError(t, err, "lru: function of WithObserver is nil")
+	assert.EqualError(t, err, "lru: WithObserver function must not be nil")
 	_, err = lru.New[int, int](1, lru.WithObserver(func(context.Context, lru.Event) {}))
 	assert.EqualError(t, err, "lru: WithObserver is for NewConcurrent and NewBacked, not for New")
 }

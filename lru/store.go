@@ -88,7 +88,7 @@ type readOnly[K comparable, V any] func(context.Context, K) (V, error)
 func (load readOnly[K, V]) Load(ctx context.Context, key K) (V, error) {
 	if load == nil {
 		var none V
-		return none, errors.New("lru: ReadOnly(nil), want a function")
+		return none, errors.New("lru: ReadOnly function must not be nil")
 	}
 	return load(ctx, key)
 }

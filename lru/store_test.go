@@ -54,7 +54,7 @@ func TestReadOnly(t *testing.T) {
 	c, err := lru.NewBacked(10, lru.ReadOnly[string, int](nil), lru.Backing[string]{})
 	require.NoError(t, err)
 	_, err = c.Get(ctx, "a")
-	require.EqualError(t, err, "lru: ReadOnly(nil), want a function")
+	require.EqualError(t, err, "lru: ReadOnly function must not be nil")
 	require.EqualError(t, c.Set(ctx, "a", 1), "lru: store is read-only")
 	require.ErrorIs(t, c.Delete(ctx, "a"), lru.ErrReadOnly)
 	_, err = c.Update(ctx, "a", func(int, bool) (int, bool) { return 1, true })

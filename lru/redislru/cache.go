@@ -67,7 +67,7 @@ func New[K comparable, V any](client redis.UniversalClient, name string, capacit
 		return nil, errors.New("redislru: store is nil")
 	}
 	if _, ok := store.(lru.ExpiringStore[K, V]); ok {
-		return nil, fmt.Errorf("redislru: store is a %T with LoadWithTTL, want one without: all values have the same TTL", store)
+		return nil, fmt.Errorf("redislru: store %T implements LoadWithTTL, which is not supported; use WithTTL", store)
 	}
 	server, err := newServer(client, name, config.timeout)
 	if err != nil {
@@ -152,9 +152,9 @@ func (c *Cache[K, V]) expire(text string) {
 }
 
 // mustInit returns c, or panics if c is the zero Cache.
-func (c *Cache[K, V]) mustInit() *Cache[K, V] {
+func (c *Cache[K, V]) mustInit(method string) *Cache[K, V] {
 	if c.local == nil {
-		panic("redislru: use of a zero Cache, make one with New")
+		panic("redislru: " + method + " called on a zero Cache; use New")
 	}
 	return c
 }
@@ -162,7 +162,7 @@ func (c *Cache[K, V]) mustInit() *Cache[K, V] {
 // Get returns the value for key from the local cache, the L2 cache or the store, in that order. It
 // returns the same errors as [lru.Backed.Get], and never a Redis error.
 func (c *Cache[K, V]) Get(ctx context.Context, key K) (V, error) {
-	if f := c.mustInit().follower; !f.clock.InUse(f.trustedReading.Load()) { // enforceStaleness, inlined by hand
+	if f := c.mustInit("Get").follower; !f.clock.InUse(f.trustedReading.Load()) { // enforceStaleness, inlined by hand
 		f.enforceSlow()
 	}
 	return c.local.Get(ctx, key)
@@ -174,7 +174,7 @@ func (c *Cache[K, V]) Get(ctx context.Context, key K) (V, error) {
 // With an L2 cache, the keys share one [WithStoreTimeout] and wait for each other, so the store's
 // Load must not call Get for another key in the batch.
 func (c *Cache[K, V]) GetMany(ctx context.Context, keys []K) (map[K]V, error) {
-	c.mustInit().follower.enforceStaleness()
+	c.mustInit("GetMany").follower.enforceStaleness()
 	return c.local.GetMany(ctx, keys)
 }
 
@@ -205,12 +205,12 @@ func (c *Cache[K, V]) Len() int {
 // Do not call Set inside a transaction. Write to the database directly and call [Cache.Invalidate]
 // after the commit.
 func (c *Cache[K, V]) Set(ctx context.Context, key K, value V) error {
-	return c.mustInit().local.Set(ctx, key, value)
+	return c.mustInit("Set").local.Set(ctx, key, value)
 }
 
 // Delete removes key from the store, and otherwise works like Set.
 func (c *Cache[K, V]) Delete(ctx context.Context, key K) error {
-	return c.mustInit().local.Delete(ctx, key)
+	return c.mustInit("Delete").local.Delete(ctx, key)
 }
 
 // Invalidate drops keys from all processes and the L2 cache. Call it after committing a change
@@ -220,7 +220,7 @@ func (c *Cache[K, V]) Invalidate(ctx context.Context, keys ...K) error {
 	if err := checkKeys(keys...); err != nil {
 		return err
 	}
-	err := c.mustInit().outbox.send(ctx, formatKeys(keys))
+	err := c.mustInit("Invalidate").outbox.send(ctx, formatKeys(keys))
 	// Expire local copies after the L2 deletion, or a load could refetch the stale L2 value.
 	for _, key := range keys {
 		c.local.Expire(key)
@@ -230,7 +230,7 @@ func (c *Cache[K, V]) Invalidate(ctx context.Context, keys ...K) error {
 
 // InvalidateAll is like Invalidate for every key. It takes constant time in Redis.
 func (c *Cache[K, V]) InvalidateAll(ctx context.Context) error {
-	err := c.mustInit().outbox.sendAll(ctx)
+	err := c.mustInit("InvalidateAll").outbox.sendAll(ctx)
 	if err != nil {
 		c.local.ExpireAll()
 	}
@@ -240,7 +240,7 @@ func (c *Cache[K, V]) InvalidateAll(ctx context.Context) error {
 // Flush blocks until Redis has acknowledged the invalidations of all completed calls. It returns
 // immediately if none are pending. If ctx is done first, the error wraps ctx.Err() and
 // [ErrUnavailable]. Flush does not wait for the repeated invalidations that follow a failed write.
-func (c *Cache[K, V]) Flush(ctx context.Context) error { return c.mustInit().outbox.flush(ctx) }
+func (c *Cache[K, V]) Flush(ctx context.Context) error { return c.mustInit("Flush").outbox.flush(ctx) }
 
 const (
 	// closeGrace is how long each phase of Close continues after its context is done. Programs often

@@ -235,28 +235,28 @@ func TestInvalidArguments(t *testing.T) {
 	}
 	failure := func(_ *Cache[string, string], err error) error { return err }
 	for want, err := range map[string]error{
-		"redislru: client is nil":                                    failure(New((*redis.Client)(nil), "name", 1, db)),
-		"client is nil":                                              Invalidate(t.Context(), nil, "name", 1),
-		"redislru: client is a Ring":                                 failure(New(ring, "name", 1, db)),
-		`redislru: name is ""`:                                       InvalidateAll(t.Context(), client, ""),
-		"redislru: store is nil":                                     failure(New[string, string](client, "name", 1, nil)),
-		"with LoadWithTTL, want one without":                         failure(New(client, "name", 1, expiring{db})),
-		"capacity is 0":                                              failure(New(client, "name", 0, db)),
-		"redislru: option 0 of New is nil":                           with(nil),
-		"redislru: WithTTL is 0s, want 1ms to ten years":             with(WithTTL(0)),
-		"redislru: WithMaxStaleness is 1ms, want 100ms to ten years": with(WithMaxStaleness(time.Millisecond)),
-		"redislru: WithTimeout is -1s":                               with(WithTimeout(-time.Second)),
-		"redislru: WithStoreTimeout is 0s":                           with(WithStoreTimeout(0)),
-		"redislru: WithNegativeTTL is 0s":                            with(WithNegativeTTL(0)),
-		"redislru: WithStaleIfError is 0s":                           with(WithStaleIfError(0)),
-		"redislru: WithStaleAfter is 0s":                             with(WithStaleIfError(time.Hour), WithStaleAfter(0)),
-		"redislru: WithStaleAfter needs WithStaleIfError":            with(WithStaleAfter(time.Second)),
-		"redislru: WithSecondLevel is 2562047h47m16.854775807s":      with(WithSecondLevel(lru.NoTimeout)),
-		"redislru: WithLease needs WithSecondLevel":                  with(WithLease(time.Second)),
-		"redislru: WithCodec needs WithSecondLevel":                  with(WithCodec(marshalText, unmarshalText)),
-		"redislru: WithCodec has a nil function":                     with(withL2, WithCodec(nil, unmarshalText)),
-		"redislru: WithErrorHandler is nil":                          with(WithErrorHandler(nil)),
-		"WithLoadTimeout is for NewConcurrent":                       with(WithLocal(lru.WithLoadTimeout(time.Second))),
+		"redislru: client is nil":                                failure(New((*redis.Client)(nil), "name", 1, db)),
+		"client is nil":                                          Invalidate(t.Context(), nil, "name", 1),
+		"redislru: client is a Ring":                             failure(New(ring, "name", 1, db)),
+		`redislru: name is ""`:                                   InvalidateAll(t.Context(), client, ""),
+		"redislru: store is nil":                                 failure(New[string, string](client, "name", 1, nil)),
+		"implements LoadWithTTL, which is not supported":         failure(New(client, "name", 1, expiring{db})),
+		"capacity is 0":                                          failure(New(client, "name", 0, db)),
+		"redislru: option 0 of New is nil":                       with(nil),
+		"redislru: WithTTL is 0s, want between 1ms and 10 years": with(WithTTL(0)),
+		"redislru: WithMaxStaleness is 1ms, want between 100ms and 10 years": with(WithMaxStaleness(time.Millisecond)),
+		"redislru: WithTimeout is -1s":                                       with(WithTimeout(-time.Second)),
+		"redislru: WithStoreTimeout is 0s":                                   with(WithStoreTimeout(0)),
+		"redislru: WithNegativeTTL is 0s":                                    with(WithNegativeTTL(0)),
+		"redislru: WithStaleIfError is 0s":                                   with(WithStaleIfError(0)),
+		"redislru: WithStaleAfter is 0s":                                     with(WithStaleIfError(time.Hour), WithStaleAfter(0)),
+		"redislru: WithStaleAfter needs WithStaleIfError":                    with(WithStaleAfter(time.Second)),
+		"redislru: WithSecondLevel is 2562047h47m16.854775807s":              with(WithSecondLevel(lru.NoTimeout)),
+		"redislru: WithLease needs WithSecondLevel":                          with(WithLease(time.Second)),
+		"redislru: WithCodec needs WithSecondLevel":                          with(WithCodec(marshalText, unmarshalText)),
+		"redislru: WithCodec functions must not be nil":                      with(withL2, WithCodec(nil, unmarshalText)),
+		"redislru: WithErrorHandler function must not be nil":                with(WithErrorHandler(nil)),
+		"WithLoadTimeout is for NewConcurrent":                               with(WithLocal(lru.WithLoadTimeout(time.Second))),
 	} {
 		assert.ErrorContains(t, err, want)
 	}
@@ -275,5 +275,5 @@ func TestZeroCache(t *testing.T) {
 	assert.Zero(t, c.Len())
 	assert.Zero(t, c.Stats())
 	assert.NoError(t, c.Close(t.Context()))
-	assert.PanicsWithValue(t, "redislru: use of a zero Cache, make one with New", func() { _, _ = c.Get(t.Context(), "k") })
+	assert.PanicsWithValue(t, "redislru: Get called on a zero Cache; use New", func() { _, _ = c.Get(t.Context(), "k") })
 }

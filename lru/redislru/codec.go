@@ -16,7 +16,7 @@ type codec[V any] struct {
 
 // errNoShapeHash means that a value is plain JSON without a shape hash, as written by older
 // releases. Such a value counts as a miss, but is not reported to the error handler.
-var errNoShapeHash = errors.New("the value has no mark of its shape")
+var errNoShapeHash = errors.New("cached value has no shape hash")
 
 // newCodec returns the codec set by WithCodec, or the default JSON codec.
 func newCodec[V any](c *config) codec[V] {
@@ -45,10 +45,10 @@ func jsonCodec[V any]() codec[V] {
 		// Decode the result to verify that other processes would see the same value.
 		var decoded V
 		if err := json.Unmarshal(data, &decoded); err != nil {
-			return nil, fmt.Errorf("its JSON cannot be decoded, so it stays out of Redis; see WithCodec: %w", err)
+			return nil, fmt.Errorf("its JSON cannot be decoded, so it is not stored in Redis (see WithCodec): %w", err)
 		}
 		if path, lost := findLoss(&value, &decoded); lost {
-			return nil, fmt.Errorf("JSON does not preserve value%s of a %T, so it stays out of Redis; see WithCodec", path, value)
+			return nil, fmt.Errorf("JSON does not preserve value%s of a %T, so the value is not stored in Redis; see WithCodec", path, value)
 		}
 		return append(data, suffix...), nil
 	}
@@ -60,7 +60,7 @@ func jsonCodec[V any]() codec[V] {
 		if json.Valid(data) {
 			return value, errNoShapeHash
 		}
-		return value, fmt.Errorf("it was not written for this shape of %v", reflect.TypeFor[V]())
+		return value, fmt.Errorf("cached value does not match the current definition of %v", reflect.TypeFor[V]())
 	}
 	return codec[V]{encode: encode, decode: decode}
 }

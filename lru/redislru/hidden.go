@@ -9,5 +9,5 @@ type hidden struct {
 }
 
 func (hidden) MarshalText() ([]byte, error) {
-	return nil, errors.New("redislru: the value would be lost in this encoding: store its settings")
+	return nil, errors.New("redislru: a Cache cannot be serialized; store its settings instead")
 }

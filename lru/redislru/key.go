@@ -29,7 +29,7 @@ func isBasicKey[K comparable]() bool {
 // checkKeyType returns an error if K is not a supported key type.
 func checkKeyType[K comparable]() error {
 	if _, hasText := any(new(K)).(textKey); !hasText && !isBasicKey[K]() {
-		return fmt.Errorf("redislru: type of keys is %v, want a string, an integer, or a type with MarshalText and UnmarshalText that is not a pointer", reflect.TypeFor[K]())
+		return fmt.Errorf("redislru: key type is %v, want a string, an integer, or a non-pointer type with MarshalText and UnmarshalText", reflect.TypeFor[K]())
 	}
 	return nil
 }
@@ -48,10 +48,10 @@ func checkKeys[K comparable](keys ...K) error {
 		}
 		text, err := marshaler.MarshalText()
 		if err != nil {
-			return fmt.Errorf("redislru: key %v has no text: %w", key, err)
+			return fmt.Errorf("redislru: key %v cannot be marshaled as text: %w", key, err)
 		}
 		if restored, ok := parseKey[K](string(text)); !ok || restored != key {
-			return fmt.Errorf("redislru: key is %v, want one that equals what UnmarshalText makes of its text %q", key, text)
+			return fmt.Errorf("redislru: key %v does not round-trip through MarshalText and UnmarshalText (text is %q)", key, text)
 		}
 	}
 	return nil

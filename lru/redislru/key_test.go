@@ -68,13 +68,13 @@ func TestUnsupportedKeys(t *testing.T) {
 	client := startRedis(t).client()
 	type textless uuid
 	_, err := New(client, cacheName, 1, new(table[textless, string]))
-	assert.ErrorContains(t, err, "type of keys is redislru.textless, want a string, an integer, or a type with MarshalText")
-	assert.ErrorContains(t, Invalidate(t.Context(), client, cacheName, 1.5), "type of keys is float64")
-	assert.ErrorContains(t, Invalidate(t.Context(), client, cacheName, new(uuid)), "type of keys is *redislru.uuid")
-	assert.ErrorContains(t, Invalidate(t.Context(), client, cacheName, struct{}{}), "type of keys is struct {}")
+	assert.ErrorContains(t, err, "key type is redislru.textless, want a string, an integer, or a non-pointer type with MarshalText")
+	assert.ErrorContains(t, Invalidate(t.Context(), client, cacheName, 1.5), "key type is float64")
+	assert.ErrorContains(t, Invalidate(t.Context(), client, cacheName, new(uuid)), "key type is *redislru.uuid")
+	assert.ErrorContains(t, Invalidate(t.Context(), client, cacheName, struct{}{}), "key type is struct {}")
 
 	now := time.Now()
-	assert.ErrorContains(t, Invalidate(t.Context(), client, cacheName, now), "want one that equals what UnmarshalText makes of its text")
+	assert.ErrorContains(t, Invalidate(t.Context(), client, cacheName, now), "does not round-trip through MarshalText and UnmarshalText")
 	assert.NoError(t, Invalidate(t.Context(), client, cacheName, now.UTC().Round(0)))
 
 	for _, opts := range [][]Option{nil, {withL2}} {
@@ -83,7 +83,7 @@ func TestUnsupportedKeys(t *testing.T) {
 		var zero uuid
 		_, err := c.Get(ctx, zero)
 		for _, err := range []error{err, c.Set(ctx, zero, ""), c.Delete(ctx, zero), c.Invalidate(ctx, zero), Invalidate(ctx, client, cacheName, zero)} {
-			assert.ErrorContains(t, err, "has no text: it is zero")
+			assert.ErrorContains(t, err, "cannot be marshaled as text: it is zero")
 		}
 	}
 }

@@ -63,7 +63,7 @@ const maxDuration = 10 * 365 * 24 * time.Hour
 func (c *config) set(field *time.Duration, option string, d, minimum time.Duration) {
 	*field = d
 	if d < minimum || d > maxDuration {
-		c.Fail("%s is %v, want %v to ten years", option, d, minimum)
+		c.Fail("%s is %v, want between %v and 10 years", option, d, minimum)
 	}
 }
 
@@ -160,7 +160,7 @@ func WithCodec(marshal func(v any) ([]byte, error), unmarshal func(data []byte, 
 		c.marshal = marshal
 		c.unmarshal = unmarshal
 		if marshal == nil || unmarshal == nil {
-			c.Fail("WithCodec has a nil function, want two")
+			c.Fail("WithCodec functions must not be nil")
 		}
 	}
 }
@@ -172,7 +172,7 @@ func WithErrorHandler(f func(error)) Option {
 	return func(c *config) {
 		c.onError = f
 		if f == nil {
-			c.Fail("WithErrorHandler is nil, want a function")
+			c.Fail("WithErrorHandler function must not be nil")
 		}
 	}
 }

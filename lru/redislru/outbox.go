@@ -177,7 +177,7 @@ func (o *outbox) publish(ctx context.Context, keys []string, alwaysAppend bool) 
 			return logged, err
 		}
 		if err := ctx.Err(); err != nil {
-			return false, fmt.Errorf("%w: the master has changed: %w", ErrUnavailable, err)
+			return false, fmt.Errorf("%w: the master changed while invalidations were in flight: %w", ErrUnavailable, err)
 		}
 	}
 }

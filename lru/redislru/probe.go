@@ -49,7 +49,7 @@ func isConfigError(err error) bool {
 }
 
 func commandError(command string, cause error) error {
-	return configError{fmt.Errorf("the cache needs %s, which Redis refuses: %w", command, cause)}
+	return configError{fmt.Errorf("the cache needs %s, but Redis rejected it: %w", command, cause)}
 }
 
 // probe tries each command that the cache needs without modifying any data, and detects whether the
@@ -116,7 +116,7 @@ func (s *server) probeSlots(ctx context.Context) error {
 
 	for _, cmd := range cmds {
 		if isRedirect(cmd.Err()) {
-			return configError{fmt.Errorf("client is a Client for one of several nodes, want a ClusterClient: %w", cmd.Err())}
+			return configError{fmt.Errorf("client is connected to one node of a Redis Cluster; use a ClusterClient: %w", cmd.Err())}
 		}
 	}
 	return nil

@@ -71,7 +71,7 @@ func TestNewRejectsMisconfiguredClient(t *testing.T) {
 	server, nodes := startRedis(t), startCluster(t, 3, "{rows}")
 	server.do("ACL", "SETUSER", "cache", "on", ">secret", "+@all", "~redislru:1:{rows}:*")
 	for want, client := range map[string]redis.UniversalClient{
-		"want a ClusterClient":     redis.NewUniversalClient(&redis.UniversalOptions{Addrs: []string{nodes[0].addr}}),
+		"use a ClusterClient":      redis.NewUniversalClient(&redis.UniversalOptions{Addrs: []string{nodes[0].addr}}),
 		"cluster support disabled": redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{server.addr}}),
 		"WRONGPASS":                redis.NewClient(&redis.Options{Addr: server.addr, Username: "cache", Password: "wrong"}),
 		"NOPERM":                   redis.NewClient(&redis.Options{Addr: server.addr, Username: "cache", Password: "secret"}),

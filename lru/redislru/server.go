@@ -35,10 +35,10 @@ func newServer(client redis.UniversalClient, name string, timeout time.Duration)
 		return nil, errors.New("redislru: client is nil")
 	}
 	if _, ok := client.(*redis.Ring); ok {
-		return nil, errors.New("redislru: client is a Ring, want a Client or a ClusterClient: the processes of a Ring can disagree on which shard has a key")
+		return nil, errors.New("redislru: client is a Ring, want a Client or a ClusterClient: with a Ring, processes can disagree on which shard owns a key")
 	}
 	if name == "" {
-		return nil, errors.New(`redislru: name is "", want one that all processes share`)
+		return nil, errors.New(`redislru: name is ""; use the same nonempty name in every process`)
 	}
 
 	const prefix = "redislru:1:" // 1 is the key format version

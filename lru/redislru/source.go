@@ -60,7 +60,7 @@ func (s *source[K, V]) Delete(ctx context.Context, key K) error {
 func (s *source[K, V]) invalidate(ctx context.Context, key K) {
 	text := formatKey(key)
 	if err := s.outbox.send(context.WithoutCancel(ctx), []string{text}); err != nil {
-		s.config.onError(fmt.Errorf("redislru: the invalidation of key %q is not sent yet: %w", text, err))
+		s.config.onError(fmt.Errorf("redislru: invalidation for key %q has not been sent yet: %w", text, err))
 	}
 }
 

@@ -103,7 +103,7 @@ func (h *hub) sendLookups(ctx context.Context, _ *redis.Client, calls [][]*reque
 			return err
 		}
 		if len(states) != len(requests) {
-			return fmt.Errorf("%d states for %d keys", len(states), len(requests))
+			return fmt.Errorf("unexpected L2 lookup reply: %d results for %d keys", len(states), len(requests))
 		}
 		for i, r := range requests {
 			r.reply = []byte(states[i])

@@ -115,7 +115,7 @@ func (c *Cache[K, V]) initFrom(template *Cache[K, V], capacity uint64) {
 
 func (c *core) mustBeInitialized() {
 	if c.capacity == 0 {
-		panic("lru: change of a zero Cache, make one with New")
+		panic("lru: write method called on a zero Cache; use New")
 	}
 }
 

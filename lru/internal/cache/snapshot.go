@@ -31,7 +31,7 @@ const (
 
 func (c *Cache[K, V]) WriteTo(w io.Writer) (int64, error) {
 	if c.capacity == 0 {
-		return 0, errors.New("lru: zero Cache has nothing to encode, make one with New")
+		return 0, errors.New("lru: cannot encode a zero Cache; use New")
 	}
 	now := c.ttls.clock.Now()
 	var s summary
@@ -73,8 +73,8 @@ type encoder[K comparable, V any] struct {
 // payload, so encode first measures it in a separate pass over unordered, which must yield the same
 // records in any order.
 func (c *Cache[K, V]) encode(w io.Writer, s summary, unordered, records iter.Seq[*record[K, V]], now int64) (int64, error) {
-	keys, keysErr := coder.New(reflect.TypeFor[K](), "type of keys")
-	values, valuesErr := coder.New(reflect.TypeFor[V](), "type of values")
+	keys, keysErr := coder.New(reflect.TypeFor[K](), "key type")
+	values, valuesErr := coder.New(reflect.TypeFor[V](), "value type")
 	if err := cmp.Or(keysErr, valuesErr); err != nil {
 		return 0, err
 	}

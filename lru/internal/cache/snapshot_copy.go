@@ -130,7 +130,7 @@ func (c *Cache[K, V]) prefetch(hash uint32, key K) {
 // an error but leaves the cache consistent. at is the record's position, for error messages.
 func (c *Cache[K, V]) add(r *record[K, V], now int64, at int) (err error) {
 	if c.find(r.hash, r.key) != none {
-		return coder.Corrupt("key of entry %d occurs twice", at)
+		return coder.Corrupt("entry %d has a duplicate key", at)
 	}
 	if r.Deadline <= now || uint64(r.weight) > c.capacity || c.outOfNodes() {
 		return nil
@@ -142,7 +142,7 @@ func (c *Cache[K, V]) add(r *record[K, V], now int64, at int) (err error) {
 	if !r.hasState || r.weight == 0 {
 		c.addToList(i)
 	} else if !c.evictor.restore(i, r.policyState) {
-		err = coder.Corrupt("%v does not allow note %d in entry %d", c.policy, r.policyState, at)
+		err = coder.Corrupt("%v does not allow policy state %d in entry %d", c.policy, r.policyState, at)
 	}
 
 	if (r.Deadline != Never || r.ExplicitTTL) && c.ttls.wheel == nil {

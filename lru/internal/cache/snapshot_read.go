@@ -31,7 +31,7 @@ func (c *Cache[K, V]) ReadFromAged(r io.Reader, age time.Duration) (int64, error
 // snapshot's Config.
 func ReadEncoding[K comparable, V any](r io.Reader, age time.Duration, forZero bool) (*Encoding[K, V], int64, error) {
 	if age < 0 {
-		return nil, 0, fmt.Errorf("lru: age of an encoding is %v, want at least 0", age)
+		return nil, 0, fmt.Errorf("lru: snapshot age is %v, want at least 0", age)
 	}
 
 	format := codec.Format{Kind: codec.LRUCache, Version: encodingVersion, Flags: flagWeighted | flagTimed | flagSliding}
@@ -94,33 +94,33 @@ func newEncoding[K comparable, V any](h codec.Header, payload []byte, forZero bo
 	case enc.capacity == 0:
 		return nil, coder.Corrupt("capacity is 0")
 	case enc.entries > uint64(len(payload))/2: // each key and each value takes at least one byte
-		return nil, coder.Corrupt("%d entries in %d bytes", enc.entries, len(payload))
+		return nil, coder.Corrupt("%d entries cannot fit in %d bytes", enc.entries, len(payload))
 	case enc.numPinned > enc.entries || enc.numPinned > 0 && !weighted:
-		return nil, coder.Corrupt("%d pinned entries of %d", enc.numPinned, enc.entries)
+		return nil, coder.Corrupt("invalid pinned count %d for %d entries", enc.numPinned, enc.entries)
 	case !weighted && enc.entries > enc.capacity:
-		return nil, coder.Corrupt("%d entries in a cache of %d", enc.entries, enc.capacity)
+		return nil, coder.Corrupt("%d entries exceed the capacity of %d", enc.entries, enc.capacity)
 	case h.Must&flagSliding != 0 && h.Must&flagTimed == 0:
 		return nil, coder.Corrupt("TTLs without deadlines")
 	case p[paramTypes]>>16 != 0:
 		return nil, coder.Corrupt("types are %#x, want two bytes", p[paramTypes])
 	case forZero && weighted:
-		return nil, codec.Incompatible("lru", "encoding has weights, zero Cache has no weigher")
+		return nil, codec.Incompatible("lru", "snapshot has weights, but a zero cache has no weigher; create the cache using WithWeigher")
 	case forZero && enc.capacity > math.MaxInt:
-		return nil, codec.Incompatible("lru", "encoding has a capacity of %d, which is more than an int of this machine holds", enc.capacity)
+		return nil, codec.Incompatible("lru", "snapshot capacity %d overflows int on this platform", enc.capacity)
 	}
 
 	var err error
-	enc.keys, err = coder.New(reflect.TypeFor[K](), "type of keys")
+	enc.keys, err = coder.New(reflect.TypeFor[K](), "key type")
 	if err != nil {
 		return nil, err
 	}
-	enc.values, err = coder.New(reflect.TypeFor[V](), "type of values")
+	enc.values, err = coder.New(reflect.TypeFor[V](), "value type")
 	if err != nil {
 		return nil, err
 	}
 	keys, values := coder.TypeCode(p[paramTypes]), coder.TypeCode(p[paramTypes]>>8)
 	if keys != enc.keys.Code || values != enc.values.Code {
-		return nil, codec.Incompatible("lru", "encoding is of %s to %s, cache of %s to %s", keys.Name(), values.Name(), enc.keys.Code.Name(), enc.values.Code.Name())
+		return nil, codec.Incompatible("lru", "snapshot maps %s to %s, but the cache maps %s to %s", keys.Name(), values.Name(), enc.keys.Code.Name(), enc.values.Code.Name())
 	}
 	return enc, nil
 }

@@ -60,7 +60,7 @@ func (c TypeCode) Name() string {
 	return fmt.Sprintf("type %#02x", byte(c))
 }
 
-// New returns the Coder for t. what describes the type in error messages, such as "type of keys".
+// New returns the Coder for t. what describes the type in error messages, such as "key type".
 func New(t reflect.Type, what string) (Coder, error) {
 	if c, ok := binaryCoder(t); ok {
 		return c, nil
@@ -159,12 +159,12 @@ func setNumber(v reflect.Value, word uint64, size int) error {
 		unused := 64 - 8*size
 		n := int64(word<<unused) >> unused
 		if v.OverflowInt(n) {
-			return codec.Incompatible("lru", "encoding holds %d, which is more than an %v of this machine holds", n, v.Type())
+			return codec.Incompatible("lru", "stored number %d overflows %v on this platform", n, v.Type())
 		}
 		v.SetInt(n)
 	default:
 		if v.OverflowUint(word) {
-			return codec.Incompatible("lru", "encoding holds %d, which is more than a %v of this machine holds", word, v.Type())
+			return codec.Incompatible("lru", "stored number %d overflows %v on this platform", word, v.Type())
 		}
 		v.SetUint(word)
 	}
@@ -190,7 +190,7 @@ func lengthCoder(code TypeCode, appendValue func([]byte, any) ([]byte, error), s
 				return nil, err
 			}
 			if length > uint64(len(b)) {
-				return nil, Corrupt("length is %d, with %d bytes to come", length, len(b))
+				return nil, Corrupt("length is %d, but only %d bytes remain", length, len(b))
 			}
 			return b[length:], set(b[:length], v)
 		},
@@ -255,7 +255,7 @@ func Corrupt(format string, args ...any) error {
 func TakeUvarint(b []byte) (uint64, []byte, error) {
 	v, n := codec.Uvarint(b)
 	if n == 0 {
-		return 0, nil, Corrupt("varint is not the shortest")
+		return 0, nil, Corrupt("varint is truncated or not minimally encoded")
 	}
 	return v, b[n:], nil
 }

@@ -32,7 +32,7 @@ func (p *point3) UnmarshalBinary(b []byte) error {
 
 func newCoder[T any](t *testing.T) coder.Coder {
 	t.Helper()
-	c, err := coder.New(reflect.TypeFor[T](), "type of values")
+	c, err := coder.New(reflect.TypeFor[T](), "value type")
 	require.NoError(t, err)
 	return c
 }
@@ -89,10 +89,10 @@ func TestTypes(t *testing.T) {
 }
 
 func TestUnsupportedTypes(t *testing.T) {
-	_, err := coder.New(reflect.TypeFor[any](), "type of values")
-	assert.ErrorContains(t, err, "lru: type of values is interface {}, want")
-	_, err = coder.New(reflect.TypeFor[*big.Int](), "type of keys")
-	assert.ErrorContains(t, err, "lru: type of keys is *big.Int, want")
+	_, err := coder.New(reflect.TypeFor[any](), "value type")
+	assert.ErrorContains(t, err, "lru: value type is interface {}, want")
+	_, err = coder.New(reflect.TypeFor[*big.Int](), "key type")
+	assert.ErrorContains(t, err, "lru: key type is *big.Int, want")
 	_, err = newCoder[*point3](t).Append(nil, new(*point3))
 	assert.EqualError(t, err, "lru: cannot encode a nil *coder_test.point3")
 }
@@ -104,7 +104,7 @@ func TestCorruptInput(t *testing.T) {
 	_, err = newCoder[bool](t).Take([]byte{2}, new(bool))
 	assert.ErrorIs(t, err, codec.ErrCorrupt)
 	_, err = newCoder[string](t).Take([]byte{0x81, 0, 'a'}, new(string)) // non-minimal varint encoding of 1
-	assert.ErrorContains(t, err, "varint is not the shortest")
+	assert.ErrorContains(t, err, "varint is truncated or not minimally encoded")
 }
 
 // On 32-bit platforms, decoding a number that overflows an int returns an error that includes the
@@ -119,7 +119,7 @@ func TestIntOverflowOn32Bit(t *testing.T) {
 	_, err2 := newCoder[uint](t).Take(b, &u)
 	if math.MaxInt == math.MaxInt32 {
 		require.ErrorIs(t, err, codec.ErrIncompatible)
-		require.ErrorContains(t, err, "encoding holds 1099511627776, which is more than an int of this machine holds")
+		require.ErrorContains(t, err, "stored number 1099511627776 overflows int on this platform")
 		require.ErrorIs(t, err2, codec.ErrIncompatible)
 		return
 	}

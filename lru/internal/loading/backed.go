@@ -243,7 +243,7 @@ func (b *Backed[K, V]) Close(ctx context.Context) error {
 	}
 
 	if n := b.tasks.Wait(ctx); n > 0 {
-		busy = fmt.Errorf("lru: calls of the Store in progress: %d: %w", n, ctx.Err())
+		busy = fmt.Errorf("lru: store calls still in flight: %d: %w", n, ctx.Err())
 		b.aborted.Store(true)
 		b.tasks.Abort(errAborted)
 	}

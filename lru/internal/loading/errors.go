@@ -12,7 +12,7 @@ import (
 var (
 	ErrClosed    = errors.New("lru: cache is closed")
 	ErrTimeout   = errors.New("lru: timed out")
-	ErrLoadPanic = errors.New("lru: load did not return")
+	ErrLoadPanic = errors.New("lru: load panicked or exited")
 	ErrNotFound  = errors.New("lru: not found")
 	ErrReadOnly  = errors.New("lru: store is read-only")
 	ErrFull      = errors.New("lru: too many unsaved keys")
@@ -23,8 +23,8 @@ var (
 	errAborted = &wrapped{text: "lru: cache is closed", causes: []error{ErrClosed, context.Canceled}}
 
 	// These are the counterparts of ErrLoadPanic for saves and eviction callbacks.
-	errSavePanic     = errors.New("lru: save did not return")
-	errCallbackPanic = &wrapped{text: "lru: eviction callback did not return", causes: []error{ErrLoadPanic}}
+	errSavePanic     = errors.New("lru: save panicked or exited")
+	errCallbackPanic = &wrapped{text: "lru: eviction callback panicked or exited", causes: []error{ErrLoadPanic}}
 )
 
 // wrapped is an error that wraps its causes without including them in its message.

@@ -273,7 +273,7 @@ func (b *Backed[K, V]) newBuffer() *writeback.Buffer[K, V] {
 // is at DirtyLimit, unless the key is already dirty.
 func (b *Backed[K, V]) writeBehind(ctx context.Context, c *change[K, V]) (err error) {
 	if c.key != c.key {
-		return errors.New("lru: key is not equal to itself, want one that is")
+		return errors.New("lru: key is not equal to itself; WriteBehind does not support keys that contain NaN")
 	}
 	var r item[V]
 	var meta cache.EntryMeta
@@ -312,7 +312,7 @@ func (b *Backed[K, V]) writeBehind(ctx context.Context, c *change[K, V]) (err er
 		if err == writeback.ErrClosed {
 			return ErrClosed
 		} else if err != nil {
-			return fmt.Errorf("%w: %d: %w", ErrFull, b.writes.DirtyLimit, err)
+			return fmt.Errorf("%w (DirtyLimit is %d): %w", ErrFull, b.writes.DirtyLimit, err)
 		}
 		if meta.TTL > 0 && r.expires != never { // the TTL kept running during the wait
 			meta.TTL = b.freshness.retention(&r, b.freshness.clock.Now())

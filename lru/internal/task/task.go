@@ -330,7 +330,7 @@ type Panic struct {
 // Error returns the panic value, without the stack trace.
 func (p *Panic) Error() string {
 	if p.Value == nil {
-		return "it called runtime.Goexit"
+		return "runtime.Goexit was called"
 	}
 	return fmt.Sprint(p.Value)
 }

@@ -54,10 +54,10 @@ func TestOutcomes(t *testing.T) {
 		"RunInline": (*job).RunInline,
 	} {
 		for want, run := range map[string]func(context.Context){
-			"":                         func(context.Context) {},
-			"oh":                       func(context.Context) { panic("oh") },
-			"it called runtime.Goexit": func(context.Context) { runtime.Goexit() },
-			"job timed out after 1m0s": hang,
+			"":                          func(context.Context) {},
+			"oh":                        func(context.Context) { panic("oh") },
+			"runtime.Goexit was called": func(context.Context) { runtime.Goexit() },
+			"job timed out after 1m0s":  hang,
 		} {
 			synctest.Test(t, func(t *testing.T) {
 				var tracker task.Tracker
