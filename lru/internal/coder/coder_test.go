@@ -139,3 +139,24 @@ func TestDecodedBytesAreCopied(t *testing.T) {
 	clear(encoded)
 	require.Equal(t, value, got)
 }
+
+// aliasing keeps the slice that is passed to UnmarshalBinary.
+type aliasing struct{ data []byte }
+
+func (a *aliasing) MarshalBinary() ([]byte, error) { return a.data, nil }
+func (a *aliasing) UnmarshalBinary(b []byte) error {
+	a.data = b
+	return nil
+}
+
+func TestUnmarshalerReceivesCopy(t *testing.T) {
+	c := newCoder[aliasing](t)
+	value := aliasing{[]byte("value")}
+	encoded, err := c.Append(nil, &value)
+	require.NoError(t, err)
+	var got aliasing
+	_, err = c.Take(encoded, &got)
+	require.NoError(t, err)
+	clear(encoded)
+	assert.Equal(t, value, got)
+}
