@@ -33,12 +33,12 @@ func WriteBatch(ctx context.Context, c *Coordinator, keys int, prefs func(i int,
 	call func(ctx context.Context, node string, keys []int) error,
 ) []error {
 	if c == nil || c.shared == nil {
-		panic("quorum: WriteBatch on a Coordinator that New did not make")
+		panic("quorum: WriteBatch called on a zero Coordinator; use New")
 	}
 	errs := make([]error, max(keys, 0))
 	switch {
 	case prefs == nil || call == nil:
-		return failRemaining(errs, errors.New("quorum: WriteBatch without prefs or call"))
+		return failRemaining(errs, errors.New("quorum: WriteBatch's prefs and call must not be nil"))
 	case keys <= 0:
 		return errs
 	case !c.shared.begin():

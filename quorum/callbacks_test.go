@@ -23,7 +23,7 @@ func TestCallbackPanicInBackupRead(t *testing.T) {
 		want                           string
 	}{
 		"call panics":     {call: oops, want: "oops"},
-		"call exits":      {call: exit, want: "ended its goroutine"},
+		"call exits":      {call: exit, want: "called runtime.Goexit"},
 		"health panics":   {health: oops, want: "oops"},
 		"observer panics": {observe: oops},
 		"discard panics":  {discard: oops},

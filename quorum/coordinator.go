@@ -121,7 +121,7 @@ func New(n, r, w int, opts ...Option) (*Coordinator, error) {
 // request.
 func (c *Coordinator) With(opts ...Option) (*Coordinator, error) {
 	if c == nil || c.shared == nil {
-		return nil, errors.New("quorum: With on a Coordinator that New did not make")
+		return nil, errors.New("quorum: With called on a zero Coordinator; use New")
 	}
 	cfg := c.config
 	cfg.given = options.Given{}
@@ -179,11 +179,11 @@ func (c *Coordinator) compile() error {
 	}
 	reads, err := c.system.Reads().Compile(nodes)
 	if err != nil {
-		return fmt.Errorf("quorum: reads of the system: %w", err)
+		return fmt.Errorf("quorum: read quorum expression: %w", err)
 	}
 	writes, err := c.system.Writes().Compile(nodes)
 	if err != nil {
-		return fmt.Errorf("quorum: writes of the system: %w", err)
+		return fmt.Errorf("quorum: write quorum expression: %w", err)
 	}
 	c.read.Rule, c.write.Rule = &reads, &writes
 	return nil
@@ -211,7 +211,7 @@ func (c *Coordinator) Close(ctx context.Context) error {
 	case <-s.idle:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("quorum: %d operations have not ended: %w", s.inFlight.Load()&^closedBit, ctx.Err())
+		return fmt.Errorf("quorum: %d operations are still in flight: %w", s.inFlight.Load()&^closedBit, ctx.Err())
 	}
 }
 

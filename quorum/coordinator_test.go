@@ -28,27 +28,27 @@ func TestNewInvalidConfig(t *testing.T) {
 	zones := quorum.WithZones(zoneOf)
 	grid := parseSystem(t, "a*b + c*d", "(a+b)*(c+d)")
 	for want, opts := range map[string][]quorum.Option{
-		"level is the zero Level":                                 {quorum.WithReadLevel(quorum.Level{})},
-		"level Count(0) of 3 replicas, want 1 to 3":               {quorum.WithReadLevel(quorum.Count(0))},
-		"level Count(4) of 3 replicas, want 1 to 3":               {quorum.WithWriteLevel(quorum.Count(4))},
-		"level EachZone(Majority()) without WithZones":            {quorum.WithWriteLevel(quorum.EachZone(quorum.Majority()))},
-		`level InZone("", All()) has no zone`:                     {zones, quorum.WithReadLevel(quorum.InZone("", quorum.All()))},
-		"SomeZones(0, Count(1)) of 3 replicas, want 1 to 3 zones": {zones, quorum.WithReadLevel(quorum.SomeZones(0, quorum.One()))},
-		"EachZone(Level{}) has no level":                          {zones, quorum.WithReadLevel(quorum.EachZone(quorum.InZone("z", quorum.One())))},
-		"EachZone(Level{}) has no level for":                      {zones, quorum.WithReadLevel(quorum.EachZone(quorum.Level{}))},
-		"WithZones(nil), want a function":                         {quorum.WithZones(nil)},
-		"WithHealth(nil), want a function":                        {quorum.WithHealth(nil)},
-		"WithObserver(nil), want a function":                      {quorum.WithObserver(nil)},
-		"number of fallbacks is -1, want 0 or more":               {quorum.WithSloppy(-1)},
-		"numbers of primaries are 4 and 0, want 0 to n = 3":       {quorum.WithPrimaries(4, 0)},
-		"primaries are 0 and -1":                                  {quorum.WithPrimaries(0, -1)},
-		"repair mode is 3":                                        {quorum.WithRepair(3)},
-		"maximum of background calls is -1":                       {quorum.WithMaxBackground(-1)},
-		"straggler timeout is 0s, want > 0":                       {quorum.WithStragglerTimeout(0)},
-		"system is nil or zero":                                   {quorum.WithSystem(nil)},
-		"system is nil or zero, want":                             {quorum.WithSystem(&expr.System{})},
-		"both a level and a system are given":                     {quorum.WithSystem(grid), quorum.WithReadLevel(quorum.One())},
-		"n is 3 and the system has 4 nodes":                       {quorum.WithSystem(grid)},
+		"level is the zero Level":                                                  {quorum.WithReadLevel(quorum.Level{})},
+		"level Count(0) is out of range for 3 replicas, want 1 to 3":               {quorum.WithReadLevel(quorum.Count(0))},
+		"level Count(4) is out of range for 3 replicas, want 1 to 3":               {quorum.WithWriteLevel(quorum.Count(4))},
+		"level EachZone(Majority()) requires WithZones":                            {quorum.WithWriteLevel(quorum.EachZone(quorum.Majority()))},
+		`level InZone("", All()) has an empty zone name`:                           {zones, quorum.WithReadLevel(quorum.InZone("", quorum.All()))},
+		"SomeZones(0, Count(1)) is out of range for 3 replicas, want 1 to 3 zones": {zones, quorum.WithReadLevel(quorum.SomeZones(0, quorum.One()))},
+		"EachZone(Level{}) has an invalid per-zone level":                          {zones, quorum.WithReadLevel(quorum.EachZone(quorum.InZone("z", quorum.One())))},
+		"EachZone(Level{}) has an invalid per-zone level, want":                    {zones, quorum.WithReadLevel(quorum.EachZone(quorum.Level{}))},
+		"WithZones function must not be nil":                                       {quorum.WithZones(nil)},
+		"WithHealth function must not be nil":                                      {quorum.WithHealth(nil)},
+		"WithObserver function must not be nil":                                    {quorum.WithObserver(nil)},
+		"number of fallbacks is -1, want 0 or more":                                {quorum.WithSloppy(-1)},
+		"primary counts are 4 and 0, want 0 to n = 3":                              {quorum.WithPrimaries(4, 0)},
+		"primary counts are 0 and -1":                                              {quorum.WithPrimaries(0, -1)},
+		"repair mode is 3":                                                         {quorum.WithRepair(3)},
+		"background call limit is -1":                                              {quorum.WithMaxBackground(-1)},
+		"straggler timeout is 0s, want > 0":                                        {quorum.WithStragglerTimeout(0)},
+		"system is nil or zero":                                                    {quorum.WithSystem(nil)},
+		"system is nil or zero; use expr.NewSystem":                                {quorum.WithSystem(&expr.System{})},
+		"WithSystem cannot be combined with WithReadLevel":                         {quorum.WithSystem(grid), quorum.WithReadLevel(quorum.One())},
+		"n is 3 but the system has 4 nodes":                                        {quorum.WithSystem(grid)},
 	} {
 		_, err := quorum.New(3, 2, 2, opts...)
 		require.ErrorContains(t, err, want)
@@ -68,7 +68,7 @@ func TestNewInvalidConfig(t *testing.T) {
 	_, err := c.With(quorum.WithMaxBackground(5))
 	require.ErrorContains(t, err, "WithMaxBackground does not apply to With")
 	_, err = derive(t, c, quorum.WithSystem(grid)).With(quorum.WithReadLevel(quorum.One()))
-	require.ErrorContains(t, err, "both a level and a system are given")
+	require.ErrorContains(t, err, "WithSystem cannot be combined with WithReadLevel")
 	_, err = c.With(quorum.WithReadLevel(quorum.Level{}))
 	require.ErrorContains(t, err, "zero Level")
 }
@@ -79,14 +79,14 @@ func TestZeroCoordinator(t *testing.T) {
 		require.Equal(t, quorum.Stats{}, c.Stats())
 		require.NoError(t, c.Close(t.Context()))
 		_, err := c.With()
-		require.ErrorContains(t, err, "New did not make")
-		require.PanicsWithValue(t, "quorum: Read on a Coordinator that New did not make", func() {
+		require.ErrorContains(t, err, "With called on a zero Coordinator; use New")
+		require.PanicsWithValue(t, "quorum: Read called on a zero Coordinator; use New", func() {
 			_, _ = quorum.Read(t.Context(), c, abc, newCluster().op())
 		})
-		require.PanicsWithValue(t, "quorum: Write on a Coordinator that New did not make", func() {
+		require.PanicsWithValue(t, "quorum: Write called on a zero Coordinator; use New", func() {
 			_, _ = quorum.Write(t.Context(), c, abc, newCluster().writeOp())
 		})
-		require.PanicsWithValue(t, "quorum: WriteBatch on a Coordinator that New did not make", func() {
+		require.PanicsWithValue(t, "quorum: WriteBatch called on a zero Coordinator; use New", func() {
 			quorum.WriteBatch(t.Context(), c, 1, roundRobinOwners(3, 3), newBatchCluster().call)
 		})
 	}

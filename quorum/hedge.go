@@ -47,7 +47,7 @@ func (h *hedger) check() error {
 	case !(h.Quantile > 0 && h.Quantile < 1):
 		return fmt.Errorf("quorum: hedge quantile is %g, want 0 < q < 1", h.Quantile)
 	case h.Min < 0 || h.Max < 0 || h.Max > 0 && h.Max < h.Min:
-		return fmt.Errorf("quorum: hedge waits %v to %v, want 0 <= min <= max", h.Min, h.Max)
+		return fmt.Errorf("quorum: hedge delay is %v to %v, want 0 <= min <= max", h.Min, h.Max)
 	case !(h.Budget > 0 && h.Budget <= 1):
 		return fmt.Errorf("quorum: hedge budget is %g, want 0 < b <= 1", h.Budget)
 	}

@@ -229,11 +229,11 @@ func TestHedgeWithoutSubstitute(t *testing.T) {
 
 func TestHedgeInvalidConfig(t *testing.T) {
 	for want, h := range map[string]quorum.Hedge{
-		"hedge quantile is 1, want 0 < q < 1":          {Quantile: 1},
-		"hedge quantile is NaN":                        {Quantile: math.NaN()},
-		"hedge waits -1ns to 0s, want 0 <= min <= max": {Min: -1},
-		"hedge waits 2ns to 1ns, want":                 {Min: 2, Max: 1},
-		"hedge budget is 2, want 0 < b <= 1":           {Budget: 2},
+		"hedge quantile is 1, want 0 < q < 1":             {Quantile: 1},
+		"hedge quantile is NaN":                           {Quantile: math.NaN()},
+		"hedge delay is -1ns to 0s, want 0 <= min <= max": {Min: -1},
+		"hedge delay is 2ns to 1ns, want":                 {Min: 2, Max: 1},
+		"hedge budget is 2, want 0 < b <= 1":              {Budget: 2},
 	} {
 		_, err := quorum.New(3, 2, 2, quorum.WithHedge(h))
 		require.ErrorContains(t, err, want)

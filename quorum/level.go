@@ -105,15 +105,15 @@ func (l Level) check(n int, hasZones bool) error {
 	case l.scope == 0:
 		return fmt.Errorf("quorum: level is the zero Level, want One, Majority, All, Count or a zone level")
 	case l.share.kind == 0:
-		return fmt.Errorf("quorum: level %v has no level for the replicas in a zone, want One, Majority, All or Count", l)
+		return fmt.Errorf("quorum: level %v has an invalid per-zone level, want One, Majority, All or Count", l)
 	case l.share.kind == exactly && (l.share.k < 1 || l.share.k > n):
-		return fmt.Errorf("quorum: level %v of %d replicas, want 1 to %d", l, n, n)
+		return fmt.Errorf("quorum: level %v is out of range for %d replicas, want 1 to %d", l, n, n)
 	case l.scope == someZones && (l.zones < 1 || l.zones > n):
-		return fmt.Errorf("quorum: level %v of %d replicas, want 1 to %d zones", l, n, n)
+		return fmt.Errorf("quorum: level %v is out of range for %d replicas, want 1 to %d zones", l, n, n)
 	case l.scope == inZone && l.zone == "":
-		return fmt.Errorf("quorum: level %v has no zone", l)
+		return fmt.Errorf("quorum: level %v has an empty zone name", l)
 	case l.scope != overall && !hasZones:
-		return fmt.Errorf("quorum: level %v without WithZones", l)
+		return fmt.Errorf("quorum: level %v requires WithZones", l)
 	}
 	return nil
 }

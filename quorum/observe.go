@@ -115,4 +115,4 @@ func callPanicError(op string, p any) error {
 }
 
 // errGoexit is the error for a call that exited through runtime.Goexit.
-var errGoexit = errors.New("quorum: call ended its goroutine")
+var errGoexit = errors.New("quorum: callback called runtime.Goexit")

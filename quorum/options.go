@@ -176,7 +176,7 @@ const (
 // requireFunc records an error if an option was passed a nil function.
 func (c *config) requireFunc(given bool, option string) {
 	if !given {
-		c.given.Fail("%s(nil), want a function", option)
+		c.given.Fail("%s function must not be nil", option)
 	}
 }
 
@@ -206,11 +206,11 @@ func (c *config) check() error {
 	case c.fallbacks < 0:
 		return fmt.Errorf("quorum: number of fallbacks is %d, want 0 or more", c.fallbacks)
 	case c.pr < 0 || c.pr > c.n || c.pw < 0 || c.pw > c.n:
-		return fmt.Errorf("quorum: numbers of primaries are %d and %d, want 0 to n = %d", c.pr, c.pw, c.n)
+		return fmt.Errorf("quorum: primary counts are %d and %d, want 0 to n = %d", c.pr, c.pw, c.n)
 	case c.repair > RepairBlocking:
 		return fmt.Errorf("quorum: repair mode is %d, want RepairNone, RepairAsync or RepairBlocking", c.repair)
 	case c.maxBackground < 0:
-		return fmt.Errorf("quorum: maximum of background calls is %d, want 0 or more", c.maxBackground)
+		return fmt.Errorf("quorum: background call limit is %d, want 0 or more", c.maxBackground)
 	case c.stragglerTimeout <= 0:
 		return fmt.Errorf("quorum: straggler timeout is %v, want > 0", c.stragglerTimeout)
 	}
@@ -222,14 +222,14 @@ func (c *config) check() error {
 func (c *config) checkSystem() error {
 	switch {
 	case c.given.Has(optSystem) && (c.system == nil || len(c.system.Nodes()) == 0):
-		return errors.New("quorum: system is nil or zero, want one that expr.NewSystem made")
+		return errors.New("quorum: system is nil or zero; use expr.NewSystem")
 	case c.system == nil:
 		return nil
 	case c.given.Has(optReadLevel | optWriteLevel):
-		return errors.New("quorum: both a level and a system are given, want only one of them")
+		return errors.New("quorum: WithSystem cannot be combined with WithReadLevel or WithWriteLevel")
 	}
 	if nodes := len(c.system.Nodes()); nodes != c.n {
-		return fmt.Errorf("quorum: n is %d and the system has %d nodes, want the same", c.n, nodes)
+		return fmt.Errorf("quorum: n is %d but the system has %d nodes; they must match", c.n, nodes)
 	}
 	c.readLevel, c.writeLevel = nil, nil
 	return nil

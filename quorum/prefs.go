@@ -11,11 +11,11 @@ import (
 // number of fallbacks. op names the operation in errors.
 func (c *Coordinator) checkPrefs(op string, prefs []string, fallbacks int) ([]string, error) {
 	if len(prefs) < c.n {
-		return nil, &Error{Op: op, reason: fmt.Errorf("%w: %d nodes given, want %d", ErrUnavailable, len(prefs), c.n)}
+		return nil, &Error{Op: op, reason: fmt.Errorf("%w: preference list has %d nodes, want %d", ErrUnavailable, len(prefs), c.n)}
 	}
 	prefs = prefs[:c.n+min(len(prefs)-c.n, fallbacks)]
 	if node, ok := findDuplicate(prefs); ok { // a node must not count twice toward the quorum
-		return nil, fmt.Errorf("quorum: node %q is given twice", node)
+		return nil, fmt.Errorf("quorum: node %q is listed twice", node)
 	}
 	return prefs, nil
 }

@@ -87,13 +87,13 @@ type read[T any] struct {
 // another replica; see [Coordinator].
 func Read[T any](ctx context.Context, c *Coordinator, prefs []string, op Op[T]) (res Result[T], err error) {
 	if c == nil || c.shared == nil {
-		panic("quorum: Read on a Coordinator that New did not make")
+		panic("quorum: Read called on a zero Coordinator; use New")
 	}
 	if op.Call == nil {
-		return res, errors.New("quorum: Op has no Call")
+		return res, errors.New("quorum: Op.Call must not be nil")
 	}
 	if c.repair != RepairNone && (op.Merge == nil || op.Same == nil || op.Repair == nil) {
-		return res, errors.New("quorum: Op lacks Merge, Same or Repair, which WithRepair needs")
+		return res, errors.New("quorum: WithRepair requires Op.Merge, Op.Same and Op.Repair")
 	}
 	if !c.shared.begin() {
 		return res, ErrClosed

@@ -121,7 +121,7 @@ func TestReadUnavailable(t *testing.T) {
 		require.Equal(t, []quorum.NodeError{{"a", quorum.ErrDown}, {"c", quorum.ErrDown}}, asError(t, err).Failed)
 		_, err = quorum.Read(t.Context(), c, abc[:2], s.op())
 		require.ErrorIs(t, err, quorum.ErrUnavailable)
-		require.ErrorContains(t, err, "2 nodes given, want 3")
+		require.ErrorContains(t, err, "preference list has 2 nodes, want 3")
 		one, err := c.With(quorum.WithReadLevel(quorum.One()), quorum.WithHealth(s.down("a", "b", "c")))
 		require.NoError(t, err)
 		_, err = quorum.Read(t.Context(), one, abc, s.op())
@@ -139,16 +139,16 @@ func TestInvalidOperationArguments(t *testing.T) {
 	c := newCoordinator(t, 3, 2, 1)
 	for _, c := range []*quorum.Coordinator{c, derive(t, c, quorum.WithReadLevel(quorum.One()))} {
 		_, err := quorum.Read(t.Context(), c, []string{"a", "b", "a"}, s.op())
-		require.EqualError(t, err, `quorum: node "a" is given twice`)
+		require.EqualError(t, err, `quorum: node "a" is listed twice`)
 		_, err = quorum.Read(t.Context(), c, abc, quorum.Op[int]{})
-		require.EqualError(t, err, "quorum: Op has no Call")
+		require.EqualError(t, err, "quorum: Op.Call must not be nil")
 	}
 	_, err := quorum.Write(t.Context(), c, []string{"a", "b", "b"}, s.writeOp())
-	require.EqualError(t, err, `quorum: node "b" is given twice`)
+	require.EqualError(t, err, `quorum: node "b" is listed twice`)
 	_, err = quorum.Write(t.Context(), c, abc, quorum.WriteOp{})
-	require.EqualError(t, err, "quorum: WriteOp has no Call")
+	require.EqualError(t, err, "quorum: WriteOp.Call must not be nil")
 	_, err = quorum.Read(t.Context(), derive(t, c, quorum.WithRepair(quorum.RepairAsync)), abc, quorum.Op[int]{Call: s.serve})
-	require.EqualError(t, err, "quorum: Op lacks Merge, Same or Repair, which WithRepair needs")
+	require.EqualError(t, err, "quorum: WithRepair requires Op.Merge, Op.Same and Op.Repair")
 	require.Empty(t, s.called)
 	many := make([]string, 20)
 	for i := range many {
@@ -156,7 +156,7 @@ func TestInvalidOperationArguments(t *testing.T) {
 	}
 	many[19] = "a"
 	_, err = quorum.Read(t.Context(), newCoordinator(t, 20, 2, 2), many, s.op())
-	require.EqualError(t, err, `quorum: node "a" is given twice`)
+	require.EqualError(t, err, `quorum: node "a" is listed twice`)
 	closeAndCheck(t, c)
 }
 
@@ -197,7 +197,7 @@ func TestReplicaCallPanicOrGoexit(t *testing.T) {
 		require.Equal(t, 7, res.Value)
 		require.Len(t, res.Failed, 2)
 		require.ErrorContains(t, byNode(res.Failed, "a")[0], "call panicked: ouch\n")
-		require.ErrorContains(t, byNode(res.Failed, "b")[0], "ended its goroutine")
+		require.ErrorContains(t, byNode(res.Failed, "b")[0], "called runtime.Goexit")
 		_, err = quorum.Read(t.Context(), derive(t, c, quorum.WithReadLevel(quorum.One()), quorum.WithSloppy(0)), []string{"a", "c", "d"}, op)
 		require.NoError(t, err)
 		synctest.Wait()

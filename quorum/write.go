@@ -61,10 +61,10 @@ type write struct {
 // valid even on error.
 func Write(ctx context.Context, c *Coordinator, prefs []string, op WriteOp) (Receipt, error) {
 	if c == nil || c.shared == nil {
-		panic("quorum: Write on a Coordinator that New did not make")
+		panic("quorum: Write called on a zero Coordinator; use New")
 	}
 	if op.Call == nil {
-		return Receipt{}, errors.New("quorum: WriteOp has no Call")
+		return Receipt{}, errors.New("quorum: WriteOp.Call must not be nil")
 	}
 	if !c.shared.begin() {
 		return Receipt{}, ErrClosed

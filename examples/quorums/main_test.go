@@ -64,7 +64,7 @@ func TestInvalidArguments(t *testing.T) {
 	for want, args := range map[string]string{
 		`N R W are ["5" "x" "2"], want integers with N from 1 to 26`:  "5 x 2",
 		`N R W are ["27" "1" "1"], want integers with N from 1 to 26`: "27 1 1",
-		"choose 9 of 5 members, want 1 to 5":                          "5 2 9",
+		"cannot choose 9 of 5 operands, want 1 to 5":                  "5 2 9",
 		"expression ends at byte 2, want a node":                      "a* b",
 		"4 arguments, want N R W, or one or two expressions":          "1 2 3 4",
 		"-up is 0, want more than 0 and at most 1":                    "-up 0",

@@ -47,7 +47,7 @@ type gate struct {
 // Node returns an expression that requires the named node. The name may be any nonempty string.
 func Node(name string) Expr {
 	if name == "" {
-		return invalid(errors.New("expr: name of a node is empty"))
+		return invalid(errors.New("expr: node name is empty"))
 	}
 	return Expr{leaf(name)}
 }
@@ -58,7 +58,7 @@ func All(e ...Expr) Expr { return Choose(len(e), e...) }
 // Any returns an expression that requires at least one of its operands.
 func Any(e ...Expr) Expr {
 	if len(e) == 0 {
-		return invalid(errors.New("expr: gate has no members"))
+		return invalid(errors.New("expr: gate has no operands"))
 	}
 	return Choose(1, e...)
 }
@@ -87,7 +87,7 @@ func Weighted(limit int, weights map[string]int) Expr {
 	for i, name := range names {
 		w[i] = weights[name]
 		if name == "" {
-			return invalid(errors.New("expr: name of a node is empty"))
+			return invalid(errors.New("expr: node name is empty"))
 		}
 		if w[i] < 1 || w[i] > maxWeight {
 			return invalid(fmt.Errorf("expr: weight of %q is %d, want 1 to %d", name, w[i], maxWeight))

@@ -83,19 +83,19 @@ func TestParseErrors(t *testing.T) {
 		"a b":                          "'b' at byte 2, want * or + or the end",
 		"(a":                           "ends at byte 2, want )",
 		"a)":                           "')' at byte 1",
-		"choose0(a)":                   "choose 0 of 1 members, want 1 to 1",
-		"choose3(a, b)":                "choose 3 of 2 members, want 1 to 2",
+		"choose0(a)":                   "cannot choose 0 of 1 operands, want 1 to 1",
+		"choose3(a, b)":                "cannot choose 3 of 2 operands, want 1 to 2",
 		"choose(a, b)":                 `unknown gate "choose" at byte 0`,
 		"some2(a, b)":                  `unknown gate "some2" at byte 0`,
 		"choose9999999999999999999(a)": "is too large",
 		"choose2(a; b)":                "';' at byte 9, want , or )",
 		"weighted3(a=1, b=1)":          "threshold is 3, want 1 to the sum of the weights, 2",
-		"weighted3(a=1, a=2)":          `second weight of "a" at byte 15`,
+		"weighted3(a=1, a=2)":          `duplicate weight for "a" at byte 15`,
 		"weighted3(a=0, b=5)":          `weight of "a" is 0, want 1 to`,
 		"weighted3(a=x)":               `weight of "a" is "x", want a number`,
 		"weighted3(a)":                 "want = and a weight",
 		"weighted3(a=3":                "want , or )",
-		`""`:                           "want a name in the quotes",
+		`""`:                           "want a nonempty name",
 		`"a`:                           "want a quoted name",
 		"a*\xff":                       "at byte 2",
 		deep:                           "more than 64 open parentheses",
@@ -116,21 +116,21 @@ func TestBadExpressions(t *testing.T) {
 		grown = expr.Choose(2, grown, grown, expr.Node("c"))
 	}
 	for want, e := range map[string]expr.Expr{
-		"expression is empty":   {},
-		"is empty":              expr.All(expr.Node("a"), expr.Expr{}),
-		"name of a node":        expr.Any(expr.Node("a"), expr.Node("")),
-		"name":                  expr.Weighted(1, map[string]int{"": 1}),
-		"no members":            expr.All(),
-		"gate has no members":   expr.Any(),
-		"gate has no":           expr.Majority(),
-		"gate has":              expr.Grid(),
-		"gate":                  expr.Grid(nil, []string{"a"}),
-		"choose 0 of 2 members": expr.Choose(0, nodes("a b")...),
-		"choose -1 of":          expr.Choose(-1, nodes("a b")...),
-		"threshold is 0":        expr.Weighted(0, map[string]int{"a": 1}),
-		"sum of the weights, 0": expr.Weighted(1, nil),
-		`weight of "a" is -1`:   expr.Weighted(1, map[string]int{"a": -1}),
-		"too complex":           grown,
+		"expression is empty":    {},
+		"is empty":               expr.All(expr.Node("a"), expr.Expr{}),
+		"node name is empty":     expr.Any(expr.Node("a"), expr.Node("")),
+		"name":                   expr.Weighted(1, map[string]int{"": 1}),
+		"no operands":            expr.All(),
+		"gate has no operands":   expr.Any(),
+		"gate has no":            expr.Majority(),
+		"gate has":               expr.Grid(),
+		"gate":                   expr.Grid(nil, []string{"a"}),
+		"choose 0 of 2 operands": expr.Choose(0, nodes("a b")...),
+		"choose -1 of":           expr.Choose(-1, nodes("a b")...),
+		"threshold is 0":         expr.Weighted(0, map[string]int{"a": 1}),
+		"sum of the weights, 0":  expr.Weighted(1, nil),
+		`weight of "a" is -1`:    expr.Weighted(1, map[string]int{"a": -1}),
+		"too complex":            grown,
 	} {
 		require.ErrorContains(t, e.Err(), want)
 		require.Equal(t, e.Err(), e.Dual().Err())
@@ -204,11 +204,11 @@ func TestNewSystemWithManyNodes(t *testing.T) {
 func TestCompileErrors(t *testing.T) {
 	e := expr.Majority(nodes("a b c")...)
 	_, err := e.Compile([]string{"a", "b"})
-	require.ErrorContains(t, err, `node "c" of the expression is not among`)
+	require.ErrorContains(t, err, `node "c" is in the expression but not in the node list`)
 	_, err = e.Compile([]string{"a", "b", "c", "a"})
-	require.ErrorContains(t, err, `node "a" is given twice`)
+	require.ErrorContains(t, err, `node "a" is listed twice`)
 	_, err = e.Compile(make([]string, 65))
-	require.ErrorContains(t, err, "65 nodes to compile for, want at most 64")
+	require.ErrorContains(t, err, "cannot compile for 65 nodes, want at most 64")
 	_, err = expr.NewRule(0)
 	require.ErrorContains(t, err, "rule needs 0 groups")
 	_, err = expr.NewRule(1, expr.Group{Mask: 3})

@@ -15,10 +15,10 @@ func leaf(name string) *gate { return &gate{name: name, size: 1} }
 // operand, and an All nested in an All, or an Any in an Any, is flattened.
 func threshold(need int, operands []*gate) *gate {
 	if len(operands) == 0 {
-		return &gate{err: errors.New("expr: gate has no members")}
+		return &gate{err: errors.New("expr: gate has no operands")}
 	}
 	if need < 1 || need > len(operands) {
-		return &gate{err: fmt.Errorf("expr: choose %d of %d members, want 1 to %d", need, len(operands), len(operands))}
+		return &gate{err: fmt.Errorf("expr: cannot choose %d of %d operands, want 1 to %d", need, len(operands), len(operands))}
 	}
 	for _, operand := range operands {
 		if operand == nil {
@@ -78,7 +78,7 @@ func checkSize(g *gate) *gate {
 		g.size += operand.size
 		g.depth = max(g.depth, operand.depth+1)
 		if g.size > maxSize || g.depth > maxDepth {
-			return &gate{err: fmt.Errorf("%w: want at most %d gates inside each other and %d names", ErrTooComplex, maxDepth, maxSize)}
+			return &gate{err: fmt.Errorf("%w: want at most %d levels of nesting and %d node occurrences", ErrTooComplex, maxDepth, maxSize)}
 		}
 	}
 	return g

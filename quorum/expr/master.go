@@ -64,7 +64,7 @@ func (m *master) setFractions() error {
 		}
 	}
 	if !(sum > 0) || math.IsInf(sum, 1) {
-		return fmt.Errorf("expr: weights of the read fractions sum to %g, want > 0", sum)
+		return fmt.Errorf("expr: read fraction weights sum to %g, want > 0", sum)
 	}
 	for i := range m.weight {
 		m.weight[i] /= sum
@@ -170,7 +170,7 @@ func (m *master) solveWithoutLimit() {
 func (m *master) row(f, node int) int { return 2 + f*len(m.s.nodes) + node }
 
 // errUneven means that node capacities differ too much for a numerically stable solution.
-var errUneven = errors.New("expr: capacities are too uneven, want them to differ by less than a factor of 10^12")
+var errUneven = errors.New("expr: capacities are too uneven; they must differ by less than a factor of 10^12")
 
 // setUp builds the initial program and a feasible basis, using one read quorum and one write
 // quorum.

@@ -94,7 +94,7 @@ func (s *System) Optimize(readFraction float64, opts ...OptimizeOption) (*Strate
 	case g.objective == MinLatency && g.resilience > 0:
 		return nil, fmt.Errorf("expr: resilience is %d, want 0 for MinLatency", g.resilience)
 	case g.objective == MinLoad && g.limit > 0:
-		return nil, fmt.Errorf("expr: load limit is %g, want another objective than MinLoad", g.limit)
+		return nil, fmt.Errorf("expr: load limit is %g, but MinLoad takes no limit; use MinLatency or MinNetwork", g.limit)
 	}
 
 	for side, e := range []Expr{readSide: s.reads, writeSide: s.writes} {

@@ -182,12 +182,12 @@ func TestOptimizeInvalidArguments(t *testing.T) {
 	for want, opts := range map[string][]expr.OptimizeOption{
 		"objective is 9":            {expr.WithObjective(9)},
 		"load limit is 0, want > 0": {expr.WithObjective(expr.MinNetwork), expr.WithLoadLimit(0)},
-		"load limit is 0.9, want another objective than MinLoad": {expr.WithLoadLimit(.9)},
-		"resilience is -1, want 0 or more":                       {expr.WithResilience(-1)},
-		"resilience is 1, want 0 for MinLatency":                 {expr.WithObjective(expr.MinLatency), expr.WithResilience(1)},
-		"read fraction is 2, want 0 to 1":                        {expr.WithReadFractions(map[float64]float64{2: 1})},
-		"weight of read fraction 0.5 is -1":                      {expr.WithReadFractions(map[float64]float64{.5: -1})},
-		"weights of the read fractions sum to 0":                 {expr.WithReadFractions(map[float64]float64{})},
+		"load limit is 0.9, but MinLoad takes no limit; use MinLatency or MinNetwork": {expr.WithLoadLimit(.9)},
+		"resilience is -1, want 0 or more":                                            {expr.WithResilience(-1)},
+		"resilience is 1, want 0 for MinLatency":                                      {expr.WithObjective(expr.MinLatency), expr.WithResilience(1)},
+		"read fraction is 2, want 0 to 1":                                             {expr.WithReadFractions(map[float64]float64{2: 1})},
+		"weight of read fraction 0.5 is -1":                                           {expr.WithReadFractions(map[float64]float64{.5: -1})},
+		"read fraction weights sum to 0":                                              {expr.WithReadFractions(map[float64]float64{})},
 	} {
 		_, err := s.Optimize(.5, opts...)
 		require.ErrorContains(t, err, want)
@@ -200,7 +200,7 @@ func TestOptimizeInvalidArguments(t *testing.T) {
 	require.Error(t, err)
 	m := majorityOf(3)
 	_, err = expr.NewSystem(m, m, expr.WithCapacity(func(string) (float64, float64) { return 0, 1 }))
-	require.ErrorContains(t, err, `capacity of "n0" is 0 and 1, want > 0`)
+	require.ErrorContains(t, err, `capacity of "n0" is 0 for reads and 1 for writes, want > 0`)
 	_, err = expr.NewSystem(m, m, expr.WithLatency(func(string) time.Duration { return -1 }))
 	require.ErrorContains(t, err, `latency of "n0" is -1ns`)
 	var z *expr.Strategy

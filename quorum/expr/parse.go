@@ -171,7 +171,7 @@ func (p *parser) gate(name string, start, depth int) (*gate, error) {
 	if numbered {
 		var err error
 		if need, err = strconv.Atoi(name[len(word):]); err != nil {
-			return nil, fmt.Errorf("expr: number of %q at byte %d is too large", name, start)
+			return nil, fmt.Errorf("expr: threshold in %q at byte %d is too large", name, start)
 		}
 	}
 	if word == "weighted" && numbered {
@@ -212,7 +212,7 @@ func (p *parser) weighted(need int) (*gate, error) {
 			return nil, err
 		}
 		if _, ok := weights[name]; ok {
-			return nil, fmt.Errorf("expr: second weight of %q at byte %d", name, at)
+			return nil, fmt.Errorf("expr: duplicate weight for %q at byte %d", name, at)
 		}
 		if !p.consume('=') {
 			return nil, p.fail("want = and a weight")
@@ -246,7 +246,7 @@ func (p *parser) name() (name string, quoted bool, err error) {
 		}
 		p.pos += len(text)
 		if name, err = strconv.Unquote(text); err != nil || name == "" {
-			return "", true, p.fail("want a name in the quotes")
+			return "", true, p.fail("want a nonempty name")
 		}
 		return name, true, nil
 	}
@@ -284,5 +284,5 @@ func (p *parser) fail(want string) error {
 		return fmt.Errorf("expr: expression ends at byte %d, %s", p.pos, want)
 	}
 	r, _ := utf8.DecodeRuneInString(p.in[p.pos:])
-	return fmt.Errorf("expr: %q at byte %d, %s", r, p.pos, want)
+	return fmt.Errorf("expr: unexpected %q at byte %d, %s", r, p.pos, want)
 }

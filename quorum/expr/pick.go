@@ -29,7 +29,7 @@ func newPicker(e Expr, names []string) (*picker, error) {
 	p.d = newDiagram(names)
 	p.f = p.d.build(e.root)
 	if p.d.overflow {
-		return nil, fmt.Errorf("%w: diagram of more than %d nodes", ErrTooComplex, maxDiagram)
+		return nil, fmt.Errorf("%w: decision diagram has more than %d nodes", ErrTooComplex, maxDiagram)
 	}
 	return p, nil
 }
@@ -60,10 +60,10 @@ func (p *picker) makeResilient(f int, e Expr, names []string) error {
 	}
 	p.f = resilient(p.f, int32(min(f, len(names))))
 	if p.d.overflow {
-		return fmt.Errorf("%w: diagram of more than %d nodes", ErrTooComplex, maxDiagram)
+		return fmt.Errorf("%w: decision diagram has more than %d nodes", ErrTooComplex, maxDiagram)
 	}
 	if p.f == 0 {
-		return fmt.Errorf("expr: no quorum of %v still contains one if %d of its nodes fail", e, f)
+		return fmt.Errorf("expr: no quorum of %v remains a quorum if %d of its nodes fail", e, f)
 	}
 	return nil
 }

@@ -57,12 +57,12 @@ func (e Expr) Compile(nodes []string) (Rule, error) {
 		return Rule{}, err
 	}
 	if len(nodes) > maxNodes {
-		return Rule{}, fmt.Errorf("expr: %d nodes to compile for, want at most %d", len(nodes), maxNodes)
+		return Rule{}, fmt.Errorf("expr: cannot compile for %d nodes, want at most %d", len(nodes), maxNodes)
 	}
 	index := make(map[string]int, len(nodes))
 	for i, name := range nodes {
 		if _, ok := index[name]; ok {
-			return Rule{}, fmt.Errorf("expr: node %q is given twice", name)
+			return Rule{}, fmt.Errorf("expr: node %q is listed twice", name)
 		}
 		index[name] = i
 	}
@@ -70,7 +70,7 @@ func (e Expr) Compile(nodes []string) (Rule, error) {
 	for _, name := range e.Nodes() {
 		i, ok := index[name]
 		if !ok {
-			return Rule{}, fmt.Errorf("expr: node %q of the expression is not among the given nodes", name)
+			return Rule{}, fmt.Errorf("expr: node %q is in the expression but not in the node list", name)
 		}
 		voters |= 1 << i
 	}

@@ -70,7 +70,7 @@ func NewSystem(reads, writes Expr, opts ...SystemOption) (*System, error) {
 	for i, name := range s.nodes {
 		read, write := s.capacityOf(i)
 		if !(read > 0 && write > 0) || math.IsInf(read, 1) || math.IsInf(write, 1) {
-			return nil, fmt.Errorf("expr: capacity of %q is %g and %g, want > 0", name, read, write)
+			return nil, fmt.Errorf("expr: capacity of %q is %g for reads and %g for writes, want > 0", name, read, write)
 		}
 		if d := s.nodeLatency(i); d < 0 {
 			return nil, fmt.Errorf("expr: latency of %q is %v, want 0 or more", name, d)
@@ -119,7 +119,7 @@ func findDisjoint(s *System) (read, write []string, err error) {
 	meets := d.build(dual(s.reads.root))
 	f := d.ite(meets, 0, writes) // write quorums that are disjoint from some read quorum
 	if d.overflow {
-		return nil, nil, fmt.Errorf("%w: no proof within %d steps", ErrTooComplex, maxDiagram)
+		return nil, nil, fmt.Errorf("%w: could not prove that the quorums intersect within %d steps", ErrTooComplex, maxDiagram)
 	}
 	if f == 0 {
 		return nil, nil, nil

@@ -22,7 +22,7 @@ func TestTextEncoding(t *testing.T) {
 		require.Error(t, json.Unmarshal([]byte(document), new(expr.Expr)), document)
 	}
 	_, err := expr.Node("").MarshalText()
-	require.ErrorContains(t, err, "name of a node is empty")
+	require.ErrorContains(t, err, "node name is empty")
 	var many []expr.Expr
 	for i := range 65 {
 		many = append(many, expr.Node(fmt.Sprint(i)))

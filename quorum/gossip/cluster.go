@@ -27,11 +27,11 @@ func (c *config) checkCluster() error {
 		return nil
 	}
 	if c.cluster == "" || len(c.cluster) > maxName {
-		return fmt.Errorf("gossip: name of the cluster has %d bytes, want 1 to %d", len(c.cluster), maxName)
+		return fmt.Errorf("gossip: cluster name has %d bytes, want 1 to %d", len(c.cluster), maxName)
 	}
 	for _, name := range *c.alsoAccepted {
 		if len(name) > maxName {
-			return fmt.Errorf("gossip: name of another cluster has %d bytes, want at most %d", len(name), maxName)
+			return fmt.Errorf("gossip: additional cluster name has %d bytes, want at most %d", len(name), maxName)
 		}
 	}
 	return nil
@@ -56,7 +56,7 @@ func (t *Table) acceptCluster(cluster string) error {
 // rejectForeign counts a message from another cluster and returns the error for it.
 func (t *Table) rejectForeign(cluster string) error {
 	t.stats.Foreign++
-	return codec.Incompatible("gossip", "message of cluster %q, want %q", cluster, t.cluster)
+	return codec.Incompatible("gossip", "message is from cluster %q, want %q", cluster, t.cluster)
 }
 
 // commonCluster returns a cluster name that both this node and a digest's sender accept. cluster is

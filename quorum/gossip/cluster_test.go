@@ -90,9 +90,9 @@ func TestRenameRunningCluster(t *testing.T) {
 func TestClusterNameValidation(t *testing.T) {
 	long := strings.Repeat("x", 256)
 	for want, opt := range map[string]gossip.Option{
-		"name of the cluster has 0 bytes, want 1 to 255":          gossip.WithCluster(""),
-		"name of the cluster has 256 bytes, want 1 to 255":        gossip.WithCluster(long),
-		"name of another cluster has 256 bytes, want at most 255": gossip.WithCluster("east", "west", long),
+		"cluster name has 0 bytes, want 1 to 255":                 gossip.WithCluster(""),
+		"cluster name has 256 bytes, want 1 to 255":               gossip.WithCluster(long),
+		"additional cluster name has 256 bytes, want at most 255": gossip.WithCluster("east", "west", long),
 	} {
 		_, err := gossip.New("a", opt)
 		require.EqualError(t, err, "gossip: "+want)

@@ -49,7 +49,7 @@ func (c *cursor) uvarint() uint64 {
 	}
 	x, n := codec.Uvarint(c.rest)
 	if n == 0 {
-		c.fail("number is cut short or not in its shortest form")
+		c.fail("varint is truncated or not in its shortest form")
 		return 0
 	}
 	c.rest = c.rest[n:]
@@ -59,7 +59,7 @@ func (c *cursor) uvarint() uint64 {
 func (c *cursor) text(limit int) string {
 	n := c.uvarint()
 	if n > uint64(limit) {
-		c.fail("text of %d bytes, want at most %d", n, limit)
+		c.fail("string has %d bytes, want at most %d", n, limit)
 	}
 	return string(c.take(n))
 }

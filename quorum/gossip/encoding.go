@@ -106,7 +106,7 @@ func (t *tableCodec) Restore(h codec.Header, payload []byte) error {
 	for range h.Params[1] {
 		n := &node{name: c.nextName(last), admin: c.admin()}
 		if n.admin.Status == Unknown {
-			c.fail("node %q without a status", n.name)
+			c.fail("node %q has no status", n.name)
 		}
 		if c.err != nil {
 			break
@@ -133,13 +133,13 @@ func (t *tableCodec) Restore(h codec.Header, payload []byte) error {
 	if t.nodes == nil {
 		cfg = defaults()
 	} else if self != t.self {
-		return codec.Incompatible("gossip", "encoding of node %q, table of node %q", self, t.self)
+		return codec.Incompatible("gossip", "data was saved by node %q, but this table belongs to %q", self, t.self)
 	}
 	if nodes[self] == nil {
 		nodes[self] = &node{name: self}
 	}
 	if len(nodes) > cfg.maxNodes {
-		return codec.Incompatible("gossip", "encoding of %d nodes, want at most %d", len(nodes), cfg.maxNodes)
+		return codec.Incompatible("gossip", "saved table has %d nodes, want at most %d; raise WithMaxNodes", len(nodes), cfg.maxNodes)
 	}
 
 	if me := t.nodes[self]; me != nil && me.contact.revision > 0 {

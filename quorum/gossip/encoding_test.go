@@ -155,7 +155,7 @@ func TestUnmarshalIntoZeroTable(t *testing.T) {
 	require.NoError(t, err)
 	empty := new(gossip.Table)
 	for _, tab := range []*gossip.Table{made, empty} {
-		require.EqualError(t, tab.UnmarshalBinary(large), "gossip: incompatible: encoding of 4098 nodes, want at most 4096")
+		require.EqualError(t, tab.UnmarshalBinary(large), "gossip: incompatible: saved table has 4098 nodes, want at most 4096; raise WithMaxNodes")
 	}
 	after, err := made.MarshalBinary()
 	require.NoError(t, err)
@@ -174,7 +174,7 @@ func TestNewerMessageVersion(t *testing.T) {
 	require.ErrorIs(t, err, gossip.ErrCorrupt, "a checksum mismatch must take precedence over the version")
 	_, err = tab.AppendDelta(nil, fixChecksum(digest))
 	for _, err := range []error{err, tab.ApplyAt(noon, fixChecksum(delta))} {
-		require.EqualError(t, err, "gossip: written by a newer release: version of a message is 2, this release reads up to 1")
+		require.EqualError(t, err, "gossip: written by a newer release: message version is 2, but this release reads up to 1")
 		require.ErrorIs(t, err, gossip.ErrNewerVersion)
 	}
 }

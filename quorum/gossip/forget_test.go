@@ -152,7 +152,7 @@ func TestRemovedNodesAreNotForgotten(t *testing.T) {
 		require.NoError(t, a.Remove(name))
 		removed = append(removed, name)
 	}
-	require.EqualError(t, a.Join("new", 1, ""), `gossip: no room for node "new", want at most 20 nodes, of which 19 were removed permanently`)
+	require.EqualError(t, a.Join("new", 1, ""), `gossip: cannot add node "new": table is at its WithMaxNodes limit of 20 nodes, of which 19 were removed permanently`)
 	requireBanned(a)
 	checkTable(t, a)
 }

@@ -226,27 +226,27 @@ func TestJoinAndLeave(t *testing.T) {
 	}
 	require.NoError(t, a.Join("b", 1, ""))
 	require.NoError(t, a.Join("c", 1, ""))
-	require.ErrorContains(t, a.Join("d", 1, ""), `no room for node "d", want at most 3 nodes`)
+	require.ErrorContains(t, a.Join("d", 1, ""), `cannot add node "d": table is at its WithMaxNodes limit of 3 nodes`)
 	require.Equal(t, gossip.State{}, a.State("d"))
 	checkTable(t, a)
 }
 
 func TestNewInvalidArguments(t *testing.T) {
 	for want, opt := range map[string]gossip.Option{
-		"interval is 0s, want 1ms to 24h0m0s":           gossip.WithInterval(0),
-		"leave after -1ns, want at least 0":             gossip.WithAutoLeave(-1),
-		"phi threshold is 0, want > 0":                  gossip.WithPhi(0),
-		"phi threshold is NaN":                          gossip.WithPhi(math.NaN()),
-		"suspicion is -1ns to 0s, want 0 <= min":        gossip.WithSuspicion(-1, 0),
-		"suspicion is 2ns to 1ns":                       gossip.WithSuspicion(2, 1),
-		"number of observers is 0, want 1 to 16":        gossip.WithObservers(0),
-		"maximum number of nodes is 0, want 1 to 65536": gossip.WithMaxNodes(0),
+		"interval is 0s, want 1ms to 24h0m0s":             gossip.WithInterval(0),
+		"WithAutoLeave duration is -1ns, want at least 0": gossip.WithAutoLeave(-1),
+		"phi threshold is 0, want > 0":                    gossip.WithPhi(0),
+		"phi threshold is NaN":                            gossip.WithPhi(math.NaN()),
+		"suspicion timeout is -1ns to 0s, want 0 <= min":  gossip.WithSuspicion(-1, 0),
+		"suspicion timeout is 2ns to 1ns":                 gossip.WithSuspicion(2, 1),
+		"number of observers is 0, want 1 to 16":          gossip.WithObservers(0),
+		"maximum number of nodes is 0, want 1 to 65536":   gossip.WithMaxNodes(0),
 	} {
 		_, err := gossip.New("a", opt)
 		require.ErrorContains(t, err, want)
 	}
 	_, err := gossip.New("")
-	require.ErrorContains(t, err, "name of a node has 0 bytes")
+	require.ErrorContains(t, err, "node name has 0 bytes")
 }
 
 func TestZeroTable(t *testing.T) {
@@ -256,13 +256,13 @@ func TestZeroTable(t *testing.T) {
 	require.True(t, z.Up("a"))
 	require.Equal(t, "unknown", z.State("a").Status.String())
 	require.Equal(t, gossip.Stats{}, z.Stats())
-	require.PanicsWithValue(t, "gossip: Join on a Table that New did not make", func() { _ = z.Join("a", 1, "") })
-	require.PanicsWithValue(t, "gossip: Leave on a Table that New did not make", func() { _ = z.Leave("a") })
-	require.PanicsWithValue(t, "gossip: TickAt on a Table that New did not make", func() { z.Tick() })
+	require.PanicsWithValue(t, "gossip: Join called on a zero Table; use New", func() { _ = z.Join("a", 1, "") })
+	require.PanicsWithValue(t, "gossip: Leave called on a zero Table; use New", func() { _ = z.Leave("a") })
+	require.PanicsWithValue(t, "gossip: TickAt called on a zero Table; use New", func() { z.Tick() })
 	_, err := z.MarshalBinary()
-	require.ErrorContains(t, err, "make one with New")
+	require.ErrorContains(t, err, "cannot encode a zero value; use New")
 	a := newTable(t, "a")
-	require.ErrorContains(t, z.Apply(mustDelta(t, a, z.AppendDigest(nil))), "New did not make")
+	require.ErrorContains(t, z.Apply(mustDelta(t, a, z.AppendDigest(nil))), "Apply called on a zero Table; use New")
 	require.NoError(t, a.Join("a", 1, "z"))
 	a.Tick()
 	encoding, err := a.MarshalBinary()

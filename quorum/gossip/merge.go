@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-var errZero = errors.New("gossip: Apply to a Table that New did not make")
+var errZero = errors.New("gossip: Apply called on a zero Table; use New")
 
 // Apply merges a delta into the table. It calls [Table.ApplyAt] with the current time.
 func (t *Table) Apply(delta []byte) error { return t.ApplyAt(time.Now(), delta) }

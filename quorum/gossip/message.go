@@ -311,13 +311,13 @@ func openMessage(data []byte, kind byte) (c *cursor, cluster string, entries uin
 	}
 	version := data[len(magic)+1]
 	if version > namedLayout {
-		c.err = codec.Newer("gossip", "version of a message is %d, this release reads up to %d", version, namedLayout)
+		c.err = codec.Newer("gossip", "message version is %d, but this release reads up to %d", version, namedLayout)
 		return c, "", 0
 	}
 	c.rest = body[messageHead:]
 	if version == namedLayout {
 		if cluster = c.text(maxName); cluster == "" {
-			c.fail("name of the cluster is empty")
+			c.fail("cluster name is empty")
 		}
 	}
 	return c, cluster, c.uvarint()

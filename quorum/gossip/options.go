@@ -127,13 +127,13 @@ func (c *config) check() error {
 	case !(c.threshold > 0) || math.IsInf(c.threshold, 1):
 		return fmt.Errorf("gossip: phi threshold is %g, want > 0", c.threshold)
 	case c.min < 0 || c.max < c.min:
-		return fmt.Errorf("gossip: suspicion is %v to %v, want 0 <= min <= max", c.min, c.max)
+		return fmt.Errorf("gossip: suspicion timeout is %v to %v, want 0 <= min <= max", c.min, c.max)
 	case c.observers < 1 || c.observers > 16:
 		return fmt.Errorf("gossip: number of observers is %d, want 1 to 16", c.observers)
 	case c.autoLeave < 0:
-		return fmt.Errorf("gossip: members that are down leave after %v, want at least 0", c.autoLeave)
+		return fmt.Errorf("gossip: WithAutoLeave duration is %v, want at least 0", c.autoLeave)
 	case c.forget < c.interval:
-		return fmt.Errorf("gossip: nodes that left are forgotten after %v, want at least the interval, %v", c.forget, c.interval)
+		return fmt.Errorf("gossip: WithForget duration is %v, want at least the interval, %v", c.forget, c.interval)
 	case c.maxNodes < 1 || c.maxNodes > 1<<16:
 		return fmt.Errorf("gossip: maximum number of nodes is %d, want 1 to %d", c.maxNodes, 1<<16)
 	}

@@ -144,7 +144,7 @@ func (t *Table) Interval() time.Duration {
 
 func checkName(name string) error {
 	if name == "" || len(name) > maxName {
-		return fmt.Errorf("gossip: name of a node has %d bytes, want 1 to %d", len(name), maxName)
+		return fmt.Errorf("gossip: node name has %d bytes, want 1 to %d", len(name), maxName)
 	}
 	return nil
 }
@@ -152,7 +152,7 @@ func checkName(name string) error {
 // mustInit panics if t is a zero Table. op is the name of the calling method.
 func (t *Table) mustInit(op string) {
 	if t.nodes == nil {
-		panic("gossip: " + op + " on a Table that New did not make")
+		panic("gossip: " + op + " called on a zero Table; use New")
 	}
 }
 

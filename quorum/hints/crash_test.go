@@ -154,7 +154,7 @@ func TestForeignFiles(t *testing.T) {
 	put(t, l, "a", "k", "v")
 	require.EqualValues(t, int64(9+1<<32), pending(l, "a")[0].ID, "new IDs must be above any ID in the newer-format segment")
 	err := l.Close()
-	require.EqualError(t, err, "hints: written by a newer release: 1 files were not changed")
+	require.EqualError(t, err, "hints: written by a newer release: 1 files were skipped and left intact")
 	require.ErrorIs(t, err, hints.ErrNewerVersion)
 	require.NotErrorIs(t, err, hints.ErrCorrupt)
 	require.Equal(t, []string{

@@ -123,8 +123,8 @@ func TestFailedSyncStartsNewSegment(t *testing.T) {
 
 func TestInvalidEvictionOptions(t *testing.T) {
 	for want, opt := range map[string]hints.Option{
-		"hints: age is 0s, want > 0":               hints.WithMaxAge(0),
-		"hints: WithExpired(nil), want a function": hints.WithExpired(nil),
+		"hints: maximum age is 0s, want > 0":          hints.WithMaxAge(0),
+		"hints: WithExpired function must not be nil": hints.WithExpired(nil),
 	} {
 		_, err := hints.Open(t.TempDir(), opt)
 		require.EqualError(t, err, want)

@@ -72,7 +72,7 @@ func (l *Log) Put(h Hint) error { return l.PutAt(time.Now(), h) }
 // error, it is not.
 func (l *Log) PutAt(now time.Time, h Hint) error {
 	if l.owners == nil {
-		panic("hints: PutAt on a Log that Open did not make")
+		panic("hints: PutAt called on a zero Log; use Open")
 	}
 	if err := checkHint(h); err != nil {
 		return err
@@ -104,7 +104,7 @@ func (l *Log) put(now time.Time, h Hint, known bool) (s *segment, end int64, exp
 	}
 	if !known {
 		l.stats.Refused++
-		return nil, 0, nil, fmt.Errorf("hints: owner %q is not known", h.Owner)
+		return nil, 0, nil, fmt.Errorf("hints: owner %q was rejected by WithKnownOwner", h.Owner)
 	}
 
 	h.ID = l.nextID
@@ -268,10 +268,10 @@ func (l *Log) Close() error {
 
 	errs := []error{l.firstErr}
 	if l.stats.Damaged > 0 {
-		errs = append(errs, codec.CorruptIn("hints", "%d damaged records or files", l.stats.Damaged))
+		errs = append(errs, codec.CorruptIn("hints", "%d corrupt records or files", l.stats.Damaged))
 	}
 	if l.stats.Newer > 0 {
-		errs = append(errs, codec.Newer("hints", "%d files were not changed", l.stats.Newer))
+		errs = append(errs, codec.Newer("hints", "%d files were skipped and left intact", l.stats.Newer))
 	}
 	return errors.Join(errs...)
 }

@@ -59,7 +59,7 @@ func (m *Memory) Put(h Hint) error { return m.PutAt(time.Now(), h) }
 // It takes amortized O(1) time.
 func (m *Memory) PutAt(now time.Time, h Hint) error {
 	if m.queues == nil {
-		panic("hints: PutAt on a Memory that NewMemory did not make")
+		panic("hints: PutAt called on a zero Memory; use NewMemory")
 	}
 	if err := checkHint(h); err != nil {
 		return err

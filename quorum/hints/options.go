@@ -25,7 +25,7 @@ func WithMaxBytes(total, perOwner int64) Option {
 	return func(c *config) {
 		c.total, c.perOwner = total, perOwner
 		if total <= 0 || perOwner <= 0 {
-			c.given.Fail("maximum size is %d bytes, and %d bytes for an owner, want > 0", total, perOwner)
+			c.given.Fail("maximum size is %d bytes in total and %d bytes per owner, want > 0", total, perOwner)
 		}
 	}
 }
@@ -37,7 +37,7 @@ func WithMaxAge(d time.Duration) Option {
 	return func(c *config) {
 		c.maxAge = d
 		if d <= 0 {
-			c.given.Fail("age is %v, want > 0", d)
+			c.given.Fail("maximum age is %v, want > 0", d)
 		}
 	}
 }
@@ -49,7 +49,7 @@ func WithExpired(f func(owner string, hints int)) Option {
 	return func(c *config) {
 		c.expired = f
 		if f == nil {
-			c.given.Fail("WithExpired(nil), want a function")
+			c.given.Fail("WithExpired function must not be nil")
 		}
 	}
 }
@@ -60,7 +60,7 @@ func WithKnownOwner(f func(owner string) bool) Option {
 	return func(c *config) {
 		c.known = f
 		if f == nil {
-			c.given.Fail("WithKnownOwner(nil), want a function")
+			c.given.Fail("WithKnownOwner function must not be nil")
 		}
 	}
 }

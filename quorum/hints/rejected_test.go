@@ -129,7 +129,7 @@ func TestDeadLetters(t *testing.T) {
 		require.NoError(t, hints.Refused(nil))
 		for want, opt := range map[string]hints.ReplayOption{
 			"number of attempts is 0, want at least 1": hints.WithDeadLetters(0, func(hints.Hint, error) error { return nil }),
-			"WithDeadLetters(3, nil), want a funct":    hints.WithDeadLetters(3, nil),
+			"WithDeadLetters function must not be nil": hints.WithDeadLetters(3, nil),
 		} {
 			require.ErrorContains(t, hints.Replay(t.Context(), m, "a", r.send, opt), want)
 		}

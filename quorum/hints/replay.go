@@ -59,7 +59,7 @@ func WithWindow(d time.Duration) ReplayOption {
 func WithRate(perSecond float64) ReplayOption {
 	return func(r *replay) {
 		if !(perSecond > 0) {
-			r.Fail("rate is %g a second, want > 0", perSecond)
+			r.Fail("rate is %g per second, want > 0", perSecond)
 			return
 		}
 		r.interval = time.Duration(min(float64(time.Second)/perSecond, float64(time.Hour)))
@@ -93,7 +93,7 @@ func WithDeadLetters(attempts int, f func(h Hint, err error) error) ReplayOption
 		if attempts < 1 {
 			r.Fail("number of attempts is %d, want at least 1", attempts)
 		} else if f == nil {
-			r.Fail("WithDeadLetters(%d, nil), want a function", attempts)
+			r.Fail("WithDeadLetters function must not be nil")
 		}
 	}
 }

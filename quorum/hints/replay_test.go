@@ -241,9 +241,9 @@ func TestReplayInvalidOptionsAndBusyOwner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := memoryWithHints(t, 1)
 		for want, opt := range map[string]hints.ReplayOption{
-			"window is 0s, want > 0":       hints.WithWindow(0),
-			"rate is 0 a second, want > 0": hints.WithRate(0),
-			"jitter is -1ns, want 0":       hints.WithJitter(-1),
+			"window is 0s, want > 0":         hints.WithWindow(0),
+			"rate is 0 per second, want > 0": hints.WithRate(0),
+			"jitter is -1ns, want 0":         hints.WithJitter(-1),
 		} {
 			require.ErrorContains(t, hints.Replay(t.Context(), m, "a", nil, opt), want)
 		}

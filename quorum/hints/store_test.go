@@ -210,8 +210,8 @@ func TestZeroValueStores(t *testing.T) {
 		require.Empty(t, pending(s, "a"))
 		require.NoError(t, s.Done("a", 1))
 	}
-	require.PanicsWithValue(t, "hints: PutAt on a Memory that NewMemory did not make", func() { _ = new(hints.Memory).Put(hints.Hint{}) })
-	require.PanicsWithValue(t, "hints: PutAt on a Log that Open did not make", func() { _ = new(hints.Log).Put(hints.Hint{}) })
+	require.PanicsWithValue(t, "hints: PutAt called on a zero Memory; use NewMemory", func() { _ = new(hints.Memory).Put(hints.Hint{}) })
+	require.PanicsWithValue(t, "hints: PutAt called on a zero Log; use Open", func() { _ = new(hints.Log).Put(hints.Hint{}) })
 	require.Equal(t, hints.Stats{}, new(hints.Memory).Stats())
 	require.Equal(t, hints.Stats{}, new(hints.Log).Stats())
 	require.NoError(t, new(hints.Memory).Close())
@@ -220,20 +220,20 @@ func TestZeroValueStores(t *testing.T) {
 
 func TestInvalidOpenAndPutArguments(t *testing.T) {
 	_, err := hints.Open(t.TempDir(), hints.WithMaxBytes(0, 5))
-	require.ErrorContains(t, err, "maximum size is 0 bytes, and 5 bytes for an owner, want > 0")
+	require.ErrorContains(t, err, "maximum size is 0 bytes in total and 5 bytes per owner, want > 0")
 	_, err = hints.Open(t.TempDir(), hints.WithKnownOwner(nil))
-	require.ErrorContains(t, err, "WithKnownOwner(nil)")
+	require.ErrorContains(t, err, "WithKnownOwner function must not be nil")
 	file := filepath.Join(t.TempDir(), "file")
 	require.NoError(t, os.WriteFile(file, nil, 0o600))
 	_, err = hints.Open(file)
 	require.Error(t, err)
-	require.ErrorContains(t, hints.NewMemory(100).Put(hints.Hint{Key: "k"}), `owner of a hint for key "k" is empty`)
-	require.ErrorContains(t, open(t, t.TempDir()).Put(hints.Hint{Key: "k"}), `owner of a hint for key "k" is empty`)
+	require.ErrorContains(t, hints.NewMemory(100).Put(hints.Hint{Key: "k"}), `hint for key "k" has no owner`)
+	require.ErrorContains(t, open(t, t.TempDir()).Put(hints.Hint{Key: "k"}), `hint for key "k" has no owner`)
 }
 
 func TestLogBounds(t *testing.T) {
 	l := open(t, t.TempDir(), hints.WithMaxBytes(2000, 1000), hints.WithKnownOwner(func(owner string) bool { return owner != "stranger" }))
-	require.ErrorContains(t, l.Put(hints.Hint{Owner: "stranger"}), `owner "stranger" is not known`)
+	require.ErrorContains(t, l.Put(hints.Hint{Owner: "stranger"}), `owner "stranger" was rejected by WithKnownOwner`)
 	fill := func(owner string) (n int) {
 		for l.PutAt(noon, hints.Hint{Owner: owner, Value: make([]byte, 50)}) == nil {
 			n++

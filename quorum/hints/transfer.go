@@ -192,7 +192,7 @@ func (t *transfer) attempt(ctx context.Context, h Hint) {
 	e.latency = time.Since(start)
 }
 
-var errGoexit = errors.New("hints: send ended its goroutine")
+var errGoexit = errors.New("hints: send called runtime.Goexit")
 
 // handleOutcome processes a completed send. It deletes the hint on success. On failure, it decides
 // whether to back off or stop the replay.

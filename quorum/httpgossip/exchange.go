@@ -38,7 +38,7 @@ func (m message) encode() []byte {
 
 func decode(b []byte) (message, error) {
 	if len(b) < 4 || uint64(binary.LittleEndian.Uint32(b)) > uint64(len(b)-4) {
-		return message{}, fmt.Errorf("%w: body of %d bytes is not a message", gossip.ErrCorrupt, len(b))
+		return message{}, fmt.Errorf("%w: %d-byte body is not a gossip message", gossip.ErrCorrupt, len(b))
 	}
 	end := 4 + int(binary.LittleEndian.Uint32(b))
 	return message{delta: b[4:end], digest: b[end:]}, nil
@@ -61,7 +61,7 @@ func (n *Node) exchange(ctx context.Context, p peer, protocol func(context.Conte
 }
 
 var (
-	errSelf        = errors.New("the seed leads to this node itself")
+	errSelf        = errors.New("seed address points to this node")
 	errMisdirected = errors.New("status 421")
 )
 
@@ -127,7 +127,7 @@ func (n *Node) call(ctx context.Context, p peer, m message, closeConn bool) (res
 	}
 	from, _ = url.PathUnescape(resp.Header.Get(nodeHeader)) // empty on error
 	if from == "" || p.name != "" && from != p.name {
-		return message{}, "", fmt.Errorf("the answer is not from the node that was called: %s is %.255q", nodeHeader, from)
+		return message{}, "", fmt.Errorf("response is not from the node that was called: %s is %.255q", nodeHeader, from)
 	}
 	body, err := httpcall.ReadAtMost(resp.Body, n.maxMessage)
 	if err == nil {

@@ -39,9 +39,9 @@ func TestHandlerRejectsInvalidRequests(t *testing.T) {
 		{"GET", "/", nil, "405 httpgossip: want a POST"},
 		{"POST", "/?gossip-node=b", nil, `421 httpgossip: this is "a", not "b"`},
 		{"POST", "/", endlessBody{}, "413 value is too large: more than 100 bytes"},
-		{"POST", "/", strings.NewReader("\xff\xff\xff\xff"), "400 distkit: corrupt encoding: body of 4 bytes"},
+		{"POST", "/", strings.NewReader("\xff\xff\xff\xff"), "400 distkit: corrupt encoding: 4-byte body"},
 		{"POST", "/", strings.NewReader("\x00\x00\x00\x00"), "400 gossip: corrupt encoding"},
-		{"POST", "/", strings.NewReader("\x00\x00\x00\x00" + string(other.AppendDigest(nil))), `400 gossip: incompatible: message of cluster "other"`},
+		{"POST", "/", strings.NewReader("\x00\x00\x00\x00" + string(other.AppendDigest(nil))), `400 gossip: incompatible: message is from cluster "other"`},
 	} {
 		w := httptest.NewRecorder()
 		node.ServeHTTP(w, httptest.NewRequest(c.method, c.target, c.body))

@@ -64,5 +64,5 @@ func (c *nameConflict) err(name string) error {
 		where = fmt.Sprintf(" at %q", c.address)
 	}
 	lasted := c.last.Sub(c.first).Round(time.Second)
-	return fmt.Errorf("httpgossip: another process%s has used this node's name %q for %v, want a name of its own for each process", where, name, lasted)
+	return fmt.Errorf("httpgossip: another process%s has used this node's name %q for %v; give each process a unique name", where, name, lasted)
 }

@@ -60,7 +60,7 @@ type peer struct{ name, address string }
 // Reaching this node through a seed counts as a failure only while no other member is up.
 func New(table *gossip.Table, address string, seeds []string, opts ...Option) (*Node, error) {
 	if table == nil || table.Name() == "" {
-		return nil, errors.New("httpgossip: table is nil or zero, want one that gossip.New made")
+		return nil, errors.New("httpgossip: table is nil or zero; use gossip.New")
 	}
 	n := &Node{config: defaults(), table: table, emptyDelta: emptyDelta(table)}
 	if err := options.Each("httpgossip", "New", &n.config, opts); err != nil {
@@ -90,7 +90,7 @@ func checkURL(what, address string) error {
 		return fmt.Errorf(`httpgossip: %s is %q, want a URL such as "http://10.0.0.7:8080/gossip"`, what, address)
 	}
 	if ip, _ := netip.ParseAddr(u.Hostname()); ip.IsUnspecified() || u.Port() == "0" {
-		return fmt.Errorf("httpgossip: %s is %q, want a host and a port that other nodes can call", what, address)
+		return fmt.Errorf("httpgossip: %s is %q, want a host and port that other nodes can reach", what, address)
 	}
 	return nil
 }

@@ -233,7 +233,7 @@ func TestMisbehavingPeers(t *testing.T) {
 		"not from the node": handler(func(w http.ResponseWriter, _ *http.Request) {
 			fmt.Fprint(w, "<html>Welcome</html>")
 		}),
-		"is not a message": handler(func(w http.ResponseWriter, r *http.Request) {
+		"is not a gossip message": handler(func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Gossip-Node", r.URL.Host)
 			fmt.Fprint(w, "garbage")
 		}),
@@ -297,11 +297,11 @@ func TestNewInvalidArguments(t *testing.T) {
 		rejects(fmt.Sprintf("seed is %q, want", bad), table, good, bad)
 	}
 	for want, opt := range map[string]httpgossip.Option{
-		"option 0 of New is nil":     nil,
-		"HTTP client is nil":         httpgossip.WithHTTPClient(nil),
-		"timeout is 0s":              httpgossip.WithTimeout(0),
-		"largest message is 0 bytes": httpgossip.WithMaxMessage(0),
-		"error handler is nil":       httpgossip.WithErrorHandler(nil),
+		"option 0 of New is nil":          nil,
+		"HTTP client is nil":              httpgossip.WithHTTPClient(nil),
+		"timeout is 0s":                   httpgossip.WithTimeout(0),
+		"maximum message size is 0 bytes": httpgossip.WithMaxMessage(0),
+		"error handler is nil":            httpgossip.WithErrorHandler(nil),
 	} {
 		rejects(want, table, good, good, opt)
 	}
@@ -314,7 +314,7 @@ func TestSeedResolvesToSelf(t *testing.T) {
 		n.serve("service", a)
 		time.Sleep(5 * time.Second)
 		require.Zero(t, a.Stats().Exchanges)
-		n.withLock(func() { require.Contains(t, n.errors[len(n.errors)-1], "leads to this node itself") })
+		n.withLock(func() { require.Contains(t, n.errors[len(n.errors)-1], "seed address points to this node") })
 
 		// Once there are other members, reaching this node through a shared seed is normal and is
 		// not a failure.

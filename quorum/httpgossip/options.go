@@ -58,7 +58,7 @@ func (c *config) check() error {
 	case c.timeout <= 0:
 		return fmt.Errorf("httpgossip: timeout is %v, want more than 0", c.timeout)
 	case c.maxMessage < 1:
-		return fmt.Errorf("httpgossip: largest message is %d bytes, want at least 1", c.maxMessage)
+		return fmt.Errorf("httpgossip: maximum message size is %d bytes, want at least 1", c.maxMessage)
 	case c.onError == nil:
 		return errors.New("httpgossip: error handler is nil")
 	}

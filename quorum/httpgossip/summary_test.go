@@ -50,7 +50,7 @@ func TestHandlerChecksSummaries(t *testing.T) {
 	for header, want := range map[string]string{
 		encode(summary):                  "200 " + frame(summary),
 		encode(summary[:len(summary)-1]): "400 gossip: corrupt encoding: checksum",
-		encode(other.AppendSummary(nil)): `400 gossip: incompatible: message of cluster "other"`,
+		encode(other.AppendSummary(nil)): `400 gossip: incompatible: message is from cluster "other"`,
 		encode(make([]byte, 101)):        "413 value is too large: Gossip-Summary has more than 100 bytes",
 		"not base64":                     "400 distkit: corrupt encoding: Gossip-Summary",
 	} {

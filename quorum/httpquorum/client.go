@@ -66,7 +66,7 @@ type Client struct {
 // "http://10.0.0.7:8080/replica". The URL may include user info, a query and a fragment.
 func NewClient(url func(node string) string, opts ...Option) (*Client, error) {
 	if url == nil {
-		return nil, errors.New("httpquorum: url is nil, want a function")
+		return nil, errors.New("httpquorum: url function must not be nil")
 	}
 	c := &Client{config: defaults(), url: url, sendsProofs: new(sync.Map)}
 	const allowed = optClient | optTimeout | optMaxValue | optRequireIdentity
@@ -239,7 +239,7 @@ func (c *Client) fetch(ctx context.Context, deadline time.Time, id callID, addre
 	case http.StatusOK:
 		res.body, err = httpcall.ReadAtMost(resp.Body, c.maxValue)
 		if err != nil {
-			return res, fmt.Errorf("httpquorum: value of %q on %s: %w", id.key, id.node, err)
+			return res, fmt.Errorf("httpquorum: reading %q from %s: %w", id.key, id.node, err)
 		}
 	default:
 		res.body = httpcall.ErrorText(resp.Body)
@@ -258,7 +258,7 @@ type StatusError struct {
 
 // Error returns the node, the status and the text.
 func (e *StatusError) Error() string {
-	return fmt.Sprintf("httpquorum: %s answers %d: %s", e.Node, e.Code, e.Text)
+	return fmt.Sprintf("httpquorum: %s returned status %d: %s", e.Node, e.Code, e.Text)
 }
 
 // Unwrap returns the error that corresponds to the status code, if any, or [ErrForeignAnswer] if

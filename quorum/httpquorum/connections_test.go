@@ -249,7 +249,7 @@ func TestClientHonorsModifiedHTTPDefaults(t *testing.T) {
 // A panic or runtime.Goexit in the HTTP transport must count as a replica failure, as it does in
 // any other replica call.
 func TestTransportPanicOrGoexit(t *testing.T) {
-	for want, act := range map[string]func(){"boom": func() { panic("boom") }, "ended its goroutine": runtime.Goexit} {
+	for want, act := range map[string]func(){"boom": func() { panic("boom") }, "called runtime.Goexit": runtime.Goexit} {
 		transport := roundTripFunc(func(*http.Request) (*http.Response, error) {
 			act()
 			return nil, nil

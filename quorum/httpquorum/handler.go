@@ -48,7 +48,7 @@ type Handler struct {
 // the owner's hints per read.
 func NewHandler(self string, store Store, h hints.Store, opts ...Option) (*Handler, error) {
 	if self == "" || store == nil {
-		return nil, fmt.Errorf("httpquorum: node is %q and its store %v, want both", self, store)
+		return nil, fmt.Errorf("httpquorum: node name is %q and store is %T, want a nonempty name and a non-nil store", self, store)
 	}
 	handler := &Handler{config: defaults(), self: self, store: store, hints: h}
 	if err := options.Apply("httpquorum", "NewHandler", &handler.config, &handler.given, optionNames, optTimeout|optMaxValue, opts); err != nil {

@@ -108,7 +108,7 @@ func TestErrorPropagation(t *testing.T) {
 
 	client, stop := serve(func(context.Context) ([]byte, error) { return make([]byte, 2<<20), nil }, httpquorum.WithMaxValue(10))
 	defer stop()
-	require.ErrorContains(t, client.Put(t.Context(), at("a", "a"), "k", make([]byte, 11)), "answers 413: value is too large: more than 10 bytes")
+	require.ErrorContains(t, client.Put(t.Context(), at("a", "a"), "k", make([]byte, 11)), "returned status 413: value is too large: more than 10 bytes")
 	_, err := client.Get(t.Context(), at("a", "a"), "k")
 	require.ErrorContains(t, err, "value is too large", "the client must enforce its own size limit")
 	require.ErrorIs(t, client.Put(t.Context(), at("a", "b"), "k", nil), hints.ErrFull, "a full hint store must return ErrFull")
@@ -177,14 +177,14 @@ func TestBadRequests(t *testing.T) {
 		require.Equal(t, http.StatusBadRequest, w.Code, bad.method)
 	}
 	_, err = httpquorum.NewClient(nil)
-	require.EqualError(t, err, "httpquorum: url is nil, want a function")
+	require.EqualError(t, err, "httpquorum: url function must not be nil")
 	_, err = httpquorum.NewHandler("", nil, nil)
-	require.ErrorContains(t, err, `node is ""`)
+	require.ErrorContains(t, err, `node name is ""`)
 	for want, opt := range map[string]httpquorum.Option{
-		"httpquorum: option 0 of NewClient is nil":         nil,
-		"httpquorum: HTTP client is nil":                   httpquorum.WithHTTPClient(nil),
-		"httpquorum: timeout is 0s, want more than 0":      httpquorum.WithTimeout(0),
-		"httpquorum: largest value is 0 bytes, want at le": httpquorum.WithMaxValue(0),
+		"httpquorum: option 0 of NewClient is nil":              nil,
+		"httpquorum: HTTP client is nil":                        httpquorum.WithHTTPClient(nil),
+		"httpquorum: timeout is 0s, want more than 0":           httpquorum.WithTimeout(0),
+		"httpquorum: maximum value size is 0 bytes, want at le": httpquorum.WithMaxValue(0),
 	} {
 		_, err := httpquorum.NewClient(func(string) string { return "" }, opt)
 		require.ErrorContains(t, err, want)

@@ -81,7 +81,7 @@ type detachedGet struct {
 	extended bool        // set once expire has extended the time limit to lingerFor
 }
 
-var errGoexit = errors.New("httpquorum: HTTP client ended its goroutine")
+var errGoexit = errors.New("httpquorum: HTTP client called runtime.Goexit")
 
 // fetchDetached is like fetch for a GET, but if ctx is done first, it returns immediately and
 // leaves the request to linger.
@@ -177,6 +177,6 @@ type endedError struct {
 }
 
 func (e *endedError) Error() string {
-	return fmt.Sprintf("httpquorum: call of %s: %v", e.node, e.cause)
+	return fmt.Sprintf("httpquorum: call to %s: %v", e.node, e.cause)
 }
 func (e *endedError) Unwrap() error { return e.cause }

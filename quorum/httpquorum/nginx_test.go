@@ -136,5 +136,5 @@ func TestLongKeysBehindNginx(t *testing.T) {
 	client, err := httpquorum.NewClient(func(string) string { return "http://b/" }, httpquorum.WithHTTPClient(through))
 	require.NoError(t, err)
 	require.NoError(t, client.Put(t.Context(), at("b", "b"), strings.Repeat("\xff", 2600), nil))
-	require.ErrorContains(t, client.Put(t.Context(), at("b", "b"), strings.Repeat("\xff", 2800), nil), "answers 414")
+	require.ErrorContains(t, client.Put(t.Context(), at("b", "b"), strings.Repeat("\xff", 2800), nil), "returned status 414")
 }

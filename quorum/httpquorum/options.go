@@ -81,7 +81,7 @@ func WithMaxValue(n int64) Option {
 		cfg.maxValue = n
 		cfg.given.Note(optMaxValue)
 		if n < 1 {
-			cfg.given.Fail("largest value is %d bytes, want at least 1", n)
+			cfg.given.Fail("maximum value size is %d bytes, want at least 1", n)
 		}
 	}
 }

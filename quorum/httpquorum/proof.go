@@ -71,13 +71,13 @@ func (c *Client) verify(ctx context.Context, id callID, res response) error {
 	case proof != "" && node != url.PathEscape(id.node):
 		reason = fmt.Sprintf("the node at its address is %.100q", node)
 	case proof != "":
-		reason = "the request or the answer was changed on the way"
+		reason = "the request or response was modified in transit"
 	case c.requireIdentity:
-		reason = "it has no proof"
+		reason = "response has no Quorum-Proof header"
 	case known:
-		reason = "it has no proof, unlike earlier answers of the node"
+		reason = "response has no Quorum-Proof header, unlike the node's earlier responses"
 	case !c.fromOldHandler(ctx, id, res):
-		reason = "it has no proof, and nothing shows that an older Handler gave it"
+		reason = "response has no Quorum-Proof header and does not appear to come from an older Handler"
 	default:
 		return nil
 	}

@@ -115,7 +115,7 @@ func TestPredictInvalidArguments(t *testing.T) {
 		"r is 4, want 1 to n = 3":       func() (*pbs.Prediction, error) { return pbs.Predict(3, 4, 1, m, 1, rng) },
 		"w is 0, want 1 to n = 3":       func() (*pbs.Prediction, error) { return pbs.Predict(3, 1, 0, m, 1, rng) },
 		"number of trials is 0, want 1": func() (*pbs.Prediction, error) { return pbs.Predict(3, 1, 1, m, 0, rng) },
-		"lacks W, A, R or S":            func() (*pbs.Prediction, error) { return pbs.Predict(3, 1, 1, pbs.WARS{}, 1, rng) },
+		"W, A, R and S must not be nil": func() (*pbs.Prediction, error) { return pbs.Predict(3, 1, 1, pbs.WARS{}, 1, rng) },
 		"random source is nil":          func() (*pbs.Prediction, error) { return pbs.Predict(3, 1, 1, m, 1, nil) },
 	} {
 		_, err := f()

@@ -46,7 +46,7 @@ func Predict(n, r, w int, m WARS, trials int, rng *rand.Rand) (*Prediction, erro
 	case trials < 1 || trials > maxTrials:
 		return nil, fmt.Errorf("pbs: number of trials is %d, want 1 to %d", trials, maxTrials)
 	case m.W == nil || m.A == nil || m.R == nil || m.S == nil:
-		return nil, errors.New("pbs: WARS lacks W, A, R or S")
+		return nil, errors.New("pbs: WARS fields W, A, R and S must not be nil")
 	case rng == nil:
 		return nil, errors.New("pbs: random source is nil")
 	}

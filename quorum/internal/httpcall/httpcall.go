@@ -42,7 +42,8 @@ import (
 // maxErrorText is the maximum number of bytes read from an error response's body.
 const maxErrorText = 4096
 
-// ErrTooLarge means that a body exceeds its size limit.
+// ErrTooLarge means that a body exceeds its size limit. Its text must not change, because httpquorum
+// clients match it in response bodies to recognize handlers from earlier releases.
 var ErrTooLarge = errors.New("value is too large")
 
 // ReadAtMost reads r to EOF, which allows the connection to be reused. It returns an error wrapping
