@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"io"
 	"net"
 	"os"
@@ -78,13 +79,26 @@ func TestSyncCopiesDifferences(t *testing.T) {
 	require.Error(t, run([]string{"-from", l.Addr().String(), target}, nil, &out, io.Discard))
 }
 
+// A pipe has no buffer, so a local sync would deadlock if both sides wrote at the same time.
+func TestLocalSyncWithManyDifferences(t *testing.T) {
+	from := map[string]string{"large": strings.Repeat("x", 1<<20)}
+	to := map[string]string{}
+	for i := range 300 {
+		from[fmt.Sprint(i)] = "new"
+		to[fmt.Sprint(i/2)] = "old"
+	}
+	target := tempDirWith(t, to)
+	require.NoError(t, run([]string{tempDirWith(t, from), target}, nil, io.Discard, io.Discard))
+	require.Equal(t, from, contents(t, target))
+}
+
 func TestErrors(t *testing.T) {
 	runErr := func(args ...string) error { return run(args, nil, &strings.Builder{}, io.Discard) }
 	require.EqualError(t, runErr("a"), "got 1 argument, want FROM and TO, or one of them with -serve or -from")
 	require.EqualError(t, runErr("-from", "x", "-serve", "y", "z"), "got 1 argument, want FROM and TO, or one of them with -serve or -from")
 	require.ErrorIs(t, runErr(t.TempDir(), "/no/such/folder"), os.ErrNotExist)
 	require.Error(t, runErr("-serve", "no address", t.TempDir()))
-	require.Error(t, runErr("/no/such/folder", t.TempDir()))
+	require.ErrorIs(t, runErr("/no/such/folder", t.TempDir()), os.ErrNotExist)
 }
 
 func TestDemoNotice(t *testing.T) {
