@@ -64,18 +64,17 @@ func parseBackend(s string) (*backend, error) {
 
 // pool tracks backend health and keeps the balancer's list of healthy backends up to date.
 type pool struct {
-	all       []*backend
-	balancer  balancer
-	threshold int // consecutive results needed to mark a backend up or down
-	log       *log.Logger
+	all      []*backend
+	balancer balancer
+	log      *log.Logger
 
 	mu sync.Mutex // guards each backend's health and serializes balancer.setBackends calls
 }
 
 // newPool returns a pool with all backends marked up, so that the gateway can serve requests before
 // the first health checks finish.
-func newPool(all []*backend, balance balancer, threshold int, logger *log.Logger) *pool {
-	p := &pool{all: all, balancer: balance, threshold: threshold, log: logger}
+func newPool(all []*backend, balance balancer, logger *log.Logger) *pool {
+	p := &pool{all: all, balancer: balance, log: logger}
 	for _, b := range all {
 		b.up = true
 	}
@@ -85,7 +84,7 @@ func newPool(all []*backend, balance balancer, threshold int, logger *log.Logger
 
 var errUnhealthy = errors.New("health check failed")
 
-// observe records the result of a health check or request. A backend is marked up or down after
+// observe records the result of a health check or dial. A backend is marked up or down after
 // threshold consecutive results that contradict its current state. After a dial error, the proxy
 // passes a threshold of 1 to mark it down immediately.
 func (p *pool) observe(b *backend, err error, threshold int) {

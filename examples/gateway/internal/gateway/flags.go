@@ -35,7 +35,7 @@ func (o *options) parse(args []string, stderr io.Writer) error {
 	flags.StringVar(&o.redis, "redis", "", "Redis `address` for sharing limits with other gateways")
 	flags.Float64Var(&o.fallback, "fallback", 0, "`share` of each limit to enforce locally while Redis is unavailable (default: respond with 503)")
 	flags.Func("trust", "trust X-Forwarded-For from proxies in this `CIDR` range (repeatable)", list(&o.trust))
-	flags.StringVar(&o.health, "health", "/", "health check `path`; any status below 500 is healthy")
+	flags.StringVar(&o.health, "health", "/", "health check `path`, with an optional query; any status below 500 is healthy")
 	flags.DurationVar(&o.interval, "interval", 2*time.Second, "health check interval")
 	flags.IntVar(&o.threshold, "threshold", 2, "consecutive health check results needed to mark a backend up or down")
 	flags.DurationVar(&o.timeout, "timeout", 30*time.Second, "maximum wait for a backend's response headers")

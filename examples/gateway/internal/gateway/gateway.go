@@ -117,7 +117,7 @@ func (o options) gateway(store Store, logger *log.Logger, transport http.RoundTr
 	if err != nil {
 		return nil, err
 	}
-	p := newPool(backends, balance, o.threshold, logger)
+	p := newPool(backends, balance, logger)
 	l := newRuleSet(store, trust, newProxy(p, trust, transport, logger))
 	if err := l.load(rules); err != nil {
 		return nil, fmt.Errorf("rules: %w", err)

@@ -133,3 +133,24 @@ func TestHealthChecks(t *testing.T) {
 		group.Wait()
 	})
 }
+
+func TestHealthCheckURL(t *testing.T) {
+	for health, want := range map[string]string{
+		"/":                    "http://a/base/",
+		"health":               "http://a/base/health",
+		"/health?ready=1":      "http://a/base/health?ready=1",
+		"/health?path=/a/../b": "http://a/base/health?path=/a/../b",
+	} {
+		var got string
+		w := &fakeTransport{respond: map[string]func(*http.Request) (*http.Response, error){}}
+		w.set("a", func(r *http.Request) (*http.Response, error) {
+			got = r.URL.String()
+			return respondWith(200)(r)
+		})
+		o := options{backends: []string{"http://a/base"}, balance: "roundrobin", interval: time.Hour, health: health}
+		g, err := o.gateway(Local, discardLogger(), w, defaultRules)
+		require.NoError(t, err)
+		require.NoError(t, g.probe(t.Context(), g.pool.all[0]))
+		assert.Equal(t, want, got)
+	}
+}

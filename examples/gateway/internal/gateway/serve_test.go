@@ -11,8 +11,10 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/distkit/distkit/internal/memnet"
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -196,4 +198,30 @@ type closer func()
 func (c closer) Close() error {
 	c()
 	return nil
+}
+
+func TestIdleConnectionsClose(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &fakeTransport{respond: map[string]func(*http.Request) (*http.Response, error){"a": respondWith(200)}}
+		o := options{backends: []string{"http://a"}, balance: "roundrobin", threshold: 2, interval: time.Hour, poll: time.Hour}
+		g, err := o.gateway(Local, discardLogger(), w, []byte(noRules))
+		require.NoError(t, err)
+		var network memnet.Network
+		l, err := network.Listen("127.0.0.1:8080")
+		require.NoError(t, err)
+		served := make(chan error, 1)
+		go func() { served <- g.serve(t.Context(), l) }()
+		t.Cleanup(func() { assert.NoError(t, <-served) })
+
+		conn, err := network.Dial(t.Context(), "tcp", l.Addr().String())
+		require.NoError(t, err)
+		defer conn.Close()
+		start := time.Now()
+		require.NoError(t, conn.SetReadDeadline(start.Add(time.Hour)))
+		_, err = io.WriteString(conn, "GET / HTTP/1.1\r\nHost: a\r\n\r\n")
+		require.NoError(t, err)
+		_, err = io.ReadAll(conn)
+		require.NoError(t, err)
+		assert.Equal(t, 15*time.Minute, time.Since(start))
+	})
 }
