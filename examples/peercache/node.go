@@ -49,7 +49,7 @@ func newNode(id string, o *origin, useRing bool, cluster string, seeds []string)
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /docs/{key}", n.serve)
 	ctx, cancel := context.WithCancel(context.Background())
-	server := &http.Server{Handler: mux, ReadHeaderTimeout: 5 * time.Second}
+	server := &http.Server{Handler: mux, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: 2 * time.Minute}
 	n.kill = func() {
 		cancel()
 		_ = server.Close()
