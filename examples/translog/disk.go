@@ -9,8 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
-
-	"github.com/distkit/distkit/examples/internal/storage"
+	"syscall"
 )
 
 // disk abstracts the file system calls whose order determines what survives a power failure. Names
@@ -34,7 +33,22 @@ type osDisk struct{ *os.Root }
 
 func (f osDisk) Create(name string) (file, error) { return f.Root.Create(name) }
 
-func (f osDisk) SyncDir(name string) error { return storage.SyncDir(filepath.Join(f.Name(), name)) }
+func (f osDisk) SyncDir(name string) error { return fsyncDir(filepath.Join(f.Name(), name)) }
+
+// fsyncDir makes file creations, renames and deletions in dir durable. It does nothing on systems
+// that cannot sync directories.
+func fsyncDir(dir string) error {
+	d, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	err = d.Sync()
+	// Windows denies access, and some Unix file systems return EINVAL.
+	if errors.Is(err, os.ErrPermission) || errors.Is(err, syscall.EINVAL) || errors.Is(err, errors.ErrUnsupported) {
+		err = nil
+	}
+	return errors.Join(err, d.Close())
+}
 
 // servedDisk is a disk whose files are also being served. It waits for readers before replacing or
 // deleting a file, because Windows can do neither while the file is open.

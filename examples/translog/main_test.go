@@ -8,12 +8,16 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"os/exec"
+	"os/signal"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 	"testing/fstest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -109,6 +113,55 @@ func TestCommands(t *testing.T) {
 	_, err = command("monitor", "-known", known)
 	require.ErrorContains(t, err, "the log was rewritten")
 	require.Equal(t, 2, strings.Count(err.Error(), "example.com/log\n3\n"), "the error should include both signed checkpoints")
+}
+
+func TestInvalidOrigin(t *testing.T) {
+	for _, origin := range []string{"My Log", "a+b", ""} {
+		name := filepath.Join(t.TempDir(), "key")
+		_, err := openKeys(name, origin)
+		require.NoFileExists(t, name)
+		require.ErrorContains(t, err, fmt.Sprintf("origin is %q", origin))
+	}
+}
+
+func TestReadWithClosedOutput(t *testing.T) {
+	address, key, stop := startLog(t, t.TempDir())
+	defer stop()
+	request(t, "POST", address+"add", "entry")
+	_, out := io.Pipe()
+	require.NoError(t, out.Close())
+	err := run(t.Context(), []string{"read", "-log", address, "-key", key, "0"}, out, io.Discard)
+	require.ErrorIs(t, err, io.ErrClosedPipe)
+}
+
+// Ctrl-C must stop a client that is waiting for an unresponsive log.
+func TestInterruptedClient(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("Windows cannot send os.Interrupt to a process")
+	}
+	// A shell starts background jobs with Ctrl-C ignored. Catching it here keeps the client from
+	// inheriting that setting.
+	ctx, stop := signal.NotifyContext(t.Context(), os.Interrupt)
+	defer stop()
+	k, err := openKeys(filepath.Join(t.TempDir(), "key"), "example.com/log")
+	require.NoError(t, err)
+	for _, command := range []string{"read", "monitor"} {
+		t.Run(command, func(t *testing.T) {
+			process := make(chan *os.Process, 1)
+			server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+				assert.NoError(t, (<-process).Signal(os.Interrupt))
+				<-r.Context().Done()
+			}))
+			defer server.Close()
+			ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
+			defer cancel()
+			cmd := exec.CommandContext(ctx, os.Args[0], command, "-log", server.URL, "-key", k.public, "-known", filepath.Join(t.TempDir(), "known"))
+			cmd.Env = append(os.Environ(), "TRANSLOG_MAIN=1")
+			require.NoError(t, cmd.Start())
+			process <- cmd.Process
+			require.EqualError(t, cmd.Wait(), "signal: interrupt")
+		})
+	}
 }
 
 func TestServer(t *testing.T) {
