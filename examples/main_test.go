@@ -1,6 +1,8 @@
 package main
 
 import (
+	"go/parser"
+	"go/token"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -9,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/distkit/distkit/internal/testkit/repo"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -29,6 +32,25 @@ func TestList(t *testing.T) {
 		}
 	}
 	require.Equal(t, 2*programs, strings.Count(out.String(), "\n"))
+}
+
+// The templates and their tests must build in another module, which cannot import internal packages.
+func TestTemplateImports(t *testing.T) {
+	if !repo.IsClone("..") {
+		t.Skip("needs a repository clone: the root module excludes the examples that are separate modules")
+	}
+	for _, template := range []string{"replica", "peercache", "translog", "service"} {
+		names, err := filepath.Glob(filepath.Join(template, "*.go"))
+		require.NoError(t, err)
+		require.NotEmpty(t, names, template)
+		for _, name := range names {
+			file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.ImportsOnly)
+			require.NoError(t, err)
+			for _, spec := range file.Imports {
+				assert.NotRegexp(t, `/(internal|examples)\b`, spec.Path.Value, name)
+			}
+		}
+	}
 }
 
 func TestHelpAndUnknownArguments(t *testing.T) {

@@ -1,4 +1,4 @@
-package frameworks_test
+package frameworks
 
 import (
 	"context"
@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/distkit/distkit/examples/service/frameworks"
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ratelimit/httplimit"
 	"github.com/gin-gonic/gin"
@@ -27,7 +26,7 @@ type handler func(requestCtx, frameworkCtx context.Context, id string) string
 var servers = map[string]func(*testing.T, *httplimit.Middleware, handler) string{
 	"chi": func(t *testing.T, limit *httplimit.Middleware, h handler) string {
 		router := chi.NewRouter()
-		frameworks.Chi(router, limit)
+		Chi(router, limit)
 		router.Get("/users/{id}", func(w http.ResponseWriter, r *http.Request) {
 			io.WriteString(w, h(r.Context(), nil, chi.URLParam(r, "id")))
 		})
@@ -35,20 +34,20 @@ var servers = map[string]func(*testing.T, *httplimit.Middleware, handler) string
 	},
 	"echo": func(t *testing.T, limit *httplimit.Middleware, h handler) string {
 		e := echo.New()
-		frameworks.Echo(e, limit)
+		Echo(e, limit)
 		e.GET("/users/:id", func(c *echo.Context) error { return c.String(200, h(c.Request().Context(), nil, c.Param("id"))) })
 		return serve(t, e)
 	},
 	"gin": func(t *testing.T, limit *httplimit.Middleware, h handler) string {
 		gin.SetMode(gin.ReleaseMode)
 		router := gin.New()
-		frameworks.Gin(router, limit)
+		Gin(router, limit)
 		router.GET("/users/:id", func(c *gin.Context) { c.String(200, "%s", h(c.Request.Context(), c, c.Param("id"))) })
 		return serve(t, router)
 	},
 	"fiber": func(t *testing.T, limit *httplimit.Middleware, h handler) string {
 		app := fiber.New(fiber.Config{CaseSensitive: true, StrictRouting: true})
-		frameworks.Fiber(app, limit)
+		Fiber(app, limit)
 		app.Get("/users/:id", func(c fiber.Ctx) error { return c.SendString(h(c.Context(), c, c.Params("id"))) })
 		listener := must(net.Listen("tcp", "127.0.0.1:0"))
 		go app.Listener(listener, fiber.ListenConfig{DisableStartupMessage: true})
