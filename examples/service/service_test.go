@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"io"
 	"net"
 	"net/http"
 	"testing"
@@ -77,6 +78,25 @@ func TestTickersDuringRedisOutage(t *testing.T) {
 	assert.Equal(t, "20 lines", s.readTicker(t.Context(), "ann", 20))
 	assert.Equal(t, "HTTP 429", s.readTicker(t.Context(), "ann", 20))
 	assert.Equal(t, 2.0, s.metric(t.Context(), "ratelimit_failed_charges_total", ""))
+}
+
+// A stream that fails partway must not look complete to the client.
+func TestTickerWithDatabaseError(t *testing.T) {
+	db := new(database)
+	db.rows.Store("tea", "$4")
+	s := startInstance(t, db)
+	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, s.url+"/ticker/tea?lines=3000", nil)
+	require.NoError(t, err)
+	r.Header.Set("API-Key", "ann")
+	resp, err := http.DefaultClient.Do(r)
+	require.NoError(t, err)
+	defer resp.Body.Close()
+	require.Equal(t, http.StatusOK, resp.StatusCode)
+
+	db.down.Store(true)
+	require.NoError(t, s.service.prices.Invalidate(t.Context(), "tea"))
+	_, err = io.ReadAll(resp.Body)
+	assert.ErrorIs(t, err, io.ErrUnexpectedEOF)
 }
 
 // With two requests stuck in the database, close stops accepting new ones immediately and returns
