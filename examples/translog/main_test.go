@@ -26,7 +26,7 @@ func TestDemo(t *testing.T) {
 	require.NoError(t, run(t.Context(), nil, &out, io.Discard))
 	require.Contains(t, out.String(), `monitor sees entry 2: carol pays alice 1
 an attacker changes the 5 to a 4 on disk
-reader  tlog: entry 0 does not have the hash that the log has for it: merkle: proof does not verify
+reader  tlog: entry 0 does not match its leaf hash: merkle: proof does not verify
 `)
 }
 
@@ -87,7 +87,7 @@ func TestCommands(t *testing.T) {
 	prints("", "monitor", "-known", known)
 
 	_, err := command("read", "3")
-	require.ErrorContains(t, err, "index is 3, want one of [0, 3)")
+	require.ErrorContains(t, err, "index is 3, want a value in [0, 3)")
 	_, err = command("read", "x")
 	require.EqualError(t, err, `index is "x", want a number`)
 	_, err = command("write")

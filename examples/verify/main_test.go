@@ -22,7 +22,7 @@ func verify(t *testing.T, args ...string) string {
 func TestDemoIdentifiesBadPeer(t *testing.T) {
 	require.Equal(t, `published 1048576 bytes as ac609221198d6b8e6b7572e05ba6931ef891fc6ee4e3bef7da5954d08301d56d
 64 chunks of 16384 bytes, root 7eaffab0b6cffb86993e1f3618640d5577a35dc06f09cd1b7865a4270a21b5f9
-mallory sent a corrupt chunk: blob: hashes of chunks 17 to 17 do not match the verified ones above them: merkle: proof does not verify
+mallory sent a corrupt chunk: blob: chunks 17 to 17 do not match the trusted root: merkle: proof does not verify
  56 chunks from alice
   8 chunks from mallory
  63 hashes for 64 chunks: known hashes are not resent
