@@ -70,7 +70,7 @@ func (s *sim) open(dir string, _ storage.Fsync) (storage.Engine, error) {
 		return nil, err
 	}
 	name := dir[strings.Index(dir, "node-"):]
-	name = name[:strings.IndexByte(name, '/')]
+	name = name[:strings.IndexByte(name, os.PathSeparator)]
 	s.resume(name) // a restarted process is no longer hung
 	s.mu.Lock()
 	defer s.mu.Unlock()

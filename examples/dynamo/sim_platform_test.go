@@ -71,7 +71,7 @@ func (s *sim) platform() Platform {
 		Remove: func(dir string) error {
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			maps.DeleteFunc(s.disks, func(path string, _ *simDisk) bool { return strings.HasPrefix(path, dir+"/") })
+			maps.DeleteFunc(s.disks, func(path string, _ *simDisk) bool { return strings.HasPrefix(path, dir+string(os.PathSeparator)) })
 			return os.RemoveAll(dir)
 		},
 	}

@@ -106,9 +106,12 @@ func TestKilledProcessKeepsAcknowledgedWrites(t *testing.T) {
 				require.LessOrEqual(t, got, tried[w][k], "round %d: read a value that was never written", round)
 			}
 		}
-		var wg sync.WaitGroup
+		var wg, started sync.WaitGroup
+		started.Add(writers)
 		for w := range writers {
 			wg.Go(func() {
+				markStarted := sync.OnceFunc(started.Done)
+				defer markStarted()
 				for n := round*1e6 + 1; ; n++ {
 					k := n % keys
 					tried[w][k] = n
@@ -116,9 +119,11 @@ func TestKilledProcessKeepsAcknowledgedWrites(t *testing.T) {
 						return
 					}
 					acked[w][k] = n
+					markStarted()
 				}
 			})
 		}
+		started.Wait() // on a slow machine, the delay alone can end before any write is acknowledged
 		time.Sleep(time.Duration(rng.IntN(int(80 * time.Millisecond))))
 		kill()
 		wg.Wait()
