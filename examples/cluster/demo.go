@@ -163,8 +163,12 @@ func (d *demo) killAndWipe(ctx context.Context) (tally, error) {
 }
 
 func (d *demo) refill(ctx context.Context) (tally, error) {
-	t, err := d.duringWrites(ctx, d.measureRefill)
-	if err != nil {
+	refilled := make(chan error, 1)
+	go func() { refilled <- d.measureRefill(ctx) }()
+	writing, cancel := context.WithTimeout(ctx, d.stepDuration)
+	defer cancel()
+	t := d.traffic.run(writing)
+	if err := <-refilled; err != nil {
 		return t, err
 	}
 	return t, d.await(ctx, "replicas to converge", d.converged)

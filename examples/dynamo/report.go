@@ -143,7 +143,7 @@ func (r *report) printFindings(e storage.Stats) {
 	p("", "strict W=%d: %d keys written on one side, %d on both; %d conflicts", r.strict.W, r.strict.One, r.strict.Both, r.strict.Siblings)
 	p("", "W=1: %d keys written on one side, %d on both; %d conflicts, merged", r.sloppy.One, r.sloppy.Both, r.sloppy.Siblings)
 	p("merkle", "%d replicas restored to an empty disk in %.1f s;", r.refilled, r.refillTime.Seconds())
-	p("", "sent %s of data and %s of hashes and positions (%s)",
+	p("", "repairs sent %s of data and %s of hashes and positions (%s)",
 		size(r.repairs.CopyBytes), size(r.repairs.HashBytes), percent(r.repairs.HashBytes, r.repairs.CopyBytes))
 	p("limit", "%v per client; %s was allowed %d requests", node.ClientLimit, flooder, r.flood.Allowed)
 	p("", "(at most %d); rejected: %d from the flooder, %d from other clients", r.flood.MaxAllowed, r.flood.Denied, r.flood.OthersRejected)

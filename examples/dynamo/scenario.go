@@ -117,6 +117,7 @@ func (s *scenario) run(ctx context.Context) error {
 			err = ctx.Err()
 		}
 		if err != nil {
+			s.cluster.Heal() // in case the script stopped during the partition
 			return fmt.Errorf("%s: %w", p.name, err)
 		}
 		if err := s.report.printRow(p.name, tally, s.cluster); err != nil {
@@ -247,7 +248,8 @@ func (s *scenario) revive(ctx context.Context) (Tally, error) {
 }
 
 // partition splits the network and writes the same keys on both sides, first with a strict W=2
-// quorum and then with W=1. The Tally covers only the requests made during the partition.
+// quorum and then with W=1. The Tally covers only the requests made during the partition, which
+// lasts until the next phase.
 func (s *scenario) partition(ctx context.Context) (t Tally, err error) {
 	// Start from identical replicas, so that only the partition can cause conflicts.
 	if setup := s.driver.reconcile(ctx); setup.Failed > 0 {
@@ -266,7 +268,6 @@ func (s *scenario) partition(ctx context.Context) (t Tally, err error) {
 	if err := s.cluster.Partition(sides...); err != nil {
 		return t, err
 	}
-	defer s.cluster.Heal()
 	if err := withTimeout(ctx, waitTimeout, s.cluster.AwaitAgreement); err != nil {
 		return t, err
 	}
@@ -294,6 +295,7 @@ func (s *scenario) partition(ctx context.Context) (t Tally, err error) {
 }
 
 func (s *scenario) heal(ctx context.Context) (t Tally, err error) {
+	s.cluster.Heal()
 	if err := withTimeout(ctx, waitTimeout, s.cluster.AwaitAgreement); err != nil {
 		return t, err
 	}

@@ -293,8 +293,8 @@ func (c *collector) serveAdvance(r *request) ([]byte, error) {
 		return nil, err
 	}
 	agreed := c.agree(copies)
-	// If the hint log could not record a delivery, it repeats it after a restart, and the hint would
-	// then carry the new epoch. Only an empty log has nothing to repeat.
+	// If the hint log could not record a delivery, the hint is resent after a restart and would then
+	// carry the new epoch. Only an empty log has nothing to resend.
 	if n.Hints() > 0 {
 		agreed = nil
 	}
