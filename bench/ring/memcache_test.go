@@ -2,6 +2,7 @@ package ring_test
 
 import (
 	"fmt"
+	"log"
 	"net"
 
 	"github.com/bradfitz/gomemcache/memcache"
@@ -14,7 +15,10 @@ type selector struct {
 }
 
 func (s selector) PickServer(key string) (net.Addr, error) {
-	owner, _ := s.ring.OwnerString(key)
+	owner, ok := s.ring.OwnerString(key)
+	if !ok {
+		return nil, memcache.ErrNoServers
+	}
 	return net.ResolveTCPAddr("tcp", owner)
 }
 
@@ -22,11 +26,20 @@ func (s selector) PickServer(key string) (net.Addr, error) {
 func Example_gomemcache() {
 	servers := []string{"192.0.2.1:11211", "192.0.2.2:11211", "192.0.2.3:11211"}
 	r, err := ring.New(ring.Nodes(servers...), ring.WithLibmemcached())
+	if err != nil {
+		log.Fatal(err)
+	}
 	s := selector{new(memcache.ServerList), r}
-	fmt.Println(err, s.SetServers(servers...))
-	_ = memcache.NewFromSelector(s)
-	fmt.Println(s.PickServer("key-0"))
-	// Output:
-	// <nil> <nil>
-	// 192.0.2.3:11211 <nil>
+	if err := s.SetServers(servers...); err != nil {
+		log.Fatal(err)
+	}
+	client := memcache.NewFromSelector(s)
+	defer client.Close()
+
+	server, err := s.PickServer("key-0")
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("key-0 is on", server)
+	// Output: key-0 is on 192.0.2.3:11211
 }

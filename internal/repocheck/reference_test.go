@@ -36,6 +36,21 @@ func TestDocComments(t *testing.T) {
 	}
 }
 
+// pkg.go.dev can run an Example only if it needs nothing from another test file.
+func TestExamplesAreSelfContained(t *testing.T) {
+	for _, pkg := range publicPackages(t) {
+		paths, err := filepath.Glob(filepath.Join(root, pkg, "*_test.go"))
+		require.NoError(t, err)
+		for _, path := range paths {
+			f, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ParseComments)
+			require.NoError(t, err)
+			for _, e := range doc.Examples(f) {
+				assert.NotNil(t, e.Play, "Example%s in %s is not self-contained", e.Name, path)
+			}
+		}
+	}
+}
+
 // allCommented reports whether every spec in a const or var block has its own comment.
 func allCommented(v *doc.Value) bool {
 	for _, s := range v.Decl.Specs {
