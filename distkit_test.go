@@ -5,8 +5,10 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"log"
 	"log/slog"
 	"math"
+	"os"
 	"strings"
 	"testing"
 
@@ -129,4 +131,18 @@ func TestParseSecretText(t *testing.T) {
 	secret, err = distkit.ParseSecret("0x0102030405060708090a0b0c0d0e0f")
 	require.EqualError(t, err, "distkit: secret has a character other than 0-9, a-f and A-F, want 32 hexadecimal digits")
 	require.Zero(t, secret)
+}
+
+// This is the snippet in docs/security.md.
+func TestSecretFromEnvironment(t *testing.T) {
+	t.Setenv("RING_SECRET", "8f1c4a0e5b7d2f936ac1e08b54d7f2a9")
+
+	// 32 digits from openssl rand -hex 16, the same on all servers
+	secret, err := distkit.ParseSecret(os.Getenv("RING_SECRET"))
+	if err != nil {
+		log.Fatal(err)
+	}
+	r, err := ring.New(ring.Nodes("a", "b", "c"), ring.WithSecret(secret))
+	require.NoError(t, err)
+	require.Equal(t, secret.HashString("key"), r.HashString("key"))
 }

@@ -60,7 +60,7 @@ func (r *rotatingEncoding) Accept(h codec.Header, payload uint64) error {
 	case newest >= panes:
 		return codec.Corrupt(codec.BloomRotating, "newest pane is %d, want less than %d", newest, panes)
 	case paneCapacity <= newestKeys || paneCapacity > math.MaxInt64 || cleared > numBlocks:
-		return codec.Corrupt(codec.BloomRotating, "newest pane has %d of %d keys, and %d of %d blocks are cleared", newestKeys, paneCapacity, cleared, numBlocks)
+		return codec.Corrupt(codec.BloomRotating, "inconsistent header: newest pane has %d of %d keys, and %d of %d blocks are cleared", newestKeys, paneCapacity, cleared, numBlocks)
 	case window != 0 && window < panes-1 || window > math.MaxInt64 || h.Must == 0 && start != 0 || window == 0 && h.Must != 0:
 		return codec.Corrupt(codec.BloomRotating, "invalid window: duration %d ns, start time %d", window, start)
 	case numBlocks*panes*blockBytes != payload:

@@ -77,7 +77,7 @@ func (s *scalableEncoding) Accept(h codec.Header, payload uint64) error {
 	case layers == 0 || layers > maxLayers:
 		return codec.Corrupt(codec.BloomScalable, "%d layers, want 1 to %d", layers, maxLayers)
 	case payload < layers*(8+blockBytes) || (payload-8*layers)%blockBytes != 0:
-		return codec.Corrupt(codec.BloomScalable, "payload of %d bytes for %d layers", payload, layers)
+		return codec.Corrupt(codec.BloomScalable, "payload of %d bytes is the wrong size for %d layers", payload, layers)
 	}
 	return s.checkEncodedSize(payload - 8*layers)
 }

@@ -119,13 +119,13 @@ func TestConcurrentSaturation(t *testing.T) {
 func TestConcurrentParameters(t *testing.T) {
 	c := must(cms.NewConcurrent(0.1, 0.1))
 	for want, err := range map[string]error{
-		"cms: epsilon is 0, want 0 < epsilon < 1":                                             errOf(cms.NewConcurrent(0, 0.1)),
-		"cms: WithCounters does not apply to NewConcurrent":                                   errOf(cms.NewConcurrent(0.1, 0.1, cms.WithCounters(1))),
-		"cms: incompatible: cannot merge a zero Sketch":                                       c.Merge(new(cms.Sketch)),
-		"cms: incompatible: cannot merge a plain sketch and a conservative one":               c.Merge(must(cms.New(0.1, 0.1, cms.WithConservative()))),
-		"cms: incompatible: cannot merge sketches with different secrets":                     c.Merge(must(cms.New(0.1, 0.1, cms.WithSecret([16]byte{})))),
-		"cms: incompatible: cannot merge sketches with different dimensions (3x28 and 3x272)": c.Merge(must(cms.New(0.01, 0.1))),
-		"cms: incompatible: cannot merge sketches with 32-bit and 64-bit counters":            c.Merge(must(cms.New(0.1, 0.1, cms.WithWideCounters()))),
+		"cms: epsilon is 0, want 0 < epsilon < 1":                                                                       errOf(cms.NewConcurrent(0, 0.1)),
+		"cms: WithCounters does not apply to NewConcurrent":                                                             errOf(cms.NewConcurrent(0.1, 0.1, cms.WithCounters(1))),
+		"cms: incompatible: cannot merge a zero Sketch":                                                                 c.Merge(new(cms.Sketch)),
+		"cms: incompatible: cannot merge a plain sketch and a conservative one":                                         c.Merge(must(cms.New(0.1, 0.1, cms.WithConservative()))),
+		"cms: incompatible: cannot merge sketches with different secrets":                                               c.Merge(must(cms.New(0.1, 0.1, cms.WithSecret([16]byte{})))),
+		"cms: incompatible: cannot merge sketches with different dimensions (depth 3, width 28 vs. depth 3, width 272)": c.Merge(must(cms.New(0.01, 0.1))),
+		"cms: incompatible: cannot merge sketches with 32-bit and 64-bit counters":                                      c.Merge(must(cms.New(0.1, 0.1, cms.WithWideCounters()))),
 	} {
 		require.EqualError(t, err, want)
 	}

@@ -14,7 +14,7 @@ import (
 func (c *counters) mismatch(other *counters) string {
 	switch {
 	case c.width != other.width || c.depth != other.depth:
-		return fmt.Sprintf("sketches with different dimensions (%dx%d and %dx%d)", c.depth, c.width, other.depth, other.width)
+		return fmt.Sprintf("sketches with different dimensions (depth %d, width %d vs. depth %d, width %d)", c.depth, c.width, other.depth, other.width)
 	case (c.wide != nil) != (other.wide != nil):
 		return "sketches with 32-bit and 64-bit counters"
 	case c.conservative != other.conservative:

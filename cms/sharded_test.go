@@ -99,10 +99,10 @@ func TestShardedAddWithLockedShard(t *testing.T) {
 func TestShardedParameters(t *testing.T) {
 	s := must(cms.NewSharded(0.1, 0.1))
 	for want, err := range map[string]error{
-		"cms: epsilon is 0, want 0 < epsilon < 1":                                             errOf(cms.NewSharded(0, 0.1)),
-		"cms: WithCounters does not apply to NewSharded":                                      errOf(cms.NewSharded(0.1, 0.1, cms.WithCounters(1))),
-		"cms: incompatible: cannot merge a zero Sketch":                                       s.Merge(nil),
-		"cms: incompatible: cannot merge sketches with different dimensions (3x28 and 3x272)": s.Merge(must(cms.New(0.01, 0.1))),
+		"cms: epsilon is 0, want 0 < epsilon < 1":                                                                       errOf(cms.NewSharded(0, 0.1)),
+		"cms: WithCounters does not apply to NewSharded":                                                                errOf(cms.NewSharded(0.1, 0.1, cms.WithCounters(1))),
+		"cms: incompatible: cannot merge a zero Sketch":                                                                 s.Merge(nil),
+		"cms: incompatible: cannot merge sketches with different dimensions (depth 3, width 28 vs. depth 3, width 272)": s.Merge(must(cms.New(0.01, 0.1))),
 	} {
 		require.EqualError(t, err, want)
 	}

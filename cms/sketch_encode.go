@@ -98,7 +98,7 @@ func (s *sketchEncoding) Accept(h codec.Header, payload uint64) error {
 	size := counterBytes(h.Must&sketchWide != 0)
 	switch {
 	case width == 0 || width > maxWidth || depth == 0 || depth > maxDepth:
-		return codec.Corrupt(codec.CMSSketch, "%d rows of %d counters, want 1 to %d of 1 to 2^32", depth, width, maxDepth)
+		return codec.Corrupt(codec.CMSSketch, "%d rows of %d counters, want 1 to %d rows of 1 to 2^32", depth, width, maxDepth)
 	case width*depth*size != payload || payload > maxBytes:
 		return codec.Corrupt(codec.CMSSketch, "payload of %d bytes, want %d for %d rows of %d counters", payload, width*depth*size, depth, width)
 	}

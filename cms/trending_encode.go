@@ -101,7 +101,7 @@ func (t *trendEncoding) Restore(h codec.Header, r *codec.Reader) error {
 	tailMax := math.Float64frombits(h.Params[6])
 	for i, c := range cells {
 		if !validSum(c) || tailMax == 0 && c != 0 {
-			return codec.Corrupt(codec.CMSTrending, "counter %d is %g, want at most %g", i, math.Float64frombits(c), tailMax)
+			return codec.Corrupt(codec.CMSTrending, "counter %d has the invalid value %g; unlisted keys have weights up to %g", i, math.Float64frombits(c), tailMax)
 		}
 	}
 	s, err := parseSlots(codec.CMSTrending, list, k, items, parseTrend)

@@ -59,7 +59,7 @@ func (w *windowEncoding) Accept(h codec.Header, payload uint64) error {
 	width, depth, panes, window := h.Params[0], h.Params[1], h.Params[2], h.Params[3]
 	switch {
 	case width == 0 || width > maxWidth || depth == 0 || depth > maxDepth:
-		return codec.Corrupt(codec.CMSWindow, "%d rows of %d counters, want 1 to %d of 1 to 2^32", depth, width, maxDepth)
+		return codec.Corrupt(codec.CMSWindow, "%d rows of %d counters, want 1 to %d rows of 1 to 2^32", depth, width, maxDepth)
 	case panes < minPanes || panes > maxPanes:
 		return codec.Corrupt(codec.CMSWindow, "%d panes, want %d to %d", panes, minPanes, maxPanes)
 	case window == 0 || window > math.MaxInt64:

@@ -22,7 +22,7 @@ func (w *Window) Merge(other *Window) error {
 	case w.window != other.window || w.panes != other.panes:
 		return codec.Incompatible("cms", "cannot merge different windows: %v with %d panes, and %v with %d panes", w.window, w.panes, other.window, other.panes)
 	case w.width != other.width || w.depth != other.depth:
-		return codec.Incompatible("cms", "cannot merge sketches with different dimensions (%dx%d and %dx%d)", w.depth, w.width, other.depth, other.width)
+		return codec.Incompatible("cms", "cannot merge sketches with different dimensions (depth %d, width %d vs. depth %d, width %d)", w.depth, w.width, other.depth, other.width)
 	case (w.wide != nil) != (other.wide != nil):
 		return codec.Incompatible("cms", "cannot merge sketches with 32-bit and 64-bit counters")
 	case !w.hasher.Same(other.hasher):

@@ -277,19 +277,19 @@ func TestWindowSystemClock(t *testing.T) {
 func TestWindowParameters(t *testing.T) {
 	minute := must(cms.NewWindow(0.1, 0.1, time.Minute))
 	for want, err := range map[string]error{
-		"cms: epsilon is 0, want 0 < epsilon < 1":                                                     errOf(cms.NewWindow(0, 0.1, 1)),
-		"cms: delta is 1, want 0 < delta < 1":                                                         errOf(cms.NewWindow(0.1, 1, 1)),
-		"cms: window is 0s, want more than 0":                                                         errOf(cms.NewWindow(0.1, 0.1, 0)),
-		"cms: number of panes is 1, want 2 to 64":                                                     errOf(cms.NewWindow(0.1, 0.1, 1, cms.WithPanes(1))),
-		"cms: number of panes is 65, want 2 to 64":                                                    errOf(cms.NewWindow(0.1, 0.1, 1, cms.WithPanes(65))),
-		"cms: WithConservative does not apply to NewWindow":                                           errOf(cms.NewWindow(0.1, 0.1, 1, cms.WithConservative())),
-		"cms: WithPanes does not apply to New":                                                        errOf(cms.New(0.1, 0.1, cms.WithPanes(3))),
-		"cms: incompatible: cannot merge a zero Window":                                               minute.Merge(new(cms.Window)),
-		"cms: incompatible: cannot merge different windows: 1m0s with 8 panes, and 1m0s with 9 panes": minute.Merge(must(cms.NewWindow(0.1, 0.1, time.Minute, cms.WithPanes(9)))),
-		"cms: incompatible: cannot merge different windows: 1m0s with 8 panes, and 1s with 8 panes":   minute.Merge(must(cms.NewWindow(0.1, 0.1, time.Second))),
-		"cms: incompatible: cannot merge sketches with different dimensions (3x28 and 5x28)":          minute.Merge(must(cms.NewWindow(0.1, 0.01, time.Minute))),
-		"cms: incompatible: cannot merge sketches with 32-bit and 64-bit counters":                    minute.Merge(must(cms.NewWindow(0.1, 0.1, time.Minute, cms.WithWideCounters()))),
-		"cms: incompatible: cannot merge windows with different secrets":                              minute.Merge(must(cms.NewWindow(0.1, 0.1, time.Minute, cms.WithSecret(secret)))),
+		"cms: epsilon is 0, want 0 < epsilon < 1":                                                                      errOf(cms.NewWindow(0, 0.1, 1)),
+		"cms: delta is 1, want 0 < delta < 1":                                                                          errOf(cms.NewWindow(0.1, 1, 1)),
+		"cms: window is 0s, want more than 0":                                                                          errOf(cms.NewWindow(0.1, 0.1, 0)),
+		"cms: number of panes is 1, want 2 to 64":                                                                      errOf(cms.NewWindow(0.1, 0.1, 1, cms.WithPanes(1))),
+		"cms: number of panes is 65, want 2 to 64":                                                                     errOf(cms.NewWindow(0.1, 0.1, 1, cms.WithPanes(65))),
+		"cms: WithConservative does not apply to NewWindow":                                                            errOf(cms.NewWindow(0.1, 0.1, 1, cms.WithConservative())),
+		"cms: WithPanes does not apply to New":                                                                         errOf(cms.New(0.1, 0.1, cms.WithPanes(3))),
+		"cms: incompatible: cannot merge a zero Window":                                                                minute.Merge(new(cms.Window)),
+		"cms: incompatible: cannot merge different windows: 1m0s with 8 panes, and 1m0s with 9 panes":                  minute.Merge(must(cms.NewWindow(0.1, 0.1, time.Minute, cms.WithPanes(9)))),
+		"cms: incompatible: cannot merge different windows: 1m0s with 8 panes, and 1s with 8 panes":                    minute.Merge(must(cms.NewWindow(0.1, 0.1, time.Second))),
+		"cms: incompatible: cannot merge sketches with different dimensions (depth 3, width 28 vs. depth 5, width 28)": minute.Merge(must(cms.NewWindow(0.1, 0.01, time.Minute))),
+		"cms: incompatible: cannot merge sketches with 32-bit and 64-bit counters":                                     minute.Merge(must(cms.NewWindow(0.1, 0.1, time.Minute, cms.WithWideCounters()))),
+		"cms: incompatible: cannot merge windows with different secrets":                                               minute.Merge(must(cms.NewWindow(0.1, 0.1, time.Minute, cms.WithSecret(secret)))),
 	} {
 		require.EqualError(t, err, want)
 	}

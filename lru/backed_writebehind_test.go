@@ -560,6 +560,7 @@ func TestLateBatchSaveCount(t *testing.T) {
 				require.NoError(t, c.Set(bg, key, key))
 			}
 			time.Sleep(10 * time.Minute)
+			assert.Greater(t, int(rows.Load()), (test.saves-1)*test.keys, name)
 			assert.LessOrEqual(t, int(rows.Load()), test.saves*test.keys, name)
 			assert.Zero(t, c.Stats().Dirty, name)
 			assertClose(t, c)

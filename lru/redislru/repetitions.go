@@ -25,7 +25,7 @@ func (c *Cache[K, V]) repeat(keys []K) {
 		for _, key := range keys {
 			c.local.Expire(key)
 		}
-		c.outbox.onError(fmt.Errorf("redislru: could not invalidate %d keys again after failed writes, will retry: %w", len(keys), err))
+		c.outbox.onError(fmt.Errorf("redislru: could not send the follow-up invalidation of %d keys whose writes failed, will retry: %w", len(keys), err))
 	})
 }
 

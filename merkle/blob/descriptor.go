@@ -98,7 +98,7 @@ func (*descriptorEncoding) Accept(h codec.Header, payload uint64) error {
 		return codec.Corrupt(h.Kind, "payload of %d bytes, want a root of %d", payload, merkle.HashSize)
 	}
 	if h.Params[0] > math.MaxUint8 || h.Params[1] > math.MaxUint32 {
-		return codec.Corrupt(h.Kind, "profile %d or chunk size %d is out of range", h.Params[0], h.Params[1])
+		return codec.Corrupt(h.Kind, "profile is %d and chunk size is %d, want at most 255 and 2^32-1", h.Params[0], h.Params[1])
 	}
 	return nil
 }

@@ -104,7 +104,7 @@ func parsePage(data []byte, h *merklehash.Hasher, path *merkle.Hash, at int) (n 
 	used, leaves := binary.LittleEndian.Uint16(payload), binary.LittleEndian.Uint16(payload[2:])
 	payload = payload[4:]
 	if want := merkle.HashSize * (bits.OnesCount16(used) + bits.OnesCount16(leaves)); leaves&^used != 0 || len(payload) != want {
-		return nil, 0, corrupt("slots %016b and leaves %016b in %d bytes", used, leaves, len(payload))
+		return nil, 0, corrupt("inconsistent header: slots %016b and leaves %016b in %d bytes", used, leaves, len(payload))
 	}
 	var slots [pageSlots]*node
 	for i := range slots {

@@ -93,7 +93,7 @@ func (*tableCodec) Accept(h codec.Header, _ uint64) error {
 		return err
 	}
 	if h.Params[0] == ^uint64(0) {
-		return codec.Corrupt(h.Kind, "incarnation is %d", h.Params[0])
+		return codec.Corrupt(h.Kind, "incarnation is %d, want less than 2^64-1", h.Params[0])
 	}
 	return nil
 }
