@@ -31,11 +31,11 @@ func TestInvariantsDetectCorruption(t *testing.T) {
 		want            string
 	}{
 		"Sketch loses counts":                {func() { clear(lost.Narrow()) }, func() { lost.AddHash(99) }, "cms.Sketch breaks an invariant: key 0x"},
-		"Sketch has extra counts":            {func() { extra.Narrow()[0] += 40 }, func() { extra.AddHash(99) }, "cms.Sketch breaks an invariant: a row holds"},
+		"Sketch has extra counts":            {func() { extra.Narrow()[0] += 40 }, func() { extra.AddHash(99) }, "cms.Sketch breaks an invariant: row sum"},
 		"Sketch loses counts before a merge": {func() { clear(merged.Narrow()) }, func() { _ = merged.Merge(must(cms.NewSize(20, 3))) }, "cms.Sketch breaks an invariant: key 0x"},
 		"TopK loses a slot":                  {top.ClearIndex, func() { top.AddHash(99, nil) }, "cms.TopK breaks an invariant: key 0x"},
 		"Trending loses a slot":              {trend.ClearIndex, func() { trend.AddHashAt(noon, 99, nil) }, "cms.Trending breaks an invariant: 11 slots of 20, 1 in the index"},
-		"Window has extra counts":            {func() { window.Narrow()[0] += 100 }, func() { window.AddHashAt(noon, 99) }, "cms.Window breaks an invariant: cms: corrupt encoding: a row holds"},
+		"Window has extra counts":            {func() { window.Narrow()[0] += 100 }, func() { window.AddHashAt(noon, 99) }, "cms.Window breaks an invariant: cms: corrupt encoding: row sum"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d.corrupt()
