@@ -58,18 +58,19 @@ func TestReport(t *testing.T) {
 var allocSink []byte
 
 // Rare pauses are discarded as noise if a row does not allocate. If it does, they count, because
-// they could be garbage collections.
+// they could be garbage collections. The operations are short so that a round has enough of them to
+// make the runtime's own allocations, such as for a new thread, negligible.
 func TestMeasureWithRarePauses(t *testing.T) {
 	for size, want := range map[int]float64{0: 1, 64: 2} {
 		synctest.Test(t, func(t *testing.T) {
 			pausing := sleepSetup(func(i int) time.Duration {
 				allocSink = make([]byte, size)
-				if i%1000 == 999 {
+				if i%10_000 == 9999 {
 					return 101 * time.Millisecond
 				}
-				return 100 * time.Microsecond
+				return 10 * time.Microsecond
 			})
-			r := Row{Ours: pausing, Peers: Peers{"steady": constantSetup(100 * time.Microsecond)}}.measure(15)
+			r := Row{Ours: pausing, Peers: Peers{"steady": constantSetup(10 * time.Microsecond)}}.measure(15)
 			assert.InDelta(t, want, r.ratio(), 0.1, "%d bytes", size)
 		})
 	}
