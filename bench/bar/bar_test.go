@@ -76,6 +76,20 @@ func TestMeasureWithRarePauses(t *testing.T) {
 	}
 }
 
+func TestMeasureExcludesWarmUpAllocations(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		warming := sleepSetup(func(i int) time.Duration {
+			allocSink = make([]byte, 64)
+			if i < 10_000 {
+				allocSink = make([]byte, 64)
+			}
+			return 10 * time.Microsecond
+		})
+		r := Row{Ours: warming, Peers: Peers{"steady": constantSetup(10 * time.Microsecond)}}.measure(2)
+		assert.InDelta(t, 1, r.allocs, 0.1)
+	})
+}
+
 func TestDurationFormat(t *testing.T) {
 	for ns, want := range map[float64]string{0.0153: "0.015 ns", 9.96: "10 ns", 63.4: "63 ns", 121: "120 ns", 996: "1.0 µs", 2.5e9: "2.5 s"} {
 		assert.Equal(t, want, duration(ns))

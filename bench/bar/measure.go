@@ -87,11 +87,8 @@ func (r Row) measure(rounds int) (res result) {
 	runtime.GC()
 	for k := range sides {
 		sizes[k] = sides[k].calibrate()
-		allocs, bytes := sides[k].measureAllocs(sizes[k])
+		_, bytes := sides[k].measureAllocs(sizes[k])
 		allocates = allocates || bytes > maxNegligibleBytes
-		if k == 0 {
-			res.allocs = allocs
-		}
 	}
 	times := make([]float64, len(sides))
 	for i := range rounds {
@@ -103,6 +100,8 @@ func (r Row) measure(rounds int) (res result) {
 			}
 		}
 	}
+	// Count allocations last, to exclude warm-up costs such as opening connections.
+	res.allocs, _ = sides[0].measureAllocs(sizes[0])
 	res.ours, res.theirs = times[0], slices.Min(times[1:])
 	res.peer = names[1+slices.Index(times[1:], res.theirs)]
 	return res
