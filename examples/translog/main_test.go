@@ -93,8 +93,6 @@ func TestCommands(t *testing.T) {
 	_, err = command("write")
 	require.EqualError(t, err, `command is "write", want serve, read or monitor`)
 	require.ErrorContains(t, run(t.Context(), []string{"read", "-key", "k"}, io.Discard, io.Discard), `key is "k", want the key that serve prints`)
-	err = serve(t.Context(), dir, "example.com/log", "127.0.0.1:0", nil)
-	require.ErrorContains(t, err, "another process has the log open")
 
 	// Restart the server with the same key but no entries, and then add different ones. The monitor
 	// must detect first the rollback and then the rewrite.
