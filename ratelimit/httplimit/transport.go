@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"net/http"
 	"sync"
@@ -55,7 +54,6 @@ const (
 	maxBackoff   = 30 * time.Second
 	retryBurst   = 10          // retries that the budget allows before any are earned
 	budgetWindow = time.Minute // unused retries expire one to two windows after they are earned
-	maxDrained   = 64 << 10    // maximum response bytes to discard in order to reuse the connection
 )
 
 // transport is the RoundTripper returned by NewTransport.
@@ -95,9 +93,9 @@ type transport struct {
 // skew when the Date header is more than two seconds off.
 //
 // The transport returns the last response unchanged when a retry would exceed [WithRetries],
-// [WithMaxWait], [WithRetryBudget] or the request's deadline, or when the request body cannot be
-// replayed because GetBody is nil or fails. To avoid rejections in the first place, use
-// [WithPacing].
+// [WithMaxWait], [WithRetryBudget] or the request's deadline, or when the request has a body but no
+// GetBody. It calls GetBody after the delay, and if that fails, returns the last response with up to
+// 64 KiB of its body. To avoid rejections in the first place, use [WithPacing].
 func NewTransport(next http.RoundTripper, opts ...TransportOption) http.RoundTripper {
 	if next == nil {
 		next = http.DefaultTransport
@@ -163,27 +161,17 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		if minWait > left || wait > waitBudget(r, wait) || !t.budget.spend(resp) {
 			return resp, nil
 		}
+		bufferBody(resp)
+		left -= wait
+		if !sleep.For(r.Context(), wait) {
+			return nil, context.Cause(r.Context())
+		}
+		// Rewind last, because GetBody may seek in a file that the rejected attempt keeps reading
+		// until its response is closed.
 		r, err = rewind(r)
 		if err != nil {
 			return resp, nil // a RoundTripper that has a response must return it
 		}
-		if resp.Body != nil { // http.Client tolerates a nil Body from a RoundTripper
-			io.CopyN(io.Discard, resp.Body, maxDrained) // if this fails, Close closes the connection
-			resp.Body.Close()
-		}
-		left -= wait
-		if !sleep.For(r.Context(), wait) {
-			closeBody(r)
-			return nil, context.Cause(r.Context())
-		}
-	}
-}
-
-// closeBody closes the body of a request that will not be sent, as the RoundTripper contract
-// requires.
-func closeBody(r *http.Request) {
-	if r.Body != nil {
-		r.Body.Close()
 	}
 }
 
@@ -201,20 +189,6 @@ func (t *transport) CloseIdleConnections() {
 	if next, ok := t.next.(interface{ CloseIdleConnections() }); ok {
 		next.CloseIdleConnections()
 	}
-}
-
-// rewind returns a copy of r with a fresh body for a retry, or r itself if it has no GetBody.
-func rewind(r *http.Request) (*http.Request, error) {
-	if r.GetBody == nil {
-		return r, nil
-	}
-	body, err := r.GetBody()
-	if err != nil {
-		return nil, err
-	}
-	again := r.Clone(r.Context())
-	again.Body = body
-	return again, nil
 }
 
 // safeToRetry reports whether r can be sent again after resp. The body must be replayable, and the

@@ -342,7 +342,11 @@ func TestTransportRoundTripperContract(t *testing.T) {
 			}
 			require.NoError(t, err, c.name)
 			assert.Equal(t, c.status, resp.StatusCode, c.name)
-			assert.Equal(t, len(server.times)-1, server.closed, "%s: only the last response should be left open", c.name)
+			text, err := io.ReadAll(resp.Body)
+			require.NoError(t, err, c.name)
+			assert.Equal(t, "body", string(text), c.name)
+			resp.Body.Close()
+			assert.Equal(t, len(server.times), server.closed, "%s: every response body must be closed once", c.name)
 		})
 	}
 }

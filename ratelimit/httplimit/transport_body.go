@@ -1,0 +1,64 @@
+package httplimit
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"net/http"
+)
+
+// closeBody closes the body of a request that will not be sent, as the RoundTripper contract
+// requires.
+func closeBody(r *http.Request) {
+	if r.Body != nil {
+		r.Body.Close()
+	}
+}
+
+// rewind returns a copy of r with a fresh body for a retry, or r itself if it has no GetBody.
+func rewind(r *http.Request) (*http.Request, error) {
+	if r.GetBody == nil {
+		return r, nil
+	}
+	body, err := r.GetBody()
+	if err != nil {
+		return nil, err
+	}
+	again := r.Clone(r.Context())
+	again.Body = body
+	return again, nil
+}
+
+// maxBuffered is how much of a rejection's body to read in order to reuse the connection.
+const maxBuffered = 64 << 10
+
+var errTruncated = errors.New("httplimit: response body was truncated to 64 KiB for a retry")
+
+// bufferBody ends an attempt by closing resp's body. It keeps a copy in memory, so that resp can
+// still be returned if the retry cannot be sent.
+func bufferBody(resp *http.Response) {
+	if resp.Body == nil { // http.Client tolerates a nil Body from a RoundTripper
+		return
+	}
+	data, err := io.ReadAll(io.LimitReader(resp.Body, maxBuffered+1))
+	resp.Body.Close() // closes the connection unless the body was read to the end
+	if len(data) > maxBuffered {
+		data = data[:maxBuffered]
+		err = errTruncated
+	}
+	resp.Body = io.NopCloser(bufferedBody{bytes.NewReader(data), err})
+}
+
+// bufferedBody reads data, and then returns err instead of io.EOF if the data is incomplete.
+type bufferedBody struct {
+	data io.Reader
+	err  error
+}
+
+func (b bufferedBody) Read(p []byte) (int, error) {
+	n, err := b.data.Read(p)
+	if err != nil && b.err != nil {
+		return n, b.err
+	}
+	return n, err
+}
