@@ -27,6 +27,12 @@ func writeBack(ctx context.Context, r, inner *http.Request) {
 		*r = *inner
 		return
 	}
+	if replacedPathValues(r, inner) {
+		// SetPathValue would write to storage that r shares with the requests it was copied from, as
+		// by http.StripPrefix. Only a full copy can replace that storage.
+		*r = *inner.WithContext(r.Context())
+		return
+	}
 	setIfChanged(&r.Method, inner.Method)
 	setIfChanged(&r.URL, inner.URL)
 	setIfChanged(&r.Proto, inner.Proto)
@@ -77,11 +83,23 @@ func sharePathValues(r *http.Request) {
 	}
 }
 
-// writePathValues copies inner's pattern and path values to r.
-func writePathValues(r, inner *http.Request) {
-	if r.Pattern != "" {
-		writeValues(r, inner, wildcards(r.Pattern)) // inner's pattern may no longer have these wildcards
+// replacedPathValues reports whether an inner mux has changed or dropped one of r's path values.
+func replacedPathValues(r, inner *http.Request) bool {
+	for name := range wildcards(r.Pattern) {
+		if r.PathValue(name) != inner.PathValue(name) {
+			return true
+		}
 	}
+	for name := range wildcards(inner.Pattern) {
+		if old := r.PathValue(name); old != "" && old != inner.PathValue(name) {
+			return true
+		}
+	}
+	return false
+}
+
+// writePathValues copies inner's pattern and new path values to r.
+func writePathValues(r, inner *http.Request) {
 	if r.Pattern != inner.Pattern {
 		writeValues(r, inner, wildcards(inner.Pattern))
 		r.Pattern = inner.Pattern

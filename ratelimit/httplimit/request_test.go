@@ -156,3 +156,24 @@ func comparePathValues(t *testing.T) {
 		}
 	}
 }
+
+// StripPrefix copies the request, so an inner mux must not change the original's path values.
+func TestPathValuesWithStripPrefix(t *testing.T) {
+	limit := middleware(t, keyed(t, ratelimit.Unlimited))
+	for _, pattern := range []string{"/users/{id}", "/users/{user}", "/users/42", "/other"} {
+		inner := http.NewServeMux()
+		inner.Handle(pattern, &recordingHandler{})
+		stripped := http.StripPrefix("/orgs/acme", limit.Handler(inner))
+
+		outer := http.NewServeMux()
+		outer.Handle("/orgs/{id}/", stripped)
+		r := httptest.NewRequest(http.MethodGet, "/orgs/acme/users/42", nil)
+		outer.ServeHTTP(httptest.NewRecorder(), r)
+		assert.Equal(t, "acme", r.PathValue("id"), "outer mux, inner pattern %s", pattern)
+
+		r = httptest.NewRequest(http.MethodGet, "/orgs/acme/users/42", nil)
+		r.SetPathValue("id", "acme")
+		stripped.ServeHTTP(httptest.NewRecorder(), r)
+		assert.Equal(t, "acme", r.PathValue("id"), "SetPathValue, inner pattern %s", pattern)
+	}
+}
