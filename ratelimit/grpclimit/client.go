@@ -9,6 +9,7 @@ import (
 	"github.com/distkit/distkit/ratelimit"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 )
@@ -51,7 +52,14 @@ func (in *Interceptor) StreamClient(ctx context.Context, desc *grpc.StreamDesc, 
 	c.key = strings.Clone(c.key) // the stream outlives this call, and the caller may reuse the memory
 	var abort context.CancelFunc
 	c.ctx, abort = context.WithCancel(ctx)
-	stream, err := streamer(c.ctx, desc, conn, method, append(slices.Clip(opts), grpc.OnFinish(func(error) { abort() }))...)
+	onFinish := grpc.OnFinish(func(err error) {
+		// An inner interceptor may retry a failed server stream with the same context, so leave that
+		// one to SendMsg and RecvMsg. They need not be called again once the connection is closed.
+		if err == nil || desc.ClientStreams || conn.GetState() == connectivity.Shutdown {
+			abort()
+		}
+	})
+	stream, err := streamer(c.ctx, desc, conn, method, append(slices.Clip(opts), onFinish)...)
 	if err != nil {
 		abort()
 		return nil, err
@@ -94,11 +102,24 @@ func (s *clientStream) SendMsg(m any) error {
 	r := s.call.admit(s.call.messages, m, ratelimit.InfDuration)
 	switch {
 	case r == nil:
-		return s.ClientStream.SendMsg(m)
+		err := s.ClientStream.SendMsg(m)
+		if err != nil && err != io.EOF && !s.clientStreams {
+			s.abort()
+		}
+		return err
 	case s.clientStreams && s.call.ctx.Err() != nil:
 		return io.EOF // the stream has ended, and RecvMsg returns its status
 	default:
 		s.abort() // callers assume that a SendMsg error ends the stream, and do not clean it up
 		return r.err
 	}
+}
+
+// RecvMsg receives a message, and releases a server stream's context once the stream has ended.
+func (s *clientStream) RecvMsg(m any) error {
+	err := s.ClientStream.RecvMsg(m)
+	if err != nil && !s.clientStreams {
+		s.abort()
+	}
+	return err
 }
