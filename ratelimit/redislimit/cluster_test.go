@@ -95,3 +95,18 @@ func TestCluster(t *testing.T) {
 		assert.Greater(t, must[int64](t)(n.client.DBSize(ctx).Result()), int64(50), "node %d should hold its share of the keys", i)
 	}
 }
+
+func TestInfiniteTimeout(t *testing.T) {
+	t.Parallel()
+	_, nodes := startCluster(t)
+	cluster := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{nodes[0].addr}})
+	defer cluster.Close()
+	_, single, _ := startMini(t)
+	for _, c := range []redis.UniversalClient{single, cluster} {
+		for _, timeout := range []time.Duration{ratelimit.InfDuration, ratelimit.InfDuration / 4} {
+			l := newLimiter(t, c, ratelimit.PerHour(10), redislimit.WithTimeout(timeout))
+			_, err := l.Decide(ctx, "ann", 1)
+			assert.NoError(t, err, "%T, timeout %v", c, timeout)
+		}
+	}
+}

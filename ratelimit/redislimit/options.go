@@ -159,8 +159,12 @@ func newConfig(constructor string, opts []Option) (config, error) {
 	case c.has(optSlotTTL) && constructor != "NewSlots":
 		return c, fmt.Errorf("redislimit: WithSlotTTL does not apply to %s", constructor)
 	}
+	c.timeout = min(c.timeout, maxTimeout)
 	return c, c.check()
 }
+
+// maxTimeout replaces longer timeouts, such as ratelimit.InfDuration, whose multiples could overflow.
+const maxTimeout = 10 * 365 * 24 * time.Hour
 
 // check returns an error for options that are out of range or contradict each other.
 func (c *config) check() error {

@@ -95,13 +95,16 @@ func hedge(timeout time.Duration, load func(context.Context) error) error {
 	defer deadline.Stop()
 	ticker := time.NewTicker(hedgeDelay)
 	defer ticker.Stop()
-	results := make(chan error, timeout/hedgeDelay+2)
+	results := make(chan error, 1)
 	for {
 		go func() {
 			// Keep loading after the timeout, because a late slot map still helps later callers.
 			ctx, cancel := context.WithTimeout(context.Background(), connectTrips*timeout)
 			defer cancel()
-			results <- load(ctx)
+			select {
+			case results <- load(ctx):
+			default: // another load finished first
+			}
 		}()
 		select {
 		case err := <-results:
