@@ -48,10 +48,10 @@ func WithSlots(slots ratelimit.Acquirer) Option {
 // would use the same Redis keys.
 //
 // If one limiter rejects a call, the others are refunded. The key's next call checks that limiter
-// first, which avoids refunds during a flood. Meters are also refunded when an inner interceptor
+// first, which avoids refunds during a flood. Meters are also refunded when an inner [Interceptor]
 // rejects the call, or when a server-streaming method never gets its request, as after a
-// [WithMessages] rejection. The context passed to a meter's Decide has no deadline, and is canceled
-// one second after the call's.
+// [WithMessages] rejection. If any other interceptor rejects the call, the estimate stands. The
+// context passed to a meter's Decide has no deadline, and is canceled one second after the call's.
 //
 // The Decider must implement [ratelimit.Refunder]. [WithFailOpen] also applies to meters. WithMeter
 // is for servers only; on a client, every call fails with Internal.

@@ -14,6 +14,9 @@ var errNoRefunds = errors.New("grpclimit: context did not come from an Intercept
 // [WithRefunds], and sets its [WithMeter] cost to 0. Call it when a call fails through no fault of
 // the client. ctx must be the handler's or stream's context, and may already be done.
 //
+// Once the handler has returned, a cost reported with [SetCost] is final, so Refund returns an error
+// after refunding the rest.
+//
 // Refund does nothing if the call was not charged or has already been refunded. Messages counted by
 // [WithMessages] are not refunded.
 //

@@ -14,7 +14,8 @@ import (
 
 // WithSlots limits the number of in-flight requests per key. A request holds its slot until the
 // handler returns or panics and its costs are settled, so a streaming response holds one for its
-// whole duration. Set a deadline on handlers that could hang.
+// whole duration. Set a deadline on handlers that could hang. Put [http.TimeoutHandler] outside the
+// middleware, because it returns while the handler is still running.
 //
 // If no slot is free, a request waits up to 50 ms, because a client can receive a response just
 // before its slot is released. The wait is skipped if the key's previous request was rejected for
@@ -46,10 +47,12 @@ func WithSlots(slots ratelimit.Acquirer) Option {
 // would use the same Redis keys.
 //
 // If one limiter rejects a request, the others are refunded. The key's next request checks that
-// limiter first, which avoids refunds during a flood. Meters are also refunded when an inner
-// middleware rejects the request, so a handler that sends its own subrequests through a middleware
-// should report its cost explicitly. The context passed to a meter's Decide has no deadline, and is
-// canceled one second after the request's.
+// limiter first, which avoids refunds during a flood. The context passed to a meter's Decide has no
+// deadline, and is canceled one second after the request's.
+//
+// Meters are also refunded when an inner [Middleware] rejects the request, so a handler that sends
+// its own subrequests through one should report its cost explicitly. If any other middleware rejects
+// the request, such as one for authentication, the estimate stands.
 //
 // The Decider must implement [ratelimit.Refunder]. [WithShadow] and [WithFailOpen] also apply to
 // meters; [WithSoft] and [WithDelay] do not.
@@ -137,7 +140,7 @@ func (p *policy) stagePolicy(stage gate.Stage, d ratelimit.Decider, name string)
 }
 
 // serveStacked implements serve for a policy with WithSlots or WithMeter.
-func (p *policy) serveStacked(w http.ResponseWriter, r *http.Request, next func(*http.Request)) (allowed bool) {
+func (p *policy) serveStacked(w http.ResponseWriter, r *http.Request, next func(*http.Request), paid *gate.Overlap) (allowed bool) {
 	serve := func(ctx *resultContext) bool {
 		if ctx != nil {
 			serveWith(ctx, r, next)
@@ -150,7 +153,7 @@ func (p *policy) serveStacked(w http.ResponseWriter, r *http.Request, next func(
 		p.observe(r, ratelimit.Result{}, err)
 		return serve(p.handleBadRequest(w, r, status, err))
 	}
-	q := gate.Request{Key: key, N: n, MaxWait: p.delay}
+	q := gate.Request{Key: key, N: paid.Due(gate.RateStage, p.decider, key, n), MaxWait: p.delay, Overlap: paid}
 	p.meters.Estimate(&q, r)
 
 	ticket, v := p.stack.Admit(r.Context(), q)

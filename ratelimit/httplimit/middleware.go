@@ -67,20 +67,24 @@ func (m *Middleware) Serve(w http.ResponseWriter, r *http.Request, next func(*ht
 		gate.Passed(r.Context(), m)
 		next(r)
 	}
+	if m.mux != nil && isAmbiguous(r.URL) {
+		return m.serveAll(w, r, onAllow, m.policiesOf(r), new(gate.Overlap))
+	}
 	p := m.policyOf(r)
 	if p == nil {
 		serveWith(undecided(r), r, onAllow)
 		return true
 	}
-	if !p.serve(w, r, onAllow) {
+	if !p.serve(w, r, onAllow, nil) {
 		gate.Refused(r.Context(), m)
 		return false
 	}
 	return true
 }
 
-// serve implements Serve for a request that matched this policy.
-func (p *policy) serve(w http.ResponseWriter, r *http.Request, next func(*http.Request)) (allowed bool) {
+// serve implements Serve for a request that matched this policy. paid is nil unless the request may
+// match others too.
+func (p *policy) serve(w http.ResponseWriter, r *http.Request, next func(*http.Request), paid *gate.Overlap) (allowed bool) {
 	if p.hasConcurrency {
 		defer p.inFlight.Add(-1)
 		if p.inFlight.Add(1) > p.maxInFlight {
@@ -90,9 +94,9 @@ func (p *policy) serve(w http.ResponseWriter, r *http.Request, next func(*http.R
 		}
 	}
 	if p.stack != nil {
-		return p.serveStacked(w, r, next)
+		return p.serveStacked(w, r, next, paid)
 	}
-	ctx := p.admit(w, r)
+	ctx := p.admit(w, r, paid)
 	if ctx == nil {
 		return false
 	}
@@ -113,13 +117,14 @@ func (m *Middleware) policyOf(r *http.Request) *policy {
 
 // admit checks a request against the rate limit. If the request may proceed, admit returns the
 // handler's context. Otherwise it writes the response and returns nil.
-func (p *policy) admit(w http.ResponseWriter, r *http.Request) *resultContext {
+func (p *policy) admit(w http.ResponseWriter, r *http.Request, paid *gate.Overlap) *resultContext {
 	key, n, status, err := p.keyAndCost(r)
 	if err != nil {
 		p.observe(r, ratelimit.Result{}, err)
 		return p.handleBadRequest(w, r, status, err)
 	}
 
+	n = paid.Due(gate.RateStage, p.decider, key, n)
 	d := p.gate.Wait(r.Context(), key, n, p.delay)
 	p.observe(r, d.Result, d.Err)
 	if !d.Decided() {
@@ -128,6 +133,7 @@ func (p *policy) admit(w http.ResponseWriter, r *http.Request) *resultContext {
 	if d.Result.Allowed {
 		c := p.allow(w, r, key, d.Result)
 		c.charge.Record(p.gate, key, n, d)
+		paid.Pay(gate.RateStage, p.decider, key, n)
 		return c
 	}
 

@@ -18,6 +18,9 @@ var ErrNoMiddleware = errors.New("httplimit: context did not come from a Middlew
 // through, and sets its [WithMeter] cost to 0. Call it from a handler when a request fails through
 // no fault of the client. ctx must be the request's context, and may already be done.
 //
+// Refund also works after the handler has returned, as in a framework's error handler. However, a
+// cost reported with [SetCost] is final by then, so Refund returns an error after refunding the rest.
+//
 // Do not use it for successful logins, which would then escape any outer site-wide limit too. Call
 // the login limiter's own Refund method instead, such as [ratelimit.Keyed.Refund].
 //

@@ -124,3 +124,70 @@ func TestRefundWithReusedKeyMemory(t *testing.T) {
 		}
 	}
 }
+
+// A framework's error handler runs after the middleware has settled the costs.
+func TestRefundAfterHandlerReturns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMeteredService(t)
+		for key, c := range map[string]struct {
+			report  func(context.Context) error
+			want    [4]int64
+			settled bool
+		}{
+			"estimate":  {report: func(context.Context) error { return nil }},
+			"refunded":  {report: httplimit.Refund},
+			"free":      {report: func(ctx context.Context) error { return httplimit.SetCost(ctx, 0) }},
+			"reported":  {func(ctx context.Context) error { return httplimit.SetCost(ctx, 100) }, [4]int64{0, 0, 100, 100}, true},
+			"one-meter": {func(ctx context.Context) error { return httplimit.SetMeterCost(ctx, m.tokens, 700) }, [4]int64{0, 0, 700, 0}, true},
+		} {
+			get(m.handler(t, reportCost(t, 1000)), "/"+key)
+			before := m.used(key)
+			var ctx context.Context
+			get(m.handler(t, func(_ http.ResponseWriter, r *http.Request) {
+				ctx = r.Context()
+				assert.NoError(t, c.report(ctx))
+			}), "/"+key, "Estimate", "100")
+			for range 2 {
+				if err := httplimit.Refund(ctx); c.settled {
+					assert.ErrorContains(t, err, "already settled", key)
+				} else {
+					assert.NoError(t, err, key)
+				}
+			}
+			got := m.used(key)
+			for i := range got {
+				got[i] -= before[i]
+			}
+			assert.Equal(t, c.want, got, key)
+		}
+	})
+}
+
+func TestLateRefundInNextPeriod(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMeteredService(t)
+		var ctx context.Context
+		get(m.handler(t, func(_ http.ResponseWriter, r *http.Request) { ctx = r.Context() }), "/ann", "Estimate", "100")
+		time.Sleep(32 * 24 * time.Hour)
+		get(m.handler(t, reportCost(t, 1000)), "/ann")
+		require.NoError(t, httplimit.Refund(ctx))
+		assert.Equal(t, int64(1000), m.used("ann")[3])
+	})
+}
+
+// In fiber, a handler that sets a header overwrites the old value's memory.
+func TestOverageWithReusedKeyMemory(t *testing.T) {
+	for _, decideErr := range []error{nil, errors.New("store is down")} {
+		meter := &countedKeyed{Keyed: keyed(t, ratelimit.PerDay(1000)), err: decideErr}
+		key := []byte("ann")
+		m := middleware(t, keyed(t, ratelimit.Unlimited),
+			httplimit.WithKey(httplimit.KeyByHeader("Key")), httplimit.WithMeter(nil, meter), httplimit.WithFailOpen())
+		get(m.Handler(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			meter.err = nil
+			copy(key, "bob")
+			assert.NoError(t, httplimit.SetCost(r.Context(), 500))
+		})), "/", "Key", unsafe.String(&key[0], len(key)))
+		assert.InDelta(t, 500, meter.TakeString("ann", 0).Remaining, 1, "Decide error: %v", decideErr)
+		assert.Equal(t, int64(1000), meter.TakeString("bob", 0).Remaining, "Decide error: %v", decideErr)
+	}
+}

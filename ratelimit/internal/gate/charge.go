@@ -22,8 +22,8 @@ type Charge struct {
 	refunded atomic.Bool // a refund is in flight or complete
 }
 
-// keyCopy holds a private copy of a key. A refund can come after the request has ended, when servers
-// such as fiber have reused the original's memory. Short keys are stored inline to save an allocation.
+// keyCopy holds a private copy of a key. Servers such as fiber reuse the original's memory when the
+// handler sets a header or the request ends. Short keys are stored inline to save an allocation.
 type keyCopy struct {
 	long     string
 	short    [64]byte

@@ -16,7 +16,7 @@ import (
 func SetCost(ctx context.Context, n int64) (found bool, err error) {
 	return updateCosts(ctx, n, func(_ ratelimit.Charger, m *stageState) {
 		if !m.costPinned {
-			m.cost = n
+			m.report(n)
 		}
 	})
 }
@@ -28,7 +28,7 @@ func SetMeterCost(ctx context.Context, meter ratelimit.Charger, n int64) (found 
 	found, err = updateCosts(ctx, n, func(c ratelimit.Charger, m *stageState) {
 		if Same(c, meter) {
 			matched = true
-			m.cost = n
+			m.report(n)
 			m.costPinned = true
 		}
 	})

@@ -128,6 +128,7 @@ type Request struct {
 	Estimate  int64         // events to charge each meter; Admit uses at least 1, because 0 is always allowed
 	MaxWait   time.Duration // maximum wait for the rate limiter; see Gate.Wait
 	Estimates []int64       // per-meter estimates that override Estimate; nil if all are the same
+	Overlap   *Overlap      // may be nil; Admit updates it, and deducts it from the slot and estimates but not from N
 }
 
 func (q *Request) estimateFor(meter int) int64 {
@@ -158,6 +159,9 @@ func (s *Stack) Admit(ctx context.Context, q Request) (*Ticket, Verdict) {
 	}
 
 	t, v := s.admit(ctx, q, first)
+	if t != nil && q.Overlap != nil {
+		q.Overlap.payTicket(t, q.Key)
+	}
 	switch {
 	case t == nil && v.Stage != first && ctx.Err() == nil:
 		// Start the key's next request at the stage that rejected this one.
@@ -230,7 +234,7 @@ func (s *Stack) checkStage(t *Ticket, stage Stage, q Request) (v Verdict, allowe
 		v.N = q.N
 		v.Decision = g.Wait(ctx, q.Key, q.N, q.MaxWait)
 	case SlotStage:
-		if s.config.Slots == nil {
+		if s.config.Slots == nil || q.Overlap.Due(SlotStage, s.config.Slots, q.Key, 1) == 0 {
 			return v, true
 		}
 		v.N = 1
@@ -253,6 +257,7 @@ func (s *Stack) checkStage(t *Ticket, stage Stage, q Request) (v Verdict, allowe
 	state.result = v.Result
 	switch outcome := v.Outcome(ctx, v.N, s.config.FailOpen); {
 	case outcome == FailedOpen:
+		state.charge.key.set(q.Key) // Settle still charges any overage
 		return v, true
 	case outcome == Allowed:
 		if stage != SlotStage {

@@ -14,7 +14,6 @@ import (
 type Ticket struct {
 	context.Context
 	stack   *Stack
-	key     string
 	stages  []stageState // indexed by Stage
 	release func()       // releases the slot; nil until the slot stage has run
 
@@ -32,14 +31,27 @@ type stageState struct {
 
 	// These are set only for a meter.
 	estimate, cost int64
+	costReported   bool // cost came from the handler
 	costPinned     bool // set by SetMeterCost; SetCost no longer changes the cost
+	shared         bool // an overlapping rule's ticket has this meter too, and charges any reported cost
+}
+
+// report replaces a meter's estimated cost with the handler's.
+func (m *stageState) report(cost int64) {
+	if m.shared {
+		cost = 0
+	}
+	m.cost = cost
+	m.costReported = true
 }
 
 func newTicket(ctx context.Context, s *Stack, q Request) *Ticket {
-	t := &Ticket{Context: ctx, stack: s, key: q.Key, stages: make([]stageState, len(s.gates))}
-	for i := range s.config.Meters {
+	t := &Ticket{Context: ctx, stack: s, stages: make([]stageState, len(s.gates))}
+	for i, meter := range s.config.Meters {
 		m := t.meter(i)
-		m.estimate = q.estimateFor(i)
+		estimate := q.estimateFor(i)
+		m.estimate = q.Overlap.Due(FirstMeter, meter, q.Key, estimate)
+		m.shared = m.estimate < estimate
 		m.cost = m.estimate
 	}
 	return t
@@ -63,14 +75,36 @@ func (t *Ticket) Result(stage Stage) (ratelimit.Result, bool) {
 	return t.stages[stage].result, t.stages[stage].decided
 }
 
-// Refund returns the request's events to the rate limiter, and sets every meter's cost to 0 unless
-// the ticket is already settled.
+// Refund returns the request's events to the rate limiter, and sets every meter's cost to 0. If the
+// ticket is already settled, it refunds the meters' estimates instead.
 func (t *Ticket) Refund(ctx context.Context) error {
-	t.updateCosts(func(_ ratelimit.Charger, m *stageState) {
+	unsettled := t.updateCosts(func(_ ratelimit.Charger, m *stageState) {
 		m.cost = 0
 		m.costPinned = false
 	})
-	return t.stages[RateStage].charge.Refund(ctx, "ratelimit")
+	err := t.stages[RateStage].charge.Refund(ctx, "ratelimit")
+	if unsettled {
+		return err
+	}
+	return errors.Join(err, t.refundEstimates(ctx))
+}
+
+var errCostSettled = errors.New("ratelimit: reported cost is already settled; call Refund before the handler returns")
+
+// refundEstimates refunds the meters of a settled ticket. A reported cost stands, because the work
+// was done. A meter may also have recorded only part of it, so a refund could erase other usage.
+func (t *Ticket) refundEstimates(ctx context.Context) error {
+	var refundErr, costErr error
+	for i := range t.stack.config.Meters {
+		switch m := t.meter(i); {
+		case m.cost == 0: // Settle has refunded the estimate
+		case m.costReported:
+			costErr = errCostSettled
+		default:
+			refundErr = errors.Join(refundErr, m.charge.Refund(ctx, "ratelimit"))
+		}
+	}
+	return errors.Join(refundErr, costErr)
 }
 
 // Settle charges or refunds the difference between each meter's cost and its estimate, even if the
@@ -82,19 +116,20 @@ func (t *Ticket) Settle() error {
 	}
 	t.mu.Lock()
 	t.settled = true
-	unserved := t.rejectedByInner()
+	if t.rejectedByInner() {
+		for i := range t.stack.config.Meters {
+			t.meter(i).cost = 0
+		}
+	}
 	t.mu.Unlock()
 
 	var errs []error
 	for i, meter := range t.stack.config.Meters {
 		var err error
 		m := t.meter(i)
-		if unserved {
-			m.cost = 0
-		}
 		switch diff := m.cost - m.estimate; {
 		case diff > 0:
-			err = meter.Charge(context.WithoutCancel(t.Context), t.key, diff)
+			err = meter.Charge(context.WithoutCancel(t.Context), m.charge.key.get(), diff)
 		case diff < 0 && m.decided: // without a decision, the estimate may never have been charged
 			err = m.charge.refundN(t.Context, -diff)
 		}

@@ -1,0 +1,122 @@
+package httplimit
+
+import (
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/distkit/distkit/ratelimit/internal/gate"
+)
+
+// A path is ambiguous if it has an encoded slash or a dot segment. The middleware cannot know which
+// route such a request will reach, so the request must pass the rule for each interpretation:
+//
+//	             encoded slash    dot segment
+//	ServeMux     in the segment   resolved
+//	chi, echo    in the segment   kept
+//	gin          a separator      kept
+//	FileServer   a separator      resolved
+
+// isAmbiguous reports whether u's path has an encoded slash or a dot segment.
+func isAmbiguous(u *url.URL) bool {
+	return strings.Contains(u.RawPath, "%2F") || strings.Contains(u.RawPath, "%2f") || hasDotSegment(u.Path)
+}
+
+func hasDotSegment(path string) bool {
+	if !strings.Contains(path, "/.") {
+		return false
+	}
+	for segment := range strings.SplitSeq(path, "/") {
+		if segment == "." || segment == ".." {
+			return true
+		}
+	}
+	return false
+}
+
+// policiesOf returns the distinct policies that a request with an ambiguous path must pass. The
+// ServeMux's match is last, so that FromContext reports its result.
+func (m *Middleware) policiesOf(r *http.Request) []*policy {
+	segments := rawSegments(r.URL)
+	decoded := strings.Split(r.URL.Path, "/")
+	policies := []*policy{m.matchSegments(r, segments)}
+
+	// An encoded slash usually belongs to an ID, as in /projects/group%2Fname. Skip the rule that
+	// any such ID would match once decoded, such as / or /projects/{id}/{tab}.
+	if p := m.matchSegments(r, decoded); hasDotSegment(r.URL.Path) || p != m.matchSegments(r, maskIDs(segments)) {
+		policies = append(policies, p, m.matchURL(r, &url.URL{Path: r.URL.Path}))
+	}
+
+	last := m.policyOf(r)
+	var distinct []*policy
+	for _, p := range policies {
+		if p != nil && p != last && !slices.Contains(distinct, p) {
+			distinct = append(distinct, p)
+		}
+	}
+	if last != nil {
+		distinct = append(distinct, last)
+	}
+	return distinct
+}
+
+// rawSegments splits u's path at its unencoded slashes, and decodes each segment. It reads RawPath
+// because EscapedPath decodes the slashes if the client left a character such as | unescaped.
+func rawSegments(u *url.URL) []string {
+	if path, _ := url.PathUnescape(u.RawPath); path != u.Path { // RawPath is unset or stale
+		return strings.Split(u.Path, "/")
+	}
+	segments := strings.Split(u.RawPath, "/")
+	for i, segment := range segments {
+		segments[i], _ = url.PathUnescape(segment) // cannot fail, because the whole path decodes
+	}
+	return segments
+}
+
+// anySegment matches only a wildcard, because MuxPatterns never returns it as a literal.
+const anySegment = "*"
+
+// maskIDs splits each segment that contains slashes into parts that match only wildcards.
+func maskIDs(segments []string) (masked []string) {
+	for _, segment := range segments {
+		if !strings.Contains(segment, "/") {
+			masked = append(masked, segment)
+			continue
+		}
+		parts := strings.FieldsFunc(segment, func(c rune) bool { return c == '/' })
+		masked = append(masked, slices.Repeat([]string{anySegment}, max(1, len(parts)))...)
+	}
+	return masked
+}
+
+// matchSegments returns the policy for r's method and host and the given path segments, without
+// resolving dot segments.
+func (m *Middleware) matchSegments(r *http.Request, segments []string) *policy {
+	plain := slices.Clone(segments)
+	escaped := make([]string, len(plain))
+	for i := range plain {
+		if plain[i] == "/" { // a ServeMux mistakes this segment for a trailing slash
+			plain[i] = anySegment
+		}
+		escaped[i] = strings.ReplaceAll(url.PathEscape(plain[i]), ".", "%2E") // a ServeMux keeps escaped dots
+	}
+	return m.matchURL(r, &url.URL{Path: strings.Join(plain, "/"), RawPath: strings.Join(escaped, "/")})
+}
+
+func (m *Middleware) matchURL(r *http.Request, u *url.URL) *policy {
+	return m.policyOf(&http.Request{Method: r.Method, Host: r.Host, URL: u})
+}
+
+// serveAll applies policies in order, as nested middlewares would. It reports whether it called next.
+func (m *Middleware) serveAll(w http.ResponseWriter, r *http.Request, next func(*http.Request), policies []*policy, paid *gate.Overlap) (passed bool) {
+	if len(policies) == 0 {
+		serveWith(undecided(r), r, next)
+		return true
+	}
+	rest := func(r *http.Request) { passed = m.serveAll(w, r, next, policies[1:], paid) }
+	if !policies[0].serve(w, r, rest, paid) {
+		gate.Refused(r.Context(), m)
+	}
+	return passed
+}
