@@ -207,15 +207,20 @@ func (c *Causal[M]) deliver(dot Dot, m M) []M {
 
 // CatchUp fast-forwards c to another member's state and returns the buffered messages that are now
 // deliverable. The delivered argument is the other member's [Causal.Clock]. Copy its application
-// state as well.
+// state as well, because the messages that delivered includes are never returned. If delivered
+// does not descend from c's clock, that state lacks messages that c has applied, so wait for a
+// later one.
 //
 // A new member must call CatchUp first. If it then stalls on a message sent before it joined, the
 // other member had not received that message either; call CatchUp again with a state that includes
 // it. A member that has lost its state must rejoin under a new ID (see [NewActor]), because its old
 // messages may still be in flight and reused sequence numbers would be dropped as duplicates.
 //
-// If a member leaves before its messages reach everyone and they cannot be resent, all remaining
-// members should call CatchUp with the [Clock.Merge] of their clocks.
+// If a member leaves before its messages reach everyone and they cannot be resent, the others can
+// skip them without copying state. Each calls CatchUp with a clock from [Make] that holds only the
+// departed member's highest counter in any of their clocks; a merged clock would also skip their
+// own messages. Repeat this if that counter rises, as when a buffered message is released. The
+// members still disagree about the skipped messages, which only some of them have applied.
 func (c *Causal[M]) CatchUp(delivered Clock) []M {
 	c.mustBeInitialized()
 	c.mu.Lock()

@@ -142,8 +142,9 @@ func (c Clock) withCounter(mid, end int, n uint64) Clock {
 // Without returns a copy of c with the entries for ids removed. It is the only way to prune a
 // clock.
 //
-// Pruning is safe only if the actor has retired permanently and every replica has seen its last
-// event, that is, if the [Clock.Meet] of all replicas' clocks contains that event.
+// Prune an actor only if it has retired permanently, every replica has the same clock, and no older
+// copy can still arrive from a message, hint or backup. Such a copy can look newer than the pruned
+// clock and revert the value. Pause writes and replication until every replica has pruned.
 //
 // Never prune by age or size alone. Overwritten values would reappear as siblings, and nodes that
 // pruned different entries would exchange them forever.

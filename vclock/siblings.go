@@ -132,8 +132,9 @@ func (s Siblings[T]) Put(seen Clock, id string, v T) (Siblings[T], Dot) {
 // Discard returns s without the values covered by seen, the client's context. They stay deleted
 // even after a merge with a replica that still has them. Values the client has not read are kept.
 //
-// If no values remain, the result is a tombstone holding only the context. Purge it only under the
-// conditions described in [Clock.Without].
+// If no values remain, the result is a tombstone holding only the context. Purging it too early
+// resurrects the values, and age alone does not make it safe. Follow the steps at
+// https://github.com/distkit/distkit/blob/main/docs/vclock.md#purge-tombstones.
 func (s Siblings[T]) Discard(seen Clock) Siblings[T] {
 	covered := cursor{enc: seen.enc}
 	live := filter(s.live, func(d Dot) bool { return d.N > covered.seek(d.ID) })
@@ -146,7 +147,11 @@ func (s Siblings[T]) Discard(seen Clock) Siblings[T] {
 // Without returns s with ids pruned from its context. IDs that still have a value are kept.
 //
 // The conditions in [Clock.Without] apply: every replica must have the same siblings, with no older
-// copies in flight. If a pruned ID writes again, it must continue above its previous counter.
+// copies in flight.
+//
+// If a pruned ID writes again, it must continue above its previous counter, so merge that counter
+// into the context passed to Put. That write replaces all of the ID's earlier values for the key.
+// Unless they are gone from every replica, use a new ID from [NewActor] instead.
 func (s Siblings[T]) Without(ids ...string) Siblings[T] {
 	ids = slices.DeleteFunc(slices.Clone(ids), func(id string) bool {
 		return slices.ContainsFunc(s.live, func(v version[T]) bool { return v.dot.ID == id })
