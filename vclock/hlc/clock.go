@@ -26,11 +26,14 @@ import (
 // A Clock does not immediately follow a large forward jump in its source (see [WithMaxJump]).
 // Timestamps cannot decrease, so following a momentary one-hour error would make peers reject them
 // for an hour. After a legitimate jump, such as a suspended virtual machine resuming, the Clock
-// catches up on the first message from a peer or after 10 seconds.
+// catches up when it observes a peer's current timestamp. Until then, it lags for 10 seconds from
+// its next use and for at least three timestamps, however far apart. On laptops and other machines
+// that sleep, use WithMaxJump(0).
 //
 // If peers keep rejecting a host's timestamps with [ErrDrift], its clock is ahead. Take it out of
 // service, fix its time synchronization, and restart the process, either without [WithFloor] or
-// once the floor is in the past. Alert on [Clock.Jump] to catch the problem early.
+// once the floor is in the past. Under last writer wins, the rows that it stamped still beat later
+// edits until real time passes their timestamps. Alert on [Clock.Jump] to catch the problem early.
 type Clock struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
@@ -67,10 +70,10 @@ func WithMaxDrift(d time.Duration) Option { return func(c *config) { c.drift = d
 // that the Clock follows immediately. It must not be negative, and 0 disables the check. The
 // default is the maximum drift or 100 ms, whichever is larger.
 //
-// A larger jump is ignored until a peer's timestamp confirms it, or until 10 seconds pass with no
-// contradicting timestamp from a peer whose own clock has not jumped. This keeps a brief wall clock
-// error from skewing timestamps for hours. The option has no effect if the source's times lack a
-// monotonic reading.
+// A larger jump is ignored until a peer's timestamp confirms it, or until the Clock has seen it three
+// times and 10 seconds pass with no contradicting timestamp from a peer whose own clock has not
+// jumped. This keeps a brief wall clock error from skewing timestamps for hours. The option has no
+// effect if the source's times lack a monotonic reading.
 func WithMaxJump(d time.Duration) Option {
 	return func(c *config) { c.jump = d }
 }

@@ -154,3 +154,16 @@ func TestTwoShortJumps(t *testing.T) {
 	a.elapsed, a.offset = a.elapsed+time.Second, 0
 	require.WithinDuration(t, a.trueTime(), a.now().Time(), time.Second)
 }
+
+// Waking from sleep looks like a jump, because the monotonic clock stops during sleep.
+func TestWakeFromSleep(t *testing.T) {
+	guarded, laptop := newHost(t), newHost(t, hlc.WithMaxJump(0))
+	guarded.offset = 8 * time.Hour
+	laptop.offset = 8 * time.Hour
+	for range 3 {
+		guarded.elapsed += time.Minute
+		require.WithinDuration(t, guarded.wall().Add(-8*time.Hour), guarded.now().Time(), time.Second)
+	}
+	require.WithinDuration(t, guarded.wall(), guarded.now().Time(), time.Second)
+	require.WithinDuration(t, laptop.wall(), laptop.now().Time(), time.Second)
+}
