@@ -11,8 +11,9 @@ import (
 // format as the Redis server. It can decode a value created by PFADD, obtained with GET or from a
 // dump. It encodes to that same format, without the distkit envelope.
 //
-// To write a sketch back, SET a temporary key and PFMERGE it into the original. Overwriting the
-// original would discard its TTL and other clients' updates.
+// To write a sketch back, SET a temporary key and PFMERGE it into the original, between MULTI and
+// EXEC so that no other client replaces the temporary key. Overwriting the original would discard
+// its TTL and other clients' updates.
 //
 // The sketch allocates 16 KiB for its first key and has a standard error of 0.81%. It hashes with
 // MurmurHash64A and a public seed, so untrusted clients can craft keys that go uncounted or inflate
