@@ -16,7 +16,7 @@
 //     generate proofs. It is not safe for concurrent use.
 //   - [Appender] extends a published log. It is not safe for concurrent use.
 //   - [Tiles] reads and verifies a published log. It is safe for concurrent use.
-//   - [Checkpoint] is the text that a log signs, and the only published file that changes.
+//   - [Checkpoint] is the text that a log signs. The files that it covers never change.
 //
 // A verifier needs a trusted root and the matching size. To detect a split view, clients must
 // compare roots with each other. A serialized Log's checksum does not detect tampering, so check
