@@ -60,14 +60,29 @@ func (c *callContext) Done() <-chan struct{} {
 // watchParent arranges for c to be canceled along with its parent. To avoid a leak under a
 // long-lived parent, the callback holds only a weak pointer to c and is unregistered when c is
 // garbage collected.
+//
+// The cleanup's argument must be weak too. The stop function refers to the parent, which can lead
+// back to c through a stream, and an object that its cleanup can reach is never collected.
 func (c *callContext) watchParent() {
-	weakCtx := weak.Make(c)
-	stop := context.AfterFunc(c.parent, func() {
-		if c := weakCtx.Value(); c != nil {
-			c.cancel(c.parent.Err())
+	w := &parentWatch{ctx: weak.Make(c)}
+	w.stop = context.AfterFunc(c.parent, w.cancel)
+	runtime.AddCleanup(c, func(p weak.Pointer[parentWatch]) {
+		if w := p.Value(); w != nil {
+			w.stop()
 		}
-	})
-	runtime.AddCleanup(c, func(stop func() bool) { stop() }, stop)
+	}, weak.Make(w))
+}
+
+// parentWatch is a callContext's registration with its parent. Only the parent keeps it alive.
+type parentWatch struct {
+	ctx  weak.Pointer[callContext]
+	stop func() bool
+}
+
+func (w *parentWatch) cancel() {
+	if c := w.ctx.Value(); c != nil {
+		c.cancel(c.parent.Err())
+	}
 }
 
 // Err returns nil until the context is canceled.

@@ -207,7 +207,7 @@ func (r *read[T]) result() (res Result[T], err error) {
 	}
 
 	res.Replies = make([]Reply[T], 0, replies)
-	res.Failed = slices.Clip(r.failures)
+	res.Failed = slices.Clone(r.failures) // late calls still append to r.failures
 	for i := range r.tracker.All(tracker.Acked) {
 		if c := &r.calls[i]; !c.late {
 			res.Replies = append(res.Replies, Reply[T]{Target: c.target, Value: r.values[i], Latency: c.took, Hedged: c.hedged})

@@ -2,10 +2,12 @@ package quorum_test
 
 import (
 	"context"
+	"runtime"
 	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
+	"weak"
 
 	"github.com/distkit/distkit/quorum"
 	"github.com/stretchr/testify/require"
@@ -199,6 +201,60 @@ func TestReadOneStreamAfterStall(t *testing.T) {
 			require.NoError(t, res.Value.Err())
 			require.Len(t, discarded, 1)
 			require.NotSame(t, res.Value, <-discarded)
+		}
+	})
+}
+
+// A stream that the caller has dropped must be collected, even though its context's parent refers
+// to it: through the backup read's result, or through a value in the caller's context.
+func TestReadOneStreamIsCollected(t *testing.T) {
+	type stream struct{ ctx context.Context }
+	type request struct{ body *stream }
+	for _, winner := range []string{"b", "a"} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCoordinator(t, 2, 1, 2)
+			read := func() weak.Pointer[stream] {
+				req := new(request)
+				ctx, cancel := context.WithCancel(context.WithValue(t.Context(), request{}, req))
+				defer cancel()
+				res, err := quorum.Read(ctx, c, abc, quorum.Op[*stream]{
+					Call: func(ctx context.Context, target quorum.Target) (*stream, error) {
+						done := ctx.Done()
+						if target.Node == winner {
+							return &stream{ctx}, nil
+						}
+						<-done
+						return nil, ctx.Err()
+					},
+				})
+				require.NoError(t, err)
+				if winner == "a" {
+					req.body = res.Value
+				}
+				return weak.Make(res.Value)
+			}
+			dropped := read()
+			advance(time.Minute)
+			closeAndCheck(t, c)
+			runtime.GC()
+			require.Nil(t, dropped.Value(), "stream from %s", winner)
+		})
+	}
+}
+
+// Read records a's error in the backup read's result while the canceled call to b is finishing. The
+// race detector checks that they do not share a list of failures.
+func TestReadOneFailureDuringBackup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for range 100 {
+			s := newCluster()
+			s.delay = map[string]time.Duration{"a": 190 * ms, "b": time.Hour, "c": 50 * ms}
+			s.fault["a"] = errBoom
+			c := newCoordinator(t, 3, 1, 3)
+			res, err := quorum.Read(t.Context(), c, abc, s.op())
+			require.NoError(t, err)
+			require.Equal(t, []quorum.NodeError{{"a", errBoom}, {"b", quorum.ErrSilent}}, res.Failed)
+			closeAndCheck(t, c)
 		}
 	})
 }

@@ -135,7 +135,7 @@ func (w *write) countUnmet(err error) {
 // receipt returns a snapshot of the write's progress. The mutex must be held unless all calls have
 // finished.
 func (w *write) receipt() Receipt {
-	r := Receipt{Hinted: slices.Clone(w.earlierHints), Failed: slices.Clip(w.failures), Pending: w.nodes(tracker.Running)}
+	r := Receipt{Hinted: slices.Clone(w.earlierHints), Failed: slices.Clone(w.failures), Pending: w.nodes(tracker.Running)}
 	for i := range w.tracker.All(tracker.Acked) {
 		t := w.calls[i].target
 		if i < w.coord.n {

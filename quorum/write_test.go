@@ -129,3 +129,17 @@ func TestWriteOutlivesCallerDeadline(t *testing.T) {
 		closeAndCheck(t, c)
 	})
 }
+
+// The caller may modify its receipt while the write continues in the background.
+func TestReceiptOwnsFailures(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newCluster()
+		s.delay["c"] = time.Second
+		c := newCoordinator(t, 3, 3, 1, quorum.WithHealth(s.down("a")))
+		receipt, err := quorum.Write(t.Context(), c, abc, s.writeOp())
+		require.NoError(t, err)
+		clear(receipt.Failed)
+		closeAndCheck(t, c)
+		require.Equal(t, []quorum.NodeError{{"a", quorum.ErrDown}}, s.done[0].Failed)
+	})
+}
