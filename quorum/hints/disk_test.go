@@ -140,6 +140,43 @@ func TestReplayWithUnwritableDoneFile(t *testing.T) {
 	}
 }
 
+// If the disk cannot create a .next file, the newest segment with a hint is the only record of the
+// highest ID. It must stay, even if an empty segment follows it, but older ones can be deleted.
+func TestReplayWithUnwritableNextFile(t *testing.T) {
+	dir := t.TempDir()
+	for range 2 { // each Open starts a new segment
+		l := open(t, dir)
+		put(t, l, "b", "k", "v")
+		require.NoError(t, l.Close())
+	}
+	l := open(t, dir)
+	require.NoError(t, l.StartSegment("b"))
+	unblock := blockFile(t, dir, "0000000000000003.next")
+	require.NoError(t, hints.ReplayAt(t.Context(), noon, l, "b", acceptHint))
+	require.NoError(t, l.Close())
+	require.NoFileExists(t, filepath.Join(dir, "0000000000000001.hints"))
+
+	unblock()
+	require.NoError(t, open(t, dir).Close()) // deletes the empty segment
+	l = open(t, dir)
+	put(t, l, "b", "k", "v")
+	require.Greater(t, pending(l, "b")[0].ID, uint64(2))
+}
+
+// A later segment cannot replace the .next file if a crash could lose its hints.
+func TestUnwritableNextFileWithUnsyncedSegment(t *testing.T) {
+	dir := t.TempDir()
+	l := open(t, dir)
+	put(t, l, "b", "k", "v")
+	require.NoError(t, l.Close())
+	l = open(t, dir, hints.WithSync(time.Hour))
+	put(t, l, "b", "k", "v")
+	blockFile(t, dir, "0000000000000003.next")
+	defer hints.SetFsync(func(*os.File) error { return syscall.ENOSPC })()
+	require.NoError(t, l.Done("b", 1))
+	require.FileExists(t, filepath.Join(dir, "0000000000000001.hints"))
+}
+
 // A log must not appear empty while a restart would bring back delivered hints.
 func TestLastHintOfUnrecordedSegment(t *testing.T) {
 	for _, count := range []int{1, 5} {

@@ -41,3 +41,11 @@ var AppendHint = appendHint
 
 // FsyncDir exports the real directory sync for tests.
 var FsyncDir = fsyncDir
+
+// StartSegment leaves l in the state of a Put that created a segment but could not write its hint.
+func (l *Log) StartSegment(owner string) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	_, err := l.activeSegment(owner)
+	return err
+}

@@ -95,7 +95,8 @@ func (l *Log) find(owner string, after, last uint64) (*segment, entry, bool) {
 //
 // If the ID cannot be recorded, Done returns an error and the hint is deleted only until the next
 // Open. The segment's last hint then stays pending until the segment can be deleted, so a log that
-// Done has emptied is still empty when reopened.
+// Done has emptied is still empty when reopened. On a disk too full to create an empty file, Done
+// frees all but each owner's newest segment.
 func (l *Log) Done(owner string, id uint64) error { return l.remove(owner, id, &l.stats.Delivered) }
 
 func (l *Log) expire(owner string, id uint64) error { return l.remove(owner, id, &l.stats.Expired) }
@@ -191,8 +192,11 @@ func (l *Log) discardCorrupt(owner string, s *segment, id, last uint64) {
 // deleteSegment removes a segment from the log and from disk. It first saves the next ID, because
 // the segment may hold the highest ID so far and IDs must never be reused. The segment stays in the
 // log for as long as its file exists.
+//
+// Some file systems, such as XFS, cannot create even an empty file when full. To free space there,
+// a segment that does not hold the highest ID is deleted even if the save fails.
 func (l *Log) deleteSegment(owner string, s *segment) error {
-	if err := l.saveNextID(); err != nil {
+	if err := l.saveNextID(); err != nil && !l.hasLaterHint(owner, s) {
 		return err
 	}
 	gone, err := s.remove()
@@ -206,6 +210,15 @@ func (l *Log) deleteSegment(owner string, s *segment) error {
 		delete(l.owners, owner)
 	}
 	return err
+}
+
+// hasLaterHint reports whether one of the owner's segments after s holds a hint, and so records a
+// higher ID, as durably as a .next file would. An empty segment, which a failed Put leaves behind,
+// does not count, because Open deletes it.
+func (l *Log) hasLaterHint(owner string, s *segment) bool {
+	return slices.ContainsFunc(l.owners[owner], func(x *segment) bool {
+		return x.path > s.path && len(x.entries) > 0 && (!l.durable() || x.sync(x.size) == nil)
+	})
 }
 
 // hasSegment reports whether s is still part of the log.
