@@ -184,3 +184,9 @@ func TestWithEnvoyOrder(t *testing.T) {
 	_, err = ring.New(nil, opts[1])
 	require.EqualError(t, err, "ring: WithEnvoyOrder needs WithEnvoyRing")
 }
+
+func TestMovesToEnvoyRing(t *testing.T) {
+	nodes := ring.Nodes("a", "b")
+	_, err := ring.Moves(mustNew(t, nodes), mustNew(t, nodes, ring.WithEnvoyRing(1024, 4096)), 1)
+	require.ErrorContains(t, err, "WithEnvoyRing")
+}

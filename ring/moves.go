@@ -56,7 +56,7 @@ func Moves(before, after *Ring, n int) (iter.Seq[Move], error) {
 		return nil, codec.Incompatible("ring", "the rings hash keys differently")
 	}
 	if before.cfg.Has(setTokens) != after.cfg.Has(setTokens) {
-		return nil, codec.Incompatible("ring", "only one of the rings uses WithTokens")
+		return nil, codec.Incompatible("ring", "only one of the rings uses WithTokens or WithEnvoyRing")
 	}
 	s := &sweep{before: before, after: after, n: n, afterIndex: make([]int, len(before.nodes))}
 	for i, id := range before.ids {
