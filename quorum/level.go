@@ -58,6 +58,9 @@ func Count(k int) Level { return Level{scope: overall, share: share{exactly, k}}
 // InZone returns a level that applies l to the replicas in one zone. For example, InZone(z,
 // Majority()) is a local quorum. l must be One, Majority, All or Count. Operations fail with
 // [ErrUnavailable] if the zone has too few replicas. All zone levels require [WithZones].
+//
+// A zone level limits which responses count, not which owners are called. Even with InZone(z,
+// One()), a read calls the owners in every zone and cannot return a stream (see [Op.Call]).
 func InZone(zone string, l Level) Level { return l.within(inZone, zone, 0) }
 
 // EachZone returns a level that requires l in every zone that holds replicas of the key.

@@ -21,6 +21,9 @@ type WriteOp struct {
 	// directly nor through a fallback, with that owner's first error. Use it to store a hint. It
 	// may run before or after Write returns, and is not called if nothing was sent.
 	//
+	// Missed also runs for [Permanent] errors, even if every replica rejects the write. Check
+	// [IsPermanent] to avoid storing a hint for such a write.
+	//
 	// For an owner that was skipped and has no fallback, Write waits for Missed and propagates any
 	// panic. It waits up to 250 ms, or longer if the replicas are slow. Other panics are reported to
 	// the observer.
