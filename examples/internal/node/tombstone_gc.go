@@ -51,6 +51,15 @@ func afterPurge(v Versions) Versions {
 	return v.Without(actors...)
 }
 
+// overwritten returns the entries of v's context that cover none of its values.
+func overwritten(v Versions) vclock.Clock {
+	entries := v.Context()
+	for dot := range v.All() {
+		entries = entries.Without(dot.ID)
+	}
+	return entries
+}
+
 // collector purges tombstones and hands over the copies of keys that have moved to other nodes.
 type collector struct {
 	node *Node
@@ -308,7 +317,7 @@ func (c *collector) servePurge(r *request) ([]byte, error) {
 		return nil, err
 	}
 	for _, key := range copies.keys() {
-		c.node.purged.remember(key, copies[key].Context())
+		c.node.purged.remember(key, overwritten(copies[key]))
 		if err = c.replace(key, copies[key], afterPurge(copies[key]), func() bool { return true }); err != nil {
 			break
 		}

@@ -383,3 +383,31 @@ func TestBlindWriteAfterKeyMovesBack(t *testing.T) {
 		assert.ElementsMatch(t, [][]byte{[]byte("first"), []byte("second")}, got.Values)
 	})
 }
+
+// Trimming a context must not record the key's current value as purged. An owner with an empty disk
+// would report the key as deleted, with a context that lets the next write destroy the value.
+func TestReadFromEmptyOwnerAfterTrim(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, client := startGroup(t, withGrace(200*time.Millisecond))
+		owner := client.Owners("key", 1)[0]
+		var seen vclock.Clock
+		for range maxContext { // each crash gives the owner a new actor
+			g.kill(owner)
+			g.restart(owner)
+			require.Eventually(t, g.livenessConverged, 10*time.Second, 20*time.Millisecond)
+			put, err := client.Put(t.Context(), "key", seen, []byte("value"))
+			require.NoError(t, err)
+			seen = put.Context
+		}
+		time.Sleep(2 * time.Second)
+		require.Equal(t, 2, must(g.nodes[owner].Copy("key")).Context().Len(), "only the value's dot and the key mark may remain")
+
+		g.kill(owner)
+		g.wipe(owner)
+		g.restart(owner)
+		client.Query = "r=1"
+		got, err := client.Get(t.Context(), "key", seen)
+		require.NoError(t, err)
+		assert.Equal(t, []string{"value"}, toStrings(got.Values))
+	})
+}
