@@ -123,7 +123,7 @@ func (v Violation) String() string {
 // invariants. It skips keys that users have modified.
 //
 //   - I1: No acknowledged write is lost. Each replica's context covers the write, and the replica
-//     holds its value unless a client that had read the value overwrote it.
+//     holds its exact value unless a client that had read the value overwrote it.
 //   - I2: All replicas of a key are identical.
 //   - I3: A key has siblings only if their writes were concurrent.
 func (h *history) check(all map[string]Replicas) []Violation {
@@ -138,6 +138,11 @@ func (h *history) check(all map[string]Replicas) []Violation {
 		if replicas == nil {
 			// No node has the key. Either its tombstone was purged or its data was lost.
 			replicas = Replicas{"": node.Versions{}}
+		}
+		for owner, v := range replicas { // Equal compares only dots, so I2 cannot detect this
+			for _, dot := range k.corrupted(v) {
+				found = append(found, Violation{"I1", key, fmt.Sprintf("value %s on %s is not what the client wrote", wire.VersionName(dot), owner)})
+			}
 		}
 		var first *node.Versions
 		for owner, v := range replicas {

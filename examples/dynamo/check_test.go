@@ -18,6 +18,7 @@ func TestCheckFindsViolations(t *testing.T) {
 	side, dot3 := one.Put(empty, "b", []byte("3"))         // concurrent with 1
 	next, dot5 := one.Put(one.Context(), "e", []byte("5")) // overwrites 1 from a different actor
 	unseen, dot4 := node.Versions{}.Put(empty, "c", []byte("4"))
+	truncated, _ := node.Versions{}.Put(empty, "a", nil) // has the same dot as 1
 
 	for _, c := range []struct {
 		name   string
@@ -49,6 +50,10 @@ func TestCheckFindsViolations(t *testing.T) {
 		{"value lost without being overwritten", func(h *history) {
 			h.add("k", empty, true, dot1, 0)
 		}, Replicas{"x": one.Discard(one.Context())}, []string{"I1"}},
+		{"value corrupted on one replica", func(h *history) {
+			h.addValue("k", dot1, []byte("1"))
+			h.add("k", empty, true, dot1, 0)
+		}, Replicas{"x": one, "y": truncated, "z": one}, []string{"I1"}},
 		{"replicas differ", func(h *history) {
 			h.add("k", empty, true, dot1, 0)
 		}, Replicas{"x": one, "y": one.Merge(unseen)}, []string{"I2"}},

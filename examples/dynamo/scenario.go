@@ -73,7 +73,7 @@ func (s *scenario) phases() []phase {
 		},
 		{
 			"partition", "The network is partitioned",
-			"Watch some requests fail: if two owners must respond, only one side can write a key.", s.partition,
+			"Watch some requests fail by design: they require two owners, so only one side can write a key.", s.partition,
 		},
 		{
 			"healed", "The network partition heals",

@@ -9,6 +9,7 @@ import (
 
 	"github.com/distkit/distkit"
 	"github.com/distkit/distkit/examples/internal/client"
+	"github.com/distkit/distkit/examples/internal/node"
 	"github.com/distkit/distkit/vclock"
 )
 
@@ -51,6 +52,17 @@ func (k *keyHistory) dropped() (dots []vclock.Dot) {
 	for _, v := range k.unread {
 		if k.replaced.Contains(v.dot) {
 			dots = append(dots, v.dot)
+		}
+	}
+	return dots
+}
+
+// corrupted returns the writes whose value in the replica v differs from what the client sent.
+func (k *keyHistory) corrupted(v node.Versions) (dots []vclock.Dot) {
+	for dot, value := range v.All() {
+		i := slices.IndexFunc(k.unread, func(w writtenValue) bool { return w.dot == dot })
+		if i >= 0 && k.unread[i].hash != distkit.Hash(value) {
+			dots = append(dots, dot)
 		}
 	}
 	return dots
