@@ -1,9 +1,12 @@
 package install
 
 import (
+	"go/version"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"runtime"
 	"testing"
 
 	"github.com/distkit/distkit/internal/testkit/repo"
@@ -30,7 +33,10 @@ var budgets = map[string]int64{
 // A single import can double the size. For example, regexp adds 250 KB even to programs that never
 // use the expression.
 func TestBinarySizeBudgets(t *testing.T) {
-	repo.Require(t, "INSTALL", "binary sizes depend on the Go version")
+	repo.Require(t, "INSTALL", "it builds a program per package")
+	if pinned := pinnedGo(t); version.Lang(runtime.Version()) != pinned {
+		t.Skipf("the budgets are for %s, which CI pins, not %s", pinned, runtime.Version())
+	}
 	baseline := linkedKB(t, "fmt")
 	for name, budget := range budgets {
 		added := linkedKB(t, name) - baseline
@@ -38,6 +44,16 @@ func TestBinarySizeBudgets(t *testing.T) {
 		assert.LessOrEqual(t, added, budget, "%s exceeds its size budget", name)
 		assert.Greater(t, added, budget*3/4, "%s has shrunk, so lower its budget", name)
 	}
+}
+
+// pinnedGo returns the Go release that CI uses, such as "go1.26".
+func pinnedGo(t *testing.T) string {
+	t.Helper()
+	workflow, err := os.ReadFile(filepath.Join(repo.Root(t), ".github", "workflows", "ci.yml"))
+	require.NoError(t, err)
+	match := regexp.MustCompile(`(?m)^  GO: ([0-9.]+)\.x`).FindSubmatch(workflow)
+	require.NotNil(t, match, "ci.yml must set GO")
+	return "go" + string(match[1])
 }
 
 // linkedKB builds the named program, stripped and without cgo, and returns its size in KB. It
