@@ -3,7 +3,11 @@ package merkle
 import "github.com/distkit/distkit/internal/invariants"
 
 // Cut removes the entries in r from t and returns them as a new tree, in O(log n) time. Use it to
-// transfer a range to a new owner without rehashing on either side.
+// drop a range that has moved to a new owner.
+//
+// The new owner can [Tree.Join] the result instead of rehashing, but only if it has copied exactly
+// these rows and nobody wrote to the range meanwhile. During a live move, it should Put each row as
+// it stores it. [Tree.Merge] is no substitute, because it overwrites newer versions.
 func (t *Tree) Cut(r Range) *Tree {
 	s := &Tree{keying: t.keying, patterns: t.patterns, hasSketches: t.hasSketches}
 	s.owner.Store(newToken())

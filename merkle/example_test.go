@@ -37,7 +37,8 @@ func ExampleTree() {
 	// upper half matches: true
 }
 
-// Transfer a range to a new owner without rehashing its entries.
+// Transfer a range to a new owner without rehashing its entries. Writes to the range must be paused
+// until the new owner has both its rows and its entries.
 func ExampleTree_Cut() {
 	old, err := merkle.NewTree()
 	if err != nil {

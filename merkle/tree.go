@@ -16,10 +16,10 @@ import (
 // memory. Keys whose positions collide share one entry. With 100 million keys, the probability of
 // any collision is 3e-4, but an attacker can construct one unless the tree has a secret.
 //
-// Either build the tree from the rows at startup, or persist it with them and replay later changes
-// after a restart. A tree that misses an update can report false differences or hide real ones.
-// Put, Get, Delete and Summary take O(log n) time even for adversarial positions, and allocate only
-// when the tree grows.
+// Either build the tree from the rows at startup, or save it once the rows that it covers are
+// durable and replay later changes after a restart. A tree that does not match the rows can report
+// false differences or hide real ones. Put, Get, Delete and Summary take O(log n) time even for
+// adversarial positions, and allocate only when the tree grows.
 //
 // Concurrent reads are safe, but modifying a Tree requires exclusive access. To read while the tree
 // changes, take a copy-on-write [Tree.Snapshot].

@@ -12,8 +12,8 @@ var actorAlphabet = base32.NewEncoding("abcdefghijklmnopqrstuvwxyz234567").WithP
 // "cart-1~c6xjrkm5tmvyq". For the ID to be encodable, name must be at most 1010 bytes.
 //
 // An actor must never reuse a counter value. A server that persists its clock can keep its ID
-// across restarts, but one that may have lost any of that state needs a new ID. Riak calls this an
-// actor epoch.
+// across restarts, but one that may have lost any of that state needs a new ID, even if a backup
+// restores the old one. Riak calls this an actor epoch.
 func NewActor(name string) string {
 	var random [8]byte
 	rand.Read(random[:]) // never fails, as of Go 1.24

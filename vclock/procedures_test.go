@@ -106,3 +106,14 @@ func TestCatchUpAfterDeparture(t *testing.T) {
 	assert.Equal(t, []string{"only to a", "from b"}, applied[a])
 	assert.Equal(t, []string{"only to b", "from a"}, applied[b])
 }
+
+// A server restored from a backup takes a new ID, because it wrote again after the backup was made.
+func TestNewActorAfterRestore(t *testing.T) {
+	id := vclock.NewActor("a")
+	backup, _ := vclock.Siblings[string]{}.Put(vclock.Clock{}, id, "backed up")
+	peer, _ := backup.Put(backup.Context(), id, "before the restore")
+
+	id = vclock.NewActor("a")
+	restored, _ := backup.Put(backup.Context(), id, "after the restore")
+	assert.ElementsMatch(t, []string{"before the restore", "after the restore"}, slices.Collect(peer.Merge(restored).Values()))
+}

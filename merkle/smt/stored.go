@@ -282,8 +282,9 @@ func (s *StoredMap) Prove(key []byte) (Proof, error) {
 // of those pages.
 //
 // Write the pages in one transaction, because a partial write corrupts the map. If the store has no
-// transactions, write them to a single journal file first, copy them from there, and replay the
-// journal after a crash.
+// transactions, record the writes and deletions in one file, sync it, and rename it into place as
+// the journal, so that a crash cannot leave a partial one. Then apply it, sync the store and remove
+// the journal. After a crash, apply any remaining journal before calling [OpenStored].
 //
 // If the commit fails, the map keeps its changes. To discard them, reopen the map. To retry, repeat
 // the Set and Delete calls and then Flush. The first of those calls reads the root page and detects

@@ -14,7 +14,9 @@ import (
 //
 // Add entries with [Appender.Append] and write them with [Appender.Flush]. Sign and publish a
 // [Checkpoint] only after the files are durable: clients need them, and a log cannot recover from
-// losing entries that it has signed. See examples/translog for a crash-safe server.
+// losing entries that it has signed. The checkpoint must also be durable before a client can read
+// it, and a log must have only one Appender at a time, or it can sign conflicting histories. See
+// examples/translog for a crash-safe server.
 //
 // The zero Appender starts a new log. An Appender is not safe for concurrent use.
 type Appender struct {
