@@ -19,8 +19,9 @@ import (
 //
 // Use a Table for stores that move whole partitions and need better balance than a Ring provides.
 // The trade-off is that a Table depends on its history, so one process at a time must rebalance,
-// persist and distribute it. Receivers should keep the table with the highest [Table.Version]. Node
-// indices differ between tables, so compare nodes by ID.
+// persist and distribute it. Persist each version before distributing it, or a crash can produce
+// two different tables with the same [Table.Version]. Receivers should keep the highest version.
+// Node indices differ between tables, so compare nodes by ID.
 //
 // Replica shares follow the weights, subject to two constraints: a node holds at most one replica
 // per partition, and if there are as many zones as replicas, every zone holds the same number. With

@@ -41,7 +41,8 @@ func (l *Log) markAllDone(s *segment) int {
 }
 
 // Drop deletes all hints for an owner, such as a decommissioned node, and returns how many it
-// deleted. They are counted in Stats.Dropped. On error, the remaining hints stay pending.
+// deleted. They are counted in Stats.Dropped. On error, the remaining hints stay pending. In a
+// sloppy quorum, a hint can be the only copy of an acknowledged write.
 func (l *Log) Drop(owner string) (hints int, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -73,7 +74,8 @@ func (m *Memory) evictExpired(now time.Time) {
 }
 
 // Drop deletes all hints for an owner, such as a decommissioned node, and returns how many it
-// deleted. They are counted in Stats.Dropped. The error is always nil.
+// deleted. They are counted in Stats.Dropped. The error is always nil. In a sloppy quorum, a hint
+// can be the only copy of an acknowledged write.
 func (m *Memory) Drop(owner string) (hints int, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

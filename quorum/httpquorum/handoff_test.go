@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/distkit/distkit/quorum"
 	"github.com/distkit/distkit/quorum/hints"
 	"github.com/distkit/distkit/quorum/httpquorum"
 	"github.com/stretchr/testify/require"
@@ -80,4 +81,29 @@ func TestHandOffKeepsHintsAfterForeignResponse(t *testing.T) {
 			require.Equal(t, 1, m.Stats().Hints)
 		})
 	}
+}
+
+// In a sloppy quorum, a fallback's hint can be the only copy of a write, so it must survive a
+// restart.
+func TestHandOffAfterFallbackRestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		stored, err := hints.Open(dir)
+		require.NoError(t, err)
+		fallback, err := httpquorum.NewHandler("b", funcStore{}, stored)
+		require.NoError(t, err)
+		client := newClient(t, func(node string) string { return "http://" + node }, httpquorum.WithHTTPClient(inMemory(fallback)))
+		c, err := quorum.New(1, 1, 1, quorum.WithSloppy(1), quorum.WithHealth(func(node string) bool { return node == "b" }))
+		require.NoError(t, err)
+		_, err = quorum.Write(t.Context(), c, []string{"a", "b"}, client.Write("key", []byte("1")))
+		require.NoError(t, err)
+		require.NoError(t, stored.Close())
+
+		stored, err = hints.Open(dir)
+		require.NoError(t, err)
+		defer stored.Close()
+		owner := newReplica(t, "a", currentRelease)
+		handOff(t, owner, stored, time.Second)
+		require.Equal(t, "1", string(owner.store.values["key"]))
+	})
 }
