@@ -34,6 +34,6 @@
 //   - [github.com/distkit/distkit/quorum/expr]: quorum systems for zones, grids and leaders
 //   - [github.com/distkit/distkit/quorum/pbs]: staleness prediction for partial quorums
 //
-// The manual explains how to choose r and w and how to change a key's owners:
+// The manual explains how to choose r and w, and how to handle failures:
 // https://github.com/distkit/distkit/blob/main/docs/quorum.md
 package quorum

@@ -106,7 +106,9 @@ func WithHealth(f func(node string) bool) Option {
 //
 // Each fallback stores and serves hints for one owner, identified by Target.Owner. If it fails, the
 // next one takes over. A fallback without a hint cannot establish that a key is missing (see
-// [Op.Absent]). Fallbacks are assigned in the order in which owners fail, regardless of zones.
+// [Op.Absent]). Fallbacks are assigned in the order in which owners fail, regardless of zones. A
+// read can therefore query a fallback for the wrong owner and miss its hint, and with [InZone], a
+// remote owner can take the fallback that a local one needs.
 //
 // A fallback is also called when a required response is overdue. Writes additionally use one for an
 // owner that is silent or hits the straggler timeout. If a write would fail because its last

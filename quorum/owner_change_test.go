@@ -18,7 +18,7 @@ func majority(nodes string) expr.Expr {
 	return expr.Majority(all...)
 }
 
-// TestOwnerChangeSteps checks the four-step procedure for changing a key's owners while clients
+// TestOwnerChangeSteps checks the quorums of the procedure for changing a key's owners while clients
 // keep writing. Read and write quorums must intersect within each step and between adjacent steps,
 // which can be active simultaneously. The first and last steps need not intersect. Every step must
 // tolerate the failure of any one node.

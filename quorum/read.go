@@ -29,6 +29,9 @@ type Op[T any] struct {
 
 	// Merge combines two replies. It is applied in preference list order and must be associative.
 	// If Merge is nil, the first reply to arrive wins.
+	//
+	// Merge must not modify its arguments. Read repair compares them with the result afterward, so
+	// a reply that was merged in place looks up to date and is never repaired.
 	Merge func(a, b T) T
 
 	// Absent reports whether v means "not found". A versioned tombstone is not absent. Fallbacks

@@ -11,9 +11,9 @@ import (
 // keep the result for as long as they need a consistent view. They never block writers. All methods
 // are safe for concurrent use.
 //
-// When a change requires moving data, derive the new ring from the current one, copy the ranges
-// listed by [Moves], and then call CompareAndSwap. Until then, writes must be acknowledged by both
-// the old and the new owners.
+// Replacing the ring moves no data and affects only this process. A data store must write to both
+// the old and the new owners until every process has switched; see
+// https://github.com/distkit/distkit/blob/main/docs/ring.md#move-data-to-a-new-ring.
 //
 // The zero Live holds an empty ring with default options. A Live must not be copied.
 type Live struct {

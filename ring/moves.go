@@ -10,18 +10,20 @@ import (
 	"github.com/distkit/distkit/internal/hash64"
 )
 
-// Move is a range of positions whose preference list changes.
+// Move is a range of positions whose preference list changes. To apply moves to a running store, see
+// https://github.com/distkit/distkit/blob/main/docs/ring.md#move-data-to-a-new-ring.
 type Move struct {
 	Range    Range
 	From, To []string // the preference lists before and after
 }
 
-// Gained returns the nodes in To but not in From. They must copy the range from any node in From.
-// The result is empty if only the order changed.
+// Gained returns the nodes in To but not in From, which must copy the range. With quorum writes, any
+// single node in From can be stale, so merge the copies from N - W + 1 of them. The result is empty
+// if only the order changed.
 func (m Move) Gained() []string { return without(m.To, m.From) }
 
-// Lost returns the nodes in From that are not in To. They may delete the range after
-// the other nodes have received it.
+// Lost returns the nodes in From that are not in To. They may delete the range once the copy is
+// complete and every process has switched to the new ring.
 func (m Move) Lost() []string { return without(m.From, m.To) }
 
 func without(list, other []string) []string {

@@ -92,7 +92,8 @@ func WithTolerance(eps float64) Option {
 // collisions can be found by trial and error. The option accepts a distkit.Secret and applies to
 // [Ring], [Rendezvous], [Maglev] and [Table].
 //
-// All processes that share a placement must use the same secret. It is never serialized.
+// All processes that share a placement must use the same secret. It is never serialized. Changing
+// it reassigns the keys at random, so a data store must migrate all of them.
 func WithSecret(secret [16]byte) Option {
 	return func(c *config) {
 		c.Note(setSecret)

@@ -12,9 +12,12 @@ import (
 // nodes is unlikely to take down all of another's. The hash does not affect key placement within
 // the subset.
 //
-// Nodes with higher weights serve more tenants, and each subset spans as many zones as possible.
-// When a node joins or leaves, only subsets that gain or lose it change: by that node and, with
-// zones, at most one other.
+// Each subset spans as many zones as possible. When a node joins or leaves, only subsets that gain
+// or lose it change: by that node and, with zones, at most one other.
+//
+// Weights apply twice: a heavier node serves more tenants and owns more of each one's keys, so a
+// weight of 4 can receive over ten times the keys. For small subsets, resetting the weights to 1
+// with [Ring.Set] makes the load roughly proportional, but moves keys.
 //
 // If k >= Len, Subset returns r. It returns an error if k < 1, or [ErrIncompatible] in the same
 // case as [Ring.Remove]. Each call scans all nodes and tokens, so cache the result.

@@ -39,8 +39,9 @@ func (d *deadLetters) handle(h Hint, err error) error {
 // must be repaired by other means. d must be positive. The default is 3 hours.
 //
 // Ages are measured at the start of a replay, so a long replay, such as one limited by [WithRate],
-// can deliver hints much older than d. A store that purges tombstones by age must keep them for d
-// plus the longest replay, or a late hint can resurrect a deleted value.
+// can deliver hints much older than d. A late hint can resurrect a deleted value, so age alone does
+// not make it safe to purge a tombstone; see
+// https://github.com/distkit/distkit/blob/main/docs/vclock.md#purge-tombstones.
 func WithWindow(d time.Duration) ReplayOption {
 	return func(r *replay) {
 		r.window = d

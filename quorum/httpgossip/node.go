@@ -232,9 +232,11 @@ func (n *Node) isBenign(err error) bool {
 const maxLeavePeers = 16
 
 // Leave takes this node out of the cluster and notifies up to 16 members, which gossip the change.
-// Call it during a graceful shutdown so that peers do not have to detect a crash. It blocks for at
-// most the [WithTimeout] duration, and returns an error if every notification fails. It may be
-// called after Run returns.
+// Call it when a node without durable state shuts down, so that peers do not have to detect a
+// crash. Restart a storage node without it, or its keys move to nodes that do not have them.
+//
+// Leave blocks for at most the [WithTimeout] duration, and returns an error if every notification
+// fails. It may be called after Run returns.
 func (n *Node) Leave(ctx context.Context) error {
 	if err := n.table.Leave(n.table.Name()); err != nil {
 		return err

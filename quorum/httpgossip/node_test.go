@@ -83,7 +83,12 @@ func urlOf(host string) string { return "http://" + host + "/gossip" }
 func (n *network) start(name, host string, seeds []string, opts ...gossip.Option) *process {
 	table, err := gossip.New(name, append([]gossip.Option{gossip.WithReplaceableMembers()}, opts...)...)
 	require.NoError(n.t, err)
-	require.NoError(n.t, table.Join(name, 1, ""))
+	return n.join(table, host, seeds)
+}
+
+// join joins the cluster with table and runs its node.
+func (n *network) join(table *gossip.Table, host string, seeds []string) *process {
+	require.NoError(n.t, table.Join(table.Name(), 1, ""))
 	var urls []string
 	for _, seed := range seeds {
 		urls = append(urls, urlOf(seed))

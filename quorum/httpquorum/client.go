@@ -89,8 +89,9 @@ func (c *Client) CloseIdleConnections() {
 }
 
 // Read returns an operation that reads key, for use with [quorum.Read]. It supports read repair.
-// merge returns the newer of two values. A missing key is represented by nil, which is distinct
-// from an empty value and loses to any value without merge being called.
+// merge returns the newer of two values and must not modify them (see [quorum.Op.Merge]). A missing
+// key is represented by nil, which is distinct from an empty value and loses to any value without
+// merge being called.
 //
 // Repairs can outlive the read, so with read repair, copy the resulting value before modifying it.
 func (c *Client) Read(key string, merge func(a, b []byte) []byte) quorum.Op[[]byte] {
@@ -120,7 +121,8 @@ func (c *Client) Read(key string, merge func(a, b []byte) []byte) quorum.Op[[]by
 }
 
 // Write returns an operation that writes value to key, for use with [quorum.Write]. It copies both,
-// so the caller may reuse its buffers while calls to slow replicas continue.
+// so the caller may reuse its buffers while calls to slow replicas continue. A Missed callback that
+// you add needs its own copy.
 func (c *Client) Write(key string, value []byte) quorum.WriteOp {
 	key = strings.Clone(key)
 	value = bytes.Clone(value)

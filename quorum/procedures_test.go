@@ -1,0 +1,227 @@
+package quorum_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distkit/distkit/quorum"
+	"github.com/distkit/distkit/quorum/expr"
+	"github.com/distkit/distkit/ring"
+	"github.com/stretchr/testify/require"
+)
+
+// These tests follow the manual's procedures as written.
+
+// record is one key's replicas, together with its last acknowledged write.
+type record struct {
+	*store
+	key   string
+	acked version
+}
+
+func newRecords(n int) (all []*record) {
+	for i := range n {
+		all = append(all, &record{store: newStore(), key: fmt.Sprint("key-", i)})
+	}
+	return all
+}
+
+// copy gives each node in to the newest version that it or any node in from holds.
+func (k *record) copy(from, to []string) {
+	for _, dst := range to {
+		for _, src := range from {
+			k.nodes[dst] = newer(k.nodes[dst], k.nodes[src])
+		}
+	}
+}
+
+// write stores the next version on a random write quorum, leaving the other owners stale.
+func (k *record) write(t *testing.T, rng *rand.Rand, c *quorum.Coordinator, prefs []string) {
+	k.acked.at++
+	withOutages(t, rng, c, prefs, func(c *quorum.Coordinator) error {
+		_, err := quorum.Write(t.Context(), c, prefs, quorum.WriteOp{Call: k.put(k.acked)})
+		return err
+	})
+}
+
+// check requires a random read quorum to return the last acknowledged write.
+func (k *record) check(t *testing.T, rng *rand.Rand, c *quorum.Coordinator, prefs []string) {
+	withOutages(t, rng, c, prefs, func(c *quorum.Coordinator) error {
+		res, err := quorum.Read(t.Context(), c, prefs, quorum.Op[version]{Call: k.get, Merge: newer})
+		if err == nil {
+			require.Equal(t, k.acked, res.Value, k.key)
+		}
+		return err
+	})
+}
+
+// withOutages calls op with random nodes down until enough of them are up.
+func withOutages(t *testing.T, rng *rand.Rand, c *quorum.Coordinator, prefs []string, op func(*quorum.Coordinator) error) {
+	err := quorum.ErrUnavailable
+	for errors.Is(err, quorum.ErrUnavailable) {
+		up := slices.DeleteFunc(slices.Clone(prefs), func(string) bool { return rng.IntN(2) == 0 })
+		err = op(derive(t, c, quorum.WithHealth(func(node string) bool { return slices.Contains(up, node) })))
+	}
+	require.NoError(t, err)
+	synctest.Wait()
+}
+
+func choose(k int, nodes []string) expr.Expr {
+	var all []expr.Expr
+	for _, name := range nodes {
+		all = append(all, expr.Node(name))
+	}
+	return expr.Choose(k, all...)
+}
+
+// Reads must see every acknowledged write during a ring change, although some owners are stale and
+// processes start each step at different times.
+func TestRingChange(t *testing.T) {
+	before, err := ring.New(ring.Nodes(abcde...))
+	require.NoError(t, err)
+	joined, err := before.Add(ring.Node{ID: "f"})
+	require.NoError(t, err)
+	left, err := before.Remove("e")
+	require.NoError(t, err)
+	zoned, err := before.Update(ring.Node{ID: "a", Zone: "x"}, ring.Node{ID: "b", Zone: "x"}, ring.Node{ID: "c", Zone: "x"},
+		ring.Node{ID: "d", Zone: "y"}, ring.Node{ID: "e", Zone: "z"})
+	require.NoError(t, err)
+	for name, after := range map[string]*ring.Ring{"join": joined, "leave": left, "zones": zoned} {
+		for w := 1; w <= 3; w++ {
+			t.Run(fmt.Sprint(name, "/W=", w), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) { changeRing(t, before, after, 4-w, w) })
+			})
+		}
+	}
+}
+
+func changeRing(t *testing.T, before, after *ring.Ring, r, w int) {
+	const n = 3
+	rng := rand.New(rand.NewPCG(1, 2))
+	c := newCoordinator(t, n, r, w)
+	// view returns the coordinator and preference list of a process that has reached the step.
+	view := func(step int, key string) (*quorum.Coordinator, []string) {
+		from, to := before.AppendOwnersString(nil, key, n), after.AppendOwnersString(nil, key, n)
+		reads := choose(r, from)
+		switch {
+		case step < 1:
+			return c, from
+		case step == 3:
+			reads = choose(r, to)
+		case step > 3:
+			return c, to
+		}
+		sys, err := expr.NewSystem(reads, expr.All(choose(w, from), choose(w, to)))
+		require.NoError(t, err)
+		return derive(t, c, quorum.WithSystem(sys)), sys.Nodes()
+	}
+	moves, err := ring.Moves(before, after, n)
+	require.NoError(t, err)
+	records := newRecords(200)
+	for step := range 6 {
+		for m := range moves {
+			for _, k := range records {
+				moved := m.Range.Contains(before.HashString(k.key))
+				if moved && step == 2 {
+					k.copy(m.From[:n-w+1], m.Gained())
+				} else if moved && step == 5 {
+					for _, node := range m.Lost() {
+						delete(k.nodes, node)
+					}
+				}
+			}
+		}
+		for _, k := range records {
+			if step == 0 || rng.IntN(4) == 0 {
+				writer, prefs := view(step-rng.IntN(2), k.key)
+				k.write(t, rng, writer, prefs)
+			}
+			reader, prefs := view(step-rng.IntN(2), k.key)
+			k.check(t, rng, reader, prefs)
+		}
+	}
+}
+
+// A write that reached only the lost disk and one other owner must survive the restore.
+func TestRestoreLostDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, err := ring.New(ring.Nodes(abcde...))
+		require.NoError(t, err)
+		rng := rand.New(rand.NewPCG(1, 2))
+		c := newCoordinator(t, 3, 2, 2)
+		ranges := slices.Collect(r.Ranges("a", 3))
+		for _, k := range newRecords(200) {
+			owners := r.AppendOwnersString(nil, k.key, 3)
+			k.write(t, rng, c, owners)
+			delete(k.nodes, "a")
+			if slices.ContainsFunc(ranges, func(x ring.Range) bool { return x.Contains(r.HashString(k.key)) }) {
+				k.copy(owners, []string{"a"})
+			}
+			k.check(t, rng, c, owners)
+		}
+	})
+}
+
+// A failed write that readers have already seen must not come back when it is retried after a newer
+// write.
+func TestRetryLinearizableWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStore()
+		c := newCoordinator(t, 3, 2, 2, quorum.WithRepair(quorum.RepairBlocking))
+		read := func() version {
+			res, err := quorum.Read(t.Context(), c, abc, quorum.Op[version]{
+				Call:   s.get,
+				Merge:  newer,
+				Same:   func(a, b version) bool { return a == b },
+				Repair: func(ctx context.Context, t quorum.Target, v version) error { return s.put(v)(ctx, t) },
+			})
+			require.NoError(t, err)
+			return res.Value
+		}
+		first := version{read().at + 1, "first"}
+		_, err := quorum.Write(t.Context(), c, abc, quorum.WriteOp{Call: func(ctx context.Context, t quorum.Target) error {
+			return errors.Join(s.put(first)(ctx, t), errBoom) // the acknowledgment is lost
+		}})
+		require.ErrorIs(t, err, quorum.ErrNoQuorum)
+		synctest.Wait()
+		require.Equal(t, first, read())
+
+		second := version{read().at + 1, "second"}
+		for _, v := range []version{second, first} {
+			_, err = quorum.Write(t.Context(), c, abc, quorum.WriteOp{Call: s.put(v)})
+			require.NoError(t, err)
+		}
+		require.Equal(t, second, read())
+	})
+}
+
+// Reading every key must repair a stale replica even if its writes are much slower than the reads.
+func TestRepairAllReplicas(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCoordinator(t, 3, 2, 2, quorum.WithRepair(quorum.RepairBlocking))
+		all := derive(t, c, quorum.WithReadLevel(quorum.All()), quorum.WithWriteLevel(quorum.All()))
+		records := newRecords(1000)
+		for _, k := range records {
+			k.nodes = map[string]version{"a": {at: 1}, "b": {at: 1}}
+			_, err := quorum.Read(t.Context(), all, abc, quorum.Op[version]{
+				Call:  k.get,
+				Merge: newer,
+				Same:  func(a, b version) bool { return a == b },
+				Repair: func(ctx context.Context, t quorum.Target, v version) error {
+					time.Sleep(10 * ms)
+					return k.put(v)(ctx, t)
+				},
+			})
+			require.NoError(t, err)
+		}
+		closeAndCheck(t, c)
+		stale := slices.DeleteFunc(records, func(k *record) bool { return k.nodes["c"].at == 1 })
+		require.Zero(t, len(stale), "stale keys")
+	})
+}
