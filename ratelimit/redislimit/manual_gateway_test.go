@@ -37,7 +37,7 @@ func runGateway(listener net.Listener, client *redis.Client, accounts map[string
 	if err != nil {
 		return err
 	}
-	handler := model.relay(func(ctx context.Context, used usage) { httplimit.SetCost(ctx, used.In+used.Out) })
+	handler := model.relay(func(ctx context.Context, used usage) error { return httplimit.SetCost(ctx, used.In+used.Out) })
 	return serve(listener, accounts, limit.Handler(handler))
 }
 
@@ -91,9 +91,12 @@ type upstream struct {
 	Client      *http.Client // set a Timeout, because a hung handler keeps its slot
 }
 
-func (u upstream) relay(report func(context.Context, usage)) http.HandlerFunc {
+func (u upstream) relay(report func(context.Context, usage) error) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		report(r.Context(), usage{}) // charge nothing if the upstream fails
+		if err := report(r.Context(), usage{}); err != nil { // charge nothing if the upstream fails
+			http.Error(w, "the request cannot be metered", http.StatusInternalServerError)
+			return
+		}
 		body, err := io.ReadAll(r.Body)
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusBadRequest)
@@ -201,10 +204,12 @@ func runForOrganizations(listener net.Listener, client *redis.Client, accounts m
 	if err := errors.Join(err1, err2); err != nil {
 		return err
 	}
-	handler := model.relay(func(ctx context.Context, used usage) {
-		httplimit.SetMeterCost(ctx, input, used.In)
-		httplimit.SetMeterCost(ctx, output, used.Out)
-		httplimit.SetCost(ctx, used.In+used.Out) // for all other meters
+	handler := model.relay(func(ctx context.Context, used usage) error {
+		return errors.Join(
+			httplimit.SetMeterCost(ctx, input, used.In),
+			httplimit.SetMeterCost(ctx, output, used.Out),
+			httplimit.SetCost(ctx, used.In+used.Out), // for all other meters
+		)
 	})
 	return serve(listener, accounts, key.Handler(org.Handler(handler)))
 }

@@ -1,6 +1,6 @@
 // Package frameworks integrates httplimit with gin, echo, chi and fiber. The code is tested against
 // real servers and described in
-// https://github.com/distkit/distkit/blob/main/docs/ratelimit/http.md.
+// https://github.com/distkit/distkit/blob/main/docs/ratelimit/frameworks.md.
 package frameworks
 
 import (

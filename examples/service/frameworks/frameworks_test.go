@@ -49,11 +49,15 @@ var servers = map[string]func(*testing.T, *httplimit.Middleware, handler) string
 		app := fiber.New(fiber.Config{CaseSensitive: true, StrictRouting: true})
 		Fiber(app, limit)
 		app.Get("/users/:id", func(c fiber.Ctx) error { return c.SendString(h(c.Context(), c, c.Params("id"))) })
-		listener := must(net.Listen("tcp", "127.0.0.1:0"))
-		go app.Listener(listener, fiber.ListenConfig{DisableStartupMessage: true})
-		t.Cleanup(func() { app.Shutdown() })
-		return "http://" + listener.Addr().String()
+		return serveFiber(t, app)
 	},
+}
+
+func serveFiber(t *testing.T, app *fiber.App) string {
+	listener := must(net.Listen("tcp", "127.0.0.1:0"))
+	go app.Listener(listener, fiber.ListenConfig{DisableStartupMessage: true})
+	t.Cleanup(func() { app.Shutdown() })
+	return "http://" + listener.Addr().String()
 }
 
 func serve(t *testing.T, h http.Handler) string {
