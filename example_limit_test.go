@@ -28,7 +28,8 @@ func (e exactLimiter) Decide(_ context.Context, client string, n int64) (ratelim
 }
 
 // This example allows each client at most 20 requests in any 60-second window. The Decider can be
-// passed to httplimit.New.
+// passed to httplimit.New. Size the cache for every client seen in a minute, because an evicted
+// client starts again with an empty log.
 func Example_exactLimit() {
 	logs, err := lru.NewConcurrent[string, *ratelimit.SlidingLog](100_000, lru.WithTTL(time.Minute), lru.WithSliding())
 	if err != nil {

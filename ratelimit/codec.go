@@ -35,8 +35,12 @@ const (
 // created with [WithSecret].
 //
 // Because processes do not share a clock, the snapshot records each key's time to full
-// replenishment, and nothing refills between WriteTo and ReadFrom. Usage retained from before a
-// SetLimit is omitted, and an overdrawn bucket is stored as empty. The format is specified in
+// replenishment, and nothing refills between WriteTo and ReadFrom. With a window algorithm, the
+// restored usage counts against the current window, so a key that used up yesterday's limit is also
+// locked out today. Skip the restore if the longest [FixedWindow] has ended since the snapshot.
+//
+// Usage retained from before a SetLimit is omitted, and an overdrawn bucket is stored as empty. The
+// format is specified in
 // https://github.com/distkit/distkit/blob/main/docs/formats.md.
 //
 // WriteTo does not block decisions, and uses about 50 bytes of memory per active key.

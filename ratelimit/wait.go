@@ -17,7 +17,8 @@ var (
 	// ErrExceedsBurst is wrapped by the error from Wait when n exceeds the burst.
 	ErrExceedsBurst = errors.New("ratelimit: exceeds burst")
 	// ErrWaitTooLong is wrapped by the error that Wait returns, without blocking, when the wait
-	// would exceed the context's deadline.
+	// would exceed the context's deadline. It can also occur without a deadline, such as during a
+	// store outage; see [Wait].
 	ErrWaitTooLong = errors.New("ratelimit: would wait beyond the deadline")
 )
 

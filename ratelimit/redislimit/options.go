@@ -15,8 +15,9 @@ import (
 type Option func(*config)
 
 // WithPrefix sets the prefix for Redis keys. The default is "ratelimit:". Limiters with the same
-// prefix share state, so use a different prefix for each limit. In a cluster, a prefix with a hash
-// tag, such as "{api}:", puts all keys on one node.
+// prefix share state, so use a different prefix for each limit. For limiters of the same type, one
+// prefix must not begin with another: "login:" with the key "ip:x" collides with "login:ip:". In a
+// cluster, a prefix with a hash tag, such as "{api}:", puts all keys on one node.
 func WithPrefix(p string) Option {
 	return func(c *config) { c.prefix = p }
 }
@@ -56,7 +57,8 @@ func WithFailOpen() Option {
 
 // WithFallback enforces a share of each key's limit in memory while Redis is unavailable, instead
 // of rejecting all events. share must be greater than 0 and at most 1. With N servers, a share of
-// 1/N keeps the total within the limit. Bursts are scaled too, to a minimum of 1. WithFallback
+// 1/N keeps the total roughly within the limit during the outage. Redis never learns of that usage,
+// so a key can spend it again afterward. Bursts are scaled too, to a minimum of 1. WithFallback
 // cannot be combined with [WithFailOpen].
 //
 // A key starts with its share of the remaining events that Redis last reported to this server,
