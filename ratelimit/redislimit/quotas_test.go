@@ -227,3 +227,16 @@ func TestQueuedQuotaRefundsOutliveCallers(t *testing.T) {
 		assert.EqualValues(t, 20, store.scripts.Load())
 	})
 }
+
+// A restarted server whose plan lookup fails has no last known quota. Unlike a default with another
+// period, the zero Quota leaves the month's usage intact.
+func TestQuotaSurvivesFailedLookup(t *testing.T) {
+	m, c, now := startMini(t)
+	healthy := newQuotas(t, c, new(ratelimit.Monthly(1000, 1, time.UTC)))
+	require.NoError(t, healthy.Charge(ctx, "alice", 900))
+
+	m.SetTime(now.Add(24 * time.Hour))
+	_, err := newQuotas(t, c, new(ratelimit.Quota)).Decide(ctx, "alice", 1)
+	assert.ErrorIs(t, err, ratelimit.ErrNoPlan)
+	assert.Equal(t, int64(100), must[ratelimit.Result](t)(healthy.Decide(ctx, "alice", 0)).Remaining)
+}
