@@ -10,6 +10,7 @@ import (
 	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/lru"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // Writes that are still queued when Close times out must not reach the Store.
@@ -89,4 +90,39 @@ func TestCloseWithHungCallbacks(t *testing.T) {
 		group.Wait()
 		assertClose(t, c)
 	})
+}
+
+// Close does not batch a row that keeps failing with fresh writes, which would be lost with it.
+func TestCloseWithIsolatedBadRow(t *testing.T) {
+	for name, saveBadRow := range map[string]func(context.Context) error{
+		"rejected": func(context.Context) error { return errDown },
+		"locked": func(ctx context.Context) error {
+			<-ctx.Done()
+			return ctx.Err()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				const badRow, healthy = -1, 3
+				s := newFakeStore(t, nil)
+				s.allowOverlap = true
+				s.beforeCall = func(ctx context.Context, _ string, key int) error {
+					if key == badRow {
+						return saveBadRow(ctx)
+					}
+					return nil
+				}
+				c := newBacked(t, 1000, fakeBatchStore{s}, lru.Backing[int]{Writes: lru.WriteBehind})
+				require.NoError(t, c.Set(bg, badRow, 0))
+				time.Sleep(time.Hour)
+				require.Error(t, c.Flush(bg)) // leaves the row queued for a retry
+				for key := range healthy {
+					require.NoError(t, c.Set(bg, key, key))
+				}
+
+				assert.ErrorContains(t, c.Close(timeoutCtx(t, 10*time.Second)), "unsaved keys: 1:")
+				assert.Equal(t, healthy, len(s.values))
+			})
+		})
+	}
 }

@@ -144,7 +144,8 @@ func (b *Buffer[K, V]) Close(ctx context.Context, aborted error) (unsaved []task
 }
 
 // resetBackoff clears all failure counts, so that every key is retried immediately in full-size
-// batches. Close has too little time to wait out the backoff.
+// batches. Close has too little time to wait out the backoff. The failed keys go after the others
+// in queue 0, and queue.pop batches them separately.
 func (b *Buffer[K, V]) resetBackoff() {
 	for i := 1; i < len(b.queues); i++ {
 		b.queues[0].keys = append(b.queues[0].keys, b.queues[i].keys...)

@@ -23,6 +23,8 @@ type entry[K comparable, V any] struct {
 	overdue int
 }
 
+func (e *entry[K, V]) failed() bool { return e.err != nil }
+
 // queue holds dirty keys that share the same delay: the flush interval or one backoff level.
 type queue[K comparable, V any] struct {
 	keys  []*entry[K, V]
@@ -40,9 +42,16 @@ func (q *queue[K, V]) push(e *entry[K, V], due time.Time) {
 // release makes all keys ready.
 func (q *queue[K, V]) release() { q.ready = len(q.keys) }
 
-// pop removes and returns up to n ready keys.
+// pop removes and returns up to n ready keys. It never mixes keys whose last save failed with other
+// keys, because one bad row can fail or block a whole batch. They share a queue after resetBackoff.
 func (q *queue[K, V]) pop(n int) []*entry[K, V] {
 	n = min(n, q.ready)
+	for i := 1; i < n; i++ {
+		if q.keys[i].failed() != q.keys[0].failed() {
+			n = i
+			break
+		}
+	}
 	keys := slices.Clone(q.keys[:n])
 	clear(q.keys[:n])
 	q.keys = q.keys[n:]
