@@ -107,7 +107,8 @@ func (b *Backed[K, V]) WriteTo(w io.Writer) (int64, error) {
 func (b *Backed[K, V]) ReadFrom(r io.Reader) (int64, error) { return b.ReadFromAged(r, 0) }
 
 // ReadFromAged is like ReadFrom, but subtracts age from the saved TTLs; see
-// [Cache.ReadFromAged].
+// [Cache.ReadFromAged]. With StaleIfError, a value that has expired as a result may be kept as a
+// stale value for the rest of that period.
 func (b *Backed[K, V]) ReadFromAged(r io.Reader, age time.Duration) (int64, error) {
 	copier := &b.mustImpl("ReadFrom").Copier
 	const forZero = false // mustImpl has already panicked if b is zero

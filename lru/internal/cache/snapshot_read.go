@@ -232,11 +232,14 @@ func (enc *Encoding[K, V]) records(c *Cache[K, V], now int64, decodeErr *error) 
 			}
 			if enc.flags&flagTimed == 0 {
 				r.slidingTTL = c.ttlOf(r.key, r.value, 0)
+				if r.slidingTTL < 0 { // uncacheable, even as a stale value
+					continue
+				}
 				left = time.Duration(deadline(0, r.slidingTTL, c.ttls.jitter))
 			}
 			r.Expiration = Expiration{Deadline: Never}
 			if left != Never {
-				r.Deadline = Later(now, max(0, left-enc.age))
+				r.Deadline = Later(now, left-enc.age) // may be in the past, since StaleIfError counts from it
 				r.ExplicitTTL = c.ttls.defaultTTL == 0 && !c.ttls.hasTTLFunc // not stored; same default as hasExplicitTTL
 			}
 			r.hasState = r.hasState && enc.policy == c.policy
