@@ -44,6 +44,9 @@ type Cache[K comparable, V any] struct {
 // same in all processes. The client is a Client, FailoverClient or ClusterClient. Together, all
 // caches that share a client keep one of its connections busy, or two on a cluster.
 //
+// Leave a ClusterClient's ReadOnly, RouteByLatency and RouteRandomly options off. If such a client
+// is wrapped in another type, a demoted master can serve invalidated L2 values after a failover.
+//
 // K must satisfy [Key] or implement MarshalText and UnmarshalText, like a UUID or netip.Addr.
 // Operations return an error for a key that does not round-trip through its text form.
 //

@@ -64,7 +64,7 @@ func newHub(client redis.UniversalClient) *hub {
 		h.sharded.Store(true)
 	}
 
-	h.reads = h.newDispatcher(sendReads)
+	h.reads = h.newDispatcher(h.sendReads)
 	h.leases = h.newDispatcher(h.sendLeases)
 	h.lookups = h.newDispatcher(h.sendLookups)
 	h.fills = h.newDispatcher(h.sendFills)

@@ -73,7 +73,7 @@ func (s *server) valueRequests(keys []string) []*request {
 
 // read fetches a record for each key, in one round trip per node. If a reply is not authoritative,
 // such as a redirect or one from a replica, the record stays empty, and lease's script later looks
-// the key up on the right node.
+// the key up on the right node. With a ClusterClient, a reply from a replica is errDemoted instead.
 func (s *server) read(ctx context.Context, keys []string, epoch uint64) ([]*record, error) {
 	records := make([]*record, len(keys))
 	for i, key := range keys {

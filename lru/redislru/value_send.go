@@ -13,9 +13,14 @@ import (
 
 // This file contains the dispatchers' send functions, which execute batches for value.go.
 
+// errDemoted means that a ClusterClient's slot map predates a failover. With ReadOnly, the old master
+// would run lookupScript on its own data, which may lack invalidations, instead of redirecting it.
+// Failing the read makes the load bypass L2, and hub.unavailable reloads the map.
+var errDemoted = errors.New("the key's master has become a replica")
+
 // sendReads pipelines one GET per request and a single INFO. It uses the node's client directly,
 // because a ClusterClient would send INFO to an arbitrary node.
-func sendReads(ctx context.Context, node *redis.Client, calls [][]*request) {
+func (h *hub) sendReads(ctx context.Context, node *redis.Client, calls [][]*request) {
 	requests := slices.Concat(calls...)
 	pipe := node.Pipeline()
 	gets := make([]*redis.StringCmd, len(requests))
@@ -26,6 +31,10 @@ func sendReads(ctx context.Context, node *redis.Client, calls [][]*request) {
 	execPipeline(ctx, pipe)
 
 	replID, known := parseReplID(info)
+	if isReplica := !known && info.Err() == nil; isReplica && h.cluster != nil {
+		setErrors(requests, errDemoted)
+		return
+	}
 	for i, r := range requests {
 		stored, err := gets[i].Bytes()
 		missing := errors.Is(err, redis.Nil)
