@@ -98,7 +98,8 @@ func (b *Backed[K, V]) mustImpl(method string) *loading.Backed[K, V] {
 // If key is being loaded or written, Get waits for the result, or returns ctx.Err() if ctx is done
 // first. With StaleIfError, it returns the stale value if the load fails or is slow, or if ctx is
 // done. A load is canceled once no caller needs it, and its result is not cached if the key was
-// written or invalidated in the meantime.
+// written or invalidated in the meantime. If Get joins another caller's LoadAll and that call fails,
+// Get returns the batch's error, even if another key caused it.
 //
 // To keep a locked row readable, Get does not wait for a write if the previous write to key timed
 // out or was canceled. After other write failures, the same applies until a load succeeds. Either

@@ -172,7 +172,8 @@ func (c *Cache[K, V]) Get(ctx context.Context, key K) (V, error) {
 }
 
 // GetMany returns the values for keys, like [lru.Backed.GetMany]. It looks up local misses in the
-// L2 cache with one round trip per Redis node.
+// L2 cache with one round trip per Redis node. With an L2 cache, pass at most about 1,000 keys per
+// call, because one script can handle all the misses, and it blocks Redis while it runs.
 //
 // With an L2 cache, the keys share one [WithStoreTimeout] and wait for each other, so the store's
 // Load must not call Get for another key in the batch.

@@ -152,6 +152,10 @@ func WithLease(d time.Duration) Option {
 //   - A value that does not survive a JSON round trip, such as one with data in an unexported field
 //     or an int in an interface, is not stored in Redis.
 //
+// The safeguards do not detect JSON tags that Go 1.26 ignores but Go 1.27 honors, such as "price€"
+// and ",embed". Avoid them, or processes built with the two versions read those fields from each
+// other's values as zero.
+//
 // The default handles protobuf messages unless they have unknown fields or a populated oneof, or
 // use the opaque API.
 func WithCodec(marshal func(v any) ([]byte, error), unmarshal func(data []byte, v any) error) Option {
