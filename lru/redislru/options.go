@@ -131,8 +131,8 @@ func WithSecondLevel(ttl time.Duration) Option {
 
 // WithLease sets how long to wait for another process that is loading the same key into the L2
 // cache. It should exceed the duration of a slow load, because a load that outlasts its lease is
-// not shared. Keep it shorter than [WithStoreTimeout], which includes the wait.
-// The minimum is 1 ms and the default is three seconds.
+// not shared. [WithStoreTimeout] must cover both the wait and the load that may follow it. The
+// minimum is 1 ms and the default is three seconds.
 func WithLease(d time.Duration) Option {
 	return func(c *config) {
 		c.Note(optLease)
