@@ -239,7 +239,8 @@ func (enc *Encoding[K, V]) records(c *Cache[K, V], now int64, decodeErr *error) 
 			}
 			r.Expiration = Expiration{Deadline: Never}
 			if left != Never {
-				r.Deadline = Later(now, left-enc.age) // may be in the past, since StaleIfError counts from it
+				// Keep a deadline that has already passed, because StaleIfError counts from it.
+				r.Deadline = Later(now, left-enc.age)
 				r.ExplicitTTL = c.ttls.defaultTTL == 0 && !c.ttls.hasTTLFunc // not stored; same default as hasExplicitTTL
 			}
 			r.hasState = r.hasState && enc.policy == c.policy
