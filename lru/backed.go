@@ -17,8 +17,8 @@ import (
 //
 // Operations on a key are linearizable: Get returns the value of the latest completed Set or of one
 // in flight, even if the key is concurrently loaded, evicted or refreshed. Concurrent misses on a
-// key share one load. Writes to a key are sent to the store one at a time, in call order. See
-// [Backed.Set] for what can happen after a write fails.
+// key share one load. Writes to a key are sent to the store one at a time. See [Backed.Set] for
+// their order and for what can happen after a write fails.
 //
 // Store calls time out, so a hung store does not block the cache. This holds even if the store
 // ignores cancellation, but each hung call then ties up a goroutine. [NoTimeout] disables this
@@ -134,16 +134,16 @@ func (b *Backed[K, V]) Peek(key K) (value V, ok bool) {
 	return b.impl.Peek(key)
 }
 
-// Set sets the value for key. Successful writes to a key take effect in call order.
+// Set sets the value for key.
 //
-// With [WriteThrough] and [WriteAround], Set saves the value before returning. If the save fails,
-// Set drops the cached value and returns the error; the store may hold either the old or the new
-// value. When ctx is done, the save is canceled, and Set waits up to 100 ms for the store's result
-// before returning ctx.Err().
+// With [WriteThrough] and [WriteAround], Set saves the value before returning, and successful writes
+// to a key take effect in call order. If the save fails, Set drops the cached value and returns the
+// error; the store may hold either the old or the new value. When ctx is done, the save is canceled,
+// and Set waits up to 100 ms for the store's result before returning ctx.Err().
 //
 // A failed save may still commit, even after a later Set or Delete, or after a reader has cached
 // the old value. The cache therefore calls Expire for the key about 0.1, 1 and 10 seconds after the
-// failure. It tracks up to 5,000 such keys at a time.
+// failure. It tracks up to 5,000 such keys at a time, and additional ones rely on the TTL.
 //
 // With [WriteBehind], Set caches the value, marks it dirty and returns. It blocks only while
 // DirtyLimit other keys are dirty. If ctx is done during that wait, Set has no effect and returns
@@ -179,7 +179,8 @@ func (b *Backed[K, V]) Update(ctx context.Context, key K, f func(old V, ok bool)
 }
 
 // Invalidate drops the cached value for key and reports whether there was one. An in-flight load
-// still returns to its callers, but its result is not cached. A pending write is still saved.
+// still returns to its callers, but its result is not cached. A pending write is still saved, so
+// with [WriteBehind], stop writing the key and call Flush before you modify the store directly.
 func (b *Backed[K, V]) Invalidate(key K) bool {
 	return b.impl != nil && b.impl.Invalidate(key)
 }

@@ -103,8 +103,10 @@ func (b *Backed[K, V]) WriteTo(w io.Writer) (int64, error) {
 
 // ReadFrom replaces the cached values with data written by any cache type; see [Cache.ReadFrom].
 // Dirty values are kept. If the store has changed since the data was written, stale values are
-// served until they expire. With RefreshAhead, the first Get of each restored key triggers a
-// refresh.
+// served until they expire, and Update writes results based on them. To avoid that, see
+// https://github.com/distkit/distkit/blob/main/docs/lru/eviction.md#persist-the-cache-across-restarts.
+//
+// With RefreshAhead, the first Get of each restored key triggers a refresh.
 func (b *Backed[K, V]) ReadFrom(r io.Reader) (int64, error) { return b.ReadFromAged(r, 0) }
 
 // ReadFromAged is like ReadFrom, but subtracts age from the saved TTLs; see

@@ -17,6 +17,10 @@ import (
 // Except with [WriteBehind], Save and Delete are also canceled with the caller's context; see
 // [Backed.Set].
 //
+// The context carries the caller's values, and a call can outlive the caller's request. Do not pass
+// the cache a context that is reused, such as a *gin.Context or fiber.Ctx, or the store may see
+// another request's values. chi reuses its URL parameters, so put them in the key instead.
+//
 // Save and Delete must commit before returning nil, and Load must see all committed changes and no
 // uncommitted ones. In particular, methods must not join a transaction found in the context, and
 // Load must not read from a lagging replica. Otherwise a stale or rolled-back value can be cached

@@ -284,6 +284,34 @@ func TestOtter(t *testing.T) {
 	}.run(t, "lru/migration.md", "maypok86/otter")
 }
 
+// A counter that is canceled at its maximum must still expire, although Update has no CancelOp.
+func TestOtterCancelOpKeepsExpiration(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const maximum = 3
+		var clock manualClock
+		theirs := newOtter(t, otter.Options[int, int]{Clock: &clock, ExpiryCalculator: otter.ExpiryWriting[int, int](time.Minute)})
+		ours := newCache(10, lru.WithTTL(time.Minute))
+		for i := range 20 {
+			want, _ := theirs.Compute(1, func(old int, _ bool) (int, otter.ComputeOp) {
+				if old == maximum {
+					return old, otter.CancelOp
+				}
+				return old + 1, otter.WriteOp
+			})
+			var changed bool
+			got, _ := ours.Update(1, func(old int, _ bool) (int, bool) {
+				changed = old < maximum
+				return min(old+1, maximum), true
+			})
+			if changed {
+				ours.Renew(1, time.Minute)
+			}
+			require.Equal(t, want, got, "call %d", i)
+			clock.sleep(25 * time.Second)
+		}
+	})
+}
+
 func TestGoCache(t *testing.T) {
 	rows{
 		"cache.New(ttl, interval)": func(t *testing.T) {
@@ -335,6 +363,10 @@ func TestGoCache(t *testing.T) {
 			assert.False(t, second(theirs.Get("1")))
 			assert.True(t, ours.Contains(1))
 			assert.False(t, ours.Contains(2))
+
+			assert.Error(t, theirs.Increment("1", 1))
+			ours.Update(2, increment)
+			assert.False(t, ours.Contains(2), "an expired counter should not be recreated with the default TTL")
 		}),
 		"OnEvicted": func(t *testing.T) {
 			calls := 0

@@ -1,7 +1,9 @@
 package redislru
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -55,8 +57,15 @@ func TestProtobufWithDefaultCodec(t *testing.T) {
 func TestProtobufWithDocumentedCodec(t *testing.T) {
 	type User = structpb.Value // a message with a oneof field
 
-	marshal := func(v any) ([]byte, error) { return proto.Marshal(v.(*User)) }
+	const version = "v1:" // change it whenever User changes
+	marshal := func(v any) ([]byte, error) {
+		return proto.MarshalOptions{}.MarshalAppend([]byte(version), v.(*User))
+	}
 	unmarshal := func(data []byte, v any) error {
+		data, ok := bytes.CutPrefix(data, []byte(version))
+		if !ok {
+			return errors.New("version mismatch")
+		}
 		user := new(User)
 		*v.(**User) = user
 		return proto.Unmarshal(data, user)
@@ -66,4 +75,11 @@ func TestProtobufWithDocumentedCodec(t *testing.T) {
 	user := structpb.NewStringValue("Ada")
 	user.ProtoReflect().SetUnknown([]byte{0xf8, 0x01, 7})
 	assert.True(t, isShared(t, user, codec))
+
+	// A process with another version of User may have left a field unset.
+	for _, prefix := range []string{"", "v2:"} {
+		data, err := proto.MarshalOptions{}.MarshalAppend([]byte(prefix), user)
+		require.NoError(t, err)
+		assert.Error(t, unmarshal(data, new(*User)), "prefix %q", prefix)
+	}
 }

@@ -41,8 +41,11 @@ type Cache[K comparable, V any] struct {
 }
 
 // New returns a cache that holds up to capacity values locally. The name must be non-empty and the
-// same in all processes. The client is a Client, FailoverClient or ClusterClient. Together, all
-// caches that share a client keep one of its connections busy, or two on a cluster.
+// same in all processes. Caches with different keys or values need different names, even if they
+// read the same table.
+//
+// The client is a Client, FailoverClient or ClusterClient. Together, all caches that share a client
+// keep one of its connections busy, or two on a cluster.
 //
 // Leave a ClusterClient's ReadOnly, RouteByLatency and RouteRandomly options off. If such a client
 // is wrapped in another type, a demoted master can serve invalidated L2 values after a failover.
@@ -55,7 +58,8 @@ type Cache[K comparable, V any] struct {
 //
 // New waits up to [WithTimeout] for Redis. It fails if Redis rejects the credentials, a required
 // command is unknown or forbidden, or a plain Client points to one node of a multi-node Cluster. It
-// succeeds if Redis is down, loading, read-only or out of memory.
+// succeeds if Redis is down, loading, read-only or out of memory. Configuration errors that it could
+// not detect then go to [WithErrorHandler] later.
 //
 // At shutdown, call [Cache.Flush] with a deadline, check its error, and then call [Cache.Close].
 func New[K comparable, V any](client redis.UniversalClient, name string, capacity int, store lru.Store[K, V], opts ...Option) (*Cache[K, V], error) {
