@@ -47,6 +47,31 @@ func TestConcurrentMatchesSketch(t *testing.T) {
 	}
 }
 
+// Five rows have their own code, so compare contended adds with a Sketch at that depth and its
+// neighbors. The largest keys saturate their cells.
+func TestConcurrentDepths(t *testing.T) {
+	const workers, each = 4, 10_000
+	count := func(h uint64) uint64 { return 1 << (h % 24) }
+	for _, delta := range []float64{0.02, 0.01, 0.005} {
+		s, c := must(cms.New(0.01, delta)), must(cms.NewConcurrent(0.01, delta))
+		var wg sync.WaitGroup
+		for range workers {
+			wg.Go(func() {
+				for i := range uint64(each) {
+					c.AddHashN(i%50, count(i%50))
+				}
+			})
+		}
+		for h := range uint64(50) {
+			s.AddHashN(h, workers*each/50*count(h))
+		}
+		wg.Wait()
+		for h := range uint64(50) {
+			require.Equal(t, s.AddHash(h), c.AddHash(h), "delta %v, key %d", delta, h)
+		}
+	}
+}
+
 // No counts may be lost when goroutines add the same hot keys while also merging and querying.
 // Without locking, conservative updates to the same key could overwrite each other.
 func TestConcurrentNoLostUpdates(t *testing.T) {

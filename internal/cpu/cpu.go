@@ -1,4 +1,4 @@
-// Package cpu provides CPU feature detection and a prefetch instruction.
+// Package cpu provides CPU feature detection and prefetch instructions.
 package cpu
 
 // AVX2 reports whether both the CPU and the operating system support AVX2. It is always false with
