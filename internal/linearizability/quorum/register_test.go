@@ -82,8 +82,8 @@ func systemStage(c *quorum.Coordinator, reads, writes expr.Expr) stage {
 }
 
 // reconfigure returns arguments for simulate that move the register from nodes a, b, c to b, c, d
-// while it is in use. If joint is true, the move follows the four steps in package quorum's
-// documentation. Otherwise it skips the steps that use joint writes.
+// while it is in use. If joint is true, the move follows steps 1 to 4 in docs/ring.md.
+// Otherwise it skips the steps that use joint writes.
 func reconfigure(joint bool) (first func() func(int) stage, change func(*simulation)) {
 	before, after := majority("abc"), majority("bcd")
 	both := expr.All(before, after)
