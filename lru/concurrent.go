@@ -39,7 +39,7 @@ import (
 //
 // Get locks the shard under other policies, with [WithSliding] or the purego build tag, when the
 // entry is being written or about to expire, and when the key and value together exceed 64 words
-// (512 bytes).
+// (512 bytes). A miss also locks it while the shard's index is growing.
 type Concurrent[K comparable, V any] struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`

@@ -37,7 +37,8 @@ const (
 // Because processes do not share a clock, the snapshot records each key's time to full
 // replenishment, and nothing refills between WriteTo and ReadFrom. With a window algorithm, the
 // restored usage counts against the current window, so a key that used up yesterday's limit is also
-// locked out today. Skip the restore if the longest [FixedWindow] has ended since the snapshot.
+// locked out today. Skipping the restore resets every key, so skip it only if the longest
+// [FixedWindow] has ended since the snapshot.
 //
 // Usage retained from before a SetLimit is omitted, and an overdrawn bucket is stored as empty. The
 // format is specified in

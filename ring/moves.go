@@ -18,8 +18,8 @@ type Move struct {
 }
 
 // Gained returns the nodes in To but not in From, which must copy the range. With quorum writes, any
-// single node in From can be stale, so merge the copies from N - W + 1 of them. The result is empty
-// if only the order changed.
+// single node in From can be stale, so merge the copies from N - W + 1 of them into the local one.
+// The result is empty if only the order changed.
 func (m Move) Gained() []string { return without(m.To, m.From) }
 
 // Lost returns the nodes in From that are not in To. They may delete the range once the copy is

@@ -207,7 +207,7 @@ func (c *Causal[M]) deliver(dot Dot, m M) []M {
 
 // CatchUp fast-forwards c to another member's state and returns the buffered messages that are now
 // deliverable. The delivered argument is the other member's [Causal.Clock]. Copy its application
-// state as well, because the messages that delivered includes are never returned. If delivered
+// state as well, because CatchUp skips every message that the clock covers. If delivered
 // does not descend from c's clock, that state lacks messages that c has applied, so wait for a
 // later one.
 //

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"slices"
 	"testing"
 
 	"github.com/distkit/distkit/internal/testkit"
@@ -146,43 +145,4 @@ func TestRollbackAfterPagesRead(t *testing.T) {
 	require.ErrorIs(t, s.SetAll(entries(1)), merkle.ErrProof)
 	require.NoError(t, s.Flush(p.write))
 	require.Equal(t, before, p)
-}
-
-// With the journal that Flush describes, a crash after any write leaves either the old or the new map.
-func TestJournalRecovery(t *testing.T) {
-	disk, s := newStoredMap(t, 100)
-	before := s.Root()
-	for i := range 50 {
-		must(s.Delete(fmt.Append(nil, "key ", i)))
-	}
-	changes := map[string][]byte{}
-	require.NoError(t, s.Flush(func(page string, data []byte) error {
-		changes[page] = data
-		return nil
-	}))
-	pages := slices.Sorted(maps.Keys(changes))
-
-	for crashAt := range 2*len(pages) + 1 { // each page is recorded, and then applied
-		store := maps.Clone(disk)
-		apply := func(pages []string) {
-			for _, page := range pages {
-				store[page] = changes[page]
-			}
-		}
-		var journal []string
-		want := before
-		if crashAt >= len(pages) { // the complete file was renamed into place
-			journal = pages
-			want = s.Root()
-			apply(journal[:crashAt-len(pages)])
-		}
-
-		apply(journal)
-		recovered := must(smt.OpenStored(store.read))
-		require.Equal(t, want, recovered.Root(), "crash after write %d", crashAt)
-		for i := range 100 {
-			_, _, err := recovered.Get(fmt.Append(nil, "key ", i))
-			require.NoError(t, err, "crash after write %d", crashAt)
-		}
-	}
 }

@@ -15,9 +15,11 @@ import (
 type Option func(*config)
 
 // WithPrefix sets the prefix for Redis keys. The default is "ratelimit:". Limiters with the same
-// prefix share state, so use a different prefix for each limit. For limiters of the same type, one
-// prefix must not begin with another: "login:" with the key "ip:x" collides with "login:ip:". In a
-// cluster, a prefix with a hash tag, such as "{api}:", puts all keys on one node.
+// prefix share state, so use a different prefix for each limit. Do not nest prefixes either,
+// because "login:" with the key "ip:x" collides with "login:ip:" and "x". As an exception, a Limiter
+// or Plans, a Slots and a Quotas never collide with each other.
+//
+// In a cluster, a prefix with a hash tag, such as "{api}:", puts all keys on one node.
 func WithPrefix(p string) Option {
 	return func(c *config) { c.prefix = p }
 }

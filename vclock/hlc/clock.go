@@ -26,8 +26,8 @@ import (
 // A Clock does not immediately follow a large forward jump in its source (see [WithMaxJump]).
 // Timestamps cannot decrease, so following a momentary one-hour error would make peers reject them
 // for an hour. After a legitimate jump, such as a suspended virtual machine resuming, the Clock
-// catches up when it observes a peer's current timestamp. Until then, it lags for 10 seconds from
-// its next use and for at least three timestamps, however far apart. On laptops and other machines
+// catches up when it observes a peer's current timestamp. Without one, it lags until it has issued
+// three timestamps and 10 seconds have passed since the first. On laptops and other machines
 // that sleep, use WithMaxJump(0).
 //
 // If peers keep rejecting a host's timestamps with [ErrDrift], its clock is ahead. Take it out of
