@@ -163,6 +163,26 @@ func TestReplayWithUnwritableNextFile(t *testing.T) {
 	require.Greater(t, pending(l, "b")[0].ID, uint64(2))
 }
 
+// A restart on such a disk must succeed even though Open cannot delete a fully delivered segment.
+func TestOpenWithUnwritableNextFile(t *testing.T) {
+	dir := t.TempDir()
+	l := open(t, dir)
+	put(t, l, "b", "k", "v")
+	put(t, l, "c", "k", "v")
+	unblock := blockFile(t, dir, "0000000000000003.next")
+	require.NoError(t, l.Done("b", 1))
+	require.NoError(t, l.Close())
+
+	l = open(t, dir)
+	require.Equal(t, []string{"c"}, l.Owners())
+	require.Len(t, pending(l, "c"), 1)
+	require.ErrorContains(t, l.Close(), "0000000000000003.next")
+
+	unblock()
+	open(t, dir)
+	require.NoFileExists(t, filepath.Join(dir, "0000000000000001.hints"))
+}
+
 // A later segment cannot replace the .next file if a crash could lose its hints.
 func TestUnwritableNextFileWithUnsyncedSegment(t *testing.T) {
 	dir := t.TempDir()
