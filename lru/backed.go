@@ -285,9 +285,9 @@ func (b *Backed[K, V]) Flush(ctx context.Context) error { return b.mustImpl("Flu
 // an error that includes the number of unsaved keys. Callers waiting on the store get [ErrClosed].
 // Call Close again to resume saving.
 //
-// With SaveAll, a bad row can leave other keys in its batch unsaved: a few if the store rejects the
-// row, or all of them if it is locked. To limit this, keys whose last save failed are batched
-// separately from the rest.
+// With SaveAll, a bad row can leave other keys in its batch unsaved. If the row is locked, that is
+// all of them; if the store rejects it, a longer deadline saves more. Keys whose last save failed
+// are batched separately, which protects the other keys from a row that has already failed.
 //
 // Once Close is called, Get, GetMany, Set, Delete, Update and Flush return ErrClosed. Peek still
 // returns cached and dirty values. Keys with a failed write in the last 10 seconds are expired, so

@@ -190,7 +190,7 @@ func (c *Cache[K, V]) Clear() { c.cache.Clear() }
 //
 // Iteration does not count as an access, and the loop body may modify the cache. An entry that it
 // sets or gets may be visited again, but the number of iterations never exceeds the initial number
-// of entries. Under LFU, such repeat visits can therefore cause other keys to be skipped; collect
+// of entries. Under LFU, repeat visits can use up that count and skip other keys, so collect
 // the keys first if you need to set or get each one.
 func (c *Cache[K, V]) All() iter.Seq2[K, V] { return c.cache.All(cache.Forward) }
 

@@ -23,7 +23,7 @@ func guarantee(n, r, w int) string {
 	if r+w <= n {
 		reads = fmt.Sprintf("A read immediately after a write is stale %.0f%% of the time.", 100*pbs.StaleProbability(n, r, w, 1))
 	}
-	writes := "Two writes to a key overlap, unless one goes to fallbacks."
+	writes := "Two writes to a key share a replica, unless one goes to fallbacks."
 	if 2*w <= n {
 		writes = "Two writes to a key may succeed on disjoint replicas."
 	}
