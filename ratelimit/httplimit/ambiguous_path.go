@@ -87,6 +87,9 @@ func maskIDs(segments []string) (masked []string) {
 		parts := strings.FieldsFunc(segment, func(c rune) bool { return c == '/' })
 		masked = append(masked, slices.Repeat([]string{anySegment}, max(1, len(parts)))...)
 	}
+	if strings.HasSuffix(segments[len(segments)-1], "/") {
+		masked = append(masked, "") // keep the trailing slash
+	}
 	return masked
 }
 
@@ -108,13 +111,19 @@ func (m *Middleware) matchURL(r *http.Request, u *url.URL) *policy {
 	return m.policyOf(&http.Request{Method: r.Method, Host: r.Host, URL: u})
 }
 
-// serveAll applies policies in order, as nested middlewares would. It reports whether it called next.
+// serveAll applies policies in order, and refunds the earlier ones if one rejects the request. It
+// reports whether it called next.
 func (m *Middleware) serveAll(w http.ResponseWriter, r *http.Request, next func(*http.Request), policies []*policy, paid *gate.Overlap) (passed bool) {
 	if len(policies) == 0 {
 		serveWith(undecided(r), r, next)
 		return true
 	}
-	rest := func(r *http.Request) { passed = m.serveAll(w, r, next, policies[1:], paid) }
+	rest := func(r *http.Request) {
+		passed = m.serveAll(w, r, next, policies[1:], paid)
+		if !passed {
+			_ = innermost(r.Context()).refund(r.Context()) // like any rollback, this is best effort
+		}
+	}
 	if !policies[0].serve(w, r, rest, paid) {
 		gate.Refused(r.Context(), m)
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"testing/fstest"
 	"testing/synctest"
+	"time"
 
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ratelimit/httplimit"
@@ -56,6 +57,8 @@ func TestRulesForAmbiguousPaths(t *testing.T) {
 		"/projects/../export":          "export site",
 		"/projects/.env":               "project",
 		"/projects/group%2Fname":       "project",
+		"/projects/photos%2F":          "project",
+		"/files%2F":                    "files site",
 		"/projects/a%2Fb%2Fc":          "project",
 		"/projects/%2Fetc%2Fhosts":     "project",
 		"/projects/https:%2F%2Fa.b":    "project",
@@ -126,7 +129,24 @@ func TestOverlappingRulesWithoutMeters(t *testing.T) {
 	assert.Equal(t, int64(99), shared.TakeString("ann", 0).Remaining, "different keys are charged separately")
 }
 
-// If the last rule rejects a request, no meter charges it, including an outer middleware's.
+// If the second rule rejects a request, the first must not keep its part of the cost, or the request
+// would be rejected again after Retry-After.
+func TestOverlappingRulesRetryAfter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		shared := keyed(t, ratelimit.Every(time.Minute).WithBurst(5))
+		h := newRules(t,
+			httplimit.Rule{Pattern: "/", Limiter: shared, Cost: fixedCost(5)},
+			httplimit.Rule{Pattern: "/api/login", Limiter: shared, Cost: fixedCost(2)},
+		).Handler(&recordingHandler{})
+		shared.TakeString("192.0.2.1", 3)
+		wait, err := time.ParseDuration(get(h, "/api%2Flogin").Header().Get("Retry-After") + "s")
+		require.NoError(t, err)
+		time.Sleep(wait)
+		assert.Equal(t, http.StatusOK, get(h, "/api%2Flogin").Code)
+	})
+}
+
+// If the last rule rejects a request, no other rule charges it, nor does an outer middleware's meter.
 func TestOverlappingRuleRejects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMeteredService(t)
@@ -141,7 +161,7 @@ func TestOverlappingRuleRejects(t *testing.T) {
 			assert.False(t, limit.Serve(w, r, func(*http.Request) { t.Error("the handler ran") }))
 		})), "/api%2Flogin")
 		assert.Equal(t, http.StatusTooManyRequests, w.Code)
-		assert.Equal(t, [4]int64{1, 0, 0, 0}, m.used("192.0.2.1"))
+		assert.Equal(t, [4]int64{}, m.used("192.0.2.1"))
 	})
 }
 

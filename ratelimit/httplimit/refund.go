@@ -37,12 +37,17 @@ func Refund(ctx context.Context) error {
 	}
 	var errs []error
 	for c := innermost(ctx); c != nil; c = innermost(c.Context) {
-		errs = append(errs, c.charge.Refund(ctx, "httplimit"))
-		if ticket, ok := c.Context.(*gate.Ticket); ok {
-			errs = append(errs, ticket.Refund(ctx))
-		}
+		errs = append(errs, c.refund(ctx))
 	}
 	return errors.Join(errs...)
+}
+
+// refund returns what the request consumed under one policy.
+func (c *resultContext) refund(ctx context.Context) error {
+	if ticket, ok := c.Context.(*gate.Ticket); ok {
+		return ticket.Refund(ctx)
+	}
+	return c.charge.Refund(ctx, "httplimit")
 }
 
 // innermost returns the most recently added resultContext in ctx, or nil.

@@ -32,9 +32,9 @@ type Rule struct {
 //
 // Routers disagree about paths with an encoded slash or a dot segment, such as /api%2Flogin and
 // /files/../big.iso. Such a request must also pass the rules that it matches when decoded or left
-// uncleaned, as if they were outer middlewares. If those rules share a limiter, meter or slots, it
-// pays the largest cost once and takes one slot. A slash between two wildcards is taken to be part
-// of an ID, so /projects/group%2Fname does not match /projects/{id}/{tab}.
+// uncleaned, and is charged only if all of them allow it. If those rules share a limiter, meter or
+// slots, it pays the largest cost once and takes one slot. A slash between two wildcards is taken to
+// be part of an ID, so /projects/group%2Fname does not match /projects/{id}/{tab}.
 //
 // NewRules returns an error if a pattern is invalid, is duplicated or can never match, or if two
 // rules with the default key and different limits would use the same Redis keys.

@@ -28,6 +28,7 @@ type FiberStreams struct {
 
 // Send is like c.SendStreamWriter, but holds one of key's slots until stream returns, and charges
 // the cost that it returns. It responds with 429 if there is no slot or the estimate is not allowed.
+// stream must not use c, which fiber reuses.
 func (s FiberStreams) Send(c fiber.Ctx, key string, estimate int64, stream func(*bufio.Writer) (cost int64)) error {
 	key = strings.Clone(key)                  // fiber reuses its memory when the handler returns
 	estimate = max(1, estimate)               // a cost of 0 is always allowed

@@ -93,3 +93,17 @@ func TestSlashBetweenWildcards(t *testing.T) {
 		assert.Equal(t, http.StatusOK, status(url+"/projects/group/files"), name)
 	}
 }
+
+func TestChiSubrouterTrailingSlash(t *testing.T) {
+	logins := perDay(1)
+	router := chi.NewRouter()
+	Chi(router, must(httplimit.NewRules(
+		httplimit.Rule{Pattern: "/login", Limiter: logins},
+		httplimit.Rule{Pattern: "/login/{$}", Limiter: logins},
+	)))
+	router.Route("/login", func(r chi.Router) { r.Get("/", func(http.ResponseWriter, *http.Request) {}) })
+	url := serve(t, router)
+	assert.Equal(t, http.StatusOK, status(url+"/login/"))
+	assert.Equal(t, http.StatusTooManyRequests, status(url+"/login/"))
+	assert.Equal(t, http.StatusTooManyRequests, status(url+"/login"))
+}
