@@ -6,7 +6,7 @@ go 1.26.0
 
 require (
 	github.com/alicebob/miniredis/v2 v2.35.0
-	github.com/distkit/distkit v0.0.0-20261229225940-42c37ab31721
+	github.com/distkit/distkit v0.0.0-20261230055121-e49546359e3c
 	github.com/redis/go-redis/v9 v9.23.0
 	github.com/stretchr/testify v1.12.1
 )
