@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,11 +22,14 @@ func rejection(body io.Reader) *http.Response {
 // GetBody may seek in a file that the rejected attempt is still sending, as go-retryablehttp's does.
 func TestTransportRetryWithSharedReader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		var mu sync.Mutex // guards file's offset
 		file := strings.NewReader("the whole file")
 		r, err := http.NewRequest(http.MethodPut, "http://x/", io.NopCloser(file))
 		require.NoError(t, err)
 		rewinds := 0
 		r.GetBody = func() (io.ReadCloser, error) {
+			mu.Lock()
+			defer mu.Unlock()
 			rewinds++
 			_, err := file.Seek(0, io.SeekStart)
 			return io.NopCloser(file), err
@@ -34,7 +38,11 @@ func TestTransportRetryWithSharedReader(t *testing.T) {
 			if attempt != r {
 				return &http.Response{StatusCode: http.StatusOK, Body: attempt.Body}, nil
 			}
-			time.AfterFunc(time.Millisecond, func() { io.CopyN(io.Discard, r.Body, 4) })
+			time.AfterFunc(time.Millisecond, func() {
+				mu.Lock()
+				defer mu.Unlock()
+				io.CopyN(io.Discard, r.Body, 4)
+			})
 			return rejection(http.NoBody), nil
 		})).RoundTrip(r)
 		require.NoError(t, err)
