@@ -15,7 +15,7 @@ import (
 // Suite returns the comparisons for packages ratelimit, httplimit and grpclimit.
 func Suite() bar.Suite {
 	contended := single("`Allow`, 2 goroutines", hugeBurst, 2)
-	contended.Note = "distkit is lock-free; on shared cores, runs vary from 0.7x to 1.2x"
+	contended.Note = "distkit is lock-free; results vary widely on shared cores"
 	return bar.Suite{Package: "ratelimit", Tables: []bar.Table{memory}, Rows: []bar.Row{
 		single("`Allow`", hugeBurst, 1),
 		single("`Allow`, denied", 1, 1),

@@ -19,7 +19,7 @@ const tokens = 512
 // Suite returns the comparisons for package ring.
 func Suite() bar.Suite {
 	large := owner(1000)
-	large.Note = "512 tokens per node exceed the CPU's L2 cache; buraksezer has about 10 partitions per node"
+	large.Note = "512 tokens per node exceed the CPU's L2 cache"
 	return bar.Suite{Package: "ring", Rows: []bar.Row{owner(10), owner(100), large, owners, build, change, rebalance}}
 }
 
