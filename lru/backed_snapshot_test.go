@@ -2,7 +2,10 @@ package lru_test
 
 import (
 	"bytes"
+	"io/fs"
 	"math"
+	"os"
+	"path/filepath"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -50,4 +53,35 @@ func TestReadFromWithNegativeExpiry(t *testing.T) {
 	_, err := c.ReadFrom(bytes.NewReader(encode(t, saved)))
 	require.NoError(t, err)
 	assert.Zero(t, c.Len())
+}
+
+// This follows "Persist the cache across restarts" in docs/lru/eviction.md, with a write during
+// shutdown and a crash in the next run.
+func TestRestoreSnapshotAfterCrash(t *testing.T) {
+	s := newFakeStore(t, map[int]int{1: 0})
+	path := filepath.Join(t.TempDir(), "snapshot")
+	start := func() *lru.Backed[int, int] {
+		c := newBacked(t, 10, s, lru.Backing[int]{})
+		data, err := os.ReadFile(path)
+		if err != nil {
+			require.ErrorIs(t, err, fs.ErrNotExist)
+			return c
+		}
+		must(c.ReadFrom(bytes.NewReader(data)))
+		require.NoError(t, os.Remove(path))
+		return c
+	}
+
+	first := start()
+	assertGet(t, first, 1, 0)
+	addToRow(t, first, 1, 1) // the last write before Close
+	assertClose(t, first)
+	require.NoError(t, os.WriteFile(path, encode(t, first), 0o600))
+
+	second := start()
+	assert.Equal(t, 1, second.Len(), "the cache should start warm")
+	addToRow(t, second, 1, 100) // then it crashes without saving a snapshot
+
+	addToRow(t, start(), 1, 10)
+	assert.Equal(t, map[int]int{1: 111}, s.values)
 }

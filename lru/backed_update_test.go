@@ -241,3 +241,9 @@ func TestUpdateHidesConflictError(t *testing.T) {
 		assertClose(t, c)
 	})
 }
+
+func addToRow(t *testing.T, c *lru.Backed[int, int], key, n int) {
+	t.Helper()
+	_, err := c.Update(bg, key, func(old int, _ bool) (int, bool) { return old + n, true })
+	require.NoError(t, err)
+}

@@ -607,3 +607,25 @@ func TestOutagePauseWithBusyWorkers(t *testing.T) {
 		assert.ErrorIs(t, c.Close(timeoutCtx(t, 3*time.Second)), errDown)
 	})
 }
+
+// This follows "Transactions and replicas" in docs/lru/database.md, with one write being saved and
+// another pending when the transaction is due.
+func TestTransactionWithWriteBehind(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newFakeStore(t, map[int]int{1: 0})
+		s.latency = time.Second
+		c := newBacked(t, 10, s, lru.Backing[int]{Writes: lru.WriteBehind, FlushInterval: time.Second})
+		addToRow(t, c, 1, 1)
+		time.Sleep(1500 * time.Millisecond)
+		addToRow(t, c, 1, 10)
+
+		require.NoError(t, c.Flush(bg))
+		row, _ := s.get(1)
+		s.put(1, row+100) // the transaction
+		c.Invalidate(1)
+
+		addToRow(t, c, 1, 1000)
+		assertClose(t, c)
+		assert.Equal(t, map[int]int{1: 1111}, s.values)
+	})
+}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/distkit/distkit/vclock"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -116,4 +117,31 @@ func ExampleCausal_CatchUp() {
 	// Output:
 	// bob hears [Lunch?]
 	// eve hears [At noon!]
+}
+
+// Skipping a departed member's messages as CatchUp describes must not skip anyone else's, even if
+// one is in flight and the first skip releases another message from the departed member.
+func TestCatchUpAfterDeparture(t *testing.T) {
+	a, b, gone := newCausal(t, "a"), newCausal(t, "b"), newCausal(t, "gone")
+	applied := map[*vclock.Causal[string]][]string{}
+	receive := func(c *vclock.Causal[string], from string, stamp vclock.Clock, m string) {
+		delivered, err := c.Receive(from, stamp, m)
+		require.NoError(t, err)
+		applied[c] = append(applied[c], delivered...)
+	}
+	receive(a, "gone", gone.Send(), "only to a")
+	receive(b, "gone", gone.Send(), "only to b") // buffered
+	inFlight := a.Send()
+
+	for a.Clock().Get("gone") != b.Clock().Get("gone") {
+		highest := max(a.Clock().Get("gone"), b.Clock().Get("gone"))
+		skip, err := vclock.Make(vclock.Dot{ID: "gone", N: highest})
+		require.NoError(t, err)
+		applied[a] = append(applied[a], a.CatchUp(skip)...)
+		applied[b] = append(applied[b], b.CatchUp(skip)...)
+	}
+	receive(b, "a", inFlight, "from a")
+	receive(a, "b", b.Send(), "from b")
+	assert.Equal(t, []string{"only to a", "from b"}, applied[a])
+	assert.Equal(t, []string{"only to b", "from a"}, applied[b])
 }

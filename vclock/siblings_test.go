@@ -10,6 +10,7 @@ import (
 
 	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/vclock"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -296,4 +297,15 @@ func TestForgedContext(t *testing.T) {
 	dirty, _ := s.Put(forged, "victim", "new")
 	_, err := vclock.AppendSiblings(nil, dirty, appendString)
 	require.ErrorContains(t, err, "want at most 2^62")
+}
+
+// A server restored from a backup takes a new ID, because it wrote again after the backup was made.
+func TestNewActorAfterRestore(t *testing.T) {
+	id := vclock.NewActor("a")
+	backup, _ := vclock.Siblings[string]{}.Put(vclock.Clock{}, id, "backed up")
+	peer, _ := backup.Put(backup.Context(), id, "before the restore")
+
+	id = vclock.NewActor("a")
+	restored, _ := backup.Put(backup.Context(), id, "after the restore")
+	assert.ElementsMatch(t, []string{"before the restore", "after the restore"}, slices.Collect(peer.Merge(restored).Values()))
 }

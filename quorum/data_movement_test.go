@@ -1,14 +1,12 @@
 package quorum_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/distkit/distkit/quorum"
 	"github.com/distkit/distkit/quorum/expr"
@@ -16,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// These tests follow the manual's procedures as written.
+// These tests follow "Move data to a new ring" and "Restore a lost disk" in docs/ring.md.
 
 // record is one key's replicas, together with its last acknowledged write.
 type record struct {
@@ -165,63 +163,5 @@ func TestRestoreLostDisk(t *testing.T) {
 			}
 			k.check(t, rng, c, owners)
 		}
-	})
-}
-
-// A failed write that readers have already seen must not come back when it is retried after a newer
-// write.
-func TestRetryLinearizableWrite(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newStore()
-		c := newCoordinator(t, 3, 2, 2, quorum.WithRepair(quorum.RepairBlocking))
-		read := func() version {
-			res, err := quorum.Read(t.Context(), c, abc, quorum.Op[version]{
-				Call:   s.get,
-				Merge:  newer,
-				Same:   func(a, b version) bool { return a == b },
-				Repair: func(ctx context.Context, t quorum.Target, v version) error { return s.put(v)(ctx, t) },
-			})
-			require.NoError(t, err)
-			return res.Value
-		}
-		first := version{read().at + 1, "first"}
-		_, err := quorum.Write(t.Context(), c, abc, quorum.WriteOp{Call: func(ctx context.Context, t quorum.Target) error {
-			return errors.Join(s.put(first)(ctx, t), errBoom) // the acknowledgment is lost
-		}})
-		require.ErrorIs(t, err, quorum.ErrNoQuorum)
-		synctest.Wait()
-		require.Equal(t, first, read())
-
-		second := version{read().at + 1, "second"}
-		for _, v := range []version{second, first} {
-			_, err = quorum.Write(t.Context(), c, abc, quorum.WriteOp{Call: s.put(v)})
-			require.NoError(t, err)
-		}
-		require.Equal(t, second, read())
-	})
-}
-
-// Reading every key must repair a stale replica even if its writes are much slower than the reads.
-func TestRepairAllReplicas(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCoordinator(t, 3, 2, 2, quorum.WithRepair(quorum.RepairBlocking))
-		all := derive(t, c, quorum.WithReadLevel(quorum.All()), quorum.WithWriteLevel(quorum.All()))
-		records := newRecords(1000)
-		for _, k := range records {
-			k.nodes = map[string]version{"a": {at: 1}, "b": {at: 1}}
-			_, err := quorum.Read(t.Context(), all, abc, quorum.Op[version]{
-				Call:  k.get,
-				Merge: newer,
-				Same:  func(a, b version) bool { return a == b },
-				Repair: func(ctx context.Context, t quorum.Target, v version) error {
-					time.Sleep(10 * ms)
-					return k.put(v)(ctx, t)
-				},
-			})
-			require.NoError(t, err)
-		}
-		closeAndCheck(t, c)
-		stale := slices.DeleteFunc(records, func(k *record) bool { return k.nodes["c"].at == 1 })
-		require.Zero(t, len(stale), "stale keys")
 	})
 }

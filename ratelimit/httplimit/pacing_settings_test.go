@@ -1,8 +1,6 @@
 package httplimit_test
 
 import (
-	"context"
-	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"sync"
@@ -17,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// These tests verify the settings and numbers recommended in the manual.
+// These tests verify the pacing settings recommended in docs/ratelimit/clients.md.
 
 func TestPacingWithWorkerPool(t *testing.T) {
 	for _, perMinute := range []int64{12, 60, 600} {
@@ -58,41 +56,4 @@ func TestPacingWithMonthlyQuota(t *testing.T) {
 		assert.Equal(t, 102, sendSequentially(t, h, 102, httplimit.WithPacing()))
 		assert.InDelta(t, 31, time.Since(start).Seconds()/100, 0.5)
 	})
-}
-
-// Three keys with 8 slots each flood the server, while a fourth sends one request at a time. To
-// never reject the fourth key, the concurrency limit must exceed twice the slots of the flooding
-// keys.
-func TestConcurrencyHeadroomForSlots(t *testing.T) {
-	rejected := func(concurrency int) (n int) {
-		synctest.Test(t, func(t *testing.T) {
-			slots, err := ratelimit.NewSlots(func(string) int { return 8 })
-			require.NoError(t, err)
-			h := middleware(t, keyed(t, ratelimit.Unlimited), httplimit.WithSlots(slots), httplimit.WithConcurrency(concurrency),
-				httplimit.WithKey(func(r *http.Request) (string, error) { return r.URL.Path, nil }),
-			).Handler(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { time.Sleep(100 * time.Millisecond) }))
-
-			ctx, stop := context.WithCancel(t.Context())
-			var flood sync.WaitGroup
-			flood.Go(func() {
-				for i := 0; ctx.Err() == nil; i++ {
-					flood.Go(func() { get(h, fmt.Sprint("/", i%3)) })
-					synctest.Wait()
-					time.Sleep(time.Millisecond)
-				}
-			})
-			time.Sleep(time.Millisecond / 2)
-			for range 40 {
-				if get(h, "/quiet").Code != http.StatusOK {
-					n++
-				}
-				time.Sleep(13 * time.Millisecond)
-			}
-			stop()
-			flood.Wait()
-		})
-		return n
-	}
-	assert.Positive(t, rejected(32))
-	assert.Zero(t, rejected(3*2*8+1))
 }

@@ -1,0 +1,52 @@
+package vclock_test
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/distkit/distkit/vclock"
+	"github.com/stretchr/testify/assert"
+)
+
+// The steps in docs/vclock.md must withstand a hint that is redelivered after a restart, a delayed
+// write, and a new write that reaches a replica before it has purged.
+func TestPurgeTombstones(t *testing.T) {
+	type siblings = vclock.Siblings[string]
+	var a, b siblings
+	epoch := 0
+	send := func(to *siblings, s siblings, sentIn int) {
+		if sentIn == epoch {
+			*to = to.Merge(s)
+		}
+	}
+	a, _ = a.Put(vclock.Clock{}, "a", "deleted")
+	delayed := a
+	hintLog := []siblings{a}
+	replayHints := func() {
+		for _, hint := range hintLog {
+			send(&b, hint, epoch)
+		}
+	}
+	replayHints() // the log has not recorded this delivery yet
+	tombstone := a.Discard(a.Context())
+	a = tombstone
+	purge := func(s *siblings) {
+		if s.Equal(tombstone) {
+			*s = siblings{}
+		}
+	}
+
+	send(&b, tombstone, epoch)   // step 1
+	hintLog = nil                // step 2
+	epoch++                      // step 3
+	floor := tombstone.Context() // step 4
+	purge(&a)                    // step 5
+
+	rewritten, _ := a.Put(floor, "a", "new")
+	assert.Equal(t, []string{"new"}, slices.Collect(b.Merge(rewritten).Values()), "a write before b purges")
+	purge(&b)
+	replayHints()
+	assert.Zero(t, b.Len(), "values after a restart replays the hint log")
+	send(&a, delayed, 0)
+	assert.Zero(t, a.Len(), "values after a delayed write")
+}
