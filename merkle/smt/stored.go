@@ -21,6 +21,12 @@ import (
 // transaction. Each page is verified against the hash in its parent, so corruption causes an error,
 // never an incorrect result.
 //
+// If several processes can write, as in a rolling deploy, each must hold a database lock from
+// [OpenStored] until its last commit. As a safeguard, the first write after opening or flushing
+// reads the root page, and returns [merkle.ErrProof] if another process has changed it; reopen the
+// map to continue. This does not detect overlapping transactions, and a map that was opened empty
+// is not checked until it has flushed a change.
+//
 // A StoredMap is not safe for concurrent use. The zero StoredMap is empty and has no database;
 // modifying it panics.
 type StoredMap struct {
@@ -37,7 +43,7 @@ type StoredMap struct {
 	// confirms the commit, the flushed pages stay in memory and every later Flush rewrites them.
 	unconfirmed map[string]bool      // names of the flushed pages awaiting confirmation
 	roots       map[merkle.Hash]bool // roots that the database may have: the last confirmed one and those flushed since
-	flushed     bool                 // the next write must call confirm
+	mustConfirm bool                 // the next write must call confirm
 	commitLost  bool                 // confirm found that the last Flush was not committed, so it must be repeated
 	flushFailed bool                 // the last Flush failed partway, so the stored root does not vouch for the unconfirmed pages
 
@@ -84,7 +90,16 @@ func OpenStored(read func(page string) ([]byte, error), opts ...Option) (*Stored
 	s.m = m
 	s.saved = m.Snapshot()
 	s.roots = map[merkle.Hash]bool{m.Root(): true}
+	s.expectOtherWriters()
 	return s, nil
+}
+
+// expectOtherWriters makes the next write check that no other process has committed in the
+// meantime. An empty map is exempt, because a first import may hold the database's only connection.
+func (s *StoredMap) expectOtherWriters() {
+	if s.m.Len() > 0 {
+		s.mustConfirm = true
+	}
 }
 
 // open returns the map currently in the database. It reads only the root page.
@@ -156,15 +171,15 @@ func (s *StoredMap) trimCache() error {
 	return nil
 }
 
-// beforeChange prepares for a write. On the first write after a Flush, it checks whether that Flush
-// was committed. It then trims the cache. Flush cannot read the database itself, because its caller
-// may hold the database's lock or its only connection.
+// beforeChange prepares for a write. On the first write after opening or a Flush, it checks the
+// stored root for a lost commit or another writer. It then trims the cache. Flush cannot read the
+// database itself, because its caller may hold the database's lock or its only connection.
 func (s *StoredMap) beforeChange() error {
-	if s.flushed {
+	if s.mustConfirm {
 		if err := s.confirm(); err != nil {
 			return err
 		}
-		s.flushed = false
+		s.mustConfirm = false
 	}
 	return s.trimCache()
 }
@@ -296,6 +311,7 @@ func (s *StoredMap) Prove(key []byte) (Proof, error) {
 func (s *StoredMap) Flush(write func(page string, data []byte) error) error {
 	s.mustBeOpen("Flush").rehash()
 	if s.m.root == s.saved.root && !s.commitLost && !s.flushFailed {
+		s.expectOtherWriters()
 		return nil
 	}
 	current := s.m.Snapshot()
@@ -310,7 +326,7 @@ func (s *StoredMap) Flush(write func(page string, data []byte) error) error {
 	}
 	s.saved = current
 	s.unconfirmed = w.written
-	s.flushed = true
+	s.mustConfirm = true
 	s.commitLost = false
 	s.flushFailed = false
 	s.roots[current.Root()] = true

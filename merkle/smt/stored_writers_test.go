@@ -1,0 +1,89 @@
+package smt_test
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"testing"
+
+	"github.com/distkit/distkit/merkle"
+	"github.com/distkit/distkit/merkle/smt"
+	"github.com/stretchr/testify/require"
+)
+
+// In a rolling deploy, the old process commits after the new one has opened the map. The new one
+// must reject writes until it reopens the map, even if it has cached all the pages that they need.
+func TestCommitByAnotherProcess(t *testing.T) {
+	const keys = 100
+	key, value := []byte("key 0"), []byte("value")
+	for name, prepare := range map[string]func(*testing.T, *smt.StoredMap, pageStore){
+		"after opening": func(*testing.T, *smt.StoredMap, pageStore) {},
+		"after an empty Flush": func(t *testing.T, s *smt.StoredMap, p pageStore) {
+			require.NoError(t, s.Set(key, value)) // changes nothing
+			require.NoError(t, s.Flush(p.write))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p, old := newStoredMap(t, keys)
+			s := must(smt.OpenStored(p.read))
+			for i := range keys {
+				must(s.Prove(fmt.Append(nil, "key ", i)))
+			}
+			prepare(t, s, p)
+			require.NoError(t, old.Set([]byte("old"), value))
+			require.NoError(t, old.Flush(p.write))
+			committed := maps.Clone(p)
+
+			err := s.Set([]byte("new"), value)
+			require.ErrorIs(t, err, merkle.ErrProof)
+			require.ErrorContains(t, err, "open the map again")
+			require.ErrorIs(t, errOf(s.Delete(key)), merkle.ErrProof)
+			require.ErrorIs(t, s.SetAll(entries(1)), merkle.ErrProof)
+			require.NoError(t, s.Flush(p.write))
+			require.Equal(t, committed, p)
+
+			s = must(smt.OpenStored(p.read))
+			require.NoError(t, s.Set([]byte("new"), value))
+			require.NoError(t, s.Flush(p.write))
+			s = must(smt.OpenStored(p.read))
+			require.Equal(t, keys+2, s.Len())
+			for _, key := range [][]byte{key, []byte("old"), []byte("new")} {
+				require.NoError(t, must(s.Prove(key)).VerifyPresent(s.Root(), key, value))
+			}
+		})
+	}
+}
+
+// A first import may hold the database's only connection, so it must not read any pages.
+func TestFirstImportReadsNoPages(t *testing.T) {
+	for _, emptyFlushes := range []int{0, 1} {
+		p := pageStore{}
+		var busy error
+		s := must(smt.OpenStored(func(name string) ([]byte, error) { return p[name], busy }))
+		for range emptyFlushes {
+			require.NoError(t, s.Flush(p.write))
+		}
+		busy = errors.New("the only connection is in use")
+		require.NoError(t, s.Set([]byte("first"), nil), "after %d empty flushes", emptyFlushes)
+		require.NoError(t, s.SetAll(entries(100)))
+		require.NoError(t, s.Flush(p.write))
+	}
+}
+
+// Only a transaction's first write reads the root page.
+func TestRootCheckedOncePerFlush(t *testing.T) {
+	p, _ := newStoredMap(t, 100)
+	reads := map[string]int{}
+	s := must(smt.OpenStored(func(name string) ([]byte, error) {
+		reads[name]++
+		return p.read(name)
+	}))
+	for _, value := range []string{"changed", "changed", "changed again"} {
+		clear(reads)
+		for i := range 10 {
+			require.NoError(t, s.Set(fmt.Append(nil, "key ", i), []byte(value)))
+		}
+		require.NoError(t, s.Flush(p.write))
+		require.Equal(t, 1, reads["root"])
+	}
+}
