@@ -13,6 +13,7 @@ import (
 var (
 	fsync   = (*os.File).Sync
 	readAt  = (*os.File).ReadAt
+	writeAt = (*os.File).WriteAt
 	syncDir = fsyncDir
 )
 

@@ -16,6 +16,13 @@ func SetReadAt(f func(*os.File, []byte, int64) (int, error)) (undo func()) {
 	return func() { readAt = old }
 }
 
+// SetWriteAt overrides the function used to write segments. Call undo to restore it.
+func SetWriteAt(f func(*os.File, []byte, int64) (int, error)) (undo func()) {
+	old := writeAt
+	writeAt = f
+	return func() { writeAt = old }
+}
+
 // SetSyncDir overrides the function used to sync directories. Call undo to restore it.
 func SetSyncDir(f func(string) error) (undo func()) {
 	old := syncDir
@@ -42,7 +49,7 @@ var AppendHint = appendHint
 // FsyncDir exports the real directory sync for tests.
 var FsyncDir = fsyncDir
 
-// StartSegment leaves l in the state of a Put that created a segment but could not write its hint.
+// StartSegment creates an empty segment, like a Put that could not write its hint.
 func (l *Log) StartSegment(owner string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

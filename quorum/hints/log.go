@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -124,15 +125,17 @@ func (l *Log) put(now time.Time, h Hint, known bool) (s *segment, end int64, exp
 	}
 
 	if s, err = l.activeSegment(h.Owner); err != nil {
+		l.skipTakenID()
 		return nil, 0, expired, fmt.Errorf("hints: %w", err)
 	}
-	if _, err := s.file.WriteAt(record, s.size); err != nil {
+	if _, err := writeAt(s.file, record, s.size); err != nil {
 		if s.file.Truncate(s.size) != nil {
 			// The partial record remains until the next Open, so do not append after it or reuse
 			// its ID.
 			s.sealed = true
 			l.nextID++
 		}
+		l.skipTakenID()
 		return nil, 0, expired, fmt.Errorf("hints: %w", err)
 	}
 
@@ -151,6 +154,18 @@ func (l *Log) put(now time.Time, h Hint, known bool) (s *segment, end int64, exp
 		invariants.Check("hints.Log", l.checkPut(h.Owner, s))
 	}
 	return s, s.size, expired, nil
+}
+
+// skipTakenID advances l.nextID if a failed Put left a segment file named after it. Otherwise, no
+// owner could start a new segment. The caller must hold l.mu.
+func (l *Log) skipTakenID() {
+	if _, err := os.Lstat(l.nextSegmentPath()); err == nil {
+		l.nextID++
+	}
+}
+
+func (l *Log) nextSegmentPath() string {
+	return filepath.Join(l.dir, fileName(l.nextID, segmentSuffix))
 }
 
 // fits reports whether a record of the given size is within the total and per-owner limits,
@@ -178,13 +193,13 @@ func (l *Log) activeSegment(owner string) (*segment, error) {
 		l.recordError(s.closeFiles(l.durable()))
 	}
 
-	s := &segment{path: filepath.Join(l.dir, fileName(l.nextID, segmentSuffix))}
+	s := &segment{path: l.nextSegmentPath()}
 	if err := s.create(); err != nil {
 		return nil, err
 	}
 	if l.durable() {
 		if err := syncDir(l.dir); err != nil {
-			// Remove the file, or the next attempt to create it would fail.
+			// Remove the file, or every failed attempt would leave one behind.
 			_, removeErr := s.remove()
 			return nil, errors.Join(err, removeErr)
 		}

@@ -96,7 +96,7 @@ func (s *segment) create() error {
 	if err != nil {
 		return err
 	}
-	if _, err := f.Write(segmentHeader[:]); err != nil {
+	if _, err := writeAt(f, segmentHeader[:], 0); err != nil {
 		return errors.Join(err, f.Close(), os.Remove(s.path))
 	}
 	s.file = f
