@@ -18,7 +18,8 @@ import (
 //
 // All goroutines that use the transport share the schedule, and a 429 pauses them all. If a host
 // has separate limits per route or account, use a separate transport for each. A request whose
-// delay would exceed [WithMaxWait] or its deadline is sent immediately.
+// delay would exceed [WithMaxWait] or its deadline is sent immediately. A pause longer than
+// WithMaxWait ends early if the server accepts a request under a limit that resets much sooner.
 //
 // Pacing suits per-second and per-minute limits. It would also spread a monthly quota over the
 // whole month, which can delay each request by 30 seconds once half is used.
@@ -38,6 +39,7 @@ type hostSchedule struct {
 
 	next      time.Time     // earliest time to send the next request
 	gap       time.Duration // interval between requests
+	pausedAt  time.Time     // when a response last postponed next
 	updatedAt time.Time     // when a response last set gap
 	expiresAt time.Time     // when the reported limits expire
 	resetAt   time.Time     // when the reported window ends and its full limit is available, if known
@@ -151,7 +153,7 @@ func (p *pacer) awaitTurn(ctx context.Context, h *hostSchedule, end time.Time) e
 
 // finish marks a request as no longer in flight, and updates the schedule from the limits that its
 // response reports. sent is when the request was sent. resp is nil if the round trip failed.
-func (p *pacer) finish(h *hostSchedule, sent time.Time, resp *http.Response) {
+func (p *pacer) finish(h *hostSchedule, sent time.Time, resp *http.Response, maxWait time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	h.inFlight--
@@ -191,8 +193,17 @@ func (p *pacer) finish(h *hostSchedule, sent time.Time, resp *http.Response) {
 	// An out-of-order response must not speed up the schedule, but a rejection still pauses it.
 	stale := gap < h.gap && sent.Before(h.updatedAt)
 	now := time.Now()
+	// Requests skip a pause longer than maxWait, so such a pause only turns pacing off. End it once a
+	// later request is accepted under limits that reset long before the pause ends. A response
+	// without limits may come from an unlimited route, and limits that last as long as the pause
+	// would spread a small top-up over all of it.
+	acceptedSincePause := !rejected && !stale && !sent.Before(h.pausedAt)
+	if acceptedSincePause && valid > 0 && h.next.Sub(now.Add(valid)) > maxWait {
+		h.next = now
+	}
 	if earliest := now.Add(hold); hold > 0 && h.next.Before(earliest) && (rejected || !stale) {
 		h.next = earliest
+		h.pausedAt = now
 	}
 	if stale {
 		return
