@@ -116,6 +116,9 @@ func (l Limit) WithBurst(n int64) Limit {
 //
 // Each server needs a burst of at least 1, so Share returns an error wrapping [ErrInvalidLimit] if
 // l's burst is less than servers. In that case, raise it with WithBurst or use package redislimit.
+//
+// Windows and [SlidingLog] have no burst, so they reject a share unless servers divides l.Events
+// evenly. For them, divide the event count yourself and round down, as in PerDay(1000 / 3).
 func (l Limit) Share(servers int) (Limit, error) {
 	if servers < 1 {
 		return Limit{}, fmt.Errorf("%w: number of servers is %d, want at least 1", ErrInvalidLimit, servers)

@@ -34,7 +34,7 @@ func (b ruleBuilder) rule(l Limit) (r rule.Rule, err error) {
 	case a > SlidingWindow:
 		return r, fmt.Errorf("ratelimit: algorithm is %v, want TokenBucket, FixedWindow or SlidingWindow", a)
 	case l.Burst != l.Events:
-		return r, fmt.Errorf("%w: burst of %v is %d, want the number of events, or 0, because a %v has no burst", ErrInvalidLimit, l, l.Burst, a)
+		return r, noBurstError(l, a.String())
 	case l.Period > rule.LongestWindow:
 		return r, fmt.Errorf("%w: period is %v, want at most %v in a %v", ErrInvalidLimit, l.Period, rule.LongestWindow, a)
 	}
@@ -47,6 +47,18 @@ func (b ruleBuilder) rule(l Limit) (r rule.Rule, err error) {
 		return r, fmt.Errorf("%w: %s of %v is %d, want %s", ErrInvalidLimit, bad.Field, l, bad.Value, bad.Want)
 	}
 	return r, nil
+}
+
+// noBurstError reports that l sets a burst, which the named kind of limiter does not support.
+func noBurstError(l Limit, kind string) error {
+	// For an uneven share, Share at least doubles the period instead of dividing the event count.
+	// Raising that limit's burst would let all servers together exceed the original limit.
+	if l.Burst <= l.Events/2 {
+		return fmt.Errorf("%w: burst of %v is %d, but a %s has no burst and would allow %d events at once; "+
+			"if the limit comes from Share, divide the event count by the number of servers instead, rounding down; "+
+			"otherwise, set the burst to 0", ErrInvalidLimit, l, l.Burst, kind, l.Events)
+	}
+	return fmt.Errorf("%w: burst of %v is %d, want the number of events, or 0, because a %s has no burst", ErrInvalidLimit, l, l.Burst, kind)
 }
 
 // rules returns the rule set for limits that are enforced together.

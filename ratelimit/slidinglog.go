@@ -54,7 +54,7 @@ func NewSlidingLog(limit Limit, opts ...Option) (*SlidingLog, error) {
 	case limit.Events > maxLogEvents:
 		return nil, fmt.Errorf("%w: events of %v is %d, want at most %d in a SlidingLog", ErrInvalidLimit, limit, limit.Events, maxLogEvents)
 	case limit.Burst != limit.Events:
-		return nil, fmt.Errorf("%w: burst of %v is %d, want the number of events, or 0, because a SlidingLog has no burst", ErrInvalidLimit, limit, limit.Burst)
+		return nil, noBurstError(limit, "SlidingLog")
 	case limit.Period > rule.LongestWindow:
 		return nil, fmt.Errorf("%w: period is %v, want at most %v in a SlidingLog", ErrInvalidLimit, limit.Period, rule.LongestWindow)
 	}
