@@ -2,6 +2,7 @@ package ratelimit
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/distkit/distkit/ratelimit/internal/rule"
@@ -109,7 +110,7 @@ func buildRules(limits []Limit, build func(Limit) (rule.Rule, error)) (rule.Set,
 
 // limitsOf returns each rule's limit.
 func limitsOf(rules rule.Set) []Limit {
-	var limits []Limit
+	limits := slices.Grow([]Limit(nil), len(rules))
 	for i := range rules {
 		limits = append(limits, Limit(rules[i].Limit))
 	}

@@ -108,30 +108,41 @@ func (p *policy) policyHeaderFor(key string) *policyHeader {
 	return h
 }
 
-// newPolicyHeader formats limits as a RateLimit-Policy header.
+// newPolicyHeader formats limits as a RateLimit-Policy header. It runs on every request if the limits
+// vary by key, so it avoids package fmt.
 func (p *policy) newPolicyHeader(limits []ratelimit.Limit) *policyHeader {
 	h := &policyHeader{}
 	d, ok := p.decider.(algorithm)
 	buckets := !p.gate.IsQuota() && (!ok || d.Algorithm() == ratelimit.TokenBucket)
-	var items []string
+	if buckets {
+		h.intervals = make([]float64, len(limits))
+	}
+	var buf [256]byte
+	b := buf[:0]
 	for i, limit := range limits {
 		if buckets {
-			h.intervals = append(h.intervals, float64(limit.Period)/float64(limit.Events))
+			h.intervals[i] = float64(limit.Period) / float64(limit.Events)
 		}
-		name := p.names[min(i, len(p.names)-1)]
+		if i > 0 {
+			b = append(b, ',')
+		}
+		b = append(b, p.names[min(i, len(p.names)-1)]...)
 		if limit.Events == 0 { // paused, so there is no window
-			items = append(items, name+";q=0")
+			b = append(b, ";q=0"...)
 			h.paused = true
 			continue
 		}
 		quota, window := quotaOf(limit)
-		item := fmt.Sprintf("%s;q=%d;w=%d", name, quota, window)
+		b = append(b, ";q="...)
+		b = strconv.AppendInt(b, quota, 10)
+		b = append(b, ";w="...)
+		b = strconv.AppendInt(b, window, 10)
 		if burst := min(limit.Burst, maxFieldInt); burst > 0 && burst != quota {
-			item += fmt.Sprintf(";distkit-burst=%d", burst)
+			b = append(b, ";distkit-burst="...)
+			b = strconv.AppendInt(b, burst, 10)
 		}
-		items = append(items, item)
 	}
-	h.value = strings.Join(items, ",")
+	h.value = string(b)
 	return h
 }
 
