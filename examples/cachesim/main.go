@@ -59,7 +59,7 @@ func run(args []string, in io.Reader, out, stderr io.Writer) error {
 	flags.StringVar(&t.column, "column", "", "read FILE as a table, with the key in the column of this `name` or 1-based number")
 	flags.StringVar(&t.format, "format", "", "override format detection: each line is one key (keys) or a range of keys (arc)")
 	flags.IntVar(&t.maxRequests, "max", 10_000_000, "maximum number of requests in FILE; each uses up to 100 bytes of memory")
-	if err := flags.Parse(args); err != nil {
+	if err := cli.Parse(flags, args); err != nil {
 		return err
 	}
 
@@ -85,6 +85,9 @@ func run(args []string, in io.Reader, out, stderr io.Writer) error {
 		return err
 	}
 
+	if t.warning != nil {
+		fmt.Fprintln(stderr, "cachesim: warning:", t.warning)
+	}
 	if assumed := t.assumption(); flags.NArg() == 1 && assumed != "" {
 		fmt.Fprintln(out, assumed)
 	}

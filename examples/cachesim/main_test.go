@@ -136,3 +136,7 @@ func TestDemoNotice(t *testing.T) {
 	require.NoError(t, run([]string{"-"}, strings.NewReader("a\n"), &out, &stderr))
 	require.Empty(t, stderr.String())
 }
+
+func TestFlagAfterArgument(t *testing.T) {
+	require.ErrorContains(t, run([]string{"trace.txt", "-capacity", "10"}, nil, io.Discard, io.Discard), "flags come first")
+}

@@ -26,6 +26,7 @@ type trace struct {
 	separator        rune // column separator; 0 until the first line is read
 	width, keyColumn int  // number of columns, and index of the key column
 	w3c              w3cLog
+	warning          error // describes the first row whose key may come from the wrong column
 }
 
 // load parses the named file and returns the key hash of each request.
@@ -42,7 +43,7 @@ func (t *trace) load(name string, stdin io.Reader) ([]uint64, error) {
 			continue
 		}
 		if t.column != "" {
-			err = t.addRow(line.Text)
+			err = t.addRow(line)
 		} else if fields := strings.Fields(text); t.format == "arc" || t.format == "" && isARCLine(fields) {
 			t.arcLines++
 			err = t.addRange(text, fields)
@@ -156,7 +157,8 @@ func findColumn(header []string, column string) (int, error) {
 }
 
 // addRow adds the key from one line of a table or W3C log.
-func (t *trace) addRow(line string) error {
+func (t *trace) addRow(source input.Line) error {
+	line := source.Text
 	if text := strings.TrimSpace(line); t.w3c.isDirective(text) {
 		return t.w3c.readDirective(text, t.column)
 	}
@@ -184,6 +186,10 @@ func (t *trace) addRow(line string) error {
 		return fmt.Errorf("line %.60q has %s, want %d like the first line", line, cli.Count(len(row), "column"), t.width)
 	case row[t.keyColumn] == "":
 		return fmt.Errorf("line %.60q has no key in column %s", line, t.column)
+	case len(row) > t.width && !isNumber(t.column) && t.warning == nil:
+		// Accept the row, because the extra columns may be free text at its end.
+		t.warning = source.Errorf("line %.60q has %d columns but the header has %d, so the key %.60q may be wrong; "+
+			"if values contain spaces, separate the columns with tabs or commas", line, len(row), t.width, row[t.keyColumn])
 	}
 	return t.add(row[t.keyColumn])
 }

@@ -63,3 +63,26 @@ func TestDetectedFormatMessage(t *testing.T) {
 		require.True(t, strings.HasPrefix(out.String(), c.want), out.String())
 	}
 }
+
+// A space in a value shifts the later columns, which cannot be told apart from trailing free text.
+func TestExtraFieldsWarning(t *testing.T) {
+	const stamped = "time key\n2026-05-01 10:00:01 a\n2026-05-01 10:00:02 a\n2026-05-01 10:00:03 a\n"
+	for _, c := range []struct{ text, column, ratio, warning string }{
+		{stamped, "key", " 0.0%", `-:2: line "2026-05-01 10:00:01 a" has 3 columns but the header has 2, so the key "10:00:01" may be wrong`},
+		{"key note\na ok\n\na not so good\na bad again\n", "key", "66.7%", `-:4: line "a not so good" has 4 columns`},
+		{strings.NewReplacer(" a", ",a", " key", ",key").Replace(stamped), "key", "66.7%", ""},
+		{strings.NewReplacer(" a", "\ta", " key", "\tkey").Replace(stamped), "key", "66.7%", ""},
+		{"date " + stamped, "key", "66.7%", ""},
+		{"1 a ok\n2 a not so good\n3 a ok\n", "2", "66.7%", ""},
+	} {
+		var out, stderr strings.Builder
+		require.NoError(t, run([]string{"-column", c.column, "-"}, strings.NewReader(c.text), &out, &stderr), c.text)
+		require.Contains(t, out.String(), "LRU        "+c.ratio, c.text)
+		if c.warning == "" {
+			require.Empty(t, stderr.String(), c.text)
+			continue
+		}
+		require.Contains(t, stderr.String(), "cachesim: warning: "+c.warning)
+		require.Equal(t, 1, strings.Count(stderr.String(), "\n"), c.text)
+	}
+}

@@ -62,7 +62,7 @@ type phone struct {
 
 func run(args []string, in io.Reader, out, stderr io.Writer) error {
 	flags := cli.Flags("carts", usage)
-	if err := flags.Parse(args); err != nil {
+	if err := cli.Parse(flags, args); err != nil {
 		return err
 	}
 	args = flags.Args()

@@ -64,3 +64,7 @@ func TestDemoNotice(t *testing.T) {
 	require.NoError(t, run([]string{"-"}, strings.NewReader("ann tea=1\n"), &out, &stderr))
 	require.Empty(t, stderr.String())
 }
+
+func TestFlagAfterArgument(t *testing.T) {
+	require.ErrorContains(t, run([]string{"input.txt", "-h"}, nil, io.Discard, io.Discard), "flags come first")
+}

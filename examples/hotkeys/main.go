@@ -37,7 +37,7 @@ func run(args []string, in io.Reader, out, stderr io.Writer) error {
 	flags := cli.Flags("hotkeys", usage)
 	top := flags.Int("n", 15, "number of words to print, at most 100")
 	lines := flags.Bool("lines", false, "count lines instead of words")
-	if err := flags.Parse(args); err != nil {
+	if err := cli.Parse(flags, args); err != nil {
 		return err
 	}
 	if *top < 1 || *top > slots {

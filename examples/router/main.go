@@ -62,7 +62,7 @@ func owner(l ring.Locator) func(h uint64) string {
 
 func run(args []string, in io.Reader, out, stderr io.Writer) error {
 	flags := cli.Flags("router", usage)
-	if err := flags.Parse(args); err != nil {
+	if err := cli.Parse(flags, args); err != nil {
 		return err
 	}
 	args = flags.Args()

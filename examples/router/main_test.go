@@ -70,3 +70,7 @@ func TestErrors(t *testing.T) {
 	failed := errors.New("broken")
 	assert.ErrorIs(t, run([]string{"-"}, iotest.ErrReader(failed), nil, io.Discard), failed)
 }
+
+func TestFlagAfterArgument(t *testing.T) {
+	require.ErrorContains(t, run([]string{"input.txt", "-h"}, nil, io.Discard, io.Discard), "flags come first")
+}

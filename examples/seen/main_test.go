@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"io"
 	"log"
 	"os"
 	"path/filepath"
@@ -62,4 +63,20 @@ func TestFullFilterWarning(t *testing.T) {
 	require.Empty(t, warnings.String())
 	seen(t, lines.String(), "-file", t.TempDir()+"/seen", "-n", "1000")
 	require.Contains(t, warnings.String(), "is too full")
+}
+
+func TestErrorsNameFilterFile(t *testing.T) {
+	dir := t.TempDir()
+	keyed := filepath.Join(dir, "keyed")
+	seen(t, "a\n", "-file", keyed, "-n", "100", "-secret", "sixteen bytes...")
+	text := filepath.Join(dir, "urls.txt")
+	require.NoError(t, os.WriteFile(text, []byte("not a filter"), 0o600))
+	for _, file := range []string{keyed, text, dir, filepath.Join(dir, "absent", "seen")} {
+		err := run([]string{"-file", file, "-n", "100"}, strings.NewReader("a\n"), &strings.Builder{})
+		require.ErrorContains(t, err, "-file "+file+": ")
+	}
+}
+
+func TestFlagAfterArgument(t *testing.T) {
+	require.ErrorContains(t, run([]string{"urls.txt", "-count"}, nil, io.Discard), "flags come first")
 }

@@ -37,7 +37,7 @@ func run(args []string, _ io.Reader, out, stderr io.Writer) error {
 	flags := cli.Flags("sync", usage)
 	address := flags.String("serve", "", "serve the directory at this `address`, without authentication")
 	from := flags.String("from", "", "copy from the directory served at this `address`")
-	if err := flags.Parse(args); err != nil {
+	if err := cli.Parse(flags, args); err != nil {
 		return err
 	}
 	switch dirs := flags.Args(); {

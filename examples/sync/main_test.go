@@ -111,3 +111,7 @@ func TestDemoNotice(t *testing.T) {
 	require.NoError(t, run([]string{t.TempDir(), t.TempDir()}, nil, &out, &stderr))
 	require.Empty(t, stderr.String())
 }
+
+func TestFlagAfterArgument(t *testing.T) {
+	require.ErrorContains(t, run([]string{"from", "to", "-from", "x"}, nil, io.Discard, io.Discard), "flags come first")
+}

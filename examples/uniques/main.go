@@ -46,7 +46,7 @@ func main() {
 
 func run(args []string, in io.Reader, out, stderr io.Writer) error {
 	flags := cli.Flags("uniques", usage)
-	if err := flags.Parse(args); err != nil {
+	if err := cli.Parse(flags, args); err != nil {
 		return err
 	}
 	names := flags.Args()

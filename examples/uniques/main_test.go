@@ -140,3 +140,7 @@ func TestDemoNotice(t *testing.T) {
 	require.NoError(t, run([]string{"-"}, strings.NewReader(`192.0.2.1 - - [01/May/2026:10:00:00 +0000] "GET / HTTP/1.1" 200 1`), &out, &stderr))
 	require.Empty(t, stderr.String())
 }
+
+func TestFlagAfterArgument(t *testing.T) {
+	require.ErrorContains(t, run([]string{"input.txt", "-h"}, nil, io.Discard, io.Discard), "flags come first")
+}

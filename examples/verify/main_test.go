@@ -71,3 +71,7 @@ func TestDemoNotice(t *testing.T) {
 	require.NoError(t, run([]string{"main.go"}, nil, &out, &stderr))
 	require.Empty(t, stderr.String())
 }
+
+func TestFlagAfterArgument(t *testing.T) {
+	require.ErrorContains(t, run([]string{"data.bin", "-chunk=1024"}, nil, io.Discard, io.Discard), "flags come first")
+}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"regexp"
 )
 
 // Flags returns an empty flag set whose help text is the program name, then usage, then the flags.
@@ -19,6 +20,29 @@ func Flags(program, usage string) *flag.FlagSet {
 	}
 	return flags
 }
+
+// Parse is like flags.Parse, but rejects a flag that follows an argument, which package flag would
+// treat as another argument. The name of an existing file is never mistaken for a flag.
+func Parse(flags *flag.FlagSet, args []string) error {
+	if err := flags.Parse(args); err != nil {
+		return err
+	}
+	if parsed := args[:len(args)-flags.NArg()]; len(parsed) > 0 && parsed[len(parsed)-1] == "--" {
+		return nil
+	}
+	for _, arg := range flags.Args() {
+		if !flagPattern.MatchString(arg) {
+			continue
+		}
+		if _, err := os.Lstat(arg); err != nil {
+			return fmt.Errorf("flag %s follows %q, but flags come first", arg, flags.Arg(0))
+		}
+	}
+	return nil
+}
+
+// flagPattern matches a flag, but not a negative number or "-" for standard input.
+var flagPattern = regexp.MustCompile(`^--?[A-Za-z]`)
 
 // NoArguments checks the command line of a program that takes no flags or arguments. For -h, it
 // prints about, the program's description, and returns [flag.ErrHelp].
