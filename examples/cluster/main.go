@@ -3,9 +3,10 @@
 //
 //	go run ./examples/cluster        # starts five nodes, kills them, and verifies the data
 //
-//	cluster -node a -zone z1 -dir a -gossip 127.0.0.1:7001 -http 127.0.0.1:8001
-//	cluster -node b -zone z2 -dir b -gossip 127.0.0.1:7002 -http 127.0.0.1:8002 -join 127.0.0.1:7001
-//	cluster -node c -zone z3 -dir c -gossip 127.0.0.1:7003 -http 127.0.0.1:8003 -join 127.0.0.1:7001,127.0.0.1:7002
+//	seeds=127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003
+//	cluster -node a -zone z1 -dir a -gossip 127.0.0.1:7001 -http 127.0.0.1:8001 -join $seeds
+//	cluster -node b -zone z2 -dir b -gossip 127.0.0.1:7002 -http 127.0.0.1:8002 -join $seeds
+//	cluster -node c -zone z3 -dir c -gossip 127.0.0.1:7003 -http 127.0.0.1:8003 -join $seeds
 //
 //	cluster -at 127.0.0.1:8001 -add d     # d is running, and was started with -join
 //	cluster -at 127.0.0.1:8001 -remove c
@@ -93,7 +94,7 @@ func parseFlags(args []string, errs io.Writer) (options, error) {
 	f.StringVar(&o.name, "node", "", "`name` of the node to run; without it, the program runs the demo")
 	f.StringVar(&o.zone, "zone", "", "`zone` of the node; a key's replicas are placed in different zones")
 	f.StringVar(&o.dir, "dir", "", "the node's data `directory`")
-	f.StringVar(&o.join, "join", "", "gossip addresses of other nodes, as `host:port,...`; one running node is enough, but listing all is safer")
+	f.StringVar(&o.join, "join", "", "gossip addresses of all nodes, as `host:port,...`; give every node the same list, so that they can start in any order")
 	f.StringVar(&o.gossip, "gossip", "127.0.0.1:0", "listen `address` for gossip, over TCP and UDP")
 	f.StringVar(&o.http, "http", "127.0.0.1:0", "listen `address` for the HTTP API")
 	f.StringVar(&o.at, "at", "", "API `address` of the member that coordinates -add, -remove or -cancel")

@@ -149,6 +149,7 @@ func (s *members) Bootstrap(ctx context.Context, expect int) error {
 	tick := time.NewTicker(syncInterval)
 	defer tick.Stop()
 	var lastJoin time.Time
+	found := 0 // the last count that was logged
 	for {
 		if len(s.up()) < 2 && len(s.seeds) > 0 && time.Since(lastJoin) > rejoinInterval {
 			lastJoin = time.Now()
@@ -160,11 +161,16 @@ func (s *members) Bootstrap(ctx context.Context, expect int) error {
 		if s.Ring().Len() > 0 {
 			return nil
 		}
-		if up := s.up(); len(up) >= expect {
+		up := s.up()
+		if len(up) >= expect {
 			if err := s.createCluster(up); err != nil {
 				return err
 			}
 			continue
+		}
+		if len(up) != found {
+			found = len(up)
+			log.Printf("%s: found %d of the %d nodes needed to bootstrap the cluster (-expect); waiting for more", s.self, found, expect)
 		}
 		select {
 		case <-ctx.Done():
