@@ -13,15 +13,19 @@ import (
 )
 
 func TestQuotaTextRoundTrip(t *testing.T) {
-	for text, quota := range map[string]ratelimit.Quota{
+	quotas := map[string]ratelimit.Quota{
 		"no quota":       {},
 		"0 a day in UTC": ratelimit.Daily(0, time.UTC),
 		"1000 a month from day 15 in Europe/Berlin": ratelimit.Monthly(1000, 15, must(time.LoadLocation("Europe/Berlin"))),
-		"7 a day in Local":                          ratelimit.Daily(7, time.Local),
 		"7 a day in UTC+05:30":                      ratelimit.Daily(7, time.FixedZone("", 19_800)),
 		"7 a day in UTC+01:00":                      ratelimit.Daily(7, time.FixedZone("CET", 3600)),
 		"7 a day in UTC-08:00":                      ratelimit.Daily(7, time.FixedZone("UTC-8", -8*3600)),
-	} {
+	}
+	// The local zone is named after TZ if that is set. A file path is not a zone name that can be parsed.
+	if local := time.Local.String(); !strings.HasPrefix(local, "/") {
+		quotas["7 a day in "+local] = ratelimit.Daily(7, time.Local)
+	}
+	for text, quota := range quotas {
 		type plan struct{ Quota ratelimit.Quota }
 		data := must(json.Marshal(plan{quota}))
 		assert.JSONEq(t, `{"Quota": "`+text+`"}`, string(data))
@@ -47,6 +51,7 @@ func TestQuotaUnmarshalText(t *testing.T) {
 		"5000000/month":                    ratelimit.Monthly(5_000_000, 1, time.UTC),
 		"\ufeff 100 Per  Day\r\n":          ratelimit.Daily(100, time.UTC),
 		"100 / day in utc":                 ratelimit.Daily(100, time.UTC),
+		"7 a day in Local":                 ratelimit.Daily(7, time.Local),
 		"9 a month from day 31":            ratelimit.Monthly(9, 31, time.UTC),
 		"99999999999999999999999999 a day": ratelimit.Daily(1<<52, time.UTC),
 	} {
