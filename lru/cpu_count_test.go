@@ -61,9 +61,17 @@ func TestHitRatioAcrossCPUCounts(t *testing.T) {
 	}
 }
 
+// startProcessors makes the runtime allocate the given number of processors and their garbage
+// collection workers. It never frees them, so they would count toward the first measurement.
+func startProcessors(cpus int) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(cpus))
+	runtime.GC()
+}
+
 func TestMemoryAcrossCPUCounts(t *testing.T) {
 	testkit.SkipLongTest(t)
 	testkit.NotUnderRace(t)
+	startProcessors(192)
 	memory := func(cpus, capacity, entries int, opts ...lru.Option) uint64 {
 		build := func() any {
 			c := newConcurrentWithCPUs(cpus, capacity, opts...)

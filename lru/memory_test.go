@@ -14,14 +14,16 @@ import (
 // amortize the few kilobytes that the runtime occasionally allocates for itself.
 func liveBytesEach(build func() any) uint64 {
 	const many = 64
-	buildAll := func() any {
-		var all [many]any
-		for i := range all {
-			all[i] = build()
-		}
-		return all
-	}
-	return testkit.WithoutNewThreads(func() uint64 { return testkit.LiveBytes(buildAll) }) / many
+	total := testkit.WithoutNewThreads(func() uint64 {
+		all := new([many]any)
+		return testkit.LiveBytes(func() any {
+			for i := range all {
+				all[i] = build()
+			}
+			return all
+		})
+	})
+	return total / many
 }
 
 // Memory use is proportional to the number of entries rather than the capacity, and removed entries

@@ -72,7 +72,11 @@ func LiveBytes(build func() any) uint64 {
 // WithoutNewThreads repeats a memory measurement until it completes without the runtime starting an
 // OS thread. That can happen at any time and allocates 5 kB of heap, so use this if a few threads
 // would exceed a test's limit. The loop terminates because the runtime reuses its threads.
+//
+// Like [testing.AllocsPerRun], it sets GOMAXPROCS to 1 in the meantime. With more processors, each
+// garbage collection can add to the runtime's per-processor caches, which are on the heap too.
 func WithoutNewThreads(measure func() uint64) uint64 {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	for {
 		before, _ := runtime.ThreadCreateProfile(nil)
 		bytes := measure()
