@@ -138,8 +138,8 @@ const (
 // when the connection breaks, even though the first attempt may have charged the key.
 //
 // Opening a connection can also take so long that the calls time out before the command is written.
-// The command then turns into a PING, so that it does not charge for requests that have already
-// failed.
+// The command then runs noopScript instead, so that it does not charge for requests that have
+// already failed.
 type noRetryCmd struct {
 	*redis.Cmd
 	expired *atomic.Bool // see op.expired
@@ -148,12 +148,18 @@ type noRetryCmd struct {
 // NoRetry disables go-redis retries for the command.
 func (noRetryCmd) NoRetry() bool { return true }
 
-// Args returns the command to write to the connection, which is PING if the calls have timed out.
+// noopScript replaces the script of an expired command.
+const noopScript = "return 'PONG'"
+
+// Args returns the command to write to the connection. An expired command keeps its key and
+// arguments, because a ClusterClient reads them repeatedly to route it, and since go-redis 9.24
+// panics if they shrink between two reads.
 func (c noRetryCmd) Args() []any {
+	args := c.Cmd.Args()
 	if c.expired.Load() {
-		return []any{"ping"}
+		return append([]any{"eval", noopScript}, args[2:]...)
 	}
-	return c.Cmd.Args()
+	return args
 }
 
 // send issues the command for o through p. If p is nil, it uses the client's Eval or EvalSha

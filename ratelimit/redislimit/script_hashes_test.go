@@ -1,18 +1,60 @@
 package redislimit_test
 
 import (
+	"context"
 	"os"
 	"os/exec"
 	"regexp"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ratelimit/redislimit"
+	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
+
+// holdScripts is a client hook that holds an EVALSHA until release is closed, and then reports the
+// command's error, as a tracing hook would.
+type holdScripts struct {
+	release chan struct{}
+	result  chan error
+}
+
+func (holdScripts) DialHook(next redis.DialHook) redis.DialHook { return next }
+
+func (holdScripts) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return next
+}
+
+func (h holdScripts) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		if cmd.Name() != "evalsha" {
+			return next(ctx, cmd)
+		}
+		<-h.release
+		err := next(context.WithoutCancel(ctx), cmd)
+		h.result <- err
+		return err
+	}
+}
+
+// sendExpiredCommand makes a limiter send a command to s after its call has timed out.
+func sendExpiredCommand(t *testing.T, s *server) {
+	hook := holdScripts{make(chan struct{}), make(chan error, 1)}
+	c := redis.NewClient(&redis.Options{Addr: s.addr})
+	t.Cleanup(func() { c.Close() })
+	c.AddHook(hook)
+	l := newLimiter(t, c, ratelimit.PerDay(5), redislimit.WithTimeout(50*time.Millisecond))
+	_, err := l.Decide(ctx, "late", 1)
+	require.ErrorIs(t, err, redislimit.ErrUnavailable)
+	close(hook.release)
+	require.NoError(t, <-hook.result)
+	require.Zero(t, must[int64](t)(s.client.Exists(ctx, "ratelimit:late").Result()), "the call was charged")
+}
 
 // The shell commands in docs/ratelimit/redis.md must print the hashes of exactly the scripts that
 // Redis receives.
@@ -28,6 +70,8 @@ func TestScriptHashRecipe(t *testing.T) {
 	}
 	must[ratelimit.Result](t)(newQuotas(t, s.client, longQuota(5)).Decide(ctx, "key", 1))
 	acquire(t, newSlots(t, s.client, 1))()
+	sendExpiredCommand(t, s)
+	sendExpiredCommand(t, s)
 
 	block := must[[]byte](t)(os.ReadFile("testdata/tables/script_hashes.md"))
 	commands := strings.NewReplacer("```sh", "", "```", "").Replace(string(block))
