@@ -1,9 +1,12 @@
 package redislru
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -31,4 +34,63 @@ func TestReadOnlyClusterClientAfterFailover(t *testing.T) {
 
 	require.Equal(t, "new", get(t, reader, "b"))
 	eventually(t, "the client finds the new master", func() bool { return masterOf(l2Key) == promoted.addr })
+}
+
+// failMaster kills the first node, and waits until the others have marked it as failed and serve
+// their own slots again.
+func failMaster(t *testing.T, nodes []*redisServer) {
+	t.Helper()
+	nodes[0].kill()
+	for _, s := range nodes[1:] {
+		eventually(t, "the master is marked as failed", func() bool {
+			_, rest, _ := strings.Cut(s.admin.ClusterNodes(t.Context()).Val(), nodes[0].addr+"@")
+			line, _, _ := strings.Cut(rest, "\n")
+			return strings.Contains(line, "master,fail ")
+		})
+	}
+	for _, s := range nodes[1:] {
+		s.do("CONFIG", "SET", "cluster-node-timeout", "60000") // so that a busy machine does not make the others fail too
+		s.do("CONFIG", "SET", "cluster-require-full-coverage", "no")
+	}
+	for _, s := range nodes[1:] {
+		eventually(t, "the cluster is ready", func() bool { return strings.Contains(s.admin.ClusterInfo(t.Context()).Val(), "cluster_state:ok") })
+	}
+}
+
+// Since go-redis 9.24, MasterForKey returns an error for the keys of a master that is marked as
+// failed. The other keys in the same call must still be deleted from L2, wherever the failed key is
+// in the call. The first key is special because it is used to load the slot map. A wrapped client
+// needs the documented ACL, which denies CLUSTER SHARDS.
+func TestClusterDeletionsWithFailedMaster(t *testing.T) {
+	t.Parallel()
+	const prefix, failed = "redislru:1:rows:", "b"
+	// Without a live replica, Redis 8.8 omits a failed master's slots, and there is no error.
+	nodes := startCluster(t, 4, prefix+failed)
+	nodes[3].do("CONFIG", "SET", "cluster-replica-no-failover", "yes")
+	for _, s := range nodes {
+		s.do(aclCommand()...)
+	}
+	failMaster(t, nodes)
+	var healthy []string // one key on each remaining master
+	for i := 0; len(healthy) < 2; i++ {
+		if nodes[1+len(healthy)].admin.Exists(t.Context(), fmt.Sprint(prefix, i)).Err() == nil {
+			healthy = append(healthy, fmt.Sprint(i))
+		}
+	}
+
+	connect := func(user, password string) *redis.ClusterClient {
+		options := redis.ClusterOptions{Addrs: []string{nodes[1].addr}, Username: user, Password: password, DialerRetries: 1}
+		return clusterClient(t, options, new(tripCounter))
+	}
+	for _, client := range []redis.UniversalClient{connect("", ""), struct{ *redis.ClusterClient }{connect("cache", "secret")}} {
+		for _, keys := range [][]string{{failed, healthy[0], healthy[1]}, {healthy[0], failed, healthy[1]}} {
+			for i, key := range healthy {
+				nodes[1+i].do("SET", prefix+key, "old")
+			}
+			assert.ErrorIs(t, Invalidate(t.Context(), client, cacheName, keys...), ErrUnavailable)
+			for i, key := range healthy {
+				assert.EqualValues(t, 0, nodes[1+i].do("EXISTS", prefix+key), "%T: key %q of %q", client, key, keys)
+			}
+		}
+	}
 }

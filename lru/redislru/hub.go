@@ -128,12 +128,16 @@ func (h *hub) detectCrossSlot(err error) bool {
 	return true
 }
 
-// splitByNode groups a call's requests by the cluster master that owns their keys.
+// splitByNode groups a call's requests by the cluster master that owns their keys. A request whose
+// master has failed gets an error instead, so that the other nodes still receive their deletions.
 func (h *hub) splitByNode(c *call) (map[*redis.Client][]*request, error) {
 	if !h.hasSlots.Load() { // MasterForKey may block past ctx's deadline to load the slot map
 		key := c.requests[0].key
 		err := await(c.ctx, func(ctx context.Context) error {
 			_, err := h.cluster.MasterForKey(ctx, key)
+			if isFailedMaster(err) {
+				return nil
+			}
 			return err
 		})
 		if err != nil {
@@ -146,11 +150,19 @@ func (h *hub) splitByNode(c *call) (map[*redis.Client][]*request, error) {
 	for _, r := range c.requests {
 		node, err := h.cluster.MasterForKey(c.ctx, r.key)
 		if err != nil {
-			return nil, err
+			r.err = err
+			continue
 		}
 		byNode[node] = append(byNode[node], r)
 	}
 	return byNode, nil
+}
+
+// isFailedMaster reports whether err means that the client has a slot map, which marks a key's master
+// as failed. It matches redis.ErrClusterTopologyUnhealthy by its text, because go-redis 9.23 lacks
+// that error.
+func isFailedMaster(err error) bool {
+	return err != nil && strings.Contains(err.Error(), "not online")
 }
 
 // call runs f and waits for it until the timeout elapses or ctx is done; see await. It wraps any
@@ -168,8 +180,8 @@ func (h *hub) call(ctx context.Context, timeout time.Duration, f func(context.Co
 }
 
 // await runs f in a new goroutine and waits until it returns or ctx is done. The goroutine is
-// needed because go-redis ignores the context during socket reads by default, and its WithTimeout
-// method drops the client's hooks.
+// needed because go-redis ignores the context during socket reads by default, and before 9.24, its
+// WithTimeout method drops the client's hooks.
 //
 // f may still be running when await returns an error, so the caller may read what f writes only on
 // success.

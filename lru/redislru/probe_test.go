@@ -13,14 +13,19 @@ import (
 
 const acl = "ACL SETUSER cache on >secret ~redislru:* +eval +evalsha +info +time +get +set +del +pexpire +xadd +xread +xrange +xrevrange +ping +asking +cluster|slots +command"
 
+// aclCommand returns acl as arguments for Do.
+func aclCommand() (command []any) {
+	for word := range strings.FieldsSeq(acl) {
+		command = append(command, word)
+	}
+	return command
+}
+
 func TestACL(t *testing.T) {
 	t.Parallel()
 	testkit.Golden(t, "testdata/tables/acl.md", []byte("    "+acl+"\n"))
 	server, cluster := startRedis(t), startCluster(t, 3, "{rows}")
-	var command []any
-	for word := range strings.FieldsSeq(acl) {
-		command = append(command, word)
-	}
+	command := aclCommand()
 	for _, s := range append(cluster, server) {
 		s.do(command...)
 	}
