@@ -86,7 +86,10 @@ func TestACL(t *testing.T) {
 
 	for _, s := range append(nodes, one) {
 		for _, entry := range must[[]*redis.ACLLogEntry](t)(s.client.ACLLog(ctx, 100).Result()) {
-			assert.True(t, strings.HasPrefix(entry.Object, "client"), "%s was denied", entry.Object) // go-redis works without CLIENT
+			// go-redis works without these commands. Denying CLUSTER SHARDS is deliberate; see
+			// TestClusterWithoutShardsCommand.
+			optional := strings.HasPrefix(entry.Object, "client") || entry.Object == "cluster|shards"
+			assert.True(t, optional, "%s was denied", entry.Object)
 		}
 	}
 }

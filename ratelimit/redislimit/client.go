@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"strings"
 
 	"github.com/distkit/distkit/ratelimit/redislimit/internal/pipeline"
 	"github.com/redis/go-redis/v9"
@@ -31,7 +32,8 @@ func describeClient(c redis.Scripter, shards *ringShards) pipeline.Client {
 			Find: func(ctx context.Context, key string) (string, error) { return addressOf(c.MasterForKey(ctx, key)) },
 			// ForEachMaster reloads the slot map before it iterates. ReloadState is unsuitable
 			// because it takes no context and runs one attempt at a time, so it could block on the
-			// very node that is failing.
+			// very node that is failing. Since go-redis 9.24, ForEachMaster can block on it too,
+			// until the client's ReadTimeout.
 			Reload: func(ctx context.Context) error {
 				return c.ForEachMaster(ctx, func(context.Context, *redis.Client) error { return nil })
 			},
@@ -46,12 +48,23 @@ type cluster interface {
 	ForEachMaster(ctx context.Context, fn func(context.Context, *redis.Client) error) error
 }
 
-// addressOf converts the result of a node lookup to an address, which is "" if no node was found.
+// addressOf converts the result of a node lookup to an address, which is "" if no node was found or
+// the node has failed.
 func addressOf(c *redis.Client, err error) (string, error) {
+	if isFailedPrimary(err) {
+		return "", nil
+	}
 	if err != nil || c == nil {
 		return "", err
 	}
 	return c.Options().Addr, nil
+}
+
+// isFailedPrimary reports whether err means that the client has a slot map, which marks a key's
+// primary as failed. It matches redis.ErrClusterTopologyUnhealthy by its text, because go-redis 9.23
+// lacks that error.
+func isFailedPrimary(err error) bool {
+	return err != nil && strings.Contains(err.Error(), "not online")
 }
 
 // pipeliner is implemented by clients that support pipelining, including all go-redis clients.

@@ -119,8 +119,8 @@ func addReplica(t *testing.T, nodes []*server) (replica *server, takeOver func()
 }
 
 // After a replica replaces a dead or hung node, decisions for that node's keys resume with their
-// usage intact. The limiters must not wait for the old node, even though their clients have a
-// one-hour read timeout. TestReplicaTakesOver in package pipeline checks the recovery time.
+// usage intact. The limiters must not wait for the old node longer than go-redis forces them to; see
+// hungReadTimeout. TestReplicaTakesOver in package pipeline checks the recovery time.
 func TestClusterFailover(t *testing.T) {
 	parallelUnlessShort(t)
 	for how, fail := range map[string]func(*server, *testing.T){"dead": func(s *server, _ *testing.T) { s.stop() }, "hangs": (*server).pause} {
@@ -137,7 +137,7 @@ func TestClusterFailover(t *testing.T) {
 			}
 			var limiters []*redislimit.Limiter
 			for i := range scaleDown(40) {
-				own := redis.NewClusterClient(&redis.ClusterOptions{Addrs: slices.Clone(c.Options().Addrs), ContextTimeoutEnabled: i%2 == 0, ReadTimeout: time.Hour})
+				own := redis.NewClusterClient(&redis.ClusterOptions{Addrs: slices.Clone(c.Options().Addrs), ContextTimeoutEnabled: i%2 == 0, ReadTimeout: hungReadTimeout()})
 				defer own.Close()
 				limiters = append(limiters, newLimiter(t, own, ratelimit.PerDay(100), redislimit.WithTimeout(500*time.Millisecond)))
 				for !seesUsage(limiters[i]) {

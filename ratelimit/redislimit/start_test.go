@@ -24,15 +24,25 @@ func (s *server) pause(t *testing.T) {
 	t.Cleanup(func() { _ = exec.Command("kill", "-CONT", id).Run() })
 }
 
+// hungReadTimeout returns the ReadTimeout for a client whose cluster has a hung node. With go-redis
+// 9.23, the limiter never waits for that timeout. Later versions merge concurrent slot map loads, so
+// it has to.
+func hungReadTimeout() time.Duration {
+	if strings.HasPrefix(redis.Version(), "9.23.") {
+		return time.Hour
+	}
+	return 2 * time.Second
+}
+
 // If a cluster node is hung when a limiter starts, single and batched decisions for keys on the
-// other nodes must succeed, regardless of the client's timeouts.
+// other nodes must succeed.
 func TestStartWithHungNode(t *testing.T) {
 	parallelUnlessShort(t)
 	c, nodes := startCluster(t, "--cluster-require-full-coverage", "no")
 	keys := keyPerNode(t, c, "ratelimit:", nodes)
 	nodes[0].pause(t)
 	for i := range 20 { // repeat, because the client tries the nodes in random order
-		options := redis.ClusterOptions{ContextTimeoutEnabled: i%2 == 0, ReadTimeout: time.Minute, DialTimeout: time.Minute}
+		options := redis.ClusterOptions{ContextTimeoutEnabled: i%2 == 0, ReadTimeout: hungReadTimeout(), DialTimeout: time.Minute}
 		for _, n := range nodes {
 			options.Addrs = append(options.Addrs, n.addr)
 		}

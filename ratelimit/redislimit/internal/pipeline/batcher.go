@@ -223,7 +223,9 @@ func (b *batcher[R]) idle() bool {
 	return b.inFlight == 0 && len(b.pending) == 0
 }
 
-// down reports whether the circuit breaker is open. A node with a known address counts as down only
-// if it has had recent calls, because the breaker of a node that has left the cluster stays open
-// forever.
-func (b *batcher[R]) down() bool { return b.breaker.isOpen() && (b.node == "" || b.breaker.failing()) }
+// down reports whether the circuit breaker is open. Once keys can be located, a batcher counts as
+// down only if it has had recent calls, because its breaker stays open forever if its keys move to
+// other batchers. That also applies to the batcher for keys whose node is unknown.
+func (b *batcher[R]) down() bool {
+	return b.breaker.isOpen() && (!b.locator.canLocate() || b.breaker.failing())
+}

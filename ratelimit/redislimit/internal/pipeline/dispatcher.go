@@ -182,9 +182,9 @@ type TimedOutNodes map[string]error
 // it fail immediately, and nodes that time out are added to it.
 func (d *Dispatcher[R]) DoBatch(ctx context.Context, calls []*Call[R], timedOut TimedOutNodes) error {
 	var remaining time.Duration
-	first := d.batcherFor(calls[0].Key) // if its address is unknown, this batcher handles every key
+	first := d.batcherFor(calls[0].Key) // until keys can be located, this batcher handles them all
 	err := timedOut[first.node]
-	if first.node != "" || err == nil {
+	if d.locator.canLocate() || err == nil {
 		remaining, err = d.awaitSlotMap(ctx, calls[0].Key)
 	}
 	if errors.Is(err, ErrUnavailable) {

@@ -74,3 +74,92 @@ func TestReplicaTakesOver(t *testing.T) {
 		})
 	}
 }
+
+// failedPrimary simulates a cluster client that cannot locate the key "failed" while down is set.
+// Calls for that key hang in the meantime.
+type failedPrimary struct {
+	down  *atomic.Bool
+	hangs bool
+}
+
+func (p *failedPrimary) find(_ context.Context, key string) (string, error) {
+	if p.down.Load() && key == "failed" {
+		return "", nil
+	}
+	return "owner of " + key, nil
+}
+
+func (p *failedPrimary) Prepare(calls []*Call[struct{}], _ *atomic.Bool) int {
+	p.hangs = p.down.Load() && calls[0].Key == "failed"
+	return len(calls)
+}
+
+func (p *failedPrimary) Complete(*Call[struct{}], time.Duration, time.Duration) {}
+
+func (p *failedPrimary) Send(ctx context.Context) error {
+	if p.hangs {
+		<-ctx.Done()
+	}
+	return ctx.Err()
+}
+
+// newClusterDispatcher returns a dispatcher that locates keys with find, and whose calls for the key
+// "failed" hang while down is set.
+func newClusterDispatcher(t *testing.T, down *atomic.Bool, find func(context.Context, string) (string, error)) *Dispatcher[struct{}] {
+	start := time.Now()
+	d := New(Config[struct{}]{
+		Client:   Client{Topology: &Topology{find, func(context.Context) error { return nil }}},
+		Timeout:  500 * time.Millisecond,
+		Batching: true,
+		Now:      func() time.Duration { return time.Since(start) },
+		NewTrip:  func() Trip[struct{}] { return &failedPrimary{down: down} },
+		Finished: func(*Call[struct{}], time.Duration) {},
+	})
+	t.Cleanup(d.Close)
+	return d
+}
+
+// A key without a node must not affect the other keys in its batch, or in later batches of the same
+// series. Once it has a node again, Down must clear.
+func TestKeyWithoutNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := failedPrimary{down: new(atomic.Bool)}
+		cluster.down.Store(true)
+		d := newClusterDispatcher(t, cluster.down, cluster.find)
+		series := TimedOutNodes{}
+		for i, timedOut := range []TimedOutNodes{nil, nil, series, series} {
+			calls := []*Call[struct{}]{{Key: "failed"}, {Key: "healthy"}}
+			require.NoError(t, d.DoBatch(t.Context(), calls, timedOut))
+			assert.ErrorIs(t, calls[0].Err, ErrUnavailable, "batch %d", i)
+			assert.NoError(t, calls[1].Err, "batch %d", i)
+		}
+		assert.True(t, d.Down())
+
+		cluster.down.Store(false)
+		time.Sleep(staleNodeAge)
+		assert.NoError(t, d.Do(t.Context(), &Call[struct{}]{Key: "failed"}))
+		assert.False(t, d.Down())
+	})
+}
+
+// Down must stay set while the slot map is missing, and clear if the map arrives after every attempt
+// to load it has timed out.
+func TestLateSlotMap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		loaded := make(chan struct{})
+		d := newClusterDispatcher(t, new(atomic.Bool), func(context.Context, string) (string, error) {
+			<-loaded
+			return "node", nil
+		})
+		for range TripAfter {
+			require.ErrorIs(t, d.Do(t.Context(), new(Call[struct{}])), ErrUnavailable)
+		}
+		time.Sleep(staleNodeAge)
+		assert.True(t, d.Down())
+
+		close(loaded)
+		synctest.Wait()
+		assert.NoError(t, d.Do(t.Context(), new(Call[struct{}])))
+		assert.False(t, d.Down())
+	})
+}

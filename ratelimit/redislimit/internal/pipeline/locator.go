@@ -9,8 +9,8 @@ import (
 
 // Topology maps keys to the nodes of a sharded store.
 type Topology struct {
-	// Find returns the address of the node that owns key. In a cluster, the first Find blocks until
-	// the client has loaded the slot map.
+	// Find returns the address of the node that owns key, or "" if it is unknown. In a cluster, the
+	// first Find blocks until the client has loaded the slot map, and fails only if it cannot.
 	Find func(ctx context.Context, key string) (address string, err error)
 	// Reload fetches a cluster's slot map again. It is nil if the client has no slot map.
 	Reload func(ctx context.Context) error
@@ -45,9 +45,12 @@ func newLocator(t *Topology) *locator {
 	return l
 }
 
+// canLocate reports whether keys can be mapped to nodes. Otherwise, one batcher handles every key.
+func (l *locator) canLocate() bool { return l.Find != nil && l.ready.Load() }
+
 // node returns the address of the node that owns key, or "" if it is unknown.
 func (l *locator) node(key string) string {
-	if l.Find == nil || !l.ready.Load() {
+	if !l.canLocate() {
 		return ""
 	}
 	address, err := l.Find(context.Background(), key)
@@ -89,7 +92,7 @@ func (l *locator) load(key string, timeout time.Duration, report func(error)) *l
 // hedge calls load to fetch the slot map, and starts another concurrent call every hedgeDelay. It
 // returns the first result, or an error after timeout. Hedging is needed because the client tries
 // the nodes sequentially in random order, so one unresponsive node can stall a load for a full
-// command timeout.
+// command timeout. Since go-redis 9.24, the client merges concurrent loads, which defeats hedging.
 func hedge(timeout time.Duration, load func(context.Context) error) error {
 	deadline := time.NewTimer(timeout)
 	defer deadline.Stop()
