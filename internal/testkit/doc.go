@@ -6,6 +6,7 @@
 //   - [Zipf] generates skewed workloads, and [Belady] computes their optimal cache hit count.
 //   - [RateBounds] and [ChiSquare] check measured rates against theory.
 //   - [NoAllocs], [AllocatedBytes] and [LiveBytes] measure memory use.
+//   - [TestLargeInputs] checks what large, repetitive input costs a parser.
 //   - [Seeds], [Cases] and [Amount] support randomized tests.
 //
 // The import path is frozen. Released nested modules import this package in their tests, so moving
