@@ -3,6 +3,7 @@ package httplimit
 import (
 	"net/http"
 	"net/url"
+	"path"
 	"slices"
 	"strings"
 
@@ -23,11 +24,11 @@ func isAmbiguous(u *url.URL) bool {
 	return strings.Contains(u.RawPath, "%2F") || strings.Contains(u.RawPath, "%2f") || hasDotSegment(u.Path)
 }
 
-func hasDotSegment(path string) bool {
-	if !strings.Contains(path, "/.") {
+func hasDotSegment(p string) bool {
+	if !strings.Contains(p, "/.") {
 		return false
 	}
-	for segment := range strings.SplitSeq(path, "/") {
+	for segment := range strings.SplitSeq(p, "/") {
 		if segment == "." || segment == ".." {
 			return true
 		}
@@ -38,14 +39,14 @@ func hasDotSegment(path string) bool {
 // policiesOf returns the distinct policies that a request with an ambiguous path must pass. The
 // ServeMux's match is last, so that FromContext reports its result.
 func (m *Middleware) policiesOf(r *http.Request) []*policy {
-	segments := rawSegments(r.URL)
-	decoded := strings.Split(r.URL.Path, "/")
+	segments := m.rawSegments(r.URL)
+	decoded := m.split(r.URL.Path)
 	policies := []*policy{m.matchSegments(r, segments)}
 
 	// An encoded slash usually belongs to an ID, as in /projects/group%2Fname. Skip the rule that
 	// any such ID would match once decoded, such as / or /projects/{id}/{tab}.
-	if p := m.matchSegments(r, decoded); hasDotSegment(r.URL.Path) || p != m.matchSegments(r, maskIDs(segments)) {
-		policies = append(policies, p, m.matchURL(r, &url.URL{Path: r.URL.Path}))
+	if p := m.matchSegments(r, decoded); hasDotSegment(r.URL.Path) || p != m.matchSegments(r, m.maskIDs(segments)) {
+		policies = append(policies, p, m.matchSegments(r, m.split(cleanPath(r.URL.Path))))
 	}
 
 	last := m.policyOf(r)
@@ -61,13 +62,38 @@ func (m *Middleware) policiesOf(r *http.Request) []*policy {
 	return distinct
 }
 
+// split returns p's nonempty segments, plus an empty one for the root and for any trailing slash. It
+// stops once p is deeper than every pattern, because further segments cannot change the match.
+func (m *Middleware) split(p string) []string {
+	segments := []string{""}
+	for segment := range strings.FieldsFuncSeq(p, func(c rune) bool { return c == '/' }) {
+		if len(segments) > m.maxDepth+1 {
+			return segments
+		}
+		segments = append(segments, segment)
+	}
+	if strings.HasSuffix(p, "/") {
+		segments = append(segments, "")
+	}
+	return segments
+}
+
+// cleanPath resolves dot segments. Like a ServeMux, it keeps a trailing slash.
+func cleanPath(p string) string {
+	clean := path.Clean("/" + p)
+	if strings.HasSuffix(p, "/") && clean != "/" {
+		return clean + "/"
+	}
+	return clean
+}
+
 // rawSegments splits u's path at its unencoded slashes, and decodes each segment. It reads RawPath
 // because EscapedPath decodes the slashes if the client left a character such as | unescaped.
-func rawSegments(u *url.URL) []string {
-	if path, _ := url.PathUnescape(u.RawPath); path != u.Path { // RawPath is unset or stale
-		return strings.Split(u.Path, "/")
+func (m *Middleware) rawSegments(u *url.URL) []string {
+	if decoded, _ := url.PathUnescape(u.RawPath); decoded != u.Path { // RawPath is unset or stale
+		return m.split(u.Path)
 	}
-	segments := strings.Split(u.RawPath, "/")
+	segments := m.split(u.RawPath)
 	for i, segment := range segments {
 		segments[i], _ = url.PathUnescape(segment) // cannot fail, because the whole path decodes
 	}
@@ -78,13 +104,13 @@ func rawSegments(u *url.URL) []string {
 const anySegment = "*"
 
 // maskIDs splits each segment that contains slashes into parts that match only wildcards.
-func maskIDs(segments []string) (masked []string) {
+func (m *Middleware) maskIDs(segments []string) (masked []string) {
 	for _, segment := range segments {
 		if !strings.Contains(segment, "/") {
 			masked = append(masked, segment)
 			continue
 		}
-		parts := strings.FieldsFunc(segment, func(c rune) bool { return c == '/' })
+		parts := m.split(strings.TrimRight(segment, "/"))[1:]
 		masked = append(masked, slices.Repeat([]string{anySegment}, max(1, len(parts)))...)
 	}
 	if strings.HasSuffix(segments[len(segments)-1], "/") {
@@ -102,12 +128,11 @@ func (m *Middleware) matchSegments(r *http.Request, segments []string) *policy {
 		if plain[i] == "/" { // a ServeMux mistakes this segment for a trailing slash
 			plain[i] = anySegment
 		}
+		// A segment longer than every pattern matches only wildcards, so escape no more of it.
+		plain[i] = plain[i][:min(len(plain[i]), m.maxLength+1)]
 		escaped[i] = strings.ReplaceAll(url.PathEscape(plain[i]), ".", "%2E") // a ServeMux keeps escaped dots
 	}
-	return m.matchURL(r, &url.URL{Path: strings.Join(plain, "/"), RawPath: strings.Join(escaped, "/")})
-}
-
-func (m *Middleware) matchURL(r *http.Request, u *url.URL) *policy {
+	u := &url.URL{Path: strings.Join(plain, "/"), RawPath: strings.Join(escaped, "/")}
 	return m.policyOf(&http.Request{Method: r.Method, Host: r.Host, URL: u})
 }
 

@@ -20,6 +20,8 @@ type Middleware struct {
 	single    *policy            // set by New: the policy for all requests
 	mux       *http.ServeMux     // set by NewRules: matches requests to patterns
 	byPattern map[string]*policy // set by NewRules: the policy for each pattern
+	maxDepth  int                // set by NewRules: the most segments in any pattern
+	maxLength int                // set by NewRules: the most bytes in any pattern
 }
 
 // New returns a middleware that checks every request against d. It returns an error if an option is

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/distkit/distkit/internal/options"
 	"github.com/distkit/distkit/ratelimit"
@@ -95,6 +96,8 @@ func (m *Middleware) add(pattern string, p *policy) (err error) {
 	for _, pattern := range patterns {
 		m.mux.Handle(pattern, http.NotFoundHandler())
 		m.byPattern[pattern] = p
+		m.maxDepth = max(m.maxDepth, strings.Count(pattern, "/"))
+		m.maxLength = max(m.maxLength, len(pattern))
 	}
 	return err
 }
