@@ -51,7 +51,7 @@ func (c ClientIP) key() KeyFunc {
 		}
 		addr, err := peerAddr(r.RemoteAddr)
 		if err != nil {
-			return "", fmt.Errorf("httplimit: remote address %q is not an IP address", r.RemoteAddr)
+			return "", fmt.Errorf("httplimit: remote address %.100q is not an IP address", r.RemoteAddr)
 		}
 		key, err := finder.Key(addr, func(header string) []string { return r.Header[header] })
 		if err != nil {

@@ -23,8 +23,9 @@ type Quota struct {
 }
 
 // Quotas parses a response's RateLimit and RateLimit-Policy headers. It accepts the r and t
-// parameters as well as a and w, and ignores malformed headers, as the IETF draft requires. If
-// RateLimit lists no limits, Quotas falls back to these headers:
+// parameters as well as a and w, and ignores malformed headers, as the IETF draft requires. A
+// header with more than 1,024 members counts as malformed. If RateLimit lists no limits, Quotas
+// falls back to these headers:
 //
 //	X-RateLimit-Remaining, X-RateLimit-Reset   GitHub and most others; also X-Rate-Limit-*
 //	X-RateLimit-Reset-After                    Discord
@@ -36,7 +37,12 @@ type Quota struct {
 // milliseconds, or an RFC 3339 time.
 func Quotas(h http.Header) []Quota {
 	items := parseItems(strings.Join(h.Values("RateLimit"), ","))
-	policies := parseItems(strings.Join(h.Values("RateLimit-Policy"), ","))
+	policies := map[string]listItem{}
+	for _, p := range parseItems(strings.Join(h.Values("RateLimit-Policy"), ",")) {
+		if p.params["q"] > 0 && p.params["w"] > 0 {
+			policies[p.name] = p
+		}
+	}
 	var quotas []Quota
 	for _, item := range items {
 		q := Quota{Policy: item.name, Reset: ratelimit.InfDuration}
@@ -48,11 +54,9 @@ func Quotas(h http.Header) []Quota {
 		if reset, ok := item.paramOr("t", "w"); ok {
 			q.Reset = secondsToDuration(reset)
 		}
-		for _, p := range policies {
-			if limit := p.params["q"]; p.name == item.name && limit > 0 && p.params["w"] > 0 {
-				q.Limit = limit
-				q.Window = secondsToDuration(p.params["w"])
-			}
+		if p, ok := policies[item.name]; ok {
+			q.Limit = p.params["q"]
+			q.Window = secondsToDuration(p.params["w"])
 		}
 		quotas = append(quotas, q)
 	}
@@ -69,7 +73,8 @@ func secondsToDuration(n int64) time.Duration {
 }
 
 // listItem is a member of a structured field list (RFC 9651). name is its string or token, and
-// params holds only the parameters that are non-negative integers.
+// params holds only the parameters that have a one-letter name, as all that Quotas reads do, and a
+// non-negative integer value.
 type listItem struct {
 	name   string
 	params map[string]int64
@@ -84,11 +89,15 @@ func (i listItem) paramOr(name, other string) (int64, bool) {
 	return v, ok
 }
 
-// parseItems parses a structured field list. It returns nil if the list is malformed.
+// maxItems is the number of list members that RFC 9651 requires a parser to support.
+const maxItems = 1024
+
+// parseItems parses a structured field list. It returns nil if the list is malformed or has more
+// than maxItems members.
 func parseItems(s string) (items []listItem) {
 	for {
 		name, rest, ok := bareItem(strings.Trim(s, " \t"))
-		if !ok {
+		if !ok || len(items) == maxItems {
 			return nil
 		}
 		item := listItem{name: name, params: map[string]int64{}}
@@ -106,6 +115,9 @@ func parseItems(s string) (items []listItem) {
 				if !ok {
 					return nil
 				}
+			}
+			if len(key) != 1 {
+				continue
 			}
 			if v, err := strconv.ParseInt(value, 10, 64); err == nil && v >= 0 && v <= maxFieldInt {
 				item.params[key] = v

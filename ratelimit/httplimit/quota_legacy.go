@@ -63,6 +63,7 @@ func parseReset(value string, h http.Header) time.Duration {
 		}
 		return d
 	}
+	value = timeText(value)
 	if d, err := time.ParseDuration(value); err == nil && d >= 0 {
 		return min(d, longestWait)
 	}

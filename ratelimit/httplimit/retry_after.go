@@ -24,13 +24,25 @@ func parseSeconds(value string) (time.Duration, bool) {
 	return time.Duration(math.Ceil(min(s*1e9, float64(longestWait)))), err == nil || math.IsInf(s, 1)
 }
 
+// maxTimeLen is more bytes than any date, timestamp or duration needs.
+const maxTimeLen = 100
+
+// timeText returns value, or "" if it is too long to be a time. A response's times are parsed
+// repeatedly, and each failure copies the value into an error.
+func timeText(value string) string {
+	if len(value) > maxTimeLen {
+		return ""
+	}
+	return value
+}
+
 // timeUntil returns the time remaining until a timestamp from a response. To correct for clock
 // skew, it measures from the Date header plus Age if that differs from the local clock by more than
 // 2 s. Smaller differences can be due to rounding and latency.
 func timeUntil(at time.Time, h http.Header) time.Duration {
 	now := time.Now()
-	if date, err := http.ParseTime(h.Get("Date")); err == nil {
-		age, _ := parseSeconds(h.Get("Age"))
+	if date, err := http.ParseTime(timeText(h.Get("Date"))); err == nil {
+		age, _ := parseSeconds(timeText(h.Get("Age")))
 		if serverNow := date.Add(age); now.Sub(serverNow).Abs() > 2*time.Second {
 			now = serverNow
 		}
@@ -45,7 +57,7 @@ func retryAfter(h http.Header) (time.Duration, bool) {
 		return d / 1000, true
 	}
 	value := h.Get("Retry-After")
-	if at, err := http.ParseTime(value); err == nil {
+	if at, err := http.ParseTime(timeText(value)); err == nil {
 		return timeUntil(at, h), true
 	}
 	return parseSeconds(value)
