@@ -39,11 +39,12 @@ func (s *Session) appendRequest(dst []byte) ([]byte, error) {
 	}
 	h := s.header(msgRequest)
 	out := h.append(dst)
-	s.queue = slices.Concat(s.active, s.queue) // retry unanswered queries first
+	s.pushFront(s.active) // retry unanswered queries first
 	s.active = nil
 	responseSize := uint64(0)
 	for len(s.queue) > 0 {
-		x := s.queue[0]
+		next := len(s.queue) - 1
+		x := s.queue[next]
 		// Request slightly more than the response can hold. The responder omits whatever does not
 		// fit, and those queries are sent again.
 		if len(s.active) > 0 && (responseSize > uint64(s.messageLimit) || len(out)-len(dst)+32 > s.messageLimit) {
@@ -52,9 +53,16 @@ func (s *Session) appendRequest(dst []byte) ([]byte, error) {
 		out = appendQuery(out, x.query)
 		responseSize += x.query.parts * uint64(partSize+cellSize*(x.query.to-x.query.from))
 		s.active = append(s.active, x)
-		s.queue = s.queue[1:]
+		s.queue = slices.Delete(s.queue, next, next+1)
 	}
 	return out, nil
+}
+
+// pushFront queues subranges, in order, ahead of those that are waiting.
+func (s *Session) pushFront(subranges []subrange) {
+	for _, x := range slices.Backward(subranges) {
+		s.queue = append(s.queue, x)
+	}
 }
 
 // applyResponse processes a response atomically: on error, the session is unchanged.
@@ -106,7 +114,8 @@ func (s *Session) applyResponse(in []byte) error {
 	s.messageLimit = min(s.MaxMessage, int(maxKiB)<<10)
 	s.found = append(s.found, diffs...)
 	s.stats.Diffs += uint64(len(diffs))
-	s.queue = slices.Concat(r.unresolved, r.active, s.queue)
+	s.pushFront(r.active)
+	s.pushFront(r.unresolved)
 	s.active = nil
 	s.done = len(s.queue) == 0
 	return nil

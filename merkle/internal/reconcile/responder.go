@@ -29,7 +29,12 @@ func (s *Session) respond(dst, in []byte) (out []byte, done bool, err error) {
 	r.out = append(r.out, req.salt[:4]...)
 	r.out = binary.AppendUvarint(r.out, uint64(s.MaxMessage>>10))
 	r.firstPart = len(r.out)
-	for _, q := range req.queries {
+	for i, q := range req.queries {
+		// Each overlapping query would cost another pass over the domain, so omit the rest of the
+		// request, as if it did not fit.
+		if i > 0 && q.span.Lo <= req.queries[i-1].span.Last {
+			break
+		}
 		if !r.appendParts(q) {
 			break
 		}

@@ -40,7 +40,7 @@ type Session struct {
 	opened       bool       // whether the response to the opening message has been applied
 	done         bool       // no unresolved subranges remain, or Domain is empty
 	version      byte       // protocol version, negotiated by the opening exchange
-	queue        []subrange // subranges waiting to be requested
+	queue        []subrange // subranges waiting to be requested, the next one last
 	active       []subrange // subranges in the request that is in flight
 	remoteCount  uint64     // number of entries that the responder claims to have
 	found        []Diff     // differences not yet returned by PopDiff

@@ -27,8 +27,8 @@ import (
 //	..      request only, for each query: first and last position (8 bytes each), cell range
 //	        [from, to) (1 byte each), number of parts (varint)
 //
-// The responder omits any parts that do not fit, and the initiator requests them again. A response
-// is:
+// Queries are disjoint and in ascending order, and the responder stops at the first that is not. It
+// also omits any parts that do not fit, and the initiator requests them again. A response is:
 //
 //	size    field
 //	1       3 if the sets are equal or 4 if parts follow, plus 16*version
