@@ -56,7 +56,7 @@ func (t *Table) acceptCluster(cluster string) error {
 // rejectForeign counts a message from another cluster and returns the error for it.
 func (t *Table) rejectForeign(cluster string) error {
 	t.stats.Foreign++
-	return codec.Incompatible("gossip", "message is from cluster %q, want %q", cluster, t.cluster)
+	return codec.Incompatible("gossip", "message is from cluster %.100q, want %q", cluster, t.cluster)
 }
 
 // commonCluster returns a cluster name that both this node and a digest's sender accept. cluster is

@@ -130,7 +130,7 @@ func (c *cursor) contacts() map[string]contact {
 		name = c.nextName(name)
 		one := contact{revision: c.uvarint(), address: c.text(maxAddress), meta: c.text(maxMeta)}
 		if one.revision == 0 || one.revision >= 1<<63 {
-			c.fail("contact revision for %q is %d, want 1 to 2^63-1", name, one.revision)
+			c.fail("contact revision for %.100q is %d, want 1 to 2^63-1", name, one.revision)
 		}
 		all[name] = one
 	}

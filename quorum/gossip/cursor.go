@@ -68,7 +68,7 @@ func (c *cursor) text(limit int) string {
 func (c *cursor) nextName(last string) string {
 	name := c.text(maxName)
 	if name <= last {
-		c.fail("name %q follows %q, want ascending names", name, last)
+		c.fail("name %.64q follows %.64q, want ascending names", name, last)
 	}
 	return name
 }

@@ -60,7 +60,7 @@ func (t *Table) encoder() *tableCodec {
 	if t.nodes[t.self].admin.Status == Unknown {
 		space-- // the restored table also needs an entry for this node
 	}
-	for _, name := range t.departureOrder[max(0, len(t.departureOrder)-space):] {
+	for name := range t.recentDepartures(space) {
 		records[name] = t.departed[name].Admin
 	}
 

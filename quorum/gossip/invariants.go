@@ -12,8 +12,8 @@ func (t *Table) checkInvariants(sumGaps bool) error {
 	if t.nodes[t.self] == nil || len(t.nodes) > t.maxNodes {
 		return fmt.Errorf("%d nodes, want %q and at most %d", len(t.nodes), t.self, t.maxNodes)
 	}
-	if len(t.departed) != len(t.departureOrder) || len(t.departed) > tombstonesPerNode*t.maxNodes {
-		return fmt.Errorf("decisions about %d forgotten nodes, but %d names, want at most %d", len(t.departed), len(t.departureOrder), tombstonesPerNode*t.maxNodes)
+	if len(t.departed) != t.departureOrder.Len() || len(t.departed) > tombstonesPerNode*t.maxNodes {
+		return fmt.Errorf("decisions about %d forgotten nodes, but %d names, want at most %d", len(t.departed), t.departureOrder.Len(), tombstonesPerNode*t.maxNodes)
 	}
 	down := 0
 	for name, n := range t.nodes {

@@ -19,7 +19,7 @@ func TestInvariantsDetectCorruption(t *testing.T) {
 	for want, corrupt := range map[string]func(tab *Table, b *node){
 		`want "a" and at most 1`:            func(tab *Table, _ *node) { tab.maxNodes = 1 },
 		`"c" is stored as "b"`:              func(_ *Table, b *node) { b.name = "c" },
-		"forgotten nodes, but 1 names":      func(tab *Table, _ *node) { tab.departureOrder = []string{"c"} },
+		"forgotten nodes, but 1 names":      func(tab *Table, _ *node) { tab.departureOrder.PushBack("c") },
 		`"b" is known and forgotten`:        func(tab *Table, b *node) { tab.addTombstone("b", b.admin) },
 		"impossible membership":             func(_ *Table, b *node) { b.admin.Weight = -1 },
 		"nobody decided on":                 func(_ *Table, b *node) { b.admin.Status = Unknown },
