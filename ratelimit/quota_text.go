@@ -32,7 +32,7 @@ func (q Quota) MarshalText() ([]byte, error) {
 func (q *Quota) UnmarshalText(text []byte) error {
 	parsed, err := calendar.Parse(strings.TrimPrefix(string(text), "\ufeff"))
 	if err != nil {
-		return fmt.Errorf("%w: quota %.64q: %v", ErrInvalidLimit, text, err)
+		return fmt.Errorf("%w: quota %.64q: %.150v", ErrInvalidLimit, text, err)
 	}
 	*q = Quota(parsed)
 	return nil

@@ -225,10 +225,10 @@ func (d *decoder) nodes(count uint64) ([]Node, error) {
 		weight := math.Float64frombits(binary.LittleEndian.Uint64(d.rest))
 		d.rest = d.rest[8:]
 		if id == "" || i > 0 && id <= nodes[i-1].ID {
-			return nil, codec.Corrupt(d.kind, "ID %d is %q, want nonempty IDs in ascending order", i, id)
+			return nil, codec.Corrupt(d.kind, "ID %d is %.100q, want nonempty IDs in ascending order", i, id)
 		}
 		if !(weight > 0) || math.IsInf(weight, 1) {
-			return nil, codec.Corrupt(d.kind, "weight of %q is %g, want a finite number > 0", id, weight)
+			return nil, codec.Corrupt(d.kind, "weight of %.100q is %g, want a finite number > 0", id, weight)
 		}
 		nodes = append(nodes, Node{ID: id, Weight: weight, Zone: zone})
 	}
@@ -268,7 +268,7 @@ func (d *decoder) customRing(c config, nodes []Node) (*Ring, error) {
 		case ok && count > uint64(maxTokens-len(points)):
 			return nil, codec.Corrupt(codec.Ring, "more than %d tokens", maxTokens)
 		case !ok || count < 1 || count > uint64(len(d.rest)/tokenSize):
-			return nil, codec.Corrupt(codec.Ring, "tokens of %q are truncated", n.ID)
+			return nil, codec.Corrupt(codec.Ring, "tokens of %.100q are truncated", n.ID)
 		}
 		if c.decodeLimit > 0 && len(points)+int(count) > c.decodeLimit {
 			return nil, codec.Incompatible("ring", "encoding exceeds the WithDecodeLimit of %d tokens", c.decodeLimit)
@@ -277,7 +277,7 @@ func (d *decoder) customRing(c config, nodes []Node) (*Ring, error) {
 		for range count {
 			t := uint64(binary.LittleEndian.Uint32(d.rest))<<16 | uint64(binary.LittleEndian.Uint16(d.rest[4:]))<<48
 			if t < last {
-				return nil, codec.Corrupt(codec.Ring, "tokens of %q are not in ascending order", n.ID)
+				return nil, codec.Corrupt(codec.Ring, "tokens of %.100q are not in ascending order", n.ID)
 			}
 			last = t
 			points = append(points, t|uint64(i))

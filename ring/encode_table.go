@@ -139,7 +139,7 @@ func (d *decoder) cells(t *Table) ([]uint16, error) {
 			return nil, codec.Corrupt(d.kind, "partition %d is on node %d, want less than %d", partition, i, t.Len())
 		}
 		if p.Place(int(i)) != slot {
-			return nil, codec.Corrupt(d.kind, "partition %d has a replica on %q that is a duplicate or violates zone placement", partition, t.Node(int(i)).ID)
+			return nil, codec.Corrupt(d.kind, "partition %d has a replica on %.100q that is a duplicate or violates zone placement", partition, t.Node(int(i)).ID)
 		}
 		cells[k] = i
 	}

@@ -30,11 +30,11 @@ func (c *config) appendPoints(dst []uint64, n Node, i, count int) ([]uint64, err
 		return dst, nil
 	}
 	if c.tokens == nil {
-		return nil, codec.Incompatible("ring", "cannot generate tokens for %q because the token function is not serialized; decode into a ring created with WithTokens", n.ID)
+		return nil, codec.Incompatible("ring", "cannot generate tokens for %.100q because the token function is not serialized; decode into a ring created with WithTokens", n.ID)
 	}
 	tokens := c.tokens(nil, n, count)
 	if len(tokens) == 0 {
-		return nil, fmt.Errorf("%w: the token function returned no tokens for %q", ErrInvalidNode, n.ID)
+		return nil, fmt.Errorf("%w: the token function returned no tokens for %.100q", ErrInvalidNode, n.ID)
 	}
 	if len(dst)+len(tokens) > maxTokens {
 		return nil, fmt.Errorf("%w: more than %d tokens", ErrTooManyNodes, maxTokens)

@@ -43,13 +43,14 @@ func (s *Siblings[T]) UnmarshalJSON(data []byte) error {
 	if string(data) == "null" {
 		return nil
 	}
+	// Errors from encoding/json are truncated, because they quote whole names and numbers.
 	var in siblingsJSON
 	dec := json.NewDecoder(bytes.NewReader(data))
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(&in); errors.Is(err, ErrNewerVersion) {
 		return err
 	} else if err != nil {
-		return corrupt("JSON siblings: %w", err)
+		return corrupt("JSON siblings: %.150w", err)
 	}
 	if _, err := dec.Token(); err != io.EOF {
 		return corrupt("JSON siblings are followed by other data")
@@ -64,7 +65,7 @@ func (s *Siblings[T]) UnmarshalJSON(data []byte) error {
 		for i, raw := range raws {
 			v := version[T]{dot: Dot{id, n - uint64(i)}}
 			if err := json.Unmarshal(raw, &v.value); err != nil {
-				return corrupt("value %d of %s: %w", v.dot.N, quoteID(id), err)
+				return corrupt("value %d of %s: %.150w", v.dot.N, quoteID(id), err)
 			}
 			got.live = append(got.live, v)
 		}

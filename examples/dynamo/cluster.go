@@ -112,7 +112,7 @@ func (c *Cluster) Members() []ring.Node {
 // mu.
 func (c *Cluster) checkMember(name string) error {
 	if !slices.ContainsFunc(c.members, func(m ring.Node) bool { return m.ID == name }) {
-		return fmt.Errorf("node is %q, want one of the %d members", name, len(c.members))
+		return fmt.Errorf("node is %.100q, want one of the %d members", name, len(c.members))
 	}
 	return nil
 }

@@ -36,7 +36,7 @@ func (p *dashboard) serveGuarantee(w http.ResponseWriter, r *http.Request) {
 	for _, name := range []string{"n", "r", "w"} {
 		k, err := strconv.Atoi(r.FormValue(name))
 		if err != nil || k < 1 || k > 9 || name != "n" && k > level["n"] {
-			http.Error(w, fmt.Sprintf("%s is %q, want 1 to N, and N at most 9", name, r.FormValue(name)), http.StatusBadRequest)
+			http.Error(w, fmt.Sprintf("%s is %.100q, want 1 to N, and N at most 9", name, r.FormValue(name)), http.StatusBadRequest)
 			return
 		}
 		level[name] = k
@@ -51,7 +51,7 @@ func (p *dashboard) serveLevels(w http.ResponseWriter, r *http.Request) {
 	writes, writesErr := strconv.Atoi(r.FormValue("w"))
 	n := p.cluster.settings.N
 	if readsErr != nil || writesErr != nil || reads < 1 || writes < 1 || reads > n || writes > n {
-		http.Error(w, fmt.Sprintf("r and w are %q and %q, want 1 to %d", r.FormValue("r"), r.FormValue("w"), n), http.StatusBadRequest)
+		http.Error(w, fmt.Sprintf("r and w are %.100q and %.100q, want 1 to %d", r.FormValue("r"), r.FormValue("w"), n), http.StatusBadRequest)
 		return
 	}
 	p.takeOver()

@@ -87,7 +87,7 @@ func (v *view) fetch(ctx context.Context, id, key string) (string, error) {
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
 	if err == nil && resp.StatusCode != http.StatusOK {
-		err = fmt.Errorf("%s returned %s: %s", id, resp.Status, text)
+		err = fmt.Errorf("%s returned %.100s: %.100s", id, resp.Status, text)
 	}
 	return string(text), err
 }

@@ -37,7 +37,7 @@ func (c *client) read(path string) ([]byte, error) {
 	case http.StatusNotFound:
 		return nil, fmt.Errorf("%s%s: %w", c.address, path, fs.ErrNotExist)
 	}
-	return nil, fmt.Errorf("%s%s: %s", c.address, path, response.Status)
+	return nil, fmt.Errorf("%s%s: %.100s", c.address, path, response.Status)
 }
 
 // open fetches and verifies the latest checkpoint. It returns a reader for the log at that

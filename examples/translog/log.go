@@ -88,7 +88,7 @@ func openCheckpoint(signed []byte, verifier note.Verifier) (tlog.Checkpoint, err
 		return head, err
 	}
 	if head.Origin != verifier.Name() {
-		return head, fmt.Errorf("checkpoint is for the log %q, want %q", head.Origin, verifier.Name())
+		return head, fmt.Errorf("checkpoint is for the log %.100q, want %q", head.Origin, verifier.Name())
 	}
 	return head, nil
 }

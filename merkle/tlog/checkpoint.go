@@ -66,11 +66,11 @@ func (c *Checkpoint) UnmarshalText(text []byte) error {
 	}
 	size, err := strconv.ParseUint(lines[1], 10, 64)
 	if err != nil || strconv.FormatUint(size, 10) != lines[1] {
-		return codec.CorruptIn("tlog", "checkpoint size is %q, want a decimal number", lines[1])
+		return codec.CorruptIn("tlog", "checkpoint size is %.100q, want a decimal number", lines[1])
 	}
 	root, err := base64.StdEncoding.Strict().DecodeString(lines[2])
 	if err != nil || len(root) != merkle.HashSize {
-		return codec.CorruptIn("tlog", "checkpoint root is %q, want %d bytes in base64", lines[2], merkle.HashSize)
+		return codec.CorruptIn("tlog", "checkpoint root is %.100q, want %d bytes in base64", lines[2], merkle.HashSize)
 	}
 	*c = Checkpoint{Origin: lines[0], Size: size, Root: merkle.Hash(root)}
 	if len(lines) > 3 {
@@ -85,9 +85,9 @@ func checkLine(line string) error {
 	case line == "":
 		return errors.New("is empty")
 	case !utf8.ValidString(line):
-		return fmt.Errorf("is %q, want UTF-8", line)
+		return fmt.Errorf("is %.100q, want UTF-8", line)
 	case strings.ContainsFunc(line, func(r rune) bool { return r < ' ' }):
-		return fmt.Errorf("is %q, want no control characters", line)
+		return fmt.Errorf("is %.100q, want no control characters", line)
 	}
 	return nil
 }

@@ -70,7 +70,7 @@ func (t Tile) Path() string {
 func ParseTilePath(path string) (Tile, error) {
 	t, ok := parseTilePath(path)
 	if !ok || t.Path() != path { // reject noncanonical paths
-		return Tile{}, codec.CorruptIn("tlog", "%q is not the path of a tile, such as tile/0/x001/067.p/8", path)
+		return Tile{}, codec.CorruptIn("tlog", "%.100q is not the path of a tile, such as tile/0/x001/067.p/8", path)
 	}
 	return t, nil
 }

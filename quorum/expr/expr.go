@@ -90,7 +90,7 @@ func Weighted(limit int, weights map[string]int) Expr {
 			return invalid(errors.New("expr: node name is empty"))
 		}
 		if w[i] < 1 || w[i] > maxWeight {
-			return invalid(fmt.Errorf("expr: weight of %q is %d, want 1 to %d", name, w[i], maxWeight))
+			return invalid(fmt.Errorf("expr: weight of %.100q is %d, want 1 to %d", name, w[i], maxWeight))
 		}
 		operands[i] = leaf(name)
 		sum += w[i]

@@ -171,14 +171,14 @@ func (p *parser) gate(name string, start, depth int) (*gate, error) {
 	if numbered {
 		var err error
 		if need, err = strconv.Atoi(name[len(word):]); err != nil {
-			return nil, fmt.Errorf("expr: threshold in %q at byte %d is too large", name, start)
+			return nil, fmt.Errorf("expr: threshold in %.100q at byte %d is too large", name, start)
 		}
 	}
 	if word == "weighted" && numbered {
 		return p.weighted(need)
 	}
 	if known := word == "choose" && numbered || name == "majority"; !known {
-		return nil, fmt.Errorf("expr: unknown gate %q at byte %d, want chooseK, majority or weightedK", name, start)
+		return nil, fmt.Errorf("expr: unknown gate %.100q at byte %d, want chooseK, majority or weightedK", name, start)
 	}
 
 	var operands []*gate
@@ -212,7 +212,7 @@ func (p *parser) weighted(need int) (*gate, error) {
 			return nil, err
 		}
 		if _, ok := weights[name]; ok {
-			return nil, fmt.Errorf("expr: duplicate weight for %q at byte %d", name, at)
+			return nil, fmt.Errorf("expr: duplicate weight for %.100q at byte %d", name, at)
 		}
 		if !p.consume('=') {
 			return nil, p.fail("want = and a weight")
@@ -223,7 +223,7 @@ func (p *parser) weighted(need int) (*gate, error) {
 		}
 		weights[name], err = strconv.Atoi(number)
 		if err != nil || quoted {
-			return nil, fmt.Errorf("expr: weight of %q is %q, want a number", name, number)
+			return nil, fmt.Errorf("expr: weight of %.100q is %.100q, want a number", name, number)
 		}
 		if p.consume(')') {
 			return Weighted(need, weights).root, nil

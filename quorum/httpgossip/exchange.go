@@ -127,7 +127,7 @@ func (n *Node) call(ctx context.Context, p peer, m message, closeConn bool) (res
 	}
 	from, _ = url.PathUnescape(resp.Header.Get(nodeHeader)) // empty on error
 	if from == "" || p.name != "" && from != p.name {
-		return message{}, "", fmt.Errorf("response is not from the node that was called: %s is %.255q", nodeHeader, from)
+		return message{}, "", fmt.Errorf("response is not from the node that was called: %s is %.100q", nodeHeader, from)
 	}
 	body, err := httpcall.ReadAtMost(resp.Body, n.maxMessage)
 	if err == nil {
@@ -165,7 +165,7 @@ func (n *Node) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	// Check the recipient, because a node in another cluster may have taken over a down member's
 	// address.
 	if called := r.URL.Query().Get(nodeParameter); called != "" && called != self {
-		http.Error(w, fmt.Sprintf("httpgossip: this is %q, not %.255q", self, called), http.StatusMisdirectedRequest)
+		http.Error(w, fmt.Sprintf("httpgossip: this is %q, not %.100q", self, called), http.StatusMisdirectedRequest)
 		return
 	}
 

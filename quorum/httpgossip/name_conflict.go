@@ -61,7 +61,7 @@ func (c *nameConflict) observe(claim nameconflict.Claim, now time.Time, interval
 func (c *nameConflict) err(name string) error {
 	where := ""
 	if c.address != "" {
-		where = fmt.Sprintf(" at %q", c.address)
+		where = fmt.Sprintf(" at %.100q", c.address)
 	}
 	lasted := c.last.Sub(c.first).Round(time.Second)
 	return fmt.Errorf("httpgossip: another process%s has used this node's name %q for %v; give each process a unique name", where, name, lasted)

@@ -241,7 +241,7 @@ func (c *Client) fetch(ctx context.Context, deadline time.Time, id callID, addre
 	case http.StatusOK:
 		res.body, err = httpcall.ReadAtMost(resp.Body, c.maxValue)
 		if err != nil {
-			return res, fmt.Errorf("httpquorum: reading %q from %s: %w", id.key, id.node, err)
+			return res, fmt.Errorf("httpquorum: reading %.100q from %s: %w", id.key, id.node, err)
 		}
 	default:
 		res.body = httpcall.ErrorText(resp.Body)

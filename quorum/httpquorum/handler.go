@@ -139,7 +139,7 @@ func (h *Handler) serve(ctx context.Context, id callID, check string, body io.Re
 	case id.owner == h.self:
 		return nil, h.store.Put(ctx, id.key, value)
 	case h.hints == nil:
-		return nil, fmt.Errorf("%s keeps no hints, and was called as a fallback for %s", h.self, id.owner)
+		return nil, fmt.Errorf("%s keeps no hints, and was called as a fallback for %.100s", h.self, id.owner)
 	case get:
 		return h.latestHint(ctx, id.owner, id.key)
 	}

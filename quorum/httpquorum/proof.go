@@ -121,5 +121,5 @@ func (c *Client) probeHandler(ctx context.Context, id callID) bool {
 // badMethodError returns the error for a request with an unsupported method or no owner. Its text
 // must not change, because probeHandler compares it with responses from earlier releases.
 func badMethodError(id callID) error {
-	return fmt.Errorf("%s for owner %q, want GET or PUT for a node", id.method, id.owner)
+	return fmt.Errorf("%.20s for owner %.100q, want GET or PUT for a node", id.method, id.owner)
 }

@@ -67,7 +67,7 @@ func (s Stamp) Fork() (Stamp, Stamp) {
 func (s Stamp) Join(o Stamp) (Stamp, error) {
 	id, err := sumIDs(s.id, o.id)
 	if err != nil {
-		return Stamp{}, fmt.Errorf("%w: %v and %v", err, idString(s.id), idString(o.id))
+		return Stamp{}, fmt.Errorf("%w: %.100s and %.100s", err, idString(s.id), idString(o.id))
 	}
 	return Stamp{id, joinEvents(s.event, o.event)}, nil
 }

@@ -29,7 +29,7 @@ func Check(events iter.Seq[Event]) error {
 }
 
 func describe(e Event, err error) error {
-	return fmt.Errorf("%q of %q with %v: %w", e.Text, e.Host, e.Clock, err)
+	return fmt.Errorf("%.100q of %.100q with %v: %w", e.Text, e.Host, e.Clock, err)
 }
 
 // check returns the index of the first inconsistent event and an error describing the problem, or a
@@ -79,13 +79,13 @@ func checkEvent(e Event, n int, hosts map[string][]vclock.Clock) error {
 		}
 		clocks := hosts[id]
 		if len(clocks) == 0 || n > clocks[len(clocks)-1].Get(id) {
-			return fmt.Errorf("clock contains event %d of %q, which never happened", n, id)
+			return fmt.Errorf("clock contains event %d of %.100q, which never happened", n, id)
 		}
 		if n > uint64(len(clocks)) || clocks[n-1].Get(id) != n {
 			continue // the other host's sequence is broken, which checking its events will report
 		}
 		if seen := clocks[n-1]; e.Clock.Compare(seen) != vclock.After {
-			return fmt.Errorf("clock contains event %d of %q, but is not after that event's clock %v", n, id, seen)
+			return fmt.Errorf("clock contains event %d of %.100q, but is not after that event's clock %v", n, id, seen)
 		}
 	}
 	return nil

@@ -51,7 +51,7 @@ func (n *Node) serveKey(r *request) (body []byte, err error) {
 		r.respHeader.Set("Allow", "DELETE, GET, HEAD, PUT")
 		return nil, fmt.Errorf("method is %s, %w", r.Method, errMethod)
 	case wrongKey: // the client has not seen the values that it would delete
-		return nil, badRequest{fmt.Errorf("%s belongs to another key, want the context of %q, or none to delete what is there", wire.HeaderContext, key)}
+		return nil, badRequest{fmt.Errorf("%s belongs to another key, want the context of %.100q, or none to delete what is there", wire.HeaderContext, key)}
 	default:
 		r.status = http.StatusNoContent
 		err = n.remove(r.Context(), c, key, seen)
@@ -82,7 +82,7 @@ func (n *Node) coordinator(r *http.Request) (*quorum.Coordinator, error) {
 		}
 		k, err := strconv.Atoi(q.Get(name))
 		if err != nil || k < 1 || k > n.N {
-			return 0, badRequest{fmt.Errorf("%s is %q, want 1 to %d", name, q.Get(name), n.N)}
+			return 0, badRequest{fmt.Errorf("%s is %.100q, want 1 to %d", name, q.Get(name), n.N)}
 		}
 		return k, nil
 	}
@@ -98,7 +98,7 @@ func (n *Node) coordinator(r *http.Request) (*quorum.Coordinator, error) {
 	opts := []quorum.Option{quorum.WithReadLevel(quorum.Count(reads)), quorum.WithWriteLevel(quorum.Count(writes))}
 	strict := q.Get("strict")
 	if strict != "" && strict != "0" && strict != "1" {
-		return nil, badRequest{fmt.Errorf("strict is %q, want 0 or 1", strict)}
+		return nil, badRequest{fmt.Errorf("strict is %.100q, want 0 or 1", strict)}
 	}
 	if strict == "1" || n.Strict {
 		opts = append(opts, quorum.WithPrimaries(reads, writes))
@@ -117,7 +117,7 @@ func (n *Node) serveGet(r *request, c *quorum.Coordinator, key string, seen vclo
 	}
 	switch v.Len() {
 	case 0:
-		return nil, fmt.Errorf("%w: %q", errNotFound, key)
+		return nil, fmt.Errorf("%w: %.100q", errNotFound, key)
 	case 1:
 		r.respHeader.Set("Content-Type", "application/octet-stream")
 		r.respHeader.Set("X-Content-Type-Options", "nosniff")

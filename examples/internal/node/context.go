@@ -47,7 +47,7 @@ func requestContext(r *http.Request, key string) (seen vclock.Clock, wrongKey bo
 		return seen, false, nil
 	}
 	if err := seen.UnmarshalText([]byte(token)); err != nil {
-		return seen, false, badRequest{fmt.Errorf("%s is %q: %w", wire.HeaderContext, token, err)}
+		return seen, false, badRequest{fmt.Errorf("%s is %.100q: %w", wire.HeaderContext, token, err)}
 	}
 	own := markForKey(key)
 	for id := range seen.All() {

@@ -172,7 +172,7 @@ func (n *Node) remove(ctx context.Context, c *quorum.Coordinator, key string, se
 	}
 	// The read can miss a write that the client has seen, and that write still needs a tombstone.
 	if found.Len() == 0 && found.Context().Merge(n.purged.get(key)).Descends(seen) {
-		return fmt.Errorf("%w: %q", errNotFound, key)
+		return fmt.Errorf("%w: %.100q", errNotFound, key)
 	}
 	if seen == (vclock.Clock{}) {
 		seen = found.Context()
@@ -223,7 +223,7 @@ func (n *Node) replicate(ctx context.Context, c *quorum.Coordinator, prefs []str
 				err = n.putHint(owner, key, stamped{v, epoch})
 			}
 			if err != nil && !isTooLarge(err) && !isStale(err) && !errors.Is(err, storage.ErrReadOnly) {
-				log.Printf("%s: storing the hint for key %q and owner %s failed: %v", n.name, key, owner, err)
+				log.Printf("%s: storing the hint for key %.100q and owner %s failed: %v", n.name, key, owner, err)
 			}
 		},
 	})

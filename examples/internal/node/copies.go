@@ -23,7 +23,7 @@ func (n *Node) buildIndexes() error {
 	return n.engine.Each(func(key string, data []byte) error {
 		v, err := DecodeVersions(data)
 		if err != nil {
-			return fmt.Errorf("%w: decoding the versions of %q: %w", ErrCorruptCopy, key, err)
+			return fmt.Errorf("%w: decoding the versions of %.100q: %w", ErrCorruptCopy, key, err)
 		}
 		n.updateIndexes(key, v, data)
 		return nil
@@ -76,7 +76,7 @@ func versionsIn(engine storage.Engine, key string) (Versions, error) {
 	}
 	v, err := DecodeVersions(data)
 	if err != nil {
-		return Versions{}, fmt.Errorf("decoding the stored versions of %q: %w", key, err)
+		return Versions{}, fmt.Errorf("decoding the stored versions of %.100q: %w", key, err)
 	}
 	return v, nil
 }
@@ -230,7 +230,7 @@ func (n *Node) servePutCopy(r *request) ([]byte, error) {
 		return nil, err
 	}
 	if !n.isMember(owner) {
-		return nil, badRequest{fmt.Errorf("owner is %q, want a member", owner)}
+		return nil, badRequest{fmt.Errorf("owner is %.100q, want a member", owner)}
 	}
 	return nil, n.putCopy(owner, key, stamped{v, n.epochOf(r.Header, r.Header.Get(wire.HeaderFrom))})
 }

@@ -41,7 +41,7 @@ func (n *Node) forward(r *request, key string) ([]byte, error) {
 			return nil, errMaybeDone
 		}
 	}
-	return nil, fmt.Errorf("%w: %q", errNoOwner, key)
+	return nil, fmt.Errorf("%w: %.100q", errNoOwner, key)
 }
 
 // forwardTo proxies a write to owner and relays the response.

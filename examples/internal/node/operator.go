@@ -28,7 +28,7 @@ func (n *Node) Add(ctx context.Context, newcomer ring.Node) (fetched int, err er
 	after := n.members.Ring()
 	if !n.lastStepPending(ctx, "add "+newcomer.ID) {
 		if _, member := after.Lookup(newcomer.ID); member {
-			return 0, fmt.Errorf("%q %w", newcomer.ID, ErrMember)
+			return 0, fmt.Errorf("%.100q %w", newcomer.ID, ErrMember)
 		}
 		if after, err = after.Add(newcomer); err != nil {
 			return 0, err
@@ -43,7 +43,7 @@ func (n *Node) Remove(ctx context.Context, name string) (fetched int, err error)
 	after := n.members.Ring()
 	if !n.lastStepPending(ctx, "remove "+name) {
 		if _, member := after.Lookup(name); !member {
-			return 0, fmt.Errorf("node is %q, %w %v", name, ErrNoMember, n.memberNames())
+			return 0, fmt.Errorf("node is %.100q, %w %v", name, ErrNoMember, n.memberNames())
 		}
 		if after, err = after.Remove(name); err != nil {
 			return 0, err

@@ -247,7 +247,7 @@ func (n *Node) serveMerkle(r *request) ([]byte, error) {
 		return nil, m.Err
 	}
 	if !n.isMember(peer) {
-		return nil, badRequest{fmt.Errorf("%q is not a member, and %s knows of no change that adds it: it has restarted, or the change has ended", peer, n.name)}
+		return nil, badRequest{fmt.Errorf("%.100q is not a member, and %s knows of no change that adds it: it has restarted, or the change has ended", peer, n.name)}
 	}
 	if !n.repairing.acquire(peer, leaseTime) {
 		return nil, errBusy

@@ -179,7 +179,7 @@ func (n *Node) handle(serve handler) http.HandlerFunc {
 		case errors.Is(err, storage.ErrReadOnly):
 			text = "this node's disk is not writable, try another node or retry later"
 		case status == http.StatusInternalServerError:
-			log.Printf("%s: %s %q: %v", n.name, r.Method, r.URL.Path, err)
+			log.Printf("%s: %s %.100q: %v", n.name, r.Method, r.URL.Path, err)
 			text = "internal error, see this node's log"
 		}
 		http.Error(w, text, status)

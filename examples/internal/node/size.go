@@ -34,9 +34,9 @@ type tooLargeError struct {
 
 func (e tooLargeError) Error() string {
 	if e.siblings < 2 {
-		return fmt.Sprintf("value of %q takes %d bytes, want at most %d, because the value and its key share %d bytes", e.key, e.bytes, e.limit, wire.MaxBody)
+		return fmt.Sprintf("value of %.100q takes %d bytes, want at most %d, because the value and its key share %d bytes", e.key, e.bytes, e.limit, wire.MaxBody)
 	}
-	return fmt.Sprintf("%q would have %d concurrent values that take %d bytes, want at most %d: "+
+	return fmt.Sprintf("%.100q would have %d concurrent values that take %d bytes, want at most %d: "+
 		"read the key, merge its values, and write the result with the %s of that response",
 		e.key, e.siblings, e.bytes, e.limit, wire.HeaderContext)
 }

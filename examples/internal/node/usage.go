@@ -91,7 +91,7 @@ func sum(counts map[string]count) (*cms.TopK, *hll.Sketch, error) {
 			err = errors.Join(hot.Merge(&theirHot), clients.Merge(&theirClients))
 		}
 		if err != nil {
-			return nil, nil, fmt.Errorf("counts of %q: %w", id, err)
+			return nil, nil, fmt.Errorf("counts of %.100q: %w", id, err)
 		}
 	}
 	return hot, clients, nil
@@ -190,7 +190,7 @@ func (n *Node) serveHot(r *request) ([]byte, error) {
 	q := cmp.Or(r.URL.Query().Get("n"), "10")
 	limit, err := strconv.Atoi(q)
 	if err != nil || limit < 1 || limit > hotKeys {
-		return nil, badRequest{fmt.Errorf("n is %q, want 1 to %d", q, hotKeys)}
+		return nil, badRequest{fmt.Errorf("n is %.100q, want 1 to %d", q, hotKeys)}
 	}
 	hot, _, err := n.Usage()
 	if err != nil {

@@ -103,7 +103,7 @@ func (c *caller) Do(node string, req *http.Request) (*http.Response, error) {
 	}
 
 	_, _ = ReadBody(resp) // drain the body so that the connection can be reused
-	err = fmt.Errorf("%s: %w: %s", node, ErrForeign, resp.Status)
+	err = fmt.Errorf("%s: %w: %.100s", node, ErrForeign, resp.Status)
 	if proof == misdirected {
 		err = fmt.Errorf("%w, and %w", err, ErrUnsent)
 	}

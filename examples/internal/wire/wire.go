@@ -51,7 +51,7 @@ func ParseVersion(s string) (vclock.Dot, error) {
 	}
 	i := strings.LastIndexByte(s, ':')
 	if i < 0 {
-		return vclock.Dot{}, fmt.Errorf("%s is %q, want actor:number", HeaderVersion, s)
+		return vclock.Dot{}, fmt.Errorf("%s is %.100q, want actor:number", HeaderVersion, s)
 	}
 	n, err := strconv.ParseUint(s[i+1:], 10, 64)
 	return vclock.Dot{ID: s[:i], N: n}, err

@@ -79,7 +79,7 @@ func keyByField(name, mediaType string, field func(body []byte, name string) (st
 	return func(r *http.Request) (string, error) {
 		got, _, _ := strings.Cut(r.Header.Get("Content-Type"), ";")
 		if !strings.EqualFold(strings.TrimSpace(got), mediaType) {
-			return "", fmt.Errorf("content type is %q, want %s", got, mediaType)
+			return "", fmt.Errorf("content type is %.100q, want %s", got, mediaType)
 		}
 		body, err := io.ReadAll(io.LimitReader(r.Body, maxBodySize+1))
 		if err != nil { // do not wrap err, which may reveal internal addresses to the client

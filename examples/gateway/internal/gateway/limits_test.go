@@ -176,6 +176,7 @@ func TestKeyFromBody(t *testing.T) {
 		{"form:user", "application/x-www-form-urlencoded", "user=%20", "field user is missing"},
 		{"form:user", "application/x-www-form-urlencoded", "user=%", "body is not a form"},
 		{"form:user", "multipart/form-data", "user=a", `content type is "multipart/form-data", want application/x-www-form-urlencoded`},
+		{"json:user", strings.Repeat("x", 1000), "{}", `content type is "` + strings.Repeat("x", 100) + `", want application/json`},
 		{"form:user", "application/x-www-form-urlencoded", "user=a" + strings.Repeat(" ", maxBodySize), "body exceeds 65536 bytes"},
 		{"json:user", "application/json; charset=utf-8", `{"x": [{"user": "eve"}], "user": "Ann"}`, "ann"},
 		{"json:user", "application/json", `{"user": "a", "User": "b"}`, "field user is repeated"},

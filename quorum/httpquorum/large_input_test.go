@@ -1,0 +1,65 @@
+package httpquorum_test
+
+import (
+	"errors"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/quorum/httpquorum"
+	"github.com/stretchr/testify/require"
+)
+
+func TestLargeInputs(t *testing.T) {
+	testkit.TestLargeInputs(t, []testkit.LargeInput{
+		largeRequest("separators", "&", func(r *http.Request, s string) { r.URL.RawQuery = s }),
+		largeRequest("repeated parameter", "key=k&", func(r *http.Request, s string) { r.URL.RawQuery = s }),
+		largeRequest("long key", "%FF", func(r *http.Request, s string) { r.URL.RawQuery = "owner=a&key=" + s }),
+		largeRequest("long owner", "\xff", func(r *http.Request, s string) { r.URL.RawQuery = "owner=" + s }),
+		largeRequest("long owner and wrong method", "\xff", func(r *http.Request, s string) {
+			r.Method = http.MethodPost
+			r.URL.RawQuery = "owner=" + s
+		}),
+		largeRequest("long method", "X", func(r *http.Request, s string) { r.Method = s }),
+		largeRequest("long timeout", "9", func(r *http.Request, s string) { r.Header.Set("Quorum-Timeout", s) }),
+		largeRequest("long value", "v", func(r *http.Request, s string) { r.Body = io.NopCloser(strings.NewReader(s)) }),
+
+		largeResponse("long node name", func(r *http.Response, s string) { r.Header.Set("Quorum-Node", s) }),
+		largeResponse("long proof", func(r *http.Response, s string) { r.Header.Set("Quorum-Proof", s) }),
+		largeResponse("long response", func(r *http.Response, s string) { r.Body = io.NopCloser(strings.NewReader(s)) }),
+	})
+}
+
+// largeRequest is a PUT request into which set inserts repetitions of unit.
+func largeRequest(name, unit string, set func(r *http.Request, s string)) testkit.LargeInput {
+	return testkit.LargeInput{Name: name, N: 900, Prepare: func(t testing.TB, n int) (int, func() error) {
+		handler, err := httpquorum.NewHandler("a", &memory{values: map[string][]byte{}}, nil)
+		require.NoError(t, err)
+		r := httptest.NewRequest(http.MethodPut, "/?owner=a&key=k", nil)
+		set(r, strings.Repeat(unit, n))
+		return n * len(unit), func() error {
+			w := httptest.NewRecorder()
+			handler.ServeHTTP(w, r)
+			return errors.New(w.Body.String())
+		}
+	}}
+}
+
+// largeResponse is a response to a GET request into which set inserts a long string.
+func largeResponse(name string, set func(r *http.Response, s string)) testkit.LargeInput {
+	return testkit.LargeInput{Name: name, N: 10_000, Prepare: func(t testing.TB, n int) (int, func() error) {
+		resp := &http.Response{StatusCode: http.StatusOK, Header: http.Header{"Quorum-Proof": {"0"}}, Body: http.NoBody}
+		set(resp, strings.Repeat("\xff", n))
+		transport := roundTripFunc(func(*http.Request) (*http.Response, error) { return resp, nil })
+		client, err := httpquorum.NewClient(func(string) string { return "http://a" }, httpquorum.WithHTTPClient(&http.Client{Transport: transport}))
+		require.NoError(t, err)
+		return n, func() error {
+			_, err := client.Get(t.Context(), at("a", "a"), "k")
+			require.ErrorIs(t, err, httpquorum.ErrForeignAnswer)
+			return err
+		}
+	}}
+}
