@@ -3,7 +3,7 @@
 // partition, a lost disk, a request flood and a node join. It then verifies that no acknowledged
 // write was lost and no deleted key reappeared.
 //
-//	go run ./examples/dynamo                 # with a live dashboard
+//	go run ./examples/dynamo                 # with a live dashboard, until Ctrl-C
 //	go run ./examples/dynamo -headless       # report only; exits 1 if an invariant is violated
 //
 // Package examples/internal/node implements the nodes. This directory contains:
@@ -227,9 +227,10 @@ func (o options) runDemo(ctx context.Context, stdin io.Reader, out io.Writer) (e
 	case ctx.Err() != nil:
 		return nil
 	case err == nil:
+		fmt.Fprintf(out, "traffic continues at %s (Ctrl-C to quit)\n", dash.URL())
 		dash.ShowStep(step{Title: s.finalTitle(), Watch: takeOverPrompt})
 	case clicked:
-		fmt.Fprintln(out, "script stopped from the dashboard; traffic continues")
+		fmt.Fprintln(out, "script stopped from the dashboard; traffic continues (Ctrl-C to quit)")
 		dash.ShowStep(step{Title: "Script stopped: you have taken over", Watch: takeOverPrompt})
 	default:
 		return err

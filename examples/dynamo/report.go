@@ -89,9 +89,9 @@ func (r *report) printRow(name string, t Tally, c *Cluster) error {
 
 var errViolated = errors.New("an invariant is violated")
 
-// printVerdict checks the invariants and prints the findings and results. It returns an error if an
+// printChecks checks the invariants and prints the findings and results. It returns an error if an
 // invariant was violated or an operation failed unexpectedly.
-func (r *report) printVerdict(c *Cluster, d *driver) error {
+func (r *report) printChecks(c *Cluster, d *driver) error {
 	all, err := c.Inspect()
 	if err != nil {
 		return err
@@ -125,6 +125,20 @@ func (r *report) printVerdict(c *Cluster, d *driver) error {
 		return fmt.Errorf("%s failed", cli.Count(r.failed, "client operation"))
 	}
 	return nil
+}
+
+// printVerdict ends the report with a one-line summary. err is the script's result.
+func (r *report) printVerdict(err error) {
+	switch {
+	case err == nil:
+		fmt.Fprintln(r.out, "PASS: no acknowledged write was lost, and no check failed")
+	case errors.Is(err, errViolated):
+		fmt.Fprintln(r.out, "FAIL: the store violated an invariant; see above")
+	case r.failed > 0:
+		fmt.Fprintf(r.out, "FAIL: %s failed unexpectedly\n", cli.Count(r.failed, "client operation"))
+	default:
+		fmt.Fprintln(r.out, "FAIL: the script could not finish")
+	}
 }
 
 // printFindings prints a short summary of each part of the script.

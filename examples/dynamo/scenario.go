@@ -98,8 +98,19 @@ func (s *scenario) phases() []phase {
 	}
 }
 
-// run runs the script. It returns an error if a phase fails or an invariant is violated.
+// run runs the script and prints its report, which ends with a verdict unless the user stopped the
+// script. It returns an error if a phase fails or an invariant is violated.
 func (s *scenario) run(ctx context.Context) error {
+	err := s.runSteps(ctx)
+	stopped := err != nil && ctx.Err() != nil && !errors.Is(err, errViolated)
+	if !stopped {
+		s.report.printVerdict(err)
+	}
+	return err
+}
+
+// runSteps runs every phase and then the final checks.
+func (s *scenario) runSteps(ctx context.Context) error {
 	s.report.printHeader(s.cluster, s.driver)
 	if err := withTimeout(ctx, waitTimeout, s.cluster.AwaitAgreement); err != nil {
 		return err
@@ -128,7 +139,7 @@ func (s *scenario) run(ctx context.Context) error {
 	if err := s.quiesce(ctx); err != nil {
 		return err
 	}
-	if err := s.report.printVerdict(s.cluster, s.driver); err != nil {
+	if err := s.report.printChecks(s.cluster, s.driver); err != nil {
 		return err
 	}
 	sleep.For(ctx, time.Until(showUntil))

@@ -16,6 +16,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/distkit/distkit/examples/internal/cli"
 	"github.com/distkit/distkit/examples/internal/storage"
 	"github.com/distkit/distkit/examples/internal/wire"
 	"github.com/distkit/distkit/merkle"
@@ -31,7 +32,8 @@ var errUndecided = errors.New("for some keys, no up-to-date owner is reachable a
 // catchUpLoop catches up whenever the data directory is found to be stale, and retries until it
 // succeeds.
 func (n *Node) catchUpLoop(ctx context.Context) {
-	last := "" // previous attempt's error, to avoid logging it repeatedly
+	last := ""   // previous attempt's error, to avoid logging it repeatedly
+	dropped := 0 // copies set aside, including by attempts that failed
 	for n.sleep(ctx, n.Interval) {
 		s := n.epochs.get()
 		if !s.stale() {
@@ -46,9 +48,10 @@ func (n *Node) catchUpLoop(ctx context.Context) {
 
 		c := &catchUp{Node: n, epochState: s}
 		err := errors.Join(c.run(ctx), c.close())
+		dropped += c.dropped
 		if err == nil {
-			log.Printf("%s has caught up; outdated copies (%d) were moved to the directory %s", n.name, c.dropped, setAsideDir)
-			last = ""
+			n.logCaughtUp(dropped)
+			last, dropped = "", 0
 			continue
 		}
 		if !n.sleep(ctx, 4*n.Interval) {
@@ -58,6 +61,15 @@ func (n *Node) catchUpLoop(ctx context.Context) {
 			last = err.Error()
 			log.Printf("%s has not caught up yet, and its stale values are rejected until it does: %v", n.name, err)
 		}
+	}
+}
+
+// logCaughtUp reports a successful catch-up, and where to find any copies that it set aside.
+func (n *Node) logCaughtUp(dropped int) {
+	log.Printf("%s has caught up with the other nodes", n.name)
+	if dropped > 0 {
+		log.Printf("%s no longer serves %s from its old data; a copy is in %s, which you can delete",
+			n.name, cli.Count(dropped, "outdated value"), filepath.Join(n.dir, setAsideDir))
 	}
 }
 
