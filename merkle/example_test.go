@@ -120,7 +120,7 @@ func ExampleSession() {
 }
 
 // Two replicas index their rows and compare them over a connection.
-func ExampleSyncAll() {
+func Example() {
 	mine := map[string]string{"apple": "red", "banana": "yellow", "cherry": "red"}
 	theirs := map[string]string{"apple": "red", "banana": "green", "cherry": "red"}
 

@@ -6,6 +6,7 @@ import (
 	"go/parser"
 	"go/token"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/distkit/distkit/internal/testkit/repo"
@@ -48,6 +49,27 @@ func TestExamplesAreSelfContained(t *testing.T) {
 				assert.NotNil(t, e.Play, "Example%s in %s is not self-contained", e.Name, path)
 			}
 		}
+	}
+}
+
+// The overview of the root package and of each top-level package must have an Example that
+// go test runs.
+func TestOverviewExamples(t *testing.T) {
+	for _, pkg := range append(publicPackages(t), ".") {
+		if strings.Contains(pkg, "/") {
+			continue
+		}
+		paths, err := filepath.Glob(filepath.Join(root, pkg, "example*_test.go"))
+		require.NoError(t, err)
+		found := false
+		for _, path := range paths {
+			f, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ParseComments)
+			require.NoError(t, err)
+			for _, e := range doc.Examples(f) {
+				found = found || e.Name == "" && e.Output != "" && e.Play != nil
+			}
+		}
+		assert.True(t, found, "%s has no self-contained func Example with output", pkg)
 	}
 }
 
