@@ -13,7 +13,8 @@ import (
 //
 // To write a sketch back, SET a temporary key and PFMERGE it into the original, between MULTI and
 // EXEC so that no other client replaces the temporary key. Overwriting the original would discard
-// its TTL and other clients' updates.
+// its TTL and other clients' updates. On Redis Cluster, use a hash tag to put both keys in one
+// slot, as in visitors and {visitors}:mine.
 //
 // The sketch allocates 16 KiB for its first key and has a standard error of 0.81%. It hashes with
 // MurmurHash64A and a public seed, so untrusted clients can craft keys that go uncounted or inflate

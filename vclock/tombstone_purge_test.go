@@ -50,3 +50,41 @@ func TestPurgeTombstones(t *testing.T) {
 	send(&a, delayed, 0)
 	assert.Zero(t, a.Len(), "values after a delayed write")
 }
+
+// The steps also apply to a store whose versions are plain counters. Replica c goes down before it
+// can purge, and the key is recreated in the meantime.
+func TestPurgeTombstonesWithCounters(t *testing.T) {
+	type row struct {
+		version int
+		value   string // empty for a tombstone
+	}
+	newer := func(x, y row) row {
+		if y.version > x.version {
+			return y
+		}
+		return x
+	}
+	tombstone := row{version: 7}
+	recreateDuringPurge := func(floor int) []row {
+		a, b, c := tombstone, tombstone, tombstone // steps 1 to 3
+		purge := func(replicas ...*row) {
+			for _, r := range replicas {
+				if *r == tombstone {
+					*r = row{}
+				}
+			}
+		}
+		purge(&a, &b) // step 5, while c is down
+
+		a = row{max(newer(a, b).version, floor) + 1, "new"} // a quorum read, then a quorum write
+		b = a
+
+		latest := newer(newer(a, b), c) // c returns, and read repair spreads the highest version
+		a, b, c = latest, latest, latest
+		purge(&a, &b, &c) // step 5 is retried
+		return []row{a, b, c}
+	}
+
+	assert.Equal(t, make([]row, 3), recreateDuringPurge(0), "without step 4, the write is lost")
+	assert.Equal(t, slices.Repeat([]row{{8, "new"}}, 3), recreateDuringPurge(tombstone.version))
+}

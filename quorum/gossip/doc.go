@@ -16,7 +16,8 @@
 //	}
 //
 // Most callers need [New], [WithCluster], [Table.Join], [Table.Watch] and [Table.Up]. Services
-// without durable state also need [WithReplaceableMembers].
+// without durable state also need [WithReplaceableMembers]. Storage nodes must instead persist the
+// table with [Table.MarshalBinary].
 //
 //   - [Table] is one node's view of the cluster. It is safe for concurrent use.
 //   - [State] holds a node's membership record, liveness, address and metadata.

@@ -5,12 +5,16 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distkit/distkit/quorum"
 	"github.com/distkit/distkit/quorum/gossip"
 	"github.com/distkit/distkit/ring"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -81,6 +85,55 @@ func TestRestartStorageNodes(t *testing.T) {
 			require.Zero(t, failed, "on %s", p.table.Name())
 		}
 	})
+}
+
+// After a full outage, the first nodes to restart must place keys as the whole cluster does, or
+// reads miss their writes once the rest return. Node f joins just before the outage, so a table
+// saved only at startup would not be enough.
+func TestSavedTableAfterFullOutage(t *testing.T) {
+	misplaced := func(restore bool) (keys int) {
+		simulate(t, func(t *testing.T, n *network) {
+			var disks sync.Map
+			start := func(names string) (started []*process) {
+				for name := range strings.SplitSeq(names, "") {
+					table, err := gossip.New(name)
+					require.NoError(t, err)
+					if saved, ok := disks.Load(name); ok && restore {
+						require.NoError(t, table.UnmarshalBinary(saved.([]byte)))
+					}
+					started = append(started, n.join(table, name, []string{"a"}))
+					go func() {
+						for range table.Watch(t.Context()) {
+							data, err := table.MarshalBinary()
+							assert.NoError(t, err)
+							disks.Store(name, data)
+						}
+					}()
+				}
+				time.Sleep(time.Minute)
+				return started
+			}
+			for _, p := range append(start("abcde"), start("f")...) {
+				p.kill()
+			}
+			synctest.Wait()
+
+			first := start("abc")
+			early := memberRing(t, first[0])
+			all := append(first, start("def")...)
+			requireView(t, "abcdef", all...)
+			final := memberRing(t, all[5])
+			for i := range 600 {
+				key := fmt.Sprint("key-", i)
+				if !slices.Equal(early.AppendOwnersString(nil, key, 3), final.AppendOwnersString(nil, key, 3)) {
+					keys++
+				}
+			}
+		})
+		return keys
+	}
+	assert.Positive(t, misplaced(false), "without the saved table")
+	assert.Zero(t, misplaced(true))
 }
 
 // A decommissioned node must stay out of the ring even if its process is started again.
