@@ -43,7 +43,9 @@ func loadName(ctx context.Context, primary, replica *sql.DB, id int64) (string, 
 	}
 	from := primary
 	var current bool
-	err := replica.QueryRowContext(ctx, "SELECT pg_last_wal_replay_lsn() >= $1", written).Scan(&current)
+	check, cancel := context.WithTimeout(ctx, 250*time.Millisecond) // in case the replica hangs
+	defer cancel()
+	err := replica.QueryRowContext(check, "SELECT pg_last_wal_replay_lsn() >= $1", written).Scan(&current)
 	if err == nil && current {
 		from = replica
 	}

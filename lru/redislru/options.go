@@ -184,6 +184,10 @@ func WithErrorHandler(f func(error)) Option {
 // WithLocal passes options such as [lru.WithStats], [lru.WithJitter] and [lru.WithWeigher] to the
 // local cache. TTLs set this way override [WithTTL]. An [lru.WithOnEvict] callback must not use the
 // Cache, block or panic, because it also runs on the goroutines that apply invalidations.
+//
+// The options do not apply to the L2 cache, which keeps serving a value after [lru.WithExpiry] has
+// expired the local copy. Do not use [WithSecondLevel] for values that expire on their own, such as
+// tokens.
 func WithLocal(opts ...lru.Option) Option {
 	return func(c *config) { c.local = append(c.local, opts...) }
 }
