@@ -282,6 +282,10 @@ func (l *Limiter) Wait(ctx context.Context) error { return l.WaitN(ctx, 1) }
 //
 // A token bucket serves waiters in FIFO order, but canceling one does not advance the others; use a
 // [Queue] for that. Window algorithms provide no ordering: the first waiter to retry wins.
+//
+// If callers keep arriving faster than the limit allows, the queue grows until each of them gives up
+// before its turn, or has no time left for its work. To prevent that, pass a separate context with a
+// deadline well below the callers' timeout.
 func (l *Limiter) WaitN(ctx context.Context, n int64) error {
 	c := l.load()
 	if c.MaxBurst == 0 && n > 0 {

@@ -38,6 +38,9 @@
 // the server omits the pushback so that sustained overload does not hold calls open. It still sends
 // one if the key's next token is a long way off, as with limits below 12 per minute.
 //
+// A client waits for the whole pushback, however long, so give calls that have a retry policy a
+// deadline.
+//
 // The RetryInfo status detail gives the earliest retry time, which for an exhausted quota is the
 // end of the period. Clients that use it should add their own jitter.
 //

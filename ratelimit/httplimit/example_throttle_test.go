@@ -1,27 +1,36 @@
 package httplimit_test
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"time"
 
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ratelimit/httplimit"
 )
 
-type throttled struct{ limiter *ratelimit.Limiter }
+type throttled struct {
+	limiter *ratelimit.Limiter
+	maxWait time.Duration
+	next    http.RoundTripper
+}
 
 func (t throttled) RoundTrip(r *http.Request) (*http.Response, error) {
-	if err := t.limiter.Wait(r.Context()); err != nil {
+	ctx, cancel := context.WithTimeout(r.Context(), t.maxWait)
+	defer cancel()
+	if err := t.limiter.Wait(ctx); err != nil {
 		if r.Body != nil {
 			r.Body.Close()
 		}
 		return nil, err
 	}
-	return http.DefaultTransport.RoundTrip(r)
+	return t.next.RoundTrip(r)
 }
 
 // Limit a client to a known rate. The limiter is inside the retrying transport, so retries count too.
+// Keep maxWait well below the callers' timeout, so that an overloaded client still completes calls.
 func ExampleNewTransport_knownRate() {
 	tries := 0
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -36,7 +45,7 @@ func ExampleNewTransport_knownRate() {
 	if err != nil {
 		panic(err)
 	}
-	client := &http.Client{Transport: httplimit.NewTransport(throttled{limiter})}
+	client := &http.Client{Transport: httplimit.NewTransport(throttled{limiter, 2 * time.Second, http.DefaultTransport})}
 	resp, err := client.Get(server.URL)
 	if err != nil {
 		panic(err)

@@ -20,7 +20,8 @@ type KeyFunc func(*http.Request) (string, error)
 //
 // For a request from a trusted proxy, the key is the rightmost X-Forwarded-For address that is not
 // itself a trusted proxy. Entries to the left of it can be spoofed and are ignored. Trust only
-// your own proxies, because 0.0.0.0/0 lets clients choose their key. For cloud load balancers, see
+// your own proxies, because 0.0.0.0/0 lets clients choose their key. The proxy must also add the
+// client's address, which nginx and HAProxy do not do by default. For proxy settings, see
 // https://github.com/distkit/distkit/blob/main/docs/ratelimit/http.md#behind-a-load-balancer.
 //
 // A client on a Unix socket is treated as 127.0.0.1, as is the "unix:" entry that nginx writes for

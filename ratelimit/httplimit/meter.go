@@ -17,6 +17,9 @@ import (
 // whole duration. Set a deadline on handlers that could hang. Put [http.TimeoutHandler] outside the
 // middleware, because it returns while the handler is still running.
 //
+// A WebSocket handler must block until the socket closes. If it returns after the upgrade, the slot
+// is released and [SetCost] fails, so the connection escapes both slots and meters.
+//
 // If no slot is free, a request waits up to 50 ms, because a client can receive a response just
 // before its slot is released. The wait is skipped if the key's previous request was rejected for
 // lack of a slot, or if the key already has as many waiters as slots. A request that gets no slot

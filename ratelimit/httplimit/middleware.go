@@ -42,6 +42,10 @@ func New(d ratelimit.Decider, opts ...Option) (*Middleware, error) {
 // Handler wraps next so that it is called only for allowed requests. It works with net/http, chi
 // and echo.WrapMiddleware; for gin and fiber, use [Middleware.Serve]. It adds three allocations per
 // request (four if the key exceeds 64 bytes), not counting the key function and the limiter.
+//
+// next receives a copy of the request with a new context. When next returns, its changes to the
+// copy, such as the matched pattern, path values and parsed form, are copied back to the caller's
+// request, so outer handlers see them as they would without the middleware.
 func (m *Middleware) Handler(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		m.Serve(w, r, func(r *http.Request) { next.ServeHTTP(w, r) })

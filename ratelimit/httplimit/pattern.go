@@ -20,9 +20,13 @@ import (
 //	/users/*/posts    /users/{_2}/posts
 //	/files/*          /files/; likewise for **, *name, <path:name> and [...name]
 //
-// Surrounding white space is ignored. MuxPatterns returns an error for other syntax that would
-// never match: a wildcard inside a segment, any other use of <, >, [, ] or \, a regular expression,
-// a query string, or a host with a scheme or port.
+// Surrounding white space is ignored. MuxPatterns returns an error for a wildcard inside a path
+// segment, any other use of <, >, [, ] or \ in the path, a query string, or a host with a scheme or
+// port.
+//
+// The host is literal text, and so is other regular expression syntax, such as ^, $ and (. The
+// patterns ^/api/login$ and *.example.com/login are therefore accepted, but do not match the
+// requests they were meant for.
 func MuxPatterns(pattern string) ([]string, error) {
 	pattern = strings.TrimSpace(pattern)
 	slash := strings.IndexByte(pattern, '/')

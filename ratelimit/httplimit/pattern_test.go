@@ -72,3 +72,12 @@ func TestPatternsThatNeverMatch(t *testing.T) {
 		assert.ErrorContains(t, err, want, pattern)
 	}
 }
+
+// A wildcard host and some regular expression syntax are accepted as literal text, as documented.
+func TestPatternsWithLiteralSyntax(t *testing.T) {
+	for _, pattern := range []string{"^/api/login$", "*.example.com/login", "/api/(login|signup)"} {
+		got, err := httplimit.MuxPatterns(pattern)
+		assert.NoError(t, err)
+		assert.Equal(t, []string{pattern}, got)
+	}
+}

@@ -37,8 +37,10 @@ type Rule struct {
 // slots, it pays the largest cost once and takes one slot. A slash between two wildcards is taken to
 // be part of an ID, so /projects/group%2Fname does not match /projects/{id}/{tab}.
 //
-// NewRules returns an error if a pattern is invalid, is duplicated or can never match, or if two
-// rules with the default key and different limits would use the same Redis keys.
+// NewRules returns an error if a pattern is invalid or duplicated, or if two rules with the default
+// key and different limits would use the same Redis keys. It cannot detect every pattern that never
+// matches: a host such as *.example.com, and regular expression syntax such as ^, $ and (, are
+// literal text. See [MuxPatterns].
 func NewRules(rules ...Rule) (*Middleware, error) {
 	m := &Middleware{mux: http.NewServeMux(), byPattern: map[string]*policy{}}
 	var byAddress []ratelimit.Decider // limiters with the default key; custom key functions cannot be compared
