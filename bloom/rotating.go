@@ -31,8 +31,9 @@ import (
 // rotation.
 //
 // Add and Contains read the clock only if WithWindow is set. Methods ending in At take the time as
-// an argument. A backward clock jump does not expire any keys. Times are clamped to the years 1823
-// to 2262.
+// an argument. A backward clock jump does not expire any keys. A timestamp far in the future,
+// however, expires them all, and later keys stop aging until the clock reaches it. Times are clamped
+// to the years 1823 to 2262.
 //
 // Concurrent reads are safe, but writes require exclusive access. The zero value is empty, and
 // adding to it panics; use [NewRotating].
