@@ -118,7 +118,7 @@ func newLocal[K comparable, V any](capacity int, store lru.Store[K, V], config *
 		LoadTimeout:  config.storeTimeout,
 		SaveTimeout:  config.storeTimeout,
 		OnError: func(key K, err error) {
-			config.onError(fmt.Errorf("redislru: key %q: %w", formatKey(key), err))
+			config.onError(fmt.Errorf("redislru: key %.100q: %w", formatKey(key), err))
 		},
 	}
 	// A coarse clock is enough for TTLs, because the follower detects process pauses on every read.

@@ -48,10 +48,10 @@ func checkKeys[K comparable](keys ...K) error {
 		}
 		text, err := marshaler.MarshalText()
 		if err != nil {
-			return fmt.Errorf("redislru: key %v cannot be marshaled as text: %w", key, err)
+			return fmt.Errorf("redislru: key %.100s cannot be marshaled as text: %w", fmt.Sprint(key), err)
 		}
 		if restored, ok := parseKey[K](string(text)); !ok || restored != key {
-			return fmt.Errorf("redislru: key %v does not round-trip through MarshalText and UnmarshalText (text is %q)", key, text)
+			return fmt.Errorf("redislru: key %.100s does not round-trip through MarshalText and UnmarshalText (text is %.100q)", fmt.Sprint(key), text)
 		}
 	}
 	return nil

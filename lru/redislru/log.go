@@ -159,7 +159,7 @@ func parseTail(cmd *redis.Cmd) (tail, error) {
 		return tail{}, err
 	}
 	if len(reply) != 3 || parsePosition(reply[1]).epoch == 0 {
-		return tail{}, fmt.Errorf("unexpected reply while reading the invalidation stream: %v", reply)
+		return tail{}, fmt.Errorf("unexpected reply while reading the invalidation stream: %.100s", fmt.Sprint(reply))
 	}
 
 	t := tail{replID: fmt.Sprint(reply[0]), head: parsePosition(reply[1])}

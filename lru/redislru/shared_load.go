@@ -181,7 +181,7 @@ func (l *sharedLoad[K, V]) decode(key K, data []byte) bool {
 
 func (l *sharedLoad[K, V]) codecFailed(doing string, key K, err error) {
 	l.codecErrors.Add(1)
-	l.config.onError(fmt.Errorf("%w: %s the value of key %q: %w", ErrCodec, doing, formatKey(key), err))
+	l.config.onError(fmt.Errorf("%w: %s the value of key %.100q: %w", ErrCodec, doing, formatKey(key), err))
 }
 
 // Values for the succeeded parameter of releaseLeases and fillRequests.

@@ -60,7 +60,7 @@ func (s *source[K, V]) Delete(ctx context.Context, key K) error {
 func (s *source[K, V]) invalidate(ctx context.Context, key K) {
 	text := formatKey(key)
 	if err := s.outbox.send(context.WithoutCancel(ctx), []string{text}); err != nil {
-		s.config.onError(fmt.Errorf("redislru: invalidation for key %q has not been sent yet: %w", text, err))
+		s.config.onError(fmt.Errorf("redislru: invalidation for key %.100q has not been sent yet: %w", text, err))
 	}
 }
 

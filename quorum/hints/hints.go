@@ -82,7 +82,7 @@ type Stats struct {
 // checkHint returns an error if h is invalid for any store.
 func checkHint(h Hint) error {
 	if h.Owner == "" {
-		return fmt.Errorf("hints: hint for key %q has no owner", h.Key)
+		return fmt.Errorf("hints: hint for key %.100q has no owner", h.Key)
 	}
 	return nil
 }

@@ -105,7 +105,7 @@ func (l *Log) put(now time.Time, h Hint, known bool) (s *segment, end int64, exp
 	}
 	if !known {
 		l.stats.Refused++
-		return nil, 0, nil, fmt.Errorf("hints: owner %q was rejected by WithKnownOwner", h.Owner)
+		return nil, 0, nil, fmt.Errorf("hints: owner %.100q was rejected by WithKnownOwner", h.Owner)
 	}
 
 	h.ID = l.nextID

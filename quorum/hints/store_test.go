@@ -231,6 +231,14 @@ func TestInvalidOpenAndPutArguments(t *testing.T) {
 	require.ErrorContains(t, open(t, t.TempDir()).Put(hints.Hint{Key: "k"}), `hint for key "k" has no owner`)
 }
 
+// Owners and keys can come from a request, whose sender sees the error.
+func TestErrorsWithLongNames(t *testing.T) {
+	long := strings.Repeat("x", 1000)
+	l := open(t, t.TempDir(), hints.WithKnownOwner(func(string) bool { return false }))
+	require.ErrorContains(t, l.Put(hints.Hint{Owner: long}), `owner "`+long[:100]+`" was rejected`)
+	require.ErrorContains(t, l.Put(hints.Hint{Key: long}), `key "`+long[:100]+`" has no owner`)
+}
+
 func TestLogBounds(t *testing.T) {
 	l := open(t, t.TempDir(), hints.WithMaxBytes(2000, 1000), hints.WithKnownOwner(func(owner string) bool { return owner != "stranger" }))
 	require.ErrorContains(t, l.Put(hints.Hint{Owner: "stranger"}), `owner "stranger" was rejected by WithKnownOwner`)
