@@ -95,6 +95,38 @@ func TestLongPauseWithUnlimitedRoute(t *testing.T) {
 	})
 }
 
+// Neither a rejection nor a request that was sent before a pause shows that the pause is over, even if
+// its limit resets long before the pause ends.
+func TestLongPauseWithInconclusiveResponse(t *testing.T) {
+	for name, c := range map[string]struct {
+		status int
+		sentAt time.Duration // the pause begins at one second
+	}{
+		"earlier success": {http.StatusOK, 0},
+		"later rejection": {http.StatusTooManyRequests, 2 * time.Second},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			reset := time.Now().Add(90 * time.Second)
+			client := httplimit.NewTransport(roundTripFunc(func(r *http.Request) (*http.Response, error) {
+				if r.URL.Path == "/slow" {
+					time.Sleep(3 * time.Second)
+					return responseWith(c.status, "RateLimit", `"second";r=0;t=1`), nil
+				}
+				if left := time.Until(reset); left > 0 {
+					return responseWith(http.StatusTooManyRequests, "Retry-After", fmt.Sprint(left.Seconds())), nil
+				}
+				return responseWith(http.StatusOK), nil
+			}), httplimit.WithPacing(), httplimit.WithRetries(0))
+
+			time.AfterFunc(c.sentAt, func() { assert.Equal(t, c.status, statusOf(t, client, "/slow"), name) })
+			time.Sleep(time.Second)
+			assert.Equal(t, http.StatusTooManyRequests, statusOf(t, client, "/"), name)
+			time.Sleep(40 * time.Second)
+			assert.Equal(t, http.StatusOK, statusOf(t, client, "/"), name)
+		})
+	}
+}
+
 // A small top-up must be usable immediately, rather than spread over the time until the reset.
 func TestLongPauseWithSmallTopUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
