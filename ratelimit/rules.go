@@ -55,7 +55,7 @@ func noBurstError(l Limit, kind string) error {
 	// For an uneven share, Share at least doubles the period instead of dividing the event count.
 	// Raising that limit's burst would let all servers together exceed the original limit.
 	if l.Burst <= l.Events/2 {
-		return fmt.Errorf("%w: burst of %v is %d, but a %s has no burst and would allow %d events at once; "+
+		return fmt.Errorf("%w: burst of %v is %d, but a %s has no burst and would allow all %d events immediately; "+
 			"if the limit comes from Share, divide the event count by the number of servers instead, rounding down; "+
 			"otherwise, set the burst to 0", ErrInvalidLimit, l, l.Burst, kind, l.Events)
 	}

@@ -31,7 +31,7 @@ func TestUnevenShareInWindow(t *testing.T) {
 		err := create(must(ratelimit.PerDay(1000).Share(3)))
 		require.ErrorIs(t, err, ratelimit.ErrInvalidLimit)
 		assert.EqualError(t, err, "ratelimit: invalid limit: burst of 1000/3d;burst=333 is 333, but a "+kind+
-			" has no burst and would allow 1000 events at once; if the limit comes from Share, divide the event count"+
+			" has no burst and would allow all 1000 events immediately; if the limit comes from Share, divide the event count"+
 			" by the number of servers instead, rounding down; otherwise, set the burst to 0")
 
 		for events := int64(1); events <= 20; events++ {

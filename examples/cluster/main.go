@@ -94,7 +94,7 @@ func parseFlags(args []string, errs io.Writer) (options, error) {
 	f.StringVar(&o.name, "node", "", "`name` of the node to run; without it, the program runs the demo")
 	f.StringVar(&o.zone, "zone", "", "`zone` of the node; a key's replicas are placed in different zones")
 	f.StringVar(&o.dir, "dir", "", "the node's data `directory`")
-	f.StringVar(&o.join, "join", "", "gossip addresses of all nodes, as `host:port,...`; give every node the same list, so that they can start in any order")
+	f.StringVar(&o.join, "join", "", "gossip addresses of the seed nodes, as `host:port,...`; one running seed is enough, but give every node the same list so that they can start in any order")
 	f.StringVar(&o.gossip, "gossip", "127.0.0.1:0", "listen `address` for gossip, over TCP and UDP")
 	f.StringVar(&o.http, "http", "127.0.0.1:0", "listen `address` for the HTTP API")
 	f.StringVar(&o.at, "at", "", "API `address` of the member that coordinates -add, -remove or -cancel")

@@ -24,8 +24,8 @@ import (
 // If several processes can write, as in a rolling deploy, each must hold a database lock from
 // [OpenStored] until its last commit. As a safeguard, the first write after opening or flushing
 // reads the root page, and returns [merkle.ErrProof] if another process has changed it; reopen the
-// map to continue. This does not detect overlapping transactions, and a map that was opened empty
-// is not checked until it has flushed a change.
+// map to continue. This does not detect overlapping transactions, and an empty map is checked only
+// after a Flush that wrote pages.
 //
 // A StoredMap is not safe for concurrent use. The zero StoredMap is empty and has no database;
 // modifying it panics.
