@@ -90,7 +90,8 @@ func (c *Causal[M]) Receive(from string, stamp Clock, m M) ([]M, error) {
 	defer c.mu.Unlock()
 	dot := Dot{from, stamp.Get(from)}
 	if dot.N == 0 {
-		return nil, fmt.Errorf("vclock: stamp %.100v has no entry for its sender %s", stamp, quoteID(from))
+		// Show several members, since the usual cause is a sender that is named differently in the stamp.
+		return nil, fmt.Errorf("vclock: stamp %.300v has no entry for its sender %s", stamp, quoteID(from))
 	}
 	if sent, mine := stamp.Get(c.id), c.clock.Get(c.id); sent > mine {
 		return nil, fmt.Errorf("vclock: stamp includes %d messages from %s, which has sent only %d", sent, quoteID(c.id), mine)

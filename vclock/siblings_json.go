@@ -39,6 +39,8 @@ func (s Siblings[T]) MarshalJSON() ([]byte, error) {
 // UnmarshalJSON decodes JSON into s. JSON null is a no-op. It returns [ErrCorrupt] for unknown
 // fields, values whose ID is missing from the context, an ID with more values than events, or a
 // value that cannot be decoded as T. On error, s is unchanged.
+//
+// Limit the size of untrusted data first. Each value allocates about 400 bytes, however short it is.
 func (s *Siblings[T]) UnmarshalJSON(data []byte) error {
 	if string(data) == "null" {
 		return nil

@@ -15,6 +15,11 @@ func (t *Table) checkInvariants(sumGaps bool) error {
 	if len(t.departed) != t.departureOrder.Len() || len(t.departed) > tombstonesPerNode*t.maxNodes {
 		return fmt.Errorf("decisions about %d forgotten nodes, but %d names, want at most %d", len(t.departed), t.departureOrder.Len(), tombstonesPerNode*t.maxNodes)
 	}
+	for e := t.departureOrder.Front(); e != nil; e = e.Next() {
+		if name := e.Value.(string); t.departed[name].place != e {
+			return fmt.Errorf("tombstone of %q does not point to its place, so removing it would need a search", name)
+		}
+	}
 	down := 0
 	for name, n := range t.nodes {
 		if _, gone := t.departed[name]; gone {

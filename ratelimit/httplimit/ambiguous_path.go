@@ -63,7 +63,7 @@ func (m *Middleware) policiesOf(r *http.Request) []*policy {
 }
 
 // split returns p's nonempty segments, plus an empty one for the root and for any trailing slash. It
-// stops once p is deeper than every pattern, because further segments cannot change the match.
+// stops once it has more segments than any pattern, because later ones cannot change the match.
 func (m *Middleware) split(p string) []string {
 	segments := []string{""}
 	for segment := range strings.FieldsFuncSeq(p, func(c rune) bool { return c == '/' }) {

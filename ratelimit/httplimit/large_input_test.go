@@ -55,7 +55,7 @@ var largeInputs = []testkit.LargeInput{
 		return http.Header{"Ratelimit": {"a;r=0;t=1" + testkit.Numbered(";%x", n)}}
 	}),
 	largeResponse("parameters that are not integers", func(n int) http.Header {
-		return http.Header{"Ratelimit": {"a;r=0;t=0" + strings.Repeat(";=x", n)}}
+		return http.Header{"Ratelimit": {"a;r=0;t=0" + strings.Repeat(";a=x", n)}}
 	}),
 	largeResponse("long policy name", func(n int) http.Header {
 		return http.Header{"Ratelimit": {`"` + strings.Repeat("a", n) + `";r=0;t=1`}}

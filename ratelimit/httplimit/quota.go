@@ -73,8 +73,8 @@ func secondsToDuration(n int64) time.Duration {
 }
 
 // listItem is a member of a structured field list (RFC 9651). name is its string or token, and
-// params holds only the parameters that have a one-letter name, as all that Quotas reads do, and a
-// non-negative integer value.
+// params holds the parameters with one-letter names and non-negative integer values. Quotas reads no
+// others.
 type listItem struct {
 	name   string
 	params map[string]int64

@@ -50,9 +50,9 @@ func ParseVersion(s string) (vclock.Dot, error) {
 		return vclock.Dot{}, nil
 	}
 	i := strings.LastIndexByte(s, ':')
-	if i < 0 {
+	n, err := strconv.ParseUint(s[i+1:], 10, 64)
+	if i < 0 || err != nil { // err would quote all of the number
 		return vclock.Dot{}, fmt.Errorf("%s is %.100q, want actor:number", HeaderVersion, s)
 	}
-	n, err := strconv.ParseUint(s[i+1:], 10, 64)
-	return vclock.Dot{ID: s[:i], N: n}, err
+	return vclock.Dot{ID: s[:i], N: n}, nil
 }
