@@ -122,10 +122,13 @@ func (r *report) printChecks(c *Cluster, d *driver) error {
 	case len(r.violations) > 0 || !r.converged:
 		return errViolated
 	case r.failed > 0:
-		return fmt.Errorf("%s failed", cli.Count(r.failed, "client operation"))
+		return fmt.Errorf("%s %w", cli.Count(r.failed, "client operation"), errOperationsFailed)
 	}
 	return nil
 }
+
+// errOperationsFailed means that every check passed, but client operations failed.
+var errOperationsFailed = errors.New("failed")
 
 // printVerdict ends the report with a one-line summary. err is the script's result.
 func (r *report) printVerdict(err error) {
@@ -134,7 +137,7 @@ func (r *report) printVerdict(err error) {
 		fmt.Fprintln(r.out, "PASS: no acknowledged write was lost, and no check failed")
 	case errors.Is(err, errViolated):
 		fmt.Fprintln(r.out, "FAIL: the store violated an invariant; see above")
-	case r.failed > 0:
+	case errors.Is(err, errOperationsFailed):
 		fmt.Fprintf(r.out, "FAIL: %s failed unexpectedly\n", cli.Count(r.failed, "client operation"))
 	default:
 		fmt.Fprintln(r.out, "FAIL: the script could not finish")

@@ -71,7 +71,7 @@ func TestVerdictOfUnfinishedScript(t *testing.T) {
 			require.NoError(t, cluster.Kill(n.Name())) // a lone survivor never marks the others down
 		}
 		var out strings.Builder
-		s := &scenario{cluster: cluster, driver: &driver{client: client, work: new(Workload)}, report: &report{out: &out}}
+		s := &scenario{cluster: cluster, driver: &driver{client: client, work: new(Workload)}, report: &report{out: &out, failed: 1}}
 
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()

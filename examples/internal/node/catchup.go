@@ -68,8 +68,8 @@ func (n *Node) catchUpLoop(ctx context.Context) {
 func (n *Node) logCaughtUp(dropped int) {
 	log.Printf("%s has caught up with the other nodes", n.name)
 	if dropped > 0 {
-		log.Printf("%s no longer serves %s from its old data; a copy is in %s, which you can delete",
-			n.name, cli.Count(dropped, "outdated value"), filepath.Join(n.dir, setAsideDir))
+		log.Printf("%s found %s in its old data, which it moved to %s; you can delete that directory",
+			n.name, cli.Count(dropped, "outdated record"), filepath.Join(n.dir, setAsideDir))
 	}
 }
 

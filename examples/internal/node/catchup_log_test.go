@@ -38,7 +38,7 @@ func TestCatchUpLog(t *testing.T) {
 		})
 		assert.Contains(t, logged.String(), victim+" has caught up with the other nodes\n")
 		if restored {
-			assert.Regexp(t, `no longer serves [1-9]\d* outdated values`, logged.String())
+			assert.Regexp(t, `found [1-9]\d* outdated records`, logged.String())
 			assert.Contains(t, logged.String(), aside)
 		} else {
 			assert.NotContains(t, logged.String(), "outdated")
