@@ -33,8 +33,8 @@ var (
 // a deadline, on [Plans] or a Redis limiter. See
 // https://github.com/distkit/distkit/blob/main/docs/ratelimit/clients.md.
 //
-// When new callers can arrive without bound, give the wait its own, shorter deadline, as described
-// for Limiter.WaitN.
+// If callers can arrive faster than the limit allows, give the wait a deadline well below their
+// timeout; see Limiter.WaitN.
 //
 // During a store outage, a call whose n exceeds a token bucket fallback's burst does not wait for the
 // bucket to fill. It fails with ErrWaitTooLong, even without a deadline, and the error gives the retry time.

@@ -51,8 +51,8 @@ func TestPurgeTombstones(t *testing.T) {
 	assert.Zero(t, a.Len(), "values after a delayed write")
 }
 
-// The steps also apply to a store whose versions are plain counters. Replica c goes down before it
-// can purge, and the key is recreated in the meantime.
+// The steps also apply to a store whose versions are plain counters, which this test models without
+// the library. Replica c goes down before it can purge, and the key is recreated in the meantime.
 func TestPurgeTombstonesWithCounters(t *testing.T) {
 	type row struct {
 		version int

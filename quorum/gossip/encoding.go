@@ -14,8 +14,8 @@ const contactsVersion = 1
 
 // MarshalBinary encodes all membership records, the members' addresses and metadata, and this
 // node's latest incarnation. Liveness is not included. Persist the result whenever [Table.Watch]
-// reports a change, so that a restarted node can rebuild its ring immediately and peers can
-// distinguish it from its previous process.
+// reports a change and after calling [Table.Remove], so that a restarted node can rebuild its ring
+// immediately and peers can distinguish it from its previous process.
 func (t *Table) MarshalBinary() ([]byte, error) { return t.AppendBinary(nil) }
 
 // AppendBinary appends the encoding to dst. See [Table.MarshalBinary].

@@ -24,7 +24,7 @@ import (
 // segment, any other use of <, >, [, ] or \ in the path, a query string, or a host with a scheme or
 // port.
 //
-// The host is literal text, and so is other regular expression syntax, such as ^, $ and (. The
+// The host is matched literally, as are regular expression characters such as ^, $ and (. The
 // patterns ^/api/login$ and *.example.com/login are therefore accepted, but do not match the
 // requests they were meant for.
 func MuxPatterns(pattern string) ([]string, error) {

@@ -97,9 +97,9 @@ type transport struct {
 // GetBody. It calls GetBody after the delay, and if that fails, returns the last response with up to
 // 64 KiB of its body. To avoid rejections in the first place, use [WithPacing].
 //
-// The transport reads that body before each retry, and a slow one can block it until the request's
-// deadline, regardless of WithMaxWait. Add credentials in next, not around the transport, so that a
-// retry does not carry an access token that expired during the delay.
+// Before each retry, the transport reads the rejected response's body. WithMaxWait does not
+// interrupt a slow read, so give requests a deadline. Add credentials in next, not around the
+// transport, so that a retry does not carry an access token that expired during the delay.
 func NewTransport(next http.RoundTripper, opts ...TransportOption) http.RoundTripper {
 	if next == nil {
 		next = http.DefaultTransport
