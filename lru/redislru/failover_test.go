@@ -2,6 +2,7 @@ package redislru
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -82,15 +83,22 @@ func TestClusterDeletionsWithFailedMaster(t *testing.T) {
 		options := redis.ClusterOptions{Addrs: []string{nodes[1].addr}, Username: user, Password: password, DialerRetries: 1}
 		return clusterClient(t, options, new(tripCounter))
 	}
-	for _, client := range []redis.UniversalClient{connect("", ""), struct{ *redis.ClusterClient }{connect("cache", "secret")}} {
-		for _, keys := range [][]string{{failed, healthy[0], healthy[1]}, {healthy[0], failed, healthy[1]}} {
-			for i, key := range healthy {
-				nodes[1+i].do("SET", prefix+key, "old")
-			}
-			assert.ErrorIs(t, Invalidate(t.Context(), client, cacheName, keys...), ErrUnavailable)
-			for i, key := range healthy {
-				assert.EqualValues(t, 0, nodes[1+i].do("EXISTS", prefix+key), "%T: key %q of %q", client, key, keys)
-			}
+	invalidate := func(client redis.UniversalClient, keys ...string) {
+		t.Helper()
+		for i, key := range healthy {
+			nodes[1+i].do("SET", prefix+key, "old")
 		}
+		assert.ErrorIs(t, Invalidate(t.Context(), client, cacheName, keys...), ErrUnavailable)
+		for i, key := range healthy {
+			assert.EqualValues(t, 0, nodes[1+i].do("EXISTS", prefix+key), "%T: key %q", client, key)
+		}
+	}
+	plain, wrapped := connect("", ""), struct{ *redis.ClusterClient }{connect("cache", "secret")}
+	for _, client := range []redis.UniversalClient{plain, wrapped} {
+		invalidate(client, failed, healthy[0], healthy[1])
+		invalidate(client, healthy[0], failed, healthy[1])
+	}
+	if !strings.HasPrefix(redis.Version(), "9.23.") { // 9.23 does not report that a master has failed
+		invalidate(plain, append(slices.Repeat([]string{failed}, maxAppendKeys), healthy...)...)
 	}
 }

@@ -24,12 +24,17 @@ func Invalidate[K comparable](ctx context.Context, client redis.UniversalClient,
 	}
 	defer s.stop()
 
+	var firstErr error
 	for chunk := range slices.Chunk(formatKeys(keys), maxAppendKeys) {
-		if _, err := s.publish(ctx, chunk, appendAlways); err != nil {
-			return err
+		_, err := s.publish(ctx, chunk, appendAlways)
+		firstErr = cmp.Or(firstErr, err)
+		// A failed master's keys fail immediately, so continue for the other nodes' keys. Any other
+		// error could cost a timeout per chunk.
+		if err != nil && !isFailedMaster(err) {
+			break
 		}
 	}
-	return nil
+	return firstErr
 }
 
 // InvalidateAll is like [Invalidate] for all keys.
