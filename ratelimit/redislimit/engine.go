@@ -152,8 +152,8 @@ func (noRetryCmd) NoRetry() bool { return true }
 const noopScript = "return 'PONG'"
 
 // Args returns the command to write to the connection. An expired command keeps its key and
-// arguments, because a ClusterClient reads them repeatedly to route it, and since go-redis 9.24
-// panics if they shrink between two reads.
+// arguments, because a ClusterClient reads them repeatedly to route it. In go-redis 9.24, the
+// client panics if they shrink between two reads.
 func (c noRetryCmd) Args() []any {
 	args := c.Cmd.Args()
 	if c.expired.Load() {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ratelimit/redislimit"
+	"github.com/distkit/distkit/ratelimit/redislimit/internal/pipeline"
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -57,6 +58,16 @@ func seededClient(t *testing.T, seed *server) *redis.ClusterClient {
 	return c
 }
 
+// openBreaker makes enough decisions for a failed primary's key to open a circuit breaker.
+func openBreaker(t *testing.T, l *redislimit.Limiter, key string) {
+	t.Helper()
+	for range pipeline.TripAfter {
+		_, err := l.Decide(ctx, key, 1)
+		require.ErrorIs(t, err, redislimit.ErrUnavailable)
+	}
+	require.True(t, l.Stats().Down)
+}
+
 // A limiter whose first key is on a failed primary must still serve the keys on other nodes.
 func TestClusterStartWithFailedPrimary(t *testing.T) {
 	parallelUnlessShort(t)
@@ -72,10 +83,7 @@ func TestClusterStartWithFailedPrimary(t *testing.T) {
 	assert.True(t, results[1].Allowed, "key on a healthy node")
 
 	single := newLimiter(t, seededClient(t, nodes[1]), ratelimit.PerHour(1000))
-	for !single.Stats().Down {
-		_, err = single.Decide(ctx, keys[0], 1)
-		require.ErrorIs(t, err, redislimit.ErrUnavailable)
-	}
+	openBreaker(t, single, keys[0])
 	_, err = single.Decide(ctx, keys[1], 1)
 	assert.NoError(t, err)
 }
@@ -91,9 +99,7 @@ func TestClusterDownClearsAfterFailover(t *testing.T) {
 	client := seededClient(t, nodes[1])
 	l := newLimiter(t, client, ratelimit.PerSecond(1000))
 	require.True(t, canDecide(l, keys[1]))
-	for !l.Stats().Down {
-		require.False(t, canDecide(l, keys[0]))
-	}
+	openBreaker(t, l, keys[0])
 	replica.do(t, "config set cluster-replica-no-failover no")
 	// Wait for the new slot map first, so that no probe can succeed and close the open breaker.
 	eventually(t, func() bool {
@@ -120,9 +126,7 @@ func TestClusterWithoutShardsCommand(t *testing.T) {
 	defer client.Close()
 
 	l := newLimiter(t, client, ratelimit.PerHour(1000))
-	for !l.Stats().Down {
-		require.False(t, canDecide(l, keys[0]))
-	}
+	openBreaker(t, l, keys[0])
 	for _, key := range keys[1:] {
 		assert.True(t, canDecide(l, key), key)
 	}

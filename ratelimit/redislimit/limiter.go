@@ -61,9 +61,11 @@ var ErrUnavailable = pipeline.ErrUnavailable
 //
 // Give a [redis.ClusterClient] several seed addresses so that it can start while a node is
 // unresponsive. Leave ReadOnly, RouteByLatency and RouteRandomly off: they delay such a start by up
-// to five seconds, and have no benefit because every decision is a write. With go-redis 9.24, also
-// set a short ReadTimeout, because such a start can wait for it, and deny CLUSTER SHARDS to the
-// client's user, so that a failed primary affects only its own keys.
+// to five seconds, and have no benefit because every decision is a write.
+//
+// With go-redis 9.24, an unresponsive node can delay the start until the client's ReadTimeout, so
+// keep that short. Also deny CLUSTER SHARDS to the client's user, so that a failed primary affects
+// only its own keys.
 //
 // A [redis.Ring] normally remaps a dead shard's keys, which would reset their usage. The limiter
 // instead applies its failure policy to those keys until the shard recovers or is removed with

@@ -51,6 +51,7 @@ func sendExpiredCommand(t *testing.T, s *server) {
 	l := newLimiter(t, c, ratelimit.PerDay(5), redislimit.WithTimeout(50*time.Millisecond))
 	_, err := l.Decide(ctx, "late", 1)
 	require.ErrorIs(t, err, redislimit.ErrUnavailable)
+	eventually(t, func() bool { return l.Stats().Failures > 0 }) // the caller can time out before its round trip
 	close(hook.release)
 	require.NoError(t, <-hook.result)
 	require.Zero(t, must[int64](t)(s.client.Exists(ctx, "ratelimit:late").Result()), "the call was charged")
@@ -70,7 +71,6 @@ func TestScriptHashRecipe(t *testing.T) {
 	}
 	must[ratelimit.Result](t)(newQuotas(t, s.client, longQuota(5)).Decide(ctx, "key", 1))
 	acquire(t, newSlots(t, s.client, 1))()
-	sendExpiredCommand(t, s)
 	sendExpiredCommand(t, s)
 
 	block := must[[]byte](t)(os.ReadFile("testdata/tables/script_hashes.md"))
