@@ -104,9 +104,10 @@ func overlaps(history []porcupine.Operation) (n int) {
 
 // seedsUntilOverlap yields n seeds, and then keeps going for up to a minute until *overlapping
 // exceeds 10. On a busy machine, each client may finish before the next one starts, which would not
-// test concurrency.
+// test concurrency. That always happens with a single processor, so it uses at least two.
 func seedsUntilOverlap(n uint64, overlapping *int) iter.Seq[uint64] {
 	return func(yield func(uint64) bool) {
+		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(max(2, runtime.GOMAXPROCS(0))))
 		start := time.Now()
 		for seed := uint64(0); seed < n || *overlapping <= 10 && time.Since(start) < time.Minute; seed++ {
 			if !yield(seed) {
