@@ -1,7 +1,5 @@
 package merkle
 
-import "unsafe"
-
 // Clone returns a compact copy of t with the same entries, options and secret. It takes
 // O(n) time and shares no memory with t. [Tree.Snapshot] is faster. Prefer Clone only for a
 // copy that you keep long after t has changed.
@@ -54,34 +52,4 @@ func (t *Tree) moveFrom(from *Tree) {
 	t.height = from.height
 	t.total = from.total
 	t.owner.Store(from.owner.Load())
-}
-
-// SizeBytes returns the tree's memory usage in bytes, including nodes shared with snapshots. It
-// takes O(n/1000) time.
-func (t *Tree) SizeBytes() int {
-	n := int(unsafe.Sizeof(*t))
-	if t.root != nil {
-		n += t.root.sizeBytes(t.height)
-	}
-	return n
-}
-
-// sizeBytes returns the memory used by x and its descendants.
-func (x *inner) sizeBytes(level int) int {
-	n := int(unsafe.Sizeof(*x))
-	if level == 1 {
-		n += int(unsafe.Sizeof(*x.leaves)) + x.n*int(unsafe.Sizeof(leaf{}))
-		if x.cells != nil {
-			n += int(unsafe.Sizeof(*x.cells))
-		}
-		return n
-	}
-	n += int(unsafe.Sizeof(*x.children))
-	if c := x.cachedSketch.Load(); c != nil {
-		n += int(unsafe.Sizeof(*c))
-	}
-	for _, child := range x.children[:x.n] {
-		n += child.sizeBytes(level - 1)
-	}
-	return n
 }

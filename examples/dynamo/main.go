@@ -11,7 +11,7 @@
 //	cluster setup    cluster.go, platform.go, network.go
 //	load generation  workload.go, driver.go
 //	the script       scenario.go, deletes.go, conflict.go, zones.go, flood.go, join.go
-//	verification     report.go, check.go, audit.go, values.go, exact.go
+//	verification     cluster_inspect.go, report.go, check.go, audit.go, values.go, exact.go
 //	the dashboard    web.go, state.go, recent.go, inspect.go, source.go
 package main
 

@@ -33,7 +33,7 @@ import (
 //     run further and further ahead (grpclimit: TestPushbackAfterFlood).
 //
 // HTTP's Retry-After has one-second resolution. Once all tokens within the horizon are promised,
-// retrySeconds in httplimit/problem.go returns a random time from 1 to 5 s, or 5 s for a slow limit
+// retrySeconds in httplimit/stagger.go returns a random time from 1 to 5 s, or 5 s for a slow limit
 // (60 per minute or less). It skips staggering and returns the time until the next token if:
 //
 //   - the next token is at least 5 s away, or tokens are at least 5 s apart
