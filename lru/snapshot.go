@@ -12,9 +12,9 @@ import (
 // unexpired entries in the order of All, with their remaining TTLs and policy counters, without
 // buffering the whole output.
 //
-// Keys and values must be numbers, bools, strings or []byte, or implement UnmarshalBinary and
-// either MarshalBinary or AppendBinary, which is called twice per value. Other types, including
-// plain structs, cause an error; see the example for [Concurrent.WriteTo].
+// Keys and values must be numbers, bools, strings, []byte or byte arrays such as UUIDs, or implement
+// UnmarshalBinary and either MarshalBinary or AppendBinary, which is called twice per value. Other
+// types, including plain structs, cause an error; see the example for [Concurrent.WriteTo].
 //
 // AppendBinary takes precedence, even if it is promoted from an embedded field such as a time.Time.
 // Such a struct must define its own AppendBinary and UnmarshalBinary, or only that field is saved.

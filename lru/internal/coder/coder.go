@@ -33,7 +33,7 @@ const (
 	codeFloat    TypeCode = 0x40
 	codeString   TypeCode = 0x50
 	codeBytes    TypeCode = 0x60
-	codeBinary   TypeCode = 0x70 // the type has MarshalBinary and UnmarshalBinary
+	codeBinary   TypeCode = 0x70 // the type has MarshalBinary and UnmarshalBinary, or is a byte array
 )
 
 // Name returns a readable name for the type. It is not called String because the linker would then
@@ -90,14 +90,29 @@ func New(t reflect.Type, what string) (Coder, error) {
 				return nil
 			}), nil
 	case k == reflect.Slice && t.Elem().Kind() == reflect.Uint8:
-		return lengthCoder(codeBytes,
-			func(b []byte, v any) ([]byte, error) { return append(b, reflect.ValueOf(v).Elem().Bytes()...), nil },
+		return lengthCoder(codeBytes, appendBytes,
 			func(b []byte, v any) error {
 				reflect.ValueOf(v).Elem().SetBytes(bytes.Clone(b))
 				return nil
 			}), nil
+	case k == reflect.Array && t.Elem().Kind() == reflect.Uint8:
+		// The standard library's UUID has no MarshalBinary, and google/uuid's returns the array.
+		// Sharing codeBinary lets each type read the other's snapshots.
+		return lengthCoder(codeBinary, appendBytes,
+			func(b []byte, v any) error {
+				if len(b) != t.Len() {
+					return Corrupt("%v: length is %d, want %d", t, len(b), t.Len())
+				}
+				copy(reflect.ValueOf(v).Elem().Bytes(), b)
+				return nil
+			}), nil
 	}
-	return Coder{}, fmt.Errorf("lru: %s is %v, want a number, bool, string, []byte or a type with MarshalBinary and UnmarshalBinary", what, t)
+	return Coder{}, fmt.Errorf("lru: %s is %v, want a number, bool, string, []byte, byte array or a type with MarshalBinary and UnmarshalBinary", what, t)
+}
+
+// appendBytes appends the contents of a byte slice or array.
+func appendBytes(b []byte, v any) ([]byte, error) {
+	return append(b, reflect.ValueOf(v).Elem().Bytes()...), nil
 }
 
 func appendBool(b []byte, v any) ([]byte, error) {

@@ -88,11 +88,49 @@ func TestTypes(t *testing.T) {
 	}
 }
 
+// reversed is a byte array whose own encoding differs from its contents.
+type reversed [2]byte
+
+func (r reversed) MarshalBinary() ([]byte, error) { return []byte{r[1], r[0]}, nil }
+func (r *reversed) UnmarshalBinary(b []byte) error {
+	*r = reversed{b[1], b[0]}
+	return nil
+}
+
+// A byte array is encoded like a type whose MarshalBinary returns the array, as google/uuid's does.
+func TestByteArrays(t *testing.T) {
+	binary := newCoder[point3](t).Code
+	assert.Equal(t, binary, roundTrip(t, [16]byte{}, [16]byte{1, 15: 2}))
+	assert.Equal(t, binary, roundTrip(t, [300]byte{299: 1}))
+	assert.Equal(t, binary, roundTrip(t, [0]byte{}))
+	assert.Equal(t, binary, roundTrip(t, [2]level{1, 2}))
+
+	want, err := newCoder[point3](t).Append(nil, &point3{1, 2, 3})
+	require.NoError(t, err)
+	got, err := newCoder[[3]byte](t).Append(nil, &[3]byte{1, 2, 3})
+	require.NoError(t, err)
+	assert.Equal(t, want, got)
+
+	_, err = newCoder[[2]byte](t).Take(got, new([2]byte))
+	assert.ErrorIs(t, err, codec.ErrCorrupt)
+	_, err = newCoder[[4]byte](t).Take(got, new([4]byte))
+	assert.ErrorIs(t, err, codec.ErrCorrupt)
+	assert.ErrorContains(t, err, "[4]uint8: length is 3, want 4")
+}
+
+func TestByteArrayWithMarshaler(t *testing.T) {
+	got, err := newCoder[reversed](t).Append(nil, &reversed{8, 9})
+	require.NoError(t, err)
+	assert.Equal(t, []byte{2, 9, 8}, got)
+}
+
 func TestUnsupportedTypes(t *testing.T) {
 	_, err := coder.New(reflect.TypeFor[any](), "value type")
 	assert.ErrorContains(t, err, "lru: value type is interface {}, want")
 	_, err = coder.New(reflect.TypeFor[*big.Int](), "key type")
 	assert.ErrorContains(t, err, "lru: key type is *big.Int, want")
+	_, err = coder.New(reflect.TypeFor[[2]uint16](), "key type")
+	assert.ErrorContains(t, err, "lru: key type is [2]uint16, want")
 	_, err = newCoder[*point3](t).Append(nil, new(*point3))
 	assert.EqualError(t, err, "lru: cannot encode a nil *coder_test.point3")
 }
