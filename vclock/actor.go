@@ -13,7 +13,8 @@ var actorAlphabet = base32.NewEncoding("abcdefghijklmnopqrstuvwxyz234567").WithP
 //
 // An actor must never reuse a counter value. A server that persists its clock can keep its ID
 // across restarts, but one that may have lost any of that state needs a new ID, even if a backup
-// restores the old one. Riak calls this an actor epoch.
+// restores the old one. Riak calls this an actor epoch. A process restored from a VM or container
+// snapshot also needs a new ID, so call NewActor after the restore.
 func NewActor(name string) string {
 	var random [8]byte
 	rand.Read(random[:]) // never fails, as of Go 1.24

@@ -93,7 +93,7 @@ func (s *Slots) Acquire(ctx context.Context, key string) (release func(), r rate
 		return releaseNothing, slotResult(size, size), nil
 	}
 
-	slot := s.keeper.newSlot(name)
+	slot := newSlot(name)
 	if !s.keeper.beginAcquire(slot) {
 		return releaseNothing, r, ErrClosed
 	}

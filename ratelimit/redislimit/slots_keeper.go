@@ -5,9 +5,7 @@ import (
 	"crypto/rand"
 	"maps"
 	"slices"
-	"strconv"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/distkit/distkit/ratelimit/redislimit/internal/pipeline"
@@ -34,10 +32,8 @@ type slot struct {
 // replaces the ID with a tombstone for one TTL, so that a delayed command cannot add the slot
 // again.
 type keeper struct {
-	store  *commander
-	ttl    time.Duration
-	prefix string // random ID prefix that distinguishes this process's slots
-	lastID atomic.Uint64
+	store *commander
+	ttl   time.Duration
 
 	mu        sync.Mutex
 	held      map[string]map[*slot]struct{} // by Redis key name; reset to nil when idle
@@ -65,7 +61,6 @@ func newKeeper(store *commander) *keeper {
 	return &keeper{
 		store:   store,
 		ttl:     store.config.slotTTL,
-		prefix:  rand.Text()[:16] + "-",
 		wake:    make(chan struct{}, 1),
 		closing: make(chan struct{}),
 		revoked: make(chan struct{}),
@@ -74,10 +69,9 @@ func newKeeper(store *commander) *keeper {
 	}
 }
 
-// newSlot returns a slot with a unique ID for the named Redis key.
-func (k *keeper) newSlot(name string) *slot {
-	return &slot{name: name, id: k.prefix + strconv.FormatUint(k.lastID.Add(1), 36)}
-}
+// newSlot returns a slot with a unique ID for the named Redis key. Each ID comes from crypto/rand,
+// because processes restored from one snapshot would share any counter or seed in memory.
+func newSlot(name string) *slot { return &slot{name: name, id: rand.Text()} }
 
 // command builds a slots.lua command that applies action to slots, which must all have the same
 // key.

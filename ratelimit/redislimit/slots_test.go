@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/cryptotest"
 	"testing/synctest"
 	"time"
 
@@ -47,6 +48,23 @@ func inUse(c redis.Cmdable, prefix string) int64 {
 
 // longTTL keeps slots from expiring or being renewed during a test.
 var longTTL = redislimit.WithSlotTTL(time.Hour)
+
+// Processes restored from one snapshot have the same memory, but get different random numbers from
+// the kernel afterward. They must not share slot IDs.
+func TestSlotsInClonedProcesses(t *testing.T) {
+	c, prefix := connect(t)
+	var clones [3]*redislimit.Slots
+	for i := range clones {
+		cryptotest.SetGlobalRandom(t, 1)
+		clones[i] = newSlots(t, c, 2, redislimit.WithPrefix(prefix), longTTL)
+	}
+
+	release := acquire(t, clones[0])
+	defer acquire(t, clones[1])()
+	assert.False(t, hasFreeSlot(clones[2]), "both slots are in use")
+	release()
+	assert.EqualValues(t, 1, inUse(c, prefix))
+}
 
 // Three servers together must make the same decisions as one in-memory Slots, even when sizes
 // change and slots are released twice.
