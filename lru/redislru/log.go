@@ -52,8 +52,8 @@ var (
 	//go:embed log_append.lua
 	appendLua string
 
-	readScript   = redis.NewScript(historyLua + readLua)
-	appendScript = redis.NewScript(appendLua)
+	readScript   = newScript(historyLua + readLua)
+	appendScript = newScript(appendLua)
 )
 
 // position is a log entry's stream ID.

@@ -2,6 +2,7 @@ package redislru
 
 import (
 	"context"
+	"crypto/fips140"
 	"errors"
 	"slices"
 
@@ -21,6 +22,13 @@ func execPipeline(ctx context.Context, pipe redis.Pipeliner) {
 			cmd.SetErr(err)
 		}
 	}
+}
+
+// newScript is like redis.NewScript, but does not panic under GODEBUG=fips140=only. The SHA-1 hash is
+// only the name by which Redis identifies the script.
+func newScript(text string) (s *redis.Script) {
+	fips140.WithoutEnforcement(func() { s = redis.NewScript(text) })
+	return s
 }
 
 // scriptCall holds the keys and arguments for one script invocation.

@@ -6,8 +6,6 @@ import (
 	_ "embed"
 	"strconv"
 	"time"
-
-	"github.com/redis/go-redis/v9"
 )
 
 // L2 stores each key as a Redis string that consists of a stamp and a state. The stamp is the epoch
@@ -37,8 +35,8 @@ var (
 	//go:embed value_fill.lua
 	fillLua string
 
-	lookupScript = redis.NewScript(historyLua + lookupLua)
-	fillScript   = redis.NewScript(fillLua)
+	lookupScript = newScript(historyLua + lookupLua)
+	fillScript   = newScript(fillLua)
 )
 
 // isLease reports whether an L2 string, such as "17 4f2a lTOKEN", holds a lease.

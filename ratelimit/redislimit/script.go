@@ -1,6 +1,7 @@
 package redislimit
 
 import (
+	"crypto/fips140"
 	_ "embed"
 	"fmt"
 	"slices"
@@ -18,7 +19,13 @@ type script struct {
 	text string
 }
 
-func newScript(text string) script { return script{redis.NewScript(text), text} }
+// newScript exempts the script's SHA-1 hash from GODEBUG=fips140=only, under which computing it would
+// panic. The hash is only the name by which Redis identifies the script.
+func newScript(text string) script {
+	s := script{text: text}
+	fips140.WithoutEnforcement(func() { s.Script = redis.NewScript(text) })
+	return s
+}
 
 // Keys are passed to the scripts as arguments, never interpolated into their source. The scripts
 // also run in Lua 5.4, which Dragonfly uses. All future releases must be able to read the values
