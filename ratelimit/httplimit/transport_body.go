@@ -41,7 +41,7 @@ func bufferBody(resp *http.Response) {
 		return
 	}
 	data, err := io.ReadAll(io.LimitReader(resp.Body, maxBuffered+1))
-	resp.Body.Close() // closes the connection unless the body was read to the end
+	resp.Body.Close() // may close the connection if the body was not read to the end
 	if len(data) > maxBuffered {
 		data = data[:maxBuffered]
 		err = errTruncated
