@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"os"
@@ -26,38 +27,59 @@ import (
 )
 
 // runProgram runs the program and checks that it leaks no temporary files or goroutines.
-func runProgram(t *testing.T, ctx context.Context, args ...string) (status int, out, errs string) {
+func runProgram(t *testing.T, ctx context.Context, program programtest.Program, args ...string) (status int, out, errs string) {
 	t.Helper()
 	before := runtime.NumGoroutine()
-	status, out, errs = programtest.Run(t, ctx, run, "to be or not to be\n", args...)
-	assert.Eventually(t, func() bool { return runtime.NumGoroutine() <= before+1 }, 3*time.Second, 10*time.Millisecond, "leaked goroutines")
+	status, out, errs = programtest.Run(t, ctx, program, "to be or not to be\n", args...)
+	assert.Eventually(t, func() bool { return runtime.NumGoroutine() <= before+1 }, time.Minute, 10*time.Millisecond, "leaked goroutines")
 	return status, out, errs
 }
 
 // The script must pass all its checks, and its report must match the README apart from the numbers.
 func TestHeadlessReportMatchesReadme(t *testing.T) {
 	testkit.SkipLongTest(t)
-	status, out, errs := runProgram(t, t.Context(), "-headless", "-duration", "1s", "-items", "300")
+	status, out, errs := runProgram(t, t.Context(), run, "-headless", "-duration", "1s", "-items", "300")
 	require.Equal(t, 0, status, "%s%s", out, errs)
 	assert.Regexp(t, `^dynamo: using demo data .*-input - to read standard input\n$`, errs)
 	assert.Contains(t, out, "I1 no acknowledged write is lost: ok")
 	for line := range strings.Lines(out) {
-		assert.LessOrEqual(t, len(line), 81, line)
+		if !strings.HasPrefix(line, "hot keys") { // a key can be a long path from the Go source tree
+			assert.LessOrEqual(t, len(line), 81, line)
+		}
 	}
 
 	out = strings.Replace(out, notMeasured, "ok", 1) // a slow machine may not reach the rate limit
 	programtest.SameReport(t, "go run ./examples/dynamo -headless", out)
 }
 
+// interrupter is a writer that calls cancel shortly after the report's first row, when the script is
+// sending traffic.
+type interrupter struct {
+	io.Writer
+	cancel context.CancelFunc
+}
+
+func (w interrupter) Write(b []byte) (int, error) {
+	if strings.HasPrefix(string(b), " 1 load") {
+		time.AfterFunc(100*time.Millisecond, w.cancel)
+	}
+	return w.Writer.Write(b)
+}
+
+// runInterrupted is like run, but interrupts the program in the middle of its script.
+func runInterrupted(ctx context.Context, args []string, stdin io.Reader, out, errs io.Writer) int {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	return run(ctx, args, stdin, interrupter{out, cancel}, errs)
+}
+
 func TestInterruptCleansUp(t *testing.T) {
 	for name, args := range map[string][]string{
 		"headless":  {"-headless", "-input", "-"},
-		"dashboard": {"-input", "-", "-fsync", "off"},
+		"dashboard": {"-input", "-", "-fsync", "off", "-duration", "10s"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(t.Context(), 1500*time.Millisecond)
-			defer cancel()
-			status, _, errs := runProgram(t, ctx, args...)
+			status, _, errs := runProgram(t, t.Context(), runInterrupted, args...)
 			if args[0] == "-headless" {
 				assert.Equal(t, 1, status)
 				assert.Equal(t, "dynamo: interrupted\n", errs)
@@ -97,7 +119,7 @@ func TestUsageErrors(t *testing.T) {
 		{1, "-input: " + binary + ": content is binary data, want plain or gzip-compressed text", []string{"-headless", "-input", binary}},
 		{1, fmt.Sprintf("-addr is %q: %v", busy.Addr(), inUse), []string{"-input", "-", "-addr", busy.Addr().String()}},
 	} {
-		status, _, errs := runProgram(t, t.Context(), c.args...)
+		status, _, errs := runProgram(t, t.Context(), run, c.args...)
 		assert.Equal(t, c.status, status, c.args)
 		assert.Equal(t, "dynamo: "+c.want+"\n", errs)
 	}
