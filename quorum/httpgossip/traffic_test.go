@@ -23,9 +23,19 @@ import (
 var (
 	members  = flag.Int("members", 10, "cluster size in TestTraffic")
 	nameSize = flag.Int("name", 17, "bytes per member name in TestTraffic")
-	replaced = flag.Int("replace", 5, "number of members that TestTraffic replaces")
+	replaced = flag.Int("replace", 9, "number of members that TestTraffic replaces")
 	metaSize = flag.Int("meta", 0, "bytes of metadata per member in TestTraffic")
 )
+
+// deployTraffic holds the rolling deploy column of the table in docs/gossip.md, in bytes per second,
+// for each row's arguments.
+var deployTraffic = map[trafficArgs]int{
+	{members: 10, name: 17, replace: 9}:             12_000,
+	{members: 100, name: 17, replace: 99}:           51_000,
+	{members: 300, name: 25, meta: 70, replace: 20}: 170_000,
+}
+
+type trafficArgs struct{ members, name, meta, replace int }
 
 // meter is an in-memory transport that counts the size of requests and responses in HTTP/1.1 wire
 // format.
@@ -104,5 +114,8 @@ func TestTraffic(t *testing.T) {
 		})
 		t.Logf("%d members, bytes per second per node: %d idle, %d in a rolling deploy", *members, idle, deploying)
 		require.Less(t, idle, 2600+10**members)
+		if want, ok := deployTraffic[trafficArgs{*members, *nameSize, *metaSize, *replaced}]; ok {
+			require.InEpsilon(t, want, deploying, 0.05, "bytes per second in a rolling deploy")
+		}
 	})
 }
