@@ -28,7 +28,8 @@ func (q Quota) MarshalText() ([]byte, error) {
 // uses UTC days, but it can take a period, as in "unlimited a month from day 15". "no quota" is the
 // zero Quota, which rejects the key.
 //
-// Zone names are resolved by [time.LoadLocation]. Errors wrap [ErrInvalidLimit].
+// Zone names are resolved by [time.LoadLocation]. If your container image has no time zone database,
+// import [time/tzdata]. Errors wrap [ErrInvalidLimit].
 func (q *Quota) UnmarshalText(text []byte) error {
 	parsed, err := calendar.Parse(strings.TrimPrefix(string(text), "\ufeff"))
 	if err != nil {

@@ -47,6 +47,9 @@ type Log struct {
 // Open opens the log in dir, durably creating the directory if needed. It truncates any partial
 // record or trailing zeros left in a segment by a crash.
 //
+// The permissions of new files and directories follow the umask. If hints contain private values,
+// create dir with mode 0700 first.
+//
 // Other corruption and unreadable sectors lose only the affected records: Open succeeds, Stats
 // counts them, and Close returns [ErrCorrupt]. Files in a newer format are left intact for a newer
 // release to deliver, and make Close return [ErrNewerVersion].
