@@ -18,7 +18,8 @@ const (
 	overdueFactor = 10
 	// probeEvery is the interval between probes of a silent replica.
 	probeEvery = time.Second
-	// maxNodes bounds memory use if callers pass arbitrarily many node names.
+	// maxNodes bounds the state kept for nodes that are no longer in use. A node survives one sweep
+	// after its last use, so there is a sweep for every maxNodes/2 new names.
 	maxNodes = 1 << 14
 )
 
@@ -32,9 +33,9 @@ type Monitor struct {
 	MinOverdueAfter time.Duration
 
 	median    CachedQuantile
-	replicas  sync.Map     // maps a node name to its *Replica
-	nodes     atomic.Int32 // number of entries in replicas
-	waiting   atomic.Int32 // number of replicas with waitingSince set; 0 lets callers skip the lookup
+	replicas  sync.Map      // maps a node name to its *Replica
+	added     atomic.Uint32 // number of names ever added to replicas; may wrap around
+	waiting   atomic.Int32  // number of replicas with waitingSince set; 0 lets callers skip the lookup
 	latencies histogram
 	recent    recentLatency
 }
@@ -48,22 +49,34 @@ type Replica struct {
 	probedAt atomic.Int64
 	slots    atomic.Int64 // number of Background slots held by its calls
 	score    atomic.Int64 // moving average of its latency, in nanoseconds
+	unused   atomic.Bool  // set by sweep, and cleared by the next lookup
 }
 
-// Replica returns the state for a node, creating it if necessary. Once maxNodes are tracked, an
-// unknown node gets a temporary state that is not stored.
+// Replica returns the state for a node, creating it if necessary.
 func (m *Monitor) Replica(node string) *Replica {
-	if r, ok := m.replicas.Load(node); ok {
-		return r.(*Replica)
+	value, ok := m.replicas.Load(node)
+	if !ok {
+		value, ok = m.replicas.LoadOrStore(node, new(Replica))
 	}
-	if m.nodes.Load() >= maxNodes {
-		return new(Replica)
+	if !ok && m.added.Add(1)%(maxNodes/2) == 0 {
+		m.sweep()
 	}
-	r, had := m.replicas.LoadOrStore(node, new(Replica))
-	if !had {
-		m.nodes.Add(1)
+	r := value.(*Replica)
+	if r.unused.Load() { // check first, so that most lookups write no shared memory
+		r.unused.Store(false)
 	}
-	return r.(*Replica)
+	return r
+}
+
+// sweep forgets the nodes that have not been looked up since the previous sweep. It keeps any that
+// hold background slots, because a hung replica would otherwise get a second share of them.
+func (m *Monitor) sweep() {
+	for node, value := range m.replicas.Range {
+		if r := value.(*Replica); r.unused.Swap(true) && r.slots.Load() == 0 {
+			m.replicas.Delete(node)
+			m.stopWaiting(r)
+		}
+	}
 }
 
 // Latencies returns a snapshot of the latency histogram.
@@ -89,7 +102,12 @@ func (m *Monitor) MarkResponsive(node string, took time.Duration) {
 	if m.waiting.Load() == 0 || took >= m.MinOverdueAfter && took >= m.OverdueAfter() {
 		return
 	}
-	if r := m.Replica(node); r.waitingSince.Load() != 0 && r.waitingSince.Swap(0) != 0 {
+	m.stopWaiting(m.Replica(node))
+}
+
+// stopWaiting undoes MarkWaiting.
+func (m *Monitor) stopWaiting(r *Replica) {
+	if r.waitingSince.Load() != 0 && r.waitingSince.Swap(0) != 0 {
 		m.waiting.Add(-1)
 	}
 }

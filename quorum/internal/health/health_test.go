@@ -49,13 +49,30 @@ func TestOverdueAfterTracksMedian(t *testing.T) {
 	require.InEpsilon(t, 500*ms, m.OverdueAfter(), 0.125)
 }
 
+// As names come and go, a monitor forgets the departed nodes, but not those that are in use or hold
+// background slots.
 func TestMonitorNodeLimit(t *testing.T) {
-	var m Monitor
-	for i := range maxNodes {
-		m.Replica(fmt.Sprint(i))
+	m := Monitor{MinOverdueAfter: time.Hour}
+	gone, hung, active := m.Replica("gone"), m.Replica("hung"), m.Replica("active")
+	m.MarkWaiting(gone, Now())
+	m.MarkWaiting(hung, Now())
+	require.True(t, (&Background{Limit: 1}).Acquire(hung))
+	for i := range 3 * maxNodes {
+		name := fmt.Sprint(i)
+		require.Same(t, m.Replica(name), m.Replica(name))
+		if i%1000 == 0 {
+			require.Same(t, active, m.Replica("active"))
+		}
 	}
-	require.Same(t, m.Replica("0"), m.Replica("0"))
-	require.NotSame(t, m.Replica("new"), m.Replica("new"))
+
+	tracked := 0
+	for range m.replicas.Range {
+		tracked++
+	}
+	require.LessOrEqual(t, tracked, maxNodes+2)
+	require.NotSame(t, gone, m.Replica("gone"))
+	require.Same(t, hung, m.Replica("hung"))
+	require.EqualValues(t, 1, m.waiting.Load())
 }
 
 func TestHistogram(t *testing.T) {
