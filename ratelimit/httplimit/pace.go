@@ -23,10 +23,17 @@ import (
 //
 // Pacing suits per-second and per-minute limits. It would also spread a monthly quota over the
 // whole month, which can delay each request by 30 seconds once half is used.
-func WithPacing() TransportOption { return func(t *transport) { t.pacer = &pacer{} } }
+//
+// A transport paces at most 1,000 hosts at a time. To make room for a new host, it forgets one that
+// is idle. If all 1,000 are in use, the new host is not paced.
+func WithPacing() TransportOption {
+	return func(t *transport) { t.pacer = &pacer{maxWait: &t.maxWait} }
+}
 
 // pacer implements WithPacing. It keeps a separate schedule per host.
 type pacer struct {
+	maxWait *time.Duration // the transport's setting, which a later option may change
+
 	mu    sync.Mutex
 	hosts map[string]*hostSchedule
 }
@@ -46,24 +53,19 @@ type hostSchedule struct {
 }
 
 const (
-	maxHosts     = 1000 // additional hosts are not paced
+	maxHosts     = 1000 // capacity of pacer.hosts
 	lowRemaining = 10   // pace once this few events remain, even if the limit is unknown
 )
 
-// host returns a host's schedule, creating it if necessary. At maxHosts, it first evicts the
-// schedules that are idle and expired, and returns nil if that frees no space. The caller must hold
-// p.mu.
+// host returns a host's schedule, creating it if necessary. It returns nil if maxHosts other hosts
+// are in use. The caller must hold p.mu.
 func (p *pacer) host(name string, now time.Time) *hostSchedule {
 	h := p.hosts[name]
 	if h != nil {
 		return h
 	}
 	if len(p.hosts) >= maxHosts {
-		for name, old := range p.hosts {
-			if old.waiting+old.inFlight == 0 && old.expiresAt.Before(now) {
-				delete(p.hosts, name)
-			}
-		}
+		p.evict(now)
 		if len(p.hosts) >= maxHosts {
 			return nil
 		}
@@ -76,16 +78,46 @@ func (p *pacer) host(name string, now time.Time) *hostSchedule {
 	return h
 }
 
-// wait blocks until a request to host may be sent, for at most maxWait. It returns the host's
+// evict removes the schedules that have expired, which changes no host's pacing. If there are none,
+// it removes the one that would last the longest among those not in use, such as a day-long pause.
+// The caller must hold p.mu.
+func (p *pacer) evict(now time.Time) {
+	var victim string
+	var longest time.Duration
+	for name, h := range p.hosts {
+		if p.inUse(h, now) {
+			continue
+		}
+		switch left := max(h.next.Sub(now), h.expiresAt.Sub(now)); {
+		case left <= 0:
+			delete(p.hosts, name)
+		case left > longest:
+			victim, longest = name, left
+		}
+	}
+	if len(p.hosts) >= maxHosts && longest > 0 {
+		delete(p.hosts, victim)
+	}
+}
+
+// inUse reports whether h has requests, a pause that a request would wait out, or unexpired limits
+// that were reported within maxWait. The caller must hold p.mu.
+func (p *pacer) inUse(h *hostSchedule, now time.Time) bool {
+	paused := now.Before(h.next) && h.next.Sub(now) <= *p.maxWait
+	limited := now.Before(h.expiresAt) && now.Sub(h.updatedAt) <= *p.maxWait
+	return h.waiting+h.inFlight > 0 || paused || limited
+}
+
+// wait blocks until a request to host may be sent, for at most budget. It returns the host's
 // schedule, which the caller must pass to finish after the round trip, or nil if the host is not
 // paced. If ctx is canceled during the wait, it returns nil and the cause.
-func (p *pacer) wait(ctx context.Context, host string, maxWait time.Duration) (*hostSchedule, error) {
+func (p *pacer) wait(ctx context.Context, host string, budget time.Duration) (*hostSchedule, error) {
 	start := time.Now()
-	h, waits := p.enter(host, start, maxWait)
+	h, waits := p.enter(host, start, budget)
 	if !waits {
 		return h, nil
 	}
-	err := p.awaitTurn(ctx, h, start.Add(maxWait))
+	err := p.awaitTurn(ctx, h, start.Add(budget))
 
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -98,9 +130,9 @@ func (p *pacer) wait(ctx context.Context, host string, maxWait time.Duration) (*
 }
 
 // enter registers a request with its host's schedule. The request is counted as waiting if its turn
-// is expected within maxWait. Otherwise it is counted as in flight and should be sent immediately.
+// is expected within budget. Otherwise it is counted as in flight and should be sent immediately.
 // h is nil if the host is not paced.
-func (p *pacer) enter(host string, now time.Time, maxWait time.Duration) (h *hostSchedule, waits bool) {
+func (p *pacer) enter(host string, now time.Time, budget time.Duration) (h *hostSchedule, waits bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	h = p.host(host, now)
@@ -114,7 +146,7 @@ func (p *pacer) enter(host string, now time.Time, maxWait time.Duration) (h *hos
 	if now.Before(h.resetAt) && h.resetAt.Before(turn) {
 		turn = h.resetAt
 	}
-	if turn.Sub(now) > maxWait {
+	if turn.Sub(now) > budget {
 		h.inFlight++
 		return h, false
 	}
@@ -153,7 +185,7 @@ func (p *pacer) awaitTurn(ctx context.Context, h *hostSchedule, end time.Time) e
 
 // finish marks a request as no longer in flight, and updates the schedule from the limits that its
 // response reports. sent is when the request was sent. resp is nil if the round trip failed.
-func (p *pacer) finish(h *hostSchedule, sent time.Time, resp *http.Response, maxWait time.Duration) {
+func (p *pacer) finish(h *hostSchedule, sent time.Time, resp *http.Response) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	h.inFlight--
@@ -198,7 +230,7 @@ func (p *pacer) finish(h *hostSchedule, sent time.Time, resp *http.Response, max
 	// without limits may come from an unlimited route, and limits that last as long as the pause
 	// would spread a small top-up over all of it.
 	acceptedSincePause := !rejected && !stale && !sent.Before(h.pausedAt)
-	if acceptedSincePause && valid > 0 && h.next.Sub(now.Add(valid)) > maxWait {
+	if acceptedSincePause && valid > 0 && h.next.Sub(now.Add(valid)) > *p.maxWait {
 		h.next = now
 	}
 	if earliest := now.Add(hold); hold > 0 && h.next.Before(earliest) && (rejected || !stale) {

@@ -1,0 +1,91 @@
+package httplimit_test
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distkit/distkit/ratelimit/httplimit"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// manyHosts is a pacing transport to a server "x" and any number of other hosts.
+type manyHosts struct {
+	t         *testing.T
+	transport http.RoundTripper
+	response  *http.Response // the next response
+	visited   int
+}
+
+func newManyHosts(t *testing.T) *manyHosts {
+	m := &manyHosts{t: t}
+	respond := roundTripFunc(func(*http.Request) (*http.Response, error) { return m.response, nil })
+	m.transport = httplimit.NewTransport(respond, httplimit.WithPacing(), httplimit.WithRetries(0))
+	return m
+}
+
+// call sends a request that gets the given response, and returns how long the request was delayed.
+func (m *manyHosts) call(host string, response *http.Response) time.Duration {
+	m.response = response
+	start := time.Now()
+	_, err := m.transport.RoundTrip(httptest.NewRequest(http.MethodGet, "http://"+host, nil))
+	require.NoError(m.t, err)
+	return time.Since(start)
+}
+
+// visit calls n new hosts.
+func (m *manyHosts) visit(n int, response *http.Response) {
+	for range n {
+		m.visited++
+		m.call(fmt.Sprint("host-", m.visited), response)
+	}
+}
+
+func pauseFor(seconds string) *http.Response {
+	return responseWith(http.StatusTooManyRequests, "Retry-After", seconds)
+}
+
+func halfUsedDailyQuota() *http.Response {
+	return responseWith(http.StatusOK, "RateLimit", `"day";r=400;t=80000`, "RateLimit-Policy", `"day";q=1000;w=86400`)
+}
+
+// A pause must survive calls to more hosts than the transport tracks, even if it is still longer
+// than WithMaxWait when they are made.
+func TestPauseAmongManyHosts(t *testing.T) {
+	for name, others := range map[string]*http.Response{
+		"no limits":       responseWith(http.StatusOK),
+		"day-long pauses": pauseFor("86400"),
+	} {
+		for pause, want := range map[string]time.Duration{"45": 5 * time.Second, "90": 50 * time.Second} {
+			synctest.Test(t, func(t *testing.T) {
+				m := newManyHosts(t)
+				m.visit(1100, others)
+				m.call("x", pauseFor(pause))
+				m.visit(1100, others)
+				time.Sleep(40 * time.Second)
+				assert.Equal(t, want, m.call("x", responseWith(http.StatusOK)), "%s, pause of %s s", name, pause)
+			})
+		}
+	}
+}
+
+// Hosts with long quotas keep their place only while they are in use.
+func TestNewHostAfterManyQuotas(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newManyHosts(t)
+		m.visit(1000, halfUsedDailyQuota())
+		m.call("x", pauseFor("5"))
+		assert.Zero(t, m.call("x", responseWith(http.StatusOK)), "1,000 other hosts are in use")
+
+		time.Sleep(2 * time.Minute)
+		m.call("x", responseWith(http.StatusOK, "RateLimit", `"minute";r=5;t=50`))
+		m.visit(1100, responseWith(http.StatusOK))
+		m.call("x", responseWith(http.StatusOK, "RateLimit", `"minute";r=4;t=50`))
+		m.visit(1100, halfUsedDailyQuota())
+		assert.Equal(t, 10*time.Second, m.call("x", responseWith(http.StatusOK)))
+	})
+}
