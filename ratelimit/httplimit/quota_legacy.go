@@ -15,9 +15,16 @@ import (
 func legacyQuotas(h http.Header) (quotas []Quota) {
 	add := func(policy, remaining, reset string) {
 		n, err := strconv.ParseInt(remaining, 10, 64)
-		// Skip duplicates, because servers often report the same limit in several formats.
-		if err == nil && n >= 0 && !slices.ContainsFunc(quotas, func(q Quota) bool { return q.Policy == policy }) {
+		if err != nil || n < 0 {
+			return
+		}
+		// Servers often report the same limit in several formats, some without its reset time. A
+		// different count may belong to another limit.
+		switch i := slices.IndexFunc(quotas, func(q Quota) bool { return q.Policy == policy }); {
+		case i < 0:
 			quotas = append(quotas, Quota{Policy: policy, Remaining: n, Reset: parseReset(reset, h)})
+		case quotas[i].Remaining == n && quotas[i].Reset == ratelimit.InfDuration:
+			quotas[i].Reset = parseReset(reset, h)
 		}
 	}
 	for _, prefix := range []string{"X-Ratelimit-", "X-Rate-Limit-", "Ratelimit-"} {

@@ -117,6 +117,23 @@ func TestQuotas(t *testing.T) {
 	}
 }
 
+// A later format supplies a missing reset time if it reports the same count.
+func TestQuotasInSeveralFormats(t *testing.T) {
+	for name, c := range map[string]struct {
+		header []string
+		reset  time.Duration
+	}{
+		"Zendesk":         {[]string{"RateLimit-Remaining", "3", "RateLimit-Reset", "40"}, 40 * time.Second},
+		"dictionary":      {[]string{"RateLimit-Remaining", "3", "RateLimit", "remaining=3, reset=40"}, 40 * time.Second},
+		"different count": {[]string{"RateLimit-Remaining", "2", "RateLimit-Reset", "40"}, ratelimit.InfDuration},
+		"two reset times": {[]string{"X-Rate-Limit-Reset", "7", "RateLimit-Remaining", "3", "RateLimit-Reset", "40"}, 7 * time.Second},
+	} {
+		h := responseWith(http.StatusOK, c.header...).Header
+		h.Set("X-Rate-Limit-Remaining", "3")
+		assert.Equal(t, []httplimit.Quota{{Remaining: 3, Reset: c.reset}}, httplimit.Quotas(h), name)
+	}
+}
+
 func FuzzQuotas(f *testing.F) {
 	f.Add(`"a";r=1;t=2, "b\"";a=3;w=4`, `"a";q=5;w=6`, "7")
 	f.Fuzz(func(t *testing.T, state, policy, reset string) {
