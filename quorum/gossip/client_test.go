@@ -151,6 +151,28 @@ func TestExitedClientDoesNotCirculate(t *testing.T) {
 	}
 }
 
+// A table keeps the last version of only WithMaxNodes exited clients. After more than that, a stale
+// message must still not bring back the latest one.
+func TestClientTombstoneLimit(t *testing.T) {
+	const limit = 3
+	a := newTable(t, "a", gossip.WithMaxNodes(limit), gossip.WithForget(time.Second))
+	require.NoError(t, a.Join("a", 1, ""))
+	now := noon
+	for i := range 3 * limit {
+		client := newTable(t, fmt.Sprint("client-", i))
+		client.TickAt(now)
+		stale := mustDelta(t, client, a.AppendDigest(nil))
+		require.NoError(t, a.ApplyAt(now, stale))
+		require.Equal(t, []string{client.Name()}, clientNames(a))
+		for range 110 {
+			now = now.Add(time.Second)
+			a.TickAt(now)
+		}
+		require.NoError(t, a.ApplyAt(now, stale))
+		require.Empty(t, clientNames(a))
+	}
+}
+
 // More clients come and go than the tables can hold, so each table evicts entries that others still send.
 func TestClientChurnInFullTables(t *testing.T) {
 	testkit.NotUnderRace(t)

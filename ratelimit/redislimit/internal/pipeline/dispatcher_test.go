@@ -3,6 +3,7 @@ package pipeline
 import (
 	"context"
 	"math/rand/v2"
+	"strconv"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -117,6 +118,30 @@ func newClusterDispatcher(t *testing.T, down *atomic.Bool, find func(context.Con
 	})
 	t.Cleanup(d.Close)
 	return d
+}
+
+// After more addresses than maxNodes have come and gone, a new node still gets its own circuit
+// breaker.
+func TestNewNodeAfterTurnover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		down := new(atomic.Bool)
+		down.Store(true)
+		d := newClusterDispatcher(t, down, func(_ context.Context, key string) (string, error) { return "owner of " + key, nil })
+		do := func(key string) error { return d.Do(t.Context(), &Call[struct{}]{Key: key}) }
+		for i := range maxNodes + 10 {
+			require.NoError(t, do(strconv.Itoa(i)))
+		}
+		assert.Less(t, len(d.nodes), maxNodes)
+
+		for range TripAfter {
+			require.ErrorIs(t, do("failed"), ErrUnavailable)
+		}
+		synctest.Wait()
+		start := time.Now()
+		assert.ErrorIs(t, do("failed"), ErrUnavailable)
+		assert.Zero(t, time.Since(start), "the breaker must be open")
+		assert.NoError(t, do("healthy"))
+	})
 }
 
 // A key without a node must not affect the other keys in its batch, or in later batches of the same
