@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"net/url"
 	"time"
@@ -103,7 +104,33 @@ func (n *Node) pushPull(ctx context.Context, p peer) error {
 
 // call sends a message to a peer, and returns the response and the responder's name. If closeConn
 // is set, the connection is closed afterward.
+//
+// A timeout leaves an HTTP/2 connection open, although it may have been silently dropped. The next
+// request to that peer therefore closes it, which net/http does only after any other requests on it
+// have finished.
 func (n *Node) call(ctx context.Context, p peer, m message, closeConn bool) (response message, from string, err error) {
+	_, timedOut := n.timedOut.LoadAndDelete(p)
+	closeConn = closeConn || timedOut
+	response, from, err = n.post(ctx, p, m, closeConn)
+	var netErr net.Error
+	if !closeConn && errors.As(err, &netErr) && netErr.Timeout() {
+		n.timedOut.Store(p, true)
+	}
+	return response, from, err
+}
+
+// forgetTimeouts drops the recorded timeouts of peers that have moved or are not in the table. That
+// includes seeds, whose connections pushPull closes after any failure.
+func (n *Node) forgetTimeouts() {
+	for key := range n.timedOut.Range {
+		if p := key.(peer); n.table.State(p.name).Address != p.address {
+			n.timedOut.Delete(p)
+		}
+	}
+}
+
+// post makes the HTTP request for call.
+func (n *Node) post(ctx context.Context, p peer, m message, closeConn bool) (response message, from string, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, p.address, bytes.NewReader(m.encode()))
 	if err != nil {
 		return message{}, "", err
