@@ -111,3 +111,14 @@ func processorOf(c redis.Scripter) processor {
 	}
 	return nil
 }
+
+// needsPipeline reports whether c is a go-redis client that processorOf does not list, such as an
+// AutoPipeliner or MultiDBClient. These retry EvalSha, so even a single command goes in a pipeline,
+// as a noRetryCmd. An AutoPipeliner's Process would also prevent retries, but each such command
+// would split the batch that it shares with the rest of the program.
+//
+// The check uses the package path because go-redis 9.23 has no MultiDBClient.
+func needsPipeline(c redis.Scripter) bool {
+	t := reflect.TypeOf(c)
+	return processorOf(c) == nil && t.Kind() == reflect.Pointer && t.Elem().PkgPath() == reflect.TypeFor[redis.Client]().PkgPath()
+}

@@ -38,10 +38,12 @@ type scriptEngine struct {
 	client redis.Scripter
 	direct processor   // the same client if it can send commands without retries, or nil
 	shards *ringShards // nil unless the client is a Ring
+
+	alwaysPipeline bool // see needsPipeline
 }
 
 func newScriptEngine(c redis.Scripter) *scriptEngine {
-	return &scriptEngine{client: c, direct: processorOf(c), shards: newRingShards(c)}
+	return &scriptEngine{client: c, direct: processorOf(c), shards: newRingShards(c), alwaysPipeline: needsPipeline(c)}
 }
 
 // run executes ops, and fails them all if their Ring shard is down. It checks both before and after
@@ -60,7 +62,8 @@ func (e *scriptEngine) run(ctx context.Context, ops []op) {
 	}
 }
 
-// runWithResend sends ops, in one pipeline if there are several and the client supports it.
+// runWithResend sends ops, in one pipeline if the client needs that, or if it supports pipelines and
+// there are several ops.
 //
 // After a DNS failover, the client's idle connections still lead to the old primary, which is now a
 // replica. go-redis discards only one connection per READONLY error, so the rejected commands are
@@ -68,7 +71,7 @@ func (e *scriptEngine) run(ctx context.Context, ops []op) {
 // charged nothing.
 func (e *scriptEngine) runWithResend(ctx context.Context, ops []op) {
 	var p pipeliner
-	if len(ops) > 1 {
+	if len(ops) > 1 || e.alwaysPipeline {
 		p, _ = e.client.(pipeliner)
 	}
 	e.execute(ctx, p, ops)

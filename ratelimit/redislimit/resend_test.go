@@ -91,36 +91,76 @@ func TestChargedOnce(t *testing.T) {
 		"ring": func(addr string) redis.UniversalClient {
 			return redis.NewRing(&redis.RingOptions{Addrs: map[string]string{"a": addr}, MaxRetries: 3})
 		},
+		"auto pipeliner": func(addr string) redis.UniversalClient {
+			return autoPipeline(t, addr, new(redis.AutoPipelineOptions))
+		},
+		"full-duplex auto pipeliner": func(addr string) redis.UniversalClient {
+			return autoPipeline(t, addr, &redis.AutoPipelineOptions{FullDuplex: true})
+		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			direct, prefix := connect(t)
-			p := startLossyProxy(t)
-			c := connectTo(p.addr)
-			t.Cleanup(func() { c.Close() })
-			l := newLimiter(t, c, ratelimit.PerDay(100), redislimit.WithPrefix(prefix))
-			observer := newLimiter(t, direct, ratelimit.PerDay(100), redislimit.WithPrefix(prefix))
-			remaining := func(key string) int64 {
-				return must[ratelimit.Result](t)(observer.Decide(ctx, key, 0)).Remaining
-			}
-			require.True(t, must[ratelimit.Result](t)(l.Decide(ctx, "alice", 1)).Allowed)
-
-			p.lose.Store(1)
-			_, err := l.Decide(ctx, "alice", 10)
-			assert.ErrorIs(t, err, redislimit.ErrUnavailable)
-			assert.Equal(t, int32(1), p.lost.Load())
-			assert.Equal(t, int64(89), remaining("alice"))
-
-			p.lose.Store(1)
-			_, err = l.DecideBatch(ctx, []redislimit.Request{{Key: "bob", N: 10}, {Key: "carol", N: 10}})
-			assert.ErrorIs(t, err, redislimit.ErrUnavailable)
-			assert.Equal(t, int32(2), p.lost.Load())
-			assert.GreaterOrEqual(t, remaining("bob"), int64(90))
-			assert.GreaterOrEqual(t, remaining("carol"), int64(90))
-
-			p.lose.Store(0)
-			r, err := l.Decide(ctx, "alice", 1)
-			require.NoError(t, err)
-			assert.Equal(t, int64(88), r.Remaining)
-		})
+		t.Run(name, func(t *testing.T) { checkChargedOnce(t, connectTo) })
 	}
+}
+
+func autoPipeline(t *testing.T, addr string, options *redis.AutoPipelineOptions) *redis.AutoPipeliner {
+	c := redis.NewClient(&redis.Options{Addr: addr})
+	t.Cleanup(func() { c.Close() })
+	return must[*redis.AutoPipeliner](t)(c.AutoPipelineWithOptions(options))
+}
+
+// checkChargedOnce drops the replies to a decision, a batch and a refund, and checks that each takes
+// effect at most once.
+func checkChargedOnce(t *testing.T, connectTo func(addr string) redis.UniversalClient) {
+	direct, prefix := connect(t)
+	p := startLossyProxy(t)
+	c := connectTo(p.addr)
+	t.Cleanup(func() { c.Close() })
+	l := newLimiter(t, c, ratelimit.PerDay(100), redislimit.WithPrefix(prefix))
+	observer := newLimiter(t, direct, ratelimit.PerDay(100), redislimit.WithPrefix(prefix))
+	remaining := func(key string) int64 {
+		return must[ratelimit.Result](t)(observer.Decide(ctx, key, 0)).Remaining
+	}
+	require.True(t, must[ratelimit.Result](t)(l.Decide(ctx, "alice", 1)).Allowed)
+
+	p.lose.Store(1)
+	_, err := l.Decide(ctx, "alice", 10)
+	assert.ErrorIs(t, err, redislimit.ErrUnavailable)
+	assert.Equal(t, int32(1), p.lost.Load())
+	assert.Equal(t, int64(89), remaining("alice"))
+
+	p.lose.Store(1)
+	_, err = l.DecideBatch(ctx, []redislimit.Request{{Key: "bob", N: 10}, {Key: "carol", N: 10}})
+	assert.ErrorIs(t, err, redislimit.ErrUnavailable)
+	assert.Equal(t, int32(2), p.lost.Load())
+	assert.GreaterOrEqual(t, remaining("bob"), int64(90))
+	assert.GreaterOrEqual(t, remaining("carol"), int64(90))
+
+	p.lose.Store(0)
+	r, err := l.Decide(ctx, "alice", 1)
+	require.NoError(t, err)
+	assert.Equal(t, int64(88), r.Remaining)
+
+	require.True(t, must[ratelimit.Result](t)(l.Decide(ctx, "alice", 38)).Allowed)
+	p.lose.Store(1)
+	assert.ErrorIs(t, l.Refund(ctx, "alice", 10), redislimit.ErrUnavailable)
+	assert.Equal(t, int64(60), remaining("alice"))
+}
+
+// evalShaCounter is a wrapper that has all the methods of a go-redis client.
+type evalShaCounter struct {
+	redis.UniversalClient
+	calls atomic.Int64
+}
+
+func (c *evalShaCounter) EvalSha(ctx context.Context, hash string, keys []string, args ...any) *redis.Cmd {
+	c.calls.Add(1)
+	return c.UniversalClient.EvalSha(ctx, hash, keys, args...)
+}
+
+func TestWrapperInterceptsEvalSha(t *testing.T) {
+	_, prefix := connect(t)
+	c := &evalShaCounter{UniversalClient: autoPipeline(t, sharedAddr, new(redis.AutoPipelineOptions))}
+	l := newLimiter(t, c, ratelimit.PerDay(100), redislimit.WithPrefix(prefix))
+	require.True(t, must[ratelimit.Result](t)(l.Decide(ctx, "alice", 1)).Allowed)
+	assert.EqualValues(t, 1, c.calls.Load())
 }
