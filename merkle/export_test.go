@@ -21,6 +21,12 @@ func differenceSketch(a, b *Tree) (c riblt.Cells) {
 	return c
 }
 
+// Cells returns the sketch of all of t's entries.
+func (t *Tree) Cells() (c riblt.Cells) {
+	newReplica(t).sketchSpan(c[:], everything)
+	return c
+}
+
 // Decodes reports whether the first n cells of the difference sketch are enough to recover every
 // difference between a and b.
 func Decodes(a, b *Tree, n int) bool {

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"math"
 	"slices"
+	"strconv"
 	"testing"
 
 	"github.com/distkit/distkit/internal/testkit"
@@ -36,6 +37,7 @@ var largeInputs = []testkit.LargeInput{
 		return [][]byte{part}
 	}),
 	largeResponses("parts that stay unresolved", 20, splittingResponses),
+	{Name: "items that never match their tag", N: 50, Prepare: unmatchedItems},
 }
 
 func appendPair(b []byte, x, y uint64) []byte {
@@ -120,6 +122,50 @@ func largeResponses(name string, n int, build func(n int) [][]byte) testkit.Larg
 			return err
 		}
 	}}
+}
+
+// unmatchedItems passes n responses to an initiator. Whenever the initiator restarts its sketch, the
+// responder has a few more entries to decode, but its tag is always wrong.
+func unmatchedItems(t testing.TB, n int) (size int, process func() error) {
+	const claimed = 1 << 61 // a large entry count raises the session's message limit
+	initiate := func() (*merkle.Session, []byte) {
+		s := must(newTree(t).Initiate())
+		s.SetSalt([8]byte{})
+		return s, mustNext(s.Next(nil, nil))
+	}
+
+	// Record the responses to one initiator, and replay them to another.
+	recorder, opening := initiate()
+	entries := newTree(t)
+	var responses [][]byte
+	from, to := 0, 16
+	for range n {
+		for i := 0; from == 0 && i < 20; i++ {
+			entries.PutString(strconv.Itoa(entries.Len()), nil)
+		}
+		response := appendPartHeader(slices.Concat([]byte{4}, opening[1:5], []byte{64}), math.MaxUint64, claimed)
+		response = append(response, byte(to-from))
+		for i, c := range entries.Cells() {
+			if from <= i && i < to {
+				response = binary.LittleEndian.AppendUint32(appendPair(response, c.Hash, c.Version), c.Check)
+			}
+			if from <= i && i < to || len(responses) == 0 {
+				response = binary.AppendVarint(response, int64(c.Count-int32(uint64(2*claimed)/uint64(i+2))))
+			}
+		}
+		responses = append(responses, response)
+		size += len(response)
+		query := mustNext(recorder.Next(nil, response))[len(opening)-16:]
+		from, to = int(query[16]), int(query[17])
+	}
+
+	initiator, _ := initiate()
+	return size, func() error {
+		for _, response := range responses {
+			mustNext(initiator.Next(nil, response))
+		}
+		return nil
+	}
 }
 
 // A responder stops at the first query that does not lie after the previous one, so a request costs

@@ -32,6 +32,11 @@ const (
 	lateItems = 64
 )
 
+// maxKnown bounds the decoded items that an unresolved subrange keeps, because each response costs a
+// pass over them. An honest responder leaves at most a few dozen. Dropping items is safe, since they
+// reappear in the next sketch.
+const maxKnown = 4 * riblt.MaxCells
+
 // refine chooses the next query for a subrange that failed to decode: more cells, a list of
 // entries, or a split into parts. found holds all items decoded so far, including p.known, and
 // remaining is the estimated number still undecoded.
@@ -45,7 +50,7 @@ func (p *subrange) refine(found []riblt.Item, remaining uint64, messageLimit int
 	}
 	p.query.from = 0
 	p.cells = nil
-	p.known = found
+	p.known = found[:min(len(found), maxKnown)]
 	switch {
 	case p.count <= maxListed:
 		p.query.to = riblt.MaxCells
