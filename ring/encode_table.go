@@ -132,9 +132,6 @@ func (d *decoder) cells(t *Table) ([]uint16, error) {
 	for k := range cells {
 		i := binary.LittleEndian.Uint16(d.rest[cellSize*k:])
 		partition, slot := k/t.copies, k%t.copies
-		if slot == 0 {
-			p.Reset()
-		}
 		if int(i) >= t.Len() {
 			return nil, codec.Corrupt(d.kind, "partition %d is on node %d, want less than %d", partition, i, t.Len())
 		}
@@ -142,6 +139,9 @@ func (d *decoder) cells(t *Table) ([]uint16, error) {
 			return nil, codec.Corrupt(d.kind, "partition %d has a replica on %.100q that is a duplicate or violates zone placement", partition, t.Node(int(i)).ID)
 		}
 		cells[k] = i
+		if slot == t.copies-1 {
+			p.ResetFilled(cells[k-slot : k+1])
+		}
 	}
 	return cells, nil
 }

@@ -50,6 +50,20 @@ func (p *Placer) Reset() {
 	clear(p.busy)
 }
 
+// ResetFilled is like Reset for a Placer that has assigned exactly the slots of list, to the nodes in
+// it. Its cost depends only on the length of list, not on the number of nodes or zones.
+func (p *Placer) ResetFilled(list []uint16) {
+	p.taken = 0
+	for _, node := range list {
+		p.seen[node>>6] = 0
+		if p.zones.NodeZone != nil {
+			p.ranks[p.zones.NodeZone[node]] = 0
+		}
+	}
+	clear(p.fill[:min(len(p.fill), len(list))]) // a node's rank never exceeds its slot
+	clear(p.busy[:min(len(p.busy), len(list)/64+1)])
+}
+
 // NextSlot returns the slot that Place would assign to node, without assigning it.
 func (p *Placer) NextSlot(node int) int {
 	if p.zones.NodeZone == nil {

@@ -1,6 +1,7 @@
 package zones
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -42,6 +43,29 @@ func TestPreferenceOrder(t *testing.T) {
 				rule.Place(short, node)
 			}
 			assert.Equal(t, c.want[:3], short, "%s: a short list should be a prefix of the full list", c.layout)
+		}
+	}
+}
+
+// ResetFilled must leave the same state as Reset, for lists of every length.
+func TestResetFilled(t *testing.T) {
+	for _, layout := range []string{"aaa", "aaabc", "--aab", strings.Repeat("aaab-", 30), strings.Repeat("a", 130) + "b"} {
+		for _, unzoned := range []Unzoned{Anywhere, Together} {
+			rule := ruleOf(layout, unzoned)
+			placer, empty := rule.NewPlacer(len(layout)), rule.NewPlacer(len(layout))
+			list := make([]uint16, len(layout))
+			for node := range list {
+				list[placer.Place(node)] = uint16(node)
+			}
+			placer.Reset()
+			for n := range len(list) + 1 {
+				for slot, node := range list[:n] {
+					assert.Equal(t, slot, placer.Place(int(node)))
+				}
+				placer.ResetFilled(list[:n])
+				// Compare the text, because a pooled Placer may have empty slices instead of nil ones.
+				assert.Equal(t, fmt.Sprint(*empty), fmt.Sprint(*placer), "%s: %d nodes", layout, n)
+			}
 		}
 	}
 }
