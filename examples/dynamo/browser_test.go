@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distkit/distkit/examples/internal/client"
 	"github.com/distkit/distkit/examples/internal/wire"
 	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/vclock"
@@ -201,6 +202,10 @@ func TestDashboardInBrowser(t *testing.T) {
 	require.NoError(t, err)
 	defer func() { assert.NoError(t, dash.Close()) }()
 	dash.ShowStep(step{3, 12, "a test", "Watch the test."})
+	b.call("POST", "/url", map[string]string{"url": dash.URL()}, nil)
+	b.await(`document.querySelectorAll("#nodes article").length === 5`)
+	b.checkEmptyNode() // before any traffic can create a segment
+
 	ctx, cancel := context.WithCancel(t.Context())
 	traffic, stop := d.openTraffic()
 	defer stop()
@@ -211,8 +216,6 @@ func TestDashboardInBrowser(t *testing.T) {
 		<-done
 	}()
 
-	b.call("POST", "/url", map[string]string{"url": dash.URL()}, nil)
-	b.await(`document.querySelectorAll("#nodes article").length === 5`)
 	b.await(`document.querySelectorAll("#arcs path").length === 640`)
 	b.await(`document.querySelectorAll("#strip rect").length === 64`)
 	b.await(`document.querySelectorAll("#hot li").length > 2 && document.querySelectorAll("#dots circle").length > 0`)
@@ -244,6 +247,7 @@ func TestDashboardInBrowser(t *testing.T) {
 	assert.Equal(t, "1", b.eval(`document.querySelectorAll("#nodes .isolated").length`), "only the isolated node should be marked")
 	b.click(`[aria-label="isolate node-4"]`)
 	b.await(`document.querySelectorAll("#nodes .isolated").length === 2`)
+	b.checkHealButton()
 	b.click("#heal")
 	b.await(`document.querySelector("#nodes .isolated") === null`)
 
@@ -267,7 +271,9 @@ func TestDashboardInBrowser(t *testing.T) {
 		b.screenshot(fmt.Sprint("page-", width), width, 2800)
 		b.checkLayout(width)
 		assert.NotContains(t, b.eval(`document.getElementById("key-view").innerText`), "~", "internal actor IDs should not be displayed")
+		assert.Contains(t, b.eval(`document.getElementById("key-view").innerText`), "dots are current values")
 	}
+	b.checkApplyReason()
 	b.eval(`(document.getElementById("r").value = 1, document.getElementById("w").value = 1, document.getElementById("levels").oninput())`)
 	b.await(`document.getElementById("guarantee").textContent.includes("67%")`)
 	b.click("#apply")
@@ -289,12 +295,90 @@ func TestDashboardInBrowser(t *testing.T) {
 	assert.Equal(t, "null", b.eval(`document.querySelector("details[open]")`), "the source view should close when focus leaves it")
 
 	cancel()
+	b.checkNodeWithSegment(c, client)
 	b.clickDuringScript()
 	var entries []struct{ Level, Message string }
 	b.call("POST", "/se/log", map[string]string{"type": "browser"}, &entries)
 	for _, e := range entries {
 		assert.NotContains(t, []string{"SEVERE", "WARNING"}, e.Level, e.Message)
 	}
+}
+
+// engineStats is a JavaScript expression for the segments, cache hits and reads saved of node-3,
+// which is alone in its zone and therefore replicates every key.
+const engineStats = `[...document.querySelectorAll("#nodes article:nth-child(3) dd.engine")].map(e => e.textContent).join(" ")`
+
+// checkEmptyNode checks that a node without segments shows no ratios, and that its rows are explained.
+func (b *browser) checkEmptyNode() {
+	b.t.Helper()
+	b.screenshot("empty", 1280, 800)
+	assert.Equal(b.t, "0 – –", b.eval(engineStats))
+	text := b.eval(`document.getElementById("cards").innerText`)
+	assert.Contains(b.t, text, "Segments:")
+	assert.Contains(b.t, text, "Failed repairs:")
+
+	// Draw and read in one script, so that no event can redraw the card in between.
+	const draw = `(drawNodes([{name: "node-3", state: "up", segments: 1, cached: 0, skipped: 0, blockReads: %d, avoidableReads: %d}]), %s)`
+	assert.Equal(b.t, "1 0% –", b.eval(fmt.Sprintf(draw, 1, 0, engineStats)), "a measured 0% should be shown")
+	assert.Equal(b.t, "1 – 0.0%", b.eval(fmt.Sprintf(draw, 0, 1, engineStats)), "a measured 0% should be shown")
+}
+
+// checkNodeWithSegment writes enough data to flush node-3's memtable, and checks that both ratios
+// appear once the node has read from a segment.
+func (b *browser) checkNodeWithSegment(c *Cluster, writer *client.Client) {
+	b.t.Helper()
+	const keys = 48
+	for i := range keys {
+		require.Eventually(b.t, func() bool {
+			_, err := writer.Put(b.t.Context(), fmt.Sprint("large/", i), vclock.Clock{}, make([]byte, 64<<10))
+			return err == nil
+		}, browserTimeout, 10*time.Millisecond)
+	}
+	require.Eventually(b.t, func() bool {
+		for _, n := range c.Running() {
+			for i := range keys + 1 { // the last key is missing, which exercises the Bloom filter
+				_, err := n.Copy(fmt.Sprint("large/", i))
+				assert.NoError(b.t, err)
+			}
+		}
+		return strings.Count(b.eval(engineStats), "%") == 2
+	}, browserTimeout, eventInterval)
+}
+
+// checkHealButton checks that on a phone, the heal button is on screen with the first and the last
+// node card, and comes before the footnotes. The network must be partitioned.
+func (b *browser) checkHealButton() {
+	b.t.Helper()
+	b.screenshot("isolated-phone", 375, 667)
+	for _, name := range []string{"node-1", "node-5"} {
+		b.await(fmt.Sprintf(`(() => {
+			document.querySelector('[aria-label="isolate %s"]').scrollIntoView({block: "center"});
+			const heal = document.getElementById("heal");
+			const r = heal.getBoundingClientRect();
+			return document.elementFromPoint(r.left + r.width / 2, r.top + r.height / 2) === heal;
+		})()`, name))
+	}
+	assert.Equal(b.t, "heal", b.eval(`document.getElementById("nodes").nextElementSibling.id`))
+	b.screenshot("isolated", 1280, 1400)
+}
+
+// checkApplyReason checks that visible text explains why changing N disables the apply button.
+func (b *browser) checkApplyReason() {
+	b.t.Helper()
+	const setN = `(document.getElementById("n").value = %d, document.getElementById("levels").oninput())`
+	const showsReason = `document.getElementById("levels").innerText.includes("Set N back to 3")`
+	b.eval(fmt.Sprintf(setN, 4))
+	b.await(`document.getElementById("guarantee").textContent.includes("2 for reads")`)
+	b.screenshot("other-n-phone", 375, 667)
+	assert.Equal(b.t, "true", b.eval(`document.getElementById("apply").disabled`))
+	assert.Equal(b.t, "true", b.eval(showsReason), "the reason should be visible")
+	b.checkLayout(375)
+
+	b.eval(fmt.Sprintf(setN, 3))
+	b.await(`document.getElementById("guarantee").textContent.includes("1 for reads")`)
+	b.screenshot("same-n", 1280, 2800)
+	assert.Equal(b.t, "false", b.eval(`document.getElementById("apply").disabled`))
+	assert.Equal(b.t, "false", b.eval(showsReason), "the reason should disappear")
 }
 
 // clickDuringScript runs the full program and clicks random buttons once the script has started

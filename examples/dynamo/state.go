@@ -53,6 +53,10 @@ type nodeState struct {
 	Cached   float64 `json:"cached"`  // block cache hit rate
 	Skipped  float64 `json:"skipped"` // fraction of unnecessary segment reads avoided by Bloom filters
 	Isolated bool    `json:"away"`    // cannot reach the largest side of the partition
+
+	// The denominators of Cached and Skipped, which distinguish 0% from no data.
+	BlockReads     uint64 `json:"blockReads"`
+	AvoidableReads uint64 `json:"avoidableReads"`
 }
 
 type hotKey struct {
@@ -158,8 +162,10 @@ func (p *dashboard) state() dashboardState {
 			state.Segments = e.Segments
 			state.Keys = n.Tree().Len()
 			state.Failed = n.Repairs().Failed
-			state.Cached = ratio(e.CacheHits, e.CacheHits+e.DiskReads)
-			state.Skipped = ratio(e.Skipped, e.Skipped+e.FalseReads)
+			state.BlockReads = e.CacheHits + e.DiskReads
+			state.AvoidableReads = e.Skipped + e.FalseReads
+			state.Cached = ratio(e.CacheHits, state.BlockReads)
+			state.Skipped = ratio(e.Skipped, state.AvoidableReads)
 			for _, client := range n.Denied() {
 				denied[client.Key] += client.Count
 			}

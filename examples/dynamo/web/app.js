@@ -106,7 +106,9 @@ function drawNodes(nodes) {
     e.killButton.textContent = up ? "kill" : "revive";
     e.killButton.setAttribute("aria-label", e.killButton.textContent + " " + n.name);
     e.isolateButton.disabled = !up || n.away;
-    const v = [n.zone, percent(n.share, 1), formatCount(n.keys), formatCount(n.hints), formatCount(n.failed), n.segments, percent(n.cached, 0), percent(n.skipped, 1)];
+    const cached = n.blockReads ? percent(n.cached, 0) : "–";
+    const skipped = n.avoidableReads ? percent(n.skipped, 1) : "–";
+    const v = [n.zone, percent(n.share, 1), formatCount(n.keys), formatCount(n.hints), formatCount(n.failed), n.segments, cached, skipped];
     if (!up) v.fill("–", 2)[2] = "on disk"; // a stopped node has no statistics
     Object.values(e.fields).forEach((dd, i) => { dd.textContent = v[i]; });
   }
@@ -218,7 +220,8 @@ function spaceTimeDiagram(writes) {
     dot.append(svg("title", {}, w.alive ? "current value" : "overwritten"));
     s.append(dot);
   }
-  return [make("h3", "Recent writes, oldest first; lines link each write to those it replaced"), s];
+  const legend = make("p", "Green, outlined dots are current values. Gray dots were overwritten, or no running node has them.", "legend");
+  return [make("h3", "Recent writes, oldest first; lines link each write to those it replaced"), s, legend];
 }
 
 // Consistency panel. Explains what the selected N, R and W guarantee, and applies R and W to the traffic.
@@ -228,7 +231,7 @@ async function updateGuarantee() {
   for (const id of ["r", "w"]) { $(id).max = $("n").value; }
   for (const o of document.querySelectorAll("output")) o.value = $(o.htmlFor[0]).value;
   $("apply").disabled = level("n") !== firstState.n;
-  $("apply").title = level("n") === firstState.n ? "" : "the cluster runs with N=" + firstState.n + "; restart it with -n to change that";
+  $("apply-reason").textContent = $("apply").disabled && firstState.n ? `N is fixed while the cluster runs. Set N back to ${firstState.n} to apply R and W, or restart the program with -n\u00a0${level("n")}.` : "";
   $("guarantee").textContent = await (await fetch(`guarantee?n=${level("n")}&r=${level("r")}&w=${level("w")}`)).text();
 }
 $("levels").oninput = updateGuarantee;
