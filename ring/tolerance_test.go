@@ -8,7 +8,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/distkit/distkit/internal/hash64"
 	"github.com/distkit/distkit/internal/testkit"
@@ -258,18 +257,12 @@ func TestUnreachableTolerance(t *testing.T) {
 }
 
 // A small encoding with an unreachable tolerance must not be expensive to decode. Rebuilding the
-// placement in every round would take 20 times as long as decoding without a tolerance.
-func TestUnreachableToleranceDecodeTime(t *testing.T) {
+// placement in every round would allocate all the tokens each time.
+func TestUnreachableToleranceDecodeCost(t *testing.T) {
 	testkit.NotUnderRace(t)
-	measure := func(opts ...ring.Option) time.Duration {
+	measure := func(opts ...ring.Option) uint64 {
 		encoded := marshal(t, mustNew(t, ring.Nodes(nodeIDs(300)...), append(opts, ring.WithVirtualNodes(2000))...))
-		fastest := time.Duration(math.MaxInt64)
-		for range 5 {
-			start := time.Now()
-			require.NoError(t, new(ring.Ring).UnmarshalBinary(encoded))
-			fastest = min(fastest, time.Since(start))
-		}
-		return fastest
+		return testkit.AllocatedBytes(func() { require.NoError(t, new(ring.Ring).UnmarshalBinary(encoded)) })
 	}
 	require.Less(t, measure(ring.WithTolerance(1e-12)), 6*measure())
 }

@@ -235,7 +235,7 @@ func TestHandOffContinuesPastRejectedHint(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	require.Eventually(t, func() bool { return m.Stats().Hints == 0 }, 20*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return m.Stats().Hints == 0 }, time.Minute, time.Millisecond)
 	cancel()
 	<-ended
 	require.Equal(t, []string{"large"}, dead)

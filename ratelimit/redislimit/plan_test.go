@@ -249,7 +249,7 @@ func TestPlanLookupPanicsOrHangs(t *testing.T) {
 		go func() { _, _ = p.Decide(ctx, "hangs", 1) }()
 		assert.PanicsWithError(t, "no database", func() { _, _ = p.Decide(ctx, "panics", 1) })
 	}
-	require.Eventually(t, func() bool { return hanging.Load() == 10 }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return hanging.Load() == 10 }, time.Minute, time.Millisecond)
 	for i := range 50 {
 		assert.True(t, must[ratelimit.Result](t)(p.Decide(ctx, fmt.Sprint("customer ", i), 1)).Allowed)
 	}

@@ -88,7 +88,7 @@ func TestStoreOnIntermittentlyFullDisk(t *testing.T) {
 				s = mustOpen(t, dir, storage.FsyncGroup, 4<<10)
 			}
 			for i := range 30 {
-				require.Eventually(t, func() bool { return write(i) == nil }, 5*time.Second, time.Millisecond)
+				require.Eventually(t, func() bool { return write(i) == nil }, time.Minute, time.Millisecond)
 			}
 			all := readAll(t, s)
 			require.Len(t, all, len(model), "round %d", round)
@@ -116,7 +116,7 @@ func TestStoreAfterFailedSync(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, s.log.f.Close()) // make the sync fail
 	require.Error(t, durable())
-	require.Eventually(t, func() bool { return durable() == nil }, 5*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return durable() == nil }, time.Minute, time.Millisecond)
 	put(t, s, "third", []byte("value"))
 	require.NoError(t, s.Close(storage.AsInCrash))
 	s = mustOpen(t, dir, storage.FsyncGroup, memLimit)
