@@ -107,7 +107,7 @@ func New(t reflect.Type, what string) (Coder, error) {
 				return nil
 			}), nil
 	}
-	return Coder{}, fmt.Errorf("lru: %s is %v, want a number, bool, string, []byte, byte array or a type with MarshalBinary and UnmarshalBinary", what, t)
+	return Coder{}, fmt.Errorf("lru: %s is %v, want a number, bool, string, []byte or a type with MarshalBinary and UnmarshalBinary", what, t)
 }
 
 // appendBytes appends the contents of a byte slice or array.
