@@ -220,7 +220,7 @@ function spaceTimeDiagram(writes) {
     dot.append(svg("title", {}, w.alive ? "current value" : "overwritten"));
     s.append(dot);
   }
-  const legend = make("p", "Green, outlined dots are current values. Gray dots were overwritten, or no running node has them.", "legend");
+  const legend = make("p", "Green, outlined dots are current values. Gray dots are values that were overwritten or that no running node has.", "legend");
   return [make("h3", "Recent writes, oldest first; lines link each write to those it replaced"), s, legend];
 }
 
