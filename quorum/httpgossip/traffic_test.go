@@ -21,17 +21,19 @@ import (
 )
 
 var (
-	members  = flag.Int("members", 10, "cluster size in TestTraffic")
-	nameSize = flag.Int("name", 17, "bytes per member name in TestTraffic")
-	replaced = flag.Int("replace", 9, "number of members that TestTraffic replaces")
-	metaSize = flag.Int("meta", 0, "bytes of metadata per member in TestTraffic")
+	firstRow = trafficArgs{members: 10, name: 17, replace: 9}
+
+	members  = flag.Int("members", firstRow.members, "cluster size in TestTraffic")
+	nameSize = flag.Int("name", firstRow.name, "bytes per member name in TestTraffic")
+	replaced = flag.Int("replace", firstRow.replace, "number of members that TestTraffic replaces")
+	metaSize = flag.Int("meta", firstRow.meta, "bytes of metadata per member in TestTraffic")
 )
 
 // deployTraffic holds the rolling deploy column of the table in docs/gossip.md, in bytes per second,
 // for each row's arguments.
 var deployTraffic = map[trafficArgs]int{
-	{members: 10, name: 17, replace: 9}:             12_000,
-	{members: 100, name: 17, replace: 99}:           51_000,
+	firstRow:                              12_000,
+	{members: 100, name: 17, replace: 99}: 51_000,
 	{members: 300, name: 25, meta: 70, replace: 20}: 170_000,
 }
 
