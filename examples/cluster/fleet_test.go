@@ -178,9 +178,9 @@ func TestStartFails(t *testing.T) {
 }
 
 // runProgram runs the program and checks that it leaves no temporary files or child processes.
-func runProgram(t *testing.T, ctx context.Context, args ...string) (status int, out, errs string) {
+func runProgram(t *testing.T, ctx context.Context, program programtest.Program, args ...string) (status int, out, errs string) {
 	t.Helper()
-	status, out, errs = programtest.Run(t, ctx, run, "", args...)
+	status, out, errs = programtest.Run(t, ctx, program, "", args...)
 	assert.Empty(t, children())
 	return status, out, errs
 }
@@ -190,7 +190,7 @@ const demoNotice = "cluster: using demo data (generated writes); pass -node and 
 // The demo must succeed, and its report must match the README apart from the numbers.
 func TestReportMatchesReadme(t *testing.T) {
 	testkit.SkipLongTest(t) // shorter tests already cover killing processes
-	status, out, errs := runProgram(t, t.Context(), "-duration", "2s", "-repair-every", "300ms", "-pause", "500ms")
+	status, out, errs := runProgram(t, t.Context(), run, "-duration", "2s", "-repair-every", "300ms", "-pause", "500ms")
 	require.Equal(t, 0, status, "%s%s", out, errs)
 	assert.Equal(t, demoNotice, errs)
 	lines := 0
@@ -203,9 +203,7 @@ func TestReportMatchesReadme(t *testing.T) {
 }
 
 func TestInterruptCleansUp(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-	defer cancel()
-	status, _, errs := runProgram(t, ctx)
+	status, _, errs := runProgram(t, t.Context(), programtest.Interrupted(t, run, "step")) // the nodes are up by the table's header
 	assert.Equal(t, 1, status)
 	assert.Equal(t, demoNotice+"cluster: interrupted\n", errs)
 }
@@ -239,11 +237,11 @@ func TestUsageErrors(t *testing.T) {
 		{2, `-gossip is "0.0.0.0:1", want a loopback address: there is no authentication`, []string{"-gossip", "0.0.0.0:1"}},
 		{1, "mkdir " + file + ": " + syscall.ENOTDIR.Error(), []string{"-node", "a", "-dir", file}},
 	} {
-		status, _, errs := runProgram(t, t.Context(), c.args...)
+		status, _, errs := runProgram(t, t.Context(), run, c.args...)
 		assert.Equal(t, c.status, status, c.args)
 		assert.Equal(t, "cluster: "+c.want+"\n", errs)
 	}
-	status, _, errs := runProgram(t, t.Context(), "-help")
+	status, _, errs := runProgram(t, t.Context(), run, "-help")
 	assert.Equal(t, 0, status)
 	assert.Contains(t, errs, "-join host:port,...")
 }

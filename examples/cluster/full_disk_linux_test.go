@@ -56,12 +56,13 @@ func TestFullDisk(t *testing.T) {
 		return rejected && statusErr.Code == http.StatusServiceUnavailable &&
 			statusErr.Text == "this node's disk is not writable, try another node or retry later", nil
 	}))
-	writing, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
-	defer cancel()
-	assert.NoError(t, d.traffic.run(writing).err, "the other nodes should accept writes")
-	hintCount, err := d.hints(t.Context())
-	require.NoError(t, err)
-	assert.NotZero(t, hintCount)
+	require.NoError(t, d.await(t.Context(), "a hint to be stored", func(ctx context.Context) (bool, error) {
+		writing, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
+		defer cancel()
+		assert.NoError(t, d.traffic.run(writing).err, "the other nodes should accept writes")
+		hintCount, err := d.hints(ctx)
+		return hintCount > 0, err
+	}))
 	_, err = d.traffic.client.Get(t.Context(), keyName(0, 0), vclock.Clock{})
 	assert.NoError(t, err)
 

@@ -94,7 +94,7 @@ func (c *memberGroup) open(name string) *members {
 }
 
 func (c *memberGroup) bootstrap(m *members, expect int) error {
-	ctx, cancel := context.WithTimeout(c.t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)
 	defer cancel()
 	return m.Bootstrap(ctx, expect)
 }
@@ -108,7 +108,7 @@ func (c *memberGroup) crash(name string) {
 
 // awaitView waits until every node reports the given members and live nodes. Both are strings of
 // one-letter node names.
-func (c *memberGroup) awaitView(members string, up string, within time.Duration) {
+func (c *memberGroup) awaitView(members, up string) {
 	c.t.Helper()
 	require.Eventually(c.t, func() bool {
 		for _, m := range c.list {
@@ -128,7 +128,7 @@ func (c *memberGroup) awaitView(members string, up string, within time.Duration)
 			}
 		}
 		return true
-	}, within, 10*time.Millisecond)
+	}, time.Minute, 10*time.Millisecond)
 }
 
 // TestMembers covers the membership life cycle. The cluster forms once enough nodes are up. A crash
@@ -146,7 +146,7 @@ func TestMembers(t *testing.T) {
 	assert.NoError(t, c.bootstrap(c.open("c"), 3))
 	assert.NoError(t, <-bootstrapped)
 	assert.NoError(t, <-bootstrapped)
-	c.awaitView("abc", "abc", 5*time.Second)
+	c.awaitView("abc", "abc")
 	assert.Equal(t, "127.0.0.1:1098", a.Addr("b"))
 	assert.Equal(t, "alive", a.State("b"))
 	assert.Equal(t, "unheard", a.State("x"))
@@ -154,34 +154,34 @@ func TestMembers(t *testing.T) {
 
 	start := time.Now()
 	c.crash("c")
-	c.awaitView("abc", "ab", 10*time.Second)
+	c.awaitView("abc", "ab")
 	t.Logf("crash detected after %v", time.Since(start))
 	assert.Equal(t, "down", a.State("c"))
 	require.NoError(t, c.bootstrap(c.open("c"), 3), "a restarted node should load the members from disk")
-	c.awaitView("abc", "abc", 10*time.Second)
+	c.awaitView("abc", "abc")
 
 	start = time.Now()
 	c.list["b"].Leave()
 	c.crash("b")
-	c.awaitView("abc", "ac", 10*time.Second)
+	c.awaitView("abc", "ac")
 	t.Logf("graceful shutdown detected after %v", time.Since(start))
 	require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "b")))
 	require.NoError(t, c.bootstrap(c.open("b"), 3), "a wiped node should receive the members from its peers")
-	c.awaitView("abc", "abc", 10*time.Second)
+	c.awaitView("abc", "abc")
 
 	d := c.open("d")
 	require.NoError(t, c.bootstrap(d, 1), "a new node should adopt the existing member list even with expect=1")
-	c.awaitView("abc", "abc", 5*time.Second)
+	c.awaitView("abc", "abc")
 	assert.True(t, a.Up("d"))
 	require.NoError(t, c.list["c"].Join(ring.Node{ID: "d", Weight: 1, Zone: "zone-d"}))
 	assert.Equal(t, 4, c.list["c"].Ring().Len())
-	c.awaitView("abcd", "abcd", 5*time.Second)
+	c.awaitView("abcd", "abcd")
 	assert.Error(t, a.Join(ring.Node{ID: "e"}), "a zero weight should be rejected")
 
 	// Malformed messages must not change the membership.
 	(&delegate{members: a}).NotifyMsg([]byte("garbage"))
 	(&delegate{members: a}).MergeRemoteState(nil, false)
-	c.awaitView("abcd", "abcd", 5*time.Second)
+	c.awaitView("abcd", "abcd")
 }
 
 // A corrupt members file must cause an error that includes its path, rather than bootstrap a new

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"os"
@@ -52,34 +51,13 @@ func TestHeadlessReportMatchesReadme(t *testing.T) {
 	programtest.SameReport(t, "go run ./examples/dynamo -headless", out)
 }
 
-// interrupter is a writer that calls cancel shortly after the report's first row, when the script is
-// sending traffic.
-type interrupter struct {
-	io.Writer
-	cancel context.CancelFunc
-}
-
-func (w interrupter) Write(b []byte) (int, error) {
-	if strings.HasPrefix(string(b), " 1 load") {
-		time.AfterFunc(100*time.Millisecond, w.cancel)
-	}
-	return w.Writer.Write(b)
-}
-
-// runInterrupted is like run, but interrupts the program in the middle of its script.
-func runInterrupted(ctx context.Context, args []string, stdin io.Reader, out, errs io.Writer) int {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	return run(ctx, args, stdin, interrupter{out, cancel}, errs)
-}
-
 func TestInterruptCleansUp(t *testing.T) {
 	for name, args := range map[string][]string{
 		"headless":  {"-headless", "-input", "-"},
 		"dashboard": {"-input", "-", "-fsync", "off", "-duration", "10s"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			status, _, errs := runProgram(t, t.Context(), runInterrupted, args...)
+			status, _, errs := runProgram(t, t.Context(), programtest.Interrupted(t, run, " 1 load"), args...)
 			if args[0] == "-headless" {
 				assert.Equal(t, 1, status)
 				assert.Equal(t, "dynamo: interrupted\n", errs)

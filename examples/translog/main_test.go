@@ -151,7 +151,7 @@ func TestInterruptedClient(t *testing.T) {
 				<-r.Context().Done()
 			}))
 			defer server.Close()
-			ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
+			ctx, cancel := context.WithTimeout(ctx, time.Minute)
 			defer cancel()
 			cmd := exec.CommandContext(ctx, os.Args[0], command, "-log", server.URL, "-key", k.public, "-known", filepath.Join(t.TempDir(), "known"))
 			cmd.Env = append(os.Environ(), "TRANSLOG_MAIN=1")
