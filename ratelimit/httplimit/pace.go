@@ -25,7 +25,8 @@ import (
 // whole month, which can delay each request by 30 seconds once half is used.
 //
 // A transport paces at most 1,000 hosts at a time. To make room for a new host, it forgets one that
-// is idle. If all 1,000 are in use, the new host is not paced.
+// has no requests, preferably one whose limits have expired, and relearns that host's limits from its
+// next response. If all 1,000 have requests queued or in flight, the new host is not paced.
 func WithPacing() TransportOption {
 	return func(t *transport) { t.pacer = &pacer{maxWait: &t.maxWait} }
 }
@@ -58,7 +59,7 @@ const (
 )
 
 // host returns a host's schedule, creating it if necessary. It returns nil if maxHosts other hosts
-// are in use. The caller must hold p.mu.
+// have requests. The caller must hold p.mu.
 func (p *pacer) host(name string, now time.Time) *hostSchedule {
 	h := p.hosts[name]
 	if h != nil {
@@ -78,34 +79,38 @@ func (p *pacer) host(name string, now time.Time) *hostSchedule {
 	return h
 }
 
-// evict removes the schedules that have expired, which changes no host's pacing. If there are none,
-// it removes the one that would last the longest among those not in use, such as a day-long pause.
+// evict makes room for a new host, unless every host has requests. It removes all expired schedules,
+// which changes no host's pacing, or else the one with the highest evictionRank. Forgetting a host
+// costs about one rejection, whereas leaving the new host unpaced could fail most of its requests.
 // The caller must hold p.mu.
 func (p *pacer) evict(now time.Time) {
 	var victim string
-	var longest time.Duration
+	var highest time.Duration
+	found := false
 	for name, h := range p.hosts {
-		if p.inUse(h, now) {
+		if h.waiting+h.inFlight > 0 {
 			continue
 		}
-		switch left := max(h.next.Sub(now), h.expiresAt.Sub(now)); {
-		case left <= 0:
+		if !now.Before(h.next) && !now.Before(h.expiresAt) {
 			delete(p.hosts, name)
-		case left > longest:
-			victim, longest = name, left
+		} else if rank := p.evictionRank(h, now); !found || rank > highest {
+			victim, highest, found = name, rank, true
 		}
 	}
-	if len(p.hosts) >= maxHosts && longest > 0 {
+	if found && len(p.hosts) >= maxHosts {
 		delete(p.hosts, victim)
 	}
 }
 
-// inUse reports whether h has requests, a pause that a request would wait out, or unexpired limits
-// that were reported within maxWait. The caller must hold p.mu.
-func (p *pacer) inUse(h *hostSchedule, now time.Time) bool {
-	paused := now.Before(h.next) && h.next.Sub(now) <= *p.maxWait
-	limited := now.Before(h.expiresAt) && now.Sub(h.updatedAt) <= *p.maxWait
-	return h.waiting+h.inFlight > 0 || paused || limited
+// evictionRank is highest for the schedule that is least likely to delay a request soon: one that has
+// long been unused, or whose pause ends far in the future. Pauses that a request would wait out rank
+// below all other schedules.
+func (p *pacer) evictionRank(h *hostSchedule, now time.Time) time.Duration {
+	pause := h.next.Sub(now)
+	if pause > 0 && pause <= *p.maxWait {
+		return pause - *p.maxWait
+	}
+	return max(pause, now.Sub(h.updatedAt))
 }
 
 // wait blocks until a request to host may be sent, for at most budget. It returns the host's

@@ -21,10 +21,10 @@ type manyHosts struct {
 	visited   int
 }
 
-func newManyHosts(t *testing.T) *manyHosts {
+func newManyHosts(t *testing.T, maxWait time.Duration) *manyHosts {
 	m := &manyHosts{t: t}
 	respond := roundTripFunc(func(*http.Request) (*http.Response, error) { return m.response, nil })
-	m.transport = httplimit.NewTransport(respond, httplimit.WithPacing(), httplimit.WithRetries(0))
+	m.transport = httplimit.NewTransport(respond, httplimit.WithPacing(), httplimit.WithRetries(0), httplimit.WithMaxWait(maxWait))
 	return m
 }
 
@@ -62,7 +62,7 @@ func TestPauseAmongManyHosts(t *testing.T) {
 	} {
 		for pause, want := range map[string]time.Duration{"45": 5 * time.Second, "90": 50 * time.Second} {
 			synctest.Test(t, func(t *testing.T) {
-				m := newManyHosts(t)
+				m := newManyHosts(t, time.Minute)
 				m.visit(1100, others)
 				m.call("x", pauseFor(pause))
 				m.visit(1100, others)
@@ -73,19 +73,51 @@ func TestPauseAmongManyHosts(t *testing.T) {
 	}
 }
 
-// Hosts with long quotas keep their place only while they are in use.
-func TestNewHostAfterManyQuotas(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		m := newManyHosts(t)
-		m.visit(1000, halfUsedDailyQuota())
-		m.call("x", pauseFor("5"))
-		assert.Zero(t, m.call("x", responseWith(http.StatusOK)), "1,000 other hosts are in use")
+// However many hosts have long quotas or pauses, a new host must be paced, and must keep a pause that
+// its requests would wait out.
+func TestNewHostInFullTable(t *testing.T) {
+	for name, others := range map[string]*http.Response{
+		"half-used quotas": halfUsedDailyQuota(),
+		"hour-long pauses": pauseFor("3600"),
+	} {
+		for _, maxWait := range []time.Duration{time.Minute, time.Hour} {
+			synctest.Test(t, func(t *testing.T) {
+				m := newManyHosts(t, maxWait)
+				m.visit(1100, others)
+				m.call("x", pauseFor("30"))
+				m.visit(1100, others)
+				assert.Equal(t, 30*time.Second, m.call("x", responseWith(http.StatusOK)), "%s, WithMaxWait(%v)", name, maxWait)
+			})
+		}
+	}
+}
 
-		time.Sleep(2 * time.Minute)
-		m.call("x", responseWith(http.StatusOK, "RateLimit", `"minute";r=5;t=50`))
-		m.visit(1100, responseWith(http.StatusOK))
-		m.call("x", responseWith(http.StatusOK, "RateLimit", `"minute";r=4;t=50`))
+// Hosts that have been idle for longer are evicted before one that is between two requests.
+func TestActiveHostInFullTable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newManyHosts(t, time.Minute)
 		m.visit(1100, halfUsedDailyQuota())
+		time.Sleep(time.Second)
+		m.call("x", responseWith(http.StatusOK, "RateLimit", `"minute";r=5;t=50`))
+		time.Sleep(time.Second)
+		m.visit(999, halfUsedDailyQuota())
+		m.call("x", responseWith(http.StatusOK, "RateLimit", `"minute";r=4;t=49`))
 		assert.Equal(t, 10*time.Second, m.call("x", responseWith(http.StatusOK)))
+	})
+}
+
+// A host with a request in flight must not be evicted, or the response's pause would be lost.
+func TestInFlightHostInFullTable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newManyHosts(t, time.Minute)
+		m.transport = httplimit.NewTransport(roundTripFunc(func(*http.Request) (*http.Response, error) {
+			response := m.response
+			if response.StatusCode == http.StatusTooManyRequests {
+				m.visit(1100, responseWith(http.StatusOK))
+			}
+			return response, nil
+		}), httplimit.WithPacing(), httplimit.WithRetries(0))
+		m.call("x", pauseFor("30"))
+		assert.Equal(t, 30*time.Second, m.call("x", responseWith(http.StatusOK)))
 	})
 }
