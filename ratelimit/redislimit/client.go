@@ -24,7 +24,7 @@ func checkClient(c redis.Scripter) error {
 
 // describeClient returns the capabilities and topology of c. shards is nil unless c is a Ring.
 func describeClient(c redis.Scripter, shards *ringShards) pipeline.Client {
-	client := pipeline.Client{HonorsDeadlines: honorsDeadlines(c), BackgroundConnect: processorOf(c) != nil}
+	client := pipeline.Client{HonorsDeadlines: honorsDeadlines(c), BackgroundConnect: connectsInBackground(c)}
 	if shards != nil {
 		client.Topology = &pipeline.Topology{Find: shards.find}
 	} else if c, ok := c.(cluster); ok {
@@ -93,32 +93,36 @@ func honorsDeadlines(c redis.Scripter) bool {
 	return false
 }
 
+// connectsInBackground reports whether c may keep connecting after its calls have timed out.
+func connectsInBackground(c redis.Scripter) bool {
+	switch c.(type) {
+	case *redis.Client, *redis.ClusterClient, *redis.Ring:
+		return true
+	}
+	return false
+}
+
 // processor sends a prebuilt command, such as a noRetryCmd.
 type processor interface {
 	Process(ctx context.Context, cmd redis.Cmder) error
 }
 
 // processorOf returns c if it is an unwrapped go-redis client, and nil otherwise. Other
-// implementations may rely on intercepting EvalSha and Eval, which Process would bypass.
+// implementations may rely on intercepting EvalSha and Eval, which Process would bypass. The check
+// uses the package path because go-redis 9.23 has no MultiDBClient.
 func processorOf(c redis.Scripter) processor {
-	switch c := c.(type) {
-	case *redis.Client:
-		return c
-	case *redis.ClusterClient:
-		return c
-	case *redis.Ring:
-		return c
+	t := reflect.TypeOf(c)
+	if t.Kind() != reflect.Pointer || t.Elem().PkgPath() != reflect.TypeFor[redis.Client]().PkgPath() {
+		return nil
 	}
-	return nil
+	p, _ := c.(processor)
+	return p
 }
 
-// needsPipeline reports whether c is a go-redis client that processorOf does not list, such as an
-// AutoPipeliner or MultiDBClient. These retry EvalSha, so even a single command goes in a pipeline,
-// as a noRetryCmd. An AutoPipeliner's Process would also prevent retries, but each such command
-// would split the batch that it shares with the rest of the program.
-//
-// The check uses the package path because go-redis 9.23 has no MultiDBClient.
+// needsPipeline reports whether even a single command must go in a pipeline. Passing a noRetryCmd to
+// an AutoPipeliner's Process would split the batch that it shares with the rest of the program. This
+// must not include MultiDBClient, which takes far longer to fail over if it sees only pipelines.
 func needsPipeline(c redis.Scripter) bool {
-	t := reflect.TypeOf(c)
-	return processorOf(c) == nil && t.Kind() == reflect.Pointer && t.Elem().PkgPath() == reflect.TypeFor[redis.Client]().PkgPath()
+	_, ok := c.(*redis.AutoPipeliner)
+	return ok
 }

@@ -38,12 +38,10 @@ type scriptEngine struct {
 	client redis.Scripter
 	direct processor   // the same client if it can send commands without retries, or nil
 	shards *ringShards // nil unless the client is a Ring
-
-	alwaysPipeline bool // see needsPipeline
 }
 
 func newScriptEngine(c redis.Scripter) *scriptEngine {
-	return &scriptEngine{client: c, direct: processorOf(c), shards: newRingShards(c), alwaysPipeline: needsPipeline(c)}
+	return &scriptEngine{client: c, direct: processorOf(c), shards: newRingShards(c)}
 }
 
 // run executes ops, and fails them all if their Ring shard is down. It checks both before and after
@@ -71,7 +69,7 @@ func (e *scriptEngine) run(ctx context.Context, ops []op) {
 // charged nothing.
 func (e *scriptEngine) runWithResend(ctx context.Context, ops []op) {
 	var p pipeliner
-	if len(ops) > 1 || e.alwaysPipeline {
+	if len(ops) > 1 || needsPipeline(e.client) {
 		p, _ = e.client.(pipeliner)
 	}
 	e.execute(ctx, p, ops)
