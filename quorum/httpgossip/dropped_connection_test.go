@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/internal/memnet"
+	"github.com/distkit/distkit/quorum/gossip"
 	"github.com/distkit/distkit/quorum/httpgossip"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -24,6 +25,7 @@ type http2Pair struct {
 	network memnet.Network
 	client  *http.Client
 	caller  *httpgossip.Node
+	table   *gossip.Table // the caller's
 	mux     http.ServeMux // the second member's routes
 	dropped atomic.Int64  // connections up to this number discard their writes
 	stalled atomic.Bool   // gossip responses stop after their headers
@@ -47,7 +49,7 @@ func (c droppableConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-func newHTTP2Pair(t *testing.T) *http2Pair {
+func newHTTP2Pair(t *testing.T, opts ...gossip.Option) *http2Pair {
 	p := &http2Pair{t: t}
 	listener, err := p.network.Listen(peerAddress)
 	require.NoError(t, err)
@@ -68,11 +70,14 @@ func newHTTP2Pair(t *testing.T) *http2Pair {
 		<-r.Context().Done()
 	})
 
-	table, caller := newMember(t, "a", "https://a/gossip", nil, httpgossip.WithHTTPClient(p.client))
-	delta, err := peerTable.AppendDelta(nil, table.AppendDigest(nil))
+	p.table, err = gossip.New("a", opts...)
 	require.NoError(t, err)
-	require.NoError(t, table.Apply(delta))
-	p.caller = caller
+	require.NoError(t, p.table.Join("a", 1, ""))
+	p.caller, err = httpgossip.New(p.table, "https://a/gossip", nil, httpgossip.WithHTTPClient(p.client))
+	require.NoError(t, err)
+	delta, err := peerTable.AppendDelta(nil, p.table.AppendDigest(nil))
+	require.NoError(t, err)
+	require.NoError(t, p.table.Apply(delta))
 	require.Equal(t, httpgossip.Stats{Exchanges: 1}, p.run(1))
 	return p
 }
@@ -126,5 +131,23 @@ func TestRetiredConnectionWithOtherRequest(t *testing.T) {
 		assert.Equal(t, httpgossip.Stats{Exchanges: 4, Failures: 1}, p.run(3))
 		assert.Equal(t, 2, p.network.Dials())
 		assert.NoError(t, <-slow)
+	})
+}
+
+// A member that times out and is never called again must leave no state behind.
+func TestTimeoutOfDepartedMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newHTTP2Pair(t, gossip.WithForget(time.Second))
+		p.dropped.Store(1)
+		p.run(1)
+		require.Equal(t, 1, p.caller.TimedOutPeers())
+
+		require.NoError(t, p.table.Leave("b"))
+		for range 5 {
+			time.Sleep(time.Second)
+			p.run(1)
+		}
+		assert.Equal(t, httpgossip.Stats{Exchanges: 1, Failures: 1}, p.caller.Stats())
+		assert.Zero(t, p.caller.TimedOutPeers())
 	})
 }

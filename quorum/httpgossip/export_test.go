@@ -9,3 +9,11 @@ import (
 func (n *Node) Round(ctx context.Context, random *rand.Rand) {
 	n.round(ctx, random, func(exchange func()) { exchange() })
 }
+
+// TimedOutPeers returns the number of peers whose next request will close its connection.
+func (n *Node) TimedOutPeers() (count int) {
+	for range n.timedOut.Range {
+		count++
+	}
+	return count
+}
