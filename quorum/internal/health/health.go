@@ -18,8 +18,8 @@ const (
 	overdueFactor = 10
 	// probeEvery is the interval between probes of a silent replica.
 	probeEvery = time.Second
-	// maxNodes bounds the state kept for nodes that are no longer in use. A node survives one sweep
-	// after its last use, so there is a sweep for every maxNodes/2 new names.
+	// maxNodes bounds the state kept for nodes that are no longer in use. A sweep runs every
+	// maxNodes/2 new names, because a node survives one sweep after its last use.
 	maxNodes = 1 << 14
 )
 

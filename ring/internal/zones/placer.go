@@ -50,8 +50,8 @@ func (p *Placer) Reset() {
 	clear(p.busy)
 }
 
-// ResetFilled is like Reset for a Placer that has assigned exactly the slots of list, to the nodes in
-// it. Its cost depends only on the length of list, not on the number of nodes or zones.
+// ResetFilled is like Reset, but its cost does not depend on the number of nodes or zones. list must
+// hold exactly the nodes placed so far, in slot order and with no gaps.
 func (p *Placer) ResetFilled(list []uint16) {
 	p.taken = 0
 	for _, node := range list {
