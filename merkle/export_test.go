@@ -23,7 +23,7 @@ func differenceSketch(a, b *Tree) (c riblt.Cells) {
 
 // Cells returns the sketch of all of t's entries.
 func (t *Tree) Cells() (c riblt.Cells) {
-	newReplica(t).sketchSpan(c[:], everything)
+	newReplica(t.Snapshot()).sketchSpan(c[:], everything) // sketchSpan fills caches, so it needs an immutable tree
 	return c
 }
 
