@@ -64,7 +64,9 @@ func TestThrottledClientUnderOverload(t *testing.T) {
 			})
 			return completed.Load()
 		}
-		assert.InDelta(t, 600, completedInSecondMinute(2*time.Second), 10, name)
+		// With exactly two seconds, a wait would end at the same virtual instant as its deadline, and
+		// the scheduler would decide the outcome.
+		assert.InDelta(t, 600, completedInSecondMinute(2*time.Second+time.Millisecond), 10, name)
 		assert.Less(t, completedInSecondMinute(time.Hour), int64(60), "%s, without a shorter wait", name)
 	}
 }
