@@ -155,12 +155,21 @@ func evictAndInsert(p evictionPolicy) uint32 {
 // inlined. Go compiles generic code, along with every generic type that it references, in each
 // package that uses it, and adaptive references a full Cache instantiation for its shadow caches.
 
-// drainHits processes the Adaptive policy's read buffer. It does nothing for other policies.
+// recordAbsent notifies the Adaptive policy of a Get or Update that found no entry.
+//
+//go:noinline
+func (c *core) recordAbsent(hash uint32) {
+	if p, ok := c.evictor.(*adaptive); ok {
+		p.recordAbsent(hash)
+	}
+}
+
+// drainHits processes the Adaptive policy's read buffers. It does nothing for other policies.
 //
 //go:noinline
 func (c *core) drainHits() {
 	if p, ok := c.evictor.(*adaptive); ok {
-		p.drainReadBuffer()
+		p.drainReadBuffers()
 	}
 }
 
