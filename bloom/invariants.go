@@ -22,7 +22,7 @@ type keyHistory = invariants.Value[invariants.History]
 func checkKeys(history *keyHistory, contains func(h uint64) bool) error {
 	for h := range history.Get().Keys() {
 		if !contains(h) {
-			return fmt.Errorf("key %#x was added and is not found", h)
+			return fmt.Errorf("key %#x was added but is not found (a false negative)", h)
 		}
 	}
 	return nil
@@ -32,7 +32,7 @@ func checkKeys(history *keyHistory, contains func(h uint64) bool) error {
 // WithMaxBytes limit.
 func (s *settings) checkMaxBytes(words int) error {
 	if s.maxBytes != 0 && 8*uint64(words) > s.maxBytes {
-		return fmt.Errorf("%d words exceed the limit of %d bytes", words, s.maxBytes)
+		return fmt.Errorf("bit array uses %d bytes, but WithMaxBytes allows %d", 8*uint64(words), s.maxBytes)
 	}
 	return nil
 }
@@ -46,7 +46,7 @@ func onesCount(words []uint64) (n uint64) {
 
 func (f *Filter) check() error {
 	if len(f.words)%blockWords != 0 || f.numBlocks() > maxBlocks {
-		return fmt.Errorf("%d words, want 0 to 2^32-1 whole blocks", len(f.words))
+		return fmt.Errorf("bit array has %d words, want 0 to 2^32-1 whole blocks", len(f.words))
 	}
 	if err := f.checkMaxBytes(len(f.words)); err != nil {
 		return err
@@ -64,7 +64,7 @@ func (f *Filter) checkChange(added ...uint64) {
 	for _, h := range added {
 		f.history.Get().Add(h, 1)
 		if !containsGo(&f.blocks, h) {
-			invariants.Check("bloom.Filter", fmt.Errorf("key %#x is not found after its addition", h))
+			invariants.Check("bloom.Filter", fmt.Errorf("key %#x was just added but is not found (a false negative)", h))
 		}
 	}
 	f.checkInvariants()
@@ -74,7 +74,7 @@ func (f *Filter) checkChange(added ...uint64) {
 // because bits are never cleared.
 func (c *Concurrent) checkChange(added uint64) {
 	if len(c.words) > 0 && !containsConcurrent(&c.blocks, added) {
-		invariants.Check("bloom.Concurrent", fmt.Errorf("key %#x is not found after its addition", added))
+		invariants.Check("bloom.Concurrent", fmt.Errorf("key %#x was just added but is not found (a false negative)", added))
 	}
 }
 
@@ -85,7 +85,7 @@ func (c *Classic) check() error {
 	case c.k < 1 || c.k > maxClassicK:
 		return fmt.Errorf("K is %d, want 1 to %d", c.k, maxClassicK)
 	case uint64(len(c.words)) != (c.m+63)/64:
-		return fmt.Errorf("%d words for %d bits", len(c.words), c.m)
+		return fmt.Errorf("bit array has %d words, want %d for %d bits", len(c.words), (c.m+63)/64, c.m)
 	}
 	if err := c.checkMaxBytes(len(c.words)); err != nil {
 		return err
@@ -106,7 +106,7 @@ func (c *Classic) checkChange(added uint64) {
 
 func (c *Counting) check() error {
 	if len(c.words)%lineWords != 0 {
-		return fmt.Errorf("%d words, want whole lines", len(c.words))
+		return fmt.Errorf("counter array has %d words, want a multiple of %d", len(c.words), lineWords)
 	}
 	for line := range slices.Chunk(c.words, lineWords) {
 		if err := checkLine(line); err != nil {
@@ -129,7 +129,7 @@ func checkLine(line []uint64) error {
 			sums[i] += w & counterMax
 		}
 		if sums[i] != sums[0] {
-			return fmt.Errorf("words 0 and %d of a line count %d and %d keys", i, sums[0], sums[i])
+			return fmt.Errorf("words 0 and %d of a line count %d and %d keys, want equal counts", i, sums[0], sums[i])
 		}
 	}
 	return nil
@@ -163,14 +163,14 @@ func (s *Scalable) check() error {
 		if i == len(s.layers)-1 {
 			minSet = s.newestKeys
 			if set > 8*s.newestKeys {
-				return fmt.Errorf("%d keys set %d bits of the newest layer", s.newestKeys, set)
+				return fmt.Errorf("%d keys set %d bits of the newest layer, want at most 8 bits per key", s.newestKeys, set)
 			}
 		}
 		switch {
 		case len(l.words) == 0 || len(l.words)%blockWords != 0:
 			return fmt.Errorf("layer %d has %d words, want whole blocks", i, len(l.words))
 		case set < minSet:
-			return fmt.Errorf("%d keys set %d bits of layer %d", minSet, set, i)
+			return fmt.Errorf("%d keys set %d bits of layer %d, want at least 1 bit per key", minSet, set, i)
 		}
 	}
 	if err := s.checkMaxBytes(int(s.Bits() / 64)); err != nil {
@@ -199,11 +199,11 @@ func (r *Rotating) check() error {
 	}
 	switch {
 	case uint64(len(r.words)) != r.blocks*r.panes*blockWords:
-		return fmt.Errorf("%d words for %d blocks of %d panes", len(r.words), r.blocks, r.panes)
+		return fmt.Errorf("bit array has %d words, want %d for %d panes of %d blocks", len(r.words), r.blocks*r.panes*blockWords, r.panes, r.blocks)
 	case r.newest >= r.panes || r.newestKeys >= r.paneCapacity:
-		return fmt.Errorf("pane %d of %d holds %d keys of %d", r.newest, r.panes, r.newestKeys, r.paneCapacity)
+		return fmt.Errorf("newest pane has index %d (want below %d) and %d keys (want below %d)", r.newest, r.panes, r.newestKeys, r.paneCapacity)
 	case r.started && r.window == 0 || !r.started && r.start != 0:
-		return fmt.Errorf("window of %v that began at %d", r.window, r.start)
+		return fmt.Errorf("a started filter needs a window, and any other must have no start time: started %t, window %v, start %d", r.started, r.window, r.start)
 	}
 	// Each of the last few adds to the newest pane clears clearStep blocks of the oldest pane.
 	clearSteps := min(r.newestKeys, max(r.newestKeys+addsToClear(r.blocks)+1, r.paneCapacity)-r.paneCapacity)
@@ -214,12 +214,12 @@ func (r *Rotating) check() error {
 	for i := range r.blocks {
 		group := r.words[i*r.panes*blockWords:][:r.panes*blockWords]
 		if i < r.cleared && onesCount(group[r.oldest()*blockWords:][:blockWords]) != 0 {
-			return fmt.Errorf("block %d of %d cleared ones of the oldest pane has bits", i, r.cleared)
+			return fmt.Errorf("block %d of the oldest pane has bits set, but the first %d blocks should be clear", i, r.cleared)
 		}
 		set += onesCount(group[r.newest*blockWords:][:blockWords])
 	}
 	if set < r.newestKeys || set > 8*r.newestKeys {
-		return fmt.Errorf("%d keys set %d bits of the newest pane", r.newestKeys, set)
+		return fmt.Errorf("%d keys set %d bits of the newest pane, want 1 to 8 bits per key", r.newestKeys, set)
 	}
 	return r.checkMaxBytes(len(r.words))
 }
@@ -232,7 +232,7 @@ func (r *Rotating) checkChange(added uint64) {
 		return // a zero value has nothing to check
 	}
 	if !r.find(added) {
-		invariants.Check("bloom.Rotating", fmt.Errorf("key %#x is not found after its addition", added))
+		invariants.Check("bloom.Rotating", fmt.Errorf("key %#x was just added but is not found (a false negative)", added))
 	}
 	if r.history.Get().Due(len(r.words)) {
 		r.checkInvariants()

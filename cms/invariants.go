@@ -20,7 +20,7 @@ type keyHistory = invariants.Value[invariants.History]
 func checkKeys(history *keyHistory, maxCount uint64, estimate func(h uint64) uint64) error {
 	for h, n := range history.Get().Keys() {
 		if got := estimate(h); got < min(n, maxCount) {
-			return fmt.Errorf("key %#x was added %d times, and its estimate is %d", h, n, got)
+			return fmt.Errorf("key %#x is undercounted: added %d times, but its estimate is %d", h, n, got)
 		}
 	}
 	return nil
@@ -36,7 +36,7 @@ func (c *counters) maxCount() uint64 {
 
 func (s *Sketch) check() error {
 	if n := uint64(len(s.narrow) + len(s.wide)); n != s.width*s.depth {
-		return fmt.Errorf("%d counters for %d rows of %d", n, s.depth, s.width)
+		return fmt.Errorf("sketch has %d counters, want %d rows of %d", n, s.depth, s.width)
 	}
 	if sum := s.maxRowSum(); sum > s.total {
 		return fmt.Errorf("row sum %d exceeds the total of %d", sum, s.total)
@@ -69,14 +69,14 @@ func (s *slots[V]) check() error {
 		}
 	}
 	if linked != len(s.slots) || len(s.heap) != len(s.slots) || len(s.slots) > s.k {
-		return fmt.Errorf("%d slots of %d, %d in the index, %d in the heap", len(s.slots), s.k, linked, len(s.heap))
+		return fmt.Errorf("%d slots of %d, %d in the index, %d in the heap: each used slot must appear once in both, within the capacity", len(s.slots), s.k, linked, len(s.heap))
 	}
 	inHeap := make([]bool, len(s.slots))
 	for i, e := range s.heap {
 		t := &s.slots[e.slot]
 		switch {
 		case inHeap[e.slot] || e.hash != t.hash || e.count > t.count:
-			return fmt.Errorf("heap entry %d is %v, slot is %v", i, e, *t)
+			return fmt.Errorf("heap entry %d (%+v) is a duplicate or does not match its slot (%+v)", i, e, *t)
 		case i > 0 && e.less(&s.heap[(i-1)/2]):
 			return fmt.Errorf("heap entry %d is less than its parent", i)
 		}
@@ -84,7 +84,7 @@ func (s *slots[V]) check() error {
 	}
 	for i := range s.slots {
 		if t := &s.slots[i]; s.find(t.hash) != t || t.err > t.count {
-			return fmt.Errorf("slot %d is not found, or its error exceeds its count: %v", i, *t)
+			return fmt.Errorf("slot %d is missing from the index, or its error exceeds its count: %+v", i, *t)
 		}
 	}
 	return nil
@@ -92,7 +92,7 @@ func (s *slots[V]) check() error {
 
 func (t *TopK) check() error {
 	if !t.full() && t.tailMax != 0 {
-		return fmt.Errorf("keys without a slot have up to %d, and slots are free", t.tailMax)
+		return fmt.Errorf("count bound for untracked keys is %d, want 0 while slots are free", t.tailMax)
 	}
 	if err := t.countSlots.check(); err != nil {
 		return err
@@ -118,7 +118,7 @@ func (t *TopK) checkChange(h, n uint64) {
 
 func (t *Trending) check() error {
 	if !t.full() && t.tailMax != 0 {
-		return fmt.Errorf("keys without a slot weigh up to %g, and slots are free", t.tailMax)
+		return fmt.Errorf("weight bound for untracked keys is %g, want 0 while slots are free", t.tailMax)
 	}
 	for i, c := range t.cells {
 		if !validSum(c) {
@@ -136,7 +136,7 @@ func (t *Trending) checkChange(h uint64) {
 		return // Add is panicking on a zero Trending
 	}
 	if weight := t.weightOf(h); !(weight > 0) {
-		invariants.Check("cms.Trending", fmt.Errorf("key %#x weighs %g after its addition", h, weight))
+		invariants.Check("cms.Trending", fmt.Errorf("key %#x was just added but has weight %g, want a positive weight", h, weight))
 	}
 	if t.history.Get().Due(len(t.slots)) {
 		invariants.Check("cms.Trending", t.weightSlots.check())
@@ -148,7 +148,7 @@ func (w *Window) check() error {
 		return nil
 	}
 	if w.clock.Begun && w.slot >= w.panes {
-		return fmt.Errorf("newest pane has slot %d of %d", w.slot, w.panes)
+		return fmt.Errorf("newest pane has index %d, want below %d", w.slot, w.panes)
 	}
 	return w.withoutExpired().checkTotals()
 }
@@ -165,7 +165,7 @@ func (w *Window) checkChange(h, n uint64) {
 		maxCount = math.MaxUint64
 	}
 	if got := w.newestCount(h); got < min(n, maxCount) {
-		invariants.Check("cms.Window", fmt.Errorf("key %#x was added %d times, and its estimate is %d", h, n, got))
+		invariants.Check("cms.Window", fmt.Errorf("key %#x is undercounted: added %d times, but its estimate is %d", h, n, got))
 	}
 	if w.history.Get().Due(int(w.width * w.depth * w.panes)) {
 		w.checkInvariants()

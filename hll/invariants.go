@@ -1,7 +1,6 @@
 package hll
 
 import (
-	"errors"
 	"fmt"
 	"math/bits"
 
@@ -20,7 +19,7 @@ type keySample = invariants.Value[invariants.History]
 func checkKeys(sampled *keySample, isDuplicate func(h uint64) bool) error {
 	for h := range sampled.Get().Keys() {
 		if !isDuplicate(h) {
-			return fmt.Errorf("key %#x was added but would change the sketch", h)
+			return fmt.Errorf("key %#x was lost: adding it again would change the sketch", h)
 		}
 	}
 	return nil
@@ -31,13 +30,13 @@ func (t *tokenSet) check() error {
 	n, counts := 0, zeroCounts{}
 	for _, token := range t.sorted() {
 		if !t.has(token) {
-			return fmt.Errorf("token %#x is not found", token)
+			return fmt.Errorf("token %#x is stored, but a lookup does not find it", token)
 		}
 		n++
 		counts.add(token)
 	}
 	if n != int(t.n) || counts != t.counts() {
-		return fmt.Errorf("%d tokens, but %d are counted, or their zeros differ", n, t.n)
+		return fmt.Errorf("set has %d tokens with zero counts %v, but the cached values are %d and %v", n, counts, t.n, t.counts())
 	}
 	return nil
 }
@@ -49,9 +48,9 @@ func (s *Sketch) check() error {
 	if len(s.regs) > 0 {
 		switch {
 		case len(s.regs) != 1<<s.p || s.tokens.n > 0:
-			return fmt.Errorf("%d registers and %d tokens for precision %d", len(s.regs), s.tokens.n, s.p)
+			return fmt.Errorf("dense sketch has %d registers and %d tokens, want 2^%d registers and no tokens", len(s.regs), s.tokens.n, s.p)
 		case !s.stale && s.stats != computeStats(s.regs, s.q()):
-			return errors.New("the sums are not those of the registers")
+			return fmt.Errorf("cached sums are %+v, but the registers add up to %+v", s.stats, computeStats(s.regs, s.q()))
 		}
 	}
 	return checkKeys(&s.sampled, s.isDuplicate)
@@ -87,9 +86,9 @@ func (e *ExaLogLog) check() error {
 	if len(e.regs) > 0 {
 		switch {
 		case len(e.regs) != 1<<e.p || e.tokens.n > 0:
-			return fmt.Errorf("%d registers and %d tokens for precision %d", len(e.regs), e.tokens.n, e.p)
+			return fmt.Errorf("dense sketch has %d registers and %d tokens, want 2^%d registers and no tokens", len(e.regs), e.tokens.n, e.p)
 		case e.sums != nil && *e.sums != *newExaSums(e.regs, e.p):
-			return errors.New("the sums are not those of the registers")
+			return fmt.Errorf("cached sums are %+v, but the registers add up to %+v", *e.sums, *newExaSums(e.regs, e.p))
 		}
 	}
 	return checkKeys(&e.sampled, e.isDuplicate)
@@ -132,7 +131,7 @@ func (w *Window) check() error {
 		}
 	}
 	if !union.Equal(w.union) && !(union.IsEmpty() && w.union.IsEmpty()) {
-		return errors.New("the union is not that of the panes")
+		return fmt.Errorf("cached union (%v) differs from the union of the panes (%v)", w.union, union)
 	}
 	return nil
 }

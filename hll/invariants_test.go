@@ -29,10 +29,10 @@ func TestInvariantsDetectCorruption(t *testing.T) {
 	}{
 		"sparse Sketch loses keys":    {sparse.ClearTokens, func() { sparse.AddHash(99) }, "hll.Sketch breaks an invariant: key 0x"},
 		"dense Sketch loses keys":     {func() { clear(dense.Registers()) }, func() { dense.AddHash(99) }, "hll.Sketch breaks an invariant: key 0x"},
-		"dense Sketch has wrong sums": {func() { merged.Registers()[0] = 60 }, func() { _ = merged.Merge(must(hll.New(6))) }, "the sums are not those of the registers"},
+		"dense Sketch has wrong sums": {func() { merged.Registers()[0] = 60 }, func() { _ = merged.Merge(must(hll.New(6))) }, "but the registers add up to"},
 		"sparse ExaLogLog loses keys": {exaSparse.ClearTokens, func() { exaSparse.AddHash(99) }, "hll.ExaLogLog breaks an invariant: key 0x"},
 		"dense ExaLogLog loses keys":  {func() { clear(exa.Registers()) }, func() { exa.AddHash(99) }, "hll.ExaLogLog breaks an invariant: key 0x"},
-		"Window has keys in no pane":  {func() { window.Union().AddHash(100) }, func() { window.AddHashAt(at, 99) }, "the union is not that of the panes"},
+		"Window has keys in no pane":  {func() { window.Union().AddHash(100) }, func() { window.AddHashAt(at, 99) }, "differs from the union of the panes"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d.corrupt()

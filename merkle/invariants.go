@@ -44,7 +44,7 @@ func (t *Tree) checkPath(h uint64) error {
 func (t *Tree) checkRoot() error {
 	if t.root == nil {
 		if t.height != 0 || t.total != (total{}) {
-			return fmt.Errorf("empty tree has height %d and total %v", t.height, t.total)
+			return fmt.Errorf("empty tree has height %d and total %v, want both zero", t.height, t.total)
 		}
 		return nil
 	}
@@ -77,11 +77,11 @@ func (t *Tree) checkSubtree(x *inner, level int, in span) error {
 			riblt.Add(want[:], child.sketch(level - 1)[:])
 		}
 		if *c != want {
-			return fmt.Errorf("the stored sketch at level %d is not the sum of those below", level)
+			return fmt.Errorf("cached sketch at level %d is not the sum of its children's sketches", level)
 		}
 	}
 	if x.cells != nil && *x.cells != want {
-		return fmt.Errorf("the sketch for positions %#x to %#x is not that of the entries", in.Lo, in.Last)
+		return fmt.Errorf("the sketch for positions %#x to %#x does not match the entries in that range", in.Lo, in.Last)
 	}
 	return nil
 }
@@ -119,11 +119,11 @@ func (t *Tree) checkChild(x *inner, i, level int, in span) error {
 func (t *Tree) checkInner(x *inner, level int, in span) error {
 	switch {
 	case x.n < 1 || x.n > innerMax:
-		return fmt.Errorf("inner node at level %d has %d children", level, x.n)
+		return fmt.Errorf("inner node at level %d has %d children, want 1 to %d", level, x.n, innerMax)
 	case (level == 1) != (x.leaves != nil) || (level > 1) != (x.children != nil) || (x.cells != nil) != (t.hasSketches && level == 1):
-		return fmt.Errorf("inner node at level %d is of the wrong kind", level)
+		return fmt.Errorf("inner node at level %d is of the wrong kind for its level: has leaves %t, children %t, sketch %t", level, x.leaves != nil, x.children != nil, x.cells != nil)
 	case x.cells != nil && x.cells[0].Count != int32(x.sum().Count):
-		return fmt.Errorf("cell 0 counts %d entries, the totals count %d", x.cells[0].Count, x.sum().Count)
+		return fmt.Errorf("sketch cell 0 counts %d entries, but the node's totals count %d", x.cells[0].Count, x.sum().Count)
 	}
 	for i := x.n; i < innerMax; i++ {
 		if x.keys[i] != everything.Last {
@@ -132,7 +132,7 @@ func (t *Tree) checkInner(x *inner, level int, in span) error {
 	}
 	for i := range innerMax {
 		if x.ownedLeaves>>i&1 == 1 && (i >= x.n || x.leaves[i].owner != x.owner) {
-			return fmt.Errorf("leaf %d is marked as one of the owner of its parent, but is not", i)
+			return fmt.Errorf("leaf %d of %d is marked as writable in place, but is missing or does not share its parent's owner", i, x.n)
 		}
 	}
 	for i := range x.n {

@@ -20,7 +20,7 @@ func TestInvariantsDetectCorruption(t *testing.T) {
 		},
 		"adds up to":                 func(tree *Tree, x *inner) { x.totals[1].Lo++ },
 		"the node below adds up to":  func(tree *Tree, x *inner) { x.leaves[1].entries[2].Version++ },
-		"is not that of the entries": func(tree *Tree, x *inner) { x.cells[7].Version++ },
+		"does not match the entries": func(tree *Tree, x *inner) { x.cells[7].Version++ },
 		"cell 0 counts":              func(tree *Tree, x *inner) { x.cells[0].Count++ },
 		"are not in ascending order": func(tree *Tree, x *inner) { x.keys[1], x.keys[2] = x.keys[2], x.keys[1] },
 		"of the wrong kind":          func(tree *Tree, x *inner) { x.cells = nil },

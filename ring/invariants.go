@@ -14,26 +14,26 @@ import (
 // owner for every arc.
 func (r *Ring) checkInvariants() error {
 	if len(r.ids) != len(r.nodes) {
-		return fmt.Errorf("%d IDs for %d nodes", len(r.ids), len(r.nodes))
+		return fmt.Errorf("ring has %d IDs for %d nodes, want one per node", len(r.ids), len(r.nodes))
 	}
 	for i, n := range r.nodes {
 		if r.ids[i] != n.ID || i > 0 && n.ID <= r.nodes[i-1].ID || !(n.Weight > 0) {
-			return fmt.Errorf("node %d, %+v, has a wrong ID or weight", i, n)
+			return fmt.Errorf("node %d, %+v, must have ID %q, sort after the previous node and have a positive weight", i, n, r.ids[i])
 		}
 	}
 	counts := make([]int, len(r.nodes))
 	for i, p := range r.idx.tokens() {
 		if i > 0 && p < r.idx.points[i-1] {
-			return fmt.Errorf("point %d, %#x, follows %#x", i, p, r.idx.points[i-1])
+			return fmt.Errorf("points are out of order: point %d, %#x, follows %#x", i, p, r.idx.points[i-1])
 		}
 		if p&nodeMask >= uint64(len(counts)) {
-			return fmt.Errorf("point %d belongs to node %d of %d", i, p&nodeMask, len(counts))
+			return fmt.Errorf("point %d belongs to node %d, but there are only %d nodes", i, p&nodeMask, len(counts))
 		}
 		counts[p&nodeMask]++
 	}
 	for i, n := range r.nodes {
 		if counts[i] == 0 || !r.cfg.Has(setTolerance|setTokens) && float64(counts[i]) != r.cfg.tokenCount(n.Weight) {
-			return fmt.Errorf("%q of weight %g has %d tokens", n.ID, n.Weight, counts[i])
+			return fmt.Errorf("%q of weight %g has %d tokens, want %g (or at least 1 with custom tokens or a tolerance)", n.ID, n.Weight, counts[i], r.cfg.tokenCount(n.Weight))
 		}
 	}
 	return r.idx.checkInvariants()
@@ -89,7 +89,7 @@ func (r *Ring) checkChanged() error {
 	}
 	again, err := build(r.cfg, r.nodes)
 	if err == nil && !slices.Equal(r.idx.points, again.idx.points) {
-		err = fmt.Errorf("a change gave other points than New does for the same %d nodes", len(r.nodes))
+		err = fmt.Errorf("the updated ring's points differ from those of a new ring with the same %d nodes", len(r.nodes))
 	}
 	return err
 }
@@ -107,7 +107,7 @@ func (t *Table) checkInvariants() error {
 // to decoded tables.
 func (t *Table) checkRows() error {
 	if len(t.cells) != t.copies*t.Partitions() {
-		return fmt.Errorf("%d replicas, want %d of each of %d partitions", len(t.cells), t.copies, t.Partitions())
+		return fmt.Errorf("table has %d replicas, want %d for each of %d partitions", len(t.cells), t.copies, t.Partitions())
 	}
 	if t.copies == 0 {
 		return nil
@@ -152,7 +152,7 @@ func (t *Table) checkShares() error {
 			return fmt.Errorf("node %d holds %d partitions, want %d to %d", i, held[i], q.Low, q.High)
 		}
 		if low, high := held[i]/t.copies, (held[i]+t.copies-1)/t.copies; owned[i] < low || owned[i] > high {
-			return fmt.Errorf("node %d owns %d of the %d partitions that it holds, want %d to %d", i, owned[i], held[i], low, high)
+			return fmt.Errorf("node %d is the primary for %d of the %d partitions that it holds, want %d to %d", i, owned[i], held[i], low, high)
 		}
 	}
 	return nil
@@ -185,7 +185,7 @@ func (b *Bounded) checkCall(callID int64, l Lease) error {
 		load := l.r.loads[l.i].Load()
 		total := float64(b.total.Load())
 		if capacity := max(b.minLoad, math.Ceil(b.factor*total*l.r.weights[l.i]/l.r.sum)); float64(load) > capacity {
-			return fmt.Errorf("%q has %d of %g pieces of work, want at most %g", l.Node().ID, load, total, capacity)
+			return fmt.Errorf("%q exceeds the load bound: it has %d of %g leases, want at most %g", l.Node().ID, load, total, capacity)
 		}
 		return nil
 	})
@@ -215,7 +215,7 @@ func (b *Bounded) checkInvariants() error {
 	sum := int64(0)
 	for id, load := range b.loads {
 		if load.Load() < 0 {
-			return fmt.Errorf("%q has a load of %d", id, load.Load())
+			return fmt.Errorf("%q has a load of %d, want at least 0", id, load.Load())
 		}
 		sum += load.Load()
 	}

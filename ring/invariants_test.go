@@ -40,7 +40,7 @@ func TestInvariantsDetectCorruptionOnChange(t *testing.T) {
 	testkit.BreaksInvariant(t, "has 511 tokens", func() { _, _ = r.Add(Node{ID: "d"}) })
 	r.idx.points[7]--
 	r.idx.points[7] += nodeMask + 1 // corrupt the token
-	testkit.BreaksInvariant(t, "a change gave other points than New does", func() { _, _ = r.Remove("c") })
+	testkit.BreaksInvariant(t, "points differ from those of a new ring", func() { _, _ = r.Remove("c") })
 }
 
 func TestTableInvariantsDetectCorruption(t *testing.T) {

@@ -42,12 +42,12 @@ func TestCausalInvariantsDetectCorruption(t *testing.T) {
 	}
 	for want, corrupt := range map[string]func(c *Causal[int]){
 		"2 messages wait, but 3 are held": func(c *Causal[int]) { c.buffered[Dot{"x", 9}] = true },
-		"is not held or was delivered": func(c *Causal[int]) {
+		"is not buffered or was already delivered": func(c *Causal[int]) {
 			delete(c.buffered, Dot{"b", 3})
 			c.buffered[Dot{"x", 9}] = true
 		},
-		"which was delivered or need not": func(c *Causal[int]) { c.clock = c.clock.Tick("b").Tick("b") },
-		"which its stamp does not name": func(c *Causal[int]) {
+		"an undelivered dependency": func(c *Causal[int]) { c.clock = c.clock.Tick("b").Tick("b") },
+		"not one of its dependencies": func(c *Causal[int]) {
 			c.waiting = map[Dot][]message[int]{{"x", 1}: c.waiting[Dot{"b", 2}]}
 		},
 		"3 messages wait, want at most 1": func(c *Causal[int]) {

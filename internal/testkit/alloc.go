@@ -38,7 +38,7 @@ func SkipLongTest(t testing.TB) {
 func NotUnderRace(t testing.TB) {
 	t.Helper()
 	if invariants.Race {
-		t.Skip("nothing for the race detector to find")
+		t.Skip("long test: skipped with -race, because shorter tests cover the same code")
 	}
 }
 

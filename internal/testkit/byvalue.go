@@ -27,14 +27,14 @@ func TestByValue(t *testing.T, secret []byte, pointers ...any) {
 		t.Run(fmt.Sprintf("%T", p), func(t *testing.T) {
 			value := reflect.ValueOf(p).Elem()
 			if !isLock(value.Type()) {
-				t.Error("go vet does not warn about copies")
+				t.Errorf("%v contains no lock or copy guard, so go vet cannot warn about copies", value.Type())
 			}
 			holder := reflect.New(reflect.StructOf([]reflect.StructField{{Name: "Field", Type: value.Type()}})).Elem()
 			holder.Field(0).Set(value)
 			for name, v := range map[string]any{"value": value.Interface(), "struct": holder.Interface()} {
 				for encoder, encode := range encoders {
 					if data, err := encode(v); err == nil {
-						t.Errorf("%s stores a %s as %q", encoder, name, data)
+						t.Errorf("%s encoded a %s passed by value as %q, want an error", encoder, name, data)
 					}
 				}
 			}
@@ -96,12 +96,12 @@ func testOneLine(t *testing.T, secret []byte, p any) {
 	}
 	for i, line := range strings.SplitAfter(log.String(), "\n") {
 		if len(line) > 1000 || i > 1 {
-			t.Errorf("printing takes %d bytes: %.100q", log.Len(), line)
+			t.Errorf("log output has %d bytes, want one line of at most 1000: %.100q", log.Len(), line)
 		}
 	}
 	for _, form := range []string{"%s", "%x", "%v", "%X"} {
 		if printed := strings.Trim(fmt.Sprintf(form, secret), "[]"); len(secret) > 0 && strings.Contains(log.String(), printed) {
-			t.Errorf("the secret is printed as %q", printed)
+			t.Errorf("log output leaks the secret as %q", printed)
 		}
 	}
 }

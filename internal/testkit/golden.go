@@ -34,9 +34,9 @@ func Golden(t testing.TB, path string, got []byte) {
 	for i := range max(len(g), len(w)) {
 		switch {
 		case i >= len(g):
-			t.Fatalf("%s:%d: got nothing more, want %q", path, i+1, w[i])
+			t.Fatalf("%s:%d: got end of output, want %q", path, i+1, w[i])
 		case i >= len(w):
-			t.Fatalf("%s:%d: got %q, want nothing more", path, i+1, g[i])
+			t.Fatalf("%s:%d: got %q, want end of output", path, i+1, g[i])
 		case !bytes.Equal(g[i], w[i]):
 			t.Fatalf("%s:%d:\n got %q\nwant %q", path, i+1, g[i], w[i])
 		}

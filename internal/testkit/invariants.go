@@ -15,7 +15,7 @@ func BreaksInvariant(t testing.TB, want string, change func()) {
 		t.Helper()
 		got := fmt.Sprint(recover())
 		if !strings.Contains(got, " breaks an invariant: ") || !strings.Contains(got, want) {
-			t.Errorf("the change panics with %q, want a broken invariant with %q", got, want)
+			t.Errorf("recovered %q, want an invariant violation containing %q", got, want)
 		}
 	}()
 	change()

@@ -40,7 +40,7 @@ func (in LargeInput) check(t testing.TB) {
 	t.Logf("%.1f bytes allocated per input byte, and %.1f at ten times the size", small, large)
 	// Slices and maps grow in steps, so the ratio varies even if the cost is linear.
 	if large > 2*small+1 {
-		t.Errorf("allocations grow faster than the input")
+		t.Errorf("allocations grow faster than the input: %.1f bytes per input byte, and %.1f at ten times the size", small, large)
 	}
 	if large >= maxAllocRatio && !in.Limited {
 		t.Errorf("allocations are %.0f times the input, want less than %d", large, maxAllocRatio)

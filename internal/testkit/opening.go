@@ -50,7 +50,7 @@ func TestOpening(t *testing.T, name string, v Openable, sliceRatio, streamRatio 
 		into := zero()
 		used := AllocatedBytes(func() { _, err = into.ReadFrom(bytes.NewReader(encoded[:arrived])) })
 		if err == nil || used > uint64(5*arrived+160<<10) {
-			t.Errorf("%s: ReadFrom allocates %d bytes after %d have arrived, and returns %v", name, used, arrived, err)
+			t.Errorf("%s: ReadFrom of a stream truncated to %d bytes allocated %d bytes and returned %v, want an error and at most %d bytes", name, arrived, used, err, 5*arrived+160<<10)
 		}
 	}
 }

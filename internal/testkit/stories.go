@@ -69,7 +69,7 @@ func Stories(t *testing.T, glob string, start func(t *testing.T) func(Case) stri
 	t.Helper()
 	paths, err := filepath.Glob(glob)
 	if err != nil || len(paths) == 0 {
-		t.Fatalf("no story matches %s (%v)", glob, err)
+		t.Fatalf("no golden file matches %s (%v)", glob, err)
 	}
 	for _, path := range paths {
 		t.Run(strings.TrimSuffix(filepath.Base(path), ".txt"), func(t *testing.T) {
@@ -120,7 +120,7 @@ func runStory(path, text string, run func(Case) string) (string, error) {
 		}
 		result := strings.TrimRight(run(c), "\n")
 		if strings.Contains(result, "\n\n") {
-			return "", fmt.Errorf("%s: the output holds a blank line, which ends an output", c.Pos)
+			return "", fmt.Errorf("%s: the output must not contain a blank line, because blank lines separate cases", c.Pos)
 		}
 		out.WriteString("----\n" + result + "\n")
 		if i < len(lines) {

@@ -9,7 +9,7 @@ import (
 
 func (b *Blob) checkInvariants() error {
 	if whole := b.fullChunks(); b.partialLen < 0 || b.partialLen >= b.chunkSize || b.size != whole*uint64(b.chunkSize)+uint64(b.partialLen) {
-		return fmt.Errorf("%d bytes in %d chunks of %d bytes and %d bytes of the next", b.size, whole, b.chunkSize, b.partialLen)
+		return fmt.Errorf("size must equal the full chunks plus a partial one: %d bytes in %d chunks of %d bytes, with a partial chunk of %d", b.size, whole, b.chunkSize, b.partialLen)
 	}
 	return nil
 }
@@ -74,7 +74,7 @@ func (v *Verifier) checkInvariants() error {
 		}
 	}
 	if uint64(have) != v.have {
-		return fmt.Errorf("%d chunks are verified, but %d are counted", have, v.have)
+		return fmt.Errorf("%d chunks are verified, but the recorded count is %d", have, v.have)
 	}
 	return nil
 }

@@ -40,9 +40,9 @@ func (m *Map) checkInvariants() error {
 	case err != nil:
 		return err
 	case leaves != m.len && !m.partial:
-		return fmt.Errorf("map of %d keys has %d leaves", m.len, leaves)
+		return fmt.Errorf("map of %d keys has %d leaves, want one per key", m.len, leaves)
 	case hashed && m.hash != m.root.hashAt(h, 0):
-		return fmt.Errorf("the cached root is not the hash of the tree")
+		return fmt.Errorf("cached root hash is %v, but the tree hashes to %v", m.hash, m.root.hashAt(h, 0))
 	}
 	return nil
 }
@@ -74,7 +74,7 @@ func (n *node) checkSubtree(h *merklehash.Hasher, from int, hashed bool) (leaves
 func (n *node) check(h *merklehash.Hasher, from int) error {
 	switch {
 	case int(n.bit) < from || n.bit > depth:
-		return fmt.Errorf("node branches at bit %d in a subtree that begins at %d", n.bit, from)
+		return fmt.Errorf("node branches at bit %d in a subtree that begins at bit %d, want %d to %d", n.bit, from, from, depth)
 	case n.isLeaf() || n.isStub():
 		return nil
 	}
@@ -83,10 +83,10 @@ func (n *node) check(h *merklehash.Hasher, from int) error {
 		case child == nil:
 			return fmt.Errorf("node at bit %d has no child %d", n.bit, side)
 		case commonPrefixLen(&child.path, &n.path, int(n.bit)) < int(n.bit) || n.side(&child.path) != byte(side):
-			return fmt.Errorf("child %d of the node at bit %d has a path of another subtree", side, n.bit)
+			return fmt.Errorf("child %d of the node at bit %d has path %v, which belongs in another subtree", side, n.bit, child.path)
 		case !n.hashValid[side]:
 		case !child.isLeaf() && child.hashValid != [2]bool{true, true}:
-			return fmt.Errorf("node at bit %d has a hash of child %d, which lacks hashes itself", n.bit, side)
+			return fmt.Errorf("node at bit %d caches a hash for child %d, which lacks hashes itself", n.bit, side)
 		case n.hash[side] != child.hashAt(h, int(n.bit)+1):
 			return fmt.Errorf("node at bit %d has a wrong hash of child %d", n.bit, side)
 		}

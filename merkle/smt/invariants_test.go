@@ -21,7 +21,7 @@ func TestInvariantsDetectCorruption(t *testing.T) {
 			}
 			n.child[1] = nil
 		},
-		"has a path of another subtree": func(m *Map) {
+		"belongs in another subtree": func(m *Map) {
 			c := &m.root.child[0].child
 			c[0], c[1] = c[1], c[0]
 		},

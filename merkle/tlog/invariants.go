@@ -43,7 +43,7 @@ func (e *edge) check(s *store, size uint64) error {
 		return nil
 	}
 	if e.size == 0 || e.size > size || len(e.hashes) != bits.OnesCount64(e.size) {
-		return fmt.Errorf("cached edge has %d parts for size %d in a log of %d entries", len(e.hashes), e.size, size)
+		return fmt.Errorf("cached edge has %d parts for size %d in a log of %d entries, want a nonzero size within the log and one part per set bit", len(e.hashes), e.size, size)
 	}
 	want := make([]merkle.Hash, len(e.hashes))
 	s.fold(0, e.size, want)
@@ -58,7 +58,7 @@ func (e *edge) check(s *store, size uint64) error {
 // checkInvariants checks that f has a hash for each complete subtree of its range.
 func (f *Frontier) checkInvariants() error {
 	if f.begin > f.end || len(f.hashes) != countSubtrees(f.begin, f.end) {
-		return fmt.Errorf("%d hashes for the entries [%d, %d)", len(f.hashes), f.begin, f.end)
+		return fmt.Errorf("frontier has %d hashes for the entries [%d, %d), want a valid range with one hash per complete subtree", len(f.hashes), f.begin, f.end)
 	}
 	return nil
 }

@@ -10,23 +10,23 @@ import (
 // The caller holds t.mu.
 func (t *Table) checkInvariants(sumGaps bool) error {
 	if t.nodes[t.self] == nil || len(t.nodes) > t.maxNodes {
-		return fmt.Errorf("%d nodes, want %q and at most %d", len(t.nodes), t.self, t.maxNodes)
+		return fmt.Errorf("table lacks the local node or is too large: it has %d nodes, want %q and at most %d in total", len(t.nodes), t.self, t.maxNodes)
 	}
 	if len(t.departed) != t.departureOrder.Len() || len(t.departed) > tombstonesPerNode*t.maxNodes {
-		return fmt.Errorf("decisions about %d forgotten nodes, but %d names, want at most %d", len(t.departed), t.departureOrder.Len(), tombstonesPerNode*t.maxNodes)
+		return fmt.Errorf("table has tombstones for %d forgotten nodes, but %d names in the departure list; want equal counts of at most %d", len(t.departed), t.departureOrder.Len(), tombstonesPerNode*t.maxNodes)
 	}
 	for e := t.departureOrder.Front(); e != nil; e = e.Next() {
 		if name := e.Value.(string); t.departed[name].place != e {
-			return fmt.Errorf("tombstone of %q does not point to its place, so removing it would need a search", name)
+			return fmt.Errorf("tombstone of %q does not point to its place in the departure list", name)
 		}
 	}
 	down := 0
 	for name, n := range t.nodes {
 		if _, gone := t.departed[name]; gone {
-			return fmt.Errorf("node %q is known and forgotten", name)
+			return fmt.Errorf("node %q has both an entry and a tombstone", name)
 		}
 		if n.name != name {
-			return fmt.Errorf("%q is stored as %q", n.name, name)
+			return fmt.Errorf("node %q is stored as %q instead of under its own name", n.name, name)
 		}
 		if err := n.checkInvariants(sumGaps); err != nil {
 			return fmt.Errorf("node %q: %w", name, err)
@@ -39,7 +39,7 @@ func (t *Table) checkInvariants(sumGaps bool) error {
 		}
 	}
 	if set := t.down.Load(); set != nil && len(*set) != down {
-		return fmt.Errorf("%d nodes are down, but Up has %d", down, len(*set))
+		return fmt.Errorf("%d nodes are down, but the down set that Up reads has %d", down, len(*set))
 	}
 	return nil
 }
@@ -47,19 +47,19 @@ func (t *Table) checkInvariants(sumGaps bool) error {
 func (n *node) checkInvariants(sumGaps bool) error {
 	switch a := n.admin; {
 	case a.Status == Unknown && a != (Admin{}):
-		return fmt.Errorf("nobody decided on its membership, but it is %+v", a)
+		return fmt.Errorf("membership is %+v, want the zero value when the status is Unknown", a)
 	case a.Status != Unknown && (a.Status > Left || a.Generation == 0 || !(a.Weight > 0) || math.IsInf(a.Weight, 1)):
-		return fmt.Errorf("impossible membership %+v", a)
+		return fmt.Errorf("impossible membership %+v: want a valid status, a nonzero generation and a finite, positive weight", a)
 	case n.autoLeft && (a.Status != Member || n.live != Down):
-		return fmt.Errorf("it has left by itself, but is %v and %v", a.Status, n.live)
+		return fmt.Errorf("marked as having left automatically while %v and %v, want a member that is down", a.Status, n.live)
 	case n.version.incarnation == 0 && n.version.heartbeat != 0:
 		return fmt.Errorf("%d heartbeats without an incarnation", n.version.heartbeat)
 	case (len(n.suspicion.by) == 0) != n.suspicion.since.IsZero():
-		return fmt.Errorf("%d observers suspect it since %v", len(n.suspicion.by), n.suspicion.since)
+		return fmt.Errorf("suspicion has %d observers and start time %v, want both or neither", len(n.suspicion.by), n.suspicion.since)
 	}
 	d := &n.detector
 	if len(d.gaps) > maxGaps || d.next > 0 && len(d.gaps) < maxGaps || d.next >= maxGaps {
-		return fmt.Errorf("%d heartbeat gaps, the oldest at %d", len(d.gaps), d.next)
+		return fmt.Errorf("ring buffer has %d heartbeat gaps, the oldest at index %d; want at most %d, and an index in range that is 0 until the buffer is full", len(d.gaps), d.next, maxGaps)
 	}
 	if sumGaps {
 		sum := uint64(0)
@@ -67,7 +67,7 @@ func (n *node) checkInvariants(sumGaps bool) error {
 			sum += uint64(gap)
 		}
 		if sum != d.sum {
-			return fmt.Errorf("heartbeat gaps add up to %d, not to %d", sum, d.sum)
+			return fmt.Errorf("heartbeat gaps add up to %d, but the cached sum is %d", sum, d.sum)
 		}
 	}
 	return nil

@@ -12,13 +12,13 @@ func (m *Memory) checkInvariants() error {
 	var bytes int64
 	for owner, q := range m.queues {
 		if len(q.hints) != len(q.done) || q.pending == 0 || q.done[0] {
-			return fmt.Errorf("queue of %q has %d hints, %d marks and %d hints that wait", owner, len(q.hints), len(q.done), q.pending)
+			return fmt.Errorf("queue for %q must have one done mark per hint and start with a pending hint: it has %d hints, %d marks and %d hints pending", owner, len(q.hints), len(q.done), q.pending)
 		}
 		var last uint64
 		count := 0
 		for i, h := range q.hints {
 			if h.ID <= last || h.ID > m.lastID {
-				return fmt.Errorf("hint %d of %q follows %d, the last of all is %d", h.ID, owner, last, m.lastID)
+				return fmt.Errorf("IDs are out of order: hint %d of %q follows %d, and the last assigned ID is %d", h.ID, owner, last, m.lastID)
 			}
 			last = h.ID
 			if !q.done[i] {
@@ -31,13 +31,13 @@ func (m *Memory) checkInvariants() error {
 			indexed += len(ids)
 		}
 		if count != q.pending || count != indexed {
-			return fmt.Errorf("%d hints of %q wait, but %d are counted and %d indexed", count, owner, q.pending, indexed)
+			return fmt.Errorf("%d hints for %q are pending, but %d are counted in the queue and %d are indexed by key", count, owner, q.pending, indexed)
 		}
 		pending += count
 	}
 	s := m.stats
 	if s.Hints != pending || s.Bytes != bytes || s.Stored != uint64(pending)+s.Delivered+s.Expired+s.Undelivered+s.Dropped {
-		return fmt.Errorf("%d hints of %d bytes wait, but the counts are %+v", pending, bytes, s)
+		return fmt.Errorf("stats do not add up: %d hints (%d bytes) are pending, but the counts are %+v", pending, bytes, s)
 	}
 	return nil
 }
@@ -52,7 +52,7 @@ func (l *Log) checkPut(owner string, s *segment) error {
 	}
 	payload, rest, valid := unframe(data)
 	if h, parsed := parseHint(payload); !valid || !parsed || len(rest) > 0 || h.ID != e.id || h.Owner != owner {
-		return fmt.Errorf("hint %d of %q is stored as another", e.id, owner)
+		return fmt.Errorf("hint %d of %q does not read back intact: got hint %d of %q (valid frame %t, parsed %t, %d extra bytes)", e.id, owner, h.ID, h.Owner, valid, parsed, len(rest))
 	}
 	return l.checkChange()
 }
@@ -74,14 +74,14 @@ func (l *Log) checkInvariants() error {
 		last := uint64(0)
 		for i, s := range segments {
 			if i < len(segments)-1 && !s.sealed {
-				return fmt.Errorf("segment %d of %d of %q is still appended to", i, len(segments), owner)
+				return fmt.Errorf("segment %d of %d of %q is still unsealed, but only the last segment may be", i, len(segments), owner)
 			}
 			count := 0
 			end := int64(headerSize)
 			for _, e := range s.entries {
 				// Only a sealed segment can have gaps, where Open skipped corrupt records.
 				if e.id <= last || e.id >= l.nextID || e.offset < end || e.offset > end && !s.sealed {
-					return fmt.Errorf("hint %d of %q is at byte %d, after hint %d that ends at %d; the next of all is %d", e.id, owner, e.offset, last, end, l.nextID)
+					return fmt.Errorf("IDs or offsets are out of sequence: hint %d of %q is at byte %d, the previous hint %d ends at byte %d, and the next unassigned ID is %d", e.id, owner, e.offset, last, end, l.nextID)
 				}
 				last = e.id
 				end = e.offset + int64(e.size)
@@ -90,14 +90,14 @@ func (l *Log) checkInvariants() error {
 				}
 			}
 			if count != s.pending || end != s.size {
-				return fmt.Errorf("%d hints of %q wait in %d bytes, but %d in %d bytes are counted", count, owner, end, s.pending, s.size)
+				return fmt.Errorf("segment has %d pending hints for %q in %d bytes, but %d in %d bytes are recorded", count, owner, end, s.pending, s.size)
 			}
 			pending += count
 			bytes += s.size
 		}
 	}
 	if l.stats.Hints != pending || l.stats.Bytes != bytes {
-		return fmt.Errorf("%d hints wait in %d bytes, but the counts are %+v", pending, bytes, l.stats)
+		return fmt.Errorf("stats do not match the segments: %d hints are pending in %d bytes, but the counts are %+v", pending, bytes, l.stats)
 	}
 	return nil
 }

@@ -56,7 +56,7 @@ func TestLogInvariantsVerifyPut(t *testing.T) {
 	s := l.owners["a"][0]
 	_, err = s.file.WriteAt([]byte{0xFF}, s.size-1)
 	require.NoError(t, err)
-	require.ErrorContains(t, l.checkPut("a", s), `hint 1 of "a" is stored as another`)
+	require.ErrorContains(t, l.checkPut("a", s), `hint 1 of "a" does not read back intact`)
 }
 
 // The invariants must hold after Open skips a corrupt record in the middle of a segment.

@@ -25,7 +25,7 @@ func checkInvariants[K comparable, V any](c *Cache[K, V]) {
 // while a method of c is running.
 func CheckCache[K comparable, V any](c *Cache[K, V]) error {
 	if c.cursors != nil || c.reported != len(c.evicted) {
-		return fmt.Errorf("an iteration is left, or only %d of %d evictions are reported", c.reported, len(c.evicted))
+		return fmt.Errorf("idle cache has unfinished work: iterator open %t, %d of %d evictions reported", c.cursors != nil, c.reported, len(c.evicted))
 	}
 	return checkEntries(c)
 }
@@ -37,7 +37,7 @@ func CheckSharded[K comparable, V any](sc *Sharded[K, V]) error {
 	for k := range sc.shards {
 		s := &sc.shards[k]
 		if n := s.inflight.Len(); n != 0 {
-			return fmt.Errorf("shard %d: %d keys in flight", k, n)
+			return fmt.Errorf("shard %d: %d keys in flight, want 0 in an idle cache", k, n)
 		}
 		if err := cmp.Or(checkShard(sc, s), checkKeys(sc, s)); err != nil {
 			return fmt.Errorf("shard %d: %w", k, err)
@@ -48,7 +48,7 @@ func CheckSharded[K comparable, V any](sc *Sharded[K, V]) error {
 
 	limit := sc.quota.limit.Load()
 	if weight != sc.Weight() || weight > limit || limit != sc.usable(sc.capacity.Load()) || entries != sc.Len() {
-		return fmt.Errorf("%d entries weigh %d; Len %d, Weight %d, Cap %d, limit %d", entries, weight, sc.Len(), sc.Weight(), sc.Cap(), limit)
+		return fmt.Errorf("shard totals must match the cache and fit its limit: shards have %d entries of total weight %d; Len %d, Weight %d, Cap %d, limit %d", entries, weight, sc.Len(), sc.Weight(), sc.Cap(), limit)
 	}
 	return nil
 }
@@ -70,7 +70,7 @@ func checkChange[K comparable, V any](sc *Sharded[K, V], s *shard[K, V]) {
 func checkShard[K comparable, V any](sc *Sharded[K, V], s *shard[K, V]) error {
 	c := *s.cache
 	if c.capacity != c.weight || s.weight.Load() != c.weight {
-		return fmt.Errorf("weight %d, capacity %d, published %d", c.weight, c.capacity, s.weight.Load())
+		return fmt.Errorf("shard's weight (%d), capacity (%d) and published weight (%d) must be equal", c.weight, c.capacity, s.weight.Load())
 	}
 	if err := checkView(sc, s); err != nil {
 		return err
@@ -86,7 +86,7 @@ func checkKeys[K comparable, V any](sc *Sharded[K, V], s *shard[K, V]) error {
 		for _, i := range c.order(list) {
 			key := c.nodes.At(i).key
 			if at, _ := sc.locate(sc.hash.sum(key)); at != s && key == key {
-				return fmt.Errorf("key %v belongs to another shard", key)
+				return fmt.Errorf("key %v is stored in a shard that it does not hash to", key)
 			}
 		}
 	}
@@ -103,14 +103,14 @@ func checkView[K comparable, V any](sc *Sharded[K, V], s *shard[K, V]) error {
 	sameNodes := v.nodes.Len() == c.size() && v.nodes.At(0) == c.nodes.At(0)
 	sameGroups := v.Len() == c.table.Len() && (v.Len() == 0 || v.At(0) == c.table.At(0))
 	if !sameNodes || !sameGroups {
-		return fmt.Errorf("the view is not of the cache: %d nodes of %d, %d groups of %d", v.nodes.Len(), c.size(), v.Len(), c.table.Len())
+		return fmt.Errorf("lock-free view does not share the cache's arrays: it has %d nodes (cache: %d) and %d groups (cache: %d)", v.nodes.Len(), c.size(), v.Len(), c.table.Len())
 	}
 	if v.wheel != c.ttls.wheel || v.wheel != nil && v.deadlines.At(0) != v.wheel.BeforeNever.At(0) {
-		return fmt.Errorf("the view has other deadlines than the cache")
+		return fmt.Errorf("lock-free view does not share the cache's timer wheel or deadline array: its wheel is %p (cache: %p)", v.wheel, c.ttls.wheel)
 	}
 	for i := range uint32(v.Len()) {
 		if n := v.At(i).version; n%2 != 0 {
-			return fmt.Errorf("group %d has version %d", i, n)
+			return fmt.Errorf("group %d has version %d, want an even version when no write is in flight", i, n)
 		}
 	}
 	return nil
@@ -120,13 +120,13 @@ func checkView[K comparable, V any](sc *Sharded[K, V], s *shard[K, V]) error {
 func checkEntries[K comparable, V any](c *Cache[K, V]) error {
 	if c.capacity == 0 {
 		if c.table.live != 0 || c.nodes.Len() != 0 {
-			return fmt.Errorf("a zero cache holds something")
+			return fmt.Errorf("zero Cache has %d entries and %d nodes, want none", c.table.live, c.nodes.Len())
 		}
 		return nil
 	}
 	for list := range c.heads {
 		if n := c.nodes.At(list); any(n.key) != any(*new(K)) {
-			return fmt.Errorf("head %d holds a key", list)
+			return fmt.Errorf("head of list %d has key %v, want the zero key", list, n.key)
 		}
 	}
 
@@ -138,13 +138,13 @@ func checkEntries[K comparable, V any](c *Cache[K, V]) error {
 		last := list
 		for i := c.nodes.At(list).newer; i != list; i = c.nodes.At(i).newer {
 			if i < c.heads || i >= c.nextUnused || seen[i] {
-				return fmt.Errorf("list %d: node %d is not an entry, or is seen twice", list, i)
+				return fmt.Errorf("list %d: node %d is not an entry, or is linked twice", list, i)
 			}
 			if c.nodes.At(i).older != last {
-				return fmt.Errorf("list %d: node %d follows %d, but its link is %d", list, i, last, c.nodes.At(i).older)
+				return fmt.Errorf("list %d: node %d follows %d, but links back to %d", list, i, last, c.nodes.At(i).older)
 			}
 			if c.isPinned(i) != (list == pinned) {
-				return fmt.Errorf("node %d is in list %d", i, list)
+				return fmt.Errorf("node %d (pinned: %t) is in list %d, but list %d must hold exactly the pinned nodes", i, c.isPinned(i), list, pinned)
 			}
 			seen[i] = true
 			last = i
@@ -157,11 +157,11 @@ func checkEntries[K comparable, V any](c *Cache[K, V]) error {
 			// An inconsistent user hash function can create several entries for one key.
 			key := c.nodes.At(i).key
 			if got := c.find(c.hashOf(i), key); got != i && key == key && (got == none || !c.customHash) {
-				return fmt.Errorf("key %v of node %d is found in %d", key, i, got)
+				return fmt.Errorf("table lookup is wrong: key %v is stored in node %d, but is found in node %d", key, i, got)
 			}
 		}
 		if c.nodes.At(list).older != last {
-			return fmt.Errorf("list %d ends in %d, but the head has %d", list, last, c.nodes.At(list).older)
+			return fmt.Errorf("list %d ends at node %d, but its head links back to %d", list, last, c.nodes.At(list).older)
 		}
 	}
 
@@ -170,7 +170,7 @@ func checkEntries[K comparable, V any](c *Cache[K, V]) error {
 	free := 0
 	for i := c.free; i != none; i = c.nodes.At(i).newer {
 		if seen[i] {
-			return fmt.Errorf("node %d is free and used", i)
+			return fmt.Errorf("free node %d is also in use, or is on the free list twice", i)
 		}
 		seen[i] = true
 		free++
@@ -179,18 +179,18 @@ func checkEntries[K comparable, V any](c *Cache[K, V]) error {
 		}
 	}
 	if int(c.heads)+entries+free != int(c.nextUnused) {
-		return fmt.Errorf("%d entries and %d free nodes of %d", entries, free, c.nextUnused)
+		return fmt.Errorf("nodes are unaccounted for: %d list heads, %d entries and %d free nodes of %d allocated", c.heads, entries, free, c.nextUnused)
 	}
 
 	switch {
 	case entries != c.Len():
-		return fmt.Errorf("%d entries, Len is %d", entries, c.Len())
+		return fmt.Errorf("entry count mismatch: the lists have %d entries, Len is %d", entries, c.Len())
 	case weight != c.Weight():
-		return fmt.Errorf("weight is %d, Weight returns %d", weight, c.Weight())
+		return fmt.Errorf("weight mismatch: the entries' total weight is %d, Weight returns %d", weight, c.Weight())
 	case weight > c.capacity:
-		return fmt.Errorf("weight %d of %d", weight, c.capacity)
+		return fmt.Errorf("total weight %d exceeds the capacity of %d", weight, c.capacity)
 	case c.nodes.Len() < c.size(), c.keepsHashes && c.hashes.Len() != c.nodes.Len(), c.weighted && c.weights.Len() != c.nodes.Len():
-		return fmt.Errorf("arrays of %d, %d and %d for %d nodes", c.nodes.Len(), c.hashes.Len(), c.weights.Len(), c.size())
+		return fmt.Errorf("node, hash and weight arrays have lengths %d, %d and %d; those in use must be equal and at least %d", c.nodes.Len(), c.hashes.Len(), c.weights.Len(), c.size())
 	}
 	if err := c.checkPolicy(); err != nil {
 		return err
@@ -200,7 +200,7 @@ func checkEntries[K comparable, V any](c *Cache[K, V]) error {
 			return err
 		}
 		if next, now := w.NextDeadline.Load(), c.ttls.clock.Now(); next <= now && c.ttls.clock.InUse(w.Quiet.Load()) {
-			return fmt.Errorf("a quiet period lasts until %d at least, and an entry expires at %d", now, next)
+			return fmt.Errorf("reads still skip expiration checks at time %d, but an entry expired at %d", now, next)
 		}
 	}
 	return c.checkTable()
@@ -220,11 +220,11 @@ func (c *core) checkPolicy() error {
 	switch p := c.evictor.(type) {
 	case *random:
 		if int(p.count) != len(nodes) {
-			return fmt.Errorf("random: %d entries, %d listed", p.count, len(nodes))
+			return fmt.Errorf("random: policy counts %d entries, but the list has %d", p.count, len(nodes))
 		}
 		for at := range p.count {
 			if i := *p.entries.At(at); *p.position.At(i) != at {
-				return fmt.Errorf("random: entry %d is at %d, recorded %d", i, at, *p.position.At(i))
+				return fmt.Errorf("random: entry %d is at position %d, but its recorded position is %d", i, at, *p.position.At(i))
 			}
 		}
 	case *lfu:
@@ -234,7 +234,7 @@ func (c *core) checkPolicy() error {
 			b := p.buckets[*p.bucketOf.At(i)]
 			ends := at == len(nodes)-1 || *p.bucketOf.At(nodes[at+1]) != *p.bucketOf.At(i)
 			if b.count < last || b.count == last && at > 0 && *p.bucketOf.At(nodes[at-1]) != *p.bucketOf.At(i) || ends != (b.newest == i) {
-				return fmt.Errorf("lfu: entry %d has bucket %+v after count %d", i, b, last)
+				return fmt.Errorf("lfu: buckets must have ascending counts and end at their newest entry: entry %d has bucket %+v after count %d", i, b, last)
 			}
 			last = b.count
 			if ends {
@@ -245,7 +245,7 @@ func (c *core) checkPolicy() error {
 			used++
 		}
 		if used != max(0, len(p.buckets)-1) {
-			return fmt.Errorf("lfu: %d buckets in use or free of %d", used, len(p.buckets))
+			return fmt.Errorf("lfu: %d buckets are in use or free, want %d", used, max(0, len(p.buckets)-1))
 		}
 	case *s3fifo:
 		for list, want := range map[uint32]uint64{recent: p.smallWeight, main: p.mainWeight} {
@@ -253,15 +253,15 @@ func (c *core) checkPolicy() error {
 			for _, i := range c.order(list) {
 				sum += c.weightOf(i)
 				if (*p.state.At(i)&inMain != 0) != (list == main) {
-					return fmt.Errorf("s3fifo: entry %d of list %d has state %#x", i, list, *p.state.At(i))
+					return fmt.Errorf("s3fifo: entry %d is in list %d, which contradicts the inMain bit of its state %#x", i, list, *p.state.At(i))
 				}
 			}
 			if sum != want {
-				return fmt.Errorf("s3fifo: list %d weighs %d, recorded %d", list, sum, want)
+				return fmt.Errorf("s3fifo: list %d weighs %d, but its recorded weight is %d", list, sum, want)
 			}
 		}
 		if n := len(nodes) + len(c.order(main)); uint64(n) != p.count {
-			return fmt.Errorf("s3fifo: %d entries, recorded %d", n, p.count)
+			return fmt.Errorf("s3fifo: lists have %d entries, but the recorded count is %d", n, p.count)
 		}
 		return p.ghost.Check()
 	case *adaptive:
@@ -272,12 +272,12 @@ func (c *core) checkPolicy() error {
 				sums[list] += c.weightOf(i)
 				entries++
 				if p.listOf(i) != list {
-					return fmt.Errorf("adaptive: entry %d of list %d is recorded in %d", i, list, p.listOf(i))
+					return fmt.Errorf("adaptive: entry %d is in list %d, but its recorded list is %d", i, list, p.listOf(i))
 				}
 			}
 		}
 		if sums != p.weight || entries != p.count || p.window == 0 || p.window > p.capacity && p.window != unlimitedWindow {
-			return fmt.Errorf("adaptive: %d entries weigh %d, recorded %d of %d; window of %d in %d", entries, sums, p.count, p.weight, p.window, p.capacity)
+			return fmt.Errorf("adaptive: lists have %d entries and weights %d (want the recorded %d and %d), and the window is %d (want 1 to %d, or unlimited)", entries, sums, p.count, p.weight, p.window, p.capacity)
 		}
 		return p.shadows.check()
 	}
@@ -289,7 +289,7 @@ func (s *shadowCaches) check() (err error) {
 		err = cmp.Or(err, checkEntries(&c.Cache))
 		for hash := range c.All(Forward) {
 			if !s.sampled(hash) {
-				err = fmt.Errorf("a shadow cache has %#x, which is not in the sample", hash)
+				err = fmt.Errorf("a shadow cache holds hash %#x, which is not in the sample", hash)
 			}
 		}
 	})
@@ -325,13 +325,13 @@ func (c *core) checkTable() error {
 				// The old array's counts still include migrated entries.
 				count := int(overflow(a.At(uint32(at)).control[1], uint32(hash)))
 				if count != maxOverflow && (count < n || count > n && a != c.table.old) {
-					return fmt.Errorf("group %d has an overflow of %d, but %d entries have passed it", at, count, n)
+					return fmt.Errorf("group %d has an overflow of %d, but %d entries probed past it", at, count, n)
 				}
 			}
 		}
 	}
 	if t := &c.table; entries != t.live || t.live > maxLoad*t.Len() {
-		return fmt.Errorf("table: %d entries in %d groups, recorded %d", entries, t.Len(), t.live)
+		return fmt.Errorf("table has %d entries in %d groups, want the recorded %d and an average of at most %d per group", entries, t.Len(), t.live, maxLoad)
 	}
 	return nil
 }

@@ -62,8 +62,8 @@ func TestInvariantsDetectPolicyCorruption(t *testing.T) {
 // A shard's invariant check also covers the state that lock-free readers use.
 func TestInvariantsDetectShardCorruption(t *testing.T) {
 	for want, corrupt := range map[string]func(s *shard[int, int]){
-		"the view is not of the cache": func(s *shard[int, int]) { s.cache.growNodes(s.cache.size() + 1) },
-		"has version":                  func(s *shard[int, int]) { s.cache.table.At(0).version++ },
+		"does not share the cache's arrays": func(s *shard[int, int]) { s.cache.growNodes(s.cache.size() + 1) },
+		"has version":                       func(s *shard[int, int]) { s.cache.table.At(0).version++ },
 		"weight is": func(s *shard[int, int]) {
 			s.cache.weight++
 			s.cache.capacity++

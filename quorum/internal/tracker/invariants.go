@@ -11,9 +11,9 @@ func (t *Tracker) verify() error {
 	case t.missed&(all.acked|all.running) != 0:
 		problem = "an owner is reported as missed, but may have the write"
 	case t.result == Won && !met:
-		problem = "the count is won without a quorum"
+		problem = "the result is Won, but there is no quorum"
 	case t.result == Pending && (met || t.planned && all.running == 0):
-		problem = "the count is pending with a quorum, or without a call"
+		problem = "the result is Pending, but there is already a quorum or no call is in flight"
 	default:
 		return nil
 	}
@@ -29,11 +29,11 @@ func (b *Batch) verify() error {
 		}
 		pending++
 		if r := b.evaluate(key); r != Pending {
-			return fmt.Errorf("key %d of %d is pending, but its answers have %v", key, len(b.results), r)
+			return fmt.Errorf("key %d of %d is pending, but its responses already give the result %v", key, len(b.results), r)
 		}
 	}
 	if pending != b.pending {
-		return fmt.Errorf("%d keys are pending, but %d are counted", pending, b.pending)
+		return fmt.Errorf("%d keys are pending, but the recorded count is %d", pending, b.pending)
 	}
 	return nil
 }
