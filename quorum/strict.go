@@ -8,7 +8,8 @@ package quorum
 // in two others. With fallbacks, [WithPrimaries] must set pr + pw > n, because owners do not see
 // the writes that fallbacks hold.
 //
-// This guarantee is weaker than linearizability; see the package documentation.
+// This guarantee requires Op.Merge, and is weaker than linearizability; see the package
+// documentation.
 func (c *Coordinator) Strict() bool {
 	switch {
 	case c == nil || c.shared == nil:

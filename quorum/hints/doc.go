@@ -20,6 +20,9 @@
 // write, so values must be versioned.
 //
 // Hints cover outages of minutes or hours; after longer ones, use anti-entropy (package merkle).
+// It cannot restore a write that no owner stored; see
+// [github.com/distkit/distkit/quorum.WithSloppy].
+//
 // Storage is capped per owner and in total. A full store evicts expired hints ([WithMaxAge]) or
 // returns [ErrFull], leaving the write with one fewer copy. [WithKnownOwner] restricts which owners
 // are accepted.

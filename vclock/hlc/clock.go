@@ -93,6 +93,9 @@ func WithSource(now func() time.Time) Option {
 // WithFloor makes the clock issue only timestamps greater than t. To avoid duplicates after a
 // restart, persist a floor that stays above every timestamp in use, as shown in the example. By
 // default there is no floor.
+//
+// Keep the floor's lead over the clock well under the maximum drift, or peers reject this host's
+// timestamps after a quick restart.
 func WithFloor(t Timestamp) Option { return func(c *config) { c.floor = t } }
 
 // New returns a new Clock, or an error if an option is out of range.
