@@ -47,7 +47,14 @@ func fakeLLM(w http.ResponseWriter, r *http.Request) {
 		panic(http.ErrAbortHandler)
 	case request.Model == "other names":
 		usageJSON = `"usage": {"input_tokens": 1, "output_tokens": 1}`
-	case !request.Stream:
+	case request.Model == "reasoning in the total":
+		usageJSON = `"usage": {"prompt_tokens": 18, "completion_tokens": 300, "total_tokens": 2980}`
+	case request.Model == "reasoning in the output":
+		usageJSON = `"usage": {"prompt_tokens": 18, "completion_tokens": 2962, "total_tokens": 2980}`
+	case request.Model == "only a total":
+		usageJSON = `"usage": {"total_tokens": 2980}`
+	}
+	if !request.Stream {
 		w.Header().Set("Content-Type", "application/json")
 		fmt.Fprintf(w, "{\n  \"choices\": [{\"message\": {\"content\": \"all\"}}],\n  %s\n}\n", usageJSON)
 		return
@@ -181,6 +188,10 @@ func TestDocumentedGatewayBilling(t *testing.T) {
 					{"alice", "good", false, http.StatusOK, billedIn + billedOut},
 					{"alice", "breaks", true, http.StatusOK, 1000 + 2*responseChunks},
 					{"alice", "other names", true, http.StatusOK, 1000 + 2*responseChunks},
+					{"alice", "reasoning in the total", true, http.StatusOK, 2980},
+					{"alice", "reasoning in the total", false, http.StatusOK, 2980},
+					{"alice", "reasoning in the output", true, http.StatusOK, 2980},
+					{"alice", "only a total", true, http.StatusOK, 2980},
 					{"alice", "overloaded", true, http.StatusInternalServerError, 0},
 					{"alice", "dead", true, http.StatusBadGateway, 0},
 					{"invented", "good", true, http.StatusUnauthorized, 0},
