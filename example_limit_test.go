@@ -29,9 +29,11 @@ func (e exactLimiter) Decide(_ context.Context, client string, n int64) (ratelim
 
 // This example allows each client at most 20 requests in any 60-second window. The Decider can be
 // passed to httplimit.New. Size the cache for every client seen in a minute, because an evicted
-// client starts again with an empty log.
+// client starts again with an empty log. The cache uses LRU so that it evicts idle clients rather
+// than new ones.
 func Example_exactLimit() {
-	logs, err := lru.NewConcurrent[string, *ratelimit.SlidingLog](100_000, lru.WithTTL(time.Minute), lru.WithSliding())
+	logs, err := lru.NewConcurrent[string, *ratelimit.SlidingLog](100_000,
+		lru.WithPolicy(lru.LRU), lru.WithTTL(time.Minute), lru.WithSliding())
 	if err != nil {
 		panic(err)
 	}
