@@ -236,3 +236,11 @@ func TestSketchParameters(t *testing.T) {
 	require.PanicsWithValue(t, "cms: Add called on a zero Sketch; use New", func() { zero.AddString("a") })
 	checkSketch(t, &zero)
 }
+
+func TestNilSketchWithSizeError(t *testing.T) {
+	for _, size := range [][2]int{{5, 1000}, {5, 0}, {0, 5}, {-1, 5}} {
+		s, err := cms.NewSize(size[0], size[1])
+		require.Error(t, err, size)
+		require.Nil(t, s, size)
+	}
+}
