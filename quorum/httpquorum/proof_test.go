@@ -59,6 +59,13 @@ func newClient(t *testing.T, url func(string) string, opts ...httpquorum.Option)
 	return c
 }
 
+// withPrivateTransport keeps a Client off http.DefaultTransport. Use it for quorum reads over real
+// sockets that cancel a call. Such a call can dial after its test has ended, by which time the next
+// test may have routed the default transport to its own network.
+func withPrivateTransport() httpquorum.Option {
+	return httpquorum.WithHTTPClient(&http.Client{Transport: new(http.Transport)})
+}
+
 func fixedAddr(addr string) func(string) string { return func(string) string { return addr } }
 
 // requireForeign checks that Get and Put on node b both fail with a non-permanent error, either
@@ -207,7 +214,7 @@ func TestOneWrongAddress(t *testing.T) {
 	for _, wrong := range []string{serve(t, newReplica(t, "d", currentRelease)), strings.Replace(secure.URL, "https", "http", 1)} {
 		a, c := newReplica(t, "a", currentRelease), newReplica(t, "c", currentRelease)
 		addrs := map[string]string{"a": serve(t, a), "b": wrong, "c": serve(t, c)}
-		client := newClient(t, func(node string) string { return addrs[node] })
+		client := newClient(t, func(node string) string { return addrs[node] }, withPrivateTransport())
 		q, err := quorum.New(3, 2, 2, quorum.WithPrimaries(2, 2))
 		require.NoError(t, err)
 		for i := range 20 {
@@ -228,7 +235,7 @@ func TestOneWrongAddress(t *testing.T) {
 func TestRepairAbsentAndEmptyValues(t *testing.T) {
 	nodes := startCluster(abc...)
 	defer nodes.close()
-	client := newClient(t, nodes.url)
+	client := newClient(t, nodes.url, withPrivateTransport())
 	q, err := quorum.New(3, 2, 3, quorum.WithRepair(quorum.RepairBlocking))
 	require.NoError(t, err)
 	op := client.Read("absent", func(a, b []byte) []byte { return append([]byte{}, newer(a, b)...) })
