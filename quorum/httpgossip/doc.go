@@ -17,7 +17,9 @@
 // [Node] implements [http.Handler] and is safe for concurrent use.
 //
 // If a peer hangs, redirects, sends an oversized response or is not the expected member, only that
-// exchange fails.
+// exchange fails. If a stale DNS record leads to another node, the Node reconnects until it reaches
+// the right one. A connection to an unrelated service at a member's old address lasts as long as it
+// is in use.
 //
 // Anyone who can reach a Node can join the cluster, remove members, and make them send requests to
 // an arbitrary URL. Configure TLS and authentication on your server and through [WithHTTPClient].

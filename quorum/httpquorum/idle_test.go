@@ -3,10 +3,7 @@ package httpquorum_test
 import (
 	"bytes"
 	"context"
-	"crypto/tls"
 	"errors"
-	"io"
-	"log"
 	"net/http"
 	"net/http/httptest"
 	"sync"
@@ -91,16 +88,7 @@ func withHosts(t *testing.T, p protocol, test func(*testing.T, *hosts)) {
 func (h *hosts) start(node string) {
 	handler, err := httpquorum.NewHandler(node, slowStore{}, nil)
 	require.NoError(h.t, err)
-	listener, err := h.Listen(addressOf[node])
-	require.NoError(h.t, err)
-	server := &http.Server{Handler: handler, Protocols: h.protocol.set(), ErrorLog: log.New(io.Discard, "", 0)}
-	if h.protocol.secure() {
-		server.TLSConfig = &tls.Config{Certificates: certServer().TLS.Certificates}
-		go func() { _ = server.ServeTLS(listener, "", "") }()
-	} else {
-		go func() { _ = server.Serve(listener) }()
-	}
-	h.t.Cleanup(func() { server.Close() })
+	h.serve(addressOf[node], handler)
 }
 
 // replaceHost drops the node's host off the network without closing its connections, and starts a
