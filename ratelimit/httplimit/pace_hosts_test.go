@@ -1,6 +1,7 @@
 package httplimit_test
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -118,6 +119,27 @@ func TestInFlightHostInFullTable(t *testing.T) {
 			return response, nil
 		}), httplimit.WithPacing(), httplimit.WithRetries(0))
 		m.call("x", pauseFor("30"))
+		assert.Equal(t, 30*time.Second, m.call("x", responseWith(http.StatusOK)))
+	})
+}
+
+// A host whose only request is queued must not be evicted, or later requests would skip its pause.
+// The other hosts have shorter pauses, so it would otherwise be the first to go.
+func TestQueuedHostInFullTable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newManyHosts(t, time.Minute)
+		m.call("x", pauseFor("30"))
+		ctx, cancel := context.WithCancel(t.Context())
+		queued := make(chan error, 1)
+		go func() {
+			_, err := m.transport.RoundTrip(httptest.NewRequestWithContext(ctx, http.MethodGet, "http://x", nil))
+			queued <- err
+		}()
+		synctest.Wait()
+
+		m.visit(1100, pauseFor("10"))
+		cancel()
+		require.ErrorIs(t, <-queued, context.Canceled)
 		assert.Equal(t, 30*time.Second, m.call("x", responseWith(http.StatusOK)))
 	})
 }
