@@ -151,18 +151,17 @@ func evictAndInsert(p evictionPolicy) uint32 {
 	return i
 }
 
-// Generic code must access the adaptive type only through the methods below, which must not be
-// inlined. Go compiles generic code, along with every generic type that it references, in each
-// package that uses it, and adaptive references a full Cache instantiation for its shadow caches.
-
-// recordAbsent notifies the Adaptive policy of a Get or Update that found no entry.
-//
-//go:noinline
+// recordAbsent notifies the Adaptive policy of a Get or Update that found no entry. Naming the
+// adaptive type here would link it into programs that use only LRU; see Choice.
 func (c *core) recordAbsent(hash uint32) {
-	if p, ok := c.evictor.(*adaptive); ok {
+	if p, ok := c.evictor.(interface{ recordAbsent(hash uint32) }); ok {
 		p.recordAbsent(hash)
 	}
 }
+
+// Generic code must access the adaptive type only through the methods below, which must not be
+// inlined. Go compiles generic code, along with every generic type that it references, in each
+// package that uses it, and adaptive references a full Cache instantiation for its shadow caches.
 
 // drainHits processes the Adaptive policy's read buffers. It does nothing for other policies.
 //
