@@ -334,7 +334,7 @@ func ExampleCache_Stats() {
 }
 
 func ExampleConcurrent() {
-	c, err := lru.NewConcurrent[string, int](1000)
+	c, err := lru.NewConcurrent[string, int](1000, lru.WithPolicy(lru.LRU)) // counts cannot be reloaded
 	if err != nil {
 		log.Fatal(err)
 	}
