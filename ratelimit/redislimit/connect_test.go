@@ -73,10 +73,22 @@ func recommendedClient(t *testing.T, addr string) *redis.Client {
 // Setup must still finish so that later decisions can use the connection, but it must not charge
 // the call that timed out.
 func TestStartWithSlowStore(t *testing.T) {
+	checkStartWithSlowStore(t, func(o *redis.Options) redis.UniversalClient { return redis.NewClient(o) })
+}
+
+func TestStartWithSlowAutoPipeliner(t *testing.T) {
+	checkStartWithSlowStore(t, func(o *redis.Options) redis.UniversalClient {
+		c := redis.NewClient(o)
+		t.Cleanup(func() { c.Close() })
+		return must[*redis.AutoPipeliner](t)(c.AutoPipeline())
+	})
+}
+
+func checkStartWithSlowStore(t *testing.T, newClient func(*redis.Options) redis.UniversalClient) {
 	parallelUnlessShort(t)
 	var delay atomic.Int64
 	delay.Store(int64(200 * scaledMillisecond))
-	c := redis.NewClient(&redis.Options{Addr: startDelayProxy(t, &delay), ContextTimeoutEnabled: true})
+	c := newClient(&redis.Options{Addr: startDelayProxy(t, &delay), ContextTimeoutEnabled: true})
 	t.Cleanup(func() { c.Close() })
 	direct, prefix := connect(t)
 	l := newLimiter(t, c, ratelimit.PerHour(1000), redislimit.WithPrefix(prefix), scaledTimeout)

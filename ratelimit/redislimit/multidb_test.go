@@ -1,12 +1,14 @@
 //go:build multidb
 
-// MultiDBClient requires go-redis 9.24, so only the newest stage of .ci/run sets this file's tag.
+// MultiDBClient requires go-redis 9.24, and .ci/oldest-redis-client compiles the other tests with 9.23.
+// The newest stage of .ci/run sets this file's tag.
 
 package redislimit_test
 
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
 
 	"github.com/distkit/distkit/ratelimit"
@@ -22,6 +24,22 @@ func newMultiDB(t *testing.T, addr string) *redis.MultiDBClient {
 
 func TestChargedOnceWithMultiDB(t *testing.T) {
 	checkChargedOnce(t, func(addr string) redis.UniversalClient { return newMultiDB(t, addr) })
+}
+
+// Health checks open a connection for single commands, but a pipeline must open its own.
+func TestStartWithSlowMultiDB(t *testing.T) {
+	parallelUnlessShort(t)
+	var delay atomic.Int64
+	database := redis.MultiDBClientConfig{Options: &redis.Options{Addr: startDelayProxy(t, &delay), ContextTimeoutEnabled: true}}
+	c := must[*redis.MultiDBClient](t)(redis.NewMultiDBClient(ctx, &redis.MultiDBOptions{Clients: []redis.MultiDBClientConfig{database}}))
+	t.Cleanup(func() { c.Close() })
+	delay.Store(int64(200 * scaledMillisecond))
+	_, prefix := connect(t)
+	l := newLimiter(t, c, ratelimit.PerHour(1000), redislimit.WithPrefix(prefix), scaledTimeout)
+	eventually(t, func() bool {
+		_, err := l.DecideBatch(ctx, []redislimit.Request{{Key: "alice", N: 1}, {Key: "bob", N: 1}})
+		return err == nil
+	})
 }
 
 // rejectPipelines is a client hook that fails every pipeline.
