@@ -37,9 +37,15 @@ type scriptCall struct {
 	args []any
 }
 
-// runScripts runs a script once per call, in one round trip per node. Calls that fail with NOSCRIPT
-// are resent with the script's source in a second round trip.
+// runScripts is like evalScripts, but uses the script's variant if the server needs it; see history.go.
 func (h *hub) runScripts(ctx context.Context, script *redis.Script, calls ...scriptCall) []*redis.Cmd {
+	script = h.selectScript(script)
+	return h.retryWithVariant(ctx, script, calls, h.evalScripts(ctx, script, calls))
+}
+
+// evalScripts runs a script once per call, in one round trip per node. Calls that fail with NOSCRIPT
+// are resent with the script's source in a second round trip.
+func (h *hub) evalScripts(ctx context.Context, script *redis.Script, calls []scriptCall) []*redis.Cmd {
 	cmds := make([]*redis.Cmd, len(calls))
 	pipe := h.client.Pipeline()
 	for i, call := range calls {
