@@ -1,0 +1,59 @@
+package redislru
+
+import (
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// Proxies allow scripts by hash, so a released script must never change. A new script needs a pin,
+// a command in docs/ratelimit/redis.md, and a step in the upgrade guide.
+func TestScriptsArePinned(t *testing.T) {
+	pins := map[string]struct{ got, want string }{ // by the Go expression for the script's source
+		"historyLua + readLua":           {readScript.Hash(), "cecd9fa9ac282d6588682780a9691e042231d2eb"},
+		"historyLua + lookupLua":         {lookupScript.Hash(), "80d6953474d23af089cacdeb3e16fab9e7e9f88e"},
+		"optionalHistoryLua + readLua":   {variants[readScript].Hash(), "40a8bff1271caa8bf927a8adc66b6dff0c9310ae"},
+		"optionalHistoryLua + lookupLua": {variants[lookupScript].Hash(), "36856b4192ca781f4ac90d449fe0d6dc621bf163"},
+		"appendLua":                      {appendScript.Hash(), "e9caff406e215397183c31067b27312ff4e9ad0a"},
+		"fillLua":                        {fillScript.Hash(), "28a67e850be1a4bdfc579a0ca57004cc9c3b05f4"},
+		"probeLua":                       {newScript(probeLua).Hash(), "b9045a184e0a121c7e7b4f95e21ae58e8ce76fa3"},
+		`"return 0"`:                     {newScript("return 0").Hash(), "06d3d9b2060dd51343d5f19f0e531f15c507e3d1"},
+	}
+	for source, hash := range pins {
+		assert.Equal(t, hash.want, hash.got, "the script %s has changed", source)
+	}
+	assert.ElementsMatch(t, slices.Collect(maps.Keys(pins)), scriptSources(t), "the pins (A) must match the scripts in the code (B)")
+}
+
+// scriptSources returns the expressions that the package passes to a script constructor or to EVAL.
+func scriptSources(t *testing.T) (sources []string) {
+	const (
+		call     = `(?i:newScript(?:ServerSHA)?\(|\.(?:Eval|EvalRO|ScriptLoad)\([^,]+,|"eval(?:_ro)?",)\s*`
+		argument = "(`[^`]*`|[^,)}]+)"
+	)
+	pattern := regexp.MustCompile(call + argument)
+	notScripts := []string{"text string", "text", "pipe"} // matches in code that handles any script
+
+	files, err := filepath.Glob("*.go")
+	require.NoError(t, err)
+	for _, file := range files {
+		if strings.HasSuffix(file, "_test.go") {
+			continue
+		}
+		code, err := os.ReadFile(file)
+		require.NoError(t, err)
+		for _, match := range pattern.FindAllStringSubmatch(string(code), -1) {
+			if !slices.Contains(notScripts, match[1]) {
+				sources = append(sources, match[1])
+			}
+		}
+	}
+	return sources
+}
