@@ -96,10 +96,8 @@ func compareAll() []hitRatios {
 // The best hit ratio in each row, other than Belady's, is bold.
 func rows(cells []hitRatios) [][]string {
 	head := []string{"load", "capacity"}
-	mean := []string{"mean share of what is possible", ""}
 	for _, c := range contenders {
 		head = append(head, c.name)
-		mean = append(mean, fmt.Sprintf("%.3f", meanFractionOfOptimal(cells, c.name)))
 	}
 	table := [][]string{head}
 	for _, c := range cells {
@@ -117,5 +115,43 @@ func rows(cells []hitRatios) [][]string {
 		}
 		table = append(table, row)
 	}
-	return append(table, mean)
+
+	recorded := slices.DeleteFunc(slices.Clone(cells), func(c hitRatios) bool { return !c.workload.recorded })
+	if len(recorded) > 0 {
+		table = append(table, meanRow("recorded traces", recorded))
+	}
+	return append(table, meanRow("workloads", cells))
 }
+
+// meanRow returns a table row with each contender's mean fraction of the optimum.
+func meanRow(kind string, cells []hitRatios) []string {
+	names := map[string]bool{}
+	for _, c := range cells {
+		names[c.workload.name] = true
+	}
+	row := []string{fmt.Sprintf("fraction of optimal hits: %d %s", len(names), kind), ""}
+	for _, c := range contenders {
+		row = append(row, fmt.Sprintf("%.3f", meanFractionOfOptimal(cells, c.name)))
+	}
+	return row
+}
+
+// warmTable repeats the two workloads on which warm-up matters most, with the same popular keys and
+// capacities as in docs/lru/eviction.md, but ten times the requests.
+var warmTable = bar.Table{Name: "hits in percent, on runs ten times as long", Rows: func() [][]string {
+	table := [][]string{{"load", "capacity", "Concurrent", "otter"}}
+	for _, w := range []struct {
+		name     string
+		fraction float64
+		requests func(n int) []uint64
+	}{
+		{"zipf 1.0", 0.1, func(n int) []uint64 { return zipf(1, 1, n, 40_000) }},
+		{"scans among zipf 0.9", 0.05, func(n int) []uint64 { return withScans(zipf(3, 0.9, n/2, 10_000), 2000) }},
+	} {
+		capacity := int(w.fraction * float64(newWorkload(w.name, w.requests(200_000)).distinct))
+		l := newWorkload(w.name, w.requests(2_000_000))
+		percent := func(hits int) string { return fmt.Sprintf("%.1f", 100*float64(hits)/float64(len(l.keys))) }
+		table = append(table, []string{l.describe(), fmt.Sprint(capacity), percent(concurrentHits(l, capacity)), percent(otterHits(l, capacity))})
+	}
+	return table
+}}

@@ -27,7 +27,7 @@ func Suite() bar.Suite {
 		Rows: slices.Concat(concurrentRows(), loadingRows(), []bar.Row{
 			single("`Cache.Get`, hit", ampleCapacity, hits), single("`Cache.Set` with eviction", entries, evictions),
 		}),
-		Tables: []bar.Table{memoryTable, overheadTable, requestTable, hitTable, sizesTable},
+		Tables: []bar.Table{memoryTable, overheadTable, requestTable, hitTable, warmTable, writeThenReadTable, sizesTable},
 	}
 }
 

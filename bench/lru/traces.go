@@ -13,10 +13,8 @@ import (
 	"strings"
 )
 
-// Traces is the directory containing oltp.gz, w106.gz and corda-vault.gz, or "" to skip them. These
-// are the ARC paper's OLTP trace, a CloudPhysics trace and R3's Corda trace. They are large and we
-// may not redistribute them, but they are available in the ben-manes/caffeine and maypok86/otter
-// repositories.
+// Traces is the directory of recorded traces, or "" to skip them. README.md lists their sources and
+// formats.
 var Traces = os.Getenv("DISTKIT_LRU_TRACES")
 
 // openTrace opens a file in the Traces directory and returns it with a decompressing reader.
@@ -84,3 +82,21 @@ var (
 	w106  = binaryTrace("w106.gz", 4)
 	corda = binaryTrace("corda-vault.gz", 8)
 )
+
+// trace is a recorded workload that has not been read yet.
+type trace struct {
+	name string
+	read func() ([]uint64, error)
+}
+
+// allTraces lists the recorded traces. Adaptive was tuned on the first three.
+func allTraces() []trace {
+	traces := []trace{{"oltp", oltp}, {"w106", w106}, {"corda", corda}}
+	for _, name := range []string{
+		"web07", "web12", "orm-busy", "orm-night", "scarab", "cloudphysics",
+		"sprite", "multi1", "multi2", "multi3", "glimpse", "cpp", "postgres",
+	} {
+		traces = append(traces, trace{name, binaryTrace(name+".gz", 4)})
+	}
+	return traces
+}

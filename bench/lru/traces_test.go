@@ -12,7 +12,7 @@ import (
 )
 
 func init() {
-	flag.StringVar(&Traces, "traces", Traces, "`directory` containing oltp.gz, w106.gz and corda-vault.gz; default: $DISTKIT_LRU_TRACES")
+	flag.StringVar(&Traces, "traces", Traces, "`directory` of recorded traces; default: $DISTKIT_LRU_TRACES")
 }
 
 // readTrace reads a recorded trace. It skips the test if Traces is unset, and fails it if the trace

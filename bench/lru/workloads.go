@@ -1,7 +1,9 @@
 package lru
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 
 	"github.com/distkit/distkit/internal/testkit"
 )
@@ -11,6 +13,7 @@ type workload struct {
 	name     string
 	keys     []int32
 	distinct int
+	recorded bool // a real trace, as opposed to a generated one
 }
 
 func newWorkload(name string, keys []uint64) workload {
@@ -28,20 +31,25 @@ func newWorkload(name string, keys []uint64) workload {
 	return l
 }
 
-// recordedWorkloads reads the traces in the Traces directory.
+// recordedWorkloads reads the traces in the Traces directory, which may hold any subset of them.
 func recordedWorkloads() (workloads []workload, err error) {
-	for _, trace := range []struct {
-		name string
-		read func() ([]uint64, error)
-	}{{"oltp", oltp}, {"w106", w106}, {"corda", corda}} {
+	for _, trace := range allTraces() {
 		keys, err := trace.read()
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
 		if err != nil {
 			return nil, err
 		}
-		workloads = append(workloads, newWorkload(trace.name, keys))
+		l := newWorkload(trace.name, keys)
+		l.recorded = true
+		workloads = append(workloads, l)
 		if trace.name == "corda" {
 			workloads = append(workloads, newWorkload("corda, then loop", concat(keys, loop(1_000_000, 1000))))
 		}
+	}
+	if len(workloads) == 0 {
+		return nil, fmt.Errorf("trace directory %q has no traces; see bench/lru/README.md", Traces)
 	}
 	return workloads, nil
 }
