@@ -18,7 +18,7 @@ fuzz:
 
 # Compare distkit with other libraries. PKG=lru limits this to one package.
 bench:
-	GOWORK=off go -C bench run . $(PKG)
+	go -C bench run . $(PKG)
 
 # Run the full CI suite, which installs Debian packages.
 ci:

@@ -27,7 +27,7 @@ func TestList(t *testing.T) {
 	programs := 1 // gateway/redis
 	for _, f := range entries {
 		if f.IsDir() && f.Name() != "internal" {
-			require.Regexp(t, `(?m)^    .*(go run \./|GOWORK=off go -C )examples/`+regexp.QuoteMeta(f.Name())+`( |$)`, out.String())
+			require.Regexp(t, `(?m)^    .*(go run \./|go -C )examples/`+regexp.QuoteMeta(f.Name())+`( |$)`, out.String())
 			programs++
 		}
 	}

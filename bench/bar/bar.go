@@ -10,11 +10,11 @@
 // Add a row only if it helps users choose a library or protects an optimized path. To print the
 // rows as a table:
 //
-//	GOWORK=off go -C bench run . [-run regexp] [package ...]
+//	go -C bench run . [-run regexp] [package ...]
 //
 // To run them as Go benchmarks, for profiling or benchstat:
 //
-//	GOWORK=off go -C bench test -bench 'Rows/ring/' -cpuprofile cpu.out .
+//	go -C bench test -bench 'Rows/ring/' -cpuprofile cpu.out .
 package bar
 
 import (

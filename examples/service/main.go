@@ -1,7 +1,7 @@
 // Service is an HTTP and gRPC API with per-customer rate limits in Redis, a coherent cache in front
 // of its database, a distinct-customer count and Prometheus metrics.
 //
-//	GOWORK=off go -C examples/service run .
+//	go -C examples/service run .
 //
 // The demo starts three instances, sends them traffic, takes Redis and then the database offline,
 // and prints the results. The files to copy are service.go, http.go, grpc.go, ticker.go,

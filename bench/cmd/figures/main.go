@@ -1,6 +1,6 @@
 // Command figures generates the documentation's figures by running the packages they describe:
 //
-//	GOWORK=off go -C bench run ./cmd/figures
+//	go -C bench run ./cmd/figures
 //
 // With -timed, it also generates the timing charts, which require an idle machine.
 package main

@@ -3,7 +3,7 @@
 // saturated and while a member is paused, then measures how long it takes all survivors to detect a
 // crash. It takes about two minutes and requires Unix.
 //
-//	GOWORK=off go -C bench run ./cmd/membership
+//	go -C bench run ./cmd/membership
 package main
 
 import (

@@ -2,7 +2,7 @@
 // size. It prints the tables for docs/scale.md and regenerates its chart. Run it on an idle machine
 // with 16 GB of memory:
 //
-//	GOWORK=off go -C bench run ./cmd/scale [-factor 100] [prefix ...]
+//	go -C bench run ./cmd/scale [-factor 100] [prefix ...]
 //
 // Given prefixes such as lru or ring.Table, it measures only the matching operations and skips the
 // chart.
