@@ -41,6 +41,7 @@ func WithProofs(node string, next http.Handler) http.HandlerFunc {
 		if call := r.Header.Get(HeaderCall); call != "" {
 			if nonce, _, _ := strings.Cut(call, "."); call != callID(nonce, node, r) {
 				w.Header().Set(headerProof, misdirected)
+				w.Header().Set("Connection", "close") // make the caller resolve the hostname again
 				http.Error(w, "the request is for another node, or was modified in transit", http.StatusMisdirectedRequest)
 				return
 			}
