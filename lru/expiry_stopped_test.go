@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/lru"
 	"github.com/stretchr/testify/require"
 )
@@ -27,9 +28,7 @@ func TestExpiryWhileProcessStopped(t *testing.T) {
 		runStoppedChild()
 		os.Exit(0)
 	}
-	self, err := os.Executable()
-	require.NoError(t, err)
-	child := exec.Command(self, "-test.run=^"+t.Name()+"$")
+	child := exec.Command(testkit.Executable(t), "-test.run=^"+t.Name()+"$")
 	// With GOMAXPROCS=1, the child resumes reading before any of its timers can fire.
 	child.Env = append(os.Environ(), stoppedChild+"=1", "GOMAXPROCS=1")
 	child.Stderr = os.Stderr

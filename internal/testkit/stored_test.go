@@ -93,7 +93,7 @@ func TestStoredDetectsInjectedBugs(t *testing.T) {
 		"the receiver changes before the secret is checked", "the secret is ignored", "an encoding is not canonical",
 		"a trailing byte is ignored", "the reader consumes an extra byte", "allocation size is taken from the input",
 	} {
-		cmd := exec.Command(os.Args[0], "-test.run=^TestStoredType$")
+		cmd := exec.Command(testkit.Executable(t), "-test.run=^TestStoredType$")
 		cmd.Env = append(os.Environ(), "TESTKIT_PLANTED_ERROR="+name)
 		out, err := cmd.CombinedOutput()
 		require.Error(t, err, name)

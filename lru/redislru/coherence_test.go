@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -105,7 +106,7 @@ func (s *service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (s *service) start(i int) {
 	w := s.workers[i]
 	w.Database = s.database
-	cmd := exec.Command(must(os.Executable()))
+	cmd := exec.Command(testkit.Executable(s.t))
 	cmd.Env, cmd.Stderr = append(os.Environ(), workerEnv+"="+string(must(json.Marshal(w)))), os.Stderr
 	must(cmd.StdinPipe()) // the worker exits when this process does
 	out := must(cmd.StdoutPipe())

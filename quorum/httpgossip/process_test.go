@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/quorum/gossip"
 	"github.com/distkit/distkit/quorum/httpgossip"
 	"github.com/stretchr/testify/require"
@@ -64,7 +65,7 @@ type osProcess struct {
 }
 
 func spawn(t *testing.T, name string, seeds ...string) *osProcess {
-	p := &osProcess{Cmd: exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$"), name: name}
+	p := &osProcess{Cmd: exec.Command(testkit.Executable(t), "-test.run=^"+t.Name()+"$"), name: name}
 	p.Env = append(os.Environ(), childEnv+"="+name+" "+strings.Join(seeds, " "))
 	p.Stderr = os.Stderr
 	_, err := p.StdinPipe()

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ratelimit/redislimit"
 	"github.com/stretchr/testify/require"
@@ -16,7 +17,7 @@ import (
 // fixed at startup, so the test reruns itself in a subprocess.
 func TestStrictFIPSMode(t *testing.T) {
 	if !fips140.Enforced() {
-		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.run=^"+t.Name()+"$")
+		cmd := exec.CommandContext(t.Context(), testkit.Executable(t), "-test.v", "-test.run=^"+t.Name()+"$")
 		cmd.Env = append(os.Environ(), "GODEBUG=fips140=only")
 		out, err := cmd.CombinedOutput()
 		require.NoError(t, err, "%s", out)

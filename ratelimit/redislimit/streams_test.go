@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ratelimit/httplimit"
 	"github.com/distkit/distkit/ratelimit/redislimit"
@@ -135,7 +136,7 @@ type streamLog struct {
 
 // startProcess starts a subprocess that serves streams, and returns it with its URL.
 func (l *streamLog) startProcess(t *testing.T, number int, redisAddrs string) (*os.Process, string) {
-	cmd := exec.Command(must[string](t)(os.Executable()))
+	cmd := exec.Command(testkit.Executable(t))
 	cmd.Env = append(os.Environ(), "REDISLIMIT_SERVE_STREAMS="+redisAddrs)
 	cmd.Stderr = os.Stderr
 	must[io.WriteCloser](t)(cmd.StdinPipe())
