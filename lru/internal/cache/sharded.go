@@ -46,7 +46,7 @@ type shard[K comparable, V any] struct {
 	cache          *Cache[K, V]
 	inflight       inflight.Group[K, V]
 	changes        uint64        // incremented by every update to cache
-	counted        atomic.Int64  // this shard's contribution to Sharded.entries
+	counted        int           // this shard's contribution to Sharded.entries
 	untilRebalance uint8         // evictions left until the next rebalance
 	weight         atomic.Uint64 // a copy of cache.weight that can be read without the lock
 	_              [64]byte      // padding, so that adjacent shards do not share a pair of cache lines
@@ -197,8 +197,9 @@ func (sc *Sharded[K, V]) releaseQuota(s *shard[K, V]) {
 	if s.weight.Load() != c.weight {
 		s.weight.Store(c.weight)
 	}
-	if n := int64(c.Len()); c.weigher != nil && s.counted.Load() != n {
-		sc.entries.Add(n - s.counted.Swap(n))
+	if c.weigher != nil && s.counted != c.Len() {
+		sc.entries.Add(int64(c.Len() - s.counted))
+		s.counted = c.Len()
 	}
 	if invariants.Enabled {
 		checkChange(sc, s)
