@@ -203,7 +203,7 @@ func (r *Rotating) check() error {
 	case r.newest >= r.panes || r.newestKeys >= r.paneCapacity:
 		return fmt.Errorf("newest pane has index %d (want below %d) and %d keys (want below %d)", r.newest, r.panes, r.newestKeys, r.paneCapacity)
 	case r.started && r.window == 0 || !r.started && r.start != 0:
-		return fmt.Errorf("a started filter needs a window, and any other must have no start time: started %t, window %v, start %d", r.started, r.window, r.start)
+		return fmt.Errorf("started is %t, window is %v and start is %d; want a window if started, and a start of 0 otherwise", r.started, r.window, r.start)
 	}
 	// Each of the last few adds to the newest pane clears clearStep blocks of the oldest pane.
 	clearSteps := min(r.newestKeys, max(r.newestKeys+addsToClear(r.blocks)+1, r.paneCapacity)-r.paneCapacity)

@@ -69,7 +69,7 @@ func (s *slots[V]) check() error {
 		}
 	}
 	if linked != len(s.slots) || len(s.heap) != len(s.slots) || len(s.slots) > s.k {
-		return fmt.Errorf("%d slots of %d, %d in the index, %d in the heap: each used slot must appear once in both, within the capacity", len(s.slots), s.k, linked, len(s.heap))
+		return fmt.Errorf("%d slots of %d, %d in the index, %d in the heap; want equal counts within the capacity", len(s.slots), s.k, linked, len(s.heap))
 	}
 	inHeap := make([]bool, len(s.slots))
 	for i, e := range s.heap {

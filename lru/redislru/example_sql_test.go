@@ -27,11 +27,11 @@ func rename(ctx context.Context, db *sql.DB, users *redislru.Cache[int64, string
 	if err != nil {
 		return err
 	}
-	defer users.Invalidate(detached, id) // even on error, since the commit may have gone through
 	defer tx.Rollback()
 	if _, err := tx.ExecContext(ctx, "UPDATE users SET name = $1 WHERE id = $2", name, id); err != nil {
 		return err
 	}
+	defer users.Invalidate(detached, id) // even on error, since the commit may have gone through
 	return tx.Commit()
 }
 

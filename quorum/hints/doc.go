@@ -20,7 +20,7 @@
 // write, so values must be versioned.
 //
 // Hints cover outages of minutes or hours; after longer ones, use anti-entropy (package merkle).
-// It cannot restore a write that no owner stored; see
+// Anti-entropy cannot restore a write that no owner stored; see
 // [github.com/distkit/distkit/quorum.WithSloppy].
 //
 // Storage is capped per owner and in total. A full store evicts expired hints ([WithMaxAge]) or
