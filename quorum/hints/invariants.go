@@ -74,7 +74,7 @@ func (l *Log) checkInvariants() error {
 		last := uint64(0)
 		for i, s := range segments {
 			if i < len(segments)-1 && !s.sealed {
-				return fmt.Errorf("segment %d of %d for %q is still unsealed, want all but the last sealed", i, len(segments), owner)
+				return fmt.Errorf("segment %d of %d of %q is still unsealed, want all but the last sealed", i, len(segments), owner)
 			}
 			count := 0
 			end := int64(headerSize)

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 )
 
-// reconnector replaces the connections to a node that a stale DNS record has led to another node.
+// reconnector replaces connections that reached the wrong node because of a stale DNS record.
 // net/http resolves a hostname only when it dials, so it would keep them as long as calls continue.
 //
 // After a misdirected call, the next request closes its connection, which is the only way to retire
@@ -16,7 +16,7 @@ import (
 // bounds the dials while DNS is still wrong (TestDialsWhileDNSStaysWrong). The bound is weaker with
 // HTTP/2, because net/http dials for every request that arrives before the new connection is ready.
 //
-// In an HTTP/1 pool, that request may never get the connections at fault. Once the right node has
+// In an HTTP/1 pool, that request may never get the misdirected connections. Once the right node has
 // responded, each misdirected call therefore closes its own (TestStaleDNSForPartOfPool).
 type reconnector struct {
 	state   atomic.Int32 // keepOpen, closeNext or closing
