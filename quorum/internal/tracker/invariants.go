@@ -11,9 +11,9 @@ func (t *Tracker) verify() error {
 	case t.missed&(all.acked|all.running) != 0:
 		problem = "an owner is reported as missed, but may have the write"
 	case t.result == Won && !met:
-		problem = "the result is Won, but there is no quorum"
+		problem = "the operation is marked as won without a quorum of acknowledgments"
 	case t.result == Pending && (met || t.planned && all.running == 0):
-		problem = "the result is Pending, but there is already a quorum or no call is in flight"
+		problem = "the operation is still pending with a quorum reached, or without a call in flight"
 	default:
 		return nil
 	}
@@ -29,11 +29,11 @@ func (b *Batch) verify() error {
 		}
 		pending++
 		if r := b.evaluate(key); r != Pending {
-			return fmt.Errorf("key %d of %d is pending, but its responses already give the result %v", key, len(b.results), r)
+			return fmt.Errorf("key %d of %d is pending, but its answers have %v the quorum already", key, len(b.results), r)
 		}
 	}
 	if pending != b.pending {
-		return fmt.Errorf("%d keys are pending, but the recorded count is %d", pending, b.pending)
+		return fmt.Errorf("%d keys are pending, but %d are counted in Batch.pending", pending, b.pending)
 	}
 	return nil
 }

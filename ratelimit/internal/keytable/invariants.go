@@ -18,7 +18,7 @@ func (m *Map[L, V]) Check() error {
 		}
 	}
 	if keys != m.Len() || slots != m.Slots() || m.MaxKeys > 0 && keys > m.MaxKeys {
-		return fmt.Errorf("the tables have %d keys in %d slots, want the recorded %d keys in %d slots, within MaxKeys (%d) if set", keys, slots, m.Len(), m.Slots(), m.MaxKeys)
+		return fmt.Errorf("the tables have %d keys in %d slots, but %d in %d are counted; want equal counts, within MaxKeys (%d) if set", keys, slots, m.Len(), m.Slots(), m.MaxKeys)
 	}
 	return nil
 }
@@ -39,7 +39,7 @@ func (m *Map[L, V]) checkTable(t *Table[L, V]) error {
 		}
 	}
 	if used != t.used || used > t.size()*maxLoad/16 {
-		return fmt.Errorf("%d of %d slots are used, want the recorded %d and at most %d", used, t.size(), t.used, t.size()*maxLoad/16)
+		return fmt.Errorf("%d of %d slots are used, and %d are counted; want equal counts of at most %d", used, t.size(), t.used, t.size()*maxLoad/16)
 	}
 	return nil
 }
@@ -49,13 +49,13 @@ func (t *Table[L, V]) checkSlot(i int) error {
 	h := t.hash(i)
 	switch found, _ := t.probe(h); {
 	case h < t.first || h > t.last():
-		return fmt.Errorf("key %#x is outside its table's range, %#x to %#x", h, t.first, t.last())
+		return fmt.Errorf("key %#x is in the table for %#x to %#x, but outside that range", h, t.first, t.last())
 	case found != i:
-		return fmt.Errorf("key %#x is in slot %d, but probing finds slot %d", h, i, found)
+		return fmt.Errorf("key %#x is in slot %d, but the search for it leads to slot %d", h, i, found)
 	case t.slot(i).awaitUnlocked() == moved:
-		return fmt.Errorf("key %#x is marked as moved, but its table is still in use", h)
+		return fmt.Errorf("key %#x has moved out of a table that is still in use", h)
 	case t.expiryBounds != nil && t.earliest.Load() > t.expiryBounds[i/blockSlots]:
-		return fmt.Errorf("table's earliest expiration, %d, is later than one of its blocks' lower bounds, %d", t.earliest.Load(), t.expiryBounds[i/blockSlots])
+		return fmt.Errorf("the table's earliest expiration is %d, but a block has the bound %d; want no earlier bound", t.earliest.Load(), t.expiryBounds[i/blockSlots])
 	}
 	return nil
 }
