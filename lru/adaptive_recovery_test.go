@@ -25,10 +25,8 @@ func seededAdaptiveCaches(seed uint64, capacity int, opts ...lru.Option) []cache
 // A long loop selects the 1% window. Each key is then written first and read later, and a miss is
 // never refilled, so the failed lookups are the only evidence that the window is too small.
 func TestAdaptiveWriteThenRead(t *testing.T) {
-	entries := 1000
-	if testkit.Slow() {
-		entries = 100
-	}
+	testkit.SkipLongTest(t)
+	const entries = 1000 // in much smaller shards, random rebalancing loses new keys too
 	get := cache[int, int].Get
 	for name, tc := range map[string]struct {
 		read       func(c cache[int, int], key int) (int, bool)
