@@ -230,6 +230,9 @@ func ExampleBacked_staleIfError() {
 	if err != nil {
 		log.Fatal(err)
 	}
+	if err := c.Close(ctx); err != nil { // waits for OnError
+		log.Fatal(err)
+	}
 	fmt.Println("score during the outage:", score)
 	// Output:
 	//   load ann
@@ -401,6 +404,9 @@ func ExampleBacked_Expire() {
 	db.down = true
 	score, err = c.Get(ctx, "ann")
 	if err != nil {
+		log.Fatal(err)
+	}
+	if err := c.Close(ctx); err != nil { // waits for the load
 		log.Fatal(err)
 	}
 	fmt.Println("score during the outage:", score)

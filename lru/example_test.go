@@ -134,6 +134,9 @@ func ExampleBacked_Weight() {
 	if err != nil {
 		log.Fatal(err)
 	}
+	if err := pages.Close(context.Background()); err != nil { // waits for OnError
+		log.Fatal(err)
+	}
 	fmt.Println(page)
 	// Output:
 	// <h1>/start</h1>
