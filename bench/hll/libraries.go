@@ -123,7 +123,7 @@ func (*dataSketch) union(parts []counter) uint64 {
 	for _, p := range parts {
 		bar.Check(u.UpdateSketch(p.(*dataSketch).HllSketch))
 	}
-	return uint64(bar.Must(u.GetEstimate()))
+	return estimateUnion(u)
 }
 
 func (*dataSketch) rollup(stored [][]byte) uint64 {
@@ -131,7 +131,13 @@ func (*dataSketch) rollup(stored [][]byte) uint64 {
 	for _, data := range stored {
 		bar.Check(u.UpdateSketch(bar.Must(datasketches.NewHllSketchFromSlice(data, true))))
 	}
-	return uint64(bar.Must(u.GetEstimate()))
+	return estimateUnion(u)
+}
+
+// estimateUnion calls GetResult first, because Union.GetEstimate ignores merges of dense sketches.
+func estimateUnion(u datasketches.Union) uint64 {
+	result := bar.Must(u.GetResult(datasketches.TgtHllTypeHll8))
+	return uint64(bar.Must(result.GetEstimate()))
 }
 
 func (s *dataSketch) encode() []byte { return bar.Must(s.ToCompactSlice()) }
