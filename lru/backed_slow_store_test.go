@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -139,12 +140,13 @@ func TestStaleValuesWhileEveryLoadIsExpired(t *testing.T) {
 				keys := []int{1, 2, deleted}
 				last := must(c.GetMany(t.Context(), keys))
 
-				go func() {
+				var expirer sync.WaitGroup
+				expirer.Go(func() {
 					for s.now() < 2*deletedAt {
 						time.Sleep(2 * time.Second)
 						c.ExpireAll()
 					}
-				}()
+				})
 				oldest := 0
 				for s.now() < 2*deletedAt {
 					time.Sleep(130 * time.Millisecond)
@@ -158,6 +160,7 @@ func TestStaleValuesWhileEveryLoadIsExpired(t *testing.T) {
 				assert.Less(t, oldest, 10, "age in seconds")
 				assert.NotContains(t, last, deleted)
 
+				expirer.Wait()
 				time.Sleep(time.Minute)
 				assert.NoError(t, c.Close(t.Context()))
 				assert.NoError(t, c.Check())
