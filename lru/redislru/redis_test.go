@@ -146,6 +146,9 @@ func startSentinel(t *testing.T) (master, replica, sentinel *redisServer) {
 	require.NoError(t, os.WriteFile(config, fmt.Appendf(nil,
 		"sentinel monitor main 127.0.0.1 %s 1\nsentinel down-after-milliseconds main 1500\nsentinel failover-timeout main 3000\n", master.port()), 0o600))
 	sentinel = startRedis(t, config, "--sentinel")
+	// A pause of two seconds would put the sentinel in TILT mode for 30, after which it considers a
+	// disconnected replica too stale to promote. Redis 6 lacks this command, so ignore any error.
+	sentinel.admin.Do(t.Context(), "SENTINEL", "DEBUG", "tilt-trigger", time.Hour.Milliseconds())
 	eventually(t, "the sentinel has discovered the replica", func() bool {
 		return strings.Contains(fmt.Sprint(sentinel.do("SENTINEL", "REPLICAS", "main")), "master-link-status:ok")
 	})
