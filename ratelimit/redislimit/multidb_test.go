@@ -10,6 +10,7 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ratelimit/redislimit"
@@ -18,7 +19,14 @@ import (
 )
 
 func newMultiDB(t *testing.T, addr string) *redis.MultiDBClient {
-	options := &redis.MultiDBOptions{Clients: []redis.MultiDBClientConfig{{Options: &redis.Options{Addr: addr}}}}
+	return connectMultiDB(t, &redis.Options{Addr: addr})
+}
+
+func connectMultiDB(t *testing.T, database *redis.Options) *redis.MultiDBClient {
+	// Without a deadline, go-redis does not retry a health check that timed out on a busy machine.
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	t.Cleanup(cancel)
+	options := &redis.MultiDBOptions{Clients: []redis.MultiDBClientConfig{{Options: database}}}
 	return must[*redis.MultiDBClient](t)(redis.NewMultiDBClient(ctx, options))
 }
 
@@ -30,8 +38,7 @@ func TestChargedOnceWithMultiDB(t *testing.T) {
 func TestStartWithSlowMultiDB(t *testing.T) {
 	parallelUnlessShort(t)
 	var delay atomic.Int64
-	database := redis.MultiDBClientConfig{Options: &redis.Options{Addr: startDelayProxy(t, &delay), ContextTimeoutEnabled: true}}
-	c := must[*redis.MultiDBClient](t)(redis.NewMultiDBClient(ctx, &redis.MultiDBOptions{Clients: []redis.MultiDBClientConfig{database}}))
+	c := connectMultiDB(t, &redis.Options{Addr: startDelayProxy(t, &delay), ContextTimeoutEnabled: true})
 	t.Cleanup(func() { c.Close() })
 	delay.Store(int64(200 * scaledMillisecond))
 	_, prefix := connect(t)
