@@ -97,6 +97,7 @@ func openBrowser(t *testing.T) *browser {
 	b.call("POST", "", map[string]any{"capabilities": map[string]any{"alwaysMatch": map[string]any{
 		"goog:loggingPrefs":  map[string]string{"browser": "ALL"},
 		"goog:chromeOptions": map[string]any{"args": args},
+		"timeouts":           map[string]int64{"script": browserTimeout.Milliseconds()}, // the default is 30 s
 	}}}, &opened)
 	b.session += "/" + opened.SessionID
 	t.Cleanup(func() { b.call("DELETE", "", nil, nil) })
