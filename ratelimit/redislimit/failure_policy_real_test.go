@@ -51,11 +51,13 @@ func TestRealServerFaults(t *testing.T) {
 			reached := map[int]bool{}
 			for i := range 10 {
 				sent := l.Stats().Commands
+				began := time.Now()
 				r, err := l.Decide(ctx, fmt.Sprint(i), 1)
 				require.ErrorIs(t, err, redislimit.ErrUnavailable)
 				require.ErrorContains(t, err, test.want)
 				require.False(t, r.Allowed)
-				if name == "paused" && l.Stats().Commands > sent {
+				// A call can time out before the goroutine that sends it has counted the command.
+				if name == "paused" && (l.Stats().Commands > sent || time.Since(began) >= timeout) {
 					reached[i] = true
 				}
 			}
