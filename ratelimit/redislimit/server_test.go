@@ -23,6 +23,9 @@ import (
 
 // The tests start redis-server on a free local port. If it is not installed, they use miniredis, an
 // in-process substitute, or fail if REDISLIMIT_REDIS=required is set.
+//
+// The shared miniredis reports the real time to scripts, but its TTLs never count down, so a test
+// must not wait for a key to expire there. Use startMini and FastForward instead.
 var (
 	redisServerPath string // empty if redis-server is not installed
 	sharedAddr      string // address of the server that most tests share

@@ -169,7 +169,14 @@ func TestRenewalKeepsAndRestoresSlots(t *testing.T) {
 	eventually(t, func() bool { return inUse(c, prefix) == 2 })
 	second()
 	release()
-	eventually(t, func() bool { return c.Exists(ctx, prefix+"alice{}slots").Val() == 0 })
+	eventually(t, func() bool {
+		if redisServerPath == "" {
+			// A release that overlaps a renewal leaves a tombstone. miniredis does not expire the key
+			// by itself, so run the script, which removes the entries that have expired.
+			_, _ = other.InUse(ctx, "alice")
+		}
+		return c.Exists(ctx, prefix+"alice{}slots").Val() == 0
+	})
 }
 
 func TestRenewalBatching(t *testing.T) {
