@@ -28,7 +28,8 @@ type Store interface {
 	Put(ctx context.Context, key string, value []byte) error
 }
 
-// Handler serves one replica over HTTP.
+// Handler serves one replica over HTTP. Mount it at a path that is unique to its cluster; see
+// [Client].
 type Handler struct {
 	// NoEncoding has no effect.
 	NoEncoding nocopy.Hidden `json:"-" xml:"-" yaml:"-" toml:"-" msgpack:"-" bson:"-"`
