@@ -23,9 +23,9 @@
 // Anti-entropy cannot restore a write that no owner stored; see
 // [github.com/distkit/distkit/quorum.WithSloppy].
 //
-// Storage is capped per owner and in total. A full store evicts expired hints ([WithMaxAge]) or
-// returns [ErrFull], leaving the write with one fewer copy. [WithKnownOwner] restricts which owners
-// are accepted.
+// A Log is capped per owner and in total ([WithMaxBytes]). A Memory has only a total cap, so one
+// owner's hints can fill it. A full store evicts expired hints ([WithMaxAge]) or returns [ErrFull],
+// leaving the write with one fewer copy. [WithKnownOwner] restricts which owners a Log accepts.
 //
 // Stores are safe for concurrent use, even during a replay. The file format is described in
 // segment.go.
