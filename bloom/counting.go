@@ -17,7 +17,8 @@ import (
 //
 // Remove only keys that were added. Removing a false positive decrements other keys' counters and
 // can cause false negatives. Counters saturate permanently at 15, so a key added more than 14 times
-// may become impossible to remove, but saturation never causes false negatives.
+// may become impossible to remove. Saturation never causes false negatives, but it raises the
+// false-positive rate as such keys accumulate.
 //
 // Concurrent reads are safe, but writes require exclusive access. The zero value is empty, and
 // adding to it panics; use [NewCounting].
