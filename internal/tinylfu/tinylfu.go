@@ -74,6 +74,15 @@ func (s *Sketch) touch(x uint64) {
 	}
 }
 
+// Age brings the next halving n accesses closer, without incrementing any counter. It halves the
+// counters at most once.
+func (s *Sketch) Age(n uint64) {
+	s.additions += min(n, s.limit-s.additions)
+	if s.additions >= s.limit {
+		s.halve()
+	}
+}
+
 // batchSize is the number of accesses that TouchLater buffers before flushing.
 const batchSize = 16
 

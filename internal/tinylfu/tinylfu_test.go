@@ -74,6 +74,20 @@ func TestCountsDecay(t *testing.T) {
 	assert.Less(t, s.Estimate(42), uint8(4))
 }
 
+// A sketch for 64 keys halves its counters after 640 accesses.
+func TestAge(t *testing.T) {
+	s := tinylfu.New(64, 1)
+	for range 8 {
+		s.Touch(42)
+	}
+	s.Age(631)
+	assert.EqualValues(t, 8, s.Estimate(42))
+	s.Age(1)
+	assert.EqualValues(t, 4, s.Estimate(42))
+	s.Age(1 << 63)
+	assert.EqualValues(t, 2, s.Estimate(42))
+}
+
 // Keys that collide on all four counters under one seed must not collide under another.
 func TestCollisionsDependOnSeed(t *testing.T) {
 	const rows = 0x1f1f1f1f << 32
