@@ -21,9 +21,12 @@ var ErrQueueFull = errors.New("ratelimit: queue is full")
 // Period/Events. Use it in front of a service that cannot absorb bursts. For a leaky-bucket meter,
 // which allows bursts, use [Limiter].
 //
-// When a waiter cancels, those behind it advance, unlike a Limiter's fixed-time reservations. A
-// late timer does not delay the following caller, so a given second may see one extra event. The
-// queue never catches up by more than one missed release.
+// When a waiter cancels, those behind it advance, unlike a Limiter's fixed-time reservations.
+//
+// Timers often fire about a millisecond late. To keep its rate, the queue then releases the overdue
+// callers together, and they may resume in any order. It makes up for at most one interval or 2 ms,
+// whichever is longer, and never for idle time. A given second may therefore see one extra event at
+// rates up to 500 per second, and 10 extra at 5,000 per second.
 //
 // A Queue is safe for concurrent use and must not be copied. It has no background goroutine, and
 // uses one timer while callers are waiting. Create a Queue with [NewQueue]; Wait panics on the zero
@@ -35,12 +38,17 @@ type Queue struct {
 	rule     *rule.Rule
 	clock    clock
 	capacity int
+	maxLag   int64 // how far next may fall behind last
 
 	mu      sync.Mutex
-	next    int64       // virtual time of the next release
+	last    int64       // virtual time of the previous release, or -1
+	next    int64       // virtual time at which the next release is due
 	waiting list.List   // one channel per waiter, which depart closes to release it
 	timer   *time.Timer // calls depart; nil until the first caller waits
 }
+
+// maxCatchUp is how much lateness a Queue makes up for, unless its interval is longer.
+const maxCatchUp = 2 * time.Millisecond
 
 // NewQueue returns an empty queue that releases callers at the given rate, ignoring its burst.
 // capacity is the maximum number of waiters, and may be 0. The error wraps [ErrInvalidLimit] if
@@ -63,7 +71,8 @@ func NewQueue(rate Limit, capacity int, opts ...Option) (*Queue, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Queue{rule: &r, clock: newClock(c.clock), capacity: capacity}, nil
+	maxLag := max(0, r.VirtualTime(int64(maxCatchUp))-r.Cost(1))
+	return &Queue{rule: &r, clock: newClock(c.clock), capacity: capacity, maxLag: maxLag, last: -1}, nil
 }
 
 // Wait blocks until the caller's turn. If the queue is full, it immediately returns an error
@@ -93,7 +102,8 @@ func (q *Queue) join() (*list.Element, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if c := q.rule.VirtualTime(q.clock.now()); q.waiting.Len() == 0 && c >= q.next {
-		q.next = c + q.rule.Cost(1)
+		q.skipIdleTime(c)
+		q.advance(c)
 		return nil, nil
 	}
 	if q.waiting.Len() >= q.capacity {
@@ -104,6 +114,25 @@ func (q *Queue) join() (*list.Element, error) {
 		q.schedule()
 	}
 	return w, nil
+}
+
+// skipIdleTime adjusts the schedule for a caller that finds the queue empty at virtual time c, so
+// that idle time earns no burst. The caller must hold q.mu.
+func (q *Queue) skipIdleTime(c int64) {
+	gap := c - q.last
+	if q.next > q.last || gap > q.maxLag {
+		q.next = c
+		return
+	}
+	// The queue is still making up for a late timer, and may be empty only because its callers work
+	// between calls. Keep the lag, but do not let it grow.
+	q.next += max(0, gap-q.rule.Cost(1))
+}
+
+// advance records a release at virtual time c. The caller must hold q.mu.
+func (q *Queue) advance(c int64) {
+	q.last = c
+	q.next = max(q.next+q.rule.Cost(1), c-q.maxLag)
 }
 
 // schedule sets the timer for the next release. The caller must hold q.mu.
@@ -127,7 +156,7 @@ func (q *Queue) depart() {
 	// has since canceled.
 	if c := q.rule.VirtualTime(q.clock.now()); c >= q.next {
 		close(q.waiting.Remove(q.waiting.Front()).(chan struct{}))
-		q.next = max(q.next+q.rule.Cost(1), c)
+		q.advance(c)
 	}
 	if q.waiting.Len() > 0 {
 		q.schedule()

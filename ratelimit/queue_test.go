@@ -109,7 +109,7 @@ func TestQueueCancel(t *testing.T) {
 	})
 }
 
-// When timers fire late, the queue catches up by at most one departure.
+// When timers fire late, a slow queue catches up by at most one departure.
 func TestQueueLateTimers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var late atomic.Int64 // how far the clock is ahead of the timers
