@@ -21,15 +21,12 @@ import (
 )
 
 // startNginx starts nginx with the given location blocks and returns an HTTP client that sends all
-// requests to it. If nginx is not installed, the test is skipped unless HTTPQUORUM_NGINX is set to
+// requests to it. If nginx is not in PATH, the test is skipped unless HTTPQUORUM_NGINX is set to
 // "required".
 func startNginx(t *testing.T, locations string) *http.Client {
 	program, err := exec.LookPath("nginx")
-	if err != nil {
-		program, err = exec.LookPath("/usr/sbin/nginx")
-	}
 	if err != nil && os.Getenv("HTTPQUORUM_NGINX") != "required" {
-		t.Skip("nginx is not installed")
+		t.Skip("nginx is not in PATH; Debian installs it in /usr/sbin")
 	}
 	require.NoError(t, err)
 	dir, err := os.MkdirTemp("", "nginx") // t.TempDir can be too long for a Unix socket path
