@@ -17,7 +17,11 @@ type sizedWorkload struct {
 	sigma    float64
 	sizes    []uint32 // by key
 	capacity int
+	oneOff   uint32 // if nonzero, the size of a value that is stored but never read
 }
+
+// oneOffInterval is the number of requests per one-off value.
+const oneOffInterval = 100
 
 // withSizes assigns a size to each key in l, and sets the capacity to the given fraction of the
 // total size.
@@ -29,61 +33,81 @@ func withSizes(l workload, sigma, fraction float64) sizedWorkload {
 		sizes[key] = uint32(max(1, 4000*math.Exp(sigma*r.NormFloat64())))
 		total += float64(sizes[key])
 	}
-	return sizedWorkload{l, sigma, sizes, int(fraction * total)}
+	return sizedWorkload{workload: l, sigma: sigma, sizes: sizes, capacity: int(fraction * total)}
+}
+
+// withOneOffs assigns a size to each key in l, and adds one-off values of the given size.
+func withOneOffs(l workload, size uint32, capacity int) sizedWorkload {
+	s := withSizes(l, 1, 0)
+	s.oneOff = size
+	s.capacity = capacity
+	return s
 }
 
 func weighSize(_ uint64, size uint32) uint32 { return size }
 
-// hitRatio replays the workload, inserting each key that misses, and returns the hit ratio in
-// percent.
-func (s sizedWorkload) hitRatio(get func(uint64) (uint32, bool), set func(key uint64, size uint32)) float64 {
-	hits := 0
-	for _, key := range s.keys {
+// hitRatios replays the workload, inserting each key that misses. It returns the percentages of
+// requests and of requested bytes that hit, formatted as a table cell.
+func (s sizedWorkload) hitRatios(get func(uint64) (uint32, bool), set func(key uint64, size uint32)) string {
+	var hits, hitBytes, bytes float64
+	for i, key := range s.keys {
+		if s.oneOff > 0 && i%oneOffInterval == 0 {
+			set(spreadKey(uint64(s.distinct+i)), s.oneOff)
+		}
+		bytes += float64(s.sizes[key])
 		if _, had := get(spreadKey(uint64(key))); had {
 			hits++
+			hitBytes += float64(s.sizes[key])
 		} else {
 			set(spreadKey(uint64(key)), s.sizes[key])
 		}
 	}
-	return 100 * float64(hits) / float64(len(s.keys))
+	return fmt.Sprintf("%.1f / %.1f", 100*hits/float64(len(s.keys)), 100*hitBytes/bytes)
 }
 
-func (s sizedWorkload) concurrent(opts ...lru.Option) float64 {
+func (s sizedWorkload) concurrent(opts ...lru.Option) string {
 	c := bar.Must(lru.NewConcurrent[uint64, uint32](s.capacity, append(opts, lru.WithWeigher(weighSize))...))
-	return s.hitRatio(c.Get, func(key uint64, size uint32) { c.Set(key, size) })
+	return s.hitRatios(c.Get, func(key uint64, size uint32) { c.Set(key, size) })
 }
 
-func (s sizedWorkload) otter() float64 {
+func (s sizedWorkload) otter() string {
 	c := bar.Must(otter.New(&otter.Options[uint64, uint32]{MaximumWeight: uint64(s.capacity), Weigher: weighSize, Executor: func(f func()) { f() }}))
 	defer c.StopAllGoroutines()
-	return s.hitRatio(c.GetIfPresent, func(key uint64, size uint32) {
+	return s.hitRatios(c.GetIfPresent, func(key uint64, size uint32) {
 		c.Set(key, size)
 		c.CleanUp()
 	})
 }
 
-var sizesTable = bar.Table{Name: "hits in percent, with log-normal sizes whose median is 4 kB", Rows: func() [][]string {
+// sizedWorkloads returns the workloads of sizesTable, including recorded ones if Traces is set.
+func sizedWorkloads() (sized []sizedWorkload) {
 	workloads := []workload{newWorkload("zipf 0.8", zipf(2, 0.8, 200_000, 40_000)), newWorkload("loop", loop(200_000, 2000))}
 	fractions := map[string]float64{"zipf 0.8": 0.01, "loop": 0.5, "oltp": 0.005, "w106": 0.01, "corda": 0.01}
 	if Traces != "" {
 		workloads = append(bar.Must(recordedWorkloads()), workloads...)
 	}
-
-	table := [][]string{{"load", "sigma", "capacity", "Concurrent", "one shard", "LRU", "otter"}}
 	for _, l := range workloads {
-		fraction, ok := fractions[l.name]
-		if !ok {
-			continue
+		if fraction, ok := fractions[l.name]; ok {
+			sized = append(sized, withSizes(l, 1, fraction), withSizes(l, 2, fraction))
+			sized = append(sized, withOneOffs(l, 1e6, 32e6), withOneOffs(l, 5e6, 32e6))
 		}
-		for _, sigma := range []float64{1, 2} {
-			s := withSizes(l, sigma, fraction)
-			row := []string{l.describe(), fmt.Sprint(sigma), fmt.Sprintf("%.1f MB (%g %%)", float64(s.capacity)/1e6, 100*fraction)}
-			oneShard := lru.WithShards(1)
-			for _, ratio := range []float64{s.concurrent(), s.concurrent(oneShard), s.concurrent(oneShard, lru.WithPolicy(lru.LRU)), s.otter()} {
-				row = append(row, fmt.Sprintf("%.1f", ratio))
-			}
-			table = append(table, row)
+	}
+	return sized
+}
+
+var sizesTable = bar.Table{Name: "hits in percent of requests / bytes, with log-normal sizes whose median is 4 kB", Rows: func() [][]string {
+	megabytes := func(n int) string { return fmt.Sprintf("%.1f MB", float64(n)/1e6) }
+	oneShard := lru.WithShards(1)
+	table := [][]string{{"load", "sigma", "one-off values", "capacity", "Concurrent", "one shard", "LRU", "otter"}}
+	for _, s := range sizedWorkloads() {
+		oneOffs := "none"
+		if s.oneOff > 0 {
+			oneOffs = megabytes(int(s.oneOff))
 		}
+		table = append(table, []string{
+			s.describe(), fmt.Sprint(s.sigma), oneOffs, megabytes(s.capacity),
+			s.concurrent(), s.concurrent(oneShard), s.concurrent(oneShard, lru.WithPolicy(lru.LRU)), s.otter(),
+		})
 	}
 	return table
 }}
