@@ -105,7 +105,8 @@ func Every(d time.Duration) Limit { return Limit{1, d, 1} }
 //
 // If callers wait for a high rate, choose a burst that covers at least 2 ms, such as 10 at 5,000 per
 // second. Timers often fire about a millisecond late, and a smaller bucket overflows in the
-// meantime, so [Limiter.Wait], [Wait] and httplimit.WithDelay fall far short of the rate.
+// meantime, so [Limiter.Wait], [Wait] and httplimit.WithDelay can fall far short of the rate,
+// especially with a single caller.
 func (l Limit) WithBurst(n int64) Limit {
 	if !l.isRate() {
 		return l

@@ -21,8 +21,8 @@ const (
 	// SlidingWindow estimates the count over the last Period as the current window's count plus the
 	// previous window's, weighted by its overlap with that period. The approximation can cost a
 	// steady client just under its limit one event per window, which matters for small limits. It
-	// also assumes that the previous window's events were evenly spread, so it can reject much of a
-	// periodic batch that is within the limit. Use TokenBucket for such jobs.
+	// also assumes that the previous window's events were evenly spread, so a job that sends a batch
+	// as each window starts averages at most half of the limit. Use TokenBucket for such jobs.
 	SlidingWindow
 )
 
