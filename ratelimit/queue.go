@@ -18,8 +18,8 @@ import (
 var ErrQueueFull = errors.New("ratelimit: queue is full")
 
 // Queue is a leaky-bucket queue: it releases callers one at a time, in FIFO order, at intervals of
-// Period/Events. Use it in front of a service that cannot absorb bursts. For a leaky-bucket meter,
-// which allows bursts, use [Limiter].
+// Period/Events. Use it in front of a service that can absorb only the small bursts described below.
+// For a leaky-bucket meter, which allows larger ones, use [Limiter].
 //
 // When a waiter cancels, those behind it advance, unlike a Limiter's fixed-time reservations.
 //
@@ -41,7 +41,7 @@ type Queue struct {
 	maxLag   int64 // how far next may fall behind last
 
 	mu      sync.Mutex
-	last    int64       // virtual time of the previous release, or -1
+	last    int64       // virtual time of the previous release
 	next    int64       // virtual time at which the next release is due
 	waiting list.List   // one channel per waiter, which depart closes to release it
 	timer   *time.Timer // calls depart; nil until the first caller waits
@@ -72,7 +72,7 @@ func NewQueue(rate Limit, capacity int, opts ...Option) (*Queue, error) {
 		return nil, err
 	}
 	maxLag := max(0, r.VirtualTime(int64(maxCatchUp))-r.Cost(1))
-	return &Queue{rule: &r, clock: newClock(c.clock), capacity: capacity, maxLag: maxLag, last: -1}, nil
+	return &Queue{rule: &r, clock: newClock(c.clock), capacity: capacity, maxLag: maxLag}, nil
 }
 
 // Wait blocks until the caller's turn. If the queue is full, it immediately returns an error
@@ -120,13 +120,15 @@ func (q *Queue) join() (*list.Element, error) {
 // that idle time earns no burst. The caller must hold q.mu.
 func (q *Queue) skipIdleTime(c int64) {
 	gap := c - q.last
-	if q.next > q.last || gap > q.maxLag {
+	if q.next > q.last || gap > q.maxLag { // there is no lag, or it has expired
 		q.next = c
 		return
 	}
-	// The queue is still making up for a late timer, and may be empty only because its callers work
-	// between calls. Keep the lag, but do not let it grow.
-	q.next += max(0, gap-q.rule.Cost(1))
+	// The schedule still lags because of a late timer, and the queue may be empty only because its
+	// callers work between calls. Only the time beyond one interval is idle. Skipping it once keeps
+	// the lag from growing, and skipping it again makes the lag expire under light traffic.
+	idle := max(0, gap-q.rule.Cost(1))
+	q.next = min(q.next+2*idle, c)
 }
 
 // advance records a release at virtual time c. The caller must hold q.mu.

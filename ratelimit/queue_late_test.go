@@ -55,7 +55,7 @@ func (q *lateQueue) burst(t *testing.T) (n int) {
 }
 
 func TestQueueKeepsRateWithManyCallers(t *testing.T) {
-	for _, rate := range []int64{1000, 5000, 20_000} {
+	for _, rate := range []int64{1000, 5000, 7001, 20_000} {
 		synctest.Test(t, func(t *testing.T) {
 			q := newLateQueue(rate)
 			var callers sync.WaitGroup
@@ -97,7 +97,8 @@ func TestQueueBurstAfterLateTimer(t *testing.T) {
 		{"exact timer", 5000, 0, 1500 * us, 1},
 		{"late timer", 5000, 1100 * us, 0, 5},
 		{"stall", 5000, time.Second, 100 * us, 10},
-		{"short pause", 5000, 300 * us, 1500 * us, 2},
+		{"short pause", 5000, 1100 * us, 600 * us, 4},
+		{"medium pause", 5000, 1100 * us, 1500 * us, 1},
 		{"long pause", 5000, time.Second, 2000 * us, 1},
 		{"slow queue", 500, time.Second, us, 1},
 	} {
@@ -111,6 +112,20 @@ func TestQueueBurstAfterLateTimer(t *testing.T) {
 			assert.Equal(t, tc.want, q.burst(t), tc.name)
 		})
 	}
+}
+
+// Lateness that callers do not need to make up expires, even if they keep coming.
+func TestQueueLagExpiresUnderLightTraffic(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := newLateQueue(5000)
+		q.burst(t)
+		require.True(t, q.waitLate(t, time.Second))
+		for range 20 {
+			time.Sleep(400 * time.Microsecond)
+			require.False(t, q.waitLate(t, 0))
+		}
+		assert.Zero(t, q.burst(t))
+	})
 }
 
 // With an interval T, no window W has more than 1 + (W + max(T, 2 ms))/T releases, whatever the
