@@ -197,6 +197,7 @@ func freePort() (int, error) {
 // connect returns a client for the shared server and a key prefix that is unique to the test.
 func connect(t testing.TB) (*redis.Client, string) {
 	t.Helper()
+	_ = os.Getenv("PATH") // selects the server, but the test cache ignores what TestMain reads
 	c := redis.NewClient(&redis.Options{Addr: sharedAddr})
 	t.Cleanup(func() { c.Close() })
 	return c, fmt.Sprint(t.Name(), " ", rand.Uint32(), ":")
