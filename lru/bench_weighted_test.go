@@ -29,14 +29,15 @@ func BenchmarkWeighted(b *testing.B) {
 	}
 	for _, tc := range []struct {
 		name     string
-		sigma    float64
+		weights  []int
 		capacity int
 	}{
-		{"sigma=1/capacity=4MB", 1, 4 * mB},
-		{"sigma=1/capacity=64MB", 1, 64 * mB},
-		{"sigma=2/capacity=64MB", 2, 64 * mB},
+		{"sigma=1/capacity=4MB", logNormalWeights(n, 1), 4 * mB},
+		{"sigma=1/capacity=64MB", logNormalWeights(n, 1), 64 * mB},
+		{"sigma=2/capacity=64MB", logNormalWeights(n, 2), 64 * mB},
+		{"large=1%/capacity=64MB", slices.Repeat(append(logNormalWeights(99, 1), mB), n/100+1), 64 * mB},
 	} {
-		weights := logNormalWeights(n, tc.sigma)
+		weights := tc.weights
 		warmCache := func() *lru.Concurrent[int, int] {
 			c := must(lru.NewConcurrent[int, int](tc.capacity, weighByValue))
 			for _, key := range keys {

@@ -20,10 +20,10 @@ package cache
 //
 // The next rule gets the policy into a mode that has admission at all:
 //
-//  4. An entry that is evicted unread counts as a scan of the same weight in the shadow caches
-//     (simulateScan). Otherwise, the policy stays in LRU mode while one-off values flush the cache
-//     (TestOneOffValuesDoNotFlushCache). Counting the scan at insertion would also penalize values
-//     that are read later.
+//  4. An entry that is evicted with at most one recent access counts as a scan of the same weight in
+//     the shadow caches (simulateScan). Otherwise, the policy stays in LRU mode while one-off values
+//     flush the cache (TestOneOffValuesDoNotFlushCache). Counting the scan at insertion would also
+//     penalize values that are read later.
 //
 // The last two let a working set of large values replace small ones that used to be popular
 // (TestLargeWorkingSetReplacesSmallOne):
@@ -106,19 +106,22 @@ func (p *adaptive) accountForWeight(i uint32) {
 	}
 }
 
-// simulateScan runs the sampled share of a scan over n new keys through the shadow caches. The keys
-// are derived from hash.
+// scanStride is 2^32 divided by the golden ratio, which spreads a scan's keys evenly.
+const scanStride = 0x9e3779b1
+
+// simulateScan runs the sampled share of a scan over n new keys through each mode's shadow cache.
+// The keys are derived from hash. It leaves out the bySize caches, whose estimates it would skew.
 func (s *shadowCaches) simulateScan(hash uint32, n uint64) {
 	// Adding random bits rounds up just often enough that short scans count too.
 	sampled := (n + uint64(hash&s.mask>>sampleBit)) >> s.shift
-	if sampled == 0 {
+	if sampled == 0 || s.mask == noSample {
 		return
 	}
-	s.each(func(c *shadowCache, _ float64) {
+	for _, c := range s.byMode {
 		key := hash
 		for range min(sampled, c.evictor.(*wtinylfu).window) { // a scan displaces at most the window
-			key += 0x9e3779b1 // the golden ratio, which spreads the keys evenly
+			key += scanStride
 			c.simulate(key &^ s.mask)
 		}
-	})
+	}
 }
