@@ -104,6 +104,7 @@ func TestDroppedHTTP2Connection(t *testing.T) {
 		p.dropped.Store(1)
 		assert.Equal(t, httpgossip.Stats{Exchanges: 4, Failures: 2}, p.run(5))
 		assert.Equal(t, 2, p.network.Dials())
+		synctest.Wait() // the old connection closes in the background
 		assert.Equal(t, 1, p.network.Sockets())
 	})
 }
