@@ -1,10 +1,14 @@
 package node
 
 import (
+	"errors"
+	"fmt"
+	"net/http"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/distkit/distkit/merkle"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -81,5 +85,61 @@ func TestRefillWithOwnerDown(t *testing.T) {
 		n := g.restart(victim)
 		require.Eventually(t, func() bool { return !n.State().Stale }, time.Minute, time.Millisecond)
 		assert.Equal(t, held, n.Tree().Len())
+	})
+}
+
+// A wiped node refills, or first catches up if it has missed a purge. Either way, it must count its
+// failures, back off, and finish once the cause is gone.
+func TestFailingRefill(t *testing.T) {
+	for _, purged := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			s := withGrace(time.Second)
+			s.RepairEvery = time.Hour
+			g, client := startGroup(t, s)
+			keys := g.write(client, 30)
+			if purged {
+				g.delete(client, keys[:1])
+				g.awaitPurge(keys[0])
+			}
+			g.awaitCaughtUp()
+			held := g.nodes[victim].Tree().Len()
+			g.kill(victim)
+			g.wipe(victim)
+			g.intercept(func(r *http.Request) error {
+				if r.URL.Path == "/i/rows" {
+					return errors.New("connection reset")
+				}
+				return nil
+			})
+			n := g.restart(victim)
+			time.Sleep(12 * time.Second)
+			assert.True(t, n.State().Stale)
+			assert.Less(t, n.Repairs().Sessions, uint64(30))
+			assert.GreaterOrEqual(t, n.Repairs().Failed, uint64(4))
+
+			g.beforeCall.Store(nil)
+			g.awaitCaughtUp()
+			assert.Equal(t, held, n.Tree().Len())
+		})
+	}
+}
+
+// One response from a peer with few rows reveals all the differences.
+func TestCompareInBoundedBatches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, _ := startQuietGroup(t)
+		n := g.nodes["node-1"]
+		for i := range 30_000 {
+			n.rows.put(fmt.Sprint("extra-", i), nil)
+		}
+		healed := 0
+		found, err := n.compare(t.Context(), victim, func(diffs []merkle.Diff) error {
+			assert.LessOrEqual(t, len(diffs), 4096)
+			healed += len(diffs)
+			return nil
+		})
+		require.NoError(t, err)
+		assert.Greater(t, found, 10_000)
+		assert.Equal(t, found, healed)
 	})
 }
