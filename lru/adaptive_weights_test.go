@@ -125,6 +125,46 @@ func TestLargeWorkingSetReplacesSmallOne(t *testing.T) {
 	}
 }
 
+// A loop over large values saturates their frequencies. The small values that follow fit in the
+// cache, so they must stop missing.
+func TestSmallWorkingSetReplacesLargeOne(t *testing.T) {
+	testkit.SkipLongTest(t)
+	const warmUp, requests = 100_000, 10_000
+	for seed := range testkit.Seeds(t, uint64(6)) {
+		for name, c := range weightedCaches(seed, 32*mB) {
+			for i := range 5000 + 500*int(seed) {
+				c.GetOrSet(-1-i%64, mB)
+			}
+			misses := 0
+			for i := range warmUp + requests {
+				if _, ok := c.GetOrSet(i%1000, 8*kB); !ok && i >= warmUp {
+					misses++
+				}
+			}
+			assert.Less(t, misses, requests/50, name)
+		}
+	}
+}
+
+// The simulated scans that select the mode must not affect the estimates.
+func TestHitRatioAtAmongOneOffs(t *testing.T) {
+	testkit.SkipLongTest(t)
+	replay := func(capacity int) lru.Stats {
+		c := must(lru.New[int, int](capacity, weighByValue, lru.WithPolicy(lru.Adaptive), lru.WithStats()))
+		c.Seed(1)
+		r := rand.New(rand.NewPCG(5, 6))
+		for i := range 100_000 {
+			if i%20 == 0 {
+				c.Set(-1-i, mB*9/10+r.IntN(mB/5))
+			}
+			c.GetOrSet(i/2+i%2*250, 3*kB) // each key is read twice, 500 reads apart
+		}
+		return c.Stats()
+	}
+	estimate, _ := replay(32 * mB).HitRatioAt(0.25)
+	assert.InDelta(t, replay(8*mB).HitRatio(), estimate, 0.1)
+}
+
 // Parallel writers store values of very different sizes, with and without TTLs, while the cache is
 // resized, saved and restored.
 func TestMixedWeightsUnderLoad(t *testing.T) {
