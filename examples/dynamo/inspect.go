@@ -100,27 +100,25 @@ func (p *dashboard) serveKey(w http.ResponseWriter, key string) {
 	}{Key: key, Hash: fmt.Sprintf("%016x", distkit.HashString(key)), Replicas: []replicaView{}, Writes: []writeView{}}
 
 	var all node.Versions
-	hashRing := p.cluster.Ring()
-	if hashRing != nil {
-		for i, name := range hashRing.AppendOwnersHash(nil, distkit.HashString(key), hashRing.Len()) {
-			replica := replicaView{Node: name, Role: "owner", State: "down", Values: []versionView{}}
-			if i >= p.cluster.settings.N {
-				replica.Role = "stands in"
-			}
-			if n := running[name]; n != nil {
-				replica.State = "up"
-				v, err := n.Copy(key)
-				if err != nil {
-					http.Error(w, err.Error(), http.StatusInternalServerError)
-					return
-				}
-				all = all.Merge(v)
-				for dot, value := range v.All() {
-					replica.Values = append(replica.Values, versionView{wire.VersionName(dot), shorten(value)})
-				}
-			}
-			view.Replicas = append(view.Replicas, replica)
+	hashRing := p.ring()
+	for i, name := range hashRing.AppendOwnersHash(nil, distkit.HashString(key), hashRing.Len()) {
+		replica := replicaView{Node: name, Role: "owner", State: "down", Values: []versionView{}}
+		if i >= p.cluster.settings.N {
+			replica.Role = "stands in"
 		}
+		if n := running[name]; n != nil {
+			replica.State = "up"
+			v, err := n.Copy(key)
+			if err != nil {
+				http.Error(w, err.Error(), http.StatusInternalServerError)
+				return
+			}
+			all = all.Merge(v)
+			for dot, value := range v.All() {
+				replica.Values = append(replica.Values, versionView{wire.VersionName(dot), shorten(value)})
+			}
+		}
+		view.Replicas = append(view.Replicas, replica)
 	}
 	view.Context = node.WithoutKeyMark(all.Context(), key).String()
 	view.Writes = p.driver.history.recentWrites(key, all, maxShownWrites)

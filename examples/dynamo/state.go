@@ -141,10 +141,7 @@ func (p *dashboard) state() dashboardState {
 	for _, n := range p.cluster.Running() {
 		running[n.Name()] = n
 	}
-	hashRing := p.cluster.Ring()
-	if hashRing == nil { // no node is running
-		hashRing, _ = node.NewRing(p.cluster.Members()) // cannot fail, since the nodes started with these members
-	}
+	hashRing := p.ring()
 	s.Ring = wire.FingerprintName(hashRing)
 	for _, request := range recent.sample {
 		h := distkit.HashString(request.key)
@@ -178,6 +175,15 @@ func (p *dashboard) state() dashboardState {
 	s.setUsage(running)
 	s.Ranges = rangeStatus(hashRing, s.N, running)
 	return s
+}
+
+// ring returns the cluster's ring, even if no node is running.
+func (p *dashboard) ring() *ring.Ring {
+	r := p.cluster.Ring()
+	if r == nil {
+		r, _ = node.NewRing(p.cluster.Members()) // cannot fail, since the nodes started with these members
+	}
+	return r
 }
 
 // setUsage fills in the hot keys and the client estimate from an arbitrary running node.
@@ -260,10 +266,8 @@ func (p *dashboard) serveRing(w http.ResponseWriter, _ *http.Request) {
 		Zone string  `json:"zone"`
 	}
 	list := []arc{}
-	if r := p.cluster.Ring(); r != nil {
-		for token, node := range r.Tokens() {
-			list = append(list, arc{math.Round(float64(token)/math.MaxUint64*1e6) / 1e6, node.ID, node.Zone})
-		}
+	for token, node := range p.ring().Tokens() {
+		list = append(list, arc{math.Round(float64(token)/math.MaxUint64*1e6) / 1e6, node.ID, node.Zone})
 	}
 	writeJSON(w, list)
 }

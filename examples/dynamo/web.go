@@ -64,7 +64,7 @@ func serveDashboard(addr string, c *Cluster, d *driver, takeOver func()) (*dashb
 		return nil
 	}))
 	mux.HandleFunc("POST /admin/levels", p.serveLevels)
-	mux.Handle("/v1/", p.proxyToAnyNode())
+	mux.HandleFunc("/v1/", p.proxyToAnyNode)
 	p.server = &http.Server{Handler: sameOriginOnly(p.serveKeys(mux)), ReadHeaderTimeout: 5 * time.Second}
 	p.done.Go(func() { p.server.Serve(l) })
 	return p, nil
@@ -103,7 +103,6 @@ func (p *dashboard) Close() error {
 // ".." to a different key. Extra leading slashes are allowed because the URL that the program
 // prints ends with one.
 func (p *dashboard) serveKeys(next http.Handler) http.HandlerFunc {
-	nodes := p.proxyToAnyNode()
 	return func(w http.ResponseWriter, r *http.Request) {
 		path := "/" + strings.TrimLeft(r.URL.Path, "/")
 		if key, ok := strings.CutPrefix(path, "/key/"); ok && (r.Method == http.MethodGet || r.Method == http.MethodHead) {
@@ -121,19 +120,24 @@ func (p *dashboard) serveKeys(next http.Handler) http.HandlerFunc {
 		}
 		r.URL.Path = path
 		r.URL.RawPath = ""
-		nodes.ServeHTTP(w, r)
+		p.proxyToAnyNode(w, r)
 	}
 }
 
-// proxyToAnyNode returns a handler that forwards API requests to a random running node.
-func (p *dashboard) proxyToAnyNode() http.Handler {
-	return &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
+// proxyToAnyNode forwards an API request to a random running node, or returns 503 if there is none.
+func (p *dashboard) proxyToAnyNode(w http.ResponseWriter, r *http.Request) {
+	running := p.cluster.Running()
+	if len(running) == 0 {
+		w.Header().Set("Retry-After", "1")
+		w.Header().Set(wire.HeaderUntouched, "1")
+		http.Error(w, "all nodes are down, revive one and retry", http.StatusServiceUnavailable)
+		return
+	}
+	proxy := httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
 		r.Out.URL.Scheme = "http"
-		r.Out.URL.Host = "no.node.runs.invalid"
-		if running := p.cluster.Running(); len(running) > 0 {
-			r.Out.URL.Host = p.cluster.Addr(running[rand.IntN(len(running))].Name())
-		}
+		r.Out.URL.Host = p.cluster.Addr(running[rand.IntN(len(running))].Name())
 	}}
+	proxy.ServeHTTP(w, r)
 }
 
 // command returns the handler for a dashboard button. It stops the script first, so that the script

@@ -264,3 +264,21 @@ func TestResurrectedKeyDetection(t *testing.T) {
 		assert.Equal(t, 1, d.history.audit(c).Resurrected)
 	})
 }
+
+func TestDashboardWithAllNodesDown(t *testing.T) {
+	t.Parallel()
+	p, _ := testDashboard(t)
+	for _, m := range p.cluster.Members() {
+		require.NoError(t, ensureStopped(p.cluster, m.ID))
+	}
+	_, body := doRequest(t, p, http.MethodGet, "/key/a", "")
+	require.Equal(t, 3, strings.Count(body, `"role":"owner","state":"down"`), body)
+	_, body = doRequest(t, p, http.MethodGet, "/ring", "")
+	assert.Contains(t, body, "node-1")
+
+	for path, method := range map[string]string{"/v1/kv/a": http.MethodGet, "/v1/kv/b": http.MethodPut, "/v1/state": http.MethodGet} {
+		status, body := doRequest(t, p, method, path, "")
+		assert.Equal(t, http.StatusServiceUnavailable, status, path)
+		assert.Contains(t, body, "all nodes are down", path)
+	}
+}

@@ -27,7 +27,6 @@ let arcs = [], drawnFingerprint = "", drawnDown = "";
 async function drawRing(fingerprint) {
   drawnFingerprint = fingerprint;
   arcs = await (await fetch("ring")).json();
-  if (!arcs.length) { drawnFingerprint = ""; return; }
   const zones = [...new Set(arcs.map((a) => a.zone))].sort();
   let start = arcs[arcs.length - 1].end - 1;
   $("arcs").replaceChildren();
@@ -97,6 +96,14 @@ function newCard(n) {
   $("nodes").append(c);
   return { c, state, fields, killButton, isolateButton };
 }
+// Removes the cards of nodes that existed only before the program restarted.
+function removeStaleCards(nodes) {
+  for (const name in cards) {
+    if (nodes.some((n) => n.name === name)) continue;
+    cards[name].c.remove();
+    delete cards[name];
+  }
+}
 function drawNodes(nodes) {
   for (const n of nodes) {
     const e = cards[n.name] ||= newCard(n), up = n.state === "up";
@@ -125,6 +132,15 @@ function drawHot(hot) {
     li.append(name, bar);
     return li;
   }));
+}
+
+// Clients panel. Only running nodes report these numbers.
+function drawClients(s) {
+  const known = s.nodes.some((n) => n.state === "up");
+  const denied = (s.denied || []).map((d) => `${d.key} (${formatCount(d.count)} rejected)`).join(", ");
+  $("clients").textContent = known ? "about " + formatCount(s.clients[0]) : "–";
+  $("sigma").textContent = known ? `(${formatCount(s.clients[1])} to ${formatCount(s.clients[2])}: one standard error)` : "(all nodes are down)";
+  $("denied").textContent = denied ? "Rate limited: " + denied : known ? "No client was rate limited." : "";
 }
 
 // Throughput and latency plots for the last minute, at four samples per second.
@@ -196,9 +212,15 @@ $("inspect").onsubmit = async (e) => {
     row.append(make("td", r.node), make("td", r.role === "owner" ? "owner" : "fallback"), cell);
     table.append(row);
   }
-  const siblings = Math.max(0, ...k.replicas.map((r) => r.values.length));
-  $("key-view").replaceChildren(make("p", `This key has ${siblings > 1 ? siblings + " conflicting values (siblings)" : siblings ? "one value" : "no value"}.`), table, ...spaceTimeDiagram(k.writes));
+  $("key-view").replaceChildren(make("p", describeValues(k.replicas)), table, ...spaceTimeDiagram(k.writes));
 };
+function describeValues(replicas) {
+  const siblings = Math.max(0, ...replicas.map((r) => r.values.length));
+  if (siblings > 1) return `This key has ${siblings} conflicting values (siblings).`;
+  if (siblings) return "This key has one value.";
+  const ownerDown = replicas.some((r) => r.role === "owner" && r.state !== "up");
+  return ownerDown ? "This key's value is unknown: it may be stored on a node that is down." : "This key has no value.";
+}
 function spaceTimeDiagram(writes) {
   if (!writes.length) return [];
   const actors = [...new Set(writes.map((w) => w.actor))].sort(), at = {};
@@ -225,14 +247,24 @@ function spaceTimeDiagram(writes) {
 }
 
 // Consistency panel. Explains what the selected N, R and W guarantee, and applies R and W to the traffic.
-let firstState = {};
+let clusterN; // undefined until the first event
 const level = (id) => Number($(id).value);
 async function updateGuarantee() {
   for (const id of ["r", "w"]) { $(id).max = $("n").value; }
   for (const o of document.querySelectorAll("output")) o.value = $(o.htmlFor[0]).value;
-  $("apply").disabled = level("n") !== firstState.n;
-  $("apply-reason").textContent = $("apply").disabled && firstState.n ? `N is fixed while the cluster runs. Set N back to ${firstState.n} to apply R and W, or restart the program with -n\u00a0${level("n")}.` : "";
+  $("apply").disabled = level("n") !== clusterN;
+  $("apply-reason").textContent = $("apply").disabled && clusterN ? `N is fixed while the cluster runs. Set N back to ${clusterN} to apply R and W, or restart the program with -n\u00a0${level("n")}.` : "";
   $("guarantee").textContent = await (await fetch(`guarantee?n=${level("n")}&r=${level("r")}&w=${level("w")}`)).text();
+}
+// Moves the sliders to the levels in use, when the page loads or the program restarts with another N.
+function resetLevels(s) {
+  clusterN = s.n;
+  $("n").value = s.n;
+  for (const id of ["r", "w"]) {
+    $(id).max = s.n;
+    $(id).value = s[id];
+  }
+  updateGuarantee();
 }
 $("levels").oninput = updateGuarantee;
 $("levels").onsubmit = (e) => { e.preventDefault(); post(`admin/levels?r=${level("r")}&w=${level("w")}`); };
@@ -289,21 +321,16 @@ events.onmessage = (e) => {
   $("unchecked").textContent = `${formatCount(s.writes.away)} cannot be checked until the nodes that store them are back`;
   $("ops").textContent = formatCount(s.ops);
   $("total").textContent = formatCount(s.total);
-  $("clients").textContent = "about " + formatCount(s.clients[0]);
-  $("sigma").textContent = `(${formatCount(s.clients[1])} to ${formatCount(s.clients[2])}: one standard error)`;
-  $("denied").textContent = s.denied && s.denied.length ? "Rate limited: " + s.denied.map((d) => `${d.key} (${formatCount(d.count)} rejected)`).join(", ") : "No client was rate limited.";
+  drawClients(s);
   $("heal").hidden = !s.cut;
   $("inuse").textContent = `in use: N=${s.n} R=${s.r} W=${s.w}`;
   if (s.ring && s.ring !== drawnFingerprint) drawRing(s.ring);
   drawDownArcs(s.nodes || []);
+  removeStaleCards(s.nodes || []);
   drawNodes(s.nodes || []);
   drawKeys(s.keys);
   drawStrip(s.ranges || "");
   drawHot(s.hot);
   drawPlots(s);
-  if (firstState.n === undefined) {
-    firstState = s;
-    $("n").value = s.n; $("r").value = s.r; $("w").value = s.w;
-    updateGuarantee();
-  }
+  if (s.n !== clusterN) resetLevels(s);
 };
