@@ -45,11 +45,24 @@ func decode(r io.Reader) (io.Reader, error) {
 // only a few bytes, so that interactive input works.
 func peek(r io.Reader) (*bufio.Reader, string, error) {
 	b := bufio.NewReader(r)
-	if _, err := b.Peek(6); err != nil && err != io.EOF {
-		return nil, "", err
+	for {
+		_, err := b.Peek(b.Buffered() + 1)
+		if err != nil && err != io.EOF {
+			return nil, "", err
+		}
+		buffered, _ := b.Peek(b.Buffered()) // cannot fail
+		if head := string(buffered); err == io.EOF || identifiesFormat(head) {
+			return b, head, nil
+		}
 	}
-	head, err := b.Peek(b.Buffered())
-	return b, string(head), err
+}
+
+// identifiesFormat reports whether head is long enough to detect the format. A complete line can be
+// shorter than the longest signature, because no signature contains a line ending.
+func identifiesFormat(head string) bool {
+	const longestSignature = 6
+	partialUTF16 := len(head) < 4 && strings.Contains(head, "\x00") // see utf16Order
+	return len(head) >= longestSignature || strings.ContainsAny(head, "\r\n") && !partialUTF16
 }
 
 // signatures maps the magic numbers of unsupported formats to descriptions for error messages.
