@@ -46,6 +46,36 @@ func open(name string) (*directory, error) {
 	return d, nil
 }
 
+// openTarget is like open, but treats a missing directory as empty. Call create before writing.
+func openTarget(name string) (*directory, error) {
+	if _, err := os.Lstat(name); !errors.Is(err, fs.ErrNotExist) {
+		return open(name)
+	}
+	tree, err := merkle.NewTree()
+	return &directory{tree: tree}, err
+}
+
+// create creates the directory with the source's permissions if openTarget did not find it. As with
+// cp and rsync, its parent must exist.
+func (d *directory) create(name string, source modes) (err error) {
+	if d.Root != nil {
+		return nil
+	}
+	if err := os.Mkdir(name, source.perm(".", 0o700)|0o700); err != nil {
+		return fmt.Errorf("TO is %q, want a directory, or a new name in an existing one: %w", name, err)
+	}
+	d.Root, err = os.OpenRoot(name)
+	return err
+}
+
+// Close closes the directory, if it exists.
+func (d *directory) Close() error {
+	if d.Root == nil {
+		return nil
+	}
+	return d.Root.Close()
+}
+
 // scan adds a file, or recursively a directory, without following symbolic links. It does not use
 // fs.WalkDir, which rejects names that are not valid UTF-8.
 func (d *directory) scan(name string) error {

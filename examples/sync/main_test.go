@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bufio"
 	"fmt"
 	"io"
 	"net"
@@ -114,4 +115,47 @@ func TestDemoNotice(t *testing.T) {
 
 func TestFlagAfterArgument(t *testing.T) {
 	require.ErrorContains(t, run([]string{"from", "to", "-from", "x"}, nil, io.Discard, io.Discard), "flags come first")
+}
+
+// A missing TO is created with the permissions of FROM, but only if FROM can be read.
+func TestMissingTarget(t *testing.T) {
+	for _, files := range []map[string]string{{}, {"a": "1", "deep/b": "2"}} {
+		source := tempDirWith(t, files)
+		require.NoError(t, os.Chmod(source, 0o700))
+		target := filepath.Join(t.TempDir(), "new")
+		require.ErrorIs(t, run([]string{filepath.Join(source, "typo"), target}, nil, io.Discard, io.Discard), os.ErrNotExist)
+		require.NoDirExists(t, target)
+
+		require.NoError(t, run([]string{source, target}, nil, io.Discard, io.Discard))
+		require.Equal(t, files, contents(t, target))
+		want, err := os.Stat(source)
+		require.NoError(t, err)
+		got, err := os.Stat(target)
+		require.NoError(t, err)
+		require.Equal(t, want.Mode().Perm(), got.Mode().Perm())
+	}
+}
+
+func TestServeWithoutDirectory(t *testing.T) {
+	dir := tempDirWith(t, map[string]string{"file": ""})
+	for _, name := range []string{"missing", "file"} {
+		source := filepath.Join(dir, name)
+		err := run([]string{"-serve", "no address", source}, nil, io.Discard, io.Discard)
+		require.ErrorContains(t, err, fmt.Sprintf("FROM is %q", source))
+	}
+}
+
+func TestServePrintsAddress(t *testing.T) {
+	files := map[string]string{"a": "1"}
+	source := tempDirWith(t, files)
+	printed, stderr := io.Pipe()
+	go func() { // serves until the test binary exits
+		stderr.CloseWithError(run([]string{"-serve", "127.0.0.1:0", source}, nil, io.Discard, stderr))
+	}()
+	line, err := bufio.NewReader(printed).ReadString('\n')
+	require.NoError(t, err)
+	words := strings.Fields(line)
+	target := filepath.Join(t.TempDir(), "new")
+	require.NoError(t, run([]string{"-from", words[len(words)-1], target}, nil, io.Discard, io.Discard))
+	require.Equal(t, files, contents(t, target))
 }
