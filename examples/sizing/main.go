@@ -54,7 +54,7 @@ func run(args []string, out io.Writer) error {
 	items := flags.Int("items", 100, "number of items in a cms.TopK or cms.Trending")
 	target := flags.Float64("error", 0.01, "target error, from 0 to 1")
 	bytes := flags.Uint64("bytes", 0, "memory budget in bytes; prints errors instead of sizes")
-	if err := flags.Parse(args); err != nil {
+	if err := cli.ParseFlags(flags, args); err != nil {
 		return err
 	}
 	if flags.NArg() > 0 {

@@ -21,10 +21,22 @@ func Flags(program, usage string) *flag.FlagSet {
 	return flags
 }
 
-// Parse is like flags.Parse, but rejects a flag that follows an argument, which package flag would
+// ParseFlags is like flags.Parse, but prints only the usage on error, and leaves the error to [Exit].
+func ParseFlags(flags *flag.FlagSet, args []string) error {
+	out := flags.Output()
+	flags.SetOutput(io.Discard)
+	err := flags.Parse(args)
+	flags.SetOutput(out)
+	if err != nil {
+		flags.Usage()
+	}
+	return err
+}
+
+// Parse is like [ParseFlags], but rejects a flag that follows an argument, which package flag would
 // treat as another argument. The name of an existing file is never mistaken for a flag.
 func Parse(flags *flag.FlagSet, args []string) error {
-	if err := flags.Parse(args); err != nil {
+	if err := ParseFlags(flags, args); err != nil {
 		return err
 	}
 	if parsed := args[:len(args)-flags.NArg()]; len(parsed) > 0 && parsed[len(parsed)-1] == "--" {

@@ -41,3 +41,15 @@ func TestParse(t *testing.T) {
 		assert.EqualError(t, err, want, line)
 	}
 }
+
+// The caller prints the error, so Parse must print only the usage.
+func TestParseOutput(t *testing.T) {
+	for _, arg := range []string{"-h", "-unknown", "-n", "-n=x"} {
+		var out strings.Builder
+		flags := cli.Flags("program", "[flags]")
+		flags.SetOutput(&out)
+		flags.Int("n", 0, "count")
+		assert.Error(t, cli.Parse(flags, []string{arg}))
+		assert.Equal(t, "usage: program [flags]\n  -n int\n    \tcount\n", out.String(), arg)
+	}
+}
