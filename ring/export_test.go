@@ -1,5 +1,10 @@
 package ring
 
+import (
+	"math"
+	"slices"
+)
+
 // Layout returns r's internal data structures, so that tests can check that they depend only on the
 // nodes.
 func Layout(r *Ring) any { return []any{r.idx, r.ids, r.nodes, r.zones} }
@@ -17,14 +22,48 @@ func Fill(size int, next, skip []uint32) []uint16 {
 // FillPaced is like Fill, but node i claims paces[i] entries per 2^32 rounds. If slow is true, it
 // uses a naive algorithm that checks every node in every round.
 func FillPaced(size int, next, skip []uint32, paces []uint64, slow bool) []uint16 {
-	states := make([]fillState, len(next))
-	for i := range states {
-		states[i] = fillState{next: next[i], skip: skip[i], pace: paces[i]}
-	}
+	states := fillStates(next, skip, paces)
 	if slow {
 		return slowFill(size, states)
 	}
 	return fillTable(size, states)
+}
+
+func fillStates(next, skip []uint32, paces []uint64) []fillState {
+	states := make([]fillState, len(next))
+	for i := range states {
+		states[i] = fillState{next: next[i], skip: skip[i], pace: paces[i]}
+	}
+	return states
+}
+
+// IdleChecks fills a table, and returns how often nodes were checked after their last claim. Each
+// such check adds the node's pace to its credit.
+func IdleChecks(size int, next, skip []uint32, paces []uint64) (checks uint64) {
+	states := fillStates(next, skip, paces)
+	fillTable(size, states)
+	for _, s := range states {
+		checks += s.credit / s.pace
+	}
+	return checks
+}
+
+// LimitReads returns a copy of m whose only valid entries are those in zone and the first n in the
+// probe sequence for h. A lookup that reads any other entry panics.
+func LimitReads(m *Maglev, h uint64, n int, zone string) *Maglev {
+	limited := *m
+	limited.table = slices.Clone(m.table)
+	for entry, node := range m.table {
+		if m.nodes[node].Zone != zone {
+			limited.table[entry] = math.MaxUint16
+		}
+	}
+	v := m.probe(h)
+	for range n {
+		limited.table[v.entry] = m.table[v.entry]
+		v.next()
+	}
+	return &limited
 }
 
 func slowFill(size int, states []fillState) []uint16 {

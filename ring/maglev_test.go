@@ -4,9 +4,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"strconv"
 	"testing"
-	"time"
 
 	"github.com/distkit/distkit"
 	"github.com/distkit/distkit/internal/testkit"
@@ -71,15 +69,8 @@ func TestMaglevWeightedFill(t *testing.T) {
 // When one node claims nearly every entry, the fill should skip the idle nodes instead of checking
 // them every round, which is about 100 times slower.
 func TestMaglevWithOneHeavyNode(t *testing.T) {
-	testkit.NotUnderRace(t)
 	next, skip, paces := randomFillParams(rand.New(rand.NewPCG(2, 20)), 65537, 5000, firstNodeWeight(1e6))
-	measure := func(slow bool) time.Duration {
-		start := time.Now()
-		ring.FillPaced(65537, next, skip, paces, slow)
-		return time.Since(start)
-	}
-	fast := min(measure(false), measure(false), measure(false), measure(false), measure(false))
-	require.Less(t, 5*fast, measure(true))
+	require.Zero(t, ring.IdleChecks(65537, next, skip, paces))
 }
 
 // Maglev preference lists must follow the zone rule even if a zone has just one node out of
@@ -110,28 +101,19 @@ func TestMaglevWithRareZones(t *testing.T) {
 	}
 }
 
-// A lookup that must find the only node in a zone should skip quickly over other nodes' entries.
-func TestMaglevRareZoneLookupTime(t *testing.T) {
-	testkit.SkipLongTest(t)
-	if strconv.IntSize == 32 {
-		t.Skip("emulated 64-bit multiplication dominates the lookup, so timing cannot detect the fast path")
-	}
-	var nodes []ring.Node
+// A lookup that must find the only node in a zone passes about 1,000 entries of other nodes. It
+// should read only the first few of them.
+func TestMaglevRareZoneLookupReads(t *testing.T) {
+	nodes := []ring.Node{{ID: "first", Zone: "new"}}
 	for i := range 1000 {
 		nodes = append(nodes, ring.Node{ID: fmt.Sprint(i), Zone: fmt.Sprint(i % 2)})
 	}
-	measure := func(nodes []ring.Node) time.Duration {
-		m, best := mustMaglev(t, nodes), time.Hour
-		var list []int
-		for range 20 { // take the fastest run to reduce noise
-			start := time.Now()
-			for i := range 500 {
-				list = m.AppendLocate(list[:0], distkit.HashInteger(i), 3)
-			}
-			best = min(best, time.Since(start)/500)
-		}
-		return best
+	m := mustMaglev(t, nodes)
+	for i := range 50 {
+		h := distkit.HashInteger(i)
+		limited := ring.LimitReads(m, h, 32, "new")
+		var got []int
+		require.NotPanics(t, func() { got = limited.AppendLocate(nil, h, 3) }, "key %d read too many entries", i)
+		require.Equal(t, m.AppendLocate(nil, h, 3), got, "key %d", i)
 	}
-	two, three := measure(nodes), measure(append(nodes, ring.Node{ID: "first", Zone: "new"}))
-	require.Less(t, three, 60*two, "baseline with two zones is %v", two)
 }
