@@ -20,13 +20,28 @@ func logNormalWeights(n int, sigma float64) []int {
 	return weights
 }
 
+// weightedHitRatios requests keys from c, and returns the fractions of requests and of bytes that
+// were hits. Measuring outside the timed loop keeps the results independent of b.N.
+func weightedHitRatios(c *lru.Concurrent[int, int], keys, weights []int) (requests, bytes float64) {
+	var hits, hitBytes, totalBytes float64
+	for _, key := range keys {
+		totalBytes += float64(weights[key])
+		if _, hit := c.GetOrSet(key, weights[key]); hit {
+			hits++
+			hitBytes += float64(weights[key])
+		}
+	}
+	return hits / float64(len(keys)), hitBytes / totalBytes
+}
+
 func BenchmarkWeighted(b *testing.B) {
 	const n = 1 << 18
-	keys := make([]int, n)
+	requests := make([]int, 2*n)
 	rank := testkit.Zipf(1, 0.8, n-1)
-	for i := range keys {
-		keys[i] = int(rank())
+	for i := range requests {
+		requests[i] = int(rank())
 	}
+	keys, counted := requests[:n], requests[n:]
 	for _, tc := range []struct {
 		name     string
 		weights  []int
@@ -60,10 +75,13 @@ func BenchmarkWeighted(b *testing.B) {
 		})
 		b.Run("op=GetOrSet/"+tc.name, func(b *testing.B) {
 			c := warmCache()
+			hits, byteHits := weightedHitRatios(c, counted, weights)
 			for i := 0; b.Loop(); i++ {
 				key := keys[i%n]
 				c.GetOrSet(key, weights[key])
 			}
+			b.ReportMetric(100*hits, "%hits")
+			b.ReportMetric(100*byteHits, "%byte-hits")
 		})
 	}
 }
