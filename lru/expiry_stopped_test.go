@@ -69,8 +69,9 @@ func runStoppedChild() {
 	filled := time.Now()
 
 	var late [3]int
-	for round := 0; time.Since(filled) < 2*stoppedTTL; round++ {
-		if round == 1000 {
+	const warmUpRounds = 1000
+	for round := 0; round <= warmUpRounds || time.Since(filled) < 2*stoppedTTL; round++ {
+		if round == warmUpRounds {
 			fmt.Println("filled")
 		}
 		for i, get := range []func() bool{

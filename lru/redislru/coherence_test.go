@@ -175,18 +175,27 @@ func (s *service) injectFault(fault string, writing int, begin, end func()) {
 	require.Empty(s.t, violations(s.events()), fault)
 }
 
-// verify checks that no read was stale and that some reads were cache hits.
+// verify waits until some reads were cache hits, and checks that no read was stale.
 func (s *service) verify() {
 	s.await(eventRead, len(s.workers)) // long enough for the caches to resume using L2
+	eventually(s.t, "some reads are cache hits", func() bool {
+		events, loads := s.counts()
+		return loads < events[eventRead]
+	})
 	require.Empty(s.t, violations(s.events()))
+	events, loads := s.counts()
+	s.t.Logf("%v, and %d loads", events, loads)
+}
+
+// counts returns the number of events of each kind, and the number of database loads.
+func (s *service) counts() (events map[string]int, loads int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	count := map[string]int{}
+	events = map[string]int{}
 	for _, e := range s.history {
-		count[e.kind]++
+		events[e.kind]++
 	}
-	s.t.Logf("%v, and %d loads", count, s.loads)
-	assert.Less(s.t, s.loads, count[eventRead], "some reads must be cache hits")
+	return events, s.loads
 }
 
 func behindProxies(t *testing.T, server *redisServer, w worker) (workers []worker, proxies []*proxy) {

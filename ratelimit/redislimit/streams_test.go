@@ -247,6 +247,17 @@ func TestStreamsOnThreeProcesses(t *testing.T) {
 		return func() bool { return replica.client.ZCount(ctx, "ratelimit:slots{}slots", "0", "+inf").Val() == want }
 	}
 	eventually(t, reaches(streamSlots))
+	eventually(t, func() bool { // a busy machine takes longer to spend the first burst
+		log.mu.Lock()
+		defer log.mu.Unlock()
+		var spent int64
+		for _, s := range log.streams {
+			if s.Customer == "tokens" {
+				spent += s.Cost
+			}
+		}
+		return spent > tokenRate
+	})
 	stop()
 	clients.Wait()
 	eventually(t, reaches(2))
