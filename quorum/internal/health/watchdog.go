@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/distkit/distkit/internal/timer"
 )
 
 // watchEvery is the interval at which a Watchdog checks its calls.
@@ -34,7 +36,7 @@ type Watch struct {
 	call       Call // nil once the call is reported overdue or unwatched
 	shard      *shard
 	prev, next *Watch
-	timer      *time.Timer // set only if the deadline is too close to rely on the periodic check
+	timer      *timer.Timer // set only if the deadline is too close to rely on the periodic check
 }
 
 // Call is notified when a watched call becomes overdue.
@@ -66,7 +68,7 @@ func (d *Watchdog) Watch(w *Watch, call Call, deadline time.Time) {
 		return
 	}
 	if half := w.Sent.Until(deadline) / 2; half < d.Monitor.OverdueAfter()+watchEvery {
-		w.timer = time.AfterFunc(half, func() {
+		w.timer = timer.AfterFunc(half, func() {
 			s.Lock()
 			defer s.Unlock()
 			w.reportOverdue()

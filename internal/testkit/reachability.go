@@ -1,0 +1,70 @@
+package testkit
+
+import (
+	"runtime"
+	"sync"
+	"testing"
+	"time"
+	"weak"
+)
+
+// BusyTimers keeps thousands of unrelated timers pending until the test ends, as in a server with many
+// connections. The runtime then postpones removing stopped timers.
+//
+// Each processor has its own timers, so it also sets GOMAXPROCS to 1. The test must not be parallel.
+func BusyTimers(t testing.TB) {
+	procs := runtime.GOMAXPROCS(1)
+	t.Cleanup(func() { runtime.GOMAXPROCS(procs) })
+	for range 4000 {
+		timer := time.AfterFunc(time.Hour, func() {})
+		t.Cleanup(func() { timer.Stop() })
+	}
+
+	// The runtime does remove a stopped timer that is next in line, so keep another ahead of it.
+	ticker := time.NewTicker(5 * time.Millisecond)
+	var ticking sync.WaitGroup
+	t.Cleanup(ticking.Wait)
+	ticking.Go(func() {
+		defer ticker.Stop()
+		for t.Context().Err() == nil {
+			<-ticker.C
+		}
+	})
+}
+
+// Values allocates byte slices and tracks which are still reachable. It is safe for concurrent use.
+type Values struct {
+	mu      sync.Mutex
+	tracked []weak.Pointer[byte]
+}
+
+// New returns a new tracked slice.
+func (v *Values) New() []byte {
+	b := make([]byte, 1024)
+	v.Track(b)
+	return b
+}
+
+// Track tracks a slice, which must not be empty.
+func (v *Values) Track(b []byte) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.tracked = append(v.tracked, weak.Make(&b[0]))
+}
+
+// Reachable returns the number of slices that survive one garbage collection. Call it after
+// [BusyTimers], so that yielding the only processor lets finished goroutines exit first.
+func (v *Values) Reachable() (n int) {
+	for range 100 {
+		runtime.Gosched()
+	}
+	runtime.GC()
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for _, p := range v.tracked {
+		if p.Value() != nil {
+			n++
+		}
+	}
+	return n
+}

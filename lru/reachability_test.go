@@ -1,0 +1,106 @@
+package lru_test
+
+import (
+	"context"
+	"runtime"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/lru"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// trackedStore loads tracked values, and discards what it is given. These tests need the real clock,
+// because a synctest bubble has its own timers.
+type trackedStore struct {
+	testkit.Values
+	latency time.Duration
+}
+
+func (s *trackedStore) Load(ctx context.Context, _ int) ([]byte, error) { return s.New(), s.wait(ctx) }
+func (s *trackedStore) Save(ctx context.Context, _ int, _ []byte) error { return s.wait(ctx) }
+func (s *trackedStore) Delete(context.Context, int) error               { return errDown }
+
+// wait sets its own timeout, as a database client would.
+func (s *trackedStore) wait(ctx context.Context) error {
+	_, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	time.Sleep(s.latency)
+	return nil
+}
+
+// A storeUse passes one tracked value per key through a Backed cache.
+type storeUse struct {
+	backing lru.Backing[int]
+	call    func(c *lru.Backed[int, []byte], s *trackedStore, key int) error
+}
+
+func getTwice(c *lru.Backed[int, []byte], _ *trackedStore, key int) error {
+	must(c.Get(bg, key))
+	time.Sleep(2 * time.Millisecond)
+	_, err := c.Get(bg, key)
+	return err
+}
+
+func setTracked(c *lru.Backed[int, []byte], s *trackedStore, key int) error {
+	return c.Set(bg, key, s.New())
+}
+
+var storeUses = map[string]storeUse{
+	"load":          {lru.Backing[int]{}, getTwice},
+	"refresh":       {lru.Backing[int]{RefreshAhead: time.Millisecond}, getTwice},
+	"write-through": {lru.Backing[int]{}, setTracked},
+	"write-behind":  {lru.Backing[int]{Writes: lru.WriteBehind, FlushInterval: time.Minute}, setTracked},
+}
+
+// run returns a closed cache that has been used for eight keys.
+func (u storeUse) run(t *testing.T, s *trackedStore) *lru.Backed[int, []byte] {
+	c := must(lru.NewBacked[int, []byte](100, s, u.backing))
+	var calls sync.WaitGroup
+	for key := range 8 {
+		calls.Go(func() { assert.NoError(t, u.call(c, s, key)) })
+	}
+	calls.Wait()
+	if u.backing.Writes != lru.WriteBehind {
+		require.Error(t, c.Delete(bg, -1)) // schedules repeated invalidations
+	}
+	require.NoError(t, c.Close(bg))
+	return c
+}
+
+func TestStoppedTimersReleaseValues(t *testing.T) {
+	for name, use := range storeUses {
+		t.Run(name, func(t *testing.T) {
+			testkit.BusyTimers(t)
+			s := &trackedStore{latency: 120 * time.Millisecond} // long enough for a call to get a timer
+			c := use.run(t, s)
+			require.Equal(t, 8, c.InvalidateFunc(func(int) bool { return true }))
+			assert.Zero(t, s.Reachable())
+			runtime.KeepAlive(c)
+		})
+	}
+}
+
+func TestDroppedCacheIsCollected(t *testing.T) {
+	for name, use := range storeUses {
+		t.Run(name, func(t *testing.T) {
+			testkit.BusyTimers(t)
+			s := new(trackedStore)
+			use.run(t, s)
+			assert.Zero(t, s.Reachable())
+		})
+	}
+	t.Run("Concurrent", func(t *testing.T) {
+		testkit.BusyTimers(t)
+		s := new(trackedStore)
+		c := must(lru.NewConcurrent[int, []byte](8, lru.WithTTL(time.Hour), lru.WithOnEvict(func(int, []byte, lru.Reason) {})))
+		for key := range 20 {
+			must(c.GetOrLoad(bg, key, s.Load))
+			c.Set(-key, s.New())
+		}
+		assert.Zero(t, s.Reachable())
+	})
+}
