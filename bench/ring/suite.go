@@ -20,7 +20,7 @@ const tokens = 512
 func Suite() bar.Suite {
 	large := owner(1000)
 	large.Note = "512 tokens per node exceed the CPU's L2 cache"
-	return bar.Suite{Package: "ring", Rows: []bar.Row{owner(10), owner(100), large, owners, build, change, rebalance}}
+	return bar.Suite{Package: "ring", Rows: []bar.Row{owner(10), owner(100), large, rendezvousOwner(10), rendezvousOwner(100), owners, build, change, rebalance}}
 }
 
 func newRing(n int) *ring.Ring { return bar.Must(ring.New(ring.Nodes(names(n)...))) }
@@ -47,6 +47,17 @@ func owner(n int) bar.Row {
 		m, keys := newGroupcache(n, 50), keys()
 		return func(i int) uint64 { return uint64(len(m.Get(keys.String(i)))) }
 	}}}
+}
+
+func rendezvousOwner(n int) bar.Row {
+	const peer = "go-rendezvous"
+	return bar.Row{Name: fmt.Sprintf("`Rendezvous.OwnerString`, %d nodes", n), Ours: func() bar.Op {
+		r, keys := bar.Must(ring.NewRendezvous(ring.Nodes(names(n)...))), keys()
+		return func(i int) uint64 {
+			id, _ := r.OwnerString(keys.String(i))
+			return uint64(len(id))
+		}
+	}, Peers: bar.Peers{peer: owner(n).Peers[peer]}}
 }
 
 var owners = bar.Row{Name: "`AppendOwnersString`, 3 of 100 nodes", Ours: func() bar.Op {
