@@ -54,6 +54,8 @@ func (s Stats) HitRatio() float64 {
 // A miss counts only if the key is then set. For a stable workload, the estimate is accurate to
 // within 0.1. It tends to be low for small sizes, where Adaptive might choose a different window.
 // The simulation ignores weights, so large values that are rarely reused can cause larger errors.
+// It also ignores expiration, so frequent Expire calls or redislru invalidations inflate the estimate
+// for larger sizes.
 func (s Stats) HitRatioAt(size float64) (ratio float64, ok bool) {
 	sizes := &cache.Sizes
 	if s.Sampled == 0 || !(size >= sizes[0] && size <= sizes[len(sizes)-1]) {
