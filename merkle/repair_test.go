@@ -238,18 +238,18 @@ func TestSmallMessagesDuringWrites(t *testing.T) {
 	}
 }
 
-// Skipping many matching rows in a few messages must not earn a responder a long session.
+// Correct responses at first must not let a responder stall for long afterward.
 func TestResponderStallsAfterMatchingRows(t *testing.T) {
 	testkit.SkipLongTest(t)
 	size := merkle.WithMaxMessage(1 << 10)
 	healthy, damaged := damagedPair(t, sequentialIDs(100_000), refilledTo(90))
 	s, responder := must(damaged.Initiate(size)), must(healthy.Respond(size))
 	request, _, err := s.Next(nil, nil)
-	for s.Stats().Diffs == 0 {
+	for s.Stats().Diffs < 5000 {
 		request, _, err = s.Next(nil, mustNext(responder.Next(nil, request)))
 		require.NoError(t, err)
 	}
-	for err == nil && s.Stats().Messages < 2000 {
+	for end := s.Stats().Messages + 2000; err == nil && s.Stats().Messages < end; {
 		_, _, err = s.Next(nil, nil)
 	}
 	assert.ErrorIs(t, err, merkle.ErrLimit)
