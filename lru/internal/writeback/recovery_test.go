@@ -50,6 +50,18 @@ func TestRetriesUnderSteadyLoad(t *testing.T) {
 			},
 		},
 		{
+			name: "one slow failure beside hung rows", backlog: 30, warmUp: 2 * time.Minute, failures: 1, within: 3 * time.Minute, maxCalls: 11,
+			save: func(key, _ int) (time.Duration, bool) {
+				switch {
+				case key < 0:
+					return 2 * time.Second, true
+				case key < 30:
+					return time.Hour, false
+				}
+				return latency, true
+			},
+		},
+		{
 			name: "first retries never run out", backlog: 30, failures: 3, within: 5 * time.Minute, maxCalls: 10,
 			save: func(key, attempt int) (time.Duration, bool) { return latency, key%3 != 0 || attempt > 1 },
 		},
