@@ -2,6 +2,7 @@ package quorum_test
 
 import (
 	"context"
+	"sync"
 	"testing"
 	"time"
 
@@ -62,4 +63,31 @@ func TestStoppedTimersReleaseValues(t *testing.T) {
 			assert.Zero(t, values.Reachable())
 		})
 	}
+}
+
+// The first owner hangs, so each value comes from a backup read.
+func TestBackupReadReleasesValue(t *testing.T) {
+	testkit.BusyTimers(t)
+	c := newCoordinator(t, 3, 1, 2)
+	var values testkit.Values
+	op := quorum.Op[[]byte]{Call: func(ctx context.Context, target quorum.Target) ([]byte, error) {
+		ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+		defer cancel()
+		if target.Node == abc[0] {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}
+		time.Sleep(5 * time.Millisecond) // so that the calls' timers overlap
+		return values.New(), nil
+	}}
+	var reads sync.WaitGroup
+	for range 20 {
+		reads.Go(func() {
+			_, err := quorum.Read(t.Context(), c, abc, op)
+			assert.NoError(t, err)
+		})
+	}
+	reads.Wait()
+	require.NoError(t, c.Close(t.Context()))
+	assert.Zero(t, values.Reachable())
 }
