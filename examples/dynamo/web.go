@@ -130,7 +130,7 @@ func (p *dashboard) proxyToAnyNode(w http.ResponseWriter, r *http.Request) {
 	if len(running) == 0 {
 		w.Header().Set("Retry-After", "1")
 		w.Header().Set(wire.HeaderUntouched, "1")
-		http.Error(w, "all nodes are down, revive one and retry", http.StatusServiceUnavailable)
+		http.Error(w, "all nodes are down; revive one and retry", http.StatusServiceUnavailable)
 		return
 	}
 	proxy := httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
