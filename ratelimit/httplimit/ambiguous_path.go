@@ -137,20 +137,18 @@ func (m *Middleware) matchSegments(r *http.Request, segments []string) *policy {
 }
 
 // serveAll applies policies in order, and refunds the earlier ones if one rejects the request. It
-// reports whether it called next.
-func (m *Middleware) serveAll(w http.ResponseWriter, r *http.Request, next func(*http.Request), policies []*policy, paid *gate.Overlap) (passed bool) {
+// reports whether it called next, and otherwise sets *rejected.
+func (m *Middleware) serveAll(w http.ResponseWriter, r *http.Request, next func(*http.Request), policies []*policy, paid *gate.Overlap, rejected *rejection) (passed bool) {
 	if len(policies) == 0 {
 		serveWith(undecided(r), r, next)
 		return true
 	}
 	rest := func(r *http.Request) {
-		passed = m.serveAll(w, r, next, policies[1:], paid)
+		passed = m.serveAll(w, r, next, policies[1:], paid, rejected)
 		if !passed {
 			_ = innermost(r.Context()).refund(r.Context()) // like any rollback, this is best effort
 		}
 	}
-	if !policies[0].serve(w, r, rest, paid) {
-		gate.Refused(r.Context(), m)
-	}
+	policies[0].serve(w, r, rest, paid, rejected)
 	return passed
 }

@@ -143,7 +143,7 @@ func (p *policy) stagePolicy(stage gate.Stage, d ratelimit.Decider, name string)
 }
 
 // serveStacked implements serve for a policy with WithSlots or WithMeter.
-func (p *policy) serveStacked(w http.ResponseWriter, r *http.Request, next func(*http.Request), paid *gate.Overlap) (allowed bool) {
+func (p *policy) serveStacked(w http.ResponseWriter, r *http.Request, next func(*http.Request), paid *gate.Overlap, rejected *rejection) (allowed bool) {
 	serve := func(ctx *resultContext) bool {
 		if ctx != nil {
 			serveWith(ctx, r, next)
@@ -153,16 +153,17 @@ func (p *policy) serveStacked(w http.ResponseWriter, r *http.Request, next func(
 
 	key, n, status, err := p.keyAndCost(r)
 	if err != nil {
-		p.observe(r, ratelimit.Result{}, err)
-		return serve(p.handleBadRequest(w, r, status, err))
+		return serve(p.handleBadRequest(r, status, err, rejected))
 	}
 	q := gate.Request{Key: key, N: paid.Due(gate.RateStage, p.decider, key, n), MaxWait: p.delay, Overlap: paid}
 	p.meters.Estimate(&q, r)
 
 	ticket, v := p.stack.Admit(r.Context(), q)
 	if ticket == nil {
-		p.observe(r, v.Result, v.Err)
-		return serve(p.handleRejection(w, r, key, v))
+		if !v.Decided() {
+			return serve(p.handleLimiterError(r, v.N, v.Decision, rejected))
+		}
+		return serve(p.stages[v.Stage].handleOverLimit(w, r, key, v.N, v.Decision, rejected))
 	}
 	defer func() {
 		if err := ticket.Settle(); err != nil {
@@ -171,21 +172,6 @@ func (p *policy) serveStacked(w http.ResponseWriter, r *http.Request, next func(
 	}()
 	p.observe(r, v.Result, v.Err)
 	return serve(p.allowStacked(w, key, ticket))
-}
-
-// handleRejection writes the response for a request that the stack did not admit, and returns nil.
-// With WithShadow, it returns the handler's context instead.
-func (p *policy) handleRejection(w http.ResponseWriter, r *http.Request, key string, v gate.Verdict) *resultContext {
-	stage := p.stages[v.Stage]
-	switch {
-	case !v.Decided():
-		return p.handleLimiterError(w, r, v.N, v.Decision)
-	case p.shadow:
-		v.Result.Remaining = 0
-		return stage.allow(w, r, key, v.Result)
-	}
-	stage.reject(w, r, key, v.N, v.Result)
-	return nil
 }
 
 // allowStacked sets the headers for an admitted request and returns the handler's context. The

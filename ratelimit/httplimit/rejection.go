@@ -1,0 +1,82 @@
+package httplimit
+
+import (
+	"net/http"
+	"time"
+
+	"github.com/distkit/distkit/ratelimit/internal/gate"
+)
+
+// rejection describes a request that will not be served. Serve reports it only after the request has
+// released its slots, so that a slow callback or client cannot cause more rejections.
+type rejection struct {
+	gate.Decision // passed to the observer
+	policy        *policy
+
+	key        string        // the key that is over its limit
+	n          int64         // the cost that exceeded the limit
+	status     int           // the status for a missing key or plan or an invalid cost; otherwise 0
+	retryAfter time.Duration // the limiter's retry delay for a 503, or 0
+}
+
+// respond notifies the observer and writes the response.
+func (rej *rejection) respond(w http.ResponseWriter, r *http.Request) {
+	p := rej.policy
+	p.observe(r, rej.Result, rej.Err)
+	switch {
+	case rej.status != 0:
+		p.fail(w, r, rej.status, rej.Err)
+	case rej.Decided():
+		p.reject(w, r, rej.key, rej.n, rej.Result)
+	default:
+		p.unavailable(w, r, rej.retryAfter, rej.Err)
+	}
+}
+
+// handleBadRequest sets *rejected for a request that has no key or an invalid cost, and returns nil.
+// With WithShadow, it returns the handler's context instead.
+func (p *policy) handleBadRequest(r *http.Request, status int, err error, rejected *rejection) *resultContext {
+	d := gate.Decision{Err: err}
+	if p.shadow {
+		p.observe(r, d.Result, d.Err)
+		return undecided(r)
+	}
+	*rejected = rejection{policy: p, Decision: d, status: status}
+	return nil
+}
+
+// handleLimiterError handles a request of cost n for which the limiter returned an error and no
+// decision. It returns the handler's context if the request fails open or WithShadow is set.
+// Otherwise it sets *rejected and returns nil.
+func (p *policy) handleLimiterError(r *http.Request, n int64, d gate.Decision, rejected *rejection) *resultContext {
+	switch outcome := d.Outcome(r.Context(), n, p.failOpen); {
+	case outcome == gate.FailedOpen || p.shadow:
+		p.observe(r, d.Result, d.Err)
+		return undecided(r)
+	case outcome == gate.NoPlan:
+		*rejected = rejection{policy: p, Decision: d, status: p.keyStatus}
+	case outcome == gate.QueueFull: // ignore RetryAfter, because the shared queue frees up long before this key's limit does
+		*rejected = rejection{policy: p, Decision: d}
+	default:
+		*rejected = rejection{policy: p, Decision: d, retryAfter: d.Result.RetryAfter}
+	}
+	return nil
+}
+
+// handleOverLimit sets *rejected for a request whose cost n exceeds the limit, and returns nil. With
+// WithShadow, it returns the handler's context instead.
+func (p *policy) handleOverLimit(w http.ResponseWriter, r *http.Request, key string, n int64, d gate.Decision, rejected *rejection) *resultContext {
+	if p.shadow {
+		return p.allowOverLimit(w, r, key, d)
+	}
+	*rejected = rejection{policy: p, Decision: d, key: key, n: n}
+	return nil
+}
+
+// allowOverLimit notifies the observer of a request that WithShadow or WithSoft lets through, and
+// returns the handler's context.
+func (p *policy) allowOverLimit(w http.ResponseWriter, r *http.Request, key string, d gate.Decision) *resultContext {
+	p.observe(r, d.Result, d.Err)
+	d.Result.Remaining = 0
+	return p.allow(w, r, key, d.Result)
+}
