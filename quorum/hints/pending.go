@@ -11,11 +11,11 @@ import (
 
 // Pending returns an iterator over the owner's hints as of the start of iteration, oldest first. It
 // reads each hint from disk and skips corrupt records.
-func (l *Log) Pending(owner string) iter.Seq[Hint] { return l.pending(owner, new(error)) }
+func (l *Log) Pending(owner string) iter.Seq[Hint] { return l.pending(owner, nil, new(error)) }
 
 // pending is like Pending, but stores the error in *readErr if a failed read ends the iteration
-// early.
-func (l *Log) pending(owner string, readErr *error) iter.Seq[Hint] {
+// early. If skip is not nil, it selects hints to omit without reading them.
+func (l *Log) pending(owner string, skip func(id uint64) bool, readErr *error) iter.Seq[Hint] {
 	return func(yield func(Hint) bool) {
 		l.mu.Lock()
 		last := l.nextID - 1
@@ -28,6 +28,9 @@ func (l *Log) pending(owner string, readErr *error) iter.Seq[Hint] {
 				return
 			}
 			after = e.id
+			if skip != nil && skip(e.id) {
+				continue
+			}
 			h, ok, err := l.read(&r, owner, s, e)
 			if ok && !yield(h) {
 				return
