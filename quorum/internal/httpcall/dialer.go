@@ -2,6 +2,7 @@ package httpcall
 
 import (
 	"context"
+	"errors"
 	"net"
 	"sync"
 	"time"
@@ -15,6 +16,9 @@ const (
 	// highLatencyGrace is how long an unresponsive host is assumed to be merely on a high-latency
 	// link.
 	highLatencyGrace = 250 * time.Millisecond
+	// slowLookupTimeout is the timeout for a second dial. By default, a resolver waits 5 s for each
+	// of up to three name servers, so this reaches the last one.
+	slowLookupTimeout = 12 * time.Second
 )
 
 // dialer limits the number of sockets tied up in dials to a host that drops packets. net/http keeps
@@ -50,16 +54,30 @@ func (d *dialer) dialContext(ctx context.Context, network, address string) (conn
 	if slot {
 		defer func() { <-pending.slots }()
 	}
+	return dialWithTimeout(ctx, network, address)
+}
 
-	ctx, cancel := context.WithTimeout(ctx, networkTimeout)
-	defer cancel()
+// dialWithTimeout dials address, and retries once with a longer timeout if the DNS lookup used up the
+// first. Starting with the longer one would delay the attempt on a name's second address, because
+// net.Dialer divides its timeout among the addresses.
+func dialWithTimeout(ctx context.Context, network, address string) (net.Conn, error) {
 	// Look up the dial function on every call, because transportKey cannot distinguish two closures
 	// of the same function.
 	dial := defaultTransport.DialContext
 	if dial == nil {
 		dial = new(net.Dialer).DialContext
 	}
-	return dial(ctx, network, address)
+
+	first, cancel := context.WithTimeout(ctx, networkTimeout)
+	defer cancel()
+	conn, err := dial(first, network, address)
+	if first.Err() != context.DeadlineExceeded || !errors.As(err, new(*net.DNSError)) {
+		return conn, err
+	}
+
+	second, cancel := context.WithTimeout(ctx, slowLookupTimeout)
+	defer cancel()
+	return dial(second, network, address)
 }
 
 // wait blocks until a dial may start, and reports whether it acquired a slot, which the caller must

@@ -1,7 +1,7 @@
 // Package httpcall bounds the resources that one peer can consume in httpquorum and httpgossip. It
 // limits connections and body sizes, and follows only redirects that preserve the request.
 //
-// It is tested through those packages, in httpquorum/connections_test.go, httpquorum/idle_test.go,
+// Most of its tests are in those packages: httpquorum/connections_test.go, httpquorum/idle_test.go,
 // httpquorum/httpquorum_test.go, httpquorum/proof_test.go and httpgossip/exchange_test.go.
 //
 // # Connections
