@@ -7,6 +7,8 @@
 package health
 
 import (
+	"context"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,6 +20,8 @@ const (
 	overdueFactor = 10
 	// probeEvery is the interval between probes of a silent replica.
 	probeEvery = time.Second
+	// A read that has no time to fail over takes one in riskyProbeOdds of the probes that are due.
+	riskyProbeOdds = 4
 	// maxNodes bounds the state kept for nodes that are no longer in use. A sweep runs every
 	// maxNodes/2 new names, because a node survives one sweep after its last use.
 	maxNodes = 1 << 14
@@ -157,4 +161,37 @@ func (m *Monitor) ShouldAvoid(node string) bool {
 		return true
 	}
 	return !r.probedAt.CompareAndSwap(probed, now) // only one concurrent request wins the probe
+}
+
+// ShouldReadAvoid is like ShouldAvoid for a single-replica read, which may decline a probe.
+func (m *Monitor) ShouldReadAvoid(ctx context.Context, node string) bool {
+	if m.waiting.Load() == 0 {
+		return false
+	}
+	if m.mayProbe(ctx) {
+		return m.ShouldAvoid(node)
+	}
+	return m.UntilSilent(m.Replica(node)) <= 0
+}
+
+// mayProbe reports whether a single-replica read may take a probe that is due. An expired read may
+// not, because it would use up the probe without making the call.
+//
+// A read that would have no time for a backup call usually declines too. Otherwise, at a low rate,
+// every read would probe the same hung replica, and their timeouts would keep CanFinishBy false. The
+// choice is random because any fixed pattern can fall into step with some caller.
+func (m *Monitor) mayProbe(ctx context.Context) bool {
+	if ctx.Err() != nil {
+		return false
+	}
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		return true
+	}
+	left := time.Until(deadline)
+	if left <= 0 { // the context's timer has not fired yet
+		return false
+	}
+	halfway := deadline.Add(-left / 2)
+	return m.CanFinishBy(halfway) || rand.N(riskyProbeOdds) == 0
 }
