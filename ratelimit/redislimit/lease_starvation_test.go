@@ -41,7 +41,7 @@ func TestLargeCostWithLeases(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l, m := newMemoryLimiter(t, ratelimit.PerMinute(600), append(test.opts, WithLease(test.size, time.Second))...)
 				m.latency = time.Millisecond
-				_, _, err := l.TakeUpTo(ctx, "key", 600)
+				_, err := l.Decide(ctx, "key", 600)
 				require.NoError(t, err)
 
 				waiting, cancel := context.WithTimeout(ctx, time.Minute)
@@ -53,7 +53,7 @@ func TestLargeCostWithLeases(t *testing.T) {
 					}
 				})
 				assert.NoError(t, test.retry(waiting, l))
-				assert.Less(t, time.Since(m.base), 8*time.Second)
+				assert.Less(t, time.Since(m.base), 7*time.Second)
 				cancel()
 				small.Wait()
 				time.Sleep(time.Second) // let an abandoned round trip finish
