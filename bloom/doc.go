@@ -28,4 +28,11 @@
 //
 // See https://github.com/distkit/distkit/blob/main/docs/bloom.md for recipes and measured accuracy,
 // and https://github.com/distkit/distkit/blob/main/docs/formats.md for the serialization formats.
+//
+// # Chaining filters
+//
+// Filters that hash keys the same way are correlated. Keys that pass one filter cluster in the bits
+// of the next, whose false-positive rate can then be hundreds of times its target. Give each filter
+// in a chain a different secret. If you pass hashes instead of keys, apply distkit.HashInteger again
+// before each later filter.
 package bloom

@@ -14,7 +14,8 @@ import (
 func (f *Filter) EstimatedCount() float64 { return estimateKeys(f.words) }
 
 // EstimatedFPR scans the filter and returns its current false-positive rate. The result is exact
-// regardless of which keys were added, which makes it suitable for alerting.
+// regardless of which keys were added, which makes it suitable for alerting. It does not apply to
+// keys that a correlated filter has selected; see "Chaining filters" in the package documentation.
 func (f *Filter) EstimatedFPR() float64 { return foldedRate(f.words, 1, 1) }
 
 // estimateKeys estimates the number of distinct keys in a split-block bit array. It uses atomic
