@@ -75,17 +75,34 @@ func damagedPair(t *testing.T, ids []uint64, d damage) (healthy, damaged *merkle
 
 // repairInSessions makes two trees equal, using sessions that are cut off after the given number of
 // messages. It returns the differences that they found, and fails the test if one finds none.
-func repairInSessions(t *testing.T, a, b *merkle.Tree, messages uint64, opts ...merkle.SessionOption) (found []merkle.Diff) {
+func repairInSessions(t *testing.T, a, b *merkle.Tree, messages uint64, opts ...merkle.SessionOption) []merkle.Diff {
 	t.Helper()
+	return repairDuringWrites(t, a, b, 0, messages, opts...)
+}
+
+// repairDuringWrites is like repairInSessions, with the given number of writes in flight during each
+// session. They add rows that reach b before the session and a after it, and do not count as found.
+func repairDuringWrites(t *testing.T, a, b *merkle.Tree, writes int, messages uint64, opts ...merkle.SessionOption) (found []merkle.Diff) {
+	t.Helper()
+	rng := rand.New(rand.NewPCG(71, 72))
 	for !a.Equal(b) {
+		inFlight := hashedIDs(rng, writes)
+		for _, id := range inFlight {
+			b.PutHash(id, current)
+		}
 		s, responder := must(a.Initiate(opts...)), must(b.Respond(opts...))
 		request, _, err := s.Next(nil, nil)
 		for len(request) > 0 && s.Stats().Messages < messages {
 			request, _, err = s.Next(nil, mustNext(responder.Next(nil, request)))
 		}
 		require.NoError(t, err)
-		require.NotZero(t, s.Stats().Diffs, "the repair is stuck with %d and %d rows", a.Len(), b.Len())
-		for d := range s.Diffs() {
+		for _, id := range inFlight {
+			a.PutHash(id, current)
+		}
+
+		diffs := slices.DeleteFunc(slices.Collect(s.Diffs()), func(d merkle.Diff) bool { return slices.Contains(inFlight, d.Hash) })
+		require.NotEmpty(t, diffs, "the repair is stuck with %d and %d rows, and %d writes in flight", a.Len(), b.Len(), writes)
+		for _, d := range diffs {
 			found = append(found, d)
 			if d.Local < d.Remote {
 				a.PutHash(d.Hash, d.Remote)
@@ -128,12 +145,16 @@ func TestRepairAgainstReference(t *testing.T) {
 	}
 }
 
-// checkRepair checks that both one session and a series of short ones find each difference once.
+// checkRepair checks that both one session and a series of short ones find each difference once,
+// even with writes in flight.
 func checkRepair(t *testing.T, a, b *merkle.Tree, size merkle.SessionOption) {
 	t.Helper()
 	want := difference(maps.Collect(a.Walk), maps.Collect(b.Walk))
-	for _, messages := range []uint64{math.MaxUint64, 200} {
-		found := repairInSessions(t, a.Snapshot(), b.Snapshot(), messages, size)
+	for _, c := range []struct {
+		messages uint64
+		writes   int
+	}{{math.MaxUint64, 0}, {200, 0}, {200, 3}} {
+		found := repairDuringWrites(t, a.Snapshot(), b.Snapshot(), c.writes, c.messages, size)
 		require.Equal(t, len(want), len(found))
 		for _, d := range found {
 			if d != want[d.Hash] {
@@ -162,8 +183,19 @@ func TestAdjacentRowsInSessionsOf20Messages(t *testing.T) {
 		for _, id := range lost {
 			damaged.DeleteHash(id)
 		}
-		require.Len(t, repairInSessions(t, damaged, healthy, 20), len(lost))
+		for _, writes := range []int{0, 1, 3, 20} {
+			require.Len(t, repairDuringWrites(t, damaged.Snapshot(), healthy.Snapshot(), writes, 20), len(lost))
+		}
 	}
+}
+
+// Scattered differences must not be mistaken for adjacent ones, which cost more to separate.
+func TestScatteredTrafficWithSmallMessages(t *testing.T) {
+	testkit.SkipLongTest(t)
+	rng := rand.New(rand.NewPCG(73, 74))
+	healthy, damaged := damagedPair(t, hashedIDs(rng, 50_000), scatteredLoss(rng, 30))
+	_, stats := exchange(t, damaged, healthy, merkle.WithMaxMessage(2<<10))
+	assert.LessOrEqual(t, (stats.BytesIn+stats.BytesOut)/stats.Diffs, uint64(65), "bytes per difference")
 }
 
 func TestRepairTraffic(t *testing.T) {
