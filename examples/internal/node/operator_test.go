@@ -125,6 +125,7 @@ func TestEndRingChangeReadsNoCopies(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, one.members.Remove("node-5"))
 		time.Sleep(2 * time.Second)
+		synctest.Wait() // a repair that is due at this instant could also read copies
 
 		held := leaving.Tree().Len()
 		require.NotZero(t, held)
