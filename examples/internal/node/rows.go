@@ -54,6 +54,17 @@ func (r *rows) snapshot() *merkle.Tree {
 	return r.tree.Snapshot()
 }
 
+// versions returns the tree's version at each of the given ring positions, or 0 if it has no entry.
+func (r *rows) versions(positions []uint64) []uint64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	versions := make([]uint64, len(positions))
+	for i, at := range positions {
+		versions[i], _ = r.tree.Get(at)
+	}
+	return versions
+}
+
 // at returns the keys at the given ring positions.
 func (r *rows) at(positions ...uint64) (keys []string) {
 	r.mu.Lock()
