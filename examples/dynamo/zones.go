@@ -67,7 +67,7 @@ func (s *scenario) runZoneless(ctx context.Context, dead []string) (t Tally, err
 	if err := withTimeout(ctx, waitTimeout, c.AwaitAgreement); err != nil {
 		return t, err
 	}
-	client, err := client.New(ctx, c.client, c.Addr, c.Members()[0].ID, client.RouteAware)
+	client, err := newPacedClient(ctx, c, client.RouteAware)
 	if err != nil {
 		return t, err
 	}
