@@ -286,14 +286,39 @@ func (c *core) checkPolicy() error {
 
 func (s *shadowCaches) check() (err error) {
 	s.each(func(c *shadowCache, _ float64) {
-		err = cmp.Or(err, checkEntries(&c.Cache))
-		for hash := range c.All(Forward) {
+		err = cmp.Or(err, c.check())
+		for _, hash := range c.all {
 			if !s.sampled(hash) {
 				err = fmt.Errorf("a shadow cache holds hash %#x, which is not in the sample", hash)
 			}
 		}
 	})
 	return err
+}
+
+// check verifies that the lists, the index and the recorded weights agree.
+func (c *shadowCache) check() error {
+	var counts [protected + 1]uint64
+	for i, hash := range c.all {
+		counts[c.nodes[i].list]++
+		if found, ok := c.find(hash); !ok || found != i {
+			return fmt.Errorf("shadow cache: entry %d is not in the index", i)
+		}
+	}
+	if counts != c.weight || c.totalWeight() > c.capacity {
+		return fmt.Errorf("shadow cache: lists have %d entries, want the recorded %d and a total of at most %d", counts, c.weight, c.capacity)
+	}
+	for _, list := range encodedLists {
+		i := c.oldest[list]
+		for left := counts[list]; left > 0; left-- {
+			n := c.nodes[i]
+			if n.list != list || c.nodes[n.newer].older != i || (n.newer == c.oldest[list]) != (left == 1) {
+				return fmt.Errorf("shadow cache: list %d is broken at entry %d (%+v)", list, i, n)
+			}
+			i = n.newer
+		}
+	}
+	return nil
 }
 
 // checkTable verifies the table's tags, overflow counts and entry count.
