@@ -148,13 +148,7 @@ func (c *Concurrent) Merge(other *Sketch) error {
 	if err := mergeable(c.p, c.keyed, other); err != nil {
 		return err
 	}
-	for _, token := range other.tokens.sorted() {
-		if c.dense.Load() {
-			c.addRegister(token)
-		} else {
-			c.addToken(token)
-		}
-	}
+	c.mergeTokens(&other.tokens)
 	if !other.limitsPrecision() {
 		return nil
 	}
@@ -168,6 +162,23 @@ func (c *Concurrent) Merge(other *Sketch) error {
 		raiseWord(&c.words[i], binary.LittleEndian.Uint64(regs[8*i:]))
 	}
 	return nil
+}
+
+// mergeTokens adds the tokens of a sparse sketch.
+func (c *Concurrent) mergeTokens(other *tokenSet) {
+	tokens := other.sorted
+	if !c.dense.Load() {
+		// The table is indexed by a token's top bits. Until it reached its final size, sorted tokens
+		// would form one long run at its start, and inserting them would take quadratic time.
+		tokens = other.shuffled
+	}
+	for _, token := range tokens() {
+		if c.dense.Load() {
+			c.addRegister(token)
+		} else {
+			c.addToken(token)
+		}
+	}
 }
 
 // raiseWord atomically raises each of the eight registers in word to at least the corresponding

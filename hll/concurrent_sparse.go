@@ -28,10 +28,13 @@ func (t *concurrentTokens) load() tokenTable {
 	return nil
 }
 
+// home returns the slot at which the search for token starts.
+func (t tokenTable) home(token uint32) int { return int(uint64(token) * uint64(len(t)) >> 32) }
+
 // find returns the slot that holds token, or else the empty slot where it belongs. The table must
 // have a nonzero length.
 func (t tokenTable) find(token uint32) (slot *uint32, ok bool) {
-	for i := int(uint64(token) * uint64(len(t)) >> 32); ; i++ {
+	for i := t.home(token); ; i++ {
 		if i == len(t) {
 			i = 0
 		}
