@@ -1,6 +1,7 @@
 package hll
 
 import (
+	"math/bits"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -30,6 +31,24 @@ func TestSearchInLongLists(t *testing.T) {
 				require.Equal(t, wantIndex, index, "%s: token %#x", name, token)
 				require.Equal(t, wantFound, found, "%s: token %#x", name, token)
 			}
+		}
+	}
+}
+
+// The two ends of unionLen can meet in many ways, so try every pair of subsets of a few tokens.
+func TestUnionLen(t *testing.T) {
+	tokens := []uint32{0, 1, 64, 1<<31 - 1, 1 << 31, 1<<32 - 2, 1<<32 - 1}
+	subset := func(mask uint) (list []uint32) {
+		for i, token := range tokens {
+			if mask>>i&1 != 0 {
+				list = append(list, token)
+			}
+		}
+		return list
+	}
+	for a := range uint(1) << len(tokens) {
+		for b := range uint(1) << len(tokens) {
+			require.Equal(t, bits.OnesCount(a|b), unionLen(subset(a), subset(b)), "subsets %b and %b", a, b)
 		}
 	}
 }
