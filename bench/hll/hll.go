@@ -3,6 +3,7 @@ package hll
 
 import (
 	"fmt"
+	"math/rand/v2"
 
 	"github.com/distkit/distkit/bench/bar"
 	"github.com/distkit/distkit/hll"
@@ -21,9 +22,9 @@ func Suite() bar.Suite {
 	tiny.Note = "distkit uses less than half the memory"
 	sparse := row("`New`, add 3,000 keys, `Estimate`", ours, countOp(3000))
 	sparse.Note = "distkit stays sparse and almost exact up to 3,072 keys, at 3 bytes per key; `WithDense` trades that for speed"
-	distinctKeys := row("decode and `Merge` 24 sketches of 3,000 keys, `Estimate`", ours, rollup(3000, 3000))
+	distinctKeys := row("decode and `Merge` 24 sketches of 3,000 keys, `Estimate`", ours, rollup(3000))
 	distinctKeys.Note = "distkit decompresses sparse sketches, which are less than half the size"
-	sameKeys := row("the same with identical keys in every sketch", ours, rollup(3000, 0))
+	sameKeys := row("the same, each with 80% of 3,000 keys", ours, overlappingRollup(3000, 0.8))
 	sameKeys.Note = "distkit's union stays sparse and almost exact; datasketches is already dense"
 	storedSmall := row("encode and decode, 100 keys", ours, roundTripOp(100))
 	storedSparse := row("encode and decode, 3,000 keys", ours, roundTripOp(3000))
@@ -93,13 +94,29 @@ func unionOp(n int) func(library) bar.Op {
 	}
 }
 
-// rollup decodes and merges 24 stored sketches of n keys each. Each sketch's key range starts
-// stride keys after the previous one's.
-func rollup(n, stride int) func(library) bar.Op {
+// rollup decodes and merges 24 stored sketches of n keys each, with no keys in common.
+func rollup(n int) func(library) bar.Op {
 	return func(l library) bar.Op {
 		keys, stored := bar.Sequence(rollupParts*n), make([][]byte, rollupParts)
 		for i := range stored {
-			stored[i] = newFilled(l, keys, i*stride, n).encode()
+			stored[i] = newFilled(l, keys, i*n, n).encode()
+		}
+		empty := l()
+		return func(int) uint64 { return empty.rollup(stored) }
+	}
+}
+
+// overlappingRollup is like rollup, but each sketch holds a random share of the same n keys.
+func overlappingRollup(n int, share float64) func(library) bar.Op {
+	return func(l library) bar.Op {
+		r := rand.New(rand.NewPCG(1, 2))
+		keys, stored := bar.Sequence(n), make([][]byte, rollupParts)
+		for i := range stored {
+			c := l()
+			for _, key := range r.Perm(n)[:int(share*float64(n))] {
+				c.add(keys, key)
+			}
+			stored[i] = c.encode()
 		}
 		empty := l()
 		return func(int) uint64 { return empty.rollup(stored) }
