@@ -2,6 +2,8 @@ package testkit
 
 import (
 	"runtime"
+	"runtime/debug"
+	"runtime/metrics"
 	"sync"
 	"testing"
 	"time"
@@ -52,12 +54,12 @@ func (v *Values) Track(b []byte) {
 	v.tracked = append(v.tracked, weak.Make(&b[0]))
 }
 
-// Reachable returns the number of slices that survive one garbage collection. Call it after
-// [BusyTimers], so that yielding the only processor lets finished goroutines exit first.
+// Reachable returns the number of slices that survive one garbage collection, which starts once all
+// other goroutines have exited or blocked. Call it after [BusyTimers].
+//
+// It does not retry, because that would hide a value that a sync.Pool or a short timer retains.
 func (v *Values) Reachable() (n int) {
-	for range 100 {
-		runtime.Gosched()
-	}
+	waitUntilIdle()
 	runtime.GC()
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -67,4 +69,22 @@ func (v *Values) Reachable() (n int) {
 		}
 	}
 	return n
+}
+
+// waitUntilIdle yields until no other goroutine can run. GOMAXPROCS must be 1, so that none is
+// running while the caller counts them.
+func waitUntilIdle() {
+	// Finish any collection in progress, because a goroutine that waits for it appears blocked.
+	percent := debug.SetGCPercent(-1)
+	defer debug.SetGCPercent(percent)
+
+	runnable := []metrics.Sample{{Name: "/sched/goroutines/runnable:goroutines"}}
+	for start := time.Now(); time.Since(start) < time.Minute; {
+		runtime.Gosched()
+		metrics.Read(runnable)
+		if runnable[0].Value.Uint64() == 0 {
+			return
+		}
+	}
+	panic("testkit: other goroutines are still running after a minute")
 }
