@@ -104,12 +104,14 @@ func TestDefaultTimeoutSetsNoDeadline(t *testing.T) {
 				s := newFakeStore(t, nil)
 				s.allowOverlap = true // Close retries the save that timed out
 				s.beforeCall = func(ctx context.Context, _ string, _ int) error {
+					isRetry := time.Since(start) > 0
 					_, hasDeadline := ctx.Deadline()
 					assert.False(t, hasDeadline)
 					query, cancel := context.WithTimeout(ctx, time.Hour)
 					defer cancel()
 					<-query.Done()
-					if time.Since(start) == time.Minute && len(ended) == 0 {
+					if !isRetry {
+						assert.Equal(t, time.Minute, time.Since(start))
 						ended <- query.Err()
 					}
 					return query.Err()
