@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// scriptedLimiter rejects or fails the keys that are named for it, and allows all others.
+// scriptedLimiter allows, rejects or fails a request according to its key.
 type scriptedLimiter struct{}
 
 func (scriptedLimiter) Decide(_ context.Context, key string, _ int64) (ratelimit.Result, error) {

@@ -23,8 +23,15 @@ func TestLargeCostWithLeases(t *testing.T) {
 			if err != nil || results[0].Allowed {
 				return err
 			}
-			time.Sleep(time.Millisecond / 3)
+			time.Sleep(time.Millisecond)
 		}
+	}
+	pollMany := func(ctx context.Context, l *Limiter) error {
+		results := make(chan error, 20)
+		for range cap(results) {
+			go func() { results <- poll(ctx, l) }()
+		}
+		return <-results
 	}
 	for name, test := range map[string]struct {
 		retry func(context.Context, *Limiter) error
@@ -35,12 +42,13 @@ func TestLargeCostWithLeases(t *testing.T) {
 		"Wait within the lease size":   {wait, 100, nil},
 		"cached rejections":            {poll, 10, nil},
 		"cached within the lease size": {poll, 100, nil},
+		"many retries in flight":       {pollMany, 10, []Option{WithoutDenyCache()}},
 		"a retry always in flight":     {poll, 10, []Option{WithoutDenyCache()}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l, m := newMemoryLimiter(t, ratelimit.PerMinute(600), append(test.opts, WithLease(test.size, time.Second))...)
-				m.latency = time.Millisecond
+				m.latency = 5 * time.Millisecond
 				_, err := l.Decide(ctx, "key", 600)
 				require.NoError(t, err)
 
@@ -60,4 +68,14 @@ func TestLargeCostWithLeases(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A request that is served from a lease counts with its full cost, so each lease doubles the demand.
+func TestLeaseGrowsWithCost(t *testing.T) {
+	l, m := newMemoryLimiter(t, ratelimit.PerDay(100_000), WithLease(10_000, time.Hour), WithTimeout(time.Minute))
+	for range 1000 {
+		_, err := l.Decide(ctx, "key", 10)
+		require.NoError(t, err)
+	}
+	assert.Equal(t, 10, m.tripCount())
 }

@@ -87,6 +87,8 @@ func TestRejectionDoesNotStoreLongerWindow(t *testing.T) {
 		require.True(t, decideAlice(t, current.limiter(t, a, ratelimit.PerMinute(100)), 100).Allowed)
 		after := current.limiter(t, a, ratelimit.PerDay(50))
 		require.False(t, decideAlice(t, after, 1).Allowed)
+		require.NoError(t, after.SetLimit(ratelimit.PerDay(50), ratelimit.PerSecond(10))) // now a rejection writes
+		require.False(t, decideAlice(t, after, 1).Allowed)
 		current.advance(2 * time.Minute)
 		assert.True(t, decideAlice(t, after, 1).Allowed)
 	})
