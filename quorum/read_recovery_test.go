@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/internal/sleep"
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/quorum"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -25,6 +26,10 @@ type readRecovery struct {
 	latency  time.Duration // of a healthy replica
 	outage   int           // reads per caller that time out
 	hung     string        // the replicas that stay hung, one letter each
+}
+
+func (x readRecovery) String() string {
+	return fmt.Sprintf("callers=%d/pause=%v/deadline=%v/outage=%d/hung=%s", x.callers, x.pause, x.deadline, x.outage, x.hung)
 }
 
 func (x readRecovery) read(t *testing.T, c *quorum.Coordinator, hung string) error {
@@ -91,7 +96,8 @@ func readRecoveries(rnd *rand.Rand) (table []readRecovery) {
 	return table
 }
 
-// Single-replica reads must recover from an outage at any call rate, as long as one replica is healthy.
+// Single-replica reads must recover from an outage at any call rate, if the deadline leaves time to
+// fail over to a healthy replica.
 func TestReadRecovery(t *testing.T) {
 	// Probes are random. One recovery in 10,000 has 30 failures, and every ten more are about 15 times
 	// rarer, so the whole table reaches this limit far less than once in a million runs.
@@ -105,6 +111,26 @@ func TestReadRecovery(t *testing.T) {
 	}
 }
 
-func (x readRecovery) String() string {
-	return fmt.Sprintf("callers=%d/pause=%v/deadline=%v/outage=%d/hung=%s", x.callers, x.pause, x.deadline, x.outage, x.hung)
+// If the deadline allows only one call, each probe of a hung replica fails its read. The other reads
+// must still reach the healthy replica.
+func TestReadRecoveryWithoutTimeToFailOver(t *testing.T) {
+	const reads = 1000
+	for hung, failureRate := range map[string]float64{"a": 0.25, "ab": 1 - 0.75*0.75} {
+		synctest.Test(t, func(t *testing.T) {
+			x := readRecovery{pause: 5 * time.Second, deadline: time.Second, latency: 700 * ms}
+			c := newCoordinator(t, 3, 1, 3)
+			defer closeAndCheck(t, c)
+			for range 6 {
+				require.Error(t, x.read(t, c, "abc"))
+			}
+			failures := 0
+			for range reads {
+				if x.read(t, c, hung) != nil {
+					failures++
+				}
+			}
+			_, limit := testkit.RateBounds(failureRate, reads, 8)
+			assert.Less(t, float64(failures)/reads, limit, "hung: %s", hung)
+		})
+	}
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // A pacer is a transport that keeps every client but the flooder within node.ClientLimit, even if
-// the whole workload comes from one client. Any other rejection is then a bug in the node's limiter.
+// the whole workload comes from one client. If a node rejects a paced client, its limiter has a bug.
 //
 // Delayed requests can reach a node together with later ones, so the pacer reserves half of the
 // burst for those in flight.

@@ -15,8 +15,7 @@ import (
 	"github.com/distkit/distkit/ratelimit/httplimit"
 )
 
-// ClientLimit is the per-client rate limit, which each node enforces separately. Well-behaved
-// clients stay far below it.
+// ClientLimit is the per-client rate limit, which each node enforces separately.
 var ClientLimit = ratelimit.PerSecond(600).WithBurst(300)
 
 // limits rejects requests that exceed their client's rate limit, with status 429 and a Retry-After

@@ -20,7 +20,7 @@ const (
 	overdueFactor = 10
 	// probeEvery is the interval between probes of a silent replica.
 	probeEvery = time.Second
-	// A read that has no time to fail over takes one in riskyProbeOdds of the probes that are due.
+	// A read that has no time to fail over takes a due probe with probability 1/riskyProbeOdds.
 	riskyProbeOdds = 4
 	// maxNodes bounds the state kept for nodes that are no longer in use. A sweep runs every
 	// maxNodes/2 new names, because a node survives one sweep after its last use.

@@ -57,8 +57,8 @@ func (d *dialer) dialContext(ctx context.Context, network, address string) (conn
 	return dialWithTimeout(ctx, network, address)
 }
 
-// dialWithTimeout dials address, and retries once with a longer timeout if the DNS lookup used up the
-// first. Starting with the longer one would delay the attempt on a name's second address, because
+// dialWithTimeout dials address, and retries once with a longer timeout if the DNS lookup timed out.
+// Starting with the longer timeout would delay the attempt on a name's second address, because
 // net.Dialer divides its timeout among the addresses.
 func dialWithTimeout(ctx context.Context, network, address string) (net.Conn, error) {
 	// Look up the dial function on every call, because transportKey cannot distinguish two closures
