@@ -168,8 +168,8 @@ func (c *Concurrent) Merge(other *Sketch) error {
 func (c *Concurrent) mergeTokens(other *tokenSet) {
 	tokens := other.sorted
 	if !c.dense.Load() {
-		// The table is indexed by a token's top bits. Until it reached its final size, sorted tokens
-		// would form one long run at its start, and inserting them would take quadratic time.
+		// The table is indexed by a token's top bits. While it is still growing, sorted tokens would
+		// cluster at its start, making insertion quadratic.
 		tokens = other.shuffled
 	}
 	for _, token := range tokens() {

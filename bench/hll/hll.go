@@ -24,8 +24,8 @@ func Suite() bar.Suite {
 	sparse.Note = "distkit stays sparse and almost exact up to 3,072 keys, at 3 bytes per key; `WithDense` trades that for speed"
 	distinctKeys := row("decode and `Merge` 24 sketches of 3,000 keys, `Estimate`", ours, rollup(3000))
 	distinctKeys.Note = "distkit decompresses sparse sketches, which are less than half the size"
-	sameKeys := row("the same, each with 80% of 3,000 keys", ours, overlappingRollup(3000, 0.8))
-	sameKeys.Note = "distkit's union stays sparse and almost exact; datasketches is already dense"
+	sharedKeys := row("the same, each with 80% of 3,000 shared keys", ours, overlappingRollup(3000, 0.8))
+	sharedKeys.Note = "distkit's union stays sparse and almost exact; datasketches is already dense"
 	storedSmall := row("encode and decode, 100 keys", ours, roundTripOp(100))
 	storedSparse := row("encode and decode, 3,000 keys", ours, roundTripOp(3000))
 	storedSparse.Note = "distkit is still sparse, compressed and almost exact; datasketches is already dense"
@@ -43,7 +43,7 @@ func Suite() bar.Suite {
 		row("the same with 24 `Merge` calls", func() counter { return incrementalSketch{ours().(sketch)} }, unionOp(500)),
 		row("`Union` of 24 sketches of 40,000 keys, `Estimate`", ours, unionOp(40_000)),
 		distinctKeys,
-		sameKeys,
+		sharedKeys,
 		storedSmall,
 		storedSparse,
 		storedDense,

@@ -4,9 +4,10 @@ import "github.com/distkit/distkit/internal/tinylfu"
 
 // shadowCache simulates an unweighted W-TinyLFU cache whose keys are the real cache's index hashes.
 //
-// In a small cache, most accesses run through at least three shadow caches. This type therefore
-// repeats the rules of wtinylfu, in methods of the same names, without the cost of weights, hit marks,
-// cursors and paged arrays. TestShadowCacheMatchesRealCache checks that the two agree.
+// Every sampled access runs through at least three shadow caches, and a small cache samples all its
+// keys. This type therefore repeats the rules of wtinylfu, in methods of the same names, without the
+// cost of weights, hit marks, cursors and paged arrays.
+// TestShadowCacheMatchesRealCache checks that the two agree.
 type shadowCache struct {
 	segments
 	shadowTable

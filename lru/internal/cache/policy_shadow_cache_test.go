@@ -112,7 +112,7 @@ func TestShadowCacheMatchesRealCache(t *testing.T) {
 	}
 }
 
-// The largest shadow caches hold every hash in the sample, which takes every node index.
+// The largest shadow caches hold every hash in the sample, and so use every node index.
 func TestShadowCacheHoldsWholeSample(t *testing.T) {
 	var sample []uint32
 	for i := range uint32(maxShadowNodes) {
@@ -138,5 +138,17 @@ func TestShadowCacheZeroHash(t *testing.T) {
 		i, found := c.find(0)
 		require.True(t, found, "a miss must insert the key")
 		c.remove(i)
+	}
+}
+
+// A hit clears a key's deletion mark, and a new key does not inherit the mark of the one it evicts.
+func TestShadowCacheClearsDeleted(t *testing.T) {
+	c := newShadowCache(tinylfu.New(minSketchEntries, 1), policyModes[0])
+	for step, hash := range []uint32{1, 1, 2} {
+		c.simulate(hash)
+		i, ok := c.find(hash)
+		require.True(t, ok, "step %d", step)
+		require.False(t, c.nodes[i].deleted, "step %d", step)
+		c.nodes[i].deleted = true
 	}
 }
