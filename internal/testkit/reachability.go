@@ -1,9 +1,9 @@
 package testkit
 
 import (
+	"bytes"
 	"runtime"
 	"runtime/debug"
-	"runtime/metrics"
 	"sync"
 	"testing"
 	"time"
@@ -72,17 +72,20 @@ func (v *Values) Reachable() (n int) {
 }
 
 // waitUntilIdle yields until no other goroutine can run. GOMAXPROCS must be 1, so that none is
-// running while the caller counts them.
+// running while the caller inspects them.
 func waitUntilIdle() {
 	// Finish any collection in progress, because a goroutine that waits for it appears blocked.
 	percent := debug.SetGCPercent(-1)
 	defer debug.SetGCPercent(percent)
 
-	runnable := []metrics.Sample{{Name: "/sched/goroutines/runnable:goroutines"}}
+	stacks := make([]byte, 64<<10)
 	for start := time.Now(); time.Since(start) < time.Minute; {
 		runtime.Gosched()
-		metrics.Read(runnable)
-		if runnable[0].Value.Uint64() == 0 {
+		const all = true
+		n := runtime.Stack(stacks, all) // runtime/metrics counts runnable goroutines only since Go 1.26
+		if n == len(stacks) {
+			stacks = make([]byte, 2*n)
+		} else if !bytes.Contains(stacks[:n], []byte(" [runnable")) {
 			return
 		}
 	}
