@@ -3,6 +3,7 @@ package lru_test
 import (
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -45,26 +46,35 @@ func TestWriteBehindWithLockTimeout(t *testing.T) {
 			}
 			c, err := lru.NewBacked(10_000, s, lru.Backing[int]{Writes: lru.WriteBehind})
 			require.NoError(t, err)
+			var reader sync.WaitGroup
 			for key := range rows {
 				require.NoError(t, c.Set(t.Context(), key, 1))
 				time.Sleep(queryTime / poolSize * 5 / 4)
 				if key == rows/4 {
-					start := time.Now()
-					assertGet(t, c, rows, 1)
-					miss = time.Since(start)
+					reader.Go(func() {
+						start := time.Now()
+						assertGet(t, c, rows, 1)
+						miss = time.Since(start)
+					})
 				}
 			}
+			reader.Wait()
 			assert.Error(t, c.Close(timeoutCtx(t, 5*time.Second)), "the locked rows cannot be saved")
 			saved = saves.Load()
 		})
 		return miss, saved
 	}
 
-	miss, saved := run(true, 100*time.Millisecond)
-	assert.Equal(t, queryTime, miss)
-	assert.EqualValues(t, rows-lockedRows, saved)
+	const dedicated, shared = true, false
+	for _, lockTimeout := range []time.Duration{100 * time.Millisecond, time.Second} {
+		miss, saved := run(dedicated, lockTimeout)
+		assert.Equal(t, queryTime, miss, "lock timeout of %v", lockTimeout)
+		assert.EqualValues(t, rows-lockedRows, saved, "lock timeout of %v", lockTimeout)
+	}
 
-	miss, saved = run(false, 50*time.Second) // MySQL's default
-	assert.Greater(t, miss, 10*time.Second, "with the defaults")
-	assert.Less(t, saved, int64(rows-lockedRows), "with the defaults")
+	const mysqlDefault = 50 * time.Second
+	miss, _ := run(shared, mysqlDefault)
+	assert.Greater(t, miss, 10*time.Second, "a shared pool delays loads")
+	_, saved := run(dedicated, mysqlDefault)
+	assert.Less(t, saved, int64(rows-lockedRows), "a dedicated pool alone does not protect saves")
 }

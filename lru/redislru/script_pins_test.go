@@ -13,7 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Proxies allow scripts by hash, so a released script must never change. A new script needs a pin,
+// Proxies allow scripts by hash, so a released script may change only to fix a wrong result.
+// A new script needs a pin,
 // a command in docs/ratelimit/redis.md, and a step in the upgrade guide.
 func TestScriptsArePinned(t *testing.T) {
 	pins := map[string]struct{ got, want string }{ // by the Go expression for the script's source
