@@ -69,8 +69,8 @@ type limitChange struct {
 // randomLimitChanges returns changes that add, remove, lengthen and shorten a period, each with usage
 // below, at and above the new limit.
 //
-// Each period is a multiple of the previous one. Otherwise, a longer window on Redis can end before
-// the one whose count it inherits, which causes one more rejection.
+// Each period is a multiple of the previous one. Otherwise, a slightly longer sliding window on Redis
+// can start to decay before the one whose count it inherits, which causes one more rejection.
 func randomLimitChanges(rnd *rand.Rand) (changes []limitChange) {
 	periods := []time.Duration{time.Second, 10 * time.Second, time.Minute, 2 * time.Minute, time.Hour, 24 * time.Hour}
 	pick := rnd.Perm(len(periods))

@@ -93,3 +93,14 @@ func TestRejectionDoesNotStoreLongerWindow(t *testing.T) {
 		assert.True(t, decideAlice(t, after, 1).Allowed)
 	})
 }
+
+// A shorter window can end later than a longer one. A rejection must not extend the count that way.
+func TestRejectionDoesNotStoreLaterWindow(t *testing.T) {
+	now := time.Date(2026, 1, 2, 0, 58, 0, 0, time.UTC)
+	l := newManualClockStore(t, &now).limiter(t, ratelimit.FixedWindow, ratelimit.PerHour(100))
+	require.True(t, decideAlice(t, l, 100).Allowed)
+	require.NoError(t, l.SetLimit(ratelimit.Limit{Events: 50, Period: 45 * time.Minute}))
+	require.False(t, decideAlice(t, l, 1).Allowed)
+	now = now.Add(2 * time.Minute)
+	assert.True(t, decideAlice(t, l, 1).Allowed)
+}
