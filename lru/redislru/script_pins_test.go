@@ -13,9 +13,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Proxies allow scripts by hash, so a released script may change only to fix a wrong result.
-// A new script needs a pin,
-// a command in docs/ratelimit/redis.md, and a step in the upgrade guide.
+// Proxies allow scripts by hash, so a released script may change only to fix a wrong result. A new
+// or changed script needs a pin and a step in the upgrade guide, and the commands in
+// docs/ratelimit/redis.md must print its hash.
 func TestScriptsArePinned(t *testing.T) {
 	pins := map[string]struct{ got, want string }{ // by the Go expression for the script's source
 		"historyLua + readLua":           {readScript.Hash(), "cecd9fa9ac282d6588682780a9691e042231d2eb"},
