@@ -21,8 +21,9 @@ func (o *operation) acquireSlot(c *call) bool {
 }
 
 // moveToBackground blocks until every in-flight call either holds a background slot or has been
-// canceled. Blocking applies backpressure to a client that writes faster than a replica can keep
-// up. A call without a slot is canceled if its replica is silent or the caller's context is done.
+// canceled. A call without a slot is canceled if its replica is silent or the caller's context is
+// done. This bounds the background calls, but does not hold a client to a slow replica's speed:
+// once that replica's queue is long enough, its calls time out or are canceled.
 func (o *operation) moveToBackground() {
 	for {
 		again := false // some call still has no slot

@@ -20,7 +20,7 @@ type Stats struct {
 	Calls    uint64 // replica calls sent
 	Hedges   uint64 // hedged calls sent; see WithHedge
 	Late     uint64 // values that arrived after their read had returned
-	Missed   uint64 // owners that writes did not reach
+	Missed   uint64 // owners that writes did not reach, counting each key in a batch
 	Repaired uint64 // replicas brought up to date
 
 	UnmetReads  uint64 // reads, or their blocking repairs, that did not meet their level
