@@ -2,6 +2,7 @@ package vclock
 
 import (
 	"encoding/binary"
+	"math/bits"
 	"strings"
 	"unsafe"
 
@@ -141,6 +142,22 @@ func counterAt(t text, i int) (n uint64, end int) {
 
 // slowStep is the general case of step.
 func slowStep(a, b string, i, j int) (na, nb uint64, ea, eb int) {
+	// If the IDs differ within their whole words, find the smaller one without any function calls.
+	ta, tb := textOf(a), textOf(b)
+	if la, lb := int(byteAt(ta, i)), int(byteAt(tb, j)); la|lb < 0x80 {
+		for k := 1; k+7 <= min(la, lb); k += 8 {
+			x, y := bits.ReverseBytes64(wordAt(ta, i+k)), bits.ReverseBytes64(wordAt(tb, j+k))
+			switch {
+			case x < y:
+				na, ea = counterAt(ta, i+1+la)
+				return na, 0, ea, j
+			case x > y:
+				nb, eb = counterAt(tb, j+1+lb)
+				return 0, nb, i, eb
+			}
+		}
+	}
+
 	ida, na, ea := entryAt(a, i)
 	idb, nb, eb := entryAt(b, j)
 	switch c := strings.Compare(ida, idb); {
