@@ -4,6 +4,9 @@
 //
 //   - Use default options and string keys, or state the difference in the row's name.
 //   - Choose the fastest libraries as peers, and call them as their documentation recommends.
+//   - Give related rows the same peers. If a row leaves out a faster one, say so in its name.
+//   - Time the call that real programs make, with a request's context and realistic IDs and data.
+//   - If the sides do different work, say so in Note, even when distkit is faster.
 //   - Start the name of a peer that we wrote ourselves with "baseline".
 //   - If distkit is slower, explain the trade-off in Note.
 //

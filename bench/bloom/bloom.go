@@ -1,6 +1,6 @@
 // Package bloom compares distkit's Bloom filters with those of other Go libraries, at a 1%
 // false-positive rate. For libraries that take a hash instead of a key, the measured time includes
-// hashing the key with XXH64.
+// hashing the key with XXH64. Lookups are for keys that are present.
 package bloom
 
 import (
@@ -123,7 +123,7 @@ var containsHashes = bar.Row{Name: "`ContainsHashes`, batch of 1,000, 10 million
 	hs, out := memberHashes(10*million), make([]bool, batchSize)
 	f := newFilter(hs)
 	return batches(hs, func(batch []uint64) int { return f.ContainsHashes(out, batch) })
-}, Peers: bar.Peers{"parquet-go": func() bar.Op { // parquet-go has no batch lookup
+}, Peers: bar.Peers{"parquet-go": func() bar.Op {
 	hs := memberHashes(10 * million)
 	f := parquetFilter(hs)
 	return batches(hs, func(batch []uint64) (present int) {
@@ -132,7 +132,7 @@ var containsHashes = bar.Row{Name: "`ContainsHashes`, batch of 1,000, 10 million
 		}
 		return present
 	})
-}}}
+}}, Note: "parquet-go has no batch lookup"}
 
 var addHashes = bar.Row{Name: "`AddHashes`, batch of 1,000, 10 million keys", Ours: func() bar.Op {
 	hs := memberHashes(10 * million)

@@ -82,6 +82,13 @@ var estimate = bar.Row{Name: "`CountString`, epsilon 0.001", Ours: func() bar.Op
 		return 1
 	})
 	return func(i int) uint64 { return c.Count(keys.Bytes(i)) }
+}, "datasketches": func() bar.Op {
+	c, keys := datasketch(small), stream()
+	warm(func(i int) uint64 {
+		bar.Check(c.Update(keys.Bytes(i), 1))
+		return 1
+	})
+	return func(i int) uint64 { return uint64(c.GetEstimate(keys.Bytes(i))) }
 }}}
 
 // merge uses a nearly empty source sketch, so that repeated merges do not saturate any counter.

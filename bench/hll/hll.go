@@ -29,7 +29,7 @@ func Suite() bar.Suite {
 	storedSmall := row("encode and decode, 100 keys", ours, roundTripOp(100))
 	storedSparse := row("encode and decode, 3,000 keys", ours, roundTripOp(3000))
 	storedSparse.Note = "distkit is still sparse, compressed and almost exact; datasketches is already dense"
-	storedDense := row("encode and decode, 3,000 keys, `WithDense`", sketches(hll.WithDense()), roundTripOp(3000))
+	storedDense := denseRow("encode and decode, 3,000 keys, `WithDense`", roundTripOp(3000))
 	storedDense.Note = "distkit verifies a checksum and every register, and precomputes a constant-time `Estimate`; the others copy bytes"
 	stored := row("encode and decode, 100,000 keys", ours, roundTripOp(100_000))
 	stored.Note = storedDense.Note
@@ -37,7 +37,7 @@ func Suite() bar.Suite {
 		row("`AddString`, known keys", ours, addOp),
 		tiny,
 		sparse,
-		row("the same with `WithDense`", sketches(hll.WithDense()), countOp(3000)),
+		denseRow("the same with `WithDense`", countOp(3000)),
 		row("`New`, add 100,000 keys, `Estimate`", ours, countOp(100_000)),
 		row("`Union` of 24 sketches of 500 keys, `Estimate`", ours, unionOp(500)),
 		row("the same with 24 `Merge` calls", func() counter { return incrementalSketch{ours().(sketch)} }, unionOp(500)),
@@ -56,6 +56,13 @@ func row(name string, ours library, job func(library) bar.Op) bar.Row {
 	for name, peer := range peers {
 		r.Peers[name] = func() bar.Op { return job(peer) }
 	}
+	return r
+}
+
+// denseRow measures WithDense, and adds axiomhq's equivalent option to the peers.
+func denseRow(name string, job func(library) bar.Op) bar.Row {
+	r := row(name, sketches(hll.WithDense()), job)
+	r.Peers["axiomhq (dense)"] = func() bar.Op { return job(denseAxiom) }
 	return r
 }
 

@@ -39,6 +39,8 @@ var peers = map[string]library{
 	"segmentio": func() counter { return newSegmentSketch() },
 }
 
+func denseAxiom() counter { return axiomSketch{axiom.NewNoSparse()} }
+
 type sketch struct{ *hll.Sketch }
 
 func (s sketch) add(keys bar.Keys, i int) { s.AddString(keys.String(i)) }

@@ -7,6 +7,7 @@ import (
 	"github.com/distkit/distkit/bench/bar"
 	"github.com/distkit/distkit/lru"
 	"github.com/maypok86/otter/v2"
+	phuslu "github.com/phuslu/lru"
 )
 
 // instantStore is a zero-latency Store, so that the rows measure only the cache.
@@ -45,6 +46,15 @@ func newOtter(capacity int, _ time.Duration) getter {
 	return func(ctx context.Context, key string) (*user, error) { return c.Get(ctx, key, instantStore{}) }
 }
 
+func newPhuslu(capacity int, _ time.Duration) getter {
+	c := phuslu.NewLRUCache[string, *user](capacity)
+	load := instantStore{}.Load
+	return func(ctx context.Context, key string) (*user, error) {
+		u, err, _ := c.GetOrLoad(ctx, key, load)
+		return u, err
+	}
+}
+
 // requestContext returns a cancelable context, like an HTTP request's.
 func requestContext() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
@@ -74,19 +84,23 @@ func (l loadingBenchmark) row(name string, ours func(int, time.Duration) getter)
 			return func(i int) uint64 { return bar.Must(get(ctx, keys.String(entries+i))).id }
 		}
 	}
-	return bar.Row{Name: name, Note: l.note, Ours: setup(ours), Peers: bar.Peers{"otter": setup(newOtter)}}
+	return bar.Row{Name: name, Note: l.note, Ours: setup(ours), Peers: bar.Peers{"otter": setup(newOtter), "phuslu": setup(newPhuslu)}}
 }
 
 func loadingRows() []bar.Row {
 	const note = "distkit loads on a separate goroutine, so callers can abandon a hung load"
+	const plainLRU = "phuslu is a plain LRU; distkit also tracks access frequency"
 	cycle := func() bar.Keys { return bar.Sequence(manyKeys) }
 	missing := loadingBenchmark{entries, cycle, time.Minute, requestContext, note}
+	frequencyBased := missing.row("`GetOrLoad`, miss, vs. a frequency-based cache", newGetOrLoad)
+	delete(frequencyBased.Peers, "phuslu")
 	return []bar.Row{
 		missing.row("`Backed.Get`, miss", newBacked),
 		missing.row("`GetOrLoad`, miss", newGetOrLoad),
+		frequencyBased,
 		loadingBenchmark{entries, cycle, lru.NoTimeout, requestContext, note}.row("`GetOrLoad`, miss, with `NoTimeout`", newGetOrLoad),
-		loadingBenchmark{entries, cycle, lru.NoTimeout, context.Background, ""}.row("`GetOrLoad`, miss, with `NoTimeout` and `context.Background`", newGetOrLoad),
-		loadingBenchmark{ampleCapacity, requests, time.Minute, requestContext, ""}.row("`Backed.Get`, hit, 100,000 keys", newBacked),
+		loadingBenchmark{entries, cycle, lru.NoTimeout, context.Background, plainLRU}.row("`GetOrLoad`, miss, with `NoTimeout` and `context.Background`", newGetOrLoad),
+		loadingBenchmark{ampleCapacity, requests, time.Minute, requestContext, plainLRU}.row("`Backed.Get`, hit, 100,000 keys", newBacked),
 		{Name: "`Backed.GetMany`, 100 keys, 50% misses", Ours: func() bar.Op {
 			return halfMissOp(bar.Must(lru.NewBacked(entries, instantStore{}, lru.Backing[string]{})).GetMany)
 		}, Peers: bar.Peers{"otter": func() bar.Op {

@@ -5,6 +5,7 @@ package merkle
 import (
 	"crypto/sha256"
 	"encoding/binary"
+	"slices"
 
 	"github.com/distkit/distkit/bench/bar"
 	"github.com/distkit/distkit/merkle/blob"
@@ -12,9 +13,8 @@ import (
 
 // Suite returns the comparisons for package merkle and its subpackages.
 func Suite() bar.Suite {
-	return bar.Suite{Package: "merkle", Tables: []bar.Table{trafficTable}, Rows: []bar.Row{
-		put, session(100), session(10_000), appendEntry, prove, verify, setKey, proveKey, writeBlob,
-	}}
+	proofs := []bar.Row{appendEntry, prove, verify, setKey, proveKey, writeBlob}
+	return bar.Suite{Package: "merkle", Tables: []bar.Table{trafficTable}, Rows: slices.Concat([]bar.Row{put}, sessionRows(), proofs)}
 }
 
 const million = 1_000_000

@@ -39,6 +39,12 @@ var appendEntry = bar.Row{Name: "`tlog.Log.Append`", Ours: func() bar.Op {
 		s.add(int64(i), putUint64(entry, uint64(i)))
 		return 1
 	}
+}, "transparency-dev": func() bar.Op {
+	t, entry := testonly.New(rfc6962.DefaultHasher), make([]byte, logEntrySize)
+	return func(i int) uint64 {
+		t.AppendData(putUint64(entry, uint64(i)))
+		return 1
+	}
 }}}
 
 func eachEntry(add func(i int64, entry []byte)) {

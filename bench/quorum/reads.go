@@ -12,6 +12,8 @@ import (
 	"github.com/grafana/dskit/ring"
 )
 
+const goroutineBaseline = "baseline (goroutines and a channel)"
+
 func reads() []bar.Row {
 	majority := func(n int) *quorum.Coordinator { return bar.Must(quorum.New(n, n/2+1, n/2+1)) }
 	zones := bar.Must(quorum.New(6, 4, 4,
@@ -19,42 +21,57 @@ func reads() []bar.Row {
 		quorum.WithReadLevel(quorum.SomeZones(2, quorum.All()))))
 	six := []string{"a-0", "b-0", "a-1", "b-1", "a-2", "b-2"}
 	three := ring.ReplicationSet{Instances: instances(names(3)), MaxErrors: 1}
+	zoned := ring.ReplicationSet{Instances: instances(six), MaxUnavailableZones: 1, ZoneAwarenessEnabled: true}
+	const note = "distkit also merges responses, reports failed replicas and isolates hung ones"
 	return []bar.Row{{
-		Name: "`Read`, 2 of 3 replicas", Ours: read(majority(3), names(3), instantCall, 2),
-		Peers: bar.Peers{"dskit": untilQuorum(three, "", 2), "baseline (goroutines and a channel)": handWritten(3)},
-		Note:  "distkit also merges responses, reports failed replicas and isolates hung ones",
+		Name: "`Read`, 2 of 3 replicas", Ours: read(majority(3), names(3), "", 2), Note: note,
+		Peers: bar.Peers{"dskit": untilQuorum(three, "", 2), goroutineBaseline: handWritten(names(3), "")},
 	}, {
-		Name: "`Read`, 2 of 3 replicas, one fails", Ours: read(majority(3), names(3), failing("node-0"), 2),
-		Peers: bar.Peers{"dskit": untilQuorum(three, "node-0", 2)},
+		Name: "`Read`, 2 of 3 replicas, one fails", Ours: read(majority(3), names(3), "node-0", 2), Note: note,
+		Peers: bar.Peers{"dskit": untilQuorum(three, "node-0", 2), goroutineBaseline: handWritten(names(3), "node-0")},
 	}, {
-		Name: "`Read`, 2 of 3 zones, 6 replicas", Ours: read(zones, six, instantCall, 4),
-		Peers: bar.Peers{"dskit": untilQuorum(ring.ReplicationSet{Instances: instances(six), MaxUnavailableZones: 1, ZoneAwarenessEnabled: true}, "", 4)},
+		Name: "`Read`, 2 of 3 zones, 6 replicas", Ours: read(zones, six, "", 4), Note: note,
+		Peers: bar.Peers{"dskit": untilQuorum(zoned, "", 4), goroutineBaseline: handWritten(six, "")},
 	}, {
-		Name: "`Read`, 1 of 3 replicas, hedged", Ours: read(bar.Must(quorum.New(3, 1, 3)), names(3), instantCall, 1),
+		Name: "`Read`, 1 of 3 replicas", Ours: read(bar.Must(quorum.New(3, 1, 3)), names(3), "", 1),
 		Peers: bar.Peers{"failsafe-go": hedged()},
+		Note:  "distkit's default failover, without `WithHedge`, against a hedge policy; neither fires",
 	}}
 }
 
-// repeat wraps an Op that needs no preparation in a Setup.
-func repeat(op bar.Op) bar.Setup { return func() bar.Op { return op } }
-
-var errReplica = errors.New("fault")
-
-// failing returns a replica call that fails on one node.
-func failing(node string) func(context.Context, quorum.Target) (int, error) {
-	return func(_ context.Context, t quorum.Target) (int, error) {
-		if t.Node == node {
-			return 0, errReplica
+// perRequest returns a Setup that calls op with a new cancelable context each time, as an HTTP server
+// does.
+func perRequest(op func(context.Context) uint64) bar.Setup {
+	return func() bar.Op {
+		return func(int) uint64 {
+			ctx, cancel := context.WithCancel(context.Background())
+			defer cancel()
+			return op(ctx)
 		}
-		return 1, nil
 	}
 }
 
-// read measures reads from the replicas in prefs. It panics if a read returns fewer than the given
-// number of replies.
-func read(c *quorum.Coordinator, prefs []string, call func(context.Context, quorum.Target) (int, error), replies int) bar.Setup {
-	ctx := context.Background()
-	return repeat(func(int) uint64 {
+var errReplica = errors.New("fault")
+
+// callReplica returns immediately, with an error if fail is set. Like a network client, it calls
+// ctx.Done, which makes a context do the work that it defers until then.
+func callReplica(ctx context.Context, fail bool) (int, error) {
+	select {
+	case <-ctx.Done():
+		return 0, ctx.Err()
+	default:
+	}
+	if fail {
+		return 0, errReplica
+	}
+	return 1, nil
+}
+
+// read measures reads from the replicas in prefs. Calls to the node named bad fail. It panics if a
+// read returns fewer than the given number of replies.
+func read(c *quorum.Coordinator, prefs []string, bad string, replies int) bar.Setup {
+	call := func(ctx context.Context, t quorum.Target) (int, error) { return callReplica(ctx, t.Node == bad) }
+	return perRequest(func(ctx context.Context) uint64 {
 		res, err := quorum.Read(ctx, c, prefs, quorum.Op[int]{Call: call})
 		if err != nil || len(res.Replies) < replies {
 			panic(fmt.Sprint(res, err))
@@ -73,14 +90,10 @@ func instances(nodes []string) (out []ring.InstanceDesc) {
 
 // untilQuorum measures dskit's DoUntilQuorum. Calls to the node named bad fail.
 func untilQuorum(set ring.ReplicationSet, bad string, replies int) bar.Setup {
-	ctx := context.Background()
-	call := func(_ context.Context, node *ring.InstanceDesc) (int, error) {
-		if node.Addr == bad {
-			return 0, errReplica
-		}
-		return 1, nil
+	call := func(ctx context.Context, node *ring.InstanceDesc) (int, error) {
+		return callReplica(ctx, node.Addr == bad)
 	}
-	return repeat(func(int) uint64 {
+	return perRequest(func(ctx context.Context) uint64 {
 		got, err := ring.DoUntilQuorum(ctx, set, ring.DoUntilQuorumConfig{}, call, func(int) {})
 		if err != nil || len(got) < replies {
 			panic(fmt.Sprint(got, err))
@@ -89,22 +102,42 @@ func untilQuorum(set ring.ReplicationSet, bad string, replies int) bar.Setup {
 	})
 }
 
-// handWritten is the baseline majority read: one goroutine per replica and a channel.
-func handWritten(n int) bar.Setup {
-	return repeat(func(int) (sum uint64) {
-		ctx, cancel := context.WithCancel(context.Background())
-		results := make(chan int, n)
-		for range n {
+// handWritten is the baseline read: one goroutine per replica and a channel. It waits for all nodes in
+// two of three zones, which for three nodes is a majority. Calls to the node named bad fail.
+func handWritten(nodes []string, bad string) bar.Setup {
+	const zones = 3
+	type reply struct {
+		zone  byte
+		value int
+		err   error
+	}
+	return perRequest(func(parent context.Context) (sum uint64) {
+		ctx, cancel := context.WithCancel(parent)
+		defer cancel()
+		replies := make(chan reply, len(nodes))
+		for _, node := range nodes {
 			go func() {
-				v, _ := instantCall(ctx, quorum.Target{})
-				results <- v
+				v, err := callReplica(ctx, node == bad)
+				replies <- reply{node[len(node)-1] - '0', v, err}
 			}()
 		}
-		for range n/2 + 1 {
-			sum += uint64(<-results)
+		var acks [zones]int
+		complete := 0
+		for range nodes {
+			r := <-replies
+			if r.err != nil {
+				continue
+			}
+			sum += uint64(r.value)
+			acks[r.zone]++
+			if acks[r.zone] == len(nodes)/zones {
+				complete++
+			}
+			if complete > zones/2 {
+				return sum
+			}
 		}
-		cancel()
-		return sum
+		panic("no quorum")
 	})
 }
 
@@ -112,9 +145,8 @@ func handWritten(n int) bar.Setup {
 // is needed.
 func hedged() bar.Setup {
 	executor := failsafe.With(hedgepolicy.NewWithDelayQuantile[int](0.95, 1000, 100))
-	ctx := context.Background()
-	return repeat(func(int) uint64 {
-		v, err := executor.WithContext(ctx).GetWithExecution(func(e failsafe.Execution[int]) (int, error) { return instantCall(e.Context(), quorum.Target{}) })
+	return perRequest(func(ctx context.Context) uint64 {
+		v, err := executor.WithContext(ctx).GetWithExecution(func(e failsafe.Execution[int]) (int, error) { return callReplica(e.Context(), false) })
 		if err != nil {
 			panic(err)
 		}

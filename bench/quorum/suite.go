@@ -7,17 +7,18 @@
 package quorum
 
 import (
-	"context"
 	"fmt"
 	"slices"
 
 	"github.com/distkit/distkit/bench/bar"
-	"github.com/distkit/distkit/quorum"
 )
 
 // Suite returns the comparisons for package quorum.
 func Suite() bar.Suite {
-	batch := bar.Row{Name: "`WriteBatch`, 10,000 keys, 12 nodes", Ours: ourBatch, Peers: bar.Peers{"dskit": theirBatch}}
+	batch := bar.Row{
+		Name: "`WriteBatch`, 10,000 keys, 12 nodes", Ours: ourBatch,
+		Peers: bar.Peers{"dskit": theirBatch, goroutineBaseline: handWrittenBatch}, Note: "distkit also reports errors per key",
+	}
 	return bar.Suite{Package: "quorum", Rows: slices.Concat(reads(), []bar.Row{batch}, httpRows()), Tables: []bar.Table{tailTable}}
 }
 
@@ -28,5 +29,3 @@ func names(n int) (out []string) {
 	}
 	return out
 }
-
-func instantCall(context.Context, quorum.Target) (int, error) { return 1, nil }

@@ -6,10 +6,12 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"time"
 
 	"github.com/distkit/distkit/bench/bar"
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ratelimit/grpclimit"
+	"github.com/failsafe-go/failsafe-go/ratelimiter"
 	middleware "github.com/grpc-ecosystem/go-grpc-middleware/v2/interceptors/ratelimit"
 	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
@@ -19,40 +21,51 @@ import (
 // interceptor compares the overhead that each interceptor adds to an allowed unary call.
 // go-grpc-middleware has no notion of keys, so per-client limits need a map of limiters. That map
 // never evicts, so it does less work than a Keyed.
-func interceptor(name string, theirs func() limiterFunc, opts ...grpclimit.Option) bar.Row {
-	return bar.Row{Name: name, Ours: func() bar.Op {
+func interceptor(name string, theirs func(newLimiter func() allowFunc) limiterFunc, opts ...grpclimit.Option) bar.Row {
+	return bar.Row{Name: name, Note: "distkit also tracks and evicts keys", Ours: func() bar.Op {
 		return intercept(bar.Must(grpclimit.New(bar.Must(ratelimit.NewKeyed(ratelimit.PerHour(hugeBurst))), opts...)).UnaryServer)
 	}, Peers: bar.Peers{"go-grpc-middleware with x/time/rate": func() bar.Op {
-		return intercept(middleware.UnaryServerInterceptor(theirs()))
+		return intercept(middleware.UnaryServerInterceptor(theirs(newXTime)))
+	}, "go-grpc-middleware with failsafe-go": func() bar.Op {
+		return intercept(middleware.UnaryServerInterceptor(theirs(newFailsafe)))
 	}}}
 }
 
-// limiterFunc implements go-grpc-middleware's Limiter by selecting a rate.Limiter for each call.
-type limiterFunc func(context.Context) *rate.Limiter
+// allowFunc reports whether a limiter allows one event.
+type allowFunc func() bool
+
+func newXTime() allowFunc { return rate.NewLimiter(1, hugeBurst).Allow }
+
+func newFailsafe() allowFunc {
+	return ratelimiter.NewBursty[any](hugeBurst, time.Hour).TryAcquirePermit
+}
+
+// limiterFunc implements go-grpc-middleware's Limiter by selecting a limiter for each call.
+type limiterFunc func(context.Context) allowFunc
 
 func (f limiterFunc) Limit(ctx context.Context) error {
-	if !f(ctx).Allow() {
+	if !f(ctx)() {
 		return errors.New("over the limit")
 	}
 	return nil
 }
 
-func sharedLimiter() limiterFunc {
-	l := rate.NewLimiter(1, hugeBurst)
-	return func(context.Context) *rate.Limiter { return l }
+func sharedLimiter(newLimiter func() allowFunc) limiterFunc {
+	l := newLimiter()
+	return func(context.Context) allowFunc { return l }
 }
 
-func perPeerLimiter() limiterFunc {
+func perPeerLimiter(newLimiter func() allowFunc) limiterFunc {
 	var mu sync.Mutex
-	limiters := map[netip.Addr]*rate.Limiter{}
-	return func(ctx context.Context) *rate.Limiter {
+	limiters := map[netip.Addr]allowFunc{}
+	return func(ctx context.Context) allowFunc {
 		p, _ := peer.FromContext(ctx)
 		addr := p.Addr.(*net.TCPAddr).AddrPort().Addr()
 		mu.Lock()
 		defer mu.Unlock()
 		l := limiters[addr]
 		if l == nil {
-			l = rate.NewLimiter(1, hugeBurst)
+			l = newLimiter()
 			limiters[addr] = l
 		}
 		return l

@@ -43,8 +43,29 @@ func newSemaphores() limiter {
 	}
 }
 
+// newCounters returns a map of counters that, like Slots, holds only the keys in use.
+func newCounters() limiter {
+	var mu sync.Mutex
+	inUse := map[string]int{}
+	add := func(key string, delta int) bool {
+		mu.Lock()
+		defer mu.Unlock()
+		switch n := inUse[key] + delta; {
+		case n > slotsPerKey:
+			return false
+		case n == 0:
+			delete(inUse, key)
+		default:
+			inUse[key] = n
+		}
+		return true
+	}
+	return func(key string) bool { return add(key, 1) && add(key, -1) }
+}
+
 func slots(name string) bar.Row {
 	return bar.Row{Name: name, Goroutines: 1, Ours: func() bar.Op { return existingKeysOp(newSlots()) }, Peers: bar.Peers{
 		"baseline (map of semaphore.Weighted)": func() bar.Op { return existingKeysOp(newSemaphores()) },
+		"baseline (map of counters)":           func() bar.Op { return existingKeysOp(newCounters()) },
 	}}
 }

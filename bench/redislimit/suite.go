@@ -52,13 +52,12 @@ func Suite() bar.Suite {
 	one.Note = "distkit uses GCRA; ulule uses fixed windows"
 	request := row(requestCtx, "`Decide`, 1 goroutine, cancelable context", 1, keyCount, allowAll)
 	request.Note = "distkit calls Redis on a separate goroutine, so that a canceled caller returns immediately"
-	s.Rows = []bar.Row{
-		one,
-		request,
-		row(ctx, "`Decide`, 64 goroutines", callers, keyCount, allowAll),
-		row(ctx, "`Decide`, denied, 64 goroutines, 1 key", callers, 1, onePerDay),
-		row(ctx, "`Decide` with `WithLease`, 64 goroutines, 1 key", callers, 1, allowAll, redislimit.WithLease(10_000, 100*time.Millisecond)),
-	}
+	many := row(requestCtx, "`Decide`, 64 goroutines, cancelable context", callers, keyCount, allowAll)
+	denied := row(ctx, "`Decide`, denied, 64 goroutines, 1 key", callers, 1, onePerDay)
+	denied.Note = "distkit caches the denial locally; the others call Redis"
+	leased := row(ctx, "`Decide` with `WithLease`, 64 goroutines, 1 key", callers, 1, allowAll, redislimit.WithLease(10_000, 100*time.Millisecond))
+	leased.Note = "distkit leases 10,000 events per Redis call"
+	s.Rows = []bar.Row{one, request, many, denied, leased}
 	return s
 }
 

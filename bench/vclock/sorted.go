@@ -13,12 +13,20 @@ import (
 // implementation.
 type sortedClock []vclock.Dot
 
+// actors holds IDs from NewActor, in ascending order.
+var actors = func() (ids [100]string) {
+	for i := range ids {
+		ids[i] = vclock.NewActor(fmt.Sprintf("node-%03d", i))
+	}
+	return ids
+}()
+
 // dots returns a clock with the counters f(0) to f(n-1), omitting zeros. Its IDs are freshly
 // allocated, as if the clock had been received over the network.
 func dots(n int, f func(i int) uint64) (s sortedClock) {
 	for i := range n {
 		if counter := f(i); counter > 0 {
-			s = append(s, vclock.Dot{ID: fmt.Sprintf("node-%03d", i), N: counter})
+			s = append(s, vclock.Dot{ID: strings.Clone(actors[i]), N: counter})
 		}
 	}
 	return s

@@ -14,6 +14,6 @@ func TestBaselineMatchesClock(t *testing.T) {
 		a, b := dots(3, random), dots(3, random)
 		require.Equal(t, a.clock().Compare(b.clock()), a.compare(b), "%v, %v", a, b)
 		require.Equal(t, a.clock().Merge(b.clock()), a.merge(b).clock())
-		require.Equal(t, a.clock().Tick("node-001"), a.tick("node-001").clock())
+		require.Equal(t, a.clock().Tick(actors[1]), a.tick(actors[1]).clock())
 	}
 }

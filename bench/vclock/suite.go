@@ -1,9 +1,10 @@
 // Package vclock compares distkit's logical clocks with hand-written baselines, because the
-// comparable Go libraries are not available as modules.
+// comparable Go libraries are not available as modules. Actor IDs come from vclock.NewActor.
 package vclock
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -14,25 +15,31 @@ import (
 
 // Suite returns the comparisons for vclock and hlc.
 func Suite() bar.Suite {
+	const encoded = "a `Clock` is stored in encoded form and works as a map key"
 	s := bar.Suite{Package: "vclock"}
 	for _, n := range []int{3, 100} {
 		a := dots(n, func(i int) uint64 { return uint64(1000 + i) })
 		later := dots(n, func(i int) uint64 { return uint64(1007 + i) })
 		concurrent := dots(n, func(i int) uint64 { return uint64(997 + i + i%2*7) })
-		last := fmt.Sprintf("node-%03d", n-1)
+		lacking := slices.Delete(slices.Clone(a), n/2, n/2+1)
+		last := actors[n-1]
 		ours, ourLater, ourConcurrent := a.clock(), later.clock(), concurrent.clock()
-		row := func(method string, op, baseline bar.Op) bar.Row {
+		ourLacking := lacking.clock()
+		row := func(name, note string, op, baseline bar.Op) bar.Row {
 			return bar.Row{
-				Name: fmt.Sprintf("`%s`, %d actors", method, n), Ours: func() bar.Op { return op },
+				Name: fmt.Sprintf(name, n), Ours: func() bar.Op { return op },
 				Peers: bar.Peers{"baseline (sorted slice)": func() bar.Op { return baseline }},
-				Note:  "a `Clock` is stored in encoded form and works as a map key",
+				Note:  note,
 			}
 		}
 		s.Rows = append(s.Rows,
-			row("Compare",
+			row("`Compare`, %d actors", encoded,
 				func(int) uint64 { return uint64(ours.Compare(ourLater)) },
 				func(int) uint64 { return uint64(a.compare(later)) }),
-			row("Merge",
+			row("`Compare`, %d actors, one missing", encoded,
+				func(int) uint64 { return uint64(ourLacking.Compare(ourLater)) },
+				func(int) uint64 { return uint64(lacking.compare(later)) }),
+			row("`Merge`, %d actors", encoded,
 				func(int) uint64 {
 					clockSink = ours.Merge(ourConcurrent)
 					return 1
@@ -41,7 +48,7 @@ func Suite() bar.Suite {
 					sliceSink = a.merge(concurrent)
 					return 1
 				}),
-			row("Tick",
+			row("`Tick`, %d actors", "both copy an immutable clock; updating in place is faster",
 				func(int) uint64 {
 					clockSink = ours.Tick(last)
 					return 1
