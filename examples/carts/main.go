@@ -127,7 +127,9 @@ func (p phone) edit(action string) error {
 	n, err := strconv.Atoi(quantity)
 	switch {
 	case quantity == "?":
-		s = s.Reconcile(p.ID(), slices.Max[[]int])
+		if s.Len() > 1 { // reconciling is a write, which would undo a concurrent removal
+			s = s.Reconcile(p.ID(), slices.Max[[]int])
+		}
 	case err != nil || n < 0:
 		return fmt.Errorf("edit is %q, want item=n, item=0 or item=?", action)
 	case n == 0:

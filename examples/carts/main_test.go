@@ -37,6 +37,14 @@ func TestSiblings(t *testing.T) {
 	require.Contains(t, out.String(), "ann has\nbob has\neve has\n", "removing an item should discard both siblings")
 }
 
+// Resolving an item that has no conflict must not write it again.
+func TestResolveDuringRemoval(t *testing.T) {
+	const script = "ann tea=1\nann > bob\nbob tea=0\nann tea=?\nbob > ann\nann > bob\n"
+	var out strings.Builder
+	require.NoError(t, run([]string{"-"}, strings.NewReader(script), &out, io.Discard))
+	require.Contains(t, out.String(), "ann has\nbob has\n")
+}
+
 func TestErrors(t *testing.T) {
 	for script, want := range map[string]string{
 		"joe milk=1": `line is "joe milk=1", want one of [ann bob eve]`,

@@ -88,7 +88,8 @@ func isUnavailable(err error) bool {
 }
 
 // reconcile resolves conflicts the way an application would: it reads each key, merges its
-// siblings, and writes the result back with the context from the read.
+// siblings, and writes the result back with the context from the read. Like any write, this would
+// undo a concurrent delete, but these keys are never deleted.
 func (d *driver) reconcile(ctx context.Context) Tally {
 	return d.run(func(s *session, worker int) {
 		for i := worker; i < conflictKeys && ctx.Err() == nil; i += d.clients {
