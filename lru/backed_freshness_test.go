@@ -437,3 +437,28 @@ func TestNegativeEntryWithPointerWeigher(t *testing.T) {
 	})
 	assert.EqualValues(t, 10, c.Weight())
 }
+
+// A key that is read only after the request's deadline stays stale until a read has its own deadline.
+func TestStaleReadsAfterDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newFakeStore(t, map[int]int{1: 10})
+		c := newBacked(t, 100, s, lru.Backing[int]{StaleIfError: time.Hour}, lru.WithTTL(time.Minute))
+		assertGet(t, c, 1, 10)
+		s.put(1, 11)
+
+		request, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		for range 3 {
+			time.Sleep(time.Minute)
+			value, err := c.Get(request, 1)
+			require.NoError(t, err)
+			assert.Equal(t, 10, value)
+		}
+
+		own, cancel := context.WithTimeout(context.WithoutCancel(request), time.Second)
+		defer cancel()
+		value, err := c.Get(own, 1)
+		require.NoError(t, err)
+		assert.Equal(t, 11, value)
+	})
+}
