@@ -14,6 +14,7 @@ import (
 )
 
 // table is an in-memory Store of scores by player. It stands in for a database and prints its calls.
+// A real store must honor context cancellation.
 type table struct {
 	mu   sync.Mutex
 	rows map[string]int

@@ -62,6 +62,7 @@ func Example() {
 	if err != nil {
 		log.Fatal(err)
 	}
+	// A real loader must honor context cancellation.
 	load := func(_ context.Context, id string) (string, error) {
 		fmt.Println("loading", id)
 		return "Ada", nil
@@ -106,6 +107,7 @@ func ExampleWithWeigher_memory() {
 // This 64 MB page cache serves stale pages for up to a day if rendering fails.
 func ExampleBacked_Weight() {
 	down := false
+	// A real loader must honor context cancellation.
 	render := func(_ context.Context, path string) (string, error) {
 		if down {
 			return "", errors.New("no database")
@@ -361,6 +363,7 @@ func ExampleConcurrent_GetOrLoad() {
 	if err != nil {
 		log.Fatal(err)
 	}
+	// A real loader must honor context cancellation.
 	load := func(_ context.Context, user string) (string, error) {
 		fmt.Println("loading", user)
 		return "profile of " + user, nil

@@ -14,6 +14,7 @@ import (
 // origin stands in for the slow server that holds all documents. It counts the loads that reach it.
 type origin struct{ loads atomic.Int64 }
 
+// load never blocks. A real loader must honor context cancellation.
 func (o *origin) load(_ context.Context, key string) (string, error) {
 	o.loads.Add(1)
 	return content(key), nil

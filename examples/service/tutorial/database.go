@@ -9,6 +9,7 @@ import (
 )
 
 // database is an in-memory stand-in for a real database. It implements lru.Store and counts reads.
+// A real store must honor context cancellation.
 type database struct {
 	rows  sync.Map
 	reads atomic.Int64
