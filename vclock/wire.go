@@ -142,11 +142,13 @@ func counterAt(t text, i int) (n uint64, end int) {
 
 // slowStep is the general case of step.
 func slowStep(a, b string, i, j int) (na, nb uint64, ea, eb int) {
-	// If the IDs differ within their whole words, find the smaller one without any function calls.
+	// Order different IDs of 8 to 127 bytes by words, which needs no function calls.
 	ta, tb := textOf(a), textOf(b)
-	if la, lb := int(byteAt(ta, i)), int(byteAt(tb, j)); la|lb < 0x80 {
-		for k := 1; k+7 <= min(la, lb); k += 8 {
-			x, y := bits.ReverseBytes64(wordAt(ta, i+k)), bits.ReverseBytes64(wordAt(tb, j+k))
+	la, lb := int(byteAt(ta, i)), int(byteAt(tb, j))
+	if shorter := min(la, lb); shorter >= 8 && la|lb < 0x80 {
+		for k := 1; k <= shorter; k += 8 {
+			at := min(k, shorter-7) // the last word may overlap the previous one
+			x, y := bits.ReverseBytes64(wordAt(ta, i+at)), bits.ReverseBytes64(wordAt(tb, j+at))
 			switch {
 			case x < y:
 				na, ea = counterAt(ta, i+1+la)
