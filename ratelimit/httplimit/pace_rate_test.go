@@ -1,0 +1,59 @@
+package httplimit_test
+
+import (
+	"math/rand/v2"
+	"net/http"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/ratelimit"
+	"github.com/distkit/distkit/ratelimit/httplimit"
+	"github.com/stretchr/testify/assert"
+)
+
+// The headers report a reset of one second for all of these limits, but a pool must reach their rates.
+func TestPacingWithFastLimit(t *testing.T) {
+	rnd := rand.New(rand.NewPCG(1, 0))
+	for _, limit := range []ratelimit.Limit{
+		ratelimit.PerSecond(2),
+		ratelimit.PerSecond(3), // its interval is not a whole number of nanoseconds
+		ratelimit.PerSecond(20),
+		ratelimit.PerSecond(10).WithBurst(2),
+		ratelimit.PerMinute(420).WithBurst(3),
+	} {
+		for range 3 {
+			const items = 600
+			api := limitedAPI{limit, ratelimit.TokenBucket, ietfHeaders, time.Duration(1+rnd.IntN(150)) * time.Millisecond}
+			workers := 4 + rnd.IntN(13)
+			synctest.Test(t, func(t *testing.T) {
+				server, _ := api.start(t)
+				failed, took := runCalls(t, items, workers, httplimit.NewTransport(server, httplimit.WithPacing()))
+				assert.Zero(t, failed, "%v, %d workers", api, workers)
+				assert.Less(t, took, api.idealTime(items, workers)*13/10, "%v, %d workers", api, workers)
+			})
+		}
+	}
+}
+
+// Processes that share a limit must not all keep sending at its stated rate, which gets about 15% of
+// their requests rejected.
+func TestPacingWithSharedFastLimit(t *testing.T) {
+	const processes, items = 4, 1000
+	synctest.Test(t, func(t *testing.T) {
+		api := limitedAPI{ratelimit.PerSecond(10), ratelimit.TokenBucket, ietfHeaders, 20 * time.Millisecond}
+		server, rejections := api.start(t)
+		testkit.RunJob(processes, processes, func(int) error {
+			runCalls(t, items, 2, httplimit.NewTransport(server, httplimit.WithPacing()))
+			return nil
+		})
+		assert.Less(t, rejections.Load(), int64(processes*items/9))
+	})
+}
+
+// runCalls runs a job that sends one request per item through transport.
+func runCalls(t *testing.T, items, workers int, transport http.RoundTripper) (failed int, took time.Duration) {
+	client := &http.Client{Transport: transport}
+	return testkit.RunJob(items, workers, func(int) error { return callAPI(t.Context(), client) })
+}
