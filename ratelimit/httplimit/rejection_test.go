@@ -122,3 +122,14 @@ func TestUnenforcedRejectionKeepsSlot(t *testing.T) {
 		assert.Equal(t, http.StatusServiceUnavailable, w.Code, path)
 	}
 }
+
+func TestSoftRequestKeepsSlot(t *testing.T) {
+	m := middleware(t, keyed(t, ratelimit.PerHour(1)), httplimit.WithSoft(ratelimit.PerHour(10)), httplimit.WithConcurrency(1))
+	served := new(recordingHandler)
+	h := m.Handler(served)
+	require.Equal(t, http.StatusOK, get(h, "/").Code)
+
+	assert.Equal(t, http.StatusServiceUnavailable, get(m.Handler(h), "/").Code, "the outer request should hold the only slot")
+	assert.Equal(t, http.StatusOK, get(h, "/").Code, "the slot should be free again")
+	assert.Equal(t, 1, served.overLimit)
+}
