@@ -130,6 +130,8 @@ func serveStreams(addrs []string) {
 
 // streamLog collects the reports of all processes.
 type streamLog struct {
+	reading sync.WaitGroup // done once every process has exited and its reports are recorded
+
 	mu      sync.Mutex
 	streams map[uint64]stream
 }
@@ -142,16 +144,17 @@ func (l *streamLog) startProcess(t *testing.T, number int, redisAddrs string) (*
 	must[io.WriteCloser](t)(cmd.StdinPipe())
 	lines := bufio.NewScanner(must[io.ReadCloser](t)(cmd.StdoutPipe()))
 	require.NoError(t, cmd.Start())
-	var reading sync.WaitGroup
+	drained := make(chan struct{})
 	t.Cleanup(func() {
 		cmd.Process.Kill()
-		reading.Wait()
+		<-drained
 		cmd.Wait()
 	})
 
-	require.True(t, lines.Scan())
+	listening := lines.Scan()
 	url := "http://" + lines.Text() + "/"
-	reading.Go(func() {
+	l.reading.Go(func() {
+		defer close(drained)
 		for lines.Scan() {
 			s := stream{process: number}
 			assert.NoError(t, json.Unmarshal(lines.Bytes(), &s))
@@ -160,6 +163,7 @@ func (l *streamLog) startProcess(t *testing.T, number int, redisAddrs string) (*
 			l.mu.Unlock()
 		}
 	})
+	require.True(t, listening)
 	return cmd.Process, url
 }
 
@@ -261,9 +265,26 @@ func TestStreamsOnThreeProcesses(t *testing.T) {
 	stop()
 	clients.Wait()
 	eventually(t, reaches(2))
-	endless[paused].Close()
-	endless[survivor].Close()
+
+	// On a busy machine, the short streams may never have overlapped, so fill the free slots.
+	held := []io.Closer{endless[paused], endless[survivor]}
+	eventually(t, func() bool {
+		if body, status := open(ctx, urls[survivor]+"slots?endless"); status == http.StatusOK {
+			held = append(held, body)
+		} else {
+			body.Close()
+		}
+		return len(held) == streamSlots
+	})
+	for _, body := range held {
+		body.Close()
+	}
 	eventually(t, func() bool { return len(replica.client.Keys(ctx, "*{}slots").Val()) == 0 })
+
+	// Reports arrive through pipes, so the log is complete only once those are drained.
+	require.NoError(t, processes[paused].Kill())
+	require.NoError(t, processes[survivor].Kill())
+	log.reading.Wait()
 
 	log.mu.Lock()
 	defer log.mu.Unlock()
