@@ -2,58 +2,56 @@ package ratelimit_test
 
 import (
 	"context"
-	"fmt"
-	"log"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/stretchr/testify/assert"
 )
 
-// An LLM client waits for a call's maximum cost, then refunds the surplus. It uses Plans because
-// Keyed and Limiter discard most of a refund while callers are waiting, and the default burst because
-// a refund does not wake a waiter.
-func ExampleWait_refund() {
-	const estimate = 4096
-	callModel := func(context.Context) (used int64) { return 400 }
+// This runs ExampleWait_refund as a batch job against a provider that enforces its limit. The default
+// burst overshoots a window, but must lose only a few jobs. A 10% burst must lose none.
+func TestWaitWithEstimatesAndProviderLimit(t *testing.T) {
+	const jobs = 1000
+	algorithms := []ratelimit.Algorithm{ratelimit.TokenBucket, ratelimit.FixedWindow, ratelimit.SlidingWindow}
+	for seed := range testkit.Seeds(t, uint64(9)) {
+		rnd := rand.New(rand.NewPCG(seed, 0))
+		algorithm := algorithms[seed%3]
+		perMinute := 100_000 + 10_000*rnd.Int64N(5)
+		used := 2000 + rnd.Int64N(2000)
+		workers := 16 + rnd.IntN(64)
+		latency := time.Duration(1+rnd.IntN(10)) * time.Second
+		run := func(limit ratelimit.Limit) (failed int) {
+			synctest.Test(t, func(t *testing.T) {
+				provider := must(ratelimit.NewKeyed(ratelimit.PerMinute(perMinute), ratelimit.WithAlgorithm(algorithm)))
+				callModel := func(ctx context.Context) (int64, error) {
+					if !must(provider.Decide(ctx, "account", used)).Allowed {
+						return 0, errRateLimited
+					}
+					time.Sleep(latency)
+					return used, nil
+				}
+				tokenPlan := plan(t, limit)
+				tokens := must(ratelimit.NewPlans(func(string) *ratelimit.Plan { return tokenPlan }))
+				var took time.Duration
+				failed, took = testkit.RunJob(jobs, workers, func(int) error { return runJob(t.Context(), tokens, callModel) })
+				assert.Less(t, took.Minutes(), 1.3*float64(jobs*used)/float64(perMinute), limit)
+			})
+			return failed
+		}
 
-	plan, err := ratelimit.NewPlan(ratelimit.PerMinute(100_000))
-	if err != nil {
-		panic(err)
-	}
-	tokens, err := ratelimit.NewPlans(func(string) *ratelimit.Plan { return plan })
-	if err != nil {
-		panic(err)
-	}
-	job := func(ctx context.Context) error { // ctx has no deadline
-		if err := ratelimit.Wait(ctx, tokens, "model", estimate); err != nil {
-			return err
+		if failed := run(ratelimit.PerMinute(perMinute)); algorithm == ratelimit.TokenBucket {
+			assert.Zero(t, failed)
+		} else {
+			assert.Less(t, failed, jobs/10)
 		}
-		call, cancel := context.WithTimeout(ctx, time.Minute)
-		defer cancel()
-		used := callModel(call) // 0 if the call failed and was not billed
-		settle, difference := tokens.Refund, estimate-used
-		if used > estimate {
-			settle, difference = tokens.Charge, used-estimate
-		}
-		if err := settle(context.WithoutCancel(ctx), "model", difference); err != nil {
-			log.Print(err) // retrying the job would pay for the call twice
-		}
-		return nil
+		assert.Zero(t, run(ratelimit.PerMinute(perMinute*9/10).WithBurst(perMinute/10)))
 	}
-
-	for range 100 {
-		if err := job(context.Background()); err != nil {
-			panic(err)
-		}
-	}
-	fmt.Println("100 jobs are done, although the burst holds only", 100_000/estimate, "estimates")
-	// Output:
-	// 100 jobs are done, although the burst holds only 24 estimates
 }
 
 // This tests the pattern in ExampleWait_refund. The 64 workers wait for estimates that together

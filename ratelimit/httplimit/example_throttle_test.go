@@ -31,6 +31,7 @@ func (t throttled) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // Limit a client to a known rate. The limiter is inside the retrying transport, so retries count too.
 // Keep maxWait well below the callers' timeout, so that an overloaded client still completes calls.
+// In a batch job, call Wait without a deadline instead.
 func ExampleNewTransport_knownRate() {
 	tries := 0
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

@@ -1,0 +1,83 @@
+package lru_test
+
+import (
+	"context"
+	"maps"
+	"math/rand/v2"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distkit/distkit/internal/sleep"
+	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/lru"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// importDB is a write-only database behind a FIFO connection pool.
+type importDB struct {
+	lru.Store[int, int]
+	pool    chan struct{}
+	latency time.Duration
+
+	mu   sync.Mutex
+	rows map[int]int
+}
+
+func (db *importDB) Save(ctx context.Context, key, value int) error {
+	return db.SaveAll(ctx, map[int]int{key: value})
+}
+
+func (db *importDB) SaveAll(ctx context.Context, rows map[int]int) error {
+	select {
+	case db.pool <- struct{}{}:
+		defer func() { <-db.pool }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if !sleep.For(ctx, db.latency) {
+		return ctx.Err()
+	}
+	db.mu.Lock()
+	defer db.mu.Unlock()
+	maps.Copy(db.rows, rows)
+	return nil
+}
+
+// With the DirtyLimit from docs/batch.md, an import saves every row at close to the database's speed.
+func TestWriteBehindImport(t *testing.T) {
+	for seed := range testkit.Seeds(t, uint64(8)) {
+		rnd := rand.New(rand.NewPCG(seed, 0))
+		connections := 2 + rnd.IntN(7)
+		workers := 1 + rnd.IntN(16)
+		latency := time.Duration(1100+rnd.IntN(3000)) * time.Millisecond
+		synctest.Test(t, func(t *testing.T) {
+			database := &importDB{pool: make(chan struct{}, connections), latency: latency, rows: map[int]int{}}
+			var db lru.Store[int, int] = struct{ lru.Store[int, int] }{database} // hides SaveAll
+			saves, rowsPerSave := 1000, 1
+			if seed%2 == 1 {
+				db = database
+				saves, rowsPerSave = 100, 256
+				workers = 1 // concurrent writers split the batches
+			}
+
+			c, err := lru.NewBacked(10_000, db, lru.Backing[int]{
+				Writes:     lru.WriteBehind,
+				DirtyLimit: 2 * connections * rowsPerSave, // rowsPerSave is 256 with SaveAll, and 1 otherwise
+			})
+			require.NoError(t, err)
+
+			ideal := time.Duration(saves) * latency / time.Duration(connections)
+			start := time.Now()
+			failed, _ := testkit.RunJob(saves*rowsPerSave, workers, func(row int) error { return c.Set(t.Context(), row, row) })
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			require.NoError(t, c.Close(ctx))
+			assert.Zero(t, failed)
+			assert.Equal(t, saves*rowsPerSave, len(database.rows))
+			assert.Less(t, time.Since(start), ideal*13/10)
+		})
+	}
+}
