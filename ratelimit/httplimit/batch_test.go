@@ -29,7 +29,7 @@ func forEachAPI(t *testing.T, limit ratelimit.Limit, styles []headerStyle, maxWo
 	for _, algorithm := range []ratelimit.Algorithm{ratelimit.TokenBucket, ratelimit.FixedWindow} {
 		for _, headers := range styles {
 			api := limitedAPI{limit, algorithm, headers, time.Duration(1+rnd.IntN(300)) * time.Millisecond}
-			workers := maxWorkers - testkit.Amount(rnd, maxWorkers)
+			workers := maxWorkers - rnd.IntN(maxWorkers/4) // large pools are the hard case
 			synctest.Test(t, func(t *testing.T) {
 				t.Logf("%v, %d workers", api, workers)
 				f(t, api, workers)

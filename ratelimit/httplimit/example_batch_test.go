@@ -29,7 +29,7 @@ func hasRetryTime(h http.Header) bool {
 	resets := func(q httplimit.Quota) bool { return q.Remaining == 0 && q.Reset != ratelimit.InfDuration }
 	return h.Get("Retry-After") != "" || h.Get("Retry-After-Ms") != "" ||
 		slices.ContainsFunc(httplimit.Quotas(h), resets) ||
-		h.Get("X-GitHub-Request-Id") != "" // implies one minute
+		h.Get("X-GitHub-Request-Id") != "" // the transport knows GitHub's one-minute delay
 }
 
 // A batch job that does not know the server's limit needs more retries and a longer wait than the

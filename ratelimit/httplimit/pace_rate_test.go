@@ -44,11 +44,24 @@ func TestPacingWithSharedFastLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := limitedAPI{ratelimit.PerSecond(10), ratelimit.TokenBucket, ietfHeaders, 20 * time.Millisecond}
 		server, rejections := api.start(t)
-		testkit.RunJob(processes, processes, func(int) error {
-			runCalls(t, items, 2, httplimit.NewTransport(server, httplimit.WithPacing()))
+		_, took := testkit.RunJob(processes, processes, func(int) error {
+			failed, _ := runCalls(t, items, 2, httplimit.NewTransport(server, httplimit.WithPacing()))
+			assert.Less(t, failed, items/50)
 			return nil
 		})
 		assert.Less(t, rejections.Load(), int64(processes*items/9))
+		assert.Less(t, took, api.idealTime(processes*items, processes)*13/10)
+	})
+}
+
+// An exhausted bucket gets time to refill two events, rather than the second that it reports.
+func TestPacingWithExhaustedFastLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := roundTripFunc(func(*http.Request) (*http.Response, error) {
+			return responseWith(http.StatusOK, "RateLimit", `"a";r=0;t=1`, "RateLimit-Policy", `"a";q=10;w=1`), nil
+		})
+		_, took := runCalls(t, 2, 1, httplimit.NewTransport(server, httplimit.WithPacing()))
+		assert.Equal(t, 200*time.Millisecond, took)
 	})
 }
 
