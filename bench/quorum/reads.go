@@ -35,7 +35,7 @@ func reads() []bar.Row {
 	}, {
 		Name: "`Read`, 1 of 3 replicas", Ours: read(bar.Must(quorum.New(3, 1, 3)), names(3), "", 1),
 		Peers: bar.Peers{"failsafe-go": hedged()},
-		Note:  "distkit's default failover, without `WithHedge`, against a hedge policy; neither fires",
+		Note:  "distkit uses its default failover, not `WithHedge`, and failsafe-go uses a hedge policy; neither makes a second call",
 	}}
 }
 

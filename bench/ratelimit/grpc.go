@@ -22,7 +22,7 @@ import (
 // go-grpc-middleware has no notion of keys, so per-client limits need a map of limiters. That map
 // never evicts, so it does less work than a Keyed.
 func interceptor(name string, theirs func(newLimiter func() allowFunc) limiterFunc, opts ...grpclimit.Option) bar.Row {
-	return bar.Row{Name: name, Note: "distkit also tracks and evicts keys", Ours: func() bar.Op {
+	return bar.Row{Name: name, Note: "distkit always looks up a key, and evicts idle ones", Ours: func() bar.Op {
 		return intercept(bar.Must(grpclimit.New(bar.Must(ratelimit.NewKeyed(ratelimit.PerHour(hugeBurst))), opts...)).UnaryServer)
 	}, Peers: bar.Peers{"go-grpc-middleware with x/time/rate": func() bar.Op {
 		return intercept(middleware.UnaryServerInterceptor(theirs(newXTime)))

@@ -75,7 +75,7 @@ var build = bar.Row{Name: "`New`, 100 nodes with 512 tokens each", Ours: func() 
 	return func(int) uint64 { return uint64(newRing(100).Len()) }
 }, Peers: bar.Peers{"groupcache": func() bar.Op {
 	return func(int) uint64 { return bar.Count(newGroupcache(100, tokens).IsEmpty()) }
-}}, Note: "groupcache defaults to 50 tokens"}
+}}, Note: "both use 512 tokens; groupcache defaults to 50"}
 
 const extra = "extra.example.com:8080"
 
@@ -96,7 +96,7 @@ var change = bar.Row{Name: "`Add` and `Remove`, 100 nodes with 512 tokens each",
 		bar.Check(r.Remove(member(extra)))
 		return 1
 	}
-}}, Note: "stathat defaults to 20 tokens"}
+}}, Note: "both use 512 tokens; stathat defaults to 20"}
 
 // rebalance uses one replica per partition, because buraksezer assigns only one owner to each.
 var rebalance = bar.Row{Name: "`Table.Rebalance`, a node joins and leaves, 100 nodes, 4,096 partitions", Ours: func() bar.Op {
