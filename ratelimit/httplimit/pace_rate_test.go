@@ -3,6 +3,7 @@ package httplimit_test
 import (
 	"math/rand/v2"
 	"net/http"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -51,6 +52,39 @@ func TestPacingWithSharedFastLimit(t *testing.T) {
 		})
 		assert.Less(t, rejections.Load(), int64(processes*items/9))
 		assert.Less(t, took, api.idealTime(processes*items, processes)*13/10)
+	})
+}
+
+// Without a burst, two processes collide even below the stated rate. If they return to that rate soon
+// after each rejection, they lose over 10% of their items.
+func TestPacingWithSharedBurstOfOne(t *testing.T) {
+	const processes, workers, items, jobs = 2, 2, 300, 6
+	var lost atomic.Int64
+	for seed := range testkit.Seeds(t, uint64(jobs)) {
+		rnd := rand.New(rand.NewPCG(seed, 0))
+		latency := time.Duration(1+rnd.IntN(100)) * time.Millisecond
+		api := limitedAPI{ratelimit.PerSecond(3).WithBurst(1), ratelimit.TokenBucket, ietfHeaders, latency}
+		synctest.Test(t, func(t *testing.T) {
+			server, _ := api.start(t)
+			testkit.RunJob(processes, processes, func(int) error {
+				failed, _ := runCalls(t, items, workers, httplimit.NewTransport(server, httplimit.WithPacing()))
+				lost.Add(int64(failed))
+				return nil
+			})
+		})
+	}
+	assert.Less(t, lost.Load(), int64(jobs*processes*items/16))
+}
+
+// A serial client is never rejected, so it keeps following the stated rate.
+func TestPacingSerialClientWithBurstOfOne(t *testing.T) {
+	const items = 300
+	synctest.Test(t, func(t *testing.T) {
+		api := limitedAPI{ratelimit.PerSecond(10).WithBurst(1), ratelimit.TokenBucket, ietfHeaders, 10 * time.Millisecond}
+		server, rejections := api.start(t)
+		_, took := runCalls(t, items, 1, httplimit.NewTransport(server, httplimit.WithPacing()))
+		assert.Zero(t, rejections.Load())
+		assert.Less(t, took, api.idealTime(items, 1)*22/10)
 	})
 }
 
