@@ -103,23 +103,33 @@ func overLimit(resp *http.Response) bool {
 	return known
 }
 
-// retryable reports whether a response is an error that a retry might fix. Stripe's and OpenAI's
-// should-retry headers take precedence over the status code.
+// retryable reports whether a response is an error that a retry might fix. The server's advice takes
+// precedence over the status code.
 func retryable(resp *http.Response) bool {
 	if resp.StatusCode < http.StatusBadRequest {
 		return false
 	}
-	advice := cmp.Or(resp.Header.Get("Stripe-Should-Retry"), resp.Header.Get("X-Should-Retry"))
-	if advice == "true" || advice == "false" {
-		return advice == "true"
+	if retry, given := retryAdvice(resp.Header); given {
+		return retry
 	}
 	return resp.StatusCode == http.StatusServiceUnavailable || overLimit(resp)
+}
+
+// retryAdvice returns the value of Stripe's or OpenAI's should-retry header, if there is one.
+func retryAdvice(h http.Header) (retry, given bool) {
+	advice := cmp.Or(h.Get("Stripe-Should-Retry"), h.Get("X-Should-Retry"))
+	return advice == "true", advice == "true" || advice == "false"
+}
+
+// backoffCeiling returns the upper bound of the exponential backoff. try is 0 for the first retry.
+func backoffCeiling(try int) time.Duration {
+	return min(maxBackoff, firstBackoff<<min(try, 10))
 }
 
 // retryWait computes the delay before a retry. minWait is the delay that the response specifies, or
 // 0. wait is the delay to use, including backoff and jitter. try is 0 for the first retry.
 func retryWait(resp *http.Response, try int) (minWait, wait time.Duration) {
-	backoff := min(maxBackoff, firstBackoff<<min(try, 10))
+	backoff := backoffCeiling(try)
 	minWait, known := requestedWait(resp)
 	if !known {
 		return 0, rand.N(backoff)

@@ -15,6 +15,11 @@ func closeBody(r *http.Request) {
 	}
 }
 
+// replayable reports whether r has no body, or one that rewind can recreate.
+func replayable(r *http.Request) bool {
+	return r.Body == nil || r.Body == http.NoBody || r.GetBody != nil
+}
+
 // rewind returns a copy of r with a fresh body for a retry, or r itself if it has no GetBody.
 func rewind(r *http.Request) (*http.Request, error) {
 	if r.GetBody == nil {
