@@ -1,0 +1,115 @@
+package lru_test
+
+import (
+	"context"
+	"errors"
+	"math"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distkit/distkit/lru"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// newWithMaxSaves returns a write-behind cache whose saves and deletes first call write.
+func newWithMaxSaves(t *testing.T, maxSaves int, write func(key int) error) *lru.Backed[int, int] {
+	s := newFakeStore(t, nil)
+	s.allowOverlap = true
+	s.beforeCall = func(_ context.Context, _ string, key int) error { return write(key) }
+	return must(lru.NewBacked(1000, s, lru.Backing[int]{Writes: lru.WriteBehind, MaxSaves: maxSaves}))
+}
+
+// Quick calls, slow calls, deletes and retries reach the limit and never exceed it.
+func TestMaxSaves(t *testing.T) {
+	const keys = 400
+	for _, maxSaves := range []int{1, 2, 8, 32, 300, math.MaxInt} {
+		for _, latency := range []time.Duration{20 * time.Millisecond, 3 * time.Second} {
+			synctest.Test(t, func(t *testing.T) {
+				var mu sync.Mutex
+				var running, peak, calls int
+				c := newWithMaxSaves(t, maxSaves, func(int) error {
+					mu.Lock()
+					running++
+					peak = max(peak, running)
+					mu.Unlock()
+					time.Sleep(latency)
+
+					mu.Lock()
+					defer mu.Unlock()
+					running--
+					calls++
+					if calls%5 == 0 {
+						return errors.New("deadlock detected")
+					}
+					return nil
+				})
+				for key := 0; key < keys; key += 2 {
+					require.NoError(t, c.Set(t.Context(), key, 1))
+					require.NoError(t, c.Delete(t.Context(), key+1))
+				}
+				time.Sleep(10 * time.Second)
+				require.NoError(t, c.Close(timeoutCtx(t, time.Hour)))
+				assert.Equal(t, min(maxSaves, keys), peak, "latency %v", latency)
+			})
+		}
+	}
+}
+
+// Both first attempts and retries are always ready, and every key must still get its turns.
+func TestMaxSavesWithSteadyRetries(t *testing.T) {
+	const rejected, healthy, period = 300, 20, 5 * time.Minute
+	for _, maxSaves := range []int{1, 2, 4} {
+		synctest.Test(t, func(t *testing.T) {
+			var attempts [rejected + healthy]atomic.Int64
+			c := newWithMaxSaves(t, maxSaves, func(key int) error {
+				attempts[key].Add(1)
+				time.Sleep(300 * time.Millisecond)
+				if key < rejected {
+					return errors.New("constraint violation")
+				}
+				return nil
+			})
+			for key := range rejected {
+				require.NoError(t, c.Set(t.Context(), key, 1))
+			}
+			for i := range 3 {
+				for start := time.Now(); time.Since(start) < period; time.Sleep(time.Second) {
+					for key := range healthy {
+						require.NoError(t, c.Set(t.Context(), rejected+key, 1))
+					}
+				}
+				for key := range attempts {
+					require.Positive(t, attempts[key].Swap(0), "MaxSaves %d, period %d, key %d", maxSaves, i, key)
+				}
+			}
+			assert.Error(t, c.Close(timeoutCtx(t, time.Second)))
+			time.Sleep(time.Second) // let the last saves return
+		})
+	}
+}
+
+// If timed-out calls counted, MaxSaves dead connections would stop all saving.
+func TestMaxSavesWithTimedOutCall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		release := make(chan struct{})
+		defer close(release)
+		var calls atomic.Int64
+		c := newWithMaxSaves(t, 1, func(int) error {
+			if calls.Add(1) == 1 {
+				<-release
+				return errors.New("connection reset")
+			}
+			return nil
+		})
+		require.NoError(t, c.Set(t.Context(), 1, 1))
+		require.NoError(t, c.Set(t.Context(), 2, 1))
+
+		start := time.Now()
+		require.NoError(t, c.Close(timeoutCtx(t, time.Hour)))
+		assert.InDelta(t, time.Minute, time.Since(start), float64(5*time.Second))
+	})
+}
