@@ -103,8 +103,10 @@ func (b *Backed[K, V]) WriteTo(w io.Writer) (int64, error) {
 
 // ReadFrom replaces the cached values with data written by any cache type; see [Cache.ReadFrom].
 // Dirty values are kept. If the store has changed since the data was written, stale values are
-// served until they expire, and Update writes results based on them. To avoid that, see
-// https://github.com/distkit/distkit/blob/main/docs/lru/eviction.md#persist-the-cache-across-restarts.
+// served until they expire, and Update writes results based on them. To avoid that, call Close
+// before WriteTo, and delete the restored file before serving requests, so that it cannot be
+// restored again after a crash. If other processes write to the store, save only the keys from
+// [Backed.Snapshot], and reload them with [Backed.GetMany].
 //
 // With RefreshAhead, the first Get of each restored key triggers a refresh.
 func (b *Backed[K, V]) ReadFrom(r io.Reader) (int64, error) { return b.ReadFromAged(r, 0) }

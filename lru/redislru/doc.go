@@ -24,6 +24,10 @@
 // staleness bound set by [WithMaxStaleness]. [WithSecondLevel] adds a shared L2 cache in Redis,
 // which uses leases so that only one process loads a missing key.
 //
+// If a writer crashes or is cut off from Redis, other processes can serve the old value until it
+// expires. Set [WithTTL], five minutes by default, to the longest staleness that you can tolerate.
+// An L2 cache adds its own TTL to that bound.
+//
 // Most programs need only [New], [Cache.Get], [Cache.Set], [Cache.Delete], [Cache.Flush] and
 // [Cache.Close]. Programs that write to the database without a Cache call [Invalidate].
 //
