@@ -8,8 +8,11 @@ import (
 // ClickHouse, Impala and Velox can read. It accepts [WithMaxBytes] and [WithPowerOfTwo].
 //
 // Parquet selects blocks and bits directly from the key's XXH64 hash. Pass only that hash to
-// AddHash, and do not use it to shard keys across filters. For how to encode column values as keys,
-// see https://github.com/distkit/distkit/blob/main/docs/bloom.md.
+// AddHash, and do not use it to shard keys across filters.
+//
+// A key is a column value in its PLAIN encoding: a number's little-endian bytes at the column's
+// width, or a byte array without its length prefix. For the list of types, see
+// https://github.com/distkit/distkit/blob/main/docs/bloom.md#read-and-write-parquet-bloom-filters.
 //
 // The format requires filters to be smaller than 2 GiB. Some readers accept at most 128 MiB, and
 // some require WithPowerOfTwo.
