@@ -24,6 +24,14 @@
 // See https://github.com/distkit/distkit/blob/main/docs/cms.md for recipes and measured accuracy,
 // and https://github.com/distkit/distkit/blob/main/docs/formats.md for the serialization formats.
 //
+// # Sharing between processes
+//
+// Merge adds counts, so merging the same events twice, as in a retried write, counts them twice.
+// Have each process store its own sketch for each period, overwriting it on every save, under an ID
+// that changes when the process restarts. To answer a query, merge the stored sketches into a new
+// one, and do not store the result. For a complete program, see
+// https://github.com/distkit/distkit/blob/main/docs/hll.md#share-sketches-between-processes.
+//
 // # Accuracy
 //
 // A [Sketch] has depth rows of width counters. It overcounts by more than e/width times the total

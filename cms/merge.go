@@ -41,6 +41,9 @@ func (s *Sketch) checkCompatible(other *Sketch, op string) error {
 // Merge adds other's counts to s. Unless the sketches are conservative, the result is identical to
 // a single sketch of both streams.
 //
+// Events that are merged twice count twice. Store one Sketch per process run and period, and merge
+// them only to answer a query.
+//
 // It returns [ErrIncompatible] and leaves s unchanged if the dimensions, counter sizes, secrets or
 // WithConservative settings differ.
 func (s *Sketch) Merge(other *Sketch) error {

@@ -8,6 +8,9 @@ import (
 // Merge adds other's counts to t. The item bounds and MinCount then hold for the combined stream,
 // and MinCount is roughly the sum of the two previous values. Merge is commutative.
 //
+// Events that are merged twice count twice. Store one TopK per process run and period, and merge
+// them only to answer a query.
+//
 // It returns [ErrIncompatible] and leaves t unchanged if k, the number of counters or the secret
 // differs.
 func (t *TopK) Merge(other *TopK) error {

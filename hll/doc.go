@@ -27,7 +27,10 @@
 //
 // All types are safe for concurrent reads. Writes require exclusive access, except on [Concurrent].
 //
-// See https://github.com/distkit/distkit/blob/main/docs/hll.md for recipes, including sharing
-// sketches between processes, and https://github.com/distkit/distkit/blob/main/docs/formats.md for
-// the serialization formats.
+// To count across processes, have each one store its own sketch for each period, under an ID that
+// changes when it restarts, and merge them to answer a query. Processes that update a single stored
+// sketch can overwrite each other's keys.
+//
+// See https://github.com/distkit/distkit/blob/main/docs/hll.md for recipes, and
+// https://github.com/distkit/distkit/blob/main/docs/formats.md for the serialization formats.
 package hll

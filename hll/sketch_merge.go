@@ -246,8 +246,8 @@ func (s *Sketch) Reduce(precision int) error {
 }
 
 // Union returns a new sketch of the union of its arguments. The result has the lowest precision
-// among the dense sketches; empty and sparse sketches do not lower it. It inherits their secret but
-// no other options.
+// among the nonempty dense sketches, or the highest precision if there are none. It inherits their
+// secret but no other options.
 //
 // Union returns [ErrIncompatible] if the secrets differ or any argument is the zero Sketch. It also
 // fails if there are no arguments.
