@@ -13,7 +13,9 @@ type cursor struct {
 }
 
 // PutHash sets the version at position h. The version can be any digest that all replicas compute
-// the same way.
+// the same way. Different values with the same version, such as writes with tied timestamps, look
+// equal and are never repaired. If ties are possible, use [Tree.Put] with a version that includes
+// the value.
 //
 // Compute h with distkit.Hash, or with distkit.Secret.Hash if the tree uses [WithSecret]. For
 // integer keys, use the corresponding HashInteger, as package ring does.

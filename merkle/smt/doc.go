@@ -21,7 +21,7 @@
 // bound the cost of decoding and verification. An attacker who chooses keys needs 2^k hashes to
 // lengthen a path by k levels. The empty map's root is all zeros, so take care not to verify
 // against an uninitialized root. The tree provides no confidentiality: a guessed key and value can
-// be checked against a neighbor's proof.
+// be checked against a neighbor's proof, so add a random salt to values that must stay private.
 //
 // The tree, proofs and pages, and their compatibility with celestiaorg/smt and ics23, are specified
 // in https://github.com/distkit/distkit/blob/main/docs/formats.md.
