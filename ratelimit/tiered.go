@@ -23,7 +23,12 @@ import (
 // burst bucket and the pool.
 //
 // Allocated events are also charged to the pool, which goes negative rather than reject them. A
-// bursting partition therefore cannot take a neighbor's allocation.
+// request that fits in the allocated bucket is therefore unaffected by other partitions. A larger
+// one needs the pool and can starve while a neighbor bursts, so make the allocated limit's burst
+// cover the largest cost.
+//
+// Once its burst bucket is empty, a partition gets only its allocated rate, even on an idle node.
+// Size that bucket for the longest burst that you want to allow.
 //
 // Result.Limit is the combined size of both buckets, and Result.Remaining is the number of events
 // available now.

@@ -21,8 +21,9 @@ type KeyFunc func(*http.Request) (string, error)
 // For a request from a trusted proxy, the key is the rightmost X-Forwarded-For address that is not
 // itself a trusted proxy. Entries to the left of it can be spoofed and are ignored. Trust only
 // your own proxies, because 0.0.0.0/0 lets clients choose their key. The proxy must also add the
-// client's address, which nginx and HAProxy do not do by default. For proxy settings, see
-// https://github.com/distkit/distkit/blob/main/docs/ratelimit/http.md#behind-a-load-balancer.
+// client's address, which nginx and HAProxy do not do by default. Set "option forwardfor" in
+// HAProxy, or "proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for" in nginx. For other
+// settings, see https://github.com/distkit/distkit/blob/main/docs/ratelimit/http.md#behind-a-load-balancer.
 //
 // A client on a Unix socket is treated as 127.0.0.1, as is the "unix:" entry that nginx writes for
 // one. To trust a proxy on a Unix socket, pass 127.0.0.1/32.

@@ -52,8 +52,9 @@ type Slots struct {
 // see [ratelimit.NewSlots]. It does not connect to Redis. [WithAlgorithm] and [WithLease] do not
 // apply. A Slots can share a prefix with a Limiter or a Quotas.
 //
-// Slots uses more Redis commands than the other types. See
-// https://github.com/distkit/distkit/blob/main/docs/ratelimit/redis.md for the ACL.
+// Slots uses more Redis commands than the other types, so an ACL must also allow ZADD, ZREM, ZCOUNT,
+// ZSCORE, ZREMRANGEBYSCORE and PEXPIRE. For the full ACL, see
+// https://github.com/distkit/distkit/blob/main/docs/ratelimit/redis.md#acl.
 func NewSlots(c redis.Scripter, size func(key string) int, opts ...Option) (*Slots, error) {
 	if size == nil {
 		return nil, errors.New("redislimit: function passed to NewSlots must not be nil")
