@@ -12,8 +12,9 @@ import (
 // are safe for concurrent use.
 //
 // Replacing the ring moves no data and affects only this process. A data store must write to both
-// the old and the new owners until every process has switched; see
-// https://github.com/distkit/distkit/blob/main/docs/ring.md#move-data-to-a-new-ring.
+// the old and the new owners until every process has switched; see [Move]. In a cache, a key that
+// returns to an earlier owner, as after a brief outage, can find a stale value there. Give entries a
+// TTL to bound the staleness.
 //
 // The zero Live holds an empty ring with default options. A Live must not be copied.
 type Live struct {

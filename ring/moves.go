@@ -10,8 +10,13 @@ import (
 	"github.com/distkit/distkit/internal/hash64"
 )
 
-// Move is a range of positions whose preference list changes. To apply moves to a running store, see
-// https://github.com/distkit/distkit/blob/main/docs/ring.md#move-data-to-a-new-ring.
+// Move is a range of positions whose preference list changes.
+//
+// To apply moves to a running store, write to both the old and the new owners, copy each range to
+// the nodes in [Move.Gained] without overwriting newer versions, and switch reads to the new owners.
+// Then stop writing to the old ones, and delete the range from the nodes in [Move.Lost]. Finish each
+// step on every process before starting the next. For the quorums and precautions that each step
+// needs, see https://github.com/distkit/distkit/blob/main/docs/ring.md#move-data-to-a-new-ring.
 type Move struct {
 	Range    Range
 	From, To []string // the preference lists before and after
