@@ -2,7 +2,7 @@
 // It stores its state in Redis (5 or later) or Valkey, standalone or clustered. Rate limits use
 // token buckets (GCRA), fixed windows or sliding windows.
 //
-//	client := redis.NewClient(&redis.Options{Addr: addr, ContextTimeoutEnabled: true, DialerRetries: 1, DisableIdentity: true})
+//	client := redis.NewClient(&redis.Options{Addr: addr})
 //	limiter, err := redislimit.New(client, ratelimit.PerMinute(600).WithBurst(60), redislimit.WithPrefix("api:"))
 //	...
 //	r, err := limiter.Decide(ctx, account, 1)

@@ -85,6 +85,7 @@ func (o options) runStep(ctx context.Context, out io.Writer) error {
 
 	var urls balancer
 	for range o.instances {
+		// Failing fast keeps an -outage run shorter than the cache's two-second staleness bound.
 		client := redis.NewClient(&redis.Options{Addr: store.Addr(), ContextTimeoutEnabled: true, DialerRetries: 1})
 		defer client.Close()
 		handler, err := steps[o.step](db, client)
