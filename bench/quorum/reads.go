@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/distkit/distkit/bench/bar"
 	"github.com/distkit/distkit/quorum"
@@ -12,7 +13,10 @@ import (
 	"github.com/grafana/dskit/ring"
 )
 
-const goroutineBaseline = "baseline (goroutines and a channel)"
+const (
+	goroutineBaseline = "baseline (goroutines and a channel)"
+	failoverBaseline  = "baseline (goroutine, timer and channel)"
+)
 
 func reads() []bar.Row {
 	majority := func(n int) *quorum.Coordinator { return bar.Must(quorum.New(n, n/2+1, n/2+1)) }
@@ -34,8 +38,8 @@ func reads() []bar.Row {
 		Peers: bar.Peers{"dskit": untilQuorum(zoned, "", 4), goroutineBaseline: handWritten(six, "")},
 	}, {
 		Name: "`Read`, 1 of 3 replicas", Ours: read(bar.Must(quorum.New(3, 1, 3)), names(3), "", 1),
-		Peers: bar.Peers{"failsafe-go": hedged()},
-		Note:  "distkit uses its default failover, not `WithHedge`, and failsafe-go uses a hedge policy; neither makes a second call",
+		Peers: bar.Peers{"failsafe-go": hedged(), failoverBaseline: handWrittenFailover(names(3))},
+		Note:  "distkit also skips hung replicas, and keeps the context open for a streamed value",
 	}}
 }
 
@@ -138,6 +142,39 @@ func handWritten(nodes []string, bad string) bar.Setup {
 			}
 		}
 		panic("no quorum")
+	})
+}
+
+// handWrittenFailover is the baseline for a read that needs one response. It calls a replica on a new
+// goroutine, and calls the next if that one fails or a timer expires. As with the other sides,
+// the first call succeeds.
+func handWrittenFailover(nodes []string) bar.Setup {
+	const failoverDelay = time.Second
+	type reply struct {
+		value int
+		err   error
+	}
+	return perRequest(func(parent context.Context) uint64 {
+		ctx, cancel := context.WithCancel(parent)
+		defer cancel()
+		replies := make(chan reply, len(nodes))
+		timer := time.NewTimer(failoverDelay)
+		defer timer.Stop()
+		for range nodes {
+			go func() {
+				v, err := callReplica(ctx, false)
+				replies <- reply{v, err}
+			}()
+			select {
+			case r := <-replies:
+				if r.err == nil {
+					return uint64(r.value)
+				}
+			case <-timer.C:
+			}
+			timer.Reset(failoverDelay)
+		}
+		panic("no replica responded")
 	})
 }
 

@@ -49,9 +49,21 @@ func throttled(limit ratelimit.Limit) limiter {
 
 // ulule counts events in fixed windows.
 func ulule(limit ratelimit.Limit) limiter {
+	return func(prefix string) decision { return ululeDecision(client(), limit, prefix) }
+}
+
+// pipelinedUlule is ulule on go-redis's experimental AutoPipeline, which batches concurrent calls as
+// distkit does.
+func pipelinedUlule(limit ratelimit.Limit) limiter {
 	return func(prefix string) decision {
-		s := bar.Must(store.NewStoreWithOptions(client(), window.StoreOptions{Prefix: prefix}))
-		l := window.New(s, window.Rate{Period: 24 * limit.Period, Limit: limit.Burst})
-		return func(ctx context.Context, key string) bool { return !bar.Must(l.Get(ctx, key)).Reached }
+		pipeliner := bar.Must(client().AutoPipeline())
+		bar.Defer(func() { bar.Check(pipeliner.Close()) })
+		return ululeDecision(pipeliner, limit, prefix)
 	}
+}
+
+func ululeDecision(c store.Client, limit ratelimit.Limit, prefix string) decision {
+	s := bar.Must(store.NewStoreWithOptions(c, window.StoreOptions{Prefix: prefix}))
+	l := window.New(s, window.Rate{Period: 24 * limit.Period, Limit: limit.Burst})
+	return func(ctx context.Context, key string) bool { return !bar.Must(l.Get(ctx, key)).Reached }
 }

@@ -1,7 +1,7 @@
 // Package redislimit compares distkit's Redis limiter with redis_rate (the usual choice in Go),
 // throttled and ulule. All use the same client library and one local redis-server, which shares the
-// machine's cores with the clients. If redis-server is not installed, Suite prints a message and
-// measures nothing.
+// machine's cores with the clients. ulule, the fastest of them, also runs on that library's experimental
+// AutoPipeline. If redis-server is not installed, Suite prints a message and measures nothing.
 //
 // The "denied" row measures rejections. In the other rows, every event is allowed and no key's
 // bucket refills completely during the run.
@@ -23,6 +23,8 @@ import (
 const (
 	callers  = 64
 	keyCount = 10_000 // distinct keys in the multi-key rows
+
+	pipelinedPeer = "ulule (`AutoPipeline`)"
 )
 
 var (
@@ -46,6 +48,7 @@ func Suite() bar.Suite {
 	row := func(ctx context.Context, name string, goroutines, keys int, limit ratelimit.Limit, opts ...redislimit.Option) bar.Row {
 		return bar.Row{Name: name, Goroutines: goroutines, Ours: decideSetup(ctx, ours(limit, opts...), keys), Peers: bar.Peers{
 			"redis_rate": decideSetup(ctx, redisRate(limit), keys), "throttled": decideSetup(ctx, throttled(limit), keys), "ulule": decideSetup(ctx, ulule(limit), keys),
+			pipelinedPeer: decideSetup(ctx, pipelinedUlule(limit), keys),
 		}}
 	}
 	one := row(ctx, "`Decide`, 1 goroutine", 1, keyCount, allowAll)
@@ -53,11 +56,14 @@ func Suite() bar.Suite {
 	request := row(requestCtx, "`Decide`, 1 goroutine, cancelable context", 1, keyCount, allowAll)
 	request.Note = "distkit calls Redis on a separate goroutine, so that a canceled caller returns immediately"
 	many := row(requestCtx, "`Decide`, 64 goroutines, cancelable context", callers, keyCount, allowAll)
+	many.Note = "distkit uses GCRA and returns on cancellation; go-redis's `AutoPipeline` is experimental"
+	unpipelined := row(requestCtx, many.Name+", vs. a default client", callers, keyCount, allowAll)
+	delete(unpipelined.Peers, pipelinedPeer)
 	denied := row(ctx, "`Decide`, denied, 64 goroutines, 1 key", callers, 1, onePerDay)
 	denied.Note = "distkit caches the denial locally; the others call Redis"
 	leased := row(ctx, "`Decide` with `WithLease`, 64 goroutines, 1 key", callers, 1, allowAll, redislimit.WithLease(10_000, 100*time.Millisecond))
 	leased.Note = "distkit leases 10,000 events per Redis call"
-	s.Rows = []bar.Row{one, request, many, denied, leased}
+	s.Rows = []bar.Row{one, request, many, unpipelined, denied, leased}
 	return s
 }
 

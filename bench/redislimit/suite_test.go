@@ -16,7 +16,11 @@ func TestLimitersEnforceLimit(t *testing.T) {
 	if redisserver.Installed() == "" {
 		t.Skip("redis-server is not installed")
 	}
-	for name, l := range map[string]limiter{"distkit": ours(onePerDay), "redis_rate": redisRate(onePerDay), "throttled": throttled(onePerDay), "ulule": ulule(onePerDay)} {
+	defer bar.CleanUp()
+	for name, l := range map[string]limiter{
+		"distkit": ours(onePerDay), "redis_rate": redisRate(onePerDay), "throttled": throttled(onePerDay),
+		"ulule": ulule(onePerDay), pipelinedPeer: pipelinedUlule(onePerDay),
+	} {
 		decide := l("test-" + name + ":")
 		if !decide(ctx, "a") || decide(ctx, "a") || !decide(ctx, "b") {
 			t.Errorf("%s does not enforce a limit of 1 per day", name)
