@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// idleDivisor divides maxStall to give the time after which an unused host is forgotten.
+// idleDivisor divides maxStall to give the time after which an unused host's stall and budget are reset.
 const idleDivisor = 10
 
 // batchHosts holds a batch client's state for each host that it has used recently.
@@ -17,7 +17,7 @@ type batchHosts struct {
 
 	mu      sync.Mutex
 	byName  map[string]*batchHost
-	sweptAt time.Time // when idle hosts were last removed
+	sweptAt time.Time // when unused hosts were last removed
 }
 
 // batchHost is the state that a batch client's calls to one host share.
@@ -31,7 +31,7 @@ type batchHost struct {
 }
 
 // acquire begins a call to the named host, or returns an error if the host is dead. A call that fails
-// here does not count as a use, so a dead host is eventually forgotten and tried again.
+// here does not count as a use, so a dead host eventually becomes idle and is tried again.
 func (hs *batchHosts) acquire(name string) (*batchHost, error) {
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
@@ -39,8 +39,11 @@ func (hs *batchHosts) acquire(name string) (*batchHost, error) {
 	hs.sweep(now)
 
 	h := hs.byName[name]
-	if h == nil || hs.isIdle(h, now) {
-		h = hs.add(name, now)
+	switch {
+	case h == nil:
+		h = hs.add(name, now, false)
+	case h.unusedFor(now) > hs.maxStall/idleDivisor: // a pause in the job must not count as a stall
+		h = hs.add(name, now, h.progress.hasResponded())
 	}
 	if h.progress.isDead() {
 		return nil, fmt.Errorf("httplimit: request not sent, because the host has accepted none for over %v", hs.maxStall)
@@ -59,25 +62,29 @@ func (hs *batchHosts) release(h *batchHost) {
 }
 
 // add stores fresh state for the named host. The caller must hold hs.mu.
-func (hs *batchHosts) add(name string, now time.Time) *batchHost {
+func (hs *batchHosts) add(name string, now time.Time, responded bool) *batchHost {
 	if hs.byName == nil {
 		hs.byName = map[string]*batchHost{}
 	}
-	h := &batchHost{budget: newBlockingBudget(), progress: newHostProgress(hs.maxStall, now)}
+	h := &batchHost{budget: newBlockingBudget(), progress: newHostProgress(hs.maxStall, now, responded)}
 	hs.byName[strings.Clone(name)] = h // the caller may reuse the memory of its URL
 	return h
 }
 
-// sweep removes the idle hosts, at most once per maxStall. The caller must hold hs.mu.
+// sweep removes the hosts that have been unused for maxStall, at most once in that time. The caller must
+// hold hs.mu.
 func (hs *batchHosts) sweep(now time.Time) {
 	if now.Sub(hs.sweptAt) <= hs.maxStall {
 		return
 	}
-	maps.DeleteFunc(hs.byName, func(_ string, h *batchHost) bool { return hs.isIdle(h, now) })
+	maps.DeleteFunc(hs.byName, func(_ string, h *batchHost) bool { return h.unusedFor(now) > hs.maxStall })
 	hs.sweptAt = now
 }
 
-// isIdle reports whether h's state is obsolete. Otherwise, a pause in the job would count as a stall.
-func (hs *batchHosts) isIdle(h *batchHost, now time.Time) bool {
-	return h.calls == 0 && now.Sub(h.usedAt) > hs.maxStall/idleDivisor
+// unusedFor returns how long h has had no calls. The caller must hold batchHosts.mu.
+func (h *batchHost) unusedFor(now time.Time) time.Duration {
+	if h.calls > 0 {
+		return 0
+	}
+	return now.Sub(h.usedAt)
 }

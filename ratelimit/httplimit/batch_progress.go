@@ -37,8 +37,14 @@ type hostProgress struct {
 	blocked        bool      // during this stall, a call has failed that is not suspect
 }
 
-func newHostProgress(maxStall time.Duration, now time.Time) *hostProgress {
-	return &hostProgress{maxStall: maxStall, start: now, acceptedAt: now}
+func newHostProgress(maxStall time.Duration, now time.Time, responded bool) *hostProgress {
+	return &hostProgress{maxStall: maxStall, start: now, acceptedAt: now, responded: responded}
+}
+
+func (p *hostProgress) hasResponded() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.responded
 }
 
 // hostStatus tells a call how to proceed after a failed attempt.

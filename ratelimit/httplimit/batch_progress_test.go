@@ -2,6 +2,7 @@ package httplimit_test
 
 import (
 	"context"
+	"errors"
 	"io"
 	"math"
 	"net/http"
@@ -126,6 +127,45 @@ func TestBatchClientAfterIdlePeriod(t *testing.T) {
 		require.NoError(t, getItem(client, 0))
 		time.Sleep(2 * maxStall)
 		assert.NoError(t, getItem(client, 1))
+	})
+}
+
+// A pause in the job does not make the host's address look wrong.
+func TestBatchClientWithOutageAfterIdlePeriod(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const pause = maxStall / 2
+		client := batchClient(withOutage(failWith(errRefused), pause, pause+5*time.Minute))
+		require.NoError(t, getItem(client, 0))
+		time.Sleep(pause)
+		assert.NoError(t, getItem(client, 1))
+	})
+}
+
+// With a deadline on each request, items that always fail do not take over the pool.
+func TestBatchClientWithManyFailingItems(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const items, workers, broken, deadline = 1000, 4, 20, 5 * time.Minute
+		client := batchClient(roundTripFunc(func(r *http.Request) (*http.Response, error) {
+			time.Sleep(100 * time.Millisecond)
+			if r.URL.Path == "/broken" {
+				return responseWith(http.StatusGatewayTimeout), nil
+			}
+			return responseWith(http.StatusOK), nil
+		}))
+		failed, took := testkit.RunJob(items, workers, func(item int) error {
+			ctx, cancel := context.WithTimeout(t.Context(), deadline)
+			defer cancel()
+			r := newRequest(t, http.MethodGet, nil).WithContext(ctx)
+			if item%(items/broken) == 0 {
+				r.URL.Path = "/broken"
+			}
+			if !succeeds(client, r) {
+				return errors.New("failed")
+			}
+			return nil
+		})
+		assert.Equal(t, broken, failed)
+		assert.Less(t, took, (broken/workers+1)*deadline)
 	})
 }
 

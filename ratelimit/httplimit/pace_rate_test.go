@@ -12,6 +12,7 @@ import (
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ratelimit/httplimit"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // The headers report a reset of one second for all of these limits, but a pool must reach their rates.
@@ -76,16 +77,21 @@ func TestPacingWithSharedBurstOfOne(t *testing.T) {
 	assert.Less(t, lost.Load(), int64(jobs*processes*items/16))
 }
 
-// A serial client is never rejected, so it keeps following the stated rate.
-func TestPacingSerialClientWithBurstOfOne(t *testing.T) {
+// A client that has the limit to itself keeps following the stated rate, even after a few rejections at
+// the start. Pacing by the reset time would take 300 s.
+func TestPacingWithUnsharedBurstOfOne(t *testing.T) {
 	const items = 300
-	synctest.Test(t, func(t *testing.T) {
-		api := limitedAPI{ratelimit.PerSecond(10).WithBurst(1), ratelimit.TokenBucket, ietfHeaders, 10 * time.Millisecond}
-		server, rejections := api.start(t)
-		_, took := runCalls(t, items, 1, httplimit.NewTransport(server, httplimit.WithPacing()))
-		assert.Zero(t, rejections.Load())
-		assert.Less(t, took, api.idealTime(items, 1)*22/10)
-	})
+	for _, workers := range []int{1, 4} {
+		synctest.Test(t, func(t *testing.T) {
+			api := limitedAPI{ratelimit.PerSecond(10).WithBurst(1), ratelimit.TokenBucket, ietfHeaders, 10 * time.Millisecond}
+			server, rejections := api.start(t)
+			require.NoError(t, callAPI(t.Context(), &http.Client{Transport: server}), "a login uses up the burst")
+			failed, took := runCalls(t, items, workers, httplimit.NewTransport(server, httplimit.WithPacing()))
+			assert.Zero(t, failed)
+			assert.Positive(t, rejections.Load())
+			assert.Less(t, took, 3*api.idealTime(items, workers), "%d workers", workers)
+		})
+	}
 }
 
 // An exhausted bucket gets time to refill two events, rather than the second that it reports.
