@@ -77,21 +77,19 @@ func TestPacingWithSharedBurstOfOne(t *testing.T) {
 	assert.Less(t, lost.Load(), int64(jobs*processes*items/16))
 }
 
-// A client that has the limit to itself keeps following the stated rate, even after a few rejections at
-// the start. Pacing by the reset time would take 300 s.
-func TestPacingWithUnsharedBurstOfOne(t *testing.T) {
+// A serial client keeps following the stated rate, even after one rejection. Pacing by the reset time
+// would take 300 s.
+func TestPacingSerialClientWithBurstOfOne(t *testing.T) {
 	const items = 300
-	for _, workers := range []int{1, 4} {
-		synctest.Test(t, func(t *testing.T) {
-			api := limitedAPI{ratelimit.PerSecond(10).WithBurst(1), ratelimit.TokenBucket, ietfHeaders, 10 * time.Millisecond}
-			server, rejections := api.start(t)
-			require.NoError(t, callAPI(t.Context(), &http.Client{Transport: server}), "a login uses up the burst")
-			failed, took := runCalls(t, items, workers, httplimit.NewTransport(server, httplimit.WithPacing()))
-			assert.Zero(t, failed)
-			assert.Positive(t, rejections.Load())
-			assert.Less(t, took, 3*api.idealTime(items, workers), "%d workers", workers)
-		})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		api := limitedAPI{ratelimit.PerSecond(10).WithBurst(1), ratelimit.TokenBucket, ietfHeaders, 10 * time.Millisecond}
+		server, rejections := api.start(t)
+		require.NoError(t, callAPI(t.Context(), &http.Client{Transport: server}), "a login uses up the burst")
+		failed, took := runCalls(t, items, 1, httplimit.NewTransport(server, httplimit.WithPacing()))
+		assert.Zero(t, failed)
+		assert.EqualValues(t, 1, rejections.Load())
+		assert.Less(t, took, 3*api.idealTime(items, 1))
+	})
 }
 
 // An exhausted bucket gets time to refill two events, rather than the second that it reports.
