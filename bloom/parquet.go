@@ -10,8 +10,9 @@ import (
 // Parquet selects blocks and bits directly from the key's XXH64 hash. Pass only that hash to
 // AddHash, and do not use it to shard keys across filters.
 //
-// A key is a column value in its PLAIN encoding: a number's little-endian bytes at the column's
-// width, or a byte array without its length prefix. For the list of types, see
+// A key is a column value in its PLAIN encoding: the little-endian bytes of its physical type (4 for
+// INT32, which also stores 8- and 16-bit integers), or a byte array without its length prefix. For the
+// list of types, see
 // https://github.com/distkit/distkit/blob/main/docs/bloom.md#read-and-write-parquet-bloom-filters.
 //
 // The format requires filters to be smaller than 2 GiB. Some readers accept at most 128 MiB, and
