@@ -77,7 +77,8 @@ func (f *Filter) MarshalBinary() ([]byte, error) { return codec.Append((*filterE
 func (f *Filter) AppendBinary(b []byte) ([]byte, error) { return codec.Append((*filterEncoding)(f), b) }
 
 // UnmarshalBinary replaces f with the filter encoded in data, keeping the receiver's secret and
-// [WithMaxBytes] limit. It does not retain data.
+// [WithMaxBytes] limit. It does not retain data. The size comes from data too, so to grow a saved
+// filter, add keys only to a new one and check both.
 //
 // It returns [ErrIncompatible] if the filter was written with a different secret or exceeds the
 // limit, [ErrNewerVersion] if the format requires a newer release, and [ErrCorrupt] for any other

@@ -96,8 +96,10 @@ func (r *Rotating) AppendBinary(b []byte) ([]byte, error) {
 	return codec.Append((*rotatingEncoding)(r), b)
 }
 
-// UnmarshalBinary replaces r with the filter encoded in data, including its window and number of
-// panes. See [Filter.UnmarshalBinary] for possible errors.
+// UnmarshalBinary replaces r with the filter encoded in data, including its capacity, false-positive
+// rate, window and number of panes. To change these settings, decode into a separate filter, add keys
+// only to the new one, and check both until the old keys expire. See [Filter.UnmarshalBinary] for
+// possible errors.
 func (r *Rotating) UnmarshalBinary(data []byte) error {
 	return codec.Decode((*rotatingEncoding)(r), data)
 }

@@ -23,8 +23,10 @@ import (
 type Store interface {
 	// Get returns the value of a key, or nil if there is none.
 	Get(ctx context.Context, key string) ([]byte, error)
-	// Put stores a value unless the replica has a newer one. Writes may arrive twice or out of
-	// order. Mark an error with [quorum.Permanent] if every replica would reject the write.
+	// Put stores a value unless the replica has a newer one. If versions can be concurrent, as with
+	// vclock.Siblings, it must merge value with the stored one, under a single lock. Writes may arrive
+	// twice or out of order. Mark an error with [quorum.Permanent] if every replica would reject the
+	// write.
 	Put(ctx context.Context, key string, value []byte) error
 }
 
