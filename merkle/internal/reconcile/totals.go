@@ -13,16 +13,28 @@ import (
 type domainTotals struct {
 	set    Set
 	domain []Span
-	cached []Total // indexed like domain; allocated on first use
+	cached []Total // indexed like domain; nil for a single span
 	known  []bool  // whether each element of cached has been computed
 }
 
-// setDomain switches to the given domain, and discards the cache if it was for a different one. The
-// caller must not modify domain afterward.
-func (t *domainTotals) setDomain(domain []Span) {
-	if !slices.Equal(domain, t.domain) {
-		*t = domainTotals{set: t.set, domain: domain}
+// totalsOf returns the totals of a domain, which the caller must not modify afterward. The session keeps
+// the cache of one domain at a time.
+func (s *Session) totalsOf(domain []Span) domainTotals {
+	// A single span, usually the whole ring, saves too little to pay for allocating a cache.
+	if len(domain) <= 1 {
+		return domainTotals{set: s.Set, domain: domain}
 	}
+	if s.totals == nil || !slices.Equal(domain, s.totals.domain) {
+		n := len(domain)
+		s.totals = &domainTotals{set: s.Set, domain: domain, cached: make([]Total, n), known: make([]bool, n)}
+	}
+	return *s.totals
+}
+
+// sum returns the total of the local entries in both the session's domain and the given span.
+func (s *Session) sum(in Span) Total {
+	totals := s.totalsOf(s.Domain)
+	return totals.sum(in)
 }
 
 // sum returns the total of the entries in both the domain and s.
@@ -47,14 +59,9 @@ func (t *domainTotals) overlap(s Span) iter.Seq2[Span, Total] {
 
 // sumWithin returns the total of the entries in part, which lies within span i of the domain.
 func (t *domainTotals) sumWithin(i int, part Span) Total {
-	// A single span, usually the whole ring, saves too little to pay for allocating the cache.
-	cacheable := len(t.domain) > 1 && part == t.domain[i]
+	cacheable := t.cached != nil && part == t.domain[i]
 	if !cacheable {
 		return t.set.Sum(part)
-	}
-	if t.cached == nil {
-		t.cached = make([]Total, len(t.domain))
-		t.known = make([]bool, len(t.domain))
 	}
 	if !t.known[i] {
 		t.cached[i] = t.set.Sum(part)

@@ -35,11 +35,10 @@ func TestDomainTotalsMatchDirectSums(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	set := new(evenSet)
 	domain := domains[0]
-	totals := domainTotals{set: set, domain: domain}
+	session := New(Config{Set: set})
 	for range testkit.Cases(t, 2000) {
 		if rng.IntN(4) == 0 {
 			domain = domains[rng.IntN(len(domains))]
-			totals.setDomain(domain)
 		}
 		s := Span{Lo: rng.Uint64N(32)}
 		s.Last = s.Lo + rng.Uint64N(32)
@@ -49,6 +48,7 @@ func TestDomainTotalsMatchDirectSums(t *testing.T) {
 				want.Add(set.Sum(Span{h, h}))
 			}
 		}
+		totals := session.totalsOf(domain)
 		require.Equal(t, want, totals.sum(s), "span %v of %v", s, domain)
 	}
 }
@@ -57,9 +57,9 @@ func TestDomainTotalsMatchDirectSums(t *testing.T) {
 func TestDomainTotalsReuse(t *testing.T) {
 	domain := []Span{{0, 4}, {7, 7}, {10, 16}}
 	set := new(evenSet)
-	totals := domainTotals{set: set}
+	session := New(Config{Set: set})
 	for range 3 {
-		totals.setDomain(slices.Clone(domain))
+		totals := session.totalsOf(slices.Clone(domain))
 		totals.sum(Everything)
 	}
 	require.Equal(t, len(domain), set.sums)
