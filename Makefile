@@ -2,11 +2,15 @@
 
 FUZZTIME ?= 5s
 
-.PHONY: test check fuzz bench ci
+.PHONY: test test-long check fuzz bench ci
 
 # Test every module in the workspace.
 test:
 	go test work
+
+# Like test, but run sweeps and simulations at full size, as CI does.
+test-long:
+	DISTKIT_LONG_TESTS=1 go test work
 
 # Run the formatter, linters and library tests. PKG=lru limits them to one package.
 check:

@@ -8,6 +8,7 @@
 //   - [NoAllocs], [AllocatedBytes] and [LiveBytes] measure memory use.
 //   - [TestLargeInputs] checks what large, repetitive input costs a parser.
 //   - [Seeds], [Cases] and [Amount] support randomized tests.
+//   - [Size] and [Long] choose between a test's default size and the full size that CI runs.
 //
 // The import path is frozen. Released nested modules import this package in their tests, so moving
 // it would break go mod tidy for their users.
