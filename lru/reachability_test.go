@@ -3,6 +3,7 @@ package lru_test
 import (
 	"context"
 	"runtime"
+	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -20,9 +21,11 @@ type trackedStore struct {
 	latency time.Duration
 }
 
-func (s *trackedStore) Load(ctx context.Context, _ int) ([]byte, error) { return s.New(), s.wait(ctx) }
-func (s *trackedStore) Save(ctx context.Context, _ int, _ []byte) error { return s.wait(ctx) }
-func (s *trackedStore) Delete(context.Context, int) error               { return errDown }
+func (s *trackedStore) Load(ctx context.Context, _ string) (string, error) {
+	return s.NewString(), s.wait(ctx)
+}
+func (s *trackedStore) Save(ctx context.Context, _, _ string) error { return s.wait(ctx) }
+func (s *trackedStore) Delete(context.Context, string) error        { return errDown }
 
 // wait sets its own timeout, as a database client would.
 func (s *trackedStore) wait(ctx context.Context) error {
@@ -34,38 +37,38 @@ func (s *trackedStore) wait(ctx context.Context) error {
 
 // A storeUse passes one tracked value per key through a Backed cache.
 type storeUse struct {
-	backing lru.Backing[int]
-	call    func(c *lru.Backed[int, []byte], s *trackedStore, key int) error
+	backing lru.Backing[string]
+	call    func(c *lru.Backed[string, string], s *trackedStore, key string) error
 }
 
-func getTwice(c *lru.Backed[int, []byte], _ *trackedStore, key int) error {
+func getTwice(c *lru.Backed[string, string], _ *trackedStore, key string) error {
 	must(c.Get(bg, key))
 	time.Sleep(2 * time.Millisecond)
 	_, err := c.Get(bg, key)
 	return err
 }
 
-func setTracked(c *lru.Backed[int, []byte], s *trackedStore, key int) error {
-	return c.Set(bg, key, s.New())
+func setTracked(c *lru.Backed[string, string], s *trackedStore, key string) error {
+	return c.Set(bg, key, s.NewString())
 }
 
 var storeUses = map[string]storeUse{
-	"load":          {lru.Backing[int]{}, getTwice},
-	"refresh":       {lru.Backing[int]{RefreshAhead: time.Millisecond}, getTwice},
-	"write-through": {lru.Backing[int]{}, setTracked},
-	"write-behind":  {lru.Backing[int]{Writes: lru.WriteBehind, FlushInterval: time.Minute}, setTracked},
+	"load":          {lru.Backing[string]{}, getTwice},
+	"refresh":       {lru.Backing[string]{RefreshAhead: time.Millisecond}, getTwice},
+	"write-through": {lru.Backing[string]{}, setTracked},
+	"write-behind":  {lru.Backing[string]{Writes: lru.WriteBehind, FlushInterval: time.Minute}, setTracked},
 }
 
 // run returns a closed cache that has been used for eight keys.
-func (u storeUse) run(t *testing.T, s *trackedStore) *lru.Backed[int, []byte] {
-	c := must(lru.NewBacked[int, []byte](100, s, u.backing))
+func (u storeUse) run(t *testing.T, s *trackedStore) *lru.Backed[string, string] {
+	c := must(lru.NewBacked[string, string](100, s, u.backing))
 	var calls sync.WaitGroup
-	for key := range 8 {
-		calls.Go(func() { assert.NoError(t, u.call(c, s, key)) })
+	for i := range 8 {
+		calls.Go(func() { assert.NoError(t, u.call(c, s, strconv.Itoa(i))) })
 	}
 	calls.Wait()
 	if u.backing.Writes != lru.WriteBehind {
-		require.Error(t, c.Delete(bg, -1)) // schedules repeated invalidations
+		require.Error(t, c.Delete(bg, "other")) // schedules repeated invalidations
 	}
 	require.NoError(t, c.Close(bg))
 	return c
@@ -77,7 +80,7 @@ func TestStoppedTimersReleaseValues(t *testing.T) {
 			testkit.BusyTimers(t)
 			s := &trackedStore{latency: 120 * time.Millisecond} // long enough for a call to get a timer
 			c := use.run(t, s)
-			require.Equal(t, 8, c.InvalidateFunc(func(int) bool { return true }))
+			require.Equal(t, 8, c.InvalidateFunc(func(string) bool { return true }))
 			assert.Zero(t, s.Reachable())
 			runtime.KeepAlive(c)
 		})
@@ -96,10 +99,10 @@ func TestDroppedCacheIsCollected(t *testing.T) {
 	t.Run("Concurrent", func(t *testing.T) {
 		testkit.BusyTimers(t)
 		s := new(trackedStore)
-		c := must(lru.NewConcurrent[int, []byte](8, lru.WithTTL(time.Hour), lru.WithOnEvict(func(int, []byte, lru.Reason) {})))
-		for key := range 20 {
-			must(c.GetOrLoad(bg, key, s.Load))
-			c.Set(-key, s.New())
+		c := must(lru.NewConcurrent[string, string](8, lru.WithTTL(time.Hour), lru.WithOnEvict(func(string, string, lru.Reason) {})))
+		for i := range 20 {
+			must(c.GetOrLoad(bg, strconv.Itoa(i), s.Load))
+			c.Set(strconv.Itoa(-i), s.NewString())
 		}
 		assert.Zero(t, s.Reachable())
 	})

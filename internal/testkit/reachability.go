@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 	"time"
+	"unsafe"
 	"weak"
 )
 
@@ -45,6 +46,12 @@ func (v *Values) New() []byte {
 	b := make([]byte, 1024)
 	v.Track(b)
 	return b
+}
+
+// NewString returns a new string whose bytes are tracked.
+func (v *Values) NewString() string {
+	b := v.New()
+	return unsafe.String(&b[0], len(b))
 }
 
 // Track tracks a slice, which must not be empty.
