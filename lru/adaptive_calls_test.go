@@ -109,8 +109,12 @@ func callsHitPercent(c cache[int, int], seed uint64, order, way string, side int
 
 func TestAdaptiveCallCombinations(t *testing.T) {
 	testkit.SkipLongTest(t)
-	for _, row := range callFloors {
+	stride := testkit.Size(t, 3, 1) // 3 still pairs every way to read with every kind of side traffic
+	for i, row := range callFloors {
 		for side, traffic := range sideTraffic {
+			if (i+side)%stride != 0 {
+				continue
+			}
 			floors := []float64{row.cache[side], row.concurrent[side]}
 			for k, c := range seededAdaptiveCaches(1, callsCapacity) {
 				got := callsHitPercent(c, 1, row.order, row.way, side)

@@ -1,6 +1,7 @@
 package lru_test
 
 import (
+	"cmp"
 	"container/list"
 	"flag"
 	"fmt"
@@ -12,13 +13,13 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-var phaseHistories = flag.Uint64("histories", 30, "number of histories in TestAdaptiveRandomPhases")
+var phaseHistories = flag.Uint64("histories", 0, "number of histories in TestAdaptiveRandomPhases (default 6, or 30 with DISTKIT_LONG_TESTS=1)")
 
 // Whatever traffic came before, Adaptive must settle within ten percentage points of LRU, or of
 // CLOCK, which is how lock-free reads approximate LRU.
 func TestAdaptiveRandomPhases(t *testing.T) {
 	testkit.SkipLongTest(t)
-	for seed := range testkit.Seeds(t, *phaseHistories) {
+	for seed := range testkit.Seeds(t, cmp.Or(*phaseHistories, testkit.Size[uint64](t, 6, 30))) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		capacity := []int{60, 120, 120, 600}[r.IntN(4)] // only the largest is sharded
 		adaptive := seededAdaptiveCaches(seed, capacity)

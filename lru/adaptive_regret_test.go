@@ -74,7 +74,7 @@ func syntheticWorkloads(n int) map[string][]uint64 {
 // one percentage point below LRU's.
 func TestAdaptiveRegretAgainstLRU(t *testing.T) {
 	testkit.SkipLongTest(t)
-	n, capacities := 60_000, []int{20, 100, 500, 2000}
+	n, capacities := 60_000, testkit.Size(t, []int{100}, []int{20, 100, 500, 2000})
 	if testkit.Slow() { // the test is single-threaded, so -race has nothing to find
 		n, capacities = 5000, []int{20, 100}
 	}

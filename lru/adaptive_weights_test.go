@@ -104,7 +104,7 @@ func TestLargeValuesFaceAdmission(t *testing.T) {
 func TestLargeWorkingSetReplacesSmallOne(t *testing.T) {
 	testkit.SkipLongTest(t)
 	const warmUp, requests = 1500, 500
-	for _, loop := range []int{14_000, 20_000, 30_000} {
+	for _, loop := range testkit.Size(t, []int{20_000}, []int{14_000, 20_000, 30_000}) {
 		for _, values := range []int{8, 25} {
 			caches := weightedCaches(randomSeed, 32*mB)
 			delete(caches, "sharded") // evicts from random shards, so a few values keep missing
@@ -130,7 +130,7 @@ func TestLargeWorkingSetReplacesSmallOne(t *testing.T) {
 func TestSmallWorkingSetReplacesLargeOne(t *testing.T) {
 	testkit.SkipLongTest(t)
 	const warmUp, requests = 100_000, 10_000
-	for seed := range testkit.Seeds(t, uint64(6)) {
+	for seed := range testkit.Seeds(t, testkit.Size[uint64](t, 2, 6)) {
 		for name, c := range weightedCaches(seed, 32*mB) {
 			for i := range 5000 + 500*int(seed) {
 				c.GetOrSet(-1-i%64, mB)

@@ -75,7 +75,7 @@ func TestRefreshBacklog(t *testing.T) {
 				s := &timestampStore{created: time.Now(), latency: 900 * time.Millisecond, fail: fail}
 				c := must(lru.NewBacked(capacity, s, lru.Backing[int]{RefreshAhead: time.Second}, lru.WithPolicy(lru.LRU)))
 				oldest := 0
-				for key := range 600 * perSecond {
+				for key := range testkit.Size(t, 300, 600) * perSecond {
 					require.NoError(t, c.Set(t.Context(), key, s.now()))
 					if _, ok := c.Peek(key - 2*perSecond); ok {
 						must(c.Get(t.Context(), key-2*perSecond))

@@ -54,7 +54,7 @@ func TestHitRatioAcrossCPUCounts(t *testing.T) {
 		"1,000 entries":           {1000, nil},
 	} {
 		want := hitRatioOf(newConcurrentWithCPUs(2, c.capacity, c.opts...), keys)
-		for _, cpus := range []int{1, 16, 192} {
+		for _, cpus := range testkit.Size(t, []int{192}, []int{1, 16, 192}) {
 			got := hitRatioOf(newConcurrentWithCPUs(cpus, c.capacity, c.opts...), keys)
 			assert.InDelta(t, want, got, 0.02, "%s, %d CPUs", name, cpus)
 		}

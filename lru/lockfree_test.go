@@ -206,7 +206,7 @@ func TestLockFreeHitRatio(t *testing.T) {
 	testkit.SkipLongTest(t)
 	const n = 200_000
 	for _, p := range lockFree {
-		for _, capacity := range []int{1000, 8000} {
+		for _, capacity := range testkit.Size(t, []int{1000}, []int{1000, 8000}) {
 			c := must(lru.NewConcurrent[uint64, uint64](capacity, lru.WithPolicy(p), lru.WithStats(), lru.WithShards(8)))
 			exact := must(lru.New[uint64, uint64](capacity, lru.WithPolicy(p), lru.WithStats()))
 			next := testkit.Zipf(1, 0.9, 20_000)

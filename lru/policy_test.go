@@ -54,6 +54,7 @@ func TestPolicyHitsMatchSimulator(t *testing.T) {
 				if p == lru.Adaptive && capacity > 10 { // the Adaptive simulator is slow because its shadow caches also use linear search
 					n = 10_000
 				}
+				n = testkit.Size(t, n/4, n)
 				if testkit.Slow() {
 					n = 2000
 				}
