@@ -32,7 +32,7 @@ func nodeIDs(n int) []string {
 func TestRingAgainstReference(t *testing.T) {
 	testkit.NotUnderRace(t)
 	rng := rand.New(rand.NewPCG(2, 2))
-	for range testkit.Cases(t, 40) {
+	for range testkit.Cases(t, testkit.Size(t, 10, 40)) {
 		virtual := []int{1, 2, 7, 40}[rng.IntN(4)]
 		nodes := randomNodes(rng, 20, rng.IntN(6))
 		checkRing(t, newReference(virtual, nodes...), mustNew(t, nodes, ring.WithVirtualNodes(virtual)))
@@ -44,7 +44,7 @@ func TestRingManyNodesAgainstReference(t *testing.T) {
 	testkit.NotUnderRace(t)
 	for _, zones := range []int{1, 3, 100} {
 		var nodes []ring.Node
-		for i := range 200 {
+		for i := range testkit.Size(t, 80, 200) {
 			nodes = append(nodes, ring.Node{ID: fmt.Sprint(i), Weight: 1, Zone: fmt.Sprint(i % zones)})
 		}
 		checkRing(t, newReference(3, nodes...), mustNew(t, nodes, ring.WithVirtualNodes(3)))
@@ -113,7 +113,7 @@ func TestTiesAgainstReference(t *testing.T) {
 // Rings with the same nodes must be identical, regardless of the order of changes.
 func TestHistoryIndependence(t *testing.T) {
 	testkit.NotUnderRace(t)
-	for seed := range testkit.Seeds(t, uint64(30)) {
+	for seed := range testkit.Seeds(t, testkit.Size[uint64](t, 10, 30)) {
 		rng := rand.New(rand.NewPCG(seed, 4))
 		virtual := 1 + rng.IntN(30)
 		w := newReference(virtual, randomNodes(rng, 12, 4)...)

@@ -89,7 +89,7 @@ func smallNodes(rng *rand.Rand, n, zones int) []ring.Node {
 func TestTableAgainstExhaustiveSearch(t *testing.T) {
 	testkit.NotUnderRace(t)
 	rng := rand.New(rand.NewPCG(1, 20))
-	for i := range testkit.Cases(t, 200) {
+	for i := range testkit.Cases(t, testkit.Size(t, 40, 200)) {
 		n, zones, replicas := 5, i%4, 1+rng.IntN(4)
 		partitions := ring.WithPartitions(1 << rng.IntN(4))
 		before := mustTable(t, smallNodes(rng, n, zones), replicas, partitions)

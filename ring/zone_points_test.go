@@ -45,7 +45,7 @@ func referencePreferenceList(r *ring.Ring, h uint64) []int {
 func TestRingWithRareZones(t *testing.T) {
 	testkit.NotUnderRace(t)
 	rng := rand.New(rand.NewPCG(1, 2))
-	for trial := range testkit.Cases(t, 40) {
+	for trial := range testkit.Cases(t, testkit.Size(t, 10, 40)) {
 		var nodes []ring.Node
 		for zone, size := range [][]int{{60, 40, 1}, {90, 1, 1, 2}, {50, 1}, {30, 30, 30}, {100, 3, 1, 1, 1, 1}}[trial%5] {
 			for i := range size {
