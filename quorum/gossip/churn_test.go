@@ -16,7 +16,7 @@ import (
 func TestConvergenceAfterChurn(t *testing.T) {
 	testkit.NotUnderRace(t)
 	const n = 6
-	for seed := range testkit.Seeds(t, uint64(15)) {
+	for seed := range testkit.Seeds(t, testkit.Size[uint64](t, 3, 15)) {
 		rng := rand.New(rand.NewPCG(seed, 8))
 		opts := []gossip.Option{gossip.WithForget([]time.Duration{20 * time.Second, time.Minute, time.Hour}[seed%3])}
 		c := newCluster(t, n, opts...)

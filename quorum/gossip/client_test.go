@@ -176,7 +176,7 @@ func TestClientTombstoneLimit(t *testing.T) {
 // More clients come and go than the tables can hold, so each table evicts entries that others still send.
 func TestClientChurnInFullTables(t *testing.T) {
 	testkit.NotUnderRace(t)
-	for seed := range testkit.Seeds(t, uint64(5)) {
+	for seed := range testkit.Seeds(t, testkit.Size[uint64](t, 1, 5)) {
 		c := newClientCluster(t, gossip.WithMaxNodes(16))
 		c.rng = rand.New(rand.NewPCG(seed, 3))
 		for i := range 100 {

@@ -194,7 +194,7 @@ func TestCrashDetectionTime(t *testing.T) {
 		{nil, [2]int{19, 28}, [2]int{21, 31}},
 		{[]gossip.Option{gossip.WithPhi(2), gossip.WithSuspicion(0, 0)}, [2]int{4, 10}, [2]int{6, 12}},
 	} {
-		for i := range testkit.Seeds(t, uint64(40)) {
+		for i := range testkit.Seeds(t, testkit.Size[uint64](t, 10, 40)) {
 			n := []int{3, 10}[i%2]
 			cluster := newCluster(t, n, c.opts...)
 			cluster.rng = rand.New(rand.NewPCG(i, 1))

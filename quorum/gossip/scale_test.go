@@ -27,7 +27,7 @@ var long = flag.Bool("long", false, "also test 1,000 members and model 10,000, w
 // of CPU time.
 func TestMassFailure(t *testing.T) {
 	testkit.NotUnderRace(t)
-	sizes := []int{10, 100}
+	sizes := []int{10, testkit.Size(t, 40, 100)}
 	if *long {
 		sizes = []int{10, 100, 1000}
 	}

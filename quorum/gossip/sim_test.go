@@ -66,11 +66,11 @@ func (b *busyCluster) run(d time.Duration, each func()) {
 	}
 }
 
-// detectionTimes runs 40 simulations in which one of five nodes crashes. It returns the times until
+// detectionTimes runs simulations in which one of five nodes crashes. It returns the times until
 // all survivors had marked the node down, in ascending order.
 func detectionTimes(t testing.TB, pausePercent int) []time.Duration {
 	var took []time.Duration
-	for seed := range uint64(40) {
+	for seed := range testkit.Size[uint64](t, 10, 40) {
 		b := newBusyCluster(t, 5, seed)
 		b.pausePercent = pausePercent
 		b.run(5*time.Second, func() {})
@@ -97,17 +97,18 @@ func detectionTimes(t testing.TB, pausePercent int) []time.Duration {
 func TestDetectionLatencyUnderLoad(t *testing.T) {
 	testkit.NotUnderRace(t)
 	idle, loaded := detectionTimes(t, 0), detectionTimes(t, 5)
-	t.Logf("idle: median %v, worst %v; loaded: median %v, worst %v", idle[20], idle[39], loaded[20], loaded[39])
-	require.LessOrEqual(t, idle[39], 2500*time.Millisecond)
-	require.LessOrEqual(t, loaded[39], 2500*time.Millisecond)
+	median, worst := len(idle)/2, len(idle)-1
+	t.Logf("idle: median %v, worst %v; loaded: median %v, worst %v", idle[median], idle[worst], loaded[median], loaded[worst])
+	require.LessOrEqual(t, idle[worst], 2500*time.Millisecond)
+	require.LessOrEqual(t, loaded[worst], 2500*time.Millisecond)
 }
 
-// No running node may be marked down during ten minutes of frequent short pauses.
+// No running node may be marked down during minutes of frequent short pauses.
 func TestNoFalsePositivesUnderLoad(t *testing.T) {
 	testkit.NotUnderRace(t)
 	b := newBusyCluster(t, 5, 77)
 	down, suspect := 0, 0
-	b.run(10*time.Minute, func() {
+	b.run(testkit.Size(t, 3*time.Minute, 10*time.Minute), func() {
 		for _, tab := range b.tables {
 			s := tab.Stats()
 			down += s.Down

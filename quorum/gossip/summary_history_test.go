@@ -124,15 +124,15 @@ func memberStates(tab *gossip.Table, now time.Time) map[string]gossip.State {
 }
 
 func TestSummariesMatchFullExchanges(t *testing.T) {
-	t.Run("members", func(t *testing.T) { testHistories(t, 14, 300, false) })
-	t.Run("clients", func(t *testing.T) { testHistories(t, 4, 100, true) })
+	t.Run("members", func(t *testing.T) { testHistories(t, testkit.Size[uint64](t, 3, 14), 300, false) })
+	t.Run("clients", func(t *testing.T) { testHistories(t, testkit.Size[uint64](t, 2, 4), 100, true) })
 }
 
 func testHistories(t *testing.T, seeds, longSeeds uint64, withClients bool) {
 	if *long {
 		seeds = longSeeds
 	} else if testkit.Slow() {
-		seeds = 4
+		seeds = min(seeds, 4)
 	}
 	var exchanges, bySummary int
 	for seed := range testkit.Seeds(t, seeds) {
