@@ -96,7 +96,7 @@ func TestTreeAgainstReference(t *testing.T) {
 				w, tree := reference{}, newTree(t, opts...)
 				var snapshot *merkle.Tree
 				var snapshotWant reference
-				for step := range testkit.Cases(t, 12000) {
+				for step := range testkit.Cases(t, testkit.Size(t, 6000, 12000)) {
 					h := position(rng)
 					grow := step/3000%2 == 0
 					switch x := rng.IntN(20); {
@@ -181,7 +181,7 @@ func TestCutAndJoinAgainstReference(t *testing.T) {
 					w[h] = v
 				}
 				whole := tree.Summary(merkle.Range{})
-				for range testkit.Cases(t, 6) {
+				for range testkit.Cases(t, testkit.Size(t, 2, 6)) {
 					snapshot, snapshotWant := tree.Snapshot(), maps.Clone(w)
 					r := merkle.Range{Start: position(rng), End: position(rng)}
 					in := w.in(r)

@@ -116,7 +116,7 @@ func repairDuringWrites(t *testing.T, a, b *merkle.Tree, writes int, messages ui
 
 // Real replicas lose rows on one side and in ranges, and their repairs are interrupted.
 func TestRepairAgainstReference(t *testing.T) {
-	seeds, rows := uint64(4), 20_000
+	seeds, rows := testkit.Size[uint64](t, 2, 4), testkit.Size(t, 5000, 20_000)
 	if testkit.Slow() {
 		seeds, rows = 2, 1000
 	}
@@ -167,8 +167,9 @@ func checkRepair(t *testing.T, a, b *merkle.Tree, size merkle.SessionOption) {
 // Each session must skip the rows that earlier ones copied, or it never reaches the missing ones.
 func TestRefillInSessionsOf20Messages(t *testing.T) {
 	testkit.SkipLongTest(t)
-	healthy, wiped := damagedPair(t, sequentialIDs(1_000_000), refilledTo(0))
-	assert.Equal(t, 1_000_000, len(repairInSessions(t, wiped, healthy, 20)))
+	rows := testkit.Size(t, 100_000, 1_000_000)
+	healthy, wiped := damagedPair(t, sequentialIDs(rows), refilledTo(0))
+	assert.Equal(t, rows, len(repairInSessions(t, wiped, healthy, 20)))
 }
 
 // A repair can end with a few adjacent rows, slightly more than one sketch decodes.
@@ -177,7 +178,7 @@ func TestAdjacentRowsInSessionsOf20Messages(t *testing.T) {
 	rng := rand.New(rand.NewPCG(69, 70))
 	ids := hashedIDs(rng, 20_000)
 	healthy, _ := damagedPair(t, ids, refilledTo(0))
-	for range testkit.Cases(t, 200) {
+	for range testkit.Cases(t, testkit.Size(t, 40, 200)) {
 		damaged := healthy.Snapshot()
 		lost := ids[rng.IntN(len(ids)-60):][:30+rng.IntN(30)]
 		for _, id := range lost {
@@ -201,18 +202,18 @@ func TestScatteredTrafficWithSmallMessages(t *testing.T) {
 func TestRepairTraffic(t *testing.T) {
 	testkit.SkipLongTest(t)
 	rng := rand.New(rand.NewPCG(63, 64))
-	hashed := hashedIDs(rng, 1_000_000)
+	hashed := hashedIDs(rng, testkit.Size(t, 250_000, 1_000_000))
 	for _, c := range []struct {
 		name             string
 		ids              []uint64
 		damage           damage
 		healthyInitiates bool
-		maxMB            float64
+		maxBytesPerRow   float64
 	}{
 		{"scattered", hashed, scatteredLoss(rng, 20), false, 3.4},
 		{"partly refilled", hashed, refilledTo(75), false, 5},
-		{"partly refilled peer", hashed, refilledTo(75), true, 0.24},
-		{"newest IDs", sequentialIDs(len(hashed)), refilledTo(95), false, 1.2},
+		{"partly refilled peer", hashed, refilledTo(75), true, testkit.Size(t, 0.86, 0.24)}, // mostly a fixed cost,
+		{"newest IDs", sequentialIDs(len(hashed)), refilledTo(95), false, testkit.Size(t, 1.5, 1.2)},
 		{"many ranges", hashed, damagedRanges(rng, 256, 2560, missing), false, 9.8},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -222,10 +223,10 @@ func TestRepairTraffic(t *testing.T) {
 				initiator, responder = responder, initiator
 			}
 			_, stats := exchange(t, initiator, responder)
-			mb := float64(stats.BytesIn+stats.BytesOut) / 1e6
-			t.Logf("%.2f MB in %d messages", mb, stats.Messages)
+			perRow := float64(stats.BytesIn+stats.BytesOut) / float64(len(c.ids))
+			t.Logf("%.2f bytes per row in %d messages", perRow, stats.Messages)
 			assert.EqualValues(t, lost, stats.Diffs)
-			assert.LessOrEqual(t, mb, c.maxMB)
+			assert.LessOrEqual(t, perRow, c.maxBytesPerRow)
 		})
 	}
 }

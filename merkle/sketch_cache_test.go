@@ -36,7 +36,7 @@ func TestSessionReadsChangedNodesOnly(t *testing.T) {
 // between sessions.
 func TestCachedSketchInvalidation(t *testing.T) {
 	testkit.NotUnderRace(t)
-	for seed := range testkit.Seeds(t, uint64(3)) {
+	for seed := range testkit.Seeds(t, testkit.Size[uint64](t, 1, 3)) {
 		rng := rand.New(rand.NewPCG(3, seed))
 		a, b := newTree(t), newTree(t)
 		for i := range uint64(30_000) {
