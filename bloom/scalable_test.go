@@ -25,7 +25,7 @@ func checkScalable(t *testing.T, s *bloom.Scalable) {
 func TestScalableGrowth(t *testing.T) {
 	testkit.NotUnderRace(t)
 	first, queries := 500, 2_000_000
-	if testkit.Slow() {
+	if testkit.Slow() || !testkit.Long(t) {
 		first, queries = 50, 200_000
 	}
 	for _, p := range []float64{0.05, 0.01, 1e-3} {
@@ -54,7 +54,7 @@ func TestScalableGrowth(t *testing.T) {
 		low, high := testkit.RateBounds(s.EstimatedFPR(), queries, 5)
 		assert.True(t, low <= rate && rate <= high, "measured rate %g, estimated %g", rate, s.EstimatedFPR())
 		assert.InEpsilon(t, reportedNew, s.EstimatedCount(), 0.02+3/math.Sqrt(float64(n)))
-		if p == 0.01 && !testkit.Slow() {
+		if p == 0.01 && first == 500 {
 			assert.Less(t, float64(s.Bits())/float64(n), 24.0)
 		}
 		before := s.Clone()

@@ -31,7 +31,7 @@ func checkStatic(t *testing.T, s *bloom.Static, keys []uint64) {
 func TestNewStaticSizes(t *testing.T) {
 	testkit.NotUnderRace(t)
 	maxKeys, seeds := 1000, 10
-	if testkit.Slow() {
+	if testkit.Slow() || !testkit.Long(t) {
 		maxKeys, seeds = 300, 2
 	}
 	keys := make([]uint64, 0, 12_000)

@@ -22,17 +22,18 @@ type counter interface {
 
 var long = flag.Bool("long", false, "run the full number of accuracy trials (takes several minutes)")
 
-// numTrials returns the number of trials to run per data point: full with -long, and quick
-// otherwise. It returns fewer in slow builds, since the race detector makes each trial about ten
-// times slower. The tolerances are designed for full, and widen as the number of trials shrinks.
-func numTrials(quick, full int) int {
+// numTrials returns the number of trials to run per data point: full with -long, quick if
+// testkit.Long is true, and otherwise 25% of quick but at least 50. It returns fewer in slow
+// builds, since the race detector makes each trial about ten times slower. The tolerances are
+// designed for full, and widen as the number of trials shrinks.
+func numTrials(t *testing.T, quick, full int) int {
 	switch {
 	case *long:
 		return full
 	case testkit.Slow():
 		return (quick + 4) / 5
 	}
-	return quick
+	return testkit.Size(t, max(50, quick/4), quick)
 }
 
 // errorsAt returns a matrix whose element [i][j] is the relative error of trial j after points[i]
@@ -112,7 +113,7 @@ func TestSketchErrorMatchesTheory(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			require.InEpsilon(t, c.relative, must(hll.New(p, c.opts...)).RelativeError(), 1e-3)
-			checkErrorBand(t, samplePoints(m), m, c.relative, errorsAt(samplePoints(m), numTrials(200, 400), func() counter { return must(hll.New(p, c.opts...)) }))
+			checkErrorBand(t, samplePoints(m), m, c.relative, errorsAt(samplePoints(m), numTrials(t, 200, 400), func() counter { return must(hll.New(p, c.opts...)) }))
 		})
 	}
 }
@@ -132,7 +133,7 @@ func TestExaLogLogErrorMatchesTheory(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			require.InEpsilon(t, c.relative, must(hll.NewExaLogLog(p, c.opts...)).RelativeError(), 1e-3)
-			checkErrorBand(t, samplePoints(m), m, c.relative, errorsAt(samplePoints(m), numTrials(100, 400), func() counter { return must(hll.NewExaLogLog(p, c.opts...)) }))
+			checkErrorBand(t, samplePoints(m), m, c.relative, errorsAt(samplePoints(m), numTrials(t, 100, 400), func() counter { return must(hll.NewExaLogLog(p, c.opts...)) }))
 		})
 	}
 }
@@ -154,7 +155,7 @@ func randomRegisterCounts(rng *rand.Rand, p int, n float64) []uint32 {
 }
 
 func TestSketchErrorWithHugeSets(t *testing.T) {
-	p, trials := 8, numTrials(2000, 10_000)
+	p, trials := 8, numTrials(t, 2000, 10_000)
 	if *long {
 		p = 11
 	}
@@ -201,7 +202,7 @@ func randomExaLogLog(rng *rand.Rand, p int, n float64) *hll.ExaLogLog {
 }
 
 func TestExaLogLogErrorWithHugeSets(t *testing.T) {
-	p, trials := 6, numTrials(400, 4000)
+	p, trials := 6, numTrials(t, 400, 4000)
 	if *long {
 		p = 9
 	}
@@ -232,12 +233,15 @@ func TestEstimateWithShardedHashes(t *testing.T) {
 		"even positions of a ring": func(h uint64) bool { return bits.OnesCount64(h>>56)%2 == 0 },
 	}
 	for name, inShard := range shards {
+		var hashes []uint64
+		for i := uint64(0); len(hashes) < n/20; i++ {
+			if h := hash64.Integer(i); inShard(h) {
+				hashes = append(hashes, h)
+			}
+		}
 		for _, c := range allSketchTypes(14) {
-			for i, left := uint64(0), n/20; left > 0; i++ {
-				if h := hash64.Integer(i); inShard(h) {
-					c.AddHash(h)
-					left--
-				}
+			for _, h := range hashes {
+				c.AddHash(h)
 			}
 			require.InEpsilon(t, n/20, c.Estimate(), 5*c.RelativeError(), name)
 		}

@@ -69,7 +69,7 @@ func TestOverlapBoundsAtExtremes(t *testing.T) {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(1, 2))
 			var covered coverage
-			for range numTrials(100, 1000) {
+			for range numTrials(t, 100, 1000) {
 				both := randomSketch(rng, c.p, c.both)
 				a := must(hll.Union(both, randomSketch(rng, c.p, c.onlyA)))
 				b := must(hll.Union(both, randomSketch(rng, c.p, c.onlyB)))
@@ -107,7 +107,7 @@ func TestBoundsAtLowPrecisions(t *testing.T) {
 		t.Run(fmt.Sprint(p), func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(5, 6))
 			var covered coverage
-			for range numTrials(2000, 20_000) {
+			for range numTrials(t, 2000, 20_000) {
 				covered.add(1e6, randomSketch(rng, p, 1e6).Bounds)
 			}
 			covered.assertAtLeast(t, want)

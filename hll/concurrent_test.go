@@ -246,7 +246,7 @@ func TestSnapshotDuringReset(t *testing.T) {
 			}
 		}
 	})
-	for range numTrials(20_000, 200_000) {
+	for range numTrials(t, 20_000, 200_000) {
 		testkit.RoundTrip(t, c.Snapshot())
 	}
 }

@@ -87,7 +87,7 @@ func minErrors(p int, n [3]float64) (e [3]float64) {
 func TestIntersectErrorMatchesTheory(t *testing.T) {
 	testkit.SkipLongTest(t)
 	testkit.NotUnderRace(t)
-	trials := numTrials(200, 1000)
+	trials := numTrials(t, 200, 1000)
 	for _, c := range []struct {
 		p int
 		n [3]int
@@ -121,7 +121,7 @@ func TestIntersectErrorMatchesTheory(t *testing.T) {
 func TestIntersectBeatsInclusionExclusion(t *testing.T) {
 	testkit.SkipLongTest(t)
 	testkit.NotUnderRace(t)
-	trials := numTrials(100, 1000)
+	trials := numTrials(t, 100, 1000)
 	for _, c := range []struct {
 		n     [3]int
 		limit float64
@@ -255,7 +255,7 @@ func TestIntersectEdgeCases(t *testing.T) {
 func TestOverlapBounds(t *testing.T) {
 	testkit.SkipLongTest(t)
 	testkit.NotUnderRace(t)
-	trials := numTrials(100, 1000)
+	trials := numTrials(t, 100, 1000)
 	for _, c := range []struct {
 		p int
 		n [3]int

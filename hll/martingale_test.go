@@ -35,7 +35,8 @@ type martingaleSketch[S any] interface {
 
 // checkFillMethods tests sketches of precision p, whose sparse limit must be 192 keys.
 func checkFillMethods[S martingaleSketch[S]](t *testing.T, newSketch func(int, ...hll.Option) (S, error), p int) {
-	const keys, trials = 1000, 300
+	const keys = 1000
+	trials := testkit.Size(t, 100, 300)
 	empty := func(p int) S { return must(newSketch(p, hll.WithMartingale())) }
 	add := func(s S, hs []uint64) S {
 		for _, h := range hs {
@@ -88,7 +89,7 @@ func checkFillMethods[S martingaleSketch[S]](t *testing.T, newSketch func(int, .
 				errs = append(errs, (float64(s.Estimate())/keys-1)/s.RelativeError())
 			}
 			bias, _ := biasAndRMSE(errs)
-			assert.InDelta(t, 0, bias, 3/math.Sqrt(trials), "bias")
+			assert.InDelta(t, 0, bias, 3/math.Sqrt(float64(trials)), "bias")
 			covered.assertAtLeast(t, normalCoverage)
 		})
 	}
