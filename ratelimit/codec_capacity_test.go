@@ -45,7 +45,7 @@ func TestSnapshotDuringEvictions(t *testing.T) {
 		k.AllowHash(i % exhausted)
 	}
 	flood(t, func(i uint64) { k.AllowHash(maxKeys + i) })
-	for range 15 {
+	for range testkit.Size(t, 4, 15) {
 		restored := cappedLimiter(t, maxKeys, evict)
 		require.NoError(t, restore(restored, snapshot(t, k)))
 		for i := range uint64(exhausted) {
@@ -57,14 +57,15 @@ func TestSnapshotDuringEvictions(t *testing.T) {
 // With the default policy, new keys replace those that become inactive during the snapshot.
 func TestSnapshotDuringExpirations(t *testing.T) {
 	testkit.SkipLongTest(t)
-	const maxKeys = 30_000
+	maxKeys := testkit.Size(t, 6000, 30_000)
+	interval := 400 * time.Minute / time.Duration(maxKeys) // fills the limiter before any key expires
 	for _, algorithm := range []ratelimit.Algorithm{ratelimit.TokenBucket, ratelimit.FixedWindow, ratelimit.SlidingWindow} {
 		t.Run(algorithm.String(), func(t *testing.T) {
 			var now atomic.Int64
 			clock := ratelimit.WithClock(func() time.Duration { return time.Duration(now.Load()) })
 			k := cappedLimiter(t, maxKeys, ratelimit.WithAlgorithm(algorithm), clock)
 			flood(t, func(i uint64) {
-				now.Add(int64(800 * time.Millisecond))
+				now.Add(int64(interval))
 				k.AllowHash(i)
 			})
 			for time.Duration(now.Load()) < 4*24*time.Hour {

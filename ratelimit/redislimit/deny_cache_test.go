@@ -15,7 +15,7 @@ import (
 
 // The deny cache must not change any decision, for one or several limits and any cost.
 func TestDenyCacheMatchesUncached(t *testing.T) {
-	for seed := range testkit.Seeds(t, uint64(20)) {
+	for seed := range testkit.Seeds(t, testkit.Size[uint64](t, 4, 20)) {
 		synctest.Test(t, func(t *testing.T) {
 			rnd := rand.New(rand.NewPCG(seed, 1))
 			limits := []ratelimit.Limit{ratelimit.PerSecond(1 + rnd.Int64N(20)).WithBurst(5)}

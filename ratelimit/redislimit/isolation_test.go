@@ -136,7 +136,7 @@ func TestClusterFailover(t *testing.T) {
 				return err == nil && assert.EqualValues(t, 60, r.Remaining)
 			}
 			var limiters []*redislimit.Limiter
-			for i := range scaleDown(40) {
+			for i := range scaleDown(t, 40) {
 				own := redis.NewClusterClient(&redis.ClusterOptions{Addrs: slices.Clone(c.Options().Addrs), ContextTimeoutEnabled: i%2 == 0, ReadTimeout: hungReadTimeout()})
 				defer own.Close()
 				limiters = append(limiters, newLimiter(t, own, ratelimit.PerDay(100), redislimit.WithTimeout(500*time.Millisecond)))

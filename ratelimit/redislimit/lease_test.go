@@ -37,7 +37,7 @@ func requireWithinBound(t *testing.T, admissions []admission, limit ratelimit.Li
 // interval.
 func TestLeaseBound(t *testing.T) {
 	const servers, size, ttl, latency = 3, 8, 300 * time.Millisecond, time.Millisecond
-	for seed := range testkit.Seeds(t, uint64(6)) {
+	for seed := range testkit.Seeds(t, testkit.Size[uint64](t, 3, 6)) {
 		synctest.Test(t, func(t *testing.T) {
 			limit := ratelimit.Limit{Events: 40, Period: time.Second, Burst: 20}
 			_, m := newMemoryLimiter(t, limit)

@@ -93,7 +93,7 @@ func randomLimitChanges(rnd *rand.Rand) (changes []limitChange) {
 func TestRetryAfterLimitChange(t *testing.T) {
 	var now time.Time
 	store := newManualClockStore(t, &now)
-	for seed := range testkit.Seeds(t, uint64(scaleDown(4))) {
+	for seed := range testkit.Seeds(t, uint64(scaleDown(t, 4))) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
 		now = time.Date(2026, 1, 2, 0, 0, 0, 0, time.UTC)
 		for _, a := range []ratelimit.Algorithm{ratelimit.TokenBucket, ratelimit.FixedWindow, ratelimit.SlidingWindow} {

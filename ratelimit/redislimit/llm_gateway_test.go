@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/internal/memnet"
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ratelimit/redislimit"
 	"github.com/redis/go-redis/v9"
@@ -229,7 +230,7 @@ func TestDocumentedGatewayBilling(t *testing.T) {
 func TestDocumentedGatewayKeyIsolation(t *testing.T) {
 	withGateway(t, runForOrganizations, func(t *testing.T, g *gatewayFixture) {
 		served := 0
-		for i := range 4000 {
+		for i := range testkit.Size(t, 1000, 4000) {
 			if status, _ := g.complete("alice", "overloaded", false); status != http.StatusTooManyRequests {
 				served++
 			}

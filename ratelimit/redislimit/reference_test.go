@@ -27,7 +27,7 @@ func TestDecideMatchesKeyed(t *testing.T) {
 	ctx := context.Background()
 	rnd := rand.New(rand.NewPCG(1, 2))
 	decisions := 0
-	for round := range testkit.Cases(t, scaleDown(25)) {
+	for round := range testkit.Cases(t, scaleDown(t, 25)) {
 		var limits []ratelimit.Limit
 		for range 1 + rnd.IntN(3) {
 			limits = append(limits, ratelimit.Limit{

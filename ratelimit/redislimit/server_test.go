@@ -162,9 +162,9 @@ func (s *server) do(t *testing.T, command string) any {
 	return must[any](t)(s.client.Do(ctx, words...).Result())
 }
 
-// scaleDown returns n, or n/4 with -short, -race or -tags invariants.
-func scaleDown(n int) int {
-	if testkit.Slow() {
+// scaleDown returns n/4, or n for a full-size run without -short, -race or -tags invariants.
+func scaleDown(t *testing.T, n int) int {
+	if testkit.Slow() || !testkit.Long(t) {
 		return n / 4
 	}
 	return n

@@ -81,7 +81,7 @@ func TestSlotsMatchLocal(t *testing.T) {
 	}
 
 	var releases [][2]func()
-	for step := range testkit.Cases(t, scaleDown(2000)) {
+	for step := range testkit.Cases(t, scaleDown(t, 2000)) {
 		key := []string{"a", "{b", ""}[rnd.IntN(3)]
 		switch x := rnd.IntN(20); {
 		case x == 0:
@@ -183,18 +183,19 @@ func TestRenewalBatching(t *testing.T) {
 	parallelUnlessShort(t)
 	c, prefix := connect(t)
 	s := newSlots(t, c, 10, redislimit.WithPrefix(prefix), redislimit.WithSlotTTL(6*time.Second))
-	for i := range 1500 {
-		_, r, err := s.Acquire(ctx, fmt.Sprint(i%300))
+	keys := testkit.Size[uint64](t, 50, 300)
+	for i := range 5 * keys {
+		_, r, err := s.Acquire(ctx, fmt.Sprint(i%keys))
 		require.True(t, r.Allowed, err)
 	}
 	before := s.Stats()
 	var after redislimit.Stats
 	eventually(t, func() bool {
 		after = s.Stats()
-		return after.Commands >= before.Commands+300
+		return after.Commands >= before.Commands+keys
 	})
 	trips := after.Trips - before.Trips
-	assert.LessOrEqual(t, trips, (after.Commands-before.Commands)/300+1, "a renewal should take one round trip, with one command per key")
+	assert.LessOrEqual(t, trips, (after.Commands-before.Commands)/keys+1, "a renewal should take one round trip, with one command per key")
 
 	require.NoError(t, s.Close())
 	assert.Zero(t, c.ZCount(ctx, prefix+"0{}slots", "0", "+inf").Val())
@@ -285,7 +286,7 @@ func TestSlotCleanupAfterCancel(t *testing.T) {
 		s := newSlots(t, c, 5, redislimit.WithPrefix(prefix), longTTL)
 		for range 4 {
 			callers.Go(func() {
-				for range scaleDown(8) {
+				for range scaleDown(t, 8) {
 					ctx, cancel := context.WithTimeout(ctx, rand.N(10*time.Millisecond))
 					release, r, _ := s.Acquire(ctx, "alice")
 					cancel()

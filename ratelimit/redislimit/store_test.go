@@ -102,7 +102,7 @@ func TestNoLostUpdate(t *testing.T) {
 		for i := range servers {
 			servers[i] = newLimiter(t, c, ratelimit.PerHour(1).WithBurst(2), append(opts, redislimit.WithPrefix(prefix+name))...)
 		}
-		for round := range 100 {
+		for round := range testkit.Size(t, 30, 100) {
 			key := fmt.Sprint(round)
 			r := must[ratelimit.Result](t)(servers[0].Decide(ctx, key, 1))
 			require.True(t, r.Allowed)

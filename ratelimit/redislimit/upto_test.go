@@ -18,7 +18,7 @@ import (
 func TestTakeUpTo(t *testing.T) {
 	m, c, now := startMini(t)
 	rnd := rand.New(rand.NewPCG(1, 9))
-	for round := range testkit.Cases(t, scaleDown(9)) {
+	for round := range testkit.Cases(t, scaleDown(t, 9)) {
 		limits := []ratelimit.Limit{{Events: 1 + rnd.Int64N(12), Period: time.Duration(1+rnd.Int64N(100_000)) * 100 * time.Microsecond, Burst: 1 + rnd.Int64N(50)}}
 		if round%2 == 0 {
 			limits = append(limits, ratelimit.PerSecond(7).WithBurst(20))

@@ -25,7 +25,7 @@ func ceilMilli(d time.Duration) time.Duration {
 func TestWindowsMatchKeyed(t *testing.T) {
 	testkit.NotUnderRace(t)
 	m, c, now := startMini(t)
-	for round := range testkit.Seeds(t, 16) {
+	for round := range testkit.Seeds(t, testkit.Size(t, 6, 16)) {
 		alg := []ratelimit.Algorithm{ratelimit.FixedWindow, ratelimit.SlidingWindow}[round%2]
 		rnd := rand.New(rand.NewPCG(1, uint64(round)))
 		var limits []ratelimit.Limit
