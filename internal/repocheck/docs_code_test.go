@@ -11,7 +11,6 @@ import (
 	"testing"
 
 	"github.com/distkit/distkit/internal/testkit"
-	"github.com/distkit/distkit/internal/testkit/repo"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -101,7 +100,7 @@ func TestOutputInDocs(t *testing.T) {
 			}
 			binary := filepath.Join(dir, m[2]+".exe") // Windows requires the suffix
 			if !built[binary] {
-				repo.Go(t, root, "build", "-o", binary, "./"+m[1])
+				build(t, binary, "./"+m[1])
 				built[binary] = true
 			}
 			var want strings.Builder

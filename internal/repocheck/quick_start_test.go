@@ -55,7 +55,7 @@ func checkProgram(t *testing.T, source, output string) {
 	file := filepath.Join(dir, "main.go")
 	binary := filepath.Join(dir, "main.exe")
 	require.NoError(t, os.WriteFile(file, []byte(source), 0o600))
-	repo.Go(t, root, "build", "-o", binary, file)
+	build(t, binary, file)
 
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -66,6 +66,13 @@ func checkProgram(t *testing.T, source, output string) {
 		cmd.Env = append(cmd.Environ(), "REDIS_ADDR="+startRedis(t))
 	}
 	assert.Equal(t, strings.TrimSpace(output), repo.Output(t, cmd))
+}
+
+// build compiles a program that runs only once. Omitting debug information, and inlining in the main
+// package, more than halves the build time of a program that instantiates a cache.
+func build(t *testing.T, binary, source string) {
+	t.Helper()
+	repo.Go(t, root, "build", "-gcflags=-l -dwarf=false", "-ldflags=-s -w", "-o", binary, source)
 }
 
 // startRedis starts a server on loopback and returns its address.
