@@ -51,6 +51,11 @@ func checkProgram(t *testing.T, source, output string) {
 	require.NoError(t, err)
 	assert.Equal(t, string(formatted), source, "the program is not formatted")
 
+	needsRedis := strings.Contains(source, "go-redis")
+	if _, err := exec.LookPath("redis-server"); needsRedis && err != nil && !testkit.Long(t) {
+		t.Skip("the program is slow to compile, and running it requires redis-server")
+	}
+
 	dir := t.TempDir()
 	file := filepath.Join(dir, "main.go")
 	binary := filepath.Join(dir, "main.exe")
@@ -61,7 +66,7 @@ func checkProgram(t *testing.T, source, output string) {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, binary)
 	cmd.Dir = dir
-	if strings.Contains(source, "go-redis") {
+	if needsRedis {
 		require.Contains(t, source, "REDIS_ADDR", "the program must use the test's Redis server")
 		cmd.Env = append(cmd.Environ(), "REDIS_ADDR="+startRedis(t))
 	}
