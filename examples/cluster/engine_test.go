@@ -89,7 +89,7 @@ func TestCorruptFile(t *testing.T) {
 	dir := t.TempDir()
 	e, err := openEngine(dir, storage.FsyncOff)
 	require.NoError(t, err)
-	for i := range 5000 {
+	for i := range testkit.Size(t, 1000, 5000) {
 		_, err := e.Put(fmt.Sprint("key", i), bytes.Repeat([]byte("v"), 100))
 		require.NoError(t, err)
 	}

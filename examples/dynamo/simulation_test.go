@@ -1,11 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
 	"io"
 	"log"
+	"maps"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -25,7 +27,7 @@ var (
 	simSeed  = flag.Uint64("sim.seed", 0, "run only the simulation with this seed")
 	simCount = flag.Int("sim.count", 1, "number of simulations to run, with seeds starting at 1")
 	simNodes = flag.Int("sim.nodes", 5, "initial number of nodes")
-	simWeeks = flag.Int("sim.weeks", 3, "simulated weeks per run")
+	simWeeks = flag.Int("sim.weeks", 0, "simulated weeks per run (default 1, or 3 with DISTKIT_LONG_TESTS=1)")
 	simPhase = flag.Int("sim.phase", 1, "weeks between fault phases")
 )
 
@@ -70,7 +72,7 @@ func TestSimulation(t *testing.T) {
 		first = *simSeed
 		count = 1
 	}
-	weeks := *simWeeks
+	weeks := cmp.Or(*simWeeks, testkit.Size(t, 1, 3))
 	if testkit.Slow() { // for example under -race, which is ten times slower
 		count = min(count, 1)
 		weeks = 1
@@ -79,7 +81,7 @@ func TestSimulation(t *testing.T) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			defer func() { // deferred, because a failure inside the bubble exits this goroutine
 				if t.Failed() {
-					t.Logf("to reproduce: go test ./examples/dynamo -run 'TestSimulation$' -args -sim.seed %d -sim.nodes %d -sim.weeks %d -sim.phase %d", seed, *simNodes, *simWeeks, *simPhase)
+					t.Logf("to reproduce: go test ./examples/dynamo -run 'TestSimulation$' -args -sim.seed %d -sim.nodes %d -sim.weeks %d -sim.phase %d", seed, *simNodes, weeks, *simPhase)
 				}
 			}()
 			synctest.Test(t, func(t *testing.T) {
@@ -98,10 +100,11 @@ func TestSimulationFindsBugs(t *testing.T) {
 	t.Parallel()
 	log.SetOutput(io.Discard)
 	testkit.SkipLongTest(t)
-	for bug, invariant := range map[injectedBug]string{
-		acksEarly: "I1", dropsContexts: "I3", waitsForAll: "latency", keepsTombstones: "growth", ignoresGossip: "members",
-		trustsActors: "numbers",
-	} {
+	bugs := map[injectedBug]string{dropsContexts: "I3", waitsForAll: "latency"}
+	if testkit.Long(t) { // these bugs take longer to appear
+		maps.Copy(bugs, map[injectedBug]string{acksEarly: "I1", keepsTombstones: "growth", ignoresGossip: "members", trustsActors: "numbers"})
+	}
+	for bug, invariant := range bugs {
 		t.Run(string(bug), func(t *testing.T) {
 			t.Parallel()
 			for seed := uint64(1); ; seed++ {

@@ -56,7 +56,10 @@ func putOn(t *testing.T, conn net.Conn, value string) string {
 // keep them.
 func TestIdleConnectionsStayOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g, _ := startGroup(t, defaultSettings)
+		s := defaultSettings
+		s.Interval = time.Second // background traffic is costly to simulate for so long
+		s.RepairEvery = time.Hour
+		g, _ := startGroup(t, s)
 		dial := g.client.Transport.(*http.Transport).DialContext
 		used, spare := must(dial(t.Context(), "tcp", g.addr(victim))), must(dial(t.Context(), "tcp", g.addr(victim)))
 		defer used.Close()

@@ -2,6 +2,7 @@ package node
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -26,7 +27,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var crashRounds = flag.Int("crash.rounds", 20, "number of times to kill a node process during writes")
+var crashRounds = flag.Int("crash.rounds", 0, "number of times to kill a node process during writes (default 5, or 20 with DISTKIT_LONG_TESTS=1)")
 
 const crashDir = "DYNAMO_CRASH_DIR" // if set, the test binary runs as a node in this directory
 
@@ -90,7 +91,7 @@ func TestKilledProcessKeepsAcknowledgedWrites(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, uint64(os.Getpid())))
 	var acked, tried [writers][keys]int
 	writes := 0
-	rounds := *crashRounds
+	rounds := cmp.Or(*crashRounds, testkit.Size(t, 5, 20))
 	if testkit.Slow() { // processes start slowly, for example with -race
 		rounds = min(rounds, 5)
 	}
