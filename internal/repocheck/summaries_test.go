@@ -40,7 +40,7 @@ func TestStringSummaries(t *testing.T) {
 		{must(ring.NewRendezvous(nodes)), "ring.Rendezvous(nodes=3)"},
 		{must(ring.NewTable(nodes, 2, ring.WithPartitions(64))), "ring.Table(nodes=3 partitions=64 replicas=2 version=1)"},
 		{must(ring.NewBounded(r, 1.25)), "ring.Bounded(nodes=3 factor=1.25 load=0)"},
-		{must(lru.New[int, int](100)), "lru.Cache(len=0 cap=100)"},
+		{must(lru.New[string, int](100)), "lru.Cache(len=0 cap=100)"},
 		{must(ratelimit.NewSlidingLog(ratelimit.PerHour(5))), "ratelimit.SlidingLog(limit=5/h)"},
 		{must(blob.New()), "blob.Blob(bytes=0 chunk=16384)"},
 		{new(tlog.Appender), "tlog.Appender(size=0)"},

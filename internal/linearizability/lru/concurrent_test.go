@@ -114,10 +114,10 @@ func TestConcurrentIsLinearizable(t *testing.T) {
 	model := concurrentModel.ToModel()
 	for _, p := range []lru.Policy{lru.LRU, lru.S3FIFO, lru.SIEVE, lru.Adaptive} {
 		for seed := range uint64(10) {
-			words := must(lru.NewConcurrent[uint64, int](100, lru.WithPolicy(p)))
+			words := must(lru.NewConcurrent[int, int](100, lru.WithPolicy(p)))
 			boxes := must(lru.NewConcurrent[string, int](100, lru.WithPolicy(p)))
 			for name, history := range map[string][]porcupine.Operation{
-				"words": runClients(words, func(k uint64) uint64 { return k }, seed),
+				"words": runClients(words, func(k uint64) int { return int(k) }, seed),
 				"boxes": runClients(boxes, func(k uint64) string { return fmt.Sprint("key ", k) }, seed),
 			} {
 				if result := porcupine.CheckOperationsTimeout(model, history, 20*time.Second); result != porcupine.Ok {
