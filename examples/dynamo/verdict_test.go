@@ -92,7 +92,7 @@ func TestVerdictWithDashboard(t *testing.T) {
 	status := make(chan int, 1)
 	go func() {
 		defer out.Close()
-		args := []string{"-duration", "1s", "-items", testkit.Size(t, "20", "100"), "-fsync", "off"}
+		args := []string{"-duration", "1s", "-items", "100", "-fsync", "off"}
 		status <- run(ctx, args, strings.NewReader(""), out, out)
 	}()
 	var report strings.Builder
