@@ -3,6 +3,7 @@ package curves
 import (
 	"context"
 	"flag"
+	"os"
 	"slices"
 	"testing"
 	"time"
@@ -31,6 +32,7 @@ type Curve struct {
 	RealTime bool          // use the real clock, for real sockets; skips latency, work and stored-result checks
 
 	Gate   []float64 // loads that run without -whole, as in CI, and whose results are stored
+	Long   bool      // the Gate loads are expensive; see [SkipUnlessLong]
 	Except Exception // looser bounds for rules that the scenario cannot satisfy
 	Figure string    // if set, -whole -update plots goodput to docs/overload/<Figure>.svg
 	Title  string    // the plot's title
@@ -48,6 +50,16 @@ type Program struct {
 	Promise func() error
 }
 
+// SkipUnlessLong skips an expensive scenario unless DISTKIT_LONG_TESTS is 1, as in CI, or -whole or
+// -update is set.
+func SkipUnlessLong(t *testing.T) {
+	t.Helper()
+	// This package is also built against past releases, which lack testkit.Long.
+	if os.Getenv("DISTKIT_LONG_TESTS") != "1" && !*whole && !updating() {
+		t.Skip("expensive scenario: set DISTKIT_LONG_TESTS=1")
+	}
+}
+
 // Check measures a curve, and fails the test if distkit violates a rule or a stored result has
 // changed. Call it at most once per test or subtest, because results are stored by test name.
 func Check(t *testing.T, c Curve) {
@@ -62,6 +74,9 @@ func Check(t *testing.T, c Curve) {
 	}
 	if len(points) == 0 {
 		t.Skip("this curve runs only with -whole")
+	}
+	if c.Long {
+		SkipUnlessLong(t)
 	}
 
 	ours := c.measureAll(t, c.Distkit, points)

@@ -28,6 +28,7 @@ func TestHandoffWithGroupCommit(t *testing.T) {
 		Duration: 6 * time.Second,
 		Recovery: time.Second,
 		Gate:     []float64{0.5},
+		Long:     true,
 		Distkit: func(t *testing.T, w *curves.World) curves.Program {
 			w.UseAsDefault(t)
 			handler, err := httpquorum.NewHandler("c", newGroupCommit(t, w, c.store(w, "c")), nil)

@@ -86,6 +86,7 @@ func TestSocketsToVanishedHost(t *testing.T) {
 
 // The host accepts connections but never responds to the TLS handshake.
 func TestHungHandshakesAreBounded(t *testing.T) {
+	curves.SkipUnlessLong(t)
 	inWorld(t, func(t *testing.T, w *curves.World) {
 		w.UseAsDefault(t)
 		listener, err := w.Network.Listen("127.0.0.2:443")

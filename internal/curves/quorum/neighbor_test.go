@@ -28,6 +28,7 @@ func TestSlowCallsWithSharedTransport(t *testing.T) {
 		Duration: 20 * time.Second,
 		Recovery: time.Second,
 		Gate:     []float64{0.5},
+		Long:     true,
 		Distkit: func(t *testing.T, w *curves.World) curves.Program {
 			w.UseAsDefault(t)
 			c.start(t, w, withSlowCalls(w, replica))

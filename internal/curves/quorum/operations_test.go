@@ -82,8 +82,8 @@ func TestReads(t *testing.T) {
 	operation{}.check(t, map[string]curves.Curve{
 		"near":                     {Gate: []float64{2}},
 		"for minutes":              {},
-		"slow replicas":            {Gate: []float64{0.5}},
-		"80 ms away":               {Gate: []float64{0.5}, Except: curves.Exception{Reason: coldStart, From: 0.9, Failed: 0.04}},
+		"slow replicas":            {Gate: []float64{0.5}, Long: true},
+		"80 ms away":               {Gate: []float64{0.5}, Long: true, Except: curves.Exception{Reason: coldStart, From: 0.9, Failed: 0.04}},
 		"200 ms away":              {Gate: []float64{0.5}, Except: curves.Exception{Reason: coldStart, From: 0.9, Failed: 0.08}},
 		"one slow replica":         {Except: curves.Exception{Reason: lingeringReads, Work: 230}},
 		"one hangs behind a proxy": {Except: curves.Exception{Reason: lingeringReads, Work: 200}},
@@ -119,9 +119,9 @@ func TestWrites(t *testing.T) {
 		"near":                     {Gate: []float64{2}},
 		"for minutes":              {},
 		"slow replicas":            {},
-		"200 ms away":              {Gate: []float64{0.5}, Except: curves.Exception{Reason: coldStart, From: 0.9, Failed: 0.08}},
+		"200 ms away":              {Gate: []float64{0.5}, Long: true, Except: curves.Exception{Reason: coldStart, From: 0.9, Failed: 0.08}},
 		"one slow replica":         {},
-		"one hangs behind a proxy": {Gate: []float64{0.5}},
+		"one hangs behind a proxy": {Gate: []float64{0.5}, Long: true},
 		"one drops packets":        {},
 		"TLS":                      {},
 	})

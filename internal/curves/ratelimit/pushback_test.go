@@ -97,7 +97,7 @@ func TestPushback(t *testing.T) {
 		"20 a minute": {Limited: true, Recovery: 30 * time.Second, Except: curves.Exception{Reason: reservedTokens, Until: 1.1, Wait: 5 * time.Second}},
 		"60 a minute": {Limited: true, Recovery: 30 * time.Second, Except: curves.Exception{Reason: reservedTokens, Until: 2, Wait: 5 * time.Second, Work: 8}, Gate: []float64{4}},
 		"10 a second": {
-			Limited: true, Recovery: 30 * time.Second, Except: curves.Exception{Reason: reservedTokens, Until: 2, Wait: 5500 * ms, Work: 85}, Gate: []float64{2},
+			Limited: true, Recovery: 30 * time.Second, Except: curves.Exception{Reason: reservedTokens, Until: 2, Wait: 5500 * ms, Work: 85}, Gate: []float64{2}, Long: true,
 		},
 		"2000 a second": {Limited: true, Recovery: 3 * time.Second, Deadline: 1500 * ms, Except: curves.Exception{Reason: stillFilling, Until: 1.1, Work: 360}},
 	})
