@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Use the README's commands to add a node and to remove both a crashed node and a running one. No
-// write may be lost.
+// Use the README's commands to add a node and to remove a crashed node and, at full size, a running
+// one. No write may be lost.
 func TestAddAndRemove(t *testing.T) {
 	testkit.SkipLongTest(t)
 	d := startFleet(t, 10)
@@ -59,8 +59,10 @@ func TestAddAndRemove(t *testing.T) {
 	command(0, victim+`"? is removed`, "-remove", victim)
 	awaitLastStep()
 	command(0, "is already removed", "-remove", victim)
-	command(0, `node-2"? is removed`, "-remove", "node-2")
-	command(0, `node-2"? is a member`, "-add", "node-2")
+	if testkit.Long(t) {
+		command(0, `node-2"? is removed`, "-remove", "node-2")
+		command(0, `node-2"? is a member`, "-add", "node-2")
+	}
 	command(0, "no change is in progress", "-cancel")
 	command(2, "-at needs exactly one of", "-cancel", "-add", "a")
 	require.NoError(t, d.traffic.load(t.Context()).err) // also refreshes the client's ring

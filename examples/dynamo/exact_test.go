@@ -8,6 +8,7 @@ import (
 
 	"github.com/distkit/distkit/cms"
 	"github.com/distkit/distkit/hll"
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -19,7 +20,7 @@ func TestUsageCheckWithUserRequests(t *testing.T) {
 	p, client := testDashboard(t)
 	d := p.driver
 	d.clients = 2
-	for i := range 300 { // more requests than the script will send
+	for i := range testkit.Size(t, 90, 300) { // more requests than the script will send
 		status, body := doRequest(t, p, http.MethodPut, fmt.Sprint("/v1/kv/mine/", i%30), "value")
 		require.Equal(t, http.StatusNoContent, status, body)
 	}
@@ -41,7 +42,7 @@ func TestUsageCheckWithUserRequests(t *testing.T) {
 	})
 	client.Name = "script"
 	d.run(func(s *session, _ int) {
-		for range 100 {
+		for range testkit.Size(t, 30, 100) {
 			s.get(t.Context(), "hot")
 		}
 	})

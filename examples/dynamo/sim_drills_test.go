@@ -49,6 +49,10 @@ func TestDrills(t *testing.T) {
 		"restore while zones are down": ignoresEpochs, "a removed node wakes up": ignoresEpochs,
 		"hints without repair": dropsHints, "concurrent writes meet": overwrites, "concurrent writes need repair": repairDiscards,
 	}
+	if !testkit.Long(t) { // these bugs take longest to detect
+		delete(bugs, "a removed node wakes up")
+		delete(bugs, "hints without repair")
+	}
 	for name := range drills {
 		for _, bug := range slices.Compact([]injectedBug{"", bugs[name]}) {
 			t.Run(name+"/"+cmp.Or(string(bug), "no bug"), func(t *testing.T) {

@@ -100,9 +100,9 @@ func TestSimulationFindsBugs(t *testing.T) {
 	t.Parallel()
 	log.SetOutput(io.Discard)
 	testkit.SkipLongTest(t)
-	bugs := map[injectedBug]string{dropsContexts: "I3", waitsForAll: "latency"}
+	bugs := map[injectedBug]string{waitsForAll: "latency"}
 	if testkit.Long(t) { // these bugs take longer to appear
-		maps.Copy(bugs, map[injectedBug]string{acksEarly: "I1", keepsTombstones: "growth", ignoresGossip: "members", trustsActors: "numbers"})
+		maps.Copy(bugs, map[injectedBug]string{dropsContexts: "I3", acksEarly: "I1", keepsTombstones: "growth", ignoresGossip: "members", trustsActors: "numbers"})
 	}
 	for bug, invariant := range bugs {
 		t.Run(string(bug), func(t *testing.T) {

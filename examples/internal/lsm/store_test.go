@@ -54,7 +54,7 @@ func TestStoreAgainstMap(t *testing.T) {
 				skipped += e.Skipped
 			}
 			s := mustOpen(t, dir, fsync, 4<<10)
-			for i := range testkit.Cases(t, 1500) {
+			for i := range testkit.Cases(t, testkit.Size(t, 600, 1500)) {
 				key := fmt.Sprintf("key-%03d", rng.IntN(400))
 				switch rng.IntN(100) {
 				default:
@@ -101,7 +101,7 @@ func TestReplayTruncatedLog(t *testing.T) {
 	dir := t.TempDir()
 	s := mustOpen(t, dir, storage.FsyncOff, memLimit)
 	var ends []int
-	for i := range 12 {
+	for i := range testkit.Size(t, 4, 12) {
 		put(t, s, fmt.Sprint("key", i), bytes.Repeat([]byte{byte(i)}, i))
 		ends = append(ends, int(s.log.written))
 	}

@@ -224,15 +224,16 @@ func TestRestoreRecentBackup(t *testing.T) {
 // is of an empty disk.
 func TestRestoreWholeCluster(t *testing.T) {
 	testkit.SkipLongTest(t)
-	for _, c := range []struct {
+	cases := []struct {
 		name                               string
 		together, latestEmpty, oldestFirst bool
 	}{
-		{name: "newest backup first"},
 		{name: "oldest backup first", oldestFirst: true},
-		{name: "concurrent start", together: true},
 		{name: "newest backup is empty", together: true, latestEmpty: true},
-	} {
+		{name: "newest backup first"},
+		{name: "concurrent start", together: true},
+	}
+	for _, c := range testkit.Size(t, cases[:2], cases) {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				g, client := startGroup(t, withGrace(200*time.Millisecond))
