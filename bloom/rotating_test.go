@@ -86,7 +86,7 @@ func TestRotatingExpiryBounds(t *testing.T) {
 	testkit.NotUnderRace(t)
 	_, maxAge := expiryAges(must(bloom.NewRotating(100, 0.001, bloom.WithPanes(64))), 200)
 	require.Equal(t, 126, maxAge)
-	for panes := 2; panes <= 64; panes++ {
+	for panes := 2; panes <= 64; panes += testkit.Size(t, 7, 1) {
 		for _, n := range []int{1, 2, 3, 7, 20, panes - 1, panes, 2*panes - 3, 100, 333, 1000} {
 			// The lowest supported rate has the most blocks to clear, and therefore the largest
 			// panes.

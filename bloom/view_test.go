@@ -31,7 +31,7 @@ func TestViewMatchesFilter(t *testing.T) {
 			if name == "secret" {
 				opts = append(opts, bloom.WithSecret(secret))
 			}
-			for offset := range 9 {
+			for offset := range testkit.Size(t, 2, 9) {
 				buf := append(make([]byte, offset), encoded...)
 				v, err := bloom.OpenView(buf[offset:], opts...)
 				require.NoError(t, err)

@@ -214,7 +214,7 @@ func union(a, b map[uint64]merkle.Diff) map[uint64]merkle.Diff {
 	return all
 }
 
-// Tamper with each response field, first in a single response and then in every response. The
+// Tamper with each response field, in a single response and, at full size, in every response. The
 // session may fail, but it must not return a wrong result. There are two exceptions that the
 // protocol cannot detect: a responder can claim that the sets are equal, and it can hide an entry
 // by shifting an adjacent part boundary.
@@ -249,7 +249,7 @@ func tamperWithResponses(t *testing.T, rng *rand.Rand, x, y *merkle.Tree, want m
 				if name == "kind" && (mutation == "decrement" || mutation == "randomize" || mutation == "flip bit") {
 					continue // may produce an "equal" response, which is undetectable
 				}
-				for _, always := range []bool{false, true} {
+				for _, always := range testkit.Size(t, []bool{false}, []bool{false, true}) {
 					checkTamperedSession(t, x, r, want, name == "last", func(n int, response []byte) []byte {
 						if n != k && !always {
 							return response

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/quorum"
 	"github.com/distkit/distkit/quorum/expr"
 	"github.com/distkit/distkit/ring"
@@ -91,7 +92,7 @@ func TestRingChange(t *testing.T) {
 		ring.Node{ID: "d", Zone: "y"}, ring.Node{ID: "e", Zone: "z"})
 	require.NoError(t, err)
 	for name, after := range map[string]*ring.Ring{"join": joined, "leave": left, "zones": zoned} {
-		for w := 1; w <= 3; w++ {
+		for _, w := range testkit.Size(t, []int{2}, []int{1, 2, 3}) {
 			t.Run(fmt.Sprint(name, "/W=", w), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) { changeRing(t, before, after, 4-w, w) })
 			})

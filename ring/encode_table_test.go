@@ -158,7 +158,7 @@ func TestCorruptTables(t *testing.T) {
 		for cut := range encoded {
 			requireCorruptTable(t, encoded[:cut], "%s truncated to %d bytes", name, cut)
 		}
-		for bit := 0; bit < 8*len(encoded); bit += 7 { // a stride of 7 covers all eight bit positions
+		for bit := 0; bit < 8*len(encoded); bit += testkit.Size(t, 61, 7) { // an odd stride covers all eight bit positions
 			corrupted := bytes.Clone(encoded)
 			corrupted[bit/8] ^= 1 << (bit % 8)
 			requireCorruptTable(t, corrupted, "%s, bit %d", name, bit)

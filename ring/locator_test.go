@@ -138,13 +138,14 @@ func checkKeyForms(t *testing.T, l locator, key string, h uint64) {
 // An integer ID must have the same owners as its 8-byte little-endian encoding, with or without a
 // secret. Consecutive IDs must be spread evenly across the nodes.
 func TestOwnerInteger(t *testing.T) {
+	ids := testkit.Size[uint64](t, 100_000, 1_000_000)
 	for name, newLocator := range locatorConstructors(t) {
 		for _, opts := range [][]ring.Option{nil, {ring.WithSecret(distkit.Secret{1, 2, 3})}} {
 			l, counts := newLocator(ring.Nodes("a", "b", "c"), opts...), map[string]int{}
-			for id := range uint64(1_000_000) {
+			for id := range ids {
 				owner, _ := l.OwnerInteger(id)
 				counts[owner]++
-				if id%100_000 == 77 {
+				if id%(ids/10) == 77 {
 					key := binary.LittleEndian.AppendUint64(nil, id)
 					want, ok := l.Owner(key)
 					assert.True(t, ok, name)
@@ -153,7 +154,7 @@ func TestOwnerInteger(t *testing.T) {
 				}
 			}
 			for owner, n := range counts {
-				assert.InDelta(t, 333_333, n, 50_000, "%s: %s", name, owner)
+				assert.InDelta(t, ids/3, n, float64(ids/20), "%s: %s", name, owner)
 			}
 		}
 	}

@@ -25,7 +25,7 @@ func flip(o vclock.Ordering) vclock.Ordering {
 func TestLattice(t *testing.T) {
 	testkit.NotUnderRace(t)
 	rng := rand.New(rand.NewPCG(3, 4))
-	for range testkit.Cases(t, 10_000) {
+	for range testkit.Cases(t, testkit.Size(t, 2000, 10_000)) {
 		ta := randomReference(rng)
 		tb := ta.mutate(rng)
 		tc := tb.mutate(rng)

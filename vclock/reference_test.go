@@ -121,7 +121,8 @@ func TestClockMatchesReference(t *testing.T) {
 	testkit.NotUnderRace(t)
 	rng := rand.New(rand.NewPCG(1, 2))
 	orderings := map[vclock.Ordering]int{}
-	for range testkit.Cases(t, 20_000) {
+	pairs := testkit.Size(t, 4000, 20_000)
+	for range testkit.Cases(t, pairs) {
 		ta := randomReference(rng)
 		tb := ta.mutate(rng)
 		if rng.IntN(2) == 0 {
@@ -162,7 +163,7 @@ func TestClockMatchesReference(t *testing.T) {
 		require.Equal(t, rest.clock(t), c)
 	}
 	for _, o := range []vclock.Ordering{vclock.Equal, vclock.Before, vclock.After, vclock.Concurrent} {
-		require.Greater(t, orderings[o], 500, "pairs that are %v", o)
+		require.Greater(t, orderings[o], pairs/40, "pairs that are %v", o)
 	}
 }
 
@@ -177,7 +178,7 @@ func quoted(id string) string {
 // arbitrary bytes.
 func TestSimilarClocksMatchReference(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
-	for round := range testkit.Cases(t, 4000) {
+	for round := range testkit.Cases(t, testkit.Size(t, 1000, 4000)) {
 		size, ta, tb := 1+round%135, reference{}, reference{}
 		for range 1 + rng.IntN(6) {
 			id := []byte(strings.Repeat("a", size))

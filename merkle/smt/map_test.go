@@ -49,7 +49,7 @@ func TestMapAgainstReference(t *testing.T) {
 		var m smt.Map
 		w := reference{}
 		checkMap(t, w, &m)
-		for range testkit.Cases(t, 150) {
+		for range testkit.Cases(t, testkit.Size(t, 40, 150)) {
 			for range 1 + rnd.IntN(3) {
 				randomChange(rnd, keys, w, &m)
 			}

@@ -13,21 +13,21 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// maxSize returns the largest tree size for the exhaustive tests. It is lower under the race
-// detector or the invariants build tag, both of which slow down hashing.
-func maxSize() int {
+// maxSize returns the largest tree size for the exhaustive tests. Even at full size, it is lower
+// under the race detector or the invariants build tag, both of which slow down hashing.
+func maxSize(t *testing.T) int {
 	if testkit.Slow() {
 		return 17
 	}
-	return 33
+	return testkit.Size(t, 17, 33)
 }
 
-// Check every inclusion proof in every tree of up to 33 entries. Each proof must match the RFC 9162
+// Check every inclusion proof in every tree up to maxSize. Each proof must match the RFC 9162
 // algorithm, have the expected length, and verify. Removing, adding or changing a hash must
 // invalidate it.
 func TestInclusionExhaustive(t *testing.T) {
-	l, d := newLogAndReference(maxSize())
-	for size := 1; size <= maxSize(); size++ {
+	l, d := newLogAndReference(maxSize(t))
+	for size := 1; size <= maxSize(t); size++ {
 		root := d[:size].mth()
 		for i := range size {
 			proof := must(l.Inclusion(uint64(i), uint64(size)))
@@ -39,7 +39,7 @@ func TestInclusionExhaustive(t *testing.T) {
 			}
 			require.NoError(t, verify(proof))
 			requireMutationsRejected(t, proof, verify)
-			for other := range maxSize() + 2 { // must fail for a different leaf, index or path shape
+			for other := range maxSize(t) + 2 { // must fail for a different leaf, index or path shape
 				if other != i {
 					require.Error(t, tlog.VerifyInclusion(root, uint64(size), uint64(other), d[i], proof))
 				}
@@ -72,8 +72,8 @@ func pathBits(i, n int) string {
 }
 
 func TestConsistencyExhaustive(t *testing.T) {
-	l, d := newLogAndReference(maxSize())
-	for size := 1; size <= maxSize(); size++ {
+	l, d := newLogAndReference(maxSize(t))
+	for size := 1; size <= maxSize(t); size++ {
 		root := d[:size].mth()
 		for old := 1; old <= size; old++ {
 			proof := must(l.Consistency(uint64(old), uint64(size)))
@@ -96,15 +96,15 @@ func TestConsistencyExhaustive(t *testing.T) {
 }
 
 func TestSubtreeExhaustive(t *testing.T) {
-	l, d := newLogAndReference(maxSize())
-	for start := range maxSize() {
-		for end := start; end <= maxSize(); end++ {
+	l, d := newLogAndReference(maxSize(t))
+	for start := range maxSize(t) {
+		for end := start; end <= maxSize(t); end++ {
 			if start == end {
 				require.Equal(t, tlog.EmptyRoot(), must(l.SubtreeRoot(uint64(start), uint64(end))))
-				require.Empty(t, must(l.SubtreeConsistency(uint64(start), uint64(end), uint64(maxSize()))))
-				require.NoError(t, tlog.VerifySubtreeConsistency(tlog.EmptyRoot(), uint64(start), uint64(end), d.mth(), uint64(maxSize()), nil))
-				require.ErrorIs(t, tlog.VerifySubtreeConsistency(d.mth(), uint64(start), uint64(end), d.mth(), uint64(maxSize()), nil), merkle.ErrProof)
-				require.ErrorIs(t, tlog.VerifySubtreeConsistency(tlog.EmptyRoot(), uint64(start), uint64(end), d.mth(), uint64(maxSize()), d[:1]), merkle.ErrProof)
+				require.Empty(t, must(l.SubtreeConsistency(uint64(start), uint64(end), uint64(maxSize(t)))))
+				require.NoError(t, tlog.VerifySubtreeConsistency(tlog.EmptyRoot(), uint64(start), uint64(end), d.mth(), uint64(maxSize(t)), nil))
+				require.ErrorIs(t, tlog.VerifySubtreeConsistency(d.mth(), uint64(start), uint64(end), d.mth(), uint64(maxSize(t)), nil), merkle.ErrProof)
+				require.ErrorIs(t, tlog.VerifySubtreeConsistency(tlog.EmptyRoot(), uint64(start), uint64(end), d.mth(), uint64(maxSize(t)), d[:1]), merkle.ErrProof)
 				_, err := l.SubtreeInclusion(uint64(start), uint64(end), uint64(start))
 				require.ErrorIs(t, err, merkle.ErrRange)
 				continue
@@ -113,7 +113,7 @@ func TestSubtreeExhaustive(t *testing.T) {
 				_, err := l.SubtreeRoot(uint64(start), uint64(end))
 				require.ErrorIs(t, err, merkle.ErrRange, "[%d, %d)", start, end)
 				require.ErrorIs(t, tlog.VerifySubtreeInclusion(merkle.Hash{}, uint64(start), uint64(end), uint64(start), merkle.Hash{}, nil), merkle.ErrRange)
-				require.ErrorIs(t, tlog.VerifySubtreeConsistency(merkle.Hash{}, uint64(start), uint64(end), merkle.Hash{}, uint64(maxSize()), nil), merkle.ErrRange)
+				require.ErrorIs(t, tlog.VerifySubtreeConsistency(merkle.Hash{}, uint64(start), uint64(end), merkle.Hash{}, uint64(maxSize(t)), nil), merkle.ErrRange)
 				continue
 			}
 			sub := d[start:end].mth()
@@ -127,7 +127,7 @@ func TestSubtreeExhaustive(t *testing.T) {
 				require.NoError(t, verify(proof))
 				requireMutationsRejected(t, proof, verify)
 			}
-			for size := end; size <= maxSize(); size++ {
+			for size := end; size <= maxSize(t); size++ {
 				proof := must(l.SubtreeConsistency(uint64(start), uint64(end), uint64(size)))
 				require.Equal(t, d[:size].subtree(start, end, true), proof, "[%d, %d) of %d", start, end, size)
 				verify := func(p []merkle.Hash) error {

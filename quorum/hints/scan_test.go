@@ -38,7 +38,7 @@ func buildSegment(n int, hint func(i int) hints.Hint) (data []byte, bounds []int
 // TestCorruptionAtEveryOffset overwrites part of a segment at every offset. The scan must find
 // every unmodified record, return no spurious records, and count the lost ones.
 func TestCorruptionAtEveryOffset(t *testing.T) {
-	step := 1
+	step := testkit.Size(t, 7, 1)
 	if testkit.Slow() {
 		step = 7
 	}

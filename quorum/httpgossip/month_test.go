@@ -1,6 +1,7 @@
 package httpgossip_test
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -20,7 +21,7 @@ import (
 )
 
 var (
-	days = flag.Float64("days", 0.25, "days to simulate in TestMonthOfDeployments")
+	days = flag.Float64("days", 0, "days to simulate in TestMonthOfDeployments (default 0.08, or 0.25 with DISTKIT_LONG_TESTS=1)")
 	seed = flag.Uint64("seed", 1, "random seed for TestMonthOfDeployments")
 )
 
@@ -35,12 +36,13 @@ var (
 // are skipped, which looks to the nodes like a pause of all processes.
 func TestMonthOfDeployments(t *testing.T) {
 	testkit.NotUnderRace(t)
+	length := time.Duration(cmp.Or(*days, testkit.Size(t, 0.08, 0.25)) * 24 * float64(time.Hour))
 	for name, replaceable := range map[string]bool{"replaceable": true, "default": false} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				d := newDeployment(t, replaceable)
 				events := 0
-				for end := time.Now().Add(time.Duration(*days * 24 * float64(time.Hour))); time.Now().Before(end); events++ {
+				for end := time.Now().Add(length); time.Now().Before(end); events++ {
 					d.event(events)
 					d.check()
 					time.Sleep(time.Duration(d.random.Int64N(int64(30 * time.Minute))))

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/stretchr/testify/require"
 )
@@ -22,7 +23,7 @@ func TestPoliciesOfAgainstReference(t *testing.T) {
 	limiter, err := ratelimit.NewKeyed(ratelimit.Unlimited)
 	require.NoError(t, err)
 	rng := rand.New(rand.NewPCG(1, 2))
-	for range 200 {
+	for range testkit.Size(t, 50, 200) {
 		var chosen []string
 		var rules []Rule
 		for _, i := range rng.Perm(len(patterns))[:1+rng.IntN(6)] {

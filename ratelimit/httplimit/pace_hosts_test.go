@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/ratelimit/httplimit"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -81,7 +82,7 @@ func TestNewHostInFullTable(t *testing.T) {
 		"half-used quotas": halfUsedDailyQuota(),
 		"hour-long pauses": pauseFor("3600"),
 	} {
-		for _, maxWait := range []time.Duration{time.Minute, time.Hour} {
+		for _, maxWait := range testkit.Size(t, []time.Duration{time.Hour}, []time.Duration{time.Minute, time.Hour}) {
 			synctest.Test(t, func(t *testing.T) {
 				m := newManyHosts(t, maxWait)
 				m.visit(1100, others)

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ratelimit/httplimit"
 	"github.com/stretchr/testify/assert"
@@ -70,6 +71,9 @@ func TestRetryAfterSuccessRate(t *testing.T) {
 		"transport, small burst":            {transportClient, 300, 10},
 		"transport, burst of 1":             {transportClient, 300, 1},
 	} {
+		if c.requests > testkit.Size(t, 300, 1000) {
+			continue
+		}
 		succeeded := func(opts ...httplimit.Option) int64 {
 			var allowed atomic.Int64
 			synctest.Test(t, func(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ratelimit/httplimit"
 	"github.com/stretchr/testify/assert"
@@ -12,7 +13,7 @@ import (
 // With enough retries, NewTransport also finishes a job if the server sends retry times.
 
 func TestTransportJobWithPacing(t *testing.T) {
-	for _, perMinute := range []int64{60, 150} {
+	for _, perMinute := range testkit.Size(t, []int64{60}, []int64{60, 150}) {
 		forEachAPI(t, ratelimit.PerMinute(perMinute), []headerStyle{ietfHeaders, legacyHeaders, onlyRetryAfter}, 16, func(t *testing.T, api limitedAPI, workers int) {
 			server, _ := api.start(t)
 			transport := httplimit.NewTransport(server, httplimit.WithPacing(), httplimit.WithRetries(20), httplimit.WithMaxWait(10*time.Minute))
@@ -39,7 +40,7 @@ func TestTransportJobWithLongWindowOrLargePool(t *testing.T) {
 }
 
 func TestTransportJobWithUnpacedPerSecondLimit(t *testing.T) {
-	for _, perSecond := range []int64{5, 10} {
+	for _, perSecond := range testkit.Size(t, []int64{5}, []int64{5, 10}) {
 		forEachAPI(t, ratelimit.PerSecond(perSecond), []headerStyle{onlyRetryAfter}, 32, func(t *testing.T, api limitedAPI, workers int) {
 			const lastBackoff = 35 * time.Second
 			server, _ := api.start(t)
