@@ -20,6 +20,7 @@ import (
 
 // Every complete program in the documentation is built and run as printed, and its stdout must match
 // the text block that follows it. A program that reads REDIS_ADDR gets a fresh Redis server.
+// Linking is slow, so only the README's programs are built at the default size.
 func TestQuickStarts(t *testing.T) {
 	if testkit.Slow() {
 		t.Skip("building the programs is too slow for -short and -race")
@@ -33,7 +34,12 @@ func TestQuickStarts(t *testing.T) {
 		for _, m := range goBlock.FindAllStringSubmatch(text, -1) {
 			if isProgram(m[1]) {
 				programs++
-				t.Run(page, func(t *testing.T) { checkProgram(t, m[1], m[2]) })
+				t.Run(page, func(t *testing.T) {
+					checkListing(t, m[1], m[2])
+					if page == "README.md" || testkit.Long(t) {
+						checkProgram(t, m[1], m[2])
+					}
+				})
 			}
 		}
 		if strings.Contains(text, "# Quick start\n") && !within(page, "examples") {
@@ -45,17 +51,14 @@ func TestQuickStarts(t *testing.T) {
 
 var isProgram = regexp.MustCompile(`(?m)^package main$`).MatchString
 
-func checkProgram(t *testing.T, source, output string) {
+func checkListing(t *testing.T, source, output string) {
 	require.NotEmpty(t, output, "the page does not show the program's output")
 	formatted, err := format.Source([]byte(source))
 	require.NoError(t, err)
 	assert.Equal(t, string(formatted), source, "the program is not formatted")
+}
 
-	needsRedis := strings.Contains(source, "go-redis")
-	if _, err := exec.LookPath("redis-server"); needsRedis && err != nil && !testkit.Long(t) {
-		t.Skip("the program is slow to compile, and running it requires redis-server")
-	}
-
+func checkProgram(t *testing.T, source, output string) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "main.go")
 	binary := filepath.Join(dir, "main.exe")
@@ -66,7 +69,7 @@ func checkProgram(t *testing.T, source, output string) {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, binary)
 	cmd.Dir = dir
-	if needsRedis {
+	if strings.Contains(source, "go-redis") {
 		require.Contains(t, source, "REDIS_ADDR", "the program must use the test's Redis server")
 		cmd.Env = append(cmd.Environ(), "REDIS_ADDR="+startRedis(t))
 	}
