@@ -518,7 +518,7 @@ type constantStore struct{ loads atomic.Int64 }
 
 func (o *constantStore) Load(context.Context, float64) (whole, error) {
 	o.loads.Add(1)
-	return whole{a: 1}, nil
+	return whole{1}, nil
 }
 func (o *constantStore) Save(context.Context, float64, whole) error { return nil }
 func (o *constantStore) Delete(context.Context, float64) error      { return nil }
@@ -536,7 +536,7 @@ func TestBackedNaN(t *testing.T) {
 			for range 3 {
 				v, err := c.Get(bg, nan)
 				assert.NoError(t, err)
-				assert.Equal(t, whole{a: 1}, v)
+				assert.Equal(t, whole{1}, v)
 				got, err := c.GetMany(bg, []float64{nan, 2, nan})
 				assert.NoError(t, err)
 				assert.Len(t, got, 3)

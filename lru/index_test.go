@@ -71,14 +71,14 @@ func TestDeleteWithCollidingKeys(t *testing.T) {
 func TestNaNKeysStayBounded(t *testing.T) {
 	c := must(lru.New[float64, whole](10))
 	for i := range uint64(1000) {
-		require.True(t, c.Set(math.NaN(), whole{a: i}))
+		require.True(t, c.Set(math.NaN(), whole{i}))
 		require.LessOrEqual(t, c.Len(), 10)
 		require.False(t, c.Contains(math.NaN()))
 		check(t, c)
 	}
-	c.Set(math.Copysign(0, -1), whole{a: 1})
+	c.Set(math.Copysign(0, -1), whole{1})
 	v, ok := c.Get(0)
-	assert.True(t, ok && v.a == 1, "0 and -0 are equal")
+	assert.True(t, ok && v[0] == 1, "0 and -0 are equal")
 	assert.Equal(t, 9, c.DeleteFunc(func(k float64, _ whole) bool { return k != k }))
 	assert.Equal(t, 1, c.Len())
 	check(t, c)

@@ -28,14 +28,23 @@ func iterations(n uint64) uint64 {
 
 // whole is a multiword value for detecting torn reads. All of its words must come from the same
 // Set.
-type whole struct{ a, b, c, d uint64 }
+type whole [16]uint64
 
 // largeValue is 640 bytes, which exceeds the size limit for word-by-word copying.
-type largeValue [20]whole
+type largeValue [5]whole
 
-func wholeOf(k, n uint64) whole { return whole{k, n, k ^ n, k + n} }
+// wholeOf returns the value of write n to key k.
+func wholeOf(k, n uint64) whole {
+	w := whole{n}
+	for i := 1; i < len(w); i++ {
+		w[i] = k<<32 + n
+	}
+	return w
+}
 
-func (w whole) matchesKey(k uint64) bool { return w == wholeOf(k, w.b) }
+func (w whole) count() uint64 { return w[0] }
+
+func (w whole) matchesKey(k uint64) bool { return w == wholeOf(k, w.count()) }
 
 // newTextValue is like wholeOf but returns a string, so that the entry contains a pointer.
 func newTextValue(k, n uint64) string { return fmt.Sprint(n, " ", k^n) }
@@ -55,12 +64,12 @@ func TestLockFreeReadsDuringWrites(t *testing.T) {
 
 func testLockFreeReads(t *testing.T, p lru.Policy, keys uint64) {
 	t.Run(fmt.Sprintf("%v/words", p), func(t *testing.T) {
-		raceReadersAndWriters(t, p, keys, func(k uint64) float64 { return float64(k) }, wholeOf, whole.matchesKey, func(w whole) uint64 { return w.b })
+		raceReadersAndWriters(t, p, keys, func(k uint64) float64 { return float64(k) }, wholeOf, whole.matchesKey, whole.count)
 	})
 	if keys < 1000 {
 		t.Run(fmt.Sprintf("%v/too large for words", p), func(t *testing.T) {
-			raceReadersAndWriters(t, p, keys, func(k uint64) uint64 { return k }, func(k, n uint64) largeValue { return largeValue{19: wholeOf(k, n)} },
-				func(w largeValue, k uint64) bool { return w[19].matchesKey(k) }, func(w largeValue) uint64 { return w[19].b })
+			raceReadersAndWriters(t, p, keys, func(k uint64) uint64 { return k }, func(k, n uint64) largeValue { return largeValue{4: wholeOf(k, n)} },
+				func(w largeValue, k uint64) bool { return w[4].matchesKey(k) }, func(w largeValue) uint64 { return w[4].count() })
 		})
 	}
 	t.Run(fmt.Sprintf("%v/pointers", p), func(t *testing.T) {

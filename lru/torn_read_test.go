@@ -11,18 +11,17 @@ import (
 // One writer overwrites a single key while a lock-free reader checks for torn values. An eviction
 // callback disables the Set fast path, so the two cases cover both write paths.
 func TestOverwritesAreNeverTorn(t *testing.T) {
-	type value [16]uint64
 	for name, opts := range map[string][]lru.Option{
 		"fast path":         nil,
-		"eviction callback": {lru.WithOnEvict(func(int, value, lru.Reason) {})},
+		"eviction callback": {lru.WithOnEvict(func(float64, whole, lru.Reason) {})},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := must(lru.NewConcurrent[int, value](8, opts...))
+			c := must(lru.NewConcurrent[float64, whole](8, opts...))
 			var done atomic.Bool
 			runParallel(2, func(g int, _ *rand.Rand) {
 				if g == 0 {
 					for n := range iterations(300_000) {
-						c.Set(1, value{0: n, 15: n})
+						c.Set(1, whole{0: n, 15: n})
 					}
 					done.Store(true)
 				}
