@@ -131,7 +131,7 @@ func TestClusterWithoutShardsCommand(t *testing.T) {
 		assert.True(t, canDecide(l, key), key)
 	}
 
-	wrapped := newLimiter(t, struct{ redis.UniversalClient }{client}, ratelimit.PerHour(1000))
+	wrapped := newLimiter(t, &wrappedClient{UniversalClient: client}, ratelimit.PerHour(1000))
 	results, err := wrapped.DecideBatch(ctx, []redislimit.Request{{Key: keys[0], N: 1}, {Key: keys[1], N: 1}})
 	assert.ErrorIs(t, err, redislimit.ErrUnavailable)
 	assert.True(t, results[1].Allowed, "key on a healthy node")

@@ -102,7 +102,7 @@ var pooledClients = map[string]func(*testing.T, *endpoint) redis.Scripter{
 	"client":      func(t *testing.T, e *endpoint) redis.Scripter { return e.client(t, pipelineConns) },
 	"single pool": func(t *testing.T, e *endpoint) redis.Scripter { return e.client(t, -1) },
 	"wrapper": func(t *testing.T, e *endpoint) redis.Scripter {
-		return struct{ redis.UniversalClient }{e.client(t, pipelineConns)}
+		return &wrappedClient{UniversalClient: e.client(t, pipelineConns)}
 	},
 	"ring": func(t *testing.T, e *endpoint) redis.Scripter {
 		ring := redis.NewRing(&redis.RingOptions{

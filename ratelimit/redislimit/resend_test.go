@@ -146,20 +146,21 @@ func checkChargedOnce(t *testing.T, connectTo func(addr string) redis.UniversalC
 	assert.Equal(t, int64(60), remaining("alice"))
 }
 
-// evalShaCounter is a wrapper that has all the methods of a go-redis client.
-type evalShaCounter struct {
+// wrappedClient has all the methods of a go-redis client, and counts calls to EvalSha. Tests share
+// it, because each type that embeds a client has more than 1,000 methods to compile.
+type wrappedClient struct {
 	redis.UniversalClient
 	calls atomic.Int64
 }
 
-func (c *evalShaCounter) EvalSha(ctx context.Context, hash string, keys []string, args ...any) *redis.Cmd {
+func (c *wrappedClient) EvalSha(ctx context.Context, hash string, keys []string, args ...any) *redis.Cmd {
 	c.calls.Add(1)
 	return c.UniversalClient.EvalSha(ctx, hash, keys, args...)
 }
 
 func TestWrapperInterceptsEvalSha(t *testing.T) {
 	_, prefix := connect(t)
-	c := &evalShaCounter{UniversalClient: autoPipeline(t, sharedAddr, new(redis.AutoPipelineOptions))}
+	c := &wrappedClient{UniversalClient: autoPipeline(t, sharedAddr, new(redis.AutoPipelineOptions))}
 	l := newLimiter(t, c, ratelimit.PerDay(100), redislimit.WithPrefix(prefix))
 	require.True(t, must[ratelimit.Result](t)(l.Decide(ctx, "alice", 1)).Allowed)
 	assert.EqualValues(t, 1, c.calls.Load())
