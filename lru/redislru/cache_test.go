@@ -86,11 +86,11 @@ func get[K comparable, V any](t *testing.T, c *Cache[K, V], key K) V {
 }
 
 // waitForValue blocks until c.Get returns want for key.
-func waitForValue[K comparable](t *testing.T, c *Cache[K, string], key K, want string) {
+func waitForValue[K comparable, V any](t *testing.T, c *Cache[K, V], key K, want V) {
 	t.Helper()
-	eventually(t, fmt.Sprintf("%q is %s", formatKey(key), want), func() bool {
+	eventually(t, fmt.Sprintf("%q is %v", formatKey(key), want), func() bool {
 		value, _ := c.Get(t.Context(), key)
-		return value == want
+		return assert.ObjectsAreEqual(want, value)
 	})
 }
 

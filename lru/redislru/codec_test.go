@@ -56,15 +56,15 @@ func storeInL2[V any](t *testing.T, client redis.UniversalClient, key string, va
 
 func TestShapeMismatchIsMiss(t *testing.T) {
 	t.Parallel()
-	client, db, errs := startRedis(t).client(), new(table[int, *row]), new(errorLog)
-	storeInL2(t, client, "1", &struct{ Revision int }{7})
-	db.rows.Store(1, &row{Version: 7})
+	client, db, errs := startRedis(t).client(), new(table[uuid, *row]), new(errorLog)
+	storeInL2(t, client, formatKey(rowID(1)), &struct{ Revision int }{7})
+	db.rows.Store(rowID(1), &row{Version: 7})
 	c := open(t, client, db, withL2, errs.option())
-	assert.Equal(t, &row{Version: 7}, get(t, c, 1))
+	assert.Equal(t, &row{Version: 7}, get(t, c, rowID(1)))
 	assert.ErrorIs(t, errs.get(), ErrCodec)
 	assert.Equal(t, []uint64{1, 0, 1}, []uint64{c.Stats().CodecErrors, c.Stats().SecondLevelHits, c.Stats().SecondLevelMisses})
-	waitForL2(t, client, "1")
-	assert.Equal(t, &row{Version: 7}, get(t, open(t, client, db, withL2), 1))
+	waitForL2(t, client, formatKey(rowID(1)))
+	assert.Equal(t, &row{Version: 7}, get(t, open(t, client, db, withL2), rowID(1)))
 	assert.EqualValues(t, 1, db.loads.Load(), "the load must replace the incompatible L2 value")
 }
 
@@ -74,9 +74,10 @@ func TestAddedFieldIsNotReadAsZero(t *testing.T) {
 		Version int
 		hash    string
 	}
-	type wrapper struct{ redis.UniversalClient } // forces L2 hits through the lookup script
-	server, db := startRedis(t), new(table[int, *row])
-	for key, client := range []redis.UniversalClient{server.client(), wrapper{server.client()}} {
+	server, db := startRedis(t), new(table[uuid, *row])
+	// A wrapped client forces L2 hits through the lookup script.
+	for i, client := range []redis.UniversalClient{server.client(), wrap(server.client())} {
+		key := rowID(i)
 		text := formatKey(key)
 		storeInL2(t, client, text, &before{7, ""})
 		db.rows.Store(key, &row{Version: 7, Banned: true})
@@ -286,16 +287,16 @@ func TestUnexportedEmbeddedMarshaler(t *testing.T) {
 
 func TestLossyValueStaysOutOfL2(t *testing.T) {
 	t.Parallel()
-	client, db, errs := startRedis(t).client(), new(table[int, *row]), new(errorLog)
-	db.rows.Store(1, &row{Version: 7})
-	db.rows.Store(2, &row{hash: "x"})
+	client, db, errs := startRedis(t).client(), new(table[uuid, *row]), new(errorLog)
+	db.rows.Store(rowID(1), &row{Version: 7})
+	db.rows.Store(rowID(2), &row{hash: "x"})
 	for range 2 {
 		c := open(t, client, db, withL2, WithLease(longTimeout), errs.option())
-		assert.Equal(t, &row{Version: 7}, get(t, c, 1))
-		assert.Equal(t, &row{hash: "x"}, get(t, c, 2))
+		assert.Equal(t, &row{Version: 7}, get(t, c, rowID(1)))
+		assert.Equal(t, &row{hash: "x"}, get(t, c, rowID(2)))
 		assert.EqualValues(t, 1, c.Stats().CodecErrors)
 	}
 	assert.EqualValues(t, 3, db.loads.Load())
 	assert.ErrorIs(t, errs.get(), ErrCodec)
-	assert.ErrorContains(t, errs.get(), `key "2": JSON does not preserve value.hash`)
+	assert.ErrorContains(t, errs.get(), `key "0102": JSON does not preserve value.hash`)
 }

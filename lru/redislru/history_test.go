@@ -120,7 +120,7 @@ func TestInfoForbiddenOnCluster(t *testing.T) {
 				return client
 			}
 			checkSharing(t, connect)
-			checkSharing(t, func() redis.UniversalClient { return struct{ redis.UniversalClient }{connect()} })
+			checkSharing(t, func() redis.UniversalClient { return wrap(connect()) })
 		})
 	}
 }

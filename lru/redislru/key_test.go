@@ -47,17 +47,17 @@ func (u *uuid) UnmarshalText(text []byte) error {
 
 func TestTextMarshalerKeys(t *testing.T) {
 	t.Parallel()
-	client, db, key := startRedis(t).client(), new(table[uuid, string]), uuid{0xab, 0xcd}
-	db.rows.Store(key, "old")
+	client, db, key := startRedis(t).client(), new(table[uuid, *row]), uuid{0xab, 0xcd}
+	db.rows.Store(key, &row{Version: 1})
 	a, b := open(t, client, db, withL2), open(t, client, db, withL2)
-	assert.Equal(t, "old", get(t, b, key))
+	assert.Equal(t, &row{Version: 1}, get(t, b, key))
 	waitForL2(t, client, "abcd")
 	require.NoError(t, Invalidate(t.Context(), client, cacheName, "no uuid"))
-	require.NoError(t, a.Set(t.Context(), key, "new"))
-	waitForValue(t, b, key, "new")
-	db.rows.Store(key, "newer")
+	require.NoError(t, a.Set(t.Context(), key, &row{Version: 2}))
+	waitForValue(t, b, key, &row{Version: 2})
+	db.rows.Store(key, &row{Version: 3})
 	require.NoError(t, Invalidate(t.Context(), client, cacheName, key))
-	waitForValue(t, b, key, "newer")
+	waitForValue(t, b, key, &row{Version: 3})
 
 	assert.Equal(t, "::1", formatKey(netip.IPv6Loopback()))
 	assert.Equal(t, "4", formatKey(slog.LevelWarn), "an integer key must be decimal even if it implements MarshalText")
@@ -67,7 +67,7 @@ func TestUnsupportedKeys(t *testing.T) {
 	t.Parallel()
 	client := startRedis(t).client()
 	type textless uuid
-	_, err := New(client, cacheName, 1, new(table[textless, string]))
+	_, err := New(client, cacheName, 1, new(table[textless, *row]))
 	assert.ErrorContains(t, err, "key type is redislru.textless, want a string, an integer, or a non-pointer type with MarshalText")
 	assert.ErrorContains(t, Invalidate(t.Context(), client, cacheName, 1.5), "key type is float64")
 	assert.ErrorContains(t, Invalidate(t.Context(), client, cacheName, new(uuid)), "key type is *redislru.uuid")
@@ -79,10 +79,10 @@ func TestUnsupportedKeys(t *testing.T) {
 
 	for _, opts := range [][]Option{nil, {withL2}} {
 		ctx := t.Context()
-		c := open(t, client, new(table[uuid, string]), opts...)
+		c := open(t, client, new(table[uuid, *row]), opts...)
 		var zero uuid
 		_, err := c.Get(ctx, zero)
-		for _, err := range []error{err, c.Set(ctx, zero, ""), c.Delete(ctx, zero), c.Invalidate(ctx, zero), Invalidate(ctx, client, cacheName, zero)} {
+		for _, err := range []error{err, c.Set(ctx, zero, new(row)), c.Delete(ctx, zero), c.Invalidate(ctx, zero), Invalidate(ctx, client, cacheName, zero)} {
 			assert.ErrorContains(t, err, "cannot be marshaled as text: it is zero")
 		}
 	}

@@ -36,6 +36,17 @@ type nopLogger struct{}
 
 func (nopLogger) Printf(context.Context, string, ...any) {}
 
+// wrappedClient hides a client's concrete type. Tests share it, because each type that embeds a
+// client has more than 1,000 methods to compile.
+type wrappedClient struct {
+	redis.UniversalClient
+	_ func() // makes the type invalid as a map key, unless it is behind a pointer
+}
+
+func wrap(client redis.UniversalClient) redis.UniversalClient {
+	return &wrappedClient{UniversalClient: client}
+}
+
 // redisServer is a real Redis server that a test runs on the loopback interface.
 type redisServer struct {
 	t          testing.TB

@@ -74,41 +74,45 @@ type row struct {
 	hash    string
 }
 
+// rowID returns the key of row n, which must be less than 256. Rows have uuid keys so that the key
+// tests can share their instantiation of Cache too.
+func rowID(n int) uuid { return uuid{1, byte(n)} }
+
 // httpStore is a worker's lru.Store, identified by the database's URL. Like many drivers, it
 // ignores the context.
 type httpStore string
 
-func (r httpStore) roundTrip(method string, key int) int {
-	response := must(http.DefaultClient.Do(must(http.NewRequest(method, fmt.Sprint(r, "/", key), nil))))
+func (r httpStore) roundTrip(method string, key uuid) int {
+	response := must(http.DefaultClient.Do(must(http.NewRequest(method, fmt.Sprint(r, "/", formatKey(key)), nil))))
 	defer response.Body.Close()
 	return must(strconv.Atoi(string(must(io.ReadAll(response.Body)))))
 }
 
-func (r httpStore) Load(_ context.Context, key int) (*row, error) {
+func (r httpStore) Load(_ context.Context, key uuid) (*row, error) {
 	return &row{Version: r.roundTrip("GET", key)}, nil
 }
-func (r httpStore) Delete(context.Context, int) error { return lru.ErrReadOnly }
-func (r httpStore) Save(_ context.Context, key int, value *row) error {
+func (r httpStore) Delete(context.Context, uuid) error { return lru.ErrReadOnly }
+func (r httpStore) Save(_ context.Context, key uuid, value *row) error {
 	value.Version = r.roundTrip("PUT", key)
 	return nil
 }
 
 type cache interface {
-	Get(ctx context.Context, key int) (*row, error)
-	Set(ctx context.Context, key int, value *row) error
+	Get(ctx context.Context, key uuid) (*row, error)
+	Set(ctx context.Context, key uuid, value *row) error
 	Flush(ctx context.Context) error
 }
 
 // pubSubCache is a cache that sends invalidations over Pub/Sub, and so loses them while
 // disconnected.
 type pubSubCache struct {
-	*lru.Backed[int, *row]
+	*lru.Backed[uuid, *row]
 	client redis.UniversalClient
 }
 
-func (p pubSubCache) Set(ctx context.Context, key int, value *row) error {
+func (p pubSubCache) Set(ctx context.Context, key uuid, value *row) error {
 	err := p.Backed.Set(ctx, key, value)
-	for p.client.Publish(ctx, cacheName, key).Err() != nil {
+	for p.client.Publish(ctx, cacheName, formatKey(key)).Err() != nil {
 		time.Sleep(minRetryBackoff)
 	}
 	return err
@@ -122,12 +126,13 @@ func (w worker) open() cache {
 	client := redis.NewUniversalClient(&options)
 	switch w.Mistake {
 	case pubSub:
-		c := must(lru.NewBacked(keyCount, httpStore(w.Database), lru.Backing[int]{Writes: lru.WriteAround}))
+		c := must(lru.NewBacked(keyCount, httpStore(w.Database), lru.Backing[uuid]{Writes: lru.WriteAround}))
 		subscription := client.Subscribe(context.Background(), cacheName)
 		must(subscription.Receive(context.Background()))
 		go func() {
 			for m := range subscription.Channel() {
-				c.Invalidate(must(strconv.Atoi(m.Payload)))
+				key, _ := parseKey[uuid](m.Payload)
+				c.Invalidate(key)
 			}
 		}()
 		return pubSubCache{c, client}
@@ -151,11 +156,11 @@ func (w worker) run() {
 	c, ctx := w.open(), context.Background()
 	read := func(key int) {
 		began := time.Now()
-		fmt.Println(eventRead, key, must(c.Get(ctx, key)).Version, began.UnixNano())
+		fmt.Println(eventRead, key, must(c.Get(ctx, rowID(key))).Version, began.UnixNano())
 	}
 	write := func(key int) {
 		value := new(row)
-		if err := c.Set(ctx, key, value); err != nil {
+		if err := c.Set(ctx, rowID(key), value); err != nil {
 			log.Fatal(err)
 		}
 		fmt.Println(eventWritten, key, value.Version, time.Now().UnixNano())
