@@ -12,7 +12,7 @@ import (
 // from the second Reset onward, so warm up with one round first.
 func TestResetKeepsMemory(t *testing.T) {
 	now := time.Unix(1e9, 0)
-	for _, keys := range testkit.Size(t, []uint64{100, 2000}, []uint64{100, 2000, 20_000}) {
+	for _, keys := range testkit.Size(t, []uint64{100, 4000}, []uint64{100, 2000, 20_000}) {
 		sketch, exa, window := must(hll.New(14)), must(hll.NewExaLogLog(12)), must(hll.NewWindow(10, time.Hour))
 		concurrent, redis := must(hll.NewConcurrent(10)), hll.NewRedis()
 		for _, c := range []struct {

@@ -37,7 +37,7 @@ type largeValue [5]whole
 func wholeOf(k, n uint64) whole {
 	w := whole{n}
 	for i := 1; i < len(w); i++ {
-		w[i] = k<<32 + n
+		w[i] = uint64(i)<<56 + k<<32 + n
 	}
 	return w
 }

@@ -212,7 +212,8 @@ func TestRepairTraffic(t *testing.T) {
 	}{
 		{"scattered", hashed, scatteredLoss(rng, 20), false, 3.4},
 		{"partly refilled", hashed, refilledTo(75), false, 5},
-		{"partly refilled peer", hashed, refilledTo(75), true, testkit.Size(t, 0.86, 0.24)}, // mostly a fixed cost,
+		// The next two are mostly a fixed cost, so a smaller tree pays more per row.
+		{"partly refilled peer", hashed, refilledTo(75), true, testkit.Size(t, 0.86, 0.24)},
 		{"newest IDs", sequentialIDs(len(hashed)), refilledTo(95), false, testkit.Size(t, 1.5, 1.2)},
 		{"many ranges", hashed, damagedRanges(rng, 256, 2560, missing), false, 9.8},
 	} {

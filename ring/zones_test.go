@@ -95,7 +95,7 @@ func TestGradualZoneRollout(t *testing.T) {
 	}
 	for name, newLocator := range constructors {
 		for _, zones := range testkit.Size(t, []int{3}, []int{2, 3, 4}) {
-			for _, copies := range testkit.Size(t, []int{3}, []int{2, 3, 5}) {
+			for _, copies := range testkit.Size(t, []int{2, 5}, []int{2, 3, 5}) {
 				t.Run(fmt.Sprintf("%s with %d copies in %d zones", name, copies, zones), func(t *testing.T) {
 					nodes := ring.Nodes(nodeIDs(size)...)
 					first, err := newLocator(nodes)

@@ -86,9 +86,7 @@ func TestVerdictOfUnfinishedScript(t *testing.T) {
 // With the dashboard, the program outlives the script, so it must say so and how to quit.
 func TestVerdictWithDashboard(t *testing.T) {
 	testkit.SkipLongTest(t)
-	if !testkit.Long(t) {
-		t.Skip("the headless test already runs the whole script: set DISTKIT_LONG_TESTS=1")
-	}
+	testkit.SkipUnlessLong(t, "the headless test already runs the whole script")
 	ctx, interrupt := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer interrupt()
 	printed, out := io.Pipe()

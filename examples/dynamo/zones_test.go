@@ -17,9 +17,7 @@ import (
 // directory add three nodes, the last of which is in the failing zone.
 func TestZoneOutageAfterJoins(t *testing.T) {
 	testkit.SkipLongTest(t)
-	if !testkit.Long(t) {
-		t.Skip("the headless test covers a zone outage with fewer nodes: set DISTKIT_LONG_TESTS=1")
-	}
+	testkit.SkipUnlessLong(t, "the headless test covers a zone outage with fewer nodes")
 	t.Parallel()
 	c, err := startCluster(t.TempDir(), 7, zoneCount, testSettings, realPlatform())
 	require.NoError(t, err)

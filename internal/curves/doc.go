@@ -2,8 +2,8 @@
 // of the underlying dependency. The scenarios are the tests in its subdirectories, and
 // docs/overload.md presents the results.
 //
-//	go test ./internal/curves/...                              # the cheaper points run in CI
-//	DISTKIT_LONG_TESTS=1 go test ./internal/curves/...         # all the points run in CI
+//	go test ./internal/curves/...                              # CI's points, except the expensive ones
+//	DISTKIT_LONG_TESTS=1 go test ./internal/curves/...         # all of CI's points
 //	go test ./internal/curves/... -v -timeout 2h -whole        # all points, plus the previous release
 //	go test ./internal/curves/... -timeout 2h -update          # update the stored results
 //	go test ./internal/curves/... -timeout 2h -whole -update   # also redraw the plots

@@ -76,7 +76,7 @@ func checkProgram(t *testing.T, source, output string) {
 	assert.Equal(t, strings.TrimSpace(output), repo.Output(t, cmd))
 }
 
-// build compiles a program that runs only once. Omitting debug information, and inlining in the main
+// build compiles a program whose speed does not matter. Omitting debug information, and inlining in the main
 // package, more than halves the build time of a program that instantiates a cache.
 func build(t *testing.T, binary, source string) {
 	t.Helper()

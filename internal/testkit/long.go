@@ -29,3 +29,11 @@ func Size[T any](t testing.TB, normal, long T) T {
 	}
 	return normal
 }
+
+// SkipUnlessLong skips a test that has no smaller size, unless [Long] is true. Prefer [Size].
+func SkipUnlessLong(t testing.TB, reason string) {
+	t.Helper()
+	if !Long(t) {
+		t.Skip(reason + ": set DISTKIT_LONG_TESTS=1")
+	}
+}

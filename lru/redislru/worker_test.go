@@ -74,8 +74,8 @@ type row struct {
 	hash    string
 }
 
-// rowID returns the key of row n, which must be less than 256. Rows have uuid keys so that the key
-// tests can share their instantiation of Cache too.
+// rowID returns the key of row n, which must be less than 256. The keys are uuids so that the worker,
+// codec and key tests share one instantiation of Cache.
 func rowID(n int) uuid { return uuid{1, byte(n)} }
 
 // httpStore is a worker's lru.Store, identified by the database's URL. Like many drivers, it
@@ -131,7 +131,10 @@ func (w worker) open() cache {
 		must(subscription.Receive(context.Background()))
 		go func() {
 			for m := range subscription.Channel() {
-				key, _ := parseKey[uuid](m.Payload)
+				key, ok := parseKey[uuid](m.Payload)
+				if !ok {
+					log.Fatalf("invalid key %q", m.Payload)
+				}
 				c.Invalidate(key)
 			}
 		}()

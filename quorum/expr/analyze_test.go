@@ -154,9 +154,7 @@ func TestAnalysisWithInvalidInput(t *testing.T) {
 
 func TestTooComplexToAnalyze(t *testing.T) {
 	testkit.NotUnderRace(t)
-	if !testkit.Long(t) {
-		t.Skip("reaching the BDD's size limit is slow: set DISTKIT_LONG_TESTS=1")
-	}
+	testkit.SkipUnlessLong(t, "reaching the BDD's size limit is slow")
 	// Nodes are ordered row by row, so the BDD has to track every combination of partial columns
 	// and exceeds its size limit.
 	rows := make([]expr.Expr, 22)

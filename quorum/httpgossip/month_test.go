@@ -35,6 +35,7 @@ var (
 // Nodes run only from the start of an event until they must agree. The idle minutes between events
 // are skipped, which looks to the nodes like a pause of all processes.
 func TestMonthOfDeployments(t *testing.T) {
+	const eventKinds = 7 // the first events cover each kind once
 	testkit.NotUnderRace(t)
 	length := time.Duration(cmp.Or(*days, testkit.Size(t, 0.08, 0.25)) * 24 * float64(time.Hour))
 	for name, replaceable := range map[string]bool{"replaceable": true, "default": false} {
@@ -42,7 +43,7 @@ func TestMonthOfDeployments(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				d := newDeployment(t, replaceable)
 				events := 0
-				for end := time.Now().Add(length); time.Now().Before(end); events++ {
+				for end := time.Now().Add(length); events < eventKinds || time.Now().Before(end); events++ {
 					d.event(events)
 					d.check()
 					time.Sleep(time.Duration(d.random.Int64N(int64(30 * time.Minute))))

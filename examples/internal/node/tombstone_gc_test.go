@@ -249,9 +249,7 @@ func TestActorAfterStopAndCrash(t *testing.T) {
 // Tombstones whose keys do not fit in one message are purged over several messages.
 func TestPurgeLongKeys(t *testing.T) {
 	testkit.SkipLongTest(t)
-	if !testkit.Long(t) {
-		t.Skip("the keys must be large enough to overflow a message: set DISTKIT_LONG_TESTS=1")
-	}
+	testkit.SkipUnlessLong(t, "the keys must be large enough to overflow a message")
 	synctest.Test(t, func(t *testing.T) {
 		g, client := startGroup(t, withGrace(time.Second))
 		var keys []string
