@@ -139,7 +139,7 @@ func TestTopKMemoryRecall(t *testing.T) {
 // With the counter count recommended by CountersFor, a TopK should find the 100 most frequent keys
 // even if the distribution is nearly flat. The numbers in docs/cms.md come from this test's log.
 func TestCountersForRecall(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	testkit.NotUnderRace(t)
 	const keys, events, k = 50_000, 1_000_000, 100
 	for _, exponent := range testkit.Size(t, []float64{0.5}, []float64{0.5, 0.7, 1, 1.3}) {

@@ -69,7 +69,7 @@ func overcounts(t *testing.T, s *cms.Sketch, truth countsByKey) (mean, worst, ov
 // than ErrorBound, and none by more than three times that. This must also hold for unhashed integer
 // IDs and for the keys of a single shard, whose hashes share some bits.
 func TestSketchErrorBound(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	baseline := 0.0
 	for _, c := range []struct {
 		name string
@@ -125,7 +125,7 @@ func TestKeysDoNotCollideInAllRows(t *testing.T) {
 
 // Conservative updates should roughly halve the mean error, regardless of skew.
 func TestConservativeUpdateError(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	for _, skew := range []float64{0.5, 1, 1.3} {
 		plain, conservativeSketch := must(cms.NewSize(2000, 4)), must(cms.NewSize(2000, 4, cms.WithConservative()))
 		stream, truth := zipf(5, skew, 30_000, 100_000)

@@ -20,15 +20,15 @@ type counter interface {
 	Estimate() uint64
 }
 
-var long = flag.Bool("long", false, "run the full number of accuracy trials (takes several minutes)")
+var exhaustive = flag.Bool("exhaustive", false, "run the full number of accuracy trials (takes several minutes)")
 
-// numTrials returns the number of trials to run per data point: full with -long, quick if
+// numTrials returns the number of trials to run per data point: full with -exhaustive, quick if
 // testkit.Long is true, and otherwise 25% of quick but at least 50. It returns fewer in slow
 // builds, since the race detector makes each trial about ten times slower. The tolerances are
 // designed for full, and widen as the number of trials shrinks.
 func numTrials(t *testing.T, quick, full int) int {
 	switch {
-	case *long:
+	case *exhaustive:
 		return full
 	case testkit.Slow():
 		return (quick + 4) / 5
@@ -91,7 +91,7 @@ func checkErrorBand(t *testing.T, points []float64, m, relative float64, errs []
 // samplePoints returns the cardinalities at which to test a sketch with m registers.
 func samplePoints(m float64) []float64 {
 	ps := []float64{1, 2, 10, 100, 1000, m, 2 * m, 3 * m, 5 * m, 10 * m, 50 * m}
-	if *long || m <= 512 {
+	if *exhaustive || m <= 512 {
 		ps = append(ps, 250*m)
 	}
 	slices.Sort(ps)
@@ -99,7 +99,7 @@ func samplePoints(m float64) []float64 {
 }
 
 func TestSketchErrorMatchesTheory(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	const p, m = 11, 1 << 11
 	for name, c := range map[string]struct {
 		relative float64
@@ -119,7 +119,7 @@ func TestSketchErrorMatchesTheory(t *testing.T) {
 }
 
 func TestExaLogLogErrorMatchesTheory(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	const p, m = 9, 1 << 9
 	for name, c := range map[string]struct {
 		relative float64
@@ -156,7 +156,7 @@ func randomRegisterCounts(rng *rand.Rand, p int, n float64) []uint32 {
 
 func TestSketchErrorWithHugeSets(t *testing.T) {
 	p, trials := 8, numTrials(t, 2000, 10_000)
-	if *long {
+	if *exhaustive {
 		p = 11
 	}
 	m := math.Pow(2, float64(p))
@@ -170,7 +170,7 @@ func TestSketchErrorWithHugeSets(t *testing.T) {
 		bias, rmse := biasAndRMSE(errs)
 		t.Logf("n=%-8.3g bias %+.3f, error %.3f of %.3g %%", n, bias/relative, rmse/relative, 100*relative)
 		estimatorBias := 0.0 // the estimator has a bias of about 1/m, which is measurable at p = 8
-		if !*long {
+		if !*exhaustive {
 			estimatorBias = 1.2 / m
 		}
 		require.LessOrEqual(t, math.Abs(bias), 4*relative/math.Sqrt(float64(trials))+estimatorBias, "n=%g", n)
@@ -203,7 +203,7 @@ func randomExaLogLog(rng *rand.Rand, p int, n float64) *hll.ExaLogLog {
 
 func TestExaLogLogErrorWithHugeSets(t *testing.T) {
 	p, trials := 6, numTrials(t, 400, 4000)
-	if *long {
+	if *exhaustive {
 		p = 9
 	}
 	rng := rand.New(rand.NewPCG(24, 25))
@@ -250,7 +250,7 @@ func TestEstimateWithShardedHashes(t *testing.T) {
 
 // Estimates must stay accurate when integer IDs are passed to AddHash without being hashed.
 func TestEstimateWithUnhashedIntegers(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	const n = 100_000
 	for name, id := range map[string]func(i uint64) uint64{
 		"i":              func(i uint64) uint64 { return i },
@@ -285,7 +285,7 @@ func allSketchTypes(p int) []estimator {
 
 // Bounds must contain the true count with the documented probability.
 func TestBoundsCoverage(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	testkit.NotUnderRace(t)
 	type bounded interface {
 		AddHash(h uint64) bool

@@ -51,7 +51,7 @@ var normalCoverage = [3]float64{0.683, 0.954, 0.997}
 // The error of an overlap estimate varies most sharply when the overlap is close to zero or close
 // to an entire set, so check the bounds there.
 func TestOverlapBoundsAtExtremes(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	testkit.NotUnderRace(t)
 	for _, c := range []struct {
 		p                  uint8

@@ -118,7 +118,7 @@ func TestSketchDecodeInvalid(t *testing.T) {
 // Tokens crafted to fall into the same bucket must decode to the same set as adding them one at a
 // time.
 func TestDecodeCollidingTokens(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	for _, first := range []uint32{0, 1<<26 - 1600} {
 		var list []uint32
 		for i := range uint32(3072) {

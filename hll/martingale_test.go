@@ -16,7 +16,7 @@ import (
 // The martingale estimate depends on how the keys arrive, so check its bias and bounds for every
 // way of filling a sketch.
 func TestMartingaleFillMethods(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	t.Run("Sketch", func(t *testing.T) { checkFillMethods(t, hll.New, 10) })
 	t.Run("ExaLogLog", func(t *testing.T) { checkFillMethods(t, hll.NewExaLogLog, 8) })
 }

@@ -65,7 +65,7 @@ func tokenSequence(step int32) func() uint32 {
 }
 
 func TestSparseMemory(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	for n, maxBytes := range map[int]int{0: 0, 1: 16, 4: 16, 10: 48, 100: 416, 512: 2200, 600: 2400, 1000: 3400, 2000: 5900, 3072: 8400} {
 		s := must(hll.New(14))
 		for h := range uint64(n) {

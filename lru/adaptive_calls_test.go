@@ -108,7 +108,7 @@ func callsHitPercent(c cache[int, int], seed uint64, order, way string, side int
 }
 
 func TestAdaptiveCallCombinations(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	stride := testkit.Size(t, 3, 1) // 3 still pairs every way to read with every kind of side traffic
 	for i, row := range callFloors {
 		for side, traffic := range sideTraffic {

@@ -33,7 +33,7 @@ func hitRatioAmongDeletes(read func(key int) bool, set, remove, lookUp func(key 
 
 // A deleted key would miss in any mode, so looking it up must not favor a larger window.
 func TestAdaptiveIgnoresDeletedKeys(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	for _, c := range seededAdaptiveCaches(randomSeed, 1000) {
 		read := func(key int) bool {
 			_, ok := c.GetOrSet(key, 0)
@@ -61,7 +61,7 @@ func (*rowStore) Save(context.Context, int, int) error { return nil }
 func (*rowStore) Delete(context.Context, int) error    { return nil }
 
 func TestBackedIgnoresDeletedKeys(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	for name, remove := range map[string]func(b *lru.Backed[int, int], key int){
 		"Delete":     func(b *lru.Backed[int, int], key int) { assert.NoError(t, b.Delete(t.Context(), key)) },
 		"Invalidate": func(b *lru.Backed[int, int], key int) { b.Invalidate(key) },
@@ -81,7 +81,7 @@ func TestBackedIgnoresDeletedKeys(t *testing.T) {
 
 // A larger cache would also lose a deleted key, but it would keep one that Update leaves absent.
 func TestHitRatioAtWithAbsentKeys(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	for name, write := range map[string]func(c cache[int, int], key int){
 		"Delete": func(c cache[int, int], key int) { c.Delete(key) },
 		"Update": func(c cache[int, int], key int) {

@@ -18,7 +18,7 @@ var phaseHistories = flag.Uint64("histories", 0, "number of histories in TestAda
 // Whatever traffic came before, Adaptive must settle within ten percentage points of LRU, or of
 // CLOCK, which is how lock-free reads approximate LRU.
 func TestAdaptiveRandomPhases(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	for seed := range testkit.Seeds(t, cmp.Or(*phaseHistories, testkit.Size[uint64](t, 6, 30))) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		capacity := []int{60, 120, 120, 600}[r.IntN(4)] // only the largest is sharded

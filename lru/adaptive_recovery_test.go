@@ -25,7 +25,7 @@ func seededAdaptiveCaches(seed uint64, capacity int, opts ...lru.Option) []cache
 // A long loop selects the 1% window. Each key is then written first and read later, and a miss is
 // never refilled, so the failed lookups are the only evidence that the window is too small.
 func TestAdaptiveWriteThenRead(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	const entries = 1000 // in much smaller shards, random rebalancing loses new keys too
 	get := cache[int, int].Get
 	for name, tc := range map[string]struct {
@@ -74,7 +74,7 @@ func TestAdaptiveWriteThenRead(t *testing.T) {
 // Lookups of keys that never existed must not hide hits from the policy, or affect it in any other
 // way. The cache has one shard, which makes it deterministic.
 func TestAdaptiveIgnoresUnknownKeys(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	hitsWith := func(unknownPerRequest int) (hits int) {
 		c := must(lru.NewConcurrent[int, int](100))
 		c.Seed(randomSeed)
@@ -95,7 +95,7 @@ func TestAdaptiveIgnoresUnknownKeys(t *testing.T) {
 // The first phase fills the protected list under the 1% window, and the second grows the window to
 // 25%. Probation must get its share back, or it cannot hold a loop that is longer than the window.
 func TestAdaptiveLoopAfterWindowGrows(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	const capacity, loop = 120, 40
 	for seed := range testkit.Seeds(t, uint64(20)) {
 		for _, c := range seededAdaptiveCaches(seed, capacity) {

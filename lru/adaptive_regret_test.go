@@ -73,7 +73,7 @@ func syntheticWorkloads(n int) map[string][]uint64 {
 // Adaptive must be a safe default for unknown workloads, so its hit ratio may never fall more than
 // one percentage point below LRU's.
 func TestAdaptiveRegretAgainstLRU(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	n, capacities := 60_000, testkit.Size(t, []int{100}, []int{20, 100, 500, 2000})
 	if testkit.Slow() { // the test is single-threaded, so -race has nothing to find
 		n, capacities = 5000, []int{20, 100}

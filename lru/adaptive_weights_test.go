@@ -50,7 +50,7 @@ func hitRatioAmongOneOffs(c cache[int, int], nextKey func() int, interval, size 
 // The small values take less than half of the cache, but LRU would lose many of them to the large
 // ones.
 func TestOneOffValuesDoNotFlushCache(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	for _, oneOffs := range []struct{ interval, size int }{{100, mB}, {20, 200 * kB}} {
 		for name, c := range weightedCaches(randomSeed, 64*mB) {
 			r := rand.New(rand.NewPCG(3, 4))
@@ -63,7 +63,7 @@ func TestOneOffValuesDoNotFlushCache(t *testing.T) {
 
 // The cache holds half of the loop's bytes, so at best half of the bytes that are read can hit.
 func TestLoopOverMixedWeights(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	const rounds = 100
 	weights := logNormalWeights(2000, 1)
 	total := 0
@@ -87,7 +87,7 @@ func TestLoopOverMixedWeights(t *testing.T) {
 // Set must store each large value, but the next one should then replace it, leaving the rest of
 // the cache to the popular values.
 func TestLargeValuesFaceAdmission(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	for name, c := range weightedCaches(randomSeed, 32*mB) {
 		rank := testkit.Zipf(1, 1, 50_000)
 		got := hitRatioAmongOneOffs(c, func() int { return int(rank()) }, 100, 5*mB)
@@ -102,7 +102,7 @@ func TestLargeValuesFaceAdmission(t *testing.T) {
 // A loop over small values selects the 1% window and fills the protected list. The large values that
 // follow fit in the cache, so they must soon stop missing.
 func TestLargeWorkingSetReplacesSmallOne(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	const warmUp, requests = 1500, 500
 	for _, loop := range testkit.Size(t, []int{20_000}, []int{14_000, 20_000, 30_000}) {
 		for _, values := range []int{8, 25} {
@@ -128,7 +128,7 @@ func TestLargeWorkingSetReplacesSmallOne(t *testing.T) {
 // A loop over large values saturates their frequencies. The small values that follow fit in the
 // cache, so they must stop missing.
 func TestSmallWorkingSetReplacesLargeOne(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	const warmUp, requests = 100_000, 10_000
 	for seed := range testkit.Seeds(t, testkit.Size[uint64](t, 2, 6)) {
 		for name, c := range weightedCaches(seed, 32*mB) {
@@ -148,7 +148,7 @@ func TestSmallWorkingSetReplacesLargeOne(t *testing.T) {
 
 // The simulated scans that select the mode must not affect the estimates.
 func TestHitRatioAtAmongOneOffs(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	replay := func(capacity int) lru.Stats {
 		c := must(lru.New[int, int](capacity, weighByValue, lru.WithPolicy(lru.Adaptive), lru.WithStats()))
 		c.Seed(1)

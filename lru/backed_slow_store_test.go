@@ -59,7 +59,7 @@ func (s timestampBatchStore) LoadAll(_ context.Context, keys []int) (map[int]int
 
 // New keys become due for a refresh about three times as fast as the store can load them.
 func TestRefreshBacklog(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	const capacity, perSecond, hot = 500, 50, -1
 	for name, fail := range map[string]func(key, now int) error{
 		"slow": nil,

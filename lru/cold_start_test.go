@@ -137,7 +137,7 @@ func rereadKeys(get nameLoader, keys, rounds int, deadline time.Duration) int {
 // A cold cache gets twice the reads that its database can serve. It fills only if loads stop waiting
 // for a connection while there is still time for the query.
 func TestColdStartBehindFIFOPool(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	const keys, rounds, limit = 1000, 4, 500 * time.Millisecond
 	for name, x := range map[string]struct {
 		loader func(fifoPool) nameLoader

@@ -35,7 +35,7 @@ func hitRatioOf(c *lru.Concurrent[uint64, uint64], keys []uint64) float64 {
 // The hit ratio should not depend on the number of CPUs. bench/lru runs the same test on recorded
 // traces.
 func TestHitRatioAcrossCPUCounts(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	testkit.NotUnderRace(t)
 	zipf := testkit.Zipf(1, 0.9, 100_000)
 	keys := make([]uint64, 100_000)
@@ -69,7 +69,7 @@ func startProcessors(cpus int) {
 }
 
 func TestMemoryAcrossCPUCounts(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	testkit.NotUnderRace(t)
 	startProcessors(192)
 	memory := func(cpus, capacity, entries int, opts ...lru.Option) uint64 {

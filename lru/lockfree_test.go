@@ -212,7 +212,7 @@ func TestLockFreeReadsRemoveExpiredEntries(t *testing.T) {
 // its policy independently. Compared with a Cache, this must cost less than one percentage point of
 // hit ratio for any seed.
 func TestLockFreeHitRatio(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	const n = 200_000
 	for _, p := range lockFree {
 		for _, capacity := range testkit.Size(t, []int{1000}, []int{1000, 8000}) {
@@ -327,7 +327,7 @@ func TestConcurrentReleasesDeletedEntries(t *testing.T) {
 // On a loop over more keys than the cache holds, every shard should learn to retain part of the
 // loop, even though the shards differ in size.
 func TestShardedHitRatioOnLoop(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	const loop, capacity, rounds = 4000, 2000, 25
 	c := must(lru.NewConcurrent[uint64, uint64](capacity, lru.WithShards(8)))
 	hits := 0

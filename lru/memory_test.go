@@ -29,7 +29,7 @@ func liveBytesEach(build func() any) uint64 {
 // Memory use is proportional to the number of entries rather than the capacity, and removed entries
 // are not retained.
 func TestMemory(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	empty := liveBytesEach(func() any { return must(lru.New[uint64, uint64](50_000_000)) })
 	assert.Less(t, empty, uint64(1<<10))
 
@@ -71,7 +71,7 @@ func TestMemory(t *testing.T) {
 // A full cache allocates no spare nodes, which would be costly with large values. The only
 // entry-sized overhead is the list heads.
 func TestMemoryWithLargeValues(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	const n, size = 600, 1 << 16
 	fill := func(c cache[int, [size]byte]) float64 {
 		return float64(testkit.LiveBytes(func() any {

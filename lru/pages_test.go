@@ -86,7 +86,7 @@ func TestFirstTTLWithPagedStorage(t *testing.T) {
 
 // A large cache grows incrementally, so that no single insertion pays for a large allocation.
 func TestGrowthAllocatesInSteps(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	for _, c := range []cache[uint64, largeValue]{must(lru.New[uint64, largeValue](1 << 18)), must(lru.NewConcurrent[uint64, largeValue](1<<18, lru.WithShards(1)))} {
 		maxBytes, before := uint64(0), allocated()
 		for i := range uint64(1 << 17) {

@@ -145,7 +145,7 @@ func TestRandomIsSeededPerCache(t *testing.T) {
 // times each, every new key is read twice, 200 keys apart. LRU hits on every second read, but SIEVE
 // almost never does.
 func TestSIEVECanFreeze(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	const n = 100_000
 	ratio := func(p lru.Policy) float64 {
 		c := must(lru.New[uint64, uint64](1000, lru.WithPolicy(p), lru.WithStats()))

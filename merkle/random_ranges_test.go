@@ -11,12 +11,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var long = flag.Bool("long", false, "test 1,000,000 random ranges instead of 2,000")
+var exhaustive = flag.Bool("exhaustive", false, "test 1,000,000 random ranges instead of 2,000")
 
 // A session limited to a random range must find exactly the differences within that range.
 func TestSessionWithRandomRanges(t *testing.T) {
 	count := 2000
-	if *long {
+	if *exhaustive {
 		count = 1_000_000
 	}
 	rng := rand.New(rand.NewPCG(21, 4))

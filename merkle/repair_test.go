@@ -166,7 +166,7 @@ func checkRepair(t *testing.T, a, b *merkle.Tree, size merkle.SessionOption) {
 
 // Each session must skip the rows that earlier ones copied, or it never reaches the missing ones.
 func TestRefillInSessionsOf20Messages(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	rows := testkit.Size(t, 100_000, 1_000_000)
 	healthy, wiped := damagedPair(t, sequentialIDs(rows), refilledTo(0))
 	assert.Equal(t, rows, len(repairInSessions(t, wiped, healthy, 20)))
@@ -174,7 +174,7 @@ func TestRefillInSessionsOf20Messages(t *testing.T) {
 
 // A repair can end with a few adjacent rows, slightly more than one sketch decodes.
 func TestAdjacentRowsInSessionsOf20Messages(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	rng := rand.New(rand.NewPCG(69, 70))
 	ids := hashedIDs(rng, 20_000)
 	healthy, _ := damagedPair(t, ids, refilledTo(0))
@@ -192,7 +192,7 @@ func TestAdjacentRowsInSessionsOf20Messages(t *testing.T) {
 
 // Scattered differences must not be mistaken for adjacent ones, which cost more to separate.
 func TestScatteredTrafficWithSmallMessages(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	rng := rand.New(rand.NewPCG(73, 74))
 	healthy, damaged := damagedPair(t, hashedIDs(rng, 50_000), scatteredLoss(rng, 30))
 	_, stats := exchange(t, damaged, healthy, merkle.WithMaxMessage(2<<10))
@@ -200,7 +200,7 @@ func TestScatteredTrafficWithSmallMessages(t *testing.T) {
 }
 
 func TestRepairTraffic(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	rng := rand.New(rand.NewPCG(63, 64))
 	hashed := hashedIDs(rng, testkit.Size(t, 250_000, 1_000_000))
 	for _, c := range []struct {
@@ -234,7 +234,7 @@ func TestRepairTraffic(t *testing.T) {
 
 // A single response from a wiped peer reveals that nearly every row differs.
 func TestSessionMemoryWithWipedPeer(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	const rows = 100_000
 	for _, left := range []int{0, 3, 100} {
 		healthy, wiped := damagedPair(t, sequentialIDs(rows), damagedRanges(rand.New(rand.NewPCG(65, 66)), 10_000-left, 10_000, missing))
@@ -274,7 +274,7 @@ func TestSmallMessagesDuringWrites(t *testing.T) {
 
 // Correct responses at first must not let a responder stall for long afterward.
 func TestResponderStallsAfterMatchingRows(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	size := merkle.WithMaxMessage(1 << 10)
 	healthy, damaged := damagedPair(t, sequentialIDs(100_000), refilledTo(90))
 	s, responder := must(damaged.Initiate(size)), must(healthy.Respond(size))

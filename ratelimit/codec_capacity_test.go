@@ -36,7 +36,7 @@ func flood(t *testing.T, request func(i uint64)) {
 // A full limiter must be able to restore a snapshot that it wrote while new keys replaced old ones.
 // The keys with the most usage must not be the ones that are omitted.
 func TestSnapshotDuringEvictions(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	const maxKeys, exhausted = 30_000, 1000
 	evict := ratelimit.WithFull(ratelimit.EvictLeastDebt)
 	k := cappedLimiter(t, maxKeys, evict)
@@ -56,7 +56,7 @@ func TestSnapshotDuringEvictions(t *testing.T) {
 
 // With the default policy, new keys replace those that become inactive during the snapshot.
 func TestSnapshotDuringExpirations(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	maxKeys := testkit.Size(t, 6000, 30_000)
 	interval := 400 * time.Minute / time.Duration(maxKeys) // fills the limiter before any key expires
 	for _, algorithm := range []ratelimit.Algorithm{ratelimit.TokenBucket, ratelimit.FixedWindow, ratelimit.SlidingWindow} {

@@ -293,7 +293,7 @@ func TestSlotsWaitWithPanicDuringRecheck(t *testing.T) {
 }
 
 func TestSlotsWaitFreesMemory(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	const keys = 5000
 	s := newResizableSlots(0)
 	synctest.Test(t, func(t *testing.T) { // returning cancels the waiters

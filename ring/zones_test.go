@@ -86,7 +86,7 @@ func largestShare(l ring.Locator, copies int) (share float64, id string) {
 //	3      2       0.28         0.29          1.2
 //	3      3       0.75         1.00          1.5
 func TestGradualZoneRollout(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	const size = 24
 	constructors := map[string]func(nodes []ring.Node) (ring.Locator, error){
 		"Ring":       func(nodes []ring.Node) (ring.Locator, error) { return ring.New(nodes) },

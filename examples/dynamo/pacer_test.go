@@ -72,7 +72,7 @@ func TestFloodWithSharedBucket(t *testing.T) {
 
 // After a stall, all the requests in flight reach the node together.
 func TestPacerAfterStall(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		resume := make(chan struct{})

@@ -85,7 +85,7 @@ func TestVerdictOfUnfinishedScript(t *testing.T) {
 
 // With the dashboard, the program outlives the script, so it must say so and how to quit.
 func TestVerdictWithDashboard(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	testkit.SkipUnlessLong(t, "the headless test already runs the whole script")
 	ctx, interrupt := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer interrupt()

@@ -7,7 +7,7 @@ import (
 
 // Long reports whether DISTKIT_LONG_TESTS is 1, which runs sweeps and simulations at full size, as
 // CI does. Otherwise they use fewer seeds or smaller inputs. It is independent of [Slow] and
-// [SkipLongTest], which shrink or skip a test at either size.
+// [SkipIfShortOrInstrumented], which shrink or skip a test at either size.
 //
 // It takes t because the test cache notices only the variables that are read while tests run, and
 // not those read during package initialization.

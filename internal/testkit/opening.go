@@ -22,7 +22,7 @@ type Openable interface {
 // value of at least 500 kB, so that fixed-size buffers are negligible.
 func TestOpening(t *testing.T, name string, v Openable, sliceRatio, streamRatio float64) {
 	t.Helper()
-	SkipLongTest(t)
+	SkipIfShortOrInstrumented(t)
 	encoded, err := v.MarshalBinary()
 	if err != nil {
 		t.Fatal(err)

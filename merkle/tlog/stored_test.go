@@ -23,7 +23,7 @@ func TestStored(t *testing.T) { testkit.TestStored(t, storedTypes()...) }
 func FuzzStored(f *testing.F) { testkit.FuzzStored(f, storedTypes()...) }
 
 func TestAppendingAllocatesOnce(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	l, d := newLogAndReference(600)
 	for name, v := range map[string]interface{ AppendBinary([]byte) ([]byte, error) }{"log": l, "frontier": frontier(d, 3, 600)} {
 		require.LessOrEqual(t, testing.AllocsPerRun(10, func() { _, _ = v.AppendBinary(nil) }), 1.0, name)

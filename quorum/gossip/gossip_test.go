@@ -319,7 +319,7 @@ func TestNilOptions(t *testing.T) {
 // This test verifies the memory per member stated in docs/gossip.md.
 func TestMemoryPerMember(t *testing.T) {
 	testkit.NotUnderRace(t)
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	const members = 20
 	build := func() any {
 		a := newTable(t, "a")

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var long = flag.Bool("long", false, "also test 1,000 members and model 10,000, which takes several minutes")
+var exhaustive = flag.Bool("exhaustive", false, "also test 1,000 members and model 10,000, which takes several minutes")
 
 // A third of the members fail simultaneously. Message and table sizes must grow linearly with the
 // number of members, not quadratically. Typical results:
@@ -28,7 +28,7 @@ var long = flag.Bool("long", false, "also test 1,000 members and model 10,000, w
 func TestMassFailure(t *testing.T) {
 	testkit.NotUnderRace(t)
 	sizes := []int{10, testkit.Size(t, 40, 100)}
-	if *long {
+	if *exhaustive {
 		sizes = []int{10, 100, 1000}
 	}
 	for _, n := range sizes {
@@ -55,7 +55,7 @@ func TestMassFailure(t *testing.T) {
 		require.Less(t, largest, baseline+70*n)
 		require.Equal(t, n-n/3, c.tables[0].Stats().Alive, fmt.Sprint(n))
 	}
-	if *long {
+	if *exhaustive {
 		found, reports := gossip.ModelMassFailure(10_000)
 		t.Logf("10000 members (modeled): observer names add %d bytes to the largest message; all failures detected after %v", reports, found)
 	}

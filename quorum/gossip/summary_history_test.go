@@ -128,9 +128,9 @@ func TestSummariesMatchFullExchanges(t *testing.T) {
 	t.Run("clients", func(t *testing.T) { testHistories(t, testkit.Size[uint64](t, 2, 4), 100, true) })
 }
 
-func testHistories(t *testing.T, seeds, longSeeds uint64, withClients bool) {
-	if *long {
-		seeds = longSeeds
+func testHistories(t *testing.T, seeds, exhaustiveSeeds uint64, withClients bool) {
+	if *exhaustive {
+		seeds = exhaustiveSeeds
 	} else if testkit.Slow() {
 		seeds = min(seeds, 4)
 	}

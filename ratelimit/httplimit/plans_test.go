@@ -91,7 +91,7 @@ func TestPolicyHeaderForEveryPlanSize(t *testing.T) {
 
 // A plan's header is formatted on every request, which must not allocate for each limit.
 func TestPolicyHeaderAllocations(t *testing.T) {
-	testkit.SkipLongTest(t) // the race detector and invariant checks allocate
+	testkit.SkipIfShortOrInstrumented(t) // the race detector and invariant checks allocate
 	allocations := func(limits int) float64 {
 		h, _ := planHandler(t, limits)
 		return testing.AllocsPerRun(100, func() { get(h, "/", "API-Key", "alice") })

@@ -77,7 +77,7 @@ var plantedBugs = map[string]struct{ from, to string }{
 
 // The comparison with the released script must reach every part of bucket.lua.
 func TestBucketScriptPlantedBugs(t *testing.T) {
-	testkit.SkipLongTest(t)
+	testkit.SkipIfShortOrInstrumented(t)
 	for _, match := range regexp.MustCompile(`local function (\w+)`).FindAllStringSubmatch(redislimit.BucketSource, -1) {
 		assert.Contains(t, slices.Collect(maps.Keys(plantedBugs)), match[1])
 	}
