@@ -2,7 +2,7 @@
 
 FUZZTIME ?= 5s
 
-.PHONY: test test-long check fuzz bench ci
+.PHONY: test test-long fmt check fuzz bench ci
 
 # Test every module in the workspace.
 test:
@@ -12,7 +12,11 @@ test:
 test-long:
 	DISTKIT_LONG_TESTS=1 go test work
 
-# Run the formatter, linters and library tests. PKG=lru limits them to one package.
+# Format every module with the gofumpt version that tools/go.mod pins.
+fmt:
+	"$$(GOWORK=off go -C tools tool -n gofumpt)" -w .
+
+# Check formatting, and run the linters and library tests. PKG=lru limits them to one package.
 check:
 	.ci/check $(PKG)
 
