@@ -345,3 +345,35 @@ func TestSlotsWaitWithBadInput(t *testing.T) {
 
 	assert.PanicsWithValue(t, "ratelimit: Wait called on a zero Slots; use NewSlots", func() { new(ratelimit.Slots).Wait(t.Context(), "key") })
 }
+
+// The size function cancels the waiter and then frees the slot, so that the waiter sees both at once.
+// The first lookup precedes the wait, and the second is the queue's periodic one.
+func TestSlotsWaitCanceledBeforeRelease(t *testing.T) {
+	for round := range 40 {
+		synctest.Test(t, func(t *testing.T) {
+			onLookup := func() {}
+			s := must(ratelimit.NewSlots(func(string) int {
+				onLookup()
+				return 1
+			}))
+			releaseHolder := must(s.Wait(t.Context(), "key"))
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			lookupsLeft := 1 + round%2
+			onLookup = func() {
+				lookupsLeft--
+				if lookupsLeft == 0 {
+					cancel()
+					releaseHolder()
+				}
+			}
+
+			release, err := s.Wait(ctx, "key")
+			require.ErrorIs(t, err, context.Canceled)
+			require.Zero(t, must(s.InUse(t.Context(), "key")))
+			must(s.Wait(t.Context(), "key"))
+			release()
+			require.Equal(t, 1, must(s.InUse(t.Context(), "key")), "a failed Wait's release should do nothing")
+		})
+	}
+}
