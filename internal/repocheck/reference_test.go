@@ -37,6 +37,24 @@ func TestDocComments(t *testing.T) {
 	}
 }
 
+// If any struct in a package embeds error, the go doc command mistakes error for one of the package's
+// types, and stops listing constructors that return one under their own types.
+func TestConstructorsAreListed(t *testing.T) {
+	for _, pkg := range publicPackages(t) {
+		listed := constructors(parsePackage(t, pkg, doc.AllDecls)) // the mode that go doc uses
+		assert.Subset(t, listed, constructors(parsePackage(t, pkg)), pkg)
+	}
+}
+
+func constructors(d *doc.Package) (names []string) {
+	for _, ty := range d.Types {
+		for _, f := range ty.Funcs {
+			names = append(names, f.Name)
+		}
+	}
+	return names
+}
+
 // pkg.go.dev can run an Example only if it needs nothing from another test file.
 func TestExamplesAreSelfContained(t *testing.T) {
 	for _, pkg := range publicPackages(t) {
@@ -83,7 +101,7 @@ func allCommented(v *doc.Value) bool {
 	return true
 }
 
-func parsePackage(t *testing.T, pkg string) *doc.Package {
+func parsePackage(t *testing.T, pkg string, mode ...any) *doc.Package {
 	t.Helper()
 	fset := token.NewFileSet()
 	paths, err := filepath.Glob(filepath.Join(root, pkg, "*.go"))
@@ -94,7 +112,7 @@ func parsePackage(t *testing.T, pkg string) *doc.Package {
 		require.NoError(t, err)
 		files = append(files, f)
 	}
-	d, err := doc.NewFromFiles(fset, files, repo.Library+"/"+pkg)
+	d, err := doc.NewFromFiles(fset, files, repo.Library+"/"+pkg, mode...)
 	require.NoError(t, err)
 	return d
 }
