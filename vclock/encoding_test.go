@@ -330,3 +330,20 @@ func TestNewActor(t *testing.T) {
 		seen[id] = true
 	}
 }
+
+func TestAppendSiblingsWithAllocatingEncoder(t *testing.T) {
+	replaces := func(_ []byte, v string) ([]byte, error) { return json.Marshal(v) }
+	copies := func(b []byte, v string) ([]byte, error) { return []byte(string(b) + v), nil }
+	for size := range 100 {
+		s, _ := vclock.Siblings[string]{}.Put(vclock.Clock{}, "a", strings.Repeat("x", size))
+		got, err := vclock.AppendSiblings([]byte("kept"), s, replaces)
+		require.ErrorContains(t, err, "it must append", "%d-byte value", size)
+		require.Equal(t, "kept", string(got))
+
+		want, err := vclock.AppendSiblings(nil, s, appendString)
+		require.NoError(t, err)
+		got, err = vclock.AppendSiblings(nil, s, copies)
+		require.NoError(t, err)
+		require.Equal(t, want, got)
+	}
+}
