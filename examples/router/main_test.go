@@ -74,3 +74,10 @@ func TestErrors(t *testing.T) {
 func TestFlagAfterArgument(t *testing.T) {
 	require.ErrorContains(t, run([]string{"input.txt", "-h"}, nil, io.Discard, io.Discard), "flags come first")
 }
+
+func TestRepeatedKeys(t *testing.T) {
+	var want, got strings.Builder
+	require.NoError(t, run([]string{"-"}, strings.NewReader("a\nb\n"), &want, io.Discard))
+	require.NoError(t, run([]string{"-"}, strings.NewReader("a\nb\na\na\n"), &got, io.Discard))
+	assert.Equal(t, want.String(), got.String())
+}
