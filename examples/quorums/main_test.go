@@ -74,3 +74,9 @@ func TestInvalidArguments(t *testing.T) {
 		require.Empty(t, out.String())
 	}
 }
+
+// A node has the same latency for reads and writes.
+func TestDifferentReadAndWriteNodes(t *testing.T) {
+	require.Regexp(t, ` 3ms .* 3ms `, customRow(t, "a*b*c", "c"))
+	require.Regexp(t, ` 1ms .* 3ms `, customRow(t, "a + b", "c + d"))
+}
