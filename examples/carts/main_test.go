@@ -76,3 +76,9 @@ func TestDemoNotice(t *testing.T) {
 func TestFlagAfterArgument(t *testing.T) {
 	require.ErrorContains(t, run([]string{"input.txt", "-h"}, nil, io.Discard, io.Discard), "flags come first")
 }
+
+func TestSpacesInEdit(t *testing.T) {
+	var out strings.Builder
+	require.NoError(t, run([]string{"-"}, strings.NewReader("ann milk =1\nbob milk = 2\nann > bob\nbob milk= ?\n"), &out, io.Discard))
+	require.Contains(t, out.String(), "concurrent: ann milk=1 and bob milk=2\nann has milk=1\nbob has milk=2\n")
+}
