@@ -82,3 +82,13 @@ func TestSpacesInEdit(t *testing.T) {
 	require.NoError(t, run([]string{"-"}, strings.NewReader("ann milk =1\nbob milk = 2\nann > bob\nbob milk= ?\n"), &out, io.Discard))
 	require.Contains(t, out.String(), "concurrent: ann milk=1 and bob milk=2\nann has milk=1\nbob has milk=2\n")
 }
+
+func TestLongItemName(t *testing.T) {
+	for _, name := range names {
+		for _, edit := range []string{"strawberries=12", "chocolate chip cookies with hazelnuts=12", "шоколадное печенье=12"} {
+			var out strings.Builder
+			require.NoError(t, run([]string{"-"}, strings.NewReader(name+" "+edit), &out, io.Discard))
+			require.Contains(t, strings.Split(out.String(), "\n")[1], edit+" ", "%s's column", name)
+		}
+	}
+}
