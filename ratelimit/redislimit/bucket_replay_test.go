@@ -1,7 +1,7 @@
 package redislimit
 
-// This file generates the calls that bucket_script_test.go runs on both the current bucket.lua and the one
-// from release 361e4939.
+// This file generates the calls that bucket_script_test.go runs on both the current bucket.lua and
+// released ones.
 
 import (
 	"fmt"
@@ -22,9 +22,13 @@ var BucketSource = bucketSource
 // earlierScripts are the released scripts that write bucket values, in testdata.
 var earlierScripts = []string{
 	"v0/script.lua", "05be7ea/plan.lua", "05be7ea/refund.lua", "4eb3192c/bucket.lua", "d9158794/bucket.lua", releasedScript,
+	overflowingScript,
 }
 
 const releasedScript = "361e4939/bucket.lua"
+
+// overflowingScript takes the same arguments as bucket.lua, but compares large rates incorrectly in Lua 5.4.
+const overflowingScript = "108e3d0f/bucket.lua"
 
 // ReplayScript returns a script that replays calls of current, a version of bucket.lua, and of earlierScripts.
 func ReplayScript(t *testing.T, current string) *redis.Script {
@@ -54,6 +58,35 @@ func FirstDifference(t *testing.T, c redis.Scripter, replay *redis.Script, seed 
 		}
 	}
 	return ""
+}
+
+// ReplayLargeLimits replays a seeded sequence of calls on one key, with limits whose burst times fill time
+// can exceed 2^63, and returns their outcomes. If mixed is set, every other call runs overflowingScript.
+func ReplayLargeLimits(t *testing.T, c redis.Scripter, replay *redis.Script, seed uint64, mixed bool) []string {
+	const day = 24 * time.Hour
+	s := newScenario(t, seed)
+	for i := range s.limits {
+		events := pick[int64](s.rnd, 1000, 1e6, 1e7, 2e7, 1e9, 1e10, 1+s.rnd.Int64N(1e10))
+		period := pick(s.rnd, time.Minute, day, 30*day, 30*day, 365*day)
+		s.limits[i] = ratelimit.Limit{Events: events, Period: period, Burst: pick(s.rnd, events, events, 1+events/10, 3*events)}
+	}
+	var calls []any
+	for i := range 100 {
+		if i == 0 || s.rnd.IntN(2) == 0 {
+			s.changeLimits()
+		}
+		s.advanceClock()
+		script := "current"
+		if mixed && i%2 == 1 {
+			script = overflowingScript
+		}
+		_, args := s.randomOp().scriptAndArgs()
+		calls = append(calls, s.formatCall(script, "key", args))
+	}
+	outcomes, err := replay.Eval(ctx, c, []string{"unused"}, calls...).StringSlice()
+	require.NoError(t, err)
+	require.Len(t, outcomes, len(calls))
+	return outcomes
 }
 
 // scenario generates random calls on one key.
@@ -92,11 +125,7 @@ func pick[T any](rnd *rand.Rand, choices ...T) T { return choices[rnd.IntN(len(c
 // calls returns n pairs of arguments for replay.lua.
 func (s *scenario) calls(n int) (calls []any) {
 	add := func(script, key string, args []any) {
-		call := fmt.Appendf(nil, "%s\t%s\t%d\t%d", script, key, s.now/1e6, s.now%1e6)
-		for _, arg := range args {
-			call = fmt.Append(call, "\t", arg)
-		}
-		calls = append(calls, string(call))
+		calls = append(calls, s.formatCall(script, key, args))
 	}
 	for range n {
 		s.advanceClock()
@@ -115,6 +144,15 @@ func (s *scenario) calls(n int) (calls []any) {
 		add(releasedScript, "released", releasedArgs(o, s.scope, s.initial))
 	}
 	return calls
+}
+
+// formatCall returns the argument that makes replay.lua run script at the current time.
+func (s *scenario) formatCall(script, key string, args []any) string {
+	call := fmt.Appendf(nil, "%s\t%s\t%d\t%d", script, key, s.now/1e6, s.now%1e6)
+	for _, arg := range args {
+		call = fmt.Append(call, "\t", arg)
+	}
+	return string(call)
 }
 
 func (s *scenario) advanceClock() {
