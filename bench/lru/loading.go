@@ -65,6 +65,7 @@ func requestContext() context.Context {
 // loadingBenchmark describes a row that compares loading caches.
 type loadingBenchmark struct {
 	capacity int
+	preload  int // number of keys that are loaded before the measurement
 	keys     func() bar.Keys
 	timeout  time.Duration
 	context  func() context.Context
@@ -75,13 +76,13 @@ func (l loadingBenchmark) row(name string, ours func(int, time.Duration) getter)
 	setup := func(newGetter func(int, time.Duration) getter) bar.Setup {
 		return func() bar.Op {
 			get := newGetter(l.capacity, l.timeout)
-			first := bar.Sequence(entries)
+			first := bar.Sequence(l.preload)
 			keys := l.keys()
 			ctx := l.context()
-			for i := range entries {
+			for i := range l.preload {
 				bar.Must(get(ctx, first.String(i)))
 			}
-			return func(i int) uint64 { return bar.Must(get(ctx, keys.String(entries+i))).id }
+			return func(i int) uint64 { return bar.Must(get(ctx, keys.String(l.preload+i))).id }
 		}
 	}
 	return bar.Row{Name: name, Note: l.note, Ours: setup(ours), Peers: bar.Peers{"otter": setup(newOtter), "phuslu": setup(newPhuslu)}}
@@ -91,16 +92,19 @@ func loadingRows() []bar.Row {
 	const note = "distkit loads on a separate goroutine, so callers can abandon a hung load"
 	const plainLRU = "phuslu is a plain LRU; distkit also tracks access frequency"
 	cycle := func() bar.Keys { return bar.Sequence(manyKeys) }
-	missing := loadingBenchmark{entries, cycle, time.Minute, requestContext, note}
+	const few = 1000 // a capacity of twice this leaves room in each of phuslu's small shards
+	fewRequests := func() bar.Keys { return bar.Zipf(0.99, few) }
+	missing := loadingBenchmark{entries, entries, cycle, time.Minute, requestContext, note}
 	frequencyBased := missing.row("`GetOrLoad`, miss, vs. a frequency-based cache", newGetOrLoad)
 	delete(frequencyBased.Peers, "phuslu")
 	return []bar.Row{
 		missing.row("`Backed.Get`, miss", newBacked),
 		missing.row("`GetOrLoad`, miss", newGetOrLoad),
 		frequencyBased,
-		loadingBenchmark{entries, cycle, lru.NoTimeout, requestContext, note}.row("`GetOrLoad`, miss, with `NoTimeout`", newGetOrLoad),
-		loadingBenchmark{entries, cycle, lru.NoTimeout, context.Background, plainLRU}.row("`GetOrLoad`, miss, with `NoTimeout` and `context.Background`", newGetOrLoad),
-		loadingBenchmark{ampleCapacity, requests, time.Minute, requestContext, plainLRU}.row("`Backed.Get`, hit, 100,000 keys", newBacked),
+		loadingBenchmark{entries, entries, cycle, lru.NoTimeout, requestContext, note}.row("`GetOrLoad`, miss, with `NoTimeout`", newGetOrLoad),
+		loadingBenchmark{entries, entries, cycle, lru.NoTimeout, context.Background, plainLRU}.row("`GetOrLoad`, miss, with `NoTimeout` and `context.Background`", newGetOrLoad),
+		loadingBenchmark{ampleCapacity, entries, requests, time.Minute, requestContext, plainLRU}.row("`Backed.Get`, hit, 100,000 keys", newBacked),
+		loadingBenchmark{2 * few, few, fewRequests, time.Minute, requestContext, plainLRU}.row("`Backed.Get`, hit, 1,000 keys", newBacked),
 		{Name: "`Backed.GetMany`, 100 keys, 50% misses", Ours: func() bar.Op {
 			return halfMissOp(bar.Must(lru.NewBacked(entries, instantStore{}, lru.Backing[string]{})).GetMany)
 		}, Peers: bar.Peers{"otter": func() bar.Op {
