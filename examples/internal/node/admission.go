@@ -60,6 +60,14 @@ type semaphore chan struct{}
 // acquire takes a slot. It returns errOverloaded if none becomes free within maxQueueWait or if ctx
 // is done first.
 func (s semaphore) acquire(ctx context.Context) error {
+	// Try without the timer first. If this goroutine is delayed until the timer is due, select can
+	// choose it over a free slot.
+	select {
+	case s <- struct{}{}:
+		return nil
+	default:
+	}
+
 	select {
 	case s <- struct{}{}:
 		return nil
