@@ -97,7 +97,7 @@ func TestKilledProcessKeepsAcknowledgedWrites(t *testing.T) {
 	}
 	for round := range testkit.Cases(t, rounds) {
 		addr, kill := startProcess(t, dir)
-		client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: writers}}
+		client := &http.Client{Timeout: time.Minute, Transport: &http.Transport{MaxIdleConnsPerHost: writers}}
 		url := func(w, k int) string { return fmt.Sprintf("http://%s/v1/kv/%d/%d", addr, w, k) }
 		for w := range writers {
 			for k := range keys {
