@@ -74,8 +74,9 @@ func TestStoreOnIntermittentlyFullDisk(t *testing.T) {
 			}
 			return err
 		}
-		for round := range testkit.Cases(t, 30) {
-			limit(uint64(rng.IntN(20 << 10)))
+		maxLimit := testkit.Size(t, 6<<10, 20<<10) // a few rounds need low limits to reject any write
+		for round := range testkit.Cases(t, testkit.Size(t, 4, 30)) {
+			limit(uint64(rng.IntN(maxLimit)))
 			for i := range 200 {
 				if err := write(i); err != nil {
 					require.ErrorIs(t, err, storage.ErrReadOnly)
