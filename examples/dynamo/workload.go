@@ -158,7 +158,9 @@ func goroot() (string, error) {
 	return dir, nil
 }
 
-var wordPattern = regexp.MustCompile(`\pL[\pL\pN_]{2,}`)
+// wordPattern matches a word of three or more characters, including combining marks and the
+// zero-width joiners that Persian and Sinhala use inside words.
+var wordPattern = regexp.MustCompile(`\pL[\pL\pM\pN_\x{200c}\x{200d}]+[\pL\pM\pN_]`)
 
 // wordsPerText is how many words a client takes from each text before moving on, so that the
 // traffic draws on many directories.

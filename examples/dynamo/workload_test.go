@@ -100,3 +100,8 @@ func TestUnion(t *testing.T) {
 	}
 	assert.Len(t, strings.Split(string(union(many, "a")), "\n"), 16, "the set size should be capped")
 }
+
+func TestWordsWithMarksAndJoiners(t *testing.T) {
+	words := []string{"cafe\u0301", "हिन्दी", "می\u200cروم", "ශ්\u200dරී"}
+	assert.Equal(t, words, wordPattern.FindAllString(strings.Join(words, "\u200c "), -1))
+}
