@@ -1,4 +1,6 @@
 package hints
 
+import "errors"
+
 // errWindowsCRC is a placeholder, because Plan 9 has no syscall.Errno.
-var errWindowsCRC error
+var errWindowsCRC = errors.New("data error")
