@@ -92,7 +92,7 @@ func loadingRows() []bar.Row {
 	const note = "distkit loads on a separate goroutine, so callers can abandon a hung load"
 	const plainLRU = "phuslu is a plain LRU; distkit also tracks access frequency"
 	cycle := func() bar.Keys { return bar.Sequence(manyKeys) }
-	const few = 1000 // a capacity of twice this leaves room in each of phuslu's small shards
+	const few = 1000 // with up to four CPUs, twice this capacity leaves room in each of phuslu's shards
 	fewRequests := func() bar.Keys { return bar.Zipf(0.99, few) }
 	missing := loadingBenchmark{entries, entries, cycle, time.Minute, requestContext, note}
 	frequencyBased := missing.row("`GetOrLoad`, miss, vs. a frequency-based cache", newGetOrLoad)

@@ -2,5 +2,5 @@ package hints
 
 import "errors"
 
-// errWindowsCRC is a placeholder, because Plan 9 has no syscall.Errno.
+// errWindowsCRC is unused on Plan 9, which has no syscall.Errno.
 var errWindowsCRC = errors.New("data error")
