@@ -20,7 +20,9 @@ const tokens = 512
 func Suite() bar.Suite {
 	large := owner(1000)
 	large.Note = "512 tokens per node exceed the CPU's L2 cache"
-	return bar.Suite{Package: "ring", Rows: []bar.Row{owner(10), owner(100), large, rendezvousOwner(10), rendezvousOwner(100), owners, build, change, rebalance}}
+	largeRendezvous := rendezvousOwner(100)
+	largeRendezvous.Note = "distkit also supports weights and zones"
+	return bar.Suite{Package: "ring", Rows: []bar.Row{owner(10), owner(100), large, rendezvousOwner(10), largeRendezvous, owners, build, change, rebalance}}
 }
 
 func newRing(n int) *ring.Ring { return bar.Must(ring.New(ring.Nodes(names(n)...))) }
