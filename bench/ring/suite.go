@@ -21,7 +21,7 @@ func Suite() bar.Suite {
 	large := owner(1000)
 	large.Note = "512 tokens per node exceed the CPU's L2 cache"
 	largeRendezvous := rendezvousOwner(100)
-	largeRendezvous.Note = "distkit also supports weights and zones"
+	largeRendezvous.Note = "both score every node; a `Ring` is faster at this size"
 	return bar.Suite{Package: "ring", Rows: []bar.Row{owner(10), owner(100), large, rendezvousOwner(10), largeRendezvous, owners, build, change, rebalance}}
 }
 
