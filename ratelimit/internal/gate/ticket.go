@@ -70,6 +70,9 @@ func (t *Ticket) Value(key any) any {
 	return t.Context.Value(key)
 }
 
+// String keeps package fmt from printing the key, which may be a secret, and from racing with SetCost.
+func (*Ticket) String() string { return "ratelimit request context" }
+
 // Result returns a stage's result, and reports whether the stage made a decision.
 func (t *Ticket) Result(stage Stage) (ratelimit.Result, bool) {
 	return t.stages[stage].result, t.stages[stage].decided

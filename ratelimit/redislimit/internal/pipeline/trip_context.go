@@ -25,3 +25,5 @@ func (c *tripContext) Err() error {
 		return nil
 	}
 }
+
+func (*tripContext) String() string { return "redislimit round trip context" }
