@@ -15,8 +15,8 @@
 //
 // # Status codes
 //
-// A client interceptor blocks until the limit allows the call. A server interceptor rejects calls
-// as follows:
+// A client interceptor blocks until the limit allows the call, for up to [WithMaxWait]. A server
+// interceptor rejects calls as follows:
 //
 //	cause                       code                pushback
 //	over the limit              ResourceExhausted   retry delay; none under sustained overload
