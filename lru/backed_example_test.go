@@ -213,6 +213,7 @@ func ExampleBacked_staleIfError() {
 	db := &table{rows: map[string]int{"ann": 1}}
 	const ttl = time.Millisecond // in a real program, a minute
 	c, err := lru.NewBacked(1000, db, lru.Backing[string]{
+		LoadTimeout:  time.Second, // slightly above the slowest healthy query
 		StaleIfError: time.Hour,
 		OnError:      func(key string, err error) { fmt.Println(" ", key, "is stale:", err) },
 	}, lru.WithTTL(ttl))
@@ -391,7 +392,7 @@ func ExampleBatchStore() {
 func ExampleBacked_Expire() {
 	ctx := context.Background()
 	db := &table{rows: map[string]int{"ann": 1}}
-	c, err := lru.NewBacked(1000, db, lru.Backing[string]{StaleIfError: time.Hour}, lru.WithTTL(time.Hour))
+	c, err := lru.NewBacked(1000, db, lru.Backing[string]{LoadTimeout: time.Second, StaleIfError: time.Hour}, lru.WithTTL(time.Hour))
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -117,6 +117,7 @@ func ExampleBacked_Weight() {
 	weigh := func(path, page string) uint32 { return uint32(len(path) + len(page) + 220) }
 	ttl := time.Millisecond // in a real program, ten minutes
 	pages, err := lru.NewBacked(64_000_000, lru.ReadOnly(render), lru.Backing[string]{
+		LoadTimeout:  time.Second,
 		StaleIfError: 24 * time.Hour,
 		OnError:      func(path string, err error) { fmt.Println(path, "is stale:", err) },
 	}, lru.WithWeigher(weigh), lru.WithTTL(ttl))
