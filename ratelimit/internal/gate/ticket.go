@@ -73,6 +73,9 @@ func (t *Ticket) Value(key any) any {
 // String keeps package fmt from printing the key, which may be a secret, and from racing with SetCost.
 func (*Ticket) String() string { return "ratelimit request context" }
 
+// GoString does the same for %#v.
+func (t *Ticket) GoString() string { return t.String() }
+
 // Result returns a stage's result, and reports whether the stage made a decision.
 func (t *Ticket) Result(stage Stage) (ratelimit.Result, bool) {
 	return t.stages[stage].result, t.stages[stage].decided
