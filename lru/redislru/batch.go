@@ -100,7 +100,7 @@ func (b batch) execute(node *redis.Client) {
 	kind := b[0].kind
 	// Grow the stack only if this goroutine will run the pipeline. A ClusterClient runs pipelines
 	// on its own goroutines, but reads bypass it and use the node's client.
-	if kind.hub.cluster == nil || kind == kind.hub.reads {
+	if kind.hub.client.Cluster() == nil || kind == kind.hub.reads {
 		stack.Grow()
 	}
 	now := time.Now()

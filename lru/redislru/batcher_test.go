@@ -64,8 +64,10 @@ func (l *slowLink) send(ctx context.Context, _ *redis.Client, calls [][]*request
 func withSlowLink(t *testing.T, mbits int, sharing bool, f func(*testing.T, *dispatcher, *slowLink)) {
 	client := redis.NewClient(&redis.Options{PoolSize: mainPoolSize, PipelinePoolSize: pipelinePoolSize})
 	defer client.Close()
-	h := &hub{plain: client}
-	h.sharded.Store(!sharing) // a sharded plain client sends each call by itself
+	h := newHub(client)
+	if !sharing {
+		h.client.DetectCrossSlot(errCrossSlot) // a sharded plain client sends each call by itself
+	}
 	synctest.Test(t, func(t *testing.T) {
 		link := &slowLink{
 			pipelinePool: make(chan struct{}, pipelinePoolSize),

@@ -106,13 +106,13 @@ func (d *dispatcher) start(whole *call, started []*call) ([]*call, error) {
 	switch {
 	case whole.ctx.Err() != nil:
 		return nil, whole.ctx.Err()
-	case h.cluster != nil && len(whole.requests) == 1 && h.hasSlots.Load(): // fast path: nothing to split
-		node, err := h.cluster.MasterForKey(whole.ctx, whole.requests[0].key)
+	case h.client.Cluster() != nil && len(whole.requests) == 1 && h.client.HasSlots(): // fast path: nothing to split
+		node, err := h.client.Cluster().MasterForKey(whole.ctx, whole.requests[0].key)
 		if err != nil {
 			return nil, err
 		}
 		d.batchers.submit(route{node: node}, whole)
-	case h.cluster != nil:
+	case h.client.Cluster() != nil:
 		byNode, err := h.splitByNode(whole)
 		for node, requests := range byNode {
 			c := &call{kind: d, ctx: whole.ctx, timeout: whole.timeout, deadline: whole.deadline, requests: requests}
@@ -120,17 +120,17 @@ func (d *dispatcher) start(whole *call, started []*call) ([]*call, error) {
 			started = append(started, c)
 		}
 		return started, err
-	case !h.sharded.Load():
-		d.batchers.submit(route{node: h.plain}, whole)
-	case d.oneKey && h.plain != nil: // batch by key; a wrapper would hide the pool size
-		d.batchers.submit(route{h.plain, whole.requests[0].key}, whole)
+	case !h.client.Sharded():
+		d.batchers.submit(route{node: h.client.Plain()}, whole)
+	case d.oneKey && h.client.Plain() != nil: // batch by key; a wrapper would hide the pool size
+		d.batchers.submit(route{h.client.Plain(), whole.requests[0].key}, whole)
 	default:
 		// A wrapper or proxy hides which node owns each key. Send the call by itself, because one
 		// hung node would delay every key in a shared batch.
 		whole.prepare()
 		go func() {
 			b := batch{whole}
-			b.execute(h.plain)
+			b.execute(h.client.Plain())
 			b.wakeCallers()
 		}()
 	}

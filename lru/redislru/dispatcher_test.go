@@ -2,6 +2,7 @@ package redislru
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -39,11 +40,13 @@ type sentBatch struct {
 // connections is the number of batches that these tests' clients can send concurrently.
 const connections = 8
 
+var errCrossSlot = errors.New("CROSSSLOT")
+
 // newOfflineHub returns a hub whose client never connects and only supplies the pool sizes.
 func newOfflineHub(t *testing.T) *hub {
 	client := redis.NewClient(&redis.Options{PoolSize: connections, PipelinePoolSize: 1})
 	t.Cleanup(func() { assert.NoError(t, client.Close()) })
-	return &hub{plain: client}
+	return newHub(client)
 }
 
 // withSlowNode calls f in a synctest bubble, then checks that every batcher is idle. The bubble
@@ -247,7 +250,7 @@ func TestAbandonedCallsAreWithdrawn(t *testing.T) {
 			assert.ErrorIs(t, <-n.start(t.Context(), time.Millisecond, "k", 0), context.DeadlineExceeded)
 		}
 		n.batchers.mu.Lock()
-		assert.Zero(t, n.batchers.byRoute[route{node: n.hub.plain}].pending.Len())
+		assert.Zero(t, n.batchers.byRoute[route{node: n.hub.client.Plain()}].pending.Len())
 		n.batchers.mu.Unlock()
 		assert.Empty(t, n.laterBatches())
 	})
@@ -256,7 +259,7 @@ func TestAbandonedCallsAreWithdrawn(t *testing.T) {
 func TestIdleNodeBatcherRetention(t *testing.T) {
 	withSlowNode(t, time.Millisecond, func(t *testing.T, n *slowNode) {
 		require.NoError(t, <-n.start(t.Context(), time.Second, "k", 0))
-		l := n.batchers.byRoute[route{node: n.hub.plain}]
+		l := n.batchers.byRoute[route{node: n.hub.client.Plain()}]
 		assert.False(t, l.unused())
 		time.Sleep(time.Minute)
 		assert.True(t, l.unused())
@@ -265,7 +268,7 @@ func TestIdleNodeBatcherRetention(t *testing.T) {
 
 func TestIdleKeyBatchersAreDiscarded(t *testing.T) {
 	withSlowNode(t, time.Millisecond, func(t *testing.T, n *slowNode) {
-		n.hub.sharded.Store(true)
+		n.hub.client.DetectCrossSlot(errCrossSlot)
 		n.oneKey = true
 		for i := range 100 {
 			require.NoError(t, <-n.start(t.Context(), time.Second, fmt.Sprint(i), 0))
