@@ -1,0 +1,20 @@
+package redislru
+
+import "github.com/distkit/distkit/lru/redislru/internal/batch"
+
+type (
+	dispatcher = batch.Dispatcher[payload]
+	request    = batch.Request[payload]
+)
+
+// payload holds a request's arguments and its reply.
+type payload struct {
+	args       []any  // command or script arguments, excluding the key
+	sharedArgs []any  // L2 scripts only: arguments shared by all requests in the call
+	deleteKey  string // appends only: the L2 key to delete first, if any
+
+	reply   []byte
+	missing bool   // reads only: the key does not exist
+	granted bool   // SET NX only: the lease was stored
+	replID  string // reads only: the node's replication ID, or "" if the reply is not authoritative
+}
