@@ -169,8 +169,8 @@ func (w *Window) AddHashNAt(now time.Time, h, n uint64) uint64 {
 	return addPanes(w, w.narrow, x, g, clampCount[uint32](n))
 }
 
-// Count returns the estimated count for key within the window. It never undercounts, and overcounts
-// by at most ErrorBound with probability 1 - e^-Depth.
+// Count returns the estimated count for key within the window. It undercounts only if a counter
+// saturates, and overcounts by at most ErrorBound with probability 1 - e^-Depth.
 func (w *Window) Count(key []byte) uint64 { return w.CountHashAt(time.Now(), w.Hash(key)) }
 
 // CountString is like Count but takes a string key.
