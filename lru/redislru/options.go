@@ -107,7 +107,7 @@ func WithNegativeTTL(d time.Duration) Option {
 // WithStaleIfError serves a stale value when a load fails, exceeds [WithStaleAfter], or outlasts
 // the caller's context; see StaleIfError in [lru.Backing]. By default, callers get the error.
 // Also set [WithStoreTimeout] slightly above [WithTimeout] plus your slowest healthy query, or reloads
-// pile up when the store is overloaded. With an L2 cache, shorten [WithLease] and add it too.
+// pile up when the store is overloaded. With an L2 cache, the timeout must also cover [WithLease].
 //
 // A value can be served for up to d after it expired, was invalidated, or was dropped because
 // invalidations may have been missed. Such values are exempt from [WithMaxStaleness] and may belong
