@@ -1,0 +1,69 @@
+package recheck
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+)
+
+func TestKeys(t *testing.T) {
+	const exists = 9
+	for _, c := range []struct{ keys, loaded, unchecked []int }{
+		{},
+		{keys: []int{1}, loaded: []int{1}},
+		{keys: []int{1, 2}, loaded: []int{1, 2}},
+		{keys: []int{1, 2, 3}, loaded: []int{1, 3}, unchecked: []int{2}},
+		{keys: []int{1, 2, 3, exists}, loaded: []int{1, exists, 2, 3}},
+		{keys: []int{exists, 1, 2, 3}, loaded: []int{exists, 3, 1, 2}},
+	} {
+		var loaded []int
+		unchecked := Keys(c.keys, func(keys []int) bool {
+			loaded = append(loaded, keys...)
+			return !slices.Contains(keys, exists)
+		})
+		assert.Equal(t, c.loaded, loaded, "keys %v", c.keys)
+		assert.Equal(t, c.unchecked, unchecked, "keys %v", c.keys)
+	}
+}
+
+func TestRespelled(t *testing.T) {
+	type name string
+	type pair struct{ a, b any }
+	type reading struct {
+		sensor string
+		at     time.Time
+	}
+	now := time.Now()
+	utc, local := now.UTC(), now.In(time.FixedZone("", 3600))
+	for _, c := range []struct {
+		row, key any
+		want     bool
+	}{
+		{name("ann"), name("Ann"), true},
+		{"bob  ", "bob", true},
+		{"ann", "anna", false},
+		{local, now, true},
+		{local, now.Add(time.Hour), false},
+		{reading{"a1", local}, reading{"A1", utc}, true},
+		{reading{"a1", local}, reading{"a1", utc.Add(time.Nanosecond)}, false},
+		{[2]string{"a", "b"}, [2]string{"A", "b "}, true},
+		{[2]string{"a", "bc"}, [2]string{"ab", "c"}, false},
+		{pair{7, "ann"}, pair{7, "ANN"}, true},
+		{pair{nil, "ann"}, pair{nil, "ANN"}, true},
+		{pair{7, "ann"}, pair{8, "ann"}, false},
+		{pair{true, "ann"}, pair{false, "ann"}, false},
+		{[2]byte{'a'}, [2]byte{'A'}, false},
+		{1.5, 2.5, false},
+		{new(int), new(int), false},
+	} {
+		assert.Equal(t, c.want, Respelled(map[any]int{c.row: 1}, 2)(c.key), "row %v, key %v", c.row, c.key)
+	}
+}
+
+func TestRespelledWithMoreRowsThanKeys(t *testing.T) {
+	rows := map[string]int{"ann": 1, "bob": 2, "cy": 3}
+	assert.True(t, Respelled(rows, 3)("Ann"))
+	assert.False(t, Respelled(rows, 2)("Ann"))
+}

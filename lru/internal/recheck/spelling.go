@@ -1,0 +1,70 @@
+package recheck
+
+import (
+	"encoding/binary"
+	"math"
+	"reflect"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Respelled returns a function that reports whether a key differs from one of the rows' keys only in
+// case, padding or time zone, including in the fields of a struct.
+//
+// An unrequested row alone proves nothing, because LoadAll may return a range or a whole table. To
+// avoid scanning such a table, the function always returns false if there are more rows than batchSize.
+func Respelled[K comparable, V any](rows map[K]V, batchSize int) func(K) bool {
+	if len(rows) > batchSize {
+		return func(K) bool { return false }
+	}
+	var folded map[string]bool // built on first use, since most batches have no missing key
+	return func(key K) bool {
+		if folded == nil {
+			folded = make(map[string]bool, len(rows))
+			for rowKey := range rows {
+				folded[fold(rowKey)] = true
+			}
+		}
+		return folded[fold(key)]
+	}
+}
+
+// fold returns an encoding of key that is the same for all of its spellings.
+func fold(key any) string {
+	if t, ok := key.(time.Time); ok {
+		key = t.Round(0) // a database does not store the monotonic reading
+	}
+	return string(appendFolded(nil, reflect.ValueOf(key)))
+}
+
+// appendFolded implements fold. It avoids Value.Interface, which panics on unexported fields.
+func appendFolded(b []byte, v reflect.Value) []byte {
+	switch kind := v.Kind(); {
+	case kind == reflect.String:
+		text := strings.ToLower(strings.TrimSpace(v.String()))
+		b = binary.AppendUvarint(b, uint64(len(text)))
+		b = append(b, text...)
+	case kind == reflect.Struct:
+		for i := range v.NumField() {
+			b = appendFolded(b, v.Field(i))
+		}
+	case kind == reflect.Array:
+		for i := range v.Len() {
+			b = appendFolded(b, v.Index(i))
+		}
+	case kind == reflect.Interface:
+		b = appendFolded(b, v.Elem())
+	case kind == reflect.Pointer && v.Type() != reflect.TypeFor[*time.Location]():
+		b = binary.AppendUvarint(b, uint64(v.Pointer()))
+	case kind == reflect.Bool:
+		b = strconv.AppendBool(b, v.Bool())
+	case v.CanInt():
+		b = binary.AppendVarint(b, v.Int())
+	case v.CanUint():
+		b = binary.AppendUvarint(b, v.Uint())
+	case v.CanFloat():
+		b = binary.AppendUvarint(b, math.Float64bits(v.Float()))
+	}
+	return b
+}
