@@ -1,0 +1,53 @@
+package postgres_test
+
+import (
+	"context"
+	"fmt"
+	"log"
+	"os"
+	"time"
+
+	"github.com/distkit/distkit/examples/service/postgres"
+	"github.com/distkit/distkit/lru"
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+)
+
+// Write through the cache, and then around it in a transaction.
+func Example() {
+	ctx := context.Background()
+	pool, err := pgxpool.New(ctx, os.Getenv("DATABASE_URL"))
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer pool.Close()
+
+	store := postgres.Store{Pool: pool}
+	accounts, err := lru.NewBacked(10_000, store, lru.Backing[postgres.Key]{}, lru.WithTTL(5*time.Minute))
+	if err != nil {
+		log.Fatal(err)
+	}
+	key, err := postgres.ParseKey("acme", "7d444840-9dc0-11d1-b245-5ffdce74fad2")
+	if err != nil {
+		log.Fatal(err)
+	}
+	if err := accounts.Set(ctx, key, postgres.Row{Name: "Ann", Balance: 100}); err != nil {
+		log.Fatal(err)
+	}
+
+	withdraw := func(tx pgx.Tx) error {
+		_, err := tx.Exec(ctx, "UPDATE accounts SET balance = balance - 30 WHERE tenant = $1 AND id = $2", key.Tenant, key.ID)
+		return err
+	}
+	// With redislru, pass the context to Invalidate. Its error can be ignored, because it retries.
+	invalidate := func(context.Context) { accounts.Invalidate(key) }
+	if err := store.Transact(ctx, withdraw, invalidate); err != nil {
+		log.Fatal(err)
+	}
+
+	account, err := accounts.Get(ctx, key)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("balance:", account.Balance) // 70
+}

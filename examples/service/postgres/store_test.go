@@ -1,0 +1,146 @@
+//go:build unix
+
+package postgres
+
+import (
+	"context"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+	"unsafe"
+
+	"github.com/distkit/distkit/lru"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func TestParseKey(t *testing.T) {
+	const id = "7d444840-9dc0-11d1-b245-5ffdce74fad2"
+	buffer := []byte("acme")
+	key := must(ParseKey(unsafe.String(&buffer[0], len(buffer)), id))
+	copy(buffer, "next") // as fiber does for the next request
+	assert.Equal(t, key, must(ParseKey("acme", strings.ToUpper(id))))
+
+	_, err := ParseKey("acme", "42")
+	assert.EqualError(t, err, `ID is "42", want a UUID`)
+	for _, tenant := range []string{"a\x00", "\xff"} {
+		_, err := ParseKey(tenant, id)
+		assert.ErrorContains(t, err, "tenant is")
+	}
+}
+
+func newCache(t *testing.T, s lru.Store[Key, Row], b lru.Backing[Key], opts ...lru.Option) *lru.Backed[Key, Row] {
+	c := must(lru.NewBacked(1000, s, b, opts...))
+	t.Cleanup(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		defer cancel()
+		assert.NoError(t, c.Close(ctx))
+	})
+	return c
+}
+
+// A locked row fails its own saves. It must not hold up other rows, even those in its batch.
+func TestLockedRow(t *testing.T) {
+	db, keys := sharedServer(t).newDatabase(t), testKeys(8)
+	db.insert(0, keys...)
+	store := Store{db.pool(2)}
+	c := newCache(t, store, lru.Backing[Key]{Writes: lru.WriteBehind, FlushInterval: time.Hour, MaxSaves: 1})
+	lock := must(db.admin.Begin(t.Context()))
+	defer lock.Rollback(t.Context())
+	must(lock.Exec(t.Context(), "SELECT FROM accounts WHERE tenant = $1 AND id = $2 FOR UPDATE", keys[0].Tenant, keys[0].ID))
+
+	for _, key := range keys {
+		require.NoError(t, c.Set(t.Context(), key, Row{Balance: 1}))
+	}
+	for _, err := range []error{c.Flush(t.Context()), store.Delete(t.Context(), keys[0])} {
+		var failure *pgconn.PgError
+		require.ErrorAs(t, err, &failure)
+		require.Equal(t, lockNotAvailable, failure.Code)
+	}
+	saved := func() (n int) {
+		for _, row := range db.rows() {
+			n += int(row.Balance)
+		}
+		return n
+	}
+	assert.Equal(t, len(keys)-1, saved(), "the other rows should not wait for a retry")
+
+	require.NoError(t, lock.Rollback(t.Context()))
+	eventually(t, "the unlocked row is saved", func() bool { return c.Flush(t.Context()) == nil })
+	assert.Equal(t, len(keys), saved())
+
+	var setting string
+	for _, conn := range store.Pool.AcquireAllIdle(t.Context()) {
+		assert.NoError(t, conn.QueryRow(t.Context(), "SHOW lock_timeout").Scan(&setting))
+		assert.Equal(t, "0", setting, "the pool's other users must keep their lock timeout")
+		conn.Release()
+	}
+	assert.NotEmpty(t, setting)
+}
+
+// Two processes can save the same rows concurrently.
+func TestOverlappingBatches(t *testing.T) {
+	db := sharedServer(t).newDatabase(t)
+	// Without the lock timeout, only a deadlock can fail a batch.
+	db.beforeWrite("PERFORM set_config('lock_timeout', '0', true), pg_sleep(0.001)")
+	store := Store{db.pool(4)}
+	rows := map[Key]Row{}
+	for _, key := range testKeys(30) {
+		rows[key] = Row{Name: key.Tenant}
+	}
+	var wg sync.WaitGroup
+	for range 4 {
+		wg.Go(func() {
+			for range 2 {
+				assert.NoError(t, store.SaveAll(t.Context(), rows))
+			}
+		})
+	}
+	wg.Wait()
+	assert.Equal(t, rows, db.rows())
+}
+
+// A write whose caller gives up must not commit after the key's next write.
+func TestCanceledWrite(t *testing.T) {
+	db, key := sharedServer(t).newDatabase(t), testKeys(1)[0]
+	// The first write is slow and, as in a commit, past the point where a cancel request stops it.
+	db.beforeWrite(`IF NEW.balance = 1 THEN
+		BEGIN PERFORM pg_sleep(0.5); EXCEPTION WHEN query_canceled THEN PERFORM pg_sleep(0.5); END;
+	END IF`)
+	c := newCache(t, Store{db.pool(2)}, lru.Backing[Key]{})
+	sleeping := func() (found bool) {
+		require.NoError(t, db.admin.QueryRow(t.Context(), "SELECT count(*) > 0 FROM pg_stat_activity WHERE wait_event = 'PgSleep'").Scan(&found))
+		return found
+	}
+
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	done := make(chan error, 1)
+	go func() { done <- c.Set(ctx, key, Row{Balance: 1}) }()
+	eventually(t, "the first write starts", func() bool { return sleeping() || len(done) > 0 })
+	cancel()
+	if err := <-done; err != nil {
+		require.ErrorIs(t, err, context.Canceled)
+	}
+
+	require.NoError(t, c.Set(t.Context(), key, Row{Balance: 2}))
+	assert.False(t, sleeping(), "the first write is still running")
+	assert.Equal(t, map[Key]Row{key: {Balance: 2}}, db.rows())
+}
+
+// A query that fails while it returns rows says nothing about the remaining keys.
+func TestInterruptedLoad(t *testing.T) {
+	db, keys := sharedServer(t).newDatabase(t), testKeys(3)
+	db.insert(0, keys[:2]...)
+	db.insert(13, keys[2])
+	db.beforeRead("IF balance = 13 THEN RAISE 'disk error'; END IF")
+	c := newCache(t, Store{db.pool(2)}, lru.Backing[Key]{NegativeTTL: time.Hour})
+
+	_, err := c.GetMany(t.Context(), keys)
+	assert.Error(t, err)
+	_, err = c.Get(t.Context(), keys[2])
+	assert.Error(t, err)
+	assert.NotErrorIs(t, err, lru.ErrNotFound)
+}
