@@ -18,8 +18,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// These declarations stand in for the parts of pgx and pgxpool that the manual's loader uses, so that
-// it runs here unchanged. The pool serves waiters in FIFO order, and each query takes 20 ms.
+// These declarations stand in for the parts of pgx and pgxpool that a loader uses.
+// The pool serves waiters in FIFO order, and each query takes 20 ms.
 type (
 	fifoPool chan struct{}
 	poolConn struct{ pool fifoPool }
@@ -54,7 +54,7 @@ func (r poolRow) Scan(name *string) error {
 
 type nameLoader = func(ctx context.Context, id string) (string, error)
 
-// limitedWaitLoader returns the loader that docs/lru/database.md recommends for pgxpool.
+// limitedWaitLoader limits the wait for a connection, as docs/lru/database.md recommends for pgxpool.
 func limitedWaitLoader(pool fifoPool) nameLoader {
 	load := func(ctx context.Context, id string) (string, error) {
 		wait, cancel := context.WithTimeout(ctx, 250*time.Millisecond) // for a 500 ms deadline
