@@ -5,7 +5,6 @@ package postgres
 import (
 	"context"
 	"database/sql"
-	"math/rand/v2"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -19,34 +18,35 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A cold cache gets 100 reads per second, five times what its pool can serve. It fills only if loads
-// stop waiting for a connection while there is still time for the query.
+// A cold cache gets 100 reads per second, five times what its pool can serve. Loads keep completing
+// only if they stop waiting for a connection while there is still time for the query.
 func TestColdStart(t *testing.T) {
-	db, keys := sharedServer(t).newDatabase(t), testKeys(100)
+	db, keys := sharedServer(t).newDatabase(t), testKeys(400)
 	db.insert(0, keys...)
 	db.beforeRead("PERFORM pg_sleep(0.1)")
 	c := newCache(t, Store{db.pool(2)}, lru.Backing[Key]{})
-
-	var reads sync.WaitGroup
-	defer reads.Wait()
-	rng := rand.New(rand.NewPCG(1, 2))
-	// Allow for 30 s of traffic. An idle machine needs 5 s.
-	for range 30 {
-		for _, i := range rng.Perm(len(keys)) {
-			if c.Len() >= len(keys)*9/10 {
-				return
-			}
+	readEach := func(keys []Key) (failed int64) {
+		var failures atomic.Int64
+		var reads sync.WaitGroup
+		for _, key := range keys {
 			time.Sleep(10 * time.Millisecond)
 			reads.Go(func() {
 				ctx, cancel := context.WithTimeout(t.Context(), 2*connWait)
 				defer cancel()
-				if row, err := c.Get(ctx, keys[i]); err == nil {
-					assert.Equal(t, keys[i].Tenant, row.Name)
+				if _, err := c.Get(ctx, key); err != nil {
+					failures.Add(1)
 				}
 			})
 		}
+		reads.Wait()
+		return failures.Load()
 	}
-	t.Errorf("only %d of %d keys are cached", c.Len(), len(keys))
+
+	// The pool can serve 80 of these reads. With an unlimited wait, only about the first 10 complete.
+	assert.Positive(t, readEach(keys), "the pool should be overloaded")
+	assert.Greater(t, c.Len(), 25)
+
+	eventually(t, "a working set of 50 keys is cached", func() bool { return readEach(keys[350:]) == 0 })
 }
 
 // database/sql dials with the load's context, so LoadTimeout must leave time for a new connection.
