@@ -2,7 +2,6 @@ package quorum
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -105,7 +104,7 @@ func (k *keyOperation) sendHedge() time.Duration {
 
 // score records a finished call's latency, which later reads use to rank the replicas.
 func (k *keyOperation) score(c *call) {
-	failed := c.err != nil && !errors.Is(c.err, ErrNoHint)
+	failed := c.err != nil && !k.isNoHintReply(c.target, c.err)
 	if failed && c.ctx.Err() != nil {
 		k.monitor().ScoreCanceled(c.target.Node, c.took)
 	} else {
