@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"os"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/distkit/distkit/internal/nocopy"
@@ -21,7 +22,8 @@ import (
 
 // Store is a replica's local storage.
 type Store interface {
-	// Get returns the value of a key, or nil if there is none.
+	// Get returns the value of a key, or nil if there is none. The handler reads the value after Get
+	// returns, so return a copy of a pooled buffer or of memory that belongs to a transaction.
 	Get(ctx context.Context, key string) ([]byte, error)
 	// Put stores a value unless the replica has a newer one. If versions can be concurrent, as with
 	// vclock.Siblings, it must merge value with the stored one, under a single lock. Writes may arrive
@@ -81,7 +83,9 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		_ = conn.SetReadDeadline(time.Now().Add(h.timeout))
 	}
 
-	query := r.URL.Query()
+	// Stores keep the key, and adapters such as fiber's reuse the memory behind the URL. Like
+	// URL.Query, this ignores malformed parameters.
+	query, _ := url.ParseQuery(strings.Clone(r.URL.RawQuery))
 	check, key, nonce, owner := query.Get("check"), query.Get("key"), query.Get("nonce"), query.Get("owner")
 	id := callID{node: h.self, method: r.Method, owner: owner, key: key, nonce: nonce}
 	value, err := h.serve(ctx, id, check, r.Body)
