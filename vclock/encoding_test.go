@@ -347,3 +347,30 @@ func TestAppendSiblingsWithAllocatingEncoder(t *testing.T) {
 		require.Equal(t, want, got)
 	}
 }
+
+// An encoder that treats its argument as scratch space overwrites the encoding so far.
+func TestSiblingsEncoderReusesArgument(t *testing.T) {
+	overwrites := func(b []byte, v string) ([]byte, error) { return append(b[:0], v...), nil }
+	for size := range 100 {
+		s, _ := vclock.Siblings[string]{}.Put(vclock.Clock{}, "a", strings.Repeat("x", size))
+		for _, dst := range [][]byte{nil, make([]byte, 0, 1000)} {
+			_, err := vclock.AppendSiblings(dst, s, overwrites)
+			require.ErrorContains(t, err, "it must append", "%d-byte value", size)
+		}
+	}
+}
+
+// A decoder that appends to its argument must not corrupt the next value.
+func TestSiblingsDecoderAppends(t *testing.T) {
+	s, _ := vclock.Siblings[string]{}.Put(vclock.Clock{}, "a", "x")
+	s, _ = s.Put(vclock.Clock{}, "b", "x")
+	data, err := vclock.AppendSiblings(nil, s, appendString)
+	require.NoError(t, err)
+	var got []string
+	_, err = vclock.DecodeSiblings(data, func(b []byte) (string, error) {
+		got = append(got, string(append(b, "!!!"...)))
+		return "", nil
+	})
+	require.NoError(t, err)
+	require.Equal(t, []string{"x!!!", "x!!!"}, got)
+}
