@@ -62,3 +62,24 @@ func TestWatch(t *testing.T) {
 		require.False(t, open)
 	})
 }
+
+// A watcher that keeps its snapshot and panics must not affect the table or later watchers.
+func TestWatchWithPanickingConsumer(t *testing.T) {
+	c := newCluster(t, 3)
+	c.rounds(10)
+	table := c.tables[0]
+	var kept map[string]gossip.State
+	require.PanicsWithValue(t, "oops", func() {
+		for kept = range table.Watch(t.Context()) {
+			delete(kept, "node-1")
+			panic("oops")
+		}
+	})
+
+	c.rounds(1)
+	for members := range table.Watch(t.Context()) {
+		require.Len(t, members, 3)
+		break
+	}
+	require.Len(t, kept, 2)
+}
