@@ -2,6 +2,7 @@ package merkle_test
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -85,4 +86,39 @@ func TestEncodingOverCarelessStream(t *testing.T) {
 	_, err := decoded.ReadFrom(io.MultiReader(bytes.NewReader(want[:100]), iotest.ErrReader(failure)))
 	require.ErrorIs(t, err, failure)
 	require.Equal(t, want, must(decoded.MarshalBinary()), "a failed read must leave the tree unchanged")
+}
+
+// writerFunc adapts a function to io.Writer.
+type writerFunc func(p []byte) (int, error)
+
+func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
+
+// Writes during an encoding can shift entries without changing their number. The result must either
+// load or be an error.
+func TestEncodingDuringWrites(t *testing.T) {
+	failures := 0
+	for first := range uint64(64) {
+		tree := must(merkle.NewTree())
+		for i := range uint64(600) {
+			tree.PutHash(1000+2*i, 1)
+		}
+		for i := range first { // vary where in a leaf the first batch ends
+			tree.PutHash(i, 1)
+		}
+		var buf bytes.Buffer
+		_, err := tree.WriteTo(writerFunc(func(p []byte) (int, error) {
+			if len(p) > 1000 {
+				last := binary.LittleEndian.Uint64(p[len(p)-16:])
+				tree.DeleteHash(last + 2)
+				tree.PutHash(last-1, 1)
+			}
+			return buf.Write(p)
+		}))
+		if err != nil {
+			failures++
+			continue
+		}
+		require.NoError(t, new(merkle.Tree).UnmarshalBinary(buf.Bytes()), "%d leading entries", first)
+	}
+	require.Positive(t, failures, "the writes must disturb some encodings")
 }

@@ -2,6 +2,7 @@ package merkle
 
 import (
 	"cmp"
+	"errors"
 	"io"
 
 	"github.com/distkit/distkit/internal/codec"
@@ -43,6 +44,7 @@ func (t *treeEncoding) Header() (h codec.Header, payload int, ok bool) {
 }
 
 func (t *treeEncoding) AppendPayload(b []byte) []byte {
+	// After an error, the payload is short, which codec.Append reports.
 	_ = t.payload(func(ws []uint64) error {
 		b = codec.AppendWords(b, ws)
 		return nil
@@ -52,11 +54,20 @@ func (t *treeEncoding) AppendPayload(b []byte) []byte {
 
 func (t *treeEncoding) WritePayload(w *codec.Writer) error { return t.payload(w.Words) }
 
-// payload streams the entries to emit in batches, as alternating positions and versions.
+// payload streams the entries to emit in batches, as alternating positions and versions. It stops at
+// an entry that is out of order, which only a concurrent write can cause and no decoder accepts.
 func (t *treeEncoding) payload(emit func(ws []uint64) error) (err error) {
 	var buf [512]uint64
 	ws := buf[:0]
+	var previous uint64
+	started := false
 	(*Tree)(t).walk(everything, func(h, v uint64) bool {
+		if h <= previous && started {
+			err = errors.New("merkle: value was modified while it was being encoded")
+			return false
+		}
+		previous = h
+		started = true
 		ws = append(ws, h, v)
 		if len(ws) == len(buf) {
 			err = emit(ws)
