@@ -24,13 +24,18 @@ func (r scribblingReader) Read(p []byte) (int, error) {
 	return r.Reader.Read(p[:min(len(p), 7)])
 }
 
-// scribblingWriter appends to each slice that it has written, and then overwrites it.
-type scribblingWriter struct{ io.Writer }
+// writerFunc adapts a function to io.Writer.
+type writerFunc func(p []byte) (int, error)
 
-func (w scribblingWriter) Write(p []byte) (int, error) {
-	n, err := w.Writer.Write(p)
-	clear(append(p, "trailer"...))
-	return n, err
+func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
+
+// scribblingWriter appends to each slice that it has written to w, and then overwrites it.
+func scribblingWriter(w io.Writer) io.Writer {
+	return writerFunc(func(p []byte) (int, error) {
+		n, err := w.Write(p)
+		clear(append(p, "trailer"...))
+		return n, err
+	})
 }
 
 // treeWithVersion returns a tree of 300 entries that all have the given version.
@@ -49,10 +54,10 @@ func TestSyncOverCarelessStream(t *testing.T) {
 	ended := make(chan error, 1)
 	go func() {
 		defer b.Close()
-		_, err := merkle.SyncAll(stream{scribblingReader{b}, scribblingWriter{b}}, responder)
+		_, err := merkle.SyncAll(stream{scribblingReader{b}, scribblingWriter(b)}, responder)
 		ended <- err
 	}()
-	diffs, err := merkle.SyncAll(stream{scribblingReader{a}, scribblingWriter{a}}, must(treeWithVersion(1).Initiate()))
+	diffs, err := merkle.SyncAll(stream{scribblingReader{a}, scribblingWriter(a)}, must(treeWithVersion(1).Initiate()))
 	require.NoError(t, err)
 	require.NoError(t, <-ended)
 	require.Len(t, diffs, 300)
@@ -75,7 +80,7 @@ func TestEncodingOverCarelessStream(t *testing.T) {
 	tree := treeWithVersion(1)
 	want := must(tree.MarshalBinary())
 	var buf bytes.Buffer
-	must(tree.WriteTo(scribblingWriter{&buf}))
+	must(tree.WriteTo(scribblingWriter(&buf)))
 	require.Equal(t, want, buf.Bytes())
 
 	var decoded merkle.Tree
@@ -87,11 +92,6 @@ func TestEncodingOverCarelessStream(t *testing.T) {
 	require.ErrorIs(t, err, failure)
 	require.Equal(t, want, must(decoded.MarshalBinary()), "a failed read must leave the tree unchanged")
 }
-
-// writerFunc adapts a function to io.Writer.
-type writerFunc func(p []byte) (int, error)
-
-func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
 // Writes during an encoding can shift entries without changing their number. The result must either
 // load or be an error.
