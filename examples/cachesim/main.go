@@ -14,6 +14,7 @@
 //
 // Tabular input requires -column. Columns may be separated by commas, semicolons, tabs, pipes or
 // spaces. The first line is treated as a header if it contains the column name or has no digits.
+// The program warns if it counts a line that looks like a title, a comment or another header.
 // In a W3C extended log, such as an IIS or CloudFront log, the #Fields line names the columns and
 // other directives are skipped:
 //
