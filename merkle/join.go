@@ -6,6 +6,17 @@ import (
 	"github.com/distkit/distkit/internal/invariants"
 )
 
+// Join splices each run of entries into the tree, which copies the nodes along the run's edges
+// however short it is. It inserts the entries one by one instead if the runs are both many and short.
+const (
+	// maxCheapRuns is the number of runs that are always spliced, whatever their length. It covers
+	// the usual case of a few disjoint ranges, and so few splices take O(log n) time in total.
+	maxCheapRuns = 8
+	// minMeanRunLength is the mean number of entries per run below which insertion is used. It is
+	// about one full leaf, so shorter runs have few whole nodes that a splice could share.
+	minMeanRunLength = 64
+)
+
 // Join adds the entries of o to t, leaving o unchanged. The trees share memory afterward. It takes
 // O(log n) time per contiguous run of positions; disjoint ranges form only a few runs.
 //
@@ -26,7 +37,7 @@ func (t *Tree) Join(o *Tree) error {
 	if err != nil {
 		return err
 	}
-	if runs > 8 && uint64(runs) > s.total.Count/64 {
+	if runs > maxCheapRuns && uint64(runs) > s.total.Count/minMeanRunLength {
 		for h, v := range s.Entries(Range{}) {
 			t.PutHash(h, v)
 		}
