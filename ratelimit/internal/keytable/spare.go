@@ -13,12 +13,17 @@ const spareDivisor = 8
 // replaceFull is like rebuild for a table that has no room for an insertion, but it may leave spare
 // room. The caller must hold t.mu.
 func (m *Map[L, V]) replaceFull(t *Table[L, V], horizon int64) {
+	maxSize := m.maxSpareSize(t)
+	if maxSize == 0 {
+		m.rebuild(horizon, 0, t)
+		return
+	}
 	size := t.size() / 2
 	if horizon-t.created < revisitInterval {
 		size = t.size() * 2
 	}
 	e, _ := m.drain(horizon, t)
-	tables := m.build(nil, t.Layout, e, t.first, t.depth, 0, min(size, m.maxSpareSize(t)))
+	tables := m.build(nil, t.Layout, e, t.first, t.depth, 0, min(size, maxSize))
 
 	// Keep CompactStep from shrinking the new table before the clients return. Deeper tables are not
 	// protected, because busy ones would then never merge.
@@ -29,11 +34,11 @@ func (m *Map[L, V]) replaceFull(t *Table[L, V], horizon int64) {
 	m.publish(tables)
 }
 
-// maxSpareSize returns the largest size that t may have for the sake of expired entries, or 0 if the
-// map has several tables. A table of that size fills up before the map reaches MaxKeys, so spare room
+// maxSpareSize returns the largest size that t may have for the sake of expired entries, or 0 if it
+// gets no spare room. A table of that size fills up before the map reaches MaxKeys, so spare room
 // causes no evictions.
 func (m *Map[L, V]) maxSpareSize(t *Table[L, V]) int {
-	if t.depth > 0 {
+	if t.depth > 0 || m.noSpare {
 		return 0
 	}
 	size := m.MaxSlots / spareDivisor
