@@ -1,5 +1,5 @@
 // Package invariants enables self-checks that are too slow for production. With the invariants
-// build tag, every mutable structure validates itself after each mutation and panics on a
+// build tag, a structure that has such a check validates itself after each mutation and panics on a
 // violation, so a test fails at the operation that caused the corruption.
 package invariants
 

@@ -27,21 +27,21 @@ func (b *Buffer[K, V]) Reserve(ctx context.Context, key K) (reserved bool, err e
 	b.mu.Lock()
 	switch {
 	case b.closed:
-		b.mu.Unlock()
+		b.unlock()
 		return false, ErrClosed
 	case b.dirty[key] != nil, !b.full():
-		b.mu.Unlock()
+		b.unlock()
 		return false, nil
 	}
 	w := &spaceWaiter{done: make(chan struct{})}
 	b.waiters = append(b.waiters, w)
-	b.mu.Unlock()
+	b.unlock()
 
 	select {
 	case <-w.done:
 	case <-ctx.Done():
 		b.mu.Lock()
-		defer b.mu.Unlock()
+		defer b.unlock()
 		if i := slices.Index(b.waiters, w); i >= 0 {
 			b.waiters = slices.Delete(b.waiters, i, i+1)
 			return false, ctx.Err()
@@ -56,7 +56,7 @@ func (b *Buffer[K, V]) Reserve(ctx context.Context, key K) (reserved bool, err e
 // Unreserve releases an unused reservation.
 func (b *Buffer[K, V]) Unreserve() {
 	b.mu.Lock()
-	defer b.mu.Unlock()
+	defer b.unlock()
 	b.reserved--
 	b.admitWaiters()
 }
