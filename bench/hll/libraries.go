@@ -76,6 +76,8 @@ func (s sketch) roundTrip() counter {
 // parts one at a time.
 type incrementalSketch struct{ sketch }
 
+func incremental() counter { return incrementalSketch{ours().(sketch)} }
+
 func (incrementalSketch) union(parts []counter) uint64 {
 	u := bar.Must(hll.New(precision))
 	for _, p := range parts {
