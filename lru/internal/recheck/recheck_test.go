@@ -1,6 +1,7 @@
 package recheck
 
 import (
+	"reflect"
 	"slices"
 	"testing"
 	"time"
@@ -59,6 +60,15 @@ func TestRespelled(t *testing.T) {
 		{new(int), new(int), false},
 	} {
 		assert.Equal(t, c.want, Respelled(map[any]int{c.row: 1}, 2)(c.key), "row %v, key %v", c.row, c.key)
+	}
+}
+
+func TestHasSpellings(t *testing.T) {
+	for _, key := range []any{"", time.Time{}, [2]string{}, struct{ n, id any }{}} {
+		assert.True(t, hasSpellings(reflect.TypeOf(key)), "%T", key)
+	}
+	for _, key := range []any{0, [16]byte{}, struct{ a, b int }{}, new(string)} {
+		assert.False(t, hasSpellings(reflect.TypeOf(key)), "%T", key)
 	}
 }
 

@@ -15,11 +15,11 @@ import (
 // An unrequested row alone proves nothing, because LoadAll may return a range or a whole table. To
 // avoid scanning such a table, the function always returns false if there are more rows than batchSize.
 func Respelled[K comparable, V any](rows map[K]V, batchSize int) func(K) bool {
-	if len(rows) > batchSize {
-		return func(K) bool { return false }
-	}
 	var folded map[string]bool // built on first use, since most batches have no missing key
 	return func(key K) bool {
+		if len(rows) > batchSize || !hasSpellings(reflect.TypeFor[K]()) {
+			return false
+		}
 		if folded == nil {
 			folded = make(map[string]bool, len(rows))
 			for rowKey := range rows {
@@ -28,6 +28,23 @@ func Respelled[K comparable, V any](rows map[K]V, batchSize int) func(K) bool {
 		}
 		return folded[fold(key)]
 	}
+}
+
+// hasSpellings reports whether two different values of type t can fold to the same encoding.
+func hasSpellings(t reflect.Type) bool {
+	switch t.Kind() {
+	case reflect.String, reflect.Interface:
+		return true
+	case reflect.Array:
+		return hasSpellings(t.Elem())
+	case reflect.Struct:
+		for i := range t.NumField() {
+			if hasSpellings(t.Field(i).Type) {
+				return true
+			}
+		}
+	}
+	return t == reflect.TypeFor[*time.Location]()
 }
 
 // fold returns an encoding of key that is the same for all of its spellings.
