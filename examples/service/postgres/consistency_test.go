@@ -81,7 +81,7 @@ func TestConcurrentCallers(t *testing.T) {
 					for range 200 {
 						timeout := patience
 						if rng.IntN(4) == 0 {
-							timeout = time.Duration(rng.Int64N(int64(2 * time.Millisecond)))
+							timeout = time.Duration(rng.IntN(4)) * 500 * time.Microsecond
 						}
 						ctx, cancel := context.WithTimeout(t.Context(), timeout)
 						if err := call(ctx, rng); errors.Is(err, context.DeadlineExceeded) {
@@ -90,6 +90,7 @@ func TestConcurrentCallers(t *testing.T) {
 							assert.NoError(t, err)
 						}
 						cancel()
+						time.Sleep(time.Millisecond) // leave time for refreshes and write-behind saves
 					}
 				})
 			}

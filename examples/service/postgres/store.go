@@ -27,8 +27,9 @@ type Row struct {
 	Balance int64
 }
 
-// columns returns pointers to the fields, in the order that loadSQL and saveSQL list them.
-func (r *Row) columns() []any { return []any{&r.Name, &r.Balance} }
+// fields and values list the columns in the same order as loadSQL and saveSQL.
+func (r *Row) fields() []any { return []any{&r.Name, &r.Balance} }
+func (r *Row) values() []any { return []any{r.Name, r.Balance} }
 
 // The statements use this table:
 //
@@ -44,10 +45,8 @@ const (
 
 const (
 	connWait     = 250 * time.Millisecond // at most half of the callers' timeout and of LoadTimeout
-	lockTimeout  = "100ms"                // keeps a locked row from holding up other writes
-	writeTimeout = 10 * time.Second       // less than the cache's SaveTimeout
-
-	lockNotAvailable = "55P03" // PostgreSQL's error code for a lock timeout
+	lockTimeout  = "100ms"                // suits lru.WriteBehind; in other modes, allow for your transactions
+	writeTimeout = 10 * time.Second       // must be less than SaveTimeout or redislru.WithStoreTimeout
 )
 
 // Key identifies a row. It includes the tenant because a batch mixes several callers' keys.
@@ -118,7 +117,7 @@ func (s Store) LoadAll(ctx context.Context, keys []Key) (map[Key]Row, error) {
 	var position int
 	var row Row
 	rows, _ := conn.Query(ctx, loadSQL, tenants, ids) // ForEachRow returns any error
-	_, err = pgx.ForEachRow(rows, append([]any{&position}, row.columns()...), func() error {
+	_, err = pgx.ForEachRow(rows, append([]any{&position}, row.fields()...), func() error {
 		found[keys[position-1]] = row
 		row = Row{} // so that rows share no slices or maps
 		return nil
@@ -136,18 +135,23 @@ func (s Store) SaveAll(ctx context.Context, rows map[Key]Row) error {
 	batch := newBatch()
 	for _, key := range slices.SortedFunc(maps.Keys(rows), compareKeys) {
 		row := rows[key]
-		batch.Queue(saveSQL, append([]any{key.Tenant, key.ID}, row.columns()...)...)
+		batch.Queue(saveSQL, append([]any{key.Tenant, key.ID}, row.values()...)...)
 	}
 	err := s.commit(ctx, batch)
-	var failure *pgconn.PgError
-	if errors.As(err, &failure) && failure.Code == lockNotAvailable && len(rows) > 1 {
-		// Save the unlocked rows now. The cache's retries would take about 25 s to separate them.
+	if len(rows) > 1 && isRowError(err) {
+		// Save the other rows now. The cache's retries would take about 25 s to separate them.
 		err = nil
 		for key, row := range rows {
 			err = cmp.Or(s.Save(ctx, key, row), err)
 		}
 	}
 	return err
+}
+
+// isRowError reports whether err is due to invalid data, a violated constraint or a lock timeout.
+func isRowError(err error) bool {
+	var e *pgconn.PgError
+	return errors.As(err, &e) && (strings.HasPrefix(e.Code, "22") || strings.HasPrefix(e.Code, "23") || e.Code == "55P03")
 }
 
 // Delete removes a row if it exists.
@@ -158,7 +162,8 @@ func (s Store) Delete(ctx context.Context, key Key) error {
 }
 
 // Transact runs f in a transaction that bypasses the cache, and then calls invalidate, which must
-// invalidate the keys that f writes. With lru.WriteBehind, first stop writing those keys and call Flush.
+// invalidate the keys that f writes. The transaction fails unless it commits within writeTimeout.
+// With lru.WriteBehind, first stop writing those keys and call Flush.
 func (s Store) Transact(ctx context.Context, f func(pgx.Tx) error, invalidate func(context.Context)) error {
 	defer invalidate(context.WithoutCancel(ctx)) // even on error, since the commit may have gone through
 	return s.write(ctx, func(ctx context.Context, conn *pgxpool.Conn) error { return pgx.BeginFunc(ctx, conn, f) })

@@ -57,7 +57,7 @@ func TestLockedRow(t *testing.T) {
 	for _, err := range []error{c.Flush(t.Context()), store.Delete(t.Context(), keys[0])} {
 		var failure *pgconn.PgError
 		require.ErrorAs(t, err, &failure)
-		require.Equal(t, lockNotAvailable, failure.Code)
+		require.Equal(t, "55P03", failure.Code, "want a lock timeout")
 	}
 	saved := func() (n int) {
 		for _, row := range db.rows() {
@@ -78,6 +78,17 @@ func TestLockedRow(t *testing.T) {
 		conn.Release()
 	}
 	assert.NotEmpty(t, setting)
+}
+
+func TestRejectedRow(t *testing.T) {
+	db, keys := sharedServer(t).newDatabase(t), testKeys(2)
+	db.exec("ALTER TABLE accounts ADD CHECK (balance >= 0)")
+	store := Store{db.pool(1)}
+	for i, bad := range []Row{{Name: "\x00"}, {Balance: -1}} {
+		good := Row{Balance: int64(i)}
+		assert.Error(t, store.SaveAll(t.Context(), map[Key]Row{keys[0]: bad, keys[1]: good}))
+		assert.Equal(t, map[Key]Row{keys[1]: good}, db.rows())
+	}
 }
 
 // Two processes can save the same rows concurrently.
