@@ -59,10 +59,11 @@ func (s *strayFinder) addLine(line input.Line) {
 	}
 }
 
-// warning returns an error that names the first stray line, or nil if there is none.
-func (s *strayFinder) warning() error {
+// warning returns an error that names the first stray line, or nil if there is none. A column that was
+// selected by name proves that the table starts at the header.
+func (s *strayFinder) warning(byName bool) error {
 	line := s.found
-	if s.hasPreamble() && (line.Number == 0 || s.sample[0].line.Number < line.Number) {
+	if !byName && s.hasPreamble() && (line.Number == 0 || s.sample[0].line.Number < line.Number) {
 		line = s.sample[0].line
 	}
 	if line.Number == 0 {
@@ -73,7 +74,7 @@ func (s *strayFinder) warning() error {
 }
 
 // hasPreamble reports whether the first rows differ from all later ones: they start with #, have no
-// digits, or have text in a column that is otherwise numeric.
+// digits, or have no number in any of the columns that are otherwise numeric.
 func (s *strayFinder) hasPreamble() bool {
 	if len(s.sample) == 0 {
 		return false
@@ -85,13 +86,15 @@ func (s *strayFinder) hasPreamble() bool {
 	}
 	isNumeric := func(column string) bool { return column != "" && startsWithDigit(column) }
 	last := s.sample[len(s.sample)-1]
-	for i := range s.sample[0].columns {
-		hasText := func(r tableRow) bool { return r.column(i) != "" && !isNumeric(r.column(i)) }
-		if isNumeric(last.column(i)) && s.onlyAtStart(hasText) {
-			return true
+	hasNoNumbers := func(r tableRow) bool {
+		for i, column := range last.columns {
+			if isNumeric(column) && isNumeric(r.column(i)) {
+				return false
+			}
 		}
+		return true
 	}
-	return false
+	return s.onlyAtStart(hasNoNumbers)
 }
 
 // onlyAtStart reports whether the sample consists of some rows that match, followed by some that do not.

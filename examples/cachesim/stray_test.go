@@ -42,7 +42,6 @@ func TestStrayLineWarning(t *testing.T) {
 		{"-column 2", "# Exported today\ntime key\n" + spaced, 2},
 		{"-column 2", "# a, b, c\n# d, e, f\n" + rows, 2},
 		{"-column 2", "time,key,p99\n" + rows, 1},
-		{"-column key", header + "seconds,text,bytes\n" + rows, 2},
 		{"-column key", header + rows + header + rows, 5},
 		{"-column 2", strings.Repeat(spaced, sampleLines) + "# End of log\n", 3*sampleLines + 1},
 		{"", "# Exported today\na\nb\n", 1},
@@ -66,6 +65,8 @@ func TestNoStrayLines(t *testing.T) {
 		"1,af\n2,3b\n3,9d\n4,c0\n":       "-column 2",
 		"key\n/\n/item/1\n/item/2\n/\n":  "-column key",
 		"key\nkey\nvalue\n":              "-column key",
+		"1,a,-\n2,b,512\n3,a,512\n":      "-column 2",
+		"key,size\n/,NA\n/1,5\n/2,7\n":   "-column key",
 		"#go\nc\n#zig\n":                 "",
 		"# not a comment\n# nor is this": "-format keys",
 	} {
