@@ -36,7 +36,7 @@ func hasDotSegment(p string) bool {
 	return false
 }
 
-// policiesOf returns the distinct policies that a request with an ambiguous path must pass. The
+// policiesOf returns the distinct policies that match any interpretation of r's path. The
 // ServeMux's match is last, so that FromContext reports its result.
 func (m *Middleware) policiesOf(r *http.Request) []*policy {
 	segments := m.rawSegments(r.URL)
