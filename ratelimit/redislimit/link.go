@@ -14,6 +14,8 @@ type link[R any] struct {
 	naming naming
 	clock  *clock
 	store  *pipeline.Dispatcher[R] // nil until start is called
+
+	prefixUser *prefixUser // keeps the limiter's weak entry in defaultPrefix alive; nil with WithPrefix
 }
 
 // configure applies opts and initializes the clock and key naming. constructor names the public
