@@ -41,10 +41,17 @@ func (l *lockout) login(t *testing.T, correct bool) ratelimit.Result {
 
 func TestLockoutWithParallelGuesses(t *testing.T) {
 	c, prefix := connect(t)
-	for name, l := range map[string]*lockout{
-		"memory": {attempts: must[*ratelimit.Keyed](t)(ratelimit.NewKeyed(lockoutLimit))},
-		"Redis":  {attempts: newLimiter(t, c, lockoutLimit, redislimit.WithPrefix(prefix))},
+	local := must[*ratelimit.Keyed](t)(ratelimit.NewKeyed(lockoutLimit))
+	newServer := func() *lockout {
+		return &lockout{attempts: newLimiter(t, c, lockoutLimit, redislimit.WithPrefix(prefix))}
+	}
+	// With Redis, check the lock on a second server, because the first may have cached a rejection
+	// from before the lock was extended.
+	for name, tc := range map[string]struct{ attacked, later *lockout }{
+		"memory": {&lockout{attempts: local}, &lockout{attempts: local}},
+		"Redis":  {newServer(), newServer()},
 	} {
+		l := tc.attacked
 		for range 10 {
 			assert.True(t, l.login(t, true).Allowed, "%s: successful logins should be free", name)
 		}
@@ -56,7 +63,7 @@ func TestLockoutWithParallelGuesses(t *testing.T) {
 		guesses.Wait()
 		assert.EqualValues(t, 5, l.checked.Load(), name)
 
-		locked := l.login(t, true)
+		locked := tc.later.login(t, true)
 		assert.False(t, locked.Allowed, name)
 		assert.Greater(t, locked.RetryAfter, 30*time.Minute, name)
 	}
