@@ -12,7 +12,8 @@ import (
 // therefore restarts at 1 after a timeout, and grows slowly.
 //
 // Small batches must not make held slots expire on a high-latency link. A renewal uses larger ones if
-// it would otherwise take too many round trips, and revocations stop when the next tick is due.
+// it would otherwise take too many round trips or a slot is about to expire, and revocations stop when
+// the next tick is due.
 //
 // The tests are in slots_recovery_test.go, and TestSlotsOnSlowRedis is the load curve.
 

@@ -225,3 +225,28 @@ func TestRenewalsOnSlowRedis(t *testing.T) {
 		time.Sleep(time.Hour)
 	})
 }
+
+// Redis resumes shortly before the slots expire, which leaves no time for several round trips.
+func TestRenewalAfterLongPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const held, ttl = 400, 30 * time.Second
+		store := new(pipelineStore)
+		s := newSlots(t, store, 1, redislimit.WithTimeout(500*time.Millisecond), redislimit.WithSlotTTL(ttl))
+		acquireKeys(t, s, held)
+
+		var renewed atomic.Int64
+		recovery := time.Now().Add(ttl - 3500*time.Millisecond)
+		store.roundTrip.Store(new(func(action any, keys []string) {
+			if time.Now().Before(recovery) {
+				time.Sleep(time.Second)
+				return
+			}
+			time.Sleep(400 * time.Millisecond)
+			if action == "renew" {
+				renewed.Add(int64(len(keys)))
+			}
+		}))
+		time.Sleep(ttl)
+		assert.EqualValues(t, held, renewed.Load())
+	})
+}
