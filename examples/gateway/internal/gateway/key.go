@@ -47,7 +47,7 @@ func keyFunc(per string, trust []netip.Prefix) (httplimit.KeyFunc, error) {
 		case "header":
 			key := httplimit.KeyByHeader(name)
 			if strings.EqualFold(name, "Host") { // net/http moves this header to Request.Host
-				key = func(r *http.Request) (string, error) { return strings.ToLower(r.Host), nil }
+				key = keyByHost
 			}
 			keys = append(keys, key)
 		case "cookie":
@@ -66,6 +66,16 @@ func keyFunc(per string, trust []netip.Prefix) (httplimit.KeyFunc, error) {
 		return keys[0], nil
 	}
 	return httplimit.Join(keys...), nil
+}
+
+// keyByHost returns the request's host without its case, port and trailing dots, which backends ignore.
+func keyByHost(r *http.Request) (string, error) {
+	host := strings.ToLower(r.Host)
+	if address, _, ok := strings.Cut(host, "]"); ok && host[0] == '[' {
+		return address + "]", nil
+	}
+	name, _, _ := strings.Cut(host, ":")
+	return strings.TrimRight(name, "."), nil
 }
 
 func badKey(per string) error {
