@@ -45,8 +45,8 @@ func TestRespelled(t *testing.T) {
 		{name("ann"), name("Ann"), true},
 		{"bob  ", "bob", true},
 		{"ann", "anna", false},
-		{local, now, true},
-		{local, now.Add(time.Hour), false},
+		{local, utc, true},
+		{local, utc.Add(time.Hour), false},
 		{reading{"a1", local}, reading{"A1", utc}, true},
 		{reading{"a1", local}, reading{"a1", utc.Add(time.Nanosecond)}, false},
 		{[2]string{"a", "b"}, [2]string{"A", "b "}, true},
@@ -61,6 +61,7 @@ func TestRespelled(t *testing.T) {
 	} {
 		assert.Equal(t, c.want, Respelled(map[any]int{c.row: 1}, 2)(c.key), "row %v, key %v", c.row, c.key)
 	}
+	assert.True(t, Respelled(map[time.Time]int{local: 1}, 2)(now), "a key with a monotonic reading")
 }
 
 func TestHasSpellings(t *testing.T) {

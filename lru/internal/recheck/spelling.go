@@ -2,6 +2,7 @@ package recheck
 
 import (
 	"encoding/binary"
+	"hash/maphash"
 	"math"
 	"reflect"
 	"strconv"
@@ -15,19 +16,39 @@ import (
 // An unrequested row alone proves nothing, because LoadAll may return a range or a whole table. To
 // avoid scanning such a table, the function always returns false if there are more rows than batchSize.
 func Respelled[K comparable, V any](rows map[K]V, batchSize int) func(K) bool {
-	var folded map[string]bool // built on first use, since most batches have no missing key
+	var rowKeys *foldedSet[K] // built on first use, since most batches have no missing key
 	return func(key K) bool {
 		if len(rows) > batchSize || !hasSpellings(reflect.TypeFor[K]()) {
 			return false
 		}
-		if folded == nil {
-			folded = make(map[string]bool, len(rows))
+		if rowKeys == nil {
+			rowKeys = &foldedSet[K]{seed: maphash.MakeSeed(), hashes: make(map[uint64]bool, len(rows))}
 			for rowKey := range rows {
-				folded[fold(rowKey)] = true
+				rowKeys.hashes[rowKeys.hash(rowKey)] = true
 			}
 		}
-		return folded[fold(key)]
+		return rowKeys.hashes[rowKeys.hash(key)]
 	}
+}
+
+// foldedSet holds keys regardless of their spelling. A hash collision costs only an unnecessary Load.
+type foldedSet[K comparable] struct {
+	seed   maphash.Seed
+	hashes map[uint64]bool
+
+	// hash reuses these fields to avoid allocations.
+	key K
+	buf []byte
+}
+
+// hash returns the same value for all spellings of key.
+func (s *foldedSet[K]) hash(key K) uint64 {
+	s.key = key
+	if t, ok := any(&s.key).(*time.Time); ok {
+		*t = t.Round(0) // a database does not store the monotonic reading
+	}
+	s.buf = appendFolded(s.buf[:0], reflect.ValueOf(&s.key).Elem())
+	return maphash.Bytes(s.seed, s.buf)
 }
 
 // hasSpellings reports whether two different values of type t can fold to the same encoding.
@@ -47,15 +68,8 @@ func hasSpellings(t reflect.Type) bool {
 	return t == reflect.TypeFor[*time.Location]()
 }
 
-// fold returns an encoding of key that is the same for all of its spellings.
-func fold(key any) string {
-	if t, ok := key.(time.Time); ok {
-		key = t.Round(0) // a database does not store the monotonic reading
-	}
-	return string(appendFolded(nil, reflect.ValueOf(key)))
-}
-
-// appendFolded implements fold. It avoids Value.Interface, which panics on unexported fields.
+// appendFolded appends an encoding of v that omits case, padding and time zones. It avoids
+// Value.Interface, which panics on unexported fields.
 func appendFolded(b []byte, v reflect.Value) []byte {
 	switch kind := v.Kind(); {
 	case kind == reflect.String:
