@@ -183,9 +183,7 @@ func (s Store) commit(ctx context.Context, batch *pgx.Batch) error {
 // write waits for a connection until ctx is done, and then runs f regardless of cancellation. An
 // interrupted write could otherwise commit after a later write or an invalidation.
 func (s Store) write(ctx context.Context, f func(context.Context, *pgxpool.Conn) error) error {
-	return s.Pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error {
-		detached, cancel := context.WithTimeout(context.WithoutCancel(ctx), writeTimeout)
-		defer cancel()
-		return f(detached, conn)
-	})
+	detached, cancel := context.WithTimeout(context.WithoutCancel(ctx), writeTimeout) // includes the wait, like SaveTimeout
+	defer cancel()
+	return s.Pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error { return f(detached, conn) })
 }
