@@ -20,7 +20,7 @@ const maxBodySize = 64 << 10
 // keyFunc returns a function that extracts a request's rate limit key. per is one of
 //
 //	ip            the client's IP address, or its /64 network for IPv6
-//	header:NAME   a header value
+//	header:NAME   a header value; for Host, the lowercased name without a port or trailing dot
 //	cookie:NAME   a cookie value
 //	form:FIELD    a field in a URL-encoded body, lowercased and trimmed
 //	json:FIELD    a string field in a JSON object, lowercased and trimmed
