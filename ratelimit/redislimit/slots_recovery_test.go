@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"runtime"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -153,6 +154,42 @@ func TestRenewalAfterTimeoutOnSlowLink(t *testing.T) {
 	})
 }
 
+// After a timeout on a high-latency link, a backlog of revocations takes several ticks. Every slot in
+// it must still be revoked.
+func TestRevocationBacklogOnSlowLink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const released = 100
+		store := new(pipelineStore)
+		s := newSlots(t, store, 1, redislimit.WithTimeout(500*time.Millisecond))
+		releases := acquireKeys(t, s, released)
+
+		var mu sync.Mutex
+		revoked := map[string]bool{}
+		recovery := time.Now().Add(1500 * time.Millisecond)
+		store.roundTrip.Store(new(func(action any, keys []string) {
+			if time.Now().Before(recovery) {
+				time.Sleep(time.Second)
+				return
+			}
+			time.Sleep(400 * time.Millisecond)
+			mu.Lock()
+			defer mu.Unlock()
+			if action == "revoke" {
+				for _, key := range keys {
+					revoked[key] = true
+				}
+			}
+		}))
+		for _, release := range releases {
+			go release()
+		}
+		time.Sleep(20 * time.Second) // less than the TTL
+		mu.Lock()
+		defer mu.Unlock()
+		assert.Equal(t, released, len(revoked))
+	})
+}
+
 // clusterStore is a pipelineStore with two nodes. Keys that end in an odd digit are on the second.
 type clusterStore struct {
 	pipelineStore
@@ -227,12 +264,22 @@ func TestRenewalsOnSlowRedis(t *testing.T) {
 }
 
 // Redis resumes shortly before the slots expire, which leaves no time for several round trips.
-func TestRenewalAfterLongPause(t *testing.T) {
+func TestRenewalAfterLongPause(t *testing.T) { testRenewalAfterLongPause(t, 0) }
+
+// The same applies to slots that have outlived their first TTL.
+func TestRenewalOfOldSlotsAfterLongPause(t *testing.T) { testRenewalAfterLongPause(t, time.Minute) }
+
+// testRenewalAfterLongPause pauses Redis once the slots have been held for age, a multiple of the
+// renewal interval.
+func testRenewalAfterLongPause(t *testing.T, age time.Duration) {
 	synctest.Test(t, func(t *testing.T) {
 		const held, ttl = 400, 30 * time.Second
 		store := new(pipelineStore)
 		s := newSlots(t, store, 1, redislimit.WithTimeout(500*time.Millisecond), redislimit.WithSlotTTL(ttl))
 		acquireKeys(t, s, held)
+		store.roundTrip.Store(new(func(any, []string) {}))
+		time.Sleep(age)
+		synctest.Wait()
 
 		var renewed atomic.Int64
 		recovery := time.Now().Add(ttl - 3500*time.Millisecond)
