@@ -23,7 +23,21 @@ var (
 	TokenOf   = tokenOf
 	TokenHash = tokenHash
 	RaiseAll  = raiseAll
+	Sample    = sample
 )
+
+const SampleRounds = sampleRounds
+
+// AddToken adds a token to a sparse sketch, as a chosen key would.
+func (s *Sketch) AddToken(token uint32) { s.addToken(token) }
+
+func (s *Sketch) TryRegisters(sketches []*Sketch) bool {
+	var tokens int64
+	for _, other := range sketches {
+		tokens += int64(other.tokens.n)
+	}
+	return s.tryRegisters(sketches, tokens)
+}
 
 // EncodeTokens returns the Rice encoding of tokens. It accepts unsorted input so that tests can
 // build invalid encodings.
