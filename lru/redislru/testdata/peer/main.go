@@ -4,9 +4,9 @@
 //	peer ADDRESS KIND DIR
 //
 // The directory serves as the database, and its path is also the cache name. The program reads the
-// commands "get KEY", "set KEY VALUE", "delete KEY" and "invalidate" from stdin, and prints one
-// line for each. The prefix "burst" runs a command concurrently for 32 keys, KEY00 to KEY31, and
-// prints the distinct results.
+// commands "get KEY", "set KEY VALUE", "update KEY VALUE", "delete KEY" and "invalidate" from stdin,
+// and prints one line for each. The prefix "burst" runs a command concurrently for 32 keys, KEY00 to
+// KEY31, and prints the distinct results.
 package main
 
 import (
@@ -110,6 +110,8 @@ func serve[K redislru.Key](parse func(string) (K, error), opts ...redislru.Optio
 			return get(ctx, cache, db, key)
 		case "set":
 			err = cache.Set(ctx, key, row{Text: words[2] + keySuffix})
+		case "update":
+			err = updateStore(ctx, cache, key, func(ctx context.Context) error { return db.Save(ctx, key, row{Text: words[2]}) })
 		case "delete":
 			err = cache.Delete(ctx, key)
 		case "invalidate":
@@ -131,6 +133,17 @@ func serve[K redislru.Key](parse func(string) (K, error), opts ...redislru.Optio
 		fmt.Println(result)
 	}
 	return errors.Join(lines.Err(), cache.Close(ctx))
+}
+
+// updateStore calls the cache's UpdateStore method, which older releases lack.
+func updateStore[K comparable](ctx context.Context, cache any, key K, f func(context.Context) error) error {
+	updater, ok := cache.(interface {
+		UpdateStore(context.Context, K, func(context.Context) error) error
+	})
+	if !ok {
+		return errors.ErrUnsupported
+	}
+	return updater.UpdateStore(ctx, key, f)
 }
 
 // burst runs a command for many keys concurrently, so that the cache batches its script calls. Each value
