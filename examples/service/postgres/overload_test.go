@@ -49,6 +49,16 @@ func TestColdStart(t *testing.T) {
 	eventually(t, "a working set of 50 keys is cached", func() bool { return readEach(keys[350:]) == 0 })
 }
 
+// Under overload, writes that get a connection just before their timeout would all be interrupted.
+func TestWriteStopsWaiting(t *testing.T) {
+	store := Store{sharedServer(t).newDatabase(t).pool(1)}
+	defer must(store.Pool.Acquire(t.Context())).Release()
+	ctx, cancel := context.WithTimeout(t.Context(), writeTimeout)
+	defer cancel()
+	assert.ErrorContains(t, store.Save(ctx, Key{}, Row{}), "waiting for a connection")
+	assert.NoError(t, ctx.Err())
+}
+
 // database/sql dials with the load's context, so LoadTimeout must leave time for a new connection.
 func TestReconnectThroughSlowDial(t *testing.T) {
 	const dial, query = 200 * time.Millisecond, 50 * time.Millisecond
