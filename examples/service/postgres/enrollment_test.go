@@ -1,0 +1,231 @@
+//go:build unix
+
+package postgres_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/distkit/distkit/examples/service/postgres"
+	"github.com/distkit/distkit/lru"
+	"github.com/distkit/distkit/lru/redislru"
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func connect(t *testing.T, dsn string) *pgxpool.Pool {
+	db, err := pgxpool.New(context.Background(), dsn+" pool_max_conns=4")
+	require.NoError(t, err)
+	t.Cleanup(db.Close)
+	return db
+}
+
+// eachCache runs test with both kinds of cache, each time on a new database. Every call to start returns
+// a school with its own connections and cache, like one in another process.
+func eachCache(t *testing.T, backedTTL time.Duration, test func(t *testing.T, start func() *school)) {
+	t.Run("Backed", func(t *testing.T) {
+		dsn := postgres.NewDatabase(t, schema)
+		test(t, func() *school {
+			s := &school{db: connect(t, dsn)}
+			cache, err := lru.NewBacked(10_000, lru.ReadOnly(s.load), lru.Backing[courseKey]{NegativeTTL: time.Hour}, lru.WithTTL(backedTTL))
+			require.NoError(t, err)
+			t.Cleanup(func() { assert.NoError(t, cache.Close(context.Background())) })
+			s.students = cache
+			return s
+		})
+	})
+	t.Run("redislru", func(t *testing.T) {
+		dsn, socket := postgres.NewDatabase(t, schema), postgres.StartRedis(t)
+		test(t, func() *school {
+			s := &school{db: connect(t, dsn)}
+			client := redis.NewClient(&redis.Options{Network: "unix", Addr: socket})
+			t.Cleanup(func() { assert.NoError(t, client.Close()) })
+			cache, err := redislru.New(client, "students", 10_000, lru.ReadOnly(s.load), redislru.WithNegativeTTL(time.Hour))
+			require.NoError(t, err)
+			t.Cleanup(func() {
+				assert.NoError(t, errors.Join(cache.Flush(context.Background()), cache.Close(context.Background())))
+			})
+			s.students = cache
+			return s
+		})
+	})
+}
+
+// enrolled returns a course's students, without using the example's code.
+func enrolled(t *testing.T, db *pgxpool.Pool, key courseKey) []string {
+	rows, _ := db.Query(t.Context(), "SELECT student FROM enrollments WHERE (tenant, id) = ($1, $2) ORDER BY 1", key.Tenant, key.ID)
+	students, err := pgx.CollectRows(rows, pgx.RowTo[string]) // also returns Query's error
+	require.NoError(t, err)
+	return students
+}
+
+func isFull(err error) bool {
+	e, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && e.Code == "23514"
+}
+
+func TestEnrollmentExample(t *testing.T) {
+	dsn := postgres.NewDatabase(t, schema)
+	t.Setenv("DATABASE_URL", dsn)
+	Example_enrollment()
+	assert.Equal(t, []string{"ann"}, enrolled(t, connect(t, dsn), courseKey{"acme", 1}))
+}
+
+func TestEnrollment(t *testing.T) {
+	eachCache(t, time.Hour, func(t *testing.T, start func() *school) {
+		ctx, s, want := t.Context(), start(), courseKey{`a "b" 7`, 1}
+		_, err := s.students.Get(ctx, want)
+		assert.ErrorIs(t, err, lru.ErrNotFound)
+		key, err := s.addCourse(ctx, want.Tenant, 2)
+		require.NoError(t, err)
+		require.Equal(t, want, key)
+		students, err := s.students.Get(ctx, key)
+		require.NoError(t, err, "the course must no longer be cached as missing")
+		assert.Empty(t, students)
+
+		for _, student := range []string{"bob", "bob", "ann", "ann"} {
+			require.NoError(t, s.enroll(ctx, key, student), "a retry must not take another seat")
+		}
+		assert.True(t, isFull(s.enroll(ctx, key, "eve")))
+		students, err = s.students.Get(ctx, key)
+		require.NoError(t, err)
+		assert.Equal(t, []string{"ann", "bob"}, students)
+
+		otherTenant := courseKey{"other", key.ID}
+		assert.Error(t, s.enroll(ctx, otherTenant, "eve"))
+		_, err = s.students.Get(ctx, otherTenant)
+		assert.ErrorIs(t, err, lru.ErrNotFound)
+	})
+}
+
+// A burst of misses must be able to queue for longer than the 250 ms that Store allows.
+func TestEnrollmentWithBusyPool(t *testing.T) {
+	eachCache(t, time.Hour, func(t *testing.T, start func() *school) {
+		s := start()
+		for range s.db.Config().MaxConns {
+			conn, err := s.db.Acquire(t.Context())
+			require.NoError(t, err)
+			time.AfterFunc(500*time.Millisecond, conn.Release)
+		}
+		var reads sync.WaitGroup
+		for id := range int64(300) {
+			reads.Go(func() {
+				_, err := s.students.Get(t.Context(), courseKey{"acme", id})
+				assert.ErrorIs(t, err, lru.ErrNotFound)
+			})
+		}
+		reads.Wait()
+	})
+}
+
+// Two processes enroll students while 25% of the callers give up early, and the database crashes.
+func TestEnrollmentDuringRestart(t *testing.T) {
+	eachCache(t, 2*time.Second, func(t *testing.T, start func() *school) {
+		r := &rush{t: t, schools: []*school{start(), start()}, acknowledged: map[courseKey][]string{}}
+		seats := map[courseKey]int{}
+		for i := range 30 {
+			n := []int{5, 50, 1_000_000}[i%3]
+			key, err := r.schools[0].addCourse(t.Context(), fmt.Sprint("tenant", i%2), n)
+			require.NoError(t, err)
+			r.courses = append(r.courses, key)
+			seats[key] = n
+		}
+
+		ctx, stop := context.WithCancel(t.Context())
+		var callers sync.WaitGroup
+		defer callers.Wait()
+		defer stop()
+		for id := range uint64(8) {
+			callers.Go(func() { r.enrollUntilDone(ctx, id) })
+		}
+		r.await("enrollments succeed", &r.succeeded, 500)
+		postgres.CrashServer(t)
+		r.await("enrollments fail", &r.failed, 50)
+		postgres.RestartServer(t)
+		r.await("enrollments succeed again", &r.succeeded, 500)
+		stop()
+		callers.Wait()
+		assert.Positive(t, r.gaveUp.Load())
+		assert.Positive(t, r.rejected.Load())
+
+		db := r.schools[0].db
+		for _, s := range r.schools {
+			s.db.Reset() // some idle connections may predate the crash
+		}
+		for key, n := range seats {
+			for _, s := range r.schools {
+				postgres.Eventually(t, "the cache matches the table", func() bool {
+					cached, err := s.students.Get(t.Context(), key)
+					return err == nil && assert.ObjectsAreEqual(enrolled(t, db, key), cached)
+				})
+			}
+			students := enrolled(t, db, key)
+			assert.Subset(t, students, r.acknowledged[key], "lost enrollments in %v", key)
+			assert.LessOrEqual(t, len(students), n, "%v is overbooked", key)
+		}
+	})
+}
+
+// rush is a group of callers that enroll new students as fast as they can.
+type rush struct {
+	t       *testing.T
+	schools []*school
+	courses []courseKey
+
+	succeeded, rejected, gaveUp, failed atomic.Int64
+
+	mu           sync.Mutex
+	acknowledged map[courseKey][]string
+}
+
+// await blocks until counter has grown by n.
+func (r *rush) await(what string, counter *atomic.Int64, n int64) {
+	want := counter.Load() + n
+	postgres.Eventually(r.t, what, func() bool { return counter.Load() >= want })
+}
+
+func (r *rush) enrollUntilDone(ctx context.Context, id uint64) {
+	rng := rand.New(rand.NewPCG(id, 0))
+	for i := 0; ctx.Err() == nil; i++ {
+		timeout := requestTimeout
+		if rng.IntN(4) == 0 {
+			timeout = time.Duration(rng.IntN(3000)) * time.Microsecond
+		}
+		r.enroll(ctx, r.schools[id%2], r.courses[rng.IntN(len(r.courses))], fmt.Sprint(id, "-", i), timeout)
+	}
+}
+
+// enroll makes one attempt, and then reads the course, so that the cache holds a value that can go stale.
+func (r *rush) enroll(ctx context.Context, s *school, key courseKey, student string, timeout time.Duration) {
+	call, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	err := s.enroll(call, key, student)
+	switch {
+	case err == nil:
+		r.mu.Lock()
+		r.acknowledged[key] = append(r.acknowledged[key], student)
+		r.mu.Unlock()
+		r.succeeded.Add(1)
+	case isFull(err):
+		r.rejected.Add(1)
+	case call.Err() != nil:
+		r.gaveUp.Add(1)
+	default:
+		r.failed.Add(1)
+		time.Sleep(10 * time.Millisecond) // the database is down
+	}
+
+	if students, readErr := s.students.Get(ctx, key); err == nil && readErr == nil {
+		assert.Contains(r.t, students, student, "a caller must see its own enrollment")
+	}
+}
