@@ -128,6 +128,24 @@ func TestEnrollmentWithBusyPool(t *testing.T) {
 	})
 }
 
+// Under overload, writes that get a connection just before their deadline would all be canceled.
+func TestEnrollmentStopsWaiting(t *testing.T) {
+	s := &school{db: connect(t, postgres.NewDatabase(t, schema))}
+	var err error
+	s.students, err = lru.NewBacked(10, lru.ReadOnly(s.load), lru.Backing[courseKey]{})
+	require.NoError(t, err)
+	for range s.db.Config().MaxConns {
+		conn, err := s.db.Acquire(t.Context())
+		require.NoError(t, err)
+		defer conn.Release()
+	}
+
+	ctx, cancel := context.WithTimeout(t.Context(), requestTimeout)
+	defer cancel()
+	assert.ErrorIs(t, s.enroll(ctx, courseKey{"acme", 1}, "ann"), context.DeadlineExceeded)
+	assert.NoError(t, ctx.Err())
+}
+
 // Two processes enroll students while 25% of the callers give up early, and the database crashes.
 func TestEnrollmentDuringRestart(t *testing.T) {
 	eachCache(t, 2*time.Second, func(t *testing.T, start func() *school) {

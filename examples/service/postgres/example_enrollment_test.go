@@ -40,14 +40,17 @@ type school struct {
 	}
 }
 
-// load waits for a connection for half of the callers' timeout, so that under overload the query still has time.
-func (s *school) load(ctx context.Context, key courseKey) (students []string, err error) {
+// query runs a statement that returns one value, which it discards if result is nil. It waits for a
+// connection for half of the callers' timeout, so that under overload the statement still has time.
+func (s *school) query(ctx context.Context, result any, sql string, args ...any) error {
 	wait, cancel := context.WithTimeout(ctx, requestTimeout/2)
 	defer cancel()
-	err = s.db.AcquireFunc(wait, func(conn *pgxpool.Conn) error {
-		return conn.QueryRow(ctx, `SELECT ARRAY(SELECT student FROM enrollments WHERE tenant = $1 AND id = $2 ORDER BY student)
-			FROM courses WHERE tenant = $1 AND id = $2`, key.Tenant, key.ID).Scan(&students)
-	})
+	return s.db.AcquireFunc(wait, func(conn *pgxpool.Conn) error { return conn.QueryRow(ctx, sql, args...).Scan(result) })
+}
+
+func (s *school) load(ctx context.Context, key courseKey) (students []string, err error) {
+	err = s.query(ctx, &students, `SELECT ARRAY(SELECT student FROM enrollments WHERE tenant = $1 AND id = $2 ORDER BY student)
+		FROM courses WHERE tenant = $1 AND id = $2`, key.Tenant, key.ID)
 	if errors.Is(err, pgx.ErrNoRows) {
 		err = lru.ErrNotFound
 	}
@@ -57,24 +60,21 @@ func (s *school) load(ctx context.Context, key courseKey) (students []string, er
 // enroll fails with a CHECK violation if the course is full. It is safe to retry.
 func (s *school) enroll(ctx context.Context, key courseKey, student string) error {
 	return s.students.UpdateStore(ctx, key, func(ctx context.Context) error {
-		_, err := s.db.Exec(ctx, `WITH added AS (INSERT INTO enrollments VALUES ($1, $2, $3) ON CONFLICT DO NOTHING RETURNING student)
-			UPDATE courses SET free_seats = free_seats - 1 FROM added WHERE tenant = $1 AND id = $2`, key.Tenant, key.ID, student)
-		return err
+		return s.query(ctx, nil, `WITH added AS (INSERT INTO enrollments VALUES ($1, $2, $3) ON CONFLICT DO NOTHING RETURNING student)
+			UPDATE courses SET free_seats = free_seats - (SELECT count(*) FROM added)
+			WHERE tenant = $1 AND id = $2 RETURNING id`, key.Tenant, key.ID, student)
 	})
 }
 
-// addCourse learns its key from the database, so only the commit runs in UpdateStore, which clears any cached "not found".
-func (s *school) addCourse(ctx context.Context, tenant string, seats int) (key courseKey, err error) {
-	tx, err := s.db.Begin(ctx)
-	if err != nil {
+// addCourse has the database generate the ID first, so that UpdateStore can clear a cached "not found".
+func (s *school) addCourse(ctx context.Context, tenant string, seats int) (courseKey, error) {
+	key := courseKey{Tenant: tenant}
+	if err := s.query(ctx, &key.ID, "SELECT nextval('courses_id_seq')"); err != nil {
 		return key, err
 	}
-	defer tx.Rollback(ctx)
-	row := tx.QueryRow(ctx, "INSERT INTO courses (tenant, free_seats) VALUES ($1, $2) RETURNING tenant, id", tenant, seats)
-	if err := row.Scan(&key.Tenant, &key.ID); err != nil {
-		return key, err
-	}
-	return key, s.students.UpdateStore(ctx, key, tx.Commit)
+	return key, s.students.UpdateStore(ctx, key, func(ctx context.Context) error {
+		return s.query(ctx, nil, "INSERT INTO courses VALUES ($1, $2, $3) RETURNING id", key.Tenant, key.ID, seats)
+	})
 }
 
 // Cache each course's students, and enroll with SQL. To share the cache through Redis, create it with
