@@ -108,6 +108,31 @@ func TestEnrollment(t *testing.T) {
 	})
 }
 
+// The course commits while an enrollment is running. It must not get a student who took no seat.
+func TestEnrollmentInUncommittedCourse(t *testing.T) {
+	eachCache(t, time.Hour, func(t *testing.T, start func() *school) {
+		ctx, s, key := t.Context(), start(), courseKey{"acme", 1}
+		_, err := s.db.Exec(ctx, `CREATE FUNCTION pause() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM pg_advisory_xact_lock(1); RETURN NULL; END $$;
+			CREATE TRIGGER pause BEFORE INSERT ON enrollments EXECUTE FUNCTION pause()`)
+		require.NoError(t, err)
+		tx, err := s.db.Begin(ctx)
+		require.NoError(t, err)
+		defer tx.Rollback(ctx)
+		_, err = tx.Exec(ctx, "INSERT INTO courses VALUES ('acme', 1, 1); SELECT pg_advisory_xact_lock(1)")
+		require.NoError(t, err)
+
+		done := make(chan error, 1)
+		go func() { done <- s.enroll(ctx, key, "ann") }()
+		postgres.Eventually(t, "the enrollment is paused", func() (paused bool) {
+			require.NoError(t, tx.QueryRow(ctx, "SELECT count(*) > 0 FROM pg_locks WHERE NOT granted").Scan(&paused))
+			return paused
+		})
+		require.NoError(t, tx.Commit(ctx))
+		assert.ErrorIs(t, <-done, pgx.ErrNoRows)
+		assert.Empty(t, enrolled(t, s.db, key))
+	})
+}
+
 // A burst of misses must be able to queue for longer than the 250 ms that Store allows.
 func TestEnrollmentWithBusyPool(t *testing.T) {
 	eachCache(t, time.Hour, func(t *testing.T, start func() *school) {

@@ -57,12 +57,12 @@ func (s *school) load(ctx context.Context, key courseKey) (students []string, er
 	return students, err
 }
 
-// enroll fails with a CHECK violation if the course is full. It is safe to retry.
+// enroll fails with a CHECK violation if the course is full, or pgx.ErrNoRows if it does not exist. It is safe to retry.
 func (s *school) enroll(ctx context.Context, key courseKey, student string) error {
 	return s.students.UpdateStore(ctx, key, func(ctx context.Context) error {
-		return s.query(ctx, nil, `WITH added AS (INSERT INTO enrollments VALUES ($1, $2, $3) ON CONFLICT DO NOTHING RETURNING student)
-			UPDATE courses SET free_seats = free_seats - (SELECT count(*) FROM added)
-			WHERE tenant = $1 AND id = $2 RETURNING id`, key.Tenant, key.ID, student)
+		return s.query(ctx, nil, `WITH added AS (INSERT INTO enrollments SELECT tenant, id, $3 FROM courses
+				WHERE tenant = $1 AND id = $2 ON CONFLICT DO NOTHING RETURNING student)
+			UPDATE courses SET free_seats = free_seats - (SELECT count(*) FROM added) WHERE tenant = $1 AND id = $2 RETURNING id`, key.Tenant, key.ID, student)
 	})
 }
 
