@@ -11,6 +11,7 @@ import (
 	"github.com/distkit/distkit/ratelimit/grpclimit"
 	"github.com/distkit/distkit/ratelimit/httplimit"
 	"github.com/stretchr/testify/assert"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
@@ -73,4 +74,25 @@ func TestJoin(t *testing.T) {
 	assert.Zero(t, c.call(withAccount(t.Context(), "bob"), put, 1))
 	assert.Equal(t, exhausted, c.call(withAccount(t.Context(), "ann"), get, 1).code)
 	assert.Equal(t, codes.PermissionDenied, c.call(withAccount(t.Context(), "eve"), get, 1).code)
+}
+
+// accountCredentials sends an account as per-RPC credentials.
+type accountCredentials string
+
+func (c accountCredentials) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
+	return map[string]string{"account": string(c)}, nil
+}
+
+func (accountCredentials) RequireTransportSecurity() bool { return false }
+
+// A server's key function sees the metadata from per-RPC credentials, but a client's does not.
+func TestKeyFromPerRPCCredentials(t *testing.T) {
+	byAccount := grpclimit.WithKey(grpclimit.KeyByMetadata("account"))
+	limit := must(grpclimit.New(keyed(ratelimit.Unlimited), byAccount, grpclimit.WithKeyCode(codes.Unauthenticated)))
+	server, credentials := loopbackServer(t, limit), grpc.WithPerRPCCredentials(accountCredentials("ann"))
+	assert.Zero(t, server.dial(t, credentials).call(t.Context(), get, 1))
+
+	limited := server.dial(t, append(limit.DialOptions(), credentials)...)
+	assert.Equal(t, codes.Unauthenticated, limited.call(t.Context(), get, 1).code)
+	assert.EqualValues(t, 1, server.attempts.Load(), "the client should reject the call")
 }
