@@ -16,25 +16,16 @@ import (
 	"github.com/distkit/distkit/lru"
 	"github.com/distkit/distkit/lru/redislru"
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
-	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
-
-func connect(t *testing.T, dsn string) *pgxpool.Pool {
-	db, err := pgxpool.New(context.Background(), dsn+" pool_max_conns=4")
-	require.NoError(t, err)
-	t.Cleanup(db.Close)
-	return db
-}
 
 // eachCache runs test with both kinds of cache, each time on a new database. Every call to start returns
 // a school with its own connections and cache, like one in another process.
 func eachCache(t *testing.T, backedTTL time.Duration, test func(t *testing.T, start func() *school)) {
 	t.Run("Backed", func(t *testing.T) {
-		dsn := postgres.NewDatabase(t, schema)
+		dsn := postgres.NewDatabase(t, enrollmentSchema)
 		test(t, func() *school {
 			s := &school{db: connect(t, dsn)}
 			cache, err := lru.NewBacked(10_000, lru.ReadOnly(s.load), lru.Backing[courseKey]{NegativeTTL: time.Hour}, lru.WithTTL(backedTTL))
@@ -45,12 +36,10 @@ func eachCache(t *testing.T, backedTTL time.Duration, test func(t *testing.T, st
 		})
 	})
 	t.Run("redislru", func(t *testing.T) {
-		dsn, socket := postgres.NewDatabase(t, schema), postgres.StartRedis(t)
+		dsn, socket := postgres.NewDatabase(t, enrollmentSchema), postgres.StartRedis(t)
 		test(t, func() *school {
 			s := &school{db: connect(t, dsn)}
-			client := redis.NewClient(&redis.Options{Network: "unix", Addr: socket})
-			t.Cleanup(func() { assert.NoError(t, client.Close()) })
-			cache, err := redislru.New(client, "students", 10_000, lru.ReadOnly(s.load), redislru.WithNegativeTTL(time.Hour))
+			cache, err := redislru.New(connectRedis(t, socket), "students", 10_000, lru.ReadOnly(s.load), redislru.WithNegativeTTL(time.Hour))
 			require.NoError(t, err)
 			t.Cleanup(func() {
 				assert.NoError(t, errors.Join(cache.Flush(context.Background()), cache.Close(context.Background())))
@@ -63,21 +52,15 @@ func eachCache(t *testing.T, backedTTL time.Duration, test func(t *testing.T, st
 
 // enrolled returns a course's students, without using the example's code.
 func enrolled(t *testing.T, db *pgxpool.Pool, key courseKey) []string {
-	rows, _ := db.Query(t.Context(), "SELECT student FROM enrollments WHERE (tenant, id) = ($1, $2) ORDER BY 1", key.Tenant, key.ID)
+	rows, _ := db.Query(t.Context(), "SELECT student FROM enrollments WHERE (tenant, course) = ($1, $2) ORDER BY 1", key.Tenant, key.ID)
 	students, err := pgx.CollectRows(rows, pgx.RowTo[string]) // also returns Query's error
 	require.NoError(t, err)
 	return students
 }
 
-func isFull(err error) bool {
-	e, ok := errors.AsType[*pgconn.PgError](err)
-	return ok && e.Code == "23514"
-}
-
 func TestEnrollmentExample(t *testing.T) {
-	dsn := postgres.NewDatabase(t, schema)
-	t.Setenv("DATABASE_URL", dsn)
-	Example_enrollment()
+	dsn := postgres.NewDatabase(t, "")
+	assert.Equal(t, "enrolled: ann\nno seat left: bob\nstudents: [ann]\n", runExample(t, dsn, Example_enrollment))
 	assert.Equal(t, []string{"ann"}, enrolled(t, connect(t, dsn), courseKey{"acme", 1}))
 }
 
@@ -96,7 +79,7 @@ func TestEnrollment(t *testing.T) {
 		for _, student := range []string{"bob", "bob", "ann", "ann"} {
 			require.NoError(t, s.enroll(ctx, key, student), "a retry must not take another seat")
 		}
-		assert.True(t, isFull(s.enroll(ctx, key, "eve")))
+		assert.ErrorIs(t, s.enroll(ctx, key, "eve"), errCourseFull)
 		students, err = s.students.Get(ctx, key)
 		require.NoError(t, err)
 		assert.Equal(t, []string{"ann", "bob"}, students)
@@ -108,28 +91,52 @@ func TestEnrollment(t *testing.T) {
 	})
 }
 
+// afterStatement is a pgx tracer that is called after each statement, including BEGIN and COMMIT.
+type afterStatement func()
+
+func (afterStatement) TraceQueryStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceQueryStartData) context.Context {
+	return ctx
+}
+
+func (f afterStatement) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) { f() }
+
 // The course commits while an enrollment is running. It must not get a student who took no seat.
 func TestEnrollmentInUncommittedCourse(t *testing.T) {
 	eachCache(t, time.Hour, func(t *testing.T, start func() *school) {
-		ctx, s, key := t.Context(), start(), courseKey{"acme", 1}
-		_, err := s.db.Exec(ctx, `CREATE FUNCTION pause() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM pg_advisory_xact_lock(1); RETURN NULL; END $$;
-			CREATE TRIGGER pause BEFORE INSERT ON enrollments EXECUTE FUNCTION pause()`)
-		require.NoError(t, err)
-		tx, err := s.db.Begin(ctx)
-		require.NoError(t, err)
-		defer tx.Rollback(ctx)
-		_, err = tx.Exec(ctx, "INSERT INTO courses VALUES ('acme', 1, 1); SELECT pg_advisory_xact_lock(1)")
-		require.NoError(t, err)
+		ctx, s := t.Context(), start()
+		db := s.db
+		// enroll commits a course with one seat after the given number of the enrollment's statements.
+		enroll := func(key courseKey, statements int) (freeSeats int, err error) {
+			tx, err := db.Begin(ctx)
+			require.NoError(t, err)
+			defer tx.Rollback(ctx)
+			_, err = tx.Exec(ctx, "INSERT INTO courses VALUES ($1, $2, 1)", key.Tenant, key.ID)
+			require.NoError(t, err)
 
-		done := make(chan error, 1)
-		go func() { done <- s.enroll(ctx, key, "ann") }()
-		postgres.Eventually(t, "the enrollment is paused", func() (paused bool) {
-			require.NoError(t, tx.QueryRow(ctx, "SELECT count(*) > 0 FROM pg_locks WHERE NOT granted").Scan(&paused))
-			return paused
-		})
-		require.NoError(t, tx.Commit(ctx))
-		assert.ErrorIs(t, <-done, pgx.ErrNoRows)
-		assert.Empty(t, enrolled(t, s.db, key))
+			s.db = connect(t, db.Config().ConnString(), func(config *pgx.ConnConfig) {
+				config.Tracer = afterStatement(func() {
+					statements--
+					if statements == 0 {
+						assert.NoError(t, tx.Commit(ctx))
+					}
+				})
+			})
+			err = s.enroll(ctx, key, "ann")
+			require.NoError(t, db.QueryRow(ctx, "SELECT free_seats FROM courses WHERE id = $1", key.ID).Scan(&freeSeats))
+			return freeSeats, err
+		}
+
+		early := courseKey{"acme", 1}
+		freeSeats, err := enroll(early, 1) // after BEGIN
+		assert.NoError(t, err)
+		assert.Equal(t, []string{"ann"}, enrolled(t, db, early))
+		assert.Zero(t, freeSeats)
+
+		late := courseKey{"acme", 2}
+		freeSeats, err = enroll(late, 2) // after the first query has missed the course
+		assert.ErrorIs(t, err, pgx.ErrNoRows)
+		assert.Empty(t, enrolled(t, db, late))
+		assert.Equal(t, 1, freeSeats)
 	})
 }
 
@@ -155,7 +162,7 @@ func TestEnrollmentWithBusyPool(t *testing.T) {
 
 // Under overload, writes that get a connection just before their deadline would all be canceled.
 func TestEnrollmentStopsWaiting(t *testing.T) {
-	s := &school{db: connect(t, postgres.NewDatabase(t, schema))}
+	s := &school{db: connect(t, postgres.NewDatabase(t, enrollmentSchema))}
 	var err error
 	s.students, err = lru.NewBacked(10, lru.ReadOnly(s.load), lru.Backing[courseKey]{})
 	require.NoError(t, err)
@@ -259,7 +266,7 @@ func (r *rush) enroll(ctx context.Context, s *school, key courseKey, student str
 		r.acknowledged[key] = append(r.acknowledged[key], student)
 		r.mu.Unlock()
 		r.succeeded.Add(1)
-	case isFull(err):
+	case errors.Is(err, errCourseFull):
 		r.rejected.Add(1)
 	case call.Err() != nil:
 		r.gaveUp.Add(1)
