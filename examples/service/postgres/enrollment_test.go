@@ -39,7 +39,8 @@ func eachCache(t *testing.T, backedTTL time.Duration, test func(t *testing.T, st
 		dsn, socket := postgres.NewDatabase(t, enrollmentSchema), postgres.StartRedis(t)
 		test(t, func() *school {
 			s := &school{db: connect(t, dsn)}
-			cache, err := redislru.New(connectRedis(t, socket), "students", 10_000, lru.ReadOnly(s.load), redislru.WithNegativeTTL(time.Hour))
+			opts := append(healthyRedis(), redislru.WithNegativeTTL(time.Hour))
+			cache, err := redislru.New(connectRedis(t, socket), "students", 10_000, lru.ReadOnly(s.load), opts...)
 			require.NoError(t, err)
 			t.Cleanup(func() {
 				assert.NoError(t, errors.Join(cache.Flush(context.Background()), cache.Close(context.Background())))
@@ -88,6 +89,100 @@ func TestEnrollment(t *testing.T) {
 		assert.Error(t, s.enroll(ctx, otherTenant, "eve"))
 		_, err = s.students.Get(ctx, otherTenant)
 		assert.ErrorIs(t, err, lru.ErrNotFound)
+	})
+}
+
+// Rejected enrollments must leave a full course cached, however often it is read in between.
+func TestEnrollmentInFullCourse(t *testing.T) {
+	eachCache(t, time.Hour, func(t *testing.T, start func() *school) {
+		ctx, s, key := t.Context(), start(), courseKey{"acme", 1}
+		// Bypass the cache, so that no invalidation is in flight.
+		_, err := s.db.Exec(ctx, "INSERT INTO courses VALUES ('acme', 1, 0); INSERT INTO enrollments VALUES ('acme', 1, 'ann')")
+		require.NoError(t, err)
+
+		for range 100 {
+			require.ErrorIs(t, s.enroll(ctx, key, "bob"), errCourseFull)
+			students, err := s.students.Get(ctx, key)
+			require.NoError(t, err)
+			require.Equal(t, []string{"ann"}, students)
+		}
+		assert.EqualValues(t, 1, loads(s.students))
+	})
+}
+
+// Each of 100 enrollments is canceled during its commit, which takes effect after the course has been
+// cached again.
+func TestEnrollmentCanceledDuringCommit(t *testing.T) {
+	eachCache(t, time.Hour, func(t *testing.T, start func() *school) {
+		ctx, s := t.Context(), start()
+		s.db = connect(t, s.db.Config().ConnString(), dropCancelRequests)
+		gate := newCommitGate(t, s.db, "enrollments")
+		read := func(key courseKey) []string {
+			students, err := s.students.Get(ctx, key)
+			require.NoError(t, err)
+			return students
+		}
+
+		var courses []courseKey
+		for range 100 {
+			key, err := s.addCourse(ctx, "acme", 1)
+			require.NoError(t, err)
+			courses = append(courses, key)
+		}
+		for _, key := range courses {
+			gate.cancelDuringCommit(
+				func(ctx context.Context) error { return s.enroll(ctx, key, "ann") },
+				func() { assert.Empty(t, read(key)) },
+			)
+			require.Equal(t, []string{"ann"}, enrolled(t, s.db, key), "the commit must take effect")
+		}
+
+		awaitFresh(t, func() (stale []string) {
+			for _, key := range courses {
+				if len(read(key)) == 0 {
+					stale = append(stale, fmt.Sprint("course ", key.ID))
+				}
+			}
+			return stale
+		})
+	})
+}
+
+// A retry that finds its first attempt committed must still make the enrollment visible.
+func TestEnrollmentRetryAfterLateCommit(t *testing.T) {
+	eachCache(t, time.Hour, func(t *testing.T, start func() *school) {
+		ctx, s, key := t.Context(), start(), courseKey{"acme", 1}
+		_, err := s.db.Exec(ctx, "INSERT INTO courses VALUES ('acme', 1, 1)")
+		require.NoError(t, err)
+		_, err = s.students.Get(ctx, key)
+		require.NoError(t, err)
+		require.NoError(t, transact(ctx, s.db, func(tx pgx.Tx) error { return takeSeat(ctx, tx, key, "ann") }))
+
+		require.NoError(t, s.enroll(ctx, key, "ann"))
+		students, err := s.students.Get(ctx, key)
+		require.NoError(t, err)
+		assert.Equal(t, []string{"ann"}, students)
+	})
+}
+
+// Two students want the last seat. The second must wait for the first one's commit.
+func TestEnrollmentForLastSeat(t *testing.T) {
+	eachCache(t, time.Hour, func(t *testing.T, start func() *school) {
+		ctx, s := t.Context(), start()
+		key, err := s.addCourse(ctx, "acme", 1)
+		require.NoError(t, err)
+		gate := newCommitGate(t, s.db, "enrollments")
+
+		ann, bob := make(chan error, 1), make(chan error, 1)
+		gate.hold()
+		go func() { ann <- s.enroll(ctx, key, "ann") }()
+		gate.awaitBlocked(1)
+		go func() { bob <- s.enroll(ctx, key, "bob") }()
+		gate.awaitBlocked(2)
+		gate.release()
+		assert.NoError(t, <-ann)
+		assert.ErrorIs(t, <-bob, errCourseFull)
+		assert.Equal(t, []string{"ann"}, enrolled(t, s.db, key))
 	})
 }
 

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distkit/distkit/lru"
+	"github.com/distkit/distkit/lru/redislru"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/redis/go-redis/v9"
@@ -61,4 +63,18 @@ func awaitFresh(t *testing.T, findStale func() []string) {
 		require.True(t, time.Now().Before(deadline), "%d values stay stale, such as %s", len(stale), stale[0])
 		time.Sleep(20 * time.Millisecond)
 	}
+}
+
+// loads returns how many values a cache has loaded, including those from an L2 cache.
+func loads(cache any) uint64 {
+	if shared, ok := cache.(interface{ Stats() redislru.Stats }); ok {
+		return shared.Stats().Local.Loads
+	}
+	return cache.(interface{ Stats() lru.Stats }).Stats().Loads
+}
+
+// healthyRedis returns options that keep a busy machine from looking like a Redis outage, which would
+// cause additional loads.
+func healthyRedis() []redislru.Option {
+	return []redislru.Option{redislru.WithTimeout(time.Minute), redislru.WithMaxStaleness(time.Minute)}
 }
