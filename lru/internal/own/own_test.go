@@ -39,6 +39,7 @@ func TestKey(t *testing.T) {
 	b.Reuse()
 	assert.Equal(t, newQuery(func(s string) string { return s }), copied)
 	assert.Same(t, limit, copied.limit)
+	assert.Nil(t, copied.unset)
 	assert.Equal(t, "ann", name)
 	assert.Equal(t, "bob", boxed)
 	assert.Equal(t, filter{"xxxxxx"}, original.after, "the caller's interface must not be modified")
