@@ -8,7 +8,7 @@ import (
 )
 
 // unlock releases b.mu after a mutation. With the invariants build tag, it first validates the Buffer.
-func (b *Buffer[K, V]) unlock() {
+func (b *Buffer) unlock() {
 	var err error
 	if invariants.Enabled {
 		err = b.checkInvariants()
@@ -21,7 +21,7 @@ func (b *Buffer[K, V]) unlock() {
 
 // checkInvariants verifies the relations between the Buffer's fields, which hold whenever b.mu is
 // free. The checks that visit every key are sampled in a large Buffer.
-func (b *Buffer[K, V]) checkInvariants() error {
+func (b *Buffer) checkInvariants() error {
 	err := cmp.Or(b.checkSpace(), b.checkClose(), b.checkTimer())
 	if err != nil || !b.sampler.Due(len(b.dirty)+len(b.overdue)) {
 		return err
@@ -31,7 +31,7 @@ func (b *Buffer[K, V]) checkInvariants() error {
 
 // checkSpace verifies that writers wait only for an open Buffer that is full. Limit is not a bound on
 // the dirty keys, because a late save can make a key dirty again without a reservation.
-func (b *Buffer[K, V]) checkSpace() error {
+func (b *Buffer) checkSpace() error {
 	switch {
 	case b.reserved < 0:
 		return fmt.Errorf("%d reservations are outstanding, want at least 0", b.reserved)
@@ -45,7 +45,7 @@ func (b *Buffer[K, V]) checkSpace() error {
 
 // checkClose verifies that only a closed Buffer has any closing state, that saving continues while a
 // Close call waits, and that the call is woken once nothing is left to save.
-func (b *Buffer[K, V]) checkClose() error {
+func (b *Buffer) checkClose() error {
 	switch {
 	case !b.closed && (b.closing != 0 || b.aborted || b.idle != nil):
 		return fmt.Errorf("not closed, but closing is %d, aborted is %t and idle is %v", b.closing, b.aborted, b.idle)
@@ -59,7 +59,7 @@ func (b *Buffer[K, V]) checkClose() error {
 
 // checkTimer verifies that no queued key is forgotten. Unless saving is aborted, the timer fires by the
 // time that a key is due or a pause ends, and a ready key waits only for a pause or a batch in flight.
-func (b *Buffer[K, V]) checkTimer() error {
+func (b *Buffer) checkTimer() error {
 	if b.aborted {
 		if !b.next.IsZero() {
 			return fmt.Errorf("saving is aborted, but the timer is set to %v", b.next)
@@ -85,8 +85,8 @@ func (b *Buffer[K, V]) checkTimer() error {
 
 // checkQueues verifies that each dirty key is either being saved or in exactly one queue, that the
 // queues hold nothing else, and that their counts of slow keys are exact.
-func (b *Buffer[K, V]) checkQueues() error {
-	queued := make(map[*entry[K, V]]bool, len(b.dirty))
+func (b *Buffer) checkQueues() error {
+	queued := make(map[*entry]bool, len(b.dirty))
 	for i := range b.queues {
 		q := &b.queues[i]
 		slow, readySlow := 0, 0
@@ -125,7 +125,7 @@ func (b *Buffer[K, V]) checkQueues() error {
 // checkEntries verifies that no sequence number is ahead of its key's latest write, and that b.overdue
 // holds the keys with overdue saves. A key in both maps must have a single entry, or a late save could
 // not tell that it was superseded.
-func (b *Buffer[K, V]) checkEntries() error {
+func (b *Buffer) checkEntries() error {
 	for key, e := range b.dirty {
 		switch {
 		case e.saving > e.writes || e.puts > e.writes:

@@ -13,7 +13,7 @@ import (
 
 // Each kind of corruption must be detected by the next call that can change the Buffer.
 func TestInvariantsDetectCorruption(t *testing.T) {
-	type buffer = Buffer[int, int]
+	type buffer = Buffer
 	wait := func(b *buffer) { b.waiters = []*spaceWaiter{{}} }
 	closed := func(b *buffer) { b.closed = true }
 	aborted := func(b *buffer) { b.aborted = true }
@@ -42,13 +42,13 @@ func TestInvariantsDetectCorruption(t *testing.T) {
 		"not listed as overdue":          {func(b *buffer) { b.dirty[0].overdue++ }},
 		"a flush waits for write 2":      {func(b *buffer) { b.dirty[0].flushes = []flushWaiter{{write: 2}} }},
 		"but has 0 overdue saves":        {func(b *buffer) { b.overdue[0] = b.dirty[0] }},
-		"separate dirty and overdue":     {func(b *buffer) { b.overdue[0] = &entry[int, int]{overdue: 1} }},
+		"separate dirty and overdue":     {func(b *buffer) { b.overdue[0] = &entry{overdue: 1} }},
 	} {
 		t.Run(want, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				b := New(Config[int, int]{Interval: time.Hour, Limit: 10})
+				b := New(Config{Interval: time.Hour, Limit: 10})
 				for key := range 3 {
-					b.Put(key, Write[int]{}, notReserved)
+					b.Put(key, Write{}, notReserved)
 				}
 				defer b.timer.Stop()
 				for _, change := range changes {

@@ -88,15 +88,15 @@ func (l steadyLoad) run(t *testing.T) {
 	config.Interval = 10 * time.Millisecond
 	config.Limit = 1 << 20
 	config.Timeout = time.Minute
-	config.Save = func(ctx context.Context, key, _ int) error { return store.save(ctx, key) }
+	config.Save = func(ctx context.Context, key, _ any) error { return store.save(ctx, key) }
 	config.SaveAll = nil
 	if l.batches {
-		config.SaveAll = func(ctx context.Context, m map[int]int) error {
+		config.SaveAll = func(ctx context.Context, m map[any]any) error {
 			return store.save(ctx, slices.Collect(maps.Keys(m))...)
 		}
 	}
 	b := writeback.New(config)
-	write := writeback.Write[int]{Context: t.Context()}
+	write := writeback.Write{Context: t.Context()}
 	next := 0
 	step := func() {
 		for end := store.triedKeys() + l.backlog; next < end; next++ {
@@ -147,12 +147,13 @@ func (s *loadedStore) triedKeys() int {
 	return s.tried
 }
 
-func (s *loadedStore) save(ctx context.Context, keys ...int) (err error) {
+func (s *loadedStore) save(ctx context.Context, keys ...any) (err error) {
 	var longest time.Duration
 	s.mu.Lock()
 	s.calls++
 	s.peakCalls = max(s.peakCalls, s.calls)
-	for _, key := range keys {
+	for _, boxed := range keys {
+		key := boxed.(int)
 		if key >= 0 && s.attempts[key] == 0 {
 			s.tried++
 		}

@@ -1,4 +1,4 @@
-package repeat
+package reinvalidate
 
 import (
 	"maps"
@@ -9,20 +9,20 @@ import (
 )
 
 // Changes collects the keys that one UpdateStoreMany call reports. It is safe for concurrent use.
-type Changes[K comparable] struct {
-	schedule *Schedule[K]
+type Changes struct {
+	schedule *Schedule
 
 	mu       sync.Mutex
-	keys     map[K]struct{}
+	keys     map[any]struct{}
 	finished bool
 }
 
 // NewChanges returns an empty set of changes for a cache that uses s.
-func (s *Schedule[K]) NewChanges() *Changes[K] { return &Changes[K]{schedule: s} }
+func (s *Schedule) NewChanges() *Changes { return &Changes{schedule: s} }
 
 // Add records copies of keys. After Finish, it schedules their repetitions instead, because the write has
 // outlived its caller and its outcome is unknown.
-func (c *Changes[K]) Add(keys ...K) {
+func (c *Changes) Add(keys ...any) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.finished {
@@ -33,7 +33,7 @@ func (c *Changes[K]) Add(keys ...K) {
 	}
 
 	if c.keys == nil {
-		c.keys = map[K]struct{}{}
+		c.keys = map[any]struct{}{}
 	}
 	for _, key := range keys {
 		if _, ok := c.keys[key]; !ok {
@@ -43,7 +43,7 @@ func (c *Changes[K]) Add(keys ...K) {
 }
 
 // Finish returns the recorded keys, without duplicates and in no particular order.
-func (c *Changes[K]) Finish() []K {
+func (c *Changes) Finish() []any {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	keys := slices.Collect(maps.Keys(c.keys))
