@@ -18,25 +18,24 @@ import (
 // uses only fmt. The programs are based on the manual's quick starts, and each budget allows 10% of
 // headroom. If a change must exceed a budget, raise it in the same commit and explain why.
 var budgets = map[string]int64{
-	"bloom":     189,
-	"cms":       220,
-	"hll":       224,
-	"lru":       752, // uses Concurrent and GetOrLoad
-	"lru-cache": 244,
-	"merkle":    708,
-	"quorum":    964,
-	"ratelimit": 330,
-	"ring":      488,
-	"vclock":    251,
+	"bloom":      189,
+	"cms":        220,
+	"hll":        224,
+	"lru":        752, // uses Concurrent and GetOrLoad
+	"lru-backed": 1196,
+	"lru-cache":  244,
+	"merkle":     708,
+	"quorum":     964,
+	"ratelimit":  330,
+	"ring":       488,
+	"vclock":     251,
 }
 
 // A single import can double the size. For example, regexp adds 250 KB even to programs that never
 // use the expression.
 func TestBinarySizeBudgets(t *testing.T) {
 	repo.Require(t, "INSTALL", "it builds a program per package")
-	if pinned := pinnedGo(t); version.Lang(runtime.Version()) != pinned {
-		t.Skipf("the budgets are for %s, which CI pins, not %s", pinned, runtime.Version())
-	}
+	requirePinnedGo(t)
 	baseline := linkedKB(t, "fmt")
 	for name, budget := range budgets {
 		added := linkedKB(t, name) - baseline
@@ -46,14 +45,16 @@ func TestBinarySizeBudgets(t *testing.T) {
 	}
 }
 
-// pinnedGo returns the Go release that CI uses, such as "go1.26".
-func pinnedGo(t *testing.T) string {
+// requirePinnedGo skips the test unless it runs on the Go release that CI uses.
+func requirePinnedGo(t *testing.T) {
 	t.Helper()
 	workflow, err := os.ReadFile(filepath.Join(repo.Root(t), ".github", "workflows", "ci.yml"))
 	require.NoError(t, err)
 	match := regexp.MustCompile(`(?m)^  GO: ([0-9.]+)\.x`).FindSubmatch(workflow)
 	require.NotNil(t, match, "ci.yml must set GO")
-	return "go" + string(match[1])
+	if pinned := "go" + string(match[1]); version.Lang(runtime.Version()) != pinned {
+		t.Skipf("the budgets are for %s, which CI pins, not %s", pinned, runtime.Version())
+	}
 }
 
 // linkedKB builds the named program, stripped and without cgo, and returns its size in KB. It
