@@ -1,9 +1,11 @@
 package lru_test
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/lru"
@@ -66,6 +68,32 @@ func TestMemory(t *testing.T) {
 		return c
 	})
 	assert.Less(t, big, uint64(3<<19), "only one 1 MiB value should be retained")
+}
+
+// WithWeigher documents these bounds. The options and the key length are the most costly ones.
+func TestBoxedEntryOverhead(t *testing.T) {
+	testkit.SkipIfShortOrInstrumented(t)
+	const n, keyLen, groupLen, valueLen = 20_000, 49, 16, 64
+	const perEntry, perGroup = 300, 120
+	opts := []lru.Option{lru.WithWeigher(func(string, string) uint32 { return 1 }), lru.WithTTL(time.Hour), lru.WithSliding(), lru.WithStats()}
+	load := func(context.Context, string) (string, error) { return strings.Repeat("x", valueLen), nil }
+	overhead := func(get func(i int, key string)) float64 {
+		total := testkit.LiveBytes(func() any {
+			for i := range 2 * n {
+				get(i, fmt.Sprintf("%0*d", keyLen, i))
+			}
+			return get
+		})
+		return float64(total)/n - keyLen - valueLen
+	}
+
+	b := must(lru.NewBacked(n, lru.ReadOnly(load), lru.Backing[string]{}, opts...))
+	assert.Less(t, overhead(func(_ int, key string) { must(b.Get(bg, key)) }), float64(perEntry))
+	for _, groupSize := range []int{1, 100} {
+		g := must(lru.NewGrouped(n, func(ctx context.Context, _, key string) (string, error) { return load(ctx, key) }, lru.Backing[string]{}, opts...))
+		got := overhead(func(i int, key string) { must(g.Get(bg, fmt.Sprintf("%0*d", groupLen, i/groupSize), key)) })
+		assert.Less(t, got, float64(perEntry+groupLen+perGroup/groupSize), "groups of %d", groupSize)
+	}
 }
 
 // A full cache allocates no spare nodes, which would be costly with large values. The only
