@@ -17,6 +17,7 @@ func TestDecodeMemoryOverhead(t *testing.T) {
 	window := must(cms.NewWindow(1e-3, 0.01, time.Hour))
 	top, large, many := must(cms.NewTopK(10, cms.WithCounters(counters))), must(cms.NewTopK(10, cms.WithCounters(counters))), must(cms.NewTopK(items))
 	trending := must(cms.NewTrending(10, time.Hour, cms.WithCounters(counters)))
+	recent := must(cms.NewTopKWindow(10, time.Hour, cms.WithCounters(counters/8)))
 	for h := range uint64(items) {
 		key := strconv.AppendUint([]byte("key "), h, 10)
 		sketch.AddHash(h)
@@ -26,6 +27,7 @@ func TestDecodeMemoryOverhead(t *testing.T) {
 		large.AddN(key, 1<<33)
 		many.Add(key)
 		trending.Add(key)
+		recent.AddAt(noon.Add(time.Duration(h)*time.Hour/items), key)
 	}
 	testkit.TestOpening(t, "Sketch", sketch, 1.05, 1.3)
 	testkit.TestOpening(t, "Sketch with wide counters", wide, 1.05, 1.3)
@@ -34,4 +36,5 @@ func TestDecodeMemoryOverhead(t *testing.T) {
 	testkit.TestOpening(t, "TopK with wide counters", large, 1.05, 1.3)
 	testkit.TestOpening(t, "TopK of many items", many, 1.2, 1.5)
 	testkit.TestOpening(t, "Trending", trending, 1.05, 1.3)
+	testkit.TestOpening(t, "TopKWindow", recent, 1.1, 2.4) // ReadFrom buffers the panes
 }

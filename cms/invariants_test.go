@@ -26,6 +26,8 @@ func TestInvariantsDetectCorruption(t *testing.T) {
 		trend.AddHashAt(noon, h, []byte("key"))
 		window.AddHashAt(noon, h)
 	}
+	recent := must(cms.NewTopKWindow(20, time.Hour))
+	recent.AddStringAt(noon, "key")
 	for name, d := range map[string]struct {
 		corrupt, change func()
 		want            string
@@ -35,6 +37,7 @@ func TestInvariantsDetectCorruption(t *testing.T) {
 		"Sketch loses counts before a merge": {func() { clear(merged.Narrow()) }, func() { _ = merged.Merge(must(cms.NewSize(20, 3))) }, "cms.Sketch breaks an invariant: key 0x"},
 		"TopK loses a slot":                  {top.ClearIndex, func() { top.AddHash(99, nil) }, "cms.TopK breaks an invariant: key 0x"},
 		"Trending loses a slot":              {trend.ClearIndex, func() { trend.AddHashAt(noon, 99, nil) }, "cms.Trending breaks an invariant: 11 slots of 20, 1 in the index"},
+		"TopKWindow loses its newest pane":   {recent.ClearNewestPane, func() { _ = recent.Merge(must(cms.NewTopKWindow(20, time.Hour))) }, "cms.TopKWindow breaks an invariant: newest pane is empty"},
 		"Window has extra counts":            {func() { window.Narrow()[0] += 100 }, func() { window.AddHashAt(noon, 99) }, "cms.Window breaks an invariant: cms: corrupt encoding: row sum"},
 	} {
 		t.Run(name, func(t *testing.T) {
