@@ -34,6 +34,18 @@ func TestStore(t *testing.T) {
 	assert.ErrorIs(t, err, ratelimit.ErrInvalidLimit)
 }
 
+func TestPeek(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, err := NewLimits([]ratelimit.Limit{ratelimit.PerMinute(2)}, ratelimit.TokenBucket, false)
+		require.NoError(t, err)
+		s := New()
+		assert.Equal(t, ratelimit.Result{Allowed: true, Limit: 2, Remaining: 2}, s.Peek(7, l))
+		assert.Zero(t, s.Len())
+		require.True(t, s.Take(7, l, 2).Allowed)
+		assert.Equal(t, ratelimit.Result{Limit: 2, RetryAfter: 30 * time.Second, ResetAfter: time.Minute}, s.Peek(7, l))
+	})
+}
+
 func TestOverdrafts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := New()
