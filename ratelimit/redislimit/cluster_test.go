@@ -65,6 +65,7 @@ func TestCluster(t *testing.T) {
 				}
 			}
 			for _, q := range reqs {
+				assert.Equal(t, 10-2*q.N, must[ratelimit.Result](t)(l.Peek(ctx, q.Key)).Remaining, "%v", q)
 				r := must[ratelimit.Result](t)(l.Decide(ctx, q.Key, 10-2*q.N))
 				assert.True(t, r.Allowed, "%v", q)
 				assert.Zero(t, r.Remaining)

@@ -39,7 +39,7 @@ func TestMoveSavedUsage(t *testing.T) {
 	moved := must[*redislimit.Quotas](t)(redislimit.NewQuotas(client, quotaOf, redislimit.WithPrefix(prefix), longTimeout))
 	defer moved.Close()
 	usage := func(d ratelimit.Decider, key string) int64 {
-		r := must[ratelimit.Result](t)(d.Decide(ctx, key, 0))
+		r := must[ratelimit.Result](t)(ratelimit.Peek(ctx, d, key))
 		return r.Limit - r.Remaining
 	}
 	for _, reached := range []int{2, len(accounts)} {

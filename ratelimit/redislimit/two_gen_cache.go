@@ -34,6 +34,28 @@ func hashOf(key string) uint64 { return maphash.String(seed, key) }
 
 func (c *twoGenCache[V]) shard(h uint64) *generations[V] { return &c.shards[h%shards] }
 
+// get, put and drop lock the shard for hash h, and call its method of the same name.
+func (c *twoGenCache[V]) get(h uint64) (v V, ok bool) {
+	g := c.shard(h)
+	g.Lock()
+	defer g.Unlock()
+	return g.get(h)
+}
+
+func (c *twoGenCache[V]) put(h uint64, v V, now, ttl int64) {
+	g := c.shard(h)
+	g.Lock()
+	defer g.Unlock()
+	g.put(h, v, now, ttl)
+}
+
+func (c *twoGenCache[V]) drop(h uint64) {
+	g := c.shard(h)
+	g.Lock()
+	defer g.Unlock()
+	g.drop(h)
+}
+
 // get looks up hash h in the young generation, then in the old one.
 func (g *generations[V]) get(h uint64) (v V, ok bool) {
 	if v, ok := g.young[h]; ok {
