@@ -31,7 +31,8 @@ end}
 type bubbleStore struct {
 	manualClockStore
 	fault   fault
-	outside func(func()) // runs a function outside the bubble, where it can use the network
+	delay   time.Duration // time that a script takes to reach Redis
+	outside func(func())  // runs a function outside the bubble, where it can use the network
 }
 
 // inBubble calls f in a synctest bubble that starts at midnight UTC.
@@ -63,6 +64,7 @@ func (s *bubbleStore) Eval(_ context.Context, script string, keys []string, args
 	case refusingWrites:
 		script = refuseWritesPrelude + script
 	}
+	time.Sleep(s.delay)
 	store := s.manualClockStore
 	store.now = new(time.Now())
 	s.outside(func() { cmd = store.Eval(ctx, script, keys, args...) })
