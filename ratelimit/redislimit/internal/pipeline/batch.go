@@ -68,6 +68,9 @@ func (b *batch[R]) execute() *batch[R] {
 		node.fail(b.calls[0].Key, cause, b.probe)
 	} else {
 		node.breaker.succeed()
+		if b.Dependent != nil {
+			b.Dependent.closeBreaker(node.node)
+		}
 		if fast := end-b.start < b.Timeout/connectTrips; fast != node.fast.Load() {
 			node.fast.Store(fast)
 		}
