@@ -79,7 +79,8 @@ func TestRenameItemWhileItJoinsGroup(t *testing.T) {
 					})
 				}()
 				postgres.Eventually(t, "the write is ready or blocked", func() bool {
-					require.NoError(t, db.QueryRow(ctx, "SELECT count(*) > 0 FROM pg_locks WHERE NOT granted").Scan(&blocked))
+					const sql = "SELECT count(*) > 0 FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query ~ 'teams|members'"
+					require.NoError(t, db.QueryRow(ctx, sql).Scan(&blocked))
 					return blocked || len(ready) > 0
 				})
 				return func() {
