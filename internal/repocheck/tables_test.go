@@ -29,6 +29,12 @@ func TestReadmeBenchmarks(t *testing.T) {
 	rows := regexp.MustCompile(`(?m)^\| \w+ (\|.* [\d.]+x \|)`).FindAllStringSubmatch(texts["README.md"], -1)
 	assert.NotEmpty(t, rows)
 	for _, row := range rows {
+		if strings.Contains(row[1], "#build-cost") { // that table has a row per library
+			for _, seconds := range regexp.MustCompile(`[\d.]+ s\b`).FindAllString(row[1], -1) {
+				assert.True(t, strings.Contains(texts["docs/benchmarks.md"], "| "+seconds+" |"), "docs/benchmarks.md has no build time of %s", seconds)
+			}
+			continue
+		}
 		assert.True(t, strings.Contains(texts["docs/benchmarks.md"], row[1]), "docs/benchmarks.md has no row %s", row[1])
 	}
 }
