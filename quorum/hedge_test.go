@@ -298,3 +298,48 @@ func TestOutageIsNotAmplified(t *testing.T) {
 		closeAndCheck(t, c)
 	})
 }
+
+// A new process must not wait for 100 responses before it honors Max.
+func TestHedgeMaxAppliesToFirstRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCoordinator(t, 3, 1, 3, quorum.WithHedge(quorum.Hedge{Max: 20 * ms}))
+		start := time.Now()
+		_, err := quorum.Read(t.Context(), c, abc, quorum.Op[string]{Call: func(ctx context.Context, target quorum.Target) (string, error) {
+			if target.Node == "a" {
+				<-ctx.Done()
+				return "", ctx.Err()
+			}
+			return target.Node, nil
+		}})
+		require.NoError(t, err)
+		require.Equal(t, 20*ms, time.Since(start))
+		closeAndCheck(t, c)
+	})
+}
+
+// A new process replaces many overdue calls if a replica is hung. Charging them to the budget would
+// disable hedging for the next 1,000 reads.
+func TestHedgeBudgetAfterColdStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCoordinator(t, 3, 1, 3, quorum.WithHedge(quorum.Hedge{Max: time.Minute}))
+		read := func() {
+			var calls atomic.Int32
+			quorum.Read(t.Context(), c, abc, quorum.Op[int]{Call: func(ctx context.Context, _ quorum.Target) (int, error) {
+				if calls.Add(1) == 1 {
+					<-ctx.Done()
+				}
+				return 1, ctx.Err()
+			}})
+		}
+		var wg sync.WaitGroup
+		for range 100 {
+			wg.Go(read)
+		}
+		wg.Wait()
+		synctest.Wait()
+		require.Zero(t, c.Stats().Hedges, "the first calls should be overdue before Max")
+		read()
+		require.EqualValues(t, 1, c.Stats().Hedges)
+		closeAndCheck(t, c)
+	})
+}
