@@ -115,3 +115,37 @@ func TestLua54(t *testing.T) {
 		}
 	}
 }
+
+// Like TestLua54, for rolling.lua. The log grows long enough for a refund to merge entries.
+func TestRollingLua54(t *testing.T) {
+	testkit.NotUnderRace(t)
+	m, c, now := startMini(t)
+	lua := startLua(t, now)
+	limits := []ratelimit.Limit{ratelimit.Per(1<<35, 20*time.Hour), ratelimit.Per(1<<40, 120*time.Hour)}
+	both := []*redislimit.Rolling{newRolling(t, c, limits, redislimit.WithoutDenyCache()), newRolling(t, lua, limits, redislimit.WithoutDenyCache())}
+	rnd := rand.New(rand.NewPCG(5, 4))
+	for step := range 160 {
+		x := rnd.IntN(4)
+		n := 1 + rnd.Int64N(1<<rnd.IntN(37))
+		var results []ratelimit.Result
+		for _, l := range both {
+			switch {
+			case step < 115:
+				require.NoError(t, l.Charge(ctx, "k", n))
+				continue
+			case step == 115:
+				require.NoError(t, l.RefundCharge(ctx, "k", n, time.Now().Add(-110*time.Hour-30*time.Minute)))
+			case x == 0:
+				require.NoError(t, l.RefundCharge(ctx, "k", n, time.Now().Add(-5*time.Hour-30*time.Minute)))
+			case x == 1:
+				require.NoError(t, l.Refund(ctx, "k", n))
+			}
+			results = append(results, takeK(t, l, n))
+		}
+		if len(results) > 0 {
+			require.Equal(t, results[0], results[1], "step %d", step)
+		}
+		lua.now = lua.now.Add(time.Hour)
+		m.SetTime(lua.now)
+	}
+}

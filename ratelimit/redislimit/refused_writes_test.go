@@ -25,6 +25,7 @@ func limiterTypes(t *testing.T, c redis.Scripter, prefix string, n int64, opts .
 		"Limiter": newLimiter(t, c, ratelimit.PerDay(n), with("limiter:")...),
 		"Plans":   plans,
 		"Quotas":  newQuotas(t, c, longQuota(n), with("quotas:")...),
+		"Rolling": newRolling(t, c, []ratelimit.Limit{ratelimit.PerDay(n)}, with("rolling:")...),
 	}
 }
 

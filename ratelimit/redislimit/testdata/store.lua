@@ -4,8 +4,62 @@
 -- each in hexadecimal. The answer is a line with a word for each value: i, f, s or e for an integer, a
 -- float, a string or an error, followed by the value. A list begins with the word l.
 local values, now = {}, 0
-redis = {call = function(command, key, value)
-  if command == 'TIME' then
+
+-- sortedSet implements the commands that rolling.lua uses. A set is a list of entries in score order.
+local sortedSet = {}
+
+local function removeIf(set, matches)
+  for i = #set, 1, -1 do
+    if matches(set[i]) then
+      table.remove(set, i)
+    end
+  end
+end
+
+local function integer(text)
+  assert(text:match('^-?%d+$'), text .. ' is not an integer')
+  return tonumber(text)
+end
+
+function sortedSet.ZREM(set, member)
+  removeIf(set, function(e) return e.member == member end)
+end
+
+function sortedSet.ZREMRANGEBYSCORE(set, from, to)
+  removeIf(set, function(e) return integer(from) <= e.score and e.score <= integer(to) end)
+end
+
+function sortedSet.ZADD(set, score, member)
+  sortedSet.ZREM(set, member)
+  set[#set + 1] = {score = integer(score), member = member}
+  table.sort(set, function(a, b) return a.score < b.score end)
+end
+
+function sortedSet.ZCOUNT(set, _, to) -- from -inf
+  local count, last = 0, integer(to)
+  while set[count + 1] and set[count + 1].score <= last do
+    count = count + 1
+  end
+  return count
+end
+
+function sortedSet.ZRANGE(set, first, last) -- with scores
+  local function index(rank) return rank == '-1' and #set or integer(rank) + 1 end
+  local found = {}
+  for i = math.max(1, index(first)), math.min(#set, index(last)) do
+    found[#found + 1] = set[i].member
+    found[#found + 1] = tostring(set[i].score)
+  end
+  return found
+end
+
+redis = {call = function(command, key, value, ...)
+  if sortedSet[command] then
+    values[key] = values[key] or {}
+    return sortedSet[command](values[key], value, ...)
+  elseif command == 'PEXPIRE' then
+    return 1
+  elseif command == 'TIME' then
     return {tostring(now // 1000000), tostring(now % 1000000)}
   elseif command == 'GET' then
     return values[key] or false
