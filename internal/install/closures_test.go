@@ -1,0 +1,16 @@
+package install
+
+import (
+	"testing"
+
+	"github.com/distkit/distkit/internal/testkit/repo"
+	"github.com/stretchr/testify/assert"
+)
+
+// Two packages with different imports instantiate a generic function that calls redislru.WithTTL and
+// lru.WithTTL. If both options can be inlined, compilers before Go 1.27 run lru's closure on redislru's
+// settings, where it acts as WithSecondLevel. See closures_test.go in internal/repocheck.
+func TestOptionsWithSameName(t *testing.T) {
+	repo.Require(t, "INSTALL", "it compiles a program with caches")
+	assert.Contains(t, repo.Go(t, ".", "run", "./testdata/closures"), "redislru: WithTTL is -1ns")
+}
