@@ -30,7 +30,7 @@ type GroupedStore struct {
 // NewGroupedEngine returns an empty cache, and the Engine that holds its values. Package lru has validated
 // all arguments.
 //
-//go:noinline
+//go:noinline // compiled once; see Engine
 func NewGroupedEngine(plain cache.Config[Key, Value], config Config[Key], s GroupedStore, f Freshness) (GroupedEngine, Engine) {
 	g := &groupedEngine{repetitions: s.Repetitions, ownsRepetitions: s.Repetitions == nil}
 	if g.ownsRepetitions {
