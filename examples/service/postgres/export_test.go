@@ -2,9 +2,12 @@
 
 package postgres
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
-// These helpers are for the tests of the enrollment example, which is in an external package.
+// These helpers are for the tests of the examples, which are in an external package.
 
 var Eventually = eventually
 
@@ -13,6 +16,17 @@ func NewDatabase(t *testing.T, statements string) (dsn string) {
 	db := sharedServer(t).newDatabase(t)
 	db.exec(statements)
 	return db.dsn
+}
+
+// StartStandby copies the server, and returns dsn's equivalent on the copy, which receives no later
+// writes. failOver crashes the server and promotes the copy.
+func StartStandby(t *testing.T, dsn string) (standbyDSN string, failOver func()) {
+	primary := sharedServer(t)
+	standby := primary.startStandby(t)
+	return strings.Replace(dsn, primary.dir, standby.dir, 1), func() {
+		primary.crash()
+		standby.promote(t)
+	}
 }
 
 func CrashServer(t *testing.T)                { sharedServer(t).crash() }
