@@ -22,19 +22,28 @@ type lockout struct {
 		ratelimit.Refunder
 	}
 	checked atomic.Int64
+	onCheck func() // if not nil, runs while the password is checked
 }
 
 // login returns the decision for the attempt.
 func (l *lockout) login(t *testing.T, correct bool) ratelimit.Result {
-	attempt, err := l.attempts.Decide(context.Background(), "ann", 1)
+	return l.loginContext(t.Context(), t, correct)
+}
+
+func (l *lockout) loginContext(ctx context.Context, t *testing.T, correct bool) ratelimit.Result {
+	ctx = context.WithoutCancel(ctx)
+	attempt, err := l.attempts.Decide(ctx, "ann", 1)
 	if !assert.NoError(t, err) || !attempt.Allowed {
 		return attempt
 	}
 	l.checked.Add(1)
+	if l.onCheck != nil {
+		l.onCheck()
+	}
 	if correct {
-		assert.NoError(t, l.attempts.Refund(context.Background(), "ann", 1))
+		assert.NoError(t, l.attempts.Refund(ctx, "ann", 1))
 	} else if attempt.Remaining == 0 {
-		assert.NoError(t, l.attempts.Charge(context.Background(), "ann", 1))
+		assert.NoError(t, l.attempts.Charge(ctx, "ann", 1))
 	}
 	return attempt
 }
@@ -66,6 +75,51 @@ func TestLockoutWithParallelGuesses(t *testing.T) {
 		locked := tc.later.login(t, true)
 		assert.False(t, locked.Allowed, name)
 		assert.Greater(t, locked.RetryAfter, 30*time.Minute, name)
+	}
+}
+
+// Correct logins must not lock the account if their clients disconnect before the refund.
+func TestLockoutWithAbandonedLogins(t *testing.T) {
+	c, prefix := connect(t)
+	l := &lockout{attempts: newLimiter(t, c, lockoutLimit, redislimit.WithPrefix(prefix))}
+	for range 10 {
+		request, disconnect := context.WithCancel(t.Context())
+		l.onCheck = disconnect
+		assert.EqualValues(t, 4, l.loginContext(request, t, true).Remaining)
+	}
+}
+
+// This is the recipe's variant for a hard cap. Correct logins overlap the guesses.
+func TestLockoutWithRolling(t *testing.T) {
+	c, prefix := connect(t)
+	limits := []ratelimit.Limit{ratelimit.PerHour(5)}
+	for _, attempts := range []rollingLimiter{
+		must[*ratelimit.Rolling](t)(ratelimit.NewRolling(limits)),
+		newRolling(t, c, limits, redislimit.WithPrefix(prefix), redislimit.WithoutDenyCache()),
+	} {
+		var failures atomic.Int64
+		login := func(correct bool) {
+			charged := attempts.Now()
+			attempt, err := attempts.Decide(ctx, "ann", 1)
+			switch {
+			case !assert.NoError(t, err) || !attempt.Allowed:
+			case correct:
+				assert.NoError(t, attempts.RefundCharge(ctx, "ann", 1, charged))
+			default:
+				failures.Add(1)
+			}
+		}
+		var logins sync.WaitGroup
+		for i := range 100 {
+			logins.Go(func() { login(i%10 != 0) })
+		}
+		logins.Wait()
+		for range 10 {
+			login(false)
+		}
+		assert.EqualValues(t, 5, failures.Load(), "%T", attempts)
+		assert.NoError(t, ratelimit.Reset(ctx, attempts, "ann"))
+		assert.True(t, must[ratelimit.Result](t)(attempts.Decide(ctx, "ann", 5)).Allowed, "%T", attempts)
 	}
 }
 
