@@ -22,10 +22,11 @@ import (
 )
 
 // virtualTime is a prelude added to each script. It makes TIME return the values of two extra keys,
-// and strips the TTL from SET so that keys do not expire in real time.
+// and ignores TTLs so that keys do not expire in real time.
 const virtualTime = `local redis = {call = function(command, ...)
   if command == 'TIME' then return {KEYS[2], KEYS[3]} end
   if command == 'SET' then return redis.call(command, select(1, ...), (select(2, ...))) end
+  if command == 'PEXPIRE' then return 1 end
   return redis.call(command, ...)
 end}
 `
