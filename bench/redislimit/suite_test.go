@@ -21,6 +21,7 @@ func TestLimitersEnforceLimit(t *testing.T) {
 		"distkit": ours(onePerDay), "redis_rate": redisRate(onePerDay), "throttled": throttled(onePerDay),
 		"ulule": ulule(onePerDay), pipelinedPeer: pipelinedUlule(onePerDay),
 		"plans": ourPlans(allowAll, onePerDay), "sequence": inSequence(ulule, allowAll, onePerDay),
+		"rolling": ourRolling(ratelimit.PerDay(5), 3), "sorted set": sortedSet(ratelimit.PerDay(5), 3),
 	} {
 		decide := l("test-" + name + ":")
 		if !decide(ctx, "a") || decide(ctx, "a") || !decide(ctx, "b") {
