@@ -38,13 +38,19 @@ func (b *HitBuffer[K, V]) Get(sc *Sharded[K, V], h uint64, key K) *V {
 	if sc.hasTTLs.Load() && !sc.knownLive(v, i) {
 		return b.getSlow(sc, h, key)
 	}
-	if !s.unchanged(v, g, version) || b.found.key != key {
+	if !unchanged(s, v, g, version) || b.found.key != key {
 		return b.getSlow(sc, h, key)
 	}
 	if v.count(i) < v.maxCount || v.isBuffered(hash) {
 		v.mark(i, hash)
 	}
 	return &b.found.value
+}
+
+// unchanged validates a copy of an entry in g, given the view and the even version that the reader started
+// with. Sharded.get repeats the condition, because even an inlined generic call costs it three instructions.
+func unchanged[K comparable, V any](s *shard[K, V], v *view[K, V], g *group, version uint32) bool {
+	return atomic.LoadUint32(&g.version) == version && s.view.Load() == v
 }
 
 func (b *HitBuffer[K, V]) getSlow(sc *Sharded[K, V], h uint64, key K) *V {
