@@ -246,7 +246,10 @@ const (
 )
 
 func startProxy(t *testing.T, target string) *proxy {
-	l := must(net.Listen("tcp", "127.0.0.1:0"))
+	return startProxyOn(t, must(net.Listen("tcp", "127.0.0.1:0")), target)
+}
+
+func startProxyOn(t *testing.T, l net.Listener, target string) *proxy {
 	p := &proxy{addr: l.Addr().String()}
 	t.Cleanup(func() {
 		l.Close()
