@@ -55,7 +55,7 @@ const firstSlot = "{06S}"
 
 // While a slot is migrating, Redis fails any command in a script whose key has just become empty.
 // A refund must neither empty the log temporarily, nor read it after removing the last entry.
-func TestRollingRefundWhileSlotMigrates(t *testing.T) {
+func TestRollingClusterRefundWhileSlotMigrates(t *testing.T) {
 	parallelUnlessShort(t)
 	c, nodes := startCluster(t)
 	l := newRolling(t, c, []ratelimit.Limit{ratelimit.PerHour(1000)}, redislimit.WithPrefix(firstSlot))
@@ -78,7 +78,7 @@ func TestRollingRefundWhileSlotMigrates(t *testing.T) {
 }
 
 // The keys' slot moves to another node and back, while concurrent clients charge and refund.
-func TestRollingRefundsDuringReshard(t *testing.T) {
+func TestRollingClusterReshard(t *testing.T) {
 	parallelUnlessShort(t)
 	c, nodes := startCluster(t)
 	var filler []any // keeps the slot migrating for many calls
