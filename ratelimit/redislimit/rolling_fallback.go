@@ -51,10 +51,11 @@ func (r *Rolling) shares(h uint64) []rolling.Limit {
 	return shares
 }
 
-// syncFallback remembers a key's usage in Redis, for shares.
+// syncFallback remembers a key's usage in Redis, for shares, and drops the idle keys of past outages.
 func (r *Rolling) syncFallback(h uint64, reply *rollingReply) {
 	if r.fallback != nil {
 		r.reported.put(h, reply, reply.receivedAt.Microseconds(), rolling.Longest(r.limits).Microseconds())
+		r.fallback.Compact(r.fallbackTime())
 	}
 }
 
