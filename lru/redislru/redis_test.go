@@ -60,15 +60,25 @@ type redisServer struct {
 
 var ports atomic.Int32
 
-// freePort returns a port that no other test in this process uses. Both the port and its cluster
-// bus port, which is 10,000 higher, are below the ephemeral range.
-func freePort() int {
+// freePort returns a port that no other test uses. Both the port and its cluster bus port, which is
+// 10,000 higher, are below the ephemeral range.
+//
+// Another test process could pick the port before the server binds it, and the tests would then share a
+// server. The UDP port with the same number serves as a lock until the test ends.
+func freePort(t testing.TB) int {
 	for {
 		port := 11_000 + (os.Getpid()*100+int(ports.Add(1)))%10_000
-		if l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port)); err == nil {
+		addr := fmt.Sprint("127.0.0.1:", port)
+		lock, err := net.ListenPacket("udp", addr)
+		if err != nil {
+			continue
+		}
+		if l, err := net.Listen("tcp", addr); err == nil {
 			l.Close()
+			t.Cleanup(func() { lock.Close() })
 			return port
 		}
+		lock.Close()
 	}
 }
 
@@ -81,7 +91,7 @@ func startRedis(t testing.TB, args ...string) *redisServer {
 		t.Skip("requires a Redis server: ", err)
 	}
 	require.NoError(t, err)
-	port := strconv.Itoa(freePort())
+	port := strconv.Itoa(freePort(t))
 	s := &redisServer{t: t, addr: "127.0.0.1:" + port, dir: t.TempDir()}
 	s.args = append(append([]string{program}, args...), "--bind", "127.0.0.1", "--port", port, "--dir", s.dir, "--logfile", "log")
 	s.admin = s.client()
