@@ -3,7 +3,7 @@
 //
 //	peer ADDRESS KIND KEY ACTION N
 //
-// ACTION is request, charge or refund. "peer list" prints the available kinds.
+// ACTION is request, charge, refund or refund-oldest. "peer list" prints the available kinds.
 package main
 
 import (
