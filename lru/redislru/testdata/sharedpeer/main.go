@@ -2,8 +2,8 @@
 //
 //	sharedpeer ADDRESS KIND NAME
 //
-// KIND selects the codec, "json" or "xml". The commands are "get KEY", "set KEY TEXT", "delete KEY" and
-// "renew KEY TTL".
+// KIND selects the codec, "json" or "xml". The commands are "get KEY", "set KEY TEXT", "delete KEY",
+// "renew KEY TTL" and, except in the first release with Shared, "append KEY TEXT".
 package main
 
 import (
