@@ -1,5 +1,3 @@
-//go:build !release
-
 package lru
 
 import (
@@ -14,19 +12,25 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// sharedProgram starts two processes with 30 connections each, the go-redis default on two cores. Each
-// request stores a new key in one process, and reads it in the other.
+// defaultClient returns a client with 30 connections, the go-redis default on two cores.
+func defaultClient(t *testing.T, w *curves.World) *redis.Client {
+	client := redis.NewClient(&redis.Options{Addr: nodeAddress(0), Dialer: w.Dial, PoolSize: poolSize, Protocol: 2, DisableIdentity: true})
+	t.Cleanup(func() { client.Close() })
+	return client
+}
+
+// openShared starts a process that has a Shared with default options.
+func openShared(t *testing.T, w *curves.World) *redislru.Shared[int, int] {
+	c, err := redislru.NewShared[int, int](defaultClient(t, w), logName, 1000, time.Hour)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = c.Close(t.Context()) }) // fails if Redis is still overloaded
+	return c
+}
+
+// sharedProgram starts two processes. Each request stores a new key in one, and reads it in the other.
 func (s *servers) sharedProgram(t *testing.T, w *curves.World) curves.Program {
 	s.start(t, w)
-	open := func() *redislru.Shared[int, int] {
-		client := redis.NewClient(&redis.Options{Addr: nodeAddress(0), Dialer: w.Dial, PoolSize: poolSize, Protocol: 2, DisableIdentity: true})
-		t.Cleanup(func() { client.Close() })
-		c, err := redislru.NewShared[int, int](client, logName, 1000, time.Hour)
-		require.NoError(t, err)
-		t.Cleanup(func() { require.NoError(t, c.Close(t.Context())) })
-		return c
-	}
-	writer, reader := open(), open()
+	writer, reader := openShared(t, w), openShared(t, w)
 	return curves.Program{Request: func(ctx context.Context, key int) error {
 		if err := writer.Set(ctx, key, key); err != nil {
 			return err

@@ -25,6 +25,8 @@ type relay struct {
 	mu      sync.Mutex
 	redis   net.Conn
 	replies *bufio.Reader
+
+	throttle *throttle // nil for unlimited capacity
 }
 
 // startRelay starts redis-server on loopback. It skips the test if redis-server is not installed.
@@ -78,6 +80,7 @@ func (r *relay) listen(t *testing.T, w *curves.World, address string, hangs func
 func (r *relay) serve(w *curves.World, conn net.Conn, hangs func() bool) {
 	defer conn.Close()
 	commands := bufio.NewReader(conn)
+	upstream := r
 	for {
 		command, err := readValue(commands, io.Discard)
 		if err != nil {
@@ -87,8 +90,16 @@ func (r *relay) serve(w *curves.World, conn net.Conn, hangs func() bool) {
 			_, _ = io.Copy(io.Discard, commands) // until the client disconnects
 			return
 		}
+		if command[0] == "watch" && upstream == r { // a transaction cannot share its connection
+			own, err := net.Dial("tcp", r.redis.RemoteAddr().String())
+			if err != nil {
+				return
+			}
+			defer own.Close()
+			upstream = &relay{redis: own, replies: bufio.NewReader(own)}
+		}
 		end := w.Begin()
-		reply := r.execute(command)
+		reply := r.throttle.run(func() []byte { return upstream.execute(command) })
 		end()
 		_, _ = conn.Write(reply) // a write error surfaces on the next read
 	}
