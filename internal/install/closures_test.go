@@ -14,3 +14,11 @@ func TestOptionsWithSameName(t *testing.T) {
 	repo.Require(t, "INSTALL", "it compiles a program with caches")
 	assert.Contains(t, repo.Go(t, ".", "run", "./testdata/closures"), "redislru: WithTTL is -1ns")
 }
+
+// The mix-up affects any two packages. Here, merkle.WithSecret would run ring's closure, and crash NewTree.
+func TestPairedSecretOptions(t *testing.T) {
+	repo.Require(t, "INSTALL", "it compiles a program")
+	out := repo.Go(t, ".", "run", "./testdata/secret")
+	assert.Contains(t, out, "tree uses the secret: true")
+	assert.Contains(t, out, "ring uses the secret: true")
+}

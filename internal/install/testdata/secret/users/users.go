@@ -1,0 +1,12 @@
+// Package users imports ring but not merkle, so its copy of stores.New can inline only ring.WithSecret.
+package users
+
+import (
+	"github.com/distkit/distkit/internal/install/testdata/secret/stores"
+	"github.com/distkit/distkit/ring"
+)
+
+// NewStore is never called.
+func NewStore(secret [16]byte) (stores.Store[int], error) {
+	return stores.New[int]([]ring.Node{{ID: "a"}}, secret)
+}
