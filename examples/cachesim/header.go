@@ -62,10 +62,7 @@ const (
 
 // role prefers the earlier line, unless it does not fit the rows or the line is clearly a header.
 func (m match) role() lineRole {
-	first := m.line.columns[0]
 	switch {
-	case first != "" && startsWithDigit(first): // an ID, a timestamp or an IP address
-		return roleRow
 	case !m.line.acceptsMost(m.below):
 		return roleRow
 	case !m.earlier.acceptsMost(m.below):
@@ -100,7 +97,7 @@ func (m match) roleBelowSameShape() lineRole {
 	// Notes that resemble rows, such as "Period,May", lie between a title and a blank line.
 	endsNotes := m.startsBlock() && m.earlier.line.Number > 1
 	repeatsHeader := slices.Equal(m.line.columns, m.earlier.columns) && !m.earlier.looksLikeNote()
-	if repeatsHeader || m.followsRow() && !endsNotes || m.line.looksLikeNote() || m.line.hasNumbers() {
+	if repeatsHeader || m.followsRow() && !m.startsBlock() || m.line.looksLikeNote() || m.line.hasNumbers() {
 		return roleRow
 	}
 
@@ -109,6 +106,8 @@ func (m match) roleBelowSameShape() lineRole {
 	onlyEarlierIsPadded := m.earlier.isPadded() && !slices.ContainsFunc(m.below, lineShape.isPadded)
 	isPaddedTitle := onlyEarlierIsPadded && len(m.earlier.columns) > 2 && strings.Join(m.earlier.columns[1:], "") == ""
 	switch {
+	case m.followsRow() && !endsNotes: // a blank line could also divide one table
+		return roleUnclear
 	case contrasts && (endsNotes || m.earlier.looksLikeNote()), isPaddedTitle:
 		return roleHeader
 	case contrasts || onlyEarlierIsPadded || endsNotes:
@@ -140,13 +139,15 @@ func (m match) followsRow() bool {
 	})
 }
 
-// startsBlock reports whether there is a blank line directly above the line, but not below it.
+// startsBlock reports whether a blank line sets the line apart. In a double-spaced file, the line must
+// also contrast with the rows.
 func (m match) startsBlock() bool {
 	previous := m.earlier
 	if len(m.between) > 0 {
 		previous = m.between[len(m.between)-1]
 	}
-	return m.line.followsBlank(previous) && !m.below[0].followsBlank(m.line)
+	doubleSpaced := len(m.below) > 1 && m.below[0].followsBlank(m.line) && m.below[1].followsBlank(m.below[0])
+	return m.line.followsBlank(previous) && (!doubleSpaced || m.contrastsWithRows())
 }
 
 // mayOmitColumns reports whether the earlier line could head a space-separated table in which only some

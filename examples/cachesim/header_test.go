@@ -44,8 +44,12 @@ func TestTitleThatWorksAsHeader(t *testing.T) {
 		{"Key\n\n", words},
 		{"Key\nPeriod,May,all hosts\n\n", table},
 		{"Key,,\n", words},
+		{"Export\nGroup by,Key\nPeriod,May 2026\n\n", "key,date\n\nhome,2026-05-01\nhome,2026-05-02\ncart,2026-05-03\n"},
+		{"Export\n\nGroup by,Key\n\nPeriod,May 2026\n\n", "key,time\n\nhome,1\n\nhome,2\n\ncart,3\n"},
+		{"Views by key\nPeriod,May 2026,all hosts\n\n", "local time,key,user name\n2026-05-01 10:00,home,ann lee\n2026-05-01 10:01,home,bob lee\n"},
 		{"Export\nGroup by,Key\n", "key;size\nhome;1,5\nhome;2,5\n"},
 		{"Key statistics\n", words},
+		{"Views by key\n", "user,key,city\nann b lee,home,rome\nbob,home,oslo\ncat,cart,pisa\n"},
 		{"Key statistics\n", strings.ReplaceAll(words, ",", "\t")},
 		{"Key statistics\n", "local time,key\n2026-05-01 10:00,home\n2026-05-01 10:01,home\n"},
 	} {
@@ -73,4 +77,22 @@ func TestAmbiguousHeader(t *testing.T) {
 		assert.Contains(t, got, "\n3 requests", "%q", text)
 		assert.Regexp(t, `^cachesim: warning: -:2: line .* could be the header instead of line 1`, stderr, "%q", text)
 	}
+}
+
+// The first three lines could be notes, or the start of a table that has a blank line.
+func TestNotesThatWorkAsTable(t *testing.T) {
+	_, stderr := summaryOf(t, "key", "Group by,Key\nPeriod,May 2026\n\nkey,time\nhome,1\nhome,2\ncart,3\n")
+	assert.Contains(t, stderr, `warning: -:4: line "key,time" could be the header instead of line 1`)
+}
+
+func TestCommentBelowCommentedHeader(t *testing.T) {
+	got, _ := summaryOf(t, "key", "# key,size\n# sorted by,key\nhome,1\nhome,2\ncart,3\n")
+	assert.Contains(t, got, "LRU        25.0%")
+}
+
+func TestErrorNamesOtherHeader(t *testing.T) {
+	const text = "Key,\nnote,key\nslow,/a\n,/b\nslow,/a\n"
+	err := run([]string{"-column", "key", "-"}, strings.NewReader(text), io.Discard, io.Discard)
+	assert.ErrorContains(t, err, `-:4: line ",/b" has no key`)
+	assert.ErrorContains(t, err, `-:2: line "note,key" could be the header`)
 }
