@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -20,30 +21,60 @@ import (
 
 func isSwap(cmd redis.Cmder) bool { return slices.Contains(cmd.Args(), any(swapLua)) }
 
-// The context's error means that nothing changed, so Update must finish a swap that it has started.
-func TestSharedUpdateWithCanceledContext(t *testing.T) {
+func isSharedRead(cmds []redis.Cmder) bool { return cmds[len(cmds)-1].Name() == "pttl" }
+
+// Until the swap, cancellation changes nothing, so its error must not wrap ErrUnavailable.
+func TestSharedUpdateCanceledBeforeSwap(t *testing.T) {
 	t.Parallel()
-	server := startRedis(t)
-	client := server.client()
-	duringSwap, cancelSwap := context.WithCancel(t.Context())
-	defer cancelSwap()
-	client.AddHook(beforeCommand(func(cmd redis.Cmder) {
-		if isSwap(cmd) {
-			cancelSwap()
-		}
-	}))
+	client, tr := tracedClient(t, startRedis(t).addr)
 	c := openStrings(t, client)
 
-	duringF, cancelF := context.WithCancel(t.Context())
-	defer cancelF()
-	_, err := c.Update(duringF, "k", func(string, bool) (string, bool) {
-		cancelF()
+	ctx, cancel := context.WithCancel(t.Context())
+	_, err := c.Update(ctx, "k", func(string, bool) (string, bool) {
+		cancel()
 		return "new", true
 	})
-	assert.Equal(t, context.Canceled, err)
+	assert.Equal(t, context.Canceled, err, "canceled during f")
 	assert.ErrorIs(t, getError(t, c, "k"), lru.ErrNotFound)
 
-	assert.Equal(t, "new", must(c.Update(duringSwap, "k", appendText("new"))))
+	readCtx, cancelRead := context.WithCancel(t.Context())
+	defer cancelRead()
+	tr.failWith(func(cmds []redis.Cmder) error {
+		if !isSharedRead(cmds) {
+			return nil
+		}
+		cancelRead()
+		return readCtx.Err()
+	})
+	_, err = c.Update(readCtx, "k", appendText("new"))
+	assert.Equal(t, context.Canceled, err, "canceled during the read")
+}
+
+// A swap that has started finishes despite cancellation, whether or not it follows a conflict.
+func TestSharedUpdateCanceledDuringSwap(t *testing.T) {
+	t.Parallel()
+	for conflicts := range 2 {
+		server := startRedis(t)
+		client := server.client()
+		ctx, cancel := context.WithCancel(t.Context())
+		var lastAttempt atomic.Bool
+		client.AddHook(beforeCommand(func(cmd redis.Cmder) {
+			if isSwap(cmd) && lastAttempt.Load() {
+				cancel()
+			}
+		}))
+		_, err := openStrings(t, client).Update(ctx, "k", func(_ string, ok bool) (string, bool) {
+			if conflicts > 0 && !ok {
+				server.do("SET", sharedPrefix+"k", `1 "old"`, "EX", 3600)
+			} else {
+				lastAttempt.Store(true)
+			}
+			return "new", true
+		})
+		assert.NoError(t, err, conflicts)
+		assert.Error(t, ctx.Err(), conflicts)
+		assert.Equal(t, `1 "new"`, server.do("GET", sharedPrefix+"k"), conflicts)
+	}
 }
 
 // A call that keeps conflicting stops at its deadline. The slower its attempts are, the longer it waits between
@@ -99,8 +130,8 @@ func TestSharedUpdateWithLostReply(t *testing.T) {
 	}
 }
 
-// After a conflict, the invalidation follows the swap's reply. It must also be sent if there is no reply.
-func TestSharedUpdateFailsAfterConflict(t *testing.T) {
+// Redis runs a swap that follows a conflict, but its reply times out. No process may keep the old value.
+func TestSharedUpdateTimesOutAfterConflict(t *testing.T) {
 	t.Parallel()
 	server := startRedis(t)
 	client, tr := tracedClient(t, server.addr)
@@ -110,17 +141,24 @@ func TestSharedUpdateFailsAfterConflict(t *testing.T) {
 			server.do("SET", sharedPrefix+"k", `1 "old"`, "EX", 3600)
 			return "", false
 		}
+		waitForCopy(t, writer, 1, "k")
 		waitForCopy(t, reader, 1, "k")
 		tr.failWith(func(cmds []redis.Cmder) error {
-			if !isSwap(cmds[0]) {
+			if isSwap(cmds[0]) {
+				assert.NoError(t, server.admin.Do(t.Context(), cmds[0].Args()...).Err())
+			} else if !isAppend(cmds[0]) {
 				return nil
 			}
-			assert.NoError(t, server.admin.Do(t.Context(), cmds[0].Args()...).Err())
-			return io.EOF
+			return context.DeadlineExceeded
 		})
 		return "new", true
 	})
 	assert.ErrorIs(t, err, ErrUnavailable)
+	assert.ErrorIs(t, err, context.DeadlineExceeded)
+	assert.Equal(t, "new", get(t, writer, "k"))
+	assert.EqualValues(t, 1, writer.Stats().Unsent)
+
+	tr.failWith(nil)
 	waitForValue(t, reader, "k", "new")
 }
 
@@ -130,7 +168,7 @@ func TestSharedUpdateWithFailedRead(t *testing.T) {
 	client, tr := tracedClient(t, startRedis(t).addr)
 	c := openStrings(t, client)
 	tr.failWith(func(cmds []redis.Cmder) error {
-		if cmds[len(cmds)-1].Name() == "pttl" {
+		if isSharedRead(cmds) {
 			return io.EOF
 		}
 		return nil
