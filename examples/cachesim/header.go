@@ -62,7 +62,10 @@ const (
 
 // role prefers the earlier line, unless it does not fit the rows or the line is clearly a header.
 func (m match) role() lineRole {
+	first := m.line.columns[0]
 	switch {
+	case first != "" && startsWithDigit(first): // an ID, a timestamp or an IP address
+		return roleRow
 	case !m.line.acceptsMost(m.below):
 		return roleRow
 	case !m.earlier.acceptsMost(m.below):

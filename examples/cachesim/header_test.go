@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // A row can contain the column's name in a list, or in a key that has several parts.
@@ -95,4 +96,18 @@ func TestErrorNamesOtherHeader(t *testing.T) {
 	err := run([]string{"-column", "key", "-"}, strings.NewReader(text), io.Discard, io.Discard)
 	assert.ErrorContains(t, err, `-:4: line ",/b" has no key`)
 	assert.ErrorContains(t, err, `-:2: line "note,key" could be the header`)
+}
+
+// The first row has the column's name as a value, and fits the other rows better than the header does.
+func TestRowBelowHeaderWithUnusedColumn(t *testing.T) {
+	got, stderr := summaryOf(t, "page", "time page kind error\n10:00 /a page\n10:01 /b api\n10:02 /a asset\n")
+	assert.Contains(t, got, "3 requests, cache capacity 500\n\nLRU        33.3%")
+	assert.Empty(t, stderr)
+}
+
+func TestJSONIsReportedOnce(t *testing.T) {
+	const text = `{"time":0,"key":"k0","size":3}` + "\n"
+	err := run([]string{"-column", "key", "-"}, strings.NewReader(text), io.Discard, io.Discard)
+	require.ErrorIs(t, err, errJSON)
+	assert.Equal(t, 1, strings.Count(err.Error(), errJSON.Error()))
 }
