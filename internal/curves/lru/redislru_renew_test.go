@@ -87,9 +87,9 @@ func TestSharedRenewalsAfterStall(t *testing.T) {
 		Distance: ms,
 		Deadline: 250 * ms, // the default for WithTimeout
 		Duration: 12 * time.Second,
-		Recovery: 25 * time.Second,
+		Recovery: 15 * time.Second,
 		Gate:     []float64{busyLoad},
 		Long:     true,
-		Except:   curves.Exception{Reason: backlog, Until: 0.9, Failed: 0.25, Work: 2 * fleetSize},
+		Except:   curves.Exception{Reason: backlog, Until: 0.9, Failed: 0.2, Work: 2 * fleetSize},
 	})
 }

@@ -31,6 +31,9 @@ func openShared(t *testing.T, w *curves.World) *redislru.Shared[int, int] {
 func (s *servers) sharedProgram(t *testing.T, w *curves.World) curves.Program {
 	s.start(t, w)
 	writer, reader := openShared(t, w), openShared(t, w)
+	for _, c := range []*redislru.Shared[int, int]{writer, reader} {
+		t.Cleanup(func() { require.NoError(t, c.Close(t.Context())) })
+	}
 	return curves.Program{Request: func(ctx context.Context, key int) error {
 		if err := writer.Set(ctx, key, key); err != nil {
 			return err

@@ -79,7 +79,10 @@ func (r *relay) listen(t *testing.T, w *curves.World, address string, hangs func
 
 func (r *relay) serve(w *curves.World, conn net.Conn, hangs func() bool) {
 	defer conn.Close()
-	commands := bufio.NewReader(conn)
+	if r.throttle != nil {
+		conn = throttledConn{conn, r.throttle}
+	}
+	commands := bufio.NewReaderSize(conn, 16<<10) // as much as Redis reads at a time
 	upstream := r
 	for {
 		command, err := readValue(commands, io.Discard)
@@ -99,7 +102,7 @@ func (r *relay) serve(w *curves.World, conn net.Conn, hangs func() bool) {
 			upstream = &relay{redis: own, replies: bufio.NewReader(own)}
 		}
 		end := w.Begin()
-		reply := r.throttle.run(func() []byte { return upstream.execute(command) })
+		reply := upstream.execute(command)
 		end()
 		_, _ = conn.Write(reply) // a write error surfaces on the next read
 	}

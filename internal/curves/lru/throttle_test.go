@@ -1,6 +1,8 @@
 package lru
 
 import (
+	"bytes"
+	"net"
 	"sync"
 	"testing"
 	"time"
@@ -36,13 +38,25 @@ func (th *throttle) occupy(d time.Duration) time.Time {
 	return th.busyUntil
 }
 
-// run executes a command in its turn, and returns its reply. A nil throttle executes it immediately.
-func (th *throttle) run(execute func() (reply []byte)) []byte {
-	if th == nil {
-		return execute()
+// throttledConn is a server's connection whose commands wait for the throttle.
+type throttledConn struct {
+	net.Conn
+	throttle *throttle
+}
+
+// Read gives all the commands that have arrived a single turn, as Redis does. It counts them by the
+// asterisk that starts their first line.
+func (c throttledConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	commands := bytes.Count(b[:n], []byte("\r\n*"))
+	if bytes.HasPrefix(b[:n], []byte("*")) {
+		commands++
 	}
-	time.Sleep(time.Until(th.occupy(th.perCommand)))
-	reply := execute()
-	th.occupy(th.perCommand * time.Duration(len(reply)) / bytesPerCommand)
-	return reply
+	time.Sleep(time.Until(c.throttle.occupy(time.Duration(commands) * c.throttle.perCommand)))
+	return n, err
+}
+
+func (c throttledConn) Write(b []byte) (int, error) {
+	c.throttle.occupy(time.Duration(len(b)) * c.throttle.perCommand / bytesPerCommand)
+	return c.Conn.Write(b)
 }
