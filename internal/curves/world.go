@@ -27,6 +27,12 @@ type World struct {
 // Begin records a call to a dependency. The call counts as in flight until end is called.
 func (w *World) Begin() (end func()) {
 	w.calls.Add(1)
+	return w.Queue()
+}
+
+// Queue records work that is waiting at a dependency. It counts as in flight until end is called, but not
+// as another call.
+func (w *World) Queue() (end func()) {
 	w.inFlight.Add(1)
 	return func() { w.inFlight.Add(-1) }
 }

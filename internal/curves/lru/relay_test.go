@@ -80,7 +80,7 @@ func (r *relay) listen(t *testing.T, w *curves.World, address string, hangs func
 func (r *relay) serve(w *curves.World, conn net.Conn, hangs func() bool) {
 	defer conn.Close()
 	if r.throttle != nil {
-		conn = throttledConn{conn, r.throttle}
+		conn = throttledConn{conn, r.throttle, w}
 	}
 	commands := bufio.NewReaderSize(conn, 16<<10) // as much as Redis reads at a time
 	upstream := r

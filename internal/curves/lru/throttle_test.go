@@ -42,6 +42,7 @@ func (th *throttle) occupy(d time.Duration) time.Time {
 type throttledConn struct {
 	net.Conn
 	throttle *throttle
+	world    *curves.World
 }
 
 // Read gives all the commands that have arrived a single turn, as Redis does. It counts them by the
@@ -52,6 +53,10 @@ func (c throttledConn) Read(b []byte) (int, error) {
 	if bytes.HasPrefix(b[:n], []byte("*")) {
 		commands++
 	}
+	if commands == 0 {
+		return n, err
+	}
+	defer c.world.Queue()()
 	time.Sleep(time.Until(c.throttle.occupy(time.Duration(commands) * c.throttle.perCommand)))
 	return n, err
 }
