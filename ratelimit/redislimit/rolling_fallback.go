@@ -2,7 +2,6 @@ package redislimit
 
 import (
 	"errors"
-	"math"
 	"slices"
 	"time"
 
@@ -44,8 +43,8 @@ func (r *Rolling) shares(h uint64) []rolling.Limit {
 	for i, l := range r.limits {
 		shares[i].Events = config.shareOf(l.Events)
 		if ok && r.store.clock.now()-last.receivedAt < last.usage[i].ResetAfter {
-			remaining := math.Ceil(float64(l.Events-last.usage[i].Events) * config.share)
-			shares[i].Events = max(0, min(shares[i].Events, int64(remaining)))
+			remaining := config.shareRoundedUp(l.Events - last.usage[i].Events)
+			shares[i].Events = max(0, min(shares[i].Events, remaining))
 		}
 	}
 	return shares
