@@ -13,6 +13,7 @@ import (
 
 	"github.com/distkit/distkit/quorum"
 	"github.com/distkit/distkit/quorum/gossip"
+	"github.com/distkit/distkit/quorum/httpgossip"
 	"github.com/distkit/distkit/ring"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -134,6 +135,29 @@ func TestSavedTableAfterFullOutage(t *testing.T) {
 	}
 	assert.Positive(t, misplaced(false), "without the saved table")
 	assert.Zero(t, misplaced(true))
+}
+
+// A table that is restored after New, as the manual says, must keep the saved members, but advertise
+// neither the saved address nor the saved metadata.
+func TestRestoreAfterNew(t *testing.T) {
+	old, _ := newMember(t, "a", urlOf("old"), nil)
+	require.NoError(t, old.SetMeta("v2"))
+	require.NoError(t, old.Join("b", 1, ""))
+	saved, err := old.MarshalBinary()
+	require.NoError(t, err)
+
+	table, err := gossip.New("a")
+	require.NoError(t, err)
+	_, err = httpgossip.New(table, urlOf("new"), nil)
+	require.NoError(t, err)
+	require.NoError(t, table.UnmarshalBinary(saved))
+	require.NoError(t, table.Join("a", 2, ""))
+
+	members := maps.Collect(table.Members())
+	assert.Contains(t, members, "b")
+	assert.Equal(t, urlOf("new"), members["a"].Address)
+	assert.Empty(t, members["a"].Meta)
+	assert.EqualValues(t, 2, members["a"].Weight)
 }
 
 // A decommissioned node must stay out of the ring even if its process is started again.
