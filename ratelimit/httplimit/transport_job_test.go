@@ -1,6 +1,8 @@
 package httplimit_test
 
 import (
+	"context"
+	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
 	"sync"
@@ -117,6 +119,57 @@ func TestPacingMaxWaitWithEachAlgorithm(t *testing.T) {
 			assert.Positive(t, lost(c.tooShort), "%v, maximum wait %v", api, c.tooShort)
 		}
 	}
+}
+
+// docs/overload.md gives this WithMaxWait for calls that arrive in clumps.
+func TestMaxWaitWithClumpedCalls(t *testing.T) {
+	const callers = 12
+	for _, limit := range []ratelimit.Limit{
+		ratelimit.PerMinute(12).WithBurst(1),
+		ratelimit.PerMinute(60).WithBurst(1),
+		ratelimit.PerMinute(120).WithBurst(2), // the smallest burst that the advice covers
+	} {
+		interval := limit.Period / time.Duration(limit.Events)
+		for wantUsage, headers := range map[float64]headerStyle{0.85: ietfHeaders, 0.6: legacyHeaders} {
+			api := limitedAPI{limit, ratelimit.TokenBucket, headers, 20 * time.Millisecond}
+			advised := usageWithClumps(t, api, callers, httplimit.WithMaxWait(5*time.Second+callers*interval), httplimit.WithPacing())
+			assert.Greater(t, advised, wantUsage, "%v", api)
+			assert.Less(t, usageWithClumps(t, api, callers, httplimit.WithMaxWait(interval)), 0.5, "%v, waiting one interval", api)
+		}
+	}
+}
+
+// usageWithClumps returns the fraction of api's limit that is used if calls arrive faster than it allows,
+// in clumps of varying size and spacing. A call is dropped if all the callers are busy.
+func usageWithClumps(t *testing.T, api limitedAPI, callers int, opts ...httplimit.TransportOption) (usage float64) {
+	synctest.Test(t, func(t *testing.T) {
+		const events = 200
+		interval := api.limit.Period / time.Duration(api.limit.Events)
+		ctx, cancel := context.WithTimeout(t.Context(), events*interval)
+		defer cancel()
+		server, _ := api.start(t)
+		client := &http.Client{Transport: httplimit.NewTransport(server, opts...)}
+		rng := rand.New(rand.NewPCG(1, 2))
+
+		var busy, succeeded atomic.Int64
+		var calls sync.WaitGroup
+		for ctx.Err() == nil {
+			clump := callers/2 + rng.IntN(callers/2+1)
+			for range min(clump, callers-int(busy.Load())) {
+				busy.Add(1)
+				calls.Go(func() {
+					defer busy.Add(-1)
+					if callAPI(ctx, client) == nil {
+						succeeded.Add(1)
+					}
+				})
+			}
+			time.Sleep(time.Duration((0.2 + 0.8*rng.Float64()) * float64(clump) * float64(interval)))
+		}
+		calls.Wait()
+		usage = float64(succeeded.Load()) / events
+	})
+	return usage
 }
 
 func TestPacingWithMonthlyQuota(t *testing.T) {
