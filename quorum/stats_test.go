@@ -71,6 +71,27 @@ func TestLatencyHistogramOverflow(t *testing.T) {
 	})
 }
 
+// ReadLatency's comment describes how long a spike stays in the p99.
+func TestReadLatencyAfterSpike(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCoordinator(t, 1, 1, 1)
+		p99After := func(responses int, latency time.Duration) time.Duration {
+			for range responses {
+				_, err := quorum.Read(t.Context(), c, []string{"a"}, quorum.Op[int]{Call: func(context.Context, quorum.Target) (int, error) {
+					time.Sleep(latency)
+					return 1, nil
+				}})
+				require.NoError(t, err)
+			}
+			return c.Stats().ReadLatency(.99)
+		}
+		require.InEpsilon(t, 50*ms, p99After(10_000, 50*ms), 0.125)
+		require.InEpsilon(t, 50*ms, p99After(20_000, 4*ms), 0.125, "20,000 responses after the spike")
+		require.InEpsilon(t, 4*ms, p99After(10_000, 4*ms), 0.125, "30,000 responses after the spike")
+		closeAndCheck(t, c)
+	})
+}
+
 func TestStatsFresh(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		require.Zero(t, quorum.Stats{}.Fresh(0))
