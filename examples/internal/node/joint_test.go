@@ -29,7 +29,7 @@ func TestStrictWriteDuringChangeIgnoresFallbacks(t *testing.T) {
 
 		require.NoError(t, one.members.Remove("node-5"))
 		time.Sleep(settleTime)
-		require.NoError(t, one.Cancel(t.Context()))
+		must(one.Cancel(t.Context()))
 		g.partition("node-1")
 		assert.Zero(t, g.missed("node-2", written))
 	})

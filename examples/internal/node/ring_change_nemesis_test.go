@@ -234,7 +234,8 @@ func (s *nemesis) operate(rng *rand.Rand) {
 	_, remove := current.Lookup(s.names[target])
 	if c := n.State().Change; c != nil {
 		if !s.isDeciding() && rng.IntN(3) == 0 {
-			s.note("%s cancels: %v", n.name, n.Cancel(n.Life()))
+			_, err := n.Cancel(n.Life())
+			s.note("%s cancels: %v", n.name, err)
 			return
 		}
 		target = max(0, slices.Index(s.names, c.Add+c.Remove))
