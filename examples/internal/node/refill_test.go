@@ -43,6 +43,29 @@ func TestRollingDiskReplacement(t *testing.T) {
 	}
 }
 
+// Changing R or W relies on a rolling restart to copy every write to all of its owners, even if hints cannot.
+func TestRollingRestartRepairsAllOwners(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := startChangeGroup(t)
+		keys := g.keysOf("node-1", "node-2")
+		g.dropPuts("node-2")
+		require.Equal(t, 10, g.acknowledged("node-1", keys[:10]))
+		g.dropPuts("node-2", "node-1")
+		require.Equal(t, 0, g.acknowledged("node-3", keys[10:]), "failed writes can be read too")
+		require.Equal(t, 2, g.copies(keys[0]))
+		require.Equal(t, 1, g.copies(keys[10]))
+
+		for _, name := range g.names {
+			g.stop(name)
+			n := g.restart(name)
+			require.Eventually(t, func() bool { return !n.State().Stale }, time.Minute, 50*time.Millisecond)
+		}
+		for _, key := range keys {
+			assert.Equal(t, 3, g.copies(key), key)
+		}
+	})
+}
+
 // An empty node must stay stale while it can reach no peers, or only other empty ones.
 func TestRefillWithOnlyEmptyPeers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
