@@ -59,7 +59,7 @@ func (n *Node) Repairs() wire.RepairStats {
 
 // State returns the node's state, as served at /v1/state.
 func (n *Node) State() wire.State {
-	epochs := n.epochs.get()
+	epochs := n.purgeEpochs.get()
 	s := wire.State{
 		Node:    n.name,
 		Ring:    wire.FingerprintName(n.members.Ring()),

@@ -11,7 +11,7 @@ type State struct {
 	Hints   int         `json:"hints"` // hints held for other nodes
 	Repairs RepairStats `json:"repairs"`
 
-	Epoch  uint64  `json:"epoch"`            // latest committed epoch known to the node
+	Epoch  uint64  `json:"epoch"`            // latest committed purge epoch known to the node
 	Stale  bool    `json:"stale"`            // the node may lack data: it just started, or its data predates Epoch
 	Change *Change `json:"change,omitempty"` // the ring change in progress, if any
 }

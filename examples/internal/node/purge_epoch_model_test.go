@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// This file model checks the epoch rule (see epoch.go) by exploring every reachable state of a
+// This file model checks the epoch rule (see purge_epoch.go) by exploring every reachable state of a
 // small cluster. The model has one key, its owners, one fallback and one backup. The backup can
 // also send its copy at any time, which simulates a delayed message or a removed node.
 
@@ -284,7 +284,7 @@ func (m model) mayFail(s modelState, i int) bool {
 	return false
 }
 
-// receive models epochState.admit on node i, for a copy sent by node j.
+// receive models purgeState.admit on node i, for a copy sent by node j.
 func (m model) receive(n *modelNode, i int, from modelNode, j int) {
 	check := checkOfCopies
 	if i == fallback {
