@@ -2,6 +2,7 @@ package hll_test
 
 import (
 	"flag"
+	"fmt"
 	"math"
 	"math/bits"
 	"math/rand/v2"
@@ -315,5 +316,26 @@ func TestBoundsCoverage(t *testing.T) {
 			require.GreaterOrEqual(t, covered[2], 178, "%s, n=%d", name, n) // likewise for 95%
 			require.GreaterOrEqual(t, covered[3], 195, "%s, n=%d", name, n)
 		}
+	}
+}
+
+// Verify the coverage probabilities quoted in the documentation of Sketch.Bounds.
+func TestBoundsAtLowPrecisions(t *testing.T) {
+	testkit.NotUnderRace(t)
+	for p, want := range map[uint8][3]float64{
+		4: {0.675, 0.92, 0.975},
+		5: {0.675, 0.935, 0.986},
+		6: {0.68, 0.945, 0.991},
+		7: {0.68, 0.948, 0.994},
+		8: {0.68, 0.95, 0.995},
+	} {
+		t.Run(fmt.Sprint(p), func(t *testing.T) {
+			rng := rand.New(rand.NewPCG(5, 6))
+			var covered coverage
+			for range numTrials(t, 2000, 20_000) {
+				covered.add(1e6, randomSketch(rng, p, 1e6).Bounds)
+			}
+			covered.assertAtLeast(t, want)
+		})
 	}
 }

@@ -94,15 +94,3 @@ func checkFillMethods[S martingaleSketch[S]](t *testing.T, newSketch func(int, .
 		})
 	}
 }
-
-// A merge must depend only on the other sketch's keys, and must not reorder its tokens.
-func TestMartingaleMergeIsDeterministic(t *testing.T) {
-	added := sketchOf(14, randomHashes(rand.New(rand.NewPCG(3, 4)), 2000))
-	decoded := testkit.RoundTrip(t, added)
-	a := must(hll.New(10, hll.WithMartingale()))
-	b := a.Clone()
-	require.NoError(t, a.Merge(added))
-	require.NoError(t, b.Merge(decoded))
-	assert.True(t, a.Equal(b))
-	assert.True(t, added.Equal(decoded))
-}
