@@ -4,11 +4,13 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"github.com/distkit/distkit"
 	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/ring"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -116,4 +118,45 @@ func TestMaglevRareZoneLookupReads(t *testing.T) {
 		require.NotPanics(t, func() { got = limited.AppendLocate(nil, h, 3) }, "key %d read too many entries", i)
 		require.Equal(t, m.AppendLocate(nil, h, 3), got, "key %d", i)
 	}
+}
+
+// Reproduce Table 1 of the Maglev paper: three backends and seven entries, before and after
+// removing B1.
+func TestMaglevPaperExample(t *testing.T) {
+	assert.Equal(t, []uint16{1, 0, 1, 0, 2, 2, 0}, ring.Fill(7, []uint32{3, 0, 3}, []uint32{4, 2, 1}))
+	assert.Equal(t, []uint16{0, 0, 0, 0, 1, 1, 1}, ring.Fill(7, []uint32{3, 3}, []uint32{4, 1}))
+}
+
+func TestMaglevBalance(t *testing.T) {
+	m := mustMaglev(t, ring.Nodes(nodeIDs(100)...))
+	counts := make([]int, 100)
+	for i := range uint64(65537) {
+		counts[m.Locate(i*(math.MaxUint64/65537)+1<<40)]++
+	}
+	assert.LessOrEqual(t, slices.Max(counts)-slices.Min(counts), 3)
+
+	// A node with a tiny weight still gets one table entry and appears in preference lists.
+	m = mustMaglev(t, []ring.Node{{ID: "a"}, {ID: "b", Weight: 1e-30}}, ring.WithTableSize(101))
+	found := 0
+	for i := range uint64(101) {
+		found += m.Locate(i*(math.MaxUint64/101) + 1<<50)
+	}
+	assert.Equal(t, 1, found)
+	assert.Equal(t, []int{0, 1}, m.AppendLocate(nil, 1<<63, 2))
+}
+
+func TestMaglevErrors(t *testing.T) {
+	for _, size := range []int{-7, 0, 1, 4, 65536, 1<<28 + 3} {
+		_, err := ring.NewMaglev(nil, ring.WithTableSize(size))
+		assert.EqualError(t, err, fmt.Sprintf("ring: table size is %d, want a prime up to 268435456", size))
+	}
+	_, err := ring.NewMaglev(ring.Nodes(nodeIDs(8)...), ring.WithTableSize(7))
+	assert.ErrorIs(t, err, ring.ErrTooManyNodes)
+	_, err = ring.NewMaglev(ring.Nodes("a", "a"))
+	assert.ErrorIs(t, err, ring.ErrDuplicateNode)
+	_, err = ring.NewRendezvous([]ring.Node{{}})
+	assert.ErrorIs(t, err, ring.ErrInvalidNode)
+	m, err := ring.NewMaglev(ring.Nodes("a", "b"), ring.WithTableSize(2))
+	require.NoError(t, err)
+	assert.NotEqual(t, m.Locate(0), m.Locate(math.MaxUint64))
 }
