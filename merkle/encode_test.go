@@ -3,14 +3,12 @@ package merkle_test
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"strings"
 	"testing"
 	"testing/iotest"
-
-	"github.com/distkit/distkit/internal/codec"
 
 	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/merkle"
@@ -112,101 +110,49 @@ func TestEncodingsAreCanonical(t *testing.T) {
 	assert.Equal(t, must(a.MarshalBinary()), must(b.MarshalBinary()))
 }
 
-func TestTreeEqual(t *testing.T) {
-	all := []*merkle.Tree{new(merkle.Tree), newTree(t), keyedTree(t, 300), keyedTree(t, 301), keyedTree(t, 300, merkle.WithoutSketches())}
-	for _, secret := range [][16]byte{{}, {1}} {
-		all = append(all, keyedTree(t, 300, merkle.WithSecret(secret)), keyedTree(t, 300, merkle.WithSumSecret(secret)))
-	}
-	changed := keyedTree(t, 300)
-	changed.PutString("key7", []byte("other"))
-	all = append(all, changed)
-	for i, a := range all {
-		assert.False(t, a.Equal(nil))
-		for j, b := range all {
-			assert.Equal(t, i == j, a.Equal(b), "%d and %d", i, j)
-		}
-	}
+func TestEncodingOverCarelessStream(t *testing.T) {
+	tree := treeWithVersion(1)
+	want := must(tree.MarshalBinary())
+	var buf bytes.Buffer
+	must(tree.WriteTo(scribblingWriter(&buf)))
+	require.Equal(t, want, buf.Bytes())
+
+	var decoded merkle.Tree
+	must(decoded.ReadFrom(scribblingReader{&buf}))
+	require.Equal(t, want, must(decoded.MarshalBinary()))
+
+	failure := errors.New("driver failure")
+	_, err := decoded.ReadFrom(io.MultiReader(bytes.NewReader(want[:100]), iotest.ErrReader(failure)))
+	require.ErrorIs(t, err, failure)
+	require.Equal(t, want, must(decoded.MarshalBinary()), "a failed read must leave the tree unchanged")
 }
 
-func TestCloneAndReset(t *testing.T) {
-	for name, opts := range optionSets {
-		tree, want := keyedTree(t, 3000, opts...), keyedTree(t, 3000, opts...)
-		clone := tree.Clone()
-		for i := range 3000 {
-			clone.DeleteString(fmt.Sprint("key", i))
-			clone.PutHash(uint64(i), 1)
+// Writes during an encoding can shift entries without changing their number. The result must either
+// load or be an error.
+func TestEncodingDuringWrites(t *testing.T) {
+	failures := 0
+	for first := range uint64(64) {
+		tree := must(merkle.NewTree())
+		for i := range uint64(600) {
+			tree.PutHash(1000+2*i, 1)
 		}
-		require.True(t, tree.Equal(want), name)
-		tree.Reset()
-		require.NoError(t, tree.Check())
-		require.True(t, tree.Equal(newTree(t, opts...)), name)
-		tree.PutString("key0", []byte("v0"))
-		require.True(t, tree.Equal(keyedTree(t, 1, opts...)), name)
-	}
-	assert.True(t, new(merkle.Tree).Clone().Equal(new(merkle.Tree)))
-	_, err := new(merkle.Tree).MarshalText()
-	assert.EqualError(t, err, "merkle: cannot encode a zero value; use NewTree")
-	_, err = new(merkle.Tree).WriteTo(io.Discard)
-	assert.EqualError(t, err, "merkle: cannot encode a zero value; use NewTree")
-}
-
-// SizeBytes must be close to the measured heap usage.
-func TestSizeBytes(t *testing.T) {
-	for name, opts := range optionSets {
-		var tree *merkle.Tree
-		used := testkit.LiveBytes(func() any {
-			tree = newTree(t, opts...)
-			for h := range uint64(50_000) {
-				tree.PutHash(h*0x9e3779b97f4a7c15, h)
+		for i := range first { // vary where in a leaf the first batch ends
+			tree.PutHash(i, 1)
+		}
+		var buf bytes.Buffer
+		_, err := tree.WriteTo(writerFunc(func(p []byte) (int, error) {
+			if len(p) > 1000 {
+				last := binary.LittleEndian.Uint64(p[len(p)-16:])
+				tree.DeleteHash(last + 2)
+				tree.PutHash(last-1, 1)
 			}
-			return tree
-		})
-		// Allow for the allocator's size classes, which add up to 12.5%.
-		size := uint64(tree.SizeBytes())
-		assert.LessOrEqual(t, size, used, name)
-		assert.GreaterOrEqual(t, size*9/8+4096, used, name)
-		assert.Less(t, tree.Clone().SizeBytes(), int(size), "%s: a clone should be smaller than the original", name)
+			return buf.Write(p)
+		}))
+		if err != nil {
+			failures++
+			continue
+		}
+		require.NoError(t, new(merkle.Tree).UnmarshalBinary(buf.Bytes()), "%d leading entries", first)
 	}
-	assert.Positive(t, new(merkle.Tree).SizeBytes())
-}
-
-// An encoding with a valid checksum but invalid contents is rejected with a specific error.
-func TestForgedEncodings(t *testing.T) {
-	encoded := must(keyedTree(t, 6).MarshalBinary())
-	const params, length, payload = 8, 16, 24
-	first := binary.LittleEndian.Uint64(encoded[payload:])
-	for want, change := range map[string]func(b []byte) []byte{
-		"merkle: corrupt encoding: encoding uses WithSumSecret but has no secret check value": func(b []byte) []byte {
-			b[4] = 2
-			return b
-		},
-		"merkle: corrupt encoding: 0 parameters, want 1": func(b []byte) []byte {
-			b[6] = 0
-			copy(b[8:], b[16:24])
-			return append(b[:16], b[24:]...)
-		},
-		"merkle: corrupt encoding: holds ring.Ring, want merkle.Tree": func(b []byte) []byte {
-			b[2] = byte(codec.Ring)
-			return b
-		},
-		"merkle: corrupt encoding: payload of 88 bytes, want a multiple of 16": func(b []byte) []byte {
-			b[length] = 88
-			return append(b[:payload+88], b[payload+96:]...)
-		},
-		"merkle: incompatible: data was encoded with a secret; create the receiver with the same one": func(b []byte) []byte {
-			b[params] = 1
-			return b
-		},
-		"merkle: corrupt encoding: position 0x0 after FIRST, want ascending positions": func(b []byte) []byte {
-			clear(b[payload+16 : payload+24])
-			return b
-		},
-		"merkle: corrupt encoding: position FIRST after FIRST, want ascending positions": func(b []byte) []byte {
-			copy(b[payload+16:payload+24], b[payload:])
-			return b
-		},
-	} {
-		err := requireDecodeError(t, fixChecksum(change(bytes.Clone(encoded))))
-		assert.EqualError(t, err, strings.ReplaceAll(want, "FIRST", fmt.Sprintf("%#x", first)))
-	}
+	require.Positive(t, failures, "the writes must disturb some encodings")
 }

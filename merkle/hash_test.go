@@ -1,9 +1,13 @@
 package merkle_test
 
 import (
+	"fmt"
+	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/distkit/distkit/merkle"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -18,4 +22,28 @@ func TestHashFromBase64(t *testing.T) {
 		require.ErrorIs(t, fromBase64.UnmarshalText([]byte(bad)), merkle.ErrCorrupt, bad)
 	}
 	require.Equal(t, fromHex, fromBase64, "failed decoding should not modify the receiver")
+}
+
+func TestHashFormat(t *testing.T) {
+	h := merkle.Hash{0xab, 31: 1}
+	text := "ab" + strings.Repeat("00", 30) + "01"
+	for format, want := range map[string]string{
+		"%v": text, "%s": text, "%x": text, "%X": strings.ToUpper(text), "%q": strconv.Quote(text), "%.4s": "ab00", "%66v": "  " + text,
+		"%#x": "0x" + text, "%d": fmt.Sprint([merkle.HashSize]byte(h)),
+	} {
+		assert.Equal(t, want, fmt.Sprintf(format, h), format)
+	}
+}
+
+func TestHashText(t *testing.T) {
+	h := merkle.Hash{1, 2, 31: 255}
+	text, err := h.MarshalText()
+	require.NoError(t, err)
+	var back merkle.Hash
+	require.NoError(t, back.UnmarshalText(text))
+	assert.Equal(t, h, back)
+	for _, bad := range []string{"", "00", string(text) + "0", "zz" + string(text[2:]), string(text[:62]) + "FF"} {
+		assert.ErrorIs(t, back.UnmarshalText([]byte(bad)), merkle.ErrCorrupt, bad)
+		assert.Equal(t, h, back)
+	}
 }

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"testing"
+	"testing/iotest"
 
 	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/merkle"
@@ -153,5 +154,34 @@ func TestGoldenMessages(t *testing.T) {
 			fmt.Fprintf(&transcript, "%x\n%x\n", out, in)
 		}
 		testkit.Golden(t, "testdata/v0/messages-"+name+".txt", transcript.Bytes())
+	}
+}
+
+func TestSyncOverCarelessStream(t *testing.T) {
+	a, b := net.Pipe()
+	defer a.Close()
+	responder := must(treeWithVersion(2).Respond())
+	ended := make(chan error, 1)
+	go func() {
+		defer b.Close()
+		_, err := merkle.SyncAll(stream{scribblingReader{b}, scribblingWriter(b)}, responder)
+		ended <- err
+	}()
+	diffs, err := merkle.SyncAll(stream{scribblingReader{a}, scribblingWriter(a)}, must(treeWithVersion(1).Initiate()))
+	require.NoError(t, err)
+	require.NoError(t, <-ended)
+	require.Len(t, diffs, 300)
+	for _, d := range diffs {
+		require.Equal(t, merkle.Diff{Hash: d.Hash, Local: 1, Remote: 2, HasLocal: true, HasRemote: true}, d)
+	}
+}
+
+// A transport error that wraps io.EOF must not look like the end of a session.
+func TestSyncWithWrappedEOF(t *testing.T) {
+	lost := fmt.Errorf("connection lost: %w", io.EOF)
+	tree := treeWithVersion(1)
+	for _, s := range []*merkle.Session{must(tree.Initiate()), must(tree.Respond())} {
+		_, err := merkle.SyncAll(stream{iotest.ErrReader(lost), io.Discard}, s)
+		require.ErrorIs(t, err, lost)
 	}
 }

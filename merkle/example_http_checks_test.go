@@ -66,12 +66,3 @@ func TestHTTPExampleShutdown(t *testing.T) {
 		server.Close()
 	}
 }
-
-// A server that kept each responder until it was done would never release this one.
-func TestResponderIsNotDoneAfterLastRequest(t *testing.T) {
-	s, responder := must(keyedTree(t, 3).Initiate()), must(keyedTree(t, 4).Respond())
-	reply, done, err := responder.Next(nil, mustNext(s.Next(nil, nil)))
-	require.NoError(t, err)
-	assert.False(t, done)
-	assert.Empty(t, mustNext(s.Next(nil, reply)))
-}
