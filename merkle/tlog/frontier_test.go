@@ -100,3 +100,22 @@ func TestFrontierAtMaxIndex(t *testing.T) {
 	assert.True(t, back.Equal(f))
 	assert.ErrorIs(t, tlog.NewFrontierAt(math.MaxUint64).Merge(f), merkle.ErrIncompatible)
 }
+
+// A frontier resumed from another's hashes must equal it, both before and after an append.
+func TestResumeFrontier(t *testing.T) {
+	_, d := newLogAndReference(70)
+	for begin := range 70 {
+		for end := begin; end <= 70; end++ {
+			f := frontier(d, begin, end)
+			hashes := f.Hashes()
+			resumed := must(tlog.ResumeFrontier(uint64(begin), uint64(end), hashes))
+			require.True(t, f.Equal(resumed))
+			clear(hashes)
+			require.True(t, f.Equal(resumed), "ResumeFrontier should copy the hashes")
+			require.Equal(t, f.Root(), resumed.Root())
+			f.Append(merkle.Hash{1})
+			resumed.Append(merkle.Hash{1})
+			require.True(t, f.Equal(resumed))
+		}
+	}
+}

@@ -95,3 +95,35 @@ func FuzzFrontier(f *testing.F) {
 		}
 	})
 }
+
+// FuzzLayout checks that any checkpoint, tile path or entry bundle that parses successfully
+// re-encodes to the same bytes.
+func FuzzLayout(f *testing.F) {
+	f.Add([]byte(specCheckpoint))
+	f.Add([]byte(specCheckpoint + "extension\n"))
+	f.Add([]byte("tile/0/x001/067.p/8"))
+	f.Add([]byte("tile/entries/000"))
+	f.Add([]byte("\x00\x03abc\x00\x00"))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		var c tlog.Checkpoint
+		if err := c.UnmarshalText(data); err == nil {
+			require.Equal(t, data, must(c.MarshalText()))
+		} else {
+			require.ErrorIs(t, err, merkle.ErrCorrupt)
+		}
+		if tile, err := tlog.ParseTilePath(string(data)); err == nil {
+			require.Equal(t, string(data), tile.Path())
+		} else {
+			require.ErrorIs(t, err, merkle.ErrCorrupt)
+		}
+		if entries, err := tlog.ParseBundle(data); err == nil {
+			bundle := []byte{}
+			for _, e := range entries {
+				bundle = must(tlog.AppendEntry(bundle, e))
+			}
+			require.True(t, slices.Equal(data, bundle))
+		} else {
+			require.ErrorIs(t, err, merkle.ErrCorrupt)
+		}
+	})
+}

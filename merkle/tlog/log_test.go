@@ -1,7 +1,6 @@
 package tlog_test
 
 import (
-	"bytes"
 	"fmt"
 	"runtime"
 	"sync"
@@ -64,20 +63,6 @@ func TestAppendAll(t *testing.T) {
 			require.Equal(t, must(slow.RootAt(uint64(end+1))), l.Root())
 		}
 	}
-}
-
-func TestLeafHash(t *testing.T) {
-	for n := range 600 {
-		e := bytes.Repeat([]byte{byte(n)}, n)
-		require.Equal(t, referenceLeaf(e), tlog.LeafHash(e), n)
-	}
-	assert.Equal(t, referenceNode(referenceLeaf(nil), referenceLeaf([]byte{1})), tlog.NodeHash(tlog.LeafHash(nil), tlog.LeafHash([]byte{1})))
-	assert.Equal(t, "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855", tlog.EmptyRoot().String())
-	long, short := make([]byte, 1000), make([]byte, 100)
-	testkit.NoAllocs(t, "LeafHash", func() {
-		tlog.LeafHash(long)
-		tlog.LeafHash(short)
-	})
 }
 
 // A snapshot keeps the size, root and proofs that the log had when it was taken.

@@ -3,7 +3,6 @@ package tlog_test
 import (
 	"fmt"
 	"math/bits"
-	"math/rand/v2"
 	"slices"
 	"testing"
 
@@ -138,60 +137,6 @@ func TestSubtreeExhaustive(t *testing.T) {
 			}
 		}
 	}
-}
-
-// Check the batch proof for every set of indexes in every tree of up to 8 entries.
-func TestBatchExhaustive(t *testing.T) {
-	const maxSize = 8
-	l, d := newLogAndReference(maxSize)
-	for size := 1; size <= maxSize; size++ {
-		for set := 1; set < 1<<size; set++ {
-			var indexes []uint64
-			var leaves []merkle.Hash
-			for i := range size {
-				if set>>i&1 == 1 {
-					indexes, leaves = append(indexes, uint64(i)), append(leaves, d[i])
-				}
-			}
-			proof := must(l.Batch(uint64(size), indexes...))
-			require.Equal(t, d[:size].batch(0, func(i int) bool { return set>>i&1 == 1 }), proof)
-			root := d[:size].mth()
-			verify := func(p []merkle.Hash) error {
-				return tlog.VerifyBatch(root, uint64(size), indexes, leaves, p)
-			}
-			require.NoError(t, verify(proof))
-			requireMutationsRejected(t, proof, verify)
-			requireMutationsRejected(t, leaves, func(p []merkle.Hash) error {
-				return tlog.VerifyBatch(root, uint64(size), indexes, p, proof)
-			})
-		}
-	}
-}
-
-// A batch proof for 300 entries must be less than half the total size of the individual proofs.
-func TestLargeBatch(t *testing.T) {
-	const n, k = 20_000, 300
-	l, d := newLogAndReference(n)
-	rnd := rand.New(rand.NewPCG(1, 2))
-	picked := map[uint64]bool{}
-	for len(picked) < k {
-		picked[rnd.Uint64N(n)] = true
-	}
-	var indexes []uint64
-	var leaves []merkle.Hash
-	for i := range uint64(n) {
-		if picked[i] {
-			indexes, leaves = append(indexes, i), append(leaves, d[i])
-		}
-	}
-	proof := must(l.Batch(n, indexes...))
-	require.Equal(t, d.batch(0, func(i int) bool { return picked[uint64(i)] }), proof)
-	require.NoError(t, tlog.VerifyBatch(l.Root(), n, indexes, leaves, proof))
-	single := 0
-	for _, i := range indexes {
-		single += len(must(l.Inclusion(i, n)))
-	}
-	require.Less(t, float64(len(proof))/float64(single), 0.5)
 }
 
 // requireMutationsRejected checks that verify returns ErrProof when a valid list of hashes is

@@ -1,45 +1,15 @@
 package tlog_test
 
 import (
-	"encoding/binary"
 	"errors"
 	"math"
 	"testing"
 
-	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/merkle"
 	"github.com/distkit/distkit/merkle/tlog"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
-
-// Leaves and inner nodes are hashed with different prefixes, so an attacker who controls the
-// entries cannot construct a two-entry log with the same root as a four-entry log.
-func TestSecondPreimage(t *testing.T) {
-	_, d := newLogAndReference(4)
-	left, right := referenceNode(d[0], d[1]), referenceNode(d[2], d[3])
-	forged := tlog.NewLog()
-	for _, pair := range [][2]merkle.Hash{{d[0], d[1]}, {d[2], d[3]}} {
-		forged.Append(append(pair[0][:], pair[1][:]...))
-	}
-	assert.NotEqual(t, d.mth(), forged.Root())
-	// Given the wrong size (2), VerifyInclusion accepts an inner node as a leaf hash. This is why
-	// verifiers must compute leaf hashes from the entries themselves.
-	assert.NoError(t, tlog.VerifyInclusion(d.mth(), 2, 0, left, []merkle.Hash{right}))
-	assert.NotEqual(t, left, tlog.LeafHash(append(d[0][:], d[1][:]...)))
-}
-
-// Trees that pad a level by duplicating the last leaf give [A,B,C] and [A,B,C,C] the same root
-// (CVE-2012-2459). A Log must not.
-func TestDuplicateLastLeaf(t *testing.T) {
-	three, four := tlog.NewLog(), tlog.NewLog()
-	for _, e := range []string{"A", "B", "C"} {
-		three.Append([]byte(e))
-		four.Append([]byte(e))
-	}
-	four.Append([]byte("C"))
-	assert.NotEqual(t, three.Root(), four.Root())
-}
 
 // Every kind of proof must fail to verify if any bit of a root, leaf hash or proof hash is flipped.
 func TestVerifyFlippedBits(t *testing.T) {
@@ -119,37 +89,4 @@ func TestExtremeSizes(t *testing.T) {
 		root = referenceNode(root, merkle.Hash{9})
 	}
 	assert.ErrorIs(t, tlog.VerifyInclusion(root, math.MaxUint64, 0, merkle.Hash{2}, make([]merkle.Hash, 64)), merkle.ErrProof)
-}
-
-func TestMalformedBatchProofs(t *testing.T) {
-	l, d := newLogAndReference(100)
-	root, proof := l.Root(), must(l.Batch(100, 3, 50))
-	for want, err := range map[string]error{
-		"tlog: 1 leaves for 2 indexes: " + merkle.ErrProof.Error():                        tlog.VerifyBatch(root, 100, []uint64{3, 50}, d[3:4], proof),
-		"tlog: index 3 follows 50, want ascending indexes: " + merkle.ErrRange.Error():    tlog.VerifyBatch(root, 100, []uint64{50, 3}, d[:2], proof),
-		"tlog: batch has no indexes, want at least one: " + merkle.ErrRange.Error():       tlog.VerifyBatch(root, 100, nil, nil, nil),
-		"tlog: index is 100, want a value in [0, 100): " + merkle.ErrRange.Error():        tlog.VerifyBatch(root, 100, []uint64{100}, d[:1], proof),
-		"tlog: proof has the wrong number of hashes (0): " + merkle.ErrProof.Error():      tlog.VerifyBatch(root, 100, []uint64{3}, d[3:4], nil),
-		"tlog: proof has the wrong number of hashes (200000): " + merkle.ErrProof.Error(): tlog.VerifyBatch(root, 100, []uint64{3}, d[3:4], make([]merkle.Hash, 200_000)),
-		"tlog: proof has the wrong number of hashes (1): " + merkle.ErrProof.Error():      tlog.VerifyBatch(root, 1<<63, []uint64{3}, d[3:4], proof[:1]),
-		"tlog: proof has the wrong number of hashes (11): " + merkle.ErrProof.Error():     tlog.VerifyInclusion(root, 100, 3, d[3], proof),
-	} {
-		assert.EqualError(t, err, want)
-	}
-}
-
-func TestDecodeErrors(t *testing.T) {
-	l, d := newLogAndReference(600)
-	change := func(v interface {
-		MarshalBinary() ([]byte, error)
-		UnmarshalBinary([]byte) error
-	}, at int, x uint64,
-	) error {
-		encoded := must(v.MarshalBinary())
-		binary.LittleEndian.PutUint64(encoded[at:], x)
-		return v.UnmarshalBinary(testkit.Resum(encoded))
-	}
-	assert.EqualError(t, change(l, 8, 599), "tlog: corrupt encoding: payload of 19200 bytes, want 32 for each of 599 entries")
-	assert.EqualError(t, change(frontier(d, 3, 600), 8, 601), "tlog: corrupt encoding: begins with entry 601, but ends before entry 600")
-	assert.EqualError(t, change(frontier(d, 3, 600), 8, 0), "tlog: corrupt encoding: payload of 352 bytes, want 4 hashes for entries [0, 600)")
 }

@@ -1,8 +1,7 @@
 package tlog_test
 
 import (
-	"runtime"
-	"strings"
+	"errors"
 	"testing"
 
 	"github.com/distkit/distkit/merkle"
@@ -10,6 +9,71 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
+
+// An Appender must write the same tiles as an in-memory Log, regardless of when it is flushed or
+// reopened.
+func TestAppenderMatchesLog(t *testing.T) {
+	const n = 66_000
+	l, _ := newLogAndReference(n)
+	f := memDir{}
+	a := must(tlog.OpenAppender(0, tlog.EmptyRoot(), f.read))
+	for size, step := 0, 1; size < n; step = step%1_001*3 + 1 {
+		before := a.Size()
+		for range min(step, n-size) {
+			must(a.Append(entry(size)))
+			size++
+		}
+		require.NoError(t, a.Flush(f.write))
+		require.EqualValues(t, size, a.Size())
+		require.Equal(t, must(l.RootAt(uint64(size))), a.Root(), size)
+		for tile := range tlog.TilesBetween(before, uint64(size)) {
+			got, ok := f[tile.Path()]
+			require.True(t, ok, "%s of %d entries", tile.Path(), size)
+			if tile.Level != tlog.EntriesLevel {
+				require.Equal(t, must(l.Tile(tile)), got, tile.Path())
+				continue
+			}
+			entries := must(tlog.ParseBundle(got))
+			require.Len(t, entries, tile.Width)
+			for i, e := range entries {
+				require.Equal(t, entry(int(tile.Index)*tlog.TileWidth+i), e)
+			}
+		}
+		if size%3 == 0 {
+			a = must(tlog.OpenAppender(a.Size(), a.Root(), f.read))
+		}
+	}
+	written := len(f)
+	require.NoError(t, a.Flush(func(string, []byte) error { return errors.New("unexpected write") }))
+	require.Len(t, f, written)
+}
+
+// A failed write must not lose entries. The next Flush writes the remaining files.
+func TestFlushAfterWriteError(t *testing.T) {
+	full := errors.New("disk full")
+	want, _ := publish(t, 1000)
+	for fails := range 20 {
+		f := memDir{}
+		a := must(tlog.OpenAppender(0, tlog.EmptyRoot(), f.read))
+		for i := range 1000 {
+			must(a.Append(entry(i)))
+		}
+		left := fails
+		err := a.Flush(func(path string, data []byte) error {
+			left--
+			if left < 0 {
+				return full
+			}
+			return f.write(path, data)
+		})
+		if err != nil {
+			require.ErrorIs(t, err, full)
+			require.ErrorContains(t, err, "tlog: writing tile/")
+		}
+		require.NoError(t, a.Flush(f.write))
+		require.Equal(t, want, f)
+	}
+}
 
 // appendEntries appends the next n test entries to a.
 func appendEntries(a *tlog.Appender, n int) {
@@ -80,37 +144,5 @@ func TestWriteMayAppendToData(t *testing.T) {
 	}
 	for _, data := range files {
 		assert.EqualValues(t, '!', data[len(data)-1])
-	}
-}
-
-func TestReadMayReuseBuffer(t *testing.T) {
-	f, a := publish(t, 600)
-	buf := make([]byte, 0, 1<<16)
-	read := func(path string) ([]byte, error) { return append(buf, f[path]...), nil }
-	tiles := must(tlog.OpenTiles(a.Size(), a.Root(), read))
-	last := must(tiles.Entry(599))
-	first, err := tiles.Entry(0)
-	require.NoError(t, err)
-	assert.Equal(t, entry(0), first)
-	assert.Equal(t, entry(599), last)
-}
-
-func TestEntriesWithPanicOrGoexit(t *testing.T) {
-	f, a := publish(t, 10)
-	for want, exit := range map[string]func(){
-		"read panicked: oops": func() { panic("oops") },
-		"Goexit":              runtime.Goexit,
-	} {
-		tiles := must(tlog.OpenTiles(a.Size(), a.Root(), func(path string) ([]byte, error) {
-			if strings.HasPrefix(path, "tile/entries/") {
-				exit()
-			}
-			return f.read(path)
-		}))
-		var last error
-		for _, err := range tiles.Entries(0) {
-			last = err
-		}
-		require.ErrorContains(t, last, want)
 	}
 }

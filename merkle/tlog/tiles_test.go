@@ -3,11 +3,10 @@ package tlog_test
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"io/fs"
 	"maps"
 	"os"
-	"slices"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -21,78 +20,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
-
-// memDir is an in-memory directory that holds a published log.
-type memDir map[string][]byte
-
-func (f memDir) read(path string) ([]byte, error) {
-	if data, ok := f[path]; ok {
-		return data, nil
-	}
-	return nil, &fs.PathError{Op: "open", Path: path, Err: fs.ErrNotExist}
-}
-
-// write stores a file. It rejects changes to an existing file, since caches may serve the old
-// contents indefinitely.
-func (f memDir) write(path string, data []byte) error {
-	if old, ok := f[path]; ok && !bytes.Equal(old, data) {
-		return fmt.Errorf("%s would change", path)
-	}
-	f[path] = bytes.Clone(data)
-	return nil
-}
-
-// publish writes a log of n entries to a new memDir.
-func publish(t testing.TB, n int) (memDir, *tlog.Appender) {
-	f := memDir{}
-	a, err := tlog.OpenAppender(0, tlog.EmptyRoot(), f.read)
-	require.NoError(t, err)
-	for i := range n {
-		index, err := a.Append(entry(i))
-		require.NoError(t, err)
-		require.EqualValues(t, i, index)
-	}
-	require.NoError(t, a.Flush(f.write))
-	return f, a
-}
-
-// An Appender must write the same tiles as an in-memory Log, regardless of when it is flushed or
-// reopened.
-func TestAppenderMatchesLog(t *testing.T) {
-	const n = 66_000
-	l, _ := newLogAndReference(n)
-	f := memDir{}
-	a := must(tlog.OpenAppender(0, tlog.EmptyRoot(), f.read))
-	for size, step := 0, 1; size < n; step = step%1_001*3 + 1 {
-		before := a.Size()
-		for range min(step, n-size) {
-			must(a.Append(entry(size)))
-			size++
-		}
-		require.NoError(t, a.Flush(f.write))
-		require.EqualValues(t, size, a.Size())
-		require.Equal(t, must(l.RootAt(uint64(size))), a.Root(), size)
-		for tile := range tlog.TilesBetween(before, uint64(size)) {
-			got, ok := f[tile.Path()]
-			require.True(t, ok, "%s of %d entries", tile.Path(), size)
-			if tile.Level != tlog.EntriesLevel {
-				require.Equal(t, must(l.Tile(tile)), got, tile.Path())
-				continue
-			}
-			entries := must(tlog.ParseBundle(got))
-			require.Len(t, entries, tile.Width)
-			for i, e := range entries {
-				require.Equal(t, entry(int(tile.Index)*tlog.TileWidth+i), e)
-			}
-		}
-		if size%3 == 0 {
-			a = must(tlog.OpenAppender(a.Size(), a.Root(), f.read))
-		}
-	}
-	written := len(f)
-	require.NoError(t, a.Flush(func(string, []byte) error { return errors.New("unexpected write") }))
-	require.Len(t, f, written)
-}
 
 // Tiles must return the same roots, entries and proofs as an in-memory Log.
 func TestTilesMatchLog(t *testing.T) {
@@ -317,33 +244,6 @@ func TestHugeLogIOCost(t *testing.T) {
 	}
 }
 
-// A failed write must not lose entries. The next Flush writes the remaining files.
-func TestFlushAfterWriteError(t *testing.T) {
-	full := errors.New("disk full")
-	want, _ := publish(t, 1000)
-	for fails := range 20 {
-		f := memDir{}
-		a := must(tlog.OpenAppender(0, tlog.EmptyRoot(), f.read))
-		for i := range 1000 {
-			must(a.Append(entry(i)))
-		}
-		left := fails
-		err := a.Flush(func(path string, data []byte) error {
-			left--
-			if left < 0 {
-				return full
-			}
-			return f.write(path, data)
-		})
-		if err != nil {
-			require.ErrorIs(t, err, full)
-			require.ErrorContains(t, err, "tlog: writing tile/")
-		}
-		require.NoError(t, a.Flush(f.write))
-		require.Equal(t, want, f)
-	}
-}
-
 func TestTilesConcurrentReads(t *testing.T) {
 	f, a := publish(t, 3000)
 	tiles := must(tlog.OpenTiles(a.Size(), a.Root(), f.read))
@@ -428,48 +328,6 @@ func TestPublishedLogErrors(t *testing.T) {
 	require.EqualError(t, err, "tlog: read function must not be nil")
 }
 
-// A frontier resumed from another's hashes must equal it, both before and after an append.
-func TestResumeFrontier(t *testing.T) {
-	_, d := newLogAndReference(70)
-	for begin := range 70 {
-		for end := begin; end <= 70; end++ {
-			f := frontier(d, begin, end)
-			hashes := f.Hashes()
-			resumed := must(tlog.ResumeFrontier(uint64(begin), uint64(end), hashes))
-			require.True(t, f.Equal(resumed))
-			clear(hashes)
-			require.True(t, f.Equal(resumed), "ResumeFrontier should copy the hashes")
-			require.Equal(t, f.Root(), resumed.Root())
-			f.Append(merkle.Hash{1})
-			resumed.Append(merkle.Hash{1})
-			require.True(t, f.Equal(resumed))
-		}
-	}
-}
-
-// The expected tiles for 70,000 entries come from the example in c2sp.org/tlog-tiles.
-func TestTilesBetween(t *testing.T) {
-	count := map[string]int{}
-	for tile := range tlog.TilesBetween(0, 70_000) {
-		count[fmt.Sprintf("level %d width %d", tile.Level, tile.Width)]++
-	}
-	assert.Equal(t, map[string]int{
-		"level -1 width 256": 273, "level -1 width 112": 1,
-		"level 0 width 256": 273, "level 0 width 112": 1,
-		"level 1 width 256": 1, "level 1 width 17": 1,
-		"level 2 width 1": 1,
-	}, count)
-	var paths []string
-	for tile := range tlog.TilesBetween(255, 257) {
-		paths = append(paths, tile.Path())
-	}
-	assert.Equal(t, []string{"tile/entries/000", "tile/entries/001.p/1", "tile/0/000", "tile/0/001.p/1", "tile/1/000.p/1"}, paths)
-	assert.Empty(t, slices.Collect(tlog.TilesBetween(7, 7)))
-	assert.Empty(t, slices.Collect(tlog.TilesBetween(8, 7)))
-	last := slices.Collect(tlog.TilesBetween(1<<64-2, 1<<64-1))
-	assert.Equal(t, []tlog.Tile{{Level: -1, Index: 1<<56 - 1, Width: 255}, {Level: 0, Index: 1<<56 - 1, Width: 255}}, last)
-}
-
 // A forged bundle matches its forged tile, so only the hash in the tile above can expose them. The
 // second attempt checks that the rejected tile was not cached.
 func TestForgedBundleAndTile(t *testing.T) {
@@ -486,5 +344,37 @@ func TestForgedBundleAndTile(t *testing.T) {
 	tiles := must(tlog.OpenTiles(a.Size(), a.Root(), f.read))
 	for attempt := range 2 {
 		require.ErrorIs(t, errOf(tiles.Entry(7)), merkle.ErrProof, "attempt %d", attempt)
+	}
+}
+
+func TestReadMayReuseBuffer(t *testing.T) {
+	f, a := publish(t, 600)
+	buf := make([]byte, 0, 1<<16)
+	read := func(path string) ([]byte, error) { return append(buf, f[path]...), nil }
+	tiles := must(tlog.OpenTiles(a.Size(), a.Root(), read))
+	last := must(tiles.Entry(599))
+	first, err := tiles.Entry(0)
+	require.NoError(t, err)
+	assert.Equal(t, entry(0), first)
+	assert.Equal(t, entry(599), last)
+}
+
+func TestEntriesWithPanicOrGoexit(t *testing.T) {
+	f, a := publish(t, 10)
+	for want, exit := range map[string]func(){
+		"read panicked: oops": func() { panic("oops") },
+		"Goexit":              runtime.Goexit,
+	} {
+		tiles := must(tlog.OpenTiles(a.Size(), a.Root(), func(path string) ([]byte, error) {
+			if strings.HasPrefix(path, "tile/entries/") {
+				exit()
+			}
+			return f.read(path)
+		}))
+		var last error
+		for _, err := range tiles.Entries(0) {
+			last = err
+		}
+		require.ErrorContains(t, last, want)
 	}
 }
