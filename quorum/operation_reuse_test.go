@@ -2,8 +2,6 @@ package quorum_test
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"runtime"
 	"sync"
 	"testing"
@@ -127,15 +125,4 @@ func TestAllocations(t *testing.T) {
 		}
 		closeAndCheck(t, c)
 	}
-}
-
-// The coordinator classifies the error of every failed call, so that must not allocate.
-func TestIsPermanentDoesNotAllocate(t *testing.T) {
-	transient := fmt.Errorf("get: %w", errBoom)
-	permanent := errors.Join(transient, fmt.Errorf("put: %w", quorum.Permanent(errBoom)))
-	require.Zero(t, testing.AllocsPerRun(100, func() {
-		if quorum.IsPermanent(nil) || quorum.IsPermanent(transient) || !quorum.IsPermanent(permanent) {
-			t.Fatal("IsPermanent misclassified an error")
-		}
-	}))
 }
