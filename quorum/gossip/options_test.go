@@ -139,3 +139,8 @@ func TestNewNodesDoNotInheritDownMember(t *testing.T) {
 		require.Equal(t, 3, tab.Stats().Members)
 	}
 }
+
+func TestNilOptions(t *testing.T) {
+	_, err := gossip.New("a", gossip.WithPhi(3), nil)
+	require.EqualError(t, err, "gossip: option 1 of New is nil")
+}

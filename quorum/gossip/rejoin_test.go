@@ -283,3 +283,35 @@ func TestRelayedDepartureKeepsIncarnation(t *testing.T) {
 		require.Equal(t, gossip.Member, successor.State("node-2").Status)
 	}
 }
+
+func TestRestart(t *testing.T) {
+	c := newCluster(t, 5)
+	c.rounds(30)
+	c.dead[4] = true
+	c.rounds(80)
+	encoding, err := c.tables[1].MarshalBinary()
+	require.NoError(t, err)
+	old := c.tables[1].StateAt(c.now, "node-1")
+
+	again := newTable(t, "node-1")
+	require.NoError(t, again.UnmarshalBinary(encoding))
+	require.Equal(t, membership(c.tables[1]), membership(again), "membership must be restored")
+	for name, s := range again.Members() {
+		require.Equal(t, gossip.Unheard, s.Live, "%s: liveness must not be restored", name)
+		require.Zero(t, s.Incarnation)
+	}
+	again.TickAt(noon) // the clock was set back
+	require.Greater(t, again.StateAt(noon, "node-1").Incarnation, old.Incarnation)
+	require.EqualValues(t, 1, again.StateAt(noon, "node-1").Heartbeat)
+	c.tables[1] = again
+	c.rounds(60)
+	require.Equal(t, map[gossip.Liveness]int{gossip.Alive: 4}, c.livenessCounts("node-1"))
+	require.Equal(t, map[gossip.Liveness]int{gossip.Down: 4}, c.livenessCounts("node-4"))
+
+	blank := newTable(t, "node-1") // restart without a saved table, and learn the record from peers
+	c.tables[1] = blank
+	pushPull(t, c.now, blank, c.tables[0])
+	c.rounds(20)
+	require.Equal(t, membership(c.tables[0]), membership(blank))
+	require.Equal(t, map[gossip.Liveness]int{gossip.Alive: 4}, c.livenessCounts("node-1"))
+}
