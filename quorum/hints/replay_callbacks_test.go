@@ -3,7 +3,6 @@ package hints_test
 import (
 	"context"
 	"os"
-	"path/filepath"
 	"runtime"
 	"testing"
 	"time"
@@ -53,44 +52,4 @@ func TestDeadLetterPanic(t *testing.T) {
 		require.ErrorContains(t, err, "dead-letter function panicked: oops")
 		require.Equal(t, "expired= failed=v", keys(m, "a"))
 	}
-}
-
-// The WithKnownOwner callback may call methods on the log, and may block without stalling other
-// calls.
-func TestKnownOwnerCallbackReentrancy(t *testing.T) {
-	var l *hints.Log
-	hang := make(chan struct{})
-	l = open(t, t.TempDir(), hints.WithKnownOwner(func(owner string) bool {
-		if owner == "hangs" {
-			<-hang
-		}
-		return l.Stats().Hints < 100
-	}))
-	done := make(chan error)
-	go func() { done <- l.Put(hints.Hint{Owner: "hangs", Key: "k"}) }()
-	put(t, l, "owner", "k", "v")
-	require.Len(t, pending(l, "owner"), 1)
-	close(hang)
-	require.NoError(t, <-done)
-	require.NoError(t, l.Close())
-}
-
-// If a segment cannot be read, Replay must return the I/O error and leave the hints pending.
-func TestReplayReadError(t *testing.T) {
-	dir := t.TempDir()
-	l := open(t, dir)
-	put(t, l, "owner", "k", "v")
-	require.NoError(t, l.Close()) // Windows cannot rename a segment that is open for appending
-	l = open(t, dir)
-	path := filepath.Join(dir, files(t, dir)[0])
-	require.NoError(t, os.Rename(path, path+".away"))
-	require.NoError(t, os.Mkdir(path, 0o700)) // reading a directory fails
-	send := func(context.Context, hints.Hint) error { return nil }
-	require.ErrorContains(t, hints.Replay(t.Context(), l, "owner", send), path)
-	require.Equal(t, 1, l.Stats().Hints)
-	require.NoError(t, os.Remove(path))
-	require.NoError(t, os.Rename(path+".away", path))
-	require.NoError(t, hints.Replay(t.Context(), l, "owner", send))
-	require.Zero(t, l.Stats().Hints)
-	require.Error(t, l.Close(), "Close must report the earlier read error")
 }

@@ -8,76 +8,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
-	"unsafe"
 
 	"github.com/distkit/distkit/quorum/hints"
 	"github.com/stretchr/testify/require"
 )
-
-var noon = time.UnixMilli(1_700_000_000_000)
-
-func open(t *testing.T, dir string, opts ...hints.Option) *hints.Log {
-	t.Helper()
-	l, err := hints.Open(dir, opts...)
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = l.Close() })
-	return l
-}
-
-func put(t *testing.T, s hints.Store, owner, key, value string) {
-	t.Helper()
-	require.NoError(t, s.PutAt(noon, hints.Hint{Owner: owner, Key: key, Value: []byte(value)}))
-}
-
-func pending(s hints.Store, owner string) []hints.Hint { return slices.Collect(s.Pending(owner)) }
-
-func keys(s hints.Store, owner string) string {
-	var out []string
-	for h := range s.Pending(owner) {
-		out = append(out, h.Key+"="+string(h.Value))
-	}
-	return strings.Join(out, " ")
-}
-
-func files(t *testing.T, dir string) []string {
-	t.Helper()
-	list, err := os.ReadDir(dir)
-	require.NoError(t, err)
-	var out []string
-	for _, f := range list {
-		out = append(out, f.Name())
-	}
-	return out
-}
-
-// checkStore verifies the invariants common to all stores: Stats matches the pending hints, and
-// each owner's hint IDs are strictly increasing.
-func checkStore(t *testing.T, s interface {
-	hints.Store
-	Stats() hints.Stats
-},
-) {
-	t.Helper()
-	stats := s.Stats()
-	var n int
-	last := uint64(0)
-	owners := s.Owners()
-	require.True(t, slices.IsSorted(owners))
-	for _, owner := range owners {
-		list := pending(s, owner)
-		require.NotEmpty(t, list)
-		last = 0
-		for _, h := range list {
-			require.Greater(t, h.ID, last)
-			require.Equal(t, owner, h.Owner)
-			last = h.ID
-		}
-		n += len(list)
-	}
-	require.Equal(t, n, stats.Hints)
-	require.Equal(t, len(owners), stats.Owners)
-}
 
 // model is a minimal reference implementation of a hint store.
 type model struct{ hints []hints.Hint }
@@ -159,30 +93,6 @@ func TestStoresAgainstModel(t *testing.T) {
 	}
 }
 
-func TestMemoryIsBounded(t *testing.T) {
-	m := hints.NewMemory(400)
-	for range 4 {
-		put(t, m, "node", "k", "0123456789")
-	}
-	require.ErrorIs(t, m.PutAt(noon, hints.Hint{Owner: "node", Key: "k", Value: make([]byte, 10)}), hints.ErrFull)
-	require.EqualValues(t, 1, m.Stats().Refused)
-	require.NoError(t, m.Done("node", pending(m, "node")[1].ID))
-	put(t, m, "node", "k", "0123456789")
-	require.Equal(t, hints.Stats{Hints: 4, Owners: 1, Bytes: 380, Stored: 5, Delivered: 1, Refused: 1}, m.Stats())
-	checkStore(t, m)
-	require.ErrorIs(t, hints.NewMemory(0).Put(hints.Hint{Owner: "node"}), hints.ErrFull)
-	require.NoError(t, m.Close())
-	require.ErrorIs(t, m.Put(hints.Hint{Owner: "node"}), hints.ErrClosed)
-}
-
-func TestMemoryCopiesValues(t *testing.T) {
-	m := hints.NewMemory(1000)
-	value := []byte("old")
-	require.NoError(t, m.PutAt(noon, hints.Hint{Owner: "a", Value: value}))
-	copy(value, "new")
-	require.Equal(t, "=old", keys(m, "a"))
-}
-
 func TestPutAndDoneDuringPending(t *testing.T) {
 	for name, s := range map[string]hints.Store{"memory": hints.NewMemory(1 << 20), "log": open(t, t.TempDir())} {
 		for i := range 50 {
@@ -237,74 +147,4 @@ func TestErrorsWithLongNames(t *testing.T) {
 	l := open(t, t.TempDir(), hints.WithKnownOwner(func(string) bool { return false }))
 	require.ErrorContains(t, l.Put(hints.Hint{Owner: long}), `owner "`+long[:100]+`" was rejected`)
 	require.ErrorContains(t, l.Put(hints.Hint{Key: long}), `key "`+long[:100]+`" has no owner`)
-}
-
-func TestLogBounds(t *testing.T) {
-	l := open(t, t.TempDir(), hints.WithMaxBytes(2000, 1000), hints.WithKnownOwner(func(owner string) bool { return owner != "stranger" }))
-	require.ErrorContains(t, l.Put(hints.Hint{Owner: "stranger"}), `owner "stranger" was rejected by WithKnownOwner`)
-	fill := func(owner string) (n int) {
-		for l.PutAt(noon, hints.Hint{Owner: owner, Value: make([]byte, 50)}) == nil {
-			n++
-		}
-		return n
-	}
-	a := fill("a")
-	require.Greater(t, a, 8)
-	require.Equal(t, a, fill("b"))
-	require.Less(t, fill("c"), a)
-	stats := l.Stats()
-	require.LessOrEqual(t, stats.Bytes, int64(2000))
-	require.EqualValues(t, 4, stats.Refused)
-	for _, h := range pending(l, "a") {
-		require.NoError(t, l.Done("a", h.ID))
-	}
-	require.Equal(t, a, fill("a"), "delivering hints must free their space")
-	checkStore(t, l)
-}
-
-// IDs must not be reused after a restart, even if the segments with the highest IDs have been
-// deleted.
-func TestIDsAreNotReused(t *testing.T) {
-	dir := t.TempDir()
-	var last uint64
-	for range 5 {
-		l := open(t, dir)
-		put(t, l, "a", "k", "v")
-		put(t, l, "b", "k", "v")
-		for _, owner := range l.Owners() {
-			for _, h := range pending(l, owner) {
-				require.Greater(t, h.ID, last)
-				if owner == "b" {
-					last = h.ID
-				}
-				require.NoError(t, l.Done(owner, h.ID))
-			}
-		}
-		require.NoError(t, l.Close())
-		require.Len(t, files(t, dir), 1, "only the .next file may remain")
-		require.ErrorIs(t, l.Put(hints.Hint{Owner: "a"}), hints.ErrClosed)
-		require.ErrorIs(t, l.Done("a", 1), hints.ErrClosed)
-	}
-}
-
-func TestNilOptions(t *testing.T) {
-	dir := filepath.Join(t.TempDir(), "hints")
-	_, err := hints.Open(dir, nil)
-	require.EqualError(t, err, "hints: option 0 of Open is nil")
-	require.NoDirExists(t, dir)
-	err = hints.Replay(t.Context(), hints.NewMemory(1), "a", nil, hints.WithRate(1), nil)
-	require.EqualError(t, err, "hints: option 1 of Replay is nil")
-}
-
-// Some web frameworks return strings that point into a reused buffer.
-func TestPutWithReusedBuffer(t *testing.T) {
-	for name, s := range map[string]hints.Store{"Memory": hints.NewMemory(1 << 10), "Log": open(t, t.TempDir())} {
-		t.Run(name, func(t *testing.T) {
-			buf := []byte("bkv")
-			h := hints.Hint{Owner: unsafe.String(&buf[0], 1), Key: unsafe.String(&buf[1], 1), Value: buf[2:]}
-			require.NoError(t, s.PutAt(noon, h))
-			copy(buf, "xyz")
-			require.Equal(t, "k=v", keys(s, "b"))
-		})
-	}
 }

@@ -135,19 +135,3 @@ func TestDeadLetters(t *testing.T) {
 		}
 	})
 }
-
-// While an owner is down, each replay tries only a few of its hints.
-func TestReplayToDownOwner(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		m := memoryWithHints(t, 1000)
-		r := newRejectingOwner()
-		r.down = true
-		for range 5 {
-			require.Error(t, hints.Replay(t.Context(), m, "a", r.send))
-		}
-		require.Len(t, r.tried, 15)
-		r.down = false
-		require.NoError(t, hints.Replay(t.Context(), m, "a", r.send))
-		require.Len(t, r.got, 1000)
-	})
-}

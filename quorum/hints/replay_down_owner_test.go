@@ -8,6 +8,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distkit/distkit/internal/testkit"
@@ -67,4 +68,20 @@ func TestSkippedReadsKeepReplayOrder(t *testing.T) {
 		require.Equal(t, history(seed, reference), history(seed, l))
 		require.NoError(t, errors.Join(l.Close(), reference.Close()))
 	}
+}
+
+// While an owner is down, each replay tries only a few of its hints.
+func TestReplayToDownOwner(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := memoryWithHints(t, 1000)
+		r := newRejectingOwner()
+		r.down = true
+		for range 5 {
+			require.Error(t, hints.Replay(t.Context(), m, "a", r.send))
+		}
+		require.Len(t, r.tried, 15)
+		r.down = false
+		require.NoError(t, hints.Replay(t.Context(), m, "a", r.send))
+		require.Len(t, r.got, 1000)
+	})
 }
