@@ -173,3 +173,37 @@ func TestPushbackOverflow(t *testing.T) {
 	assert.Zero(t, c.call(t.Context(), get, 1))
 	assert.Equal(t, "-1", c.call(t.Context(), get, 1).pushback)
 }
+
+// With its own 1 ms backoff, the client would use up all three attempts too early, so success shows
+// that it honored the pushback. gRPC retries only if the server sent no headers before the
+// rejection.
+func TestClientHonorsPushback(t *testing.T) {
+	s := loopbackServer(t, must(grpclimit.New(keyed(ratelimit.Every(100*time.Millisecond)))))
+	c := s.dial(t, grpc.WithDefaultServiceConfig(retryPolicy))
+	assert.Zero(t, c.call(t.Context(), get, 1))
+	assert.Zero(t, c.call(t.Context(), get, 1))
+	assert.Zero(t, c.upload(t.Context(), 1))
+	assert.EqualValues(t, 3, s.handled.Load())
+}
+
+func TestNonRetryableRejections(t *testing.T) {
+	s := loopbackServer(t, must(grpclimit.New(keyed(ratelimit.PerDay(2)), costOfValue)))
+	c := s.dial(t, grpc.WithDefaultServiceConfig(retryPolicy))
+	assert.Equal(t, outcome{exhausted, "-1", 0}, c.call(t.Context(), get, 3), "the cost exceeds the burst")
+	assert.Zero(t, c.call(t.Context(), get, 2))
+	o := c.call(withTimeout(t, time.Hour), get, 1)
+	assert.Equal(t, outcome{exhausted, "-1", o.retryInfo}, o, "the next token is due after the deadline")
+	assert.Greater(t, o.retryInfo, time.Hour)
+	assert.Equal(t, outcome{code: codes.InvalidArgument}, c.call(t.Context(), get, -1))
+	assert.EqualValues(t, 4, s.attempts.Load())
+}
+
+func TestRollingPushback(t *testing.T) {
+	stopped := ratelimit.WithClock(func() time.Duration { return 0 })
+	l := must(ratelimit.NewRolling([]ratelimit.Limit{ratelimit.PerMinute(2)}, stopped))
+	c := loopbackServer(t, must(grpclimit.New(l))).dial(t)
+	for range 2 {
+		assert.Equal(t, codes.OK, c.call(t.Context(), get, 1).code)
+	}
+	assert.Equal(t, outcome{codes.ResourceExhausted, "60000", time.Minute}, c.call(t.Context(), get, 1))
+}
