@@ -2,6 +2,7 @@ package ratelimit_test
 
 import (
 	"context"
+	"math"
 	"testing"
 	"time"
 
@@ -108,4 +109,22 @@ func TestOvertakenCallGetsLastToken(t *testing.T) {
 			c.elapsed += 3 * time.Millisecond // refill the bucket
 		}
 	}
+}
+
+func TestClock(t *testing.T) {
+	reading := 5 * time.Hour
+	limiter := must(ratelimit.New(ratelimit.PerSecond(1), ratelimit.WithClock(func() time.Duration { return reading })))
+	assert.True(t, limiter.Allow())
+	assert.False(t, limiter.Allow())
+	reading += time.Second - 2
+	assert.False(t, limiter.Allow())
+	reading += 2
+	assert.True(t, limiter.Allow())
+	assert.InDelta(t, time.Second, limiter.Peek().RetryAfter, 2)
+	r := limiter.Reserve(1)
+	assert.InDelta(t, time.Second, r.Delay(), 2)
+	reading += 300 * time.Millisecond
+	assert.InDelta(t, 700*time.Millisecond, r.Delay(), 2)
+	reading = math.MaxInt64
+	assert.True(t, limiter.Allow())
 }

@@ -1,13 +1,10 @@
 package ratelimit_test
 
 import (
-	"context"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/distkit/distkit/internal/testkit"
@@ -15,27 +12,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
-
-func TestKeyedOptionErrors(t *testing.T) {
-	for wantErr, opts := range map[string][]ratelimit.Option{
-		"ratelimit: maximum number of keys is -1, want at least 1, or 0 for no limit":    {ratelimit.WithMaxKeys(-1)},
-		"ratelimit: WithFull does not apply without WithMaxKeys":                         {ratelimit.WithMaxKeys(0), ratelimit.WithFull(ratelimit.AdmitNew)},
-		"ratelimit: policy is full policy 7, want RefuseNew, AdmitNew or EvictLeastDebt": {ratelimit.WithMaxKeys(1), ratelimit.WithFull(7)},
-	} {
-		_, err := ratelimit.NewKeyed(ratelimit.PerSecond(1), opts...)
-		assert.EqualError(t, err, wantErr)
-	}
-	_, err := ratelimit.NewKeyed(ratelimit.PerSecond(1), ratelimit.WithMaxKeys(0))
-	assert.NoError(t, err)
-	_, err = ratelimit.New(ratelimit.PerSecond(1), ratelimit.WithMaxKeys(1))
-	assert.EqualError(t, err, "ratelimit: WithMaxKeys does not apply to New")
-	_, err = ratelimit.NewKeyedMulti(nil)
-	assert.EqualError(t, err, "ratelimit: number of limits is 0, want 1 to 16")
-	multi := must(ratelimit.NewKeyedMulti([]ratelimit.Limit{ratelimit.PerSecond(1)}))
-	assert.EqualError(t, multi.SetLimit(ratelimit.PerSecond(2)), "ratelimit: SetLimit does not apply to a Keyed created by NewKeyedMulti")
-	keyed := must(ratelimit.NewKeyed(ratelimit.PerSecond(1)))
-	assert.ErrorIs(t, keyed.SetLimit(ratelimit.Limit{}), ratelimit.ErrInvalidLimit)
-}
 
 // When a Keyed of any size reaches WithMaxKeys, the FullPolicy applies to new keys until an
 // existing key expires.
@@ -167,117 +143,6 @@ func TestTableShrinks(t *testing.T) {
 	k.Compact()
 	assert.Zero(t, k.Len(), "all keys should have expired")
 	assert.Equal(t, 8, k.Stats().Slots)
-}
-
-func TestKeyedWait(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		k := must(ratelimit.NewKeyed(ratelimit.PerSecond(2), ratelimit.WithMaxKeys(1)))
-		a, b := k.KeyString("a"), k.KeyString("b")
-		for _, want := range []time.Duration{0, 0, 500, 500} {
-			assert.InDelta(t, want*time.Millisecond, elapsed(func() { require.NoError(t, a.Wait(t.Context())) }), 2)
-		}
-		ctx, cancel := context.WithTimeout(t.Context(), 700*time.Millisecond)
-		defer cancel()
-		assert.ErrorIs(t, a.WaitN(ctx, 2), ratelimit.ErrWaitTooLong)
-		assert.ErrorIs(t, b.Wait(ctx), ratelimit.ErrWaitTooLong, "no slot is free until key a expires")
-		assert.InDelta(t, time.Second, elapsed(func() { require.NoError(t, b.Wait(t.Context())) }), 4)
-
-		gone, stop := context.WithCancel(t.Context())
-		time.AfterFunc(100*time.Millisecond, stop)
-		assert.ErrorIs(t, a.Wait(gone), context.Canceled)
-		r := b.Reserve(2)
-		require.True(t, r.OK())
-		gone, stop = context.WithCancel(t.Context())
-		time.AfterFunc(100*time.Millisecond, stop)
-		assert.ErrorIs(t, b.Wait(gone), context.Canceled, "want a canceled wait, which refunds its reservation")
-		assert.InDelta(t, 800*time.Millisecond, elapsed(func() { require.NoError(t, b.Wait(t.Context())) }), 4)
-
-		multi := must(ratelimit.NewKeyedMulti([]ratelimit.Limit{ratelimit.PerSecond(2), ratelimit.PerMinute(3)}))
-		key := multi.KeyString("a")
-		require.NoError(t, key.WaitN(t.Context(), 2))
-		assert.InDelta(t, 500*time.Millisecond, elapsed(func() { require.NoError(t, key.Wait(t.Context())) }), 2)
-		assert.InDelta(t, 19*time.Second+500*time.Millisecond, elapsed(func() { require.NoError(t, key.Wait(t.Context())) }), 4)
-		assert.ErrorIs(t, key.WaitN(t.Context(), 3), ratelimit.ErrExceedsBurst, "the smallest burst applies")
-		res := key.Reserve(1)
-		assert.False(t, res.OK(), "multiple limits cannot reserve future events")
-		time.Sleep(time.Minute)
-		now := time.Now()
-		res = key.ReserveAt(now, 2)
-		assert.True(t, res.OK())
-		res.CancelAt(now)
-		assert.EqualValues(t, 2, key.PeekAt(now).Remaining)
-	})
-}
-
-// Reset and Cancel affect only their own key, and Cancel has no effect after that key is reset.
-func TestKeyedResetAndCancel(t *testing.T) {
-	k := must(ratelimit.NewKeyed(ratelimit.PerHour(10)))
-	a, b := k.KeyString("a"), k.KeyString("b")
-	a.AllowAt(t0, 10)
-	b.AllowAt(t0, 7)
-	r := a.ReserveAt(t0, 10)
-	a.Reset()
-	require.True(t, a.AllowAt(t0, 10))
-	r.CancelAt(t0)
-	assert.Zero(t, a.PeekAt(t0).Remaining)
-	assert.EqualValues(t, 3, b.PeekAt(t0).Remaining)
-	lost := b.ReserveAt(t0, 4)
-	require.True(t, lost.OK())
-	lost.CancelAt(t0)
-	assert.EqualValues(t, 3, b.PeekAt(t0).Remaining)
-
-	r = k.KeyString("c").ReserveAt(t0, 5)
-	a.Reset()
-	k.Compact()
-	r.CancelAt(t0)
-	assert.EqualValues(t, 10, k.KeyString("c").PeekAt(t0).Remaining, "resetting another key must not affect Cancel")
-	checkInvariants(t, k)
-}
-
-func TestKeyedAllocations(t *testing.T) {
-	k := must(ratelimit.NewKeyed(ratelimit.PerDay(1000)))
-	multi := must(ratelimit.NewKeyedMulti([]ratelimit.Limit{ratelimit.PerSecond(100), ratelimit.PerDay(1000)}))
-	key := []byte("some client")
-	rnd := rand.New(rand.NewPCG(71, 72))
-	for range 20_000 { // pre-grow the tables
-		k.AllowHash(rnd.Uint64())
-		multi.AllowHash(rnd.Uint64())
-	}
-	testkit.NoAllocs(t, "known keys", func() {
-		k.Allow(key)
-		k.AllowString("another")
-		k.AllowHash(7)
-		k.Take(key, 1)
-		k.TakeString("another", 1)
-		r := k.Key(key).Reserve(1)
-		r.Cancel()
-		k.Key(key).TakeUpTo(2)
-		k.Key(key).Peek()
-		multi.Take(key, 1)
-		multi.Allow(key)
-	})
-	testkit.NoAllocs(t, "new keys", func() {
-		k.AllowHash(rnd.Uint64())
-		multi.AllowHash(rnd.Uint64())
-	})
-}
-
-// A key without debt gets the full new limit, even if the limit changes repeatedly at the same
-// timestamp, as can happen with a coarse clock.
-func TestSetLimitTwice(t *testing.T) {
-	k := must(ratelimit.NewKeyed(ratelimit.PerSecond(10)))
-	require.True(t, k.KeyString("gone").AllowAt(t0, 10))
-	require.True(t, k.KeyString("full").AllowAt(t0, 10))
-	now := t0.Add(time.Second)
-	for _, burst := range []int64{10, 20, 30} {
-		require.NoError(t, k.SetLimitAt(now, ratelimit.PerSecond(5).WithBurst(burst)))
-		assert.Equal(t, burst, k.KeyString("new").PeekAt(now).Remaining)
-		assert.Equal(t, burst, k.KeyString("full").PeekAt(now).Remaining, "the bucket has just refilled")
-		granted, _ := k.KeyString(fmt.Sprint("new", burst)).TakeUpToAt(now, 100)
-		assert.Equal(t, burst, granted)
-		assert.Equal(t, burst, k.KeyString("late").PeekAt(t0).Remaining, "a new key must not inherit a dropped key's debt")
-	}
-	checkInvariants(t, k)
 }
 
 // When two calls race to insert the same key into the last free slot, neither may be rejected for

@@ -251,3 +251,45 @@ func TestRejectionsAreReadOnly(t *testing.T) {
 	}
 	assert.Equal(t, before, k.Entries())
 }
+
+func TestKeyedAllocations(t *testing.T) {
+	k := must(ratelimit.NewKeyed(ratelimit.PerDay(1000)))
+	multi := must(ratelimit.NewKeyedMulti([]ratelimit.Limit{ratelimit.PerSecond(100), ratelimit.PerDay(1000)}))
+	key := []byte("some client")
+	rnd := rand.New(rand.NewPCG(71, 72))
+	for range 20_000 { // pre-grow the tables
+		k.AllowHash(rnd.Uint64())
+		multi.AllowHash(rnd.Uint64())
+	}
+	testkit.NoAllocs(t, "known keys", func() {
+		k.Allow(key)
+		k.AllowString("another")
+		k.AllowHash(7)
+		k.Take(key, 1)
+		k.TakeString("another", 1)
+		r := k.Key(key).Reserve(1)
+		r.Cancel()
+		k.Key(key).TakeUpTo(2)
+		k.Key(key).Peek()
+		multi.Take(key, 1)
+		multi.Allow(key)
+	})
+	testkit.NoAllocs(t, "new keys", func() {
+		k.AllowHash(rnd.Uint64())
+		multi.AllowHash(rnd.Uint64())
+	})
+}
+
+// These are the maximums documented on NewKeyed. They do not apply to New.
+func TestKeyedSlidingWindowMaxEvents(t *testing.T) {
+	sliding := ratelimit.WithAlgorithm(ratelimit.SlidingWindow)
+	for period, events := range map[time.Duration]int64{time.Second: 32_767, time.Minute: 262_143, time.Hour: 2_097_151, 24 * time.Hour: 8_388_607} {
+		_, err := ratelimit.NewKeyed(ratelimit.Limit{Events: events, Period: period}, sliding)
+		assert.NoError(t, err)
+		larger := ratelimit.Limit{Events: events + 1, Period: period}
+		_, err = ratelimit.NewKeyed(larger, sliding)
+		assert.ErrorIs(t, err, ratelimit.ErrInvalidLimit)
+		_, err = ratelimit.New(larger, sliding)
+		assert.NoError(t, err)
+	}
+}

@@ -198,3 +198,21 @@ func TestRateIncreaseKeepsRemaining(t *testing.T) {
 		}
 	}
 }
+
+// A key without debt gets the full new limit, even if the limit changes repeatedly at the same
+// timestamp, as can happen with a coarse clock.
+func TestSetLimitTwice(t *testing.T) {
+	k := must(ratelimit.NewKeyed(ratelimit.PerSecond(10)))
+	require.True(t, k.KeyString("gone").AllowAt(t0, 10))
+	require.True(t, k.KeyString("full").AllowAt(t0, 10))
+	now := t0.Add(time.Second)
+	for _, burst := range []int64{10, 20, 30} {
+		require.NoError(t, k.SetLimitAt(now, ratelimit.PerSecond(5).WithBurst(burst)))
+		assert.Equal(t, burst, k.KeyString("new").PeekAt(now).Remaining)
+		assert.Equal(t, burst, k.KeyString("full").PeekAt(now).Remaining, "the bucket has just refilled")
+		granted, _ := k.KeyString(fmt.Sprint("new", burst)).TakeUpToAt(now, 100)
+		assert.Equal(t, burst, granted)
+		assert.Equal(t, burst, k.KeyString("late").PeekAt(t0).Remaining, "a new key must not inherit a dropped key's debt")
+	}
+	checkInvariants(t, k)
+}

@@ -148,3 +148,25 @@ func TestUnlimitedKeepsAllKeys(t *testing.T) {
 		checkInvariants(t, k)
 	}
 }
+
+func TestUnlimited(t *testing.T) {
+	limiter := must(ratelimit.New(ratelimit.Unlimited))
+	assert.True(t, limiter.AllowN(math.MaxInt64))
+	assert.False(t, limiter.AllowN(-1))
+	all := ratelimit.Result{Allowed: true, Limit: math.MaxInt64, Remaining: math.MaxInt64}
+	assert.Equal(t, all, limiter.Take(math.MaxInt64))
+	assert.Equal(t, all, limiter.Peek())
+	granted, _ := limiter.TakeUpTo(math.MaxInt64)
+	assert.Equal(t, int64(math.MaxInt64), granted)
+	r := limiter.Reserve(1 << 60)
+	assert.True(t, r.OK())
+	assert.Zero(t, r.Delay())
+	r.Cancel()
+	assert.NoError(t, limiter.WaitN(t.Context(), math.MaxInt64))
+
+	require.NoError(t, limiter.SetLimit(ratelimit.PerSecond(2)))
+	assert.EqualValues(t, 2, limiter.Peek().Remaining)
+	assert.Equal(t, ratelimit.PerSecond(2), limiter.Limit())
+	require.NoError(t, limiter.SetLimit(ratelimit.Unlimited))
+	assert.Equal(t, all, limiter.Peek())
+}

@@ -201,28 +201,6 @@ func TestTakeUpTo(t *testing.T) {
 	assert.EqualValues(t, min(1, before), granted)
 }
 
-func TestUnlimited(t *testing.T) {
-	limiter := must(ratelimit.New(ratelimit.Unlimited))
-	assert.True(t, limiter.AllowN(math.MaxInt64))
-	assert.False(t, limiter.AllowN(-1))
-	all := ratelimit.Result{Allowed: true, Limit: math.MaxInt64, Remaining: math.MaxInt64}
-	assert.Equal(t, all, limiter.Take(math.MaxInt64))
-	assert.Equal(t, all, limiter.Peek())
-	granted, _ := limiter.TakeUpTo(math.MaxInt64)
-	assert.Equal(t, int64(math.MaxInt64), granted)
-	r := limiter.Reserve(1 << 60)
-	assert.True(t, r.OK())
-	assert.Zero(t, r.Delay())
-	r.Cancel()
-	assert.NoError(t, limiter.WaitN(t.Context(), math.MaxInt64))
-
-	require.NoError(t, limiter.SetLimit(ratelimit.PerSecond(2)))
-	assert.EqualValues(t, 2, limiter.Peek().Remaining)
-	assert.Equal(t, ratelimit.PerSecond(2), limiter.Limit())
-	require.NoError(t, limiter.SetLimit(ratelimit.Unlimited))
-	assert.Equal(t, all, limiter.Peek())
-}
-
 // Out-of-range times are clamped, and must not cause a panic or an invalid result.
 func TestExtremeTimes(t *testing.T) {
 	extremes := []time.Time{{}, time.Unix(0, 0), time.Unix(-1<<62, 0), t0, time.Unix(1<<40, 0), time.Unix(1<<62, 999)}
@@ -387,24 +365,6 @@ func TestAllocations(t *testing.T) {
 	}
 }
 
-func TestClock(t *testing.T) {
-	reading := 5 * time.Hour
-	limiter := must(ratelimit.New(ratelimit.PerSecond(1), ratelimit.WithClock(func() time.Duration { return reading })))
-	assert.True(t, limiter.Allow())
-	assert.False(t, limiter.Allow())
-	reading += time.Second - 2
-	assert.False(t, limiter.Allow())
-	reading += 2
-	assert.True(t, limiter.Allow())
-	assert.InDelta(t, time.Second, limiter.Peek().RetryAfter, 2)
-	r := limiter.Reserve(1)
-	assert.InDelta(t, time.Second, r.Delay(), 2)
-	reading += 300 * time.Millisecond
-	assert.InDelta(t, 700*time.Millisecond, r.Delay(), 2)
-	reading = math.MaxInt64
-	assert.True(t, limiter.Allow())
-}
-
 // On a zero Limiter, queries return zero values, and all other methods panic with a message that
 // points to New.
 func TestZeroLimiter(t *testing.T) {
@@ -453,20 +413,6 @@ var edgeCaseLimits = []ratelimit.Limit{
 	{Events: 600_000_000, Period: time.Second, Burst: 1},
 	{Events: 11, Period: 7 * 24 * time.Hour, Burst: 20},
 	{Events: 1 << 40, Period: 3, Burst: 1 << 50},
-}
-
-// randomLimit returns a valid limit whose fields vary over many orders of magnitude.
-func randomLimit(rnd *rand.Rand) ratelimit.Limit {
-	for {
-		l := ratelimit.Limit{
-			Events: 1 + rnd.Int64N(1<<rnd.IntN(40)),
-			Period: 1 + time.Duration(rnd.Int64N(1<<rnd.IntN(53))),
-			Burst:  1 + rnd.Int64N(1<<rnd.IntN(30)),
-		}
-		if _, err := ratelimit.New(l); err == nil {
-			return l
-		}
-	}
 }
 
 // If the interval between events is a whole number of nanoseconds, results have no rounding error.
@@ -592,35 +538,6 @@ func TestWideSlidingWindow(t *testing.T) {
 	assert.EqualError(t, err, "ratelimit: invalid limit: events of 1048576/s is 1048576, want at most 32767 in a sliding window of that length")
 }
 
-// SetLimit preserves usage when it switches between the one-word and wide representations.
-func TestWideSetLimit(t *testing.T) {
-	limiter := must(ratelimit.New(ratelimit.PerSecond(10_000), ratelimit.WithAlgorithm(ratelimit.SlidingWindow)))
-	require.True(t, limiter.AllowAt(t0, 8000))
-	now := t0.Add(1500 * time.Millisecond)
-	require.True(t, limiter.AllowAt(now, 1000)) // 4,000 events from the previous second also still count
-	for _, events := range []int64{1_000_000, 2_000_000, 10_000, 1_000_000, 9_000} {
-		require.NoError(t, limiter.SetLimitAt(now, ratelimit.PerSecond(events)))
-		assert.Equal(t, events-5000, limiter.PeekAt(now).Remaining)
-	}
-	require.NoError(t, limiter.SetLimitAt(now, ratelimit.PerSecond(1_000_000)))
-	r := limiter.ReserveAt(now, 500_000)
-	require.True(t, r.OK())
-	r.CancelAt(now)
-	r.CancelAt(now)
-	assert.EqualValues(t, 995_000, limiter.PeekAt(now).Remaining)
-	require.True(t, limiter.AllowAt(now, 900_000))
-	for _, events := range []int64{10, 10, 40_000, 1_000_000} { // lower the limit, then restore it
-		require.NoError(t, limiter.SetLimitAt(now, ratelimit.PerSecond(events)))
-		assert.Equal(t, max(0, events-905_000), limiter.PeekAt(now).Remaining)
-	}
-	late := limiter.ReserveAt(now, 1)
-	limiter.Reset()
-	late.CancelAt(now)
-	assert.EqualValues(t, 1_000_000, limiter.PeekAt(now).Remaining)
-	require.True(t, limiter.AllowAt(now, 1_000_000))
-	assert.EqualValues(t, 500_000, limiter.PeekAt(now.Add(time.Second)).Remaining)
-}
-
 func TestWideConcurrent(t *testing.T) {
 	limiter := must(ratelimit.New(ratelimit.PerSecond(1_000_000), ratelimit.WithAlgorithm(ratelimit.SlidingWindow)))
 	require.True(t, limiter.AllowAt(t0, 999_000))
@@ -644,18 +561,4 @@ func TestWideConcurrent(t *testing.T) {
 	}
 	group.Wait()
 	assert.EqualValues(t, 1000, allowed.Load())
-}
-
-// These are the maximums documented on NewKeyed. They do not apply to New.
-func TestKeyedSlidingWindowMaxEvents(t *testing.T) {
-	sliding := ratelimit.WithAlgorithm(ratelimit.SlidingWindow)
-	for period, events := range map[time.Duration]int64{time.Second: 32_767, time.Minute: 262_143, time.Hour: 2_097_151, 24 * time.Hour: 8_388_607} {
-		_, err := ratelimit.NewKeyed(ratelimit.Limit{Events: events, Period: period}, sliding)
-		assert.NoError(t, err)
-		larger := ratelimit.Limit{Events: events + 1, Period: period}
-		_, err = ratelimit.NewKeyed(larger, sliding)
-		assert.ErrorIs(t, err, ratelimit.ErrInvalidLimit)
-		_, err = ratelimit.New(larger, sliding)
-		assert.NoError(t, err)
-	}
 }

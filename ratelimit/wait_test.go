@@ -168,3 +168,43 @@ func TestWaitOnTwoLimiters(t *testing.T) {
 	assert.Greater(t, busiestSecond(ratelimit.PerSecond(100).WithBurst(1), ratelimit.PerMinute(100)), 200)
 	assert.LessOrEqual(t, busiestSecond(ratelimit.Unlimited, ratelimit.PerSecond(33)), 100, "with the limit divided")
 }
+
+func TestKeyedWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := must(ratelimit.NewKeyed(ratelimit.PerSecond(2), ratelimit.WithMaxKeys(1)))
+		a, b := k.KeyString("a"), k.KeyString("b")
+		for _, want := range []time.Duration{0, 0, 500, 500} {
+			assert.InDelta(t, want*time.Millisecond, elapsed(func() { require.NoError(t, a.Wait(t.Context())) }), 2)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 700*time.Millisecond)
+		defer cancel()
+		assert.ErrorIs(t, a.WaitN(ctx, 2), ratelimit.ErrWaitTooLong)
+		assert.ErrorIs(t, b.Wait(ctx), ratelimit.ErrWaitTooLong, "no slot is free until key a expires")
+		assert.InDelta(t, time.Second, elapsed(func() { require.NoError(t, b.Wait(t.Context())) }), 4)
+
+		gone, stop := context.WithCancel(t.Context())
+		time.AfterFunc(100*time.Millisecond, stop)
+		assert.ErrorIs(t, a.Wait(gone), context.Canceled)
+		r := b.Reserve(2)
+		require.True(t, r.OK())
+		gone, stop = context.WithCancel(t.Context())
+		time.AfterFunc(100*time.Millisecond, stop)
+		assert.ErrorIs(t, b.Wait(gone), context.Canceled, "want a canceled wait, which refunds its reservation")
+		assert.InDelta(t, 800*time.Millisecond, elapsed(func() { require.NoError(t, b.Wait(t.Context())) }), 4)
+
+		multi := must(ratelimit.NewKeyedMulti([]ratelimit.Limit{ratelimit.PerSecond(2), ratelimit.PerMinute(3)}))
+		key := multi.KeyString("a")
+		require.NoError(t, key.WaitN(t.Context(), 2))
+		assert.InDelta(t, 500*time.Millisecond, elapsed(func() { require.NoError(t, key.Wait(t.Context())) }), 2)
+		assert.InDelta(t, 19*time.Second+500*time.Millisecond, elapsed(func() { require.NoError(t, key.Wait(t.Context())) }), 4)
+		assert.ErrorIs(t, key.WaitN(t.Context(), 3), ratelimit.ErrExceedsBurst, "the smallest burst applies")
+		res := key.Reserve(1)
+		assert.False(t, res.OK(), "multiple limits cannot reserve future events")
+		time.Sleep(time.Minute)
+		now := time.Now()
+		res = key.ReserveAt(now, 2)
+		assert.True(t, res.OK())
+		res.CancelAt(now)
+		assert.EqualValues(t, 2, key.PeekAt(now).Remaining)
+	})
+}
