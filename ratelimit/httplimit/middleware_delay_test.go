@@ -61,6 +61,31 @@ func TestDelayWithCanceledRequests(t *testing.T) {
 	}
 }
 
+// Requests that would exceed the maximum delay are not charged, so a flood of them cannot starve
+// the key.
+func TestDelayDuringFlood(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		limit := ratelimit.PerSecond(100).WithBurst(1)
+		var allowed, rejected atomic.Int64
+		h := middleware(t, keyed(t, limit), httplimit.WithDelay(20*time.Millisecond)).Handler(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { allowed.Add(1) }))
+		end := time.Now().Add(2 * time.Second)
+		var clients sync.WaitGroup
+		for i := range 16 {
+			clients.Go(func() {
+				for time.Now().Before(end) {
+					if get(h, "/").Code != http.StatusOK {
+						rejected.Add(1)
+						time.Sleep(3*time.Millisecond + time.Duration(i)*time.Microsecond)
+					}
+				}
+			})
+		}
+		clients.Wait()
+		assert.Greater(t, rejected.Load(), int64(1000))
+		assert.InDelta(t, 200, allowed.Load(), 5)
+	})
+}
+
 // The tests below check the server settings that WithDelay's comment recommends.
 
 // recommendedHTTP2 returns the settings in WithDelay's comment.

@@ -2,6 +2,7 @@ package httplimit_test
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"testing"
@@ -147,4 +148,24 @@ func TestSiteWideLimit(t *testing.T) {
 			assert.Zero(t, exhausted.TakeString("site", 0).Remaining, "a rejection should not refund the site-wide limit")
 		})
 	}
+}
+
+// The outer middleware limits by address and the inner one by account. RateLimit and
+// RateLimit-Policy must each list both limits.
+func TestNestedMiddleware(t *testing.T) {
+	account := middleware(t, keyed(t, ratelimit.PerHour(2)), httplimit.WithPolicy("account"), httplimit.WithKey(httplimit.KeyByHeader("Account")))
+	address := middleware(t, keyed(t, ratelimit.PerHour(10)), httplimit.WithPolicy("address"))
+	s := &recordingHandler{}
+	h := address.Handler(account.Handler(s))
+	for i, want := range []int{200, 200, 429} {
+		w := get(h, "/", "Account", "a")
+		assert.Equal(t, want, w.Code)
+		assert.Equal(t, []string{`"address";q=10;w=3600`, `"account";q=2;w=3600`}, w.Header().Values("RateLimit-Policy"))
+		fields := w.Header().Values("RateLimit")
+		require.Len(t, fields, 2)
+		assert.Regexp(t, fmt.Sprintf(`^"address";r=%d;t=`, 9-i), fields[0])
+		assert.Regexp(t, fmt.Sprintf(`^"account";r=%d;t=`, max(0, 1-i)), fields[1])
+	}
+	assert.Equal(t, 2, s.count)
+	assert.Equal(t, int64(2), s.result.Limit, "FromContext should return the innermost result")
 }

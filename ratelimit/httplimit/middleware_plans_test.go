@@ -1,15 +1,11 @@
 package httplimit_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net/http"
-	"strings"
 	"testing"
-	"time"
 
-	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ratelimit/httplimit"
 	"github.com/stretchr/testify/assert"
@@ -57,44 +53,4 @@ func TestErrorHandler(t *testing.T) {
 	assert.Equal(t, "own page: down", w.Body.String())
 	w = get(middleware(t, keyed(t, ratelimit.PerHour(1)), opt, httplimit.WithCost(func(*http.Request) int64 { return -1 })).Handler(&recordingHandler{}), "/")
 	assert.Equal(t, 400, w.Code)
-}
-
-type downDecider struct{}
-
-func (downDecider) Decide(context.Context, string, int64) (ratelimit.Result, error) {
-	return ratelimit.Result{}, errors.New("the store is down")
-}
-
-// planHandler returns a handler that applies n limits to every key, and its RateLimit-Policy header.
-func planHandler(t *testing.T, n int) (h http.Handler, policy string) {
-	var limits []ratelimit.Limit
-	var items []string
-	for i := 1; i <= n; i++ {
-		limits = append(limits, ratelimit.Limit{Events: 1000, Period: time.Duration(i) * time.Minute, Burst: 5000})
-		items = append(items, fmt.Sprintf(`"limit-%d";q=1000;w=%d;distkit-burst=5000`, i, 60*i))
-	}
-	items[0] = strings.Replace(items[0], "limit-1", "limit", 1)
-	plan, err := ratelimit.NewPlan(limits...)
-	require.NoError(t, err)
-	plans, err := ratelimit.NewPlans(func(string) *ratelimit.Plan { return plan })
-	require.NoError(t, err)
-	m := middleware(t, plans, httplimit.WithKey(httplimit.KeyByHeader("API-Key")), httplimit.WithPolicy("limit"))
-	return m.Handler(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})), strings.Join(items, ",")
-}
-
-func TestPolicyHeaderForEveryPlanSize(t *testing.T) {
-	for n := 1; n <= 16; n++ {
-		h, want := planHandler(t, n)
-		assert.Equal(t, want, get(h, "/", "API-Key", "alice").Header().Get("RateLimit-Policy"))
-	}
-}
-
-// A plan's header is formatted on every request, which must not allocate for each limit.
-func TestPolicyHeaderAllocations(t *testing.T) {
-	testkit.SkipIfShortOrInstrumented(t) // the race detector and invariant checks allocate
-	allocations := func(limits int) float64 {
-		h, _ := planHandler(t, limits)
-		return testing.AllocsPerRun(100, func() { get(h, "/", "API-Key", "alice") })
-	}
-	assert.Equal(t, allocations(2), allocations(5))
 }

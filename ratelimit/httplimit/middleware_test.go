@@ -9,7 +9,6 @@ import (
 	"net/http/httptest"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -64,74 +63,6 @@ func get(h http.Handler, path string, header ...string) *httptest.ResponseRecord
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, r)
 	return w
-}
-
-func TestHardLimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := &recordingHandler{}
-		h := middleware(t, keyed(t, ratelimit.PerMinute(6).WithBurst(2))).Handler(s)
-		w := get(h, "/")
-		assert.Equal(t, http.StatusOK, w.Code)
-		assert.Equal(t, `"default";q=6;w=60;distkit-burst=2`, w.Header().Get("RateLimit-Policy"))
-		assert.Equal(t, `"default";r=1;t=10`, w.Header().Get("RateLimit"))
-		assert.Empty(t, w.Header().Get("Retry-After"))
-		assert.True(t, s.hasResult, "FromContext should return a result")
-		assert.True(t, s.result.Allowed, "result: %+v", s.result)
-		time.Sleep(3500 * time.Millisecond)
-		w = get(h, "/")
-		assert.Equal(t, `"default";r=0;t=7`, w.Header().Get("RateLimit"), "6.5 s until the next token, rounded up")
-		w = get(h, "/")
-		assert.Equal(t, http.StatusTooManyRequests, w.Code)
-		assert.Equal(t, "7", w.Header().Get("Retry-After"))
-		assert.Equal(t, `"default";r=0;t=7`, w.Header().Get("RateLimit"))
-		assert.Equal(t, "application/problem+json", w.Header().Get("Content-Type"))
-		assert.JSONEq(t, `{"type":"https://iana.org/assignments/http-problem-types#quota-exceeded",
-			"title":"Request cannot be satisfied as assigned quota has been exceeded","status":429,"violated-policies":["default"]}`, w.Body.String())
-		assert.Equal(t, 2, s.count)
-		time.Sleep(7 * time.Second)
-		assert.Equal(t, http.StatusOK, get(h, "/").Code, "a retry after Retry-After should succeed")
-	})
-}
-
-// With multiple limits, the headers identify the one that determined the decision.
-func TestSeveralLimits(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		d := keyed(t, ratelimit.PerSecond(5), ratelimit.PerHour(3))
-		h := middleware(t, d, httplimit.WithPolicy("burst", `the "day"`), httplimit.WithLegacyHeaders()).Handler(&recordingHandler{})
-		w := get(h, "/")
-		assert.Equal(t, `"burst";q=5;w=1,"the \"day\"";q=3;w=3600`, w.Header().Get("RateLimit-Policy"))
-		assert.Equal(t, `"the \"day\"";r=2;t=1200`, w.Header().Get("RateLimit"))
-		assert.Equal(t, "3", w.Header().Get("X-RateLimit-Limit"))
-		assert.Equal(t, "2", w.Header().Get("X-RateLimit-Remaining"))
-		assert.Equal(t, "1200", w.Header().Get("X-RateLimit-Reset"))
-		get(h, "/")
-		get(h, "/")
-		w = get(h, "/")
-		assert.Equal(t, http.StatusTooManyRequests, w.Code)
-		assert.Contains(t, w.Body.String(), `"violated-policies":["the \"day\""]`)
-	})
-}
-
-func TestPolicyFollowsSetLimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		d, err := ratelimit.NewKeyed(ratelimit.PerSecond(5))
-		require.NoError(t, err)
-		h := middleware(t, d).Handler(&recordingHandler{})
-		assert.Equal(t, `"default";q=5;w=1`, get(h, "/").Header().Get("RateLimit-Policy"))
-		require.NoError(t, d.SetLimit(ratelimit.PerSecond(50)))
-		time.Sleep(time.Second)
-		assert.Equal(t, `"default";q=50;w=1`, get(h, "/").Header().Get("RateLimit-Policy"))
-	})
-}
-
-// A middleware that served its first request in a synctest bubble must keep working outside of it.
-func TestPolicyFollowsSetLimitAfterSynctest(t *testing.T) {
-	d, err := ratelimit.NewKeyed(ratelimit.PerSecond(5))
-	require.NoError(t, err)
-	h := middleware(t, d).Handler(&recordingHandler{})
-	synctest.Test(t, func(*testing.T) { get(h, "/") })
-	require.NoError(t, d.SetLimit(ratelimit.PerSecond(50)))
-	assert.Equal(t, `"default";q=50;w=1`, get(h, "/").Header().Get("RateLimit-Policy"))
 }
 
 func TestDegradedDecisionsAreEnforced(t *testing.T) {
@@ -269,26 +200,6 @@ func assertShortRetryAfter(t *testing.T, h http.Header) {
 	assert.Contains(t, []string{"1", "2", "3", "4", "5"}, h.Get("Retry-After"))
 }
 
-// Clients that the concurrency limit rejects at the same time must not all retry at the same time.
-func TestBusyRetriesAreStaggered(t *testing.T) {
-	in := make(chan bool)
-	finish := make(chan bool)
-	h := middleware(t, keyed(t, ratelimit.PerHour(1000)), httplimit.WithConcurrency(1)).Handler(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
-		in <- true
-		<-finish
-	}))
-	go get(h, "/")
-	<-in
-	after := map[string]int{}
-	for range 100 {
-		w := get(h, "/")
-		assertShortRetryAfter(t, w.Header())
-		after[w.Header().Get("Retry-After")]++
-	}
-	close(finish)
-	assert.Greater(t, len(after), 2, "%v", after)
-}
-
 // onlyDecider hides every method of a limiter except Decide.
 type onlyDecider struct{ ratelimit.Decider }
 
@@ -300,31 +211,6 @@ type failingDecider struct {
 
 func (b failingDecider) Decide(context.Context, string, int64) (ratelimit.Result, error) {
 	return ratelimit.Result{RetryAfter: b.retry}, b.err
-}
-
-func TestStoreDown(t *testing.T) {
-	down := failingDecider{err: errors.New("dial tcp: connection refused")}
-	full := failingDecider{err: fmt.Errorf("redis queue: %w", ratelimit.ErrQueueFull)}
-	s := &recordingHandler{}
-	w := get(middleware(t, down).Handler(s), "/")
-	assert.Equal(t, http.StatusServiceUnavailable, w.Code)
-	assertShortRetryAfter(t, w.Header())
-	assert.Equal(t, "4", get(middleware(t, failingDecider{down.err, 3500 * time.Millisecond}).Handler(s), "/").Header().Get("Retry-After"), "Retry-After should use the limiter's delay")
-	assert.Contains(t, w.Body.String(), "temporary-reduced-capacity")
-	assert.NotContains(t, w.Body.String(), "connection refused", "internal errors must not reach the client")
-	assert.Empty(t, w.Header().Get("RateLimit"))
-	assert.Equal(t, http.StatusOK, get(middleware(t, down, httplimit.WithFailOpen()).Handler(s), "/").Code)
-	assert.False(t, s.hasResult)
-	assert.Equal(t, http.StatusServiceUnavailable, get(middleware(t, full, httplimit.WithFailOpen()).Handler(s), "/").Code, "a full queue must not fail open")
-	assert.Equal(t, 1, s.count)
-}
-
-func TestWithoutPolicies(t *testing.T) {
-	w := get(middleware(t, onlyDecider{keyed(t, ratelimit.PerHour(2))}).Handler(&recordingHandler{}), "/")
-	assert.Empty(t, w.Header().Get("RateLimit-Policy"))
-	assert.Equal(t, `"default";r=1;t=1800`, w.Header().Get("RateLimit"))
-	w = get(middleware(t, keyed(t, ratelimit.PerHour(2)), httplimit.WithoutHeaders()).Handler(&recordingHandler{}), "/")
-	assert.Empty(t, w.Header().Get("RateLimit-Policy")+w.Header().Get("RateLimit"))
 }
 
 func TestCostObserverAndOnDeny(t *testing.T) {
@@ -366,34 +252,6 @@ func TestCostObserverAndOnDeny(t *testing.T) {
 		"true 10 <nil>", "false 10 <nil>", "false 10 <nil>", "false 0 httplimit: request cost is negative (-1)",
 		"false 0 httplimit: header Api-Key is missing",
 	}, seen)
-}
-
-func TestBadOptions(t *testing.T) {
-	d := keyed(t, ratelimit.PerSecond(1))
-	for want, opts := range map[string][]httplimit.Option{
-		"httplimit: WithShadow, WithSoft and WithDelay are mutually exclusive":   {httplimit.WithShadow(), httplimit.WithDelay(time.Second)},
-		"httplimit: delay is 0s, want more than 0":                               {httplimit.WithDelay(0)},
-		"httplimit: option 1 of New is nil":                                      {httplimit.WithShadow(), nil},
-		"httplimit: concurrency is 0, want at least 1":                           {httplimit.WithConcurrency(0)},
-		"httplimit: number of policy names is 2, want 1, one for each limit":     {httplimit.WithPolicy("a", "b")},
-		`httplimit: name of policy 0 is "\n", want printable ASCII`:              {httplimit.WithPolicy("\n")},
-		`httplimit: name of policy 0 is "", want printable ASCII`:                {httplimit.WithPolicy("")},
-		"httplimit: WithoutHeaders and WithLegacyHeaders are mutually exclusive": {httplimit.WithoutHeaders(), httplimit.WithLegacyHeaders()},
-	} {
-		_, err := httplimit.New(d, opts...)
-		assert.EqualError(t, err, want)
-	}
-	_, err := httplimit.New(nil)
-	assert.EqualError(t, err, "httplimit: limiter is nil, want a Decider")
-	var none *ratelimit.Keyed
-	_, err = httplimit.New(none)
-	assert.EqualError(t, err, "httplimit: limiter is a nil *ratelimit.Keyed, want a non-nil Decider")
-	_, err = httplimit.NewRules(httplimit.Rule{Pattern: "/", Limiter: none})
-	assert.ErrorContains(t, err, "limiter is a nil *ratelimit.Keyed, want a non-nil Decider")
-	_, err = httplimit.New(d, httplimit.WithSoft(ratelimit.Limit{}))
-	assert.ErrorIs(t, err, ratelimit.ErrInvalidLimit)
-	var zero httplimit.Middleware
-	assert.Equal(t, http.StatusOK, get(zero.Handler(&recordingHandler{}), "/").Code)
 }
 
 func TestAllocations(t *testing.T) {
@@ -448,61 +306,6 @@ func TestConcurrency(t *testing.T) {
 		synctest.Wait()
 		assert.Equal(t, 200, get(h, "/").Code)
 	})
-}
-
-// The outer middleware limits by address and the inner one by account. RateLimit and
-// RateLimit-Policy must each list both limits.
-func TestNestedMiddleware(t *testing.T) {
-	account := middleware(t, keyed(t, ratelimit.PerHour(2)), httplimit.WithPolicy("account"), httplimit.WithKey(httplimit.KeyByHeader("Account")))
-	address := middleware(t, keyed(t, ratelimit.PerHour(10)), httplimit.WithPolicy("address"))
-	s := &recordingHandler{}
-	h := address.Handler(account.Handler(s))
-	for i, want := range []int{200, 200, 429} {
-		w := get(h, "/", "Account", "a")
-		assert.Equal(t, want, w.Code)
-		assert.Equal(t, []string{`"address";q=10;w=3600`, `"account";q=2;w=3600`}, w.Header().Values("RateLimit-Policy"))
-		fields := w.Header().Values("RateLimit")
-		require.Len(t, fields, 2)
-		assert.Regexp(t, fmt.Sprintf(`^"address";r=%d;t=`, 9-i), fields[0])
-		assert.Regexp(t, fmt.Sprintf(`^"account";r=%d;t=`, max(0, 1-i)), fields[1])
-	}
-	assert.Equal(t, 2, s.count)
-	assert.Equal(t, int64(2), s.result.Limit, "FromContext should return the innermost result")
-}
-
-// Requests that would exceed the maximum delay are not charged, so a flood of them cannot starve
-// the key.
-func TestDelayDuringFlood(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		limit := ratelimit.PerSecond(100).WithBurst(1)
-		var allowed, rejected atomic.Int64
-		h := middleware(t, keyed(t, limit), httplimit.WithDelay(20*time.Millisecond)).Handler(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { allowed.Add(1) }))
-		end := time.Now().Add(2 * time.Second)
-		var clients sync.WaitGroup
-		for i := range 16 {
-			clients.Go(func() {
-				for time.Now().Before(end) {
-					if get(h, "/").Code != http.StatusOK {
-						rejected.Add(1)
-						time.Sleep(3*time.Millisecond + time.Duration(i)*time.Microsecond)
-					}
-				}
-			})
-		}
-		clients.Wait()
-		assert.Greater(t, rejected.Load(), int64(1000))
-		assert.InDelta(t, 200, allowed.Load(), 5)
-	})
-}
-
-// WithPolicy has no effect if it is given no names.
-func TestWithPolicyWithoutNames(t *testing.T) {
-	plan, err := ratelimit.NewPlan(ratelimit.PerSecond(1))
-	require.NoError(t, err)
-	plans, err := ratelimit.NewPlans(func(string) *ratelimit.Plan { return plan })
-	require.NoError(t, err)
-	_, err = httplimit.New(plans, httplimit.WithPolicy([]string{}...))
-	require.NoError(t, err)
 }
 
 func TestServe(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+	"unsafe"
 
 	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/ratelimit"
@@ -516,5 +517,21 @@ func TestPacingWithRejectionAfterSuccess(t *testing.T) {
 		rejectedAt := time.Now()
 		send("/next")
 		assert.Equal(t, 10*time.Second, time.Since(rejectedAt))
+	})
+}
+
+func TestPacingWithReusedHostMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := &scriptedTransport{responses: []string{"429 10"}, start: time.Now()}
+		client := httplimit.NewTransport(server, httplimit.WithPacing(), httplimit.WithRetries(0))
+		for range 2 {
+			url := []byte("http://a/")
+			r, err := http.NewRequest(http.MethodGet, unsafe.String(&url[0], len(url)), nil)
+			require.NoError(t, err)
+			_, err = client.RoundTrip(r)
+			require.NoError(t, err)
+			copy(url, "http://b/")
+		}
+		assert.Equal(t, []time.Duration{0, 10 * time.Second}, server.times)
 	})
 }
