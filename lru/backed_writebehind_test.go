@@ -3,6 +3,7 @@ package lru_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -663,5 +664,39 @@ func TestTransactionWithWriteBehind(t *testing.T) {
 		addToRow(t, c, 1, 1000)
 		assertClose(t, c)
 		assert.Equal(t, map[int]int{1: 1111}, s.values)
+	})
+}
+
+// A write-behind save sees the context values of the last write, even though that context has been
+// canceled.
+func TestWriteBehindKeepsContextValues(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var seen eventRecorder
+		var calls []string
+		s := newFakeStore(t, nil)
+		s.beforeCall = func(ctx context.Context, op string, _ int) error {
+			calls = append(calls, fmt.Sprint(op, " ", ctx.Value(traceKey{})))
+			assert.Equal(t, "lru call context", fmt.Sprint(ctx), "fmt must not read the fields")
+			return ctx.Err()
+		}
+		c := newBacked(t, 100, fakeBatchStore{s}, lru.Backing[int]{Writes: lru.WriteBehind}, lru.WithObserver(seen.observe))
+		write := func(parent string, key int) {
+			ctx, done := traced(parent)
+			defer done()
+			if key < 0 {
+				require.NoError(t, c.Delete(ctx, key))
+			} else {
+				require.NoError(t, c.Set(ctx, key, 0))
+			}
+		}
+		write("a", 1)
+		write("b", 1)
+		require.NoError(t, c.Flush(bg))
+		write("c", 2)
+		write("d", -1)
+		write("e", 3)
+		assertClose(t, c)
+		assert.Equal(t, []string{"save b", "delete d", "saveall c", "saveall c"}, calls)
+		assert.Equal(t, []string{"b {Save 1 0s <nil> true}", "c {SaveAll 3 0s <nil> true}"}, seen.take())
 	})
 }
