@@ -177,3 +177,20 @@ func TestDecideMatchesKeyed(t *testing.T) {
 	}
 	t.Log(decisions, "decisions")
 }
+
+func TestPausedWithoutRoundTrip(t *testing.T) {
+	c, prefix := connect(t)
+	l := newLimiter(t, c, ratelimit.PerHour(5), redislimit.WithPrefix(prefix), redislimit.WithFallback(0.5))
+	require.NoError(t, l.Charge(ctx, "alice", 4))
+	require.NoError(t, l.SetLimit(ratelimit.PerHour(5), ratelimit.Paused))
+	granted, r, err := l.TakeUpTo(ctx, "alice", 3)
+	require.NoError(t, err)
+	assert.Zero(t, granted)
+	assert.Equal(t, ratelimit.Result{Index: 1, RetryAfter: ratelimit.InfDuration}, r)
+	assert.True(t, must[ratelimit.Result](t)(l.Decide(ctx, "alice", 0)).Allowed)
+	assert.Equal(t, uint64(1), l.Stats().Trips)
+
+	time.AfterFunc(50*time.Millisecond, func() { assert.NoError(t, l.SetLimit(ratelimit.PerHour(5))) })
+	require.NoError(t, ratelimit.Wait(ctx, l, "alice", 1))
+	assert.Positive(t, retryAfter(t, l))
+}

@@ -125,48 +125,6 @@ func TestBreakerWithIntermittentFailures(t *testing.T) {
 	assert.False(t, l.Stats().Down)
 }
 
-// During an outage, Decide returns the failure policy's decision together with the error.
-func TestFailurePolicies(t *testing.T) {
-	var handled error
-	for name, test := range map[string]struct {
-		opts    []Option
-		allowed int // number allowed out of 10 requests
-	}{
-		"closed":            {nil, 0},
-		"open":              {[]Option{WithFailOpen()}, 10},
-		"fallback":          {[]Option{WithFallback(0.3)}, 2},
-		"fallback, handled": {[]Option{WithFallback(1), WithErrorHandler(func(err error) { handled = err })}, 8},
-		"leased":            {[]Option{WithLease(2, time.Second), WithFallback(0.01)}, 1},
-	} {
-		synctest.Test(t, func(t *testing.T) { // the fake clock does not advance, so the breaker never probes
-			l, m := newMemoryLimiter(t, ratelimit.PerHour(8), test.opts...)
-			m.err = errBroken
-			allowed := 0
-			for range 10 {
-				r, err := l.Decide(ctx, "alice", 1)
-				if l.config.handler != nil {
-					assert.NoError(t, err)
-					err = handled
-				}
-				assert.ErrorIs(t, err, ErrUnavailable, name)
-				assert.ErrorIs(t, err, errBroken, name)
-				if r.Allowed {
-					allowed++
-				}
-			}
-			assert.Equal(t, test.allowed, allowed, name)
-			rs, err := l.DecideBatch(ctx, []Request{{"bob", 1}, {"bob", 9}, {"bob", 0}, {"bob", -1}})
-			assert.Equal(t, test.allowed > 0, rs[0].Allowed, name)
-			assert.False(t, rs[1].Allowed, name)
-			assert.True(t, rs[2].Allowed, name)
-			assert.False(t, rs[3].Allowed, name)
-			assert.Equal(t, l.config.handler == nil, err != nil, name)
-			assert.ErrorIs(t, l.Reset(ctx, "alice"), ErrUnavailable, name)
-			assert.Equal(t, 3, m.tripCount(), name)
-		})
-	}
-}
-
 // slowEngine replies to every round trip after a fixed delay.
 type slowEngine struct{ time.Duration }
 

@@ -221,3 +221,25 @@ func TestBatchAcrossSetLimit(t *testing.T) {
 		assert.EqualValues(t, 20, batch[1].rules.maxBurst)
 	})
 }
+
+// Charging every chunk that fits must take as many of the n events as possible.
+func TestAppendChunks(t *testing.T) {
+	for n := int64(0); n <= 70; n++ {
+		chunks := appendChunks(nil, n)
+		var sum int64
+		for _, p := range chunks {
+			sum += p
+		}
+		assert.Equal(t, n, sum)
+		for capacity := int64(0); capacity <= 80; capacity++ {
+			left := capacity
+			for _, p := range chunks {
+				if p <= left {
+					left -= p
+				}
+			}
+			assert.Equal(t, min(n, capacity), capacity-left, "%d events with capacity for %d", n, capacity)
+		}
+	}
+	assert.Len(t, appendChunks(nil, 1_000_000), 20)
+}
