@@ -2,7 +2,7 @@
 // replica to call. It uses no goroutines, locks or clocks, and identifies replicas by index. A
 // [Tracker] handles one key, and a [Batch] handles many.
 //
-// Package quorum has additional tests for it in model_test.go and batch_test.go.
+// Package quorum has additional tests for it in coordinator_model_test.go and batch_test.go.
 package tracker
 
 import (

@@ -11,8 +11,8 @@
 // debt "active".
 //
 // Apart from gcra_test.go, the tests are in package ratelimit. limiter_test.go and keyed_model_test.go
-// compare against the exact arithmetic in helpers_reference_test.go. See also limit_history_test.go,
-// charge_test.go, limiter_refund_test.go and reservation_test.go.
+// compare against the exact arithmetic in reference_test.go. See also limit_history_test.go,
+// charge_test.go, limiter_refund_test.go, limiter_set_limit_test.go and reservation_test.go.
 package rule
 
 import (
