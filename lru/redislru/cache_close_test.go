@@ -15,20 +15,21 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// This test must not run in parallel, because it inspects the stacks of all goroutines.
+// hasGoroutines reports whether any cache has a goroutine. It inspects all stacks, so its callers must not run in parallel.
+func hasGoroutines() bool {
+	stacks := make([]byte, 1<<20)
+	// A goroutine that has not run yet can be identified only by its creator.
+	return regexp.MustCompile(`redislru(/internal/\w+)?\.\(\*|created by sync`).Match(stacks[:runtime.Stack(stacks, true)])
+}
+
 func TestCloseLeaksNoGoroutines(t *testing.T) {
 	server := startRedis(t)
 	c := open(t, server.client(), newTable("k"), withL2)
 	get(t, c, "k")
 	require.NoError(t, c.Set(t.Context(), "k", "new"))
-	running := func() bool {
-		stacks := make([]byte, 1<<20)
-		// A goroutine that has not run yet can be identified only by its creator.
-		return regexp.MustCompile(`redislru(/internal/\w+)?\.\(\*|created by sync`).Match(stacks[:runtime.Stack(stacks, true)])
-	}
-	require.True(t, running())
+	require.True(t, hasGoroutines())
 	require.NoError(t, c.Close(t.Context()))
-	eventually(t, "the goroutines have returned", func() bool { return !running() })
+	eventually(t, "the goroutines have returned", func() bool { return !hasGoroutines() })
 	_, err := c.Get(t.Context(), "k")
 	for _, err := range []error{err, c.Set(t.Context(), "k", ""), c.Invalidate(t.Context(), "k"), c.InvalidateAll(t.Context())} {
 		assert.ErrorIs(t, err, lru.ErrClosed)
