@@ -78,6 +78,9 @@ func openNamed[K comparable, V any](t testing.TB, client redis.UniversalClient, 
 	return c
 }
 
+func (c *Cache[K, V]) link() *link      { return c.remote.(*link) }
+func (g *Grouped[G, K, V]) link() *link { return g.remote.(*link) }
+
 func adapterOf(i invalidator[string]) *adapter[string] { return i.(*adapter[string]) }
 
 // getter is a Cache or a Shared.
