@@ -13,7 +13,6 @@ import (
 const (
 	pingInterval   = 250 * time.Millisecond // the pause before each ping
 	pingsUntilOpen = 3                      // about two seconds if the node hangs for the default timeout
-	maxOutageIdle  = 3 * time.Second        // longer than a key's backoff with the default staleness bound
 )
 
 // breaker is the per-node circuit breaker of a Shared with WithStaleIfError. A failed request starts an outage,
@@ -23,8 +22,9 @@ const (
 // The local cache's backoff cannot do this, because it covers only keys that have a copy, one at a time. Nor can the
 // follower's checks, which reach only one node, and whose result does not show whether that node can serve reads.
 type breaker struct {
-	server *server
-	ping   func(name string) error // server.ping
+	server  *server
+	ping    func(name string) error // server.ping
+	maxIdle time.Duration           // how long an outage lasts without reads
 
 	mu      sync.Mutex
 	outages map[string]*outage // by the result of server.nodeOf
@@ -32,15 +32,18 @@ type breaker struct {
 
 // outage is the state of a node whose latest request failed. It is guarded by breaker.mu.
 type outage struct {
-	// name and usedAt describe the latest read, or else the failed request. Pings use that Redis key, so that one
-	// whose very name makes commands fail cannot keep the breaker open for the others.
+	// name and usedAt describe the latest read, or else the failed request. On a Cluster, pings use the latest
+	// key, so one bad key cannot keep the breaker open.
 	name   string
 	usedAt time.Time
 	err    error // set while the breaker is open
 }
 
-func newBreaker(s *server) *breaker {
-	return &breaker{server: s, ping: s.ping, outages: map[string]*outage{}}
+func newBreaker(s *server, maxStaleness time.Duration) *breaker {
+	// An outage must outlast a key's backoff, or each retry would wait again. The backoff ends within the
+	// staleness bound, and in any case within a minute.
+	backoff := min(max(maxStaleness, 2*time.Second), time.Minute)
+	return &breaker{server: s, ping: s.ping, maxIdle: s.timeout + backoff + time.Second, outages: map[string]*outage{}}
 }
 
 // admit returns an error if a read of the Redis key name must not be sent to node.
@@ -72,7 +75,7 @@ func (b *breaker) record(node, name string, err error) {
 // current returns node's outage, or nil. An outage lapses without reads, so that an idle Shared stops pinging,
 // and a process that was suspended tries Redis again. The caller must hold b.mu.
 func (b *breaker) current(node string) *outage {
-	if o := b.outages[node]; o != nil && time.Since(o.usedAt) > b.server.timeout+maxOutageIdle {
+	if o := b.outages[node]; o != nil && time.Since(o.usedAt) > b.maxIdle {
 		delete(b.outages, node)
 	}
 	return b.outages[node]
@@ -117,7 +120,8 @@ func (s *server) ping(name string) error {
 	client := s.hub.client
 	return s.call(s.lifetime, func(ctx context.Context) error {
 		if client.Cluster() == nil {
-			// A proxy or wrapper may hide several nodes. Try them at random, or one would stop the reads from all.
+			// A proxy or wrapper may hide several nodes. Ping a random key, so that one failed node does not
+			// block reads from the others.
 			name = s.shared.prefix + rand.Text()
 		} else if err := client.LoadSlots(ctx, name); err != nil {
 			return err

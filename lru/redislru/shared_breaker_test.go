@@ -31,7 +31,7 @@ func withFakeNode(t *testing.T, test func(t *testing.T, n *fakeNode)) {
 		s.lifetime, s.cancel = context.WithCancel(t.Context())
 		defer s.running.Wait()
 		defer s.cancel()
-		n := &fakeNode{breaker: newBreaker(s)}
+		n := &fakeNode{breaker: newBreaker(s, 2*time.Second)}
 		n.ping = func(string) error {
 			n.pings.Add(1)
 			if n.up.Load() {
@@ -68,6 +68,22 @@ func TestBreakerOpensAndCloses(t *testing.T) {
 		n.up.Store(true)
 		assert.NoError(t, n.after(pingInterval))
 	})
+}
+
+// A hot key's retries are as far apart as WithMaxStaleness, up to the local cache's longest backoff.
+func TestBreakerStaysOpenBetweenRetries(t *testing.T) {
+	for maxStaleness, backoff := range map[time.Duration]time.Duration{5 * time.Second: 5 * time.Second, time.Hour: time.Minute} {
+		withFakeNode(t, func(t *testing.T, n *fakeNode) {
+			ping := n.ping
+			n.breaker = newBreaker(n.server, maxStaleness)
+			n.ping = ping
+			n.record("a", "k", ErrUnavailable)
+			for range 10 {
+				require.Error(t, n.after(backoff), "WithMaxStaleness(%v)", maxStaleness)
+			}
+			assert.NoError(t, n.after(2*backoff), "WithMaxStaleness(%v)", maxStaleness)
+		})
+	}
 }
 
 func TestBreakerStopsPingingWhenIdle(t *testing.T) {
@@ -253,8 +269,9 @@ func TestSharedWithUnreadableKey(t *testing.T) {
 				t.Run(name+" "+key, func(t *testing.T) {
 					client, tr := connect(t)
 					var pings atomic.Int64
+					var seen sync.Map // go-redis retries some commands
 					tr.failWith(func(cmds []redis.Cmder) error {
-						if isPing(cmds) {
+						if _, retry := seen.LoadOrStore(cmds[0], true); !retry && isPing(cmds) {
 							pings.Add(1)
 						}
 						if slices.ContainsFunc(cmds, getsOversized) {
