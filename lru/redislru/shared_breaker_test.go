@@ -86,6 +86,12 @@ func TestBreakerStaysOpenBetweenRetries(t *testing.T) {
 	}
 }
 
+func TestSharedPassesStalenessBoundToBreaker(t *testing.T) {
+	t.Parallel()
+	c := openStrings(t, startRedis(t).client(), WithStaleIfError(time.Hour), WithMaxStaleness(10*time.Second), WithTimeout(time.Second))
+	assert.Greater(t, c.writer.(*sharedStore).breaker.maxIdle, 11*time.Second)
+}
+
 func TestBreakerStopsPingingWhenIdle(t *testing.T) {
 	withFakeNode(t, func(t *testing.T, n *fakeNode) {
 		n.record("a", "k", ErrUnavailable)
