@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"runtime"
 	"slices"
 	"strconv"
 	"sync"
@@ -153,6 +154,12 @@ func startUploadServer(t *testing.T, server *http.Server, useHTTP2 bool) uploade
 		server.Close()
 		transport.CloseIdleConnections()
 		time.Sleep(uploadTimeout) // lets handlers and closing connections finish
+		if useHTTP2 {
+			// Go 1.25.0's HTTP/2 servers share a sync.Pool of channels, which panic in the next bubble.
+			// A pool's items survive one garbage collection.
+			runtime.GC()
+			runtime.GC()
+		}
 	})
 	u := uploader{&http.Client{Transport: transport, Timeout: uploadTimeout}, "http://" + listener.Addr().String()}
 	require.Equal(t, http.StatusOK, u.post("/unlimited", 1))
@@ -167,7 +174,11 @@ func readUpload(w http.ResponseWriter, r *http.Request) {
 
 // post uploads size bytes, and returns the response's status.
 func (u uploader) post(path string, size int) int {
-	resp, err := u.client.Post(u.url+path, "", bytes.NewReader(make([]byte, size)))
+	return u.postBody(path, bytes.NewReader(make([]byte, size)))
+}
+
+func (u uploader) postBody(path string, body io.Reader) int {
+	resp, err := u.client.Post(u.url+path, "", body)
 	if err != nil {
 		return noResponse
 	}
@@ -258,7 +269,16 @@ func TestDelayWithHTTP2Uploads(t *testing.T) {
 	}
 }
 
-// Uploads that wait for a slot can take the whole window from the uploads that hold the slots.
+// pause is an empty reader that takes this long to read.
+type pause time.Duration
+
+func (p pause) Read([]byte) (int, error) {
+	time.Sleep(time.Duration(p))
+	return 0, io.EOF
+}
+
+// Uploads that wait for a slot can take the whole window from the uploads that hold the slots. The
+// holders send their bodies last, since the scheduler would otherwise decide who gets the window.
 func TestSlotsWaitWithHTTP2Uploads(t *testing.T) {
 	for name, c := range map[string]struct {
 		config *http.HTTP2Config
@@ -281,7 +301,16 @@ func TestSlotsWaitWithHTTP2Uploads(t *testing.T) {
 					readUpload(w, r)
 				})
 				u := startUploadServer(t, &http.Server{Handler: handler, HTTP2: c.config}, true)
-				assert.Equal(t, map[int]int{c.status: 6}, u.postConcurrently(6, 4<<20))
+				var holders sync.WaitGroup
+				for range 2 {
+					holders.Go(func() {
+						body := io.MultiReader(pause(time.Second), bytes.NewReader(make([]byte, 4<<20)))
+						assert.Equal(t, c.status, u.postBody("/limited", body))
+					})
+				}
+				time.Sleep(uploadRoundTrip / 10) // too short for an upload to finish after the holders time out
+				assert.Equal(t, map[int]int{c.status: 4}, u.postConcurrently(4, 4<<20))
+				holders.Wait()
 			})
 		})
 	}
