@@ -13,7 +13,7 @@ import (
 // An exchange with a member starts with a summary request. The summary travels in a header, as unpadded
 // base64url, and the body is an ACK2 with no entries. A node that can expand the summary responds with
 // its own in place of a delta. Any other node returns the empty response of an ACK2, and the full
-// exchange follows. That includes releases that predate summaries, because they ignore the header.
+// exchange follows. The same happens if a proxy strips the header.
 const summaryHeader = "Gossip-Summary"
 
 // maxSummary keeps the encoded header within 6 KiB, because common proxies reject headers over 8 KiB.
