@@ -214,7 +214,7 @@ func TestClusterFailover(t *testing.T) {
 			}
 			var limiters []*redislimit.Limiter
 			for i := range scaleDown(t, 40) {
-				own := redis.NewClusterClient(&redis.ClusterOptions{Addrs: slices.Clone(c.Options().Addrs), ContextTimeoutEnabled: i%2 == 0, ReadTimeout: hungReadTimeout()})
+				own := redis.NewClusterClient(&redis.ClusterOptions{Addrs: slices.Clone(c.Options().Addrs), ContextTimeoutEnabled: i%2 == 0, ReadTimeout: hungReadTimeout})
 				defer own.Close()
 				limiters = append(limiters, newLimiter(t, own, ratelimit.PerDay(100), redislimit.WithTimeout(500*time.Millisecond)))
 				for !seesUsage(limiters[i]) {
@@ -244,7 +244,7 @@ func TestClusterFailover(t *testing.T) {
 	}
 }
 
-// Since go-redis 9.24, MasterForKey returns an error for the keys of a primary that the cluster has
+// MasterForKey returns an error for the keys of a primary that the cluster has
 // marked as failed. The other cluster tests use a node timeout that is too long for that to happen.
 
 // failFirstNode stops the first node, and waits until the others have marked it as failed.
@@ -369,7 +369,7 @@ func TestClusterWithoutShardsCommand(t *testing.T) {
 }
 
 // When a shard's hostname moves to the new primary, the old primary redirects its clients to the
-// address that they already use. go-redis 9.23 keeps its pipelines on the old connections.
+// address that they already use.
 func TestClusterHostnameMoves(t *testing.T) {
 	parallelUnlessShort(t)
 	const prefix = "{b}:" // a slot of the first node
@@ -408,15 +408,9 @@ func (s *server) pause(t *testing.T) {
 	t.Cleanup(func() { _ = exec.Command("kill", "-CONT", id).Run() })
 }
 
-// hungReadTimeout returns the ReadTimeout for a client whose cluster has a hung node. With go-redis
-// 9.23, the limiter never waits for that timeout. Later versions merge concurrent slot map loads, so
-// it has to.
-func hungReadTimeout() time.Duration {
-	if strings.HasPrefix(redis.Version(), "9.23.") {
-		return time.Hour
-	}
-	return 2 * time.Second
-}
+// hungReadTimeout is the ReadTimeout for a client whose cluster has a hung node. go-redis merges
+// concurrent slot map loads, so the limiter waits this long whenever the client asks that node.
+const hungReadTimeout = 2 * time.Second
 
 // If a cluster node is hung when a limiter starts, single and batched decisions for keys on the
 // other nodes must succeed.
@@ -426,7 +420,7 @@ func TestStartWithHungNode(t *testing.T) {
 	keys := keyPerNode(t, c, "ratelimit:", nodes)
 	nodes[0].pause(t)
 	for i := range 20 { // repeat, because the client tries the nodes in random order
-		options := redis.ClusterOptions{ContextTimeoutEnabled: i%2 == 0, ReadTimeout: hungReadTimeout(), DialTimeout: time.Minute}
+		options := redis.ClusterOptions{ContextTimeoutEnabled: i%2 == 0, ReadTimeout: hungReadTimeout, DialTimeout: time.Minute}
 		for _, n := range nodes {
 			options.Addrs = append(options.Addrs, n.addr)
 		}

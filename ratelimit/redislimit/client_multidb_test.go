@@ -1,8 +1,3 @@
-//go:build multidb
-
-// MultiDBClient requires go-redis 9.24, and .ci/oldest-redis-client compiles the other tests with 9.23.
-// The newest stage of .ci/run sets this file's tag.
-
 package redislimit_test
 
 import (

@@ -3,8 +3,7 @@ package transport
 import "context"
 
 // Await runs f in a new goroutine and waits until it returns or ctx is done. The goroutine is
-// needed because go-redis ignores the context during socket reads by default, and before 9.24, its
-// WithTimeout method drops the client's hooks.
+// needed because go-redis ignores the context during socket reads by default.
 //
 // f may still be running when Await returns an error, so the caller may read what f writes only on
 // success.
