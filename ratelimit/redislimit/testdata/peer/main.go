@@ -1,5 +1,5 @@
 // Command peer acts as one of several servers that share a limit. Package internal/compat/upgrade
-// builds it against the current code and against each release.
+// runs it together with the latest release's copy.
 //
 //	peer ADDRESS KIND KEY ACTION N
 //
@@ -20,26 +20,18 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// limit allows 100 events, and is too slow to refill during a test.
-var limit = ratelimit.Limit{Events: 100, Period: 1000 * time.Hour}
-
-var longTimeout = redislimit.WithTimeout(time.Minute)
-
-var kinds = map[string]func(c redis.Scripter) (ratelimit.Decider, error){
-	"bucket": func(c redis.Scripter) (ratelimit.Decider, error) { return redislimit.New(c, limit, longTimeout) },
-	"fraction": func(c redis.Scripter) (ratelimit.Decider, error) { // the event interval is not a whole number of microseconds
-		return redislimit.New(c, ratelimit.Limit{Events: 97, Period: limit.Period, Burst: limit.Events}, longTimeout)
+var actions = map[string]func(d ratelimit.Decider, key string, n int64) error{
+	"request": request,
+	"charge": func(d ratelimit.Decider, key string, n int64) error {
+		return d.(ratelimit.Charger).Charge(context.Background(), key, n)
 	},
-	"several": func(c redis.Scripter) (ratelimit.Decider, error) {
-		return redislimit.NewMulti(c, []ratelimit.Limit{ratelimit.PerSecond(1000), limit}, longTimeout)
+	"refund": func(d ratelimit.Decider, key string, n int64) error {
+		return d.(ratelimit.Refunder).Refund(context.Background(), key, n)
+	},
+	"refund-oldest": func(d ratelimit.Decider, key string, n int64) error {
+		return d.(*redislimit.Rolling).RefundCharge(context.Background(), key, n, time.Now().Add(-time.Hour))
 	},
 }
-
-// changes holds additional kinds for tests that switch a key between limits. "peer list" omits
-// them.
-var changes = map[string]func(c redis.Scripter) (ratelimit.Decider, error){}
-
-var actions = map[string]func(d ratelimit.Decider, key string, n int64) error{"request": request}
 
 func main() {
 	if os.Args[1] == "list" {
