@@ -61,7 +61,7 @@ func (d *directory) create(name string, source modes) (err error) {
 	if d.Root != nil {
 		return nil
 	}
-	if err := os.Mkdir(name, source.perm(".", 0o700)|0o700); err != nil {
+	if err := os.Mkdir(name, source["."].Perm()|0o700); err != nil {
 		return fmt.Errorf("TO is %q, want a directory, or a new name in an existing one: %w", name, err)
 	}
 	d.Root, err = os.OpenRoot(name)
@@ -120,12 +120,12 @@ func (d *directory) write(name string, data []byte, source modes) error {
 	if err := d.mkdir(path.Dir(name), source); err != nil {
 		return err
 	}
-	perm := source.perm(name, 0o644)
+	perm := source[name].Perm()
 	if old, err := d.Lstat(name); err == nil {
 		if !old.Mode().IsRegular() {
 			return fmt.Errorf("it is %s locally", describeType(old.Mode()))
 		}
-		perm = source.perm(name, old.Mode().Perm()) & (old.Mode() | 0o700)
+		perm &= old.Mode() | 0o700
 	}
 	temporary := path.Join(path.Dir(name), ".sync-"+rand.Text())
 	defer d.Remove(temporary)
@@ -145,20 +145,12 @@ func (d *directory) mkdir(name string, source modes) error {
 	}
 	info, err := d.Lstat(name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return d.Mkdir(name, source.perm(name, 0o755)|0o700)
+		return d.Mkdir(name, source[name].Perm()|0o700)
 	}
 	if err == nil && !info.IsDir() {
 		return fmt.Errorf("%s is %s locally", displayName(name), describeType(info.Mode()))
 	}
 	return err
-}
-
-// perm returns the named entry's permissions, or fallback if the entry is missing.
-func (m modes) perm(name string, fallback fs.FileMode) fs.FileMode {
-	if mode, ok := m[name]; ok {
-		return mode.Perm()
-	}
-	return fallback
 }
 
 // isSpecial reports whether an entry is neither a regular file nor a directory. Such entries are

@@ -159,3 +159,29 @@ func TestServePrintsAddress(t *testing.T) {
 	require.NoError(t, run([]string{"-from", words[len(words)-1], target}, nil, io.Discard, io.Discard))
 	require.Equal(t, files, contents(t, target))
 }
+
+// cutConn closes its connection after the write that contains last.
+type cutConn struct {
+	net.Conn
+	last string
+}
+
+func (c cutConn) Write(p []byte) (int, error) {
+	if strings.Contains(string(p), c.last) {
+		defer c.Close()
+	}
+	return c.Conn.Write(p)
+}
+
+// A file must not be written without its permissions, which follow the contents.
+func TestDisconnectAfterContents(t *testing.T) {
+	source := tempDirWith(t, map[string]string{"key": "private contents"})
+	target := t.TempDir()
+	client, server := net.Pipe()
+	served := make(chan error)
+	go func() { served <- serve(cutConn{server, "private contents"}, source) }()
+	err := pull(func() (net.Conn, error) { return client, nil }, target, io.Discard)
+	require.ErrorIs(t, <-served, io.ErrClosedPipe)
+	require.ErrorContains(t, err, "receiving file permissions")
+	require.Empty(t, contents(t, target))
+}
