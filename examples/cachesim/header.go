@@ -1,178 +1,155 @@
 package main
 
 import (
+	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/distkit/distkit/examples/internal/input"
 )
-
-// findHeader returns the index of the first line that has the named column. A title such as "Requests by
-// key" or a row can contain the name too, so a later match wins only if it is clearly the better header.
-// If the evidence is unclear, that match is returned as the rival. Either index can be -1.
-func findHeader(lines []lineShape, column string) (header, rival int) {
-	header = -1
-	rival = -1
-	for i, line := range lines[:min(len(lines), maxPreamble+1)] {
-		if _, err := findColumn(line.columns, column); err != nil || continuesTable(lines, i) {
-			continue
-		}
-		role := roleHeader
-		if header >= 0 {
-			role = match{earlier: lines[header], between: lines[header+1 : i], line: line, below: lines[i+1:]}.role()
-		}
-		switch {
-		case role == roleHeader:
-			header = i
-			rival = -1
-		case role == roleUnclear && rival < 0:
-			rival = i
-		}
-	}
-	return header, rival
-}
-
-// continuesTable reports whether lines[i] is a row of a table that starts above it.
-func continuesTable(lines []lineShape, i int) bool {
-	line := lines[i]
-	for j, start := range lines[:i] {
-		if start.separator != ' ' && start.separator != line.separator && start.acceptsAll(lines[j+1:]) {
-			return true // the line's own separator belongs to a list inside a column
-		}
-	}
-	if i == 0 {
-		return false
-	}
-	previous := lines[i-1]
-	return line.hasNumbers() && previous.separator == line.separator && previous.accepts(line) && !previous.isPadded()
-}
-
-// match is a line that contains the column's name, below an earlier line that is the best header so far.
-type match struct {
-	earlier, line  lineShape
-	between, below []lineShape
-}
-
-// lineRole is the part that a match plays in the table.
-type lineRole int
 
 const (
-	roleRow lineRole = iota
-	roleHeader
-	roleUnclear
+	maxPreamble = 20              // nonblank lines above a table's header
+	headLines   = 3 * maxPreamble // lines that determine the layout; rows must outnumber the preamble
 )
 
-// role prefers the earlier line, unless it does not fit the rows or the line is clearly a header.
-func (m match) role() lineRole {
-	first := m.line.columns[0]
-	switch {
-	case first != "" && startsWithDigit(first): // an ID, a timestamp or an IP address
-		return roleRow
-	case !m.line.acceptsMost(m.below):
-		return roleRow
-	case !m.earlier.acceptsMost(m.below):
-		if m.mayOmitColumns() && !m.contrastsWithRows() {
-			return roleUnclear
+// layoutByName finds the header, which is the line that has the column's name and as many columns as
+// most of the lines below it. It returns the header's index in head, and fails if two lines qualify.
+func layoutByName(head []input.Line, column, candidates string) (table layout, at int, err error) {
+	at = -1
+	for i, line := range head[:min(len(head), maxPreamble+1)] {
+		l, err := layoutOf(line, column, detectSeparator(head[i:i+1], candidates))
+		isRow := i > 0 && startsWithDigit(line.Text) // an ID, a timestamp or an IP address
+		if err != nil || isRow || !most(head[i+1:], l.fits) {
+			continue
 		}
-		return roleHeader
-	case m.earlier.separator != m.line.separator && !m.earlier.accepts(m.line) && !m.looksLikeRow():
-		return roleHeader // the earlier line fits the rows by accident
-	case m.earlier.separator == ' ' && m.line.separator != ' ':
-		return m.roleBelowWords()
-	}
-	return m.roleBelowSameShape()
-}
-
-// roleBelowWords decides between a title above a delimited table, and a header above keys such as
-// "product|item|43". Both lines fit the rows.
-func (m match) roleBelowWords() lineRole {
-	standsOut := m.contrastsWithRows() || m.startsBlock()
-	isTypicalRow := most(m.below, m.line.sharesValue) || m.sharesValueWithRows() && (m.line.hasNumbers() || m.followsRow())
-	switch {
-	case !standsOut && isTypicalRow:
-		return roleRow
-	case standsOut && !m.looksLikeRow() && !m.line.hasNumbers():
-		return roleHeader
-	}
-	return roleUnclear
-}
-
-// roleBelowSameShape decides between a note that is as wide as the table, and a header. Both lines fit the rows.
-func (m match) roleBelowSameShape() lineRole {
-	// Notes that resemble rows, such as "Period,May", lie between a title and a blank line.
-	endsNotes := m.startsBlock() && m.earlier.line.Number > 1
-	repeatsHeader := slices.Equal(m.line.columns, m.earlier.columns) && !m.earlier.looksLikeNote()
-	if repeatsHeader || m.followsRow() && !m.startsBlock() || m.line.looksLikeNote() || m.line.hasNumbers() {
-		return roleRow
-	}
-
-	// A header can also be a comment or end with an unnamed column, so look for a contrast with the rows.
-	contrasts := m.contrastsWithRows()
-	onlyEarlierIsPadded := m.earlier.isPadded() && !slices.ContainsFunc(m.below, lineShape.isPadded)
-	isPaddedTitle := onlyEarlierIsPadded && len(m.earlier.columns) > 2 && strings.Join(m.earlier.columns[1:], "") == ""
-	switch {
-	case m.followsRow() && !endsNotes: // a blank line could also divide one table
-		return roleUnclear
-	case contrasts && (endsNotes || m.earlier.looksLikeNote()), isPaddedTitle:
-		return roleHeader
-	case contrasts || onlyEarlierIsPadded || endsNotes:
-		return roleUnclear
-	}
-	return roleRow
-}
-
-// contrastsWithRows reports whether every row has a number, but the line has none.
-func (m match) contrastsWithRows() bool {
-	return !m.line.hasNumbers() && all(m.below, func(row lineShape) bool {
-		row.columns = m.line.columnsOf(row)
-		return row.hasNumbers()
-	})
-}
-
-func (m match) sharesValueWithRows() bool { return slices.ContainsFunc(m.below, m.line.sharesValue) }
-
-// looksLikeRow reports whether the line shares a value with a row or follows one. Notes can resemble rows,
-// so following one does not count if the line is also set apart and contrasts with the rows.
-func (m match) looksLikeRow() bool {
-	return m.sharesValueWithRows() || m.followsRow() && !(m.startsBlock() && m.contrastsWithRows())
-}
-
-// followsRow reports whether something that looks like a row lies between the two lines.
-func (m match) followsRow() bool {
-	return slices.ContainsFunc(m.between, func(s lineShape) bool {
-		return m.earlier.accepts(s) && (m.line.accepts(s) || m.line.separator == ' ') && !s.looksLikeNote()
-	})
-}
-
-// startsBlock reports whether a blank line sets the line apart. In a double-spaced file, the line must
-// also contrast with the rows.
-func (m match) startsBlock() bool {
-	previous := m.earlier
-	if len(m.between) > 0 {
-		previous = m.between[len(m.between)-1]
-	}
-	doubleSpaced := len(m.below) > 1 && m.below[0].followsBlank(m.line) && m.below[1].followsBlank(m.below[0])
-	return m.line.followsBlank(previous) && (!doubleSpaced || m.contrastsWithRows())
-}
-
-// mayOmitColumns reports whether the earlier line could head a space-separated table in which only some
-// rows have the last column.
-func (m match) mayOmitColumns() bool {
-	if m.earlier.separator != ' ' {
-		return false
-	}
-	if m.line.separator != ' ' && !m.looksLikeRow() {
-		return false
-	}
-	return slices.ContainsFunc(m.below, m.earlier.accepts)
-}
-
-// guessHeader returns the index of the first line that has the rows' shape, so that the error for an
-// unknown column lists the header's names instead of the words in a title.
-func guessHeader(lines []lineShape) int {
-	for i, line := range lines[:min(len(lines), maxPreamble+1)] {
-		last := lines[len(lines)-1]
-		if line.separator != ' ' && line.accepts(last) && (!line.isPadded() || last.isPadded()) {
-			return i
+		switch {
+		case at < 0, !table.fits(line), isNote(head[at], table, l, head[i+1:]):
+			table = l
+			at = i
+		case !slices.Equal(l.header, table.header):
+			return table, at, line.Errorf("line %.60q could be the header instead of line %d: remove the title, or select the column by number",
+				line.Text, head[at].Number)
 		}
 	}
-	return 0
+	if at >= 0 {
+		return table, at, nil
+	}
+
+	// Use the table's first line, so that the error lists column names instead of a title's words.
+	if last := head[len(head)-1]; isJSON(last.Text) {
+		return table, at, last.Errorf("%w", errJSON)
+	}
+	separator := detectSeparator(head, candidates)
+	at = firstOfTable(head, separator)
+	if table, err = layoutOf(head[at], column, separator); err != nil {
+		return table, at, fmt.Errorf("%w; at most %d lines may precede the header", err, maxPreamble)
+	}
+	if at > maxPreamble || at > 0 && startsWithDigit(head[at].Text) {
+		return table, at, head[at].Errorf("line %.60q is not clearly the header: remove the lines above it", head[at].Text)
+	}
+	return table, at, nil
+}
+
+// isNote reports whether line, which would work as the header of table, is a comment or a sentence
+// above the header of later.
+func isNote(line input.Line, table, later layout, rows []input.Line) bool {
+	names := strings.Join(later.header, " ")
+	contrasts := !hasDigits(names) && allHaveDigits(rows)
+	if isComment(line) {
+		return contrasts || strings.HasSuffix(strings.Join(table.header, " "), names)
+	}
+	return contrasts && table.separator == ' ' && later.separator != ' '
+}
+
+// layoutByNumber returns the layout of most lines in head, and the index of the last line above the
+// rows, or -1. Without a name to look for, it takes a first line that has no digits for the header.
+func layoutByNumber(head []input.Line, column, candidates string) (table layout, at int, err error) {
+	separator := detectSeparator(slices.DeleteFunc(slices.Clone(head), isComment), candidates)
+	at = firstOfTable(head, separator)
+	if at+2 < len(head) && !hasDigits(head[at+1].Text) && allHaveDigits(head[at+2:]) {
+		at++ // skip a title that is as wide as the table
+	}
+	if separator == ' ' { // skip titles that are too short to have the column
+		at += max(0, slices.IndexFunc(head[at:], func(line input.Line) bool {
+			_, err := findColumn(strings.Fields(line.Text), column)
+			return err == nil
+		}))
+	}
+	if isJSON(head[at].Text) {
+		return table, at, head[at].Errorf("%w", errJSON)
+	}
+	table, err = layoutOf(head[at], column, separator)
+	table.ragged = separator == ' '
+	// Below a comment, which may be the header, a line without digits must stand out from the rows.
+	if hasDigits(head[at].Text) || at > 0 && isComment(head[at-1]) && !allHaveDigits(head[at+1:]) {
+		table.header = nil
+		at--
+	}
+	return table, at, err
+}
+
+// layoutOf returns the layout of a table whose header, which may be commented out, is line.
+func layoutOf(line input.Line, column string, separator rune) (l layout, err error) {
+	l.separator = separator
+	if l.header, err = split(strings.TrimPrefix(line.Text, "#"), separator); err == nil {
+		l.width = len(l.header)
+		l.key, err = findColumn(l.header, column)
+	}
+	if err != nil {
+		return l, line.Errorf("%w", err)
+	}
+	return l, nil
+}
+
+// detectSeparator returns the candidate that splits the most lines into equally many columns, or a
+// space if none does so for half of them. On a tie, more columns win.
+func detectSeparator(lines []input.Line, candidates string) rune {
+	separator := ' '
+	bestWidth, bestCount := 1, (len(lines)+1)/2
+	for _, r := range candidates {
+		width, count := commonWidth(lines, r)
+		if count > bestCount || count == bestCount && width > bestWidth {
+			separator = r
+			bestWidth, bestCount = width, count
+		}
+	}
+	return separator
+}
+
+// commonWidth returns the most common number of columns above 1, and how many lines have it.
+func commonWidth(lines []input.Line, separator rune) (width, count int) {
+	counts := map[int]int{}
+	for _, line := range lines {
+		if row, _ := split(line.Text, separator); len(row) > 1 {
+			counts[len(row)]++
+			if counts[len(row)] >= count {
+				width, count = len(row), counts[len(row)]
+			}
+		}
+	}
+	return width, count
+}
+
+// firstOfTable returns the index of the first line that is shaped like a row.
+func firstOfTable(head []input.Line, separator rune) int {
+	l := layout{separator: separator, ragged: separator == ' '}
+	l.width, _ = commonWidth(head, separator)
+	return max(0, slices.IndexFunc(head, func(line input.Line) bool { return !isComment(line) && l.fits(line) }))
+}
+
+func most(lines []input.Line, match func(input.Line) bool) bool {
+	matches := 0
+	for _, line := range lines {
+		if match(line) {
+			matches++
+		}
+	}
+	return 2*matches > len(lines)
+}
+
+func hasDigits(s string) bool { return strings.ContainsAny(s, "0123456789") }
+
+func allHaveDigits(lines []input.Line) bool {
+	return !slices.ContainsFunc(lines, func(line input.Line) bool { return !hasDigits(line.Text) })
 }

@@ -52,7 +52,7 @@ func (w *w3cLog) readDirective(line, column string) (err error) {
 	w.fields = fields
 	w.key = slices.IndexFunc(fields, func(field string) bool { return strings.EqualFold(field, name) })
 	if w.key < 0 {
-		return fmt.Errorf("#Fields line no longer lists %q", name)
+		return fmt.Errorf("#Fields line does not list %q", name)
 	}
 	return nil
 }

@@ -57,7 +57,7 @@ func TestInvalidW3CLogs(t *testing.T) {
 	for _, c := range []struct{ text, flags, want string }{
 		{iis, "", "choose the key with -column"},
 		{iis, "-column url", `-:4: -column is "url", want a number from 1 to 4 or one of ["date" "time" "cs-uri-stem" "sc-status"]`},
-		{iis + reordered, "-column 4", `-:7: #Fields line no longer lists "sc-status"`},
+		{iis + reordered, "-column 4", `-:7: #Fields line does not list "sc-status"`},
 		{iis + "2026-05-01 10:00:02 /a b 200\n", "-column 3", "has 5 columns, want 4 like the #Fields line"},
 	} {
 		assert.ErrorContains(t, run(strings.Fields(c.flags+" -"), strings.NewReader(c.text), io.Discard, io.Discard), c.want)
