@@ -4,7 +4,7 @@
 //
 //	go test ./internal/curves/...                              # CI's points, except the expensive ones
 //	DISTKIT_LONG_TESTS=1 go test ./internal/curves/...         # all of CI's points
-//	go test ./internal/curves/... -v -timeout 2h -whole        # all points, plus the previous release
+//	go test ./internal/curves/... -v -timeout 2h -whole        # all points, plus the latest release
 //	go test ./internal/curves/... -timeout 2h -update          # update the stored results
 //	go test ./internal/curves/... -timeout 2h -whole -update   # also redraw the plots
 //
@@ -26,6 +26,6 @@
 // accept a change, run with -update and commit the file with the code, so that the diff shows its
 // effect under load.
 //
-// With -whole, the tests are also built against the previous release, or the commit given by
-// -release. Files that use newer APIs need a "//go:build !release" constraint.
+// With -whole, each test also runs in the latest release, or the commit given by -release. That commit uses
+// its own copy of the scenario, so the results are comparable only if the scenario has not changed.
 package curves

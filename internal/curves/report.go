@@ -29,10 +29,11 @@ func (c Curve) table(lines []programResults, baseline []result) string {
 	fmt.Fprintln(rows, "load\tprogram\tgoodput\tfailed\twait\topen\tbusy\tsockets\tcalls\trecovery\tbreaks")
 	for i := range baseline {
 		for _, l := range lines {
-			if l.results == nil {
+			at := slices.IndexFunc(l.results, func(r result) bool { return r.Load == baseline[i].Load })
+			if at < 0 { // a past release can lack the point, or the whole scenario
 				continue
 			}
-			r := l.results[i]
+			r := l.results[at]
 			var broken []string
 			for _, f := range c.violations(r, baseline[i]) {
 				broken = append(broken, string(f.rule))
