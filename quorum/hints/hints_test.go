@@ -137,14 +137,13 @@ func TestInvalidOpenAndPutArguments(t *testing.T) {
 	require.NoError(t, os.WriteFile(file, nil, 0o600))
 	_, err = hints.Open(file)
 	require.Error(t, err)
-	require.ErrorContains(t, hints.NewMemory(100).Put(hints.Hint{Key: "k"}), `hint for key "k" has no owner`)
-	require.ErrorContains(t, open(t, t.TempDir()).Put(hints.Hint{Key: "k"}), `hint for key "k" has no owner`)
+	require.ErrorContains(t, hints.NewMemory(100).Put(hints.Hint{Key: "k"}), "hint has no owner")
+	require.ErrorContains(t, open(t, t.TempDir()).Put(hints.Hint{Key: "k"}), "hint has no owner")
 }
 
-// Owners and keys can come from a request, whose sender sees the error.
+// Owners can come from a request, whose sender sees the error.
 func TestErrorsWithLongNames(t *testing.T) {
 	long := strings.Repeat("x", 1000)
 	l := open(t, t.TempDir(), hints.WithKnownOwner(func(string) bool { return false }))
 	require.ErrorContains(t, l.Put(hints.Hint{Owner: long}), `owner "`+long[:100]+`" was rejected`)
-	require.ErrorContains(t, l.Put(hints.Hint{Key: long}), `key "`+long[:100]+`" has no owner`)
 }

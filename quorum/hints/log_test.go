@@ -2,6 +2,13 @@ package hints_test
 
 import (
 	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"slices"
 	"sync"
 	"testing"
 
@@ -80,4 +87,87 @@ func TestLogConcurrentUse(t *testing.T) {
 	require.EqualValues(t, 240, s.Stored)
 	require.EqualValues(t, 240, int(s.Delivered)+s.Hints)
 	require.NoError(t, l.Close())
+}
+
+func TestOpenLockedDirectory(t *testing.T) {
+	if !slices.Contains([]string{"linux", "darwin", "windows"}, runtime.GOOS) {
+		t.Skip("this system may have no locks")
+	}
+	dir := t.TempDir()
+	first := open(t, dir)
+	put(t, first, "a", "before", "v")
+	for range 2 { // a failed attempt must not release the lock
+		_, err := hints.Open(dir)
+		require.ErrorIs(t, err, hints.ErrLocked)
+		require.ErrorContains(t, err, dir)
+		_ = os.Remove(filepath.Join(dir, "lock")) // nor must deleting the file
+	}
+	put(t, first, "a", "after", "v")
+	require.NoError(t, first.Close())
+	require.Equal(t, "before=v after=v", keys(open(t, dir), "a"))
+}
+
+// Another process holds the lock until it is killed, and its hints are then delivered.
+func TestLockAcrossProcesses(t *testing.T) {
+	if dir := os.Getenv("HINTS_LOCK_DIR"); dir != "" {
+		put(t, open(t, dir), "a", "k", "v")
+		fmt.Println("locked")
+		_, _ = io.Copy(io.Discard, os.Stdin)
+		return
+	}
+	if !slices.Contains([]string{"linux", "darwin", "windows"}, runtime.GOOS) {
+		t.Skip("this system may have no locks")
+	}
+	dir := t.TempDir()
+	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestLockAcrossProcesses$")
+	child.Env = append(os.Environ(), "HINTS_LOCK_DIR="+dir)
+	_, err := child.StdinPipe()
+	require.NoError(t, err)
+	out, err := child.StdoutPipe()
+	require.NoError(t, err)
+	require.NoError(t, child.Start())
+	_, err = fmt.Fscanf(out, "locked\n")
+	require.NoError(t, err)
+
+	_, err = hints.Open(dir)
+	require.ErrorIs(t, err, hints.ErrLocked)
+	require.NoError(t, child.Process.Kill())
+	require.Error(t, child.Wait())
+	require.Equal(t, "k=v", keys(open(t, dir), "a"))
+}
+
+func TestFileModes(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("Windows has no file modes")
+	}
+	dir := filepath.Join(t.TempDir(), "hints")
+	requireMode := func(name string, want fs.FileMode) {
+		t.Helper()
+		info, err := os.Stat(filepath.Join(dir, name))
+		require.NoError(t, err)
+		require.Equal(t, want, info.Mode().Perm(), name)
+	}
+	l := open(t, dir)
+	for _, owner := range []string{"a", "a", "b"} {
+		put(t, l, owner, "k", "v")
+	}
+	require.NoError(t, l.Done("a", 1))
+	require.NoError(t, l.Done("b", 3))
+	require.NoError(t, l.Close())
+	requireMode(".", 0o700)
+	names := files(t, dir)
+	require.Len(t, names, 3, "want a segment, its .done file and a .next file")
+	for _, name := range names {
+		requireMode(name, 0o600)
+		require.NoError(t, os.Chmod(filepath.Join(dir, name), 0o644))
+	}
+
+	// Open restricts the log's existing files, and leaves others alone.
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "README"), nil, 0o600))
+	require.NoError(t, os.Chmod(filepath.Join(dir, "README"), 0o644))
+	open(t, dir)
+	for _, name := range names {
+		requireMode(name, 0o600)
+	}
+	requireMode("README", 0o644)
 }

@@ -13,7 +13,7 @@ func (l *Log) saveNextID() error {
 	if name == l.nextFile {
 		return nil
 	}
-	f, err := os.Create(filepath.Join(l.dir, name))
+	f, err := os.OpenFile(filepath.Join(l.dir, name), os.O_WRONLY|os.O_CREATE, 0o600)
 	if err != nil {
 		return err
 	}
