@@ -85,7 +85,7 @@ func TestCallbackPanicInBackupRead(t *testing.T) {
 func TestHedgedReadFailoverAfterGoexit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCoordinator(t, 3, 2, 2, quorum.WithHedge(quorum.Hedge{}))
-		res, err := quorum.Read(t.Context(), c, abc, quorum.Op[string]{Call: func(_ context.Context, t quorum.Target) (string, error) {
+		res, err := quorum.Read(t.Context(), c, abc, quorum.Op[string]{Merge: keepFirst[string], Call: func(_ context.Context, t quorum.Target) (string, error) {
 			if t.Node == "a" {
 				exit()
 			}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/quorum"
+	"github.com/distkit/distkit/quorum/expr"
 	"github.com/stretchr/testify/require"
 )
 
@@ -80,7 +81,7 @@ func TestNoHintDoesNotAcknowledgeBatch(t *testing.T) {
 func TestFailedNestedReadIsNotReply(t *testing.T) {
 	c, err := quorum.New(2, 2, 2)
 	require.NoError(t, err)
-	_, err = quorum.Read(t.Context(), c, []string{"eu", "us"}, quorum.Op[string]{Call: func(_ context.Context, to quorum.Target) (string, error) {
+	_, err = quorum.Read(t.Context(), c, []string{"eu", "us"}, quorum.Op[string]{Merge: keepFirst[string], Call: func(_ context.Context, to quorum.Target) (string, error) {
 		if to.Node == "us" {
 			return "", &quorum.Error{Op: "read", Failed: []quorum.NodeError{{Node: "d", Err: quorum.ErrNoHint}}}
 		}
@@ -94,7 +95,7 @@ func TestFailedNestedReadIsNotReply(t *testing.T) {
 func TestFallbackReportsNoHintFromNestedRead(t *testing.T) {
 	c, err := quorum.New(2, 2, 2, quorum.WithSloppy(1), quorum.WithHealth(func(node string) bool { return node != "us" }))
 	require.NoError(t, err)
-	_, err = quorum.Read(t.Context(), c, []string{"eu", "us", "asia"}, quorum.Op[string]{Call: func(_ context.Context, to quorum.Target) (string, error) {
+	_, err = quorum.Read(t.Context(), c, []string{"eu", "us", "asia"}, quorum.Op[string]{Merge: keepFirst[string], Call: func(_ context.Context, to quorum.Target) (string, error) {
 		if to.Node != to.Owner {
 			return "", &quorum.Error{Op: "read", Failed: []quorum.NodeError{{Node: "d", Err: quorum.ErrNoHint}}}
 		}
@@ -148,7 +149,7 @@ func TestSloppyReadWithoutHints(t *testing.T) {
 func TestAbsentValues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCoordinator(t, 3, 2, 2, quorum.WithSloppy(2), quorum.WithHealth(newCluster().down(abc...)))
-		op := quorum.Op[int]{Call: func(context.Context, quorum.Target) (int, error) { return 0, nil }}
+		op := quorum.Op[int]{Merge: keepFirst[int], Call: func(context.Context, quorum.Target) (int, error) { return 0, nil }}
 		_, err := quorum.Read(t.Context(), c, abcde, op)
 		require.ErrorIs(t, err, quorum.ErrNoHint)
 		op.Absent = func(v int) bool { return v < 0 }
@@ -280,7 +281,7 @@ func TestUnlimitedFallbacks(t *testing.T) {
 		for _, r := range []int{1, 2} {
 			c := newCoordinator(t, 3, r, 2, quorum.WithSloppy(math.MaxInt))
 			prefs := append(strings.Fields("a b c"), "d", "e")
-			_, err := quorum.Read(t.Context(), c, prefs, quorum.Op[int]{Call: func(context.Context, quorum.Target) (int, error) { return 1, nil }})
+			_, err := quorum.Read(t.Context(), c, prefs, quorum.Op[int]{Merge: keepFirst[int], Call: func(context.Context, quorum.Target) (int, error) { return 1, nil }})
 			require.NoError(t, err)
 			receipt, err := quorum.Write(t.Context(), c, prefs, quorum.WriteOp{Call: func(_ context.Context, target quorum.Target) error {
 				if target.Node < "c" {
@@ -375,4 +376,44 @@ func TestReassignedFallbackCountsOnce(t *testing.T) {
 		require.Empty(t, s.missed)
 		closeAndCheck(t, c)
 	})
+}
+
+// A write that only fallbacks hold is lost when its hints expire.
+func TestSloppyWriteNeedsOneOwner(t *testing.T) {
+	prefs := []string{"a", "b", "c", "d", "e", "f"}
+	zones := quorum.WithZones(func(string) string { return "here" })
+	majority := expr.Majority(expr.Node("a"), expr.Node("b"), expr.Node("c"))
+	majorities, err := expr.NewSystem(majority, majority)
+	require.NoError(t, err)
+	for name, tc := range map[string]struct {
+		opt        quorum.Option
+		needsOwner bool
+	}{
+		"W = 2":        {zones, true},
+		"LOCAL_QUORUM": {quorum.WithWriteLevel(quorum.InZone("here", quorum.Majority())), true},
+		"system":       {quorum.WithSystem(majorities), true},
+		"ANY":          {quorum.WithWriteLevel(quorum.One()), false},
+		"LOCAL_ONE":    {quorum.WithWriteLevel(quorum.InZone("here", quorum.One())), false},
+		"pw = 0":       {quorum.WithPrimaries(0, 0), false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newCluster()
+				c := derive(t, newCoordinator(t, 3, 2, 2, quorum.WithSloppy(3), zones), tc.opt)
+				s.fault["a"], s.fault["b"] = errBoom, errBoom
+				_, err := quorum.Write(t.Context(), c, prefs, quorum.WriteOp{Call: s.writeOp().Call})
+				require.NoError(t, err, "one owner is up")
+				synctest.Wait()
+
+				s.fault["c"] = errBoom
+				_, err = quorum.Write(t.Context(), c, prefs, quorum.WriteOp{Call: s.writeOp().Call})
+				if tc.needsOwner {
+					require.ErrorIs(t, err, quorum.ErrNoQuorum)
+				} else {
+					require.NoError(t, err)
+				}
+				closeAndCheck(t, c)
+			})
+		})
+	}
 }

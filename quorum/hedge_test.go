@@ -50,7 +50,7 @@ func TestHedgeReducesTailLatency(t *testing.T) {
 			n := [2]int{100, reads}[i]
 			for range n {
 				start := time.Now()
-				_, err := quorum.Read(t.Context(), c, abc, quorum.Op[int]{Call: call})
+				_, err := quorum.Read(t.Context(), c, abc, quorum.Op[int]{Merge: keepFirst[int], Call: call})
 				require.NoError(t, err)
 				times[i] = append(times[i], time.Since(start))
 				synctest.Wait()
@@ -195,7 +195,7 @@ func TestHedgeTargets(t *testing.T) {
 
 				start := time.Now()
 				var stalled atomic.Bool
-				_, err := quorum.Read(t.Context(), c, prefs, quorum.Op[int]{Call: func(ctx context.Context, to quorum.Target) (int, error) {
+				_, err := quorum.Read(t.Context(), c, prefs, quorum.Op[int]{Merge: keepFirst[int], Call: func(ctx context.Context, to quorum.Target) (int, error) {
 					if time.Since(start) > 0 {
 						time.Sleep(latency)
 					} else if strings.HasPrefix(to.Node, test.zone) && !stalled.Swap(true) {
@@ -304,7 +304,7 @@ func TestHedgeMaxAppliesToFirstRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCoordinator(t, 3, 1, 3, quorum.WithHedge(quorum.Hedge{Max: 20 * ms}))
 		start := time.Now()
-		_, err := quorum.Read(t.Context(), c, abc, quorum.Op[string]{Call: func(ctx context.Context, target quorum.Target) (string, error) {
+		_, err := quorum.Read(t.Context(), c, abc, quorum.Op[string]{Merge: keepFirst[string], Call: func(ctx context.Context, target quorum.Target) (string, error) {
 			if target.Node == "a" {
 				<-ctx.Done()
 				return "", ctx.Err()
@@ -324,7 +324,7 @@ func TestHedgeBudgetAfterColdStart(t *testing.T) {
 		c := newCoordinator(t, 3, 1, 3, quorum.WithHedge(quorum.Hedge{Max: time.Minute}))
 		read := func() {
 			var calls atomic.Int32
-			quorum.Read(t.Context(), c, abc, quorum.Op[int]{Call: func(ctx context.Context, _ quorum.Target) (int, error) {
+			quorum.Read(t.Context(), c, abc, quorum.Op[int]{Merge: keepFirst[int], Call: func(ctx context.Context, _ quorum.Target) (int, error) {
 				if calls.Add(1) == 1 {
 					<-ctx.Done()
 				}

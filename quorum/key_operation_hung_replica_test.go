@@ -48,7 +48,7 @@ func TestHealthyQuorumWithHungReplicas(t *testing.T) {
 							if x.write {
 								_, err = quorum.Write(ctx, c, abcde, quorum.WriteOp{Call: call})
 							} else {
-								_, err = quorum.Read(ctx, c, abcde, quorum.Op[int]{Call: func(ctx context.Context, t quorum.Target) (int, error) {
+								_, err = quorum.Read(ctx, c, abcde, quorum.Op[int]{Merge: keepFirst[int], Call: func(ctx context.Context, t quorum.Target) (int, error) {
 									return 1, call(ctx, t)
 								}})
 							}

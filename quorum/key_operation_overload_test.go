@@ -44,7 +44,7 @@ func requestWithin(timeout time.Duration, c *quorum.Coordinator, write bool, del
 		_, err := quorum.Write(ctx, c, abcde, quorum.WriteOp{Call: call})
 		return err
 	}
-	_, err := quorum.Read(ctx, c, abcde, quorum.Op[int]{Call: func(ctx context.Context, t quorum.Target) (int, error) {
+	_, err := quorum.Read(ctx, c, abcde, quorum.Op[int]{Merge: keepFirst[int], Call: func(ctx context.Context, t quorum.Target) (int, error) {
 		return 1, call(ctx, t)
 	}})
 	return err

@@ -26,7 +26,7 @@ func TestPooledReadsPreserveResults(t *testing.T) {
 			results := make([]quorum.Result[int], reads)
 			for i := range reads {
 				ctx := context.WithValue(t.Context(), key{}, i)
-				res, err := quorum.Read(ctx, c, abc, quorum.Op[int]{Call: func(ctx context.Context, target quorum.Target) (int, error) {
+				res, err := quorum.Read(ctx, c, abc, quorum.Op[int]{Merge: keepFirst[int], Call: func(ctx context.Context, target quorum.Target) (int, error) {
 					if ctx.Value(key{}) != i {
 						t.Errorf("read %d of worker %d: context value = %v", i, worker, ctx.Value(key{}))
 					}
@@ -42,7 +42,7 @@ func TestPooledReadsPreserveResults(t *testing.T) {
 					t.Error(err)
 				}
 				results[i] = res
-				other, err := quorum.Read(ctx, c, abc, quorum.Op[string]{Call: func(context.Context, quorum.Target) (string, error) { return "x", nil }})
+				other, err := quorum.Read(ctx, c, abc, quorum.Op[string]{Merge: keepFirst[string], Call: func(context.Context, quorum.Target) (string, error) { return "x", nil }})
 				if err != nil || other.Value != "x" {
 					t.Error(other, err)
 				}
@@ -81,7 +81,7 @@ func TestOperationReuseRace(t *testing.T) {
 	prefs := nodeNames(replicas)
 	write := func(context.Context, quorum.Target) error { return nil }
 	for range 3000 {
-		_, err := quorum.Read(t.Context(), c, prefs, quorum.Op[int]{Call: instantRead})
+		_, err := quorum.Read(t.Context(), c, prefs, quorum.Op[int]{Merge: keepFirst[int], Call: instantRead})
 		require.NoError(t, err)
 		_, err = quorum.Write(t.Context(), c, prefs, quorum.WriteOp{Call: write})
 		require.NoError(t, err)
@@ -95,7 +95,7 @@ func TestReadAcrossSynctestBubbles(t *testing.T) {
 	require.NoError(t, err)
 	read := func(t *testing.T) {
 		for range 20 {
-			res, err := quorum.Read(t.Context(), c, abc, quorum.Op[int]{Call: instantRead})
+			res, err := quorum.Read(t.Context(), c, abc, quorum.Op[int]{Merge: keepFirst[int], Call: instantRead})
 			require.NoError(t, err)
 			require.Equal(t, 1, res.Value)
 		}
@@ -116,7 +116,7 @@ func TestAllocations(t *testing.T) {
 		c := newCoordinator(t, x.n, x.r, 1)
 		prefs := nodeNames(x.n)
 		got := testing.AllocsPerRun(200, func() {
-			if _, err := quorum.Read(context.Background(), c, prefs, quorum.Op[int]{Call: instantRead}); err != nil {
+			if _, err := quorum.Read(context.Background(), c, prefs, quorum.Op[int]{Merge: keepFirst[int], Call: instantRead}); err != nil {
 				t.Fatal(err)
 			}
 		})

@@ -155,6 +155,7 @@ func TestStreamFromFallbackWithoutHint(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 			defer cancel()
 			_, err := quorum.Read(ctx, c, abc, quorum.Op[context.Context]{
+				Merge:  keepFirst[context.Context],
 				Stream: true,
 				Call: func(ctx context.Context, target quorum.Target) (context.Context, error) {
 					if target.Node == "a" || target.Node == "b" && r == 1 {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/quorum"
+	"github.com/distkit/distkit/quorum/expr"
 	"github.com/stretchr/testify/require"
 )
 
@@ -51,19 +52,6 @@ func TestReadDiscardsUnusedValues(t *testing.T) {
 		_, err = quorum.Read(t.Context(), c, abc, s.op())
 		require.ErrorIs(t, err, quorum.ErrNoQuorum)
 		require.Equal(t, []int{3, 1}, s.discards, "a failed read must discard the values it received")
-		closeAndCheck(t, c)
-	})
-}
-
-func TestReadFirstReplyWithoutMerge(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newCluster()
-		s.delay = map[string]time.Duration{"a": 3 * ms, "b": 1 * ms, "c": 9 * ms}
-		s.value = map[string]int{"a": 1, "b": 2, "c": 3}
-		c := newCoordinator(t, 3, 2, 2)
-		res, err := quorum.Read(t.Context(), c, abc, quorum.Op[int]{Call: s.serve})
-		require.NoError(t, err)
-		require.Equal(t, 2, res.Value)
 		closeAndCheck(t, c)
 	})
 }
@@ -183,7 +171,7 @@ func derive(t *testing.T, c *quorum.Coordinator, opts ...quorum.Option) *quorum.
 func TestReplicaCallPanicOrGoexit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCoordinator(t, 3, 2, 2, quorum.WithSloppy(1))
-		op := quorum.Op[int]{Call: func(_ context.Context, t quorum.Target) (int, error) {
+		op := quorum.Op[int]{Merge: keepFirst[int], Call: func(_ context.Context, t quorum.Target) (int, error) {
 			switch t.Node {
 			case "a":
 				panic("ouch")
@@ -203,4 +191,56 @@ func TestReplicaCallPanicOrGoexit(t *testing.T) {
 		synctest.Wait()
 		closeAndCheck(t, c)
 	})
+}
+
+// Without Merge, a read must fail or return a reply that meets the level by itself. Only replica c is
+// in the local zone and up to date, and it responds last.
+func TestReadWithoutMerge(t *testing.T) {
+	zones := quorum.WithZones(func(node string) string { return map[string]string{"a": "far", "b": "far", "c": "here"}[node] })
+	level := quorum.WithReadLevel
+	system := func(reads, writes string) quorum.Option {
+		r, err := expr.Parse(reads)
+		require.NoError(t, err)
+		w, err := expr.Parse(writes)
+		require.NoError(t, err)
+		s, err := expr.NewSystem(r, w)
+		require.NoError(t, err)
+		return quorum.WithSystem(s)
+	}
+	const rejected = 0
+	for name, tc := range map[string]struct {
+		opts []quorum.Option
+		want int
+	}{
+		"R = 2":            {nil, rejected},
+		"All":              {[]quorum.Option{level(quorum.All())}, rejected},
+		"each zone":        {[]quorum.Option{level(quorum.EachZone(quorum.One()))}, rejected},
+		"two zones":        {[]quorum.Option{level(quorum.SomeZones(2, quorum.One()))}, rejected},
+		"two owners":       {[]quorum.Option{level(quorum.One()), quorum.WithPrimaries(2, 0)}, rejected},
+		"leader or others": {[]quorum.Option{system("c + a*b", "c*(a + b)")}, rejected},
+		"ONE":              {[]quorum.Option{level(quorum.One())}, 1},
+		"one owner":        {[]quorum.Option{level(quorum.One()), quorum.WithPrimaries(1, 0)}, 1},
+		"any zone":         {[]quorum.Option{level(quorum.SomeZones(1, quorum.One()))}, 1},
+		"read any node":    {[]quorum.Option{system("a + b + c", "a*b*c")}, 1},
+		"LOCAL_ONE":        {[]quorum.Option{level(quorum.InZone("here", quorum.One()))}, 3},
+		"read the leader":  {[]quorum.Option{system("c", "c*(a + b)")}, 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newCluster()
+				s.value = map[string]int{"a": 1, "b": 2, "c": 3}
+				s.delay = map[string]time.Duration{"a": ms, "b": 2 * ms, "c": 3 * ms}
+				c := derive(t, newCoordinator(t, 3, 2, 2, zones), tc.opts...)
+				res, err := quorum.Read(t.Context(), c, abc, quorum.Op[int]{Call: s.serve})
+				closeAndCheck(t, c)
+				if tc.want == rejected {
+					require.ErrorContains(t, err, "Op.Merge must not be nil")
+					require.Empty(t, s.targets())
+				} else {
+					require.NoError(t, err)
+					require.Equal(t, tc.want, res.Value)
+				}
+			})
+		})
+	}
 }

@@ -22,7 +22,7 @@ func TestStatsFresh(t *testing.T) {
 				return err
 			}})
 			require.NoError(t, err)
-			_, err = quorum.Read(t.Context(), c, abc, quorum.Op[int]{Call: call})
+			_, err = quorum.Read(t.Context(), c, abc, quorum.Op[int]{Merge: keepFirst[int], Call: call})
 			require.NoError(t, err)
 		}
 		s := c.Stats()
