@@ -122,7 +122,7 @@ func TestOldCheckpoints(t *testing.T) {
 	p := publishLog(t, 1, 100, 256, 256, 90)
 	require.NoDirExists(t, filepath.Join(p.public, "tile/0/000.p"))
 	require.DirExists(t, filepath.Join(p.public, "tile/0/001.p"))
-	p.Server = httptest.NewServer(newServer(os.DirFS(p.public)))
+	p.Server = httptest.NewServer(newServer(os.DirFS(p.public), testToken))
 	defer p.Close()
 	for _, signed := range p.heads {
 		require.NoError(t, os.WriteFile(filepath.Join(p.public, "checkpoint"), []byte(signed), 0o644))
