@@ -314,7 +314,7 @@ func (c *Cluster) Ring() *ring.Ring {
 }
 
 // AwaitAgreement waits until all running nodes have the same ring and have correctly detected which
-// nodes they can reach.
+// nodes they can reach. If that is all of them, it also waits until empty nodes are refilled.
 func (c *Cluster) AwaitAgreement(ctx context.Context) error {
 	return await(ctx, "the nodes do not agree on which are up", c.agree)
 }
@@ -346,6 +346,9 @@ func (c *Cluster) agree() bool {
 			if n.Members().Up(m.ID) != up {
 				return false
 			}
+		}
+		if s := n.State(); s.Refilling && len(s.Up) == len(c.Members()) {
+			return false
 		}
 	}
 	return true

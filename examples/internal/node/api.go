@@ -73,7 +73,7 @@ func (n *Node) serveKey(r *request) (body []byte, err error) {
 var errMethod = errors.New("want GET, PUT or DELETE")
 
 // coordinator returns the quorum coordinator for a request. The r and w query parameters override
-// the quorum sizes, and strict=1 counts only responses from owners.
+// the quorum sizes, and strict overrides whether only responses from owners count.
 func (n *Node) coordinator(r *http.Request) (*quorum.Coordinator, error) {
 	if r.URL.RawQuery == "" {
 		return n.quorum, nil
@@ -103,7 +103,10 @@ func (n *Node) coordinator(r *http.Request) (*quorum.Coordinator, error) {
 	if strict != "" && strict != "0" && strict != "1" {
 		return nil, badRequest{fmt.Errorf("strict is %.100q, want 0 or 1", strict)}
 	}
-	if strict == "1" || n.Strict {
+	switch {
+	case strict == "0" && n.Strict:
+		opts = append(opts, quorum.WithPrimaries(0, 1))
+	case strict == "1" || n.Strict:
 		opts = append(opts, quorum.WithPrimaries(reads, writes))
 	}
 	return n.quorum.With(opts...)

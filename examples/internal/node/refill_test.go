@@ -4,11 +4,15 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
+	"path/filepath"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/distkit/distkit/examples/internal/wire"
 	"github.com/distkit/distkit/merkle"
+	"github.com/distkit/distkit/vclock"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -95,20 +99,63 @@ func TestRefillWithOnlyEmptyPeers(t *testing.T) {
 	})
 }
 
-// Syncing with one up-to-date owner is enough, even if the third owner is down.
+// After an ordinary restart, syncing with one up-to-date owner is enough, even if the third owner is down.
 func TestRefillWithOwnerDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, client := startGroup(t, defaultSettings)
 		g.write(client, 100)
-		g.awaitCaughtUp()
-		held := g.nodes[victim].Tree().Len()
-		g.kill("node-1")
 		g.kill(victim)
-		g.wipe(victim)
+		g.kill("node-1")
 		n := g.restart(victim)
 		require.Eventually(t, func() bool { return !n.State().Stale }, time.Minute, time.Millisecond)
-		assert.Equal(t, held, n.Tree().Len())
 	})
+}
+
+// Two owners acknowledge writes that the third misses without noticing. One of them then loses its
+// data, and the other stops. Reads must fail instead of missing the writes, and removing the stopped
+// owner must not count as safe.
+func TestReadsDuringRefill(t *testing.T) {
+	for _, lost := range []string{"", dataDir} {
+		synctest.Test(t, func(t *testing.T) {
+			s := defaultSettings
+			s.Strict = true
+			s.RepairEvery = time.Hour
+			g, client := startGroup(t, s)
+			keys := g.keysOf("node-1", "node-2")[:10]
+			g.dropPuts("node-2")
+			require.Equal(t, 10, g.acknowledged("node-1", keys))
+			g.kill("node-1")
+			g.kill(victim)
+			require.NoError(t, os.RemoveAll(filepath.Join(g.dir, victim, lost)))
+			g.dropPuts()
+
+			for range 2 { // the second start finds data files
+				n := g.restart(victim)
+				time.Sleep(10 * time.Second)
+				assert.True(t, n.State().Stale)
+				for _, key := range keys {
+					_, err := client.Get(t.Context(), key, vclock.Clock{})
+					require.Equal(t, http.StatusServiceUnavailable, wire.Status(err), "%s: %v", key, err)
+				}
+				_, err := g.nodes["node-2"].Remove(t.Context(), "node-1", nil)
+				require.ErrorIs(t, err, ErrUnsafe)
+				g.stop(victim)
+			}
+
+			g.restart(victim)
+			g.restart("node-1")
+			g.awaitCaughtUp()
+			g.kill("node-1")
+			g.stop(victim)
+			g.restart(victim)
+			time.Sleep(time.Second)
+			for _, key := range keys {
+				found, err := client.Get(t.Context(), key, vclock.Clock{})
+				require.NoError(t, err, key)
+				assert.Len(t, found.Values, 1, key)
+			}
+		})
+	}
 }
 
 // A wiped node refills, or first catches up if it has missed a purge. Either way, it must count its

@@ -61,15 +61,16 @@ func (n *Node) Repairs() wire.RepairStats {
 func (n *Node) State() wire.State {
 	epochs := n.purgeEpochs.get()
 	s := wire.State{
-		Node:    n.name,
-		Ring:    wire.FingerprintName(n.members.Ring()),
-		Up:      append(n.upOthers(), n.name),
-		Keys:    n.rows.snapshot().Len(),
-		Hints:   n.Hints(),
-		Repairs: n.Repairs(),
-		Epoch:   epochs.committed,
-		Stale:   epochs.stale() || !n.refilled.Load(),
-		Change:  n.changeState(),
+		Node:      n.name,
+		Ring:      wire.FingerprintName(n.members.Ring()),
+		Up:        append(n.upOthers(), n.name),
+		Keys:      n.rows.snapshot().Len(),
+		Hints:     n.Hints(),
+		Repairs:   n.Repairs(),
+		Epoch:     epochs.committed,
+		Stale:     epochs.stale() || !n.isRefilled(),
+		Refilling: n.startedEmpty && !n.isRefilled(),
+		Change:    n.changeState(),
 	}
 	slices.Sort(s.Up)
 	return s

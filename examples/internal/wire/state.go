@@ -11,9 +11,10 @@ type State struct {
 	Hints   int         `json:"hints"` // hints held for other nodes
 	Repairs RepairStats `json:"repairs"`
 
-	Epoch  uint64  `json:"epoch"`            // latest committed purge epoch known to the node
-	Stale  bool    `json:"stale"`            // the node may lack data: it just started, or its data predates Epoch
-	Change *Change `json:"change,omitempty"` // the ring change in progress, if any
+	Epoch     uint64  `json:"epoch"`               // latest committed purge epoch known to the node
+	Stale     bool    `json:"stale"`               // the node may lack data: it just started, or its data predates Epoch
+	Refilling bool    `json:"refilling,omitempty"` // the node started empty, and answers no reads until it has synced
+	Change    *Change `json:"change,omitempty"`    // the ring change in progress, if any
 }
 
 // Change is one node's view of a ring change.
