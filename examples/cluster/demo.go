@@ -53,7 +53,8 @@ func (o options) runDemo(ctx context.Context, out io.Writer) (err error) {
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	s := o.settings
 	f := newFleet(dir, nodeCount, zoneCount, "-n", fmt.Sprint(s.N), "-r", fmt.Sprint(s.R), "-w", fmt.Sprint(s.W),
-		"-fsync", string(s.Fsync), "-repair-every", s.RepairEvery.String(), "-hint-rate", fmt.Sprint(s.HintRate), "-pause", o.pause.String())
+		"-fsync", string(s.Fsync), "-repair-every", s.RepairEvery.String(), "-hint-rate", fmt.Sprint(s.HintRate), "-pause", o.pause.String(),
+		fmt.Sprint("-sloppy=", !s.Strict))
 	defer func() { err = errors.Join(err, f.close()) }()
 	d := &demo{fleet: f, out: out, stepDuration: o.duration / 5}
 	fmt.Fprintf(out, "distkit cluster: %d processes in %d zones, N=%d R=%d W=%d, memberlist, bbolt, fsync %s\n",

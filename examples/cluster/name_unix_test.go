@@ -9,22 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distkit/distkit/examples/internal/wire"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
-
-// callAPI sends a request for a key as curl would, and returns the status.
-func callAPI(t *testing.T, method, addr, key string) int {
-	t.Helper()
-	req, err := http.NewRequestWithContext(t.Context(), method, "http://"+addr+"/v1/kv/"+key, strings.NewReader("value"))
-	require.NoError(t, err)
-	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
-	require.NoError(t, err)
-	_, err = wire.ReadBody(resp)
-	require.NoError(t, err)
-	return resp.StatusCode
-}
 
 // A node that takes over the name and ports of another cluster's node must exchange no data with
 // that cluster. After Ctrl-C, the cluster contacts it by gossip. After SIGKILL, the cluster
@@ -43,7 +30,8 @@ func TestPortsReusedByAnotherCluster(t *testing.T) {
 				require.NoError(t, red.start(t.Context(), name))
 			}
 			require.NoError(t, red.await(t.Context(), "a write to both nodes", func(context.Context) (bool, error) {
-				return callAPI(t, http.MethodPut, red.addr("node-2"), "before?w=2") == http.StatusNoContent, nil
+				return callAPI(t, http.MethodPut, red.addr("node-2"), "before?w=2") == http.StatusNoContent &&
+					callAPI(t, http.MethodGet, red.addr("node-2"), "before?r=2") == http.StatusOK, nil
 			}))
 			stopped, err := red.detach("node-1")
 			require.NoError(t, err)
