@@ -64,6 +64,7 @@ func pack(t *testing.T, dir string) []byte {
 	for _, entry := range must(os.ReadDir(dir)) {
 		f[entry.Name()] = must(os.ReadFile(filepath.Join(dir, entry.Name())))
 	}
+	delete(f, "lock") // a hint log's lock file holds no data
 	return f.encoded(t)
 }
 
