@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/distkit/distkit"
 	"github.com/distkit/distkit/lru"
 )
 
@@ -36,7 +37,7 @@ type node struct {
 	served  int    // client requests served by this node
 }
 
-func newNode(id string, o *origin, useRing bool, cluster string, seeds []string) (*node, error) {
+func newNode(id string, o *origin, useRing bool, secret distkit.Secret, seeds []string) (*node, error) {
 	// A single LRU shard makes eviction deterministic, so every run prints the same results.
 	cache, err := lru.NewConcurrent[string, string](capacity, lru.WithPolicy(lru.LRU), lru.WithShards(1))
 	if err != nil {
@@ -56,7 +57,7 @@ func newNode(id string, o *origin, useRing bool, cluster string, seeds []string)
 		_ = server.Close()
 	}
 	go func() { _ = server.Serve(listener) }()
-	if err := n.join(ctx, mux, cluster, seeds); err != nil {
+	if err := n.join(ctx, mux, secret, seeds); err != nil {
 		n.kill()
 		return nil, err
 	}

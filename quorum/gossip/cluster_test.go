@@ -41,6 +41,14 @@ func TestClusterIsolation(t *testing.T) {
 	require.Equal(t, 3, unnamed.Stats().Members)
 }
 
+func TestEmptyClusterName(t *testing.T) {
+	unnamed, explicit := newTable(t, "a"), newTable(t, "a", gossip.WithCluster(""))
+	require.Equal(t, unnamed.AppendDigest(nil), explicit.AppendDigest(nil))
+	require.Equal(t, unnamed.AppendSummary(nil), explicit.AppendSummary(nil))
+	_, err := explicit.AppendDelta(nil, newTable(t, "b", gossip.WithCluster("east")).AppendDigest(nil))
+	require.ErrorIs(t, err, gossip.ErrIncompatible)
+}
+
 // A cluster is renamed in two rolling restarts: first to accept both names, then only the new one.
 // No node may be suspected at any point.
 func TestRenameRunningCluster(t *testing.T) {
@@ -90,8 +98,7 @@ func TestRenameRunningCluster(t *testing.T) {
 func TestClusterNameValidation(t *testing.T) {
 	long := strings.Repeat("x", 256)
 	for want, opt := range map[string]gossip.Option{
-		"cluster name has 0 bytes, want 1 to 255":                 gossip.WithCluster(""),
-		"cluster name has 256 bytes, want 1 to 255":               gossip.WithCluster(long),
+		"cluster name has 256 bytes, want at most 255":            gossip.WithCluster(long),
 		"additional cluster name has 256 bytes, want at most 255": gossip.WithCluster("east", "west", long),
 	} {
 		_, err := gossip.New("a", opt)

@@ -2,7 +2,9 @@ package gossip_test
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
+	"maps"
 	"testing"
 	"time"
 
@@ -176,5 +178,38 @@ func TestNewerMessageVersion(t *testing.T) {
 	for _, err := range []error{err, tab.ApplyAt(noon, fixChecksum(delta))} {
 		require.EqualError(t, err, "gossip: written by a newer release: message version is 2, but this release reads up to 1")
 		require.ErrorIs(t, err, gossip.ErrNewerVersion)
+	}
+}
+
+// Join and UnmarshalBinary must give the same table in either order.
+func TestRestoreAfterJoin(t *testing.T) {
+	for name, prepare := range map[string]func(*gossip.Table) error{
+		"follower": func(*gossip.Table) error { return nil },
+		"member":   func(old *gossip.Table) error { return old.Join("a", 1, "west") },
+		"same":     func(old *gossip.Table) error { return old.Join("a", 2, "east") },
+		"left":     func(old *gossip.Table) error { return errors.Join(old.Join("a", 1, ""), old.Leave("a")) },
+		"removed":  func(old *gossip.Table) error { return errors.Join(old.Join("a", 1, ""), old.Remove("a")) },
+	} {
+		var tables [3]*gossip.Table
+		for i := range tables {
+			var err error
+			tables[i], err = gossip.New("a")
+			require.NoError(t, err)
+		}
+		old, restoredFirst, joinedFirst := tables[0], tables[1], tables[2]
+		require.NoError(t, errors.Join(old.Join("b", 1, ""), prepare(old)))
+		saved, err := old.MarshalBinary()
+		require.NoError(t, err)
+
+		require.NoError(t, errors.Join(restoredFirst.UnmarshalBinary(saved), joinedFirst.Join("a", 2, "east")))
+		errs := []error{restoredFirst.Join("a", 2, "east"), joinedFirst.UnmarshalBinary(saved)}
+		if name == "removed" {
+			require.ErrorContains(t, errs[0], "removed permanently")
+			require.ErrorContains(t, errs[1], "removed permanently")
+			continue
+		}
+		require.NoError(t, errors.Join(errs...), name)
+		require.Equal(t, "east", joinedFirst.State("a").Zone, name)
+		require.Equal(t, maps.Collect(restoredFirst.All()), maps.Collect(joinedFirst.All()), name)
 	}
 }

@@ -1,9 +1,12 @@
 package gossip_test
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"math"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -141,4 +144,40 @@ func TestMemoryPerMember(t *testing.T) {
 	size := testkit.WithoutNewThreads(func() uint64 { return testkit.LiveBytes(build) })
 	t.Log(size/members, "bytes per member")
 	require.Less(t, size/members, uint64(4700))
+}
+
+// The limit must hold when every field has its maximum length and most members are suspected.
+func TestMaxMessage(t *testing.T) {
+	const nodes = 20
+	long := func(i int) string { return fmt.Sprintf("%0255d", i) }
+	var tables []*gossip.Table
+	for i := range nodes {
+		tab := newTable(t, long(i), gossip.WithMaxNodes(nodes))
+		require.NoError(t, errors.Join(tab.Join(long(i), 1, long(i)), tab.SetAddress(long(i)), tab.SetMeta(strings.Repeat("m", 512))))
+		tab.TickAt(noon)
+		tables = append(tables, tab)
+	}
+	exchange := func(now time.Time, peers []*gossip.Table) {
+		for _, tab := range slices.Concat(peers, peers) {
+			pushPull(t, now, tables[0], tab)
+		}
+	}
+	exchange(noon, tables[1:])
+	now := noon
+	for range 30 {
+		now = now.Add(time.Second)
+		for _, tab := range tables[:5] {
+			tab.TickAt(now)
+		}
+	}
+	exchange(now, tables[1:5])
+	require.Equal(t, 4, tables[0].State(long(nodes-1)).Observers)
+
+	stranger := newTable(t, "new")
+	require.NoError(t, stranger.SetAddress("here"))
+	perNode := int64(len(mustDelta(t, tables[0], stranger.AppendDigest(nil)))+len(tables[0].AppendDigest(nil))) / nodes
+	require.Greater(t, perNode, int64(2500))
+	for _, maxNodes := range []int{1, 4096, 65536} {
+		require.GreaterOrEqual(t, newTable(t, "a", gossip.WithMaxNodes(maxNodes)).MaxMessage(), max(8<<20, perNode*int64(maxNodes)))
+	}
 }

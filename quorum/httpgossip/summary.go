@@ -33,7 +33,8 @@ func emptyDelta(table *gossip.Table) []byte {
 // because no node considers itself down.
 func (n *Node) summaryFirst(ctx context.Context, p peer) error {
 	if p.name != "" && n.table.Up(p.name) {
-		if done, err := n.exchangeSummaries(ctx, p); done || err != nil {
+		// A proxy that strips the summary header also invalidates the request's signature.
+		if done, err := n.exchangeSummaries(ctx, p); done || err != nil && !errors.Is(err, errForbidden) {
 			return err
 		}
 	}

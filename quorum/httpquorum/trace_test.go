@@ -12,7 +12,7 @@ import (
 func TestTrace(t *testing.T) {
 	nodes := startCluster("a", "b", "c", "d")
 	defer nodes.close()
-	client, err := httpquorum.NewClient(nodes.url)
+	client, err := httpquorum.NewClient(nodes.url, httpquorum.WithSecret(secret))
 	require.NoError(t, err)
 	c, err := quorum.New(3, 2, 3, quorum.WithSloppy(1))
 	require.NoError(t, err)

@@ -53,7 +53,7 @@ func TestSlowCallsWithSharedTransport(t *testing.T) {
 }
 
 func (c cluster) newClient(t *testing.T) *httpquorum.Client {
-	client, err := httpquorum.NewClient(c.url, httpquorum.WithHTTPClient(new(http.Client)))
+	client, err := httpquorum.NewClient(c.url, withSecret, httpquorum.WithHTTPClient(new(http.Client)))
 	require.NoError(t, err)
 	return client
 }
