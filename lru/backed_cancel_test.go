@@ -56,10 +56,6 @@ func TestWriteCanceledDuringCommit(t *testing.T) {
 	writes := map[int]func(context.Context, *lru.Backed[int, int]) error{
 		11: func(ctx context.Context, c *lru.Backed[int, int]) error { return c.Set(ctx, 1, 11) },
 		-1: func(ctx context.Context, c *lru.Backed[int, int]) error { return c.Delete(ctx, 1) },
-		20: func(ctx context.Context, c *lru.Backed[int, int]) error {
-			_, err := c.Update(ctx, 1, func(old int, _ bool) (int, bool) { return 2 * old, true })
-			return err
-		},
 	}
 	for wantErr, newCtx := range cancelModes {
 		for _, mode := range []lru.WriteMode{lru.WriteThrough, lru.WriteAround} {
@@ -372,8 +368,8 @@ func TestSaveIgnoringCancellation(t *testing.T) {
 		start := time.Now()
 		assert.ErrorIs(t, c.Set(timeoutCtx(t, 200*time.Millisecond), 1, 11), context.DeadlineExceeded)
 		assert.Equal(t, 300*time.Millisecond, time.Since(start))
-		sum, err := c.Update(bg, 1, func(old int, _ bool) (int, bool) { return old + 100, true })
-		assert.NoError(t, err)
-		assert.Equal(t, 111, sum)
+		assert.NoError(t, c.Set(bg, 1, 12))
+		assert.Equal(t, 2*time.Second, time.Since(start))
+		assertGet(t, c, 1, 12)
 	})
 }

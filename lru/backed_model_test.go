@@ -274,7 +274,7 @@ func (sc scenario) run(t *testing.T, seed uint64) {
 	var group sync.WaitGroup
 	for client := range 6 {
 		group.Go(func() {
-			p := randomClient{t, rand.New(rand.NewPCG(seed, uint64(client))), c, h, client * 10_000, sc.keys}
+			p := randomClient{t, rand.New(rand.NewPCG(seed, uint64(client))), c, h, client * 10_000, sc.keys, sc.b.Writes == lru.WriteBehind}
 			for range 150 {
 				p.step()
 				h.checkCounters(c)
@@ -307,6 +307,8 @@ type randomClient struct {
 	h    *history
 	next int
 	keys int
+
+	mayUpdate bool
 }
 
 func (p *randomClient) step() {
@@ -355,7 +357,9 @@ func (p *randomClient) step() {
 		w := p.h.begin(key, p.next)
 		p.recordWrite(w, p.c.SetWithTTL(ctx, key, p.next, time.Duration(p.r.IntN(30)-5)*time.Millisecond))
 	case 10:
-		p.update(ctx, key)
+		if p.mayUpdate {
+			p.update(ctx, key)
+		}
 	default:
 		time.Sleep(time.Duration(p.r.IntN(30)) * time.Millisecond)
 	}
@@ -367,13 +371,13 @@ func (p *randomClient) step() {
 func (p *randomClient) update(ctx context.Context, key int) {
 	p.next++
 	w := p.h.begin(key, p.next)
-	_, err := p.c.Update(ctx, key, func(old int, ok bool) (int, bool) {
+	_, err := p.c.Update(ctx, key, func(old int, ok bool) (int, lru.Action) {
 		if !ok {
 			old = -1
 		}
 		p.h.check("Update", key, old, w.call)
 		time.Sleep(time.Duration(p.r.IntN(10)) * time.Millisecond)
-		return p.next, true
+		return p.next, lru.Put
 	})
 	p.recordWrite(w, err)
 }

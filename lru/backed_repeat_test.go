@@ -63,8 +63,11 @@ func TestFailedWriteRepeatsInvalidation(t *testing.T) {
 						c := newBacked(t, 10, newFailingStore(t, fail), lru.Backing[int]{Writes: mode})
 						func() {
 							defer func() { _ = recover() }()
-							_, err := c.Update(bg, 1, func(int, bool) (int, bool) { return 11, !deletes })
-							assert.Error(t, err)
+							if deletes {
+								assert.Error(t, c.Delete(bg, 1))
+							} else {
+								assert.Error(t, c.Set(bg, 1, 11))
+							}
 						}()
 						synctest.Wait()
 						assert.Equal(t, threeRepetitions, invalidationTimes(t, c))

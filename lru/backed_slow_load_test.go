@@ -65,7 +65,7 @@ func TestLoadSlowerThanCallers(t *testing.T) {
 		return answers
 	}
 	synctest.Test(t, func(t *testing.T) {
-		backed, err := lru.NewBacked(10, lru.ReadOnly(query), lru.Backing[string]{})
+		backed, err := lru.NewBacked(10, lru.ReadOnly(query), lru.Backing[string]{}, lru.WithTTL(0))
 		require.NoError(t, err)
 		concurrent, err := lru.NewConcurrent[string, int](10)
 		require.NoError(t, err)

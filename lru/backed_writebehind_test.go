@@ -694,9 +694,9 @@ func TestWriteBehindKeepsContextValues(t *testing.T) {
 		require.NoError(t, c.Flush(bg))
 		write("c", 2)
 		write("d", -1)
-		write("e", 3)
+		write("c", 3)
 		assertClose(t, c)
 		assert.Equal(t, []string{"save b", "delete d", "saveall c", "saveall c"}, calls)
-		assert.Equal(t, []string{"b {Save 1 0s <nil> true}", "c {SaveAll 3 0s <nil> true}"}, seen.take())
+		assert.Equal(t, []string{"b {Save 1 0s <nil> true}", "<nil> {SaveAll 3 0s <nil> true}"}, seen.take())
 	})
 }

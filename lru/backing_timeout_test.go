@@ -31,7 +31,7 @@ func TestLoadTimeoutInRealAndVirtualTime(t *testing.T) {
 		}
 		return key, nil
 	}}
-	c := newBacked(t, 100, s, lru.Backing[int]{LoadTimeout: timeout})
+	c := newBacked(t, 100, s, lru.Backing[int]{LoadTimeout: timeout}, lru.WithTTL(0))
 	timesOut := func(key int) {
 		assertGet(t, c, 1, 1)
 		c.Invalidate(1)
@@ -126,7 +126,7 @@ func TestHotKeyRecoversFromHungLoad(t *testing.T) {
 				_, err := load()
 				return err
 			}
-			c := newBacked(t, 100, s, lru.Backing[int]{})
+			c := newBacked(t, 100, s, lru.Backing[int]{}, lru.WithTTL(0))
 			return func(ctx context.Context) (int, error) { return c.Get(ctx, 1) }
 		},
 	} {

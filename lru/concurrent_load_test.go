@@ -125,7 +125,7 @@ func TestChangesInvalidateLoads(t *testing.T) {
 		"Delete":     func(c *lru.Concurrent[string, int]) { c.Delete("a") },
 		"Clear":      func(c *lru.Concurrent[string, int]) { c.Clear() },
 		"Update": func(c *lru.Concurrent[string, int]) {
-			c.Update("a", func(int, bool) (int, bool) { return 1, true })
+			c.Update("a", func(int, bool) (int, lru.Action) { return 1, lru.Put })
 		},
 		"Set and Delete": func(c *lru.Concurrent[string, int]) {
 			c.Set("a", 1)
@@ -393,9 +393,11 @@ func TestReusedLoadsStaySeparate(t *testing.T) {
 		}
 		return key, nil
 	}
-	same := func(key int) func(int, bool) (int, bool) { return func(int, bool) (int, bool) { return key, true } }
+	same := func(key int) func(int, bool) (int, lru.Action) {
+		return func(int, bool) (int, lru.Action) { return key, lru.Put }
+	}
 	c := must(lru.NewConcurrent[int, int](4, lru.WithShards(2)))
-	b := newBacked(t, 4, loadingStore{newFakeStore(t, nil), load}, lru.Backing[int]{}, lru.WithShards(2))
+	b := newBacked(t, 4, loadingStore{newFakeStore(t, nil), load}, lru.Backing[int]{Writes: lru.WriteBehind, FlushInterval: time.Millisecond}, lru.WithShards(2))
 	gets := []func(context.Context, int) (int, error){
 		func(ctx context.Context, key int) (int, error) { return c.GetOrLoad(ctx, key, load) },
 		b.Get,
@@ -412,7 +414,7 @@ func TestReusedLoadsStaySeparate(t *testing.T) {
 				c.Delete(key)
 				b.Invalidate(key)
 			case 1:
-				c.Update(key, func(old int, ok bool) (int, bool) {
+				c.Update(key, func(old int, ok bool) (int, lru.Action) {
 					runtime.Gosched()
 					return same(key)(old, ok)
 				})

@@ -94,7 +94,7 @@ func TestMemoryAcrossCPUCounts(t *testing.T) {
 	assert.Less(t, memory(192, 10_000_000, 0), uint64(1_500_000), "empty")
 }
 
-var weighByValue = lru.WithWeigher(func(_, value int) uint32 { return uint32(value) })
+var weighByValue = lru.WithWeigher(func(_, value int) uint32 { return pinZero(value) })
 
 // A value as large as a shard must displace the oldest entries of the whole cache, not all those of
 // one shard. It must then stay cached about as long as any other entry.
@@ -132,7 +132,7 @@ func TestGrowingValueIsNotEvicted(t *testing.T) {
 			c.Set(-1-key, 0) // pinned, so a shard can have many entries but none to evict
 		}
 		for _, weight := range []int{capacity / 2, capacity} {
-			_, stored := c.Update(0, func(_ int, ok bool) (int, bool) { return weight, ok })
+			_, stored := c.Update(0, func(_ int, ok bool) (int, lru.Action) { return weight, putIf(ok) })
 			require.True(t, stored, "%d shards, weight %d", shards, weight)
 		}
 		assert.Equal(t, capacity+1, c.Len())

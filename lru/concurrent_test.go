@@ -72,7 +72,7 @@ func TestConcurrentStress(t *testing.T) {
 					}),
 				}
 				if weighted {
-					opts = append(opts, lru.WithWeigher(func(_, v int) uint32 { return uint32(v / 1000 % 60) }))
+					opts = append(opts, lru.WithWeigher(func(_, v int) uint32 { return pinZero(v / 1000 % 60) }))
 				}
 				c := must(lru.NewConcurrent[int, int](200, opts...))
 				stop := watchSize(t, c)
@@ -144,12 +144,12 @@ func stressOne(t *testing.T, c *lru.Concurrent[int, int], r *rand.Rand) (set boo
 		got, ok := c.Peek(k)
 		checkValue(got, ok)
 	case 16:
-		got, ok := c.Update(k, func(old int, ok bool) (int, bool) {
+		got, ok := c.Update(k, func(old int, ok bool) (int, lru.Action) {
 			checkValue(old, ok)
-			return v, v%3 > 0
+			return v, lru.Action(v % 3)
 		})
 		checkValue(got, ok)
-		return ok
+		return ok && lru.Action(v%3) == lru.Put
 	case 17:
 		if r.IntN(20) == 0 {
 			for k2, v2 := range c.All() {
@@ -269,7 +269,7 @@ func TestConcurrentUpdatesAreAtomic(t *testing.T) {
 	const goroutines, each = 8, 500
 	runParallel(goroutines, func(int, *rand.Rand) {
 		for range each {
-			c.Update("n", func(old int, _ bool) (int, bool) { return old + 1, true })
+			c.Update("n", func(old int, _ bool) (int, lru.Action) { return old + 1, lru.Put })
 		}
 	})
 	n, _ := c.Get("n")
@@ -277,12 +277,12 @@ func TestConcurrentUpdatesAreAtomic(t *testing.T) {
 
 	// If the key is set while the update function is running, Update retries with the new value.
 	calls := 0
-	got, ok := c.Update("n", func(old int, _ bool) (int, bool) {
+	got, ok := c.Update("n", func(old int, _ bool) (int, lru.Action) {
 		calls++
 		if calls == 1 {
 			c.Set("n", 10)
 		}
-		return old + 1, true
+		return old + 1, lru.Put
 	})
 	assert.True(t, ok)
 	assert.Equal(t, 11, got)
@@ -290,14 +290,14 @@ func TestConcurrentUpdatesAreAtomic(t *testing.T) {
 
 	// Update also retries if the entry is evicted.
 	calls = 0
-	got, _ = c.Update("n", func(old int, ok bool) (int, bool) {
+	got, _ = c.Update("n", func(old int, ok bool) (int, lru.Action) {
 		calls++
 		if calls == 1 {
 			for c.Contains("n") {
 				c.Evict()
 			}
 		}
-		return old + 1, true
+		return old + 1, lru.Put
 	})
 	assert.Equal(t, 1, got)
 	check(t, c)
@@ -488,7 +488,7 @@ func TestZeroConcurrent(t *testing.T) {
 		"SetAt":      func() { c.SetAt(time.Now(), "a", 1, 0) },
 		"GetOrSet":   func() { c.GetOrSet("a", 1) },
 		"GetOrLoad":  func() { _, _ = c.GetOrLoad(t.Context(), "a", nil) },
-		"Update":     func() { c.Update("a", func(int, bool) (int, bool) { return 0, false }) },
+		"Update":     func() { c.Update("a", func(int, bool) (int, lru.Action) { return 0, lru.Remove }) },
 		"Resize":     func() { _ = c.Resize(3) },
 	} {
 		assert.PanicsWithValue(t, "lru: write method called on a zero Concurrent; use NewConcurrent", change, name)

@@ -4,25 +4,24 @@ import (
 	"fmt"
 	"log"
 	"maps"
-	"slices"
 
 	"github.com/distkit/distkit/lru"
 )
 
 // appendItem returns an Update function that adds an item to a slice.
-func appendItem(item string) func([]string, bool) ([]string, bool) {
-	return func(old []string, _ bool) ([]string, bool) {
-		return append(slices.Clip(old), item), true // Clip makes append copy the slice
+func appendItem(item string) func([]string, bool) ([]string, lru.Action) {
+	return func(old []string, _ bool) ([]string, lru.Action) {
+		return append(old, item), lru.Put
 	}
 }
 
 // countItem returns an Update function that increments an item's count in a map.
-func countItem(item string) func(map[string]int, bool) (map[string]int, bool) {
-	return func(old map[string]int, _ bool) (map[string]int, bool) {
+func countItem(item string) func(map[string]int, bool) (map[string]int, lru.Action) {
+	return func(old map[string]int, _ bool) (map[string]int, lru.Action) {
 		counts := make(map[string]int, len(old)+1) // maps.Clone would return nil for a new key
 		maps.Copy(counts, old)
 		counts[item]++
-		return counts, true
+		return counts, lru.Put
 	}
 }
 
@@ -32,20 +31,20 @@ type order struct {
 }
 
 // orderItem returns an Update function that adds an item to an order.
-func orderItem(item string, price int) func(*order, bool) (*order, bool) {
-	return func(old *order, ok bool) (*order, bool) {
+func orderItem(item string, price int) func(*order, bool) (*order, lru.Action) {
+	return func(old *order, ok bool) (*order, lru.Action) {
 		var next order
 		if ok {
 			next = *old
 		}
 		next.Total += price
-		next.Items = append(slices.Clip(next.Items), item) // a copied struct still shares its slices
-		return &next, true
+		next.Items = append(next.Items, item)
+		return &next, lru.Put
 	}
 }
 
-// Other goroutines share the old value, so an Update function must copy a slice, a map or the target
-// of a pointer before changing it. The same functions work with Backed.Update.
+// An Update function can append to a slice. Readers share the old value, so it must copy a map or the
+// target of a pointer before changing it. The same functions work with the other caches.
 func ExampleConcurrent_Update() {
 	lists, err := lru.NewConcurrent[string, []string](1000)
 	if err != nil {
@@ -79,4 +78,31 @@ func ExampleConcurrent_Update() {
 	// slice: [tea milk tea]
 	// map: map[milk:1 tea:2]
 	// pointer: {12 [tea milk tea]}
+}
+
+// Keep leaves a key as it is, including its TTL, and Remove deletes it.
+func ExampleAction() {
+	stock, err := lru.New[string, int](1000)
+	if err != nil {
+		log.Fatal(err)
+	}
+	stock.Set("tea", 2)
+
+	sell := func(left int, ok bool) (int, lru.Action) {
+		switch {
+		case !ok:
+			return 0, lru.Keep
+		case left == 1:
+			return 0, lru.Remove
+		}
+		return left - 1, lru.Put
+	}
+	for range 3 {
+		left, inStock := stock.Update("tea", sell)
+		fmt.Println("left:", left, "in stock:", inStock)
+	}
+	// Output:
+	// left: 1 in stock: true
+	// left: 0 in stock: false
+	// left: 0 in stock: false
 }

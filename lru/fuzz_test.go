@@ -22,7 +22,7 @@ func FuzzCache(f *testing.F) {
 		var weigh func(int, int) uint32
 		var opts []lru.Option
 		if mode&1 != 0 {
-			weigh = func(_, v int) uint32 { return uint32(v % 50) }
+			weigh = func(_, v int) uint32 { return pinZero(v % 50) }
 			opts = append(opts, lru.WithWeigher(weigh))
 		}
 		p := policies[int(mode>>2&31)%len(policies)]

@@ -237,7 +237,7 @@ func TestHitRatioAtWithAbsentKeys(t *testing.T) {
 	for name, write := range map[string]func(c cache[int, int], key int){
 		"Delete": func(c cache[int, int], key int) { c.Delete(key) },
 		"Update": func(c cache[int, int], key int) {
-			c.Update(key, func(old int, ok bool) (int, bool) { return old, ok })
+			c.Update(key, func(old int, ok bool) (int, lru.Action) { return old, putIf(ok) })
 		},
 	} {
 		replay := func(c cache[int, int]) lru.Stats {
@@ -290,7 +290,7 @@ func TestAdaptiveWriteThenRead(t *testing.T) {
 		}},
 		"GetAt": {read: func(c cache[int, int], key int) (int, bool) { return c.GetAt(time.Now(), key) }},
 		"Update": {read: func(c cache[int, int], key int) (int, bool) {
-			return c.Update(key, func(old int, ok bool) (int, bool) { return old + 1, ok })
+			return c.Update(key, func(old int, ok bool) (int, lru.Action) { return old + 1, putIf(ok) })
 		}},
 		"unknown keys": {read: func(c cache[int, int], key int) (int, bool) {
 			for i := range 10 {

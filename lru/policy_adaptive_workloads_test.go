@@ -64,9 +64,9 @@ var waysToRead = map[string]func(c cache[int, int], key int) bool{
 		return ok
 	},
 	"Update": func(c cache[int, int], key int) (hit bool) {
-		c.Update(key, func(_ int, ok bool) (int, bool) {
+		c.Update(key, func(_ int, ok bool) (int, lru.Action) {
 			hit = ok
-			return 0, true
+			return 0, lru.Put
 		})
 		return hit
 	},
@@ -335,4 +335,24 @@ func (c *clockCache) Delete(key int) (int, bool) {
 		delete(c.entries, key)
 	}
 	return 0, ok
+}
+
+// Each one-time code is read once, after a number of later codes have been set.
+func TestAdaptiveKeepsUnreadEntries(t *testing.T) {
+	const capacity, codes = 10_000, 50_000
+	for _, live := range []int{1000, 2500, 3500} {
+		c := must(lru.NewConcurrent[int, int](capacity))
+		lost := 0
+		for i := range codes + live {
+			c.Set(i, i)
+			if i < live {
+				continue
+			}
+			if _, ok := c.Get(i - live); !ok {
+				lost++
+			}
+		}
+		assert.Less(t, lost, 100, "%d live codes", live)
+		check(t, c)
+	}
 }

@@ -98,9 +98,9 @@ func TestConcurrentSnapshotKeepsTTLs(t *testing.T) {
 		c.SetWithTTL("short", 1, time.Minute)
 		c.SetWithTTL("long", 2, time.Hour)
 		c.Set("ever", 3)
-		time.Sleep(30 * time.Second)
+		time.Sleep(10 * time.Second)
 		encoded := encode(t, c)
-		time.Sleep(30 * time.Second)
+		time.Sleep(20 * time.Second)
 		var zero lru.Concurrent[string, int]
 		same := must(lru.NewConcurrent[string, int](10, lru.WithSliding()))
 		for _, d := range []*lru.Concurrent[string, int]{&zero, same} {
@@ -168,7 +168,7 @@ func TestConcurrentWriteToMatchesSnapshot(t *testing.T) {
 		for _, timed := range []bool{false, true} {
 			t.Run(p.String(), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					options := []lru.Option{lru.WithPolicy(p), lru.WithShards(8), lru.WithWeigher(func(k, _ int) uint32 { return uint32(min(k%100, 1)) })}
+					options := []lru.Option{lru.WithPolicy(p), lru.WithShards(8), lru.WithWeigher(func(k, _ int) uint32 { return pinZero(min(k%100, 1)) })}
 					c := must(lru.NewConcurrent[int, int](1000, options...))
 					rng := rand.New(rand.NewPCG(1, 2))
 					for range 5000 {

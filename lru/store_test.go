@@ -57,6 +57,6 @@ func TestReadOnly(t *testing.T) {
 	require.EqualError(t, err, "lru: ReadOnly function must not be nil")
 	require.EqualError(t, c.Set(ctx, "a", 1), "lru: store is read-only")
 	require.ErrorIs(t, c.Delete(ctx, "a"), lru.ErrReadOnly)
-	_, err = c.Update(ctx, "a", func(int, bool) (int, bool) { return 1, true })
-	require.Error(t, err)
+	_, err = lru.NewBacked(10, lru.ReadOnly[string, int](nil), lru.Backing[string]{Writes: lru.WriteBehind})
+	require.EqualError(t, err, "lru: Backing.Writes is WriteBehind, but a ReadOnly store can never save a write")
 }

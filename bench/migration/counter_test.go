@@ -14,7 +14,12 @@ import (
 
 // These tests follow the recipe for go-cache's Add and Increment in docs/lru/migration.md.
 
-func addOne(old int, ok bool) (int, bool) { return old + 1, ok }
+func addOne(old int, ok bool) (int, lru.Action) {
+	if !ok {
+		return 0, lru.Keep
+	}
+	return old + 1, lru.Put
+}
 
 // A busy counter must count every increment and expire when go-cache's does.
 func TestGoCacheCounter(t *testing.T) {
@@ -46,7 +51,7 @@ func TestGoCacheCounterRenewedDuringIncrement(t *testing.T) {
 		c := newCache(10, lru.WithTTL(time.Minute))
 		c.GetOrSet(1, 0)
 		renewed := make(chan struct{})
-		go c.Update(1, func(old int, ok bool) (int, bool) {
+		go c.Update(1, func(old int, ok bool) (int, lru.Action) {
 			<-renewed
 			return addOne(old, ok)
 		})

@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"math"
@@ -32,8 +33,8 @@ func lruSubjects() []subject {
 				return withAccesses(must(lru.New[string, int](10, lru.WithPolicy(lru.LFU))), 12)
 			}, func() *cache { return must(lru.New[string, int](6)) }, queryEvictions),
 			value("lru/weights", func() *cache {
-				return withAccesses(newWeightedCache(30), 12)
-			}, func() *cache { return newWeightedCache(30) }, queryEvictions),
+				return withAccesses(newWeightedCache(lru.Pinned), 12)
+			}, func() *cache { return newWeightedCache(0) }, queryEvictions),
 			value("lru/lifetimes", func() *cache {
 				return withTTLs(must(lru.New[string, int](10, lru.WithTTL(time.Hour))))
 			}, zero, queryLifetimes),
@@ -123,9 +124,10 @@ func queryEvictions[C cache](out *queryResults, c C) {
 	out.add("length", c.Len())
 }
 
-// newWeightedCache returns a cache that uses each entry's value as its weight.
-func newWeightedCache(capacity int) *lru.Cache[string, int] {
-	return must(lru.New[string, int](capacity, lru.WithWeigher(func(_ string, v int) uint32 { return uint32(v) })))
+// newWeightedCache returns a cache that uses each entry's value as its weight, and zeroWeight for the value 0. A
+// saved pin must survive a weigher that returns 0, which is how the first releases pinned an entry.
+func newWeightedCache(zeroWeight uint32) *lru.Cache[string, int] {
+	return must(lru.New[string, int](30, lru.WithWeigher(func(_ string, v int) uint32 { return cmp.Or(uint32(v), zeroWeight) })))
 }
 
 // withTTLs adds entries with TTLs of one hour, two hours, forever and one minute. It then sleeps

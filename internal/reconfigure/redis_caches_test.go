@@ -28,7 +28,7 @@ var redisCacheSettings = []setting{
 	option("WithStaleIfError", redislru.WithStaleIfError, time.Minute),
 	option("WithLease", redislru.WithLease, 50*time.Millisecond),
 	option("WithMaxStaleness", redislru.WithMaxStaleness, 10*time.Second),
-	option("WithLocal", func(d time.Duration) redislru.Option { return redislru.WithLocal(withExpiry(d)) }, time.Second),
+	option("WithLocal", func(d time.Duration) redislru.Option { return redislru.WithLocal(withTTLFunc(d)) }, time.Second),
 }
 
 func withCodec(name string) redislru.Option {
@@ -189,10 +189,13 @@ func (m *redisCacheModel) maxDelay(c config, v version, older string) time.Durat
 	switch {
 	case v.invalidated:
 		return cmp.Or(c.duration("WithMaxStaleness"), defaultMaxStaleness)
+	case older == absent && !c.has("WithNegativeTTL"):
+		return 0
 	case older == absent:
 		return c.duration("WithNegativeTTL") + m.deployed.longest("WithNegativeTTL")
 	default:
-		localTTL := cmp.Or(c.duration("WithLocal"), c.duration("WithTTL"), defaultCacheTTL)
+		localTTL := cmp.Or(c.duration("WithTTL"), defaultCacheTTL)
+		localTTL = min(localTTL, cmp.Or(c.duration("WithLocal"), localTTL))
 		return localTTL + m.deployed.longest("WithSecondLevel")
 	}
 }

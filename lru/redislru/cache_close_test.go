@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/distkit/distkit/lru"
 	"github.com/redis/go-redis/v9"
@@ -165,4 +166,30 @@ func TestCloseInvalidatesAfterHungSave(t *testing.T) {
 		return c.Stats().Sent > 0
 	})
 	waitForValue(t, reader, "k", "new")
+}
+
+func TestCloseDuringShortOutage(t *testing.T) {
+	t.Parallel()
+	server, db := startRedis(t), newTable("k")
+	client, tr := tracedClient(t, server.addr)
+	writer, reader := open(t, client, db), open(t, server.client(), db)
+	get(t, reader, "k")
+
+	tr.failWith(func([]redis.Cmder) error { return errors.New("out of order") })
+	require.NoError(t, writer.Set(t.Context(), "k", "new"))
+	time.AfterFunc(500*time.Millisecond, func() { tr.failWith(nil) })
+	require.NoError(t, writer.Close(t.Context()))
+	waitForValue(t, reader, "k", "new")
+}
+
+// Close must return even if its context has no deadline.
+func TestCloseDuringLongOutage(t *testing.T) {
+	t.Parallel()
+	client, tr := tracedClient(t, startRedis(t).addr)
+	c := open(t, client, newTable())
+	tr.failWith(func([]redis.Cmder) error { return errors.New("out of order") })
+	require.NoError(t, c.Set(t.Context(), "k", "new"))
+	start := time.Now()
+	assert.ErrorContains(t, c.Close(t.Context()), "unsent invalidations: 1")
+	assert.GreaterOrEqual(t, time.Since(start), closeWait)
 }

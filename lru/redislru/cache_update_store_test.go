@@ -277,12 +277,11 @@ func TestUpdateStoreManyWithInvalidKey(t *testing.T) {
 	assert.EqualError(t, <-errs, "redislru: UpdateStoreMany skipped 1 of 2 keys: redislru: key [0 0] cannot be marshaled as text: it is zero")
 }
 
-// On a server that runs in UTC, a local time has the same text as the UTC time under which readers cache
-// its value. A zone without an offset stands in for time.Local, so that the test passes with any TZ.
+// A time in any zone must invalidate the UTC key under which readers cache its value.
 func TestUpdateStoreManyWithLocalTime(t *testing.T) {
 	t.Parallel()
 	day := time.Date(2027, 1, 3, 0, 0, 0, 0, time.UTC)
-	local := day.In(time.FixedZone("UTC", 0))
+	local := day.In(time.FixedZone("EST", -5*3600))
 	type dailyReports struct {
 		get             func() string
 		updateStoreMany func(context.Context, multiKeyWrite[time.Time]) error
@@ -314,7 +313,7 @@ func TestUpdateStoreManyWithLocalTime(t *testing.T) {
 			}))
 			require.Equal(t, "new", writer.get())
 			eventually(t, "the reader has the new report", func() bool { return reader.get() == "new" })
-			assert.ErrorContains(t, errs.get(), "UpdateStoreMany replaced 1 of 1 keys with those that their text parses to: redislru: key 2027-01-03")
+			assert.NoError(t, errs.get())
 
 			db.rows.Store("report", "committed late")
 			reportLate(local)

@@ -89,7 +89,7 @@ func TestBreakerStaysOpenBetweenRetries(t *testing.T) {
 func TestSharedPassesStalenessBoundToBreaker(t *testing.T) {
 	t.Parallel()
 	c := openStrings(t, startRedis(t).client(), WithStaleIfError(time.Hour), WithMaxStaleness(10*time.Second), WithTimeout(time.Second))
-	assert.Greater(t, c.writer.(*sharedStore).breaker.maxIdle, 11*time.Second)
+	assert.Greater(t, c.store.(*sharedStore).breaker.maxIdle, 11*time.Second)
 }
 
 func TestBreakerStopsPingingWhenIdle(t *testing.T) {
@@ -336,7 +336,7 @@ func TestPingTriesHiddenMasters(t *testing.T) {
 
 	signal(t, nodes[0].pid, "STOP")
 	defer signal(t, nodes[0].pid, "CONT")
-	server := c.writer.(*sharedStore).link.server
+	server := c.store.(*sharedStore).link.server
 	eventually(t, "a ping succeeds", func() bool { return server.ping(sharedPrefix+"{tenant}") == nil })
 }
 

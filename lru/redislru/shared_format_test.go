@@ -84,7 +84,7 @@ func FuzzSharedString(f *testing.F) {
 	for _, seed := range []string{`1 {"Version":7,"Banned":true}`, `1 {"Added":[1]}`, "1 null", "1 ", "2 {}", "{}", ""} {
 		f.Add([]byte(seed))
 	}
-	s := newSharedStore(&link{server: &server{values: new(keyspace)}}, new(config), reflect.TypeFor[*row](), 0)
+	s := newSharedStore(&link{server: &server{values: new(keyspace)}}, new(config), reflect.TypeFor[*row](), 1, 0)
 	f.Fuzz(func(t *testing.T, stored []byte) {
 		value, err := s.decode(stored)
 		if err != nil {

@@ -3,6 +3,7 @@ package redislru_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"strings"
 	"sync/atomic"
@@ -97,7 +98,7 @@ func TestSessionRenewalAfterError(t *testing.T) {
 		require.NoError(t, p.check(t, token))
 	}
 	assert.EqualValues(t, 2, p.renewals.Load())
-	assert.Equal(t, idleTimeout+renewInterval, server.TTL("redislru:1:sessions="+token))
+	assert.Equal(t, idleTimeout+renewInterval, server.TTL("redislru:1:sessions="+sessionID(token)))
 }
 
 // Each request goes to another process, whose local copy may be stale.
@@ -119,13 +120,13 @@ func TestSessionCart(t *testing.T) {
 	require.NoError(t, processes[0].logOut(t.Context(), token))
 	_, err = processes[1].addToCart(t.Context(), token, "spoon")
 	assert.ErrorIs(t, err, lru.ErrNotFound)
-	assert.False(t, server.Exists("redislru:1:sessions="+token))
+	assert.False(t, server.Exists("redislru:1:sessions="+sessionID(token)))
 }
 
 func TestSessionAbsoluteLimit(t *testing.T) {
 	t.Parallel()
 	p := startSessionProcess(t, miniredis.RunT(t))
-	require.NoError(t, p.sessions.Set(t.Context(), "token", session{User: "Ada", Expires: time.Now()}))
+	require.NoError(t, p.sessions.Set(t.Context(), sessionID("token"), session{User: "Ada", Expires: time.Now()}))
 	assert.ErrorIs(t, p.check(t, "token"), lru.ErrNotFound)
 	assert.Zero(t, p.renewals.Load())
 }
@@ -147,12 +148,23 @@ func TestSessionLogoutAfterError(t *testing.T) {
 	assert.Eventually(t, func() bool { return errors.Is(b.check(t, token), lru.ErrNotFound) }, time.Minute, time.Millisecond)
 }
 
-func TestSessionWithLongToken(t *testing.T) {
+// Neither a real token nor a long invented one may reach Redis.
+func TestSessionTokensStayOutOfRedis(t *testing.T) {
 	t.Parallel()
-	p := startSessionProcess(t, miniredis.RunT(t))
-	token := strings.Repeat("x", 500_000)
-	assert.ErrorIs(t, p.check(t, token), lru.ErrNotFound)
-	assert.NoError(t, p.logOut(t.Context(), token))
-	assert.Zero(t, p.sessions.Stats().Local.Loads)
-	assert.Zero(t, p.sessions.Stats().Sent)
+	server := miniredis.RunT(t)
+	p := startSessionProcess(t, server)
+	token, err := p.logIn(t.Context(), "Ada")
+	require.NoError(t, err)
+	require.NoError(t, p.check(t, token))
+	invented := strings.Repeat("x", 500_000)
+	assert.ErrorIs(t, p.check(t, invented), lru.ErrNotFound)
+	assert.NoError(t, p.logOut(t.Context(), invented))
+
+	stream, err := server.Stream("redislru:1:{sessions}:log")
+	require.NoError(t, err)
+	contents := fmt.Sprint(server.Keys(), stream)
+	assert.Contains(t, contents, sessionID(token))
+	assert.Contains(t, contents, sessionID(invented))
+	assert.NotContains(t, contents, token)
+	assert.Less(t, len(contents), 10_000)
 }

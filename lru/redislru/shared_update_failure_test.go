@@ -30,9 +30,9 @@ func TestSharedUpdateCanceledBeforeSwap(t *testing.T) {
 	c := openStrings(t, client)
 
 	ctx, cancel := context.WithCancel(t.Context())
-	_, err := c.Update(ctx, "k", func(string, bool) (string, bool) {
+	_, err := c.Update(ctx, "k", func(string, bool) (string, lru.Action) {
 		cancel()
-		return "new", true
+		return "new", lru.Put
 	})
 	assert.Equal(t, context.Canceled, err, "canceled during f")
 	assert.ErrorIs(t, getError(t, c, "k"), lru.ErrNotFound)
@@ -63,13 +63,13 @@ func TestSharedUpdateCanceledDuringSwap(t *testing.T) {
 				cancel()
 			}
 		}))
-		_, err := openStrings(t, client).Update(ctx, "k", func(_ string, ok bool) (string, bool) {
+		_, err := openStrings(t, client).Update(ctx, "k", func(_ string, ok bool) (string, lru.Action) {
 			if conflicts > 0 && !ok {
 				server.do("SET", sharedPrefix+"k", `1 "old"`, "EX", 3600)
 			} else {
 				lastAttempt.Store(true)
 			}
-			return "new", true
+			return "new", lru.Put
 		})
 		assert.NoError(t, err, conflicts)
 		assert.Error(t, ctx.Err(), conflicts)
@@ -87,11 +87,11 @@ func TestSharedUpdateWithEndlessConflicts(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), deadline)
 	defer cancel()
 	attempts := 0
-	_, err := c.Update(ctx, "k", func(string, bool) (string, bool) {
+	_, err := c.Update(ctx, "k", func(string, bool) (string, lru.Action) {
 		attempts++
 		server.do("SET", sharedPrefix+"k", `1 "`+strconv.Itoa(attempts)+`"`, "EX", 3600)
 		time.Sleep(attempt)
-		return "new", true
+		return "new", lru.Put
 	})
 	assert.Equal(t, context.DeadlineExceeded, err)
 	assert.Less(t, attempts, 25, "about 10 are expected, and 40 if the backoff ignores latency")
@@ -103,7 +103,7 @@ func TestSharedUpdateWithPanic(t *testing.T) {
 	c := openStrings(t, startRedis(t).client())
 	require.NoError(t, c.Set(t.Context(), "k", "old"))
 	assert.PanicsWithValue(t, "bug", func() {
-		_, _ = c.Update(t.Context(), "k", func(string, bool) (string, bool) { panic("bug") })
+		_, _ = c.Update(t.Context(), "k", func(string, bool) (string, lru.Action) { panic("bug") })
 	})
 	assert.Equal(t, "older", must(c.Update(t.Context(), "k", appendText("er"))))
 	assert.NoError(t, c.Close(t.Context()))
@@ -136,10 +136,10 @@ func TestSharedUpdateTimesOutAfterConflict(t *testing.T) {
 	server := startRedis(t)
 	client, tr := tracedClient(t, server.addr)
 	writer, reader := openStrings(t, client), openStrings(t, server.client())
-	_, err := writer.Update(t.Context(), "k", func(_ string, ok bool) (string, bool) {
+	_, err := writer.Update(t.Context(), "k", func(_ string, ok bool) (string, lru.Action) {
 		if !ok {
 			server.do("SET", sharedPrefix+"k", `1 "old"`, "EX", 3600)
-			return "", false
+			return "", lru.Remove
 		}
 		waitForCopy(t, writer, 1, "k")
 		waitForCopy(t, reader, 1, "k")
@@ -151,7 +151,7 @@ func TestSharedUpdateTimesOutAfterConflict(t *testing.T) {
 			}
 			return context.DeadlineExceeded
 		})
-		return "new", true
+		return "new", lru.Put
 	})
 	assert.ErrorIs(t, err, ErrUnavailable)
 	assert.ErrorIs(t, err, context.DeadlineExceeded)
@@ -212,7 +212,7 @@ func TestSharedUpdateWithFullMemory(t *testing.T) {
 	assert.ErrorIs(t, updateError(t, c, "k"), ErrUnavailable, "counting a wrong guess")
 	_, err := c.Update(t.Context(), "k", keepValue)
 	assert.ErrorIs(t, err, ErrUnavailable, "checking a guess")
-	_, err = c.Update(t.Context(), "k", func(string, bool) (string, bool) { return "", false })
+	_, err = c.Update(t.Context(), "k", func(string, bool) (string, lru.Action) { return "", lru.Remove })
 	assert.NoError(t, err, "consuming the code")
 }
 

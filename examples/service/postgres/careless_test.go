@@ -14,7 +14,6 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 )
 
 // counters is a store as users often first write it, with unparsed IDs. The types below add careless
@@ -95,9 +94,7 @@ func TestCarelessLoadAll(t *testing.T) {
 
 			cache := must(lru.NewBacked(1000, c.store(counters{pool: db.pool(2)}), lru.Backing[string]{NegativeTTL: time.Hour}))
 			assert.Equal(t, want, must(cache.GetMany(t.Context(), ids)))
-			n, err := cache.Update(t.Context(), ids[7], func(n int, _ bool) (int, bool) { return n + 1, true })
-			require.NoError(t, err)
-			assert.Equal(t, 101, n)
+			assert.Equal(t, 100, must(cache.Get(t.Context(), ids[7])))
 			assert.NoError(t, cache.Close(t.Context()))
 		})
 	}

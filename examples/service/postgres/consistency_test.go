@@ -39,6 +39,9 @@ func readAll(t *testing.T, c *lru.Backed[Key, Row], keys []Key) (rows map[Key]Ro
 	return rows
 }
 
+const depositSQL = `INSERT INTO accounts (tenant, id, name, balance) VALUES ($1, $2, $1, 1)
+	ON CONFLICT (tenant, id) DO UPDATE SET balance = accounts.balance + 1`
+
 // Callers from three tenants update, delete and read rows, and 25% of them give up within 2 ms.
 func TestConcurrentCallers(t *testing.T) {
 	for _, mode := range writeModes {
@@ -48,6 +51,20 @@ func TestConcurrentCallers(t *testing.T) {
 			pool := db.pool(4)
 			c := newCache(t, Store{pool}, busyBacking(mode), lru.WithTTL(time.Hour))
 			require.NoError(t, c.Resize(len(keys)/2)) // so that reads miss
+
+			deposit := func(ctx context.Context, key Key) error {
+				if mode == lru.WriteBehind {
+					_, err := c.Update(ctx, key, func(row Row, _ bool) (Row, lru.Action) { return Row{key.Tenant, row.Balance + 1}, lru.Put })
+					return err
+				}
+				return c.UpdateStore(ctx, key, func(ctx context.Context) error {
+					if err := ctx.Err(); err != nil {
+						return err
+					}
+					_, err := pool.Exec(context.WithoutCancel(ctx), depositSQL, key.Tenant, key.ID)
+					return err
+				})
+			}
 
 			var acknowledged, attempted [counters]atomic.Int64
 			var gaveUp atomic.Int64
@@ -62,9 +79,7 @@ func TestConcurrentCallers(t *testing.T) {
 				case i >= counters && rng.IntN(2) == 0:
 					return c.Delete(ctx, keys[i])
 				default:
-					_, err := c.Update(ctx, keys[i], func(row Row, _ bool) (Row, bool) {
-						return Row{keys[i].Tenant, row.Balance + 1}, true
-					})
+					err := deposit(ctx, keys[i])
 					if i < counters {
 						attempted[i].Add(1)
 						if err == nil {

@@ -32,8 +32,9 @@ func restore(t *testing.T, from, c *Cache[uint64, uint64]) *Cache[uint64, uint64
 	var encoded bytes.Buffer
 	_, err := from.WriteTo(&encoded)
 	require.NoError(t, err)
-	_, err = c.ReadFromAged(&encoded, 0)
+	enc, _, err := ReadEncoding[uint64, uint64](&encoded, 0, false)
 	require.NoError(t, err)
+	require.NoError(t, c.Restore(enc))
 	return c
 }
 

@@ -16,7 +16,7 @@ func (sc *Sharded[K, V]) Set(now Time, h uint64, key K, value V, ttl time.Durati
 			t.TTL = sc.template.ttls.defaultTTL
 		}
 	} else {
-		sc.template.fillMeta(&t.EntryMeta, key, &value, ttl)
+		sc.template.fillMeta(&t.EntryMeta, key, &value, ttl, sc.capacity.Load())
 	}
 
 	s, hash := sc.locate(h)

@@ -49,8 +49,9 @@ func TestSnapshotFitsSmallerCapacity(t *testing.T) {
 		_, err := PlainCopier(e).WriteTo(&encoded)
 		require.NoError(t, err)
 		var read Cache[int, int]
-		_, err = read.ReadFromAged(&encoded, 0)
+		enc, _, err := ReadEncoding[int, int](&encoded, 0, true)
 		require.NoError(t, err)
+		require.NoError(t, read.Restore(enc))
 		assert.Equal(t, 300, read.Cap())
 		assert.Equal(t, 300, read.Len())
 		assert.Equal(t, 1000, e.Len())

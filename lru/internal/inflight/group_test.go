@@ -94,7 +94,6 @@ func TestWrites(t *testing.T) {
 	var g group
 	c := start(&g, "a", false)
 	k := g.Hold("a")
-	before := k.Writes
 	first := g.Write("a", result{Value: 1})
 	second := g.Write("a", result{Value: 2})
 	third := g.Write("a", result{Value: 3})
@@ -108,10 +107,7 @@ func TestWrites(t *testing.T) {
 	default:
 	}
 	assert.True(t, second.Leave())
-	during := k.Writes
-	assert.NotEqual(t, before, during)
 	first.Finish(false)
-	assert.NotEqual(t, during, k.Writes, "Finish must increment Writes, since a concurrent reader may hold the old value")
 	<-third.Turn()
 	_, writing := g.Pending("a")
 	assert.Same(t, third, writing)

@@ -61,7 +61,7 @@ func (g *groupedEngine) UpdateStoreMany(ctx context.Context, f func(context.Cont
 	return f(ctx, changes.Add)
 }
 
-// endWrite invalidates the groups of a write that returned err; see engine.dropAfterDirect.
+// endWrite invalidates the groups of a write that returned err; see engine.endDirect.
 func (g *groupedEngine) endWrite(groups []Key, err error) {
 	effect := generation.Drop
 	if err != nil {

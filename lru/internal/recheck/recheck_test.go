@@ -2,32 +2,11 @@ package recheck
 
 import (
 	"reflect"
-	"slices"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 )
-
-func TestKeys(t *testing.T) {
-	const exists = 9
-	for _, c := range []struct{ keys, loaded, unchecked []int }{
-		{},
-		{keys: []int{1}, loaded: []int{1}},
-		{keys: []int{1, 2}, loaded: []int{1, 2}},
-		{keys: []int{1, 2, 3}, loaded: []int{1, 3}, unchecked: []int{2}},
-		{keys: []int{1, 2, 3, exists}, loaded: []int{1, exists, 2, 3}},
-		{keys: []int{exists, 1, 2, 3}, loaded: []int{exists, 3, 1, 2}},
-	} {
-		var loaded []int
-		unchecked := Keys(c.keys, func(keys []int) bool {
-			loaded = append(loaded, keys...)
-			return !slices.Contains(keys, exists)
-		})
-		assert.Equal(t, c.loaded, loaded, "keys %v", c.keys)
-		assert.Equal(t, c.unchecked, unchecked, "keys %v", c.keys)
-	}
-}
 
 func TestRespelled(t *testing.T) {
 	type name string

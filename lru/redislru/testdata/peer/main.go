@@ -1,5 +1,5 @@
 // Command peer is one of several processes that share a cache. Package internal/compat/upgrade
-// builds it against the current code and against each release.
+// runs it next to a release's own copy.
 //
 //	peer ADDRESS KIND DIR
 //
@@ -111,7 +111,7 @@ func serve[K redislru.Key](parse func(string) (K, error), opts ...redislru.Optio
 		case "set":
 			err = cache.Set(ctx, key, row{Text: words[2] + keySuffix})
 		case "update":
-			err = updateStore(ctx, cache, key, func(ctx context.Context) error { return db.Save(ctx, key, row{Text: words[2]}) })
+			err = cache.UpdateStore(ctx, key, func(ctx context.Context) error { return db.Save(ctx, key, row{Text: words[2]}) })
 		case "delete":
 			err = cache.Delete(ctx, key)
 		case "invalidate":
@@ -135,16 +135,6 @@ func serve[K redislru.Key](parse func(string) (K, error), opts ...redislru.Optio
 	return errors.Join(lines.Err(), cache.Close(ctx))
 }
 
-// updateStore calls the cache's UpdateStore method, which older releases lack.
-func updateStore[K comparable](ctx context.Context, cache any, key K, f func(context.Context) error) error {
-	updater, ok := cache.(interface {
-		UpdateStore(context.Context, K, func(context.Context) error) error
-	})
-	if !ok {
-		return errors.ErrUnsupported
-	}
-	return updater.UpdateStore(ctx, key, f)
-}
 
 // burst runs a command for many keys concurrently, so that the cache batches its script calls. Each value
 // ends in its key's suffix, so a value that reaches the wrong key shows up as an extra result.

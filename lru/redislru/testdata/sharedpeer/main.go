@@ -3,7 +3,7 @@
 //	sharedpeer ADDRESS KIND NAME
 //
 // KIND selects the codec, "json" or "xml". The commands are "get KEY", "set KEY TEXT", "delete KEY",
-// "renew KEY TTL" and, except in the first release with Shared, "append KEY TEXT".
+// "renew KEY TTL" and "append KEY TEXT".
 package main
 
 import (
@@ -35,6 +35,10 @@ var commands = map[string]func(ctx context.Context, s *notes, args []string) (re
 		return "done", s.Delete(ctx, args[0])
 	},
 	"renew": renew,
+	"append": func(ctx context.Context, s *notes, args []string) (string, error) {
+		n, err := s.Update(ctx, args[0], func(n note, _ bool) (note, lru.Action) { return note{n.Text + args[1]}, lru.Put })
+		return n.Text, err
+	},
 }
 
 func get(ctx context.Context, s *notes, args []string) (string, error) {
