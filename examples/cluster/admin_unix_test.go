@@ -5,6 +5,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"net/url"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -51,7 +52,9 @@ func TestPurgeAfterInterruptedChange(t *testing.T) {
 			require.NoError(t, err)
 			encoded, err := after.MarshalBinary()
 			require.NoError(t, err)
-			for _, step := range []string{"/i/move", "/i/fetch"} {
+			move := "/i/move?before=" + wire.FingerprintName(ringAt(t, d, "node-1"))
+			fetch := "/i/fetch?" + url.Values{"from": d.names}.Encode()
+			for _, step := range []string{move, fetch} {
 				for _, name := range d.names {
 					require.NoError(t, d.await(ctx, step, func(ctx context.Context) (bool, error) {
 						_, err := wire.Post(ctx, d.traffic.peers, name, step, encoded)
