@@ -6,7 +6,7 @@ package cache
 //
 // An entry is therefore new until its first turn, and is spared then unless new entries fill half the window.
 // Their weight is what has been inserted since that entry was, so it stays until half the shard has been replaced.
-// Sparing every new entry would cost over three times as many hits on recorded traces, because evicting unused
+// Sparing every new entry would cost about three times as many hits on recorded traces, because evicting unused
 // entries early is where CLOCK beats LRU. See TestAdaptiveKeepsUnreadEntries in package lru.
 
 // newEntries tracks which of a shard's entries are new.
