@@ -31,7 +31,7 @@ func checkInvariants(t *testing.T, k *ratelimit.Keyed) {
 
 // A []byte and a string with the same contents are the same key. Hash keys are separate from both.
 func TestKeyedKeyTypes(t *testing.T) {
-	for _, opts := range [][]ratelimit.Option{nil, {ratelimit.WithSecret([16]byte{1})}} {
+	for _, opts := range [][]ratelimit.Option{nil, {ratelimit.WithSecret(testkit.Secret([16]byte{1}))}} {
 		k := must(ratelimit.NewKeyed(ratelimit.PerHour(8), opts...))
 		assert.True(t, k.Allow([]byte("a")))
 		assert.True(t, k.AllowString("a"))

@@ -37,7 +37,7 @@ type node struct {
 	served  int    // client requests served by this node
 }
 
-func newNode(id string, o *origin, useRing bool, secret distkit.Secret, seeds []string) (*node, error) {
+func newNode(id string, o *origin, useRing bool, secret distkit.SecretKey, seeds []string) (*node, error) {
 	// A single LRU shard makes eviction deterministic, so every run prints the same results.
 	cache, err := lru.NewConcurrent[string, string](capacity, lru.WithPolicy(lru.LRU), lru.WithShards(1))
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log"
 
+	"github.com/distkit/distkit"
 	"github.com/distkit/distkit/internal/install/testdata/secret/stores"
 	_ "github.com/distkit/distkit/internal/install/testdata/secret/users"
 	"github.com/distkit/distkit/merkle"
@@ -12,7 +13,10 @@ import (
 )
 
 func main() {
-	secret := [16]byte{1, 2, 3}
+	secret, err := distkit.NewSecret([]byte("sixteen bytes..."))
+	if err != nil {
+		log.Fatal(err)
+	}
 	nodes := []ring.Node{{ID: "a"}}
 	s, err := stores.New[int](nodes, secret)
 	if err != nil {

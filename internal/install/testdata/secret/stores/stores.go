@@ -2,6 +2,7 @@
 package stores
 
 import (
+	"github.com/distkit/distkit"
 	"github.com/distkit/distkit/merkle"
 	"github.com/distkit/distkit/ring"
 )
@@ -13,7 +14,7 @@ type Store[V any] struct {
 }
 
 // New returns a store whose tree and ring share a secret.
-func New[V any](nodes []ring.Node, secret [16]byte) (s Store[V], err error) {
+func New[V any](nodes []ring.Node, secret distkit.SecretKey) (s Store[V], err error) {
 	s.Tree, err = merkle.NewTree(merkle.WithSecret(secret))
 	if err != nil {
 		return s, err

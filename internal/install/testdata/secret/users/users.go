@@ -2,11 +2,12 @@
 package users
 
 import (
+	"github.com/distkit/distkit"
 	"github.com/distkit/distkit/internal/install/testdata/secret/stores"
 	"github.com/distkit/distkit/ring"
 )
 
 // NewStore is never called.
-func NewStore(secret [16]byte) (stores.Store[int], error) {
+func NewStore(secret distkit.SecretKey) (stores.Store[int], error) {
 	return stores.New[int]([]ring.Node{{ID: "a"}}, secret)
 }
