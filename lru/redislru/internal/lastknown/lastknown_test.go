@@ -95,7 +95,7 @@ func TestMaxAge(t *testing.T) {
 			assert.True(t, ok)
 			assert.Equal(t, want, first)
 		}
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		assert.Equal(t, noRecord, recall(table, "k"))
 		finish(table.BeginWrite("other"), "on")
 		assert.Len(t, table.records, 1)
